@@ -66,13 +66,18 @@ func (p *pinger) echo(ctx context.Context) error {
 	if !ok {
 		return errors.New("a ping needs a deadline")
 	}
-	if err := p.conn.SetDeadline(deadline); err != nil {
+	conn := p.conn
+	if err := conn.SetDeadline(deadline); err != nil {
 		return err
 	}
 
 	// A context that is cancelled before its deadline ends the wait too.
-	stop := context.AfterFunc(ctx, func() { p.conn.SetReadDeadline(time.Unix(1, 0)) })
-	defer stop()
+	stop := context.AfterFunc(ctx, func() { conn.SetReadDeadline(time.Unix(1, 0)) })
+	defer func() {
+		if !stop() {
+			p.close() // it may still come, and would end the next ping's wait
+		}
+	}()
 	p.seq++
 	request := icmp.Message{Type: ipv6.ICMPTypeEchoRequest,
 		Body: &icmp.Echo{ID: int(p.id), Seq: int(p.seq), Data: p.payload()}}
@@ -84,12 +89,12 @@ func (p *pinger) echo(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := p.conn.Write(packet); err != nil {
+	if _, err := conn.Write(packet); err != nil {
 		return err
 	}
 	buffer := make([]byte, 1500)
 	for {
-		n, _, err := p.conn.ReadFrom(buffer)
+		n, _, err := conn.ReadFrom(buffer)
 		if err != nil {
 			return err
 		}
