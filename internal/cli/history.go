@@ -67,8 +67,13 @@ func pickSwitch(ctx context.Context, c *api.Client, arg string) (timeline.Switch
 		}
 		return all[len(all)-1], nil
 	}
-	epoch, err := strconv.ParseUint(arg, 10, 64)
-	if err != nil {
+	first, last, two := strings.Cut(arg, "-") // a planned switch takes two, and is listed as 6-7
+	if !two {
+		last = first
+	}
+	_, wrong := strconv.ParseUint(first, 10, 64)
+	epoch, err := strconv.ParseUint(last, 10, 64)
+	if wrong != nil || err != nil {
 		return timeline.Switch{}, Usage("%q is not an epoch; use a number as `baton history` lists them, or last", arg)
 	}
 	return c.Switch(ctx, cluster.Epoch(epoch))
