@@ -54,7 +54,7 @@ func TestWhoWaitsForAReadingGivesUpInTime(t *testing.T) {
 	reads := make(chan struct{})
 	o := &observer{pid: func() int { return 1 }, hang: func() time.Duration { return time.Hour },
 		log: slog.New(slog.DiscardHandler), turn: make(chan struct{}, 1), process: quietProcess{alive: true},
-		report: func(cluster.ServerFact) {},
+		report: func(cluster.ServerFact, cluster.Instant) {},
 		read: func(ctx context.Context) (cluster.ServerFact, string, error) {
 			close(reads)
 			<-ctx.Done()

@@ -46,6 +46,12 @@ func (h *hearing) state(now cluster.Instant) (silent bool, back cluster.Instant)
 	return h.h.State(now)
 }
 
+func (h *hearing) overdue(now cluster.Instant) time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.h.Overdue(now)
+}
+
 func (h *hearing) quiet(now cluster.Instant) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()

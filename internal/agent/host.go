@@ -28,6 +28,7 @@ import (
 	"github.com/baton-db/baton/internal/reclone"
 	"github.com/baton-db/baton/internal/salvage"
 	"github.com/baton-db/baton/internal/track"
+	"github.com/baton-db/baton/internal/vitals"
 )
 
 // hostParts are the parts of an agent that touch its host.
@@ -67,6 +68,7 @@ type hostParts struct {
 	probes   *clients.Probes // nil on a witness
 	realtime realtime.Granted
 
+	queue        vitals.Queue
 	disk         atomic.Pointer[detect.Disk] // of the server's data, as it was seen last
 	writeTook    atomic.Int64                // how long the last write that was made took, in nanoseconds; 0: there was none in this term
 	writesSilent atomic.Bool                 // the last write of the primary did not come back

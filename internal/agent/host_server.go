@@ -59,8 +59,8 @@ func (h *hostParts) openServer(a *Agent) error {
 		noticed: func(k proc.Kind) { a.post(func(l *loop) { l.sawProcess(k) }) }, appeared: func() { h.observer.kick() }}
 
 	h.observer = &observer{read: h.read, process: h.process, pid: h.process.pid, every: a.settings.Tick(),
-		hang: func() time.Duration { return a.inForce().settings.Hang }, log: a.Log,
-		report: func(s cluster.ServerFact) { a.post(func(l *loop) { l.observed(s) }) },
+		hang: func() time.Duration { return h.hangs(a.inForce().settings) }, log: a.Log,
+		report: func(s cluster.ServerFact, began cluster.Instant) { a.post(func(l *loop) { l.observed(s, began) }) },
 		kicks:  make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		judge: node.Judge{Window: node.ReceivingWindow(a.settings)}}
 

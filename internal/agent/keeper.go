@@ -45,7 +45,8 @@ type keeper struct {
 // unlock ends what may have changed the lease or the gate, and shows how they are
 // now to those who may not wait for the lock.
 func (k *keeper) unlock() {
-	k.shown.Store(&public.Serving{Epoch: k.keeps.Held.Epoch, Until: k.keeps.Held.Until, Open: k.keeps.Open})
+	k.shown.Store(&public.Serving{Epoch: k.keeps.Held.Epoch, Until: k.keeps.Held.Until, Open: k.keeps.Open,
+		Lowest: k.keeps.Lowest(clock.Now())})
 	k.mu.Unlock()
 }
 
@@ -180,9 +181,9 @@ func (k *keeper) once(ctx context.Context, r node.Renewal) {
 // kept does what an answer led to. The caller holds the lock.
 func (k *keeper) kept(ctx context.Context, epoch cluster.Epoch, kept node.Kept) {
 	if kept.Late > 0 {
-		k.log.Warn("a renewal of the lease was late", "epoch", epoch, "after", kept.Late, "lease", k.keeps.Settings.Lease)
+		k.log.Warn("a renewal of the lease was late", "epoch", epoch, "after", kept.Late, "lease", kept.Of)
 		go k.late(fmt.Sprintf("%s after the one before, of a lease of %s",
-			kept.Late.Round(time.Millisecond), k.keeps.Settings.Lease))
+			kept.Late.Round(time.Millisecond), kept.Of))
 	}
 
 	if kept.Extend {
@@ -193,6 +194,9 @@ func (k *keeper) kept(ctx context.Context, epoch cluster.Epoch, kept node.Kept) 
 
 	if kept.Changed {
 		signal(k.changed)
+	}
+	if kept.Renew {
+		signal(k.kick)
 	}
 }
 

@@ -290,7 +290,7 @@ func (l *loop) sawRecord(r cluster.Record, rev cluster.Revision) {
 }
 
 // observed takes in what the server looks like now.
-func (l *loop) observed(s cluster.ServerFact) {
+func (l *loop) observed(s cluster.ServerFact, began cluster.Instant) {
 	if s.Start != l.Server.Start && l.Server.Start != "" && s.Start != "" {
 		l.log.Warn("the server has restarted", "was", l.Server.Start, "is", s.Start)
 	}
@@ -298,7 +298,7 @@ func (l *loop) observed(s cluster.ServerFact) {
 		l.Host.Stopped = ""
 	}
 	l.isRefused("looking at this server", s.Refuses)
-	l.Observed(s)
+	l.Observed(s, began)
 }
 
 // sawProcess takes in what became of the server's process, before any reading

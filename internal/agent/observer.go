@@ -22,7 +22,7 @@ type observer struct {
 	process Process
 	every   time.Duration // between readings
 	hang    func() time.Duration
-	report  func(cluster.ServerFact)
+	report  func(fact cluster.ServerFact, began cluster.Instant)
 	log     *slog.Logger
 	kicks   chan struct{}
 
@@ -68,6 +68,7 @@ func (o *observer) observe(ctx context.Context) (cluster.ServerFact, error) {
 	}
 	call, cancel := context.WithTimeout(ctx, o.judge.Patience(clock.Now(), o.hang()))
 	defer cancel()
+	began := clock.Now()
 	fact, tick, err := o.read(call)
 	refused, turnedAway := errors.AsType[*db.RefusedError](err)
 	switch {
@@ -88,7 +89,7 @@ func (o *observer) observe(ctx context.Context) (cluster.ServerFact, error) {
 	}
 
 	o.isHung.Store(fact.State == cluster.ServerHung)
-	o.report(fact)
+	o.report(fact, began)
 	return fact, err
 }
 

@@ -94,7 +94,7 @@ func waits(why cluster.Reason) bool {
 	switch why {
 	case cluster.AwaitingFence, cluster.AwaitingPromises, cluster.AwaitingCatchUp,
 		cluster.AwaitingDrain, cluster.AwaitingMarker,
-		cluster.AwaitingEndpoints, cluster.AwaitingNodes, cluster.NobodyToPromote:
+		cluster.AwaitingEndpoints, cluster.AwaitingDetach, cluster.AwaitingNodes, cluster.NobodyToPromote:
 		return true
 	}
 	return false

@@ -27,7 +27,7 @@ type storePath struct {
 	node  cluster.NodeName
 	dial  func(ctx context.Context) error
 	reset func(ctx context.Context, silent time.Duration) (int, error)
-	quiet func() time.Duration // for how long the store has not been heard
+	quiet func() time.Duration // for how long the store has owed an answer, and a tick
 	after time.Duration        // when the store has been quiet for so long, the path is tried
 	every time.Duration        // time between two tries
 	limit time.Duration        // of one try
@@ -146,7 +146,7 @@ func (a *Agent) storePaths() []*storePath {
 			reset: func(ctx context.Context, silent time.Duration) (int, error) {
 				return fence.ResetSilent(ctx, at.Addr(), ports(self.Port(), at.Port()), silent)
 			},
-			quiet: func() time.Duration { return a.hearing.quiet(clock.Now()) },
+			quiet: func() time.Duration { return a.hearing.overdue(clock.Now()) + s.Tick() },
 			after: s.Tick() + s.Call/4, every: max(s.Call/4, 10*time.Millisecond), limit: s.Call, long: 2 * s.Patience(),
 		})
 	}

@@ -116,7 +116,7 @@ func seeing(t *testing.T, good map[string]any) (*loop, []string) {
 				AckLeave: 2 * time.Minute, Acks: 1}}}
 
 	l.Observed(cluster.ServerFact{State: cluster.ServerUp, Start: "s", ReadOnly: true, BinLog: true, LogUpdates: true,
-		Replica: cluster.ReplicaFact{Source: "db1", Started: true, Receiver: true, SemiSync: true}})
+		Replica: cluster.ReplicaFact{Source: "db1", Started: true, Receiver: true, SemiSync: true}}, clock.Now())
 	now := clock.Now()
 	l.sawRecord(good["record"].(cluster.Record), 50)
 	l.sawLease(good["lease"].(cluster.Lease), 90, now)

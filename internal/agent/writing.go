@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/baton-db/baton/internal/clock"
@@ -43,8 +44,14 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 			h.recordEvents(ctx, a)
 			recorded = at
 		}
+		// In pieces no longer than the limit: after each it is looked at what the server lacks.
 		hang := now.settings.Hang
-		wrote, answer := h.ask(ctx, own.Left(clock.Now(), hang), h.database.WriteProbe, ownEnd)
+		within := min(hang, own.Left(clock.Now(), h.hangs(now.settings)))
+		starved := h.watchStarving(ctx, within)
+		wrote, answer := h.ask(ctx, within, h.database.WriteProbe, ownEnd)
+		if starved() {
+			hang = h.hangs(now.settings)
+		}
 		own = own.Observe(wrote)
 		still.saw(wrote, hang/2)
 		if wrote.How == detect.WriteDone {
@@ -63,7 +70,7 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 				return h.database.BusinessProbe(ctx, statement)
 			}, businessEnd)
 			business = business.Observe(did)
-			if why, stuck := business.Stuck(hang); business.Worked && p.stuck == "" && why != cluster.Nothing {
+			if why, stuck := business.Stuck(h.hangs(now.settings)); business.Worked && p.stuck == "" && why != cluster.Nothing {
 				p.why, p.stuck = why, "server.business.write: "+stuck
 			}
 			if words, failing := business.Failing(); failing && !business.Worked {
@@ -81,6 +88,32 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 		}
 		a.post(func(l *loop) { l.provedWriting(p) })
 	}
+}
+
+// watchStarving looks, once half of the time for an answer is over, whether the server runs or
+// waits for a processor. One that does neither is not helped by more time.
+func (h *hostParts) watchStarving(ctx context.Context, within time.Duration) (starved func() bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	var seen atomic.Bool
+	late := time.AfterFunc(within/2, func() {
+		for !seen.Load() && clock.Waited(ctx, within/12) {
+			seen.Store(vitals.WantsProcessor(h.process.pid()))
+		}
+	})
+	return func() bool {
+		late.Stop()
+		cancel()
+		return seen.Load()
+	}
+}
+
+// hangs is how long the server may answer nothing until it is taken for hung: longer where it
+// may only be waiting for a processor.
+func (h *hostParts) hangs(s cluster.Settings) time.Duration {
+	if h.queue.Long() {
+		return max(s.Hang, 2*s.Patience())
+	}
+	return s.Hang
 }
 
 // mendSchema makes Baton's schema anew that somebody has dropped, with the marker of

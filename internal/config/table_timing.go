@@ -31,12 +31,13 @@ func timingKeys() []Key {
 			doc("Deadline of one call to the store; at most a quarter of the lease, or of pace if that is longer. A call that hangs does not delay the next renewal."),
 		key("timing.drift", Ratio).byDefault("0.01").between("0", "0.2").same().
 			doc("By how much the clocks of two hosts may differ in speed: 0.01 is 36 seconds an hour. Others wait for lease × (1 + drift) + margin."),
-		key("timing.margin", Duration).byProfile("20ms", "50ms", "200ms").between("0s", "1m").same().
+		key("timing.margin", Duration).byProfile("20ms", "50ms", "200ms").inShort("10ms").between("0s", "1m").same().
 			doc("The gate closes so much before the lease ends, and others wait so much longer."),
 		key("timing.beat", Duration).byProfile("1s", "1s", "5s").between("100ms", "1m").same().
 			doc("What nodes know of themselves and of others is rewritten at least this often; changes are written at once."),
 		key("timing.hang", Duration).byProfile("1s", "3s", "10s").inShort("350ms").between("200ms", "10m").same().reload().
-			doc("A server that has answered nothing for so long is hung. Waiting for an acknowledgement is no hang."),
+			doc("A server that has answered nothing for so long is hung. Waiting for an acknowledgement is no hang.",
+				"Where more than three threads want to run for each processor, the server may only be waiting for one: if it wants to run, it has at least 2 × pace."),
 		key("timing.drain", Duration).byProfile("5s", "10s", "30s").between("0s", "1h").same().reload().
 			doc("A planned switch waits so long for open transactions to end. Those still open then are rolled back, and their clients have to connect again."),
 		key("timing.handoff", Duration).follows("2 × drain, but at least 2 × pace", func(c *Config) string {

@@ -70,8 +70,19 @@ type Host struct {
 	session        db.Session // of the server lane; nil if none is open
 }
 
-// Perform carries out one step.
+// Perform carries out one step. One that fails, or is not wanted any more, may have changed the
+// gate before: it is read back, so that what nobody wants there is taken away.
 func (h *Host) Perform(ctx context.Context, s reconcile.Step) (node.Result, error) {
+	r, err := h.perform(ctx, s)
+	if err != nil && r.Gate == nil {
+		if state, unread := h.Gate.State(context.WithoutCancel(ctx)); unread == nil {
+			r.Gate = &state
+		}
+	}
+	return r, err
+}
+
+func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.Result, error) {
 	switch s.Kind {
 	case reconcile.GateClose:
 		h.Lease.GateShut()

@@ -15,14 +15,19 @@ import (
 	"github.com/baton-db/baton/internal/timeline"
 )
 
-// onServer carries out a step on the database server and reads the server anew.
+// onServer carries out a step on the database server and reads the server anew. Where clients
+// wait, and what the step has changed is known, that is said instead.
 func (h *Host) onServer(ctx context.Context, s reconcile.Step) (r node.Result, err error) {
 	err = h.InSession(ctx, func(session db.Session) (err error) {
 		r, err = h.inSession(ctx, session, s)
 		return err
 	})
-	if err != nil || s.Kind == reconcile.Promise { // which has just read it
+	if err != nil || s.Kind == reconcile.Promise || s.Kind == reconcile.BeginLog { // read already, or the same
 		return r, err
+	}
+	if node.KnownEffect(s.Kind) {
+		r.Changed = h.Time.Now()
+		return r, nil
 	}
 	if _, err := h.Observe(ctx); err != nil {
 		return node.Result{}, fmt.Errorf("read the server after the step: %w", err)
@@ -36,14 +41,20 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 	case reconcile.Promise:
 		return h.promise(ctx, session, s.Epoch)
 	case reconcile.StopReplication:
-		return h.stopReplication(ctx, session, s.Node)
+		_, err := session.StopReceiver(ctx)
+		return none, err
 	case reconcile.Follow:
 		return h.follow(ctx, session, s)
 	case reconcile.Apply:
 		return none, h.apply(ctx, session, s)
 
+	case reconcile.BeginLog:
+		h.beginLog(ctx, session)
+		return node.Result{Done: true}, nil
 	case reconcile.Promote:
-		return none, h.promote(ctx, session, s.On)
+		return h.promote(ctx, session, s)
+	case reconcile.Detach:
+		return none, h.detach(ctx, session)
 	case reconcile.SetWritable:
 		return none, h.setWritable(ctx, session, s)
 	case reconcile.CarryEvents:
@@ -109,21 +120,6 @@ func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Ep
 	return r, nil
 }
 
-// stopReplication stops receiving. A source that is named has its path blocked
-// first: the ending receiver connects to it once more, and behind clients that
-// all come back at the same time that takes long.
-func (h *Host) stopReplication(ctx context.Context, session db.Session, source cluster.NodeName) (node.Result, error) {
-	if source != "" {
-		if err := h.Gate.Block(ctx, source); err != nil && !errors.Is(err, ErrNoGate) {
-			return node.Result{}, fmt.Errorf("block the path to %s: %w", source, err)
-		}
-	}
-	if _, err := session.StopReceiver(ctx); err != nil {
-		return node.Result{}, err
-	}
-	return h.gateNow(ctx)
-}
-
 func (h *Host) follow(ctx context.Context, session db.Session, s reconcile.Step) (node.Result, error) {
 	if err := h.Gate.Unblock(ctx, s.Node); err != nil && !errors.Is(err, ErrNoGate) {
 		return node.Result{}, fmt.Errorf("open the path to %s: %w", s.Node, err)
@@ -154,21 +150,42 @@ func (h *Host) apply(ctx context.Context, session db.Session, s reconcile.Step) 
 	return err
 }
 
-// promote makes the server nobody's replica and, if commits are to wait, a
-// source that waits. It stays read-only.
-func (h *Host) promote(ctx context.Context, session db.Session, wait bool) error {
-	if err := session.Detach(ctx); err != nil {
-		return fmt.Errorf("forget the source: %w", err)
+// promote cuts the server off from its source and, if commits are to wait, makes it a
+// source that waits. It stays read-only, and set up as a replica: to stop a receiver and to
+// forget its source takes some 20 ms, and clients need not wait for that.
+func (h *Host) promote(ctx context.Context, session db.Session, s reconcile.Step) (node.Result, error) {
+	var none node.Result
+	if s.Node != "" {
+		if err := h.Gate.Block(ctx, s.Node); err != nil {
+			return none, fmt.Errorf("block the path to %s: %w", s.Node, err)
+		}
 	}
-	// Clients wait for the first replica that follows.
+	if record, _ := h.Situation(); !record.Planned { // otherwise it has been done
+		h.beginLog(ctx, session)
+	}
+	if err := session.SourceSemiSync(ctx, s.On, h.Settings().Acks); err != nil {
+		return none, fmt.Errorf("make commits wait for acknowledgements: %w", err)
+	}
+
+	r, err := h.gateNow(ctx)
+	r.Done = err == nil
+	return r, err
+}
+
+// beginLog spares the first replica that follows the search in a long log: clients wait for it.
+func (h *Host) beginLog(ctx context.Context, session db.Session) {
 	if err := session.BeginLog(ctx); err != nil {
 		h.Log.WarnContext(ctx, "begin a new binary log: replicas may take longer to follow", "err", err)
 	}
+}
+
+// detach makes the server nobody's replica.
+func (h *Host) detach(ctx context.Context, session db.Session) error {
+	if err := session.Detach(ctx); err != nil {
+		return fmt.Errorf("forget the source: %w", err)
+	}
 	if err := session.ReplicaSemiSync(ctx, false); err != nil {
 		return fmt.Errorf("stop acknowledging: %w", err)
-	}
-	if err := session.SourceSemiSync(ctx, wait, h.Settings().Acks); err != nil {
-		return fmt.Errorf("make commits wait for acknowledgements: %w", err)
 	}
 	return nil
 }

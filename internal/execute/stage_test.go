@@ -56,10 +56,16 @@ type stageGate struct {
 	Gate  // nil: whatever else is asked of it is a mistake
 	stage *stage
 	mode  reconcile.GateMode
+	out   []cluster.NodeName // those that are cut
 }
 
 func (g *stageGate) State(context.Context) (node.GateSeen, error) {
-	return node.GateSeen{Mode: g.mode}, nil
+	return node.GateSeen{Mode: g.mode, Cut: g.out}, nil
+}
+
+func (g *stageGate) Cut(_ context.Context, nodes ...cluster.NodeName) error {
+	g.out = nodes
+	return nil
 }
 
 func (g *stageGate) Close(context.Context) error {

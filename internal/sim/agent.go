@@ -40,6 +40,7 @@ type agent struct {
 	views    outbox[cluster.View]
 	swapping bool
 	wake     int // the newest timer; older ones are void
+	renewals int // likewise, of those for renewals
 
 	reading bool
 	waiting []func(cluster.ServerFact, error) // for the next reading
@@ -88,7 +89,7 @@ func (h *host) startAgent() {
 		a.every(time.Second, a.lookAround)
 		a.every(s.Renew, a.observeNow)
 		a.every(w.draw.limits.Normal, a.proveWriting)
-		a.every(s.Renew, a.renew)
+		a.renewIn(s.Renew)
 		a.every(s.Renew/2, a.ask)
 		a.lookAround()
 		a.observeNow()
@@ -159,7 +160,7 @@ func (a *agent) look() {
 	}
 	a.keeper.Saw(a.n.Board.Lease)
 	if a.keeper.Want(look.Plan.Lease, a.n.Board.RecordRev, a.n.Board.Record.Voters) && a.h.data {
-		a.after(50*time.Microsecond, a.renew)
+		a.renewIn(0)
 	}
 	turn := a.lanes.Want(look.Plan.Steps, now)
 	for _, lane := range turn.Cancel {
@@ -248,8 +249,12 @@ func (a *agent) trySwap(look node.Look) {
 			case err == nil:
 				a.w.trace(string(a.h.name), "swapped: %s, %s", out.Why, out.Detail)
 				if key != nil {
-					if a.keeper.Changed(rev, sent, a.h.clock()).Extend {
+					kept := a.keeper.Changed(rev, sent, a.h.clock())
+					if kept.Extend {
 						a.h.extend(a.keeper.Until())
+					}
+					if kept.Renew {
+						a.renewIn(0)
 					}
 				}
 				a.sawRecord(next, rev)
@@ -297,6 +302,23 @@ func (a *agent) writeView() {
 			a.views.next = &v
 		}
 		a.after(a.w.settings.Call/4, a.writeView)
+	})
+}
+
+// renewIn has the next renewal be looked at after d, and no other one before.
+func (a *agent) renewIn(d time.Duration) {
+	a.renewals++
+	turn := a.renewals
+	a.after(d, func() {
+		if turn != a.renewals {
+			return
+		}
+		if wait := a.keeper.Due(a.h.clock()); d > 0 && wait > 0 {
+			a.renewIn(wait)
+			return
+		}
+		a.renew()
+		a.renewIn(a.keeper.Retry())
 	})
 }
 
@@ -440,10 +462,10 @@ func (a *agent) observe(done func(cluster.ServerFact, error)) {
 		return
 	}
 	a.reading = true
-	srv, s := a.h.srv, a.w.settings
+	srv, s, began := a.h.srv, a.w.settings, a.h.clock()
 	finish := func(f cluster.ServerFact, err error) {
 		a.reading = false
-		a.n.Observed(f)
+		a.n.Observed(f, began)
 		done(f, err)
 		next := a.waiting
 		a.waiting = nil

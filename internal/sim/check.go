@@ -53,17 +53,21 @@ func (w *world) names(which func(*host) bool) (names []string) {
 }
 
 // checkGrant holds what an agent hands to its kernel against what was granted: no gate is open for longer than
-// a lease after a renewal was sent that the store accepted, or than a majority of the voters has said.
+// a lease after a renewal was sent that the store accepted, or than a majority of the voters has said. Who of them
+// keeps the lease is what the store holds, whether the agent has heard of it or not.
 func (w *world) checkGrant(h *host, until cluster.Instant) {
 	granted := cluster.Instant(0)
 	if sent, ever := w.store.sent[h.name]; ever {
 		granted = sent.Add(h.agent.n.Settings.InStore().Lease)
 	}
-	// What the agent has swapped in itself it goes by before its loop hears of it.
-	for _, r := range []cluster.Record{h.agent.n.Board.Record, w.store.record.value} {
+	known, so := h.agent.n.Board.Record, w.store.record.value
+	for _, r := range []cluster.Record{known, so} {
 		if len(r.Voters) > 0 {
 			granted = max(granted, lease.Counted(r.Voters, h.grants))
 		}
+	}
+	if so.Primary == h.name && so.Epoch == known.Epoch && len(so.Voters) > 0 {
+		granted = lease.Counted(so.Voters, h.grants)
 	}
 	if granted = granted.Add(-h.agent.n.Settings.Margin); until > granted {
 		w.violate("%s opens its gate for %s longer than its lease lasts", h.name, until.Sub(granted))
@@ -79,10 +83,11 @@ func (w *world) checkSaid(h *host, seen node.Result) {
 
 	if p := seen.Promise; p != nil && p.Start == srv.begun() {
 		own := srv.set().OfServer(srv.id) // somebody may write there by mistake
+		named := p.Received.Union(own)
 		switch {
 		case srv.replica.started:
 			w.violate("%s gives its promise, and still receives", h.name)
-		case !p.Received.Union(own).Contains(srv.received()):
+		case !named.Contains(srv.received()) && srv.hasBeyond(named):
 			w.violate("%s promises with %s, and holds %s", h.name, p.Received, srv.received())
 		}
 	}
@@ -199,10 +204,14 @@ func (w *world) recordChanged(before, next cluster.Record) {
 	}
 }
 
+// recovery is how long after a fault a host may need until all is as it was.
+func (w *world) recovery() int64 {
+	return int64(4*w.settings.Patience() + w.settings.Hang + 5*time.Second)
+}
+
 // well reports that a host, its links and the store have long been in order.
 func (w *world) well(h *host) bool {
-	long := int64(4*w.settings.Patience() + w.settings.Hang + 5*time.Second)
-	c := &w.chaos
+	long, c := w.recovery(), &w.chaos
 	for i := range w.net.cut {
 		if w.net.cut[h.i][i]+w.net.cut[i][h.i]+w.net.slow[h.i][i]+w.net.slow[i][h.i] > 0 {
 			return false

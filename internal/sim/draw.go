@@ -49,7 +49,7 @@ func (w *world) found() {
 
 	s.Renew, s.Call = s.Lease/4, s.Lease/8
 	if quick && r.IntN(2) == 0 {
-		profile, s.Pace, s.Lease, s.Renew = "short", s.Lease, 350*ms, 60*ms
+		profile, s.Pace, s.Lease, s.Renew, s.Margin = "short", s.Lease, 350*ms, 60*ms, 10*ms
 	}
 	s.Handoff, s.AckLeave, s.PromiseWait = max(2*s.Drain, 2*s.Patience()), 2*s.Patience(), s.Patience()/2
 	if r.IntN(4) == 0 {

@@ -36,6 +36,7 @@ type host struct {
 	spared  bool                                 // the spare witness is no node in them
 	errant  gtid.Set                             // on its disk, too
 	undoing *undoing                             // likewise; nil: no rewind was begun
+	renewed int64                                // when a person last provisioned it anew
 	frozen  int64                                // its agent stands still until then
 	sick    int64                                // when a fault last troubled it (invariants)
 	still   int64                                // since when it stands still as a whole, its clock with it; 0: it does not

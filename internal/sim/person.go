@@ -11,6 +11,10 @@ import (
 // what only a person may do.
 const patience = 20 * time.Second
 
+// settling is how long a person then lets a server with new data be, before looking
+// whether it follows.
+const settling = 10 * time.Second
+
 // helpOut does what docs/failures.md asks a person to do: provision nodes anew
 // that have transactions of their own, and decide an election whose promises
 // will not come.
@@ -21,11 +25,15 @@ func (w *world) helpOut() {
 	r := w.store.record.value
 	if p := w.node(r.Primary); p != nil && p.srv.writable() && p.passes() {
 		for _, h := range w.nodes {
+			if w.now < h.renewed+int64(settling) {
+				continue
+			}
 			if h.data && h != p && h.agent != nil && (h.agent.n.Divergence.Held() != "" || h.srv.replica.problem != "" ||
 				r.CannotFollow(h.agent.n.Server) != "") {
 				if !w.result.Forced && w.unreported(h.srv, p.srv, w.store.facts[h.name].value) != "" {
 					continue // nobody throws away what nobody has told of
 				}
+				h.renewed = w.now
 				w.told(h.srv.log, p.srv)
 				w.result.Recloned++
 				h.srv.clone(p.srv)

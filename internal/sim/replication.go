@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/gtid"
@@ -39,6 +40,16 @@ func (s *server) received() gtid.Set {
 		held, _ = held.Through(fmt.Sprintf("0-%d-%d", t.server, t.seq))
 	}
 	return held
+}
+
+// hasBeyond reports that this server has a transaction that a position does not cover. Two
+// positions alone do not tell: as it applies what it has received, the newer one names
+// servers whose numbers the older one covered for whichever server they were of.
+func (s *server) hasBeyond(position gtid.Set) bool {
+	return slices.ContainsFunc(slices.Concat(s.log, s.replica.relay), func(t txn) bool {
+		one, err := gtid.ParseTransaction(fmt.Sprintf("0-%d-%d", t.server, t.seq))
+		return err != nil || !position.Contains(one)
+	})
 }
 
 // heartbeat connects a receiver that is not, and notices what comes in.

@@ -36,8 +36,12 @@ func (w *world) retimings(seed uint64) {
 		w.after(at, func() {
 			h.timing = &to
 			if h.agent != nil {
+				away := time.Duration(own.Int64N(int64(300 * time.Millisecond)))
+				if away > short.Lease/2 {
+					h.sicken() // its lease may run out meanwhile
+				}
 				h.killAgent()
-				w.after(time.Duration(own.Int64N(int64(300*time.Millisecond))), h.startAgent)
+				w.after(away, h.startAgent)
 			}
 		})
 	}

@@ -96,6 +96,10 @@ func (c *chaos) siteGone() {
 	w := c.w
 	p := w.store.record.value.Primary
 	lost, promised := w.siteOf(p), w.settings.SpansSites() && !w.draw.spare && w.unwell() == "" && w.ableElsewhere()
+	// One that has just come back acknowledges until it has what it lost, and is missing then.
+	for _, h := range lost {
+		promised = promised && (h == w.node(p) || w.now-h.sick > w.recovery())
+	}
 	c.count(SiteCrash)
 	w.trace("***", "%s: that of %s; the others are to take over: %t", SiteCrash, p, promised)
 	for _, h := range lost {

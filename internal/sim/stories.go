@@ -41,6 +41,7 @@ var stories = []staged{
 	{"a switch that is taken back while nobody acknowledges", scenario.Cluster{Servers: 3}, takenBackAlone, false},
 	{"an account that read_only does not bind", scenario.Cluster{Servers: 3}, mayWriteAnywhere, false},
 	{"a store that is away", scenario.Cluster{Servers: 3}, storeAway, false},
+	{"a store that keeps the lease again", scenario.Cluster{Servers: 3}, storeKeepsAgain, false},
 }
 
 // gatesStillShut: after a failover the agents of replicas that lag restart. Their

@@ -216,3 +216,20 @@ func machineStandsStill(t *telling, clockToo bool) {
 	t.never("clients can write there", takes(p))
 	t.point()
 }
+
+// storeKeepsAgain: one node is reached directly no more, so that the store takes the lease
+// up. Clients notice nothing.
+func storeKeepsAgain(t *telling) {
+	kept := func() bool { return len(t.record().Voters) > 0 }
+	t.until(time.Minute, "nodes keep the lease", kept)
+	apart := t.others[0]
+	t.do("an agent's port is shut", func() {
+		apart.shut++
+		t.later(func() { apart.shut-- })
+	})
+	t.until(time.Minute, "the store keeps it", func() bool { return !kept() })
+	epoch := t.record().Epoch
+	t.pass(5 * time.Second)
+	t.never("the primary was replaced", t.record().Epoch != epoch)
+	t.point()
+}

@@ -169,24 +169,30 @@ func readOnly(mountinfo []byte, major, minor uint32) bool {
 
 // WaitingThreads lists the threads of a process that wait uninterruptibly, as
 // for a disk: state D of proc_pid_stat(5).
-func WaitingThreads(pid int) []int {
+func WaitingThreads(pid int) []int { return threads(pid, 'D') }
+
+// WantsProcessor reports that a thread of the process runs, or waits for a processor: state R.
+func WantsProcessor(pid int) bool { return len(threads(pid, 'R')) > 0 }
+
+// threads lists those of a process that are in a state.
+func threads(pid int, state byte) []int {
 	tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/[0-9]*/stat", pid))
 	if err != nil {
 		return nil
 	}
-	var waiting []int
+	var all []int
 	for _, t := range tasks {
 		b, err := os.ReadFile(t)
 		if err != nil {
 			continue // it has ended
 		}
 		// The name in parentheses may hold anything.
-		if end := bytes.LastIndexByte(b, ')'); end < 0 || len(b) < end+3 || b[end+2] != 'D' {
+		if end := bytes.LastIndexByte(b, ')'); end < 0 || len(b) < end+3 || b[end+2] != state {
 			continue
 		}
 		if tid, err := strconv.Atoi(filepath.Base(filepath.Dir(t))); err == nil {
-			waiting = append(waiting, tid)
+			all = append(all, tid)
 		}
 	}
-	return waiting
+	return all
 }

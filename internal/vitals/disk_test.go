@@ -2,6 +2,8 @@ package vitals
 
 import (
 	"errors"
+	"os"
+	"os/exec"
 	"testing"
 	"time"
 )
@@ -44,6 +46,20 @@ func TestAFileSystemIsReadOnlyByItsOwnOptions(t *testing.T) {
 func TestAProcessThatIsGoneWaitsForNothing(t *testing.T) {
 	if w := WaitingThreads(1 << 30); w != nil {
 		t.Errorf("a process that does not exist has waiting threads: %v", w)
+	}
+}
+
+func TestWhoWantsAProcessor(t *testing.T) {
+	if !WantsProcessor(os.Getpid()) {
+		t.Error("this process runs")
+	}
+	sleeps := exec.Command("sleep", "1000")
+	if err := sleeps.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = sleeps.Process.Kill(); _ = sleeps.Wait() }()
+	for WantsProcessor(sleeps.Process.Pid) { // until it has begun to sleep
+		time.Sleep(time.Millisecond)
 	}
 }
 

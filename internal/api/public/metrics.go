@@ -37,6 +37,8 @@ func catalogue() []metric {
 		{"baton_lease_remaining_seconds", gauge, "Remaining time of the lease that this node holds; 0 if it holds none.",
 			nil},
 		{"baton_lease_length_seconds", gauge, "Length of the lease (timing.lease).", nil},
+		{"baton_lease_lowest_seconds", gauge, "The least that was left of the lease when it was renewed, in the last one to two minutes. Missing where none is held.",
+			nil},
 		{"baton_lease_late_renewals_total", counter,
 			"Renewals by this agent that came later than half a lease after the one before.", nil},
 		{"baton_loop_age_seconds", gauge, "Time since this agent last checked its host and the cluster.", nil},
@@ -157,7 +159,12 @@ func bit(is bool) float64 {
 func (c *collector) ofThisNode(say say) {
 	h := handler{source: c.source, now: c.now}
 	say("baton_primary", bit(h.primary().yes))
-	say("baton_lease_remaining_seconds", max(0, c.source.Serving().Until.Sub(c.now()).Seconds()))
+	lease := c.source.Serving()
+	left := lease.Until.Sub(c.now())
+	say("baton_lease_remaining_seconds", max(0, left.Seconds()))
+	if lease.Lowest > 0 && left > 0 {
+		say("baton_lease_lowest_seconds", lease.Lowest.Seconds())
+	}
 	say("baton_lease_late_renewals_total", float64(c.source.LateRenewals()))
 	look := c.source.Look()
 	if look == nil {

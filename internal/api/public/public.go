@@ -37,6 +37,8 @@ type Serving struct {
 	Epoch cluster.Epoch
 	Until cluster.Instant // the lease's end; 0: none is held
 	Open  bool            // the gate is open for as long as it lasts
+	// Lowest is the least that was left of it at a renewal lately; 0: not known.
+	Lowest time.Duration
 }
 
 // Observation is what the agent's loop made of its newest look at this host.

@@ -65,6 +65,7 @@ const (
 	AwaitingDrain     Reason = "awaiting-drain"     // transactions are open on the primary
 	AwaitingMarker    Reason = "awaiting-marker"    // nobody has acknowledged the new term yet
 	AwaitingEndpoints Reason = "awaiting-endpoints" // clients are not led there yet
+	AwaitingDetach    Reason = "awaiting-detach"    // the new primary has not forgotten its source yet
 	AwaitingNodes     Reason = "awaiting-nodes"     // bootstrap: not all nodes have reported
 	ConfigDiffers     Reason = "config-differs"     // nodes run with different settings
 	SettingsBehind    Reason = "settings-behind"    // this node does not run with the cluster's newest ones

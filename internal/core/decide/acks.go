@@ -88,7 +88,11 @@ func removeAck(w World, q cluster.AckQuorum) Outcome {
 	next.Quorums = slices.Clone(w.Record.Quorums)
 	q.Members = rest
 	next.Quorums[len(next.Quorums)-1] = q
-	detail := fmt.Sprintf("%s fell silent; %s acknowledge from now on", list(cut), list(rest))
+	acknowledge := "acknowledge"
+	if len(rest) < 2 {
+		acknowledge += "s"
+	}
+	detail := fmt.Sprintf("%s fell silent; %s %s from now on", list(cut), list(rest), acknowledge)
 	near := func(m cluster.NodeName) bool { return w.Settings.Near(w.Self, m) }
 	if !slices.ContainsFunc(cut, func(m cluster.NodeName) bool { return !near(m) }) && !slices.ContainsFunc(rest, near) {
 		detail = fmt.Sprintf("%s, next to %s, no longer acknowledge; %s do, which are elsewhere",
@@ -231,7 +235,7 @@ func TrackAcks(before map[cluster.NodeName]cluster.Instant, w World,
 	}
 	for _, m := range watched {
 		if !(m == w.Record.Joining && w.heldUp()) && w.follows(m, now) && w.fact(m).Server.Replica.SemiSync &&
-			w.fresh(m, now, w.Settings.Beat+w.Settings.AckLeave/2) {
+			w.fresh(m, now, w.Settings.Beat+w.Settings.AckLeave/2) && !w.hearsNothing(m) {
 			continue
 		}
 		silent[m] = now
@@ -259,6 +263,12 @@ func TrackAcks(before map[cluster.NodeName]cluster.Instant, w World,
 		}
 	}
 	return silent
+}
+
+// hearsNothing reports that commits wait although m is connected: nothing comes in there, not
+// even a heartbeat. The primary answers, and does not send.
+func (w World) hearsNothing(m cluster.NodeName) bool {
+	return w.fact(w.Self).Server.SemiSrc.Stuck && !w.fact(m).Server.Replica.Receiving
 }
 
 // AckSilent returns the members that have not acknowledged for longer than the

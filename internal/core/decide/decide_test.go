@@ -259,8 +259,11 @@ func TestNext(t *testing.T) {
 		"the candidate serves but nobody has acknowledged its term": {
 			newWorld(promotingDb2, serves("db2", 6), fact("db2", func(f *cluster.Fact) { f.Marked = 0 })),
 			want{why: cluster.AwaitingMarker}},
+		"the candidate serves and is still set up as a replica": {
+			newWorld(promotingDb2, serves("db2", 6)), want{why: cluster.AwaitingDetach}},
 		"the candidate serves and everything is verified": {
-			newWorld(promotingDb2, serves("db2", 6)), want{cluster.PhaseSteady, 6, "db2", cluster.TermBegan}},
+			newWorld(promotingDb2, serves("db2", 6), fact("db2", func(f *cluster.Fact) { f.Server.Replica = cluster.ReplicaFact{} })),
+			want{cluster.PhaseSteady, 6, "db2", cluster.TermBegan}},
 		"an endpoint that does not come does not hold the term up": {
 			newWorld(promotingDb2, serves("db2", 6), fact("db2", func(f *cluster.Fact) { f.Endpoints = 0 }),
 				phase(cluster.PhasePromoting, 6*time.Second)), want{cluster.PhaseSteady, 6, "db2", cluster.TermBegan}},

@@ -278,7 +278,7 @@ func unreachable(v cluster.NodeView) bool {
 // What n sees of p proves nothing then.
 func (w World) blocked(n, p cluster.NodeName) bool {
 	f := w.fact(n)
-	return slices.Contains(w.fact(p).AckCut, n) ||
+	return w.fact(p).Cuts(n) ||
 		f.Promise != nil && f.Promise.Epoch == w.Record.Epoch && f.Server.Replica.Source != p
 }
 

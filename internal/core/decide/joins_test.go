@@ -94,3 +94,16 @@ func TestJoiningHasAShorterLimitThanMembersHave(t *testing.T) {
 		t.Errorf("after %s %v are let go, want db2", joinPatience, got)
 	}
 }
+
+// TestWhoIsConnectedAndHearsNothingIsSilent: the primary takes commits in, which wait, and
+// sends nothing to a replica that is connected.
+func TestWhoIsConnectedAndHearsNothingIsSilent(t *testing.T) {
+	stuck := fact("db1", func(f *cluster.Fact) { f.Server.SemiSrc.Stuck = true })
+	deaf := fact("db2", func(f *cluster.Fact) { f.Server.Replica.Receiving = false })
+	if silent := TrackAcks(nil, newWorld(from("db1"), stuck, deaf), noon); silent["db2"] == 0 || silent["db3"] != 0 {
+		t.Errorf("silent are %v, want db2", silent)
+	}
+	if silent := TrackAcks(nil, newWorld(from("db1"), deaf), noon); len(silent) != 0 {
+		t.Errorf("nobody waits, and silent are %v", silent)
+	}
+}

@@ -212,10 +212,16 @@ func TestTheHoldersOwnLeaseCounts(t *testing.T) {
 // TestTheWordOfThoseWhomThePrimaryCutsOffDoesNotCount: the gate resets their
 // probes too. Both replicas are broken and were cut; the primary is well.
 func TestTheWordOfThoseWhomThePrimaryCutsOffDoesNotCount(t *testing.T) {
-	cut := fact("db1", func(f *cluster.Fact) { f.AckCut = []cluster.NodeName{"db2", "db3"} })
-	w := newWorld(sees("db2", cluster.Down, "db1"), sees("db3", cluster.Down, "db1"), receivesNothing("db2", "db3"), cut)
-	if out := Next(w, noon); out.Next != nil {
-		t.Fatalf("a healthy primary is replaced: %s", out.Detail)
+	both := []cluster.NodeName{"db2", "db3"}
+	for name, cut := range map[string]change{
+		"they are cut off":               fact("db1", func(f *cluster.Fact) { f.AckCut = both }),
+		"they are just being cut off":    fact("db1", func(f *cluster.Fact) { f.Cutting = both }),
+		"one is, and the other is to be": fact("db1", func(f *cluster.Fact) { f.AckCut, f.Cutting = both[:1], both[1:] }),
+	} {
+		w := newWorld(sees("db2", cluster.Down, "db1"), sees("db3", cluster.Down, "db1"), receivesNothing("db2", "db3"), cut)
+		if out := Next(w, noon); out.Next != nil {
+			t.Errorf("%s: a healthy primary is replaced: %s", name, out.Detail)
+		}
 	}
 }
 

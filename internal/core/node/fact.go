@@ -20,7 +20,7 @@ func (n *Node) Own() cluster.Fact {
 		Epoch: n.Board.Record.Epoch, RecordRev: n.Acted, Seen: n.Board.Newest, Server: n.Server,
 		Promise: n.Promise, Fenced: n.Fenced, ClientsReset: n.ClientsReset, Drained: n.Drained, Muted: n.Muted,
 		Marked: n.Marked, Endpoints: n.Endpoints,
-		Gate: n.gateShown(), AckCut: n.CutFor, CutAt: n.CutAt, Addresses: n.Addresses, Readers: n.Readers,
+		Gate: n.gateShown(), AckCut: n.CutFor, CutAt: n.CutAt, Cutting: n.Plan.Cutting, Addresses: n.Addresses, Readers: n.Readers,
 		MACs: n.MACs, Realtime: n.Realtime,
 		Strains: n.Strains, Leads: n.Leads, Would: n.Would, Lacks: n.Lacks, Errant: n.Divergence.Errant,
 		Held: n.whyHeld(), Lost: n.lost(),
@@ -80,7 +80,15 @@ func (n *Node) publish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
 		// With each of these news a replica repeats an acknowledgement that got lost.
 		beat = n.Settings.Tick()
 	}
-	if now.Sub(n.publishedAt) < beat && reflect.DeepEqual(essence(n.published, calm), essence(f, calm)) {
+	// A new primary has been chosen by what all had: nobody waits for positions then.
+	positions := !calm && n.Board.Record.Phase != cluster.PhasePromoting
+	was, is := essence(n.published, positions), essence(f, positions)
+	if now.Sub(n.publishedAt) < n.Settings.Tick() {
+		// Nobody waits for it, and it goes out with the next news: in a switch every write
+		// costs all hosts time that clients wait for.
+		was.RecordRev = is.RecordRev
+	}
+	if now.Sub(n.publishedAt) < beat && reflect.DeepEqual(was, is) {
 		return nil
 	}
 	f.Seq = n.published.Seq + 1
@@ -96,10 +104,10 @@ func (n *Node) often() time.Duration {
 	return n.Settings.Beat
 }
 
-// essence is a fact without what changes all the time.
-func essence(f cluster.Fact, calm bool) cluster.Fact {
+// essence is a fact without what changes all the time. With every commit that is so of positions.
+func essence(f cluster.Fact, positions bool) cluster.Fact {
 	f.Seq, f.Wall, f.Server.Reading = 0, 0, 0
-	if calm {
+	if !positions {
 		f.Server.Executed, f.Server.Replica.Received, f.Progress = gtid.Set{}, gtid.Set{}, ""
 		f.Server.SemiSrc.Waiting = 0
 	}

@@ -56,3 +56,11 @@ func (h *Hearing) Last() cluster.Instant { return h.last }
 
 // Quiet reports for how long the store has not been heard.
 func (h *Hearing) Quiet(now cluster.Instant) time.Duration { return now.Sub(h.last) }
+
+// Overdue reports for how long the store has owed an answer; below 0, until when it may be quiet.
+func (h *Hearing) Overdue(now cluster.Instant) time.Duration {
+	if h.failed {
+		return h.Quiet(now)
+	}
+	return h.Quiet(now) - 3*h.Every/2 // which is looked at twice in that time
+}

@@ -31,6 +31,8 @@ type Keeper struct {
 	wrote  cluster.Instant // when the newest write was sent that the store accepted
 	stored cluster.Instant // until when the store has granted the lease of this epoch
 	last   cluster.Instant // when the lease was prolonged last
+	lasts  time.Duration   // how long it usually lasts, as it was then
+	low    low
 
 	voters  []cluster.NodeName // who keep the lease; none: the store does
 	votes   votes
@@ -162,9 +164,13 @@ type Kept struct {
 	// Late is how long after the one before it the lease was prolonged, if that was
 	// too long; 0 if it was not.
 	Late time.Duration
+	Of   time.Duration // how long the lease lasts
 	// Changed says that the lease was taken, or that the answer changed nothing:
 	// the node should look.
 	Changed bool
+	// Renew says that the next renewal is to be sent now, whenever it was due: the store
+	// keeps the lease from now on, which had seldom heard of it before.
+	Renew bool
 }
 
 // Renewed takes in that the store accepted, at rev, a write for epoch that was
@@ -195,12 +201,51 @@ func (k *Keeper) prolong(now cluster.Instant) Kept {
 		return Kept{Changed: k.Held.Latched != before.Latched || len(k.voters) == 0}
 	}
 	kept := Kept{Extend: k.Open, Changed: before.Epoch != k.epoch || !before.Valid(k.epoch, now)}
-	if k.last != 0 && before.Epoch == k.epoch && now.Sub(k.last) > k.usual(k.voters)/2 {
-		k.Late++
-		kept.Late = now.Sub(k.last)
+	if before.Epoch == k.epoch {
+		k.low = k.low.saw(before.Until.Sub(now), now)
+		if late := now.Sub(k.last); k.last != 0 && late > k.lasts/2 {
+			k.Late++
+			kept.Late, kept.Of = late, k.lasts
+		}
 	}
-	k.last = now
+	k.last, k.lasts = now, k.usual(k.voters)
 	return kept
+}
+
+// Lowest is the least that was left of the lease when it was prolonged, in the last minute or
+// two; 0 if it was not.
+func (k *Keeper) Lowest(now cluster.Instant) time.Duration {
+	if now.Sub(k.low.begun) > 2*lowFor {
+		return 0
+	}
+	return k.low.least()
+}
+
+// low is what was left of the lease when least was, in this minute and in the one before.
+type low struct {
+	begun   cluster.Instant
+	now     time.Duration
+	earlier time.Duration // 0: nothing is known
+}
+
+const lowFor = time.Minute
+
+func (l low) saw(left time.Duration, now cluster.Instant) low {
+	switch since := now.Sub(l.begun); {
+	case l.begun == 0 || since > 2*lowFor:
+		return low{begun: now, now: left}
+	case since > lowFor:
+		return low{begun: now, now: left, earlier: l.now}
+	}
+	l.now = min(l.now, left)
+	return l
+}
+
+func (l low) least() time.Duration {
+	if l.earlier == 0 {
+		return l.now
+	}
+	return min(l.now, l.earlier)
 }
 
 // grantedBy is until when the lease is granted by those who would keep it.

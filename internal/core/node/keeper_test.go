@@ -75,3 +75,19 @@ func TestALeaseIsProlongedOnlyForWhatTheOthersWaitFor(t *testing.T) {
 		t.Error("it was prolonged after its end")
 	}
 }
+
+func TestTheLeastThatWasLeftOfTheLease(t *testing.T) {
+	k := Keeper{Settings: cluster.Settings{Lease: time.Second}, Self: "db1"}
+	start := cluster.Instant(time.Hour)
+	k.Want(1, 7, nil)
+	for i, at := range []time.Duration{0, 200 * time.Millisecond, 900 * time.Millisecond, 1100 * time.Millisecond} {
+		k.Renewed(1, start.Add(at), start.Add(at), cluster.Revision(8+i))
+	}
+	for after, want := range map[time.Duration]time.Duration{
+		time.Second: 300 * time.Millisecond, time.Minute: 300 * time.Millisecond, 3 * time.Minute: 0,
+	} {
+		if got := k.Lowest(start.Add(after)); got != want {
+			t.Errorf("after %s: %s, want %s", after, got, want)
+		}
+	}
+}

@@ -42,6 +42,7 @@ type Node struct {
 
 	// What this host looks like, as observed.
 	Server    cluster.ServerFact
+	effects   []effect // of steps on the server, which a reading under way may not show
 	Host      reconcile.Host
 	Addresses []string
 	MACs      []string
@@ -103,6 +104,7 @@ type Node struct {
 	Heard cluster.Instant // when the store said something last that can be believed
 
 	handing handing
+	stuck   cluster.Instant // since when the primary says that commits are; 0: it does not
 
 	Hooks   decide.Hooks
 	Outcome decide.Outcome
@@ -112,6 +114,7 @@ type Node struct {
 	publishedAt cluster.Instant
 	viewSeq     uint64
 	viewAt      cluster.Instant
+	viewed      map[cluster.NodeName]cluster.NodeView // what was said last
 }
 
 // Senses are what a look rests on besides what the node has seen.
@@ -220,11 +223,16 @@ func (n *Node) Input(s Senses) reconcile.Input {
 	host.Done = maps.Clone(n.Host.Done)
 	host.Unextended = host.Gate == reconcile.GateOpenLeased && !s.Extends
 	n.handing = n.handing.look(n)
+	if !n.Board.Facts[n.Board.Record.Primary].Value.Server.SemiSrc.Stuck {
+		n.stuck = 0
+	} else if n.stuck == 0 {
+		n.stuck = s.Now
+	}
 	return reconcile.Input{
 		Begun: n.handing.has, Unread: n.handing.epoch != 0 && !n.handing.read,
 		Self: n.Self, Settings: n.Settings, Record: n.Board.Record, Rev: n.Board.RecordRev, PhaseAt: n.Board.PhaseAt,
 		Own: n.Own(), Host: host, Lease: s.Lease, Bound: n.bound(s), Peers: n.Board.Peers(),
-		Running: s.Running, Leaving: n.Leaving,
+		Running: s.Running, StuckSince: n.stuck, Leaving: n.Leaving, Warned: n.Board.Facts[n.Self].Value.Cutting,
 		StoreSilent: s.StoreSilent, Now: s.Now,
 	}
 }
@@ -301,8 +309,9 @@ func (n *Node) SawRecord(r cluster.Record, rev cluster.Revision, now cluster.Ins
 	return Newer
 }
 
-// Observed takes in what the server looks like now.
-func (n *Node) Observed(s cluster.ServerFact) {
+// Observed takes in what the server looks like, by a reading that began then.
+func (n *Node) Observed(s cluster.ServerFact, began cluster.Instant) {
+	n.later(&s, began)
 	if n.Promise != nil && n.Promise.Start != s.Start && s.State == cluster.ServerUp {
 		n.Promise = nil // received but unapplied transactions may be gone: promise anew
 	}
@@ -315,6 +324,7 @@ func (n *Node) ServerGone(state cluster.ServerState, shutDown bool) {
 	n.Server.State = state
 	n.Server.ShutDown = n.Server.ShutDown || shutDown
 	n.CannotWrite, n.CannotWriteWhy = "", cluster.Nothing
+	n.effects = nil
 }
 
 // SawGate takes in the gate as it was read from the kernel.

@@ -17,6 +17,9 @@ type Result struct {
 	// CutAt is the position that was read after the nodes in Gate.Cut had been cut off.
 	CutAt *gtid.Set
 
+	// Changed is when the server had done as it was told, if it was not read since.
+	Changed cluster.Instant
+
 	// Done says that a one-time step has succeeded for its epoch.
 	Done         bool
 	Fenced       cluster.Epoch
@@ -77,6 +80,9 @@ func (n *Node) Take(s reconcile.Step, r Result) {
 		}
 	}
 
+	if r.Changed != 0 {
+		n.changed(effect{r.Changed, s})
+	}
 	if r.Done {
 		n.HasDone(s.Kind, s.Epoch)
 	}

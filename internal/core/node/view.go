@@ -1,6 +1,7 @@
 package node
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -23,7 +24,7 @@ func (n *Node) SawLayer(of cluster.NodeName, change func(*cluster.NodeView)) {
 // watcher takes to look twice, it may still be what was seen before.
 func (n *Node) veil(now cluster.Instant) {
 	for of := range n.View {
-		if slices.Contains(n.Host.Blocked, of) || slices.Contains(n.Board.Facts[of].Value.AckCut, n.Self) {
+		if slices.Contains(n.Host.Blocked, of) || n.Board.Facts[of].Value.Cuts(n.Self) {
 			if n.veiled == nil {
 				n.veiled = map[cluster.NodeName]cluster.Instant{}
 			}
@@ -45,13 +46,12 @@ func (n *Node) veil(now cluster.Instant) {
 // publishView returns this node's view to be written if it has changed, or at
 // the beat.
 func (n *Node) publishView(now cluster.Instant) *cluster.View {
-	if !n.ViewNews && now.Sub(n.viewAt) < n.often() {
+	due := now.Sub(n.viewAt) >= n.often()
+	if !n.ViewNews && !due {
 		return nil
 	}
 	n.ViewNews = false
-	n.viewSeq++
-	n.viewAt = now
-	v := cluster.View{Schema: cluster.Schema, Observer: n.Self, Agent: n.Agent, Seq: n.viewSeq,
+	v := cluster.View{Schema: cluster.Schema, Observer: n.Self, Agent: n.Agent, Seq: n.viewSeq + 1,
 		Of: map[cluster.NodeName]cluster.NodeView{}}
 	for of, seen := range n.View {
 		if _, veiled := n.veiled[of]; veiled {
@@ -59,5 +59,9 @@ func (n *Node) publishView(now cluster.Instant) *cluster.View {
 		}
 		v.Of[of] = seen
 	}
+	if !due && maps.Equal(v.Of, n.viewed) {
+		return nil // the news is of a node of which nothing is said now
+	}
+	n.viewSeq, n.viewAt, n.viewed = v.Seq, now, v.Of
 	return &v
 }

@@ -41,6 +41,10 @@ func TestAGateIsNoEvidence(t *testing.T) {
 			f := cluster.Fact{Node: "db1", AckCut: map[bool][]cluster.NodeName{true: {"db2"}}[shut]}
 			n.Board.Facts["db1"] = decide.Seen[cluster.Fact]{Value: f}
 		},
+		"it is about to be": func(n *Node, shut bool) {
+			f := cluster.Fact{Node: "db1", Cutting: map[bool][]cluster.NodeName{true: {"db2"}}[shut]}
+			n.Board.Facts["db1"] = decide.Seen[cluster.Fact]{Value: f}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := fresh()

@@ -110,7 +110,9 @@ func (k *Keeper) Changed(rev cluster.Revision, sent, now cluster.Instant) Kept {
 	k.voters, k.change = k.change.to, nil
 	k.record, k.key, k.token, k.wrote = rev, rev, rev, max(k.wrote, sent)
 	k.stored = max(k.stored, sent.Add(k.usual(nil)))
-	return k.prolong(now)
+	kept := k.prolong(now)
+	kept.Renew = !k.ByVotes()
+	return kept
 }
 
 // Unchanged takes in that the store has surely not carried it out.

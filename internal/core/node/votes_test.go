@@ -127,8 +127,8 @@ func TestBackToTheStore(t *testing.T) {
 	if k.Held.Until != 2010*ms {
 		t.Errorf("others may go by the store's word already, and it lasts until %d", k.Held.Until)
 	}
-	if kept := k.Changed(80, 1600*ms, 1700*ms); !kept.Extend || k.Held.Until != 2600*ms {
-		t.Errorf("it lasts until %d", k.Held.Until)
+	if kept := k.Changed(80, 1600*ms, 1700*ms); !kept.Extend || !kept.Renew || k.Held.Until != 2600*ms {
+		t.Errorf("it lasts until %d, and is renewed at once: %t", k.Held.Until, kept.Renew)
 	}
 	k.Want(7, 70, voters) // the loop has not heard of it yet
 	if r := k.Next(1750 * ms); r.Epoch != 7 || r.Record != 80 || r.Key != nil {

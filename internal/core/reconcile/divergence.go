@@ -7,24 +7,26 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// readings is how many readings later the primary's position must have been
-// taken than the last one known at the time of the own snapshot.
+// readings is how many readings later than the first news of the primary after the own
+// snapshot its position must have been taken.
 const readings = 8
 
 // Divergence finds what this server has and the primary does not.
 //
-// The two positions are never read at the same moment: a replica that keeps up
-// is usually ahead of what the primary last published. So a snapshot of the own
-// position is held against a reading that the primary surely made later: one
-// that is readings ahead of the last one known when the snapshot was taken.
-// Readings are a quarter of a lease apart, so it could be older only if the
-// news of it had been under way for two leases.
+// The two positions are never read at the same moment: a replica that keeps up is usually
+// ahead of what the primary last published. So a snapshot of the own position is held
+// against a reading that the primary surely made later. What is known of the primary at the
+// moment of the snapshot says nothing of that: an agent that has just started has it from
+// the store, where it may be many seconds old. The next news was under way for two leases at
+// most; readings are a quarter of a lease apart, so that one that came readings later is later
+// than the snapshot, too.
 type Divergence struct {
 	snapshot gtid.Set
 	epoch    cluster.Epoch
 	agent    string // the primary's agent when the snapshot was taken
-	reading  uint64 // of the primary's fact when the snapshot was taken
+	reading  uint64 // of the primary's: known when the snapshot was taken, or in the first news after that
 	taken    bool
+	dated    bool   // there has been news since
 	start    string // of the own server: another one may have other data
 
 	// Errant is what was found; it stays until a later look finds otherwise, over restarts
@@ -46,16 +48,26 @@ func (d Divergence) Look(in Input) Divergence {
 	if r.Primary == "" || p.Serving != r.Epoch || srv.State != cluster.ServerUp {
 		return Divergence{start: d.start, Errant: d.Errant} // nothing to compare with: what was known stays
 	}
-	if !d.taken || d.epoch != r.Epoch || d.agent != p.Agent {
-		return Divergence{start: d.start, snapshot: srv.Held(), epoch: r.Epoch, agent: p.Agent, reading: p.Server.Reading,
-			taken: true, Errant: d.Errant}
-	}
-	if p.Server.Reading < d.reading+readings {
+
+	switch {
+	case !d.taken || d.epoch != r.Epoch || d.agent != p.Agent:
+		return d.snap(in)
+	case !d.dated:
+		d.dated = p.Server.Reading != d.reading
+		d.reading = p.Server.Reading
+		return d
+	case p.Server.Reading < d.reading+readings:
 		return d
 	}
-	errant := d.snapshot.Subtract(p.Server.Executed)
-	return Divergence{start: d.start, snapshot: srv.Held(), epoch: r.Epoch, agent: p.Agent,
-		reading: p.Server.Reading, taken: true, Errant: errant}
+	d.Errant = d.snapshot.Subtract(p.Server.Executed)
+	return d.snap(in)
+}
+
+// snap takes the next snapshot.
+func (d Divergence) snap(in Input) Divergence {
+	p := in.Peers[in.Record.Primary]
+	return Divergence{start: d.start, snapshot: in.Own.Server.Held(), epoch: in.Record.Epoch, agent: p.Agent,
+		reading: p.Server.Reading, taken: true, Errant: d.Errant}
 }
 
 // Undone is what is known once everything that only this server had was taken back.

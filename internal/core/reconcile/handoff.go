@@ -120,8 +120,7 @@ func acknowledgesNext(in Input) bool {
 }
 
 // handoffSecondary is the part of the other nodes. The candidate applies P's
-// final position and stops receiving, so that it has nothing left to stop once
-// the role is its own; the others move to it.
+// final position; the others move to it.
 func handoffSecondary(in Input, plan *Plan) {
 	r := in.Record
 	if in.Self != r.Candidate {
@@ -129,6 +128,9 @@ func handoffSecondary(in Input, plan *Plan) {
 		return
 	}
 	probeEarly(in, plan)
+	if in.Host.Done[BeginLog] != r.Epoch {
+		plan.add(LaneServer, Step{Kind: BeginLog, Epoch: r.Epoch})
+	}
 	p, srv := in.Peers[r.Primary], in.Own.Server
 	if p.Drained == nil || p.Drained.Epoch != r.Epoch {
 		ackAgain(in, plan) // commits that wait keep the old primary from turning read-only
@@ -137,9 +139,6 @@ func handoffSecondary(in Input, plan *Plan) {
 	if !srv.Executed.Contains(p.Drained.At) {
 		plan.add(LaneServer, Step{Kind: Apply, Epoch: r.Epoch, Position: p.Drained.At})
 		return
-	}
-	if srv.Replica.Started {
-		plan.add(LaneServer, Step{Kind: StopReplication, Node: r.Primary})
 	}
 }
 

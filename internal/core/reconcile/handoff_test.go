@@ -15,7 +15,7 @@ import (
 func handingOver(in Input, changes ...change) Input {
 	phase(cluster.PhaseHandoff, 6, "db1", "")(&in)
 	in.Settings.Handoff = 10 * time.Second
-	in.Record.Candidate = "db2"
+	in.Record.Candidate, in.Host.Done[BeginLog] = "db2", 6
 	in.Record.Quorums = []cluster.AckQuorum{{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}
 	in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 6, Serving: 6,
 		Server: cluster.ServerFact{State: cluster.ServerUp, Executed: position("0-1-100")}}
@@ -163,6 +163,8 @@ func TestHandoff(t *testing.T) {
 			third(sites("a", "b", "b"), acks("db2", "db3"), stopped), "follow db2", ""},
 
 		// The candidate.
+		"the candidate begins a new log while there is time": {
+			handingOver(replicaOf(), host(func(h *Host) { h.Done[BeginLog] = 5 })), "probe-addresses begin-log", ""},
 		"the candidate follows on until the position is final": {handingOver(replicaOf()), "probe-addresses", ""},
 		"commits wait on the old primary for an acknowledgement that got lost: it is repeated": {
 			handingOver(replicaOf(), peer("db1", func(f *cluster.Fact) {
@@ -170,11 +172,8 @@ func TestHandoff(t *testing.T) {
 			})), "probe-addresses ack-again", ""},
 		"the candidate applies the final position": {handingOver(replicaOf(), drained),
 			"probe-addresses apply 0-1-110", ""},
-		"it has the final position: it stops receiving": {
+		"it has the final position": {
 			handingOver(replicaOf(), drained, server(func(s *cluster.ServerFact) { s.Executed = position("0-1-110") })),
-			"probe-addresses stop-replication db1", ""},
-		"it has the final position, and has nothing left to stop": {
-			handingOver(replicaOf(), drained, stopped, server(func(s *cluster.ServerFact) { s.Executed = position("0-1-110") })),
 			"probe-addresses", ""},
 		"a final position of another handoff is not taken for one": {
 			handingOver(replicaOf(), peer("db1", func(f *cluster.Fact) {
@@ -229,8 +228,25 @@ func TestPlannedPromotionTakesTheLeaseEarly(t *testing.T) {
 	if plan := Next(promoting(false)); plan.Lease != 0 {
 		t.Errorf("failover: lease of epoch %d wanted while it prepares, want none", plan.Lease)
 	}
-	still := Next(promoting(true, server(func(s *cluster.ServerFact) { s.Replica.Started = true })))
-	if !slices.ContainsFunc(still.Steps, func(s Step) bool { return s.Kind == StopReplication && s.Node == "db1" }) {
-		t.Errorf("a stop-replication of the handoff that is under way is not wanted any more: %v", still.Steps)
+}
+
+// TestAPromotionGoesOnOnceItHasCutTheSourceOff: clients wait for it.
+func TestAPromotionGoesOnOnceItHasCutTheSourceOff(t *testing.T) {
+	promoting := func(changes ...change) Step {
+		plan := Next(replicaOf(append([]change{phase(cluster.PhasePromoting, 7, "db2", "db1"), func(in *Input) {
+			in.Record.Required = position("0-1-100")
+			in.Host.Done[ProbeAddresses] = 7
+		}}, changes...)...))
+		i := slices.IndexFunc(plan.Steps, func(s Step) bool { return s.Kind == Promote })
+		if i < 0 {
+			t.Fatalf("it is not promoted: %v, %s", plan.Steps, plan.Waits)
+		}
+		return plan.Steps[i]
+	}
+
+	before := promoting()
+	after := promoting(func(in *Input) { in.Host.Blocked = []cluster.NodeName{"db1"} })
+	if before.Node != "db1" || after.Node != "" || before.Key() != after.Key() {
+		t.Errorf("%s becomes %s", before.Key(), after.Key())
 	}
 }

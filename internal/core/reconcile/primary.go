@@ -9,7 +9,7 @@ import (
 )
 
 // primary: the record names this host. It gets there in the order: hold what
-// the election was decided on, be nobody's replica, hold the lease, open the
+// the election was decided on, receive nothing more, hold the lease, open the
 // gate for as long as the lease lasts, take writes, lead the clients here.
 func primary(in Input, plan *Plan) {
 	r, srv := in.Record, in.Own.Server
@@ -40,6 +40,7 @@ func primary(in Input, plan *Plan) {
 
 	// At once, beside everything else: they must be cut before commits wait.
 	if cut := strangers(in); len(cut) > 0 && r.Phase != cluster.PhaseHandoff {
+		plan.Cutting = cut
 		plan.add(LaneGate, Step{Kind: Cut, Nodes: cut})
 	}
 	if r.Planned {
@@ -73,7 +74,7 @@ func otherLife(in Input) bool {
 }
 
 // prepared brings a candidate's data up to what its election was decided on and
-// makes it nobody's replica. It reports whether that is done.
+// cuts it off from its source. It reports whether that is done.
 func prepared(in Input, plan *Plan) bool {
 	r, srv := in.Record, in.Own.Server
 	if r.Phase != cluster.PhasePromoting {
@@ -120,16 +121,19 @@ func prepared(in Input, plan *Plan) bool {
 		plan.Waits = fmt.Sprintf("it fetches what the binary log of %s holds", r.Before())
 		backFill(in, plan)
 		return false
-	case follows(srv), srv.SemiSrc.Enabled != wait && (wait || srv.ReadOnly):
+	case fed(in) && (in.Host.NoCut || srv.Replica.Foreign != ""):
+		plan.add(LaneServer, Step{Kind: Detach, Epoch: r.Epoch}) // there is no other way
+		return false
+	case fed(in), follows(srv) && srv.ReadOnly && in.Host.Done[Promote] != r.Epoch,
+		srv.SemiSrc.Enabled != wait && (wait || srv.ReadOnly):
 		// One step over one connection: a server that restarts in between
 		// comes back as it was configured, and the step begins again. A part of it hangs
 		// behind commits that wait, so one that takes writes is told by serve.
-		plan.add(LaneServer, Step{Kind: Promote, Epoch: r.Epoch, On: wait})
-		if r.Planned && srv.Replica.Started {
-			// One that is under way since the handoff goes on: cancelled, it would
-			// take the session with it.
-			plan.add(LaneServer, Step{Kind: StopReplication, Node: r.Previous})
+		s := Step{Kind: Promote, Epoch: r.Epoch, On: wait}
+		if fed(in) {
+			s.Node = srv.Replica.Source
 		}
+		plan.add(LaneServer, s)
 		return false
 	}
 
@@ -146,7 +150,9 @@ func probed(in Input) bool {
 // serve opens the prepared primary to clients and leads them to it.
 func serve(in Input, plan *Plan) {
 	r, srv := in.Record, in.Own.Server
-	if follows(srv) {
+	// What a promotion has left, unlike what somebody has set up by hand since.
+	forgets := follows(srv) && !fed(in) && (r.Phase == cluster.PhasePromoting || in.Host.Done[Promote] == r.Epoch)
+	if follows(srv) && !forgets {
 		plan.Waits = "the server was made a replica by hand: it must be detached by hand (RESET REPLICA ALL)"
 	}
 	want, strange := CommitsWait(r, in.Settings) && !awaited(in), len(strangers(in)) > 0
@@ -184,7 +190,15 @@ func serve(in Input, plan *Plan) {
 		plan.add(LaneVerify, Step{Kind: VerifyPaths, Epoch: r.Epoch})
 	}
 
-	if len(in.Host.Blocked) > 0 {
+	switch late := in.PhaseAt.Add(in.Settings.Patience()); {
+	case forgets:
+		// Once the first replica follows: clients wait for that, and both cost the disks.
+		if in.Own.Marked == r.Epoch || in.Now >= late {
+			plan.add(LaneServer, Step{Kind: Detach, Epoch: r.Epoch})
+		} else {
+			plan.wake(late)
+		}
+	case len(in.Host.Blocked) > 0 && !follows(srv):
 		plan.add(LaneGate, Step{Kind: ReleaseBlocked})
 	}
 	if in.Own.Marked != r.Epoch {
@@ -281,6 +295,12 @@ func keepAckSet(in Input, plan *Plan) {
 		cut = slices.DeleteFunc(cut, func(n cluster.NodeName) bool { return slices.Contains(members, n) })
 	}
 	if len(cut) > 0 {
+		// They would take the gate for a server that is gone, and end a term that is well.
+		plan.Cutting = append(slices.Clone(plan.Cutting), cut...)
+		if slices.ContainsFunc(cut, func(n cluster.NodeName) bool { return !slices.Contains(in.Warned, n) }) {
+			plan.wake(in.Now)
+			return
+		}
 		plan.add(LaneGate, Step{Kind: Cut, Nodes: cut})
 		return
 	}

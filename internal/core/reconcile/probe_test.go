@@ -26,6 +26,12 @@ func TestTheQuestionForAnOwnerIsAskedOnce(t *testing.T) {
 	}
 
 	planned := func(in *Input) { in.Record.Planned = true }
+	// The lease that this replica has granted to the primary lasts for that much longer.
+	granted := func(left time.Duration, asked cluster.Epoch) Input {
+		return replicaOf(func(in *Input) { in.Bound = noon.Add(left) }, host(func(h *Host) {
+			h.Bound, h.Done = 0, map[Kind]cluster.Epoch{ProbeAddresses: asked}
+		}))
+	}
 	for name, tt := range map[string]struct {
 		in    Input
 		steps string
@@ -37,6 +43,10 @@ func TestTheQuestionForAnOwnerIsAskedOnce(t *testing.T) {
 		"a planned switch has not asked yet":             {serving(4, planned), "probe-addresses"},
 		"while it makes the server writable, it goes on, too": {
 			serving(0, server(func(s *cluster.ServerFact) { s.ReadOnly = true })), "probe-addresses writable"},
+		"the primary was heard a moment ago":                              {granted(900*time.Millisecond, 0), ""},
+		"it has been silent for half of its lease: there will be need":    {granted(400*time.Millisecond, 0), "probe-addresses"},
+		"and for all of it: the question goes on until there is a record": {granted(-time.Millisecond, 0), "probe-addresses"},
+		"that was asked before":                                           {granted(400*time.Millisecond, 6), ""},
 		"it has them already": {
 			serving(0, host(func(h *Host) { h.Bound = h.Addresses })), "verify"},
 		"taken by hand in the term: it binds at once": {

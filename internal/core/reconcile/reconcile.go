@@ -69,7 +69,7 @@ func Serving(in Input) cluster.Epoch {
 	if r.Primary != in.Self || !in.Lease.Valid(r.Epoch, in.Now) || in.Host.Gate != GateOpenLeased {
 		return 0
 	}
-	if srv.State != cluster.ServerUp || srv.ReadOnly || follows(srv) {
+	if srv.State != cluster.ServerUp || srv.ReadOnly || fed(in) {
 		return 0
 	}
 	return r.Epoch
@@ -77,6 +77,13 @@ func Serving(in Input) cluster.Epoch {
 
 // follows reports that a server is set up as somebody's replica.
 func follows(s cluster.ServerFact) bool { return s.Replica.Source != "" || s.Replica.Foreign != "" }
+
+// fed reports that something may still come in from this server's source. Once its receiver has
+// stopped or the path is blocked, it may take writes, although it is still set up as a replica.
+func fed(in Input) bool {
+	rep := in.Own.Server.Replica
+	return rep.Foreign != "" || rep.Source != "" && rep.Started && !slices.Contains(in.Host.Blocked, rep.Source)
+}
 
 // CommitsWait reports whether commits on the record's primary must wait for an
 // acknowledgement.

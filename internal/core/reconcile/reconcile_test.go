@@ -31,6 +31,7 @@ func base(self cluster.NodeName) Input {
 		Host: Host{Addresses: 2, Done: map[Kind]cluster.Epoch{}},
 		Peers: map[cluster.NodeName]cluster.Fact{"db1": {Node: "db1", Epoch: 5, Serving: 5, Addresses: []string{"a", "b"},
 			Server: cluster.ServerFact{Executed: position("0-1-100")}}},
+		Warned: []cluster.NodeName{"db1", "db2", "db3"},
 	}
 
 	in.Own = cluster.Fact{Node: self, RecordRev: 50,
@@ -96,6 +97,15 @@ func cutOff(names ...cluster.NodeName) change {
 }
 
 func detached(in *Input) { in.Own.Server.Replica = cluster.ReplicaFact{} }
+
+// promoted is a candidate that has been cut off from its source, and not forgotten it.
+func promoted(in *Input) {
+	in.Own.Server.SemiSrc.Enabled = true
+	in.Host.Blocked, in.Host.Done[Promote] = []cluster.NodeName{"db1"}, in.Record.Epoch
+}
+
+// serving says that the server takes writes of whoever passes the gate.
+func serving(in *Input) { in.Own.Server.ReadOnly, in.Host.Gate = false, GateOpenLeased }
 
 // maintained says that somebody works on db2.
 func maintained(in *Input) {
@@ -182,6 +192,9 @@ func TestNext(t *testing.T) {
 			primaryOf(func(in *Input) { in.AckSpare, in.Host.NoCut = []cluster.NodeName{"db3"}, true }), "", 5},
 		"a silent member is cut off": {
 			primaryOf(func(in *Input) { in.AckSilent = []cluster.NodeName{"db3"} }), "cut-replica db3", 5},
+		"that is said before it is done": {primaryOf(func(in *Input) {
+			in.AckSilent, in.Warned = []cluster.NodeName{"db3"}, []cluster.NodeName{"db2"}
+		}), "", 5},
 		"the last member is not cut off where commits wait": {primaryOf(func(in *Input) {
 			in.AckSilent, in.Settings.Alone = []cluster.NodeName{"db2", "db3"}, cluster.AloneWait
 		}), "", 5},
@@ -233,11 +246,25 @@ func TestNext(t *testing.T) {
 		}, server(func(s *cluster.ServerFact) { s.Replica.Source = "db3" })), "apply 0-1-105", 0},
 		"the candidate applies what it received first": {
 			candidate(server(func(s *cluster.ServerFact) { s.Replica.Received = position("0-1-103") })), "apply 0-1-103", 0},
-		"the candidate has applied everything and is promoted": {candidate(), "promote on", 0},
+		"the candidate has applied everything and is promoted": {candidate(), "promote db1 on", 0},
+		"one that has promised to receive nothing is": {candidate(server(func(s *cluster.ServerFact) { s.Replica.Started = false })),
+			"promote on", 0},
 		"promoted, it takes the lease": {
 			candidate(detached, server(func(s *cluster.ServerFact) { s.SemiSrc.Enabled = true })), "", 6},
 		"with the lease, its gate is timed": {
 			candidate(detached, taken(6), server(func(s *cluster.ServerFact) { s.SemiSrc.Enabled = true })), "gate", 6},
+		"it takes writes before its source is forgotten": {
+			candidate(promoted, taken(6), host(func(h *Host) { h.Gate = GateOpenLeased })), "writable", 6},
+		"nor does it do so before a replica follows": {candidate(promoted, taken(6), serving), "address marker", 6},
+		"unless that takes long": {candidate(promoted, taken(6), serving, func(in *Input) { in.PhaseAt = noon.Add(-time.Minute) }),
+			"address detach marker", 6},
+		"it forgets its source while the path is still shut": {
+			candidate(promoted, taken(6), serving, own(func(f *cluster.Fact) { f.Marked = 6 })), "address detach events", 6},
+		"a candidate that begins to receive again is cut off again": {
+			candidate(promoted, taken(6), host(func(h *Host) { h.Blocked = nil })), "promote db1 on", 0},
+		"without a firewall it forgets its source first": {candidate(host(func(h *Host) { h.NoCut = true })), "detach", 0},
+		"so it does with a source that is no node": {
+			candidate(server(func(s *cluster.ServerFact) { s.Replica.Foreign = "10.0.0.9:3306" })), "detach", 0},
 		"a candidate that restarted meanwhile begins again": {
 			candidate(detached, taken(6), server(func(s *cluster.ServerFact) { s.SemiSrc.Enabled = false })), "promote on", 0},
 		"a candidate whose server died is fenced": {
@@ -354,7 +381,7 @@ func TestNext(t *testing.T) {
 			replicaOf(phase(cluster.PhaseHandoff, 6, "db1", ""), func(in *Input) {
 				in.Record.Candidate = "db2"
 				in.Peers["db1"] = cluster.Fact{Drained: &cluster.Position{Epoch: 6, At: position("0-1-110")}}
-			}), "probe-addresses apply 0-1-110", 0},
+			}), "probe-addresses begin-log apply 0-1-110", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			plan := Next(tt.in)
@@ -437,5 +464,16 @@ func TestStepKeysTellStepsApart(t *testing.T) {
 	slices.Sort(keys)
 	if n := len(slices.Compact(keys)); n != len(steps) {
 		t.Errorf("%d different keys for %d different steps: %v", n, len(steps), keys)
+	}
+}
+
+// TestWhoVotedForAPrimaryReceivesWhatItWrites: it may serve for as long as the votes last.
+func TestWhoVotedForAPrimaryReceivesWhatItWrites(t *testing.T) {
+	for left, promises := range map[time.Duration]bool{time.Millisecond: false, 0: true} {
+		in := replicaOf(phase(cluster.PhaseElecting, 6, "", "db1"))
+		in.Bound = in.Now.Add(left)
+		if got := Next(in).Has(Promise); got != promises {
+			t.Errorf("its vote lasts for another %s, and it promises: %t", left, got)
+		}
 	}
 }

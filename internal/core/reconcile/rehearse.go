@@ -83,7 +83,12 @@ func (in Input) taken(s Step) Input {
 	case Apply:
 		srv.Executed = srv.Executed.Union(s.Position)
 	case Promote:
-		srv.Replica, srv.SemiSrc.Enabled = cluster.ReplicaFact{}, s.On
+		srv.SemiSrc.Enabled = s.On
+		if s.Node != "" {
+			host.Blocked = append(slices.Clone(host.Blocked), s.Node)
+		}
+	case Detach:
+		srv.Replica = cluster.ReplicaFact{}
 	case SemiSource:
 		srv.SemiSrc.Enabled = s.On
 	case SemiReplica:
@@ -119,7 +124,9 @@ func (s Step) InWords() string {
 		Follow:          "replicate from " + string(s.Node),
 		Apply:           "apply everything that was received",
 		BackFill:        "fetch what the binary log of " + string(s.Node) + "'s dead server holds",
-		Promote:         "replicate from nobody any more, and be the source",
+		Promote:         "receive nothing more, and be the source",
+		BeginLog:        "begin a new binary log if the present one is long",
+		Detach:          "forget whom the server replicated from",
 		SetWritable:     "read_only off",
 		SetReadOnly:     "read_only on",
 		Drain:           "wait for open transactions, then read_only",

@@ -49,7 +49,8 @@ func TestRehearse(t *testing.T) {
 		"its replica is adopted":              {replicaOf(unmanaged), "gate-read-only, semi-replica on"},
 		"a replica takes part in an election": {replicaOf(electing), "probe-addresses, promise"},
 		"it wins: applies, then promotes": {replicaOf(chosen),
-			"cut-replica db1, probe-addresses, apply 0-1-105, promote on, gate, writable, address, verify, marker, events"},
+			"cut-replica db1, probe-addresses, apply 0-1-105, promote db1 on, gate, writable, address, verify, detach, " +
+				"unblock, marker, events"},
 		"the primary's server has died: it fences": {
 			primaryOf(server(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped })), "fence"},
 	} {

@@ -39,10 +39,27 @@ func secondary(in Input, plan *Plan) {
 	case cluster.PhaseElecting:
 		promise(in, plan)
 	case cluster.PhaseSteady, cluster.PhasePromoting:
+		foresee(in, plan)
 		follow(in, plan)
 	case cluster.PhaseHandoff:
 		handoffSecondary(in, plan)
 	}
+}
+
+// foresee asks who has the addresses once the primary has been silent for half of its lease:
+// if that runs out, the answer is there when the next primary needs it. The question harms
+// nobody.
+func foresee(in Input, plan *Plan) {
+	next := in.Record.Epoch + 1
+	if in.Record.Phase != cluster.PhaseSteady || in.Bound == 0 || in.Host.Bound == in.Host.Addresses ||
+		in.Host.Done[ProbeAddresses] == next {
+		return
+	}
+	if half := in.Bound.Add(-in.Settings.Lease / 2); in.Now < half {
+		plan.wake(half)
+		return
+	}
+	plan.add(LaneAddress, Step{Kind: ProbeAddresses, Epoch: next})
 }
 
 // letIn ends what this host cut off as a primary: no client hears of what this server
@@ -281,37 +298,6 @@ func leftAlone(in Input) bool {
 // nobody.
 func mayNotAcknowledge(in Input) bool {
 	return CommitsWait(in.Record, in.Settings)
-}
-
-// ackAgain repeats an acknowledgement that got lost. A replica that received a
-// transaction, lost the connection before its acknowledgement arrived, and came
-// back by GTID is never asked for it again; the primary would wait for ever.
-func ackAgain(in Input, plan *Plan) {
-	if s, under := reconnecting(in, true); under {
-		plan.add(LaneServer, s) // newer news of the same would only begin it again
-		return
-	}
-	p := in.Peers[in.Record.Primary]
-	asked := cluster.Epoch(p.Server.Reading) // once per news of it
-	if p.Server.SemiSrc.Stuck && p.Serving == in.Record.Epoch && in.Own.Server.Held().Contains(p.Server.Executed) &&
-		in.Host.Done[AckAgain] != asked {
-		plan.add(LaneServer, Step{Kind: AckAgain, Epoch: asked})
-	}
-}
-
-// reconnecting is the step under way that has the receiver connect anew to the same
-// source. Seen from outside replication stands still meanwhile, and whoever had it
-// follow again would stop that step half-way, for ever anew. Where somebody works on the
-// node, it is not stopped at all: what then stands still would be taken for their doing.
-func reconnecting(in Input, acknowledge bool) (Step, bool) {
-	maintained := in.Record.Maintained(in.Self) != nil
-	i := slices.IndexFunc(in.Running, func(s Step) bool {
-		return s.Kind == SemiReplica && (s.On == acknowledge || maintained) || s.Kind == AckAgain && (acknowledge || maintained)
-	})
-	if i < 0 {
-		return Step{}, false
-	}
-	return in.Running[i], true
 }
 
 // heldBeyond is what this server has and the primary is not known to have.

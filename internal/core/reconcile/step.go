@@ -45,7 +45,9 @@ const (
 	Follow          Kind = "follow"       // replicate from Node
 	Apply           Kind = "apply"        // wait until Position is applied
 	BackFill        Kind = "back-fill"    // fetch what the log of Node's dead server holds
-	Promote         Kind = "promote"      // forget the source, prepare to be one
+	BeginLog        Kind = "begin-log"    // begin a new binary log, in which replicas find their position sooner
+	Promote         Kind = "promote"      // prepare to be a source; the path to Node, if named, is blocked first
+	Detach          Kind = "detach"       // forget the source
 	SemiSource      Kind = "semi-source"  // make commits wait for an acknowledgement, or not
 	SemiReplica     Kind = "semi-replica" // acknowledge, or not
 	SetWritable     Kind = "writable"
@@ -54,7 +56,7 @@ const (
 	WriteMarker     Kind = "marker"
 	CarryEvents     Kind = "events" // enable the scheduled events that the promotion left disabled
 	ReleaseBlocked  Kind = "unblock"
-	StopReplication Kind = "stop-replication" // stop receiving; the path to Node, if named, is blocked first
+	StopReplication Kind = "stop-replication" // stop receiving
 	AckAgain        Kind = "ack-again"        // say once more that everything has been received
 	Rewind          Kind = "rewind"           // undo what only this server has
 	Reclone         Kind = "reclone"          // take a copy of Node's data in place of the own
@@ -90,6 +92,9 @@ type Step struct {
 
 // Key identifies a step: a running step whose key is still wanted goes on.
 func (s Step) Key() string {
+	if s.Kind == Promote {
+		s.Node = "" // it is not begun anew once it has blocked the path to that one
+	}
 	return fmt.Sprintf("%s/%d/%s/%v/%s/%t/%s", s.Kind, s.Epoch, s.Node, s.Nodes, s.Position, s.On, s.Asked)
 }
 
@@ -172,6 +177,8 @@ type Input struct {
 	// AckSilent are members of the ack set that have not acknowledged for
 	// longer than the limit.
 	AckSilent []cluster.NodeName
+	// Warned are the nodes of whom the store says that this one cuts them off.
+	Warned []cluster.NodeName
 	// AckSpare are members whose acknowledgement need not count any more, for there
 	// are enough of other sites.
 	AckSpare []cluster.NodeName
@@ -179,6 +186,9 @@ type Input struct {
 	// been read since.
 	Begun  gtid.Set
 	Unread bool
+	// StuckSince is since when the primary says that commits wait for an acknowledgement that
+	// may have got lost; 0: it does not.
+	StuckSince cluster.Instant
 	// Running are the steps under way.
 	Running []Step
 	// Leaving says that this agent is being stopped: it gives up the role and
@@ -194,6 +204,8 @@ type Plan struct {
 	// Lease is the epoch whose lease is to be taken and renewed; 0: none.
 	Lease cluster.Epoch
 	Steps []Step
+	// Cutting are the nodes whom the gate is to cut off: the others learn of it first.
+	Cutting []cluster.NodeName
 	// Waits says in words what the host waits for, if it does.
 	Waits string
 	// WakeAt is when to look again although nothing changed; 0: no need.

@@ -33,12 +33,12 @@ func auditing(t *testing.T, n *node) {
 	}
 	n.Exec(t, "CREATE TABLE app.long (v LONGTEXT)", "INSERT INTO app.long VALUES (REPEAT('x', 5000000))")
 	executed := n.executed()
-	if n.kind.comesUp.InitRole != "" { // what such a server recovers needs logs that are synced
+	if n.options.Flavor == MariaDB { // what it recovers needs an engine's log that is synced
 		n.do(func(ctx context.Context, s db.Session) error { return s.BeginLog(ctx) })
 		if kept, err := n.db.BinaryLogs(within(t)); err != nil || len(kept) != len(logs) {
-			t.Errorf("although logs are not synced, another was begun: %v, %v", kept, err)
+			t.Errorf("although the engine's log is not synced, another was begun: %v, %v", kept, err)
 		}
-		n.Exec(t, "SET GLOBAL sync_binlog = 1", "SET GLOBAL innodb_flush_log_at_trx_commit = 1")
+		n.Exec(t, "SET GLOBAL innodb_flush_log_at_trx_commit = 3")
 	}
 	for range 2 { // the second time it is short
 		n.do(func(ctx context.Context, s db.Session) error { return s.BeginLog(ctx) })
@@ -80,5 +80,30 @@ func auditing(t *testing.T, n *node) {
 	}
 	if _, can := n.session().(db.Undoing); can != (n.options.Flavor == MariaDB) {
 		t.Errorf("it says that transactions can be undone: %t", can)
+	}
+}
+
+// newLogs: a server that is killed right after it began another binary log comes back
+// with all that is in it, whether that log is synced or not.
+func newLogs(t *testing.T, n *node) {
+	n.options.Args = n.kind.restart
+	if n.options.Flavor == MariaDB {
+		n.options.Args = append(n.options.Args, "--innodb-flush-log-at-trx-commit=3")
+	}
+	n.Exec(t, "SET GLOBAL read_only = 0", "CREATE TABLE app.another (v LONGTEXT)")
+	for range 3 {
+		n.Exec(t, "INSERT INTO app.another VALUES (REPEAT('x', 5000000))")
+		n.do(func(ctx context.Context, s db.Session) error { return s.BeginLog(ctx) })
+		for range 20 {
+			n.Exec(t, "INSERT INTO app.another VALUES ('y')")
+		}
+		executed := n.executed()
+
+		n.Kill(t)
+		n.Up(t)
+		if now := n.executed(); !now.Equal(executed) {
+			t.Fatalf("it came back with %s, and had executed %s", now, executed)
+		}
+		n.Exec(t, "SET GLOBAL read_only = 0")
 	}
 }

@@ -25,7 +25,9 @@ type kind struct {
 	// install makes a data directory with a server's program.
 	install func(mysqld, dir string) error
 
-	stopApplier, stopReplica string // statements
+	stopApplier, stopReplica, showReplica string // statements
+	// byFile is what the last of them shows of a replica that receives by file and offset.
+	byFile [2]string
 	// restart are options with which a server comes up writable, readOnly the
 	// statement that makes it read-only after all, and comesUp what else its
 	// options say of its next start.
@@ -51,6 +53,7 @@ func mariadbKind() kind {
 	return kind{
 		settings: mariadbSettings, install: installMariaDB,
 		stopApplier: "STOP SLAVE SQL_THREAD", stopReplica: "STOP SLAVE",
+		showReplica: "SHOW SLAVE STATUS", byFile: [2]string{"Using_Gtid", "No"},
 		restart: []string{"--skip-read-only", "--init-rpl-role=SLAVE"}, readOnly: "SET GLOBAL read_only = 1",
 		comesUp: db.Restart{InitRole: "SLAVE"},
 		nobodys: "0-9-99999", unbound: "READ_ONLY ADMIN",
@@ -62,6 +65,7 @@ func mysqlKind() kind {
 	return kind{
 		settings: mysqlSettings, install: installMySQL,
 		stopApplier: "STOP REPLICA SQL_THREAD", stopReplica: "STOP REPLICA",
+		showReplica: "SHOW REPLICA STATUS", byFile: [2]string{"Auto_Position", "0"},
 		restart: []string{"--skip-super-read-only"}, readOnly: "SET GLOBAL super_read_only = 1",
 		comesUp: db.Restart{OwnAgain: true},
 		nobodys: "3e11fa47-71ca-11e1-9e33-c80aa9429562:99999", unbound: "CONNECTION_ADMIN",

@@ -166,4 +166,5 @@ func ownWords(t *testing.T, d Driver) {
 		t.Errorf("all were mended as proposed; got %+v, %v", found, err)
 	}
 	t.Run("what an audit asks", func(t *testing.T) { auditing(t, n) })
+	t.Run("new logs", func(t *testing.T) { newLogs(t, n) })
 }

@@ -27,6 +27,26 @@ func receivedOnly(t *testing.T, source, replica *node, rows ...string) gtid.Set 
 	return want
 }
 
+// receivesByFile leaves a replica at what it does in order to acknowledge again, as an
+// election does that comes in between.
+func receivesByFile(t *testing.T, replica *node) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(within(t))
+	defer cancel()
+	ended := make(chan error, 1)
+	s := replica.session()
+	go func() { ended <- s.AcknowledgeAgain(ctx) }()
+	Until(t, func() bool {
+		r := replica.rows(replica.kind.showReplica)[0]
+		return r[replica.kind.byFile[0]] == replica.kind.byFile[1] && replica.observe().Server.Replica.Receiver
+	}, func() string { return "it does not receive by file and offset" })
+	cancel()
+	if err := <-ended; err == nil {
+		t.Error("it was not called off")
+	}
+	replica.until("it receives", func(o db.Observation) bool { return o.Server.Replica.Receiver })
+}
+
 func wantUnapplied(t *testing.T, what string, err error, missing gtid.Set) {
 	t.Helper()
 	var unapplied *db.UnappliedError
@@ -56,6 +76,38 @@ func nothingLost(t *testing.T, d Driver) {
 			t.Fatal(err)
 		}
 		db2.has(2)
+		db2.follow(db1, true)
+	})
+
+	t.Run("what came in while it acknowledged again", func(t *testing.T) {
+		receivesByFile(t, db2)
+		sessions := db2.open()
+		defer sessions.Close()
+		lock, err := sessions.Conn(within(t))
+		if err == nil {
+			_, err = lock.ExecContext(within(t), "FLUSH TABLES app.t WITH READ LOCK")
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		// Each is answered once the replica has acknowledged it; it can apply neither.
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
+		db1.Exec(t, "INSERT INTO app.t VALUES (11)", "DELETE FROM app.t WHERE v = 11")
+		want := db1.executed()
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, false, 0) })
+		s := db2.session()
+		held, err := s.StopReceiver(within(t))
+		if err != nil || !held.Received.Contains(want) || held.Executed.Contains(want) {
+			t.Errorf("it holds %+v, %v; want %s received, and not applied", held, err, want)
+		}
+
+		if _, err := lock.ExecContext(within(t), "UNLOCK TABLES"); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.WaitApplied(within(t), want, nil); err != nil {
+			t.Fatal(err)
+		}
 		db2.follow(db1, true)
 	})
 

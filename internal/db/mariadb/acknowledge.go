@@ -47,7 +47,34 @@ func (s *session) ReplicaSemiSync(ctx context.Context, on bool) error {
 // commits are under way at once, so that no later one gets as far as to be sent
 // and acknowledged. Connecting once by file and offset frees them all.
 func (s *session) AcknowledgeAgain(ctx context.Context) error {
-	return s.Step(ctx, "acknowledge again", func() error {
+	connected, err := s.connectByFile(ctx)
+	if err != nil || !connected {
+		return err
+	}
+
+	// Outside of a step: the session is none the worse if nobody wants to wait. It stays
+	// at that connection then, until the next Follow.
+	if !clock.Waited(ctx, hearing) {
+		return context.Cause(ctx)
+	}
+	return s.Step(ctx, "receive by GTIDs again", func() error {
+		r, err := s.quiet(ctx)
+		if err != nil {
+			return err
+		}
+		return s.receiveByGTIDs(ctx, r)
+	})
+}
+
+// hearing is when a source has surely taken in that a replica has connected, on a busy
+// host, too. Who leaves before that can stop all replication there for good, if no other
+// replica is connected (seen on 10.11.19): the thread that reads acknowledgements waits for
+// the next one to connect, and whoever would connect waits for it.
+const hearing = time.Second
+
+// connectByFile connects to the source by file and offset, if this server acknowledges.
+func (s *session) connectByFile(ctx context.Context) (connected bool, err error) {
+	err = s.Step(ctx, "acknowledge again", func() error {
 		on, err := s.Link.Value(ctx, "SELECT @@global.rpl_semi_sync_slave_enabled")
 		if err != nil {
 			return err
@@ -62,24 +89,22 @@ func (s *session) AcknowledgeAgain(ctx context.Context) error {
 
 		// The receiver may have stopped in the midst of a transaction, whose
 		// rest is still to come and is acknowledged then: nothing to tell again.
-		if r.sourceFile != "" && r.appliedPos == r.sourcePos && r.appliedFile == r.sourceFile {
-			tick := r.tick
-			err := s.Exec(ctx, fmt.Sprintf("CHANGE MASTER TO MASTER_USE_GTID = no, MASTER_LOG_FILE = %s, MASTER_LOG_POS = %d, MASTER_HEARTBEAT_PERIOD = %s",
-				wire.Quote(r.sourceFile), r.sourcePos, r.heartbeat), "START SLAVE")
-			if err != nil {
-				return err
-			}
-			if err := s.untilReceived(ctx, tick); err != nil {
-				return err
-			}
-			if r, err = s.quiet(ctx); err != nil {
-				return err
-			}
+		if r.sourceFile == "" || r.appliedPos != r.sourcePos || r.appliedFile != r.sourceFile {
+			return s.receiveByGTIDs(ctx, r)
 		}
-
-		return s.Exec(ctx, "CHANGE MASTER TO MASTER_USE_GTID = slave_pos, MASTER_HEARTBEAT_PERIOD = "+r.heartbeat,
-			"START SLAVE")
+		err = s.Exec(ctx, fmt.Sprintf("CHANGE MASTER TO MASTER_USE_GTID = no, MASTER_LOG_FILE = %s, MASTER_LOG_POS = %d, MASTER_HEARTBEAT_PERIOD = %s",
+			wire.Quote(r.sourceFile), r.sourcePos, r.heartbeat), "START SLAVE")
+		if err != nil {
+			return err
+		}
+		connected = true
+		return s.untilReceived(ctx, r.tick)
 	})
+	return connected, err
+}
+
+func (s *session) receiveByGTIDs(ctx context.Context, r replication) error {
+	return s.Exec(ctx, "CHANGE MASTER TO MASTER_USE_GTID = slave_pos, MASTER_HEARTBEAT_PERIOD = "+r.heartbeat, "START SLAVE")
 }
 
 // quiet stops receiving, waits until everything received is applied, and stops

@@ -53,6 +53,7 @@ func Open(c db.Config) (*Server, error) {
 type session struct {
 	*wire.Session
 	server *Server
+	hasty  bool // this server was told not to wait long for a dead source
 }
 
 var _ db.Session = (*session)(nil)

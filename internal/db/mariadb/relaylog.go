@@ -15,7 +15,8 @@ import (
 // transactions only. A server that was restarted has forgotten it, but not its
 // relay log, which may hold transactions that it acknowledged: as long as no
 // replication thread is started, they can be read there, and applied
-// (apply.go).
+// (apply.go). One that receives by file and offset does not move it at all; what
+// its relay log holds is read there once it has stopped receiving.
 
 // How many events of a relay log are read at once.
 const (
@@ -27,6 +28,7 @@ const (
 type relayScan struct {
 	start string // the server's start identity
 	from  place  // where its applier stands
+	to    place  // where its receiver stood, in the source's binary log
 
 	at     place // the next event to read
 	after  bool  // the event at that place has been read
@@ -62,14 +64,14 @@ func (s *Server) received(ctx context.Context, l *wire.Link, r replication, exec
 	if err != nil {
 		return gtid.Set{}, false, fmt.Errorf("read the received position: %w", err)
 	}
-	if r.received != "" || !r.ReceiverStopped() || r.relayFile == "" {
+	if r.received != "" && r.usingGTID || !r.ReceiverStopped() || r.relayFile == "" {
 		return received, true, nil
 	}
 
-	// The server has forgotten what it received. Once its applier runs, what was
-	// read before that tells what it is going to apply.
+	// The server has forgotten what it received, or does not say. Once its applier runs, what
+	// was read before that tells what it is going to apply.
 	scan, err := s.lastScan(ctx, l)
-	if r.idle() && err == nil {
+	if (r.idle() || !r.usingGTID) && err == nil {
 		scan, err = s.scanRelayLog(ctx, l, r, limit)
 	}
 	if err != nil {
@@ -108,8 +110,9 @@ func (s *Server) scanRelayLog(ctx context.Context, l *wire.Link, r replication, 
 	if err != nil {
 		return relayScan{}, err
 	}
-	if from := (place{r.relayFile, r.relayPos}); scan.from != from {
-		scan = relayScan{start: scan.start, from: from, at: from}
+	from, to := place{r.relayFile, r.relayPos}, place{r.sourceFile, r.sourcePos}
+	if scan.from != from || scan.to != to {
+		scan = relayScan{start: scan.start, from: from, to: to, at: from}
 	}
 	for read := 0; !scan.ended && (limit == 0 || read < limit); {
 		n, err := scan.step(ctx, l)

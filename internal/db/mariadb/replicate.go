@@ -2,6 +2,7 @@ package mariadb
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -20,16 +21,26 @@ import (
 // the path should be rejected before.
 func (s *session) StopReceiver(ctx context.Context) (held db.Held, err error) {
 	err = s.Step(ctx, "stop receiving", func() error {
-		if err := s.stopReceiver(ctx); err != nil {
+		if err := s.endReceiver(ctx); err != nil {
 			return err
 		}
-		held, _, err = s.held(ctx)
-		return err
+		h, r, err := s.held(ctx)
+		held = h
+		return errors.Join(err, r.Stopped())
 	})
 	return held, err
 }
 
 func (s *session) stopReceiver(ctx context.Context) error {
+	if err := s.endReceiver(ctx); err != nil {
+		return err
+	}
+	r, err := replicationStatus(ctx, s.Link)
+	return errors.Join(err, r.Stopped())
+}
+
+// endReceiver ends the receiver, if it runs. All elections wait for this.
+func (s *session) endReceiver(ctx context.Context) error {
 	r, err := replicationStatus(ctx, s.Link)
 	if err != nil || r.ReceiverStopped() {
 		return err
@@ -43,16 +54,13 @@ func (s *session) stopReceiver(ctx context.Context) error {
 		}
 	}
 
-	if err := s.Exec(ctx, "SET GLOBAL rpl_semi_sync_slave_kill_conn_timeout = 1", "STOP SLAVE IO_THREAD"); err != nil {
-		return err
+	if !s.hasty {
+		if err := s.Exec(ctx, "SET GLOBAL rpl_semi_sync_slave_kill_conn_timeout = 1"); err != nil {
+			return err
+		}
+		s.hasty = true
 	}
-	if r, err = replicationStatus(ctx, s.Link); err != nil {
-		return err
-	}
-	if !r.ReceiverStopped() {
-		return wire.Refusal("the receiver was stopped and is " + r.Receiver)
-	}
-	return nil
+	return s.Exec(ctx, "STOP SLAVE IO_THREAD")
 }
 
 // allApplied stops the receiver and refuses the step if anything received is not applied.
@@ -98,10 +106,9 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 		if err := s.bringUpPosition(ctx); err != nil {
 			return err
 		}
-		err = s.Exec(ctx,
-			fmt.Sprintf("SET GLOBAL slave_net_timeout = %d", wire.Silence(source)),
-			"SET GLOBAL rpl_semi_sync_slave_kill_conn_timeout = 1",
-			fmt.Sprintf("SET GLOBAL rpl_semi_sync_slave_enabled = %t", source.SemiSync))
+		err = s.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d, GLOBAL rpl_semi_sync_slave_kill_conn_timeout = 1, "+
+			"GLOBAL rpl_semi_sync_slave_enabled = %t", wire.Silence(source), source.SemiSync))
+		s.hasty = err == nil
 		if err != nil {
 			return err
 		}

@@ -18,6 +18,9 @@ import (
 // with error 1290. (Both tried on 10.11.)
 func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
 	return s.Step(ctx, fmt.Sprintf("set read_only %t", on), func() error {
+		if !on { // this waits for nobody
+			return s.Exec(ctx, "SET GLOBAL read_only = OFF")
+		}
 		// lock_wait_timeout knows whole seconds, and 0 for not waiting at all;
 		// max_statement_time cuts it shorter, where 0 means no limit.
 		limits := fmt.Sprintf("SET SESSION lock_wait_timeout = %.0f, max_statement_time = %.6f",
@@ -26,7 +29,7 @@ func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Durati
 			return err
 		}
 		setting := s.Locked(ctx, lockWait, func() error {
-			return s.Exec(ctx, fmt.Sprintf("SET GLOBAL read_only = %t", on))
+			return s.Exec(ctx, "SET GLOBAL read_only = ON")
 		})
 		if wire.Breaks(setting) {
 			return setting
@@ -41,7 +44,7 @@ func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		if err != nil {
 			return err
 		}
-		if wire.IsReadOnly(is) != on {
+		if !wire.IsReadOnly(is) {
 			return wire.Refusal("it was set and reads " + is)
 		}
 		return nil
@@ -69,27 +72,24 @@ func (s *session) SourceSemiSync(ctx context.Context, on bool, k int) error {
 		if err != nil {
 			return err
 		}
-		got, err := s.Link.Query(ctx, "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync\\_master\\_status'")
+		got, err := wire.SemiSyncSet(ctx, s.Link, k, "rpl_semi_sync_master_enabled", "rpl_semi_sync_master_timeout",
+			"rpl_semi_sync_master_wait_point", "rpl_semi_sync_master_wait_no_slave", "thread_handling")
 		if err != nil {
 			return err
 		}
-		if len(got) != 1 || !wire.IsOn(got[0]["Value"]) {
-			return wire.Refusal("it was switched on, and commits do not wait")
+		if got["thread_handling"] == "pool-of-threads" {
+			return s.letReplicasIn(ctx)
 		}
-		return s.letReplicasIn(ctx)
+		return nil
 	})
 }
 
-// letReplicasIn gives replicas a moment to connect before clients do, where all share a
-// pool of threads (thread_handling). A commit that waits for its acknowledgement keeps a
-// thread, and the pool makes few new ones a second: a replica that comes after the clients
-// stands in the queue behind them, and nobody acknowledges.
+// letReplicasIn gives replicas a moment to connect before clients do, for where all share a
+// pool of threads. A commit that waits for its acknowledgement keeps a thread, and the pool
+// makes few new ones a second: a replica that comes after the clients stands in the queue
+// behind them, and nobody acknowledges.
 func (s *session) letReplicasIn(ctx context.Context) error {
 	const moment, lookAgain = 3 * time.Second, 10 * time.Millisecond
-	handling, err := s.Link.Value(ctx, "SELECT @@global.thread_handling")
-	if err != nil || handling != "pool-of-threads" {
-		return err
-	}
 	for began := time.Now(); time.Since(began) < moment; {
 		replicas, err := s.Link.Value(ctx, "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'Rpl_semi_sync_master_clients'")
 		if err != nil || wire.Number(replicas) > 0 {

@@ -21,30 +21,31 @@ import (
 // connection does: 15 ms.
 func (s *session) StopReceiver(ctx context.Context) (held db.Held, err error) {
 	err = s.Step(ctx, "stop receiving", func() error {
-		if err := s.stopReceiver(ctx); err != nil {
+		if err := s.endReceiver(ctx); err != nil {
 			return err
 		}
-		held, _, err = s.held(ctx)
-		return err
+		h, r, err := s.held(ctx)
+		held = h
+		return errors.Join(err, r.Stopped())
 	})
 	return held, err
 }
 
 func (s *session) stopReceiver(ctx context.Context) error {
+	if err := s.endReceiver(ctx); err != nil {
+		return err
+	}
+	r, err := replicationStatus(ctx, s.Link)
+	return errors.Join(err, r.Stopped())
+}
+
+// endReceiver ends the receiver, if it runs. All elections wait for this.
+func (s *session) endReceiver(ctx context.Context) error {
 	r, err := replicationStatus(ctx, s.Link)
 	if err != nil || r.ReceiverStopped() {
 		return err
 	}
-	if err := s.Exec(ctx, "STOP REPLICA IO_THREAD"); err != nil {
-		return err
-	}
-	if r, err = replicationStatus(ctx, s.Link); err != nil {
-		return err
-	}
-	if !r.ReceiverStopped() {
-		return wire.Refusal("the receiver was stopped and is " + r.Receiver)
-	}
-	return nil
+	return s.Exec(ctx, "STOP REPLICA IO_THREAD")
 }
 
 // allApplied stops the receiver and refuses the step if anything received is not applied.
@@ -195,17 +196,39 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 		if _, err := s.allApplied(ctx, "CHANGE REPLICATION SOURCE"); err != nil && !wire.SentAgain(err, source) {
 			return err
 		}
-		if err := s.stopApplier(ctx); err != nil {
-			return err
-		}
 		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL replica_net_timeout = %d", wire.Silence(source))); err != nil {
 			return err
 		}
 		if err := s.acknowledge(ctx, source.SemiSync); err != nil {
 			return err
 		}
+
+		if r.byGTID && r.ApplierRuns() && r.Delay == 0 {
+			if done, err := s.turnReceiver(ctx, source); done || err != nil {
+				return err
+			}
+		}
+		if err := s.stopApplier(ctx); err != nil {
+			return err
+		}
 		return s.startFollowing(ctx, source)
 	})
+}
+
+// turnReceiver has the receiver alone go to another source. The applier runs on, over the same
+// relay log: with it stopped the server begins a new one, which takes ten times as long (on 9.7:
+// 15 ms instead of 1.5), and clients wait for the first replica. It reports false if the applier
+// has to be stopped: in the middle of a transaction, or where the server wants that.
+func (s *session) turnReceiver(ctx context.Context, source db.Source) (done bool, err error) {
+	owned, err := s.Link.Value(ctx, "SELECT @@global.gtid_owned")
+	if err != nil || owned != "" {
+		return false, err
+	}
+	err = s.Exec(ctx, "CHANGE REPLICATION SOURCE TO "+strings.Join(connection(source), ", "), "START REPLICA IO_THREAD")
+	if wire.Code(err) != 0 {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // startFollowing has the server replicate from source. One that was killed while
@@ -224,12 +247,16 @@ func (s *session) startFollowing(ctx context.Context, source db.Source) error {
 }
 
 func changeSource(source db.Source) string {
-	options := []string{
+	return "CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1, " + strings.Join(connection(source), ", ")
+}
+
+// connection is what only the receiver goes by.
+func connection(source db.Source) []string {
+	return []string{
 		"SOURCE_HOST = " + wire.Quote(source.Host),
 		fmt.Sprintf("SOURCE_PORT = %d", source.Port),
 		"SOURCE_USER = " + wire.Quote(source.Account.User),
 		"SOURCE_PASSWORD = " + wire.Quote(source.Account.Password),
-		"SOURCE_AUTO_POSITION = 1",
 		"GET_SOURCE_PUBLIC_KEY = 1", // for the password, where TLS does not hide it
 		fmt.Sprintf("SOURCE_HEARTBEAT_PERIOD = %.3f", wire.Heartbeat(source)),
 		"SOURCE_CONNECT_RETRY = 1",
@@ -238,5 +265,4 @@ func changeSource(source db.Source) string {
 		"SOURCE_SSL_CA = " + wire.Quote(source.CA),
 		fmt.Sprintf("SOURCE_SSL_VERIFY_SERVER_CERT = %d", wire.Bit(source.TLS && source.CA != "")),
 	}
-	return "CHANGE REPLICATION SOURCE TO " + strings.Join(options, ", ")
 }

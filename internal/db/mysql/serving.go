@@ -26,15 +26,15 @@ func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Durati
 }
 
 func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
+	if !on { // this waits for nobody, and turns super_read_only off with it
+		return s.Exec(ctx, "SET GLOBAL read_only = OFF")
+	}
 	if err := s.Exec(ctx, fmt.Sprintf("SET SESSION lock_wait_timeout = %.0f",
 		max(1, math.Ceil(lockWait.Seconds())))); err != nil {
 		return err
 	}
-	set := "SET GLOBAL super_read_only = ON" // and read_only with it
-	if !on {
-		set = "SET GLOBAL read_only = OFF" // and super_read_only with it
-	}
-	setting := s.Locked(ctx, lockWait, func() error { return s.Exec(ctx, set) })
+	// read_only is set with it.
+	setting := s.Locked(ctx, lockWait, func() error { return s.Exec(ctx, "SET GLOBAL super_read_only = ON") })
 	if wire.Breaks(setting) {
 		return setting
 	}
@@ -48,7 +48,7 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 	if err != nil {
 		return err
 	}
-	if wire.IsOn(is) != on {
+	if !wire.IsOn(is) {
 		return wire.Refusal("it was set and reads " + is)
 	}
 	return nil
@@ -125,14 +125,9 @@ func (s *session) sourceOn(ctx context.Context, k int) error {
 	if err != nil {
 		return err
 	}
-	got, err := s.Link.Query(ctx, "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync\\_source\\_status'")
-	if err != nil {
-		return err
-	}
-	if len(got) != 1 || !wire.IsOn(got[0]["Value"]) {
-		return wire.Refusal("it was switched on, and commits do not wait")
-	}
-	return nil
+	_, err = wire.SemiSyncSet(ctx, s.Link, k, "rpl_semi_sync_source_enabled", "rpl_semi_sync_source_timeout",
+		"rpl_semi_sync_source_wait_point", "rpl_semi_sync_source_wait_no_replica", "rpl_semi_sync_source_wait_for_replica_count")
+	return err
 }
 
 // committing are the states of a commit that waits for an acknowledgement, or

@@ -16,6 +16,7 @@ import (
 type replication struct {
 	wire.Replica
 
+	byGTID      bool   // the source sends what is missing here, wherever that is in its log
 	received    string // Retrieved_Gtid_Set: whole transactions only
 	appliedFile string // where the applier stands, in the source's binary log
 	appliedPos  uint64
@@ -36,6 +37,7 @@ func readReplication(status []map[string]string) replication {
 		r.Host, r.Port = row["Source_Host"], int(wire.Number(row["Source_Port"]))
 		r.SourceID = uint32(wire.Number(row["Source_Server_Id"]))
 		r.Receiver, r.Applier = row["Replica_IO_Running"], row["Replica_SQL_Running"]
+		r.byGTID = row["Auto_Position"] == "1"
 		r.received = row["Retrieved_Gtid_Set"]
 		r.appliedFile, r.appliedPos = row["Relay_Source_Log_File"], wire.Number(row["Exec_Source_Log_Pos"])
 		r.IOErrno, r.IOError = int(wire.Number(row["Last_IO_Errno"])), row["Last_IO_Error"]

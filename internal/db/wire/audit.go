@@ -78,14 +78,27 @@ func (s *Server) DescribeTable(ctx context.Context, database, table string) (t d
 	return t, nil
 }
 
-// longLog is how long a binary log is whose reading takes longer than beginning another.
-const longLog = 4 << 20
+// LongLog is how long a binary log is whose reading takes longer than beginning another.
+const LongLog = 4 << 20
 
 // BeginLog implements db.Serving.
 func (s *Session) BeginLog(ctx context.Context) error {
+	return s.EndLog(ctx, func() (int, error) { return LongLog, nil })
+}
+
+// EndLog begins a new binary log if the present one is as long as the kind of server bears,
+// which is asked only if it is long at all: clients wait.
+func (s *Session) EndLog(ctx context.Context, bears func() (int, error)) error {
 	return s.Step(ctx, "begin a new binary log", func() error {
 		logs, err := s.Link.Query(ctx, "SHOW BINARY LOGS")
-		if err != nil || len(logs) == 0 || Number(logs[len(logs)-1]["File_size"]) < longLog {
+		if err != nil || len(logs) == 0 {
+			return err
+		}
+		size := Number(logs[len(logs)-1]["File_size"])
+		if size < LongLog {
+			return nil
+		}
+		if long, err := bears(); err != nil || size < uint64(long) {
 			return err
 		}
 		return s.Exec(ctx, "FLUSH LOCAL BINARY LOGS")

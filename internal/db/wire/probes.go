@@ -105,15 +105,16 @@ func (s *Server) probeWriting(ctx context.Context, w *writeProbe, write func(con
 		if p == nil {
 			return answer(began, errClosed)
 		}
+		before := p.ended()
 		err := p.wait(writing)
 		if !p.ended() {
 			return s.whyStuck(ctx, began, w, p)
 		}
 		w.forget(p)
-		if fresh {
+		if fresh || err == nil && !before {
 			return p.answer(began, err)
 		}
-		// What ended is an older write, which does not say how the server does now.
+		// What an older write has come to, or when, does not say how the server does now.
 	}
 }
 

@@ -59,6 +59,14 @@ func (r Replica) Fact(nodeOf func(string, int) (cluster.NodeName, bool), semiSyn
 	return f
 }
 
+// Stopped confirms that a receiver has ended that was told to.
+func (r Replica) Stopped() error {
+	if !r.ReceiverStopped() {
+		return Refusal("the receiver was stopped and is " + r.Receiver)
+	}
+	return nil
+}
+
 // AllApplied stops the receiver and refuses the step if anything received is not
 // applied. A refusal leaves a receiver that runs as it is, unless more came in
 // meanwhile. What it returns was read before what is applied: if the receiver was at

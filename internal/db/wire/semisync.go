@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -39,4 +40,26 @@ func WeakSemiSync(enabled bool, settings map[string]string, acks int) string {
 		}
 	}
 	return strings.Join(weak, ", ")
+}
+
+// SemiSyncSet reads back what makes a source's commits wait, by those names: it is an error if any of
+// it lets one be answered without acks acknowledgements. Other variables may be asked for with them.
+func SemiSyncSet(ctx context.Context, l *Link, acks int, names ...string) (map[string]string, error) {
+	columns := make([]string, 0, len(names))
+	for _, n := range names {
+		columns = append(columns, "@@global."+n+" AS "+n)
+	}
+	got, err := l.Query(ctx, "SELECT "+strings.Join(columns, ", "))
+	if err != nil {
+		return nil, err
+	}
+	for name, value := range got[0] {
+		if strings.HasSuffix(name, "_enabled") && !IsOn(value) {
+			return nil, Refusal("it was switched on, and commits do not wait")
+		}
+	}
+	if weak := WeakSemiSync(true, got[0], acks); weak != "" {
+		return nil, Refusal("it was set, and " + weak)
+	}
+	return got[0], nil
 }

@@ -110,7 +110,8 @@ func Sweep(cfg Config) ([]Leftover, error) {
 			func(a Address) bool { return a.virtual() && k.mark.device(a) == l.Device })
 	}))
 	if len(removed) > 0 {
-		err = errors.Join(err, (&Set{cfg: cfg, kernel: k}).quietLocked())
+		s := &Set{cfg: cfg, kernel: k, firewall: firewall{namespace: cfg.Namespace}}
+		err = errors.Join(err, s.quietLocked(), s.firewall.close())
 	}
 	return removed, err
 }

@@ -43,20 +43,12 @@ func (t table) hook(c chain) *nftables.ChainHook {
 	return hooks[c.name]
 }
 
-func (s *Set) firewall() (*nftables.Conn, error) {
-	c, err := nftables.New(nftables.WithNetNSFd(s.cfg.Namespace))
-	if err != nil {
-		return nil, fmt.Errorf("open nftables: %w", err)
-	}
-	return c, nil
-}
-
 // install puts tables in the place of those of their names, all at once or none.
 func (s *Set) install(tables []table) error {
-	c, err := s.firewall()
-	if err != nil {
-		return err
-	}
+	return s.firewall.with(func(c *nftables.Conn) error { return install(c, tables) })
+}
+
+func install(c *nftables.Conn, tables []table) error {
 	for _, t := range tables {
 		at := &nftables.Table{Name: t.name, Family: t.family}
 		c.AddTable(at) // so that there is one to delete, in the same transaction
@@ -74,11 +66,15 @@ func (s *Set) install(tables []table) error {
 }
 
 // installed asks the kernel whether every rule of the tables is there.
-func (s *Set) installed(tables []table) (bool, error) {
-	c, err := s.firewall()
-	if err != nil {
-		return false, err
-	}
+func (s *Set) installed(tables []table) (are bool, err error) {
+	err = s.firewall.with(func(c *nftables.Conn) (err error) {
+		are, err = installed(c, tables)
+		return err
+	})
+	return are, err
+}
+
+func installed(c *nftables.Conn, tables []table) (bool, error) {
 	for _, t := range tables {
 		there, err := listTables(c, t.name)
 		i := slices.IndexFunc(there, func(at *nftables.Table) bool { return at.Family == t.family })
@@ -101,10 +97,14 @@ func (s *Set) installed(tables []table) (bool, error) {
 
 // uninstall removes the tables of a name, all at once or none, and returns them.
 func (s *Set) uninstall(name string) (removed []Leftover, err error) {
-	c, err := s.firewall()
-	if err != nil {
-		return nil, err
-	}
+	err = s.firewall.with(func(c *nftables.Conn) (err error) {
+		removed, err = uninstall(c, name)
+		return err
+	})
+	return removed, err
+}
+
+func uninstall(c *nftables.Conn, name string) (removed []Leftover, err error) {
 	there, err := listTables(c, name)
 	if err != nil || len(there) == 0 {
 		return nil, err

@@ -60,6 +60,8 @@ type Set struct {
 	kernel *host
 	sender *sender
 
+	firewall firewall
+
 	mu      sync.Mutex
 	drops   uint64 // grows with every Drop, so that a waiting Bind notices
 	muted   bool   // by this process; the kernel is asked where it matters
@@ -104,7 +106,7 @@ func open(cfg Config, log *slog.Logger) (*Set, error) {
 		cfg: cfg, log: log, ns: cfg.namespace(),
 		held: map[netip.Addr]*holding{}, wake: make(chan struct{}, 1), events: make(chan Event, 64),
 	}
-	s.groups.ns = s.ns
+	s.groups.ns, s.firewall.namespace = s.ns, cfg.Namespace
 	var err error
 	if s.kernel, err = openKernel(s.ns, markOf(cfg.tableName())); err != nil {
 		return nil, err
@@ -122,7 +124,7 @@ func (s *Set) Close() error {
 	s.closing.Wait()
 	s.groups.close()
 	s.kernel.close()
-	return s.sender.close()
+	return errors.Join(s.firewall.close(), s.sender.close())
 }
 
 // MACs returns this host's link-layer addresses on the interfaces of the

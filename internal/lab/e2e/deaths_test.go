@@ -30,13 +30,15 @@ func fewDeaths() []death {
 	return []death{
 		{false, "primary", "after drain"},
 		{true, "candidate", "after promote"},
+		{false, "candidate", "before detach"},
 	}
 }
 
 // allDeaths are every step and every swap, on every node, before and after.
 func allDeaths() []death {
 	points := []string{
-		"probe-addresses", "promise", "stop-replication", "apply", "promote", "gate", "writable",
+		"probe-addresses", "promise", "stop-replication", "apply", "begin-log", "promote", "gate", "writable",
+		"detach",
 		"semi-source", "semi-replica", "marker",
 		"events", "address", "verify", "unblock", "follow", "ack-again", "cut-replica", "uncut-replica",
 		"drain", "mute", "gate-read-only", "read-only", "release", "fence", "start-server",
