@@ -117,7 +117,7 @@ func (a *Agent) bridge(ctx context.Context) error {
 	if !held.Valid(held.Epoch, now) {
 		return nil
 	}
-	if k.next().Epoch == 0 {
+	if !k.goesOn(now) {
 		return nil // it has just handed the role over, and lets its lease run out
 	}
 	until := now.Add(max(a.settings.InStore().Lease, bridgeLasts))
@@ -139,6 +139,13 @@ func (a *Agent) bridge(ctx context.Context) error {
 	}
 	a.post(func(l *loop) { l.sawRecord(was.record, rev) })
 	return k.prolong(ctx, rev, until)
+}
+
+// goesOn reports that the lease is still being renewed, whoever keeps it.
+func (k *keeper) goesOn(now cluster.Instant) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.keeps.Keeps(now)
 }
 
 // cover has whoever is asked from now on wait until then. It reports whether voters keep the lease.

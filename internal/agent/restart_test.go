@@ -1,15 +1,18 @@
 package agent
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/endpoints"
 	"github.com/baton-db/baton/internal/timeline"
@@ -73,5 +76,37 @@ func TestWhichAgentMayBeReplacedInPlace(t *testing.T) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
 		})
+	}
+}
+
+// The next agent may take longer to start than a short lease lasts.
+func TestALeaseThatTheNodesKeepIsProlongedForARestart(t *testing.T) {
+	s := cluster.Settings{Lease: bridgeLasts * 3 / 4, Renew: 100 * time.Millisecond, Call: time.Second, Beat: time.Second}
+	var rev atomic.Int64
+	k := &keeper{keeps: node.Keeper{Settings: s, Self: "db1"}, log: slog.New(slog.DiscardHandler),
+		renew: func(context.Context, node.Renewal) (cluster.Revision, error) {
+			return cluster.Revision(rev.Add(1)), nil
+		},
+		ask: func(_ cluster.NodeName, _ lease.Ask, answered func(lease.Answer)) {
+			answered(lease.Answer{Granted: true})
+		},
+		blind: func(cluster.Instant) time.Duration { return 0 }, onTick: func(cluster.Instant) {}, late: func(string) {},
+		kick: make(chan struct{}, 1), again: make(chan struct{}, 1)}
+	a := &Agent{settings: s, loop: &loop{keeper: k}}
+	t.Cleanup(a.parts.Wait)
+	a.spawn(func() { k.run(t.Context()) })
+	a.spawn(func() { k.asks(t.Context()) })
+
+	k.want(1, cluster.Record{Voters: []cluster.NodeName{"db1", "db2", "db3"}}, 1, lease.Watch{})
+	for !k.held().Valid(1, clock.Now()) {
+		time.Sleep(time.Millisecond)
+	}
+
+	began := clock.Now()
+	if err := a.bridge(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if lasts := k.held().Until.Sub(began); lasts < bridgeLasts {
+		t.Errorf("it lasts for %s, want %s", lasts, bridgeLasts)
 	}
 }

@@ -58,6 +58,11 @@ func (k *Keeper) Want(epoch cluster.Epoch, record cluster.Revision, voters []clu
 	return changed
 }
 
+// Keeps reports that a lease is wanted, and neither given up nor lost.
+func (k *Keeper) Keeps(now cluster.Instant) bool {
+	return k.epoch > k.Held.Latched && !k.Held.Lost(k.epoch, now)
+}
+
 // Latch gives up every term up to epoch.
 func (k *Keeper) Latch(epoch cluster.Epoch) {
 	k.Held = k.Held.Latch(epoch)
@@ -109,7 +114,7 @@ type Renewal struct {
 func (k *Keeper) Next(now cluster.Instant) Renewal {
 	k.tried = now
 	byVotes := len(k.voters) > 0
-	if k.epoch == 0 || k.epoch <= k.Held.Latched || k.Held.Lost(k.epoch, now) || byVotes && k.token != 0 {
+	if !k.Keeps(now) || byVotes && k.token != 0 {
 		return Renewal{}
 	}
 	r := Renewal{Epoch: k.epoch, Record: k.record, Lease: k.value(k.voters, now)}

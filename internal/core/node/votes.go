@@ -34,7 +34,7 @@ func (k *Keeper) Asks(now cluster.Instant, blind time.Duration) (lease.Ask, []cl
 	if k.change != nil {
 		whom = union(whom, k.change.to)
 	}
-	if k.epoch == 0 || k.token == 0 || len(whom) == 0 || k.epoch <= k.Held.Latched || k.Held.Lost(k.epoch, now) {
+	if !k.Keeps(now) || k.token == 0 || len(whom) == 0 {
 		return lease.Ask{}, nil
 	}
 	length := k.length(k.Settings.Lease, now)
