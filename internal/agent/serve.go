@@ -126,15 +126,23 @@ const (
 	historyAnyway = time.Minute
 )
 
+// externalEvery is how often the members of an external store are asked how they fare. Thousands of
+// agents may do that.
+const externalEvery = 15 * time.Second
+
 // watchStore looks at the store from outside of what is stored: who leads it,
 // and which switch was the last one. The whole history is read for that, so only
 // when it may have grown: nodes add to it for a while after a switch.
 func (a *Agent) watchStore(ctx context.Context) {
 	var epoch cluster.Epoch
-	var grows, read cluster.Instant
+	var grows, read, asked cluster.Instant
+	var looks api.Store
 	clock.Every(ctx, 2*time.Second, func() {
 		call, cancel := context.WithTimeout(ctx, time.Second)
-		looks := a.store.looks(call)
+		if a.store.member != nil || looks.Members == 0 || clock.Now().Sub(asked) >= externalEvery {
+			looks, asked = a.store.looks(call), clock.Now()
+		}
+		looks := looks // for the loop, which reads it later
 		if a.store.member != nil {
 			if _, err := a.store.member.AdmitLearners(call); err != nil {
 				a.Log.Debug("a new member of the store has no vote yet", "err", err)

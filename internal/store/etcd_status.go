@@ -42,6 +42,7 @@ type Member struct {
 	Err      error // it does not answer
 
 	clientURLs []string
+	complains  bool // of an alarm, or of something else
 }
 
 // Alarm is a state in which the store refuses writes until a person has cleared
@@ -75,6 +76,9 @@ func (e *Etcd) Status(ctx context.Context) (Status, error) {
 	s.Leader = s.nameOf(leader)
 	if leader == 0 {
 		return s, nil // alarms are read through a majority
+	}
+	if !slices.ContainsFunc(s.Members, func(m Member) bool { return m.complains }) {
+		return s, nil // to list them is an entry in the log, and an fsync on every member
 	}
 	s.Alarms, err = e.alarms(ctx, s)
 	return s, err
@@ -115,6 +119,7 @@ func (e *Etcd) ask(ctx context.Context, members []Member, self uint64) (leader u
 				return
 			}
 			m.DBBytes, m.Quota = resp.DbSize, resp.DbSizeQuota
+			m.complains = len(resp.Errors) > 0
 			mu.Lock()
 			defer mu.Unlock()
 			leader = cmp.Or(leader, resp.Leader)

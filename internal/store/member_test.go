@@ -88,7 +88,7 @@ func must[T any](v T, err error) T {
 
 // servers starts three members and waits until they take part. They are killed
 // at the end of the test, and with it.
-func servers(t *testing.T) []*server {
+func servers(t testing.TB) []*server {
 	t.Helper()
 	dir, addr := t.TempDir(), loopback()
 	certify(t, dir, addr)
@@ -120,7 +120,7 @@ func servers(t *testing.T) []*server {
 	return all
 }
 
-func (s *server) start(t *testing.T) *bufio.Scanner {
+func (s *server) start(t testing.TB) *bufio.Scanner {
 	t.Helper()
 	s.process = exec.Command(os.Args[0])
 	s.process.Env = append(os.Environ(), memberEnv+"="+string(must(json.Marshal(s))))
@@ -189,7 +189,7 @@ func loopback() netip.Addr {
 	return netip.AddrFrom4([4]byte{127, byte(64 + pid>>16&63), byte(pid >> 8), byte(pid)})
 }
 
-func certify(t *testing.T, dir string, addr netip.Addr) {
+func certify(t testing.TB, dir string, addr netip.Addr) {
 	t.Helper()
 	ca, err := pki.NewAuthority("external", time.Now())
 	if err != nil {
@@ -207,7 +207,7 @@ func certify(t *testing.T, dir string, addr netip.Addr) {
 	}
 }
 
-func (s *server) tls(t *testing.T) *tls.Config {
+func (s *server) tls(t testing.TB) *tls.Config {
 	t.Helper()
 	c, err := transport.TLSInfo{CertFile: s.Cert, KeyFile: s.Key, TrustedCAFile: s.CA}.ClientConfig()
 	if err != nil {
@@ -218,7 +218,7 @@ func (s *server) tls(t *testing.T) *tls.Config {
 
 // dial returns a backend that prefers the endpoints in that order, and does not
 // take a busy host for a silent one unless the test is about that.
-func dial(t *testing.T, s *server, silence time.Duration, endpoints ...string) *store.Etcd {
+func dial(t testing.TB, s *server, silence time.Duration, endpoints ...string) *store.Etcd {
 	t.Helper()
 	b, err := store.Dial(store.DialOptions{Endpoints: endpoints, TLS: s.tls(t), Silence: silence})
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskEvery is how often the disk of the store is tried.
-const diskEvery = 2 * time.Second
+// diskEvery is how often the disk of the store is tried. It may be the database's, too.
+const diskEvery = 10 * time.Second
 
 // disk tries how long a write to the store's file system takes. etcd tells only
 // of a slow fdatasync, of a second and more; a disk that hangs stops it before
