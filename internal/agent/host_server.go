@@ -55,7 +55,7 @@ func (h *hostParts) openServer(a *Agent) error {
 		start:   func() []string { return a.inForce().config.ServerOf(c.Node).Start },
 		stop:    func() []string { return a.inForce().config.ServerOf(c.Node).Stop },
 		mayKill: func() bool { return a.inForce().config.ServerOf(c.Node).KillHung },
-		every:   lookEvery(a.settings.Patience()), log: a.Log,
+		every:   func() time.Duration { return lookEvery(a.settings, h.serves(c.Node)) }, log: a.Log,
 		noticed: func(k proc.Kind) { a.post(func(l *loop) { l.sawProcess(k) }) }, appeared: func() { h.observer.kick() }}
 
 	h.observer = &observer{read: h.read, process: h.process, pid: h.process.pid, every: a.settings.Tick(),

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/proc"
 	"github.com/baton-db/baton/internal/realtime"
@@ -30,7 +31,13 @@ const lookForServer = 100 * time.Millisecond
 // the kernel; only that a large one is on its way there, or was stopped, is
 // noticed by looking. That costs processor time for ever and gains at most one
 // interval, so it follows the lease: 5 ms of 750 ms, 13 ms of 2 s, 66 ms of 10 s.
-func lookEvery(lease time.Duration) time.Duration { return max(lease/150, 5*time.Millisecond) }
+// No failover waits for that of a replica.
+func lookEvery(s cluster.Settings, primary bool) time.Duration {
+	if !primary {
+		return s.Tick()
+	}
+	return max(s.Patience()/150, 5*time.Millisecond)
+}
 
 // serverProcess finds the server's process by its socket, again after every
 // restart, and notices at once when it dies.
@@ -40,7 +47,7 @@ type serverProcess struct {
 	start    func() []string // the command; empty: none
 	stop     func() []string
 	mayKill  func() bool
-	every    time.Duration // between two looks at the process
+	every    func() time.Duration // between two looks at the process
 	log      *slog.Logger
 	noticed  func(proc.Kind) // something happened to the process
 	appeared func()          // a new process listens

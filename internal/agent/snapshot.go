@@ -5,9 +5,11 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/gtid"
@@ -117,6 +119,10 @@ func (l *loop) preview(w decide.World, now cluster.Instant) *api.Preview {
 		return nil
 	}
 	p := &api.Preview{}
+	chosen := sync.OnceValue(func() candidate.Choice {
+		choice, _ := decide.Preview(w, "", now)
+		return choice
+	})
 	ask := func(kind cluster.RequestKind) api.Plan {
 		asked := w
 		asked.Requests = []decide.Seen[cluster.Request]{
@@ -125,8 +131,7 @@ func (l *loop) preview(w decide.World, now cluster.Instant) *api.Preview {
 		if len(out.Refused) > 0 {
 			return api.Plan{Refused: out.Refused[0].Refused}
 		}
-		choice, _ := decide.Preview(w, "", now)
-		return api.PlanOf(choice)
+		return api.PlanOf(chosen())
 	}
 
 	p.Switchover = withoutLaggards(ask(cluster.RequestSwitchover), w)

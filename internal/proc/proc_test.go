@@ -115,7 +115,7 @@ func watch(t testing.TB, id ID) <-chan Event {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
-	events, err := Watch(ctx, id, time.Millisecond)
+	events, err := Watch(ctx, id, often)
 	must(t, err)
 	return events
 }
@@ -212,7 +212,7 @@ func TestAZombieIsGone(t *testing.T) {
 	if err := kill(id); !errors.Is(err, ErrGone) {
 		t.Fatalf("kill a zombie: %v, want ErrGone", err)
 	}
-	if _, err := Watch(t.Context(), id, 0); !errors.Is(err, ErrGone) {
+	if _, err := Watch(t.Context(), id, often); !errors.Is(err, ErrGone) {
 		t.Fatalf("watch a zombie: %v, want ErrGone", err)
 	}
 }
@@ -227,7 +227,7 @@ func TestAProcessThatOnlyHasThePIDIsLeftAlone(t *testing.T) {
 		if err := kill(other); !errors.Is(err, ErrGone) {
 			t.Errorf("%s: kill: %v, want ErrGone", name, err)
 		}
-		if _, err := Watch(t.Context(), other, 0); !errors.Is(err, ErrGone) {
+		if _, err := Watch(t.Context(), other, often); !errors.Is(err, ErrGone) {
 			t.Errorf("%s: watch: %v, want ErrGone", name, err)
 		}
 	}
@@ -351,4 +351,24 @@ func BenchmarkDeath(b *testing.B) {
 
 	b.ReportMetric(float64(seen.Microseconds())/float64(max(n, 1)), "µs/exiting")
 	b.ReportMetric(float64(gone.Microseconds())/float64(max(n, 1)), "µs/gone")
+}
+
+func often() time.Duration { return time.Millisecond }
+
+func TestTicksChangeTheirPace(t *testing.T) {
+	clock, err := newTicks(time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer clock.close()
+	if err := clock.set(often()); err != nil {
+		t.Fatal(err)
+	}
+
+	late := time.AfterFunc(time.Minute, clock.stop)
+	clock.wait()
+	clock.wait()
+	if !late.Stop() {
+		t.Error("it ticks as seldom as before")
+	}
 }

@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"syscall"
@@ -21,9 +22,10 @@ func longAgo() time.Time { return time.Unix(1, 0) }
 // work, and the runtime's own watch over its threads. An expiry of this one
 // comes in as data on a socket would, and wakes one thread.
 type ticks struct {
-	file *os.File
-	conn syscall.RawConn
-	buf  [8]byte
+	file  *os.File
+	conn  syscall.RawConn
+	every time.Duration
+	buf   [8]byte
 }
 
 func newTicks(every time.Duration) (*ticks, error) {
@@ -35,15 +37,29 @@ func newTicks(every time.Duration) (*ticks, error) {
 	if t.file, err = pollable(fd, "timerfd"); err != nil {
 		return nil, err
 	}
-	period := unix.NsecToTimespec(every.Nanoseconds())
 	if t.conn, err = t.file.SyscallConn(); err == nil {
-		err = unix.TimerfdSettime(fd, 0, &unix.ItimerSpec{Interval: period, Value: period}, nil)
+		err = t.set(every)
 	}
 	if err != nil {
 		t.close()
 		return nil, fmt.Errorf("start a timer: %w", err)
 	}
 	return t, nil
+}
+
+// set has it expire so often from now on.
+func (t *ticks) set(every time.Duration) error {
+	if every == t.every {
+		return nil
+	}
+	t.every = every
+
+	var refused error
+	period := unix.NsecToTimespec(every.Nanoseconds())
+	err := t.conn.Control(func(fd uintptr) {
+		refused = unix.TimerfdSettime(int(fd), 0, &unix.ItimerSpec{Interval: period, Value: period}, nil)
+	})
+	return errors.Join(err, refused)
 }
 
 // wait returns at the next expiry, or once it was stopped.

@@ -35,14 +35,11 @@ type Event struct {
 	At   cluster.Instant // when it was seen
 }
 
-// DefaultEvery is how often Watch looks, if it is not told otherwise.
-const DefaultEvery = 5 * time.Millisecond
-
 // Watch reports the state of a process, first the present one, then each
 // change, until it is Gone or ctx is done; then the channel is closed. The end
-// itself is seen at once; what comes before it, within every (0: DefaultEvery).
+// itself is seen at once; what comes before it, within what every says after each look.
 // It is ErrGone if the process has ended already.
-func Watch(ctx context.Context, id ID, every time.Duration) (<-chan Event, error) {
+func Watch(ctx context.Context, id ID, every func() time.Duration) (<-chan Event, error) {
 	fd, err := open(id)
 	if err != nil {
 		return nil, fmt.Errorf("watch process %v: %w", id, err)
@@ -59,14 +56,11 @@ func Watch(ctx context.Context, id ID, every time.Duration) (<-chan Event, error
 		return nil, fmt.Errorf("watch process %v: open its state: %w", id, err)
 	}
 
-	if every <= 0 {
-		every = DefaultEvery
-	}
-	w := &watcher{id: id, statFD: statFD, events: make(chan Event, 8), ended: make(chan struct{})}
+	w := &watcher{id: id, every: every, statFD: statFD, events: make(chan Event, 8), ended: make(chan struct{})}
 	end, err := pollable(fd, "pidfd")
 	if err == nil {
 		w.pidfd = end
-		w.clock, err = newTicks(every)
+		w.clock, err = newTicks(every())
 	}
 	if err != nil {
 		w.close()
@@ -80,6 +74,7 @@ type watcher struct {
 	id     ID
 	pidfd  *os.File
 	clock  *ticks
+	every  func() time.Duration
 	statFD int
 	buf    [1024]byte
 	last   Kind
@@ -117,6 +112,7 @@ func (w *watcher) run(ctx context.Context) {
 		if kind == Gone {
 			return
 		}
+		_ = w.clock.set(w.every()) // else it ticks on as before
 		w.clock.wait()
 	}
 }
