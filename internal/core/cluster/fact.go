@@ -95,6 +95,8 @@ type Fact struct {
 	Preheated string `json:"preheated,omitempty"`
 	// Links are the nodes whose agents answer this one directly, sorted.
 	Links []NodeName `json:"links,omitempty"`
+	// LinkKey is the fingerprint of the key by which they know this one, in a cluster without certificates.
+	LinkKey string `json:"link_key,omitempty"`
 	// Conditions are what a person should know of, by name (package health).
 	Conditions []Condition `json:"conditions,omitempty"`
 	// Strains are what layer 4 finds here: it degrades, and is a reason to fail

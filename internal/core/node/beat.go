@@ -8,7 +8,7 @@ import (
 
 // seldom is how many beats may pass until a fact is written into the store once more although nothing in it has
 // changed, if all others hear this node directly. Every such write costs an fsync on each of the store's hosts.
-const seldom = 20
+const seldom = 60
 
 // Beat is what an agent tells the others directly at every beat: that it lives, and what changes in its
 // fact all the time.

@@ -21,7 +21,7 @@ func (n *Node) Own() cluster.Fact {
 		Promise: n.Promise, Fenced: n.Fenced, ClientsReset: n.ClientsReset, Drained: n.Drained, Muted: n.Muted,
 		Marked: n.Marked, Endpoints: n.Endpoints,
 		Gate: n.gateShown(), AckCut: n.CutFor, CutAt: n.CutAt, Cutting: n.Plan.Cutting, Addresses: n.Addresses, Readers: n.Readers,
-		MACs: n.MACs, Realtime: n.Realtime,
+		MACs: n.MACs, LinkKey: n.LinkKey, Realtime: n.Realtime,
 		Strains: n.Strains, Leads: n.Leads, Would: n.Would, Lacks: n.Lacks, Errant: n.Divergence.Errant,
 		Held: n.whyHeld(), Lost: n.lost(),
 		Rejoined: n.Rejoined, Rejoining: n.Rejoining, Preheated: n.Preheated,
@@ -73,6 +73,10 @@ func (n *Node) compose(in reconcile.Input, wall time.Time) cluster.Fact {
 // if it is time for the beat. Outside of a switch a new position alone waits for
 // the beat.
 func (n *Node) publish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
+	if n.rush(now) != 0 && reflect.DeepEqual(awaited(n.published), awaited(f)) {
+		return nil
+	}
+
 	beat := n.often()
 	// Without a record nobody waits for an agent that only observes.
 	calm := n.Board.Record.Phase == cluster.PhaseSteady || n.Board.RecordRev == 0 && n.Mode == cluster.Observe
@@ -96,9 +100,10 @@ func (n *Node) publish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
 	return &f
 }
 
-// often is how often what has not changed is written anew.
+// often is how often what has not changed is written anew: seldom where beats tell that it is
+// still so, which they can only of what the store has from this agent.
 func (n *Node) often() time.Duration {
-	if n.links.all {
+	if n.links.all && n.Board.Facts[n.Self].Value.Agent == n.Agent && len(n.Board.Unreadable) == 0 {
 		return seldom * n.Settings.Beat
 	}
 	return n.Settings.Beat

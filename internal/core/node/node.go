@@ -96,8 +96,9 @@ type Node struct {
 	ViewNews   bool
 	veiled     map[cluster.NodeName]cluster.Instant
 
-	External bool // the store is somebody else's
-	HasLink  bool // there are certificates for a direct link between the agents
+	External bool   // the store is somebody else's
+	HasLink  bool   // there are certificates for a direct link between the agents
+	LinkKey  string // what this node is known by there if there are none
 
 	links links
 	Lag   Lag             // how far replicas are behind the primary
@@ -182,6 +183,7 @@ func (n *Node) Look(s Senses) Look {
 
 	look.WakeAt = sooner(now.Add(n.Settings.Tick()), n.Outcome.WakeAt)
 	look.WakeAt = sooner(look.WakeAt, n.Plan.WakeAt)
+	look.WakeAt = sooner(look.WakeAt, n.rush(now))
 	inquiry, next := n.inquire(s.Vote, now)
 	look.Inquiry, look.WakeAt = inquiry, sooner(look.WakeAt, next)
 	if s.Lease.Valid(n.Board.Record.Epoch, now) {

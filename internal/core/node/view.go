@@ -47,7 +47,7 @@ func (n *Node) veil(now cluster.Instant) {
 // the beat.
 func (n *Node) publishView(now cluster.Instant) *cluster.View {
 	due := now.Sub(n.viewAt) >= n.often()
-	if !n.ViewNews && !due {
+	if !n.ViewNews && !due || n.rush(now) != 0 {
 		return nil
 	}
 	n.ViewNews = false

@@ -1,0 +1,33 @@
+package node
+
+import (
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// While clients wait for a new primary, much changes on every host that nobody waits for. Each
+// write of it costs all hosts an fsync, and holds up the write that is awaited. So for a moment
+// such news only go along with those that are. To the others that looks like a slow store.
+
+// rushLasts is how long news are kept back at most, from the beginning of a phase.
+const rushLasts = 75 * time.Millisecond
+
+// rush is until when news are kept back; 0 if they are not.
+func (n *Node) rush(now cluster.Instant) cluster.Instant {
+	r, end := n.Board.Record, n.Board.PhaseAt.Add(min(rushLasts, n.Settings.Tick()))
+	waiting := r.Phase == cluster.PhaseElecting ||
+		r.Phase == cluster.PhasePromoting && n.Board.Facts[r.Primary].Value.Marked != r.Epoch
+	if !waiting || now >= end {
+		return 0
+	}
+	return end
+}
+
+// awaited is that part of a fact by which a usual switch gets on.
+func awaited(f cluster.Fact) cluster.Fact {
+	return cluster.Fact{
+		Agent: f.Agent, Promise: f.Promise, Fenced: f.Fenced, ClientsReset: f.ClientsReset, Muted: f.Muted,
+		Serving: f.Serving, Marked: f.Marked, Server: cluster.ServerFact{State: f.Server.State, Start: f.Server.Start},
+	}
+}
