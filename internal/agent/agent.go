@@ -248,7 +248,7 @@ func (a *Agent) run(ctx context.Context) error {
 	defer stop()
 	a.spawn(func() { a.serveAPI(work, a.listener) })
 	a.spawn(func() { a.watchCertificates(work) })
-	a.spawn(func() { a.servePeers(work) })
+	a.spawn(func() { a.servePeers(work, a.link) })
 	a.spawn(func() { a.answerPublicly(work, listenAgain) })
 	a.spawn(func() { a.answerDNS(work, listenAgain) })
 	if a.Ready != nil {
@@ -269,8 +269,9 @@ func (a *Agent) run(ctx context.Context) error {
 	for _, p := range a.storePaths() {
 		a.spawn(func() { p.run(work) })
 	}
-	a.lines = a.newLines(work, a.voter, func() { signal(a.loop.keeper.again) })
-	if a.link != nil {
+	link := a.leaseLink(work)
+	a.lines = a.newLines(work, link, func() { signal(a.loop.keeper.again) })
+	if link != nil {
 		a.spawn(func() { a.loop.keeper.asks(work) })
 		a.spawn(func() { a.beats(work) })
 	}

@@ -112,15 +112,15 @@ type lines struct {
 }
 
 // newLines makes the ways to all other nodes. up is called when there is a new connection.
-func (a *Agent) newLines(ctx context.Context, v *voter, up func()) *lines {
+func (a *Agent) newLines(ctx context.Context, link *peer.Link, up func()) *lines {
 	s := a.settings
-	l := &lines{self: v, name: a.Config.Node, to: map[cluster.NodeName]*peer.Line{}, log: a.Log}
-	if a.link == nil {
+	l := &lines{self: a.voter, name: a.Config.Node, to: map[cluster.NodeName]*peer.Line{}, log: a.Log}
+	if link == nil {
 		return l
 	}
 	for _, n := range a.Config.Nodes {
 		if n.Name != a.Config.Node {
-			l.to[n.Name] = a.link.Line(ctx, peer.LineOptions{To: n.Name, Patience: s.Lease / 5, Every: s.Lease / 24, Up: up})
+			l.to[n.Name] = link.Line(ctx, peer.LineOptions{To: n.Name, Patience: s.Lease / 5, Every: s.Lease / 24, Up: up})
 		}
 	}
 	return l

@@ -7,17 +7,17 @@ import (
 	"io"
 	"net/netip"
 
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/peer"
 	"github.com/baton-db/baton/internal/pki"
 )
 
 // listenPeers opens the port on which the other agents speak with this one and
-// registers what it answers. No decision depends on it but the failsafe promise.
+// registers what it answers. Without the cluster's certificates there is only leaseLink.
 func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 	c := a.Config
 	if !c.HasLink() {
-		a.Log.Info("no direct link to the other agents: there are no certificates of this cluster (tls)")
 		return nil, nil
 	}
 	self := c.Self()
@@ -25,12 +25,8 @@ func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes := map[cluster.NodeName]netip.AddrPort{}
-	for _, n := range c.Nodes {
-		nodes[n.Name] = c.Link(n)
-	}
 	a.identity = id
-	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: nodes, Server: id.Server(), Log: a.Log,
+	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: linksOf(c), Server: id.Server(), Log: a.Log,
 		Guests: id.Guests(), Expected: a.expectsGuests,
 		Client: func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) }})
 	if err != nil {
@@ -38,6 +34,15 @@ func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 	}
 	a.answerPeers(link)
 	return link, nil
+}
+
+// linksOf is where each node's agent listens for the others.
+func linksOf(c *config.Config) map[cluster.NodeName]netip.AddrPort {
+	nodes := map[cluster.NodeName]netip.AddrPort{}
+	for _, n := range c.Nodes {
+		nodes[n.Name] = c.Link(n)
+	}
+	return nodes
 }
 
 // answerPeers registers what the other agents may ask.
@@ -74,11 +79,11 @@ func (a *Agent) stream(ctx context.Context, n cluster.NodeName, path string, que
 }
 
 // servePeers answers the other agents until ctx ends.
-func (a *Agent) servePeers(ctx context.Context) {
-	if a.link == nil {
+func (a *Agent) servePeers(ctx context.Context, link *peer.Link) {
+	if link == nil {
 		return
 	}
-	if err := a.link.Serve(ctx); err != nil && ctx.Err() == nil {
+	if err := link.Serve(ctx); err != nil && ctx.Err() == nil {
 		a.Log.Error("answer the other agents", "err", err)
 	}
 }

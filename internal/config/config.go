@@ -325,7 +325,7 @@ func (c *Config) Link(n Node) netip.AddrPort {
 	return netip.AddrPortFrom(n.Address, uint16(c.PeerLink.Port))
 }
 
-// HasLink reports whether the agents can reach each other directly: they need
+// HasLink reports whether the agents can speak of more than the lease directly: they need
 // the cluster's own certificates for it, which an external store does without.
 func (c *Config) HasLink() bool {
 	_, said := c.lines["tls"]

@@ -64,7 +64,7 @@ func storeKeys() []Key {
 		key("store.password_file", File).doc("External store: the file with that user's password."),
 		key("peer.port", Integer).byDefault("7481").between("1", "65535").of("TCP port").same().
 			doc("The port on which the agents speak to each other directly, with mutual TLS: the primary asks the others for its lease, they tell each other that they live, and copies of servers go that way. Open it between all nodes: while it is shut, the store keeps the lease.",
-				"With an external store it is used only if tls: is given."),
+				"With an external store and no tls: it carries only the lease and the signs of life, and agents know each other by keys that they name in the store."),
 		key("tls.ca", File).follows("tls/ca.crt beside this file",
 			func(c *Config) string { return filepath.Join(c.dir, "tls", "ca.crt") }).
 			doc("The cluster's own certificate authority, as `baton init` makes it."),

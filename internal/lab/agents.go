@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,7 +62,7 @@ func (a *Agents) Start(_ context.Context, node string) error {
 	if a.Manager == ByKeepalived {
 		return a.startKeepalived(node)
 	}
-	_, err := a.start(node, agentName(node), "agent.log", []string{a.Binary, "run", "--config", a.ConfigFile(node)},
+	_, err := a.start(node, agentName(node), "agent.log", []string{cmp.Or(a.Agent, a.Binary), "run", "--config", a.ConfigFile(node)},
 		"BATON_DIE_AT="+a.DeathFile(node), "BATON_CLOCK_AHEAD="+a.clockAhead(node), "PATH="+a.programs())
 	return err
 }
@@ -205,7 +206,7 @@ func (a *Agents) agreed(ctx context.Context) error {
 		return err
 	}
 	if since, err := time.Parse(time.RFC3339Nano, st.Since); err == nil && len(st.Lease.Voters) == 0 &&
-		a.Store != StoreExternal && time.Since(since) < takesOver {
+		a.Agent == "" && time.Since(since) < takesOver {
 		return errors.New("the store keeps the lease as yet")
 	}
 	return a.virtual.at(ctx, string(st.Primary))

@@ -100,6 +100,9 @@ func (a *Agents) config(node string) section {
 		config["readers"] = a.readers()
 	}
 	a.endpoints.configure(config)
+	for _, block := range a.Without {
+		delete(config, block)
+	}
 	return config
 }
 

@@ -64,6 +64,10 @@ type Options struct {
 	Defaults bool `json:"defaults,omitempty"`
 	// CertificatesLast is for how long the agents' certificates are valid; 0: for years.
 	CertificatesLast time.Duration `json:"certificates_last,omitempty"`
+	// Agent is the program that the agents run, if it is another one than Binary.
+	Agent string `json:"agent,omitempty"`
+	// Without are blocks that the agents' files do not have.
+	Without []string `json:"without,omitempty"`
 	// Settings are more lines of every server's option file.
 	Settings []string `json:"settings,omitempty"`
 

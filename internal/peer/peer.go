@@ -43,6 +43,8 @@ type Options struct {
 
 	Server *tls.Config                        // for who connects; must verify client certificates
 	Client func(cluster.NodeName) *tls.Config // for a connection to that node; whoever answers must be it
+	// Unsigned says that both verify certificates by their keys, for no authority has signed them.
+	Unsigned bool
 
 	// Guests are the settings for whoever has no certificate yet and asks for what HandleGuest
 	// answers; nil: nobody is let in so. Expected says whether anybody is expected just now:
@@ -190,10 +192,10 @@ func (l *Link) accept(w http.ResponseWriter, r *http.Request) (question []byte, 
 
 // caller is the node whose certificate the connection came with.
 func (l *Link) caller(state *tls.ConnectionState) (cluster.NodeName, error) {
-	if state == nil || len(state.VerifiedChains) == 0 {
+	if state == nil || len(state.PeerCertificates) == 0 || len(state.VerifiedChains) == 0 && !l.o.Unsigned {
 		return "", errors.New("no certificate that the cluster's authority signed")
 	}
-	leaf := state.VerifiedChains[0][0]
+	leaf := state.PeerCertificates[0]
 	name := cluster.NodeName(leaf.Subject.CommonName)
 	switch _, member := l.o.Nodes[name]; {
 	case leaf.VerifyHostname(string(name)) != nil:

@@ -120,9 +120,7 @@ func TestAClientBehindARouter(t *testing.T) {
 // of its own, spoken to by mutual TLS.
 func TestAnExternalStore(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("etcd"); err != nil {
-		t.Skip("NEEDS etcd, which is not installed: scripts/setup.sh test installs it")
-	}
+	needEtcd(t)
 	l := up(t, lab.Options{Store: lab.StoreExternal})
 	told(t, l)
 	moved(t, drill(t, l, "crash", ""))
@@ -132,8 +130,26 @@ func TestAnExternalStore(t *testing.T) {
 	}
 	told(t, l)
 	stayed(t, primaryOf(t, l), drill(t, l, "store-leader", ""))
+	keptBy(t, l, len(l.Nodes()))
 	// Three servers that reach each other need no store to go on as they are.
 	stayed(t, primaryOf(t, l), drill(t, l, "store-loss", ""))
+}
+
+// TestAnExternalStoreWithoutCertificates: the agents know each other by their own keys.
+func TestAnExternalStoreWithoutCertificates(t *testing.T) {
+	t.Parallel()
+	needEtcd(t)
+	l := up(t, lab.Options{Store: lab.StoreExternal, Without: []string{"tls"}})
+	keptBy(t, l, len(l.Nodes()))
+	stayed(t, primaryOf(t, l), drill(t, l, "store-loss", ""))
+	moved(t, drill(t, l, "partition-split", ""))
+}
+
+func needEtcd(t *testing.T) {
+	t.Helper()
+	if _, err := exec.LookPath("etcd"); err != nil {
+		t.Skip("NEEDS etcd, which is not installed: scripts/setup.sh test installs it")
+	}
 }
 
 // told waits until applications that watch a key are told who the primary is, and

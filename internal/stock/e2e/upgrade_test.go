@@ -2,23 +2,20 @@ package e2e_test
 
 import (
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/baton-db/baton/internal/lab/released"
 	"github.com/baton-db/baton/internal/stock"
 )
-
-// before is a version that people have, of the time before there were packages.
-const before = "cf39f9a"
 
 // TestTheUpgrade: the package is installed over an older version, node by node. No role
 // moves, no connect fails, and what the cluster knew it still knows.
 func TestTheUpgrade(t *testing.T) {
-	program, unit := build(t, before)
+	first := released.Build(t)
 	h := hosts(t, stock.Bookworm, nodes...)
-	clusterByHand(t, h, program, unit)
+	clusterByHand(t, h, filepath.Join(first, "baton"), filepath.Join(first, "packaging/systemd/baton.service"))
 	primary := steady(t, h)
 	if err := h.AddApplication(inTime(t), primary); err != nil {
 		t.Fatal(err)
@@ -42,24 +39,6 @@ func TestTheUpgrade(t *testing.T) {
 			t.Errorf("%s has forgotten how the cluster began: %s", n, history)
 		}
 	}
-}
-
-// build makes the program of an earlier commit, and returns it and its unit. The unit had
-// a line with which no agent started, and which everybody had to take out.
-func build(t *testing.T, commit string) (program, unit string) {
-	t.Helper()
-	if exec.Command("git", "cat-file", "-e", commit).Run() != nil {
-		t.Skipf("THE UPGRADE WAS NOT TESTED: this checkout has no commit %s", commit)
-	}
-	dir := t.TempDir()
-	sh := exec.Command("sh", "-ec", `git archive "$1" | tar -x -C "$2"; cd "$2"
-		CGO_ENABLED=0 go build -trimpath -o baton ./cmd/baton
-		sed -i /ProtectClock/d packaging/systemd/baton.service`, "build", commit, dir)
-	sh.Dir = "../../.."
-	if out, err := sh.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", commit, err, out)
-	}
-	return filepath.Join(dir, "baton"), filepath.Join(dir, "packaging/systemd/baton.service")
 }
 
 // optionFile is what the manual of that time has an administrator write for a server.
