@@ -87,7 +87,7 @@ func (fs *Faults) all() []Fault {
 			Help:   "the clients' own network loses the host in silence; all else works",
 			inject: fs.cut(network.Clients), heal: fs.mend},
 		{Name: "partition", Moves: true, Help: "the host is cut off in silence, in both directions",
-			inject: fs.cut(func(h string) network.Cut { return network.From(h).And(network.To(h)) }), heal: fs.mend},
+			inject: fs.cut(isolated), heal: fs.mend},
 		{Name: "partition-in", Moves: true, Help: "nothing reaches the host; what it sends arrives",
 			inject: fs.cut(network.To), heal: fs.mend},
 		{Name: "partition-out", Moves: true, Help: "nothing that the host sends arrives",
@@ -315,6 +315,8 @@ func (fs *Faults) cut(of func(host string) network.Cut) func(context.Context, st
 }
 
 func (fs *Faults) mend(ctx context.Context, _ string) error { return fs.net.Mend(ctx, theCut) }
+
+func isolated(host string) network.Cut { return network.From(host).And(network.To(host)) }
 
 // split puts the host and the second client on one side, everybody else on the
 // other.

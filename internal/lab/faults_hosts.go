@@ -52,23 +52,27 @@ func (fs *Faults) plug(set func(ctx context.Context, host string, up bool) error
 
 // blip takes the host's link away and gives it back before it returns.
 func (fs *Faults) blip(ctx context.Context, node string) error {
-	_, err := fs.Blip(ctx, node, fs.Lease()/5)
+	_, err := fs.Blip(ctx, node, fs.Lease()/5, false)
 	return err
 }
 
-// Blip takes a host's link away for so long, and says how long it was at most:
-// what switches it needs a while itself.
-func (fs *Faults) Blip(ctx context.Context, node string, length time.Duration) (time.Duration, error) {
+// Blip takes a host's link away for so long, or loses its packets in silence. It says how long that
+// was: what switches it needs a while itself, and on a busy machine not the same both times.
+func (fs *Faults) Blip(ctx context.Context, node string, length time.Duration, silent bool) (time.Duration, error) {
+	away, back := fs.plug(fs.net.SetPort, false), fs.plug(fs.net.SetPort, true)
+	if silent {
+		away, back = fs.cut(isolated), fs.mend
+	}
+
 	begun := time.Now()
-	if err := fs.net.SetPort(ctx, node, false); err != nil {
+	if err := away(ctx, node); err != nil {
 		return 0, err
 	}
-	select {
-	case <-time.After(length - time.Since(begun)):
-	case <-ctx.Done():
-	}
-	err := fs.net.SetPort(context.WithoutCancel(ctx), node, true)
-	return time.Since(begun), err
+	gone := time.Now()
+	_ = letPass(ctx, length-time.Since(begun)) // it is given back in any case
+	waited := time.Since(begun)
+	err := back(context.WithoutCancel(ctx), node)
+	return max(waited, time.Since(gone)), err
 }
 
 // burners are the processes that keep one host's processors busy.

@@ -200,7 +200,7 @@ func (l *Line) connect(now time.Time) {
 	l.dialled = now
 	l.dials++
 	go func() {
-		conn, err := l.dial()
+		conn, err := l.dial(every * (dialsAtMost - 2))
 		l.mu.Lock()
 		l.dials--
 		if err != nil {
@@ -225,17 +225,23 @@ func (l *Line) connect(now time.Time) {
 	}()
 }
 
-// dial connects. A try that takes longer than a second has been overtaken by others.
-func (l *Line) dial() (net.Conn, error) {
+// dial connects. A try that takes longer than a second has been overtaken by others. One whose first
+// packet has no answer within that time makes room for the next: the kernel would send it again after a second.
+func (l *Line) dial(answer time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(l.ctx, time.Second)
 	defer cancel()
 	at := l.link.o.Nodes[l.To]
-	d := tls.Dialer{Config: l.conf, NetDialer: &net.Dialer{KeepAlive: -1}}
-	conn, err := d.DialContext(ctx, "tcp", at.String())
+	plain, err := (&net.Dialer{KeepAlive: -1, Timeout: answer}).DialContext(ctx, "tcp", at.String())
 	if err != nil {
 		return nil, fmt.Errorf("speak with %s: %w", l.To, err)
 	}
-	if spoken := conn.(*tls.Conn).ConnectionState().NegotiatedProtocol; spoken != talks {
+
+	conn := tls.Client(plain, l.conf)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		_ = plain.Close()
+		return nil, fmt.Errorf("speak with %s: %w", l.To, err)
+	}
+	if spoken := conn.ConnectionState().NegotiatedProtocol; spoken != talks {
 		_ = conn.Close()
 		return nil, fmt.Errorf("speak with %s: its agent is of a version that does not know how", l.To)
 	}

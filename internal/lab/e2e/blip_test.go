@@ -14,27 +14,28 @@ import (
 // the lease. What is too long because this machine was busy is tried again.
 func TestABlipOfThePrimarysLinkMovesNothing(t *testing.T) {
 	rare(t)
+	t.Run("short", func(t *testing.T) { blipsMoveNothing(t, up(t, lab.Options{Profile: "short"})) })
 	t.Run("fast", func(t *testing.T) { blipsMoveNothing(t, shared(t, config.MariaDB)) })
 	t.Run("balanced", func(t *testing.T) { blipsMoveNothing(t, up(t, lab.Options{})) })
 }
 
 func blipsMoveNothing(t *testing.T, l *lab.Lab) {
-	for _, part := range []time.Duration{25, 50, 70} { // in hundredths of the lease
-		for i := range runs(t) {
-			t.Run(fmt.Sprintf("%d percent/%d", part, i+1), func(t *testing.T) {
-				for longest := l.Lease() * (part + 5) / 100; ; {
-					if took := blip(t, l, l.Lease()*part/100, longest); took <= longest {
-						return
+	for _, part := range []time.Duration{25, 50, 75} { // in hundredths of the lease
+		for how, silent := range map[string]bool{"unplugged": false, "silent": true} {
+			for i := range runs(t) {
+				t.Run(fmt.Sprintf("%d percent/%s/%d", part, how, i+1), func(t *testing.T) {
+					for !blip(t, l, l.Lease()*part/100, silent) {
+						t.Log("it was too long, and ended the term: once more")
 					}
-				}
-			})
+				})
+			}
 		}
 	}
 }
 
 // blip takes the primary's link away and judges what came of it, unless it took
-// longer than it should have.
-func blip(t *testing.T, l *lab.Lab, length, longest time.Duration) (took time.Duration) {
+// longer than it should have and ended the term.
+func blip(t *testing.T, l *lab.Lab, length time.Duration, silent bool) (judged bool) {
 	t.Helper()
 	ctx := inTime(t)
 	if err := l.WaitSteady(ctx); err != nil {
@@ -45,10 +46,11 @@ func blip(t *testing.T, l *lab.Lab, length, longest time.Duration) (took time.Du
 	if err != nil {
 		t.Fatal(err)
 	}
-	if took, err = l.Faults.Blip(ctx, primary, length); err != nil {
+	took, err := l.Faults.Blip(ctx, primary, length, silent)
+	if err != nil {
 		t.Fatal(err)
 	}
-	if err := l.WaitSteady(ctx); err != nil {
+	if err := l.Settle(ctx); err != nil {
 		t.Fatal(err)
 	}
 	v, err := l.Load.Watch(ctx, load.Options{}, time.Second, time.Second)
@@ -60,11 +62,14 @@ func blip(t *testing.T, l *lab.Lab, length, longest time.Duration) (took time.Du
 	if err != nil {
 		t.Fatal(err)
 	}
-	if took <= longest && (after.Epoch != before.Epoch || after.Primary != before.Primary) {
+	if after.Epoch != before.Epoch || after.Primary != before.Primary {
+		if took > length+l.Lease()/20 {
+			return false
+		}
 		t.Errorf("a blip of %s, with a lease of %s, ended the term of %s: %s (%s)", took, l.Lease(),
 			primary, after.Reason, after.Detail)
 	}
-	return took
+	return true
 }
 
 // TestABlipOfAnotherLinkMovesNothing: for 2 to 10 s a replica's link is away, that
