@@ -60,7 +60,7 @@ func All() []Mutant {
 		{"the word of an agent before the one that holds the lease counts", "decide/failure.go",
 			"(l.Holder != n || l.Agent == \"\" || l.Agent == w.fact(n).Agent)", "true", 0, nil},
 		{"a fact that was under way for long takes the place of a newer one", "node/board.go",
-			"known && f.Agent == before.Value.Agent && f.Seq < before.Value.Seq", "false", 0, nil},
+			"known && f.Agent == before.Value.Agent && f.Seq < before.Value.Seq", "known && false", 0, nil},
 		{"a candidate that stalls is not fenced", "decide/decide.go",
 			"return endTerm(w, failed{why: why, detail: detail})",
 			"return endTerm(w, failed{why: why, detail: detail, closed: true})", 0, nil},
