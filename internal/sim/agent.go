@@ -21,6 +21,7 @@ type agent struct {
 	w    *world
 	h    *host
 	dead bool
+	late time.Duration // what it wants of the store takes so much longer to get there
 
 	n       node.Node
 	keeper  node.Keeper

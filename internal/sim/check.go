@@ -221,7 +221,7 @@ func (w *world) well(h *host) bool {
 		return false // it cannot read who keeps its lease
 	}
 	if c.storeLoss > 0 || c.storeSlow > 0 || h.agent == nil || h.agent.n.Leaving || !h.srv.answers() ||
-		h.srv.full || !w.store.majority(h.i) {
+		h.srv.full || w.store.unreached[h.i] > 0 || !w.store.majority(h.i) {
 		return false
 	}
 	return w.now-h.sick > long && w.now-c.storeSick > long

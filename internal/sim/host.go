@@ -24,6 +24,8 @@ type host struct {
 
 	resets int // how often the clients' connections were ended
 
+	noiseIn, noiseOut noise // of what its agent is told directly, and tells
+
 	srv     *server
 	agent   *agent
 	agents  int                                  // incarnations

@@ -25,8 +25,11 @@ func (a *agent) tell(o *host, take func(*agent)) {
 	if !w.speaks(a.h, o) {
 		return
 	}
-	late := w.net.delay(a.h.i, o.i)
+	late, lost := w.disturbed(a.h, o)
+	late += w.net.delay(a.h.i, o.i)
 	switch {
+	case lost:
+		return
 	case w.chance(0.002):
 		late += w.between(0, 3*w.settings.Lease)
 	case !w.net.open(a.h.i, o.i):

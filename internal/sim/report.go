@@ -65,7 +65,7 @@ func (s *Summary) String(took time.Duration) string {
 	}
 	b.WriteByte('\n')
 	said := map[Fault]bool{}
-	for _, f := range append(append(slices.Clone(faults[:]), ServerStop, SiteCrash), allHabits...) {
+	for _, f := range slices.Concat(faults[:], []Fault{ServerStop, SiteCrash, OtherTiming}, allMishaps, allHabits) {
 		if said[f] {
 			continue
 		}

@@ -7,6 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
+// OtherTiming is that one agent gets a lease of another length.
+const OtherTiming Fault = "other-timing"
+
 // retimings draws from numbers of their own whether the cluster's timing is changed in a run,
 // as by new settings: the agents are replaced one after the other, and meanwhile, or for as
 // long as one of them is away, nodes count leases of different lengths.
@@ -34,6 +37,7 @@ func (w *world) retimings(seed uint64) {
 	for _, h := range w.nodes {
 		at += time.Duration(own.Int64N(int64(4 * time.Second)))
 		w.after(at, func() {
+			w.chaos.count(OtherTiming)
 			h.timing = &to
 			if h.agent != nil {
 				away := time.Duration(own.Int64N(int64(300 * time.Millisecond)))

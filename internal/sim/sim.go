@@ -90,6 +90,7 @@ func Run(o Options) Result {
 	w.ordinary(o.Seed)
 	w.bosses(o.Seed)
 	w.retimings(o.Seed)
+	w.mishaps(o.Seed)
 	w.run()
 	return w.result
 }

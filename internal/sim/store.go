@@ -218,7 +218,7 @@ func (s *store) call(a *agent, what operation, within time.Duration, apply func(
 	if lost {
 		return
 	}
-	there := late + w.net.delay(i, s.leader) + w.between(0, w.chaos.storeSlow+time.Millisecond)
+	there := late + a.late + w.net.delay(i, s.leader) + w.between(0, w.chaos.storeSlow+time.Millisecond)
 	if w.chance(0.01) {
 		there += w.between(0, 2*w.settings.Lease) // it comes when nobody reckons with it any more
 	}
