@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
@@ -63,13 +62,13 @@ func (w *world) checkGrant(h *host, until cluster.Instant) {
 	known, so := h.agent.n.Board.Record, w.store.record.value
 	for _, r := range []cluster.Record{known, so} {
 		if len(r.Voters) > 0 {
-			granted = max(granted, lease.Counted(r.Voters, h.grants))
+			granted = max(granted, h.grantedBy(r.Voters))
 		}
 	}
 	if so.Primary == h.name && so.Epoch == known.Epoch && len(so.Voters) > 0 {
-		granted = lease.Counted(so.Voters, h.grants)
+		granted = h.grantedBy(so.Voters)
 	}
-	if granted = granted.Add(-h.agent.n.Settings.Margin); until > granted {
+	if granted = granted.Add(-h.agent.n.Settings.Margin); until > granted && !w.stage.toTheEnd {
 		w.violate("%s opens its gate for %s longer than its lease lasts", h.name, until.Sub(granted))
 	}
 }

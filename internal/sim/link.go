@@ -52,7 +52,9 @@ func (a *agent) ask() {
 	q, whom := a.keeper.Asks(sent, blind)
 	q.Over = a.n.Board.Record.Over
 	for _, name := range whom {
-		a.tell(w.node(name), func(o *agent) { o.asked(a, q, sent) })
+		if voter := w.node(name); !w.stage.askLost(a.h, voter) {
+			a.tell(voter, func(o *agent) { o.asked(a, q, sent) })
+		}
 	}
 }
 
@@ -138,6 +140,23 @@ func (h *host) noteGrant(o *host, q lease.Ask, sent cluster.Instant) {
 		h.grants = map[cluster.NodeName]cluster.Instant{}
 	}
 	h.grants[o.name] = max(h.grants[o.name], sent.Add(q.Length))
+}
+
+// grantedBy is the last moment until which more than half of the voters have granted this host the
+// lease. It is not left to package lease, whose mistake would then be the check's as well.
+func (h *host) grantedBy(voters []cluster.NodeName) (until cluster.Instant) {
+	for _, v := range voters {
+		asLong := 0
+		for _, o := range voters {
+			if h.grants[o] >= h.grants[v] {
+				asLong++
+			}
+		}
+		if 2*asLong > len(voters) {
+			until = max(until, h.grants[v])
+		}
+	}
+	return until
 }
 
 // checkPromised holds a primary that serves without the store to what its clients

@@ -86,6 +86,15 @@ type directions struct {
 	answer func(*host, operation) time.Duration
 	// news is how late a watch tells a host something.
 	news func(*host, news) time.Duration
+	// unasked says that a host's asks for the lease get lost on their way to another one.
+	unasked func(from, to *host) bool
+	// toTheEnd lets a gate pass that is open for longer than was granted, so that the story
+	// shows the harm that comes of it.
+	toTheEnd bool
+}
+
+func (d *directions) askLost(from, to *host) bool {
+	return d.unasked != nil && from != to && d.unasked(from, to)
 }
 
 func (d *directions) callLate(h *host, what operation) (late time.Duration, lost bool) {
@@ -244,6 +253,27 @@ func (t *telling) deaf(h *host) {
 		}
 		return 0
 	}
+}
+
+// blind keeps a host from the store, though not from the other hosts.
+func (t *telling) blind(h *host) {
+	h.sicken()
+	t.w.store.unreached[h.i]++
+	t.later(func() { t.w.store.unreached[h.i]-- })
+}
+
+// restart kills a host's agent and starts the next one.
+func (t *telling) restart(h *host) {
+	h.sicken()
+	h.killAgent()
+	h.startAgent()
+}
+
+// stop tells a host's agent to give up what it has, and to end.
+func (t *telling) stop(h *host) {
+	h.sicken()
+	a := h.agent
+	a.deliver(func() { a.n.Leaving = true; a.look() })
 }
 
 // apart cuts the ways between two hosts.
