@@ -42,6 +42,18 @@ var stories = []staged{
 	{"an account that read_only does not bind", scenario.Cluster{Servers: 3}, mayWriteAnywhere, false},
 	{"a store that is away", scenario.Cluster{Servers: 3}, storeAway, false},
 	{"a store that keeps the lease again", scenario.Cluster{Servers: 3}, storeKeepsAgain, false},
+	{"a lease that is granted as its term ends", scenario.Cluster{Servers: 2, Witness: true}, witnessBound, false},
+	{"a voter that restarts", scenario.Cluster{Servers: 2, Witness: true}, witnessRestarts, false},
+	{"a voter that restarts without the store", scenario.Cluster{Servers: 2, Witness: true}, witnessRestartsBlind, false},
+	{"a lease that was over long ago", scenario.Cluster{Servers: 2, Witness: true}, overLongAgo, false},
+	{"a candidate that gives up without a majority", scenario.Cluster{Servers: 2, Witness: true}, candidateGivesUp, false},
+	{"a replica whose vote lets the old primary serve", scenario.Cluster{Servers: 2, Witness: true, Async: true}, replicaBound, false},
+	{"asks that arrive after the next term", scenario.Cluster{Servers: 2, Witness: true, Async: true}, askedAfterTheNext, false},
+	{"a change of keepers that the primary does not hear of", scenario.Cluster{Servers: 3}, unheardChange, false},
+	{"a dead agent's change of keepers", scenario.Cluster{Servers: 3}, lateChange, false},
+	{"a dead agent's write of the key", scenario.Cluster{Servers: 3}, lateKey, false},
+	{"a primary with a shorter list of nodes", scenario.Cluster{Servers: 5, Async: true}, shorterList, false},
+	{"half of the voters", scenario.Cluster{Servers: 3, Witness: true}, halfOfTheVoters, false},
 }
 
 // gatesStillShut: after a failover the agents of replicas that lag restart. Their
