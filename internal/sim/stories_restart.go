@@ -61,13 +61,14 @@ func droppedAndKnown(t *telling) {
 // primary writes from then on must not bear the same numbers.
 func numbersGivenTwice(t *telling) {
 	w, p, r := t.w, t.p, t.others[0]
-	t.dropped(p, r)
+	v := t.dropped(p, r)
 	t.do("the replica is gone, and the server comes up again", func() { t.power(r); p.srv.start() })
 	t.until(10*time.Second, "it is primary again", func() bool { return takes(p) })
 	t.do("clients write", func() { w.stage.quiet = false })
 	t.pass(2 * time.Second)
 	t.do("the replica comes back", func() { r.start(); r.srv.start() })
 	if t.comes(5*time.Second, func() bool { return t.members() == string(r.name) }) {
+		t.never("the replica acknowledges, and has a write that the primary has not", r.srv.holds(v) && !p.srv.holds(v))
 		t.pass(time.Second)
 		t.do("the primary dies", func() { t.power(p) })
 		t.pass(5 * time.Second)
