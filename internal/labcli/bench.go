@@ -77,6 +77,8 @@ the member of the store in it included, in several spans of --seconds.`,
 			switch {
 			case runs < 1:
 				return cli.Usage("--runs %d: use one or more", runs)
+			case clients.Pace <= 0:
+				return cli.Usage("--pace %s: use more than 0", clients.Pace)
 			case idle.seconds < 1:
 				return cli.Usage("--seconds %d: use one or more", idle.seconds)
 			case look < time.Millisecond:
@@ -106,6 +108,7 @@ the member of the store in it included, in several spans of --seconds.`,
 	cmd.Flags().StringSliceVar(&faults, "fault", []string{"crash"}, "`faults` to measure, in this order")
 	cmd.Flags().IntVar(&runs, "runs", 10, "runs of each")
 	cmd.Flags().DurationVar(&clients.Connect, "connect", 250*time.Millisecond, "`time` after which clients give up a connect")
+	cmd.Flags().DurationVar(&clients.Pace, "pace", 10*time.Millisecond, "each client begins a write at most this often")
 	cmd.Flags().BoolVar(&idle.on, "idle", false, "measure what each agent costs while nothing happens")
 	cmd.Flags().IntVar(&idle.seconds, "seconds", 10, "with --idle: `length` of each run")
 	cmd.Flags().BoolVar(&idle.load, "load", false, "with --idle: clients write meanwhile")
