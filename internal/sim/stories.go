@@ -55,6 +55,8 @@ var stories = []staged{
 	{"a dead agent's change of keepers", scenario.Cluster{Servers: 3}, lateChange, false},
 	{"a dead agent's write of the key", scenario.Cluster{Servers: 3}, lateKey, false},
 	{"a primary with a shorter list of nodes", scenario.Cluster{Servers: 5, Async: true}, shorterList, false},
+	{"a change that is sent twice", scenario.Cluster{Servers: 3}, changeSentTwice, false},
+	{"a voter that restarts and reads a shorter lease", scenario.Cluster{Servers: 2, Witness: true}, shorterKey, false},
 	{"half of the voters", scenario.Cluster{Servers: 3, Witness: true}, halfOfTheVoters, false},
 }
 

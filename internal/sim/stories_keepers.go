@@ -133,3 +133,39 @@ func halfOfTheVoters(t *telling) {
 	t.perhaps(2*time.Second, func() bool { return t.record().Epoch > epoch })
 	outlasted(t)
 }
+
+// changeSentTwice: the swap that hands the lease to the store is carried out and its answer is lost. It is
+// sent again and refused, for the record has changed: by the first one.
+func changeSentTwice(t *telling) {
+	w, p, apart := t.w, t.p, t.others[0]
+	sent := 0
+	t.do("an agent's port is shut, and the primary will hear nothing of its first swap", func() {
+		apart.shut++
+		t.later(func() { apart.shut-- })
+		w.store.leader, w.stage.toTheEnd = t.others[1].i, true
+		w.stage.late = func(h *host, o operation) time.Duration {
+			if h == p && o == swaps {
+				sent++
+				p.sicken()
+				t.deaf(p)
+			}
+			if h == p && o == reads && sent > 0 {
+				return -1
+			}
+			return 0
+		}
+		w.stage.answer = func(h *host, o operation) time.Duration {
+			if h == p && o == swaps && sent == 1 {
+				return time.Second
+			}
+			if h == p && o == swaps {
+				return 150 * ms
+			}
+			return 0
+		}
+	})
+	t.perhaps(time.Minute, func() bool { return sent == 2 })
+	t.pass(20 * ms)
+	t.do("it loses the store", func() { t.blind(p) })
+	outlasted(t)
+}

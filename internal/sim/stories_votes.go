@@ -163,3 +163,12 @@ func askedAfterTheNext(t *telling) {
 		t.comes(2*time.Second, func() bool { return takes(t.p) }))
 	t.point()
 }
+
+// shorterKey: when the witness's next agent reads the key, the candidate has written it, with a shorter
+// lease than the one that the witness has granted.
+func shorterKey(t *telling) {
+	grantedLate(t, t.witness())
+	t.perhaps(longLease/2, func() bool { return t.w.store.lease.value.Holder != t.p.name })
+	t.do("the witness's agent restarts", func() { t.restart(t.witness()) })
+	outlasted(t)
+}

@@ -324,6 +324,8 @@ type Lease struct {
 	// Length is how long the holder counts on this renewal: others wait for no
 	// less, whatever their own settings say.
 	Length time.Duration `json:"length,omitempty"`
+	// Earlier is how long the longest lease before this one was that voters may still have granted.
+	Earlier time.Duration `json:"earlier,omitempty"`
 }
 
 // RequestKind is what a person asks for.

@@ -76,6 +76,8 @@ type Watch struct {
 	Agent  string
 	// Length is the holder's own L, as it wrote it; zero if it did not.
 	Length time.Duration
+	// Earlier is that of the leases before it, as long as one of them may go on.
+	Earlier time.Duration
 	// SeenAt is when this node saw the newest version, or first looked.
 	SeenAt cluster.Instant
 	// HeardAt is when the store answered again after it had been silent to
@@ -84,6 +86,18 @@ type Watch struct {
 	// Votes is what the voters say of a lease that they keep; the zero value: the store does.
 	Votes Votes
 }
+
+// Under is what is known of the key under that record: once its holder's epoch is steady, a majority
+// has granted it, and all earlier leases are over.
+func (w Watch) Under(r cluster.Record) Watch {
+	if r.Phase == cluster.PhaseSteady && r.Epoch == w.Epoch {
+		w.Earlier = 0
+	}
+	return w
+}
+
+// Longest is the longest lease that may go on.
+func (w Watch) Longest() time.Duration { return max(w.Length, w.Earlier) }
 
 // ExpiresAt is when this node may conclude that the holder has stopped, if it
 // sees no change until then.

@@ -58,7 +58,7 @@ func Begin(started cluster.Instant, r cluster.Record, key Watch, s cluster.Setti
 	if key.Rev == 0 {
 		return v.Saw(r, key) // nobody has ever had one
 	}
-	v.Until = started.Add(Lasts(max(s.Lease, key.Length), s))
+	v.Until = started.Add(Lasts(max(s.Lease, key.Longest()), s))
 	if (r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhaseHandoff) && r.Primary == key.Holder {
 		v.To, v.Of = key.Holder, key.Rev
 	}

@@ -77,6 +77,7 @@ func (b *Board) SawRecord(r cluster.Record, rev cluster.Revision, now cluster.In
 		b.PhaseAt = now
 	}
 	b.Record, b.RecordRev, b.Newest = r, rev, r.Epoch
+	b.Lease = b.Lease.Under(r)
 	delete(b.Unreadable, RecordKey)
 	b.WentBack = ""
 	return true
@@ -89,7 +90,7 @@ func (b *Board) SawLease(l cluster.Lease, rev cluster.Revision, now cluster.Inst
 	}
 	heard := b.Lease.HeardAt
 	b.Lease = lease.Watch{Rev: rev, Holder: l.Holder, Epoch: l.Epoch, Agent: l.Agent,
-		Length: l.Length, SeenAt: now, HeardAt: heard}
+		Length: l.Length, Earlier: l.Earlier, SeenAt: now, HeardAt: heard}.Under(b.Record)
 	return true
 }
 

@@ -25,6 +25,7 @@ type Keeper struct {
 	epoch  cluster.Epoch    // wanted; 0: none
 	record cluster.Revision // that the writes of the lease key are guarded by
 	key    cluster.Revision // the newest version of the lease key that was seen, whoever wrote it
+	before time.Duration    // the longest lease that it speaks of
 	token  cluster.Revision // the newest that this agent wrote for this epoch; 0: none
 	seq    uint64
 	tried  cluster.Instant // when Next was asked last
@@ -85,7 +86,7 @@ func (k *Keeper) Cover(until cluster.Instant) {
 // prolonged the lease to be replaced. Until that is over the others have to wait for it,
 // or they would conclude the end of the lease from this agent's shorter ones.
 func (k *Keeper) Saw(w lease.Watch) {
-	k.key = max(k.key, w.Rev)
+	k.key, k.before = max(k.key, w.Rev), w.Longest()
 	switch {
 	case w.Holder != k.Self:
 	case w.Agent != k.Agent:
@@ -121,6 +122,7 @@ func (k *Keeper) Next(now cluster.Instant) Renewal {
 	if byVotes {
 		key := k.key
 		r.Key = &key
+		r.Lease.Earlier = k.before // for a voter that restarts, and finds only this
 	}
 	return r
 }

@@ -21,7 +21,7 @@ type change struct {
 	to     []cluster.NodeName
 	record cluster.Revision // that is to be replaced
 	begun  cluster.Instant
-	sent   bool
+	sent   int // swaps that may have been carried out
 }
 
 // ByVotes reports that voters keep the lease.
@@ -93,13 +93,18 @@ func (k *Keeper) Change(to []cluster.NodeName, record cluster.Revision, now clus
 		return cluster.Lease{}, false
 	}
 	if k.change == nil || k.change.record != record || !slices.Equal(k.change.to, to) {
+		if k.change != nil && k.change.sent > 0 {
+			return cluster.Lease{}, false // the one before may yet be carried out
+		}
 		k.change = &change{to: to, record: record, begun: now}
 	}
 	if len(to) > 0 && k.grantedBy(to) < k.Held.Until {
 		return cluster.Lease{}, false
 	}
-	k.change.sent = true
-	return k.value(to, now), true
+	k.change.sent++
+	value = k.value(to, now)
+	value.Length = max(value.Length, k.Held.Until.Sub(now)) // as the voters were asked
+	return value, true
 }
 
 // Changed takes in that the store has carried out a change that was sent at sent.
@@ -115,13 +120,20 @@ func (k *Keeper) Changed(rev cluster.Revision, sent, now cluster.Instant) Kept {
 	return kept
 }
 
-// Unchanged takes in that the store has surely not carried it out.
-func (k *Keeper) Unchanged() { k.change = nil }
+// Unchanged takes in that the store has refused one swap. It may be because it has carried out
+// an earlier one whose answer was lost.
+func (k *Keeper) Unchanged() {
+	if c := k.change; c != nil {
+		if c.sent--; c.sent <= 0 {
+			k.change = nil
+		}
+	}
+}
 
 // abandon gives up a change whose voters do not answer, before the lease suffers from it. One that
 // was sent cannot be given up: it may have been carried out.
 func (k *Keeper) abandon(now cluster.Instant) {
-	if c := k.change; c != nil && !c.sent && now.Sub(c.begun) > k.Settings.Lease/4 {
+	if c := k.change; c != nil && c.sent == 0 && now.Sub(c.begun) > k.Settings.Lease/4 {
 		k.change, k.patient = nil, now.Add(10*k.Settings.Patience())
 	}
 }

@@ -150,3 +150,36 @@ func TestAReplacedAgentsSuccessorHasTheVotersWait(t *testing.T) {
 		t.Errorf("it asks for %+v", q)
 	}
 }
+
+// A voter that restarts has only the key to tell for how long it may have granted the lease.
+func TestTheKeySaysAllThatNewVotersWereAskedFor(t *testing.T) {
+	const now = cluster.Instant(time.Hour)
+	k := Keeper{Self: "db1", Settings: cluster.Settings{Lease: 350 * time.Millisecond, Pace: 750 * time.Millisecond}}
+	k.Want(1, 1, nil)
+	k.Renewed(1, now, now, 2)
+
+	to := []cluster.NodeName{"db1", "db2", "db3"}
+	k.Change(to, 1, now)
+	q, whom := k.Asks(now, 0)
+	for _, n := range whom {
+		k.Answered(n, q, now, now, lease.Answer{Granted: true})
+	}
+	if key, ok := k.Change(to, 1, now); !ok || key.Length != k.Settings.Pace {
+		t.Errorf("the key says %s (%t), and they have granted %s", key.Length, ok, q.Length)
+	}
+}
+
+func TestAnEarlierLeaseIsHandedOnUntilAnEpochIsSteady(t *testing.T) {
+	b := NewBoard()
+	b.SawLease(cluster.Lease{Epoch: 2, Holder: "db2", Length: time.Second, Earlier: time.Minute}, 1, 1)
+	handedOn := func(phase cluster.Phase) time.Duration {
+		b.SawRecord(cluster.Record{Epoch: 2, Phase: phase}, b.RecordRev+1, 1)
+		k := Keeper{Self: "db1"}
+		k.Saw(b.Lease)
+		k.Want(3, 9, []cluster.NodeName{"db1", "db2", "db3"})
+		return k.Next(1).Lease.Earlier
+	}
+	if first, then := handedOn(cluster.PhasePromoting), handedOn(cluster.PhaseSteady); first != time.Minute || then != time.Second {
+		t.Errorf("%s, then %s; want a minute, then a second", first, then)
+	}
+}
