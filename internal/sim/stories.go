@@ -43,6 +43,7 @@ var stories = []staged{
 	{"a switch that is taken back while nobody acknowledges", scenario.Cluster{Servers: 3}, takenBackAlone, false},
 	{"an account that read_only does not bind", scenario.Cluster{Servers: 3}, mayWriteAnywhere, false},
 	{"a store that is away", scenario.Cluster{Servers: 3}, storeAway, false},
+	{"a store that is away, and a replica that is not heard", scenario.Cluster{Servers: 2, Witness: true}, storeAwayUnheard, false},
 	{"a store that keeps the lease again", scenario.Cluster{Servers: 3}, storeKeepsAgain, false},
 	{"a lease that is granted as its term ends", scenario.Cluster{Servers: 2, Witness: true}, witnessBound, false},
 	{"a voter that restarts", scenario.Cluster{Servers: 2, Witness: true}, witnessRestarts, false},

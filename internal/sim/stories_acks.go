@@ -204,3 +204,14 @@ func (t *telling) agentDies(h *host) {
 func (t *telling) cutOff(h *host) {
 	t.perhaps(2*time.Second, func() bool { return slices.Contains(t.p.gate.cut, h.name) })
 }
+
+// storeAwayUnheard: nothing tells that the only replica lives but its acknowledgements. The witness
+// grants the lease.
+func storeAwayUnheard(t *telling) {
+	replica := t.others[0]
+	t.do("the port of the replica's agent is shut", func() {
+		replica.shut++
+		t.later(func() { replica.shut-- })
+	})
+	storeAway(t)
+}

@@ -220,7 +220,7 @@ func (m Mutant) Story() string {
 		"what a restarted primary dropped is not waited for":                                               "what the restarted primary dropped",
 		"a primary that may have lost something gives the same numbers again":                              "numbers given twice",
 		"a primary whose server has restarted goes on if nobody acknowledges":                              "numbers given twice",
-		"a replica that is not heard of while the store is silent counts as one that acknowledges no more": "a store that is away",
+		"a replica that is not heard of while the store is silent counts as one that acknowledges no more": "a store that is away, and a replica that is not heard",
 		"the store takes up the lease when the next beat was due":                                          "a store that keeps the lease again",
 		"a primary that serves is promoted once more when nobody is left to acknowledge":                   "a switch that is taken back while nobody acknowledges",
 
