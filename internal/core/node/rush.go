@@ -18,7 +18,8 @@ func (n *Node) rush(now cluster.Instant) cluster.Instant {
 	r, end := n.Board.Record, n.Board.PhaseAt.Add(min(rushLasts, n.Settings.Tick()))
 	waiting := r.Phase == cluster.PhaseElecting ||
 		r.Phase == cluster.PhasePromoting && n.Board.Facts[r.Primary].Value.Marked != r.Epoch
-	if !waiting || now >= end {
+	// Where nobody acknowledges, what a replica says before its promise may be all that is ever known of it.
+	if !waiting || now >= end || r.Phase == cluster.PhaseElecting && len(r.Acks().Members) == 0 {
 		return 0
 	}
 	return end

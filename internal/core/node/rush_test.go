@@ -12,7 +12,8 @@ import (
 func hasSaid(phase cluster.Phase) (*Node, cluster.Fact) {
 	n := &Node{Self: "db2", Agent: "a", Settings: cluster.Settings{Lease: time.Second, Beat: time.Second}, Board: NewBoard()}
 	n.links.all = true
-	n.Board.SawRecord(cluster.Record{Epoch: 2, Phase: phase, Primary: "db1"}, 1, cluster.Instant(time.Hour))
+	n.Board.SawRecord(cluster.Record{Epoch: 2, Phase: phase, Primary: "db1",
+		Quorums: []cluster.AckQuorum{{Members: []cluster.NodeName{"db2"}}}}, 1, cluster.Instant(time.Hour))
 	f := *n.publish(n.Own(), n.Board.PhaseAt)
 	n.Board.SawFact(n.Self, f, 2, n.Board.PhaseAt)
 	return n, f
