@@ -249,6 +249,10 @@ func (a *agent) rewind(ctx context.Context, s reconcile.Step) (node.Result, erro
 		if !srv.readOnly {
 			return errWritable
 		}
+		// Like the real one, it takes back nothing until all of it is in the log.
+		if slices.ContainsFunc(srv.replica.relay, func(t txn) bool { return h.undoing.what.Contains(t.gtid()) }) {
+			return errUnapplied
+		}
 		srv.takeBack(h.undoing.what)
 		return nil
 	})
