@@ -140,7 +140,9 @@ func (e *Etcd) askAt(ctx context.Context, m Member) (*clientv3.StatusResponse, e
 			if err := end.login.in(ctx, end.client); err != nil {
 				return nil, err
 			}
-			resp, err := end.client.Status(ctx, end.url)
+			// The client's own Status makes a connection for each question, handshake and all.
+			open := clientv3.RetryMaintenanceClient(end.client, end.client.ActiveConnection())
+			resp, err := clientv3.NewMaintenanceFromMaintenanceClient(open, end.client).Status(ctx, end.url)
 			if errors.Is(err, rpctypes.ErrPermissionDenied) {
 				return nil, nil // only administrators may ask how it is; it has answered
 			}

@@ -17,27 +17,37 @@ import (
 )
 
 // BenchmarkManyClusters measures how long one cluster's swaps take in an etcd that others share. Those
-// are no agents: they make the calls of idle ones at their pace, over thirty connections.
+// are no agents: they make the calls of idle ones at their pace. Agents have connections of their own;
+// in the largest run they share some, so that they and the store fit on one small machine.
 func BenchmarkManyClusters(b *testing.B) {
-	for _, clusters := range []int{10, 1000, 2000} {
-		b.Run(fmt.Sprint(clusters), func(b *testing.B) {
+	for _, size := range []struct{ clusters, clients int }{{10, 30}, {200, 600}, {1000, 30}} {
+		b.Run(fmt.Sprint(size.clusters), func(b *testing.B) {
 			all := servers(b)
-			var ways []*store.Etcd
-			for i := range 30 {
-				ways = append(ways, dial(b, all[0], patience, all[i%3].Client, all[(i+1)%3].Client, all[(i+2)%3].Client))
+			silence := time.Second
+			if size.clients < 3*size.clusters {
+				silence = time.Hour // each sign of life would go to all watches of a connection
+			}
+			way := func(i int) *store.Etcd {
+				return dial(b, all[0], silence, all[i%3].Client, all[(i+1)%3].Client, all[(i+2)%3].Client)
 			}
 
 			ctx, stop := context.WithCancel(b.Context())
 			var others crowd
 			defer others.Wait()
 			defer stop()
-			for i := range 3 * clusters {
-				others.join(ctx, ways[i%len(ways)], fmt.Sprint("c", i/3), cluster.NodeName(fmt.Sprint("db", i%3)))
+			var ways []*store.Etcd
+			for i := range 3 * size.clusters {
+				if i < size.clients {
+					ways = append(ways, way(i))
+					clock.Waited(ctx, 15*time.Millisecond) // for its handshakes
+				}
+				others.join(ctx, ways[i%size.clients], fmt.Sprint("c", i/3), cluster.NodeName(fmt.Sprint("db", i%3)))
+				clock.Waited(ctx, time.Millisecond)
 			}
-			clock.Waited(ctx, 10*time.Second) // until all watch
+			clock.Waited(ctx, 20*time.Second) // until all have met every member
 			others.calls.Store(0)
 
-			s := store.New(ways[0], "shop", store.Options{})
+			s := store.New(way(0), "shop", store.Options{})
 			var rev cluster.Revision
 			var took []float64
 			for b.Loop() {
