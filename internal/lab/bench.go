@@ -68,6 +68,9 @@ func (l *Lab) Bench(ctx context.Context, f Fault, runs int, o load.Options, prog
 		if err != nil {
 			return r, fmt.Errorf("run %d of %d: %w", i+1, runs, err)
 		}
+		if f.Moves && l.Manager == ByBaton {
+			v.GateMS = l.untilGate(ctx, v)
+		}
 		r.add(v)
 		fmt.Fprintf(progress, "run %d of %d: outage %.1f ms, lost %d, double writers %d, primary now %s\n",
 			i+1, runs, v.OutageMS, v.Lost, v.DoubleWriters, v.Primary)
@@ -75,6 +78,17 @@ func (l *Lab) Bench(ctx context.Context, f Fault, runs int, o load.Options, prog
 
 	r.Machine.LoadAfter = LoadAverage()
 	return r, nil
+}
+
+// untilGate is how much of an outage passed before the present primary's gate opened; 0 if
+// the history does not tell, or tells of another outage.
+func (l *Lab) untilGate(ctx context.Context, v Verdict) float64 {
+	gate, _, err := l.historyOfEndpoints(ctx, v.Primary)
+	took := since(v.began.Add(v.lastAck), gate)
+	if err != nil || took < 0 || took > v.OutageMS {
+		return 0
+	}
+	return took
 }
 
 func (r *Result) add(v Verdict) {

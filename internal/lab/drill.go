@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/lab/load"
 )
 
@@ -40,6 +41,7 @@ func (l *Lab) Drill(ctx context.Context, f Fault, target string, o load.Options)
 		return Verdict{}, err
 	}
 	defer c.Stop()
+	began := clock.Now().Add(-c.Now())
 	span, err := l.breakAndHeal(ctx, c, f, target, primary)
 	if err != nil {
 		return Verdict{}, fmt.Errorf("%s at %s: %w", f.Name, target, err)
@@ -51,7 +53,9 @@ func (l *Lab) Drill(ctx context.Context, f Fault, target string, o load.Options)
 		}
 	}
 
-	return l.Load.Judge(ctx, j, span, ShortestTerm)
+	v, err := l.Load.Judge(ctx, j, span, ShortestTerm)
+	v.began = began
+	return v, err
 }
 
 // breakAndHeal is the part of a drill for which the load runs.

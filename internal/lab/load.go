@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/lab/load"
 )
 
@@ -60,6 +61,11 @@ type Verdict struct {
 	Servers       map[string]int     `json:"servers"`    // acknowledgements by node
 	Hosts         map[string]Outage  `json:"hosts"`      // what each client host lived through
 	Primary       string             `json:"primary"`    // whom the rows were compared with
+
+	// GateMS is the part of the outage until the next primary's gate opened. Only a bench asks for it.
+	GateMS  float64         `json:"gate_ms,omitempty"`
+	lastAck time.Duration   // before the outage, on the load's clock
+	began   cluster.Instant // of the load's clock, on that of the hosts
 }
 
 // An Outage is the longest time in which the clients of one host had nothing
@@ -105,7 +111,7 @@ func (l *Load) Judge(ctx context.Context, j load.Journal, s Span, term time.Dura
 		DoubleWriters: len(double), DoubleSample: double[:min(len(double), sampleSize)],
 		Connects: load.CountConnects(j, s.Broken, true), Reconnects: load.CountConnects(j, s.Broken, false),
 		Failures: load.CountFailures(j, s.Broken), Idle: load.CountIdle(j, s.Broken),
-		Servers: map[string]int{}, Hosts: l.outages(j, s), Primary: primary,
+		Servers: map[string]int{}, Hosts: l.outages(j, s), Primary: primary, lastAck: gap.From,
 	}
 
 	if s.Healed < j.Length {
