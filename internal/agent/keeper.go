@@ -50,13 +50,13 @@ func (k *keeper) unlock() {
 	k.mu.Unlock()
 }
 
-// want says which epoch's lease is to be held from now on, under which record, given
-// what was seen of the lease key.
-func (k *keeper) want(epoch cluster.Epoch, r cluster.Record, record cluster.Revision, key lease.Watch) {
-	k.over.Store(r.Over)
+// want says which epoch's lease is to be held from now on, given what was seen in the store.
+func (k *keeper) want(epoch cluster.Epoch, b *node.Board) {
+	k.over.Store(b.Record.Over)
 	k.mu.Lock()
-	k.keeps.Saw(key)
-	changed := k.keeps.Want(epoch, record, r.Voters)
+	k.keeps.Found = b.Found
+	k.keeps.Saw(b.Lease)
+	changed := k.keeps.Want(epoch, b.RecordRev, b.Record.Voters)
 	k.mu.Unlock()
 	if changed {
 		signal(k.kick)

@@ -158,7 +158,7 @@ func (l *loop) step(ctx context.Context) time.Duration {
 	if l.Mode == cluster.Active {
 		l.hooks.Ask(look.World, now)
 		l.swapper.try(ctx, look.Outcome, look.World)
-		l.keeper.want(look.Plan.Lease, l.Board.Record, l.Board.RecordRev, l.Board.Lease)
+		l.keeper.want(look.Plan.Lease, &l.Board)
 		if at := l.lanes.want(ctx, look.Plan.Steps, now); at != 0 {
 			wake = min(wake, at)
 		}

@@ -23,7 +23,6 @@ import (
 	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/endpoint/dnsupdate/dnstest"
 	"github.com/baton-db/baton/internal/names"
@@ -43,7 +42,7 @@ func TestWhatIsShownOfTheLease(t *testing.T) {
 		t.Error("something is held before there is a keeper")
 	}
 	w.keeper.Store(k)
-	k.want(5, cluster.Record{}, 51, lease.Watch{})
+	k.want(5, &node.Board{RecordRev: 51})
 	before := clock.Now()
 	k.once(t.Context(), k.next())
 	s := w.Serving()

@@ -183,7 +183,7 @@ func (k *keeper) prolong(ctx context.Context, record cluster.Revision, until clu
 			return execute.ErrLeaseOver
 		}
 		call, cancel := context.WithTimeout(ctx, k.keeps.Settings.Call)
-		r.Record = record
+		r.Record, r.Anew = record, nil // it has just been written anew
 		_, err := k.renew(call, r)
 		cancel()
 		switch {

@@ -97,7 +97,7 @@ func TestALeaseThatTheNodesKeepIsProlongedForARestart(t *testing.T) {
 	a.spawn(func() { k.run(t.Context()) })
 	a.spawn(func() { k.asks(t.Context()) })
 
-	k.want(1, cluster.Record{Voters: []cluster.NodeName{"db1", "db2", "db3"}}, 1, lease.Watch{})
+	k.want(1, &node.Board{Record: cluster.Record{Voters: []cluster.NodeName{"db1", "db2", "db3"}}, RecordRev: 1})
 	for !k.held().Valid(1, clock.Now()) {
 		time.Sleep(time.Millisecond)
 	}

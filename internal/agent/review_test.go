@@ -84,7 +84,7 @@ func TestANewAgentExtendsAGateThatItFindsOpen(t *testing.T) {
 // TestTheHoldersLeaseIsPassedOn: other nodes wait for no less than it.
 func TestTheHoldersLeaseIsPassedOn(t *testing.T) {
 	l := reviewed()
-	l.keeper.want(5, cluster.Record{}, 51, lease.Watch{})
+	l.keeper.want(5, &node.Board{RecordRev: 51})
 	if sent := l.keeper.next().Lease; sent.Length != time.Second {
 		t.Errorf("the renewal says that it lasts %s, want 1s", sent.Length)
 	}

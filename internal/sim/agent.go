@@ -159,6 +159,7 @@ func (a *agent) look() {
 	if look.AskStore {
 		a.askStore()
 	}
+	a.keeper.Found = a.n.Board.Found
 	a.keeper.Saw(a.n.Board.Lease)
 	if a.keeper.Want(look.Plan.Lease, a.n.Board.RecordRev, a.n.Board.Record.Voters) && a.h.data {
 		a.renewIn(0)

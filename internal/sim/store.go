@@ -268,7 +268,12 @@ func (s *store) renew(h *host, r node.Renewal, sent cluster.Instant) func() (clu
 		s.lease = entry[cluster.Lease]{r.Lease, s.next()}
 		s.sent[h.name] = max(s.sent[h.name], sent)
 		e := s.lease
-		s.tell(news{lease: &e})
+		n := news{lease: &e}
+		if r.Anew != nil {
+			anew := entry[cluster.Record]{*r.Anew, e.rev}
+			s.record, n.record = anew, &anew
+		}
+		s.tell(n)
 		return e.rev, nil
 	}
 }

@@ -58,6 +58,7 @@ var stories = []staged{
 	{"a primary with a shorter list of nodes", scenario.Cluster{Servers: 5, Async: true}, shorterList, false},
 	{"a change that is sent twice", scenario.Cluster{Servers: 3}, changeSentTwice, false},
 	{"a voter that restarts and reads a shorter lease", scenario.Cluster{Servers: 2, Witness: true}, shorterKey, false},
+	{"a shorter renewal of a killed agent", scenario.Cluster{Servers: 3}, shorterRenewal, false},
 	{"half of the voters", scenario.Cluster{Servers: 3, Witness: true}, halfOfTheVoters, false},
 }
 

@@ -169,3 +169,26 @@ func changeSentTwice(t *telling) {
 	t.do("it loses the store", func() { t.blind(p) })
 	outlasted(t)
 }
+
+// shorterRenewal: the store keeps the lease. A renewal of an agent that was killed arrives after the last
+// one of the next agent, whose leases are longer.
+func shorterRenewal(t *telling) {
+	w, p, apart := t.w, t.p, t.others[0]
+	t.do("an agent's port is shut", func() {
+		apart.shut++
+		t.later(func() { apart.shut-- })
+		w.store.leader = t.others[1].i
+	})
+	t.perhaps(time.Minute, func() bool { return len(t.record().Voters) == 0 })
+	t.pass(time.Second)
+
+	t.do("a renewal is held up, and its agent replaced by one with a longer lease", func() {
+		p.agent.late = 600 * ms
+		p.agent.renew()
+		t.lengthen(p)
+		t.restart(p)
+	})
+	t.pass(400 * ms)
+	t.do("that one loses the store", func() { t.blind(p) })
+	outlasted(t)
+}

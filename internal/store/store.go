@@ -78,8 +78,8 @@ func (s *Store) SwapRecord(ctx context.Context, prev cluster.Revision, lease *cl
 	return s.swap(ctx, prev, lease, next, nil, done)
 }
 
-// SwapKeepers replaces the record by one by which others keep the lease from now on, and writes the lease key, which
-// must still be at that revision, in the same step: both have the revision that it returns.
+// SwapKeepers replaces the record, when other nodes or another agent keep the lease from now on, and writes
+// the lease key, which must still be at that revision, in the same step: both have the revision that it returns.
 func (s *Store) SwapKeepers(ctx context.Context, prev, lease cluster.Revision, next cluster.Record,
 	key cluster.Lease) (cluster.Revision, error) {
 	b, err := cluster.Encode(key)

@@ -23,6 +23,7 @@ type Board struct {
 	RecordRev cluster.Revision
 	PhaseAt   cluster.Instant
 	Newest    cluster.Epoch // the highest epoch ever seen, over restarts too
+	Found     Found
 
 	Lease    lease.Watch
 	Facts    map[cluster.NodeName]decide.Seen[cluster.Fact]
@@ -46,6 +47,13 @@ type Board struct {
 	// Unreadable are keys whose value this build cannot read, with why. While
 	// the record is among them, or a newer version's lease, nothing is decided.
 	Unreadable map[string]error
+}
+
+// Found is the first version of the record that an agent saw. The agents before it on its host
+// knew no later one.
+type Found struct {
+	Record *cluster.Record
+	Rev    cluster.Revision
 }
 
 // NewBoard returns a board on which nothing has been seen.
@@ -75,6 +83,9 @@ func (b *Board) SawRecord(r cluster.Record, rev cluster.Revision, now cluster.In
 	}
 	if r.Epoch != b.Record.Epoch || r.Phase != b.Record.Phase {
 		b.PhaseAt = now
+	}
+	if b.Found.Record == nil {
+		b.Found = Found{&r, rev}
 	}
 	b.Record, b.RecordRev, b.Newest = r, rev, r.Epoch
 	b.Lease = b.Lease.Under(r)

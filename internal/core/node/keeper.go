@@ -16,6 +16,7 @@ type Keeper struct {
 	Settings cluster.Settings
 	Self     cluster.NodeName
 	Agent    string // incarnation
+	Found    Found
 
 	Held lease.Lease
 	Open bool // the gate is open for the lease: it is extended with it
@@ -109,6 +110,9 @@ type Renewal struct {
 	// that was killed may have one under way, which must not count against its successor.
 	Key   *cluster.Revision
 	Lease cluster.Lease
+	// Anew is the record, if it is to be written again as it is, in the same step. From then on the
+	// store refuses the renewals of earlier agents, which may speak of a shorter lease.
+	Anew *cluster.Record
 }
 
 // Next returns the write of the lease key to be sent at now.
@@ -119,10 +123,13 @@ func (k *Keeper) Next(now cluster.Instant) Renewal {
 		return Renewal{}
 	}
 	r := Renewal{Epoch: k.epoch, Record: k.record, Lease: k.value(k.voters, now)}
-	if byVotes {
-		key := k.key
+	key := k.key
+	switch {
+	case byVotes:
 		r.Key = &key
 		r.Lease.Earlier = k.before // for a voter that restarts, and finds only this
+	case k.record == k.Found.Rev:
+		r.Key, r.Anew = &key, k.Found.Record
 	}
 	return r
 }

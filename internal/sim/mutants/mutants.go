@@ -97,6 +97,7 @@ func All() []Mutant {
 			"return max(w.Length, w.Earlier)", "return w.Length", 0, nil},
 		{"a change of keepers is forgotten when its repetition is refused", "node/votes.go",
 			"c.sent--; c.sent <= 0", "true", 0, nil},
+		{"the renewals of a killed agent stay valid", "node/keeper.go", "case k.record == k.Found.Rev:", "case false:", 0, nil},
 		{"a lease counts from a voter's answer", "node/votes.go",
 			"max(k.votes.until[voter], sent.Add(q.Length))", "max(k.votes.until[voter], now.Add(q.Length))", 0, nil},
 		{"one other voter is enough to hold a lease", "lease/voter.go",
@@ -203,6 +204,7 @@ func (m Mutant) Story() string {
 	return map[string]string{
 		"a restarted voter waits only for the newest lease":                                                "a voter that restarts and reads a shorter lease",
 		"a change of keepers is forgotten when its repetition is refused":                                  "a change that is sent twice",
+		"the renewals of a killed agent stay valid":                                                        "a shorter renewal of a killed agent",
 		"a swap that ends a term is not guarded by the lease's revision":                                   "a renewal that the others have not seen",
 		"fencing does not latch: a late renewal opens the gate again":                                      "an answer that comes after the fence",
 		"the ack set shrinks before the rest has caught up":                                                "one leaves before the other has caught up",
