@@ -165,12 +165,14 @@ func complaintOf(err error) string {
 }
 
 // application503 is a web server on a client's host that answers with an error while it does
-// not get an answer at the virtual address. It returns the URL of its health page.
+// not get an answer at the virtual address, and once for each connection that it has lost: so
+// an outage shows there however short it was. It returns the URL of its health page.
 func application503(t *testing.T, l *lab.Lab) string {
 	t.Helper()
 	const host, at = "cl2", "10.77.0.101:8080"
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net, c.Addr, c.Logger = "app", l.Secrets.App, "tcp", virtual(l), &mysql.NopLogger{}
+	c.CheckConnLiveness = false
 	c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		return l.Network.DialContext(ctx, host, network, address)
 	}
@@ -188,7 +190,12 @@ func application503(t *testing.T, l *lab.Lab) string {
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 		defer cancel()
-		if err := database.PingContext(ctx); err != nil {
+		conn, err := database.Conn(ctx) // the pool's own ping would try another connection
+		if err == nil {
+			defer conn.Close()
+			err = conn.PingContext(ctx)
+		}
+		if err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}
 	})}
