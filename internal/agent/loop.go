@@ -155,6 +155,7 @@ func (l *loop) step(ctx context.Context) time.Duration {
 	if look.AskStore {
 		l.askStore()
 	}
+	l.situation.set(l.Board.Record, look.Input.Peers) // before any step begins that it has asked for
 	if l.Mode == cluster.Active {
 		l.hooks.Ask(look.World, now)
 		l.swapper.try(ctx, look.Outcome, look.World)
@@ -177,7 +178,6 @@ func (l *loop) step(ctx context.Context) time.Duration {
 	l.SettledSteps(l.lanes.Settled(look.Plan.Steps))
 	l.explain(look.World, look.Input, now)
 	l.tendDiverged()
-	l.situation.set(l.Board.Record, look.Input.Peers)
 	l.show(look.Input, look.World)
 	l.HeardStore(look.Input, look.World, l.hearing.quiet(now))
 	if l.names != nil {
