@@ -73,7 +73,7 @@ func (n *Node) compose(in reconcile.Input, wall time.Time) cluster.Fact {
 // if it is time for the beat. Outside of a switch a new position alone waits for
 // the beat.
 func (n *Node) publish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
-	if n.rush(now) != 0 && reflect.DeepEqual(awaited(n.published), awaited(f)) {
+	if n.rush(now) != 0 && reflect.DeepEqual(n.awaited(n.published), n.awaited(f)) {
 		return nil
 	}
 

@@ -25,10 +25,14 @@ func (n *Node) rush(now cluster.Instant) cluster.Instant {
 	return end
 }
 
-// awaited is that part of a fact by which a usual switch gets on.
-func awaited(f cluster.Fact) cluster.Fact {
+// awaited is that part of a fact by which a usual switch gets on. An old primary lets its clients go
+// once the new one serves and has the addresses, which come a moment later: both go in one write.
+func (n *Node) awaited(f cluster.Fact) cluster.Fact {
+	if len(f.Addresses) < n.Host.Addresses {
+		f.Serving = 0
+	}
 	return cluster.Fact{
-		Agent: f.Agent, Promise: f.Promise, Fenced: f.Fenced, ClientsReset: f.ClientsReset, Muted: f.Muted,
+		Agent: f.Agent, Promise: f.Promise, Fenced: f.Fenced, ClientsReset: f.ClientsReset,
 		Serving: f.Serving, Marked: f.Marked, Server: cluster.ServerFact{State: f.Server.State, Start: f.Server.Start},
 	}
 }

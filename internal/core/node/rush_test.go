@@ -42,6 +42,21 @@ func TestWhileClientsWaitOnlyWhatIsAwaitedIsWritten(t *testing.T) {
 	}
 }
 
+// The clients of the old primary wait until it has read that the new one has the addresses.
+func TestANewPrimarySaysAtOnceThatItHasTheAddresses(t *testing.T) {
+	for _, addresses := range [][]string{nil, {"10.0.0.50", "fd00::50"}} {
+		n, f := hasSaid(cluster.PhasePromoting)
+		n.Host.Addresses = len(addresses)
+
+		for bound := range len(addresses) + 1 {
+			f.Serving, f.Addresses = 2, addresses[:bound]
+			if written := n.publish(f, n.Board.PhaseAt) != nil; written != (bound == len(addresses)) {
+				t.Errorf("with %d of %d addresses written is %t", bound, len(addresses), written)
+			}
+		}
+	}
+}
+
 // Beats say something only of the very fact that their agent has written.
 func TestAFactThatTheStoreHasLostIsWrittenAtTheNextBeat(t *testing.T) {
 	for name, lose := range map[string]func(*Board){
