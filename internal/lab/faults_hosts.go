@@ -95,8 +95,8 @@ func (fs *Faults) stopBurning(ctx context.Context, node string) error {
 	return Each(burners(node), func(name string) error { return fs.kill(ctx, name) })
 }
 
-// cutPowerOfStoreLeader makes a host lead the store and cuts its power. The
-// agents would soon have the leadership follow the primary again.
+// cutPowerOfStoreLeader makes a host lead the store and cuts its power. Left to
+// themselves the agents would choose the host.
 func (fs *Faults) cutPowerOfStoreLeader(ctx context.Context, node string) error {
 	leader := ""
 	if fs.Store == StoreEmbedded {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db/dbtest"
@@ -114,6 +115,33 @@ func switchoverUnderLoad(t *testing.T, on func(*testing.T) *lab.Lab) {
 			t.Logf("outage %.0f ms, connects %+v", v.OutageMS, v.Connects)
 		})
 	}
+}
+
+// TestTheStoreIsLedFromAnotherHostThanThePrimarys, so that the loss of that costs no election there:
+// also after the role has gone to the very node that led it.
+func TestTheStoreIsLedFromAnotherHostThanThePrimarys(t *testing.T) {
+	l := shared(t, config.MariaDB)
+	leaderElsewhere := func() (leader string) {
+		primary := primaryOf(t, l)
+		err := waitStatus(inTime(t), l, "another node than "+primary+" leads the store", []string{primary}, func(st api.Status) error {
+			if leader = string(st.Store.Leader); leader == "" || leader == primary {
+				return fmt.Errorf("its leader is %q", leader)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return leader
+	}
+
+	if err := l.Agents.Switchover(inTime(t), leaderElsewhere()); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.WaitSteady(inTime(t)); err != nil {
+		t.Fatal(err)
+	}
+	leaderElsewhere()
 }
 
 // TestFaultsOfTheStoreMoveNothing: the store is in trouble, the database is
