@@ -12,6 +12,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"runtime/pprof"
 	"strings"
 	"syscall"
@@ -29,6 +30,7 @@ func main() {
 	story := flag.String("story", "", "tell this story, with the delays of each seed, and nothing else; ? lists them")
 	profile := flag.String("cpuprofile", "", "write a CPU profile to this file")
 	flag.Parse()
+	debug.SetGCPercent(800) // little lives for long: collecting it as often as usual takes a third of the time
 	if *seed >= 0 {
 		*from, *seeds = uint64(*seed), 1
 	}
