@@ -126,12 +126,18 @@ func (v Voter) Bound(self cluster.NodeName) cluster.Instant {
 }
 
 // Ends is when the lease of that key runs out as far as this voter is concerned, unless it grants it once
-// more: nobody may have asked it yet.
+// more: nobody may have asked it yet. Whom it has had to refuse, as after a restart in the midst of a
+// promotion, it leaves the time to ask again.
 func (v Voter) Ends(key Watch, s cluster.Settings) cluster.Instant {
 	if v.To == key.Holder && v.Of >= key.Rev {
 		return v.Until
 	}
-	return key.SeenAt.Add(Lasts(max(s.Lease, key.Length), s))
+
+	ends := key.SeenAt.Add(Lasts(max(s.Lease, key.Length), s))
+	if v.Bound(key.Holder) != 0 {
+		return max(ends, v.Until.Add(s.Renew))
+	}
+	return ends
 }
 
 // Heard is when this voter heard last of who holds the lease of that key.

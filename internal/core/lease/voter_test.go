@@ -97,6 +97,21 @@ func TestANewAgentStandsByWhatTheOneBeforeGranted(t *testing.T) {
 	}
 }
 
+// A voter that restarts in a promotion refuses the candidate for a lease. That is no silence of the candidate's.
+func TestWhoHadToBeRefusedHasTimeToAskAgain(t *testing.T) {
+	s := settings
+	s.Renew = 250 * time.Millisecond
+	key := Watch{Rev: 70, Holder: "a", Epoch: 7, SeenAt: 1000 * ms}
+	promoting := cluster.Record{Epoch: 7, Phase: cluster.PhasePromoting, Primary: "a", Voters: abc}
+
+	if ends := Begin(1000*ms, promoting, key, s).Ends(key, s); ends != 2270*ms {
+		t.Errorf("it grants from 2020 ms on, and takes the lease for over at %d ms", ends/ms)
+	}
+	if ends := (Voter{To: "b", Until: 900 * ms}).Ends(key, s); ends != 2020*ms {
+		t.Errorf("it refuses nobody, and takes the lease for over at %d ms", ends/ms)
+	}
+}
+
 func TestAPrimaryThatTheStoreDoesNotAnswerIsGivenUp(t *testing.T) {
 	q := ask("a", 7, 70)
 	q.Blind = time.Minute
