@@ -223,7 +223,21 @@ func (w *world) well(h *host) bool {
 		h.srv.full || w.store.unreached[h.i] > 0 || !w.store.majority(h.i) {
 		return false
 	}
+	if w.settings.Lease < w.settings.Patience() && !w.majorityVotes() {
+		return false // the store may take longer than so short a lease leaves it for standing in
+	}
 	return w.now-h.sick > long && w.now-c.storeSick > long
+}
+
+// majorityVotes reports that most nodes have an agent that nothing has troubled just now.
+func (w *world) majorityVotes() bool {
+	voting := 0
+	for _, h := range w.nodes {
+		if h.agent != nil && w.now-h.sick > int64(w.settings.Patience()) {
+			voting++
+		}
+	}
+	return voting > len(w.nodes)/2
 }
 
 // settle waits, once the faults are over, for the cluster to be well again.
