@@ -120,7 +120,7 @@ func (a *Agent) newLines(ctx context.Context, link *peer.Link, up func()) *lines
 	}
 	for _, n := range a.Config.Nodes {
 		if n.Name != a.Config.Node {
-			l.to[n.Name] = link.Line(ctx, peer.LineOptions{To: n.Name, Patience: s.Lease / 5, Every: s.Lease / 24, Up: up})
+			l.to[n.Name] = link.Line(ctx, peer.LineOptions{To: n.Name, Patience: s.Lease / 5, Every: s.Lease / 32, Up: up})
 		}
 	}
 	return l

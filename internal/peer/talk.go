@@ -190,7 +190,7 @@ func (l *Line) Why() error {
 func (l *Line) connect(now time.Time) {
 	every := l.Every
 	if !l.since.IsZero() {
-		every = min(max(every, now.Sub(l.since)/16), time.Second)
+		every = min(max(every, now.Sub(l.since)/32), time.Second)
 	} else {
 		l.since = now
 	}
