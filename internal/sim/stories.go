@@ -59,6 +59,7 @@ var stories = []staged{
 	{"a change that is sent twice", scenario.Cluster{Servers: 3}, changeSentTwice, false},
 	{"a voter that restarts and reads a shorter lease", scenario.Cluster{Servers: 2, Witness: true}, shorterKey, false},
 	{"a shorter renewal of a killed agent", scenario.Cluster{Servers: 3}, shorterRenewal, false},
+	{"a store that is back before the voters", scenario.Cluster{Servers: 3}, storeBackFirst, false},
 	{"half of the voters", scenario.Cluster{Servers: 3, Witness: true}, halfOfTheVoters, false},
 }
 

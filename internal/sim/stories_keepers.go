@@ -58,6 +58,37 @@ func lateChange(t *telling) {
 	servesBlind(t)
 }
 
+// storeBackFirst: after a blip of the primary's link the store answers a moment before the voters do, and
+// would be slow to take a swap. The role stays.
+func storeBackFirst(t *telling) {
+	w, p, epoch := t.w, t.p, t.record().Epoch
+	t.do("the primary reaches nobody", func() {
+		p.sicken()
+		w.store.leader = t.others[0].i
+		w.store.unreached[p.i]++
+		w.stage.unasked = func(from, _ *host) bool { return from == p }
+	})
+	t.pass(w.settings.Lease * 6 / 10)
+
+	back := p.clock()
+	t.do("the store answers it", func() {
+		w.store.unreached[p.i]--
+		w.stage.late = func(h *host, o operation) time.Duration {
+			if h == p && o == swaps {
+				return w.settings.Lease
+			}
+			return 0
+		}
+	})
+	t.perhaps(w.settings.Lease/5, func() bool { return p.agent.hearing.Last() > back })
+	t.do("the voters do", func() { w.stage.unasked = nil })
+
+	t.pass(3 * w.settings.Lease)
+	w.stage.late = nil
+	t.never("the blip has ended the term", t.record().Epoch != epoch || !takes(p))
+	t.point()
+}
+
 // lateKey: an agent sets out to take the lease, fences itself and is killed. Its write of the key and
 // its word arrive, in that order, when the next one serves.
 func lateKey(t *telling) {

@@ -29,7 +29,7 @@ func keeps(w World, now cluster.Instant) (Outcome, bool) {
 
 	if len(r.Voters) > 0 {
 		switch lost := w.Unlinked(w.Self); {
-		case now >= w.HalfOver() && w.StoreAt >= w.HalfOver():
+		case w.UnvotedAt != 0 && now >= w.ToStoreAt():
 			return change(nil, cluster.LeaseToStore, "no majority of the nodes answers the primary directly, and the store does")
 		case w.External && len(lost) > 0:
 			return change(nil, cluster.LeaseToStore, fmt.Sprintf("%s does not answer the primary: if more are lost, whoever is left can take over by the word of the store alone", list(lost)))
@@ -52,13 +52,23 @@ func (w World) firstKept(o Outcome) Outcome {
 	return o
 }
 
-// HalfOver is when half of the lease is gone that this node holds by the voters' word, unless they prolong
-// it; 0: it holds none. They are asked far more often, so that a majority does not answer then.
-func (w World) HalfOver() cluster.Instant {
+// DoubtAt is from when on the voters are missed, unless they prolong the lease that this node holds by their
+// word; 0: it holds none. They are asked far more often, so that a majority does not answer then.
+func (w World) DoubtAt() cluster.Instant {
 	if len(w.Record.Voters) == 0 || w.Held == 0 {
 		return 0
 	}
-	return w.Held.Add(-w.Settings.Lease / 2)
+	return w.Held.Add(-w.Settings.Lease * 5 / 8)
+}
+
+// ToStoreAt is when the lease goes to a store that answers while the voters are missed; 0: it is not so. After
+// a blip the store may be back a moment before them, and be slow to take a swap. While one is under way
+// the voters' word alone prolongs nothing, so they get that moment.
+func (w World) ToStoreAt() cluster.Instant {
+	if w.UnvotedAt == 0 {
+		return 0
+	}
+	return w.UnvotedAt.Add(w.Settings.Lease / 8)
 }
 
 // Unlinked are the nodes that do not answer n directly, by what it says.

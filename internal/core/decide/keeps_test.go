@@ -41,6 +41,9 @@ func TestWhoKeepsTheLease(t *testing.T) {
 		}
 	}
 	half := func(w *World) { w.Held = noon.Add(w.Settings.Lease / 3) }
+	unvoted := func(part time.Duration) change {
+		return func(w *World) { w.UnvotedAt = noon.Add(-w.Settings.Lease / part) }
+	}
 	for name, tt := range map[string]struct {
 		w    World
 		want cluster.Reason
@@ -52,7 +55,8 @@ func TestWhoKeepsTheLease(t *testing.T) {
 		"with a store that outlives them it is":      {newWorld(linked(without("db3")), silent("db3"), func(w *World) { w.External = true }, lasting(time.Minute)), cluster.Nothing},
 		"a replica decides nothing of it":            {newWorld(linked(all), lasting(time.Minute), from("db2")), cluster.Nothing},
 		"the nodes, as long as they answer":          {newWorld(byNodes, linked(all), lasting(time.Minute)), cluster.Nothing},
-		"the store, if they do not and it does":      {newWorld(byNodes, linked(all), half), cluster.LeaseToStore},
+		"the store, if they do not and it does":      {newWorld(byNodes, linked(all), half, unvoted(8)), cluster.LeaseToStore},
+		"the nodes, if the store has just come back": {newWorld(byNodes, linked(all), half, unvoted(9)), cluster.Nothing},
 		"nobody else, if the store does not either":  {newWorld(byNodes, linked(all), half, func(w *World) { w.StoreAt = noon.Add(-time.Hour) }), cluster.Nothing},
 		"the store, if one that lives is shut off":   {newWorld(byNodes, linked(without("db3")), lasting(time.Minute)), cluster.LeaseToStore},
 		"the nodes, if one of them is gone":          {newWorld(byNodes, linked(without("db3")), silent("db3"), lasting(time.Minute)), cluster.Nothing},

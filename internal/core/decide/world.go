@@ -61,6 +61,8 @@ type World struct {
 	// LinkedAt is since when all nodes reach each other directly, and ApartAt since when one that could
 	// take over reaches too few; 0: that is not so.
 	LinkedAt, ApartAt cluster.Instant
+	// UnvotedAt is since when the store answers this primary, and no majority of the voters does; 0: that is not so.
+	UnvotedAt cluster.Instant
 	// External says that the store is run by somebody else, and may outlive most of the nodes.
 	External bool
 

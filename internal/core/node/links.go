@@ -16,8 +16,8 @@ type links struct {
 	beats uint64                               // told by this node
 	told  map[cluster.NodeName]Beat            // the newest of each other node
 
-	linkedAt, apartAt cluster.Instant    // see decide.World
-	by                []cluster.NodeName // the voters, at the last look
+	linkedAt, apartAt, unvotedAt cluster.Instant    // see decide.World
+	by                           []cluster.NodeName // the voters, at the last look
 
 	over     map[cluster.NodeName]overAt // who has said that a lease has run out there
 	inquired cluster.Instant             // when the others were asked for that last
@@ -45,7 +45,8 @@ func (n *Node) reached(now cluster.Instant) (all []cluster.NodeName) {
 	return all
 }
 
-// look notes since when the nodes reach each other, or one of them too few.
+// look notes since when the nodes reach each other, or one of them too few, and since when
+// only the store answers.
 func (l *links) look(w *decide.World, now cluster.Instant) {
 	if !slices.Equal(l.by, w.Record.Voters) {
 		l.by, l.linkedAt, l.apartAt = w.Record.Voters, 0, 0 // it has just been decided on that
@@ -60,7 +61,8 @@ func (l *links) look(w *decide.World, now cluster.Instant) {
 		return at
 	}
 	l.linkedAt, l.apartAt = since(w.Linked(now), l.linkedAt), since(len(w.Apart(now)) > 0, l.apartAt)
-	w.LinkedAt, w.ApartAt = l.linkedAt, l.apartAt
+	l.unvotedAt = since(w.DoubtAt() != 0 && w.StoreAt >= w.DoubtAt(), l.unvotedAt)
+	w.LinkedAt, w.ApartAt, w.UnvotedAt = l.linkedAt, l.apartAt, l.unvotedAt
 }
 
 // sayLinks notes, on a primary that serves, what people should know of who keeps its lease.

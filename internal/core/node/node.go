@@ -188,9 +188,12 @@ func (n *Node) Look(s Senses) Look {
 	look.Inquiry, look.WakeAt = inquiry, sooner(look.WakeAt, next)
 	if s.Lease.Valid(n.Board.Record.Epoch, now) {
 		look.WakeAt = sooner(look.WakeAt, s.Lease.Until)
-		if half := w.HalfOver(); half != 0 {
-			look.AskStore = now >= half && s.StoreAt < half
-			look.WakeAt = sooner(look.WakeAt, max(half, now.Add(n.Settings.Lease/16)))
+		if doubt := w.DoubtAt(); doubt != 0 {
+			look.AskStore = now >= doubt && s.StoreAt < doubt
+			look.WakeAt = sooner(look.WakeAt, max(doubt, now.Add(n.Settings.Lease/16)))
+		}
+		if at := w.ToStoreAt(); at > now {
+			look.WakeAt = sooner(look.WakeAt, at)
 		}
 	}
 	return look

@@ -120,6 +120,8 @@ func All() []Mutant {
 			" && v.Of <= over.Token", "", 0, nil},
 		{"what is over frees the older leases of all hosts", "lease/voter.go",
 			" && over.Node == v.To", "", 0, nil},
+		{"the lease goes to a store that has just come back", "decide/keeps.go",
+			"w.UnvotedAt.Add(w.Settings.Lease / 8)", "w.UnvotedAt", 0, nil},
 		{"a majority of the data nodes is enough", "node/keeper.go",
 			"lease.Counted(voters,", "lease.Counted(k.Settings.DataNodes(),", 0, nil},
 		{"a majority of the holder's own list of nodes is enough", "node/keeper.go",
@@ -240,6 +242,7 @@ func (m Mutant) Story() string {
 		"a change of who keeps the lease is not guarded by the key's revision":     "a dead agent's change of keepers",
 		"taking the lease is not guarded by the key's revision":                    "a dead agent's write of the key",
 		"a majority of the holder's own list of nodes is enough":                   "a primary with a shorter list of nodes",
+		"the lease goes to a store that has just come back":                        "a store that is back before the voters",
 		"a majority of the data nodes is enough":                                   "half of the voters",
 	}[m.Name]
 }
