@@ -60,6 +60,7 @@ var stories = []staged{
 	{"a voter that restarts and reads a shorter lease", scenario.Cluster{Servers: 2, Witness: true}, shorterKey, false},
 	{"a shorter renewal of a killed agent", scenario.Cluster{Servers: 3}, shorterRenewal, false},
 	{"a store that is back before the voters", scenario.Cluster{Servers: 3}, storeBackFirst, false},
+	{"a longer lease than the others have, in the store", scenario.Cluster{Servers: 3}, longerInStore, true},
 	{"half of the voters", scenario.Cluster{Servers: 3, Witness: true}, halfOfTheVoters, false},
 }
 

@@ -223,3 +223,16 @@ func shorterRenewal(t *telling) {
 	t.do("that one loses the store", func() { t.blind(p) })
 	outlasted(t)
 }
+
+// longerInStore: the primary is the first to have a longer lease, and loses the store that keeps it. The
+// others have to wait for as long as its renewals said.
+func longerInStore(t *telling) {
+	t.do("the primary's agent is replaced by one with a longer lease", func() {
+		t.w.store.leader = t.others[1].i
+		t.lengthen(t.p)
+		t.restart(t.p)
+	})
+	t.pass(time.Second)
+	t.do("it loses the store", func() { t.blind(t.p) })
+	outlasted(t)
+}

@@ -49,7 +49,7 @@ func All() []Mutant {
 		{"the end of a lease is concluded too early", "lease/lease.go",
 			"return time.Duration(float64(min(length, longest))*(1+s.Drift)) + s.Margin", "return length * 3 / 4", 0, nil},
 		{"a lease that the holder counts for longer than others do ends too early", "lease/lease.go",
-			"w.SeenAt.Add(Lasts(max(s.Lease, w.Length), s))", "w.SeenAt.Add(Lasts(s.Lease, s))", 107, nil},
+			"w.SeenAt.Add(Lasts(max(s.Lease, w.Length), s))", "w.SeenAt.Add(Lasts(s.Lease, s))", 0, nil},
 		{"the kernel is told a deadline after the lease's end", "node/keeper.go",
 			"return k.Held.Until.Add(-k.Settings.Margin)", "return k.Held.Until.Add(k.Settings.Renew)", 0, nil},
 		{"fencing does not latch: a late renewal opens the gate again", "node/keeper.go",
@@ -243,6 +243,7 @@ func (m Mutant) Story() string {
 		"taking the lease is not guarded by the key's revision":                    "a dead agent's write of the key",
 		"a majority of the holder's own list of nodes is enough":                   "a primary with a shorter list of nodes",
 		"the lease goes to a store that has just come back":                        "a store that is back before the voters",
+		"a lease that the holder counts for longer than others do ends too early":  "a longer lease than the others have, in the store",
 		"a majority of the data nodes is enough":                                   "half of the voters",
 	}[m.Name]
 }
