@@ -20,6 +20,7 @@ var stories = []staged{
 	{"one leaves before the other has caught up", scenario.Cluster{Servers: 3}, leavesTooEarly, false},
 	{"an old word of one that has lost something", scenario.Cluster{Servers: 3}, oldWord, false},
 	{"positions with gaps", scenario.Cluster{Servers: 3}, gapsInPositions, false},
+	{"a tail beside what is newer and not applied", scenario.Cluster{Servers: 3}, tailAndNewer, false},
 	{"gates that are still shut", scenario.Cluster{Servers: 5, Async: true}, gatesStillShut, false},
 	{"gates that are still shut, lease in the store", scenario.Cluster{Servers: 5, Async: true}, gatesStillShut, true},
 	{"a promise of one that falls silent", scenario.Cluster{Servers: 3}, func(t *telling) { silentPromise(t, false) }, false},

@@ -52,6 +52,40 @@ func gapsInPositions(t *telling) {
 	t.point()
 }
 
+// tailAndNewer: an old primary comes back with writes that nobody acknowledged. The only one that has
+// those of the term after it has not applied as much as its marker.
+func tailAndNewer(t *telling) {
+	w, next := t.w, t.p
+	old, sole := t.others[0], t.others[1]
+	t.do("a replica is cut off, and will lag", func() {
+		w.store.leader = next.i
+		sole.srv.lagging = true
+		t.later(func() { sole.srv.lagging = false })
+	})
+	meetsNext, meetsOld := t.apart(sole.i, next.i), t.apart(sole.i, old.i)
+	t.pass(3 * time.Second)
+	t.move(old)
+	t.pass(time.Second)
+
+	t.do("the primary is cut off instead, and takes twenty writes", func() {
+		meetsNext()
+		t.apart(old.i, next.i)
+		for range 20 {
+			v := &write{n: len(w.writes)}
+			w.writes = append(w.writes, v)
+			old.srv.commit(v, 0, func(bool) {})
+		}
+	})
+	since := w.now
+	t.perhaps(5*time.Second, func() bool {
+		return t.record().Phase == cluster.PhaseSteady && t.members() == string(sole.name) &&
+			slices.ContainsFunc(w.writes, func(v *write) bool { return v.acked && v.by == next.name && v.at > since })
+	})
+	t.do("the next one dies, and the old one is back", func() { t.power(next); meetsOld() })
+	t.pass(30 * time.Second)
+	t.point()
+}
+
 // both is an ack set of two.
 func (t *telling) both(a, b *host) string {
 	if a.i > b.i {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -276,15 +277,17 @@ func (t *telling) stop(h *host) {
 	a.deliver(func() { a.n.Leaving = true; a.look() })
 }
 
-// apart cuts the ways between two hosts.
-func (t *telling) apart(a, b int) {
+// apart cuts the ways between two hosts, until the end or until they are mended.
+func (t *telling) apart(a, b int) (mend func()) {
 	change := func(by int) {
 		t.w.net.cut[a][b] += by
 		t.w.net.cut[b][a] += by
 		t.w.chaos.touched(a, b)
 	}
 	change(1)
-	t.later(func() { change(-1) })
+	mend = sync.OnceFunc(func() { change(-1) })
+	t.later(mend)
+	return mend
 }
 
 // isolate cuts a host off from all other nodes; clients reach it.
