@@ -94,7 +94,9 @@ func (w *world) checkSaid(h *host, seen node.Result) {
 	if seen.CutAt != nil {
 		for _, n := range seen.Gate.Cut {
 			r := w.node(n).srv
-			if r.replica.source == h && r.replica.life == srv.life && !seen.CutAt.Contains(r.received().OfServer(srv.id)) {
+			got := r.received().OfServer(srv.id)
+			got = got.Subtract(got.Subtract(srv.set())) // the rest is of an earlier term, and was rewound here
+			if r.replica.source == h && r.replica.life == srv.life && !seen.CutAt.Contains(got) {
 				w.violate("%s cut %s off at %s, which holds %s", h.name, n, seen.CutAt, r.received())
 			}
 		}
@@ -223,8 +225,13 @@ func (w *world) well(h *host) bool {
 		h.srv.full || w.store.unreached[h.i] > 0 || !w.store.majority(h.i) {
 		return false
 	}
-	if w.settings.Lease < w.settings.Patience() && !w.majorityVotes() {
-		return false // the store may take longer than so short a lease leaves it for standing in
+	if h.timing != nil && h.timing.Call < 2*w.draw.link && len(w.store.record.value.Voters) == 0 {
+		return false // it gives its renewals up before the store can answer
+	}
+
+	// The store stands in for the voters only where the primary has a lease, and a long one.
+	if (h.agent.keeper.Held.Epoch == 0 || w.settings.Lease < w.settings.Patience()) && !w.majorityVotes() {
+		return false
 	}
 	return w.now-h.sick > long && w.now-c.storeSick > long
 }
@@ -233,7 +240,7 @@ func (w *world) well(h *host) bool {
 func (w *world) majorityVotes() bool {
 	voting := 0
 	for _, h := range w.nodes {
-		if h.agent != nil && w.now-h.sick > int64(w.settings.Patience()) {
+		if h.agent != nil && h.shut == 0 && w.now-h.sick > int64(w.settings.Patience()) {
 			voting++
 		}
 	}
