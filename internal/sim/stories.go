@@ -19,6 +19,7 @@ var stories = []staged{
 	{"an old replica of a primary that comes back", scenario.Cluster{Servers: 3}, oldReplica, false},
 	{"one leaves before the other has caught up", scenario.Cluster{Servers: 3}, leavesTooEarly, false},
 	{"an old word of one that has lost something", scenario.Cluster{Servers: 3}, oldWord, false},
+	{"cut off by a former primary", scenario.Cluster{Servers: 3}, cutByAFormerPrimary, false},
 	{"positions with gaps", scenario.Cluster{Servers: 3}, gapsInPositions, false},
 	{"a tail beside what is newer and not applied", scenario.Cluster{Servers: 3}, tailAndNewer, false},
 	{"gates that are still shut", scenario.Cluster{Servers: 5, Async: true}, gatesStillShut, false},
@@ -28,6 +29,7 @@ var stories = []staged{
 		func(t *telling) { silentPromise(t, true) }, false},
 	{"received and not applied", scenario.Cluster{Servers: 3}, receivedOnly, false},
 	{"what the restarted primary dropped", scenario.Cluster{Servers: 2, Witness: true}, droppedAndKnown, false},
+	{"cut off on its way back", scenario.Cluster{Servers: 3, Witness: true}, cutOffOnItsWayBack, false},
 	{"numbers given twice", scenario.Cluster{Servers: 2, Witness: true}, numbersGivenTwice, false},
 	{"a primary that dies before its marker", scenario.Cluster{Servers: 2, Witness: true}, diesBeforeItsMarker, false},
 	{"a primary that restarts while it is promoted", scenario.Cluster{Servers: 3}, restartsWhilePromoted, false},
@@ -62,6 +64,7 @@ var stories = []staged{
 	{"a shorter renewal of a killed agent", scenario.Cluster{Servers: 3}, shorterRenewal, false},
 	{"a store that is back before the voters", scenario.Cluster{Servers: 3}, storeBackFirst, false},
 	{"a longer lease than the others have, in the store", scenario.Cluster{Servers: 3}, longerInStore, true},
+	{"keepers that are not asked", scenario.Cluster{Servers: 3}, unaskedKeepers, false},
 	{"half of the voters", scenario.Cluster{Servers: 3, Witness: true}, halfOfTheVoters, false},
 }
 

@@ -249,3 +249,15 @@ func storeAwayUnheard(t *telling) {
 	})
 	storeAway(t)
 }
+
+// cutByAFormerPrimary: the role moves on while the primary has a replica cut off. Its gate must not keep
+// that one out, whom it may need once the role is back.
+func cutByAFormerPrimary(t *telling) {
+	w, p := t.w, t.p
+	next, away := t.others[0], t.others[1]
+	t.do("a replica is gone", func() { w.store.leader = next.i; t.power(away) })
+	t.until(10*time.Second, "it is cut off", func() bool { return t.members() == string(next.name) })
+	t.move(next)
+	t.until(5*time.Second, "the former primary lets it in again", func() bool { return len(p.agent.n.Host.Cut) == 0 })
+	t.point()
+}

@@ -180,9 +180,6 @@ func changeSentTwice(t *telling) {
 				p.sicken()
 				t.deaf(p)
 			}
-			if h == p && o == reads && sent > 0 {
-				return -1
-			}
 			return 0
 		}
 		w.stage.answer = func(h *host, o operation) time.Duration {
@@ -197,8 +194,25 @@ func changeSentTwice(t *telling) {
 	})
 	t.perhaps(time.Minute, func() bool { return sent == 2 })
 	t.pass(20 * ms)
-	t.do("it loses the store", func() { t.blind(p) })
+	t.do("it loses the store, and notices it", func() { t.blind(p); p.agent.hearing.Missed() })
 	outlasted(t)
+}
+
+// unaskedKeepers: the nodes reach each other again and are to keep the lease, but the primary's asks get
+// lost. It stays with the store.
+func unaskedKeepers(t *telling) {
+	w, p, apart := t.w, t.p, t.others[0]
+	t.do("an agent's port is shut", func() { apart.shut++ })
+	t.perhaps(time.Minute, func() bool { return len(t.record().Voters) == 0 })
+	apart.shut--
+
+	t.do("it is open again, and the primary's asks get lost", func() {
+		p.sicken()
+		w.stage.unasked = func(from, _ *host) bool { return from == p }
+	})
+	changed := t.comes(10*time.Second, func() bool { return len(t.record().Voters) > 0 })
+	t.never("those keep the lease who have not granted it", changed)
+	t.point()
 }
 
 // shorterRenewal: the store keeps the lease. A renewal of an agent that was killed arrives after the last

@@ -133,3 +133,23 @@ func restartsWhilePromoted(t *telling) {
 	t.pass(5 * time.Second)
 	t.point()
 }
+
+// cutOffOnItsWayBack: an old primary acknowledges so as to get back what it dropped, and is cut off
+// before it has that. It is let in again.
+func cutOffOnItsWayBack(t *telling) {
+	w, p := t.w, t.p
+	before := len(p.srv.log)
+	t.do("the primary's server dies and loses its last writes", func() { p.sicken(); p.srv.crash("") })
+	t.perhaps(0, func() bool { return len(p.srv.log) < before })
+	t.perhaps(5*time.Second, func() bool { return t.succeeded() && t.record().Phase == cluster.PhaseSteady })
+
+	t.do("it comes up again", p.srv.start)
+	next := w.node(t.record().Primary)
+	t.perhaps(10*time.Second, func() bool {
+		return t.record().Joining == p.name || slices.Contains(t.record().Acks().Members, p.name)
+	})
+	t.do("and does not reach the next one", func() { w.store.leader = t.witness().i; t.apart(p.i, next.i) })
+	t.perhaps(5*time.Second, func() bool { return !slices.Contains(t.record().Acks().Members, p.name) })
+	t.pass(time.Second)
+	t.point()
+}

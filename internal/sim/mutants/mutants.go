@@ -89,7 +89,7 @@ func All() []Mutant {
 		{"what a node sees of one whose gate shuts it out is evidence", "node/view.go",
 			"		if _, veiled := n.veiled[of]; veiled {", "		if false {", 1104, nil},
 		{"a replica that was cut off before it had back what it lost waits for ever", "reconcile/secondary.go",
-			"!srv.Replica.Receiver && !acknowledge && mayNotAcknowledge(in) {", "false {", 200, nil},
+			"!srv.Replica.Receiver && !acknowledge && mayNotAcknowledge(in) {", "false {", 0, nil},
 		{"a replica that is not heard of while the store is silent counts as one that acknowledges no more", "node/node.go",
 			"TrackAcks(n.AckSilent, w, now); s.StoreSilent {", "TrackAcks(n.AckSilent, w, now); false {", 0,
 			[]Edit{{"Warned: n.Board.Facts[n.Self].Value.Cutting", "Warned: n.Plan.Cutting"}}},
@@ -111,7 +111,7 @@ func All() []Mutant {
 		{"what is over frees whoever holds a lease", "lease/voter.go",
 			"over != nil && over.Node == v.To && v.Of <= over.Token", "over != nil", 0, nil},
 		{"others keep the lease before they know for how long the gate is open", "node/votes.go",
-			"len(to) > 0 && k.grantedBy(to) < k.Held.Until", "false", 91, nil},
+			"len(to) > 0 && k.grantedBy(to) < k.Held.Until", "false", 0, nil},
 		{"a voter grants before it has read the store", "lease/voter.go",
 			"	if !v.begun {", "	if false {", 0, nil},
 		{"a voter grants the lease while another one has it", "lease/voter.go",
@@ -167,7 +167,7 @@ func All() []Mutant {
 		{"a primary that serves is promoted once more when nobody is left to acknowledge", "reconcile/primary.go",
 			"srv.SemiSrc.Enabled != wait && (wait || srv.ReadOnly):", "srv.SemiSrc.Enabled != wait:", 0, nil},
 		{"a former primary goes on keeping out whom it had cut off", "reconcile/secondary.go",
-			"	if len(in.Host.Cut) > 0 {", "	if false {", 20, nil},
+			"	if len(in.Host.Cut) > 0 {", "	if false {", 0, nil},
 
 		{"a fence leaves the gate open", "../execute/fence.go",
 			"closing := h.timed(timeline.StepCloseGate, func() error { return h.Gate.Close(ctx) })", "var closing error", 0,
@@ -246,6 +246,9 @@ func (m Mutant) Story() string {
 		"a lease that the holder counts for longer than others do ends too early":   "a longer lease than the others have, in the store",
 		"a tail counts as the newest data because nobody has applied what is newer": "a tail beside what is newer and not applied",
 		"a primary goes on after its server has restarted":                          "a primary that restarts while it is promoted",
+		"others keep the lease before they know for how long the gate is open":      "keepers that are not asked",
+		"a replica that was cut off before it had back what it lost waits for ever": "cut off on its way back",
+		"a former primary goes on keeping out whom it had cut off":                  "cut off by a former primary",
 		"a majority of the data nodes is enough":                                    "half of the voters",
 	}[m.Name]
 }
