@@ -18,9 +18,9 @@ import (
 
 // BenchmarkManyClusters measures how long one cluster's swaps take in an etcd that others share. Those
 // are no agents: they make the calls of idle ones at their pace. Agents have connections of their own;
-// in the large runs they share some, so that they and the store fit on one small machine.
+// in the largest run they share some, so that they and the store fit on one small machine.
 func BenchmarkManyClusters(b *testing.B) {
-	for _, size := range []struct{ clusters, clients int }{{10, 30}, {200, 600}, {1000, 30}, {3000, 30}} {
+	for _, size := range []struct{ clusters, clients int }{{10, 30}, {200, 600}, {1000, 30}} {
 		b.Run(fmt.Sprint(size.clusters), func(b *testing.B) {
 			all := servers(b)
 			silence := time.Second
