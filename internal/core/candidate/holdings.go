@@ -127,11 +127,26 @@ func (f *field) passOldEpochs() {
 		for _, m := range marked {
 			known = known.Union(m.holds.Named()) // what they merely cover may be the tail's own
 		}
+		if !known.Contains(f.acknowledgedBy(r)) {
+			continue // something that was written on it hides of which term it is
+		}
 		r.holds = r.holds.Subtract(r.holds.Subtract(known))
 		if r.passed == "" {
 			r.pass(cluster.PassedOldEpoch, fmt.Sprintf("its data is of epoch %d, the newest is %d", r.marker(), newest))
 		}
 	}
+}
+
+// acknowledgedBy is what a node has received and not applied of the primaries that counted on it.
+func (f *field) acknowledgedBy(r *runner) (got gtid.Set) {
+	for _, q := range f.election.Quorums {
+		for _, p := range f.runners {
+			if (p.Node.Name == q.Primary || p.Node.Name == q.Witness) && slices.Contains(q.Members, r.Node.Name) {
+				got = got.Union(r.holds.Named().OfServer(p.Server.ID))
+			}
+		}
+	}
+	return got.Subtract(r.applied())
 }
 
 // acknowledged returns the newest term whose marker is known to have been

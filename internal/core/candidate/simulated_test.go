@@ -72,3 +72,18 @@ func TestATailIsNotTheNewestData(t *testing.T) {
 			c.Winner, c.Required, c.Summary())
 	}
 }
+
+// TestWhatALaggardAcknowledgedCountsBesideAStray: db3 was the primary and is dead. db2 alone acknowledged
+// its last writes, has not applied its marker, and somebody wrote 0-2-143 there.
+func TestWhatALaggardAcknowledgedCountsBesideAStray(t *testing.T) {
+	db1 := node("db1", "0-1-152,0-3-153")
+	db2 := node("db2", "0-1-142,0-2-143", marked(term-2), received("0-3-170"))
+	db3 := node("db3", "0-1-152,0-3-165")
+	db3.Server.ID, db3.Server.State, db3.Promise = 3, cluster.ServerStopped, nil
+	e := among(db1, db2, db3)
+	e.Quorums = []cluster.AckQuorum{{Epoch: term, Primary: "db3", Members: []cluster.NodeName{"db1", "db2"}, K: 1}}
+
+	if c, ok := Choose(e); ok && !c.Required.Contains(gtid.MustParse("0-3-170").Subtract(gtid.MustParse("0-3-169"))) {
+		t.Errorf("%q is chosen and needs %s (%s)", c.Winner, c.Required, c.Summary())
+	}
+}
