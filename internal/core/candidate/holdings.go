@@ -128,7 +128,7 @@ func (f *field) passOldEpochs() {
 			known = known.Union(m.holds.Named()) // what they merely cover may be the tail's own
 		}
 		if !known.Contains(f.acknowledgedBy(r)) {
-			continue // something that was written on it hides of which term it is
+			continue // something that was written on it, or on the marked ones, hides of which term it is
 		}
 		r.holds = r.holds.Subtract(r.holds.Subtract(known))
 		if r.passed == "" {
@@ -137,16 +137,17 @@ func (f *field) passOldEpochs() {
 	}
 }
 
-// acknowledgedBy is what a node has received and not applied of the primaries that counted on it.
-func (f *field) acknowledgedBy(r *runner) (got gtid.Set) {
-	for _, q := range f.election.Quorums {
-		for _, p := range f.runners {
-			if (p.Node.Name == q.Primary || p.Node.Name == q.Witness) && slices.Contains(q.Members, r.Node.Name) {
-				got = got.Union(r.holds.Named().OfServer(p.Server.ID))
-			}
-		}
+// acknowledgedBy is what a node may have acknowledged although its applied data is older: what
+// it has received and not applied from a primary that counted on it. A relay log is of one source,
+// as changing the source discards it. A source that has no name here may have been that primary.
+func (f *field) acknowledgedBy(r *runner) gtid.Set {
+	source := r.Server.Replica.Source
+	if !slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
+		return slices.Contains(q.Members, r.Node.Name) && (source == "" || source == q.Primary || source == q.Witness)
+	}) {
+		return gtid.Set{}
 	}
-	return got.Subtract(r.applied())
+	return r.holds.Subtract(r.applied())
 }
 
 // acknowledged returns the newest term whose marker is known to have been
@@ -243,7 +244,7 @@ func (f *field) mayHaveDropped() bool {
 // holds all that is required, and can be replicated from by r. It is empty if r
 // lacks nothing, or nobody can give it.
 func (f *field) sourceFor(r *runner) cluster.NodeName {
-	if r.lacks.IsZero() {
+	if r.lacks.IsZero() || r.holds.Passed(r.lacks) {
 		return ""
 	}
 	late := func(s *runner) bool { return s.Server.Replica.Late() && !s.Server.Executed.Contains(f.required) }

@@ -36,6 +36,7 @@ func TestWhoReceivedOverSeveralTermsIsNotOfAnOldOne(t *testing.T) {
 // wrote last and nobody acknowledged. What it received of that makes up for nothing.
 func TestWhoAppliedAnotherHistoryIsOfAnOldTerm(t *testing.T) {
 	db3 := node("db3", "0-1-195", marked(term-1), received("0-1-199"))
+	db3.Server.Replica.Source = "db4" // that primary
 	db2 := node("db2", "0-1-189,0-2-194")
 	c, ok := Choose(among(db2, db3).acked(1, "db2", "db3"))
 	if !ok || c.Winner != "db2" || !gtid.MustParse("0-1-189,0-2-194").Contains(c.Required) {
@@ -74,16 +75,40 @@ func TestATailIsNotTheNewestData(t *testing.T) {
 }
 
 // TestWhatALaggardAcknowledgedCountsBesideAStray: db3 was the primary and is dead. db2 alone acknowledged
-// its last writes, has not applied its marker, and somebody wrote 0-2-143 there.
+// its last writes and has not applied its marker. Somebody wrote on one of the replicas, so that db2 does
+// not hold all that db1 has applied.
 func TestWhatALaggardAcknowledgedCountsBesideAStray(t *testing.T) {
-	db1 := node("db1", "0-1-152,0-3-153")
-	db2 := node("db2", "0-1-142,0-2-143", marked(term-2), received("0-3-170"))
-	db3 := node("db3", "0-1-152,0-3-165")
-	db3.Server.ID, db3.Server.State, db3.Promise = 3, cluster.ServerStopped, nil
-	e := among(db1, db2, db3)
-	e.Quorums = []cluster.AckQuorum{{Epoch: term, Primary: "db3", Members: []cluster.NodeName{"db1", "db2"}, K: 1}}
+	const (
+		of1 = "11111111-1111-1111-1111-111111111111"
+		of3 = "33333333-3333-3333-3333-333333333333"
+	)
+	for name, c := range map[string]struct{ db1, db2, received, last string }{
+		"MariaDB, on the laggard": {"0-1-152,0-3-153", "0-1-142,0-2-143", "0-3-170", "0-3-170"},
+		"MariaDB, on the other":   {"0-1-154,0-3-153", "0-3-152", "0-3-170", "0-3-170"},
+		"MySQL, on the other":     {of1 + ":1," + of3 + ":1-153", of3 + ":1-142", of3 + ":143-170", of3 + ":170"},
+	} {
+		for _, source := range []cluster.NodeName{"db3", ""} {
+			db2 := node("db2", c.db2, marked(term-2), received(c.received))
+			db2.Server.Replica.Source = source
+			e := among(node("db1", c.db1), db2)
+			e.Quorums = []cluster.AckQuorum{{Epoch: term, Primary: "db3", Members: []cluster.NodeName{"db1", "db2"}, K: 1}}
 
-	if c, ok := Choose(e); ok && !c.Required.Contains(gtid.MustParse("0-3-170").Subtract(gtid.MustParse("0-3-169"))) {
-		t.Errorf("%q is chosen and needs %s (%s)", c.Winner, c.Required, c.Summary())
+			last, err := gtid.ParseTransaction(c.last)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, _ := Choose(e); !got.Required.Named().Contains(last) {
+				t.Errorf("%s, source %q: %q is chosen and needs %s (%s)", name, source, got.Winner, got.Required, got.Summary())
+			}
+		}
+	}
+}
+
+// TestNobodyIsChosenToFetchWhatItHasGonePast: somebody wrote 0-3-113 on db3, which had been a primary,
+// before it applied the marker of db4. db4 would wait for that until it is given up.
+func TestNobodyIsChosenToFetchWhatItHasGonePast(t *testing.T) {
+	e := among(node("db3", "0-3-113,0-4-118"), node("db4", "0-3-112,0-4-118", prefer(9)))
+	if c, _ := Choose(e); c.Winner != "db3" {
+		t.Errorf("%q is chosen, to fetch from %q (%s)", c.Winner, c.Source, c.Summary())
 	}
 }

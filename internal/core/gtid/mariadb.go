@@ -85,6 +85,14 @@ func (s Set) CoversBeyond(by Set) bool {
 	return false
 }
 
+// Passed reports whether s has gone past the last transaction that lacks names of some server of
+// MariaDB. A replica is sent only what comes after its position, so it can never fetch that.
+func (s Set) Passed(lacks Set) bool {
+	return slices.ContainsFunc(lacks.entries, func(e entry) bool {
+		return e.from.kind == mariadb && !e.from.covers() && e.have[len(e.have)-1].last <= s.reached(e.from.domain)
+	})
+}
+
 // Covering returns s, covering each domain of MariaDB up to the greatest number
 // that past has in it: for one who knows that all of past is common history.
 func (s Set) Covering(past Set) Set {
