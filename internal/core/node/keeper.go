@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -30,6 +31,7 @@ type Keeper struct {
 	token  cluster.Revision // the newest that this agent wrote for this epoch; 0: none
 	seq    uint64
 	tried  cluster.Instant // when Next was asked last
+	first  cluster.Instant // when this agent sent its first write
 	wrote  cluster.Instant // when the newest write was sent that the store accepted
 	stored cluster.Instant // until when the store has granted the lease of this epoch
 	last   cluster.Instant // when the lease was prolonged last
@@ -122,6 +124,8 @@ func (k *Keeper) Next(now cluster.Instant) Renewal {
 	if !k.Keeps(now) || byVotes && k.token != 0 {
 		return Renewal{}
 	}
+	k.first = cmp.Or(k.first, now)
+
 	r := Renewal{Epoch: k.epoch, Record: k.record, Lease: k.value(k.voters, now)}
 	key := k.key
 	switch {
@@ -153,15 +157,15 @@ func (k *Keeper) usual(voters []cluster.NodeName) time.Duration {
 // Renew, and twice as many are sent: the younger the lease is when the network
 // fails, the longer a blip of it may be. As long as the store has not accepted the
 // last one, another is sent every so often (Retry): the network may be back at any
-// moment, and the lease runs. After two leases there is no hurry left. Where voters keep
-// the lease, one that was taken needs no more writes.
+// moment, and the lease runs; so does that of the agent before one that has just started. After
+// two leases there is no hurry left. Where voters keep the lease, one that was taken needs no more writes.
 func (k *Keeper) Due(now cluster.Instant) time.Duration {
 	if k.ByVotes() && k.token != 0 {
 		return k.Settings.Beat
 	}
 	s := k.Settings.InStore()
 	due := k.wrote.Add(s.Renew / 2)
-	if k.epoch == 0 || now.Sub(k.wrote) > 2*s.Lease {
+	if k.epoch == 0 || now.Sub(max(k.wrote, k.first)) > 2*s.Lease {
 		due = k.tried.Add(s.Renew)
 	}
 	return due.Sub(now)

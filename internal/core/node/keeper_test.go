@@ -91,3 +91,15 @@ func TestTheLeastThatWasLeftOfTheLease(t *testing.T) {
 		}
 	}
 }
+
+// The lease of the agent before runs out meanwhile, and with it the term of a healthy primary.
+func TestARestartedAgentRepeatsItsFirstRenewalSoon(t *testing.T) {
+	k := Keeper{Settings: cluster.Settings{Lease: 800 * time.Millisecond, Renew: 200 * time.Millisecond,
+		Call: 100 * time.Millisecond}, Self: "db1"}
+	start := cluster.Instant(time.Hour)
+	k.Want(1, 7, nil)
+	k.Next(start)
+	if got := k.Due(start.Add(k.Retry())); got > 0 {
+		t.Errorf("after a first one without an answer the next can wait %s", got)
+	}
+}
