@@ -39,6 +39,7 @@ var stories = []staged{
 		func(t *telling) { machineStandsStill(t, true) }, false},
 	{"a machine that stands still", scenario.Cluster{Servers: 3, Async: true},
 		func(t *telling) { machineStandsStill(t, false) }, false},
+	{"a machine that goes on while the others promise", scenario.Cluster{Servers: 3}, goesOnMeanwhile, false},
 	{"a clock that is an hour ahead", scenario.Cluster{Servers: 3}, func(t *telling) { clockIsOff(t, time.Hour) }, false},
 	{"a clock that is an hour behind", scenario.Cluster{Servers: 3}, func(t *telling) { clockIsOff(t, -time.Hour) }, false},
 	{"everything is carried out twice", scenario.Cluster{Servers: 3}, carriedOutTwice, false},

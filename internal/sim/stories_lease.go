@@ -217,6 +217,26 @@ func machineStandsStill(t *telling, clockToo bool) {
 	t.point()
 }
 
+// goesOnMeanwhile: the primary's machine stands still with its clock, and goes on when the
+// replicas have begun to promise. What they receive until their paths are shut is in their promises.
+func goesOnMeanwhile(t *telling) {
+	w, p := t.w, t.p
+	epoch := t.record().Epoch
+	t.do("firewalls are slow", func() {
+		w.stage.slowBlock = 2 * time.Second
+		t.later(func() { w.stage.slowBlock = 0 })
+	})
+	t.do("its machine is paused", func() { p.pause(w.settings.Patience()+time.Second, true) })
+	t.perhaps(w.settings.Patience()+time.Second, func() bool { return t.record().Phase == cluster.PhaseElecting })
+
+	r := t.others[0]
+	before := r.srv.received()
+	said := func() *cluster.Promise { return w.store.facts[r.name].value.Promise }
+	t.perhaps(5*time.Second, func() bool { return said() != nil && said().Epoch > epoch })
+	t.perhaps(0, func() bool { return t.record().Phase == cluster.PhaseElecting && !before.Contains(r.srv.received()) })
+	t.point()
+}
+
 // storeKeepsAgain: one node is reached directly no more, so that the store takes the lease
 // up. Clients notice nothing.
 func storeKeepsAgain(t *telling) {

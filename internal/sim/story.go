@@ -80,6 +80,8 @@ type directions struct {
 	twice bool
 	// slowStop is how long a receiver takes to stop.
 	slowStop time.Duration
+	// slowBlock is how long a firewall takes to shut the path to a source.
+	slowBlock time.Duration
 	// late is how late an operation of a host comes to the store; less than
 	// nothing: never.
 	late func(*host, operation) time.Duration

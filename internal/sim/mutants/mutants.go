@@ -177,7 +177,7 @@ func All() []Mutant {
 		{"whoever waits is answered before the gate is shut", "../execute/fence.go",
 			"	closing := h.timed(", "	if s, err := h.openSession(ctx); err == nil {\n		_ = s.SourceSemiSync(ctx, false, 0)\n	}\n	closing := h.timed(", 29, nil},
 		{"a promise names what was held while the node still received", "../execute/server.go",
-			"	err := h.timed(timeline.StepBlock,", "	early, _ := h.Observe(ctx)\n	err := h.timed(timeline.StepBlock,", 64,
+			"	err := h.timed(timeline.StepBlock,", "	early, _ := h.Observe(ctx)\n	err := h.timed(timeline.StepBlock,", 0,
 			[]Edit{{"		p.Received, p.Executed, p.Marker = held.Received, held.Executed, held.Marker\n",
 				"		p.Received, p.Executed, p.Marker = early.Held(), early.Executed, held.Marker\n"}}},
 		{"the final position is read while clients write", "../execute/lastword.go",
@@ -249,6 +249,7 @@ func (m Mutant) Story() string {
 		"others keep the lease before they know for how long the gate is open":      "keepers that are not asked",
 		"a replica that was cut off before it had back what it lost waits for ever": "cut off on its way back",
 		"a former primary goes on keeping out whom it had cut off":                  "cut off by a former primary",
+		"a promise names what was held while the node still received":               "a machine that goes on while the others promise",
 		"a majority of the data nodes is enough":                                    "half of the voters",
 	}[m.Name]
 }
