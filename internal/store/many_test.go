@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/procfs"
+
 	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/store"
@@ -18,9 +20,12 @@ import (
 
 // BenchmarkManyClusters measures how long one cluster's swaps take in an etcd that others share. Those
 // are no agents: they make the calls of idle ones at their pace. Agents have connections of their own;
-// in the largest run they share some, so that they and the store fit on one small machine.
+// in the large runs they share some, so that they and the store fit on one small machine.
 func BenchmarkManyClusters(b *testing.B) {
-	for _, size := range []struct{ clusters, clients int }{{10, 30}, {200, 600}, {1000, 30}} {
+	for _, size := range []struct {
+		clusters, clients int
+		beat              time.Duration
+	}{{10, 30, time.Second}, {200, 600, time.Second}, {1000, 30, time.Second}, {2000, 30, 5 * time.Second}} {
 		b.Run(fmt.Sprint(size.clusters), func(b *testing.B) {
 			all := servers(b)
 			silence := time.Second
@@ -41,11 +46,12 @@ func BenchmarkManyClusters(b *testing.B) {
 					ways = append(ways, way(i))
 					clock.Waited(ctx, 15*time.Millisecond) // for its handshakes
 				}
-				others.join(ctx, ways[i%size.clients], fmt.Sprint("c", i/3), cluster.NodeName(fmt.Sprint("db", i%3)))
+				others.join(ctx, ways[i%size.clients], fmt.Sprint("c", i/3), cluster.NodeName(fmt.Sprint("db", i%3)), size.beat)
 				clock.Waited(ctx, time.Millisecond)
 			}
 			clock.Waited(ctx, 20*time.Second) // until all have met every member
 			others.calls.Store(0)
+			used := processorTime(all)
 
 			s := store.New(way(0), "shop", store.Options{})
 			var rev cluster.Revision
@@ -61,9 +67,19 @@ func BenchmarkManyClusters(b *testing.B) {
 			b.ReportMetric(took[len(took)/2], "ms-median")
 			b.ReportMetric(took[len(took)-1], "ms-max")
 			b.ReportMetric(float64(others.calls.Load())/b.Elapsed().Seconds(), "calls/s")
+			b.ReportMetric((processorTime(all)-used).Seconds()/b.Elapsed().Seconds(), "store-cores")
 			b.ReportMetric(float64(others.failed.Load()), "failed")
 		})
 	}
+}
+
+// processorTime is what those members have used so far.
+func processorTime(all []*server) (used time.Duration) {
+	for _, s := range all {
+		stat := must(must(procfs.NewProc(s.process.Process.Pid)).Stat())
+		used += time.Duration(stat.CPUTime() * float64(time.Second))
+	}
+	return used
 }
 
 type crowd struct {
@@ -72,7 +88,7 @@ type crowd struct {
 }
 
 // join adds one node.
-func (c *crowd) join(ctx context.Context, way *store.Etcd, name string, n cluster.NodeName) {
+func (c *crowd) join(ctx context.Context, way *store.Etcd, name string, n cluster.NodeName, beat time.Duration) {
 	s := store.New(way, name, store.Options{})
 	c.Go(func() {
 		for range s.Watch(ctx, 0) {
@@ -80,7 +96,7 @@ func (c *crowd) join(ctx context.Context, way *store.Etcd, name string, n cluste
 	})
 
 	fact := cluster.Fact{Schema: 1, Node: n, Progress: strings.Repeat("x", 1000)}
-	c.every(ctx, time.Second, func() (any, error) { return s.ReadLease(ctx) })
+	c.every(ctx, beat, func() (any, error) { return s.ReadLease(ctx) })
 	c.every(ctx, 15*time.Second, func() (any, error) { return way.Status(ctx) })
 	c.every(ctx, time.Minute, func() (any, error) { return s.History(ctx) })
 	c.every(ctx, time.Minute, func() (any, error) { return s.PutFact(ctx, fact) })
