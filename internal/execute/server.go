@@ -190,7 +190,7 @@ func (h *Host) detach(ctx context.Context, session db.Session) error {
 	return nil
 }
 
-// setWritable looks at the lease once more: the way here may have been long.
+// setWritable looks at the lease before and after each statement: any of them may take long.
 func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.Step) error {
 	if _, valid := h.Lease.Until(s.Epoch); !valid {
 		return ErrLeaseOver
@@ -204,6 +204,9 @@ func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.
 		if unmarked != "" {
 			h.Log.WarnContext(ctx, "numbers are left out without the marker of the epoch: should this server die before it has written that, a person may have to decide the election",
 				"epoch", s.Epoch, "err", unmarked)
+		}
+		if _, valid := h.Lease.Until(s.Epoch); !valid {
+			return ErrLeaseOver
 		}
 	}
 
