@@ -64,7 +64,7 @@ func (f firewall) Uncut(_ context.Context, nodes ...cluster.NodeName) error {
 
 func (f firewall) Block(ctx context.Context, nodes ...cluster.NodeName) error {
 	if d := f.a.w.stage.slowBlock; d > 0 {
-		hostTime{f.a}.Sleep(ctx, d)
+		hostTime(f).Sleep(ctx, d)
 	}
 	return f.change(func(g *gate) { g.blocked = with(g.blocked, nodes) })
 }

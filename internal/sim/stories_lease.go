@@ -222,10 +222,7 @@ func machineStandsStill(t *telling, clockToo bool) {
 func goesOnMeanwhile(t *telling) {
 	w, p := t.w, t.p
 	epoch := t.record().Epoch
-	t.do("firewalls are slow", func() {
-		w.stage.slowBlock = 2 * time.Second
-		t.later(func() { w.stage.slowBlock = 0 })
-	})
+	t.do("firewalls are slow", func() { w.stage.slowBlock = 2 * time.Second })
 	t.do("its machine is paused", func() { p.pause(w.settings.Patience()+time.Second, true) })
 	t.perhaps(w.settings.Patience()+time.Second, func() bool { return t.record().Phase == cluster.PhaseElecting })
 
