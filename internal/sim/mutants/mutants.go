@@ -41,6 +41,9 @@ func (m Mutant) Apply(source string) (mutated string, ok bool) {
 
 // All are the planted mistakes.
 func All() []Mutant {
+	// Whoever is wrongly taken for one of an older term still keeps what it has acknowledged.
+	notAcknowledged := []Edit{{"!known.Contains(f.acknowledgedBy(r))", "false"}}
+
 	return []Mutant{
 		{"a renewal counts from its answer", "node/keeper.go",
 			"max(k.stored, sent.Add(k.Settings.InStore().Lease))", "max(k.stored, now.Add(k.Settings.InStore().Lease))", 0, nil},
@@ -83,9 +86,9 @@ func All() []Mutant {
 		{"a primary goes on after its server has restarted", "reconcile/primary.go",
 			"	case otherLife(in):", "	case false:", 0, nil},
 		{"gaps in MariaDB's positions make a replica seem to be of an older term", "candidate/holdings.go",
-			"	if own.Contains(r.holds) || !m.applied().Contains(own) {", "	if true {", 720, nil},
+			"	if own.Contains(r.holds) || !m.applied().Contains(own) {", "	if true {", 720, notAcknowledged},
 		{"a tail counts as the newest data because nobody has applied what is newer", "candidate/holdings.go",
-			"epoch > newest && len(members) > 0", "epoch > newest && false && len(members) > 0", 0, nil},
+			"epoch > newest && len(members) > 0", "epoch > newest && false && len(members) > 0", 0, notAcknowledged},
 		{"what a node sees of one whose gate shuts it out is evidence", "node/view.go",
 			"		if _, veiled := n.veiled[of]; veiled {", "		if false {", 1104, nil},
 		{"a replica that was cut off before it had back what it lost waits for ever", "reconcile/secondary.go",
