@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/procfs"
+
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/store"
 	"github.com/baton-db/baton/internal/store/embed"
@@ -101,25 +103,18 @@ func measureIdle(b *testing.B, heartbeat, election time.Duration, env string) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// processorTime returns what a process has used so far (proc_pid_stat(5): utime
-// and stime, in hundredths of a second).
+// processorTime returns what a process has used so far.
 func processorTime(b *testing.B, pid int) time.Duration {
 	b.Helper()
-	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	p, err := procfs.NewProc(pid)
 	if err != nil {
 		b.Fatal(err)
 	}
-	_, rest, _ := strings.Cut(string(raw), ") ")
-	fields := strings.Fields(rest)
-	var ticks int
-	for _, f := range fields[11:13] {
-		t, err := strconv.Atoi(f)
-		if err != nil {
-			b.Fatal(err)
-		}
-		ticks += t
+	stat, err := p.Stat()
+	if err != nil {
+		b.Fatal(err)
 	}
-	return time.Duration(ticks) * 10 * time.Millisecond
+	return time.Duration(stat.CPUTime() * float64(time.Second))
 }
 
 // residentMB returns how much memory of a process is in RAM.
