@@ -157,8 +157,9 @@ func (k *Keeper) usual(voters []cluster.NodeName) time.Duration {
 // Renew, and twice as many are sent: the younger the lease is when the network
 // fails, the longer a blip of it may be. As long as the store has not accepted the
 // last one, another is sent every so often (Retry): the network may be back at any
-// moment, and the lease runs; so does that of the agent before one that has just started. After
-// two leases there is no hurry left. Where voters keep the lease, one that was taken needs no more writes.
+// moment, and the lease runs. An agent that has just started is in the same hurry, for the
+// lease of the one before it. After two leases there is no hurry left. Where voters keep
+// the lease, one that was taken needs no more writes.
 func (k *Keeper) Due(now cluster.Instant) time.Duration {
 	if k.ByVotes() && k.token != 0 {
 		return k.Settings.Beat
