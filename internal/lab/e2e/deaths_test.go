@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -75,9 +76,9 @@ func TestAnAgentThatDiesAtAnyStepOfASwitch(t *testing.T) {
 		}
 		t.Run(fmt.Sprintf("%s/%s %s", kind, d.who, d.point), func(t *testing.T) {
 			tried++
-			died := false
+			l, died := shared(t, config.MariaDB), false
 			for range tries {
-				if died = diesDuring(t, shared(t, config.MariaDB), d); died {
+				if died = diesDuring(t, l, d); died {
 					came++
 					break
 				}
@@ -101,23 +102,22 @@ func diesDuring(t *testing.T, l *lab.Lab, d death) bool {
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary, candidate := primaryOf(t, l), ""
+	primary := primaryOf(t, l)
 	err := waitStatus(ctx, l, "it knows who would take over", []string{primary}, func(st api.Status) error {
 		if st.Preview == nil || st.Preview.Failover.Candidate == "" {
 			return fmt.Errorf("nobody could, yet")
 		}
-		candidate = string(st.Preview.Failover.Candidate)
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	node := map[string]string{"primary": primary, "candidate": candidate}[d.who]
-	for _, n := range l.DataNodes() {
-		if node == "" && n != primary && n != candidate {
-			node = n
-		}
-	}
+
+	// Of replicas that keep up, the first by name is chosen. The preview is a worse guess: it
+	// goes by what they last said they had left to apply.
+	replicas := slices.DeleteFunc(l.DataNodes(), func(n string) bool { return n == primary })
+	candidate := replicas[0]
+	node := map[string]string{"primary": primary, "candidate": candidate, "third": replicas[1]}[d.who]
 
 	v, err := dieDuring(ctx, l, d.crash, candidate, node, d.point, load.Options{})
 	if err != nil {
