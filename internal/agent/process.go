@@ -244,18 +244,33 @@ func (p *serverProcess) pid() int {
 // MayKill implements Process.
 func (p *serverProcess) MayKill() bool { return p.mayKill() }
 
-// Kill implements Process. It returns once the signal is on its way: nothing
-// the process had yet to do is done after that.
+// Kill implements Process. It returns once the signal is on its way: nothing the process
+// had yet to do is done after that, so it counts as exiting from then on. The kernel shows
+// that only once the process has had a processor, and an agent that fenced it again and
+// again until then would keep it from one.
 func (p *serverProcess) Kill() error {
 	p.mu.Lock()
-	id := p.id
+	id, known, unclear := p.id, p.alive, p.unclear
 	p.mu.Unlock()
-	p.log.Warn("the server is killed: it did not turn read-only in time", "pid", id.PID)
-	err := proc.Signal(id, unix.SIGKILL)
-	if errors.Is(err, proc.ErrGone) {
-		return nil
+	if unclear && !known {
+		return fmt.Errorf("kill the server: it is not known which process listens on %s", p.socket)
 	}
-	return err
+
+	p.log.Warn("the server is killed: it did not turn read-only in time", "pid", id.PID)
+	if err := proc.Signal(id, unix.SIGKILL); err != nil && !errors.Is(err, proc.ErrGone) {
+		return err
+	}
+
+	p.mu.Lock()
+	news := p.alive && p.id == id // otherwise the watch was faster
+	if news {
+		p.alive, p.exiting, p.stopped, p.unclear = false, true, false, false
+	}
+	p.mu.Unlock()
+	if news {
+		p.noticed(proc.Exiting)
+	}
+	return nil
 }
 
 // How long the start command may take, and a server that has much to write before it ends.
