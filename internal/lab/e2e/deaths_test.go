@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"testing"
 	"time"
 
@@ -115,9 +114,9 @@ func diesDuring(t *testing.T, l *lab.Lab, d death) bool {
 
 	// Of replicas that keep up, the first by name is chosen. The preview is a worse guess: it
 	// goes by what they last said they had left to apply.
-	replicas := slices.DeleteFunc(l.DataNodes(), func(n string) bool { return n == primary })
-	candidate := replicas[0]
-	node := map[string]string{"primary": primary, "candidate": candidate, "third": replicas[1]}[d.who]
+	others := replicas(l, primary)
+	candidate := others[0]
+	node := map[string]string{"primary": primary, "candidate": candidate, "third": others[1]}[d.who]
 
 	v, err := dieDuring(ctx, l, d.crash, candidate, node, d.point, load.Options{})
 	if err != nil {

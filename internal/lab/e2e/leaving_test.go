@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -35,7 +34,7 @@ func TestWhoStopsThePrimarysAgentGetsAPlannedSwitch(t *testing.T) {
 	if err := c.UntilEach(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
-	others := slices.DeleteFunc(l.DataNodes(), func(n string) bool { return n == primary })
+	others := replicas(l, primary)
 	err = waitStatus(ctx, l, "the role has moved as planned", others, func(s api.Status) error {
 		if string(s.Primary) == primary || s.Phase != cluster.PhaseSteady || s.Reason != cluster.SwitchoverAsked {
 			return fmt.Errorf("%s is primary, %s, because of %s", s.Primary, s.Phase, s.Reason)
@@ -84,7 +83,7 @@ func TestWhoShutsTheServerDownIsTakenAtHisWord(t *testing.T) {
 	if err := l.Servers.Do(ctx, primary, "SHUTDOWN"); err != nil {
 		t.Fatal(err)
 	}
-	others := slices.DeleteFunc(l.DataNodes(), func(n string) bool { return n == primary })
+	others := replicas(l, primary)
 	err = waitStatus(ctx, l, "another one is primary, and it is said why", others, func(s api.Status) error {
 		if string(s.Primary) == primary || s.Phase != cluster.PhaseSteady ||
 			s.Detail != "the server of "+primary+" was shut down" {
