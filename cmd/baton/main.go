@@ -105,7 +105,8 @@ func checkStart(ctx context.Context, c *config.Config) config.Findings {
 	found := doctor.CheckStart(ctx, c)
 	if len(found.Errors()) == 0 {
 		log := slog.New(handler(c.Log, c.Log.Slog()))
-		for _, f := range found {
+		_, ofFile := config.Load(c.File)
+		for _, f := range append(ofFile, found...) {
 			log.WarnContext(ctx, "config check", "finding", f.String())
 		}
 	}

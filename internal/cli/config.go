@@ -43,7 +43,7 @@ func (e *Env) checkConfig(ctx context.Context, fileOnly bool) error {
 	if c != nil && !fileOnly {
 		found = append(found, e.wiring.Check(ctx, c)...)
 	}
-	return e.report(found)
+	return e.report(found.Strict())
 }
 
 // report shows the findings, and ends the command with code 2 if any of them is

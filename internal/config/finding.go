@@ -26,6 +26,9 @@ type Finding struct {
 	Shown    string   `json:"shown,omitempty"` // the statement that shows it
 	Mend     string   `json:"mend,omitempty"`  // what to write or do instead
 	Severity Severity `json:"severity"`
+	// FailsCheck marks a warning that is an error for `config check`: a mistake with which
+	// earlier releases started, so that it must not stop an upgraded agent.
+	FailsCheck bool `json:"-"`
 }
 
 // String is the finding on one line:
@@ -74,6 +77,17 @@ func (fs Findings) of(s Severity) Findings {
 		}
 	}
 	return some
+}
+
+// Strict returns the findings as `config check` reports them: those marked FailsCheck are errors.
+func (fs Findings) Strict() Findings {
+	strict := slices.Clone(fs)
+	for i, f := range strict {
+		if f.FailsCheck {
+			strict[i].Severity = Error
+		}
+	}
+	return strict
 }
 
 // asWarnings has none of them keep an agent from starting.

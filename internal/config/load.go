@@ -133,6 +133,14 @@ func (l *loader) report(path, what, mend string) { l.note(Error, path, what, men
 // warn notes something at a path that a person may not have meant.
 func (l *loader) warn(path, what, mend string) { l.note(Warning, path, what, mend) }
 
+// failCheck notes a mistake that fails `config check` and does not keep an agent from starting.
+func (l *loader) failCheck(path, what, mend string) {
+	before := len(l.found)
+	if l.warn(path, what, mend); len(l.found) > before {
+		l.found[before].FailsCheck = true
+	}
+}
+
 func (l *loader) note(s Severity, path, what, mend string) {
 	for p := path; p != ""; p = parent(p) {
 		if l.bad[p] {
