@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/redact"
 )
 
 // ownSchema is Baton's own database on every server (package db): the marker of
@@ -272,7 +273,7 @@ func (c *collector) statement(ctx context.Context, s statement) error {
 	if harmless {
 		c.now.harmless++
 	} else {
-		c.sum.inTheWay("%s is logged as a statement and not as rows: %s", c.now.id, shorten(s.sql))
+		c.sum.inTheWay("%s is logged as a statement and not as rows: %s", c.now.id, redact.Statement(s.sql))
 	}
 	c.now.statements++
 	c.now.others++

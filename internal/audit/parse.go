@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/baton-db/baton/internal/redact"
 )
 
 // What the text of a decoding program is read as. Every item belongs to the
@@ -85,7 +87,7 @@ func (p *parser) parse() error {
 				return err
 			}
 			if p.stmt != nil && len(bytes.TrimSpace(p.stmt.Bytes())) > 0 {
-				return p.visit(strange{"a statement that does not end: " + shorten(p.stmt.String())})
+				return p.visit(strange{"a statement that does not end: " + redact.Statement(p.stmt.String())})
 			}
 			return nil
 		}
@@ -324,7 +326,7 @@ func (p *parser) rowLine(line []byte, cut bool) error {
 	c, ok := parseCell(line, p.flavor, cut)
 	if !ok {
 		p.row.cut = true
-		return p.visit(strange{"a value that cannot be read: " + shorten(string(line))})
+		return p.visit(strange{"a value that cannot be read"})
 	}
 	p.row.cut = p.row.cut || c.Value.cut
 	*p.image = append(*p.image, c)
@@ -353,7 +355,7 @@ func (p *parser) beginRow(line []byte) error {
 	if bytes.HasPrefix(line, []byte("Extra row info")) {
 		return nil
 	}
-	return p.visit(strange{shorten(string(line))})
+	return p.visit(strange{"a line of a row event that cannot be read"})
 }
 
 func (p *parser) endRow() error {

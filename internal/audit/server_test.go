@@ -394,7 +394,7 @@ func namesWhatIsInTheWay(t *testing.T, p pair) {
 		"a new table": {"UPDATE app.plain SET v = 'x' WHERE id = 1; CREATE TABLE app.other (id INT)",
 			"is logged as a statement and not as rows: CREATE TABLE app.other (id INT)"},
 		"statements": {"SET SESSION binlog_format = 'STATEMENT'; UPDATE app.plain SET v = 'x' WHERE id = 1",
-			"is logged as a statement and not as rows: UPDATE app.plain SET v = 'x' WHERE id = 1"},
+			"is logged as a statement and not as rows: UPDATE app.plain SET v = …"},
 		"row images of keys alone": {"SET SESSION binlog_row_image = 'MINIMAL'; UPDATE app.plain SET v = 'x' WHERE id = 1",
 			"changed app.plain, and its row images are not full"},
 		"a user": {"CREATE OR REPLACE USER somebody",

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/redact"
 )
 
 // Errors that callers act on.
@@ -51,9 +52,9 @@ func (e *UnappliedError) Error() string {
 // An ApplierError says that the server cannot apply what it received.
 type ApplierError struct {
 	Code int    // the server's error number
-	Text string // the server's words
+	Text string // the server's message, which may quote rows; Error leaves them out
 }
 
 func (e *ApplierError) Error() string {
-	return fmt.Sprintf("the applier stopped: error %d: %s", e.Code, e.Text)
+	return "the applier stopped: " + redact.ApplierError(e.Code, e.Text)
 }

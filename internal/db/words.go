@@ -6,6 +6,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/redact"
 )
 
 // An Account is a user of the server with its password. An empty password
@@ -155,7 +156,7 @@ type Client struct {
 func (c Client) String() string {
 	doing := "idle"
 	if c.Query != "" {
-		doing = fmt.Sprintf("running %.60q", c.Query)
+		doing = fmt.Sprintf("running %q", redact.Statement(c.Query))
 	}
 	return fmt.Sprintf("%s from %s (connection %d, %s for %s)", c.User, c.Host, c.Thread, doing, c.For)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/baton-db/baton/internal/core/refusal"
+	"github.com/baton-db/baton/internal/redact"
 )
 
 // Error numbers of MySQL and MariaDB that have a class of their own, beside those of
@@ -62,5 +63,5 @@ func classifyServer(e *mysql.MySQLError) (Class, string) {
 	case erServerShutdown:
 		return Refused, "the server is shutting down"
 	}
-	return ServerError, fmt.Sprintf("error %d: %s", e.Number, e.Message)
+	return ServerError, fmt.Sprintf("error %d: %s", e.Number, redact.ServerMessage(int(e.Number), e.Message))
 }

@@ -278,21 +278,22 @@ func Rows(r *sql.Rows) ([]map[string]string, error) {
 func (l *Link) Query(ctx context.Context, q string, args ...any) ([]map[string]string, error) {
 	r, err := l.Conn.QueryContext(ctx, q, args...)
 	if err != nil {
-		return nil, err
+		return nil, redactOwn(err)
 	}
 	defer r.Close()
-	return Rows(r)
+	rows, err := Rows(r)
+	return rows, redactOwn(err)
 }
 
 // Exec runs one statement.
 func (l *Link) Exec(ctx context.Context, q string, args ...any) error {
 	_, err := l.Conn.ExecContext(ctx, q, args...)
-	return err
+	return redactOwn(err)
 }
 
 // Value reads the only value of a query.
 func (l *Link) Value(ctx context.Context, q string, args ...any) (string, error) {
 	var v sql.NullString
 	err := l.Conn.QueryRowContext(ctx, q, args...).Scan(&v)
-	return v.String, err
+	return v.String, redactOwn(err)
 }

@@ -96,7 +96,8 @@ func Verdict(err error) db.Verdict {
 
 	// As the C library and the servers word ENOSPC, EROFS and EIO, whichever
 	// statement met them.
-	text := err.Error()
+	original, _ := errors.AsType[*mysql.MySQLError](err) // err may be redacted
+	text := original.Message
 	has := func(signs ...string) bool {
 		return slices.ContainsFunc(signs, func(s string) bool { return strings.Contains(text, s) })
 	}

@@ -85,7 +85,7 @@ func (s *Server) WriteProbe(ctx context.Context) db.Answer {
 // BusinessProbe implements db.Prober.
 func (s *Server) BusinessProbe(ctx context.Context, statement string) db.Answer {
 	return s.probeWriting(ctx, &s.business, func(ctx context.Context, l *Link) error {
-		return l.Exec(ctx, statement)
+		return redactUser(l.Exec(ctx, statement))
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/refusal"
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/redact"
 )
 
 // Replica is what every flavor tells of a server as a replica, over the one connection
@@ -54,7 +55,7 @@ func (r Replica) Fact(nodeOf func(string, int) (cluster.NodeName, bool), semiSyn
 		f.Error += " (" + mend + ")"
 	}
 	if r.SQLError != "" {
-		f.Error, f.Broken = r.SQLError, !r.ApplierRuns()
+		f.Error, f.Broken = redact.ApplierError(r.SQLErrno, r.SQLError), !r.ApplierRuns()
 	}
 	return f
 }

@@ -1,0 +1,79 @@
+package redact
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// valueFree are the server errors whose message names only objects, accounts, files and
+// limits. Any other message may quote a row or a statement, with or without quotation marks.
+var valueFree = []int{
+	3, 144, 145, 1004, 1005, 1016, 1017, 1021, 1026, 1030, 1036, 1114, 1180, 1194, 1195, 1598, 1932, // storage
+	1007, 1008, 1046, 1049, 1050, 1051, 1054, 1060, 1061, 1091, 1109, 1136, 1146, 1305, // schema
+	1048, 1264, 1265, 1364, 1406, 1451, 1452, // constraints, reported by column
+	1040, 1044, 1045, 1142, 1143, 1227, 1370, 1396, 1449, // accounts
+	1053, 1205, 1213, 1290, 1317, 1792, 1836, 1927, 1969, 3024, 3169, 4031, // server state
+	1590, 1594, 1677, 1872, 1950, 13121, 13146, // relay log and GTID order
+}
+
+// summaries describe frequent errors whose message is withheld.
+var summaries = map[int]string{
+	1032: "Can't find record",
+	1048: "Column cannot be null",
+	1062: "Duplicate entry",
+	1064: "SQL syntax error",
+	1205: "Lock wait timeout exceeded",
+	1213: "Deadlock found",
+	1292: "Incorrect value",
+	1366: "Incorrect value",
+	1451: "A foreign key constraint fails",
+	1452: "A foreign key constraint fails",
+	1470: "String is too long",
+	1526: "Table has no partition for the value",
+	1644: "Raised by SIGNAL",
+	1690: "Value is out of range",
+}
+
+// ServerMessage returns the server's message for an error in a user's statement, or a summary
+// if the message may quote row values.
+func ServerMessage(code int, message string) string {
+	if slices.Contains(valueFree, code) {
+		return message
+	}
+	return strings.TrimSpace(summaries[code] + " (message withheld: it may quote row values)")
+}
+
+// IsDataError reports whether an error is about the values or the text of a statement. Of the
+// errors in Baton's own statements, only these can quote a row or a password.
+func IsDataError(code int, sqlState string) bool {
+	_, summarized := summaries[code]
+	return summarized || strings.HasPrefix(sqlState, "22") || strings.HasPrefix(sqlState, "23") || strings.HasPrefix(sqlState, "45")
+}
+
+var (
+	failedWorker   = regexp.MustCompile(`^(?:Coordinator stopped [^']*)?Worker \d+ failed executing transaction '([\w:-]+)'`)
+	failedRowEvent = regexp.MustCompile(`^(?:Worker [^;]*; )?Could not execute (\w+) event on table ([^\s;]+);`)
+)
+
+// ApplierError describes a replica's Last_SQL_Error without the key values and the statement
+// that the server quotes in it.
+func ApplierError(code int, message string) string {
+	event := failedRowEvent.FindStringSubmatch(message) // followed by every warning of the event
+	if event == nil && slices.Contains(valueFree, code) {
+		head, _, _ := strings.Cut(message, " Query: ")
+		return fmt.Sprintf("error %d: %s", code, head)
+	}
+	text := fmt.Sprintf("error %d", code)
+	if summary := summaries[code]; summary != "" {
+		text += " (" + summary + ")"
+	}
+	if worker := failedWorker.FindStringSubmatch(message); worker != nil {
+		text += " in transaction " + worker[1]
+	}
+	if event != nil {
+		text += fmt.Sprintf(" in a %s event on table %s", event[1], event[2])
+	}
+	return text + "; SHOW REPLICA STATUS on that server has the full message"
+}
