@@ -29,7 +29,7 @@ func PlanRejoin(w World, q cluster.Request, now cluster.Instant) RejoinPlan {
 		return p
 	}
 	f := w.fact(q.Node)
-	if p.Method == "" && f.Errant.IsZero() && w.Record.CannotFollow(f.Server) != "" {
+	if p.Method == "" && (w.whyOnlyCopy(q.Node) != "" || f.Errant.IsZero() && w.Record.CannotFollow(f.Server) != "") {
 		p.Method = cluster.Reclone
 	}
 	if p.Method == "" {
@@ -106,6 +106,8 @@ func (w World) rejoinPolicy(f cluster.Fact) cluster.RejoinMethod {
 func (w World) mayRewind(q cluster.Request, f cluster.Fact) string {
 	instead := fmt.Sprintf("give %s new data instead, baton rejoin %s --reclone", q.Node, q.Node)
 	switch {
+	case w.whyOnlyCopy(q.Node) != "":
+		return fmt.Sprintf("a rewind could delete rows that the primary has, because %s. So %s", w.whyOnlyCopy(q.Node), instead)
 	case f.Errant.IsZero() && f.Held == "":
 		return fmt.Sprintf("%s has nothing that the primary lacks, so there is nothing to undo", q.Node)
 	case f.Server.Flavor == "mysql":
@@ -114,6 +116,9 @@ func (w World) mayRewind(q cluster.Request, f cluster.Fact) string {
 		return ""
 	case f.Lost.See == "" && f.Lost.InTheWay == "":
 		return fmt.Sprintf("its agent is still writing down what %s did: ask again in a moment", f.Errant)
+	case !w.unaudited(q.Node).IsZero():
+		return fmt.Sprintf("%s was written on %s after its last audit: stop the writes there, and try again in a few seconds",
+			w.unaudited(q.Node), q.Node)
 	case !f.Lost.Undoable:
 		return fmt.Sprintf("they cannot be undone: %s. So %s", f.Lost.InTheWay, instead)
 	}
@@ -129,6 +134,9 @@ func rejoinByPolicy(w World, now cluster.Instant) Outcome {
 			w.Settings.Rejoin.Unacknowledged == cluster.Reclone
 		if f.Errant.IsZero() && !copied || !f.Errant.IsZero() && f.Lost.See == "" || slices.Contains(w.Record.Held, n) {
 			continue
+		}
+		if w.whyOnlyCopy(n) != "" {
+			continue // the data of n may be the only good copy: the operator decides
 		}
 		q := cluster.Request{ID: fmt.Sprintf("policy-%d-%s", w.RecordRev, n), Kind: cluster.RequestRejoin, Node: n}
 		p, why := PlanRejoin(w, q, now), "as the configuration says"
@@ -156,7 +164,7 @@ func (w World) lastSuccessor(n cluster.NodeName) bool {
 	r := w.Record
 	node, _ := w.Settings.Node(n)
 	lossless := w.Settings.Durability == cluster.Lossless && r.Forced == 0 // no client's write was ever left behind
-	return lossless && !node.Never && n != r.Previous && !slices.ContainsFunc(w.Settings.Nodes, func(o cluster.Node) bool {
+	return lossless && !node.Never && n != r.Previous && w.originatedErrant(n) && !slices.ContainsFunc(w.Settings.Nodes, func(o cluster.Node) bool {
 		return o.Role == cluster.Data && !o.Never && o.Name != n && o.Name != r.Primary &&
 			w.fact(o.Name).Errant.IsZero() && w.fact(o.Name).Held == ""
 	})

@@ -14,7 +14,7 @@ func diverged(n cluster.NodeName) change {
 	return func(w *World) {
 		fact(n, func(f *cluster.Fact) {
 			f.Errant, f.Held = position("0-3-101"), "it has transactions that the primary does not: 0-3-101"
-			f.Server.Replica = cluster.ReplicaFact{}
+			f.Server.ID, f.Server.Replica = uint32(n[len(n)-1]-'0'), cluster.ReplicaFact{}
 		})(w)
 		acknowledgedBy(slices.DeleteFunc(slices.Clone(w.Record.Acks().Members),
 			func(m cluster.NodeName) bool { return m == n })...)(w)
