@@ -256,7 +256,7 @@ func (p *serverProcess) Kill() error {
 		return fmt.Errorf("kill the server: it is not known which process listens on %s", p.socket)
 	}
 
-	p.log.Warn("the server is killed: it did not turn read-only in time", "pid", id.PID)
+	p.log.Warn("the server is killed", "pid", id.PID)
 	if err := proc.Signal(id, unix.SIGKILL); err != nil && !errors.Is(err, proc.ErrGone) {
 		return err
 	}

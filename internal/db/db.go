@@ -195,6 +195,10 @@ type Serving interface {
 	// primary any more: some of them may write there although it is read-only.
 	EndRemote(ctx context.Context) (ended int, err error)
 
+	// EndClients ends the sessions of all clients, local ones included. It is for a server that
+	// must become read-only and waits for a lock: the server does not report which session holds it.
+	EndClients(ctx context.Context) (ended int, err error)
+
 	// EnableEvents enables the scheduled events that the primary before had
 	// enabled, as a replicated change, on the new, writable primary. Events of
 	// which nobody recorded whether they were enabled are left alone and

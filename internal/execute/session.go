@@ -20,7 +20,7 @@ func (h *Host) InSession(ctx context.Context, do func(db.Session) error) error {
 	}
 	err = do(session)
 	if errors.Is(err, db.ErrSessionBroken) || ctx.Err() != nil {
-		h.CloseSession()
+		h.closeIfCurrent(session)
 	}
 	return err
 }
@@ -30,6 +30,9 @@ func (h *Host) InSession(ctx context.Context, do func(db.Session) error) error {
 func (h *Host) openSession(ctx context.Context) (db.Session, error) {
 	h.Opening.Lock()
 	defer h.Opening.Unlock()
+	if err := ctx.Err(); err != nil {
+		return nil, err // a cancelled step would break the session of the fence that cancelled it
+	}
 	if h.session != nil {
 		return h.session, nil
 	}
@@ -48,6 +51,16 @@ func (h *Host) CloseSession() {
 	defer h.Opening.Unlock()
 	if h.session != nil {
 		_ = h.session.Close()
+		h.session = nil
+	}
+}
+
+// closeIfCurrent closes a session, unless a fence has already replaced it with its own.
+func (h *Host) closeIfCurrent(session db.Session) {
+	h.Opening.Lock()
+	defer h.Opening.Unlock()
+	if h.session == session {
+		_ = session.Close()
 		h.session = nil
 	}
 }

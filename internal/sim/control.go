@@ -152,6 +152,8 @@ func (s control) SkipNumbers(ctx context.Context, epoch cluster.Epoch, _ cluster
 
 func (control) EndRemote(context.Context) (int, error) { return 0, nil } // no client gets past the gate here
 
+func (control) EndClients(context.Context) (int, error) { return 0, nil } // no client holds a table lock here
+
 func (s control) ReleaseWaiters(ctx context.Context) (int, error) {
 	return 0, s.do(ctx, func(srv *server) error { srv.releaseWaiters(); return nil })
 }

@@ -84,10 +84,20 @@ func (s *Session) Interrupt(ctx context.Context, thread uint64) error {
 
 // EndRemote implements db.Serving.
 func (s *Session) EndRemote(ctx context.Context) (ended int, err error) {
-	err = s.Step(ctx, "end the sessions of other hosts", func() error {
+	return s.endSessions(ctx, "end the sessions of other hosts", func(c listed) bool { return c.Host != "localhost" })
+}
+
+// EndClients implements db.Serving.
+func (s *Session) EndClients(ctx context.Context) (ended int, err error) {
+	return s.endSessions(ctx, "end the client sessions", func(listed) bool { return true })
+}
+
+// endSessions kills the logged-in client sessions that match.
+func (s *Session) endSessions(ctx context.Context, what string, match func(listed) bool) (ended int, err error) {
+	err = s.Step(ctx, what, func() error {
 		all, err := s.server.sessions(ctx, s.Link)
 		for _, c := range all {
-			if c.system || c.Host == "localhost" || c.command == "Connect" {
+			if c.system || c.command == "Connect" || !match(c) {
 				continue
 			}
 			if err := Kill(ctx, s.Link, c.Thread); err != nil {
