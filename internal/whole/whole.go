@@ -10,7 +10,8 @@ import (
 	"path/filepath"
 )
 
-// Write puts b into the file at path, which has that mode then.
+// Write puts b into the file at path, which has that mode then. When it returns, the
+// new content survives a power loss.
 func Write(path string, b []byte, mode fs.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
@@ -22,7 +23,19 @@ func Write(path string, b []byte, mode fs.FileMode) error {
 	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(f.Name(), path)
+	if err := os.Rename(f.Name(), path); err != nil {
+		return err
+	}
+	return Sync(filepath.Dir(path)) // otherwise a power loss can undo the rename
+}
+
+// Sync flushes a file, or the entries of a directory, to disk.
+func Sync(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
 }
 
 // Save writes v as JSON, for nobody but its owner.
