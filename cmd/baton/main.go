@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"os"
 	"os/signal"
-	"strings"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -142,8 +141,6 @@ func accountsSQL(a initcmd.Accounts) (string, error) {
 	for _, n := range a.Nodes {
 		from = append(from, n.Address.String())
 	}
-	statements := driver.Accounts(db.Accounts{
-		Agent: db.Account(a.Agent), Replication: db.Account(a.Replication), Probe: db.Account(a.Probe), From: from,
-	})
-	return strings.Join(statements, ";\n") + ";\n", nil
+	return driver.Privileges.Script(db.Accounts{Agent: db.Account(a.Agent), Replication: db.Account(a.Replication),
+		Probe: db.Account(a.Probe), Writer: db.Account(a.Writer), From: from}), nil
 }

@@ -16,7 +16,7 @@ import (
 
 func options(o cli.SetupOptions, say func(string)) setup.Options {
 	return setup.Options{From: o.From, Config: o.Config, Client: o.Client, Defaults: o.Defaults, Restart: o.Restart,
-		DryRun: o.DryRun, Accounts: accountsSQL, Say: say}
+		DryRun: o.DryRun, Say: say}
 }
 
 func done(r setup.Result) cli.SetUp {

@@ -149,7 +149,11 @@ func (n newCluster) ready() (initcmd.Options, error) {
 	}
 	o := initcmd.Options{Dir: cmp.Or(n.dir, "baton-"+c.Cluster), Cluster: c.Cluster, Nodes: c.Nodes, Flavor: c.Server.Flavor,
 		Ready: initcmd.Ready{Text: config.PlainText(text), Secrets: map[string][]byte{},
-			Replication: initcmd.Account{User: c.Server.Replication.User}}}
+			Agent: initcmd.Account{User: c.Server.User}, Replication: initcmd.Account{User: c.Server.Replication.User},
+			Probe: initcmd.Account{User: c.Server.Probe.User}, Writer: initcmd.Account{User: c.Server.Writer.User}}}
+	if file := c.Server.Writer.PasswordFile; file != "" && file != c.Server.Probe.PasswordFile {
+		o.Ready.WriterFile = filepath.Base(file)
+	}
 
 	for _, path := range regexp.MustCompile(`[\w./-]+\.password\b`).FindAllString(string(text), -1) {
 		name := filepath.Base(path)
@@ -163,6 +167,12 @@ func (n newCluster) ready() (initcmd.Options, error) {
 			return initcmd.Options{}, Usage("%w", err)
 		case name == filepath.Base(c.Server.Replication.PasswordFile):
 			o.Ready.Replication.Password = secret.Reveal()
+		case name == "agent.password":
+			o.Ready.Agent.Password = secret.Reveal()
+		case name == "probe.password":
+			o.Ready.Probe.Password = secret.Reveal()
+		case name == o.Ready.WriterFile:
+			o.Ready.Writer.Password = secret.Reveal()
 		default:
 			o.Ready.Secrets[name] = []byte(secret.Reveal() + "\n")
 		}

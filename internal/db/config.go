@@ -47,9 +47,10 @@ type Accounts struct {
 	// password lets in the operating system's user of that name and nobody
 	// else (unix_socket of MariaDB, auth_socket of MySQL).
 	Agent Account
-	// Probe writes Baton's own rows from the server's own host, and from other
-	// hosts may do nothing but log in.
+	// Probe may do nothing but log in, from the nodes.
 	Probe Account
+	// Writer writes Baton's own rows, from the server's own host. Empty: the same as Probe.
+	Writer Account
 	// Replication is for the replicas.
 	Replication Account
 	// From are the hosts that replicas and observers connect from, in the

@@ -27,6 +27,7 @@ type draft struct {
 	hooks    []hook
 	lists    map[string][]string // further entries of lists, a line each
 	secrets  map[string]config.Secret
+	repl     replicationAccount
 	settings []Setting
 	never    []*regexp.Regexp // hosts that are never promoted
 	sites    *regexp.Regexp   // finds the site in a host's name
@@ -127,14 +128,9 @@ func portOf(port string) string {
 // secret keeps a password for a file beside the configuration.
 func (d *draft) secret(file, text string) { d.secrets[file] = config.NewSecret(text) }
 
-// replication takes over the account that replicas connect with.
+// replication notes the account that replicas connect with. Either part may be empty.
 func (d *draft) replication(user, password string) {
-	if user != "" {
-		d.keys["server.replication.user"] = initcmd.Quote(user)
-	}
-	if password != "" {
-		d.secret("repl.password", password)
-	}
+	d.repl = replicationAccount{cmp.Or(user, d.repl.user), cmp.Or(password, d.repl.password)}
 }
 
 // duration sets a key to a time, if the configuration takes it.

@@ -26,6 +26,7 @@ func (d *draft) finish(files []string) Import {
 		d.address(address{ip: a.Address, device: a.Interface})
 	}
 	d.withoutAddressScripts()
+	d.adoptReplicationAccount()
 
 	missing := d.missing()
 	text := d.text(files)

@@ -221,7 +221,7 @@ func repmanRules(get func(string) string) []rule {
 			s.taken("nodes[].never", "")
 		}},
 		{names: "replication-credential", take: func(d *draft, s *Setting) {
-			user, password, _ := strings.Cut(s.Value, ":")
+			user, password := splitCredential(s.Value)
 			d.replication(user, password)
 			s.taken("server.replication.user", user)
 			s.Why = "the password is for repl.password"

@@ -8,11 +8,12 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/wire"
 )
 
 // Accounts gives this host's server the accounts of all nodes, as they are in the configuration
-// now, and removes those of addresses that are gone.
+// now, and removes those that Baton created for addresses that are gone.
 func Accounts(ctx context.Context, o Options, gone []netip.Addr) error {
 	p := newPlan(o)
 	cfg, found := config.Load(o.Config)
@@ -30,33 +31,40 @@ func Accounts(ctx context.Context, o Options, gone []netip.Addr) error {
 		return err
 	}
 	a.hidden = passwords.Hidden()
-	users := []string{own.User, own.Replication.User, own.Probe.User}
 	p.admin = a
-	if p.found, err = a.look(ctx, own.Flavor, append(slices.Clone(users), own.Writer.User)); err != nil {
+	if p.found, err = a.look(ctx, own.Flavor, userNames(own)); err != nil {
 		return err
 	}
-	if err := p.accounts(passwords, own).Err(); err != nil {
+	accounts, err := p.accounts(ctx, passwords, own, gone)
+	if err != nil {
 		return err
+	}
+	for _, user := range []string{own.Replication.User, own.Probe.User} {
+		for _, at := range gone {
+			if err := p.drop(ctx, accounts.existing, user, at); err != nil {
+				return fmt.Errorf("remove the accounts of %v: %w", at, err)
+			}
+		}
 	}
 	for _, s := range p.steps {
 		if err := s.do(ctx); err != nil {
 			return fmt.Errorf("%s: %w", s.what, err)
 		}
 	}
+	return accounts.found.Errors().Err()
+}
 
-	var drop []string
-	for _, at := range gone {
-		for _, user := range users[1:] {
-			drop = append(drop, fmt.Sprintf("DROP USER IF EXISTS %s@%s", wire.Quote(user), wire.Quote(at.String())))
-		}
-	}
-	if len(drop) == 0 {
+// drop removes a user's account for a removed node and ends its sessions, unless that node
+// logs in with an account of the operator.
+func (p *plan) drop(ctx context.Context, existing []account, user string, at netip.Addr) error {
+	g := wire.Grantee{Account: db.Account{User: user}, Host: at.String()}
+	if slices.ContainsFunc(loginAccounts(existing, g, p.found.resolvesNames()), func(a account) bool { return !a.managed }) {
 		return nil
 	}
-	if err := p.unbound(ctx, drop...); err != nil {
-		return fmt.Errorf("remove the accounts of %v: %w", gone, err)
+	if err := p.unbound(ctx, "DROP USER IF EXISTS "+g.String()); err != nil {
+		return err
 	}
-	return p.end(ctx, gone, users[1:])
+	return p.end(ctx, []netip.Addr{at}, []string{user})
 }
 
 // end ends the sessions of accounts that are gone: a server would go on giving its transactions

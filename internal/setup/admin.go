@@ -56,6 +56,7 @@ func (a admin) run(ctx context.Context, statements ...string) (rows [][]string, 
 		args = append(args, "--defaults-extra-file="+a.defaults)
 	}
 	args = append(args, "--batch", "--skip-column-names", "--socket="+a.socket)
+	statements = append([]string{"SET SESSION sql_mode = ''"}, statements...) // wire.Quote needs backslash escapes
 	printed, err := command.Command{
 		Args: args, Input: []byte(strings.Join(statements, ";\n") + ";\n"), Limit: 5 * time.Minute, Hidden: a.hidden,
 		Env: []string{"HOME=" + home()}, // where the account is kept

@@ -35,8 +35,7 @@ func (p *plan) server(ctx context.Context) config.Findings {
 		return config.Findings{refuse(about, err.Error(), "see there, or name the program with --client")}
 	}
 	a.hidden = passwords.Hidden()
-	accounts := []string{own.User, own.Replication.User, own.Probe.User, own.Writer.User}
-	s, err := a.look(ctx, own.Flavor, accounts)
+	s, err := a.look(ctx, own.Flavor, userNames(own))
 	if err != nil {
 		return config.Findings{refuse(about, "its administrator cannot ask it: "+oneLine(err),
 			"start it, and see that `"+a.program+" --socket="+own.Socket+
@@ -47,10 +46,14 @@ func (p *plan) server(ctx context.Context) config.Findings {
 		return f
 	}
 	p.admin, p.found = a, s
-	if p.cfg.Mode == cluster.Observe {
-		return p.accounts(passwords, own) // whoever only observes changes no setting
+	accounts, err := p.accounts(ctx, passwords, own, nil)
+	if err != nil {
+		return config.Findings{refuse(about, oneLine(err), "name an administrator with all privileges with --defaults-file")}
 	}
-	return append(p.options(ctx, own, about), p.accounts(passwords, own)...)
+	if p.cfg.Mode == cluster.Observe {
+		return accounts.found // observe mode changes no setting
+	}
+	return append(accounts.found, p.options(ctx, own, about)...)
 }
 
 // unfit refuses a server that no setting makes fit.
@@ -230,42 +233,6 @@ func (p *plan) restart(ctx context.Context, own config.Server, sockets []string)
 		}
 		time.Sleep(200 * time.Millisecond)
 	}
-}
-
-// accounts plans Baton's accounts. They are made on each server by itself, and no replica
-// hears of it: so it makes no difference which of them come first, or follow nobody yet.
-func (p *plan) accounts(passwords config.Passwords, own config.Server) config.Findings {
-	wanted := initcmd.Accounts{
-		Flavor: own.Flavor, Nodes: p.cfg.Nodes,
-		Agent:       initcmd.Account{User: own.User, Password: passwords.Agent.Reveal()},
-		Replication: initcmd.Account{User: own.Replication.User, Password: passwords.Replication.Reveal()},
-		Probe:       initcmd.Account{User: own.Probe.User, Password: passwords.Probe.Reveal()},
-	}
-
-	sql, err := p.Options.Accounts(wanted)
-	if err != nil {
-		return config.Findings{refuse("server of "+string(p.cfg.Node), "its accounts: "+err.Error(), "see the cause")}
-	}
-	p.add(fmt.Sprintf("make the accounts %s, %s and %s", own.User, own.Replication.User, own.Probe.User),
-		func(ctx context.Context) error {
-			statements := strings.Split(strings.TrimSuffix(strings.TrimSpace(sql), ";"), ";\n")
-			rows, err := p.admin.run(ctx, "SELECT user, host FROM mysql.user WHERE user IN ("+
-				wire.Quoted([]string{own.User, own.Replication.User, own.Probe.User})+")")
-			if err != nil {
-				return err
-			}
-			for _, r := range rows { // it may have been made with another password
-				for _, a := range []initcmd.Account{wanted.Agent, wanted.Replication, wanted.Probe} {
-					if r[0] == a.User && a.Password != "" {
-						statements = append(statements, fmt.Sprintf("ALTER USER %s@%s IDENTIFIED BY %s", wire.Quote(r[0]),
-							wire.Quote(r[1]), wire.Quote(a.Password)))
-					}
-				}
-			}
-			return p.unbound(ctx, statements...)
-		})
-
-	return nil
 }
 
 // Where distributions have the server's option files. Ours comes last.

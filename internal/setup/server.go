@@ -57,6 +57,9 @@ func (a admin) look(ctx context.Context, flavor string, own []string) (s server,
 	return s, err
 }
 
+// resolvesNames reports whether accounts can match clients by host name.
+func (s server) resolvesNames() bool { return !wire.IsOn(s.variables["skip_name_resolve"]) }
+
 // lines are the options that the server's option file is to have. What somebody has
 // chosen already, and serves as well, is left to him; what an earlier file of ours has
 // stays in it.

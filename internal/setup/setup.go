@@ -10,10 +10,10 @@ package setup
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/baton-db/baton/internal/config"
-	"github.com/baton-db/baton/internal/config/initcmd"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/doctor"
 	"github.com/baton-db/baton/internal/remains"
@@ -34,8 +34,6 @@ type Options struct {
 	// DryRun changes nothing, and tells what would be done.
 	DryRun bool
 
-	// Accounts returns the statements that make Baton's accounts.
-	Accounts func(initcmd.Accounts) (string, error)
 	// Say tells of each step as it begins.
 	Say func(string)
 }
@@ -84,7 +82,8 @@ func newPlan(o Options) *plan {
 }
 
 func run(ctx context.Context, p *plan) (Result, config.Findings, error) {
-	if found := p.look(ctx); len(found.Errors()) > 0 {
+	found := p.look(ctx)
+	if len(found.Errors()) > 0 {
 		return Result{}, found, nil
 	}
 	r := Result{Cluster: p.cfg.Cluster, Node: p.cfg.Node}
@@ -98,7 +97,12 @@ func run(ctx context.Context, p *plan) (Result, config.Findings, error) {
 			return r, nil, fmt.Errorf("%s: %w", s.what, err)
 		}
 	}
-	return r, p.left, nil
+	for _, f := range p.left {
+		if !slices.Contains(found, f) {
+			found = append(found, f)
+		}
+	}
+	return r, found, nil
 }
 
 // look finds everything that stands in the way, and plans the steps.

@@ -71,7 +71,7 @@ func newHost(t *testing.T, change func(*initcmd.Options), args ...string) *host 
 
 	h.plan = &plan{
 		Options: Options{From: filepath.Join(dir, "shop", "db1"), Config: filepath.Join(etc, "baton.yaml"),
-			Accounts: accounts, Say: func(s string) { h.said = append(h.said, s) }},
+			Say: func(s string) { h.said = append(h.said, s) }},
 		systemctl: func(_ context.Context, words ...string) (string, error) {
 			h.asked = append(h.asked, strings.Join(words, " "))
 			return "", nil
@@ -109,8 +109,11 @@ func accounts(a initcmd.Accounts) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return strings.Join(driver.Accounts(db.Accounts{Agent: db.Account(a.Agent), Replication: db.Account(a.Replication),
-		Probe: db.Account(a.Probe)}), ";\n") + ";\n", nil
+	wanted := db.Accounts{Agent: db.Account(a.Agent), Replication: db.Account(a.Replication), Probe: db.Account(a.Probe)}
+	for _, n := range a.Nodes {
+		wanted.From = append(wanted.From, n.Address.String())
+	}
+	return driver.Privileges.Script(wanted), nil
 }
 
 // again forgets what was found, as the next command does.

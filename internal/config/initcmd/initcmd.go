@@ -52,8 +52,10 @@ type Options struct {
 // Ready is a configuration that somebody has written, or `baton import`, for any one node.
 type Ready struct {
 	Text []byte
-	// Replication is the account that it names. Without a password it gets one.
-	Replication Account
+	// These are the accounts that it names. One without a password gets a generated one.
+	Agent, Replication, Probe, Writer Account
+	// WriterFile is the name of the writer's password file; empty if it shares the probe's.
+	WriterFile string
 	// Secrets are further files with passwords that it names, by their names.
 	Secrets map[string][]byte
 }
@@ -89,7 +91,8 @@ type Accounts struct {
 	Nodes       []config.Node // from whose addresses they connect
 	Agent       Account       // over the unix socket
 	Replication Account       // from data nodes
-	Probe       Account       // from every node, and locally for the write probe
+	Probe       Account       // from every node
+	Writer      Account       // locally, for the write probe
 }
 
 // Bundle is what was made.
@@ -151,13 +154,17 @@ func newAccounts(opts Options) Accounts {
 	if opts.Flavor == "" {
 		opts.Flavor = config.MariaDB
 	}
-	return Accounts{
-		Flavor: opts.Flavor, Nodes: opts.Nodes,
-		Agent: Account{"baton", password()},
-		Replication: Account{cmp.Or(opts.Ready.Replication.User, "baton_repl"),
-			cmp.Or(opts.Ready.Replication.Password, password())},
-		Probe: Account{"baton_probe", password()},
+	complete := func(a Account, user string) Account {
+		return Account{cmp.Or(a.User, user), cmp.Or(a.Password, password())}
 	}
+	r := opts.Ready
+	a := Accounts{Flavor: opts.Flavor, Nodes: opts.Nodes, Agent: complete(r.Agent, "baton"),
+		Replication: complete(r.Replication, "baton_repl"), Probe: complete(r.Probe, "baton_probe")}
+	a.Writer = complete(r.Writer, a.Probe.User)
+	if r.WriterFile == "" {
+		a.Writer.Password = a.Probe.Password
+	}
+	return a
 }
 
 // password is random, and has what policies ask for: capitals, small letters, a digit and
@@ -240,6 +247,9 @@ func (p *plan) secrets(found *config.Findings) {
 		if n.Role == cluster.Data {
 			p.add(secret, line(p.accounts.Agent), name, "agent.password")
 			p.add(secret, line(p.accounts.Replication), name, "repl.password")
+			if file := p.opts.Ready.WriterFile; file != "" {
+				p.add(secret, line(p.accounts.Writer), name, file)
+			}
 			p.add(public, OptionFile(ServerOptions(p.accounts.Flavor, n.Address)), name, OptionFileName)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/mariadb"
 	"github.com/baton-db/baton/internal/db/mysql"
+	"github.com/baton-db/baton/internal/db/wire"
 )
 
 // A Driver is what a flavor is spoken with.
@@ -23,12 +24,14 @@ type Driver struct {
 	// Accounts returns the statements that make Baton's accounts, with no more
 	// privileges than it needs.
 	Accounts func(db.Accounts) []string
+	// Privileges are what these accounts need.
+	Privileges wire.Privileges
 }
 
 func drivers() map[string]Driver {
 	return map[string]Driver{
-		"mariadb": {func(c db.Config) (db.Server, error) { return mariadb.Open(c) }, mariadb.LeastPrivilegeSQL},
-		"mysql":   {func(c db.Config) (db.Server, error) { return mysql.Open(c) }, mysql.LeastPrivilegeSQL},
+		"mariadb": {func(c db.Config) (db.Server, error) { return mariadb.Open(c) }, mariadb.LeastPrivilegeSQL, mariadb.Privileges()},
+		"mysql":   {func(c db.Config) (db.Server, error) { return mysql.Open(c) }, mysql.LeastPrivilegeSQL, mysql.Privileges()},
 	}
 }
 

@@ -7,9 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/db/wire"
 )
 
-// privileges are those of Baton's accounts. SUPER stands in for some of them, on
+// Privileges are those of Baton's accounts. SUPER stands in for some of them, on
 // servers whose accounts are that old.
-func privileges() wire.Privileges {
+func Privileges() wire.Privileges {
 	super := []string{"SUPER"}
 	return wire.Privileges{
 		Agent: []wire.Need{
@@ -42,9 +42,9 @@ const (
 )
 
 // LeastPrivilegeSQL returns the statements that make Baton's accounts.
-func LeastPrivilegeSQL(a db.Accounts) []string { return privileges().LeastPrivilegeSQL(a) }
+func LeastPrivilegeSQL(a db.Accounts) []string { return Privileges().LeastPrivilegeSQL(a) }
 
 // Accounts implements db.Looker.
 func (s *Server) Accounts(ctx context.Context) ([]db.AccountFinding, error) {
-	return s.Server.Accounts(ctx, privileges())
+	return s.Server.Accounts(ctx, Privileges())
 }

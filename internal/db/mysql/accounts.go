@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/db/wire"
 )
 
-// privileges are those of Baton's accounts.
-func privileges() wire.Privileges {
+// Privileges are those of Baton's accounts.
+func Privileges() wire.Privileges {
 	super := []string{"SUPER"}
 	return wire.Privileges{
 		Agent: []wire.Need{
@@ -24,7 +24,8 @@ func privileges() wire.Privileges {
 			{Privilege: "REPLICATION_SLAVE_ADMIN", Or: super, Why: "replication"},
 			{Privilege: "SELECT", Why: "the audit of transactions that only this server has: what columns are called"},
 			{Privilege: "SERVICE_CONNECTION_ADMIN", Why: "the administrative port"},
-			{Privilege: setDefiner, Or: []string{"SUPER", "SET_USER_ID"}, Why: "leaving events their definer"},
+			{Privilege: setDefiner, Or: []string{"SUPER", "SET_USER_ID"}, Why: "leaving events their definer",
+				NameSQL: "IF(VERSION() REGEXP '^8[.][01][.]', 'SET_USER_ID', '" + setDefiner + "')"},
 			{Privilege: "SYSTEM_USER", Why: "KILL of administrators' sessions"},
 			{Privilege: "SYSTEM_VARIABLES_ADMIN", Or: super, Why: "super_read_only, semi-synchronous commits, sql_log_bin"},
 			{Privilege: "SELECT", On: "performance_schema.*", Why: "heartbeats and persisted settings"},
@@ -42,23 +43,8 @@ const standsIn = "the marker of a term and the write probe, where the server tur
 // setDefiner is new in 8.2; before, SET_USER_ID did that and more.
 const setDefiner = "SET_ANY_DEFINER"
 
-// LeastPrivilegeSQL returns the statements that make Baton's accounts, for any version:
-// the server itself chooses the name of the privilege that changed it.
-func LeastPrivilegeSQL(a db.Accounts) (statements []string) {
-	for _, s := range privileges().LeastPrivilegeSQL(a) {
-		without := strings.Replace(s, setDefiner+", ", "", 1)
-		statements = append(statements, without)
-		if without == s {
-			continue
-		}
-		_, to, _ := strings.Cut(s, " ON *.* TO ")
-		statements = append(statements,
-			"SET @baton = CONCAT('GRANT ', IF(VERSION() REGEXP '^8[.][01][.]', 'SET_USER_ID', '"+setDefiner+
-				"'), ' ON *.* TO ', "+wire.Quote(to)+")",
-			"PREPARE baton FROM @baton", "EXECUTE baton", "DEALLOCATE PREPARE baton")
-	}
-	return statements
-}
+// LeastPrivilegeSQL returns the statements that make Baton's accounts, for any version.
+func LeastPrivilegeSQL(a db.Accounts) []string { return Privileges().LeastPrivilegeSQL(a) }
 
 // Accounts implements db.Looker.
 func (s *Server) Accounts(ctx context.Context) ([]db.AccountFinding, error) {
@@ -66,7 +52,7 @@ func (s *Server) Accounts(ctx context.Context) ([]db.AccountFinding, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.Server.Accounts(ctx, privileges())
+	found, err := s.Server.Accounts(ctx, Privileges())
 	if strings.HasPrefix(id.Version, "8.0.") {
 		for i, f := range found {
 			if f.Privilege == setDefiner {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/baton-db/baton/internal/db"
 )
@@ -17,6 +16,8 @@ type Need struct {
 	Why       string
 	// Spare says that Baton does without: an account that lacks it is not wrong.
 	Spare bool
+	// NameSQL, if set, is an SQL expression for the privilege's name, which depends on the version.
+	NameSQL string
 }
 
 func (n Need) on() string {
@@ -52,55 +53,6 @@ func writerNeeds() (needs []Need) {
 // agentNeeds are the privileges of the agent's account.
 func (p Privileges) agentNeeds() []Need {
 	return append(slices.Clone(p.Agent), Need{Privilege: "SELECT", On: ownSchema})
-}
-
-// LeastPrivilegeSQL returns the statements that make the accounts, to be run on
-// the primary by an administrator. They may be run again.
-func (p Privileges) LeastPrivilegeSQL(a db.Accounts) []string {
-	from := a.From
-	if len(from) == 0 {
-		from = []string{"%"}
-	}
-	var statements []string
-	user := func(account db.Account, host string) string {
-		who := Quote(account.User) + "@" + Quote(host)
-		with := p.BySocket
-		if account.Password != "" {
-			with = "IDENTIFIED BY " + Quote(account.Password)
-		}
-		statements = append(statements, fmt.Sprintf("CREATE USER IF NOT EXISTS %s %s", who, with))
-		return who
-	}
-
-	grant := func(needs []Need, to string) {
-		var places []string
-		of := map[string][]string{}
-		for _, n := range needs {
-			if of[n.on()] == nil {
-				places = append(places, n.on())
-			}
-			of[n.on()] = append(of[n.on()], n.Privilege)
-		}
-		for _, place := range places {
-			statements = append(statements, fmt.Sprintf("GRANT %s ON %s TO %s", strings.Join(of[place], ", "), place, to))
-		}
-	}
-
-	// The loopback address is for the extra port, which has no unix socket.
-	for _, host := range []string{"localhost", "127.0.0.1"} {
-		if host == "localhost" || a.Agent.Password != "" {
-			grant(p.agentNeeds(), user(a.Agent, host))
-		}
-	}
-
-	for _, host := range []string{"localhost", "127.0.0.1"} {
-		grant(writerNeeds(), user(a.Probe, host))
-	}
-	for _, host := range from {
-		user(a.Probe, host)
-		grant(append([]Need{{Privilege: "REPLICATION SLAVE"}}, p.Replica...), user(a.Replication, host))
-	}
-	return statements
 }
 
 // Accounts compares what Baton's accounts may do with what they must.
