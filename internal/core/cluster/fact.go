@@ -80,6 +80,8 @@ type Fact struct {
 	// read. It is said before it is done: what they see of the server then is the gate.
 	Cutting []NodeName `json:"cutting,omitempty"`
 	CutAt   gtid.Set   `json:"cut_at,omitzero"`
+	// ForeignAcks describes, on a primary, the acknowledgements of replicas outside the cluster.
+	ForeignAcks ForeignAcks `json:"foreign_acks,omitzero"`
 	// Errant is what this server has and the primary does not.
 	Errant gtid.Set `json:"errant,omitzero"`
 	// Lost is what those transactions did, once they have been looked at.

@@ -58,6 +58,13 @@ type ServerFact struct {
 
 	Replica ReplicaFact  `json:"replica,omitzero"`
 	SemiSrc SemiSyncFact `json:"semi_source,omitzero"`
+
+	// Channels are the replication channels from servers outside the cluster.
+	Channels []Channel `json:"channels,omitempty"`
+	// Connected are the replicas of this server. They are read only while some replica acknowledges.
+	Connected []ConnectedReplica `json:"connected,omitempty"`
+	// ConnectedKnown means that Connected was read: it needs a privilege that the agent may lack.
+	ConnectedKnown bool `json:"connected_known,omitempty"`
 }
 
 // ReplicaFact is the receiving side of a server. The zero value follows nobody.
@@ -94,6 +101,9 @@ type SemiSyncFact struct {
 	Weak    string `json:"weak,omitempty"`
 	Clients int    `json:"clients,omitempty"`
 	Waiting int    `json:"waiting,omitempty"` // sessions waiting for an acknowledgement
+	// WaitCount is the number of acknowledgements that a commit waits for; 0 if the server has no
+	// such setting (MariaDB always waits for one).
+	WaitCount int `json:"wait_count,omitempty"`
 	// Stuck says that some have been waiting for a while although nothing was
 	// committed: an acknowledgement may have been lost on its way.
 	Stuck bool `json:"stuck,omitempty"`

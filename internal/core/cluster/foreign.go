@@ -1,0 +1,29 @@
+package cluster
+
+import "fmt"
+
+// ForeignAcks is what a primary knows about semi-synchronous replicas that are not nodes of the
+// cluster. The server counts their acknowledgements, but no election asks them.
+type ForeignAcks struct {
+	// Count is the number of such replicas that are connected.
+	Count int `json:"count,omitempty"`
+	// Replicas names the connected replicas that are not nodes, for operators.
+	Replicas string `json:"replicas,omitempty"`
+	// Uncompensated means that a client may have seen a commit succeed that only such a replica
+	// acknowledged, so a failover could lose acknowledged writes. It stays set after the replica
+	// has left, until the ack set holds everything committed before that.
+	Uncompensated bool `json:"uncompensated,omitempty"`
+}
+
+// ConnectedReplica is a replica that has registered with a server.
+type ConnectedReplica struct {
+	ID   uint32 `json:"id"`             // server_id
+	Host string `json:"host,omitempty"` // as the server lists it; MySQL lists only report_host
+}
+
+func (r ConnectedReplica) String() string {
+	if r.Host == "" {
+		return fmt.Sprintf("server_id %d", r.ID)
+	}
+	return fmt.Sprintf("server_id %d at %s", r.ID, r.Host)
+}
