@@ -33,8 +33,8 @@ type executor struct {
 func (e *executor) perform(ctx context.Context, s reconcile.Step) (node.Result, error) {
 	switch s.Kind {
 	case reconcile.StartServer:
-		if why := stoppedOnPurpose(ctx, e.starts()); why != "" {
-			return node.Result{Stopped: why}, nil
+		if why, err := stoppedOnPurpose(ctx, e.starts()); why != "" || err != nil {
+			return node.Result{Stopped: why}, err
 		}
 		return node.Result{}, e.logs.Starting(func() error {
 			e.diverged.KeepLog(ctx) // its recovery may drop what nobody else has

@@ -15,11 +15,11 @@ import (
 // stopped the server that a command starts; empty: it died, or nobody can tell. Systemd
 // can: a unit that ended well, as after `systemctl stop` or SHUTDOWN, is inactive, and
 // one that crashed or was killed has failed. Starting it would put a server on files
-// that somebody is working on.
-func stoppedOnPurpose(ctx context.Context, start []string) string {
+// that somebody is working on. If systemd does not answer, that is an error, not a crash.
+func stoppedOnPurpose(ctx context.Context, start []string) (string, error) {
 	i := slices.Index(start, "start")
 	if len(start) == 0 || !strings.HasSuffix(start[0], "systemctl") || i < 0 || i+1 >= len(start) {
-		return ""
+		return "", nil
 	}
 	unit := start[i+1]
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -28,10 +28,14 @@ func stoppedOnPurpose(ctx context.Context, start []string) string {
 	ask := exec.CommandContext(ctx, start[0], "show",
 		"--property=ActiveState,Result,InactiveEnterTimestampMonotonic", unit)
 	ask.Stdout = &out
-	if err := realtime.Start(ask); err != nil || ask.Wait() != nil {
-		return ""
+	err := realtime.Start(ask)
+	if err == nil {
+		err = ask.Wait()
 	}
-	return readStopped(unit, out.String())
+	if err != nil {
+		return "", fmt.Errorf("ask systemd whether an operator stopped %s: %w", unit, err)
+	}
+	return readStopped(unit, out.String()), nil
 }
 
 func readStopped(unit, shown string) string {

@@ -24,7 +24,13 @@ func TestAServerThatSomebodyStoppedIsLeftToHim(t *testing.T) {
 		}
 	}
 
-	if got := stoppedOnPurpose(t.Context(), []string{"/usr/local/bin/start-server", "start"}); got != "" {
+	if got, err := stoppedOnPurpose(t.Context(), []string{"/usr/local/bin/start-server", "start"}); got != "" || err != nil {
 		t.Errorf("of a command that is not systemctl nobody knows: %q", got)
+	}
+}
+
+func TestStoppedOnPurpose_FailureOfSystemctlIsAnError(t *testing.T) {
+	if _, err := stoppedOnPurpose(t.Context(), []string{t.TempDir() + "/systemctl", "start", "mariadb"}); err == nil {
+		t.Error("the server would be started although systemd gave no answer")
 	}
 }
