@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/whole"
 )
 
 // Place is where a server's data is: a directory that is no mount point, so that
@@ -166,23 +168,14 @@ func (p Place) Seal(l Info, id string) error {
 			err = os.Lchown(path, l.Owner, l.Group)
 		}
 		if err == nil && (d.IsDir() || d.Type().IsRegular()) {
-			err = onDisk(path)
+			err = whole.Sync(path)
 		}
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("make the copy the server's own: %w", err)
 	}
-	return onDisk(p.staging())
-}
-
-// onDisk has a file, or the names in a directory, on disk.
-func onDisk(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return fmt.Errorf("have it on disk: %w", err)
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return whole.Sync(p.staging())
 }
 
 // Holds reports whether what is in place is the copy that was made for a request.
@@ -219,7 +212,7 @@ func (p Place) Put(id, old string) error {
 	if err := os.Rename(p.Copy(), old); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("give the old data its name: %w", err)
 	}
-	return errors.Join(p.Clear(), onDisk(filepath.Dir(string(p))))
+	return errors.Join(p.Clear(), whole.Sync(filepath.Dir(string(p))))
 }
 
 // Back puts the old data back in its place and removes the copy.
@@ -228,6 +221,10 @@ func (p Place) Back(old string) error {
 		return err
 	}
 	if err := unix.Renameat2(unix.AT_FDCWD, old, unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
+		return fmt.Errorf("put the old data back from %s: %w", old, err)
+	}
+	// The exchange must be durable before the copy is removed and the journal is cleared.
+	if err := whole.Sync(filepath.Dir(string(p))); err != nil {
 		return fmt.Errorf("put the old data back from %s: %w", old, err)
 	}
 	if err := os.RemoveAll(old); err != nil {

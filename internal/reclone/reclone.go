@@ -98,7 +98,10 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 		return "", err
 	}
 	if err := c.wake(ctx, at); err != nil {
-		return "", errors.Join(err, c.undo(ctx, at))
+		if undoErr := c.undo(ctx, at); undoErr != nil {
+			return "", errors.Join(err, undoErr)
+		}
+		return "", fmt.Errorf("the copy did not start, and the old data was restored: %w", err)
 	}
 	if err := errors.Join(at.Dir.Unmark(), c.journal().Clear()); err != nil {
 		return "", err
