@@ -45,6 +45,11 @@ var days = []day{
 	{name: "a replica's agent is restarted", do: func(t *testing.T, h *stock.Hosts, _, replica string) {
 		on(t, h, replica, "systemctl restart baton")
 	}, stays: true},
+	{name: "a server that was shut down is not restarted", do: func(t *testing.T, h *stock.Hosts, _, replica string) {
+		on(t, h, replica, "mariadb-admin shutdown")
+		waitFor(t, h, replica, "baton status -o json | grep -F 'systemctl start mariadb'")
+		on(t, h, replica, "! systemctl is-active --quiet mariadb && systemctl start mariadb")
+	}, stays: true},
 	{name: "the firewall is reloaded on the primary", do: func(t *testing.T, h *stock.Hosts, primary, _ string) {
 		on(t, h, primary, "grep -q 'flush ruleset' /etc/nftables.conf; systemctl start nftables; systemctl reload nftables")
 	}, stays: true},
