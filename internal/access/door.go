@@ -29,6 +29,9 @@ type Door struct {
 	// Certificates are the roles of those who show a certificate, by a name in it. One
 	// that is accepted and not named here may see the cluster.
 	Certificates map[string]Role
+	// NamedOnly treats a certificate that Certificates does not name as anonymous. It is for the
+	// cluster's own CA, which has also signed the certificates of removed nodes.
+	NamedOnly bool
 	// Proxies are those whose word counts on whom they speak for.
 	Proxies []netip.Prefix
 
@@ -180,5 +183,12 @@ func (d *Door) certified(r *http.Request) (string, Role, bool) {
 			return name, role, true
 		}
 	}
-	return shown.Subject.CommonName, Viewer, true
+	return shown.Subject.CommonName, Viewer, !d.NamedOnly
+}
+
+// IsLoopback reports whether a host name or address is this host's loopback interface, where
+// plain text does not cross a network.
+func IsLoopback(host string) bool {
+	a, err := netip.ParseAddr(host)
+	return strings.EqualFold(host, "localhost") || err == nil && a.Unmap().IsLoopback()
 }

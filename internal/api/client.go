@@ -19,6 +19,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/timeline"
 )
@@ -43,6 +44,8 @@ type Client struct {
 	token string
 	as    string // who became root to ask
 	http  *http.Client
+
+	insecure bool // a token was given for a connection that others can read
 }
 
 // NewClient returns a client of the daemon that listens on a unix socket. It
@@ -70,9 +73,10 @@ func NewRemote(address, token string, trusted *x509.CertPool) (*Client, error) {
 	}
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: trusted}
-	return &Client{where: at.Host, base: strings.TrimSuffix(at.String(), "/"), token: token, http: &http.Client{Transport: t,
-		// A token is for the one that was named.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}, nil
+	return &Client{where: at.Host, base: strings.TrimSuffix(at.String(), "/"), token: token,
+		insecure: token != "" && at.Scheme == "http" && !access.IsLoopback(at.Hostname()), http: &http.Client{Transport: t,
+			// A token is for the one that was named.
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}, nil
 }
 
 // Close gives back idle connections.
@@ -81,6 +85,10 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // do sends a request and returns the answer if its status is a good one. An
 // answer of the API with another status is returned as an *Error.
 func (c *Client) do(ctx context.Context, method, path string, body any) (*http.Response, error) {
+	if c.insecure {
+		return nil, &Error{Status: http.StatusForbidden, Message: "the token was not sent: the connection to " + c.where + " is not encrypted",
+			Mend: "use https://" + c.where}
+	}
 	resp, err := c.send(ctx, method, path, body, nil)
 	if err != nil || resp.StatusCode < 300 {
 		return resp, err
@@ -116,7 +124,7 @@ func (c *Client) send(ctx context.Context, method, path string, body any, head h
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	if c.token != "" {
+	if c.token != "" && !c.insecure {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
 	if c.as != "" {

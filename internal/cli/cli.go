@@ -99,7 +99,7 @@ within a second when it dies, and moves the addresses that clients connect to.
 
 Run ` + "`baton run`" + ` on every node. All other commands speak to the daemon on this
 host through its unix socket; any node will do. With --server they ask one over the
-network.`,
+network; commands that act on this host, such as setup and clean, refuse that flag.`,
 		Example: `  baton status
   baton switchover --to db2
   baton history 7`,
@@ -151,6 +151,9 @@ func (e *Env) watchStart(cmd *cobra.Command) {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains(append(strings.Fields(cmd.Annotations[alsoFormat]), "table", "json"), e.output) {
 				return Usage("-o %s is no output format; use %s or json", e.output, cmp.Or(cmd.Annotations[alsoFormat], "table"))
+			}
+			if err := e.resolveTarget(cmd); err != nil {
+				return err
 			}
 			e.started = true
 			return inner(cmd, args)

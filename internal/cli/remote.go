@@ -44,7 +44,7 @@ func (r *remote) client() (*api.Client, error) {
 			return nil, fail(exitUsage, "read the authority: %w", err)
 		}
 		if trusted = x509.NewCertPool(); !trusted.AppendCertsFromPEM(pem) {
-			return nil, fail(exitUsage, "%s holds no certificate: name the file of the authority, such as /etc/baton/ca.crt", r.ca)
+			return nil, fail(exitUsage, "%s holds no certificate: name the file of the authority, such as /etc/baton/tls/ca.crt", r.ca)
 		}
 	}
 	c, err := api.NewRemote(r.server, token, trusted)

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+)
+
+// localCommands act on this host or read its files, and so do their subcommands.
+var localCommands = []string{
+	"baton clean", "baton config check", "baton config keepalived", "baton config show", "baton drill", "baton hook",
+	"baton import", "baton init", "baton join", "baton notify test", "baton run", "baton setup", "baton version",
+}
+
+func isLocal(cmd *cobra.Command) bool {
+	return cmd != nil && (slices.Contains(localCommands, cmd.CommandPath()) || isLocal(cmd.Parent()))
+}
+
+// resolveTarget decides whether a command addresses this host or a remote agent. A flag that
+// contradicts the command is an error; BATON_SERVER is only a default, and gives way.
+func (e *Env) resolveTarget(cmd *cobra.Command) error {
+	flags := cmd.Root().PersistentFlags()
+	explicit := flags.Changed("server")
+	switch {
+	case e.remote.server == "":
+		for _, name := range []string{"token-file", "ca"} {
+			if flags.Changed(name) {
+				e.warn("--%s has no effect without --server", name)
+			}
+		}
+	case isLocal(cmd) && explicit:
+		return Usage("`%s` acts on this host only and does not take --server; run it on that host", cmd.CommandPath())
+	case isLocal(cmd):
+		e.warn("BATON_SERVER is ignored: `%s` acts on this host", cmd.CommandPath())
+		e.remote.server = ""
+	case e.socket != "" && explicit:
+		return Usage("--server and --socket name different agents; give one of them")
+	case e.socket != "":
+		e.remote.server = ""
+	}
+	return nil
+}
+
+// warn writes a warning to standard error, unless that is reserved for an error in JSON.
+func (e *Env) warn(format string, args ...any) {
+	if !e.JSON() {
+		fmt.Fprintf(e.Err, "baton: warning: "+format+"\n", args...)
+	}
+}
