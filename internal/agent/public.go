@@ -140,7 +140,7 @@ func (a *Agent) answerPublicly(ctx context.Context, again time.Duration) {
 func (a *Agent) door() *access.Door {
 	h := a.Config.HTTP
 	return &access.Door{Book: a.people.Book, Now: a.Wall, Cookie: "baton-" + a.Config.Cluster,
-		Certificates: config.Roles(h.Certificates), Proxies: h.Trusted()}
+		Certificates: config.Roles(h.Certificates), NamedOnly: h.TLS.CA == "", Proxies: h.Trusted()}
 }
 
 // provider knows people by name; nil if there is none.

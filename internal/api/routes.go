@@ -153,7 +153,9 @@ func (s *Server) Handler() http.Handler {
 	mux := s.mux(func(r *http.Request) (access.Person, error) { return onSocket(r), nil })
 	if s.Public != nil {
 		for _, path := range []string{"/primary", "/replica", "/health", "/metrics"} {
-			mux.Handle(path, s.Public)
+			mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+				s.Public.ServeHTTP(w, r.WithContext(access.With(r.Context(), onSocket(r))))
+			})
 		}
 	}
 	return mux

@@ -11,6 +11,7 @@ import (
 
 	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/redact"
 )
 
 // Shares keeps the settings that all nodes of the cluster have in common.
@@ -112,7 +113,7 @@ func (s *Server) settings(ctx context.Context) (Settings, error) {
 	if err != nil {
 		return Settings{}, err
 	}
-	all := Settings{SettingsVersion: now, Nodes: []SettingsNode{}}
+	all := Settings{SettingsVersion: now.visibleTo(access.Of(ctx).Role), Nodes: []SettingsNode{}}
 	for _, n := range snap.Settings.Nodes {
 		f, known := snap.Facts[n.Name]
 		all.Nodes = append(all.Nodes, SettingsNode{Node: n.Name, Version: f.Value.Settings,
@@ -126,7 +127,25 @@ func (s *Server) settingsVersions(ctx context.Context) ([]SettingsVersion, error
 	if err != nil {
 		return nil, err
 	}
-	return shares.SettingsVersions(ctx)
+	versions, err := shares.SettingsVersions(ctx)
+	versions = slices.Clone(versions)
+	for i, v := range versions {
+		versions[i] = v.visibleTo(access.Of(ctx).Role)
+	}
+	return versions, err
+}
+
+// visibleTo redacts credentials that were written into the settings. An administrator gets the
+// exact text, in order to edit it.
+func (v SettingsVersion) visibleTo(role access.Role) SettingsVersion {
+	if role.May(access.Administrator) {
+		return v
+	}
+	v.Text, v.Changes = redact.Credentials(v.Text), slices.Clone(v.Changes)
+	for i, change := range v.Changes {
+		v.Changes[i] = redact.Credentials(change)
+	}
+	return v
 }
 
 func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/health"
@@ -103,15 +104,15 @@ func (s *site) history() []timeline.Switch {
 	return p.switches
 }
 
-// look makes what the first page shows of the newest snapshot.
-func (s *site) look() state {
+// look makes what the first page shows of the newest snapshot to a role.
+func (s *site) look(role access.Role) state {
 	snap, ok := s.API.Live.Snapshot()
 	if !ok {
 		return state{Tone: "busy"}
 	}
 	e := api.ExplanationOf(snap, s.history())
-	v := state{Status: api.StatusOf(snap), Gone: e.IfGone, Steps: s.film.shown()}
-	v.Wrong = s.looked(troubles(v.Nodes))
+	v := state{Status: api.VisibleTo(role, api.StatusOf(snap)), Gone: api.VisibleTo(role, e.IfGone), Steps: s.film.shown()}
+	v.Wrong = s.looked(troubles(v.Nodes), role)
 	for _, r := range v.Nodes {
 		switch {
 		case r.Role == cluster.Witness:
@@ -135,14 +136,14 @@ func (s *site) look() state {
 }
 
 // looked adds who looks after what.
-func (s *site) looked(all []trouble) []trouble {
+func (s *site) looked(all []trouble, role access.Role) []trouble {
 	p := &s.film.past
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, t := range all {
 		for _, x := range p.taken {
 			if x.Reason == t.Reason && slices.Contains(t.Nodes, x.Node) {
-				all[i].Takes = append(all[i].Takes, x)
+				all[i].Takes = append(all[i].Takes, api.VisibleTo(role, x))
 			}
 		}
 	}
@@ -172,9 +173,9 @@ func troubles(nodes []api.Row) []trouble {
 
 // cluster is the first page.
 func (s *site) cluster(w http.ResponseWriter, r *http.Request, v *visit) error {
-	view := s.look()
+	view := s.look(v.Who.Role)
 	if state, ok := s.API.Live.Request(r.FormValue("asked")); ok {
-		view.Asked = &state
+		view.Asked = api.VisibleTo(v.Who.Role, &state)
 	}
 	v.View = view
 	return s.render(w, http.StatusOK, "cluster", v)

@@ -51,7 +51,7 @@ func (s *site) draw(v *visit) (map[string]string, error) {
 		return d.parts, nil
 	}
 
-	v.View = s.look()
+	v.View = s.look(v.Who.Role)
 	made := map[string]string{}
 	for _, name := range parts {
 		var b bytes.Buffer
@@ -74,7 +74,7 @@ func (s *site) withAsked(made map[string]string, v *visit, id string) (map[strin
 		return made, nil
 	}
 	var b bytes.Buffer
-	if err := s.pages[v.Language].ExecuteTemplate(&b, "part-asked", state); err != nil {
+	if err := s.pages[v.Language].ExecuteTemplate(&b, "part-asked", api.VisibleTo(v.Who.Role, state)); err != nil {
 		return nil, fmt.Errorf("draw what was asked for: %w", err)
 	}
 	made = maps.Clone(made) // the others have no part in it

@@ -18,6 +18,7 @@ import (
 
 	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/redact"
 )
 
 // Provider is who knows the people of a company (OpenID Connect), and what they may do here.
@@ -177,7 +178,8 @@ func (s *site) ask(ctx context.Context, code, nonce, verifier string) (string, a
 	}
 	token, err := c.Exchange(ctx, code, oauth2.VerifierOption(verifier))
 	if err != nil {
-		return "", access.Anybody, fmt.Errorf("the provider of logins does not know this login: %w", err)
+		return "", access.Anybody, fmt.Errorf("the provider of logins does not know this login: %s",
+			redact.Secrets(err.Error(), []string{c.ClientSecret})) // its answer may repeat the request
 	}
 	raw, _ := token.Extra("id_token").(string)
 	id, err := known.Verifier(&oidc.Config{ClientID: p.ClientID, Now: s.Now}).Verify(ctx, raw)

@@ -75,6 +75,7 @@ func Handler(o Options) http.Handler {
 
 	mux := http.NewServeMux()
 	mux.Handle("/", o.Public)
+	mux.HandleFunc("/cluster", s.status)
 	mux.Handle("/v1/", o.API.Remote(o.Door.Who))
 	for pattern, page := range map[string]page{
 		"GET /{$}":         {s.cluster, access.Anybody},
@@ -101,6 +102,15 @@ func Handler(o Options) http.Handler {
 	mux.HandleFunc("GET /live", s.live)
 	mux.HandleFunc("GET /files/{name}", s.file)
 	return mux
+}
+
+// status passes /cluster on with the caller's role. It needs no login, so a caller whose
+// credentials are refused is served as anonymous.
+func (s *site) status(w http.ResponseWriter, r *http.Request) {
+	if who, err := s.Door.Who(r); err == nil {
+		r = r.WithContext(access.With(r.Context(), who))
+	}
+	s.Public.ServeHTTP(w, r)
 }
 
 // page answers one address.

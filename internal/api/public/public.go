@@ -14,7 +14,8 @@
 //	GET /metrics          for Prometheus
 //
 // HEAD and OPTIONS get the same status without a body. The first three answer in one
-// line of text, or in JSON to those who accept only that.
+// line of text, or in JSON to those who accept only that. Anonymous callers get no free
+// text (api.VisibleTo).
 package public
 
 import (
@@ -25,8 +26,10 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 )
@@ -220,6 +223,9 @@ func (h *handler) readable(limit time.Duration) verdict {
 }
 
 func (h *handler) say(w http.ResponseWriter, r *http.Request, v verdict) {
+	if !access.Of(r.Context()).Role.May(access.Viewer) {
+		v.text, _, _ = strings.Cut(v.text, ": ") // a reason is "what: detail", and the detail is free text
+	}
 	if v.yes {
 		h.write(w, r, http.StatusOK, v)
 	} else {
@@ -281,14 +287,14 @@ func (h *handler) document(w http.ResponseWriter, r *http.Request) {
 		if switches == nil {
 			switches = []api.LastSwitch{}
 		}
-		h.asJSON(w, r, switches)
+		h.asJSON(w, r, api.VisibleTo(access.Of(r.Context()).Role, switches))
 	default:
 		s, ok := h.source.Snapshot()
 		if !ok {
 			h.write(w, r, http.StatusServiceUnavailable, no(notYet))
 			return
 		}
-		h.asJSON(w, r, api.StatusOf(s))
+		h.asJSON(w, r, api.VisibleTo(access.Of(r.Context()).Role, api.StatusOf(s)))
 	}
 }
 

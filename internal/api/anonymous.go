@@ -1,0 +1,78 @@
+package api
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/access"
+)
+
+// Withheld replaces free text for anonymous callers. It is not empty, so a script that tests
+// whether a field is set gets the same result as a viewer.
+const Withheld = "(withheld)"
+
+// publicFields are the JSON names of the string fields that hold names, addresses,
+// versions and times, and never text from a server, a command or an operator.
+var publicFields = []string{
+	"addresses", "agent", "at", "build", "by", "cluster", "endpoint", "errant", "flavor", "follows", "gate", "id", "kind",
+	"readers", "server_version", "since", "site",
+}
+
+// VisibleTo returns a document as a role may see it. For anonymous callers that is a copy in
+// which every field of type string that is not in publicFields is withheld, so that a new
+// field is private by default. Named types, such as node names and reasons, are kept.
+func VisibleTo[T any](role access.Role, document T) T {
+	if !role.May(access.Viewer) {
+		withhold(reflect.ValueOf(&document).Elem())
+	}
+	return document
+}
+
+// withhold changes v in place. It first copies whatever v refers to, which others still read.
+func withhold(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.String:
+		if v.Type() == reflect.TypeFor[string]() && v.Len() > 0 {
+			v.SetString(Withheld)
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			field := v.Type().Field(i)
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			if field.IsExported() && !(isText(field.Type) && slices.Contains(publicFields, name)) {
+				withhold(v.Field(i))
+			}
+		}
+	case reflect.Pointer:
+		if !v.IsNil() {
+			v.Set(withheldCopy(v.Elem()).Addr())
+		}
+	case reflect.Slice:
+		if v.Len() > 0 {
+			v.Set(reflect.AppendSlice(reflect.Zero(v.Type()), v))
+		}
+		for i := range v.Len() {
+			withhold(v.Index(i))
+		}
+	case reflect.Map:
+		if !v.IsNil() {
+			copied := reflect.MakeMap(v.Type())
+			for key, value := range v.Seq2() {
+				copied.SetMapIndex(key, withheldCopy(value))
+			}
+			v.Set(copied)
+		}
+	}
+}
+
+func withheldCopy(v reflect.Value) reflect.Value {
+	copied := reflect.New(v.Type()).Elem()
+	copied.Set(v)
+	withhold(copied)
+	return copied
+}
+
+func isText(t reflect.Type) bool {
+	return t == reflect.TypeFor[string]() || t == reflect.TypeFor[[]string]()
+}
