@@ -78,6 +78,7 @@ type Observation struct {
 	// Problem is what keeps the received position from being complete, if
 	// something does; Server.Replica.Received is then what is known.
 	Problem string
+	History History
 }
 
 // Held is what a server holds once its receiver stands still.

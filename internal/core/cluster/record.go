@@ -104,6 +104,9 @@ type Record struct {
 	Rejoined *Rejoined  `json:"rejoined,omitempty"`
 	Held     []NodeName `json:"held,omitempty"`
 
+	// Reset is set while some node's data predates a change of the primary's GTID history.
+	Reset *Reset `json:"reset,omitempty"`
+
 	// FromEmpty is the epoch at which the cluster began, if it began with empty
 	// servers only: in that term the primary's binary logs hold everything, and an
 	// empty server needs no copy of its data.

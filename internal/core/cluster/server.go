@@ -56,6 +56,14 @@ type ServerFact struct {
 	Executed gtid.Set `json:"executed,omitzero"` // applied and in the binary log
 	Marker   Epoch    `json:"marker,omitempty"`  // newest epoch marker in the data
 
+	UUID string `json:"uuid,omitempty"` // server_uuid; empty on MariaDB
+	// Purged is what the binary log no longer holds; zero if nothing was purged, or that is unknown.
+	Purged gtid.Set `json:"purged,omitzero"`
+	// History is a change of this server's GTID history outside replication.
+	History HistoryChange `json:"history,omitzero"`
+	// StrayPosition is the part of a MariaDB primary's gtid_slave_pos that no replica can receive.
+	StrayPosition gtid.Set `json:"stray_position,omitzero"`
+
 	Replica ReplicaFact  `json:"replica,omitzero"`
 	SemiSrc SemiSyncFact `json:"semi_source,omitzero"`
 

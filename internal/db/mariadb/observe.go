@@ -21,7 +21,7 @@ type memory struct {
 // observation is one round trip. The marker comes last: where Baton's schema is
 // missing, an error ends the batch there.
 const observation = `SELECT @@global.read_only AS read_only, @@global.server_id AS server_id,
-	@@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos,
+	@@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.log_bin_index AS log_index,
 	@@global.rpl_semi_sync_master_enabled AS source_semi, @@global.rpl_semi_sync_slave_enabled AS replica_semi,
 	@@global.rpl_semi_sync_master_timeout AS semi_timeout, @@global.rpl_semi_sync_master_wait_point AS semi_point,
 	@@global.rpl_semi_sync_master_wait_no_slave AS semi_alone;
@@ -58,6 +58,9 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		return db.Observation{}, err
 	}
 	o := db.Observation{Tick: r.tick}
+	if o.History, err = wire.ParseHistory(v["state"], v["pos"], v["log_index"], id, len(results[1])); err != nil {
+		return db.Observation{}, err
+	}
 	if !complete {
 		o.Problem = "the relay log that an earlier life of the server left is still being read"
 	}

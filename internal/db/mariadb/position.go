@@ -75,6 +75,7 @@ type oldestLogged struct {
 	first   string // one GTID for each domain, as far as known
 	asked   bool
 	domains map[uint64]last // of the state when it was read
+	state   gtid.Set
 }
 
 // refresh reads the oldest binary log anew if the state shows a domain that it
@@ -86,8 +87,13 @@ func (o *oldestLogged) refresh(ctx context.Context, l *wire.Link, state string) 
 		before, known := o.domains[domain]
 		fresh = fresh || !known || p.seq < before.seq
 	}
-	if !fresh {
-		o.domains = domains
+	// After RESET MASTER a replica's domain goes on, but without the servers that wrote earlier.
+	logged, err := gtid.Parse(state)
+	if err != nil {
+		return fmt.Errorf("read gtid_binlog_state: %w", err)
+	}
+	if !fresh && logged.Contains(o.state) {
+		o.domains, o.state = domains, logged
 		return nil
 	}
 	const enough = 200 // events; a domain that begins later is taken as unknown
@@ -111,6 +117,6 @@ func (o *oldestLogged) refresh(ctx context.Context, l *wire.Link, state string) 
 		}
 	}
 
-	o.first, o.asked, o.domains = write(first), true, domains
+	o.first, o.asked, o.domains, o.state = write(first), true, domains, logged
 	return nil
 }

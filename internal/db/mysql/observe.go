@@ -21,6 +21,7 @@ type memory struct {
 // where Baton's schema is missing, an error ends the batch there.
 const observation = showReplication + `;
 	SELECT @@global.super_read_only AS read_only, @@global.server_id AS server_id, @@global.gtid_executed AS executed, @@global.gtid_owned AS owned,
+		@@global.gtid_purged AS purged, @@global.server_uuid AS uuid, @@global.log_bin_index AS log_index,
 		(SELECT CONCAT(count_received_heartbeats, ' ', last_heartbeat_timestamp) FROM performance_schema.replication_connection_status WHERE channel_name = '') AS heartbeat;
 	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
 	SHOW GLOBAL VARIABLES LIKE 'rpl\_semi\_sync%';
@@ -53,7 +54,12 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		return db.Observation{}, err
 	}
 	o := db.Observation{Tick: v["heartbeat"] + " " + r.place}
+	if o.History, err = wire.ParseHistory(v["executed"], v["purged"], v["log_index"], id, len(results[0])); err != nil {
+		return db.Observation{}, err
+	}
 	o.Server = cluster.ServerFact{
+		UUID:       v["uuid"],
+		Purged:     o.History.Base,
 		State:      cluster.ServerUp,
 		Start:      id.Start,
 		Flavor:     id.Flavor,

@@ -1,0 +1,47 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+)
+
+// HistoryChange reports that a server's GTID history was changed outside replication, so that
+// its GTID sets no longer describe its data. The zero value is no change.
+type HistoryChange struct {
+	ID   string `json:"id"`
+	What string `json:"what"`
+	// Writable says that the server accepted writes at the time.
+	Writable bool `json:"writable,omitempty"`
+}
+
+// Reset records that the GTID history of a primary was changed outside replication. GTID sets
+// from before and after it cannot be compared: the same GTID may name different transactions.
+type Reset struct {
+	ID   string   `json:"id"` // of the HistoryChange
+	Node NodeName `json:"node"`
+	What string   `json:"what"`
+	// Outdated are the nodes whose positions belong to the other history, sorted.
+	Outdated []NodeName `json:"outdated,omitempty"`
+}
+
+// IsOutdated reports that the positions of n belong to another GTID history than the primary's.
+func (r Record) IsOutdated(n NodeName) bool {
+	return r.Reset != nil && slices.Contains(r.Reset.Outdated, n)
+}
+
+// IsUnrecorded reports a change that the record has not adopted as the cluster's history.
+func (r Record) IsUnrecorded(c HistoryChange) bool {
+	return c.ID != "" && (r.Reset == nil || r.Reset.ID != c.ID)
+}
+
+// HistoryHold says why the GTID sets of n cannot be compared with the cluster's; empty if they
+// can. Such a node does not replicate, is not elected and is never rewound.
+func (r Record) HistoryHold(n NodeName, s ServerFact) string {
+	switch {
+	case r.IsOutdated(n):
+		return fmt.Sprintf("its GTID history is not the primary's (%s: %s)", r.Reset.Node, r.Reset.What)
+	case n != r.Primary && r.IsUnrecorded(s.History):
+		return "its GTID history does not describe its data: " + s.History.What
+	}
+	return ""
+}

@@ -1,0 +1,33 @@
+package mariadb
+
+import (
+	"context"
+
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/wire"
+)
+
+var _ db.PositionAligner = (*session)(nil)
+
+// erPositionConflict is ER_MASTER_GTID_POS_CONFLICTS_WITH_BINLOG.
+const erPositionConflict = 1947
+
+// AlignPosition implements db.PositionAligner. In strict mode the server refuses a position
+// behind its binary log, so the statement is repeated if a client committed meanwhile.
+func (s *session) AlignPosition(ctx context.Context) error {
+	return s.Step(ctx, "align gtid_slave_pos with the binary log", func() error {
+		channels, err := s.Link.Query(ctx, showReplication)
+		if err != nil {
+			return err
+		}
+		if len(channels) > 0 {
+			return wire.Refusal("a replication channel is configured, which may need the position")
+		}
+		for {
+			err := s.Exec(ctx, "SET GLOBAL gtid_slave_pos = @@global.gtid_binlog_pos")
+			if wire.Code(err) != erPositionConflict {
+				return err
+			}
+		}
+	})
+}
