@@ -15,17 +15,17 @@ import (
 	"time"
 )
 
-// Agents is a source that asks Baton's agents over HTTP (http.listen in their configuration).
-// It is the quickest to know of a switch, and knows how far replicas are behind.
+// Agents is a [Source] that polls Baton's agents over HTTP, which needs http.listen in their
+// configuration. It learns of a new primary first, and knows the replication lag.
 type Agents struct {
-	// Hosts are the names or addresses of the data nodes' hosts.
+	// Hosts are the host names or IP addresses of the data nodes, without ports.
 	Hosts []string
-	// Port is that of http.listen; 7482 if it is 0. ServerPort is that of the database
-	// servers; 3306 if it is 0.
+	// Port is the port of http.listen; the default is 7482. ServerPort is the port of the
+	// database servers; the default is 3306.
 	Port, ServerPort int
-	// MaxLag is how far a replica may be behind to be read from; 10 s if it is 0.
+	// MaxLag is the highest replication lag at which a replica is used. The default is 10 s.
 	MaxLag time.Duration
-	// TLS is for agents with http.tls; nil: they have none.
+	// TLS is the configuration for agents that have http.tls. If it is nil, plain HTTP is used.
 	TLS *tls.Config
 
 	once sync.Once
@@ -59,9 +59,9 @@ func (a *Agents) begin() {
 	a.http.Transport = &http.Transport{TLSClientConfig: a.TLS, MaxIdleConnsPerHost: 1, IdleConnTimeout: 20 * time.Second}
 }
 
-// Close implements [io.Closer]: it ends the connections that are kept for the next question.
+// Close implements [io.Closer]. It closes the idle HTTP connections.
 func (a *Agents) Close() error {
-	a.once.Do(a.begin) // else these would be those of everybody in this program
+	a.once.Do(a.begin) // otherwise it would close those of http.DefaultTransport
 	a.http.CloseIdleConnections()
 	return nil
 }
@@ -101,12 +101,10 @@ func (a *Agents) stays(ctx context.Context, host string) bool {
 
 // Replicas implements [Source].
 func (a *Agents) Replicas(ctx context.Context) ([]string, error) {
-	var all sync.WaitGroup
 	follows := make([]bool, len(a.Hosts))
-	for i, host := range a.Hosts {
-		all.Go(func() { follows[i] = a.yes(ctx, host, "replica?lag="+cmp.Or(a.MaxLag, 10*time.Second).String()) == nil })
-	}
-	all.Wait()
+	inParallel(a.Hosts, func(i int, host string) {
+		follows[i] = a.yes(ctx, host, "replica?lag="+cmp.Or(a.MaxLag, 10*time.Second).String()) == nil
+	})
 
 	var found []string
 	for i, host := range a.Hosts {

@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// full is what a connection of go-sql-driver/mysql can do.
+// full is the set of interfaces that a connection of go-sql-driver/mysql implements.
 type full interface {
 	driver.Conn
 	driver.ConnBeginTx
@@ -20,74 +20,38 @@ type full interface {
 	driver.Validator
 }
 
-// pool is where a connection comes from, and where another one is to be had.
+// pool opens connections, either to the primary or to replicas.
 type pool interface {
 	open(ctx context.Context) (opened, error)
-	fits(*wire) bool // its server is still one of those that are asked for
+	fits(*wire) bool // the server still belongs to this pool
 	writes() bool
 	alarm()
 	tell(Event)
 }
 
-// conn is a connection that tells apart what may be sent again from what may have been done.
+// conn wraps a connection of the driver, and passes every request through [execute].
 type conn struct {
-	full
-	wire *wire
+	opened
 	pool pool
 
-	within bool // a transaction
-	unused bool // nothing has been done on it, so that another one is as good
-	broken bool
+	session session
+	request request // the current or last one
+	unused  bool    // no statement has run since database/sql took it from its pool
+	broken  bool
 }
 
-// doing carries something out, and says what an error means. What had no effect it does
-// again, on a new connection if that makes no difference; else database/sql does, on another.
-func doing[T any](ctx context.Context, c *conn, query string, do func() (T, error)) (T, error) {
-	for {
-		sent := c.wire.sent.Load()
-		result, err := do()
-		if err == nil {
-			c.unused = false
-			return result, nil
-		}
-
-		refused := c.pool.writes() && readOnly(err)
-		if !refused && !lost(err) {
-			return result, err
-		}
-		c.broken = true
-		c.pool.alarm()
-		nothing := refused || errors.Is(err, driver.ErrBadConn) || c.wire.sent.Load() == sent
-		if c.within || !nothing && !isIdempotent(ctx) {
-			err := &Error{Err: err, MayHaveActed: !nothing && !(c.within && rolledBack(query))}
-			c.pool.tell(Event{Kind: Lost, From: c.wire.server, Err: err})
-			return result, err
-		}
-
-		c.pool.tell(Event{Kind: SentAgain, From: c.wire.server, Err: err})
-		if !c.unused {
-			return result, driver.ErrBadConn // database/sql takes another connection
-		}
-		if err := c.again(ctx); err != nil {
-			return result, err
-		}
+// connect opens a connection for database/sql.
+func connect(ctx context.Context, p pool) (driver.Conn, error) {
+	c := &conn{pool: p, unused: true}
+	if err := c.reconnect(ctx); err != nil {
+		return nil, err
 	}
-}
-
-// again replaces a connection on which nothing was done.
-func (c *conn) again(ctx context.Context) error {
-	_ = c.full.Close()
-	o, err := c.pool.open(ctx)
-	if err != nil {
-		return err
-	}
-	c.full, c.wire, c.broken = o.full, o.wire, false
-	return nil
+	return c, nil
 }
 
 // ExecContext implements [driver.ExecerContext].
 func (c *conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return doing(ctx, c, query, func() (driver.Result, error) {
+	return executeAndComplete(ctx, c, classify(query, c.multiStatements), func() (driver.Result, error) {
 		result, err := c.full.ExecContext(ctx, query, args)
 		if !errors.Is(err, driver.ErrSkip) {
 			return result, err
@@ -101,169 +65,138 @@ func (c *conn) ExecContext(ctx context.Context, query string, args []driver.Name
 	})
 }
 
+// executeAndComplete is execute for a request that returns no rows.
+func executeAndComplete[T any](ctx context.Context, c *conn, s statement, send func() (T, error)) (T, error) {
+	result, err := execute(ctx, c, s, send)
+	if err == nil {
+		c.complete()
+	}
+	return result, err
+}
+
 // QueryContext implements [driver.QueryerContext].
 func (c *conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return doing(ctx, c, query, func() (driver.Rows, error) {
+	return execute(ctx, c, classify(query, c.multiStatements), func() (driver.Rows, error) {
 		found, err := c.full.QueryContext(ctx, query, args)
 		if !errors.Is(err, driver.ErrSkip) {
-			return found, err
+			return c.wrapRows(found, nil, err)
 		}
 		s, err := c.prepared(ctx, query)
 		if err != nil {
 			return nil, err
 		}
 		if found, err = s.QueryContext(ctx, args); err != nil {
-			_ = s.Close() // the server's error is returned as it is: programs look at its type
-			return nil, err
+			_ = s.Close() // not joined to err: applications assert its type
 		}
-		return &rows{fullRows: found.(fullRows), statement: s}, nil
+		return c.wrapRows(found, s, err)
 	})
 }
 
-// prepared makes the statement that the driver wants for arguments, so that both can be sent
-// again together. To lose the connection meanwhile is to have done nothing.
+// prepared prepares a statement on the current connection, for a function passed to execute.
 func (c *conn) prepared(ctx context.Context, query string) (fullStmt, error) {
 	s, err := c.full.PrepareContext(ctx, query)
-	if lost(err) {
-		return nil, driver.ErrBadConn
-	}
 	if err != nil {
-		return nil, err
+		return nil, prepareError{err}
 	}
 	return s.(fullStmt), nil
 }
 
-// fullStmt and fullRows are what those of go-sql-driver/mysql can do.
-type fullStmt interface {
-	driver.Stmt
-	driver.StmtExecContext
-	driver.StmtQueryContext
-}
-
-type fullRows interface {
-	driver.RowsNextResultSet
-	driver.RowsColumnTypeDatabaseTypeName
-	driver.RowsColumnTypeNullable
-	driver.RowsColumnTypePrecisionScale
-	driver.RowsColumnTypeScanType
-}
-
-// rows are those of a statement that was prepared for them alone.
-type rows struct {
-	fullRows
-	statement io.Closer
-}
-
-// Close implements [driver.Rows].
-func (r *rows) Close() error { return errors.Join(r.fullRows.Close(), r.statement.Close()) }
-
 // PrepareContext implements [driver.ConnPrepareContext].
 func (c *conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	s, err := doing(ctx, c, "SELECT", func() (fullStmt, error) { return c.prepared(ctx, query) })
+	s, err := execute(ctx, c, statement{effect: effectNone}, func() (fullStmt, error) { return c.prepared(ctx, query) })
 	if err != nil {
 		return nil, err
 	}
-	return &stmt{fullStmt: s, conn: c, query: query}, nil
+	return &stmt{fullStmt: s, conn: c, wire: c.wire, query: query, statement: classify(query, c.multiStatements)}, nil
 }
 
 // BeginTx implements [driver.ConnBeginTx].
 func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
-	t, err := doing(Idempotent(ctx), c, "SELECT", func() (driver.Tx, error) { return c.full.BeginTx(ctx, options) })
+	begin := statement{effect: effectCommit} // START TRANSACTION commits an open transaction
+	t, err := executeAndComplete(ctx, c, begin, func() (driver.Tx, error) { return c.full.BeginTx(ctx, options) })
 	if err != nil {
 		return nil, err
 	}
-	c.within = true
+	c.session.tx = transaction{explicit: true, attempt: attemptOf(ctx)}
 	return &tx{Tx: t, conn: c}, nil
 }
 
 // Ping implements [driver.Pinger].
 func (c *conn) Ping(ctx context.Context) error {
-	_, err := doing(Idempotent(ctx), c, "SELECT", func() (struct{}, error) { return struct{}{}, c.full.Ping(ctx) })
+	_, err := executeAndComplete(ctx, c, statement{effect: effectNone}, func() (struct{}, error) { return struct{}{}, c.full.Ping(ctx) })
 	return err
 }
 
-// ResetSession implements [driver.SessionResetter]: the pool asks before it hands the
-// connection out.
+// ResetSession implements [driver.SessionResetter]. database/sql calls it before it reuses a
+// pooled connection.
 func (c *conn) ResetSession(ctx context.Context) error {
-	if c.broken || !c.pool.fits(c.wire) {
+	if c.broken {
 		return driver.ErrBadConn
 	}
-	return c.full.ResetSession(ctx)
+	c.unused = true
+	if c.session.hasState() {
+		// The application began a transaction with Exec on the pool. If the connection were
+		// replaced silently, the rest of that transaction would run in autocommit mode.
+		return nil
+	}
+	if !c.pool.fits(c.wire) {
+		return driver.ErrBadConn
+	}
+	if err := c.full.ResetSession(ctx); err != nil || c.session.status.known {
+		return err
+	}
+	if c.full.Ping(ctx) != nil { // its response has the status that the last error lacked
+		return driver.ErrBadConn
+	}
+	c.session.completed(request{}, serverStatus(c.full))
+	return nil
 }
 
-// IsValid implements [driver.Validator]: the pool asks before it keeps the connection.
+// IsValid implements [driver.Validator]. database/sql calls it before it pools a connection.
 func (c *conn) IsValid() bool { return !c.broken && c.full.IsValid() }
 
-// stmt is a prepared statement.
-type stmt struct {
-	fullStmt
-	conn  *conn
-	query string
-}
-
-var _ driver.NamedValueChecker = (*stmt)(nil)
-
-// ExecContext implements [driver.StmtExecContext].
-func (s *stmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	return doing(ctx, s.onlyHere(), s.query, func() (driver.Result, error) {
-		return s.fullStmt.ExecContext(ctx, args)
-	})
-}
-
-// QueryContext implements [driver.StmtQueryContext].
-func (s *stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	return doing(ctx, s.onlyHere(), s.query, func() (driver.Rows, error) {
-		return s.fullStmt.QueryContext(ctx, args)
-	})
-}
-
-// onlyHere is the connection that the statement is prepared on: another one does not know it.
-func (s *stmt) onlyHere() *conn {
-	s.conn.unused = false
-	return s.conn
-}
-
-// CheckNamedValue implements [driver.NamedValueChecker].
-func (s *stmt) CheckNamedValue(v *driver.NamedValue) error { return s.conn.CheckNamedValue(v) }
-
-// tx is a transaction.
+// tx is a transaction begun by BeginTx.
 type tx struct {
 	driver.Tx
 	conn *conn
 }
 
-// Commit implements [driver.Tx]. Whether a commit was carried out whose answer is missing,
-// nobody knows.
+// Commit implements [driver.Tx].
 func (t *tx) Commit() error {
-	defer func() { t.conn.within = false }()
-	_, err := doing(context.Background(), t.conn, "COMMIT", func() (struct{}, error) { return struct{}{}, t.Tx.Commit() })
+	c := t.conn
+	_, err := executeAndComplete(context.Background(), c, statement{effect: effectCommit},
+		func() (struct{}, error) { return struct{}{}, t.Tx.Commit() })
+	c.session.tx = transaction{hasWrites: err != nil && !c.broken}
 	return err
 }
 
-// Rollback implements [driver.Tx]. A transaction whose connection is gone is rolled back.
+// Rollback implements [driver.Tx]. It succeeds if the connection is lost, because the server
+// then rolls back.
 func (t *tx) Rollback() error {
-	defer func() { t.conn.within = false }()
-	if t.conn.broken {
-		return nil
+	c := t.conn
+	if !c.broken {
+		err := t.Tx.Rollback()
+		if err == nil {
+			c.session.tx = transaction{}
+			c.session.status = serverStatus(c.full)
+			return nil
+		}
+		fatal := c.isFatal(err)
+		if c.disconnect(); !fatal {
+			return err
+		}
 	}
-	return t.Tx.Rollback()
-}
-
-// connect has database/sql use a connection of a pool.
-func connect(ctx context.Context, p pool) (driver.Conn, error) {
-	o, err := p.open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return &conn{full: o.full, wire: o.wire, pool: p, unused: true}, nil
+	c.session.tx = transaction{}
+	return nil
 }
 
 var errReadOnly = errors.New("the server is read-only")
 
-// takesWrites has a row if the server does: MariaDB 12 has words where others have a number.
+// takesWrites returns a row if the server is writable. MariaDB 12 reports read_only as a word,
+// other servers as a number.
 const takesWrites = "SELECT 1 FROM DUAL WHERE CONCAT(@@global.read_only) IN ('0', 'OFF')"
 
-// checkWrites says why the server at the other end does not take them.
+// checkWrites returns an error unless the server is writable.
 func checkWrites(ctx context.Context, c full) error {
 	rows, err := c.QueryContext(ctx, takesWrites, nil)
 	if err != nil {

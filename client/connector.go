@@ -14,8 +14,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// Connector opens connections to the primary, for [database/sql.OpenDB]. Closing the
-// database closes it, too.
+// Connector opens connections to the primary. Pass it to [database/sql.OpenDB]. Closing that
+// database also closes the connector.
 type Connector struct {
 	options Options
 	login   *mysql.Config
@@ -24,7 +24,7 @@ type Connector struct {
 	work   context.Context // until Close
 	stop   context.CancelFunc
 	parts  sync.WaitGroup
-	alarms chan struct{} // somebody has met something that does not fit
+	alarms chan struct{} // a connection has failed, so the source is polled early
 
 	mu      sync.Mutex
 	now     state
@@ -40,27 +40,37 @@ type state struct {
 
 var _ driver.Connector = (*Connector)(nil)
 
-// NewConnector checks the options and begins to look for the primary. It does not wait for
-// one: the first connection does.
+// NewConnector validates the options and starts to poll the source in the background. It does
+// not wait for a primary; the first connection does.
 func NewConnector(o Options) (*Connector, error) {
 	login, err := o.prepared()
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := context.WithCancel(context.Background())
+	ctx, stop := context.WithCancel(withLogin(context.Background(), login))
 	c := &Connector{options: o, login: login, work: ctx, stop: stop, wires: wires{all: map[*wire]bool{}},
-		alarms: make(chan struct{}, 1), changed: make(chan struct{}), now: state{why: errors.New("it was not looked for yet")}}
+		alarms: make(chan struct{}, 1), changed: make(chan struct{}), now: state{why: errors.New("the source has not responded yet")}}
 	if s, ok := o.Source.(*Servers); ok {
-		s.login = login
+		s.adoptLogin(ctx)
 	}
-	c.parts.Go(func() { c.watch(ctx) })
+	c.start(c.watch)
 	return c, nil
+}
+
+// start runs a goroutine that Close stops and waits for.
+func (c *Connector) start(run func(context.Context)) {
+	c.parts.Add(1)
+	go func() {
+		defer c.parts.Done()
+		run(c.work)
+	}()
 }
 
 // Driver implements [driver.Connector].
 func (c *Connector) Driver() driver.Driver { return mysql.MySQLDriver{} }
 
-// Close ends the connector and all its connections, those of [Connector.Readers] as well.
+// Close stops polling and closes all connections, including those of [Connector.Readers]. It
+// also closes the source, if that is an [io.Closer].
 func (c *Connector) Close() error {
 	c.stop()
 	c.parts.Wait()
@@ -72,9 +82,13 @@ func (c *Connector) Close() error {
 	return nil
 }
 
-// Primary is the server that is primary now, as host:port; empty if none is known.
+// Primary returns the primary that the source named in its last response, as host:port. It
+// returns "" if the source named none.
 func (c *Connector) Primary() string {
 	s, _ := c.state()
+	if s.why != nil {
+		return ""
+	}
 	return s.primary
 }
 
@@ -104,7 +118,7 @@ func (c *Connector) fits(w *wire) bool {
 	return now.primary == w.server
 }
 
-// alarm has the source asked now.
+// alarm triggers a poll of the source.
 func (c *Connector) alarm() {
 	select {
 	case c.alarms <- struct{}{}:
@@ -112,14 +126,16 @@ func (c *Connector) alarm() {
 	}
 }
 
-// Connect implements [driver.Connector]: it returns a connection to a server that takes
-// writes, and waits for one if there is none.
+// Connect implements [driver.Connector]. It returns a connection to a writable server, and waits
+// up to [Options.Wait] for one. A permanent error, such as a wrong password or an invalid
+// certificate, is returned at once.
 func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) { return connect(ctx, c) }
 
 // opened is a connection that has logged in.
 type opened struct {
 	full
-	wire *wire
+	wire            *wire
+	multiStatements bool
 }
 
 func (c *Connector) open(ctx context.Context) (opened, error) {
@@ -131,6 +147,8 @@ func (c *Connector) open(ctx context.Context) (opened, error) {
 		switch {
 		case now.closed:
 			return opened{}, ErrClosed
+		case now.primary == "" && errors.Is(now.why, errLoginRefused):
+			return opened{}, fmt.Errorf("client: %w: %w", ErrNoPrimary, now.why)
 		case now.primary == "":
 			last = now.why
 		default:
@@ -145,7 +163,7 @@ func (c *Connector) open(ctx context.Context) (opened, error) {
 			c.alarm()
 		}
 
-		// Many wait at the same time: they are not to come all at once.
+		// Jitter keeps the waiting connections from arriving together.
 		again := time.NewTimer(pause + rand.N(pause))
 		select {
 		case <-changed:
@@ -163,7 +181,7 @@ func (c *Connector) open(ctx context.Context) (opened, error) {
 	}
 }
 
-// dialUntil gives up when another server is primary: a host that is gone refuses nobody.
+// dialUntil gives up when the primary changes, because a lost host does not refuse connections.
 func (c *Connector) dialUntil(ctx context.Context, changed <-chan struct{}, server string) (opened, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -179,8 +197,8 @@ func (c *Connector) dialUntil(ctx context.Context, changed <-chan struct{}, serv
 
 var errWaited = errors.New("waited for a primary")
 
-// dial logs in to a server. For writes it must take them: the source may be behind, and an
-// address may lead to a server that was just turned read-only.
+// dial logs in to a server. For writes it also checks that the server is writable: the source
+// can be out of date, and an address can point to a server that has just become read-only.
 func (c *Connector) dial(ctx context.Context, server string, writes bool) (o opened, err error) {
 	cfg := c.login.Clone()
 	cfg.Addr = server
@@ -200,7 +218,7 @@ func (c *Connector) dial(ctx context.Context, server string, writes bool) (o ope
 	if err != nil {
 		return o, err
 	}
-	o.full = made.(full)
+	o.full, o.multiStatements = made.(full), cfg.MultiStatements
 	if writes {
 		err = checkWrites(ctx, o.full)
 	}

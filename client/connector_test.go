@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -29,10 +30,15 @@ type pair struct {
 
 func newPair(t *testing.T) *pair {
 	t.Helper()
+	return newPairOf(t, dbtest.MariaDB)
+}
+
+func newPairOf(t *testing.T, flavor string) *pair {
+	t.Helper()
 	p := &pair{}
 	for i := range p.servers {
-		s := dbtest.Start(t, dbtest.Options{ID: uint32(i + 1)})
-		s.Exec(t, "CREATE DATABASE app", "CREATE TABLE app.t (id BIGINT PRIMARY KEY, v VARCHAR(20)) ENGINE=InnoDB",
+		s := dbtest.Start(t, dbtest.Options{ID: uint32(i + 1), Flavor: flavor})
+		s.Exec(t, "SET GLOBAL read_only = 0", "CREATE DATABASE app", "CREATE TABLE app.t (id BIGINT PRIMARY KEY, v VARCHAR(20)) ENGINE=InnoDB",
 			"CREATE USER app@'%' IDENTIFIED BY 'secret'", "GRANT SELECT, INSERT, UPDATE, DELETE, CREATE ON app.* TO app@'%'",
 			fmt.Sprintf("SET GLOBAL read_only = %d", i))
 		p.servers[i] = s
@@ -66,7 +72,7 @@ func (p *pair) Replicas(context.Context) ([]string, error) {
 
 func open(t *testing.T, o client.Options) *sql.DB {
 	t.Helper()
-	o.DSN, o.Log = dsn, nil
+	o.DSN = cmp.Or(o.DSN, dsn)
 	if o.Wait == 0 {
 		o.Wait = dbtest.Patience
 	}

@@ -2,63 +2,130 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"reflect"
+	"runtime"
 	"strings"
+	"sync"
+	"weak"
 
 	"github.com/go-sql-driver/mysql"
 )
 
-// ErrNoPrimary is wrapped by the error of a connection for which no primary was found in time.
+// ErrNoPrimary is wrapped by the error that is returned when no writable primary is found
+// within [Options.Wait], or before the context ends.
 var ErrNoPrimary = errors.New("no primary")
 
-// ErrClosed is returned by a connector that was closed.
+// ErrClosed is returned by a connector that has been closed.
 var ErrClosed = errors.New("client: the connector is closed")
 
-// Error is what a statement, or a commit, returns whose connection was lost.
+// Error is returned by a statement or commit that was not resent after its connection was lost
+// or its server became read-only. The connection is closed, and an open transaction is rolled back.
 type Error struct {
+	// Err is the cause.
 	Err error
-	// MayHaveActed says that the server may have carried it out. It is false if nothing was
-	// done, and if it was part of a transaction that is rolled back. Tables without
-	// transactions, such as those of MyISAM, keep what was written to them all the same.
+	// MayHaveActed is true if the request, or an earlier part of its transaction, may have been
+	// applied. See the function [MayHaveActed].
 	MayHaveActed bool
+
+	rolledBack *writeSet
 }
 
+// Error implements the error interface.
 func (e *Error) Error() string {
 	if e.MayHaveActed {
-		return fmt.Sprintf("the connection was lost, and the server may have carried this out: %v", e.Err)
+		return fmt.Sprintf("outcome unknown, the request or a part of it may have been applied: %v", e.Err)
 	}
-	return fmt.Sprintf("the connection was lost, and nothing of this was done: %v", e.Err)
+	return fmt.Sprintf("the connection was lost, and the request was not applied: %v", e.Err)
 }
 
-// Unwrap returns what the driver said.
+// Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// MayHaveActed reports whether the statement, or the commit, that returned err may have been
-// carried out by the server. It says yes unless it is known that it was not.
+// MayHaveActed reports whether the operation that returned err may have changed data, completely
+// or in part. It returns true unless the opposite is known, so it is true for a nil error.
+//
+// It is false if nothing was sent, if the server rejected a single statement, and if the
+// connection ended inside a transaction of which nothing was committed. It is true for every
+// error of a procedure, a compound statement, a multi-statement request or DDL that reached the
+// server, and for a connection that ended later in the same transaction, because these can
+// commit.
+//
+// A false result does not cover non-transactional tables (MyISAM, Aria, MEMORY) when the
+// connection is lost inside a transaction, or when a statement fails after some of its rows.
+// [Retry] checks for such tables before it repeats a transaction.
 func MayHaveActed(err error) bool {
-	var lost *Error
-	var refused *mysql.MySQLError
-	switch {
-	case err == nil:
+	var failure *Error
+	var server *mysql.MySQLError
+	if errors.As(err, &failure) {
+		return failure.MayHaveActed
+	}
+	if errors.As(err, &server) && isMarked(server) {
 		return true
-	case errors.As(err, &lost):
-		return lost.MayHaveActed
-	case errors.As(err, &refused), errors.Is(err, ErrNoPrimary), errors.Is(err, ErrClosed), errors.Is(err, driver.ErrBadConn):
+	}
+	return mayHaveActedByDefault(err)
+}
+
+// mayHaveActedByDefault is MayHaveActed for an error whose request is not known.
+func mayHaveActedByDefault(err error) bool {
+	var server *mysql.MySQLError
+	switch {
+	case errors.Is(err, ErrNoPrimary), errors.Is(err, ErrClosed), errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone):
 		return false
+	case errors.As(err, &server):
+		switch server.Number {
+		case 1180, 1317, 3100: // error during COMMIT, interrupted, error in a replication hook
+			return true
+		}
+		return readOnly(err) || lost(err)
 	}
 	return true
 }
 
-// readOnly reports that a server refused a statement because it takes no writes any more.
+// markActedIf returns an error for which MayHaveActed is true if acted is, and otherwise err.
+func markActedIf(acted bool, err error) error {
+	if !acted || MayHaveActed(err) {
+		return err
+	}
+	switch err := err.(type) {
+	case *mysql.MySQLError:
+		return markedCopy(err)
+	case *Error:
+		return &Error{Err: err.Err, MayHaveActed: true}
+	}
+	return &Error{Err: err, MayHaveActed: true}
+}
+
+// marked is the set of server errors that followed a possible commit. These errors cannot be
+// wrapped, because applications and libraries assert the type *mysql.MySQLError.
+var marked sync.Map // from the address of an error to a weak pointer, as addresses are reused
+
+// markedCopy returns a copy of err that is marked until it is garbage collected.
+func markedCopy(err *mysql.MySQLError) error {
+	copied := *err
+	address, entry := reflect.ValueOf(&copied).Pointer(), weak.Make(&copied)
+	marked.Store(address, entry)
+	runtime.AddCleanup(&copied, func(address uintptr) { marked.CompareAndDelete(address, entry) }, address)
+	return &copied
+}
+
+func isMarked(err *mysql.MySQLError) bool {
+	entry, ok := marked.Load(reflect.ValueOf(err).Pointer())
+	return ok && entry.(weak.Pointer[mysql.MySQLError]).Value() == err
+}
+
+// readOnly reports whether a server rejected a statement because it is read-only.
 func readOnly(err error) bool {
 	var refused *mysql.MySQLError
 	if !errors.As(err, &refused) {
 		return false
 	}
 	switch refused.Number {
-	case 1290: // ER_OPTION_PREVENTS_STATEMENT, which other options are told by as well
+	case 1290: // ER_OPTION_PREVENTS_STATEMENT, which other options cause as well
 		return strings.Contains(refused.Message, "read-only") || strings.Contains(refused.Message, "read_only")
 	case 1836: // ER_READ_ONLY_MODE
 		return true
@@ -66,20 +133,27 @@ func readOnly(err error) bool {
 	return false
 }
 
-// final reports that a server would refuse every further login as well.
+// final reports whether a login failed for a reason that waiting does not remove. Unlisted
+// errors are transient: proxies have their own codes for a missing backend.
 func final(err error) bool {
 	var refused *mysql.MySQLError
-	if !errors.As(err, &refused) {
+	if errors.As(err, &refused) {
+		switch refused.Number {
+		case 1044, 1045, 1049, 1102, 1698, // access denied, unknown database
+			1129, 1130, // host blocked or not allowed
+			1251, 1275, 1524, 3159, // authentication method, insecure transport
+			1820, 1862, 3118, 3955, 4150, 4151, // password expired, account locked
+			1054, 1064, 1115, 1193, 1227, 1229, 1231, 1232, 1238, 1253, 1273, 1298, 1621: // a parameter of the DSN
+			return true
+		}
 		return false
 	}
-	switch refused.Number {
-	case 1040, 1053, 1077, 1079, 1203, 1226: // too many connections, or it is being shut down
-		return false
-	}
-	return true
+	var certificate *tls.CertificateVerificationError
+	return errors.As(err, &certificate) || errors.Is(err, mysql.ErrNoTLS) || errors.Is(err, mysql.ErrUnknownPlugin) ||
+		errors.Is(err, mysql.ErrCleartextPassword) || errors.Is(err, mysql.ErrNativePassword) || errors.Is(err, mysql.ErrOldPassword)
 }
 
-// lost reports that the connection is gone, and not that the server has refused something.
+// lost reports whether err means that the connection to the server has ended.
 func lost(err error) bool {
 	var refused *mysql.MySQLError
 	if err == nil || errors.Is(err, driver.ErrSkip) || errors.Is(err, context.Canceled) ||
@@ -87,20 +161,13 @@ func lost(err error) bool {
 		return false
 	}
 	if errors.As(err, &refused) {
-		return refused.Number == 1053 || refused.Number == 1927 || refused.Number == 3169 // shutdown; killed
+		switch refused.Number {
+		case 1053, 1927, 3169, // shutdown, killed
+			1152, 1158, 1159, 1160, 1161, // network errors
+			2006, 2013: // a proxy has lost its backend
+			return true
+		}
+		return false
 	}
 	return errors.Is(err, driver.ErrBadConn) || errors.Is(err, mysql.ErrInvalidConn) || isNetwork(err)
-}
-
-// rolledBack reports that nothing is left of a statement if its transaction does not commit.
-// Others may commit by themselves.
-func rolledBack(query string) bool {
-	word, _, _ := strings.Cut(strings.TrimLeft(query, " \t\r\n("), " ")
-	word, _, _ = strings.Cut(word, "\n")
-	switch strings.ToUpper(strings.TrimSpace(word)) {
-	case "INSERT", "UPDATE", "DELETE", "REPLACE", "SELECT", "WITH", "VALUES", "SHOW", "EXPLAIN", "DESCRIBE", "DESC", "TABLE",
-		"SAVEPOINT", "RELEASE":
-		return true
-	}
-	return false
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
@@ -16,28 +17,20 @@ func TestWhatMayHaveActed(t *testing.T) {
 		err  error
 		want bool
 	}{
-		"it succeeded":                       {nil, true},
-		"the connection was lost afterwards": {fmt.Errorf("insert: %w", &Error{Err: io.EOF, MayHaveActed: true}), true},
-		"the connection was lost before":     {fmt.Errorf("insert: %w", &Error{Err: io.EOF}), false},
-		"the server refused it":              {&mysql.MySQLError{Number: 1062}, false},
-		"there was no primary":               {fmt.Errorf("connect: %w", ErrNoPrimary), false},
-		"nothing was sent":                   {driver.ErrBadConn, false},
-		"the caller did not wait":            {context.Canceled, true},
+		"it succeeded":                        {nil, true},
+		"the connection was lost afterwards":  {fmt.Errorf("insert: %w", &Error{Err: io.EOF, MayHaveActed: true}), true},
+		"the connection was lost before":      {fmt.Errorf("insert: %w", &Error{Err: io.EOF}), false},
+		"the server refused it":               {&mysql.MySQLError{Number: 1062}, false},
+		"a read-only error of another driver": {&mysql.MySQLError{Number: 1836}, true},
+		"the session was killed":              {&mysql.MySQLError{Number: 1927}, true},
+		"a server error after a commit":       {fmt.Errorf("call: %w", markActedIf(true, &mysql.MySQLError{Number: 1062})), true},
+		"no primary after a commit":           {markActedIf(true, ErrNoPrimary), true},
+		"there was no primary":                {fmt.Errorf("connect: %w", ErrNoPrimary), false},
+		"nothing was sent":                    {driver.ErrBadConn, false},
+		"the caller did not wait":             {context.Canceled, true},
 	} {
 		if got := MayHaveActed(tt.err); got != tt.want {
 			t.Errorf("%s: %t", name, got)
-		}
-	}
-}
-
-func TestWhatIsRolledBackWithItsTransaction(t *testing.T) {
-	for query, want := range map[string]bool{
-		"insert into t values (1)": true, "  UPDATE t SET a = 1": true, "(SELECT 1)": true, "select\n1": true,
-		"CREATE TABLE t (id INT)": false, "TRUNCATE t": false, "CALL p()": false, "COMMIT": false, "": false,
-		"/* who knows */ INSERT INTO t VALUES (1)": false,
-	} {
-		if got := rolledBack(query); got != want {
-			t.Errorf("%q: %t", query, got)
 		}
 	}
 }
@@ -69,6 +62,8 @@ func TestRetry(t *testing.T) {
 		"nothing was done, twice":                 {t.Context(), []error{gone, gone}, 3, nil},
 		"something may have been done":            {t.Context(), []error{acted, gone}, 1, acted},
 		"something may, and that does not matter": {Idempotent(t.Context()), []error{acted, acted}, 3, nil},
+		"there is no primary at first":            {t.Context(), []error{ErrNoPrimary, gone}, 3, nil},
+		"every attempt fails":                     {t.Context(), slices.Repeat([]error{gone}, 9), 8, gone},
 		"it fails for another reason":             {t.Context(), []error{gone, other}, 2, other},
 	} {
 		t.Run(name, func(t *testing.T) {

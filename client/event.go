@@ -6,30 +6,31 @@ import (
 	"time"
 )
 
-// EventKind is what an [Event] is about.
+// EventKind identifies the kind of an [Event].
 type EventKind string
 
-// What is told of.
+// The kinds of events.
 const (
-	// Switched: another server is primary. Event.Took is how long none was known.
+	// Switched reports that the primary has changed from one server to another. It is not sent
+	// for the first primary that a connector finds.
 	Switched EventKind = "switched"
-	// NoPrimary: the source names none any more.
+	// NoPrimary reports that the source does not name a primary.
 	NoPrimary EventKind = "no-primary"
-	// NoReplicas: the source cannot say which replicas there are; the last known ones are used.
+	// NoReplicas reports that the source has failed to list the replicas. The last list stays in use.
 	NoReplicas EventKind = "no-replicas"
-	// SentAgain: a statement of which nothing had been done was sent once more.
+	// SentAgain reports that a request is resent, because it had no effect or is [Idempotent].
 	SentAgain EventKind = "sent-again"
-	// Lost: the connection of a statement was lost, and the caller got an [Error].
+	// Lost reports that a request has failed with an [Error].
 	Lost EventKind = "lost"
 )
 
-// Event is something that a connector did or noticed.
+// Event describes something that a connector did or observed.
 type Event struct {
 	Kind     EventKind
-	From, To string        // servers, host:port
-	Closed   int           // connections to the old primary that were closed
-	Took     time.Duration // of a switch: for how long no primary was known
-	Err      error
+	From, To string        // the old and the new server, as host:port; To is set for Switched only
+	Closed   int           // for Switched: the number of connections to the old primary that were closed
+	Took     time.Duration // for Switched: how long the source named no primary
+	Err      error         // the cause, for all other kinds
 }
 
 func (c *Connector) tell(e Event) {

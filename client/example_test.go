@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/client"
 )
 
-// The agents are asked over HTTP, which http.listen in their configuration opens.
+// The connector polls the agents over HTTP, which needs http.listen in their configuration.
 func Example() {
 	connector, err := client.NewConnector(client.Options{
 		DSN:    "app:secret@/shop?parseTime=true",
@@ -25,8 +25,7 @@ func Example() {
 	defer reports.Close()
 }
 
-// Where nothing but the virtual address is known, connections to it are made and checked in
-// the same way.
+// With a VIP, the connector still checks that each new connection is writable.
 func ExampleAddress() {
 	connector, err := client.NewConnector(client.Options{DSN: "app:secret@/shop", Source: client.Address("10.0.0.50:3306")})
 	if err != nil {
@@ -35,8 +34,8 @@ func ExampleAddress() {
 	defer connector.Close()
 }
 
-// A transfer is repeated if its connection was lost and nothing of it was done. If the
-// answer to the commit was lost, it is not: somebody has to look.
+// The transfer is repeated if its connection is lost before the commit. If the response to the
+// commit is lost, the application has to check the outcome.
 func ExampleRetry() {
 	var db *sql.DB // of sql.OpenDB
 	err := client.Retry(context.Background(), func(ctx context.Context) error {
@@ -58,7 +57,7 @@ func ExampleRetry() {
 	}
 }
 
-// A statement with a key of its own may be sent twice.
+// An INSERT IGNORE with a unique key is safe to send twice.
 func ExampleIdempotent() {
 	var db *sql.DB // of sql.OpenDB
 	_, err := db.ExecContext(client.Idempotent(context.Background()),

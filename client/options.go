@@ -4,33 +4,39 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 )
 
-// Options say who asks for connections, and whom to ask for the primary.
+// Options configure a [Connector]. DSN and Source are required.
 type Options struct {
-	// DSN is the account, the database and the parameters, as go-sql-driver/mysql writes
-	// them, without an address: app:secret@/shop?parseTime=true
+	// DSN holds the account, the database and the parameters in the format of
+	// go-sql-driver/mysql, without an address: app:secret@/shop?parseTime=true
+	//
+	// With TLS, a server's certificate is verified against the host that Source returns,
+	// unless the registered TLS configuration has a ServerName.
 	DSN string
 
-	// Source knows where the primary is: [Agents], [Zone], [Servers] or [Address]. It belongs
-	// to this connector, which closes it.
+	// Source finds the primary: [Agents], [Zone], [Servers], [Address] or your own
+	// implementation. The connector owns it and closes it.
 	Source Source
 
-	// Wait is how long a new connection waits for a primary, if the caller's context lasts
-	// that long. 10 s if it is 0; a switch takes less.
+	// Wait is how long a new connection waits for a primary, unless its context ends earlier.
+	// The default is 10 s.
 	Wait time.Duration
 
-	// Every is how often the source is asked while all is well. 500 ms if it is 0. When
-	// something looks wrong it is asked at once, and then every 20 ms.
+	// Every is the interval at which Source is polled. The default is 500 ms. A failed
+	// connection triggers an early poll, and while there is no primary the interval is 20 ms
+	// for the first 15 s.
 	Every time.Duration
 
-	// OnEvent is told of switches and of what was sent again, for metrics. It must not block.
+	// OnEvent, if not nil, receives every [Event], for example for metrics. It is called
+	// concurrently and must not block.
 	OnEvent func(Event)
 
-	// Log gets the same; nil: nothing is logged.
+	// Log, if not nil, logs every [Event].
 	Log *slog.Logger
 }
 
@@ -47,10 +53,10 @@ const (
 	lookLimit = time.Second
 )
 
-// A checker is a source that finds out by itself what it was given wrong.
+// A checker is a source that can validate its own fields.
 type checker interface{ check() error }
 
-// prepared checks the options, says all that is wrong with them, and fills in defaults.
+// prepared validates the options, reports all problems at once, and fills in defaults.
 func (o *Options) prepared() (*mysql.Config, error) {
 	var wrong []error
 	say := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf("client: "+format, args...)) }
@@ -85,8 +91,12 @@ func (o *Options) prepared() (*mysql.Config, error) {
 	if cfg.Timeout > o.Wait && o.Wait > 0 {
 		say("Options.DSN has timeout=%s, and Options.Wait is %s: one attempt would use up all the time; write timeout=1s", cfg.Timeout, o.Wait)
 	}
-	cfg.Logger = &mysql.NopLogger{} // what it would print is in errors and events
-	cfg.RejectReadOnly = false      // seen to here, without forgetting what the server said
+	cfg.Logger = &mysql.NopLogger{} // errors and events carry the same information
+	cfg.RejectReadOnly = false      // it would resend procedures and scripts; see execute
+
+	if cfg.TLS != nil && hasDerivedServerName(cfg) {
+		cfg.TLS.ServerName = "" // the driver derives it again from the address of each server
+	}
 
 	switch source := o.Source.(type) {
 	case nil:
@@ -97,4 +107,12 @@ func (o *Options) prepared() (*mysql.Config, error) {
 		}
 	}
 	return cfg, errors.Join(wrong...)
+}
+
+// hasDerivedServerName reports whether the driver took the TLS server name from its default
+// address, as opposed to a configuration that the application registered.
+func hasDerivedServerName(cfg *mysql.Config) bool {
+	const host = "derived.invalid" // parsed only, never resolved
+	probe, err := mysql.ParseDSN("tcp(" + host + ")/?tls=" + url.QueryEscape(cfg.TLSConfig))
+	return err == nil && probe.TLS != nil && probe.TLS.ServerName == host
 }

@@ -25,6 +25,8 @@ func TestWhatIsWrongWithTheOptionsIsSaidAtOnce(t *testing.T) {
 			[]string{`"db1:7482" in Agents.Hosts is no host`, "db2 is in Agents.Hosts twice", "Agents.Port is 70000"}},
 		"no zone": {Options{DSN: "/", Source: &Zone{NameServers: []string{"10.0.0.11"}}},
 			[]string{`Zone.Name is ""`, `"10.0.0.11" is no host with a port`}},
+		"a label with its zone": {Options{DSN: "/", Source: &Zone{Name: "shop.test", PrimaryLabel: "rw.shop.test"}},
+			[]string{`Zone.PrimaryLabel is "rw.shop.test"`}},
 		"no servers": {Options{DSN: "/", Source: &Servers{MaxLag: -1}}, []string{"Servers.Addresses is empty", "Servers.MaxLag"}},
 	} {
 		t.Run(name, func(t *testing.T) {

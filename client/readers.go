@@ -20,11 +20,12 @@ type readers struct {
 	failed   bool // the source could not say when it was asked last
 }
 
-// Readers returns a connector for statements that only read, for [database/sql.OpenDB]. It
-// leads to replicas, and to the primary while none may be read from, and ends with c.
+// Readers returns a connector for read-only statements. Pass it to [database/sql.OpenDB]. It
+// distributes connections over the replicas, and falls back to the primary while no replica is
+// available. It stops working when c is closed.
 func (c *Connector) Readers() driver.Connector {
 	r := &readers{Connector: c, next: rand.Int()}
-	c.parts.Go(func() { r.watch(c.work) })
+	c.start(r.watch)
 	return r
 }
 

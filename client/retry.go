@@ -4,40 +4,106 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 )
 
 type idempotent struct{}
 
-// Idempotent says that what is done with this context may be done twice, such as a SELECT
-// or an INSERT with a key of its own that ignores a duplicate. If its connection is lost it
-// is sent again, whatever the server has done.
+// Idempotent returns a context that marks requests as safe to execute more than once, such as a
+// SELECT, or an INSERT IGNORE with a unique key. After a lost connection or a read-only error,
+// such a request is resent up to three times, whatever the server has done with it.
+//
+// It is not resent inside a transaction, after the first statement on a [database/sql.Conn], or
+// once its rows are being read. Pass the context to [Retry] for these cases.
 func Idempotent(ctx context.Context) context.Context {
 	return context.WithValue(ctx, idempotent{}, true)
 }
 
 func isIdempotent(ctx context.Context) bool { return ctx.Value(idempotent{}) != nil }
 
-// tries bounds how often [Retry] does something.
+// tries is the maximum number of attempts that [Retry] makes.
 const tries = 8
 
-// Retry does something, mostly a whole transaction, and does it again if it failed because
-// its connection was lost and nothing of it has been done ([MayHaveActed]); with a context
-// of [Idempotent] also if it may have been. Between two tries it pauses, longer each time
-// and never as long as others. Everything else that fails is returned at once.
+// Retry calls do, which is typically one transaction, and calls it again if it fails with an
+// [Error] or [ErrNoPrimary] and has changed nothing. With an [Idempotent] context it does so even
+// if data may have changed. Any other error is returned at once.
+//
+// Retry makes at most eight attempts, each of which can wait [Options.Wait] for a primary. The
+// pause between them starts at about 10 ms and doubles, with jitter. It returns the last error,
+// for which [MayHaveActed] covers all attempts.
+//
+// do must pass the context that it receives to every statement and to BeginTx. That is how Retry
+// learns that an earlier statement or transaction of the same call has committed, after which it
+// does not call do again. Nor does it repeat a transaction whose INSERT, REPLACE, UPDATE or DELETE
+// names a non-transactional table. It cannot see such a table behind a trigger, a view or a
+// stored function once the connection is lost.
 func Retry(ctx context.Context, do func(context.Context) error) error {
+	outer, _ := ctx.Value(attemptKey{}).(*attempt)
+	a := &attempt{outer: outer, idempotent: isIdempotent(ctx)}
+	tracked := context.WithValue(ctx, attemptKey{}, a)
+
+	err := do(tracked)
 	for try, pause := 1, 10*time.Millisecond; ; try, pause = try+1, min(2*pause, time.Second) {
-		err := do(ctx)
-		var gone *Error
-		if !errors.As(err, &gone) || gone.MayHaveActed && !isIdempotent(ctx) || try == tries {
-			return err
+		var failure *Error
+		if !errors.As(err, &failure) && !errors.Is(err, ErrNoPrimary) {
+			break
 		}
-		again := time.NewTimer(pause/2 + rand.N(pause))
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-			again.Stop()
-			return err
+		if MayHaveActed(err) {
+			a.markCommitted()
 		}
+		if a.committed.Load() && !a.idempotent || try == tries || !sleep(ctx, pause/2+rand.N(pause)) {
+			break
+		}
+
+		if failure != nil && !a.idempotent {
+			kept, lookupErr := failure.rolledBack.hasNonTransactional(ctx)
+			if kept {
+				a.markCommitted()
+			}
+			if kept || lookupErr != nil {
+				continue
+			}
+		}
+		err = do(tracked)
+	}
+	return markActedIf(a.committed.Load(), err)
+}
+
+// sleep reports whether d elapsed before ctx ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// attempt records whether the function passed to Retry may have committed anything.
+type attempt struct {
+	outer      *attempt // of an enclosing Retry
+	idempotent bool
+	committed  atomic.Bool
+}
+
+type attemptKey struct{}
+
+// attemptOf returns the attempt that a request counts toward, or nil. An idempotent request
+// does not prevent the repetition of a function that is not.
+func attemptOf(ctx context.Context) *attempt {
+	a, _ := ctx.Value(attemptKey{}).(*attempt)
+	if a != nil && isIdempotent(ctx) && !a.idempotent {
+		return nil
+	}
+	return a
+}
+
+// markCommitted may be called on a nil attempt.
+func (a *attempt) markCommitted() {
+	for ; a != nil; a = a.outer {
+		a.committed.Store(true)
 	}
 }

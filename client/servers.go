@@ -7,24 +7,51 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 )
 
-// Servers is a source that asks the database servers themselves which of them is not
-// read-only. It needs nothing of Baton's, and works with whatever else moves the primary.
+// Servers is a [Source] that queries read_only on the database servers. It does not depend on
+// Baton, and works with any other failover tool.
+//
+// It logs in with the DSN of the connector that polls it. A Source that wraps it must therefore
+// pass on the context that it receives, and should pass on Close. Without a connector its
+// methods return an error.
 type Servers struct {
 	// Addresses are all servers of the cluster, as host:port.
 	Addresses []string
-	// MaxLag is how far a replica may be behind to be read from. For that the account needs
-	// the privilege REPLICATION CLIENT (MariaDB: SLAVE MONITOR); 0: nobody asks.
+	// MaxLag is the highest replication lag at which a replica is used. The check needs the
+	// privilege REPLICATION CLIENT (MariaDB: SLAVE MONITOR). If it is 0, lag is not checked.
 	MaxLag time.Duration
 
-	login *mysql.Config // the connector's
+	mu    sync.Mutex
+	login *mysql.Config      // of the connector
+	open  map[string]*sql.DB // one connection each
+}
 
-	mu   sync.Mutex
-	open map[string]*sql.DB // one connection each
+var (
+	errNoLogin      = errors.New("client: Servers has no account to log in with: use it as Options.Source, or pass on the context that your Source receives")
+	errLoginRefused = errors.New("the login fails on all servers")
+)
+
+type loginKey struct{}
+
+// withLogin returns a context that carries a connector's login to Servers, through any Source
+// that wraps it.
+func withLogin(ctx context.Context, login *mysql.Config) context.Context {
+	return context.WithValue(ctx, loginKey{}, login)
+}
+
+// adoptLogin keeps the login in ctx, if there is one, and reports whether s has a login.
+func (s *Servers) adoptLogin(ctx context.Context) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if login, ok := ctx.Value(loginKey{}).(*mysql.Config); ok {
+		s.login = login
+	}
+	return s.login != nil
 }
 
 func (s *Servers) check() error {
@@ -37,10 +64,17 @@ func (s *Servers) check() error {
 
 // Primary implements [Source].
 func (s *Servers) Primary(ctx context.Context) (string, error) {
+	if !s.adoptLogin(ctx) {
+		return "", errNoLogin
+	}
+	var refused atomic.Int32
 	var asked []func(context.Context) (string, error)
 	for _, at := range s.Addresses {
 		asked = append(asked, func(ctx context.Context) (string, error) {
 			if err := s.writes(ctx, at); err != nil {
+				if final(err) {
+					refused.Add(1)
+				}
 				return "", fmt.Errorf("%s: %w", at, err)
 			}
 			return at, nil
@@ -48,6 +82,9 @@ func (s *Servers) Primary(ctx context.Context) (string, error) {
 	}
 
 	at, err := first(ctx, asked)
+	if err != nil && int(refused.Load()) == len(asked) {
+		return "", fmt.Errorf("%w: %w", errLoginRefused, err)
+	}
 	if err != nil {
 		return "", fmt.Errorf("none of the servers takes writes: %w", err)
 	}
@@ -56,23 +93,22 @@ func (s *Servers) Primary(ctx context.Context) (string, error) {
 
 // Replicas implements [Source].
 func (s *Servers) Replicas(ctx context.Context) ([]string, error) {
-	var all sync.WaitGroup
-	follows, errs := make([]bool, len(s.Addresses)), make([]error, len(s.Addresses))
-	for i, at := range s.Addresses {
-		all.Go(func() {
-			if !errors.Is(s.writes(ctx, at), errReadOnly) {
-				return // who does not answer is not read from
-			}
-			if s.MaxLag == 0 {
-				follows[i] = true
-				return
-			}
-			lag, known, err := s.lag(ctx, at)
-			follows[i] = err == nil && known && lag <= s.MaxLag
-			errs[i] = err
-		})
+	if !s.adoptLogin(ctx) {
+		return nil, errNoLogin
 	}
-	all.Wait()
+	follows, errs := make([]bool, len(s.Addresses)), make([]error, len(s.Addresses))
+	inParallel(s.Addresses, func(i int, at string) {
+		if !errors.Is(s.writes(ctx, at), errReadOnly) {
+			return // the primary, or a server that does not respond
+		}
+		if s.MaxLag == 0 {
+			follows[i] = true
+			return
+		}
+		lag, known, err := s.lag(ctx, at)
+		follows[i] = err == nil && known && lag <= s.MaxLag
+		errs[i] = err
+	})
 
 	var found []string
 	for i, at := range s.Addresses {
@@ -153,7 +189,7 @@ func (s *Servers) at(server string) (*sql.DB, error) {
 	return db, nil
 }
 
-// Close implements [io.Closer].
+// Close implements [io.Closer]. It closes the connections that are kept for polling.
 func (s *Servers) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,21 +6,22 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"time"
 )
 
-// A Source knows where the servers of a cluster are. Its methods are called by several
-// goroutines, and return soon after the context ends.
+// A Source discovers the servers of a cluster. Its methods must be safe for concurrent use, and
+// must return promptly when the context ends.
 type Source interface {
-	// Primary returns the server that takes writes now, as host:port, or an error that says
-	// why none is known.
+	// Primary returns the writable server as host:port, or an error that explains why none is
+	// known.
 	Primary(ctx context.Context) (string, error)
-	// Replicas returns those that may be read from, which may be none.
+	// Replicas returns the servers that can be used for reads, as host:port. The list can be empty.
 	Replicas(ctx context.Context) ([]string, error)
 }
 
-// Address is a source for one address that always leads to the primary: a virtual address, a
-// proxy, a name. It is asked nothing, and knows no replicas.
+// Address is a [Source] for one host:port that always points to the primary, such as a VIP, a
+// proxy or a DNS name. It polls nothing and knows no replicas.
 type Address string
 
 // Primary implements [Source].
@@ -55,6 +56,19 @@ func hosts(field string, list []string, each func(string) error) error {
 		seen[s] = true
 	}
 	return errors.Join(wrong...)
+}
+
+// inParallel calls do for each server concurrently, and waits for all calls.
+func inParallel(servers []string, do func(i int, server string)) {
+	var all sync.WaitGroup
+	for i, server := range servers {
+		all.Add(1)
+		go func() {
+			defer all.Done()
+			do(i, server)
+		}()
+	}
+	all.Wait()
 }
 
 // straggle is how long somebody may take to answer once another one has: a host that is gone

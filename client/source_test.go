@@ -103,6 +103,10 @@ func TestTheZoneIsAsked(t *testing.T) {
 		switch {
 		case name == "_mysql._tcp.primary.shop.test." && primary.Load() != "":
 			add(fmt.Sprintf("%s 1 IN SRV 0 0 3307 %s.shop.test.", name, primary.Load()))
+		case name == "_mysql._tcp.rw.shop.test.":
+			add(name + " 1 IN SRV 0 0 3306 db4.shop.test.")
+		case name == "_mysql._tcp.ro.shop.test.":
+			add(name + " 1 IN SRV 0 0 3306 db5.shop.test.")
 		case name == "_mysql._tcp.replicas.shop.test.":
 			add(name + " 1 IN SRV 0 0 3306 db3.shop.test.")
 			add(name + " 1 IN SRV 0 0 3306 db2.shop.test.")
@@ -134,5 +138,13 @@ func TestTheZoneIsAsked(t *testing.T) {
 	}
 	if got, err := z.Replicas(ctx); err != nil || !slices.Equal(got, []string{"10.0.0.12:3306", "10.0.0.13:3306"}) {
 		t.Errorf("the replicas are %v, %v", got, err)
+	}
+
+	z.PrimaryLabel, z.ReplicasLabel = "rw", "ro"
+	if got, err := z.Primary(ctx); err != nil || got != "10.0.0.14:3306" {
+		t.Errorf("with other labels the primary is %s, %v", got, err)
+	}
+	if got, err := z.Replicas(ctx); err != nil || !slices.Equal(got, []string{"10.0.0.15:3306"}) {
+		t.Errorf("with other labels the replicas are %v, %v", got, err)
 	}
 }

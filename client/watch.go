@@ -28,10 +28,10 @@ func (c *Connector) watch(ctx context.Context) {
 			if time.Since(failing) < hurry {
 				pause = search
 			}
-			primary = before.primary // it may be well, and only nobody says so
+			primary = before.primary // the source may have failed while the primary is healthy
 		}
 		c.set(state{primary: primary, why: err})
-		if primary != before.primary {
+		if primary != before.primary && before.primary != "" {
 			closed := c.wires.end(func(w *wire) bool { return !w.writes || w.server == primary })
 			e := Event{Kind: Switched, From: before.primary, To: primary, Closed: closed}
 			if !failing.IsZero() {

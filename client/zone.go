@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,19 +11,28 @@ import (
 	"strings"
 )
 
-// Zone is a source that asks the name servers in Baton's agents (dns: in their
-// configuration), past every cache.
+// Zone is a [Source] that queries the name servers in Baton's agents directly, bypassing DNS
+// caches. It needs the dns section in their configuration. It returns IP addresses, so with
+// verified TLS the servers' certificates must contain these.
 type Zone struct {
 	// Name is the zone, as in dns.zone.
 	Name string
 	// NameServers are the agents, as host:port.
 	NameServers []string
+	// PrimaryLabel and ReplicasLabel are the values of dns.primary and dns.replicas. The defaults
+	// are "primary" and "replicas".
+	PrimaryLabel, ReplicasLabel string
 }
 
 func (z *Zone) check() error {
 	var wrong []error
 	if strings.Trim(z.Name, ".") == "" || strings.ContainsAny(z.Name, "/: ") {
 		wrong = append(wrong, fmt.Errorf("Zone.Name is %q: write the zone of the agents, such as shop.db.example.org", z.Name))
+	}
+	for _, label := range [][2]string{{"PrimaryLabel", z.PrimaryLabel}, {"ReplicasLabel", z.ReplicasLabel}} {
+		if strings.ContainsAny(label[1], "./: ") {
+			wrong = append(wrong, fmt.Errorf("Zone.%s is %q: write one DNS label, without the zone", label[0], label[1]))
+		}
 	}
 	return errors.Join(append(wrong, hosts("Zone.NameServers", z.NameServers, hostPort))...)
 }
@@ -31,7 +41,7 @@ var errNone = errors.New("there is none now")
 
 // Primary implements [Source].
 func (z *Zone) Primary(ctx context.Context) (string, error) {
-	found, err := z.servers(ctx, "primary", errNone)
+	found, err := z.servers(ctx, cmp.Or(z.PrimaryLabel, "primary"), errNone)
 	if err != nil {
 		return "", fmt.Errorf("the zone %s names no primary: %w", z.Name, err)
 	}
@@ -40,7 +50,7 @@ func (z *Zone) Primary(ctx context.Context) (string, error) {
 
 // Replicas implements [Source].
 func (z *Zone) Replicas(ctx context.Context) ([]string, error) {
-	return z.servers(ctx, "replicas", nil)
+	return z.servers(ctx, cmp.Or(z.ReplicasLabel, "replicas"), nil)
 }
 
 // servers are those that a name leads to, by the name server that answers first; none is an

@@ -1,0 +1,92 @@
+package client
+
+import (
+	"context"
+	"database/sql/driver"
+	"errors"
+	"io"
+	"strings"
+	"time"
+)
+
+// rollbackTimeout bounds rollbackIsIncomplete: the server may be about to be fenced.
+const rollbackTimeout = time.Second
+
+// rollbackIsIncomplete rolls back the open transaction and reports whether the server warns
+// that it has changed a non-transactional table.
+func rollbackIsIncomplete(c full) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
+	defer cancel()
+	if hasRollbackWarning(ctx, c) { // a rejected COMMIT has rolled back already
+		return true
+	}
+	_, err := c.ExecContext(ctx, "ROLLBACK", nil)
+	return err == nil && hasRollbackWarning(ctx, c)
+}
+
+func hasRollbackWarning(ctx context.Context, c full) bool {
+	const notCompleteRollback = 1196
+	rows, err := c.QueryContext(ctx, "SHOW WARNINGS", nil)
+	if err != nil {
+		return false
+	}
+	defer rows.Close()
+	for row := make([]driver.Value, len(rows.Columns())); len(row) > 1 && rows.Next(row) == nil; {
+		if row[1] == int64(notCompleteRollback) || row[1] == uint64(notCompleteRollback) {
+			return true
+		}
+	}
+	return false
+}
+
+// writeSet names the tables that a transaction wrote to before its connection ended.
+type writeSet struct {
+	pool  pool
+	names []string // tables, schemas and some keywords
+}
+
+// newWriteSet returns nil for a transaction without writes.
+func newWriteSet(p pool, targets map[string]bool) *writeSet {
+	if len(targets) == 0 {
+		return nil
+	}
+	w := &writeSet{pool: p}
+	for name := range targets {
+		w.names = append(w.names, name)
+	}
+	return w
+}
+
+// hasNonTransactional asks the current primary whether one of the tables uses an engine that
+// keeps writes after a rollback.
+func (w *writeSet) hasNonTransactional(ctx context.Context) (bool, error) {
+	if w == nil {
+		return false, nil
+	}
+	c, err := w.pool.open(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer c.Close()
+
+	list := "(?" + strings.Repeat(", ?", len(w.names)-1) + ")"
+	s, err := c.PrepareContext(ctx, "SELECT 1 FROM information_schema.tables WHERE table_name IN "+list+
+		" AND (table_schema = DATABASE() OR table_schema IN "+list+")"+
+		" AND engine IN (SELECT engine FROM information_schema.engines WHERE transactions = 'NO') LIMIT 1")
+	if err != nil {
+		return false, err
+	}
+	args := make([]driver.NamedValue, 2*len(w.names))
+	for i := range args {
+		args[i] = driver.NamedValue{Ordinal: i + 1, Value: w.names[i%len(w.names)]}
+	}
+	rows, err := s.(fullStmt).QueryContext(ctx, args)
+	if err != nil {
+		return false, err
+	}
+	defer rows.Close()
+	if err = rows.Next(make([]driver.Value, 1)); errors.Is(err, io.EOF) {
+		return false, nil
+	}
+	return err == nil, err
+}

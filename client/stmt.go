@@ -1,0 +1,115 @@
+package client
+
+import (
+	"context"
+	"database/sql/driver"
+	"io"
+)
+
+// fullStmt is the set of interfaces that a statement of go-sql-driver/mysql implements.
+type fullStmt interface {
+	driver.Stmt
+	driver.StmtExecContext
+	driver.StmtQueryContext
+}
+
+// stmt is a prepared statement.
+type stmt struct {
+	fullStmt
+	conn      *conn
+	wire      *wire // on which fullStmt was prepared
+	query     string
+	statement statement
+}
+
+var _ driver.NamedValueChecker = (*stmt)(nil)
+
+// ExecContext implements [driver.StmtExecContext].
+func (s *stmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	return executeAndComplete(ctx, s.conn, s.statement, func() (driver.Result, error) {
+		if err := s.reprepare(ctx); err != nil {
+			return nil, err
+		}
+		return s.fullStmt.ExecContext(ctx, args)
+	})
+}
+
+// QueryContext implements [driver.StmtQueryContext].
+func (s *stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
+	return execute(ctx, s.conn, s.statement, func() (driver.Rows, error) {
+		if err := s.reprepare(ctx); err != nil {
+			return nil, err
+		}
+		found, err := s.fullStmt.QueryContext(ctx, args)
+		return s.conn.wrapRows(found, nil, err)
+	})
+}
+
+// reprepare prepares the statement again if its connection has been replaced.
+func (s *stmt) reprepare(ctx context.Context) error {
+	if s.wire == s.conn.wire {
+		return nil
+	}
+	prepared, err := s.conn.prepared(ctx, s.query)
+	if err == nil {
+		s.fullStmt, s.wire = prepared, s.conn.wire
+	}
+	return err
+}
+
+// CheckNamedValue implements [driver.NamedValueChecker].
+func (s *stmt) CheckNamedValue(v *driver.NamedValue) error { return s.conn.CheckNamedValue(v) }
+
+// fullRows is the set of interfaces that the rows of go-sql-driver/mysql implement.
+type fullRows interface {
+	driver.RowsNextResultSet
+	driver.RowsColumnTypeDatabaseTypeName
+	driver.RowsColumnTypeNullable
+	driver.RowsColumnTypePrecisionScale
+	driver.RowsColumnTypeScanType
+}
+
+// rows translates the errors that arrive while a response is read.
+type rows struct {
+	fullRows
+	conn      *conn
+	statement io.Closer // prepared for these rows alone, or nil
+	failed    bool
+}
+
+// wrapRows wraps the result of a query, unless the query has failed with err.
+func (c *conn) wrapRows(found driver.Rows, statement io.Closer, err error) (driver.Rows, error) {
+	if err != nil {
+		return nil, err
+	}
+	return &rows{fullRows: found.(fullRows), conn: c, statement: statement}, nil
+}
+
+// Next implements [driver.Rows].
+func (r *rows) Next(dest []driver.Value) error { return r.translate(r.fullRows.Next(dest)) }
+
+// NextResultSet implements [driver.RowsNextResultSet].
+func (r *rows) NextResultSet() error { return r.translate(r.fullRows.NextResultSet()) }
+
+// Close implements [driver.Rows]. It reads the rest of the response, which can hold an error.
+func (r *rows) Close() error {
+	err := r.fullRows.Close()
+	if r.failed {
+		err = nil // the caller has the first error
+	}
+	if err = r.translate(err); !r.failed {
+		r.conn.complete()
+	}
+	if r.statement != nil {
+		_ = r.statement.Close() // it fails only on a lost connection, which the next request reports
+	}
+	return err
+}
+
+func (r *rows) translate(err error) error {
+	if err == nil || err == io.EOF {
+		return err
+	}
+	r.failed = true
+	return r.conn.streamError(err)
+}
