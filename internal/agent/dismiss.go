@@ -40,7 +40,11 @@ func dismissalFile(c *config.Config) string { return filepath.Join(c.StateDir(),
 
 // err says what a person can do on the host.
 func (d dismissal) err(c *config.Config) error {
-	return fmt.Errorf("%w %s at %s, by %s. Its server is read-only and follows nobody any more. To clean up: apt-get purge baton. To let the node in again: `baton node add %s=%s` on a node of the cluster, and `baton join` here", ErrDismissed, d.Cluster, d.At, d.By, c.Node, c.Self().Address)
+	server := "Its server is read-only and follows nobody any more"
+	if c.Mode == cluster.Observe {
+		server = "Its server was not changed"
+	}
+	return fmt.Errorf("%w %s at %s, by %s. %s. To clean up: apt-get purge baton. To let the node in again: `baton node add %s=%s` on a node of the cluster, and `baton join` here", ErrDismissed, d.Cluster, d.At, d.By, server, c.Node, c.Self().Address)
 }
 
 // wasDismissed returns an error if this node does not belong to the cluster any more.
@@ -69,6 +73,9 @@ func (a *Agent) answerDismissal(link *peer.Link) {
 		return a.letGo(ctx, n)
 	}))
 	link.Handle(standDownPath, peer.JSON(func(ctx context.Context, from cluster.NodeName, by string) (bool, error) {
+		if a.Config.Mode == cluster.Observe {
+			return false, errors.New("it only observes, and does not change its server")
+		}
 		a.Log.Warn("this node is about to be removed: its server receives nothing more", "by", by, "said", from)
 		return true, a.host.executor.InSession(ctx, func(s db.Session) error {
 			_, err := s.StopReceiver(ctx)
@@ -256,7 +263,8 @@ func isHeard(snap api.Snapshot, n cluster.NodeName) bool {
 func (a *Agent) standDown(ctx context.Context, snap api.Snapshot, n cluster.NodeName, force bool) (string, error) {
 	node, _ := snap.Settings.Node(n)
 	replica := snap.Facts[n].Value.Server.Replica
-	if !isHeard(snap, n) || node.Role == cluster.Witness || snap.Mode == cluster.Observe || !replica.Started {
+	observes := snap.Mode == cluster.Observe || snap.Facts[n].Value.Mode == cluster.Observe
+	if !isHeard(snap, n) || node.Role == cluster.Witness || observes || !replica.Started {
 		return "", nil
 	}
 	if snap.Record.Maintained(n) == nil { // else its agent has it follow again

@@ -22,7 +22,7 @@ func (a *Agent) handRoleOver(ctx context.Context, why string) {
 	if a.Config.Mode == cluster.Observe || a.host.witness {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.settings.Handoff+2*a.settings.Patience())
+	ctx, cancel := context.WithTimeout(ctx, a.handoverLimit())
 	defer cancel()
 	for asked := ""; ; {
 		s, err := askLoop(ctx, a, func(l *loop) departure { return departureOf(l, asked, why) })
@@ -53,6 +53,12 @@ func (a *Agent) handRoleOver(ctx context.Context, why string) {
 
 		clock.Waited(ctx, 10*time.Millisecond)
 	}
+}
+
+// handoverLimit is how long handRoleOver waits, by the configuration in force.
+func (a *Agent) handoverLimit() time.Duration {
+	now := a.inForce()
+	return now.config.HookWait() + now.settings.Handoff + 2*now.settings.Patience()
 }
 
 // departure is how far a node has come that hands the role over because it leaves.

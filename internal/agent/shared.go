@@ -70,7 +70,7 @@ func openStore(ctx context.Context, a *Agent) (*shared, error) {
 func (s *shared) dial(c *config.Config, password string) error {
 	o := store.DialOptions{Endpoints: c.Store.Endpoints, User: c.Store.User, Password: password,
 		Silence: c.Timing.Pace / 2}
-	if t := c.Store.TLS; t.CA != "" {
+	if t := c.Store.TLS; t != (config.TLS{}) {
 		var err error
 		if o.TLS, err = pki.Files(t).Client(); err != nil {
 			return fmt.Errorf("external store: %w", err)

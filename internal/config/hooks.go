@@ -22,6 +22,20 @@ type Hook struct {
 // Delays reports whether planned switches wait for it.
 func (h Hook) Delays() bool { return h.Wait || h.Veto }
 
+// HookWait returns the longest time for which hooks can hold a switchover back.
+func (c *Config) HookWait() time.Duration {
+	var longest time.Duration
+	for _, h := range c.Hooks {
+		if h.Delays() {
+			longest = max(longest, h.Limit) // they run concurrently
+		}
+	}
+	return longest
+}
+
+// serverStopWait is how long the server's systemd drop-in waits for a switchover.
+const serverStopWait = time.Minute
+
 // Where hooks run.
 const (
 	OnEvery = "every" // every node
@@ -51,7 +65,7 @@ func hookKeys() []Key {
 		key("hooks[].wait", YesNo).byDefault("false").same().
 			doc("Whether a planned switchover begins only once it has ended, or its limit is over. Only before handoff, on the old primary."),
 		key("hooks[].veto", YesNo).byDefault("false").same().
-			doc("Whether a planned switchover is refused if it fails or does not end. Implies wait. A failover cannot be refused."),
+			doc("Whether a planned switchover is refused if it fails or does not end. Implies wait. A failover cannot be refused, and neither can a stop of the agent or the server: after a veto the stop causes a failover."),
 	}
 }
 
@@ -66,6 +80,10 @@ func (l *loader) judgeHooks() {
 		}
 		l.judgePhases(block+".before", h.Before)
 		l.judgePhases(block+".after", h.After)
+		if h.Delays() && h.Limit >= serverStopWait {
+			l.warn(block+".limit", "a stop of the database server waits only 1m for the switchover; if the hook takes longer, a failover follows",
+				"run `baton switchover` before you stop the server, or write a shorter limit")
+		}
 		if h.Delays() && (!slices.Equal(h.Before, []string{string(cluster.PhaseHandoff)}) ||
 			len(h.After) > 0 || h.On != OnOld) {
 			key := block + ".wait"

@@ -33,7 +33,7 @@ func checkStore(ctx context.Context, cfg *config.Config) config.Findings {
 func fillsUp(ctx context.Context, cfg *config.Config) (string, error) {
 	passwords, _ := cfg.Passwords() // what is wrong with the files is said by Config.CheckFiles
 	o := store.DialOptions{Endpoints: cfg.Store.Endpoints, User: cfg.Store.User, Password: passwords.Store.Reveal()}
-	if t := cfg.Store.TLS; t.CA != "" {
+	if t := cfg.Store.TLS; t != (config.TLS{}) {
 		var err error
 		if o.TLS, err = pki.Files(t).Client(); err != nil {
 			return "", err

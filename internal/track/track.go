@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
+	"net/netip"
 	"strings"
 	"sync"
 	"time"
@@ -79,7 +81,7 @@ func Run(ctx context.Context, o Options) {
 	if len(c.Detection.Track) == 0 {
 		return
 	}
-	asker, err := vip.NewAsker(vip.Config{AskWait: c.Detection.Timeout.Host}, o.Log)
+	asker, err := vip.NewAsker(vip.Config{AskWait: time.Hour}, o.Log) // each look has its own deadline
 	if err != nil {
 		o.Log.Error("the clients' networks are not tracked", "err", err)
 		return
@@ -126,16 +128,24 @@ func worst(all []cluster.LayerView) cluster.LayerView {
 	return cluster.LayerView{}
 }
 
+// linkProber is what track needs of a vip.Asker.
+type linkProber interface {
+	Carrier(ifname string) (bool, error)
+	Ask(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error)
+}
+
 // track looks at one network until ctx ends, quicker after a bad look, and says how it
 // counts whenever that changes.
-func (o Options) track(ctx context.Context, asker *vip.Asker, t config.Track, say func(cluster.LayerView)) {
+func (o Options) track(ctx context.Context, asker linkProber, t config.Track, say func(cluster.LayerView)) {
 	var track tracking
 	var said cluster.LayerView
 	for next := range clock.Rounds(ctx, nil) {
 		c := o.Config()
 		d, settings := c.Detection, c.Settings()
 		began := clock.Now()
-		wrong := lookAt(ctx, asker, t)
+		look, cancel := context.WithTimeout(ctx, d.Timeout.Host)
+		wrong := lookAt(look, asker, t)
+		cancel()
 		if ctx.Err() != nil {
 			return
 		}
@@ -163,7 +173,7 @@ func (o Options) track(ctx context.Context, asker *vip.Asker, t config.Track, sa
 }
 
 // lookAt returns what is wrong with a network, or nothing.
-func lookAt(ctx context.Context, asker *vip.Asker, t config.Track) string {
+func lookAt(ctx context.Context, asker linkProber, t config.Track) string {
 	carrier, err := asker.Carrier(t.Interface)
 	switch {
 	case err != nil:
