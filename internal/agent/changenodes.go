@@ -16,7 +16,8 @@ func (a *Agent) changeNodes(ctx context.Context, by, why string, gone []cluster.
 	away := append(slices.Clone(gone), a.away()...)
 	slices.Sort(away)
 	nodes := change(slices.Clone(a.inForce().config.Nodes))
-	_, err := a.proposeSettings(ctx, by, api.SettingsAsk{Why: why, Without: slices.Compact(away)},
+	const mayRedirect = true // a new node has a certificate of the cluster's authority
+	_, err := a.proposeSettings(ctx, by, api.SettingsAsk{Why: why, Without: slices.Compact(away)}, mayRedirect,
 		func(text string, _ []config.Shared) (string, error) { return config.SetSharedNodes(text, nodes) })
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -41,6 +42,8 @@ type verdict struct {
 	Restart []string `json:"restart,omitempty"` // those for which its agent is replaced
 	Moves   string   `json:"moves,omitempty"`   // why the role has to move for that
 	Refused []string `json:"refused,omitempty"`
+	// Redirects are the changed keys that decide where this node sends a secret.
+	Redirects []string `json:"redirects,omitempty"`
 }
 
 // answerSettings registers what the other agents may ask of new settings.
@@ -60,6 +63,7 @@ func (a *Agent) judgeSettings(ctx context.Context, s config.Shared) verdict {
 	if next != nil {
 		// A restart looks at the host, too, and an agent that does not come back is no use.
 		found = append(found, doctor.CheckStart(ctx, next)...)
+		v.Redirects = now.RedirectedSecrets(next)
 	}
 	for _, f := range found.Errors() {
 		v.Refused = append(v.Refused, f.String())
@@ -156,7 +160,9 @@ func (a *Agent) SettingsVersions(ctx context.Context) ([]api.SettingsVersion, er
 
 // ChangeSettings implements api.Shares.
 func (a *Agent) ChangeSettings(ctx context.Context, by string, q api.SettingsAsk) (api.SettingsPlan, error) {
-	return a.proposeSettings(ctx, by, q, func(text string, all []config.Shared) (string, error) {
+	// Root on a node can read the secret files anyway; an administrator on the network cannot.
+	mayRedirect := access.Of(ctx).Means == access.BySocket
+	return a.proposeSettings(ctx, by, q, mayRedirect, func(text string, all []config.Shared) (string, error) {
 		switch {
 		case q.Back != nil && *q.Back == 0:
 			return "", nil
@@ -184,7 +190,7 @@ func (a *Agent) ChangeSettings(ctx context.Context, by string, q api.SettingsAsk
 
 // proposeSettings has every node judge what edit makes of the settings in force, and makes it
 // the newest version if none refuses. edit gets their text and all versions, the newest first.
-func (a *Agent) proposeSettings(ctx context.Context, by string, q api.SettingsAsk,
+func (a *Agent) proposeSettings(ctx context.Context, by string, q api.SettingsAsk, mayRedirect bool,
 	edit func(text string, all []config.Shared) (string, error)) (api.SettingsPlan, error) {
 	none := api.SettingsPlan{}
 	all, err := a.sharedSettings(ctx)
@@ -211,6 +217,9 @@ func (a *Agent) proposeSettings(ctx context.Context, by string, q api.SettingsAs
 		return none, err
 	}
 	if err := refusal(verdicts, now.Version); err != nil {
+		return none, err
+	}
+	if err := refuseRedirects(verdicts); err != nil && !mayRedirect {
 		return none, err
 	}
 	plan := planOf(a.settings.Nodes, verdicts)
@@ -260,6 +269,21 @@ func refusal(verdicts map[cluster.NodeName]verdict, newest int) error {
 			Mend:    "ask again in a moment; `baton status` says what keeps a node from it"}
 	}
 	return nil
+}
+
+// refuseRedirects returns an error if any node would send a secret to a new destination.
+func refuseRedirects(verdicts map[cluster.NodeName]verdict) error {
+	var keys []string
+	for _, v := range verdicts {
+		keys = append(keys, v.Redirects...)
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	slices.Sort(keys)
+	return &api.Error{Status: http.StatusForbidden,
+		Message: "nothing is changed: these keys decide where a secret is sent: " + strings.Join(slices.Compact(keys), ", "),
+		Mend:    "make this change as root on a node, without --server"}
 }
 
 // planOf says what settings change on each node. Who was not asked is away.

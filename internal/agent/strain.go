@@ -25,6 +25,8 @@ type strains struct {
 	gauges  map[string]detect.Gauge
 	unknown map[string]string // checks that could not be measured, and why
 
+	passwords map[string]config.Secret // of the Prometheus checks, by name
+
 	diskTime func(dir string) (vitals.DiskTime, error)
 
 	cpu    vitals.CPU
@@ -42,6 +44,7 @@ func (h *hostParts) watchStrains(ctx context.Context, a *Agent) {
 	for next := range clock.Rounds(ctx, nil) {
 		now := a.inForce()
 		next.Reset(now.config.Health.Every)
+		s.passwords = now.passwords.Prometheus
 		found := s.measure(ctx, now.config.Health, h.serves(a.Config.Node))
 		if ctx.Err() != nil {
 			return
@@ -171,7 +174,7 @@ func (s *strains) ofServer(ctx context.Context, look func(detect.Threshold, floa
 
 // ofPrometheus asks one query. What it cannot be asked leaves everything as it is.
 func (s *strains) ofPrometheus(ctx context.Context, look func(detect.Threshold, float64), q config.Query) {
-	values, err := vitals.Query(ctx, q.URL, strings.ReplaceAll(q.Query, "$node", string(s.self)))
+	values, err := vitals.Query(ctx, q.URLWithLogin(s.passwords[q.Name]), strings.ReplaceAll(q.Query, "$node", string(s.self)))
 	switch {
 	case errors.Is(err, vitals.ErrNoData):
 		s.unknown[q.Name] = err.Error()

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/redact"
 )
 
 // Command is what to run.
@@ -27,7 +29,7 @@ type Command struct {
 	Env   []string
 	Input []byte // on its standard input
 	Limit time.Duration
-	// Hidden are texts that are told to nobody.
+	// Hidden are secrets to remove from its output, beside those of WithSecrets.
 	Hidden []string
 	// Quiet says that what it prints may hold secrets: no error tells of it.
 	Quiet bool
@@ -39,6 +41,9 @@ const searched = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/
 // told is how much of what a command prints is told, in bytes.
 const told = 4 << 10
 
+// longestSecret is how much more is kept, so that a secret at the limit is recognized.
+const longestSecret = 4 << 10
+
 // afterwards is how long something that the command has left behind may keep its
 // output open: a reload starts things that live on.
 const afterwards = 200 * time.Millisecond
@@ -49,7 +54,7 @@ var ErrTooLong = errors.New("it did not end in time and was killed")
 // Run runs the command and returns the beginning of what it printed. At its limit,
 // or when ctx ends, it is killed with everything that it started in its process group.
 func (c Command) Run(ctx context.Context) (printed string, err error) {
-	out := head{most: told}
+	out := head{most: told + longestSecret}
 	return c.run(ctx, &out)
 }
 
@@ -87,7 +92,7 @@ func (c Command) run(ctx context.Context, out *head) (printed string, err error)
 	run.Cancel = func() error { return unix.Kill(-run.Process.Pid, unix.SIGKILL) }
 	run.WaitDelay = afterwards
 	err = run.Run()
-	printed = c.hide(out.String())
+	printed = out.excerpt(append(secretsOf(ctx), c.Hidden...))
 	switch {
 	case errors.Is(err, exec.ErrWaitDelay): // it has ended well, and left something behind
 		return printed, nil
@@ -122,16 +127,6 @@ func find(name string) (string, error) {
 	return "", exec.ErrNotFound
 }
 
-// hide makes one line of what was printed, without the hidden texts.
-func (c Command) hide(text string) string {
-	for _, h := range c.Hidden {
-		if h != "" {
-			text = strings.ReplaceAll(text, h, "(secret)")
-		}
-	}
-	return strings.Join(strings.Fields(text), " ")
-}
-
 // head keeps the beginning of what is written to it, and takes all of it.
 type head struct {
 	most int
@@ -150,12 +145,14 @@ func (h *head) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (h *head) String() string {
+// excerpt returns the beginning of the output on one line, without secrets.
+func (h *head) excerpt(secrets []string) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	text := strings.ToValidUTF8(string(h.kept[:min(told, len(h.kept))]), "?")
-	if h.more || len(h.kept) > told {
-		text += " …"
+	// Secrets are replaced first: the cut must not leave the start of one.
+	text := redact.Secrets(string(h.kept[:min(told+longestSecret, len(h.kept))]), secrets)
+	if len(h.kept) > told {
+		text = text[:min(told, len(text))] + " …"
 	}
-	return text
+	return strings.Join(strings.Fields(strings.ToValidUTF8(text, "?")), " ")
 }

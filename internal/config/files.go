@@ -23,7 +23,7 @@ import (
 func (c *Config) CheckFiles(now time.Time) Findings {
 	_, passwords := c.Passwords()
 	found := slices.Concat(passwords, c.checkSocketUser(), c.checkCertificates(now), c.checkPublicTLS(now),
-		c.checkCommands(), c.checkTemplates(), c.checkFRR(), c.checkHooks(), c.checkProxies())
+		c.checkCommands(), c.checkTemplates(), c.checkFRR(), c.checkHooks(), c.checkProxies(), c.checkNotifyURLs())
 	return append(found, slices.Concat(c.checkDirectory("data_dir", c.DataDir), c.checkDirectory("run_dir", c.RunDir))...).
 		sorted()
 }

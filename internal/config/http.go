@@ -84,7 +84,7 @@ func httpKeys() []Key {
 		key("http.tls.key", File).doc("The key of that certificate."),
 		key("http.tls.ca", File).doc("The authority of clients: only those with a certificate of it are answered. Empty: everybody is."),
 		key("http.certificates", Words).like(`["ci.example.com=operator"]`).checked(nameWithRole).
-			doc("What those may do who show a certificate, by a name in it: viewer, operator or administrator. Others with a certificate are viewers."),
+			doc("What those may do who show a certificate, by a name in it: viewer, operator or administrator. Others with a certificate of http.tls.ca are viewers. Without http.tls the certificates of the cluster's own authority count, but only those named here."),
 		key("http.login.issuer", Text).like("https://id.example.com/realms/shop").checked(urlOf("a provider of logins", "https://id.example.com")).
 			doc("Who knows your people, by OpenID Connect: they log in to the page there. Empty: with tokens alone."),
 		key("http.login.client_id", Text).like("baton").doc("As what the page is registered there."),
@@ -112,6 +112,10 @@ func (l *loader) judgeHTTP() {
 				l.report("http.login."+name, "is missing", "a provider of logins needs client_id, secret_file, url and roles")
 			}
 		}
+	}
+	if len(h.Certificates) > 0 && h.TLS.CA == "" && (h.TLS.Cert != "" || l.cfg.TLS.Cert == "") {
+		l.failCheck("http.certificates", "has no effect: clients are not asked for a certificate",
+			"set http.tls.ca to the authority of the clients, or remove http.certificates")
 	}
 	switch t := h.TLS; {
 	case (t.Cert == "") != (t.Key == ""):

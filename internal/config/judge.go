@@ -33,6 +33,8 @@ func (l *loader) judge() {
 	l.judgeHealth()
 	l.judgePreheat()
 	l.judgeHTTP()
+	l.judgeEncryption()
+	l.judgeInlineCredentials()
 	l.judgeDNS()
 	if r := l.cfg.Rejoin; l.cfg.Server.Flavor == MySQL {
 		for key, m := range map[string]cluster.RejoinMethod{"rejoin.acknowledged": r.Acknowledged,

@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/baton-db/baton/internal/redact"
 )
 
 // maxFile is how long a configuration file may be, in bytes.
@@ -148,7 +150,8 @@ func (l *loader) note(s Severity, path, what, mend string) {
 		}
 	}
 	file, line := l.cfg.place(l.cfg.where(path))
-	l.found = append(l.found, Finding{File: file, Line: line, Key: path, What: what, Mend: mend, Severity: s})
+	l.found = append(l.found, Finding{File: file, Line: line, Key: path, What: redact.Credentials(what),
+		Mend: redact.Credentials(mend), Severity: s})
 }
 
 // atLine notes an error at a line of which no value is known.

@@ -47,9 +47,9 @@ func Diff(old, new *Config) []Change {
 		if had && write(was.v) == write(x.v) {
 			continue
 		}
-		c := Change{Key: x.named, New: write(x.v), Line: max(0, new.where(x.path)), Reload: had && x.key.Reload}
+		c := Change{Key: x.named, New: x.shown(), Line: max(0, new.where(x.path)), Reload: had && x.key.Reload}
 		if had {
-			c.Old = write(was.v)
+			c.Old = was.shown()
 		} else if c.New == "" || c.New == "[]" {
 			continue
 		}
@@ -58,7 +58,7 @@ func Diff(old, new *Config) []Change {
 
 	for _, x := range old.values() {
 		if _, gone := before[x.named]; gone && write(x.v) != "" && write(x.v) != "[]" {
-			changes = append(changes, Change{Key: x.named, Old: write(x.v)})
+			changes = append(changes, Change{Key: x.named, Old: x.shown()})
 		}
 	}
 	return changes

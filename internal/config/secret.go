@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
+	"net/url"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -51,13 +54,21 @@ type Passwords struct {
 	Endpoints   []Secret   // of Config.Endpoints, in that order
 	Neighbors   [][]Secret // of each endpoint's, in that order
 	Notify      []NotifySecrets
-	Store       Secret // of an external one
+	Store       Secret            // of an external one
+	Login       Secret            // the client secret of OpenID Connect; zero if it cannot be read
+	Prometheus  map[string]Secret // by the name of the check
 }
 
 // Hidden are all of them, for what must not show them.
 func (p Passwords) Hidden() []string {
 	var all []string
-	secrets := append([]Secret{p.Agent, p.Replication, p.Probe, p.Writer, p.Store}, p.Endpoints...)
+	secrets := append([]Secret{p.Agent, p.Replication, p.Probe, p.Writer, p.Store, p.Login}, p.Endpoints...)
+	secrets = slices.AppendSeq(secrets, maps.Values(p.Prometheus))
+	for _, s := range p.Endpoints {
+		if _, half, ok := strings.Cut(s.Reveal(), ":"); ok && keysShape.MatchString(s.Reveal()) {
+			secrets = append(secrets, NewSecret(strings.TrimSpace(half))) // of ID:SECRET
+		}
+	}
 	for _, of := range p.Neighbors {
 		secrets = append(secrets, of...)
 	}
@@ -102,6 +113,16 @@ func (c *Config) Passwords() (Passwords, Findings) {
 		for j, n := range e.BGP.Neighbors {
 			p.Neighbors[i] = append(p.Neighbors[i], c.secret(&found, at(path+".neighbors", j, "password_file"), n.PasswordFile,
 				forSession))
+		}
+	}
+
+	p.Login = c.secret(new(Findings), "http.login.secret_file", c.HTTP.Login.SecretFile) // the agent starts without it
+	p.Prometheus = map[string]Secret{}
+	for i, q := range c.Health.Prometheus {
+		p.Prometheus[q.Name] = c.secret(&found, at("health.prometheus", i, "password_file"), q.PasswordFile)
+		if u, err := url.Parse(q.URL); err == nil && q.PasswordFile == "" {
+			password, _ := u.User.Password()
+			p.Prometheus[q.Name] = NewSecret(password)
 		}
 	}
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/redact"
 )
 
 // Shared is one version of the settings that the cluster keeps for all of its nodes. Each node
@@ -128,7 +129,7 @@ func (c *Config) overruled(file *Config) Findings {
 			continue
 		}
 		f := Finding{File: file.File, Line: line, Key: x.named, Severity: Warning,
-			What: fmt.Sprintf("%s does not count: it is %s by the %s", orNothing(write(x.v)), orNothing(now), c.Shared),
+			What: fmt.Sprintf("%s does not count: it is %s by the %s", orNothing(x.shown()), orNothing(redact.Credentials(now)), c.Shared),
 			Mend: "remove it here, or change it everywhere with `baton config edit`"}
 		if entry := entryOf(x.named); !entries[entry] {
 			if seen[entry] {

@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/redact"
 )
 
 // Row is one key with its value in force, for `baton config show`.
@@ -38,7 +39,7 @@ func (c *Config) Rows() []Row {
 		case x.key.Fast != x.key.Balanced || x.key.Balanced != x.key.WAN:
 			source = "profile " + string(c.Profile)
 		}
-		rows = append(rows, Row{Key: x.named, Value: write(x.v), Source: source, Doc: x.key.Doc})
+		rows = append(rows, Row{Key: x.named, Value: x.shown(), Source: source, Doc: x.key.Doc})
 	}
 	return rows
 }
@@ -50,6 +51,9 @@ type value struct {
 	key   Key
 	v     reflect.Value
 }
+
+// shown is the value for output and logs: without credentials that were written into it.
+func (x value) shown() string { return redact.Credentials(write(x.v)) }
 
 // values are all single values, in the order of the file.
 func (c *Config) values() []value {
@@ -97,7 +101,7 @@ func (c *Config) named(path string) string {
 }
 
 // YAML writes the configuration in force, every default included, in a form
-// that Parse reads.
+// that Parse reads. Credentials that were written into a value are replaced.
 func (c *Config) YAML() ([]byte, error) {
 	b, err := yaml.Marshal(c.tree())
 	if err != nil {
@@ -158,14 +162,14 @@ func hang(blocks map[string]*yaml.Node, path string, n *yaml.Node) {
 // node is the value as YAML; nil if it is empty.
 func (x value) node() *yaml.Node {
 	words, list := x.v.Interface().([]string)
-	text := write(x.v)
+	text := x.shown()
 	switch {
 	case list && len(words) == 0, !list && text == "", x.v.IsZero() && !x.key.allowsZero():
 		return nil
 	case list:
 		all := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
 		for _, w := range words {
-			all.Content = append(all.Content, quoted(w))
+			all.Content = append(all.Content, quoted(redact.Credentials(w)))
 		}
 		return all
 	case x.v.Kind() == reflect.String || x.key.Kind == IP:

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"time"
@@ -45,6 +46,19 @@ type Query struct {
 	Below  string        `key:"below"`
 	For    time.Duration `key:"for"`
 	Action string        `key:"action"`
+
+	User         string `key:"user"`
+	PasswordFile string `key:"password_file"`
+}
+
+// URLWithLogin returns the URL with the user and password of the check, if it has a user.
+func (q Query) URLWithLogin(password Secret) string {
+	u, err := url.Parse(q.URL)
+	if err != nil || q.User == "" {
+		return q.URL
+	}
+	u.User = url.UserPassword(q.User, password.Reveal())
+	return u.String()
 }
 
 // A checkRow is one of the checks that are always there.
@@ -99,6 +113,8 @@ func healthKeys() []Key {
 		key("health.prometheus[].url", Text).required("write where Prometheus is").like("http://10.0.0.9:9090").
 			fits(isWeb, "is no address of a server", "").
 			doc("Where Prometheus is; /api/v1/query is added."),
+		key("health.prometheus[].user", Text).like("baton").doc("The user for basic authentication; empty: none."),
+		key("health.prometheus[].password_file", File).doc("The file that holds that user's password."),
 		key("health.prometheus[].query", Text).required("write the query").like(`node_load1{instance="$node:9100"}`).
 			doc("A query whose answer is a number, or a list of which the worst counts. An empty one says nothing."),
 		key("health.prometheus[].above", Text).like("8").fits(isLimit, "is no number that a limit could be", limitMend).
@@ -158,6 +174,7 @@ func (l *loader) judgeHealth() {
 				fmt.Sprintf("another check is called %s", q.Name), "give it another name")
 		}
 		taken[q.Name] = true
+		l.judgeLogin(at("health.prometheus", i, ""), q.User, q.PasswordFile)
 		if (q.Above == "") == (q.Below == "") {
 			l.report(at("health.prometheus", i, ""), fmt.Sprintf("%s has to have one limit", q.Name), "write above or below")
 		}

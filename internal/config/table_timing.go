@@ -78,7 +78,7 @@ func detectionKeys() []Key {
 			doc("Layer 2: deadline of SELECT 1 over a held connection."),
 		key("detection.timeout.business", Duration).follows("timing.hang",
 			func(c *Config) string { return c.Timing.Hang.String() }).between("10ms", "10m").reload().
-			doc("Layer 3: deadline of the write probe and of your own statements."),
+			doc("Layer 3: deadline of your own statements (server.business). That of Baton's write probe is timing.hang: raise that for a slow disk."),
 		key("detection.track", Block).
 			doc("Networks of the clients that the store and replication do not use. A primary that loses one hands over."),
 		key("detection.track[].interface", Text).required("name the interface that is tracked").like("eth1").

@@ -21,13 +21,19 @@ const answerLimit = 1 << 20
 
 // Query asks a Prometheus server (its HTTP API, "Instant queries") and returns
 // the values that it finds. What is no number, or has no end, as of a division by
-// nothing, is left out.
+// nothing, is left out. A login in the server's URL is used, and appears in no error.
 func Query(ctx context.Context, server, query string) ([]float64, error) {
 	at := strings.TrimSuffix(server, "/") + "/api/v1/query?query=" + url.QueryEscape(query)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
 	if err != nil {
-		return nil, fmt.Errorf("ask Prometheus at %s: %w", server, err)
+		return nil, errors.New("ask Prometheus: its URL cannot be parsed") // err quotes the URL
 	}
+	if login := request.URL.User; login != nil {
+		password, _ := login.Password()
+		request.SetBasicAuth(login.Username(), password)
+		request.URL.User = nil // errors quote the URL
+	}
+	server = request.URL.Scheme + "://" + request.URL.Host
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return nil, fmt.Errorf("ask Prometheus at %s: %w", server, err)

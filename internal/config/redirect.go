@@ -1,0 +1,54 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// destinationKeys are the keys of an endpoint, other than those named url, that decide where
+// its secret is sent or whether that is encrypted. A webhook's templates can contain the secret.
+var destinationKeys = []string{
+	"consul.urls", "etcd.endpoints", "mysqlrouter.listen", "proxysql.admins", "proxysql.any_name", "proxysql.encrypted",
+	"webhook.body", "webhook.headers", "webhook.then[].body", "zookeeper.encrypted", "zookeeper.servers",
+}
+
+// RedirectedSecrets returns the keys by which next would make this node send a secret to a
+// destination that neither c nor the host's own file names.
+func (c *Config) RedirectedSecrets(next *Config) []string {
+	known := []map[string]string{c.secretDestinations()}
+	if file, _ := LoadWith(c.File, Shared{}); file != nil {
+		known = append(known, file.secretDestinations())
+	}
+	var keys []string
+	for key, value := range next.secretDestinations() {
+		if !slices.ContainsFunc(known, func(before map[string]string) bool { return before[key] == value }) {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+// secretDestinations returns the values that decide where secrets are sent, by key. Entries of
+// lists are identified by name.
+func (c *Config) secretDestinations() map[string]string {
+	all := map[string]string{}
+	for _, n := range c.Nodes { // they receive the probe and replication passwords
+		all[fmt.Sprintf("nodes[%s].address", n.Name)] = n.Address.String()
+	}
+	values := c.values()
+	for i, e := range c.Endpoints {
+		// Without a keys_file, a cloud endpoint sends the credentials of the instance.
+		if b, _ := c.blockOf(i); b.secret == "" || b.secret != "keys_file" && e.value(b.kind, b.secret).IsZero() {
+			continue
+		}
+		for _, x := range values {
+			rest, own := strings.CutPrefix(x.path, at("endpoints", i, "")+".")
+			if own && (x.key.Name() == "url" || slices.Contains(destinationKeys, pattern(rest))) {
+				all[fmt.Sprintf("endpoints[%s].%s", e.Name, rest)] = write(x.v)
+			}
+		}
+	}
+	return all
+}
