@@ -15,6 +15,10 @@ import (
 // openGate takes the gate in hand, closed unless a lease still runs in it.
 func (h *hostParts) openGate(ctx context.Context, a *Agent) error {
 	present, err := fence.Present(ctx, a.Config.Cluster)
+	if err == nil && !present {
+		// A gate that is installed later has no fallback, so the kernel is asked now.
+		err = fence.Check(ctx, fence.GateConfig{Cluster: a.Config.Cluster, Scope: scopeOf(a.Config)})
+	}
 	if err == nil && !present && a.memory.Epoch == 0 {
 		h.gate = &lazyGate{open: func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
 			return h.openFence(ctx, a, initial, until)

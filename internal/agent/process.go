@@ -98,8 +98,16 @@ func (p *serverProcess) find(ctx context.Context) (proc.ID, bool) {
 // watch follows one process until it is gone.
 func (p *serverProcess) watch(ctx context.Context, id proc.ID) {
 	events, err := proc.Watch(ctx, id, p.every)
+	if err != nil && !errors.Is(err, proc.ErrGone) {
+		p.log.Warn("watch the server's process; it counts as running, and the watch is retried", "pid", id.PID, "err", err)
+	}
+	for err != nil && !errors.Is(err, proc.ErrGone) {
+		if !clock.Waited(ctx, lookForServer) {
+			return
+		}
+		events, err = proc.Watch(ctx, id, p.every)
+	}
 	if err != nil {
-		p.log.Warn("watch the server's process", "pid", id.PID, "err", err)
 		p.set(proc.Gone)
 		p.noticed(proc.Gone)
 		return

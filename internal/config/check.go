@@ -25,6 +25,8 @@ type HostSeen struct {
 	Misfits []Misfit
 	// NoGate says why nftables cannot hold the gate here; empty if it can.
 	NoGate string
+	// IncompleteGate says what the kernel's nftables lacks, if it could close a gate but not open one.
+	IncompleteGate string
 	// NoDestroy says why the kernel cannot end clients' connections; empty if it can.
 	NoDestroy string
 	// SocketUnits are the units for which systemd holds the server's port or socket.

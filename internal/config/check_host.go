@@ -169,6 +169,11 @@ func (c *check) tracked(seen HostSeen) {
 
 // gate: the guarantee is weaker without it.
 func (c *check) gate(seen HostSeen) {
+	if seen.IncompleteGate != "" {
+		c.once("gate", seen.IncompleteGate+", so no server could become writable on this host",
+			"use Linux 5.4 or later; the kernels of RHEL 8 and other 4.x kernels are not supported")
+		return
+	}
 	if seen.NoGate != "" {
 		c.add(Warning, "gate", "there is no gate on this host: "+seen.NoGate, "",
 			"use a kernel with nf_tables and run the agent as root; "+

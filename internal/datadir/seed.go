@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/baton-db/baton/internal/clock"
 )
 
 // Seed is a server of MySQL with no data of its own, in a corner of the copy's
@@ -138,25 +138,34 @@ func (p Place) endSeed() error {
 	if err != nil || wrong != nil || pid <= 1 {
 		return nil // it was killed while it wrote that, or never did
 	}
-	process, err := unix.PidfdOpen(pid, 0)
+	process, err := os.FindProcess(pid) // holds a pidfd where the kernel has them
 	if err != nil {
-		return nil // it is gone
+		return fmt.Errorf("find the server that fetched a copy (process %d): %w", pid, err)
 	}
-	defer unix.Close(process)
+	defer func() { _ = process.Release() }()
 	command, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	if err != nil || !bytes.Contains(command, []byte("--datadir="+p.seedDir()+"\x00")) {
 		return nil // the number is somebody else's by now
 	}
-	if err := unix.PidfdSendSignal(process, unix.SIGKILL, nil, 0); err != nil {
+	if err := process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("end the server that fetched a copy (process %d): %w", pid, err)
 	}
 
-	// A pidfd becomes readable when its process has ended.
-	if _, err := unix.Poll([]unix.PollFd{{Fd: int32(process), Events: unix.POLLIN}},
-		int(seedEnds.Milliseconds())); err != nil {
-		return fmt.Errorf("wait for the end of the server that fetched a copy (process %d): %w", pid, err)
+	ctx, cancel := context.WithTimeout(context.Background(), seedEnds)
+	defer cancel()
+	for !hasEnded(pid) {
+		if !clock.Waited(ctx, 10*time.Millisecond) {
+			return fmt.Errorf("the server that fetched a copy (process %d) still runs %s after it was killed", pid, seedEnds)
+		}
 	}
 	return nil
+}
+
+// hasEnded reports whether a process is gone, or is a zombie whose threads have all exited.
+func hasEnded(pid int) bool {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	return errors.Is(err, fs.ErrNotExist) ||
+		bytes.Contains(status, []byte("\nState:\tZ")) && bytes.Contains(status, []byte("\nThreads:\t1\n"))
 }
 
 // seedEnds bounds the wait for the end of a killed server.

@@ -58,8 +58,12 @@ func (h Host) LookAtHost(ctx context.Context) (config.HostSeen, error) {
 		return seen, nil
 	}
 	gate := fence.GateConfig{Cluster: h.Config.Cluster, Scope: scopeOf(h.Config)}
-	seen.NoGate = oneLine(fence.Check(ctx, gate))
-	if seen.NoGate == "" {
+	switch err := fence.Check(ctx, gate); {
+	case errors.Is(err, fence.ErrIncomplete):
+		seen.IncompleteGate = oneLine(err)
+	case err != nil:
+		seen.NoGate = oneLine(err)
+	default:
 		seen.NoDestroy = oneLine(fence.CheckDestroy(ctx))
 	}
 	seen.SocketUnits = SocketUnits(ctx)

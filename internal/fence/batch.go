@@ -17,13 +17,13 @@ import (
 
 // Constants of linux/netfilter/nf_tables.h that x/sys does not have.
 const (
-	nftTableOwner   = 0x2 // NFT_TABLE_F_OWNER, Linux 5.12: only the socket that made the table changes it
-	nftTablePersist = 0x4 // NFT_TABLE_F_PERSIST, Linux 6.9: the table stays when its owner is gone
-	nftaTableUdata  = 6   // NFTA_TABLE_USERDATA
-	nftaTableOwner  = 7   // NFTA_TABLE_OWNER
-	nftSetConcat    = 0x80
-	nftMetaTimeNS   = 30 // NFT_META_TIME_NS, Linux 5.4
-	nfAccept        = 1  // NF_ACCEPT, of linux/netfilter.h
+	nftTableOwner   = 0x2  // NFT_TABLE_F_OWNER, Linux 5.12: only the socket that made the table changes it
+	nftTablePersist = 0x4  // NFT_TABLE_F_PERSIST, Linux 6.9: the table stays when its owner is gone
+	nftaTableUdata  = 6    // NFTA_TABLE_USERDATA
+	nftaTableOwner  = 7    // NFTA_TABLE_OWNER
+	nftSetConcat    = 0x80 // NFT_SET_CONCAT, Linux 5.7
+	nftMetaTimeNS   = 30   // NFT_META_TIME_NS, Linux 5.4
+	nfAccept        = 1    // NF_ACCEPT, of linux/netfilter.h
 )
 
 // batch is one nftables transaction: all of it happens, at one instant for
@@ -105,15 +105,19 @@ func (b *batch) addChain(c chain) {
 			return nil
 		})
 		ae.Uint32(unix.NFTA_CHAIN_POLICY, nfAccept)
-		ae.String(unix.NFTA_CHAIN_TYPE, "filter")
+		ae.String(unix.NFTA_CHAIN_TYPE, kernel.Request(kernel.FilterChain, "filter", "unknown"))
 	})
 }
 
 func (b *batch) addSet(s set, id uint32) {
+	flags := s.flags
+	if flags&nftSetConcat != 0 {
+		flags = kernel.Request(kernel.SetConcat, flags, 0x8000)
+	}
 	b.add(unix.NFT_MSG_NEWSET, netlink.Create, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_SET_TABLE, b.table)
 		ae.String(unix.NFTA_SET_NAME, s.name)
-		ae.Uint32(unix.NFTA_SET_FLAGS, s.flags)
+		ae.Uint32(unix.NFTA_SET_FLAGS, flags)
 		ae.Uint32(unix.NFTA_SET_KEY_TYPE, s.key.GetNFTMagic())
 		ae.Uint32(unix.NFTA_SET_KEY_LEN, s.key.Bytes)
 		ae.Uint32(unix.NFTA_SET_ID, id)

@@ -20,13 +20,13 @@ const checkTable = "baton-check"
 // without its last message is thrown away, as `nft --check` does it. A gate that
 // is there is not looked at.
 //
-// Errors: ErrUnavailable.
+// Errors: ErrUnavailable, ErrIncomplete.
 func Check(ctx context.Context, cfg GateConfig) error {
 	if err := cfg.Validate(); err != nil {
 		return fmt.Errorf("gate of cluster %q: %w", cfg.Cluster, err)
 	}
 	g := &Gate{cfg: cfg, table: checkTable, flags: nftTableOwner | nftTablePersist}
-	g.want = wanted{mode: Leased, until: clock.Now().Add(time.Minute), cut: cfg.peerNames()}
+	g.want = wanted{mode: Closed, until: clock.Now().Add(time.Minute), cut: cfg.peerNames()}
 	for _, protocol := range []int{unix.NETLINK_SOCK_DIAG, unix.NETLINK_NETFILTER} {
 		c, err := kernel.Dial(protocol)
 		if err != nil {
@@ -36,12 +36,20 @@ func Check(ctx context.Context, cfg GateConfig) error {
 		g.nft = c // the last one
 	}
 
-	err := g.build(false).rehearse(ctx, g.nft)
-	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL) {
-		g.flags = 0 // before Linux 6.9, see install
-		err = g.build(false).rehearse(ctx, g.nft)
+	rehearse := func() error { return g.build(false).rehearse(ctx, g.nft) }
+	if err := g.withFallbacks(rehearse); errors.Is(err, unix.EINVAL) {
+		return fmt.Errorf("%w: it refuses the table: %w", ErrIncomplete, err)
+	} else if err != nil {
+		return unavailable("rehearse the gate", err)
 	}
-	return unavailable("rehearse the gate", err)
+	for _, g.want.mode = range []Mode{Leased, Asking} {
+		if err := rehearse(); isUnsupported(err) || errors.Is(err, unix.ENOENT) {
+			return fmt.Errorf("%w: it cannot open the gate for a lease (meta time): %w", ErrIncomplete, err)
+		} else if err != nil {
+			return fmt.Errorf("rehearse the gate: %w", err)
+		}
+	}
+	return nil
 }
 
 // CheckDestroy reports whether this kernel can end connections of others. It is told to

@@ -13,6 +13,9 @@ var (
 	// kernel, one that lacks a feature we need, or no permission (CAP_NET_ADMIN).
 	// What is left is read_only and destroying sockets, a weaker guarantee.
 	ErrUnavailable = errors.New("nftables is not available")
+	// ErrIncomplete says that the kernel has nftables but not all that the gate needs. A
+	// primary could not be opened to its clients, so no agent may manage this host.
+	ErrIncomplete = errors.New("the kernel's nftables lacks a feature")
 	// ErrOwned says that another living process holds this cluster's gate.
 	ErrOwned = errors.New("the gate belongs to another process")
 	// ErrLate says that the lease ended before the gate could be opened for it.

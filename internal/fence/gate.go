@@ -43,6 +43,8 @@ type Gate struct {
 	nft   *kernel.Conn // owns the table
 	flags uint32       // of the table
 	want  wanted
+	// noConcat says that the kernel does not know NFT_SET_CONCAT.
+	noConcat bool
 
 	// diag sees the sockets of the same network namespace. It has a lock of its
 	// own: a renewal must not wait for the end of a thousand connections.
@@ -133,14 +135,30 @@ func (g *Gate) takeInHand(ctx context.Context) error {
 
 // install builds the whole table as it is wanted, in one transaction.
 func (g *Gate) install(ctx context.Context, replace bool) error {
-	err := g.build(replace).commit(ctx, g.nft)
-	if g.flags != 0 && (errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL)) {
+	return g.withFallbacks(func() error { return g.build(replace).commit(ctx, g.nft) })
+}
+
+// withFallbacks repeats a transaction without the optional features that the kernel refuses.
+func (g *Gate) withFallbacks(send func() error) error {
+	err := send()
+	if g.flags != 0 && isUnsupported(err) {
 		// Before Linux 6.9 a table is either nobody's, or vanishes with its
 		// owner: it must be nobody's.
 		g.flags = 0
-		err = g.build(replace).commit(ctx, g.nft)
+		err = send()
+	}
+	if !g.noConcat && isUnsupported(err) {
+		// The sets work without the flag. It is sent where it is known, because the
+		// kernel lets an agent adopt a set only with the flags that it was created with.
+		g.noConcat = true
+		err = send()
+		g.noConcat = err == nil
 	}
 	return err
+}
+
+func isUnsupported(err error) bool {
+	return errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL)
 }
 
 func (g *Gate) build(replace bool) *batch {
@@ -164,6 +182,9 @@ func (g *Gate) addFixed(b *batch) {
 		b.addChain(c)
 	}
 	for i, s := range gateSets() {
+		if g.noConcat {
+			s.flags &^= nftSetConcat
+		}
 		b.addSet(s, uint32(i+1))
 	}
 	b.addElements(setPorts, elements(g.cfg.Ports, portKey))
@@ -192,17 +213,20 @@ func (g *Gate) adopt(ctx context.Context, info tableInfo) error {
 	if info.flags&nftTablePersist == 0 {
 		g.flags = 0 // fixed when a table is made
 	}
-	b := newBatch(g.table)
-	b.addTable(g.flags, "")
-	b.flushRules("")
-	for _, name := range fixedSets() {
-		b.flushSet(name)
-	}
-	g.addFixed(b)
-	for _, r := range untilRules(seen.until, seen.end) {
-		b.addRule(r)
-	}
-	if err := b.commit(ctx, g.nft); err != nil {
+	err = g.withFallbacks(func() error {
+		b := newBatch(g.table)
+		b.addTable(g.flags, "")
+		b.flushRules("")
+		for _, name := range fixedSets() {
+			b.flushSet(name)
+		}
+		g.addFixed(b)
+		for _, r := range untilRules(seen.until, seen.end) {
+			b.addRule(r)
+		}
+		return b.commit(ctx, g.nft)
+	})
+	if err != nil {
 		return err
 	}
 	g.want = seen.wanted(g.cfg.Scope)

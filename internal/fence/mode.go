@@ -77,8 +77,8 @@ func (g *Gate) OpenReadOnly(ctx context.Context) error {
 // and the wall clock is set back within the same lease; and even then the boot
 // clock is read again as soon as the process goes on, and the gate closed.
 //
-// The kernel rounds the timeout down to its tick (4 ms at 250 Hz), and a clock
-// that is slewed (chrony: by up to a twelfth) bends the absolute end by as much.
+// The kernel rounds the timeout down to its tick (4 ms at 250 Hz). While NTP slows the
+// kernel's clocks down (chrony: by up to a twelfth), both ends are set earlier by as much.
 // Suspending the machine stops the timeout but not the wall clock. A hypervisor
 // that pauses it may stop both: docs/safety.md.
 //
@@ -106,20 +106,23 @@ func (g *Gate) OpenUntil(ctx context.Context, end cluster.Instant) error {
 }
 
 func (g *Gate) late(ctx context.Context, end cluster.Instant) error {
-	over := clock.Now().Sub(end)
-	err := fmt.Errorf("open gate %s: %w: it ended %v ago", g.table, ErrLate, over)
+	err := fmt.Errorf("open gate %s: %w: %v of it are left", g.table, ErrLate, end.Sub(clock.Now()))
 	if closeErr := g.closeLocked(ctx); closeErr != nil {
 		return errors.Join(err, closeErr)
 	}
 	return err
 }
 
+// longestTick is the kernel's tick at 100 Hz. On older kernels a set element whose timeout
+// is shorter than a tick never expires.
+const longestTick = 10 * time.Millisecond
+
 // kernelBounds turns the end of the lease into what the kernel is told; ok is
-// false if not even a millisecond is left.
+// false if less than a tick is left.
 func kernelBounds(end cluster.Instant) (timeout time.Duration, wallEnd time.Time, ok bool) {
 	wall := time.Now() // before the boot clock, see OpenUntil
-	left := end.Sub(clock.Now())
-	return left.Truncate(time.Millisecond), wall.Add(left), left >= time.Millisecond
+	left := clock.KernelTimeout(end.Sub(clock.Now()))
+	return left.Truncate(time.Millisecond), wall.Add(left), left >= longestTick
 }
 
 // apply tells the kernel the wanted mode. If somebody has removed the table a

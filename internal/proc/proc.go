@@ -6,7 +6,8 @@
 //
 // The one rule that must not be broken: a process is its ID, never its pid.
 // Whatever is done to a process is done through a pidfd whose start time was
-// compared after it was opened, so that a reused pid is never signalled.
+// compared after it was opened, so that a reused pid is never signalled. Where the
+// kernel gives no pidfd, the start time is compared immediately before the signal.
 package proc
 
 import (
@@ -19,6 +20,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/kernel"
 )
 
 // ErrGone says that the process does not run any more: its pid is free, a
@@ -100,8 +103,13 @@ func Signal(id ID, sig syscall.Signal) error {
 	if err != nil {
 		return fmt.Errorf("signal %v to process %v: %w", sig, id, err)
 	}
-	defer unix.Close(fd)
-	if err := unix.PidfdSendSignal(fd, sig, nil, 0); err != nil {
+	if fd == noPidfd {
+		err = unix.Kill(id.PID, sig)
+	} else {
+		defer unix.Close(fd)
+		err = unix.PidfdSendSignal(fd, sig, nil, 0)
+	}
+	if err != nil {
 		if errors.Is(err, unix.ESRCH) {
 			err = ErrGone
 		}
@@ -110,15 +118,17 @@ func Signal(id ID, sig syscall.Signal) error {
 	return nil
 }
 
-// open returns a pidfd of exactly this process. Since the start time is looked
+// noPidfd stands for a pidfd where the kernel gives none: before Linux 5.3, or in a sandbox.
+const noPidfd = -1
+
+// open returns a pidfd of exactly this process, or noPidfd. Since the start time is looked
 // at after it was opened, the pid cannot have passed to another one between.
 func open(id ID) (int, error) {
-	fd, err := unix.PidfdOpen(id.PID, 0)
-	if err != nil {
-		if errors.Is(err, unix.ESRCH) {
-			err = ErrGone
-		}
-		return -1, fmt.Errorf("open process: %w", err)
+	fd, err := unix.PidfdOpen(id.PID, kernel.Request(kernel.Pidfd, 0, 1<<30))
+	if errors.Is(err, unix.ESRCH) {
+		return noPidfd, fmt.Errorf("open process: %w", ErrGone)
+	} else if err != nil {
+		fd = noPidfd
 	}
 
 	now, err := Identify(id.PID)
@@ -126,8 +136,14 @@ func open(id ID) (int, error) {
 		err = fmt.Errorf("%w: the pid is now that of %v", ErrGone, now)
 	}
 	if err != nil {
-		unix.Close(fd)
-		return -1, err
+		closePidfd(fd)
+		return noPidfd, err
 	}
 	return fd, nil
+}
+
+func closePidfd(fd int) {
+	if fd != noPidfd {
+		unix.Close(fd)
+	}
 }

@@ -20,9 +20,10 @@ const (
 
 // stat is what we read of /proc/PID/stat, proc_pid_stat(5).
 type stat struct {
-	state byte
-	flags uint64
-	start uint64
+	state   byte
+	flags   uint64
+	start   uint64
+	threads int
 }
 
 // dying says that the process will not come back, though it still has its pid,
@@ -42,7 +43,8 @@ func statPath(pid int) string { return fmt.Sprintf("/proc/%d/task/%d/stat", pid,
 
 func readStat(pid int) (stat, error) {
 	b, err := os.ReadFile(statPath(pid))
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ESRCH) {
+	// With hidepid, /proc lacks other users' processes although they run.
+	if errors.Is(err, os.ErrNotExist) && !errors.Is(unix.Kill(pid, 0), unix.EPERM) || errors.Is(err, unix.ESRCH) {
 		return stat{}, ErrGone
 	}
 	if err != nil {
@@ -51,7 +53,7 @@ func readStat(pid int) (stat, error) {
 	return parseStat(b)
 }
 
-// parseStat reads fields 3, 9 and 22. The program's name may contain
+// parseStat reads fields 3, 9, 20 and 22. The program's name may contain
 // anything, parentheses too, so it ends at the last one.
 func parseStat(b []byte) (stat, error) {
 	open, end := bytes.IndexByte(b, '('), bytes.LastIndexByte(b, ')')
@@ -71,5 +73,9 @@ func parseStat(b []byte) (stat, error) {
 	if err != nil {
 		return stat{}, fmt.Errorf("read process state: start time: %w", err)
 	}
-	return stat{state: fields[0][0], flags: flags, start: start}, nil
+	threads, err := strconv.Atoi(string(fields[20-first]))
+	if err != nil {
+		return stat{}, fmt.Errorf("read process state: threads: %w", err)
+	}
+	return stat{state: fields[0][0], flags: flags, start: start, threads: threads}, nil
 }

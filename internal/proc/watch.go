@@ -37,7 +37,7 @@ type Event struct {
 
 // Watch reports the state of a process, first the present one, then each
 // change, until it is Gone or ctx is done; then the channel is closed. The end
-// itself is seen at once; what comes before it, within what every says after each look.
+// itself is seen at once if there is a pidfd; what comes before it, within what every says after each look.
 // It is ErrGone if the process has ended already.
 func Watch(ctx context.Context, id ID, every func() time.Duration) (<-chan Event, error) {
 	fd, err := open(id)
@@ -49,7 +49,7 @@ func Watch(ctx context.Context, id ID, every func() time.Duration) (<-chan Event
 	// after the pidfd and read before anything is believed of it.
 	statFD, err := unix.Open(statPath(id.PID), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		unix.Close(fd)
+		closePidfd(fd)
 		if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) {
 			err = ErrGone
 		}
@@ -57,9 +57,10 @@ func Watch(ctx context.Context, id ID, every func() time.Duration) (<-chan Event
 	}
 
 	w := &watcher{id: id, every: every, statFD: statFD, events: make(chan Event, 8), ended: make(chan struct{})}
-	end, err := pollable(fd, "pidfd")
+	if fd != noPidfd {
+		w.pidfd, err = pollable(fd, "pidfd")
+	}
 	if err == nil {
-		w.pidfd = end
 		w.clock, err = newTicks(every())
 	}
 	if err != nil {
@@ -72,7 +73,7 @@ func Watch(ctx context.Context, id ID, every func() time.Duration) (<-chan Event
 
 type watcher struct {
 	id     ID
-	pidfd  *os.File
+	pidfd  *os.File // nil: the end is found by polling
 	clock  *ticks
 	every  func() time.Duration
 	statFD int
@@ -95,10 +96,12 @@ func (w *watcher) close() {
 func (w *watcher) run(ctx context.Context) {
 	defer close(w.events)
 	defer w.close()
-	var waiting sync.WaitGroup
-	waiting.Go(w.awaitEnd)
-	defer waiting.Wait()
-	defer func() { _ = w.pidfd.SetReadDeadline(longAgo()) }() // ends awaitEnd
+	if w.pidfd != nil {
+		var waiting sync.WaitGroup
+		waiting.Go(w.awaitEnd)
+		defer waiting.Wait()
+		defer func() { _ = w.pidfd.SetReadDeadline(longAgo()) }() // ends awaitEnd
+	}
 	defer context.AfterFunc(ctx, w.clock.stop)()
 	for ctx.Err() == nil {
 		kind := w.look()
@@ -144,13 +147,20 @@ func (w *watcher) look() Kind {
 	}
 
 	n, err := w.readStat()
-	if err != nil {
-		return Exiting // ESRCH: the main thread has been reaped, the pidfd follows
+	switch {
+	case errors.Is(err, unix.ESRCH) && w.pidfd == nil:
+		return Gone
+	case errors.Is(err, unix.ESRCH):
+		return Exiting // the main thread has been reaped, the pidfd follows
+	case err != nil:
+		return w.last // an unknown error is no evidence
 	}
 	st, err := parseStat(w.buf[:n])
 	switch {
 	case err != nil:
 		return w.last
+	case w.pidfd == nil && (st.start != w.id.Start || st.dead() && st.threads <= 1):
+		return Gone // the main thread is a zombie while the others are still exiting
 	case st.dying() || st.start != w.id.Start:
 		return Exiting
 	case st.stopped():

@@ -1,0 +1,52 @@
+package clock
+
+import (
+	"testing"
+	"time"
+)
+
+func TestSlewFilter(t *testing.T) {
+	const lease, step = 2 * time.Second, 3 * time.Millisecond
+	for name, c := range map[string]struct {
+		slew float64
+		want time.Duration // on the corrected clock, while a lease passes
+		gate time.Duration // the kernel's timeout for a lease
+	}{
+		"chrony speeds the clock up":  {1.0 / 12, lease, lease},
+		"chrony slows the clock down": {-1.0 / 12, lease, lease * 11 / 12},
+		"frequency correction":        {0.0005, lease + time.Millisecond, lease},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var f slewFilter
+			s := sample{slewed: time.Hour, raw: time.Minute}
+			read := func() time.Duration { return f.correct(s.slewed, func() sample { return s }) }
+			began := read()
+			last := began
+			for range lease / step {
+				s.raw += step
+				s.slewed += time.Duration(float64(step) * (1 + c.slew))
+				now := read()
+				if now < last {
+					t.Fatalf("the clock went back by %v", last-now)
+				}
+				last = now
+			}
+			if got := last - began + lease%step; (got - c.want).Abs() > time.Millisecond {
+				t.Errorf("%v passed, want %v", got, c.want)
+			}
+			if got := f.onKernelClock(lease); (got - c.gate).Abs() > time.Millisecond {
+				t.Errorf("the kernel's timeout is %v, want %v", got, c.gate)
+			}
+		})
+	}
+}
+
+func TestSlewFilter_KeepsSuspension(t *testing.T) {
+	var f slewFilter
+	s := sample{slewed: time.Minute, raw: time.Minute}
+	take := func() sample { return s }
+	began := f.correct(time.Minute, take)
+	if got := f.correct(time.Minute+time.Hour, take) - began; got != time.Hour {
+		t.Errorf("a suspension of an hour counts as %v", got)
+	}
+}

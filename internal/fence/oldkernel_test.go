@@ -1,0 +1,44 @@
+package fence
+
+import (
+	"errors"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/kernel"
+)
+
+func TestCheck_OldKernels(t *testing.T) {
+	s := newSpace(t)
+	for lacks, want := range map[kernel.Feature]error{
+		kernel.SetConcat: nil, kernel.MetaTime: ErrIncomplete, kernel.FilterChain: ErrUnavailable,
+	} {
+		t.Setenv(kernel.LacksVariable, string(lacks))
+		err := s.try(func() error { return Check(t.Context(), testConfig()) })
+		if !errors.Is(err, want) || errors.Is(err, ErrIncomplete) && errors.Is(err, ErrUnavailable) {
+			t.Errorf("without %s: %v, want %v", lacks, err, want)
+		}
+	}
+}
+
+func TestGate_WithoutSetConcatIsAdoptedOpen(t *testing.T) {
+	t.Setenv(kernel.LacksVariable, string(kernel.SetConcat))
+	s := newSpace(t)
+	g := openGate(s, testConfig())
+	if err := errors.Join(g.OpenUntil(t.Context(), clock.Now().Add(time.Hour)),
+		g.Block(t.Context(), netip.MustParseAddrPort("10.0.0.2:3306"))); err != nil {
+		t.Fatal(err)
+	}
+	g.Leave()
+	if m := mode(t, openGate(s, testConfig())); m != Leased {
+		t.Errorf("the next agent finds the gate %s, want %s", m, Leased)
+	}
+}
+
+func TestKernelBounds_LessThanOneTickIsTooLate(t *testing.T) {
+	if timeout, _, ok := kernelBounds(clock.Now().Add(9 * time.Millisecond)); ok {
+		t.Errorf("the kernel would get a timeout of %v, which may never expire", timeout)
+	}
+}
