@@ -174,6 +174,7 @@ func (a *Agent) newLoop(m memory) *loop {
 	}
 
 	l.Board.Newest, l.Divergence.Errant = m.Epoch, m.Errant
+	l.OutsideSource = m.OutsideSource
 	l.External, l.HasLink = c.Store.External(), a.link != nil
 	l.inquire, l.askStore, l.tell = a.inquire, a.store.ask, a.beat.Store
 	l.voter = a.voter

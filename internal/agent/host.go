@@ -198,6 +198,7 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 	}
 	if !h.observes { // the probe writes
 		a.spawn(func() { h.proveWriting(ctx, a) })
+		a.spawn(func() { h.watchForeignReplicas(ctx, a) })
 		a.spawn(func() { newClearing(h, a).run(ctx) })
 		a.spawn(func() {
 			track.Run(ctx, track.Options{Config: func() *config.Config { return a.inForce().config }, Log: a.Log,

@@ -27,10 +27,11 @@ func (l *loop) tendDiverged() {
 	if l.Mode == cluster.Active {
 		m.Errant = l.Divergence.Errant
 	}
+	m.OutsideSource = l.OutsideSource
 	if l.diverged != nil {
 		m.Term = l.diverged.Look(&l.Node, m.Term)
 	}
-	if m.Errant.Equal(l.memory.Errant) && m.Term.Equal(l.memory.Term) {
+	if m.Errant.Equal(l.memory.Errant) && m.Term.Equal(l.memory.Term) && m.OutsideSource == l.memory.OutsideSource {
 		return
 	}
 

@@ -21,6 +21,8 @@ type memory struct {
 	Term diverged.Term `json:"reign,omitzero"`
 	// Errant is what this server was found to have alone.
 	Errant gtid.Set `json:"errant,omitzero"`
+	// OutsideSource is node.Node.OutsideSource.
+	OutsideSource string `json:"outside_source,omitempty"`
 }
 
 const memoryFile = "agent.json"

@@ -181,6 +181,8 @@ type Durability struct {
 	Alone cluster.AlonePolicy `key:"alone"`
 	// AcrossSites wants a commit to be at another site, too.
 	AcrossSites bool `key:"across_sites"`
+	// DisconnectForeignReplicas lets the primary disconnect semi-synchronous replicas outside the cluster.
+	DisconnectForeignReplicas bool `key:"disconnect_foreign_replicas"`
 
 	BackFill time.Duration `key:"back_fill"`
 }

@@ -105,6 +105,9 @@ func durabilityKeys() []Key {
 		key("durability.across_sites", YesNo).byDefault("true").same().later().reload().
 			doc("lossless, with data nodes in several sites: a commit is answered only once a replica of another site has it, so that no acknowledged write is lost with a whole site. Each commit takes a round trip between two sites for it.",
 				"If nobody of another site acknowledges, commits wait for about timing.lease; then replicas of the primary's own site stand in, and the status says so (acks-of-one-site). false: any replica will do. That is faster, and after the loss of the primary's site nobody may take over, as its last writes may be gone."),
+		key("durability.disconnect_foreign_replicas", YesNo).byDefault("false").same().later().reload().
+			doc("lossless: disconnect a semi-synchronous replica that is not a node, whenever a commit could be answered on its acknowledgement alone (semi-sync-stranger). It stops receiving; other connections from its host are not affected.",
+				"It reconnects after its replica_net_timeout, and is disconnected again within about a second. Nothing is disconnected while an asynchronous replica from outside is connected too, because the server does not say which one acknowledges."),
 		key("durability.back_fill", Duration).byDefault("5s").between("0s", "10m").same().reload().
 			doc("async: for how long a new primary fetches, before it serves, what the binary log of the dead one holds and nobody has received. It asks the agent there, and only if that says that its server is dead. 0: not at all.",
 				"A failover takes so much longer at most, and what was fetched has to be applied. What is left is in the history as possibly lost. Encrypted logs, and those with tagged GTIDs (MySQL 8.3 and later), cannot be fetched."),

@@ -43,9 +43,10 @@ type Audit struct {
 	Dir     string // in which it is written down
 	Summary audit.Summary
 
-	errant gtid.Set
-	err    error
-	since  *Since // how the rows are on the primary; nil: not known yet
+	errant      gtid.Set
+	err         error
+	foreignAcks bool   // see Term.ForeignAcks
+	since       *Since // how the rows are on the primary; nil: not known yet
 }
 
 // told is that for the others.
@@ -62,6 +63,7 @@ func (a Audit) told() cluster.Lost {
 	return cluster.Lost{
 		What: what, See: filepath.Join(a.Dir, audit.ReportFile), Undoable: inTheWay == "", InTheWay: inTheWay,
 		Unacknowledged: a.Summary.Acknowledged() == audit.NotAcknowledged, Harmless: a.Summary.ChangedNothing(),
+		ForeignAcks: a.foreignAcks,
 	}
 }
 
@@ -89,6 +91,7 @@ func (a *auditor) run(ctx context.Context) {
 		}
 
 		found := a.audit(ctx, now)
+		found.foreignAcks = now.term.ForeignAcks
 		if ctx.Err() != nil {
 			return
 		}
@@ -226,6 +229,9 @@ func (s seen) acknowledged() (of func(gtid.Set) audit.Acknowledged, why string) 
 		return maybe, "this node does not remember having been primary: it may have been written here by hand"
 	case !t.Waited:
 		return maybe, fmt.Sprintf("commits of epoch %d did not all wait for an acknowledgement", t.Epoch)
+	case t.ForeignAcks:
+		return maybe, fmt.Sprintf("in epoch %d a replica outside the cluster acknowledged commits, "+
+			"so clients may have seen them succeed", t.Epoch)
 	case forced > t.Epoch:
 		return maybe, fmt.Sprintf("the election of epoch %d was decided by force, "+
 			"so acknowledged transactions may be missing", forced)

@@ -12,6 +12,9 @@ type Term struct {
 	// Waited says that commits waited for an acknowledgement whenever anybody was
 	// there to give one.
 	Waited bool `json:"waited,omitempty"`
+	// ForeignAcks means that the newest commits may have been acknowledged only by a replica
+	// outside the cluster, which no election asks.
+	ForeignAcks bool `json:"foreign_acks,omitempty"`
 	// Life is the life of the server that it served in last.
 	Life string `json:"life,omitempty"`
 	// Unkept says that the server was started again before its agent could copy
@@ -23,7 +26,8 @@ type Term struct {
 
 // Equal reports whether both say the same.
 func (t Term) Equal(o Term) bool {
-	return t.Epoch == o.Epoch && t.Waited == o.Waited && t.Life == o.Life && t.Unkept == o.Unkept && t.Ended.Equal(o.Ended)
+	return t.Epoch == o.Epoch && t.Waited == o.Waited && t.ForeignAcks == o.ForeignAcks &&
+		t.Life == o.Life && t.Unkept == o.Unkept && t.Ended.Equal(o.Ended)
 }
 
 // next notes that a node is primary, whether its commits wait, and what its server has
@@ -41,7 +45,7 @@ func (t Term) next(n *node.Node, has func(life string) bool) Term {
 	switch {
 	case r.Primary == n.Self:
 		if now.Epoch != r.Epoch {
-			now = Term{Epoch: r.Epoch, Unkept: t.continues() && t.Unkept,
+			now = Term{Epoch: r.Epoch, Unkept: t.continues() && t.Unkept, ForeignAcks: t.continues() && t.ForeignAcks,
 				Waited: n.Settings.Durability == cluster.Lossless && (t.Waited || !t.continues())}
 		}
 		if srv.State == cluster.ServerUp && !srv.ReadOnly {
@@ -49,6 +53,7 @@ func (t Term) next(n *node.Node, has func(life string) bool) Term {
 			now.Life = srv.Start
 		}
 		now.Waited = now.Waited && !unsure
+		now.ForeignAcks = n.Foreign.Acks.Uncompensated || now.ForeignAcks && !n.Foreign.Verified
 
 	case now.Epoch != 0 && now.Ended.IsZero() && srv.State == cluster.ServerUp && srv.ReadOnly:
 		now.Ended = srv.Executed

@@ -159,7 +159,7 @@ func TestWhoWroteAfterTheRoleHadMovedIsNotToldThatItIsCommitted(t *testing.T) {
 			h.Situation = func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
 				return cluster.Record{Primary: tt.primary}, nil
 			}
-			if err := h.commitsWait(t.Context(), &lastSession{stage: s}, tt.on); err != nil ||
+			if err := h.commitsWait(t.Context(), &lastSession{stage: s}, tt.on, 0); err != nil ||
 				strings.Join(s.asked, ", ") != tt.asked {
 				t.Errorf("asked %v, %v; want %q", s.asked, err, tt.asked)
 			}

@@ -65,7 +65,7 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 		return none, session.SetReadOnly(ctx, true, lockWait)
 
 	case reconcile.SemiSource:
-		return none, h.commitsWait(ctx, session, s.On)
+		return none, h.commitsWait(ctx, session, s.On, s.Extra)
 	case reconcile.SemiReplica:
 		return none, session.ReplicaSemiSync(ctx, s.On)
 	case reconcile.AckAgain:
@@ -92,7 +92,12 @@ func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Ep
 	p := cluster.Promise{Epoch: epoch}
 	_, peers := h.Situation()
 	life := peers[h.Self].Server.Start // as it was read last: if that is an old one, this is done again
+	// A default channel from outside the cluster is the operator's, and acknowledged nothing of ours.
+	outside, keep := peers[h.Self].Server.OutsideDefaultChannel()
 	err = h.timed(timeline.StepStopReceiver, func() error {
+		if keep {
+			return nil
+		}
 		held, err := session.StopReceiver(ctx)
 		p.Received, p.Executed, p.Marker = held.Received, held.Executed, held.Marker
 		return err
@@ -105,7 +110,12 @@ func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Ep
 	if err != nil {
 		return none, fmt.Errorf("read the position after the receiver stopped: %w", err)
 	}
-	if server.Replica.Started || server.Replica.Receiver {
+	switch {
+	case keep && server.Replica.Outside != outside.Source:
+		return none, errors.New("the default replication channel was changed meanwhile")
+	case keep:
+		p.Received, p.Executed, p.Marker = server.Executed, server.Executed, server.Marker
+	case server.Replica.Started || server.Replica.Receiver:
 		return none, errors.New("the receiver is running again")
 	}
 	if p.Start = server.Start; p.Start != life {
@@ -223,7 +233,7 @@ func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.
 // that wait: on a server whose epoch is over they belong to somebody who came past the
 // gate, and nobody else has what he wrote. A proxy on another node's host gets there, and
 // read_only does not bind everybody: who has come that way is sent away first.
-func (h *Host) commitsWait(ctx context.Context, session db.Session, on bool) error {
+func (h *Host) commitsWait(ctx context.Context, session db.Session, on bool, extra int) error {
 	if record, _ := h.Situation(); !on && record.Primary != h.Self {
 		n, err := session.ReleaseWaiters(ctx)
 		if err != nil {
@@ -236,7 +246,7 @@ func (h *Host) commitsWait(ctx context.Context, session db.Session, on bool) err
 			return fmt.Errorf("end the sessions of other hosts: %w", err)
 		}
 	}
-	return session.SourceSemiSync(ctx, on, h.Settings().Acks)
+	return session.SourceSemiSync(ctx, on, h.Settings().Acks+extra)
 }
 
 // markerWait bounds one attempt to write the marker: another follows.

@@ -129,6 +129,9 @@ type Lost struct {
 	Unacknowledged bool `json:"unacknowledged,omitempty"`
 	// Harmless says that they changed no data, so that there is nothing to look at.
 	Harmless bool `json:"harmless,omitempty"`
+	// ForeignAcks means that this server was primary while a replica outside the cluster
+	// acknowledged commits, so these transactions may be acknowledged writes of clients.
+	ForeignAcks bool `json:"foreign_acks,omitempty"`
 	// Undoable says that they can be undone, and InTheWay why not.
 	Undoable bool   `json:"undoable,omitempty"`
 	InTheWay string `json:"in_the_way,omitempty"`

@@ -77,9 +77,11 @@ type ServerFact struct {
 
 // ReplicaFact is the receiving side of a server. The zero value follows nobody.
 type ReplicaFact struct {
-	Source    NodeName `json:"source,omitempty"`    // empty: none, or at no address of ours
-	SourceID  uint32   `json:"source_id,omitempty"` // the server_id that the source gave when this server connected
-	Foreign   string   `json:"foreign,omitempty"`
+	Source   NodeName `json:"source,omitempty"`    // empty: none, or at no address of ours
+	SourceID uint32   `json:"source_id,omitempty"` // the server_id that the source gave when this server connected
+	Foreign  string   `json:"foreign,omitempty"`
+	// Outside is host:port of the default channel's source if that is at no address of ours.
+	Outside   string   `json:"-"`
 	Receiver  bool     `json:"receiver,omitempty"`  // the receiver is connected and running
 	Started   bool     `json:"started,omitempty"`   // the receiver was started: it is connected or tries to connect
 	Applier   bool     `json:"applier,omitempty"`   // the applier is running

@@ -83,6 +83,8 @@ func (w World) mayRejoin(q cluster.Request, now cluster.Instant) string {
 			q.Node)
 	case w.observes(q.Node):
 		return fmt.Sprintf("the agent of %s only observes: write mode: active into its file and restart it", q.Node)
+	case w.channelObstacle(q.Node) != "":
+		return w.channelObstacle(q.Node)
 	case !toElect && w.fact(r.Primary).Serving != r.Epoch:
 		return fmt.Sprintf("%s does not serve now, so there is nobody to follow: see `baton status`", r.Primary)
 	}
@@ -138,6 +140,9 @@ func rejoinByPolicy(w World, now cluster.Instant) Outcome {
 		if w.whyOnlyCopy(n) != "" {
 			continue // the data of n may be the only good copy: the operator decides
 		}
+		if len(f.Server.Channels) > 0 {
+			continue // a rewind would invalidate the channel's position, and a reclone would remove the channel
+		}
 		q := cluster.Request{ID: fmt.Sprintf("policy-%d-%s", w.RecordRev, n), Kind: cluster.RequestRejoin, Node: n}
 		p, why := PlanRejoin(w, q, now), "as the configuration says"
 		if p.Method == cluster.Hold && w.lastSuccessor(n) {
@@ -163,7 +168,8 @@ func rejoinByPolicy(w World, now cluster.Instant) Outcome {
 func (w World) lastSuccessor(n cluster.NodeName) bool {
 	r := w.Record
 	node, _ := w.Settings.Node(n)
-	lossless := w.Settings.Durability == cluster.Lossless && r.Forced == 0 // no client's write was ever left behind
+	lossless := w.Settings.Durability == cluster.Lossless && r.Forced == 0 && // no client's write was ever left behind
+		!w.fact(n).Lost.ForeignAcks
 	return lossless && !node.Never && n != r.Previous && w.originatedErrant(n) && !slices.ContainsFunc(w.Settings.Nodes, func(o cluster.Node) bool {
 		return o.Role == cluster.Data && !o.Never && o.Name != n && o.Name != r.Primary &&
 			w.fact(o.Name).Errant.IsZero() && w.fact(o.Name).Held == ""

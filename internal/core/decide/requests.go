@@ -116,6 +116,9 @@ func switchover(w World, q cluster.Request, now cluster.Instant) Outcome {
 	if f := w.fact(r.Primary); f.Serving != r.Epoch || w.Lease.Expired(now, w.Settings) {
 		return refuse(q, fmt.Sprintf("%s does not serve now, so nothing can be handed over: see `baton status`", r.Primary))
 	}
+	if why := w.channelObstacle(r.Primary); why != "" {
+		return refuse(q, why)
+	}
 	choice, ok := Preview(w, q.To, now)
 	if !ok {
 		if q.To != "" {

@@ -65,8 +65,8 @@ func (n *Node) Assess(f cluster.Fact) {
 		return // what is said below is of a term, a gate and a lease that it does not have
 	}
 
-	say(cluster.SemiSyncStranger, serving && srv.SemiSrc.Clients > n.acknowledging(),
-		"%d replicas acknowledge, the record knows of %d", srv.SemiSrc.Clients, n.acknowledging())
+	n.assessForeignAcks(srv, serving)
+	n.assessChannels(srv, serving)
 	say(cluster.GateMissing, n.Host.NoCut || n.Host.Gate == reconcile.GateMissing && n.Board.RecordRev != 0,
 		"no firewall gate: only read_only and resetting connections hold clients back, and only while this agent lives")
 	say(cluster.NotRealtime, n.WantRealtime && !n.Realtime,

@@ -23,7 +23,7 @@ func (n *Node) Own() cluster.Fact {
 		Gate: n.gateShown(), AckCut: n.CutFor, CutAt: n.CutAt, Cutting: n.Plan.Cutting, Addresses: n.Addresses, Readers: n.Readers,
 		MACs: n.MACs, LinkKey: n.LinkKey, Realtime: n.Realtime,
 		Strains: n.Strains, Leads: n.Leads, Would: n.Would, Lacks: n.Lacks, Errant: n.Divergence.Errant,
-		Held: n.whyHeld(), Lost: n.lost(),
+		ForeignAcks: n.Foreign.Acks, Held: n.whyHeld(), Lost: n.lost(),
 		Rejoined: n.Rejoined, Rejoining: n.Rejoining, Preheated: n.Preheated,
 	}
 }

@@ -85,6 +85,12 @@ type Node struct {
 	// that this host would take, and what is in the way of that.
 	Would, Lacks []string
 
+	Foreign      reconcile.ForeignTracker
+	ForeignHosts string // addresses of the replicas outside the cluster, for operators
+	// OutsideSource is the source of the default replication channel while that is the operator's
+	// (classifyDefaultChannel). The agent keeps it across restarts.
+	OutsideSource string
+
 	Divergence reconcile.Divergence
 	Lost       cluster.Lost // what errant transactions did
 	LostOf     gtid.Set     // which those were
@@ -154,6 +160,8 @@ func (n *Node) Look(s Senses) Look {
 	var look Look
 	in := n.Input(s)
 	n.Divergence = n.Divergence.Look(in)
+	n.Foreign = n.Foreign.Update(in)
+	in.Foreign = n.Foreign
 	in.Own = n.compose(in, s.Wall)
 	in.Own.Links = n.reached(now)
 	n.links.all = len(in.Own.Links) == len(n.Settings.Nodes)-1
@@ -317,6 +325,7 @@ func (n *Node) SawRecord(r cluster.Record, rev cluster.Revision, now cluster.Ins
 // Observed takes in what the server looks like, by a reading that began then.
 func (n *Node) Observed(s cluster.ServerFact, began cluster.Instant) {
 	n.later(&s, began)
+	n.classifyDefaultChannel(&s)
 	if n.Promise != nil && n.Promise.Start != s.Start && s.State == cluster.ServerUp {
 		n.Promise = nil // received but unapplied transactions may be gone: promise anew
 	}

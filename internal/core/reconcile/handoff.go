@@ -76,7 +76,7 @@ func movesAhead(in Input, n cluster.NodeName, f cluster.Fact) bool {
 		return false
 	}
 	stays := waitsFor(in)
-	if s := in.peer(stays).Server.Replica; q.K > 1 ||
+	if s := in.peer(stays).Server.Replica; q.K > 1 || in.peer(r.Primary).Server.SemiSrc.WaitCount > 1 ||
 		slices.Contains(q.Members, n) && !(stays != "" && stays != n && s.SemiSync && s.Receiver) {
 		return false
 	}

@@ -157,7 +157,9 @@ func serve(in Input, plan *Plan) {
 	}
 	want, strange := CommitsWait(r, in.Settings) && !awaited(in), len(strangers(in)) > 0
 	if (srv.SemiSrc.Enabled != want || srv.SemiSrc.Weak != "") && !(want && strange) {
-		plan.add(LaneServer, Step{Kind: SemiSource, On: want})
+		plan.add(LaneServer, Step{Kind: SemiSource, On: want, Extra: in.Foreign.extra})
+	} else if want && srv.SemiSrc.Enabled && in.Foreign.adjust {
+		plan.add(LaneServer, Step{Kind: SemiSource, On: true, Extra: in.Foreign.extra})
 	}
 	if !in.Lease.Valid(r.Epoch, in.Now) {
 		plan.Waits = "it takes the lease"

@@ -209,6 +209,10 @@ func follow(in Input, plan *Plan) {
 		return
 	}
 
+	if c, taken := srv.OutsideDefaultChannel(); taken {
+		plan.Waits = fmt.Sprintf("replicating from %s would overwrite %s", r.Primary, c)
+		return
+	}
 	if r.Wants(in.Self, srv) {
 		plan.Waits = fmt.Sprintf("its server is empty: it gets a copy of the data of %s first", r.Primary)
 		return

@@ -85,6 +85,7 @@ type Step struct {
 	Nodes    []cluster.NodeName // Cut, Uncut
 	Position gtid.Set           // Apply: what must be applied
 	On       bool               // SemiSource, SemiReplica; Follow: acknowledge; SetWritable: skip numbers first; Apply: whatever the order of numbers
+	Extra    int                // SemiSource: acknowledgements to wait for beyond durability.acks
 	Urgent   bool               // whatever runs in the server lane is abandoned for it
 	Asked    string             // Rewind, Reclone: the request
 	Why      string             // BackFill: why it cannot be had; empty: it is to be tried
@@ -95,7 +96,7 @@ func (s Step) Key() string {
 	if s.Kind == Promote {
 		s.Node = "" // it is not begun anew once it has blocked the path to that one
 	}
-	return fmt.Sprintf("%s/%d/%s/%v/%s/%t/%s", s.Kind, s.Epoch, s.Node, s.Nodes, s.Position, s.On, s.Asked)
+	return fmt.Sprintf("%s/%d/%s/%v/%s/%t/%s/%d", s.Kind, s.Epoch, s.Node, s.Nodes, s.Position, s.On, s.Asked, s.Extra)
 }
 
 func (s Step) String() string {
@@ -177,6 +178,8 @@ type Input struct {
 	// AckSilent are members of the ack set that have not acknowledged for
 	// longer than the limit.
 	AckSilent []cluster.NodeName
+	// Foreign is what the primary knows of semi-synchronous replicas outside the cluster.
+	Foreign ForeignTracker
 	// Warned are the nodes of whom the store says that this one cuts them off.
 	Warned []cluster.NodeName
 	// AckSpare are members whose acknowledgement need not count any more, for there

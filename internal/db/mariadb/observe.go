@@ -64,6 +64,8 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 	if !complete {
 		o.Problem = "the relay log that an earlier life of the server left is still being read"
 	}
+	var channels []cluster.Channel
+	channels, r.Others = s.SplitChannels(r.named)
 	o.Server = cluster.ServerFact{
 		State:      cluster.ServerUp,
 		Start:      id.Start,
@@ -74,6 +76,7 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		BinLog:     id.BinLog,
 		LogUpdates: id.LogUpdates,
 		Executed:   executed,
+		Channels:   channels,
 		Replica: r.Fact(s.NodeOf,
 			// Switched off, it still acknowledges until the receiver restarts.
 			wire.IsOn(v["replica_semi"]) || wire.IsOn(semi["Rpl_semi_sync_slave_status"])),
@@ -95,7 +98,8 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 	if len(results) > 3 && len(results[3]) > 0 {
 		o.Server.Marker = cluster.Epoch(wire.Number(results[3][0]["MAX(epoch)"]))
 	}
-	return o, nil
+	err = s.ReadConnected(ctx, l, &o.Server)
+	return o, err
 }
 
 // parseExecuted turns the server's texts into a set.

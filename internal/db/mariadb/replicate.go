@@ -93,8 +93,8 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 		if err != nil {
 			return err
 		}
-		if len(r.Others) > 0 {
-			return wire.Refusal("it replicates from others too, which Baton leaves alone: " + strings.Join(r.Others, ", "))
+		if err := s.server.CheckChannels(r.named); err != nil {
+			return err
 		}
 		applied, err := s.allApplied(ctx, "CHANGE MASTER")
 		if err != nil && !wire.SentAgain(err, source) {

@@ -14,6 +14,7 @@ import (
 // the only one that Baton uses.
 type replication struct {
 	wire.Replica
+	named []wire.NamedChannel
 
 	received   string // Gtid_IO_Pos: whole transactions only
 	usingGTID  bool
@@ -34,8 +35,8 @@ func readReplication(status []map[string]string) replication {
 	var r replication
 	for _, row := range status {
 		if row["Connection_name"] != "" {
-			r.Others = append(r.Others, fmt.Sprintf("%s:%s over the connection %q", row["Master_Host"],
-				row["Master_Port"], row["Connection_name"]))
+			r.named = append(r.named, wire.NamedChannel{Name: row["Connection_name"], Host: row["Master_Host"], Port: int(wire.Number(row["Master_Port"])),
+				Receiver: row["Slave_IO_Running"], Applier: row["Slave_SQL_Running"]})
 			continue
 		}
 

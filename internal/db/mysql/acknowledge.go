@@ -33,7 +33,7 @@ func (s *session) ReplicaSemiSync(ctx context.Context, on bool) error {
 		if err := s.stopReceiver(ctx); err != nil {
 			return err
 		}
-		return s.Exec(ctx, "START REPLICA IO_THREAD")
+		return s.Exec(ctx, "START REPLICA IO_THREAD"+ownChannel)
 	})
 }
 
@@ -69,7 +69,7 @@ func (s *session) AcknowledgeAgain(ctx context.Context) error {
 				wire.Quote(r.appliedFile), r.appliedPos)
 		}
 		connected = true
-		return s.Exec(ctx, "CHANGE REPLICATION SOURCE TO "+by, "START REPLICA")
+		return s.Exec(ctx, "CHANGE REPLICATION SOURCE TO "+by+ownChannel, "START REPLICA"+ownChannel)
 	})
 	if err != nil || !connected {
 		return err

@@ -57,6 +57,8 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 	if o.History, err = wire.ParseHistory(v["executed"], v["purged"], v["log_index"], id, len(results[0])); err != nil {
 		return db.Observation{}, err
 	}
+	var channels []cluster.Channel
+	channels, r.Others = s.SplitChannels(r.named)
 	o.Server = cluster.ServerFact{
 		UUID:       v["uuid"],
 		Purged:     o.History.Base,
@@ -69,15 +71,17 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		BinLog:     id.BinLog,
 		LogUpdates: id.LogUpdates,
 		Executed:   executed,
+		Channels:   channels,
 		Replica: r.Fact(s.NodeOf,
 			// Switched off, it still acknowledges until the receiver restarts.
 			wire.IsOn(semi["rpl_semi_sync_replica_enabled"]) || wire.IsOn(semi["Rpl_semi_sync_replica_status"])),
 		SemiSrc: cluster.SemiSyncFact{
-			Enabled: wire.IsOn(semi["rpl_semi_sync_source_enabled"]),
-			Active:  wire.IsOn(semi["Rpl_semi_sync_source_status"]),
-			Clients: int(wire.Number(semi["Rpl_semi_sync_source_clients"])),
-			Waiting: int(wire.Number(semi["Rpl_semi_sync_source_wait_sessions"])),
-			Weak:    wire.WeakSemiSync(wire.IsOn(semi["rpl_semi_sync_source_enabled"]), semi, s.Acks),
+			Enabled:   wire.IsOn(semi["rpl_semi_sync_source_enabled"]),
+			Active:    wire.IsOn(semi["Rpl_semi_sync_source_status"]),
+			Clients:   int(wire.Number(semi["Rpl_semi_sync_source_clients"])),
+			Waiting:   int(wire.Number(semi["Rpl_semi_sync_source_wait_sessions"])),
+			WaitCount: int(wire.Number(semi["rpl_semi_sync_source_wait_for_replica_count"])),
+			Weak:      wire.WeakSemiSync(wire.IsOn(semi["rpl_semi_sync_source_enabled"]), semi, s.Acks),
 		},
 	}
 
@@ -92,5 +96,6 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 	if len(results) > 4 && len(results[4]) > 0 {
 		o.Server.Marker = cluster.Epoch(wire.Number(results[4][0]["MAX(epoch)"]))
 	}
-	return o, nil
+	err = s.ReadConnected(ctx, l, &o.Server)
+	return o, err
 }

@@ -45,7 +45,7 @@ func (s *session) endReceiver(ctx context.Context) error {
 	if err != nil || r.ReceiverStopped() {
 		return err
 	}
-	return s.Exec(ctx, "STOP REPLICA IO_THREAD")
+	return s.Exec(ctx, "STOP REPLICA IO_THREAD"+ownChannel)
 }
 
 // allApplied stops the receiver and refuses the step if anything received is not applied.
@@ -76,7 +76,7 @@ func (s *session) stopApplier(ctx context.Context) error {
 	var watch sync.WaitGroup
 	var kills error
 	watch.Go(func() { kills = s.server.endWorkers(stopping, ctx.Done()) })
-	err := s.Exec(ctx, "STOP REPLICA SQL_THREAD")
+	err := s.Exec(ctx, "STOP REPLICA SQL_THREAD"+ownChannel)
 	if ctx.Err() == nil {
 		stopped()
 	}
@@ -142,8 +142,8 @@ func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(
 			return fmt.Errorf("%w: lacking %s", db.ErrNotReceived, want.Subtract(held.Received))
 		case r.Delay > 0:
 			// Whoever waits for it cannot wait for that.
-			if err := s.Exec(ctx, "STOP REPLICA SQL_THREAD", "CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0",
-				"START REPLICA SQL_THREAD"); err != nil {
+			if err := s.Exec(ctx, "STOP REPLICA SQL_THREAD"+ownChannel, "CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0"+ownChannel,
+				"START REPLICA SQL_THREAD"+ownChannel); err != nil {
 				return err
 			}
 			started = true
@@ -152,7 +152,7 @@ func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(
 		case started:
 			return &db.ApplierError{Code: r.SQLErrno, Text: r.SQLError}
 		default:
-			if err := s.Exec(ctx, "START REPLICA SQL_THREAD"); err != nil {
+			if err := s.Exec(ctx, "START REPLICA SQL_THREAD"+ownChannel); err != nil {
 				return err
 			}
 			started = true
@@ -178,7 +178,7 @@ func (s *session) Detach(ctx context.Context) error {
 		if err := s.stopApplier(ctx); err != nil {
 			return err
 		}
-		return s.Exec(ctx, "RESET REPLICA ALL")
+		return s.Exec(ctx, "RESET REPLICA ALL"+ownChannel)
 	})
 }
 
@@ -190,8 +190,8 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 		if err != nil {
 			return err
 		}
-		if len(r.Others) > 0 {
-			return wire.Refusal("it replicates from others too, which Baton leaves alone: " + strings.Join(r.Others, ", "))
+		if err := s.server.CheckChannels(r.named); err != nil {
+			return err
 		}
 		if _, err := s.allApplied(ctx, "CHANGE REPLICATION SOURCE"); err != nil && !wire.SentAgain(err, source) {
 			return err
@@ -224,7 +224,7 @@ func (s *session) turnReceiver(ctx context.Context, source db.Source) (done bool
 	if err != nil || owned != "" {
 		return false, err
 	}
-	err = s.Exec(ctx, "CHANGE REPLICATION SOURCE TO "+strings.Join(connection(source), ", "), "START REPLICA IO_THREAD")
+	err = s.Exec(ctx, "CHANGE REPLICATION SOURCE TO "+strings.Join(connection(source), ", ")+ownChannel, "START REPLICA IO_THREAD"+ownChannel)
 	if wire.Code(err) != 0 {
 		return false, nil
 	}
@@ -238,16 +238,16 @@ func (s *session) turnReceiver(ctx context.Context, source db.Source) (done bool
 // its set, and the source sends it again. The same goes for a server whose relay log a
 // power loss took, which may say so only when it is to start.
 func (s *session) startFollowing(ctx context.Context, source db.Source) error {
-	err := s.Exec(ctx, changeSource(source), "START REPLICA")
+	err := s.Exec(ctx, changeSource(source), "START REPLICA"+ownChannel)
 	switch wire.Code(err) {
 	case wire.ErWorkersWereKilled, wire.ErApplierInfoLost:
-		err = s.Exec(ctx, "RESET REPLICA", changeSource(source), "START REPLICA")
+		err = s.Exec(ctx, "RESET REPLICA"+ownChannel, changeSource(source), "START REPLICA"+ownChannel)
 	}
 	return err
 }
 
 func changeSource(source db.Source) string {
-	return "CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1, " + strings.Join(connection(source), ", ")
+	return "CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1, " + strings.Join(connection(source), ", ") + ownChannel
 }
 
 // connection is what only the receiver goes by.

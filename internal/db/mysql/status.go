@@ -15,6 +15,7 @@ import (
 // only one that Baton uses.
 type replication struct {
 	wire.Replica
+	named []wire.NamedChannel
 
 	byGTID      bool   // the source sends what is missing here, wherever that is in its log
 	received    string // Retrieved_Gtid_Set: whole transactions only
@@ -23,14 +24,18 @@ type replication struct {
 	place       string // where the receiver stands
 }
 
+// ownChannel ends every statement that changes replication. Without it, the statement applies to
+// all channels, including the operator's.
+const ownChannel = " FOR CHANNEL ''"
+
 const showReplication = "SHOW REPLICA STATUS"
 
 func readReplication(status []map[string]string) replication {
 	var r replication
 	for _, row := range status {
 		if channel := row["Channel_Name"]; channel != "" {
-			r.Others = append(r.Others, fmt.Sprintf("%s:%s over the channel %q",
-				row["Source_Host"], row["Source_Port"], channel))
+			r.named = append(r.named, wire.NamedChannel{Name: channel, Host: row["Source_Host"], Port: int(wire.Number(row["Source_Port"])),
+				Receiver: row["Replica_IO_Running"], Applier: row["Replica_SQL_Running"]})
 			continue
 		}
 		r.Configured = row["Source_Host"] != ""

@@ -26,7 +26,7 @@ type Replica struct {
 	SQLErrno   int
 	SQLError   string
 	Delay      int      // seconds by which it is to apply late
-	Others     []string // named connections, which are none of ours
+	Others     []string // named channels whose source is a node; see SplitChannels
 }
 
 // ReceiverStopped reports that the receiver's thread is gone.
@@ -44,7 +44,8 @@ func (r Replica) Fact(nodeOf func(string, int) (cluster.NodeName, bool), semiSyn
 	if node, ours := nodeOf(r.Host, r.Port); ours {
 		f.Source = node
 	} else {
-		f.Foreign = strings.Join(append([]string{fmt.Sprintf("%s:%d", r.Host, r.Port)}, r.Others...), ", ")
+		f.Outside = fmt.Sprintf("%s:%d", r.Host, r.Port)
+		f.Foreign = strings.Join(append([]string{f.Outside}, r.Others...), ", ")
 	}
 
 	f.Receiver, f.Started = r.Receiver == "Yes", !r.ReceiverStopped()

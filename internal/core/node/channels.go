@@ -1,0 +1,67 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// classifyDefaultChannel moves the default channel from s.Replica to s.Channels if it is the
+// operator's: it replicates from outside the cluster, and did so while this server was the writable
+// primary. On any other server the default channel is Baton's, wherever it points.
+func (n *Node) classifyDefaultChannel(s *cluster.ServerFact) {
+	rep, primary, unmanaged := s.Replica, n.Board.Record.Primary == n.Self, n.Board.Newest == 0
+	if s.Start == "" {
+		return // never read
+	}
+	fromNode := rep.SourceID != 0 && slices.ContainsFunc(n.Settings.OtherData(n.Self),
+		func(m cluster.NodeName) bool { return n.Board.Facts[m].Value.Server.ID == rep.SourceID })
+	switch {
+	case rep.Outside == "" || fromNode:
+		n.OutsideSource = ""
+	case !s.ReadOnly && (primary || unmanaged):
+		n.OutsideSource = rep.Outside
+	case rep.Outside != n.OutsideSource || unmanaged:
+		n.OutsideSource = ""
+	}
+	if n.OutsideSource == "" {
+		return
+	}
+	s.Channels = append([]cluster.Channel{{Source: rep.Outside, Running: rep.Started || rep.Applier}}, s.Channels...)
+	s.Replica = cluster.ReplicaFact{SemiSync: rep.SemiSync,
+		Foreign: strings.TrimPrefix(strings.TrimPrefix(rep.Foreign, rep.Outside), ", ")}
+}
+
+// assessChannels sets the conditions for replication channels from outside the cluster.
+func (n *Node) assessChannels(srv cluster.ServerFact, serving bool) {
+	var misplaced, leftBehind []string
+	primary := n.Board.Record.Primary
+	for _, c := range srv.Channels {
+		if primary == "" || primary == n.Self || srv.State != cluster.ServerUp || !c.BlocksReplica() {
+			continue
+		}
+		effect := fmt.Sprintf("runs although %s is the primary, and what it applies becomes errant transactions", primary)
+		if c.Name == "" {
+			effect = fmt.Sprintf("keeps this server from replicating from %s; note its settings first", primary)
+		}
+		misplaced = append(misplaced, fmt.Sprintf("%s %s. Run on %s: %s", c, effect, n.Self, c.UnblockStatements(srv.Flavor)))
+	}
+
+	// The primary reports these, because the host that has the channel may be gone.
+	for _, m := range n.Settings.OtherData(n.Self) {
+		other := n.Board.Facts[m].Value.Server
+		for _, c := range other.Channels {
+			if serving && !slices.ContainsFunc(srv.Channels, func(own cluster.Channel) bool {
+				return own.Running && (own.Source == c.Source || own.Name != "" && own.Name == c.Name)
+			}) {
+				leftBehind = append(leftBehind, fmt.Sprintf("%s is on %s and does not run on the primary. Start it on %s as a named channel, "+
+					"from the last transaction that %[3]s has applied (%[2]s may be ahead), or remove it on %[2]s: %[4]s; %[5]s",
+					c, m, n.Self, c.StopStatement(other.Flavor), c.ResetStatement(other.Flavor)))
+			}
+		}
+	}
+	n.Conditions.Put(cluster.ChannelOnReplica, strings.Join(misplaced, ". "))
+	n.Conditions.Put(cluster.ChannelLeftBehind, strings.Join(leftBehind, ". "))
+}

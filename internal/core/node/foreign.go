@@ -1,0 +1,46 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// assessForeignAcks sets the conditions for replicas that acknowledge outside the ack set.
+func (n *Node) assessForeignAcks(srv cluster.ServerFact, serving bool) {
+	foreign := n.Foreign.Acks
+	var critical, compensated string
+	switch {
+	case !serving:
+	case n.Foreign.Unprotected:
+		critical = n.describeForeign(srv, "a failover can lose acknowledged writes")
+	case n.Foreign.Compensated:
+		compensated = n.describeForeign(srv, fmt.Sprintf("commits wait for %d acknowledgements instead of %d",
+			srv.SemiSrc.WaitCount, n.Settings.Acks))
+	case foreign.Count > 0 && len(n.Board.Record.Acks().Members) == 0:
+		critical = n.describeForeign(srv, "a failover can lose acknowledged writes once a node acknowledges again")
+	case srv.SemiSrc.Clients-n.Foreign.Suspected() > n.acknowledging():
+		critical = fmt.Sprintf("%d replicas acknowledge, the record knows of %d", srv.SemiSrc.Clients, n.acknowledging())
+	}
+	n.Conditions.Put(cluster.SemiSyncStranger, critical)
+	n.Conditions.Put(cluster.SemiSyncCompensated, compensated)
+}
+
+// describeForeign names the foreign replicas, their effect and the remedy.
+func (n *Node) describeForeign(srv cluster.ServerFact, effect string) string {
+	statements := "SET GLOBAL rpl_semi_sync_slave_enabled = OFF; STOP SLAVE IO_THREAD; START SLAVE IO_THREAD"
+	if srv.Flavor == "mysql" {
+		statements = "SET GLOBAL rpl_semi_sync_replica_enabled = OFF; STOP REPLICA IO_THREAD; START REPLICA IO_THREAD"
+	}
+	who := "a replica outside the cluster acknowledges"
+	if count := n.Foreign.Acks.Count; count > 1 {
+		who = fmt.Sprintf("%d replicas outside the cluster acknowledge", count)
+	}
+	connected := cmp.Or(n.Foreign.Acks.Replicas, "see SHOW PROCESSLIST")
+	if n.ForeignHosts != "" {
+		connected += ", from " + n.ForeignHosts
+	}
+	return fmt.Sprintf("%s commits (connected: %s), so %s. Run on that replica: %s; also remove the setting from its option file",
+		who, connected, effect, statements)
+}

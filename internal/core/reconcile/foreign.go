@@ -1,0 +1,167 @@
+package reconcile
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// compensationRetry is how long a primary stops waiting for a foreign replica that has stalled commits.
+const compensationRetry = time.Minute
+
+// ForeignTracker follows, on the primary, the semi-synchronous replicas that are not nodes.
+//
+// The server counts any acknowledgement. Where the number that a commit waits for can be set
+// (MySQL), it is raised by the number of foreign replicas, so that durability.acks of them still
+// come from the ack set. Lowering it answers waiting commits, so that happens only once the ack
+// set holds them. See docs/safety.md, Foreign replicas.
+type ForeignTracker struct {
+	// Acks is the result for the node's fact.
+	Acks cluster.ForeignAcks
+	// Compensated means that commits wait for Acks.Count more acknowledgements. Unprotected means
+	// that they do not, and that this is not about to change.
+	Compensated, Unprotected bool
+	// Verified means that the ack set is known to hold every commit that was answered.
+	// An agent that has just started knows neither this nor Acks.Uncompensated.
+	Verified bool
+
+	extra  int  // acknowledgements to wait for beyond durability.acks
+	adjust bool // the server is to be set to that now
+
+	start   string // of the server
+	reading uint64
+	excess  int  // foreign replicas according to the last reading alone
+	seen    bool // there has been a foreign replica
+	// checkpoint is a position that was read after Acks.Count or waitCount last changed.
+	checkpoint    gtid.Set
+	hasCheckpoint bool
+	waitCount     int
+
+	stuckSince, suspendedUntil cluster.Instant
+}
+
+// Update returns the tracker's state after one more look.
+func (t ForeignTracker) Update(in Input) ForeignTracker {
+	srv := in.Own.Server
+	switch {
+	case in.Record.Primary != in.Self || in.Settings.Durability != cluster.Lossless:
+		return ForeignTracker{}
+	case srv.State != cluster.ServerUp:
+		t.adjust = false
+		return t
+	case t.start != srv.Start:
+		t = ForeignTracker{start: srv.Start}
+	}
+	if t.reading != srv.Reading {
+		t.read(in)
+	}
+
+	// Without an ack set only the primary's own data can be elected, whoever acknowledges.
+	foreign := t.Acks.Count
+	if len(in.Record.Acks().Members) == 0 {
+		foreign = 0
+	}
+	caughtUp := t.hasCheckpoint && ackSetHolds(in, t.checkpoint)
+	t.compensate(in, foreign, caughtUp)
+
+	t.Compensated = foreign > 0 && srv.SemiSrc.WaitCount >= in.Settings.Acks+foreign
+	exposed := foreign > 0 && !t.Compensated
+	t.Unprotected = exposed && (t.extra < foreign || t.hasCheckpoint)
+	switch {
+	case exposed:
+		t.Acks.Uncompensated, t.Verified = true, false
+	case caughtUp && Serving(in) != 0:
+		t.Acks.Uncompensated, t.Verified = false, true
+	}
+	return t
+}
+
+// read takes in a new reading of the server. A foreign replica counts once two readings in a row
+// show it, because the server counts a node twice for a moment when it reconnects.
+func (t *ForeignTracker) read(in Input) {
+	srv := in.Own.Server
+	excess, names := countForeign(in)
+	count := min(excess, t.excess)
+	switch {
+	case count != t.Acks.Count || excess != count || srv.SemiSrc.WaitCount != t.waitCount:
+		t.hasCheckpoint = false
+	case !t.hasCheckpoint:
+		t.checkpoint, t.hasCheckpoint = srv.Executed, true
+	}
+	t.reading, t.excess, t.waitCount = srv.Reading, excess, srv.SemiSrc.WaitCount
+	t.Acks.Count, t.Acks.Replicas, t.seen = count, "", t.seen || count > 0
+	if count > 0 {
+		t.Acks.Replicas = names
+	}
+}
+
+// compensate decides how many acknowledgements commits wait for.
+func (t *ForeignTracker) compensate(in Input, foreign int, caughtUp bool) {
+	srv := in.Own.Server
+	t.extra, t.adjust = 0, false
+	if srv.SemiSrc.WaitCount == 0 {
+		return
+	}
+	if !srv.SemiSrc.Stuck {
+		t.stuckSince = 0
+	} else if t.stuckSince == 0 {
+		t.stuckSince = in.Now
+	}
+	// Commits that the ack set holds, and that still wait, wait for a foreign replica.
+	stalled := t.stuckSince != 0 && in.Now.Sub(t.stuckSince) >= in.Settings.AckLeave && ackSetHolds(in, srv.Executed)
+	if stalled && t.Compensated {
+		t.suspendedUntil = in.Now.Add(compensationRetry)
+	}
+	suspended := foreign > 0 && in.Now < t.suspendedUntil
+	if !suspended {
+		t.extra = foreign
+	}
+
+	// A higher count that this agent did not set stays until commits wait because of it.
+	present := srv.SemiSrc.WaitCount - in.Settings.Acks
+	mayLower := suspended && stalled || caughtUp && foreign == t.extra && (t.seen || srv.SemiSrc.Stuck)
+	if present > t.extra && !mayLower && srv.SemiSrc.Enabled {
+		t.extra = present
+	}
+	t.adjust = present != t.extra && (t.seen || srv.SemiSrc.Stuck)
+}
+
+// countForeign returns how many semi-synchronous replicas are not nodes, and the names of all
+// connected replicas that are not nodes: the server does not say which of them acknowledge.
+func countForeign(in Input) (count int, names string) {
+	srv := in.Own.Server
+	nodes, acknowledging := map[uint32]bool{}, 0
+	for _, n := range in.Settings.OtherData(in.Self) {
+		peer := in.Peers[n].Server
+		nodes[peer.ID] = Acknowledges(in.Record, in.Settings, n) || peer.Replica.SemiSync || slices.Contains(in.Host.Cut, n)
+		if nodes[peer.ID] && !srv.ConnectedKnown {
+			acknowledging++
+		}
+	}
+	var foreign []string
+	for _, c := range srv.Connected {
+		switch mayAcknowledge, isNode := nodes[c.ID]; {
+		case !isNode:
+			foreign = append(foreign, c.String())
+		case mayAcknowledge:
+			acknowledging++
+		}
+	}
+	if srv.ConnectedKnown && len(foreign) == 0 {
+		return max(0, srv.SemiSrc.Clients-len(srv.Connected)), "" // a client need not register
+	}
+	return max(0, srv.SemiSrc.Clients-acknowledging), strings.Join(foreign, ", ")
+}
+
+// ackSetHolds reports whether enough members of the ack set hold a position for an election to find it.
+func ackSetHolds(in Input, position gtid.Set) bool {
+	_, holds := in.Record.Acks().Without(nil, position,
+		func(n cluster.NodeName) gtid.Set { return in.Peers[n].Server.Held() })
+	return holds
+}
+
+// Suspected is the number of foreign replicas in the last reading, confirmed or not.
+func (t ForeignTracker) Suspected() int { return t.excess }

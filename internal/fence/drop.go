@@ -1,0 +1,56 @@
+package fence
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/kernel"
+)
+
+// DropConnections drops all packets between a local TCP port and the given remote ends, each until
+// its deadline, so that the remote end does not learn when the connection is closed. It replaces
+// the previous list, and an empty list removes the table. The table is separate from the gate.
+func DropConnections(ctx context.Context, clusterName string, port uint16, until map[netip.AddrPort]time.Time) error {
+	c, err := kernel.Dial(unix.NETLINK_NETFILTER)
+	if err != nil {
+		return unavailable("drop connections", err)
+	}
+	defer c.Close()
+
+	b := newBatch(TableName(clusterName) + "/dropped")
+	b.addTable(0, "") // so that deleting it cannot fail
+	b.deleteTable()
+	if len(until) > 0 {
+		b.addTable(0, "connections of foreign replicas, dropped by baton")
+		b.addChain(chain{name: chainInput, base: true, hook: unix.NF_INET_LOCAL_IN, priority: gatePriority - 1})
+		b.addChain(chain{name: chainOutput, base: true, hook: unix.NF_INET_LOCAL_OUT, priority: gatePriority - 1})
+	}
+	for remote, end := range until {
+		for _, r := range dropRules(port, remote, end) {
+			b.addRule(r)
+		}
+	}
+	return unavailable(fmt.Sprintf("drop connections to port %d", port), b.commit(ctx, c))
+}
+
+func dropRules(port uint16, remote netip.AddrPort, end time.Time) []rule {
+	equals := func(load []expr.Any, value []byte) []expr.Any {
+		return seq(load, one(&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: value}))
+	}
+	f := families()[0]
+	if !remote.Addr().Is4() {
+		f = families()[1]
+	}
+	addr, drop := remote.Addr().AsSlice(), seq(before(end), verdict(expr.VerdictDrop))
+	return []rule{
+		{chainInput, "from a foreign replica", seq(isTCP(), f.is(), equals(f.load(f.saddr), addr),
+			equals(sport(), portKey(remote.Port())), equals(dport(), portKey(port)), drop)},
+		{chainOutput, "to a foreign replica", seq(isTCP(), f.is(), equals(f.load(f.daddr), addr),
+			equals(dport(), portKey(remote.Port())), equals(sport(), portKey(port)), drop)},
+	}
+}
