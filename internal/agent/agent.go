@@ -21,6 +21,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/command"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/lease"
@@ -205,7 +206,6 @@ func (a *Agent) newLoop(m memory) *loop {
 	a.host.join(a, l)
 	l.word = newWord(a)
 	l.hooks = hooks.New(hooks.Options{Config: c, Timeline: a.recorder, Log: a.Log,
-		Hidden: func() []string { return a.inForce().passwords.Hidden() },
 		Answer: func(request, why string) { a.post(func(l *loop) { l.HooksSaid(request, why) }) },
 		Failed: func(which string) { a.post(func(l *loop) { l.Conditions.Put(cluster.HookFailed, which) }) }})
 	l.Hooks.Wanted = l.hooks.Delays()
@@ -245,6 +245,7 @@ func (a *Agent) swapEnded(s swapOf, rev cluster.Revision, err error) {
 // run runs all parts until ctx ends, then leaves in order: hand the role over,
 // stop what watches, close the store, clean the host.
 func (a *Agent) run(ctx context.Context) error {
+	ctx = command.WithSecrets(ctx, func() []string { return a.inForce().passwords.Hidden() })
 	work, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	a.spawn(func() { a.serveAPI(work, a.listener) })

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/clock"
+	commands "github.com/baton-db/baton/internal/command"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/proc"
@@ -325,8 +326,8 @@ func (p *serverProcess) command(ctx context.Context, what string, command []stri
 		err = cmd.Wait()
 	}
 	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return fmt.Errorf("%s the server with %q: %w: %s", what, strings.Join(command, " "), err,
-			strings.TrimSpace(out.String()))
+		return fmt.Errorf("%s the server with %q: %w: %s", what, commands.Redact(ctx, strings.Join(command, " ")), err,
+			commands.Redact(ctx, strings.TrimSpace(out.String())))
 	}
 	return nil
 }

@@ -26,8 +26,6 @@ type Options struct {
 	Config   *config.Config
 	Timeline *timeline.Recorder
 	Log      *slog.Logger
-	// Hidden are the passwords, of which nothing is told that a hook prints.
-	Hidden func() []string
 	// Answer is told what came of the hooks that a request waited for: why it may not
 	// begin; empty: it may.
 	Answer func(request, why string)

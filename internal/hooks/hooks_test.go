@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/command"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/timeline"
@@ -52,7 +53,6 @@ func hooksOn(node cluster.NodeName, all ...config.Hook) *hooked {
 	h.Set = New(Options{Config: &config.Config{Node: node, Cluster: "shop", Mode: cluster.Active, Hooks: all},
 		Log:      slog.New(slog.NewTextHandler(&h.log, nil)),
 		Timeline: timeline.NewRecorder(timeline.Options{Node: node, Now: clock.Now}),
-		Hidden:   func() []string { return []string{"hunter2"} },
 		Answer:   func(request, why string) { h.told <- [2]string{request, why} },
 		Failed:   func(which string) { h.failed.Store(&which) }})
 	h.o.Timeline.Saw(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db1"}, 60)
@@ -200,7 +200,7 @@ func TestWhatAHookDidIsInLogStatusAndTimelineWithoutPasswords(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := hooksOn("db1", config.Hook{Name: "x", Command: tt.command, Limit: tt.limit})
-			h.perform(t.Context(), h.all[0], moment{When: "before", Phase: cluster.PhaseSteady, Epoch: 6})
+			h.perform(command.WithSecrets(t.Context(), func() []string { return []string{"hunter2"} }), h.all[0], moment{When: "before", Phase: cluster.PhaseSteady, Epoch: 6})
 			for _, want := range tt.want {
 				if !strings.Contains(h.log.String(), want) {
 					t.Errorf("the log does not say %s:\n%s", want, h.log.String())

@@ -63,7 +63,7 @@ func (s *Set) perform(ctx context.Context, h hook, m moment) {
 	what := m.When + " " + string(m.Phase)
 	span, began := s.o.Timeline.Begin(timeline.Hook(h.Name), what), clock.Now()
 	printed, err := command.Command{Args: h.Command, Env: m.environment(), Input: append(input, '\n'),
-		Limit: h.Limit, Hidden: s.o.Hidden()}.Run(ctx)
+		Limit: h.Limit}.Run(ctx)
 	log := s.o.Log.With("hook", h.Name, "when", m.When, "phase", m.Phase, "epoch", m.Epoch,
 		"took", clock.Now().Sub(began).Round(time.Millisecond))
 	if err != nil {
