@@ -28,6 +28,7 @@ import (
 	"github.com/baton-db/baton/internal/drill"
 	"github.com/baton-db/baton/internal/notices"
 	"github.com/baton-db/baton/internal/pki"
+	"github.com/baton-db/baton/internal/setup"
 )
 
 func main() {
@@ -37,6 +38,7 @@ func main() {
 	os.Exit(cli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, cli.Wiring{
 		Run: run, Check: doctor.Check, CheckStart: checkStart, Issue: issue, AccountsSQL: accountsSQL,
 		Notify: tryNotify, Clean: clean, Setup: setUp, Join: join, Certify: certify, Drill: runDrill,
+		StopsServer: setup.StopsServer,
 	}))
 }
 

@@ -106,7 +106,8 @@ network; commands that act on this host, such as setup and clean, refuse that fl
 	}
 
 	root.AddCommand(
-		newStatusCommand(e), newExplainCommand(e), newDoctorCommand(e), newDrillCommand(e), newSwitchoverCommand(e), newFailoverCommand(e),
+		newStatusCommand(e), newExplainCommand(e), newDoctorCommand(e), newDrillCommand(e),
+		e.onlyForOwnServer(newSwitchoverCommand(e)), newFailoverCommand(e),
 		newPauseCommand(e), newResumeCommand(e), newRestartCommand(e), newMaintenanceCommand(e), newRejoinCommand(e),
 		newHistoryCommand(e), newLostCommand(e), newConnsCommand(e), newExportCommand(e), newStoreCommand(e), newInitCommand(e),
 		newImportCommand(e), newHookCommand(e),
@@ -226,6 +227,8 @@ type Wiring struct {
 	AccountsSQL func(initcmd.Accounts) (string, error)
 	// Setup makes this host a node of a cluster.
 	Setup Setup
+	// StopsServer reports whether the systemd unit with that main process runs this node's server.
+	StopsServer func(ctx context.Context, c *config.Config, mainPID int) (bool, error)
 	// Join has this host let into a cluster that runs.
 	Join Join
 	// Certify makes the certificate of a new node with the authority in a directory.

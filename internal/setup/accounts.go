@@ -32,7 +32,7 @@ func Accounts(ctx context.Context, o Options, gone []netip.Addr) error {
 	}
 	a.hidden = passwords.Hidden()
 	p.admin = a
-	if p.found, err = a.look(ctx, own.Flavor, userNames(own)); err != nil {
+	if p.found, err = a.identify(ctx); err != nil {
 		return err
 	}
 	accounts, err := p.accounts(ctx, passwords, own, gone)

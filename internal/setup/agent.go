@@ -3,7 +3,7 @@ package setup
 import (
 	"context"
 	"fmt"
-	"os"
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"time"
@@ -14,29 +14,41 @@ import (
 	"github.com/baton-db/baton/internal/remains"
 )
 
-// unit is the agent's.
-const unit = "baton.service"
-
 // systemctl asks systemd, and returns what it prints.
 func systemctl(ctx context.Context, words ...string) (string, error) {
 	return command.Command{Args: append([]string{"systemctl"}, words...), Limit: 2 * time.Minute}.Run(ctx)
 }
 
 // agent plans to start the agent's unit, now and whenever the host starts.
-func (p *plan) agent(ctx context.Context) config.Findings {
-	if _, err := p.systemctl(ctx, "cat", unit); err != nil {
-		return config.Findings{refuse(unit, "systemd does not know it: "+oneLine(err),
-			"install the package, or run `make install` and `systemctl daemon-reload`")}
-	}
+func (p *plan) agent() (found config.Findings) {
 	p.add("see whether the agent finds all that it needs", p.check)
 	if p.joins != nil {
 		p.add("be let into the cluster", p.joins.enter)
 	}
-	p.add("start the agent, now and whenever this host starts", func(ctx context.Context) error {
-		_, err := p.systemctl(ctx, "enable", "--now", unit)
-		return err
-	})
-	return nil
+	if p.unit != "" {
+		p.add("start the agent, now and whenever this host starts", func(ctx context.Context) error {
+			_, err := p.systemctl(ctx, "enable", "--now", p.unit)
+			return err
+		})
+	}
+	if p.agentRuns {
+		return nil
+	}
+
+	for _, dir := range []string{p.cfg.StateDir(), p.cfg.RunDir, p.units} {
+		found = append(found, checkWritable(filepath.Join(dir, "new"))...)
+	}
+	checkPort := func(key string, at netip.AddrPort) {
+		if isInUse(at) {
+			found = append(found, refuse(key, "another program listens on "+at.String(),
+				"choose another port on every node; each cluster on a host needs its own"))
+		}
+	}
+	if !p.cfg.Store.External() {
+		checkPort("store.peer_port", p.cfg.Peer(p.cfg.Self()))
+		checkPort("peer.port", p.cfg.Link(p.cfg.Self()))
+	}
+	return found
 }
 
 // check looks at the host as the agent does when it starts. What does not keep it from
@@ -71,31 +83,4 @@ func (p *plan) leftovers(ctx context.Context) config.Findings {
 	}
 	return config.Findings{refuse("this host", "an agent that is gone has left "+strings.Join(all, ", "),
 		"remove it with `baton clean`")}
-}
-
-// handover plans that who stops the server has the role handed over first. The package has
-// that for the units that distributions give a server; one of another name, such as
-// mariadb@shop, gets the same.
-func (p *plan) handover(own config.Server) {
-	if len(own.Stop) != 3 || filepath.Base(own.Stop[0]) != "systemctl" {
-		return
-	}
-	name := strings.TrimSuffix(own.Stop[2], ".service") + ".service.d/baton.conf"
-	for _, dir := range []string{p.shipped, p.units} {
-		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
-			return
-		}
-	}
-
-	from, to := filepath.Join(p.shipped, "mariadb.service.d/baton.conf"), filepath.Join(p.units, name)
-	if _, err := os.Stat(from); err != nil {
-		return // installed in another way, and by hand
-	}
-	p.add("have the role handed over before "+own.Stop[2]+" stops, by "+to, func(ctx context.Context) error {
-		if err := copyFile(from, to); err != nil {
-			return err
-		}
-		_, err := p.systemctl(ctx, "daemon-reload")
-		return err
-	})
 }

@@ -86,7 +86,8 @@ func (p *plan) files(ctx context.Context) (found config.Findings) {
 			return err
 		case !bytes.Equal(have, want):
 			found = append(found, refuse(filepath.Join(to, name), "it is there already, and is another one",
-				"if this host is to belong to cluster "+p.cfg.Cluster+" from now on, stop the agent and move "+to+" away"))
+				"if this host is to belong to cluster "+p.cfg.Cluster+" from now on, stop the agent and move "+to+" away; "+
+					"a second cluster needs a directory of its own, named with --config"))
 		}
 		return nil
 	})
@@ -96,6 +97,9 @@ func (p *plan) files(ctx context.Context) (found config.Findings) {
 	if len(lacking) > 0 {
 		found = append(found, p.leftovers(ctx)...)
 		slices.Sort(lacking)
+		for _, name := range lacking {
+			found = append(found, checkWritable(filepath.Join(to, name))...)
+		}
 		p.add(fmt.Sprintf("put %s into %s", strings.Join(lacking, ", "), to), func(context.Context) error {
 			for _, name := range lacking {
 				if err := copyFile(filepath.Join(p.From, name), filepath.Join(to, name)); err != nil {

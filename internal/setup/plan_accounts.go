@@ -167,8 +167,5 @@ func (a *accountPlan) keysOf(g wire.Grantee) (key, file string) {
 
 // report adds a finding about an account, once.
 func (a *accountPlan) report(s config.Severity, account, what, remedy string) {
-	f := config.Finding{Key: "account " + account, What: what, Mend: remedy, Severity: s}
-	if !slices.Contains(a.found, f) {
-		a.found = append(a.found, f)
-	}
+	a.found = distinct(append(a.found, config.Finding{Key: "account " + account, What: what, Mend: remedy, Severity: s}))
 }

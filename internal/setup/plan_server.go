@@ -1,10 +1,10 @@
 package setup
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,9 +17,9 @@ import (
 	"github.com/baton-db/baton/internal/config/initcmd"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/support"
+	"github.com/baton-db/baton/internal/db/flavor"
 	"github.com/baton-db/baton/internal/db/wire"
 	"github.com/baton-db/baton/internal/doctor"
-	"github.com/baton-db/baton/internal/whole"
 )
 
 // server plans what makes this host's database server fit for the cluster.
@@ -35,25 +35,48 @@ func (p *plan) server(ctx context.Context) config.Findings {
 		return config.Findings{refuse(about, err.Error(), "see there, or name the program with --client")}
 	}
 	a.hidden = passwords.Hidden()
-	s, err := a.look(ctx, own.Flavor, userNames(own))
+	s, err := a.identify(ctx)
 	if err != nil {
-		return config.Findings{refuse(about, "its administrator cannot ask it: "+oneLine(err),
-			"start it, and see that `"+a.program+" --socket="+own.Socket+
-				"` lets you in; an account that is kept elsewhere is named with --defaults-file")}
+		return config.Findings{unreachableServer(about, a, err)}
 	}
-
 	if f := unfit(about, own, s); len(f) > 0 {
 		return f
 	}
-	p.admin, p.found = a, s
-	accounts, err := p.accounts(ctx, passwords, own, nil)
+	driver, err := flavor.Of(own.Flavor)
 	if err != nil {
-		return config.Findings{refuse(about, oneLine(err), "name an administrator with all privileges with --defaults-file")}
+		return config.Findings{refuse(about, err.Error(), "correct server.flavor")}
 	}
-	if p.cfg.Mode == cluster.Observe {
-		return accounts.found // observe mode changes no setting
+
+	acts := p.cfg.Mode != cluster.Observe // observe mode changes no setting
+	changes := acts && len(s.lacks(initcmd.ServerOptions(own.Flavor, p.cfg.Self().Address))) > 0
+	found = a.checkAdministrator(ctx, about, own.Flavor, driver.Privileges, changes)
+	failed := func(err error) config.Findings {
+		if len(found) > 0 {
+			return found // the missing privileges are the cause
+		}
+		return config.Findings{unreachableServer(about, a, err)}
 	}
-	return append(accounts.found, p.options(ctx, own, about)...)
+	if s, err = a.look(ctx, s, own.Flavor, userNames(own)); err != nil {
+		return failed(err)
+	}
+	// The history of a cluster that has begun is data, except on a host that joins and gets a copy.
+	s.empty = s.empty && (!s.begun || p.joins != nil)
+	p.admin, p.found = a, s
+
+	// The accounts come first: a password rule that cannot be checked beforehand stops setup
+	// before the server's settings have changed.
+	accounts, err := p.accounts(ctx, passwords, own, nil)
+	if err == nil {
+		err = accounts.checkPolicy(ctx, a, s)
+	}
+	if err != nil {
+		return failed(err)
+	}
+	found = append(found, accounts.found...)
+	if acts {
+		found = append(found, p.options(ctx, own, about)...)
+	}
+	return found
 }
 
 // unfit refuses a server that no setting makes fit.
@@ -78,7 +101,15 @@ func (p *plan) options(ctx context.Context, own config.Server, about string) (fo
 	wanted := initcmd.ServerOptions(own.Flavor, p.cfg.Self().Address)
 	missing := p.found.lacks(wanted)
 	var live, restart []string
+	replace, oldPlugins := config.ReplaceOldSemiSync(own.Flavor, p.found.variables)
+	if oldPlugins {
+		found = append(found, refuse(about, "its old semi-synchronous plugins exclude the ones that Baton needs", replace))
+	}
 	for _, o := range missing {
+		plugin := filepath.Join(p.found.variables["plugin_dir"], o.Value)
+		if _, err := os.Stat(plugin); o.Install != "" && errors.Is(err, fs.ErrNotExist) {
+			found = append(found, refuse(about, "it lacks the plugin "+plugin, "install the server's plugins, or correct plugin_dir"))
+		}
 		switch {
 		case o.Install != "" && !p.found.empty:
 			live = append(live, o.Install)
@@ -106,15 +137,7 @@ func (p *plan) options(ctx context.Context, own config.Server, about string) (fo
 		found = append(found, refuse(about, "it needs a restart for "+strings.Join(restart, ", ")+", and nothing says how",
 			"write server.start and server.stop into the configuration"))
 	}
-	file, err := optionFile(p.optionDirs[own.Flavor])
-	if err != nil {
-		return append(found, refuse(about, err.Error(),
-			"write these lines into its option file: "+strings.ReplaceAll(string(initcmd.OptionFile(wanted)), "\n", "; ")))
-	}
-	before, _ := os.ReadFile(file) // there is none before the first time
-	if text := initcmd.OptionFile(p.found.lines(wanted, string(before))); !bytes.Equal(before, text) {
-		p.add("write the server's options into "+file, func(context.Context) error { return whole.Write(file, text, 0o644) })
-	}
+	found = append(found, p.optionFile(own, wanted, about)...)
 	if len(live) > 0 {
 		p.add("set what takes effect at once: "+strings.Join(live, "; "),
 			func(ctx context.Context) error { return p.unbound(ctx, live...) })
@@ -130,23 +153,37 @@ func (p *plan) options(ctx context.Context, own config.Server, about string) (fo
 // role plans how the server is left until the cluster begins: an empty one and a replica
 // read-only, and one that clients write to as it is.
 func (p *plan) role(own config.Server) {
-	readOnly := "read_only"
-	if own.Flavor == config.MySQL {
-		readOnly = "super_read_only"
-	}
+	readOnly := readOnlyVariable(own.Flavor)
 	was := wire.IsReadOnly(p.found.variables[readOnly])
 	switch {
 	case p.found.empty:
 		p.add("empty its binary log, as nobody has put anything into it, and make it read-only",
-			p.statements(append(forget(own.Flavor, p.found.version), "SET GLOBAL "+readOnly+" = ON")...))
+			func(ctx context.Context) error { return p.resetEmpty(ctx, own) })
 	case p.found.follows && p.found.replicas == 0 && !was:
 		p.add("make it read-only, as it is a replica", p.statements("SET GLOBAL "+readOnly+" = ON"))
 	case !was && p.joins != nil: // another server is the primary
 		p.add("make it read-only", p.statements("SET GLOBAL "+readOnly+" = ON"))
-	case !was && p.restarts():
+	case !was && p.restarts() && !(p.found.begun && p.agentRuns): // in a running cluster the agent decides
 		p.add("let clients write again until the cluster begins",
 			p.statements("SET GLOBAL "+readOnly+" = OFF", "SET GLOBAL read_only = OFF"))
 	}
+}
+
+// resetEmpty resets the binary log of a server without data. A client may have written since
+// the plan was made, so the server is examined again once it is read-only.
+func (p *plan) resetEmpty(ctx context.Context, own config.Server) error {
+	if _, err := p.admin.run(ctx, "SET GLOBAL "+readOnlyVariable(own.Flavor)+" = ON"); err != nil {
+		return err
+	}
+	now, err := p.admin.look(ctx, p.found, own.Flavor, userNames(own))
+	if err != nil {
+		return err
+	}
+	if !now.empty || now.begun && p.joins == nil {
+		return errors.New("the server is not empty any more, so its binary log was kept. It is read-only now: run the command again")
+	}
+	_, err = p.admin.run(ctx, forget(own.Flavor, p.found.version)...)
+	return err
 }
 
 // statements is a step that has the administrator run some.
@@ -233,20 +270,4 @@ func (p *plan) restart(ctx context.Context, own config.Server, sockets []string)
 		}
 		time.Sleep(200 * time.Millisecond)
 	}
-}
-
-// Where distributions have the server's option files. Ours comes last.
-var optionDirs = map[string][]string{
-	config.MariaDB: {"/etc/mysql/mariadb.conf.d", "/etc/my.cnf.d", "/etc/mysql/conf.d"},
-	config.MySQL:   {"/etc/mysql/mysql.conf.d", "/etc/my.cnf.d", "/etc/mysql/conf.d"},
-}
-
-func optionFile(dirs []string) (string, error) {
-	for _, dir := range dirs {
-		if info, err := os.Stat(dir); err == nil && info.IsDir() {
-			return filepath.Join(dir, "zz-baton.cnf"), nil
-		}
-	}
-	return "", fmt.Errorf("none of the directories in which servers have their option files is there (%s)",
-		strings.Join(dirs, ", "))
 }

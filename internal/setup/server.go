@@ -8,34 +8,44 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/config/initcmd"
+	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/proc"
 )
 
 // server is this host's database server as it is found.
 type server struct {
 	version   string
 	variables map[string]string
-	clients   int    // sessions that are neither ours nor the server's own
-	replicas  int    // that receive from it now
-	follows   bool   // it is somebody's replica
-	source    string // whose, as it was told
-	empty     bool   // nobody has put anything into it
+	clients   int      // sessions that are neither ours nor the server's own
+	replicas  int      // that receive from it now
+	follows   bool     // it is somebody's replica
+	source    string   // whose, as it was told
+	empty     bool     // nobody has put anything into it
+	begun     bool     // it has Baton's tables: a cluster has run on it
+	persisted []string // MySQL's SET PERSIST, as options
+	process   proc.ID  // zero if it is not known
 }
 
-// look asks the server everything that the steps depend on.
-func (a admin) look(ctx context.Context, flavor string, own []string) (s server, err error) {
-	rows, err := a.run(ctx, "SELECT VERSION()", "SHOW GLOBAL VARIABLES")
+// identify reads what every version of every server answers.
+func (a admin) identify(ctx context.Context) (s server, err error) {
+	rows, err := a.run(ctx, "SHOW GLOBAL VARIABLES")
 	if err != nil {
 		return s, err
 	}
 	s.variables = map[string]string{}
-	s.version = rows[0][0]
-	for _, r := range rows[1:] {
+	for _, r := range rows {
 		if len(r) == 2 {
 			s.variables[strings.ToLower(r[0])] = r[1]
 		}
 	}
+	s.version = s.variables["version"]
+	s.process, _ = proc.BySocket(ctx, a.socket) // the checks that need it are skipped without it
+	return s, nil
+}
 
+// look asks a supported server everything else that the steps depend on.
+func (a admin) look(ctx context.Context, s server, flavor string, own []string) (server, error) {
 	const counts = `SELECT
 		(SELECT COUNT(*) FROM information_schema.processlist WHERE command NOT LIKE 'Binlog Dump%%' AND command NOT IN ('Daemon', 'Slave_IO', 'Slave_SQL', 'Slave_worker', 'Connect')
 			AND user NOT IN ('system user', 'event_scheduler') AND id <> CONNECTION_ID() AND user NOT IN (%s)),
@@ -44,7 +54,8 @@ func (a admin) look(ctx context.Context, flavor string, own []string) (s server,
 	if flavor == config.MySQL {
 		status, host = "SHOW REPLICA STATUS", 1
 	}
-	if rows, err = a.run(ctx, fmt.Sprintf(counts, wire.Quoted(own)), status); err != nil {
+	rows, err := a.run(ctx, fmt.Sprintf(counts, wire.Quoted(own)), status)
+	if err != nil {
 		return s, err
 	}
 	_, _ = fmt.Sscan(rows[0][0]+" "+rows[0][1], &s.clients, &s.replicas)
@@ -52,8 +63,27 @@ func (a admin) look(ctx context.Context, flavor string, own []string) (s server,
 	if s.follows && len(rows[1]) > host {
 		s.source = rows[1][host]
 	}
-	rows, err = a.run(ctx, wire.SelectData(own...)...)
-	s.empty = len(rows) == 0 && !s.follows && s.replicas == 0
+	if flavor == config.MySQL && wire.IsOn(s.variables["performance_schema"]) {
+		if rows, err = a.run(ctx, "SELECT CONCAT('--', variable_name, '=', variable_value) FROM performance_schema.persisted_variables"); err != nil {
+			return s, err
+		}
+		s.persisted = slices.Concat(rows...)
+	}
+	if rows, err = a.run(ctx, "SELECT 1 FROM information_schema.tables WHERE table_schema = "+wire.Quote(db.Schema)); err != nil {
+		return s, err
+	}
+	s.begun = len(rows) > 0
+
+	// Besides schemas and accounts, data can be in the schemas that the server comes with.
+	inSystemSchemas := `SELECT 1 FROM information_schema.tables WHERE table_schema IN ('mysql', 'sys') AND engine = 'InnoDB'
+		AND table_name NOT IN ('gtid_slave_pos', 'innodb_index_stats', 'innodb_table_stats', 'transaction_registry', 'sys_config')`
+	if flavor == config.MySQL {
+		inSystemSchemas = `SELECT 1 FROM information_schema.innodb_tables WHERE space_type = 'Single'
+			AND (name LIKE 'mysql/%' OR name LIKE 'sys/%') AND name <> 'sys/sys_config'`
+	}
+	rows, err = a.run(ctx, append(wire.SelectData(own...), inSystemSchemas, "SELECT 1 FROM information_schema.events",
+		"SELECT 1 FROM information_schema.routines WHERE routine_schema = 'test'")...)
+	s.empty = err == nil && len(rows) == 0 && !s.follows && s.replicas == 0
 	return s, err
 }
 

@@ -60,15 +60,19 @@ type plan struct {
 	steps []step
 	left  config.Findings // that the finished host still has
 
+	unit      string // that runs the agent with this configuration; empty: none is known
+	agentRuns bool
+
 	// joins is how this host gets into a cluster that runs; nil if the cluster begins with it.
 	joins *joining
 
 	// How this host is made, which is different in tests.
-	systemctl  func(ctx context.Context, words ...string) (string, error)
-	agents     func() ([]int, error) // that run here, by process
-	optionDirs map[string][]string
-	shipped    string // the directory of systemd's units that packages fill
-	units      string // that of the administrator's
+	systemctl     func(ctx context.Context, words ...string) (string, error)
+	agents        func() ([]int, error) // that run here, by process
+	optionDirs    map[string][]string
+	shipped       string // the directory of systemd's units that packages fill
+	units         string // that of the administrator's
+	defaultConfig string
 }
 
 // Run sets this host up. With any error among the findings nothing was changed.
@@ -78,7 +82,7 @@ func Run(ctx context.Context, o Options) (Result, config.Findings, error) {
 
 func newPlan(o Options) *plan {
 	return &plan{Options: o, systemctl: systemctl, agents: remains.Agents, optionDirs: optionDirs, shipped: "/usr/lib/systemd/system",
-		units: "/etc/systemd/system"}
+		units: "/etc/systemd/system", defaultConfig: defaultConfig}
 }
 
 func run(ctx context.Context, p *plan) (Result, config.Findings, error) {
@@ -97,12 +101,7 @@ func run(ctx context.Context, p *plan) (Result, config.Findings, error) {
 			return r, nil, fmt.Errorf("%s: %w", s.what, err)
 		}
 	}
-	for _, f := range p.left {
-		if !slices.Contains(found, f) {
-			found = append(found, f)
-		}
-	}
-	return r, found, nil
+	return r, distinct(append(found, p.left...)), nil
 }
 
 // look finds everything that stands in the way, and plans the steps.
@@ -111,23 +110,38 @@ func (p *plan) look(ctx context.Context) config.Findings {
 	if p.cfg == nil || len(found.Errors()) > 0 {
 		return found
 	}
-	found = append(found, hostFindings(ctx, p.cfg)...)
+	p.agentRuns = accepts(ctx, p.cfg.Socket())
 	found = append(found, p.files(ctx)...)
-	if p.cfg.Witness() {
-		return append(found, p.agent(ctx)...)
+	found = append(found, p.findUnit(ctx)...)
+	if own := p.cfg.ServerOf(p.cfg.Node); !p.cfg.Witness() {
+		found = append(found, p.server(ctx)...)
+		found = append(found, p.checkServerUnit(ctx, own)...)
+		found = append(found, p.data()...)
+		found = append(found, p.handover(own)...)
 	}
-	found = append(found, p.server(ctx)...)
-	found = append(found, p.data()...)
-	p.handover(p.cfg.ServerOf(p.cfg.Node))
-	return append(found, p.agent(ctx)...)
+	found = append(found, p.agent()...)
+	return distinct(append(found, p.checkStart(ctx)...))
 }
 
-// hostFindings are those of the host alone.
-func hostFindings(ctx context.Context, cfg *config.Config) config.Findings {
-	silent := func(context.Context, config.Node) (config.ServerSeen, error) { // this package looks at it itself
-		return config.ServerSeen{}, config.ErrServerSilent
+// checkStart returns what would keep the agent from starting after all steps.
+func (p *plan) checkStart(ctx context.Context) config.Findings {
+	predicted := func(context.Context, config.Node) (config.ServerSeen, error) {
+		if p.found.version == "" {
+			return config.ServerSeen{}, config.ErrServerSilent // the cause is reported already
+		}
+		return p.found.afterSetup(p.cfg.ServerOf(p.cfg.Node).Flavor), nil
 	}
-	return config.CheckStart(ctx, cfg, doctor.Host{Config: cfg}.LookAtHost, silent).Errors()
+	return config.CheckStart(ctx, p.cfg, doctor.Host{Config: p.cfg}.LookAtHost, predicted).Errors()
+}
+
+// distinct returns each finding once.
+func distinct(all config.Findings) (found config.Findings) {
+	for _, f := range all {
+		if !slices.Contains(found, f) {
+			found = append(found, f)
+		}
+	}
+	return found
 }
 
 // refuse is a finding that keeps everything from beginning.

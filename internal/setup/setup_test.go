@@ -79,7 +79,9 @@ func newHost(t *testing.T, change func(*initcmd.Options), args ...string) *host 
 		agents:     func() ([]int, error) { return nil, nil }, // others of this machine are none of this host's
 		optionDirs: map[string][]string{config.MariaDB: {options}, config.MySQL: {options}},
 		shipped:    filepath.Join(dir, "shipped"), units: filepath.Join(dir, "units"),
+		defaultConfig: filepath.Join(etc, "baton.yaml"),
 	}
+	h.editServerOptions(func(text string) string { return text + "!includedir " + options + "\n" })
 
 	if flavor == config.MySQL {
 		h.Client = h.server.Program("mysql")
@@ -257,7 +259,7 @@ func TestAServerOfAnotherUnitHandsItsRoleOver(t *testing.T) {
 	}
 	h.again()
 	text, err := os.ReadFile(filepath.Join(h.units, "mariadb@shop.service.d/baton.conf"))
-	if err != nil || string(text) != "[Service]\n" || !slices.Contains(h.asked, "daemon-reload") {
+	if err != nil || directives(text) != "[Service]\n[Unit]\nAfter=baton.service\n" || !slices.Contains(h.asked, "daemon-reload") {
 		t.Errorf("it has %q, %v; systemd was asked %q", text, err, h.asked)
 	}
 	if again, _ := h.again(); slices.ContainsFunc(again.Steps, func(s string) bool { return strings.Contains(s, "handed over") }) {
@@ -292,7 +294,8 @@ func TestWhatStandsInTheWayIsSaidAtOnce(t *testing.T) {
 		if err := os.WriteFile(h.Config, []byte("cluster: other\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		h.refuses("baton.yaml: it is there already, and is another one", "needs a restart for log_bin")
+		h.refuses("baton.yaml: it is there already, and is another one", "needs a restart for log_bin",
+			"it would start without log_bin = mysql-bin, because")
 	})
 
 	t.Run("a server of another flavor", func(t *testing.T) {
@@ -303,7 +306,8 @@ func TestWhatStandsInTheWayIsSaidAtOnce(t *testing.T) {
 		h := newHost(t, nil)
 		h.server.Stop(t)
 		h.systemctl = func(context.Context, ...string) (string, error) { return "", errors.New("no such unit") }
-		h.refuses("its administrator cannot ask it", "baton.service: systemd does not know it")
+		h.refuses("its administrator cannot ask it", "baton.service: systemd does not know it",
+			"mariadb.service: systemd does not know the server's unit")
 	})
 
 	t.Run("files of other hosts", func(t *testing.T) {

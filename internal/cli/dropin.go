@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+
+	"github.com/spf13/cobra"
+)
+
+// dropInReason is the --why of the systemd drop-in that switches over before a server stops.
+const dropInReason = "the database server is being stopped"
+
+// onlyForOwnServer makes the drop-in's switchover do nothing unless the unit that is being stopped
+// runs this cluster's server. The check is here and not in the drop-in, because earlier versions
+// have copied the drop-in to other units.
+func (e *Env) onlyForOwnServer(cmd *cobra.Command) *cobra.Command {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		mainPID, err := strconv.Atoi(os.Getenv("MAINPID")) // set by systemd for ExecStop
+		if err != nil || cmd.Flag("why").Value.String() != dropInReason {
+			return run(cmd, args)
+		}
+		c, err := e.load()
+		if err != nil {
+			return err
+		}
+		switch own, err := e.wiring.StopsServer(cmd.Context(), c, mainPID); {
+		case err != nil:
+			return fail(exitFailed, "no switchover: it is not known whether this unit runs the server of cluster %s: %w", c.Cluster, err)
+		case !own:
+			fmt.Fprintf(e.Err, "no switchover: this unit does not run the server of cluster %s\n", c.Cluster)
+			return nil
+		}
+		return run(cmd, args)
+	}
+	return cmd
+}
