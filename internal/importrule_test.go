@@ -41,7 +41,7 @@ var (
 // layers is the rule. Packages need not exist yet; one that is in none of them
 // is refused until somebody has decided where it belongs.
 var layers = []layer{
-	{[]string{"core", "deps", "redact"}, nil},
+	{[]string{"core", "deps", "redact", "dbtls"}, nil},
 	{[]string{"advise", "clock", "access", "client", "httpcall", "render", "command", "bfd", "whole", "kernel", "invite"},
 		[]string{"core"}},
 	{edges, []string{"core", "clock", "httpcall", "render", "command", "bfd", "whole", "kernel"}},
@@ -74,6 +74,8 @@ func allowed(file, imported string) string {
 	switch {
 	case to == "client" || to == from:
 		return ""
+	case to == "dbtls" && from != "core" && from != "client":
+		return "" // every connection to a server follows the same policy
 	case to == "redact" && from != "core" && from != "client":
 		return "" // text from outside enters in every layer
 	case strings.HasPrefix(file, "cmd/baton/") && slices.Contains(trials, to):

@@ -49,6 +49,7 @@ type hostParts struct {
 	emptiness *emptiness
 	process   *serverProcess
 	observer  *observer
+	channel   *channelManager
 	executor  *executor
 	keeper    *keeper // of the loop
 	cloner    *reclone.Cloner
@@ -91,7 +92,8 @@ func openHost(ctx context.Context, a *Agent) (h *hostParts, err error) {
 	}
 
 	h.endpoints, err = endpoints.Open(endpoints.Options{Config: c, Passwords: a.inForce().passwords, Timeline: a.recorder,
-		Log: a.Log, Wall: a.Wall, Report: func(leads []cluster.Lead) { a.post(func(l *loop) { l.Leads = leads }) }})
+		Log: a.Log, Wall: a.Wall, ServerTLS: a.serverTLS,
+		Report: func(leads []cluster.Lead) { a.post(func(l *loop) { l.Leads = leads }) }})
 	if err != nil {
 		return nil, err
 	}
@@ -185,6 +187,8 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 	h.spawnReaders(ctx, a)
 	a.spawn(func() { h.process.run(ctx) })
 	a.spawn(func() { h.observer.run(ctx) })
+	a.spawn(func() { h.channel.watchCertificate(ctx) })
+	a.spawn(func() { h.channel.watchDrift(ctx) })
 	a.spawn(func() { h.lookAround(ctx, a) })
 	a.spawn(func() { h.diverged.Run(ctx, h.observes) })
 	if h.heater != nil {

@@ -36,12 +36,22 @@ func (h *hostParts) openServer(a *Agent) error {
 	for n, at := range sourcesOf(c) {
 		nodes[at] = n
 	}
+	if h.channel, err = newChannelManager(a); err != nil {
+		return err
+	}
 	server, err := driver.Open(db.Config{
-		Socket: own.Socket, ExtraPort: own.ExtraPort,
+		Socket: own.Socket, ExtraPort: own.ExtraPort, TLS: a.serverTLS(c.Node),
+		Passwords: func() (agent, writer string) {
+			now := a.inForce().passwords
+			return now.Agent.Reveal(), now.Writer.Reveal()
+		},
 		Agent:  db.Account{User: own.User, Password: passwords.Agent.Reveal()},
 		Writer: db.Account{User: own.Writer.User, Password: passwords.Writer.Reveal()},
 		Acks:   c.Durability.Acks, // read at start alone, as all that nodes must have the same
 		NodeOf: func(host string, port int) (cluster.NodeName, bool) {
+			if n, named := h.channel.nodeNamed(host); named {
+				return n, port == c.ServerOf(n).Port
+			}
 			addr, err := netip.ParseAddr(host)
 			n, ok := nodes[netip.AddrPortFrom(addr, uint16(port))]
 			return n, err == nil && ok
@@ -50,7 +60,7 @@ func (h *hostParts) openServer(a *Agent) error {
 	if err != nil {
 		return err
 	}
-	h.database = server
+	h.database, h.channel.server = server, server
 	h.process = &serverProcess{socket: own.Socket, ports: scopeOf(c).Ports,
 		start:   func() []string { return a.inForce().config.ServerOf(c.Node).Start },
 		stop:    func() []string { return a.inForce().config.ServerOf(c.Node).Stop },
@@ -74,11 +84,7 @@ func (h *hostParts) openServer(a *Agent) error {
 		Database: server, Process: h.process,
 		Observe: h.observer.observe, Hung: h.observer.hung, Silent: h.writesSilent.Load,
 		Replication: own.Replication.User,
-		Source: func(n cluster.NodeName) db.Source {
-			at := sourcesOf(c)[n]
-			return db.Source{Node: n, Host: at.Addr().String(), Port: int(at.Port()), Heartbeat: a.settings.Tick(),
-				Account: db.Account{User: own.Replication.User, Password: a.inForce().passwords.Replication.Reveal()}}
-		},
+		Source:      h.channel.source,
 		Fenced: func(e cluster.Epoch) {
 			a.post(func(l *loop) {
 				l.HasFenced(e)
@@ -138,6 +144,7 @@ func (h *hostParts) read(ctx context.Context) (cluster.ServerFact, string, error
 		o.Server.Replica.Error = o.Problem
 	}
 	if err == nil {
+		o.Server.Connection = h.channel.observe(o.Server)
 		h.logs.Saw(o.Server)
 		o.Server.Empty = h.emptiness.of(ctx, o.Server)
 	}

@@ -43,7 +43,7 @@ func newWatchers(a *Agent, c *config.Config) ([]*watcher, error) {
 	}
 	var all []*watcher
 	for n, at := range sourcesOf(c) {
-		p, err := probe.New(targetOf(c, n, at.Port(), passwords.Probe.Reveal()))
+		p, err := probe.New(a.targetOf(c, n, at.Port(), passwords.Probe.Reveal()))
 		if err != nil {
 			return nil, err
 		}
@@ -57,13 +57,13 @@ func newWatchers(a *Agent, c *config.Config) ([]*watcher, error) {
 	return all, nil
 }
 
-func targetOf(c *config.Config, n cluster.NodeName, port uint16, password string) probe.Target {
+func (a *Agent) targetOf(c *config.Config, n cluster.NodeName, port uint16, password string) probe.Target {
 	node, _ := c.NodeNamed(n)
 	server := c.ServerOf(n)
 	t := c.Detection.Timeout
 	return probe.Target{
 		Node: n, Address: node.Address, Port: port, User: server.Probe.User, Password: password,
-		Business:    server.Business.Read,
+		Business: server.Business.Read, TLS: a.serverTLS(n),
 		HostTimeout: t.Host, PortTimeout: t.Port, ServerTimeout: t.Server, BusinessTimeout: t.Business,
 	}
 }

@@ -74,7 +74,8 @@ func (a *Agent) serverOf(n cluster.NodeName) *probe.Target {
 	if !known {
 		return nil
 	}
-	t := targetOf(now.config, n, at.Port(), now.passwords.Probe.Reveal())
+	t := a.targetOf(now.config, n, at.Port(), now.passwords.Probe.Reveal())
+	t.TLS.Addresses = a.serverAddresses() // a VIP may lead to any of them
 	return &t
 }
 

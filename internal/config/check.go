@@ -67,6 +67,9 @@ type Misfit struct{ Key, What, Mend string }
 // agent. An answer that turns us away is another error.
 var ErrServerSilent = errors.New("the server cannot be asked now")
 
+// ErrServerTLS reports that a server answers and does not offer the configured TLS.
+var ErrServerTLS = errors.New("TLS fails")
+
 // ServerLooker looks at the database server of a node, from here, and changes
 // nothing.
 type ServerLooker func(context.Context, Node) (ServerSeen, error)
@@ -100,6 +103,8 @@ type ServerSeen struct {
 	ExtraPort int // 0: none
 	// NoExtra says why the agent could not use the extra port that the file names.
 	NoExtra string
+	// NoTLS says why it does not offer the TLS that the configuration asks for.
+	NoTLS string
 	// Delay is by how many seconds it applies later than it could.
 	Delay     int
 	RowFormat string // of the binary log: ROW, MIXED or STATEMENT
@@ -287,6 +292,10 @@ func (c *check) servers(ctx context.Context, looker ServerLooker) {
 // others have.
 func (c *check) silent(n Node, err error, ids ...uint32) {
 	about := "server of " + string(n.Name)
+	if errors.Is(err, ErrServerTLS) {
+		c.lacksTLS(n, err.Error())
+		return
+	}
 	if n.Name == c.cfg.Node {
 		c.add(Error, about, "it cannot be asked: "+err.Error(), "",
 			"start it, and see that the account of server.user exists (accounts.sql of `baton init`)")

@@ -28,6 +28,15 @@ func (c *check) reachable(about string, n Node, want Server, seen ServerSeen) {
 			" refuses connections without TLS (require_secure_transport), so nobody could replicate from it",
 			"write tls: true there, on every node")
 	}
+	if seen.NoTLS != "" {
+		c.lacksTLS(n, seen.NoTLS)
+	}
+}
+
+// lacksTLS reports a server with which server.replication.tls cannot take effect.
+func (c *check) lacksTLS(n Node, why string) {
+	c.at(c.grave(), "server.replication.tls", fmt.Sprintf("replication from %s cannot be encrypted as configured: %s", n.Name, why),
+		fmt.Sprintf("give that server a certificate for %s (ssl_cert, ssl_key), signed by server.replication.ca if that is set", n.Address))
 }
 
 // Deaf are the addresses at which the server of n has to be reached and is not, if it

@@ -17,9 +17,26 @@ func (l *loader) judgeServers() {
 		}
 		own := at("nodes", i, "server")
 		l.judgeServer(own, *n.Server)
+		l.refuseNodeAccounts(own, *n.Server)
 		if n.Server.Flavor != l.cfg.Server.Flavor {
 			l.report(own+".flavor", fmt.Sprintf("%s does not replicate with the %s of the other nodes", n.Server.Flavor,
 				l.cfg.Server.Flavor), "use one flavor in a cluster")
+		}
+	}
+}
+
+// refuseNodeAccounts refuses accounts of one node that the other nodes' servers must know too.
+func (l *loader) refuseNodeAccounts(block string, s Server) {
+	common := l.cfg.Server
+	for _, k := range []struct{ key, own, common string }{
+		{"replication.user", s.Replication.User, common.Replication.User},
+		{"replication.password_file", s.Replication.PasswordFile, common.Replication.PasswordFile},
+		{"probe.user", s.Probe.User, common.Probe.User},
+		{"probe.password_file", s.Probe.PasswordFile, common.Probe.PasswordFile},
+	} {
+		if k.own != k.common {
+			l.failCheck(block+"."+k.key, "cannot differ between nodes: each node logs in to the other nodes' servers with this account",
+				"remove it, and set server."+k.key)
 		}
 	}
 }

@@ -8,7 +8,7 @@ func serverKeys() []Key {
 		key("server.port", Integer).byDefault("3306").between("1", "65535").of("TCP port").
 			doc("The port that clients connect to. Baton's firewall table controls all TCP connections to it, over loopback too."),
 		key("server.extra_port", Integer).byDefault("0").between("0", "65535").of("TCP port").
-			doc("The port on which a probe gets in when all connections are used up: extra_port of MariaDB, admin_port of MySQL. 0: there is none."),
+			doc("The port on 127.0.0.1 on which the node's own agent gets in when all connections are used up: extra_port of MariaDB, admin_port of MySQL. Other nodes keep their connection to server.port open and never use this one, whose few slots the local agent needs. 0: there is none."),
 		key("server.socket", File).byDefault("/run/mysqld/mysqld.sock").
 			doc("The server's unix socket. The agent uses nothing else, as it works while the firewall is closed. The process that listens there is the server that is watched."),
 		key("server.user", Text).byDefault("baton").doc("The agent's own account, over the unix socket."),
@@ -17,9 +17,9 @@ func serverKeys() []Key {
 		key("server.replication.user", Text).byDefault("baton_repl").doc("The account that replicas connect with."),
 		key("server.replication.password_file", File).like("repl.password").reload().doc("File with its password."),
 		key("server.replication.tls", YesNo).byDefault("false").
-			doc("Encrypt replication. The servers must have certificates (ssl_cert, ssl_key)."),
+			doc("Encrypt all TCP connections to the servers: replication, clone, probes and checks. The servers must have certificates (ssl_cert, ssl_key). A channel that is already encrypted stays so without this key."),
 		key("server.replication.ca", File).like("/etc/mysql/ca.pem").
-			doc("The authority that must have signed the source's certificate. Empty: any certificate will do."),
+			doc("The authority that must have signed the servers' certificates. Each must contain its node's address, or a name that resolves to it. The file is needed on every node, and the server's system user must be able to read it. Empty: any certificate is accepted."),
 		key("server.probe.user", Text).byDefault("baton_probe").
 			doc("The account with which other nodes ask whether the server answers."),
 		key("server.probe.password_file", File).like("probe.password").reload().

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/dbtls"
 )
 
 // Config says how to reach the server of this host, and who its sources are.
@@ -17,6 +18,10 @@ type Config struct {
 	// ExtraPort, if not 0, is tried over the loopback address when the server
 	// has no slots left: extra_port of MariaDB, admin_port of MySQL.
 	ExtraPort int
+	// TLS is the policy for the extra port; nil: plain text.
+	TLS *dbtls.Client
+	// Passwords, if it is set, returns the current passwords of Agent and Writer.
+	Passwords func() (agent, writer string)
 	// Acks is how many acknowledgements a commit is to wait for: a source that waits
 	// for fewer is observed as weak. 0: that is not judged.
 	Acks int

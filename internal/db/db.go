@@ -32,6 +32,7 @@ type Server interface {
 	Looker
 	Prober
 	Auditing
+	Connectivity
 
 	// Session opens the one connection on which the steps of a switch are
 	// taken. A session that this or an earlier agent left open is killed first,

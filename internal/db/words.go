@@ -106,10 +106,17 @@ type Source struct {
 	Has gtid.Set
 	// SemiSync says whether this server acknowledges what it receives.
 	SemiSync bool
-	// TLS encrypts the replication connection; CA, if set, must have signed the
-	// source's certificate.
-	TLS bool
-	CA  string
+	TLS      cluster.ChannelTLS
+	// Name is the host name in the source's certificate, if that does not contain Host.
+	Name string
+}
+
+// ServerName is the host that the channel connects to and verifies the certificate for.
+func (s Source) ServerName() string {
+	if s.Name != "" {
+		return s.Name
+	}
+	return s.Host
 }
 
 // TransactionsApart is how far apart looks at the open transactions have to be.

@@ -18,6 +18,7 @@ import (
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/flavor"
 	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/dbtls"
 )
 
 // Servers are those of the cluster: this host's over its unix socket as the
@@ -41,9 +42,12 @@ func (s Servers) LookAtServer(ctx context.Context, n config.Node) (config.Server
 	server := s.cfg.ServerOf(n.Name)
 	if n.Name != s.cfg.Node {
 		at := netip.AddrPortFrom(n.Address, uint16(server.Port)).String()
-		seen, err := ask(ctx, "tcp", at, db.Account{User: server.Probe.User, Password: s.passwords.Probe.Reveal()})
-		if err == nil && seen.Unsupported == nil && !s.cfg.Witness() && !server.Replication.TLS {
-			seen.Privileges = s.replication(ctx, at, server.Replication)
+		seen, err := askWith(ctx, "tcp", at, db.Account{User: server.Probe.User, Password: s.passwords.Probe.Reveal()}, s.tls(n))
+		if dbtls.IsError(err) {
+			return seen, fmt.Errorf("%w: %w", config.ErrServerTLS, err)
+		}
+		if err == nil && seen.Unsupported == nil && !s.cfg.Witness() {
+			seen.Privileges = s.replicationLogin(ctx, n, at)
 		}
 		return seen, err
 	}
@@ -128,9 +132,10 @@ func (s Servers) own(ctx context.Context, seen config.ServerSeen, server config.
 	if err := replicates(ctx, server, agent, &seen); err != nil && wire.Code(err) == 0 {
 		return seen, asSilence(err)
 	} // what the server refuses for want of a privilege is found below
+	seen.NoTLS = s.certificateProblem(ctx, driver)
 	if server.ExtraPort != 0 && server.ExtraPort == seen.ExtraPort {
 		at := fmt.Sprintf("127.0.0.1:%d", server.ExtraPort) // as the agent's driver does
-		if _, err := ask(ctx, "tcp", at, agent); err != nil {
+		if _, err := askWith(ctx, "tcp", at, agent, &dbtls.Client{Mode: dbtls.Always(dbtls.Preferred)}); err != nil {
 			seen.NoExtra = err.Error()
 		}
 	}
@@ -169,10 +174,10 @@ func turnedAway(user, host, passwordFile string, why error) config.Privilege {
 }
 
 // replication reports what keeps this host's server from replicating from the
-// one at address. An account that must encrypt is not tried: the password would
-// have to be shown to whoever answers.
-func (s Servers) replication(ctx context.Context, address string, account config.Replication) []config.Privilege {
-	pool, err := open("tcp", address, db.Account{User: account.User, Password: s.passwords.Replication.Reveal()}, nil)
+// one at address.
+func (s Servers) replication(ctx context.Context, address string, tls *dbtls.Client) []config.Privilege {
+	account := s.cfg.ServerOf(s.cfg.Node).Replication
+	pool, err := openWith("tcp", address, db.Account{User: account.User, Password: s.passwords.Replication.Reveal()}, nil, tls)
 	if err != nil {
 		return nil // an account without a name: the file is judged for that
 	}
@@ -198,6 +203,11 @@ func (s Servers) replication(ctx context.Context, address string, account config
 // open prepares a connection, and connects to nothing yet. said, if it is not nil, hears
 // what the server says before anybody has logged in.
 func open(network, address string, a db.Account, said *greeting) (*sql.DB, error) {
+	return openWith(network, address, a, said, nil)
+}
+
+// openWith is open with a TLS policy.
+func openWith(network, address string, a db.Account, said *greeting, tls *dbtls.Client) (*sql.DB, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net, c.Addr = a.User, a.Password, network, address
 	c.InterpolateParams = true
@@ -207,7 +217,7 @@ func open(network, address string, a db.Account, said *greeting) (*sql.DB, error
 	if said != nil {
 		c.DialFunc = said.dial
 	}
-	connector, err := mysql.NewConnector(c)
+	connector, err := tls.Connector(c)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s as %s: %w", address, a.User, err)
 	}
@@ -216,8 +226,13 @@ func open(network, address string, a db.Account, said *greeting) (*sql.DB, error
 
 // ask reads what every account may read of every server.
 func ask(ctx context.Context, network, address string, a db.Account) (config.ServerSeen, error) {
+	return askWith(ctx, network, address, a, nil)
+}
+
+// askWith is ask with a TLS policy.
+func askWith(ctx context.Context, network, address string, a db.Account, tls *dbtls.Client) (config.ServerSeen, error) {
 	var said greeting
-	pool, err := open(network, address, a, &said)
+	pool, err := openWith(network, address, a, &said, tls)
 	if err != nil {
 		return config.ServerSeen{}, err
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/reach"
 	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/dbtls"
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/timeline"
 )
@@ -34,6 +35,8 @@ type Options struct {
 	Timeline  *timeline.Recorder
 	Log       *slog.Logger
 	Wall      func() time.Time
+	// ServerTLS returns the policy for connections to a node's server; nil: plain text.
+	ServerTLS func(cluster.NodeName) *dbtls.Client
 	// Report is told where all of them lead whenever one has something new to say, one
 	// call after the other.
 	Report func([]cluster.Lead)
@@ -60,7 +63,7 @@ func Open(o Options) (*Set, error) {
 		}
 		kind := o.Config.KindOf(i)
 		opened, err := kinds()[kind](opening{config: o.Config, Endpoint: e, secret: o.Passwords.Endpoints[i],
-			neighbors: o.Passwords.Neighbors[i], log: o.Log, wall: o.Wall})
+			neighbors: o.Passwords.Neighbors[i], log: o.Log, wall: o.Wall, serverTLS: o.ServerTLS})
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("endpoints[%d] (%s): %w", i, e.Name, err), s.Close())
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/dbtls"
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/render"
 )
@@ -63,6 +64,7 @@ type opening struct {
 	neighbors []config.Secret
 	log       *slog.Logger
 	wall      func() time.Time
+	serverTLS func(cluster.NodeName) *dbtls.Client
 }
 
 // note is the file in which the endpoint keeps what it has to know after a restart.

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/dbtls"
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/endpoint/haproxy"
 	"github.com/baton-db/baton/internal/endpoint/mysqlrouter"
@@ -28,9 +29,18 @@ func openMySQLRouter(o opening) (endpoint.Endpoint, error) {
 		return nil, fmt.Errorf("where MySQL Router listens: %w", err)
 	}
 
+	servers := map[cluster.NodeName]*dbtls.Client{}
+	var router *dbtls.Client
+	if o.serverTLS != nil {
+		for n := range o.config.ServerAddresses() {
+			servers[n] = o.serverTLS(n)
+		}
+		own := o.serverTLS(o.config.Node)
+		router = &dbtls.Client{Mode: func() dbtls.Mode { return min(own.Mode(), dbtls.Preferred) }}
+	}
 	return mysqlrouter.Open(o.Name, mysqlrouter.Options{File: m.File, Section: m.Routing, Listen: listen,
 		PIDFile: m.PIDFile, Restart: m.RestartCommand(), User: m.User, Password: o.secret.Reveal(), Limit: o.Timeout,
-		Note: o.note(), Cluster: o.config.Cluster, Servers: o.servers()})
+		Note: o.note(), Cluster: o.config.Cluster, Servers: o.servers(), TLS: servers, RouterTLS: router})
 }
 
 func openNginx(o opening) (endpoint.Endpoint, error) {

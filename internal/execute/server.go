@@ -45,6 +45,8 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 		return none, err
 	case reconcile.Follow:
 		return h.follow(ctx, session, s)
+	case reconcile.Reconnect:
+		return h.reconnect(ctx, session, s)
 	case reconcile.Apply:
 		return none, h.apply(ctx, session, s)
 

@@ -69,6 +69,11 @@ func (a *Agents) config(node string) section {
 		"program":     []string{a.Program, "--defaults-file=" + a.path(node, "my.cnf")},
 	}
 
+	if a.Hardened {
+		replication := server["replication"].(section)
+		replication["tls"], replication["ca"] = true, a.ServerCA()
+	}
+
 	config := section{
 		"node": node, "cluster": clusterName, "profile": a.Profile, "mode": string(a.modeOf(node)),
 		"data_dir": a.path(node, "state"), "run_dir": filepath.Dir(a.ControlSocket(node)),

@@ -43,6 +43,7 @@ func (d *Data) accounts() (string, error) {
 		From:        from,
 	})...)
 
+	statements = append(statements, d.requireTLS(from)...)
 	statements = append(statements, load.Schema()...)
 	app := fmt.Sprintf("CREATE USER %%s@'%%%%' IDENTIFIED BY '%s'", d.Secrets.App)
 	statements = append(statements, fmt.Sprintf(app, appUser))

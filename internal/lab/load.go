@@ -23,7 +23,7 @@ type Load struct {
 // Start starts clients that write over the virtual addresses, unless o names
 // others. Zero values of what o says about how many and how often mean the defaults.
 func (l *Load) Start(ctx context.Context, o load.Options) (*load.Client, error) {
-	o.Hosts = l.Clients()
+	o.Hosts, o.TLS = l.Clients(), l.Hardened
 	if len(o.Addresses) == 0 {
 		o.Addresses = l.clientAddresses()
 	}

@@ -62,6 +62,12 @@ type Options struct {
 	// there: limits of failovers, what becomes of diverged servers, the servers' options.
 	// Clients' accounts have all privileges, some of them on everything.
 	Defaults bool `json:"defaults,omitempty"`
+	// Hardened makes the servers refuse plain text (require_secure_transport, REQUIRE SSL) and
+	// gives them certificates of their own CA, which the agents' files name.
+	Hardened bool `json:"hardened,omitempty"`
+	// AdoptTLS is Adopt with channels that use TLS and client certificates (REQUIRE X509).
+	// The agents' files do not mention TLS.
+	AdoptTLS bool `json:"adopt_tls,omitempty"`
 	// CertificatesLast is for how long the agents' certificates are valid; 0: for years.
 	CertificatesLast time.Duration `json:"certificates_last,omitempty"`
 	// Agent is the program that the agents run, if it is another one than Binary.
@@ -96,6 +102,7 @@ func (o Options) withDefaults() (Options, error) {
 	}
 
 	or(&o.Name, "lab")
+	o.Adopt = o.Adopt || o.AdoptTLS
 	if o.Defaults {
 		or(&o.Profile, string(config.Balanced))
 	}
@@ -142,6 +149,8 @@ func (o Options) withDefaults() (Options, error) {
 		return o, errors.New("two nodes have no majority when one is lost: add the witness")
 	case o.Manager != ByBaton && (o.Readers || o.VirtualMAC):
 		return o, fmt.Errorf("nobody but %s moves addresses for readers, or with a link-layer address of their own: leave them out with %s", ByBaton, o.Manager)
+	case o.Hardened && (o.Manager == ByKeepalived || len(o.Endpoints) > 0):
+		return o, errors.New("a hardened lab has neither keepalived nor endpoints: their checks do not use TLS")
 	case o.Defaults && (o.Async || o.Rewind):
 		return o, errors.New("what commits wait for, and what becomes of diverged servers, is at its default, too")
 	case o.ClientNet && (o.Routed || o.Manager == ByKeepalived):

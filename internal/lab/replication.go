@@ -24,7 +24,7 @@ func (r *Replication) byHand(ctx context.Context) error {
 	for _, n := range nodes[1:] {
 		if err := r.servers.Do(ctx, n, w.stop,
 			"SET GLOBAL "+w.timeout+"=3", // by default a replica waits a minute for a dead host
-			fmt.Sprintf(w.changeSource, r.address(nodes[0]), Port, replicationUser, r.Secrets.Replication),
+			fmt.Sprintf(w.changeSource, r.address(nodes[0]), Port, replicationUser, r.Secrets.Replication)+r.channelTLS(n),
 			w.start); err != nil {
 			return err
 		}

@@ -43,6 +43,9 @@ func (s *Servers) settings(node string) string {
 	} else {
 		text += w.settings + "report_host=" + s.address(node) + "\n"
 	}
+	if s.hasServerTLS() {
+		text += s.TLSSettings(node)
+	}
 	for _, line := range s.Settings {
 		text += line + "\n"
 	}

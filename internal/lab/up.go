@@ -114,6 +114,7 @@ func (l *Lab) buildNetwork(ctx context.Context) error {
 
 func (l *Lab) buildServers(ctx context.Context) error {
 	return InTurn(
+		l.Servers.writeCertificates,
 		func() error { return l.Data.makeTemplate(ctx) },
 		func() error { return l.Data.buildDisks(ctx) },
 		func() error { return Each(l.DataNodes(), l.Servers.writeConfig) },

@@ -36,6 +36,9 @@ func (v *Visitor) ReadAt(ctx context.Context, from, address string) (node string
 	cfg := mysql.NewConfig()
 	cfg.User, cfg.Passwd, cfg.Net, cfg.Addr, cfg.DBName = appUser, v.Secrets.App, "tcp", address, "app"
 	cfg.Logger = &mysql.NopLogger{}
+	if v.Hardened {
+		cfg.TLSConfig = "skip-verify"
+	}
 	cfg.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		return v.net.DialContext(ctx, from, network, address)
 	}

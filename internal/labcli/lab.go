@@ -104,6 +104,8 @@ func shapeFlags(cmd *cobra.Command, o *lab.Options) {
 		"every server has a disk of its own, which faults can fill, stall and break")
 	cmd.Flags().BoolVar(&o.Defaults, "defaults", false,
 		"all settings as baton init and baton setup leave them, and clients with all privileges")
+	cmd.Flags().BoolVar(&o.Hardened, "hardened", false,
+		"the servers refuse plain text, and all connections to them use TLS with the lab's own CA")
 	cmd.Flags().StringArrayVar(&o.Settings, "server-option", nil,
 		"one more `line` of the servers' option files, such as sql_mode=ANSI_QUOTES; repeat it")
 	cmd.Flags().BoolVar(&o.Readers, "readers", false,

@@ -11,6 +11,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/baton-db/baton/internal/core/refusal"
+	"github.com/baton-db/baton/internal/dbtls"
 	"github.com/baton-db/baton/internal/redact"
 )
 
@@ -28,6 +29,8 @@ func classify(err error) (Class, string) {
 	switch {
 	case err == nil:
 		return Answered, ""
+	case dbtls.IsError(err): // the server has sent its greeting
+		return Denied, err.Error()
 	case errors.As(err, &fromServer):
 		return classifyServer(fromServer)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled),

@@ -17,6 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/dbtls"
 )
 
 // Class says what came of a question.
@@ -77,6 +78,7 @@ type Target struct {
 	Port     uint16
 	User     string // may do nothing but log in
 	Password string
+	TLS      *dbtls.Client // nil: plain text
 	// Business is the user's own statement; empty: there is none.
 	Business string
 

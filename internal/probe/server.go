@@ -46,7 +46,7 @@ func open(t Target) (*sql.DB, error) {
 	c.Net, c.Addr = "tcp", netip.AddrPortFrom(t.Address, t.Port).String()
 	c.Logger = &mysql.NopLogger{}
 	c.ConnectionAttributes = "program_name:baton-probe"
-	connector, err := mysql.NewConnector(c)
+	connector, err := t.TLS.Connector(c)
 	if err != nil {
 		return nil, err
 	}

@@ -67,6 +67,8 @@ type ServerFact struct {
 	Replica ReplicaFact  `json:"replica,omitzero"`
 	SemiSrc SemiSyncFact `json:"semi_source,omitzero"`
 
+	Connection ConnectionFact `json:"connection,omitzero"`
+
 	// Channels are the replication channels from servers outside the cluster.
 	Channels []Channel `json:"channels,omitempty"`
 	// Connected are the replicas of this server. They are read only while some replica acknowledges.
@@ -96,6 +98,15 @@ type ReplicaFact struct {
 	// Purged says that the source has removed binary logs that this server needs, so
 	// that it can never follow it again.
 	Purged bool `json:"purged,omitempty"`
+
+	// Host, User and TLS are the channel's connection settings.
+	Host string     `json:"host,omitempty"`
+	User string     `json:"user,omitempty"`
+	TLS  ChannelTLS `json:"tls,omitzero"`
+	// Denied, TLSFailed and HostBlocked classify the error of a receiver that is not connected.
+	Denied      bool `json:"denied,omitempty"`
+	TLSFailed   bool `json:"tls_failed,omitempty"`
+	HostBlocked bool `json:"host_blocked,omitempty"`
 }
 
 // Late reports that the server does not apply what it receives: not yet, or not before
@@ -137,6 +148,8 @@ func (s ServerFact) UnfitAsPrimary() string {
 	switch {
 	case s.Unfit != "":
 		return s.Unfit
+	case s.Connection.Unfit != "":
+		return s.Connection.Unfit
 	case s.Replica.Broken:
 		return "it cannot apply what it received: " + s.Replica.Error
 	case s.Replica.Delay > 0:

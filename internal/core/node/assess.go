@@ -46,6 +46,7 @@ func (n *Node) Assess(f cluster.Fact) {
 		broken = fmt.Sprintf("%s: baton rejoin %s gives it new data%s", why, n.Self, because(broken))
 	}
 	say(cluster.ReplicaBroken, up && broken != "", "%s", broken)
+	say(cluster.ReplicationTLS, up && srv.Connection.Problem != "", "%s", srv.Connection.Problem)
 	say(cluster.Diverged, !f.Errant.IsZero(), "%s", f.Errant)
 	wait := reconcile.CommitsWait(r, n.Settings)
 	say(cluster.SemiSyncOff, serving && wait && !(srv.SemiSrc.Waits() && srv.SemiSrc.Active),

@@ -110,6 +110,8 @@ type Node struct {
 	Lag   Lag             // how far replicas are behind the primary
 	Heard cluster.Instant // when the store said something last that can be believed
 
+	nextToReconnect cluster.Instant // since when this replica is next to repair its channel; 0: it is not
+
 	handing handing
 	stuck   cluster.Instant // since when the primary says that commits are; 0: it does not
 
@@ -185,6 +187,7 @@ func (n *Node) Look(s Senses) Look {
 
 	in.AckSilent = decide.AckSilent(n.AckSilent, n.Settings, now)
 	in.AckSpare = n.Afar.Spare(w, now)
+	in.ReconnectTurn = n.hasReconnectTurn(in.Own, now)
 	n.Plan = reconcile.Next(in)
 	n.ForgetCuts(n.Plan)
 	look.World, look.Outcome, look.Input, look.Plan = w, n.Outcome, in, n.Plan

@@ -52,7 +52,8 @@ func turnsBefore(in Input) int {
 func reconnecting(in Input, acknowledge bool) (Step, bool) {
 	maintained := in.Record.Maintained(in.Self) != nil
 	i := slices.IndexFunc(in.Running, func(s Step) bool {
-		return s.Kind == SemiReplica && (s.On == acknowledge || maintained) || s.Kind == AckAgain && (acknowledge || maintained)
+		return s.Kind == SemiReplica && (s.On == acknowledge || maintained) || s.Kind == AckAgain && (acknowledge || maintained) ||
+			s.Kind == Reconnect && s.Epoch == in.Record.Epoch && (acknowledge || !s.On || maintained)
 	})
 	if i < 0 {
 		return Step{}, false

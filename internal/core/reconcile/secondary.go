@@ -217,6 +217,9 @@ func follow(in Input, plan *Plan) {
 		plan.Waits = fmt.Sprintf("its server is empty: it gets a copy of the data of %s first", r.Primary)
 		return
 	}
+	if refusesPlainText(in, r.Primary, plan) {
+		return
+	}
 	acknowledge := Acknowledges(r, in.Settings, in.Self)
 	p := in.Peers[r.Primary].Server
 	lost := srv.OwnLost(r.Required.Union(p.Held()))
@@ -236,6 +239,8 @@ func follow(in Input, plan *Plan) {
 			// It was cut off before it had everything. The primary lets it in again
 			// once it says that it does not acknowledge, and then into the ack set.
 			plan.add(LaneServer, Step{Kind: StopReplication})
+		} else if srv.Replica.SemiSync == acknowledge && (acknowledge || lost.IsZero()) && reconnectDue(in) {
+			plan.add(LaneServer, Step{Kind: Reconnect, Epoch: r.Epoch, Node: r.Primary, On: acknowledge})
 		} else if srv.Replica.SemiSync && !lost.IsZero() {
 			plan.Waits = fmt.Sprintf("it receives %s, which it wrote itself and has lost", lost)
 		} else if srv.Replica.SemiSync != acknowledge {

@@ -58,6 +58,7 @@ const (
 	ReleaseBlocked  Kind = "unblock"
 	StopReplication Kind = "stop-replication" // stop receiving
 	AckAgain        Kind = "ack-again"        // say once more that everything has been received
+	Reconnect       Kind = "reconnect"        // give the channel from Node the current TLS options and credentials
 	Rewind          Kind = "rewind"           // undo what only this server has
 	Reclone         Kind = "reclone"          // take a copy of Node's data in place of the own
 )
@@ -192,6 +193,8 @@ type Input struct {
 	// StuckSince is since when the primary says that commits wait for an acknowledgement that
 	// may have got lost; 0: it does not.
 	StuckSince cluster.Instant
+	// ReconnectTurn reports that this replica may interrupt its channel to repair it.
+	ReconnectTurn bool
 	// Running are the steps under way.
 	Running []Step
 	// Leaving says that this agent is being stopped: it gives up the role and

@@ -5,6 +5,10 @@
 // refused was answered. A refusal says nothing against the server.
 package refusal
 
+// HostBlocked is the error of a server that has counted max_connect_errors aborted
+// handshakes from the client's host.
+const HostBlocked = 1129
+
 // Where the accounts' statements are: `baton init` writes them.
 const anew = "run accounts.sql of `baton init` on the primary again"
 
@@ -26,8 +30,8 @@ func Mend(code uint16) (mend string, refused bool) {
 		return "give the account the password that Baton's file for it has, or " + anew, true
 	case 1044, 1130, 1142, 1143, 1227: // not this database, host, table, column; no such privilege
 		return anew, true
-	case 1129: // too many broken connections
-		return "FLUSH HOSTS on that server", true
+	case HostBlocked:
+		return "on that server run FLUSH LOCAL HOSTS, on MySQL TRUNCATE performance_schema.host_cache", true
 	case 1184: // connection aborted as it was made
 		return "see that every account can carry out init_connect", true
 	case 1203, 1226:
@@ -41,7 +45,7 @@ func Mend(code uint16) (mend string, refused bool) {
 	case 3955, 4150:
 		return blocked, true
 	case 3159: // no encryption
-		return "the server takes encrypted connections only: SET GLOBAL require_secure_transport = OFF, or see to tls in Baton's file", true
+		return "the server takes encrypted connections only: set server.replication.tls: true on every node", true
 	}
 	return "", false
 }

@@ -153,16 +153,14 @@ func (r replication) keepRelayLog() string {
 
 func changeMaster(source db.Source) string {
 	options := []string{
-		"MASTER_HOST = " + wire.Quote(source.Host),
+		"MASTER_HOST = " + wire.Quote(source.ServerName()),
 		fmt.Sprintf("MASTER_PORT = %d", source.Port),
 		"MASTER_USER = " + wire.Quote(source.Account.User),
 		"MASTER_PASSWORD = " + wire.Quote(source.Account.Password),
 		"MASTER_USE_GTID = slave_pos",
 		fmt.Sprintf("MASTER_HEARTBEAT_PERIOD = %.3f", wire.Heartbeat(source)),
 		"MASTER_CONNECT_RETRY = 1",
-		fmt.Sprintf("MASTER_SSL = %d", wire.Bit(source.TLS)),
-		"MASTER_SSL_CA = " + wire.Quote(source.CA),
-		fmt.Sprintf("MASTER_SSL_VERIFY_SERVER_CERT = %d", wire.Bit(source.TLS && source.CA != "")),
 	}
+	options = append(options, wire.TLSOptions(source.TLS, "MASTER")...)
 	return "CHANGE MASTER TO " + strings.Join(options, ", ")
 }

@@ -42,6 +42,7 @@ func readReplication(status []map[string]string) replication {
 
 		r.Configured = row["Master_Host"] != ""
 		r.Host, r.Port = row["Master_Host"], int(wire.Number(row["Master_Port"]))
+		r.User, r.TLS = row["Master_User"], wire.ChannelTLS(row, "Master")
 		r.SourceID = uint32(wire.Number(row["Master_Server_Id"]))
 		r.Receiver, r.Applier = row["Slave_IO_Running"], row["Slave_SQL_Running"]
 		r.received = row["Gtid_IO_Pos"]

@@ -49,9 +49,13 @@ func (s *Server) CloneFrom(ctx context.Context, source db.Source, dir string, ra
 	if err := limitClone(ctx, l, rate); err != nil {
 		return err
 	}
-	err = l.Exec(ctx, fmt.Sprintf("CLONE INSTANCE FROM %s@%s:%d IDENTIFIED BY %s DATA DIRECTORY = %s",
+	encryption, err := encryptClone(ctx, l, source)
+	if err != nil {
+		return err
+	}
+	err = l.Exec(ctx, fmt.Sprintf("CLONE INSTANCE FROM %s@%s:%d IDENTIFIED BY %s DATA DIRECTORY = %s%s",
 		wire.Quote(source.Account.User), wire.Quote(source.Host), source.Port,
-		wire.Quote(source.Account.Password), wire.Quote(dir)))
+		wire.Quote(source.Account.Password), wire.Quote(dir), encryption))
 	if err == nil {
 		return nil
 	}
@@ -59,6 +63,24 @@ func (s *Server) CloneFrom(ctx context.Context, source db.Source, dir string, ra
 		return errors.Join(ctx.Err(), s.endClone(context.WithoutCancel(ctx), l.ID))
 	}
 	return fmt.Errorf("clone %s: %w", source.Node, wire.InOurWords(err))
+}
+
+// encryptClone gives the next clone the source's CA and client certificate, and returns the
+// clause that forbids plain text. Files that the source does not name stay as they are set.
+func encryptClone(ctx context.Context, l *wire.Link, source db.Source) (clause string, err error) {
+	if !source.TLS.Enabled {
+		return "", nil
+	}
+	for variable, file := range map[string]string{"clone_ssl_ca": source.TLS.CA, "clone_ssl_cert": source.TLS.Cert,
+		"clone_ssl_key": source.TLS.Key} {
+		if file == "" {
+			continue
+		}
+		if err := l.Exec(ctx, "SET GLOBAL "+variable+" = "+wire.Quote(file)); err != nil {
+			return "", fmt.Errorf("set %s: %w", variable, wire.InOurWords(err))
+		}
+	}
+	return " REQUIRE SSL", nil
 }
 
 // limitClone says how fast the next clone may be. Both limits are those of the

@@ -252,8 +252,8 @@ func changeSource(source db.Source) string {
 
 // connection is what only the receiver goes by.
 func connection(source db.Source) []string {
-	return []string{
-		"SOURCE_HOST = " + wire.Quote(source.Host),
+	return append([]string{
+		"SOURCE_HOST = " + wire.Quote(source.ServerName()),
 		fmt.Sprintf("SOURCE_PORT = %d", source.Port),
 		"SOURCE_USER = " + wire.Quote(source.Account.User),
 		"SOURCE_PASSWORD = " + wire.Quote(source.Account.Password),
@@ -261,8 +261,5 @@ func connection(source db.Source) []string {
 		fmt.Sprintf("SOURCE_HEARTBEAT_PERIOD = %.3f", wire.Heartbeat(source)),
 		"SOURCE_CONNECT_RETRY = 1",
 		"SOURCE_RETRY_COUNT = 0", // for ever
-		fmt.Sprintf("SOURCE_SSL = %d", wire.Bit(source.TLS)),
-		"SOURCE_SSL_CA = " + wire.Quote(source.CA),
-		fmt.Sprintf("SOURCE_SSL_VERIFY_SERVER_CERT = %d", wire.Bit(source.TLS && source.CA != "")),
-	}
+	}, wire.TLSOptions(source.TLS, "SOURCE")...)
 }

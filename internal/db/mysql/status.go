@@ -40,6 +40,7 @@ func readReplication(status []map[string]string) replication {
 		}
 		r.Configured = row["Source_Host"] != ""
 		r.Host, r.Port = row["Source_Host"], int(wire.Number(row["Source_Port"]))
+		r.User, r.TLS = row["Source_User"], wire.ChannelTLS(row, "Source")
 		r.SourceID = uint32(wire.Number(row["Source_Server_Id"]))
 		r.Receiver, r.Applier = row["Replica_IO_Running"], row["Replica_SQL_Running"]
 		r.byGTID = row["Auto_Position"] == "1"

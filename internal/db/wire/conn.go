@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/dbtls"
 )
 
 // Link is one open connection.
@@ -70,10 +71,11 @@ func (s *Server) dialer(account db.Account, several bool, settings map[string]st
 	maps.Copy(all, settings)
 	return func(ctx context.Context) (l *Link, err error) {
 		defer func() { err = refusedTo(account.User, err) }()
-		l, err = connect(ctx, account, several, all, "unix", s.Socket)
+		account := s.current(account)
+		l, err = connect(ctx, account, several, all, "unix", s.Socket, nil)
 		if err != nil && s.ExtraPort != 0 && Verdict(err) == db.TooManyConnections {
 			extra := net.JoinHostPort("127.0.0.1", fmt.Sprint(s.ExtraPort))
-			if l, extraErr := connect(ctx, account, several, all, "tcp", extra); extraErr == nil {
+			if l, extraErr := connect(ctx, account, several, all, "tcp", extra, s.TLS); extraErr == nil {
 				return l, nil
 			}
 			return nil, err // what is wrong is that no slot is left
@@ -85,10 +87,22 @@ func (s *Server) dialer(account db.Account, several bool, settings map[string]st
 	}
 }
 
+// current returns the account with the password that is in force now.
+func (s *Server) current(account db.Account) db.Account {
+	if s.Passwords == nil {
+		return account
+	}
+	agent, writer := s.Passwords()
+	if account.Password = writer; account.User == s.Agent.User {
+		account.Password = agent
+	}
+	return account
+}
+
 // unknown says why a server does not know a variable of the dialect: mostly that
 // it is of another flavor.
 func (s *Server) unknown(ctx context.Context, account db.Account, why error) error {
-	l, err := connect(ctx, account, false, nil, "unix", s.Socket)
+	l, err := connect(ctx, account, false, nil, "unix", s.Socket, nil)
 	if err != nil {
 		return why
 	}
@@ -99,17 +113,22 @@ func (s *Server) unknown(ctx context.Context, account db.Account, why error) err
 	return why
 }
 
-// connect opens one connection; several lets it run several statements at once.
-func connect(ctx context.Context, account db.Account, several bool, settings map[string]string, network,
-	address string) (*Link, error) {
-	l := &Link{user: account.User}
+func driverConfig(account db.Account, network, address string) *mysql.Config {
 	c := mysql.NewConfig()
 	c.User, c.Passwd = account.User, account.Password
 	c.Net, c.Addr = network, address
 	c.InterpolateParams = true
-	c.MultiStatements = several
 	c.Logger = &mysql.NopLogger{}
 	c.ConnectionAttributes = "program_name:baton"
+	return c
+}
+
+// connect opens one connection; several lets it run several statements at once.
+func connect(ctx context.Context, account db.Account, several bool, settings map[string]string, network,
+	address string, tls *dbtls.Client) (*Link, error) {
+	l := &Link{user: account.User}
+	c := driverConfig(account, network, address)
+	c.MultiStatements = several
 	c.Params = settings
 	c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		nc, err := (&net.Dialer{}).DialContext(ctx, network, address)
@@ -119,7 +138,7 @@ func connect(ctx context.Context, account db.Account, several bool, settings map
 		return nc, err
 	}
 
-	connector, err := mysql.NewConnector(c)
+	connector, err := tls.Connector(c)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s as %s: %w", address, account.User, err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/refusal"
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/dbtls"
 )
 
 // Error numbers of MariaDB (its Knowledge Base, "MariaDB Error Codes") and MySQL
@@ -38,6 +39,7 @@ const (
 	ErConnectionKilled  = 1927
 	ErNoTableInEngine   = 1932
 	ErStatementTimedOut = 1969
+	CrSSLConnection     = 2026 // of the client library in a replica
 	ErSessionWasKilled  = 3169
 	ErIdleTooLong       = 4031
 )
@@ -126,7 +128,7 @@ func misfit(err error) bool {
 // noWayIn reports that client and server find no way for the account to log in. The
 // server has answered by then.
 func noWayIn(err error) bool {
-	return slices.ContainsFunc([]error{mysql.ErrUnknownPlugin, mysql.ErrNativePassword, mysql.ErrOldPassword,
+	return dbtls.IsError(err) || slices.ContainsFunc([]error{mysql.ErrUnknownPlugin, mysql.ErrNativePassword, mysql.ErrOldPassword,
 		mysql.ErrCleartextPassword, mysql.ErrNoTLS},
 		func(known error) bool { return errors.Is(err, known) })
 }

@@ -18,6 +18,8 @@ type Replica struct {
 	Configured bool
 	Host       string
 	Port       int
+	User       string
+	TLS        cluster.ChannelTLS
 	SourceID   uint32 // server_id
 	Receiver   string // No, Connecting or Yes; of MariaDB also Preparing
 	Applier    string // No or Yes
@@ -50,10 +52,14 @@ func (r Replica) Fact(nodeOf func(string, int) (cluster.NodeName, bool), semiSyn
 
 	f.Receiver, f.Started = r.Receiver == "Yes", !r.ReceiverStopped()
 	f.Applier, f.Delay, f.SourceID = r.ApplierRuns(), r.Delay, r.SourceID
+	f.Host, f.User, f.TLS = r.Host, r.User, r.TLS
 	f.Error = r.IOError
+	f.TLSFailed = !f.Receiver && r.IOErrno == CrSSLConnection
+	f.HostBlocked = !f.Receiver && r.IOErrno == refusal.HostBlocked
 	f.Purged = r.ReceiverStopped() && strings.Contains(r.IOError, "purged") // so both flavors say it, with several numbers
 	if mend, refused := refusal.Mend(uint16(r.IOErrno)); refused {
 		f.Error += " (" + mend + ")"
+		f.Denied = !f.Receiver && !f.HostBlocked
 	}
 	if r.SQLError != "" {
 		f.Error, f.Broken = redact.ApplierError(r.SQLErrno, r.SQLError), !r.ApplierRuns()

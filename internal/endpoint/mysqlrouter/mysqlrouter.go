@@ -18,6 +18,7 @@ import (
 
 	"github.com/baton-db/baton/internal/command"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/dbtls"
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/endpoint/daemon"
 	"github.com/baton-db/baton/internal/endpoint/template"
@@ -36,6 +37,10 @@ type Options struct {
 	// behind the router. It needs no privileges. Without one nobody is asked.
 	User     string
 	Password string
+	// TLS is the policy for each node's server, and RouterTLS for the router, which is on this
+	// host and may present a certificate of its own. A nil policy is plain text.
+	TLS       map[cluster.NodeName]*dbtls.Client
+	RouterTLS *dbtls.Client
 
 	Note    string // the file in which it is noted what was read
 	Cluster string

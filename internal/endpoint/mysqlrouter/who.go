@@ -10,6 +10,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/dbtls"
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
@@ -27,14 +28,14 @@ func (w who) String() string {
 // asked compares who answers clients of the router with what the node's server says of
 // itself.
 func (e *Endpoint) asked(ctx context.Context, node cluster.NodeName) error {
-	here, err := e.ask(ctx, e.o.Listen.String())
+	here, err := e.ask(ctx, e.o.Listen.String(), e.o.RouterTLS)
 	if err != nil {
 		return fmt.Errorf("ask who answers at %s: %w", e.o.Listen, err)
 	}
 	e.tells = fmt.Sprintf("through %s %s answers", e.o.Listen, here)
 	var silent []string // replicas that may be the one who answers
 	for _, s := range e.nodes(node) {
-		there, err := e.ask(ctx, s.HostPort())
+		there, err := e.ask(ctx, s.HostPort(), e.o.TLS[s.Node])
 		switch {
 		case err != nil && s.Node == node:
 			return fmt.Errorf("ask %s itself: %w", node, err)
@@ -57,7 +58,7 @@ func (e *Endpoint) asked(ctx context.Context, node cluster.NodeName) error {
 
 // ask asks one server, over a connection that begins and ends as it should. It takes no
 // more than half of the time that is left: who it was that did not answer has to be said.
-func (e *Endpoint) ask(ctx context.Context, at string) (w who, err error) {
+func (e *Endpoint) ask(ctx context.Context, at string, tls *dbtls.Client) (w who, err error) {
 	if end, limited := ctx.Deadline(); limited {
 		half := time.Until(end) / 2
 		short, cancel := context.WithTimeoutCause(ctx, half,
@@ -71,7 +72,7 @@ func (e *Endpoint) ask(ctx context.Context, at string) (w who, err error) {
 	c.Net, c.Addr = "tcp", at
 	c.Logger = &mysql.NopLogger{}
 	c.ConnectionAttributes = "program_name:baton"
-	connector, err := mysql.NewConnector(c)
+	connector, err := tls.Connector(c)
 	if err != nil {
 		return who{}, err
 	}

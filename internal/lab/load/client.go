@@ -37,6 +37,8 @@ type Options struct {
 
 	// Session are variables that every connection sets, as many drivers do.
 	Session map[string]string
+	// TLS encrypts the connections, without verification.
+	TLS bool
 
 	// Dial connects from a client host.
 	Dial func(ctx context.Context, host, network, address string) (net.Conn, error)

@@ -46,6 +46,9 @@ func (c *Client) connect(ctx context.Context, p peer, connect, answer time.Durat
 	cfg.InterpolateParams = true // one round trip a write
 	cfg.Logger = &mysql.NopLogger{}
 	cfg.Params = c.opts.Session
+	if c.opts.TLS {
+		cfg.TLSConfig = "skip-verify"
+	}
 	cfg.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		nc, err := c.opts.Dial(ctx, p.host, network, address)
 		if err != nil {

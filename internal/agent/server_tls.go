@@ -1,0 +1,48 @@
+package agent
+
+import (
+	"net/netip"
+	"os"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/dbtls"
+)
+
+// serverTLS returns the TLS policy of the agent's own TCP connections to a node's server.
+func (a *Agent) serverTLS(n cluster.NodeName) *dbtls.Client {
+	c := a.Config
+	node, _ := c.NodeNamed(n)
+	r := c.ServerOf(c.Node).Replication
+	return &dbtls.Client{CA: r.CA, Addresses: []netip.Addr{node.Address}, Mode: func() dbtls.Mode {
+		_, err := os.Stat(r.CA)
+		return tlsMode(r.TLS, r.CA != "" && err != nil, c.Node, n, a.facts())
+	}}
+}
+
+// serverAddresses returns the addresses of all data nodes.
+func (a *Agent) serverAddresses() (all []netip.Addr) {
+	for _, n := range a.Config.Nodes {
+		if n.Role == cluster.Data {
+			all = append(all, n.Address)
+		}
+	}
+	return all
+}
+
+// tlsMode requires TLS once the server's own agent has confirmed that it works. Whether to
+// accept less thus depends on an authenticated fact, never on what the connection offers.
+func tlsMode(configured, lacksCA bool, self, server cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) dbtls.Mode {
+	if !configured {
+		for _, f := range facts {
+			if f.Server.Connection.Encrypted {
+				return dbtls.Preferred
+			}
+		}
+		return dbtls.OnDemand
+	}
+	if lacksCA || facts[server].Server.Connection.Support != cluster.TLSUsable ||
+		facts[self].Server.Connection.Support == cluster.TLSUnverified { // this host's CA file may be the wrong one
+		return dbtls.Preferred
+	}
+	return dbtls.Required
+}

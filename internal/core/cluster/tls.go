@@ -1,0 +1,54 @@
+package cluster
+
+// ChannelTLS holds the TLS options of a replication channel. The zero value is plain text.
+// Paths are those of the replica's host.
+type ChannelTLS struct {
+	Enabled bool   `json:"enabled,omitempty"`
+	Verify  bool   `json:"verify,omitempty"` // the source's certificate must name the host
+	CA      string `json:"ca,omitempty"`
+	CAPath  string `json:"ca_path,omitempty"`
+	Cert    string `json:"cert,omitempty"`
+	Key     string `json:"key,omitempty"`
+	Cipher  string `json:"cipher,omitempty"`
+	CRL     string `json:"crl,omitempty"`
+	CRLPath string `json:"crl_path,omitempty"`
+	Version string `json:"version,omitempty"` // MySQL only
+}
+
+// TLSSupport is the TLS that a server offers to its clients, as its own agent checked it.
+type TLSSupport string
+
+// The levels of TLS support.
+const (
+	TLSUnknown    TLSSupport = "" // not checked yet, or the agent is of an earlier version
+	TLSNone       TLSSupport = "none"
+	TLSUnverified TLSSupport = "unverified" // the certificate fails verification
+	TLSUsable     TLSSupport = "usable"     // the certificate passes, or no CA is set
+)
+
+// IsOffered reports whether the server is known to accept TLS connections.
+func (s TLSSupport) IsOffered() bool { return s == TLSUnverified || s == TLSUsable }
+
+// ConnectionFact is the state of a node's replication connection settings.
+type ConnectionFact struct {
+	// Found is the TLS of the node's most recent channel. It outlasts the channel itself,
+	// which a promotion or a reclone removes.
+	Found ChannelTLS `json:"found,omitzero"`
+	// Encrypted reports that the channel was connected to a source that offered TLS. MariaDB
+	// uses plain text without an error if the source offers none and Verify is off.
+	Encrypted bool `json:"encrypted,omitempty"`
+
+	Support TLSSupport `json:"support,omitempty"`
+	// Name is the host name in the server's certificate, if that lacks the node's address.
+	Name string `json:"name,omitempty"`
+
+	// Drifted reports that the channel's TLS options or credentials differ from the wanted
+	// ones, and that the source has accepted a login with those.
+	Drifted bool `json:"drifted,omitempty"`
+	// NeedsTLS reports that this server must not replicate from a source that offers no TLS.
+	NeedsTLS bool `json:"needs_tls,omitempty"`
+	// Problem is the detail of the condition ReplicationTLS.
+	Problem string `json:"problem,omitempty"`
+	// Unfit says why encrypted channels could not connect if this server were the primary.
+	Unfit string `json:"unfit,omitempty"`
+}

@@ -1,0 +1,54 @@
+package reconcile
+
+import (
+	"fmt"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// reconnectLag is how many unapplied transactions a connected replica may have when its
+// channel is repaired. It receives nothing until it has applied them.
+const reconnectLag = 1000
+
+// WantsReconnect reports whether a node's channel has drifted and can be repaired now.
+func WantsReconnect(r cluster.Record, f cluster.Fact) bool {
+	s := f.Server
+	if !s.Connection.Drifted || f.Mode == cluster.Observe || f.Held != "" || r.Phase != cluster.PhaseSteady ||
+		r.Paused != nil || r.Maintained(f.Node) != nil || !s.Replica.Applier {
+		return false
+	}
+	return !s.Replica.Receiver || s.Replica.Delay > 0 || s.Replica.Received.Ahead(s.Executed) <= reconnectLag
+}
+
+// ReconnectsFirst reports whether self must wait for peer before it interrupts its own
+// channel: the peer is about to connect, or its repair comes first.
+func ReconnectsFirst(r cluster.Record, self cluster.NodeName, peer cluster.Fact) bool {
+	rep := peer.Server.Replica
+	if peer.Node == self || peer.Server.State != cluster.ServerUp || rep.Source != r.Primary {
+		return false
+	}
+	if WantsReconnect(r, peer) {
+		return peer.Node < self || !rep.Receiver
+	}
+	return !rep.Receiver && rep.Error == "" && peer.Held == "" && peer.Mode != cluster.Observe && r.Maintained(peer.Node) == nil
+}
+
+// reconnectDue reports whether this replica repairs its channel now. A channel that is
+// not connected has nothing to interrupt, so it does not wait for its turn.
+func reconnectDue(in Input) bool {
+	return WantsReconnect(in.Record, in.Own) && (in.ReconnectTurn || !in.Own.Server.Replica.Receiver)
+}
+
+// refusesPlainText keeps a channel that was encrypted from a source that offers no TLS.
+// MariaDB would connect in plain text unless the channel verifies certificates.
+func refusesPlainText(in Input, source cluster.NodeName, plan *Plan) bool {
+	srv := in.Own.Server
+	if !srv.Connection.NeedsTLS || in.Peers[source].Server.Connection.Support != cluster.TLSNone {
+		return false
+	}
+	plan.Waits = fmt.Sprintf("%s offers no TLS, and replication was encrypted", source)
+	if srv.Replica.Started && srv.Replica.Source == source {
+		plan.add(LaneServer, Step{Kind: StopReplication})
+	}
+	return true
+}

@@ -1,0 +1,164 @@
+// Package dbtls applies one TLS policy to all connections that Baton opens to a database
+// server, and verifies the servers' certificates.
+//
+// A server counts every aborted handshake toward max_connect_errors and then blocks the
+// client's host. A Client therefore does not repeat a handshake that has failed.
+package dbtls
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync/atomic"
+
+	"github.com/go-sql-driver/mysql"
+)
+
+// Error reports that a server answered and that TLS with it failed.
+type Error struct{ error }
+
+func (e *Error) Unwrap() error { return e.error }
+
+// ErrNotOffered reports that a server has no certificate.
+var ErrNotOffered error = &Error{errors.New("the server offers no TLS")}
+
+// IsError reports whether err is or wraps an *Error.
+func IsError(err error) bool {
+	_, is := errors.AsType[*Error](err)
+	return is
+}
+
+// erSecureTransportRequired is the error of a server with require_secure_transport.
+const erSecureTransportRequired = 3159
+
+// Mode is how strictly a connection uses TLS.
+type Mode int
+
+// The modes.
+const (
+	OnDemand  Mode = iota // plain text until the server refuses that, then Preferred
+	Preferred             // TLS without verification if the server offers it, else plain text
+	Required              // TLS, verified if there is a CA
+)
+
+// Always returns a Client.Mode that does not change.
+func Always(m Mode) func() Mode { return func() Mode { return m } }
+
+// Client opens connections to one server. A nil Client uses plain text.
+type Client struct {
+	Mode func() Mode // asked for each connection
+	// CA is the file of the authority that must have signed the server's certificate, for
+	// one of Addresses. Empty: any certificate is accepted.
+	CA        string
+	Addresses []netip.Addr
+	// Cert and Key are the files of a client certificate; empty: none is presented.
+	Cert, Key string
+	// CheckFirst inspects the certificate anonymously before every login. It is for clients
+	// that live too briefly to remember a failed handshake.
+	CheckFirst bool
+
+	demanded atomic.Bool // the server has refused plain text
+	failed   atomic.Bool // the last handshake failed
+}
+
+// Connector returns a connector for cfg that applies the client's policy.
+func (c *Client) Connector(cfg *mysql.Config) (driver.Connector, error) {
+	plain, err := mysql.NewConnector(cfg)
+	if err != nil || c == nil {
+		return plain, err
+	}
+	return connector{Connector: plain, client: c, cfg: cfg}, nil
+}
+
+type connector struct {
+	driver.Connector // plain text
+	client           *Client
+	cfg              *mysql.Config
+}
+
+func (k connector) Connect(ctx context.Context) (driver.Conn, error) {
+	c, mode := k.client, k.client.Mode()
+	if mode == OnDemand && !c.demanded.Load() {
+		conn, err := k.Connector.Connect(ctx)
+		if refusal, is := errors.AsType[*mysql.MySQLError](err); !is || refusal.Number != erSecureTransportRequired {
+			return conn, err
+		}
+		c.demanded.Store(true)
+	}
+	if mode != Required {
+		conn, err := c.connect(ctx, k.cfg, nil, true)
+		if IsError(err) && c.Cert == "" {
+			return k.Connector.Connect(ctx)
+		}
+		return conn, err
+	}
+
+	verify := func(chain []*x509.Certificate) error { return Verify(ctx, chain, c.CA, c.Addresses...) }
+	if c.CheckFirst || c.failed.Load() {
+		anonymous := k.cfg.Clone()
+		anonymous.User, anonymous.Passwd = "", ""
+		chain, err := Certificates(ctx, anonymous)
+		if err == nil {
+			err = verify(chain)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	conn, err := c.connect(ctx, k.cfg, verify, false)
+	c.failed.Store(IsError(err))
+	return conn, err
+}
+
+// connect logs in over TLS. It sends no credentials unless verify, if set, accepts the
+// server's certificates.
+func (c *Client) connect(ctx context.Context, cfg *mysql.Config, verify func([]*x509.Certificate) error,
+	allowPlain bool) (driver.Conn, error) {
+	cfg = cfg.Clone()
+	cfg.AllowFallbackToPlaintext = allowPlain
+	cfg.TLS = &tls.Config{InsecureSkipVerify: true} // the built-in check knows one name, and no common names
+	if verify != nil {
+		cfg.TLS.VerifyConnection = func(s tls.ConnectionState) error { return verify(s.PeerCertificates) }
+	}
+	if c.Cert != "" {
+		pair, err := tls.LoadX509KeyPair(c.Cert, c.Key)
+		if err != nil {
+			return nil, &Error{fmt.Errorf("load the client certificate %s: %w", c.Cert, err)}
+		}
+		cfg.TLS.Certificates = []tls.Certificate{pair}
+	}
+	encrypted, err := mysql.NewConnector(cfg)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := encrypted.Connect(ctx)
+	if errors.Is(err, mysql.ErrNoTLS) {
+		return nil, ErrNotOffered
+	}
+	_, garbled := errors.AsType[tls.RecordHeaderError](err)
+	if alert, is := errors.AsType[*net.OpError](err); garbled || is && alert.Op == "remote error" {
+		return nil, &Error{fmt.Errorf("TLS handshake: %w", err)}
+	}
+	return conn, err
+}
+
+// Certificates returns the certificate chain that a server presents, or none if it offers
+// no TLS. It completes the handshake, and the login need not succeed. The password in cfg
+// goes to an unverified server: use it with a Unix socket only.
+func Certificates(ctx context.Context, cfg *mysql.Config) (chain []*x509.Certificate, err error) {
+	conn, err := new(Client).connect(ctx, cfg, func(c []*x509.Certificate) error { chain = c; return nil }, true)
+	if err == nil {
+		_ = conn.Close() // the chain is valid either way
+		return chain, nil
+	}
+	// Errors that precede the greeting, such as a blocked host, have no SQL state.
+	if refusal, is := errors.AsType[*mysql.MySQLError](err); chain != nil || is && string(refusal.SQLState[:2]) == "28" {
+		return chain, nil
+	}
+	return nil, err
+}

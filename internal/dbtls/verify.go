@@ -1,0 +1,81 @@
+package dbtls
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+)
+
+// Verify checks that the authority in the file ca has signed a server's certificate chain,
+// and that the certificate is for one of the addresses. Without a file any certificate passes.
+func Verify(ctx context.Context, chain []*x509.Certificate, ca string, addresses ...netip.Addr) error {
+	if len(chain) == 0 {
+		return ErrNotOffered
+	}
+	if ca == "" {
+		return nil
+	}
+	if err := verify(ctx, chain, ca, addresses); err != nil {
+		return &Error{fmt.Errorf("the server's certificate cannot be verified with %s: %w", ca, err)}
+	}
+	return nil
+}
+
+func verify(ctx context.Context, chain []*x509.Certificate, ca string, addresses []netip.Addr) error {
+	pem, err := os.ReadFile(ca)
+	if err != nil {
+		return err
+	}
+	o := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
+	if !o.Roots.AppendCertsFromPEM(pem) {
+		return errors.New("the file contains no certificate in PEM format")
+	}
+	for _, c := range chain[1:] {
+		o.Intermediates.AddCert(c)
+	}
+	if _, err := chain[0].Verify(o); err != nil {
+		if invalid, is := errors.AsType[x509.CertificateInvalidError](err); is && invalid.Reason == x509.Expired {
+			return errors.New("it has expired or is not valid yet") // the library's text changes with the time
+		}
+		return err
+	}
+	if hasAddress(chain[0], addresses) || HostName(ctx, chain[0], addresses...) != "" {
+		return nil
+	}
+	return fmt.Errorf("it contains neither the address %s nor a name that resolves to it", addresses[0])
+}
+
+func hasAddress(cert *x509.Certificate, addresses []netip.Addr) bool {
+	return slices.ContainsFunc(addresses, func(a netip.Addr) bool {
+		return cert.VerifyHostname(a.String()) == nil || len(cert.DNSNames) == 0 && cert.Subject.CommonName == a.String()
+	})
+}
+
+// HostName returns a name in the certificate that resolves to one of the addresses. It is
+// empty if there is none, or if the certificate contains the address itself. Like the
+// servers, it accepts the common name of a certificate without DNS names.
+func HostName(ctx context.Context, cert *x509.Certificate, addresses ...netip.Addr) string {
+	if hasAddress(cert, addresses) {
+		return ""
+	}
+	names := cert.DNSNames
+	if len(names) == 0 {
+		names = []string{cert.Subject.CommonName}
+	}
+	for _, name := range names {
+		if name == "" || strings.ContainsAny(name, " _*") {
+			continue // a wildcard, or the title of a certificate that the server generated
+		}
+		found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", name) // a name that does not resolve does not match
+		if slices.ContainsFunc(found, func(a netip.Addr) bool { return slices.Contains(addresses, a.Unmap()) }) {
+			return name
+		}
+	}
+	return ""
+}
