@@ -42,7 +42,7 @@ type Avoid struct {
 	Reason string `json:"reason"`
 }
 
-// Retry is how a program connects again, or repeats a transaction of which nothing was done.
+// Retry is how a program connects again, or repeats work that is safe to run twice.
 // The pause doubles from First to Most, and each is shortened by chance, by up to a half, so
 // that not all clients come back at the same moment.
 type Retry struct {

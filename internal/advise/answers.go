@@ -11,6 +11,8 @@ func answers(r rules) []Answer {
 		{"How often should clients look for half-open connections?", fmt.Sprintf(
 			"TCP does it: after %s of silence, or %s where the kernel's settings are for all programs. Beside that a pool's ping every %s is enough. Baton has the clients of a dead host reset as well, but does not reach all of them.",
 			short(r.probe.idle.is), short(r.patient.idle.is), short(r.ping.is))},
+		{"Is it safe to repeat a request after error 1290 (read-only)?",
+			"Only a single INSERT, UPDATE, DELETE or SELECT in autocommit mode, or a whole transaction of such statements on InnoDB tables. A procedure, a compound statement or a multi-statement request may have committed a part of its work before the error. Close the connection in either case."},
 		{"What should wait_timeout be on the server?",
 			"From 1 to 8 hours. A switch needs no shorter one: the old primary's sessions are ended then."},
 		{"How do the pools' lifetimes relate to it?", fmt.Sprintf(

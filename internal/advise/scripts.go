@@ -40,7 +40,7 @@ const pool = mysql.createPool({
 {options}});
 pool.on('connection', (c) => c.query("{statement}", (err) => err && c.destroy()));
 
-// For what may be done twice, or a transaction of which nothing was committed.
+// Only for work that is safe to run twice: a failed statement, procedure or COMMIT may have been applied.
 async function retry(work) {
   const end = Date.now() + {for};
   for (let pause = {first}; ; pause = Math.min(2 * pause, {most})) {
