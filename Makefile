@@ -16,14 +16,16 @@ GO       ?= go
 BIN      := bin/baton
 BUILD     = CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w $(shell scripts/version.sh ldflags)'
 PROGRAMS := ./cmd/baton ./cmd/baton-lab
-PACKAGES := ./...
+# Of all three modules in go.work.
+PACKAGES := ./... ./client/... ./internal/clienttest/...
 
 # Pinned, and built from source like everything else.
 STATICCHECK := $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM        := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
 # Packages where goroutines meet.
-RACE := ./client ./internal/agent/... ./internal/api/... ./internal/bfd/... ./internal/cli/... ./internal/clients/... \
+RACE := ./client ./internal/clienttest \
+	./internal/agent/... ./internal/api/... ./internal/bfd/... ./internal/cli/... ./internal/clients/... \
 	./internal/diverged/... ./internal/dnsserver/... ./internal/drill ./internal/endpoints/... ./internal/hooks/... \
 	./internal/lab/load/... ./internal/neighbours/... ./internal/peer/... ./internal/preheat/... \
 	./internal/probe/... ./internal/proc/... ./internal/readeraddr/... ./internal/realtime/... \
@@ -158,6 +160,7 @@ demo:
 lint:
 	@bad=$$(gofmt -l cmd internal packaging client 2>/dev/null); if [ -n "$$bad" ]; then echo "not formatted, run gofmt -w: $$bad"; exit 1; fi
 	$(GO) vet $(PACKAGES)
+	GOWORK=off $(GO) vet -C client ./... # with the oldest driver that it supports
 	$(STATICCHECK) $(PACKAGES)
 
 # What the race detector runs is not run without it as well; make test-all does both.

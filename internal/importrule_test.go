@@ -42,7 +42,7 @@ var (
 // is refused until somebody has decided where it belongs.
 var layers = []layer{
 	{[]string{"core", "deps", "redact", "dbtls"}, nil},
-	{[]string{"advise", "clock", "access", "client", "httpcall", "render", "command", "bfd", "whole", "kernel", "invite"},
+	{[]string{"advise", "clock", "access", "httpcall", "render", "command", "bfd", "whole", "kernel", "invite"},
 		[]string{"core"}},
 	{edges, []string{"core", "clock", "httpcall", "render", "command", "bfd", "whole", "kernel"}},
 	{[]string{"config", "health"}, []string{"core", "clock", "render", "access"}},
@@ -63,6 +63,8 @@ var layers = []layer{
 	{[]string{"lab", "sim", "scenario", "stock"},
 		append([]string{"core", "advise", "clock", "config", "health", "notify", "doctor", "agent", "execute", "api", "httpcall", "lab",
 			"sim", "scenario"}, edges...)},
+	{[]string{"client"}, nil},
+	{[]string{"clienttest"}, []string{"client", "lab"}},
 	{[]string{"labcli"}, []string{"core", "config", "cli", "lab", "scenario"}},
 	{[]string{"packaging"}, []string{"config", "cli", "labcli"}},
 }
@@ -72,8 +74,10 @@ var layers = []layer{
 func allowed(file, imported string) string {
 	from, to := folder(file), folder(imported+"/")
 	switch {
-	case to == "client" || to == from:
+	case to == from:
 		return ""
+	case to == "client" && from != "clienttest":
+		return "client is a module of its own, which only internal/clienttest may import"
 	case to == "dbtls" && from != "core" && from != "client":
 		return "" // every connection to a server follows the same policy
 	case to == "redact" && from != "core" && from != "client":
@@ -231,8 +235,10 @@ func TestTheRuleItself(t *testing.T) {
 		{"internal/sim/sim.go", "internal/cli", false},
 		{"internal/lab/lab.go", "internal/sim", true},
 		{"internal/newcomer/x.go", "internal/core/gtid", false},
-		{"internal/api/server.go", "client", true},
-		{"client/connector.go", "internal/core/cluster", true},
+		{"internal/api/server.go", "client", false},
+		{"cmd/baton/main.go", "client", false},
+		{"internal/clienttest/driver/main.go", "client", true},
+		{"client/connector.go", "internal/core/cluster", false},
 		{"client/connector.go", "internal/agent", false},
 		{"cmd/baton/main.go", "internal/agent", true},
 		{"cmd/baton/main.go", "internal/labcli", false},

@@ -84,7 +84,7 @@ install_node() {
 }
 
 install_golang() {
-	CGO_ENABLED=0 go build -trimpath -o "$dir/golang" ./internal/lab/drivers/golang &&
+	CGO_ENABLED=0 go build -trimpath -o "$dir/golang" ./internal/clienttest/driver &&
 		program golang "exec '$dir/golang' \"\$@\""
 }
 

@@ -45,8 +45,12 @@ var installed = filepath.Join("..", "..", "..", ".cache", "drivers")
 func TestEveryDriverHasItsProgram(t *testing.T) {
 	seen := map[string]bool{}
 	for _, d := range Drivers() {
-		if found, _ := filepath.Glob(filepath.Join(d.Language, "*")); len(found) == 0 {
-			t.Errorf("%s: there is no program in %s", d.Name, d.Language)
+		dir := d.Language
+		if dir == "golang" {
+			dir = "../../clienttest/driver" // it imports the module client
+		}
+		if found, _ := filepath.Glob(filepath.Join(dir, "*")); len(found) == 0 {
+			t.Errorf("%s: there is no program in %s", d.Name, dir)
 		}
 		if seen[d.Name] {
 			t.Errorf("%s is there twice", d.Name)

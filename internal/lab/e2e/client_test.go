@@ -3,8 +3,8 @@ package e2e_test
 import (
 	"bytes"
 	"encoding/json"
-	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/lab"
 	"github.com/baton-db/baton/internal/lab/load"
+	"github.com/baton-db/baton/internal/lab/workload"
 )
 
 // TestAProgramThatUsesTheClientComesBack: whatever happens to the primary, no error reaches
@@ -21,6 +22,7 @@ func TestAProgramThatUsesTheClientComesBack(t *testing.T) {
 }
 
 func programComesBack(t *testing.T, flavor string) {
+	program := buildProgram(t)
 	l := shared(t, flavor)
 	if err := l.WaitSteady(inTime(t)); err != nil {
 		t.Fatal(err)
@@ -46,7 +48,7 @@ func programComesBack(t *testing.T, flavor string) {
 				t.Fatal(err)
 			}
 			defer others.Stop()
-			told := startProgram(t, l)
+			told := startProgram(t, l, program, false)
 			if err := others.UntilEach(inTime(t), others.Now()); err != nil {
 				t.Fatal(err)
 			}
@@ -74,7 +76,7 @@ func programComesBack(t *testing.T, flavor string) {
 
 // behind is how long after the first client that writes all the time the program had an
 // answer of the new primary.
-func behind(w wrote, j load.Journal) time.Duration {
+func behind(w workload.Report, j load.Journal) time.Duration {
 	if len(w.Acks) < 2 {
 		return 0
 	}
@@ -88,10 +90,24 @@ func behind(w wrote, j load.Journal) time.Duration {
 	return now.At.Sub(j.Start.Add(first))
 }
 
-// startProgram runs a program on a client's host. told ends it, and returns what it wrote.
-func startProgram(t *testing.T, l *lab.Lab) (told func() wrote) {
+// buildProgram builds the application that uses the connector, and returns its path.
+func buildProgram(t *testing.T) string {
 	t.Helper()
-	p := application{DSN: "app:" + l.Secrets.App + "@/app", Port: lab.HTTPPort}
+	program := filepath.Join(t.TempDir(), "application")
+	build := exec.CommandContext(inTime(t), "go", "build", "-C", "../../clienttest", "-o", program, "./application")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build the application: %v\n%s", err, out)
+	}
+	return program
+}
+
+// startProgram runs a program on a client's host. told ends it, and returns what it wrote.
+func startProgram(t *testing.T, l *lab.Lab, program string, mixed bool) (told func() workload.Report) {
+	t.Helper()
+	p := workload.Config{DSN: "app:" + l.Secrets.App + "@/app", Port: lab.HTTPPort, Mixed: mixed}
+	if mixed {
+		p.DSN += "?multiStatements=true"
+	}
 	for _, n := range l.DataNodes() {
 		host, _, _ := strings.Cut(l.DirectAddress(n), ":")
 		p.Hosts = append(p.Hosts, host)
@@ -100,13 +116,8 @@ func startProgram(t *testing.T, l *lab.Lab) (told func() wrote) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
 
-	cmd := exec.CommandContext(inTime(t), "ip", "netns", "exec", "baton-"+l.Name+"-"+l.Clients()[0], self)
-	cmd.Env = append(os.Environ(), programVar+"="+string(text))
+	cmd := exec.CommandContext(inTime(t), "ip", "netns", "exec", "baton-"+l.Name+"-"+l.Clients()[0], program, string(text))
 	var out, complaint bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &complaint
 	in, err := cmd.StdinPipe()
@@ -116,7 +127,7 @@ func startProgram(t *testing.T, l *lab.Lab) (told func() wrote) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return func() (w wrote) {
+	return func() (w workload.Report) {
 		t.Helper()
 		_ = in.Close()
 		if err := cmd.Wait(); err != nil {
@@ -143,7 +154,7 @@ func waitRows(t *testing.T, l *lab.Lab, node, table string) {
 }
 
 // judge compares what a program was told with what is there.
-func judge(t *testing.T, l *lab.Lab, w wrote) {
+func judge(t *testing.T, l *lab.Lab, w workload.Report) {
 	t.Helper()
 	if len(w.Once) == 0 || len(w.Often) == 0 || len(w.Acks) < 2 {
 		t.Errorf("the program wrote %d and %d rows, on %v: nothing is shown", len(w.Once), len(w.Often), w.Acks)

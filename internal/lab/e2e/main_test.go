@@ -34,9 +34,6 @@ var rig struct {
 }
 
 func TestMain(m *testing.M) {
-	if text := os.Getenv(programVar); text != "" {
-		os.Exit(runProgram(text))
-	}
 	os.Exit(run(m))
 }
 

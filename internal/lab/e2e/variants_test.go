@@ -235,6 +235,7 @@ func TestOnMySQL(t *testing.T) {
 		return
 	}
 	t.Run("a program that uses the client", func(t *testing.T) { programComesBack(t, config.MySQL) })
+	t.Run("the connector applies nothing twice", func(t *testing.T) { connectorAppliesNothingTwice(t, config.MySQL) })
 	t.Run("faults of the store", func(t *testing.T) { faultsOfTheStore(t, config.MySQL) })
 	t.Run("faults of a replica", func(t *testing.T) { faultsOfAReplica(t, config.MySQL) })
 	t.Run("a useless primary", func(t *testing.T) { uselessPrimaryIsReplaced(t, config.MySQL) })

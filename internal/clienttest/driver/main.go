@@ -1,4 +1,4 @@
-// Command golang writes through database/sql and prints a line for each attempt: with
+// Command driver writes through database/sql and prints a line for each attempt: with
 // go-sql-driver/mysql, or with Baton's own connector. The argument is a file that describes the
 // client (drivers.Client).
 package main
@@ -58,17 +58,18 @@ func run(file string) error {
 
 // open is what a program does with the settings.
 func open(c drivers.Client) (db *sql.DB, err error) {
-	parameters := url.Values{}
+	var pairs []string
 	for key, value := range c.Settings["url"] {
-		parameters.Set(key, value)
+		pairs = append(pairs, key+"="+url.QueryEscape(value)) // the driver does not unescape keys
 	}
+	parameters := strings.Join(pairs, "&")
 	account := c.User + ":" + c.Password + "@"
 	if c.Kind == "connector" {
 		wait, err := duration(c.Settings["driver"]["Wait"])
 		if err != nil {
 			return nil, err
 		}
-		connector, err := client.NewConnector(client.Options{DSN: account + "/" + c.Database + "?" + parameters.Encode(),
+		connector, err := client.NewConnector(client.Options{DSN: account + "/" + c.Database + "?" + parameters,
 			Source: &client.Agents{Hosts: c.Agents}, Wait: wait})
 		if err != nil {
 			return nil, err
@@ -79,7 +80,7 @@ func open(c drivers.Client) (db *sql.DB, err error) {
 			mysql.RegisterDialContext("tcp", dialer(c.Settings["driver"]))
 		}
 		db, err = sql.Open("mysql", fmt.Sprintf("%stcp(%s)/%s?%s", account, net.JoinHostPort(c.Host, strconv.Itoa(c.Port)),
-			c.Database, parameters.Encode()))
+			c.Database, parameters))
 		if err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-package client_test
+package clienttest_test
 
 import (
 	"context"
@@ -174,6 +174,7 @@ func TestResend(t *testing.T) {
 			testTransactions(run)
 			testRetry(run, flavor)
 			testIdempotent(run)
+			testAdvisedDSN(run)
 		})
 	}
 }

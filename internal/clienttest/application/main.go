@@ -1,4 +1,6 @@
-package e2e_test
+// Command application writes through the Go connector for the lab tests. Its argument is a
+// workload.Config as JSON. When its standard input ends, it prints a workload.Report.
+package main
 
 import (
 	"context"
@@ -12,39 +14,32 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/client"
+	"github.com/baton-db/baton/internal/lab/workload"
 )
 
-// programVar turns this test binary into a program that writes over package client, on the
-// host on which it is started. It says which program.
-const programVar = "BATON_E2E_PROGRAM"
-
-// application is a program as its programmers write it.
-type application struct {
-	DSN   string   `json:"dsn"`
-	Hosts []string `json:"hosts"`
-	Port  int      `json:"port"`
-}
-
-// wrote is what a program tells when its standard input ends.
-type wrote struct {
-	Once   []int64   `json:"once"`   // in transactions that are repeated if nothing was done
-	Unsure []int64   `json:"unsure"` // of those, whose commit was not answered
-	Often  []int64   `json:"often"`  // in statements that may be repeated
-	Errors []string  `json:"errors"` // that nobody should have seen
-	Acks   []ack     `json:"acks"`   // the first of each server, in a row
-	Events []string  `json:"events"`
-	Began  time.Time `json:"began"`
-}
-
-type ack struct {
-	Server int       `json:"server"`
-	At     time.Time `json:"at"`
+func main() {
+	if len(os.Args) != 2 {
+		fmt.Fprintln(os.Stderr, "pass the configuration as JSON")
+		os.Exit(2)
+	}
+	var p workload.Config
+	var w workload.Report
+	err := json.Unmarshal([]byte(os.Args[1]), &p)
+	if err == nil {
+		w, err = run(p, os.Stdin)
+	}
+	if err == nil {
+		err = json.NewEncoder(os.Stdout).Encode(w)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
 }
 
 // run writes until in ends.
-func (p application) run(in io.Reader) (wrote, error) {
+func run(p workload.Config, in io.Reader) (w workload.Report, _ error) {
 	var mu sync.Mutex
-	w := wrote{Began: time.Now()}
 	connector, err := client.NewConnector(client.Options{DSN: p.DSN, Source: &client.Agents{Hosts: p.Hosts, Port: p.Port},
 		OnEvent: func(e client.Event) {
 			mu.Lock()
@@ -60,6 +55,14 @@ func (p application) run(in io.Reader) (wrote, error) {
 	defer db.Close()
 
 	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		defer stop()
+		_, _ = io.Copy(io.Discard, in)
+	}()
+	if p.Mixed {
+		return workload.Report{Operations: writeMixed(ctx, connector)}, nil
+	}
+
 	var writers sync.WaitGroup
 	var next atomic.Int64
 	for i := range 6 {
@@ -72,7 +75,7 @@ func (p application) run(in io.Reader) (wrote, error) {
 					switch {
 					case err == nil:
 						w.Once = append(w.Once, id)
-						w.acked(server)
+						recordAck(&w, server)
 					case client.MayHaveActed(err):
 						w.Unsure = append(w.Unsure, id)
 					default:
@@ -94,15 +97,14 @@ func (p application) run(in io.Reader) (wrote, error) {
 			}
 		})
 	}
-	_, err = io.Copy(io.Discard, in)
-	stop()
 	writers.Wait()
+	err = db.Close() // after this, no event changes w
 	return w, err
 }
 
-func (w *wrote) acked(server int) {
+func recordAck(w *workload.Report, server int) {
 	if n := len(w.Acks); n == 0 || w.Acks[n-1].Server != server {
-		w.Acks = append(w.Acks, ack{server, time.Now()})
+		w.Acks = append(w.Acks, workload.Ack{Server: server, At: time.Now()})
 	}
 }
 
@@ -123,21 +125,4 @@ func once(db *sql.DB, id int64) (server int, err error) {
 		return tx.Commit()
 	})
 	return server, err
-}
-
-// runProgram is main of a test binary that is one.
-func runProgram(text string) int {
-	var p application
-	err := json.Unmarshal([]byte(text), &p)
-	if err == nil {
-		var w wrote
-		if w, err = p.run(os.Stdin); err == nil {
-			err = json.NewEncoder(os.Stdout).Encode(w)
-		}
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return 0
 }
