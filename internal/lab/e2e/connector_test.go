@@ -39,6 +39,9 @@ func connectorAppliesNothingTwice(t *testing.T, flavor string) {
 		waitRows(t, l, old, "app.parts")
 		inject(t, l, "switchover", old)
 		anotherServes(t, l, old)
+		if _, err := l.Faults.Heal(inTime(t)); err != nil {
+			t.Fatal(err)
+		}
 		if err := l.WaitSteady(inTime(t)); err != nil {
 			t.Fatal(err)
 		}
