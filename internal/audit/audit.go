@@ -56,6 +56,8 @@ type Job struct {
 	// Dropped says that the transactions are in these logs only: the crash recovery
 	// of the server that wrote them has taken them out of its own.
 	Dropped bool
+	// UndoLimit is the greatest number of rows that a rewind changes; 0: the report does not check the rows.
+	UndoLimit int
 
 	headsOnly bool // the rows are not asked for
 }
@@ -127,7 +129,7 @@ func (j Job) write(ctx context.Context, dir string) (Summary, error) {
 	}
 
 	c.end()
-	if err := c.tryPlaces(ctx); err != nil {
+	if err := errors.Join(c.tryPlaces(ctx), c.tryRows(ctx)); err != nil {
 		return Summary{}, err
 	}
 	if err := Keep(files, filepath.Join(dir, EvidenceDir)); err != nil {

@@ -162,7 +162,7 @@ func (c *collector) begin(path string, b begin) error {
 		}
 		if c.sum.Transactions > 0 && !c.passed {
 			c.passed = true
-			c.sum.inTheWay("%s, which the primary has, came after the first of them", b.id)
+			c.sum.inTheWay("%s, which is not one of them, came after the first of them", b.id)
 		}
 		return nil
 	}

@@ -73,7 +73,7 @@ func (b *rowBook) statement(*transaction, statement) error { return nil }
 
 func (b *rowBook) row(t *transaction, tbl *table, r row) error {
 	if r.cut || !tbl.known(r) {
-		return fmt.Errorf("a row of %s.%s that %s changed is not known whole", r.database, r.table, t.id)
+		return fmt.Errorf("a row of %s.%s that %s changed is %w", r.database, r.table, t.id, errPartialRow)
 	}
 	before, after := "", ""
 	for _, image := range []struct {

@@ -194,7 +194,7 @@ func (a *auditor) job(ctx context.Context, now seen) (audit.Job, error) {
 	return audit.Job{
 		Program: a.Program, Flavor: a.Flavor, Files: files, Want: now.errant,
 		Cluster: a.Cluster, Node: a.Node, Primary: now.record.Primary, Epoch: now.record.Epoch, At: time.Now(),
-		Acknowledged: acks, AckWhy: why, Table: a.table, Start: startQuietly, Notes: now.term.note(),
+		Acknowledged: acks, AckWhy: why, Table: a.table, Start: startQuietly, UndoLimit: mostRewound, Notes: now.term.note(),
 	}, nil
 }
 

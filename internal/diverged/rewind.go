@@ -239,12 +239,10 @@ func (r *rewinder) undo(ctx context.Context, undoing db.Undoing, in intent) (did
 	if err != nil {
 		return "", err
 	}
-	rows, inTheWay, err := job.Touched(ctx, mostRewound)
+	rows, inTheWay, err := job.RowsToUndo(ctx)
 	switch { // the audit may be of an earlier version, which saw less in the way
 	case inTheWay != "":
 		return "", cannot("%s. Give this server new data (reclone)", inTheWay)
-	case errors.Is(err, audit.ErrTooMany):
-		return "", cannot("%v: give this server new data (reclone)", err)
 	case err != nil:
 		return "", err
 	}
