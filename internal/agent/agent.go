@@ -262,6 +262,7 @@ func (a *Agent) run(ctx context.Context) error {
 		return errors.Join(err, a.host.close(context.WithoutCancel(ctx)))
 	}
 	a.catchUp(ctx)
+	a.inheritErrant(ctx)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	a.spawn(func() { a.store.watchMember(work, fail) })

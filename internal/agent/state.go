@@ -21,6 +21,8 @@ type memory struct {
 	Term diverged.Term `json:"reign,omitzero"`
 	// Errant is what this server was found to have alone.
 	Errant gtid.Set `json:"errant,omitzero"`
+	// HasErrant says that Errant is valid even if empty. Earlier versions did not store it.
+	HasErrant bool `json:"has_errant,omitempty"`
 	// OutsideSource is node.Node.OutsideSource.
 	OutsideSource string `json:"outside_source,omitempty"`
 }
@@ -43,6 +45,7 @@ func remember(dir string) (memory, error) {
 
 // keep writes m so that it is whole after a crash at any moment.
 func (m memory) keep(dir string) error {
+	m.HasErrant = true
 	if err := whole.Save(filepath.Join(dir, memoryFile), m); err != nil {
 		return fmt.Errorf("remember epoch %d: %w", m.Epoch, err)
 	}

@@ -1,0 +1,24 @@
+package agent
+
+import (
+	"context"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// inheritErrant takes the errant transactions from the previous agent's last fact if that agent
+// was of a version that did not store them. Otherwise the node would not be held, and could be
+// elected, until it has been compared with the primary again.
+func (a *Agent) inheritErrant(ctx context.Context) {
+	if a.memory.Epoch == 0 || a.memory.HasErrant || !a.memory.Errant.IsZero() || a.Config.Mode != cluster.Active {
+		return
+	}
+	call, cancel := context.WithTimeout(ctx, 2*a.settings.Call)
+	defer cancel()
+	snapshot, err := a.store.Snapshot(call)
+	if err != nil {
+		a.Log.Warn("read the previous agent's errant transactions", "err", err)
+		return
+	}
+	a.loop.Divergence.Errant = snapshot.Facts[a.Config.Node].Value.Errant
+}
