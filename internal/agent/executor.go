@@ -25,6 +25,7 @@ type executor struct {
 	rejoined func(string) // tells the loop how far a rejoin has come
 	cloner   *reclone.Cloner
 	diverged *diverged.Data
+	history  *diverged.HistoryWatch
 	logs     *salvage.Keeper
 	taker    *salvage.Taker
 }
@@ -48,7 +49,7 @@ func (e *executor) perform(ctx context.Context, s reconcile.Step) (node.Result, 
 		}
 		e.timeline.BackFilled(f)
 		return node.Result{Done: true}, nil
-	case reconcile.Reclone, reconcile.Rewind:
+	case reconcile.Reclone, reconcile.Rewind, reconcile.AcceptHistory:
 		return e.rejoin(ctx, s)
 	}
 	return e.Perform(ctx, s)

@@ -65,6 +65,8 @@ type hostParts struct {
 	readers    *readeraddr.Holder // nil on a witness, on a node that only observes, and where there are none
 	readersSet *vip.Set
 
+	managedBefore bool // an earlier agent on this host has seen a record
+
 	logs     *salvage.Keeper
 	probes   *clients.Probes // nil on a witness
 	realtime realtime.Granted
@@ -191,6 +193,7 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 	a.spawn(func() { h.channel.watchDrift(ctx) })
 	a.spawn(func() { h.lookAround(ctx, a) })
 	a.spawn(func() { h.diverged.Run(ctx, h.observes) })
+	a.spawn(func() { h.executor.history.Run(ctx) })
 	if h.heater != nil {
 		a.spawn(func() { h.heater.Run(ctx) })
 	}

@@ -111,6 +111,8 @@ func (h *hostParts) openServer(a *Agent) error {
 		return err
 	}
 	h.executor.diverged = h.diverged
+	h.executor.history = diverged.OpenHistoryWatch(c.StateDir(), h.diverged.Unfinished() != "", a.Log)
+	h.managedBefore = a.memory.Epoch != 0
 	h.logs = &salvage.Keeper{Flavor: own.Flavor, LastLog: h.diverged.LastLog,
 		Process: h.process, Record: h.record, Log: a.Log}
 	h.executor.logs = h.logs
@@ -139,7 +141,8 @@ func (h *hostParts) openPreheater(a *Agent) {
 
 // read observes the server and fills in what the look itself cannot tell.
 func (h *hostParts) read(ctx context.Context) (cluster.ServerFact, string, error) {
-	o, err := h.database.Observe(ctx)
+	r := h.record()
+	o, err := h.executor.history.Observe(ctx, h.database.Observe, r, !h.observes && (h.managedBefore || r.Epoch != 0))
 	if o.Problem != "" && o.Server.Replica.Error == "" {
 		o.Server.Replica.Error = o.Problem
 	}

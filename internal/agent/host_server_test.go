@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"testing"
 
 	"github.com/baton-db/baton/internal/core/support"
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/diverged"
 )
 
 // oldServer is not supported.
@@ -20,7 +22,8 @@ func (oldServer) Observe(context.Context) (db.Observation, error) {
 func TestAnAgentEndsBesideAServerThatIsNotSupported(t *testing.T) {
 	for observes, ends := range map[bool]bool{false: true, true: false} {
 		ctx, end := context.WithCancelCause(t.Context())
-		h := &hostParts{database: oldServer{}, observes: observes, end: end}
+		h := &hostParts{database: oldServer{}, observes: observes, end: end,
+			executor: &executor{history: diverged.OpenHistoryWatch(t.TempDir(), false, slog.New(slog.DiscardHandler))}}
 		_, _, _ = h.read(ctx)
 		_, refused := errors.AsType[*support.Error](context.Cause(ctx))
 		if refused != ends {

@@ -53,7 +53,10 @@ func (e *executor) rejoin(ctx context.Context, s reconcile.Step) (node.Result, e
 	var detail string
 	var err error
 	e.rejoining("%s begins", s.Kind)
+	e.history.Pause()
 	switch s.Kind {
+	case reconcile.AcceptHistory:
+		detail = "its data was not changed"
 	case reconcile.Reclone:
 		e.CloseSession() // of a server that is about to be another one
 		detail, err = e.cloner.Run(ctx, s)
@@ -62,6 +65,9 @@ func (e *executor) rejoin(ctx context.Context, s reconcile.Step) (node.Result, e
 	}
 
 	rewinding := e.diverged.Unfinished()
+	if rewinding == "" {
+		e.history.Resume(err == nil)
+	}
 	goesOn := node.Result{Rejoin: &node.RejoinSeen{Rewinding: rewinding}}
 	if ctx.Err() != nil {
 		// Nobody wants it any more, or the record asks for something else first.
@@ -78,6 +84,6 @@ func (e *executor) rejoin(ctx context.Context, s reconcile.Step) (node.Result, e
 		over.Failed = err.Error()
 		e.Log.Error("the rejoin failed", "step", s.String(), "request", s.Asked, "err", err)
 	}
-	undone := s.Kind == reconcile.Rewind && err == nil
+	undone := s.Kind != reconcile.Reclone && err == nil
 	return node.Result{Rejoin: &node.RejoinSeen{Over: over, Rewinding: rewinding, Undone: undone}}, nil
 }

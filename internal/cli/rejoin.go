@@ -16,6 +16,7 @@ import (
 // rejoinFlags are what a person may say of a rejoin.
 type rejoinFlags struct {
 	rewind, reclone, hold bool
+	asIs, all             bool
 	from                  string
 	drop, force, yes      bool
 	dryRun                bool
@@ -26,7 +27,7 @@ type rejoinFlags struct {
 func newRejoinCommand(e *Env) *cobra.Command {
 	var f rejoinFlags
 	cmd := &cobra.Command{
-		Use: "rejoin NODE", Short: "Give a node back to the cluster that cannot simply follow",
+		Use: "rejoin {NODE | --all}", Short: "Give a node back to the cluster that cannot simply follow",
 		Long: `Brings a node back whose server has transactions that the primary does not have,
 or whose data is lost, or that is new:
 
@@ -34,21 +35,37 @@ or whose data is lost, or that is new:
   --reclone   copy another server's data in place of its own, then follow; the
               data directory may be empty, or the server broken
   --hold      leave it as it is, and call off what is under way
+  --as-is     after a changed GTID history that you have repaired yourself: follow
+              from the server's present position, without comparing the data
 
 Without any of them the configuration says how (rejoin.*). A reclone never touches
 the primary, takes its data from a replica if there is one, leaves the old data as
 it was until the copy is whole, and keeps it beside the new one unless --drop-old
-is given.`,
+is given.
+
+With --all, every node that replication cannot bring up to date is recloned, one at
+a time: after RESET MASTER on the primary, or when binary logs were purged too early.
+If the command is interrupted, run it again.`,
 		Example: `  baton rejoin db1 --dry-run --reclone
   baton rejoin db1 --rewind
   baton rejoin db4 --reclone --from db3 --yes
-  baton rejoin db1 --hold`,
-		Args: takes(1, 1, "%[1]s takes one node; see `%[1]s --help`"),
+  baton rejoin db1 --hold
+  baton rejoin --all --dry-run`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if f.all {
+				return takes(0, 0, "%[1]s takes one node or --all, not both")(cmd, args)
+			}
+			return takes(1, 1, "%[1]s takes one node; see `%[1]s --help`")(cmd, args)
+		},
 		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
-			ask, err := f.ask(cluster.NodeName(args[0]))
+			ask, err := f.ask()
 			if err != nil {
 				return err
 			}
+			if f.all {
+				return e.rejoinAll(ctx, c, ask, f)
+			}
+			ask.Node = cluster.NodeName(args[0])
 			return e.rejoin(ctx, c, ask, f)
 		}),
 	}
@@ -57,6 +74,8 @@ is given.`,
 	flags.BoolVar(&f.rewind, "rewind", false, "undo what only this server has")
 	flags.BoolVar(&f.reclone, "reclone", false, "copy another server's data in place of its own")
 	flags.BoolVar(&f.hold, "hold", false, "leave it as it is")
+	flags.BoolVar(&f.asIs, "as-is", false, "follow from its present position after a changed GTID history")
+	flags.BoolVar(&f.all, "all", false, "reclone every node that replication cannot bring up to date")
 	flags.StringVar(&f.from, "from", "", "reclone: the `node` whose data it gets (default: the best one)")
 	flags.BoolVar(&f.drop, "drop-old", false, "reclone: remove the old data once the copy is in its place")
 	flags.BoolVar(&f.force, "force", false, "although nobody else acknowledges meanwhile")
@@ -67,8 +86,8 @@ is given.`,
 	return cmd
 }
 
-func (f rejoinFlags) ask(node cluster.NodeName) (api.Ask, error) {
-	a := api.Ask{Kind: cluster.RequestRejoin, Node: node, To: cluster.NodeName(f.from),
+func (f rejoinFlags) ask() (api.Ask, error) {
+	a := api.Ask{Kind: cluster.RequestRejoin, To: cluster.NodeName(f.from),
 		Force: f.force, Drop: f.drop, Why: f.why}
 	n := 0
 	for m, is := range map[cluster.RejoinMethod]bool{cluster.Rewind: f.rewind,
@@ -82,8 +101,14 @@ func (f rejoinFlags) ask(node cluster.NodeName) (api.Ask, error) {
 	switch {
 	case n > 1:
 		return a, Usage("one of --rewind, --reclone and --hold at a time")
+	case f.asIs && n > 0:
+		return a, Usage("--as-is cannot be combined with --rewind, --reclone or --hold")
+	case f.all && (f.rewind || f.hold || !f.wait):
+		return a, Usage("--all reclones one node after the other and waits for each: leave out --rewind, --hold and --wait=false")
 	case (f.from != "" || f.drop) && !f.reclone:
 		return a, Usage("--from and --drop-old are for --reclone")
+	case f.asIs:
+		a.Method = cluster.AsIs
 	}
 	return a, nil
 }
@@ -124,8 +149,11 @@ func (e *Env) rejoin(ctx context.Context, c *api.Client, a api.Ask, f rejoinFlag
 }
 
 func rejoinQuestion(p api.RejoinPlan) string {
-	if p.Method == cluster.Rewind {
+	switch p.Method {
+	case cluster.Rewind:
 		return fmt.Sprintf("Undo on %s what only its server has", p.Node) + "?"
+	case cluster.AsIs:
+		return fmt.Sprintf("Let %s replicate without comparing the data?", p.Node)
 	}
 	return fmt.Sprintf("Replace all data of %s by a copy of %s's?", p.Node, p.Donor)
 }
@@ -147,6 +175,8 @@ func rejoinText(p api.RejoinPlan, drop bool) string {
 	switch p.Method {
 	case cluster.Hold:
 		say("rejoin of %s: it would be left as it is", p.Node)
+	case cluster.AsIs:
+		say("rejoin of %s: it would follow from its present position", p.Node)
 	case cluster.Rewind:
 		say("rejoin of %s: rewind", p.Node)
 		say("  what only its server has would be undone, then it would follow")

@@ -66,6 +66,11 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 	case reconcile.SetReadOnly:
 		return none, session.SetReadOnly(ctx, true, lockWait)
 
+	case reconcile.SetServerID:
+		return none, h.setServerID(ctx, session)
+	case reconcile.AlignPosition:
+		return none, alignPosition(ctx, session)
+
 	case reconcile.SemiSource:
 		return none, h.commitsWait(ctx, session, s.On, s.Extra)
 	case reconcile.SemiReplica:

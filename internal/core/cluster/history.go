@@ -3,6 +3,8 @@ package cluster
 import (
 	"fmt"
 	"slices"
+
+	"github.com/baton-db/baton/internal/core/gtid"
 )
 
 // HistoryChange reports that a server's GTID history was changed outside replication, so that
@@ -32,6 +34,15 @@ func (r Record) IsOutdated(n NodeName) bool {
 // IsUnrecorded reports a change that the record has not adopted as the cluster's history.
 func (r Record) IsUnrecorded(c HistoryChange) bool {
 	return c.ID != "" && (r.Reset == nil || r.Reset.ID != c.ID)
+}
+
+// NeedsPurged returns what s has still to replicate and the source's binary log no longer holds.
+func (s ServerFact) NeedsPurged(source ServerFact) gtid.Set {
+	needs := source.Purged.Subtract(s.Held())
+	if s.Executed.IsZero() || s.Held().Passed(needs) {
+		return gtid.Set{} // its position is unknown, or it would not request them
+	}
+	return needs
 }
 
 // HistoryHold says why the GTID sets of n cannot be compared with the cluster's; empty if they

@@ -45,6 +45,7 @@ const (
 	RejoinEnded       Reason = "rejoin-ended"        // it follows
 	RejoinFailed      Reason = "rejoin-failed"       // it does not
 	RejoinHeld        Reason = "rejoin-held"         // a person wants it left as it is
+	HistoryRepaired   Reason = "history-repaired"    // a node has the primary's GTID history again
 	RequestRefused    Reason = "request-refused"     //
 )
 
@@ -118,6 +119,9 @@ const (
 	ServerDown          Reason = "server-down"           //
 	ReplicaBroken       Reason = "replication-broken"    //
 	Diverged            Reason = "errant-transactions"   //
+	HistoryChanged      Reason = "history-changed"       // a GTID history was changed outside replication
+	LogsPurged          Reason = "logs-purged"           // the primary has purged binary logs that a replica needs
+	ClonedServer        Reason = "cloned-server"         // two nodes have the same server_id or server_uuid
 	RecoveryDropped     Reason = "recovery-dropped"      // crash recovery took transactions off a dead primary's log
 	SemiSyncOff         Reason = "semi-sync-off"         // lossless is configured but commits do not wait
 	SemiSyncStranger    Reason = "semi-sync-stranger"    // somebody who is not in the ack set acknowledges

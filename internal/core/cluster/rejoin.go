@@ -13,6 +13,7 @@ const (
 	Rewind  RejoinMethod = "rewind"  // undo what only this server has, then follow
 	Reclone RejoinMethod = "reclone" // take a copy of another server's data in place of its own, then follow
 	Hold    RejoinMethod = "hold"    // leave it as it is until a person decides
+	AsIs    RejoinMethod = "as-is"   // the operator has repaired its GTID history: follow from its present position
 )
 
 // RejoinPolicy says how a node comes back whose server has transactions that the

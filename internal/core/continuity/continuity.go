@@ -28,7 +28,7 @@ type Sample struct {
 	UUID       string `json:"uuid,omitempty"` // server_uuid; empty on MariaDB
 	Writable   bool   `json:"writable,omitempty"`
 	HasChannel bool   `json:"has_channel,omitempty"` // any replication channel is configured
-	Applying   bool   `json:"-"`                     // the applier runs
+	Applying   bool   `json:"applying,omitempty"`    // the applier runs
 	HasMarker  bool   `json:"-"`                     // the data contains an epoch marker
 
 	Logged gtid.Set `json:"logged,omitzero"` // gtid_executed, or gtid_binlog_state
@@ -47,7 +47,12 @@ type State struct {
 	// Stray is the part of a writable MariaDB server's gtid_slave_pos that its binary log does
 	// not contain, after a reset or after the variable was set. No replica can receive it.
 	Stray gtid.Set `json:"stray,omitzero"`
+	// Discarded is what a MariaDB replica had logged before a harmless RESET MASTER.
+	Discarded gtid.Set `json:"discarded,omitzero"`
 }
+
+// Purged returns what a MariaDB server's binary log no longer holds, as far as it is known.
+func (s State) Purged() gtid.Set { return s.Last.Oldest.Before.Union(s.Discarded) }
 
 // Next returns the state after a sample. id identifies a change that is found in it.
 func (s State) Next(now Sample, id string) State {
@@ -63,6 +68,8 @@ func (s State) Next(now Sample, id string) State {
 		s.Change = cluster.HistoryChange{}
 	case what != "":
 		s.Change = cluster.HistoryChange{ID: id, What: what, Writable: writable}
+	case !now.isMySQL() && last.Start == now.Start && isLogReplaced(last, now):
+		s.Discarded = last.Logged
 	}
 
 	positionSet := last.Writable && last.Start == now.Start && !last.HasChannel && !now.Base.Equal(last.Base)
@@ -108,8 +115,7 @@ func changeBetween(last, now Sample) string {
 // isReset reports that the binary log was restarted and the server's position did not survive.
 func isReset(last, now Sample) bool {
 	known := last.Oldest.Number != 0 && now.Oldest.Number != 0
-	replaced := known && (now.Oldest.Number < last.Oldest.Number ||
-		now.Oldest.Number == last.Oldest.Number && now.Oldest.Created != last.Oldest.Created)
+	replaced := isLogReplaced(last, now)
 	if replaced && now.Oldest.Before.Contains(last.Logged) {
 		return false // the new log continues the old one, as after a purge
 	}
@@ -127,6 +133,12 @@ func isReset(last, now Sample) bool {
 	}
 	// A MariaDB replica keeps gtid_slave_pos, and replicates on from there.
 	return last.Writable || now.Writable || !now.Base.Covering(now.Base).Contains(last.Logged)
+}
+
+// isLogReplaced reports that the oldest binary log is another file, and not a later one.
+func isLogReplaced(last, now Sample) bool {
+	was, is := last.Oldest, now.Oldest
+	return is.Number != 0 && (is.Number < was.Number || is.Number == was.Number && is.Created != was.Created)
 }
 
 // isPositionSet reports that the operator has set the position of a replica, as the restore of

@@ -24,6 +24,10 @@ func Next(w World, now cluster.Instant) Outcome {
 			w.Record.Schema, cluster.Schema))
 	}
 
+	if out := trackHistory(w); out.Next != nil {
+		return out
+	}
+	w = w.withinHistory(now)
 	switch w.Record.Phase {
 	case cluster.PhaseSteady:
 		return steady(w, now)

@@ -16,7 +16,8 @@ func (w World) missingOnPrimary(n cluster.NodeName) gtid.Set {
 	if primary == n {
 		return gtid.Set{}
 	}
-	missing := errant.OfServer(w.fact(primary).Server.ID)
+	s := w.fact(primary).Server
+	missing := errant.OfServer(s.ID).Union(errant.OfUUID(s.UUID))
 	if w.Record.HasPrimary() {
 		missing = missing.Union(errant.Subtract(errant.Subtract(w.Record.Required.Named())))
 	}
@@ -38,8 +39,27 @@ func (w World) unaudited(n cluster.NodeName) gtid.Set {
 	return f.Server.Executed.OfServer(f.Server.ID).Subtract(w.fact(w.Record.Primary).Server.Executed).Subtract(f.Errant)
 }
 
+// whyLogsMissing says why the primary's binary log cannot bring n up to date; empty if it may.
+// A node with errant transactions is left to the rejoin policy.
+func (w World) whyLogsMissing(n cluster.NodeName, now cluster.Instant) string {
+	r, f := w.Record, w.fact(n)
+	if n == r.Primary || !f.Errant.IsZero() {
+		return ""
+	}
+	if why := r.CannotFollow(f.Server); why != "" {
+		return why
+	}
+	if needs := f.Server.NeedsPurged(w.fact(r.Primary).Server); !needs.IsZero() && !w.follows(n, now) {
+		return fmt.Sprintf("%s has purged %s, which this server needs", r.Primary, needs)
+	}
+	return ""
+}
+
 // whyOnlyCopy says why n cannot be repaired by replication or by a rewind; empty if it may be.
 func (w World) whyOnlyCopy(n cluster.NodeName) string {
+	if hold := w.Record.HistoryHold(n, w.fact(n).Server); hold != "" {
+		return hold
+	}
 	if missing := w.missingOnPrimary(n); !missing.IsZero() {
 		return fmt.Sprintf("the primary once had %s and no longer lists it: its GTID history has changed", missing)
 	}

@@ -134,8 +134,7 @@ func begin(w World, choice candidate.Choice, now cluster.Instant) cluster.Record
 		next.Apart = next.Apart.Subtract(gone).Union(f.Errant).Union(choice.Apart)
 	}
 	next.Quorums = term(w, next.Epoch, choice.Winner, w.acknowledging(choice.Winner, now))
-	next = w.arrived(next)
-	return next
+	return w.adoptOldHistory(w.arrived(next))
 }
 
 // acknowledging are the nodes that make up the ack set of a term that begins:

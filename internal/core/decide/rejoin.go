@@ -12,6 +12,8 @@ import (
 type RejoinPlan struct {
 	Node   cluster.NodeName     `json:"node"`
 	Method cluster.RejoinMethod `json:"method,omitempty"`
+	// Cause is why neither replication nor a rewind can repair the node; empty if one may.
+	Cause string `json:"cause,omitempty"`
 	// Refused is why it would be turned down, and what to do instead; empty if it
 	// would begin.
 	Refused string `json:"refused,omitempty"`
@@ -24,12 +26,13 @@ type RejoinPlan struct {
 
 // PlanRejoin thinks a request to rejoin through.
 func PlanRejoin(w World, q cluster.Request, now cluster.Instant) RejoinPlan {
-	p := RejoinPlan{Node: q.Node, Method: q.Method}
+	w = w.withinHistory(now)
+	p := RejoinPlan{Node: q.Node, Method: q.Method, Cause: cmp.Or(w.whyOnlyCopy(q.Node), w.whyLogsMissing(q.Node, now))}
 	if p.Refused = w.mayRejoin(q, now); p.Refused != "" {
 		return p
 	}
 	f := w.fact(q.Node)
-	if p.Method == "" && (w.whyOnlyCopy(q.Node) != "" || f.Errant.IsZero() && w.Record.CannotFollow(f.Server) != "") {
+	if p.Method == "" && p.Cause != "" {
 		p.Method = cluster.Reclone
 	}
 	if p.Method == "" {
@@ -47,6 +50,8 @@ func PlanRejoin(w World, q cluster.Request, now cluster.Instant) RejoinPlan {
 		if !f.Errant.IsZero() {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("it has %s", f.Lost))
 		}
+	case cluster.AsIs:
+		w.planAsIs(&p)
 	case cluster.Reclone:
 		w.planReclone(q, now, &p)
 	default:
@@ -191,7 +196,19 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 		}
 	}
 
+	if w.whyOnlyCopy(q.Node) != "" {
+		p.Warnings = append(p.Warnings, fmt.Sprintf(
+			"the data of %s becomes the cluster's: if it was restored from a dump, newer rows are only in the old data of %s",
+			w.Record.Primary, q.Node))
+	}
+
 	acks := w.Record.Acks().Members
+	if w.Record.IsOutdated(q.Node) && p.Donor == w.Record.Primary && len(acks) == 0 &&
+		w.Settings.Durability == cluster.Lossless && w.Settings.Alone == cluster.AloneWait {
+		p.Refused = fmt.Sprintf("commits on %s wait for a replica (durability.alone: wait), and such a server cannot be copied: "+
+			"set durability.alone to continue until the repair is complete", p.Donor)
+		return
+	}
 	if w.Settings.Durability == cluster.Lossless && slices.Contains(acks, q.Node) &&
 		len(acks) == 1 && !w.standIn(q.Node, now) {
 		if w.Settings.Alone == cluster.AloneWait {

@@ -30,7 +30,7 @@ func (n *Node) Own() cluster.Fact {
 
 // whyHeld says why this server does not follow; empty if nothing keeps it.
 func (n *Node) whyHeld() string {
-	return cmp.Or(n.Host.Unfinished, n.Host.Rewinding, n.Divergence.Held())
+	return cmp.Or(n.Host.Unfinished, n.Host.Rewinding, n.Board.Record.HistoryHold(n.Self, n.Server), n.Divergence.Held())
 }
 
 // lost is what the errant transactions did, as far as it is known of these very ones:
@@ -65,6 +65,7 @@ func (n *Node) compose(in reconcile.Input, wall time.Time) cluster.Fact {
 	}
 	f.Wall = wall.Unix()
 	n.Assess(f)
+	n.assessHistory(f, in.Now)
 	f.Conditions = n.Conditions.list(wall)
 	return f
 }

@@ -45,7 +45,8 @@ func (d Divergence) Look(in Input) Divergence {
 		lost := d.Errant.Subtract(srv.Executed.Named())
 		d = Divergence{start: srv.Start, Errant: d.Errant.Subtract(lost)}
 	}
-	if r.Primary == "" || p.Serving != r.Epoch || srv.State != cluster.ServerUp {
+	if r.Primary == "" || p.Serving != r.Epoch || srv.State != cluster.ServerUp ||
+		r.HistoryHold(in.Self, srv) != "" || r.IsUnrecorded(p.Server.History) {
 		return Divergence{start: d.start, Errant: d.Errant} // nothing to compare with: what was known stays
 	}
 
@@ -60,6 +61,10 @@ func (d Divergence) Look(in Input) Divergence {
 		return d
 	}
 	d.Errant = d.snapshot.Subtract(p.Server.Executed)
+	if !d.Errant.OfServer(srv.ID).IsZero() {
+		// What was written here since the snapshot is errant, too.
+		d.Errant = d.Errant.Union(srv.Executed.OfServer(srv.ID).Subtract(p.Server.Executed))
+	}
 	return d.snap(in)
 }
 

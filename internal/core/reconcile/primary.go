@@ -210,6 +210,8 @@ func serve(in Input, plan *Plan) {
 		plan.add(LaneMarker, Step{Kind: WriteMarker, Epoch: r.Epoch})
 	} else if in.Host.Done[CarryEvents] != r.Epoch {
 		plan.add(LaneServer, Step{Kind: CarryEvents, Epoch: r.Epoch})
+	} else if alignsPosition(in) {
+		plan.add(LaneServer, Step{Kind: AlignPosition})
 	}
 }
 

@@ -135,6 +135,9 @@ func (s Step) InWords() string {
 		ReleaseBlocked:  "let this host reach the other servers again",
 		StopReplication: "stop receiving",
 		AckAgain:        "acknowledge again what has been received",
+		SetServerID:     "take another server_id, because another node has the same",
+		AlignPosition:   "set gtid_slave_pos to the end of the binary log",
+		AcceptHistory:   "accept the server's GTID state as correct",
 		SemiSource:      "let commits wait for no acknowledgement",
 		SemiReplica:     "stop acknowledging (semi-synchronous replica off)",
 	}

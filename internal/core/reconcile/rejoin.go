@@ -45,6 +45,8 @@ func rejoin(in Input, plan *Plan) bool {
 		plan.Waits = fmt.Sprintf("%s: it has to leave the ack set first", j)
 	case up && srv.Replica.SemiSync:
 		plan.add(LaneServer, Step{Kind: SemiReplica, On: false})
+	case j.Method == cluster.AsIs:
+		plan.add(LaneServer, Step{Kind: AcceptHistory, Asked: j.ID})
 	case j.Method == cluster.Reclone:
 		plan.Waits = j.String()
 		plan.add(LaneServer, Step{Kind: Reclone, Node: j.Donor, Asked: j.ID})

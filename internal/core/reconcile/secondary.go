@@ -174,6 +174,9 @@ func promise(in Input, plan *Plan) {
 // first, and whoever can be undone (decide.undoToElect).
 func lastResort(in Input) bool {
 	own, j := in.Own, in.Record.RejoinOf(in.Self)
+	if hold := in.Record.HistoryHold(in.Self, own.Server); hold != "" {
+		return in.Record.Force && own.Held == hold // decide.withinHistory chooses whose promises count
+	}
 	failed := j != nil && j.Method == cluster.Rewind && j.Left(own) && own.Rejoined.Failed != ""
 	return in.Record.Force && !own.Errant.IsZero() && in.Host.Unfinished == "" && in.Host.Rewinding == "" &&
 		(own.Server.Flavor == "mysql" || own.Lost.InTheWay != "" || failed)
@@ -211,6 +214,10 @@ func follow(in Input, plan *Plan) {
 
 	if c, taken := srv.OutsideDefaultChannel(); taken {
 		plan.Waits = fmt.Sprintf("replicating from %s would overwrite %s", r.Primary, c)
+		return
+	}
+	if yieldsServerID(in) {
+		plan.add(LaneServer, Step{Kind: SetServerID})
 		return
 	}
 	if r.Wants(in.Self, srv) {

@@ -61,6 +61,9 @@ const (
 	Reconnect       Kind = "reconnect"        // give the channel from Node the current TLS options and credentials
 	Rewind          Kind = "rewind"           // undo what only this server has
 	Reclone         Kind = "reclone"          // take a copy of Node's data in place of the own
+	AcceptHistory   Kind = "accept-history"   // take the server's present GTID state as correct
+	AlignPosition   Kind = "align-position"   // set a primary's replica position to the end of its binary log
+	SetServerID     Kind = "server-id"        // take the spare server_id
 )
 
 // Lane is a sequence in which one step runs at a time; lanes run beside each

@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// rejoinAll repairs, one after the other, every node that replication cannot bring up to date.
+// A node whose rejoin would be refused does not keep the others from being repaired.
+func (e *Env) rejoinAll(ctx context.Context, c *api.Client, a api.Ask, f rejoinFlags) error {
+	plans, err := planAll(ctx, c, a)
+	if err != nil {
+		return err
+	}
+	var text strings.Builder
+	var possible []cluster.NodeName
+	var refused []string
+	for _, p := range plans {
+		fmt.Fprintf(&text, "%s: %s\n%s", p.Node, Printable(p.Cause), rejoinText(p, f.drop))
+		if p.Refused == "" {
+			possible = append(possible, p.Node)
+		} else {
+			refused = append(refused, fmt.Sprintf("%s: %s", p.Node, Printable(p.Refused)))
+		}
+	}
+	if len(plans) == 0 {
+		text.WriteString("no node needs a copy of the data; for errant transactions use `baton rejoin NODE`\n")
+	}
+	switch {
+	case !e.JSON():
+		err = e.say(text.String())
+	case f.dryRun:
+		err = e.PrintJSON(plans)
+	}
+	if err != nil {
+		return err
+	}
+
+	if !f.dryRun && len(possible) > 0 {
+		if err := e.rejoinEach(ctx, c, a, possible, f); err != nil {
+			return err
+		}
+	}
+	if len(refused) > 0 {
+		return fail(exitRefused, "the cluster would refuse the rejoin of %s", strings.Join(refused, "; of "))
+	}
+	return nil
+}
+
+// planAll returns the plans of the nodes that cannot replicate without a repair.
+func planAll(ctx context.Context, c *api.Client, a api.Ask) ([]api.RejoinPlan, error) {
+	st, err := c.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	plans := []api.RejoinPlan{}
+	for _, row := range st.Nodes {
+		if row.Role != cluster.Data || row.Name == st.Primary {
+			continue
+		}
+		a.Node = row.Name
+		p, err := c.PlanRejoin(ctx, a)
+		if err != nil {
+			return nil, err
+		}
+		if p.Cause != "" {
+			plans = append(plans, p)
+		}
+	}
+	return plans, nil
+}
+
+func (e *Env) rejoinEach(ctx context.Context, c *api.Client, a api.Ask, nodes []cluster.NodeName, f rejoinFlags) error {
+	question := fmt.Sprintf("Replace all data of %s, one node at a time?", api.Names(nodes))
+	if f.asIs {
+		question = fmt.Sprintf("Let %s replicate without comparing the data?", api.Names(nodes))
+	} else {
+		a.Method = cluster.Reclone
+	}
+	if err := e.confirm(f.yes, question); err != nil {
+		return err
+	}
+	for _, a.Node = range nodes {
+		if err := e.ask(ctx, c, a, f.patience); err != nil {
+			return fmt.Errorf("%s: %w", a.Node, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,171 @@
+package decide
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// trackHistory keeps Record.Reset up to date (docs/safety.md, "A changed GTID history").
+func trackHistory(w World) Outcome {
+	if out := recordReset(w); out.Next != nil {
+		return out
+	}
+	return releaseRepaired(w)
+}
+
+// recordReset adopts the changed GTID history of the primary as the cluster's. All other nodes
+// become outdated, and the ack set empty: an acknowledgement or promise from the old history
+// proves nothing about the new one, so only the primary's data may be elected.
+func recordReset(w World) Outcome {
+	r, q := w.Record, w.Record.Acks()
+	p := cmp.Or(r.Primary, q.Primary)
+	f := w.fact(p)
+	change := f.Server.History
+	onlyCopy := !r.HasPrimary() && q.K > 0 && len(q.Members) == 0 && r.RejoinOf(p) == nil
+	if !r.IsUnrecorded(change) || !change.Writable && f.Serving != r.Epoch && !onlyCopy {
+		return Outcome{}
+	}
+
+	next := withReset(w, r, cluster.Reset{ID: change.ID, Node: p, What: change.What},
+		func(n cluster.NodeName) bool { return n != p })
+	next.Required, next.Source, next.Apart, next.FromEmpty, next.Joining = gtid.Set{}, "", gtid.Set{}, 0, ""
+	next.Quorums = []cluster.AckQuorum{{Epoch: q.Epoch, Primary: p, K: q.K, Start: q.Start}}
+	detail := fmt.Sprintf("%s: %s", p, change.What)
+	if r.Phase == cluster.PhaseHandoff {
+		w.Record = next
+		return rollBack(w, cluster.HandoffAborted, detail)
+	}
+	return swap(next, r.Reason, r.Detail).because(cluster.HistoryChanged, detail)
+}
+
+// withReset returns r with a new history. A rejoin in progress belongs to the old one and ends.
+func withReset(w World, r cluster.Record, reset cluster.Reset, outdated func(cluster.NodeName) bool) cluster.Record {
+	reset.Outdated = slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return !outdated(n) })
+	slices.Sort(reset.Outdated)
+	r.Reset = &reset
+	if j := r.Rejoin; j != nil {
+		r.Rejoin, r.Rejoined = nil, &cluster.Rejoined{ID: j.ID, Node: j.Node, Method: j.Method,
+			Failed: "the GTID history of the primary changed meanwhile"}
+	}
+	return r
+}
+
+// releaseRepaired removes repaired and removed nodes from the outdated ones, and ends the reset
+// when none is left.
+func releaseRepaired(w World) Outcome {
+	r := w.Record
+	if r.Reset == nil || r.Phase != cluster.PhaseSteady {
+		return Outcome{}
+	}
+	reset := *r.Reset
+	reset.Outdated = slices.DeleteFunc(slices.Clone(reset.Outdated), func(n cluster.NodeName) bool {
+		j, f := r.RejoinOf(n), w.fact(n)
+		repaired := j != nil && j.Method != cluster.Rewind && j.Left(f) && f.Rejoined.Failed == ""
+		return repaired || !slices.Contains(w.Settings.DataNodes(), n)
+	})
+
+	next := r
+	detail := fmt.Sprintf("nodes that still have the old GTID history: %s", list(reset.Outdated))
+	switch {
+	case len(reset.Outdated) < len(r.Reset.Outdated):
+		// An election since the reset may have required the primary's stray position.
+		next.Reset, next.Required = &reset, gtid.Set{}
+	case len(reset.Outdated) == 0 && r.Rejoin == nil && w.fact(reset.Node).Server.History.ID != reset.ID:
+		next.Reset, detail = nil, "all nodes have the primary's GTID history"
+	default:
+		return Outcome{}
+	}
+	return swap(next, r.Reason, r.Detail).because(cluster.HistoryRepaired, detail)
+}
+
+// historyClass groups nodes whose GTID sets can be compared, in order of preference.
+type historyClass int
+
+const (
+	currentHistory historyClass = iota
+	oldHistory                  // from before the primary's reset
+	brokenHistory               // reset on the node itself
+)
+
+func (w World) historyOf(n cluster.NodeName) historyClass {
+	switch r := w.Record; {
+	case n != r.Primary && r.IsUnrecorded(w.fact(n).Server.History):
+		return brokenHistory
+	case r.IsOutdated(n):
+		return oldHistory
+	}
+	return currentHistory
+}
+
+// withinHistory returns the world in which only the nodes of one GTID history take part; the
+// others are held and their promises ignored, whatever their last facts say.
+func (w World) withinHistory(now cluster.Instant) World {
+	if !slices.ContainsFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return w.historyOf(n) != currentHistory }) {
+		return w
+	}
+	elected := w.electedHistory(now)
+	return w.withFacts(func(n cluster.NodeName, s *Seen[cluster.Fact]) {
+		f := &s.Value
+		hold := w.Record.HistoryHold(n, f.Server)
+		switch {
+		case w.historyOf(n) != elected:
+			f.Held, f.Promise = cmp.Or(hold, "the operator chose a node with another GTID history"), nil
+		case f.Held == hold:
+			f.Held = ""
+		}
+	})
+}
+
+// electedHistory is the cluster's history, unless the operator has forced an election: then it is
+// that of the requested node, or the best one of which a server is up.
+func (w World) electedHistory(now cluster.Instant) historyClass {
+	r := w.Record
+	if !r.Force || r.HasPrimary() {
+		return currentHistory
+	}
+	if r.Candidate != "" {
+		return w.historyOf(r.Candidate)
+	}
+	best := brokenHistory
+	for _, n := range w.Settings.DataNodes() {
+		if w.alive(n, now) && !w.observes(n) && !w.fact(n).Server.Empty {
+			best = min(best, w.historyOf(n))
+		}
+	}
+	return best
+}
+
+// adoptOldHistory makes the old history the cluster's again if a forced election chose an
+// outdated node. The nodes with the newer history become the outdated ones.
+func (w World) adoptOldHistory(next cluster.Record) cluster.Record {
+	r := w.Record
+	if !r.IsOutdated(next.Primary) {
+		return next
+	}
+	return withReset(w, next, cluster.Reset{ID: fmt.Sprintf("forced-%d", next.Epoch), Node: next.Primary,
+		What: fmt.Sprintf("it was promoted by force with data from before the change on %s", r.Reset.Node)},
+		func(n cluster.NodeName) bool { return !r.IsOutdated(n) })
+}
+
+// planAsIs checks the operator's statement that a node's data and position are correct.
+func (w World) planAsIs(p *RejoinPlan) {
+	s := w.fact(p.Node).Server
+	beyond := s.Held().Subtract(w.fact(w.Record.Primary).Server.Executed)
+	switch {
+	case w.Record.HistoryHold(p.Node, s) == "":
+		p.Refused = fmt.Sprintf("%s is not held because of a changed GTID history, and --as-is ends no other hold", p.Node)
+	case s.State != cluster.ServerUp:
+		p.Refused = fmt.Sprintf("the server of %s is %s: start it first", p.Node, s.State)
+	case !beyond.IsZero():
+		p.Refused = fmt.Sprintf("%s lists %s, which the primary does not: correct its GTID state first, or run baton rejoin %s --reclone",
+			p.Node, beyond, p.Node)
+	default:
+		p.Warnings = append(p.Warnings, fmt.Sprintf(
+			"Baton does not compare the data: if the position of %s (%q) is wrong, it silently skips or repeats transactions",
+			p.Node, s.Executed))
+	}
+}

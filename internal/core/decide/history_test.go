@@ -1,0 +1,144 @@
+package decide
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+func logReset(n cluster.NodeName, writable bool) change {
+	return fact(n, func(f *cluster.Fact) {
+		f.Server.Executed = position("0-1-5")
+		f.Server.History = cluster.HistoryChange{ID: "x", What: "the binary log was reset", Writable: writable}
+	})
+}
+
+// afterReset is the cluster once a reset of db1 is recorded. The replicas' facts do not show it.
+func afterReset(w *World) {
+	logReset("db1", true)(w)
+	w.Record = *Next(*w, noon).Next
+	fact("db1", func(f *cluster.Fact) { f.Server.History = cluster.HistoryChange{} })(w)
+}
+
+func TestReset_IsRecordedInEveryPhase(t *testing.T) {
+	for name, c := range map[string]change{
+		"steady":    record(func(r *cluster.Record) { r.Required, r.FromEmpty = position("0-1-90"), 5 }),
+		"paused":    record(func(r *cluster.Record) { r.Paused = &cluster.Pause{} }),
+		"rejoining": rejoins("db3"),
+		"electing":  func(w *World) { electingAfterDb1(w); promise("db2", "0-1-100")(w); promise("db3", "0-1-100")(w) },
+		"switchover": func(w *World) {
+			w.Record.Phase, w.Record.Candidate = cluster.PhaseHandoff, "db2"
+			fact("db1", func(f *cluster.Fact) { f.Drained = &cluster.Position{Epoch: 5, At: position("0-1-5")} })(w)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := Next(newWorld(logReset("db1", true), c), noon).Next
+			if r == nil || !r.IsOutdated("db2") || !r.IsOutdated("db3") || r.IsOutdated("db1") {
+				t.Fatalf("the record becomes %+v", r)
+			}
+			if r.Primary == "db2" || r.Candidate != "" || len(r.Acks().Members) > 0 || r.Acks().Primary != "db1" ||
+				!r.Required.IsZero() || r.FromEmpty != 0 || r.Rejoin != nil {
+				t.Errorf("the record still relies on the old history: %+v", r)
+			}
+		})
+	}
+}
+
+func TestReset_OfAReplicaHoldsOnlyThatReplica(t *testing.T) {
+	w := newWorld(logReset("db3", false), rejoinPolicyIs(cluster.Reclone), purged("db3"))
+	if out := Next(w, noon); out.Next != nil {
+		t.Errorf("the record changes: %s", out.Detail)
+	}
+	if p := PlanRejoin(w, cluster.Request{Node: "db3"}, noon); p.Method != cluster.Reclone || p.Donor != "db2" || p.Cause == "" {
+		t.Errorf("the plan is %+v", p)
+	}
+	if _, ok := Preview(w.withinHistory(noon), "db3", noon); ok {
+		t.Error("db3 could be promoted")
+	}
+}
+
+func TestReset_Election(t *testing.T) {
+	replicas := func(w *World) { promise("db2", "0-1-100")(w); promise("db3", "0-1-100")(w) }
+	restarted := func(w *World) {
+		fact("db1", func(f *cluster.Fact) { f.Server.Start, f.Server.ID, f.Serving = "again", 1, 0 })(w)
+		promise("db1", "0-1-5")(w)
+	}
+	forced := func(to cluster.NodeName) change {
+		return record(func(r *cluster.Record) { r.Force, r.Candidate = true, to })
+	}
+	async := record(func(r *cluster.Record) { r.Quorums[0].K = 0 })
+	for name, tt := range map[string]struct {
+		changes  []change
+		winner   cluster.NodeName
+		required string
+		outdated []cluster.NodeName
+	}{
+		"primary lost":               {[]change{silent("db1")}, "", "", nil},
+		"primary lost, asynchronous": {[]change{silent("db1"), async}, "", "", nil},
+		"primary restarted":          {[]change{restarted}, "db1", "0-1-5", []cluster.NodeName{"db2", "db3"}},
+		"forced, primary restarted":  {[]change{restarted, forced("")}, "db1", "0-1-5", []cluster.NodeName{"db2", "db3"}},
+		"forced, primary lost":       {[]change{silent("db1"), forced("")}, "db2", "0-1-100", []cluster.NodeName{"db1"}},
+		"forced to a replica":        {[]change{restarted, forced("db3")}, "db3", "0-1-100", []cluster.NodeName{"db1"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(append([]change{afterReset, electingAfterDb1, phase(cluster.PhaseElecting, settings().Handoff), replicas},
+				tt.changes...)...)
+			out := Next(w, noon)
+			if tt.winner == "" {
+				if out.Next != nil {
+					t.Fatalf("%s is promoted without the writes since the reset", out.Next.Primary)
+				}
+				return
+			}
+			r := out.Next
+			if r == nil || r.Primary != tt.winner || r.Required.String() != tt.required || !slices.Equal(r.Reset.Outdated, tt.outdated) {
+				t.Fatalf("%s: %+v", out.Detail, r)
+			}
+			if slices.ContainsFunc(r.Acks().Members, r.IsOutdated) {
+				t.Errorf("the ack set is %v", r.Acks().Members)
+			}
+		})
+	}
+}
+
+func TestReset_OutdatedReplicaDoesNotJoinTheAckSet(t *testing.T) {
+	// As a replica whose agent is of an earlier version, and follows again by itself.
+	if out := Next(newWorld(afterReset, from("db1")), noon); out.Next != nil {
+		t.Errorf("the record changes: %s", out.Detail)
+	}
+}
+
+func TestReset_PlanRejoin(t *testing.T) {
+	wait := func(w *World) { w.Settings.Alone = cluster.AloneWait }
+	positionSet := fact("db3", func(f *cluster.Fact) { f.Server.Executed, f.Server.Replica = position("0-1-3"), cluster.ReplicaFact{} })
+	for name, tt := range map[string]struct {
+		world   World
+		request cluster.Request
+		refused string
+	}{
+		"reclone":                      {newWorld(afterReset), cluster.Request{}, ""},
+		"rewind":                       {newWorld(afterReset), cluster.Request{Method: cluster.Rewind}, "--reclone"},
+		"from an outdated donor":       {newWorld(afterReset), cluster.Request{To: "db2"}, "db2 cannot give"},
+		"while commits wait":           {newWorld(afterReset, wait), cluster.Request{}, "durability.alone"},
+		"as is":                        {newWorld(afterReset, positionSet), cluster.Request{Method: cluster.AsIs}, ""},
+		"as is, with the old position": {newWorld(afterReset), cluster.Request{Method: cluster.AsIs}, "0-1-6..100"},
+		"as is, errant transactions":   {newWorld(diverged("db3")), cluster.Request{Method: cluster.AsIs}, "no other hold"},
+	} {
+		tt.request.Node = "db3"
+		if p := PlanRejoin(tt.world, tt.request, noon); (p.Refused == "") != (tt.refused == "") || !strings.Contains(p.Refused, tt.refused) {
+			t.Errorf("%s: refused %q, want %q", name, p.Refused, tt.refused)
+		}
+	}
+}
+
+func TestReset_NodeIsReleasedOnlyByASuccessfulRepair(t *testing.T) {
+	for failed, outdated := range map[string]bool{"": false, "the copy broke off": true} {
+		r := Next(newWorld(afterReset, rejoins("db3"),
+			fact("db3", func(f *cluster.Fact) { f.Rejoined = &cluster.RejoinResult{ID: "r0", Failed: failed} })), noon).Next
+		if r == nil || r.IsOutdated("db3") != outdated || !r.IsOutdated("db2") {
+			t.Errorf("failed %q: the record becomes %+v", failed, r)
+		}
+	}
+}
