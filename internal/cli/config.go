@@ -80,6 +80,9 @@ files, of which only the names are shown.`,
 			if err != nil {
 				return err
 			}
+			if yaml && e.JSON() {
+				fmt.Fprintln(e.Err, "baton: warning: -o json has no effect with --yaml")
+			}
 			if yaml {
 				b, err := c.YAML()
 				if err != nil {

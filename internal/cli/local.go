@@ -22,6 +22,9 @@ func isLocal(cmd *cobra.Command) bool {
 func (e *Env) resolveTarget(cmd *cobra.Command) error {
 	flags := cmd.Root().PersistentFlags()
 	explicit := flags.Changed("server")
+	if e.socket != "" && isLocal(cmd) && !slices.Contains([]string{"drill", "join"}, cmd.Name()) { // these two use the local agent
+		e.warn("--socket has no effect: `%s` does not ask an agent", cmd.CommandPath())
+	}
 	switch {
 	case e.remote.server == "":
 		for _, name := range []string{"token-file", "ca"} {
