@@ -49,7 +49,7 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 	for _, row := range results[2] {
 		semi[row["Variable_name"]] = row["Value"]
 	}
-	executed, err := s.parseExecuted(ctx, l, v["state"], v["pos"])
+	executed, err := s.parseExecuted(ctx, v["state"], v["pos"])
 	if err != nil {
 		return db.Observation{}, err
 	}
@@ -103,14 +103,14 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 }
 
 // parseExecuted turns the server's texts into a set.
-func (s *Server) parseExecuted(ctx context.Context, l *wire.Link, state, pos string) (gtid.Set, error) {
+func (s *Server) parseExecuted(ctx context.Context, state, pos string) (gtid.Set, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := &s.seen
 	if m.state == state && m.pos == pos && !m.executed.IsZero() {
 		return m.executed, nil
 	}
-	if err := m.oldest.refresh(ctx, l, state); err != nil {
+	if err := m.oldest.refresh(ctx, s.Server, state); err != nil {
 		return gtid.Set{}, err
 	}
 	set, err := gtid.ParseExecuted(state, pos, m.oldest.first)

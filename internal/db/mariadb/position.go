@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db/wire"
@@ -80,7 +81,7 @@ type oldestLogged struct {
 
 // refresh reads the oldest binary log anew if the state shows a domain that it
 // did not show before, or is not what became of the one before.
-func (o *oldestLogged) refresh(ctx context.Context, l *wire.Link, state string) error {
+func (o *oldestLogged) refresh(ctx context.Context, server *wire.Server, state string) error {
 	domains := newest(state)
 	fresh := len(domains) != len(o.domains) || !o.asked
 	for domain, p := range domains {
@@ -96,14 +97,13 @@ func (o *oldestLogged) refresh(ctx context.Context, l *wire.Link, state string) 
 		o.domains, o.state = domains, logged
 		return nil
 	}
-	const enough = 200 // events; a domain that begins later is taken as unknown
-	events, err := l.Query(ctx, fmt.Sprintf("SHOW BINLOG EVENTS LIMIT %d", enough))
-	if err != nil && wire.Code(err) == 0 {
-		return fmt.Errorf("read the oldest binary log: %w", err)
-	}
 
-	// An error that the server sent (no binary log, no privilege) leaves the
-	// beginning unknown: a position then covers more, which is coarser and sound.
+	// Without the events the beginning is unknown: a position then covers more, which is
+	// coarser and sound. If the server did not respond, the next change of the state retries.
+	events, answered := oldestEvents(ctx, server)
+	if ctx.Err() != nil {
+		return fmt.Errorf("read the oldest binary log: %w", ctx.Err())
+	}
 	first := map[uint64]last{}
 	for _, e := range events {
 		m := gtidInEvent.FindStringSubmatch(e["Info"])
@@ -117,6 +117,25 @@ func (o *oldestLogged) refresh(ctx context.Context, l *wire.Link, state string) 
 		}
 	}
 
-	o.first, o.asked, o.domains, o.state = write(first), true, domains, logged
+	o.first, o.asked, o.domains, o.state = write(first), answered, domains, logged
 	return nil
+}
+
+// oldestEvents reads the beginning of the oldest binary log, and reports whether the server
+// responded, if only with an error (no binary log, no privilege).
+//
+// SHOW BINLOG EVENTS needs the log's lock, which a commit holds for as long as the commit before
+// it waits for an acknowledgement. So it has its own connection and a short timeout: an
+// observation that waited for it could never lead to the release of those commits.
+func oldestEvents(ctx context.Context, server *wire.Server) (events []map[string]string, answered bool) {
+	const enough = 200 // events; a domain that begins later is taken as unknown
+	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+	defer cancel()
+	l, err := server.DialAgent(ctx)
+	if err != nil {
+		return nil, false
+	}
+	defer l.Close()
+	events, err = l.Query(ctx, fmt.Sprintf("SHOW BINLOG EVENTS LIMIT %d", enough))
+	return events, err == nil || wire.Code(err) != 0
 }

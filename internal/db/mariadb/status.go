@@ -82,7 +82,7 @@ func (s *Server) executed(ctx context.Context, l *wire.Link) (gtid.Set, error) {
 	if err != nil {
 		return gtid.Set{}, fmt.Errorf("read what is applied: %w", err)
 	}
-	return s.parseExecuted(ctx, l, got[0]["state"], got[0]["pos"])
+	return s.parseExecuted(ctx, got[0]["state"], got[0]["pos"])
 }
 
 // held reads what the server holds, to the last complete transaction of its

@@ -32,12 +32,14 @@ func TestGTIDHistory(t *testing.T) {
 			{"errant hold after an upgrade", historyLab.errantHoldAfterUpgrade},
 			{"gtid_slave_pos set", historyLab.slavePosSet},
 			{"primary reset", historyLab.primaryReset},
+			{"manual repair", historyLab.manualRepair},
 			{"logs purged", historyLab.logsPurged},
 			{"old position passed, primary lost", historyLab.resetThenPrimaryLost},
 		},
 		config.MySQL: {
 			{"duplicate server_id", historyLab.duplicateServerID},
 			{"primary reset", historyLab.primaryReset},
+			{"manual repair", historyLab.manualRepair},
 			{"replica reset", historyLab.replicaReset},
 		},
 	} {
@@ -292,6 +294,27 @@ func (h historyLab) cloneUUID() {
 	h.inject("crash", h.b)
 	h.heal()
 	h.waitDetail(h.a, cluster.ClonedServer, uuid+" is also that of "+h.b)
+}
+
+// manualRepair repairs a reset of an idle primary without a copy, as the manual describes it.
+func (h historyLab) manualRepair() {
+	h.do(h.primary, h.resetStatement())
+	h.waitDetail(h.primary, cluster.HistoryChanged, "baton rejoin --all")
+	for _, n := range []string{h.a, h.b} {
+		h.waitDetail(n, cluster.HistoryChanged, "baton rejoin --all")
+		refused(h.t, h.Lab, n, "correct its GTID state", "rejoin", n, "--as-is", "--yes")
+		h.do(n, "STOP REPLICA", "RESET REPLICA ALL", h.resetStatement())
+		if h.Flavor == config.MariaDB {
+			h.do(n, "SET GLOBAL gtid_slave_pos = ''")
+		}
+		h.must(waitStatus(inTime(h.t), h.Lab, "the position is accepted", []string{n}, func(api.Status) error {
+			_, err := say(h.t, h.Lab, n, "rejoin", n, "--as-is", "--dry-run")
+			return err
+		}))
+	}
+	baton(h.t, h.Lab, h.b, "rejoin", "--all", "--as-is", "--yes")
+	alike(h.t, h.Lab, h.primary, h.b)
+	h.waitCleared(h.primary, cluster.HistoryChanged)
 }
 
 // replicaReset empties a MySQL replica's GTID state.
