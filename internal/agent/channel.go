@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/baton-db/baton/internal/backfill"
 	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/channel"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -81,6 +82,9 @@ func newChannelManager(a *Agent) (*channelManager, error) {
 
 // facts returns the newest facts of all nodes; none before this node has joined the store.
 func (a *Agent) facts() map[cluster.NodeName]cluster.Fact {
+	if a.host == nil {
+		return nil
+	}
 	s := a.host.situation.Load()
 	if s == nil {
 		return nil
@@ -113,6 +117,13 @@ func (m *channelManager) save() {
 func (m *channelManager) policy() channel.Policy {
 	r := m.agent.Config.ServerOf(m.agent.Config.Node).Replication
 	return channel.Policy{TLS: r.TLS, CA: r.CA}
+}
+
+// wasEncrypted reports whether this server's channel has worked with TLS.
+func (m *channelManager) wasEncrypted() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.state.Encrypted
 }
 
 // nodeNamed returns the node whose server's certificate has this host name.
@@ -211,7 +222,9 @@ func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 	defer m.mu.Unlock()
 	m.observed = s
 	r := s.Replica
-	m.state.Memory = m.state.Observe(r, facts[r.Source].Server.Connection.Support, m.policy())
+	if r.User != backfill.User {
+		m.state.Memory = m.state.Observe(r, facts[r.Source].Server.Connection.Support, m.policy())
+	}
 	for n, f := range facts {
 		if name := f.Server.Connection.Name; name != "" && m.state.Names[name] != n {
 			names := map[string]cluster.NodeName{} // a copy: save may be reading the old map

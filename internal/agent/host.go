@@ -150,6 +150,7 @@ func lockHost(c *config.Config) (*os.File, error) {
 func (h *hostParts) join(a *Agent, l *loop) {
 	l.Realtime = a.Config.Realtime && h.realtime.Scheduling == nil
 	l.endpoints, l.ways, l.places = h.endpoints, endpointsOf(a.Config), placesOf(a.Config)
+	h.situation.Store(&l.situation)
 	if h.witness {
 		h.joinOutside(a, l)
 		return
@@ -169,7 +170,6 @@ func (h *hostParts) join(a *Agent, l *loop) {
 		l.takeover = h.takeover
 	}
 
-	h.situation.Store(&l.situation)
 	l.Host.Unfinished = h.cloner.Resume()
 	l.Host.Startable = len(a.Config.ServerOf(a.Config.Node).Start) > 0
 	if h.set != nil {
@@ -205,6 +205,7 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 	}
 	if !h.observes { // the probe writes
 		a.spawn(func() { h.proveWriting(ctx, a) })
+		a.spawn(func() { h.unblockNodes(ctx, a) })
 		a.spawn(func() { h.watchForeignReplicas(ctx, a) })
 		a.spawn(func() { newClearing(h, a).run(ctx) })
 		a.spawn(func() {

@@ -117,7 +117,7 @@ func (h *hostParts) openServer(a *Agent) error {
 		Process: h.process, Record: h.record, Log: a.Log}
 	h.executor.logs = h.logs
 	h.executor.taker = &salvage.Taker{Settings: h.executor.Settings, Observe: h.executor.Observe,
-		InSession: h.executor.InSession, Progressed: h.executor.Progressed, Log: a.Log,
+		InSession: h.executor.InSession, Progressed: h.executor.Progressed, Encrypts: h.channel.wasEncrypted, Log: a.Log,
 		Ask: func(ctx context.Context, of cluster.NodeName, q salvage.Question) (io.ReadCloser, error) {
 			return a.stream(ctx, of, salvage.Path, q)
 		}}

@@ -20,7 +20,9 @@ import (
 func (h *hostParts) openCloner(a *Agent, own config.Server) {
 	h.cloner = &reclone.Cloner{
 		Self: a.Config.Node, StateDir: a.Config.StateDir(), Database: h.database, Log: a.Log,
-		Login:  datadir.Login{Socket: own.Socket, User: own.User, Password: a.inForce().passwords.Agent.Reveal()},
+		Login: func() datadir.Login {
+			return datadir.Login{Socket: own.Socket, User: own.User, Password: a.inForce().passwords.Agent.Reveal()}
+		},
 		Server: func() config.Server { return a.inForce().config.ServerOf(a.Config.Node) },
 		Rate:   func() int64 { return int64(a.inForce().config.Rejoin.Rate) },
 		Link:   func() *peer.Link { return a.link }, Source: h.executor.Source, Record: h.record,

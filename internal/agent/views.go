@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/baton-db/baton/internal/clock"
@@ -24,9 +25,12 @@ type watcher struct {
 	// reads is told how the user's own statement fails, or that it does not.
 	reads    func(of cluster.NodeName, wrong string)
 	answered *lastAnswers
+	answers  atomic.Bool // the server answered the last probe
 	// refused is told why a server that answers turns the account of probes away;
 	// nothing if it lets it in.
 	refused func(why string)
+	// blocked reports whether the server blocks this host.
+	blocked func(bool)
 	log     *slog.Logger
 }
 
@@ -52,6 +56,7 @@ func newWatchers(a *Agent, c *config.Config) ([]*watcher, error) {
 				a.post(func(l *loop) { l.sawLayer(n, layer, v) })
 			},
 			reads:   func(n cluster.NodeName, wrong string) { a.post(func(l *loop) { l.sawReads(n, wrong) }) },
+			blocked: func(is bool) { a.post(func(l *loop) { l.SawBlock(n, is) }) },
 			refused: func(why string) { a.post(func(l *loop) { l.isRefused("asking the server of "+string(n), why) }) }})
 	}
 	return all, nil
@@ -83,6 +88,11 @@ func (w *watcher) run(ctx context.Context) {
 	for _, layer := range w.prober.Layers() {
 		layers.Go(func() { w.watch(ctx, layer) })
 	}
+	for clock.Waited(ctx, time.Minute) {
+		if w.answers.Load() {
+			w.prober.ResetConnectErrors(ctx)
+		}
+	}
 	layers.Wait()
 	w.prober.Close()
 }
@@ -92,6 +102,7 @@ func (w *watcher) watch(ctx context.Context, layer detect.Layer) {
 	var said cluster.LayerView
 	var wrong string
 	var refused string
+	var blocked bool
 	for next := range clock.Rounds(ctx, nil) {
 		sent := clock.Now()
 		track = track.Asked(sent, w.away(layer))
@@ -110,6 +121,13 @@ func (w *watcher) watch(ctx context.Context, layer detect.Layer) {
 			track = track.Tick(now)
 		}
 
+		if layer == detect.Server {
+			w.answers.Store(answer.Class == probe.Answered)
+			if is := answer.Class == probe.Blocked; is != blocked {
+				blocked = is
+				w.blocked(is)
+			}
+		}
 		if why := refusalOf(layer, answer); why != refused && answer.Alive() {
 			refused = why
 			w.refused(why)
@@ -128,6 +146,9 @@ func (w *watcher) watch(ctx context.Context, layer detect.Layer) {
 	}
 	if refused != "" {
 		w.refused("")
+	}
+	if blocked {
+		w.blocked(false)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -55,6 +56,8 @@ func Receive(r io.Reader) (*Incoming, error) {
 // password, and gives the tail once.
 type Source struct {
 	User, Password string
+	// TLS, if it is set before Serve, is required of the server.
+	TLS *tls.Config
 
 	in       *Incoming
 	flavor   string
@@ -83,9 +86,12 @@ const Window = 4 << 20
 // ports a database server may connect, these are among them.
 const firstPort, lastPort = 63132, 63164
 
+// User is the account with which a server logs in to a Source.
+const User = "baton-backfill"
+
 // NewSource listens.
 func NewSource(in *Incoming, flavor string, log *slog.Logger) (*Source, error) {
-	s := &Source{User: "baton-backfill", in: in, flavor: flavor, log: log, grown: make(chan struct{}, 1)}
+	s := &Source{User: User, in: in, flavor: flavor, log: log, grown: make(chan struct{}, 1)}
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails
 	s.Password = hex.EncodeToString(b[:])
@@ -151,7 +157,7 @@ func (s *Source) serve(ctx context.Context, nc net.Conn) error {
 	if s.flavor == MySQL {
 		plugin = sha2Password
 	}
-	if err := c.greet(s.in.Tail.Version, plugin, s.User, s.Password, nonce); err != nil {
+	if err := c.greet(s.in.Tail.Version, plugin, s.User, s.Password, nonce, s.TLS); err != nil {
 		s.log.Warn("somebody asks for what is to be back-filled", "err", err)
 		return nil
 	}

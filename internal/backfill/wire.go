@@ -6,6 +6,7 @@ import (
 	"crypto/sha1"
 	"crypto/sha256"
 	"crypto/subtle"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -18,8 +19,9 @@ import (
 
 // What a source here is able to do, and the commands that a replica gives.
 const (
-	capabilities = 0x1 | 0x4 | 0x200 | 0x2000 | 0x8000 | 0x80000 // long password, long flag, 4.1, transactions, secure connection, plugin
-	autocommit   = 0x2
+	capabilities  = 0x1 | 0x4 | 0x200 | 0x2000 | 0x8000 | 0x80000 // long password, long flag, 4.1, transactions, secure connection, plugin
+	capabilityTLS = 0x800
+	autocommit    = 0x2
 
 	commandQuit     = 0x01
 	commandQuery    = 0x03
@@ -134,12 +136,30 @@ func text(b []byte, s string) []byte {
 	return append(b, s...)
 }
 
-// greet lets in who knows the password.
-func (c *conn) greet(version, plugin, user, password string, nonce []byte) error {
+// bufferedConn reads through a buffer that may already hold the start of a TLS handshake.
+type bufferedConn struct {
+	net.Conn
+	in io.Reader
+}
+
+func (b bufferedConn) Read(p []byte) (int, error) { return b.in.Read(p) }
+
+// startTLS continues the connection over TLS, and returns the first packet.
+func (c *conn) startTLS(config *tls.Config) ([]byte, error) {
+	*c = *newConn(tls.Server(bufferedConn{c.Conn, c.in}, config))
+	return c.read()
+}
+
+// greet lets in who knows the password. With encryption it accepts nothing but TLS.
+func (c *conn) greet(version, plugin, user, password string, nonce []byte, encryption *tls.Config) error {
+	offered := uint16(capabilities & 0xffff)
+	if encryption != nil {
+		offered |= capabilityTLS
+	}
 	b := append([]byte{10}, version...)
 	b = append(b, 0, 1, 0, 0, 0) // the connection's number
 	b = append(append(b, nonce[:8]...), 0)
-	b = append(b, capabilities&0xff, capabilities>>8&0xff, 33, autocommit, 0, capabilities>>16&0xff,
+	b = append(binary.LittleEndian.AppendUint16(b, offered), 33, autocommit, 0, capabilities>>16&0xff,
 		capabilities>>24&0xff, byte(len(nonce)+1))
 	b = append(append(b, make([]byte, 10)...), nonce[8:]...)
 	b = append(append(append(b, 0), plugin...), 0)
@@ -148,6 +168,9 @@ func (c *conn) greet(version, plugin, user, password string, nonce []byte) error
 		return err
 	}
 	answer, err := c.read()
+	if err == nil && encryption != nil { // that was the request for TLS
+		answer, err = c.startTLS(encryption)
+	}
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ type DrillOptions struct {
 	Address  string
 	User     string
 	Password config.Secret
+	CA       string
 	Write    string
 	Health   string
 
@@ -90,6 +91,7 @@ order. Whatever happens to this command, a process of its own mends what was bro
 	flags.StringVar(&o.Address, "connect", "", "`host:port` that your application connects to")
 	flags.StringVar(&o.User, "user", "", "`account` of your application")
 	flags.StringVar(&passwordFile, "password-file", "", "`file` with its password, mode 0600 (default: $MYSQL_PWD)")
+	flags.StringVar(&o.CA, "ca", "", "require TLS at --connect, with a certificate for that host from the CA in this `file`")
 	flags.StringVar(&o.Write, "write", "", "`statement` to run there, instead of asking whether the server takes writes")
 	flags.StringVar(&o.Health, "health", "", "`URL` of your application that says whether it is well")
 	flags.StringVar(&report, "report", "", "write the report as a web page into `file`, too")

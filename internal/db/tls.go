@@ -16,4 +16,6 @@ type Connectivity interface {
 	// TrySource logs in to a source as a channel with these settings would, and returns an
 	// error unless the account may replicate.
 	TrySource(ctx context.Context, source Source) error
+	// FlushHostCache unblocks all hosts that the server blocks. It writes no binary log.
+	FlushHostCache(ctx context.Context) error
 }

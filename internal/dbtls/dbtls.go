@@ -33,15 +33,19 @@ func IsError(err error) bool {
 	return is
 }
 
-// erSecureTransportRequired is the error of a server with require_secure_transport.
-const erSecureTransportRequired = 3159
+// The errors with which a server refuses plain text. REQUIRE SSL gives the first, and so does
+// require_secure_transport on MariaDB 10.11.
+const (
+	erAccessDenied            = 1045
+	erSecureTransportRequired = 3159
+)
 
 // Mode is how strictly a connection uses TLS.
 type Mode int
 
 // The modes.
 const (
-	OnDemand  Mode = iota // plain text until the server refuses that, then Preferred
+	OnDemand  Mode = iota // plain text until the server refuses a login, then Preferred
 	Preferred             // TLS without verification if the server offers it, else plain text
 	Required              // TLS, verified if there is a CA
 )
@@ -62,7 +66,7 @@ type Client struct {
 	// that live too briefly to remember a failed handshake.
 	CheckFirst bool
 
-	demanded atomic.Bool // the server has refused plain text
+	demanded atomic.Bool // the server has refused a login in plain text
 	failed   atomic.Bool // the last handshake failed
 }
 
@@ -85,10 +89,11 @@ func (k connector) Connect(ctx context.Context) (driver.Conn, error) {
 	c, mode := k.client, k.client.Mode()
 	if mode == OnDemand && !c.demanded.Load() {
 		conn, err := k.Connector.Connect(ctx)
-		if refusal, is := errors.AsType[*mysql.MySQLError](err); !is || refusal.Number != erSecureTransportRequired {
-			return conn, err
+		refusal, is := errors.AsType[*mysql.MySQLError](err)
+		if is && (refusal.Number == erAccessDenied || refusal.Number == erSecureTransportRequired) {
+			c.demanded.Store(true) // for the next login: a retry now would count twice toward max_password_errors
 		}
-		c.demanded.Store(true)
+		return conn, err
 	}
 	if mode != Required {
 		conn, err := c.connect(ctx, k.cfg, nil, true)

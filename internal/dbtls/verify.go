@@ -57,6 +57,19 @@ func hasAddress(cert *x509.Certificate, addresses []netip.Addr) bool {
 	})
 }
 
+// reverseNames returns the names of the addresses that the certificate is valid for.
+func reverseNames(ctx context.Context, cert *x509.Certificate, addresses []netip.Addr) (valid []string) {
+	for _, a := range addresses {
+		names, _ := net.DefaultResolver.LookupAddr(ctx, a.String()) // an address without a name does not match
+		for _, name := range names {
+			if cert.VerifyHostname(name) == nil {
+				valid = append(valid, strings.TrimSuffix(name, "."))
+			}
+		}
+	}
+	return valid
+}
+
 // HostName returns a name in the certificate that resolves to one of the addresses. It is
 // empty if there is none, or if the certificate contains the address itself. Like the
 // servers, it accepts the common name of a certificate without DNS names.
@@ -67,6 +80,9 @@ func HostName(ctx context.Context, cert *x509.Certificate, addresses ...netip.Ad
 	names := cert.DNSNames
 	if len(names) == 0 {
 		names = []string{cert.Subject.CommonName}
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "*.") }) {
+		names = append(slices.Clone(names), reverseNames(ctx, cert, addresses)...)
 	}
 	for _, name := range names {
 		if name == "" || strings.ContainsAny(name, " _*") {

@@ -31,6 +31,7 @@ type Options struct {
 	Address  string // host:port, of whatever the application connects to; empty: it is not watched
 	User     string
 	Password config.Secret
+	CA       string // file of the authority that must have signed the certificate at Address; empty: unverified
 	Write    string // the application's own statement; empty: whether the server takes writes
 	Health   string // URL; empty: none
 

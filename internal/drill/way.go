@@ -25,6 +25,13 @@ func openWay(ctx context.Context, o Options) (*way, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net, c.Addr = o.User, o.Password.Reveal(), "tcp", o.Address
 	c.TLSConfig = "preferred" // as the server's own client programs do
+	if o.CA != "" {
+		verified, err := verifiedTLS(o.CA)
+		if err != nil {
+			return nil, err
+		}
+		c.TLSConfig, c.TLS = "", verified
+	}
 	c.Logger = &mysql.NopLogger{}
 	c.ConnectionAttributes = "program_name:baton-drill"
 	connector, err := mysql.NewConnector(c)

@@ -68,6 +68,9 @@ type Options struct {
 	// AdoptTLS is Adopt with channels that use TLS and client certificates (REQUIRE X509).
 	// The agents' files do not mention TLS.
 	AdoptTLS bool `json:"adopt_tls,omitempty"`
+	// HostNames lets the nodes and their servers resolve the nodes' names. The servers'
+	// certificates then contain names instead of addresses.
+	HostNames bool `json:"host_names,omitempty"`
 	// CertificatesLast is for how long the agents' certificates are valid; 0: for years.
 	CertificatesLast time.Duration `json:"certificates_last,omitempty"`
 	// Agent is the program that the agents run, if it is another one than Binary.

@@ -24,7 +24,7 @@ func (r *Replication) byHand(ctx context.Context) error {
 	for _, n := range nodes[1:] {
 		if err := r.servers.Do(ctx, n, w.stop,
 			"SET GLOBAL "+w.timeout+"=3", // by default a replica waits a minute for a dead host
-			fmt.Sprintf(w.changeSource, r.address(nodes[0]), Port, replicationUser, r.Secrets.Replication)+r.channelTLS(n),
+			fmt.Sprintf(w.changeSource, r.sourceHost(nodes[0]), Port, replicationUser, r.Secrets.Replication)+r.channelTLS(n),
 			w.start); err != nil {
 			return err
 		}
@@ -82,7 +82,7 @@ func (r *Replication) following(ctx context.Context, replica, primary string) er
 	switch {
 	case status == nil:
 		return fmt.Errorf("%s follows nobody", replica)
-	case source != r.address(primary) && source != r.Addresses()[0].String():
+	case source != r.address(primary) && source != r.sourceHost(primary) && source != r.Addresses()[0].String():
 		return fmt.Errorf("%s follows %s, the primary is %s", replica, source, primary)
 	case status["Replica_IO_Running"] != "Yes" || status["Replica_SQL_Running"] != "Yes":
 		return fmt.Errorf("%s: receiver %s, applier %s: %s", replica, status["Replica_IO_Running"],

@@ -43,6 +43,9 @@ func (s *Servers) settings(node string) string {
 	} else {
 		text += w.settings + "report_host=" + s.address(node) + "\n"
 	}
+	if s.HostNames {
+		text += "skip_name_resolve=OFF\n"
+	}
 	if s.hasServerTLS() {
 		text += s.TLSSettings(node)
 	}

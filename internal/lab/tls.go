@@ -33,7 +33,11 @@ func (s *Servers) writeCertificates() error {
 		return err
 	}
 	for _, n := range s.DataNodes() {
-		pair, err := authority.Issue(n, []netip.Addr{s.host(n).IPv4(), s.host(n).IPv6()}, now)
+		addresses := []netip.Addr{s.host(n).IPv4(), s.host(n).IPv6()}
+		if s.HostNames {
+			addresses = nil
+		}
+		pair, err := authority.Issue(n, addresses, now)
 		if err != nil {
 			return err
 		}

@@ -114,6 +114,7 @@ func (l *Lab) buildNetwork(ctx context.Context) error {
 
 func (l *Lab) buildServers(ctx context.Context) error {
 	return InTurn(
+		l.Servers.writeHostNames,
 		l.Servers.writeCertificates,
 		func() error { return l.Data.makeTemplate(ctx) },
 		func() error { return l.Data.buildDisks(ctx) },
@@ -151,6 +152,7 @@ func (l *Lab) Down(ctx context.Context) error {
 		func() error { return process.KillMarked(ctx, l.Dir, "") },
 		func() error { return errors.Join(l.Faults.removeCgroups(ctx), l.Data.removeDisks(ctx)) },
 		func() error { return l.Network.Remove(ctx) },
+		l.Servers.removeHostNames,
 		func() error { return os.RemoveAll(l.frrDir()) },
 		func() error { return os.RemoveAll(l.Dir) },
 	)

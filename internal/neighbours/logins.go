@@ -36,7 +36,7 @@ func logIn(ctx context.Context, ips []netip.Addr, server probe.Target) []Login {
 			began := clock.Now()
 			id, r := probe.Who(ctx, t)
 			all[i] = Login{IP: ip, Server: id, After: clock.Now().Sub(began),
-				Wrong: r.Detail, Refuses: r.Class == probe.Denied}
+				Wrong: r.Detail, Refuses: r.Class == probe.Denied || r.Class == probe.Blocked}
 		})
 	}
 	each.Wait()

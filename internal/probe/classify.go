@@ -57,6 +57,9 @@ func classify(err error) (Class, string) {
 }
 
 func classifyServer(e *mysql.MySQLError) (Class, string) {
+	if e.Number == refusal.HostBlocked {
+		return Blocked, "the server blocks this host (max_connect_errors)"
+	}
 	if mend, refused := refusal.Mend(e.Number); refused {
 		return Denied, fmt.Sprintf("%v (%s)", e, mend)
 	}

@@ -31,6 +31,7 @@ const (
 	Unreachable        Class = "unreachable"          // a router or the own host says so
 	TooManyConnections Class = "too-many-connections" // the server has no slot left
 	Denied             Class = "denied"               // the server answers, the account may not
+	Blocked            Class = "blocked"              // the server answers, and blocks this host
 	ServerError        Class = "server-error"         // the server answers with another error
 	Unavailable        Class = "unavailable"          // this host cannot ask: no privilege, no socket
 )
@@ -48,7 +49,7 @@ type Result struct {
 // Alive reports whether the layer itself spoke, whatever it said.
 func (r Result) Alive() bool {
 	switch r.Class {
-	case Answered, Denied, ServerError, TooManyConnections:
+	case Answered, Denied, Blocked, ServerError, TooManyConnections:
 		return true
 	}
 	return false
@@ -59,7 +60,7 @@ func (r Result) Alive() bool {
 func (r Result) Evidence() (e detect.Result, ok bool) {
 	e = detect.Result{Sent: r.Sent, Latency: r.Latency, Error: r.Detail}
 	switch r.Class {
-	case Answered, Denied, ServerError:
+	case Answered, Denied, Blocked, ServerError:
 		e.Outcome = detect.Answered
 	case Refused, Unreachable:
 		e.Outcome = detect.Refused
@@ -160,6 +161,11 @@ func (p *Prober) Ask(ctx context.Context, layer detect.Layer) Result {
 	r.Latency = clock.Now().Sub(r.Sent)
 	return r
 }
+
+// ResetConnectErrors logs in on a new connection, which resets the server's count of aborted
+// connections from this host. The held connections never do, so rare aborts, such as a port
+// probe that was delayed, would add up to max_connect_errors.
+func (p *Prober) ResetConnectErrors(ctx context.Context) { Who(ctx, p.target) }
 
 // Close ends all connections. No question may be under way.
 func (p *Prober) Close() {

@@ -11,14 +11,14 @@ import (
 )
 
 // patience is how long an unanswered question is left open, and its connection
-// with it, before the next one takes a new connection. A frozen server's kernel
-// goes on accepting connections: a new one for every probe would fill the
-// server's queue, and clients would wait behind it once the server is thawed.
+// with it, before the next one takes a new connection. That one is kept until
+// the server greets it: see greetingDialer.
 const patience = 2 * time.Second
 
 // asker asks one statement of a server, over a connection that is held.
 type asker struct {
 	pool      *sql.DB
+	dialer    *greetingDialer
 	statement string
 
 	mu      sync.Mutex
@@ -34,16 +34,18 @@ type question struct {
 }
 
 func newAsker(t Target, statement string) (*asker, error) {
-	pool, err := open(t)
-	return &asker{statement: statement, pool: pool}, err
+	dialer := new(greetingDialer)
+	pool, err := open(t, dialer)
+	return &asker{statement: statement, pool: pool, dialer: dialer}, err
 }
 
 // open prepares one connection that is held: the pool notices one that broke while it was
 // idle and takes a new one.
-func open(t Target) (*sql.DB, error) {
+func open(t Target, dialer *greetingDialer) (*sql.DB, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd = t.User, t.Password
 	c.Net, c.Addr = "tcp", netip.AddrPortFrom(t.Address, t.Port).String()
+	c.DialFunc = dialer.dial
 	c.Logger = &mysql.NopLogger{}
 	c.ConnectionAttributes = "program_name:baton-probe"
 	connector, err := t.TLS.Connector(c)
@@ -129,4 +131,5 @@ func (a *asker) close() {
 	a.mu.Unlock()
 	a.running.Wait()
 	a.pool.Close()
+	a.dialer.close()
 }

@@ -17,7 +17,9 @@ func Who(ctx context.Context, t Target) (id uint32, r Result) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.ServerTimeout)
 	defer cancel()
-	pool, err := open(t)
+	dialer := new(greetingDialer)
+	defer dialer.close()
+	pool, err := open(t, dialer)
 	if err == nil {
 		defer pool.Close()
 		var text string

@@ -34,7 +34,7 @@ func (c *Cloner) Answer(link *peer.Link) {
 		if err != nil {
 			return err
 		}
-		return tool.Send(ctx, c.Login, filepath.Join(c.StateDir, "backup"), datadir.Paced(ctx, w, c.Rate))
+		return tool.Send(ctx, c.Login(), filepath.Join(c.StateDir, "backup"), datadir.Paced(ctx, w, c.Rate))
 	}))
 }
 

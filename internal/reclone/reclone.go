@@ -27,8 +27,8 @@ import (
 type Cloner struct {
 	Self     cluster.NodeName
 	Server   func() config.Server // as it is configured now
-	Login    datadir.Login
-	StateDir string // of the agent
+	Login    func() datadir.Login // with the password that is in force now
+	StateDir string               // of the agent
 	Database db.Server
 	Link     func() *peer.Link // nil without certificates
 	Source   func(cluster.NodeName) db.Source

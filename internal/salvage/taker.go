@@ -2,6 +2,7 @@ package salvage
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/pki"
 	"github.com/baton-db/baton/internal/timeline"
 )
 
@@ -30,6 +32,7 @@ type Taker struct {
 	InSession  func(context.Context, func(db.Session) error) error
 	Ask        func(ctx context.Context, of cluster.NodeName, q Question) (io.ReadCloser, error)
 	Progressed func(string)
+	Encrypts   func() bool // whether the server's channel uses TLS; nil: it does not
 	Log        *slog.Logger
 }
 
@@ -117,10 +120,15 @@ func because(ctx context.Context, err error) error {
 // replay has the own server replicate what comes in. It returns what the server
 // holds of it when that is over.
 func (t *Taker) replay(ctx, limited context.Context, in *backfill.Incoming, flavor string) (held gtid.Set, err error) {
+	encryption, err := t.encryption()
+	if err != nil {
+		return held, err
+	}
 	source, err := backfill.NewSource(in, flavor, t.Log)
 	if err != nil {
 		return held, err
 	}
+	source.TLS = encryption
 	limited, cancel := context.WithCancelCause(limited)
 	served := make(chan struct{})
 	go func() {
@@ -134,6 +142,7 @@ func (t *Taker) replay(ctx, limited context.Context, in *backfill.Incoming, flav
 	err = t.InSession(limited, func(session db.Session) error {
 		from := db.Source{Node: "the binary log of a dead server", Host: source.Addr().IP.String(), Port: source.Addr().Port,
 			Account: db.Account{User: source.User, Password: source.Password}, Silence: t.Settings().BackFill + time.Minute}
+		from.TLS.Enabled = encryption != nil
 		if err := session.Follow(limited, from); err != nil {
 			return err
 		}
@@ -151,6 +160,23 @@ func (t *Taker) replay(ctx, limited context.Context, in *backfill.Incoming, flav
 		return err
 	})
 	return held, errors.Join(err, stopping)
+}
+
+// encryption returns a certificate for one back-fill, or nil if the channel does not use TLS.
+// The server does not verify it: the source is a loopback port that this agent holds.
+func (t *Taker) encryption() (*tls.Config, error) {
+	if t.Encrypts == nil || !t.Encrypts() {
+		return nil, nil
+	}
+	own, err := pki.NewAuthority("back-fill", time.Now())
+	if err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair(own.Pair().Cert, own.Pair().Key)
+	if err != nil {
+		return nil, fmt.Errorf("load the certificate for the back-fill: %w", err)
+	}
+	return &tls.Config{Certificates: []tls.Certificate{pair}}, nil
 }
 
 // takeIn waits for what was given whole before the stream broke: the receiver may not

@@ -97,6 +97,8 @@ func (r *runner) disqualify(planned, force bool) {
 		r.pass(cluster.PassedNoBinLog, "it writes no binary log")
 	case !s.LogUpdates:
 		r.pass(cluster.PassedNoBinLog, "it does not log what it replicates")
+	case planned && s.Connection.Unfit != "": // the replicas would stop
+		r.pass(cluster.Unfit, s.Connection.Unfit)
 	case planned && s.Replica.Broken, !planned && !force && r.brokenForGood():
 		r.pass(cluster.PassedFailed, "it cannot apply what it received: "+s.Replica.Error)
 	}

@@ -97,6 +97,8 @@ type Fact struct {
 	Preheated string `json:"preheated,omitempty"`
 	// Links are the nodes whose agents answer this one directly, sorted.
 	Links []NodeName `json:"links,omitempty"`
+	// BlockedBy are the nodes whose servers refuse this host with error 1129, sorted.
+	BlockedBy []NodeName `json:"blocked_by,omitempty"`
 	// LinkKey is the fingerprint of the key by which they know this one, in a cluster without certificates.
 	LinkKey string `json:"link_key,omitempty"`
 	// Conditions are what a person should know of, by name (package health).

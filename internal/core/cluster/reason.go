@@ -144,6 +144,7 @@ const (
 	OlderServer         Reason = "older-server"          // its primary is of a newer series; also why a node is passed over
 	MisconfiguredNode   Reason = "server-misconfigured"  // could start writable, no binary log …
 	BatonRefused        Reason = "baton-refused"         // a server refuses an account of Baton's own, or its schema is gone
+	HostBlocked         Reason = "host-blocked"          // a server refuses this node's host with error 1129
 	ReplicationTLS      Reason = "replication-tls"       // replication is not encrypted as it should be, or TLS fails
 	CertificateEnds     Reason = "certificate-expires"   // one by which the nodes speak with each other
 	BusinessWrong       Reason = "business-write-wrong"  // the user's own statement has never succeeded in this term

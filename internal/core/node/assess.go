@@ -25,6 +25,7 @@ func (n *Node) Assess(f cluster.Fact) {
 	astray, blind := n.astray(serving)
 	say(cluster.EndpointWrong, r.Phase == cluster.PhaseSteady && astray != "", "%s", astray)
 	say(cluster.EndpointUnseen, blind != "", "%s", blind)
+	n.Conditions.Put(cluster.HostBlocked, describeBlock(f.BlockedBy))
 	self, _ := n.Settings.Node(n.Self)
 	if self.Role != cluster.Data {
 		return

@@ -110,7 +110,8 @@ type Node struct {
 	Lag   Lag             // how far replicas are behind the primary
 	Heard cluster.Instant // when the store said something last that can be believed
 
-	nextToReconnect cluster.Instant // since when this replica is next to repair its channel; 0: it is not
+	probesBlocked   []cluster.NodeName // whose servers refuse this host's probes with error 1129
+	nextToReconnect cluster.Instant    // since when this replica is next to repair its channel; 0: it is not
 
 	handing handing
 	stuck   cluster.Instant // since when the primary says that commits are; 0: it does not

@@ -92,6 +92,9 @@ func prepared(in Input, plan *Plan) bool {
 			plan.Waits = fmt.Sprintf("it lacks %s, and nobody is named to fetch it from", r.Required.Subtract(srv.Held()))
 			return false
 		}
+		if keepsEncryption(in, r.Source, plan) {
+			return false
+		}
 		plan.Waits = fmt.Sprintf("it fetches %s from %s", r.Required.Subtract(srv.Held()), r.Source)
 		if srv.Replica.Source != r.Source || !srv.Replica.Started || slices.Contains(in.Host.Blocked, r.Source) {
 			if !srv.Executed.Contains(srv.Replica.Received) {

@@ -39,11 +39,16 @@ func reconnectDue(in Input) bool {
 	return WantsReconnect(in.Record, in.Own) && (in.ReconnectTurn || !in.Own.Server.Replica.Receiver)
 }
 
-// refusesPlainText keeps a channel that was encrypted from a source that offers no TLS.
-// MariaDB would connect in plain text unless the channel verifies certificates.
-func refusesPlainText(in Input, source cluster.NodeName, plan *Plan) bool {
-	srv := in.Own.Server
-	if !srv.Connection.NeedsTLS || in.Peers[source].Server.Connection.Support != cluster.TLSNone {
+// keepsEncryption reports whether an encrypted channel must not be pointed at source. MariaDB
+// would connect in plain text to a source without TLS, unless the channel verifies. An adopted
+// channel that works under another host name is left alone if it would fail under the node's.
+func keepsEncryption(in Input, source cluster.NodeName, plan *Plan) bool {
+	srv, theirs := in.Own.Server, in.Peers[source].Server.Connection
+	if r := srv.Replica; r.Receiver && r.Source == "" && r.TLS.Verify && theirs.Unfit != "" {
+		plan.Waits = fmt.Sprintf("it stays connected to %s; %s: %s", r.Host, source, theirs.Unfit)
+		return true
+	}
+	if !srv.Connection.NeedsTLS || theirs.Support != cluster.TLSNone {
 		return false
 	}
 	plan.Waits = fmt.Sprintf("%s offers no TLS, and replication was encrypted", source)

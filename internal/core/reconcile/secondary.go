@@ -224,7 +224,7 @@ func follow(in Input, plan *Plan) {
 		plan.Waits = fmt.Sprintf("its server is empty: it gets a copy of the data of %s first", r.Primary)
 		return
 	}
-	if refusesPlainText(in, r.Primary, plan) {
+	if keepsEncryption(in, r.Primary, plan) {
 		return
 	}
 	acknowledge := Acknowledges(r, in.Settings, in.Self)

@@ -25,6 +25,7 @@ func TestTLS_HardenedCluster(t *testing.T) {
 	t.Parallel()
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
 		t.Run(flavor, func(t *testing.T) {
+			t.Parallel()
 			needCopies(t, flavor)
 			l := up(t, lab.Options{Flavor: flavor, Hardened: true})
 			verified := channelOptions{"Allowed": "Yes", "Verify_Server_Cert": "Yes", "CA_File": l.ServerCA()}
@@ -32,35 +33,44 @@ func TestTLS_HardenedCluster(t *testing.T) {
 				{"config check", func(t *testing.T) { passesConfigCheck(t, l) }},
 				{"probes", func(t *testing.T) { probesLogIn(t, l) }},
 				{"manual change", func(t *testing.T) { repairsManualChange(t, l, verified) }},
-				{"password rotation", func(t *testing.T) { rotatesPasswords(t, l) }},
 				{"switchover", func(t *testing.T) { moved(t, drill(t, l, "switchover", "")) }},
 				{"failover", func(t *testing.T) { moved(t, drill(t, l, "crash", "")) }},
+				{"password rotation", func(t *testing.T) { rotatesPasswords(t, l) }},
 				{"reclone", func(t *testing.T) { recloneReplica(t, l) }},
 			})
 		})
 	}
 }
 
-// TestTLS_AdoptedChannelsKeepTheirOptions: the files do not mention TLS, and the replication
-// account requires a client certificate.
+// TestTLS_AdoptedChannelsKeepTheirOptions: the files do not mention TLS, the replication
+// account requires a client certificate, and channels and certificates use host names.
 func TestTLS_AdoptedChannelsKeepTheirOptions(t *testing.T) {
 	t.Parallel()
-	needCopies(t, config.MariaDB)
-	l := up(t, lab.Options{AdoptTLS: true})
+	for _, flavor := range []string{config.MariaDB, config.MySQL} {
+		t.Run(flavor, func(t *testing.T) {
+			t.Parallel()
+			keepsAdoptedOptions(t, up(t, lab.Options{Flavor: flavor, AdoptTLS: true, HostNames: true, Async: true}))
+		})
+	}
+}
+
+func keepsAdoptedOptions(t *testing.T, l *lab.Lab) {
 	found := channelOptions{"Allowed": "Yes", "Verify_Server_Cert": "Yes", "CA_File": l.ServerCA()}
 	inOrder(t, func(t *testing.T) { waitChannels(t, l, found) }, []subtest{
 		{"config check", func(t *testing.T) { passesConfigCheck(t, l) }},
 		{"switchover", func(t *testing.T) { switchOver(t, l, "db2") }}, // db1 has never had a channel
-		{"failover after a restart of the agent", func(t *testing.T) {
+		{"blocked host", func(t *testing.T) { unblocksHost(t, l) }},
+		{"failover with back-fill after a restart of the agent", func(t *testing.T) {
 			baton(t, l, "db2", "restart") // the promotion has removed the channel of db2
-			moved(t, drill(t, l, "crash", ""))
-			if primaryOf(t, l) == "db2" {
-				t.Fatal("db2 is still the primary")
+			waitSteady(t, l)
+			if v, f := dieAhead(t, l, ""); v.Lost != 0 || f.Brought < ahead {
+				t.Errorf("%d acknowledged writes are lost; the history says: %s", v.Lost, f)
 			}
+			_, err := l.Faults.Heal(inTime(t))
+			noError(t, err)
 			cert, key := l.ServerCertificate("db2")
 			waitChannel(t, l, "db2", channelOptions{"Cert": cert, "Key": key})
 		}},
-		{"reclone", func(t *testing.T) { recloneReplica(t, l) }},
 	})
 }
 
@@ -96,7 +106,7 @@ func TestTLS_EnabledWithoutCertificates(t *testing.T) {
 				if n == "db2" {
 					switchOver(t, l, "db1")
 				}
-				editFile(t, filepath.Join(l.Dir, n, "my.cnf"), "skip_ssl\n", l.TLSSettings(n))
+				editFile(t, optionFileOf(l, n), "skip_ssl\n", l.TLSSettings(n))
 				restartServer(t, l, n)
 				waitSteady(t, l)
 			}
@@ -104,6 +114,14 @@ func TestTLS_EnabledWithoutCertificates(t *testing.T) {
 			waitChannels(t, l, channelOptions{"Allowed": "Yes", "Verify_Server_Cert": "No"})
 		}},
 		{"no fallback to plain text", func(t *testing.T) { keepsOffPlainText(t, l) }},
+		{"CA that only the server rejects", func(t *testing.T) {
+			copyFile(t, l.ServerCA(), ca)
+			appendToFile(t, ca, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")
+			for _, n := range replicas(l, primaryOf(t, l)) {
+				waitDetail(t, l, n, cluster.ReplicationTLS, "is not verified with "+ca+": error")
+			}
+			waitChannels(t, l, channelOptions{"Allowed": "Yes", "Verify_Server_Cert": "No"})
+		}},
 		{"right CA", func(t *testing.T) {
 			writers := startWriters(t, l)
 			copyFile(t, l.ServerCA(), ca)
@@ -116,24 +134,34 @@ func TestTLS_EnabledWithoutCertificates(t *testing.T) {
 	})
 }
 
-// keepsOffPlainText promotes a server that has lost its certificate. The channels do not
-// verify, so MariaDB itself would connect to it in plain text.
+// keepsOffPlainText takes the certificates from both replicas and then loses the primary. The
+// channels do not verify, so MariaDB itself would connect to the new primary in plain text.
 func keepsOffPlainText(t *testing.T, l *lab.Lab) {
-	options := filepath.Join(l.Dir, "db3", "my.cnf")
-	editFile(t, options, l.TLSSettings("db3"), "skip_ssl\n")
-	restartServer(t, l, "db3")
-	waitDetail(t, l, "db3", cluster.Unfit, "offers no TLS")
-	waitSteady(t, l)
-	baton(t, l, "db1", "switchover", "--to", "db3")
-	for _, n := range []string{"db1", "db2"} {
-		waitDetail(t, l, n, cluster.ReplicationTLS, "offers no TLS")
+	for _, n := range []string{"db2", "db3"} {
+		editFile(t, optionFileOf(l, n), l.TLSSettings(n), "skip_ssl\n")
+		restartServer(t, l, n)
+		waitDetail(t, l, n, cluster.Unfit, "offers no TLS")
+		waitSteady(t, l)
 	}
-	noError(t, letAgentsLook(inTime(t), l, 3))
-	if dumps := dumpThreads(t, l, "db3"); len(dumps) > 0 {
+	refused(t, l, "db1", "offers no TLS", "switchover", "--to", "db3")
+
+	inject(t, l, "crash", "db1")
+	primary := anotherServes(t, l, "db1")
+	for _, n := range replicas(l, primary) {
+		if n != "db1" {
+			waitDetail(t, l, n, cluster.ReplicationTLS, "offers no TLS")
+		}
+	}
+	_, err := l.Faults.Heal(inTime(t))
+	noError(t, err)
+	noError(t, letAgentsLook(inTime(t), l, 2))
+	if dumps := dumpThreads(t, l, primary); len(dumps) > 0 {
 		t.Errorf("%d replicas are connected in plain text", len(dumps))
 	}
-	editFile(t, options, "skip_ssl\n", l.TLSSettings("db3"))
-	restartServer(t, l, "db3")
+	for _, n := range []string{"db2", "db3"} {
+		editFile(t, optionFileOf(l, n), "skip_ssl\n", l.TLSSettings(n))
+		restartServer(t, l, n)
+	}
 }
 
 // repairsManualChange turns verification off on every replica, under load.

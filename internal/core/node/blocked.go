@@ -1,0 +1,34 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// SawBlock records whether another node's server refuses this host's probes with error 1129.
+func (n *Node) SawBlock(server cluster.NodeName, blocked bool) {
+	n.probesBlocked = slices.DeleteFunc(n.probesBlocked, func(s cluster.NodeName) bool { return s == server })
+	if blocked {
+		n.probesBlocked = append(n.probesBlocked, server)
+	}
+}
+
+// blockedBy returns the nodes whose servers block this host's probes or its replication, sorted.
+func (n *Node) blockedBy() []cluster.NodeName {
+	all := append([]cluster.NodeName(nil), n.probesBlocked...)
+	if r := n.Server.Replica; r.HostBlocked && r.Started && r.Source != "" {
+		all = append(all, r.Source)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// describeBlock returns the detail of the condition HostBlocked.
+func describeBlock(servers []cluster.NodeName) string {
+	if len(servers) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("this host is blocked by the server of %v after too many aborted connections (error 1129, max_connect_errors)", servers)
+}

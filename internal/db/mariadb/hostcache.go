@@ -1,0 +1,13 @@
+package mariadb
+
+import (
+	"context"
+
+	"github.com/baton-db/baton/internal/db/wire"
+)
+
+// FlushHostCache implements db.Connectivity. Without LOCAL the statement would be logged,
+// and be an errant transaction on a replica.
+func (s *Server) FlushHostCache(ctx context.Context) error {
+	return s.Look.Use(ctx, func(l *wire.Link) error { return l.Exec(ctx, "FLUSH LOCAL HOSTS") })
+}

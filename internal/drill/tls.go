@@ -1,0 +1,22 @@
+package drill
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+)
+
+// verifiedTLS requires a certificate that the authority in the file ca has signed. The driver
+// adds the host that it connects to as the name to verify.
+func verifiedTLS(ca string) (*tls.Config, error) {
+	pem, err := os.ReadFile(ca)
+	if err != nil {
+		return nil, fmt.Errorf("--ca: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("--ca: %s contains no certificate in PEM format", ca)
+	}
+	return &tls.Config{RootCAs: roots}, nil
+}
