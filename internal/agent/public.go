@@ -80,10 +80,7 @@ func (l *loop) show(in reconcile.Input, w decide.World) {
 	}
 	look := &public.Observation{At: in.Now, Stale: max(2*l.Settings.Patience(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
 		NotPrimary: reconcile.NotPrimary(in), NotReplica: reconcile.NotReplica(in), Unwell: unwell(in, w)}
-	if seen, ok := l.Board.Facts[in.Record.Primary]; ok {
-		// The position was read at most one renewal before it was told.
-		l.Lag.Saw(seen.At.Add(-l.Settings.Tick()), seen.Value.Server.Executed)
-	}
+	l.TrackPrimary(in.Own, in.Now)
 	look.AppliedAt, _ = l.Lag.AppliedAt(in.Own.Server.Executed)
 	l.window.look.Store(look)
 }

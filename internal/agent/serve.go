@@ -137,12 +137,14 @@ func (a *Agent) watchStore(ctx context.Context) {
 	var epoch cluster.Epoch
 	var grows, read, asked cluster.Instant
 	var looks api.Store
+	var members cluster.StoreFact
 	clock.Every(ctx, 2*time.Second, func() {
 		call, cancel := context.WithTimeout(ctx, time.Second)
 		if a.store.member != nil || looks.Members == 0 || clock.Now().Sub(asked) >= externalEvery {
-			looks, asked = a.store.looks(call), clock.Now()
+			looks, members = a.store.looks(call, a.Config.Nodes)
+			asked = clock.Now()
 		}
-		looks := looks // for the loop, which reads it later
+		looks, members := looks, members // for the loop, which reads it later
 		if a.store.member != nil {
 			if _, err := a.store.member.AdmitLearners(call); err != nil {
 				a.Log.Debug("a new member of the store has no vote yet", "err", err)
@@ -159,7 +161,7 @@ func (a *Agent) watchStore(ctx context.Context) {
 			last, read = a.lastSwitch(ctx), now
 		}
 		a.post(func(l *loop) {
-			l.storeLooks = looks
+			l.storeLooks, l.Node.Store = looks, members
 			l.Conditions.Put(cluster.StoreDegraded, degraded(looks))
 			l.Conditions.Put(cluster.StoreSlow, a.store.slowDisk())
 			if last != nil {

@@ -150,12 +150,12 @@ func (s *shared) note(err error) {
 }
 
 // looks says how the store looks, for people.
-func (s *shared) looks(ctx context.Context) api.Store {
+func (s *shared) looks(ctx context.Context, nodes []config.Node) (api.Store, cluster.StoreFact) {
 	status, err := s.etcd.Status(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
-		return api.Store{Detail: err.Error()}
+		return api.Store{Detail: err.Error()}, cluster.StoreFact{}
 	}
 	looks := api.Store{Members: len(status.Members), Healthy: status.Healthy()}
 	if s.member != nil {
@@ -164,7 +164,7 @@ func (s *shared) looks(ctx context.Context) api.Store {
 	for _, a := range status.Alarms {
 		looks.Detail = strings.TrimSpace(looks.Detail + " " + a.Member + " raises " + a.Kind)
 	}
-	return looks
+	return looks, storeFactOf(status, nodes)
 }
 
 // slowDisk says how the disk of this node's own member is slow, or nothing.

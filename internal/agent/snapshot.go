@@ -5,11 +5,9 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sync"
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
-	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/gtid"
@@ -18,6 +16,7 @@ import (
 // snapshot is what this node knows, for people.
 // own is its fact as it is now, which a store that is silent may not have taken.
 func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) api.Snapshot {
+	forecast := l.ForecastWorld(w, own, now)
 	s := api.Snapshot{
 		Node: l.Self, Agent: l.Agent, Build: l.Build, Mode: l.Mode, Wall: l.wall(), Settings: l.Settings,
 		Record: l.Board.Record, Rev: l.Board.RecordRev,
@@ -27,11 +26,9 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 		Had:     map[cluster.NodeName]gtid.Set{},
 		Verdict: api.Verdict{Reason: l.Outcome.Why, Detail: l.Outcome.Detail},
 		Preview: l.preview(w, now), LastSwitch: l.lastSwitch, Would: l.explained.would,
-		World: &w, WorldAt: now, Pace: maps.Clone(l.Board.Pace),
+		World: &forecast, WorldAt: now, Pace: forecast.Pace,
 	}
 
-	// The board goes on changing; what was handed out does not.
-	w.Facts, w.Views, w.Pace = maps.Clone(w.Facts), maps.Clone(w.Views), s.Pace
 	s.Store = l.storeLooks
 	s.Store.Silent = w.StoreSilent
 	s.Places, s.Endpoints, s.Calls = l.places, l.ways, l.endpoints.Calls()
@@ -113,40 +110,27 @@ func withoutLaggards(plan api.Plan, w decide.World) api.Plan {
 	return plan
 }
 
-// preview thinks through what a switch asked for now would do.
+// preview returns what a switchover requested now would do. Package api adds the failover plans.
 func (l *loop) preview(w decide.World, now cluster.Instant) *api.Preview {
 	if l.Board.RecordRev == 0 {
 		return nil
 	}
-	p := &api.Preview{}
-	chosen := sync.OnceValue(func() candidate.Choice {
+	w.Requests = []decide.Seen[cluster.Request]{
+		{Value: cluster.Request{Schema: cluster.Schema, ID: "preview", Kind: cluster.RequestSwitchover, By: string(l.Self)}}}
+	var plan api.Plan
+	switch out := decide.Next(w, now); {
+	case len(out.Refused) > 0:
+		plan.Refused = out.Refused[0].Refused
+	case w.StoreSilent:
+		plan.Refused = out.Detail
+	default:
 		choice, _ := decide.Preview(w, "", now)
-		return choice
-	})
-	ask := func(kind cluster.RequestKind) api.Plan {
-		asked := w
-		asked.Requests = []decide.Seen[cluster.Request]{
-			{Value: cluster.Request{Schema: cluster.Schema, ID: "preview", Kind: kind, By: string(l.Self)}}}
-		out := decide.Next(asked, now)
-		if len(out.Refused) > 0 {
-			return api.Plan{Refused: out.Refused[0].Refused}
-		}
-		return api.PlanOf(chosen())
+		plan = withoutLaggards(api.PlanOf(choice), w)
 	}
-
-	p.Switchover = withoutLaggards(ask(cluster.RequestSwitchover), w)
-	p.Switchover.Waits = []api.Waiting{
+	plan.Waits = []api.Waiting{
 		{For: cluster.AwaitingDrain, Node: l.Board.Record.Primary,
 			Detail: fmt.Sprintf("open transactions, for at most %s", l.Settings.Drain)},
-		{For: cluster.AwaitingCatchUp, Node: p.Switchover.Candidate, Detail: "it has applied the final position"},
+		{For: cluster.AwaitingCatchUp, Node: plan.Candidate, Detail: "it has applied the final position"},
 	}
-
-	p.Failover = ask(cluster.RequestFailover)
-	p.Failover.Waits = []api.Waiting{
-		{For: cluster.AwaitingFence, Node: l.Board.Record.Primary,
-			Detail: fmt.Sprintf("it says that it is fenced, or its lease of %s runs out", l.Settings.Lease)},
-		{For: cluster.AwaitingPromises, Detail: fmt.Sprintf("of %v", l.Board.Record.Acks().Members)},
-	}
-
-	return p
+	return &api.Preview{Switchover: plan}
 }

@@ -29,14 +29,14 @@ func (h *hostParts) watchFitness(ctx context.Context, a *Agent) {
 		}
 		start, asked = server.Start, now
 		call, cancel := context.WithTimeout(ctx, a.inForce().settings.Hang)
-		unfit, err := doctor.Unfit(call, c, db.Account{User: c.ServerOf(c.Node).User,
+		unfit, filters, err := doctor.Unfit(call, c, db.Account{User: c.ServerOf(c.Node).User,
 			Password: a.inForce().passwords.Agent.Reveal()})
 		cancel()
 		if err != nil {
 			a.Log.Debug("look at what the server leaves out", "err", err)
 		} else if unfit != said {
 			said = unfit
-			a.post(func(l *loop) { l.Unfit = unfit })
+			a.post(func(l *loop) { l.Unfit, l.Filters = unfit, filters })
 		}
 	}
 }

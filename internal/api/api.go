@@ -183,6 +183,8 @@ type Waiting struct {
 type Preview struct {
 	Switchover Plan `json:"switchover"`
 	Failover   Plan `json:"failover"`
+	// ForcedFailover is the plan of a failover with force.
+	ForcedFailover *Plan `json:"forced_failover,omitempty"`
 }
 
 // Plan is one kind of switch, thought through and not begun.
@@ -193,6 +195,10 @@ type Plan struct {
 	// comparison that decides.
 	Candidate cluster.NodeName `json:"candidate,omitempty"`
 	By        cluster.Reason   `json:"by,omitempty"`
+	// Blocked is why a failover would begin and promote no other node.
+	Blocked *Verdict `json:"blocked,omitempty"`
+	// MayLoseWrites is true if the candidate of a failover could lack acknowledged writes.
+	MayLoseWrites bool `json:"may_lose_writes,omitempty"`
 	// Passed are all the other data nodes.
 	Passed []Alternative `json:"passed,omitempty"`
 	// Waits is what would be waited for, in order.
@@ -240,11 +246,19 @@ type LastSwitch struct {
 	Reason cluster.Reason   `json:"reason"`
 	At     string           `json:"at,omitempty"` // RFC 3339
 	Took   timeline.Millis  `json:"took_ms"`
+	// Ongoing is true while no new primary takes writes. WritesStoppedAt (RFC 3339) is set then,
+	// and in the status Took is the outage so far.
+	Ongoing         bool   `json:"ongoing,omitempty"`
+	WritesStoppedAt string `json:"writes_stopped_at,omitempty"`
 }
 
 // LastOf makes the line of a switch.
 func LastOf(s timeline.Switch) LastSwitch {
-	return LastSwitch{Epoch: s.Epoch, Kind: s.Kind, From: s.From, To: s.To, Reason: s.Reason, At: s.At, Took: s.Took}
+	last := LastSwitch{Epoch: s.Epoch, Kind: s.Kind, From: s.From, To: s.To, Reason: s.Reason, At: s.At, Took: s.Took}
+	if began, err := time.Parse(time.RFC3339, s.At); err == nil && !s.Ended && s.Stopped != nil && s.Writing == nil {
+		last.Ongoing, last.WritesStoppedAt = true, began.Add(s.Stopped.D()).UTC().Format(time.RFC3339Nano)
+	}
+	return last
 }
 
 // RequestStatus says how far a request has come.

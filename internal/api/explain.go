@@ -36,6 +36,8 @@ type Explanation struct {
 	Evidence []string  `json:"evidence,omitempty"`
 	Waiting  []Waiting `json:"waiting,omitempty"`
 
+	// Readiness is the verdict on a failover after the loss of the primary's host. IfGone has the details.
+	Readiness *cluster.Readiness `json:"readiness,omitempty"`
 	// IfGone is what would become of the cluster if the primary's host were gone
 	// now; nil while there is no primary.
 	IfGone *IfGone `json:"if_primary_gone,omitempty"`
@@ -49,8 +51,8 @@ type Explanation struct {
 type IfGone struct {
 	// Held is what would keep the cluster from replacing it by itself.
 	Held *Verdict `json:"held,omitempty"`
-	// Promoted is who would become primary; empty if the election would wait,
-	// and then Stuck says for what.
+	// Promoted is who would become primary, after Held has ended if that is set. It is empty if
+	// a quorum would be missing or the election would wait, and then Stuck says for what.
 	Promoted cluster.NodeName `json:"promoted,omitempty"`
 	By       cluster.Reason   `json:"by,omitempty"`
 	Stuck    *Verdict         `json:"stuck,omitempty"`
@@ -94,7 +96,7 @@ func ExplanationOf(s Snapshot, past []timeline.Switch) Explanation {
 	e := Explanation{
 		Schema: ExplanationSchema, Cluster: st.Cluster, Node: st.Node, At: st.At, Epoch: st.Epoch,
 		Phase: st.Phase, Primary: st.Primary,
-		Headline: st.Headline(), Verdict: s.Verdict, Evidence: evidence(s, st), Waiting: s.Waiting,
+		Headline: st.Headline(), Verdict: s.Verdict, Evidence: evidence(s, st), Waiting: s.Waiting, Readiness: st.Readiness,
 	}
 
 	e.Meaning, _ = health.Explain(s.Verdict.Reason)
@@ -187,6 +189,9 @@ func ifGone(s Snapshot, o decide.Outlook, past []timeline.Switch) IfGone {
 	if o.Stuck != cluster.Nothing {
 		g.Stuck, g.By = &Verdict{Reason: o.Stuck, Detail: o.StuckDetail}, ""
 	}
+	if len(o.NoQuorum) > 0 {
+		g.Stuck = &Verdict{Reason: o.NoQuorum[0].Reason, Detail: o.NoQuorum[0].Detail}
+	}
 	for _, a := range PlanOf(o.Choice).Passed {
 		if a.Node != o.Primary {
 			g.Passed = append(g.Passed, a)
@@ -209,12 +214,16 @@ func risks(s Snapshot, o decide.Outlook, g IfGone) []string {
 	var said []string
 	say := func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }
 	switch {
+	case len(o.NoQuorum) > 0:
+		say("no node could be elected until the quorum is back: %s", g.Stuck.Detail)
 	case g.Stuck != nil && o.Forced == "":
 		say("nobody could write until %s or another node with the data is back", o.Primary)
 	case g.Stuck != nil:
 		say("nobody could write until %s or the missing nodes are back; `baton failover --force` would promote %s and lose up to %d transactions that clients may have seen acknowledged", o.Primary, o.Forced, g.Loses)
 	case o.Proven:
 		say("no write that a client saw acknowledged would be lost")
+	case s.Record.Acks().K > 0:
+		say("acknowledged writes could be lost although commits wait for replicas")
 	case g.Loses > 0:
 		say("up to %d transactions that clients saw acknowledged would be lost: nobody waits for replicas here", g.Loses)
 	default:
@@ -235,12 +244,6 @@ func risks(s Snapshot, o decide.Outlook, g IfGone) []string {
 	if len(o.Needed) > 0 && g.Stuck == nil {
 		say("if %s were lost as well, nobody could be elected until one of the lost ones is back", anyOf(o.Needed))
 	}
-	if embedded, without := s.Store.Leader != "", s.Store.Healthy-1; embedded && s.Store.Members > 0 &&
-		without < s.Store.Members/2+1 {
-		say("the store would have no majority left (%d of %d members), so nothing could be decided",
-			max(without, 0), s.Store.Members)
-	}
-
 	return said
 }
 

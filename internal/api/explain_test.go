@@ -37,7 +37,9 @@ func TestWhatIsAtRisk(t *testing.T) {
 	with := func(edit func(*api.Snapshot)) api.Snapshot {
 		s := apitest.Shop()
 		edit(&s)
-		return apitest.Imagined(s)
+		s = apitest.Imagined(s)
+		s.World.External = true // its quorum does not depend on the nodes
+		return s
 	}
 
 	silent := func(s *api.Snapshot, n cluster.NodeName) {
@@ -51,7 +53,7 @@ func TestWhatIsAtRisk(t *testing.T) {
 		want []string // what the risks say, one after another
 	}{
 		"all is well, but both replicas are needed": {apitest.Shop(), []string{
-			"no write that a client saw acknowledged", "if any of db2, db3 were lost as well"}},
+			"no write that a client saw acknowledged", "if any of db2, db3, w1 were lost as well"}},
 		"only one replica acknowledges": {
 			with(func(s *api.Snapshot) {
 				silent(s, "db3")
@@ -73,16 +75,16 @@ func TestWhatIsAtRisk(t *testing.T) {
 				silent(s, "db3")
 			}),
 			[]string{"nobody could write until db1 or another node with the data is back"}},
-		"paused, and the store hangs by one member": {
+		"the store would lose its quorum": {apitest.OneHostDown(), []string{
+			"the store would lose its quorum: 1 of its 3 members would remain"}},
+		"paused": {
 			with(func(s *api.Snapshot) {
 				s.Record.Paused = &cluster.Pause{By: "ann@db2"}
-				s.Store.Members, s.Store.Healthy = 3, 2
 			}),
-			[]string{"no write that a client saw", "left to a person: paused", "if any of db2, db3",
-				"the store would have no majority left (1 of 3 members)"}},
+			[]string{"no write that a client saw", "left to a person: paused", "if any of db2, db3"}},
 		"asynchronous": {apitest.Lagging(), []string{"up to 9 transactions that clients saw acknowledged would be lost",
 			"if only its server died, db2 would first fetch from its binary log what it lacks, for 5s",
-			"if db2 were lost as well"}},
+			"if any of db2, db3, w1 were lost as well"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := api.ExplanationOf(tt.in, nil).IfGone.Risks

@@ -48,6 +48,8 @@ type Status struct {
 	Store  Store       `json:"store"`
 	Nodes  []Row       `json:"nodes"` // by name
 	Online int         `json:"online"`
+	// Readiness says whether a failover would work if the primary's host were lost now.
+	Readiness *cluster.Readiness `json:"readiness,omitempty"`
 	// Endpoints are what clients are led through beside the primary's addresses.
 	Endpoints []cluster.Lead `json:"endpoints,omitempty"`
 
@@ -152,7 +154,8 @@ func StatusOf(s Snapshot) Status {
 		Lease: leaseStatus(s), Store: s.Store,
 		Acks:      AckStatus{Durability: s.Settings.Durability, K: r.Acks().K, Members: r.Acks().Members, Joining: r.Joining},
 		Endpoints: leads(s),
-		Waiting:   s.Waiting, Requests: s.Requests, Preview: s.Preview, LastSwitch: s.LastSwitch, Would: s.Would,
+		Waiting:   s.Waiting, Requests: s.Requests, Preview: previewOf(s), LastSwitch: lastSwitchOf(s), Would: s.Would,
+		Readiness: readinessOf(s),
 	}
 
 	if r.Phase == cluster.PhaseSteady && r.Reason == cluster.Bootstrapped {

@@ -18,16 +18,16 @@ func newExplainCommand(e *Env) *cobra.Command {
 		Long: `Answers three questions, as the daemon of this host sees the cluster:
 
   why there is no failover now, what that rests on, and what would hold one back;
-  what would happen if the primary's host were gone this moment: who would be
-  promoted, why each other node would not, how long it would take and what would
-  be at risk;
+  what would happen if the primary's host were gone this moment: whether a failover
+  is ready, at risk or not possible, who would be promoted, why each other node
+  would not, how long it would take and what would be at risk;
   what a planned switch would do.
 
 The second is thought through with the same code that decides. How long is made
 of the lease, of the median of the switches in the history, and of what the new
 primary would have to apply first. While all is well nodes tell their positions
 once in timing.beat, so these may be that old. Nothing is changed.`,
-		Example: "  baton explain\n  baton explain -o json | jq .if_primary_gone.risks",
+		Example: "  baton explain\n  baton explain -o json | jq .readiness",
 		Args:    NoArgs,
 		RunE:    show(e, (*api.Client).Explain, e.printExplanation),
 	}
@@ -39,6 +39,9 @@ func (e *Env) printExplanation(b *strings.Builder, x api.Explanation) {
 	e.whyNothing(b, x)
 	if x.IfGone != nil {
 		e.ifGone(b, x)
+	} else if x.Readiness != nil {
+		e.title(b, "Failover readiness")
+		point(b, "failover", readinessLines(x.Readiness)...)
 	}
 	if x.Switchover != nil {
 		e.ifSwitched(b, x)
@@ -84,19 +87,21 @@ func (e *Env) whyNothing(b *strings.Builder, x api.Explanation) {
 func (e *Env) ifGone(b *strings.Builder, x api.Explanation) {
 	g := x.IfGone
 	e.title(b, fmt.Sprintf("If the host of %s were gone now", x.Primary))
+	point(b, "failover", readinessLines(x.Readiness)...)
 	switch {
 	case g.Stuck != nil:
 		point(b, "promoted", "nobody")
-		point(b, "because", timeline.Because(g.Stuck.Reason, g.Stuck.Detail))
+	case g.Held != nil:
+		point(b, "promoted", fmt.Sprintf("%s (%s), but not while this lasts: %s", g.Promoted, g.By, g.Held.Reason))
 	default:
 		point(b, "promoted", fmt.Sprintf("%s (%s)", g.Promoted, g.By))
 	}
 
-	if g.Held != nil {
-		point(b, "held back", timeline.Because(g.Held.Reason, g.Held.Detail))
+	if g.Stuck != nil && x.Readiness == nil { // an agent of an earlier version
+		point(b, "because", timeline.Because(g.Stuck.Reason, g.Stuck.Detail))
 	}
 	passedOver(b, g.Passed, "")
-	if g.Stuck == nil {
+	if g.Stuck == nil && g.Held == nil {
 		point(b, "takes", tookText(g.Took, "failover"))
 	}
 	point(b, "at risk", g.Risks...)

@@ -87,7 +87,7 @@ func issue(name string, nodes []config.Node) (initcmd.Certificates, error) {
 
 // Every script has a healthy cluster shop behind $SOCKET, and may say
 //
-//	cluster healthy|broken|lagging|observed|watched|leads|follows|obeys|refuses|rolls-back|ignores|store-gone
+//	cluster healthy|broken|lagging|one-host-down|observed|watched|leads|follows|obeys|refuses|rolls-back|ignores|store-gone
 //	code N command…    the command ends with exactly that code
 //	application        see there
 func TestScripts(t *testing.T) {
@@ -117,6 +117,8 @@ func TestScripts(t *testing.T) {
 					c.Set(apitest.Watched())
 				case "cutoff":
 					c.Set(apitest.CutOff())
+				case "one-host-down":
+					c.Set(apitest.OneHostDown())
 				case "leads":
 					c.Show(public.Observation{Node: "db1", NotReplica: "this node is primary"})
 				case "follows":

@@ -101,6 +101,14 @@ func (e *Env) head(b *strings.Builder, st api.Status) {
 	line("lease", leaseText(st))
 	line("writes", acksText(st))
 	line("store", storeText(st.Store))
+	label := "failover"
+	for _, text := range readinessLines(st.Readiness) {
+		if st.Readiness.State != cluster.Ready {
+			text = e.paint(yellow, text)
+		}
+		line(label, text)
+		label = ""
+	}
 	if p := st.Paused; p != nil {
 		line("paused", e.paint(yellow, Printable(fmt.Sprintf("by %s at %s: %s", p.By, timeline.Moment(p.At),
 			cmp.Or(p.Why, "no reason given")))))
@@ -152,6 +160,10 @@ func (e *Env) head(b *strings.Builder, st api.Status) {
 }
 
 func switchText(l api.LastSwitch) string {
+	if l.Ongoing {
+		return fmt.Sprintf("%s from %s since %s, %s without writes so far (%s); baton history %d", l.Kind, l.From,
+			timeline.Moment(l.At), timeline.Duration(l.Took.D()), l.Reason, l.Epoch)
+	}
 	text := fmt.Sprintf("%s to %s at %s", l.Kind, l.To, timeline.Moment(l.At))
 	if l.Kind != timeline.Bootstrap {
 		text += fmt.Sprintf(", %s without writes (%s)", timeline.Duration(l.Took.D()), l.Reason)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,7 +26,7 @@ If that takes too long the old primary keeps the role and nothing is lost.`,
   baton switchover --to db2 --dry-run
   baton switchover --to db2 --at 03:10
   baton switchover --wait=false -o json`,
-	}, func(api.Status) (force bool, err error) { return false, nil })
+	}, new(false), func(api.Status) error { return nil })
 }
 
 func newFailoverCommand(e *Env) *cobra.Command {
@@ -39,16 +40,17 @@ An election waits for the promises that show every acknowledged transaction.
 --force decides it with those there are: acknowledged writes may be lost.`,
 		Example: `  baton failover
   baton failover --to db3 --yes
+  baton failover --force --dry-run
   baton failover --force`,
-	}, func(st api.Status) (bool, error) { return force, e.confirm(yes, failoverQuestion(st, force)) })
+	}, &force, func(st api.Status) error { return e.confirm(yes, failoverQuestion(st, force)) })
 	cmd.Flags().BoolVar(&force, "force", false, "elect without the promises that are missing: acknowledged writes may be lost")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	return cmd
 }
 
 // switchCommand completes a command that asks for a switch, if sure agrees.
-func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command,
-	sure func(api.Status) (force bool, err error)) *cobra.Command {
+func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command, force *bool,
+	sure func(api.Status) error) *cobra.Command {
 	var to, why, at string
 	var dryRun bool
 	var p patience
@@ -59,17 +61,16 @@ func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command,
 			return err
 		}
 		if dryRun {
-			return e.dryRun(st, kind, cluster.NodeName(to))
+			return e.dryRun(st, kind, cluster.NodeName(to), *force)
 		}
 		due, err := dueAt(at, time.Now())
 		if err != nil {
 			return err
 		}
-		force, err := sure(st)
-		if err != nil {
+		if err := sure(st); err != nil {
 			return err
 		}
-		return e.ask(ctx, c, api.Ask{Kind: kind, To: cluster.NodeName(to), Force: force, Why: why, Epoch: st.Epoch, At: due}, p)
+		return e.ask(ctx, c, api.Ask{Kind: kind, To: cluster.NodeName(to), Force: *force, Why: why, Epoch: st.Epoch, At: due}, p)
 	})
 	if kind == cluster.RequestSwitchover {
 		cmd.Flags().StringVar(&at, "at", "", "do it then: `time` such as 03:10, or \"2026-03-01 03:10\", by this host's clock")
@@ -174,17 +175,25 @@ type planned struct {
 	Promoted cluster.NodeName    `json:"promoted,omitempty"` // empty: nobody
 	Refused  string              `json:"refused,omitempty"`
 	Plan     api.Plan            `json:"plan"`
+	Force    bool                `json:"force,omitempty"`
+	// Readiness is the verdict on an automatic failover, as in `baton status`.
+	Readiness *cluster.Readiness `json:"readiness,omitempty"`
 }
 
 // dryRun shows a plan. It ends as the switch itself would begin: refused, if
 // it would be.
-func (e *Env) dryRun(st api.Status, kind cluster.RequestKind, to cluster.NodeName) error {
+func (e *Env) dryRun(st api.Status, kind cluster.RequestKind, to cluster.NodeName, force bool) error {
 	if st.Preview == nil {
 		return fail(exitFailed, "the daemon on %s made no preview; see `baton status`", st.Node)
 	}
 	p := planned{Kind: kind, Cluster: st.Cluster, Epoch: st.Epoch, Primary: st.Primary,
-		Asked: to, Plan: st.Preview.Switchover}
-	if kind == cluster.RequestFailover {
+		Asked: to, Plan: st.Preview.Switchover, Force: force, Readiness: st.Readiness}
+	switch {
+	case force && st.Preview.ForcedFailover == nil:
+		return fail(exitFailed, "the agent on %s is too old to preview --force; upgrade it, or ask another node", st.Node)
+	case force:
+		p.Plan = *st.Preview.ForcedFailover
+	case kind == cluster.RequestFailover:
 		p.Plan = st.Preview.Failover
 	}
 	p.Promoted, p.Refused = promoted(p.Plan, st, to)
@@ -203,6 +212,9 @@ func promoted(plan api.Plan, st api.Status, to cluster.NodeName) (cluster.NodeNa
 	case plan.Refused != "":
 		return "", plan.Refused
 	case to == "" || to == plan.Candidate:
+		if b := plan.Blocked; b != nil {
+			return "", "no node could take over: " + timeline.Because(b.Reason, b.Detail)
+		}
 		if plan.Candidate == "" {
 			return "", "no node could take over"
 		}
@@ -219,6 +231,9 @@ func promoted(plan api.Plan, st api.Status, to cluster.NodeName) (cluster.NodeNa
 			return "", fmt.Sprintf("%s cannot be promoted, %s", to, timeline.Because(a.Reason, a.Detail))
 		}
 	}
+	if plan.Blocked != nil && slices.ContainsFunc(st.Nodes, func(r api.Row) bool { return r.Name == to && r.Role == cluster.Data }) {
+		return promoted(plan, st, "") // the election would not come to compare the nodes
+	}
 	return "", fmt.Sprintf("%q is no data node of cluster %s", to, st.Cluster)
 }
 
@@ -232,6 +247,9 @@ func printPlan(b *strings.Builder, p planned) {
 
 	if p.Plan.By != "" && p.Promoted == p.Plan.Candidate && p.Promoted != "" {
 		fmt.Fprintf(b, "  decided by %s\n", p.Plan.By)
+	}
+	if p.Plan.MayLoseWrites && p.Promoted != "" {
+		fmt.Fprintln(b, "  acknowledged writes could be lost")
 	}
 	if len(p.Plan.Passed) > 0 {
 		fmt.Fprintln(b)
@@ -259,5 +277,8 @@ func printPlan(b *strings.Builder, p planned) {
 			fmt.Fprintln(b, "\nIt would wait for")
 		}
 		fmt.Fprintf(b, "  %s\n", waitText(wait))
+	}
+	if lines := readinessLines(p.Readiness); lines != nil {
+		fmt.Fprintf(b, "\nAutomatic failover in the current state\n  %s\n", strings.Join(lines, "\n  "))
 	}
 }

@@ -91,15 +91,15 @@ func withoutViews(databases string) string {
 }
 
 // Unfit says what clients would lose if this host's server were primary, by its
-// settings; nothing if they would lose nothing.
-func Unfit(ctx context.Context, c *config.Config, agent db.Account) (string, error) {
+// settings; nothing if they would lose nothing. It also returns the server's filters.
+func Unfit(ctx context.Context, c *config.Config, agent db.Account) (why string, filters []string, err error) {
 	server := c.ServerOf(c.Node)
 	seen, err := ask(ctx, "unix", server.Socket, agent)
 	if err == nil && seen.Unsupported == nil {
 		err = replicates(ctx, server, agent, &seen)
 	}
 	if err != nil || seen.Unsupported != nil {
-		return "", err
+		return "", nil, err
 	}
 	var all []string
 	if len(seen.Filters) > 0 {
@@ -112,5 +112,5 @@ func Unfit(ctx context.Context, c *config.Config, agent db.Account) (string, err
 	if strings.EqualFold(seen.Settings["skip_networking"], "ON") {
 		all = append(all, "it listens on no port (skip_networking)")
 	}
-	return strings.Join(all, "; "), nil
+	return strings.Join(all, "; "), seen.Filters, nil
 }

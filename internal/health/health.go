@@ -51,6 +51,7 @@ func Chapters() []Chapter {
 		{"Why nothing is done", "Something is wrong or going on, and Baton waits. `baton status` shows it.", waits()},
 		{"Why a node was passed over, or chosen", "The history keeps one of these for every node; `baton switchover --dry-run` shows them beforehand.", passed()},
 		{"What came of a back-fill", "After an asynchronous term: was everything fetched that only the dead server's log held? `baton history EPOCH` says it.", backFilled()},
+		{"Why a failover is at risk or not possible", "Reasons of the readiness verdict in `baton status`. It also gives reasons from the other chapters.", readiness()},
 		{"Conditions", "What is out of order on a host. Shown by `baton status` until it is over.", conditions()},
 	}
 }

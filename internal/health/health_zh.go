@@ -12,6 +12,8 @@ var chaptersZH = map[string][2]string{
 		"历史中每个节点都有一条；`baton switchover --dry-run` 可以事先查看。"},
 	"What came of a back-fill": {"补取 binlog 的结果",
 		"异步模式的任期结束后：只存在于故障数据库 binlog 中的事务是否已全部取回？`baton history EPOCH` 会给出答案。"},
+	"Why a failover is at risk or not possible": {"故障切换为什么有风险或无法进行",
+		"`baton status` 中故障切换就绪状态的原因。它也会给出其他各章中的原因。"},
 	"Conditions": {"异常",
 		"某台主机上不正常的地方。`baton status` 会一直显示，直到恢复正常。"},
 }

@@ -9,7 +9,7 @@ import (
 // words are the texts of a row in another language.
 type words struct{ sign, evidence, baton, you string }
 
-var chineseRows = []map[cluster.Reason]words{replacedZH, changesZH, waitsZH, passedZH, backFilledZH, conditionsZH}
+var chineseRows = []map[cluster.Reason]words{replacedZH, changesZH, waitsZH, passedZH, backFilledZH, readinessZH, conditionsZH}
 
 // In returns the row in a language: "zh" is simplified Chinese, any other leaves it as it is.
 func (r Row) In(language string) Row {

@@ -149,8 +149,11 @@ func (e *Etcd) askAt(ctx context.Context, m Member) (*clientv3.StatusResponse, e
 			return resp, end.login.judged(err)
 		}
 	}
-	return nil, fmt.Errorf("none of its client URLs %q is among the endpoints", m.clientURLs)
+	return nil, fmt.Errorf("%w: %q", ErrNotAnEndpoint, m.clientURLs)
 }
+
+// ErrNotAnEndpoint is the Err of a member of an external etcd that this client cannot ask.
+var ErrNotAnEndpoint = errors.New("none of its client URLs is among the endpoints")
 
 func (e *Etcd) alarms(ctx context.Context, s Status) ([]Alarm, error) {
 	var resp *clientv3.AlarmResponse

@@ -23,7 +23,6 @@ type question struct {
 
 	Plan    *api.Plan       // of a switch
 	Takes   *api.Took       // of a planned one
-	Gone    *api.IfGone     // of a failover: what is at risk
 	Rejoin  *api.RejoinPlan // of a rejoin
 	Refused string          // why nothing would come of it
 	Others  []cluster.NodeName
@@ -66,7 +65,7 @@ func (q *question) foresee(e api.Explanation) {
 	}
 	plan := q.Status.Preview.Switchover
 	if q.Kind == cluster.RequestFailover {
-		plan, q.Gone = q.Status.Preview.Failover, e.IfGone
+		plan = q.Status.Preview.Failover
 	} else {
 		q.Takes = e.SwitchoverTook
 	}

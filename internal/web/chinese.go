@@ -22,14 +22,16 @@ var chinese = map[string]string{
 	"%s is primary, and does not take writes":                  "%s 是主库，但不接受写入",
 	"Paused by %s: nothing happens by itself":                  "已由 %s 暂停：不会自动做任何事",
 	"Mode observe: nothing is done, only explained":            "observe 模式：只说明，不执行",
-	"If its host were gone now, %s would take over":            "如果它的主机现在消失，将由 %s 接管",
-	"after about %s":                                           "，约需 %s",
-	"Up to %d acknowledged transactions would be lost.":        "最多会丢失 %d 个已确认的事务。",
 	"Nothing that was acknowledged would be lost.":             "已确认的写入不会丢失。",
-	"If its host were gone now, nobody could take over.":       "如果它的主机现在消失，没有节点能够接管。",
-	"It would be left to a person.":                            "这需要由人来决定。",
 	"What would be at risk, and why not the others":            "有什么风险，为什么不是其他节点",
 	"not %s": "不选 %s",
+
+	// Failover readiness.
+	"Failover: ready.": "故障切换：就绪。", "Failover: at risk.": "故障切换：有风险。", "Failover: not possible.": "故障切换：无法进行。",
+	"If the primary's host failed now, %s would take over.": "如果主库的主机现在故障，将由 %s 接管。",
+	"No node would take over automatically.":                "没有节点会自动接管。",
+	"Acknowledged writes could be lost.":                    "已确认的写入可能丢失。",
+	"No other node would be promoted":                       "没有其他节点会被提升",
 
 	// What goes on.
 	"%s comes back": "%s 正在重新加入", "waits for": "等待", "Nothing else is done now": "目前不做其他操作",

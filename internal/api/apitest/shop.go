@@ -52,12 +52,6 @@ func Shop() api.Snapshot {
 				Passed: []api.Alternative{{Node: "db3", Reason: cluster.PassedSite, Detail: "b, not a", Possible: true}},
 				Waits:  []api.Waiting{{For: cluster.AwaitingDrain, Node: "db1", Detail: "3 transactions are open, at most 5s"}},
 			},
-			Failover: api.Plan{
-				Candidate: "db2", By: cluster.PassedSite,
-				Passed: []api.Alternative{{Node: "db3", Reason: cluster.PassedSite, Detail: "b, not a", Possible: true}},
-				Waits: []api.Waiting{{For: cluster.AwaitingFence, Node: "db1"},
-					{For: cluster.AwaitingPromises, Detail: "of db2 and db3"}},
-			},
 		},
 		Places: api.Places{
 			Hosts: map[cluster.NodeName]netip.Addr{
@@ -87,7 +81,19 @@ func Shop() api.Snapshot {
 func CutOff() api.Snapshot {
 	s := Shop()
 	s.Store = api.Store{Silent: true, Detail: "no majority of the store answers this node"}
-	return s
+	return Imagined(s)
+}
+
+// OneHostDown is a cluster of three data nodes in which db3 is down and has left the ack set.
+func OneHostDown() api.Snapshot {
+	s := Shop()
+	s.Settings.Nodes = s.Settings.Nodes[:3]
+	delete(s.Facts, "w1")
+	s.Facts["db3"] = aged(s.Facts["db3"].Value, time.Minute)
+	s.Record.Quorums = []cluster.AckQuorum{{Epoch: 7, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1}}
+	s.Store = api.Store{Leader: "db1", Members: 3, Healthy: 2}
+	s.Preview = &api.Preview{Switchover: api.Plan{Candidate: "db2", By: cluster.OnlyCandidate}}
+	return Imagined(s)
 }
 
 // Lagging is the same cluster, asynchronous: nobody waits for its replicas, which
@@ -112,6 +118,7 @@ func Imagined(s api.Snapshot) api.Snapshot {
 	s.WorldAt = cluster.Instant(time.Hour)
 	w := decide.World{
 		Self: s.Node, Config: "c0ffee", Settings: s.Settings, Record: s.Record, RecordRev: s.Rev, Wall: Wall().Unix(),
+		StoreSilent: s.Store.Silent,
 		Lease: lease.Watch{Rev: 1, Holder: s.Lease.Value.Holder, Epoch: s.Lease.Value.Epoch,
 			SeenAt: s.WorldAt.Add(-s.Lease.Age)},
 		Facts: map[cluster.NodeName]decide.Seen[cluster.Fact]{}, Views: map[cluster.NodeName]decide.Seen[cluster.View]{},
@@ -144,8 +151,6 @@ func Broken() api.Snapshot {
 		By: "ann@db2", Refused: "a switch is going on already"}}
 	s.Preview = &api.Preview{
 		Switchover: api.Plan{Refused: "a switch is going on already (electing at epoch 8): wait for it to end"},
-		Failover: api.Plan{Passed: []api.Alternative{{Node: "db2", Reason: cluster.PassedNoPromise},
-			{Node: "db3", Reason: cluster.PassedServerDown, Detail: "stopped"}}},
 	}
 	s.Facts["db1"] = aged(s.Facts["db1"].Value, 9*time.Second)
 
@@ -198,7 +203,7 @@ func Observed() api.Snapshot {
 		s.Facts[n] = f
 	}
 
-	return s
+	return Imagined(s)
 }
 
 // Watched is the same cluster in good order.
@@ -211,7 +216,7 @@ func Watched() api.Snapshot {
 	f := s.Facts["db1"]
 	f.Value.Server.State = cluster.ServerUp
 	s.Facts["db1"] = f
-	return s
+	return Imagined(s)
 }
 
 func aged(f cluster.Fact, age time.Duration) api.Aged[cluster.Fact] {

@@ -50,6 +50,10 @@ func catalogue() []metric {
 		{"baton_cluster_paused", gauge, "1 while automatic failover is paused.", nil},
 		{"baton_cluster_acknowledging_replicas", gauge, "Replicas whose acknowledgement counts for commits.", nil},
 		{"baton_cluster_nodes_online", gauge, "Nodes whose agent is online.", nil},
+		{"baton_failover_readiness", gauge, "1 for the verdict on a failover after the loss of the primary's host, 0 for the others: state is ready, at-risk or not-possible.", []string{"state"}},
+		{"baton_failover_readiness_reason", gauge, "1 for each reason why a failover is at risk or not possible (docs/failures.md).", []string{"reason"}},
+		{"baton_failover_may_lose_writes", gauge, "1 if acknowledged writes could be lost with the primary's host.", nil},
+		{"baton_failover_winner", gauge, "1; the label is the node that would take over. Missing if no failover is possible.", []string{"winner"}},
 		{"baton_store_silent", gauge, "1 while no majority of the store answers this node.", nil},
 		{"baton_store_members", gauge, "Members of the embedded store, as far as this node knows.", nil},
 		{"baton_store_members_healthy", gauge, "Members of the store that answer.", nil},
@@ -141,6 +145,9 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		}
 		st := api.StatusOf(s)
 		ofStatus(say, st)
+		if st.Readiness != nil {
+			ofReadiness(say, *st.Readiness)
+		}
 		for _, row := range st.Nodes {
 			ofNode(say, st, row)
 		}
@@ -184,12 +191,6 @@ func ofCluster(say say, s api.Snapshot) {
 		say("baton_store_members", float64(s.Store.Members))
 		say("baton_store_members_healthy", float64(s.Store.Healthy))
 	}
-	if last := s.LastSwitch; last != nil {
-		say("baton_last_switch_duration_seconds", last.Took.D().Seconds(), string(last.Kind))
-		if at, err := time.Parse(time.RFC3339, last.At); err == nil {
-			say("baton_last_switch_timestamp_seconds", float64(at.Unix()), string(last.Kind))
-		}
-	}
 }
 
 func ofCalls(say say, c reach.Calls, call string, d reach.Distribution) {
@@ -219,10 +220,33 @@ func ofStatus(say say, st api.Status) {
 	say("baton_cluster_paused", bit(st.Paused != nil))
 	say("baton_cluster_acknowledging_replicas", float64(len(st.Acks.Members)))
 	say("baton_cluster_nodes_online", float64(st.Online))
+	if last := st.LastSwitch; last != nil {
+		say("baton_last_switch_duration_seconds", last.Took.D().Seconds(), string(last.Kind))
+		if at, err := time.Parse(time.RFC3339, last.At); err == nil {
+			say("baton_last_switch_timestamp_seconds", float64(at.Unix()), string(last.Kind))
+		}
+	}
 	for _, l := range st.Endpoints {
 		say("baton_endpoint_settled", bit(l.Settled), l.Endpoint, l.Kind, string(l.On))
 		say("baton_endpoint_repairs_total", float64(l.Repaired), l.Endpoint, l.Kind, string(l.On))
 		say("baton_endpoint_repaired", float64(l.Repaired), l.Endpoint, l.Kind, string(l.On))
+	}
+}
+
+func ofReadiness(say say, r cluster.Readiness) {
+	for _, state := range []cluster.ReadinessState{cluster.Ready, cluster.AtRisk, cluster.NotPossible} {
+		say("baton_failover_readiness", bit(state == r.State), string(state))
+	}
+	say("baton_failover_may_lose_writes", bit(r.MayLoseWrites))
+	if r.Winner != "" {
+		say("baton_failover_winner", 1, string(r.Winner))
+	}
+	seen := map[cluster.Reason]bool{} // several nodes may cause the same reason
+	for _, why := range r.Reasons {
+		if !seen[why.Reason] {
+			seen[why.Reason] = true
+			say("baton_failover_readiness_reason", 1, string(why.Reason))
+		}
 	}
 }
 

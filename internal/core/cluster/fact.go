@@ -99,6 +99,8 @@ type Fact struct {
 	Links []NodeName `json:"links,omitempty"`
 	// BlockedBy are the nodes whose servers refuse this host with error 1129, sorted.
 	BlockedBy []NodeName `json:"blocked_by,omitempty"`
+	// Store is the store's membership as this node sees it. Only the readiness verdict uses it.
+	Store StoreFact `json:"store,omitzero"`
 	// LinkKey is the fingerprint of the key by which they know this one, in a cluster without certificates.
 	LinkKey string `json:"link_key,omitempty"`
 	// Conditions are what a person should know of, by name (package health).

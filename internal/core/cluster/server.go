@@ -35,6 +35,8 @@ type ServerFact struct {
 	// Unfit says what clients would lose if this server were primary, by its settings:
 	// data that it leaves out, or the way to it.
 	Unfit string `json:"unfit,omitempty"`
+	// Filters are its replication and binary log filters, each as "name = value". Unfit names them, too.
+	Filters []string `json:"filters,omitempty"`
 	// ReadOnly is true only if it was read back from the running server.
 	ReadOnly bool `json:"read_only,omitempty"`
 	// CannotWrite says that the write probe failed for the hang limit, in a way

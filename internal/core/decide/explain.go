@@ -161,13 +161,16 @@ func (w World) patience() time.Duration { return w.Settings.PromiseWait + w.Sett
 
 // ifLost is what would come of losing the primary with its host now.
 func (w World) ifLost(now cluster.Instant) *Outcome {
-	lost := w.withFacts(func(n cluster.NodeName, s *Seen[cluster.Fact]) {
-		if n == w.Record.Primary {
-			s.Value.Server.State, s.At = cluster.ServerStopped, now.Add(-w.staleAfter()-1)
-		}
-	})
-	out := endTerm(lost, failed{why: cluster.LeaseExpired, closed: true})
-	return lost.foresee(*out.Next, now)
+	o, ok := IfPrimaryWereGone(w, now)
+	switch {
+	case !ok:
+		return nil
+	case len(o.NoQuorum) > 0:
+		return new(stay(o.NoQuorum[0].Reason, o.NoQuorum[0].Detail))
+	case o.Held != cluster.Nothing:
+		return new(stay(o.Held, o.HeldDetail))
+	}
+	return o.survivors.elect(now, false)
 }
 
 // foresee is what an election would lead to in which every node promises that
@@ -176,6 +179,7 @@ func (w World) foresee(next cluster.Record, now cluster.Instant) *Outcome {
 	w.Record, w.PhaseAt = next, now.Add(-w.patience())
 	w.Record.Phase = cluster.PhaseElecting
 	w.RecordRev++
+	w = w.withinHistory(now)
 	w = w.withFacts(func(n cluster.NodeName, s *Seen[cluster.Fact]) {
 		if !w.alive(n, now) || w.observes(n) || s.Value.Held != "" {
 			return

@@ -1,10 +1,6 @@
 package decide
 
 import (
-	"fmt"
-	"maps"
-	"slices"
-
 	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
@@ -15,6 +11,9 @@ import (
 // its own: the decision itself is asked, about a world that is imagined.
 type Outlook struct {
 	Primary cluster.NodeName // who is imagined to be gone
+
+	// NoQuorum lists the quorums that would be missing. No election is held without them.
+	NoQuorum []cluster.ReadinessReason
 
 	// Held is what would keep the cluster from taking the role away by itself,
 	// with the evidence; Nothing if nothing would.
@@ -42,6 +41,9 @@ type Outlook struct {
 	// Needed are the others of whom none may be lost as well: without it the
 	// election would wait. Empty if it waits already.
 	Needed []cluster.NodeName
+
+	survivors survivors
+	next      cluster.Record // with which the winner would begin
 }
 
 // IfPrimaryWereGone thinks the loss of the primary through. It reports false
@@ -52,23 +54,33 @@ func IfPrimaryWereGone(w World, now cluster.Instant) (Outlook, bool) {
 		return Outlook{}, false
 	}
 	o := Outlook{Primary: p}
-	gone := failed{why: cluster.LeaseExpired, closed: true, detail: fmt.Sprintf("%s is gone", p)}
-	held := limits(w, gone, now)
-	o.Held, o.HeldDetail = held.Why, held.Detail
+	if out := w.undecidable(now); out.Why != cluster.Nothing {
+		o.NoQuorum = []cluster.ReadinessReason{{Reason: out.Why,
+			Detail: out.Detail + "; ask another node for the current state"}}
+		return o, true
+	}
+	s := w.afterLoss(now, p)
+	held := s.hold(now)
+	o.survivors, o.NoQuorum, o.Held, o.HeldDetail = s, s.noQuorum, held.Why, held.Detail
+	if len(o.NoQuorum) > 0 {
+		return o, true
+	}
 
-	w.Requests = nil
 	for _, n := range w.Settings.DataNodes() {
-		if n != p && w.alive(n, now) && !w.observes(n) && w.fact(n).Held == "" {
+		if s.alive(n, now) && !s.observes(n) && s.fact(n).Held == "" {
 			o.Promised = append(o.Promised, n)
 		}
 	}
-	out := w.without(now, false, p)
-	if out.Next == nil {
+	out := s.elect(now, false)
+	switch {
+	case out.Next == nil:
 		o.Stuck, o.StuckDetail = out.Why, out.Detail
 		if out.Choice != nil {
 			o.Choice = *out.Choice
 		}
-		out = w.without(now, true, p)
+		out = s.elect(now, true)
+	case out.Choice == nil:
+		o.Stuck, o.StuckDetail = cluster.AwaitingPromises, "the election would first wait for the "+out.Detail
 	}
 	if out.Next == nil {
 		o.Unheard = w.fact(p).Server.Executed
@@ -81,30 +93,17 @@ func IfPrimaryWereGone(w World, now cluster.Instant) (Outlook, bool) {
 	}
 	winner := out.Choice.Winner
 	o.Unheard = w.fact(p).Server.Executed.Subtract(out.Choice.Required)
-	o.ToApply = out.Choice.Required.Ahead(w.fact(winner).Server.Executed)
+	o.ToApply = out.Choice.Required.Ahead(s.fact(winner).Server.Executed)
 	if o.Stuck != cluster.Nothing {
 		o.Forced = winner
 		return o, true
 	}
-	o.Choice = *out.Choice
-	o.Proven = !slices.ContainsFunc(w.Record.Quorums, func(q cluster.AckQuorum) bool { return q.K == 0 })
-	for _, n := range o.Promised {
-		if w.without(now, false, p, n).Next == nil {
+	o.Choice, o.next = *out.Choice, *out.Next
+	o.Proven = len(w.lossRisks(winner)) == 0
+	for _, n := range s.deciding {
+		if rest := w.afterLoss(now, p, n); len(rest.noQuorum) > 0 || rest.elect(now, false).Next == nil {
 			o.Needed = append(o.Needed, n)
 		}
 	}
 	return o, true
-}
-
-// without imagines the election that would follow the loss of some nodes.
-func (w World) without(now cluster.Instant, force bool, gone ...cluster.NodeName) *Outcome {
-	next := *endTerm(w, failed{why: cluster.LeaseExpired, closed: true}).Next
-	next.Force = force
-	w.Facts = maps.Clone(w.Facts)
-	for _, n := range gone {
-		// What its server was is known all the same.
-		version := w.fact(n).Server.Version
-		w.Facts[n] = Seen[cluster.Fact]{Value: cluster.Fact{Node: n, Server: cluster.ServerFact{Version: version}}}
-	}
-	return w.foresee(next, now)
 }

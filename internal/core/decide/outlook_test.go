@@ -88,6 +88,7 @@ func TestWhatBecomesOfAClusterWhosePrimaryIsGone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			before := newWorld()
+			tt.world.External = true // elections only: TestAssessReadiness covers the store's quorum
 			o, ok := IfPrimaryWereGone(tt.world, noon)
 			if !ok {
 				t.Fatal("there is a primary to lose")

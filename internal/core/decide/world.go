@@ -14,6 +14,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
@@ -84,6 +85,14 @@ type World struct {
 	// Wall is the time of day that most nodes agree on, in Unix seconds, for the
 	// cool-down and the limit per hour alone.
 	Wall int64
+
+	// Only forecasts use the following fields.
+
+	// WithoutStore are the nodes that report directly that the store does not answer them.
+	WithoutStore []cluster.NodeName
+	// PrimaryHad are earlier positions of the primary; zero where unknown. A replica that has Recently
+	// is current, and one that lacks BeforeHandoffLimit is more than Settings.Handoff behind.
+	PrimaryHad struct{ Recently, BeforeHandoffLimit gtid.Set }
 }
 
 // Outcome is what one look at the world leads to.

@@ -24,6 +24,9 @@ type Beat struct {
 	Reading  uint64   `json:"reading,omitempty"`
 	Waiting  int      `json:"waiting,omitempty"`
 	Progress string   `json:"progress,omitempty"`
+
+	// StoreSilent is true while the store does not answer this node, which its fact cannot report.
+	StoreSilent bool `json:"store_silent,omitempty"`
 }
 
 // beat is what this node tells now, by a look that found it as f.

@@ -56,7 +56,8 @@ func (n *Node) compose(in reconcile.Input, wall time.Time) cluster.Fact {
 	f := n.Own()
 	f.Serving = reconcile.Serving(in)
 	f.Server.CannotWrite, f.Server.CannotWriteWhy = n.CannotWrite, n.CannotWriteWhy
-	f.Server.Unfit = n.Unfit
+	f.Server.Unfit, f.Server.Filters = n.Unfit, n.Filters
+	f.Store = n.Store
 	f.Network, f.BlockedBy = n.Network, n.blockedBy()
 	f.Progress = n.Progress + "|" + f.Server.Executed.String()
 	if r := n.Board.Record; r.Primary == n.Self && (f.Serving == 0 && r.Phase == cluster.PhaseSteady ||

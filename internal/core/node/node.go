@@ -73,7 +73,8 @@ type Node struct {
 	// CannotWrite says how writes have been failing for the hang limit.
 	CannotWrite    string
 	CannotWriteWhy cluster.Reason
-	Unfit          string // what clients would lose with this server, by its settings
+	Unfit          string   // what clients would lose with this server, by its settings
+	Filters        []string // its replication and binary log filters
 	Progress       string
 	Strains        []cluster.Strain  // what layer 4 finds here
 	Leads          []cluster.Lead    // where the endpoints lead that this node sets
@@ -102,9 +103,10 @@ type Node struct {
 	ViewNews   bool
 	veiled     map[cluster.NodeName]cluster.Instant
 
-	External bool   // the store is somebody else's
-	HasLink  bool   // there are certificates for a direct link between the agents
-	LinkKey  string // what this node is known by there if there are none
+	Store    cluster.StoreFact // the store's members, as last probed
+	External bool              // the store is somebody else's
+	HasLink  bool              // there are certificates for a direct link between the agents
+	LinkKey  string            // what this node is known by there if there are none
 
 	links links
 	Lag   Lag             // how far replicas are behind the primary
@@ -172,6 +174,7 @@ func (n *Node) Look(s Senses) Look {
 	n.veil(now)
 	look.View = n.publishView(now)
 	look.Beat = n.beat(in.Own)
+	look.Beat.StoreSilent = s.StoreSilent
 
 	w := n.World(s)
 	n.links.look(&w, now)

@@ -1,0 +1,59 @@
+package api_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/timeline"
+)
+
+func TestExplanation_NoPromotionWithoutQuorum(t *testing.T) {
+	if g := api.ExplanationOf(apitest.OneHostDown(), nil).IfGone; g.Promoted != "" || g.Forced != "" || g.Stuck == nil {
+		t.Errorf("with one of three hosts down, the forecast is %+v", g)
+	}
+}
+
+func TestReadiness_DocumentsAgree(t *testing.T) {
+	for name, tt := range map[string]struct {
+		in   api.Snapshot
+		want cluster.ReadinessState
+	}{
+		"healthy":          {apitest.Shop(), cluster.Ready},
+		"asynchronous":     {apitest.Lagging(), cluster.AtRisk},
+		"one host down":    {apitest.OneHostDown(), cluster.NotPossible},
+		"no store contact": {apitest.CutOff(), cluster.NotPossible},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, x := api.StatusOf(tt.in).Readiness, api.ExplanationOf(tt.in, nil)
+			if r.State != tt.want {
+				t.Errorf("the status says %+v, want %s", r, tt.want)
+			}
+			if diff := cmp.Diff(r, x.Readiness); diff != "" {
+				t.Errorf("(-status +explanation):\n%s", diff)
+			}
+			if g := x.IfGone; g.Promoted != r.Winner || (g.Stuck != nil) != (r.State == cluster.NotPossible) {
+				t.Errorf("%+v contradicts %+v", g, r)
+			}
+		})
+	}
+}
+
+func TestStatus_OutageOfBlockedElectionKeepsGrowing(t *testing.T) {
+	s := apitest.Broken()
+	s.LastSwitch = new(api.LastOf(timeline.Switch{Epoch: 8, Kind: timeline.Failover, From: "db1",
+		At:      s.Wall.Add(-26 * time.Second).UTC().Format(time.RFC3339Nano),
+		Stopped: new(timeline.Millis(-time.Second)), Took: timeline.Millis(1130 * time.Millisecond)}))
+	if got := api.StatusOf(s).LastSwitch; !got.Ongoing || got.Took.D() != 27*time.Second {
+		t.Errorf("after 27 s without a primary: %+v", got)
+	}
+
+	s.Record = apitest.Shop().Record
+	if got := api.StatusOf(s).LastSwitch; got.Ongoing || got.Took != s.LastSwitch.Took {
+		t.Errorf("with a primary that serves: %+v", got)
+	}
+}

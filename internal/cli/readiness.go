@@ -1,0 +1,41 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/timeline"
+)
+
+// readinessLines returns the verdict in one line, followed by one line for each reason. It returns
+// nothing for an agent of a version that gives no verdict.
+func readinessLines(r *cluster.Readiness) []string {
+	if r == nil {
+		return nil
+	}
+	var verdict string
+	switch r.State {
+	case cluster.Ready:
+		verdict = fmt.Sprintf("ready: %s would take over", r.Winner)
+	case cluster.AtRisk:
+		verdict = fmt.Sprintf("at risk: %s would take over", r.Winner)
+	default:
+		verdict = "not possible: no node would take over automatically"
+	}
+	switch {
+	case r.MayLoseWrites:
+		verdict += "; acknowledged writes could be lost"
+	case r.State != cluster.NotPossible:
+		verdict += "; no acknowledged write would be lost"
+	}
+
+	lines := []string{Printable(verdict)}
+	for _, why := range r.Reasons {
+		text := timeline.Because(why.Reason, why.Detail)
+		if why.Node != "" {
+			text = fmt.Sprintf("%s, %s", why.Node, text)
+		}
+		lines = append(lines, Printable(text))
+	}
+	return lines
+}

@@ -1,0 +1,55 @@
+package cluster
+
+// ReadinessState is the verdict on an automatic failover after the loss of the primary's host.
+type ReadinessState string
+
+// The states of readiness.
+const (
+	Ready       ReadinessState = "ready"        // a failover would complete and lose no acknowledged write
+	AtRisk      ReadinessState = "at-risk"      // a replica would be elected, but with a risk of loss, delay or reduced service
+	NotPossible ReadinessState = "not-possible" // no failover would complete without an operator
+)
+
+// Readiness says whether a failover would work if the primary's host were lost now.
+type Readiness struct {
+	// State is ready, at-risk or not-possible.
+	State ReadinessState `json:"state"`
+	// Winner is the node that would be promoted; empty if the state is not-possible.
+	Winner NodeName `json:"winner,omitempty"`
+	// MayLoseWrites is true if acknowledged writes could be lost with the primary's host.
+	MayLoseWrites bool `json:"may_lose_writes"`
+	// Reasons explain a state other than ready. Those that prevent a failover come first.
+	Reasons []ReadinessReason `json:"reasons,omitempty"`
+}
+
+// ReadinessReason is one obstacle to a failover, or one risk in it.
+type ReadinessReason struct {
+	Reason Reason `json:"reason"`
+	// Node is the node that causes it; empty if it concerns the whole cluster.
+	Node   NodeName `json:"node,omitempty"`
+	Detail string   `json:"detail"`
+}
+
+// Reasons that only the readiness verdict gives. It also uses those of decisions and conditions.
+const (
+	NoStoreQuorum        Reason = "no-store-quorum"       // the store would lose its quorum
+	NoLeaseQuorum        Reason = "no-lease-quorum"       // too few voters would remain to grant the lease
+	NoPrimary            Reason = "no-primary"            // there is no primary to fail over from
+	SwitchInProgress     Reason = "switch-in-progress"    // the primary's epoch is not steady
+	Asynchronous         Reason = "asynchronous"          // commits wait for no replica
+	ReplicationFilter    Reason = "replication-filter"    // a server that the failover depends on omits changes
+	BinlogPurged         Reason = "binlog-purged"         // a binary log lacks what a replica would need from it
+	ReplicaLag           Reason = "replica-lag"           // the failover would wait for a replica to catch up
+	SurvivorsPartitioned Reason = "survivors-partitioned" // the remaining nodes do not all reach each other
+	TooFewAckReplicas    Reason = "too-few-ack-replicas"  // commits on the new primary would block
+)
+
+// StoreFact is the store's membership as one node sees it.
+type StoreFact struct {
+	// Members are the voting members. One that runs on a node's host has that node's name.
+	Members []NodeName `json:"members,omitempty"`
+	// Unreachable are the members that do not answer this node.
+	Unreachable []NodeName `json:"unreachable,omitempty"`
+	// Alarm names the alarms because of which the store refuses writes.
+	Alarm string `json:"alarm,omitempty"`
+}

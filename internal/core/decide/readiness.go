@@ -1,0 +1,198 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// AssessReadiness returns the verdict on a failover after the loss of the primary's host. The
+// decision and the election are the real ones (IfPrimaryWereGone); it adds the risks that they
+// accept. Ready is a guarantee that the simulator checks (docs/safety.md).
+func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
+	o, ok := IfPrimaryWereGone(w, now)
+	if !ok {
+		return cluster.Readiness{State: cluster.NotPossible, Reasons: []cluster.ReadinessReason{whyNoPrimary(w, now)}}
+	}
+
+	obstacles := slices.Clone(o.NoQuorum)
+	var risks []cluster.ReadinessReason
+	switch o.Held {
+	case cluster.Nothing:
+	case cluster.TooManyFailovers: // ends by itself within seconds
+		risks = append(risks, cluster.ReadinessReason{Reason: o.Held, Detail: o.HeldDetail})
+	default:
+		obstacles = append(obstacles, cluster.ReadinessReason{Reason: o.Held, Detail: o.HeldDetail})
+	}
+	if o.Stuck != cluster.Nothing {
+		obstacles = append(obstacles, cluster.ReadinessReason{Reason: o.Stuck, Detail: o.StuckDetail})
+	}
+
+	losses := w.lossRisks(o.Choice.Winner)
+	r := cluster.Readiness{MayLoseWrites: len(losses) > 0 || o.Stuck == cluster.AwaitingPromises}
+	if len(obstacles) > 0 {
+		r.State, r.Reasons = cluster.NotPossible, slices.Concat(obstacles, losses, risks)
+		return r
+	}
+
+	r.State, r.Winner = cluster.Ready, o.Choice.Winner
+	r.Reasons = slices.Concat(losses, risks, w.clusterRisks(o, now), w.winnerRisks(o), w.catchUpRisks(o, now))
+	if len(r.Reasons) > 0 {
+		r.State = cluster.AtRisk
+	}
+	return r
+}
+
+// whyNoPrimary explains the verdict of a cluster that has no primary to lose.
+func whyNoPrimary(w World, now cluster.Instant) cluster.ReadinessReason {
+	if out := w.undecidable(now); out.Why != cluster.Nothing {
+		return cluster.ReadinessReason{Reason: out.Why, Detail: out.Detail}
+	}
+	r := cluster.ReadinessReason{Reason: cluster.NoPrimary, Detail: "the cluster has not been bootstrapped"}
+	switch {
+	case w.RecordRev != 0:
+		r.Detail = fmt.Sprintf("epoch %d is in phase %s", w.Record.Epoch, w.Record.Phase)
+	case slices.ContainsFunc(w.Settings.DataNodes(), w.observes):
+		r.Reason, r.Detail = cluster.ObserveOnly, "the cluster is not managed while a data node runs with mode: observe"
+	}
+	return r
+}
+
+// lossRisks lists why acknowledged writes could be missing although an election has all the
+// promises that it needs. winner may be empty.
+func (w World) lossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
+	var all []cluster.ReadinessReason
+	q := w.Record.Acks()
+	switch {
+	case slices.ContainsFunc(w.Record.Quorums, func(q cluster.AckQuorum) bool { return q.K == 0 }):
+		all = append(all, cluster.ReadinessReason{Reason: cluster.Asynchronous,
+			Detail: "commits wait for no replica, so the newest transactions may exist only on the primary"})
+	case len(q.Members) == 0 && w.Settings.Alone != cluster.AloneWait:
+		all = append(all, cluster.ReadinessReason{Reason: cluster.AckSetEmpty, Node: q.Primary,
+			Detail: "no replica acknowledges commits, so the newest transactions may exist only on the primary"})
+	}
+	all = append(all, w.conditions(q.Primary, cluster.SemiSyncOff, cluster.SemiSyncStranger, cluster.HistoryChanged)...)
+	if w.fact(q.Primary).ForeignAcks.Uncompensated && w.conditions(q.Primary, cluster.SemiSyncStranger) == nil {
+		all = append(all, cluster.ReadinessReason{Reason: cluster.SemiSyncStranger, Node: q.Primary,
+			Detail: "some commits may have been acknowledged only by a replica outside the cluster"})
+	}
+
+	// A member of the ack set may be the only replica that receives a transaction. The
+	// winner then fetches it from that member's binary log, without the filtered changes.
+	for _, n := range w.Settings.DataNodes() {
+		filters := w.fact(n).Server.Filters
+		switch {
+		case n == q.Primary: // it applies nothing, so only what it logs matters
+			filters = slices.DeleteFunc(slices.Clone(filters), func(f string) bool { return !strings.HasPrefix(f, "binlog_") })
+		case n != winner && !slices.Contains(q.Members, n):
+			continue
+		}
+		if len(filters) > 0 {
+			all = append(all, cluster.ReadinessReason{Reason: cluster.ReplicationFilter, Node: n,
+				Detail: "the new primary could lack the changes that it omits: " + strings.Join(filters, ", ")})
+		}
+	}
+	return all
+}
+
+// conditions returns those conditions of a node that have one of the reasons.
+func (w World) conditions(n cluster.NodeName, reasons ...cluster.Reason) (found []cluster.ReadinessReason) {
+	for _, c := range w.fact(n).Conditions {
+		if slices.Contains(reasons, c.Reason) {
+			found = append(found, cluster.ReadinessReason{Reason: c.Reason, Node: n, Detail: c.Detail})
+		}
+	}
+	return found
+}
+
+// clusterRisks lists what makes the outcome of a successful election uncertain.
+func (w World) clusterRisks(o Outlook, now cluster.Instant) (all []cluster.ReadinessReason) {
+	add := func(why cluster.Reason, n cluster.NodeName, format string, args ...any) {
+		all = append(all, cluster.ReadinessReason{Reason: why, Node: n, Detail: fmt.Sprintf(format, args...)})
+	}
+	winner := o.Choice.Winner
+	if r := w.Record; r.Phase != cluster.PhaseSteady {
+		add(cluster.SwitchInProgress, "", "epoch %d is in phase %s", r.Epoch, r.Phase)
+	}
+	if differ := w.seenBy(winner).disagreeing(now); len(differ) > 0 {
+		add(cluster.ConfigDiffers, "", "%s runs with other settings than %s", list(differ), winner)
+	}
+
+	for _, c := range w.fact(o.Primary).Server.Channels {
+		if c.Running {
+			add(cluster.ChannelLeftBehind, o.Primary, "%s would not move to the new primary", c)
+		}
+	}
+	for _, n := range o.Promised {
+		all = append(all, w.conditions(n, cluster.ClonedServer)...)
+	}
+
+	cutOff := o.survivors.seenDown(winner, now, unreachable)
+	for _, n := range o.survivors.deciding {
+		missing := slices.DeleteFunc(slices.Clone(o.survivors.deciding), func(m cluster.NodeName) bool {
+			return !(len(w.Record.Voters) > 0 && slices.Contains(w.Unlinked(n), m) ||
+				!w.External && w.missesMember(n, m) ||
+				m == winner && slices.Contains(cutOff, n) && w.alive(n, now))
+		})
+		if len(missing) > 0 {
+			add(cluster.SurvivorsPartitioned, n, "it does not reach %s", list(missing))
+		}
+	}
+
+	q := o.next.Acks()
+	if len(q.Members) < q.K && (len(q.Members) > 0 || w.Settings.Alone == cluster.AloneWait) {
+		add(cluster.TooFewAckReplicas, "", "commits on %s would block: %d replicas would remain, and %d must acknowledge",
+			winner, len(q.Members), q.K)
+	}
+	return all
+}
+
+// winnerRisks lists why the winner would be a poor primary. The election takes such a node
+// only if there is no better one.
+func (w World) winnerRisks(o Outlook) []cluster.ReadinessReason {
+	winner := o.Choice.Winner
+	all := w.conditions(winner, cluster.Unfit, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
+		cluster.MisconfiguredNode, cluster.BatonRefused, cluster.ChannelOnReplica)
+	for _, check := range w.Settings.FailOverOn {
+		if s := w.fact(winner).Strained(check); s != nil {
+			all = append(all, cluster.ReadinessReason{Reason: cluster.Degraded, Node: winner, Detail: s.Detail})
+		}
+	}
+	return all
+}
+
+// catchUpRisks lists what could delay or prevent the replicas' catch-up. Any member of the ack
+// set may be the only one that receives the last transaction, and the failover then depends on it.
+func (w World) catchUpRisks(o Outlook, now cluster.Instant) (all []cluster.ReadinessReason) {
+	add := func(why cluster.Reason, n cluster.NodeName, format string, args ...any) {
+		all = append(all, cluster.ReadinessReason{Reason: why, Node: n, Detail: fmt.Sprintf(format, args...)})
+	}
+	winner, s := o.Choice.Winner, o.survivors
+	// Positions of an earlier primary may contain transactions that this one never had.
+	overdue := w.PrimaryHad.BeforeHandoffLimit
+	overdue = overdue.Subtract(overdue.Subtract(w.fact(o.Primary).Server.Executed))
+
+	for _, n := range o.Promised {
+		srv := s.fact(n).Server
+		if n == winner || slices.Contains(w.Record.Acks().Members, n) {
+			switch {
+			case srv.Replica.Broken:
+				add(cluster.ReplicaBroken, n, "it acknowledges transactions that it cannot apply: %s", srv.Replica.Error)
+			case !srv.Executed.Contains(overdue):
+				add(cluster.ReplicaLag, n, "it is more than %s behind (timing.handoff), and the failover could wait until it has caught up",
+					w.Settings.Handoff)
+			}
+		}
+
+		source := winner
+		if n == winner {
+			source = o.Choice.Source
+		}
+		if missing := s.fact(source).Server.Purged.Subtract(srv.Held()); !missing.IsZero() && s.alive(n, now) {
+			add(cluster.BinlogPurged, source, "its binary log no longer has %s, which %s would need from it", missing, n)
+		}
+	}
+	return all
+}

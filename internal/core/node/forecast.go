@@ -1,0 +1,41 @@
+package node
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
+)
+
+// TrackPrimary records the primary's position, by which the replicas' lag is measured.
+func (n *Node) TrackPrimary(own cluster.Fact, now cluster.Instant) {
+	p := n.Board.Record.Primary
+	if p == n.Self { // the stored copy of its own fact can be a minute old
+		n.Lag.Saw(now, own.Server.Executed)
+	} else if seen, ok := n.Board.Facts[p]; ok { // read at most one tick before it was sent
+		n.Lag.Saw(seen.At.Add(-n.Settings.Tick()), seen.Value.Server.Executed)
+	}
+}
+
+// ForecastWorld returns a copy of w for the readiness verdict and for dry runs. It adds what no
+// decision depends on: this node's unpublished fact, the primary's earlier positions, and the
+// nodes that report that they have lost the store.
+func (n *Node) ForecastWorld(w decide.World, own cluster.Fact, now cluster.Instant) decide.World {
+	w.Facts, w.Views, w.Pace = maps.Clone(w.Facts), maps.Clone(w.Views), maps.Clone(w.Pace)
+	if seen, published := w.Facts[n.Self]; published && own.Node != "" {
+		seen.Value = own
+		w.Facts[n.Self] = seen
+	}
+
+	// A position is up to a beat and a tick old, the primary's as well as a replica's.
+	w.PrimaryHad.Recently, _ = n.Lag.Had(now.Add(-2 * (n.Settings.Beat + n.Settings.Tick())))
+	w.PrimaryHad.BeforeHandoffLimit, _ = n.Lag.Had(now.Add(-n.Settings.Handoff - n.Settings.Beat - 2*n.Settings.Tick()))
+
+	for from, beat := range n.links.told {
+		if beat.StoreSilent && from != n.Self && beat.Agent == w.Facts[from].Value.Agent && slices.Contains(own.Links, from) {
+			w.WithoutStore = append(w.WithoutStore, from)
+		}
+	}
+	return w
+}
