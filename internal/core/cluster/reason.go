@@ -141,6 +141,7 @@ const (
 	RenewalLate         Reason = "renewal-late"          //
 	NotRealtime         Reason = "not-realtime"          //
 	Unfit               Reason = "unfit-as-primary"      // by its settings clients would lose data, or the way in; also why a node is passed over
+	PrimaryNever        Reason = "primary-marked-never"  // it was primary before it was marked, or was adopted as such
 	OlderServer         Reason = "older-server"          // its primary is of a newer series; also why a node is passed over
 	MisconfiguredNode   Reason = "server-misconfigured"  // could start writable, no binary log …
 	BatonRefused        Reason = "baton-refused"         // a server refuses an account of Baton's own, or its schema is gone

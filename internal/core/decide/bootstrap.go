@@ -11,7 +11,7 @@ import (
 // agent has reported, for a node that is missing could be the one that clients
 // write to. One writable server is adopted as it is; if none is writable, the
 // one that the others replicate from, else the one that holds everything, is
-// elected like after a failure.
+// elected like after a failure. A node marked never is adopted only if it is writable already.
 func bootstrap(w World, now cluster.Instant) Outcome {
 	var missing, observing, writable, sources []cluster.NodeName
 	for _, n := range w.Settings.Nodes {
@@ -50,6 +50,10 @@ func bootstrap(w World, now cluster.Instant) Outcome {
 	}
 
 	if holders := w.holders(); len(holders) == 1 && len(w.Settings.DataNodes()) > 1 {
+		if n, _ := w.Settings.Node(holders[0]); n.Never {
+			return stay(cluster.NobodyToPromote, fmt.Sprintf(
+				"only %[1]s has data, and it is marked never: restore the data on another node, or remove never: true from %[1]s until the others have a copy", n.Name))
+		}
 		return adopt(w, holders[0])
 	}
 	first := cluster.Record{Schema: cluster.Schema, Epoch: firstEpoch(w),
@@ -57,7 +61,9 @@ func bootstrap(w World, now cluster.Instant) Outcome {
 		// Nothing was promised to anybody yet, so every data node is asked.
 		Quorums: []cluster.AckQuorum{{Members: w.Settings.DataNodes(), K: 1}}}
 	if len(sources) == 1 && w.sourceOf(sources[0]) == "" {
-		first.Candidate = sources[0]
+		if n, _ := w.Settings.Node(sources[0]); !n.Never {
+			first.Candidate = n.Name
+		}
 	}
 	if !w.hasData() {
 		first.FromEmpty = first.Epoch

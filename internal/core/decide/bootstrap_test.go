@@ -1,0 +1,35 @@
+package decide
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+func TestBootstrap_NeverNode(t *testing.T) {
+	neverDb1 := func(w *World) {
+		w.RecordRev, w.Record, w.Lease.Rev = 0, cluster.Record{}, 0
+		w.Settings.Nodes[0].Never = true
+		for _, n := range w.Settings.DataNodes() {
+			fact(n, func(f *cluster.Fact) { f.Epoch, f.Serving, f.Marked = 0, 0, 0 })(w)
+		}
+	}
+	readOnly := fact("db1", func(f *cluster.Fact) { f.Server.ReadOnly = true })
+	empty := func(n cluster.NodeName) change {
+		return fact(n, func(f *cluster.Fact) { f.Server.Replica, f.Server.Empty = cluster.ReplicaFact{}, true })
+	}
+
+	out := Next(newWorld(neverDb1, readOnly, empty("db2"), empty("db3")), noon)
+	if out.Next != nil || out.Why != cluster.NobodyToPromote || !strings.Contains(out.Detail, "never") {
+		t.Errorf("read-only, with the only data: got %+v, want no record and a reason", out)
+	}
+	out = Next(newWorld(neverDb1, readOnly), noon)
+	if out.Next == nil || out.Next.Phase != cluster.PhaseElecting || out.Next.Candidate != "" {
+		t.Errorf("read-only source of the others: got %+v, want an open election", out.Next)
+	}
+	out = Next(newWorld(neverDb1), noon)
+	if out.Next == nil || out.Next.Primary != "db1" {
+		t.Errorf("already taking the clients' writes: got %+v, want it adopted", out)
+	}
+}
