@@ -152,7 +152,7 @@ func (w *HistoryWatch) sample(o db.Observation, last continuity.Sample) (continu
 	go func() { // not awaited: a read from a stalled disk cannot be interrupted
 		srv, h := o.Server, o.History
 		s := continuity.Sample{Start: srv.Start, UUID: srv.UUID, Writable: !srv.ReadOnly, HasChannel: h.HasChannel,
-			Applying: srv.Replica.Applier, HasMarker: srv.Marker != 0, Logged: h.Logged, Base: h.Base}
+			Applying: srv.Replica.Applier, Logged: h.Logged, Base: h.Base}
 		s.Data, _ = fileIs(filepath.Join(h.DataDir, systemTablespace))
 		s.Oldest, _ = oldestLog(h, last.Oldest)
 		w.reading.Store(false)

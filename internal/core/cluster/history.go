@@ -53,6 +53,16 @@ func (r Record) HistoryHold(n NodeName, s ServerFact) string {
 		return fmt.Sprintf("its GTID history is not the primary's (%s: %s)", r.Reset.Node, r.Reset.What)
 	case n != r.Primary && r.IsUnrecorded(s.History):
 		return "its GTID history does not describe its data: " + s.History.What
+	case r.LacksPosition(n, s):
+		return "it has data of this cluster and an empty GTID state, so it would apply transactions twice"
 	}
 	return ""
+}
+
+// LacksPosition reports a replica that was restored from a backup without its GTID position. In
+// a cluster that is just being founded, all servers may be in that state and still be equal.
+func (r Record) LacksPosition(n NodeName, s ServerFact) bool {
+	founded := len(r.Quorums) > 0 && r.Quorums[0].Primary != ""
+	return founded && n != r.Primary && n != r.Acks().Primary && r.RejoinOf(n) == nil &&
+		s.State == ServerUp && s.Marker != 0 && s.Executed.IsZero() && !s.Replica.Started
 }

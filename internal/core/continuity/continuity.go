@@ -29,7 +29,6 @@ type Sample struct {
 	Writable   bool   `json:"writable,omitempty"`
 	HasChannel bool   `json:"has_channel,omitempty"` // any replication channel is configured
 	Applying   bool   `json:"applying,omitempty"`    // the applier runs
-	HasMarker  bool   `json:"-"`                     // the data contains an epoch marker
 
 	Logged gtid.Set `json:"logged,omitzero"` // gtid_executed, or gtid_binlog_state
 	Base   gtid.Set `json:"base,omitzero"`   // what a dump sets: gtid_purged, or gtid_slave_pos
@@ -90,9 +89,6 @@ func (s State) Next(now Sample, id string) State {
 // changeBetween describes how the history changed between two samples; empty if it continues.
 func changeBetween(last, now Sample) string {
 	if last.Start == "" {
-		if now.HasMarker && !now.Writable && now.Logged.IsZero() && now.Base.IsZero() {
-			return "it has data of this cluster and an empty GTID state"
-		}
 		return ""
 	}
 	if isReset(last, now) {

@@ -37,7 +37,7 @@ func stopped(s *Sample)    { s.Applying = false }
 func channel(s *Sample)    { s.HasChannel = true }
 
 func TestNext(t *testing.T) {
-	primary := Sample{Start: "first", Data: "data", Writable: true, HasMarker: true, Logged: set("0-1-100"),
+	primary := Sample{Start: "first", Data: "data", Writable: true, Logged: set("0-1-100"),
 		Oldest: LogFile{Number: 1, Created: 10}}
 	replica := primary
 	replica.Writable, replica.HasChannel, replica.Applying, replica.Base = false, true, true, set("0-1-100")
@@ -65,7 +65,6 @@ func TestNext(t *testing.T) {
 			{at("0-2-1", "0-1-100"), newLog}}, "reset", "0-1-100"},
 		"crash recovery shortens the log": {primary, [][]edit{{restarted, at("0-1-90", "")}}, "", ""},
 		"data directory restored":         {primary, [][]edit{{at("", ""), newLog}, {restored, at("", "0-1-50")}}, "", ""},
-		"restored without a position":     {replica, [][]edit{{restored, at("", "")}}, "empty GTID state", ""},
 		"domain deleted":                  {primary, [][]edit{{at("0-1-100,7-1-5", "")}, {at("0-1-101", "")}}, "", ""},
 
 		"gtid_slave_pos set":            {primary, [][]edit{{at("0-1-5001", "0-7-5000")}}, "", "0-7-5000"},

@@ -88,12 +88,14 @@ type historyClass int
 const (
 	currentHistory historyClass = iota
 	oldHistory                  // from before the primary's reset
-	brokenHistory               // reset on the node itself
+	brokenHistory               // reset on the node itself, or restored without a position
 )
 
 func (w World) historyOf(n cluster.NodeName) historyClass {
 	switch r := w.Record; {
 	case n != r.Primary && r.IsUnrecorded(w.fact(n).Server.History):
+		return brokenHistory
+	case r.LacksPosition(n, w.fact(n).Server):
 		return brokenHistory
 	case r.IsOutdated(n):
 		return oldHistory

@@ -59,6 +59,21 @@ func TestReset_OfAReplicaHoldsOnlyThatReplica(t *testing.T) {
 	}
 }
 
+func TestRestoredWithoutPosition_IsHeldAndKeepsItsData(t *testing.T) {
+	restored := fact("db3", func(f *cluster.Fact) { f.Server.Executed, f.Server.Replica = position(""), cluster.ReplicaFact{} })
+	w := newWorld(restored, acknowledgedBy("db2"), rejoinPolicyIs(cluster.Reclone))
+	if out := Next(w, noon); out.Next != nil {
+		t.Errorf("the record changes: %s", out.Detail)
+	}
+	if hold := w.Record.HistoryHold("db3", w.fact("db3").Server); !strings.Contains(hold, "empty GTID state") {
+		t.Errorf("the hold is %q", hold)
+	}
+	w.Record = cluster.Record{Epoch: 6, Phase: cluster.PhaseElecting, Quorums: []cluster.AckQuorum{{Members: w.Settings.DataNodes(), K: 1}}}
+	if hold := w.Record.HistoryHold("db3", w.fact("db3").Server); hold != "" {
+		t.Errorf("a cluster restored from one backup cannot elect: %s", hold)
+	}
+}
+
 func TestReset_Election(t *testing.T) {
 	replicas := func(w *World) { promise("db2", "0-1-100")(w); promise("db3", "0-1-100")(w) }
 	restarted := func(w *World) {

@@ -202,7 +202,7 @@ func (h historyLab) errantHoldAfterUpgrade() {
 			h.t.Errorf("upgrade %t: the new agent has forgotten the hold", upgrade)
 		}
 	}
-	written(h.t, h.Lab, h.b, 1)
+	h.waitRow(h.primary, h.b, "has its audit", func(r api.Row) bool { return strings.Contains(r.Lost, "1 row") })
 	baton(h.t, h.Lab, h.primary, "rejoin", h.b, "--rewind", "--yes")
 }
 
