@@ -1,0 +1,62 @@
+package decide
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+func hasChannel(n cluster.NodeName, name string, running bool) change {
+	return fact(n, func(f *cluster.Fact) {
+		f.Server.Channels = []cluster.Channel{{Name: name, Source: "legacy:3306", Running: running}}
+	})
+}
+
+func TestSwitchover_OutsideChannel(t *testing.T) {
+	for name, tt := range map[string]struct {
+		channel change
+		want    string // in the refusal
+	}{
+		"running on the primary":   {hasChannel("db1", "it's", true), "STOP SLAVE 'it''s'"},
+		"stopped on the primary":   {hasChannel("db1", "feed", false), ""},
+		"stopped, but the default": {hasChannel("db1", "", false), "RESET SLAVE '' ALL"},
+		"stopped on the candidate": {hasChannel("db2", "feed", false), ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			out := Next(newWorld(tt.channel, asked(cluster.Request{Kind: cluster.RequestSwitchover, To: "db2"})), noon)
+			if (out.Next == nil) != (tt.want != "") || !strings.Contains(out.Detail, tt.want) {
+				t.Errorf("got %s (%s), want %q", out.Why, out.Detail, tt.want)
+			}
+		})
+	}
+}
+
+func TestAutomaticRewind_Withheld(t *testing.T) {
+	diverged := func(lost cluster.Lost) change {
+		return func(w *World) {
+			w.Settings.Rejoin.Unacknowledged = cluster.Rewind
+			w.Settings.Nodes[1].Never = true // db3 is the last successor
+			lost.See, lost.Undoable = "report.txt", true
+			fact("db3", func(f *cluster.Fact) {
+				f.Server.ID, f.Errant, f.Held, f.Lost = 3, position("0-3-101..101"), "errant", lost
+				f.Server.Executed = f.Server.Executed.Union(f.Errant)
+			})(w)
+		}
+	}
+	for name, tt := range map[string]struct {
+		world World
+		want  bool
+	}{
+		"unacknowledged":                    {newWorld(diverged(cluster.Lost{Unacknowledged: true})), true},
+		"unacknowledged, with a channel":    {newWorld(diverged(cluster.Lost{Unacknowledged: true}), hasChannel("db3", "feed", false)), false},
+		"written on the last successor":     {newWorld(diverged(cluster.Lost{})), true},
+		"acknowledged by a foreign replica": {newWorld(diverged(cluster.Lost{ForeignAcks: true})), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if out := rejoinByPolicy(tt.world, noon); (out.Next != nil) != tt.want {
+				t.Errorf("got %q (%s), want a rewind: %t", out.Why, out.Detail, tt.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,141 @@
+package reconcile
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// foreignRig is a primary whose tracker is updated reading by reading. Its server obeys the plan.
+type foreignRig struct{ in Input }
+
+// newForeignRig has db2 and db3 connected; waitCount is 0 for MariaDB.
+func newForeignRig(waitCount int) *foreignRig {
+	r := &foreignRig{primaryOf()}
+	r.in.Settings.AckLeave = 2 * time.Second
+	r.in.Lease.Until = noon.Add(time.Hour)
+	r.in.Own.Server.SemiSrc.WaitCount = waitCount
+	r.membersHold("0-1-100")
+	r.connect(2, 2, 3)
+	return r
+}
+
+func (r *foreignRig) connect(semiSync int, ids ...uint32) {
+	srv := &r.in.Own.Server
+	srv.SemiSrc.Clients, srv.Connected, srv.ConnectedKnown = semiSync, nil, true
+	for _, id := range ids {
+		srv.Connected = append(srv.Connected, cluster.ConnectedReplica{ID: id})
+	}
+}
+
+func (r *foreignRig) membersHold(at string) {
+	for n, id := range map[cluster.NodeName]uint32{"db2": 2, "db3": 3} {
+		r.in.Peers[n] = cluster.Fact{Epoch: 5, Server: cluster.ServerFact{ID: id, Executed: position(at),
+			Replica: cluster.ReplicaFact{SemiSync: true}}}
+	}
+}
+
+// run lets that much time pass, and returns the wait count afterwards.
+func (r *foreignRig) run(d time.Duration) int {
+	for end := r.in.Now.Add(d); r.in.Now < end; {
+		r.in.Now = r.in.Now.Add(500 * time.Millisecond)
+		r.in.Own.Server.Reading++
+		r.in.Foreign = r.in.Foreign.Update(r.in)
+		steps := Next(r.in).Steps
+		if i := slices.IndexFunc(steps, func(s Step) bool { return s.Kind == SemiSource }); i >= 0 {
+			r.in.Own.Server.SemiSrc.WaitCount = r.in.Settings.Acks + steps[i].Extra
+		}
+	}
+	return r.in.Own.Server.SemiSrc.WaitCount
+}
+
+func TestForeignTracker_Count(t *testing.T) {
+	for name, tt := range map[string]struct {
+		semiSync int
+		ids      []uint32
+		want     int
+	}{
+		"only nodes":                           {2, []uint32{2, 3}, 0},
+		"an asynchronous foreign replica":      {2, []uint32{2, 3, 900}, 0},
+		"a semi-synchronous one":               {3, []uint32{2, 3, 900}, 1},
+		"one in place of a member that is off": {2, []uint32{2, 900}, 1},
+		"one that has not registered":          {3, []uint32{2, 3}, 1},
+		"two of three":                         {4, []uint32{2, 3, 900, 901, 902}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newForeignRig(1)
+			r.connect(tt.semiSync, tt.ids...)
+			if got := r.run(3 * time.Second); got != 1+tt.want || r.in.Foreign.Acks.Count != tt.want || r.in.Foreign.Acks.Uncompensated {
+				t.Errorf("commits wait for %d with %+v, want %d foreign replicas, compensated", got, r.in.Foreign.Acks, tt.want)
+			}
+		})
+	}
+}
+
+func TestForeignTracker_IgnoresReconnectingNode(t *testing.T) {
+	r := newForeignRig(0)
+	r.connect(3, 2, 3)
+	r.run(500 * time.Millisecond)
+	if got := r.in.Foreign.Acks; got != (cluster.ForeignAcks{}) {
+		t.Errorf("one reading led to %+v", got)
+	}
+}
+
+func TestForeignTracker_UncompensatedUntilAckSetCatchesUp(t *testing.T) {
+	r := newForeignRig(0)
+	r.connect(3, 2, 3, 900)
+	r.in.Own.Server.Executed = position("0-1-110")
+	r.run(2 * time.Second)
+	if f := r.in.Foreign; !f.Unprotected || !f.Acks.Uncompensated || f.Acks.Replicas != "server_id 900" {
+		t.Fatalf("with the replica connected: %+v", f)
+	}
+	r.connect(2, 2, 3)
+	r.run(time.Minute)
+	if f := r.in.Foreign; !f.Acks.Uncompensated || f.Verified {
+		t.Fatalf("only the replica that left has the last commits: %+v", f)
+	}
+	r.membersHold("0-1-110")
+	r.run(time.Second)
+	if f := r.in.Foreign; f.Acks.Uncompensated || !f.Verified {
+		t.Errorf("the ack set has everything: %+v", f)
+	}
+}
+
+// Lowering the count answers the commits that only the foreign replica has acknowledged.
+func TestForeignTracker_LowersCountOnlyOnceAckSetHoldsWaitingCommits(t *testing.T) {
+	for name, leaves := range map[string]bool{"the replica leaves": true, "the replica stalls": false} {
+		t.Run(name, func(t *testing.T) {
+			r := newForeignRig(1)
+			r.connect(3, 2, 3, 900)
+			r.run(3 * time.Second)
+			r.in.Own.Server.Executed, r.in.Own.Server.SemiSrc.Stuck = position("0-1-110"), true
+			if leaves {
+				r.connect(2, 2, 3)
+			}
+			if got := r.run(time.Minute); got != 2 {
+				t.Fatalf("commits wait for %d although the ack set lacks them", got)
+			}
+			r.membersHold("0-1-110")
+			if got := r.run(time.Second); got != 1 || r.in.Foreign.Acks.Uncompensated == leaves {
+				t.Fatalf("commits wait for %d with %+v", got, r.in.Foreign.Acks)
+			}
+			r.in.Own.Server.SemiSrc.Stuck = false
+			if got := r.run(compensationRetry + time.Second); (got == 2) == leaves {
+				t.Errorf("a minute later commits wait for %d", got)
+			}
+		})
+	}
+}
+
+func TestForeignTracker_KeepsHigherCountUntilCommitsWait(t *testing.T) {
+	r := newForeignRig(2)
+	if got := r.run(time.Minute); got != 2 {
+		t.Fatalf("the count was changed to %d without need", got)
+	}
+	r.in.Own.Server.SemiSrc.Stuck = true
+	if got := r.run(time.Second); got != 1 {
+		t.Errorf("commits that the ack set holds wait for %d", got)
+	}
+}
