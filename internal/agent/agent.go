@@ -181,7 +181,7 @@ func (a *Agent) newLoop(m memory) *loop {
 	l.voter = a.voter
 	l.Host.Addresses = len(c.Addresses)
 	l.keeper = &keeper{
-		keeps: node.Keeper{Settings: a.settings, Self: c.Node, Agent: a.id}, renew: a.renewLease,
+		keeps: node.Keeper{Settings: a.settings, Self: c.Node, Agent: a.id, External: l.External}, renew: a.renewLease,
 		extend: a.host.extend, log: a.Log,
 		ask:   func(n cluster.NodeName, q lease.Ask, answered func(lease.Answer)) { a.lines.ask(n, q, answered) },
 		blind: a.blind, changed: make(chan struct{}, 1), kick: make(chan struct{}, 1), again: make(chan struct{}, 1),

@@ -26,13 +26,14 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 	var own, business detect.Writes
 	still := stall{timeline: a.recorder}
 	var recorded cluster.Instant
+	var commits commitProgress
 	for next := range clock.Rounds(ctx, nil) {
 		now := a.inForce()
 		next.Reset(now.config.Detection.Normal)
 		r, _ := h.executor.Situation()
 		serves := r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhasePromoting
 		if r.Primary != a.Config.Node || !serves || !h.process.Alive() {
-			own, business = detect.Writes{}, detect.Writes{}
+			own, business, commits = detect.Writes{}, detect.Writes{}, commitProgress{}
 			still.over()
 			h.writesSilent.Store(false)
 			h.writeTook.Store(0)
@@ -52,12 +53,15 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 		if starved() {
 			hang = h.hangs(now.settings)
 		}
+		wrote = commits.observe(wrote, h.observer.hung(), func() vitals.BinaryLogs {
+			return vitals.ReadBinaryLogs(h.process.pid(), h.process.dataDir())
+		})
 		own = own.Observe(wrote)
 		still.saw(wrote, hang/2)
 		if wrote.How == detect.WriteDone {
 			h.writeTook.Store(int64(max(wrote.Ended.Sub(wrote.Asked), 1)))
 		}
-		p := proved{refused: answer.Refused}
+		p := proved{refused: answer.Refused, blocked: commits.blocked(clock.Now(), hang)}
 		p.why, p.stuck = own.Stuck(hang)
 		if locked := own.LockedFor(clock.Now()); locked >= hang {
 			p.locked = "the write probe has met a lock for " + locked.Round(time.Second).String()
@@ -190,10 +194,11 @@ func businessEnd(v db.Verdict) detect.WriteEnd {
 
 // proved is what the attempts to write have come to.
 type proved struct {
-	why    cluster.Reason // Nothing: writes come back
-	stuck  string         // how they do not
-	wrong  string         // how the user's statement fails that has never succeeded in this term
-	locked string         // for how long a lock has been in the way
+	why     cluster.Reason // Nothing: writes come back
+	stuck   string         // how they do not
+	wrong   string         // how the user's statement fails that has never succeeded in this term
+	blocked string         // how commits stand still in a hung server
+	locked  string         // for how long a lock has been in the way
 
 	refused string // why the server refuses Baton's own write
 }
@@ -202,7 +207,7 @@ type proved struct {
 // statement fails that has never succeeded in this term. The latter is no
 // reason to move the role: it would fail on the next server just as well.
 func (l *loop) provedWriting(p proved) {
-	l.CannotWrite, l.CannotWriteWhy = p.stuck, p.why
+	l.CannotWrite, l.CannotWriteWhy, l.CommitsBlocked = p.stuck, p.why, p.blocked
 	l.Conditions.Put(cluster.BusinessWrong, p.wrong)
 	l.Conditions.Put(cluster.WritesLocked, p.locked)
 	l.isRefused("writing", p.refused)

@@ -329,6 +329,9 @@ type Lease struct {
 	Length time.Duration `json:"length,omitempty"`
 	// Earlier is how long the longest lease before this one was that voters may still have granted.
 	Earlier time.Duration `json:"earlier,omitempty"`
+	// Isolation is how long the holder serves at most after the store, or every voter, last
+	// confirmed the lease; 0: as long as a majority of the voters grants it.
+	Isolation time.Duration `json:"isolation,omitempty"`
 }
 
 // RequestKind is what a person asks for.

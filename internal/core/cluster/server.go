@@ -46,6 +46,9 @@ type ServerFact struct {
 	// PrimaryDiskReadOnly, PrimaryDiskStuck, or PrimaryCannotWrite. Agents of
 	// earlier versions do not say it.
 	CannotWriteWhy Reason `json:"cannot_write_why,omitempty"`
+	// CommitsBlocked says that commits in a hung server have waited for the hang limit without any
+	// progress in the binary log; the text describes it.
+	CommitsBlocked string `json:"commits_blocked,omitempty"`
 	// BinLog and LogUpdates say whether this server could be a source.
 	BinLog     bool `json:"bin_log,omitempty"`
 	LogUpdates bool `json:"log_updates,omitempty"`

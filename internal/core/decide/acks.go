@@ -138,6 +138,9 @@ func addAck(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 		if n == w.Self || slices.Contains(q.Members, n) || slices.Contains(own.AckCut, n) || w.rejoins(n) {
 			continue // one that is to get other data must be missed by nobody
 		}
+		if !w.heard(n, now) {
+			continue
+		}
 		if len(q.Members) > 0 && w.returns(n, now) {
 			return withMember(w, q, n)
 		}

@@ -136,7 +136,8 @@ func (w World) ready(primary cluster.NodeName, now cluster.Instant) []cluster.No
 	knows := func(n cluster.NodeName) bool { return w.fact(n).Epoch == w.Record.Epoch }
 	return slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool {
 		f := w.fact(n)
-		here := w.Record.Phase != cluster.PhaseElecting || knows(w.Record.Previous) || knows(n)
+		electing := w.Record.Phase == cluster.PhaseElecting
+		here := electing && knows(n) || w.heard(n, now) && (!electing || knows(w.Record.Previous))
 		fit := here && w.alive(n, now) && !w.observes(n) && f.Held == "" && f.Errant.IsZero() && !f.Server.Replica.Late()
 		return n == primary || !fit || w.rejoins(n) || f.Server.Empty && w.hasData()
 	})

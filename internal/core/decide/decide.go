@@ -88,6 +88,9 @@ func fencing(w World, now cluster.Instant) Outcome {
 		return stay(cluster.AwaitingFence, fmt.Sprintf(
 			"%s was writable before it ever held a lease, so no lease's end stops it: it must report that it is fenced, or a person must say that it is gone (baton failover --force)", r.Previous))
 	}
+	if out, applies := forceWithoutVoters(w, now); applies {
+		return out
+	}
 	if w.Lease.Expired(now, w.Settings) {
 		return swap(next, r.Reason, r.Detail).because(cluster.LeaseExpired, w.ranOut(r.Previous, now)).guarded(w)
 	}

@@ -72,7 +72,7 @@ func TestNext(t *testing.T) {
 		"its agent calls it hung and another node agrees": {newWorld(hung, sees("db2", cluster.Suspect, "db1")),
 			want{cluster.PhaseFencing, 6, "", cluster.PrimaryHung}},
 		"its agent calls it hung but others get answers": {
-			newWorld(hung, sees("db2", cluster.Up, "db1")), want{why: cluster.Nothing}},
+			newWorld(hung, sees("db2", cluster.Up, "db1")), want{why: cluster.NoMajority}},
 		"its agent says that writes do not come back": {
 			newWorld(fact("db1", func(f *cluster.Fact) { f.Server.CannotWrite = "disk full" })),
 			want{cluster.PhaseFencing, 6, "", cluster.PrimaryCannotWrite}},

@@ -14,6 +14,9 @@ func electing(w World, now cluster.Instant) Outcome {
 	if out, acted := requests(w, now); acted {
 		return out
 	}
+	if out, applies := forceWithoutVoters(w, now); applies {
+		return out
+	}
 	promised := w.promised()
 	if out := undoToElect(w, promised, now); out.Why != cluster.Nothing {
 		return out

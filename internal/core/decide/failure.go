@@ -78,6 +78,10 @@ func confirmed(w World, now cluster.Instant) failed {
 		return failed{why: cluster.PrimaryHung, detail: fmt.Sprintf(
 			"the server of %s answers neither its own agent nor %s", p, list(down))}
 	}
+	if f.Server.State == cluster.ServerHung && f.Server.CommitsBlocked != "" && w.someoneAlive(p, now) {
+		return failed{why: cluster.PrimaryHung, detail: fmt.Sprintf(
+			"the server of %s does not answer its agent's status query; %s", p, f.Server.CommitsBlocked)}
+	}
 	if down := w.seenDown(p, now, unreachable); len(down) >= w.Settings.Majority() &&
 		len(w.receivingFrom(p, now)) == 0 && w.someoneAlive(p, now) {
 		return failed{why: cluster.PrimaryUnreachable,
@@ -135,6 +139,15 @@ func cannotWrite(s cluster.ServerFact) cluster.Reason {
 func suspicion(w World, now cluster.Instant) Outcome {
 	p := w.Record.Primary
 	o := stay(cluster.Nothing, "")
+	switch srv := w.fact(p).Server; {
+	case srv.State != cluster.ServerHung:
+	case srv.CommitsBlocked != "":
+		o = stay(cluster.NobodyToPromote, fmt.Sprintf("the server of %s is hung (%s), and no other node could take over",
+			p, srv.CommitsBlocked))
+	default:
+		o = stay(cluster.NoMajority, fmt.Sprintf("the server of %s does not answer its agent's status query, "+
+			"but no majority sees it down; it is replaced if its commits stop making progress", p))
+	}
 	if down := w.seenDown(p, now, unreachable); len(down) > 0 {
 		receiving := w.receivingFrom(p, now)
 		switch {

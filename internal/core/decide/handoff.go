@@ -154,7 +154,8 @@ func (w World) acknowledging(winner cluster.NodeName, now cluster.Instant) []clu
 	var members []cluster.NodeName
 	for _, n := range w.Settings.DataNodes() {
 		f := w.fact(n)
-		counts := slices.Contains(promised, n) || slices.Contains(before, n) && w.alive(n, now) && !w.observes(n)
+		counts := slices.Contains(promised, n) ||
+			slices.Contains(before, n) && w.alive(n, now) && w.heard(n, now) && !w.observes(n)
 		if counts && n != winner && f.Held == "" && f.Errant.IsZero() && !f.Server.Replica.Late() {
 			members = append(members, n)
 		}

@@ -58,6 +58,9 @@ func TestOneThatDoesNotManageToJoinIsAskedAgainAfterAPauseThatGrows(t *testing.T
 		t.Errorf("the pauses were %v", pauses)
 	}
 	idle.Joins, idle.HeardAt = j, now
+	seen := idle.Facts["db2"]
+	seen.At = now
+	idle.Facts["db2"] = seen
 	if out := acks(idle, now); out.Next == nil || out.Next.Joining != "db2" {
 		t.Errorf("after the pause it is to join: %+v", out)
 	}

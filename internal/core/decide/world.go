@@ -25,6 +25,9 @@ type Seen[T any] struct {
 	At    cluster.Instant // when this node last saw it change
 	// MovedAt is, for facts, when this node last saw its Progress change.
 	MovedAt cluster.Instant
+	// AgeUnknown marks the first fact of a node that this agent read. It may have been in the store
+	// for any length of time.
+	AgeUnknown bool
 }
 
 // World is everything that one node's decision rests on.
@@ -148,6 +151,13 @@ func (w World) staleAfter() time.Duration {
 func (w World) fresh(n cluster.NodeName, now cluster.Instant, within time.Duration) bool {
 	seen, ok := w.Facts[n]
 	return ok && now.Sub(max(seen.At, w.HeardAt)) <= within
+}
+
+// heard reports positive evidence that n's agent ran lately. Unlike fresh, it gives no benefit of
+// the doubt after this agent's start or the store's return. Entering the ack set requires it.
+func (w World) heard(n cluster.NodeName, now cluster.Instant) bool {
+	seen, ok := w.Facts[n]
+	return ok && (n == w.Self || !seen.AgeUnknown && now.Sub(seen.At) <= w.staleAfter())
 }
 
 func (w World) fact(n cluster.NodeName) cluster.Fact { return w.Facts[n].Value }

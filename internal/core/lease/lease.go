@@ -78,6 +78,8 @@ type Watch struct {
 	Length time.Duration
 	// Earlier is that of the leases before it, as long as one of them may go on.
 	Earlier time.Duration
+	// Isolation is cluster.Lease.Isolation.
+	Isolation time.Duration
 	// SeenAt is when this node saw the newest version, or first looked.
 	SeenAt cluster.Instant
 	// HeardAt is when the store answered again after it had been silent to

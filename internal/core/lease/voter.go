@@ -82,9 +82,9 @@ func (v Voter) free(over *cluster.Over) Voter {
 	return v
 }
 
-// tooBlind is for how long a primary may be without a store that answers others. It serves, but
+// IsolationLimit is for how long a primary may be without a store that answers others. It serves, but
 // nobody could let commits go on if a replica fell silent that they wait for.
-func tooBlind(s cluster.Settings) time.Duration { return max(10*time.Second, 2*s.Lease) }
+func IsolationLimit(s cluster.Settings) time.Duration { return max(10*time.Second, 2*s.Lease) }
 
 // Asked answers a holder. hears says that the store answers this node.
 func (v Voter) Asked(q Ask, now cluster.Instant, hears bool, s cluster.Settings) (Voter, Answer) {
@@ -100,7 +100,7 @@ func (v Voter) Asked(q Ask, now cluster.Instant, hears bool, s cluster.Settings)
 	switch {
 	case now < v.Until && v.To != q.Holder:
 		return v, Answer{Why: fmt.Sprintf("%s may hold a lease for another %s", orSomebody(v.To), v.Until.Sub(now))}
-	case hears && q.Blind > tooBlind(s):
+	case hears && q.Blind > IsolationLimit(s):
 		return v, Answer{Why: fmt.Sprintf("the store answers here, and has not answered the primary for %s",
 			q.Blind.Round(time.Second))}
 	}

@@ -101,7 +101,7 @@ func (b *Board) SawLease(l cluster.Lease, rev cluster.Revision, now cluster.Inst
 	}
 	heard := b.Lease.HeardAt
 	b.Lease = lease.Watch{Rev: rev, Holder: l.Holder, Epoch: l.Epoch, Agent: l.Agent,
-		Length: l.Length, Earlier: l.Earlier, SeenAt: now, HeardAt: heard}.Under(b.Record)
+		Length: l.Length, Earlier: l.Earlier, Isolation: l.Isolation, SeenAt: now, HeardAt: heard}.Under(b.Record)
 	return true
 }
 
@@ -135,7 +135,7 @@ func (b *Board) SawFact(n cluster.NodeName, f cluster.Fact, rev cluster.Revision
 // renew puts a fact in the place of the one before it.
 func (b *Board) renew(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, now cluster.Instant) {
 	before, known := b.Facts[n]
-	seen := decide.Seen[cluster.Fact]{Value: f, Rev: rev, At: now, MovedAt: before.MovedAt}
+	seen := decide.Seen[cluster.Fact]{Value: f, Rev: rev, At: now, MovedAt: before.MovedAt, AgeUnknown: !known}
 	if !known || before.Value.Progress != f.Progress || before.Value.Epoch != f.Epoch || before.Value.Agent != f.Agent {
 		seen.MovedAt = now
 	}

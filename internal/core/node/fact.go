@@ -57,6 +57,7 @@ func (n *Node) compose(in reconcile.Input, wall time.Time) cluster.Fact {
 	f.Serving = reconcile.Serving(in)
 	f.Server.CannotWrite, f.Server.CannotWriteWhy = n.CannotWrite, n.CannotWriteWhy
 	f.Server.Unfit, f.Server.Filters = n.Unfit, n.Filters
+	f.Server.CommitsBlocked = n.CommitsBlocked
 	f.Store = n.Store
 	f.Network, f.BlockedBy = n.Network, n.blockedBy()
 	f.Progress = n.Progress + "|" + f.Server.Executed.String()

@@ -18,6 +18,7 @@ type Keeper struct {
 	Self     cluster.NodeName
 	Agent    string // incarnation
 	Found    Found
+	External bool // the store does not run on the nodes
 
 	Held lease.Lease
 	Open bool // the gate is open for the lease: it is extended with it
@@ -121,7 +122,7 @@ type Renewal struct {
 func (k *Keeper) Next(now cluster.Instant) Renewal {
 	k.tried = now
 	byVotes := len(k.voters) > 0
-	if !k.Keeps(now) || byVotes && k.token != 0 {
+	if !k.Keeps(now) || k.needsNoWrite(now) {
 		return Renewal{}
 	}
 	k.first = cmp.Or(k.first, now)
@@ -142,7 +143,7 @@ func (k *Keeper) Next(now cluster.Instant) Renewal {
 func (k *Keeper) value(voters []cluster.NodeName, now cluster.Instant) cluster.Lease {
 	k.seq++
 	return cluster.Lease{Schema: cluster.Schema, Epoch: k.epoch, Holder: k.Self, Agent: k.Agent, Seq: k.seq,
-		Length: k.length(k.usual(voters), now)}
+		Length: k.length(k.usual(voters), now), Isolation: k.isolation(voters)}
 }
 
 // usual is how long a lease lasts that those voters keep.
@@ -161,8 +162,9 @@ func (k *Keeper) usual(voters []cluster.NodeName) time.Duration {
 // lease of the one before it. After two leases there is no hurry left. Where voters keep
 // the lease, one that was taken needs no more writes.
 func (k *Keeper) Due(now cluster.Instant) time.Duration {
-	if k.ByVotes() && k.token != 0 {
-		return k.Settings.Beat
+	if k.needsNoWrite(now) {
+		confirm, _ := k.isolatedAt()
+		return min(k.Settings.Beat, confirm.Sub(now))
 	}
 	s := k.Settings.InStore()
 	due := k.wrote.Add(s.Renew / 2)
@@ -210,7 +212,8 @@ func (k *Keeper) Renewed(epoch cluster.Epoch, sent, now cluster.Instant, rev clu
 // prolong has the lease last for as long as it has been granted.
 func (k *Keeper) prolong(now cluster.Instant) Kept {
 	k.abandon(now)
-	until := k.grantedBy(k.voters)
+	_, isolated := k.isolatedAt()
+	until := min(k.grantedBy(k.voters), isolated)
 	if k.change != nil {
 		until = min(until, k.grantedBy(k.change.to))
 	}
@@ -222,7 +225,8 @@ func (k *Keeper) prolong(now cluster.Instant) Kept {
 	kept := Kept{Extend: k.Open, Changed: before.Epoch != k.epoch || !before.Valid(k.epoch, now)}
 	if before.Epoch == k.epoch {
 		k.low = k.low.saw(before.Until.Sub(now), now)
-		if late := now.Sub(k.last); k.last != 0 && late > k.lasts/2 {
+		// A lease that was extended for a restart needs no renewal for a while.
+		if late := now.Sub(k.last); k.last != 0 && late > k.lasts/2 && before.Until.Sub(now) < k.lasts/2 {
 			k.Late++
 			kept.Late, kept.Of = late, k.lasts
 		}

@@ -73,6 +73,7 @@ type Node struct {
 	// CannotWrite says how writes have been failing for the hang limit.
 	CannotWrite    string
 	CannotWriteWhy cluster.Reason
+	CommitsBlocked string   // see cluster.ServerFact
 	Unfit          string   // what clients would lose with this server, by its settings
 	Filters        []string // its replication and binary log filters
 	Progress       string
