@@ -25,7 +25,7 @@ var kinds = []kind{
 	{"procedure", false, false, func(ctx context.Context, db *sql.DB, id int64) error { return call(ctx, db, id) }},
 	{"procedure on a sql.Conn", false, false, onConn(func(ctx context.Context, c *sql.Conn, id int64) error { return call(ctx, c, id) })},
 	{"script", false, false, func(ctx context.Context, db *sql.DB, id int64) error {
-		return exec(ctx, db, strings.Join(inserts(id), "; DO SLEEP(0.01); "))
+		return exec(ctx, db, strings.Join(inserts(id), "; "+workload.Filler))
 	}},
 	{"autocommit statements", false, false, func(ctx context.Context, db *sql.DB, id int64) error {
 		return client.Retry(ctx, func(ctx context.Context) error { return exec(ctx, db, inserts(id)...) })

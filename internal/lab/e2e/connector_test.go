@@ -27,8 +27,8 @@ func connectorAppliesNothingTwice(t *testing.T, flavor string) {
 		"CREATE TABLE app.parts (id BIGINT NOT NULL, part INT NOT NULL, KEY (id)) ENGINE=InnoDB",
 		fmt.Sprintf(`CREATE PROCEDURE app.write_parts(operation BIGINT) SQL SECURITY INVOKER BEGIN
 			DECLARE i INT DEFAULT 0;
-			WHILE i < %d DO INSERT INTO parts VALUES (operation, i); DO SLEEP(0.01); SET i = i + 1; END WHILE;
-		END`, workload.Parts),
+			WHILE i < %d DO INSERT INTO parts VALUES (operation, i); %s SET i = i + 1; END WHILE;
+		END`, workload.Parts, workload.Filler),
 		"GRANT EXECUTE ON PROCEDURE app.write_parts TO app@'%'"); err != nil {
 		t.Fatal(err)
 	}

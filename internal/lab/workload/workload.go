@@ -3,7 +3,10 @@
 // it belongs to another module.
 package workload
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Config is the program's only argument.
 type Config struct {
@@ -34,6 +37,11 @@ type Ack struct {
 
 // Parts is the number of rows that an Operation writes: (ID, 0) to (ID, Parts-1) in the table parts.
 const Parts = 20
+
+// Filler goes between two rows of a procedure or script. It makes the request outlast the drain of
+// a switchover, and attempts a write every millisecond, so that error 1290 reaches the client before
+// the connection is closed.
+var Filler = strings.Repeat("DO SLEEP(0.001); DELETE FROM parts WHERE FALSE; ", 10)
 
 // Operation is one unit of work of the mixed workload, and its result as the application saw it.
 type Operation struct {
