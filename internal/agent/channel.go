@@ -126,6 +126,17 @@ func (m *channelManager) wasEncrypted() bool {
 	return m.state.Encrypted
 }
 
+func (m *channelManager) learnNames(facts map[cluster.NodeName]cluster.Fact) {
+	for n, f := range facts {
+		if name := f.Server.Connection.Name; name != "" && m.state.Names[name] != n {
+			names := map[string]cluster.NodeName{} // a copy: save may be reading the old map
+			maps.Copy(names, m.state.Names)
+			names[name] = n
+			m.state.Names = names
+		}
+	}
+}
+
 // nodeNamed returns the node whose server's certificate has this host name.
 func (m *channelManager) nodeNamed(host string) (cluster.NodeName, bool) {
 	m.mu.Lock()
@@ -139,6 +150,7 @@ func (m *channelManager) nodeNamed(host string) (cluster.NodeName, bool) {
 func (m *channelManager) source(n cluster.NodeName) db.Source {
 	facts := m.facts()
 	m.mu.Lock()
+	m.learnNames(facts)
 	s := m.wanted(n, facts)
 	isTrial := s.TLS != m.minimum(facts).Found && s.TLS != m.state.Trial
 	if isTrial {
@@ -170,8 +182,8 @@ func (m *channelManager) wanted(n cluster.NodeName, facts map[cluster.NodeName]c
 			f, has := m.failed[t]
 			return has && clock.Now().Sub(f.at) < tlsRetry
 		})}
-	if name := facts[n].Server.Connection.Name; s.TLS.Verify && m.state.Names[name] == n {
-		s.Name = name
+	if s.TLS.Verify {
+		s.Name = facts[n].Server.Connection.Name
 	}
 	return s
 }
@@ -221,17 +233,10 @@ func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.observed = s
+	m.learnNames(facts)
 	r := s.Replica
 	if r.User != backfill.User {
 		m.state.Memory = m.state.Observe(r, facts[r.Source].Server.Connection.Support, m.policy())
-	}
-	for n, f := range facts {
-		if name := f.Server.Connection.Name; name != "" && m.state.Names[name] != n {
-			names := map[string]cluster.NodeName{} // a copy: save may be reading the old map
-			maps.Copy(names, m.state.Names)
-			names[name] = n
-			m.state.Names = names
-		}
 	}
 	if r.TLSFailed && r.TLS.Enabled && r.TLS == m.state.Trial {
 		m.failed[r.TLS] = tlsFailure{clock.Now(), r.Error}

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -44,7 +45,7 @@ func (s *Servers) settings(node string) string {
 		text += w.settings + "report_host=" + s.address(node) + "\n"
 	}
 	if s.HostNames {
-		text += "skip_name_resolve=OFF\n"
+		text = strings.ReplaceAll(text, "skip_name_resolve=ON\n", "") // MySQL ignores a later OFF
 	}
 	if s.hasServerTLS() {
 		text += s.TLSSettings(node)

@@ -44,8 +44,8 @@ func reconnectDue(in Input) bool {
 // channel that works under another host name is left alone if it would fail under the node's.
 func keepsEncryption(in Input, source cluster.NodeName, plan *Plan) bool {
 	srv, theirs := in.Own.Server, in.Peers[source].Server.Connection
-	if r := srv.Replica; r.Receiver && r.Source == "" && r.TLS.Verify && theirs.Unfit != "" {
-		plan.Waits = fmt.Sprintf("it stays connected to %s; %s: %s", r.Host, source, theirs.Unfit)
+	if r := srv.Replica; r.Receiver && r.Source == "" && r.TLS.Verify && (theirs.Unfit != "" || theirs.Support == cluster.TLSUnknown) {
+		plan.Waits = fmt.Sprintf("it stays connected to %s until the certificate of %s is valid for that node", r.Host, source)
 		return true
 	}
 	if !srv.Connection.NeedsTLS || theirs.Support != cluster.TLSNone {

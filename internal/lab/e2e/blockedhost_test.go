@@ -18,7 +18,7 @@ func unblocksHost(t *testing.T, l *lab.Lab) {
 	baton(t, l, primary, "pause")
 	noError(t, letAgentsLook(inTime(t), l, 2))
 	execOn(t, l, primary, "SET GLOBAL max_connect_errors = 3")
-	noError(t, lab.Until(inTime(t), "the server blocks "+node, func(ctx context.Context) error {
+	noError(t, lab.Until(withinMinute(t), "the server blocks "+node, func(ctx context.Context) error {
 		conn, err := l.Network.DialContext(ctx, node, "tcp", l.DirectAddress(primary))
 		if err != nil {
 			return err

@@ -143,7 +143,16 @@ func keepsOffPlainText(t *testing.T, l *lab.Lab) {
 		waitDetail(t, l, n, cluster.Unfit, "offers no TLS")
 		waitSteady(t, l)
 	}
-	refused(t, l, "db1", "offers no TLS", "switchover", "--to", "db3")
+	noError(t, lab.Until(withinMinute(t), "a switchover is refused for lack of TLS", func(context.Context) error {
+		_, err := say(t, l, "db1", "switchover", "--to", "db3")
+		if err == nil {
+			t.Fatal("the switchover to a server without TLS was accepted")
+		}
+		if strings.Contains(err.Error(), "offers no TLS") {
+			return nil
+		}
+		return err
+	}))
 
 	inject(t, l, "crash", "db1")
 	primary := anotherServes(t, l, "db1")
@@ -160,6 +169,8 @@ func keepsOffPlainText(t *testing.T, l *lab.Lab) {
 	}
 	for _, n := range []string{"db2", "db3"} {
 		editFile(t, optionFileOf(l, n), "skip_ssl\n", l.TLSSettings(n))
+	}
+	for _, n := range append(slices.DeleteFunc([]string{"db2", "db3"}, func(n string) bool { return n == primary }), primary) {
 		restartServer(t, l, n)
 	}
 }
@@ -206,7 +217,7 @@ func rotatesPasswords(t *testing.T, l *lab.Lab) {
 			return
 		}
 		maintenance(t, l, primary, node, "on") // MySQL must be writable for a moment
-		noError(t, lab.Until(inTime(t), "the passwords are changed", func(context.Context) error {
+		noError(t, lab.Until(withinMinute(t), "the passwords are changed", func(context.Context) error {
 			return unguarded(t, l, node, statements...)
 		}))
 		maintenance(t, l, primary, node, "off")
@@ -241,7 +252,7 @@ func rotatesPasswords(t *testing.T, l *lab.Lab) {
 // probesLogIn waits until every server has a session of the other nodes' probes.
 func probesLogIn(t *testing.T, l *lab.Lab) {
 	for _, n := range l.DataNodes() {
-		noError(t, lab.Until(inTime(t), "the probes are logged in to "+n, func(ctx context.Context) error {
+		noError(t, lab.Until(withinMinute(t), "the probes are logged in to "+n, func(ctx context.Context) error {
 			count, err := l.Servers.Ask(ctx, n, "SELECT COUNT(DISTINCT SUBSTRING_INDEX(host, ':', 1)) "+
 				"FROM information_schema.processlist WHERE user = 'baton_probe' AND host LIKE '10.%'")
 			if want := fmt.Sprint(len(l.Nodes()) - 1); err == nil && count != want {
@@ -307,9 +318,7 @@ func waitChannels(t *testing.T, l *lab.Lab, want channelOptions) {
 
 func waitChannel(t *testing.T, l *lab.Lab, node string, want channelOptions) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(inTime(t), time.Minute)
-	defer cancel()
-	noError(t, lab.Until(ctx, fmt.Sprintf("the channel of %s has %v", node, want), func(ctx context.Context) error {
+	noError(t, lab.Until(withinMinute(t), fmt.Sprintf("the channel of %s has %v", node, want), func(ctx context.Context) error {
 		status, err := l.Replication.Status(ctx, node)
 		for option, value := range want {
 			if got := status["Source_SSL_"+option]; got != value {
@@ -323,7 +332,7 @@ func waitChannel(t *testing.T, l *lab.Lab, node string, want channelOptions) {
 // waitDetail waits until a node has a condition whose detail contains text.
 func waitDetail(t *testing.T, l *lab.Lab, node string, reason cluster.Reason, text string) {
 	t.Helper()
-	noError(t, waitStatus(inTime(t), l, fmt.Sprintf("%s has %s with %q", node, reason, text), []string{node}, func(st api.Status) error {
+	noError(t, waitStatus(withinMinute(t), l, fmt.Sprintf("%s has %s with %q", node, reason, text), []string{node}, func(st api.Status) error {
 		row := st.Nodes[slices.IndexFunc(st.Nodes, func(r api.Row) bool { return string(r.Name) == node })]
 		if !slices.ContainsFunc(row.Conditions, func(c cluster.Condition) bool {
 			return c.Reason == reason && strings.Contains(c.Detail, text)
@@ -391,6 +400,12 @@ func reloadAgents(t *testing.T, l *lab.Lab) {
 func waitSteady(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	noError(t, l.WaitSteady(inTime(t)))
+}
+
+func withinMinute(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(inTime(t), time.Minute)
+	t.Cleanup(cancel)
+	return ctx
 }
 
 func editFile(t *testing.T, path, old, replacement string) {
