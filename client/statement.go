@@ -62,7 +62,7 @@ func classify(query string, multi bool) statement {
 		}
 	case verb.is("ROLLBACK"):
 		result.effect = effectRollback
-		if s.next().is("TO") || s.next().is("TO") {
+		if next := s.next(); next.is("TO") || next.is("WORK") && s.next().is("TO") {
 			result.effect = effectRead // the transaction continues from a savepoint
 		}
 	}
