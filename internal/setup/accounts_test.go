@@ -159,7 +159,11 @@ func TestAccounts_Rotation(t *testing.T) {
 
 		h.editConfig("  probe:", "  writer: {user: shop_writer, password_file: writer.password}\n  probe:")
 		rotate("third", "shop_writer")
+		unused := h.accountState("baton_probe", "localhost")
 		rotate("fourth", "shop_writer")
+		if h.accountState("baton_probe", "localhost") == unused {
+			t.Error("the write probe's former account keeps its password")
+		}
 		if _, err := h.server.Client(t, "shop_writer", "fourth").ExecContext(t.Context(), "USE baton"); wire.Code(err) != 1049 {
 			t.Errorf("the writer gets %v for Baton's schema, want only that it does not exist yet", err)
 		}

@@ -58,7 +58,8 @@ func (p *plan) optionFile(own config.Server, wanted []initcmd.Option, about stri
 	severity := config.Warning
 	for _, o := range p.found.lacksAtStart(wanted, start, readOnlyVariable(own.Flavor)) {
 		lines = append(lines, o.Name+" = "+o.Value)
-		if o.Takes != initcmd.AtOnce || o.Install != "" || !start.ReadsFile {
+		// What SET GLOBAL provides until the next restart is no reason to refuse a running cluster.
+		if o.Takes != initcmd.AtOnce || o.Install != "" || o.Name == "server_id" {
 			severity = config.Error
 		}
 	}

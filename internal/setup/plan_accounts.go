@@ -53,7 +53,18 @@ func (p *plan) accounts(ctx context.Context, passwords config.Passwords, own con
 	if a.existing, err = p.admin.readAccounts(ctx, own.Flavor, userNames(own)); err != nil {
 		return nil, err
 	}
-	classify(a.existing, driver.Privileges.Grantees(wanted), own)
+	recognised := driver.Privileges.Grantees(wanted)
+	wanted.Writer = wanted.Probe // as in earlier versions
+	classify(a.existing, append(recognised, driver.Privileges.Grantees(wanted)...), own)
+
+	// Accounts that Baton no longer logs in with must not keep an old password either.
+	for _, e := range a.existing {
+		i := slices.IndexFunc(grantees, func(g wire.Grantee) bool { return g.User == e.user })
+		if e.managed && i >= 0 && !slices.ContainsFunc(grantees, e.is) &&
+			!slices.ContainsFunc(gone, func(at netip.Addr) bool { return at.String() == e.host }) {
+			grantees = append(grantees, wire.Grantee{Account: grantees[i].Account, Host: e.host})
+		}
+	}
 	for i, g := range grantees {
 		if slices.ContainsFunc(grantees[:i], func(other wire.Grantee) bool { return other.String() == g.String() }) {
 			a.report(config.Error, g.User, "the configuration gives it two different passwords",

@@ -166,6 +166,20 @@ func TestBinaryLog_IsResetOnlyWithoutData(t *testing.T) {
 	}
 }
 
+func TestBinaryLog_OfMySQL(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, nil, config.MySQL, "--server-id=7", "--plugin-load-add=mysql_clone.so")
+	executed := func() string { return h.server.Value(t, "SELECT @@gtid_executed") }
+	h.server.Exec(t, "SET GLOBAL super_read_only = OFF", "CREATE TABLE mysql.notes (id INT)")
+	if h.succeeds(); executed() == "" {
+		t.Error("the binary log of a server with a table in a system schema was reset")
+	}
+	h.server.Exec(t, "DROP TABLE mysql.notes")
+	if h.succeeds(); executed() != "" {
+		t.Errorf("an empty server keeps %s", executed())
+	}
+}
+
 func TestSecondCluster_NeedsItsOwnUnitAndDropIn(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, nil)
