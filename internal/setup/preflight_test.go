@@ -13,6 +13,7 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/db/dbtest"
+	"github.com/baton-db/baton/internal/kernel"
 )
 
 func (h *host) editServerOptions(edit func(string) string) {
@@ -219,4 +220,12 @@ func TestSecondCluster_NeedsItsOwnUnitAndDropIn(t *testing.T) {
 			t.Errorf("the unit with the main process %d stops the server: %t (%v), want %t", pid, got, err, want)
 		}
 	}
+}
+
+func TestPreflight_KernelWithoutMetaTime(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root may ask nftables")
+	}
+	t.Setenv(kernel.LacksVariable, string(kernel.MetaTime))
+	newHost(t, nil).alwaysRefuses("gate: the kernel's nftables lacks a feature")
 }
