@@ -121,6 +121,10 @@ func (e *Env) drill(ctx context.Context, o DrillOptions, report string, yes bool
 		return Usage("--for %s: it takes from 1s to %s", o.Lasts, config.Short(mostBroken))
 	}
 
+	if o.Address == "" && (o.User != "" || o.Write != "") {
+		e.warn("--user and --write have no effect without --connect")
+	}
+
 	page, err := openPage(report)
 	if err != nil {
 		return Usage("%w", err)
