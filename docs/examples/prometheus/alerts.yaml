@@ -81,3 +81,28 @@ groups:
         annotations:
           summary: Nobody takes over if the primary of {{ $labels.cluster }} dies
           description: Automatic failover has been paused for an hour. `baton resume` ends that.
+
+      # Only if every node says so: a node that is cut off says not-possible alone. A pause has its own alert.
+      - alert: BatonFailoverNotPossible
+        expr: >-
+          min by (cluster) (baton_failover_readiness{state="not-possible"}) == 1
+          unless on (cluster) baton_failover_readiness_reason{reason=~"paused|no-primary"}
+          and on (cluster) baton_build_info{mode="active"}
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No failover is possible in {{ $labels.cluster }}
+          description: No node would take over if the primary's host failed now. `baton status` says why.
+          runbook_url: https://github.com/baton-db/baton/blob/main/docs/readiness.md#reasons
+
+      # Asynchronous replication is a choice in the configuration, so it raises no alert.
+      - alert: BatonFailoverAtRisk
+        expr: >-
+          max by (cluster, reason) (baton_failover_readiness_reason{reason!="asynchronous"}
+          and on (job, instance) baton_failover_readiness{state="at-risk"} == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A failover in {{ $labels.cluster }} is at risk: {{ $labels.reason }}"
+          description: "`baton status` says more."
+          runbook_url: https://github.com/baton-db/baton/blob/main/docs/failures.md#{{ $labels.reason }}

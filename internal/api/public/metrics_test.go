@@ -24,7 +24,10 @@ func measured(n *node) *node {
 	db1.Value.Leads = []cluster.Lead{{Endpoint: "dns", Kind: "dns", Wanted: "db1", To: "db1", Settled: true, Repaired: 2}}
 	db1.Value.Conditions = []cluster.Condition{{Reason: cluster.RenewalLate}}
 	shop.Facts["db1"] = db1
-	n.snapshot = &shop
+	db2 := shop.Facts["db2"]
+	db2.Value.Server.Filters = []string{"replicate_ignore_db = logs"}
+	shop.Facts["db2"], shop.Facts["db3"] = db2, db2
+	n.snapshot = new(apitest.Imagined(shop))
 	return n
 }
 
@@ -59,8 +62,11 @@ func TestTheMetrics(t *testing.T) {
 		"baton_primary": "1", "baton_lease_remaining_seconds": "1", "baton_lease_late_renewals_total": "3",
 		"baton_loop_age_seconds":              "1",
 		`baton_cluster_phase{phase="steady"}`: "1", `baton_cluster_phase{phase="fencing"}`: "0",
-		`baton_cluster_primary{primary="db1"}`: "1",
-		`baton_node_server_up{node="db1"}`:     "1", `baton_last_switch_duration_seconds{kind="failover"}`: "1.5",
+		`baton_cluster_primary{primary="db1"}`:      "1",
+		`baton_failover_readiness{state="at-risk"}`: "1", `baton_failover_readiness{state="ready"}`: "0",
+		`baton_failover_readiness_reason{reason="replication-filter"}`: "1",
+		`baton_failover_winner{winner="db2"}`:                          "1", "baton_failover_may_lose_writes": "1",
+		`baton_node_server_up{node="db1"}`: "1", `baton_last_switch_duration_seconds{kind="failover"}`: "1.5",
 		`baton_endpoint_call_seconds{call="set",endpoint="dns",kind="dns",quantile="0.5"}`:   "0.021",
 		`baton_endpoint_call_seconds{call="set",endpoint="dns",kind="dns",quantile="1"}`:     "0.64",
 		`baton_endpoint_call_seconds_sum{call="set",endpoint="dns",kind="dns"}`:              "0.7",

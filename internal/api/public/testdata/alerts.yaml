@@ -145,3 +145,43 @@ tests:
             exp_annotations:
               summary: Prometheus reaches no agent of shop
               description: All are down, or the way to their http.listen is. This ends by itself a day after a cluster is gone.
+
+  - name: No failover is possible in shop. In bank one node is cut off, and depot is paused.
+    interval: 15s
+    input_series:
+      - {series: 'baton_build_info{cluster="shop", job="baton", instance="s1", node="db1", mode="active"}', values: 1x40}
+      - {series: 'baton_build_info{cluster="bank", job="baton", instance="b1", node="db1", mode="active"}', values: 1x40}
+      - {series: 'baton_build_info{cluster="depot", job="baton", instance="d1", node="db1", mode="active"}', values: 1x40}
+      - {series: 'baton_failover_readiness{cluster="shop", job="baton", instance="s1", state="not-possible"}', values: 1x40}
+      - {series: 'baton_failover_readiness{cluster="bank", job="baton", instance="b1", state="not-possible"}', values: 1x40}
+      - {series: 'baton_failover_readiness{cluster="bank", job="baton", instance="b2", state="not-possible"}', values: 0x40}
+      - {series: 'baton_failover_readiness{cluster="depot", job="baton", instance="d1", state="not-possible"}', values: 1x40}
+      - {series: 'baton_failover_readiness_reason{cluster="depot", job="baton", instance="d1", reason="paused"}', values: 1x40}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: BatonFailoverNotPossible}
+      - {eval_time: 6m, alertname: BatonFailoverAtRisk}
+      - eval_time: 3m
+        alertname: BatonFailoverNotPossible
+        exp_alerts:
+          - exp_labels: {cluster: shop, severity: critical}
+            exp_annotations:
+              summary: No failover is possible in shop
+              description: No node would take over if the primary's host failed now. `baton status` says why.
+              runbook_url: https://github.com/baton-db/baton/blob/main/docs/readiness.md#reasons
+
+  - name: A replica of shop lags, and bank is asynchronous.
+    interval: 15s
+    input_series:
+      - {series: 'baton_failover_readiness{cluster="shop", job="baton", instance="s1", state="at-risk"}', values: 1x40}
+      - {series: 'baton_failover_readiness{cluster="bank", job="baton", instance="b1", state="at-risk"}', values: 1x40}
+      - {series: 'baton_failover_readiness_reason{cluster="shop", job="baton", instance="s1", reason="replica-lag"}', values: 1x40}
+      - {series: 'baton_failover_readiness_reason{cluster="bank", job="baton", instance="b1", reason="asynchronous"}', values: 1x40}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: BatonFailoverAtRisk
+        exp_alerts:
+          - exp_labels: {cluster: shop, reason: replica-lag, severity: warning}
+            exp_annotations:
+              summary: "A failover in shop is at risk: replica-lag"
+              description: "`baton status` says more."
+              runbook_url: https://github.com/baton-db/baton/blob/main/docs/failures.md#replica-lag
