@@ -127,6 +127,12 @@ func (w World) clusterRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 	}
 	for _, n := range o.Promised {
 		all = append(all, w.conditions(n, cluster.ClonedServer)...)
+		// The node's agent takes seconds to confirm errant transactions, and may hold it during the election.
+		srv := w.fact(n).Server
+		own := srv.Executed.OfServer(srv.ID).Union(srv.Executed.OfUUID(srv.UUID))
+		if errant := own.Subtract(w.fact(o.Primary).Server.Executed); !errant.IsZero() {
+			add(cluster.Diverged, n, "it has transactions that the primary lacks: %s", errant)
+		}
 	}
 
 	cutOff := o.survivors.seenDown(winner, now, unreachable)

@@ -107,6 +107,9 @@ func TestAssessReadiness(t *testing.T) {
 		"one of three hosts down": {[]change{db3Down}, "not-possible, no-store-quorum"},
 		"host down, store just back from an outage": {[]change{db3Down, func(w *World) { w.HeardAt = noon }},
 			"not-possible, no-store-quorum"},
+		"host down, its stored fact just read": {[]change{func(w *World) {
+			w.Facts["db3"] = Seen[cluster.Fact]{Value: w.fact("db3"), At: noon, AgeUnknown: true}
+		}}, "not-possible, no-store-quorum"},
 		"witness down":                        {[]change{db3IsWitness, silent("db3")}, "not-possible, no-store-quorum"},
 		"one of four hosts down":              {[]change{withWitnesses("w1"), silent("w1")}, "not-possible, no-store-quorum"},
 		"one of five hosts down":              {[]change{withWitnesses("w1", "w2"), db3Down}, "ready db2"},
@@ -171,7 +174,9 @@ func TestAssessReadiness(t *testing.T) {
 		"channel from outside": {[]change{fact("db1", func(f *cluster.Fact) { f.Server.Channels = []cluster.Channel{{Name: "feed", Running: true}} })},
 			"at-risk db2, channel-left-behind(db1)"},
 		"the primary's history changed": {[]change{raises("db1", cluster.HistoryChanged)}, "at-risk db2 lossy, history-changed(db1)"},
-		"cloned servers":                {[]change{raises("db3", cluster.ClonedServer)}, "at-risk db2, cloned-server(db3)"},
+		"a write on a replica that is not held yet": {[]change{positioned("db3", "0-1-100,0-3-90", "0-1-100"),
+			fact("db3", func(f *cluster.Fact) { f.Server.ID = 3 })}, "at-risk db2, errant-transactions(db3)"},
+		"cloned servers": {[]change{raises("db3", cluster.ClonedServer)}, "at-risk db2, cloned-server(db3)"},
 		"filter on a member of the ack set": {[]change{filtered("db2", "replicate_ignore_db = a")},
 			"at-risk db3 lossy, replication-filter(db2)"},
 		"filter outside the ack set": {[]change{filtered("db2", "replicate_ignore_db = a"), ackSet("db3")}, "ready db3"},
@@ -200,6 +205,9 @@ func TestAssessReadiness(t *testing.T) {
 				t.Errorf("got  %s\nwant %s\n%+v", summary(got), tt.want, got)
 			}
 			for _, n := range w.Settings.Names() {
+				if w.Facts[n].AgeUnknown {
+					continue // it is down
+				}
 				if diff := cmp.Diff(got, AssessReadiness(w.seenBy(n), noon)); diff != "" {
 					t.Errorf("%s has another verdict (-db2 +%s):\n%s", n, n, diff)
 				}

@@ -33,7 +33,7 @@ func (w World) afterLoss(now cluster.Instant, gone ...cluster.NodeName) survivor
 
 	var s survivors
 	for _, n := range w.Settings.Names() {
-		if !slices.Contains(gone, n) && w.fresh(n, now, w.staleAfter()) {
+		if !slices.Contains(gone, n) && w.fresh(n, now, w.staleAfter()) && w.heard(n, now) {
 			s.online = append(s.online, n)
 		}
 	}
