@@ -29,6 +29,7 @@ type agent struct {
 	started cluster.Instant
 	begun   bool // it has read the store
 	told    node.Beat
+	last    node.Look
 	vote    lease.Voter
 	lanes   node.Lanes
 	judge   node.Judge
@@ -140,6 +141,7 @@ func (a *agent) look() {
 	}
 	w, now := a.w, a.h.clock()
 	look := a.n.Look(a.senses(now))
+	a.last = look
 	w.result.Steps++
 	a.h.errant = a.n.Divergence.Errant
 	a.audit()

@@ -13,9 +13,10 @@ import (
 type Summary struct {
 	Runs, Steps, Switches, Promised, Voted, Written, Lost, Filled, Recloned, Rewound, Forced int
 
-	Virtual  time.Duration
-	Coverage map[Fault]map[cluster.Phase]int
-	Broken   []uint64 // seeds
+	Readiness ReadinessProbes
+	Virtual   time.Duration
+	Coverage  map[Fault]map[cluster.Phase]int
+	Broken    []uint64 // seeds
 }
 
 // Add counts one more run.
@@ -31,6 +32,7 @@ func (s *Summary) Add(r Result) {
 	s.Recloned += r.Recloned
 	s.Rewound += r.Rewound
 	s.Virtual += r.Virtual
+	s.Readiness.add(r.Readiness)
 	if r.Forced {
 		s.Forced++
 	}
@@ -57,6 +59,8 @@ func (s *Summary) String(took time.Duration) string {
 		s.Runs, s.Steps, float64(s.Steps)/1e6/max(took.Minutes(), 1e-9), s.Virtual.Round(time.Minute), s.Switches)
 	fmt.Fprintf(&b, "%d writes acknowledged, %d of them lost by asynchronous replication, which brought %d transactions over from dead servers; %d servers took back what only they had; a person provisioned %d nodes anew and forced %d elections; voters prolonged a lease %d times, %d of them without the store\n",
 		s.Written, s.Lost, s.Filled, s.Rewound, s.Recloned, s.Forced, s.Voted, s.Promised)
+	fmt.Fprintf(&b, "the primary's host was lost after %d verdicts of ready, %d of them in a degraded cluster; %d states were not ready\n",
+		s.Readiness.Ready, s.Readiness.Degraded, s.Readiness.NotReady)
 	phases := []cluster.Phase{"none", cluster.PhaseSteady, cluster.PhaseHandoff, cluster.PhaseFencing,
 		cluster.PhaseElecting, cluster.PhasePromoting}
 	fmt.Fprintf(&b, "%-22s", "fault, by phase")

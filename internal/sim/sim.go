@@ -43,7 +43,8 @@ type Result struct {
 	Rewound  int // servers that took back what only they had
 	// Forced says that a person had to decide an election: its promises could
 	// not come. Writes may be lost then.
-	Forced bool
+	Forced    bool
+	Readiness ReadinessProbes
 	// Coverage counts faults by kind and by the record's phase when they began.
 	Coverage map[Fault]map[cluster.Phase]int
 	// Violation says which promise was broken; empty if none was.
@@ -82,7 +83,7 @@ type world struct {
 }
 
 // Run runs one cluster from its foundation through a time of faults to the end
-// of a quiet time.
+// of a quiet time, and then checks the readiness verdict.
 func Run(o Options) Result {
 	w := newWorld(o)
 	w.shutdowns(o.Seed)
@@ -91,8 +92,16 @@ func Run(o Options) Result {
 	w.bosses(o.Seed)
 	w.retimings(o.Seed)
 	w.mishaps(o.Seed)
-	w.run()
+	w.finish()
 	return w.result
+}
+
+// finish runs the world until it has settled, and then checks the readiness verdict.
+func (w *world) finish() {
+	if w.advance(); w.result.Violation == "" {
+		w.probeReadiness()
+	}
+	w.run()
 }
 
 func newWorld(o Options) *world {
@@ -103,11 +112,16 @@ func newWorld(o Options) *world {
 
 // run has everything happen in order until the run ends.
 func (w *world) run() {
+	w.advance()
+	w.result.Virtual = time.Duration(w.now)
+	w.close()
+}
+
+// advance processes events until the run ends, and leaves the world able to continue.
+func (w *world) advance() {
 	for !w.ended && len(w.queue) > 0 {
 		w.step()
 	}
-	w.result.Virtual = time.Duration(w.now)
-	w.close()
 }
 
 // close ends what is still under way.

@@ -37,6 +37,10 @@ func TestClustersKeepTheirPromises(t *testing.T) {
 		return
 	}
 
+	if p := sum.Readiness; p.Ready < 8 || p.Degraded < 3 || p.Ready == p.Degraded || p.NotReady < 12 {
+		t.Errorf("the readiness verdict was checked too seldom: %+v", p)
+	}
+
 	// Every fault strikes in every phase that lasts long enough; of the short ones it
 	// is enough that several do.
 	for f, phases := range sum.Coverage {

@@ -45,6 +45,11 @@ func All() []Mutant {
 	notAcknowledged := []Edit{{"!known.Contains(f.acknowledgedBy(r))", "false"}}
 
 	return []Mutant{
+		{"the readiness verdict counts the store member on the primary's host", "decide/survivors.go",
+			"stopped := slices.Contains(gone, m) || !w.External && isNode && !slices.Contains(online, m)",
+			"stopped := !slices.Contains(gone, m) && isNode && !slices.Contains(online, m)", 0, nil},
+		{"the readiness verdict ignores what holds a failover back", "decide/readiness.go",
+			"	case cluster.Nothing:\n", "	case cluster.Nothing, cluster.IsPaused:\n", 0, nil},
 		{"a renewal counts from its answer", "node/keeper.go",
 			"max(k.stored, sent.Add(k.Settings.InStore().Lease))", "max(k.stored, now.Add(k.Settings.InStore().Lease))", 0, nil},
 		{"a swap that ends a term is not guarded by the lease's revision", "decide/world.go",
