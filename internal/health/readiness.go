@@ -7,7 +7,7 @@ func readiness() []Row {
 		{cluster.NoStoreQuorum, Critical, "The store would lose its quorum with the primary's host.",
 			"Without that host, no remaining node would reach a majority of the store's voting members.",
 			"The primary continues to serve. If its host fails, no node can be elected, not even with --force.",
-			"Start the nodes or store members that are down, or repair the network between them. `baton store list` lists them."},
+			"Start the nodes or store members that are down, or repair the network between them. `baton store member list` lists them."},
 		{cluster.NoLeaseQuorum, Critical, "Too few lease voters would remain to grant the lease to a new primary.",
 			"The nodes keep the lease, and without the primary's host no remaining node would reach a majority of them directly.",
 			"The primary continues to serve. If its host fails, no failover completes.",
