@@ -212,7 +212,7 @@ func (r Touched) State(ask func(query string) ([]map[string]string, error)) (Row
 	rows, err := ask(fmt.Sprintf("SELECT %s AS was, %s AS became FROM %s.%s WHERE %s",
 		is(r.Was), is(r.Became), quoteName(r.Database), quoteName(r.Name), r.Key))
 	if err != nil {
-		return "", fmt.Errorf("look at %s where %s: %w", r.Table, r.Key, err)
+		return "", fmt.Errorf("read a row of %s: %w", r.Table, err)
 	}
 	before, after := r.Was == "", r.Became == ""
 	if len(rows) > 0 {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -255,9 +256,9 @@ func (r *rewinder) undo(ctx context.Context, undoing db.Undoing, in intent) (did
 	did = fmt.Sprintf("%s taken back, %d rows as they were before", found.Summary.Headline(), len(rows))
 	switch {
 	case left.other != nil:
-		return "", cannot("the row of %s where %s is neither as the transactions left it nor as they found it: "+
+		return "", cannot("a row of %s, changed by %s, is neither as the transactions left it nor as they found it: "+
 			"something changed it that is not in the binary log. Give this server new data (reclone)",
-			left.other.Table, left.other.Key)
+			left.other.Table, strings.Join(left.other.GTIDs, ", ")) // its key is for the report only
 	case left.after == 0:
 		return did, nil
 	case left.before > 0:

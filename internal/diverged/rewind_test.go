@@ -237,7 +237,7 @@ func TestARewindThatCannotBeDoneChangesNothing(t *testing.T) {
 		"a table that cannot roll back": {lost: []string{"INSERT INTO app.old VALUES (1)"},
 			want: "changed app.old, and that is no InnoDB table (MyISAM)"},
 		"a row was changed without a trace": {lost: lostRows,
-			want:  "where `id` <=> 4 is neither as the transactions left it nor as they found it",
+			want:  " is neither as the transactions left it nor as they found it",
 			spoil: func(t *testing.T) { d.Unlogged(t, "UPDATE app.t SET v = 'FOUR' WHERE id = 4") }},
 		"half of the rows were put back by hand": {lost: lostRows, want: "1 as they found them: something changed them",
 			spoil: func(t *testing.T) { d.Unlogged(t, "DELETE FROM app.t WHERE id = 4") }},
@@ -256,6 +256,9 @@ func TestARewindThatCannotBeDoneChangesNothing(t *testing.T) {
 			_, err := d.rewind()
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("it says %v; want %q", err, tt.want)
+			}
+			if err != nil && strings.Contains(err.Error(), "<=>") {
+				t.Errorf("the error, which is logged, quotes the key of a row: %v", err)
 			}
 			var refused Refusal
 			if final := errors.As(err, &refused); final == (name == "the server takes writes") {
