@@ -15,7 +15,7 @@ func replaced() []Row {
 			"Nothing is left to be fenced: the kernel of the old host closed the gate by itself when the lease ended. Elects another primary.",
 			"See whether the old host is down, cut off from the others, or its agent was killed or frozen. If it was only slow, look for renewal-late: real-time priority, a host with processor time to spare, or a longer lease."},
 		{cluster.PrimaryHung, Notice, "The primary's server answered nothing for the hang limit.",
-			"Its own agent and enough other nodes for a majority had no answer to a statement with a deadline. That it still accepts connections is no proof of life.",
+			"Its own agent and enough other nodes for a majority had no answer to a statement with a deadline. That it still accepts connections is no proof of life. Or only its own agent had no answer, while commits waited and the binary log was neither written nor read for the hang limit.",
 			"Fences it, killing the server if the fencing statements miss their deadline too (server.kill_hung), and elects another. A killed server is started anew where server.start says how, and then follows.",
 			"Look for what it hung on: a stuck disk (`dmesg`, `iostat`), memory (`vmstat`), a debugger or a frozen control group. If it was only busy, raise timing.hang."},
 		{cluster.PrimaryCannotWrite, Notice, "The primary's server answers, but a write does not come back.",

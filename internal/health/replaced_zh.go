@@ -12,7 +12,7 @@ var replacedZH = map[cluster.Reason]words{
 		"不需要再隔离：租约到期时，旧主机的内核已自动关闭闸门。直接选出新主库。",
 		"检查旧主机是否宕机、是否与其他节点断网，或者 agent 是否被杀掉或冻结。如果只是太慢，见 `renewal-late`：启用实时优先级，使用 CPU 有余量的主机，或者更长的租约。"},
 	cluster.PrimaryHung: {"主库在 `timing.hang` 时间内没有任何响应。",
-		"它自己的 agent 和足够多的其他节点（合起来超过半数）执行语句都超时。还能接受连接并不能说明它正常。",
+		"它自己的 agent 和足够多的其他节点（合起来超过半数）执行语句都超时。还能接受连接并不能说明它正常。或者只有它自己的 agent 得不到响应，同时提交一直在等待，并且 binlog 在 `timing.hang` 时间内既没有写入也没有被读取。",
 		"隔离它，并选出新主库；如果隔离用的语句也超时，就杀掉数据库进程（`server.kill_hung`）。设置了 `server.start` 时，被杀掉的数据库会重新启动，并跟上主库。",
 		"查明它卡在哪里：磁盘没有响应（`dmesg`、`iostat`）、内存不足（`vmstat`）、被调试器挂起，或者 cgroup 被冻结。如果只是太忙，调大 `timing.hang`。"},
 	cluster.PrimaryCannotWrite: {"主库有响应，但写入一直不返回。",

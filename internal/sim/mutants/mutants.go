@@ -195,7 +195,7 @@ func All() []Mutant {
 			"		held, err := session.StopReceiver(ctx)\n		p.Received",
 			"		now, err := h.Observe(ctx)\n" +
 				"		held := db.Held{Received: now.Held(), Executed: now.Executed}\n		p.Received", 0,
-			[]Edit{{"	if server.Replica.Started || server.Replica.Receiver {", "	if false {"}}},
+			[]Edit{{"	case server.Replica.Started || server.Replica.Receiver:", "	case false:"}}},
 		{"a promise names what is applied, not what was received", "../execute/server.go",
 			"p.Received, p.Executed, p.Marker = held.Received,", "p.Received, p.Executed, p.Marker = held.Executed,", 0, nil},
 		{"a final position is named although the server takes writes", "../execute/lastword.go",
