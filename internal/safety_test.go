@@ -26,7 +26,7 @@ func TestSafetyNamesWhatThereIs(t *testing.T) {
 	for _, row := range rows {
 		number := strings.TrimSpace(strings.Split(row, "|")[1])
 		symbols := regexp.MustCompile("`(internal/[a-z/]+)\\.([A-Za-z]+)`").FindAllStringSubmatch(row, -1)
-		checks := regexp.MustCompile("`((?:Test|Fuzz)[A-Za-z0-9]+)`").FindAllStringSubmatch(row, -1)
+		checks := regexp.MustCompile("`((?:Test|Fuzz)[A-Za-z0-9_]+)`").FindAllStringSubmatch(row, -1)
 		if len(symbols) == 0 || len(checks) == 0 {
 			t.Errorf("%s names no code or no test", number)
 		}
@@ -54,8 +54,11 @@ func TestSafetyNamesWhatThereIs(t *testing.T) {
 func testsOf(t *testing.T) map[string]bool {
 	t.Helper()
 	names := map[string]bool{}
-	declared := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)[A-Za-z0-9]+)\(`)
-	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+	declared := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)[A-Za-z0-9_]+)\(`)
+	err := filepath.WalkDir("..", func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && path != ".." && strings.HasPrefix(entry.Name(), ".") {
+			return fs.SkipDir
+		}
 		if err != nil || !strings.HasSuffix(path, "_test.go") {
 			return err
 		}
@@ -77,4 +80,22 @@ func read(t *testing.T, path string) string {
 		t.Fatal(err)
 	}
 	return string(b)
+}
+
+// Every destructive action names its evidence and a test that exists.
+func TestDestructiveActions_NameExistingTests(t *testing.T) {
+	_, section, _ := strings.Cut(read(t, "../docs/safety.md"), "\n## Destructive actions")
+	section, _, _ = strings.Cut(section, "\n## ")
+	rows := regexp.MustCompile(`(?m)^\| ([A-Z`+"`"+`].*) \| .+ \| (.*) \|$`).FindAllStringSubmatch(section, -1)
+	if len(rows) < 20 {
+		t.Fatalf("the list has only %d rows", len(rows))
+	}
+	tests := testsOf(t)
+	for _, row := range rows {
+		for name := range strings.SplitSeq(row[2], ", ") {
+			if !tests[strings.Trim(name, "`")] {
+				t.Errorf("%s: there is no test %s", row[1], name)
+			}
+		}
+	}
 }
