@@ -47,7 +47,7 @@ func All() []Mutant {
 	return []Mutant{
 		{"the readiness verdict counts the store member on the primary's host", "decide/survivors.go",
 			"stopped := slices.Contains(gone, m) || !w.External && isNode && !slices.Contains(online, m)",
-			"stopped := !slices.Contains(gone, m) && isNode && !slices.Contains(online, m)", 0, nil},
+			"stopped := !slices.Contains(gone, m) && isNode && !slices.Contains(online, m)", 150, nil},
 		{"the readiness verdict ignores what holds a failover back", "decide/readiness.go",
 			"	case cluster.Nothing:\n", "	case cluster.Nothing, cluster.IsPaused:\n", 0, nil},
 		{"a renewal counts from its answer", "node/keeper.go",
