@@ -12,7 +12,10 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/dbtest"
+	"github.com/baton-db/baton/internal/db/mariadb"
 	"github.com/baton-db/baton/internal/dbtls"
 	"github.com/baton-db/baton/internal/pki"
 )
@@ -54,6 +57,32 @@ func login(t *testing.T, s *dbtest.Server, c *dbtls.Client) (cipher string, err 
 	defer pool.Close()
 	err = pool.QueryRowContext(t.Context(), "SHOW SESSION STATUS LIKE 'Ssl_cipher'").Scan(new(string), &cipher)
 	return cipher, err
+}
+
+func TestExtraPort_UsesTLS(t *testing.T) {
+	dir, extra := issue(t), dbtest.FreePort(t)
+	s := dbtest.Start(t, dbtest.Options{Args: []string{"--ssl-cert=" + filepath.Join(dir, "server.crt"),
+		"--ssl-key=" + filepath.Join(dir, "server.key"), "--extra-port=" + strconv.Itoa(extra), "--max-connections=10"}})
+	s.Unlogged(t, "CREATE USER app@'127.0.0.1'", "CREATE USER baton@localhost", "CREATE USER baton@'127.0.0.1' REQUIRE SSL")
+	clients := s.Client(t, "app", "")
+	for c, err := clients.Conn(t.Context()); err == nil; c, err = clients.Conn(t.Context()) {
+		defer c.Close()
+	}
+	verified := &dbtls.Client{Mode: dbtls.Always(dbtls.Required), CA: filepath.Join(dir, "ca.crt"), Addresses: []netip.Addr{loopback}}
+	for _, tt := range []struct {
+		tls  *dbtls.Client
+		want db.Verdict
+	}{{nil, db.TooManyConnections}, {verified, db.Done}} {
+		server, err := mariadb.Open(db.Config{Socket: s.Socket, ExtraPort: extra, TLS: tt.tls, Agent: db.Account{User: "baton"},
+			Writer: db.Account{User: "app"}, NodeOf: func(string, int) (cluster.NodeName, bool) { return "", false }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := server.ReadProbe(t.Context()); got.Verdict != tt.want {
+			t.Errorf("got %+v, want %s", got, tt.want)
+		}
+		server.Close()
+	}
 }
 
 func TestClient(t *testing.T) {

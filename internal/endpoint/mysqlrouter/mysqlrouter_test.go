@@ -15,6 +15,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db/dbtest"
+	"github.com/baton-db/baton/internal/dbtls"
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/endpoint/daemon"
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
@@ -101,6 +102,13 @@ func TestClientsAreLedWhereItSays(t *testing.T) {
 	if _, err := denied.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
 		!strings.Contains(err.Error(), "Access denied for user 'who'") || strings.Contains(err.Error(), "wr0ng") {
 		t.Errorf("a wrong password: %v", err)
+	}
+	unverifiable := r.open(at, func(o *mysqlrouter.Options) {
+		o.User, o.Password = "who", "x"
+		o.TLS = map[cluster.NodeName]*dbtls.Client{"db2": {Mode: dbtls.Always(dbtls.Required), CA: "/no/such/ca.pem"}}
+	})
+	if _, err := unverifiable.Observe(t.Context()); !dbtls.IsError(err) {
+		t.Errorf("a server that cannot be verified: %v", err)
 	}
 	servers["db2"].Kill(t)
 	if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
