@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 )
@@ -38,7 +39,7 @@ func (n *Node) describeForeign(srv cluster.ServerFact, effect string) string {
 		who = fmt.Sprintf("%d replicas outside the cluster acknowledge", count)
 	}
 	connected := cmp.Or(n.Foreign.Acks.Replicas, "see SHOW PROCESSLIST")
-	if n.ForeignHosts != "" {
+	if !strings.Contains(connected, n.ForeignHosts) {
 		connected += ", from " + n.ForeignHosts
 	}
 	return fmt.Sprintf("%s commits (connected: %s), so %s. Run on that replica: %s; also remove the setting from its option file",
