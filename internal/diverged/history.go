@@ -80,7 +80,9 @@ func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (
 	if complete && !w.paused && round == w.round {
 		w.state = w.state.Next(sample, rand.Text())
 	}
-	if !managed || !r.IsUnrecorded(w.state.Change) {
+	// A recorded change is kept until every node is repaired: an agent of an earlier version
+	// drops it from the record, and it must then be recorded again.
+	if !managed || !r.IsUnrecorded(w.state.Change) && (r.Reset == nil || len(r.Reset.Outdated) == 0) {
 		w.state.Change = cluster.HistoryChange{}
 	}
 	if !reflect.DeepEqual(withoutPositions(before), withoutPositions(w.state)) {
@@ -199,7 +201,11 @@ func oldestLog(h db.History, known continuity.LogFile) (continuity.LogFile, erro
 	if _, err := io.ReadFull(file, head[:]); err != nil {
 		return continuity.LogFile{}, err
 	}
-	oldest := continuity.LogFile{Number: number, Created: binary.LittleEndian.Uint32(head[len(binlog.Magic):])}
+	oldest := continuity.LogFile{Number: number}
+	if string(head[:len(binlog.Magic)]) != binlog.Magic {
+		return oldest, nil // MySQL's encryption header has no timestamp, and a key rotation rewrites it
+	}
+	oldest.Created = binary.LittleEndian.Uint32(head[len(binlog.Magic):])
 	if oldest.Number == known.Number && oldest.Created == known.Created {
 		return known, nil
 	}

@@ -116,6 +116,9 @@ func isReset(last, now Sample) bool {
 		return false // the new log continues the old one, as after a purge
 	}
 	if last.Start != now.Start {
+		if now.isMySQL() && now.Base.Contains(last.Logged) {
+			return false // the logs were removed or renamed, and mysql.gtid_executed has kept the history
+		}
 		// Crash recovery may shorten the log, and a replica may have been restored in place.
 		return replaced && last.Writable && last.Data != "" && last.Data == now.Data
 	}

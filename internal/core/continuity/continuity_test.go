@@ -71,6 +71,7 @@ func TestNext(t *testing.T) {
 		"gtid_slave_pos set back":       {primary, [][]edit{{at("0-1-5001", "0-7-5000")}, {at("0-1-5002", "0-1-5001")}}, "", ""},
 		"gtid_slave_pos of a channel":   {primary, [][]edit{{channel, at("0-1-100", "5-7-5000")}}, "", ""},
 		"gtid_purged set":               {mysql, [][]edit{{at(own+":1-100,"+other+":1-9", other+":1-9")}}, "gtid_purged", ""},
+		"MySQL logs removed while down": {mysql, [][]edit{{restarted, at(own+":1-100", own+":1-100"), newLog}}, "", ""},
 		"MySQL written and purged":      {mysql, [][]edit{{at(own+":1-200", own+":1-150"), oldest(2, 20, own+":1-150")}}, "", ""},
 		"MySQL reset, position passed":  {mysql, [][]edit{{at(own+":1-500", ""), newLog}}, "RESET BINARY LOGS", ""},
 		"MariaDB replica reset":         {replica, [][]edit{{at("", "0-1-100"), newLog}}, "", ""},
