@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
@@ -192,6 +193,12 @@ func (w World) catchUpRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 			}
 		}
 
+		if n != winner && slices.Contains(w.Record.Acks().Members, n) {
+			if why, detail := w.sourceRisk(n, winner); why != cluster.Nothing {
+				add(why, n, "it may be the only replica with the last transaction, and %s could not fetch it: %s", winner, detail)
+			}
+		}
+
 		source := winner
 		if n == winner {
 			source = o.Choice.Source
@@ -201,4 +208,21 @@ func (w World) catchUpRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 		}
 	}
 	return all
+}
+
+// sourceRisk says why the winner could not replicate from a member of the ack set.
+func (w World) sourceRisk(member, winner cluster.NodeName) (cluster.Reason, string) {
+	source, replica := w.fact(member).Server, w.fact(winner).Server
+	node, _ := w.Settings.Node(member)
+	electable := !node.Never && w.Record.Maintained(member) == nil
+	switch support := source.Connection.Support; {
+	case !source.BinLog || !source.LogUpdates:
+		return cluster.PassedNoBinLog, "it does not log what it replicates"
+	case !electable && candidate.Older(replica.Version, source.Version) != "":
+		return cluster.PassedNewerServer, "its server is of a newer series, and it cannot be promoted itself"
+	case replica.Connection.NeedsTLS && support == cluster.TLSNone,
+		replica.Connection.Found.Verify && support == cluster.TLSUnverified:
+		return cluster.ReplicationTLS, "its server has no certificate that the encrypted channel accepts"
+	}
+	return cluster.Nothing, ""
 }

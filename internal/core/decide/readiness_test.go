@@ -104,6 +104,14 @@ func TestAssessReadiness(t *testing.T) {
 		"healthy, lease by voters":  {[]change{leaseKeptByNodes}, "ready db2"},
 		"two servers and a witness": {[]change{db3IsWitness}, "ready db2"},
 
+		"a member does not log what it replicates": {[]change{fact("db3", func(f *cluster.Fact) { f.Server.LogUpdates = false })},
+			"at-risk db2, " + string(cluster.PassedNoBinLog) + "(db3)"},
+		"a member that is never promoted is newer": {[]change{func(w *World) { w.Settings.Nodes[2].Never = true },
+			fact("db2", func(f *cluster.Fact) { f.Server.Version = "10.11.6" }),
+			fact("db3", func(f *cluster.Fact) { f.Server.Version = "11.8.2" })}, "at-risk db2, newer-server(db3)"},
+		"a member offers no TLS": {[]change{fact("db2", func(f *cluster.Fact) { f.Server.Connection.NeedsTLS = true }),
+			fact("db3", func(f *cluster.Fact) { f.Server.Connection.Support = cluster.TLSNone })}, "at-risk db2, replication-tls(db3)"},
+
 		"one of three hosts down": {[]change{db3Down}, "not-possible, no-store-quorum"},
 		"host down, store just back from an outage": {[]change{db3Down, func(w *World) { w.HeardAt = noon }},
 			"not-possible, no-store-quorum"},
