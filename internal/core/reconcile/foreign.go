@@ -133,12 +133,15 @@ func (t *ForeignTracker) compensate(in Input, foreign int, caughtUp bool) {
 // connected replicas that are not nodes: the server does not say which of them acknowledge.
 func countForeign(in Input) (count int, names string) {
 	srv := in.Own.Server
-	nodes, acknowledging := map[uint32]bool{}, 0
+	nodes, acknowledging, unidentified := map[uint32]bool{}, 0, 0
 	for _, n := range in.Settings.OtherData(in.Self) {
 		peer := in.Peers[n].Server
 		nodes[peer.ID] = Acknowledges(in.Record, in.Settings, n) || peer.Replica.SemiSync || slices.Contains(in.Host.Cut, n)
 		if nodes[peer.ID] && !srv.ConnectedKnown {
 			acknowledging++
+		}
+		if peer.ID == 0 && Acknowledges(in.Record, in.Settings, n) {
+			unidentified++ // its agent cannot read its server, which may still replicate
 		}
 	}
 	var foreign []string
@@ -150,6 +153,7 @@ func countForeign(in Input) (count int, names string) {
 			acknowledging++
 		}
 	}
+	acknowledging += min(unidentified, len(foreign))
 	if srv.ConnectedKnown && len(foreign) == 0 {
 		return max(0, srv.SemiSrc.Clients-len(srv.Connected)), "" // a client need not register
 	}

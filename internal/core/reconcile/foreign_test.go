@@ -139,3 +139,11 @@ func TestForeignTracker_KeepsHigherCountUntilCommitsWait(t *testing.T) {
 		t.Errorf("commits that the ack set holds wait for %d", got)
 	}
 }
+
+func TestForeignTracker_MemberWithUnknownServerIDIsNotForeign(t *testing.T) {
+	r := newForeignRig(1)
+	r.in.Peers["db3"] = cluster.Fact{Epoch: 5}
+	if got := r.run(3 * time.Second); got != 1 || r.in.Foreign.Acks.Count != 0 {
+		t.Errorf("commits wait for %d with %+v, want no foreign replica", got, r.in.Foreign.Acks)
+	}
+}

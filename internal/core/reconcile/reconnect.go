@@ -21,10 +21,11 @@ func WantsReconnect(r cluster.Record, f cluster.Fact) bool {
 }
 
 // ReconnectsFirst reports whether self must wait for peer before it interrupts its own
-// channel: the peer is about to connect, or its repair comes first.
+// channel: the peer is about to connect, or its repair comes first. A delayed replica
+// never acknowledges, so no replica waits for it.
 func ReconnectsFirst(r cluster.Record, self cluster.NodeName, peer cluster.Fact) bool {
 	rep := peer.Server.Replica
-	if peer.Node == self || peer.Server.State != cluster.ServerUp || rep.Source != r.Primary {
+	if peer.Node == self || peer.Server.State != cluster.ServerUp || rep.Source != r.Primary || rep.Delay > 0 {
 		return false
 	}
 	if WantsReconnect(r, peer) {
@@ -35,7 +36,11 @@ func ReconnectsFirst(r cluster.Record, self cluster.NodeName, peer cluster.Fact)
 
 // reconnectDue reports whether this replica repairs its channel now. A channel that is
 // not connected has nothing to interrupt, so it does not wait for its turn.
+// A delayed replica would lose its relay log, so it waits while the primary has purged part of that.
 func reconnectDue(in Input) bool {
+	if srv := in.Own.Server; srv.Replica.Delay > 0 && !in.Peers[in.Record.Primary].Server.Purged.Subtract(srv.Executed).IsZero() {
+		return false
+	}
 	return WantsReconnect(in.Record, in.Own) && (in.ReconnectTurn || !in.Own.Server.Replica.Receiver)
 }
 

@@ -20,6 +20,12 @@ func TestReconnect(t *testing.T) {
 			in.Peers["db1"] = p
 		}
 	}
+	delayed := server(func(s *cluster.ServerFact) { s.Replica.Delay = 3600 })
+	purged := func(in *Input) {
+		p := in.Peers["db1"]
+		p.Server.Purged = position("0-1-5000")
+		in.Peers["db1"] = p
+	}
 	encrypted := server(func(s *cluster.ServerFact) { s.Connection.NeedsTLS = true })
 	noTLS := source(cluster.ConnectionFact{Support: cluster.TLSNone})
 	byName := server(func(s *cluster.ServerFact) { s.Replica.Source, s.Replica.TLS.Verify = "", true })
@@ -33,7 +39,9 @@ func TestReconnect(t *testing.T) {
 		"has its turn":                 {replicaOf(drifted, hasTurn), Reconnect},
 		"denied channel does not wait": {replicaOf(drifted, denied), Reconnect},
 		"lagging replica stays":        {replicaOf(drifted, hasTurn, lags), ""},
-		"maintenance":                  {replicaOf(drifted, denied, maintained), ""},
+		"delayed replica":              {replicaOf(drifted, hasTurn, lags, delayed), Reconnect},
+		"delayed replica, source has purged its relay log": {replicaOf(drifted, hasTurn, lags, delayed, purged), ""},
+		"maintenance": {replicaOf(drifted, denied, maintained), ""},
 		"stopped applier": {replicaOf(drifted, denied,
 			server(func(s *cluster.ServerFact) { s.Replica.Applier = false })), ""},
 		"the step continues": {replicaOf(standsStill,
