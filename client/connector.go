@@ -139,6 +139,14 @@ type opened struct {
 }
 
 func (c *Connector) open(ctx context.Context) (opened, error) {
+	o, err := c.awaitPrimary(ctx)
+	if errors.Is(err, ErrNoPrimary) && ctx.Value(attemptKey{}) == nil {
+		err = untrackedError{err}
+	}
+	return o, err
+}
+
+func (c *Connector) awaitPrimary(ctx context.Context) (opened, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.options.Wait, errWaited)
 	defer cancel()
 	var last error

@@ -46,7 +46,8 @@ func Retry(ctx context.Context, do func(context.Context) error) error {
 	err := do(tracked)
 	for try, pause := 1, 10*time.Millisecond; ; try, pause = try+1, min(2*pause, time.Second) {
 		var failure *Error
-		if !errors.As(err, &failure) && !errors.Is(err, ErrNoPrimary) {
+		noPrimary := errors.Is(err, ErrNoPrimary) && (a.idempotent || !errors.As(err, new(untrackedError)))
+		if !errors.As(err, &failure) && !noPrimary {
 			break
 		}
 		if MayHaveActed(err) {
@@ -90,6 +91,12 @@ type attempt struct {
 }
 
 type attemptKey struct{}
+
+// untrackedError marks an [ErrNoPrimary] of a request that did not have the context of a Retry.
+// Retry then cannot know whether earlier statements of its function have committed.
+type untrackedError struct{ error }
+
+func (e untrackedError) Unwrap() error { return e.error }
 
 // attemptOf returns the attempt that a request counts toward, or nil. An idempotent request
 // does not prevent the repetition of a function that is not.
