@@ -155,6 +155,17 @@ func TestAccounts_Rotation(t *testing.T) {
 		h.server.Unlogged(t, "DELETE FROM mysql.db WHERE db = "+wire.Quote(wire.ManagedSchema), "FLUSH NO_WRITE_TO_BINLOG PRIVILEGES",
 			"CREATE USER repl@'10.%' IDENTIFIED BY 'operator'", "GRANT REPLICATION SLAVE ON *.* TO repl@'10.%'")
 		before := h.accountState("repl", "10.%")
+		// With another password, the account with a name of the operator's choice could be the operator's.
+		password, err := os.ReadFile(h.source("repl.password"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.write("repl.password", "second")
+		if _, found := h.again(); !strings.Contains(fmt.Sprint(found.Errors()), "GRANT SHOW VIEW") || len(h.said) > 0 {
+			t.Errorf("setup must refuse and name the mark; it found %v and did %q", found, h.said)
+		}
+		h.write("repl.password", string(password))
+		h.succeeds()
 		rotate("second")
 
 		h.editConfig("  probe:", "  writer: {user: shop_writer, password_file: writer.password}\n  probe:")

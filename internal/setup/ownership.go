@@ -72,7 +72,9 @@ var defaultUsers = []string{"baton", "baton_repl", "baton_probe"}
 // The evidence is wire.ManagedMark. Earlier versions set no mark. Their work is recognised by
 // the two local accounts of the probe user, which they always gave the write probe's privileges.
 // On such a server an account is Baton's if its host is one that Baton uses, and it either has a
-// default name or, as long as no account is marked, has exactly the privileges that Baton grants.
+// default name or, as long as no account is marked, has exactly the privileges that Baton grants
+// and the configured password. The privileges alone are no evidence: a replication account of the
+// operator has the same.
 func classify(existing []account, wanted []wire.Grantee, own config.Server) {
 	marked := slices.ContainsFunc(existing, account.isMarked)
 	earlier := true
@@ -90,7 +92,7 @@ func classify(existing []account, wanted []wire.Grantee, own config.Server) {
 		case slices.Contains(defaultUsers, a.user):
 			existing[i].managed = true
 		case !marked && (a.user != own.Writer.User || a.user == own.Probe.User): // they created no separate writer
-			existing[i].managed = a.hasExactly(wanted[at])
+			existing[i].managed = a.hasExactly(wanted[at]) && a.comparePassword(wanted[at].Password) == matches
 		}
 	}
 }

@@ -130,7 +130,9 @@ func (a *accountPlan) verify(c account, g wire.Grantee) {
 	}
 	switch c.comparePassword(g.Password) {
 	case differs:
-		problem(config.Error, "its password is not the one in "+file, "write the account's password into that file on every node")
+		problem(config.Error, "its password is not the one in "+file,
+			fmt.Sprintf("write the account's password into that file on every node; or, to let Baton change it, run GRANT SHOW VIEW ON %s.* TO %s",
+				wire.Name(wire.ManagedSchema), c))
 	case matchUnknown:
 		a.report(config.Warning, c.String(), "its password cannot be verified with the plugin "+c.plugin,
 			"run `baton config check` on every node, which logs in with it")
