@@ -170,8 +170,12 @@ func (m *channelManager) wanted(n cluster.NodeName, facts map[cluster.NodeName]c
 	supports := []cluster.TLSSupport{facts[n].Server.Connection.Support}
 	if !m.observed.Replica.Denied { // otherwise the source may require what another server lacks
 		for _, node := range c.Nodes {
-			if !node.Never {
-				supports = append(supports, facts[node.Name].Server.Connection.Support)
+			support := facts[node.Name].Server.Connection.Support
+			if support == cluster.TLSUnknown && m.observed.Replica.Receiver {
+				support = cluster.TLSNone // a working channel is upgraded for good, so every server must be checked first
+			}
+			if node.Role == cluster.Data && !node.Never {
+				supports = append(supports, support)
 			}
 		}
 	}

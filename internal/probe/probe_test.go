@@ -11,6 +11,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/db/dbtest"
+	"github.com/baton-db/baton/internal/dbtls"
 	"github.com/baton-db/baton/internal/probe"
 )
 
@@ -125,6 +126,19 @@ func TestAFrozenServerDoesNotAnswerThoughItsHostAcceptsConnections(t *testing.T)
 	// were left open for two seconds each, however often they were asked.
 	if n := connections(t, s) - before; n >= 20 {
 		t.Errorf("%d connections were queued up at the frozen server", n)
+	}
+}
+
+func TestHeldConnection_IsReopenedWhenTLSBecomesRequired(t *testing.T) {
+	t.Parallel()
+	mode := dbtls.Preferred
+	// No certificate verifies against a CA file that does not exist.
+	tls := &dbtls.Client{CA: t.TempDir() + "/ca.pem", Mode: func() dbtls.Mode { return mode }}
+	p := prober(t, probe.Target{Address: loopback, Port: uint16(server(t).Port), TLS: tls})
+	want(t, "before TLS is required", p.Ask(t.Context(), detect.Server), probe.Answered)
+	mode = dbtls.Required
+	if r := p.Ask(t.Context(), detect.Server); r.Class == probe.Answered {
+		t.Error("the probe still uses its unverified connection")
 	}
 }
 

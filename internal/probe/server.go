@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/baton-db/baton/internal/dbtls"
 )
 
 // patience is how long an unanswered question is left open, and its connection
@@ -20,6 +22,8 @@ type asker struct {
 	pool      *sql.DB
 	dialer    *greetingDialer
 	statement string
+	tls       *dbtls.Client // nil: plain text
+	mode      dbtls.Mode    // with which the held connection was opened; only put uses it
 
 	mu      sync.Mutex
 	pending *question
@@ -36,7 +40,7 @@ type question struct {
 func newAsker(t Target, statement string) (*asker, error) {
 	dialer := new(greetingDialer)
 	pool, err := open(t, dialer)
-	return &asker{statement: statement, pool: pool, dialer: dialer}, err
+	return &asker{statement: statement, pool: pool, dialer: dialer, tls: t.TLS}, err
 }
 
 // open prepares one connection that is held: the pool notices one that broke while it was
@@ -97,14 +101,20 @@ func (a *asker) begin() *question {
 // put asks and reads the whole answer. A held connection that turns out broken
 // says nothing of the server yet: it is asked again over a new one.
 func (a *asker) put(ctx context.Context) error {
+	if a.tls != nil {
+		mode := a.tls.Mode()
+		if mode > a.mode {
+			a.dropConnection() // it may be unverified or in plain text
+		}
+		a.mode = mode
+	}
 	before := a.pool.Stats().OpenConnections
 	err := a.once(ctx)
 	class, _ := classify(err)
 	if class == Denied {
 		// What an account may do is looked up when it logs in: a session of an expired
 		// password is refused for ever.
-		a.pool.SetMaxIdleConns(0)
-		a.pool.SetMaxIdleConns(1)
+		a.dropConnection()
 	}
 	if class == Refused && before > 0 && ctx.Err() == nil {
 		return a.once(ctx)
@@ -132,4 +142,10 @@ func (a *asker) close() {
 	a.running.Wait()
 	a.pool.Close()
 	a.dialer.close()
+}
+
+// dropConnection closes the held connection, so that the next statement logs in again.
+func (a *asker) dropConnection() {
+	a.pool.SetMaxIdleConns(0)
+	a.pool.SetMaxIdleConns(1)
 }
