@@ -16,7 +16,7 @@ const Withheld = "(withheld)"
 // versions and times, and never text from a server, a command or an operator.
 var publicFields = []string{
 	"addresses", "agent", "at", "build", "by", "cluster", "endpoint", "errant", "flavor", "follows", "gate", "id", "kind",
-	"readers", "server_version", "since", "site",
+	"readers", "server_version", "since", "site", "writes_stopped_at",
 }
 
 // VisibleTo returns a document as a role may see it. For anonymous callers that is a copy in

@@ -13,6 +13,7 @@ import (
 	"html/template"
 	"log/slog"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/baton-db/baton/internal/access"
@@ -74,8 +75,9 @@ func Handler(o Options) http.Handler {
 	s.film = newFilm(o.API.Live, o.Now)
 
 	mux := http.NewServeMux()
-	mux.Handle("/", o.Public)
+	mux.HandleFunc("/", s.check)
 	mux.HandleFunc("/cluster", s.status)
+	mux.HandleFunc("/history", s.status)
 	mux.Handle("/v1/", o.API.Remote(o.Door.Who))
 	for pattern, page := range map[string]page{
 		"GET /{$}":         {s.cluster, access.Anybody},
@@ -104,11 +106,21 @@ func Handler(o Options) http.Handler {
 	return mux
 }
 
-// status passes /cluster on with the caller's role. It needs no login, so a caller whose
+// status passes a status request on with the caller's role. It needs no login, so a caller whose
 // credentials are refused is served as anonymous.
 func (s *site) status(w http.ResponseWriter, r *http.Request) {
 	if who, err := s.Door.Who(r); err == nil {
 		r = r.WithContext(access.With(r.Context(), who))
+	}
+	s.Public.ServeHTTP(w, r)
+}
+
+// check serves the health checks. Those of a load balancer, which sends no token, do not
+// depend on authentication.
+func (s *site) check(w http.ResponseWriter, r *http.Request) {
+	if strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ") {
+		s.status(w, r)
+		return
 	}
 	s.Public.ServeHTTP(w, r)
 }
