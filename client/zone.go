@@ -31,7 +31,7 @@ func (z *Zone) check() error {
 	}
 	for _, label := range [][2]string{{"PrimaryLabel", z.PrimaryLabel}, {"ReplicasLabel", z.ReplicasLabel}} {
 		if strings.ContainsAny(label[1], "./: ") {
-			wrong = append(wrong, fmt.Errorf("Zone.%s is %q: write one DNS label, without the zone", label[0], label[1]))
+			wrong = append(wrong, fmt.Errorf("the field Zone.%s is %q: write one DNS label, without the zone", label[0], label[1]))
 		}
 	}
 	return errors.Join(append(wrong, hosts("Zone.NameServers", z.NameServers, hostPort))...)
