@@ -33,8 +33,8 @@ func TestRecipesOfTheDocumentationLeadThere(t *testing.T) {
 	nacos := answering(t, (&nacos{}).ServeHTTP)
 	apollo := answering(t, (&apollo{users: []string{"apollo", "baton"}}).ServeHTTP)
 	d := lead(t, map[string]string{"nacos.password": "n&cos", "apollo.token": "t0ken"},
-		recipe(t, "Nacos", "http://nacos.example.com:8848", nacos)+recipe(t, "Apollo",
-			"http://apollo-portal.example.com", apollo))
+		recipe(t, "Nacos", "https://nacos.example.com:8848", nacos)+recipe(t, "Apollo",
+			"https://apollo-portal.example.com", apollo))
 	d.until(t, func() string {
 		for _, name := range []string{"nacos", "apollo"} {
 			if got := d.status(name); got != name+" leads to db1" {
