@@ -368,5 +368,7 @@ func (h historyLab) resetThenPrimaryLost() {
 	if got := h.ask(h.primary, "SELECT COUNT(*) FROM app.writes WHERE run = 904"); got != "1" {
 		h.t.Errorf("the write after the reset is gone from %s", h.primary)
 	}
+	// The restarted agent reports its own condition before the other nodes have heard from it.
+	insist(h.t, h.Lab, h.a, "rejoin", h.primary, "--dry-run")
 	h.repair(h.a, h.primary)
 }
