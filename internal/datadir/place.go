@@ -14,6 +14,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"syscall"
 	"time"
 
@@ -73,7 +74,17 @@ func (p Place) Look() (Info, error) {
 }
 
 // Bytes is how much the files in a directory take.
-func Bytes(dir string) (int64, error) {
+func Bytes(dir string) (int64, error) { return size(dir, func(string) bool { return true }) }
+
+// numberedLog matches the names of binary logs and relay logs.
+var numberedLog = regexp.MustCompile(`\.[0-9]{6,}$`)
+
+// CopyBytes is the size of a data directory without its binary and relay logs, which a reclone does not copy.
+func CopyBytes(dir string) (int64, error) {
+	return size(dir, func(name string) bool { return !numberedLog.MatchString(name) })
+}
+
+func size(dir string, counts func(name string) bool) (int64, error) {
 	var n int64
 	err := filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		switch {
@@ -81,7 +92,7 @@ func Bytes(dir string) (int64, error) {
 			return nil // a server at work
 		case err != nil:
 			return err
-		case !d.Type().IsRegular():
+		case !d.Type().IsRegular() || !counts(d.Name()):
 			return nil
 		}
 

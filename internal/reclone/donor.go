@@ -58,7 +58,7 @@ func (c *Cloner) state(ctx context.Context) (s dataOf, err error) {
 	if err != nil {
 		return s, err
 	}
-	if s.Bytes, err = datadir.Bytes(string(place)); err != nil {
+	if s.Bytes, err = datadir.CopyBytes(string(place)); err != nil {
 		return s, err
 	}
 	if server, can := c.Database.(logging); can {
@@ -90,7 +90,7 @@ func (c *Cloner) look(ctx context.Context, q lookAsked) hostLook {
 		h.Dir = string(place)
 		var l datadir.Info
 		if q.Gives {
-			if h.Bytes, err = datadir.Bytes(h.Dir); err == nil {
+			if h.Bytes, err = datadir.CopyBytes(h.Dir); err == nil {
 				err = c.tools(ctx, true)
 			}
 		} else if l, err = c.fit(ctx, place); err == nil {
