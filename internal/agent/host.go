@@ -207,6 +207,7 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 		a.spawn(func() { h.proveWriting(ctx, a) })
 		a.spawn(func() { h.unblockNodes(ctx, a) })
 		a.spawn(func() { h.watchForeignReplicas(ctx, a) })
+		a.spawn(func() { h.reportApplierProgress(ctx, a) })
 		a.spawn(func() { newClearing(h, a).run(ctx) })
 		a.spawn(func() {
 			track.Run(ctx, track.Options{Config: func() *config.Config { return a.inForce().config }, Log: a.Log,

@@ -45,7 +45,7 @@ func timingKeys() []Key {
 		}).between("100ms", "2h").same().reload().
 			doc("A planned switch that has not handed over by then is called off, and the old primary goes on with nothing lost."),
 		key("timing.promote_stall", Duration).byProfile("5s", "10s", "30s").between("100ms", "1h").same().reload().
-			doc("A candidate whose promotion makes no progress for so long is fenced and passed over. Applying transactions is progress."),
+			doc("A candidate whose promotion makes no progress for so long is fenced and passed over. Applying is progress, also within one long transaction or statement."),
 		key("timing.obstacle", Duration).follows("promote_stall / 5",
 			func(c *Config) string { return (c.Timing.PromoteStall / 5).String() }).between("0s", "1h").reload().
 			doc("How long somebody's session may keep the server of the next primary from taking writes: a backup's lock, a report that holds up what is to be applied.",

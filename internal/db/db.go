@@ -56,6 +56,9 @@ type Server interface {
 	// only if something changed, and says so.
 	RecordEvents(ctx context.Context) (changed bool, err error)
 
+	// ApplierWork returns how far the applier is within the transactions that it has not committed yet.
+	ApplierWork(ctx context.Context) (ApplierWork, error)
+
 	// Obstacles lists whose locks keep replication and Baton's own sessions from getting
 	// on, as far as the server tells; with all, everybody who could be that.
 	Obstacles(ctx context.Context, all bool) (Obstacles, error)

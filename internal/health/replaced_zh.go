@@ -79,7 +79,7 @@ var changesZH = map[cluster.Reason]words{
 		"原主库继续服务。没有丢失数据。",
 		"检查候选节点后重试，或者用 `--to` 选择另一个节点。"},
 	cluster.CandidateStalled: {"一个节点的提升没有进展，已放弃。",
-		"在 `timing.promote_stall` 时间内，它的回放位置和所在步骤都没有变化。",
+		"在 `timing.promote_stall` 时间内，它的回放位置和所在步骤都没有变化，回放线程也没有修改任何行或使用 CPU。",
 		"隔离它，因为它可能已取得租约，然后重新选举；没有其他节点可选时才会再选它。",
 		"在历史中查看它停在哪一步，在它的日志中查看原因：语句在等锁、回放线程已停止，或者磁盘已满。"},
 	cluster.CandidateLost: {"正在提升的节点失联了。",

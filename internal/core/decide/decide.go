@@ -172,6 +172,9 @@ func stalled(w World, now cluster.Instant) (cluster.Reason, string, cluster.Inst
 		return cluster.CandidateStalled, fmt.Sprintf("%s cannot apply what it received: %s", c, f.Server.Replica.Error), 0
 	}
 	moved := max(seen.MovedAt, w.PhaseAt, w.HeardAt)
+	if source := w.Record.Source; source != "" && !seen.Value.Server.Held().Contains(w.Record.Required) {
+		moved = max(moved, w.Facts[source].MovedAt) // the source must apply a transaction before it can send it
+	}
 	stallAt := moved.Add(w.Settings.PromoteStall)
 	if now >= stallAt {
 		return cluster.CandidateStalled, fmt.Sprintf("%s stands at %q for %s", c, seen.Value.Progress, now.Sub(moved)), 0

@@ -254,6 +254,13 @@ func TestNext(t *testing.T) {
 		"the candidate makes no progress": {
 			newWorld(promotingDb2, phase(cluster.PhasePromoting, 6*time.Second)),
 			want{cluster.PhaseFencing, 7, "", cluster.CandidateStalled}},
+		"the candidate waits for a source that makes progress": {
+			newWorld(promotingDb2, phase(cluster.PhasePromoting, 6*time.Second), func(w *World) {
+				w.Record.Source, w.Record.Required = "db3", position("0-1-9999")
+				source := w.Facts["db3"]
+				source.MovedAt = noon
+				w.Facts["db3"] = source
+			}), want{why: cluster.AwaitingCatchUp}},
 		"the candidate has not been slow for long": {
 			newWorld(promotingDb2, phase(cluster.PhasePromoting, 4*time.Second)), want{why: cluster.AwaitingCatchUp}},
 		"the candidate serves but nobody has acknowledged its term": {

@@ -31,6 +31,8 @@ type Dialect struct {
 	LockWaits []string
 	// RowLocks lists which session waits for a row that which other one has locked.
 	RowLocks string
+	// ApplierThreads lists, as tid, the operating system's ids of the replication threads.
+	ApplierThreads string
 	// EventOnReplica is the clause of ALTER EVENT by which an event does not run
 	// on a replica, without a trace in the event itself.
 	EventOnReplica string
