@@ -38,8 +38,9 @@ func (r Record) IsUnrecorded(c HistoryChange) bool {
 
 // NeedsPurged returns what s has still to replicate and the source's binary log no longer holds.
 func (s ServerFact) NeedsPurged(source ServerFact) gtid.Set {
-	needs := source.Purged.Subtract(s.Held())
-	if s.Executed.IsZero() || s.Held().Passed(needs) {
+	has := s.Executed.Union(s.Replica.Received) // a delayed replica keeps such transactions in its relay log
+	needs := source.Purged.Subtract(has)
+	if s.Executed.IsZero() || has.Passed(needs) {
 		return gtid.Set{} // its position is unknown, or it would not request them
 	}
 	return needs

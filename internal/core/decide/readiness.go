@@ -92,7 +92,8 @@ func (w World) lossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
 		}
 		if len(filters) > 0 {
 			all = append(all, cluster.ReadinessReason{Reason: cluster.ReplicationFilter, Node: n,
-				Detail: "the new primary could lack the changes that it omits: " + strings.Join(filters, ", ")})
+				Detail: "the new primary could lack the changes that it omits: " + strings.Join(filters, ", ") +
+					"; removing the filter does not restore them, a reclone does"})
 		}
 	}
 	return all
