@@ -41,7 +41,9 @@ var effects = map[string]func(t *testing.T, h *stock.Hosts, node string){
 		}
 	},
 	"Type": func(t *testing.T, h *stock.Hosts, node string) {
-		on(t, h, node, "systemctl restart baton; baton status")
+		// The agent answers as soon as the unit has started, which may be before it has read the store.
+		on(t, h, node, `systemctl restart baton
+			said=$(baton status 2>&1) || echo "$said" | grep -F 'the agent has only just started'`)
 	},
 	"ExecStart": func(t *testing.T, h *stock.Hosts, node string) {
 		on(t, h, node, "readlink /proc/$(systemctl show -P MainPID baton)/exe | grep -x /usr/bin/baton")
