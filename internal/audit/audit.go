@@ -21,6 +21,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/whole"
 )
 
 // The flavors, whose programs print differently.
@@ -162,11 +163,7 @@ func Keep(files []string, dir string) error {
 }
 
 func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err == nil {
-		err = errors.Join(d.Sync(), d.Close())
-	}
-	if err != nil {
+	if err := whole.Sync(dir); err != nil {
 		return fmt.Errorf("write %s to disk: %w", dir, err)
 	}
 	return nil
