@@ -15,7 +15,7 @@ import (
 // stopped the server that a command starts; empty: it died, or nobody can tell. Systemd
 // can: a unit that ended well, as after `systemctl stop` or SHUTDOWN, is inactive, and
 // one that crashed or was killed has failed. Starting it would put a server on files
-// that somebody is working on. If systemd does not answer, that is an error, not a crash.
+// that an operator is working on. If systemd does not answer, that is an error, not a crash.
 func stoppedOnPurpose(ctx context.Context, start []string) (string, error) {
 	i := slices.Index(start, "start")
 	if len(start) == 0 || !strings.HasSuffix(start[0], "systemctl") || i < 0 || i+1 >= len(start) {
