@@ -104,6 +104,10 @@ type ReplicaFact struct {
 	// that it can never follow it again.
 	Purged bool `json:"purged,omitempty"`
 
+	Backlog Backlog `json:"backlog,omitzero"`
+	// AppliedTo is the end of the last applied transaction. The agent measures the apply rate by it.
+	AppliedTo LogPosition `json:"-"`
+
 	// Host, User and TLS are the channel's connection settings.
 	Host string     `json:"host,omitempty"`
 	User string     `json:"user,omitempty"`

@@ -25,6 +25,8 @@ type Beat struct {
 	Waiting  int      `json:"waiting,omitempty"`
 	Progress string   `json:"progress,omitempty"`
 
+	Backlog cluster.Backlog `json:"backlog,omitzero"`
+
 	// StoreSilent is true while the store does not answer this node, which its fact cannot report.
 	StoreSilent bool `json:"store_silent,omitempty"`
 }
@@ -34,7 +36,8 @@ func (n *Node) beat(f cluster.Fact) Beat {
 	n.links.beats++
 	s := f.Server
 	return Beat{Agent: n.Agent, Count: n.links.beats, Fact: n.published.Seq, View: n.viewSeq, Wall: f.Wall,
-		Executed: s.Executed, Received: s.Replica.Received, Reading: s.Reading, Waiting: s.SemiSrc.Waiting, Progress: f.Progress}
+		Executed: s.Executed, Received: s.Replica.Received, Reading: s.Reading, Waiting: s.SemiSrc.Waiting, Progress: f.Progress,
+		Backlog: s.Replica.Backlog}
 }
 
 // SawBeat takes in another node's beat. It says something only of the very fact and view that were read last.
@@ -48,6 +51,7 @@ func (n *Node) SawBeat(from cluster.NodeName, beat Beat, now cluster.Instant) {
 		f.Wall, f.Progress = beat.Wall, beat.Progress
 		f.Server.Executed, f.Server.Replica.Received = beat.Executed, beat.Received
 		f.Server.Reading, f.Server.SemiSrc.Waiting = beat.Reading, beat.Waiting
+		f.Server.Replica.Backlog = beat.Backlog
 		b.renew(from, f, seen.Rev, now)
 	}
 	if seen, known := b.Views[from]; known && seen.Value.Agent == beat.Agent && seen.Value.Seq == beat.View {

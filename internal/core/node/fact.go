@@ -115,6 +115,7 @@ func (n *Node) often() time.Duration {
 // essence is a fact without what changes all the time. With every commit that is so of positions.
 func essence(f cluster.Fact, positions bool) cluster.Fact {
 	f.Seq, f.Wall, f.Server.Reading = 0, 0, 0
+	f.Server.Replica.Backlog, f.Server.Replica.AppliedTo = cluster.Backlog{}, cluster.LogPosition{}
 	if !positions {
 		f.Server.Executed, f.Server.Replica.Received, f.Progress = gtid.Set{}, gtid.Set{}, ""
 		f.Server.SemiSrc.Waiting = 0

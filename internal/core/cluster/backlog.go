@@ -1,0 +1,116 @@
+package cluster
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// The apply rates that are assumed until a rate has been measured, and for agents of earlier
+// versions, which measure none.
+const (
+	AssumedTransactionRate = 100     // transactions per second
+	AssumedByteRate        = 1 << 20 // relay log bytes per second
+)
+
+// maxApplySeconds keeps an estimate within the range of time.Duration.
+const maxApplySeconds = 1e9
+
+// Backlog describes what a replica has received and not applied, and how fast it applies. It
+// changes constantly, so it travels in beats and never causes a write to the store. It is zero for
+// an idle replica and for agents of earlier versions.
+type Backlog struct {
+	Bytes uint64 `json:"bytes,omitempty"` // in the relay log, including all of Current
+	// ByteRate and TransactionRate are the recent apply rates per second; 0 if not measured.
+	ByteRate        float64 `json:"byte_rate,omitempty"`
+	TransactionRate float64 `json:"transaction_rate,omitempty"`
+	// Current is set while the applier has work and has not committed anything for about a second.
+	Current LongTransaction `json:"current,omitzero"`
+}
+
+// ApplierState says what an applier does while its GTID position does not change.
+type ApplierState string
+
+// The states of an applier within one transaction.
+const (
+	ApplierRows      ApplierState = "rows"      // changes rows
+	ApplierStatement ApplierState = "statement" // works without changing rows: DDL, a table scan, a commit
+	ApplierRollback  ApplierState = "rollback"
+	ApplierBlocked   ApplierState = "blocked" // shows no work: it waits for a lock, hangs or is stopped
+)
+
+// LongTransaction is the transaction that an applier is in. Values that are not known are zero.
+type LongTransaction struct {
+	State     ApplierState `json:"state"`
+	Seconds   float64      `json:"seconds"` // since the applier's last commit
+	Tables    []string     `json:"tables,omitempty"`
+	Bytes     uint64       `json:"bytes,omitempty"`      // its size in the relay log
+	Rows      uint64       `json:"rows,omitempty"`       // changed so far
+	TotalRows uint64       `json:"total_rows,omitempty"` // estimated from the relay log
+	RowRate   float64      `json:"row_rate,omitempty"`   // per second
+	// SourceSeconds is how long a statement that is logged as text, such as DDL, took on the source.
+	SourceSeconds float64 `json:"source_seconds,omitempty"`
+}
+
+// IsWorking reports whether the applier is making progress within a long transaction.
+func (t LongTransaction) IsWorking() bool { return t.State != "" && t.State != ApplierBlocked }
+
+// secondsLeft estimates the time until the transaction commits.
+func (t LongTransaction) secondsLeft() (seconds float64, known bool) {
+	switch {
+	case t.State == ApplierBlocked, t.State == ApplierRollback:
+		return 0, false
+	case t.RowRate > 0 && t.TotalRows > t.Rows:
+		return float64(t.TotalRows-t.Rows) / t.RowRate, true
+	case t.SourceSeconds > t.Seconds:
+		return t.SourceSeconds - t.Seconds, true
+	}
+	return 0, false
+}
+
+// ApplyTime estimates how long the server needs until it has applied target, for example its own
+// Replica.Received or the primary's Executed. Transactions written later are not included.
+//
+// known is false if the applier is broken or blocked, or is in a transaction whose end cannot be
+// estimated. The estimate extrapolates the recent rate: a short statement that will run for long,
+// such as DDL, is recognized only about a second after the applier has begun it.
+func (s ServerFact) ApplyTime(target gtid.Set) (estimate time.Duration, known bool) {
+	left := float64(target.Ahead(s.Executed))
+	if left == 0 {
+		return 0, true
+	}
+	if s.Replica.Late() {
+		return 0, false
+	}
+
+	b := s.Replica.Backlog
+	relayed := float64(s.Replica.Received.Ahead(s.Executed))
+	var seconds float64
+	if b.Current.State != "" {
+		if seconds, known = b.Current.secondsLeft(); !known {
+			return 0, false
+		}
+		left, relayed = left-1, max(relayed-1, 0)
+		b.Bytes -= min(b.Bytes, b.Current.Bytes)
+	}
+	if relayed > 0 {
+		seconds += b.secondsFor(relayed) * min(left/relayed, 1)
+	}
+	seconds += max(left-relayed, 0) / cmp.Or(b.TransactionRate, AssumedTransactionRate)
+	return time.Duration(min(seconds, maxApplySeconds) * float64(time.Second)), true
+}
+
+// secondsFor estimates the time for b.Bytes, which hold that many transactions.
+func (b Backlog) secondsFor(transactions float64) float64 {
+	if b.Bytes > 0 && b.ByteRate > 0 {
+		return float64(b.Bytes) / b.ByteRate
+	}
+	return max(transactions/cmp.Or(b.TransactionRate, AssumedTransactionRate), float64(b.Bytes)/AssumedByteRate)
+}
+
+// LogPosition is a position in a source's binary log.
+type LogPosition struct {
+	File   string
+	Offset uint64
+}
