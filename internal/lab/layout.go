@@ -34,7 +34,7 @@ func newSecrets() Secrets {
 }
 
 // dataNodes are as many as a lab can have.
-var dataNodes = [...]string{"db1", "db2", "db3", "db4"}
+var dataNodes = [...]string{"db1", "db2", "db3", "db4", "db5", "db6", "db7"}
 
 // gatewayName is the host that is the gateway of the clients' own network.
 const gatewayName = "gw"

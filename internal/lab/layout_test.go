@@ -20,6 +20,9 @@ func TestWhatALabIsMadeOf(t *testing.T) {
 			hosts: "cl cl2 gw db1 db2 db3 et1 et2 et3", nodes: "db1 db2 db3", inSite: "db1 db2 db3"},
 		"two sites and a third": {ask: Options{Servers: 4, Witness: true, Sites: []string{"a", "a", "b", "b", "c"}},
 			hosts: "cl cl2 db1 db2 db3 db4 w1", nodes: "db1 db2 db3 db4 w1", inSite: "db1 db2"},
+		"seven servers and a witness": {
+			ask:   Options{Servers: 7, Witness: true, Sites: []string{"a", "b", "b", "b", "a", "a", "a", "c"}},
+			hosts: "cl cl2 db1 db2 db3 db4 db5 db6 db7 w1", nodes: "db1 db2 db3 db4 db5 db6 db7 w1", inSite: "db1 db5 db6 db7"},
 		"an endpoint with a server of its own": {ask: Options{Endpoints: []string{"dns"}},
 			hosts: "cl cl2 db1 db2 db3 sv", nodes: "db1 db2 db3", inSite: "db1 db2 db3"},
 	} {

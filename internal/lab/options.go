@@ -31,7 +31,7 @@ type Options struct {
 	Flavor  string `json:"flavor"`  // of the servers; "mariadb"
 	Program string `json:"program"` // the servers'; found on this machine
 	Manager string `json:"manager"` // ByBaton
-	Servers int    `json:"servers"` // data nodes, 2 to 4; 3, with a witness 2
+	Servers int    `json:"servers"` // data nodes, 2 to 7; 3, with a witness 2
 	Witness bool   `json:"witness"` // with w1
 	// Sites are those of the nodes, in order, the witness last; empty: there are none.
 	Sites  []string `json:"sites,omitempty"`

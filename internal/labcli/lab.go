@@ -95,7 +95,7 @@ func shapeFlags(cmd *cobra.Command, o *lab.Options) {
 	cmd.Flags().StringVar(&o.Profile, "profile", "", "short, fast, balanced or wan (default: fast, with --defaults balanced)")
 	flavorFlag(cmd, o)
 	cmd.Flags().BoolVar(&o.Witness, "witness", false, "two servers and a witness, w1")
-	cmd.Flags().IntVar(&o.Servers, "servers", 0, "`number` of servers, 2 to 4 (default: 3, with a witness 2)")
+	cmd.Flags().IntVar(&o.Servers, "servers", 0, "`number` of servers, 2 to 7 (default: 3, with a witness 2)")
 	cmd.Flags().StringSliceVar(&o.Sites, "sites", nil,
 		"the `site` of each node in order, the witness last, such as a,a,b,b,c")
 	cmd.Flags().BoolVar(&o.ClientNet, "client-net", false,
