@@ -67,11 +67,12 @@ programs() {
 		echo haproxy:haproxy nginx:nginx
 		echo prometheus:prometheus promtool:prometheus
 		echo rpm:rpm
+		echo sysbench:sysbench
 		echo vtysh:frr bird:bird2
 		echo mmdebstrap:mmdebstrap nsenter:util-linux
 		echo ansible-playbook:ansible-core ssh:openssh-client
 		;;
-	bench) echo keepalived:keepalived ;;
+	bench) echo keepalived:keepalived sysbench:sysbench ;;
 	clients) echo haproxy:haproxy unbound:unbound ;;
 	page) echo chromium:chromium node:nodejs npm:npm ;;
 	esac

@@ -35,6 +35,7 @@ type Lab struct {
 	Faults      *Faults         // what can be broken, and is
 	Visitor     *Visitor        // who answers, as a client sees it
 	Load        *Load           // clients that write, and the judgement of what they saw
+	Sysbench    *Sysbench       // an OLTP workload through the VIP
 }
 
 // assemble gives a lab its parts.
@@ -49,7 +50,7 @@ func assemble(l *Layout) *Lab {
 		Layout: l, Network: g.net, Servers: servers, Data: data, Replication: &Replication{g, servers},
 		Sessions: sessions, Store: store, Endpoints: endpoints, Agents: agents, Virtual: virtual, Power: power,
 		Faults:  &Faults{g, servers, data, sessions, store, agents, virtual, power},
-		Visitor: visitor, Load: &Load{g, servers, agents},
+		Visitor: visitor, Load: &Load{g, servers, agents}, Sysbench: &Sysbench{g, servers},
 	}
 }
 
