@@ -80,7 +80,6 @@ func (l *loop) show(in reconcile.Input, w decide.World) {
 	}
 	look := &public.Observation{At: in.Now, Stale: max(2*l.Settings.Patience(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
 		NotPrimary: reconcile.NotPrimary(in), NotReplica: reconcile.NotReplica(in), Unwell: unwell(in, w)}
-	l.TrackPrimary(in.Own, in.Now)
 	look.AppliedAt, _ = l.Lag.AppliedAt(in.Own.Server.Executed)
 	l.window.look.Store(look)
 }

@@ -183,6 +183,9 @@ func (a *Agent) beats(ctx context.Context) {
 			next.Reset(a.settings.Beat / 10)
 		}
 		beat := a.beat.Load()
+		if beat != nil {
+			beat = new(beat.SentAt(clock.Now()))
+		}
 		for n := range a.lines.to {
 			a.lines.say(n, message{Beat: beat}, func(reply) {
 				now := clock.Now()

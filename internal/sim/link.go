@@ -108,7 +108,7 @@ func (a *agent) inquire(q node.Inquiry) {
 
 // beat has the others answer, so that it is known whom this agent reaches.
 func (a *agent) beat() {
-	told := a.told
+	told := a.told.SentAt(a.h.clock())
 	for _, o := range a.w.nodes {
 		if o != a.h {
 			a.tell(o, func(v *agent) {

@@ -44,7 +44,9 @@ func (w *world) probeReadiness() {
 func (w *world) awaitReady(from int64, repairs []func()) {
 	var verdict cluster.Readiness
 	isReady := func() bool {
-		verdict = w.bestVerdict(w.now >= from)
+		if w.now >= from {
+			verdict = w.bestVerdict()
+		}
 		return verdict.State == cluster.Ready
 	}
 	w.chaos.awaits(time.Duration(from-w.now)+5*time.Second, isReady, func(ready bool) {
@@ -128,16 +130,14 @@ func (w *world) probeStore() {
 	w.after(storeProbeEvery, w.probeStore)
 }
 
-// bestVerdict records the primary's position on every agent. If assess is true, it returns the
-// first verdict that is ready, or else the last one.
-func (w *world) bestVerdict(assess bool) (verdict cluster.Readiness) {
+// bestVerdict returns the first verdict that is ready, or else the last one.
+func (w *world) bestVerdict() (verdict cluster.Readiness) {
 	for _, h := range w.nodes {
 		if h.agent == nil {
 			continue
 		}
 		n, in := &h.agent.n, h.agent.last.Input
-		n.TrackPrimary(in.Own, in.Now)
-		if assess && verdict.State != cluster.Ready {
+		if verdict.State != cluster.Ready {
 			verdict = decide.AssessReadiness(n.ForecastWorld(h.agent.last.World, in.Own, in.Now), in.Now)
 		}
 	}

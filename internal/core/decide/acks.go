@@ -51,11 +51,10 @@ func (w World) boots(before map[cluster.NodeName]string, members ...cluster.Node
 // booted notes the new boot of a member's host, once the member has everything again that
 // was acknowledged before.
 func booted(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
-	own := w.fact(w.Self).Server
 	for _, m := range q.Members {
 		s := w.fact(m).Server
 		if q.Boots[m] == "" || s.Start == "" || cluster.BootOf(s.Start) == q.Boots[m] ||
-			!w.follows(m, now) || !s.Replica.SemiSync || !s.Held().Contains(own.Executed) {
+			!w.follows(m, now) || !s.Replica.SemiSync || !w.holdsCheckpoint(m) {
 			continue
 		}
 		next := w.Record
@@ -128,7 +127,7 @@ func addAck(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 			return swap(next, w.Record.Reason, w.Record.Detail).because(cluster.AckLeft,
 				fmt.Sprintf("%s left before it had joined", j))
 		case !w.follows(j, now):
-		case own.Server.SemiSrc.Enabled && f.Server.Replica.SemiSync && f.Server.Held().Contains(own.Server.Executed):
+		case own.Server.SemiSrc.Enabled && f.Server.Replica.SemiSync && w.holdsCheckpoint(j):
 			return withMember(w, q, j)
 		}
 		return Outcome{}
@@ -150,10 +149,10 @@ func addAck(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 		if !w.follows(n, now) || len(q.Members) > 0 && !w.mayAcknowledge(n) {
 			continue
 		}
-		if own.Server.Executed.Ahead(w.fact(n).Server.Held()) > joinLag {
+		if w.unreceived(n) > joinLag {
 			continue
 		}
-		if 0 < len(q.Members) && len(q.Members) < q.K && !w.fact(n).Server.Held().Contains(own.Server.Executed) {
+		if 0 < len(q.Members) && len(q.Members) < q.K && !w.holdsCheckpoint(n) {
 			continue
 		}
 		if len(q.Members) > 0 {

@@ -73,7 +73,7 @@ func (a Afar) Spare(w World, now cluster.Instant) []cluster.NodeName {
 	acknowledge := slices.DeleteFunc(slices.Clone(w.Record.Acks().Members),
 		func(m cluster.NodeName) bool { return !w.acknowledges(m) })
 	if !slices.ContainsFunc(acknowledge, func(m cluster.NodeName) bool {
-		return !w.Settings.Near(w.Self, m) && w.fact(m).Server.Held().Contains(own)
+		return !w.Settings.Near(w.Self, m) && w.unreceived(m) == 0
 	}) {
 		return nil
 	}

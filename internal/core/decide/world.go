@@ -79,6 +79,10 @@ type World struct {
 	// AckSilentSince is, on the primary, since when a member of the ack set
 	// does not acknowledge (TrackAcks).
 	AckSilentSince map[cluster.NodeName]cluster.Instant
+	// Checkpoint is, on the primary, what a replica must hold before an election may rely on it.
+	Checkpoint Checkpoint
+	// Lags has the lag of every replica for which it is known.
+	Lags map[cluster.NodeName]cluster.Lag
 	// Joins are, on the primary, those who did not manage to join the ack set.
 	Joins Joins
 	// Afar is, on the primary, how well replicas of other sites acknowledge.

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/gtid"
@@ -27,8 +29,22 @@ type Beat struct {
 
 	Backlog cluster.Backlog `json:"backlog,omitzero"`
 
+	// ReadingAge is how old the positions were when the beat was sent; 0 from earlier versions.
+	ReadingAge time.Duration `json:"reading_age,omitempty"`
+	readAt     cluster.Instant
+	// Lags are the lags above 0 that the sender has measured, for agents that started too recently to do so.
+	Lags map[cluster.NodeName]time.Duration `json:"lags,omitempty"`
+
 	// StoreSilent is true while the store does not answer this node, which its fact cannot report.
 	StoreSilent bool `json:"store_silent,omitempty"`
+}
+
+// SentAt returns the beat as it is sent at now.
+func (b Beat) SentAt(now cluster.Instant) Beat {
+	if b.readAt != 0 {
+		b.ReadingAge = max(now.Sub(b.readAt), 1)
+	}
+	return b
 }
 
 // beat is what this node tells now, by a look that found it as f.
@@ -36,6 +52,7 @@ func (n *Node) beat(f cluster.Fact) Beat {
 	n.links.beats++
 	s := f.Server
 	return Beat{Agent: n.Agent, Count: n.links.beats, Fact: n.published.Seq, View: n.viewSeq, Wall: f.Wall,
+		readAt: n.readAt, Lags: n.sharedLags,
 		Executed: s.Executed, Received: s.Replica.Received, Reading: s.Reading, Waiting: s.SemiSrc.Waiting, Progress: f.Progress,
 		Backlog: s.Replica.Backlog}
 }

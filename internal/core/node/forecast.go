@@ -8,16 +8,6 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// TrackPrimary records the primary's position, by which the replicas' lag is measured.
-func (n *Node) TrackPrimary(own cluster.Fact, now cluster.Instant) {
-	p := n.Board.Record.Primary
-	if p == n.Self { // the stored copy of its own fact can be a minute old
-		n.Lag.Saw(now, own.Server.Executed)
-	} else if seen, ok := n.Board.Facts[p]; ok { // read at most one tick before it was sent
-		n.Lag.Saw(seen.At.Add(-n.Settings.Tick()), seen.Value.Server.Executed)
-	}
-}
-
 // ForecastWorld returns a copy of w for the readiness verdict and for dry runs. It adds what no
 // decision depends on: this node's unpublished fact, the primary's earlier positions, and the
 // nodes that report that they have lost the store.

@@ -2,19 +2,18 @@ package node
 
 import (
 	"slices"
+	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// lagSamples is how many positions of primaries are remembered. They thin out with
-// age: what is long ago need not be known to the second.
-const lagSamples = 96
+// lagResolution thins out old samples: two neighbors are at most 1/lagResolution of their age apart.
+// A day of continuous writes takes about 400 samples.
+const lagResolution = 32
 
-// Lag is how far a replica's server is behind in time, judged by positions: once it
-// has applied all that a primary was seen to have at a moment, it is behind by no more
-// than what has passed since. It is no finer than the beat at which primaries tell
-// theirs. The zero value knows nothing.
+// Lag is the history of the primary's position by this node's monotonic clock, from which
+// replication lag is measured. The zero value is empty.
 type Lag struct {
 	seen []positionAt // oldest first
 }
@@ -34,16 +33,14 @@ func (l *Lag) Saw(at cluster.Instant, executed gtid.Set) {
 		return
 	}
 	l.seen = append(l.seen, positionAt{at, at, executed})
-	if len(l.seen) <= lagSamples {
-		return
-	}
-	thinner := l.seen[:0]
-	for i, s := range l.seen {
-		if i >= lagSamples/2 || i%2 == 0 {
-			thinner = append(thinner, s)
+
+	thinner := l.seen[:1]
+	for i := 1; i < len(l.seen); i++ {
+		last := i == len(l.seen)-1
+		if last || l.seen[i+1].since.Sub(thinner[len(thinner)-1].at) > at.Sub(l.seen[i+1].since)/lagResolution {
+			thinner = append(thinner, l.seen[i])
 		}
 	}
-
 	clear(l.seen[len(thinner):])
 	l.seen = thinner
 }
@@ -67,4 +64,33 @@ func (l *Lag) AppliedAt(executed gtid.Set) (cluster.Instant, bool) {
 		}
 	}
 	return 0, false
+}
+
+// Measure returns the lag of a server that had this position at that instant.
+func (l *Lag) Measure(executed gtid.Set, at cluster.Instant) cluster.Lag {
+	due, known := l.Had(at)
+	next := len(l.seen) // the sample with the oldest transaction that the server lacks
+	for next > 0 && !executed.Contains(l.seen[next-1].executed) {
+		next--
+	}
+	lag := cluster.Lag{Known: true, Due: due}
+	switch {
+	case !known && next == 0:
+		return cluster.Lag{}
+	case next == len(l.seen) || l.seen[next].since > at:
+		return lag
+	}
+
+	lag.Transactions = due.Ahead(executed)
+	after := l.seen[next]
+	if next == 0 {
+		lag.Time, lag.AtLeast = at.Sub(after.since), true
+		return lag
+	}
+	// The commits between two samples are assumed to be evenly spaced.
+	before := l.seen[next-1]
+	missing, all := after.executed.Ahead(executed), after.executed.Ahead(before.executed)
+	share := float64(min(missing, all)) / (float64(all) + 1)
+	lag.Time = at.Sub(after.since) + time.Duration(share*float64(after.since.Sub(before.at)))
+	return lag
 }

@@ -51,10 +51,10 @@ func TestTheLagIsRememberedForLong(t *testing.T) {
 	for s := range 3600 {
 		l.Saw(cluster.Instant(s+1)*cluster.Instant(time.Second), gtid.MustParse(fmt.Sprintf("0-1-%d", s+1)))
 	}
-	if n := len(l.seen); n > lagSamples {
+	if n := len(l.seen); n > 300 {
 		t.Errorf("%d positions are kept", n)
 	}
-	for _, c := range []struct{ ago, atMost int }{{1, 1}, {10, 10}, {40, 40}, {60, 90}, {120, 240}} {
+	for _, c := range []struct{ ago, atMost int }{{1, 1}, {10, 10}, {40, 40}, {60, 62}, {120, 124}, {600, 620}, {3000, 3100}} {
 		at, ok := l.AppliedAt(gtid.MustParse(fmt.Sprintf("0-1-%d", 3600-c.ago)))
 		behind := 3600 - int(time.Duration(at).Seconds())
 		if !ok || behind < c.ago || behind > c.atMost {

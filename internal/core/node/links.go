@@ -16,6 +16,8 @@ type links struct {
 	beats uint64                               // told by this node
 	told  map[cluster.NodeName]Beat            // the newest of each other node
 
+	ownBeatAt cluster.Instant // when this node last took in its own beat
+
 	linkedAt, apartAt, unvotedAt cluster.Instant    // see decide.World
 	by                           []cluster.NodeName // the voters, at the last look
 

@@ -42,7 +42,8 @@ type Node struct {
 
 	// What this host looks like, as observed.
 	Server    cluster.ServerFact
-	effects   []effect // of steps on the server, which a reading under way may not show
+	readAt    cluster.Instant // when the newest reading that was answered began
+	effects   []effect        // of steps on the server, which a reading under way may not show
 	Host      reconcile.Host
 	Addresses []string
 	MACs      []string
@@ -109,12 +110,16 @@ type Node struct {
 	HasLink  bool              // there are certificates for a direct link between the agents
 	LinkKey  string            // what this node is known by there if there are none
 
-	links links
-	Lag   Lag             // how far replicas are behind the primary
-	Heard cluster.Instant // when the store said something last that can be believed
+	links      links
+	Lag        Lag                                // earlier positions of the primary
+	lags       map[cluster.NodeName]cluster.Lag   // as of the last look
+	sharedLags map[cluster.NodeName]time.Duration // see Beat.Lags
+	Heard      cluster.Instant                    // when the store said something last that can be believed
 
 	probesBlocked   []cluster.NodeName // whose servers refuse this host's probes with error 1129
 	nextToReconnect cluster.Instant    // since when this replica is next to repair its channel; 0: it is not
+
+	checkpoint checkpoint
 
 	handing handing
 	stuck   cluster.Instant // since when the primary says that commits are; 0: it does not
@@ -174,8 +179,11 @@ func (n *Node) Look(s Senses) Look {
 	look.Fact = n.publish(in.Own, now)
 	n.veil(now)
 	look.View = n.publishView(now)
+	n.measureLags(now)
 	look.Beat = n.beat(in.Own)
 	look.Beat.StoreSilent = s.StoreSilent
+	n.takeOwnBeat(look.Beat, now)
+	n.checkpoint = n.checkpoint.update(n, now)
 
 	w := n.World(s)
 	n.links.look(&w, now)
@@ -264,7 +272,7 @@ func (n *Node) World(s Senses) decide.World {
 		Self: n.Self, Config: n.Config, Rules: n.Rules, Akin: n.Akin, Settings: n.Settings, Sites: n.Sites,
 		Record: n.Board.Record, RecordRev: n.Board.RecordRev, PhaseAt: n.Board.PhaseAt, Lease: n.Board.Lease,
 		Facts: n.knownFacts(s.Now), Views: n.Board.Views, Requests: n.Board.Asked(), Word: n.Board.Word,
-		Hooks: n.Hooks, Pace: n.Board.Pace,
+		Checkpoint: n.checkpoint.Checkpoint, Lags: n.lags, Hooks: n.Hooks, Pace: n.Board.Pace,
 		External: n.External, WentBack: n.Board.WentBack, StoreSilent: s.StoreSilent, StoreAt: s.StoreAt, HeardAt: s.HeardAt, Wall: n.wall(s.Wall, s.Now),
 	}
 
@@ -277,6 +285,16 @@ func (n *Node) World(s Senses) decide.World {
 		w.RecordRev = max(w.RecordRev, 1) // there is one: nothing is to be founded
 	}
 	return w
+}
+
+// takeOwnBeat keeps this node's entries on its board as fresh as those of its peers, and in the
+// same way. A beat updates only positions, and only in the stored fact that it names, so promises
+// and cuts still count only once the store has them.
+func (n *Node) takeOwnBeat(beat Beat, now cluster.Instant) {
+	if now.Sub(n.links.ownBeatAt) >= n.Settings.Beat {
+		n.links.ownBeatAt = now
+		n.SawBeat(n.Self, beat, now)
+	}
 }
 
 // knownFacts are the newest facts. What the own one says of cuts counts only for
@@ -336,6 +354,9 @@ func (n *Node) Observed(s cluster.ServerFact, began cluster.Instant) {
 	n.classifyDefaultChannel(&s)
 	if n.Promise != nil && n.Promise.Start != s.Start && s.State == cluster.ServerUp {
 		n.Promise = nil // received but unapplied transactions may be gone: promise anew
+	}
+	if s.Reading != n.Server.Reading {
+		n.readAt = began
 	}
 	n.Server = s
 }

@@ -1,0 +1,96 @@
+package node
+
+import (
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// serverReading is a server as this node last heard of it.
+type serverReading struct {
+	cluster.ServerFact
+	at    cluster.Instant // when the server had that position, by this node's clock
+	dated bool            // false for a fact of unknown age
+}
+
+// lastReading returns the newest reading of a node's server.
+func (n *Node) lastReading(of cluster.NodeName, now cluster.Instant) serverReading {
+	seen, known := n.Board.Facts[of]
+	r := serverReading{seen.Value.Server, seen.At.Add(-n.Settings.Tick()), known && !seen.AgeUnknown}
+	if of == n.Self {
+		r = serverReading{n.Server, now, true}
+	}
+	switch beat := n.links.told[of]; {
+	case r.State != cluster.ServerUp || r.Refuses != "":
+	case of == n.Self:
+		r.at = n.readAt
+	case beat.ReadingAge > 0 && beat.Agent == seen.Value.Agent && beat.Reading == r.Reading:
+		r.at = seen.At.Add(-beat.ReadingAge)
+	}
+	return r
+}
+
+// isTrusted reports whether the reading is at most maxAge old and shows the server's real position.
+func (r serverReading) isTrusted(now cluster.Instant, maxAge time.Duration) bool {
+	stopped := r.State == cluster.ServerStopped || r.State == cluster.ServerExiting
+	return r.dated && now.Sub(r.at) <= maxAge && r.Refuses == "" &&
+		(r.State == cluster.ServerUp || stopped && !r.Executed.IsZero())
+}
+
+// measureLags records the primary's position and updates the lag of every replica for which it is
+// known. It is the only source of lag figures (docs/load.md, "How lag is measured").
+func (n *Node) measureLags(now cluster.Instant) {
+	n.lags, n.sharedLags = map[cluster.NodeName]cluster.Lag{}, map[cluster.NodeName]time.Duration{}
+	r := n.Board.Record
+	primary := n.lastReading(r.Primary, now)
+	if primary.dated {
+		n.Lag.Saw(primary.at, primary.Executed)
+	}
+	maxAge := 2 * (n.Settings.Beat + n.Settings.Tick()) // one beat may be lost
+	if !primary.isTrusted(now, maxAge) {
+		return
+	}
+
+	for _, name := range n.Settings.OtherData(r.Primary) {
+		replica := n.lastReading(name, now)
+		if !replica.isTrusted(now, maxAge) || r.HistoryHold(name, replica.ServerFact) != "" {
+			continue
+		}
+		lag := n.Lag.Measure(replica.Executed, replica.at)
+		switch {
+		case !lag.Known:
+			continue
+		case lag.AtLeast:
+			lag = n.completeFromPeers(name, lag, now.Add(-maxAge))
+		case lag.Time > 0:
+			n.sharedLags[name] = lag.Time
+		}
+		n.lags[name] = lag
+	}
+}
+
+// completeFromPeers replaces a lower bound with the newest measurement that another agent has sent since then.
+func (n *Node) completeFromPeers(of cluster.NodeName, lag cluster.Lag, since cluster.Instant) cluster.Lag {
+	lowerBound := lag.Time
+	for _, peer := range n.Settings.Names() {
+		beat, seen := n.links.told[peer], n.Board.Facts[peer]
+		current := peer != n.Self && beat.Agent == seen.Value.Agent && beat.Fact == seen.Value.Seq && seen.At >= since
+		if measured, ok := beat.Lags[of]; ok && current {
+			lag.Time, lag.AtLeast, since = max(measured, lowerBound), false, seen.At
+		}
+	}
+	return lag
+}
+
+// ReadLag returns the lag that limits for readers are compared with. While the primary's beats
+// arrive, that is the measured lag. Otherwise it is the time from the last instant at which the
+// replica had everything until asOf, because the primary may have committed at any time since.
+func (n *Node) ReadLag(of cluster.NodeName, executed gtid.Set, asOf cluster.Instant) (time.Duration, bool) {
+	primary := n.lastReading(n.Board.Record.Primary, asOf)
+	if lag := n.lags[of]; lag.IsExact() && primary.isTrusted(asOf, n.Settings.Beat+2*n.Settings.Tick()) {
+		return lag.Time, true
+	}
+	applied, known := n.Lag.AppliedAt(executed)
+	return asOf.Sub(applied), known
+}

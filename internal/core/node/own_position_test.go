@@ -1,0 +1,122 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/lease"
+	"github.com/baton-db/baton/internal/core/reconcile"
+)
+
+// busyPrimary drives db1, a serving primary that commits 5,000 transactions a second, through Look.
+type busyPrimary struct {
+	*Node
+	now       cluster.Instant
+	committed int
+	rev       cluster.Revision
+	storeDown bool
+}
+
+func seqPosition(seq int) gtid.Set { return gtid.MustParse(fmt.Sprintf("0-1-%d", seq)) }
+
+func newBusyPrimary(q cluster.AckQuorum, joining cluster.NodeName) *busyPrimary {
+	s := cluster.Settings{Lease: 2 * time.Second, Beat: time.Second, AckLeave: 4 * time.Second, Acks: 1,
+		Durability: cluster.Lossless, Nodes: []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data}}}
+	p := &busyPrimary{now: cluster.Instant(time.Hour), rev: 1,
+		Node: &Node{Self: "db1", Agent: "a", Mode: cluster.Active, Settings: s, Board: NewBoard(), Conditions: Conditions{}}}
+	p.Host.Gate = reconcile.GateOpenLeased
+	q.Epoch, q.Primary, q.K = 2, "db1", 1
+	p.SawRecord(cluster.Record{Schema: cluster.Schema, Epoch: 2, Phase: cluster.PhaseSteady, Primary: "db1",
+		Quorums: []cluster.AckQuorum{q}, Joining: joining}, p.rev, p.now)
+	return p
+}
+
+// tick lets half a second pass. db2 reports that it holds the transactions up to held.
+func (p *busyPrimary) tick(boot string, held int) Look {
+	p.now, p.committed, p.rev = p.now.Add(p.Settings.Tick()), p.committed+2500, p.rev+2
+	p.Answered("db2", p.now)
+	p.Board.SawFact("db2", cluster.Fact{Node: "db2", Agent: "b", Mode: cluster.Active, Epoch: 2,
+		Server: cluster.ServerFact{State: cluster.ServerUp, Start: boot + "-1", ReadOnly: true, Executed: seqPosition(held),
+			Replica: cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true, SemiSync: true}}}, p.rev-1, p.now)
+	p.Observed(cluster.ServerFact{State: cluster.ServerUp, Reading: p.Server.Reading + 1, Executed: seqPosition(p.committed),
+		SemiSrc: cluster.SemiSyncFact{Enabled: true, Active: true}}, p.now)
+
+	look := p.Look(Senses{Now: p.now, Extends: true, Lease: lease.Lease{Epoch: 2, Until: p.now.Add(time.Second)}})
+	if look.Fact != nil && !p.storeDown {
+		p.Board.SawFact(p.Self, *look.Fact, p.rev, p.now)
+	}
+	if look.View != nil {
+		p.Board.SawView(p.Self, *look.View, p.rev, p.now)
+	}
+	return look
+}
+
+func TestOwnEntry_IsAtMostOneBeatOld(t *testing.T) {
+	p := newBusyPrimary(cluster.AckQuorum{Members: []cluster.NodeName{"db2"}}, "")
+	p.tick("boot1", 1)
+	for range 40 {
+		w := p.tick("boot1", p.committed).World
+		if behind := seqPosition(p.committed).Ahead(w.Facts["db1"].Value.Server.Executed); behind > 5000 {
+			t.Fatalf("the own position is %d transactions old", behind)
+		}
+		if age := p.now.Sub(w.Views["db1"].At); age > p.Settings.Beat {
+			t.Fatalf("the own view is %s old", age)
+		}
+	}
+}
+
+func TestOwnEntry_PromiseCountsOnlyOnceStored(t *testing.T) {
+	p := newBusyPrimary(cluster.AckQuorum{Members: []cluster.NodeName{"db2"}}, "")
+	p.tick("boot1", 1)
+	p.storeDown, p.Promise = true, &cluster.Promise{Epoch: 3}
+	for range 6 {
+		if p.tick("boot1", p.committed).World.Facts["db1"].Value.Promise != nil {
+			t.Fatal("a promise counts that the store does not have")
+		}
+	}
+}
+
+// A reboot loses the unsynced end of the relay log, which may be the only copy of acknowledged writes.
+func TestCheckpoint_RebootedMemberMustRefetchWhatItAcknowledged(t *testing.T) {
+	p := newBusyPrimary(cluster.AckQuorum{Members: []cluster.NodeName{"db2"}, Boots: map[cluster.NodeName]string{"db2": "boot1"}}, "")
+	for range 21 {
+		p.tick("boot1", max(p.committed, 1))
+	}
+	kept := p.committed - 1
+	for range 6 {
+		if out := p.tick("boot2", kept).Outcome; out.Next != nil {
+			t.Fatalf("db2 lacks an acknowledged write, and the record changes: %s", out.Detail)
+		}
+	}
+	if next := p.tick("boot2", p.committed).Outcome.Next; next == nil || next.Acks().Boots["db2"] != "boot2" {
+		t.Errorf("db2 has caught up, and its new boot is not recorded: %+v", next)
+	}
+}
+
+// Under load a replica's reported position is always older than the primary's.
+func TestCheckpoint_ReplicaJoinsUnderLoad(t *testing.T) {
+	for joining, want := range map[cluster.NodeName]cluster.Reason{"": cluster.AckJoining, "db2": cluster.AckJoined} {
+		p := newBusyPrimary(cluster.AckQuorum{}, joining)
+		var look Look
+		for range 6 {
+			look = p.tick("boot1", max(p.committed, 1))
+		}
+		if look.Outcome.Why != want {
+			t.Errorf("joining %q: the outcome is %q, want %q", joining, look.Outcome.Why, want)
+		}
+	}
+}
+
+func TestAckSet_ReplicaWithLaggingReceiverDoesNotJoin(t *testing.T) {
+	p := newBusyPrimary(cluster.AckQuorum{}, "")
+	var look Look
+	for range 20 {
+		look = p.tick("boot1", max(p.committed/2, 2500))
+	}
+	if look.Outcome.Next != nil {
+		t.Errorf("db2 lacks half of all transactions, and the record changes: %s", look.Outcome.Detail)
+	}
+}
