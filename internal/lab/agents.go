@@ -184,19 +184,19 @@ func (a *Agents) storeLeader(ctx context.Context) (leader string, err error) {
 }
 
 // Switchover asks for a planned switch, as a person would, and returns once it
-// is done. Without a name the cluster chooses.
-func (a *Agents) Switchover(ctx context.Context, to string) error {
+// is done. Without a name the cluster chooses. flags are added to the command.
+func (a *Agents) Switchover(ctx context.Context, to string, flags ...string) error {
 	primary, err := a.Primary(ctx)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute) // longer than the catch-up may take
 	defer cancel()
 	args := []string{"switchover", "--socket", a.ControlSocket(primary), "--why", "the lab asks"}
 	if to != "" {
 		args = append(args, "--to", to)
 	}
-	return process.Run(ctx, a.Binary, args...)
+	return process.Run(ctx, a.Binary, append(args, flags...)...)
 }
 
 // agreed reports what the agents are not of one mind about.

@@ -47,6 +47,8 @@ type spent struct {
 	writes uint64
 }
 
+func (s spent) cpuPercent() float64 { return 100 * s.CPU.Seconds() / s.seconds }
+
 // Idle measures what each agent takes of its host, in several spans of the same
 // length. With load, clients write meanwhile.
 func (l *Lab) Idle(ctx context.Context, runs int, span time.Duration, loaded bool,
@@ -180,7 +182,7 @@ func (b *Burden) sum() {
 	const mb = 1e6
 	b.Runs = len(b.measuring)
 	b.Seconds = math.Round(median(func(s spent) float64 { return s.seconds })*10) / 10
-	b.CPU = middle(b.measuring, func(s spent) float64 { return 100 * s.CPU.Seconds() / s.seconds })
+	b.CPU = middle(b.measuring, spent.cpuPercent)
 	b.Resident = median(func(s spent) float64 { return float64(s.Resident) / mb })
 	b.Share = median(func(s spent) float64 { return float64(s.Share) / mb })
 	b.Threads = median(func(s spent) float64 { return float64(s.Threads) })

@@ -99,6 +99,11 @@ func (l *Load) Judge(ctx context.Context, j load.Journal, s Span, term time.Dura
 	if err != nil {
 		return Verdict{}, fmt.Errorf("judge: %w", err)
 	}
+	return l.judgeAt(ctx, primary, j, s, term)
+}
+
+// judgeAt is Judge with a given primary.
+func (l *Load) judgeAt(ctx context.Context, primary string, j load.Journal, s Span, term time.Duration) (Verdict, error) {
 	have, err := l.written(ctx, primary, j.Run)
 	if err != nil {
 		return Verdict{}, fmt.Errorf("judge: %w", err)

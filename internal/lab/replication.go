@@ -35,6 +35,13 @@ func (r *Replication) byHand(ctx context.Context) error {
 	return Until(ctx, "all replicas follow", r.Check)
 }
 
+// await waits until Check succeeds.
+func (r *Replication) await(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, steadyLimit)
+	defer cancel()
+	return Until(ctx, "all replicas follow", r.Check)
+}
+
 // Check reports what is wrong with replication, asking nobody but the
 // servers: one is writable, all others receive and apply from it, and have
 // what it has.

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/baton-db/baton/internal/lab/process"
 )
@@ -90,9 +91,7 @@ func (s *Sysbench) Prepare(ctx context.Context, o SysbenchOptions) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, steadyLimit)
-	defer cancel()
-	return Until(ctx, "the replicas have sysbench's tables", (&Replication{s.ground, s.servers}).Check)
+	return (&Replication{s.ground, s.servers}).await(ctx)
 }
 
 // Start starts sysbench on a client host, with the application's account and through the VIP.
@@ -141,6 +140,28 @@ func (s *Sysbench) AwaitCommits(ctx context.Context) error {
 	})
 }
 
+// Measure runs sysbench for the given whole seconds after a second of warm-up, and returns
+// the result without the warm-up.
+func (s *Sysbench) Measure(ctx context.Context, o SysbenchOptions, length time.Duration) (SysbenchResult, error) {
+	if err := s.Start(ctx, o); err != nil {
+		return SysbenchResult{}, err
+	}
+	warm, err := s.Result()
+	skip := len(warm.PerSecond)
+	if err == nil {
+		err = letPass(ctx, length-time.Second)
+	}
+	if err == nil {
+		err = s.await(ctx, "sysbench has reported the last second", func(r SysbenchResult) bool {
+			return len(r.PerSecond) >= skip+int(length/time.Second)
+		})
+	}
+	if _, stopErr := s.Stop(ctx); err != nil || stopErr != nil {
+		return SysbenchResult{}, errors.Join(err, stopErr)
+	}
+	return s.resultAfter(skip)
+}
+
 // await waits until the result of the current run satisfies done.
 func (s *Sysbench) await(ctx context.Context, what string, done func(SysbenchResult) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, steadyLimit)
@@ -157,12 +178,14 @@ func (s *Sysbench) await(ctx context.Context, what string, done func(SysbenchRes
 }
 
 // Result returns what the current or last run has reported so far.
-func (s *Sysbench) Result() (SysbenchResult, error) {
+func (s *Sysbench) Result() (SysbenchResult, error) { return s.resultAfter(0) }
+
+func (s *Sysbench) resultAfter(skip int) (SysbenchResult, error) {
 	output, err := os.ReadFile(s.path(sysbenchHost, sysbenchLog))
 	if err != nil {
 		return SysbenchResult{}, fmt.Errorf("read sysbench's output: %w", err)
 	}
-	return parseSysbench(string(output), 0), nil
+	return parseSysbench(string(output), skip), nil
 }
 
 // Stop ends the run and returns its result. It is an error if sysbench has exited by itself.

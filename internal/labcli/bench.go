@@ -58,6 +58,7 @@ func newBenchCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	var look time.Duration
 	var idle idleOptions
 	var clients load.Options
+	var workload workloadOptions
 	cmd := &cobra.Command{
 		Use: "bench", Short: "Measure the outage that clients see, fault by fault",
 		Long: `Builds a lab of its own and runs each fault again and again under load: break,
@@ -70,10 +71,16 @@ agent worked on the endpoint, SEEN is what somebody outside saw of it, who asks 
 --look: those who ask share the machine with what they look at.
 
 With --idle nothing is broken: what each agent takes of its host is measured,
-the member of the store in it included, in several spans of --seconds.`,
-		Example: "  baton lab bench --fault crash --runs 10\n  baton lab bench --fault crash,power,switchover --runs 10 -o json\n  baton lab bench --fault partition --runs 3 --with keepalived\n  baton lab bench --idle --profile balanced --seconds 20\n  baton lab bench --endpoints all --fault switchover,crash --runs 10",
+the member of the store in it included, in several spans of --seconds.` + workloadHelp,
+		Example: "  baton lab bench --fault crash --runs 10\n  baton lab bench --fault crash,power,switchover --runs 10 -o json\n  baton lab bench --fault partition --runs 3 --with keepalived\n  baton lab bench --idle --profile balanced --seconds 20\n  baton lab bench --endpoints all --fault switchover,crash --runs 10\n  baton lab bench --workload sysbench --defaults --runs 3\n  baton lab bench --workload sysbench --measure lag --lag 0s,10s --runs 1",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := workload.check(cmd, *o); err != nil {
+				return err
+			}
+			if workload.name != "" && !cmd.Flags().Changed("fault") {
+				faults = []string{"crash", "power"}
+			}
 			switch {
 			case runs < 1:
 				return cli.Usage("--runs %d: use one or more", runs)
@@ -98,6 +105,11 @@ the member of the store in it included, in several spans of --seconds.`,
 				wanted = append(wanted, f)
 			}
 
+			if workload.name != "" {
+				workload.Runs, workload.Span = runs, time.Duration(idle.seconds)*time.Second
+				workload.Faults, workload.Clients = wanted, clients
+				return benchWorkload(e, cmd.Context(), *o, workload.LoadBenchOptions)
+			}
 			if len(o.Endpoints) > 0 {
 				return benchEndpoints(e, cmd.Context(), *o, wanted, runs, look)
 			}
@@ -110,9 +122,10 @@ the member of the store in it included, in several spans of --seconds.`,
 	cmd.Flags().DurationVar(&clients.Connect, "connect", 250*time.Millisecond, "`time` after which clients give up a connect")
 	cmd.Flags().DurationVar(&clients.Pace, "pace", 10*time.Millisecond, "each client begins a write at most this often")
 	cmd.Flags().BoolVar(&idle.on, "idle", false, "measure what each agent costs while nothing happens")
-	cmd.Flags().IntVar(&idle.seconds, "seconds", 10, "with --idle: `length` of each run")
+	cmd.Flags().IntVar(&idle.seconds, "seconds", 10, "with --idle or --workload: `length` of each run")
 	cmd.Flags().BoolVar(&idle.load, "load", false, "with --idle: clients write meanwhile")
 	cmd.Flags().DurationVar(&look, "look", 10*time.Millisecond, "with --endpoints: how `often` each is asked from outside")
+	workload.addFlags(cmd)
 	shapeFlags(cmd, o)
 	withFlag(cmd, o)
 	cmd.Flags().Lookup("with").Usage = "who moves the primary: baton, or keepalived as the yardstick"
