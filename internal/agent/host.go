@@ -65,6 +65,8 @@ type hostParts struct {
 	readers    *readeraddr.Holder // nil on a witness, on a node that only observes, and where there are none
 	readersSet *vip.Set
 
+	commitDelay *commitDelay // nil on a witness
+
 	managedBefore bool // an earlier agent on this host has seen a record
 
 	logs     *salvage.Keeper
@@ -161,7 +163,7 @@ func (h *hostParts) join(a *Agent, l *loop) {
 	l.Host.Rewinding = h.diverged.Unfinished()
 	l.lanes.perform = h.executor.perform
 	l.diverged = h.diverged
-	l.kick, l.heater = h.observer.kick, h.heater
+	l.kick, l.heater, l.delay = h.observer.kick, h.heater, h.commitDelay
 	if l.clients = h.clients; h.clients != nil && !h.observes {
 		h.takeover = clients.NewTakeover(h.clients, func(epoch cluster.Epoch) bool {
 			_, held := l.keeper.Until(epoch)
@@ -205,6 +207,7 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 	}
 	if !h.observes { // the probe writes
 		a.spawn(func() { h.proveWriting(ctx, a) })
+		a.spawn(func() { h.commitDelay.run(ctx) })
 		a.spawn(func() { h.unblockNodes(ctx, a) })
 		a.spawn(func() { h.watchForeignReplicas(ctx, a) })
 		a.spawn(func() { h.reportApplierProgress(ctx, a) })

@@ -74,6 +74,7 @@ func (h *hostParts) openServer(a *Agent) error {
 		kicks:  make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		judge: node.Judge{Window: node.ReceivingWindow(a.settings)}}
 
+	h.commitDelay = openCommitDelay(server, c.StateDir(), a.Log)
 	h.executor = &executor{
 		timeline: a.recorder, process: h.process, starts: h.process.start,
 		rejoined: func(p string) { a.post(func(l *loop) { l.Rejoining = p }) },
@@ -81,7 +82,7 @@ func (h *hostParts) openServer(a *Agent) error {
 	h.executor.Host = &execute.Host{
 		Self: c.Node, Settings: func() cluster.Settings { return a.inForce().settings }, Log: a.Log,
 		Time: execute.RealTime{}, Part: a.recorder.Timed, InUse: new(sync.Mutex), Opening: new(sync.Mutex),
-		Database: server, Process: h.process,
+		Database: server, Process: h.process, OpenReplica: a.openCandidate, CommitDelay: h.commitDelay,
 		Observe: h.observer.observe, Hung: h.observer.hung, Silent: h.writesSilent.Load,
 		Replication: own.Replication.User,
 		Source:      h.channel.source,

@@ -29,6 +29,7 @@ func (a *Agent) handRoleOver(ctx context.Context, why string) {
 		switch {
 		case err != nil:
 			a.Log.Warn("the role is not handed over in time", "err", err)
+			a.withdraw(ctx, asked)
 			return
 		case s.over:
 			if s.refused != "" {
@@ -53,6 +54,16 @@ func (a *Agent) handRoleOver(ctx context.Context, why string) {
 
 		clock.Waited(ctx, 10*time.Millisecond)
 	}
+}
+
+// withdraw deletes a request that still waits for its candidate, although ctx has ended.
+func (a *Agent) withdraw(ctx context.Context, id string) {
+	if id == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.settings.Patience())
+	defer cancel()
+	_ = a.Forget(ctx, id) // at worst it is refused in the next epoch
 }
 
 // handoverLimit is how long handRoleOver waits, by the configuration in force.
@@ -91,6 +102,7 @@ func departureOf(l *loop, asked, why string) departure {
 		return departure{ask: &cluster.Request{
 			Schema: cluster.Schema, ID: "switchover-" + strings.ToLower(rand.Text()[:10]), Kind: cluster.RequestSwitchover,
 			By: string(l.Self), Why: why, Epoch: r.Epoch, At: l.wall().UTC().Format(time.RFC3339Nano),
+			SlowWriters: true, // the alternative is a failover, which blocks clients until the backlog is applied
 		}}
 	}
 

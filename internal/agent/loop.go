@@ -51,6 +51,7 @@ type loop struct {
 	remember func(memory) error
 	diverged *diverged.Data // nil on a witness
 	heater   *preheat.Heater
+	delay    *commitDelay      // nil on a witness
 	clients  *clients.Ledger   // nil where no ledger is kept
 	takeover *clients.Takeover // nil where nobody is told anything
 
@@ -156,6 +157,9 @@ func (l *loop) step(ctx context.Context) time.Duration {
 		l.askStore()
 	}
 	l.situation.set(l.Board.Record, look.Input.Peers) // before any step begins that it has asked for
+	if l.delay != nil {
+		l.delay.allow(l.MaySlowWriters(look.World.StoreSilent))
+	}
 	if l.Mode == cluster.Active {
 		l.hooks.Ask(look.World, now)
 		l.swapper.try(ctx, look.Outcome, look.World)

@@ -52,6 +52,10 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 	if l.Outcome.Next == nil && waits(l.Outcome.Why) {
 		s.Waiting = append(s.Waiting, api.Waiting{For: l.Outcome.Why, Node: l.Board.Record.Primary, Detail: l.Outcome.Detail})
 	}
+	if c := s.Facts[l.Board.Record.Primary].Value.CatchUp; c != nil {
+		s.Waiting = append(s.Waiting, api.Waiting{For: cluster.AwaitingCatchUp, Node: l.Board.Record.Primary,
+			Detail: "before the switchover, " + c.Detail})
+	}
 	if l.Plan.Waits != "" {
 		s.Waiting = append(s.Waiting, api.Waiting{Node: l.Self, Detail: l.Plan.Waits})
 	}
@@ -130,7 +134,9 @@ func (l *loop) preview(w decide.World, now cluster.Instant) *api.Preview {
 	plan.Waits = []api.Waiting{
 		{For: cluster.AwaitingDrain, Node: l.Board.Record.Primary,
 			Detail: fmt.Sprintf("open transactions, for at most %s", l.Settings.Drain)},
-		{For: cluster.AwaitingCatchUp, Node: plan.Candidate, Detail: "it has applied the final position"},
+		{For: cluster.AwaitingCatchUp, Node: plan.Candidate, Detail: fmt.Sprintf(
+			"its backlog, for at most %s while clients write; they are then blocked for at most %s",
+			l.Settings.CatchUpLimit(), l.Settings.BlockLimit())},
 	}
 	return &api.Preview{Switchover: plan}
 }

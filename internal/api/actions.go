@@ -115,6 +115,9 @@ func wording(q cluster.Request) string {
 	if q.Force {
 		words = append(words, "by force")
 	}
+	if q.SlowWriters {
+		words = append(words, "with slowed writers")
+	}
 	if q.Drop {
 		words = append(words, "and drop the old data")
 	}

@@ -287,7 +287,7 @@ type RequestState struct {
 	Phase   cluster.Phase    `json:"phase,omitempty"`
 	Primary cluster.NodeName `json:"primary,omitempty"`
 	Reason  cluster.Reason   `json:"reason,omitempty"`
-	Detail  string           `json:"detail,omitempty"` // refused or failed: why
+	Detail  string           `json:"detail,omitempty"` // refused or failed: why; pending: what it waits for
 }
 
 // Ask is the body of POST /v1/requests.
@@ -301,6 +301,8 @@ type Ask struct {
 	// then whose data is copied.
 	Method cluster.RejoinMethod `json:"method,omitempty"`
 	Drop   bool                 `json:"drop,omitempty"`
+	// SlowWriters lets a switchover delay commits on the primary until its candidate has caught up.
+	SlowWriters bool `json:"slow_writers,omitempty"`
 	// Epoch is the one that the person was looking at; zero means the present one.
 	Epoch cluster.Epoch `json:"epoch,omitempty"`
 	// At is when it is to be asked for, RFC 3339; empty: now. Of a failover and a rejoin it

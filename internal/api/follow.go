@@ -76,6 +76,8 @@ func (t *tracked) next(s Snapshot) RequestState {
 	if i := slices.IndexFunc(s.Requests, func(q cluster.Request) bool { return q.ID == t.ID }); i >= 0 {
 		if why := s.Requests[i].Refused; why != "" {
 			st.Status, st.Reason, st.Detail = Refused, cluster.RequestRefused, why
+		} else if c := s.Facts[r.Primary].Value.CatchUp; c != nil && c.Request == t.ID {
+			st.Detail = c.Detail
 		}
 		return st
 	}
@@ -85,7 +87,7 @@ func (t *tracked) next(s Snapshot) RequestState {
 	}
 	if r.Request == t.ID {
 		st.Epoch, st.Phase, st.Primary = r.Epoch, r.Phase, r.Primary
-		st.Status = Accepted
+		st.Status, st.Detail = Accepted, ""
 		if r.Phase == cluster.PhaseSteady {
 			return t.settled(st, r)
 		}

@@ -211,7 +211,7 @@ func (s *Server) asked(w http.ResponseWriter, r *http.Request) (snap Snapshot, q
 		Schema: cluster.Schema, ID: fmt.Sprintf("%s-%s", ask.Kind, strings.ToLower(rand.Text()[:10])),
 		Kind: ask.Kind, To: ask.To, Node: ask.Node, Force: ask.Force, Method: ask.Method, Drop: ask.Drop, Why: ask.Why,
 		By: fmt.Sprintf("%s@%s", access.Of(r.Context()).Name, snap.Node), Epoch: cmp.Or(ask.Epoch, snap.Record.Epoch),
-		At: s.Now().UTC().Format(time.RFC3339Nano),
+		At: s.Now().UTC().Format(time.RFC3339Nano), SlowWriters: ask.SlowWriters,
 	}
 	return snap, q, ask, nil
 }
@@ -266,6 +266,8 @@ func check(a Ask, settings cluster.Settings) error {
 		return bad(fmt.Sprintf("a %s has no \"to\"", a.Kind), "leave it out")
 	case a.Force && a.Kind != cluster.RequestFailover && a.Kind != cluster.RequestRejoin:
 		return bad(fmt.Sprintf("a %s cannot be forced", a.Kind), "only a failover and a rejoin can")
+	case a.SlowWriters && a.Kind != cluster.RequestSwitchover:
+		return bad(fmt.Sprintf("a %s has no \"slow_writers\"", a.Kind), "only a switchover has; leave it out")
 	case (a.Method != "" || a.Drop) && a.Kind != cluster.RequestRejoin:
 		return bad(fmt.Sprintf("a %s has no \"method\" and drops nothing", a.Kind), "leave it out")
 	case a.To != "" && !slices.Contains(data, a.To):

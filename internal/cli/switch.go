@@ -18,12 +18,14 @@ import (
 func newSwitchoverCommand(e *Env) *cobra.Command {
 	return e.switchCommand(cluster.RequestSwitchover, &cobra.Command{
 		Short: "Move the write role as planned, with nothing lost and no connect refused",
-		Long: `Asks the cluster to hand the write role over. The primary lets open
-transactions end, the candidate applies everything, then the addresses move.
-If that takes too long the old primary keeps the role and nothing is lost.`,
+		Long: `Asks the cluster to hand the write role over. The candidate catches up and open
+transactions end while clients write. Then clients are blocked for at most
+timing.max_block, and the addresses move. If the candidate cannot keep up, the
+switchover is refused without blocking clients; --slow-writers helps then.`,
 		Example: `  baton switchover
   baton switchover --to db2
   baton switchover --to db2 --dry-run
+  baton switchover --slow-writers
   baton switchover --to db2 --at 03:10
   baton switchover --wait=false -o json`,
 	}, new(false), func(api.Status) error { return nil })
@@ -52,7 +54,7 @@ An election waits for the promises that show every acknowledged transaction.
 func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command, force *bool,
 	sure func(api.Status) error) *cobra.Command {
 	var to, why, at string
-	var dryRun bool
+	var dryRun, slowWriters bool
 	var p patience
 	cmd.Use, cmd.Args = string(kind), NoArgs
 	cmd.RunE = e.withDaemon(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -70,15 +72,19 @@ func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command, force 
 		if err := sure(st); err != nil {
 			return err
 		}
-		return e.ask(ctx, c, api.Ask{Kind: kind, To: cluster.NodeName(to), Force: *force, Why: why, Epoch: st.Epoch, At: due}, p)
+		return e.ask(ctx, c, api.Ask{Kind: kind, To: cluster.NodeName(to), Force: *force, Why: why, Epoch: st.Epoch, At: due,
+			SlowWriters: slowWriters}, p)
 	})
+	timeout := time.Minute
 	if kind == cluster.RequestSwitchover {
+		timeout = 10 * time.Minute // longer than the default catch-up and handoff of every profile
+		cmd.Flags().BoolVar(&slowWriters, "slow-writers", false, "delay commits on the primary until the candidate has caught up")
 		cmd.Flags().StringVar(&at, "at", "", "do it then: `time` such as 03:10, or \"2026-03-01 03:10\", by this host's clock")
 	}
 
 	cmd.Flags().StringVar(&to, "to", "", "`node` that is to become primary (default: the best one)")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would happen")
-	p.register(cmd, "wait until it is done; --wait=false returns the request's id", time.Minute)
+	p.register(cmd, "wait until it is done; --wait=false returns the request's id", timeout)
 	cmd.Flags().StringVar(&why, "why", "", "`text` for the log and the history")
 	return cmd
 }

@@ -199,6 +199,8 @@ type Timing struct {
 	Hang         time.Duration `key:"hang"`
 	Drain        time.Duration `key:"drain"`
 	Handoff      time.Duration `key:"handoff"`
+	MaxBlock     time.Duration `key:"max_block"`
+	CatchUp      time.Duration `key:"catch_up"`
 	PromoteStall time.Duration `key:"promote_stall"`
 	Obstacle     time.Duration `key:"obstacle"`
 	AckLeave     time.Duration `key:"ack_leave"`
@@ -340,6 +342,7 @@ func (c *Config) Settings() cluster.Settings {
 		Cluster: c.Cluster,
 		Lease:   c.Timing.Lease, Renew: c.Timing.Renew, Call: c.Timing.Call, Drift: c.Timing.Drift, Margin: c.Timing.Margin,
 		Pace: c.Timing.Pace, Beat: c.Timing.Beat, Hang: c.Timing.Hang, Drain: c.Timing.Drain, Handoff: c.Timing.Handoff,
+		MaxBlock: c.Timing.MaxBlock, CatchUp: c.Timing.CatchUp,
 		PromoteStall: c.Timing.PromoteStall, AckLeave: c.Timing.AckLeave, PromiseWait: c.Timing.PromiseWait,
 		Durability: c.Durability.Mode, Acks: c.Durability.Acks, Alone: c.Durability.Alone,
 		AcrossSites: c.Durability.AcrossSites, BackFill: c.Durability.BackFill,

@@ -154,6 +154,7 @@ automation: {cool_down: 3m, max_per_hour: 2}
 		Beat: time.Second, Hang: 2 * time.Second, Drain: 5 * time.Second, Handoff: 10 * time.Second,
 		PromoteStall: 5 * time.Second,
 		AckLeave:     1500 * time.Millisecond, PromiseWait: 375 * time.Millisecond,
+		MaxBlock: 500 * time.Millisecond, CatchUp: time.Minute,
 		Durability: cluster.Lossless, Acks: 1, Alone: cluster.AloneWait, AcrossSites: true, BackFill: 5 * time.Second,
 		CoolDown: 3 * time.Minute, MaxPerHour: 2,
 		Rejoin: cluster.RejoinPolicy{Acknowledged: cluster.Hold, Unacknowledged: cluster.Rewind},

@@ -93,7 +93,7 @@ func TestFindings(t *testing.T) {
 		"a list is one text": {"", "sites: a b",
 			[]string{`baton.yaml:11: sites: is no list; write it as a list: [a, b]`}},
 		"a block is one text": {"", "timing: fast",
-			[]string{`baton.yaml:11: timing: holds no keys; it is a block of keys: lease, renew, pace, call, drift, margin, beat, hang, drain, handoff, promote_stall, obstacle, ack_leave, promise_wait`}},
+			[]string{`baton.yaml:11: timing: holds no keys; it is a block of keys: lease, renew, pace, call, drift, margin, beat, hang, drain, handoff, max_block, catch_up, promote_stall, obstacle, ack_leave, promise_wait`}},
 		"a name is given for an address": {"10.77.0.12", "db2.example.org",
 			[]string{`baton.yaml:5: nodes[1].address: "db2.example.org" is no IP address; write a number such as 10.77.0.11 or "fd77::11", no name`}},
 		"an address has a prefix length": {"10.77.0.12", "10.77.0.12/24",

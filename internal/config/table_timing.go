@@ -44,6 +44,13 @@ func timingKeys() []Key {
 			return max(2*c.Timing.Drain, 2*c.Timing.Pace).String()
 		}).between("100ms", "2h").same().reload().
 			doc("A planned switch that has not handed over by then is called off, and the old primary goes on with nothing lost."),
+		key("timing.max_block", Duration).byProfile("500ms", "500ms", "3s").between("100ms", "1m").reload().
+			doc("How long a switchover may block clients. They write until the candidate is so close that the rest fits; otherwise the switchover is refused.",
+				"It must be several times the round-trip time between the nodes. The old primary's value counts."),
+		key("timing.catch_up", Duration).follows("6 × handoff", func(c *Config) string {
+			return (6 * c.Timing.Handoff).String()
+		}).between("100ms", "24h").reload().
+			doc("How long a switchover waits for a candidate that is catching up, before the handoff begins. One that does not gain is refused sooner."),
 		key("timing.promote_stall", Duration).byProfile("5s", "10s", "30s").between("100ms", "1h").same().reload().
 			doc("A candidate whose promotion makes no progress for so long is fenced and passed over. Applying is progress, also within one long transaction or statement."),
 		key("timing.obstacle", Duration).follows("promote_stall / 5",

@@ -33,6 +33,7 @@ type Server interface {
 	Prober
 	Auditing
 	Connectivity
+	GroupCommitter
 
 	// Session opens the one connection on which the steps of a switch are
 	// taken. A session that this or an earlier agent left open is killed first,

@@ -11,59 +11,106 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/db"
 )
 
-// drain ends this server's part as primary: it waits for what takes long, while clients
-// go on writing, then stops all writing and reads the final position.
-func (h *Host) drain(ctx context.Context, session db.Session, epoch cluster.Epoch) (node.Result, error) {
+// drain ends this server's part as primary. While clients go on writing, it waits for long
+// transactions and for the candidate. Then it stops all writing and reads the final position.
+func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) (node.Result, error) {
 	var none node.Result
 	if err := h.awaitTransactions(ctx, session); err != nil {
 		return none, err
 	}
+	record, _ := h.Situation()
+	candidate := h.newFollower(record.Candidate, s.On)
+	defer candidate.replica.Close()
+	undoable, err := h.isServing(ctx)
+	if err != nil {
+		return none, err
+	}
 
-	for {
-		if err := h.awaitStatements(ctx, session); err != nil {
+	a := attempt{epoch: s.Epoch, candidate: candidate, undoable: undoable, first: true}
+	for pause := betweenAttempts; ; pause *= 2 {
+		if err := h.awaitShortSwitch(ctx, session, a); err != nil {
 			return none, err
 		}
-		final, err := h.lastWord(ctx, session)
+		final, err := h.lastWord(ctx, session, a)
 		if err == nil {
-			return node.Result{Drained: &cluster.Position{Epoch: epoch, At: final}}, nil
+			return node.Result{Drained: &cluster.Position{Epoch: s.Epoch, At: final}}, nil
 		}
-		if !errors.Is(err, db.ErrLockWait) {
+		if !errors.Is(err, db.ErrLockWait) && !errors.Is(err, errTooSlow) {
 			return none, err
 		}
 
-		// Clients were kept waiting for nothing. They write for much longer before the
-		// next attempt, until the handoff is called off.
-		h.Progressed(fmt.Sprintf("read-only does not come: %v", err))
-		if h.Time.Sleep(ctx, betweenAttempts); ctx.Err() != nil {
+		// Clients were blocked in vain. They write for much longer before the next attempt,
+		// until the handoff is rolled back.
+		h.Log.WarnContext(ctx, "clients write again until the next attempt of the switchover", "after", pause, "err", err)
+		if a.first = false; errors.Is(err, db.ErrLockWait) {
+			err = fmt.Errorf("read-only does not come: %w", err)
+		}
+		h.Progressed(err.Error())
+		candidate.delayCommits(ctx, candidate.tracker.Delay)
+		if h.Time.Sleep(ctx, pause); ctx.Err() != nil {
 			return none, ctx.Err()
 		}
 	}
 }
 
-// betweenAttempts is how long clients go on writing after an attempt to turn read-only
-// in vain.
+// betweenAttempts is how long clients write after the first attempt that failed. It doubles with each one.
 const betweenAttempts = time.Second
+
+// isServing reports whether clients can write here. If so, no final position of this epoch has
+// been published, not even by an earlier agent.
+func (h *Host) isServing(ctx context.Context) (bool, error) {
+	gate, err := h.gateNow(ctx)
+	if err != nil {
+		return false, err
+	}
+	server, err := h.Observe(ctx)
+	if err != nil {
+		return false, fmt.Errorf("read the server before the drain: %w", err)
+	}
+	return !server.ReadOnly && gate.Gate.Mode != reconcile.GateHeld, nil
+}
+
+// awaitShortSwitch returns when the candidate is close behind and no long statement runs. The
+// candidate begins a statement only after its commit here, so each one is followed by a catch-up.
+func (h *Host) awaitShortSwitch(ctx context.Context, session db.Session, a attempt) error {
+	for {
+		if a.undoable { // otherwise clients are blocked already
+			if _, err := a.candidate.awaitShortRound(ctx, false); err != nil {
+				return err
+			}
+		}
+		waited, err := h.awaitStatements(ctx, session)
+		if err != nil {
+			return err
+		}
+		if !waited {
+			a.candidate.endDelay(ctx)
+			return nil
+		}
+	}
+}
 
 // awaitStatements returns once nothing is under way that would keep the server from
 // turning read-only for long. Clients go on writing meanwhile, until the handoff is
 // called off.
-func (h *Host) awaitStatements(ctx context.Context, session db.Session) error {
-	for {
+func (h *Host) awaitStatements(ctx context.Context, session db.Session) (waited bool, err error) {
+	for ; ; waited = true {
 		running, err := session.Statements(ctx)
 		if err != nil {
-			return fmt.Errorf("look for statements that take long: %w", err)
+			return waited, fmt.Errorf("look for statements that take long: %w", err)
 		}
 		i := slices.IndexFunc(running, takesLong)
 		if i < 0 {
-			return nil
+			return waited, nil
 		}
 		s := running[i]
 		h.Progressed(fmt.Sprintf("%s of %s at %s has been running for %s", verb(s.Query), s.User, s.Host, s.Age))
 		if h.Time.Sleep(ctx, db.TransactionsApart); ctx.Err() != nil {
-			return ctx.Err()
+			return waited, ctx.Err()
 		}
 	}
 }
@@ -75,7 +122,7 @@ func takesLong(s db.Statement) bool {
 	switch verb(s.Query) {
 	case "ALTER", "OPTIMIZE", "REPAIR", "LOAD":
 		return true
-	case "INSERT", "UPDATE", "DELETE", "REPLACE", "CREATE", "DROP", "RENAME", "TRUNCATE", "ANALYZE":
+	case "INSERT", "UPDATE", "DELETE", "REPLACE", "CREATE", "DROP", "RENAME", "TRUNCATE", "ANALYZE", "COMMIT":
 		return s.Age >= time.Second
 	}
 	return false // a procedure, which may go on for ever, commits now and then

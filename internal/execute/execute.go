@@ -46,6 +46,10 @@ type Host struct {
 	Process   Process
 	Database  Database
 
+	// OpenReplica prepares to read the candidate of a switchover, and CommitDelay slows the writers down for it.
+	OpenReplica func(cluster.NodeName) Replica
+	CommitDelay CommitDelay
+
 	// Observe reads the server anew and tells the node; steps end with it, so that
 	// the next look rests on what is so now.
 	Observe func(ctx context.Context) (cluster.ServerFact, error)
@@ -122,6 +126,8 @@ func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.Result, erro
 
 	case reconcile.WriteMarker:
 		return h.writeMarker(ctx, s.Epoch)
+	case reconcile.CatchUp:
+		return h.catchUp(ctx, s)
 	}
 
 	return h.onServer(ctx, s)

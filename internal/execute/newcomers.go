@@ -16,29 +16,29 @@ const (
 
 // awaitLogins has everybody wait outside who connects from now on, and gives those a moment
 // who are about to log in: a connect that is cut short is an error to its client. All others
-// go on writing meanwhile.
-func (h *Host) awaitLogins(ctx context.Context, session db.Session) error {
+// go on writing meanwhile. pending is true if logins were still under way after limit.
+func (h *Host) awaitLogins(ctx context.Context, session db.Session, limit time.Duration) (pending bool, err error) {
 	if err := h.Newcomers.Wait(ctx); err != nil {
-		return err
+		return false, err
 	}
 	begun := h.Time.Now()
-	for now, busy := begun, begun; now.Sub(busy) < settled && now.Sub(begun) < loginsTake; now = h.Time.Now() {
+	for now, busy := begun, begun; now.Sub(busy) < settled && now.Sub(begun) < limit; now = h.Time.Now() {
 		silent, err := h.Newcomers.Speechless(ctx, loginsTake)
 		if err != nil {
-			return err
+			return false, err
 		}
 		logins, err := session.Connecting(ctx)
 		if err != nil {
-			return err
+			return false, err
 		}
-		if silent+logins > 0 {
+		if pending = silent+logins > 0; pending {
 			busy = h.Time.Now()
 		}
 		if h.Time.Sleep(ctx, lookApart); ctx.Err() != nil {
-			return ctx.Err()
+			return false, ctx.Err()
 		}
 	}
-	return nil
+	return pending, nil
 }
 
 // welcome lets those go on who have connected meanwhile.

@@ -62,7 +62,7 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 	case reconcile.CarryEvents:
 		return h.carryEvents(ctx, session)
 	case reconcile.Drain:
-		return h.drain(ctx, session, s.Epoch)
+		return h.drain(ctx, session, s)
 	case reconcile.SetReadOnly:
 		return none, session.SetReadOnly(ctx, true, lockWait)
 

@@ -19,7 +19,7 @@ func (a *agent) executor() *execute.Host {
 		Self: a.h.name, Settings: func() cluster.Settings { return a.n.Settings }, Log: slog.New(slog.DiscardHandler),
 		Time: hostTime{a}, Part: func(timeline.Step) func(error) { return func(error) {} },
 		Gate: firewall{a}, Lease: leaseHand{a}, Sockets: sockets{a}, Newcomers: newcomers{}, Addresses: virtual{a},
-		Process: process{a}, Database: database{a},
+		Process: process{a}, Database: database{a}, OpenReplica: a.openCandidate,
 		Observe:   a.observed,
 		Hung:      func() bool { return a.n.Server.State == cluster.ServerHung },
 		Silent:    func() bool { return a.failing != 0 },

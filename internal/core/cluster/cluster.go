@@ -103,6 +103,10 @@ type Settings struct {
 	AckLeave     time.Duration `json:"ack_leave"`     // an acknowledging replica silent for so long leaves the ack set
 	PromiseWait  time.Duration `json:"promise_wait"`  // async: how long an election waits for more promises than one
 
+	// MaxBlock and CatchUp bound a switchover; read them with BlockLimit and CatchUpLimit.
+	MaxBlock time.Duration `json:"max_block,omitempty"`
+	CatchUp  time.Duration `json:"catch_up,omitempty"`
+
 	Durability Durability  `json:"durability"`
 	Acks       int         `json:"acks"` // k: acknowledgements a commit waits for
 	Alone      AlonePolicy `json:"alone"`

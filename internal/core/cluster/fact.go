@@ -50,6 +50,11 @@ type Fact struct {
 	ClientsReset Epoch `json:"clients_reset,omitempty"`
 	// Drained is the final position of a primary that handed off at this epoch.
 	Drained *Position `json:"drained,omitempty"`
+	// RunsCatchUp is false for agents of earlier versions. While it is true of the primary, no
+	// other node begins a switchover.
+	RunsCatchUp bool `json:"runs_catch_up,omitempty"`
+	// CatchUp is set while a requested switchover waits for its candidate.
+	CatchUp *CatchUpProgress `json:"catch_up,omitempty"`
 	// Muted says that this host does not answer ARP for the cluster's
 	// addresses any more, for the handover of that epoch.
 	Muted Epoch `json:"muted,omitempty"`

@@ -366,6 +366,8 @@ type Request struct {
 	Why    string       `json:"why,omitempty"`
 	Epoch  Epoch        `json:"epoch"` // the epoch that the person was looking at
 	At     string       `json:"at"`
+	// SlowWriters lets a switchover delay commits on the primary until its candidate has caught up.
+	SlowWriters bool `json:"slow_writers,omitempty"`
 	// Refused is why the request was turned down. A refused request is kept
 	// until the one who asked has read it.
 	Refused string `json:"refused,omitempty"`

@@ -18,8 +18,9 @@ func TestBadInputIsRefusedWithTheReasonAndWhatToDoInstead(t *testing.T) {
 	}
 	behind := func(received string, pace float64) change {
 		return func(w *World) {
-			fact("db3", func(f *cluster.Fact) { f.Server.Replica.Received = position(received) })(w)
-			w.Pace = map[cluster.NodeName]float64{"db3": pace}
+			fact("db3", func(f *cluster.Fact) {
+				f.Server.Replica.Received, f.Server.Replica.Backlog.TransactionRate = position(received), pace
+			})(w)
 		}
 	}
 

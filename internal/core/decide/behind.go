@@ -13,20 +13,22 @@ import (
 // little to apply.
 const SlowestPace = 100
 
-// Behind says why a node that is to take over is too far behind for it; empty if it
-// is not. What it has received and not applied yet would have to be applied while
-// nobody can write, and within the time of a handoff.
+// Behind says why a node is too far behind even to try a switchover; empty if it is not. A node
+// that applies gets the time of a catch-up. For one that does not, the rate is a guess, and the limit is lower.
 func (w World) Behind(n cluster.NodeName) string {
 	srv := w.fact(n).Server
-	left := srv.Replica.Received.Ahead(srv.Executed)
-	pace := max(w.Pace[n], SlowestPace)
-	takes := float64(left) / pace // seconds
-	if left == 0 || takes <= w.Settings.Handoff.Seconds() {
+	left, b := srv.Replica.Received.Ahead(srv.Executed), srv.Replica.Backlog
+	takes, known := srv.ApplyTime(srv.Replica.Received)
+	limit, key := w.Settings.CatchUpLimit(), "timing.catch_up"
+	if !b.Current.IsWorking() && (!known || b.TransactionRate == 0 && b.ByteRate == 0) {
+		takes = time.Duration(min(left/cluster.AssumedTransactionRate, 1e9)) * time.Second
+		limit, key = w.Settings.Handoff, "timing.handoff"
+	}
+	if takes <= limit {
 		return ""
 	}
-	return fmt.Sprintf("%s has %d transactions still to apply, which takes it about %s, and clients would be kept from writing for %s (timing.handoff) for nothing: "+
-		"wait until it has caught up (baton status), or name another node", n, left,
-		time.Duration(min(takes, 1e9))*time.Second, w.Settings.Handoff)
+	return fmt.Sprintf("%s has %d transactions still to apply, which takes it about %s, and a switchover waits for %s (%s): "+
+		"wait until it has caught up (baton status), or name another node", n, left, takes.Round(time.Second), limit, key)
 }
 
 // cannotTakeOver says why the one who was asked for is passed over, and what to do.

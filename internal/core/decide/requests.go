@@ -15,7 +15,7 @@ func requests(w World, now cluster.Instant) (Outcome, bool) {
 		if seen.Value.Refused != "" {
 			continue
 		}
-		if out, waits := w.Hooks.judge(seen.Value, request(w, seen.Value, now)); !waits {
+		if out, waits := w.Hooks.judge(seen.Value, request(w, seen.Value, now)); !waits && out.catchUp == nil {
 			return out, true
 		}
 	}
@@ -119,7 +119,7 @@ func switchover(w World, q cluster.Request, now cluster.Instant) Outcome {
 	if why := w.channelObstacle(r.Primary); why != "" {
 		return refuse(q, why)
 	}
-	choice, ok := Preview(w, q.To, now)
+	choice, ok := switchoverChoice(w, q, now)
 	if !ok {
 		if q.To != "" {
 			return refuse(q, cannotTakeOver(q.To, choice))
@@ -127,8 +127,8 @@ func switchover(w World, q cluster.Request, now cluster.Instant) Outcome {
 		return refuse(q, passedOver(choice))
 	}
 
-	if why := w.Behind(choice.Winner); why != "" {
-		return refuse(q, why)
+	if out, caughtUp := judgeCatchUp(w, q, choice.Winner); !caughtUp {
+		return out
 	}
 	next := r
 	next.Epoch++

@@ -59,6 +59,8 @@ type World struct {
 	Word Word
 
 	Hooks Hooks
+	// CatchUp is, on the primary, the latest catch-up for a switchover.
+	CatchUp cluster.CatchUp
 
 	// Held is until when this node holds the lease of the record's epoch; 0: it does not.
 	Held cluster.Instant
@@ -122,6 +124,8 @@ type Outcome struct {
 	WakeAt cluster.Instant
 	// Choice is how the candidate was chosen, if one was.
 	Choice *candidate.Choice
+
+	catchUp *cluster.CatchUp // of one request: it waits for this
 }
 
 func stay(why cluster.Reason, detail string) Outcome { return Outcome{Why: why, Detail: detail} }

@@ -59,6 +59,7 @@ func (n *Node) compose(in reconcile.Input, wall time.Time) cluster.Fact {
 	f.Server.Unfit, f.Server.Filters = n.Unfit, n.Filters
 	f.Server.CommitsBlocked = n.CommitsBlocked
 	f.Store = n.Store
+	f.RunsCatchUp, f.CatchUp = true, n.catchUpProgress()
 	f.Network, f.BlockedBy = n.Network, n.blockedBy()
 	f.Progress = n.Progress + "|" + f.Server.Executed.String()
 	if r := n.Board.Record; r.Primary == n.Self && (f.Serving == 0 && r.Phase == cluster.PhaseSteady ||

@@ -124,6 +124,9 @@ type Node struct {
 	handing handing
 	stuck   cluster.Instant // since when the primary says that commits are; 0: it does not
 
+	CatchUp    cluster.CatchUp // the latest one on this node
+	catchingUp bool            // a switchover waits for it
+
 	Hooks   decide.Hooks
 	Outcome decide.Outcome
 	Plan    reconcile.Plan
@@ -201,6 +204,7 @@ func (n *Node) Look(s Senses) Look {
 	in.AckSilent = decide.AckSilent(n.AckSilent, n.Settings, now)
 	in.AckSpare = n.Afar.Spare(w, now)
 	in.ReconnectTurn = n.hasReconnectTurn(in.Own, now)
+	n.trackCatchUp(w, &in)
 	n.Plan = reconcile.Next(in)
 	n.ForgetCuts(n.Plan)
 	look.World, look.Outcome, look.Input, look.Plan = w, n.Outcome, in, n.Plan
@@ -272,7 +276,7 @@ func (n *Node) World(s Senses) decide.World {
 		Self: n.Self, Config: n.Config, Rules: n.Rules, Akin: n.Akin, Settings: n.Settings, Sites: n.Sites,
 		Record: n.Board.Record, RecordRev: n.Board.RecordRev, PhaseAt: n.Board.PhaseAt, Lease: n.Board.Lease,
 		Facts: n.knownFacts(s.Now), Views: n.Board.Views, Requests: n.Board.Asked(), Word: n.Board.Word,
-		Checkpoint: n.checkpoint.Checkpoint, Lags: n.lags, Hooks: n.Hooks, Pace: n.Board.Pace,
+		Checkpoint: n.checkpoint.Checkpoint, Lags: n.lags, Hooks: n.Hooks, CatchUp: n.CatchUp, Pace: n.Board.Pace,
 		External: n.External, WentBack: n.Board.WentBack, StoreSilent: s.StoreSilent, StoreAt: s.StoreAt, HeardAt: s.HeardAt, Wall: n.wall(s.Wall, s.Now),
 	}
 

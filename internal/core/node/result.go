@@ -14,6 +14,8 @@ type Result struct {
 
 	Promise *cluster.Promise
 	Drained *cluster.Position
+	// CaughtUp is why the switchover must be refused after its catch-up; empty if it may begin.
+	CaughtUp *string
 	// CutAt is the position that was read after the nodes in Gate.Cut had been cut off.
 	CutAt *gtid.Set
 
@@ -72,6 +74,9 @@ func (n *Node) Take(s reconcile.Step, r Result) {
 	}
 	if r.Promise != nil {
 		n.Promise = r.Promise
+	}
+	if r.CaughtUp != nil {
+		n.finishCatchUp(s, *r.CaughtUp)
 	}
 	if r.Drained != nil {
 		n.Drained = r.Drained

@@ -42,7 +42,7 @@ func handOver(in Input, plan *Plan) {
 		}
 	}
 
-	plan.add(LaneServer, Step{Kind: Drain, Epoch: r.Epoch})
+	plan.add(LaneServer, drainStep(in))
 }
 
 // notMoved are the replicas of this primary that are to follow the candidate

@@ -61,6 +61,7 @@ func primary(in Input, plan *Plan) {
 	}
 	serve(in, plan)
 	keepAckSet(in, plan)
+	catchUp(in, plan)
 }
 
 // otherLife reports that the server is another one than the one that the term

@@ -66,6 +66,9 @@ const (
 	SetServerID     Kind = "server-id"        // take the spare server_id
 )
 
+// CatchUp waits, while the primary serves, until Node is close enough for the switchover Asked.
+const CatchUp Kind = "catch-up"
+
 // Lane is a sequence in which one step runs at a time; lanes run beside each
 // other.
 type Lane string
@@ -77,6 +80,7 @@ const (
 	LaneServer  Lane = "server"
 	LaneMarker  Lane = "marker" // its step waits for an acknowledgement
 	LaneVerify  Lane = "verify"
+	LaneCatchUp Lane = "catch-up"
 )
 
 // Step is one thing to do on this host. The zero values of the fields that a
@@ -88,10 +92,10 @@ type Step struct {
 	Node     cluster.NodeName   // Follow: the source
 	Nodes    []cluster.NodeName // Cut, Uncut
 	Position gtid.Set           // Apply: what must be applied
-	On       bool               // SemiSource, SemiReplica; Follow: acknowledge; SetWritable: skip numbers first; Apply: whatever the order of numbers
+	On       bool               // SemiSource, SemiReplica; Follow: acknowledge; SetWritable: skip numbers first; Apply: whatever the order of numbers; CatchUp, Drain: slow the writers
 	Extra    int                // SemiSource: acknowledgements to wait for beyond durability.acks
 	Urgent   bool               // whatever runs in the server lane is abandoned for it
-	Asked    string             // Rewind, Reclone: the request
+	Asked    string             // Rewind, Reclone, CatchUp: the request
 	Why      string             // BackFill: why it cannot be had; empty: it is to be tried
 }
 
@@ -193,6 +197,9 @@ type Input struct {
 	// been read since.
 	Begun  gtid.Set
 	Unread bool
+	// CatchUp is the latest catch-up of this primary, and CatchingUp says that a switchover waits for it.
+	CatchUp    cluster.CatchUp
+	CatchingUp bool
 	// StuckSince is since when the primary says that commits wait for an acknowledgement that
 	// may have got lost; 0: it does not.
 	StuckSince cluster.Instant

@@ -27,6 +27,8 @@ var _ db.Server = (*Server)(nil)
 
 func dialect() wire.Dialect {
 	return wire.Dialect{
+		GroupCommitWait: "binlog_commit_wait_usec", GroupCommitCount: "binlog_commit_wait_count",
+
 		Flavor: "mariadb",
 		Settings: map[string]string{"max_statement_time": "0", "idle_transaction_timeout": "0",
 			"idle_write_transaction_timeout": "0"}, // our own deadlines rule

@@ -32,6 +32,8 @@ var _ db.Server = (*Server)(nil)
 
 func dialect() wire.Dialect {
 	return wire.Dialect{
+		GroupCommitWait: "binlog_group_commit_sync_delay", GroupCommitCount: "binlog_group_commit_sync_no_delay_count",
+
 		Flavor:   "mysql",
 		Settings: map[string]string{"max_execution_time": "0"}, // our own deadlines rule
 		// No lock can be waited for shorter than this.

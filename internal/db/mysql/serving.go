@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,8 +20,8 @@ import (
 //
 // Behind a commit that waits for an acknowledgement SET GLOBAL super_read_only
 // hangs ("Waiting for commit lock"), and every other commit behind it, until it
-// gives up; it cannot be told to give up before a second is over. (Tried on
-// 9.7.)
+// gives up; it cannot be told to give up before a second is over (tried on
+// 9.7), so a shorter wait ends with KILL QUERY.
 func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
 	return s.Step(ctx, fmt.Sprintf("set super_read_only %t", on), func() error { return s.setReadOnly(ctx, on, lockWait) })
 }
@@ -34,22 +35,25 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		return err
 	}
 	// read_only is set with it.
-	setting := s.Locked(ctx, lockWait, func() error { return s.Exec(ctx, "SET GLOBAL super_read_only = ON") })
+	setting := s.Locked(ctx, lockWait, func() error {
+		const statement = "SET GLOBAL super_read_only = ON"
+		if lockWait%time.Second != 0 {
+			return s.Interrupted(ctx, lockWait, statement)
+		}
+		return s.Exec(ctx, statement)
+	})
 	if wire.Breaks(setting) {
 		return setting
 	}
 	if err := s.Exec(ctx, "SET SESSION lock_wait_timeout = 5"); err != nil {
 		return err
 	}
-	if setting != nil {
-		return setting
-	}
 	is, err := s.Link.Value(ctx, "SELECT @@global.super_read_only")
 	if err != nil {
 		return err
 	}
-	if !wire.IsOn(is) {
-		return wire.Refusal("it was set and reads " + is)
+	if !wire.IsOn(is) { // an interrupted statement may have taken effect
+		return cmp.Or[error](setting, wire.Refusal("it was set and reads "+is))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/baton-db/baton/internal/clock"
@@ -26,8 +27,9 @@ func (s *Session) Locked(ctx context.Context, limit time.Duration, statement fun
 		}
 	}()
 
+	began := time.Now()
 	err := statement()
-	if Code(err) == ErStatementTimedOut {
+	if Code(err) == ErStatementTimedOut || Code(err) == ErQueryInterrupted && time.Since(began) >= limit {
 		err = fmt.Errorf("%w: %w", db.ErrLockWait, err)
 	} else if Verdict(err) != db.LockWait {
 		return err
@@ -39,6 +41,33 @@ func (s *Session) Locked(ctx context.Context, limit time.Duration, statement fun
 		}
 	case <-time.After(answerWithin): // clients wait for this to end
 	}
+	return err
+}
+
+// Interrupted runs a statement, and ends it from another connection after limit. It is for servers
+// whose lock timeouts are whole seconds.
+func (s *Session) Interrupted(ctx context.Context, limit time.Duration, statement string) error {
+	id, err := s.Link.Value(ctx, "SELECT CONNECTION_ID()")
+	if err != nil {
+		return err
+	}
+	running, ended := context.WithCancel(ctx)
+	var killer sync.WaitGroup
+	killer.Go(func() {
+		if !clock.Waited(running, limit) {
+			return
+		}
+		// If this fails, the server's own timeout ends the statement.
+		call, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if l, err := s.server.DialAgent(call); err == nil {
+			defer l.Close()
+			_ = l.Exec(call, fmt.Sprintf("KILL QUERY %d", Number(id)))
+		}
+	})
+	err = s.Exec(ctx, statement)
+	ended()
+	killer.Wait() // a late KILL must not hit the next statement
 	return err
 }
 

@@ -45,6 +45,8 @@ type Dialect struct {
 	Persisted func(context.Context, *Link) ([]string, error)
 	// Registered is the statement that lists the replicas which registered.
 	Registered string
+	// GroupCommitWait and GroupCommitCount are the variables of db.GroupCommit.
+	GroupCommitWait, GroupCommitCount string
 }
 
 // Server is the part of a driver that all dialects share.

@@ -190,7 +190,7 @@ func All() []Mutant {
 				"		p.Received, p.Executed, p.Marker = early.Held(), early.Executed, held.Marker\n"}}},
 		{"the final position is read while clients write", "../execute/lastword.go",
 			"	held := h.Time.Now()\n", "	held := h.Time.Now()\n	early, _ := h.Observe(ctx)\n", 59,
-			[]Edit{{"	return server.Executed, nil", "	return early.Executed, nil"}}},
+			[]Edit{{"	return final, nil", "	return early.Executed, nil"}}},
 		{"a promise is given while the node still receives", "../execute/server.go",
 			"		held, err := session.StopReceiver(ctx)\n		p.Received",
 			"		now, err := h.Observe(ctx)\n" +
@@ -199,7 +199,7 @@ func All() []Mutant {
 		{"a promise names what is applied, not what was received", "../execute/server.go",
 			"p.Received, p.Executed, p.Marker = held.Received,", "p.Received, p.Executed, p.Marker = held.Executed,", 0, nil},
 		{"a final position is named although the server takes writes", "../execute/lastword.go",
-			"func() error { return session.SetReadOnly(ctx, true, drainLock) }", "func() error { return nil }", 0,
+			"func() error { return session.SetReadOnly(ctx, true, limit.left()) }", "func() error { return nil }", 0,
 			[]Edit{{"	if !server.ReadOnly {", "	if false {"}}},
 		{"clients get through before the final position is read", "../execute/lastword.go",
 			"	if err := h.hold(ctx, false); err != nil {", "	if err := h.Gate.Resume(ctx); err != nil {", 0, nil},

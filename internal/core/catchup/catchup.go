@@ -1,0 +1,162 @@
+// Package catchup judges whether the candidate of a switchover is catching up with the primary,
+// and by how much commits must be delayed so that it does.
+package catchup
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// Interval is the time between two samples.
+const Interval = 500 * time.Millisecond
+
+// firstDelay is the first commit delay. It is doubled with every sample that shows too little gain.
+const firstDelay = 4 * time.Millisecond
+
+// Sample holds the positions of both servers at one instant.
+type Sample struct {
+	At                 cluster.Instant
+	Primary, Candidate gtid.Set
+	// Working reports that the candidate makes progress within a long transaction.
+	Working bool
+}
+
+// point is a sample in numbers of transactions. written and applied count from the first sample.
+type point struct {
+	at                        cluster.Instant
+	backlog, written, applied uint64
+}
+
+// Tracker follows one catch-up. Set its exported fields, then call Add about every Interval.
+type Tracker struct {
+	Candidate   cluster.NodeName
+	Settings    cluster.Settings
+	SlowWriters bool
+	// Delay is how long each commit on the primary is to be delayed. Add raises it if SlowWriters is set.
+	Delay time.Duration
+
+	first, last Sample
+	points      []point         // of the last window, oldest first
+	appliedAt   cluster.Instant // when the candidate last committed
+	workedAt    cluster.Instant // when it last committed or worked within a transaction
+	changedAt   cluster.Instant // rates from before this instant do not predict the future
+}
+
+// window is the time over which rates are compared.
+func (t *Tracker) window() time.Duration { return max(t.Settings.Handoff/2, Interval) }
+
+// maxDelay keeps a delayed commit well below the bound on blocking and the timeout of the write probe.
+func (t *Tracker) maxDelay() time.Duration {
+	return min(t.Settings.BlockLimit()/2, t.Settings.Hang/4, time.Second)
+}
+
+// IsDue reports whether it is time for the next sample.
+func (t *Tracker) IsDue(now cluster.Instant) bool {
+	return len(t.points) == 0 || now.Sub(t.last.At) >= Interval
+}
+
+// Add records a sample.
+func (t *Tracker) Add(s Sample) {
+	p := point{at: s.At, backlog: s.Primary.Ahead(s.Candidate)}
+	if len(t.points) == 0 {
+		t.first, t.last, t.points = s, s, []point{p}
+		t.appliedAt, t.workedAt, t.changedAt = s.At, s.At, s.At
+		return
+	}
+	before := t.points[len(t.points)-1]
+	written, applied := s.Primary.Ahead(t.last.Primary), s.Candidate.Ahead(t.last.Candidate)
+	p.written, p.applied = before.written+written, before.applied+applied
+	t.last, t.points = s, append(t.points, p)
+	for s.At.Sub(t.points[1].at) >= t.window() {
+		t.points = t.points[1:]
+	}
+
+	if s.At.Sub(t.appliedAt) >= max(t.window()/4, 3*Interval) {
+		t.changedAt = s.At // a lock or a long transaction says nothing about the rate after it
+	}
+	if applied > 0 || p.backlog == 0 {
+		t.appliedAt, t.workedAt = s.At, s.At
+	} else if s.Working {
+		t.workedAt = s.At
+	}
+	if t.SlowWriters && 2*written > applied && t.Delay < t.maxDelay() {
+		t.Delay, t.changedAt = min(max(2*t.Delay, firstDelay), t.maxDelay()), s.At
+	}
+}
+
+// rates returns the transactions per second that were applied and written in the last window.
+func (t *Tracker) rates() (applied, written float64) {
+	from, to := t.points[0], t.points[len(t.points)-1]
+	seconds := to.at.Sub(from.at).Seconds()
+	if seconds <= 0 {
+		return 0, 0
+	}
+	return float64(to.applied-from.applied) / seconds, float64(to.written-from.written) / seconds
+}
+
+func (t *Tracker) backlog() uint64 { return t.points[len(t.points)-1].backlog }
+
+// timeLeft estimates when the backlog is gone; gaining is false if it does not shrink.
+func (t *Tracker) timeLeft() (left time.Duration, gaining bool) {
+	applied, written := t.rates()
+	if applied <= written {
+		return 0, false
+	}
+	return seconds(float64(t.backlog()) / (applied - written)), true
+}
+
+func seconds(s float64) time.Duration { return time.Duration(min(s, 1e9) * float64(time.Second)) }
+
+// Progress describes the catch-up for the operator.
+func (t *Tracker) Progress() string {
+	text := fmt.Sprintf("%s has %d transactions still to apply", t.Candidate, t.backlog())
+	applied, written := t.rates()
+	switch {
+	case len(t.points) == 1:
+	case t.last.Working:
+		text += "; it is applying a long transaction"
+	default:
+		text += fmt.Sprintf("; it applies %.0f/s, clients write %.0f/s", applied, written)
+		if left, gaining := t.timeLeft(); gaining {
+			text += fmt.Sprintf("; about %s left", max(left.Round(time.Second), time.Second))
+		}
+	}
+	if t.Delay > 0 {
+		text += fmt.Sprintf("; commits are delayed by %s", t.Delay)
+	}
+	return text
+}
+
+// Refusal returns why the switchover should be refused, with the remedy; empty while waiting is worthwhile.
+func (t *Tracker) Refusal() string {
+	const wait = "wait until it has caught up (baton status), or name another node"
+	now, limit := t.last.At, t.Settings.CatchUpLimit()
+	if stalled := now.Sub(t.workedAt); stalled >= t.Settings.Handoff {
+		return fmt.Sprintf("%s has %d transactions still to apply and has made no progress for %s. It has to apply them first: "+
+			"look there for a lock, a backup or stopped replication (SHOW PROCESSLIST), %s",
+			t.Candidate, t.backlog(), stalled.Round(time.Second), wait)
+	}
+
+	remedy := "Retry with --slow-writers, or reduce the write load, " + wait
+	if t.SlowWriters {
+		remedy = "Reduce the write load or raise timing.max_block, " + wait
+	}
+	remaining := limit - now.Sub(t.first.At)
+	left, gaining := t.timeLeft()
+	measured := now.Sub(t.changedAt) >= t.window()
+	switch {
+	case remaining <= 0, measured && gaining && left > remaining:
+		return fmt.Sprintf("%s does not catch up within %s (timing.catch_up): %s. %s", t.Candidate, limit, t.Progress(), remedy)
+	case measured && !gaining:
+		var lag string
+		if applied, _ := t.rates(); applied > 0 {
+			lag = fmt.Sprintf(", and the switch would block clients for about %s", seconds(float64(t.backlog())/applied).Round(100*time.Millisecond))
+		}
+		return fmt.Sprintf("%s cannot keep up%s (timing.max_block is %s): %s. %s", t.Candidate, lag,
+			t.Settings.BlockLimit(), t.Progress(), remedy)
+	}
+	return ""
+}
