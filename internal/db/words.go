@@ -101,9 +101,13 @@ type Source struct {
 	// connects again. It is rounded up to seconds and is at least two; 0 means
 	// 4 s.
 	Silence time.Duration
-	// Has is what the source is known to have. A replica that applies late throws away
+	// Has is what the source is known to have. A delayed or lagging replica may discard
 	// what it received of that and has not applied: it gets it again.
 	Has gtid.Set
+	// Lagging says that the replica is to receive from the source before it has applied its backlog.
+	// It keeps its relay log where the server allows that, and otherwise discards it if Has contains
+	// the backlog. If Has is empty, it applies the backlog first.
+	Lagging bool
 	// SemiSync says whether this server acknowledges what it receives.
 	SemiSync bool
 	TLS      cluster.ChannelTLS

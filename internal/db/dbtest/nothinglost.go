@@ -61,6 +61,8 @@ func wantUnapplied(t *testing.T, what string, err error, missing gtid.Set) {
 // nothingLost: what a replica received outlives whatever is done to it, while
 // its source is dead.
 func nothingLost(t *testing.T, d Driver) {
+	t.Run("lagging", func(t *testing.T) { lagging(t, d) })
+
 	n := nodes(t, d, 2)
 	db1, db2 := n[0], n[1]
 	db1.promote()

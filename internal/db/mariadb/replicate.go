@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/wire"
 )
@@ -96,20 +97,28 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 		if err := s.server.CheckChannels(r.named); err != nil {
 			return err
 		}
+		if source.Lagging {
+			if done, err := s.resumeOrApply(ctx, source); done || err != nil {
+				return err
+			}
+		}
 		applied, err := s.allApplied(ctx, "CHANGE MASTER")
 		if err != nil && !wire.SentAgain(err, source) {
 			return err
 		}
-		if err := s.Exec(ctx, "STOP SLAVE"); err != nil {
+		var discarded gtid.Set
+		if unapplied, is := errors.AsType[*db.UnappliedError](err); is && source.Lagging {
+			discarded, err = unapplied.Missing, s.stopLaggingApplier(ctx)
+		} else {
+			err = s.Exec(ctx, "STOP SLAVE")
+		}
+		if err != nil {
 			return err
 		}
 		if err := s.bringUpPosition(ctx); err != nil {
 			return err
 		}
-		err = s.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d, GLOBAL rpl_semi_sync_slave_kill_conn_timeout = 1, "+
-			"GLOBAL rpl_semi_sync_slave_enabled = %t", wire.Silence(source), source.SemiSync))
-		s.hasty = err == nil
-		if err != nil {
+		if err := s.setReceiverOptions(ctx, source); err != nil {
 			return err
 		}
 		err = s.Exec(ctx, changeMaster(source)+applied.keepRelayLog())
@@ -124,8 +133,19 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 		if err != nil {
 			return err
 		}
+		if !discarded.IsZero() {
+			return s.refetch(ctx, discarded)
+		}
 		return s.Exec(ctx, "START SLAVE")
 	})
+}
+
+// setReceiverOptions sets the variables that the receiver reads when it connects.
+func (s *session) setReceiverOptions(ctx context.Context, source db.Source) error {
+	err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d, GLOBAL rpl_semi_sync_slave_kill_conn_timeout = 1, "+
+		"GLOBAL rpl_semi_sync_slave_enabled = %t", wire.Silence(source), source.SemiSync))
+	s.hasty = err == nil
+	return err
 }
 
 // bringUpPosition sets gtid_slave_pos to the newest transaction of each domain

@@ -193,7 +193,12 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 		if err := s.server.CheckChannels(r.named); err != nil {
 			return err
 		}
-		if _, err := s.allApplied(ctx, "CHANGE REPLICATION SOURCE"); err != nil && !wire.SentAgain(err, source) {
+		if source.Lagging {
+			err = s.stopReceiver(ctx)
+		} else if _, err = s.allApplied(ctx, "CHANGE REPLICATION SOURCE"); wire.SentAgain(err, source) {
+			err = nil
+		}
+		if err != nil {
 			return err
 		}
 		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL replica_net_timeout = %d", wire.Silence(source))); err != nil {
@@ -208,6 +213,11 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 				return err
 			}
 		}
+		if source.Lagging {
+			if err := s.applyBacklog(ctx); err != nil {
+				return err
+			}
+		}
 		if err := s.stopApplier(ctx); err != nil {
 			return err
 		}
@@ -215,13 +225,25 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 	})
 }
 
+// applyBacklog applies everything that the stopped receiver has received. MySQL discards no
+// backlog: killing its workers is safe only once all whole transactions are applied.
+func (s *session) applyBacklog(ctx context.Context) error {
+	held, _, err := s.held(ctx)
+	if err != nil {
+		return err
+	}
+	return s.waitApplied(ctx, held.Received, nil)
+}
+
 // turnReceiver has the receiver alone go to another source. The applier runs on, over the same
 // relay log: with it stopped the server begins a new one, which takes ten times as long (on 9.7:
-// 15 ms instead of 1.5), and clients wait for the first replica. It reports false if the applier
-// has to be stopped: in the middle of a transaction, or where the server wants that.
+// 15 ms instead of 1.5), and clients wait for the first replica. A backlog stays in the relay log,
+// and the applier rolls a half-received transaction back when it reaches the new source's first event.
+// It reports false if the applier has to be stopped: where the server wants that, or in the middle of
+// a transaction if no commit waits for this replica. A back-fill's first event would not end that.
 func (s *session) turnReceiver(ctx context.Context, source db.Source) (done bool, err error) {
 	owned, err := s.Link.Value(ctx, "SELECT @@global.gtid_owned")
-	if err != nil || owned != "" {
+	if err != nil || owned != "" && !source.Lagging && !source.SemiSync {
 		return false, err
 	}
 	err = s.Exec(ctx, "CHANGE REPLICATION SOURCE TO "+strings.Join(connection(source), ", ")+ownChannel, "START REPLICA IO_THREAD"+ownChannel)
