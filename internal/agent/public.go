@@ -80,7 +80,9 @@ func (l *loop) show(in reconcile.Input, w decide.World) {
 	}
 	look := &public.Observation{At: in.Now, Stale: max(2*l.Settings.Patience(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
 		NotPrimary: reconcile.NotPrimary(in), NotReplica: reconcile.NotReplica(in), Unwell: unwell(in, w)}
-	look.AppliedAt, _ = l.Lag.AppliedAt(in.Own.Server.Executed)
+	if lag, known := l.ReadLag(l.Self, in.Own.Server.Executed, in.Now); known {
+		look.AppliedAt, look.Interval = in.Now.Add(-lag), l.Settings.Tick()
+	}
 	l.window.look.Store(look)
 }
 

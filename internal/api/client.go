@@ -200,7 +200,8 @@ func (c *Client) Check(ctx context.Context, path string) (CheckAnswer, error) {
 		return said, fmt.Errorf("ask for %s: %w", path, ctx.Err())
 	case err != nil || said.Reason == "":
 		return said, fmt.Errorf("ask for %s: the daemon answered %s: %s", path, resp.Status, strings.TrimSpace(string(text)))
-	case resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusServiceUnavailable:
+	case resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusServiceUnavailable &&
+		resp.StatusCode != http.StatusTooManyRequests:
 		return said, &Error{Status: resp.StatusCode, Message: said.Reason}
 	}
 	return said, nil

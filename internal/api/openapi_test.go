@@ -46,6 +46,7 @@ func TestTheDescriptionIsOfWhatIsAnswered(t *testing.T) {
 		}
 		methods[strings.ToLower(route.Method)] = d.operation(route)
 	}
+	paths["/throttle"] = object{"get": d.throttle("GET"), "head": d.throttle("HEAD")}
 	d.schema(reflect.TypeFor[api.Error]())
 	text, err := json.MarshalIndent(object{
 		"openapi": "3.1.0",
@@ -103,6 +104,25 @@ func (d describer) operation(r api.Route) object {
 	}
 	o["responses"] = object{"2XX": good, "default": object{"description": "why not, and what would be right",
 		"content": object{"application/json": object{"schema": object{"$ref": "#/components/schemas/api.Error"}}}}}
+	return o
+}
+
+// throttle describes the route that package public serves without authentication.
+func (d describer) throttle(method string) object {
+	o := d.operation(api.Route{Method: method, Path: "/throttle", Needs: access.Anybody,
+		Says:  "whether a batch job may continue, by the highest replication lag",
+		Query: []api.Parameter{{Name: "lag", Says: "the limit, such as 5s; default: 2s, or two beats if that is longer"}}})
+	responses := object{}
+	for code, says := range map[string]string{"200": "continue", "400": "invalid parameter",
+		"429": "pause: the lag is above the limit or unknown, or no primary is serving"} {
+		response := object{"description": says}
+		if method == "GET" {
+			response["content"] = object{"text/plain": object{"schema": object{"type": "string"}},
+				"application/json": object{"schema": d.schema(reflect.TypeFor[api.CheckAnswer]())}}
+		}
+		responses[code] = response
+	}
+	o["responses"], o["security"] = responses, []object{}
 	return o
 }
 

@@ -152,7 +152,7 @@ type who = func(*http.Request) (access.Person, error)
 func (s *Server) Handler() http.Handler {
 	mux := s.mux(func(r *http.Request) (access.Person, error) { return onSocket(r), nil })
 	if s.Public != nil {
-		for _, path := range []string{"/primary", "/replica", "/health", "/metrics"} {
+		for _, path := range []string{"/primary", "/replica", "/throttle", "/health", "/metrics"} {
 			mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 				s.Public.ServeHTTP(w, r.WithContext(access.With(r.Context(), onSocket(r))))
 			})

@@ -18,7 +18,6 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/timeline"
 )
 
@@ -86,14 +85,15 @@ func TestWhatANodeIs(t *testing.T) {
 	}
 }
 
-// A replica tells once a second how far it is: what the primary has written since is no
-// word on it.
-func TestAReplicaIsNotBehindByWhatCameAfterItSpoke(t *testing.T) {
+func TestStatus_ShowsOnlyMeasuredLag(t *testing.T) {
 	s := apitest.Shop()
-	s.Had = map[cluster.NodeName]gtid.Set{"db3": s.Facts["db3"].Value.Server.Executed}
+	s.World.Lags = map[cluster.NodeName]cluster.Lag{"db3": {Known: true}}
 	for _, r := range api.StatusOf(s).Nodes {
-		if r.Name == "db3" && (r.Behind == nil || *r.Behind != 0) {
-			t.Errorf("db3 had all that there was, told %v", r.Behind)
+		if r.Name == "db3" && (r.Behind == nil || *r.Behind != 0 || r.LagText() != "0s") {
+			t.Errorf("db3 had everything when it was read, and is shown %v behind", r.Behind)
+		}
+		if r.Name == "db2" && (r.Behind != nil || r.Lag != nil) {
+			t.Error("the lag of db2 is unknown, and a figure is shown")
 		}
 	}
 }

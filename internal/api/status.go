@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/timeline"
 )
 
 // StatusSchema is the version of the Status document. It grows when a field
@@ -113,9 +114,12 @@ type Row struct {
 	Follows   string `json:"follows,omitempty"` // node, or host:port of a stranger
 	Receiving bool   `json:"receiving,omitempty"`
 	ReplError string `json:"replication_error,omitempty"`
-	// Behind is how many of the primary's transactions it has not applied;
-	// nil if one of the two positions is not known.
+	// Behind is how many of the primary's transactions it has not applied; absent if that is unknown.
 	Behind *uint64 `json:"behind,omitempty"`
+	// Lag is the age of the oldest of these transactions; absent if that is unknown.
+	Lag *timeline.Millis `json:"lag_ms,omitempty"`
+	// LagAtLeast marks the lag as a lower bound: that transaction is older than every running agent.
+	LagAtLeast bool `json:"lag_at_least,omitempty"`
 
 	Acks      bool          `json:"acks,omitempty"` // in the ack set
 	Gate      string        `json:"gate,omitempty"`
@@ -228,7 +232,7 @@ func rowOf(s Snapshot, n cluster.Node) Row {
 	row.Readers = f.Readers
 	row.Held, row.Errant, row.Lost, row.Conditions = f.Held, f.Errant.String(), f.Lost.String(), f.Conditions
 	row.Would, row.Lacks, row.Preheated = f.Would, f.Lacks, f.Preheated
-	row.Behind = behind(s, f)
+	row.setLag(s.lagOf(n.Name))
 	row.Part = partOf(s, n, seen)
 	for _, o := range slices.Sorted(maps.Keys(s.Views)) {
 		if s.Views[o].Value.Of[n.Name].Server.State == cluster.Down {
@@ -261,19 +265,6 @@ func partOf(s Snapshot, n cluster.Node, seen Aged[cluster.Fact]) Part {
 		return IsAlone
 	}
 	return IsReplica
-}
-
-// behind counts what the primary has executed and this server has not.
-func behind(s Snapshot, f cluster.Fact) *uint64 {
-	p, ok := s.Facts[s.Record.Primary]
-	if !ok || f.Node == s.Record.Primary || p.Value.Server.Executed.IsZero() || f.Server.State == "" {
-		return nil
-	}
-	has := p.Value.Server.Executed
-	if had, known := s.Had[f.Node]; known {
-		has = had
-	}
-	return new(has.Ahead(f.Server.Executed))
 }
 
 // RawFacts is what GET /v1/facts answers: facts and views as they are in the

@@ -18,7 +18,7 @@ func newCheckCommand(e *Env) *cobra.Command {
 keepalived that makes Baton decide who has the address. See also
 `+"`baton config keepalived`"+`.`, "  baton check primary\n  baton check primary --socket /run/baton/shop.sock --timeout 500ms",
 			func() string { return "/primary" }),
-		newCheckReplicaCommand(e),
+		newCheckReplicaCommand(e), newCheckThrottleCommand(e),
 		newQuestion(e, "health", "Are this node's agent and server well?",
 			"Yes if the agent runs, the store answers it, and the server is up.", "  baton check health",
 			func() string { return "/health" }))
@@ -36,13 +36,26 @@ func newCheckReplicaCommand(e *Env) *cobra.Command {
 	var lag time.Duration
 	cmd := newQuestion(e, "replica", "May clients that read be led here?", `Yes if this server follows the primary and nothing is wrong with it, with --lag only
 if it is no further behind.`, "  baton check replica\n  baton check replica --lag 10s", func() string {
-		if lag == 0 {
-			return "/replica"
-		}
-		return "/replica?" + url.Values{"lag": {lag.String()}}.Encode()
+		return withLagLimit("/replica", lag)
 	})
 	cmd.Flags().DurationVar(&lag, "lag", 0, "how far it may be behind (default: no limit)")
 	return cmd
+}
+
+func newCheckThrottleCommand(e *Env) *cobra.Command {
+	var lag time.Duration
+	cmd := newQuestion(e, "throttle", "May a batch job continue?", `Yes if a primary is serving and no replica lags by more than the limit. Delayed replicas,
+nodes in maintenance and failed nodes are ignored (docs/load.md).`,
+		"  until baton check throttle --lag 5s; do sleep 1; done", func() string { return withLagLimit("/throttle", lag) })
+	cmd.Flags().DurationVar(&lag, "lag", 0, "the limit (default: 2s, or two beats if that is longer)")
+	return cmd
+}
+
+func withLagLimit(path string, lag time.Duration) string {
+	if lag == 0 {
+		return path
+	}
+	return path + "?" + url.Values{"lag": {lag.String()}}.Encode()
 }
 
 // newQuestion is a command that asks one thing.

@@ -232,12 +232,12 @@ func requestText(q cluster.Request) string {
 func nodeTable(b *strings.Builder, st api.Status) {
 	fmt.Fprintln(b)
 	w := NewTable(b)
-	fmt.Fprintln(w, "NODE\tPART\tSITE\tSERVER\tFOLLOWS\tBEHIND\tACKS\tGATE\tADDRESSES\tAGENT")
+	fmt.Fprintln(w, "NODE\tPART\tSITE\tSERVER\tFOLLOWS\tBEHIND\tLAG\tACKS\tGATE\tADDRESSES\tAGENT")
 	for _, r := range st.Nodes {
-		columns := []string{serverText(r), followsText(r), behindText(r), ackText(st, r),
+		columns := []string{serverText(r), followsText(r), lagColumns(r), ackText(st, r),
 			OrDash(r.Gate), OrDash(addressesText(r))}
 		if r.Part == api.IsSilent { // what it said last may be long past
-			columns = []string{"?", "?", "?", ackText(st, r), "?", "?"}
+			columns = []string{"?", "?", "?", "?", ackText(st, r), "?", "?"}
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, r.Part, OrDash(r.Site), strings.Join(columns, "\t"), agentText(r))
 	}
@@ -312,11 +312,15 @@ func followsText(r api.Row) string {
 	return OrDash(r.Follows)
 }
 
-func behindText(r api.Row) string {
-	if r.Behind == nil {
-		return "-"
+// lagColumns returns the columns BEHIND and LAG.
+func lagColumns(r api.Row) string {
+	switch {
+	case r.Behind != nil: // an agent of an earlier version reports no time
+		return fmt.Sprintf("%d\t%s", *r.Behind, cmp.Or(r.LagText(), "?"))
+	case r.CanLag():
+		return "?\t?"
 	}
-	return fmt.Sprint(*r.Behind)
+	return "-\t-"
 }
 
 func ackText(st api.Status, r api.Row) string {

@@ -44,7 +44,7 @@ var chinese = map[string]string{
 
 	// The nodes.
 	"The cluster": "集群", "There is no primary.": "目前没有主库。", "server": "数据库", "read-only": "只读", "writable": "可写",
-	"follows": "复制自", "broken": "复制中断", "behind": "落后", "%d transactions": "%d 个事务", "acknowledges": "确认提交", "yes": "是", "no": "否",
+	"follows": "复制自", "broken": "复制中断", "behind": "落后", "unknown": "未知", "%d transactions": "%d 个事务", "acknowledges": "确认提交", "yes": "是", "no": "否",
 	"gate": "闸门", "lease": "租约", "overdue": "已逾期", "is being renewed": "正在续期", "address": "地址", "readers": "读地址",
 	"primary": "主库", "promoting": "正在提升", "candidate": "候选", "replica": "副本", "held": "等待人工处理", "alone": "没有复制来源",
 	"witness": "见证节点", "silent": "没有响应", "up": "运行中", "stopped": "已停止", "exiting": "正在退出", "starting": "正在启动", "hung": "无响应",

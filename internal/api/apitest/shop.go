@@ -129,6 +129,7 @@ func Imagined(s api.Snapshot) api.Snapshot {
 	for n, v := range s.Views {
 		w.Views[n] = decide.Seen[cluster.View]{Value: v.Value, Rev: 1, At: s.WorldAt.Add(-v.Age)}
 	}
+	w.Lags = lags(s)
 	s.World = &w
 	return s
 }
@@ -217,6 +218,19 @@ func Watched() api.Snapshot {
 	f.Value.Server.State = cluster.ServerUp
 	s.Facts["db1"] = f
 	return Imagined(s)
+}
+
+// lags are those of a cluster that commits ten transactions a second.
+func lags(s api.Snapshot) map[cluster.NodeName]cluster.Lag {
+	all := map[cluster.NodeName]cluster.Lag{}
+	due := s.Facts[s.Record.Primary].Value.Server.Executed
+	for _, n := range s.Settings.OtherData(s.Record.Primary) {
+		if srv := s.Facts[n].Value.Server; !due.IsZero() && srv.State != "" {
+			behind := due.Ahead(srv.Executed)
+			all[n] = cluster.Lag{Known: true, Due: due, Transactions: behind, Time: time.Duration(behind) * time.Second / 10}
+		}
+	}
+	return all
 }
 
 func aged(f cluster.Fact, age time.Duration) api.Aged[cluster.Fact] {

@@ -42,7 +42,7 @@ func catalogue() []metric {
 		{"baton_lease_late_renewals_total", counter,
 			"Renewals by this agent that came later than half a lease after the one before.", nil},
 		{"baton_loop_age_seconds", gauge, "Time since this agent last checked its host and the cluster.", nil},
-		{"baton_replica_lag_seconds", gauge, "How far this server is behind the primary at most, no finer than timing.beat. Missing on the primary, and where it is not known.", nil},
+		{"baton_replica_lag_seconds", gauge, "This server's lag, as /replica?lag= compares it: it also grows while the primary's agent is silent. Missing on the primary, and where it is not known.", nil},
 		{"baton_cluster_epoch", gauge, "Number of the primary's term.", nil},
 		{"baton_cluster_phase", gauge, "1 for the phase that the cluster is in, 0 for the others.", []string{"phase"}},
 		{"baton_cluster_primary", gauge, "1; the label is the primary of the record. Missing while there is none.",
@@ -64,7 +64,9 @@ func catalogue() []metric {
 		{"baton_node_server_up", gauge, "1 if the node's server answers its agent.", []string{"node"}},
 		{"baton_node_server_read_only", gauge, "1 if the node's server is read-only.", []string{"node"}},
 		{"baton_node_receiving", gauge, "1 if the node's server receives from its source.", []string{"node"}},
-		{"baton_node_behind_transactions", gauge, "Transactions of the primary that the node's server has not applied.",
+		{"baton_node_behind_transactions", gauge, "Transactions of the primary that the node's server has not applied. Missing where it is not known.",
+			[]string{"node"}},
+		{"baton_node_lag_seconds", gauge, "Age of the oldest of these transactions; a lower bound if it is older than every running agent. Missing where it is not known.",
 			[]string{"node"}},
 		{"baton_node_unreachable_observers", gauge, "Number of nodes that cannot reach the node's server.", []string{"node"}},
 		{"baton_node_maintenance", gauge, "1 while the node is in maintenance.", []string{"node"}},
@@ -179,7 +181,7 @@ func (c *collector) ofThisNode(say say) {
 	}
 	say("baton_loop_age_seconds", c.now().Sub(look.At).Seconds())
 	if look.NotPrimary != "" && look.AppliedAt != 0 {
-		say("baton_replica_lag_seconds", c.now().Sub(look.AppliedAt).Seconds())
+		say("baton_replica_lag_seconds", look.lag(c.now()).Seconds())
 	}
 }
 
@@ -270,5 +272,8 @@ func ofNode(say say, st api.Status, row api.Row) {
 	say("baton_node_unreachable_observers", float64(len(row.Unreachable)), node)
 	if row.Behind != nil {
 		say("baton_node_behind_transactions", float64(*row.Behind), node)
+	}
+	if row.Lag != nil {
+		say("baton_node_lag_seconds", row.Lag.D().Seconds(), node)
 	}
 }

@@ -8,12 +8,13 @@
 //
 //	GET /primary          200 if clients that write may be led here, 503 if not
 //	GET /replica?lag=10s  200 if this server follows the primary, and is no further behind
+//	GET /throttle?lag=2s  200 if batch jobs may continue, 429 if a replica lags
 //	GET /health           200 if this node's agent and its server are well
 //	GET /cluster          the status of the cluster, as JSON
 //	GET /history          the switches of the past, as JSON
 //	GET /metrics          for Prometheus
 //
-// HEAD and OPTIONS get the same status without a body. The first three answer in one
+// HEAD and OPTIONS get the same status without a body. The first four answer in one
 // line of text, or in JSON to those who accept only that. Anonymous callers get no free
 // text (api.VisibleTo).
 package public
@@ -53,9 +54,15 @@ type Observation struct {
 	// NotPrimary and NotReplica say why clients are not to be led here for writing, or
 	// for reading; each is empty if they may. Unwell says what is wrong with this node.
 	NotPrimary, NotReplica, Unwell string
-	// AppliedAt is a moment up to which this server has applied all that the primary
-	// had then, as far as this node knows; 0: it knows none.
+	// AppliedAt is At less this server's lag (node.ReadLag); 0 if that is unknown.
 	AppliedAt cluster.Instant
+	// Interval is the longest regular time until the next observation.
+	Interval time.Duration
+}
+
+// lag is this server's lag at now. It grows while the next observation is overdue.
+func (o *Observation) lag(now cluster.Instant) time.Duration {
+	return max(o.At, now.Add(-o.Interval)).Sub(o.AppliedAt)
 }
 
 // Source is where answers come from. None of its methods may wait for anything.
@@ -117,13 +124,15 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.say(w, r, h.primary())
 	case "/replica":
 		h.replica(w, r)
+	case "/throttle":
+		h.throttle(w, r)
 	case "/health":
 		h.say(w, r, h.health())
 	case "/cluster", "/history", "/metrics":
 		h.document(w, r)
 	default:
 		h.write(w, r, http.StatusNotFound, verdict{
-			text: "there are /primary, /replica?lag=10s, /health, /cluster, /history and /metrics"})
+			text: "there are /primary, /replica?lag=10s, /throttle, /health, /cluster, /history and /metrics"})
 	}
 }
 
@@ -172,7 +181,7 @@ func (h *handler) lately() (look *Observation, why string) {
 
 // replica judges with the limit on the lag that was asked for, if any.
 func (h *handler) replica(w http.ResponseWriter, r *http.Request) {
-	limit, err := lagOf(r.URL.RawQuery)
+	limit, err := lagOf(r.URL)
 	if err != nil {
 		h.write(w, r, http.StatusBadRequest, no(err.Error()))
 		return
@@ -183,18 +192,21 @@ func (h *handler) replica(w http.ResponseWriter, r *http.Request) {
 // noLimit is where nobody asks for one.
 const noLimit = -1
 
-func lagOf(query string) (time.Duration, error) {
-	if query == "" {
+func lagOf(u *url.URL) (time.Duration, error) {
+	if u.RawQuery == "" {
 		return noLimit, nil
 	}
-	values, err := url.ParseQuery(query)
+	values, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
 		return 0, fmt.Errorf("this query cannot be read: %w", err)
 	}
 	for name := range values {
 		if name != "lag" {
-			return 0, fmt.Errorf("there is no %s; ask /replica?lag=10s", strconv.Quote(name))
+			return 0, fmt.Errorf("there is no %s; ask %s?lag=10s", strconv.Quote(name), u.Path)
 		}
+	}
+	if n := len(values["lag"]); n > 1 && u.Path == "/throttle" { // /replica has always taken the first
+		return 0, fmt.Errorf("lag is given %d times; give it once", n)
 	}
 
 	limit, err := time.ParseDuration(values.Get("lag"))
@@ -216,7 +228,7 @@ func (h *handler) readable(limit time.Duration) verdict {
 	case look.AppliedAt == 0:
 		return no("how far this server is behind is not known")
 	}
-	if lag := h.now().Sub(look.AppliedAt); lag > limit {
+	if lag := look.lag(h.now()); lag > limit {
 		return no(fmt.Sprintf("up to %s behind the primary, more than %s", lag.Round(time.Millisecond), limit))
 	}
 	return verdict{true, string(look.Node) + " is a replica"}
@@ -245,7 +257,7 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, status int, v ve
 	} else {
 		w.Header()["Content-Type"] = h.text
 		body = make([]byte, 0, len("no: ")+len(v.text)+1)
-		if status == http.StatusServiceUnavailable {
+		if status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests {
 			body = append(body, "no: "...) // some checks look at the text alone
 		}
 		body = append(body, v.text...)

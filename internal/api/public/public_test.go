@@ -123,7 +123,7 @@ func TestWhoMayBeLedHere(t *testing.T) {
 		"a node whose loop is stuck": {with(primary(), func(n *node) { n.now = 110 * second }), "/health", 503,
 			"this agent has not looked at its host for 10s"},
 		"a check of nothing": {primary(), "/", 404,
-			"there are /primary, /replica?lag=10s, /health, /cluster, /history and /metrics"},
+			"there are /primary, /replica?lag=10s, /throttle, /health, /cluster, /history and /metrics"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := tt.node.handler()

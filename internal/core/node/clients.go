@@ -55,7 +55,6 @@ func (n *Node) Readable(of cluster.NodeName, in reconcile.Input, maxLag time.Dur
 		return 0, false
 	}
 	// Where the primary is was heard from the store, too.
-	applied, known := n.Lag.AppliedAt(f.Server.Executed)
-	behind = min(at, n.Heard).Sub(applied)
+	behind, known := n.ReadLag(of, f.Server.Executed, min(at, n.Heard))
 	return behind, known && behind <= maxLag
 }

@@ -1,0 +1,50 @@
+package api
+
+import (
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/timeline"
+)
+
+// lagOf returns a node's lag as the agent measured it.
+func (s Snapshot) lagOf(n cluster.NodeName) cluster.Lag {
+	if s.World == nil {
+		return cluster.Lag{}
+	}
+	return s.World.Lags[n]
+}
+
+// FormatLag prints a lag as one word, such as 0s, 12.3s or, for a lower bound, >1m5s.
+func FormatLag(lag time.Duration, atLeast bool) string {
+	unit := 100 * time.Millisecond
+	switch {
+	case lag < time.Second:
+		unit = time.Millisecond
+	case lag >= time.Minute:
+		unit = time.Second
+	}
+	if atLeast {
+		return ">" + lag.Truncate(unit).String()
+	}
+	return lag.Round(unit).String()
+}
+
+func (r *Row) setLag(lag cluster.Lag) {
+	if lag.Known {
+		r.Behind, r.Lag, r.LagAtLeast = &lag.Transactions, new(timeline.Millis(lag.Time)), lag.AtLeast
+	}
+}
+
+// LagText is the node's lag in time; empty if it is unknown.
+func (r Row) LagText() string {
+	if r.Lag == nil {
+		return ""
+	}
+	return FormatLag(r.Lag.D(), r.LagAtLeast)
+}
+
+// CanLag reports whether the node is a data node other than the primary, so that a missing lag means unknown.
+func (r Row) CanLag() bool {
+	return r.Role == cluster.Data && r.Part != IsPrimary && r.Part != IsPromoting
+}

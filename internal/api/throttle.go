@@ -1,0 +1,104 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// DefaultThrottleLag is the throttle check's limit if the caller names none. Lag is sampled once
+// per beat, so a lower limit would react to single samples.
+func DefaultThrottleLag(s cluster.Settings) time.Duration { return max(2*time.Second, 2*s.Beat) }
+
+// CheckThrottle reports whether a batch job may continue: a primary serves, and no relevant replica
+// lags by more than limit. The reason has no free text, so anonymous callers may see it.
+func CheckThrottle(s Snapshot, limit time.Duration) CheckAnswer {
+	r := s.Record
+	primary := s.Facts[r.Primary]
+	switch {
+	case r.Primary != "" && r.Phase != cluster.PhaseSteady:
+		return CheckAnswer{Reason: fmt.Sprintf("the primary is changing (phase %s)", r.Phase)}
+	case r.Primary == "" || primary.Value.Serving != r.Epoch:
+		return CheckAnswer{Reason: "no primary is serving"}
+	case primary.Age > silentAfter(s.Settings) || leaseStatus(s).Overdue:
+		return CheckAnswer{Reason: fmt.Sprintf("this node has no current data from the primary %s", r.Primary)}
+	}
+
+	var counted []cluster.NodeName
+	var ignored []string
+	anyFailed := false
+	for _, n := range s.Settings.OtherData(r.Primary) {
+		why, failed := throttleExclusion(s, n)
+		if anyFailed = anyFailed || failed; why != "" {
+			ignored = append(ignored, fmt.Sprintf("%s (%s)", n, why))
+		} else {
+			counted = append(counted, n)
+		}
+	}
+
+	answer := CheckAnswer{OK: !anyFailed, Reason: "no replica counts"}
+	if len(counted) > 0 {
+		answer = checkWorstLag(s, counted, limit)
+	}
+	if len(ignored) > 0 {
+		answer.Reason += "; ignored: " + strings.Join(ignored, ", ")
+	}
+	return answer
+}
+
+// checkWorstLag compares the highest lag of some replicas with limit.
+func checkWorstLag(s Snapshot, replicas []cluster.NodeName, limit time.Duration) CheckAnswer {
+	worst := slices.MaxFunc(replicas, func(a, b cluster.NodeName) int { return cmp.Compare(s.lagOf(a).Time, s.lagOf(b).Time) })
+	lag := s.lagOf(worst)
+	if lag.Time > limit {
+		return CheckAnswer{Reason: fmt.Sprintf("the lag of %s is %s (%d transactions), above the limit of %s",
+			worst, FormatLag(lag.Time, lag.AtLeast), lag.Transactions, limit)}
+	}
+	if i := slices.IndexFunc(replicas, func(n cluster.NodeName) bool { return !s.lagOf(n).IsExact() }); i >= 0 {
+		return CheckAnswer{Reason: fmt.Sprintf("the lag of %s is unknown", replicas[i])}
+	}
+	return CheckAnswer{OK: true, Reason: fmt.Sprintf("the highest lag is %s (%s), within the limit of %s",
+		FormatLag(lag.Time, false), worst, limit)}
+}
+
+// throttleExclusion says why a replica's lag does not count; empty if it does. failed
+// distinguishes a fault from the operator's choice.
+func throttleExclusion(s Snapshot, n cluster.NodeName) (why string, failed bool) {
+	seen, known := s.Facts[n]
+	f := seen.Value
+	silent := !known || seen.Age > silentAfter(s.Settings)
+	switch {
+	case s.Record.Maintained(n) != nil:
+		return "maintenance", false
+	case f.Server.Replica.Delay > 0:
+		return "delayed", false
+	case s.Record.RejoinOf(n) != nil:
+		return "rejoining", true
+	case f.Held != "":
+		return "held", true
+	case silent && isSeenDown(s, n),
+		!silent && (f.Server.State == cluster.ServerStopped || f.Server.State == cluster.ServerExiting):
+		return "down", true
+	}
+	return "", false
+}
+
+// isSeenDown reports whether a running agent finds the server of n down, and none reaches it.
+func isSeenDown(s Snapshot, n cluster.NodeName) (down bool) {
+	for _, view := range s.Views {
+		if view.Age > silentAfter(s.Settings) {
+			continue
+		}
+		switch view.Value.Of[n].Server.State {
+		case cluster.Up:
+			return false
+		case cluster.Down:
+			down = true
+		}
+	}
+	return down
+}
