@@ -1,0 +1,71 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+func atSecond(s float64) cluster.Instant { return cluster.Instant(s * float64(time.Second)) }
+
+func TestLag_Measure(t *testing.T) {
+	const source = "3e11fa47-71ca-11e1-9e33-c80aa9429562:"
+	var history Lag // 99 commits a second, then idle from 12 s to 60 s, then one commit
+	for _, s := range []struct {
+		at  float64
+		set string
+	}{{10, "1-100"}, {11, "1-199"}, {12, "1-298"}, {60, "1-298"}, {61, "1-299"}, {90, "1-299"}} {
+		history.Saw(atSecond(s.at), gtid.MustParse(source+s.set))
+	}
+
+	for name, tt := range map[string]struct {
+		executed string
+		at       float64
+		want     cluster.Lag
+	}{
+		"idle primary":               {"1-298", 59, cluster.Lag{Known: true}},
+		"committed after reading":    {"1-199", 11.5, cluster.Lag{Known: true}},
+		"ahead of the newest sample": {"1-400", 90, cluster.Lag{Known: true}},
+		"between two samples":        {"1-149", 20, cluster.Lag{Known: true, Transactions: 149, Time: 9500 * time.Millisecond}},
+		"one long transaction":       {"1-298", 90, cluster.Lag{Known: true, Transactions: 1, Time: 29500 * time.Millisecond}},
+		"gap of a parallel applier":  {"1-198:200-298", 20, cluster.Lag{Known: true, Transactions: 1, Time: 9010 * time.Millisecond}},
+		"older than the history":     {"1-50", 20, cluster.Lag{Known: true, Transactions: 248, Time: 10 * time.Second, AtLeast: true}},
+		"read before the history":    {"1-50", 9, cluster.Lag{}},
+	} {
+		got := history.Measure(gtid.MustParse(source+tt.executed), atSecond(tt.at))
+		if got.Known != tt.want.Known || got.Transactions != tt.want.Transactions || got.AtLeast != tt.want.AtLeast ||
+			got.Time.Round(time.Millisecond) != tt.want.Time {
+			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
+		}
+	}
+}
+
+func TestMeasureLags_UnknownIsNotZero(t *testing.T) {
+	type seen = decide.Seen[cluster.Fact]
+	for name, change := range map[string]func(*seen){
+		"current":     nil,
+		"silent":      func(s *seen) { s.At = atSecond(90) },
+		"stored only": func(s *seen) { s.AgeUnknown = true },
+		"hung":        func(s *seen) { s.Value.Server.State = cluster.ServerHung },
+		"refusing":    func(s *seen) { s.Value.Server.Refuses = "access denied" },
+		"never read":  func(s *seen) { s.Value.Server = cluster.ServerFact{State: cluster.ServerStopped} },
+	} {
+		for _, changed := range []cluster.NodeName{"db1", "db2"} {
+			n := newBusyPrimary(cluster.AckQuorum{}, "").Node
+			n.Self = "w1"
+			for _, of := range n.Settings.DataNodes() {
+				s := seen{At: atSecond(100), Value: cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp, Executed: seqPosition(7)}}}
+				if of == changed && change != nil {
+					change(&s)
+				}
+				n.Board.Facts[of] = s
+			}
+			if n.measureLags(atSecond(100)); n.lags["db2"].Known != (change == nil) {
+				t.Errorf("%s is %s: the lag is %+v", changed, name, n.lags["db2"])
+			}
+		}
+	}
+}
