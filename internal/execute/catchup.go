@@ -165,18 +165,24 @@ func (f *follower) failures() (text string) {
 	return text
 }
 
-// endDelay stops delaying commits, and waits for the group that is being delayed: read-only would
-// wait for it with all clients blocked.
-func (f *follower) endDelay(ctx context.Context) {
-	if f.tracker.Delay == 0 {
+// shortenDelay returns just before a delayed group commits, with a short delay for the next one.
+// Otherwise read-only would wait for a whole delay with all clients blocked. Ending the delay
+// instead would let a burst of writes in.
+func (f *follower) shortenDelay(ctx context.Context) {
+	clock, delay, short := f.h.Time, f.tracker.Delay, budgetOf(f.tracker.Settings).round/2
+	if delay <= short {
 		return
 	}
-	f.delayCommits(ctx, 0)
-	end := f.h.Time.Now().Add(f.tracker.Delay)
+	end := clock.Now().Add(delay)
 	before, _ := f.readPrimary(ctx, gtid.Set{})
-	for now := before; now.Equal(before) && f.h.Time.Now() < end && ctx.Err() == nil; now, _ = f.readPrimary(ctx, before) {
-		f.h.Time.Sleep(ctx, slowPoll/2)
+	for now := before; now.Equal(before) && clock.Now() < end && ctx.Err() == nil; now, _ = f.readPrimary(ctx, before) {
+		clock.Sleep(ctx, slowPoll/2)
 	}
+
+	end = clock.Now().Add(delay - short) // a group has just committed
+	clock.Sleep(ctx, (delay-short)/2)    // the next one has begun its delay by then
+	f.delayCommits(ctx, short)
+	clock.Sleep(ctx, max(end.Sub(clock.Now()), 0))
 }
 
 // awaitFinal waits, while clients are blocked, until the candidate has applied the final position.

@@ -88,7 +88,7 @@ func (h *Host) awaitShortSwitch(ctx context.Context, session db.Session, a attem
 			return err
 		}
 		if !waited {
-			a.candidate.endDelay(ctx)
+			a.candidate.shortenDelay(ctx)
 			return nil
 		}
 	}
