@@ -53,7 +53,7 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 		s.Waiting = append(s.Waiting, api.Waiting{For: l.Outcome.Why, Node: l.Board.Record.Primary, Detail: l.Outcome.Detail})
 	}
 	if c := s.Facts[l.Board.Record.Primary].Value.CatchUp; c != nil {
-		s.Waiting = append(s.Waiting, api.Waiting{For: cluster.AwaitingCatchUp, Node: l.Board.Record.Primary,
+		s.Waiting = append(s.Waiting, api.Waiting{For: cluster.AwaitingDrain, Node: l.Board.Record.Primary,
 			Detail: "before the switchover, " + c.Detail})
 	}
 	if l.Plan.Waits != "" {

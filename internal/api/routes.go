@@ -95,6 +95,8 @@ func (s *Server) Routes() []Route {
 		act[none, none](http.MethodDelete, "/v1/planned/{name}", operator, "forget something that is planned",
 			s.cancelPlanned).as("cancel"),
 		read[RequestState]("/v1/requests/{id}", viewer, "what has become of a request", s.request, wait),
+		act[none, RequestState](http.MethodDelete, "/v1/requests/{id}", operator, "withdraw a switchover that has not begun",
+			s.withdraw).as("withdraw"),
 		act[Ask, RejoinPlan](http.MethodPost, "/v1/rejoin/plan", viewer,
 			"what a rejoin would do; nothing is asked for", s.planRejoin),
 

@@ -110,6 +110,9 @@ func (e *Env) ask(ctx context.Context, c *api.Client, a api.Ask, p patience) err
 		waiting, cancel := context.WithTimeout(ctx, p.timeout)
 		defer cancel()
 		if state, err = c.Await(waiting, state.ID); err != nil {
+			if interrupted(ctx) && a.Kind == cluster.RequestSwitchover {
+				e.withdraw(ctx, c, state.ID)
+			}
 			return unsettled(ctx, state, err, p.timeout)
 		}
 	}

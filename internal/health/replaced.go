@@ -79,7 +79,7 @@ func changes() []Row {
 			"The candidate takes the lease and the addresses; then the old primary lets go of them.",
 			"Nothing."},
 		{cluster.HandoffTimedOut, Notice, "A planned switch took too long and was called off.",
-			"By timing.handoff the primary had not drained, or the candidate had not applied its final position. The detail says which.",
+			"By timing.handoff the primary had not drained, or the rest did not fit into timing.max_block. The detail says which.",
 			"The old primary goes on serving. Nothing is lost and nothing was moved.",
 			"Look for long transactions on the primary (SHOW PROCESSLIST, information_schema.INNODB_TRX) or a candidate that lags, then try again; or raise timing.drain and timing.handoff."},
 		{cluster.HandoffAborted, Notice, "A planned switch was called off because the candidate went away.",

@@ -71,7 +71,7 @@ var changesZH = map[cluster.Reason]words{
 		"候选节点取得租约和虚拟 IP，然后旧主库释放它们。",
 		"无需处理。"},
 	cluster.HandoffTimedOut: {"计划内切换耗时太长，已取消。",
-		"到 `timing.handoff` 时，主库上还有未结束的事务，或者候选节点还没有回放到最终位置。详情中注明是哪一种。",
+		"到 `timing.handoff` 时，主库上还有未结束的事务，或者剩余的事务无法在 `timing.max_block` 内回放完。详情中注明是哪一种。",
 		"原主库继续服务。没有丢失数据，也没有任何改动。",
 		"检查主库上的长事务（`SHOW PROCESSLIST`、`information_schema.INNODB_TRX`）或候选节点的延迟，然后重试；或者调大 `timing.drain` 和 `timing.handoff`。"},
 	cluster.HandoffAborted: {"候选节点出了问题，计划内切换已取消。",

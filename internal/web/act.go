@@ -89,7 +89,8 @@ func (q *question) foresee(e api.Explanation) {
 // askOf reads what is asked for, of an address or of a form.
 func askOf(r *http.Request) (api.Ask, error) {
 	ask := api.Ask{Kind: cluster.RequestKind(r.FormValue("kind")), To: cluster.NodeName(r.FormValue("to")),
-		Node: cluster.NodeName(r.FormValue("node")), Force: r.FormValue("force") != "", Why: r.FormValue("why")}
+		Node: cluster.NodeName(r.FormValue("node")), Force: r.FormValue("force") != "", Why: r.FormValue("why"),
+		SlowWriters: r.FormValue("slow_writers") != ""}
 	if text := r.FormValue("at"); text != "" {
 		at, err := time.ParseInLocation("2006-01-02T15:04", text, time.Local)
 		if err != nil {

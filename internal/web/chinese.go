@@ -69,6 +69,7 @@ var chinese = map[string]string{
 	"It would wait for":                                       "需要等待", "Who takes over": "由谁接管", "Why": "原因", "for the list of who did what": "写入操作记录",
 	"Nothing happens by itself any more: if the primary dies, nobody takes over until the pause ends.": "不再自动做任何事：如果主库故障，在暂停结束前没有节点接管。",
 	"It is not promoted, and what is out of order there is no alarm.":                                  "它不会被提升，其上的异常也不会告警。",
+	"Slow the writers down until the candidate has caught up":                                          "降低写入速度，直到候选节点追上",
 	"When, by this agent's clock (empty: now)":                                                         "时间，按本 agent 的时钟（留空：立即执行）",
 	"What is planned": "计划中的操作", "Cancel it": "取消计划",
 	"Yes, do it": "确认执行", "No": "取消",

@@ -3,6 +3,7 @@ package decide
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/candidate"
@@ -56,7 +57,8 @@ func (w World) movedLast(a, b cluster.NodeName) cluster.Instant {
 // handoffState says in words how far a handoff has come.
 func handoffState(p, c cluster.Fact, r cluster.Record) string {
 	if p.Drained == nil || p.Drained.Epoch != r.Epoch {
-		return fmt.Sprintf("%s still drains: %s", r.Primary, p.Progress)
+		progress, _, _ := strings.Cut(p.Progress, "|") // without the position
+		return fmt.Sprintf("%s still drains: %s", r.Primary, progress)
 	}
 	return fmt.Sprintf("%s drained; %s still has to apply %s", r.Primary, r.Candidate,
 		p.Drained.At.Subtract(c.Server.Executed))
