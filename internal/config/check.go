@@ -125,6 +125,10 @@ type ServerSeen struct {
 	NoClone bool
 	// DropsUnapplied: MySQL's relay_log_recovery is on.
 	DropsUnapplied bool
+	// Keyless are its tables without a primary key or a unique key on NOT NULL columns, and
+	// KeysUnchecked is why they could not be listed. Neither is read when an agent starts.
+	Keyless       []TableSize
+	KeysUnchecked string
 
 	Restart Restart
 }

@@ -141,6 +141,7 @@ func (c *check) ownServer(n Node, want Server, seen ServerSeen) {
 		c.add(Warning, about, fmt.Sprintf("it applies what it receives %d s late, for which a promotion would wait",
 			seen.Delay), "SHOW "+replicaStatus(seen.Flavor), undelay(seen.Flavor)+orNever(n))
 	}
+	c.keylessTables(about, seen)
 	c.restart(about, seen)
 	if seen.Restart.Known && seen.Restart.InitRole != "SLAVE" && c.cfg.Durability.Mode == cluster.Lossless &&
 		support.NeedsInitRole(seen.Flavor, seen.Version) {

@@ -41,7 +41,11 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 	var asking sync.WaitGroup // all at once: the silence of one is waited for while the others speak
 	for i, n := range cfg.Nodes {
 		if n.Role == cluster.Data {
-			asking.Go(func() { seen[i], failed[i] = servers.LookAtServer(ctx, n) })
+			asking.Go(func() {
+				if seen[i], failed[i] = servers.LookAtServer(ctx, n); failed[i] == nil && seen[i].Local {
+					servers.lookAtKeys(ctx, &seen[i])
+				}
+			})
 		}
 	}
 

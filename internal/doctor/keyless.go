@@ -1,0 +1,108 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/wire"
+)
+
+const userSchemas = "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
+
+// lookAtKeys adds the tables of this host's server that have no usable key.
+func (s Servers) lookAtKeys(ctx context.Context, seen *config.ServerSeen) {
+	ctx, cancel := context.WithTimeout(ctx, s.patience)
+	defer cancel()
+	var err error
+	if seen.Keyless, err = s.keylessTables(ctx, seen.Flavor); err != nil {
+		seen.KeysUnchecked = err.Error()
+	}
+}
+
+// keylessTables lists the tables that have neither a primary key nor a unique key on NOT NULL
+// columns. A row count makes the server open the table, so it is read for these tables only.
+func (s Servers) keylessTables(ctx context.Context, flavor string) ([]config.TableSize, error) {
+	server := s.cfg.ServerOf(s.cfg.Node)
+	pool, err := open("unix", server.Socket, db.Account{User: server.User, Password: s.passwords.Agent.Reveal()}, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer pool.Close()
+	pool.SetMaxOpenConns(1) // for the session variable below
+
+	// Without the privilege, information_schema leaves tables out and gives no error.
+	if _, err := query(ctx, pool, "SELECT 1 FROM mysql.innodb_table_stats LIMIT 0"); wire.Code(err) == erTableAccessDenied {
+		return nil, fmt.Errorf("the account %s lacks SELECT ON *.*", server.User)
+	} else if err != nil {
+		return nil, err
+	}
+	if flavor == config.MySQL { // row counts are cached for a day otherwise
+		if _, err := pool.ExecContext(ctx, "SET SESSION information_schema_stats_expiry = 0"); err != nil {
+			return nil, err
+		}
+	}
+
+	const names = "SELECT table_schema AS db, table_name AS name"
+	tables, err := query(ctx, pool, names+" FROM information_schema.tables WHERE "+userSchemas)
+	if err != nil {
+		return nil, fmt.Errorf("list the tables: %w", err)
+	}
+	keyParts, err := query(ctx, pool, names+", index_name AS idx, nullable AS nullable FROM information_schema.statistics WHERE non_unique = 0 AND "+userSchemas)
+	if err != nil {
+		return nil, fmt.Errorf("list the unique keys: %w", err)
+	}
+	keyless := withoutUsableKey(tables, keyParts)
+	if len(keyless) == 0 {
+		return nil, nil
+	}
+
+	var wanted []string
+	for t := range keyless {
+		wanted = append(wanted, t.name)
+	}
+	slices.Sort(wanted)
+	sizes, err := query(ctx, pool, names+", table_rows AS n FROM information_schema.tables WHERE "+userSchemas+
+		" AND table_name IN ("+wire.Quoted(slices.Compact(wanted))+")")
+	if err != nil {
+		return nil, fmt.Errorf("read the row counts: %w", err)
+	}
+	var found []config.TableSize
+	for _, row := range sizes {
+		if t := tableOf(row); keyless[t] && row["n"] != "" { // a view has no count
+			found = append(found, config.TableSize{Schema: t.schema, Name: t.name, Rows: wire.Number(row["n"])})
+		}
+	}
+	return found, nil
+}
+
+const erTableAccessDenied = 1142
+
+type tableName struct{ schema, name string }
+
+func tableOf(row map[string]string) tableName { return tableName{row["db"], row["name"]} }
+
+// withoutUsableKey returns the tables that have no unique key whose columns are all NOT NULL.
+func withoutUsableKey(tables, keyParts []map[string]string) map[tableName]bool {
+	type key struct {
+		table tableName
+		index string
+	}
+	nullable := map[key]bool{}
+	for _, part := range keyParts {
+		k := key{tableOf(part), part["idx"]}
+		nullable[k] = nullable[k] || part["nullable"] == "YES"
+	}
+	keyless := map[tableName]bool{}
+	for _, row := range tables {
+		keyless[tableOf(row)] = true
+	}
+	for k, isNullable := range nullable {
+		if !isNullable {
+			delete(keyless, k.table)
+		}
+	}
+	return keyless
+}
