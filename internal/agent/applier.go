@@ -2,85 +2,168 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
-	"strings"
+	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/relaylog"
 	"github.com/baton-db/baton/internal/vitals"
 )
 
 const (
-	// applierSamples is how often the applier is sampled within timing.promote_stall.
+	// applierWatchAfter is how long an applier must have been in one transaction before it is sampled.
+	applierWatchAfter = 400 * time.Millisecond
+	// applierInterval is the time between two samples, unless timing.promote_stall needs them sooner.
+	applierInterval = 500 * time.Millisecond
+	// applierSamples is how often the applier is sampled at least within timing.promote_stall.
 	applierSamples = 5
-	// applierMinimumCPU is more than a thread that waits for a lock can use between two samples.
-	applierMinimumCPU = 15 * time.Millisecond
-	// applierTablesShown is how many tables the progress names.
-	applierTablesShown = 3
+	// relayScanSlice is how long the relay log is read between two samples.
+	relayScanSlice = 100 * time.Millisecond
 )
 
-// applierSample is one reading of the applier.
-type applierSample struct {
-	db.ApplierWork
-	cpu time.Duration
-	at  cluster.Instant
+// applierWatch connects the observer, which notices that the applier stays in one transaction, with
+// the goroutine that then samples it. A replica that keeps up is never sampled.
+type applierWatch struct {
+	self cluster.NodeName
+	wake chan struct{}
+
+	mu      sync.Mutex
+	server  cluster.ServerFact // the latest reading
+	since   cluster.Instant    // when the applier was first seen in this transaction; 0: it has no work
+	isLong  bool               // it has been in it for long enough to be sampled
+	current cluster.LongTransaction
 }
 
-// reportApplierProgress reports work within one long transaction, which changes no GTID position,
-// while a promotion waits for this server. Without it the candidate would count as stalled.
-func (h *hostParts) reportApplierProgress(ctx context.Context, a *Agent) {
-	var last applierSample
-	for next := range clock.Rounds(ctx, nil) {
-		stall := a.inForce().settings.PromoteStall
-		next.Reset(min(stall/applierSamples, time.Second))
-		r, facts := h.executor.Situation()
-		if !isApplierAwaited(a.Config.Node, r, facts[a.Config.Node].Server) {
-			last = applierSample{}
-			continue
-		}
+// annotate takes in a reading and adds what is known about the applier's transaction. If a
+// promotion waits for the server, a transaction that is still being received counts, too.
+func (w *applierWatch) annotate(s *cluster.ServerFact, r cluster.Record, now cluster.Instant) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	isAwaited := isApplierAwaited(w.self, r, *s)
+	hasWork := s.Replica.Applier && (isAwaited || s.Replica.Delay == 0 && !s.Executed.Contains(s.Replica.Received))
+	switch {
+	case !hasWork:
+		w.since, w.current = 0, cluster.LongTransaction{}
+	case w.since == 0 || s.Start != w.server.Start || !s.Executed.Equal(w.server.Executed):
+		w.since, w.current = now, cluster.LongTransaction{}
+	}
+	if w.isLong = hasWork && (isAwaited || now.Sub(w.since) >= applierWatchAfter); w.isLong {
+		signal(w.wake)
+	}
+	s.Replica.Backlog.Current = w.current
+	w.server = *s
+}
 
-		call, cancel := context.WithTimeout(ctx, stall)
-		work, err := h.database.ApplierWork(call)
-		cancel()
-		if err != nil {
-			a.Log.Warn("read the applier's progress", "err", err)
-			continue
-		}
-		now := applierSample{work, vitals.ThreadTime(h.process.pid(), work.Threads), clock.Now()}
-		if text := now.progressSince(last); text != "" {
-			h.executor.Progressed(text)
-		}
-		last = now
+// latest returns the latest reading and when the long transaction began; 0 if there is none.
+func (w *applierWatch) latest() (cluster.ServerFact, cluster.Instant) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.isLong {
+		return w.server, 0
+	}
+	return w.server, w.since
+}
+
+// update stores the description of the transaction that began at since, unless it has ended.
+func (w *applierWatch) update(since cluster.Instant, t cluster.LongTransaction) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.since == since {
+		w.current = t
 	}
 }
 
 // isApplierAwaited reports whether a promotion waits for this server to apply what it has received.
 func isApplierAwaited(self cluster.NodeName, r cluster.Record, s cluster.ServerFact) bool {
-	return r.Phase == cluster.PhasePromoting && (r.Primary == self || r.Source == self) &&
-		s.State == cluster.ServerUp && s.Replica.Applier && !s.Executed.Contains(r.Required)
+	return r.Phase == cluster.PhasePromoting && (r.Primary == self || r.Source == self) && !s.Executed.Contains(r.Required)
 }
 
-// progressSince describes the work since an earlier sample; empty if there was none. DDL changes
-// no rows, so the threads' CPU time counts, too.
-func (s applierSample) progressSince(last applierSample) string {
-	if last.at == 0 {
-		return ""
+// reportApplierProgress describes the work within long transactions, which changes no GTID position.
+func (h *hostParts) reportApplierProgress(ctx context.Context, a *Agent) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-h.applier.wake:
+			h.sampleTransaction(ctx, a)
+		}
 	}
-	var where string
-	if tables := slices.Sorted(slices.Values(s.Tables)); len(tables) > 0 {
-		where = ", tables in use: " + strings.Join(tables[:min(len(tables), applierTablesShown)], ", ")
+}
+
+// sampleTransaction samples the applier until its position changes. During a promotion it also
+// reports progress: without that the candidate would count as stalled.
+func (h *hostParts) sampleTransaction(ctx context.Context, a *Agent) {
+	_, since := h.applier.latest()
+	if since == 0 {
+		return // the wake-up was for the transaction before
 	}
-	switch {
-	case s.Rows > last.Rows:
-		rate := float64(s.Rows-last.Rows) / s.at.Sub(last.at).Seconds()
-		return fmt.Sprintf("applying a long transaction: %d rows so far, %.0f rows/s%s", s.Rows, rate, where)
-	case s.Rows < last.Rows:
-		return fmt.Sprintf("finishing or rolling back a transaction: %d rows left%s", s.Rows, where)
-	case s.cpu-last.cpu >= applierMinimumCPU:
-		return fmt.Sprintf("applying a long statement: %s of CPU time so far%s", s.cpu.Round(10*time.Millisecond), where)
+	tracker := transactionTracker{since: since}
+	var reader transactionReader
+	var sample applierSample
+	started := false
+	for next := range clock.Rounds(ctx, nil) {
+		server, latest := h.applier.latest()
+		if latest != since || !h.process.Alive() {
+			return
+		}
+		interval := min(a.inForce().settings.PromoteStall/applierSamples, applierInterval)
+		if !started { // clients may be waiting for a short transaction: do not compete with it
+			started = true
+			next.Reset(interval / 5)
+			continue
+		}
+		if sample.at == 0 {
+			next.Reset(interval / 2) // work shows only in the second sample
+		} else {
+			next.Reset(interval)
+		}
+
+		// If the server does not answer in time, the threads of the last sample still show their work.
+		call, cancel := context.WithTimeout(ctx, 2*interval)
+		if work, err := h.database.ApplierWork(call); err == nil {
+			sample.ApplierWork = work
+		} else {
+			a.Log.Debug("read the applier's progress", "err", err)
+		}
+		cancel()
+		if err := reader.read(ctx, sample.RelayLogDir, server); err != nil {
+			a.Log.Debug("measure the applier's transaction", "err", err)
+		}
+		sample.usage, sample.at = vitals.ReadThreadUsage(h.process.pid(), sample.Threads), clock.Now()
+
+		current, progressed := tracker.add(sample, reader.transaction)
+		h.applier.update(since, current)
+		if progressed && isApplierAwaited(a.Config.Node, h.record(), server) {
+			h.executor.Progressed(fmt.Sprintf("applying one transaction for %.1fs, %d rows so far", current.Seconds, current.Rows))
+		}
 	}
-	return ""
+}
+
+// transactionReader reads the applier's transaction from the relay log, a slice at a time.
+type transactionReader struct {
+	scanner     *relaylog.Scanner
+	transaction relaylog.Transaction
+	finished    bool
+}
+
+// read continues the scan. It begins once the transaction has been received completely.
+func (r *transactionReader) read(ctx context.Context, dir string, s cluster.ServerFact) (err error) {
+	at := s.Replica.Backlog.RelayPosition
+	if r.finished || dir == "" || at.File == "" || s.Executed.Contains(s.Replica.Received) {
+		return nil
+	}
+	if r.scanner == nil {
+		r.scanner = relaylog.NewScanner(filepath.Join(dir, filepath.Base(at.File)), at.Offset, s.Executed, s.Replica.Received)
+	}
+	ctx, cancel := context.WithTimeout(ctx, relayScanSlice)
+	defer cancel()
+	if r.transaction, err = r.scanner.Scan(ctx); errors.Is(err, context.DeadlineExceeded) {
+		return nil
+	}
+	r.finished = true
+	return err
 }

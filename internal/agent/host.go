@@ -36,6 +36,7 @@ type hostParts struct {
 	witness  bool
 	observes bool // mode observe: nothing of the host is changed
 	lock     *os.File
+	applier  applierWatch
 
 	gate     Gate
 	fenceMu  sync.Mutex
@@ -210,7 +211,6 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 		a.spawn(func() { h.commitDelay.run(ctx) })
 		a.spawn(func() { h.unblockNodes(ctx, a) })
 		a.spawn(func() { h.watchForeignReplicas(ctx, a) })
-		a.spawn(func() { h.reportApplierProgress(ctx, a) })
 		a.spawn(func() { newClearing(h, a).run(ctx) })
 		a.spawn(func() {
 			track.Run(ctx, track.Options{Config: func() *config.Config { return a.inForce().config }, Log: a.Log,
@@ -218,6 +218,7 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 		})
 	}
 
+	a.spawn(func() { h.reportApplierProgress(ctx, a) })
 	a.spawn(func() { h.watchDisk(ctx, a) })
 	a.spawn(func() { h.watchFitness(ctx, a) })
 	a.spawn(func() { h.watchStrains(ctx, a) })

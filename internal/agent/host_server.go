@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/clients"
+	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
@@ -68,6 +69,7 @@ func (h *hostParts) openServer(a *Agent) error {
 		every:   func() time.Duration { return lookEvery(a.settings, h.serves(c.Node)) }, log: a.Log,
 		noticed: func(k proc.Kind) { a.post(func(l *loop) { l.sawProcess(k) }) }, appeared: func() { h.observer.kick() }}
 
+	h.applier.self, h.applier.wake = c.Node, make(chan struct{}, 1)
 	h.observer = &observer{read: h.read, process: h.process, pid: h.process.pid, every: a.settings.Tick(),
 		hang: func() time.Duration { return h.hangs(a.inForce().settings) }, log: a.Log,
 		report: func(s cluster.ServerFact, began cluster.Instant) { a.post(func(l *loop) { l.observed(s, began) }) },
@@ -150,6 +152,7 @@ func (h *hostParts) read(ctx context.Context) (cluster.ServerFact, string, error
 	if err == nil {
 		o.Server.Connection = h.channel.observe(o.Server)
 		h.logs.Saw(o.Server)
+		h.applier.annotate(&o.Server, r, clock.Now())
 		o.Server.Empty = h.emptiness.of(ctx, o.Server)
 	}
 	if no, refused := errors.AsType[*support.Error](err); refused && !h.observes {

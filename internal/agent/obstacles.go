@@ -41,11 +41,11 @@ func newClearing(h *hostParts, a *Agent) *clearing {
 }
 
 // awaitedHere reports that the cluster has no writer, and that its next step is this
-// server's: to begin its term, or to promise.
+// server's: to begin its term, to apply what the candidate fetches from it, or to promise.
 func awaitedHere(self cluster.NodeName, r cluster.Record, own cluster.Fact) bool {
 	switch r.Phase {
 	case cluster.PhasePromoting:
-		return r.Primary == self && own.Marked != r.Epoch
+		return r.Primary == self && own.Marked != r.Epoch || isApplierAwaited(self, r, own.Server)
 	case cluster.PhaseElecting:
 		return own.Promise == nil || own.Promise.Epoch != r.Epoch
 	}

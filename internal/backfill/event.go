@@ -3,7 +3,6 @@ package backfill
 import (
 	"bytes"
 	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"hash/crc32"
 	"strings"
@@ -73,31 +72,6 @@ func describe(event []byte) (description, error) {
 	return d, nil
 }
 
-// mariadbGTID reads what an event of MariaDB begins.
-func mariadbGTID(h binlog.Header, body []byte) (id string, flags byte, ok bool) {
-	if len(body) < 13 {
-		return "", 0, false
-	}
-	return fmt.Sprintf("%d-%d-%d", binary.LittleEndian.Uint32(body[8:]), h.Server, binary.LittleEndian.Uint64(body)),
-		body[12], true
-}
-
-// mysqlGTID reads what an event of MySQL begins.
-func mysqlGTID(body []byte) (source string, number uint64, ok bool) {
-	if len(body) < 25 {
-		return "", 0, false
-	}
-	u := body[1:17]
-	var b []byte
-	for i, p := range [][]byte{u[:4], u[4:6], u[6:8], u[8:10], u[10:]} {
-		if i > 0 {
-			b = append(b, '-')
-		}
-		b = hex.AppendEncode(b, p)
-	}
-	return string(b), binary.LittleEndian.Uint64(body[17:]), true
-}
-
 // gtidList reads what MariaDB had logged before a file.
 func gtidList(body []byte) (text string, ok bool) {
 	if len(body) < 4 {
@@ -130,7 +104,7 @@ func previousGTIDs(body []byte) (text string, ok bool) {
 		if len(body) < 24 {
 			return "", false
 		}
-		source, intervals, _ := mysqlGTID(append([]byte{0}, body[:24]...))
+		source, intervals, _ := binlog.MySQLGTID(append([]byte{0}, body[:24]...))
 		body = body[24:]
 		if intervals > uint64(len(body)/16) {
 			return "", false
@@ -151,13 +125,6 @@ func queryText(body []byte, checksums bool) string {
 	if checksums && len(body) >= checksum {
 		body = body[:len(body)-checksum]
 	}
-	const post = 4 + 4 + 1 + 2 + 2 // thread, time, length of the database's name, error, length of the status
-	if len(body) < post {
-		return ""
-	}
-	at := post + int(binary.LittleEndian.Uint16(body[11:])) + int(body[8]) + 1
-	if at > len(body) {
-		return ""
-	}
-	return string(body[at:])
+	_, text := binlog.QueryText(body)
+	return text
 }

@@ -193,13 +193,13 @@ func (w *walk) begin(f *file, h binlog.Header) error {
 	ok := false
 	if h.Kind == binlog.GTIDMaria {
 		var flags byte
-		g.id, flags, ok = mariadbGTID(h, body)
+		g.id, flags, ok = binlog.MariaDBGTID(h, body)
 		i := strings.LastIndexByte(g.id, '-')
 		if ok {
 			g.source, g.single = g.id[:i+1], flags&standalone != 0
 			_, err = fmt.Sscan(g.id[i+1:], &g.number)
 		}
-	} else if g.source, g.number, ok = mysqlGTID(body); ok {
+	} else if g.source, g.number, ok = binlog.MySQLGTID(body); ok {
 		g.source += ":"
 		g.id = fmt.Sprintf("%s%d", g.source, g.number)
 	}

@@ -2,7 +2,7 @@
 // and the header that all of them have, in version 4 of the format, which MySQL has
 // written since 5.0 and MariaDB always.
 //
-// It reads no file and no event's body. The one rule: nothing is concluded from a
+// It reads no file, and only the bodies of GTID and query events. The one rule: nothing is concluded from a
 // header's length before it was looked at whether it can be one, for what a server
 // that died was just writing may be anything.
 package binlog

@@ -95,17 +95,6 @@ func (f *field) compareByCompleteness(a, b *runner) (int, string) {
 	return order, fmt.Sprintf("it would have to fetch %s", lacks)
 }
 
-// compareByLeftToApply puts the one first that has fewer transactions to apply
-// before it can serve.
-func (f *field) compareByLeftToApply(a, b *runner) (int, string) {
-	x, y := f.leftToApply(a), f.leftToApply(b)
-	return cmp.Compare(x, y), fmt.Sprintf("%d transactions to apply, not %d", max(x, y), min(x, y))
-}
-
-func (f *field) leftToApply(r *runner) uint64 {
-	return f.known.Ahead(r.Server.Executed)
-}
-
 // compareByName makes every node choose the same one of two equal ones.
 func (f *field) compareByName(a, b *runner) (int, string) {
 	return cmp.Compare(a.Node.Name, b.Node.Name), "equal otherwise; names decide"

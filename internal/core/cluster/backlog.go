@@ -27,6 +27,8 @@ type Backlog struct {
 	TransactionRate float64 `json:"transaction_rate,omitempty"`
 	// Current is set while the applier has work and has not committed anything for about a second.
 	Current LongTransaction `json:"current,omitzero"`
+	// RelayPosition is where the applier is in the relay log. Only the agent on that host uses it.
+	RelayPosition LogPosition `json:"-"`
 }
 
 // ApplierState says what an applier does while its GTID position does not change.
@@ -109,7 +111,7 @@ func (b Backlog) secondsFor(transactions float64) float64 {
 	return max(transactions/cmp.Or(b.TransactionRate, AssumedTransactionRate), float64(b.Bytes)/AssumedByteRate)
 }
 
-// LogPosition is a position in a source's binary log.
+// LogPosition is a position in a binary log or a relay log.
 type LogPosition struct {
 	File   string
 	Offset uint64

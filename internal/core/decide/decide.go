@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 )
@@ -127,7 +128,7 @@ func promoting(w World, now cluster.Instant) Outcome {
 		if why, detail, at := stalled(w, now); why != cluster.Nothing {
 			return endTerm(w, failed{why: why, detail: detail})
 		} else {
-			return stay(cluster.AwaitingCatchUp, fmt.Sprintf("%s: %s", c, f.Progress)).wake(at)
+			return stay(cluster.AwaitingCatchUp, w.describePromotion()).wake(at)
 		}
 	}
 
@@ -172,12 +173,14 @@ func stalled(w World, now cluster.Instant) (cluster.Reason, string, cluster.Inst
 		return cluster.CandidateStalled, fmt.Sprintf("%s cannot apply what it received: %s", c, f.Server.Replica.Error), 0
 	}
 	moved := max(seen.MovedAt, w.PhaseAt, w.HeardAt)
-	if source := w.Record.Source; source != "" && !seen.Value.Server.Held().Contains(w.Record.Required) {
-		moved = max(moved, w.Facts[source].MovedAt) // the source must apply a transaction before it can send it
+	if source := w.Record.Source; source != "" {
+		// The source must apply a transaction before it can send it. That time counts after the
+		// candidate has received it, too: its own progress has only just begun then.
+		moved = max(moved, w.Facts[source].MovedAt)
 	}
 	stallAt := moved.Add(w.Settings.PromoteStall)
 	if now >= stallAt {
-		return cluster.CandidateStalled, fmt.Sprintf("%s stands at %q for %s", c, seen.Value.Progress, now.Sub(moved)), 0
+		return cluster.CandidateStalled, fmt.Sprintf("no progress for %s: %s", now.Sub(moved).Round(time.Millisecond), w.describePromotion()), 0
 	}
 	return cluster.Nothing, "", min(silentAt, stallAt)
 }

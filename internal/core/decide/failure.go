@@ -35,7 +35,7 @@ func failure(w World, now cluster.Instant) (failed, Outcome) {
 	if held := limits(w, f, now); held.Why != cluster.Nothing {
 		return failed{}, held
 	}
-	if n := len(withinHour(w.Record.Switches, w.Wall)); !f.byPerson &&
+	if n := len(withinHour(w.Record.Switches, w.Wall)); !f.byPerson && !w.isFailoverUnfinished() &&
 		w.Settings.MaxPerHour > 0 && n >= w.Settings.MaxPerHour {
 		// It has moved often enough: back to where it was, if that server is well again.
 		f.blameless = f.blameless || f.closed && w.alive(w.Record.Primary, now)
@@ -272,10 +272,18 @@ func endTerm(w World, f failed) Outcome {
 	if f.fenced {
 		next = w.over(next, r.Primary)
 	}
-	if !f.byPerson {
+	if !f.byPerson && !w.isFailoverUnfinished() {
 		next.Switches = append(slices.Clone(withinHour(r.Switches, w.Wall)), w.Wall)
 	}
 	return swap(next, f.why, f.detail).guarded(w)
+}
+
+// isFailoverUnfinished reports whether the record's primary is the winner of an election that has
+// not taken the lease yet. Replacing it continues the same failover, which the limits count once.
+func (w World) isFailoverUnfinished() bool {
+	r := w.Record
+	elected := !r.Planned && (r.Previous != r.Primary || len(r.Failed) > 0) // otherwise a switchover, or its rollback
+	return r.Phase == cluster.PhasePromoting && elected && w.Lease.Epoch != r.Epoch
 }
 
 // notUp reports a layer that failed at its last look.

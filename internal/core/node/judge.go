@@ -19,6 +19,7 @@ type Judge struct {
 	reading  uint64
 	receives receives
 	still    stillness
+	apply    applyMeter
 }
 
 // ReceivingWindow is how long a replica may receive nothing although its source
@@ -63,6 +64,7 @@ func (j *Judge) Answered(f cluster.ServerFact, tick string, now cluster.Instant)
 	}
 	f.Replica.Receiving = f.Replica.Receiver && now.Sub(j.receives.at) < j.Window
 	f.SemiSrc.Stuck = j.still.stuck(f, now)
+	j.apply.measure(&f, now)
 	j.last, j.answered = f, now
 	return f
 }

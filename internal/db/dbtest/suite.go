@@ -37,6 +37,7 @@ func (d Driver) Run(t *testing.T) {
 		"probing":       probing,
 		"refused":       refused,
 		"obstacles":     obstacles,
+		"applying":      applying,
 		"sessions":      sessions,
 		"replicating":   replicating,
 		"nothing lost":  nothingLost,

@@ -35,7 +35,7 @@ func dialect() wire.Dialect {
 		ProbeSettings: map[string]string{"lock_wait_timeout": "0", "innodb_lock_wait_timeout": "0"},
 		RowLocks: `SELECT r.trx_mysql_thread_id AS waits, h.trx_mysql_thread_id AS holds FROM information_schema.innodb_lock_waits w
 			JOIN information_schema.innodb_trx r ON r.trx_id = w.requesting_trx_id JOIN information_schema.innodb_trx h ON h.trx_id = w.blocking_trx_id`,
-		ApplierThreads: "SELECT tid AS tid FROM information_schema.processlist WHERE user = 'system user' AND command LIKE 'Slave%'",
+		ApplierThreads: "SELECT tid AS tid FROM information_schema.processlist WHERE user = 'system user' AND command IN ('Slave_SQL', 'Slave_worker')",
 		EventOnReplica: "DISABLE ON SLAVE",
 		Registered:     "SHOW SLAVE HOSTS",
 		ReadOnlyOption: "read-only",

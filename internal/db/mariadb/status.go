@@ -50,6 +50,7 @@ func readReplication(status []map[string]string) replication {
 		r.relayFile, r.relayPos = row["Relay_Log_File"], wire.Number(row["Relay_Log_Pos"])
 		r.sourceFile, r.sourcePos = row["Master_Log_File"], wire.Number(row["Read_Master_Log_Pos"])
 		r.appliedFile, r.appliedPos = row["Relay_Master_Log_File"], wire.Number(row["Exec_Master_Log_Pos"])
+		r.Positions = wire.ReadLogPositions(row, "Master")
 		r.heartbeat = row["Slave_heartbeat_period"]
 		r.IOErrno, r.IOError = int(wire.Number(row["Last_IO_Errno"])), row["Last_IO_Error"]
 		r.Delay = int(wire.Number(row["SQL_Delay"]))

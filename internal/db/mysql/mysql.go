@@ -42,7 +42,7 @@ func dialect() wire.Dialect {
 			JOIN information_schema.innodb_trx r ON r.trx_id = w.requesting_engine_transaction_id JOIN information_schema.innodb_trx h ON h.trx_id = w.blocking_engine_transaction_id`,
 		LockWaits: []string{"Waiting for global read lock", "Waiting for commit lock", "Waiting for backup lock",
 			"Waiting for table metadata lock"},
-		ApplierThreads: "SELECT thread_os_id AS tid FROM performance_schema.threads WHERE name IN ('thread/sql/replica_sql', 'thread/sql/replica_worker')",
+		ApplierThreads: "SELECT thread_os_id AS tid FROM performance_schema.threads WHERE name IN ('thread/sql/replica_sql', 'thread/sql/replica_worker', 'thread/innodb/ddl_thread')",
 		EventOnReplica: "DISABLE ON SLAVE", // ON REPLICA from 8.2 on, which still takes this
 		Registered:     "SHOW REPLICAS",
 		ReadOnlyOption: "super-read-only",

@@ -46,6 +46,7 @@ func readReplication(status []map[string]string) replication {
 		r.byGTID = row["Auto_Position"] == "1"
 		r.received = row["Retrieved_Gtid_Set"]
 		r.appliedFile, r.appliedPos = row["Relay_Source_Log_File"], wire.Number(row["Exec_Source_Log_Pos"])
+		r.Positions = wire.ReadLogPositions(row, "Source")
 		r.IOErrno, r.IOError = int(wire.Number(row["Last_IO_Errno"])), row["Last_IO_Error"]
 		r.Delay = int(wire.Number(row["SQL_Delay"]))
 		r.SQLErrno, r.SQLError = int(wire.Number(row["Last_SQL_Errno"])), row["Last_SQL_Error"]

@@ -29,6 +29,7 @@ type Replica struct {
 	SQLError   string
 	Delay      int      // seconds by which it is to apply late
 	Others     []string // named channels whose source is a node; see SplitChannels
+	Positions  LogPositions
 }
 
 // ReceiverStopped reports that the receiver's thread is gone.
@@ -53,6 +54,8 @@ func (r Replica) Fact(nodeOf func(string, int) (cluster.NodeName, bool), semiSyn
 	f.Receiver, f.Started = r.Receiver == "Yes", !r.ReceiverStopped()
 	f.Applier, f.Delay, f.SourceID = r.ApplierRuns(), r.Delay, r.SourceID
 	f.Host, f.User, f.TLS = r.Host, r.User, r.TLS
+	f.Backlog = cluster.Backlog{Bytes: r.Positions.unapplied(), RelayPosition: r.Positions.Relay}
+	f.AppliedTo = r.Positions.Applied
 	f.Error = r.IOError
 	f.TLSFailed = !f.Receiver && r.IOErrno == CrSSLConnection
 	f.HostBlocked = !f.Receiver && r.IOErrno == refusal.HostBlocked

@@ -1,0 +1,109 @@
+package agent
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/relaylog"
+	"github.com/baton-db/baton/internal/vitals"
+)
+
+const (
+	// An applier works if, within applierWorkWindow, its threads use this much CPU time or disk I/O.
+	// A thread that waits for a lock uses less.
+	applierMinimumCPU = 25 * time.Millisecond
+	applierMinimumIO  = 256 << 10
+	applierWorkWindow = 2 * time.Second
+	// ddlMinimumWrites is how much the whole server must write within that window to count as progress of DDL.
+	ddlMinimumWrites = 1 << 20
+
+	// rowRateSamples is over how many samples the row rate is measured.
+	rowRateSamples = 20
+	// applierTablesShown is how many tables are named.
+	applierTablesShown = 3
+)
+
+// applierSample is one reading of the applier.
+type applierSample struct {
+	db.ApplierWork
+	usage vitals.ThreadUsage
+	at    cluster.Instant
+}
+
+// transactionTracker derives the state of one long transaction from successive samples.
+type transactionTracker struct {
+	since    cluster.Instant // when the applier was first seen in it
+	samples  []applierSample // the latest, oldest first
+	workedAt cluster.Instant
+	state    cluster.ApplierState
+}
+
+// add takes in a sample and what the relay log says, and reports whether the applier has done work
+// since it last reported any. The description is zero until the state is known.
+func (t *transactionTracker) add(s applierSample, logged relaylog.Transaction) (current cluster.LongTransaction, progressed bool) {
+	if len(t.samples) == 0 {
+		t.samples, t.workedAt = append(t.samples, s), s.at
+		return current, false
+	}
+
+	last := t.samples[len(t.samples)-1]
+	progressed = s.Rows != last.Rows || t.usedResources(s, logged)
+	switch {
+	case s.Rows < last.Rows && s.Rows > 0:
+		t.state = cluster.ApplierRollback
+	case progressed && s.Rows > 0:
+		t.state = cluster.ApplierRows
+	case progressed:
+		t.state = cluster.ApplierStatement
+	case s.at.Sub(t.workedAt) >= applierWorkWindow:
+		t.state = cluster.ApplierBlocked
+	}
+	if progressed {
+		t.workedAt = s.at
+	}
+	if s.Rows < last.Rows {
+		t.samples = nil
+	}
+	t.samples = append(t.samples[max(len(t.samples)-rowRateSamples, 0):], s)
+	if t.state == "" {
+		return current, false
+	}
+
+	current = cluster.LongTransaction{State: t.state, Seconds: s.at.Sub(t.since).Seconds(), Tables: tablesShown(logged.Tables, s.Tables),
+		Bytes: logged.Bytes, Rows: s.Rows, TotalRows: logged.Rows, SourceSeconds: float64(logged.SourceSeconds)}
+	if first := t.samples[0]; s.at > first.at {
+		current.RowRate = float64(s.Rows-first.Rows) / s.at.Sub(first.at).Seconds()
+	}
+	return current, progressed
+}
+
+// usedResources reports work that changes no row count: DDL, a table scan, a commit.
+func (t *transactionTracker) usedResources(s applierSample, logged relaylog.Transaction) bool {
+	base := t.samples[len(t.samples)-1]
+	if i := slices.IndexFunc(t.samples, func(o applierSample) bool { return o.at >= t.workedAt && s.at.Sub(o.at) <= applierWorkWindow }); i >= 0 {
+		base = t.samples[i]
+	}
+	cpu, io, serverWrites := s.usage.Since(base.usage)
+	// DDL ends by waiting until background threads have written its pages.
+	flushes := logged.IsStatement && !s.WaitsForLock && serverWrites >= ddlMinimumWrites
+	return cpu >= applierMinimumCPU || io >= applierMinimumIO || flushes
+}
+
+// tablesShown returns the tables from the relay log or, failing that, some that are in use. Names
+// with control characters are quoted.
+func tablesShown(logged, inUse []string) []string {
+	tables := slices.Clone(logged)
+	if len(tables) == 0 {
+		tables = slices.Sorted(slices.Values(inUse))
+	}
+	tables = tables[:min(len(tables), applierTablesShown)]
+	for i, name := range tables {
+		if !strconv.CanBackquote(name) {
+			tables[i] = strconv.Quote(name)
+		}
+	}
+	return tables
+}

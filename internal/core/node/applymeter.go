@@ -1,0 +1,108 @@
+package node
+
+import (
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+const (
+	// minRateInterval is the shortest interval over which an apply rate is measured.
+	minRateInterval = 200 * time.Millisecond
+	// rateSmoothing is the time over which apply rates are averaged.
+	rateSmoothing = 2 * time.Second
+	// blockedAfter is how long an applier that has work may commit nothing before it counts as blocked,
+	// unless the reading shows work within a transaction.
+	blockedAfter = 1500 * time.Millisecond
+)
+
+// applyMeter measures a replica's apply rates from successive readings of its server.
+type applyMeter struct {
+	start     string // the server's start identity
+	since     cluster.Instant
+	executed  gtid.Set // at since
+	appliedTo cluster.LogPosition
+	received  gtid.Set // at the last reading that was measured
+
+	// saturated is true if the applier was busy throughout the last interval, so that the rates are
+	// its capacity. Otherwise they are the rates at which transactions arrived.
+	saturated                 bool
+	byteRate, transactionRate float64
+
+	standing   gtid.Set
+	standingAt cluster.Instant // since when the applier has work and is at standing; 0 without work
+}
+
+// measure completes the backlog of a reading.
+func (m *applyMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
+	b := &s.Replica.Backlog
+	b.RelayPosition = cluster.LogPosition{} // an idle replica's backlog is zero
+	if s.Start != m.start || s.Replica.Received.IsZero() {
+		*m = applyMeter{start: s.Start}
+	}
+	if s.Replica.Received.IsZero() {
+		*b = cluster.Backlog{}
+		return
+	}
+
+	hadWork, hasWork := m.standingAt != 0, !s.Executed.Contains(s.Replica.Received)
+	switch {
+	case !hasWork:
+		m.standingAt, b.Bytes = 0, 0
+	case !hadWork || !s.Executed.Equal(m.standing):
+		m.standing, m.standingAt = s.Executed, now
+	case b.Current.State == "" && now.Sub(m.standingAt) >= blockedAfter:
+		b.Current = cluster.LongTransaction{State: cluster.ApplierBlocked, Seconds: now.Sub(m.standingAt).Seconds()}
+	}
+
+	switch applied := s.Executed.Ahead(m.executed); {
+	case m.since == 0:
+		m.beginInterval(s, now)
+	case now.Sub(m.since) < minRateInterval:
+	case applied > 0:
+		m.updateRates(s, applied, now.Sub(m.since))
+		m.beginInterval(s, now)
+	case !hadWork:
+		m.saturated, m.byteRate, m.transactionRate = false, 0, 0
+		m.beginInterval(s, now)
+	case b.Current.State == cluster.ApplierBlocked: // waiting says nothing about the rate
+		m.beginInterval(s, now)
+	default:
+		m.received = s.Replica.Received
+	}
+	b.ByteRate, b.TransactionRate = m.byteRate, m.transactionRate
+}
+
+func (m *applyMeter) beginInterval(s *cluster.ServerFact, now cluster.Instant) {
+	m.since, m.executed, m.appliedTo, m.received = now, s.Executed, s.Replica.AppliedTo, s.Replica.Received
+}
+
+// updateRates accounts for an interval in which transactions were applied.
+func (m *applyMeter) updateRates(s *cluster.ServerFact, applied uint64, interval time.Duration) {
+	transactions, bytes := float64(applied)/interval.Seconds(), m.byteRate
+	if to := s.Replica.AppliedTo; to.File == m.appliedTo.File && to.Offset >= m.appliedTo.Offset {
+		bytes = float64(to.Offset-m.appliedTo.Offset) / interval.Seconds()
+	}
+
+	saturated := !s.Executed.Contains(m.received)
+	switch {
+	case !saturated:
+		m.byteRate, m.transactionRate = above(bytes, cluster.AssumedByteRate), above(transactions, cluster.AssumedTransactionRate)
+	case !m.saturated:
+		m.byteRate, m.transactionRate = bytes, transactions
+	default:
+		weight := min(interval.Seconds()/rateSmoothing.Seconds(), 0.5)
+		m.byteRate += weight * (bytes - m.byteRate)
+		m.transactionRate += weight * (transactions - m.transactionRate)
+	}
+	m.saturated = saturated
+}
+
+// above returns an arrival rate if it shows that the applier is faster than assumed, and 0 otherwise.
+func above(rate, assumed float64) float64 {
+	if rate > assumed {
+		return rate
+	}
+	return 0
+}
