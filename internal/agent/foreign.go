@@ -34,7 +34,7 @@ func (h *hostParts) watchForeignReplicas(ctx context.Context, a *Agent) {
 	var shown string
 	for next := range clock.Rounds(ctx, nil) {
 		now := a.inForce()
-		next.Reset(now.settings.Tick())
+		next.Reset(clock.UntilTick(now.settings.Tick()))
 		_, peers := h.executor.Situation()
 		acks := peers[a.Config.Node].ForeignAcks
 

@@ -26,7 +26,7 @@ type history struct {
 
 // run saves it as it grows, until ctx ends.
 func (h *history) run(ctx context.Context) {
-	for clock.Waited(ctx, saveEvery) {
+	for clock.Waited(ctx, clock.UntilTick(saveEvery)) {
 		h.save(ctx)
 	}
 }

@@ -110,7 +110,7 @@ func (h *hostParts) lookAround(ctx context.Context, a *Agent) {
 
 // watchGate tells when somebody else changed the firewall's table of ours.
 func (h *hostParts) watchGate(ctx context.Context, a *Agent) {
-	look := time.NewTicker(time.Second)
+	look := time.NewTimer(0)
 	defer look.Stop()
 	var tampered <-chan fence.Tampering
 	for {
@@ -121,6 +121,7 @@ func (h *hostParts) watchGate(ctx context.Context, a *Agent) {
 		case <-ctx.Done():
 			return
 		case <-look.C:
+			look.Reset(clock.UntilTick(time.Second))
 		case t := <-tampered:
 			a.post(func(l *loop) { l.Conditions.Put(cluster.GateFlushed, fmt.Sprintf("%+v", t)) })
 		}

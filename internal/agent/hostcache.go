@@ -23,7 +23,7 @@ func (h *hostParts) unblockNodes(ctx context.Context, a *Agent) {
 	}
 	self, handled := a.Config.Node, map[cluster.NodeName]version{}
 	for next := range clock.Rounds(ctx, nil) {
-		next.Reset(channelTick)
+		next.Reset(clock.UntilTick(channelTick))
 		record, facts := h.executor.Situation()
 		if record.Paused != nil || record.Maintained(self) != nil {
 			continue

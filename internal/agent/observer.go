@@ -40,16 +40,9 @@ type observer struct {
 }
 
 func (o *observer) run(ctx context.Context) {
-	tick := time.NewTicker(o.every)
-	defer tick.Stop()
-	for {
+	for next := range clock.Rounds(ctx, o.kicks) {
+		next.Reset(clock.UntilTick(o.every))
 		_, _ = o.observe(ctx)
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		case <-o.kicks:
-		}
 	}
 }
 

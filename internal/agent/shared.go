@@ -100,7 +100,7 @@ func (s *shared) follow(ctx context.Context, post func(event)) {
 func (s *shared) listen(ctx context.Context, post func(event)) {
 	for next := range clock.Rounds(ctx, s.hurry) {
 		every := s.hearing.every()
-		next.Reset(every / 2)
+		next.Reset(clock.UntilTick(every / 2))
 		if !s.forced.Swap(false) && s.hearing.quiet(clock.Now()) < every {
 			continue
 		}

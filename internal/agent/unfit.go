@@ -21,7 +21,7 @@ func (h *hostParts) watchFitness(ctx context.Context, a *Agent) {
 	var said, start string
 	var asked cluster.Instant
 	for next := range clock.Rounds(ctx, nil) {
-		next.Reset(time.Second)
+		next.Reset(clock.UntilTick(time.Second))
 		_, peers := h.executor.Situation()
 		now, server := clock.Now(), peers[c.Node].Server
 		if server.State != cluster.ServerUp || server.Start == start && now.Sub(asked) < fitnessEvery {

@@ -138,7 +138,11 @@ func (w *watcher) watch(ctx context.Context, layer detect.Layer) {
 			w.report(w.node, layer, v)
 		}
 
-		next.Reset(track.Next())
+		wait := track.Next()
+		if wait == w.limits.Normal && answer.Alive() { // failures are counted at full intervals
+			wait = clock.UntilTick(wait)
+		}
+		next.Reset(wait)
 	}
 
 	if wrong != "" {

@@ -218,7 +218,7 @@ func (l *loop) provedWriting(p proved) {
 func (h *hostParts) watchDisk(ctx context.Context, a *Agent) {
 	var unfit string
 	for next := range clock.Rounds(ctx, nil) {
-		next.Reset(a.inForce().config.Detection.Normal)
+		next.Reset(clock.UntilTick(a.inForce().config.Detection.Normal))
 		dir := cmp.Or(h.process.dataDir(), a.inForce().config.ServerOf(a.Config.Node).DataDir)
 		if dir == "" {
 			continue // no server has been seen yet

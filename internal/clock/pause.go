@@ -36,9 +36,26 @@ func Waited(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Every does something at once and again and again, with that pause, until ctx ends.
-func Every(ctx context.Context, pause time.Duration, do func()) {
-	for do(); Waited(ctx, pause); {
+// started is the origin of the ticks. It differs between agents, so that they do not all
+// poll a shared store at the same moment.
+var started = time.Now()
+
+// UntilTick returns the time until the next multiple of period since the process started:
+// more than zero, and at most period. Polls that wait for it wake the process together, and
+// waking is most of what an idle agent costs. It is not for timeouts or back-off.
+func UntilTick(period time.Duration) time.Duration { return untilTick(time.Since(started), period) }
+
+func untilTick(elapsed, period time.Duration) time.Duration {
+	if period <= 0 || elapsed < 0 {
+		return period
+	}
+	return period - elapsed%period
+}
+
+// Every calls do at once and then at each tick of period (see UntilTick), until ctx ends.
+// Ticks that pass while do runs are skipped.
+func Every(ctx context.Context, period time.Duration, do func()) {
+	for do(); Waited(ctx, UntilTick(period)); {
 		do()
 	}
 }

@@ -36,6 +36,23 @@ func TestAPauseIsCutShortByTheEnd(t *testing.T) {
 	})
 }
 
+func TestUntilTick_IsNeverLongerThanThePeriod(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct{ elapsed, period, want time.Duration }{
+		{0, 200 * ms, 200 * ms},
+		{201 * ms, 200 * ms, 199 * ms},
+		{930 * ms, 200 * ms, 70 * ms}, // these three meet at one second
+		{930 * ms, 500 * ms, 70 * ms},
+		{930 * ms, 1000 * ms, 70 * ms},
+		{930 * ms, 0, 0},
+		{-30 * ms, 200 * ms, 200 * ms},
+	} {
+		if got := untilTick(tt.elapsed, tt.period); got != tt.want {
+			t.Errorf("after %s with a period of %s: got %s, want %s", tt.elapsed, tt.period, got, tt.want)
+		}
+	}
+}
+
 func TestWhatIsRepeatedEndsWhenItIsToldTo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := 0

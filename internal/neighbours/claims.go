@@ -69,7 +69,7 @@ type Claims struct {
 
 // Run does so until ctx ends.
 func (c *Claims) Run(ctx context.Context) {
-	look := time.NewTicker(time.Second)
+	look := time.NewTimer(clock.UntilTick(time.Second))
 	defer look.Stop()
 	last := map[cluster.Reason]cluster.Instant{}
 	for {
@@ -90,6 +90,7 @@ func (c *Claims) Run(ctx context.Context) {
 			}
 
 		case <-look.C:
+			look.Reset(clock.UntilTick(time.Second))
 			for reason, at := range last {
 				if clock.Now().Sub(at) >= vip.ClaimLasts {
 					delete(last, reason)

@@ -58,7 +58,7 @@ func (s *Strays) leader() (primary cluster.NodeName, epoch cluster.Epoch, is boo
 
 // Run looks for them until ctx ends.
 func (s *Strays) Run(ctx context.Context) {
-	for s.look(ctx, clock.Now()); clock.Waited(ctx, strayLook); s.look(ctx, clock.Now()) {
+	for s.look(ctx, clock.Now()); clock.Waited(ctx, clock.UntilTick(strayLook)); s.look(ctx, clock.Now()) {
 	}
 }
 
