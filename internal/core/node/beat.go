@@ -30,8 +30,9 @@ type Beat struct {
 	Backlog cluster.Backlog `json:"backlog,omitzero"`
 
 	// ReadingAge is how old the positions were when the beat was sent; 0 from earlier versions.
-	ReadingAge time.Duration `json:"reading_age,omitempty"`
-	readAt     cluster.Instant
+	ReadingAge time.Duration   `json:"reading_age,omitempty"`
+	readAt     cluster.Instant // by the sender's clock
+	arrivedAt  cluster.Instant // by the receiver's
 	// Lags are the lags above 0 that the sender has measured, for agents that started too recently to do so.
 	Lags map[cluster.NodeName]time.Duration `json:"lags,omitempty"`
 
@@ -77,5 +78,6 @@ func (n *Node) SawBeat(from cluster.NodeName, beat Beat, now cluster.Instant) {
 	if n.links.told == nil {
 		n.links.told = map[cluster.NodeName]Beat{}
 	}
+	beat.arrivedAt = now
 	n.links.told[from] = beat
 }

@@ -24,7 +24,10 @@ type positionAt struct {
 }
 
 // Saw takes in what the primary's server had at that instant, or after it.
-func (l *Lag) Saw(at cluster.Instant, executed gtid.Set) {
+func (l *Lag) Saw(at cluster.Instant, executed gtid.Set) { l.sawBetween(at, at, executed) }
+
+// sawBetween takes in a position that the primary's server had at some time from at to latest.
+func (l *Lag) sawBetween(at, latest cluster.Instant, executed gtid.Set) {
 	if executed.IsZero() || len(l.seen) > 0 && l.seen[len(l.seen)-1].at >= at {
 		return
 	}
@@ -32,7 +35,7 @@ func (l *Lag) Saw(at cluster.Instant, executed gtid.Set) {
 		l.seen[n-1].at = at // nothing was written meanwhile
 		return
 	}
-	l.seen = append(l.seen, positionAt{at, at, executed})
+	l.seen = append(l.seen, positionAt{latest, at, executed})
 
 	thinner := l.seen[:1]
 	for i := 1; i < len(l.seen); i++ {

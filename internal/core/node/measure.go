@@ -10,23 +10,26 @@ import (
 // serverReading is a server as this node last heard of it.
 type serverReading struct {
 	cluster.ServerFact
-	at    cluster.Instant // when the server had that position, by this node's clock
-	dated bool            // false for a fact of unknown age
+	// The server had that position at some time from at to latest, by this node's clock.
+	at, latest cluster.Instant
+	dated      bool // false for a fact of unknown age
 }
 
-// lastReading returns the newest reading of a node's server.
+// lastReading returns the newest reading of a node's server. It prefers a beat to the stored fact:
+// only a beat says how old its position is, and it arrives even while the store is slow.
 func (n *Node) lastReading(of cluster.NodeName, now cluster.Instant) serverReading {
 	seen, known := n.Board.Facts[of]
-	r := serverReading{seen.Value.Server, seen.At.Add(-n.Settings.Tick()), known && !seen.AgeUnknown}
+	r := serverReading{seen.Value.Server, seen.At.Add(-n.Settings.Tick()), seen.At, known && !seen.AgeUnknown}
 	if of == n.Self {
-		r = serverReading{n.Server, now, true}
+		r = serverReading{n.Server, now, now, true}
 	}
 	switch beat := n.links.told[of]; {
 	case r.State != cluster.ServerUp || r.Refuses != "":
 	case of == n.Self:
-		r.at = n.readAt
-	case beat.ReadingAge > 0 && beat.Agent == seen.Value.Agent && beat.Reading == r.Reading:
-		r.at = seen.At.Add(-beat.ReadingAge)
+		r.at, r.latest = n.readAt, n.readAt
+	case beat.ReadingAge > 0 && beat.Agent == seen.Value.Agent && beat.Reading >= r.Reading:
+		r.Executed, r.at, r.dated = beat.Executed, beat.arrivedAt.Add(-beat.ReadingAge), true
+		r.latest = r.at
 	}
 	return r
 }
@@ -45,7 +48,7 @@ func (n *Node) measureLags(now cluster.Instant) {
 	r := n.Board.Record
 	primary := n.lastReading(r.Primary, now)
 	if primary.dated {
-		n.Lag.Saw(primary.at, primary.Executed)
+		n.Lag.sawBetween(primary.at, primary.latest, primary.Executed)
 	}
 	maxAge := 2 * (n.Settings.Beat + n.Settings.Tick()) // one beat may be lost
 	if !primary.isTrusted(now, maxAge) {
@@ -74,10 +77,9 @@ func (n *Node) measureLags(now cluster.Instant) {
 func (n *Node) completeFromPeers(of cluster.NodeName, lag cluster.Lag, since cluster.Instant) cluster.Lag {
 	lowerBound := lag.Time
 	for _, peer := range n.Settings.Names() {
-		beat, seen := n.links.told[peer], n.Board.Facts[peer]
-		current := peer != n.Self && beat.Agent == seen.Value.Agent && beat.Fact == seen.Value.Seq && seen.At >= since
-		if measured, ok := beat.Lags[of]; ok && current {
-			lag.Time, lag.AtLeast, since = max(measured, lowerBound), false, seen.At
+		beat := n.links.told[peer]
+		if measured, ok := beat.Lags[of]; ok && peer != n.Self && beat.arrivedAt >= since {
+			lag.Time, lag.AtLeast, since = max(measured, lowerBound), false, beat.arrivedAt
 		}
 	}
 	return lag

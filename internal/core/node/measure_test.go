@@ -69,3 +69,15 @@ func TestMeasureLags_UnknownIsNotZero(t *testing.T) {
 		}
 	}
 }
+
+// A fact that spent seconds in a slow store arrives after newer beats.
+func TestMeasureLags_LateFactIsNoLag(t *testing.T) {
+	p := newBusyPrimary(cluster.AckQuorum{}, "")
+	for range 10 {
+		p.tick("boot1", 1)
+	}
+	p.SawBeat("db2", Beat{Agent: "b", Count: 1, Fact: 9, Reading: 10, Executed: seqPosition(p.committed), ReadingAge: 1}, p.now)
+	if lag := p.tick("boot1", 1).World.Lags["db2"]; !lag.Known || lag.Transactions != 0 {
+		t.Errorf("db2 had everything at its last beat, and its lag is %+v", lag)
+	}
+}
