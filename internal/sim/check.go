@@ -195,6 +195,7 @@ func (w *world) recordChanged(before, next cluster.Record) {
 	if w.chaos.over == 0 && w.now > int64(3*time.Second) && w.chance(0.2) {
 		w.after(w.between(0, 40*time.Millisecond), w.chaos.strikeNow) // in the midst of it
 	}
+	w.checkStall(before, next)
 	if next.Epoch < before.Epoch {
 		w.violate("the record went back from epoch %d to %d", before.Epoch, next.Epoch)
 	}
@@ -251,6 +252,9 @@ func (w *world) majorityVotes() bool {
 func (w *world) settle() {
 	wrong := w.unwell()
 	w.helpOut()
+	if wrong == "" && w.hasBacklog() {
+		wrong = "a large transaction is not applied everywhere; " + w.waits()
+	}
 	if wrong == "" {
 		if p := w.node(w.store.record.value.Primary); w.settings.Durability == cluster.Lossless {
 			w.checkHolds(p.srv)
@@ -262,7 +266,7 @@ func (w *world) settle() {
 	}
 
 	bound := 60*time.Second + 20*w.settings.Patience() + 4*w.settings.PromoteStall
-	w.slow = w.slow || slices.ContainsFunc(w.nodes, func(h *host) bool { return h.data && len(h.srv.replica.relay) > 100 })
+	w.slow = w.slow || w.hasBacklog() || slices.ContainsFunc(w.nodes, func(h *host) bool { return h.data && len(h.srv.replica.relay) > 100 })
 	if w.slow {
 		bound = time.Hour // who has much to apply may take its time
 	}

@@ -12,6 +12,7 @@ type write struct {
 	acked bool // its client was told that it is committed
 	by    cluster.NodeName
 	at    int64
+	size  size
 }
 
 // client writes again and again, mostly to whoever has the address.
@@ -57,7 +58,7 @@ func (c *client) writeNext() {
 	}
 	w.after(time.Second, next) // it gives a silent server up
 	w.after(w.net.delay(c.at, h.i), func() {
-		if !h.passes() || !h.srv.writable() || h.srv.locking || h.srv.backup {
+		if !h.passes() || !h.srv.writable() || h.srv.locking || h.srv.backup || h.srv.large.committing {
 			return
 		}
 		v := &write{n: len(w.writes)}

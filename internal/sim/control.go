@@ -84,6 +84,13 @@ func (s control) do(ctx context.Context, do func(*server) error) error {
 	return s.statement(ctx, func(srv *server, done func(error)) { done(do(srv)) })
 }
 
+// stoppingApplier is a statement that waits for the rollback of a half-received transaction.
+func (s control) stoppingApplier(ctx context.Context, do func(*server) error) error {
+	return s.statement(ctx, func(srv *server, done func(error)) {
+		srv.afterRollback(func() error { return do(srv) }, done)
+	})
+}
+
 func (control) Close() error { return nil }
 
 func (s control) StopReceiver(ctx context.Context) (held db.Held, err error) {
@@ -125,10 +132,10 @@ func (s control) WaitApplied(ctx context.Context, want gtid.Set, progress func(g
 }
 
 func (s control) Follow(ctx context.Context, source db.Source) error {
-	return s.do(ctx, func(srv *server) error { return srv.follow(s.a.w.node(source.Node), source.SemiSync) })
+	return s.stoppingApplier(ctx, func(srv *server) error { return srv.follow(s.a.w.node(source.Node), source.SemiSync) })
 }
 
-func (s control) Detach(ctx context.Context) error { return s.do(ctx, (*server).detach) }
+func (s control) Detach(ctx context.Context) error { return s.stoppingApplier(ctx, (*server).detach) }
 
 func (s control) ReplicaSemiSync(ctx context.Context, on bool) error {
 	return s.do(ctx, func(srv *server) error { srv.setReplicaSemi(on); return nil })

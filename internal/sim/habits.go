@@ -177,7 +177,7 @@ func (b *habits) checkJoining(r cluster.Record) {
 	w := b.w
 	p := w.node(r.Primary)
 	if r.Joining == "" || r.Phase != cluster.PhaseSteady || len(r.Acks().Members) > 0 ||
-		w.settings.Alone == cluster.AloneWait || p == nil || !w.well(p) {
+		w.settings.Alone == cluster.AloneWait || p == nil || !w.well(p) || w.isLoaded() {
 		return
 	}
 	most := 2*w.settings.AckLeave + 2*time.Second

@@ -174,6 +174,7 @@ func (p process) Stopped() bool { return p.a.h.srv.hung }
 func (process) MayKill() bool   { return true }
 
 func (p process) Kill() error {
+	p.a.w.checkKill(p.a.h.srv)
 	p.a.w.during(0, time.Millisecond, func() { p.a.h.srv.crash("by its agent's hand") })
 	return nil
 }

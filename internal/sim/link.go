@@ -163,7 +163,7 @@ func (h *host) grantedBy(voters []cluster.NodeName) (until cluster.Instant) {
 // see: nothing else is wrong, so they are answered.
 func (w *world) checkPromised() {
 	p := w.node(w.store.record.value.Primary)
-	if p == nil || p.agent == nil || w.chaos.over > 0 || w.store.record.value.Phase != cluster.PhaseSteady ||
+	if p == nil || p.agent == nil || w.chaos.over > 0 || w.isLoaded() || w.store.record.value.Phase != cluster.PhaseSteady ||
 		len(w.store.record.value.Voters) == 0 || time.Duration(w.now-w.chaos.served) < 4*time.Second {
 		return
 	}

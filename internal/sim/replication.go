@@ -94,6 +94,7 @@ func (s *server) connect() {
 		from = i + 1
 	}
 
+	s.abandonTransfer()
 	r.problem, r.connected, r.acks, r.heard = "", true, r.semi, s.w.now
 	r.number++
 	r.life, r.next, r.sent, r.busy = r.source.srv.life, from, from, false
@@ -119,8 +120,9 @@ func (s *server) pump() {
 		return
 	}
 	r.busy = true
-	number, until := r.number, len(source.srv.log)
-	s.w.after(s.w.net.delay(source.i, s.h.i), func() { s.receive(number, until) })
+	number := r.number
+	until, transfer := s.nextBatch()
+	s.w.after(s.w.net.delay(source.i, s.h.i)+transfer, func() { s.receive(number, until) })
 }
 
 // receive takes in what was sent over the connection of that number.
@@ -135,7 +137,7 @@ func (s *server) receive(number, until int) {
 		return
 	}
 	r.ticks++
-	r.heard = s.w.now
+	r.heard, s.large.receivingSince = s.w.now, 0
 	for ; r.next < until; r.next++ {
 		t := source.log[r.next]
 		r.pos = &t
@@ -171,7 +173,7 @@ func (s *server) applyNext() {
 	}
 	r.applying = true
 	life := s.life
-	took := s.w.between(100*time.Microsecond, s.w.draw.apply)
+	took := s.w.between(100*time.Microsecond, s.w.draw.apply) + s.beginApplying()
 	if s.lagging {
 		took += lag
 	}
@@ -179,7 +181,7 @@ func (s *server) applyNext() {
 		if s.life != life || !s.up {
 			return
 		}
-		r.applying = false
+		r.applying, s.large.applyingSince = false, 0
 		if s.hung || s.stopping || s.jammed || s.semiSource || len(r.relay) == 0 {
 			return
 		}

@@ -69,7 +69,7 @@ func (s *Summary) String(took time.Duration) string {
 	}
 	b.WriteByte('\n')
 	said := map[Fault]bool{}
-	for _, f := range slices.Concat(faults[:], []Fault{ServerStop, SiteCrash, OtherTiming}, allMishaps, allHabits) {
+	for _, f := range slices.Concat(faults[:], []Fault{ServerStop, SiteCrash, OtherTiming}, allMishaps, allHabits, allLoads) {
 		if said[f] {
 			continue
 		}

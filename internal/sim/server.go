@@ -24,6 +24,8 @@ type txn struct {
 	seq    uint64
 	write  *write        // a client's; nil: none
 	marker cluster.Epoch // a term's marker; 0: none
+
+	committedAt int64
 }
 
 func (t txn) is(o txn) bool { return t.server == o.server && t.seq == o.seq }
@@ -66,6 +68,7 @@ type server struct {
 	marker     cluster.Epoch
 
 	replica replica
+	large   largeWork
 
 	executed gtid.Set // of log[:counted]
 	counted  int
@@ -113,6 +116,7 @@ func (s *server) crash(how string) {
 	}
 	s.keepTheOnlyCopies()
 	s.up, s.hung, s.stopping, s.waiting = false, false, false, nil
+	s.large = largeWork{}
 	s.replica.started, s.replica.connected = false, false
 	dropped := 0
 	if s.w.draw.trunc {
@@ -239,7 +243,7 @@ func (s *server) commit(write *write, marker cluster.Epoch, answer func(ok bool)
 	for _, seq := range s.last {
 		newest = max(newest, seq)
 	}
-	i := s.append(txn{server: s.id, seq: newest + 1, write: write, marker: marker})
+	i := s.append(txn{server: s.id, seq: newest + 1, write: write, marker: marker, committedAt: s.w.now})
 	if s.semiSource {
 		s.waiting = append(s.waiting, commit{i, answer})
 		return
@@ -256,7 +260,7 @@ func (s *server) skipNumbers(marker cluster.Epoch) {
 	if s.w.stage.unmarked {
 		marker = 0
 	}
-	s.append(txn{server: s.id, seq: slices.Max(s.last[:]) + skipped, marker: marker})
+	s.append(txn{server: s.id, seq: slices.Max(s.last[:]) + skipped, marker: marker, committedAt: s.w.now})
 }
 
 // skipped is how many numbers are left out.
@@ -287,7 +291,7 @@ func (s *server) setReadOnly(on bool, wait time.Duration, done func(error)) {
 		switch {
 		case s.life != life || !s.answers():
 			done(errServerDown)
-		case len(s.waiting) == 0:
+		case len(s.waiting) == 0 && !s.large.committing:
 			s.locking, s.readOnly = false, true
 			done(nil)
 		case s.w.now >= deadline:
@@ -310,7 +314,7 @@ func (s *server) behindCommits(done func(error)) {
 		switch {
 		case s.life != life || !s.answers():
 			done(errServerDown)
-		case len(s.waiting) == 0:
+		case len(s.waiting) == 0 && !s.large.committing:
 			done(nil)
 		default:
 			s.w.after(5*time.Millisecond, try)
@@ -356,6 +360,7 @@ func (s *server) fact() (cluster.ServerFact, string) {
 		f.Replica.Source = r.source.name
 		f.Replica.Started, f.Replica.Receiver, f.Replica.Applier = r.started, r.connected, r.applier && r.problem == ""
 		f.Replica.Received, f.Replica.Error = s.received(), r.problem
+		f.Replica.Backlog = s.backlog()
 		if s.jammed {
 			f.Replica.Applier, f.Replica.Broken, f.Replica.Error = false, true, errJammed.Error()
 		}

@@ -77,6 +77,9 @@ type world struct {
 	changes  int              // of the agents' settings
 	slow     bool             // a server had much to apply when the faults were over
 
+	// loadUntil is when the newest large commit, transfer or rollback ends; 0: there was none.
+	loadUntil int64
+
 	result  Result
 	tracing bool
 	ended   bool
@@ -92,6 +95,7 @@ func Run(o Options) Result {
 	w.bosses(o.Seed)
 	w.retimings(o.Seed)
 	w.mishaps(o.Seed)
+	w.addLoad(o.Seed)
 	w.finish()
 	return w.result
 }

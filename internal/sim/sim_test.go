@@ -44,7 +44,7 @@ func TestClustersKeepTheirPromises(t *testing.T) {
 	// Every fault strikes in every phase that lasts long enough; of the short ones it
 	// is enough that several do.
 	for f, phases := range sum.Coverage {
-		if slices.Contains(allHabits, f) || slices.Contains(allMishaps, f) || f == OtherTiming {
+		if slices.Contains(slices.Concat(allHabits, allMishaps, allLoads), f) || f == OtherTiming {
 			continue // they have their own moments
 		}
 		for _, p := range []cluster.Phase{cluster.PhaseSteady, cluster.PhaseElecting, cluster.PhasePromoting} {
@@ -64,7 +64,7 @@ func TestClustersKeepTheirPromises(t *testing.T) {
 		}
 	}
 
-	for _, f := range slices.Concat(faults[:], []Fault{ServerStop, SiteCrash, OtherTiming}, allMishaps, allHabits) {
+	for _, f := range slices.Concat(faults[:], []Fault{ServerStop, SiteCrash, OtherTiming}, allMishaps, allHabits, allLoads) {
 		if len(sum.Coverage[f]) == 0 {
 			t.Errorf("%s never struck", f)
 		}

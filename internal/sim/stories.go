@@ -67,6 +67,12 @@ var stories = []staged{
 	{"a longer lease than the others have, in the store", scenario.Cluster{Servers: 3}, longerInStore, true},
 	{"keepers that are not asked", scenario.Cluster{Servers: 3}, unaskedKeepers, false},
 	{"half of the voters", scenario.Cluster{Servers: 3, Witness: true}, halfOfTheVoters, false},
+	{"lag on every node", scenario.Cluster{Servers: 3, Witness: true}, lagOnEveryNode, false},
+	{"lag on every node, without direct links", scenario.Cluster{Servers: 3, Witness: true}, lagOnEveryNode, true},
+	{"a large transaction is no failure", scenario.Cluster{Servers: 3}, largeTransactionIsNoFailure, false},
+	{"a host is lost while replicas apply a large transaction", scenario.Cluster{Servers: 3}, lostWhileApplying, false},
+	{"a host is lost while it sends a large transaction", scenario.Cluster{Servers: 3}, lostWhileSending, false},
+	{"a host is lost while all replicas lag", scenario.Cluster{Servers: 3}, lostWhileAllLag, false},
 }
 
 // gatesStillShut: after a failover the agents of replicas that lag restart. Their
