@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"slices"
 
@@ -64,18 +65,43 @@ func (s Servers) keylessTables(ctx context.Context, flavor string) ([]config.Tab
 		wanted = append(wanted, t.name)
 	}
 	slices.Sort(wanted)
-	sizes, err := query(ctx, pool, names+", table_rows AS n FROM information_schema.tables WHERE "+userSchemas+
+	sizes, err := query(ctx, pool, names+", table_rows AS n, update_time > NOW() - INTERVAL 1 MINUTE AS recent FROM information_schema.tables WHERE "+userSchemas+
 		" AND table_name IN ("+wire.Quoted(slices.Compact(wanted))+")")
 	if err != nil {
 		return nil, fmt.Errorf("read the row counts: %w", err)
 	}
 	var found []config.TableSize
+	counted := 0
 	for _, row := range sizes {
-		if t := tableOf(row); keyless[t] && row["n"] != "" { // a view has no count
-			found = append(found, config.TableSize{Schema: t.schema, Name: t.name, Rows: wire.Number(row["n"])})
+		t := tableOf(row)
+		if !keyless[t] || row["n"] == "" { // a view has no count
+			continue
 		}
+		rows := wire.Number(row["n"])
+		// MySQL updates its estimate only some seconds after a table was filled.
+		if flavor == config.MySQL && row["recent"] == "1" && rows < countedRows && counted < countedTables {
+			counted++
+			rows = max(rows, countRows(ctx, pool, t))
+		}
+		found = append(found, config.TableSize{Schema: t.schema, Name: t.name, Rows: rows})
 	}
 	return found, nil
+}
+
+// At most so many rows of so many tables are counted.
+const (
+	countedRows   = 10_000
+	countedTables = 20
+)
+
+// countRows counts up to countedRows rows; 0 if the table is locked or gone.
+func countRows(ctx context.Context, pool *sql.DB, t tableName) uint64 {
+	got, err := query(ctx, pool, fmt.Sprintf("SELECT /*+ MAX_EXECUTION_TIME(100) */ COUNT(*) AS n FROM (SELECT 1 FROM %s.%s LIMIT %d) AS head",
+		wire.Name(t.schema), wire.Name(t.name), countedRows))
+	if err != nil {
+		return 0
+	}
+	return wire.Number(got[0]["n"])
 }
 
 const erTableAccessDenied = 1142
