@@ -34,7 +34,7 @@ func (l *Load) Start(ctx context.Context, o load.Options) (*load.Client, error) 
 		}
 	}
 
-	if len(l.Settings) > 0 && o.Session == nil {
+	if len(l.Settings) > 0 {
 		o.Session = map[string]string{"autocommit": "1"} // whatever the servers' default is
 	}
 	o.Dial = func(ctx context.Context, host, network, address string) (net.Conn, error) {
