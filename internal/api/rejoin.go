@@ -18,8 +18,10 @@ type Rejoins interface {
 type RejoinLook struct {
 	DataDir string `json:"data_dir,omitempty"` // of the node, which is replaced
 	Bytes   int64  `json:"bytes,omitempty"`    // the donor's data, about
-	Free    int64  `json:"free,omitempty"`     // beside DataDir
+	Free    int64  `json:"free,omitempty"`     // on the file system of DataDir
 	Old     int64  `json:"old,omitempty"`      // what is in DataDir now; 0: nothing
+	// OldPrefix is the path where the old data would be kept, without the time at its end.
+	OldPrefix string `json:"old_prefix,omitempty"`
 	// Lacks is what is in the way, each with what to do.
 	Lacks []string `json:"lacks,omitempty"`
 }
@@ -34,6 +36,9 @@ type RejoinPlan struct {
 type RejoinStatus struct {
 	cluster.Rejoin
 	Progress string `json:"progress,omitempty"`
+	// CopiedBytes and TotalBytes are set while a reclone copies. The total is an estimate.
+	CopiedBytes int64 `json:"copied_bytes,omitempty"`
+	TotalBytes  int64 `json:"total_bytes,omitempty"`
 }
 
 func rejoinStatus(s Snapshot) *RejoinStatus {
@@ -41,7 +46,9 @@ func rejoinStatus(s Snapshot) *RejoinStatus {
 	if j == nil {
 		return nil
 	}
-	return &RejoinStatus{Rejoin: *j, Progress: s.Facts[j.Node].Value.Rejoining}
+	fact := s.Facts[j.Node].Value
+	copying := fact.CopyProgress()
+	return &RejoinStatus{Rejoin: *j, Progress: fact.Rejoining, CopiedBytes: copying.Copied, TotalBytes: copying.Total}
 }
 
 // planRejoin thinks a rejoin through and looks at the hosts. What is in their way

@@ -202,7 +202,7 @@ func oldText(l api.RejoinLook, drop bool) string {
 	case drop:
 		return fmt.Sprintf("%s would be deleted", size(l.Old))
 	}
-	return fmt.Sprintf("%s would be kept as %s.before-reclone-…", size(l.Old), l.DataDir)
+	return fmt.Sprintf("%s would be kept as %s…", size(l.Old), cmp.Or(l.OldPrefix, l.DataDir+".before-reclone-"))
 }
 
 // size is a number of bytes for people.

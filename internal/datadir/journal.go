@@ -1,10 +1,12 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/baton-db/baton/internal/whole"
 )
@@ -27,6 +29,14 @@ type State struct {
 // Placed reports whether the copy is in place, and its server may not know yet
 // what it holds.
 func (s State) Placed() bool { return s.ID != "" && s.Dir.Holds(s.ID) }
+
+// Displaced is where the data goes that the copy replaces.
+func (s State) Displaced() string { return cmp.Or(s.Unfinished, s.Old) }
+
+// IsUnmounted reports whether the replacement began in a mount point that is not mounted now.
+func (s State) IsUnmounted() bool {
+	return filepath.Dir(s.Old) == s.Dir.work() && !s.Dir.IsMountPoint()
+}
 
 // Journal keeps the State in a file.
 type Journal string

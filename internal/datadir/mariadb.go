@@ -81,9 +81,13 @@ func (t Tool) Receive(ctx context.Context, r io.Reader, dir string) error {
 	// The program's own end of input would hide how the stream ended.
 	in := &watched{from: r}
 	cmd.Stdin = in
-	err := t.run(cmd, "unpack the copy with mbstream")
+	var said tail
+	err := t.runInto(&said, cmd, "unpack the copy with mbstream")
 	if in.failed != nil {
 		return in.failed
+	}
+	if bytes.Contains(said.b, []byte("invalid filename")) { // it stops there, and exits with 0
+		return fmt.Errorf("unpack the copy: %s: move that hidden directory out of the donor's data directory", said.words())
 	}
 	if err == nil && !in.ended {
 		_, err = io.Copy(io.Discard, in) // it has all; the sender's word on it is still to come
@@ -116,6 +120,7 @@ func (t Tool) Prepare(ctx context.Context, dir string) (gtid string, err error) 
 	// The copy says itself how its tables are encrypted.
 	cmd := exec.CommandContext(ctx, t.Backup, "--defaults-file="+filepath.Join(dir, "backup-my.cnf"),
 		"--prepare", "--target-dir="+dir)
+	cmd.Dir = dir // Activity finds it there
 	if err := t.run(cmd, "prepare the copy with mariadb-backup"); err != nil {
 		return "", err
 	}
@@ -167,11 +172,13 @@ func standsAt(dir string) (string, error) {
 }
 
 // run runs a program. What it said last tells why it failed.
-func (t Tool) run(cmd *exec.Cmd, what string) error {
-	var said tail
-	cmd.Stderr = &said
+func (t Tool) run(cmd *exec.Cmd, what string) error { return t.runInto(&tail{}, cmd, what) }
+
+// runInto is run, and keeps the end of the program's messages in said.
+func (t Tool) runInto(said *tail, cmd *exec.Cmd, what string) error {
+	cmd.Stderr = said
 	if cmd.Stdout == nil {
-		cmd.Stdout = &said
+		cmd.Stdout = said
 	}
 	start := t.Start
 	if start == nil {

@@ -1,6 +1,6 @@
 // Package datadir answers how a server's data can be replaced by a copy of
 // another one's, so that at every moment either the old data or the whole new
-// data is in its place.
+// data is in its place, or, inside a mount point, no server can start.
 //
 // It starts and stops no server and asks none: somebody else has stopped it
 // before Put. The rule that must not be broken: nothing of the old data is
@@ -14,7 +14,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"syscall"
 	"time"
 
@@ -23,9 +22,17 @@ import (
 	"github.com/baton-db/baton/internal/whole"
 )
 
-// Place is where a server's data is: a directory that is no mount point, so that
-// it can be renamed.
+// Place is where a server's data is: a directory, without symbolic links in its path.
 type Place string
+
+// Resolve returns the place that a path leads to. A symbolic link stays as it is, and the
+// directory behind it is replaced. Look reports a path that leads nowhere.
+func Resolve(dir string) Place {
+	if target, err := filepath.EvalSymlinks(dir); err == nil {
+		return Place(target)
+	}
+	return Place(filepath.Clean(dir))
+}
 
 // Info is what a place looks like.
 type Info struct {
@@ -37,7 +44,15 @@ type Info struct {
 
 // staging is where the copy grows. What the server itself has to write into is
 // one level below, for its user may not write beside its data directory.
-func (p Place) staging() string { return string(p) + ".reclone" }
+func (p Place) staging() string { return p.beside("reclone") }
+
+// beside returns a path on the data's file system that is not part of the data.
+func (p Place) beside(name string) string {
+	if p.IsMountPoint() {
+		return filepath.Join(p.work(), "."+name)
+	}
+	return string(p) + "." + name
+}
 
 // Copy is the directory that the copy is to be put into. It is not there yet.
 func (p Place) Copy() string { return filepath.Join(p.staging(), "data") }
@@ -45,7 +60,7 @@ func (p Place) Copy() string { return filepath.Join(p.staging(), "data") }
 // Look looks at the place and says what is in the way of replacing it.
 func (p Place) Look() (Info, error) {
 	dir := string(p)
-	info, err := os.Lstat(dir)
+	info, err := os.Stat(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return Info{}, fmt.Errorf("there is no data directory %s: make it, empty, owned by the system user of the server",
@@ -53,16 +68,14 @@ func (p Place) Look() (Info, error) {
 	case err != nil:
 		return Info{}, fmt.Errorf("look at the data directory: %w", err)
 	case !info.IsDir():
-		return Info{}, fmt.Errorf("%s is no directory (a symbolic link?): name the directory itself (server.datadir)", dir)
+		return Info{}, fmt.Errorf("%s is no directory: correct server.datadir", dir)
 	}
 
 	own := info.Sys().(*syscall.Stat_t)
-	var above unix.Stat_t
-	if err := unix.Stat(filepath.Dir(dir), &above); err != nil {
-		return Info{}, fmt.Errorf("look at the directory above %s: %w", dir, err)
-	}
-	if above.Dev != own.Dev {
-		return Info{}, fmt.Errorf("%s is a mount point and cannot be renamed: put the data into a directory below it, such as %s (option datadir of the server, server.datadir here)", dir, filepath.Join(dir, "data"))
+	if p.IsMountPoint() {
+		if err := p.checkMovable(); err != nil {
+			return Info{}, err
+		}
 	}
 	var fsys unix.Statfs_t
 	if err := unix.Statfs(dir, &fsys); err != nil {
@@ -73,67 +86,38 @@ func (p Place) Look() (Info, error) {
 	return l, err
 }
 
-// Bytes is how much the files in a directory take.
-func Bytes(dir string) (int64, error) { return size(dir, func(string) bool { return true }) }
-
-// numberedLog matches the names of binary logs and relay logs.
-var numberedLog = regexp.MustCompile(`\.[0-9]{6,}$`)
-
-// CopyBytes is the size of a data directory without its binary and relay logs, which a reclone does not copy.
-func CopyBytes(dir string) (int64, error) {
-	return size(dir, func(name string) bool { return !numberedLog.MatchString(name) })
-}
-
-func size(dir string, counts func(name string) bool) (int64, error) {
-	var n int64
-	err := filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			return nil // a server at work
-		case err != nil:
-			return err
-		case !d.Type().IsRegular() || !counts(d.Name()):
-			return nil
-		}
-
-		info, err := d.Info()
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err == nil {
-			n += info.Size()
-		}
-		return err
-	})
-	if err != nil {
-		return 0, fmt.Errorf("measure %s: %w", dir, err)
-	}
-	return n, nil
-}
-
 // Begin makes room for a copy, removing what an earlier attempt left. With room
 // the directory of the copy itself is made, too; otherwise the server makes it.
 func (p Place) Begin(l Info, room bool) error {
 	if err := p.Clear(); err != nil {
 		return err
 	}
-	dirs := []string{p.staging()}
-	if room {
-		dirs = append(dirs, p.Copy())
+	var err error
+	if p.IsMountPoint() {
+		err = p.makeWork(l)
 	}
-	for _, dir := range dirs {
-		err := os.Mkdir(dir, 0o700)
-		if err == nil {
-			err = os.Chown(dir, l.Owner, l.Group)
-		}
-		if err == nil {
-			err = p.label(dir)
-		}
-		if err != nil {
-			return fmt.Errorf("make room for the copy beside %s: %w", p, err)
-		}
+	if err == nil {
+		err = p.mkdir(p.staging(), l)
+	}
+	if err == nil && room {
+		err = p.mkdir(p.Copy(), l)
+	}
+	if err != nil {
+		return fmt.Errorf("make room for the copy of %s: %w", p, err)
 	}
 	return nil
+}
+
+// mkdir creates a directory with the owner and the label of the data.
+func (p Place) mkdir(dir string, l Info) error {
+	err := os.Mkdir(dir, 0o700)
+	if err == nil {
+		err = os.Chown(dir, l.Owner, l.Group)
+	}
+	if err == nil {
+		err = p.label(dir)
+	}
+	return err
 }
 
 // label gives a directory the data's label of SELinux, which whatever is made in it has as
@@ -162,7 +146,7 @@ func (p Place) Clear() error {
 	if err := os.RemoveAll(p.staging()); err != nil {
 		return fmt.Errorf("remove what is left of a copy: %w", err)
 	}
-	return nil
+	return p.clearWork()
 }
 
 // marker is the file by which a copy is known wherever it lies. Servers ignore it.
@@ -173,6 +157,12 @@ const marker = "baton-copy"
 func (p Place) Seal(l Info, id string) error {
 	if err := os.WriteFile(filepath.Join(p.Copy(), marker), []byte(id), 0o600); err != nil {
 		return fmt.Errorf("mark the copy: %w", err)
+	}
+	// mariadb-backup takes these directories of a donor's mount point for empty databases.
+	for _, name := range []string{workDir, lostFound} {
+		if err := os.RemoveAll(filepath.Join(p.Copy(), name)); err != nil {
+			return fmt.Errorf("remove %s from the copy: %w", name, err)
+		}
 	}
 	err := filepath.WalkDir(p.Copy(), func(path string, d fs.DirEntry, err error) error {
 		if err == nil {
@@ -189,9 +179,13 @@ func (p Place) Seal(l Info, id string) error {
 	return whole.Sync(p.staging())
 }
 
-// Holds reports whether what is in place is the copy that was made for a request.
+// Holds reports whether what is in place is the copy that was made for a request,
+// or that copy is being moved in.
 func (p Place) Holds(id string) bool {
-	b, err := os.ReadFile(filepath.Join(string(p), marker))
+	b, err := os.ReadFile(filepath.Join(p.incoming(), marker))
+	if err != nil {
+		b, err = os.ReadFile(filepath.Join(string(p), marker))
+	}
 	return err == nil && id != "" && string(b) == id
 }
 
@@ -203,16 +197,27 @@ func (p Place) Unmark() error {
 	return nil
 }
 
+// OldPrefix is OldName without the time.
+func (p Place) OldPrefix() string { return p.beside("before-reclone-") }
+
 // OldName is where the data goes that a copy takes the place of.
 func (p Place) OldName(now time.Time) string {
-	return fmt.Sprintf("%s.before-reclone-%s", p, now.UTC().Format("20060102-150405.000"))
+	return p.OldPrefix() + now.UTC().Format("20060102-150405.000")
 }
 
-// Put puts the copy in place of the data, in one instant, and gives the old data
+// Put puts the copy in place of the data, and gives the old data
 // its name. It may be called again after a crash.
 func (p Place) Put(id, old string) error {
 	if err := p.unused(); err != nil {
 		return err
+	}
+	if p.IsMountPoint() {
+		if !p.Holds(id) {
+			if err := p.beginMove(p.Copy(), p.incoming()); err != nil {
+				return err
+			}
+		}
+		return errors.Join(p.FinishMove(old), p.Clear())
 	}
 	if !p.Holds(id) {
 		if err := unix.Renameat2(unix.AT_FDCWD, p.Copy(), unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
@@ -230,6 +235,12 @@ func (p Place) Put(id, old string) error {
 func (p Place) Back(old string) error {
 	if err := p.unused(); err != nil {
 		return err
+	}
+	if p.IsMountPoint() {
+		if err := p.beginMove(old, p.restoring()); err != nil {
+			return err
+		}
+		return errors.Join(p.FinishMove(old), p.Clear())
 	}
 	if err := unix.Renameat2(unix.AT_FDCWD, old, unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
 		return fmt.Errorf("put the old data back from %s: %w", old, err)
@@ -250,8 +261,8 @@ var ErrInUse = errors.New("a server still uses the data directory")
 // unused makes sure that no server has the data open, whichever way it was
 // started: InnoDB holds a lock on its first file.
 func (p Place) unused() error {
-	f, err := os.OpenFile(filepath.Join(string(p), "ibdata1"), os.O_RDWR, 0)
-	if errors.Is(err, fs.ErrNotExist) {
+	f, err := os.OpenFile(filepath.Join(string(p), systemTablespace), os.O_RDWR, 0)
+	if errors.Is(err, fs.ErrNotExist) || p.isStartBlocked() {
 		return nil // there is no data
 	}
 	if err != nil {

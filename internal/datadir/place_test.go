@@ -159,14 +159,13 @@ func TestDataThatAServerUsesIsNotMoved(t *testing.T) {
 func TestWhatIsInTheWayIsSaid(t *testing.T) {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "file"), "")
-	if err := os.Symlink(dir, filepath.Join(dir, "link")); err != nil {
+	if err := os.Symlink("nothing", filepath.Join(dir, "link")); err != nil {
 		t.Fatal(err)
 	}
 	for place, want := range map[Place]string{
 		Place(filepath.Join(dir, "nothing")): "owned by the system user",
 		Place(filepath.Join(dir, "file")):    "no directory",
-		Place(filepath.Join(dir, "link")):    "symbolic link",
-		"/proc":                              "mount point",
+		Place(filepath.Join(dir, "link")):    "there is no data directory",
 	} {
 		if _, err := place.Look(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", place, err, want)
@@ -236,6 +235,10 @@ func TestACopyThatBreaksOffIsAnError(t *testing.T) {
 	late := io.MultiReader(strings.NewReader(strings.Repeat("x", 1<<20)), iotest.ErrReader(broken))
 	if err := tool.Receive(t.Context(), late, dir); !errors.Is(err, broken) {
 		t.Errorf("the end of the stream was not heard: %v", err)
+	}
+	tool.Unpack = script("hidden", "echo 'mbstream: invalid filename .cache/db.opt' >&2\n")
+	if err := tool.Receive(t.Context(), strings.NewReader(""), dir); err == nil || !strings.Contains(err.Error(), ".cache") {
+		t.Errorf("an incomplete copy ended with %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

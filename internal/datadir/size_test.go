@@ -6,6 +6,24 @@ import (
 	"testing"
 )
 
+func TestCopyBytes_CountsOnlyCopiedFilesBehindSymlink(t *testing.T) {
+	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	copied := []string{"ibdata1", "undo001", "mysql.ibd", "aria_log.00000001", "app/t.ibd", "app/t.frm"}
+	for _, name := range append(copied, "ib_logfile0", "#innodb_redo/#ib_redo7", "ibtmp1", "#innodb_temp/temp_1.ibt",
+		"#ib_16384_0.dblwr", "db1-slow.log", "db1.err", "logs/bin.000001", "baton_reclone/.before-reclone-1/ibdata1", "lost+found/#12") {
+		write(t, filepath.Join(dir, name), "x")
+	}
+	if err := os.Symlink(dir, link); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := CopyBytes(link); err != nil || got != int64(len(copied)) {
+		t.Errorf("CopyBytes is %d, %v; want %d", got, err, len(copied))
+	}
+	if got, err := RedoBytes(link); err != nil || got != 2 {
+		t.Errorf("RedoBytes is %d, %v; want 2", got, err)
+	}
+}
+
 func TestCopyBytes_OmitsBinaryAndRelayLogs(t *testing.T) {
 	dir := t.TempDir()
 	for name, size := range map[string]int{"ibdata1": 1, "undo_001": 10, "mysql-bin.000007": 100, "db1-relay-bin.1000002": 1000} {

@@ -89,7 +89,7 @@ func noReclone(s config.Server) (lacks []string) {
 		lacks = append(lacks, "server.start does not say how its server is started again")
 	}
 	if s.DataDir != "" {
-		if _, err := datadir.Place(s.DataDir).Look(); err != nil {
+		if _, err := datadir.Resolve(s.DataDir).Look(); err != nil {
 			lacks = append(lacks, err.Error())
 		}
 	}

@@ -58,7 +58,7 @@ func (c *Cloner) state(ctx context.Context) (s dataOf, err error) {
 	if err != nil {
 		return s, err
 	}
-	if s.Bytes, err = datadir.CopyBytes(string(place)); err != nil {
+	if s, err = measure(place); err != nil {
 		return s, err
 	}
 	if server, can := c.Database.(logging); can {
@@ -76,10 +76,12 @@ type lookAsked struct {
 
 // hostLook is what a host of a reclone looks like.
 type hostLook struct {
-	Dir   string   `json:"dir,omitempty"`
-	Bytes int64    `json:"bytes"`
-	Free  int64    `json:"free"`
-	Lacks []string `json:"lacks,omitempty"`
+	Dir       string   `json:"dir,omitempty"`
+	Bytes     int64    `json:"bytes"`
+	Redo      int64    `json:"redo,omitempty"`
+	Free      int64    `json:"free"`
+	OldPrefix string   `json:"old_prefix,omitempty"`
+	Lacks     []string `json:"lacks,omitempty"`
 }
 
 // look says what this host has and lacks for its part in a reclone.
@@ -90,11 +92,13 @@ func (c *Cloner) look(ctx context.Context, q lookAsked) hostLook {
 		h.Dir = string(place)
 		var l datadir.Info
 		if q.Gives {
-			if h.Bytes, err = datadir.CopyBytes(h.Dir); err == nil {
-				err = c.tools(ctx, true)
+			var d dataOf
+			if d, err = measure(place); err == nil {
+				h.Bytes, h.Redo = d.Bytes, d.Redo
+				err = c.tools(ctx, place, true)
 			}
 		} else if l, err = c.fit(ctx, place); err == nil {
-			h.Bytes, h.Free = l.Bytes, l.Free
+			h.Bytes, h.Free, h.OldPrefix = l.Bytes, l.Free, place.OldPrefix()
 		}
 	}
 	if err != nil {
@@ -105,11 +109,12 @@ func (c *Cloner) look(ctx context.Context, q lookAsked) hostLook {
 
 // Look is what the hosts of a reclone have and lack.
 type Look struct {
-	DataDir string // of the node, which is replaced
-	Bytes   int64  // the donor's data, about
-	Free    int64  // beside DataDir
-	Old     int64  // what is in DataDir now; 0: nothing
-	Lacks   []string
+	DataDir   string // of the node, which is replaced
+	Bytes     int64  // the donor's data, about
+	Free      int64  // on the file system of DataDir
+	Old       int64  // what is in DataDir now; 0: nothing
+	OldPrefix string // the path where that is kept, without the time at its end
+	Lacks     []string
 }
 
 // LookAt looks at both hosts, and changes nothing. Own is this host's, nil on a witness,
@@ -143,9 +148,9 @@ func LookAt(ctx context.Context, own *Cloner, link *peer.Link, node, donor clust
 	}
 
 	look.DataDir, look.Old, look.Free, look.Bytes = gets.Dir, gets.Bytes, gets.Free, gives.Bytes
-	if need := gives.Bytes + gives.Bytes/10; len(look.Lacks) == 0 && need > gets.Free {
-		look.Lacks = []string{fmt.Sprintf("on %s: the copy needs about %d MiB beside %s, and %d MiB are free: make room",
-			node, need>>20, gets.Dir, gets.Free>>20)}
+	look.OldPrefix = gets.OldPrefix
+	if err := (dataOf{Bytes: gives.Bytes, Redo: gives.Redo}).checkSpace(gets.Dir, gets.Free); err != nil && len(look.Lacks) == 0 {
+		look.Lacks = []string{fmt.Sprintf("on %s: %v", node, err)}
 	}
 	return look, nil
 }

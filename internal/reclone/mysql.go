@@ -3,7 +3,6 @@ package reclone
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/baton-db/baton/internal/clock"
@@ -31,10 +30,12 @@ func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.
 		return err
 	}
 	stop := clock.Repeat(ctx, sayAgain, func() {
-		n, _ := datadir.Bytes(place.Copy()) // for people; it may not be there yet
-		c.Say(fmt.Sprintf("copied %d of about %d MiB from %s", n>>20, donor.Bytes>>20, s.Node))
+		n, _ := datadir.CopyBytes(place.Copy()) // for people; it may not be there yet
+		c.Say(cluster.CopyProgress{Copied: n, Total: donor.Bytes, Donor: s.Node}.String())
 	})
-	err = server.CloneFrom(ctx, c.Source(s.Node), place.Copy(), c.Rate())
+	err = untilStalled(ctx, place.Activity, func(ctx context.Context) error {
+		return server.CloneFrom(ctx, c.Source(s.Node), place.Copy(), c.Rate())
+	})
 	stop()
 	if err = errors.Join(err, end()); err != nil {
 		return err
@@ -42,15 +43,15 @@ func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.
 	return place.Keep("mysqld-auto.cnf") // what was set on this server to last
 }
 
-// cloning is the server that fetches the copy: this host's own, or, where that does
-// not run because it has no data, or none that is of use, one made for the purpose.
+// cloning is the server that fetches the copy: this host's own, or, where that
+// cannot, one made for the purpose.
 func (c *Cloner) cloning(ctx context.Context, place datadir.Place, look datadir.Info) (server db.Cloning,
 	end func() error, err error) {
 	own, can := c.Database.(db.Cloning)
 	if !can {
 		return nil, nil, errors.New("this server cannot clone")
 	}
-	if c.answers(ctx) {
+	if c.canFetch(ctx, place) {
 		return own, func() error { return nil }, nil
 	}
 	c.Say("initialises a server that fetches the copy")
@@ -75,8 +76,12 @@ func (c *Cloner) cloning(ctx context.Context, place datadir.Place, look datadir.
 	return clones, end, nil
 }
 
-// answers reports whether this host's own server runs.
-func (c *Cloner) answers(ctx context.Context) bool {
+// canFetch reports whether this host's own server can fetch the copy. It has to run, and it
+// refuses to clone into its own data directory, where the copy of a mount point goes.
+func (c *Cloner) canFetch(ctx context.Context, place datadir.Place) bool {
+	if place.IsMountPoint() {
+		return false
+	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	_, err := c.Database.Identify(ctx)

@@ -1,7 +1,6 @@
 package reclone
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,9 +24,8 @@ func (c *Cloner) putInPlace(ctx context.Context, at datadir.State) error {
 	if err := c.journal().Save(at); err != nil {
 		return errors.Join(err, at.Dir.Clear(), c.Start(ctx))
 	}
-	displaced := cmp.Or(at.Unfinished, at.Old)
 	c.Unfinished(c.whyUnfinished(at))
-	if err := at.Dir.Put(at.ID, displaced); err != nil {
+	if err := at.Dir.Put(at.ID, at.Displaced()); err != nil {
 		if at.Placed() {
 			return err // the new data is there, and is finished another time
 		}
@@ -103,6 +101,9 @@ func (c *Cloner) tidy(at datadir.State) string {
 	switch {
 	case err == nil && size == 0, j != nil && j.Drop:
 		c.remove(at.Old)
+		if err := at.Dir.Clear(); err != nil {
+			c.Log.Warn("remove the work directory of a reclone", "err", err)
+		}
 		return detail
 	}
 	return detail + "; the old data is kept in " + at.Old

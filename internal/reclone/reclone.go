@@ -54,7 +54,7 @@ const (
 )
 
 const (
-	serverUp    = 5 * time.Minute // how long a server may take to start, which nobody can call off
+	serverUp    = 5 * time.Minute // how long a server may take to answer after its start and crash recovery
 	lookAtHosts = 10 * time.Second
 	sayAgain    = 2 * time.Second // how far a copy has come
 )
@@ -68,14 +68,14 @@ func (c *Cloner) place(ctx context.Context) (datadir.Place, error) {
 	id, err := c.Database.Identify(ctx)
 	is := strings.TrimRight(id.DataDir, "/")
 	switch {
-	case err == nil && configured != "" && is != configured:
+	case err == nil && configured != "" && datadir.Resolve(is) != datadir.Resolve(configured):
 		return "", fmt.Errorf("the server says that its data is in %s, the configuration says %s (server.datadir): mend the one that is wrong", is, configured)
 	case err == nil && is != "":
-		return datadir.Place(is), nil
+		return datadir.Resolve(is), nil
 	case configured == "":
 		return "", errors.New("the server does not run, and the configuration does not say where its data is: write server.datadir")
 	}
-	return datadir.Place(configured), nil
+	return datadir.Resolve(configured), nil
 }
 
 // Run is this host's part of a reclone: get a whole copy beside the data, and
@@ -85,6 +85,14 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 	at, err := c.journal().Load()
 	if err != nil {
 		return "", err
+	}
+	if at.ID != "" && at.Dir.IsHalfMoved() {
+		if err := c.Stop(ctx); err != nil {
+			return "", err
+		}
+		if err := at.Dir.FinishMove(at.Displaced()); err != nil {
+			return "", err
+		}
 	}
 	if !at.Placed() || at.ID != s.Asked {
 		if at, err = c.copy(ctx, s, at); err != nil {
@@ -111,12 +119,18 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 }
 
 // Resume finds out, as the agent starts, what became of the reclone that the one
-// before it was at, and removes a copy that never got into place.
+// before it was at. It completes an exchange inside a mount point, and removes a copy that
+// never got into place.
 func (c *Cloner) Resume() (unfinished string) {
 	at, err := c.journal().Load()
+	if err == nil && at.ID != "" {
+		err = at.Dir.FinishMove(at.Displaced())
+	}
 	switch {
 	case err != nil:
 		return err.Error()
+	case at.IsUnmounted():
+		return fmt.Sprintf("a reclone was interrupted, and %s is not mounted: mount it and restart the agent", at.Dir)
 	case at.Placed():
 		return c.whyUnfinished(at)
 	case at.ID != "":
@@ -188,16 +202,16 @@ func (c *Cloner) fit(ctx context.Context, place datadir.Place) (datadir.Info, er
 	case len(c.Server().Stop) == 0:
 		return datadir.Info{}, fmt.Errorf("the configuration of %s does not say how its server is stopped: write server.stop, such as [systemctl, stop, mariadb]", c.Self)
 	}
-	if err := c.tools(ctx, false); err != nil {
+	if err := c.tools(ctx, place, false); err != nil {
 		return datadir.Info{}, fmt.Errorf("on %s: %w", c.Self, err)
 	}
 	return place.Look()
 }
 
 // tools says what is missing that copies data: MariaDB has programs for it, MySQL
-// a plugin in the server. Where no server of MySQL runs, one is made that fetches
-// the copy; who gives one must run.
-func (c *Cloner) tools(ctx context.Context, gives bool) error {
+// a plugin in the server. Where the server of MySQL cannot fetch the copy, one is made
+// for that; who gives one must run.
+func (c *Cloner) tools(ctx context.Context, place datadir.Place, gives bool) error {
 	if c.Server().Flavor != config.MySQL {
 		_, err := datadir.FindTool(realtime.Start)
 		return err
@@ -210,10 +224,10 @@ func (c *Cloner) tools(ctx context.Context, gives bool) error {
 	defer cancel()
 	if _, err := c.Database.Identify(ctx); err != nil && gives {
 		return fmt.Errorf("MySQL gives a copy of its data only while it runs: %w", err)
-	} else if err != nil {
+	} else if !gives && !c.canFetch(ctx, place) {
 		program := c.program()
 		if _, err := exec.LookPath(program[0]); err != nil {
-			return fmt.Errorf("no server of MySQL runs there, and the program %s that could be started to fetch the copy is not found: name it in server.program, such as [/usr/sbin/mysqld, --defaults-file=/etc/mysql/my.cnf]: %w", program[0], err)
+			return fmt.Errorf("the server is down or its data directory is a mount point, and the program %s that would be started to fetch the copy is not found: name it in server.program, such as [/usr/sbin/mysqld, --defaults-file=/etc/mysql/my.cnf]: %w", program[0], err)
 		}
 		return nil
 	}

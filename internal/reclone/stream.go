@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/datadir"
@@ -18,7 +19,25 @@ import (
 // dataOf is what a donor says of its data before and after a copy.
 type dataOf struct {
 	Bytes  int64  `json:"bytes"`
+	Redo   int64  `json:"redo,omitempty"`   // size of the redo log, which is not in Bytes
 	Logged string `json:"logged,omitempty"` // MariaDB: gtid_binlog_state
+}
+
+// measure returns the sizes of a donor's data.
+func measure(place datadir.Place) (d dataOf, err error) {
+	if d.Bytes, err = datadir.CopyBytes(string(place)); err == nil {
+		d.Redo, err = datadir.RedoBytes(string(place))
+	}
+	return d, err
+}
+
+// checkSpace refuses a file system that has no room for the copy, a tenth more, and a redo log.
+func (d dataOf) checkSpace(dir string, free int64) error {
+	if need := d.Bytes + d.Bytes/10 + d.Redo; need > free {
+		return fmt.Errorf("the copy needs about %d MiB on the file system of %s, and %d MiB are free: make room",
+			need>>20, dir, free>>20)
+	}
+	return nil
 }
 
 // asking names the rejoin that a question is about.
@@ -48,10 +67,7 @@ func (c *Cloner) donor(ctx context.Context, s reconcile.Step, place datadir.Plac
 		c.Say(fmt.Sprintf("waits for %s: %v", s.Node, err))
 	}
 
-	if need := d.Bytes + d.Bytes/10; need > look.Free {
-		return d, fmt.Errorf("the copy needs about %d MiB beside %s, and %d MiB are free", need>>20, place, look.Free>>20)
-	}
-	return d, nil
+	return d, d.checkSpace(string(place), look.Free)
 }
 
 // copyFrom streams a copy of a MariaDB server and prepares it. It returns what
@@ -75,7 +91,7 @@ func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.P
 	}
 	counted := &counter{Reader: stream}
 	stop := clock.Repeat(ctx, sayAgain, func() {
-		c.Say(fmt.Sprintf("copied %d of about %d MiB from %s", counted.n.Load()>>20, before.Bytes>>20, s.Node))
+		c.Say(cluster.CopyProgress{Copied: counted.n.Load(), Total: before.Bytes, Donor: s.Node}.String())
 	})
 	err = errors.Join(tool.Receive(ctx, counted, place.Copy()), stream.Close())
 	stop()
@@ -83,7 +99,11 @@ func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.P
 		return "", fmt.Errorf("copy the data of %s: %w", s.Node, err)
 	}
 	c.Say("prepares the copy of " + string(s.Node))
-	position, err := tool.Prepare(ctx, place.Copy())
+	var position string
+	err = untilStalled(ctx, place.Activity, func(ctx context.Context) (err error) {
+		position, err = tool.Prepare(ctx, place.Copy())
+		return err
+	})
 	if err != nil {
 		return "", err
 	}

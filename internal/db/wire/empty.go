@@ -12,8 +12,10 @@ import (
 // What a server has of its own before anybody uses it. The names are those of
 // MariaDB, MySQL, and the packages of the distributions.
 var (
-	systemSchemas  = []string{"information_schema", "mysql", "performance_schema", "sys"}
-	systemAccounts = []string{"", "PUBLIC", "debian-sys-maint", "mariadb.sys", "mysql", "mysql.infoschema",
+	systemSchemas = []string{"information_schema", "mysql", "performance_schema", "sys"}
+	// MariaDB lists these directories of a data directory that is a mount point as schemas.
+	mountPointSchemas = []string{"#mysql50#lost+found", "baton_reclone"}
+	systemAccounts    = []string{"", "PUBLIC", "debian-sys-maint", "mariadb.sys", "mysql", "mysql.infoschema",
 		"mysql.session", "mysql.sys", "root"}
 )
 
@@ -23,7 +25,7 @@ var (
 func SelectData(accounts ...string) []string {
 	return []string{
 		"SELECT 1 FROM information_schema.schemata WHERE schema_name NOT IN (" +
-			Quoted(append([]string{db.Schema, "test"}, systemSchemas...)) + ") LIMIT 1",
+			Quoted(slices.Concat([]string{db.Schema, "test"}, systemSchemas, mountPointSchemas)) + ") LIMIT 1",
 		// Some installations make an empty one of this name.
 		"SELECT 1 FROM information_schema.tables WHERE table_schema = 'test' LIMIT 1",
 		"SELECT 1 FROM mysql.user WHERE user NOT IN (" + Quoted(slices.Concat(accounts, systemAccounts)) + ") LIMIT 1",

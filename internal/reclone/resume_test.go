@@ -1,0 +1,60 @@
+package reclone
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestResume_OpensJournalOfEarlierVersions(t *testing.T) {
+	r := newRecloned(t)
+	at := r.copied(t)
+	put(t, string(r.journal()), fmt.Sprintf(`{"id":"r1","dir":%q,"donor":"db2","old":"%s.before-reclone-19700101-000000.000","logged":"0-1-5"}`,
+		r.place, r.place))
+	if err := r.place.Put("r1", at.Old); err != nil {
+		t.Fatal(err)
+	}
+	if why := r.Resume(); !strings.Contains(why, "not finished") {
+		t.Errorf("the node is not held: %q", why)
+	}
+	if detail, err := r.Run(t.Context(), step); err != nil || !strings.Contains(detail, at.Old) {
+		t.Errorf("Run: %q, %v", detail, err)
+	}
+}
+
+func TestResume_CompletesMoveInsideMountPoint(t *testing.T) {
+	r := newRecloned(t)
+	dir := string(r.place)
+	mount := func() {
+		if err := unix.Mount(dir, dir, "", unix.MS_BIND, ""); err != nil {
+			t.Skipf("cannot mount here: %v", err)
+		}
+	}
+	mount()
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+	at := r.copied(t)
+	if err := r.journal().Save(at); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Unmount(dir, 0); err != nil {
+		t.Fatal(err)
+	}
+	if why := r.Resume(); !strings.Contains(why, "is not mounted") {
+		t.Errorf("without the mount, the node is not held: %q", why)
+	}
+
+	mount()
+	// The state after a crash that follows the first rename of Put.
+	if err := unix.Rename(r.place.Copy(), filepath.Join(dir, "baton_reclone", ".incoming")); err != nil {
+		t.Fatal(err)
+	}
+	if why := r.Resume(); !strings.Contains(why, "not finished") || r.data(t) != "new" {
+		t.Fatalf("held: %q; the data is %s", why, r.data(t))
+	}
+	if detail, err := r.Run(t.Context(), step); err != nil || !strings.Contains(detail, at.Old) {
+		t.Errorf("Run: %q, %v", detail, err)
+	}
+}
