@@ -39,19 +39,23 @@ func Run(commands func(*Env) *cobra.Command, args []string, stdin, stdout, stder
 	defer stop()
 	e := &Env{
 		in: stdin, Out: stdout, Err: stderr,
-		asks:    term.IsTerminal(int(stdin.Fd())) && term.IsTerminal(int(stderr.Fd())),
-		Screen:  term.IsTerminal(int(stdout.Fd())) && os.Getenv("TERM") != "dumb",
-		noColor: os.Getenv("NO_COLOR") != "",
-		utf8:    utf8Locale(os.Getenv),
-		width: func() int {
-			width, _, err := term.GetSize(int(stdout.Fd()))
-			if err != nil {
-				return 0
-			}
-			return width
-		},
+		asks:     term.IsTerminal(int(stdin.Fd())) && term.IsTerminal(int(stderr.Fd())),
+		Screen:   term.IsTerminal(int(stdout.Fd())) && os.Getenv("TERM") != "dumb",
+		noColor:  os.Getenv("NO_COLOR") != "",
+		utf8:     utf8Locale(os.Getenv),
+		width:    func() int { return columnsOf(stdout) },
+		barWidth: func() int { return barWidthOf(stderr) },
 	}
 	return run(ctx, commands(e), args, e)
+}
+
+// columnsOf returns the width of a terminal; 0 if it is not known.
+func columnsOf(f *os.File) int {
+	width, _, err := term.GetSize(int(f.Fd()))
+	if err != nil {
+		return 0
+	}
+	return width
 }
 
 // Env is the world around one command line.
@@ -63,6 +67,8 @@ type Env struct {
 	noColor  bool       // https://no-color.org
 	utf8     bool       // the terminal shows more than ASCII
 	width    func() int // columns; 0: not known
+	barWidth func() int // columns of Err; 0: it cannot show a progress bar
+	progress *progress  // nil unless the command shows its progress
 	wiring   Wiring
 
 	// What every command takes.
@@ -157,6 +163,7 @@ func (e *Env) watchStart(cmd *cobra.Command) {
 				return err
 			}
 			e.started = true
+			defer e.showProgress(cmd)()
 			return inner(cmd, args)
 		}
 	}

@@ -60,6 +60,7 @@ func (e *Env) withDaemon(f func(ctx context.Context, c *api.Client, args []strin
 			return err
 		}
 		defer c.Close()
+		defer e.followStatus(cmd, c)()
 		return f(cmd.Context(), c, args)
 	}
 }
@@ -88,6 +89,7 @@ func (e *Env) confirm(yes bool, question string) error {
 	var answer string
 	// No answer is a no, and so is the end of the input.
 	_, _ = fmt.Fscanln(e.in, &answer)
+	e.progress.restart()
 	if answer != "y" && answer != "Y" && answer != "yes" {
 		return fail(exitFailed, "not confirmed; nothing was asked of the cluster")
 	}

@@ -109,6 +109,9 @@ func (e *Env) awaitJoined(ctx context.Context, c *api.Client, n cluster.NodeName
 		}
 		if waits != said {
 			said = waits
+			if !strings.HasPrefix(waits, getsData) { // that step has a bar
+				e.progress.set(step{text: waits})
+			}
 			say(Printable(waits))
 		}
 		select {
@@ -146,7 +149,8 @@ func (e *Env) joined(ctx context.Context, c *api.Client, n cluster.NodeName, rep
 		return "", nil
 	case st.Rejoin != nil && st.Rejoin.Node == n:
 		*replace = false
-		return "the server gets the cluster's data: " + OrDash(st.Rejoin.Progress), nil
+		e.progress.set(rejoinStep(st))
+		return getsData + OrDash(st.Rejoin.Progress), nil
 	case *replace && row.Part != api.IsSilent && row.Server == cluster.ServerUp:
 		ask := api.Ask{Kind: cluster.RequestRejoin, Node: n, Method: cluster.Reclone, Why: "baton join --replace-data"}
 		if plan, err := c.PlanRejoin(ctx, ask); err != nil || plan.Refused != "" {
@@ -169,6 +173,9 @@ func (e *Env) joined(ctx context.Context, c *api.Client, n cluster.NodeName, rep
 	}
 	return "", nil
 }
+
+// getsData begins the lines about a reclone.
+const getsData = "the server gets the cluster's data: "
 
 // caughtUp is how many transactions a replica may lack to be one that follows.
 const caughtUp = 100

@@ -274,6 +274,7 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 			fmt.Fprintln(e.Err, "  "+Printable(text))
 		}
 		said = text
+		e.progress.set(step{text: text})
 	}
 	for again := false; ; again = true {
 		state, err := c.RemoveNode(ctx, n, how, again)

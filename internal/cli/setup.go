@@ -80,7 +80,10 @@ type Setup func(ctx context.Context, o SetupOptions, say func(string)) (SetUp, c
 // changeHost makes this host a node, and tells each step. What stands in the way is reported
 // before anything is changed.
 func (e *Env) changeHost(change func(say func(step string)) (SetUp, config.Findings, error)) (SetUp, error) {
-	done, found, err := change(e.sayStep)
+	done, found, err := change(func(text string) {
+		e.progress.set(step{text: text})
+		e.sayStep(text)
+	})
 	if bad := len(found.Errors()); bad > 0 {
 		e.printFindings(e.Out, found)
 		return done, Usage("nothing was changed: %s", count(bad, "error"))

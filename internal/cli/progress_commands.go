@@ -1,0 +1,138 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// longCommand describes the progress of a command that can take more than a few seconds.
+type longCommand struct {
+	text   string                // shown while no step is known
+	stepOf func(api.Status) step // nil: the cluster's status does not show the step
+}
+
+// longCommands lists them by path. Commands that stream their output or give the terminal to
+// another program are not among them.
+var longCommands = map[string]longCommand{
+	"baton rejoin":               {"waiting for the rejoin", rejoinStep},
+	"baton switchover":           {"waiting for the switchover", switchStep},
+	"baton failover":             {"waiting for the failover", switchStep},
+	"baton drill":                {"running the drill", switchStep},
+	"baton pause":                {text: "waiting for the pause"},
+	"baton resume":               {text: "waiting for the pause to end"},
+	"baton maintenance":          {text: "waiting for the cluster"},
+	"baton restart":              {text: "waiting for the new agent"},
+	"baton lost":                 {text: "reading the lost transactions"},
+	"baton setup":                {text: "setting up this host"},
+	"baton join":                 {text: "joining the cluster"},
+	"baton node add":             {text: "inviting the node"},
+	"baton node remove":          {text: "removing the node"},
+	"baton store member replace": {text: "waiting for the new member of the store"},
+	"baton config check":         {text: "checking the host and the servers"},
+	"baton config set":           {text: "waiting for all nodes to accept the settings"},
+	"baton config undo":          {text: "waiting for all nodes to accept the settings"},
+	"baton doctor":               {text: "examining the cluster"},
+	"baton notify test":          {text: "sending the test notification"},
+	"baton clean":                {text: "cleaning this host"},
+	"baton lab up":               {text: "building the lab"},
+	"baton lab down":             {text: "removing the lab"},
+	"baton lab fault":            {text: "injecting the fault"},
+	"baton lab heal":             {text: "healing the lab"},
+	"baton lab mode":             {text: "restarting the agents"},
+	"baton lab demo":             {text: "running the demo"},
+	"baton lab bench":            {text: "running the benchmark"},
+	"baton lab scenario":         {text: "running the scenario"},
+}
+
+// statusEvery is how often a waiting command reads the cluster's status.
+const statusEvery = 500 * time.Millisecond
+
+// showProgress displays the progress of a long command on standard error until stop is called.
+// With JSON output, standard error is reserved for the error.
+func (e *Env) showProgress(cmd *cobra.Command) (stop func()) {
+	long, isLong := longCommands[cmd.CommandPath()]
+	if !isLong || e.JSON() {
+		return func() {}
+	}
+	out, errOut := e.Out, e.Err
+	p := &progress{out: errOut, width: e.barWidth, name: long.text}
+	if p.width == nil {
+		p.width = func() int { return 0 }
+	}
+	p.restart()
+	e.progress, e.Out, e.Err = p, aboveProgress{p, out}, aboveProgress{p, errOut}
+	stopDrawing := clock.Repeat(cmd.Context(), redrawEvery, p.draw)
+	return func() {
+		stopDrawing()
+		p.erase()
+		e.progress, e.Out, e.Err = nil, out, errOut
+	}
+}
+
+// followStatus takes the command's step from the cluster's status until stop is called.
+func (e *Env) followStatus(cmd *cobra.Command, c *api.Client) (stop func()) {
+	p, stepOf := e.progress, longCommands[cmd.CommandPath()].stepOf
+	if p == nil || stepOf == nil {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(cmd.Context())
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		for clock.Waited(ctx, statusEvery) {
+			if st, err := c.Status(ctx); err == nil { // the command itself reports an agent that is down
+				p.set(cmp.Or(stepOf(st), pendingStep(ctx, c, st)))
+			}
+		}
+	})
+	return func() {
+		cancel()
+		polling.Wait()
+	}
+}
+
+// pendingStep returns what a request waits for before it is accepted, such as a catch-up.
+func pendingStep(ctx context.Context, c *api.Client, st api.Status) step {
+	for _, q := range st.Requests {
+		if state, err := c.Request(ctx, q.ID, 0); err == nil && state.Status == api.Pending && state.Detail != "" {
+			return step{text: state.Detail}
+		}
+	}
+	return step{}
+}
+
+// rejoinStep returns the step of the current rejoin.
+func rejoinStep(st api.Status) step {
+	j := st.Rejoin
+	switch {
+	case j == nil:
+		return step{}
+	case j.TotalBytes > 0:
+		return step{text: fmt.Sprintf("copying %s to %s", j.Donor, j.Node), done: j.CopiedBytes, total: j.TotalBytes}
+	}
+	return step{text: fmt.Sprintf("%s: %s", j.Node, cmp.Or(j.Progress, "waiting for the node"))}
+}
+
+// switchStep returns what the current switchover or failover waits for.
+func switchStep(st api.Status) step {
+	var waits []string
+	for _, w := range st.Waiting {
+		waits = append(waits, waitText(w))
+	}
+	switch {
+	case st.Phase == cluster.PhaseSteady:
+		return step{}
+	case len(waits) == 0:
+		return step{text: string(st.Phase)}
+	}
+	return step{text: fmt.Sprintf("%s: %s", st.Phase, strings.Join(waits, "; "))}
+}

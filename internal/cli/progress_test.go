@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// runLong runs body as `baton rejoin` in virtual time. width is that of the terminal; 0: there is none.
+func runLong(t *testing.T, width int, format string, body func(*Env)) (stdout, stderr string) {
+	t.Helper()
+	var out, errOut strings.Builder
+	synctest.Test(t, func(t *testing.T) {
+		e := &Env{Out: &out, Err: &errOut, barWidth: func() int { return width }}
+		root := &cobra.Command{Use: "baton"}
+		root.AddCommand(&cobra.Command{Use: "rejoin", RunE: func(*cobra.Command, []string) error { body(e); return nil }})
+		e.Prepare(root)
+		if code := run(t.Context(), root, []string{"rejoin", "-o", format}, e); code != 0 {
+			t.Errorf("exit code %d", code)
+		}
+	})
+	return out.String(), errOut.String()
+}
+
+// copyFor20Seconds copies 10 MiB a second.
+func copyFor20Seconds(e *Env) {
+	for i := range int64(20) {
+		e.progress.set(step{text: "copying db2 to db3", done: i * 10 << 20, total: 200 << 20})
+		time.Sleep(time.Second + time.Millisecond)
+	}
+	fmt.Fprintln(e.Out, "done")
+}
+
+func TestProgress_BarOnTerminal(t *testing.T) {
+	stdout, stderr := runLong(t, 100, "table", copyFor20Seconds)
+	want := "copying db2 to db3 [##########----------] 50% of 200.0 MiB, 10.0 MiB/s, 11s left"
+	if stdout != "done\n" || !strings.Contains(stderr, want) || !strings.HasSuffix(stderr, eraseLine) || strings.Contains(stderr, "\n") {
+		t.Errorf("stdout %q, stderr %q", stdout, stderr)
+	}
+}
+
+func TestProgress_FitsNarrowTerminal(t *testing.T) {
+	_, stderr := runLong(t, 50, "table", copyFor20Seconds)
+	for line := range strings.SplitSeq(strings.NewReplacer(wrapOff, "", wrapOn, "").Replace(stderr), eraseLine) {
+		if len(line) >= 50 {
+			t.Fatalf("%q is too long", line)
+		}
+	}
+}
+
+func TestProgress_PlainLinesWithoutTerminal(t *testing.T) {
+	_, stderr := runLong(t, 0, "table", func(*Env) { time.Sleep(11 * time.Second) })
+	if want := "waiting for the rejoin (5s)\nwaiting for the rejoin (10s)\n"; stderr != want {
+		t.Errorf("stderr is %q, want %q", stderr, want)
+	}
+}
+
+func TestProgress_ShowsNothing(t *testing.T) {
+	for name, tt := range map[string]struct {
+		format string
+		body   func(*Env)
+	}{
+		"with JSON":         {"json", copyFor20Seconds},
+		"in a fast command": {"table", func(*Env) { time.Sleep(barAfter / 2) }},
+		"at a prompt":       {"table", func(e *Env) { fmt.Fprint(e.Out, "Begin? "); time.Sleep(time.Minute) }},
+	} {
+		if _, stderr := runLong(t, 80, tt.format, tt.body); stderr != "" {
+			t.Errorf("%s: stderr is %q", name, stderr)
+		}
+	}
+}
+
+func TestLongCommands_Exist(t *testing.T) {
+	root := newRoot(&Env{Out: io.Discard, Err: io.Discard})
+	for path := range longCommands {
+		cmd, _, err := root.Find(strings.Fields(path)[1:])
+		if !strings.HasPrefix(path, "baton lab ") && (err != nil || cmd.CommandPath() != path) {
+			t.Errorf("there is no command %q: %v", path, err)
+		}
+	}
+}
+
+func TestSwitchStep_ShowsWhatThePhaseWaitsFor(t *testing.T) {
+	st := api.Status{Phase: cluster.PhasePromoting, Waiting: []api.Waiting{{For: "awaiting-catch-up", Node: "db2", Detail: "7 left"}}}
+	if got, want := switchStep(st).text, "promoting: db2, awaiting-catch-up: 7 left"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
