@@ -40,7 +40,7 @@ func serverKeys() []Key {
 			}).
 			doc("The program that decodes the server's binary logs, for the audit of transactions that only this server has. Use the server's own version."),
 		key("server.program", Words).like("[/usr/sbin/mysqld, --defaults-file=/etc/mysql/my.cnf]").reload().
-			doc("MySQL: the server's program, with what makes it read its option files. `baton rejoin --reclone` starts it where no server runs, on a new host or beside broken data: initialised in a directory of its own, it fetches the copy and is removed. Empty: mysqld on the PATH, which reads the usual option files."),
+			doc("MySQL: the server's program, with what makes it read its option files. `baton rejoin --reclone` starts it where no server runs, on a new host or beside broken data, and where the data directory is a mount point: initialised in a directory of its own, it fetches the copy and is removed. Empty: mysqld on the PATH, which reads the usual option files."),
 		key("server.stop", Words).like("[systemctl, stop, mariadb]").reload().
 			doc("Command that stops the server and returns when it has ended, as a list of words; no shell. Used by `baton rejoin --reclone` alone, which replaces the server's data. Empty: this node cannot be recloned."),
 		key("server.datadir", File).like("/var/lib/mysql").

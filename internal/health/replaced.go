@@ -141,7 +141,7 @@ func changes() []Row {
 		{cluster.RejoinEnded, Normal, "A node that was given back follows again.",
 			"Its agent has done its part, and its server replicates from the primary.",
 			"Takes it into the ack set once it has caught up.",
-			"After a reclone, remove the old data when nobody needs it any more: the directory `….before-reclone-…` beside the data directory."},
+			"After a reclone, remove the old data when nobody needs it any more: the directory `….before-reclone-…` beside the data directory, or `baton_reclone/.before-reclone-…` inside one that is a mount point."},
 		{cluster.RejoinFailed, Warning, "A node could not be given back to the cluster.",
 			"The detail is what its agent met: a copy that broke off, a program that is missing, a server that did not start.",
 			"Leaves the node as it was: a copy that is not whole never takes the place of the data.",

@@ -133,7 +133,7 @@ var changesZH = map[cluster.Reason]words{
 	cluster.RejoinEnded: {"一个节点已重新加入集群，并跟上主库。",
 		"它的 agent 已完成自己的步骤，数据库正在从主库复制。",
 		"等它没有延迟后，把它加入确认集合。",
-		"reclone 之后，如果不再需要旧数据，就将其删除：即数据目录旁边的 `….before-reclone-…`。"},
+		"reclone 之后，如果不再需要旧数据，就将其删除：即数据目录旁边的 `….before-reclone-…`；如果数据目录是挂载点，则是其中的 `baton_reclone/.before-reclone-…`。"},
 	cluster.RejoinFailed: {"一个节点未能重新加入集群。",
 		"详情是它的 agent 遇到的问题：拷贝中断、缺少某个程序，或者数据库没有启动。",
 		"节点保持原样：不完整的拷贝绝不会替换原有数据。",
