@@ -3,6 +3,7 @@ package mysql
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
@@ -14,6 +15,9 @@ import (
 type memory struct {
 	executed, owned string
 	set             gtid.Set
+
+	// readOnlyInDoubt is until when super_read_only may read ON although the server is writable.
+	readOnlyInDoubt time.Time
 }
 
 // observation is one round trip. What was received is read before what is
@@ -38,6 +42,7 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		return db.Observation{}, err
 	}
 	s.plain.RLock()
+	began := time.Now()
 	results, err := wire.Batch(ctx, l, observation, 4)
 	s.plain.RUnlock()
 	if err != nil {
@@ -48,6 +53,7 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		semi[row["Variable_name"]] = row["Value"]
 	}
 	s.mu.Lock()
+	readOnly := wire.IsOn(v["read_only"]) && began.After(s.seen.readOnlyInDoubt)
 	executed, err := s.seen.executedSet(v["executed"], v["owned"], r.Configured)
 	s.mu.Unlock()
 	if err != nil {
@@ -67,7 +73,7 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		Flavor:     id.Flavor,
 		Version:    id.Version,
 		ID:         uint32(wire.Number(v["server_id"])),
-		ReadOnly:   wire.IsOn(v["read_only"]),
+		ReadOnly:   readOnly,
 		BinLog:     id.BinLog,
 		LogUpdates: id.LogUpdates,
 		Executed:   executed,

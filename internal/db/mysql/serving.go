@@ -34,6 +34,15 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		max(1, math.Ceil(lockWait.Seconds())))); err != nil {
 		return err
 	}
+	// While the statement waits for its lock the variable already reads ON, and it reverts if the
+	// statement fails. An abandoned statement goes on waiting in the server.
+	was, err := s.Link.Value(ctx, "SELECT @@global.super_read_only")
+	if err != nil {
+		return err
+	}
+	if !wire.IsOn(was) {
+		s.server.doubtReadOnly(time.Hour)
+	}
 	// read_only is set with it.
 	setting := s.Locked(ctx, lockWait, func() error {
 		const statement = "SET GLOBAL super_read_only = ON"
@@ -43,8 +52,10 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		return s.Exec(ctx, statement)
 	})
 	if wire.Breaks(setting) {
+		s.server.limitDoubt(lockWait + 2*time.Second)
 		return setting
 	}
+	s.server.limitDoubt(0)
 	if err := s.Exec(ctx, "SET SESSION lock_wait_timeout = 5"); err != nil {
 		return err
 	}
@@ -56,6 +67,22 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		return cmp.Or[error](setting, wire.Refusal("it was set and reads "+is))
 	}
 	return nil
+}
+
+// doubtReadOnly makes observations report the server as writable for so long.
+func (s *Server) doubtReadOnly(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.seen.readOnlyInDoubt = time.Now().Add(d)
+}
+
+// limitDoubt ends that after d at the latest.
+func (s *Server) limitDoubt(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if end := time.Now().Add(d); end.Before(s.seen.readOnlyInDoubt) {
+		s.seen.readOnlyInDoubt = end
+	}
 }
 
 // DisableEvents implements db.Serving. No event can be altered while the server
