@@ -9,6 +9,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/vitals"
 )
 
@@ -19,7 +20,7 @@ func TestCommitProgress(t *testing.T) {
 	send := func(f *os.File) error { _, err := f.Seek(100, io.SeekCurrent); return err }
 	for name, tt := range map[string]struct {
 		how             detect.WriteEnd
-		hung            bool
+		silent          bool // the status query is not answered
 		server          func(log *os.File) error
 		blocked, failed bool
 	}{
@@ -39,15 +40,24 @@ func TestCommitProgress(t *testing.T) {
 			defer log.Close()
 			var commits commitProgress
 			var writes detect.Writes
+			var progress detect.Progress
+			var logs vitals.BinaryLogs
+			var judge node.Judge
 			now := cluster.Instant(time.Hour)
+			judge.Answered(cluster.ServerFact{}, "", now)
 			for range 6 {
 				if err := tt.server(log); err != nil {
 					t.Fatal(err)
 				}
 				probe := detect.Write{Asked: now, Ended: now.Add(time.Second), How: tt.how}
 				now = probe.Ended
-				writes = writes.Observe(commits.observe(probe, tt.hung,
-					func() vitals.BinaryLogs { return vitals.ReadBinaryLogs(os.Getpid(), "") }))
+				before := logs
+				logs = vitals.ReadBinaryLogs(os.Getpid(), "")
+				progress = progress.Observe(detect.Sample{At: now, LogWritten: logs.WrittenSince(before),
+					LogSent: logs.ReadSince(before)}, limit)
+				judge.Progressed(progress.OfServer())
+				commits.observe(probe, tt.silent && judge.Silent(true, now, limit).State == cluster.ServerHung)
+				writes = writes.Observe(probe).Progressed(progress.OfCommits().At)
 			}
 			why, _ := writes.Stuck(limit)
 			if blocked := commits.blocked(now, limit); (blocked != "") != tt.blocked || (why != cluster.Nothing) != tt.failed {

@@ -74,6 +74,7 @@ type hostParts struct {
 	probes   *clients.Probes // nil on a witness
 	realtime realtime.Granted
 
+	progress     progressMonitor
 	queue        vitals.Queue
 	disk         atomic.Pointer[detect.Disk] // of the server's data, as it was seen last
 	writeTook    atomic.Int64                // how long the last write that was made took, in nanoseconds; 0: there was none in this term
@@ -197,6 +198,7 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 	a.spawn(func() { h.lookAround(ctx, a) })
 	a.spawn(func() { h.diverged.Run(ctx, h.observes) })
 	a.spawn(func() { h.executor.history.Run(ctx) })
+	a.spawn(func() { h.monitorProgress(ctx, a) })
 	if h.heater != nil {
 		a.spawn(func() { h.heater.Run(ctx) })
 	}

@@ -62,7 +62,7 @@ func (h *hostParts) openServer(a *Agent) error {
 		return err
 	}
 	h.database, h.channel.server = server, server
-	h.process = &serverProcess{socket: own.Socket, ports: scopeOf(c).Ports,
+	h.process = &serverProcess{socket: own.Socket, ports: scopeOf(c).Ports, configuredDir: own.DataDir,
 		start:   func() []string { return a.inForce().config.ServerOf(c.Node).Start },
 		stop:    func() []string { return a.inForce().config.ServerOf(c.Node).Stop },
 		mayKill: func() bool { return a.inForce().config.ServerOf(c.Node).KillHung },
@@ -70,7 +70,7 @@ func (h *hostParts) openServer(a *Agent) error {
 		noticed: func(k proc.Kind) { a.post(func(l *loop) { l.sawProcess(k) }) }, appeared: func() { h.observer.kick() }}
 
 	h.applier.self, h.applier.wake = c.Node, make(chan struct{}, 1)
-	h.observer = &observer{read: h.read, process: h.process, pid: h.process.pid, every: a.settings.Tick(),
+	h.observer = &observer{read: h.read, process: h.process, pid: h.process.pid, every: a.settings.Tick(), progress: &h.progress,
 		hang: func() time.Duration { return h.hangs(a.inForce().settings) }, log: a.Log,
 		report: func(s cluster.ServerFact, began cluster.Instant) { a.post(func(l *loop) { l.observed(s, began) }) },
 		kicks:  make(chan struct{}, 1), turn: make(chan struct{}, 1),
@@ -86,6 +86,7 @@ func (h *hostParts) openServer(a *Agent) error {
 		Time: execute.RealTime{}, Part: a.recorder.Timed, InUse: new(sync.Mutex), Opening: new(sync.Mutex),
 		Database: server, Process: h.process, OpenReplica: a.openCandidate, CommitDelay: h.commitDelay,
 		Observe: h.observer.observe, Hung: h.observer.hung, Silent: h.writesSilent.Load,
+		Progress:    fenceProgress{&h.progress, h.observer.hang},
 		Replication: own.Replication.User,
 		Source:      h.channel.source,
 		Fenced: func(e cluster.Epoch) {

@@ -30,6 +30,8 @@ type observer struct {
 	// gives up with its own context: a fence must not wait for a server that hangs.
 	turn  chan struct{}
 	judge node.Judge
+	// progress distinguishes a busy server from a hung one; nil: silence alone decides.
+	progress *progressMonitor
 
 	// pid is the server's process as it is known now, and readPID that of the last
 	// reading that came back.
@@ -62,7 +64,7 @@ func (o *observer) observe(ctx context.Context) (cluster.ServerFact, error) {
 	call, cancel := context.WithTimeout(ctx, o.judge.Patience(clock.Now(), o.hang()))
 	defer cancel()
 	began := clock.Now()
-	fact, tick, err := o.read(call)
+	fact, tick, err := o.readWatched(call)
 	refused, turnedAway := errors.AsType[*db.RefusedError](err)
 	switch {
 	case err == nil:
@@ -84,6 +86,20 @@ func (o *observer) observe(ctx context.Context) (cluster.ServerFact, error) {
 	o.isHung.Store(fact.State == cluster.ServerHung)
 	o.report(fact, began)
 	return fact, err
+}
+
+// readWatched reads the server, and has its progress sampled for as long as it does not answer.
+func (o *observer) readWatched(ctx context.Context) (cluster.ServerFact, string, error) {
+	if o.progress == nil {
+		return o.read(ctx)
+	}
+	o.progress.status.begin()
+	fact, tick, err := o.read(ctx)
+	if err == nil || ctx.Err() == nil {
+		o.progress.status.end()
+	}
+	o.judge.Progressed(o.progress.seen().OfServer())
+	return fact, tick, err
 }
 
 // kick has the server observed again at once.

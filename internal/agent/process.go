@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,15 +44,16 @@ func lookEvery(s cluster.Settings, primary bool) time.Duration {
 // serverProcess finds the server's process by its socket, again after every
 // restart, and notices at once when it dies.
 type serverProcess struct {
-	socket   string
-	ports    []uint16        // at which it takes its clients' connections
-	start    func() []string // the command; empty: none
-	stop     func() []string
-	mayKill  func() bool
-	every    func() time.Duration // between two looks at the process
-	log      *slog.Logger
-	noticed  func(proc.Kind) // something happened to the process
-	appeared func()          // a new process listens
+	socket        string
+	configuredDir string          // server.data_dir; may be empty
+	ports         []uint16        // at which it takes its clients' connections
+	start         func() []string // the command; empty: none
+	stop          func() []string
+	mayKill       func() bool
+	every         func() time.Duration // between two looks at the process
+	log           *slog.Logger
+	noticed       func(proc.Kind) // something happened to the process
+	appeared      func()          // a new process listens
 
 	mu      sync.Mutex
 	looked  bool    // somebody has looked for it once
@@ -282,7 +284,8 @@ func (p *serverProcess) Kill() error {
 	return nil
 }
 
-// How long the start command may take, and a server that has much to write before it ends.
+// How long a start and a stop may take without progress. Crash recovery and the flushing at a
+// shutdown grow with the data.
 const (
 	startServer = 2 * time.Minute
 	stopServer  = 10 * time.Minute
@@ -290,7 +293,7 @@ const (
 
 // Stop has the server end in good order, and returns once it has.
 func (p *serverProcess) Stop(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, stopServer)
+	ctx, cancel := withIdleTimeout(ctx, stopServer, p.offlineIO)
 	defer cancel()
 	if err := p.command(ctx, "stop", p.stop()); err != nil {
 		return err
@@ -307,9 +310,13 @@ func (p *serverProcess) Stop(ctx context.Context) error {
 
 // Start implements Process.
 func (p *serverProcess) Start(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startServer)
+	ctx, cancel := withIdleTimeout(ctx, startServer, p.offlineIO)
 	defer cancel()
-	return p.command(ctx, "start", p.start())
+	if err := p.command(ctx, "start", p.start()); err != nil {
+		return err
+	}
+	p.awaitRecovery(ctx)
+	return nil
 }
 
 // command starts or stops the server.
@@ -326,6 +333,7 @@ func (p *serverProcess) command(ctx context.Context, what string, command []stri
 		err = cmd.Wait()
 	}
 	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+		err = cmp.Or(context.Cause(ctx), err)
 		return fmt.Errorf("%s the server with %q: %w: %s", what, commands.Redact(ctx, strings.Join(command, " ")), err,
 			commands.Redact(ctx, strings.TrimSpace(out.String())))
 	}

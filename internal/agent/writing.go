@@ -35,6 +35,8 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 		if r.Primary != a.Config.Node || !serves || !h.process.Alive() {
 			own, business, commits = detect.Writes{}, detect.Writes{}, commitProgress{}
 			still.over()
+			h.progress.write.end()
+			h.progress.awaitsAck.Store(false)
 			h.writesSilent.Store(false)
 			h.writeTook.Store(0)
 			a.post(func(l *loop) { l.provedWriting(proved{}) })
@@ -49,14 +51,17 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 		hang := now.settings.Hang
 		within := min(hang, own.Left(clock.Now(), h.hangs(now.settings)))
 		starved := h.watchStarving(ctx, within)
+		h.progress.write.begin()
 		wrote, answer := h.ask(ctx, within, h.database.WriteProbe, ownEnd)
 		if starved() {
 			hang = h.hangs(now.settings)
 		}
-		wrote = commits.observe(wrote, h.observer.hung(), func() vitals.BinaryLogs {
-			return vitals.ReadBinaryLogs(h.process.pid(), h.process.dataDir())
-		})
-		own = own.Observe(wrote)
+		if wrote.How != detect.WriteSilent && wrote.How != detect.WriteWaits {
+			h.progress.write.end()
+		}
+		h.progress.awaitsAck.Store(wrote.How == detect.WriteWaits)
+		commits.observe(wrote, h.observer.hung())
+		own = own.Observe(wrote).Progressed(h.progress.seen().OfCommits().At)
 		still.saw(wrote, hang/2)
 		if wrote.How == detect.WriteDone {
 			h.writeTook.Store(int64(max(wrote.Ended.Sub(wrote.Asked), 1)))
@@ -69,11 +74,7 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 		if statement := now.config.ServerOf(a.Config.Node).Business.Write; statement == "" {
 			business = detect.Writes{}
 		} else {
-			limit := now.config.Detection.Timeout.Business
-			did, _ := h.ask(ctx, limit, func(ctx context.Context) db.Answer {
-				return h.database.BusinessProbe(ctx, statement)
-			}, businessEnd)
-			business = business.Observe(did)
+			business = h.proveBusiness(ctx, business, statement, now.config.Detection.Timeout.Business)
 			if why, stuck := business.Stuck(h.hangs(now.settings)); business.Worked && p.stuck == "" && why != cluster.Nothing {
 				p.why, p.stuck = why, "server.business.write: "+stuck
 			}
@@ -92,6 +93,27 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 		}
 		a.post(func(l *loop) { l.provedWriting(p) })
 	}
+}
+
+// proveBusiness runs the user's write statement. If that goes unanswered while the server makes
+// progress, Baton's own write decides whether all commits are queued or only this statement is stuck.
+func (h *hostParts) proveBusiness(ctx context.Context, writes detect.Writes, statement string, limit time.Duration) detect.Writes {
+	h.progress.business.begin()
+	defer h.progress.business.end()
+	probe := func(ctx context.Context) db.Answer { return h.database.BusinessProbe(ctx, statement) }
+	did, _ := h.ask(ctx, limit, probe, businessEnd)
+	writes = writes.Observe(did)
+	if did.How != detect.WriteSilent {
+		return writes
+	}
+	if h.progress.seen().OfCommits().At < did.Asked {
+		return writes
+	}
+	if own, _ := h.ask(ctx, limit/5, h.database.WriteProbe, ownEnd); own.How != detect.WriteDone {
+		return writes.Progressed(h.progress.seen().OfCommits().At)
+	}
+	did, _ = h.ask(ctx, limit/5, probe, businessEnd) // the queue may have cleared only just now
+	return writes.Observe(did)
 }
 
 // watchStarving looks, once half of the time for an answer is over, whether the server runs or

@@ -60,6 +60,9 @@ type Server interface {
 	// ApplierWork returns how far the applier is within the transactions that it has not committed yet.
 	ApplierWork(ctx context.Context) (ApplierWork, error)
 
+	// Activity returns the work that commits, or a change to read-only, may have to wait for.
+	Activity(ctx context.Context) (Activity, error)
+
 	// Obstacles lists whose locks keep replication and Baton's own sessions from getting
 	// on, as far as the server tells; with all, everybody who could be that.
 	Obstacles(ctx context.Context, all bool) (Obstacles, error)

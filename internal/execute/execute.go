@@ -56,6 +56,8 @@ type Host struct {
 	// Hung says that the server was last found to answer nothing, Silent that the last
 	// write did not come back.
 	Hung, Silent func() bool
+	// Progress distinguishes a busy server from a hung one; nil: no server counts as busy.
+	Progress Progress
 	// Situation is the newest record that the node has acted on, with all nodes' facts.
 	Situation func() (cluster.Record, map[cluster.NodeName]cluster.Fact)
 	// Source is how another node's server is replicated from, and Replication the

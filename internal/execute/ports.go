@@ -90,6 +90,16 @@ type Process interface {
 	Kill() error
 }
 
+// Progress is the evidence that a server which does not turn read-only is still working.
+type Progress interface {
+	// Watch has the server sampled until stop is called.
+	Watch() (stop func())
+	// IsBusy reports progress within the hang limit.
+	IsBusy() bool
+	// IsStalled reports that the server was watched for the hang limit and is not busy.
+	IsStalled() bool
+}
+
 // Database is the database server on this host, as db.Server describes it.
 type Database interface {
 	Session(ctx context.Context) (db.Session, error)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/timeline"
 )
@@ -27,15 +28,18 @@ func (h *Host) silenceServer(ctx context.Context) error {
 	}
 
 	// SQL would block behind the commits that hang. It is tried only if the server may not be killed.
-	stuck := h.Silent() && h.Process.MayKill()
+	stuck := h.Hung() || h.Silent() && h.Process.MayKill()
 	failure := errors.New("no statement was sent")
-	if !h.Process.Stopped() && !h.Hung() && !stuck {
-		if failure = h.forceReadOnly(ctx); failure == nil {
+	if !h.Process.Stopped() && (!stuck || h.Progress != nil && h.Progress.IsBusy()) {
+		if failure = h.awaitReadOnly(ctx); failure == nil {
 			return h.observeAfterFence(ctx)
 		}
 		// The loop cancels a fence when it has seen that no client can write here.
 		if errors.Is(context.Cause(ctx), ErrNotWanted) && !h.Hung() {
 			return fmt.Errorf("make the server read-only: %w", ErrNotWanted)
+		}
+		if errors.Is(failure, errStillBusy) {
+			return fmt.Errorf("make the server read-only: %w", failure)
 		}
 	}
 
@@ -72,6 +76,51 @@ func (h *Host) killReason() string {
 		return ""
 	}
 	return "it is still writable and is no longer the primary"
+}
+
+// errStillBusy says that a fence was cancelled while it waited for a server that had not stalled.
+var errStillBusy = errors.New("the server is still busy")
+
+// awaitReadOnly makes the server read-only with SQL. Where a failure would get it killed, it keeps
+// trying while read_only is blocked by work that makes progress, such as a rollback or a large
+// commit. Meanwhile the gate also shuts out the other nodes' hosts, and the pending read_only
+// blocks local writers. Without a gate it does not wait.
+func (h *Host) awaitReadOnly(ctx context.Context) error {
+	if h.Progress == nil {
+		return h.forceReadOnly(ctx)
+	}
+	defer h.Progress.Watch()()
+	err := h.forceReadOnly(ctx)
+	mayWait := func() bool {
+		blocked := errors.Is(err, db.ErrLockWait) || errors.Is(err, errNoAnswer)
+		return blocked && !h.Process.Stopped() && h.killReason() != "" && !h.Progress.IsStalled()
+	}
+	if !mayWait() || errors.Is(context.Cause(ctx), ErrNotWanted) || ctx.Err() != nil && !h.Progress.IsBusy() {
+		return err
+	}
+	if cutErr := h.Gate.Cut(context.WithoutCancel(ctx), h.otherNodes()...); cutErr != nil {
+		return errors.Join(err, fmt.Errorf("shut the other nodes out: %w", cutErr))
+	}
+	h.Log.Warn("the server is not read-only yet; the fence waits while it makes progress", "err", err)
+	for mayWait() {
+		if ctx.Err() != nil {
+			return errStillBusy
+		}
+		if !h.Process.Alive() {
+			break
+		}
+		err = h.silence(ctx, true)
+	}
+	return err
+}
+
+func (h *Host) otherNodes() (names []cluster.NodeName) {
+	for _, n := range h.Settings().Nodes {
+		if n.Name != h.Self {
+			names = append(names, n.Name)
+		}
+	}
+	return names
 }
 
 // forceReadOnly makes the server read-only with SQL. It tries a second time if the session broke,

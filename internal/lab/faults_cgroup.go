@@ -82,7 +82,8 @@ func (g controlGroup) remove(ctx context.Context) error {
 // removeCgroups takes away what faults may have left.
 func (fs *Faults) removeCgroups(ctx context.Context) error {
 	return Each(fs.DataNodes(), func(n string) error {
-		return errors.Join(fs.cgroup("cpu", n).remove(ctx), fs.cgroup("memory", n).remove(ctx))
+		return errors.Join(fs.cgroup("cpu", n).remove(ctx), fs.cgroup("memory", n).remove(ctx),
+			fs.cgroup(ioController(), n).remove(ctx))
 	})
 }
 

@@ -5,11 +5,17 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 )
 
 // binaryLogName matches the numbered files of a binary or relay log.
 var binaryLogName = regexp.MustCompile(`\.\d{6,}$`)
+
+func isBinaryLog(path string) bool {
+	name := filepath.Base(path)
+	return binaryLogName.MatchString(name) && !strings.Contains(name, "relay")
+}
 
 // BinaryLogs is the state of a server's binary log files. It is read from the kernel, because
 // the server does not answer questions about its log during a large commit.
@@ -23,7 +29,7 @@ type BinaryLogs struct {
 func ReadBinaryLogs(pid int, dataDir string) BinaryLogs {
 	logs := BinaryLogs{sizes: map[string]int64{}, offsets: map[string]int64{}}
 	addSize := func(path, through string) bool {
-		if name := filepath.Base(path); !binaryLogName.MatchString(name) || strings.Contains(name, "relay") {
+		if !isBinaryLog(path) {
 			return false
 		}
 		info, err := os.Stat(through)
@@ -54,8 +60,19 @@ func ReadBinaryLogs(pid int, dataDir string) BinaryLogs {
 	return logs
 }
 
-// WrittenSince reports whether a log has grown.
-func (l BinaryLogs) WrittenSince(before BinaryLogs) bool { return anyGrew(before.sizes, l.sizes) }
+// WrittenSince reports whether a log has grown, or the server has rotated to a new one.
+func (l BinaryLogs) WrittenSince(before BinaryLogs) bool {
+	return anyGrew(before.sizes, l.sizes) || len(before.sizes) > 0 && l.newest() > before.newest()
+}
+
+// newest returns the highest sequence number of the logs.
+func (l BinaryLogs) newest() (number int) {
+	for path := range l.sizes {
+		n, _ := strconv.Atoi(strings.TrimPrefix(filepath.Ext(path), "."))
+		number = max(number, n)
+	}
+	return number
+}
 
 // ReadSince reports whether a reader, such as a replica's dump thread, has advanced in a log.
 func (l BinaryLogs) ReadSince(before BinaryLogs) bool { return anyGrew(before.offsets, l.offsets) }

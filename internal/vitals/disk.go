@@ -52,6 +52,7 @@ type DiskTime struct {
 	Requests uint64
 	Took     time.Duration
 	Waiting  uint64
+	Written  uint64 // bytes, discarded ones too
 }
 
 // ErrNoDisk says that a directory is on no disk of this host that counts: on a
@@ -118,6 +119,7 @@ func source(mountinfo []byte, major, minor uint32) string {
 // Linux 5.5.
 func parseDiskTime(stats []byte, major, minor uint32) (DiskTime, error) {
 	const reads, readMS, writes, writeMS, waiting, flushes, flushMS = 3, 6, 7, 10, 11, 18, 19
+	const written, discarded, sector = 9, 16, 512
 	for line := range bytes.Lines(stats) {
 		f := strings.Fields(string(line))
 		if len(f) <= waiting || f[0] != strconv.FormatUint(uint64(major), 10) ||
@@ -133,7 +135,7 @@ func parseDiskTime(stats []byte, major, minor uint32) (DiskTime, error) {
 		}
 		took := n[readMS] + n[writeMS] + n[flushMS]
 		return DiskTime{Requests: n[reads] + n[writes] + n[flushes],
-			Took: time.Duration(took) * time.Millisecond, Waiting: n[waiting]}, nil
+			Took: time.Duration(took) * time.Millisecond, Waiting: n[waiting], Written: (n[written] + n[discarded]) * sector}, nil
 	}
 	return DiskTime{}, ErrNoDisk
 }

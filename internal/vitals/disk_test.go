@@ -66,11 +66,11 @@ func TestWhoWantsAProcessor(t *testing.T) {
 func TestTheTimeThatADiskTakes(t *testing.T) {
 	const stats = " 254       0 vda 10 0 80 30 20 0 160 70 2 55 107 0 0 0 0 5 40\n   7       3 loop3 1 0 8 4 2 0 16 6 0 5 10\n"
 	got, err := parseDiskTime([]byte(stats), 254, 0)
-	if want := (DiskTime{Requests: 35, Took: 140 * time.Millisecond, Waiting: 2}); err != nil || got != want {
+	if want := (DiskTime{Requests: 35, Took: 140 * time.Millisecond, Waiting: 2, Written: 160 * 512}); err != nil || got != want {
 		t.Errorf("%+v, %v; want %+v", got, err, want)
 	}
 	got, err = parseDiskTime([]byte(stats), 7, 3)
-	if want := (DiskTime{Requests: 3, Took: 10 * time.Millisecond}); err != nil || got != want {
+	if want := (DiskTime{Requests: 3, Took: 10 * time.Millisecond, Written: 16 * 512}); err != nil || got != want {
 		t.Errorf("of a kernel that does not count flushes: %+v, %v; want %+v", got, err, want)
 	}
 	if got, err := parseDiskTime([]byte(stats), 7, 4); !errors.Is(err, ErrNoDisk) {

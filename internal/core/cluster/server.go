@@ -16,7 +16,7 @@ const (
 	ServerExiting  ServerState = "exiting"  // the process is dying: being shut down, memory being freed, core being dumped
 	ServerStarting ServerState = "starting" // a process that does not take connections yet
 	ServerUp       ServerState = "up"       // answers
-	ServerHung     ServerState = "hung"     // accepts, or did, but answered nothing for the hang limit
+	ServerHung     ServerState = "hung"     // accepts, or did, but answered nothing and made no progress for the hang limit
 )
 
 // ServerFact is what an agent sees of its own database server.
@@ -32,6 +32,9 @@ type ServerFact struct {
 	// Refuses says that the server answers, and turns the agent's own account away.
 	// The rest is as it was read last then: nothing can be asked of the server.
 	Refuses string `json:"refuses,omitempty"`
+	// Busy says what a server is doing that makes progress but has not answered its agent for the
+	// hang limit. It counts as up, and the rest is as it was read last.
+	Busy string `json:"busy,omitempty"`
 	// Unfit says what clients would lose if this server were primary, by its settings:
 	// data that it leaves out, or the way to it.
 	Unfit string `json:"unfit,omitempty"`

@@ -125,6 +125,15 @@ func (w Writes) Observe(a Write) Writes {
 	return w
 }
 
+// Progressed takes in that the server made progress at a time. If the last attempt went
+// unanswered, it has queued behind that work, and the failures count only from then.
+func (w Writes) Progressed(at cluster.Instant) Writes {
+	if w.Silent() {
+		w.since = max(w.since, at)
+	}
+	return w
+}
+
 // Failing reports that the last attempt failed, and what it said.
 func (w Writes) Failing() (words string, failing bool) { return w.last.Words, w.since != 0 }
 

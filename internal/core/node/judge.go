@@ -4,18 +4,20 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
 // Judge says what the own server is doing, from readings that came back or did
-// not: a server that answers nothing for the hang limit is hung, one without a
-// process has stopped.
+// not: a server that answers nothing and makes no progress for the hang limit is hung,
+// one without a process has stopped.
 type Judge struct {
 	// Window is how long a replica may receive nothing and still receive.
 	Window time.Duration
 
 	last     cluster.ServerFact
 	answered cluster.Instant // when a reading was last answered; 0: never
+	progress detect.Evidence
 	reading  uint64
 	receives receives
 	still    stillness
@@ -78,7 +80,7 @@ func (j *Judge) Refused(why string, same bool, now cluster.Instant) cluster.Serv
 	if known && same {
 		j.last.State = cluster.ServerUp
 	}
-	j.last.Refuses, j.answered = why, now
+	j.last.Refuses, j.last.Busy, j.answered = why, "", now
 	return j.last
 }
 
@@ -89,8 +91,15 @@ func (j *Judge) Silent(alive bool, now cluster.Instant, hang time.Duration) clus
 		j.answered = now
 	}
 	j.last.State, j.last.Refuses = j.state(alive, now, hang), ""
+	j.last.Busy = ""
+	if j.last.State == cluster.ServerUp && now.Sub(j.answered) >= hang {
+		j.last.Busy = j.progress.What
+	}
 	return j.last
 }
+
+// Progressed takes in the newest evidence that a silent server makes progress.
+func (j *Judge) Progressed(e detect.Evidence) { j.progress = e }
 
 // Patience is how long the next reading may take: to the moment at which a
 // server that stays silent is hung, if that is nearer than half the limit.
@@ -99,7 +108,7 @@ func (j *Judge) Patience(now cluster.Instant, hang time.Duration) time.Duration 
 	if j.answered == 0 {
 		return half
 	}
-	if left := j.answered.Add(hang).Sub(now); left > 0 && left < half {
+	if left := max(j.answered, j.progress.At).Add(hang).Sub(now); left > 0 && left < half {
 		return left
 	}
 	return half
@@ -113,6 +122,8 @@ func (j *Judge) state(alive bool, now cluster.Instant, hang time.Duration) clust
 	case j.last.State == cluster.ServerStopped, j.last.State == cluster.ServerUnknown,
 		j.last.State == cluster.ServerStarting, j.last.State == cluster.ServerExiting:
 		return cluster.ServerStarting
+	case j.progress.Within(now, hang):
+		return cluster.ServerUp
 	case now.Sub(j.answered) >= hang:
 		return cluster.ServerHung
 	}

@@ -43,6 +43,9 @@ func dialect() wire.Dialect {
 		LockWaits: []string{"Waiting for global read lock", "Waiting for commit lock", "Waiting for backup lock",
 			"Waiting for table metadata lock"},
 		ApplierThreads: "SELECT thread_os_id AS tid FROM performance_schema.threads WHERE name IN ('thread/sql/replica_sql', 'thread/sql/replica_worker', 'thread/innodb/ddl_thread')",
+		// Only information_schema shows that a session was killed.
+		SessionThreads: `SELECT t.thread_os_id AS tid, p.command AS command, p.time AS seconds, p.state AS state, LEFT(p.info, 200) AS info
+			FROM information_schema.processlist p JOIN performance_schema.threads t ON t.processlist_id = p.id WHERE p.command <> 'Sleep'`,
 		EventOnReplica: "DISABLE ON SLAVE", // ON REPLICA from 8.2 on, which still takes this
 		Registered:     "SHOW REPLICAS",
 		ReadOnlyOption: "super-read-only",

@@ -33,6 +33,9 @@ type Dialect struct {
 	RowLocks string
 	// ApplierThreads lists, as tid, the operating system's ids of the replication threads.
 	ApplierThreads string
+	// SessionThreads lists tid, command, seconds, state and the beginning of info of the sessions
+	// that are not idle.
+	SessionThreads string
 	// EventOnReplica is the clause of ALTER EVENT by which an event does not run
 	// on a replica, without a trace in the event itself.
 	EventOnReplica string

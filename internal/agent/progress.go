@@ -1,0 +1,190 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/vitals"
+)
+
+const (
+	// progressSamples is how often a late server is sampled within timing.hang.
+	progressSamples = 6
+	// activityLimit bounds one reading of the server's activity. It is long, because each abandoned
+	// query leaves a session behind in a server that is blocked.
+	activityLimit = time.Minute
+)
+
+// pendingWait records since when the agent has waited for the server. The zero value does not wait.
+type pendingWait struct{ since atomic.Int64 }
+
+// begin starts the wait, unless it has started already.
+func (w *pendingWait) begin() { w.since.CompareAndSwap(0, int64(clock.Now())) }
+
+func (w *pendingWait) end() { w.since.Store(0) }
+
+func (w *pendingWait) hasLasted(d time.Duration) bool {
+	since := cluster.Instant(w.since.Load())
+	return since != 0 && clock.Now().Sub(since) >= d
+}
+
+// progressMonitor holds the evidence that a late server is busy, not hung. The server is sampled
+// only while a wait lasts, so one that answers in time costs nothing.
+type progressMonitor struct {
+	write, business, status, fence, promotion pendingWait
+
+	awaitsAck atomic.Bool // the last write probe waited for an acknowledgement
+	latest    atomic.Pointer[detect.Progress]
+}
+
+func (m *progressMonitor) seen() detect.Progress {
+	if p := m.latest.Load(); p != nil {
+		return *p
+	}
+	return detect.Progress{}
+}
+
+func (m *progressMonitor) isLate(d time.Duration) bool {
+	return m.write.hasLasted(d) || m.business.hasLasted(d) || m.status.hasLasted(d) || m.promotion.hasLasted(d) ||
+		m.fence.hasLasted(0)
+}
+
+// monitorProgress samples the server whenever it is late.
+func (h *hostParts) monitorProgress(ctx context.Context, a *Agent) {
+	for next := range clock.Rounds(ctx, nil) {
+		if h.needsSamples(a) {
+			h.sampleWhileLate(ctx, a)
+		}
+		next.Reset(clock.UntilTick(a.inForce().settings.Hang / progressSamples))
+	}
+}
+
+// needsSamples reports whether the server is late. A promotion counts as a wait for its candidate.
+func (h *hostParts) needsSamples(a *Agent) bool {
+	r, facts := h.executor.Situation()
+	if r.Phase == cluster.PhasePromoting && r.Primary == a.Config.Node && facts[r.Primary].Serving != r.Epoch {
+		h.progress.promotion.begin()
+	} else {
+		h.progress.promotion.end()
+	}
+	return h.progress.isLate(a.inForce().settings.Hang/progressSamples/2) && h.process.Alive()
+}
+
+func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
+	m, pid, dir := &h.progress, h.process.pid(), h.process.dataDir()
+	hang := a.inForce().settings.Hang
+	period, began := hang/progressSamples, clock.Now()
+
+	var reader activityReader
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	running.Go(func() { reader.run(ctx, h.database, period) })
+
+	var progress detect.Progress
+	var logs vitals.BinaryLogs
+	var threads map[int]detect.Thread
+	logged := map[string]bool{}
+	for h.needsSamples(a) && h.process.pid() == pid {
+		engine, tasks := reader.latest(hang)
+		for id, t := range threads {
+			if _, listed := tasks[id]; !listed && t.Task == detect.SyncLog {
+				tasks[id] = detect.NoTask // to see whether it has woken since
+			}
+		}
+		before := logs
+		logs, threads = vitals.ReadBinaryLogs(pid, dir), vitals.ReadTasks(pid, dir, tasks)
+		s := detect.Sample{At: clock.Now(), Threads: threads, Engine: engine,
+			LogWritten: logs.WrittenSince(before), LogSent: m.awaitsAck.Load() && logs.ReadSince(before)}
+		if reader.queued.hasLasted(period * 3 / 2) {
+			answered, _ := fence.Answered(ctx, scopeOf(a.Config), s.At.Sub(began)+hang, period)
+			s.ServesOthers = answered > 0
+		}
+		progress = progress.Observe(s, hang)
+		m.latest.Store(new(progress))
+
+		took := s.At.Sub(began)
+		if e := progress.OfPromotion(); e.At == s.At && m.promotion.hasLasted(hang) {
+			h.executor.Progressed(fmt.Sprintf("%s, after %s", e.What, took.Round(100*time.Millisecond)))
+		}
+		for _, e := range []detect.Evidence{progress.OfServer(), progress.OfFence()} {
+			if e.At == s.At && took >= hang/2 && !logged[e.What] {
+				logged[e.What] = true
+				a.Log.Info("the server is busy and makes progress", "doing", e.What)
+			}
+		}
+		if !clock.Waited(ctx, period) {
+			return
+		}
+	}
+}
+
+// activityReader queries the server's activity apart from the samples of the kernel, since a busy
+// server may not answer.
+type activityReader struct {
+	queued pendingWait // for SELECT 1
+
+	mu       sync.Mutex
+	activity db.Activity
+	at       cluster.Instant
+}
+
+func (r *activityReader) run(ctx context.Context, server db.Server, period time.Duration) {
+	for {
+		call, cancel := context.WithTimeout(ctx, activityLimit)
+		r.queued.begin()
+		server.ReadProbe(call)
+		r.queued.end()
+		activity, err := server.Activity(call)
+		cancel()
+		if err == nil {
+			r.mu.Lock()
+			r.activity, r.at = activity, clock.Now()
+			r.mu.Unlock()
+		}
+		// InnoDB refreshes its list of transactions only after 100 ms without a reader.
+		if !clock.Waited(ctx, max(period, 150*time.Millisecond)) {
+			return
+		}
+	}
+}
+
+// latest returns the last reading. The threads' tasks are left out once it is older than maxAge.
+func (r *activityReader) latest(maxAge time.Duration) (detect.Engine, map[int]detect.Task) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a, tasks := r.activity, map[int]detect.Task{}
+	if clock.Now().Sub(r.at) < maxAge {
+		for _, id := range a.Committing {
+			tasks[id] = detect.RunCommit
+		}
+		for _, id := range a.Killed {
+			tasks[id] = detect.EndSession
+		}
+	}
+	return detect.Engine{At: r.at, Rows: a.Rows, RedoFull: a.RedoFull, Flushed: a.Flushed, FreeWaits: a.FreeWaits}, tasks
+}
+
+// fenceProgress implements execute.Progress.
+type fenceProgress struct {
+	monitor *progressMonitor
+	hang    func() time.Duration
+}
+
+func (p fenceProgress) Watch() (stop func()) {
+	p.monitor.fence.begin()
+	return p.monitor.fence.end
+}
+
+func (p fenceProgress) IsBusy() bool { return p.monitor.seen().OfFence().Within(clock.Now(), p.hang()) }
+
+func (p fenceProgress) IsStalled() bool { return p.monitor.fence.hasLasted(p.hang()) && !p.IsBusy() }

@@ -1,0 +1,29 @@
+package fence
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"time"
+)
+
+// infoLastSent is the offset of tcpi_last_data_sent in struct tcp_info, in milliseconds.
+const infoLastSent = 44
+
+// Answered counts the client connections on which the server has sent data within the last period,
+// after a request that is younger than asked. It works in the network namespace of the calling thread.
+func Answered(ctx context.Context, scope Scope, asked, period time.Duration) (n int, err error) {
+	err = eachClient(ctx, scope, true, func(s diagSocket) {
+		if len(s.info) < infoReceived+8 || binary.NativeEndian.Uint64(s.info[infoReceived:]) == 0 {
+			return
+		}
+		sent := time.Duration(binary.NativeEndian.Uint32(s.info[infoLastSent:])) * time.Millisecond
+		if sent < period && s.heard() < asked {
+			n++
+		}
+	})
+	if err != nil {
+		return 0, fmt.Errorf("look for answered requests on ports %v: %w", scope.Ports, err)
+	}
+	return n, nil
+}
