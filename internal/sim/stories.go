@@ -73,6 +73,9 @@ var stories = []staged{
 	{"a host is lost while replicas apply a large transaction", scenario.Cluster{Servers: 3}, lostWhileApplying, false},
 	{"a host is lost while it sends a large transaction", scenario.Cluster{Servers: 3}, lostWhileSending, false},
 	{"a host is lost while all replicas lag", scenario.Cluster{Servers: 3}, lostWhileAllLag, false},
+	{"a switchover to a replica that cannot keep up", scenario.Cluster{Servers: 3}, switchToSlowCandidate, false},
+	{"a switchover to a replica that applies a large transaction", scenario.Cluster{Servers: 3}, switchBesideLargeTransaction, false},
+	{"a switchover during a large commit", scenario.Cluster{Servers: 3}, switchDuringLargeCommit, false},
 }
 
 // gatesStillShut: after a failover the agents of replicas that lag restart. Their

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/scenario"
 )
 
 // slowDown makes replicas apply more slowly than clients write, until the story ends.
@@ -80,4 +81,50 @@ func lostWhileAllLag(t *telling) {
 	t.slowDown(t.others...)
 	t.pass(2 * t.w.settings.PromoteStall)
 	t.losePrimaryOnce(time.Minute)
+}
+
+// switchWithinLimit requests a switchover, and checks for how long no server takes writes at a
+// stretch. It reports whether the role has moved, and whether clients were blocked at all.
+func (t *telling) switchWithinLimit(to *host) (moved, blocked bool) {
+	w, limit := t.w, t.w.settings.BlockLimit()
+	t.do("a switchover to "+string(to.name), func() { _ = t.ask(scenario.Switchover, to.name) })
+	writableAt := w.now
+	t.comes(w.settings.CatchUpLimit()+2*w.settings.Handoff, func() bool {
+		if takes(t.p) || takes(to) {
+			t.never(fmt.Sprintf("clients were blocked for %s", time.Duration(w.now-writableAt)),
+				blocked && w.now-writableAt > int64(limit))
+			writableAt = w.now
+		} else {
+			blocked = true
+		}
+		moved = t.record().Phase == cluster.PhaseSteady && t.record().Primary == to.name
+		return moved
+	})
+	t.never("clients are still blocked", !takes(t.p) && !takes(to))
+	t.point()
+	return moved, blocked
+}
+
+// switchToSlowCandidate: the candidate cannot keep up, so clients must not be blocked at all.
+func switchToSlowCandidate(t *telling) {
+	t.slowDown(t.others[0])
+	t.pass(3 * time.Second)
+	moved, blocked := t.switchWithinLimit(t.others[0])
+	t.never("clients were blocked for a switchover that failed", blocked && !moved)
+}
+
+// switchBesideLargeTransaction: the candidate needs longer than timing.handoff for one transaction.
+func switchBesideLargeTransaction(t *telling) {
+	t.do("a large transaction", func() { t.p.srv.commitLarge(size{commit: 100 * ms, apply: 2 * t.w.settings.Handoff}) })
+	t.pass(2 * time.Second)
+	moved, _ := t.switchWithinLimit(t.others[0])
+	t.never("the switchover fails although the candidate catches up", !moved)
+}
+
+// switchDuringLargeCommit: the transaction reaches the binary log only after the request.
+func switchDuringLargeCommit(t *telling) {
+	t.do("a large transaction", func() {
+		t.p.srv.commitLarge(size{commit: t.w.between(10*ms, time.Second), apply: 3 * time.Second})
+	})
+	t.switchWithinLimit(t.others[0])
 }

@@ -45,6 +45,12 @@ func All() []Mutant {
 	notAcknowledged := []Edit{{"!known.Contains(f.acknowledgedBy(r))", "false"}}
 
 	return []Mutant{
+		{"lag counts only what a replica has not received", "node/measure.go",
+			"n.Lag.Measure(replica.Executed, replica.at)", "n.Lag.Measure(replica.Held(), replica.at)", 0, nil},
+		{"a node measures lag by its own stored position", "node/measure.go",
+			"serverReading{n.Server, now, now, true}", "serverReading{n.published.Server, now, now, true}", 0, nil},
+		{"a candidate that applies a large transaction counts as stalled", "decide/decide.go",
+			"moved := max(seen.MovedAt, w.PhaseAt, w.HeardAt)", "moved := max(w.PhaseAt, w.HeardAt)", 0, nil},
 		{"the readiness verdict counts the store member on the primary's host", "decide/survivors.go",
 			"stopped := slices.Contains(gone, m) || !w.External && isNode && !slices.Contains(online, m)",
 			"stopped := !slices.Contains(gone, m) && isNode && !slices.Contains(online, m)", 150, nil},
@@ -259,5 +265,8 @@ func (m Mutant) Story() string {
 		"a former primary goes on keeping out whom it had cut off":                  "cut off by a former primary",
 		"a promise names what was held while the node still received":               "a machine that goes on while the others promise",
 		"a majority of the data nodes is enough":                                    "half of the voters",
+		"lag counts only what a replica has not received":                           "lag on every node",
+		"a node measures lag by its own stored position":                            "lag on every node",
+		"a candidate that applies a large transaction counts as stalled":            "a host is lost while replicas apply a large transaction",
 	}[m.Name]
 }
