@@ -10,7 +10,6 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
-	"github.com/baton-db/baton/internal/core/gtid"
 )
 
 // snapshot is what this node knows, for people.
@@ -23,7 +22,6 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 		Lease: api.Aged[cluster.Lease]{Value: cluster.Lease{Epoch: l.Board.Lease.Epoch, Holder: l.Board.Lease.Holder,
 			Agent: l.Board.Lease.Agent}, Age: now.Sub(l.voter.now().Heard(l.Board.Lease))},
 		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{}, Views: map[cluster.NodeName]api.Aged[cluster.View]{},
-		Had:     map[cluster.NodeName]gtid.Set{},
 		Verdict: api.Verdict{Reason: l.Outcome.Why, Detail: l.Outcome.Detail},
 		Preview: l.preview(w, now), LastSwitch: l.lastSwitch, Would: l.explained.would,
 		World: &forecast, WorldAt: now, Pace: forecast.Pace,
@@ -34,9 +32,6 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 	s.Places, s.Endpoints, s.Calls = l.places, l.ways, l.endpoints.Calls()
 	for n, seen := range l.Board.Facts {
 		s.Facts[n] = api.Aged[cluster.Fact]{Value: seen.Value, Age: now.Sub(seen.At)}
-		if had, known := l.Lag.Had(seen.At.Add(-l.Settings.Tick())); known {
-			s.Had[n] = had
-		}
 	}
 
 	if own.Node != "" {

@@ -18,7 +18,7 @@
 //	GET  /v1/requests/{id}?wait=10s  state; with wait, once it is final
 //	POST /v1/rejoin/plan             what a rejoin would do; nothing is asked for
 //	GET  /v1/events                  server-sent events
-//	GET  /primary, /replica, /health, /metrics   as over the network (package public)
+//	GET  /primary, /replica, /throttle, /health, /metrics   as over the network (package public)
 //	GET  /v1/lost                     audits of transactions that only this host's server had
 //	GET  /v1/lost/{name}/report       one of them, for people
 //	GET  /v1/lost/{name}/transactions the same as JSON
@@ -43,7 +43,6 @@ import (
 	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
-	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/reach"
 	"github.com/baton-db/baton/internal/timeline"
 )
@@ -123,10 +122,7 @@ type Snapshot struct {
 	// was never seen.
 	Lease Aged[cluster.Lease]
 
-	Facts map[cluster.NodeName]Aged[cluster.Fact]
-	// Had is what the primary was known to have when each node told its newest fact:
-	// what it has written since, nobody can say that the node lacks.
-	Had      map[cluster.NodeName]gtid.Set
+	Facts    map[cluster.NodeName]Aged[cluster.Fact]
 	Views    map[cluster.NodeName]Aged[cluster.View]
 	Requests []cluster.Request
 	Store    Store

@@ -178,9 +178,6 @@ func (w World) catchUpRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 		all = append(all, cluster.ReadinessReason{Reason: why, Node: n, Detail: fmt.Sprintf(format, args...)})
 	}
 	winner, s := o.Choice.Winner, o.survivors
-	// Positions of an earlier primary may contain transactions that this one never had.
-	overdue := w.PrimaryHad.BeforeHandoffLimit
-	overdue = overdue.Subtract(overdue.Subtract(w.fact(o.Primary).Server.Executed))
 
 	for _, n := range o.Promised {
 		srv := s.fact(n).Server
@@ -188,7 +185,7 @@ func (w World) catchUpRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 			switch {
 			case srv.Replica.Broken:
 				add(cluster.ReplicaBroken, n, "it acknowledges transactions that it cannot apply: %s", srv.Replica.Error)
-			case !srv.Executed.Contains(overdue):
+			case w.Lags[n].Time > w.Settings.Handoff:
 				add(cluster.ReplicaLag, n, "it is more than %s behind (timing.handoff), and the failover could wait until it has caught up",
 					w.Settings.Handoff)
 			}

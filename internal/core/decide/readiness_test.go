@@ -198,9 +198,11 @@ func TestAssessReadiness(t *testing.T) {
 		"the winner's source has purged what it lacks": {[]change{fact("db2", purged), positioned("db3", "0-1-50", "0-1-50"),
 			inMaintenance("db2")}, "at-risk db3, binlog-purged(db2)"},
 		"a lagging member of the ack set": {[]change{positioned("db3", "0-1-50", "0-1-100"),
-			func(w *World) { w.PrimaryHad.BeforeHandoffLimit = position("0-1-60") }}, "at-risk db2, replica-lag(db3)"},
-		"an earlier primary's position is no lag": {
-			[]change{func(w *World) { w.PrimaryHad.BeforeHandoffLimit = position("0-1-100,0-3-20") }}, "ready db2"},
+			func(w *World) { w.Lags = map[cluster.NodeName]cluster.Lag{"db3": {Known: true, Time: time.Hour}} }}, "at-risk db2, replica-lag(db3)"},
+		"a lag within timing.handoff": {
+			[]change{func(w *World) {
+				w.Lags = map[cluster.NodeName]cluster.Lag{"db3": {Known: true, Time: w.Settings.Handoff}}
+			}}, "ready db2"},
 		"the newer reading of two current replicas does not decide": {[]change{positioned("db3", "0-1-120", "0-1-120"),
 			func(w *World) { w.PrimaryHad.Recently = position("0-1-90") }}, "ready db2"},
 		"a replica that is not current loses": {[]change{positioned("db3", "0-1-120", "0-1-120"),

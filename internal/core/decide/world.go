@@ -100,8 +100,8 @@ type World struct {
 	// WithoutStore are the nodes that report directly that the store does not answer them.
 	WithoutStore []cluster.NodeName
 	// PrimaryHad are earlier positions of the primary; zero where unknown. A replica that has Recently
-	// is current, and one that lacks BeforeHandoffLimit is more than Settings.Handoff behind.
-	PrimaryHad struct{ Recently, BeforeHandoffLimit gtid.Set }
+	// is current.
+	PrimaryHad struct{ Recently gtid.Set }
 }
 
 // Outcome is what one look at the world leads to.

@@ -9,7 +9,7 @@ import (
 )
 
 // ForecastWorld returns a copy of w for the readiness verdict and for dry runs. It adds what no
-// decision depends on: this node's unpublished fact, the primary's earlier positions, and the
+// decision depends on: this node's unpublished fact, an earlier position of the primary, and the
 // nodes that report that they have lost the store.
 func (n *Node) ForecastWorld(w decide.World, own cluster.Fact, now cluster.Instant) decide.World {
 	w.Facts, w.Views, w.Pace = maps.Clone(w.Facts), maps.Clone(w.Views), maps.Clone(w.Pace)
@@ -20,7 +20,6 @@ func (n *Node) ForecastWorld(w decide.World, own cluster.Fact, now cluster.Insta
 
 	// A position is up to a beat and a tick old, the primary's as well as a replica's.
 	w.PrimaryHad.Recently, _ = n.Lag.Had(now.Add(-2 * (n.Settings.Beat + n.Settings.Tick())))
-	w.PrimaryHad.BeforeHandoffLimit, _ = n.Lag.Had(now.Add(-n.Settings.Handoff - n.Settings.Beat - 2*n.Settings.Tick()))
 
 	for from, beat := range n.links.told {
 		if beat.StoreSilent && from != n.Self && beat.Agent == w.Facts[from].Value.Agent && slices.Contains(own.Links, from) {

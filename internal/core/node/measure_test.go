@@ -81,3 +81,12 @@ func TestMeasureLags_LateFactIsNoLag(t *testing.T) {
 		t.Errorf("db2 had everything at its last beat, and its lag is %+v", lag)
 	}
 }
+
+func TestLag_LostTransactionsOfEarlierPrimaryAreNoLag(t *testing.T) {
+	var history Lag
+	history.Saw(atSecond(10), gtid.MustParse("0-1-100,0-3-120"))
+	history.Saw(atSecond(20), gtid.MustParse("0-1-100"))
+	if lag := history.Measure(gtid.MustParse("0-1-100"), atSecond(90)); !lag.IsExact() || lag.Time != 0 {
+		t.Errorf("the replica has everything of the present primary, and its lag is %+v", lag)
+	}
+}
