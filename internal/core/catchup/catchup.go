@@ -140,9 +140,9 @@ func (t *Tracker) Refusal() string {
 			t.Candidate, t.backlog(), stalled.Round(time.Second), wait)
 	}
 
-	remedy := "Retry with --slow-writers, or reduce the write load, " + wait
+	remedy := "Retry with --slow-writers, reduce the write load, " + wait
 	if t.SlowWriters {
-		remedy = "Reduce the write load or raise timing.max_block, " + wait
+		remedy = "Reduce the write load, raise timing.max_block, " + wait
 	}
 	remaining := limit - now.Sub(t.first.At)
 	left, gaining := t.timeLeft()

@@ -1,0 +1,54 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/db"
+)
+
+type groupCommitServer struct{ now db.GroupCommit }
+
+func (s *groupCommitServer) GroupCommit(context.Context) (db.GroupCommit, error) { return s.now, nil }
+
+func (s *groupCommitServer) SetGroupCommit(_ context.Context, g db.GroupCommit) error {
+	s.now = g
+	return nil
+}
+
+func TestCommitDelay_NextAgentRestoresOperatorsSettings(t *testing.T) {
+	own := db.GroupCommit{Wait: time.Millisecond, Count: 5}
+	for name, tt := range map[string]struct {
+		meanwhile func(*db.GroupCommit)
+		want      db.GroupCommit
+	}{
+		"unchanged": {func(*db.GroupCommit) {}, own},
+		"the operator sets another wait": {func(g *db.GroupCommit) { g.Wait = 3 * time.Millisecond },
+			db.GroupCommit{Wait: 3 * time.Millisecond, Count: 5}},
+		"the server restarts": {func(g *db.GroupCommit) { *g = db.GroupCommit{} }, db.GroupCommit{}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server, dir, log := &groupCommitServer{own}, t.TempDir(), slog.New(slog.DiscardHandler)
+			killed := openCommitDelay(server, dir, log)
+			killed.allow(true)
+			for _, d := range []time.Duration{4 * time.Millisecond, 8 * time.Millisecond} {
+				if err := killed.Set(t.Context(), d); err != nil || server.now.Wait != d {
+					t.Fatalf("the server has %+v after a delay of %s was set: %v", server.now, d, err)
+				}
+			}
+			tt.meanwhile(&server.now)
+
+			ended, cancel := context.WithCancel(t.Context())
+			cancel()
+			openCommitDelay(server, dir, log).run(ended)
+			if server.now != tt.want {
+				t.Errorf("the server has %+v, want %+v", server.now, tt.want)
+			}
+			if next := openCommitDelay(server, dir, log); next.saved != nil {
+				t.Errorf("%+v is still saved", next.saved)
+			}
+		})
+	}
+}

@@ -1,0 +1,80 @@
+package catchup
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// workload is a primary and a candidate in transactions per second.
+type workload struct {
+	backlog, write, apply float64
+	threads               float64       // of the writers, which a commit delay limits
+	pause                 time.Duration // the candidate commits nothing for so long
+	working               bool          // during the pause
+}
+
+// run follows a workload until the backlog is gone or the switchover is refused.
+func (w workload) run(slowWriters bool) (took time.Duration, refusal string, delay time.Duration) {
+	t := Tracker{Candidate: "db2", SlowWriters: slowWriters,
+		Settings: cluster.Settings{Handoff: 20 * time.Second, Hang: 3 * time.Second}}
+	position := func(n float64) gtid.Set { return gtid.MustParse(fmt.Sprintf("0-1-%.0f", n)) }
+	for written, applied := 1+w.backlog, 1.0; applied < written; took += Interval {
+		t.Add(Sample{At: cluster.Instant(took), Primary: position(written), Candidate: position(applied),
+			Working: w.working && took <= w.pause})
+		if refusal = t.Refusal(); refusal != "" {
+			break
+		}
+		rate := w.write
+		if t.Delay > 0 {
+			rate = min(rate, w.threads/t.Delay.Seconds())
+		}
+		written += rate * Interval.Seconds()
+		if took >= w.pause {
+			applied += w.apply * Interval.Seconds()
+		}
+	}
+	return took, refusal, t.Delay
+}
+
+func TestTracker(t *testing.T) {
+	overload := workload{backlog: 5000, write: 800, apply: 500, threads: 32}
+	for name, tt := range map[string]struct {
+		workload
+		slowWriters bool
+		refusal     string
+		refusedAt   time.Duration
+		delay       time.Duration
+	}{
+		"gains for longer than the handoff timeout": {workload: workload{backlog: 15000, write: 500, apply: 800}},
+		"overload": {workload: overload, refusedAt: 10 * time.Second,
+			refusal: "about 16s (timing.max_block is 500ms): db2 has 8000 transactions still to apply; it applies 500/s, clients write 800/s. Retry with --slow-writers"},
+		"gains too slowly": {workload: workload{backlog: 5000, write: 490, apply: 500}, refusedAt: 10 * time.Second,
+			refusal: "does not catch up within 2m0s (timing.catch_up)"},
+		"overload with slowed writers": {workload: overload, slowWriters: true, delay: 128 * time.Millisecond},
+		"writers are not slowed without need": {workload: workload{backlog: 5000, write: 100, apply: 500, threads: 32},
+			slowWriters: true},
+		"too many writers to slow down": {workload: workload{backlog: 5000, write: 800, apply: 500, threads: 500},
+			slowWriters: true, delay: 250 * time.Millisecond, refusedAt: 13500 * time.Millisecond, refusal: "Reduce the write load"},
+		"short lock": {workload: workload{backlog: 10, write: 100, apply: 150, pause: 15 * time.Second}},
+		"long lock": {workload: workload{backlog: 10, write: 100, apply: 500, pause: time.Hour}, refusedAt: 20 * time.Second,
+			refusal: "no progress for 20s"},
+		"long transaction": {workload: workload{backlog: 10, write: 100, apply: 500, pause: time.Minute, working: true}},
+		"endless transaction": {workload: workload{backlog: 10, write: 100, pause: time.Hour, working: true},
+			refusedAt: 2 * time.Minute, refusal: "it is applying a long transaction"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			took, refusal, delay := tt.run(tt.slowWriters)
+			if (refusal == "") != (tt.refusal == "") || !strings.Contains(refusal, tt.refusal) || refusal != "" && took != tt.refusedAt {
+				t.Errorf("after %s the refusal is %q, want %q after %s", took, refusal, tt.refusal, tt.refusedAt)
+			}
+			if delay != tt.delay {
+				t.Errorf("the commit delay is %s, want %s", delay, tt.delay)
+			}
+		})
+	}
+}
