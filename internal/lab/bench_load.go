@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/lab/load"
 	"github.com/baton-db/baton/internal/lab/process"
@@ -173,6 +174,9 @@ func (b *loadBench) record(measure, name, variant, unit string, s Sample) {
 		line += fmt.Sprintf(", %s after %.1f s", s.Outcome, s.TookMS/1000)
 	}
 	if v := s.Verdict; v != nil {
+		if v.GateMS > 0 {
+			line += fmt.Sprintf(", next gate open after %.1f ms", v.GateMS)
+		}
 		line += fmt.Sprintf(", lost %d, double writers %d", v.Lost, v.DoubleWriters)
 	}
 	fmt.Fprintln(b.progress, line)
@@ -237,6 +241,7 @@ func (b *loadBench) trial(ctx context.Context, withSysbench bool, disrupt disrup
 		}
 	}
 
+	began := clock.Now().Add(-c.Now())
 	span, err := disrupt(ctx, c, primary)
 	if withSysbench {
 		result, stopErr := l.Sysbench.Stop(ctx)
@@ -250,6 +255,9 @@ func (b *loadBench) trial(ctx context.Context, withSysbench bool, disrupt disrup
 		return s, err
 	}
 	v, err := l.Load.Judge(ctx, journal, span, ShortestTerm)
+	if v.began = began; err == nil && v.Primary != primary {
+		v.GateMS = l.untilGate(ctx, v)
+	}
 	s.Value, s.Verdict = v.OutageMS, &v
 	return s, err
 }

@@ -14,6 +14,8 @@ import (
 const (
 	// outageLag is the lag of the lagging replica when MeasureOutage injects a fault.
 	outageLag = 10 * time.Second
+	// currentLag is the most by which a replica that counts as current is behind.
+	currentLag = 100 * time.Millisecond
 	// calibration is the length of the unlimited run from which sysbench's rate is derived.
 	calibration = 3 * time.Second
 	// slowWritersFlag is the option of `baton switchover` that throttles the writers.
@@ -40,7 +42,12 @@ func (b *loadBench) outage(ctx context.Context) error {
 		lagging := func(ctx context.Context, c *load.Client, primary string) (Span, error) {
 			replicas := l.replicasOf(primary)
 			if err := b.holdBack(ctx, replicas[:1], outageLag, func(ctx context.Context) error {
-				return l.Replication.following(ctx, replicas[1], primary)
+				began := time.Now()
+				err := l.Replication.following(ctx, replicas[1], primary)
+				if took := time.Since(began); err == nil && took > currentLag {
+					err = fmt.Errorf("%s needs %s to catch up", replicas[1], took.Round(time.Millisecond))
+				}
+				return err
 			}); err != nil {
 				return Span{}, err
 			}
@@ -142,7 +149,7 @@ func (b *loadBench) holdBack(ctx context.Context, replicas []string, lag time.Du
 	if err := letPass(ctx, lag); err != nil || isReady == nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, lag)
+	ctx, cancel := context.WithTimeout(ctx, moveLimit)
 	defer cancel()
 	if err := Until(ctx, "another replica is current", isReady); err != nil {
 		return fmt.Errorf("%w; use a lower --rate than %d", err, b.options.Sysbench.Rate)

@@ -40,7 +40,7 @@ func (b *loadBench) throughput(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		before, err := l.Servers.acknowledgedCommits(ctx, primary)
+		before, err := l.Servers.unacknowledgedCommits(ctx, primary)
 		if err != nil {
 			return err
 		}
@@ -48,12 +48,12 @@ func (b *loadBench) throughput(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		after, err := l.Servers.acknowledgedCommits(ctx, primary)
+		after, err := l.Servers.unacknowledgedCommits(ctx, primary)
 		if err != nil {
 			return err
 		}
-		if after-before < r.Transactions {
-			return fmt.Errorf("%s: only %d of %d commits on %s were semi-synchronous", variant, after-before, r.Transactions, primary)
+		if after != before {
+			return fmt.Errorf("%s: %d commits on %s were not semi-synchronous", variant, after-before, primary)
 		}
 		b.record(MeasureThroughput, o.script(), variant, "tps", Sample{Value: r.TPS(), Sysbench: &r})
 		return l.Replication.await(ctx)
@@ -63,17 +63,22 @@ func (b *loadBench) throughput(ctx context.Context) error {
 		func() error { return measure(ByBaton) })
 }
 
-// acknowledgedCommits returns how many commits of a server a replica has acknowledged.
-func (s *Servers) acknowledgedCommits(ctx context.Context, node string) (int, error) {
-	name := "Rpl_semi_sync_" + s.words().source + "_yes_tx"
-	rows, err := s.rows(ctx, node, "SHOW GLOBAL STATUS LIKE ?", name)
+// unacknowledgedCommits returns how many commits of a server no replica has acknowledged.
+// It is an error if semi-sync is off.
+func (s *Servers) unacknowledgedCommits(ctx context.Context, node string) (int, error) {
+	prefix := "Rpl_semi_sync_" + s.words().source
+	rows, err := s.rows(ctx, node, "SHOW GLOBAL STATUS LIKE ?", prefix+"%")
 	if err != nil {
 		return 0, err
 	}
-	if len(rows) != 1 {
-		return 0, fmt.Errorf("%s has no status variable %s", node, name)
+	status := map[string]string{}
+	for _, row := range rows {
+		status[row["Variable_name"]] = row["Value"]
 	}
-	return strconv.Atoi(rows[0]["Value"])
+	if status[prefix+"_status"] != "ON" {
+		return 0, fmt.Errorf("semi-sync is off on %s", node)
+	}
+	return strconv.Atoi(status[prefix+"_no_tx"])
 }
 
 // script measures idle switchovers by the minimal script and by Baton. Each run consists of
