@@ -35,6 +35,7 @@ type Explanation struct {
 	// Evidence is what speaks for the primary and against it, as seen from here.
 	Evidence []string  `json:"evidence,omitempty"`
 	Waiting  []Waiting `json:"waiting,omitempty"`
+	Applying *Applying `json:"applying,omitempty"`
 
 	// Readiness is the verdict on a failover after the loss of the primary's host. IfGone has the details.
 	Readiness *cluster.Readiness `json:"readiness,omitempty"`
@@ -96,7 +97,7 @@ func ExplanationOf(s Snapshot, past []timeline.Switch) Explanation {
 	e := Explanation{
 		Schema: ExplanationSchema, Cluster: st.Cluster, Node: st.Node, At: st.At, Epoch: st.Epoch,
 		Phase: st.Phase, Primary: st.Primary,
-		Headline: st.Headline(), Verdict: s.Verdict, Evidence: evidence(s, st), Waiting: s.Waiting, Readiness: st.Readiness,
+		Headline: st.Headline(), Verdict: s.Verdict, Evidence: evidence(s, st), Waiting: s.Waiting, Applying: st.Applying, Readiness: st.Readiness,
 	}
 
 	e.Meaning, _ = health.Explain(s.Verdict.Reason)

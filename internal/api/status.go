@@ -61,6 +61,8 @@ type Status struct {
 	Requests   []cluster.Request `json:"requests,omitempty"`
 	Preview    *Preview          `json:"preview,omitempty"`
 	LastSwitch *LastSwitch       `json:"last_switch,omitempty"`
+	// Applying is set while a promotion waits for an applier.
+	Applying *Applying `json:"applying,omitempty"`
 	// Would is, in mode observe, what would be done.
 	Would *Would `json:"would,omitempty"`
 }
@@ -159,7 +161,7 @@ func StatusOf(s Snapshot) Status {
 		Acks:      AckStatus{Durability: s.Settings.Durability, K: r.Acks().K, Members: r.Acks().Members, Joining: r.Joining},
 		Endpoints: leads(s),
 		Waiting:   s.Waiting, Requests: s.Requests, Preview: previewOf(s), LastSwitch: lastSwitchOf(s), Would: s.Would,
-		Readiness: readinessOf(s),
+		Readiness: readinessOf(s), Applying: applyingOf(s),
 	}
 
 	if r.Phase == cluster.PhaseSteady && r.Reason == cluster.Bootstrapped {
