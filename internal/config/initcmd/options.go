@@ -49,6 +49,8 @@ func ServerOptions(flavor string, address netip.Addr) []Option {
 		{Name: "log_bin", Value: "mysql-bin", Takes: AtRestart, Enough: []string{"ON"}, Why: "the others replicate from it"},
 		{Name: "binlog_format", Value: "ROW", Why: "every server comes to the same data"},
 		{Name: "sync_binlog", Value: "1", Why: "nothing acknowledged is lost when power fails"},
+		{Name: "max_binlog_size", Value: "64M", Takes: AtStart,
+			Why: "commits wait while the primary searches one file for a replica's position"},
 	}
 
 	if flavor == config.MySQL {
