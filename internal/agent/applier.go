@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -39,12 +40,13 @@ type applierWatch struct {
 }
 
 // annotate takes in a reading and adds what is known about the applier's transaction. If a
-// promotion waits for the server, a transaction that is still being received counts, too.
+// promotion or a commit waits for the server, a transaction that is still being received counts, too.
 func (w *applierWatch) annotate(s *cluster.ServerFact, r cluster.Record, now cluster.Instant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	isAwaited := isApplierAwaited(w.self, r, *s)
-	hasWork := s.Replica.Applier && (isAwaited || s.Replica.Delay == 0 && !s.Executed.Contains(s.Replica.Received))
+	hasWork := s.Replica.Applier && (isAwaited || isRepointAwaited(w.self, r, s.Replica) ||
+		s.Replica.Delay == 0 && !s.Executed.Contains(s.Replica.Received))
 	switch {
 	case !hasWork:
 		w.since, w.current = 0, cluster.LongTransaction{}
@@ -75,6 +77,11 @@ func (w *applierWatch) update(since cluster.Instant, t cluster.LongTransaction) 
 	if w.since == since {
 		w.current = t
 	}
+}
+
+// isRepointAwaited reports whether this server is in the ack set and does not replicate from the primary yet.
+func isRepointAwaited(self cluster.NodeName, r cluster.Record, rep cluster.ReplicaFact) bool {
+	return r.HasPrimary() && slices.Contains(r.Acks().Members, self) && (rep.Source != r.Primary || !rep.Started)
 }
 
 // isApplierAwaited reports whether a promotion waits for this server to apply what it has received.
@@ -141,6 +148,13 @@ func (h *hostParts) sampleTransaction(ctx context.Context, a *Agent) {
 			h.executor.Progressed(fmt.Sprintf("applying one transaction for %.1fs, %d rows so far", current.Seconds, current.Rows))
 		}
 	}
+}
+
+// relayLog returns the path of the relay log file that the applier is in.
+func (h *hostParts) relayLog(ctx context.Context) (string, error) {
+	server, _ := h.applier.latest()
+	work, err := h.database.ApplierWork(ctx)
+	return filepath.Join(work.RelayLogDir, filepath.Base(server.Replica.Backlog.RelayPosition.File)), err
 }
 
 // transactionReader reads the applier's transaction from the relay log, a slice at a time.

@@ -49,6 +49,13 @@ func (e *executor) perform(ctx context.Context, s reconcile.Step) (node.Result, 
 		}
 		e.timeline.BackFilled(f)
 		return node.Result{Done: true}, nil
+	case reconcile.FetchRelayLog:
+		record, _ := e.Situation()
+		if err := e.taker.TakeRelayLog(ctx, s, record.Required); err != nil {
+			return node.Result{}, err
+		}
+		_, err := e.Observe(ctx)
+		return node.Result{Done: err == nil}, err
 	case reconcile.Reclone, reconcile.Rewind, reconcile.AcceptHistory:
 		return e.rejoin(ctx, s)
 	}
@@ -65,6 +72,8 @@ func timelineStep(s reconcile.Step) timeline.Step {
 		return timeline.StepOpenGate
 	case reconcile.BindAddresses:
 		return timeline.StepAddress
+	case reconcile.FetchRelayLog:
+		return timeline.StepFetch
 	case reconcile.SetReadOnly:
 		return timeline.StepReadOnly
 	case reconcile.Apply:

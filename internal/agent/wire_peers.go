@@ -58,6 +58,7 @@ func (a *Agent) answerPeers(link *peer.Link) {
 	if a.host.cloner != nil {
 		a.host.cloner.Answer(link)
 		a.host.diverged.Answer(link)
+		a.host.logs.RelayLog = a.host.relayLog
 		a.host.logs.Answer(link)
 	}
 

@@ -59,6 +59,8 @@ type part struct {
 	path       string
 	start, end int64
 	checksums  bool
+	// description is the offset of the event that describes the part; 0: the file's first.
+	description int64
 }
 
 // Told is what Send says before the events: again and again how far it has looked,

@@ -18,6 +18,8 @@ type Log struct {
 	// Had is what the server was last seen to have, which may be more than its log
 	// tells: a past that came with a copy of another one's data.
 	Had gtid.Set
+	// Relay says that the files are the relay log of a server whose receiver has stopped.
+	Relay bool
 }
 
 // Find looks for what the log holds and a server that has have lacks. looked, if
@@ -29,11 +31,18 @@ func (l Log) Find(ctx context.Context, have gtid.Set, looked func(int64)) (Tail,
 	if looked == nil {
 		looked = func(int64) {}
 	}
+	if l.Relay {
+		return l.findInRelayLog(ctx, have, looked)
+	}
 	from, before, err := l.beginning(have)
 	if err != nil {
 		return Tail{}, err
 	}
-	w := &walk{log: l, have: have, looked: looked, seen: before}
+	return l.walkFrom(ctx, from, &walk{log: l, have: have, looked: looked, seen: before})
+}
+
+// walkFrom walks through the files from one of them to the last.
+func (l Log) walkFrom(ctx context.Context, from int, w *walk) (Tail, error) {
 	for i, path := range l.Files[from:] {
 		if err := w.file(ctx, path, from+i == len(l.Files)-1); err != nil {
 			return Tail{}, err

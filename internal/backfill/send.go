@@ -56,8 +56,10 @@ func (t Tail) send(ctx context.Context, p part, w io.Writer) error {
 		return err
 	}
 	defer f.Close()
-	if _, err := f.next(); err != nil {
-		return err
+	for f.end <= max(p.description, int64(len(binlog.Magic))) {
+		if _, err := f.next(); err != nil {
+			return err
+		}
 	}
 	description := make([]byte, f.end-f.at)
 	if _, err := f.ReadAt(description, f.at); err != nil {

@@ -144,7 +144,8 @@ func (h *Host) follow(ctx context.Context, session db.Session, s reconcile.Step)
 
 	source := h.Source(s.Node)
 	source.SemiSync = s.On
-	if _, peers := h.Situation(); peers[h.Self].Server.Replica.Delay > 0 {
+	source.Lagging = s.RelayLog != ""
+	if _, peers := h.Situation(); peers[h.Self].Server.Replica.Delay > 0 || s.RelayLog == reconcile.DiscardRelayLog {
 		// The relay log is the only copy of what the source has purged and this server has not applied.
 		theirs := peers[s.Node].Server
 		source.Has = theirs.Executed.Subtract(theirs.Purged.Subtract(peers[h.Self].Server.Executed))

@@ -24,9 +24,11 @@ import (
 type Keeper struct {
 	Flavor  string
 	LastLog func() (string, error) // one of its logs; the server cannot be asked any more
-	Process Process
-	Record  func() cluster.Record
-	Log     *slog.Logger
+	// RelayLog returns the path of one file of the running server's relay log.
+	RelayLog func(context.Context) (string, error)
+	Process  Process
+	Record   func() cluster.Record
+	Log      *slog.Logger
 
 	reading sync.Mutex // held while the log is read, and while the server is started
 
@@ -48,6 +50,9 @@ type Question struct {
 	Epoch cluster.Epoch `json:"epoch"` // that the one who asks is primary of
 	Have  gtid.Set      `json:"have,omitzero"`
 	Limit time.Duration `json:"limit"` // after which it listens no more
+	// Relay asks a running replica for its relay log instead. An agent of an earlier version ignores
+	// that, and refuses because its server runs.
+	Relay bool `json:"relay,omitempty"`
 }
 
 // Saw takes in a reading of the server.
@@ -89,6 +94,9 @@ const (
 
 // give writes what the log holds and the one who asks lacks.
 func (k *Keeper) give(ctx context.Context, from cluster.NodeName, q Question, w io.Writer) error {
+	if q.Relay {
+		return k.giveRelayLog(ctx, from, q, w)
+	}
 	ctx, cancel := context.WithTimeout(ctx, q.Limit)
 	defer cancel()
 	if r := k.Record(); r.Epoch > q.Epoch || r.Epoch == q.Epoch && r.Primary != from {

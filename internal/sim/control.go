@@ -132,7 +132,7 @@ func (s control) WaitApplied(ctx context.Context, want gtid.Set, progress func(g
 }
 
 func (s control) Follow(ctx context.Context, source db.Source) error {
-	return s.stoppingApplier(ctx, func(srv *server) error { return srv.follow(s.a.w.node(source.Node), source.SemiSync) })
+	return s.stoppingApplier(ctx, func(srv *server) error { return srv.followAs(s.a.w.node(source.Node), source) })
 }
 
 func (s control) Detach(ctx context.Context) error { return s.stoppingApplier(ctx, (*server).detach) }

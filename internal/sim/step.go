@@ -71,6 +71,8 @@ func (a *agent) perform(ctx context.Context, s reconcile.Step) (node.Result, err
 		return node.Result{}, ctx.Err()
 	case reconcile.BackFill:
 		return a.backFill(ctx, s)
+	case reconcile.FetchRelayLog:
+		return a.fetchRelayLog(ctx, s)
 	case reconcile.Rewind:
 		return a.rewind(ctx, s)
 	}

@@ -240,6 +240,9 @@ func TrackAcks(before map[cluster.NodeName]cluster.Instant, w World,
 			w.fresh(m, now, w.Settings.Beat+w.Settings.AckLeave/2) && !w.hearsNothing(m) {
 			continue
 		}
+		if m != w.Record.Joining && w.isRepointing(m, now) {
+			continue
+		}
 		silent[m] = now
 		if since, ok := before[m]; ok {
 			silent[m] = since
@@ -271,6 +274,16 @@ func TrackAcks(before map[cluster.NodeName]cluster.Instant, w World,
 // even a heartbeat. The primary answers, and does not send.
 func (w World) hearsNothing(m cluster.NodeName) bool {
 	return w.fact(w.Self).Server.SemiSrc.Stuck && !w.fact(m).Server.Replica.Receiving
+}
+
+// isRepointing reports that m must finish or roll back one long transaction before it can replicate
+// from this primary, and is making progress in it.
+func (w World) isRepointing(m cluster.NodeName, now cluster.Instant) bool {
+	f := w.fact(m)
+	rep := f.Server.Replica
+	return w.alive(m, now) && w.fresh(m, now, w.Settings.Beat+w.Settings.AckLeave/2) && !w.observes(m) &&
+		f.Epoch == w.Record.Epoch && f.Held == "" && f.Errant.IsZero() && !rep.Late() &&
+		(rep.Source != w.Record.Primary || !rep.Started) && rep.Backlog.Current.IsWorking()
 }
 
 // AckSilent returns the members that have not acknowledged for longer than the

@@ -211,11 +211,11 @@ func (w World) quorums() []cluster.AckQuorum {
 }
 
 // forgetful returns the members whose hosts have booted since they acknowledged in that
-// term, as far as they have promised.
+// term, as far as they have promised, and those that lost a backlog which others discarded.
 func (w World) forgetful(q cluster.AckQuorum) []cluster.NodeName {
 	return slices.DeleteFunc(slices.Clone(q.Members), func(m cluster.NodeName) bool {
 		p := w.fact(m).Promise
-		return p == nil || q.Boots[m] == "" || cluster.BootOf(p.Start) == q.Boots[m]
+		return p == nil || (q.Boots[m] == "" || cluster.BootOf(p.Start) == q.Boots[m]) && !w.lostDiscardedBacklog(q, m)
 	})
 }
 
@@ -261,7 +261,7 @@ func awaited(w World, q cluster.AckQuorum, promised []cluster.NodeName, now clus
 	}
 
 	if lost := w.forgetful(q); len(lost) > 0 {
-		fmt.Fprintf(&b, "; the hosts of %s were restarted since, which may have cost what they had only received, so %s is asked, too", list(lost), q.Primary)
+		fmt.Fprintf(&b, "; the hosts or servers of %s were restarted since, which may have cost what they had only received, so %s is asked, too", list(lost), q.Primary)
 	}
 	return b.String()
 }

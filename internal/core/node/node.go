@@ -256,7 +256,7 @@ func (n *Node) Input(s Senses) reconcile.Input {
 	host.Done = maps.Clone(n.Host.Done)
 	host.Unextended = host.Gate == reconcile.GateOpenLeased && !s.Extends
 	n.handing = n.handing.look(n)
-	if !n.Board.Facts[n.Board.Record.Primary].Value.Server.SemiSrc.Stuck {
+	if p := n.Board.Facts[n.Board.Record.Primary].Value.Server; !p.SemiSrc.Stuck || !n.Server.Held().Contains(p.Executed) {
 		n.stuck = 0
 	} else if n.stuck == 0 {
 		n.stuck = s.Now

@@ -21,7 +21,13 @@ func ackAgain(in Input, plan *Plan) {
 		in.Host.Done[AckAgain] == asked {
 		return
 	}
-	if at := in.StuckSince.Add(time.Duration(turnsBefore(in)) * turn); in.Now < at {
+	turns := turnsBefore(in)
+	if !in.Own.Server.Executed.Contains(p.Server.Executed) {
+		// It would stop receiving until it has applied its backlog. And after a large transaction, the
+		// primary's report is usually older than the acknowledgement.
+		turns += len(in.Record.Acks().Members)
+	}
+	if at := in.StuckSince.Add(time.Duration(turns) * turn); in.Now < at {
 		plan.wake(at)
 		return
 	}

@@ -87,6 +87,11 @@ func prepared(in Input, plan *Plan) bool {
 		// Most often it is under way since the election, and goes on.
 		plan.add(LaneAddress, Step{Kind: ProbeAddresses, Epoch: r.Epoch})
 	}
+	if s, wanted := relayFetch(in); wanted {
+		plan.Waits = fmt.Sprintf("it fetches %s from the relay log of %s", r.Required.Subtract(srv.Held()), r.Source)
+		plan.add(LaneServer, s)
+		return false
+	}
 	switch {
 	case !srv.Executed.Contains(r.Required) && !srv.Held().Contains(r.Required):
 		if r.Source == "" {

@@ -123,6 +123,7 @@ func (s Step) InWords() string {
 		Promise:         "stop receiving, and promise the other nodes so",
 		Follow:          "replicate from " + string(s.Node),
 		Apply:           "apply everything that was received",
+		FetchRelayLog:   "fetch the newest transactions from the relay log of " + string(s.Node),
 		BackFill:        "fetch what the binary log of " + string(s.Node) + "'s dead server holds",
 		Promote:         "receive nothing more, and be the source",
 		BeginLog:        "begin a new binary log if the present one is long",

@@ -231,6 +231,10 @@ func follow(in Input, plan *Plan) {
 	p := in.Peers[r.Primary].Server
 	lost := srv.OwnLost(r.Required.Union(p.Held()))
 	blocked := slices.Contains(in.Host.Blocked, r.Primary)
+	if s, under := runningRefetch(in, acknowledge); under {
+		plan.add(LaneServer, s)
+		return
+	}
 	if s, under := reconnecting(in, acknowledge); under && srv.Replica.Source == r.Primary && !blocked {
 		plan.add(LaneServer, s)
 		return
@@ -280,6 +284,10 @@ func follow(in Input, plan *Plan) {
 		plan.Waits = fmt.Sprintf("it applies late, and %s has not got %s yet, which it has received", r.Primary,
 			srv.Replica.Received.Subtract(p.Executed))
 	case !srv.Executed.Contains(srv.Replica.Received) && srv.Replica.Delay == 0:
+		if action := relayLogAction(in); action != "" {
+			plan.add(LaneServer, Step{Kind: Follow, Epoch: r.Epoch, Node: r.Primary, On: acknowledge, RelayLog: action})
+			return
+		}
 		// Changing the source throws received transactions away. A server that applies more
 		// slowly than another replica sends would never be done: it stops receiving first.
 		if srv.Replica.Started && r.Phase == cluster.PhaseSteady && !stays(in) {

@@ -45,6 +45,7 @@ const (
 	Follow          Kind = "follow"       // replicate from Node
 	Apply           Kind = "apply"        // wait until Position is applied
 	BackFill        Kind = "back-fill"    // fetch what the log of Node's dead server holds
+	FetchRelayLog   Kind = "relay-log"    // fetch what Node has received and not applied
 	BeginLog        Kind = "begin-log"    // begin a new binary log, in which replicas find their position sooner
 	Promote         Kind = "promote"      // prepare to be a source; the path to Node, if named, is blocked first
 	Detach          Kind = "detach"       // forget the source
@@ -94,6 +95,7 @@ type Step struct {
 	Position gtid.Set           // Apply: what must be applied
 	On       bool               // SemiSource, SemiReplica; Follow: acknowledge; SetWritable: skip numbers first; Apply: whatever the order of numbers; CatchUp, Drain: slow the writers
 	Extra    int                // SemiSource: acknowledgements to wait for beyond durability.acks
+	RelayLog RelayLogAction     // Follow: what becomes of unapplied transactions
 	Urgent   bool               // whatever runs in the server lane is abandoned for it
 	Asked    string             // Rewind, Reclone, CatchUp: the request
 	Why      string             // BackFill: why it cannot be had; empty: it is to be tried
@@ -104,7 +106,7 @@ func (s Step) Key() string {
 	if s.Kind == Promote {
 		s.Node = "" // it is not begun anew once it has blocked the path to that one
 	}
-	return fmt.Sprintf("%s/%d/%s/%v/%s/%t/%s/%d", s.Kind, s.Epoch, s.Node, s.Nodes, s.Position, s.On, s.Asked, s.Extra)
+	return fmt.Sprintf("%s/%d/%s/%v/%s/%t/%s/%d/%s", s.Kind, s.Epoch, s.Node, s.Nodes, s.Position, s.On, s.Asked, s.Extra, s.RelayLog)
 }
 
 func (s Step) String() string {
@@ -125,6 +127,9 @@ func (s Step) String() string {
 		text += " on"
 	case s.Kind == SemiSource || s.Kind == SemiReplica:
 		text += " off"
+	}
+	if s.RelayLog != "" {
+		text += fmt.Sprintf(", %s the relay log", s.RelayLog)
 	}
 	return text
 }
@@ -201,7 +206,7 @@ type Input struct {
 	CatchUp    cluster.CatchUp
 	CatchingUp bool
 	// StuckSince is since when the primary says that commits wait for an acknowledgement that
-	// may have got lost; 0: it does not.
+	// may have got lost, and this replica has received them; 0: it does not.
 	StuckSince cluster.Instant
 	// ReconnectTurn reports that this replica may interrupt its channel to repair it.
 	ReconnectTurn bool

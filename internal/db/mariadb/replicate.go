@@ -27,7 +27,10 @@ func (s *session) StopReceiver(ctx context.Context) (held db.Held, err error) {
 		}
 		h, r, err := s.held(ctx)
 		held = h
-		return errors.Join(err, r.Stopped())
+		if err := errors.Join(err, r.Stopped()); err != nil || !r.hasLargePartial(held) {
+			return err
+		}
+		return s.beginRollback(ctx)
 	})
 	return held, err
 }

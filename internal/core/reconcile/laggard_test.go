@@ -1,0 +1,70 @@
+package reconcile
+
+import (
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// laggingInput is db3 with a backlog from db1, just after db2 was elected with all of it.
+func laggingInput() Input {
+	applied, all := gtid.MustParse("0-1-10"), gtid.MustParse("0-1-500")
+	return Input{
+		Self: "db3",
+		Record: cluster.Record{Epoch: 2, Phase: cluster.PhasePromoting, Primary: "db2", Required: all, Quorums: []cluster.AckQuorum{
+			{Epoch: 1, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1},
+			{Epoch: 2, Primary: "db2", Members: []cluster.NodeName{"db3"}, K: 1},
+		}},
+		Own: cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp, Flavor: "mariadb", ID: 3, Executed: applied,
+			Replica: cluster.ReplicaFact{Source: "db1", Applier: true, Received: all}}},
+		Peers: map[cluster.NodeName]cluster.Fact{"db2": {Server: cluster.ServerFact{State: cluster.ServerUp, Executed: all}}},
+	}
+}
+
+func TestRelayLogAction_DiscardsOnlyWithEvidence(t *testing.T) {
+	primary := func(change func(*cluster.ServerFact)) func(*Input) {
+		return func(in *Input) {
+			f := in.Peers["db2"]
+			change(&f.Server)
+			in.Peers["db2"] = f
+		}
+	}
+	current := func(rows uint64) func(*Input) {
+		return func(in *Input) {
+			in.Own.Server.Replica.Backlog.Current = cluster.LongTransaction{State: cluster.ApplierRows, Rows: rows, TotalRows: 100}
+		}
+	}
+	for name, c := range map[string]struct {
+		change func(*Input)
+		want   RelayLogAction
+	}{
+		"the primary has applied the backlog": {func(*Input) {}, DiscardRelayLog},
+		"the primary has only received it": {primary(func(s *cluster.ServerFact) {
+			s.Executed, s.Replica.Received = gtid.MustParse("0-1-499"), s.Executed
+		}), ""},
+		"the primary's server is down":    {primary(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped }), ""},
+		"the primary has purged a part":   {primary(func(s *cluster.ServerFact) { s.Purged = gtid.MustParse("0-1-11") }), ""},
+		"the primary purged only applied": {primary(func(s *cluster.ServerFact) { s.Purged = gtid.MustParse("0-1-10") }), DiscardRelayLog},
+		"no election needs the primary":   {func(in *Input) { in.Record.Quorums[0].Members = []cluster.NodeName{"db3"} }, ""},
+		"an election can omit a member":   {func(in *Input) { in.Record.Quorums[0].K = 2 }, ""},
+		"the earlier ack set is over":     {func(in *Input) { in.Record.Quorums = in.Record.Quorums[1:] }, DiscardRelayLog},
+		"the backlog is from the primary": {func(in *Input) { in.Own.Server.Replica.Source = "db2" }, KeepRelayLog},
+		"a long transaction has begun":    {current(10), DiscardRelayLog},
+		"a long transaction nearly ends":  {current(90), ""},
+		"the backlog is short":            {func(in *Input) { in.Own.Server.Executed = gtid.MustParse("0-1-499") }, ""},
+		"the applier is broken":           {func(in *Input) { in.Own.Server.Replica.Broken = true }, ""},
+		"MySQL needs no evidence to keep it": {func(in *Input) {
+			in.Own.Server.Flavor, in.Peers = "mysql", nil
+		}, KeepRelayLog},
+		"the primary still fetches from it": {func(in *Input) {
+			in.Own.Server.Flavor, in.Peers, in.Record.Source = "mysql", nil, "db3"
+		}, ""},
+	} {
+		in := laggingInput()
+		c.change(&in)
+		if got := relayLogAction(in); got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package sim
+
+import (
+	"context"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/db"
+)
+
+// followAs is follow with MariaDB's ways for a lagging replica: it resumes receiving from an
+// unchanged source, or discards a backlog that the new source has.
+func (s *server) followAs(source *host, as db.Source) error {
+	if r := &s.replica; as.Lagging && len(r.relay) > 0 {
+		s.stopReceiver()
+		switch {
+		case as.Has.IsZero() && r.source == source && r.problem == "":
+			r.semi, r.started = as.SemiSync, true
+			s.connect()
+			return nil
+		case as.Has.Contains(s.received().Subtract(s.set())):
+			s.trace("discards %d transactions of its relay log", len(r.relay))
+			r.relay = nil
+		}
+	}
+	return s.follow(source, as.SemiSync)
+}
+
+// fetchRelayLog applies the end of a lagging replica's relay log, if it continues this server's log.
+// As in production, a failure only ends the attempt.
+func (a *agent) fetchRelayLog(ctx context.Context, s reconcile.Step) (node.Result, error) {
+	w, from := a.w, a.w.node(s.Node)
+	hostTime{a}.Sleep(ctx, w.between(time.Millisecond, 20*time.Millisecond))
+	err := control{a: a, life: a.h.srv.life}.do(ctx, func(srv *server) error {
+		answers := from.srv.answers() && from.agent != nil && from.frozen <= w.now && w.net.both(a.h.i, from.i)
+		if !answers || len(srv.log) == 0 || len(srv.replica.relay) > 0 {
+			return nil
+		}
+		relay := from.srv.replica.relay
+		for i := find(relay, srv.log[len(srv.log)-1]) + 1; i > 0 && i < len(relay); i++ {
+			if relay[i].server == srv.id || !a.n.Board.Record.Required.Contains(relay[i].gtid()) {
+				break
+			}
+			srv.append(relay[i])
+		}
+		return nil
+	})
+	if err == nil {
+		_, err = a.observed(ctx)
+	}
+	return node.Result{Done: err == nil}, err
+}
