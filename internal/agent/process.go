@@ -293,7 +293,7 @@ const (
 
 // Stop has the server end in good order, and returns once it has.
 func (p *serverProcess) Stop(ctx context.Context) error {
-	ctx, cancel := withIdleTimeout(ctx, stopServer, p.offlineIO)
+	ctx, cancel := clock.WithIdleTimeout(ctx, stopServer, p.offlineIO)
 	defer cancel()
 	if err := p.command(ctx, "stop", p.stop()); err != nil {
 		return err
@@ -310,7 +310,7 @@ func (p *serverProcess) Stop(ctx context.Context) error {
 
 // Start implements Process.
 func (p *serverProcess) Start(ctx context.Context) error {
-	ctx, cancel := withIdleTimeout(ctx, startServer, p.offlineIO)
+	ctx, cancel := clock.WithIdleTimeout(ctx, startServer, p.offlineIO)
 	defer cancel()
 	if err := p.command(ctx, "start", p.start()); err != nil {
 		return err

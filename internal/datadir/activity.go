@@ -7,11 +7,12 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// Activity returns a number of bytes that changes while a copy is fetched or prepared:
+// Activity returns a number of bytes that grows while a copy is fetched or prepared:
 // the size of the copy, and the I/O of the processes that work
 // in it or in the data directory. What cannot be read counts as nothing.
-func (p Place) Activity() int64 {
-	n, _ := Bytes(p.Copy())
+func (p Place) Activity() uint64 {
+	size, _ := Bytes(p.Copy())
+	n := uint64(size)
 	staging := p.staging() + string(filepath.Separator)
 	processes, _ := procfs.AllProcs()
 	for _, process := range processes {
@@ -21,7 +22,7 @@ func (p Place) Activity() int64 {
 		}
 		// Asynchronous and mapped I/O appears only in the last two.
 		io, _ := process.IO()
-		n += int64(io.RChar + io.WChar + io.ReadBytes + io.WriteBytes)
+		n += io.RChar + io.WChar + io.ReadBytes + io.WriteBytes
 	}
 	return n
 }

@@ -2,7 +2,7 @@ package reclone
 
 import (
 	"context"
-	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,22 +12,22 @@ import (
 
 func TestUntilStalled(t *testing.T) {
 	for name, tt := range map[string]struct {
-		bytesPerPoll int64
-		want         error
+		bytesPerPoll uint64
+		stalls       bool
 	}{
-		"slow work takes any time":        {1 << 20, nil},
-		"log messages are not progress":   {10 << 10, errStalled},
-		"a step without I/O is cancelled": {0, errStalled},
+		"slow work takes any time":        {1 << 20, false},
+		"log messages are not progress":   {10 << 10, true},
+		"a step without I/O is cancelled": {0, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var n int64
-				err := untilStalled(t.Context(), func() int64 { n += tt.bytesPerPoll; return n }, func(ctx context.Context) error {
+				var n uint64
+				err := untilStalled(t.Context(), func() uint64 { n += tt.bytesPerPoll; return n }, func(ctx context.Context) error {
 					clock.Waited(ctx, 10*time.Hour)
 					return ctx.Err()
 				})
-				if !errors.Is(err, tt.want) {
-					t.Errorf("got %v, want %v", err, tt.want)
+				if (err != nil) != tt.stalls || tt.stalls && !strings.Contains(err.Error(), "no progress for 5m") {
+					t.Errorf("got %v, want a stall: %t", err, tt.stalls)
 				}
 			})
 		})

@@ -1,4 +1,4 @@
-package agent
+package clock
 
 import (
 	"testing"
@@ -19,7 +19,7 @@ func TestWithIdleTimeout(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
-				ctx, cancel := withIdleTimeout(t.Context(), limit, func() uint64 {
+				ctx, cancel := WithIdleTimeout(t.Context(), limit, func() uint64 {
 					return tt.rate * uint64(min(time.Since(began), tt.works).Seconds())
 				})
 				defer cancel()
