@@ -46,7 +46,7 @@ func serverKeys() []Key {
 		key("server.datadir", File).like("/var/lib/mysql").
 			doc("The server's data directory, for `baton rejoin --reclone`. Empty: a running server is asked. A node whose server does not run yet needs it; the directory must be there, owned by the system user of the server, and may be empty."),
 		key("server.kill_hung", YesNo).byDefault("true").reload().
-			doc("Let a fence kill a server that does not respond, or a former primary that SQL cannot make read-only. Without it only the firewall keeps clients from such a server."),
+			doc("Let a fence kill a server that does not respond, or a former primary that SQL cannot make read-only, unless it makes progress. Without it only the firewall keeps clients from such a server."),
 		key("server.business.read", Text).like("SELECT 1 FROM shop.orders LIMIT 1").reload().
 			doc("Your own statement that must succeed within detection.timeout.business on every data node, by the probe's account, which needs the privilege for it. If it fails, people are told (business-read-wrong). Empty: none."),
 		key("server.business.write", Text).like("REPLACE INTO shop.health VALUES (1, NOW())").reload().

@@ -36,7 +36,7 @@ func timingKeys() []Key {
 		key("timing.beat", Duration).byProfile("1s", "1s", "5s").between("100ms", "1m").same().
 			doc("What nodes know of themselves and of others is rewritten at least this often; changes are written at once."),
 		key("timing.hang", Duration).byProfile("1s", "3s", "10s").inShort("350ms").between("200ms", "10m").same().reload().
-			doc("A server that has answered nothing for so long is hung. Waiting for an acknowledgement is no hang.",
+			doc("A server that has answered nothing and made no progress for so long is hung. Writing or syncing a large commit is progress. Waiting for an acknowledgement is no hang.",
 				"Where more than three threads want to run for each processor, the server may only be waiting for one: if it wants to run, it has at least 2 × pace."),
 		key("timing.drain", Duration).byProfile("5s", "10s", "30s").between("0s", "1h").same().reload().
 			doc("A planned switch waits so long for open transactions to end. Those still open then are rolled back, and their clients have to connect again."),
@@ -85,7 +85,7 @@ func detectionKeys() []Key {
 			doc("Layer 2: deadline of SELECT 1 over a held connection."),
 		key("detection.timeout.business", Duration).follows("timing.hang",
 			func(c *Config) string { return c.Timing.Hang.String() }).between("10ms", "10m").reload().
-			doc("Layer 3: deadline of your own statements (server.business). That of Baton's write probe is timing.hang: raise that for a slow disk."),
+			doc("Layer 3: deadline of your own statements (server.business). That of Baton's write probe is timing.hang."),
 		key("detection.track", Block).
 			doc("Networks of the clients that the store and replication do not use. A primary that loses one hands over."),
 		key("detection.track[].interface", Text).required("name the interface that is tracked").like("eth1").
