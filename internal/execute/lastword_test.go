@@ -32,6 +32,9 @@ func (s *lastSession) Statements(context.Context) ([]db.Statement, error) {
 }
 
 func (s *lastSession) SetReadOnly(_ context.Context, on bool, _ time.Duration) error {
+	if !on {
+		return s.ask("writable")
+	}
 	if err := s.ask("read-only"); err != nil {
 		return errors.Join(db.ErrLockWait, err)
 	}
@@ -81,14 +84,14 @@ func TestNothingIsAnsweredThatTheFinalPositionLacks(t *testing.T) {
 			s := &stage{fails: map[string]bool{tt.refused: true}}
 			h := s.host()
 			gate := &stageGate{stage: s, mode: reconcile.GateOpenLeased}
-			h.Gate = gate
+			h.Gate, h.Settings = gate, unhurried
 			if tt.held {
 				gate.mode = reconcile.GateHeld
 			}
 			h.Observe = func(context.Context) (cluster.ServerFact, error) {
 				return cluster.ServerFact{ReadOnly: true}, s.ask("observe")
 			}
-			_, err := h.lastWord(t.Context(), &lastSession{stage: s, running: tt.running, logins: 1})
+			_, err := h.lastWord(t.Context(), &lastSession{stage: s, running: tt.running, logins: 1}, attempt{})
 			if got := strings.Join(s.asked, ", "); got != tt.asked || (err != nil) != (tt.refused != "") {
 				t.Errorf("asked %q, %v; want %q", got, err, tt.asked)
 			}

@@ -101,13 +101,21 @@ func (s Switch) stops(sp Span) bool {
 	}
 	switch sp.Step {
 	case StepHoldGate, StepReadOnly: // of a planned switch; it may take several attempts
-		return sp.Outcome == OK && sp.Phase == cluster.PhaseHandoff
+		return sp.Outcome == OK && sp.Phase == cluster.PhaseHandoff && !s.isUndone(sp)
 	case StepStall:
 		return sp.Outcome != OK // otherwise writes came back
 	case StepDetect:
 		return true
 	}
 	return fences(sp.Step)
+}
+
+// isUndone reports whether a span is part of an attempt to stop the writes after which clients wrote again.
+func (s Switch) isUndone(sp Span) bool {
+	return slices.ContainsFunc(s.Spans, func(hold Span) bool {
+		return hold.Step == StepHoldGate && hold.Node == sp.Node && hold.Outcome == Failed &&
+			hold.Start <= sp.Start && sp.Start < hold.End()
+	})
 }
 
 // misses reports whether another node lost sight of the old primary. What takes no time

@@ -140,6 +140,26 @@ func TestAHandoverThatIsTakenBackBeforeAnybodyWaitedIsNoOutage(t *testing.T) {
 	}
 }
 
+func TestOutage_ExcludesUndoneAttempt(t *testing.T) {
+	w := handover()
+	others := map[cluster.NodeName]float64{"db2": 1, "db3": 1}
+	term := func(p cluster.Phase) cluster.Record {
+		return record(9, p, func(r *cluster.Record) { r.Primary, r.Previous, r.Planned = "db2", "db1", true })
+	}
+
+	w.swap(0, "db1", record(8, cluster.PhaseHandoff, func(r *cluster.Record) { r.Primary, r.Candidate = "db1", "db2" }),
+		cluster.SwitchoverAsked, "", others)
+	w.step("db1", StepHoldGate, 100, 350, Failed, "too slow")
+	w.step("db1", StepReadOnly, 110, 120, OK, "")
+	w.step("db1", StepHoldGate, 2000, 2030, OK, "")
+	w.swap(2040, "db1", term(cluster.PhasePromoting), cluster.DrainedAndApplied, "", others)
+	w.step("db2", StepOpenGate, 2090, 2100, OK, "")
+	w.swap(2200, "db1", term(cluster.PhaseSteady), cluster.TermBegan, "", others)
+	if s := merged(t, w.parts()); !near(s.Took, 100) {
+		t.Errorf("the outage is %s, want 100ms", s.Took.D())
+	}
+}
+
 // A host that is gone tells nothing. The last sign of life that anybody saw counts: who
 // missed it long before was cut off itself.
 func TestWhereThePrimaryTellsNothingTheLastSignOfLifeCounts(t *testing.T) {

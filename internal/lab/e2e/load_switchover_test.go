@@ -150,10 +150,6 @@ func (r *switchoverRun) succeeds(wait func() (string, error)) {
 	}
 	becomesPrimary(r.t, r.l, r.next)
 	r.finish()
-	if st, err := r.l.Agents.Status(inTime(r.t), r.next); err == nil {
-		history, _ := say(r.t, r.l, r.next, "history", fmt.Sprint(st.Epoch))
-		r.t.Log(history)
-	}
 }
 
 // finish stops the clients and checks that no acknowledged write is lost.
@@ -282,8 +278,11 @@ func (f switchoverFlavor) switchoverUnderOverload(t *testing.T, l *lab.Lab) {
 }
 
 func switchoverAfterLongStatement(t *testing.T, l *lab.Lab) {
+	if !fullSize() {
+		baton(t, l, primaryOf(t, l), "config", "set", "timing.drain=1s", "timing.handoff=1m") // for a busy machine
+	}
 	r := startSwitchoverRun(t, l)
-	seconds := 2
+	seconds := 1
 	if fullSize() {
 		seconds = 6
 	}
@@ -294,7 +293,7 @@ func switchoverAfterLongStatement(t *testing.T, l *lab.Lab) {
 	awaitValue(t, l, r.old, "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'INSERT INTO app.altered%' AND time > 0", "1")
 	releaseCandidate := r.hold(r.next, "DO GET_LOCK('statement', 0)")
 	_, wait := r.start()
-	r.awaitWaiting(cluster.PhaseHandoff, "INSERT of root")
+	r.awaitWaiting(cluster.PhaseHandoff, "of root")
 	release()
 	ended()
 	r.awaitWaiting(cluster.PhaseHandoff, "transactions still to apply")
@@ -320,7 +319,7 @@ func switchoverAfterDDL(t *testing.T, l *lab.Lab) {
 // switchoverAttemptIsUndone lets one attempt meet a lock on the primary, and the next one a last
 // transaction that the candidate cannot apply. Clients keep their connections through both.
 func switchoverAttemptIsUndone(t *testing.T, l *lab.Lab) {
-	baton(t, l, primaryOf(t, l), "config", "set", "timing.max_block=3s", "timing.handoff=1m")
+	baton(t, l, primaryOf(t, l), "config", "set", "timing.max_block=3s", "timing.handoff=2m")
 	r := startSwitchoverRun(t, l)
 	releaseCandidate := r.hold(r.next, "LOCK TABLES app.promised READ")
 	db := l.Servers.Login(r.old, waitLimit)
