@@ -67,7 +67,7 @@ programs() {
 		echo haproxy:haproxy nginx:nginx
 		echo prometheus:prometheus promtool:prometheus
 		echo rpm:rpm
-		echo sysbench:sysbench
+		echo sysbench:sysbench pt-table-checksum:percona-toolkit
 		echo vtysh:frr bird:bird2
 		echo mmdebstrap:mmdebstrap nsenter:util-linux
 		echo ansible-playbook:ansible-core ssh:openssh-client
