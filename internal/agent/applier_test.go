@@ -29,14 +29,15 @@ func TestTransactionTracker_States(t *testing.T) {
 		want          cluster.ApplierState
 		rate          float64
 	}{
-		"rows":                    {before: reading{rows: 1000}, after: reading{rows: 1500}, want: cluster.ApplierRows, rate: 250},
-		"rollback":                {before: reading{rows: 1000}, after: reading{rows: 400}, want: cluster.ApplierRollback},
-		"DDL uses CPU":            {after: reading{cpu: time.Second}, want: cluster.ApplierStatement},
-		"scan reads a slow disk":  {after: reading{io: 1 << 20}, want: cluster.ApplierStatement},
-		"DDL waits for its pages": {after: reading{writes: 8 << 20}, logged: ddl, want: cluster.ApplierStatement},
-		"DDL waits for a lock":    {after: reading{writes: 8 << 20, locked: true}, logged: ddl, want: cluster.ApplierBlocked},
-		"only other threads work": {after: reading{writes: 8 << 20}, want: cluster.ApplierBlocked},
-		"waits for a lock":        {before: reading{rows: 1000}, after: reading{rows: 1000, cpu: 10 * time.Millisecond}, want: cluster.ApplierBlocked},
+		"rows":                       {before: reading{rows: 1000}, after: reading{rows: 1500}, want: cluster.ApplierRows, rate: 250},
+		"rollback":                   {before: reading{rows: 1000}, after: reading{rows: 400}, want: cluster.ApplierRollback},
+		"DDL uses CPU":               {after: reading{cpu: time.Second}, want: cluster.ApplierStatement},
+		"DDL changes the dictionary": {after: reading{rows: 6}, logged: relaylog.Transaction{RebuildsTable: true}, want: cluster.ApplierStatement},
+		"scan reads a slow disk":     {after: reading{io: 1 << 20}, want: cluster.ApplierStatement},
+		"DDL waits for its pages":    {after: reading{writes: 8 << 20}, logged: ddl, want: cluster.ApplierStatement},
+		"DDL waits for a lock":       {after: reading{writes: 8 << 20, locked: true}, logged: ddl, want: cluster.ApplierBlocked},
+		"only other threads work":    {after: reading{writes: 8 << 20}, want: cluster.ApplierBlocked},
+		"waits for a lock":           {before: reading{rows: 1000}, after: reading{rows: 1000, cpu: 10 * time.Millisecond}, want: cluster.ApplierBlocked},
 	} {
 		var tracker transactionTracker
 		if got, progressed := tracker.add(sample(0, tt.before), tt.logged); got.State != "" || progressed {

@@ -52,6 +52,8 @@ func (t *transactionTracker) add(s applierSample, logged relaylog.Transaction) (
 	last := t.samples[len(t.samples)-1]
 	progressed = s.Rows != last.Rows || t.usedResources(s, logged)
 	switch {
+	case progressed && logged.RebuildsTable: // its rows are those of the data dictionary
+		t.state = cluster.ApplierStatement
 	case s.Rows < last.Rows && s.Rows > 0:
 		t.state = cluster.ApplierRollback
 	case progressed && s.Rows > 0:
@@ -74,7 +76,9 @@ func (t *transactionTracker) add(s applierSample, logged relaylog.Transaction) (
 
 	current = cluster.LongTransaction{State: t.state, Seconds: s.at.Sub(t.since).Seconds(), Tables: tablesShown(logged.Tables, s.Tables),
 		Bytes: logged.Bytes, Rows: s.Rows, TotalRows: logged.Rows, SourceSeconds: float64(logged.SourceSeconds)}
-	if first := t.samples[0]; s.at > first.at {
+	if first := t.samples[0]; logged.RebuildsTable {
+		current.Rows = 0
+	} else if s.at > first.at {
 		current.RowRate = float64(s.Rows-first.Rows) / s.at.Sub(first.at).Seconds()
 	}
 	return current, progressed

@@ -52,7 +52,8 @@ func applying(t *testing.T, d Driver) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if got.Rows < tt.rows*95/100 || got.Rows > tt.rows*105/100 || got.IsStatement != (tt.rows == 0) || !slices.Equal(got.Tables, []string{"app.wide"}) {
+		if got.Rows < tt.rows*95/100 || got.Rows > tt.rows*105/100 || got.IsStatement != (tt.rows == 0) ||
+			got.RebuildsTable != got.IsStatement || !slices.Equal(got.Tables, []string{"app.wide"}) {
 			t.Errorf("%s: got %+v, want about %d rows of app.wide", name, got, tt.rows)
 		}
 		if left := s.Replica.Backlog.Bytes; got.Bytes == 0 || left <= got.Bytes || left > got.Bytes+2000 {

@@ -39,6 +39,7 @@ type Transaction struct {
 	// IsStatement is true if it is logged as text, as DDL is. SourceSeconds is its run time on the source.
 	IsStatement   bool
 	SourceSeconds uint32
+	RebuildsTable bool // it is an ALTER TABLE, OPTIMIZE TABLE or CREATE INDEX
 }
 
 // Scanner finds and measures the first transaction that is not applied. It keeps its position, so
@@ -236,6 +237,7 @@ func (s *Scanner) addStatement(body []byte) {
 	s.found.IsStatement = true
 	s.found.SourceSeconds = max(s.found.SourceSeconds, binary.LittleEndian.Uint32(body[4:]))
 	if m := ddlTable.FindStringSubmatch(text[:min(len(text), 1024)]); m != nil {
+		s.found.RebuildsTable = true
 		name := m[1]
 		if m[2] != "" {
 			schema, name = m[1], m[2]
@@ -268,7 +270,7 @@ func (s *Scanner) addRows(layout rowLayout, body []byte) {
 		*sample = rowSample{layout: layout, rows: rows, bytes: len(body)}
 	}
 	sample.uses++
-	s.rows += float64(sample.rows) * float64(len(body)) / float64(sample.bytes)
+	s.rows += float64(sample.rows) * float64(len(body)) / float64(max(sample.bytes, 1))
 }
 
 func (s *Scanner) name(table string) {
