@@ -24,7 +24,7 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{}, Views: map[cluster.NodeName]api.Aged[cluster.View]{},
 		Verdict: api.Verdict{Reason: l.Outcome.Why, Detail: l.Outcome.Detail},
 		Preview: l.preview(w, now), LastSwitch: l.lastSwitch, Would: l.explained.would,
-		World: &forecast, WorldAt: now, Pace: forecast.Pace,
+		World: &forecast, WorldAt: now,
 	}
 
 	s.Store = l.storeLooks

@@ -146,11 +146,9 @@ type Snapshot struct {
 	Calls []reach.Calls
 
 	// World is what the newest decision rested on, at WorldAt by this node's own
-	// clock; nil if nothing can be thought through. Pace is how many transactions
-	// a second each server was last seen to apply.
+	// clock; nil if nothing can be thought through.
 	World   *decide.World
 	WorldAt cluster.Instant
-	Pace    map[cluster.NodeName]float64
 }
 
 // Store says how the store looks from this node.

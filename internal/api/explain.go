@@ -9,6 +9,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/health"
 	"github.com/baton-db/baton/internal/timeline"
 )
@@ -111,11 +112,12 @@ func ExplanationOf(s Snapshot, past []timeline.Switch) Explanation {
 		plan := s.Preview.Switchover
 		e.Switchover = new(plan)
 		if plan.Refused == "" && plan.Candidate != "" {
-			var left uint64
-			if r, ok := st.row(plan.Candidate); ok && r.Behind != nil {
-				left = *r.Behind
+			lag := s.lagOf(plan.Candidate)
+			took := takes(0, timeline.TypicalOf(past, timeline.WholeSwitchover), lag.Transactions, s.Facts[plan.Candidate].Value.Server, lag.Due)
+			if !lag.Known {
+				took.Apply, took.Total = nil, nil
 			}
-			e.SwitchoverTook = new(takes(0, timeline.TypicalOf(past, timeline.WholeSwitchover), left, s.Pace[plan.Candidate]))
+			e.SwitchoverTook = &took
 		}
 	}
 	return e
@@ -205,7 +207,7 @@ func ifGone(s Snapshot, o decide.Outlook, past []timeline.Switch) IfGone {
 	lease := s.World.Lease
 	lease.SeenAt, lease.HeardAt = s.WorldAt, 0
 	g.Took = takes(timeline.Millis(lease.ExpiresAt(s.Settings).Sub(s.WorldAt)),
-		timeline.TypicalOf(past, timeline.Election), o.ToApply, s.Pace[o.Choice.Winner])
+		timeline.TypicalOf(past, timeline.Election), o.ToApply, s.Facts[o.Choice.Winner].Value.Server, o.Choice.Required)
 	g.Risks = risks(s, o, g)
 	return g
 }
@@ -255,14 +257,15 @@ func anyOf(nodes []cluster.NodeName) string {
 	return "any of " + Names(nodes)
 }
 
-// takes adds up how long a switch would take. pace is in transactions a second.
-func takes(lease timeline.Millis, history timeline.Typical, left uint64, pace float64) Took {
+// takes adds up how long a switch would take if the candidate had to apply target, of which it
+// lacks left transactions.
+func takes(lease timeline.Millis, history timeline.Typical, left uint64, candidate cluster.ServerFact, target gtid.Set) Took {
 	t := Took{Lease: lease, History: history, ToApply: left}
-	switch {
+	switch estimate, known := candidate.ApplyTime(target); {
 	case left == 0:
 		t.Apply = new(timeline.Millis)
-	case pace > 0:
-		t.Apply = new(timeline.Millis(float64(left) / max(pace, decide.SlowestPace) * float64(time.Second)))
+	case known && !target.IsZero():
+		t.Apply = new(timeline.Millis(estimate))
 	}
 	if t.Apply != nil && history.Runs > 0 {
 		t.Total = new(lease + history.Median + *t.Apply)

@@ -116,9 +116,11 @@ func TestHowLongASwitchTakes(t *testing.T) {
 		(got.Total.D()-lease-40*time.Millisecond-apply).Abs() > time.Millisecond {
 		t.Errorf("a failover takes %+v", got)
 	}
-	lagging.Pace = nil
+	blocked := lagging.Facts["db2"]
+	blocked.Value.Server.Replica.Backlog.Current.State = cluster.ApplierBlocked
+	lagging.Facts["db2"] = blocked
 	if got := api.ExplanationOf(lagging, past).IfGone.Took; got.Apply != nil || got.Total != nil {
-		t.Errorf("no pace is known, and it takes %+v", got)
+		t.Errorf("the applier is blocked, and it takes %+v", got)
 	}
 	if got := api.ExplanationOf(apitest.Shop(), nil).IfGone.Took; got.Total != nil || got.History.Runs != 0 {
 		t.Errorf("there is no history, and it takes %+v", got)

@@ -73,7 +73,6 @@ func Shop() api.Snapshot {
 	s.Facts["db3"] = aged(replica("db3", "0-1-4702"), 350*time.Millisecond)
 	s.Facts["w1"] = aged(cluster.Fact{Schema: 1, Node: "w1", Agent: "a", Mode: cluster.Active, Config: "c0ffee"},
 		600*time.Millisecond)
-	s.Pace = map[cluster.NodeName]float64{"db2": 300}
 	return Imagined(s)
 }
 
@@ -107,6 +106,8 @@ func Lagging() api.Snapshot {
 		f.Server.Replica.Received = set("0-1-4702")
 		if n == "db3" {
 			f.Mode = cluster.Observe
+		} else {
+			f.Server.Replica.Backlog.TransactionRate = 300
 		}
 		s.Facts[n] = aged(f, 100*time.Millisecond)
 	}

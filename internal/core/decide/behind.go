@@ -8,11 +8,6 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// SlowestPace is the least number of transactions a second that a server is trusted to
-// apply: how fast one applied lately says little of what it can where there was
-// little to apply.
-const SlowestPace = 100
-
 // Behind says why a node is too far behind even to try a switchover; empty if it is not. A node
 // that applies gets the time of a catch-up. For one that does not, the rate is a guess, and the limit is lower.
 func (w World) Behind(n cluster.NodeName) string {

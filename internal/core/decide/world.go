@@ -89,8 +89,6 @@ type World struct {
 	Joins Joins
 	// Afar is, on the primary, how well replicas of other sites acknowledge.
 	Afar Afar
-	// Pace is how many transactions a second each server was last seen to apply.
-	Pace map[cluster.NodeName]float64
 	// Wall is the time of day that most nodes agree on, in Unix seconds, for the
 	// cool-down and the limit per hour alone.
 	Wall int64

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
@@ -32,9 +31,6 @@ type Board struct {
 	// Word is the newest term of which its primary told this node directly that
 	// clients can pass its gate.
 	Word decide.Word
-	// Pace is how many transactions a second a server was last seen to apply. It
-	// is for people; nothing is decided on it.
-	Pace map[cluster.NodeName]float64
 
 	// Walls are the other nodes' wall clocks, in Unix seconds as they would be when
 	// this node's own clock of instants was at its start: by facts that were
@@ -63,7 +59,6 @@ func NewBoard() Board {
 		Views:      map[cluster.NodeName]decide.Seen[cluster.View]{},
 		Requests:   map[string]decide.Seen[cluster.Request]{},
 		Unreadable: map[string]error{},
-		Pace:       map[cluster.NodeName]float64{},
 		Walls:      map[cluster.NodeName]int64{},
 	}
 }
@@ -143,19 +138,7 @@ func (b *Board) renew(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, 
 	if known && f.Wall != 0 {
 		b.Walls[n] = f.Wall - seconds(now)
 	}
-	applied, gap := f.Server.Executed.Ahead(before.Value.Server.Executed), now.Sub(before.At)
-	switch was := before.Value.Server; {
-	case !known || gap <= 0:
-	case applied > 0:
-		b.Pace[n] = float64(applied) / gap.Seconds()
-	case gap >= standstill && !was.Executed.Contains(was.Replica.Received):
-		delete(b.Pace, n) // it had something to apply, and applied nothing
-	}
 }
-
-// standstill is how long a server must have applied nothing of what it had received
-// before the pace that it had is no word on the one to come.
-const standstill = 500 * time.Millisecond
 
 // SawView takes in a version of n's view.
 func (b *Board) SawView(n cluster.NodeName, v cluster.View, rev cluster.Revision, now cluster.Instant) {

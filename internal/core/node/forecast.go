@@ -12,7 +12,7 @@ import (
 // decision depends on: this node's unpublished fact, an earlier position of the primary, and the
 // nodes that report that they have lost the store.
 func (n *Node) ForecastWorld(w decide.World, own cluster.Fact, now cluster.Instant) decide.World {
-	w.Facts, w.Views, w.Pace = maps.Clone(w.Facts), maps.Clone(w.Views), maps.Clone(w.Pace)
+	w.Facts, w.Views = maps.Clone(w.Facts), maps.Clone(w.Views)
 	if seen, published := w.Facts[n.Self]; published && own.Node != "" {
 		seen.Value = own
 		w.Facts[n.Self] = seen

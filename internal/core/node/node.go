@@ -276,7 +276,7 @@ func (n *Node) World(s Senses) decide.World {
 		Self: n.Self, Config: n.Config, Rules: n.Rules, Akin: n.Akin, Settings: n.Settings, Sites: n.Sites,
 		Record: n.Board.Record, RecordRev: n.Board.RecordRev, PhaseAt: n.Board.PhaseAt, Lease: n.Board.Lease,
 		Facts: n.knownFacts(s.Now), Views: n.Board.Views, Requests: n.Board.Asked(), Word: n.Board.Word,
-		Checkpoint: n.checkpoint.Checkpoint, Lags: n.lags, Hooks: n.Hooks, CatchUp: n.CatchUp, Pace: n.Board.Pace,
+		Checkpoint: n.checkpoint.Checkpoint, Lags: n.lags, Hooks: n.Hooks, CatchUp: n.CatchUp,
 		External: n.External, WentBack: n.Board.WentBack, StoreSilent: s.StoreSilent, StoreAt: s.StoreAt, HeardAt: s.HeardAt, Wall: n.wall(s.Wall, s.Now),
 	}
 
