@@ -15,7 +15,7 @@ import (
 // All of them have every acknowledged transaction, or can get it from another
 // (passUnable). A farther or less preferred node is therefore not taken merely because it
 // received a little more; among equally near and equally preferred ones, one that has to
-// fetch comes after one that does not, as it needs another server to live on.
+// fetch comes after one that does not, as it needs another server to live on, unless that one lags.
 func (f *field) rank(a, b *runner) (order int, by cluster.Reason, detail string) {
 	for _, c := range []struct {
 		by      cluster.Reason
@@ -76,7 +76,7 @@ func (f *field) compareByPreference(a, b *runner) (int, string) {
 }
 
 // compareByCompleteness puts one that holds everything before one that has to
-// fetch some of it.
+// fetch some of it, unless it needs longer to apply: the other can fetch from its relay log.
 func (f *field) compareByCompleteness(a, b *runner) (int, string) {
 	incomplete := func(r *runner) int {
 		if r.lacks.IsZero() {
@@ -89,7 +89,7 @@ func (f *field) compareByCompleteness(a, b *runner) (int, string) {
 	if order > 0 {
 		lacks = a.lacks
 	}
-	if order == 0 {
+	if order == 0 || order == cmp.Compare(f.applyTime(b), f.applyTime(a)) {
 		return 0, ""
 	}
 	return order, fmt.Sprintf("it would have to fetch %s", lacks)
