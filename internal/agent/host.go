@@ -78,6 +78,7 @@ type hostParts struct {
 	queue        vitals.Queue
 	disk         atomic.Pointer[detect.Disk] // of the server's data, as it was seen last
 	writeTook    atomic.Int64                // how long the last write that was made took, in nanoseconds; 0: there was none in this term
+	readsLog     atomic.Bool                 // see cluster.ServerFact.ReadsLog
 	writesSilent atomic.Bool                 // the last write of the primary did not come back
 }
 
@@ -213,6 +214,7 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 		a.spawn(func() { h.commitDelay.run(ctx) })
 		a.spawn(func() { h.unblockNodes(ctx, a) })
 		a.spawn(func() { h.watchForeignReplicas(ctx, a) })
+		a.spawn(func() { h.watchLogSearch(ctx, a) })
 		a.spawn(func() { newClearing(h, a).run(ctx) })
 		a.spawn(func() {
 			track.Run(ctx, track.Options{Config: func() *config.Config { return a.inForce().config }, Log: a.Log,

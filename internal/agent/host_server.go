@@ -152,6 +152,7 @@ func (h *hostParts) read(ctx context.Context) (cluster.ServerFact, string, error
 	}
 	if err == nil {
 		o.Server.Connection = h.channel.observe(o.Server)
+		o.Server.ReadsLog = h.readsLog.Load()
 		h.logs.Saw(o.Server)
 		h.applier.annotate(&o.Server, r, clock.Now())
 		o.Server.Empty = h.emptiness.of(ctx, o.Server)

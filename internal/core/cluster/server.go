@@ -52,6 +52,9 @@ type ServerFact struct {
 	// CommitsBlocked says that commits in a hung server have waited for the hang limit without any
 	// progress in the binary log; the text describes it.
 	CommitsBlocked string `json:"commits_blocked,omitempty"`
+	// ReadsLog says that a replica of this primary receives nothing while a dump thread advances in
+	// the binary log, as it does when it searches for that replica's position.
+	ReadsLog bool `json:"reads_log,omitempty"`
 	// BinLog and LogUpdates say whether this server could be a source.
 	BinLog     bool `json:"bin_log,omitempty"`
 	LogUpdates bool `json:"log_updates,omitempty"`

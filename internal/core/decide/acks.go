@@ -227,7 +227,8 @@ func TrackAcks(before map[cluster.NodeName]cluster.Instant, w World,
 	now cluster.Instant) map[cluster.NodeName]cluster.Instant {
 	silent := make(map[cluster.NodeName]cluster.Instant)
 	long := now.Add(-w.Settings.AckLeave)
-	if own := w.fact(w.Self); w.Self != w.Record.Primary || own.Serving != w.Record.Epoch || own.Server.Refuses != "" {
+	if own := w.fact(w.Self); w.Self != w.Record.Primary || own.Serving != w.Record.Epoch ||
+		own.Server.Refuses != "" || own.Server.Busy != "" {
 		return silent
 	}
 	members := w.Record.Acks().Members
@@ -271,9 +272,10 @@ func TrackAcks(before map[cluster.NodeName]cluster.Instant, w World,
 }
 
 // hearsNothing reports that commits wait although m is connected: nothing comes in there, not
-// even a heartbeat. The primary answers, and does not send.
+// even a heartbeat. The primary answers, does not send, and is not searching its binary log.
 func (w World) hearsNothing(m cluster.NodeName) bool {
-	return w.fact(w.Self).Server.SemiSrc.Stuck && !w.fact(m).Server.Replica.Receiving
+	own := w.fact(w.Self).Server
+	return own.SemiSrc.Stuck && !own.ReadsLog && !w.fact(m).Server.Replica.Receiving
 }
 
 // isRepointing reports that m must finish or roll back one long transaction before it can replicate

@@ -1,0 +1,66 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/vitals"
+)
+
+const (
+	// logReadHolds is how long one advance of a dump thread counts as progress.
+	logReadHolds = time.Second
+	// searchSilence is a receiver's network timeout while its source searches the binary log.
+	searchSilence = time.Minute
+)
+
+// watchLogSearch covers the time in which a primary reads its binary log up to a reconnected
+// replica's position and sends nothing. The primary reports the progress, so that the replica stays
+// in the ack set. The replica extends its network timeout, which would restart the search.
+func (h *hostParts) watchLogSearch(ctx context.Context, a *Agent) {
+	self := a.Config.Node
+	var logs vitals.BinaryLogs
+	var advanced cluster.Instant
+	extended := false
+	clock.Every(ctx, a.settings.Tick(), func() {
+		r, facts := h.executor.Situation()
+		before := logs
+		logs = vitals.BinaryLogs{}
+		if r.Primary == self && hasWaitingReceiver(self, facts) {
+			logs = vitals.ReadBinaryLogs(h.process.pid(), h.process.dataDir())
+		}
+		if logs.BacklogReadSince(before) {
+			advanced = clock.Now()
+		}
+		h.readsLog.Store(advanced != 0 && clock.Now().Sub(advanced) < logReadHolds)
+
+		own := facts[self].Server.Replica
+		extend := own.Source == r.Primary && own.Started && facts[r.Primary].Server.ReadsLog && (extended || !own.Receiving)
+		if server, can := h.database.(db.SilenceSetter); can && extend != extended {
+			var silence time.Duration // the default
+			if extend {
+				silence = searchSilence
+			}
+			call, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			if err := server.SetSilence(call, silence); err != nil {
+				a.Log.Debug("set the receiver's network timeout", "err", err)
+				return
+			}
+			extended = extend
+		}
+	})
+}
+
+// hasWaitingReceiver reports that a replica is connected to source and receives nothing.
+func hasWaitingReceiver(source cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) bool {
+	for _, f := range facts {
+		if rep := f.Server.Replica; f.Server.State == cluster.ServerUp && rep.Source == source && rep.Receiver && !rep.Receiving {
+			return true
+		}
+	}
+	return false
+}

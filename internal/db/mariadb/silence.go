@@ -1,0 +1,22 @@
+package mariadb
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/wire"
+)
+
+var _ db.SilenceSetter = (*Server)(nil)
+
+// SetSilence implements db.SilenceSetter.
+func (s *Server) SetSilence(ctx context.Context, silence time.Duration) error {
+	l, err := s.DialAgent(ctx)
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	return l.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d", wire.Silence(db.Source{Silence: silence})))
+}
