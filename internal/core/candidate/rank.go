@@ -85,14 +85,14 @@ func (f *field) compareByCompleteness(a, b *runner) (int, string) {
 		return 1
 	}
 	order := cmp.Compare(incomplete(a), incomplete(b))
-	lacks := b.lacks
+	complete, other := a, b
 	if order > 0 {
-		lacks = a.lacks
+		complete, other = b, a
 	}
-	if order == 0 || order == cmp.Compare(f.applyTime(b), f.applyTime(a)) {
+	if order == 0 || complete.isMeasured() && f.applyTime(complete) > f.applyTime(other) {
 		return 0, ""
 	}
-	return order, fmt.Sprintf("it would have to fetch %s", lacks)
+	return order, fmt.Sprintf("it would have to fetch %s", other.lacks)
 }
 
 // compareByName makes every node choose the same one of two equal ones.
