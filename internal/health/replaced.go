@@ -87,7 +87,7 @@ func changes() []Row {
 			"The old primary goes on serving. Nothing is lost.",
 			"Look at the candidate, then try again, or choose another one with --to."},
 		{cluster.CandidateStalled, Warning, "The promotion of a node got nowhere, and it was given up.",
-			"For timing.promote_stall neither its applied position nor its step changed, and its applier neither changed rows nor used the CPU.",
+			"For timing.promote_stall neither its applied position nor its step changed, and its applier neither changed rows nor used the CPU or the disk.",
 			"Fences it, as it may hold the lease already, and elects again; it is chosen again only if nobody else can be.",
 			"See in the history at which step it stood, and in its log why: a statement that waits for a lock, a stopped applier, a full disk."},
 		{cluster.CandidateLost, Warning, "The node that was being promoted went away.",
