@@ -5,10 +5,12 @@
 # make demo       a crash and a switchover, shown on a lab (FLAVOR=mysql: of MySQL)
 # make test       everything that must pass before a change goes in
 # make test-all   the same again and again, and all faults many times
+# make test-load  the load tests at production size, with default settings (ONLY=Saturation: one of them)
 # make sim        whole clusters under random faults in virtual time: SEEDS=1000 FROM=0
 # make page       the web page in a real browser: brings Chromium and Playwright
 # make examples   the Ansible role, the user data for cloud-init, and the move from keepalived, on Debian hosts
 # make bench      outages as clients see them, next to keepalived
+# make bench-load  failover, switchover and throughput under sysbench: FLAVOR=mysql RUNS=3 ONLY=outage,lag
 # make bench-stock  the same on Debian hosts with systemd, with Baton's defaults
 # make bench-clients  how long drivers and pools are away: ONLY=hikari,pymysql FAULTS=crash WAYS=address RUNS=3
 
@@ -78,7 +80,7 @@ FAULTS ?= crash power link freeze agent-kill agent-freeze partition partition-no
 SEEDS  ?= 1000
 FROM   ?= 0
 
-.PHONY: all help quick build packages manual install uninstall build-all arm64 setup demo lint unit race e2e newer newer-proxies newer-all older older-all stock examples images pure calculated tested test test-all page sim sim-mutants bench bench-keepalived bench-stock bench-clients clean
+.PHONY: all help quick build packages manual install uninstall build-all arm64 setup demo lint unit race e2e newer newer-proxies newer-all older older-all stock examples images pure calculated tested test test-all test-load page sim sim-mutants bench bench-load bench-keepalived bench-stock bench-clients clean
 
 all: build
 
@@ -269,6 +271,12 @@ test-all:
 	$(MAKE) --no-print-directory newer-all older-all
 	@scripts/servers-tested.sh
 
+# One lab at a time: these tests use the whole machine, and log their figures.
+test-load:
+	scripts/setup.sh test
+	$(MAKE) --no-print-directory build
+	BATON_BINARY=$(CURDIR)/$(BIN) BATON_E2E_FULL_SIZE=1 $(GO) test -v -count 1 -vet=off -parallel 1 -timeout 4h -run '^TestLoad_$(ONLY)' $(E2E)
+
 sim:
 	$(GO) run ./internal/sim/run -seeds $(SEEDS) -from $(FROM)
 
@@ -280,6 +288,11 @@ bench:
 	scripts/setup.sh bench $(FLAVOR)
 	$(MAKE) --no-print-directory build
 	@for fault in $(FAULTS); do $(BIN) lab bench --name bench --flavor $(FLAVOR) --runs $(RUNS) --fault $$fault || exit 1; done
+
+bench-load:
+	scripts/setup.sh bench $(FLAVOR)
+	$(MAKE) --no-print-directory build
+	$(BIN) lab bench --name bench --flavor $(FLAVOR) --workload sysbench --defaults --runs $(or $(call given,RUNS),3) $(if $(ONLY),--measure $(ONLY))
 
 bench-keepalived:
 	scripts/setup.sh bench

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -31,11 +32,17 @@ func (b *loadBench) alternate(ctx context.Context, times int, plain func(primary
 	return nil
 }
 
+// throughputPause precedes each run, so that the work of starting agents is not measured.
+const throughputPause = 3 * time.Second
+
 // throughput measures unlimited sysbench with plain semi-sync and with Baton.
 func (b *loadBench) throughput(ctx context.Context) error {
 	l, o := b.lab, b.options.Sysbench
 	o.Rate = 0
 	measure := func(variant string) error {
+		if err := letPass(ctx, throughputPause); err != nil {
+			return err
+		}
 		primary, err := l.Servers.WritablePrimary(ctx)
 		if err != nil {
 			return err
