@@ -24,7 +24,7 @@ func (n *Node) lastReading(of cluster.NodeName, now cluster.Instant) serverReadi
 		r = serverReading{n.Server, now, now, true}
 	}
 	switch beat := n.links.told[of]; {
-	case r.State != cluster.ServerUp || r.Refuses != "":
+	case r.State != cluster.ServerUp || r.isFrozen():
 	case of == n.Self:
 		r.at, r.latest = n.readAt, n.readAt
 	case beat.ReadingAge > 0 && beat.Agent == seen.Value.Agent && beat.Reading >= r.Reading:
@@ -34,10 +34,13 @@ func (n *Node) lastReading(of cluster.NodeName, now cluster.Instant) serverReadi
 	return r
 }
 
+// isFrozen reports whether the server counts as up although its agent cannot read it.
+func (r serverReading) isFrozen() bool { return r.Refuses != "" || r.Busy != "" }
+
 // isTrusted reports whether the reading is at most maxAge old and shows the server's real position.
 func (r serverReading) isTrusted(now cluster.Instant, maxAge time.Duration) bool {
 	stopped := r.State == cluster.ServerStopped || r.State == cluster.ServerExiting
-	return r.dated && now.Sub(r.at) <= maxAge && r.Refuses == "" &&
+	return r.dated && now.Sub(r.at) <= maxAge && !r.isFrozen() &&
 		(r.State == cluster.ServerUp || stopped && !r.Executed.IsZero())
 }
 

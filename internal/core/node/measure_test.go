@@ -51,6 +51,7 @@ func TestMeasureLags_UnknownIsNotZero(t *testing.T) {
 		"stored only": func(s *seen) { s.AgeUnknown = true },
 		"hung":        func(s *seen) { s.Value.Server.State = cluster.ServerHung },
 		"refusing":    func(s *seen) { s.Value.Server.Refuses = "access denied" },
+		"busy":        func(s *seen) { s.Value.Server.Busy = "writing the binary log" },
 		"never read":  func(s *seen) { s.Value.Server = cluster.ServerFact{State: cluster.ServerStopped} },
 	} {
 		for _, changed := range []cluster.NodeName{"db1", "db2"} {
