@@ -80,6 +80,7 @@ func (h *host) startAgent() {
 	a.n.Host.Startable = h.data && w.draw.start
 	a.keeper = node.Keeper{Settings: s, Self: h.name, Agent: name}
 	a.execute = a.executor()
+	a.execute.Progress = &fenceProgress{a: a}
 	a.started, a.hearing = h.clock(), node.Hearing{Every: s.Tick(), Call: s.Call}
 	h.agent, h.frozen = a, 0
 	w.trace(string(h.name), "the agent starts, remembering epoch %d", h.memory)

@@ -136,19 +136,20 @@ func (s *server) isApplyingLarge() bool {
 	return s.answers() && s.large.applyingSince != 0 && !s.jammed && len(s.replica.relay) > 0
 }
 
+func rowsIn(d time.Duration) uint64 { return uint64(d.Seconds() * rowsPerSecond) }
+
 // backlog is what the agent can find out about the work in the relay log.
 func (s *server) backlog() (b cluster.Backlog) {
-	rows := func(d time.Duration) uint64 { return uint64(d.Seconds() * rowsPerSecond) }
 	if s.w.loadUntil == 0 {
 		return b
 	}
 	for _, t := range s.replica.relay {
-		b.Bytes += (1 + rows(t.size().apply)) * bytesPerRow
+		b.Bytes += (1 + rowsIn(t.size().apply)) * bytesPerRow
 	}
 	if elapsed := time.Duration(s.w.now - s.large.applyingSince); s.isApplyingLarge() && elapsed >= progressPeriod {
-		total := rows(s.replica.relay[0].size().apply)
+		total := rowsIn(s.replica.relay[0].size().apply)
 		b.Current = cluster.LongTransaction{State: cluster.ApplierRows, Seconds: elapsed.Seconds(),
-			Bytes: total * bytesPerRow, Rows: rows(elapsed), TotalRows: total, RowRate: rowsPerSecond}
+			Bytes: total * bytesPerRow, Rows: rowsIn(elapsed), TotalRows: total, RowRate: rowsPerSecond}
 	}
 	return b
 }
