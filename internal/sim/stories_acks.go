@@ -210,6 +210,9 @@ func oldWord(t *telling) {
 // takenBackAlone: all replicas stand still when the role is to go to one of them. The
 // primary gets it back, and goes on alone.
 func takenBackAlone(t *telling) {
+	epoch := t.record().Epoch
+	t.do("the role is to go to a replica", func() { _ = t.ask(scenario.Switchover, t.others[0].name) })
+	t.until(5*time.Second, "the handoff begins", func() bool { return t.record().Phase == cluster.PhaseHandoff })
 	t.do("the replicas stand still", func() {
 		for _, h := range t.others {
 			h.sicken()
@@ -217,8 +220,6 @@ func takenBackAlone(t *telling) {
 			t.later(h.srv.goOn)
 		}
 	})
-	epoch := t.record().Epoch
-	t.do("the role is to go to one of them", func() { _ = t.ask(scenario.Switchover, t.others[0].name) })
 	t.until(10*time.Second, "clients write again", func() bool {
 		return t.record().Phase == cluster.PhaseSteady && t.record().Epoch > epoch && takes(t.p)
 	})
