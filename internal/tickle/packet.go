@@ -58,6 +58,9 @@ func checksum(from, to netip.Addr, segment []byte) uint16 {
 		for ; len(part) >= 2; part = part[2:] {
 			sum += uint32(binary.BigEndian.Uint16(part))
 		}
+		if len(part) == 1 { // RFC 9293 pads the last byte with a zero
+			sum += uint32(part[0]) << 8
+		}
 	}
 	for sum > 0xffff {
 		sum = sum>>16 + sum&0xffff
