@@ -65,7 +65,7 @@ func largeCommitKeepsPrimary(t *testing.T, l *lab.Lab, mb int) {
 	if fullSize() {
 		rows = 500
 	}
-	fillTable(t, l, "app.documents", "state INT NOT NULL, body MEDIUMBLOB NOT NULL", "0, REPEAT('x', 100000)", rows)
+	createFilledTable(t, l, "app.documents", "state INT NOT NULL, body MEDIUMBLOB NOT NULL", "0, REPEAT('x', 100000)", rows)
 	// Each UPDATE logs every row of 100 kB twice.
 	statements := slices.Repeat([]string{"UPDATE app.documents SET state = state + 1"}, mb*5/rows)
 	if !fullSize() {
@@ -87,7 +87,7 @@ func longAlterKeepsPrimary(t *testing.T, l *lab.Lab) {
 	if fullSize() {
 		length = 65 * time.Second
 	}
-	fillTable(t, l, "app.hashes", "body VARCHAR(100) NOT NULL", "REPEAT('c', 100)", 5000) // enough to keep each value below max_allowed_packet
+	createFilledTable(t, l, "app.hashes", "body VARCHAR(100) NOT NULL", "REPEAT('c', 100)", 5000) // enough to keep each value below max_allowed_packet
 	alter := func(repeats int) string {
 		return fmt.Sprintf("ALTER TABLE app.hashes ADD digest CHAR(128) AS (SHA2(REPEAT(body, %d), 512)) STORED", repeats)
 	}
@@ -241,13 +241,13 @@ func fillOrders(t *testing.T, l *lab.Lab) (rows int) {
 	if fullSize() {
 		rows = 1_000_000
 	}
-	fillTable(t, l, "app.orders", "k INT NOT NULL, state INT NOT NULL, c CHAR(120) NOT NULL, KEY (k), KEY (state)",
+	createFilledTable(t, l, "app.orders", "k INT NOT NULL, state INT NOT NULL, c CHAR(120) NOT NULL, KEY (k), KEY (state)",
 		"id, 0, REPEAT('c', 120)", rows)
 	return rows
 }
 
-// fillTable creates a table with the ids from 0, unless it exists, by doubling its rows.
-func fillTable(t *testing.T, l *lab.Lab, table, columns, values string, rows int) {
+// createFilledTable creates a table with the ids from 0, unless it exists, by doubling its rows.
+func createFilledTable(t *testing.T, l *lab.Lab, table, columns, values string, rows int) {
 	t.Helper()
 	primary := primaryOf(t, l)
 	if _, err := l.Servers.Ask(inTime(t), primary, "SELECT id FROM "+table+" LIMIT 1"); err == nil {
