@@ -89,6 +89,17 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	running.Go(func() { reader.run(ctx, h.database, period) })
+	var queued pendingWait
+	running.Go(func() {
+		for next := range clock.Rounds(ctx, nil) {
+			next.Reset(period)
+			call, cancel := context.WithTimeout(ctx, activityLimit)
+			queued.begin()
+			h.database.ReadProbe(call)
+			queued.end()
+			cancel()
+		}
+	})
 
 	var progress detect.Progress
 	var logs vitals.BinaryLogs
@@ -105,7 +116,7 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 		logs, threads = vitals.ReadBinaryLogs(pid, dir), vitals.ReadTasks(pid, dir, tasks)
 		s := detect.Sample{At: clock.Now(), Threads: threads, Engine: engine,
 			LogWritten: logs.WrittenSince(before), LogSent: m.awaitsAck.Load() && logs.ReadSince(before)}
-		if reader.queued.hasLasted(period * 3 / 2) {
+		if queued.hasLasted(period * 3 / 2) {
 			answered, _ := fence.Answered(ctx, scopeOf(a.Config), s.At.Sub(began)+hang, period)
 			s.ServesOthers = answered > 0
 		}
@@ -131,8 +142,6 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 // activityReader queries the server's activity apart from the samples of the kernel, since a busy
 // server may not answer.
 type activityReader struct {
-	queued pendingWait // for SELECT 1
-
 	mu       sync.Mutex
 	activity db.Activity
 	at       cluster.Instant
@@ -141,9 +150,6 @@ type activityReader struct {
 func (r *activityReader) run(ctx context.Context, server db.Server, period time.Duration) {
 	for {
 		call, cancel := context.WithTimeout(ctx, activityLimit)
-		r.queued.begin()
-		server.ReadProbe(call)
-		r.queued.end()
 		activity, err := server.Activity(call)
 		cancel()
 		if err == nil {
