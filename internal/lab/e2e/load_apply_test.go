@@ -103,8 +103,11 @@ func loseHostAfter(t *testing.T, l *lab.Lab, statement, table string, rows uint6
 	ctx, primary := inTime(t), primaryOf(t, l)
 	before, err := l.Agents.Status(ctx, primary)
 	noError(t, err)
+	session := l.Servers.Login(primary, time.Hour) // execOn gives up after seconds
+	defer session.Close()
 	began := time.Now()
-	execOn(t, l, primary, statement)
+	_, err = session.ExecContext(ctx, statement)
+	noError(t, err)
 	lost := time.Now()
 	inject(t, l, "power", primary)
 
