@@ -51,3 +51,27 @@ func (a *agent) fetchRelayLog(ctx context.Context, s reconcile.Step) (node.Resul
 	}
 	return node.Result{Done: err == nil}, err
 }
+
+// discardedBacklog: only a lagging replica acknowledges, and the other one is elected. That one dies as
+// soon as the laggard replicates from it. The next election rests on the laggard's promise alone.
+func discardedBacklog(t *telling) {
+	w, p := t.w, t.p
+	next, sole := t.others[0], t.others[1]
+	var reconnect func()
+	t.do("a replica is cut off", func() { w.store.leader = sole.i; reconnect = t.apart(p.i, next.i) })
+	t.until(10*time.Second, "it leaves the ack set", func() bool { return t.members() == string(sole.name) })
+	t.do("the other one lags", func() { sole.srv.lagging = true; t.later(func() { sole.srv.lagging = false }) })
+	t.pass(time.Second)
+	t.do("the first one is back, and is preferred", func() { w.settings.Nodes[next.i].Prefer = 1; reconnect() })
+	t.perhaps(5*time.Second, func() bool { return next.srv.received().Contains(p.srv.set()) && t.members() == string(sole.name) })
+	t.do("the primary dies before it has joined, and the laggard promises last", func() {
+		t.power(p)
+		sole.sicken()
+		sole.srv.hung = true
+		w.after(2*time.Second, sole.srv.goOn)
+	})
+	t.perhaps(time.Minute, func() bool { return sole.srv.replica.source == next })
+	t.do("the new primary's server dies", func() { next.sicken(); next.srv.crash("by a signal") })
+	t.pass(20 * time.Second)
+	t.point()
+}

@@ -17,6 +17,7 @@ var stories = []staged{
 	{"a candidate that nobody hears of", scenario.Cluster{Servers: 3, Async: true}, silentCandidate, false},
 	{"a candidate that nobody hears of, lease in the store", scenario.Cluster{Servers: 3, Async: true}, silentCandidate, true},
 	{"an old replica of a primary that comes back", scenario.Cluster{Servers: 3}, oldReplica, false},
+	{"a backlog that one replica acknowledged", scenario.Cluster{Servers: 3}, discardedBacklog, false},
 	{"one leaves before the other has caught up", scenario.Cluster{Servers: 3}, leavesTooEarly, false},
 	{"an old word of one that has lost something", scenario.Cluster{Servers: 3}, oldWord, false},
 	{"cut off by a former primary", scenario.Cluster{Servers: 3}, cutByAFormerPrimary, false},

@@ -84,6 +84,8 @@ func All() []Mutant {
 			"return append(slices.Clone(w.Record.Quorums), q)", "return []cluster.AckQuorum{q}", 59, nil},
 		{"one who left the ack set may still acknowledge", "reconcile/primary.go",
 			"	if in.Host.NoCut || !CommitsWait(in.Record, in.Settings) {", "	if true {", 0, nil},
+		{"a lagging replica discards what it alone acknowledged", "reconcile/laggard.go",
+			"(q.K > 1 || !slices.Contains(q.Members, r.Primary))", "q.K > 1", 0, nil},
 		{"an election needs only one promise", "cluster/record.go",
 			"Needed() int { return max(1, len(q.Members)-q.K+1) }", "Needed() int { return 1 }", 46, nil},
 		{"a candidate serves without what its election was decided on", "reconcile/primary.go",
@@ -242,6 +244,7 @@ func (m Mutant) Story() string {
 		"the store takes up the lease when the next beat was due":                                          "a store that keeps the lease again",
 		"a primary that serves is promoted once more when nobody is left to acknowledge":                   "a switch that is taken back while nobody acknowledges",
 
+		"a lagging replica discards what it alone acknowledged":                     "a backlog that one replica acknowledged",
 		"a voter grants the lease while another one has it":                         "a lease that is granted as its term ends",
 		"a voter grants a lease for less than it lasts":                             "a lease that is granted as its term ends",
 		"a restarted agent forgets what the one before it has granted":              "a voter that restarts",
