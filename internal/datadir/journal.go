@@ -30,6 +30,10 @@ type State struct {
 // what it holds.
 func (s State) Placed() bool { return s.ID != "" && s.Dir.Holds(s.ID) }
 
+// HasUnfinishedData reports whether the data directory holds a copy that must not be used yet:
+// this one, or the earlier one that it replaces.
+func (s State) HasUnfinishedData() bool { return s.Placed() || s.Unfinished != "" }
+
 // Displaced is where the data goes that the copy replaces.
 func (s State) Displaced() string { return cmp.Or(s.Unfinished, s.Old) }
 

@@ -104,6 +104,9 @@ func (p Place) FinishMove(old string) error {
 
 // beginMove commits to replacing the data with that in dir, by renaming dir to pending.
 func (p Place) beginMove(dir, pending string) error {
+	if p.IsHalfMoved() {
+		return fmt.Errorf("begin to move %s into %s: an earlier move in %s is not complete", dir, p, p.work())
+	}
 	err := os.RemoveAll(p.rejected())
 	if err == nil {
 		err = os.Rename(dir, pending)

@@ -26,8 +26,8 @@ func (c *Cloner) putInPlace(ctx context.Context, at datadir.State) error {
 	}
 	c.Unfinished(c.whyUnfinished(at))
 	if err := at.Dir.Put(at.ID, at.Displaced()); err != nil {
-		if at.Placed() {
-			return err // the new data is there, and is finished another time
+		if at.HasUnfinishedData() {
+			return err // the journal keeps the node held until another attempt
 		}
 		c.Unfinished("")
 		return errors.Join(err, at.Dir.Clear(), c.journal().Clear(), c.Start(ctx)) // nothing was exchanged
@@ -83,7 +83,10 @@ func (c *Cloner) undo(ctx context.Context, at datadir.State) error {
 	if err := c.Stop(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(at.Dir.Back(at.Old), c.journal().Clear()); err != nil {
+	if err := at.Dir.Back(at.Old); err != nil {
+		return err // the journal stays, so that the node is held and the move is completed later
+	}
+	if err := c.journal().Clear(); err != nil {
 		return err
 	}
 	c.Unfinished("")

@@ -86,6 +86,9 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 	if err != nil {
 		return "", err
 	}
+	if at.IsUnmounted() {
+		return "", errors.New(whyUnmounted(at))
+	}
 	if at.ID != "" && at.Dir.IsHalfMoved() {
 		if err := c.Stop(ctx); err != nil {
 			return "", err
@@ -130,8 +133,8 @@ func (c *Cloner) Resume() (unfinished string) {
 	case err != nil:
 		return err.Error()
 	case at.IsUnmounted():
-		return fmt.Sprintf("a reclone was interrupted, and %s is not mounted: mount it and restart the agent", at.Dir)
-	case at.Placed():
+		return whyUnmounted(at)
+	case at.HasUnfinishedData():
 		return c.whyUnfinished(at)
 	case at.ID != "":
 		if err := errors.Join(at.Dir.Clear(), c.journal().Clear()); err != nil {
@@ -139,6 +142,10 @@ func (c *Cloner) Resume() (unfinished string) {
 		}
 	}
 	return ""
+}
+
+func whyUnmounted(at datadir.State) string {
+	return fmt.Sprintf("a reclone was interrupted, and %s is not mounted: mount it and restart the agent", at.Dir)
 }
 
 func (c *Cloner) whyUnfinished(at datadir.State) string {
@@ -158,7 +165,7 @@ func (c *Cloner) copy(ctx context.Context, s reconcile.Step, before datadir.Stat
 		return at, err
 	}
 	at = datadir.State{ID: s.Asked, Dir: place, Donor: string(s.Node), Old: place.OldName(time.Now())}
-	if before.Placed() {
+	if before.HasUnfinishedData() {
 		at.Old, at.Unfinished = before.Old, at.Old // what is in place now was never whole
 	} else if err := c.journal().Save(at); err != nil {
 		return at, err
@@ -168,7 +175,7 @@ func (c *Cloner) copy(ctx context.Context, s reconcile.Step, before datadir.Stat
 		if err == nil {
 			return
 		}
-		if err = errors.Join(err, place.Clear()); !before.Placed() {
+		if err = errors.Join(err, place.Clear()); !before.HasUnfinishedData() {
 			err = errors.Join(err, c.journal().Clear())
 		}
 	}()

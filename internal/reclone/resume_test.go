@@ -58,3 +58,34 @@ func TestResume_CompletesMoveInsideMountPoint(t *testing.T) {
 		t.Errorf("Run: %q, %v", detail, err)
 	}
 }
+
+func TestResume_HoldsNodeUntilSecondCopyIsPlaced(t *testing.T) {
+	r := newRecloned(t)
+	first := r.copied(t)
+	if err := r.putInPlace(t.Context(), first); err != nil {
+		t.Fatal(err)
+	}
+	second := first
+	second.ID, second.Unfinished = "r2", first.Old+".2"
+	if err := r.journal().Save(second); err != nil {
+		t.Fatal(err)
+	}
+	if r.Resume() == "" {
+		t.Error("the node is not held although its data is the unfinished first copy")
+	}
+}
+
+func TestUndo_KeepsJournalWhenRestoreFails(t *testing.T) {
+	r := newRecloned(t)
+	at := r.copied(t)
+	if err := r.putInPlace(t.Context(), at); err != nil {
+		t.Fatal(err)
+	}
+	at.Old = filepath.Dir(string(at.Dir)) // a directory cannot be exchanged with its parent
+	if err := r.undo(t.Context(), at); err == nil {
+		t.Fatal("undo succeeded")
+	}
+	if r.Resume() == "" {
+		t.Error("the node is not held although its data is the unfinished copy")
+	}
+}
