@@ -110,6 +110,7 @@ func TestBadInputIsRefusedWithTheReasonAndWhatToDoInstead(t *testing.T) {
 
 	for name, w := range map[string]World{
 		"what it has received in this moment is no lag": newWorld(behind("0-1-1050", 0), switchover("db3")),
+		"one whose applier has only just resumed":       newWorld(behind("0-1-600", 0.1), switchover("db3")),
 		"one that is behind and quick":                  newWorld(behind("0-1-20100", 5000), switchover("db3")),
 	} {
 		if out := Next(w, noon); out.Next == nil || out.Next.Phase != cluster.PhaseHandoff {

@@ -14,10 +14,12 @@ func (w World) Behind(n cluster.NodeName) string {
 	srv := w.fact(n).Server
 	left, b := srv.Replica.Received.Ahead(srv.Executed), srv.Replica.Backlog
 	takes, known := srv.ApplyTime(srv.Replica.Received)
+	// A rate that was measured just after a lock is far too low, and the catch-up measures anyway.
+	assumed := time.Duration(min(left/cluster.AssumedTransactionRate, 1e9)) * time.Second
+	takes = min(takes, assumed)
 	limit, key := w.Settings.CatchUpLimit(), "timing.catch_up"
 	if !b.Current.IsWorking() && (!known || b.TransactionRate == 0 && b.ByteRate == 0) {
-		takes = time.Duration(min(left/cluster.AssumedTransactionRate, 1e9)) * time.Second
-		limit, key = w.Settings.Handoff, "timing.handoff"
+		takes, limit, key = assumed, w.Settings.Handoff, "timing.handoff"
 	}
 	if takes <= limit {
 		return ""

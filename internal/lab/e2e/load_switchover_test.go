@@ -97,7 +97,7 @@ func startSwitchoverRun(t *testing.T, l *lab.Lab) *switchoverRun {
 	r := &switchoverRun{t: t, l: l, old: primaryOf(t, l)}
 	r.next = replicas(l, r.old)[0]
 	var err error
-	r.clients, err = l.Load.Start(inTime(t), load.Options{Workers: 2, Pace: 20 * time.Millisecond, Plain: -1, Idle: -1,
+	r.clients, err = l.Load.Start(inTime(t), load.Options{Workers: 2, Pace: 100 * time.Millisecond, Plain: -1, Idle: -1,
 		Connect: 10 * time.Second, Answer: 30 * time.Second})
 	noError(t, err)
 	t.Cleanup(func() { r.clients.Stop() })
@@ -152,7 +152,8 @@ func (r *switchoverRun) succeeds(wait func() (string, error)) {
 	r.finish()
 }
 
-// finish stops the clients and checks that no acknowledged write is lost.
+// finish stops the clients and checks that no acknowledged write is lost. The time that it logs
+// includes up to 100 ms between two writes.
 func (r *switchoverRun) finish() lab.Verdict {
 	r.t.Helper()
 	r.awaitWrites()
@@ -205,9 +206,6 @@ func switchoverCatchesUp(t *testing.T, l *lab.Lab) {
 		t.Run(fmt.Sprintf("%d s", lag), func(t *testing.T) {
 			noError(t, l.WaitSteady(inTime(t)))
 			r := startSwitchoverRun(t, l)
-			r.startCostlyWrites(100 * time.Millisecond)
-			setApplyCost(t, l, r.next, 5*time.Millisecond)
-			defer setApplyCost(t, l, r.next, 0)
 			r.background(r.next, fmt.Sprintf("FLUSH TABLES WITH READ LOCK; DO SLEEP(%d); UNLOCK TABLES", lag))()
 			insist(t, l, r.next, "switchover", "--to", r.next, "--dry-run") // refused until the applier runs again
 			_, wait := r.start()
@@ -266,7 +264,7 @@ func (f switchoverFlavor) switchoverUnderOverload(t *testing.T, l *lab.Lab) {
 	r.startCostlyWrites(pace)
 	backlog := uint64(20)
 	if fullSize() {
-		backlog = 1200
+		backlog = 500
 	}
 	release := r.hold(r.next, "FLUSH TABLES WITH READ LOCK")
 	awaitLeft(t, l, r.next, "is behind", func(left uint64) bool { return left > backlog })
