@@ -96,9 +96,10 @@ type lagSample struct {
 }
 
 func (w *world) trueLag(primary, replica *server) lagSample {
-	sample, applied := lagSample{at: w.now}, replica.set()
+	replica.set() // brings last up to date
+	sample, applied := lagSample{at: w.now}, slices.Max(replica.last[:])
 	for _, t := range slices.Backward(primary.log) {
-		if applied.Contains(t.gtid()) {
+		if t.seq <= applied {
 			break
 		}
 		sample.transactions++
