@@ -96,7 +96,10 @@ func owedFence(in Input) cluster.Epoch {
 // it has a lease.
 func open(in Input) bool {
 	srv := in.Own.Server
-	writable := srv.State == cluster.ServerUp && !srv.ReadOnly
+	// A fence that waits for a busy server has cut the other nodes off. If the server then hangs,
+	// the fence must go on, or they would be let in again.
+	hangsBehindCut := srv.State == cluster.ServerHung && len(in.Host.Cut) > 0
+	writable := (srv.State == cluster.ServerUp || hangsBehindCut) && !srv.ReadOnly
 	leased := in.Lease.Valid(in.Lease.Epoch, in.Now)
 	return writable || leased || in.Host.Gate == GateOpenLeased || in.Host.Gate == GateHeld ||
 		in.Host.Bound > 0 && !in.Host.Muted
