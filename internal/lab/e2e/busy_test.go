@@ -83,21 +83,27 @@ func largeUpdateKeepsPrimary(t *testing.T, l *lab.Lab) {
 
 // The ALTER computes a column whose cost is calibrated by shorter ones, so that it is long on any machine.
 func longAlterKeepsPrimary(t *testing.T, l *lab.Lab) {
-	length := 4 * time.Second
+	const drop = "ALTER TABLE app.hashes DROP digest"
+	length := 3 * time.Second
 	if fullSize() {
-		length = 65 * time.Second
+		length = time.Minute
 	}
 	createFilledTable(t, l, "app.hashes", "body VARCHAR(100) NOT NULL", "REPEAT('c', 100)", 5000) // enough to keep each value below max_allowed_packet
 	alter := func(repeats int) string {
 		return fmt.Sprintf("ALTER TABLE app.hashes ADD digest CHAR(128) AS (SHA2(REPEAT(body, %d), 512)) STORED", repeats)
 	}
+	// The replicas are spared the calibration.
 	repeats, took := 30, time.Duration(0)
 	for took < length/10 {
 		repeats *= 3
 		took = runLong(t, l, primaryOf(t, l), "SET SESSION sql_log_bin = 0", alter(repeats))
-		runLong(t, l, primaryOf(t, l), "SET SESSION sql_log_bin = 0", "ALTER TABLE app.hashes DROP digest")
+		runLong(t, l, primaryOf(t, l), "SET SESSION sql_log_bin = 0", drop)
 	}
-	runWithoutFailover(t, l, alter(int(float64(repeats)*length.Seconds()/took.Seconds())))
+	for long := false; !long; long = took >= length {
+		repeats = int(1.2 * float64(repeats) * length.Seconds() / took.Seconds())
+		took = runWithoutFailover(t, l, alter(repeats))
+		runLong(t, l, primaryOf(t, l), drop)
+	}
 }
 
 // The fence kills a statement that has changed every row, and read_only waits for its rollback.
@@ -165,8 +171,9 @@ func hangBesideActivityIsReplaced(t *testing.T, l *lab.Lab) {
 	}
 }
 
-// runWithoutFailover runs statements on the primary and waits for the replicas. It counts failovers and kills.
-func runWithoutFailover(t *testing.T, l *lab.Lab, statements ...string) {
+// runWithoutFailover runs statements on the primary and waits for the replicas. It counts
+// failovers and kills, and returns how long the last statement took.
+func runWithoutFailover(t *testing.T, l *lab.Lab, statements ...string) time.Duration {
 	t.Helper()
 	primary := primaryOf(t, l)
 	epoch := func() cluster.Epoch {
@@ -182,8 +189,10 @@ func runWithoutFailover(t *testing.T, l *lab.Lab, statements ...string) {
 			t.Error("want no failover and no kill")
 		}
 	}()
-	t.Logf("the last statement took %s", runLong(t, l, primary, statements...).Round(time.Millisecond))
+	took := runLong(t, l, primary, statements...)
+	t.Logf("the last statement took %s", took.Round(time.Millisecond))
 	awaitReplicated(t, l, primary)
+	return took
 }
 
 // runLong runs statements in one session, and returns how long the last one took.
