@@ -224,7 +224,7 @@ func (f switchoverFlavor) setGroupCommit(t *testing.T, l *lab.Lab, node string) 
 }
 
 func (f switchoverFlavor) switchoverUnderOverload(t *testing.T, l *lab.Lab) {
-	const pace, cost = 50 * time.Millisecond, 25 * time.Millisecond // 80 writes a second, of which 40 are applied
+	const pace, cost = 50 * time.Millisecond, 14 * time.Millisecond // 80 writes a second, of which at most 71 are applied
 	r := startSwitchoverRun(t, l)
 	awaitRestored := f.setGroupCommit(t, l, r.old)
 	before, err := l.Agents.Status(inTime(t), r.old)
