@@ -58,8 +58,8 @@ type LongTransaction struct {
 // IsWorking reports whether the applier is making progress within a long transaction.
 func (t LongTransaction) IsWorking() bool { return t.State != "" && t.State != ApplierBlocked }
 
-// secondsLeft estimates the time until the transaction commits.
-func (t LongTransaction) secondsLeft() (seconds float64, known bool) {
+// SecondsLeft estimates the time until the transaction commits.
+func (t LongTransaction) SecondsLeft() (seconds float64, known bool) {
 	switch {
 	case t.State == ApplierBlocked, t.State == ApplierRollback:
 		return 0, false
@@ -90,7 +90,7 @@ func (s ServerFact) ApplyTime(target gtid.Set) (estimate time.Duration, known bo
 	relayed := float64(s.Replica.Received.Ahead(s.Executed))
 	var seconds float64
 	if b.Current.State != "" {
-		if seconds, known = b.Current.secondsLeft(); !known {
+		if seconds, known = b.Current.SecondsLeft(); !known {
 			return 0, false
 		}
 		left, relayed = left-1, max(relayed-1, 0)

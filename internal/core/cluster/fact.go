@@ -51,7 +51,7 @@ type Fact struct {
 	// Drained is the final position of a primary that handed off at this epoch.
 	Drained *Position `json:"drained,omitempty"`
 	// RunsCatchUp is false for agents of earlier versions. While it is true of the primary, no
-	// other node begins a switchover.
+	// other node begins a switchover. A replica discards an acknowledged backlog only if it is true of all nodes.
 	RunsCatchUp bool `json:"runs_catch_up,omitempty"`
 	// CatchUp is set while a requested switchover waits for its candidate.
 	CatchUp *CatchUpProgress `json:"catch_up,omitempty"`

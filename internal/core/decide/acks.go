@@ -279,10 +279,18 @@ func (w World) hearsNothing(m cluster.NodeName) bool {
 }
 
 // isRepointing reports that m must finish or roll back one long transaction before it can replicate
-// from this primary, and is making progress in it.
+// from this primary, and is making progress in it. Commits that need not wait for a replica
+// (durability.alone) wait for that only if it is not expected to exceed timing.handoff.
 func (w World) isRepointing(m cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(m)
 	rep := f.Server.Replica
+	if w.Record.Paused != nil || w.Record.Maintained(m) != nil {
+		return false // its agent leaves replication as it is
+	}
+	if left, known := rep.Backlog.Current.SecondsLeft(); known && w.Settings.Alone == cluster.AloneContinue &&
+		left > w.Settings.Handoff.Seconds() {
+		return false
+	}
 	return w.alive(m, now) && w.fresh(m, now, w.Settings.Beat+w.Settings.AckLeave/2) && !w.observes(m) &&
 		f.Epoch == w.Record.Epoch && f.Held == "" && f.Errant.IsZero() && !rep.Late() &&
 		(rep.Source != w.Record.Primary || !rep.Started) && rep.Backlog.Current.IsWorking()

@@ -54,6 +54,40 @@ func TestPromoting_WaitForTheSourceIsNoStall(t *testing.T) {
 	}
 }
 
+func TestPromoting_SourceProgressDoesNotExcuseHungCandidate(t *testing.T) {
+	hung := fact("db2", func(f *cluster.Fact) { f.Server.State = cluster.ServerHung })
+	w := newWorld(db2Applies, fetchesFromDb3, hung, phase(cluster.PhasePromoting, time.Minute))
+	source := w.Facts["db3"]
+	source.MovedAt = noon.Add(-time.Second)
+	w.Facts["db3"] = source
+	if got := Next(w, noon); got.Why != cluster.CandidateStalled {
+		t.Errorf("got %s: %s", got.Why, got.Detail)
+	}
+}
+
+func TestAckSet_WaitsForRepointingMemberWithinLimits(t *testing.T) {
+	applies := func(seconds float64) change {
+		return fact("db2", func(f *cluster.Fact) {
+			f.Server.Replica.Started = false
+			f.Server.Replica.Backlog.Current = cluster.LongTransaction{State: cluster.ApplierStatement, SourceSeconds: seconds}
+		})
+	}
+	alone := func(p cluster.AlonePolicy) change { return func(w *World) { w.Settings.Alone = p } }
+	for name, tt := range map[string]struct {
+		changes []change
+		want    bool
+	}{
+		"a short statement":          {[]change{alone(cluster.AloneContinue), applies(1)}, true},
+		"a long one":                 {[]change{alone(cluster.AloneContinue), applies(600)}, false},
+		"a long one with alone wait": {[]change{alone(cluster.AloneWait), applies(600)}, true},
+		"the cluster is paused":      {[]change{applies(1), record(func(r *cluster.Record) { r.Paused = &cluster.Pause{} })}, false},
+	} {
+		if got := newWorld(tt.changes...).isRepointing("db2", noon); got != tt.want {
+			t.Errorf("%s: isRepointing = %t, want %t", name, got, tt.want)
+		}
+	}
+}
+
 func TestPromoting_OneIncidentCountsAsOneFailover(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change change

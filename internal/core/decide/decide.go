@@ -173,7 +173,7 @@ func stalled(w World, now cluster.Instant) (cluster.Reason, string, cluster.Inst
 		return cluster.CandidateStalled, fmt.Sprintf("%s cannot apply what it received: %s", c, f.Server.Replica.Error), 0
 	}
 	moved := max(seen.MovedAt, w.PhaseAt, w.HeardAt)
-	if source := w.Record.Source; source != "" {
+	if source := w.Record.Source; source != "" && !isStuckByItself(seen.Value.Server, w.Record) {
 		// The source must apply a transaction before it can send it. That time counts after the
 		// candidate has received it, too: its own progress has only just begun then.
 		moved = max(moved, w.Facts[source].MovedAt)
@@ -183,6 +183,11 @@ func stalled(w World, now cluster.Instant) (cluster.Reason, string, cluster.Inst
 		return cluster.CandidateStalled, fmt.Sprintf("no progress for %s: %s", now.Sub(moved).Round(time.Millisecond), w.describePromotion()), 0
 	}
 	return cluster.Nothing, "", min(silentAt, stallAt)
+}
+
+// isStuckByItself reports whether a candidate's own server holds the promotion up, whatever its source does.
+func isStuckByItself(s cluster.ServerFact, r cluster.Record) bool {
+	return s.State != cluster.ServerUp || s.Held().Contains(r.Required) && s.Replica.Backlog.Current.State == cluster.ApplierBlocked
 }
 
 func list(names []cluster.NodeName) string {

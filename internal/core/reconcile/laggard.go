@@ -48,8 +48,19 @@ func canDiscard(in Input) bool {
 	// With one acknowledgement, an election needs the promise of every member of an earlier ack set.
 	// If the primary is one of them, its copy takes the place of this one.
 	return !slices.ContainsFunc(r.Quorums, func(q cluster.AckQuorum) bool {
-		return q.Epoch < r.Epoch && slices.Contains(q.Members, in.Self) && (q.K > 1 || !slices.Contains(q.Members, r.Primary))
+		replaced := q.K <= 1 && slices.Contains(q.Members, r.Primary) && isLossDetectable(in)
+		return q.Epoch < r.Epoch && slices.Contains(q.Members, in.Self) && !replaced
 	})
+}
+
+// isLossDetectable reports whether the next election would notice that the primary has lost its copy
+// in a crash (decide.lostDiscardedBacklog). The record keeps an epoch's ack set only if its primary
+// took the lease, and agents of earlier versions do not make that check.
+func isLossDetectable(in Input) bool {
+	hasOldAgent := slices.ContainsFunc(in.Settings.Nodes, func(n cluster.Node) bool {
+		return n.Name != in.Self && !in.Peers[n.Name].RunsCatchUp
+	})
+	return in.Peers[in.Record.Primary].Serving == in.Record.Epoch && !hasOldAgent
 }
 
 // isPastHalfway reports that a long transaction is likely to commit sooner than it could be rolled back.

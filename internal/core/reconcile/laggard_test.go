@@ -18,7 +18,11 @@ func laggingInput() Input {
 		}},
 		Own: cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp, Flavor: "mariadb", ID: 3, Executed: applied,
 			Replica: cluster.ReplicaFact{Source: "db1", Applier: true, Received: all}}},
-		Peers: map[cluster.NodeName]cluster.Fact{"db2": {Server: cluster.ServerFact{State: cluster.ServerUp, Executed: all}}},
+		Settings: cluster.Settings{Nodes: []cluster.Node{{Name: "db1"}, {Name: "db2"}, {Name: "db3"}}},
+		Peers: map[cluster.NodeName]cluster.Fact{
+			"db1": {RunsCatchUp: true},
+			"db2": {RunsCatchUp: true, Serving: 2, Server: cluster.ServerFact{State: cluster.ServerUp, Executed: all}},
+		},
 	}
 }
 
@@ -46,14 +50,18 @@ func TestRelayLogAction_DiscardsOnlyWithEvidence(t *testing.T) {
 		"the primary's server is down":    {primary(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped }), ""},
 		"the primary has purged a part":   {primary(func(s *cluster.ServerFact) { s.Purged = gtid.MustParse("0-1-11") }), ""},
 		"the primary purged only applied": {primary(func(s *cluster.ServerFact) { s.Purged = gtid.MustParse("0-1-10") }), DiscardRelayLog},
-		"no election needs the primary":   {func(in *Input) { in.Record.Quorums[0].Members = []cluster.NodeName{"db3"} }, ""},
-		"an election can omit a member":   {func(in *Input) { in.Record.Quorums[0].K = 2 }, ""},
-		"the earlier ack set is over":     {func(in *Input) { in.Record.Quorums = in.Record.Quorums[1:] }, DiscardRelayLog},
-		"the backlog is from the primary": {func(in *Input) { in.Own.Server.Replica.Source = "db2" }, KeepRelayLog},
-		"a long transaction has begun":    {current(10), DiscardRelayLog},
-		"a long transaction nearly ends":  {current(90), ""},
-		"the backlog is short":            {func(in *Input) { in.Own.Server.Executed = gtid.MustParse("0-1-499") }, ""},
-		"the applier is broken":           {func(in *Input) { in.Own.Server.Replica.Broken = true }, ""},
+		"the primary has no lease yet": {func(in *Input) {
+			in.Peers["db2"] = cluster.Fact{RunsCatchUp: true, Server: in.Peers["db2"].Server}
+		}, ""},
+		"an agent of an earlier version may elect": {func(in *Input) { in.Peers["db1"] = cluster.Fact{} }, ""},
+		"no election needs the primary":            {func(in *Input) { in.Record.Quorums[0].Members = []cluster.NodeName{"db3"} }, ""},
+		"an election can omit a member":            {func(in *Input) { in.Record.Quorums[0].K = 2 }, ""},
+		"the earlier ack set is over":              {func(in *Input) { in.Record.Quorums = in.Record.Quorums[1:] }, DiscardRelayLog},
+		"the backlog is from the primary":          {func(in *Input) { in.Own.Server.Replica.Source = "db2" }, KeepRelayLog},
+		"a long transaction has begun":             {current(10), DiscardRelayLog},
+		"a long transaction nearly ends":           {current(90), ""},
+		"the backlog is short":                     {func(in *Input) { in.Own.Server.Executed = gtid.MustParse("0-1-499") }, ""},
+		"the applier is broken":                    {func(in *Input) { in.Own.Server.Replica.Broken = true }, ""},
 		"MySQL needs no evidence to keep it": {func(in *Input) {
 			in.Own.Server.Flavor, in.Peers = "mysql", nil
 		}, KeepRelayLog},
