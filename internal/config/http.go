@@ -78,7 +78,7 @@ func httpKeys() []Key {
 		key("http.listen", Words).like(`["10.77.0.11:7482"]`).once("name every address once").
 			fits(isAddressWithPort, "is no address with a port",
 				`write it like 10.77.0.11:7482, "[fd77::11]:7482", or 0.0.0.0:7482 for all of this host's`).
-			doc("Addresses with ports on which this node answers load balancers and Prometheus: /primary, /replica, /health, /cluster, /history, /metrics. A browser finds the cluster's page there, and programs the API below /v1. Empty: none; everything is on the unix socket, too.",
+			doc("Addresses with ports on which this node answers load balancers and Prometheus: /primary, /replica, /throttle, /health, /cluster, /history, /metrics. A browser finds the cluster's page there, and programs the API below /v1. Empty: none; everything is on the unix socket, too.",
 				"Whoever reaches it can read the status of the cluster: use an address of your own network, or ask for certificates. Nothing else is told, and nothing changed, without a token or a certificate, and those need TLS."),
 		key("http.tls.cert", File).doc("The certificate shown there; then only TLS is spoken. Empty: plain HTTP, and on the same port TLS with the agents' own certificate (tls.cert). It is read anew when the file changes."),
 		key("http.tls.key", File).doc("The key of that certificate."),

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -289,5 +290,5 @@ func (s *Server) whyStuck(ctx context.Context, began time.Time, w *writeProbe, p
 	if slices.Contains(s.dialect.LockWaits, state) {
 		return db.Answer{Verdict: db.LockWait, Took: time.Since(began), Detail: state}
 	}
-	return db.Answer{Verdict: db.NoAnswer, Took: time.Since(began), Detail: "the write is stuck: " + state}
+	return db.Answer{Verdict: db.NoAnswer, Took: time.Since(began), Detail: "the write is stuck: " + cmp.Or(state, "its state is unknown")}
 }

@@ -69,7 +69,7 @@ func TestOddSettingsOfServers(t *testing.T) {
 	}
 	for _, n := range l.DataNodes() {
 		out, err := exec.CommandContext(inTime(t), "ip", "netns", "exec", "baton-"+l.Name+"-"+n, rig.binary, "--config",
-			l.ConfigFile(n), "config", "check").CombinedOutput()
+			l.ConfigFile(n), "config", "check").Output()
 		if err != nil || strings.Contains(string(out), "server") {
 			t.Errorf("the check finds on %s, %v: %s", n, err, out)
 		}
