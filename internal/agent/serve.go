@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/api/public"
 	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/store"
 	"github.com/baton-db/baton/internal/timeline"
 )
 
@@ -86,6 +88,20 @@ func (a *Agent) Submit(ctx context.Context, q cluster.Request) error {
 	ctx, cancel := context.WithTimeout(ctx, peopleWait)
 	defer cancel()
 	_, err = s.PutRequest(ctx, q)
+	return err
+}
+
+// Refuse implements api.Agent.
+func (a *Agent) Refuse(ctx context.Context, q cluster.Request) error {
+	s, err := a.sharedStore()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, peopleWait)
+	defer cancel()
+	if _, err = s.AnswerRequest(ctx, q); errors.Is(err, store.ErrLost) {
+		return &api.Error{Status: http.StatusConflict, Message: "request " + q.ID + " is no longer pending", Mend: "see `baton status`"}
+	}
 	return err
 }
 

@@ -53,6 +53,8 @@ type Agent interface {
 	// Submit writes a request into the store. It returns once every node can
 	// find it there, not once it is carried out.
 	Submit(ctx context.Context, q cluster.Request) error
+	// Refuse stores the refusal in q. It fails if the request has left the store.
+	Refuse(ctx context.Context, q cluster.Request) error
 	// Forget deletes a refused request, once the one who asked has read why.
 	Forget(ctx context.Context, id string) error
 

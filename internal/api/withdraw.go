@@ -2,16 +2,23 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
+	"time"
 
 	"github.com/baton-db/baton/internal/access"
+	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// withdraw deletes a switchover request that still waits for its candidate or for hooks. A handoff
-// that begins in the same instant goes on.
+// withdrawTimeout is how long a withdrawal waits for the primary to end its catch-up.
+const withdrawTimeout = 2 * time.Second
+
+// withdraw refuses a switchover request that still waits for its candidate or for hooks. The
+// refusal is stored, so that a command that waits on any node ends.
 func (s *Server) withdraw(w http.ResponseWriter, r *http.Request) error {
 	id := r.PathValue("id")
 	switch state, known := s.Live.Request(id); {
@@ -22,19 +29,55 @@ func (s *Server) withdraw(w http.ResponseWriter, r *http.Request) error {
 		return &Error{Status: http.StatusConflict, Message: fmt.Sprintf("request %s is %s: only a pending switchover can be withdrawn",
 			id, state.Status), Mend: "see `baton status`"}
 	}
-	if err := s.Agent.Forget(r.Context(), id); err != nil {
+	q := s.Live.submitted(id)
+	q.Refused = "withdrawn by " + access.Of(r.Context()).Name
+	if err := s.Agent.Refuse(r.Context(), q); err != nil {
+		if _, answered := errors.AsType[*Error](err); answered {
+			return err
+		}
 		return silent(err)
 	}
-	return reply(w, http.StatusOK, s.Live.withdrawn(id, access.Of(r.Context()).Name))
+	if err := s.confirmWithdrawal(r.Context(), id); err != nil {
+		return err
+	}
+	return reply(w, http.StatusOK, s.Live.withdrawn(q))
 }
 
-// withdrawn ends a request that was deleted, unless it has begun meanwhile, and returns its state.
-func (l *Live) withdrawn(id, by string) RequestState {
+// confirmWithdrawal waits for a snapshot in which the request is not pending and the primary has
+// ended its catch-up, because the primary can begin the handoff before it sees the refusal.
+func (s *Server) confirmWithdrawal(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, withdrawTimeout)
+	defer cancel()
+	for ; ctx.Err() == nil; clock.Waited(ctx, 10*time.Millisecond) {
+		snap, _ := s.Live.Snapshot()
+		if snap.Record.Request == id {
+			return &Error{Status: http.StatusConflict, Message: fmt.Sprintf("the handoff of request %s has begun", id),
+				Mend: "see `baton status`"}
+		}
+		pending := slices.ContainsFunc(snap.Requests, func(q cluster.Request) bool { return q.ID == id && q.Refused == "" })
+		if c := snap.Facts[snap.Record.Primary].Value.CatchUp; !pending && (c == nil || c.Request != id) {
+			return nil
+		}
+	}
+	return &Error{Status: http.StatusServiceUnavailable,
+		Message: fmt.Sprintf("the primary has not confirmed the withdrawal of request %s", id), Mend: "see `baton status`"}
+}
+
+// submitted returns a request as it was submitted.
+func (l *Live) submitted(id string) cluster.Request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t := l.track(cluster.Request{ID: id})
+	return l.track(cluster.Request{ID: id}).ask
+}
+
+// withdrawn returns the state of a withdrawn request. It ends one whose refusal was read and
+// deleted on another node before this node saw it.
+func (l *Live) withdrawn(q cluster.Request) RequestState {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t := l.track(q)
 	if t.Status == Pending {
-		t.Status, t.Reason, t.Detail = Refused, cluster.RequestRefused, "withdrawn by "+by
+		t.Status, t.Reason, t.Detail = Refused, cluster.RequestRefused, q.Refused
 		state := t.RequestState
 		l.add(l.now.Wall, []Event{{Kind: RequestChanged, Request: &state}})
 	}

@@ -87,10 +87,25 @@ func (d *drill) switchOver(ctx context.Context) error {
 	defer cancel()
 	state, err := d.Daemon.Submit(ctx, api.Ask{Kind: cluster.RequestSwitchover, Why: "baton drill", Epoch: d.before.Epoch})
 	if err == nil {
-		state, err = d.Daemon.Await(ctx, state.ID)
+		state, err = d.await(ctx, state.ID)
 	}
 	if err == nil && state.Status != api.Done {
 		err = &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf("the switchover was %s: %s", state.Status, state.Detail)}
 	}
 	return err
+}
+
+// await waits for a switchover. It withdraws the request if the drill is interrupted or times out,
+// so that the primary does not move later.
+func (d *drill) await(ctx context.Context, id string) (api.RequestState, error) {
+	state, err := d.Daemon.Await(ctx, id)
+	if err == nil || ctx.Err() == nil {
+		return state, err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
+	defer cancel()
+	if _, failed := d.Daemon.Withdraw(ctx, id); failed != nil {
+		err = fmt.Errorf("%w; request %s could not be withdrawn and may go on: %w", err, id, failed)
+	}
+	return state, err
 }

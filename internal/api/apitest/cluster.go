@@ -156,6 +156,19 @@ func (c *Cluster) Parts(context.Context) ([]timeline.NodePart, error) {
 	return c.parts, nil
 }
 
+// Refuse stores a refusal. A cluster that obeys has begun the handoff before it sees the refusal.
+func (c *Cluster) Refuse(_ context.Context, q cluster.Request) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.snapshot
+	s.Requests = []cluster.Request{q}
+	if c.behaviour == Obeys {
+		s.Requests, s.Record.Request, s.Record.Phase = nil, q.ID, cluster.PhaseHandoff
+	}
+	c.publish(s)
+	return nil
+}
+
 // Forget deletes a refused request.
 func (c *Cluster) Forget(_ context.Context, id string) error {
 	c.mu.Lock()

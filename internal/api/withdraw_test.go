@@ -1,0 +1,43 @@
+package api_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+func TestWithdraw(t *testing.T) {
+	submit := func(t *testing.T) (*apitest.Cluster, *api.Client, string) {
+		c, client := start(t, apitest.Shop())
+		c.Behave(apitest.Ignores)
+		state, err := client.Submit(t.Context(), api.Ask{Kind: cluster.RequestSwitchover})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c, client, state.ID
+	}
+
+	t.Run("other nodes see the refusal", func(t *testing.T) {
+		c, client, id := submit(t)
+		var other api.Live
+		other.Publish(c.Snapshot())
+		if state, err := client.Withdraw(t.Context(), id); err != nil || state.Status != api.Refused {
+			t.Fatalf("got %+v, %v; want a refusal", state, err)
+		}
+		other.Publish(c.Snapshot())
+		if state, _ := other.Request(id); state.Status != api.Refused || !strings.HasPrefix(state.Detail, "withdrawn by ") {
+			t.Errorf("another node reports %+v", state)
+		}
+	})
+
+	t.Run("the handoff begins first", func(t *testing.T) {
+		c, client, id := submit(t)
+		c.Behave(apitest.Obeys)
+		if state, err := client.Withdraw(t.Context(), id); err == nil || !strings.Contains(err.Error(), "has begun") {
+			t.Errorf("got %+v, %v; want a conflict", state, err)
+		}
+	})
+}

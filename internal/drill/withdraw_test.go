@@ -1,0 +1,32 @@
+package drill
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+func TestWithdraw_AfterInterrupt(t *testing.T) {
+	c := apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), apitest.Shop())
+	c.Behave(apitest.Ignores)
+	d := &drill{Options: Options{Daemon: api.NewClient(c.Socket)}}
+	defer d.Daemon.Close()
+	state, err := d.Daemon.Submit(t.Context(), api.Ask{Kind: cluster.RequestSwitchover})
+	if err != nil {
+		t.Fatal(err)
+	}
+	interrupted, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := d.await(interrupted, state.ID); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want the interrupt", err)
+	}
+	if got := c.Snapshot().Requests; len(got) != 1 || !strings.HasPrefix(got[0].Refused, "withdrawn by") {
+		t.Errorf("the store has %+v, want a withdrawn request", got)
+	}
+}
