@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -32,7 +33,23 @@ func (e *Env) onlyForOwnServer(cmd *cobra.Command) *cobra.Command {
 			fmt.Fprintf(e.Err, "no switchover: this unit does not run the server of cluster %s\n", c.Cluster)
 			return nil
 		}
-		return run(cmd, args)
+		return withSlowWriters(cmd, func() error { return run(cmd, args) })
 	}
 	return cmd
+}
+
+// withSlowWriters runs a switchover with --slow-writers, because the alternative for a server that
+// stops is a failover. An agent of an earlier version rejects the option, and is asked without it.
+func withSlowWriters(cmd *cobra.Command, run func() error) error {
+	option := cmd.Flag("slow-writers").Value
+	if err := option.Set("true"); err != nil {
+		return err
+	}
+	if err := run(); err == nil || !strings.Contains(err.Error(), `unknown field "slow_writers"`) {
+		return err
+	}
+	if err := option.Set("false"); err != nil {
+		return err
+	}
+	return run()
 }

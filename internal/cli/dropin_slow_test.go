@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+func TestDropIn_SlowsWritersUnlessAgentRejectsOption(t *testing.T) {
+	earlier := json.NewDecoder(strings.NewReader(`{"slow_writers": true}`))
+	earlier.DisallowUnknownFields()
+	for name, tt := range map[string]struct {
+		answer error // to a request with the option
+		want   []bool
+		fails  bool
+	}{
+		"current agent": {want: []bool{true}},
+		"earlier agent": {answer: earlier.Decode(&struct{}{}), want: []bool{true, false}},
+		"refusal":       {answer: errors.New("refused"), want: []bool{true}, fails: true},
+	} {
+		cmd := &cobra.Command{}
+		slow := cmd.Flags().Bool("slow-writers", false, "")
+		var asked []bool
+		err := withSlowWriters(cmd, func() error {
+			if asked = append(asked, *slow); *slow {
+				return tt.answer
+			}
+			return nil
+		})
+		if !slices.Equal(asked, tt.want) || (err != nil) != tt.fails {
+			t.Errorf("%s: asked with %v, %v; want %v", name, asked, err, tt.want)
+		}
+	}
+}
