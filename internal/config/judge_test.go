@@ -188,6 +188,8 @@ func TestFindings(t *testing.T) {
 			[]string{`baton.yaml:11: warning: timing.margin: 1.1s leaves 150ms of the lease of 2s for a renewal to be late; write less, or a longer lease`}},
 		"a handoff shorter than its drain": {"", "timing: {drain: 30s, handoff: 30s}",
 			[]string{`baton.yaml:11: timing.handoff: 30s is over before drain, 30s, is; write more than 30s, such as 1m2s`}},
+		"max_block is not less than handoff": {"", "timing: {max_block: 30s, handoff: 30s}",
+			[]string{`baton.yaml:11: warning: timing.max_block: 30s is not less than timing.handoff, 30s, after which a switchover is rolled back; write less, or a longer handoff`}},
 		"a replica that leaves at every hiccup": {"", "timing: {ack_leave: 1s}",
 			[]string{`baton.yaml:11: timing.ack_leave: 1s is less than the lease: replicas would leave the ack set at every hiccup; write at least 2s`}},
 		"a candidate that gets no time": {"", "timing: {promote_stall: 1s}",

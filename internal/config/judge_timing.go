@@ -55,6 +55,10 @@ func (l *loader) judgeWaits() {
 		l.report("timing.handoff", fmt.Sprintf("%s is over before drain, %s, is", Short(t.Handoff),
 			Short(t.Drain)), "write more than "+Short(t.Drain)+", such as "+Short(2*t.Drain+t.Lease))
 	}
+	if t.MaxBlock >= t.Handoff {
+		l.warn("timing.max_block", fmt.Sprintf("%s is not less than timing.handoff, %s, after which a switchover is rolled back",
+			Short(t.MaxBlock), Short(t.Handoff)), "write less, or a longer handoff")
+	}
 	l.atLeast("timing.promote_stall", t.PromoteStall, t.Lease,
 		"less than the lease: a candidate would be given up before it could take it")
 	l.atLeast("timing.ack_leave", t.AckLeave, t.Lease,
