@@ -209,9 +209,9 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 	if h.takeover != nil {
 		a.spawn(func() { h.takeover.Run(ctx) })
 	}
-	if !h.observes { // the probe writes
+	a.spawn(func() { h.commitDelay.run(ctx) }) // in mode observe, it only restores what an earlier agent changed
+	if !h.observes {                           // the probe writes
 		a.spawn(func() { h.proveWriting(ctx, a) })
-		a.spawn(func() { h.commitDelay.run(ctx) })
 		a.spawn(func() { h.unblockNodes(ctx, a) })
 		a.spawn(func() { h.watchForeignReplicas(ctx, a) })
 		a.spawn(func() { h.watchLogSearch(ctx, a) })
