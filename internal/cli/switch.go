@@ -21,7 +21,8 @@ func newSwitchoverCommand(e *Env) *cobra.Command {
 		Long: `Asks the cluster to hand the write role over. The candidate catches up and open
 transactions end while clients write. Then clients are blocked for at most
 timing.max_block, and the addresses move. If the candidate cannot keep up, the
-switchover is refused without blocking clients; --slow-writers helps then.`,
+switchover is refused without blocking clients; --slow-writers helps then. An
+attempt that meets a lock is undone after half of timing.max_block and repeated.`,
 		Example: `  baton switchover
   baton switchover --to db2
   baton switchover --to db2 --dry-run

@@ -50,7 +50,7 @@ func timingKeys() []Key {
 		key("timing.catch_up", Duration).follows("6 × handoff", func(c *Config) string {
 			return (6 * c.Timing.Handoff).String()
 		}).between("100ms", "24h").reload().
-			doc("How long a switchover waits for a candidate that is catching up, before the handoff begins. One that does not gain is refused sooner."),
+			doc("How long a switchover waits for long statements and for a candidate that is catching up, before the handoff begins. A candidate that does not gain is refused sooner."),
 		key("timing.promote_stall", Duration).byProfile("5s", "10s", "30s").between("100ms", "1h").same().reload().
 			doc("A candidate whose promotion makes no progress for so long is fenced and passed over. Applying is progress, also within one long transaction or statement."),
 		key("timing.obstacle", Duration).follows("promote_stall / 5",

@@ -4,11 +4,16 @@ import (
 	"errors"
 	"time"
 
+	"github.com/baton-db/baton/internal/core/catchup"
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
 // errTooSlow means that an attempt to stop the writes was undone because it took too long.
 var errTooSlow = errors.New("the switch did not fit into timing.max_block")
+
+// errLockHeld means that read_only waited although no client had a statement under way, so that
+// the cause is a lock which can stay for any time.
+var errLockHeld = errors.New("a session holds a lock, for example from LOCK TABLES")
 
 // budget divides the time for which a switchover may block clients.
 type budget struct {
@@ -22,7 +27,7 @@ type budget struct {
 
 func budgetOf(s cluster.Settings) budget {
 	limit := s.BlockLimit()
-	return budget{round: limit / 5, logins: min(limit*3/10, loginsTake), attempt: limit / 2}
+	return budget{round: catchup.RoundLimit(s), logins: min(limit*3/10, loginsTake), attempt: limit / 2}
 }
 
 // deadline is the end of one attempt to stop the writes.

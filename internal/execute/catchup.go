@@ -11,6 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/db"
 )
 
 // ErrPositionDenied means that a server answers, but does not let this node read its position.
@@ -48,22 +49,59 @@ type follower struct {
 
 func (h *Host) newFollower(n cluster.NodeName, slowWriters bool) *follower {
 	f := &follower{h: h, replica: h.OpenReplica(n),
-		tracker: catchup.Tracker{Candidate: n, Settings: h.Settings(), SlowWriters: slowWriters}}
+		tracker: catchup.Tracker{Candidate: n, Settings: h.Settings(), SlowWriters: slowWriters, Began: h.Time.Now()}}
 	if slowWriters {
 		f.tracker.Delay = h.CommitDelay.Current()
 	}
 	return f
 }
 
-// catchUp performs the step that precedes a handoff.
+// catchUp performs the step that precedes a handoff. It waits for the candidate and for long
+// statements, each of which the candidate then has to apply.
 func (h *Host) catchUp(ctx context.Context, s reconcile.Step) (node.Result, error) {
 	f := h.newFollower(s.Node, s.On)
 	defer f.replica.Close()
-	refusal, err := f.awaitShortRound(ctx, true)
-	if err != nil {
-		return node.Result{}, err
+	for {
+		refusal, err := f.awaitShortRound(ctx, true)
+		waited := false
+		if err == nil && refusal == "" {
+			waited, refusal, err = f.awaitStatementsWithinLimit(ctx)
+		}
+		if err != nil {
+			return node.Result{}, err
+		}
+		if refusal != "" || !waited {
+			return node.Result{CaughtUp: &refusal}, nil
+		}
 	}
-	return node.Result{CaughtUp: &refusal}, nil
+}
+
+// awaitStatementsWithinLimit waits until no long statement runs, or refuses after timing.catch_up.
+// It holds no session meanwhile, because the primary's other steps go on.
+func (f *follower) awaitStatementsWithinLimit(ctx context.Context) (waited bool, refusal string, err error) {
+	h, limit := f.h, f.tracker.Settings.CatchUpLimit()
+	for ; ; waited = true {
+		var running string
+		err := h.InSession(ctx, func(session db.Session) (err error) {
+			running, err = longStatement(ctx, session)
+			return err
+		})
+		if err != nil {
+			running = fmt.Sprintf("failed to %v", err)
+		}
+		if running == "" {
+			return waited, "", nil
+		}
+		if h.Time.Now().Sub(f.tracker.Began) >= limit {
+			return waited, fmt.Sprintf("the wait for long statements on %s did not end within %s (timing.catch_up): %s. "+
+				"Retry when the statement has ended, end it with KILL QUERY, or raise timing.catch_up", h.Self, limit, running), nil
+		}
+		h.Progressed(running)
+		f.tracker.Restart()
+		if h.Time.Sleep(ctx, db.TransactionsApart); ctx.Err() != nil {
+			return waited, "", ctx.Err()
+		}
+	}
 }
 
 // awaitShortRound repeats rounds while clients write: read the primary's position, and wait until

@@ -31,7 +31,8 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 	}
 
 	a := attempt{epoch: s.Epoch, candidate: candidate, undoable: undoable, first: true}
-	for pause := betweenAttempts; ; pause *= 2 {
+	var schedule retries
+	for {
 		if err := h.awaitShortSwitch(ctx, session, a); err != nil {
 			return none, err
 		}
@@ -45,10 +46,20 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 
 		// Clients were blocked in vain. They write for much longer before the next attempt,
 		// until the handoff is rolled back.
-		h.Log.WarnContext(ctx, "clients write again until the next attempt of the switchover", "after", pause, "err", err)
+		pause, again := schedule.next(err, h.Settings())
 		if a.first = false; errors.Is(err, db.ErrLockWait) {
 			err = fmt.Errorf("read-only does not come: %w", err)
 		}
+		if !again {
+			h.Log.WarnContext(ctx, "clients write again, and the switchover makes no further attempt", "err", err)
+			h.Progressed(err.Error() + "; no further attempt is made")
+			candidate.delayCommits(ctx, 0)
+			for ctx.Err() == nil { // a step that returns is started again
+				h.Time.Sleep(ctx, betweenAttempts)
+			}
+			return none, ctx.Err()
+		}
+		h.Log.WarnContext(ctx, "clients write again until the next attempt of the switchover", "after", pause, "err", err)
 		h.Progressed(err.Error())
 		candidate.delayCommits(ctx, candidate.tracker.Delay)
 		if h.Time.Sleep(ctx, pause); ctx.Err() != nil {
@@ -59,6 +70,23 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 
 // betweenAttempts is how long clients write after the first attempt that failed. It doubles with each one.
 const betweenAttempts = time.Second
+
+// retries schedules the attempts of one drain.
+type retries struct {
+	pause   time.Duration
+	metLock bool
+}
+
+// next returns the pause after an attempt that failed with err. Only an attempt shows whether a
+// held lock is gone, and each one blocks clients, so such a lock gets a single retry.
+func (r *retries) next(err error, s cluster.Settings) (pause time.Duration, again bool) {
+	r.pause = max(2*r.pause, betweenAttempts)
+	if !errors.Is(err, errLockHeld) {
+		return r.pause, true
+	}
+	again, r.metLock = !r.metLock, true
+	return max(r.pause, min(s.Drain, s.Handoff/4)), again
+}
 
 // isServing reports whether clients can write here. If so, no final position of this epoch has
 // been published, not even by an earlier agent.
@@ -99,20 +127,29 @@ func (h *Host) awaitShortSwitch(ctx context.Context, session db.Session, a attem
 // called off.
 func (h *Host) awaitStatements(ctx context.Context, session db.Session) (waited bool, err error) {
 	for ; ; waited = true {
-		running, err := session.Statements(ctx)
-		if err != nil {
-			return waited, fmt.Errorf("look for statements that take long: %w", err)
+		running, err := longStatement(ctx, session)
+		if err != nil || running == "" {
+			return waited, err
 		}
-		i := slices.IndexFunc(running, takesLong)
-		if i < 0 {
-			return waited, nil
-		}
-		s := running[i]
-		h.Progressed(fmt.Sprintf("%s of %s at %s has been running for %s", verb(s.Query), s.User, s.Host, s.Age))
+		h.Progressed(running)
 		if h.Time.Sleep(ctx, db.TransactionsApart); ctx.Err() != nil {
 			return waited, ctx.Err()
 		}
 	}
+}
+
+// longStatement describes the oldest statement that takes long; it is empty if there is none.
+func longStatement(ctx context.Context, session db.Session) (string, error) {
+	running, err := session.Statements(ctx)
+	if err != nil {
+		return "", fmt.Errorf("look for statements that take long: %w", err)
+	}
+	i := slices.IndexFunc(running, takesLong)
+	if i < 0 {
+		return "", nil
+	}
+	s := running[i]
+	return fmt.Sprintf("%s of %s at %s has been running for %s", verb(s.Query), s.User, s.Host, s.Age), nil
 }
 
 // takesLong reports whether a server would have to wait for a statement before it turns

@@ -56,9 +56,12 @@ func (h *Host) lastWord(ctx context.Context, session db.Session, a attempt) (fin
 		h.welcome(ctx)
 		return final, err
 	}
-	h.awaitAnswers(ctx, session)
+	idle := h.awaitAnswers(ctx, session)
 	err = h.timed(timeline.StepReadOnly, func() error { return session.SetReadOnly(ctx, true, limit.left()) })
 	if err != nil {
+		if idle && a.undoable && errors.Is(err, db.ErrLockWait) {
+			err = fmt.Errorf("%w: %w", errLockHeld, err)
+		}
 		// Clients go on, unless an agent before this one had held them already: then the
 		// others may know a final position.
 		if before.Mode == reconcile.GateOpenLeased {
@@ -135,18 +138,19 @@ const (
 )
 
 // awaitAnswers gives the clients' last statements a moment to be answered: who has no
-// answer does not know what has become of his write.
-func (h *Host) awaitAnswers(ctx context.Context, session db.Session) {
+// answer does not know what has become of his write. It reports whether all were answered.
+func (h *Host) awaitAnswers(ctx context.Context, session db.Session) (answered bool) {
 	for end := h.Time.Now().Add(answersTake); h.Time.Now() < end; {
 		running, unread, err := h.underWay(ctx, session)
 		running = slices.DeleteFunc(running, func(s db.Statement) bool {
 			return s.Age >= time.Second
 		}) // a report goes on for long
 		if err != nil || unread == 0 && len(running) == 0 {
-			return
+			return err == nil
 		}
 		h.Time.Sleep(ctx, lookApart)
 	}
+	return false
 }
 
 // endStatements ends what clients still have under way. read_only has waited for what

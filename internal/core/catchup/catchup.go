@@ -35,14 +35,16 @@ type Tracker struct {
 	Candidate   cluster.NodeName
 	Settings    cluster.Settings
 	SlowWriters bool
+	// Began is when the catch-up began. timing.catch_up counts from then.
+	Began cluster.Instant
 	// Delay is how long each commit on the primary is to be delayed. Add raises it if SlowWriters is set.
 	Delay time.Duration
 
-	first, last Sample
-	points      []point         // of the last window, oldest first
-	appliedAt   cluster.Instant // when the candidate last committed
-	workedAt    cluster.Instant // when it last committed or worked within a transaction
-	changedAt   cluster.Instant // rates from before this instant do not predict the future
+	last      Sample
+	points    []point         // of the last window, oldest first
+	appliedAt cluster.Instant // when the candidate last committed
+	workedAt  cluster.Instant // when it last committed or worked within a transaction
+	changedAt cluster.Instant // rates from before this instant do not predict the future
 }
 
 // window is the time over which rates are compared.
@@ -58,11 +60,17 @@ func (t *Tracker) IsDue(now cluster.Instant) bool {
 	return len(t.points) == 0 || now.Sub(t.last.At) >= Interval
 }
 
+// Restart discards the samples after a time in which none were taken. The delay and the time limit stay.
+func (t *Tracker) Restart() { t.points = nil }
+
+// RoundLimit returns the longest catch-up round after which clients may be blocked.
+func RoundLimit(s cluster.Settings) time.Duration { return s.BlockLimit() / 5 }
+
 // Add records a sample.
 func (t *Tracker) Add(s Sample) {
 	p := point{at: s.At, backlog: s.Primary.Ahead(s.Candidate)}
 	if len(t.points) == 0 {
-		t.first, t.last, t.points = s, s, []point{p}
+		t.last, t.points = s, []point{p}
 		t.appliedAt, t.workedAt, t.changedAt = s.At, s.At, s.At
 		return
 	}
@@ -82,7 +90,8 @@ func (t *Tracker) Add(s Sample) {
 	} else if s.Working {
 		t.workedAt = s.At
 	}
-	if t.SlowWriters && 2*written > applied && t.Delay < t.maxDelay() {
+	// Slower writers do not help a candidate that makes no progress.
+	if t.SlowWriters && (applied > 0 || s.Working) && 2*written > applied && t.Delay < t.maxDelay() {
 		t.Delay, t.changedAt = min(max(2*t.Delay, firstDelay), t.maxDelay()), s.At
 	}
 }
@@ -144,19 +153,25 @@ func (t *Tracker) Refusal() string {
 	if t.SlowWriters {
 		remedy = "Reduce the write load, raise timing.max_block, " + wait
 	}
-	remaining := limit - now.Sub(t.first.At)
+	remaining := limit - now.Sub(t.Began)
 	left, gaining := t.timeLeft()
 	measured := now.Sub(t.changedAt) >= t.window()
 	switch {
 	case remaining <= 0, measured && gaining && left > remaining:
 		return fmt.Sprintf("%s does not catch up within %s (timing.catch_up): %s. %s", t.Candidate, limit, t.Progress(), remedy)
 	case measured && !gaining:
-		var lag string
-		if applied, _ := t.rates(); applied > 0 {
-			lag = fmt.Sprintf(", and the switch would block clients for about %s", seconds(float64(t.backlog())/applied).Round(100*time.Millisecond))
-		}
-		return fmt.Sprintf("%s cannot keep up%s (timing.max_block is %s): %s. %s", t.Candidate, lag,
-			t.Settings.BlockLimit(), t.Progress(), remedy)
+		return fmt.Sprintf("%s cannot keep up%s: %s. %s", t.Candidate, t.exceededLimit(), t.Progress(), remedy)
 	}
 	return ""
+}
+
+// exceededLimit names the limit that the candidate's lag exceeds.
+func (t *Tracker) exceededLimit() string {
+	limit := t.Settings.BlockLimit()
+	if applied, _ := t.rates(); applied > 0 {
+		if lag := seconds(float64(t.backlog()) / applied).Round(100 * time.Millisecond); lag > limit {
+			return fmt.Sprintf(", and the switch would block clients for about %s (timing.max_block is %s)", lag, limit)
+		}
+	}
+	return fmt.Sprintf(" (it must be less than %s behind, a fifth of timing.max_block)", RoundLimit(t.Settings))
 }

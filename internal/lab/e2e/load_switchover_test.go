@@ -269,7 +269,7 @@ func (f switchoverFlavor) switchoverUnderOverload(t *testing.T, l *lab.Lab) {
 	release := r.hold(r.next, "FLUSH TABLES WITH READ LOCK")
 	awaitLeft(t, l, r.next, "is behind", func(left uint64) bool { return left > backlog })
 	_, wait = r.start("--slow-writers")
-	r.awaitWaiting(cluster.PhaseSteady, "commits are delayed")
+	r.awaitWaiting(cluster.PhaseSteady, "transactions still to apply")
 	release()
 	r.succeeds(wait)
 	awaitRestored()
@@ -282,19 +282,19 @@ func switchoverAfterLongStatement(t *testing.T, l *lab.Lab) {
 	r := startSwitchoverRun(t, l)
 	seconds := 1
 	if fullSize() {
-		seconds = 6
+		seconds = 12 // with its replay, longer than timing.handoff
 	}
-	// The lock makes it last until the handoff has begun; the candidate runs it again.
+	// The lock makes it last until the switchover waits; the candidate runs it again.
 	release := r.hold(r.old, "DO GET_LOCK('statement', 0)")
 	ended := r.background(r.old, fmt.Sprintf("SET binlog_format = 'STATEMENT'; "+
 		"INSERT INTO app.altered SELECT GET_LOCK('statement', 100) + RELEASE_LOCK('statement') + SLEEP(%d)", seconds))
 	awaitValue(t, l, r.old, "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'INSERT INTO app.altered%' AND time > 0", "1")
 	releaseCandidate := r.hold(r.next, "DO GET_LOCK('statement', 0)")
 	_, wait := r.start()
-	r.awaitWaiting(cluster.PhaseHandoff, "of root")
+	r.awaitWaiting(cluster.PhaseSteady, "of root")
 	release()
 	ended()
-	r.awaitWaiting(cluster.PhaseHandoff, "transactions still to apply")
+	r.awaitWaiting(cluster.PhaseSteady, "transactions still to apply")
 	releaseCandidate()
 	r.succeeds(wait)
 }
@@ -306,10 +306,10 @@ func switchoverAfterDDL(t *testing.T, l *lab.Lab) {
 	ended := r.background(r.old, "ALTER TABLE app.altered ADD COLUMN added INT")
 	r.awaitStatement(r.old, "ALTER TABLE%")
 	_, wait := r.start()
-	r.awaitWaiting(cluster.PhaseHandoff, "ALTER of root")
+	r.awaitWaiting(cluster.PhaseSteady, "ALTER of root")
 	release()
 	ended()
-	r.awaitWaiting(cluster.PhaseHandoff, "transactions still to apply")
+	r.awaitWaiting(cluster.PhaseSteady, "transactions still to apply")
 	releaseCandidate()
 	r.succeeds(wait)
 }
@@ -318,6 +318,10 @@ func switchoverAfterDDL(t *testing.T, l *lab.Lab) {
 // transaction that the candidate cannot apply. Clients keep their connections through both.
 func switchoverAttemptIsUndone(t *testing.T, l *lab.Lab) {
 	baton(t, l, primaryOf(t, l), "config", "set", "timing.max_block=3s", "timing.handoff=2m")
+	execOn(t, l, primaryOf(t, l), `CREATE PROCEDURE app.await_attempt(running BOOL)
+		WHILE running <> EXISTS (SELECT 1 FROM information_schema.processlist WHERE info LIKE 'SET GLOBAL %read_only = ON') DO
+			DO SLEEP(0.01);
+		END WHILE`)
 	r := startSwitchoverRun(t, l)
 	releaseCandidate := r.hold(r.next, "LOCK TABLES app.promised READ")
 	db := l.Servers.Login(r.old, waitLimit)
@@ -329,9 +333,9 @@ func switchoverAttemptIsUndone(t *testing.T, l *lab.Lab) {
 	noError(t, err)
 
 	_, wait := r.start()
-	r.awaitWaiting(cluster.PhaseHandoff, "read-only does not come")
-	r.awaitStatement(r.old, "SET GLOBAL %read_only = ON")
-	_, err = locker.ExecContext(inTime(t), "INSERT INTO app.promised VALUES (1); UNLOCK TABLES")
+	// The server itself waits for the second attempt, so that no delay of this test can miss it.
+	_, err = locker.ExecContext(inTime(t), "CALL app.await_attempt(TRUE); CALL app.await_attempt(FALSE); CALL app.await_attempt(TRUE); "+
+		"INSERT INTO app.promised VALUES (1); UNLOCK TABLES")
 	noError(t, err)
 	r.awaitWaiting(cluster.PhaseHandoff, "did not fit into timing.max_block")
 	if v := r.finish(); v.Failures[load.Reset]+v.Failures[load.Closed] > 0 {
@@ -347,10 +351,14 @@ func switchoverAttemptIsUndone(t *testing.T, l *lab.Lab) {
 func (f switchoverFlavor) commitDelayOutlivesAgent(t *testing.T, l *lab.Lab) {
 	r := startSwitchoverRun(t, l)
 	awaitRestored := f.setGroupCommit(t, l, r.old)
-	release := r.hold(r.next, "FLUSH TABLES WITH READ LOCK")
-	r.awaitWrites()
+	stop := r.startCostlyWrites(50 * time.Millisecond)
+	setApplyCost(t, l, r.next, 100*time.Millisecond) // more than the longest delay can offset
+	awaitLeft(t, l, r.next, "is behind", func(left uint64) bool { return left > 20 })
 	_, wait := r.start("--slow-writers")
 	r.awaitWaiting(cluster.PhaseSteady, "commits are delayed")
+	release := r.hold(r.next, "FLUSH TABLES WITH READ LOCK")
+	stop()
+	setApplyCost(t, l, r.next, 0)
 	inject(t, l, "agent-kill", r.old)
 	release()
 	if out, err := wait(); err == nil {

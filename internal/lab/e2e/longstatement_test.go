@@ -27,6 +27,8 @@ func TestClientsWriteWhileASwitchoverWaitsForAStatement(t *testing.T) {
 	if err := l.Servers.Do(ctx, primary, "CREATE TABLE IF NOT EXISTS app.slow (n INT)"); err != nil {
 		t.Fatal(err)
 	}
+	baton(t, l, primary, "config", "set", "timing.catch_up=10s")
+	defer baton(t, l, primary, "config", "undo")
 	ended := make(chan error, 1)
 	insert := exec.CommandContext(ctx, "mariadb", "--no-defaults",
 		"--socket="+filepath.Join(l.Dir, primary, "mysqld.sock"), "--user=root", // without a time limit
@@ -52,8 +54,8 @@ func TestClientsWriteWhileASwitchoverWaitsForAStatement(t *testing.T) {
 	told := make(chan error, 1)
 	go func() { told <- l.Agents.Switchover(ctx, "") }()
 	err = waitStatus(ctx, l, "the switchover waits", []string{primary}, func(s api.Status) error {
-		if s.Phase != cluster.PhaseHandoff {
-			return fmt.Errorf("the phase is %s", s.Phase)
+		if waiting := fmt.Sprint(s.Waiting); s.Phase != cluster.PhaseSteady || !strings.Contains(waiting, "INSERT of root") {
+			return fmt.Errorf("phase %s, waiting for %s", s.Phase, waiting)
 		}
 		return nil
 	})
@@ -65,7 +67,7 @@ func TestClientsWriteWhileASwitchoverWaitsForAStatement(t *testing.T) {
 			t.Fatalf("clients cannot write while the switchover waits: %v", err)
 		}
 	}
-	if err := <-told; err == nil || !strings.Contains(err.Error(), "INSERT of root") {
+	if err := <-told; err == nil || !strings.Contains(err.Error(), "(timing.catch_up): INSERT of root") {
 		t.Errorf("told %v, want whose statement it waited for", err)
 	}
 	if err := l.Servers.Do(ctx, primary, "KILL QUERY "+thread); err != nil {
