@@ -285,11 +285,12 @@ func switchoverAfterLongStatement(t *testing.T, l *lab.Lab) {
 		seconds = 12 // with its replay, longer than timing.handoff
 	}
 	// The lock makes it last until the switchover waits; the candidate runs it again.
+	// MySQL's applier takes no user locks, so RELEASE_LOCK returns NULL there.
 	release := r.hold(r.old, "DO GET_LOCK('statement', 0)")
 	ended := r.background(r.old, fmt.Sprintf("SET binlog_format = 'STATEMENT'; "+
-		"INSERT INTO app.altered SELECT GET_LOCK('statement', 100) + RELEASE_LOCK('statement') + SLEEP(%d)", seconds))
+		"INSERT INTO app.altered SELECT GET_LOCK('statement', 100) + IFNULL(RELEASE_LOCK('statement'), 1) + SLEEP(%d)", seconds))
 	awaitValue(t, l, r.old, "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'INSERT INTO app.altered%' AND time > 0", "1")
-	releaseCandidate := r.hold(r.next, "DO GET_LOCK('statement', 0)")
+	releaseCandidate := r.hold(r.next, "LOCK TABLES app.altered READ")
 	_, wait := r.start()
 	r.awaitWaiting(cluster.PhaseSteady, "of root")
 	release()
