@@ -20,7 +20,7 @@ var keepalivedFaults = []string{
 }
 
 // keepalivedPriorities are by data node; the first one wins the address back.
-var keepalivedPriorities = [...]int{150, 100, 90}
+var keepalivedPriorities = [len(dataNodes)]int{150, 100, 90, 80, 70, 60, 50}
 
 const keepalivedConfig = `global_defs {
     router_id NODE
