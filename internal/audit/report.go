@@ -9,7 +9,7 @@ import (
 
 // reportHead says what a person must know before the rows.
 func reportHead(f *file, s Summary) {
-	f.printf("Transactions that %s has and the primary %s lacks\n", s.Node, cmp.Or(string(s.Primary), "nothing is known"))
+	f.printf("Transactions that %s has and the primary %s lacks\n", s.Node, cmp.Or(string(s.Primary), "(unknown)"))
 	f.printf("cluster %s, found in epoch %d on %s\n\n", s.Cluster, s.Epoch, s.At)
 	line := func(name, format string, args ...any) { f.printf("%-14s %s\n", name, fmt.Sprintf(format, args...)) }
 	line("GTIDs", "%s", s.Errant)
