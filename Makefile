@@ -19,22 +19,20 @@ BIN      := bin/baton
 BUILD     = CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w $(shell scripts/version.sh ldflags)'
 PROGRAMS := ./cmd/baton ./cmd/baton-lab
 # Of all three modules in go.work.
-PACKAGES := ./... ./client/... ./internal/clienttest/...
+PACKAGES := ./... ./client/... ./test/client/...
 
 # Pinned, and built from source like everything else.
 STATICCHECK := $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM        := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
 # Packages where goroutines meet.
-RACE := ./client ./internal/clienttest \
-	./internal/agent/... ./internal/api/... ./internal/bfd/... ./internal/cli/... ./internal/clients/... \
-	./internal/diverged/... ./internal/dnsserver/... ./internal/drill ./internal/endpoints/... ./internal/hooks/... \
-	./internal/lab/load/... ./internal/neighbours/... ./internal/peer/... ./internal/preheat/... \
-	./internal/probe/... ./internal/proc/... ./internal/readeraddr/... ./internal/realtime/... \
-	./internal/store/... ./internal/timeline/... ./internal/track/...
+RACE := ./client ./test/client ./test/lab/load/... \
+	./internal/agent/... ./internal/api/... ./internal/cli/... ./internal/coord/peer/... ./internal/coord/store/... \
+	./internal/endpoint/dns/server/... ./internal/endpoint/routing/bfd/... ./internal/monitor/probe/... \
+	./internal/monitor/timeline/... ./internal/ops/drill ./internal/platform/proc/... ./internal/platform/realtime/...
 
 # Packages whose tests only calculate: nothing disturbs them, and they wait for nothing.
-PURE      := ./internal/core/... ./internal/sim/...
+PURE      := ./internal/core/... ./test/sim/...
 PURE_RACE := ./internal/config/...
 
 # Of all others one test binary runs after the other: servers and timers of two would
@@ -44,12 +42,12 @@ PURE_RACE := ./internal/config/...
 # are not vetted once more: make lint does that, and more thoroughly.
 ALONE := -p 2 -vet=off -timeout 8m -toolexec 'nice -n 10' -exec 'flock -o $(CURDIR)'
 
-E2E      := ./internal/lab/e2e/
-STOCK    := ./internal/stock/e2e/
+E2E      := ./test/e2e/
+STOCK    := ./test/systemd/e2e/
 NOT_E2E   = $$($(GO) list $(PACKAGES) | grep -v /e2e$$)
 # GoBGP writes variables of its package whenever a speaker starts. An agent has one, the
 # tests of that package have several in one process.
-RACED     = $$($(GO) list $(PACKAGES) | grep -v -e /e2e$$ -e /internal/endpoint/bgp$$)
+RACED     = $$($(GO) list $(PACKAGES) | grep -v -e /e2e$$ -e /internal/endpoint/routing/bgp$$)
 
 # What servers the demo and the benchmarks are about: mariadb or mysql.
 FLAVOR ?= mariadb
@@ -58,7 +56,7 @@ FLAVOR ?= mariadb
 # that of Debian 13.
 NEWER     := $(wildcard $(CURDIR)/.cache/mariadb/bin/mariadbd)
 ON_NEWER   = BATON_MARIADBD=$(NEWER) BATON_BINARY=$(CURDIR)/$(BIN) $(GO) test -count 1
-SERVERS   := ./internal/audit ./internal/backfill ./internal/datadir ./internal/db/mariadb ./internal/doctor
+SERVERS   := ./internal/db/binlog/txreport ./internal/db/binlog/backfill ./internal/db/datadir ./internal/db/mariadb ./internal/ops/preflight
 MOST      := TestFaultsAtThePrimary$$/^(crash|power|freeze|agent-kill|partition)$$|TestSwitchoverUnderLoad$$|TestANodeGetsNewData$$
 
 # Likewise the versions of MySQL that most people run. In `make test` the faults that matter
@@ -89,7 +87,7 @@ help:
 
 quick:
 	$(GO) build $(PACKAGES)
-	$(GO) test ./internal ./internal/core/... ./internal/execute ./internal/health
+	$(GO) test ./internal ./internal/core/... ./internal/agent/executor ./internal/monitor/reasons
 
 build:
 	$(BUILD) -o $(dir $(BIN)) $(PROGRAMS)
@@ -160,7 +158,7 @@ demo:
 	$(BIN) lab demo --name demo --flavor $(FLAVOR)
 
 lint:
-	@bad=$$(gofmt -l cmd internal packaging client 2>/dev/null); if [ -n "$$bad" ]; then echo "not formatted, run gofmt -w: $$bad"; exit 1; fi
+	@bad=$$(gofmt -l cmd internal test packaging client 2>/dev/null); if [ -n "$$bad" ]; then echo "not formatted, run gofmt -w: $$bad"; exit 1; fi
 	$(GO) vet $(PACKAGES)
 	GOWORK=off $(GO) vet -C client ./... # with the oldest driver that it supports
 	$(STATICCHECK) $(PACKAGES)
@@ -196,7 +194,7 @@ bench-stock:
 
 # What those hosts are made from: once, and then nothing.
 images:
-	$(GO) run ./internal/stock/run image bookworm trixie
+	$(GO) run ./test/systemd/run image bookworm trixie
 
 newer: build newer-proxies
 ifneq ($(NEWER),)
@@ -206,13 +204,13 @@ endif
 
 newer-proxies:
 ifneq ($(PROXIES),)
-	BATON_HAPROXY=$(PROXIES) $(GO) test -count 1 -vet=off ./internal/endpoint/haproxy
+	BATON_HAPROXY=$(PROXIES) $(GO) test -count 1 -vet=off ./internal/endpoint/proxy/haproxy
 endif
 ifneq ($(wildcard .cache/frr/bin),)
-	PATH=$(CURDIR)/.cache/frr/bin:$$PATH $(GO) test -count 1 -vet=off ./internal/endpoint/frr
+	PATH=$(CURDIR)/.cache/frr/bin:$$PATH $(GO) test -count 1 -vet=off ./internal/endpoint/routing/frr
 endif
 ifneq ($(wildcard .cache/pdns/bin),)
-	PATH=$(CURDIR)/.cache/pdns/bin:$$PATH $(GO) test -count 1 -vet=off -run '(TestANameInAZone|PowerDNS)/powerdns' ./internal/endpoint/dnsupdate
+	PATH=$(CURDIR)/.cache/pdns/bin:$$PATH $(GO) test -count 1 -vet=off -run '(TestANameInAZone|PowerDNS)/powerdns' ./internal/endpoint/dns/rfc2136
 endif
 
 newer-all: build newer-proxies
@@ -230,7 +228,7 @@ older: build
 older-all: build
 	@for server in $(OLDER); do \
 		echo "on $$server" && export BATON_MYSQLD=$$server BATON_BINARY=$(CURDIR)/$(BIN) BATON_E2E_MYSQL=all && \
-		$(GO) test -count 1 -p 1 -timeout 1h ./internal/db/mysql ./internal/setup $(filter-out %/mariadb,$(SERVERS)) && \
+		$(GO) test -count 1 -p 1 -timeout 1h ./internal/db/mysql ./internal/ops/setup $(filter-out %/mariadb,$(SERVERS)) && \
 		$(GO) test -v -count 1 -parallel 1 -timeout 2h -run '^(TestOnMySQL|TestANewNodeOfMySQLGetsItsData)$$|^($(ON_BOTH))$$/^mysql' $(E2E) || exit 1; \
 	done
 
@@ -256,8 +254,8 @@ test:
 
 page: build
 	scripts/setup.sh page
-	mkdir -p .cache/browser && cp internal/web/browser/package*.json .cache/browser/ && cd .cache/browser && npm ci --silent
-	BATON_BROWSER=$(CURDIR)/.cache/browser $(GO) test -v -count 1 -vet=off -run InARealBrowser ./internal/web
+	mkdir -p .cache/browser && cp internal/api/web/browser/package*.json .cache/browser/ && cd .cache/browser && npm ci --silent
+	BATON_BROWSER=$(CURDIR)/.cache/browser $(GO) test -v -count 1 -vet=off -run InARealBrowser ./internal/api/web
 	BATON_BINARY=$(CURDIR)/$(BIN) $(GO) test -v -count 1 -vet=off -run TestThePageInARealBrowser $(E2E)
 
 test-all:
@@ -278,11 +276,11 @@ test-load:
 	BATON_BINARY=$(CURDIR)/$(BIN) BATON_E2E_FULL_SIZE=1 $(GO) test -v -count 1 -vet=off -parallel 1 -timeout 4h -run '^TestLoad_$(ONLY)' $(E2E)
 
 sim:
-	$(GO) run ./internal/sim/run -seeds $(SEEDS) -from $(FROM)
+	$(GO) run ./test/sim/run -seeds $(SEEDS) -from $(FROM)
 
 # Mistakes planted in the production code, each of which must be found.
 sim-mutants:
-	BATON_MUTANTS=1 $(GO) test -count 1 -timeout 2h -v ./internal/sim/mutants
+	BATON_MUTANTS=1 $(GO) test -count 1 -timeout 2h -v ./test/sim/mutants
 
 bench:
 	scripts/setup.sh bench $(FLAVOR)
@@ -307,7 +305,7 @@ bench-clients:
 	scripts/setup.sh clients $(FLAVOR)
 	$(MAKE) --no-print-directory build
 	scripts/install-drivers.sh
-	$(GO) run ./internal/lab/drivers/run -binary $(BIN) -flavor $(FLAVOR) -only '$(ONLY)' -ways '$(WAYS)' \
+	$(GO) run ./test/lab/drivers/run -binary $(BIN) -flavor $(FLAVOR) -only '$(ONLY)' -ways '$(WAYS)' \
 		-settings '$(SETTINGS)' -faults '$(call given,FAULTS)' -runs $(or $(call given,RUNS),3) -save '$(JSON)'
 
 clean:

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/cli"
-	"github.com/baton-db/baton/internal/labcli"
+	"github.com/baton-db/baton/test/lab/labcli"
 )
 
 // TestThePagesTypeWhatTheCommandLineTakes holds every command line of baton in the pages,

@@ -1,7 +1,5 @@
-// Package internal_test keeps the import rule: core
-// imports core; an edge imports core and never another edge; what people look
-// at sees the store and the core. So a new endpoint cannot reach a database,
-// and a web page cannot promote.
+// Package internal_test checks the repository as a whole: the import rules, and that the
+// manual names only commands, symbols and tests that exist.
 package internal_test
 
 import (
@@ -20,91 +18,74 @@ import (
 
 const module = "github.com/baton-db/baton/"
 
-// layer is what the packages of one kind may import of this module, besides
-// themselves and what is below them. Names are folders below internal; client is
-// the public package.
-type layer struct {
-	packages []string
-	imports  []string
-}
-
 var (
-	edges = []string{"audit", "backfill", "datadir", "peer", "probe", "db", "fence", "endpoint", "store", "proc",
-		"realtime", "pki", "timeline", "vitals", "dnsserver", "ledger", "tickle"}
-	people = []string{"api", "web", "cli"}
-	trials = []string{"lab", "labcli", "sim", "scenario", "stock"}
-	// rooms are the agent's: each does one job for it, and none knows another.
-	rooms = []string{"clients", "diverged", "endpoints", "hooks", "names", "neighbours", "notices", "preheat",
-		"readeraddr", "reclone", "salvage", "track", "welcome"}
+	base = []string{"core", "platform"}
+	// adapters connect Baton to other systems. They do not import each other, so that, for
+	// example, an endpoint cannot reach a database.
+	adapters = []string{"coord", "db", "endpoint", "fence", "monitor"}
+	// readModel is what the API and the command line need to show the cluster's state.
+	readModel = []string{"core", "platform/auth", "platform/clock", "platform/redact", "config",
+		"coord/store", "monitor/reasons", "monitor/timeline"}
+	lowerLayers = slices.Concat(base, adapters, []string{"config"})
 )
 
-// layers is the rule. Packages need not exist yet; one that is in none of them
-// is refused until somebody has decided where it belongs.
-var layers = []layer{
-	{[]string{"core", "deps", "redact", "dbtls"}, nil},
-	{[]string{"advise", "clock", "access", "httpcall", "render", "command", "bfd", "whole", "kernel", "invite"},
-		[]string{"core"}},
-	{edges, []string{"core", "clock", "httpcall", "render", "command", "bfd", "whole", "kernel"}},
-	{[]string{"config", "health"}, []string{"core", "clock", "render", "access"}},
-	{[]string{"notify"}, []string{"core", "clock", "httpcall", "render"}},
-	{[]string{"importer"}, []string{"core", "config"}},
-	{people, append([]string{"core", "advise", "clock", "store", "config", "timeline", "health", "access", "importer", "invite"},
-		people...)},
-	{[]string{"doctor", "remains"}, append([]string{"core", "clock", "config", "health"}, edges...)},
-	{[]string{"setup"}, append([]string{"core", "clock", "command", "whole", "invite", "config", "doctor", "remains"}, edges...)},
-	{[]string{"execute"}, []string{"core", "clock", "db", "timeline"}},
-	// It breaks what is on its own host, and asks the daemon for everything else.
-	{[]string{"drill"}, []string{"core", "config", "api", "timeline", "proc"}},
-	{rooms, append([]string{"core", "clock", "httpcall", "render", "command", "bfd", "whole", "invite", "config", "health",
-		"notify"}, edges...)},
-	// The agent wires: it may see everything but what drives it.
-	{[]string{"agent"}, slices.Concat([]string{"core", "execute", "clock", "httpcall", "render", "command", "bfd", "whole",
-		"invite", "config", "health", "notify", "doctor", "access", "api", "web"}, edges, rooms)},
-	{[]string{"lab", "sim", "scenario", "stock"},
-		append([]string{"core", "advise", "clock", "config", "health", "notify", "doctor", "agent", "execute", "api", "httpcall", "lab",
-			"sim", "scenario"}, edges...)},
-	{[]string{"client"}, nil},
-	{[]string{"clienttest"}, []string{"client", "lab"}},
-	{[]string{"labcli"}, []string{"core", "config", "cli", "lab", "scenario"}},
-	{[]string{"packaging"}, []string{"config", "cli", "labcli"}},
+// rules lists what the packages in a folder may import from this module, in addition to that
+// folder. Folders are relative to internal, except client, cmd, packaging and test. The longest
+// matching folder applies, and * makes each subfolder a folder of its own.
+var rules = map[string][]string{
+	"core":     nil,
+	"platform": {"core"},
+
+	"config":   base,
+	"coord":    base,
+	"db":       base,
+	"endpoint": base,
+	"fence":    base,
+	"monitor":  base,
+
+	"api": readModel,
+
+	"ops":          lowerLayers,
+	"ops/advise":   {"core"},
+	"ops/importer": {"core", "platform/redact", "config"},
+	// A drill injects faults on its own host and uses the API for everything else.
+	"ops/drill": {"core", "platform/proc", "platform/redact", "config", "api", "monitor/timeline"},
+
+	// The agent connects its components. They import neither the agent nor each other.
+	"agent":          slices.Concat(lowerLayers, []string{"api", "ops/join", "ops/preflight"}),
+	"agent/*":        lowerLayers,
+	"agent/executor": {"core", "platform/clock", "platform/redact", "db", "monitor/timeline"},
+	"cli":            slices.Concat(readModel, []string{"api", "ops/advise", "ops/importer", "ops/join"}),
+
+	"cmd/baton":     slices.Concat(lowerLayers, []string{"agent", "api", "cli", "ops"}),
+	"cmd/baton-lab": {"test/lab/labcli"},
+	"client":        nil,
+	"packaging":     {"config", "cli", "test/lab/labcli"},
+
+	"test":            slices.Concat(lowerLayers, []string{"agent/executor", "api", "ops"}),
+	"test/client":     {"client", "test/lab"},
+	"test/lab/labcli": {"core", "config", "cli", "test/lab", "test/scenario"},
 }
 
-// allowed says why a file may not import a package, or nothing if it may.
-// Both are slash-separated and below the module's root.
-func allowed(file, imported string) string {
-	from, to := folder(file), folder(imported+"/")
-	switch {
-	case to == from:
-		return ""
-	case to == "client" && from != "clienttest":
-		return "client is a module of its own, which only internal/clienttest may import"
-	case to == "dbtls" && from != "core" && from != "client":
-		return "" // every connection to a server follows the same policy
-	case to == "redact" && from != "core" && from != "client":
-		return "" // text from outside enters in every layer
-	case strings.HasPrefix(file, "cmd/baton/") && slices.Contains(trials, to):
-		return "hosts that run a database need nothing of the lab: it is baton-lab's"
-	case strings.HasPrefix(file, "cmd/"):
-		return "" // commands wire what they like
-	}
-
-	for _, l := range layers {
-		if !slices.Contains(l.packages, from) {
+// checkImport returns an error if a file may not import a package. Both paths are relative to the
+// root of the repository.
+func checkImport(file, imported string) error {
+	from, to := path.Dir(strings.TrimPrefix(file, "internal/")), strings.TrimPrefix(imported, "internal/")
+	for folder := from; folder != "."; folder = path.Dir(folder) {
+		permitted, found := rules[folder]
+		if !found {
+			permitted, found = rules[path.Dir(folder)+"/*"]
+		}
+		if !found {
 			continue
 		}
-		if slices.Contains(l.imports, to) {
-			return ""
+		permitted = append([]string{folder}, permitted...)
+		if slices.ContainsFunc(permitted, func(p string) bool { return strings.HasPrefix(to+"/", p+"/") }) {
+			return nil
 		}
-		return fmt.Sprintf("internal/%s may import of this module only itself and %s", from, strings.Join(l.imports, ", "))
+		return fmt.Errorf("%s may import only %s", folder, strings.Join(permitted, ", "))
 	}
-	return fmt.Sprintf("nobody has said what internal/%s may import: add it to the table of this test", from)
-}
-
-// folder returns the first folder below internal, or outside of it below the
-// root.
-func folder(name string) string {
-	first, _, _ := strings.Cut(strings.TrimPrefix(name, "internal/"), "/")
-	return first
+	return fmt.Errorf("%s has no import rule: add one to this test", from)
 }
 
 func TestImportRule(t *testing.T) {
@@ -120,8 +101,8 @@ func TestImportRule(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 			if own, is := strings.CutPrefix(imported, module); is {
-				if why := allowed(name, own); why != "" {
-					t.Errorf("%s imports %s: %s", fset.Position(spec.Pos()), own, why)
+				if err := checkImport(name, own); err != nil {
+					t.Errorf("%s imports %s: %v", fset.Position(spec.Pos()), own, err)
 				}
 			}
 		}
@@ -189,63 +170,64 @@ func TestTheRuleItself(t *testing.T) {
 		ok             bool
 	}{
 		{"internal/core/decide/decide.go", "internal/core/gtid", true},
-		{"internal/core/decide/decide.go", "internal/clock", false},
+		{"internal/core/decide/decide.go", "internal/platform/clock", false},
 		{"internal/core/decide/decide.go", "internal/db", false},
 		{"internal/endpoint/vip/vip.go", "internal/core/cluster", true},
 		{"internal/endpoint/vip/vip.go", "internal/endpoint", true},
-		{"internal/endpoint/vip/vip.go", "internal/clock", true},
+		{"internal/endpoint/vip/vip.go", "internal/platform/clock", true},
 		{"internal/endpoint/vip/vip.go", "internal/db", false},
-		{"internal/endpoint/hook/hook.go", "internal/proc", false},
-		{"internal/store/embed/embed.go", "internal/store", true},
-		{"internal/store/embed/embed.go", "internal/pki", false},
+		{"internal/endpoint/hook/hook.go", "internal/fence", false},
+		{"internal/coord/store/embed/embed.go", "internal/coord/store", true},
+		{"internal/coord/store/embed/embed.go", "internal/monitor/probe", false},
 		{"internal/agent/loop.go", "internal/db/mariadb", true},
 		{"internal/agent/loop.go", "internal/api", true},
 		{"internal/agent/loop.go", "internal/cli", false},
-		{"internal/agent/rejoin.go", "internal/reclone", true},
-		{"internal/reclone/reclone.go", "internal/db", true},
-		{"internal/reclone/reclone.go", "internal/agent", false},
-		{"internal/sim/sim.go", "internal/reclone", false},
-		{"internal/agent/loop.go", "internal/neighbours", true},
-		{"internal/neighbours/claims.go", "internal/endpoint/vip", true},
-		{"internal/neighbours/claims.go", "internal/agent", false},
-		{"internal/execute/fence.go", "internal/db", true},
-		{"internal/execute/fence.go", "internal/db/mariadb", true},
-		{"internal/execute/fence.go", "internal/fence", false},
-		{"internal/drill/mender.go", "internal/proc", true},
-		{"internal/drill/drill.go", "internal/db", false},
-		{"internal/cli/drill.go", "internal/drill", false},
-		{"internal/agent/loop.go", "internal/lab", false},
-		{"internal/agent/loop.go", "internal/endpoints", true},
-		{"internal/endpoints/dns.go", "internal/endpoint/cloud", true},
-		{"internal/endpoints/dns.go", "internal/agent", false},
-		{"internal/endpoints/dns.go", "internal/execute", false},
-		{"internal/api/server.go", "internal/endpoints", false},
-		{"internal/web/page.go", "internal/store", true},
-		{"internal/web/page.go", "internal/agent", false},
-		{"internal/web/page.go", "internal/fence", false},
-		{"internal/api/server.go", "internal/timeline", true},
+		{"internal/agent/rejoin.go", "internal/agent/reclone", true},
+		{"internal/agent/reclone/reclone.go", "internal/db", true},
+		{"internal/agent/reclone/reclone.go", "internal/agent", false},
+		{"test/sim/sim.go", "internal/agent/reclone", false},
+		{"internal/agent/loop.go", "internal/agent/netcheck", true},
+		{"internal/agent/netcheck/claims.go", "internal/endpoint/vip", true},
+		{"internal/agent/netcheck/claims.go", "internal/agent", false},
+		{"internal/agent/executor/fence.go", "internal/db", true},
+		{"internal/agent/executor/fence.go", "internal/db/mariadb", true},
+		{"internal/agent/executor/fence.go", "internal/fence", false},
+		{"internal/ops/drill/mender.go", "internal/platform/proc", true},
+		{"internal/ops/drill/drill.go", "internal/db", false},
+		{"internal/cli/drill.go", "internal/ops/drill", false},
+		{"internal/agent/loop.go", "test/lab", false},
+		{"internal/agent/loop.go", "internal/agent/endpointmgr", true},
+		{"internal/agent/endpointmgr/dns.go", "internal/endpoint/cloud", true},
+		{"internal/agent/endpointmgr/dns.go", "internal/agent", false},
+		{"internal/agent/endpointmgr/dns.go", "internal/agent/executor", false},
+		{"internal/api/server.go", "internal/agent/endpointmgr", false},
+		{"internal/api/web/page.go", "internal/coord/store", true},
+		{"internal/api/web/page.go", "internal/agent", false},
+		{"internal/api/web/page.go", "internal/fence", false},
+		{"internal/api/server.go", "internal/monitor/timeline", true},
 		{"internal/cli/status.go", "internal/api", true},
-		{"internal/cli/status.go", "internal/lab", false},
+		{"internal/cli/status.go", "test/lab", false},
 		{"internal/cli/status.go", "internal/agent", false},
-		{"internal/cli/lab.go", "internal/lab", false},
-		{"internal/labcli/lab.go", "internal/lab/load", true},
-		{"internal/labcli/lab.go", "internal/cli", true},
-		{"internal/labcli/lab.go", "internal/db", false},
-		{"internal/sim/sim.go", "internal/agent", true},
-		{"internal/sim/sim.go", "internal/cli", false},
-		{"internal/lab/lab.go", "internal/sim", true},
+		{"internal/cli/lab.go", "test/lab", false},
+		{"test/lab/labcli/lab.go", "test/lab/load", true},
+		{"test/lab/labcli/lab.go", "internal/cli", true},
+		{"test/lab/labcli/lab.go", "internal/db", false},
+		{"test/sim/sim.go", "internal/agent/executor", true},
+		{"internal/agent/reclone/reclone.go", "internal/agent/errant", false},
+		{"test/sim/sim.go", "internal/cli", false},
+		{"test/lab/lab.go", "test/sim", true},
 		{"internal/newcomer/x.go", "internal/core/gtid", false},
 		{"internal/api/server.go", "client", false},
 		{"cmd/baton/main.go", "client", false},
-		{"internal/clienttest/driver/main.go", "client", true},
+		{"test/client/driver/main.go", "client", true},
 		{"client/connector.go", "internal/core/cluster", false},
 		{"client/connector.go", "internal/agent", false},
 		{"cmd/baton/main.go", "internal/agent", true},
-		{"cmd/baton/main.go", "internal/labcli", false},
-		{"cmd/baton-lab/main.go", "internal/labcli", true},
+		{"cmd/baton/main.go", "test/lab/labcli", false},
+		{"cmd/baton-lab/main.go", "test/lab/labcli", true},
 	} {
-		if why := allowed(tt.file, tt.imported); (why == "") != tt.ok {
-			t.Errorf("%s imports %s: %q", tt.file, tt.imported, why)
+		if err := checkImport(tt.file, tt.imported); (err == nil) != tt.ok {
+			t.Errorf("%s imports %s: %v", tt.file, tt.imported, err)
 		}
 	}
 }

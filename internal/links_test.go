@@ -92,7 +92,7 @@ func TestKeysThatThePagesNameExist(t *testing.T) {
 // page.
 func TestPagesThatTheCodeNamesExist(t *testing.T) {
 	named := regexp.MustCompile(`docs/[a-z0-9/-]+\.md`)
-	for _, root := range []string{"../internal", "../cmd", "../docs/examples", "../scripts"} {
+	for _, root := range []string{"../internal", "../test", "../cmd", "../docs/examples", "../scripts"} {
 		err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 			if err != nil || entry.IsDir() {
 				return err

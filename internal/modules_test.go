@@ -52,7 +52,7 @@ func readGoMod(t *testing.T, dir string) (m goMod) {
 func TestRootModule_IsInstallable(t *testing.T) {
 	for _, r := range readGoMod(t, "..").Require {
 		if strings.HasPrefix(r.Path, module) {
-			t.Errorf("go.mod requires %s: move the code that needs it to internal/clienttest", r.Path)
+			t.Errorf("go.mod requires %s: move the code that needs it to test/client", r.Path)
 		}
 	}
 	goAlone(t, "..", "list", "-deps", "-test", "./...")

@@ -22,7 +22,7 @@ func TestSafetyNamesWhatThereIs(t *testing.T) {
 	if !found || len(rows) < 15 {
 		t.Fatalf("the table is gone, or has only %d rows", len(rows))
 	}
-	tests, mutants := testsOf(t), read(t, "sim/mutants/mutants.go")
+	tests, mutants := testsOf(t), read(t, "../test/sim/mutants/mutants.go")
 	for _, row := range rows {
 		number := strings.TrimSpace(strings.Split(row, "|")[1])
 		symbols := regexp.MustCompile("`(internal/[a-z/]+)\\.([A-Za-z]+)`").FindAllStringSubmatch(row, -1)

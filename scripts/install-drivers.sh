@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 dir=$(readlink -m "${1:-.cache/drivers}")
-sources=$PWD/internal/lab/drivers
+sources=$PWD/test/lab/drivers
 mkdir -p "$dir/bin"
 exec 9>"$dir.lock"
 flock 9
@@ -84,7 +84,7 @@ install_node() {
 }
 
 install_golang() {
-	CGO_ENABLED=0 go build -trimpath -o "$dir/golang" ./internal/clienttest/driver &&
+	CGO_ENABLED=0 go build -trimpath -o "$dir/golang" ./test/client/driver &&
 		program golang "exec '$dir/golang' \"\$@\""
 }
 

@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	"github.com/baton-db/baton/internal/labcli"
+	"github.com/baton-db/baton/test/lab/labcli"
 )
 
 func main() { os.Exit(labcli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr)) }

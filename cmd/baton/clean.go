@@ -5,13 +5,13 @@ import (
 	"errors"
 
 	"github.com/baton-db/baton/internal/cli"
-	"github.com/baton-db/baton/internal/doctor"
-	"github.com/baton-db/baton/internal/remains"
+	"github.com/baton-db/baton/internal/ops/cleanup"
+	"github.com/baton-db/baton/internal/ops/preflight"
 )
 
 // clean takes away what a dead agent left.
 func clean(ctx context.Context, c cli.Cleaning) (cli.Cleaned, error) {
-	agents, err := remains.Agents()
+	agents, err := cleanup.Agents()
 	if err != nil {
 		return cli.Cleaned{}, err
 	}
@@ -19,12 +19,12 @@ func clean(ctx context.Context, c cli.Cleaning) (cli.Cleaned, error) {
 		return cli.Cleaned{}, cli.StillRuns(agents[0])
 	}
 
-	report, err := remains.Clean(ctx, remains.Options{DryRun: c.DryRun, Open: c.Open,
+	report, err := cleanup.Clean(ctx, cleanup.Options{DryRun: c.DryRun, Open: c.Open,
 		ReadOnly: func(ctx context.Context) (bool, error) {
 			if c.Config == nil {
 				return false, errors.New("without a configuration it cannot be asked")
 			}
-			return doctor.ReadOnly(ctx, c.Config)
+			return preflight.ReadOnly(ctx, c.Config)
 		}})
 	done := cli.Cleaned{DryRun: report.DryRun, Removed: []cli.Left{}, Kept: []cli.Left{}, ReadOnly: report.ReadOnly}
 	for _, t := range report.Removed {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/baton-db/baton/internal/cli"
-	"github.com/baton-db/baton/internal/drill"
+	"github.com/baton-db/baton/internal/ops/drill"
 )
 
 // runDrill breaks something on this host, or has the role moved.

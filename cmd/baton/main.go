@@ -17,18 +17,18 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/agent"
+	"github.com/baton-db/baton/internal/agent/notify"
 	"github.com/baton-db/baton/internal/cli"
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
-	"github.com/baton-db/baton/internal/config/initcmd"
+	"github.com/baton-db/baton/internal/config/generate"
+	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/flavor"
-	"github.com/baton-db/baton/internal/doctor"
-	"github.com/baton-db/baton/internal/drill"
-	"github.com/baton-db/baton/internal/notices"
-	"github.com/baton-db/baton/internal/pki"
-	"github.com/baton-db/baton/internal/setup"
+	"github.com/baton-db/baton/internal/db/drivers"
+	"github.com/baton-db/baton/internal/ops/drill"
+	"github.com/baton-db/baton/internal/ops/preflight"
+	"github.com/baton-db/baton/internal/ops/setup"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 func main() {
@@ -36,7 +36,7 @@ func main() {
 		os.Exit(drill.Mend(os.Stdin, os.Stdout))
 	}
 	os.Exit(cli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, cli.Wiring{
-		Run: run, Check: doctor.Check, CheckStart: checkStart, Issue: issue, AccountsSQL: accountsSQL,
+		Run: run, Check: preflight.Check, CheckStart: checkStart, Issue: issue, AccountsSQL: accountsSQL,
 		Notify: tryNotify, Clean: clean, Setup: setUp, Join: join, Certify: certify, Drill: runDrill,
 		StopsServer: setup.StopsServer,
 	}))
@@ -67,7 +67,7 @@ func run(ctx context.Context, c *config.Config) error {
 }
 
 func tryNotify(ctx context.Context, c *config.Config, only string) ([]cli.Told, error) {
-	tried, err := notices.Try(ctx, c, only)
+	tried, err := notify.SendTest(ctx, c, only)
 	var all []cli.Told
 	for _, t := range tried {
 		told := cli.Told{Name: t.Name, Kind: t.Kind}
@@ -86,7 +86,7 @@ func lacks(c *config.Config) func(context.Context) []string {
 	active.Mode = cluster.Active
 	return func(ctx context.Context) []string {
 		var all []string
-		for _, f := range doctor.CheckStart(ctx, &active).Errors() {
+		for _, f := range preflight.CheckStart(ctx, &active).Errors() {
 			all = append(all, f.String())
 		}
 		return all
@@ -103,7 +103,7 @@ func handler(l config.Log, level slog.Leveler) slog.Handler {
 
 // checkStart logs what is no reason to stay away; the rest is the command's.
 func checkStart(ctx context.Context, c *config.Config) config.Findings {
-	found := doctor.CheckStart(ctx, c)
+	found := preflight.CheckStart(ctx, c)
 	if len(found.Errors()) == 0 {
 		log := slog.New(handler(c.Log, c.Log.Slog()))
 		_, ofFile := config.Load(c.File)
@@ -115,27 +115,27 @@ func checkStart(ctx context.Context, c *config.Config) config.Findings {
 }
 
 // issue makes a new authority and what it signs.
-func issue(clusterName string, nodes []config.Node) (initcmd.Certificates, error) {
+func issue(clusterName string, nodes []config.Node) (generate.Certificates, error) {
 	now := time.Now()
 	authority, err := pki.NewAuthority(clusterName, now)
 	if err != nil {
-		return initcmd.Certificates{}, err
+		return generate.Certificates{}, err
 	}
-	made := initcmd.Certificates{CA: authority.Pair().Cert, CAKey: authority.Pair().Key,
-		Nodes: map[cluster.NodeName]initcmd.Pair{}}
+	made := generate.Certificates{CA: authority.Pair().Cert, CAKey: authority.Pair().Key,
+		Nodes: map[cluster.NodeName]generate.Pair{}}
 	for _, n := range nodes {
 		p, err := authority.Issue(string(n.Name), []netip.Addr{n.Address}, now)
 		if err != nil {
-			return initcmd.Certificates{}, err
+			return generate.Certificates{}, err
 		}
-		made.Nodes[n.Name] = initcmd.Pair(p)
+		made.Nodes[n.Name] = generate.Pair(p)
 	}
 	return made, nil
 }
 
 // accountsSQL is a script for the server's own client program.
-func accountsSQL(a initcmd.Accounts) (string, error) {
-	driver, err := flavor.Of(a.Flavor)
+func accountsSQL(a generate.Accounts) (string, error) {
+	driver, err := drivers.Of(a.Flavor)
 	if err != nil {
 		return "", err
 	}

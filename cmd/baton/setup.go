@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/agent"
 	"github.com/baton-db/baton/internal/cli"
 	"github.com/baton-db/baton/internal/config"
-	"github.com/baton-db/baton/internal/config/initcmd"
-	"github.com/baton-db/baton/internal/pki"
-	"github.com/baton-db/baton/internal/setup"
+	"github.com/baton-db/baton/internal/config/generate"
+	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/ops/setup"
 )
 
 func options(o cli.SetupOptions, say func(string)) setup.Options {
@@ -37,14 +37,14 @@ func join(ctx context.Context, o cli.JoinOptions, say func(string)) (cli.SetUp, 
 }
 
 // certify makes the certificate of a new node.
-func certify(dir string, n config.Node) (initcmd.Pair, error) {
+func certify(dir string, n config.Node) (generate.Pair, error) {
 	now := time.Now()
 	a, err := pki.ReadAuthority(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key"), now)
 	if err != nil {
-		return initcmd.Pair{}, err
+		return generate.Pair{}, err
 	}
 	p, err := a.Issue(string(n.Name), []netip.Addr{n.Address}, now)
-	return initcmd.Pair(p), err
+	return generate.Pair(p), err
 }
 
 // nodesAccounts has the server's accounts follow the nodes, as its administrator does.

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/agent"
-	"github.com/baton-db/baton/internal/store"
+	"github.com/baton-db/baton/internal/coord/store"
 )
 
 // replacement is the program file that this process was started from, as it will be

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/baton-db/baton/internal/store"
+	"github.com/baton-db/baton/internal/coord/store"
 )
 
 // TestWhatReplacesADaemonCanTakeItsStoreOver: asked before the daemon ends, so that one

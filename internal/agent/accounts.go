@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/whole"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // Accounts gives this host's server the accounts with which all nodes connect, as its
@@ -36,9 +36,9 @@ func (a *Agent) keepAccounts(ctx context.Context) {
 
 	file := filepath.Join(c.StateDir(), "accounts.json")
 	var had []netip.Addr
-	err := whole.Load(file, &had)
+	err := atomicfile.Load(file, &had)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = whole.Save(file, now)
+		err = atomicfile.Save(file, now)
 		had = now
 	}
 	if err != nil {
@@ -49,7 +49,7 @@ func (a *Agent) keepAccounts(ctx context.Context) {
 	gone := slices.DeleteFunc(slices.Clone(had), func(at netip.Addr) bool { return slices.Contains(now, at) })
 	for !slices.Equal(had, now) {
 		if err = a.Accounts(ctx, gone); err == nil {
-			err = whole.Save(file, now)
+			err = atomicfile.Save(file, now)
 			had = now
 		}
 		if err == nil {

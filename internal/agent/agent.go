@@ -19,20 +19,20 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/baton-db/baton/internal/agent/endpointmgr"
+	"github.com/baton-db/baton/internal/agent/hooks"
+	"github.com/baton-db/baton/internal/agent/notify"
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/clock"
-	"github.com/baton-db/baton/internal/command"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/hooks"
-	"github.com/baton-db/baton/internal/names"
-	"github.com/baton-db/baton/internal/notices"
-	"github.com/baton-db/baton/internal/peer"
-	"github.com/baton-db/baton/internal/pki"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/runcmd"
 )
 
 // Options say what to run.
@@ -85,7 +85,7 @@ type Agent struct {
 	link     *peer.Link    // to the other agents; nil if there are no certificates for it
 	identity *pki.Identity // that this node shows there
 	guests   guests
-	notices  *notices.Teller // nil if nobody is told
+	notices  *notify.Teller // nil if nobody is told
 	watchers []*watcher
 	rewatch  chan []*watcher
 	current  atomic.Pointer[inForce]
@@ -94,8 +94,8 @@ type Agent struct {
 	lates     atomic.Int64 // late renewals
 	window    window
 	answered  lastAnswers
-	names     *names.Zone // nil if this node answers for no zone
-	history   *history    // once this node has joined the store
+	names     *endpointmgr.Zone // nil if this node answers for no zone
+	history   *history          // once this node has joined the store
 }
 
 // Run runs the agent until ctx ends, then gives up whatever it holds. Errors
@@ -129,7 +129,7 @@ func start(ctx context.Context, o Options) (a *Agent, err error) {
 	}
 	a.people = a.newPeople()
 	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: clock.Now})
-	a.names = names.Open(c, a.Log)
+	a.names = endpointmgr.OpenZone(c, a.Log)
 	a.voter = &voter{settings: a.settings, started: clock.Now(), hears: func(now cluster.Instant) bool {
 		silent, _ := a.hearing.state(now)
 		return !silent
@@ -148,7 +148,7 @@ func start(ctx context.Context, o Options) (a *Agent, err error) {
 	if a.watchers, err = newWatchers(a, c); err != nil {
 		return nil, err
 	}
-	if a.notices, err = notices.New(c, a.inForce().passwords.Notify, a.Wall, a.Log); err != nil {
+	if a.notices, err = notify.New(c, a.inForce().passwords.Notify, a.Wall, a.Log); err != nil {
 		return nil, err
 	}
 	if a.host, err = openHost(ctx, a); err != nil {
@@ -245,7 +245,7 @@ func (a *Agent) swapEnded(s swapOf, rev cluster.Revision, err error) {
 // run runs all parts until ctx ends, then leaves in order: hand the role over,
 // stop what watches, close the store, clean the host.
 func (a *Agent) run(ctx context.Context) error {
-	ctx = command.WithSecrets(ctx, func() []string { return a.inForce().passwords.Hidden() })
+	ctx = runcmd.WithSecrets(ctx, func() []string { return a.inForce().passwords.Hidden() })
 	work, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	a.spawn(func() { a.serveAPI(work, a.listener) })

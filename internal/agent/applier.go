@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db/relaylog"
-	"github.com/baton-db/baton/internal/vitals"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 const (
@@ -140,7 +140,7 @@ func (h *hostParts) sampleTransaction(ctx context.Context, a *Agent) {
 		if err := reader.read(ctx, sample.RelayLogDir, server); err != nil {
 			a.Log.Debug("measure the applier's transaction", "err", err)
 		}
-		sample.usage, sample.at = vitals.ReadThreadUsage(h.process.pid(), sample.Threads), clock.Now()
+		sample.usage, sample.at = hoststat.ReadThreadUsage(h.process.pid(), sample.Threads), clock.Now()
 
 		current, progressed := tracker.add(sample, reader.transaction)
 		h.applier.update(since, current)

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/relaylog"
-	"github.com/baton-db/baton/internal/vitals"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
 )
 
 func TestTransactionTracker_States(t *testing.T) {
@@ -20,7 +20,7 @@ func TestTransactionTracker_States(t *testing.T) {
 	}
 	sample := func(at time.Duration, r reading) applierSample {
 		return applierSample{db.ApplierWork{Rows: r.rows, WaitsForLock: r.locked, Tables: []string{"app.events"}},
-			vitals.ThreadUsage{CPU: map[int]time.Duration{7: r.cpu}, IO: map[int]uint64{7: r.io}, ProcessWrites: 1 + r.writes}, cluster.Instant(1).Add(at)}
+			hoststat.ThreadUsage{CPU: map[int]time.Duration{7: r.cpu}, IO: map[int]uint64{7: r.io}, ProcessWrites: 1 + r.writes}, cluster.Instant(1).Add(at)}
 	}
 	ddl := relaylog.Transaction{IsStatement: true}
 	for name, tt := range map[string]struct {

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/relaylog"
-	"github.com/baton-db/baton/internal/vitals"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
 )
 
 const (
@@ -29,7 +29,7 @@ const (
 // applierSample is one reading of the applier.
 type applierSample struct {
 	db.ApplierWork
-	usage vitals.ThreadUsage
+	usage hoststat.ThreadUsage
 	at    cluster.Instant
 }
 

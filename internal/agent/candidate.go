@@ -5,30 +5,30 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
-	"github.com/baton-db/baton/internal/execute"
-	"github.com/baton-db/baton/internal/probe"
+	"github.com/baton-db/baton/internal/monitor/probe"
 )
 
 // candidateReader reads the position of a switchover's candidate with the probe account.
 type candidateReader struct{ *probe.PositionReader }
 
-func (a *Agent) openCandidate(n cluster.NodeName) execute.Replica {
+func (a *Agent) openCandidate(n cluster.NodeName) executor.Replica {
 	now := a.inForce()
 	server := now.config.ServerOf(n)
 	target := a.targetOf(now.config, n, uint16(server.Port), now.passwords.Probe.Reveal())
 	return candidateReader{probe.NewPositionReader(target, server.Flavor)}
 }
 
-// Executed implements execute.Replica.
+// Executed implements executor.Replica.
 func (c candidateReader) Executed(ctx context.Context) (gtid.Set, error) {
 	position, r := c.Read(ctx)
 	switch {
 	case r.Class == probe.Answered:
 		return position, nil
 	case r.Alive():
-		return position, fmt.Errorf("%w: %s", execute.ErrPositionDenied, r.Detail)
+		return position, fmt.Errorf("%w: %s", executor.ErrPositionDenied, r.Detail)
 	}
 	return position, errors.New(r.Detail)
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // watchCertificates tells people in time of certificates that expire, until ctx ends.

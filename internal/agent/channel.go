@@ -15,12 +15,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/backfill"
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/channel"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/whole"
+	"github.com/baton-db/baton/internal/db/binlog/backfill"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // channelState is what the agent stores about its server's replication channel.
@@ -73,7 +73,7 @@ type tlsFailure struct {
 
 func newChannelManager(a *Agent) (*channelManager, error) {
 	m := &channelManager{agent: a, facts: a.facts, failed: map[cluster.ChannelTLS]tlsFailure{}}
-	if err := whole.Load(m.file(), &m.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.Load(m.file(), &m.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read the state of the replication channel: %w; remove %s, and it is observed again", err, m.file())
 	}
 	m.saved = m.state
@@ -107,7 +107,7 @@ func (m *channelManager) save() {
 	if state.equal(m.saved) {
 		return
 	}
-	if err := whole.Save(m.file(), state); err != nil {
+	if err := atomicfile.Save(m.file(), state); err != nil {
 		m.agent.Log.Debug("save the state of the replication channel", "err", err)
 		return
 	}

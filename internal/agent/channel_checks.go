@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/channel"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/dbtls"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
 // Intervals and deadline of the checks behind channelManager.

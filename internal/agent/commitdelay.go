@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/whole"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 const (
@@ -59,7 +59,7 @@ func (s *savedGroupCommit) original(now db.GroupCommit) db.GroupCommit {
 func openCommitDelay(server db.GroupCommitter, stateDir string, log *slog.Logger) *commitDelay {
 	c := &commitDelay{server: server, path: filepath.Join(stateDir, commitDelayFile), log: log, wake: make(chan struct{}, 1)}
 	var saved savedGroupCommit
-	if err := whole.Load(c.path, &saved); err == nil {
+	if err := atomicfile.Load(c.path, &saved); err == nil {
 		c.saved = &saved
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		log.Error("cannot read the saved group commit settings: check them on the server", "err", err)
@@ -91,14 +91,14 @@ func (c *commitDelay) run(ctx context.Context) {
 	}
 }
 
-// Current implements execute.CommitDelay.
+// Current implements executor.CommitDelay.
 func (c *commitDelay) Current() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.current
 }
 
-// Set implements execute.CommitDelay. It outlives ctx, because a cancelled statement could take
+// Set implements executor.CommitDelay. It outlives ctx, because a cancelled statement could take
 // effect after the one that restores the settings.
 func (c *commitDelay) Set(ctx context.Context, d time.Duration) error {
 	c.mu.Lock()
@@ -124,7 +124,7 @@ func (c *commitDelay) Set(ctx context.Context, d time.Duration) error {
 	if d > 0 {
 		want = db.GroupCommit{Wait: d.Truncate(time.Microsecond), Count: db.LargestGroup}
 		saved.Waits = append(slices.Clone(saved.Waits), want.Wait)
-		if err := whole.Save(c.path, saved); err != nil {
+		if err := atomicfile.Save(c.path, saved); err != nil {
 			return fmt.Errorf("save the group commit settings: %w", err)
 		}
 		c.saved = &saved

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/core/node"
-	"github.com/baton-db/baton/internal/vitals"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
 )
 
 func TestCommitProgress(t *testing.T) {
@@ -41,7 +41,7 @@ func TestCommitProgress(t *testing.T) {
 			var commits commitProgress
 			var writes detect.Writes
 			var progress detect.Progress
-			var logs vitals.BinaryLogs
+			var logs hoststat.BinaryLogs
 			var judge node.Judge
 			now := cluster.Instant(time.Hour)
 			judge.Answered(cluster.ServerFact{}, "", now)
@@ -52,7 +52,7 @@ func TestCommitProgress(t *testing.T) {
 				probe := detect.Write{Asked: now, Ended: now.Add(time.Second), How: tt.how}
 				now = probe.Ended
 				before := logs
-				logs = vitals.ReadBinaryLogs(os.Getpid(), "")
+				logs = hoststat.ReadBinaryLogs(os.Getpid(), "")
 				progress = progress.Observe(detect.Sample{At: now, LogWritten: logs.WrittenSince(before),
 					LogSent: logs.ReadSince(before)}, limit)
 				judge.Progressed(progress.OfServer())

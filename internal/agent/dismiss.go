@@ -13,16 +13,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/fence"
-	"github.com/baton-db/baton/internal/peer"
-	"github.com/baton-db/baton/internal/whole"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // ErrDismissed says that this node was removed from its cluster for good.
@@ -50,7 +50,7 @@ func (d dismissal) err(c *config.Config) error {
 // wasDismissed returns an error if this node does not belong to the cluster any more.
 func wasDismissed(c *config.Config) error {
 	var d dismissal
-	err := whole.Load(dismissalFile(c), &d)
+	err := atomicfile.Load(dismissalFile(c), &d)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -91,7 +91,7 @@ func (a *Agent) answerDismissal(link *peer.Link) {
 			return false, errors.New("it is the primary: hand the role over first")
 		}
 		d := dismissal{Cluster: a.Config.Cluster, By: by, At: a.Wall().UTC().Format(time.RFC3339)}
-		if err := whole.Save(dismissalFile(a.Config), d); err != nil {
+		if err := atomicfile.Save(dismissalFile(a.Config), d); err != nil {
 			return false, err
 		}
 		a.Log.Warn("this node is removed from the cluster", "by", by, "said", from)
@@ -190,7 +190,7 @@ func (a *Agent) RemoveNode(ctx context.Context, n cluster.NodeName, how api.Remo
 		return state, unavailable(err)
 	}
 	state.Waits = "the other nodes are told"
-	return state, a.changeNodes(ctx, access.Of(ctx).Name, string(n)+" is removed", []cluster.NodeName{n},
+	return state, a.changeNodes(ctx, auth.Of(ctx).Name, string(n)+" is removed", []cluster.NodeName{n},
 		func(nodes []config.Node) []config.Node {
 			return slices.DeleteFunc(nodes, func(o config.Node) bool { return o.Name == n })
 		})
@@ -283,7 +283,7 @@ func (a *Agent) endMaintenance(ctx context.Context, snap api.Snapshot, n cluster
 
 func (a *Agent) maintain(ctx context.Context, kind cluster.RequestKind, n cluster.NodeName, why string) error {
 	q := cluster.Request{Schema: cluster.Schema, ID: string(kind) + "-" + strings.ToLower(rand.Text()[:10]), Kind: kind, Node: n,
-		By: access.Of(ctx).Name, Why: why, At: a.Wall().UTC().Format(time.RFC3339Nano)}
+		By: auth.Of(ctx).Name, Why: why, At: a.Wall().UTC().Format(time.RFC3339Nano)}
 	if err := a.Submit(ctx, q); err != nil {
 		return unavailable(err)
 	}
@@ -312,7 +312,7 @@ func (a *Agent) tell(ctx context.Context, n cluster.NodeName, path, what string,
 	var done bool
 	call, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	err := a.link.Call(call, n, path, access.Of(ctx).Name, &done)
+	err := a.link.Call(call, n, path, auth.Of(ctx).Name, &done)
 	var no peer.Refusal
 	switch {
 	case errors.As(err, &no):

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/config"
-	"github.com/baton-db/baton/internal/whole"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
 // nodeWithState is the configuration of a node whose agent keeps its things in a directory of
@@ -37,7 +37,7 @@ func TestAnAgentThatWasRemovedDoesNotComeBack(t *testing.T) {
 	if err := wasDismissed(c); err != nil {
 		t.Errorf("nobody has removed it: %v", err)
 	}
-	if err := whole.Save(dismissalFile(c), dismissal{Cluster: "shop", By: "alice", At: "2026-03-01T12:00:00Z"}); err != nil {
+	if err := atomicfile.Save(dismissalFile(c), dismissal{Cluster: "shop", By: "alice", At: "2026-03-01T12:00:00Z"}); err != nil {
 		t.Fatal(err)
 	}
 	err := wasDismissed(c)
@@ -66,7 +66,7 @@ func TestTheAccountsFollowTheNodes(t *testing.T) {
 	}
 
 	before := []netip.Addr{netip.MustParseAddr("10.0.0.11"), netip.MustParseAddr("10.0.0.12"), netip.MustParseAddr("10.0.0.14")}
-	if err := whole.Save(filepath.Join(a.Config.StateDir(), "accounts.json"), before); err != nil {
+	if err := atomicfile.Save(filepath.Join(a.Config.StateDir(), "accounts.json"), before); err != nil {
 		t.Fatal(err)
 	}
 	fails = 1

@@ -4,34 +4,34 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/baton-db/baton/internal/agent/binlogfetch"
+	"github.com/baton-db/baton/internal/agent/errant"
+	"github.com/baton-db/baton/internal/agent/executor"
+	"github.com/baton-db/baton/internal/agent/reclone"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/diverged"
-	"github.com/baton-db/baton/internal/execute"
-	"github.com/baton-db/baton/internal/reclone"
-	"github.com/baton-db/baton/internal/salvage"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// executor carries out the steps of this host, in the goroutines of the lanes. Those of
+// stepRunner carries out the steps of this host, in the goroutines of the lanes. Those of
 // which a switch consists are package execute's; here is what concerns the data of a
 // server as a whole, or the other agents.
-type executor struct {
-	*execute.Host
+type stepRunner struct {
+	*executor.Host
 	timeline *timeline.Recorder
 	process  Process
 	starts   func() []string // the command that starts the server
 
 	rejoined func(string) // tells the loop how far a rejoin has come
 	cloner   *reclone.Cloner
-	diverged *diverged.Data
-	history  *diverged.HistoryWatch
-	logs     *salvage.Keeper
-	taker    *salvage.Taker
+	diverged *errant.Data
+	history  *errant.HistoryWatch
+	logs     *binlogfetch.Keeper
+	taker    *binlogfetch.Taker
 }
 
 // perform carries out one step.
-func (e *executor) perform(ctx context.Context, s reconcile.Step) (node.Result, error) {
+func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.Result, error) {
 	switch s.Kind {
 	case reconcile.StartServer:
 		if why, err := stoppedOnPurpose(ctx, e.starts()); why != "" || err != nil {
@@ -63,7 +63,7 @@ func (e *executor) perform(ctx context.Context, s reconcile.Step) (node.Result, 
 }
 
 // rejoining tells the loop, and so everybody, how far a rejoin has come.
-func (e *executor) rejoining(format string, args ...any) { e.rejoined(fmt.Sprintf(format, args...)) }
+func (e *stepRunner) rejoining(format string, args ...any) { e.rejoined(fmt.Sprintf(format, args...)) }
 
 // timelineStep is the name under which a step stands in the timeline.
 func timelineStep(s reconcile.Step) timeline.Step {

@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/clients"
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/agent/clientconn"
+	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/execute"
 	"github.com/baton-db/baton/internal/fence"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // quietProcess is a server's process of which nothing is asked but whether it lives.
@@ -34,14 +34,14 @@ func (quietSockets) DestroyClients(context.Context) (int, error) { return 0, nil
 func (quietSockets) Unread(context.Context) (int, error)         { return 0, nil }
 
 // quietExecutor is that of a host whose server does not run.
-func quietExecutor() *executor {
+func quietExecutor() *stepRunner {
 	no := func() bool { return false }
 	recorder := timeline.NewRecorder(timeline.Options{Node: "db1", Clock: "boot", Now: clock.Now})
-	return &executor{timeline: recorder, Host: &execute.Host{
-		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: execute.RealTime{}, Part: recorder.Timed,
+	return &stepRunner{timeline: recorder, Host: &executor.Host{
+		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealTime{}, Part: recorder.Timed,
 		InUse: new(sync.Mutex), Opening: new(sync.Mutex),
 		Gate: &weakGate{}, Lease: &keeper{keeps: node.Keeper{Self: "db1"}}, Sockets: quietSockets{},
-		Newcomers: &clients.Newcomers{Gate: func() *fence.Gate { return nil }},
+		Newcomers: &clientconn.Newcomers{Gate: func() *fence.Gate { return nil }},
 		Addresses: noAddresses{}, Process: quietProcess{},
 		Settings: func() cluster.Settings { return cluster.Settings{} }, Hung: no, Silent: no,
 		Fenced: func(cluster.Epoch) {}, Progressed: func(string) {},

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // explained is what a node that only observes says it would do.

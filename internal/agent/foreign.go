@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // foreignDropTime is how long the packets of a disconnected replica are dropped: longer than the

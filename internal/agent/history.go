@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // saveEvery is how often a node's part of the timeline is written, if it has grown.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // TestHistoryIsWrittenOnceItIsKnownWhatWasWrittenBefore: else the part of an earlier run

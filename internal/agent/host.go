@@ -13,22 +13,22 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/clients"
+	"github.com/baton-db/baton/internal/agent/binlogfetch"
+	"github.com/baton-db/baton/internal/agent/clientconn"
+	"github.com/baton-db/baton/internal/agent/endpointmgr"
+	"github.com/baton-db/baton/internal/agent/errant"
+	"github.com/baton-db/baton/internal/agent/netcheck"
+	"github.com/baton-db/baton/internal/agent/preheat"
+	"github.com/baton-db/baton/internal/agent/readervip"
+	"github.com/baton-db/baton/internal/agent/reclone"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/diverged"
 	"github.com/baton-db/baton/internal/endpoint/vip"
-	"github.com/baton-db/baton/internal/endpoints"
 	"github.com/baton-db/baton/internal/fence"
-	"github.com/baton-db/baton/internal/preheat"
-	"github.com/baton-db/baton/internal/readeraddr"
-	"github.com/baton-db/baton/internal/realtime"
-	"github.com/baton-db/baton/internal/reclone"
-	"github.com/baton-db/baton/internal/salvage"
-	"github.com/baton-db/baton/internal/track"
-	"github.com/baton-db/baton/internal/vitals"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
 // hostParts are the parts of an agent that touch its host.
@@ -51,31 +51,31 @@ type hostParts struct {
 	process   *serverProcess
 	observer  *observer
 	channel   *channelManager
-	executor  *executor
+	executor  *stepRunner
 	keeper    *keeper // of the loop
 	cloner    *reclone.Cloner
 	situation atomic.Pointer[situation] // of the loop; nil until this node has joined the store
-	diverged  *diverged.Data            // nil on a witness
-	endpoints *endpoints.Set            // none if this node only observes
+	diverged  *errant.Data              // nil on a witness
+	endpoints *endpointmgr.Set          // none if this node only observes
 	heater    *preheat.Heater           // nil on a witness
-	clients   *clients.Ledger           // nil where no ledger is kept
-	takeover  *clients.Takeover         // nil on a node that only observes, too
+	clients   *clientconn.Ledger        // nil where no ledger is kept
+	takeover  *clientconn.Takeover      // nil on a node that only observes, too
 
 	outside *vip.Asker // nil without virtual addresses
 
-	readers    *readeraddr.Holder // nil on a witness, on a node that only observes, and where there are none
+	readers    *readervip.Holder // nil on a witness, on a node that only observes, and where there are none
 	readersSet *vip.Set
 
 	commitDelay *commitDelay // nil on a witness
 
 	managedBefore bool // an earlier agent on this host has seen a record
 
-	logs     *salvage.Keeper
-	probes   *clients.Probes // nil on a witness
+	logs     *binlogfetch.Keeper
+	probes   *clientconn.Probes // nil on a witness
 	realtime realtime.Granted
 
 	progress     progressMonitor
-	queue        vitals.Queue
+	queue        hoststat.Queue
 	disk         atomic.Pointer[detect.Disk] // of the server's data, as it was seen last
 	writeTook    atomic.Int64                // how long the last write that was made took, in nanoseconds; 0: there was none in this term
 	readsLog     atomic.Bool                 // see cluster.ServerFact.ReadsLog
@@ -98,7 +98,7 @@ func openHost(ctx context.Context, a *Agent) (h *hostParts, err error) {
 		}
 	}
 
-	h.endpoints, err = endpoints.Open(endpoints.Options{Config: c, Passwords: a.inForce().passwords, Timeline: a.recorder,
+	h.endpoints, err = endpointmgr.Open(endpointmgr.Options{Config: c, Passwords: a.inForce().passwords, Timeline: a.recorder,
 		Log: a.Log, Wall: a.Wall, ServerTLS: a.serverTLS,
 		Report: func(leads []cluster.Lead) { a.post(func(l *loop) { l.Leads = leads }) }})
 	if err != nil {
@@ -112,7 +112,7 @@ func openHost(ctx context.Context, a *Agent) (h *hostParts, err error) {
 		return nil, err
 	}
 	h.executor.Sockets = socketsOf{scopeOf(c)}
-	h.executor.Newcomers = &clients.Newcomers{Scope: scopeOf(c), At: serviceAddresses(c), Gate: h.firewall}
+	h.executor.Newcomers = &clientconn.Newcomers{Scope: scopeOf(c), At: serviceAddresses(c), Gate: h.firewall}
 	if h.observes {
 		var wanted []netip.Addr
 		for _, addr := range c.Addresses {
@@ -168,7 +168,7 @@ func (h *hostParts) join(a *Agent, l *loop) {
 	l.diverged = h.diverged
 	l.kick, l.heater, l.delay = h.observer.kick, h.heater, h.commitDelay
 	if l.clients = h.clients; h.clients != nil && !h.observes {
-		h.takeover = clients.NewTakeover(h.clients, func(epoch cluster.Epoch) bool {
+		h.takeover = clientconn.NewTakeover(h.clients, func(epoch cluster.Epoch) bool {
 			_, held := l.keeper.Until(epoch)
 			return held
 		}, func() bool { return a.inForce().config.Conns.Tickle }, a.recorder)
@@ -217,7 +217,7 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 		a.spawn(func() { h.watchLogSearch(ctx, a) })
 		a.spawn(func() { newClearing(h, a).run(ctx) })
 		a.spawn(func() {
-			track.Run(ctx, track.Options{Config: func() *config.Config { return a.inForce().config }, Log: a.Log,
+			netcheck.Run(ctx, netcheck.TrackerOptions{Config: func() *config.Config { return a.inForce().config }, Log: a.Log,
 				Report: func(v cluster.LayerView) { a.post(func(l *loop) { l.Network = v }) }})
 		})
 	}

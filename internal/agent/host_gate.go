@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint/vip"
 	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // openGate takes the gate in hand, closed unless a lease still runs in it.

@@ -9,27 +9,27 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/clients"
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/agent/binlogfetch"
+	"github.com/baton-db/baton/internal/agent/clientconn"
+	"github.com/baton-db/baton/internal/agent/errant"
+	"github.com/baton-db/baton/internal/agent/executor"
+	"github.com/baton-db/baton/internal/agent/preheat"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/node"
-	"github.com/baton-db/baton/internal/core/support"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/flavor"
-	"github.com/baton-db/baton/internal/diverged"
-	"github.com/baton-db/baton/internal/execute"
-	"github.com/baton-db/baton/internal/preheat"
-	"github.com/baton-db/baton/internal/proc"
-	"github.com/baton-db/baton/internal/salvage"
+	"github.com/baton-db/baton/internal/db/drivers"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/proc"
 )
 
 func (h *hostParts) openServer(a *Agent) error {
 	c := a.Config
 	own := c.ServerOf(c.Node)
 	passwords := a.inForce().passwords
-	driver, err := flavor.Of(own.Flavor)
+	driver, err := drivers.Of(own.Flavor)
 	if err != nil {
 		return fmt.Errorf("server.flavor: %w", err)
 	}
@@ -77,13 +77,13 @@ func (h *hostParts) openServer(a *Agent) error {
 		judge: node.Judge{Window: node.ReceivingWindow(a.settings)}}
 
 	h.commitDelay = openCommitDelay(server, c.StateDir(), a.Log)
-	h.executor = &executor{
+	h.executor = &stepRunner{
 		timeline: a.recorder, process: h.process, starts: h.process.start,
 		rejoined: func(p string) { a.post(func(l *loop) { l.Rejoining = p }) },
 	}
-	h.executor.Host = &execute.Host{
+	h.executor.Host = &executor.Host{
 		Self: c.Node, Settings: func() cluster.Settings { return a.inForce().settings }, Log: a.Log,
-		Time: execute.RealTime{}, Part: a.recorder.Timed, InUse: new(sync.Mutex), Opening: new(sync.Mutex),
+		Time: executor.RealTime{}, Part: a.recorder.Timed, InUse: new(sync.Mutex), Opening: new(sync.Mutex),
 		Database: server, Process: h.process, OpenReplica: a.openCandidate, CommitDelay: h.commitDelay,
 		Observe: h.observer.observe, Hung: h.observer.hung, Silent: h.writesSilent.Load,
 		Progress:    fenceProgress{&h.progress, h.observer.hang},
@@ -104,8 +104,8 @@ func (h *hostParts) openServer(a *Agent) error {
 		fillable: func() bool { s := a.inForce().config.ServerOf(c.Node); return len(s.Start) > 0 && len(s.Stop) > 0 },
 		ask:      func(ctx context.Context) (bool, error) { return server.Empty(ctx, own.Replication.User) }}
 	h.clients = openClients(a, c)
-	h.probes = clients.NewProbes(scopeOf(c), func() bool { return h.serves(c.Node) })
-	h.diverged, err = diverged.Open(diverged.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
+	h.probes = clientconn.NewProbes(scopeOf(c), func() bool { return h.serves(c.Node) })
+	h.diverged, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
 		Program: own.Binlog, LostDir: c.LostDir(), StateDir: c.StateDir(), Database: server, Link: h.cloner.Link, Log: a.Log,
 		LogLimit: func() int64 { return int64(a.inForce().config.Rejoin.KeepLog) },
 		Patience: 30*time.Second + 20*a.settings.Tick(),
@@ -115,15 +115,15 @@ func (h *hostParts) openServer(a *Agent) error {
 		return err
 	}
 	h.executor.diverged = h.diverged
-	h.executor.history = diverged.OpenHistoryWatch(c.StateDir(), h.diverged.Unfinished() != "", a.Log)
+	h.executor.history = errant.OpenHistoryWatch(c.StateDir(), h.diverged.Unfinished() != "", a.Log)
 	h.managedBefore = a.memory.Epoch != 0
-	h.logs = &salvage.Keeper{Flavor: own.Flavor, LastLog: h.diverged.LastLog,
+	h.logs = &binlogfetch.Keeper{Flavor: own.Flavor, LastLog: h.diverged.LastLog,
 		Process: h.process, Record: h.record, Log: a.Log}
 	h.executor.logs = h.logs
-	h.executor.taker = &salvage.Taker{Settings: h.executor.Settings, Observe: h.executor.Observe,
+	h.executor.taker = &binlogfetch.Taker{Settings: h.executor.Settings, Observe: h.executor.Observe,
 		InSession: h.executor.InSession, Progressed: h.executor.Progressed, Encrypts: h.channel.wasEncrypted, Log: a.Log,
-		Ask: func(ctx context.Context, of cluster.NodeName, q salvage.Question) (io.ReadCloser, error) {
-			return a.stream(ctx, of, salvage.Path, q)
+		Ask: func(ctx context.Context, of cluster.NodeName, q binlogfetch.Question) (io.ReadCloser, error) {
+			return a.stream(ctx, of, binlogfetch.Path, q)
 		}}
 
 	return nil
@@ -157,7 +157,7 @@ func (h *hostParts) read(ctx context.Context) (cluster.ServerFact, string, error
 		h.applier.annotate(&o.Server, r, clock.Now())
 		o.Server.Empty = h.emptiness.of(ctx, o.Server)
 	}
-	if no, refused := errors.AsType[*support.Error](err); refused && !h.observes {
+	if no, refused := errors.AsType[*flavor.Error](err); refused && !h.observes {
 		// At the start of a host the agent was there first. Taken for one that hangs, the
 		// server would be killed.
 		h.end(no)

@@ -7,25 +7,25 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/baton-db/baton/internal/core/support"
+	"github.com/baton-db/baton/internal/agent/errant"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/diverged"
 )
 
 // oldServer is not supported.
 type oldServer struct{ db.Server }
 
 func (oldServer) Observe(context.Context) (db.Observation, error) {
-	return db.Observation{}, fmt.Errorf("observe the server: %w", support.Judge(map[string]string{"version": "5.7.44"}))
+	return db.Observation{}, fmt.Errorf("observe the server: %w", flavor.Judge(map[string]string{"version": "5.7.44"}))
 }
 
 func TestAnAgentEndsBesideAServerThatIsNotSupported(t *testing.T) {
 	for observes, ends := range map[bool]bool{false: true, true: false} {
 		ctx, end := context.WithCancelCause(t.Context())
 		h := &hostParts{database: oldServer{}, observes: observes, end: end,
-			executor: &executor{history: diverged.OpenHistoryWatch(t.TempDir(), false, slog.New(slog.DiscardHandler))}}
+			executor: &stepRunner{history: errant.OpenHistoryWatch(t.TempDir(), false, slog.New(slog.DiscardHandler))}}
 		_, _, _ = h.read(ctx)
-		_, refused := errors.AsType[*support.Error](context.Cause(ctx))
+		_, refused := errors.AsType[*flavor.Error](context.Cause(ctx))
 		if refused != ends {
 			t.Errorf("in mode observe %v: the agent ends: %v, want %v", observes, refused, ends)
 		}

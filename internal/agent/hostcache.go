@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // flushPause is the shortest time between two flushes of the host cache. A flush also

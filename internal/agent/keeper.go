@@ -9,13 +9,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/api/public"
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
-	"github.com/baton-db/baton/internal/execute"
-	"github.com/baton-db/baton/internal/store"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // keeper takes and renews the lease and hands what is left of it to the kernel.
@@ -76,7 +76,7 @@ func (k *keeper) OpenGate(ctx context.Context, epoch cluster.Epoch) error {
 	k.mu.Lock()
 	defer k.unlock()
 	if !k.keeps.Held.Valid(epoch, clock.Now()) {
-		return execute.ErrLeaseOver
+		return executor.ErrLeaseOver
 	}
 	if err := k.extend(ctx, k.keeps.Until()); err != nil {
 		return err

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/store"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // How often the store's own troubles are looked for that come slowly.

@@ -5,12 +5,12 @@ import (
 	"log/slog"
 	"sync"
 
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/execute"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // finished is the end of one step, as the loop learns of it.
@@ -49,7 +49,7 @@ func (l *lanes) want(ctx context.Context, steps []reconcile.Step, now cluster.In
 
 func (l *lanes) start(ctx context.Context, s reconcile.Step) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	l.cancels[s.Lane] = func() { cancel(execute.ErrNotWanted) }
+	l.cancels[s.Lane] = func() { cancel(executor.ErrNotWanted) }
 	var span *timeline.Running
 	if s.Asked == "" { // a rejoin is part of no switch, and takes hours
 		span = l.timeline.Begin(timelineStep(s), s.String())

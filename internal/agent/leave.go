@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // stopping is why a switchover is asked for when an agent is stopped.

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // TestWhoLeavesHandsTheRoleOver holds how far an agent that is stopped has come against

@@ -5,20 +5,20 @@ import (
 	"slices"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/reach"
-	"github.com/baton-db/baton/internal/peer"
+	"github.com/baton-db/baton/internal/core/convergence"
 )
 
 // loginsPath is where a node asks another one who is connected to its server.
 const loginsPath = "logins"
 
 // Logins implements api.Agent.
-func (a *Agent) Logins(ctx context.Context) []reach.Logins {
+func (a *Agent) Logins(ctx context.Context) []convergence.Logins {
 	servers := slices.DeleteFunc(slices.Clone(a.inForce().config.Nodes),
 		func(n config.Node) bool { return n.Role != cluster.Data })
-	return ofEach(ctx, a, servers, loginsPath, a.logins, func(n cluster.NodeName, err error) reach.Logins {
-		return reach.Logins{Node: n, Why: err.Error()}
+	return ofEach(ctx, a, servers, loginsPath, a.logins, func(n cluster.NodeName, err error) convergence.Logins {
+		return convergence.Logins{Node: n, Why: err.Error()}
 	})
 }
 
@@ -29,10 +29,10 @@ func (a *Agent) answerLogins(link *peer.Link) {
 }
 
 // logins asks this host's server.
-func (a *Agent) logins(ctx context.Context) reach.Logins {
+func (a *Agent) logins(ctx context.Context) convergence.Logins {
 	all, err := a.host.database.Logins(ctx)
 	if err != nil {
-		return reach.Logins{Node: a.Config.Node, Why: err.Error()}
+		return convergence.Logins{Node: a.Config.Node, Why: err.Error()}
 	}
-	return reach.Logins{Node: a.Config.Node, Clients: all}
+	return convergence.Logins{Node: a.Config.Node, Clients: all}
 }

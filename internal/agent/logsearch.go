@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/vitals"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 const (
@@ -22,15 +22,15 @@ const (
 // in the ack set. The replica extends its network timeout, which would restart the search.
 func (h *hostParts) watchLogSearch(ctx context.Context, a *Agent) {
 	self := a.Config.Node
-	var logs vitals.BinaryLogs
+	var logs hoststat.BinaryLogs
 	var advanced cluster.Instant
 	extended := false
 	clock.Every(ctx, a.settings.Tick(), func() {
 		r, facts := h.executor.Situation()
 		before := logs
-		logs = vitals.BinaryLogs{}
+		logs = hoststat.BinaryLogs{}
 		if r.Primary == self && hasWaitingReceiver(self, facts) {
-			logs = vitals.ReadBinaryLogs(h.process.pid(), h.process.dataDir())
+			logs = hoststat.ReadBinaryLogs(h.process.pid(), h.process.dataDir())
 		}
 		if logs.BacklogReadSince(before) {
 			advanced = clock.Now()

@@ -6,23 +6,22 @@ import (
 	"sync"
 	"time"
 
+	"github.com/baton-db/baton/internal/agent/clientconn"
+	"github.com/baton-db/baton/internal/agent/endpointmgr"
+	"github.com/baton-db/baton/internal/agent/errant"
+	"github.com/baton-db/baton/internal/agent/hooks"
+	"github.com/baton-db/baton/internal/agent/netcheck"
+	"github.com/baton-db/baton/internal/agent/notify"
+	"github.com/baton-db/baton/internal/agent/preheat"
+	"github.com/baton-db/baton/internal/agent/readervip"
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/clients"
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/diverged"
-	"github.com/baton-db/baton/internal/endpoints"
-	"github.com/baton-db/baton/internal/health"
-	"github.com/baton-db/baton/internal/hooks"
-	"github.com/baton-db/baton/internal/names"
-	"github.com/baton-db/baton/internal/neighbours"
-	"github.com/baton-db/baton/internal/notices"
-	"github.com/baton-db/baton/internal/preheat"
-	"github.com/baton-db/baton/internal/proc"
-	"github.com/baton-db/baton/internal/readeraddr"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/reasons"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/proc"
 )
 
 // loop is where core and the edges meet: it observes, decides, swaps and has
@@ -49,21 +48,21 @@ type loop struct {
 
 	memory   memory
 	remember func(memory) error
-	diverged *diverged.Data // nil on a witness
+	diverged *errant.Data // nil on a witness
 	heater   *preheat.Heater
-	delay    *commitDelay      // nil on a witness
-	clients  *clients.Ledger   // nil where no ledger is kept
-	takeover *clients.Takeover // nil where nobody is told anything
+	delay    *commitDelay         // nil on a witness
+	clients  *clientconn.Ledger   // nil where no ledger is kept
+	takeover *clientconn.Takeover // nil where nobody is told anything
 
 	unread    map[cluster.NodeName]string // how server.business.read fails on others
-	observers *neighbours.Observers       // nil where nobody is asked to look at this node's addresses
+	observers *netcheck.Observers         // nil where nobody is asked to look at this node's addresses
 	blamed    map[cluster.Reason]map[string]string
 	passed    int    // how often something has passed that is shown for a while
 	left      func() // called once this node has no role any more while leaving
 
 	hooks      *hooks.Set
-	notices    *notices.Teller // nil if nobody is told
-	endpoints  *endpoints.Set
+	notices    *notify.Teller // nil if nobody is told
+	endpoints  *endpointmgr.Set
 	ways       []api.EndpointSetting // all that are configured, for people
 	places     api.Places            // likewise
 	word       *word                 // nil where there is no link to the other agents
@@ -73,9 +72,9 @@ type loop struct {
 	lastSwitch *api.LastSwitch
 	lastRead   cluster.Instant // when that was read
 	live       *api.Live
-	window     *window            // nil where nobody looks in
-	names      *names.Zone        // nil if this node answers for no zone
-	readers    *readeraddr.Holder // nil if there are none, and where none are taken
+	window     *window           // nil where nobody looks in
+	names      *endpointmgr.Zone // nil if this node answers for no zone
+	readers    *readervip.Holder // nil if there are none, and where none are taken
 	situation  situation
 	explained  explained
 	saidWhy    cluster.Reason
@@ -247,8 +246,8 @@ func loudness(why cluster.Reason) slog.Level {
 	if waits(why) {
 		return slog.LevelInfo
 	}
-	switch row, _ := health.Explain(why); row.Severity {
-	case health.Critical, health.Warning:
+	switch row, _ := reasons.Explain(why); row.Severity {
+	case reasons.Critical, reasons.Warning:
 		return slog.LevelWarn
 	}
 	return slog.LevelInfo

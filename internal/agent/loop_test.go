@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // TestAStepSeesTheRecordThatAskedForIt: db1 has just handed the role over, and its commits are to wait

@@ -12,11 +12,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/baton-db/baton/internal/agent/errant"
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/audit"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
-	"github.com/baton-db/baton/internal/diverged"
+	"github.com/baton-db/baton/internal/db/binlog/txreport"
 )
 
 // tendDiverged has what this server alone has looked after. It keeps in mind what will be
@@ -50,7 +50,7 @@ func (l *loop) foundLost(errant gtid.Set, lost cluster.Lost) {
 
 // Lost implements api.Agent.
 func (a *Agent) Lost(context.Context) ([]api.Lost, error) {
-	found, err := diverged.Audits(a.Config.LostDir())
+	found, err := errant.Audits(a.Config.LostDir())
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (a *Agent) Lost(context.Context) ([]api.Lost, error) {
 }
 
 // tellLost is an audit as people get it.
-func tellLost(a diverged.Audit) api.Lost {
+func tellLost(a errant.Audit) api.Lost {
 	s := a.Summary
 	one := api.Lost{
 		Name: filepath.Base(a.Dir), Directory: a.Dir, At: s.At, Node: s.Node, Primary: s.Primary,
@@ -85,11 +85,11 @@ func tellLost(a diverged.Audit) api.Lost {
 
 // LostCheck implements api.Agent.
 func (a *Agent) LostCheck(ctx context.Context, name string) (api.Lost, error) {
-	found, err := diverged.Audits(a.Config.LostDir())
+	found, err := errant.Audits(a.Config.LostDir())
 	if err != nil {
 		return api.Lost{}, err
 	}
-	i := slices.IndexFunc(found, func(a diverged.Audit) bool { return filepath.Base(a.Dir) == name })
+	i := slices.IndexFunc(found, func(a errant.Audit) bool { return filepath.Base(a.Dir) == name })
 	if i < 0 {
 		return api.Lost{}, noAudit(name)
 	}
@@ -115,9 +115,9 @@ func noAudit(name string) error {
 
 // LostFile implements api.Agent.
 func (a *Agent) LostFile(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
-	file := audit.ReportFile
+	file := txreport.ReportFile
 	if transactions {
-		file = audit.TransactionsFile
+		file = txreport.TransactionsFile
 	}
 	if name != filepath.Base(name) || strings.HasPrefix(name, ".") {
 		return nil, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is no name of an audit", name),
@@ -134,5 +134,5 @@ func (a *Agent) LostFile(_ context.Context, name string, transactions bool) (io.
 	return struct {
 		io.Reader
 		io.Closer
-	}{io.MultiReader(f, strings.NewReader(diverged.Audit{Dir: dir}.Comparison())), f}, nil
+	}{io.MultiReader(f, strings.NewReader(errant.Audit{Dir: dir}.Comparison())), f}, nil
 }

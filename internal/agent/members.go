@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/coord/store/embed"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/store"
-	"github.com/baton-db/baton/internal/store/embed"
 )
 
 // lookLimit bounds the question to all members how they are: a host that is gone

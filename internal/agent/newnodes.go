@@ -16,15 +16,14 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
-	"github.com/baton-db/baton/internal/invite"
-	"github.com/baton-db/baton/internal/peer"
-	"github.com/baton-db/baton/internal/welcome"
+	"github.com/baton-db/baton/internal/ops/join"
+	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // invitationsKind is that of the notes with the nodes that may join, by name.
@@ -55,14 +54,14 @@ func (a *Agent) expectsGuests(ctx context.Context) bool {
 }
 
 // invitations are those that are good now, by node.
-func (a *Agent) invitations(ctx context.Context) (map[cluster.NodeName]invite.Invitation, error) {
+func (a *Agent) invitations(ctx context.Context) (map[cluster.NodeName]join.Invitation, error) {
 	all, err := notes{a}.Notes(ctx, invitationsKind)
 	if err != nil {
 		return nil, err
 	}
-	good := map[cluster.NodeName]invite.Invitation{}
+	good := map[cluster.NodeName]join.Invitation{}
 	for name, b := range all {
-		i, err := invite.Decode(b)
+		i, err := join.Decode(b)
 		if err != nil {
 			a.Log.Warn("an invitation cannot be read", "of", name, "err", err)
 			continue
@@ -134,8 +133,8 @@ func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, asked api.Ne
 		return made, refused(http.StatusBadRequest, "use data or witness", "%q is no role", n.Role)
 	}
 
-	own := invite.Pair{Cert: []byte(asked.Cert), Key: []byte(asked.Key)}
-	bundle, found := welcome.Files(c, n, own)
+	own := join.Pair{Cert: []byte(asked.Cert), Key: []byte(asked.Key)}
+	bundle, found := join.Files(c, n, own)
 	if bad := found.Errors(); len(bad) > 0 {
 		return made, refused(http.StatusBadRequest, "", "%s cannot be a node of this cluster: %s", name, oneLineEach(bad))
 	}
@@ -147,16 +146,16 @@ func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, asked api.Ne
 		return made, refused(http.StatusBadRequest, "", "%v", err)
 	}
 
-	secret := invite.NewSecret()
-	i, err := invite.New(secret, cluster.Node{Name: name, Role: n.Role, Site: n.Site, Prefer: n.Prefer, Never: n.Never},
-		n.Address, own, access.Of(ctx).Name, a.Wall(), lasts)
+	secret := join.NewSecret()
+	i, err := join.New(secret, cluster.Node{Name: name, Role: n.Role, Site: n.Site, Prefer: n.Prefer, Never: n.Never},
+		n.Address, own, auth.Of(ctx).Name, a.Wall(), lasts)
 	if err != nil {
 		return made, err
 	}
 	if err := a.putInvitation(ctx, i); err != nil {
 		return made, unavailable(err)
 	}
-	word := invite.Word{Secret: secret, Authority: a.identity.Fingerprint(), At: a.doors(c, n.Role)}
+	word := join.Word{Secret: secret, Authority: a.identity.Fingerprint(), At: a.doors(c, n.Role)}
 	made.Invitation, made.Expires = word.String(), i.Expires
 	if asked.File {
 		bundle.Word = made.Invitation
@@ -175,7 +174,7 @@ func oneLineEach(found config.Findings) string {
 	return strings.Join(all, "\n  ")
 }
 
-func (a *Agent) putInvitation(ctx context.Context, i invite.Invitation) error {
+func (a *Agent) putInvitation(ctx context.Context, i join.Invitation) error {
 	b, err := json.Marshal(i)
 	if err != nil {
 		return err
@@ -199,14 +198,14 @@ func (a *Agent) doors(c *config.Config, role cluster.Role) []netip.AddrPort {
 }
 
 // dressed adds what the new host compares itself with.
-func (a *Agent) dressed(b invite.Bundle) invite.Bundle {
+func (a *Agent) dressed(b join.Bundle) join.Bundle {
 	snap, _ := a.live.Snapshot()
 	b.Build, b.Primary = a.Build, snap.Facts[snap.Record.Primary].Value.Server.Version
 	return b
 }
 
 // notesOn is what a person should know before a new node joins.
-func (a *Agent) notesOn(ctx context.Context, c *config.Config, n config.Node, b invite.Bundle, found config.Findings) []string {
+func (a *Agent) notesOn(ctx context.Context, c *config.Config, n config.Node, b join.Bundle, found config.Findings) []string {
 	s := c.Settings()
 	s.Nodes = append(s.Nodes, cluster.Node{Name: n.Name, Role: n.Role})
 	all := []string{decide.Losses(s)}
@@ -226,7 +225,7 @@ func (a *Agent) notesOn(ctx context.Context, c *config.Config, n config.Node, b 
 	for _, file := range b.Lacks {
 		all = append(all, fmt.Sprintf("copy %s to the same place on %s: it is not beside the configuration", file, n.Name))
 	}
-	return append(all, welcome.ByHand(c, n)...)
+	return append(all, join.ByHand(c, n)...)
 }
 
 // silentAt says that a host does not answer; nothing if it does, though it may refuse.
@@ -265,9 +264,9 @@ func joined(names []cluster.NodeName) string {
 
 // answerGuests registers what a new host may ask before it has a certificate.
 func (a *Agent) answerGuests(link *peer.Link) {
-	guest := func(path string, answer func(context.Context, invite.Invitation, string) (any, error)) {
+	guest := func(path string, answer func(context.Context, join.Invitation, string) (any, error)) {
 		link.HandleGuest(path, func(ctx context.Context, from string, question []byte) (any, error) {
-			var q invite.Ask
+			var q join.Ask
 			if err := json.Unmarshal(question, &q); err != nil {
 				return nil, fmt.Errorf("read the question: %w", err)
 			}
@@ -278,16 +277,16 @@ func (a *Agent) answerGuests(link *peer.Link) {
 			return answer(ctx, i, q.Secret)
 		})
 	}
-	guest("files", func(_ context.Context, i invite.Invitation, secret string) (any, error) { return a.filesFor(i, secret) })
-	guest("enter", func(ctx context.Context, i invite.Invitation, _ string) (any, error) { return a.letIn(ctx, i) })
+	guest("files", func(_ context.Context, i join.Invitation, secret string) (any, error) { return a.filesFor(i, secret) })
+	guest("enter", func(ctx context.Context, i join.Invitation, _ string) (any, error) { return a.letIn(ctx, i) })
 }
 
 // shown finds the invitation that somebody has shown. From the first time on it is good for
 // that host alone.
-func (a *Agent) shown(ctx context.Context, q invite.Ask) (invite.Invitation, error) {
+func (a *Agent) shown(ctx context.Context, q join.Ask) (join.Invitation, error) {
 	all, err := a.invitations(ctx)
 	if err != nil {
-		return invite.Invitation{}, fmt.Errorf("%w: %w", peer.ErrLater, err)
+		return join.Invitation{}, fmt.Errorf("%w: %w", peer.ErrLater, err)
 	}
 	for _, i := range all {
 		switch {
@@ -301,36 +300,36 @@ func (a *Agent) shown(ctx context.Context, q invite.Ask) (invite.Invitation, err
 		}
 		return i, nil
 	}
-	return invite.Invitation{}, errors.New("there is no such invitation: it has run out, or was used, or withdrawn; `baton node add` makes another one")
+	return join.Invitation{}, errors.New("there is no such invitation: it has run out, or was used, or withdrawn; `baton node add` makes another one")
 }
 
-func nodeOf(i invite.Invitation) config.Node {
+func nodeOf(i join.Invitation) config.Node {
 	return config.Node{Name: i.Node.Name, Role: i.Node.Role, Address: i.Address, Site: i.Node.Site, Prefer: i.Node.Prefer,
 		Never: i.Node.Never}
 }
 
-func (a *Agent) filesFor(i invite.Invitation, secret string) (invite.Bundle, error) {
+func (a *Agent) filesFor(i join.Invitation, secret string) (join.Bundle, error) {
 	own, err := i.Open(secret)
 	if err != nil {
-		return invite.Bundle{}, err
+		return join.Bundle{}, err
 	}
-	b, found := welcome.Files(a.inForce().config, nodeOf(i), own)
+	b, found := join.Files(a.inForce().config, nodeOf(i), own)
 	return a.dressed(b), found.Err()
 }
 
 // letIn takes the next step for a new node to be one of the cluster's, and says how far it is.
 // It is asked again until the node's agent may start. This agent may be replaced meanwhile:
 // whoever asks goes on with another one.
-func (a *Agent) letIn(ctx context.Context, i invite.Invitation) (invite.Entry, error) {
+func (a *Agent) letIn(ctx context.Context, i join.Invitation) (join.Entry, error) {
 	n := i.Node.Name
-	e := invite.Entry{Node: n, State: invite.Spreading}
+	e := join.Entry{Node: n, State: join.Spreading}
 	if e.Waits = a.unsettled(ctx); e.Waits != "" {
 		return e, nil
 	}
 	if _, in := a.inForce().config.NodeNamed(n); !in {
 		e.Waits = "the other nodes are told"
-		action := access.Action{At: access.Stamp(a.Wall()), ID: "join-" + string(n), Node: string(a.Config.Node),
-			Who: access.Person{Name: cmp.Or(i.By, "somebody"), From: i.Address.String()}, What: "let " + string(n) + " in, by invitation"}
+		action := auth.Action{At: auth.Stamp(a.Wall()), ID: "join-" + string(n), Node: string(a.Config.Node),
+			Who: auth.Person{Name: cmp.Or(i.By, "somebody"), From: i.Address.String()}, What: "let " + string(n) + " in, by invitation"}
 		err := a.changeNodes(ctx, i.By, string(n)+" joins", nil, func(nodes []config.Node) []config.Node {
 			return append(nodes, nodeOf(i))
 		})
@@ -343,7 +342,7 @@ func (a *Agent) letIn(ctx context.Context, i invite.Invitation) (invite.Entry, e
 		if err != nil {
 			action.Result, action.Detail = string(api.Refused), err.Error()
 		}
-		if noted := access.Note(ctx, notes{a}, action); noted != nil {
+		if noted := auth.Note(ctx, notes{a}, action); noted != nil {
 			a.Log.Warn("the list of actions lacks one", "what", action.What, "err", noted)
 		}
 		return e, err
@@ -353,7 +352,7 @@ func (a *Agent) letIn(ctx context.Context, i invite.Invitation) (invite.Entry, e
 		e.Waits = err.Error() // a change of the store's members needs all of them for a while
 		return e, nil
 	}
-	e.State = invite.Expected
+	e.State = join.Expected
 	return e, nil
 }
 

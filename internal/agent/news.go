@@ -3,9 +3,9 @@ package agent
 import (
 	"maps"
 
+	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
-	"github.com/baton-db/baton/internal/store"
 )
 
 // sawBatch takes in what the watch delivered at now.

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // observer reads this host's own server, over its unix socket, again and again,

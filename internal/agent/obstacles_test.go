@@ -9,7 +9,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 func TestWhoeverIsInTheWayOfAPromotionIsEndedAfterTheLimitAndNamed(t *testing.T) {

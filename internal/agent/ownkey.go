@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/peer"
-	"github.com/baton-db/baton/internal/pki"
-	"github.com/baton-db/baton/internal/whole"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
 const ownKeyFile = "link.pem"
@@ -74,7 +74,7 @@ func ownKey(dir string, node cluster.NodeName, now time.Time) (pki.Unsigned, err
 	if err != nil {
 		return pki.Unsigned{}, err
 	}
-	if err := whole.Write(file, text, 0o600); err != nil {
+	if err := atomicfile.Write(file, text, 0o600); err != nil {
 		return pki.Unsigned{}, fmt.Errorf("keep this node's key: %w", err)
 	}
 	return pki.ParseUnsigned(text, string(node))

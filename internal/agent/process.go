@@ -17,12 +17,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/clock"
-	commands "github.com/baton-db/baton/internal/command"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/fence"
-	"github.com/baton-db/baton/internal/proc"
-	"github.com/baton-db/baton/internal/realtime"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/proc"
+	"github.com/baton-db/baton/internal/platform/realtime"
+	commands "github.com/baton-db/baton/internal/platform/runcmd"
 )
 
 // lookForServer is how often the server's process is looked for while there is

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/baton-db/baton/internal/clock"
-	"github.com/baton-db/baton/internal/vitals"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // offlineIO counts the I/O of a server that takes no connections: it recovers or shuts down.
@@ -14,7 +14,7 @@ func (p *serverProcess) offlineIO() uint64 {
 	if p.Alive() {
 		return 0
 	}
-	bytes, _ := vitals.ServerIO(p.expectedDataDir())
+	bytes, _ := hoststat.ServerIO(p.expectedDataDir())
 	return bytes
 }
 
@@ -24,7 +24,7 @@ func (p *serverProcess) awaitRecovery(ctx context.Context) {
 		if _, listens := p.find(ctx); listens {
 			return
 		}
-		if _, runs := vitals.ServerIO(p.expectedDataDir()); !runs || !clock.Waited(ctx, 5*lookForServer) {
+		if _, runs := hoststat.ServerIO(p.expectedDataDir()); !runs || !clock.Waited(ctx, 5*lookForServer) {
 			return
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/baton-db/baton/internal/proc"
+	"github.com/baton-db/baton/internal/platform/proc"
 )
 
 // killable is a process that was found as the server's and that nobody watches, with what

@@ -7,12 +7,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/fence"
-	"github.com/baton-db/baton/internal/vitals"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 const (
@@ -102,7 +102,7 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 	})
 
 	var progress detect.Progress
-	var logs vitals.BinaryLogs
+	var logs hoststat.BinaryLogs
 	var threads map[int]detect.Thread
 	logged := map[string]bool{}
 	for h.needsSamples(a) && h.process.pid() == pid {
@@ -113,7 +113,7 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 			}
 		}
 		before := logs
-		logs, threads = vitals.ReadBinaryLogs(pid, dir), vitals.ReadTasks(pid, dir, tasks)
+		logs, threads = hoststat.ReadBinaryLogs(pid, dir), hoststat.ReadTasks(pid, dir, tasks)
 		s := detect.Sample{At: clock.Now(), Threads: threads, Engine: engine,
 			LogWritten: logs.WrittenSince(before), LogSent: m.awaitsAck.Load() && logs.ReadSince(before)}
 		if queued.hasLasted(period * 3 / 2) {
@@ -180,7 +180,7 @@ func (r *activityReader) latest(maxAge time.Duration) (detect.Engine, map[int]de
 	return detect.Engine{At: r.at, Rows: a.Rows, RedoFull: a.RedoFull, Flushed: a.Flushed, FreeWaits: a.FreeWaits}, tasks
 }
 
-// fenceProgress implements execute.Progress.
+// fenceProgress implements executor.Progress.
 type fenceProgress struct {
 	monitor *progressMonitor
 	hang    func() time.Duration

@@ -16,15 +16,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/public"
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/api/web"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/web"
+	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // window is what anybody may see of this agent without making it wait. It implements
@@ -135,9 +135,9 @@ func (a *Agent) answerPublicly(ctx context.Context, again time.Duration) {
 }
 
 // door knows who asks over the network.
-func (a *Agent) door() *access.Door {
+func (a *Agent) door() *auth.Door {
 	h := a.Config.HTTP
-	return &access.Door{Book: a.people.Book, Now: a.Wall, Cookie: "baton-" + a.Config.Cluster,
+	return &auth.Door{Book: a.people.Book, Now: a.Wall, Cookie: "baton-" + a.Config.Cluster,
 		Certificates: config.Roles(h.Certificates), NamedOnly: h.TLS.CA == "", Proxies: h.Trusted()}
 }
 

@@ -18,15 +18,15 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/baton-db/baton/internal/agent/endpointmgr"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/public"
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
-	"github.com/baton-db/baton/internal/endpoint/dnsupdate/dnstest"
-	"github.com/baton-db/baton/internal/names"
-	"github.com/baton-db/baton/internal/pki"
+	"github.com/baton-db/baton/internal/endpoint/dns/rfc2136/dnstest"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // TestWhatIsShownOfTheLease: as the keeper has it, without waiting for its lock.
@@ -242,7 +242,7 @@ func TestADNSAddressThatIsTakenIsSaidAndTriedAgain(t *testing.T) {
 		DNS: config.DNS{Zone: "shop.test", Listen: []string{taken.addr}, Primary: "primary", Replicas: "replicas",
 			TTL: time.Second, Stale: time.Minute}}
 	a := &Agent{Options: Options{Config: c, Log: slog.New(slog.DiscardHandler)}, events: make(chan event, 64),
-		live: &api.Live{}, names: names.Open(c, slog.New(slog.DiscardHandler))}
+		live: &api.Live{}, names: endpointmgr.OpenZone(c, slog.New(slog.DiscardHandler))}
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); a.answerDNS(ctx, 10*time.Millisecond) }()

@@ -4,16 +4,16 @@ import (
 	"context"
 	"errors"
 
+	"github.com/baton-db/baton/internal/agent/errant"
+	"github.com/baton-db/baton/internal/agent/reclone"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/datadir"
-	"github.com/baton-db/baton/internal/diverged"
-	"github.com/baton-db/baton/internal/peer"
-	"github.com/baton-db/baton/internal/reclone"
+	"github.com/baton-db/baton/internal/db/datadir"
 )
 
 // openCloner prepares for giving and getting copies of data.
@@ -51,7 +51,7 @@ func (a *Agent) LookRejoin(ctx context.Context, p decide.RejoinPlan) (api.Rejoin
 // rejoin carries out this host's part of a rejoin, once: whether it is done or
 // has failed, it is over, and the others learn of it. A failure is told to the
 // person who asked, who decides whether to try again.
-func (e *executor) rejoin(ctx context.Context, s reconcile.Step) (node.Result, error) {
+func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.Result, error) {
 	var detail string
 	var err error
 	e.rejoining("%s begins", s.Kind)
@@ -75,7 +75,7 @@ func (e *executor) rejoin(ctx context.Context, s reconcile.Step) (node.Result, e
 		// Nobody wants it any more, or the record asks for something else first.
 		return goesOn, errors.Join(ctx.Err(), err)
 	}
-	var final diverged.Refusal
+	var final errant.Refusal
 	if err != nil && s.Kind == reconcile.Rewind && rewinding != "" && !errors.As(err, &final) {
 		return goesOn, err // half done, and nothing speaks against the rest: the server was away, say
 	}

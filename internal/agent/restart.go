@@ -7,11 +7,11 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/execute"
-	"github.com/baton-db/baton/internal/store"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // bridgeLasts is how long a primary's lease lasts, at least, when its agent is replaced.
@@ -163,7 +163,7 @@ func (k *keeper) await(ctx context.Context, epoch cluster.Epoch, until cluster.I
 		held := k.held()
 		switch {
 		case !held.Valid(epoch, clock.Now()):
-			return execute.ErrLeaseOver
+			return executor.ErrLeaseOver
 		case held.Until >= until:
 			return nil
 		case !clock.Waited(ctx, k.keeps.Retry()/4):
@@ -180,7 +180,7 @@ func (k *keeper) prolong(ctx context.Context, record cluster.Revision, until clu
 	for {
 		r := k.next()
 		if r.Epoch == 0 {
-			return execute.ErrLeaseOver
+			return executor.ErrLeaseOver
 		}
 		call, cancel := context.WithTimeout(ctx, k.keeps.Settings.Call)
 		r.Record, r.Anew = record, nil // it has just been written anew
@@ -206,7 +206,7 @@ func (k *keeper) handOver(ctx context.Context, epoch cluster.Epoch, until cluste
 	k.mu.Lock()
 	defer k.unlock()
 	if !k.keeps.Prolong(epoch, until, clock.Now()) {
-		return execute.ErrLeaseOver
+		return executor.ErrLeaseOver
 	}
 	if !k.keeps.Open {
 		return nil

@@ -9,17 +9,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/agent/endpointmgr"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
-	"github.com/baton-db/baton/internal/endpoints"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // withEndpoint are the endpoints of db1, which has one.
-func withEndpoint(t *testing.T, block string) *endpoints.Set {
+func withEndpoint(t *testing.T, block string) *endpointmgr.Set {
 	t.Helper()
 	cfg, found := config.Parse("baton.yaml", fmt.Appendf(nil, `node: db1
 cluster: shop
@@ -32,7 +32,7 @@ endpoints: [{name: road, %s}]
 	if err := found.Err(); err != nil {
 		t.Fatal(err)
 	}
-	s, err := endpoints.Open(endpoints.Options{Config: cfg, Log: slog.New(slog.DiscardHandler),
+	s, err := endpointmgr.Open(endpointmgr.Options{Config: cfg, Log: slog.New(slog.DiscardHandler),
 		Report:    func([]cluster.Lead) {},
 		Passwords: config.Passwords{Endpoints: make([]config.Secret, 1), Neighbors: make([][]config.Secret, 1)},
 		Timeline:  timeline.NewRecorder(timeline.Options{Node: "db1", Now: clock.Now})})
@@ -43,13 +43,13 @@ endpoints: [{name: road, %s}]
 }
 
 func TestWhichAgentMayBeReplacedInPlace(t *testing.T) {
-	none := &endpoints.Set{}
+	none := &endpointmgr.Set{}
 	proxy := withEndpoint(t, "haproxy: {sockets: [/nowhere/haproxy.sock], backend: db, server: primary}")
 	bgp := withEndpoint(t, "bgp: {as: 65001, neighbors: [{address: 10.77.0.1, as: 65000}]}")
 	for name, tt := range map[string]struct {
 		record cluster.Record
 		lease  time.Duration
-		leads  *endpoints.Set
+		leads  *endpointmgr.Set
 		want   string // empty: it may
 	}{
 		"the primary's": {cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"}, 3 * time.Second,

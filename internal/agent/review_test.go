@@ -8,7 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/agent/endpointmgr"
+	"github.com/baton-db/baton/internal/agent/errant"
+	"github.com/baton-db/baton/internal/agent/executor"
+	"github.com/baton-db/baton/internal/agent/hooks"
+	"github.com/baton-db/baton/internal/agent/reclone"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
@@ -16,11 +20,7 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/diverged"
-	"github.com/baton-db/baton/internal/endpoints"
-	"github.com/baton-db/baton/internal/execute"
-	"github.com/baton-db/baton/internal/hooks"
-	"github.com/baton-db/baton/internal/reclone"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // reviewed is the loop of db1, which the record names at epoch 5, revision 51.
@@ -34,7 +34,7 @@ func reviewed() *loop {
 	l := &loop{Node: node.Node{Self: "db1", Settings: s, Board: node.NewBoard(), Conditions: node.Conditions{}},
 		log: slog.New(slog.DiscardHandler), wall: time.Now,
 		voter: &voter{}, keeper: &keeper{keeps: node.Keeper{Settings: s, Self: "db1"}}, hearing: &hearing{}, lanes: &lanes{},
-		endpoints: &endpoints.Set{}, hooks: &hooks.Set{}}
+		endpoints: &endpointmgr.Set{}, hooks: &hooks.Set{}}
 	l.Board.Record = cluster.Record{Schema: cluster.Schema, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 		Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}}
 	l.Board.RecordRev = 51
@@ -105,8 +105,8 @@ func TestWhatAnOldPrimaryCouldNotWriteIsForgotten(t *testing.T) {
 			events: make(chan event, 100)}
 		a.Config.Detection.Normal = time.Second
 		a.current.Store(&inForce{config: a.Config, settings: l.Settings})
-		h := &hostParts{process: &serverProcess{}, executor: &executor{
-			Host: &execute.Host{Situation: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
+		h := &hostParts{process: &serverProcess{}, executor: &stepRunner{
+			Host: &executor.Host{Situation: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
 				return l.Board.Record, nil
 			}}}}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -126,11 +126,11 @@ func TestWhatAnOldPrimaryCouldNotWriteIsForgotten(t *testing.T) {
 func TestAHostWithoutAFirewallCutsNobody(t *testing.T) {
 	l := reviewed()
 	c := &config.Config{Node: "db1", Nodes: []config.Node{{Name: "db1"}}}
-	alone, err := diverged.Open(diverged.Options{StateDir: t.TempDir()})
+	alone, err := errant.Open(errant.Options{StateDir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &hostParts{gate: &weakGate{}, executor: &executor{Host: &execute.Host{}}, diverged: alone,
+	h := &hostParts{gate: &weakGate{}, executor: &stepRunner{Host: &executor.Host{}}, diverged: alone,
 		observer: &observer{}, cloner: &reclone.Cloner{StateDir: t.TempDir()}}
 	h.join(&Agent{Options: Options{Config: c, Log: l.log}}, l)
 	if !l.Host.NoCut {

@@ -13,10 +13,10 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/public"
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/store"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // listenAPI opens the socket on which people administer the cluster.
@@ -35,7 +35,7 @@ func (a *Agent) newPeople() *api.Server {
 		Live: a.live, Agent: a, Rejoins: a, Shares: a, Notes: notes{a}, Now: a.Wall, Log: a.Log})
 }
 
-// notes are those of the store, once this node has joined it. It implements access.Notes.
+// notes are those of the store, once this node has joined it. It implements auth.Notes.
 type notes struct{ *Agent }
 
 // within does something with the store, for as long as a person waits.

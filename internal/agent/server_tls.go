@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/dbtls"
+	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
 // serverTLS returns the TLS policy of the agent's own TCP connections to a node's server.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/dbtls"
+	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
 func TestTLSMode(t *testing.T) {

@@ -12,13 +12,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/doctor"
-	"github.com/baton-db/baton/internal/peer"
-	"github.com/baton-db/baton/internal/store"
+	"github.com/baton-db/baton/internal/ops/preflight"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 const (
@@ -62,7 +62,7 @@ func (a *Agent) judgeSettings(ctx context.Context, s config.Shared) verdict {
 	next, changes, found := now.Become(s)
 	if next != nil {
 		// A restart looks at the host, too, and an agent that does not come back is no use.
-		found = append(found, doctor.CheckStart(ctx, next)...)
+		found = append(found, preflight.CheckStart(ctx, next)...)
 		v.Redirects = now.RedirectedSecrets(next)
 	}
 	for _, f := range found.Errors() {
@@ -161,7 +161,7 @@ func (a *Agent) SettingsVersions(ctx context.Context) ([]api.SettingsVersion, er
 // ChangeSettings implements api.Shares.
 func (a *Agent) ChangeSettings(ctx context.Context, by string, q api.SettingsAsk) (api.SettingsPlan, error) {
 	// Root on a node can read the secret files anyway; an administrator on the network cannot.
-	mayRedirect := access.Of(ctx).Means == access.BySocket
+	mayRedirect := auth.Of(ctx).Means == auth.BySocket
 	return a.proposeSettings(ctx, by, q, mayRedirect, func(text string, all []config.Shared) (string, error) {
 		switch {
 		case q.Back != nil && *q.Back == 0:

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/doctor"
-	"github.com/baton-db/baton/internal/store"
-	"github.com/baton-db/baton/internal/whole"
+	"github.com/baton-db/baton/internal/ops/preflight"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 const (
@@ -41,7 +41,7 @@ func (a *Agent) catchUp(ctx context.Context) {
 	}
 	wanted, changes, found := now.Become(next)
 	if wanted != nil {
-		found = append(found, doctor.CheckStart(ctx, wanted)...)
+		found = append(found, preflight.CheckStart(ctx, wanted)...)
 	}
 	if len(found.Errors()) > 0 {
 		return // followSettings says why
@@ -151,7 +151,7 @@ func (a *Agent) takeSettings(ctx context.Context, next config.Shared, since clus
 	case !turn:
 		return lookForTurn
 	}
-	if err := doctor.CheckStart(ctx, wanted).Err(); err != nil {
+	if err := preflight.CheckStart(ctx, wanted).Err(); err != nil {
 		return failed(err) // a new agent would not start
 	}
 	if stays, err := askLoop(ctx, a, (*loop).endsSessions); next.HandOver && stays && err == nil {
@@ -229,12 +229,12 @@ func (a *Agent) keepSettings(next config.Shared, into func() error) error {
 	if now.Before != nil {
 		before.Before = &now.Before.Shared
 	}
-	err := whole.Save(file, config.Kept{Shared: next, Before: &now.Shared})
+	err := atomicfile.Save(file, config.Kept{Shared: next, Before: &now.Shared})
 	if err != nil {
 		return fmt.Errorf("keep the settings in %s: %w", filepath.Dir(file), err)
 	}
 	if err = into(); err != nil {
-		err = errors.Join(err, whole.Save(file, before))
+		err = errors.Join(err, atomicfile.Save(file, before))
 	}
 	return err
 }

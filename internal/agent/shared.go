@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/coord/store/embed"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
-	"github.com/baton-db/baton/internal/pki"
-	"github.com/baton-db/baton/internal/store"
-	"github.com/baton-db/baton/internal/store/embed"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // shared is the store as the agent uses it.

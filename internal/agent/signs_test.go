@@ -7,10 +7,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // during is a recorder that has seen a switch begin, so that it keeps what comes.

@@ -6,10 +6,10 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/baton-db/baton/internal/agent/errant"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
-	"github.com/baton-db/baton/internal/diverged"
-	"github.com/baton-db/baton/internal/whole"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
 // memory is what an agent keeps over its own restarts.
@@ -18,7 +18,7 @@ type memory struct {
 	// which a store restored from a backup might hold.
 	Epoch cluster.Epoch `json:"epoch"`
 	// Term is the newest one in which this node was primary.
-	Term diverged.Term `json:"reign,omitzero"`
+	Term errant.Term `json:"reign,omitzero"`
 	// Errant is what this server was found to have alone.
 	Errant gtid.Set `json:"errant,omitzero"`
 	// HasErrant says that Errant is valid even if empty. Earlier versions did not store it.
@@ -33,7 +33,7 @@ const memoryFile = "agent.json"
 // none.
 func remember(dir string) (memory, error) {
 	var m memory
-	err := whole.Load(filepath.Join(dir, memoryFile), &m)
+	err := atomicfile.Load(filepath.Join(dir, memoryFile), &m)
 	if errors.Is(err, fs.ErrNotExist) {
 		return m, nil
 	}
@@ -46,7 +46,7 @@ func remember(dir string) (memory, error) {
 // keep writes m so that it is whole after a crash at any moment.
 func (m memory) keep(dir string) error {
 	m.HasErrant = true
-	if err := whole.Save(filepath.Join(dir, memoryFile), m); err != nil {
+	if err := atomicfile.Save(filepath.Join(dir, memoryFile), m); err != nil {
 		return fmt.Errorf("remember epoch %d: %w", m.Epoch, err)
 	}
 	return nil

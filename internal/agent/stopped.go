@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/realtime"
+	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
 // stoppedOnPurpose says how it is known that a person, or an upgrade of its package, has

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/store"
 )
 
 // storeFactOf returns what the readiness verdict needs to know about the store's members.

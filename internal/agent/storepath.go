@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // A storePath has this node's connections to one other member of the store come

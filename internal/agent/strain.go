@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/vitals"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // strains measures layer 4 on this host, and what its gauges show.
@@ -27,10 +27,10 @@ type strains struct {
 
 	passwords map[string]config.Secret // of the Prometheus checks, by name
 
-	diskTime func(dir string) (vitals.DiskTime, error)
+	diskTime func(dir string) (hoststat.DiskTime, error)
 
-	cpu    vitals.CPU
-	disk   vitals.DiskTime
+	cpu    hoststat.CPU
+	disk   hoststat.DiskTime
 	diskAt cluster.Instant // when disk was read; 0: never
 	on     string          // the directory whose disk it was
 	load   db.Load
@@ -39,7 +39,7 @@ type strains struct {
 
 // watchStrains measures, again and again, until ctx ends.
 func (h *hostParts) watchStrains(ctx context.Context, a *Agent) {
-	s := &strains{host: h, self: a.Config.Node, gauges: map[string]detect.Gauge{}, diskTime: vitals.ReadDiskTime}
+	s := &strains{host: h, self: a.Config.Node, gauges: map[string]detect.Gauge{}, diskTime: hoststat.ReadDiskTime}
 	var said []cluster.Strain
 	for next := range clock.Rounds(ctx, nil) {
 		now := a.inForce()
@@ -112,7 +112,7 @@ func (s *strains) unknowns() string {
 
 // ofHost measures what every data node has.
 func (s *strains) ofHost(look func(detect.Threshold, float64), h config.Health) {
-	if cpu, err := vitals.ReadCPU(); err != nil {
+	if cpu, err := hoststat.ReadCPU(); err != nil {
 		s.unknown["cpu"] = err.Error()
 	} else {
 		if percent, ok := cpu.Percent(s.cpu); ok {
@@ -121,7 +121,7 @@ func (s *strains) ofHost(look func(detect.Threshold, float64), h config.Health) 
 		s.cpu = cpu
 	}
 
-	if percent, err := vitals.MemoryPercent(); err != nil {
+	if percent, err := hoststat.MemoryPercent(); err != nil {
 		s.unknown["memory"] = err.Error()
 	} else {
 		look(h.Threshold("memory"), round(percent))
@@ -143,7 +143,7 @@ func (s *strains) ofDisk(look func(detect.Threshold, float64), h config.Health, 
 	case err == nil && s.diskAt != 0 && s.on == dir:
 		took := disk.PerRequest(s.disk, now.Sub(s.diskAt))
 		look(h.Threshold("disk_latency"), round(float64(took)/float64(time.Millisecond)))
-	case errors.Is(err, vitals.ErrNoDisk) && h.DiskLatency.Action != config.FailOver:
+	case errors.Is(err, hoststat.ErrNoDisk) && h.DiskLatency.Action != config.FailOver:
 	case err != nil:
 		s.unknown["disk_latency"] = err.Error()
 	}
@@ -174,9 +174,9 @@ func (s *strains) ofServer(ctx context.Context, look func(detect.Threshold, floa
 
 // ofPrometheus asks one query. What it cannot be asked leaves everything as it is.
 func (s *strains) ofPrometheus(ctx context.Context, look func(detect.Threshold, float64), q config.Query) {
-	values, err := vitals.Query(ctx, q.URLWithLogin(s.passwords[q.Name]), strings.ReplaceAll(q.Query, "$node", string(s.self)))
+	values, err := hoststat.Query(ctx, q.URLWithLogin(s.passwords[q.Name]), strings.ReplaceAll(q.Query, "$node", string(s.self)))
 	switch {
-	case errors.Is(err, vitals.ErrNoData):
+	case errors.Is(err, hoststat.ErrNoData):
 		s.unknown[q.Name] = err.Error()
 	case err != nil:
 		s.unknown[q.Name] = fmt.Sprintf("it cannot be asked: %v", err)

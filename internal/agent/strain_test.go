@@ -14,7 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/vitals"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
 )
 
 // loaded is a server of which only the load is asked.
@@ -47,7 +47,7 @@ func TestWhatLayerFourFinds(t *testing.T) {
 	h.disk.Store(&detect.Disk{Dir: "/d", Free: 5, Size: 100})
 	h.writeTook.Store(int64(3e9))
 	s := &strains{host: h, self: "db1", gauges: map[string]detect.Gauge{},
-		diskTime: func(string) (vitals.DiskTime, error) { return vitals.DiskTime{}, nil }}
+		diskTime: func(string) (hoststat.DiskTime, error) { return hoststat.DiskTime{}, nil }}
 	settings := config.Health{
 		Connections: config.Gauged{Above: 95}, Locks: config.Gauged{Above: 50}, Latency: config.Gauged{Above: 1000},
 		Disk:       config.Gauged{Above: 90},
@@ -95,12 +95,12 @@ func TestWhatLayerFourFinds(t *testing.T) {
 // TestADiskThatTakesLongIsFound: by what the kernel has counted since the look
 // before.
 func TestADiskThatTakesLongIsFound(t *testing.T) {
-	var now vitals.DiskTime
+	var now hoststat.DiskTime
 	var fails error
 	h := &hostParts{}
 	h.disk.Store(&detect.Disk{Dir: "/d", Free: 50, Size: 100})
 	s := &strains{host: h, gauges: map[string]detect.Gauge{},
-		diskTime: func(string) (vitals.DiskTime, error) { return now, fails }}
+		diskTime: func(string) (hoststat.DiskTime, error) { return now, fails }}
 	settings := config.Health{DiskLatency: config.Gauged{Above: 500}}
 	find := func(what, want, unknown string) {
 		t.Helper()
@@ -115,15 +115,15 @@ func TestADiskThatTakesLongIsFound(t *testing.T) {
 
 	const slow = "disk_latency: 600 ms for a request to the disk, above 500 for 0s"
 	find("one look alone", "", "")
-	now = vitals.DiskTime{Requests: 10, Took: 6 * time.Second}
+	now = hoststat.DiskTime{Requests: 10, Took: 6 * time.Second}
 	find("ten requests took 600 ms each", slow, "")
 	now.Requests, now.Took = 20, 7*time.Second
 	find("ten more took 100 ms each", "", "")
-	fails = vitals.ErrNoDisk
+	fails = hoststat.ErrNoDisk
 	find("on no disk, and nobody relies on it", "", "")
 	settings.DiskLatency.Action = config.FailOver
 	find("on no disk, and somebody does", "", "disk_latency: it is on no disk of this host")
-	fails, now = nil, vitals.DiskTime{Requests: 30, Took: time.Hour}
+	fails, now = nil, hoststat.DiskTime{Requests: 30, Took: time.Hour}
 	find("what was before is not known any more", "", "")
 }
 

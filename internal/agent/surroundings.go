@@ -8,10 +8,10 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/reach"
-	"github.com/baton-db/baton/internal/peer"
-	"github.com/baton-db/baton/internal/vitals/hostnet"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/monitor/hostnet"
 )
 
 // surroundingsPath is where a node asks another one what its host is like.
@@ -25,8 +25,8 @@ func (a *Agent) Surroundings(ctx context.Context) api.Surroundings {
 	c := a.inForce().config
 	s := api.Surroundings{Limits: c.Limits(), Deadline: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&
 		c.Conns.Limit > 0 && c.HasLink()}
-	s.Hosts = ofEach(ctx, a, c.Nodes, surroundingsPath, a.surroundings, func(n cluster.NodeName, err error) reach.Host {
-		return reach.Host{Node: n, Why: err.Error()}
+	s.Hosts = ofEach(ctx, a, c.Nodes, surroundingsPath, a.surroundings, func(n cluster.NodeName, err error) convergence.Host {
+		return convergence.Host{Node: n, Why: err.Error()}
 	})
 	return s
 }
@@ -73,7 +73,7 @@ func answerEach[T any](link *peer.Link, path string, here func(context.Context) 
 }
 
 // surroundings reads this host.
-func (a *Agent) surroundings(ctx context.Context) reach.Host {
+func (a *Agent) surroundings(ctx context.Context) convergence.Host {
 	c := a.Config
 	var addresses []hostnet.Binding
 	for _, addr := range c.Addresses {

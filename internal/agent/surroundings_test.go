@@ -13,24 +13,24 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/clients"
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/agent/clientconn"
+	"github.com/baton-db/baton/internal/agent/endpointmgr"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/lease"
-	"github.com/baton-db/baton/internal/core/reach"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
-	"github.com/baton-db/baton/internal/endpoints"
 	"github.com/baton-db/baton/internal/fence"
-	"github.com/baton-db/baton/internal/peer"
-	"github.com/baton-db/baton/internal/pki"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // called are endpoints of which one has been called.
-func called(t *testing.T) *endpoints.Set {
+func called(t *testing.T) *endpointmgr.Set {
 	t.Helper()
 	s := withEndpoint(t, "haproxy: {sockets: [/nowhere/haproxy.sock], backend: db, server: primary}")
 	ctx, stop := context.WithCancel(t.Context())
@@ -49,12 +49,12 @@ func called(t *testing.T) *endpoints.Set {
 // silentServer is a server that does not answer.
 type silentServer struct{ db.Server }
 
-func (silentServer) Limits(context.Context) (reach.Server, error) {
-	return reach.Server{}, errors.New("the server is frozen")
+func (silentServer) Limits(context.Context) (convergence.Server, error) {
+	return convergence.Server{}, errors.New("the server is frozen")
 }
 
-func (silentServer) Logins(context.Context) ([]reach.Login, error) {
-	return []reach.Login{{User: "shop", Host: "10.0.0.9", Connections: 2}}, nil
+func (silentServer) Logins(context.Context) ([]convergence.Login, error) {
+	return []convergence.Login{{User: "shop", Host: "10.0.0.9", Connections: 2}}, nil
 }
 
 // TestEveryAgentReadsItsHost: the own one, one over the link, and of one that cannot be
@@ -79,9 +79,9 @@ addresses: [{address: 192.0.2.9, interface: lo}]
 		return a
 	}
 
-	asked := agentOf("db1", &hostParts{witness: true, endpoints: &endpoints.Set{}})
+	asked := agentOf("db1", &hostParts{witness: true, endpoints: &endpointmgr.Set{}})
 	asks := agentOf("db2", &hostParts{database: silentServer{},
-		probes: clients.NewProbes(fence.Scope{Ports: []uint16{3306}}, nil), endpoints: called(t)})
+		probes: clientconn.NewProbes(fence.Scope{Ports: []uint16{3306}}, nil), endpoints: called(t)})
 	asks.link = linked(t, asked.answerSurroundings)
 	got := asks.Surroundings(t.Context())
 

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // swapOf is one attempt to replace the record.

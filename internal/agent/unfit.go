@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/doctor"
+	"github.com/baton-db/baton/internal/ops/preflight"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // fitnessEvery is how often the settings of this host's server are looked at by which
@@ -29,7 +29,7 @@ func (h *hostParts) watchFitness(ctx context.Context, a *Agent) {
 		}
 		start, asked = server.Start, now
 		call, cancel := context.WithTimeout(ctx, a.inForce().settings.Hang)
-		unfit, filters, err := doctor.Unfit(call, c, db.Account{User: c.ServerOf(c.Node).User,
+		unfit, filters, err := preflight.Unfit(call, c, db.Account{User: c.ServerOf(c.Node).User,
 			Password: a.inForce().passwords.Agent.Reveal()})
 		cancel()
 		if err != nil {

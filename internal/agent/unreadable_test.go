@@ -9,16 +9,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/baton-db/baton/internal/agent/endpointmgr"
+	"github.com/baton-db/baton/internal/agent/hooks"
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/cluster/clustertest"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/node"
-	"github.com/baton-db/baton/internal/endpoints"
-	"github.com/baton-db/baton/internal/hooks"
-	"github.com/baton-db/baton/internal/store"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // TestWhatCannotBeReadIsShownAndNotActedUpon: a value that is damaged, or of a
@@ -106,7 +106,7 @@ func TestWhatCannotBeReadIsShownAndNotActedUpon(t *testing.T) {
 func seeing(t *testing.T, good map[string]any) (*loop, []string) {
 	t.Helper()
 	l := &loop{log: slog.New(slog.DiscardHandler), wall: time.Now, hearing: &hearing{}, voter: &voter{}, kick: func() {},
-		remember: func(memory) error { return nil }, endpoints: &endpoints.Set{}, hooks: &hooks.Set{},
+		remember: func(memory) error { return nil }, endpoints: &endpointmgr.Set{}, hooks: &hooks.Set{},
 		timeline: timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "c", Now: clock.Now}),
 		Node: node.Node{Self: "db2", Agent: "b", Config: "c", Mode: cluster.Active, Board: node.NewBoard(),
 			Conditions: node.Conditions{}, Settings: cluster.Settings{

@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
-	"github.com/baton-db/baton/internal/probe"
+	"github.com/baton-db/baton/internal/monitor/probe"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // watcher looks at one other data node, layer by layer, each at its own pace:

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
-	"github.com/baton-db/baton/internal/peer"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // voter is this node's vote on the lease. It answers with a lock of its own, without disk, store or loop: how

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/execute"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // weakGate stands in on a host without nftables. It only remembers what was
@@ -74,10 +74,10 @@ func (g *weakGate) turn(from, to reconcile.GateMode) error {
 
 // Cut cannot cut anything: without a gate nobody can be taken out of the ack
 // set while its server runs.
-func (g *weakGate) Cut(context.Context, ...cluster.NodeName) error { return execute.ErrNoGate }
+func (g *weakGate) Cut(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
 
 func (g *weakGate) Uncut(context.Context, ...cluster.NodeName) error { return nil }
 
-func (g *weakGate) Block(context.Context, ...cluster.NodeName) error { return execute.ErrNoGate }
+func (g *weakGate) Block(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
 
 func (g *weakGate) Unblock(context.Context, ...cluster.NodeName) error { return nil }

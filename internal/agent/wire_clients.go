@@ -6,29 +6,29 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/baton-db/baton/internal/agent/clientconn"
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/clients"
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // openClients prepares for keeping the ledger; nil if there is none to be kept.
-func openClients(a *Agent, c *config.Config) *clients.Ledger {
+func openClients(a *Agent, c *config.Config) *clientconn.Ledger {
 	services := serviceAddresses(c)
 	if len(services) == 0 || c.Conns.Limit == 0 {
 		return nil
 	}
-	o := clients.Options{Self: c.Node, Services: services, Limit: c.Conns.Limit, Log: a.Log,
+	o := clientconn.Options{Self: c.Node, Services: services, Limit: c.Conns.Limit, Log: a.Log,
 		Every: func() time.Duration { return a.inForce().config.Conns.Every },
 		Raise: func(why cluster.Reason, detail string) { a.post(func(l *loop) { l.Conditions.Put(why, detail) }) }}
 	if c.HasLink() {
 		o.Stream = func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error) {
-			return a.link.Stream(ctx, from, clients.Path, nil)
+			return a.link.Stream(ctx, from, clientconn.Path, nil)
 		}
 	}
-	return clients.NewLedger(o)
+	return clientconn.NewLedger(o)
 }
 
 // serviceAddresses are the addresses and ports that move with the role. A client of

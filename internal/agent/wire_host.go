@@ -9,12 +9,12 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/endpoint/vip"
-	"github.com/baton-db/baton/internal/execute"
 	"github.com/baton-db/baton/internal/fence"
 )
 
@@ -71,15 +71,15 @@ type noGate struct{}
 func (noGate) State(context.Context) (node.GateSeen, error) {
 	return node.GateSeen{Mode: reconcile.GateMissing}, nil
 }
-func (noGate) Close(context.Context) error                        { return execute.ErrNoGate }
-func (noGate) OpenReadOnly(context.Context) error                 { return execute.ErrNoGate }
-func (noGate) OpenUntil(context.Context, cluster.Instant) error   { return execute.ErrNoGate }
-func (noGate) Hold(context.Context, bool) error                   { return execute.ErrNoGate }
-func (noGate) Resume(context.Context) error                       { return execute.ErrNoGate }
-func (noGate) Cut(context.Context, ...cluster.NodeName) error     { return execute.ErrNoGate }
-func (noGate) Uncut(context.Context, ...cluster.NodeName) error   { return execute.ErrNoGate }
-func (noGate) Block(context.Context, ...cluster.NodeName) error   { return execute.ErrNoGate }
-func (noGate) Unblock(context.Context, ...cluster.NodeName) error { return execute.ErrNoGate }
+func (noGate) Close(context.Context) error                        { return executor.ErrNoGate }
+func (noGate) OpenReadOnly(context.Context) error                 { return executor.ErrNoGate }
+func (noGate) OpenUntil(context.Context, cluster.Instant) error   { return executor.ErrNoGate }
+func (noGate) Hold(context.Context, bool) error                   { return executor.ErrNoGate }
+func (noGate) Resume(context.Context) error                       { return executor.ErrNoGate }
+func (noGate) Cut(context.Context, ...cluster.NodeName) error     { return executor.ErrNoGate }
+func (noGate) Uncut(context.Context, ...cluster.NodeName) error   { return executor.ErrNoGate }
+func (noGate) Block(context.Context, ...cluster.NodeName) error   { return executor.ErrNoGate }
+func (noGate) Unblock(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
 
 // socketsOf destroys the connections of clients, not those between the nodes.
 type socketsOf struct{ scope fence.Scope }

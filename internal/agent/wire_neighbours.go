@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/baton-db/baton/internal/agent/netcheck"
+	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint/vip"
-	"github.com/baton-db/baton/internal/neighbours"
-	"github.com/baton-db/baton/internal/peer"
-	"github.com/baton-db/baton/internal/probe"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/probe"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // What the agents ask each other about the virtual addresses.
@@ -48,13 +48,13 @@ func (h *hostParts) openOutside(a *Agent) {
 
 // answerLooks registers what others may ask about the addresses.
 func (h *hostParts) answerLooks(a *Agent, link *peer.Link) {
-	look := func(ctx context.Context, from cluster.NodeName, q neighbours.Question) (neighbours.Seen, error) {
+	look := func(ctx context.Context, from cluster.NodeName, q netcheck.Question) (netcheck.Seen, error) {
 		if h.outside == nil {
 			err := errors.New("it cannot look: it has no addresses configured, or may open no raw sockets")
-			return neighbours.Seen{}, err
+			return netcheck.Seen{}, err
 		}
 		asker, _ := a.Config.NodeNamed(from)
-		return neighbours.Look(ctx, h.outside, q, a.virtual(), asker.Address, a.serverOf(from)), nil
+		return netcheck.Look(ctx, h.outside, q, a.virtual(), asker.Address, a.serverOf(from)), nil
 	}
 
 	link.Handle(lookPath, peer.JSON(look))
@@ -80,8 +80,8 @@ func (a *Agent) serverOf(n cluster.NodeName) *probe.Target {
 }
 
 // asNeighbour is this node for package neighbours.
-func (a *Agent) asNeighbour(l *loop) neighbours.Node {
-	return neighbours.Node{Self: a.Config.Node, Situation: l.situation.get, Held: l.keeper.held}
+func (a *Agent) asNeighbour(l *loop) netcheck.Node {
+	return netcheck.Node{Self: a.Config.Node, Situation: l.situation.get, Held: l.keeper.held}
 }
 
 // hasMACs takes in link-layer addresses of this host, by which the others know it.
@@ -105,13 +105,13 @@ func (h *hostParts) joinOutside(a *Agent, l *loop) {
 		return
 	}
 
-	o := neighbours.Options{Node: a.asNeighbour(l), IPs: a.virtual(), Own: a.Config.Self().Address,
+	o := netcheck.Options{Node: a.asNeighbour(l), IPs: a.virtual(), Own: a.Config.Self().Address,
 		Homes: h.set.Homes, Announce: h.set.Announce, Timeline: a.recorder, Log: a.Log,
-		Ask: func(ctx context.Context, of cluster.NodeName, q neighbours.Question) (answer neighbours.Seen, err error) {
+		Ask: func(ctx context.Context, of cluster.NodeName, q netcheck.Question) (answer netcheck.Seen, err error) {
 			err = a.link.Call(ctx, of, lookPath, q, &answer)
 			return answer, err
 		},
-		Hear: func(ips []netip.Addr, tokens []string) (neighbours.Ear, error) { return h.set.Hear(ips, tokens) },
+		Hear: func(ips []netip.Addr, tokens []string) (netcheck.Ear, error) { return h.set.Hear(ips, tokens) },
 		Say: func(all map[cluster.Reason]string) {
 			a.post(func(l *loop) {
 				l.blame(cluster.AddressUnseen, "others", all[cluster.AddressUnseen])
@@ -124,7 +124,7 @@ func (h *hostParts) joinOutside(a *Agent, l *loop) {
 			o.Others = append(o.Others, n.Name)
 		}
 	}
-	l.observers = neighbours.New(o)
+	l.observers = netcheck.New(o)
 }
 
 // spawnOutside starts what looks at the addresses beside the loop.
@@ -132,13 +132,13 @@ func (h *hostParts) spawnOutside(ctx context.Context, a *Agent) {
 	if h.outside == nil || h.observes {
 		return
 	}
-	s := &neighbours.Strays{Node: a.asNeighbour(a.loop), Host: h.outside, IPs: a.virtual(),
+	s := &netcheck.Strays{Node: a.asNeighbour(a.loop), Host: h.outside, IPs: a.virtual(),
 		Fenced: h.set != nil, Log: a.Log,
 		Removed: func(ctx context.Context, primary cluster.NodeName) {
 			if a.link == nil {
 				return // it announces them every few seconds
 			}
-			call, cancel := context.WithTimeout(ctx, neighbours.Wait)
+			call, cancel := context.WithTimeout(ctx, netcheck.Wait)
 			defer cancel()
 			if err := a.link.Call(call, primary, strayPath, struct{}{}, &struct{}{}); err != nil {
 				a.Log.DebugContext(ctx, "have the addresses announced again", "by", primary, "err", err)
@@ -154,7 +154,7 @@ func (h *hostParts) spawnOutside(ctx context.Context, a *Agent) {
 
 // watchAddresses answers others who claim this host's addresses, or take them away.
 func (h *hostParts) watchAddresses(ctx context.Context, a *Agent) {
-	c := &neighbours.Claims{Node: a.asNeighbour(a.loop), Addresses: h.set,
+	c := &netcheck.Claims{Node: a.asNeighbour(a.loop), Addresses: h.set,
 		Reset: h.executor.Sockets.DestroyClients, Log: a.Log,
 		Lost: func(ctx context.Context, address string, due bool) { h.lostAddress(ctx, a, address, due) },
 		Say: func(why cluster.Reason, detail string) {
@@ -182,7 +182,7 @@ func (l *loop) passing(a *Agent, reason cluster.Reason, detail string) {
 	l.Conditions.Put(reason, detail)
 	l.passed++
 	seq := l.passed
-	time.AfterFunc(neighbours.Shown, func() {
+	time.AfterFunc(netcheck.Shown, func() {
 		a.post(func(l *loop) {
 			if l.passed == seq {
 				l.Conditions.Put(reason, "")

@@ -8,9 +8,9 @@ import (
 	"net/netip"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/peer"
-	"github.com/baton-db/baton/internal/pki"
 )
 
 // listenPeers opens the port on which the other agents speak with this one and

@@ -6,13 +6,13 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/baton-db/baton/internal/agent/readervip"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/readers"
 	"github.com/baton-db/baton/internal/endpoint/vip"
-	"github.com/baton-db/baton/internal/peer"
-	"github.com/baton-db/baton/internal/readeraddr"
 )
 
 // readersPath is where the primary's agent is asked for addresses for readers.
@@ -35,7 +35,7 @@ func (h *hostParts) openReaders(a *Agent) error {
 	if h.readersSet, err = vip.New(cfg, a.Log); err != nil {
 		return err
 	}
-	o := readeraddr.Options{Self: c.Node, Agent: a.id, Ports: scopeOf(c).Ports, MaxLag: c.Readers.MaxLag,
+	o := readervip.Options{Self: c.Node, Agent: a.id, Ports: scopeOf(c).Ports, MaxLag: c.Readers.MaxLag,
 		OrPrimary: c.Readers.NoReplica == config.ToPrimary, Hold: c.ReadersHold(), Settings: a.settings,
 		Set: h.readersSet, Log: a.Log,
 		Held: func() lease.Lease { return h.keeper.held() },
@@ -50,7 +50,7 @@ func (h *hostParts) openReaders(a *Agent) error {
 			err = a.link.Call(ctx, of, readersPath, q, &answer)
 			return answer, err
 		},
-		Say: func(s readeraddr.Said) {
+		Say: func(s readervip.Said) {
 			a.post(func(l *loop) {
 				l.Readers = s.Have
 				l.blame(cluster.AddressForeign, "readers", s.Foreign)
@@ -62,7 +62,7 @@ func (h *hostParts) openReaders(a *Agent) error {
 		o.Addresses = append(o.Addresses, address.Address)
 	}
 	slices.SortFunc(o.Addresses, netip.Addr.Compare)
-	h.readers = readeraddr.New(o)
+	h.readers = readervip.New(o)
 	return nil
 }
 

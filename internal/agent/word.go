@@ -5,10 +5,10 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/reconcile"
-	"github.com/baton-db/baton/internal/peer"
 )
 
 // wordPath is where a new primary tells another node that clients can pass its gate.

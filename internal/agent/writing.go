@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/vitals"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // eventsEvery is how often the primary notes which scheduled events are enabled.
@@ -123,7 +123,7 @@ func (h *hostParts) watchStarving(ctx context.Context, within time.Duration) (st
 	var seen atomic.Bool
 	late := time.AfterFunc(within/2, func() {
 		for !seen.Load() && clock.Waited(ctx, within/12) {
-			seen.Store(vitals.WantsProcessor(h.process.pid()))
+			seen.Store(hoststat.WantsProcessor(h.process.pid()))
 		}
 	})
 	return func() bool {
@@ -175,7 +175,7 @@ func (h *hostParts) ask(ctx context.Context, within time.Duration, probe func(co
 		if d := h.disk.Load(); d != nil {
 			w.Disk = *d
 		}
-		w.Waiting = vitals.WaitingThreads(h.process.pid())
+		w.Waiting = hoststat.WaitingThreads(h.process.pid())
 	}
 	return w, answer
 }
@@ -245,7 +245,7 @@ func (h *hostParts) watchDisk(ctx context.Context, a *Agent) {
 		if dir == "" {
 			continue // no server has been seen yet
 		}
-		d, err := vitals.Disk(dir)
+		d, err := hoststat.Disk(dir)
 		if err != nil {
 			a.Log.Debug("look at the disk of the server's data", "err", err)
 			continue

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // noteFor is how long the store may take to note who does something. Nobody is kept from
@@ -18,9 +18,9 @@ import (
 const noteFor = time.Second
 
 // begin notes that somebody does something.
-func (s *Server) begin(r *http.Request, a access.Action) access.Action {
+func (s *Server) begin(r *http.Request, a auth.Action) auth.Action {
 	snap, _ := s.Live.Snapshot()
-	a.Who, a.Node, a.At = access.Of(r.Context()), string(snap.Node), access.Stamp(s.Now())
+	a.Who, a.Node, a.At = auth.Of(r.Context()), string(snap.Node), auth.Stamp(s.Now())
 	a.ID = cmp.Or(a.ID, strings.ToLower(rand.Text()[:10]))
 	a.Epoch = cmp.Or(a.Epoch, uint64(snap.Record.Epoch))
 	s.byWhom(r).InfoContext(r.Context(), "asked for", "what", a.What, "detail", a.Detail, "why", a.Why, "id", a.ID)
@@ -29,7 +29,7 @@ func (s *Server) begin(r *http.Request, a access.Action) access.Action {
 }
 
 // end notes what has come of it.
-func (s *Server) end(ctx context.Context, a access.Action, err error) {
+func (s *Server) end(ctx context.Context, a auth.Action, err error) {
 	a.Result = string(Done)
 	var known *Error
 	if err != nil {
@@ -41,24 +41,24 @@ func (s *Server) end(ctx context.Context, a access.Action, err error) {
 	s.note(ctx, a)
 }
 
-func (s *Server) note(ctx context.Context, a access.Action) {
+func (s *Server) note(ctx context.Context, a auth.Action) {
 	if s.Notes == nil {
 		return
 	}
 	// Whoever asked may be gone before it is written.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteFor)
 	defer cancel()
-	if err := access.Note(ctx, s.Notes, a); err != nil {
+	if err := auth.Note(ctx, s.Notes, a); err != nil {
 		s.Log.WarnContext(ctx, "the list of actions lacks one", "what", a.What, "who", a.Who.Name, "err", err)
 	}
 }
 
 // expect remembers the action of a request whose fate is open.
-func (s *Server) expect(id string, a access.Action) {
+func (s *Server) expect(id string, a auth.Action) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == nil {
-		s.open = map[string]access.Action{}
+		s.open = map[string]auth.Action{}
 	}
 	s.open[id] = a
 }
@@ -77,7 +77,7 @@ func (s *Server) conclude(ctx context.Context) {
 			a, known := s.open[e.Request.ID]
 			delete(s.open, e.Request.ID)
 			s.mu.Unlock()
-			if known && e.Request.Status == Refused && a.Who.Means != access.BySocket {
+			if known && e.Request.Status == Refused && a.Who.Means != auth.BySocket {
 				s.forget(ctx, e.Request.ID) // who asked sees it in a page, or asks this agent
 			}
 			if known {
@@ -93,11 +93,11 @@ func (s *Server) conclude(ctx context.Context) {
 	}
 }
 
-func (s *Server) actions(ctx context.Context) ([]access.Action, error) {
+func (s *Server) actions(ctx context.Context) ([]auth.Action, error) {
 	if s.Notes == nil {
-		return []access.Action{}, nil
+		return []auth.Action{}, nil
 	}
-	return access.Actions(ctx, s.Notes)
+	return auth.Actions(ctx, s.Notes)
 }
 
 // wording is a request in words.
@@ -125,23 +125,23 @@ func wording(q cluster.Request) string {
 }
 
 // needs is the role that a request takes: what can lose data is for administrators.
-func needs(q cluster.Request) access.Role {
+func needs(q cluster.Request) auth.Role {
 	if q.Force || q.Drop {
-		return access.Administrator
+		return auth.Administrator
 	}
-	return access.Operator
+	return auth.Operator
 }
 
 func (s *Server) me(w http.ResponseWriter, r *http.Request) error {
-	return reply(w, http.StatusOK, access.Of(r.Context()))
+	return reply(w, http.StatusOK, auth.Of(r.Context()))
 }
 
 // Actions lists who did what, the newest first.
-func (c *Client) Actions(ctx context.Context) ([]access.Action, error) {
-	return get[[]access.Action](ctx, c, "/v1/actions")
+func (c *Client) Actions(ctx context.Context) ([]auth.Action, error) {
+	return get[[]auth.Action](ctx, c, "/v1/actions")
 }
 
 // Me is who this client is to the daemon.
-func (c *Client) Me(ctx context.Context) (access.Person, error) {
-	return get[access.Person](ctx, c, "/v1/me")
+func (c *Client) Me(ctx context.Context) (auth.Person, error) {
+	return get[auth.Person](ctx, c, "/v1/me")
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/baton-db/baton/internal/access"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // Withheld replaces free text for anonymous callers. It is not empty, so a script that tests
@@ -22,8 +22,8 @@ var publicFields = []string{
 // VisibleTo returns a document as a role may see it. For anonymous callers that is a copy in
 // which every field of type string that is not in publicFields is withheld, so that a new
 // field is private by default. Named types, such as node names and reasons, are kept.
-func VisibleTo[T any](role access.Role, document T) T {
-	if !role.May(access.Viewer) {
+func VisibleTo[T any](role auth.Role, document T) T {
+	if !role.May(auth.Viewer) {
 		withhold(reflect.ValueOf(&document).Elem())
 	}
 	return document

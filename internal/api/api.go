@@ -42,9 +42,9 @@ import (
 
 	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/core/decide"
-	"github.com/baton-db/baton/internal/core/reach"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // Agent is what the server asks of the node's agent. What a person can do wrong is answered
@@ -99,7 +99,7 @@ type Agent interface {
 	Surroundings(ctx context.Context) Surroundings
 
 	// Logins has all agents ask their servers who is connected, as patiently.
-	Logins(ctx context.Context) []reach.Logins
+	Logins(ctx context.Context) []convergence.Logins
 }
 
 // Aged is a shared value and how long ago this node saw it change.
@@ -145,7 +145,7 @@ type Snapshot struct {
 	Endpoints []EndpointSetting
 	// Calls is how long the calls of those that this node leads took since its agent
 	// started.
-	Calls []reach.Calls
+	Calls []convergence.Calls
 
 	// World is what the newest decision rested on, at WorldAt by this node's own
 	// clock; nil if nothing can be thought through.

@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // Applying is the apply work that a promotion waits for. Values that are not known are left out.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // LastTime is how it went the last time, next to what this page would have said the

@@ -19,9 +19,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // ErrUnreachable says that no daemon answered on the socket.
@@ -74,7 +74,7 @@ func NewRemote(address, token string, trusted *x509.CertPool) (*Client, error) {
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: trusted}
 	return &Client{where: at.Host, base: strings.TrimSuffix(at.String(), "/"), token: token,
-		insecure: token != "" && at.Scheme == "http" && !access.IsLoopback(at.Hostname()), http: &http.Client{Transport: t,
+		insecure: token != "" && at.Scheme == "http" && !auth.IsLoopback(at.Hostname()), http: &http.Client{Transport: t,
 			// A token is for the one that was named.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}, nil
 }

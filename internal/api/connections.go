@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/reach"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // Ledger is which clients are connected to the primary, as one node knows it.
@@ -33,9 +33,11 @@ func (c *Client) Ledger(ctx context.Context) (Ledger, error) {
 	return get[Ledger](ctx, c, "/v1/connections")
 }
 
-func (s *Server) logins(ctx context.Context) ([]reach.Logins, error) { return s.Agent.Logins(ctx), nil }
+func (s *Server) logins(ctx context.Context) ([]convergence.Logins, error) {
+	return s.Agent.Logins(ctx), nil
+}
 
 // Logins returns who is connected to the servers of all data nodes.
-func (c *Client) Logins(ctx context.Context) ([]reach.Logins, error) {
-	return get[[]reach.Logins](ctx, c, "/v1/logins")
+func (c *Client) Logins(ctx context.Context) ([]convergence.Logins, error) {
+	return get[[]convergence.Logins](ctx, c, "/v1/logins")
 }

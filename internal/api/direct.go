@@ -5,19 +5,19 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/baton-db/baton/internal/access"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // As returns a client that asks this very server as somebody. What it may not do is refused
 // as it would be over the network.
-func (s *Server) As(p access.Person) *Client {
+func (s *Server) As(p auth.Person) *Client {
 	return &Client{where: "this agent", base: "http://baton", http: &http.Client{Transport: direct{s.inside, p}}}
 }
 
 // direct is a round trip without a network.
 type direct struct {
 	http.Handler // which believes what the context says of who asks
-	who          access.Person
+	who          auth.Person
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -26,7 +26,7 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.Body = http.NoBody
 	}
 	a := answered{head: http.Header{}, status: http.StatusOK}
-	d.ServeHTTP(&a, r.WithContext(access.With(r.Context(), d.who)))
+	d.ServeHTTP(&a, r.WithContext(auth.With(r.Context(), d.who)))
 	return &http.Response{StatusCode: a.status, Status: http.StatusText(a.status), Header: a.head,
 		Body: io.NopCloser(&a.body), Request: r, ContentLength: int64(a.body.Len())}, nil
 }

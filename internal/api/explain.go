@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/gtid"
-	"github.com/baton-db/baton/internal/health"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/reasons"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // ExplanationSchema is the version of the Explanation document; see StatusSchema.
@@ -32,7 +32,7 @@ type Explanation struct {
 	// Verdict is why nothing else is done now. With no reason, all is well.
 	Verdict Verdict `json:"verdict"`
 	// Meaning is what that reason means, what Baton does and what is left to do.
-	Meaning health.Row `json:"meaning"`
+	Meaning reasons.Row `json:"meaning"`
 	// Evidence is what speaks for the primary and against it, as seen from here.
 	Evidence []string  `json:"evidence,omitempty"`
 	Waiting  []Waiting `json:"waiting,omitempty"`
@@ -101,7 +101,7 @@ func ExplanationOf(s Snapshot, past []timeline.Switch) Explanation {
 		Headline: st.Headline(), Verdict: s.Verdict, Evidence: evidence(s, st), Waiting: s.Waiting, Applying: st.Applying, Readiness: st.Readiness,
 	}
 
-	e.Meaning, _ = health.Explain(s.Verdict.Reason)
+	e.Meaning, _ = reasons.Explain(s.Verdict.Reason)
 	if s.World != nil {
 		if o, ok := decide.IfPrimaryWereGone(*s.World, s.WorldAt); ok {
 			e.IfGone = new(ifGone(s, o, past))

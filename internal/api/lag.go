@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // lagOf returns a node's lag as the agent measured it.

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // NewNode is the body of POST /v1/nodes/{node}: a node that is to be let into the cluster.
@@ -110,9 +110,9 @@ func (s *Server) addNode(w http.ResponseWriter, r *http.Request) error {
 
 // noted answers with what came of something, and has it among the actions if it is one.
 func noted[T any](s *Server, w http.ResponseWriter, r *http.Request, what string, acts bool, do func() (T, error)) error {
-	var a access.Action
+	var a auth.Action
 	if acts {
-		a = s.begin(r, access.Action{What: what})
+		a = s.begin(r, auth.Action{What: what})
 	}
 	done, err := do()
 	if acts {

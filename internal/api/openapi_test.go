@@ -18,10 +18,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 var update = flag.Bool("update", false, "write openapi.json")
@@ -35,8 +35,8 @@ type describer struct {
 }
 
 func TestTheDescriptionIsOfWhatIsAnswered(t *testing.T) {
-	d := describer{schemas: object{}, says: comments(t, "../access", "../api", "../core/candidate", "../core/cluster",
-		"../core/decide", "../core/reach", "../health", "../timeline")}
+	d := describer{schemas: object{}, says: comments(t, "../platform/auth", "../api", "../core/candidate", "../core/cluster",
+		"../core/decide", "../core/convergence", "../monitor/reasons", "../monitor/timeline")}
 	paths := object{}
 	for _, route := range (&api.Server{}).Routes() {
 		methods, _ := paths[route.Path].(object)
@@ -81,7 +81,7 @@ var inPath = regexp.MustCompile(`\{(\w+)\}`)
 func (d describer) operation(r api.Route) object {
 	says := strings.ToUpper(r.Says[:1]) + r.Says[1:]
 	needs := "Needs the role " + string(r.Needs) + "."
-	if r.Needs == access.Anybody {
+	if r.Needs == auth.Anybody {
 		needs = "Anybody may ask."
 	}
 	o := object{"summary": says, "description": needs, "operationId": r.Method + strings.ReplaceAll(r.Path, "/", "-")}
@@ -109,7 +109,7 @@ func (d describer) operation(r api.Route) object {
 
 // throttle describes the route that package public serves without authentication.
 func (d describer) throttle(method string) object {
-	o := d.operation(api.Route{Method: method, Path: "/throttle", Needs: access.Anybody,
+	o := d.operation(api.Route{Method: method, Path: "/throttle", Needs: auth.Anybody,
 		Says:  "whether a batch job may continue, by the highest replication lag",
 		Query: []api.Parameter{{Name: "lag", Says: "the limit, such as 5s; default: 2s, or two beats if that is longer"}}})
 	responses := object{}
@@ -160,7 +160,7 @@ func (d describer) structure(t reflect.Type) object {
 	if t.Name() == "" {
 		return object{"type": "object"}
 	}
-	name := strings.NewReplacer("[", "-", "]", "", "/", ".", "*", "").Replace(t.String())
+	name := schemaName(t)
 	ref := object{"$ref": "#/components/schemas/" + name}
 	if _, known := d.schemas[name]; known {
 		return ref

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // Appointment is a request that waits for its time.
@@ -141,7 +141,7 @@ func (s *Server) due(ctx context.Context, snap Snapshot) time.Duration {
 func (s *Server) keep(ctx context.Context, snap Snapshot, p Appointment, late time.Duration) {
 	q := cluster.Request{Schema: cluster.Schema, ID: p.ID, Kind: p.Kind, To: p.To, Node: p.Node, Why: p.Why, By: p.By,
 		SlowWriters: p.SlowWriters, Epoch: snap.Record.Epoch, At: s.Now().UTC().Format(time.RFC3339Nano)}
-	a := access.Action{ID: p.ID, At: access.Stamp(s.Now()), Who: access.Person{Name: p.By}, Node: string(snap.Node),
+	a := auth.Action{ID: p.ID, At: auth.Stamp(s.Now()), Who: auth.Person{Name: p.By}, Node: string(snap.Node),
 		What: wording(q) + ", as planned", Why: p.Why, Epoch: uint64(q.Epoch)}
 	err := fmt.Errorf("its time was %s ago, and no primary was there to ask for it", late.Round(time.Second))
 	if late <= tooLate {

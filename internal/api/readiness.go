@@ -7,7 +7,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // readinessOf returns the verdict that every document shows; nil if the snapshot has no world.

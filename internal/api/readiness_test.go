@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 func TestExplanation_NoPromotionWithoutQuorum(t *testing.T) {

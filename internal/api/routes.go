@@ -8,8 +8,8 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/baton-db/baton/internal/access"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 type handler = func(http.ResponseWriter, *http.Request) error
@@ -18,7 +18,7 @@ type handler = func(http.ResponseWriter, *http.Request) error
 type Route struct {
 	Method, Path string
 	// Needs is the least role for it; a request may need more (see needs).
-	Needs access.Role
+	Needs auth.Role
 	Says  string       // what it answers or does, in a line
 	Query []Parameter  // what may stand behind the question mark
 	Takes reflect.Type // the body, as JSON; nil: none
@@ -36,7 +36,7 @@ type Parameter struct{ Name, Says string }
 var wait = Parameter{"wait", "answer not before it is final, or this time is over, such as 10s"}
 
 // document is a route that answers with what a part of the agent says.
-func document[P, T any](path string, needs access.Role, says string, of P, ask func(P, context.Context) (T, error)) Route {
+func document[P, T any](path string, needs auth.Role, says string, of P, ask func(P, context.Context) (T, error)) Route {
 	return Route{Method: http.MethodGet, Path: path, Needs: needs, Says: says, Gives: reflect.TypeFor[T](),
 		answer: func(w http.ResponseWriter, r *http.Request) error {
 			v, err := ask(of, r.Context())
@@ -47,16 +47,16 @@ func document[P, T any](path string, needs access.Role, says string, of P, ask f
 		}}
 }
 
-func read[T any](path string, needs access.Role, says string, answer handler, query ...Parameter) Route {
+func read[T any](path string, needs auth.Role, says string, answer handler, query ...Parameter) Route {
 	return Route{Method: http.MethodGet, Path: path, Needs: needs, Says: says, Gives: reflect.TypeFor[T](),
 		answer: answer, Query: query}
 }
 
-func file(path string, needs access.Role, says string, answer handler, query ...Parameter) Route {
+func file(path string, needs auth.Role, says string, answer handler, query ...Parameter) Route {
 	return Route{Method: http.MethodGet, Path: path, Needs: needs, Says: says, answer: answer, Query: query}
 }
 
-func act[In, Out any](method, path string, needs access.Role, says string, answer handler, query ...Parameter) Route {
+func act[In, Out any](method, path string, needs auth.Role, says string, answer handler, query ...Parameter) Route {
 	takes := reflect.TypeFor[In]()
 	if takes == reflect.TypeFor[struct{}]() {
 		takes = nil
@@ -70,7 +70,7 @@ func (r Route) as(acts string) Route { r.Acts = acts; return r }
 
 // Routes are all questions that the API answers.
 func (s *Server) Routes() []Route {
-	const viewer, operator, administrator = access.Viewer, access.Operator, access.Administrator
+	const viewer, operator, administrator = auth.Viewer, auth.Operator, auth.Administrator
 	type none = struct{}
 	return []Route{
 		document("/v1/status", viewer, "the cluster as this node sees it", s, (*Server).status),
@@ -86,8 +86,8 @@ func (s *Server) Routes() []Route {
 		document("/v1/logins", viewer, "who is connected to each server, by its own list", s, (*Server).logins),
 		document("/v1/store/members", viewer, "the members of the store", s.Agent, Agent.StoreMembers),
 		document("/v1/actions", viewer, "who did what, the newest first", s, (*Server).actions),
-		file("/v1/openapi.json", access.Anybody, "this description", description),
-		read[access.Person]("/v1/me", access.Anybody, "who asks, and what they may do", s.me),
+		file("/v1/openapi.json", auth.Anybody, "this description", description),
+		read[auth.Person]("/v1/me", auth.Anybody, "who asks, and what they may do", s.me),
 
 		act[Ask, RequestState](http.MethodPost, "/v1/requests", operator,
 			"ask for a switchover, failover, pause, resume, maintenance, maintenance-end or rejoin", s.submit),
@@ -148,15 +148,15 @@ func description(w http.ResponseWriter, _ *http.Request) error {
 }
 
 // who finds out who asks.
-type who = func(*http.Request) (access.Person, error)
+type who = func(*http.Request) (auth.Person, error)
 
 // Handler returns the API for those who ask on this host's socket.
 func (s *Server) Handler() http.Handler {
-	mux := s.mux(func(r *http.Request) (access.Person, error) { return onSocket(r), nil })
+	mux := s.mux(func(r *http.Request) (auth.Person, error) { return onSocket(r), nil })
 	if s.Public != nil {
 		for _, path := range []string{"/primary", "/replica", "/throttle", "/health", "/metrics"} {
 			mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
-				s.Public.ServeHTTP(w, r.WithContext(access.With(r.Context(), onSocket(r))))
+				s.Public.ServeHTTP(w, r.WithContext(auth.With(r.Context(), onSocket(r))))
 			})
 		}
 	}
@@ -187,23 +187,23 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, route Route, by w
 	if err := Allowed(p, route.Needs); err != nil {
 		return err
 	}
-	r = r.WithContext(access.With(r.Context(), p))
+	r = r.WithContext(auth.With(r.Context(), p))
 	if route.Acts == "" {
 		return route.answer(w, r)
 	}
 
-	a := s.begin(r, access.Action{What: strings.TrimSpace(route.Acts + " " + r.PathValue("node") + r.PathValue("name"))})
+	a := s.begin(r, auth.Action{What: strings.TrimSpace(route.Acts + " " + r.PathValue("node") + r.PathValue("name"))})
 	err = route.answer(w, r)
 	s.end(r.Context(), a, err)
 	return err
 }
 
 // Allowed refuses those who may not do what needs a role.
-func Allowed(p access.Person, needed access.Role) error {
+func Allowed(p auth.Person, needed auth.Role) error {
 	switch {
 	case p.Role.May(needed):
 		return nil
-	case p.Role == access.Anybody:
+	case p.Role == auth.Anybody:
 		return &Error{Status: http.StatusUnauthorized, Message: "nobody knows who asks",
 			Mend: "send the header Authorization: Bearer TOKEN; `baton token add` makes one"}
 	}

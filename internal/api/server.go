@@ -17,9 +17,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // Options describe a Server. All fields are needed but where they say so.
@@ -29,7 +29,7 @@ type Options struct {
 	Rejoins Rejoins          // nil: a plan says nothing of the hosts
 	Shares  Shares           // nil: no settings are kept
 	Public  http.Handler     // what package public answers; nil: nothing
-	Notes   access.Notes     // where the cluster keeps who may do what, and who did; nil: nowhere
+	Notes   auth.Notes       // where the cluster keeps who may do what, and who did; nil: nowhere
 	Now     func() time.Time // wall clock, for the time of a request
 	Log     *slog.Logger
 }
@@ -37,17 +37,17 @@ type Options struct {
 // Server answers the API.
 type Server struct {
 	Options
-	Book   *access.Book // of tokens
+	Book   *auth.Book   // of tokens
 	inside http.Handler // for As
 
 	mu   sync.Mutex
-	open map[string]access.Action // by the request whose fate is open
+	open map[string]auth.Action // by the request whose fate is open
 }
 
 // NewServer returns a server that does not listen yet.
 func NewServer(o Options) *Server {
-	s := &Server{Options: o, Book: access.NewBook(o.Notes, o.Now)}
-	s.inside = s.mux(func(r *http.Request) (access.Person, error) { return access.Of(r.Context()), nil })
+	s := &Server{Options: o, Book: auth.NewBook(o.Notes, o.Now)}
+	s.inside = s.mux(func(r *http.Request) (auth.Person, error) { return auth.Of(r.Context()), nil })
 	return s
 }
 
@@ -96,7 +96,7 @@ func Until(ctx context.Context, h *http.Server, l net.Listener, end func()) erro
 
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	var known *Error
-	var refusal *access.Refusal
+	var refusal *auth.Refusal
 	if errors.As(err, &refusal) {
 		known = &Error{Status: refusal.Status, Message: refusal.Message, Mend: refusal.Mend}
 	} else if !errors.As(err, &known) {
@@ -210,7 +210,7 @@ func (s *Server) asked(w http.ResponseWriter, r *http.Request) (snap Snapshot, q
 	q = cluster.Request{
 		Schema: cluster.Schema, ID: fmt.Sprintf("%s-%s", ask.Kind, strings.ToLower(rand.Text()[:10])),
 		Kind: ask.Kind, To: ask.To, Node: ask.Node, Force: ask.Force, Method: ask.Method, Drop: ask.Drop, Why: ask.Why,
-		By: fmt.Sprintf("%s@%s", access.Of(r.Context()).Name, snap.Node), Epoch: cmp.Or(ask.Epoch, snap.Record.Epoch),
+		By: fmt.Sprintf("%s@%s", auth.Of(r.Context()).Name, snap.Node), Epoch: cmp.Or(ask.Epoch, snap.Record.Epoch),
 		At: s.Now().UTC().Format(time.RFC3339Nano), SlowWriters: ask.SlowWriters,
 	}
 	return snap, q, ask, nil
@@ -221,7 +221,7 @@ func (s *Server) submit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a := s.begin(r, access.Action{ID: q.ID, What: wording(q), Why: q.Why, Epoch: uint64(q.Epoch)})
+	a := s.begin(r, auth.Action{ID: q.ID, What: wording(q), Why: q.Why, Epoch: uint64(q.Epoch)})
 	if err := Allowed(a.Who, needs(q)); err != nil {
 		s.end(r.Context(), a, err)
 		return err

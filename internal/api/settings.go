@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/redact"
+	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/internal/platform/redact"
 )
 
 // Shares keeps the settings that all nodes of the cluster have in common.
@@ -113,7 +113,7 @@ func (s *Server) settings(ctx context.Context) (Settings, error) {
 	if err != nil {
 		return Settings{}, err
 	}
-	all := Settings{SettingsVersion: now.visibleTo(access.Of(ctx).Role), Nodes: []SettingsNode{}}
+	all := Settings{SettingsVersion: now.visibleTo(auth.Of(ctx).Role), Nodes: []SettingsNode{}}
 	for _, n := range snap.Settings.Nodes {
 		f, known := snap.Facts[n.Name]
 		all.Nodes = append(all.Nodes, SettingsNode{Node: n.Name, Version: f.Value.Settings,
@@ -130,15 +130,15 @@ func (s *Server) settingsVersions(ctx context.Context) ([]SettingsVersion, error
 	versions, err := shares.SettingsVersions(ctx)
 	versions = slices.Clone(versions)
 	for i, v := range versions {
-		versions[i] = v.visibleTo(access.Of(ctx).Role)
+		versions[i] = v.visibleTo(auth.Of(ctx).Role)
 	}
 	return versions, err
 }
 
 // visibleTo redacts credentials that were written into the settings. An administrator gets the
 // exact text, in order to edit it.
-func (v SettingsVersion) visibleTo(role access.Role) SettingsVersion {
-	if role.May(access.Administrator) {
+func (v SettingsVersion) visibleTo(role auth.Role) SettingsVersion {
+	if role.May(auth.Administrator) {
 		return v
 	}
 	v.Text, v.Changes = redact.Credentials(v.Text), slices.Clone(v.Changes)
@@ -171,15 +171,15 @@ func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {
 			Mend: "send one of text, set and back"}
 	}
 	if q.DryRun {
-		plan, err := shares.ChangeSettings(r.Context(), access.Of(r.Context()).Name, q)
+		plan, err := shares.ChangeSettings(r.Context(), auth.Of(r.Context()).Name, q)
 		if err != nil {
 			return err
 		}
 		return reply(w, http.StatusOK, plan)
 	}
 
-	a := s.begin(r, access.Action{What: q.wording(), Why: q.Why})
-	plan, err := shares.ChangeSettings(r.Context(), access.Of(r.Context()).Name, q)
+	a := s.begin(r, auth.Action{What: q.wording(), Why: q.Why})
+	plan, err := shares.ChangeSettings(r.Context(), auth.Of(r.Context()).Name, q)
 	if err == nil && len(plan.Nodes) > 0 {
 		a.Detail = fmt.Sprintf("version %d: %s", plan.Version, strings.Join(plan.Nodes[0].Changes, "; "))
 	}

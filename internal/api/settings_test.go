@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 func TestWhoChangesTheSettingsAndWhatIsKeptOfIt(t *testing.T) {
@@ -21,7 +21,7 @@ func TestWhoChangesTheSettingsAndWhatIsKeptOfIt(t *testing.T) {
 		}
 	}
 	q := api.SettingsAsk{Set: map[string]string{"timing.lease": "3s", "timing.hang": "4s"}, Why: "a new network"}
-	operator := c.Server.As(access.Person{Name: "olga", Role: access.Operator})
+	operator := c.Server.As(auth.Person{Name: "olga", Role: auth.Operator})
 	if _, err := operator.ChangeSettings(t.Context(), q); err == nil || !strings.Contains(err.Error(), "needs the role administrator") {
 		t.Errorf("an operator changes them: %v", err)
 	}

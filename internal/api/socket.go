@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/access"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // ErrServed says that somebody already serves on a socket.
@@ -123,8 +123,8 @@ func peerOf(ctx context.Context) Peer {
 
 // byWhom is the log, with who asks.
 func (s *Server) byWhom(r *http.Request) *slog.Logger {
-	p, peer := access.Of(r.Context()), peerOf(r.Context())
-	if p.Means != access.BySocket {
+	p, peer := auth.Of(r.Context()), peerOf(r.Context())
+	if p.Means != auth.BySocket {
 		return s.Log.With("who", p.Name, "role", p.Role, "from", p.From)
 	}
 	return s.Log.With("who", p.Name, "uid", peer.UID, "pid", peer.PID)
@@ -135,11 +135,11 @@ const forWhom = "Baton-For"
 
 // onSocket is who asks on this host's socket. Those who are not root, nor run the agent,
 // are let in by the socket's group: to look.
-func onSocket(r *http.Request) access.Person {
+func onSocket(r *http.Request) auth.Person {
 	peer := peerOf(r.Context())
-	p := access.Person{Name: peer.User, Role: access.Viewer, Means: access.BySocket}
+	p := auth.Person{Name: peer.User, Role: auth.Viewer, Means: auth.BySocket}
 	if peer.UID == 0 || peer.UID == os.Geteuid() {
-		p.Role = access.Administrator
+		p.Role = auth.Administrator
 		p.Name = cmp.Or(r.Header.Get(forWhom), p.Name)
 	}
 	return p

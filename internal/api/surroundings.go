@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/core/detect"
-	"github.com/baton-db/baton/internal/core/reach"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // Surroundings is what lies between the clients and the servers.
 type Surroundings struct {
-	Hosts []reach.Host
+	Hosts []convergence.Host
 	// Limits are those by which a server is found to be down, Deadline that of a connect.
 	Limits   detect.Limits
 	Deadline time.Duration
@@ -22,13 +22,13 @@ type Surroundings struct {
 }
 
 // host is the host of a node, if anything is known of it.
-func (s Surroundings) host(n cluster.NodeName) (reach.Host, bool) {
+func (s Surroundings) host(n cluster.NodeName) (convergence.Host, bool) {
 	for _, h := range s.Hosts {
 		if h.Node == n && h.Why == "" {
 			return h, true
 		}
 	}
-	return reach.Host{}, false
+	return convergence.Host{}, false
 }
 
 // acknowledged is how long after a new primary served its first transaction was
@@ -66,7 +66,7 @@ type neighbours struct {
 	unknown     bool          // of one of them that is not known
 }
 
-func neighboursOf(hosts []reach.Host) (n neighbours) {
+func neighboursOf(hosts []convergence.Host) (n neighbours) {
 	for _, h := range hosts {
 		here, deaf := false, false
 		for _, p := range h.Paths {
@@ -74,9 +74,9 @@ func neighboursOf(hosts []reach.Host) (n neighbours) {
 				continue
 			}
 			here = true
-			heeds, known := reach.Heeds(p.Settings, p.Address.Is6())
+			heeds, known := convergence.Heeds(p.Settings, p.Address.Is6())
 			deaf = deaf || known && !heeds || p.Entry == "permanent"
-			least, most, known := reach.Stale(p.Settings)
+			least, most, known := convergence.Stale(p.Settings)
 			if n.unknown = n.unknown || !known; !known {
 				continue
 			}
@@ -145,7 +145,7 @@ func tickled(s timeline.Switch) (timeline.Millis, bool) {
 
 // ofClients says what was seen of the clients' own keepalive. Nothing else of it can
 // be seen from a server.
-func ofClients(c *reach.Clients) []Stretch {
+func ofClients(c *convergence.Clients) []Stretch {
 	p := Stretch{Name: "those that the tickle misses: the client's own keepalive"}
 	switch h := c.Heard; {
 	case c.Connections == 0:
@@ -166,13 +166,13 @@ func ofClients(c *reach.Clients) []Stretch {
 }
 
 // ofServerSide says when a server finds out that a client is gone.
-func ofServerSide(h reach.Host) []Stretch {
+func ofServerSide(h convergence.Host) []Stretch {
 	c := h.Clients
 	if c == nil || c.Connections == 0 {
 		return nil
 	}
 	p := Stretch{Name: "the other way round: until the server knows that a client is gone"}
-	ends, known := reach.KeepaliveEnds(h.TCP)
+	ends, known := convergence.KeepaliveEnds(h.TCP)
 	switch {
 	case c.Kept == 0 && c.Unwatched > 0:
 		p.From = fmt.Sprintf("never: none of %d connections has a keepalive timer", c.Connections)
@@ -193,7 +193,7 @@ func ofServerSide(h reach.Host) []Stretch {
 	return []Stretch{p}
 }
 
-func waitOf(h reach.Host) time.Duration {
+func waitOf(h convergence.Host) time.Duration {
 	if h.Server == nil || h.Server.Wait == nil {
 		return 0
 	}

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // Taken says that somebody looks after something that is out of order, so that nobody else
@@ -51,7 +51,7 @@ func (s *Server) take(w http.ResponseWriter, r *http.Request) error {
 		return &Error{Status: http.StatusConflict, Message: fmt.Sprintf("there is no %s on %q now", t.Reason, t.Node),
 			Mend: "see GET /v1/status"}
 	}
-	t.By, t.At = access.Of(r.Context()).Name, s.Now().UTC().Format(time.RFC3339)
+	t.By, t.At = auth.Of(r.Context()).Name, s.Now().UTC().Format(time.RFC3339)
 	value, err := json.Marshal(t)
 	if err == nil {
 		err = s.Notes.PutNote(r.Context(), takenKind, t.name(), value, mostTaken)

@@ -9,13 +9,13 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // NewToken is the body of POST /v1/tokens.
 type NewToken struct {
-	Name string      `json:"name"`
-	Role access.Role `json:"role"`
+	Name string    `json:"name"`
+	Role auth.Role `json:"role"`
 	// Lasts is for how long it is good, such as 2160h; empty: until it is revoked.
 	Lasts string `json:"lasts,omitempty"`
 }
@@ -28,15 +28,15 @@ type GivenToken struct {
 
 // TokenInfo is what may be seen of a token.
 type TokenInfo struct {
-	Name    string      `json:"name"`
-	Role    access.Role `json:"role"`
-	By      string      `json:"by"`
-	Created string      `json:"created"`
-	Expires string      `json:"expires,omitempty"`
-	Expired bool        `json:"expired,omitempty"`
+	Name    string    `json:"name"`
+	Role    auth.Role `json:"role"`
+	By      string    `json:"by"`
+	Created string    `json:"created"`
+	Expires string    `json:"expires,omitempty"`
+	Expired bool      `json:"expired,omitempty"`
 }
 
-func (s *Server) infoOf(t access.Token) TokenInfo {
+func (s *Server) infoOf(t auth.Token) TokenInfo {
 	return TokenInfo{Name: t.Name, Role: t.Role, By: t.By, Created: t.Created, Expires: t.Expires, Expired: t.Expired(s.Now())}
 }
 
@@ -73,9 +73,9 @@ func (s *Server) addToken(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 
-	secret, t, err := s.Book.Add(r.Context(), asked.Name, asked.Role, access.Of(r.Context()).Name, lasts)
+	secret, t, err := s.Book.Add(r.Context(), asked.Name, asked.Role, auth.Of(r.Context()).Name, lasts)
 	switch {
-	case errors.Is(err, access.ErrTaken):
+	case errors.Is(err, auth.ErrTaken):
 		return &Error{Status: http.StatusConflict, Message: err.Error(), Mend: "revoke it first, or take another name"}
 	case t.Name == "" && err != nil:
 		return &Error{Status: http.StatusBadRequest, Message: err.Error()}
@@ -87,7 +87,7 @@ func (s *Server) addToken(w http.ResponseWriter, r *http.Request) error {
 
 func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request) error {
 	switch err := s.Book.Revoke(r.Context(), r.PathValue("name")); {
-	case errors.Is(err, access.ErrNoToken):
+	case errors.Is(err, auth.ErrNoToken):
 		return &Error{Status: http.StatusNotFound, Message: err.Error(), Mend: "`baton token` lists those there are"}
 	case err != nil:
 		return silent(err)

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // withdrawTimeout is how long a withdrawal waits for the primary to end its catch-up.
@@ -30,7 +30,7 @@ func (s *Server) withdraw(w http.ResponseWriter, r *http.Request) error {
 			id, state.Status), Mend: "see `baton status`"}
 	}
 	q := s.Live.submitted(id)
-	q.Refused = "withdrawn by " + access.Of(r.Context()).Name
+	q.Refused = "withdrawn by " + auth.Of(r.Context()).Name
 	if err := s.Agent.Refuse(r.Context(), q); err != nil {
 		if _, answered := errors.AsType[*Error](err); answered {
 			return err

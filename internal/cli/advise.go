@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/baton-db/baton/internal/advise"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/ops/advise"
 )
 
 func newAdviseCommand(e *Env) *cobra.Command {

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/baton-db/baton/internal/advise"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/ops/advise"
 )
 
 // known is what could be learned of a cluster for its clients.

@@ -19,7 +19,7 @@ import (
 	"syscall"
 
 	"github.com/baton-db/baton/internal/config"
-	"github.com/baton-db/baton/internal/config/initcmd"
+	"github.com/baton-db/baton/internal/config/generate"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 )
@@ -228,10 +228,10 @@ type Wiring struct {
 	// host. A server that is down does not.
 	CheckStart func(context.Context, *config.Config) config.Findings
 	// Issue makes a cluster's own certificate authority and its certificates.
-	Issue func(cluster string, nodes []config.Node) (initcmd.Certificates, error)
+	Issue func(cluster string, nodes []config.Node) (generate.Certificates, error)
 	// AccountsSQL returns the statements that make Baton's accounts on the
 	// primary, each with the least privileges that do.
-	AccountsSQL func(initcmd.Accounts) (string, error)
+	AccountsSQL func(generate.Accounts) (string, error)
 	// Setup makes this host a node of a cluster.
 	Setup Setup
 	// StopsServer reports whether the systemd unit with that main process runs this node's server.
@@ -239,7 +239,7 @@ type Wiring struct {
 	// Join has this host let into a cluster that runs.
 	Join Join
 	// Certify makes the certificate of a new node with the authority in a directory.
-	Certify func(dir string, n config.Node) (initcmd.Pair, error)
+	Certify func(dir string, n config.Node) (generate.Pair, error)
 	// Notify tells a test to a target of notify.targets, or to all.
 	Notify func(ctx context.Context, c *config.Config, only string) ([]Told, error)
 	// Drill breaks something on purpose, and reports what that did to an application.

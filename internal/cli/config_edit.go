@@ -20,7 +20,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // proposal is what all commands take that change the cluster's settings.

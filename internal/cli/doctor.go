@@ -10,8 +10,8 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
-	"github.com/baton-db/baton/internal/core/reach"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 func newDoctorCommand(e *Env) *cobra.Command {
@@ -170,8 +170,8 @@ func (e *Env) endpoints(b *strings.Builder, endpoints []api.Endpoint) {
 }
 
 // callsText is what an agent measured since it started.
-func callsText(c reach.Calls) string {
-	one := func(what string, d reach.Distribution) string {
+func callsText(c convergence.Calls) string {
+	one := func(what string, d convergence.Distribution) string {
 		if d.Count == 0 {
 			return ""
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/core/reach"
+	"github.com/baton-db/baton/internal/core/convergence"
 )
 
 // surroundings shows what was read of the hosts: what is worth a change, and with all
@@ -16,7 +16,7 @@ func (e *Env) surroundings(b *strings.Builder, x api.Budget, all bool) {
 		return
 	}
 	e.hosts(b, x.Hosts)
-	var shown []reach.Note
+	var shown []convergence.Note
 	for _, n := range x.Notes {
 		if all || n.Mend != "" {
 			shown = append(shown, n)
@@ -50,7 +50,7 @@ func (e *Env) surroundings(b *strings.Builder, x api.Budget, all bool) {
 }
 
 // hosts shows how each stands to the addresses, and of which nothing is known.
-func (e *Env) hosts(b *strings.Builder, hosts []reach.Host) {
+func (e *Env) hosts(b *strings.Builder, hosts []convergence.Host) {
 	e.title(b, "The hosts, as their agents have just read them")
 	t := NewTable(b)
 	for _, h := range hosts {
@@ -74,7 +74,7 @@ func (e *Env) hosts(b *strings.Builder, hosts []reach.Host) {
 	t.Flush()
 }
 
-func pathText(p reach.Path) string {
+func pathText(p convergence.Path) string {
 	switch {
 	case p.Why != "":
 		return fmt.Sprintf("%s: %s", p.Address, p.Why)
@@ -93,12 +93,12 @@ func pathText(p reach.Path) string {
 
 // noteOfNodes is the same note of several nodes.
 type noteOfNodes struct {
-	reach.Note
+	convergence.Note
 	nodes []string
 }
 
 // alikeNotes puts those together that say the same, in the order of the first.
-func alikeNotes(notes []reach.Note) (all []noteOfNodes) {
+func alikeNotes(notes []convergence.Note) (all []noteOfNodes) {
 	for _, n := range notes {
 		i := slices.IndexFunc(all, func(g noteOfNodes) bool {
 			return g.Setting == n.Setting && g.Value == n.Value && g.Means == n.Means && g.Mend == n.Mend

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/baton-db/baton/internal/drill"
+	"github.com/baton-db/baton/internal/ops/drill"
 )
 
 // testDrill is the real one: what it may break here is only a canned cluster.

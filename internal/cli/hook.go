@@ -20,7 +20,7 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/importer/oldhook"
+	"github.com/baton-db/baton/internal/ops/importer/legacyhook"
 )
 
 // newHookCommand is for hooks: of the configuration, as `baton import` writes them.
@@ -47,15 +47,15 @@ func newOrchestratorHook(e *Env) *cobra.Command {
 	var shell string
 	cmd := &cobra.Command{
 		Use: "orchestrator LIST COMMAND...", Short: "Run the commands of one of orchestrator's lists",
-		Long: `LIST is one of ` + strings.Join(oldhook.OrchestratorLists(), ", ") + `.
+		Long: `LIST is one of ` + strings.Join(legacyhook.OrchestratorLists(), ", ") + `.
 Placeholders such as {failedHost} and {successorHost} are replaced, and the environment has
 ORC_FAILED_HOST, ORC_SUCCESSOR_HOST and all others. A command that ends with & is not waited for.`,
 		Example: "  baton hook orchestrator PostFailoverProcesses 'logger {failedHost} failed, {successorHost} took over'",
-		Args:    knows(oldhook.OrchestratorLists(), 1000),
+		Args:    knows(legacyhook.OrchestratorLists(), 1000),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.callOld(cmd.Context(), hosts, func(event oldhook.Event) ([]oldhook.Call, error) {
+			return e.callOld(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.Call, error) {
 				host, err := os.Hostname()
-				return oldhook.Orchestrator(event, host, args[0], shell, args[1:]), err
+				return legacyhook.Orchestrator(event, host, args[0], shell, args[1:]), err
 			})
 		},
 	}
@@ -66,18 +66,18 @@ ORC_FAILED_HOST, ORC_SUCCESSOR_HOST and all others. A command that ends with & i
 
 func newMHAHook(e *Env) *cobra.Command {
 	var hosts []string
-	var m oldhook.MHA
+	var m legacyhook.MHA
 	var passwordFile string
 	var sshPort int
 	cmd := &cobra.Command{
 		Use: "mha PARAMETER SCRIPT", Short: "Run a script of MHA's",
-		Long: `PARAMETER is one of ` + strings.Join(oldhook.MHAScripts(), ", ") + `.
+		Long: `PARAMETER is one of ` + strings.Join(legacyhook.MHAScripts(), ", ") + `.
 The script gets --command=…, --orig_master_host=…, --new_master_host=… and the others. With
 --password-file it gets the account, too, which others on this host can see while it runs.`,
 		Example: "  baton hook mha master_ip_failover_script /usr/local/bin/master_ip_failover",
-		Args:    knows(oldhook.MHAScripts(), 1),
+		Args:    knows(legacyhook.MHAScripts(), 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.callOld(cmd.Context(), hosts, func(event oldhook.Event) ([]oldhook.Call, error) {
+			return e.callOld(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.Call, error) {
 				if passwordFile != "" {
 					password, err := config.PasswordFrom(passwordFile)
 					if err != nil {
@@ -86,7 +86,7 @@ The script gets --command=…, --orig_master_host=…, --new_master_host=… and
 					m.Password = password.Reveal()
 				}
 				m.Conf = e.config
-				m.Reachable = func(s oldhook.Server) bool { return answers(netip.AddrPortFrom(s.IP, uint16(sshPort))) }
+				m.Reachable = func(s legacyhook.Server) bool { return answers(netip.AddrPortFrom(s.IP, uint16(sshPort))) }
 				return m.Calls(event, args[0], args[1]), nil
 			})
 		},
@@ -110,7 +110,7 @@ func answers(at netip.AddrPort) bool {
 }
 
 func newKeepalivedHook(e *Env) *cobra.Command {
-	var k oldhook.Keepalived
+	var k legacyhook.Keepalived
 	keywords := []string{"notify", "notify_master", "notify_backup"}
 	cmd := &cobra.Command{
 		Use: "keepalived KEYWORD SCRIPT", Short: "Run a notify script of keepalived's",
@@ -119,7 +119,7 @@ the one that loses it BACKUP. notify gets INSTANCE or GROUP, the name, the state
 		Example: "  baton hook keepalived notify --instance VI_1 /etc/keepalived/notify.sh",
 		Args:    knows(keywords, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.callOld(cmd.Context(), nil, func(event oldhook.Event) ([]oldhook.Call, error) {
+			return e.callOld(cmd.Context(), nil, func(event legacyhook.Event) ([]legacyhook.Call, error) {
 				return k.Calls(event, args[0], args[1]), nil
 			})
 		},
@@ -140,8 +140,8 @@ host, both ports, two empty names (MaxScale's), and failover or switchover.`,
 		Example: "  baton hook replication-manager failover-post-script /usr/local/bin/after",
 		Args:    knows(scripts, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.callOld(cmd.Context(), hosts, func(event oldhook.Event) ([]oldhook.Call, error) {
-				return oldhook.ReplicationManager(event, args[1]), nil
+			return e.callOld(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.Call, error) {
+				return legacyhook.ReplicationManager(event, args[1]), nil
 			})
 		},
 	}
@@ -161,7 +161,7 @@ func knows(names []string, most int) cobra.PositionalArgs {
 }
 
 // callOld reads what the hook is told, and makes the calls one after the other.
-func (e *Env) callOld(ctx context.Context, hosts []string, calls func(oldhook.Event) ([]oldhook.Call, error)) error {
+func (e *Env) callOld(ctx context.Context, hosts []string, calls func(legacyhook.Event) ([]legacyhook.Call, error)) error {
 	event, err := e.event(hosts)
 	if err != nil {
 		return err
@@ -186,14 +186,14 @@ func (e *Env) callOld(ctx context.Context, hosts []string, calls func(oldhook.Ev
 var hostShape = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:-]*$`)
 
 // event is the moment, with the servers that the configuration names.
-func (e *Env) event(hosts []string) (oldhook.Event, error) {
+func (e *Env) event(hosts []string) (legacyhook.Event, error) {
 	c, err := e.load()
 	if err != nil {
-		return oldhook.Event{}, err
+		return legacyhook.Event{}, err
 	}
-	event := oldhook.Event{Moment: oldhook.Moment{Cluster: c.Cluster, Node: c.Node, Phase: cluster.PhaseSteady}}
+	event := legacyhook.Event{Moment: legacyhook.Moment{Cluster: c.Cluster, Node: c.Node, Phase: cluster.PhaseSteady}}
 	if err := json.NewDecoder(io.LimitReader(e.in, 1<<20)).Decode(&event.Moment); err != nil {
-		return oldhook.Event{}, Usage("read what a hook gets on its standard input, such as {\"from\":\"db1\",\"to\":\"db2\"}: %w", err)
+		return legacyhook.Event{}, Usage("read what a hook gets on its standard input, such as {\"from\":\"db1\",\"to\":\"db2\"}: %w", err)
 	}
 
 	event.Cluster = c.Cluster
@@ -202,7 +202,7 @@ func (e *Env) event(hosts []string) (oldhook.Event, error) {
 	for _, text := range hosts {
 		node, host, _ := strings.Cut(text, "=")
 		if _, ok := c.NodeNamed(cluster.NodeName(node)); !ok || !hostShape.MatchString(host) {
-			return oldhook.Event{}, Usage("--hosts %s: write NODE=HOST, with one of nodes:", text)
+			return legacyhook.Event{}, Usage("--hosts %s: write NODE=HOST, with one of nodes:", text)
 		}
 		called[node] = host
 	}
@@ -210,7 +210,7 @@ func (e *Env) event(hosts []string) (oldhook.Event, error) {
 		if n.Role != cluster.Data {
 			continue
 		}
-		s := oldhook.Server{Node: n.Name, Host: string(n.Name), IP: n.Address, Port: c.ServerOf(n.Name).Port}
+		s := legacyhook.Server{Node: n.Name, Host: string(n.Name), IP: n.Address, Port: c.ServerOf(n.Name).Port}
 		if host := called[s.Host]; host != "" {
 			s.Host = host
 		}
@@ -218,14 +218,14 @@ func (e *Env) event(hosts []string) (oldhook.Event, error) {
 	}
 	for _, name := range []cluster.NodeName{event.From, event.To} {
 		if _, ok := c.NodeNamed(name); name != "" && !ok {
-			return oldhook.Event{}, Usage("%s is none of nodes:", name)
+			return legacyhook.Event{}, Usage("%s is none of nodes:", name)
 		}
 	}
 	return event, nil
 }
 
 // start runs a script, with the home directory that many look for their files in.
-func (e *Env) start(ctx context.Context, c oldhook.Call) error {
+func (e *Env) start(ctx context.Context, c legacyhook.Call) error {
 	run := exec.CommandContext(ctx, c.Args[0], c.Args[1:]...)
 	run.Env = append(os.Environ(), c.Env...)
 	if self, err := user.Current(); err == nil && os.Getenv("HOME") == "" {

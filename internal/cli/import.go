@@ -14,7 +14,7 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/importer"
+	"github.com/baton-db/baton/internal/ops/importer"
 )
 
 func newImportCommand(e *Env) *cobra.Command {

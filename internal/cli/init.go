@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/baton-db/baton/internal/config"
-	"github.com/baton-db/baton/internal/config/initcmd"
+	"github.com/baton-db/baton/internal/config/generate"
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
@@ -89,8 +89,8 @@ func unitOf(flavor string) string {
 }
 
 // options reads the flags. What is wrong is reported all at once.
-func (n newCluster) options() (initcmd.Options, error) {
-	o := initcmd.Options{
+func (n newCluster) options() (generate.Options, error) {
+	o := generate.Options{
 		Dir: cmp.Or(n.dir, "baton-"+n.cluster), Cluster: n.cluster,
 		Profile: config.Profile(n.profile), Mode: cluster.Mode(n.mode), Flavor: n.flavor, Socket: n.socket,
 		Unit: cmp.Or(n.unit, unitOf(n.flavor)),
@@ -138,19 +138,19 @@ func (n newCluster) options() (initcmd.Options, error) {
 }
 
 // ready reads a configuration that is there already, and the passwords beside it.
-func (n newCluster) ready() (initcmd.Options, error) {
+func (n newCluster) ready() (generate.Options, error) {
 	c, found := config.Load(n.from)
 	if c == nil {
-		return initcmd.Options{}, Usage("%w", found.Err())
+		return generate.Options{}, Usage("%w", found.Err())
 	}
 	text, err := os.ReadFile(n.from)
 	if err != nil {
-		return initcmd.Options{}, err
+		return generate.Options{}, err
 	}
-	o := initcmd.Options{Dir: cmp.Or(n.dir, "baton-"+c.Cluster), Cluster: c.Cluster, Nodes: c.Nodes, Flavor: c.Server.Flavor,
-		Ready: initcmd.Ready{Text: config.PlainText(text), Secrets: map[string][]byte{},
-			Agent: initcmd.Account{User: c.Server.User}, Replication: initcmd.Account{User: c.Server.Replication.User},
-			Probe: initcmd.Account{User: c.Server.Probe.User}, Writer: initcmd.Account{User: c.Server.Writer.User}}}
+	o := generate.Options{Dir: cmp.Or(n.dir, "baton-"+c.Cluster), Cluster: c.Cluster, Nodes: c.Nodes, Flavor: c.Server.Flavor,
+		Ready: generate.Ready{Text: config.PlainText(text), Secrets: map[string][]byte{},
+			Agent: generate.Account{User: c.Server.User}, Replication: generate.Account{User: c.Server.Replication.User},
+			Probe: generate.Account{User: c.Server.Probe.User}, Writer: generate.Account{User: c.Server.Writer.User}}}
 	if file := c.Server.Writer.PasswordFile; file != "" && file != c.Server.Probe.PasswordFile {
 		o.Ready.WriterFile = filepath.Base(file)
 	}
@@ -164,7 +164,7 @@ func (n newCluster) ready() (initcmd.Options, error) {
 		secret, err := config.PasswordFrom(file)
 		switch {
 		case err != nil:
-			return initcmd.Options{}, Usage("%w", err)
+			return generate.Options{}, Usage("%w", err)
 		case name == filepath.Base(c.Server.Replication.PasswordFile):
 			o.Ready.Replication.Password = secret.Reveal()
 		case name == "agent.password":
@@ -191,7 +191,7 @@ func (e *Env) init(n newCluster) error {
 		return err
 	}
 	o.Issue, o.SQL = e.wiring.Issue, e.wiring.AccountsSQL
-	made, found := initcmd.Init(o)
+	made, found := generate.Init(o)
 	var wrong []error
 	for _, f := range found.Errors() {
 		wrong = append(wrong, Usage("%s", f))
@@ -203,7 +203,7 @@ func (e *Env) init(n newCluster) error {
 	return e.afterInit(o.Cluster, made)
 }
 
-func (e *Env) afterInit(name string, made initcmd.Bundle) error {
+func (e *Env) afterInit(name string, made generate.Bundle) error {
 	if e.JSON() {
 		return e.PrintJSON(struct {
 			Cluster string   `json:"cluster"`

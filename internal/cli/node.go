@@ -17,7 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 func newNodeCommand(e *Env) *cobra.Command {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 // readinessLines returns the verdict in one line, followed by one line for each reason. It returns

@@ -15,9 +15,9 @@ import (
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/api/public"
 	"github.com/baton-db/baton/internal/config"
-	"github.com/baton-db/baton/internal/config/initcmd"
+	"github.com/baton-db/baton/internal/config/generate"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
 func TestMain(m *testing.M) {
@@ -46,12 +46,12 @@ func testWiring() Wiring {
 
 	return Wiring{
 		Issue: issue,
-		Certify: func(_ string, n config.Node) (initcmd.Pair, error) {
-			return initcmd.Pair{Cert: []byte("certificate of " + n.Name), Key: []byte("key of " + n.Name)}, nil
+		Certify: func(_ string, n config.Node) (generate.Pair, error) {
+			return generate.Pair{Cert: []byte("certificate of " + n.Name), Key: []byte("key of " + n.Name)}, nil
 		},
-		AccountsSQL: func(a initcmd.Accounts) (string, error) {
+		AccountsSQL: func(a generate.Accounts) (string, error) {
 			var b strings.Builder
-			for _, a := range []initcmd.Account{a.Agent, a.Replication, a.Probe} {
+			for _, a := range []generate.Account{a.Agent, a.Replication, a.Probe} {
 				fmt.Fprintf(&b, "CREATE USER %s BY %s;\n", a.User, a.Password)
 			}
 			return b.String(), nil
@@ -73,13 +73,13 @@ func testWiring() Wiring {
 	}
 }
 
-func issue(name string, nodes []config.Node) (initcmd.Certificates, error) {
-	c := initcmd.Certificates{
+func issue(name string, nodes []config.Node) (generate.Certificates, error) {
+	c := generate.Certificates{
 		CA: []byte("authority of " + name + "\n"), CAKey: []byte("key of " + name + "\n"),
-		Nodes: map[cluster.NodeName]initcmd.Pair{},
+		Nodes: map[cluster.NodeName]generate.Pair{},
 	}
 	for _, n := range nodes {
-		c.Nodes[n.Name] = initcmd.Pair{Cert: fmt.Appendf(nil, "certificate of %s at %s\n", n.Name, n.Address),
+		c.Nodes[n.Name] = generate.Pair{Cert: fmt.Appendf(nil, "certificate of %s at %s\n", n.Name, n.Address),
 			Key: fmt.Appendf(nil, "key of %s\n", n.Name)}
 	}
 	return c, nil

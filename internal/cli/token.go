@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 func newTokenCommand(e *Env) *cobra.Command {
@@ -52,14 +52,14 @@ func (e *Env) addToken() *cobra.Command {
 		Example: "  baton token add alice --role operator\n  baton token add ci --role viewer --lasts 90d > ci.token",
 		Args:    takes(1, 1, "%s takes the name of its owner, got %d arguments"),
 		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
-			if _, err := access.ParseRole(role); err != nil {
+			if _, err := auth.ParseRole(role); err != nil {
 				return Usage("--role: %w", err)
 			}
 			d, err := days(lasts)
 			if err != nil {
 				return err
 			}
-			asked := api.NewToken{Name: args[0], Role: access.Role(role)}
+			asked := api.NewToken{Name: args[0], Role: auth.Role(role)}
 			if d > 0 {
 				asked.Lasts = d.String()
 			}
@@ -70,7 +70,7 @@ func (e *Env) addToken() *cobra.Command {
 			return e.answer(t, func(b *strings.Builder) { fmt.Fprintln(b, t.Token) })
 		}),
 	}
-	cmd.Flags().StringVar(&role, "role", string(access.Viewer), "what it is good for: viewer, operator or administrator")
+	cmd.Flags().StringVar(&role, "role", string(auth.Viewer), "what it is good for: viewer, operator or administrator")
 	cmd.Flags().StringVar(&lasts, "lasts", "", "for how `long`, such as 90d or 12h (default: until it is revoked)")
 	return cmd
 }
@@ -114,7 +114,7 @@ command line, web page or API, and what they were refused. The cluster keeps the
 thousand.`,
 		Example: "  baton actions\n  baton actions -o json | jq '.[0]'",
 		Args:    NoArgs,
-		RunE: show(e, (*api.Client).Actions, func(b *strings.Builder, all []access.Action) {
+		RunE: show(e, (*api.Client).Actions, func(b *strings.Builder, all []auth.Action) {
 			w := NewTable(b)
 			fmt.Fprintln(w, "AT\tWHO\tFROM\tWHAT\tRESULT\tWHY")
 			for _, a := range all {

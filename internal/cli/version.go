@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/baton-db/baton/internal/store"
+	"github.com/baton-db/baton/internal/coord/store"
 )
 
 // build says which build this is.

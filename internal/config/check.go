@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/support"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // Host looks at this host and changes nothing.
@@ -80,7 +80,7 @@ type ServerSeen struct {
 	Flavor  string // "mariadb" or "mysql"
 	Version string
 	// Unsupported is why Baton cannot manage it. Nothing else is known of it then.
-	Unsupported *support.Error
+	Unsupported *flavor.Error
 	ID          uint32 // server_id
 
 	BinLog     bool

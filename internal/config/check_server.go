@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/support"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // variable is the name of a server variable in the words of a flavor.
@@ -144,7 +144,7 @@ func (c *check) ownServer(n Node, want Server, seen ServerSeen) {
 	c.keylessTables(about, seen)
 	c.restart(about, seen)
 	if seen.Restart.Known && seen.Restart.InitRole != "SLAVE" && c.cfg.Durability.Mode == cluster.Lossless &&
-		support.NeedsInitRole(seen.Flavor, seen.Version) {
+		flavor.NeedsInitRole(seen.Flavor, seen.Version) {
 		c.add(Warning, about, "after a crash as primary it would come back with transactions that nobody acknowledged, and could not follow the new primary by itself", seen.Restart.Why,
 			"write init_rpl_role = SLAVE into its option file; nothing has to be restarted for that")
 	}

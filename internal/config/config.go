@@ -19,7 +19,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
-	"github.com/baton-db/baton/internal/core/support"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // Config is one configuration file with every default filled in. Paths in one
@@ -119,8 +119,8 @@ type TLS struct {
 
 // The flavors of servers.
 const (
-	MariaDB = support.MariaDB
-	MySQL   = support.MySQL
+	MariaDB = flavor.MariaDB
+	MySQL   = flavor.MySQL
 )
 
 // Server is a database server as the agent beside it, and the others, reach it.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/baton-db/baton/internal/render"
+	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
 // TemplateFile is a file on a host that names the primary.
@@ -99,7 +99,7 @@ func (c *Config) checkTemplates() Findings {
 		if text, err := os.ReadFile(t.Source); err != nil {
 			found = append(found, c.finding(block+".source",
 				fmt.Sprintf("read %s: %s", t.Source, cause(err)), "write the template there"))
-		} else if _, err := render.Parse(string(text), ""); err != nil {
+		} else if _, err := tmpl.Parse(string(text), ""); err != nil {
 			found = append(found, c.finding(block+".source", fmt.Sprintf("%s is no template: %s", t.Source, err),
 				"mend it; docs/endpoints/configuration-centres.md says what templates know"))
 		}

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // HTTP is where load balancers and Prometheus may ask a node.
@@ -51,11 +51,11 @@ func network(text string) (netip.Prefix, bool) {
 }
 
 // Roles reads who has which role: names in certificates, or groups.
-func Roles(list []string) map[string]access.Role {
-	all := map[string]access.Role{}
+func Roles(list []string) map[string]auth.Role {
+	all := map[string]auth.Role{}
 	for _, text := range list {
 		name, role, _ := strings.Cut(text, "=")
-		all[name] = access.Role(role)
+		all[name] = auth.Role(role)
 	}
 	return all
 }
@@ -67,7 +67,7 @@ func nameWithRole(text string) (what, mend string) {
 	if !ok || name == "" {
 		return fmt.Sprintf("%q is no name with a role", text), like
 	}
-	if _, err := access.ParseRole(role); err != nil {
+	if _, err := auth.ParseRole(role); err != nil {
 		return err.Error(), like
 	}
 	return "", ""

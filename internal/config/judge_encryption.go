@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/baton-db/baton/internal/access"
-	"github.com/baton-db/baton/internal/redact"
+	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/internal/platform/redact"
 )
 
 // judgeEncryption finds connections that cross the network in plain text, and TLS keys that
@@ -62,7 +62,7 @@ func (l *loader) judgeURLs(block, key string, t TLS, urls ...string) {
 		case u.Scheme == "https":
 			encrypted = true
 		case u.Scheme == "http":
-			if plain = true; remote == "" && !access.IsLoopback(u.Hostname()) {
+			if plain = true; remote == "" && !auth.IsLoopback(u.Hostname()) {
 				remote = u.Host
 			}
 		}
@@ -78,7 +78,7 @@ func (l *loader) judgeURLs(block, key string, t TLS, urls ...string) {
 // judgePlainLogin warns of a login that is sent to another host without TLS.
 func (l *loader) judgePlainLogin(block string, plain bool, servers []string) {
 	for _, server := range servers {
-		if host, _, err := net.SplitHostPort(server); plain && err == nil && !access.IsLoopback(host) {
+		if host, _, err := net.SplitHostPort(server); plain && err == nil && !auth.IsLoopback(host) {
 			l.warn(block+".user", "the password is sent to "+server+" in plain text", "add encrypted: true")
 			return
 		}

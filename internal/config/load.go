@@ -14,7 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/baton-db/baton/internal/redact"
+	"github.com/baton-db/baton/internal/platform/redact"
 )
 
 // maxFile is how long a configuration file may be, in bytes.

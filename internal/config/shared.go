@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/redact"
+	"github.com/baton-db/baton/internal/platform/redact"
 )
 
 // Shared is one version of the settings that the cluster keeps for all of its nodes. Each node

@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/baton-db/baton/internal/render"
+	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
 // wrong says what is wrong with one text, and what to write instead; nothing if it is right.
@@ -186,7 +186,7 @@ func redacted(s string) string {
 
 // template: it can be rendered.
 func template(text string) (what, mend string) {
-	if _, err := render.Parse(text, ""); err != nil {
+	if _, err := tmpl.Parse(text, ""); err != nil {
 		return "is no template: " + err.Error(), "mend it; docs/endpoints/configuration-centres.md says what templates know"
 	}
 	return "", ""

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/dbtls"
+	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
 // Config says how to reach the server of this host, and who its sources are.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/core/gtid"
-	"github.com/baton-db/baton/internal/core/reach"
 )
 
 // Schema is the database on every server that Baton keeps its own rows in: the
@@ -84,10 +84,10 @@ type Looker interface {
 	// Load reads how much the server is used. It does not wait for locks.
 	Load(ctx context.Context) (Load, error)
 	// Limits reads what the server does about connections.
-	Limits(ctx context.Context) (reach.Server, error)
+	Limits(ctx context.Context) (convergence.Server, error)
 	// Logins counts the clients that are connected, by user and host: without Baton's own
 	// sessions, replication and the server's.
-	Logins(ctx context.Context) ([]reach.Login, error)
+	Logins(ctx context.Context) ([]convergence.Login, error)
 	// Empty reports that the server holds nobody's data: no schema and no account but
 	// what it was installed with, Baton's, and those named here.
 	Empty(ctx context.Context, accounts ...string) (bool, error)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/baton-db/baton/internal/core/gtid"
-	"github.com/baton-db/baton/internal/redact"
+	"github.com/baton-db/baton/internal/platform/redact"
 )
 
 // Errors that callers act on.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
-	"github.com/baton-db/baton/internal/redact"
+	"github.com/baton-db/baton/internal/platform/redact"
 )
 
 // An Account is a user of the server with its password. An empty password

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/render"
+	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
 // Value is what a key in a config store holds, as JSON, whichever store it is.
@@ -30,14 +30,14 @@ func ValueOf(cluster string, target Target) Value {
 }
 
 // DataOf is what templates see of a target, among the servers of all data nodes.
-func DataOf(cluster string, target Target, all []render.Server) (render.Data, error) {
+func DataOf(cluster string, target Target, all []tmpl.Server) (tmpl.Data, error) {
 	value := ValueOf(cluster, target)
 	text, err := json.Marshal(value)
 	if err != nil {
-		return render.Data{}, fmt.Errorf("encode the value: %w", err)
+		return tmpl.Data{}, fmt.Errorf("encode the value: %w", err)
 	}
-	primary := render.Server{Node: target.Node, Address: value.Address, Port: target.Port}
-	d := render.Among(all, cluster, target.Epoch, primary, target.Planned)
+	primary := tmpl.Server{Node: target.Node, Address: value.Address, Port: target.Port}
+	d := tmpl.Among(all, cluster, target.Epoch, primary, target.Planned)
 	d.Value = string(text)
 	return d, nil
 }

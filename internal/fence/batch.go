@@ -12,7 +12,7 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // Constants of linux/netfilter/nf_tables.h that x/sys does not have.
@@ -47,7 +47,7 @@ func batchMark(kind netlink.HeaderType) netlink.Message {
 }
 
 // commit sends the transaction and waits until it is in force.
-func (b *batch) commit(ctx context.Context, c *kernel.Conn) error {
+func (b *batch) commit(ctx context.Context, c *nlconn.Conn) error {
 	if b.err != nil {
 		return fmt.Errorf("encode nftables batch: %w", b.err)
 	}
@@ -105,14 +105,14 @@ func (b *batch) addChain(c chain) {
 			return nil
 		})
 		ae.Uint32(unix.NFTA_CHAIN_POLICY, nfAccept)
-		ae.String(unix.NFTA_CHAIN_TYPE, kernel.Request(kernel.FilterChain, "filter", "unknown"))
+		ae.String(unix.NFTA_CHAIN_TYPE, nlconn.Request(nlconn.FilterChain, "filter", "unknown"))
 	})
 }
 
 func (b *batch) addSet(s set, id uint32) {
 	flags := s.flags
 	if flags&nftSetConcat != 0 {
-		flags = kernel.Request(kernel.SetConcat, flags, 0x8000)
+		flags = nlconn.Request(nlconn.SetConcat, flags, 0x8000)
 	}
 	b.add(unix.NFT_MSG_NEWSET, netlink.Create, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_SET_TABLE, b.table)

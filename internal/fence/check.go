@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/clock"
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // checkTable is a name that no cluster's gate has.
@@ -28,7 +28,7 @@ func Check(ctx context.Context, cfg GateConfig) error {
 	g := &Gate{cfg: cfg, table: checkTable, flags: nftTableOwner | nftTablePersist}
 	g.want = wanted{mode: Closed, until: clock.Now().Add(time.Minute), cut: cfg.peerNames()}
 	for _, protocol := range []int{unix.NETLINK_SOCK_DIAG, unix.NETLINK_NETFILTER} {
-		c, err := kernel.Dial(protocol)
+		c, err := nlconn.Dial(protocol)
 		if err != nil {
 			return fmt.Errorf("rehearse the gate: %w", unavailable("connect", err))
 		}
@@ -57,7 +57,7 @@ func Check(ctx context.Context, cfg GateConfig) error {
 //
 // Errors: unix.EOPNOTSUPP if it cannot, unix.EPERM without CAP_NET_ADMIN.
 func CheckDestroy(ctx context.Context) error {
-	c, err := kernel.Dial(unix.NETLINK_SOCK_DIAG)
+	c, err := nlconn.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return fmt.Errorf("ask for the end of a connection: %w", err)
 	}
@@ -69,7 +69,7 @@ func CheckDestroy(ctx context.Context) error {
 }
 
 // rehearse has the kernel check the transaction and take nothing of it.
-func (b *batch) rehearse(ctx context.Context, c *kernel.Conn) error {
+func (b *batch) rehearse(ctx context.Context, c *nlconn.Conn) error {
 	if b.err != nil {
 		return fmt.Errorf("encode nftables batch: %w", b.err)
 	}

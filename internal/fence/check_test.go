@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 func TestCheckLeavesNothing(t *testing.T) {
@@ -35,7 +35,7 @@ func TestCheckDisturbsNoLivingGate(t *testing.T) {
 func TestCheckHearsTheKernelsRefusal(t *testing.T) {
 	s := newSpace(t)
 	err := s.try(func() error {
-		c, err := kernel.Dial(12 /* NETLINK_NETFILTER */)
+		c, err := nlconn.Dial(12 /* NETLINK_NETFILTER */)
 		if err != nil {
 			return err
 		}

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // A Stage says how far connections have to be to be listed.
@@ -33,7 +33,7 @@ const (
 // and ports. The kernel chooses them, so that connections elsewhere cost next to
 // nothing. One goroutine at a time may use it.
 type Connections struct {
-	conn  *kernel.Conn
+	conn  *nlconn.Conn
 	at    []netip.AddrPort
 	query diagQuery
 }
@@ -44,7 +44,7 @@ func OpenConnections(at []netip.AddrPort) (*Connections, error) {
 	if len(at) == 0 {
 		return nil, errors.New("list connections: no address to look at is given")
 	}
-	c, err := kernel.Dial(unix.NETLINK_SOCK_DIAG)
+	c, err := nlconn.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return nil, fmt.Errorf("list the connections of %v: %w", at, err)
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // silent says whether a connect gets no answer. It can only wait for a while; an answer comes

@@ -9,14 +9,14 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // DropConnections drops all packets between a local TCP port and the given remote ends, each until
 // its deadline, so that the remote end does not learn when the connection is closed. It replaces
 // the previous list, and an empty list removes the table. The table is separate from the gate.
 func DropConnections(ctx context.Context, clusterName string, port uint16, until map[netip.AddrPort]time.Time) error {
-	c, err := kernel.Dial(unix.NETLINK_NETFILTER)
+	c, err := nlconn.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {
 		return unavailable("drop connections", err)
 	}

@@ -29,7 +29,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // Gate is one cluster's gate on this host. Its methods may be called from
@@ -40,7 +40,7 @@ type Gate struct {
 	log   *slog.Logger
 
 	mu    sync.Mutex
-	nft   *kernel.Conn // owns the table
+	nft   *nlconn.Conn // owns the table
 	flags uint32       // of the table
 	want  wanted
 	// noConcat says that the kernel does not know NFT_SET_CONCAT.
@@ -49,7 +49,7 @@ type Gate struct {
 	// diag sees the sockets of the same network namespace. It has a lock of its
 	// own: a renewal must not wait for the end of a thousand connections.
 	diagMu sync.Mutex
-	diag   *kernel.Conn
+	diag   *nlconn.Conn
 
 	sentry   *sentry
 	tampered chan Tampering
@@ -101,10 +101,10 @@ func Open(ctx context.Context, cfg GateConfig, log *slog.Logger) (*Gate, error) 
 // calls may come from any thread. The sentry listens before anything is
 // installed, so that no change after it goes unseen.
 func (g *Gate) dial() (err error) {
-	if g.nft, err = kernel.Dial(unix.NETLINK_NETFILTER); err != nil {
+	if g.nft, err = nlconn.Dial(unix.NETLINK_NETFILTER); err != nil {
 		return err
 	}
-	if g.diag, err = kernel.Dial(unix.NETLINK_SOCK_DIAG); err != nil {
+	if g.diag, err = nlconn.Dial(unix.NETLINK_SOCK_DIAG); err != nil {
 		g.nft.Close()
 		return err
 	}
@@ -277,7 +277,7 @@ func (g *Gate) Remove(ctx context.Context) (err error) {
 
 // Present reports whether this host has a gate of that cluster, whoever made it.
 func Present(ctx context.Context, clusterName string) (bool, error) {
-	nft, err := kernel.Dial(unix.NETLINK_NETFILTER)
+	nft, err := nlconn.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {
 		return false, fmt.Errorf("look for the gate %s: %w (%w)", TableName(clusterName), ErrUnavailable, err)
 	}

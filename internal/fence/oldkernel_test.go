@@ -6,16 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 func TestCheck_OldKernels(t *testing.T) {
 	s := newSpace(t)
-	for lacks, want := range map[kernel.Feature]error{
-		kernel.SetConcat: nil, kernel.MetaTime: ErrIncomplete, kernel.FilterChain: ErrUnavailable,
+	for lacks, want := range map[nlconn.Feature]error{
+		nlconn.SetConcat: nil, nlconn.MetaTime: ErrIncomplete, nlconn.FilterChain: ErrUnavailable,
 	} {
-		t.Setenv(kernel.LacksVariable, string(lacks))
+		t.Setenv(nlconn.LacksVariable, string(lacks))
 		err := s.try(func() error { return Check(t.Context(), testConfig()) })
 		if !errors.Is(err, want) || errors.Is(err, ErrIncomplete) && errors.Is(err, ErrUnavailable) {
 			t.Errorf("without %s: %v, want %v", lacks, err, want)
@@ -24,7 +24,7 @@ func TestCheck_OldKernels(t *testing.T) {
 }
 
 func TestGate_WithoutSetConcatIsAdoptedOpen(t *testing.T) {
-	t.Setenv(kernel.LacksVariable, string(kernel.SetConcat))
+	t.Setenv(nlconn.LacksVariable, string(nlconn.SetConcat))
 	s := newSpace(t)
 	g := openGate(s, testConfig())
 	if err := errors.Join(g.OpenUntil(t.Context(), clock.Now().Add(time.Hour)),

@@ -13,7 +13,7 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // tableInfo is what the kernel says of one table of family inet.
@@ -24,7 +24,7 @@ type tableInfo struct {
 }
 
 // dumpNft hands the attributes of each answer to f. Only family inet is read.
-func dumpNft(ctx context.Context, c *kernel.Conn, kind int, ask func(*netlink.AttributeEncoder),
+func dumpNft(ctx context.Context, c *nlconn.Conn, kind int, ask func(*netlink.AttributeEncoder),
 	f func(*netlink.AttributeDecoder) error) error {
 	req, err := nftMessage(kind, netlink.Dump, ask)
 	if err != nil {
@@ -54,7 +54,7 @@ func attributes(f func(*netlink.AttributeDecoder) error) func(body []byte) error
 
 // findTable looks for a table by its name. Among all the tables of a host it might be
 // looked for in vain, as long as others change theirs.
-func findTable(ctx context.Context, c *kernel.Conn, name string) (tableInfo, error) {
+func findTable(ctx context.Context, c *nlconn.Conn, name string) (tableInfo, error) {
 	req, err := nftMessage(unix.NFT_MSG_GETTABLE, netlink.Acknowledge, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_TABLE_NAME, name)
 	})
@@ -81,7 +81,7 @@ func findTable(ctx context.Context, c *kernel.Conn, name string) (tableInfo, err
 	return found, err
 }
 
-func dumpChains(ctx context.Context, c *kernel.Conn, table string) ([]chain, error) {
+func dumpChains(ctx context.Context, c *nlconn.Conn, table string) ([]chain, error) {
 	var chains []chain
 	ask := func(ae *netlink.AttributeEncoder) { ae.String(unix.NFTA_CHAIN_TABLE, table) }
 	err := dumpNft(ctx, c, unix.NFT_MSG_GETCHAIN, ask, func(ad *netlink.AttributeDecoder) error {
@@ -125,7 +125,7 @@ type seenRule struct {
 	cmp            []byte // what its last comparison compares with
 }
 
-func dumpRules(ctx context.Context, c *kernel.Conn, table string) ([]seenRule, error) {
+func dumpRules(ctx context.Context, c *nlconn.Conn, table string) ([]seenRule, error) {
 	var rules []seenRule
 	ask := func(ae *netlink.AttributeEncoder) { ae.String(unix.NFTA_RULE_TABLE, table) }
 	err := dumpNft(ctx, c, unix.NFT_MSG_GETRULE, ask, func(ad *netlink.AttributeDecoder) error {
@@ -200,7 +200,7 @@ type seenElement struct {
 	expires time.Duration
 }
 
-func dumpElements(ctx context.Context, c *kernel.Conn, table, setName string) ([]seenElement, error) {
+func dumpElements(ctx context.Context, c *nlconn.Conn, table, setName string) ([]seenElement, error) {
 	var elems []seenElement
 	ask := func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_SET_ELEM_LIST_TABLE, table)

@@ -11,7 +11,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // The names in the table. An administrator reads them in `nft list ruleset`.
@@ -258,7 +258,7 @@ func reset() []expr.Any { return one(&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}
 // kernel loads the time in host order and compares bytes, so it is turned first.
 func before(end time.Time) []expr.Any {
 	return []expr.Any{
-		&expr.Meta{Key: kernel.Request[expr.MetaKey](kernel.MetaTime, nftMetaTimeNS, 200), Register: 1},
+		&expr.Meta{Key: nlconn.Request[expr.MetaKey](nlconn.MetaTime, nftMetaTimeNS, 200), Register: 1},
 		&expr.Byteorder{SourceRegister: 1, DestRegister: 1, Op: expr.ByteorderHton, Len: 8, Size: 8},
 		&expr.Cmp{Op: expr.CmpOpLt, Register: 1, Data: binaryutil.BigEndian.PutUint64(uint64(end.UnixNano()))},
 	}

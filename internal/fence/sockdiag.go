@@ -12,7 +12,7 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // Message types of linux/sock_diag.h.
@@ -83,7 +83,7 @@ type diagQuery struct {
 // list hands the sockets of a query to f, in no order. IPv4 connections of a [::]
 // listener appear in the IPv6 dump only, as IPv4-mapped addresses; here they come back as
 // IPv4.
-func list(ctx context.Context, c *kernel.Conn, q diagQuery, f func(diagSocket)) error {
+func list(ctx context.Context, c *nlconn.Conn, q diagQuery, f func(diagSocket)) error {
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
 		if family == unix.AF_INET && q.only6 {
 			continue
@@ -104,7 +104,7 @@ func list(ctx context.Context, c *kernel.Conn, q diagQuery, f func(diagSocket)) 
 
 // sockets is list over a connection to the kernel of its own.
 func sockets(ctx context.Context, q diagQuery, f func(diagSocket)) error {
-	c, err := kernel.Dial(unix.NETLINK_SOCK_DIAG)
+	c, err := nlconn.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return err
 	}
@@ -213,7 +213,7 @@ const destroyBatch = 128
 
 // destroySockets destroys those sockets. A socket that ended by itself
 // meanwhile is not counted, and no error.
-func destroySockets(ctx context.Context, c *kernel.Conn, socks []diagSocket) (destroyed int, err error) {
+func destroySockets(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (destroyed int, err error) {
 	for some := range slices.Chunk(socks, destroyBatch) {
 		did, err := destroyOnce(ctx, c, some)
 		destroyed += did
@@ -224,7 +224,7 @@ func destroySockets(ctx context.Context, c *kernel.Conn, socks []diagSocket) (de
 	return destroyed, nil
 }
 
-func destroyOnce(ctx context.Context, c *kernel.Conn, socks []diagSocket) (destroyed int, err error) {
+func destroyOnce(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (destroyed int, err error) {
 	msgs := make([]netlink.Message, len(socks))
 	for i, s := range socks {
 		data := make([]byte, diagReqLen)
@@ -243,7 +243,7 @@ func destroyOnce(ctx context.Context, c *kernel.Conn, socks []diagSocket) (destr
 		if h.Type != unix.NLMSG_ERROR {
 			return false, nil
 		}
-		if ackErr := kernel.Refusal(h, body); ackErr != nil {
+		if ackErr := nlconn.Refusal(h, body); ackErr != nil {
 			destroyed--
 			if !errors.Is(ackErr, unix.ENOENT) {
 				return true, ackErr

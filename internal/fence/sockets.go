@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // Socket is one TCP connection, seen from this host. IPv4 addresses are plain
@@ -44,7 +44,7 @@ func (s Scope) isClient(c diagSocket) bool { return !s.nodeTraffic(c.Local.Addr(
 // resetSockets destroys the connections of a query that match wants, over a connection to
 // the kernel of its own.
 func resetSockets(ctx context.Context, q diagQuery, passes int, match func(diagSocket) bool) (int, error) {
-	c, err := kernel.Dial(unix.NETLINK_SOCK_DIAG)
+	c, err := nlconn.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return 0, err
 	}
@@ -54,7 +54,7 @@ func resetSockets(ctx context.Context, q diagQuery, passes int, match func(diagS
 
 // destroy destroys the connections of a query that match wants. With several passes it looks
 // again for those that came to be meanwhile.
-func destroy(ctx context.Context, c *kernel.Conn, q diagQuery, passes int, match func(diagSocket) bool) (total int, err error) {
+func destroy(ctx context.Context, c *nlconn.Conn, q diagQuery, passes int, match func(diagSocket) bool) (total int, err error) {
 	for range passes {
 		var found []diagSocket
 		err := list(ctx, c, q, func(s diagSocket) {

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 func destroyClients(l *lab, scope Scope) (n int) {

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // State is what the kernel does now.
@@ -131,7 +131,7 @@ func (g *Gate) observe(ctx context.Context) (seen, error) {
 	for {
 		s, err := g.observeOnce(ctx)
 		switch {
-		case errors.Is(err, kernel.ErrInterrupted):
+		case errors.Is(err, nlconn.ErrInterrupted):
 			continue // bounded by ctx: each dump looks at it
 		case errors.Is(err, unix.ENOENT):
 			return seen{}, nil // removed, or removed meanwhile

@@ -25,7 +25,7 @@ import (
 
 	"github.com/baton-db/baton/internal/cli"
 	"github.com/baton-db/baton/internal/config"
-	"github.com/baton-db/baton/internal/labcli"
+	"github.com/baton-db/baton/test/lab/labcli"
 )
 
 func main() {

@@ -16,11 +16,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/baton-db/baton/internal/access/accesstest"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/public"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/timeline"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/auth/accesstest"
 )
 
 // Wall is the time that a canned cluster's clock shows.

@@ -4,20 +4,20 @@ import (
 	"context"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/reach"
+	"github.com/baton-db/baton/internal/core/convergence"
 )
 
 // Logins implements api.Agent: three connections of a shop are where the primary is.
-func (c *Cluster) Logins(context.Context) []reach.Logins {
+func (c *Cluster) Logins(context.Context) []convergence.Logins {
 	s := c.Snapshot()
-	var all []reach.Logins
+	var all []convergence.Logins
 	for _, n := range s.Settings.Nodes {
 		if n.Role != cluster.Data {
 			continue
 		}
-		here := reach.Logins{Node: n.Name, Clients: []reach.Login{}}
+		here := convergence.Logins{Node: n.Name, Clients: []convergence.Login{}}
 		if n.Name == s.Record.Primary {
-			here.Clients = []reach.Login{{User: "shop", Host: "10.77.0.21", Connections: 3}}
+			here.Clients = []convergence.Login{{User: "shop", Host: "10.77.0.21", Connections: 3}}
 		}
 		all = append(all, here)
 	}

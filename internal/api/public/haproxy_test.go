@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api/public"
-	"github.com/baton-db/baton/internal/endpoint/haproxy/haproxytest"
+	"github.com/baton-db/baton/internal/endpoint/proxy/haproxy/haproxytest"
 )
 
 // host is one on which an agent answers checks, and a server says its name.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/reach"
-	"github.com/baton-db/baton/internal/health"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/monitor/reasons"
 )
 
 // A metric is one of those that a node tells Prometheus.
@@ -139,7 +139,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	if s, ok := c.source.Snapshot(); ok {
 		ofCluster(say, s)
 		for _, of := range s.Calls {
-			for call, d := range map[string]reach.Distribution{"set": of.Set, "observe": of.Observe} {
+			for call, d := range map[string]convergence.Distribution{"set": of.Set, "observe": of.Observe} {
 				ofCalls(say, of, call, d)
 				out <- prometheus.MustNewConstSummary(c.known["baton_endpoint_call_seconds"].desc, uint64(d.Count),
 					seconds(d.Sum), quantiles(d), of.Endpoint, of.Kind, call)
@@ -195,7 +195,7 @@ func ofCluster(say say, s api.Snapshot) {
 	}
 }
 
-func ofCalls(say say, c reach.Calls, call string, d reach.Distribution) {
+func ofCalls(say say, c convergence.Calls, call string, d convergence.Distribution) {
 	say("baton_endpoint_calls_total", float64(d.Count-d.Failed), c.Endpoint, c.Kind, call, "ok")
 	say("baton_endpoint_calls_total", float64(d.Failed), c.Endpoint, c.Kind, call, "failed")
 	say("baton_endpoint_calls_seconds_total", seconds(d.Sum), c.Endpoint, c.Kind, call)
@@ -204,7 +204,7 @@ func ofCalls(say say, c reach.Calls, call string, d reach.Distribution) {
 func seconds(micros int64) float64 { return float64(micros) / 1e6 }
 
 // quantiles are none while there was no call.
-func quantiles(d reach.Distribution) map[float64]float64 {
+func quantiles(d convergence.Distribution) map[float64]float64 {
 	if d.Count == 0 {
 		return nil
 	}
@@ -260,7 +260,7 @@ func ofNode(say say, st api.Status, row api.Row) {
 		say("baton_node_agent_age_seconds", float64(*row.AgentAgeMS)/1000, node)
 	}
 	for _, c := range row.Conditions {
-		known, _ := health.Explain(c.Reason)
+		known, _ := reasons.Explain(c.Reason)
 		say("baton_condition", 1, node, string(c.Reason), string(known.Severity))
 	}
 	if row.Role != cluster.Data {

@@ -11,15 +11,15 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/reach"
+	"github.com/baton-db/baton/internal/core/convergence"
 )
 
 // measured gives a node a cluster in which there is something to say of everything.
 func measured(n *node) *node {
 	shop := apitest.Shop()
 	shop.LastSwitch = &api.LastSwitch{Kind: "failover", At: "2026-03-01T03:00:00Z", Took: 1500 * 1000 * 1000}
-	shop.Calls = []reach.Calls{{Endpoint: "dns", Kind: "dns",
-		Set: reach.Distribution{Count: 4, Failed: 1, Median: 21_000, Worst: 640_000, Sum: 700_000}}}
+	shop.Calls = []convergence.Calls{{Endpoint: "dns", Kind: "dns",
+		Set: convergence.Distribution{Count: 4, Failed: 1, Median: 21_000, Worst: 640_000, Sum: 700_000}}}
 	db1 := shop.Facts["db1"]
 	db1.Value.Leads = []cluster.Lead{{Endpoint: "dns", Kind: "dns", Wanted: "db1", To: "db1", Settled: true, Repaired: 2}}
 	db1.Value.Conditions = []cluster.Condition{{Reason: cluster.RenewalLate}}

@@ -30,9 +30,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/access"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // Serving is what the part of the agent knows that renews the lease. It is never
@@ -235,7 +235,7 @@ func (h *handler) readable(limit time.Duration) verdict {
 }
 
 func (h *handler) say(w http.ResponseWriter, r *http.Request, v verdict) {
-	if !access.Of(r.Context()).Role.May(access.Viewer) {
+	if !auth.Of(r.Context()).Role.May(auth.Viewer) {
 		v.text, _, _ = strings.Cut(v.text, ": ") // a reason is "what: detail", and the detail is free text
 	}
 	if v.yes {
@@ -299,14 +299,14 @@ func (h *handler) document(w http.ResponseWriter, r *http.Request) {
 		if switches == nil {
 			switches = []api.LastSwitch{}
 		}
-		h.asJSON(w, r, api.VisibleTo(access.Of(r.Context()).Role, switches))
+		h.asJSON(w, r, api.VisibleTo(auth.Of(r.Context()).Role, switches))
 	default:
 		s, ok := h.source.Snapshot()
 		if !ok {
 			h.write(w, r, http.StatusServiceUnavailable, no(notYet))
 			return
 		}
-		h.asJSON(w, r, api.VisibleTo(access.Of(r.Context()).Role, api.StatusOf(s)))
+		h.asJSON(w, r, api.VisibleTo(auth.Of(r.Context()).Role, api.StatusOf(s)))
 	}
 }
 

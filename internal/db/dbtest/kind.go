@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/program"
+	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
 )
 
 // The flavors of servers.
@@ -129,7 +129,7 @@ func installMariaDB(mariadbd, dir string) error {
 		"--force", // a machine need not know its own name
 		"--innodb-log-file-size=4M", "--innodb-data-file-path=ibdata1:4M:autoextend", "--innodb-autoextend-increment=1",
 	}
-	out, err := exec.Command(program.Beside(mariadbd, "mariadb-install-db"), append(args, asUser()...)...).CombinedOutput()
+	out, err := exec.Command(serverbin.Beside(mariadbd, "mariadb-install-db"), append(args, asUser()...)...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("make a data directory: %w: %s", err, out)
 	}
@@ -166,14 +166,14 @@ const RequireVar = "BATON_REQUIRE"
 // is none to run, unless one was asked for.
 func Need(t testing.TB, flavor string) (mysqld, version string) {
 	t.Helper()
-	mysqld, version, err := program.Server(flavor)
+	mysqld, version, err := serverbin.Server(flavor)
 	if err == nil && flavor == MariaDB {
-		_, err = exec.LookPath(program.Beside(mysqld, "mariadb-install-db"))
+		_, err = exec.LookPath(serverbin.Beside(mysqld, "mariadb-install-db"))
 	}
 	if err == nil {
 		return mysqld, version
 	}
-	if slices.Contains(strings.Fields(os.Getenv(RequireVar)), flavor) || program.Named(flavor) != "" {
+	if slices.Contains(strings.Fields(os.Getenv(RequireVar)), flavor) || serverbin.Named(flavor) != "" {
 		t.Fatalf("NOTHING WAS TESTED, and the environment asks for it: %v", err)
 	}
 	t.Skipf("SKIPPED, NOTHING WAS TESTED: %v", err)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/reach"
+	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/db"
 )
 
@@ -76,12 +76,12 @@ func looking(t *testing.T, d Driver) {
 		if err := db1.Client(t, "app", "app").PingContext(within(t)); err != nil { // its pool keeps the connection
 			t.Fatal(err)
 		}
-		one := reach.Login{User: "app", Host: "127.0.0.1", Connections: 1}
+		one := convergence.Login{User: "app", Host: "127.0.0.1", Connections: 1}
 		got, err := db1.db.Logins(within(t))
 		if err != nil || !slices.Contains(got, one) {
 			t.Errorf("with a client, and replication from here: %+v, %v", got, err)
 		}
-		if slices.ContainsFunc(got, func(l reach.Login) bool { return l.User == agent.User || l.User == replication.User }) {
+		if slices.ContainsFunc(got, func(l convergence.Login) bool { return l.User == agent.User || l.User == replication.User }) {
 			t.Errorf("Baton's own are no clients: %+v", got)
 		}
 	})

@@ -16,7 +16,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/baton-db/baton/internal/db/program"
+	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
 )
 
 // Patience is how long a test waits for something that is sure to happen.
@@ -132,7 +132,7 @@ func (s *Server) BinaryLogs(t testing.TB) []string {
 }
 
 // Program is where a program is that comes with the server.
-func (s *Server) Program(name string) string { return program.Beside(s.mysqld, name) }
+func (s *Server) Program(name string) string { return serverbin.Beside(s.mysqld, name) }
 
 func (s *Server) optionFile() string { return filepath.Join(s.Dir, "my.cnf") }
 

@@ -4,15 +4,15 @@ import (
 	"context"
 
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // Privileges are those of Baton's accounts. SUPER stands in for some of them, on
 // servers whose accounts are that old.
-func Privileges() wire.Privileges {
+func Privileges() sqlbase.Privileges {
 	super := []string{"SUPER"}
-	return wire.Privileges{
-		Agent: []wire.Need{
+	return sqlbase.Privileges{
+		Agent: []sqlbase.Need{
 			{Privilege: "BINLOG ADMIN", Or: super, Why: "sql_log_bin, for what must leave no trace"},
 			{Privilege: "BINLOG MONITOR", Or: super, Why: "SHOW BINLOG EVENTS, for the beginning of the binary log"},
 			{Privilege: "BINLOG REPLAY", Or: super, Why: "BINLOG, to undo transactions that only this server has"},

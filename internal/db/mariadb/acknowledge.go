@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // ReplicaSemiSync implements db.Replication.
@@ -80,7 +80,7 @@ func (s *session) connectByFile(ctx context.Context) (connected bool, err error)
 			return err
 		}
 		r, err := replicationStatus(ctx, s.Link)
-		if err != nil || !wire.IsOn(on) || r.Receiver != "Yes" {
+		if err != nil || !sqlbase.IsOn(on) || r.Receiver != "Yes" {
 			return err
 		}
 		if r, err = s.quiet(ctx); err != nil {
@@ -93,7 +93,7 @@ func (s *session) connectByFile(ctx context.Context) (connected bool, err error)
 			return s.receiveByGTIDs(ctx, r)
 		}
 		err = s.Exec(ctx, fmt.Sprintf("CHANGE MASTER TO MASTER_USE_GTID = no, MASTER_LOG_FILE = %s, MASTER_LOG_POS = %d, MASTER_HEARTBEAT_PERIOD = %s",
-			wire.Quote(r.sourceFile), r.sourcePos, r.heartbeat), "START SLAVE")
+			sqlbase.Quote(r.sourceFile), r.sourcePos, r.heartbeat), "START SLAVE")
 		if err != nil {
 			return err
 		}
@@ -143,7 +143,7 @@ func (s *session) untilReceived(ctx context.Context, tick string) error {
 		case r.Receiver == "Yes" && r.tick != tick:
 			return nil
 		case r.ReceiverStopped():
-			return wire.Refusal("the receiver stopped: " + r.IOError)
+			return sqlbase.Refusal("the receiver stopped: " + r.IOError)
 		}
 		if !clock.Waited(ctx, 5*time.Millisecond) {
 			return ctx.Err()

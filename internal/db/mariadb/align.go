@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 var _ db.PositionAligner = (*session)(nil)
@@ -21,11 +21,11 @@ func (s *session) AlignPosition(ctx context.Context) error {
 			return err
 		}
 		if len(channels) > 0 {
-			return wire.Refusal("a replication channel is configured, which may need the position")
+			return sqlbase.Refusal("a replication channel is configured, which may need the position")
 		}
 		for {
 			err := s.Exec(ctx, "SET GLOBAL gtid_slave_pos = @@global.gtid_binlog_pos")
-			if wire.Code(err) != erPositionConflict {
+			if sqlbase.Code(err) != erPositionConflict {
 				return err
 			}
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // How to start an applier (all tried on 10.11).
@@ -102,6 +102,6 @@ func (s *session) applyRelayLog(ctx context.Context, r replication) error {
 	}
 	return s.Exec(ctx,
 		fmt.Sprintf("CHANGE MASTER TO MASTER_DELAY = 0, MASTER_USE_GTID = no, RELAY_LOG_FILE = %s, RELAY_LOG_POS = %d",
-			wire.Quote(at.file), at.pos),
+			sqlbase.Quote(at.file), at.pos),
 		"START SLAVE SQL_THREAD")
 }

@@ -3,7 +3,7 @@ package mariadb
 import (
 	"context"
 
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // tooLong is how long a binary log is that is better ended even where that can cost a copy:
@@ -20,7 +20,7 @@ func (s *session) BeginLog(ctx context.Context) error {
 	return s.EndLog(ctx, func() (int, error) {
 		synced, err := s.Link.Value(ctx, "SELECT @@global.innodb_flush_log_at_trx_commit IN (1, 3)")
 		if synced == "1" {
-			return wire.LongLog, err
+			return sqlbase.LongLog, err
 		}
 		return tooLong, err
 	})

@@ -3,11 +3,11 @@ package mariadb
 import (
 	"context"
 
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // FlushHostCache implements db.Connectivity. Without LOCAL the statement would be logged,
 // and be an errant transaction on a replica.
 func (s *Server) FlushHostCache(ctx context.Context) error {
-	return s.Look.Use(ctx, func(l *wire.Link) error { return l.Exec(ctx, "FLUSH LOCAL HOSTS") })
+	return s.Look.Use(ctx, func(l *sqlbase.Link) error { return l.Exec(ctx, "FLUSH LOCAL HOSTS") })
 }

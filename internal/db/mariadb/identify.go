@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-func identify(ctx context.Context, l *wire.Link) (db.Identity, error) {
+func identify(ctx context.Context, l *sqlbase.Link) (db.Identity, error) {
 	got, err := l.Query(ctx, `SELECT @@version, @@global.server_id, @@global.log_bin, @@global.log_slave_updates,
 		@@global.binlog_format, @@global.gtid_strict_mode, @@global.event_scheduler, @@datadir, @@port, @@extra_port, @@pid_file,
 		@@global.sync_binlog, @@global.innodb_flush_log_at_trx_commit`)
@@ -18,19 +18,19 @@ func identify(ctx context.Context, l *wire.Link) (db.Identity, error) {
 	id := db.Identity{
 		Flavor:        "mariadb",
 		Version:       v["@@version"],
-		ID:            uint32(wire.Number(v["@@global.server_id"])),
-		BinLog:        wire.IsOn(v["@@global.log_bin"]),
-		LogUpdates:    wire.IsOn(v["@@global.log_slave_updates"]),
+		ID:            uint32(sqlbase.Number(v["@@global.server_id"])),
+		BinLog:        sqlbase.IsOn(v["@@global.log_bin"]),
+		LogUpdates:    sqlbase.IsOn(v["@@global.log_slave_updates"]),
 		RowFormat:     v["@@global.binlog_format"],
-		StrictGTID:    wire.IsOn(v["@@global.gtid_strict_mode"]),
+		StrictGTID:    sqlbase.IsOn(v["@@global.gtid_strict_mode"]),
 		SemiSync:      true, // built in since 10.3.3
-		EventsEnabled: wire.IsOn(v["@@global.event_scheduler"]),
+		EventsEnabled: sqlbase.IsOn(v["@@global.event_scheduler"]),
 		DataDir:       v["@@datadir"],
-		Port:          int(wire.Number(v["@@port"])),
-		ExtraPort:     int(wire.Number(v["@@extra_port"])),
-		LosesOnPower:  wire.LosesOnPower(v["@@global.sync_binlog"], v["@@global.innodb_flush_log_at_trx_commit"]),
+		Port:          int(sqlbase.Number(v["@@port"])),
+		ExtraPort:     int(sqlbase.Number(v["@@extra_port"])),
+		LosesOnPower:  sqlbase.LosesOnPower(v["@@global.sync_binlog"], v["@@global.innodb_flush_log_at_trx_commit"]),
 		HalfSynced:    v["@@global.innodb_flush_log_at_trx_commit"] == "1",
-		PID:           wire.PIDFrom(v["@@pid_file"]),
+		PID:           sqlbase.PIDFrom(v["@@pid_file"]),
 	}
 	return id, nil
 }

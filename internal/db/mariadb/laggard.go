@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // resumeOrApply stops the receiver of a lagging replica. If the source has not changed, it starts the
@@ -96,8 +96,8 @@ func (s *Server) interruptApplier(ctx context.Context) error {
 				}
 				checked = true
 			}
-			err := l.Exec(ctx, fmt.Sprintf("KILL QUERY %d", wire.Number(t["Id"])))
-			if err != nil && wire.Code(err) != wire.ErUnknownThread {
+			err := l.Exec(ctx, fmt.Sprintf("KILL QUERY %d", sqlbase.Number(t["Id"])))
+			if err != nil && sqlbase.Code(err) != sqlbase.ErUnknownThread {
 				return fmt.Errorf("interrupt the applier: %w", err)
 			}
 		}
@@ -112,7 +112,7 @@ func isApplier(thread map[string]string) bool {
 }
 
 // canInterrupt reports that all user tables are transactional, and that the workers serve no other channel.
-func canInterrupt(ctx context.Context, l *wire.Link) (bool, error) {
+func canInterrupt(ctx context.Context, l *sqlbase.Link) (bool, error) {
 	r, err := replicationStatus(ctx, l)
 	if err != nil || len(r.named) > 0 {
 		return false, err

@@ -11,12 +11,12 @@ import (
 	"sync"
 
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // Server is the MariaDB server of this host.
 type Server struct {
-	*wire.Server
+	*sqlbase.Server
 
 	mu    sync.Mutex // guards what follows
 	seen  memory
@@ -25,8 +25,8 @@ type Server struct {
 
 var _ db.Server = (*Server)(nil)
 
-func dialect() wire.Dialect {
-	return wire.Dialect{
+func dialect() sqlbase.Dialect {
+	return sqlbase.Dialect{
 		GroupCommitWait: "binlog_commit_wait_usec", GroupCommitCount: "binlog_commit_wait_count",
 
 		Flavor: "mariadb",
@@ -47,7 +47,7 @@ func dialect() wire.Dialect {
 
 // Open prepares a server for use. It connects to nothing yet.
 func Open(c db.Config) (*Server, error) {
-	shared, err := wire.Open(c, dialect())
+	shared, err := sqlbase.Open(c, dialect())
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func Open(c db.Config) (*Server, error) {
 
 // session is the connection for the steps of a switch.
 type session struct {
-	*wire.Session
+	*sqlbase.Session
 	server *Server
 	hasty  bool // this server was told not to wait long for a dead source
 }

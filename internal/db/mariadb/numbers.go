@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // SkipNumbers implements db.Serving.
@@ -34,12 +34,12 @@ func (s *session) SkipNumbers(ctx context.Context, epoch cluster.Epoch,
 		if err != nil {
 			return err
 		}
-		if !wire.IsReadOnly(got[0]["read_only"]) {
-			return wire.Refusal("the server takes writes already: its numbers are given")
+		if !sqlbase.IsReadOnly(got[0]["read_only"]) {
+			return sqlbase.Refusal("the server takes writes already: its numbers are given")
 		}
-		domain := wire.Number(got[0]["domain"])
+		domain := sqlbase.Number(got[0]["domain"])
 		to := skip{last{domain, 0, newest(got[0]["state"], got[0]["pos"])[domain].seq + gtid.LeftOut}, epoch, node}
-		if wire.IsOn(got[0]["waits"]) {
+		if sqlbase.IsOn(got[0]["waits"]) {
 			unmarked, err = s.skipBeside(ctx, to)
 			return err
 		}
@@ -49,7 +49,7 @@ func (s *session) SkipNumbers(ctx context.Context, epoch cluster.Epoch,
 		if reached, err := s.logged(ctx, to.number); err != nil || reached {
 			return err
 		}
-		return wire.Refusal(fmt.Sprintf("the next number was to be %d, and the binary log is not there", to.number.seq))
+		return sqlbase.Refusal(fmt.Sprintf("the next number was to be %d, and the binary log is not there", to.number.seq))
 	})
 	return unmarked, err
 }
@@ -62,11 +62,11 @@ type skip struct {
 }
 
 // commit commits it. It calls without before it commits one without the marker.
-func (to skip) commit(ctx context.Context, l *wire.Link, without func(why string)) error {
+func (to skip) commit(ctx context.Context, l *sqlbase.Link, without func(why string)) error {
 	// Nobody is waited for: whoever has locked the row is a marker of this epoch that
 	// waits for its acknowledgement.
 	marker := fmt.Sprintf("SET STATEMENT gtid_domain_id = %d, gtid_seq_no = %d, innodb_lock_wait_timeout = 0 FOR ",
-		to.number.domain, to.number.seq) + wire.InsertMarker
+		to.number.domain, to.number.seq) + sqlbase.InsertMarker
 	err := l.Exec(ctx, marker, uint64(to.epoch), string(to.node))
 	if err == nil || !refused(err) {
 		return err
@@ -81,7 +81,7 @@ func (to skip) commit(ctx context.Context, l *wire.Link, without func(why string
 
 // refused reports that the server is well and does not write the marker.
 func refused(err error) bool {
-	switch wire.Verdict(err) {
+	switch sqlbase.Verdict(err) {
 	case db.Denied, db.NoSchema, db.LockWait, db.ReadOnly, db.Misfit, db.Failed:
 		return true
 	}

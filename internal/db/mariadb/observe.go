@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // memory keeps what was parsed last: most observations find the same texts.
@@ -27,19 +27,19 @@ const observation = `SELECT @@global.read_only AS read_only, @@global.server_id 
 	@@global.rpl_semi_sync_master_wait_no_slave AS semi_alone;
 	` + showReplication + `;
 	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
-	` + wire.SelectMarker
+	` + sqlbase.SelectMarker
 
 // Observe implements db.Looker.
 func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
 	return s.Observed(ctx, s.observe)
 }
 
-func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, error) {
+func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, error) {
 	id, err := s.IdentityOf(ctx, l)
 	if err != nil {
 		return db.Observation{}, err
 	}
-	results, err := wire.Batch(ctx, l, observation, 3)
+	results, err := sqlbase.Batch(ctx, l, observation, 3)
 	if err != nil {
 		return db.Observation{}, err
 	}
@@ -58,7 +58,7 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		return db.Observation{}, err
 	}
 	o := db.Observation{Tick: r.tick}
-	if o.History, err = wire.ParseHistory(v["state"], v["pos"], v["log_index"], id, len(results[1])); err != nil {
+	if o.History, err = sqlbase.ParseHistory(v["state"], v["pos"], v["log_index"], id, len(results[1])); err != nil {
 		return db.Observation{}, err
 	}
 	if !complete {
@@ -71,21 +71,21 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		Start:      id.Start,
 		Flavor:     id.Flavor,
 		Version:    id.Version,
-		ID:         uint32(wire.Number(v["server_id"])),
-		ReadOnly:   wire.IsReadOnly(v["read_only"]),
+		ID:         uint32(sqlbase.Number(v["server_id"])),
+		ReadOnly:   sqlbase.IsReadOnly(v["read_only"]),
 		BinLog:     id.BinLog,
 		LogUpdates: id.LogUpdates,
 		Executed:   executed,
 		Channels:   channels,
 		Replica: r.Fact(s.NodeOf,
 			// Switched off, it still acknowledges until the receiver restarts.
-			wire.IsOn(v["replica_semi"]) || wire.IsOn(semi["Rpl_semi_sync_slave_status"])),
+			sqlbase.IsOn(v["replica_semi"]) || sqlbase.IsOn(semi["Rpl_semi_sync_slave_status"])),
 		SemiSrc: cluster.SemiSyncFact{
-			Enabled: wire.IsOn(v["source_semi"]),
-			Active:  wire.IsOn(semi["Rpl_semi_sync_master_status"]),
-			Clients: int(wire.Number(semi["Rpl_semi_sync_master_clients"])),
-			Waiting: int(wire.Number(semi["Rpl_semi_sync_master_wait_sessions"])),
-			Weak: wire.WeakSemiSync(wire.IsOn(v["source_semi"]), map[string]string{
+			Enabled: sqlbase.IsOn(v["source_semi"]),
+			Active:  sqlbase.IsOn(semi["Rpl_semi_sync_master_status"]),
+			Clients: int(sqlbase.Number(semi["Rpl_semi_sync_master_clients"])),
+			Waiting: int(sqlbase.Number(semi["Rpl_semi_sync_master_wait_sessions"])),
+			Weak: sqlbase.WeakSemiSync(sqlbase.IsOn(v["source_semi"]), map[string]string{
 				"rpl_semi_sync_master_timeout": v["semi_timeout"], "rpl_semi_sync_master_wait_point": v["semi_point"],
 				"rpl_semi_sync_master_wait_no_slave": v["semi_alone"],
 			}, s.Acks),
@@ -96,7 +96,7 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		o.Server.Replica.Received = received
 	}
 	if len(results) > 3 && len(results[3]) > 0 {
-		o.Server.Marker = cluster.Epoch(wire.Number(results[3][0]["MAX(epoch)"]))
+		o.Server.Marker = cluster.Epoch(sqlbase.Number(results[3][0]["MAX(epoch)"]))
 	}
 	err = s.ReadConnected(ctx, l, &o.Server)
 	return o, err

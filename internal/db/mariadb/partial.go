@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // largePartial is the size of a half-received transaction whose rollback is worth starting early.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/gtid"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // last is the newest transaction of one domain.
@@ -33,7 +33,7 @@ func newest(texts ...string) map[uint64]last {
 			if i := strings.LastIndex(fields[2], ".."); i >= 0 {
 				fields[2] = fields[2][i+2:]
 			}
-			p := last{wire.Number(fields[0]), wire.Number(fields[1]), wire.Number(fields[2])}
+			p := last{sqlbase.Number(fields[0]), sqlbase.Number(fields[1]), sqlbase.Number(fields[2])}
 			if p.seq > of[p.domain].seq {
 				of[p.domain] = p
 			}
@@ -81,7 +81,7 @@ type oldestLogged struct {
 
 // refresh reads the oldest binary log anew if the state shows a domain that it
 // did not show before, or is not what became of the one before.
-func (o *oldestLogged) refresh(ctx context.Context, server *wire.Server, state string) error {
+func (o *oldestLogged) refresh(ctx context.Context, server *sqlbase.Server, state string) error {
 	domains := newest(state)
 	fresh := len(domains) != len(o.domains) || !o.asked
 	for domain, p := range domains {
@@ -127,7 +127,7 @@ func (o *oldestLogged) refresh(ctx context.Context, server *wire.Server, state s
 // SHOW BINLOG EVENTS needs the log's lock, which a commit holds for as long as the commit before
 // it waits for an acknowledgement. So it has its own connection and a short timeout: an
 // observation that waited for it could never lead to the release of those commits.
-func oldestEvents(ctx context.Context, server *wire.Server) (events []map[string]string, answered bool) {
+func oldestEvents(ctx context.Context, server *sqlbase.Server) (events []map[string]string, answered bool) {
 	const enough = 200 // events; a domain that begins later is taken as unknown
 	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
@@ -137,5 +137,5 @@ func oldestEvents(ctx context.Context, server *wire.Server) (events []map[string
 	}
 	defer l.Close()
 	events, err = l.Query(ctx, fmt.Sprintf("SHOW BINLOG EVENTS LIMIT %d", enough))
-	return events, err == nil || wire.Code(err) != 0
+	return events, err == nil || sqlbase.Code(err) != 0
 }

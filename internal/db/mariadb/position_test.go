@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/dbtest"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // A commit that waits for an acknowledgement makes the next one wait with the binary log's lock.

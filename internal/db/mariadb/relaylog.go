@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/core/gtid"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // What a replica has received is in its Gtid_IO_Pos, which counts complete
@@ -55,7 +55,7 @@ type found struct {
 
 // received returns what a replica holds, and whether that is all: limit bounds
 // the events that are read from the relay log of an idle replica; 0 does not.
-func (s *Server) received(ctx context.Context, l *wire.Link, r replication, executed gtid.Set,
+func (s *Server) received(ctx context.Context, l *sqlbase.Link, r replication, executed gtid.Set,
 	limit int) (gtid.Set, bool, error) {
 	if !r.Configured {
 		return executed, true, nil
@@ -89,7 +89,7 @@ func (s *Server) received(ctx context.Context, l *wire.Link, r replication, exec
 }
 
 // lastScan returns what was last read in this life of the server.
-func (s *Server) lastScan(ctx context.Context, l *wire.Link) (relayScan, error) {
+func (s *Server) lastScan(ctx context.Context, l *sqlbase.Link) (relayScan, error) {
 	id, err := s.IdentityOf(ctx, l)
 	if err != nil {
 		return relayScan{}, err
@@ -105,7 +105,7 @@ func (s *Server) lastScan(ctx context.Context, l *wire.Link) (relayScan, error) 
 }
 
 // scanRelayLog reads on in the relay log of an idle replica.
-func (s *Server) scanRelayLog(ctx context.Context, l *wire.Link, r replication, limit int) (relayScan, error) {
+func (s *Server) scanRelayLog(ctx context.Context, l *sqlbase.Link, r replication, limit int) (relayScan, error) {
 	scan, err := s.lastScan(ctx, l)
 	if err != nil {
 		return relayScan{}, err
@@ -129,13 +129,13 @@ func (s *Server) scanRelayLog(ctx context.Context, l *wire.Link, r replication, 
 }
 
 // step reads one portion of events.
-func (c *relayScan) step(ctx context.Context, l *wire.Link) (n int, err error) {
+func (c *relayScan) step(ctx context.Context, l *sqlbase.Link) (n int, err error) {
 	const portion = 1000
 	events, err := l.Query(ctx, fmt.Sprintf("SHOW RELAYLOG EVENTS IN %s FROM %d LIMIT %d",
-		wire.Quote(c.at.file), c.at.pos, portion+1))
+		sqlbase.Quote(c.at.file), c.at.pos, portion+1))
 	torn := false
 	if err != nil {
-		if wire.Code(err) != wire.ErNoSuchSlaveLog {
+		if sqlbase.Code(err) != sqlbase.ErNoSuchSlaveLog {
 			return 0, fmt.Errorf("read the relay log %s from %d: %w", c.at.file, c.at.pos, err)
 		}
 		// No such file, or an event that a crash tore: what came before it in
@@ -182,7 +182,7 @@ func successor(file string) string {
 
 // event takes one event into account.
 func (c *relayScan) event(e map[string]string) {
-	at := place{e["Log_name"], wire.Number(e["Pos"])}
+	at := place{e["Log_name"], sqlbase.Number(e["Pos"])}
 	c.at, c.after = at, true
 	kind, text := e["Event_type"], e["Info"]
 	switch {

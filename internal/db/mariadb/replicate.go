@@ -8,7 +8,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // StopReceiver implements db.Replication.
@@ -53,7 +53,7 @@ func (s *session) endReceiver(ctx context.Context) error {
 		// As long as the receiver runs, this keeps the relay log; afterwards it
 		// would need the way round in apply.go. Its failure is told by
 		// WaitApplied.
-		if err := s.Exec(ctx, "START SLAVE SQL_THREAD"); err != nil && wire.Code(err) == 0 {
+		if err := s.Exec(ctx, "START SLAVE SQL_THREAD"); err != nil && sqlbase.Code(err) == 0 {
 			return err
 		}
 	}
@@ -69,7 +69,7 @@ func (s *session) endReceiver(ctx context.Context) error {
 
 // allApplied stops the receiver and refuses the step if anything received is not applied.
 func (s *session) allApplied(ctx context.Context, step string) (replication, error) {
-	return wire.AllApplied(ctx, step, s.held, s.stopReceiver)
+	return sqlbase.AllApplied(ctx, step, s.held, s.stopReceiver)
 }
 
 // Detach implements db.Replication.
@@ -106,7 +106,7 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 			}
 		}
 		applied, err := s.allApplied(ctx, "CHANGE MASTER")
-		if err != nil && !wire.SentAgain(err, source) {
+		if err != nil && !sqlbase.SentAgain(err, source) {
 			return err
 		}
 		var discarded gtid.Set
@@ -125,10 +125,10 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 			return err
 		}
 		err = s.Exec(ctx, changeMaster(source)+applied.keepRelayLog())
-		if wire.Code(err) != 0 {
+		if sqlbase.Code(err) != 0 {
 			err = s.Exec(ctx, changeMaster(source))
 		}
-		if wire.Code(err) == wire.ErSourceInfoLost {
+		if sqlbase.Code(err) == sqlbase.ErSourceInfoLost {
 			// A power loss took the relay log, which servers do not sync. What could be
 			// read of it is applied; what could not comes again.
 			err = s.Exec(ctx, "RESET SLAVE ALL", changeMaster(source))
@@ -146,7 +146,7 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 // setReceiverOptions sets the variables that the receiver reads when it connects.
 func (s *session) setReceiverOptions(ctx context.Context, source db.Source) error {
 	err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d, GLOBAL rpl_semi_sync_slave_kill_conn_timeout = 1, "+
-		"GLOBAL rpl_semi_sync_slave_enabled = %t", wire.Silence(source), source.SemiSync))
+		"GLOBAL rpl_semi_sync_slave_enabled = %t", sqlbase.Silence(source), source.SemiSync))
 	s.hasty = err == nil
 	return err
 }
@@ -162,7 +162,7 @@ func (s *session) bringUpPosition(ctx context.Context) error {
 	if write(is) == write(want) {
 		return nil
 	}
-	return s.Exec(ctx, "SET GLOBAL gtid_slave_pos = "+wire.Quote(write(want)))
+	return s.Exec(ctx, "SET GLOBAL gtid_slave_pos = "+sqlbase.Quote(write(want)))
 }
 
 // keepRelayLog has CHANGE MASTER leave the relay log alone, as long as there is one. START
@@ -171,19 +171,19 @@ func (r replication) keepRelayLog() string {
 	if r.relayFile == "" || r.relayPos == 0 {
 		return ""
 	}
-	return fmt.Sprintf(", RELAY_LOG_FILE = %s, RELAY_LOG_POS = %d", wire.Quote(r.relayFile), r.relayPos)
+	return fmt.Sprintf(", RELAY_LOG_FILE = %s, RELAY_LOG_POS = %d", sqlbase.Quote(r.relayFile), r.relayPos)
 }
 
 func changeMaster(source db.Source) string {
 	options := []string{
-		"MASTER_HOST = " + wire.Quote(source.ServerName()),
+		"MASTER_HOST = " + sqlbase.Quote(source.ServerName()),
 		fmt.Sprintf("MASTER_PORT = %d", source.Port),
-		"MASTER_USER = " + wire.Quote(source.Account.User),
-		"MASTER_PASSWORD = " + wire.Quote(source.Account.Password),
+		"MASTER_USER = " + sqlbase.Quote(source.Account.User),
+		"MASTER_PASSWORD = " + sqlbase.Quote(source.Account.Password),
 		"MASTER_USE_GTID = slave_pos",
-		fmt.Sprintf("MASTER_HEARTBEAT_PERIOD = %.3f", wire.Heartbeat(source)),
+		fmt.Sprintf("MASTER_HEARTBEAT_PERIOD = %.3f", sqlbase.Heartbeat(source)),
 		"MASTER_CONNECT_RETRY = 1",
 	}
-	options = append(options, wire.TLSOptions(source.TLS, "MASTER")...)
+	options = append(options, sqlbase.TLSOptions(source.TLS, "MASTER")...)
 	return "CHANGE MASTER TO " + strings.Join(options, ", ")
 }

@@ -6,8 +6,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // SetReadOnly implements db.Serving.
@@ -31,7 +31,7 @@ func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		setting := s.Locked(ctx, lockWait, func() error {
 			return s.Exec(ctx, "SET GLOBAL read_only = ON")
 		})
-		if wire.Breaks(setting) {
+		if sqlbase.Breaks(setting) {
 			return setting
 		}
 		if err := s.Exec(ctx, "SET SESSION max_statement_time = 0, lock_wait_timeout = 5"); err != nil {
@@ -44,8 +44,8 @@ func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		if err != nil {
 			return err
 		}
-		if !wire.IsReadOnly(is) {
-			return wire.Refusal("it was set and reads " + is)
+		if !sqlbase.IsReadOnly(is) {
+			return sqlbase.Refusal("it was set and reads " + is)
 		}
 		return nil
 	})
@@ -62,7 +62,7 @@ func (s *session) SourceSemiSync(ctx context.Context, on bool, k int) error {
 			return s.Exec(ctx, "SET GLOBAL rpl_semi_sync_master_enabled = OFF")
 		}
 		if k != 1 {
-			return wire.Refusal(fmt.Sprintf("%d acknowledgements were asked for: MariaDB waits for one", k))
+			return sqlbase.Refusal(fmt.Sprintf("%d acknowledgements were asked for: MariaDB waits for one", k))
 		}
 		const year = 365 * 24 * time.Hour // never falls back to asynchronous
 
@@ -72,7 +72,7 @@ func (s *session) SourceSemiSync(ctx context.Context, on bool, k int) error {
 		if err != nil {
 			return err
 		}
-		got, err := wire.SemiSyncSet(ctx, s.Link, k, "rpl_semi_sync_master_enabled", "rpl_semi_sync_master_timeout",
+		got, err := sqlbase.SemiSyncSet(ctx, s.Link, k, "rpl_semi_sync_master_enabled", "rpl_semi_sync_master_timeout",
 			"rpl_semi_sync_master_wait_point", "rpl_semi_sync_master_wait_no_slave", "thread_handling")
 		if err != nil {
 			return err
@@ -92,7 +92,7 @@ func (s *session) letReplicasIn(ctx context.Context) error {
 	const moment, lookAgain = 3 * time.Second, 10 * time.Millisecond
 	for began := time.Now(); time.Since(began) < moment; {
 		replicas, err := s.Link.Value(ctx, "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'Rpl_semi_sync_master_clients'")
-		if err != nil || wire.Number(replicas) > 0 {
+		if err != nil || sqlbase.Number(replicas) > 0 {
 			return err
 		}
 		if !clock.Waited(ctx, lookAgain) {
@@ -107,9 +107,9 @@ func (s *session) letReplicasIn(ctx context.Context) error {
 // KILL QUERY would answer OK to a commit that nobody acknowledged.
 func (s *session) ReleaseWaiters(ctx context.Context) (released int, err error) {
 	err = s.Step(ctx, "release commits that wait", func() error {
-		waiters, err := wire.ListWaiters(ctx, s.Link, wire.AckWait)
+		waiters, err := sqlbase.ListWaiters(ctx, s.Link, sqlbase.AckWait)
 		for _, w := range waiters {
-			if err := wire.Kill(ctx, s.Link, w.Thread); err != nil {
+			if err := sqlbase.Kill(ctx, s.Link, w.Thread); err != nil {
 				return err
 			}
 			released++

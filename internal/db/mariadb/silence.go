@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 var _ db.SilenceSetter = (*Server)(nil)
@@ -18,5 +18,5 @@ func (s *Server) SetSilence(ctx context.Context, silence time.Duration) error {
 		return err
 	}
 	defer l.Close()
-	return l.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d", wire.Silence(db.Source{Silence: silence})))
+	return l.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d", sqlbase.Silence(db.Source{Silence: silence})))
 }

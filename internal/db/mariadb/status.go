@@ -7,14 +7,14 @@ import (
 
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // replication is a server's status as a replica over its unnamed connection,
 // the only one that Baton uses.
 type replication struct {
-	wire.Replica
-	named []wire.NamedChannel
+	sqlbase.Replica
+	named []sqlbase.NamedChannel
 
 	received   string // Gtid_IO_Pos: whole transactions only
 	usingGTID  bool
@@ -35,26 +35,26 @@ func readReplication(status []map[string]string) replication {
 	var r replication
 	for _, row := range status {
 		if row["Connection_name"] != "" {
-			r.named = append(r.named, wire.NamedChannel{Name: row["Connection_name"], Host: row["Master_Host"], Port: int(wire.Number(row["Master_Port"])),
+			r.named = append(r.named, sqlbase.NamedChannel{Name: row["Connection_name"], Host: row["Master_Host"], Port: int(sqlbase.Number(row["Master_Port"])),
 				Receiver: row["Slave_IO_Running"], Applier: row["Slave_SQL_Running"]})
 			continue
 		}
 
 		r.Configured = row["Master_Host"] != ""
-		r.Host, r.Port = row["Master_Host"], int(wire.Number(row["Master_Port"]))
-		r.User, r.TLS = row["Master_User"], wire.ChannelTLS(row, "Master")
-		r.SourceID = uint32(wire.Number(row["Master_Server_Id"]))
+		r.Host, r.Port = row["Master_Host"], int(sqlbase.Number(row["Master_Port"]))
+		r.User, r.TLS = row["Master_User"], sqlbase.ChannelTLS(row, "Master")
+		r.SourceID = uint32(sqlbase.Number(row["Master_Server_Id"]))
 		r.Receiver, r.Applier = row["Slave_IO_Running"], row["Slave_SQL_Running"]
 		r.received = row["Gtid_IO_Pos"]
 		r.usingGTID = row["Using_Gtid"] != "No"
-		r.relayFile, r.relayPos = row["Relay_Log_File"], wire.Number(row["Relay_Log_Pos"])
-		r.sourceFile, r.sourcePos = row["Master_Log_File"], wire.Number(row["Read_Master_Log_Pos"])
-		r.appliedFile, r.appliedPos = row["Relay_Master_Log_File"], wire.Number(row["Exec_Master_Log_Pos"])
-		r.Positions = wire.ReadLogPositions(row, "Master")
+		r.relayFile, r.relayPos = row["Relay_Log_File"], sqlbase.Number(row["Relay_Log_Pos"])
+		r.sourceFile, r.sourcePos = row["Master_Log_File"], sqlbase.Number(row["Read_Master_Log_Pos"])
+		r.appliedFile, r.appliedPos = row["Relay_Master_Log_File"], sqlbase.Number(row["Exec_Master_Log_Pos"])
+		r.Positions = sqlbase.ReadLogPositions(row, "Master")
 		r.heartbeat = row["Slave_heartbeat_period"]
-		r.IOErrno, r.IOError = int(wire.Number(row["Last_IO_Errno"])), row["Last_IO_Error"]
-		r.Delay = int(wire.Number(row["SQL_Delay"]))
-		r.SQLErrno, r.SQLError = int(wire.Number(row["Last_SQL_Errno"])), row["Last_SQL_Error"]
+		r.IOErrno, r.IOError = int(sqlbase.Number(row["Last_IO_Errno"])), row["Last_IO_Error"]
+		r.Delay = int(sqlbase.Number(row["SQL_Delay"]))
+		r.SQLErrno, r.SQLError = int(sqlbase.Number(row["Last_SQL_Errno"])), row["Last_SQL_Error"]
 
 		// Whatever comes in moves one of these: a heartbeat the first, a part
 		// of a transaction the next two.
@@ -69,7 +69,7 @@ func readReplication(status []map[string]string) replication {
 func (r replication) idle() bool { return r.Configured && r.ReceiverStopped() && !r.ApplierRuns() }
 
 // replicationStatus asks for the status.
-func replicationStatus(ctx context.Context, l *wire.Link) (replication, error) {
+func replicationStatus(ctx context.Context, l *sqlbase.Link) (replication, error) {
 	status, err := l.Query(ctx, showReplication)
 	if err != nil {
 		return replication{}, fmt.Errorf("read the replication status: %w", err)
@@ -78,7 +78,7 @@ func replicationStatus(ctx context.Context, l *wire.Link) (replication, error) {
 }
 
 // executed reads what is applied.
-func (s *Server) executed(ctx context.Context, l *wire.Link) (gtid.Set, error) {
+func (s *Server) executed(ctx context.Context, l *sqlbase.Link) (gtid.Set, error) {
 	got, err := l.Query(ctx, "SELECT @@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos")
 	if err != nil {
 		return gtid.Set{}, fmt.Errorf("read what is applied: %w", err)
@@ -88,7 +88,7 @@ func (s *Server) executed(ctx context.Context, l *wire.Link) (gtid.Set, error) {
 
 // held reads what the server holds, to the last complete transaction of its
 // relay log.
-func (s *Server) held(ctx context.Context, l *wire.Link) (db.Held, replication, error) {
+func (s *Server) held(ctx context.Context, l *sqlbase.Link) (db.Held, replication, error) {
 	r, err := replicationStatus(ctx, l)
 	if err != nil {
 		return db.Held{}, r, err
@@ -106,7 +106,7 @@ func (s *Server) held(ctx context.Context, l *wire.Link) (db.Held, replication, 
 	if !complete {
 		return db.Held{}, r, fmt.Errorf("read the relay log from %s: not to its end", r.relayFile)
 	}
-	marker, err := wire.Marker(ctx, l)
+	marker, err := sqlbase.Marker(ctx, l)
 	return db.Held{Executed: executed, Received: received, Marker: marker}, r, err
 }
 

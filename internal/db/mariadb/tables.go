@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // The engine has its tables and keys under the names of their files. What a key does is
@@ -24,7 +24,7 @@ func (s *Server) DescribeTable(ctx context.Context, database, table string) (db.
 	if err != nil || t.Engine != "InnoDB" {
 		return t, err
 	}
-	err = s.Look.Use(ctx, func(l *wire.Link) error {
+	err = s.Look.Use(ctx, func(l *sqlbase.Link) error {
 		got, err := l.Query(ctx, carriedBy, database, table)
 		if err != nil {
 			return err
@@ -44,7 +44,7 @@ func (s *Server) DescribeTable(ctx context.Context, database, table string) (db.
 		return nil
 	})
 	if err != nil {
-		return db.Table{}, fmt.Errorf("find the foreign keys that refer to %s.%s: %w", database, table, wire.InOurWords(err))
+		return db.Table{}, fmt.Errorf("find the foreign keys that refer to %s.%s: %w", database, table, sqlbase.InOurWords(err))
 	}
 	return t, nil
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 var _ db.Undoing = (*session)(nil)
@@ -22,7 +22,7 @@ func (s *session) Undo(ctx context.Context, events func(func(string) error) erro
 			return err
 		}
 		if triggers != "NO" {
-			return wire.Refusal("slave_run_triggers_for_rbr is " + triggers +
+			return sqlbase.Refusal("slave_run_triggers_for_rbr is " + triggers +
 				", so triggers would run once more, and what they change is not looked at")
 		}
 		if err := s.Exec(ctx, "SET SESSION sql_log_bin = 0, foreign_key_checks = 0, unique_checks = 0",
@@ -47,7 +47,7 @@ func (s *session) Undo(ctx context.Context, events func(func(string) error) erro
 			return errors.Join(refused, err)
 		}
 		if refused != nil {
-			return wire.Refusal(refused.Error()) // rolled back: the session is as it was
+			return sqlbase.Refusal(refused.Error()) // rolled back: the session is as it was
 		}
 		return nil
 	})
@@ -90,12 +90,12 @@ func (s *session) ToDisk(ctx context.Context) error {
 // LoggedState is what the server has in its binary logs, read on a connection of
 // its own: for a copy of it.
 func (s *Server) LoggedState(ctx context.Context) (state string, err error) {
-	err = s.Look.Use(ctx, func(l *wire.Link) error {
+	err = s.Look.Use(ctx, func(l *sqlbase.Link) error {
 		state, err = l.Value(ctx, "SELECT @@global.gtid_binlog_state")
 		return err
 	})
 	if err != nil {
-		return "", fmt.Errorf("read the binary log's state: %w", wire.InOurWords(err))
+		return "", fmt.Errorf("read the binary log's state: %w", sqlbase.InOurWords(err))
 	}
 	return state, nil
 }
@@ -112,7 +112,7 @@ func (s *session) Reseed(ctx context.Context, state string, undone gtid.Set) err
 		}
 		if r.Configured {
 			if !r.ReceiverStopped() {
-				return wire.Refusal("it is receiving")
+				return sqlbase.Refusal("it is receiving")
 			}
 			if err := s.Exec(ctx, "STOP SLAVE"); err != nil {
 				return err
@@ -124,7 +124,7 @@ func (s *session) Reseed(ctx context.Context, state string, undone gtid.Set) err
 			return err
 		}
 		return s.Exec(ctx, "RESET MASTER",
-			"SET GLOBAL gtid_binlog_state = "+wire.Quote(state),
-			"SET GLOBAL gtid_slave_pos = "+wire.Quote(write(newest(state, without(applied, undone)))))
+			"SET GLOBAL gtid_binlog_state = "+sqlbase.Quote(state),
+			"SET GLOBAL gtid_slave_pos = "+sqlbase.Quote(write(newest(state, without(applied, undone)))))
 	})
 }

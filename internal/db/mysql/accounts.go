@@ -5,14 +5,14 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // Privileges are those of Baton's accounts.
-func Privileges() wire.Privileges {
+func Privileges() sqlbase.Privileges {
 	super := []string{"SUPER"}
-	return wire.Privileges{
-		Agent: []wire.Need{
+	return sqlbase.Privileges{
+		Agent: []sqlbase.Need{
 			{Privilege: "BACKUP_ADMIN", Or: []string{"SUPER", "CLONE_ADMIN"},
 				Why: "CLONE INSTANCE into another directory, for a server that gets new data"},
 			{Privilege: "CONNECTION_ADMIN", Or: super, Why: "KILL, and altering events on a read-only server"},
@@ -32,7 +32,7 @@ func Privileges() wire.Privileges {
 			{Privilege: "INSERT", On: db.Schema + ".*", Why: standsIn, Spare: true},
 			{Privilege: "UPDATE", On: db.Schema + ".*", Why: standsIn, Spare: true},
 		},
-		Replica:  []wire.Need{{Privilege: "BACKUP_ADMIN", Why: "being cloned by another node's server"}},
+		Replica:  []sqlbase.Need{{Privilege: "BACKUP_ADMIN", Why: "being cloned by another node's server"}},
 		Unbound:  []string{"CONNECTION_ADMIN", "SUPER"},
 		BySocket: "IDENTIFIED WITH auth_socket",
 	}

@@ -5,15 +5,15 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // acknowledge says whether this server acknowledges what it receives, from its
 // receiver's next connection on.
 func (s *session) acknowledge(ctx context.Context, on bool) error {
 	err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL rpl_semi_sync_replica_enabled = %t", on))
-	if !on && wire.Code(err) == wire.ErUnknownVariable {
+	if !on && sqlbase.Code(err) == sqlbase.ErUnknownVariable {
 		return nil // no plugin, which acknowledges nothing
 	}
 	return err
@@ -50,14 +50,14 @@ func (s *session) AcknowledgeAgain(ctx context.Context) error {
 	connected := false
 	err := s.Step(ctx, "acknowledge again", func() error {
 		on, err := s.Link.Value(ctx, "SELECT @@global.rpl_semi_sync_replica_enabled")
-		if wire.Code(err) == wire.ErUnknownVariable {
+		if sqlbase.Code(err) == sqlbase.ErUnknownVariable {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
 		r, err := replicationStatus(ctx, s.Link)
-		if err != nil || !wire.IsOn(on) || r.Receiver != "Yes" {
+		if err != nil || !sqlbase.IsOn(on) || r.Receiver != "Yes" {
 			return err
 		}
 		if r, err = s.quiet(ctx); err != nil {
@@ -66,7 +66,7 @@ func (s *session) AcknowledgeAgain(ctx context.Context) error {
 		by := "SOURCE_AUTO_POSITION = 1"
 		if r.appliedFile != "" {
 			by = fmt.Sprintf("SOURCE_AUTO_POSITION = 0, SOURCE_LOG_FILE = %s, SOURCE_LOG_POS = %d",
-				wire.Quote(r.appliedFile), r.appliedPos)
+				sqlbase.Quote(r.appliedFile), r.appliedPos)
 		}
 		connected = true
 		return s.Exec(ctx, "CHANGE REPLICATION SOURCE TO "+by+ownChannel, "START REPLICA"+ownChannel)

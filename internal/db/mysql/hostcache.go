@@ -3,13 +3,13 @@ package mysql
 import (
 	"context"
 
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // FlushHostCache implements db.Connectivity. Setting the size empties the cache. FLUSH HOSTS
 // was removed in 8.3, and truncating the table needs a privilege that the agent lacks.
 func (s *Server) FlushHostCache(ctx context.Context) error {
-	return s.Look.Use(ctx, func(l *wire.Link) error {
+	return s.Look.Use(ctx, func(l *sqlbase.Link) error {
 		return l.Exec(ctx, "SET GLOBAL host_cache_size = @@global.host_cache_size")
 	})
 }

@@ -5,12 +5,12 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // identify reads what is fixed for one life of a server. The binary log's format
 // is asked for by name pattern, for it may go: MySQL has deprecated it.
-func identify(ctx context.Context, l *wire.Link) (db.Identity, error) {
+func identify(ctx context.Context, l *sqlbase.Link) (db.Identity, error) {
 	got, err := l.Query(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'log_bin',
 		'log_replica_updates', 'binlog_format', 'gtid_mode', 'enforce_gtid_consistency', 'event_scheduler', 'datadir', 'port',
 		'admin_address', 'admin_port', 'pid_file', 'sync_binlog', 'innodb_flush_log_at_trx_commit', 'performance_schema',
@@ -18,37 +18,37 @@ func identify(ctx context.Context, l *wire.Link) (db.Identity, error) {
 	if err != nil {
 		return db.Identity{}, err
 	}
-	v := wire.Variables(got)
+	v := sqlbase.Variables(got)
 	_, source := v["rpl_semi_sync_source_enabled"]
 	_, replica := v["rpl_semi_sync_replica_enabled"]
 	id := db.Identity{
 		Flavor:        "mysql",
 		Version:       v["version"],
-		ID:            uint32(wire.Number(v["server_id"])),
-		BinLog:        wire.IsOn(v["log_bin"]),
-		LogUpdates:    wire.IsOn(v["log_replica_updates"]),
+		ID:            uint32(sqlbase.Number(v["server_id"])),
+		BinLog:        sqlbase.IsOn(v["log_bin"]),
+		LogUpdates:    sqlbase.IsOn(v["log_replica_updates"]),
 		RowFormat:     v["binlog_format"],
 		SemiSync:      source && replica,
-		EventsEnabled: wire.IsOn(v["event_scheduler"]),
+		EventsEnabled: sqlbase.IsOn(v["event_scheduler"]),
 		DataDir:       v["datadir"],
-		Port:          int(wire.Number(v["port"])),
-		LosesOnPower:  wire.LosesOnPower(v["sync_binlog"], v["innodb_flush_log_at_trx_commit"]),
-		PID:           wire.PIDFrom(v["pid_file"]),
+		Port:          int(sqlbase.Number(v["port"])),
+		LosesOnPower:  sqlbase.LosesOnPower(v["sync_binlog"], v["innodb_flush_log_at_trx_commit"]),
+		PID:           sqlbase.PIDFrom(v["pid_file"]),
 
 		NoGTID:         !strings.EqualFold(v["gtid_mode"], "ON") || !strings.EqualFold(v["enforce_gtid_consistency"], "ON"),
-		NoHeartbeat:    !wire.IsOn(v["performance_schema"]),
-		DropsUnapplied: wire.IsOn(v["relay_log_recovery"]),
+		NoHeartbeat:    !sqlbase.IsOn(v["performance_schema"]),
+		DropsUnapplied: sqlbase.IsOn(v["relay_log_recovery"]),
 	}
 
 	if v["admin_address"] != "" { // without an address, nothing listens on that port
-		id.ExtraPort = int(wire.Number(v["admin_port"]))
+		id.ExtraPort = int(sqlbase.Number(v["admin_port"]))
 	}
 	return id, nil
 }
 
 // persisted are the options of SET PERSIST, which override option files and
 // command line.
-func persisted(ctx context.Context, l *wire.Link) ([]string, error) {
+func persisted(ctx context.Context, l *sqlbase.Link) ([]string, error) {
 	got, err := l.Query(ctx, "SELECT variable_name AS name, variable_value AS value FROM performance_schema.persisted_variables")
 	if err != nil {
 		return nil, err

@@ -13,12 +13,12 @@ import (
 	"sync"
 
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // Server is the MySQL server of this host.
 type Server struct {
-	*wire.Server
+	*sqlbase.Server
 
 	// plain is held by whoever makes a read-only server plainly so, which binds
 	// all but administrators, to write as one. Nobody looks meanwhile.
@@ -30,8 +30,8 @@ type Server struct {
 
 var _ db.Server = (*Server)(nil)
 
-func dialect() wire.Dialect {
-	return wire.Dialect{
+func dialect() sqlbase.Dialect {
+	return sqlbase.Dialect{
 		GroupCommitWait: "binlog_group_commit_sync_delay", GroupCommitCount: "binlog_group_commit_sync_no_delay_count",
 
 		Flavor:   "mysql",
@@ -56,7 +56,7 @@ func dialect() wire.Dialect {
 
 // Open prepares a server for use. It connects to nothing yet.
 func Open(c db.Config) (*Server, error) {
-	shared, err := wire.Open(c, dialect())
+	shared, err := sqlbase.Open(c, dialect())
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func Open(c db.Config) (*Server, error) {
 
 // session is the connection for the steps of a switch.
 type session struct {
-	*wire.Session
+	*sqlbase.Session
 	server *Server
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // memory keeps what was parsed last: most observations find the same texts.
@@ -29,21 +29,21 @@ const observation = showReplication + `;
 		(SELECT CONCAT(count_received_heartbeats, ' ', last_heartbeat_timestamp) FROM performance_schema.replication_connection_status WHERE channel_name = '') AS heartbeat;
 	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
 	SHOW GLOBAL VARIABLES LIKE 'rpl\_semi\_sync%';
-	` + wire.SelectMarker
+	` + sqlbase.SelectMarker
 
 // Observe implements db.Looker.
 func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
 	return s.Observed(ctx, s.observe)
 }
 
-func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, error) {
+func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, error) {
 	id, err := s.IdentityOf(ctx, l)
 	if err != nil {
 		return db.Observation{}, err
 	}
 	s.plain.RLock()
 	began := time.Now()
-	results, err := wire.Batch(ctx, l, observation, 4)
+	results, err := sqlbase.Batch(ctx, l, observation, 4)
 	s.plain.RUnlock()
 	if err != nil {
 		return db.Observation{}, err
@@ -53,14 +53,14 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		semi[row["Variable_name"]] = row["Value"]
 	}
 	s.mu.Lock()
-	readOnly := wire.IsOn(v["read_only"]) && began.After(s.seen.readOnlyInDoubt)
+	readOnly := sqlbase.IsOn(v["read_only"]) && began.After(s.seen.readOnlyInDoubt)
 	executed, err := s.seen.executedSet(v["executed"], v["owned"], r.Configured)
 	s.mu.Unlock()
 	if err != nil {
 		return db.Observation{}, err
 	}
 	o := db.Observation{Tick: v["heartbeat"] + " " + r.place}
-	if o.History, err = wire.ParseHistory(v["executed"], v["purged"], v["log_index"], id, len(results[0])); err != nil {
+	if o.History, err = sqlbase.ParseHistory(v["executed"], v["purged"], v["log_index"], id, len(results[0])); err != nil {
 		return db.Observation{}, err
 	}
 	var channels []cluster.Channel
@@ -72,7 +72,7 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		Start:      id.Start,
 		Flavor:     id.Flavor,
 		Version:    id.Version,
-		ID:         uint32(wire.Number(v["server_id"])),
+		ID:         uint32(sqlbase.Number(v["server_id"])),
 		ReadOnly:   readOnly,
 		BinLog:     id.BinLog,
 		LogUpdates: id.LogUpdates,
@@ -80,14 +80,14 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 		Channels:   channels,
 		Replica: r.Fact(s.NodeOf,
 			// Switched off, it still acknowledges until the receiver restarts.
-			wire.IsOn(semi["rpl_semi_sync_replica_enabled"]) || wire.IsOn(semi["Rpl_semi_sync_replica_status"])),
+			sqlbase.IsOn(semi["rpl_semi_sync_replica_enabled"]) || sqlbase.IsOn(semi["Rpl_semi_sync_replica_status"])),
 		SemiSrc: cluster.SemiSyncFact{
-			Enabled:   wire.IsOn(semi["rpl_semi_sync_source_enabled"]),
-			Active:    wire.IsOn(semi["Rpl_semi_sync_source_status"]),
-			Clients:   int(wire.Number(semi["Rpl_semi_sync_source_clients"])),
-			Waiting:   int(wire.Number(semi["Rpl_semi_sync_source_wait_sessions"])),
-			WaitCount: int(wire.Number(semi["rpl_semi_sync_source_wait_for_replica_count"])),
-			Weak:      wire.WeakSemiSync(wire.IsOn(semi["rpl_semi_sync_source_enabled"]), semi, s.Acks),
+			Enabled:   sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]),
+			Active:    sqlbase.IsOn(semi["Rpl_semi_sync_source_status"]),
+			Clients:   int(sqlbase.Number(semi["Rpl_semi_sync_source_clients"])),
+			Waiting:   int(sqlbase.Number(semi["Rpl_semi_sync_source_wait_sessions"])),
+			WaitCount: int(sqlbase.Number(semi["rpl_semi_sync_source_wait_for_replica_count"])),
+			Weak:      sqlbase.WeakSemiSync(sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]), semi, s.Acks),
 		},
 	}
 
@@ -100,7 +100,7 @@ func (s *Server) observe(ctx context.Context, l *wire.Link) (db.Observation, err
 	}
 
 	if len(results) > 4 && len(results[4]) > 0 {
-		o.Server.Marker = cluster.Epoch(wire.Number(results[4][0]["MAX(epoch)"]))
+		o.Server.Marker = cluster.Epoch(sqlbase.Number(results[4][0]["MAX(epoch)"]))
 	}
 	err = s.ReadConnected(ctx, l, &o.Server)
 	return o, err

@@ -10,7 +10,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // StopReceiver implements db.Replication.
@@ -50,7 +50,7 @@ func (s *session) endReceiver(ctx context.Context) error {
 
 // allApplied stops the receiver and refuses the step if anything received is not applied.
 func (s *session) allApplied(ctx context.Context, step string) (replication, error) {
-	return wire.AllApplied(ctx, step, s.held, s.stopReceiver)
+	return sqlbase.AllApplied(ctx, step, s.held, s.stopReceiver)
 }
 
 // patience is how long an applier may take to stop by itself.
@@ -101,14 +101,14 @@ func (s *Server) endWorkers(ctx context.Context, hurry <-chan struct{}) error {
 
 	ctx, cancel := context.WithTimeout(ctx, killing)
 	defer cancel()
-	return s.Look.Use(ctx, func(l *wire.Link) error {
+	return s.Look.Use(ctx, func(l *sqlbase.Link) error {
 		workers, err := l.Query(ctx, `SELECT t.processlist_id AS id FROM performance_schema.replication_applier_status_by_worker w
 			JOIN performance_schema.threads t ON t.thread_id = w.thread_id WHERE w.channel_name = ''`)
 		if err != nil {
 			return fmt.Errorf("list the applier's workers: %w", err)
 		}
 		for _, w := range workers {
-			if err := wire.Kill(ctx, l, wire.Number(w["id"])); err != nil {
+			if err := sqlbase.Kill(ctx, l, sqlbase.Number(w["id"])); err != nil {
 				return fmt.Errorf("end a worker of the applier: %w", err)
 			}
 		}
@@ -195,13 +195,13 @@ func (s *session) Follow(ctx context.Context, source db.Source) error {
 		}
 		if source.Lagging {
 			err = s.stopReceiver(ctx)
-		} else if _, err = s.allApplied(ctx, "CHANGE REPLICATION SOURCE"); wire.SentAgain(err, source) {
+		} else if _, err = s.allApplied(ctx, "CHANGE REPLICATION SOURCE"); sqlbase.SentAgain(err, source) {
 			err = nil
 		}
 		if err != nil {
 			return err
 		}
-		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL replica_net_timeout = %d", wire.Silence(source))); err != nil {
+		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL replica_net_timeout = %d", sqlbase.Silence(source))); err != nil {
 			return err
 		}
 		if err := s.acknowledge(ctx, source.SemiSync); err != nil {
@@ -247,7 +247,7 @@ func (s *session) turnReceiver(ctx context.Context, source db.Source) (done bool
 		return false, err
 	}
 	err = s.Exec(ctx, "CHANGE REPLICATION SOURCE TO "+strings.Join(connection(source), ", ")+ownChannel, "START REPLICA IO_THREAD"+ownChannel)
-	if wire.Code(err) != 0 {
+	if sqlbase.Code(err) != 0 {
 		return false, nil
 	}
 	return err == nil, err
@@ -261,8 +261,8 @@ func (s *session) turnReceiver(ctx context.Context, source db.Source) (done bool
 // power loss took, which may say so only when it is to start.
 func (s *session) startFollowing(ctx context.Context, source db.Source) error {
 	err := s.Exec(ctx, changeSource(source), "START REPLICA"+ownChannel)
-	switch wire.Code(err) {
-	case wire.ErWorkersWereKilled, wire.ErApplierInfoLost:
+	switch sqlbase.Code(err) {
+	case sqlbase.ErWorkersWereKilled, sqlbase.ErApplierInfoLost:
 		err = s.Exec(ctx, "RESET REPLICA"+ownChannel, changeSource(source), "START REPLICA"+ownChannel)
 	}
 	return err
@@ -275,13 +275,13 @@ func changeSource(source db.Source) string {
 // connection is what only the receiver goes by.
 func connection(source db.Source) []string {
 	return append([]string{
-		"SOURCE_HOST = " + wire.Quote(source.ServerName()),
+		"SOURCE_HOST = " + sqlbase.Quote(source.ServerName()),
 		fmt.Sprintf("SOURCE_PORT = %d", source.Port),
-		"SOURCE_USER = " + wire.Quote(source.Account.User),
-		"SOURCE_PASSWORD = " + wire.Quote(source.Account.Password),
+		"SOURCE_USER = " + sqlbase.Quote(source.Account.User),
+		"SOURCE_PASSWORD = " + sqlbase.Quote(source.Account.Password),
 		"GET_SOURCE_PUBLIC_KEY = 1", // for the password, where TLS does not hide it
-		fmt.Sprintf("SOURCE_HEARTBEAT_PERIOD = %.3f", wire.Heartbeat(source)),
+		fmt.Sprintf("SOURCE_HEARTBEAT_PERIOD = %.3f", sqlbase.Heartbeat(source)),
 		"SOURCE_CONNECT_RETRY = 1",
 		"SOURCE_RETRY_COUNT = 0", // for ever
-	}, wire.TLSOptions(source.TLS, "SOURCE")...)
+	}, sqlbase.TLSOptions(source.TLS, "SOURCE")...)
 }

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // SetReadOnly implements db.Serving. It is super_read_only, which binds
@@ -40,7 +40,7 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 	if err != nil {
 		return err
 	}
-	if !wire.IsOn(was) {
+	if !sqlbase.IsOn(was) {
 		s.server.doubtReadOnly(time.Hour)
 	}
 	// read_only is set with it.
@@ -51,7 +51,7 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		}
 		return s.Exec(ctx, statement)
 	})
-	if wire.Breaks(setting) {
+	if sqlbase.Breaks(setting) {
 		s.server.limitDoubt(lockWait + 2*time.Second)
 		return setting
 	}
@@ -63,8 +63,8 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 	if err != nil {
 		return err
 	}
-	if !wire.IsOn(is) { // an interrupted statement may have taken effect
-		return cmp.Or[error](setting, wire.Refusal("it was set and reads "+is))
+	if !sqlbase.IsOn(is) { // an interrupted statement may have taken effect
+		return cmp.Or[error](setting, sqlbase.Refusal("it was set and reads "+is))
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (s *session) DisableEvents(ctx context.Context) (disabled []string, err err
 func (s *session) superReadOnly(ctx context.Context) (on bool, err error) {
 	err = s.Step(ctx, "see whether it is read-only", func() error {
 		v, err := s.Link.Value(ctx, "SELECT @@global.super_read_only")
-		on = wire.IsOn(v)
+		on = sqlbase.IsOn(v)
 		return err
 	})
 	return on, err
@@ -121,7 +121,7 @@ func (s *session) superReadOnly(ctx context.Context) (on bool, err error) {
 func (s *session) countEnabledEvents(ctx context.Context) (n uint64, err error) {
 	err = s.Step(ctx, "count the scheduled events", func() error {
 		v, err := s.Link.Value(ctx, "SELECT COUNT(*) FROM information_schema.events WHERE status = 'ENABLED'")
-		n = wire.Number(v)
+		n = sqlbase.Number(v)
 		return err
 	})
 	return n, err
@@ -135,13 +135,13 @@ func (s *session) SourceSemiSync(ctx context.Context, on bool, k int) error {
 	return s.Step(ctx, fmt.Sprintf("wait for acknowledgements %t", on), func() error {
 		if !on {
 			err := s.Exec(ctx, "SET GLOBAL rpl_semi_sync_source_enabled = OFF")
-			if wire.Code(err) == wire.ErUnknownVariable {
+			if sqlbase.Code(err) == sqlbase.ErUnknownVariable {
 				return nil // no plugin, which waits for nothing
 			}
 			return err
 		}
 		if k < 1 {
-			return wire.Refusal(fmt.Sprintf("%d acknowledgements were asked for", k))
+			return sqlbase.Refusal(fmt.Sprintf("%d acknowledgements were asked for", k))
 		}
 		return s.sourceOn(ctx, k)
 	})
@@ -156,14 +156,14 @@ func (s *session) sourceOn(ctx context.Context, k int) error {
 	if err != nil {
 		return err
 	}
-	_, err = wire.SemiSyncSet(ctx, s.Link, k, "rpl_semi_sync_source_enabled", "rpl_semi_sync_source_timeout",
+	_, err = sqlbase.SemiSyncSet(ctx, s.Link, k, "rpl_semi_sync_source_enabled", "rpl_semi_sync_source_timeout",
 		"rpl_semi_sync_source_wait_point", "rpl_semi_sync_source_wait_no_replica", "rpl_semi_sync_source_wait_for_replica_count")
 	return err
 }
 
 // committing are the states of a commit that waits for an acknowledgement, or
 // behind one that does.
-func committing() []string { return []string{wire.AckWait, "waiting for handler commit"} }
+func committing() []string { return []string{sqlbase.AckWait, "waiting for handler commit"} }
 
 // ReleaseWaiters implements db.Serving. KILL CONNECTION takes the client away,
 // and the session goes on waiting; only the end of semi-synchronous replication
@@ -172,15 +172,15 @@ func committing() []string { return []string{wire.AckWait, "waiting for handler 
 // once all of them are gone.
 func (s *session) ReleaseWaiters(ctx context.Context) (released int, err error) {
 	err = s.Step(ctx, "release commits that wait", func() error {
-		waiters, err := wire.ListWaiters(ctx, s.Link, wire.AckWait)
+		waiters, err := sqlbase.ListWaiters(ctx, s.Link, sqlbase.AckWait)
 		if err != nil || len(waiters) == 0 {
 			return err
 		}
-		if waiters, err = wire.ListWaiters(ctx, s.Link, committing()...); err != nil {
+		if waiters, err = sqlbase.ListWaiters(ctx, s.Link, committing()...); err != nil {
 			return err
 		}
 		for _, w := range waiters {
-			if err := wire.Kill(ctx, s.Link, w.Thread); err != nil {
+			if err := sqlbase.Kill(ctx, s.Link, w.Thread); err != nil {
 				return err
 			}
 			released++
@@ -196,7 +196,7 @@ func (s *session) ReleaseWaiters(ctx context.Context) (released int, err error) 
 		if err := s.untilGone(ctx, waiters); err != nil {
 			return err
 		}
-		return s.sourceOn(ctx, int(wire.Number(k)))
+		return s.sourceOn(ctx, int(sqlbase.Number(k)))
 	})
 
 	return released, err
@@ -205,7 +205,7 @@ func (s *session) ReleaseWaiters(ctx context.Context) (released int, err error) 
 // untilGone returns once none of these sessions is left.
 func (s *session) untilGone(ctx context.Context, waiters []db.Waiter) error {
 	for {
-		left, err := wire.ListWaiters(ctx, s.Link, committing()...)
+		left, err := sqlbase.ListWaiters(ctx, s.Link, committing()...)
 		if err != nil {
 			return err
 		}

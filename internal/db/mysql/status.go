@@ -8,14 +8,14 @@ import (
 
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
-	"github.com/baton-db/baton/internal/db/wire"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 // replication is a server's status as a replica over its unnamed channel, the
 // only one that Baton uses.
 type replication struct {
-	wire.Replica
-	named []wire.NamedChannel
+	sqlbase.Replica
+	named []sqlbase.NamedChannel
 
 	byGTID      bool   // the source sends what is missing here, wherever that is in its log
 	received    string // Retrieved_Gtid_Set: whole transactions only
@@ -34,29 +34,29 @@ func readReplication(status []map[string]string) replication {
 	var r replication
 	for _, row := range status {
 		if channel := row["Channel_Name"]; channel != "" {
-			r.named = append(r.named, wire.NamedChannel{Name: channel, Host: row["Source_Host"], Port: int(wire.Number(row["Source_Port"])),
+			r.named = append(r.named, sqlbase.NamedChannel{Name: channel, Host: row["Source_Host"], Port: int(sqlbase.Number(row["Source_Port"])),
 				Receiver: row["Replica_IO_Running"], Applier: row["Replica_SQL_Running"]})
 			continue
 		}
 		r.Configured = row["Source_Host"] != ""
-		r.Host, r.Port = row["Source_Host"], int(wire.Number(row["Source_Port"]))
-		r.User, r.TLS = row["Source_User"], wire.ChannelTLS(row, "Source")
-		r.SourceID = uint32(wire.Number(row["Source_Server_Id"]))
+		r.Host, r.Port = row["Source_Host"], int(sqlbase.Number(row["Source_Port"]))
+		r.User, r.TLS = row["Source_User"], sqlbase.ChannelTLS(row, "Source")
+		r.SourceID = uint32(sqlbase.Number(row["Source_Server_Id"]))
 		r.Receiver, r.Applier = row["Replica_IO_Running"], row["Replica_SQL_Running"]
 		r.byGTID = row["Auto_Position"] == "1"
 		r.received = row["Retrieved_Gtid_Set"]
-		r.appliedFile, r.appliedPos = row["Relay_Source_Log_File"], wire.Number(row["Exec_Source_Log_Pos"])
-		r.Positions = wire.ReadLogPositions(row, "Source")
-		r.IOErrno, r.IOError = int(wire.Number(row["Last_IO_Errno"])), row["Last_IO_Error"]
-		r.Delay = int(wire.Number(row["SQL_Delay"]))
-		r.SQLErrno, r.SQLError = int(wire.Number(row["Last_SQL_Errno"])), row["Last_SQL_Error"]
+		r.appliedFile, r.appliedPos = row["Relay_Source_Log_File"], sqlbase.Number(row["Exec_Source_Log_Pos"])
+		r.Positions = sqlbase.ReadLogPositions(row, "Source")
+		r.IOErrno, r.IOError = int(sqlbase.Number(row["Last_IO_Errno"])), row["Last_IO_Error"]
+		r.Delay = int(sqlbase.Number(row["SQL_Delay"]))
+		r.SQLErrno, r.SQLError = int(sqlbase.Number(row["Last_SQL_Errno"])), row["Last_SQL_Error"]
 		r.place = strings.Join([]string{row["Source_Log_File"], row["Read_Source_Log_Pos"], r.received}, " ")
 	}
 	return r
 }
 
 // replicationStatus asks for the status.
-func replicationStatus(ctx context.Context, l *wire.Link) (replication, error) {
+func replicationStatus(ctx context.Context, l *sqlbase.Link) (replication, error) {
 	status, err := l.Query(ctx, showReplication)
 	if err != nil {
 		return replication{}, fmt.Errorf("read the replication status: %w", err)
@@ -119,6 +119,6 @@ func (s *session) held(ctx context.Context) (db.Held, replication, error) {
 	if err != nil {
 		return db.Held{}, r, err
 	}
-	marker, err := wire.Marker(ctx, s.Link)
+	marker, err := sqlbase.Marker(ctx, s.Link)
 	return db.Held{Executed: executed, Received: executed.Union(received), Marker: marker}, r, err
 }

@@ -20,8 +20,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/baton-db/baton/internal/core/binlog"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db/binlog"
 )
 
 const (

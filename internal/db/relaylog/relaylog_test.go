@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/baton-db/baton/internal/core/binlog"
 	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db/binlog"
 )
 
 // The logs of real servers are read in the drivers' conformance suite.

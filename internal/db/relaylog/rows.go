@@ -3,7 +3,7 @@ package relaylog
 import (
 	"math/bits"
 
-	"github.com/baton-db/baton/internal/core/binlog"
+	"github.com/baton-db/baton/internal/db/binlog"
 )
 
 const tableMap binlog.Kind = 19

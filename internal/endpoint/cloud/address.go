@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // An Address is something at a vendor that leads to one instance or interface.

@@ -17,14 +17,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/httpcall"
+	"github.com/baton-db/baton/internal/platform/httpclient"
 )
 
 // Access is how a vendor is reached, and as whom.
 type Access struct {
 	// URL takes the place of the vendor's own, as in a private cloud; empty: that.
 	URL    string
-	Client httpcall.Client
+	Client httpclient.Client
 	Keys   Keyring
 	// Wall reads the wall clock, which signatures go by; nil: time.Now.
 	Wall func() time.Time
@@ -72,9 +72,9 @@ func (a Access) ask(ctx context.Context, c call, into any) error {
 		at += "?" + c.Query
 	}
 	hidden := []string{keys.Secret, keys.Token}
-	answer, err := a.Client.Do(ctx, httpcall.Request{Method: c.Method, URL: at, Header: c.sign(c.request, keys),
+	answer, err := a.Client.Do(ctx, httpclient.Request{Method: c.Method, URL: at, Header: c.sign(c.request, keys),
 		Body: c.Body, Hidden: hidden})
-	var status *httpcall.StatusError
+	var status *httpclient.StatusError
 	if err != nil && !errors.As(err, &status) {
 		return fmt.Errorf("%s: %w", c.what, err)
 	}
@@ -87,12 +87,12 @@ func (a Access) ask(ctx context.Context, c call, into any) error {
 			return nil
 		}
 		if err := c.read(answer, into); err != nil {
-			return fmt.Errorf("%s: the answer %q is not as documented: %w", c.what, httpcall.Excerpt(answer, nil), err)
+			return fmt.Errorf("%s: the answer %q is not as documented: %w", c.what, httpclient.Excerpt(answer, nil), err)
 		}
 		return nil
 	}
 
-	f.Action, f.Message = c.what, httpcall.Excerpt([]byte(f.Message), hidden)
+	f.Action, f.Message = c.what, httpclient.Excerpt([]byte(f.Message), hidden)
 	if status != nil {
 		f.Status, f.after = status.Status, status.After
 		if !bad {

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/httpcall"
+	"github.com/baton-db/baton/internal/platform/httpclient"
 )
 
 // A Keyring has the keys that are good now.
@@ -109,7 +109,7 @@ func (i *Instance) ask(ctx context.Context) (Keys, time.Time, error) {
 
 	role, err := i.read(ctx, http.MethodGet, i.Roles, header)
 	name, _, _ := strings.Cut(strings.TrimSpace(string(role)), "\n")
-	var status *httpcall.StatusError
+	var status *httpclient.StatusError
 	switch {
 	case errors.As(err, &status) && status.Status == http.StatusNotFound, err == nil && name == "":
 		return Keys{}, none, errors.New("no role is attached to this instance; attach one, or give a file of keys")
@@ -149,5 +149,5 @@ func (i *Instance) ask(ctx context.Context) (Keys, time.Time, error) {
 
 func (i *Instance) read(ctx context.Context, method, path string, header http.Header) ([]byte, error) {
 	base, _ := Access{URL: i.URL}.base(i.Own)
-	return httpcall.Client{Direct: true}.Do(ctx, httpcall.Request{Method: method, URL: base + path, Header: header})
+	return httpclient.Client{Direct: true}.Do(ctx, httpclient.Request{Method: method, URL: base + path, Header: header})
 }

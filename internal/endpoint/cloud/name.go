@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint"
-	"github.com/baton-db/baton/internal/endpoint/dnsname"
-	"github.com/baton-db/baton/internal/endpoint/resolver"
+	"github.com/baton-db/baton/internal/endpoint/dns/record"
+	"github.com/baton-db/baton/internal/endpoint/dns/resolver"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // NameOptions say which name it is.
@@ -85,7 +85,7 @@ type Plan struct {
 // otherwise; where it cannot, the term is written first and read again, and what is left
 // open is the time of the one request that follows.
 type NameEndpoint struct {
-	dnsname.Led
+	record.Led
 	endpoint string // its name in the configuration
 	o        NameOptions
 }
@@ -101,8 +101,8 @@ func OpenName(name string, o NameOptions) *NameEndpoint {
 	}
 	o.Name = canonical(o.Name)
 	e := &NameEndpoint{endpoint: name, o: o}
-	e.Led = dnsname.Led{Name: dnsname.Name{Name: o.Name, Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now, Write: e.write,
-		Lives: dnsname.Lifetimes{Usual: o.TTL, Switch: o.SwitchTTL, SwitchFor: o.SwitchFor},
+	e.Led = record.Led{Name: record.Name{Name: o.Name, Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now, Write: e.write,
+		Lives: record.Lifetimes{Usual: o.TTL, Switch: o.SwitchTTL, SwitchFor: o.SwitchFor},
 		Watch: resolver.Watch{Name: o.Name, Resolvers: o.Resolvers, Forget: max(o.TTL, o.SwitchTTL) + late, NodeOf: o.NodeOf}}
 	return e
 }
@@ -121,7 +121,7 @@ func (e *NameEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 // tries bounds how often it is looked again within one call.
 const tries = 8
 
-func (e *NameEndpoint) write(ctx context.Context, want dnsname.Wanted, enough func(dnsname.Records) bool) error {
+func (e *NameEndpoint) write(ctx context.Context, want record.Wanted, enough func(record.Records) bool) error {
 	for range tries {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -146,10 +146,10 @@ func (e *NameEndpoint) write(ctx context.Context, want dnsname.Wanted, enough fu
 
 // newest is the newest term of the same cluster that is written there, if it is
 // newer than that.
-func newest(texts []string, than dnsname.Term) (epoch cluster.Epoch, newer bool) {
+func newest(texts []string, than record.Term) (epoch cluster.Epoch, newer bool) {
 	epoch = than.Epoch
 	for _, text := range texts {
-		if says, err := dnsname.ParseTerm(text); err == nil && says.Cluster == than.Cluster && says.Epoch > epoch {
+		if says, err := record.ParseTerm(text); err == nil && says.Cluster == than.Cluster && says.Epoch > epoch {
 			epoch, newer = says.Epoch, true
 		}
 	}
@@ -164,7 +164,7 @@ func (e *NameEndpoint) read(ctx context.Context) (atName, error) {
 	var have atName
 	var besideErr error
 	var both sync.WaitGroup
-	both.Go(func() { have.beside, besideErr = e.o.Zone.Records(ctx, dnsname.Beside(e.o.Name)) })
+	both.Go(func() { have.beside, besideErr = e.o.Zone.Records(ctx, record.Beside(e.o.Name)) })
 	var err error
 	have.name, err = e.o.Zone.Records(ctx, e.o.Name)
 	both.Wait()
@@ -177,8 +177,8 @@ func (e *NameEndpoint) read(ctx context.Context) (atName, error) {
 var leading = [...]string{"A", "AAAA", "CNAME"}
 
 // held is what that means.
-func held(have atName) dnsname.Records {
-	var h dnsname.Records
+func held(have atName) record.Records {
+	var h record.Records
 	for _, r := range have.name {
 		address, err := netip.ParseAddr(r.Value)
 		switch {
@@ -207,14 +207,14 @@ func held(have atName) dnsname.Records {
 
 // plan is what leads from what is there to what is wanted. It keeps what can be
 // kept, for a record that is changed in place is never missing.
-func plan(name string, have atName, want dnsname.Wanted) Plan {
+func plan(name string, have atName, want record.Wanted) Plan {
 	kind := "A"
 	if want.Address.Is6() {
 		kind = "AAAA"
 	}
 	p := Plan{
 		Address: Record{Name: name, Kind: kind, Value: want.Address.String(), TTL: want.TTL},
-		Term:    Record{Name: dnsname.Beside(name), Kind: "TXT", Value: want.Term.String(), TTL: want.TTL},
+		Term:    Record{Name: record.Beside(name), Kind: "TXT", Value: want.Term.String(), TTL: want.TTL},
 	}
 	var rivals []Record
 	for _, r := range have.name {

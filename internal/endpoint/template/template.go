@@ -21,11 +21,11 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/baton-db/baton/internal/command"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint"
-	"github.com/baton-db/baton/internal/render"
-	"github.com/baton-db/baton/internal/whole"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/runcmd"
+	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
 // Options say what is rendered, and what is done about it.
@@ -43,20 +43,20 @@ type Options struct {
 	Limit   time.Duration
 	Note    string // the file in which it is noted what was loaded last
 	Cluster string
-	Servers []render.Server // of all data nodes
+	Servers []tmpl.Server // of all data nodes
 }
 
 // Endpoint is one file. It implements endpoint.Endpoint, and is not safe for
 // concurrent use.
 type Endpoint struct {
 	o     Options
-	text  render.Template
+	text  tmpl.Template
 	guard endpoint.EpochGuard
 }
 
 // Open prepares a file. It writes nothing.
 func Open(name string, o Options) (*Endpoint, error) {
-	text, err := render.Parse(o.Text, "")
+	text, err := tmpl.Parse(o.Text, "")
 	if err != nil {
 		return nil, fmt.Errorf("the template: %w", err)
 	}
@@ -233,7 +233,7 @@ func (e *Endpoint) run(ctx context.Context, what string, args, env []string) err
 	if len(args) == 0 {
 		return nil
 	}
-	if _, err := (command.Command{Args: args, Env: env, Limit: e.o.Limit}).Run(ctx); err != nil {
+	if _, err := (runcmd.Command{Args: args, Env: env, Limit: e.o.Limit}).Run(ctx); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil
@@ -252,7 +252,7 @@ func keep(path string, what any) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	return whole.Save(path, what)
+	return atomicfile.Save(path, what)
 }
 
 // write replaces the file in one step: whoever reads it sees the one or the other.

@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/command"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 	"github.com/baton-db/baton/internal/endpoint/template"
-	"github.com/baton-db/baton/internal/render"
+	"github.com/baton-db/baton/internal/platform/runcmd"
+	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
 // world is a file, and a program that reads it when it is told to.
@@ -37,7 +37,7 @@ func begin(t *testing.T) *world {
 		Check: w.script("check", `! grep -q bad "$BATON_FILE" || { echo "line 1: bad"; exit 1; }`),
 		Reload: w.script("reload", `cat "$BATON_FILE" >> `+w.path("loaded")+
 			` && echo "$BATON_PRIMARY" >> `+w.path("reloads")),
-		Servers: []render.Server{server("db1", "10.77.0.11"), server("db2", "10.77.0.12")},
+		Servers: []tmpl.Server{server("db1", "10.77.0.11"), server("db2", "10.77.0.12")},
 	}
 	return w
 }
@@ -70,8 +70,8 @@ func (w *world) open(t *testing.T) *template.Endpoint {
 	return e
 }
 
-func server(node, address string) render.Server {
-	return render.Server{Node: cluster.NodeName(node), Address: netip.MustParseAddr(address), Port: 3306}
+func server(node, address string) tmpl.Server {
+	return tmpl.Server{Node: cluster.NodeName(node), Address: netip.MustParseAddr(address), Port: 3306}
 }
 
 func at(node string, epoch cluster.Epoch, address string) endpoint.Target {
@@ -277,7 +277,7 @@ func TestAMoveThatIsGivenUpIsTakenBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	cancel()
-	if err := <-done; !errors.Is(err, context.Canceled) || errors.Is(err, command.ErrTooLong) {
+	if err := <-done; !errors.Is(err, context.Canceled) || errors.Is(err, runcmd.ErrTooLong) {
 		t.Errorf("got %v", err)
 	}
 	if w.read(t, "loaded") != hereText+hereText || w.read(t, "primary.conf") != hereText {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // burst is when announcements are made after an address was bound: a frame may

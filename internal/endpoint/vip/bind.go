@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // Members are the cluster's nodes by the link-layer addresses that they report

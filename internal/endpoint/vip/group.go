@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // groups are memberships in the multicast groups on which neighbours ask for IPv6
@@ -30,7 +30,7 @@ func (g *groups) join(ip netip.Addr, index int) error {
 	}
 	g.leave(ip)
 	if g.fd == 0 {
-		err := kernel.In(int(g.ns), func() (err error) {
+		err := nlconn.In(int(g.ns), func() (err error) {
 			g.fd, err = unix.Socket(unix.AF_INET6, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 			return err
 		})

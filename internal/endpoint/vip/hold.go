@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // Extend lets the kernel keep the addresses that this process has bound, or one

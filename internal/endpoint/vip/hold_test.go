@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // has reports whether `ip address` of the host shows that text.

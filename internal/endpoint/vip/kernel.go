@@ -16,7 +16,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // kernelTimeout bounds one question to the kernel. It answers in well under a

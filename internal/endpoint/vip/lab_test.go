@@ -19,9 +19,9 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // The rig of these tests: a switch, two database hosts, a client on the same

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // onLoopback are addresses of no network of the rig.

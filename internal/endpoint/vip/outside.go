@@ -13,7 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // How a neighbour looks at an address: it asks again and again until somebody answers,

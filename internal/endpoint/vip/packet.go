@@ -13,7 +13,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // sender sends Ethernet frames out of any interface. It receives nothing, so
@@ -22,7 +22,7 @@ type sender struct{ fd int }
 
 func openSender(ns netns.NsHandle) (*sender, error) {
 	s := &sender{}
-	err := kernel.In(int(ns), func() (err error) {
+	err := nlconn.In(int(ns), func() (err error) {
 		s.fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		return err
 	})
@@ -73,7 +73,7 @@ func (s *Set) listen(l link, v6 bool) (*packet.Conn, error) {
 	}
 
 	var conn *packet.Conn
-	err := kernel.In(int(s.ns), func() (err error) {
+	err := nlconn.In(int(s.ns), func() (err error) {
 		conn, err = packet.Listen(&net.Interface{Index: l.index, Name: l.name, HardwareAddr: l.mac}, packet.Raw, proto, cfg)
 		return err
 	})

@@ -8,8 +8,8 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // Finding is what a duplicate-address probe found.

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 
-	"github.com/baton-db/baton/internal/clock"
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // A host in another network than an address, or one of which the address is on loopback,
@@ -133,7 +133,7 @@ func (s *Set) listenICMP(v6, requests bool) (conn net.PacketConn, err error) {
 	if v6 {
 		network, at = "ip6:ipv6-icmp", "::"
 	}
-	err = kernel.In(int(s.ns), func() (err error) {
+	err = nlconn.In(int(s.ns), func() (err error) {
 		conn, err = new(net.ListenConfig).ListenPacket(context.Background(), network, at)
 		return err
 	})

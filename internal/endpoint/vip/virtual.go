@@ -15,7 +15,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/kernel"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // An address may have a link-layer address of its own, which moves with it. Neighbours
@@ -155,7 +155,7 @@ func harmless(ns netns.NsHandle, name string, ip netip.Addr) error {
 			[2]string{"ipv6/conf/" + name + "/autoconf", "0"},
 		)
 	}
-	return kernel.In(int(ns), func() error {
+	return nlconn.In(int(ns), func() error {
 		for _, s := range set {
 			err := os.WriteFile("/proc/sys/net/"+s[0], []byte(s[1]), 0)
 			if errors.Is(err, os.ErrNotExist) && ip.Is4() && s[0][:5] == "ipv6/" {

@@ -12,7 +12,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/clock"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // change is one thing that the kernel's configuration became.

@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/clock"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // frame is what these tests need of a frame on the wire, decoded by offsets

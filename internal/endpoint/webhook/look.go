@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/endpoint"
-	"github.com/baton-db/baton/internal/httpcall"
-	"github.com/baton-db/baton/internal/render"
+	"github.com/baton-db/baton/internal/platform/httpclient"
+	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
 // Question says where it is asked which node is primary, and where in the answer that
@@ -28,7 +28,7 @@ type Question struct {
 
 // look is a Question that has been read.
 type look struct {
-	url     render.Template
+	url     tmpl.Template
 	pointer string
 	match   *regexp.Regexp
 }
@@ -37,7 +37,7 @@ func openLook(o Options) (*look, error) {
 	if o.Observe.URL == "" {
 		return nil, nil
 	}
-	url, err := render.Parse(o.Observe.URL, o.Secret)
+	url, err := tmpl.Parse(o.Observe.URL, o.Secret)
 	if err != nil {
 		return nil, fmt.Errorf("the URL that is asked: %w", err)
 	}
@@ -56,8 +56,8 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if e.look == nil {
 		return endpoint.Target{}, endpoint.ErrUnseen
 	}
-	answer, err := e.ask(ctx, http.MethodGet, e.look.url, nil, render.Data{Cluster: e.o.Cluster})
-	var status *httpcall.StatusError
+	answer, err := e.ask(ctx, http.MethodGet, e.look.url, nil, tmpl.Data{Cluster: e.o.Cluster})
+	var status *httpclient.StatusError
 	switch {
 	case errors.As(err, &status) && status.Status == http.StatusNotFound:
 		return endpoint.Target{}, nil
@@ -68,7 +68,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	said, err := e.look.find(answer)
 	if err != nil {
 		return endpoint.Target{}, fmt.Errorf("the answer %q: %w: %w",
-			httpcall.Excerpt(answer, e.hidden()), err, endpoint.ErrForeign)
+			httpclient.Excerpt(answer, e.hidden()), err, endpoint.ErrForeign)
 	}
 	return e.named(said)
 }
@@ -141,5 +141,5 @@ func (e *Endpoint) named(text string) (endpoint.Target, error) {
 		}
 	}
 	return endpoint.Target{}, fmt.Errorf("it names %q, which is no node of this cluster: %w",
-		httpcall.Excerpt([]byte(text), e.hidden()), endpoint.ErrForeign)
+		httpclient.Excerpt([]byte(text), e.hidden()), endpoint.ErrForeign)
 }

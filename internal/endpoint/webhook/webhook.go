@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/endpoint"
-	"github.com/baton-db/baton/internal/httpcall"
-	"github.com/baton-db/baton/internal/render"
+	"github.com/baton-db/baton/internal/platform/httpclient"
+	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
 // Options say what is sent where. Texts are templates of package render.
@@ -30,11 +30,11 @@ type Options struct {
 	Headers  []string  // of all of them: "Name: value"
 	Observe  Question  // zero: it cannot be asked
 	Secret   string
-	// Sign has every request carry a signature (httpcall.Signature), if there is a secret.
+	// Sign has every request carry a signature (httpclient.Signature), if there is a secret.
 	Sign    bool
 	Cluster string
-	Servers []render.Server // of all data nodes
-	Client  httpcall.Client
+	Servers []tmpl.Server // of all data nodes
+	Client  httpclient.Client
 	Now     func() time.Time // the wall clock, which signatures carry
 }
 
@@ -59,24 +59,24 @@ type Endpoint struct {
 
 type request struct {
 	method    string
-	url, body render.Template
+	url, body tmpl.Template
 	expect    *regexp.Regexp
 }
 
 type header struct {
 	name  string
-	value render.Template
+	value tmpl.Template
 }
 
 // Open prepares a webhook. It calls nobody.
 func Open(name string, o Options) (*Endpoint, error) {
 	e := &Endpoint{guard: endpoint.EpochGuard{Endpoint: name}, o: o}
 	for i, r := range o.Requests {
-		url, err := render.Parse(r.URL, o.Secret)
+		url, err := tmpl.Parse(r.URL, o.Secret)
 		if err != nil {
 			return nil, fmt.Errorf("the URL of request %d: %w", i+1, err)
 		}
-		body, err := render.Parse(r.Body, o.Secret)
+		body, err := tmpl.Parse(r.Body, o.Secret)
 		if err != nil {
 			return nil, fmt.Errorf("the body of request %d: %w", i+1, err)
 		}
@@ -92,7 +92,7 @@ func Open(name string, o Options) (*Endpoint, error) {
 		if err != nil {
 			return nil, err
 		}
-		text, err := render.Parse(value, o.Secret)
+		text, err := tmpl.Parse(value, o.Secret)
 		if err != nil {
 			return nil, fmt.Errorf("the header %s: %w", name, err)
 		}
@@ -149,7 +149,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	return nil
 }
 
-func (e *Endpoint) send(ctx context.Context, r request, d render.Data) error {
+func (e *Endpoint) send(ctx context.Context, r request, d tmpl.Data) error {
 	body, err := r.body.Text(d)
 	if err != nil {
 		return fmt.Errorf("render the body: %w", err)
@@ -159,7 +159,7 @@ func (e *Endpoint) send(ctx context.Context, r request, d render.Data) error {
 		return err
 	}
 	if !r.expect.Match(answer) {
-		return fmt.Errorf("the answer %q is not as expected (%s)", httpcall.Excerpt(answer, e.hidden()), r.expect)
+		return fmt.Errorf("the answer %q is not as expected (%s)", httpclient.Excerpt(answer, e.hidden()), r.expect)
 	}
 	return nil
 }
@@ -167,8 +167,8 @@ func (e *Endpoint) send(ctx context.Context, r request, d render.Data) error {
 func (e *Endpoint) hidden() []string { return []string{e.o.Secret} }
 
 // ask puts one request, with all headers and signed.
-func (e *Endpoint) ask(ctx context.Context, method string, at render.Template, body []byte,
-	d render.Data) ([]byte, error) {
+func (e *Endpoint) ask(ctx context.Context, method string, at tmpl.Template, body []byte,
+	d tmpl.Data) ([]byte, error) {
 	url, err := at.Text(d)
 	if err != nil {
 		return nil, fmt.Errorf("render the URL: %w", err)
@@ -184,8 +184,8 @@ func (e *Endpoint) ask(ctx context.Context, method string, at render.Template, b
 
 	if e.o.Sign && e.o.Secret != "" {
 		now := strconv.FormatInt(e.o.Now().Unix(), 10)
-		h.Set(httpcall.HeaderTime, now)
-		h.Set(httpcall.HeaderSignature, httpcall.Signature(e.o.Secret, now, body))
+		h.Set(httpclient.HeaderTime, now)
+		h.Set(httpclient.HeaderSignature, httpclient.Signature(e.o.Secret, now, body))
 	}
-	return e.o.Client.Do(ctx, httpcall.Request{Method: method, URL: url, Header: h, Body: body, Hidden: e.hidden()})
+	return e.o.Client.Do(ctx, httpclient.Request{Method: method, URL: url, Header: h, Body: body, Hidden: e.hidden()})
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 	"github.com/baton-db/baton/internal/endpoint/webhook"
-	"github.com/baton-db/baton/internal/render"
+	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
 const secret = "k3y/of+ours"
@@ -93,12 +93,12 @@ func options(c *centre) webhook.Options {
 		Headers: []string{"content-type: application/json", "Authorization: Bearer {{secret}}"},
 		Observe: webhook.Question{URL: c.URL + "/config?cluster={{.Cluster}}", JSON: "/data/0"},
 		Secret:  secret, Sign: true, Cluster: "shop", Now: now,
-		Servers: []render.Server{server("db1", "10.77.0.11"), server("db2", "10.77.0.12")},
+		Servers: []tmpl.Server{server("db1", "10.77.0.11"), server("db2", "10.77.0.12")},
 	}
 }
 
-func server(node, address string) render.Server {
-	return render.Server{Node: cluster.NodeName(node), Address: netip.MustParseAddr(address), Port: 3306}
+func server(node, address string) tmpl.Server {
+	return tmpl.Server{Node: cluster.NodeName(node), Address: netip.MustParseAddr(address), Port: 3306}
 }
 
 func open(t *testing.T, o webhook.Options) *webhook.Endpoint {

@@ -1,9 +1,0 @@
-package access
-
-// What tests of the limits need to know.
-const (
-	Fresh       = fresh
-	KeptActions = keptActions
-	MostTries   = mostTries
-	TriesFor    = triesFor
-)

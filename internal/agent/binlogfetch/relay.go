@@ -1,0 +1,86 @@
+package binlogfetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/binlog/backfill"
+	"github.com/baton-db/baton/internal/db/binlog/txreport"
+)
+
+// giveRelayLog writes the transactions in this server's relay log that the candidate lacks. As a
+// source, the server could send them only after it has applied its whole backlog.
+func (k *Keeper) giveRelayLog(ctx context.Context, from cluster.NodeName, q Question, w io.Writer) error {
+	if k.Record().Epoch > q.Epoch {
+		return fmt.Errorf("the promotion of %s at epoch %d has ended", from, q.Epoch)
+	}
+	current, err := k.RelayLog(ctx)
+	if err != nil {
+		return fmt.Errorf("find the relay log: %w", err)
+	}
+	files, err := txreport.LogsBeside(current)
+	if err != nil {
+		return err
+	}
+	return backfill.Log{Flavor: k.Flavor, Files: files, Relay: true}.Send(ctx, q.Have, w)
+}
+
+// TakeRelayLog has this host's server replicate what it lacks of required from the relay log of
+// s.Node. After a failure the candidate replicates from that node's server instead, so only the
+// cancellation of the step is returned as an error.
+func (t *Taker) TakeRelayLog(ctx context.Context, s reconcile.Step, required gtid.Set) error {
+	fetched, err := t.fetchRelayLog(ctx, s, required)
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err != nil:
+		t.Log.Warn("the relay log of a lagging replica cannot be fetched: the promotion waits for its applier", "node", s.Node, "err", err)
+	default:
+		t.Log.Info("fetched transactions from the relay log of a lagging replica", "node", s.Node, "gtids", fetched.String())
+	}
+	return nil
+}
+
+func (t *Taker) fetchRelayLog(ctx context.Context, s reconcile.Step, required gtid.Set) (fetched gtid.Set, err error) {
+	// The stream must continue exactly what the server has, so nothing else may arrive any more.
+	err = t.InSession(ctx, func(session db.Session) error {
+		held, err := session.StopReceiver(ctx)
+		if err != nil {
+			return err
+		}
+		return session.WaitApplied(ctx, held.Received, nil)
+	})
+	if err != nil {
+		return fetched, err
+	}
+	own, err := t.Observe(ctx)
+	if err != nil {
+		return fetched, fmt.Errorf("read the own position: %w", err)
+	}
+	stream, err := t.askTail(ctx, s.Node, Question{Epoch: s.Epoch, Have: own.Executed, Relay: true})
+	if err != nil {
+		return fetched, err
+	}
+	defer stream.Close()
+	in, err := backfill.Receive(stream)
+	if err != nil {
+		return fetched, err
+	}
+
+	switch tail := in.Tail.Set; {
+	case tail.IsZero():
+		return fetched, errors.New("it holds no transaction that this server lacks")
+	case !required.Contains(tail):
+		return fetched, fmt.Errorf("it holds %s, which the election did not require", tail.Subtract(required))
+	case !tail.OfServer(own.ID).IsZero():
+		return fetched, errors.New("it holds transactions with this server's id, which the receiver would skip")
+	}
+	_, err = t.replay(ctx, ctx, in, own.Flavor)
+	return in.Tail.Set, err
+}

@@ -1,0 +1,64 @@
+package clientconn
+
+import (
+	"context"
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/fence"
+)
+
+func TestClientsAreListenedToWhileThisNodeServes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var serves atomic.Bool
+		var segments atomic.Uint32
+		serves.Store(true)
+		segments.Store(5)
+		began := time.Now()
+		list := func(context.Context) ([]fence.Watch, error) {
+			client := netip.MustParseAddrPort("10.0.0.9:4000")
+			return []fence.Watch{{Socket: fence.Socket{Remote: client}, Told: true, SegmentsIn: segments.Load(), DataIn: 1,
+				SinceAckIn: 500 + uint32(time.Since(began).Milliseconds())}}, nil
+		}
+
+		p := Probes{serves: serves.Load, list: list,
+			now: func() cluster.Instant { return cluster.Instant(0).Add(time.Since(began) + time.Hour) }}
+		ctx, stop := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func() { p.Run(ctx); close(done) }()
+		synctest.Wait()
+		if h := p.heard(); h != nil {
+			t.Errorf("after one look: %+v", h)
+		}
+		segments.Add(1)
+		time.Sleep(probesEvery)
+		synctest.Wait()
+		want := &convergence.Heard{Over: probesEvery.Milliseconds(), Idle: 1, Probed: 1}
+		if diff := cmp.Diff(want, p.heard()); diff != "" {
+			t.Error(diff)
+		}
+		serves.Store(false)
+		time.Sleep(probesEvery)
+		synctest.Wait()
+		if h := p.heard(); h != nil {
+			t.Errorf("it does not serve any more: %+v", h)
+		}
+		stop()
+		<-done
+	})
+}
+
+func TestTheTimersOfConnections(t *testing.T) {
+	got := clientsOf([]fence.Watch{{Timer: fence.Keepalive, Expires: 7000}, {Timer: fence.Keepalive, Expires: 9000},
+		{Timer: fence.Retransmission, Expires: 99999}, {Timer: fence.NoTimer}})
+	if diff := cmp.Diff(convergence.Clients{Connections: 4, Kept: 2, Busy: 1, Unwatched: 1, Longest: 9000}, got); diff != "" {
+		t.Error(diff)
+	}
+}

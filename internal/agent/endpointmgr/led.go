@@ -1,0 +1,59 @@
+package endpointmgr
+
+import (
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/endpoint"
+)
+
+// led is an endpoint that this node leads.
+type led struct {
+	*endpoint.Reconciler
+	own     bool // this host has it for itself
+	state   endpoint.State
+	history history
+	calls   calls
+}
+
+// shown is where it leads, as other nodes and people see it.
+func (e *led) shown(self cluster.NodeName) cluster.Lead {
+	s := e.state
+	lead := cluster.Lead{Endpoint: s.Name, Kind: string(s.Kind), Wanted: s.Want.Node, To: s.Got.Node, Settled: s.Settled,
+		Told: s.Told, Unseen: s.Want.Node != "" && !s.Looked && !s.Told, Blind: s.Blind, Repaired: s.Repaired}
+	if s.Want.Node == "" || e.own {
+		lead.On = self
+	}
+	if s.Problem != nil {
+		lead.Because = s.Problem.Error()
+	}
+	return lead
+}
+
+// calls keeps how long the calls of an endpoint took. Its own goroutine adds to them, and
+// whoever asks reads them.
+type calls struct {
+	mu           sync.Mutex
+	set, observe convergence.Times
+}
+
+func (c *calls) took(call endpoint.Call, took time.Duration, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	times := &c.observe
+	if call == endpoint.Setting {
+		times = &c.set
+	}
+	// What cannot be asked, or leads to somebody else, has answered.
+	times.Took(took, err != nil && !errors.Is(err, endpoint.ErrUnseen) && !errors.Is(err, endpoint.ErrForeign))
+}
+
+func (c *calls) all() (_ convergence.Calls, called bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := convergence.Calls{Set: c.set.Distribution(), Observe: c.observe.Distribution()}
+	return all, all.Set.Count+all.Observe.Count > 0
+}

@@ -1,0 +1,69 @@
+package endpointmgr
+
+import (
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/endpoint/dns/server"
+)
+
+// A Zone is the cluster's zone, for which this node answers.
+type Zone struct {
+	*server.Server
+	maxLag    time.Duration
+	orPrimary bool // readers are led to the primary where no replica is well
+}
+
+// OpenZone makes the zone; nil if there is none. It answers nobody yet.
+func OpenZone(c *config.Config, log *slog.Logger) *Zone {
+	d := c.DNS
+	if d.Zone == "" {
+		return nil
+	}
+
+	z := server.Zone{Name: d.Zone, Cluster: c.Cluster, NameServers: d.NameServers, Primary: d.Primary,
+		Replicas: d.Replicas, TTL: d.TTL, Stale: d.Stale}
+	for _, n := range c.Nodes {
+		known := server.Node{Name: n.Name, Address: n.Address}
+		if n.Role == cluster.Data {
+			known.Port = uint16(c.ServerOf(n.Name).Port)
+		}
+		z.Nodes = append(z.Nodes, known)
+	}
+
+	o := server.Options{Zone: z, Log: log, Secondaries: config.DNSServers(d.Secondaries)}
+	// Secondaries know this node by the address at which they ask it.
+	for _, listen := range c.DNSListen() {
+		if at, err := netip.ParseAddrPort(listen); err == nil && !o.From.IsValid() {
+			if o.From = at.Addr(); o.From.IsUnspecified() {
+				o.From = c.Self().Address
+			}
+		}
+	}
+	return &Zone{Server: server.New(o), maxLag: d.MaxLag, orPrimary: d.NoReplica == config.ToPrimary}
+}
+
+// Look tells the server what this look came to.
+func (z *Zone) Look(n *node.Node, in reconcile.Input) {
+	if in.Rev == 0 {
+		return
+	}
+
+	now := server.Snapshot{HeardAt: n.Heard, Epoch: in.Record.Epoch, Primary: n.LedByName(in)}
+	newest := in.Rev
+	for _, name := range in.Settings.DataNodes() {
+		newest = max(newest, n.Board.Facts[name].Rev)
+		if _, ok := n.Readable(name, in, z.maxLag); ok && name != now.Primary {
+			now.Replicas = append(now.Replicas, name)
+		}
+	}
+	if len(now.Replicas) == 0 && z.orPrimary && now.Primary != "" {
+		now.Replicas = []cluster.NodeName{now.Primary}
+	}
+	z.Know(now.After(z.Known(), newest))
+}

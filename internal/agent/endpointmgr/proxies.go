@@ -1,0 +1,90 @@
+package endpointmgr
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+
+	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/endpoint"
+	"github.com/baton-db/baton/internal/endpoint/proxy/haproxy"
+	"github.com/baton-db/baton/internal/endpoint/proxy/mysqlrouter"
+	"github.com/baton-db/baton/internal/endpoint/proxy/nginx"
+	"github.com/baton-db/baton/internal/endpoint/proxy/proxysql"
+	"github.com/baton-db/baton/internal/endpoint/template"
+	"github.com/baton-db/baton/internal/platform/dbtls"
+)
+
+func openHAProxy(o opening) (endpoint.Endpoint, error) {
+	h := o.HAProxy
+	return haproxy.Open(o.Name, haproxy.Options{Sockets: h.Sockets, Backend: h.Backend, Server: h.Server,
+		Servers: h.ServerNames(), Shutdown: h.Shutdown, Nodes: o.config.ServerAddresses()}), nil
+}
+
+func openMySQLRouter(o opening) (endpoint.Endpoint, error) {
+	m := o.MySQLRouter
+	listen, err := netip.ParseAddrPort(m.Listen)
+	if err != nil {
+		return nil, fmt.Errorf("where MySQL Router listens: %w", err)
+	}
+
+	servers := map[cluster.NodeName]*dbtls.Client{}
+	var router *dbtls.Client
+	if o.serverTLS != nil {
+		for n := range o.config.ServerAddresses() {
+			servers[n] = o.serverTLS(n)
+		}
+		own := o.serverTLS(o.config.Node)
+		router = &dbtls.Client{Mode: func() dbtls.Mode { return min(own.Mode(), dbtls.Preferred) }}
+	}
+	return mysqlrouter.Open(o.Name, mysqlrouter.Options{File: m.File, Section: m.Routing, Listen: listen,
+		PIDFile: m.PIDFile, Restart: m.RestartCommand(), User: m.User, Password: o.secret.Reveal(), Limit: o.Timeout,
+		Note: o.note(), Cluster: o.config.Cluster, Servers: o.servers(), TLS: servers, RouterTLS: router})
+}
+
+func openNginx(o opening) (endpoint.Endpoint, error) {
+	n := o.Nginx
+	return nginx.Open(o.Name, nginx.Options{File: n.File, Upstream: n.Upstream, Port: n.Port, PIDFile: n.PIDFile,
+		Check: n.CheckCommand(), Reload: n.Reload, Through: n.Through, Wall: o.wall, Limit: o.Timeout, Note: o.note(),
+		Cluster: o.config.Cluster, Servers: o.servers()})
+}
+
+func openProxySQL(o opening) (endpoint.Endpoint, error) {
+	p := o.ProxySQL
+	named, hosts := p.HostNames(), map[cluster.NodeName]proxysql.Host{}
+	for n, at := range o.config.ServerAddresses() {
+		h := proxysql.Host{Name: at.Addr().String(), Port: int(at.Port())}
+		if name, ok := named[n]; ok {
+			h.Name = name
+		}
+		hosts[n] = h
+	}
+
+	options := proxysql.Options{Admins: p.Admins, User: p.User, Password: o.secret.Reveal(), AnyName: p.AnyName,
+		Writers: p.Writers, Readers: p.Readers, PrimaryReads: p.PrimaryReads, Save: p.Save, Hosts: hosts}
+	if p.Encrypted {
+		var err error
+		if options.TLS, err = pki.Files(p.TLS).Client(); err != nil {
+			return nil, err
+		}
+	}
+
+	return proxysql.Open(o.Name, options), nil
+}
+
+func openTemplate(o opening) (endpoint.Endpoint, error) {
+	t := o.Template
+	text, err := os.ReadFile(t.Source)
+	if err != nil {
+		return nil, fmt.Errorf("read the template: %w", err)
+	}
+	uid, gid, err := t.Owners()
+	if err != nil {
+		return nil, err
+	}
+
+	return template.Open(o.Name, template.Options{File: t.File, Text: string(text),
+		Mode: t.Permissions(), UID: uid, GID: gid,
+		Check: t.Check, Reload: t.Reload, Limit: o.Timeout, Note: o.note(), Cluster: o.config.Cluster, Servers: o.servers()})
+}

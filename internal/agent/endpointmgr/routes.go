@@ -1,0 +1,55 @@
+package endpointmgr
+
+import (
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/endpoint"
+	"github.com/baton-db/baton/internal/endpoint/routing/bfd"
+	"github.com/baton-db/baton/internal/endpoint/routing/bgp"
+	"github.com/baton-db/baton/internal/endpoint/routing/frr"
+	"github.com/baton-db/baton/internal/endpoint/routing/route"
+)
+
+func openBGP(o opening) (endpoint.Endpoint, error) {
+	b := o.BGP
+	communities, large := b.Tagged()
+	options := bgp.Options{AS: uint32(b.AS), RouterID: o.config.RouterIDOf(b), Listen: b.Listen,
+		Addresses: o.config.RoutedAddresses(), Here: isHere, NextHops: b.Hops(), Communities: communities,
+		LocalPref: uint32(b.LocalPref), Self: o.config.Node}
+	for _, l := range large {
+		options.LargeCommunities = append(options.LargeCommunities, l)
+	}
+
+	for i, n := range b.Neighbors {
+		to := bgp.Neighbor{Address: n.Address, AS: uint32(n.AS), Port: n.Port, Local: n.LocalAddress, Hops: n.Hops,
+			TTLSecurity: n.TTLSecurity, Hold: n.HoldTime}
+		if i < len(o.neighbors) {
+			to.Password = o.neighbors[i].Reveal()
+		}
+		if n.BFD > 0 {
+			to.BFD = bfd.Settings{Interval: n.BFD, Multiplier: uint8(n.BFDMultiplier)}
+		}
+		options.Neighbors = append(options.Neighbors, to)
+	}
+
+	return bgp.Open(o.Name, bgp.New(options, o.log)), nil
+}
+
+func openFRR(o opening) (endpoint.Endpoint, error) {
+	f := o.FRR
+	return frr.Open(o.Name, frr.Options{Vtysh: f.Command(), Addresses: o.config.RoutedAddresses(), Here: isHere,
+		RouteMap: f.RouteMap, Neighbors: f.Routers(), Self: o.config.Node, Limit: o.Timeout}), nil
+}
+
+func openRoutes(o opening) (endpoint.Endpoint, error) {
+	r := route.Options{Owner: o.config.Cluster + "/" + o.Name, Addresses: o.config.RoutedAddresses(),
+		Ways: map[cluster.NodeName][]route.Way{}}
+	for _, n := range o.config.Nodes {
+		if n.Role != cluster.Data {
+			continue
+		}
+		for _, w := range o.config.WaysTo(n, o.Route) {
+			r.Ways[n.Name] = append(r.Ways[n.Name], route.Way{Gateway: w.Gateway, Metric: w.Metric, Weight: w.Weight})
+		}
+	}
+	return route.Open(o.Name, r)
+}

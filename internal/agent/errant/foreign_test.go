@@ -1,0 +1,35 @@
+package errant
+
+import (
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/db/binlog/txreport"
+)
+
+func TestTerm_ForeignAcksOutliveAgentRestart(t *testing.T) {
+	primary := func() *node.Node {
+		n := &node.Node{Self: "db1", Mode: cluster.Active, Board: node.NewBoard(), Settings: cluster.Settings{Durability: cluster.Lossless},
+			Server: cluster.ServerFact{State: cluster.ServerUp, ID: 1, Start: "s", Executed: gtid.MustParse("0-1-110")}}
+		n.SawRecord(cluster.Record{Epoch: 5, Primary: "db1"}, 1, 1)
+		return n
+	}
+	kept := func(string) bool { return true }
+	exposed := primary()
+	exposed.Foreign.Acks.Uncompensated = true
+	stored := Term{}.next(exposed, kept)
+
+	for verified, want := range map[bool]txreport.Acknowledged{false: txreport.MaybeAnswered, true: txreport.NotAcknowledged} {
+		n := primary()
+		n.Foreign.Verified = verified
+		term := stored.next(n, kept)
+		n.SawRecord(cluster.Record{Epoch: 6, Primary: "db2"}, 2, 2)
+		n.Server.ReadOnly = true
+		of, why := see(n, term.next(n, kept)).acknowledged()
+		if got := of(gtid.MustParse("0-1-105")); got != want {
+			t.Errorf("the ack set caught up: %t; acknowledged: %v (%s), want %v", verified, got, why, want)
+		}
+	}
+}

@@ -1,0 +1,216 @@
+package errant
+
+import (
+	"bufio"
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/continuity"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/binlog"
+	"github.com/baton-db/baton/internal/db/binlog/backfill"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+const (
+	historyFile = "gtid-history.json"
+	// fileWait bounds the reading of the log's files: a stalled disk must not delay an observation.
+	fileWait = 50 * time.Millisecond
+	// saveRetry is when a failed write of the state is repeated.
+	saveRetry = 5 * time.Second
+)
+
+// HistoryWatch feeds every observation of the server to package continuity, and stores the
+// result across restarts of the agent.
+type HistoryWatch struct {
+	path    string
+	log     *slog.Logger
+	changed chan struct{}
+	reading atomic.Bool // the files are being read
+
+	mu     sync.Mutex
+	state  continuity.State
+	paused bool   // Baton itself changes the history
+	round  uint64 // grows when an observation in progress must not be used
+}
+
+// OpenHistoryWatch loads the stored state. rewinding says that an interrupted rewind has still
+// to finish.
+func OpenHistoryWatch(stateDir string, rewinding bool, log *slog.Logger) *HistoryWatch {
+	w := &HistoryWatch{path: filepath.Join(stateDir, historyFile), log: log, changed: make(chan struct{}, 1), paused: rewinding}
+	if err := atomicfile.Load(w.path, &w.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Warn("read the stored GTID history; a reset while the agent was stopped is not detected", "err", err)
+		w.state = continuity.State{}
+	}
+	return w
+}
+
+// Observe calls read and completes its server fact. While Baton does not manage the server,
+// changes are not reported: there is no cluster history that they could break.
+func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (db.Observation, error),
+	r cluster.Record, managed bool) (db.Observation, error) {
+	w.mu.Lock()
+	round, last := w.round, w.state.Last
+	w.mu.Unlock()
+	o, err := read(ctx)
+	if err != nil {
+		return o, err
+	}
+	sample, complete := w.sample(o, last)
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	before := w.state
+	if complete && !w.paused && round == w.round {
+		w.state = w.state.Next(sample, rand.Text())
+	}
+	// A recorded change is kept until every node is repaired: an agent of an earlier version
+	// drops it from the record, and it must then be recorded again.
+	if !managed || !r.IsUnrecorded(w.state.Change) && (r.Reset == nil || len(r.Reset.Outdated) == 0) {
+		w.state.Change = cluster.HistoryChange{}
+	}
+	if !reflect.DeepEqual(withoutPositions(before), withoutPositions(w.state)) {
+		signal(w.changed)
+	}
+	o.Server.History, o.Server.StrayPosition = w.state.Change, w.state.Stray
+	if o.Server.UUID == "" {
+		o.Server.Purged = w.state.Purged()
+	}
+	return o, nil
+}
+
+// withoutPositions leaves out what changes with every transaction, which is not worth a write.
+func withoutPositions(s continuity.State) continuity.State {
+	s.Last.Logged = gtid.Set{}
+	if s.Last.HasChannel {
+		s.Last.Base = gtid.Set{}
+	}
+	return s
+}
+
+// Pause ignores observations until Resume: a rejoin is about to change the history.
+func (w *HistoryWatch) Pause() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.paused = true
+}
+
+// Resume ends a pause. If repaired, the server's present GTID state is accepted as correct.
+func (w *HistoryWatch) Resume(repaired bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.paused = false
+	w.round++
+	if repaired {
+		w.state = continuity.State{Last: continuity.Sample{Start: w.state.Last.Start}}
+		signal(w.changed)
+	}
+}
+
+// Run stores the state whenever it has changed, until ctx ends.
+func (w *HistoryWatch) Run(ctx context.Context) {
+	for again := range clock.Rounds(ctx, w.changed) {
+		if !w.save() {
+			again.Reset(saveRetry)
+		}
+	}
+	w.save()
+}
+
+func (w *HistoryWatch) save() bool {
+	w.mu.Lock()
+	state := w.state
+	w.mu.Unlock()
+	err := atomicfile.Save(w.path, state)
+	if err != nil {
+		w.log.Warn("store the GTID history", "err", err)
+	}
+	return err == nil
+}
+
+// sample combines an observation with the server's files. It reports false if the disk did not
+// respond in time. Files that cannot be read are left unknown.
+func (w *HistoryWatch) sample(o db.Observation, last continuity.Sample) (continuity.Sample, bool) {
+	if !w.reading.CompareAndSwap(false, true) {
+		return continuity.Sample{}, false
+	}
+	done := make(chan continuity.Sample, 1)
+	go func() { // not awaited: a read from a stalled disk cannot be interrupted
+		srv, h := o.Server, o.History
+		s := continuity.Sample{Start: srv.Start, UUID: srv.UUID, Writable: !srv.ReadOnly, HasChannel: h.HasChannel,
+			Applying: srv.Replica.Applier, Logged: h.Logged, Base: h.Base}
+		s.Data, _ = fileIs(filepath.Join(h.DataDir, systemTablespace))
+		s.Oldest, _ = oldestLog(h, last.Oldest)
+		w.reading.Store(false)
+		done <- s
+	}()
+	select {
+	case s := <-done:
+		return s, true
+	case <-time.After(fileWait):
+		return continuity.Sample{}, false
+	}
+}
+
+// oldestLog describes the first file in the binary log index. It reads the index instead of
+// running SHOW BINARY LOGS, which waits for the lock that every commit needs.
+func oldestLog(h db.History, known continuity.LogFile) (continuity.LogFile, error) {
+	resolve := func(path string) string {
+		if filepath.IsAbs(path) {
+			return path
+		}
+		return filepath.Join(h.DataDir, path)
+	}
+	index, err := os.Open(resolve(h.Index))
+	if err != nil {
+		return continuity.LogFile{}, err
+	}
+	defer index.Close()
+	line, err := bufio.NewReader(index).ReadString('\n')
+	if err != nil {
+		return continuity.LogFile{}, err
+	}
+	path := resolve(strings.TrimSuffix(line, "\n"))
+	number, err := strconv.ParseUint(strings.TrimPrefix(filepath.Ext(path), "."), 10, 64)
+	if err != nil {
+		return continuity.LogFile{}, err
+	}
+
+	file, err := os.Open(path)
+	if err != nil {
+		return continuity.LogFile{}, err
+	}
+	defer file.Close()
+	var head [len(binlog.Magic) + 4]byte // an event begins with its timestamp
+	if _, err := io.ReadFull(file, head[:]); err != nil {
+		return continuity.LogFile{}, err
+	}
+	oldest := continuity.LogFile{Number: number}
+	if string(head[:len(binlog.Magic)]) != binlog.Magic {
+		return oldest, nil // MySQL's encryption header has no timestamp, and a key rotation rewrites it
+	}
+	oldest.Created = binary.LittleEndian.Uint32(head[len(binlog.Magic):])
+	if oldest.Number == known.Number && oldest.Created == known.Created {
+		return known, nil
+	}
+	if oldest.Before, err = backfill.LoggedBefore(path); errors.Is(err, io.ErrUnexpectedEOF) {
+		return continuity.LogFile{}, err // the server is still creating the file
+	}
+	return oldest, nil // Before stays unknown for an encrypted log
+}

@@ -1,0 +1,23 @@
+package errant
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestAudit_ReportsTheRowLimitOfARewind(t *testing.T) {
+	d := newServer(t)
+	d.fresh(t, fmt.Sprintf("INSERT INTO app.t (id) SELECT seq + 10 FROM app.seq_0_to_%d", mostRewound))
+	found, err := d.r.auditor.earlier(d.errant)
+	if err != nil || found == nil {
+		t.Fatalf("audit: %v, %v", found, err)
+	}
+	forecast := found.told()
+	if forecast.Undoable || !strings.Contains(forecast.InTheWay, "more than 100000") {
+		t.Fatalf("the audit reports %+v, want the row limit", forecast)
+	}
+	if _, err := d.rewind(); err == nil || !strings.Contains(err.Error(), forecast.InTheWay) {
+		t.Errorf("the rewind returned %v, want the audit's reason %q", err, forecast.InTheWay)
+	}
+}

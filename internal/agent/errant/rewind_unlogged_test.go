@@ -1,0 +1,154 @@
+package errant
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db"
+)
+
+// TestWhatNoLogShowsIsNeverCalledUndone: a server changes rows itself, as the engine does
+// through foreign keys, and not all of that is in the binary log. Either every table is
+// as it was after a rewind, or the rewind is refused, and nothing changes.
+func TestWhatNoLogShowsIsNeverCalledUndone(t *testing.T) {
+	d := newServer(t)
+	const customers = "CREATE TABLE app.customers (id INT PRIMARY KEY, name VARCHAR(20)) ENGINE=InnoDB"
+	const rows = "INSERT INTO app.customers VALUES (1, 'one'), (2, 'two'), (3, 'three')"
+	orders := func(action string) string {
+		return "CREATE TABLE app.orders (id INT PRIMARY KEY, customer INT, FOREIGN KEY (customer) REFERENCES app.customers (id) " + action + ") ENGINE=InnoDB"
+	}
+	const ordered = "INSERT INTO app.orders VALUES (10, 1), (11, 1), (12, 2)"
+	for name, tt := range map[string]struct {
+		tables, lost []string
+		refused      string // empty: it is undone
+	}{
+		"children that go with their parent": {
+			tables:  []string{customers, rows, orders("ON DELETE CASCADE"), ordered},
+			lost:    []string{"DELETE FROM app.customers WHERE id = 1"},
+			refused: "changed app.customers, and what that did to app.orders (ON DELETE CASCADE) is in no binary log"},
+		"children that forget their parent": {
+			tables:  []string{customers, rows, orders("ON DELETE SET NULL"), ordered},
+			lost:    []string{"DELETE FROM app.customers WHERE id = 1"},
+			refused: "(ON DELETE SET NULL)"},
+		"children that take their parent's new key": {
+			tables:  []string{customers, rows, orders("ON UPDATE CASCADE"), ordered},
+			lost:    []string{"UPDATE app.customers SET id = 9 WHERE id = 1"},
+			refused: "(ON UPDATE CASCADE)"},
+		"children that lose their parent's old key": {
+			tables:  []string{customers, rows, orders("ON UPDATE SET NULL"), ordered},
+			lost:    []string{"UPDATE app.customers SET id = 9 WHERE id = 1"},
+			refused: "(ON UPDATE SET NULL)"},
+		"children in the same table": {
+			tables: []string{"CREATE TABLE app.tree (id INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES app.tree (id) ON DELETE CASCADE) ENGINE=InnoDB",
+				"INSERT INTO app.tree VALUES (1, NULL), (2, 1), (3, 2)"},
+			lost: []string{"DELETE FROM app.tree WHERE id = 2"}, refused: "what that did to app.tree (ON DELETE CASCADE)"},
+		"children in another database, with names that files have otherwise": {
+			tables: []string{"CREATE TABLE app.`küche 1` (id INT PRIMARY KEY) ENGINE=InnoDB",
+				"INSERT INTO app.`küche 1` VALUES (1)", "CREATE OR REPLACE DATABASE `o-ther`",
+				"CREATE TABLE `o-ther`.`a/b` (id INT PRIMARY KEY, k INT, FOREIGN KEY (k) REFERENCES app.`küche 1` (id) ON DELETE CASCADE) ENGINE=InnoDB", "INSERT INTO `o-ther`.`a/b` VALUES (1, 1)"},
+			lost: []string{"DELETE FROM app.`küche 1`"}, refused: "what that did to o-ther.a/b (ON DELETE CASCADE)"},
+		"a parent replaced": {
+			tables:  []string{customers, rows, orders("ON DELETE CASCADE"), ordered},
+			lost:    []string{"REPLACE INTO app.customers VALUES (1, 'other')"},
+			refused: "(ON DELETE CASCADE)"},
+		"a table that keeps its history": {
+			tables: []string{"CREATE TABLE app.h (id INT PRIMARY KEY, v INT) ENGINE=InnoDB WITH SYSTEM VERSIONING",
+				"INSERT INTO app.h VALUES (1, 1)"},
+			lost: []string{"UPDATE app.h SET v = 2"}, refused: "keeps the history of its rows"},
+		"a table of Aria": {
+			tables: []string{"CREATE TABLE app.a (id INT PRIMARY KEY) ENGINE=Aria"},
+			lost:   []string{"INSERT INTO app.a VALUES (1)"}, refused: "no InnoDB table (Aria)"},
+		"a table of MEMORY": {
+			tables: []string{"CREATE TABLE app.m (id INT PRIMARY KEY) ENGINE=MEMORY"},
+			lost:   []string{"INSERT INTO app.m VALUES (1)"}, refused: "no InnoDB table (MEMORY)"},
+		"rows that cannot be told apart": {
+			tables: []string{"CREATE TABLE app.k (v INT, UNIQUE (v)) ENGINE=InnoDB", "INSERT INTO app.k VALUES (NULL), (NULL)"},
+			lost:   []string{"DELETE FROM app.k LIMIT 1"}, refused: "changed app.k, and that has no primary key"},
+		"numbers of a sequence": {
+			tables:  []string{"CREATE SEQUENCE app.s", "CREATE TABLE app.n (id INT PRIMARY KEY) ENGINE=InnoDB"},
+			lost:    []string{"INSERT INTO app.n VALUES (NEXTVAL(app.s))"},
+			refused: "changed app.s, and that has no primary key"},
+
+		"a parent whose key stays": {
+			tables: []string{customers, rows, orders("ON DELETE CASCADE ON UPDATE CASCADE"), ordered},
+			lost:   []string{"UPDATE app.customers SET name = 'eins' WHERE id = 1"}},
+		"a new parent with its children": {
+			tables: []string{customers, rows, orders("ON DELETE CASCADE ON UPDATE CASCADE"), ordered},
+			lost: []string{"INSERT INTO app.customers VALUES (4, 'four')", "INSERT INTO app.orders VALUES (13, 4)",
+				"UPDATE app.orders SET customer = 4 WHERE id = 10",
+				"DELETE FROM app.orders WHERE id = 11"}},
+		"a parent that only refuses to go": {
+			tables: []string{customers, rows, orders(""), ordered}, lost: []string{"DELETE FROM app.customers WHERE id = 3"}},
+		"what triggers did": {
+			tables: []string{customers, rows, "CREATE TABLE app.log (id INT AUTO_INCREMENT PRIMARY KEY, what VARCHAR(50)) ENGINE=InnoDB",
+				"CREATE TRIGGER app.noted AFTER UPDATE ON app.customers FOR EACH ROW INSERT INTO app.log (what) VALUES (CONCAT(OLD.name, '-', NEW.name))",
+				"CREATE TRIGGER app.gone BEFORE DELETE ON app.customers FOR EACH ROW UPDATE app.log SET what = 'gone'"},
+			lost: []string{"UPDATE app.customers SET name = 'eins' WHERE id = 1", "DELETE FROM app.customers WHERE id = 2"}},
+		"columns that are computed": {
+			tables: []string{"CREATE TABLE app.g (id INT PRIMARY KEY, v INT, w INT AS (v + 1) VIRTUAL, x INT AS (v + 2) STORED, y INT, KEY (w)) ENGINE=InnoDB",
+				"INSERT INTO app.g (id, v, y) VALUES (1, 1, 1), (2, 2, 2)"},
+			lost: []string{"UPDATE app.g SET v = 5, y = 6 WHERE id = 1", "DELETE FROM app.g WHERE id = 2",
+				"INSERT INTO app.g (id, v, y) VALUES (3, 3, 3)"}},
+		"a look at a table's statistics": {
+			tables: []string{customers, rows}, lost: []string{"ANALYZE TABLE app.customers", "FLUSH TABLES",
+				"OPTIMIZE TABLE app.customers"}},
+		"an upgrade of the server's own tables": {
+			tables: []string{customers, rows}, lost: []string{"ALTER TABLE mysql.general_log COMMENT = 'General log'",
+				"ALTER TABLE app.customers FORCE"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d.Exec(t, slices.Concat([]string{"SET GLOBAL read_only = 0", "DROP DATABASE IF EXISTS `o-ther`",
+				"CREATE DATABASE IF NOT EXISTS app", "DROP TABLE IF EXISTS app.orders", "CREATE OR REPLACE DATABASE app"},
+				tt.tables)...)
+			before := d.contents(t)
+			d.diverge(t, tt.lost...)
+			d.Exec(t, "SET GLOBAL read_only = 1")
+			left := d.contents(t)
+			did, err := d.rewind()
+			if tt.refused != "" {
+				var refused Refusal
+				if !errors.As(err, &refused) || !strings.Contains(err.Error(), tt.refused) ||
+					!strings.Contains(err.Error(), "reclone") {
+					t.Errorf("it did %q and says %v; want %q", did, err, tt.refused)
+				}
+				if now := d.contents(t); now != left {
+					t.Errorf("it is now\n%s\nit was\n%s", now, left)
+				}
+				return
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if now := d.contents(t); now != before {
+				t.Errorf("undone it is\n%s\nbefore it was\n%s", now, before)
+			}
+			if got := d.logged(); !gtid.MustParse(got).Equal(gtid.MustParse(d.state)) {
+				t.Errorf("logged is %s, it was %s", got, d.state)
+			}
+		})
+	}
+}
+
+// contents are all rows of all tables that are somebody's, as checksums.
+func (d *server) contents(t *testing.T) string {
+	t.Helper()
+	all := d.Value(t, "SELECT GROUP_CONCAT(CONCAT('`', table_schema, '`.`', table_name, '`') ORDER BY 1 SEPARATOR '\n') FROM information_schema.tables WHERE table_schema IN ('app', 'o-ther')")
+	var sums []string
+	err := d.driver.AskRows(within(t), func(ask db.Ask) error {
+		for table := range strings.Lines(all) {
+			rows, err := ask("CHECKSUM TABLE " + strings.TrimSpace(table))
+			if err != nil {
+				return err
+			}
+			sums = append(sums, rows[0]["Table"]+" "+rows[0]["Checksum"])
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Join(sums, "\n")
+}

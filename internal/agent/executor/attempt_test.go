@@ -1,0 +1,69 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/reconcile"
+)
+
+// unhurried are settings whose bound no test reaches.
+func unhurried() cluster.Settings { return cluster.Settings{MaxBlock: time.Minute} }
+
+type fixedReplica struct {
+	executed string
+	err      error
+}
+
+func (r fixedReplica) Executed(context.Context) (gtid.Set, error) {
+	return gtid.MustParse(r.executed), r.err
+}
+
+func (fixedReplica) Close() {}
+
+func TestLastWord_ReturnsPositionOnlyOnceApplied(t *testing.T) {
+	for name, tt := range map[string]struct {
+		replica      fixedReplica
+		held         bool // by an earlier agent
+		leaseOver    bool
+		want         error
+		afterObserve string
+	}{
+		"applied":                      {replica: fixedReplica{executed: "0-1-10"}},
+		"behind":                       {replica: fixedReplica{executed: "0-1-9"}, want: errTooSlow, afterObserve: ", writable, go on, newcomers go on, observe"},
+		"no answer":                    {replica: fixedReplica{err: errors.New("no answer")}, want: errTooSlow, afterObserve: ", writable, go on, newcomers go on, observe"},
+		"probe account refused":        {replica: fixedReplica{err: ErrPositionDenied}},
+		"position may be published":    {replica: fixedReplica{executed: "0-1-9"}, held: true},
+		"behind and the lease is over": {replica: fixedReplica{executed: "0-1-9"}, leaseOver: true, want: ErrLeaseOver},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := &stage{}
+			h := s.host()
+			gate := &stageGate{stage: s, mode: reconcile.GateOpenLeased}
+			if tt.held {
+				gate.mode = reconcile.GateHeld
+			}
+			h.Gate, h.Lease = gate, &slowSkip{over: tt.leaseOver}
+			h.Settings = func() cluster.Settings { return cluster.Settings{MaxBlock: 100 * time.Millisecond} }
+			h.OpenReplica = func(cluster.NodeName) Replica { return tt.replica }
+			undoable, err := h.isServing(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.asked = nil
+			h.Observe = func(context.Context) (cluster.ServerFact, error) {
+				return cluster.ServerFact{ReadOnly: true, Executed: gtid.MustParse("0-1-10")}, s.ask("observe")
+			}
+
+			_, err = h.lastWord(t.Context(), &lastSession{stage: s}, attempt{candidate: h.newFollower("db2", false), undoable: undoable})
+			if _, got, _ := strings.Cut(strings.Join(s.asked, ", "), "observe"); got != tt.afterObserve || !errors.Is(err, tt.want) {
+				t.Errorf("after the final reading: %q, %v; want %q, %v", got, err, tt.afterObserve, tt.want)
+			}
+		})
+	}
+}

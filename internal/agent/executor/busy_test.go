@@ -1,0 +1,63 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/db"
+)
+
+// progressUntil is a server that makes progress until only so many of its errors are left.
+type progressUntil struct {
+	server *failingServer
+	left   int
+}
+
+func (progressUntil) Watch() func()     { return func() {} }
+func (p progressUntil) IsBusy() bool    { return len(p.server.errs) >= p.left }
+func (p progressUntil) IsStalled() bool { return !p.IsBusy() }
+
+type gateThatCannotCut struct{ Gate }
+
+func (gateThatCannotCut) Cut(context.Context, ...cluster.NodeName) error { return ErrNoGate }
+
+func TestFence_WaitsForBusyServer(t *testing.T) {
+	locked := slices.Repeat([]error{db.ErrLockWait}, 10)
+	type outcome struct{ peersCut, killed bool }
+	for name, tt := range map[string]struct {
+		errs           []error
+		stallsAt       int
+		silent, noGate bool
+		want           outcome
+	}{
+		"a rollback ends":                   {errs: locked, want: outcome{peersCut: true}},
+		"a large commit holds up the probe": {errs: locked, silent: true, want: outcome{peersCut: true}},
+		"a rollback stalls":                 {errs: locked, stallsAt: 5, want: outcome{peersCut: true, killed: true}},
+		"there is no gate":                  {errs: locked, noGate: true, want: outcome{killed: true}},
+		"read_only is refused":              {errs: []error{errors.New("access denied")}, want: outcome{killed: true}},
+		"the server is idle":                {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := &stage{alive: true, runs: true}
+			h, server := s.host(), &failingServer{stage: s, errs: tt.errs}
+			h.Database, h.Progress = server, progressUntil{server, tt.stallsAt}
+			h.Silent = func() bool { return tt.silent }
+			h.Settings = func() cluster.Settings { return cluster.Settings{Nodes: []cluster.Node{{Name: "db1"}, {Name: "w1"}}} }
+			if tt.noGate {
+				h.Gate = gateThatCannotCut{h.Gate}
+			}
+			done, err := h.Perform(t.Context(), reconcile.Step{Kind: reconcile.Fence, Epoch: 5})
+			if err != nil || done.Fenced != 5 {
+				t.Fatalf("fenced %d: %v", done.Fenced, err)
+			}
+			got := outcome{slices.Equal(done.Gate.Cut, []cluster.NodeName{"w1"}), slices.Contains(s.asked, "kill the server")}
+			if got != tt.want {
+				t.Errorf("got %+v, want %+v", got, tt.want)
+			}
+		})
+	}
+}

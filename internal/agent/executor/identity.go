@@ -1,0 +1,31 @@
+package executor
+
+import (
+	"context"
+	"errors"
+
+	"github.com/baton-db/baton/internal/db"
+)
+
+// setServerID gives this replica its spare server_id. The receiver is stopped first, so that it
+// registers with the source under the new one.
+func (h *Host) setServerID(ctx context.Context, session db.Session) error {
+	setter, ok := session.(db.ServerIDSetter)
+	if !ok {
+		return errors.New("set server_id: the driver does not support it")
+	}
+	if _, err := session.StopReceiver(ctx); err != nil {
+		return err
+	}
+	id := h.Settings().SpareServerID(h.Self)
+	h.Log.Warn("another node has this server's server_id; changing it until the server restarts", "server_id", id)
+	return setter.SetServerID(ctx, id)
+}
+
+func alignPosition(ctx context.Context, session db.Session) error {
+	aligner, ok := session.(db.PositionAligner)
+	if !ok {
+		return errors.New("align the replica position: the driver does not support it")
+	}
+	return aligner.AlignPosition(ctx)
+}

@@ -1,0 +1,188 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+const (
+	// fenceSQL is how long one attempt to make the server read-only may take, in addition to lockWait.
+	fenceSQL = 250 * time.Millisecond
+	// lockWait is how long read_only may wait for locks: it blocks behind a commit that
+	// waits for its acknowledgement, and blocks all other sessions meanwhile.
+	lockWait = time.Second
+)
+
+// silenceServer makes the server read-only. If SQL cannot do that, it kills the server, but only
+// for a reason that killReason accepts. Otherwise it fails, and the fence is retried behind the
+// closed gate.
+func (h *Host) silenceServer(ctx context.Context) error {
+	if !h.Process.Alive() {
+		return nil
+	}
+
+	// SQL would block behind the commits that hang. It is tried only if the server may not be killed.
+	stuck := h.Hung() || h.Silent() && h.Process.MayKill()
+	failure := errors.New("no statement was sent")
+	if !h.Process.Stopped() && (!stuck || h.Progress != nil && h.Progress.IsBusy()) {
+		if failure = h.awaitReadOnly(ctx); failure == nil {
+			return h.observeAfterFence(ctx)
+		}
+		// The loop cancels a fence when it has seen that no client can write here.
+		if errors.Is(context.Cause(ctx), ErrNotWanted) && !h.Hung() {
+			return fmt.Errorf("make the server read-only: %w", ErrNotWanted)
+		}
+		if errors.Is(failure, errStillBusy) {
+			return fmt.Errorf("make the server read-only: %w", failure)
+		}
+	}
+
+	reason := h.killReason()
+	switch {
+	case reason == "":
+		return fmt.Errorf("make the server read-only: %w", failure)
+	case !h.Process.MayKill():
+		return fmt.Errorf("the server does not turn read-only (%w), and the configuration forbids to kill it (server.kill_hung)", failure)
+	}
+	h.Log.Warn("the server cannot be fenced with SQL", "reason", reason, "err", failure)
+	return h.timed(timeline.StepKillServer, h.Process.Kill)
+}
+
+// killReason returns the evidence that justifies killing a server which SQL did not make
+// read-only, or "" if there is none. The failure of the SQL alone is no evidence.
+func (h *Host) killReason() string {
+	switch {
+	case h.Process.Stopped():
+		return "its process is stopped"
+	case h.Hung():
+		return "it has answered no query for timing.hang"
+	case h.Silent():
+		return "its commits do not complete"
+	}
+
+	// Clients on other nodes, such as a proxy, pass the gate and may still be routed to a
+	// former primary. Nothing routes writes to a replica of the current primary.
+	record, facts := h.Situation()
+	server := facts[h.Self].Server
+	isReplica := server.Replica.Source != "" &&
+		(server.Replica.Source == record.Primary || record.Primary != h.Self && record.Previous != h.Self)
+	if server.ReadOnly || isReplica {
+		return ""
+	}
+	return "it is still writable and is no longer the primary"
+}
+
+// errStillBusy says that a fence was cancelled while it waited for a server that had not stalled.
+var errStillBusy = errors.New("the server is still busy")
+
+// awaitReadOnly makes the server read-only with SQL. Where a failure would get it killed, it keeps
+// trying while read_only is blocked by work that makes progress, such as a rollback or a large
+// commit. Meanwhile the gate also shuts out the other nodes' hosts, and the pending read_only
+// blocks local writers. Without a gate it does not wait.
+func (h *Host) awaitReadOnly(ctx context.Context) error {
+	if h.Progress == nil {
+		return h.forceReadOnly(ctx)
+	}
+	defer h.Progress.Watch()()
+	err := h.forceReadOnly(ctx)
+	mayWait := func() bool {
+		blocked := errors.Is(err, db.ErrLockWait) || errors.Is(err, errNoAnswer)
+		return blocked && !h.Process.Stopped() && h.killReason() != "" && !h.Progress.IsStalled()
+	}
+	if !mayWait() || errors.Is(context.Cause(ctx), ErrNotWanted) || ctx.Err() != nil && !h.Progress.IsBusy() {
+		return err
+	}
+	if cutErr := h.Gate.Cut(context.WithoutCancel(ctx), h.otherNodes()...); cutErr != nil {
+		return errors.Join(err, fmt.Errorf("shut the other nodes out: %w", cutErr))
+	}
+	h.Log.Warn("the server is not read-only yet; the fence waits while it makes progress", "err", err)
+	for mayWait() {
+		if ctx.Err() != nil {
+			return errStillBusy
+		}
+		if !h.Process.Alive() {
+			break
+		}
+		err = h.silence(ctx, true)
+	}
+	return err
+}
+
+func (h *Host) otherNodes() (names []cluster.NodeName) {
+	for _, n := range h.Settings().Nodes {
+		if n.Name != h.Self {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// forceReadOnly makes the server read-only with SQL. It tries a second time if the session broke,
+// or if read_only waited for a lock; in that case it ends the client sessions first.
+func (h *Host) forceReadOnly(ctx context.Context) error {
+	err := h.silence(ctx, false)
+	locked := errors.Is(err, db.ErrLockWait)
+	broken := errors.Is(err, db.ErrSessionBroken) && !errors.Is(err, errNoAnswer)
+	if ctx.Err() != nil || !locked && !broken {
+		return err
+	}
+	h.Log.Warn("read_only failed during a fence; retrying", "err", err)
+	return h.silence(ctx, locked)
+}
+
+var errNoAnswer = errors.New("the server did not answer in time")
+
+// silence makes one attempt, over a new session: opening it ends the previous one, whose last
+// statement may be the one that makes the server writable. Commits that wait for an
+// acknowledgement are ended only now, when the gate is closed and their sockets are gone, so
+// that no client receives an OK for them.
+func (h *Host) silence(ctx context.Context, endClients bool) (err error) {
+	ctx, cancel := h.Time.Within(ctx, fenceSQL+lockWait)
+	defer cancel()
+	defer func() {
+		if err != nil && ctx.Err() != nil {
+			err = fmt.Errorf("%w: %w", errNoAnswer, err)
+		}
+	}()
+
+	h.CloseSession()
+	session, err := h.openSession(ctx)
+	if err != nil {
+		return fmt.Errorf("connect to the server: %w", err)
+	}
+
+	if n, err := session.ReleaseWaiters(ctx); err != nil {
+		return fmt.Errorf("release the sessions that wait for an acknowledgement: %w", err)
+	} else if n > 0 {
+		h.Log.Info("sessions ended that waited for an acknowledgement", "count", n)
+	}
+	if endClients {
+		n, err := session.EndClients(ctx)
+		if err != nil {
+			return err
+		}
+		h.Log.Warn("client sessions ended: one of them held a lock that blocked read_only", "count", n)
+	}
+	if err := session.SetReadOnly(ctx, true, lockWait); err != nil {
+		return fmt.Errorf("turn read-only: %w", err)
+	}
+
+	if _, err := session.DisableEvents(ctx); err != nil {
+		h.Log.Warn("disable the scheduled events", "err", err)
+	}
+	return nil
+}
+
+// observeAfterFence reads the server back, so that the node's next decision sees it read-only.
+func (h *Host) observeAfterFence(ctx context.Context) error {
+	ctx, cancel := h.Time.Within(ctx, fenceSQL+lockWait)
+	defer cancel()
+	_, err := h.Observe(ctx)
+	return err
+}

@@ -1,0 +1,28 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/reconcile"
+)
+
+// The session panics if the step stops the receiver.
+func TestReconnect_BusyApplierKeepsReceiving(t *testing.T) {
+	var server cluster.ServerFact
+	executed, err := gtid.Parse("0-1-100")
+	received, err2 := gtid.Parse("0-1-101")
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	server.Executed, server.Replica.Received, server.Replica.Receiver = executed, received, true
+	h := (&stage{}).host()
+	h.Database = &failingServer{}
+	h.Observe = func(context.Context) (cluster.ServerFact, error) { return server, nil }
+	if _, err := h.Perform(t.Context(), reconcile.Step{Kind: reconcile.Reconnect, Node: "db2"}); !errors.Is(err, errApplierBusy) {
+		t.Errorf("got %v, want %v", err, errApplierBusy)
+	}
+}

@@ -1,0 +1,44 @@
+package executor
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/db"
+)
+
+func TestRetries_HeldLockIsRetriedOnce(t *testing.T) {
+	const sec = time.Second
+	for name, tt := range map[string]struct {
+		running [][]db.Statement // at each look before read_only
+		want    []time.Duration
+	}{
+		"idle session holds a lock": {want: []time.Duration{5 * sec}},
+		"commits are slow": {running: slices.Repeat([][]db.Statement{{{User: "app", Query: "COMMIT"}}}, 100),
+			want: []time.Duration{sec, 2 * sec, 4 * sec}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := &stage{fails: map[string]bool{"read-only": true}}
+			h := s.host()
+			h.Gate, h.Settings = &stageGate{stage: s, mode: reconcile.GateOpenLeased}, unhurried
+			_, err := h.lastWord(t.Context(), &lastSession{stage: s, running: tt.running}, attempt{undoable: true})
+			if !errors.Is(err, db.ErrLockWait) {
+				t.Fatalf("the attempt ends with %v, want a lock wait", err)
+			}
+			var schedule retries
+			var pauses []time.Duration
+			for range 3 {
+				if pause, again := schedule.next(err, cluster.Settings{Drain: 10 * sec, Handoff: 20 * sec}); again {
+					pauses = append(pauses, pause)
+				}
+			}
+			if !slices.Equal(pauses, tt.want) {
+				t.Errorf("retries after %v, want %v", pauses, tt.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,83 @@
+package hooks
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/runcmd"
+)
+
+// moment is what a hook is told, as JSON on its standard input.
+type moment struct {
+	Cluster string           `json:"cluster"`
+	Node    cluster.NodeName `json:"node"` // where it runs
+	Hook    string           `json:"hook"`
+	When    string           `json:"when"` // before or after
+	Phase   cluster.Phase    `json:"phase"`
+	Epoch   cluster.Epoch    `json:"epoch"`
+	From    cluster.NodeName `json:"from,omitempty"` // who has or had the role
+	To      cluster.NodeName `json:"to,omitempty"`   // who gets it; missing as long as nobody knows
+	Planned bool             `json:"planned"`
+	Cause   cluster.Reason   `json:"cause"`
+	Detail  string           `json:"detail,omitempty"`
+
+	done func(error)
+}
+
+func (s *Set) moment(h hook, when string, phase cluster.Phase, r cluster.Record, planned bool) moment {
+	m := moment{Cluster: s.o.Config.Cluster, Node: s.o.Config.Node, Hook: h.Name, When: when, Phase: phase,
+		Epoch: r.Epoch, Planned: planned, Cause: r.Reason, Detail: r.Detail}
+	switch r.Phase {
+	case cluster.PhaseHandoff:
+		m.From, m.To = r.Primary, r.Candidate
+	case cluster.PhaseFencing, cluster.PhaseElecting:
+		m.From, m.To = r.Previous, r.Candidate
+	default:
+		m.From, m.To = r.Previous, r.Primary
+	}
+	return m
+}
+
+// environment is the same for scripts that read no JSON.
+func (m moment) environment() []string {
+	return []string{
+		"BATON_CLUSTER=" + m.Cluster, "BATON_NODE=" + string(m.Node), "BATON_HOOK=" + m.Hook,
+		"BATON_WHEN=" + m.When, "BATON_PHASE=" + string(m.Phase), fmt.Sprintf("BATON_EPOCH=%d", m.Epoch),
+		"BATON_FROM=" + string(m.From), "BATON_TO=" + string(m.To), fmt.Sprintf("BATON_PLANNED=%t", m.Planned),
+	}
+}
+
+// perform runs a hook once.
+func (s *Set) perform(ctx context.Context, h hook, m moment) {
+	input, err := json.Marshal(m)
+	if err != nil {
+		s.o.Log.Error("a hook", "hook", h.Name, "err", err)
+		return
+	}
+
+	what := m.When + " " + string(m.Phase)
+	span, began := s.o.Timeline.Begin(timeline.Hook(h.Name), what), clock.Now()
+	printed, err := runcmd.Command{Args: h.Command, Env: m.environment(), Input: append(input, '\n'),
+		Limit: h.Limit}.Run(ctx)
+	log := s.o.Log.With("hook", h.Name, "when", m.When, "phase", m.Phase, "epoch", m.Epoch,
+		"took", clock.Now().Sub(began).Round(time.Millisecond))
+	if err != nil {
+		log.Warn("a hook failed", "err", err)
+		span.End(timeline.Failed, what+": "+err.Error())
+	} else {
+		log.Info("a hook has run", "printed", printed)
+		span.End(timeline.OK, what)
+	}
+
+	if ctx.Err() == nil {
+		s.ended(h.Name, m, err)
+	}
+	if m.done != nil {
+		m.done(err)
+	}
+}

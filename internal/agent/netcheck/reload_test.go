@@ -1,0 +1,43 @@
+package netcheck
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// gatewayFunc is a gateway that always answers, after it has called the function.
+type gatewayFunc func(context.Context)
+
+func (gatewayFunc) Carrier(string) (bool, error) { return true, nil }
+
+func (f gatewayFunc) Ask(ctx context.Context, _ string, _ netip.Addr) (net.HardwareAddr, error) {
+	f(ctx)
+	return nil, nil
+}
+
+func TestTrack_UsesReloadedTimeout(t *testing.T) {
+	c := &config.Config{}
+	c.Detection.Normal, c.Detection.Critical, c.Detection.Timeout.Host = time.Millisecond, time.Millisecond, time.Hour
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var hours []time.Duration
+	gateway := gatewayFunc(func(look context.Context) {
+		deadline, _ := look.Deadline()
+		c.Detection.Timeout.Host = 5 * time.Hour
+		if hours = append(hours, time.Until(deadline).Round(time.Hour)); len(hours) == 2 {
+			cancel()
+		}
+	})
+	o := TrackerOptions{Config: func() *config.Config { return c }, Log: slog.New(slog.DiscardHandler)}
+	o.track(ctx, gateway, config.Track{Interface: "eth1", Gateway: netip.MustParseAddr("192.0.2.1")}, func(cluster.LayerView) {})
+	if hours[0] != time.Hour || hours[1] != 5*time.Hour {
+		t.Errorf("deadlines before and after the reload: %v", hours)
+	}
+}

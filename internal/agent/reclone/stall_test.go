@@ -1,0 +1,35 @@
+package reclone
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+func TestUntilStalled(t *testing.T) {
+	for name, tt := range map[string]struct {
+		bytesPerPoll uint64
+		stalls       bool
+	}{
+		"slow work takes any time":        {1 << 20, false},
+		"log messages are not progress":   {10 << 10, true},
+		"a step without I/O is cancelled": {0, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var n uint64
+				err := untilStalled(t.Context(), func() uint64 { n += tt.bytesPerPoll; return n }, func(ctx context.Context) error {
+					clock.Waited(ctx, 10*time.Hour)
+					return ctx.Err()
+				})
+				if (err != nil) != tt.stalls || tt.stalls && !strings.Contains(err.Error(), "no progress for 5m") {
+					t.Errorf("got %v, want a stall: %t", err, tt.stalls)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,50 @@
+package web
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+func (s *site) login(w http.ResponseWriter, _ *http.Request, v *visit) error {
+	return s.render(w, http.StatusOK, "login", v)
+}
+
+// logIn takes a token and gives the browser a session, which ends with it.
+func (s *site) logIn(w http.ResponseWriter, r *http.Request, v *visit) error {
+	t, err := s.Door.Check(r, strings.TrimSpace(r.PostFormValue("token")))
+	if err != nil {
+		v.Said = errorOf(err)
+		return s.render(w, v.Said.Status, "login", v)
+	}
+	if err := s.remember(w, r, t.Name, t.Role, t.Name); err != nil {
+		return err
+	}
+	goTo(w, "./")
+	return nil
+}
+
+// remember has the browser keep a session of somebody; of names the token that they used.
+func (s *site) remember(w http.ResponseWriter, r *http.Request, who string, role auth.Role, of string) error {
+	session, err := s.API.Book.LogIn(r.Context(), who, role, of)
+	if err != nil {
+		return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Mend: "try again, or on another node"}
+	}
+	// Without a path it is good for all pages beside this one, wherever a proxy has put them.
+	http.SetCookie(w, &http.Cookie{Name: s.Door.Cookie, Value: session, HttpOnly: true, Secure: true,
+		SameSite: http.SameSiteStrictMode})
+	return nil
+}
+
+func (s *site) logOut(w http.ResponseWriter, r *http.Request, _ *visit) error {
+	if c, err := r.Cookie(s.Door.Cookie); err == nil {
+		if err := s.API.Book.LogOut(r.Context(), c.Value); err != nil {
+			return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Mend: "try again"}
+		}
+	}
+	http.SetCookie(w, &http.Cookie{Name: s.Door.Cookie, MaxAge: -1, HttpOnly: true, Secure: true, SameSite: http.SameSiteStrictMode})
+	goTo(w, "./")
+	return nil
+}

@@ -1,0 +1,39 @@
+package web
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+func TestBanner_ShowsReadiness(t *testing.T) {
+	for name, tt := range map[string]struct {
+		snapshot api.Snapshot
+		want     []string
+		promises bool
+	}{
+		"healthy": {apitest.Shop(), []string{"banner well", "Failover: ready.", "db2 would take over"}, true},
+		"asynchronous": {apitest.Lagging(),
+			[]string{"banner busy", "Failover: at risk.", "Acknowledged writes could be lost."}, false},
+		"one host down":    {apitest.OneHostDown(), []string{"banner bad", "Failover: not possible.", "no-store-quorum"}, false},
+		"no store contact": {apitest.CutOff(), []string{"Failover: not possible.", "store-silent"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, at, tokens := serve(t, tt.snapshot)
+			for _, token := range []string{"", tokens[auth.Viewer]} {
+				_, page := get(t, at+"/", token)
+				for _, want := range tt.want {
+					if !strings.Contains(page, want) {
+						t.Errorf("the page lacks %q:\n%s", want, page)
+					}
+				}
+				if got := strings.Contains(page, "Nothing that was acknowledged would be lost."); got != tt.promises {
+					t.Errorf("the page promises no loss: %t, want %t", got, tt.promises)
+				}
+			}
+		})
+	}
+}

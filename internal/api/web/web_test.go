@@ -1,0 +1,342 @@
+package web
+
+import (
+	"io"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// start shows a cluster on this host, as an agent does but for what set changes.
+func start(t *testing.T, snapshot api.Snapshot, set func(*Options)) (c *apitest.Cluster, at string) {
+	t.Helper()
+	c = apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), snapshot)
+	o := Options{Public: http.NotFoundHandler(), API: c.Server, Now: time.Now, Log: slog.New(slog.DiscardHandler),
+		Door: &auth.Door{Book: c.Server.Book, Now: apitest.Wall, Cookie: "baton-shop"},
+		Stay: func(*http.Request) bool { return true }}
+	if set != nil {
+		set(&o)
+	}
+	server := httptest.NewServer(Handler(o))
+	t.Cleanup(server.Close)
+	return c, server.URL
+}
+
+// serve makes a token of every role, too.
+func serve(t *testing.T, snapshot api.Snapshot) (c *apitest.Cluster, at string, tokens map[auth.Role]string) {
+	t.Helper()
+	c, at = start(t, snapshot, nil)
+	tokens = map[auth.Role]string{}
+	for _, role := range auth.Roles() {
+		secret, _, err := c.Server.Book.Add(t.Context(), string(role), role, "root", 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tokens[role] = secret
+	}
+	return c, at, tokens
+}
+
+// get asks for a page as somebody and returns its status and text.
+func get(t *testing.T, address, token string, headers ...string) (int, string) {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return send(t, r, token, headers...)
+}
+
+func post(t *testing.T, address, token string, form url.Values, headers ...string) (int, string) {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, address, strings.NewReader(form.Encode()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	return send(t, r, token, headers...)
+}
+
+func send(t *testing.T, r *http.Request, token string, headers ...string) (int, string) {
+	t.Helper()
+	if token != "" {
+		r.Header.Set("Authorization", "Bearer "+token)
+	}
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+	}
+	resp, err := http.DefaultTransport.RoundTrip(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.StatusCode, string(text) + resp.Header.Get("Location")
+}
+
+func TestTheFirstPageSaysHowTheClusterIs(t *testing.T) {
+	for name, tt := range map[string]struct {
+		snapshot api.Snapshot
+		language string
+		want     []string
+	}{
+		"all is well": {apitest.Shop(), "en", []string{"db1 takes the clients&#39; writes", "db2", "w1"}},
+		"in Chinese":  {apitest.Shop(), "zh-CN,zh;q=0.9", []string{"db1 正在接受客户端写入", `lang="zh"`}},
+		"an election": {apitest.Broken(), "en", []string{"There is no primary"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, at, _ := serve(t, tt.snapshot)
+			status, text := get(t, at+"/", "", "Accept-Language", tt.language)
+			if status != http.StatusOK {
+				t.Errorf("status %d", status)
+			}
+			for _, want := range tt.want {
+				if !strings.Contains(text, want) {
+					t.Errorf("the page lacks %q:\n%s", want, text)
+				}
+			}
+			if strings.Contains(text, "kind=switchover") {
+				t.Error("somebody who has not logged in is offered a switch")
+			}
+		})
+	}
+}
+
+func TestWhoSeesAndDoesWhat(t *testing.T) {
+	_, at, tokens := serve(t, apitest.Shop())
+	needs := map[string]auth.Role{
+		"/": auth.Anybody, "/switches": auth.Anybody, "/login": auth.Anybody, "/files/page.css": auth.Anybody,
+		"/outage": auth.Viewer, "/lost": auth.Viewer, "/actions": auth.Viewer, "/settings": auth.Viewer, "/v1/status": auth.Viewer,
+		"/lost-report?name=6": auth.Operator, "/do?kind=switchover&to=db2": auth.Operator,
+		"/do?kind=maintenance&node=db2": auth.Operator, "/do?kind=failover": auth.Operator, "/do?kind=pause": auth.Operator,
+		"/v1/lost/6/report": auth.Operator, "/v1/tokens": auth.Administrator,
+	}
+	for path, needed := range needs {
+		for _, has := range append(auth.Roles(), auth.Anybody) {
+			want := http.StatusOK
+			switch {
+			case has.May(needed):
+			case has == auth.Anybody:
+				want = http.StatusUnauthorized
+			default:
+				want = http.StatusForbidden
+			}
+			if got, text := get(t, at+path, tokens[has]); got != want {
+				t.Errorf("%s as %q: %d, want %d: %s", path, has, got, want, text)
+			}
+		}
+	}
+}
+
+func TestASwitchIsAskedForWithWhatThePersonSaw(t *testing.T) {
+	c, at, tokens := serve(t, apitest.Shop())
+	epoch := regexp.MustCompile(`name="epoch" value="(\d+)"`)
+	_, form := get(t, at+"/do?kind=switchover&to=db2", tokens[auth.Operator])
+	seen := epoch.FindStringSubmatch(form)
+	if seen == nil || !strings.Contains(form, "<option selected>db2") {
+		t.Fatalf("the form does not say what would happen:\n%s", form)
+	}
+	values := url.Values{"kind": {"switchover"}, "to": {"db2"}, "epoch": {seen[1]}, "why": {"<b>disk</b>"}}
+	if status, text := post(t, at+"/do", tokens[auth.Viewer], values); status != http.StatusForbidden || len(c.Asked()) > 0 {
+		t.Errorf("a viewer's switch: %d, %s", status, text)
+	}
+	if status, text := post(t, at+"/do", "", values); status != http.StatusUnauthorized || len(c.Asked()) > 0 {
+		t.Errorf("nobody's switch: %d, %s", status, text)
+	}
+	status, to := post(t, at+"/do", tokens[auth.Operator], values)
+	if status != http.StatusSeeOther || !strings.HasPrefix(to, "./?asked=switchover-") {
+		t.Fatalf("the switch: %d, %s", status, to)
+	}
+	asked := c.Asked()
+	if len(asked) != 1 || asked[0].To != "db2" || asked[0].By != "operator@db1" || asked[0].Why != "<b>disk</b>" {
+		t.Errorf("asked for: %+v", asked)
+	}
+	if _, text := get(t, at+strings.TrimPrefix(to, "."), tokens[auth.Operator]); !strings.Contains(text, "Move the write role: done") {
+		t.Errorf("what came of it is not said:\n%s", text)
+	}
+
+	if status, text := post(t, at+"/do", tokens[auth.Operator], values); status != http.StatusConflict || len(c.Asked()) != 1 {
+		t.Errorf("from a page that is outdated: %d, %s", status, text)
+	}
+	_, text := get(t, at+"/actions", tokens[auth.Viewer])
+	if !strings.Contains(text, "switchover to db2") || !strings.Contains(text, "&lt;b&gt;disk") || strings.Contains(text, "<b>disk") {
+		t.Errorf("the list of actions:\n%s", text)
+	}
+}
+
+func TestTheSettingsOfTheClusterAreShown(t *testing.T) {
+	c, at, tokens := serve(t, apitest.Shop())
+	_, text := get(t, at+"/settings", tokens[auth.Viewer])
+	if !strings.Contains(text, "The nodes&#39; files say all.") || !strings.Contains(text, "lease: 2s") {
+		t.Errorf("before the first version:\n%s", text)
+	}
+	if _, err := c.ChangeSettings(t.Context(), "olga", api.SettingsAsk{Text: "timing: {lease: 3s}\n", Why: "<b>new"}); err != nil {
+		t.Fatal(err)
+	}
+	_, text = get(t, at+"/settings", tokens[auth.Viewer])
+	for _, want := range []string{"Version 1", "olga", "timing.lease: 2s becomes 3s", "&lt;b&gt;new", "timing: {lease: 3s}"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is not shown:\n%s", want, text)
+		}
+	}
+}
+
+func TestSomebodyLooksAfterWhatIsOutOfOrder(t *testing.T) {
+	broken := apitest.Broken()
+	f := broken.Facts["db2"]
+	f.Value.Conditions = []cluster.Condition{{Reason: cluster.NotRealtime, Detail: "<i>"}}
+	broken.Facts["db2"] = f
+	_, at, tokens := serve(t, broken)
+	if _, text := get(t, at+"/", tokens[auth.Operator]); !strings.Contains(text, "I look after it") || strings.Contains(text, "<i>") {
+		t.Fatalf("nobody can say so:\n%s", text)
+	}
+	form := url.Values{"reason": {string(cluster.NotRealtime)}, "node": {"db2"}}
+	if status, text := post(t, at+"/take", tokens[auth.Operator], form); status != http.StatusSeeOther {
+		t.Fatalf("%d, %s", status, text)
+	}
+	if _, text := get(t, at+"/", ""); !strings.Contains(text, "operator looks after it") {
+		t.Errorf("nobody is told:\n%s", text)
+	}
+	form.Set("reason", "nothing")
+	if status, _ := post(t, at+"/take", tokens[auth.Operator], form); status != http.StatusConflict {
+		t.Errorf("what is not out of order: %d", status)
+	}
+}
+
+func TestASwitchIsPlannedAndCancelled(t *testing.T) {
+	c, at, tokens := serve(t, apitest.Shop())
+	night := apitest.Wall().Add(24 * time.Hour).Local().Format("2006-01-02T15:04")
+	values := url.Values{"kind": {"switchover"}, "to": {"db2"}, "epoch": {"7"}, "at": {night}}
+	if status, to := post(t, at+"/do", tokens[auth.Operator], values); status != http.StatusSeeOther || to != "actions" || len(c.Asked()) > 0 {
+		t.Fatalf("%d, %s", status, to)
+	}
+	_, text := get(t, at+"/actions", tokens[auth.Operator])
+	id := regexp.MustCompile(`name="id" value="([^"]+)"`).FindStringSubmatch(text)
+	if id == nil {
+		t.Fatalf("nothing is planned:\n%s", text)
+	}
+	if status, text := post(t, at+"/cancel", tokens[auth.Operator], url.Values{"id": {id[1]}}); status != http.StatusSeeOther {
+		t.Errorf("cancelled: %d, %s", status, text)
+	}
+	if _, text := get(t, at+"/actions", tokens[auth.Operator]); strings.Contains(text, "What is planned") {
+		t.Error("it is still planned")
+	}
+}
+
+func TestLoginAndLogout(t *testing.T) {
+	_, at, tokens := serve(t, apitest.Shop())
+	if status, text := post(t, at+"/login", "", url.Values{"token": {"baton_wrong"}}); status != http.StatusUnauthorized ||
+		!strings.Contains(text, "not known") {
+		t.Errorf("a wrong token: %d\n%s", status, text)
+	}
+	r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, at+"/login",
+		strings.NewReader(url.Values{"token": {tokens[auth.Operator]}}.Encode()))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	resp, err := http.DefaultTransport.RoundTrip(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusSeeOther || len(resp.Cookies()) != 1 {
+		t.Fatalf("%s, cookies %v", resp.Status, resp.Cookies())
+	}
+	cookie := resp.Cookies()[0]
+	if !cookie.HttpOnly || !cookie.Secure || cookie.SameSite != http.SameSiteStrictMode || cookie.Value == tokens[auth.Operator] {
+		t.Errorf("the cookie is %v", cookie)
+	}
+
+	known := []string{"Cookie", cookie.Name + "=" + cookie.Value}
+	if status, text := get(t, at+"/do?kind=pause", "", known...); status != http.StatusOK {
+		t.Errorf("with the cookie: %d\n%s", status, text)
+	}
+	foreign := append(slices.Clone(known), "Sec-Fetch-Site", "cross-site")
+	if status, _ := post(t, at+"/do", "", url.Values{"kind": {"pause"}, "epoch": {"7"}}, foreign...); status != http.StatusForbidden {
+		t.Errorf("another site's form: %d", status)
+	}
+	if status, _ := post(t, at+"/logout", "", nil, known...); status != http.StatusSeeOther {
+		t.Errorf("logout: %d", status)
+	}
+	if status, _ := get(t, at+"/do?kind=pause", "", known...); status != http.StatusUnauthorized {
+		t.Errorf("after the logout: %d", status)
+	}
+}
+
+func TestWhatIsNoQuestionIsRefused(t *testing.T) {
+	_, at, tokens := serve(t, apitest.Shop())
+	for path, want := range map[string]int{
+		"/do?kind=explode": http.StatusBadRequest, "/switch?epoch=x": http.StatusBadRequest, "/switch?epoch=999": http.StatusNotFound,
+		"/lost-report?name=nobody": http.StatusNotFound,
+	} {
+		if got, text := get(t, at+path, tokens[auth.Administrator]); got != want || !strings.Contains(text, `role="alert"`) {
+			t.Errorf("%s: %d, want %d:\n%s", path, got, want, text)
+		}
+	}
+}
+
+func TestEveryTextHasItsChinese(t *testing.T) {
+	texts := map[string]bool{}
+	names, err := filepath.Glob("pages/*.html")
+	if err != nil || len(names) < 5 {
+		t.Fatal(names, err)
+	}
+	for _, name := range names {
+		b, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range regexp.MustCompile(`\bt "([^"]*)"`).FindAllStringSubmatch(string(b), -1) {
+			texts[m[1]] = true
+		}
+	}
+	delete(texts, "%s") // of a value's own name
+	for _, text := range phases {
+		texts[text] = true
+	}
+	for _, text := range gates {
+		texts[text] = true
+	}
+	for _, part := range []api.Part{api.IsPrimary, api.IsPromoting, api.IsCandidate, api.IsReplica, api.IsHeld, api.IsAlone,
+		api.IsWitness, api.IsSilent} {
+		texts[string(part)] = true
+	}
+	for _, text := range slices.Sorted(maps.Keys(texts)) {
+		if chinese[text] == "" {
+			t.Errorf("%q has no Chinese", text)
+		}
+		if strings.Count(text, "%") != strings.Count(chinese[text], "%") {
+			t.Errorf("%q and %q take different values", text, chinese[text])
+		}
+	}
+}
+
+func TestASwitchIsSeenStepByStep(t *testing.T) {
+	before, after := api.StatusOf(apitest.Shop()), api.StatusOf(apitest.Shop())
+	after.Phase, after.Candidate = cluster.PhaseHandoff, "db2"
+	for i := range after.Nodes {
+		if after.Nodes[i].Name == "db1" {
+			after.Nodes[i].ReadOnly = true
+		}
+	}
+	got := changes(before, after)
+	want := []Step{{Text: "the role is handed over to %s", Of: "db2"}, {Node: "db1", Text: "its server takes no writes"}}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}

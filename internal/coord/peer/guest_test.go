@@ -1,0 +1,70 @@
+package peer_test
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// host is a node that lets guests in while expected says so, and what shows it to them.
+func host(t *testing.T, expected *atomic.Bool) (netip.AddrPort, [32]byte) {
+	t.Helper()
+	id := newAuthority(t).identity(t, "db1")
+	l, err := peer.Listen(t.Context(), peer.Options{Self: "db1", Server: id.Server(), Log: slog.New(slog.DiscardHandler),
+		Nodes:  map[cluster.NodeName]netip.AddrPort{"db1": netip.AddrPortFrom(loopback, 0)},
+		Client: func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) },
+		Guests: id.Guests(), Expected: func(context.Context) bool { return expected.Load() }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.HandleGuest("files", func(_ context.Context, _ string, question []byte) (any, error) {
+		var word string
+		if err := json.Unmarshal(question, &word); err != nil || word != "the secret" {
+			return nil, errors.New("no such invitation")
+		}
+		return "the files", nil
+	})
+	l.Handle("facts", peer.JSON(func(context.Context, cluster.NodeName, string) (string, error) {
+		t.Error("a guest was answered like a node")
+		return "", nil
+	}))
+	return serve(t, l), id.Fingerprint()
+}
+
+func TestAGuestIsLetInWhileOneIsExpectedAndToNothingElse(t *testing.T) {
+	var expected atomic.Bool
+	at, print := host(t, &expected)
+	visit := func(print [32]byte, path, word string) (answer string, err error) {
+		err = peer.Visit(t.Context(), at, pki.Guest(peer.GuestName, print, time.Now), path, word, &answer)
+		return answer, err
+	}
+	if _, err := visit(print, "files", "the secret"); !errors.Is(err, peer.ErrNotExpected) {
+		t.Errorf("nobody is expected: %v", err)
+	}
+
+	expected.Store(true)
+	if got, err := visit(print, "files", "the secret"); err != nil || got != "the files" {
+		t.Errorf("%q, %v", got, err)
+	}
+	if _, err := visit(print, "files", "a guess"); err == nil || err.Error() != "no such invitation" {
+		t.Errorf("a guess: %v", err)
+	}
+	if _, err := visit(print, "../v1/facts", "x"); err == nil {
+		t.Error("a guest may ask what nodes ask")
+	}
+	print[0]++
+	if _, err := visit(print, "files", "the secret"); err == nil || !strings.Contains(err.Error(), "this cluster's authority") {
+		t.Errorf("somebody in between could read it: %v", err)
+	}
+}

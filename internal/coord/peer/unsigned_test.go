@@ -1,0 +1,69 @@
+package peer_test
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+func TestWithoutAnAuthorityNodesAreKnownByTheirKeys(t *testing.T) {
+	key := func(node string) pki.Unsigned {
+		text, err := pki.NewUnsigned(node, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		key, err := pki.ParseUnsigned(text, node)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return key
+	}
+	keys := map[string]pki.Unsigned{"db1": key("db1"), "db2": key("db2"), "db3": key("db3"), "gone": key("gone")}
+	known := func(n string) string {
+		if key, ok := keys[n]; ok {
+			return key.Fingerprint()
+		}
+		return ""
+	}
+	free := netip.AddrPortFrom(loopback, 0)
+	open := func(t *testing.T, self cluster.NodeName, key pki.Unsigned, db2 netip.AddrPort) *peer.Link {
+		l, err := peer.Listen(t.Context(), peer.Options{Self: self, Unsigned: true, Log: slog.New(slog.DiscardHandler),
+			Nodes:  map[cluster.NodeName]netip.AddrPort{"db1": free, "db2": db2, "db3": free, "db4": free},
+			Server: key.Server(known), Client: func(n cluster.NodeName) *tls.Config { return key.Client(string(n), known) }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return l
+	}
+
+	for name, tt := range map[string]struct {
+		asks, answers pki.Unsigned
+		want          cluster.NodeName // whom the caller is taken for; empty: there is no answer
+	}{
+		"both are who they say":         {keys["db1"], keys["db2"], "db1"},
+		"the caller has another key":    {key("db1"), keys["db2"], ""},
+		"no key of the caller is known": {key("db4"), keys["db2"], ""},
+		"the caller is no node":         {keys["gone"], keys["db2"], ""},
+		"who answers has another key":   {keys["db1"], key("db2"), ""},
+		"another node answers":          {keys["db1"], keys["db3"], ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db2 := open(t, "db2", tt.answers, free)
+			db2.Handle("who", func(_ context.Context, from cluster.NodeName, _ []byte) (any, error) { return from, nil })
+			db1 := open(t, "db1", tt.asks, serve(t, db2))
+			defer db1.Close()
+
+			var got cluster.NodeName
+			if err := db1.Call(t.Context(), "db2", "who", nil, &got); got != tt.want || (err == nil) != (tt.want != "") {
+				t.Errorf("got %q, %v; want %q", got, err, tt.want)
+			}
+		})
+	}
+}

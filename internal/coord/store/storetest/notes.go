@@ -1,0 +1,55 @@
+package storetest
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/baton-db/baton/internal/coord/store"
+)
+
+func notes(t *testing.T, r *Rig) {
+	ctx := within(t)
+	s := r.store(t, 0, store.Options{})
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, name := range []string{"a", "b", "c", "b", "d"} {
+		must(s.PutNote(ctx, "actions", name, []byte("of "+name), 3))
+	}
+	must(s.PutNote(ctx, "tokens", "a", nil, 0))
+	must(s.DeleteNote(ctx, "actions", "c"))
+	must(s.DeleteNote(ctx, "actions", "nobody's"))
+	must(s.PutNote(ctx, "planned", "x", []byte("once"), 0))
+	must(s.TakeNote(ctx, "planned", "x"))
+	if err := r.store(t, 1, store.Options{}).TakeNote(ctx, "planned", "x"); !errors.Is(err, store.ErrLost) {
+		t.Errorf("a note that was taken is taken again: %v", err)
+	}
+
+	got, err := r.store(t, 1, store.Options{}).Notes(ctx, "actions")
+	must(err)
+	want := map[string][]byte{"b": []byte("of b"), "d": []byte("of d")}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the notes (-want +got):\n%s", diff)
+	}
+
+	must(s.AddNote(ctx, "settings", "1", []byte("first"), 0))
+	if err := r.store(t, 1, store.Options{}).AddNote(ctx, "settings", "1", []byte("second"), 0); !errors.Is(err, store.ErrLost) {
+		t.Errorf("a note that is there is added again: %v", err)
+	}
+	there, at, err := s.NotesAt(ctx, "settings")
+	must(err)
+	if string(there["1"]) != "first" {
+		t.Errorf("the note is %q", there["1"])
+	}
+	changed := make(chan error, 1)
+	go func() { changed <- s.AwaitNotes(ctx, "settings", at) }()
+	must(s.PutNote(ctx, "tokens", "b", nil, 0)) // of another kind
+	must(s.AddNote(ctx, "settings", "2", nil, 0))
+	must(<-changed)
+	must(s.AwaitNotes(ctx, "settings", at)) // it has changed already
+}

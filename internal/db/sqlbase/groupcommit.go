@@ -1,0 +1,39 @@
+package sqlbase
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/baton-db/baton/internal/db"
+)
+
+// GroupCommit implements db.GroupCommitter.
+func (s *Server) GroupCommit(ctx context.Context) (db.GroupCommit, error) {
+	l, err := s.DialAgent(ctx)
+	if err != nil {
+		return db.GroupCommit{}, err
+	}
+	defer l.Close()
+	rows, err := l.Query(ctx, fmt.Sprintf("SELECT @@global.%s AS wait_us, @@global.%s AS size",
+		s.dialect.GroupCommitWait, s.dialect.GroupCommitCount))
+	if err != nil {
+		return db.GroupCommit{}, fmt.Errorf("read %s: %w", s.dialect.GroupCommitWait, err)
+	}
+	return db.GroupCommit{Wait: time.Duration(Number(rows[0]["wait_us"])) * time.Microsecond, Count: Number(rows[0]["size"])}, nil
+}
+
+// SetGroupCommit implements db.GroupCommitter.
+func (s *Server) SetGroupCommit(ctx context.Context, g db.GroupCommit) error {
+	l, err := s.DialAgent(ctx)
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	err = l.Exec(ctx, fmt.Sprintf("SET GLOBAL %s = %d, GLOBAL %s = %d",
+		s.dialect.GroupCommitWait, g.Wait.Microseconds(), s.dialect.GroupCommitCount, g.Count))
+	if err != nil {
+		return fmt.Errorf("set %s: %w", s.dialect.GroupCommitWait, err)
+	}
+	return nil
+}

@@ -1,0 +1,29 @@
+package sqlbase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db"
+)
+
+// ParseHistory builds a db.History from the values of the server's variables.
+func ParseHistory(logged, base, index string, id db.Identity, channels int) (db.History, error) {
+	h := db.History{HasChannel: channels > 0, DataDir: id.DataDir, Index: index}
+	var errLogged, errBase error
+	h.Logged, errLogged = gtid.Parse(logged)
+	h.Base, errBase = gtid.Parse(base)
+	if err := errors.Join(errLogged, errBase); err != nil {
+		return db.History{}, fmt.Errorf("read the GTID state: %w", err)
+	}
+	return h, nil
+}
+
+// SetServerID implements db.ServerIDSetter.
+func (s *Session) SetServerID(ctx context.Context, id uint32) error {
+	return s.Step(ctx, "set server_id", func() error {
+		return s.Exec(ctx, fmt.Sprintf("SET GLOBAL server_id = %d", id))
+	})
+}

@@ -1,0 +1,128 @@
+package sqlbase
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/db"
+)
+
+// NextStart predicts the options with which a server starts once an option file has been
+// written. The server's own --print-defaults cannot, because the file does not exist yet.
+type NextStart struct {
+	PID       int
+	Variables map[string]string // of the running server
+	Persisted []string          // by SET PERSIST, as options
+	File      string            // that is to be written; empty: none
+	Text      string
+}
+
+// StartOptions are the options of a server's start.
+type StartOptions struct {
+	Args      []string // in the order in which they apply
+	Main      string   // the first option file that the server reads; empty: none
+	ReadsFile bool     // NextStart.File is included
+}
+
+// Restart returns how the server comes up. readOnly names its option for that.
+func (o StartOptions) Restart(readOnly string) db.Restart {
+	return effective(o.Args, strings.ReplaceAll(readOnly, "_", "-"))
+}
+
+// Options reads the server's option files, command line and persisted variables.
+func (n NextStart) Options() (o StartOptions, err error) {
+	cmdline, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", n.PID))
+	if err != nil {
+		return o, fmt.Errorf("read the server's command line: %w", err)
+	}
+	_, args := splitLoader(strings.Split(strings.TrimRight(string(cmdline), "\x00"), "\x00"))
+	selectors, given := splitArgs(args[1:])
+	chosen := map[string]string{}
+	for _, s := range selectors {
+		name, value, _ := strings.Cut(s, "=")
+		chosen[name] = value
+	}
+	files := []string{"/etc/my.cnf", "/etc/mysql/my.cnf", "/usr/local/etc/my.cnf", filepath.Join(n.Variables["basedir"], "etc/my.cnf"),
+		filepath.Join(n.Variables["basedir"], "my.cnf"), chosen["--defaults-extra-file"]}
+	if _, none := chosen["--no-defaults"]; none {
+		files = nil
+	} else if only := chosen["--defaults-file"]; only != "" {
+		files = []string{only}
+	}
+
+	release := regexp.QuoteMeta(regexp.MustCompile(`^\d+\.\d+`).FindString(n.Variables["version"]))
+	names := "mysqld(-" + release + ")?|server"
+	if strings.Contains(n.Variables["version"], "MariaDB") {
+		names += "|mariadbd?(-" + release + ")?|client-server"
+	}
+	groups := regexp.MustCompile(`(?i)^\[\s*(` + names + `)(` + regexp.QuoteMeta(chosen["--defaults-group-suffix"]) + `)?\s*\]`)
+	for i, file := range files {
+		if _, err := os.Stat(file); err == nil && !slices.Contains(files[:i], file) {
+			if o.Main == "" {
+				o.Main = file
+			}
+			n.read(&o, file, groups, 0)
+		}
+	}
+	o.Args = slices.Concat(o.Args, given, n.Persisted)
+	return o, nil
+}
+
+// maxIncludeDepth is where the servers stop following !include and !includedir.
+const maxIncludeDepth = 10
+
+// read adds the options that a file has in the server's groups. Like the server, it skips a
+// file that cannot be read.
+func (n NextStart) read(o *StartOptions, file string, groups *regexp.Regexp, depth int) {
+	content, _ := os.ReadFile(file)
+	text := string(content)
+	if n.isIn(filepath.Dir(file)) && filepath.Base(file) == filepath.Base(n.File) {
+		text, o.ReadsFile = n.Text, true
+	}
+	inGroup := false
+	for line := range strings.Lines(text) {
+		line, _, _ = strings.Cut(line, "#")
+		words := strings.Fields(line)
+		switch line = strings.TrimSpace(line); {
+		case line == "" || line[0] == ';':
+		case line[0] == '!':
+			if len(words) == 2 && depth < maxIncludeDepth {
+				for _, included := range n.included(words[0], words[1]) {
+					n.read(o, included, groups, depth+1)
+				}
+			}
+		case line[0] == '[':
+			inGroup = groups.MatchString(line)
+		case inGroup:
+			name, value, hasValue := strings.Cut(line, "=")
+			if name = "--" + strings.TrimSpace(name); hasValue {
+				name += "=" + strings.Trim(strings.TrimSpace(value), `"'`)
+			}
+			o.Args = append(o.Args, name)
+		}
+	}
+}
+
+// included returns the files that a directive names, in the order in which they are read.
+func (n NextStart) included(directive, path string) []string {
+	if directive == "!include" {
+		return []string{path}
+	}
+	files, _ := filepath.Glob(filepath.Join(path, "*.cnf"))
+	if n.isIn(path) {
+		files = append(files, filepath.Join(path, filepath.Base(n.File)))
+	}
+	slices.Sort(files)
+	return slices.Compact(files)
+}
+
+// isIn reports whether File lies in dir, under any name of that directory.
+func (n NextStart) isIn(dir string) bool {
+	a, err := os.Stat(dir)
+	b, other := os.Stat(filepath.Dir(n.File))
+	return n.File != "" && err == nil && other == nil && os.SameFile(a, b)
+}

@@ -1,0 +1,40 @@
+package sqlbase
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/baton-db/baton/internal/core/flavor"
+	"github.com/baton-db/baton/internal/platform/redact"
+)
+
+// redactedError is a server error whose text quotes no values. Code and Verdict still see the
+// original.
+type redactedError struct{ original *mysql.MySQLError }
+
+func (e redactedError) Error() string {
+	return fmt.Sprintf("Error %d (%s): %s", e.original.Number, e.original.SQLState[:],
+		redact.ServerMessage(int(e.original.Number), e.original.Message))
+}
+
+func (e redactedError) Unwrap() error { return e.original }
+
+// redactOwn redacts the error of one of Baton's statements, which may contain a password or
+// the rows that a rewind restores.
+func redactOwn(err error) error {
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && redact.IsDataError(int(e.Number), string(e.SQLState[:])) {
+		return redactedError{e}
+	}
+	return err
+}
+
+// redactUser redacts the error of a user's statement, which may read any row.
+func redactUser(err error) error {
+	e, ok := errors.AsType[*mysql.MySQLError](err)
+	if _, refused := flavor.Mend(Code(err)); !ok || refused {
+		return err
+	}
+	return redactedError{e}
+}

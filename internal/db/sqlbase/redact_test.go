@@ -1,0 +1,43 @@
+package sqlbase
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
+)
+
+func TestRedactedErrors_KeepCodeAndVerdict(t *testing.T) {
+	for _, tt := range []struct {
+		redact  func(error) error
+		err     *mysql.MySQLError
+		verdict db.Verdict
+	}{
+		{redactOwn, &mysql.MySQLError{Number: 1062, SQLState: [5]byte([]byte("23000")), Message: "Duplicate entry 'private'"}, db.Misfit},
+		{redactOwn, &mysql.MySQLError{Number: 1470, Message: "String 'private' is too long for MASTER_PASSWORD"}, db.Failed},
+		{redactUser, &mysql.MySQLError{Number: 1105, Message: "private: No space left on device"}, db.DiskFull},
+	} {
+		err := tt.redact(tt.err)
+		if strings.Contains(err.Error(), "private") || Code(err) != tt.err.Number || Verdict(err) != tt.verdict {
+			t.Errorf("%v became %v with code %d and verdict %s", tt.err, err, Code(err), Verdict(err))
+		}
+	}
+}
+
+func TestServerText_HasNoRowValues(t *testing.T) {
+	const message = "Could not execute Write_rows event on table app.t; Duplicate entry 'private' for key 'PRIMARY'"
+	for _, text := range []string{
+		Replica{Configured: true, SQLErrno: 1062, SQLError: message}.Fact(noNode, false).Error,
+		(&db.ApplierError{Code: 1062, Text: message}).Error(),
+		db.Client{Query: "UPDATE app.t SET v = 'private'"}.String(),
+	} {
+		if strings.Contains(text, "private") || !strings.Contains(text, "app.t") {
+			t.Errorf("got %q, want the table and no value", text)
+		}
+	}
+}
+
+func noNode(string, int) (cluster.NodeName, bool) { return "", false }

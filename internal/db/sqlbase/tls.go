@@ -1,0 +1,103 @@
+package sqlbase
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"strconv"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/platform/dbtls"
+)
+
+// ChannelTLS reads the TLS options from a replica's status, whose columns begin with prefix.
+func ChannelTLS(row map[string]string, prefix string) cluster.ChannelTLS {
+	column := func(name string) string { return row[prefix+"_SSL_"+name] }
+	if column("Allowed") != "Yes" {
+		return cluster.ChannelTLS{}
+	}
+	t := cluster.ChannelTLS{Enabled: true, Verify: column("Verify_Server_Cert") == "Yes", CA: column("CA_File"),
+		CAPath: column("CA_Path"), Cert: column("Cert"), Key: column("Key"), Cipher: column("Cipher"),
+		CRL: column("Crl"), CRLPath: column("Crlpath"), Version: row[prefix+"_TLS_Version"]}
+	if prefix == "Master" && t.CRL == t.CA && t.CRLPath == t.CAPath {
+		t.CRL, t.CRLPath = "", "" // some MariaDB versions show the CA in these columns
+	}
+	return t
+}
+
+// TLSOptions returns the options of CHANGE MASTER that set t, which begin with prefix.
+func TLSOptions(t cluster.ChannelTLS, prefix string) []string {
+	options := []string{
+		fmt.Sprintf("%s_SSL = %d", prefix, Bit(t.Enabled)),
+		fmt.Sprintf("%s_SSL_VERIFY_SERVER_CERT = %d", prefix, Bit(t.Verify)),
+	}
+	for _, o := range [][2]string{{"CA", t.CA}, {"CAPATH", t.CAPath}, {"CERT", t.Cert}, {"KEY", t.Key},
+		{"CIPHER", t.Cipher}, {"CRL", t.CRL}, {"CRLPATH", t.CRLPath}} {
+		options = append(options, fmt.Sprintf("%s_SSL_%s = %s", prefix, o[0], Quote(o[1])))
+	}
+	if t.Version != "" {
+		options = append(options, prefix+"_TLS_VERSION = "+Quote(t.Version))
+	}
+	return options
+}
+
+// Certificates implements db.Connectivity. It asks over the Unix socket, which neither the
+// gate nor the server's host cache affects.
+func (s *Server) Certificates(ctx context.Context) ([]*x509.Certificate, error) {
+	chain, err := dbtls.Certificates(ctx, driverConfig(s.current(s.Agent), "unix", s.Socket))
+	if err != nil {
+		return nil, fmt.Errorf("read the certificate of the server at %s: %w", s.Socket, err)
+	}
+	return chain, nil
+}
+
+// TLSFiles implements db.Connectivity.
+func (s *Server) TLSFiles(ctx context.Context) (files cluster.ChannelTLS, err error) {
+	err = s.Look.Use(ctx, func(l *Link) error {
+		rows, err := l.Query(ctx, "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('datadir', 'ssl_ca', 'ssl_cert', 'ssl_key')")
+		v := Variables(rows)
+		path := func(name string) string {
+			if v[name] == "" || filepath.IsAbs(v[name]) {
+				return v[name]
+			}
+			return filepath.Join(v["datadir"], v[name])
+		}
+		files = cluster.ChannelTLS{CA: path("ssl_ca"), Cert: path("ssl_cert"), Key: path("ssl_key")}
+		return err
+	})
+	return files, err
+}
+
+// TrySource implements db.Connectivity.
+func (s *Server) TrySource(ctx context.Context, source db.Source) error {
+	address, err := netip.ParseAddr(source.Host)
+	if err != nil {
+		return fmt.Errorf("log in to %s: %w", source.Node, err)
+	}
+	t := source.TLS
+	var client *dbtls.Client
+	if t.Enabled {
+		client = &dbtls.Client{Mode: dbtls.Always(dbtls.Required), Addresses: []netip.Addr{address}, Cert: t.Cert, Key: t.Key}
+	}
+	if t.Verify {
+		client.CA = t.CA
+	}
+	l, err := connect(ctx, source.Account, false, Settings(), "tcp",
+		net.JoinHostPort(source.Host, strconv.Itoa(source.Port)), client)
+	if err != nil {
+		return refusedTo(source.Account.User, err)
+	}
+	defer l.Close()
+	who, has, err := granted(ctx, l)
+	if err != nil {
+		return fmt.Errorf("read the privileges of %s on %s: %w", source.Account.User, source.Node, err)
+	}
+	if missing := lacking(who, has, []Need{{Privilege: "REPLICATION SLAVE", Or: []string{"REPLICATION REPLICA"}}}); missing != nil {
+		return &db.RefusedError{User: source.Account.User, Why: Refusal("it may not replicate"), Mend: missing[0].Mend}
+	}
+	return nil
+}

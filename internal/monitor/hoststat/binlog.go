@@ -1,0 +1,87 @@
+package hoststat
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// binaryLogName matches the numbered files of a binary or relay log.
+var binaryLogName = regexp.MustCompile(`\.\d{6,}$`)
+
+func isBinaryLog(path string) bool {
+	name := filepath.Base(path)
+	return binaryLogName.MatchString(name) && !strings.Contains(name, "relay")
+}
+
+// BinaryLogs is the state of a server's binary log files. It is read from the kernel, because
+// the server does not answer questions about its log during a large commit.
+type BinaryLogs struct {
+	sizes   map[string]int64 // by path
+	offsets map[string]int64 // by path and file descriptor
+}
+
+// ReadBinaryLogs looks at the binary logs that a process has open. Where that is not permitted,
+// it looks at those in the data directory.
+func ReadBinaryLogs(pid int, dataDir string) BinaryLogs {
+	logs := BinaryLogs{sizes: map[string]int64{}, offsets: map[string]int64{}}
+	addSize := func(path, through string) bool {
+		if !isBinaryLog(path) {
+			return false
+		}
+		info, err := os.Stat(through)
+		if err == nil {
+			logs.sizes[path] = info.Size()
+		}
+		return err == nil
+	}
+
+	dir := fmt.Sprintf("/proc/%d/fd", pid)
+	fds, _ := os.ReadDir(dir)
+	for _, fd := range fds {
+		link := filepath.Join(dir, fd.Name())
+		if path, err := os.Readlink(link); err == nil && addSize(path, link) {
+			var offset int64
+			info, _ := os.ReadFile(filepath.Join(dir+"info", fd.Name()))
+			if _, err := fmt.Sscanf(string(info), "pos:%d", &offset); err == nil {
+				logs.offsets[path+" "+fd.Name()] = offset
+			}
+		}
+	}
+	if len(logs.sizes) == 0 {
+		files, _ := os.ReadDir(dataDir)
+		for _, f := range files {
+			addSize(filepath.Join(dataDir, f.Name()), filepath.Join(dataDir, f.Name()))
+		}
+	}
+	return logs
+}
+
+// WrittenSince reports whether a log has grown, or the server has rotated to a new one.
+func (l BinaryLogs) WrittenSince(before BinaryLogs) bool {
+	return anyGrew(before.sizes, l.sizes) || len(before.sizes) > 0 && l.newest() > before.newest()
+}
+
+// newest returns the highest sequence number of the logs.
+func (l BinaryLogs) newest() (number int) {
+	for path := range l.sizes {
+		n, _ := strconv.Atoi(strings.TrimPrefix(filepath.Ext(path), "."))
+		number = max(number, n)
+	}
+	return number
+}
+
+// ReadSince reports whether a reader, such as a replica's dump thread, has advanced in a log.
+func (l BinaryLogs) ReadSince(before BinaryLogs) bool { return anyGrew(before.offsets, l.offsets) }
+
+func anyGrew(before, now map[string]int64) bool {
+	for key, was := range before {
+		if now[key] > was {
+			return true
+		}
+	}
+	return false
+}

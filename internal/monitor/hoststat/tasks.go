@@ -1,0 +1,83 @@
+package hoststat
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/core/detect"
+)
+
+// ReadTasks samples the given threads of a server, and those that wait in a system call on a log
+// or in the removal of a file. Such a wait replaces a given task, except that of a killed session.
+func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detect.Thread {
+	process, err := procfs.NewProc(pid)
+	if err != nil {
+		return nil
+	}
+	tasks, files := map[int]detect.Task{}, map[int]string{}
+	maps.Copy(tasks, given)
+	for _, id := range WaitingThreads(pid) {
+		if task, file := readWait(pid, id); task != detect.NoTask && tasks[id] != detect.EndSession {
+			tasks[id], files[id] = task, file
+		}
+	}
+
+	threads := map[int]detect.Thread{}
+	for id, task := range tasks {
+		thread, err := process.Thread(id)
+		if err != nil {
+			continue // it has ended
+		}
+		stat, statErr := thread.Stat()
+		status, statusErr := thread.NewStatus()
+		if statErr != nil || statusErr != nil {
+			continue
+		}
+		t := detect.Thread{Task: task, Blocked: stat.State == "D", Runnable: stat.State == "R",
+			CPU: time.Duration(stat.CPUTime() * float64(time.Second)), Sleeps: status.VoluntaryCtxtSwitches}
+		if t.Blocked {
+			disk, _ := ReadDiskTime(cmp.Or(files[id], dataDir)) // zero where there is no local disk
+			t.DiskWritten = disk.Written
+		}
+		threads[id] = t
+	}
+	return threads
+}
+
+// readWait returns the task of a blocked thread and the file that it waits for, from
+// proc_pid_syscall(5). Reading that needs CAP_SYS_PTRACE; without it the thread has no task.
+func readWait(pid, thread int) (task detect.Task, file string) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/syscall", pid, thread))
+	var call int
+	var fd uint64
+	if _, err := fmt.Sscanf(string(text), "%d %v", &call, &fd); err != nil {
+		return detect.NoTask, ""
+	}
+	file = fmt.Sprintf("/proc/%d/fd/%d", pid, fd)
+	switch call {
+	case unix.SYS_UNLINKAT, sysUnlink, unix.SYS_CLOSE:
+		return detect.RemoveFile, ""
+	case unix.SYS_FTRUNCATE:
+		return detect.RemoveFile, file
+	case unix.SYS_FSYNC, unix.SYS_FDATASYNC, unix.SYS_WRITE, unix.SYS_PWRITE64:
+	default:
+		return detect.NoTask, ""
+	}
+
+	path, _ := os.Readlink(file)
+	switch name := filepath.Base(path); {
+	case isBinaryLog(path) && (call == unix.SYS_FSYNC || call == unix.SYS_FDATASYNC):
+		return detect.SyncLog, file
+	case isBinaryLog(path), strings.HasPrefix(name, "ib_logfile"), strings.HasPrefix(name, "#ib_redo"):
+		return detect.WriteLog, file
+	}
+	return detect.NoTask, ""
+}

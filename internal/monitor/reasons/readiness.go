@@ -1,0 +1,48 @@
+package reasons
+
+import "github.com/baton-db/baton/internal/core/cluster"
+
+func readiness() []Row {
+	return []Row{
+		{cluster.NoStoreQuorum, Critical, "The store would lose its quorum with the primary's host.",
+			"Without that host, no remaining node would reach a majority of the store's voting members.",
+			"The primary continues to serve. If its host fails, no node can be elected, not even with --force.",
+			"Start the nodes or store members that are down, or repair the network between them. `baton store member list` lists them."},
+		{cluster.NoLeaseQuorum, Critical, "Too few lease voters would remain to grant the lease to a new primary.",
+			"The nodes keep the lease, and without the primary's host no remaining node would reach a majority of them directly.",
+			"The primary continues to serve. If its host fails, no failover completes.",
+			"Start the agents that are down, or open the port between the agents of the remaining nodes."},
+		{cluster.NoPrimary, Normal, "There is no primary to fail over from.",
+			"The cluster has not been bootstrapped, or a failover is in progress.",
+			"Continues the bootstrap or the failover.",
+			"If this lasts, `baton explain` shows what the cluster waits for."},
+		{cluster.SwitchInProgress, Normal, "A failover or switchover is in progress.",
+			"The record's phase is not steady, or the primary has not taken the lease yet.",
+			"Completes it, and gives no guarantee for a second failure until then.",
+			"Nothing."},
+		{cluster.Asynchronous, Notice, "A failover could lose the newest transactions, because replication is asynchronous.",
+			"Commits in this epoch wait for no replica.",
+			"Promotes the replica with the most transactions.",
+			"Set durability.mode to lossless if acknowledged writes must survive the loss of a host."},
+		{cluster.ReplicationFilter, Warning, "The new primary could lack changes, because a server filters them.",
+			"The winner or a member of the ack set has a replication or binary log filter, or the primary has a binary log filter. The detail names it.",
+			"Prefers a replica without filters. That one may still have to fetch the last transactions from the filtered replica.",
+			"Remove the filter and reclone that replica, or run the filtered replica outside the cluster without semi-synchronous replication."},
+		{cluster.BinlogPurged, Warning, "A replica could not catch up after a failover, because binary logs were purged.",
+			"The winner's binary log no longer has transactions that another replica lacks, or the winner could not fetch what it lacks itself.",
+			"Would hold the election as usual. The replica that cannot catch up would need a reclone.",
+			"Let the replica catch up from the current primary, and keep binary logs on replicas as long as on the primary."},
+		{cluster.ReplicaLag, Warning, "A failover could wait for a lagging replica.",
+			"The winner or a member of the ack set is more than timing.handoff behind the primary.",
+			"Would wait until the new primary has applied every acknowledged transaction. Clients cannot write until then.",
+			"Find what slows the applier: a lock, a large transaction, a table without a primary key, a slow disk."},
+		{cluster.SurvivorsPartitioned, Warning, "The nodes that would remain do not all reach each other.",
+			"A node does not reach another node's agent or store member, or the winner's server.",
+			"Would attempt the failover. It could take longer, or end with another winner.",
+			"Repair the network or the firewall between the nodes that the detail names."},
+		{cluster.TooFewAckReplicas, Warning, "Commits on the new primary would block.",
+			"Fewer replicas would remain than durability.acks requires, or none with durability.alone: wait.",
+			"Would promote the winner. It would serve reads, and its commits would wait until another replica is back.",
+			"Bring the missing replicas back, or add a data node."},
+	}
+}

@@ -1,0 +1,186 @@
+package cleanup_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/endpoint"
+	"github.com/baton-db/baton/internal/endpoint/routing/route"
+	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/ops/cleanup"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
+
+// newHost puts this test, and the commands that it runs, into a network of its own, where
+// somebody else has an address, a route, a nexthop object, a macvlan and a table.
+func newHost(t *testing.T) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("SKIPPED: this test makes a network namespace and needs root")
+	}
+	runtime.LockOSThread() // for good: the thread ends with the test
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		t.Fatal(err)
+	}
+	sh(t, `ip link set lo up
+		ip link add eth0 type veth peer name peer0
+		ip link set peer0 up; ip link set eth0 up
+		ip addr add 10.76.0.11/24 dev eth0
+		ip addr add fd76::11/64 dev eth0 nodad
+		ip addr add 10.76.0.99/32 dev eth0
+		ip link add theirs link eth0 type macvlan mode bridge
+		ip route add 10.76.9.9 via 10.76.0.1
+		ip nexthop add id 7 via 10.76.0.1 dev eth0
+		nft add table inet filter; nft add table inet batonish`)
+}
+
+func sh(t *testing.T, script string) string {
+	t.Helper()
+	out, err := exec.Command("sh", "-ec", script).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v: %s", script, err, out)
+	}
+	return string(out)
+}
+
+// everything is what the host has: addresses, interfaces, routes, objects, tables. The
+// kernel gives itself link-local addresses at any moment.
+func everything(t *testing.T) string {
+	t.Helper()
+	return sh(t, "("+`ip -o addr | sed 's/ *valid_lft.*//'; ip -o link | cut -d' ' -f2; ip route; ip -6 route; ip nexthop; nft list tables`+") | grep -v fe80::")
+}
+
+// leave has two clusters' agents do all that they do on a host, and end without a word.
+func leave(t *testing.T) {
+	t.Helper()
+	here, err := netns.Get()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer here.Close()
+	log := slog.New(slog.DiscardHandler)
+	for i, name := range []string{"shop", "blog"} {
+		mac := vip.MAC{2, 0, 0, 0, 0, byte(i + 1)}
+		set, err := vip.New(vip.Config{Cluster: name, Namespace: int(here), Addresses: []vip.Address{
+			{IP: addr(fmt.Sprintf("10.76.0.5%d", i)), Interface: "eth0"},
+			{IP: addr(fmt.Sprintf("fd76::5%d", i)), Interface: "eth0"},
+			{IP: addr(fmt.Sprintf("10.76.0.6%d", i)), Interface: "eth0", MAC: mac},
+		}}, log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := set.Bind(t.Context(), vip.Claim{Until: clock.Now().Add(time.Minute)}); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(set.Mute(t.Context()), set.Close()); err != nil {
+			t.Fatal(err)
+		}
+
+		gate, err := fence.Open(t.Context(), fence.GateConfig{Cluster: name,
+			Scope: fence.Scope{Ports: []uint16{uint16(3306 + i)}, Own: []netip.Addr{addr("10.76.0.11")},
+				Peers: map[cluster.NodeName][]netip.Addr{"db2": {addr("10.76.0.12")}}}}, log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		gate.Leave()
+
+		ways := map[cluster.NodeName][]route.Way{"db1": {{Gateway: addr("10.76.0.21"), Metric: 100, Weight: 2},
+			{Gateway: addr("10.76.0.22"), Metric: 100, Weight: 1}}}
+		uplink, err := route.Open("uplinks", route.Options{Owner: name + "/uplinks",
+			Addresses: []netip.Addr{addr(fmt.Sprintf("10.99.0.5%d", i))}, Ways: ways, Table: 254 + 46*i})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(uplink.Set(t.Context(), endpoint.Target{Node: "db1", Epoch: 1}), uplink.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func unknown(context.Context) (bool, error) { return false, errors.New("nobody answers") }
+
+func clean(t *testing.T, o cleanup.Options) cleanup.Report {
+	t.Helper()
+	if o.ReadOnly == nil {
+		o.ReadOnly = unknown
+	}
+	r, err := cleanup.Clean(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func TestWhatDeadAgentsLeftIsRemovedAndNothingElse(t *testing.T) {
+	newHost(t)
+	before := everything(t)
+	leave(t)
+	left := everything(t)
+
+	planned := clean(t, cleanup.Options{DryRun: true})
+	if now := everything(t); now != left {
+		t.Errorf("a dry run changed the host:\n%s\nbefore:\n%s", now, left)
+	}
+	done := clean(t, cleanup.Options{})
+	if now := everything(t); now != before {
+		t.Errorf("the host is not as it was:\n%s\nit was:\n%s", now, before)
+	}
+	if !slices.Equal(done.Removed, planned.Removed) || len(done.Kept) != 0 {
+		t.Errorf("planned was %v; done was %v, and kept %v", planned.Removed, done.Removed, done.Kept)
+	}
+	for _, kind := range []string{"address", "interface", "route", "nexthop", "table"} {
+		if !slices.ContainsFunc(done.Removed, func(l cleanup.Thing) bool { return l.Kind == kind }) {
+			t.Errorf("no %s was left, so this shows nothing of them", kind)
+		}
+	}
+	if again := clean(t, cleanup.Options{}); len(again.Removed)+len(again.Kept) != 0 {
+		t.Errorf("the second time there was still something: %+v", again)
+	}
+}
+
+func TestNoWayIsOpenedToAServerThatMayTakeWrites(t *testing.T) {
+	newHost(t)
+	leave(t)
+	server, err := net.Listen("tcp4", ":3306")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+
+	takesWrites := func(context.Context) (bool, error) { return false, nil }
+	for name, readOnly := range map[string]func(context.Context) (bool, error){"nobody knows": unknown,
+		"it takes writes": takesWrites} {
+		r := clean(t, cleanup.Options{ReadOnly: readOnly})
+		if len(r.Kept) != 1 || r.Kept[0].Name != "inet baton_shop" ||
+			!strings.Contains(sh(t, "nft list tables"), "baton_shop") {
+			t.Errorf("%s: kept was %+v, want the table of shop alone", name, r.Kept)
+		}
+	}
+	r := clean(t, cleanup.Options{ReadOnly: func(context.Context) (bool, error) { return true, nil }})
+	if len(r.Removed) != 1 || !r.ReadOnly {
+		t.Errorf("in front of a server that is read-only: %+v, want the table removed, and it said", r)
+	}
+
+	leave(t)
+	if r := clean(t, cleanup.Options{Open: true}); len(r.Kept) != 0 {
+		t.Errorf("a person wants it open, and it was kept: %+v", r.Kept)
+	}
+}

@@ -1,0 +1,93 @@
+package legacyhook
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// OrchestratorLists are the lists of commands that are called.
+func OrchestratorLists() []string {
+	return []string{"OnFailureDetectionProcesses", "PreFailoverProcesses", "PostMasterFailoverProcesses",
+		"PostFailoverProcesses", "PreGracefulTakeoverProcesses", "PostGracefulTakeoverProcesses"}
+}
+
+// Orchestrator calls the commands of a list, one after the other. host is that of this node.
+func Orchestrator(e Event, host, list, shell string, commands []string) []Call {
+	planned := strings.Contains(list, "Graceful")
+	if !e.moves() || planned && !e.Planned {
+		return nil
+	}
+	facts := orchestratorFacts(e, host, strings.HasPrefix(list, "Post"))
+	var replaced, env []string
+	for _, f := range facts {
+		for _, name := range strings.Fields(f.placeholders) {
+			replaced = append(replaced, "{"+name+"}", f.value)
+		}
+		if f.variable != "" {
+			env = append(env, "ORC_"+f.variable+"="+f.value)
+		}
+	}
+
+	var calls []Call
+	for _, command := range commands {
+		text := strings.TrimSpace(command)
+		background := strings.HasSuffix(text, "&") && !strings.HasSuffix(text, "&&")
+		text = strings.TrimRight(text, "&")
+		calls = append(calls, Call{
+			Args: []string{shell, "-c", strings.NewReplacer(replaced...).Replace(text)}, Env: env,
+			Background: background, Last: !strings.HasPrefix(list, "Post"),
+		})
+	}
+	return calls
+}
+
+// fact is something that orchestrator tells both ways.
+type fact struct {
+	placeholders string // separated by spaces
+	variable     string // without ORC_
+	value        string
+}
+
+func orchestratorFacts(e Event, host string, done bool) []fact {
+	from, to := e.server(e.From), e.server(e.To)
+	command, description := "", "The master "+from.Host+" does not serve any more"
+	if e.Planned {
+		command, description = "graceful-master-takeover", "Planned takeover from "+from.Host
+	}
+	count := strconv.Itoa(max(0, len(e.Servers)-1))
+
+	facts := []fact{
+		{"failureType", "FAILURE_TYPE", "DeadMaster"},
+		{"instanceType", "INSTANCE_TYPE", "master"},
+		{"isMaster", "IS_MASTER", "true"},
+		{"isCoMaster", "IS_CO_MASTER", "false"},
+		{"failureDescription", "FAILURE_DESCRIPTION", description},
+		{"command", "COMMAND", command},
+		{"failedHost", "FAILED_HOST", from.Host},
+		{"failedPort", "FAILED_PORT", from.port()},
+		{"failureCluster", "FAILURE_CLUSTER", from.hostPort()},
+		{"failureClusterAlias", "FAILURE_CLUSTER_ALIAS", e.Cluster},
+		{"failureClusterDomain", "FAILURE_CLUSTER_DOMAIN", ""},
+		{"countReplicas countSlaves", "COUNT_REPLICAS", count},
+		{"isDowntimed", "IS_DOWNTIMED", "false"},
+		{"autoMasterRecovery", "AUTO_MASTER_RECOVERY", "true"},
+		{"autoIntermediateMasterRecovery", "AUTO_INTERMEDIATE_MASTER_RECOVERY", "false"},
+		{"orchestratorHost", "ORCHESTRATOR_HOST", host},
+		{"recoveryUID", "RECOVERY_UID", fmt.Sprintf("%s-%d", e.Cluster, e.Epoch)},
+		{"isSuccessful", "IS_SUCCESSFUL", strconv.FormatBool(done)},
+		{"lostReplicas lostSlaves", "LOST_REPLICAS", ""},
+		{"countLostReplicas", "", "0"},
+		{"replicaHosts slaveHosts", "REPLICA_HOSTS", e.others(e.From, Server.hostPort)},
+	}
+	if to.Node == "" {
+		return facts
+	}
+	return slices.Concat(facts, []fact{
+		{"successorHost", "SUCCESSOR_HOST", to.Host},
+		{"successorPort", "SUCCESSOR_PORT", to.port()},
+		{"successorAlias", "SUCCESSOR_ALIAS", string(to.Node)},
+		{"successorBinlogCoordinates", "SUCCESSOR_BINLOG_COORDINATES", ""},
+	})
+}

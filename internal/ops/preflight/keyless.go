@@ -1,0 +1,134 @@
+package preflight
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+)
+
+const userSchemas = "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
+
+// lookAtKeys adds the tables of this host's server that have no usable key.
+func (s Servers) lookAtKeys(ctx context.Context, seen *config.ServerSeen) {
+	ctx, cancel := context.WithTimeout(ctx, s.patience)
+	defer cancel()
+	var err error
+	if seen.Keyless, err = s.keylessTables(ctx, seen.Flavor); err != nil {
+		seen.KeysUnchecked = err.Error()
+	}
+}
+
+// keylessTables lists the tables that have neither a primary key nor a unique key on NOT NULL
+// columns. A row count makes the server open the table, so it is read for these tables only.
+func (s Servers) keylessTables(ctx context.Context, flavor string) ([]config.TableSize, error) {
+	server := s.cfg.ServerOf(s.cfg.Node)
+	pool, err := open("unix", server.Socket, db.Account{User: server.User, Password: s.passwords.Agent.Reveal()}, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer pool.Close()
+	pool.SetMaxOpenConns(1) // for the session variable below
+
+	// Without the privilege, information_schema leaves tables out and gives no error.
+	if _, err := query(ctx, pool, "SELECT 1 FROM mysql.innodb_table_stats LIMIT 0"); sqlbase.Code(err) == erTableAccessDenied {
+		return nil, fmt.Errorf("the account %s lacks SELECT ON *.*", server.User)
+	} else if err != nil {
+		return nil, err
+	}
+	if flavor == config.MySQL { // row counts are cached for a day otherwise
+		if _, err := pool.ExecContext(ctx, "SET SESSION information_schema_stats_expiry = 0"); err != nil {
+			return nil, err
+		}
+	}
+
+	const names = "SELECT table_schema AS db, table_name AS name"
+	tables, err := query(ctx, pool, names+" FROM information_schema.tables WHERE "+userSchemas)
+	if err != nil {
+		return nil, fmt.Errorf("list the tables: %w", err)
+	}
+	keyParts, err := query(ctx, pool, names+", index_name AS idx, nullable AS nullable FROM information_schema.statistics WHERE non_unique = 0 AND "+userSchemas)
+	if err != nil {
+		return nil, fmt.Errorf("list the unique keys: %w", err)
+	}
+	keyless := withoutUsableKey(tables, keyParts)
+	if len(keyless) == 0 {
+		return nil, nil
+	}
+
+	var wanted []string
+	for t := range keyless {
+		wanted = append(wanted, t.name)
+	}
+	slices.Sort(wanted)
+	sizes, err := query(ctx, pool, names+", table_rows AS n, update_time > NOW() - INTERVAL 1 MINUTE AS recent FROM information_schema.tables WHERE "+userSchemas+
+		" AND table_name IN ("+sqlbase.Quoted(slices.Compact(wanted))+")")
+	if err != nil {
+		return nil, fmt.Errorf("read the row counts: %w", err)
+	}
+	var found []config.TableSize
+	counted := 0
+	for _, row := range sizes {
+		t := tableOf(row)
+		if !keyless[t] || row["n"] == "" { // a view has no count
+			continue
+		}
+		rows := sqlbase.Number(row["n"])
+		// MySQL updates its estimate only some seconds after a table was filled.
+		if flavor == config.MySQL && row["recent"] == "1" && rows < countedRows && counted < countedTables {
+			counted++
+			rows = max(rows, countRows(ctx, pool, t))
+		}
+		found = append(found, config.TableSize{Schema: t.schema, Name: t.name, Rows: rows})
+	}
+	return found, nil
+}
+
+// At most so many rows of so many tables are counted.
+const (
+	countedRows   = 10_000
+	countedTables = 20
+)
+
+// countRows counts up to countedRows rows; 0 if the table is locked or gone.
+func countRows(ctx context.Context, pool *sql.DB, t tableName) uint64 {
+	got, err := query(ctx, pool, fmt.Sprintf("SELECT /*+ MAX_EXECUTION_TIME(100) */ COUNT(*) AS n FROM (SELECT 1 FROM %s.%s LIMIT %d) AS head",
+		sqlbase.Name(t.schema), sqlbase.Name(t.name), countedRows))
+	if err != nil {
+		return 0
+	}
+	return sqlbase.Number(got[0]["n"])
+}
+
+const erTableAccessDenied = 1142
+
+type tableName struct{ schema, name string }
+
+func tableOf(row map[string]string) tableName { return tableName{row["db"], row["name"]} }
+
+// withoutUsableKey returns the tables that have no unique key whose columns are all NOT NULL.
+func withoutUsableKey(tables, keyParts []map[string]string) map[tableName]bool {
+	type key struct {
+		table tableName
+		index string
+	}
+	nullable := map[key]bool{}
+	for _, part := range keyParts {
+		k := key{tableOf(part), part["idx"]}
+		nullable[k] = nullable[k] || part["nullable"] == "YES"
+	}
+	keyless := map[tableName]bool{}
+	for _, row := range tables {
+		keyless[tableOf(row)] = true
+	}
+	for k, isNullable := range nullable {
+		if !isNullable {
+			delete(keyless, k.table)
+		}
+	}
+	return keyless
+}

@@ -1,0 +1,57 @@
+package preflight
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/db/dbtest"
+)
+
+func TestCheck_NamesLargeTablesWithoutKey(t *testing.T) {
+	t.Parallel()
+	for _, flavor := range []string{dbtest.MariaDB, dbtest.MySQL} {
+		t.Run(flavor, func(t *testing.T) {
+			t.Parallel()
+			s := settled(t, dbtest.Options{Flavor: flavor})
+			cfg := load(t, fileOf(t, s, [3]int{s.Port, nobody, nobody}, ""))
+			if flavor == dbtest.MySQL {
+				cfg = onMySQL(t, s)
+			}
+			values := make([]string, 1500)
+			for i := range values {
+				values[i] = fmt.Sprintf("(%d)", i)
+			}
+			statements := []string{"CREATE DATABASE shop", "CREATE TABLE shop.small (n INT)"}
+			for table, columns := range map[string]string{"`it's`": "n INT", "indexed": "n INT NOT NULL, KEY (n)", "nullable": "n INT UNIQUE",
+				"keyed": "n INT PRIMARY KEY", "uniq": "n INT NOT NULL UNIQUE"} {
+				statements = append(statements, fmt.Sprintf("CREATE TABLE shop.%s (%s)", table, columns),
+					fmt.Sprintf("INSERT INTO shop.%s VALUES %s", table, strings.Join(values, ",")))
+			}
+			s.Unlogged(t, append(statements, "CREATE VIEW shop.viewed AS SELECT n FROM shop.indexed")...)
+
+			aboutKeys := func(found config.Findings) config.Findings {
+				return slices.DeleteFunc(found, func(f config.Finding) bool { return !strings.Contains(f.What, "primary key") })
+			}
+			found := aboutKeys(Check(t.Context(), cfg))
+			if len(found) != 1 || found[0].Severity != config.Warning {
+				t.Fatalf("got %v, want one warning", found)
+			}
+			for table, want := range map[string]bool{"it's": true, "indexed": true, "nullable": true, "keyed": false, "uniq": false, "small": false, "viewed": false} {
+				if strings.Contains(found[0].What, "shop."+table+" ") != want {
+					t.Errorf("%s: named is %t in %q", table, !want, found[0].What)
+				}
+			}
+			if found := aboutKeys(atStart(t, cfg)); len(found) != 0 {
+				t.Errorf("an agent that starts reports %v", found)
+			}
+
+			s.Unlogged(t, "REVOKE SELECT ON *.* FROM 'baton'@'localhost'")
+			if found := aboutKeys(Check(t.Context(), cfg)); len(found) != 1 || !strings.Contains(found[0].What, "lacks SELECT") {
+				t.Errorf("without the privilege: got %v", found)
+			}
+		})
+	}
+}

@@ -1,0 +1,141 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/config/generate"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+)
+
+// Where distributions have the server's option files. Ours comes last.
+var optionDirs = map[string][]string{
+	config.MariaDB: {"/etc/mysql/mariadb.conf.d", "/etc/my.cnf.d", "/etc/mysql/conf.d"},
+	config.MySQL:   {"/etc/mysql/mysql.conf.d", "/etc/my.cnf.d", "/etc/mysql/conf.d"},
+}
+
+// optionFile plans Baton's option file, in a directory that the server reads. It refuses if the
+// server would start without an option that it needs: because it reads no such directory, or
+// because a later file, its command line or SET PERSIST overrides the option.
+func (p *plan) optionFile(own config.Server, wanted []generate.Option, about string) (found config.Findings) {
+	next := sqlbase.NextStart{PID: p.found.process.PID, Variables: p.found.variables, Persisted: p.found.persisted}
+	start, unknown := next.Options()
+	var unread string
+	for _, dir := range p.optionDirs[own.Flavor] {
+		// The file applies to all servers of the host, so only the first cluster writes it.
+		if info, err := os.Stat(dir); err != nil || !info.IsDir() || p.unit != defaultUnit {
+			continue
+		}
+		next.File = filepath.Join(dir, "zz-baton.cnf")
+		before, _ := os.ReadFile(next.File) // there is none before the first time
+		text := generate.OptionFile(p.found.lines(wanted, string(before)))
+		next.Text = string(text)
+		with, err := next.Options()
+		if err == nil && !with.ReadsFile {
+			unread = cmp.Or(unread, dir)
+			continue
+		}
+		if file := next.File; !bytes.Equal(before, text) {
+			found = checkWritable(file)
+			p.add("write the server's options into "+file, func(context.Context) error { return atomicfile.Write(file, text, 0o644) })
+		}
+		if err != nil {
+			return found // the check before the agent's start reports that the options are unknown
+		}
+		start = with
+		break
+	}
+
+	var lines []string
+	severity := config.Warning
+	for _, o := range p.found.lacksAtStart(wanted, start, readOnlyVariable(own.Flavor)) {
+		lines = append(lines, o.Name+" = "+o.Value)
+		// What SET GLOBAL provides until the next restart is no reason to refuse a running cluster.
+		if o.Takes != generate.AtOnce || o.Install != "" || o.Name == "server_id" {
+			severity = config.Error
+		}
+	}
+	if len(lines) == 0 {
+		return found
+	}
+	f := config.Finding{Key: about, Severity: severity, What: "it would start without " + strings.Join(lines, ", "),
+		Mend: "write these options below [mysqld] in " + cmp.Or(start.Main, "its option file")}
+	switch {
+	case start.ReadsFile:
+		f.What += ", because " + next.File + " is overridden"
+		f.Mend = "remove the other values from later option files, from its command line and from SET PERSIST"
+	case unknown != nil:
+		f.Severity, f.What = config.Warning, "its option files cannot be examined, and it needs "+strings.Join(lines, ", ")
+		if len(p.found.lacks(wanted)) > 0 {
+			f.Severity = config.Error
+		}
+	case unread != "" && start.Main != "":
+		f.What += ", because it does not read " + unread
+		f.Mend = fmt.Sprintf("add the line `!includedir %s` at the end of %s", unread, start.Main)
+	case p.unit != defaultUnit:
+		f.Mend = "write these options into the option group of this instance"
+	}
+	return append(found, f)
+}
+
+func readOnlyVariable(flavor string) string {
+	if flavor == config.MySQL {
+		return "super_read_only"
+	}
+	return "read_only"
+}
+
+// lacksAtStart returns the options that the server needs and would not get at its next start.
+func (s server) lacksAtStart(wanted []generate.Option, start sqlbase.StartOptions, readOnly string) (lacking []generate.Option) {
+	comesUp := start.Restart(readOnly)
+	for _, o := range wanted {
+		ok := true
+		switch {
+		case o.Name == readOnly:
+			ok = comesUp.ReadOnly
+		case o.Name == "skip_slave_start" || o.Name == "skip_replica_start":
+			ok = comesUp.HoldReplication
+		case o.Takes == generate.AtStart || s.has(o):
+		case o.Install != "": // INSTALL PLUGIN lasts, and is used on a server with data
+			ok = !s.empty || slices.ContainsFunc(start.Args, func(a string) bool { return strings.Contains(a, o.Value) })
+		default:
+			value, set := lastValue(start.Args, o.Name)
+			if o.Name == "log_bin" && value != "OFF" {
+				value = "ON" // the value is a file name
+			}
+			then := s
+			then.variables = map[string]string{o.Name: value}
+			ok = set && (then.has(o) || o.Value == "ON" && sqlbase.IsOn(value))
+		}
+		if !ok {
+			lacking = append(lacking, o)
+		}
+	}
+	return lacking
+}
+
+// lastValue returns the value that an option has after all of args, in any of its spellings.
+func lastValue(args []string, name string) (value string, set bool) {
+	canonical := strings.NewReplacer("-", "_", "slave", "replica")
+	name = canonical.Replace(name)
+	for _, a := range args {
+		option, v, hasValue := strings.Cut(strings.TrimPrefix(a, "--"), "=")
+		switch strings.TrimPrefix(canonical.Replace(option), "loose_") {
+		case name:
+			if value, set = v, true; !hasValue || strings.EqualFold(v, "true") {
+				value = "ON"
+			}
+		case "skip_" + name, "disable_" + name:
+			value, set = "OFF", true
+		}
+	}
+	return value, set
+}

@@ -1,0 +1,155 @@
+package setup
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+)
+
+// account is a user@host that exists on the server.
+type account struct {
+	user, host   string
+	plugin, hash string
+	bySocket     bool // it accepts the system user of its name
+	locked       bool
+	expired      bool
+	privileges   map[string][]string // by object, such as *.* and baton.*
+	managed      bool                // Baton created it, and may alter and drop it
+}
+
+func (a account) String() string { return sqlbase.Quote(a.user) + "@" + sqlbase.Quote(a.host) }
+
+func (a account) is(g sqlbase.Grantee) bool { return a.user == g.User && a.host == g.Host }
+
+func (a account) isMarked() bool { return len(a.privileges[sqlbase.ManagedSchema+".*"]) > 0 }
+
+// readAccounts returns the server's accounts with the given user names.
+func (a admin) readAccounts(ctx context.Context, flavor string, users []string) (all []account, err error) {
+	query := `SELECT 'account', HEX(user), host, IFNULL(JSON_VALUE(priv, '$.plugin'), ''),
+		IFNULL(HEX(JSON_VALUE(priv, '$.authentication_string')), ''), priv LIKE '%unix_socket%',
+		JSON_VALUE(priv, '$.account_locked') IN ('1', 'true'), JSON_VALUE(priv, '$.password_last_changed') = 0 FROM mysql.global_priv`
+	if flavor == config.MySQL {
+		query = `SELECT 'account', HEX(user), host, plugin, IFNULL(HEX(authentication_string), ''), plugin = 'auth_socket',
+			account_locked = 'Y', password_expired = 'Y' FROM mysql.user`
+	}
+	rows, err := a.run(ctx, query+" WHERE host <> '' AND user IN ("+sqlbase.Quoted(users)+") ORDER BY user, host",
+		"SELECT 'privilege', grantee, '*.*', privilege_type FROM information_schema.user_privileges WHERE privilege_type <> 'USAGE'",
+		"SELECT 'privilege', grantee, CONCAT(table_schema, '.*'), privilege_type FROM information_schema.schema_privileges WHERE table_schema IN ("+
+			sqlbase.Quoted([]string{db.Schema, sqlbase.ManagedSchema, "performance_schema"})+")")
+	if err != nil {
+		return nil, fmt.Errorf("read the server's accounts: %w", err)
+	}
+	byGrantee := map[string]map[string][]string{}
+	for _, r := range rows {
+		switch {
+		case r[0] == "account" && len(r) == 8:
+			user, _ := hex.DecodeString(r[1]) // the server has encoded both
+			hash, _ := hex.DecodeString(r[4])
+			found := account{user: string(user), host: r[2], plugin: r[3], hash: string(hash), bySocket: r[5] == "1",
+				locked: r[6] == "1", expired: r[7] == "1", privileges: map[string][]string{}}
+			all, byGrantee["'"+found.user+"'@'"+found.host+"'"] = append(all, found), found.privileges
+		case r[0] == "privilege" && len(r) == 4 && byGrantee[r[1]] != nil:
+			byGrantee[r[1]][r[2]] = append(byGrantee[r[1]][r[2]], r[3])
+		}
+	}
+	return all, nil
+}
+
+// defaultUsers are the names that `baton init` gives the accounts.
+var defaultUsers = []string{"baton", "baton_repl", "baton_probe"}
+
+// classify decides which accounts Baton created. wanted are those that it would create.
+//
+// The evidence is sqlbase.ManagedMark. Earlier versions set no mark. Their work is recognised by
+// the two local accounts of the probe user, which they always gave the write probe's privileges.
+// On such a server an account is Baton's if its host is one that Baton uses, and it either has a
+// default name or, as long as no account is marked, has exactly the privileges that Baton grants
+// and the configured password. The privileges alone are no evidence: a replication account of the
+// operator has the same.
+func classify(existing []account, wanted []sqlbase.Grantee, own config.Server) {
+	marked := slices.ContainsFunc(existing, account.isMarked)
+	earlier := true
+	for _, host := range []string{"localhost", "127.0.0.1"} {
+		earlier = earlier && slices.ContainsFunc(existing, func(a account) bool {
+			return a.user == own.Probe.User && a.host == host && slices.Contains(a.privileges[db.Schema+".*"], "CREATE")
+		})
+	}
+	for i, a := range existing {
+		at := slices.IndexFunc(wanted, a.is)
+		switch {
+		case a.isMarked():
+			existing[i].managed = true
+		case !earlier || at < 0:
+		case slices.Contains(defaultUsers, a.user):
+			existing[i].managed = true
+		case !marked && (a.user != own.Writer.User || a.user == own.Probe.User): // they created no separate writer
+			existing[i].managed = a.hasExactly(wanted[at]) && a.comparePassword(wanted[at].Password) == matches
+		}
+	}
+}
+
+// hasExactly reports whether the account has all privileges that g needs, and no other global ones.
+func (a account) hasExactly(g sqlbase.Grantee) bool {
+	return len(g.Lacking(a.privileges)) == 0 && !slices.ContainsFunc(a.privileges["*.*"], func(has string) bool {
+		return !slices.ContainsFunc(g.Needs, func(n sqlbase.Need) bool {
+			return n.On == "" && (n.Privilege == has || n.NameSQL != "" && strings.Contains(n.NameSQL, "'"+has+"'"))
+		})
+	})
+}
+
+// loginAccounts returns the existing accounts that the server may choose for a login as g: the
+// one with exactly its host, otherwise those with the most specific matching pattern. Accounts
+// with host names count only if nothing else matches, because the server resolves the names.
+func loginAccounts(existing []account, g sqlbase.Grantee, resolvesNames bool) []account {
+	var best []account
+	bestRank := 0
+	for _, a := range existing {
+		rank := hostRank(a.host, g.Host, resolvesNames)
+		switch {
+		case a.user != g.User || rank == 0 || rank < bestRank:
+		case rank > bestRank:
+			best, bestRank = []account{a}, rank
+		default:
+			best = append(best, a)
+		}
+	}
+	return best
+}
+
+var hostName = regexp.MustCompile(`^[^:]*[a-zA-Z][^:]*$`)
+
+// hostRank returns how specifically an account's host matches a client: 0 if it does not.
+func hostRank(pattern, client string, resolvesNames bool) int {
+	const byName, byWildcard, byNetwork, exact = 1, 2, 1000, 2000
+	address, _ := netip.ParseAddr(client) // invalid for localhost, which is the socket
+	if strings.EqualFold(pattern, client) {
+		return exact
+	}
+	if base, mask, found := strings.Cut(pattern, "/"); found {
+		if ip := net.ParseIP(mask).To4(); ip != nil {
+			ones, _ := net.IPMask(ip).Size()
+			mask = fmt.Sprint(ones)
+		}
+		if network, err := netip.ParsePrefix(base + "/" + mask); err == nil && network.Contains(address) {
+			return byNetwork + network.Bits()
+		}
+		return 0
+	}
+	like := strings.NewReplacer("%", ".*", "_", ".").Replace(regexp.QuoteMeta(pattern))
+	switch matched, _ := regexp.MatchString("(?i)^"+like+"$", client); {
+	case matched:
+		return byWildcard + len(strings.ReplaceAll(pattern, "%", ""))
+	case resolvesNames && address.IsValid() && hostName.MatchString(pattern) && (pattern == "localhost") == address.IsLoopback():
+		return byName
+	}
+	return 0
+}

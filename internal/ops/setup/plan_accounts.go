@@ -1,0 +1,184 @@
+package setup
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/drivers"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+)
+
+// accountPlan is what has to be done about the accounts of one server.
+type accountPlan struct {
+	own        config.Server
+	privileges sqlbase.Privileges
+	existing   []account
+
+	statements []string
+	managed    []sqlbase.Grantee // that the statements create or update
+	passwords  []sqlbase.Grantee // of these, those whose password is set
+	found      config.Findings
+}
+
+// accounts plans Baton's accounts. They are created on each server separately and are not
+// replicated, so the order of the servers does not matter.
+//
+// An account that Baton did not create is verified and never altered. gone are the addresses
+// of removed nodes.
+func (p *plan) accounts(ctx context.Context, passwords config.Passwords, own config.Server, gone []netip.Addr) (*accountPlan, error) {
+	driver, err := drivers.Of(own.Flavor)
+	if err != nil {
+		return nil, err
+	}
+	wanted := db.Accounts{
+		Agent:       db.Account{User: own.User, Password: passwords.Agent.Reveal()},
+		Replication: db.Account{User: own.Replication.User, Password: passwords.Replication.Reveal()},
+		Probe:       db.Account{User: own.Probe.User, Password: passwords.Probe.Reveal()},
+		Writer:      db.Account{User: own.Writer.User, Password: passwords.Writer.Reveal()},
+	}
+	for _, n := range p.cfg.Nodes {
+		wanted.From = append(wanted.From, n.Address.String())
+	}
+	grantees := driver.Privileges.Grantees(wanted)
+	for _, at := range gone {
+		wanted.From = append(wanted.From, at.String())
+	}
+
+	a := &accountPlan{own: own, privileges: driver.Privileges}
+	if a.existing, err = p.admin.readAccounts(ctx, own.Flavor, userNames(own)); err != nil {
+		return nil, err
+	}
+	recognised := driver.Privileges.Grantees(wanted)
+	wanted.Writer = wanted.Probe // as in earlier versions
+	classify(a.existing, append(recognised, driver.Privileges.Grantees(wanted)...), own)
+
+	// Accounts that Baton no longer logs in with must not keep an old password either.
+	for _, e := range a.existing {
+		i := slices.IndexFunc(grantees, func(g sqlbase.Grantee) bool { return g.User == e.user })
+		if e.managed && i >= 0 && !slices.ContainsFunc(grantees, e.is) &&
+			!slices.ContainsFunc(gone, func(at netip.Addr) bool { return at.String() == e.host }) {
+			grantees = append(grantees, sqlbase.Grantee{Account: grantees[i].Account, Host: e.host})
+		}
+	}
+	for i, g := range grantees {
+		if slices.ContainsFunc(grantees[:i], func(other sqlbase.Grantee) bool { return other.String() == g.String() }) {
+			a.report(config.Error, g.User, "the configuration gives it two different passwords",
+				"use the same password in both files, or two different user names")
+			continue
+		}
+		a.plan(g, p.found.resolvesNames())
+	}
+
+	if len(a.managed) > 0 {
+		var users []string
+		for _, user := range userNames(own) {
+			if slices.ContainsFunc(a.managed, func(g sqlbase.Grantee) bool { return g.User == user }) {
+				users = append(users, user)
+			}
+		}
+		names := users[len(users)-1]
+		if len(users) > 1 {
+			names = strings.Join(users[:len(users)-1], ", ") + " and " + names
+		}
+		p.add("make the accounts "+names, func(ctx context.Context) error { return p.unbound(ctx, a.statements...) })
+	}
+	return a, nil
+}
+
+// userNames returns the distinct names of the configured accounts.
+func userNames(own config.Server) (names []string) {
+	for _, name := range []string{own.User, own.Replication.User, own.Probe.User, own.Writer.User} {
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// plan creates, updates or verifies the account for one login. A new account is created only
+// where no account of the operator matches: it would take over that account's logins.
+func (a *accountPlan) plan(g sqlbase.Grantee, resolvesNames bool) {
+	candidates := slices.DeleteFunc(loginAccounts(a.existing, g, resolvesNames),
+		func(c account) bool { return c.managed && !c.is(g) })
+	switch {
+	case len(candidates) == 0:
+		a.statements, a.passwords = append(a.statements, a.privileges.CreateSQL(g)), append(a.passwords, g)
+	case !candidates[0].managed:
+		for _, c := range candidates {
+			a.verify(c, g)
+		}
+		return
+	case g.Password != "" && (candidates[0].expired || candidates[0].comparePassword(g.Password) != matches):
+		// An unchanged password is not set again: a password history would refuse it.
+		a.statements = append(a.statements, fmt.Sprintf("ALTER USER %s IDENTIFIED BY %s", g, sqlbase.Quote(g.Password)))
+		a.passwords = append(a.passwords, g)
+	}
+	a.statements, a.managed = append(a.statements, g.GrantSQL()...), append(a.managed, g)
+}
+
+// verify reports what keeps Baton from using an account of the operator as g.
+func (a *accountPlan) verify(c account, g sqlbase.Grantee) {
+	key, file := a.keysOf(g)
+	problem := func(s config.Severity, what, remedy string) {
+		a.report(s, c.String(), what+", and Baton does not alter an account that it did not create",
+			remedy+"; or set "+key+" to an unused name on every node, and Baton creates its own account")
+	}
+	switch c.comparePassword(g.Password) {
+	case differs:
+		problem(config.Error, "its password is not the one in "+file,
+			fmt.Sprintf("write the account's password into that file on every node; or, to let Baton change it, run GRANT SHOW VIEW ON %s.* TO %s",
+				sqlbase.Name(sqlbase.ManagedSchema), c))
+	case matchUnknown:
+		a.report(config.Warning, c.String(), "its password cannot be verified with the plugin "+c.plugin,
+			"run `baton config check` on every node, which logs in with it")
+	}
+	if c.locked {
+		problem(config.Error, "it is locked", fmt.Sprintf("run ALTER USER %s ACCOUNT UNLOCK", c))
+	}
+	if c.expired {
+		problem(config.Error, "its password has expired", "set a new one, and write it into "+file)
+	}
+
+	g.Host = c.host
+	for _, lacks := range g.Lacking(c.privileges) {
+		if slices.ContainsFunc(a.privileges.Replica, func(n sqlbase.Need) bool { return n.Privilege == lacks.Privilege }) && g.User != a.own.User {
+			problem(config.Warning, "it lacks "+lacks.Privilege+", which copying this server's data to another node needs", "run "+lacks.Mend)
+		} else {
+			problem(config.Error, "it lacks "+lacks.Privilege, "run "+lacks.Mend)
+		}
+	}
+	for _, unbound := range a.privileges.Unbound {
+		if g.IsWriter() && slices.Contains(c.privileges["*.*"], unbound) {
+			problem(config.Error, "it has "+unbound+", with which the write probe would bypass read_only",
+				fmt.Sprintf("run REVOKE %s ON *.* FROM %s", unbound, c))
+		}
+	}
+}
+
+// keysOf returns the configuration key of an account's name, and its password file.
+func (a *accountPlan) keysOf(g sqlbase.Grantee) (key, file string) {
+	switch {
+	case g.IsWriter() && (g.User != a.own.Probe.User || a.own.Writer.PasswordFile != a.own.Probe.PasswordFile):
+		key, file = "server.writer.", a.own.Writer.PasswordFile
+	case g.User == a.own.Replication.User && !g.IsWriter():
+		key, file = "server.replication.", a.own.Replication.PasswordFile
+	case g.User == a.own.Probe.User:
+		key, file = "server.probe.", a.own.Probe.PasswordFile
+	default:
+		key, file = "server.", a.own.PasswordFile
+	}
+	if file == "" {
+		file = key + "password_file"
+	}
+	return key + "user", file
+}
+
+// report adds a finding about an account, once.
+func (a *accountPlan) report(s config.Severity, account, what, remedy string) {
+	a.found = distinct(append(a.found, config.Finding{Key: "account " + account, What: what, Mend: remedy, Severity: s}))
+}

@@ -1,0 +1,231 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+)
+
+// checkWritable refuses a path at which no file can be created or replaced.
+func checkWritable(path string) config.Findings {
+	dir := filepath.Dir(path)
+	info, err := os.Stat(dir)
+	for (errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR)) && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+		info, err = os.Stat(dir)
+	}
+	var space unix.Statfs_t
+	switch {
+	case err != nil:
+	case !info.IsDir():
+		err = unix.ENOTDIR
+	case unix.Statfs(dir, &space) == nil && space.Blocks > 0 && space.Bfree == 0:
+		err = unix.ENOSPC
+	default:
+		err = unix.Access(dir, unix.W_OK)
+	}
+	if old, missing := os.Stat(path); err == nil && missing == nil {
+		if dir, err = path, unix.Access(path, unix.W_OK); old.IsDir() {
+			err = unix.EISDIR
+		}
+	}
+	if err != nil {
+		return config.Findings{refuse(dir, "it cannot be written: "+err.Error(), "run this as root, and make it writable")}
+	}
+	return nil
+}
+
+// accepts reports whether a program listens on a unix socket.
+func accepts(ctx context.Context, socket string) bool {
+	c, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "unix", socket)
+	if err == nil {
+		_ = c.Close() // nothing was written to it
+	}
+	return err == nil
+}
+
+// isInUse reports whether a program on this host listens at a TCP address. It only binds a
+// socket: the address may be another host's, and nothing is sent to it.
+func isInUse(at netip.AddrPort) bool {
+	family, address := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: at.Addr().As16(), Port: int(at.Port())})
+	if at.Addr().Is4() {
+		family, address = unix.AF_INET, &unix.SockaddrInet4{Addr: at.Addr().As4(), Port: int(at.Port())}
+	}
+	fd, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1) // as the agent's listener does
+	return errors.Is(unix.Bind(fd, address), unix.EADDRINUSE)
+}
+
+// unreachableServer explains why the administrator could not query the server.
+func unreachableServer(about string, a admin, err error) config.Finding {
+	remedy := "start it, and see that `" + a.program + " --socket=" + a.socket +
+		"` lets you in; an account that is kept elsewhere is named with --defaults-file"
+	switch _, noSocket := os.Stat(a.socket); {
+	case strings.Contains(err.Error(), "expired") || strings.Contains(err.Error(), "ERROR 1820"):
+		remedy = "the administrator's password has expired: set a new one with ALTER USER, and write it into the file of --defaults-file"
+	case regexp.MustCompile(`ERROR (1045|1698)`).MatchString(err.Error()):
+		remedy = "name an option file with the administrator's user and password below [client] with --defaults-file; " +
+			"a new MySQL from an RPM has a temporary password in its error log, which you have to change first"
+	case noSocket != nil:
+		remedy = "start it, or write its socket into server.socket (baton init --server-socket)"
+		for _, other := range []string{"/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock", "/tmp/mysql.sock"} {
+			if _, err := os.Stat(other); err == nil {
+				remedy += "; this host has " + other
+			}
+		}
+	}
+	return refuse(about, "its administrator cannot ask it: "+oneLine(err), remedy)
+}
+
+var globalGrant = regexp.MustCompile(`^GRANT (.+) ON \*\.\* TO `)
+
+// checkAdministrator refuses an administrator who could not see all schemas and sessions, grant
+// the privileges of Baton's accounts, or change the server's settings.
+func (a admin) checkAdministrator(ctx context.Context, about, flavor string, of sqlbase.Privileges, changesSettings bool) config.Findings {
+	rows, err := a.run(ctx, "SHOW GRANTS") // includes the active roles
+	if err != nil {
+		return config.Findings{unreachableServer(about, a, err)}
+	}
+	has := map[string]bool{}
+	for _, r := range rows {
+		if m := globalGrant.FindStringSubmatch(r[0]); m != nil {
+			for privilege := range strings.SplitSeq(m[1], ",") {
+				has[strings.TrimSpace(privilege)] = true
+			}
+			has["GRANT OPTION"] = has["GRANT OPTION"] || strings.Contains(r[0], "WITH GRANT OPTION")
+		}
+	}
+
+	needs := []string{"CREATE", "CREATE USER", "DELETE", "INSERT", "REPLICATION SLAVE", "SELECT", "UPDATE", sqlbase.ManagedMark.Privilege}
+	for _, n := range of.Agent {
+		// MySQL lets GRANT OPTION grant any dynamic privilege. Their names have no spaces.
+		if flavor != config.MySQL || !strings.Contains(n.Privilege, "_") {
+			needs = append(needs, n.Privilege)
+		}
+	}
+	switch {
+	case flavor == config.MySQL && has["SUPER"]:
+		needs = append(needs, "SYSTEM_USER")
+	case flavor == config.MySQL:
+		needs = append(needs, "SYSTEM_USER", "CONNECTION_ADMIN", "SYSTEM_VARIABLES_ADMIN")
+	case changesSettings:
+		needs = append(needs, "SUPER")
+	}
+	lacking := slices.DeleteFunc(needs, func(n string) bool { return has[n] || has["ALL PRIVILEGES"] })
+	if !has["GRANT OPTION"] {
+		lacking = append(lacking, "GRANT OPTION")
+	}
+	if len(lacking) == 0 {
+		return nil
+	}
+	slices.Sort(lacking)
+	return config.Findings{refuse(about, "its administrator lacks "+strings.Join(slices.Compact(lacking), ", ")+" on *.*",
+		"grant that, or name an account with all privileges and GRANT OPTION with --defaults-file")}
+}
+
+// checkPolicy reports the accounts that the server would refuse to create or to give their password.
+func (a *accountPlan) checkPolicy(ctx context.Context, admin admin, s server) error {
+	for _, g := range a.passwords {
+		key, file := a.keysOf(g)
+		if limit := map[string]int{config.MySQL: 32, config.MariaDB: 80}[a.own.Flavor]; utf8.RuneCountInString(g.User) > limit {
+			a.report(config.Error, g.User, fmt.Sprintf("its name is longer than %d characters", limit), "shorten "+key)
+		}
+		query, want := "", "1"
+		what, remedy := "", "write another password into "+file+" on every node"
+		switch unmet := s.unmetPasswordRules(g.Password); {
+		case g.Password == "" && a.own.Flavor == config.MySQL:
+			query = "SELECT COUNT(*) FROM information_schema.plugins WHERE plugin_name = 'auth_socket' AND plugin_status = 'ACTIVE'"
+			what, remedy = "it has no password, and the server lacks the plugin auth_socket", "install that plugin, or set "+file
+		case g.Password == "":
+		case len(unmet) > 0:
+			a.report(config.Error, g.User, "its password does not satisfy "+strings.Join(unmet, ", "), remedy)
+		case s.passwordRule("policy") == "STRONG":
+			query, want = "SELECT VALIDATE_PASSWORD_STRENGTH("+sqlbase.Quote(g.Password)+")", "100"
+			what = "its password contains a word of the dictionary of validate_password"
+		}
+		if query == "" {
+			continue
+		}
+		rows, err := admin.run(ctx, query)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(rows, func(r []string) bool { return r[0] == want }) {
+			a.report(config.Error, g.User, what, remedy)
+		}
+	}
+	return nil
+}
+
+// passwordRule returns a setting of MySQL's validate_password, as a component or a plugin.
+func (s server) passwordRule(name string) string {
+	return s.variables["validate_password."+name] + s.variables["validate_password_"+name]
+}
+
+// unmetPasswordRules returns the settings of validate_password and simple_password_check that a
+// password violates.
+func (s server) unmetPasswordRules(password string) (unmet []string) {
+	var lower, upper, digits, others int
+	for _, r := range password {
+		switch {
+		case unicode.IsLower(r):
+			lower++
+		case unicode.IsUpper(r):
+			upper++
+		case unicode.IsDigit(r):
+			digits++
+		default:
+			others++
+		}
+	}
+	for i, rule := range []struct {
+		mysql, mariadb string
+		count          int
+	}{
+		{"length", "minimal_length", utf8.RuneCountInString(password)},
+		{"mixed_case_count", "letters_same_case", min(lower, upper)},
+		{"number_count", "digits", digits},
+		{"special_char_count", "other_characters", others},
+	} {
+		if least, _ := strconv.Atoi(s.passwordRule(rule.mysql)); rule.count < least && (i == 0 || s.passwordRule("policy") != "LOW") {
+			unmet = append(unmet, fmt.Sprintf("validate_password.%s = %d", rule.mysql, least))
+		}
+		if least, _ := strconv.Atoi(s.variables["simple_password_check_"+rule.mariadb]); rule.count < least {
+			unmet = append(unmet, fmt.Sprintf("simple_password_check_%s = %d", rule.mariadb, least))
+		}
+	}
+	return unmet
+}
+
+// afterSetup is the server as the agent will find it at its start, provided that the planned
+// steps succeed. What is still wrong with it is nothing that setup changes.
+func (s server) afterSetup(flavor string) config.ServerSeen {
+	number := func(name string) int {
+		n, _ := strconv.Atoi(s.variables[name]) // a variable that it lacks is 0
+		return n
+	}
+	return config.ServerSeen{Flavor: flavor, Version: s.version, ID: 1, BinLog: true, LogUpdates: true, Settings: s.variables,
+		Local: true, Port: number("port"), ExtraPort: number("extra_port") + number("admin_port"), SemiSync: true,
+		NoHeartbeat: flavor == config.MySQL && !sqlbase.IsOn(s.variables["performance_schema"])}
+}

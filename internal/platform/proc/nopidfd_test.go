@@ -1,0 +1,15 @@
+package proc
+
+import (
+	"testing"
+
+	"github.com/baton-db/baton/internal/platform/nlconn"
+)
+
+func TestWithoutPidfd(t *testing.T) {
+	t.Setenv(nlconn.LacksVariable, string(nlconn.Pidfd))
+	t.Run("stopped and running", TestAStoppedProcessIsSeenStoppedAndRunningAgain)
+	t.Run("zombie", TestAZombieIsGone)
+	t.Run("reused pid", TestAProcessThatOnlyHasThePIDIsLeftAlone)
+	t.Run("killed", TestAProcessThatIsNoChildIsWatchedAndKilled)
+}

@@ -1,0 +1,27 @@
+package runcmd
+
+import (
+	"context"
+	"slices"
+
+	"github.com/baton-db/baton/internal/platform/redact"
+)
+
+type secretsKey struct{}
+
+// WithSecrets returns a context under which the output of every command is cleared of the
+// secrets. The function is called for each command, because a reload can change them.
+func WithSecrets(ctx context.Context, secrets func() []string) context.Context {
+	return context.WithValue(ctx, secretsKey{}, secrets)
+}
+
+func secretsOf(ctx context.Context) []string {
+	if secrets, ok := ctx.Value(secretsKey{}).(func() []string); ok {
+		return slices.Clone(secrets())
+	}
+	return nil
+}
+
+// Redact removes the secrets of ctx from the command line or output of a program that was not
+// started through Command.
+func Redact(ctx context.Context, text string) string { return redact.Secrets(text, secretsOf(ctx)) }

@@ -1,5 +1,0 @@
-package vitals
-
-import "golang.org/x/sys/unix"
-
-const sysUnlink = unix.SYS_UNLINK

@@ -1,0 +1,314 @@
+package client_test
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/baton-db/baton/client"
+	"github.com/baton-db/baton/internal/db/dbtest"
+)
+
+const dsn = "app:secret@/app"
+
+// pair are two servers, of which one takes writes, and a source that says so when it is told.
+type pair struct {
+	servers [2]*dbtest.Server
+	primary atomic.Value
+}
+
+func newPair(t *testing.T) *pair {
+	t.Helper()
+	return newPairOf(t, dbtest.MariaDB)
+}
+
+func newPairOf(t *testing.T, flavor string) *pair {
+	t.Helper()
+	p := &pair{}
+	for i := range p.servers {
+		s := dbtest.Start(t, dbtest.Options{ID: uint32(i + 1), Flavor: flavor})
+		s.Exec(t, "SET GLOBAL read_only = 0", "CREATE DATABASE app", "CREATE TABLE app.t (id BIGINT PRIMARY KEY, v VARCHAR(20)) ENGINE=InnoDB",
+			"CREATE USER app@'%' IDENTIFIED BY 'secret'", "GRANT SELECT, INSERT, UPDATE, DELETE, CREATE ON app.* TO app@'%'",
+			fmt.Sprintf("SET GLOBAL read_only = %d", i))
+		p.servers[i] = s
+	}
+	p.leads(p.servers[0])
+	return p
+}
+
+func address(s *dbtest.Server) string { return net.JoinHostPort(s.Host, strconv.Itoa(s.Port)) }
+
+func (p *pair) leads(s *dbtest.Server) { p.primary.Store(address(s)) }
+
+// Primary implements client.Source.
+func (p *pair) Primary(context.Context) (string, error) {
+	if at := p.primary.Load().(string); at != "" {
+		return at, nil
+	}
+	return "", errors.New("nobody is asked in this test")
+}
+
+// Replicas implements client.Source.
+func (p *pair) Replicas(context.Context) ([]string, error) {
+	var others []string
+	for _, s := range p.servers {
+		if at := address(s); at != p.primary.Load() {
+			others = append(others, at)
+		}
+	}
+	return others, nil
+}
+
+func open(t *testing.T, o client.Options) *sql.DB {
+	t.Helper()
+	o.DSN = cmp.Or(o.DSN, dsn)
+	if o.Wait == 0 {
+		o.Wait = dbtest.Patience
+	}
+	c, err := client.NewConnector(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	db := sql.OpenDB(c)
+	t.Cleanup(func() {
+		if err := db.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return db
+}
+
+func serverOf(t *testing.T, db *sql.DB) (id int) {
+	t.Helper()
+	if err := db.QueryRowContext(client.Idempotent(t.Context()), "SELECT @@server_id").Scan(&id); err != nil {
+		t.Fatal(err)
+	}
+	return id
+}
+
+// TestAPlannedSwitchIsNoError: the old primary turns read-only, some time later the new one
+// takes writes, and only then the source knows. Every row is there once.
+func TestAPlannedSwitchIsNoError(t *testing.T) {
+	p := newPair(t)
+	db := open(t, client.Options{Source: p})
+	var next atomic.Int64
+	var writers sync.WaitGroup
+	stop := make(chan struct{})
+	for i := range 8 {
+		writers.Go(func() {
+			for {
+				select {
+				case <-stop:
+					return
+				default:
+				}
+
+				id := next.Add(1)
+				var err error
+				switch i % 3 {
+				case 0:
+					_, err = db.ExecContext(t.Context(), "INSERT INTO t VALUES (?, 'x')", id)
+				case 1:
+					_, err = db.ExecContext(t.Context(), fmt.Sprintf("INSERT INTO t VALUES (%d, 'x')", id))
+				default:
+					err = client.Retry(t.Context(), func(ctx context.Context) error {
+						tx, err := db.BeginTx(ctx, nil)
+						if err != nil {
+							return err
+						}
+						defer tx.Rollback()
+						if _, err := tx.ExecContext(ctx, "INSERT INTO t VALUES (?, 'x')", id); err != nil {
+							return err
+						}
+						return tx.Commit()
+					})
+				}
+				if err != nil {
+					t.Errorf("row %d: %v", id, err)
+					return
+				}
+			}
+		})
+	}
+
+	await := func(s *dbtest.Server) {
+		before := s.Value(t, "SELECT COUNT(*) FROM app.t")
+		dbtest.Until(t, func() bool { return s.Value(t, "SELECT COUNT(*) FROM app.t") != before },
+			func() string { return fmt.Sprintf("nobody writes on server %d", s.ID) })
+	}
+	for i := range 4 {
+		old, now := p.servers[i%2], p.servers[(i+1)%2]
+		await(old)
+		old.Exec(t, "SET GLOBAL read_only = 1")
+		time.Sleep(30 * time.Millisecond) // nobody takes writes
+		now.Exec(t, "SET GLOBAL read_only = 0")
+		time.Sleep(30 * time.Millisecond) // nobody knows
+		p.leads(now)
+		await(now)
+	}
+	close(stop)
+	writers.Wait()
+
+	rows := 0
+	for _, s := range p.servers {
+		n, err := strconv.Atoi(s.Value(t, "SELECT COUNT(*) FROM app.t"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		rows += n
+	}
+	if rows != int(next.Load()) {
+		t.Errorf("%d rows were written, and there are %d", next.Load(), rows)
+	}
+}
+
+// TestAStatementOnADeadHostEndsWithTheSwitch: nothing answers there, and nothing refuses.
+func TestAStatementOnADeadHostEndsWithTheSwitch(t *testing.T) {
+	p := newPair(t)
+	var events sync.Map
+	db := open(t, client.Options{Source: p, OnEvent: func(e client.Event) { events.Store(e.Kind, e) }})
+	begin := func() *sql.Tx {
+		t.Helper()
+		tx, err := db.BeginTx(t.Context(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return tx
+	}
+	inserts, commits := begin(), begin()
+	if _, err := commits.ExecContext(t.Context(), "INSERT INTO t VALUES (1, 'commits')"); err != nil {
+		t.Fatal(err)
+	}
+	if serverOf(t, db) != 1 {
+		t.Fatal("this is not the primary")
+	}
+
+	p.servers[0].Freeze(t)
+	defer p.servers[0].Thaw(t)
+	var all sync.WaitGroup
+	got := map[string]error{}
+	var mu sync.Mutex
+	do := func(name string, f func() error) {
+		all.Go(func() {
+			err := f()
+			mu.Lock()
+			defer mu.Unlock()
+			got[name] = err
+		})
+	}
+	do("alone", func() error {
+		_, err := db.ExecContext(t.Context(), "INSERT INTO t VALUES (2, 'alone')")
+		return err
+	})
+	do("idempotent", func() error {
+		_, err := db.ExecContext(client.Idempotent(t.Context()), "INSERT IGNORE INTO t VALUES (3, 'twice')")
+		return err
+	})
+	do("in a transaction", func() error {
+		_, err := inserts.ExecContext(t.Context(), "INSERT INTO t VALUES (4, 'within')")
+		return err
+	})
+	do("commit", commits.Commit)
+
+	time.Sleep(50 * time.Millisecond) // they are under way, most probably
+	p.servers[1].Exec(t, "SET GLOBAL read_only = 0")
+	p.leads(p.servers[1])
+	all.Wait()
+	for name, acted := range map[string]bool{"in a transaction": false, "commit": true} {
+		var lost *client.Error
+		if err := got[name]; !errors.As(err, &lost) || client.MayHaveActed(err) != acted {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if err := got["idempotent"]; err != nil {
+		t.Errorf("what may be repeated is not: %v", err)
+	}
+	if err := got["alone"]; err != nil && !client.MayHaveActed(err) { // it may have waited for a connection
+		t.Errorf("alone: %v", err)
+	}
+	if serverOf(t, db) != 2 {
+		t.Error("the new primary is not asked")
+	}
+	if e, ok := events.Load(client.Switched); !ok || e.(client.Event).To != address(p.servers[1]) || e.(client.Event).Closed == 0 {
+		t.Errorf("told of %+v", e)
+	}
+}
+
+// TestTheServersErrorsStayWhatTheyAre: programs and libraries look at their type.
+func TestTheServersErrorsStayWhatTheyAre(t *testing.T) {
+	db := open(t, client.Options{Source: newPair(t)})
+	const row = "INSERT INTO t VALUES (1, ?)"
+	if _, err := db.ExecContext(t.Context(), row, "first"); err != nil {
+		t.Fatal(err)
+	}
+	_, read := db.QueryContext(t.Context(), row, "second")
+	_, written := db.ExecContext(t.Context(), row, "third")
+	for what, err := range map[string]error{"query": read, "exec": written} {
+		if refused, ok := err.(*mysql.MySQLError); !ok || refused.Number != 1062 {
+			t.Errorf("%s: %T, %v", what, err, err)
+		}
+	}
+}
+
+func TestWithoutAPrimaryItIsSaidWhy(t *testing.T) {
+	p := &pair{}
+	p.primary.Store("")
+	db := open(t, client.Options{Source: p, Wait: 50 * time.Millisecond})
+	err := db.PingContext(t.Context())
+	if !errors.Is(err, client.ErrNoPrimary) || !strings.Contains(err.Error(), "within 50ms: nobody is asked in this test") {
+		t.Errorf("it says %v", err)
+	}
+}
+
+// TestServersAreAsked: who is not read-only is primary, and the others are read from.
+func TestServersAreAsked(t *testing.T) {
+	p := newPair(t)
+	list := []string{address(p.servers[0]), address(p.servers[1])}
+	c, err := client.NewConnector(client.Options{DSN: dsn, Source: &client.Servers{Addresses: list}, Wait: dbtest.Patience,
+		Every: 10 * time.Millisecond})
+	if err != nil {
+		t.Fatal(err)
+	}
+	db, readers := sql.OpenDB(c), sql.OpenDB(c.Readers())
+	defer func() {
+		if err := errors.Join(readers.Close(), db.Close()); err != nil {
+			t.Error(err)
+		}
+		if err := db.PingContext(t.Context()); err == nil {
+			t.Error("a closed database answers")
+		}
+	}()
+
+	for i := range 2 {
+		old, now := p.servers[i], p.servers[1-i]
+		if got := serverOf(t, db); got != int(old.ID) {
+			t.Errorf("server %d takes the writes, want %d", got, old.ID)
+		}
+		dbtest.Until(t, func() bool { return serverOf(t, readers) == int(now.ID) },
+			func() string { return "the primary is read from although there is a replica" })
+		old.Exec(t, "SET GLOBAL read_only = 1")
+		now.Exec(t, "SET GLOBAL read_only = 0")
+		dbtest.Until(t, func() bool { return serverOf(t, db) == int(now.ID) },
+			func() string { return "the new primary is not asked" })
+	}
+
+	for _, s := range p.servers {
+		s.Exec(t, "SET GLOBAL read_only = 1")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	if _, err := db.ExecContext(ctx, "INSERT INTO t VALUES (9, 'nowhere')"); err == nil || !strings.Contains(err.Error(), "read-only") {
+		t.Errorf("nobody takes writes: %v", err)
+	}
+}

@@ -1,0 +1,66 @@
+package e2e_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/test/lab"
+)
+
+// The measures that inject no fault run in every test run, the others in the full one.
+func TestBench_SysbenchWorkload(t *testing.T) {
+	t.Parallel()
+	flavors, measures := []string{config.MariaDB}, "throughput,script"
+	want := []string{"throughput/semi-sync", "throughput/baton", "script/script", "script/baton"}
+	if often() {
+		flavors, measures = append(flavors, config.MySQL), "outage,lag,"+measures
+		want = append([]string{"outage/idle", "outage/sysbench", "lag/default", "lag/slow writers"}, want...)
+	}
+	for _, flavor := range flavors {
+		t.Run(flavor, func(t *testing.T) {
+			needLab(t, flavor)
+			needSysbench(t)
+			dir, err := os.MkdirTemp("", "be2e")
+			noError(t, err)
+			defer os.RemoveAll(dir)
+			cmd := exec.CommandContext(inTime(t), rig.binary, "lab", "bench", "--workload", "sysbench", "-o", "json",
+				"--name", fmt.Sprintf("b%d", os.Getpid()), "--dir", filepath.Join(dir, "lab"), "--flavor", flavor,
+				"--measure", measures, "--runs", "1", "--seconds", "1", "--threads", "1", "--fault", "crash", "--lag", "1s", "--rate", "20")
+			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) } // it then removes its lab
+			cmd.Stderr = t.Output()
+			output, err := cmd.Output()
+			noError(t, err)
+
+			var got []string
+			for line := range bytes.Lines(output) {
+				var r lab.LoadResult
+				noError(t, json.Unmarshal(line, &r))
+				isBaseline := len(got)%2 == 0
+				got = append(got, r.Measure+"/"+r.Variant)
+				if r.Value.Median <= 0 || isBaseline != (r.Comparison == nil) || r.Lost != 0 || r.DoubleWriters != 0 ||
+					r.Acknowledged == 0 && r.Measure != lab.MeasureThroughput {
+					t.Errorf("unexpected result: %s", line)
+				}
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("got the results %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestLab_SevenServersFailOver(t *testing.T) {
+	rare(t)
+	l := up(t, lab.Options{Flavor: config.MariaDB, Servers: 7})
+	noError(t, l.Agents.Switchover(inTime(t), "db7"))
+	inject(t, l, "power", "db7")
+	anotherServes(t, l, "db7")
+}

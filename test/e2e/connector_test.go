@@ -1,0 +1,105 @@
+package e2e_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/test/lab/workload"
+)
+
+// TestConnector_SwitchoversApplyNothingTwice runs procedures, multi-statement requests,
+// transactions and sql.Conn through switchovers, and compares every result with the stored rows.
+func TestConnector_SwitchoversApplyNothingTwice(t *testing.T) {
+	connectorAppliesNothingTwice(t, config.MariaDB)
+}
+
+func connectorAppliesNothingTwice(t *testing.T, flavor string) {
+	program := buildProgram(t)
+	l := shared(t, flavor)
+	if err := l.WaitSteady(inTime(t)); err != nil {
+		t.Fatal(err)
+	}
+	// The table has no unique key, so that a duplicate is stored and not rejected.
+	if err := l.Servers.Do(inTime(t), primaryOf(t, l), "DROP TABLE IF EXISTS app.parts",
+		"CREATE TABLE app.parts (id BIGINT NOT NULL, part INT NOT NULL, KEY (id)) ENGINE=InnoDB",
+		fmt.Sprintf(`CREATE PROCEDURE app.write_parts(operation BIGINT) SQL SECURITY INVOKER BEGIN
+			DECLARE i INT DEFAULT 0;
+			WHILE i < %d DO INSERT INTO parts VALUES (operation, i); %s SET i = i + 1; END WHILE;
+		END`, workload.Parts, workload.Filler),
+		"GRANT EXECUTE ON PROCEDURE app.write_parts TO app@'%'"); err != nil {
+		t.Fatal(err)
+	}
+
+	finish := startProgram(t, l, program, true)
+	for range 4 * runs(t) {
+		old := primaryOf(t, l)
+		waitRows(t, l, old, "app.parts")
+		inject(t, l, "switchover", old)
+		anotherServes(t, l, old)
+		if _, err := l.Faults.Heal(inTime(t)); err != nil {
+			t.Fatal(err)
+		}
+		if err := l.WaitSteady(inTime(t)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	waitRows(t, l, primaryOf(t, l), "app.parts")
+	operations := finish().Operations
+
+	text, err := l.Servers.Ask(inTime(t), primaryOf(t, l), "SELECT JSON_ARRAYAGG(JSON_ARRAY(id, part)) FROM app.parts")
+	var rows [][2]int64
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &rows)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkOperations(t, operations, rows)
+	if err := l.Servers.Do(inTime(t), primaryOf(t, l), "DROP PROCEDURE app.write_parts", "DROP TABLE app.parts"); err != nil {
+		t.Error(err)
+	}
+}
+
+// checkOperations compares the application's results with the stored pairs of id and part.
+func checkOperations(t *testing.T, operations []workload.Operation, rows [][2]int64) {
+	t.Helper()
+	stored := map[int64][]int64{}
+	for _, row := range rows {
+		stored[row[0]] = append(stored[row[0]], row[1])
+	}
+
+	var failed, partial int
+	for _, op := range operations {
+		parts := stored[op.ID]
+		slices.Sort(parts)
+		var violation string
+		switch n := len(parts); {
+		case len(slices.Compact(slices.Clone(parts))) != n:
+			violation = "was applied twice"
+		case op.RolledBack && n > 0:
+			violation = "was rolled back, and has rows"
+		case op.Error == "" && !op.RolledBack && n != workload.Parts:
+			violation = "was acknowledged, and lacks rows"
+		case op.Error != "" && !op.MayHaveActed && n > 0:
+			violation = "was reported as not applied, and has rows"
+		case op.Atomic && n != 0 && n != workload.Parts:
+			violation = "is a transaction that was applied in part"
+		case n != 0 && n != workload.Parts:
+			partial++
+		}
+		if violation != "" {
+			t.Errorf("operation %d (%s) %s: parts %v, error %q", op.ID, op.Kind, violation, parts, op.Error)
+		}
+		if op.Error != "" {
+			failed++
+		}
+	}
+
+	t.Logf("%d operations, of which %d failed and %d were applied in part", len(operations), failed, partial)
+	if partial == 0 || failed == len(operations) {
+		t.Error("the run shows nothing: it needs successful operations, and some that a switchover interrupted")
+	}
+}

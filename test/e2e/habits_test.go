@@ -1,0 +1,97 @@
+package e2e_test
+
+import (
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/test/lab"
+	"github.com/baton-db/baton/test/lab/load"
+)
+
+// TestHabitsOfAdministrators: what people do to servers by hand, and forget about, moves no
+// role. All follow again by themselves, and clients go on writing.
+func TestHabitsOfAdministrators(t *testing.T) {
+	l, ctx := shared(t, config.MariaDB), inTime(t)
+	if err := l.WaitSteady(ctx); err != nil {
+		t.Fatal(err)
+	}
+	primary := primaryOf(t, l)
+	a, b := replicas(l, primary)[0], replicas(l, primary)[1]
+	do := func(node string, statements ...string) {
+		t.Helper()
+		if err := l.Servers.Do(ctx, node, statements...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c, err := l.Load.Start(ctx, load.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Stop()
+	for _, habit := range []struct {
+		name string
+		do   func()
+	}{
+		{"the primary is set read-only", func() { do(primary, "SET GLOBAL read_only = ON") }},
+		{"a replica is set writable", func() { do(a, "SET GLOBAL read_only = OFF") }},
+		{"replication is stopped everywhere", func() { do(a, "STOP SLAVE"); do(b, "STOP SLAVE") }},
+		{"an applier is stopped", func() { do(a, "STOP SLAVE SQL_THREAD") }},
+		{"a replica forgets its source", func() { do(b, "STOP SLAVE", "RESET SLAVE ALL") }},
+		{"a replica's binary logs are removed", func() { do(a, "RESET MASTER") }},
+		{"logs are rotated and purged", func() {
+			for _, n := range l.DataNodes() {
+				do(n, "FLUSH LOGS", "FLUSH HOSTS", "FLUSH PRIVILEGES", "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY")
+			}
+		}},
+		{"sessions are ended again and again, Baton's and replication's among them", func() {
+			for range 10 {
+				for _, user := range []string{"baton", "baton_probe", "baton_repl"} {
+					endSessionsOf(t, l, primary, user)
+				}
+			}
+		}},
+		{"system tables are upgraded", func() {
+			for _, n := range []string{primary, a} {
+				upgrade := exec.CommandContext(ctx, "mariadb-upgrade", "--no-defaults", "--force", "--user=root",
+					"--socket="+filepath.Join(l.Dir, n, "mysqld.sock"))
+				if out, err := upgrade.CombinedOutput(); err != nil {
+					t.Fatalf("%v: %s", err, out)
+				}
+			}
+		}},
+	} {
+		done := c.Now()
+		habit.do()
+		if err := l.WaitSteady(ctx); err != nil {
+			t.Fatalf("%s: %v", habit.name, err)
+		}
+		if err := c.UntilEach(ctx, c.Now()); err != nil {
+			t.Fatalf("%s: %v", habit.name, err)
+		}
+		t.Logf("%s: all is well %s later", habit.name, (c.Now() - done).Round(time.Millisecond))
+	}
+	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sound(t, v)
+	stayed(t, primary, v)
+	for _, n := range l.DataNodes() {
+		if got, err := l.Servers.Ask(ctx, n, "SELECT @@read_only"); err != nil || (got == "0") != (n == primary) {
+			t.Errorf("read_only of %s is %s, %v", n, got, err)
+		}
+	}
+
+	// A prepared transaction is replicated, and holds up no planned switch.
+	do(primary, "XA START 'left'", "INSERT INTO app.writes VALUES (1, 1, 1, 1)", "XA END 'left'", "XA PREPARE 'left'")
+	if err := l.Agents.Switchover(ctx, a); err != nil {
+		t.Fatal(err)
+	}
+	do(a, "XA COMMIT 'left'")
+	if err := l.WaitSteady(ctx); err != nil {
+		t.Error(err)
+	}
+}

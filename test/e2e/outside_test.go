@@ -1,0 +1,117 @@
+package e2e_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/test/lab"
+	"github.com/baton-db/baton/test/lab/process"
+)
+
+// outsideServer is a database server on the clients' host that is not a node of the cluster.
+type outsideServer struct {
+	process.Process
+	db   *sql.DB
+	host string
+}
+
+// startOutsideServer starts one with server_id 900 and the data that the lab's nodes started with.
+func startOutsideServer(t *testing.T, l *lab.Lab, options ...string) *outsideServer {
+	t.Helper()
+	const host = "cl"
+	dir := filepath.Join(l.Dir, "outside")
+	socket, log := filepath.Join(dir, "mysqld.sock"), filepath.Join(dir, "mysqld.log")
+	noError(t, os.Mkdir(dir, 0o755))
+	noError(t, process.Run(inTime(t), "cp", "-a", filepath.Join(l.Dir, "template"), filepath.Join(dir, "data")))
+	args := []string{l.Program, "--no-defaults", "--user=root", "--datadir=" + filepath.Join(dir, "data"), "--tmpdir=" + dir,
+		"--socket=" + socket, "--pid-file=" + filepath.Join(dir, "pid"), "--server-id=900", "--skip-name-resolve",
+		"--log-bin=outside", "--binlog-format=ROW", "--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2",
+		"--innodb-buffer-pool-size=32M", "--performance-schema=OFF"}
+	if l.Flavor == config.MySQL {
+		args = append(args, "--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--mysqlx=OFF", "--secure-file-priv=NULL",
+			"--loose-innodb-redo-log-capacity=32M", "--plugin-load-add=semisync_replica.so")
+	} else {
+		args = append(args, "--gtid-domain-id=9", "--innodb-log-file-size=16M")
+	}
+	p, err := process.Start(process.Spec{Lab: l.Dir, Name: "outside-server", Namespace: l.Network.Namespace(host),
+		Args: append(args, options...), Log: log})
+	noError(t, err)
+
+	cfg := mysql.NewConfig()
+	cfg.User, cfg.Net, cfg.Addr, cfg.Logger = "root", "unix", socket, &mysql.NopLogger{}
+	connector, err := mysql.NewConnector(cfg)
+	noError(t, err)
+	s := &outsideServer{Process: p, db: sql.OpenDB(connector)}
+	s.host, _, _ = strings.Cut(l.DirectAddress(host), ":")
+	t.Cleanup(func() { _ = s.db.Close() })
+	noError(t, lab.Await(inTime(t), p, "the outside server accepts connections", log, s.db.PingContext))
+	return s
+}
+
+func (s *outsideServer) exec(t *testing.T, statements ...string) {
+	t.Helper()
+	for _, q := range statements {
+		if _, err := s.db.ExecContext(inTime(t), q); err != nil {
+			t.Fatalf("%s on the outside server: %v", q, err)
+		}
+	}
+}
+
+// replicationAccount creates the account that changeSource logs in with.
+var replicationAccount = []string{"CREATE USER outside@'%' IDENTIFIED BY 'Outside-1'", "GRANT REPLICATION SLAVE ON *.* TO outside@'%'"}
+
+// changeSource returns the statements that configure and start a channel.
+func changeSource(flavor, channel, host string) []string {
+	if flavor == config.MySQL {
+		return []string{fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_USER='outside', SOURCE_PASSWORD='Outside-1', "+
+			"SOURCE_AUTO_POSITION=1, SOURCE_CONNECT_RETRY=1, GET_SOURCE_PUBLIC_KEY=1 FOR CHANNEL '%s'", host, channel),
+			fmt.Sprintf("START REPLICA FOR CHANNEL '%s'", channel)}
+	}
+	return []string{fmt.Sprintf("CHANGE MASTER '%s' TO MASTER_HOST='%s', MASTER_USER='outside', MASTER_PASSWORD='Outside-1', "+
+		"MASTER_USE_GTID=slave_pos, MASTER_CONNECT_RETRY=1", channel, host), fmt.Sprintf("START SLAVE '%s'", channel)}
+}
+
+// requireCondition waits for a condition on a node and checks its detail.
+func requireCondition(t *testing.T, l *lab.Lab, node string, reason cluster.Reason, texts ...string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(inTime(t), waitLimit)
+	defer cancel()
+	noError(t, lab.Until(ctx, fmt.Sprintf("%s reports %s with %q", node, reason, texts), func(ctx context.Context) error {
+		detail, err := waitCondition(ctx, l, node, reason, true)
+		for _, text := range texts {
+			if err == nil && !strings.Contains(detail, text) {
+				err = fmt.Errorf("the detail is %q", detail)
+			}
+		}
+		return err
+	}))
+}
+
+func requireNoCondition(t *testing.T, l *lab.Lab, node string, reason cluster.Reason) {
+	t.Helper()
+	_, err := waitCondition(inTime(t), l, node, reason, false)
+	noError(t, err)
+}
+
+// waitValue waits until a query on a node's server returns a value.
+func waitValue(t *testing.T, l *lab.Lab, node, query, want string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(inTime(t), waitLimit)
+	defer cancel()
+	noError(t, lab.Until(ctx, fmt.Sprintf("%s returns %s on %s", query, want, node), func(ctx context.Context) error {
+		got, err := l.Servers.Ask(ctx, node, query)
+		if err == nil && got != want {
+			err = fmt.Errorf("it returns %s", got)
+		}
+		return err
+	}))
+}

@@ -1,0 +1,49 @@
+package e2e_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/test/lab"
+)
+
+// TestThePageInARealBrowser looks at every page of a living cluster with Chromium, steers it
+// by mouse, keyboard and phone, and listens to it as a screen reader does. `make page` brings
+// what it needs.
+func TestThePageInARealBrowser(t *testing.T) {
+	programs, err := filepath.Abs("../../.cache/browser")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(filepath.Join(programs, "node_modules/playwright-core")); err != nil {
+		t.Skip("needs Playwright: run make page")
+	}
+	l := up(t, lab.Options{})
+	c := api.NewClient(l.ControlSocket("db1"))
+	defer c.Close()
+	token, err := c.AddToken(t.Context(), api.NewToken{Name: "tester", Role: auth.Administrator})
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := filepath.Join(programs, "page.mjs")
+	text, err := os.ReadFile("../../internal/api/web/browser/page.mjs")
+	if err == nil {
+		err = os.WriteFile(script, text, 0o644) // Node looks for packages beside it
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	host, _, _ := strings.Cut(l.DirectAddress("db1"), ":")
+	out, err := exec.CommandContext(inTime(t), "ip", "netns", "exec", "baton-"+l.Name+"-"+l.Clients()[0],
+		"node", script, fmt.Sprintf("https://%s:%d", host, lab.HTTPPort), token.Token).CombinedOutput()
+	t.Logf("%s", out)
+	if err != nil {
+		t.Error(err)
+	}
+}

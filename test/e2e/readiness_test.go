@@ -1,0 +1,276 @@
+package e2e_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/test/lab"
+	"github.com/baton-db/baton/test/lab/load"
+)
+
+// TestReadiness_SameVerdictEverywhere degrades a cluster of three in several ways, and compares the
+// verdict on every node in the CLI, the API, the metrics and the web UI.
+func TestReadiness_SameVerdictEverywhere(t *testing.T) {
+	t.Parallel()
+	l, ctx := up(t, lab.Options{Flavor: config.MariaDB}), inTime(t)
+	must := func(t *testing.T, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(t, l.WaitSteady(ctx))
+	all, primary := l.Nodes(), primaryOf(t, l)
+	first, second := replicas(l, primary)[0], replicas(l, primary)[1]
+	ready := wantVerdict{state: cluster.Ready, winner: first}
+	step := func(name string, run func(t *testing.T)) {
+		if !t.Run(name, run) {
+			t.FailNow()
+		}
+	}
+
+	step("healthy under load", func(t *testing.T) {
+		clients, err := l.Load.Start(ctx, load.Options{})
+		must(t, err)
+		defer clients.Stop()
+		_, err = clients.Until(ctx, 200, func(load.Ack) bool { return true })
+		must(t, err)
+		ready.await(t, l, all...)
+	})
+	step("paused", func(t *testing.T) {
+		baton(t, l, primary, "pause")
+		wantVerdict{state: cluster.NotPossible, reason: cluster.IsPaused}.await(t, l, all...)
+		baton(t, l, primary, "resume")
+	})
+	step("filter and lag", func(t *testing.T) {
+		filter := func(tables string) {
+			must(t, l.Servers.Do(ctx, first, "STOP SLAVE SQL_THREAD", "SET GLOBAL replicate_wild_ignore_table = '"+tables+"'",
+				"START SLAVE SQL_THREAD"))
+		}
+		filter("billing.%")
+		wantVerdict{state: cluster.AtRisk, winner: second, lossy: true, reason: cluster.ReplicationFilter}.await(t, l, all...)
+		filter("")
+
+		release, err := keep(ctx, l, first, "FLUSH TABLES WITH READ LOCK")
+		must(t, err)
+		defer release()
+		must(t, l.Servers.Do(ctx, primary, "CREATE DATABASE lagging"))
+		wantVerdict{state: cluster.AtRisk, winner: second, reason: cluster.ReplicaLag}.await(t, l, all...)
+	})
+	step("purged binary logs", func(t *testing.T) {
+		maintenance(t, l, primary, second, "on")
+		must(t, l.Servers.Do(ctx, second, "STOP SLAVE IO_THREAD"))
+		must(t, l.Servers.Do(ctx, primary, "CREATE DATABASE purged"))
+		must(t, lab.Until(ctx, first+" applies it", func(ctx context.Context) error { return l.Servers.Do(ctx, first, "SHOW TABLES IN purged") }))
+		removeLogs(t, l, first)
+		wantVerdict{state: cluster.AtRisk, winner: first, reason: cluster.BinlogPurged}.await(t, l, all...)
+		maintenance(t, l, primary, second, "off")
+		must(t, l.WaitSteady(ctx))
+		ready.await(t, l, all...)
+	})
+	step("one of three hosts cut off", func(t *testing.T) {
+		inject(t, l, "partition-nodes", second)
+		wantVerdict{state: cluster.NotPossible, reason: cluster.NoStoreQuorum}.await(t, l, primary, first)
+		wantVerdict{state: cluster.NotPossible, reason: cluster.StoreSilent}.await(t, l, second)
+		_, err := l.Faults.Heal(ctx)
+		must(t, err)
+		must(t, l.Settle(ctx))
+	})
+	step("blocked election", func(t *testing.T) {
+		baton(t, l, primary, "pause")
+		for _, n := range []string{first, second} {
+			must(t, waitStatus(ctx, l, n+" knows of the pause", []string{n}, func(st api.Status) error {
+				if st.Paused == nil {
+					return errors.New("it does not")
+				}
+				return nil
+			}))
+			must(t, l.Servers.Do(ctx, n, "STOP SLAVE IO_THREAD"))
+		}
+		wantVerdict{state: cluster.NotPossible, lossy: true, reason: cluster.AckSetEmpty}.await(t, l, all...)
+		inject(t, l, "power", primary)
+		insist(t, l, first, "resume")
+
+		const outage = 5 * time.Second
+		must(t, waitStatus(ctx, l, "the outage keeps growing", []string{first, second}, func(st api.Status) error {
+			if last := st.LastSwitch; st.Phase != cluster.PhaseElecting || last == nil || !last.Ongoing || last.Took.D() < outage {
+				return fmt.Errorf("phase %s, last switch %+v", st.Phase, last)
+			}
+			return nil
+		}))
+		if out, err := say(t, l, first, "failover", "--dry-run"); err == nil {
+			t.Errorf("a failover without --force would be accepted:\n%s", out)
+		}
+		out := baton(t, l, first, "failover", "--force", "--dry-run")
+		if !strings.Contains(out, "would promote "+first) || !strings.Contains(out, "acknowledged writes could be lost") {
+			t.Errorf("the dry run of --force says:\n%s", out)
+		}
+		baton(t, l, first, "failover", "--force", "--yes")
+		becomesPrimary(t, l, first)
+	})
+	step("one of three hosts down", func(t *testing.T) {
+		wantVerdict{state: cluster.NotPossible, reason: cluster.NoStoreQuorum}.await(t, l, first, second)
+	})
+}
+
+// TestReadiness_ExternalStoreOutlivesTheWitness checks that an external store keeps a failover
+// possible with one of three hosts down, and that the failover then happens.
+func TestReadiness_ExternalStoreOutlivesTheWitness(t *testing.T) {
+	t.Parallel()
+	l, ctx := up(t, lab.Options{Flavor: config.MariaDB, Servers: 2, Witness: true, Store: lab.StoreExternal}), inTime(t)
+	if err := l.WaitSteady(ctx); err != nil {
+		t.Fatal(err)
+	}
+	primary, replica := "db1", "db2"
+	if primaryOf(t, l) != primary {
+		primary, replica = replica, primary
+	}
+	ready := wantVerdict{state: cluster.Ready, winner: replica}
+	ready.await(t, l, primary, replica, "w1")
+
+	inject(t, l, "power", "w1")
+	err := waitStatus(ctx, l, "the witness is missed", []string{primary, replica}, func(st api.Status) error {
+		if st.Online != 2 {
+			return fmt.Errorf("%d nodes are online", st.Online)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ready.await(t, l, primary, replica)
+	inject(t, l, "power", primary)
+	becomesPrimary(t, l, replica)
+}
+
+// wantVerdict is an expected readiness verdict. reason is one of its reasons.
+type wantVerdict struct {
+	state  cluster.ReadinessState
+	winner string
+	lossy  bool
+	reason cluster.Reason
+}
+
+// await waits until all the nodes give the same verdict, in every interface, and it is the expected one.
+func (want wantVerdict) await(t *testing.T, l *lab.Lab, nodes ...string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(inTime(t), waitLimit)
+	defer cancel()
+	err := lab.Until(ctx, fmt.Sprintf("%v give the verdict %+v", nodes, want), func(ctx context.Context) error {
+		var common *cluster.Readiness
+		for _, n := range nodes {
+			st, err := l.Agents.Status(ctx, n)
+			if err != nil {
+				return err
+			}
+			r := st.Readiness
+			if r == nil || !want.matches(*r) || common != nil && !cmp.Equal(common, r) {
+				return fmt.Errorf("%s says %+v, the node before it %+v", n, r, common)
+			}
+			common = r
+		}
+		for _, n := range nodes {
+			if err := errors.Join(commandsShow(t, l, n, *common), httpShows(ctx, l, n, *common)); err != nil {
+				return fmt.Errorf("%s: %w", n, err)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (want wantVerdict) matches(r cluster.Readiness) bool {
+	return r.State == want.state && string(r.Winner) == want.winner && r.MayLoseWrites == want.lossy && (want.reason == "" ||
+		slices.ContainsFunc(r.Reasons, func(why cluster.ReadinessReason) bool { return why.Reason == want.reason }))
+}
+
+// commandsShow checks the verdict in the output of a node's commands.
+func commandsShow(t *testing.T, l *lab.Lab, node string, r cluster.Readiness) error {
+	commands := [][]string{{"status"}, {"explain"}}
+	if len(r.Reasons) == 0 || len(r.Reasons) == 1 && r.Reasons[0].Reason == cluster.IsPaused { // in the other states they may be refused
+		commands = append(commands, []string{"switchover", "--dry-run"}, []string{"failover", "--dry-run"})
+	}
+	for _, command := range commands {
+		out, err := say(t, l, node, command...)
+		if err != nil {
+			return err
+		}
+		if words := strings.ReplaceAll(string(r.State), "-", " "); !strings.Contains(out, "  "+words+": "+string(r.Winner)) {
+			return fmt.Errorf("baton %v does not say %q:\n%s", command, words, out)
+		}
+	}
+
+	out, err := say(t, l, node, "explain", "-o", "json")
+	if err != nil {
+		return err
+	}
+	var x api.Explanation
+	if err := json.Unmarshal([]byte(out), &x); err != nil {
+		return err
+	}
+	g := x.IfGone
+	if !cmp.Equal(x.Readiness, &r) || g == nil || r.Winner != "" && g.Promoted != r.Winner ||
+		r.Winner == "" && g.Stuck == nil && g.Held == nil {
+		return fmt.Errorf("the explanation contradicts %+v:\n%s", r, out)
+	}
+	return nil
+}
+
+// httpShows checks the verdict in a node's metrics, public status and first page.
+func httpShows(ctx context.Context, l *lab.Lab, node string, r cluster.Readiness) error {
+	c, findings := config.Load(l.ConfigFile(node))
+	if c == nil {
+		return fmt.Errorf("load the configuration: %v", findings)
+	}
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			return l.Network.DialContext(ctx, "cl", network, address)
+		}}}
+	texts := map[string][]string{
+		"/metrics": {fmt.Sprintf("baton_failover_readiness{cluster=%q,state=%q} 1", c.Cluster, r.State)},
+		"/cluster": {fmt.Sprintf("%q", r.State)},
+		"/":        {fmt.Sprintf("data-readiness=%q", r.State)},
+	}
+	for _, why := range r.Reasons {
+		texts["/metrics"] = append(texts["/metrics"],
+			fmt.Sprintf("baton_failover_readiness_reason{cluster=%q,reason=%q} 1", c.Cluster, why.Reason))
+		texts["/"] = append(texts["/"], fmt.Sprintf("<code>%s</code>", why.Reason))
+	}
+
+	for path, wanted := range texts {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.HTTP.Listen[0]+path, nil)
+		if err != nil {
+			return err
+		}
+		resp, err := client.Do(req)
+		if err != nil {
+			return err
+		}
+		body, err := io.ReadAll(resp.Body)
+		if err := errors.Join(err, resp.Body.Close()); err != nil {
+			return err
+		}
+		for _, text := range wanted {
+			if !strings.Contains(string(body), text) {
+				return fmt.Errorf("%s lacks %s", path, text)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,87 @@
+package e2e_test
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/test/lab"
+	"github.com/baton-db/baton/test/lab/load"
+	"github.com/baton-db/baton/test/lab/process"
+)
+
+// sysbench writes as fast as the primary commits. That causes no failover, kills no server
+// and never empties the ack set. The test is not parallel, because it takes the whole machine.
+func TestLoad_Saturation(t *testing.T) {
+	// The short run outlasts timing.hang and timing.ack_leave.
+	length, workload := 6*time.Second, lab.SysbenchOptions{Rows: 1000, Threads: 16}
+	if fullSize() {
+		length, workload = 10*time.Minute, lab.SysbenchOptions{Rows: 100_000, Threads: 64}
+	}
+	for _, flavor := range []string{config.MariaDB, config.MySQL} {
+		t.Run(flavor, func(t *testing.T) {
+			needSysbench(t)
+			l, ctx := up(t, lab.Options{Flavor: flavor, Defaults: true}.ForLoadBench()), inTime(t)
+			noError(t, l.Sysbench.Prepare(ctx, workload))
+			primary := primaryOf(t, l)
+			before, err := l.Agents.Status(ctx, primary)
+			noError(t, err)
+			servers := map[string]process.Process{}
+			for _, n := range l.DataNodes() {
+				servers[n], _ = process.Recorded(l.Dir, n+"-server")
+			}
+			// The agent logs every version of the record, also one that lasts less than a poll.
+			emptyAckSets := func() int {
+				log, err := os.ReadFile(filepath.Join(l.Dir, primary, "agent.log"))
+				noError(t, err)
+				return bytes.Count(log, []byte(" acks=[] "))
+			}
+			emptyBefore := emptyAckSets()
+			clients, err := l.Load.Start(ctx, load.Options{Workers: 2, Pace: 50 * time.Millisecond, Plain: -1, Idle: -1})
+			noError(t, err)
+			defer clients.Stop()
+			noError(t, l.Sysbench.Start(ctx, workload))
+
+			watch, cancel := context.WithTimeout(ctx, length)
+			defer cancel()
+			for ticks := time.Tick(250 * time.Millisecond); watch.Err() == nil; <-ticks {
+				st, err := l.Agents.Status(ctx, primary)
+				noError(t, err)
+				if st.Epoch != before.Epoch || len(st.Acks.Members) == 0 {
+					t.Fatalf("after %s the epoch is %d and the ack set %v, want %d and a member: %s",
+						clients.Now().Round(time.Second), st.Epoch, st.Acks.Members, before.Epoch, st.Headline())
+				}
+			}
+
+			result, err := l.Sysbench.Stop(ctx)
+			noError(t, err)
+			v, err := l.Load.Judge(ctx, clients.Stop(), lab.WholeRun(), lab.ShortestTerm)
+			noError(t, err)
+			if n := emptyAckSets() - emptyBefore; n > 0 {
+				t.Errorf("%d versions of the record had an empty ack set", n)
+			}
+			for n, p := range servers {
+				if !p.Alive() {
+					t.Errorf("the server of %s was killed or restarted", n)
+				}
+			}
+			if v.Acknowledged == 0 || v.Lost != 0 || v.Primary != primary {
+				t.Errorf("%d of %d acknowledged writes are lost and the primary is %s, want none and %s",
+					v.Lost, v.Acknowledged, v.Primary, primary)
+			}
+			t.Logf("%.0f s at %.0f transactions per second, p95 %.0f ms, %d reconnects; longest wait %.0f ms; load average %s",
+				result.Seconds, result.TPS(), result.P95MS, result.Reconnects, v.OutageMS, lab.LoadAverage())
+		})
+	}
+}
+
+func needSysbench(t *testing.T) {
+	t.Helper()
+	if err := lab.CheckSysbench(); err != nil {
+		t.Skipf("THIS TEST NEEDS SYSBENCH: %v", err)
+	}
+}

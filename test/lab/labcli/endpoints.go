@@ -1,0 +1,160 @@
+package labcli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/baton-db/baton/internal/cli"
+	"github.com/baton-db/baton/test/lab"
+)
+
+// endpointState is one line of `baton lab endpoints`.
+type endpointState struct {
+	Endpoint string `json:"road"`
+	Leads    string `json:"leads_to,omitempty"`
+	Why      string `json:"why,omitempty"` // it does not lead anywhere
+	Help     string `json:"help"`
+}
+
+func newEndpointsCommand(e *cli.Env, o *lab.Options) *cobra.Command {
+	var list strings.Builder
+	for _, r := range lab.AllEndpoints() {
+		byName := ""
+		if r.ByNameOnly() {
+			byName = " (by name only: not one of " + lab.EveryEndpoint + ")"
+		}
+		fmt.Fprintf(&list, "  %-12s %s%s\n", r.Name, r.Help, byName)
+	}
+	return &cobra.Command{
+		Use: "endpoints", Aliases: []string{"roads"}, Short: "Show where each endpoint of a lab leads its clients",
+		Long: `Asks every endpoint that was built with ` + "`baton lab up --endpoints`" + ` where it leads, as a client of
+it does: with a DNS question, over a connection through the load balancer, by reading
+the key. The endpoints:
+
+` + list.String(),
+		Example: "  baton lab up --endpoints dns,haproxy,nginx\n  baton lab endpoints\n  baton lab endpoints -o json",
+		Args:    cli.NoArgs,
+		RunE: onLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
+			return printEndpoints(e, ctx, l)
+		}),
+	}
+}
+
+func printEndpoints(e *cli.Env, ctx context.Context, l *lab.Lab) error {
+	all := []endpointState{}
+	for _, r := range l.Endpoints.All() {
+		s := endpointState{Endpoint: r.Name, Help: r.Help}
+		node, err := l.Endpoints.Leads(ctx, r)
+		if err != nil {
+			s.Why = err.Error()
+		}
+		s.Leads = node
+		all = append(all, s)
+	}
+
+	if e.JSON() {
+		return e.PrintJSON(all)
+	}
+	if len(all) == 0 {
+		fmt.Fprintln(e.Out, "this lab has the virtual addresses only; `baton lab up --endpoints` builds more")
+		return nil
+	}
+	w := cli.NewTable(e.Out)
+	fmt.Fprintln(w, "ENDPOINT\tLEADS TO\tWHAT IT IS")
+	for _, s := range all {
+		what := s.Help
+		if s.Why != "" {
+			what = cli.Printable(s.Why)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\n", s.Endpoint, cli.OrDash(s.Leads), what)
+	}
+
+	return finish(e, w, "")
+}
+
+// newCentreCommand is the config centre of a lab.
+func newCentreCommand() *cobra.Command {
+	return &cobra.Command{Use: "centre ADDRESS FILE SECRET",
+		Short: "Be a config centre of one value, as the endpoint webhook has it", Hidden: true, Args: cobra.ExactArgs(3),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			secret, err := os.ReadFile(args[2])
+			if err != nil {
+				return fmt.Errorf("read the secret: %w", err)
+			}
+			s := &http.Server{Addr: args[0], Handler: lab.Centre(args[1], strings.TrimSpace(string(secret)))}
+			stop := context.AfterFunc(cmd.Context(), func() { _ = s.Close() })
+			defer stop()
+			if err := s.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
+				return fmt.Errorf("be a config centre on %s: %w", args[0], err)
+			}
+			return nil
+		}}
+}
+
+// newRestartCommand is what an agent of a lab has in place of a service manager, for
+// what an endpoint needs restarted.
+func newRestartCommand(o *lab.Options) *cobra.Command {
+	return &cobra.Command{Use: "restart ENDPOINT", Short: "Restart what runs for an endpoint, as an agent does",
+		Hidden: true, Args: cobra.ExactArgs(1),
+		RunE: onLab(o, func(ctx context.Context, l *lab.Lab, args []string) error {
+			for _, r := range l.Endpoints.All() {
+				if r.Name == args[0] {
+					return l.Endpoints.Restart(ctx, r)
+				}
+			}
+			return cli.Usage("this lab has no endpoint %q", args[0])
+		})}
+}
+
+// benchEndpoints builds a lab, measures its endpoints and takes it away.
+func benchEndpoints(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fault,
+	runs int, look time.Duration) error {
+	var results []lab.EndpointsResult
+	failed := lab.With(ctx, o, e.Err, func(l *lab.Lab) error {
+		for _, f := range faults {
+			r, err := l.BenchEndpoints(ctx, f, runs, look, e.Err)
+			if r.Runs > 0 {
+				results = append(results, r)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+
+	for _, r := range results {
+		if err := printEndpointsResult(e, r); err != nil {
+			return err
+		}
+	}
+	return failed
+}
+
+func printEndpointsResult(e *cli.Env, r lab.EndpointsResult) error {
+	if e.JSON() {
+		return e.PrintLine(r)
+	}
+	w := cli.NewTable(e.Out)
+	fmt.Fprintf(w, "ENDPOINT\tAFTER\tRUNS\tSETTLED MIN\tMEDIAN\tMAX\tOWN MEDIAN\tSEEN MIN\tMEDIAN\tMAX\n")
+	for _, endpoint := range r.Endpoints {
+		settled := "-\t-\t-\t-"
+		if endpoint.Own.Max > 0 || endpoint.Settled.Max > 0 {
+			settled = fmt.Sprintf("%.1f\t%.1f\t%.1f\t%.1f", endpoint.Settled.Min, endpoint.Settled.Median,
+				endpoint.Settled.Max, endpoint.Own.Median)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%.1f\t%.1f\t%.1f\n", endpoint.Endpoint, r.Fault, endpoint.Runs, settled,
+			endpoint.Seen.Min, endpoint.Seen.Median, endpoint.Seen.Max)
+	}
+
+	fmt.Fprintf(w, "all\t%s\t%d\t%.1f\t%.1f\t%.1f\t%.1f\t\t\t\n", r.Fault, r.Runs, r.Whole.Min, r.Whole.Median,
+		r.Whole.Max, r.Slowest.Median)
+	return finish(e, w, "milliseconds after the gate opened; OWN of all is that of the slowest\n"+measuredOn(r.Machine))
+}

@@ -1,0 +1,46 @@
+package labcli
+
+import (
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/baton-db/baton/internal/cli"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/test/lab"
+	"github.com/baton-db/baton/test/scenario"
+)
+
+func newScenarioCommand(e *cli.Env, o *lab.Options) *cobra.Command {
+	return &cobra.Command{
+		Use: "scenario FILE", Short: "Run a script of faults and expectations on a lab that is up",
+		Long:    "Runs a script: what happens, and what must follow. docs/scenarios.md describes the language.",
+		Example: "  baton lab scenario test/scenario/scripts/host-death-seen-late.scenario",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return cli.Usage("name the file of one scenario")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			b, err := os.ReadFile(args[0])
+			if err != nil {
+				return cli.Usage("read the scenario: %w", err)
+			}
+			s, err := scenario.Parse(string(config.PlainText(b)))
+			if err != nil {
+				return cli.Usage("%s: %w", args[0], err)
+			}
+			l, err := lab.Open(*o)
+			if err != nil {
+				return cli.Usage("%w", err)
+			}
+			fmt.Fprintf(progress(e), "%s\n", s.Complaint)
+			return l.Scenario(cmd.Context(), s, func(format string,
+				args ...any) {
+				fmt.Fprintf(progress(e), format+"\n", args...)
+			})
+		},
+	}
+}

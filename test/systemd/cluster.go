@@ -1,0 +1,123 @@
+package systemd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/test/lab"
+	"github.com/baton-db/baton/test/lab/load"
+)
+
+// VirtualAddress is where the clients of the hosts' cluster connect.
+const VirtualAddress = "10.0.0.50"
+
+// Status is what a host's agent says.
+func (h *Hosts) Status(ctx context.Context, host string) (api.Status, error) {
+	socket, err := h.File(host, "/run/baton/shop.sock")
+	if err != nil {
+		return api.Status{}, err
+	}
+	c := api.NewClient(socket)
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	st, err := c.Status(ctx)
+	if err != nil {
+		return api.Status{}, fmt.Errorf("ask the agent of %s: %w", host, err)
+	}
+	return st, nil
+}
+
+// WaitSteady waits until the agents of those hosts, or of all, agree on a primary, whom all
+// others follow and who alone is writable, and returns its status.
+func (h *Hosts) WaitSteady(ctx context.Context, of ...string) (st api.Status, err error) {
+	if len(of) == 0 {
+		of = h.Names
+	}
+	err = lab.Until(ctx, "the cluster is steady", func(ctx context.Context) error {
+		if st, err = lab.Agreed(ctx, of, h.Status); err != nil {
+			return err
+		}
+		for _, n := range of {
+			readOnly, err := h.Ask(ctx, n, "SELECT @@read_only")
+			if err != nil {
+				return err
+			}
+			if writable := readOnly == "0"; writable != (n == string(st.Primary)) {
+				return fmt.Errorf("the primary is %s, and that %s is writable is %t", st.Primary, n, writable)
+			}
+		}
+		return nil
+	})
+	return st, err
+}
+
+// Ask has a host's server answer a statement, as its administrator does.
+func (h *Hosts) Ask(ctx context.Context, host, statement string) (string, error) {
+	out, err := h.output(ctx, host, "mariadb", "--batch", "--skip-column-names", "--execute", statement)
+	return strings.TrimSpace(out), err
+}
+
+// The account of the clients.
+const (
+	appUser     = "app"
+	appPassword = "of-the-application"
+)
+
+// AddApplication gives the cluster what clients write to, and their account.
+func (h *Hosts) AddApplication(ctx context.Context, primary string) error {
+	statements := append(load.Schema(),
+		fmt.Sprintf("CREATE USER IF NOT EXISTS %s@'%%' IDENTIFIED BY '%s'", appUser, appPassword),
+		fmt.Sprintf("GRANT SELECT, INSERT, UPDATE, DELETE ON app.* TO %s@'%%'", appUser))
+	_, err := h.Ask(ctx, primary, strings.Join(statements, "; "))
+	return err
+}
+
+// StartClients starts clients that write at an address.
+func (h *Hosts) StartClients(ctx context.Context, address string) (*load.Client, error) {
+	return load.Start(ctx, load.Options{
+		Hosts: []string{Client}, Addresses: []string{net.JoinHostPort(address, strconv.Itoa(lab.Port))},
+		Users: []string{appUser}, Password: appPassword,
+		Dial: func(ctx context.Context, host, network, address string) (net.Conn, error) {
+			return h.net.DialContext(ctx, host, network, address)
+		},
+	})
+}
+
+// Judge says what is wrong with what clients saw: writes that were acknowledged and are
+// not on the primary, or that two servers have acknowledged at the same time.
+func (h *Hosts) Judge(ctx context.Context, primary string, j load.Journal) error {
+	text, err := h.Ask(ctx, primary, fmt.Sprintf("SELECT id, server FROM app.writes WHERE run = %d", j.Run))
+	if err != nil {
+		return err
+	}
+	have := map[uint64]uint32{}
+	for line := range strings.Lines(text) {
+		var id uint64
+		var server uint32
+		if _, err := fmt.Sscan(line, &id, &server); err != nil {
+			return fmt.Errorf("read the rows of %s: %q: %w", primary, line, err)
+		}
+		have[id] = server
+	}
+
+	var wrong []error
+	if len(j.Acks) == 0 {
+		wrong = append(wrong, errors.New("nothing was acknowledged"))
+	}
+	if lost := load.Missing(j.Acks, have); len(lost) > 0 {
+		wrong = append(wrong, fmt.Errorf("%d of %d acknowledged writes are missing on %s, such as %+v", len(lost),
+			len(j.Acks), primary, lost[0]))
+	}
+	if double := load.Overlaps(j.Acks, lab.ShortestTerm); len(double) > 0 {
+		wrong = append(wrong, fmt.Errorf("%d writes were acknowledged by two servers at the same time, such as %+v",
+			len(double), double[0]))
+	}
+	return errors.Join(wrong...)
+}

@@ -1,0 +1,44 @@
+package page_test
+
+import (
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/test/systemd/page"
+)
+
+func TestBlocks(t *testing.T) {
+	text, err := os.ReadFile("testdata/good.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := page.Blocks(string(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []page.Block{
+		{Line: 5, Hosts: []string{"db1", "db2", "db3"}, Commands: []string{"apt-get install -y ./baton_*_amd64.deb"}},
+		{Line: 14, Hosts: []string{"db1"}, Commands: []string{"baton init --cluster shop \\\n    --data db1=10.0.0.11",
+			"scp -r baton-shop/db2 root@db2:"}},
+		{Line: 22, Hosts: []string{"db2", "db3"}, Commands: []string{"baton status"}},
+	}
+
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got  %+v\nwant %+v", got, want)
+	}
+}
+
+func TestBlocksThatNobodyCouldFollow(t *testing.T) {
+	_, err := page.Blocks("```sh\nbaton status\n```\n\n```sh\n# on db1\n")
+	if err == nil {
+		t.Fatal("they were accepted")
+	}
+	for _, want := range []string{`line 2: "baton status" does not say on which hosts`,
+		"line 1: a block without a command", "line 5: a block without an end"} {
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("%q does not say %q", err, want)
+		}
+	}
+}
