@@ -18,7 +18,8 @@ func (s Servers) lookAtKeys(ctx context.Context, seen *config.ServerSeen) {
 	ctx, cancel := context.WithTimeout(ctx, s.patience)
 	defer cancel()
 	var err error
-	if seen.Keyless, err = s.keylessTables(ctx, seen.Flavor); err != nil {
+	// A rejected login has a finding of its own.
+	if seen.Keyless, err = s.keylessTables(ctx, seen.Flavor); err != nil && sqlbase.Code(err) != erAccessDenied {
 		seen.KeysUnchecked = err.Error()
 	}
 }
@@ -104,7 +105,10 @@ func countRows(ctx context.Context, pool *sql.DB, t tableName) uint64 {
 	return sqlbase.Number(got[0]["n"])
 }
 
-const erTableAccessDenied = 1142
+const (
+	erAccessDenied      = 1045
+	erTableAccessDenied = 1142
+)
 
 type tableName struct{ schema, name string }
 
