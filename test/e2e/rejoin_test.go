@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db/sqlbase"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -142,11 +144,31 @@ func errant(t *testing.T, l *lab.Lab, node string) {
 // unguarded writes on a read-only server, as an administrator may.
 func unguarded(t *testing.T, l *lab.Lab, node string, statements ...string) error {
 	t.Helper()
-	if l.Flavor == config.MySQL { // where super_read_only binds administrators, too
-		statements = append([]string{"SET GLOBAL super_read_only = OFF"},
-			append(statements, "SET GLOBAL super_read_only = ON")...)
+	ctx := inTime(t)
+	if l.Flavor != config.MySQL {
+		return l.Servers.Do(ctx, node, statements...)
 	}
-	return l.Servers.Do(inTime(t), node, statements...)
+
+	// super_read_only applies to administrators too, and the agent may turn it on again at any time.
+	const unlock, erOptionPreventsStatement = "SET GLOBAL super_read_only = OFF", 1290
+	pool := l.Servers.Login(node, waitLimit)
+	defer pool.Close()
+	conn, err := pool.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	for pending := slices.Concat([]string{unlock}, statements, []string{"SET GLOBAL super_read_only = ON"}); len(pending) > 0; {
+		switch _, err := conn.ExecContext(ctx, pending[0]); {
+		case err == nil:
+			pending = pending[1:]
+		case sqlbase.Code(err) == erOptionPreventsStatement:
+			pending = slices.Insert(pending, 0, unlock)
+		default:
+			return fmt.Errorf("%s on %s: %w", pending[0], node, err)
+		}
+	}
+	return nil
 }
 
 // refused runs a command that must be turned down for a reason, and see that
