@@ -85,7 +85,7 @@ func All() []Mutant {
 		{"one who left the ack set may still acknowledge", "reconcile/primary.go",
 			"	if in.Host.NoCut || !CommitsWait(in.Record, in.Settings) {", "	if true {", 0, nil},
 		{"a lagging replica discards what it alone acknowledged", "reconcile/laggard.go",
-			"(q.K > 1 || !slices.Contains(q.Members, r.Primary))", "q.K > 1", 0, nil},
+			"q.K <= 1 && slices.Contains(q.Members, r.Primary)", "q.K <= 1", 0, nil},
 		{"an election needs only one promise", "cluster/record.go",
 			"Needed() int { return max(1, len(q.Members)-q.K+1) }", "Needed() int { return 1 }", 46, nil},
 		{"a candidate serves without what its election was decided on", "reconcile/primary.go",
