@@ -22,7 +22,7 @@ func Next(w World, now cluster.Instant) Outcome {
 		return w.firstKept(bootstrap(w, now))
 	case w.Record.Schema > cluster.Newest:
 		return stay(cluster.NewerSchema, fmt.Sprintf("the record has schema %d, this build knows %d",
-			w.Record.Schema, cluster.Schema))
+			w.Record.Schema, cluster.Newest))
 	}
 
 	if out := trackHistory(w); out.Next != nil {
