@@ -25,7 +25,7 @@ const configPackage = module + "internal/config"
 // A key has no effect merely because it is checked, printed or converted. These packages and
 // functions do only that, so their reads do not count.
 var (
-	validatingPackages  = regexp.MustCompile(`/internal/(config/.*|doctor|importer.*|welcome)$`)
+	validatingPackages  = regexp.MustCompile(`/internal/(config/.*|ops/(preflight|importer.*|join))$`)
 	validatingFunctions = regexp.MustCompile(`\.(loader|check)\)|\.(Load|Parse|Become|Reload|RedirectedSecrets|Check(Files|Start)?$)`)
 )
 
