@@ -150,7 +150,7 @@ func unguarded(t *testing.T, l *lab.Lab, node string, statements ...string) erro
 	}
 
 	// super_read_only applies to administrators too, and the agent may turn it on again at any time.
-	const unlock, erOptionPreventsStatement = "SET GLOBAL super_read_only = OFF", 1290
+	const unlock = "SET GLOBAL super_read_only = OFF"
 	pool := l.Servers.Login(node, waitLimit)
 	defer pool.Close()
 	conn, err := pool.Conn(ctx)
@@ -162,7 +162,7 @@ func unguarded(t *testing.T, l *lab.Lab, node string, statements ...string) erro
 		switch _, err := conn.ExecContext(ctx, pending[0]); {
 		case err == nil:
 			pending = pending[1:]
-		case sqlbase.Code(err) == erOptionPreventsStatement:
+		case sqlbase.Code(err) == sqlbase.ErReadOnly:
 			pending = slices.Insert(pending, 0, unlock)
 		default:
 			return fmt.Errorf("%s on %s: %w", pending[0], node, err)
