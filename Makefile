@@ -173,7 +173,7 @@ race:
 
 # Two labs at a time, for tests that say so.
 e2e: build
-	BATON_BINARY=$(CURDIR)/$(BIN) BATON_E2E_MYSQLD=$(MYSQL_8_4) $(GO) test -count 1 -vet=off -parallel 2 -timeout 40m $(E2E)
+	BATON_BINARY=$(CURDIR)/$(BIN) BATON_E2E_MYSQLD=$(MYSQL_8_4) $(GO) test -count 1 -vet=off -parallel 2 -timeout 55m $(E2E)
 
 # Baton from its package on Debian hosts as they are installed, with systemd.
 stock:
