@@ -37,8 +37,9 @@ func switchoverChoice(w World, q cluster.Request, now cluster.Instant) (candidat
 // catch-up. caughtUp is true if it may begin.
 func judgeCatchUp(w World, q cluster.Request, to cluster.NodeName) (out Outcome, caughtUp bool) {
 	primary, c := w.fact(w.Record.Primary), w.CatchUp
-	// Once the primary measures, an estimate no longer counts.
-	measured := c.Request == q.ID || primary.CatchUp != nil && primary.CatchUp.Request == q.ID
+	// Once the primary measures, an estimate no longer counts. Nor does it predict the rates with slowed writers.
+	measured := c.Request == q.ID || primary.CatchUp != nil && primary.CatchUp.Request == q.ID ||
+		q.SlowWriters && primary.RunsCatchUp
 	if why := w.Behind(to); why != "" && !measured {
 		return refuse(q, why), false
 	}

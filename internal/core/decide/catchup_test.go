@@ -29,6 +29,7 @@ func TestSwitchover_WaitsForCatchUp(t *testing.T) {
 		"another node leaves it to the primary": {world: world("db2", cluster.CatchUp{})},
 		"the candidate is kept":                 {world: world("db1", running), awaited: "db3"},
 		"an estimate does not end a catch-up":   {world: world("db1", running, farBehind), awaited: "db3"},
+		"an estimate does not prevent one":      {world: world("db1", cluster.CatchUp{}, farBehind, fact("db2", serverDown)), awaited: "db3"},
 		"a lost candidate is replaced":          {world: world("db1", done, fact("db3", serverDown)), awaited: "db2"},
 		"caught up":                             {world: world("db1", done), begun: "db3"},
 		"not caught up":                         {world: world("db1", failed), refused: true},
