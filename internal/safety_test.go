@@ -12,7 +12,7 @@ import (
 // TestSafetyNamesWhatThereIs resolves every symbol, test and mutant of the table of
 // invariants: an invariant that nothing checks any more is only a wish.
 func TestSafetyNamesWhatThereIs(t *testing.T) {
-	page, err := os.ReadFile("../docs/safety.md")
+	page, err := os.ReadFile("../docs/dev/safety.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func read(t *testing.T, path string) string {
 
 // Every destructive action names its evidence and a test that exists.
 func TestDestructiveActions_NameExistingTests(t *testing.T) {
-	_, section, _ := strings.Cut(read(t, "../docs/safety.md"), "\n## Destructive actions")
+	_, section, _ := strings.Cut(read(t, "../docs/dev/safety.md"), "\n## Destructive actions")
 	section, _, _ = strings.Cut(section, "\n## ")
 	rows := regexp.MustCompile(`(?m)^\| ([A-Z`+"`"+`].*) \| .+ \| (.*) \|$`).FindAllStringSubmatch(section, -1)
 	if len(rows) < 20 {

@@ -39,7 +39,7 @@ func TestATranslationThatLacksSomethingIsFound(t *testing.T) {
 		"a command less":           {"baton setup db3\n", ""},
 		"a heading less":           {"\n## Upgrade\n", "\n"},
 		"a heading of less weight": {"\n## Upgrade\n", "\n### Upgrade\n"},
-		"another page":             {"(clients.md)", "(safety.md)"},
+		"another page":             {"(clients.md)", "(guarantees.md)"},
 		"another heading of it":    {"(operate.md#add-and-remove-nodes)", "(operate.md#backups)"},
 	} {
 		changed := strings.Replace(text, change[0], change[1], 1)

@@ -1,7 +1,7 @@
 # Three instances of AWS in three zones of a region, without a virtual address: clients
 # outside come by an Elastic IP, clients inside by a route that leads across the zones'
 # subnets to an address that the primary's host has, and by a name at Route 53. The
-# instances' role has the permissions (docs/configuration.md), so there is no file of keys.
+# instances' role has the permissions (docs/reference/configuration.md), so there is no file of keys.
 node: db1
 cluster: shop
 nodes:

@@ -109,7 +109,7 @@ func (l *loop) mayRestart() error {
 // The others must wait for as long, also if a renewal that says less is still under way to
 // the store and arrives last. So from now on every renewal says it, and the record is
 // written anew as it is: the store accepts no renewal from before that any more. Only then
-// the kernel is told. docs/safety.md, 6.
+// the kernel is told. docs/dev/safety.md, 6.
 func (a *Agent) bridge(ctx context.Context) error {
 	k := a.loop.keeper
 	held := k.held()

@@ -27,7 +27,7 @@ keepalived that makes Baton decide who has the address. See also
 answer is yes and with 1 if it is no. Any other code says that there is no answer: the
 daemon does not run, or not within --timeout. One line says why.
 
-These are the questions that every node answers over HTTP (docs/monitor.md). With
+These are the questions that every node answers over HTTP (docs/monitoring.md). With
 --socket the configuration is not read, which is quicker.`
 	return cmd
 }

@@ -367,7 +367,7 @@ func remarks(version int, why string) string {
 		if version == 0 {
 			what = "What the file of this node says of the cluster. Your change makes it count for all nodes."
 		}
-		b.WriteString(remark + what + "\n" + remark + "All keys: docs/configuration.md. Lines that begin like this one are left out.\n")
+		b.WriteString(remark + what + "\n" + remark + "All keys: docs/reference/configuration.md. Lines that begin like this one are left out.\n")
 	}
 	return b.String()
 }

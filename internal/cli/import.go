@@ -33,7 +33,7 @@ What no file knows is listed all at once, and FILL-IN stands in its place: say i
 the flags, which are those of ` + "`baton init`" + `, and count more than the files.
 
 Nothing is overwritten. With --out, passwords are written into files beside it, which
-only their owner may read; otherwise nowhere. docs/move.md tells how to go on.`,
+only their owner may read; otherwise nowhere. docs/migration.md tells how to go on.`,
 		Example: `  baton import /etc/mha/app1.cnf /etc/masterha_default.cnf --out shop.yaml
   baton import orchestrator.conf.json keepalived.conf --cluster shop \
     --data db1=10.77.0.11 --data db2=10.77.0.12 --witness w1=10.77.0.20`,

@@ -6,7 +6,7 @@
 // rule that must not be broken: whatever is wrong is reported all at once, each
 // with its line and with what to write instead, and a Config that Parse returns
 // has no error left in it. Every key stands in one table (table*.go), from
-// which the loader, `baton config show` and docs/configuration.md work.
+// which the loader, `baton config show` and docs/reference/configuration.md work.
 package config
 
 import (

@@ -17,9 +17,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-var update = flag.Bool("update", false, "write docs/configuration.md and the golden files anew")
+var update = flag.Bool("update", false, "write docs/reference/configuration.md and the golden files anew")
 
-const document = "../../docs/configuration.md"
+const document = "../../docs/reference/configuration.md"
 
 func TestDocumentationSaysWhatTheTableSays(t *testing.T) {
 	golden(t, document, Document())

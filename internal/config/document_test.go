@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Document writes the table of keys as Markdown, for docs/configuration.md.
+// Document writes the table of keys as Markdown, for docs/reference/configuration.md.
 func Document() string {
 	var b strings.Builder
 	b.WriteString(documentHead)
@@ -14,7 +14,7 @@ func Document() string {
 		general := slices.DeleteFunc(slices.Clone(part.keys), func(k Key) bool { return kindOf(k) != "" })
 		fmt.Fprintf(&b, "\n### %s\n\n%s", part.title, rows(general, ""))
 		if len(general) < len(part.keys) {
-			b.WriteString("\nEach kind of endpoint has keys of its own. They are in the page that describes it: see [clients.md](clients.md#all-ways).\n")
+			b.WriteString("\nEach kind of endpoint has keys of its own. They are in the page that describes it: see [clients.md](../clients.md#all-ways).\n")
 		}
 	}
 	b.WriteString(documentTail())
@@ -105,11 +105,11 @@ const documentHead = `# Configuration
 
 One YAML file, ` + "`/etc/baton/baton.yaml`" + `, the same on every node but for ` + "`node:`" + `.
 ` + "`baton init`" + ` writes it, with certificates, passwords and the SQL for the accounts;
-files for common situations are in [examples](examples). ` + "`baton config check`" + ` judges it together with the host and
+files for common situations are in [examples](../examples). ` + "`baton config check`" + ` judges it together with the host and
 the servers, and changes nothing; ` + "`baton config show`" + ` prints every value in force and where it comes from.
 
 What belongs to the cluster can be changed for all nodes at once, with ` + "`baton config set`" + ` and ` + "`baton config edit`" + `
-([operate.md](operate.md#change-the-configuration)): all keys that are marked *same*, and the numbers and switches
+([operate.md](../operate.md#change-the-configuration)): all keys that are marked *same*, and the numbers and switches
 among the others, but no path, no command, and nothing below node, cluster, mode, data_dir, run_dir, store, tls, server, http,
 dns and log. From the first such change on, the file does not count for keys marked *same*.
 
@@ -155,6 +155,6 @@ promote_stall and ack_leave are no shorter than the lease; hang is at least twic
 Probes follow the adaptive interval: normal while all is well, suspect after the first failure, critical after the
 second, until the layer is up again.
 
-How to change the lease, passwords and certificates of a running cluster: [operate.md](operate.md#change-the-configuration).
+How to change the lease, passwords and certificates of a running cluster: [operate.md](../operate.md#change-the-configuration).
 `
 }

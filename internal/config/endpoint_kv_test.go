@@ -84,7 +84,7 @@ func TestTheExamplesInTheManualAreAccepted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pages = append(pages, "../../docs/monitor.md")
+	pages = append(pages, "../../docs/monitoring.md")
 	var guide string
 	for _, page := range pages {
 		text, err := os.ReadFile(page)

@@ -42,7 +42,7 @@ func notifyKeys() []Key {
 		key("notify.hold", Duration).byDefault("5s").between("0s", "10m").
 			doc("How long something has to be out of order, or in order again, before that is told: what comes and goes within a switch is not. Switches are told at once."),
 		key("notify.targets", Block).
-			doc("Who is told when something is out of order on a node or in the cluster, when it is in order again, and when a switch begins and ends (docs/monitor.md). One node tells; nothing waits for it."),
+			doc("Who is told when something is out of order on a node or in the cluster, when it is in order again, and when a switch begins and ends (docs/monitoring.md). One node tells; nothing waits for it."),
 		key("notify.targets[].name", Text).required("give the target a name").like("dba-chat").names("a", "target").
 			doc("Its name in the log and for `baton notify test`."),
 		choice("notify.targets[].kind", "kind of target", "webhook", "slack", "dingtalk", "feishu", "wecom",

@@ -102,7 +102,7 @@ func (c *Config) Akin(others ...*Config) []string {
 
 // onlyTimingDiffers reports whether two configurations agree on who is in the cluster and on
 // what an acknowledgement is worth. Nodes whose timing differs are safe together: each renewal
-// of the lease says how long it lasts (docs/safety.md, 5).
+// of the lease says how long it lasts (docs/dev/safety.md, 5).
 func (c *Config) onlyTimingDiffers(o *Config) bool {
 	rules := func(c *Config) string {
 		return c.hashOf(slices.DeleteFunc(c.values(), func(x value) bool {

@@ -80,7 +80,7 @@ func (g *Gate) OpenReadOnly(ctx context.Context) error {
 // The kernel rounds the timeout down to its tick (4 ms at 250 Hz). While NTP slows the
 // kernel's clocks down (chrony: by up to a twelfth), both ends are set earlier by as much.
 // Suspending the machine stops the timeout but not the wall clock. A hypervisor
-// that pauses it may stop both: docs/safety.md.
+// that pauses it may stop both: docs/dev/safety.md.
 //
 // It returns ErrLate, and the gate is closed, if the lease has ended meanwhile. Where
 // clients are held (Hold) they stay so, until the new end.

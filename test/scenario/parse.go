@@ -294,7 +294,7 @@ func (p *parser) reasons(c Check, text string) (Check, error) {
 	for r := range strings.SplitSeq(text, ",") {
 		r = strings.TrimSpace(r)
 		if r == "" || strings.ContainsAny(r, " \t") {
-			return c, p.wrong("write the names of docs/failures.md, with commas between: `trace lease-expired, reign-began`",
+			return c, p.wrong("write the names of docs/reference/reasons.md, with commas between: `trace lease-expired, reign-began`",
 				"%q is no reason", r)
 		}
 		c.Reasons = append(c.Reasons, cluster.Reason(r))

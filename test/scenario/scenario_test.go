@@ -140,7 +140,7 @@ func TestWhatIsWrongInAScript(t *testing.T) {
 			[]string{"what is expected", "clients write"}},
 		"a final thing before the end": {"complaint: x\nexpect lost 0 within 5s", 2, []string{"finally lost 0"}},
 		"a reason that is none": {"complaint: x\nexpect trace a b within 5s", 2,
-			[]string{`"a b"`, "docs/failures.md"}},
+			[]string{`"a b"`, "docs/reference/reasons.md"}},
 		"an unknown phase": {"complaint: x\nexpect phase is panic within 5s", 2,
 			[]string{"panic", "electing"}},
 		"an unknown cluster": {"complaint: x\ncluster: 4 nodes\n", 2, []string{"4 nodes", "5 nodes"}},

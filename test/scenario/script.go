@@ -5,7 +5,7 @@
 // virtual time, one in real time. The one rule: a script says the same in
 // both, and one that cannot run in one of them says why.
 //
-// docs/scenarios.md describes the language.
+// docs/dev/scenarios.md describes the language.
 package scenario
 
 import (

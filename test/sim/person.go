@@ -15,7 +15,7 @@ const patience = 20 * time.Second
 // whether it follows.
 const settling = 10 * time.Second
 
-// helpOut does what docs/failures.md asks a person to do: provision nodes anew
+// helpOut does what docs/reference/reasons.md asks a person to do: provision nodes anew
 // that have transactions of their own, and decide an election whose promises
 // will not come.
 func (w *world) helpOut() {

@@ -18,7 +18,7 @@ groups:
         annotations:
           summary: "{{ $value }} nodes of {{ $labels.cluster }} say that they are the primary"
           description: Two clusters may have the same name, or a node is scraped twice. If not, see the runbook.
-          runbook_url: https://github.com/baton-db/baton/blob/main/docs/failures.md#two-writable
+          runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#two-writable
 
       - alert: BatonCritical
         expr: >-
@@ -29,7 +29,7 @@ groups:
         annotations: &condition
           summary: "{{ $labels.node }} of {{ $labels.cluster }}: {{ $labels.reason }}"
           description: "`baton status` says more."
-          runbook_url: https://github.com/baton-db/baton/blob/main/docs/failures.md#{{ $labels.reason }}
+          runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#{{ $labels.reason }}
 
       - alert: BatonWarning
         expr: >-
@@ -46,7 +46,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} of {{ $labels.cluster }} has lost the store"
           description: If all nodes say so, a majority of the store's members is down. If not, this one is cut off.
-          runbook_url: https://github.com/baton-db/baton/blob/main/docs/failures.md#store-silent
+          runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#store-silent
 
       - alert: BatonAgentSilent
         expr: >-
@@ -105,4 +105,4 @@ groups:
         annotations:
           summary: "A failover in {{ $labels.cluster }} is at risk: {{ $labels.reason }}"
           description: "`baton status` says more."
-          runbook_url: https://github.com/baton-db/baton/blob/main/docs/failures.md#{{ $labels.reason }}
+          runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#{{ $labels.reason }}

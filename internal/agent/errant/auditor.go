@@ -218,7 +218,7 @@ func (a *auditor) table(ctx context.Context, database, table string) (txreport.T
 // acknowledged tells what clients may have been told. A commit of a term whose
 // commits waited was answered only after an acknowledgement that counted, and an
 // election that nobody forced finds all of those: what it did not find was
-// answered to nobody (docs/safety.md, 15 to 19).
+// answered to nobody (docs/dev/safety.md, 15 to 19).
 func (s seen) acknowledged() (of func(gtid.Set) txreport.Acknowledged, why string) {
 	maybe := func(gtid.Set) txreport.Acknowledged { return txreport.MaybeAnswered }
 	t, forced := s.term, s.record.Forced

@@ -25,7 +25,7 @@ type attempt struct {
 }
 
 // lastWord stops all writing, whatever an account may do, and returns the final
-// position. docs/safety.md, 8: nobody is told of a commit that is not in it, because no
+// position. docs/dev/safety.md, 8: nobody is told of a commit that is not in it, because no
 // answer leaves this host any more when it is read; and nothing is committed after it,
 // because no request comes in and none is under way.
 //

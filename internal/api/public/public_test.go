@@ -179,10 +179,10 @@ func TestTheDocuments(t *testing.T) {
 	}
 }
 
-var update = flag.Bool("update", false, "write the table of metrics in docs/monitor.md anew")
+var update = flag.Bool("update", false, "write the table of metrics in docs/monitoring.md anew")
 
 func TestTheMetricsAreDocumented(t *testing.T) {
-	const file, begin, end = "../../../docs/monitor.md", "<!-- metrics -->\n", "<!-- end -->\n"
+	const file, begin, end = "../../../docs/monitoring.md", "<!-- metrics -->\n", "<!-- end -->\n"
 	page, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

@@ -47,7 +47,7 @@ func Configuration(opts Options, node cluster.NodeName) ([]byte, config.Findings
 const head = `# Node %s of cluster %s. The file is the same on every node but for node:.
 #
 # A key that is commented out without a space (#key:) shows its default. The keys of lists,
-# such as endpoints: and hooks:, are in docs/configuration.md. After a change, run
+# such as endpoints: and hooks:, are in docs/reference/configuration.md. After a change, run
 # baton config check.
 `
 

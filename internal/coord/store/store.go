@@ -49,7 +49,7 @@ func New(b Backend, cluster string, o Options) *Store {
 	return &Store{backend: b, cluster: cluster, prefix: "/baton/" + cluster + "/", opts: o}
 }
 
-// The keys of a cluster, below its prefix (docs/design.md, What the store holds).
+// The keys of a cluster, below its prefix (docs/dev/design.md, What the store holds).
 const (
 	recordKey   = "record"
 	leaseKey    = "lease"

@@ -3,7 +3,7 @@
 //
 // It never asks a server and never waits: who has not promised yet is passed
 // over. The one rule: every node that is given the same facts makes the same
-// choice, whatever order they come in. (docs/design.md, An election.)
+// choice, whatever order they come in. (docs/dev/design.md, An election.)
 package candidate
 
 import (

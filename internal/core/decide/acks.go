@@ -17,7 +17,7 @@ const joinLag = 1000
 
 // acks keeps the ack set: the replicas whose acknowledgement counts. Only the
 // primary's own node decides about it, for only its gate can cut a replica off.
-// The order of the steps is the safety of it: docs/design.md, The ack set.
+// The order of the steps is the safety of it: docs/dev/design.md, The ack set.
 func acks(w World, now cluster.Instant) Outcome {
 	r := w.Record
 	q := r.Acks()

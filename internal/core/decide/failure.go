@@ -26,7 +26,7 @@ type failed struct {
 }
 
 // failure confirms that the primary must be replaced, or says why not although
-// something is wrong (docs/design.md, When a primary has failed).
+// something is wrong (docs/dev/design.md, When a primary has failed).
 func failure(w World, now cluster.Instant) (failed, Outcome) {
 	f := confirmed(w, now)
 	if f.why == cluster.Nothing {

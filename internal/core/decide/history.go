@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// trackHistory keeps Record.Reset up to date (docs/safety.md, "A changed GTID history").
+// trackHistory keeps Record.Reset up to date (docs/dev/safety.md, "A changed GTID history").
 func trackHistory(w World) Outcome {
 	if out := recordReset(w); out.Next != nil {
 		return out

@@ -11,7 +11,7 @@ import (
 
 // AssessReadiness returns the verdict on a failover after the loss of the primary's host. The
 // decision and the election are the real ones (IfPrimaryWereGone); it adds the risks that they
-// accept. Ready is a guarantee that the simulator checks (docs/safety.md).
+// accept. Ready is a guarantee that the simulator checks (docs/dev/safety.md).
 func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
 	o, ok := IfPrimaryWereGone(w, now)
 	if !ok {

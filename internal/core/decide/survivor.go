@@ -14,7 +14,7 @@ import (
 //
 // The old primary stops within Lease.Isolation unless the store or every voter confirms it. Neither
 // has done so since this node, a voter, saw the epoch end. After that time the store keeps the
-// lease. applies is false in any other situation. See docs/safety.md, 5.
+// lease. applies is false in any other situation. See docs/dev/safety.md, 5.
 func forceWithoutVoters(w World, now cluster.Instant) (o Outcome, applies bool) {
 	r := w.Record
 	unreachable := slices.DeleteFunc(w.Unlinked(w.Self), func(n cluster.NodeName) bool { return !slices.Contains(r.Voters, n) })

@@ -4,7 +4,7 @@
 // returns; exactly one swap wins. Next reads no clock and performs nothing. The
 // rule that must not be broken: a record that ends a term is returned only
 // with a guard on the lease key's revision (Outcome.LeaseRev), so that a
-// renewal this node has not seen makes the swap fail. (docs/design.md, Lease and gate.)
+// renewal this node has not seen makes the swap fail. (docs/dev/design.md, Lease and gate.)
 package decide
 
 import (
@@ -36,7 +36,7 @@ type World struct {
 	Config string // hash of this node's settings
 	Rules  string // hash of those that elections and the lease rest on
 	// Akin are the rules of the versions of the cluster's settings right before and after this
-	// node's own, if only their timing differs: see docs/safety.md, 5.
+	// node's own, if only their timing differs: see docs/dev/safety.md, 5.
 	Akin     []string
 	Settings cluster.Settings
 	Sites    []string // in order of preference

@@ -4,7 +4,7 @@
 //
 // It compares only instants of one and the same node's monotonic clock. The
 // rule that must not be broken: a holder counts from before it asked, a
-// watcher from after it saw. (docs/design.md, Lease and gate.)
+// watcher from after it saw. (docs/dev/design.md, Lease and gate.)
 package lease
 
 import (

@@ -340,7 +340,7 @@ const (
 func (n *Node) SawRecord(r cluster.Record, rev cluster.Revision, now cluster.Instant) News {
 	before := n.Board.Record.Epoch
 	if r.Epoch < n.Board.Newest {
-		n.Board.WentBack = fmt.Sprintf("the record is of epoch %d, and this node has seen epoch %d: the store was restored from an old copy, or is another one; the way out is in docs/failures.md under %s", r.Epoch, n.Board.Newest, cluster.StoreWentBack)
+		n.Board.WentBack = fmt.Sprintf("the record is of epoch %d, and this node has seen epoch %d: the store was restored from an old copy, or is another one; the way out is in docs/reference/reasons.md under %s", r.Epoch, n.Board.Newest, cluster.StoreWentBack)
 		return TooOld
 	}
 	if !n.Board.SawRecord(r, rev, now) {

@@ -17,7 +17,7 @@ const compensationRetry = time.Minute
 // The server counts any acknowledgement. Where the number that a commit waits for can be set
 // (MySQL), it is raised by the number of foreign replicas, so that durability.acks of them still
 // come from the ack set. Lowering it answers waiting commits, so that happens only once the ack
-// set holds them. See docs/safety.md, Foreign replicas.
+// set holds them. See docs/dev/safety.md, Foreign replicas.
 type ForeignTracker struct {
 	// Acks is the result for the node's fact.
 	Acks cluster.ForeignAcks

@@ -39,7 +39,7 @@ func relayLogAction(in Input) RelayLogAction {
 }
 
 // canDiscard reports whether this replica may drop a backlog that the primary has applied: the primary
-// can send it again, and no election relies on this copy of it (docs/safety.md, rule 21).
+// can send it again, and no election relies on this copy of it (docs/dev/safety.md, rule 21).
 func canDiscard(in Input) bool {
 	r, srv := in.Record, in.Own.Server
 	if !in.Peers[r.Primary].Server.Purged.Subtract(srv.Executed).IsZero() || isPastHalfway(srv.Replica.Backlog.Current) {

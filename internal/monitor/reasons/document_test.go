@@ -19,10 +19,10 @@ type page struct {
 }
 
 var pages = []page{
-	{"en", "../../../docs/failures.md", documentHead,
+	{"en", "../../../docs/reference/reasons.md", documentHead,
 		"## What needs you\n\n| what you see | urgency | reason |",
 		"**%s** (%s)\n\n- *Evidence:* %s\n- *Baton:* %s\n- *You:* %s\n", "(no reason)"},
-	{"zh", "../../../docs/failures.zh.md", documentHeadZH,
+	{"zh", "../../../docs/reference/reasons.zh.md", documentHeadZH,
 		"## 需要你处理的问题\n\n| 现象 | 紧急程度 | 原因 |",
 		"**%s**（%s）\n\n- *依据*：%s\n- *Baton 的处理*：%s\n- *你要做的*：%s\n", "（没有原因）"},
 }
@@ -78,7 +78,7 @@ const documentHead = `# Failures: every reason, what it means, what to do
 
 ` + writtenByATest + `
 
-[中文](failures.zh.md)
+[中文](reasons.zh.md)
 
 Whatever Baton decides, or does not do, has a reason. The same word stands in the log, the metrics,
 ` + "`baton status`, `baton history`" + ` and here: search this page for it.
@@ -96,7 +96,7 @@ When something is wrong and you do not know where to begin:
 Never make a server writable by hand, and never open Baton's firewall table by hand: both undo what keeps two
 servers from taking writes. ` + "`baton pause`" + ` stops everything automatic while you look.
 
-If you know only what clients see, begin with [What to do when …](operate.md#what-to-do-when-).
+If you know only what clients see, begin with [What to do when …](../operate.md#what-to-do-when-).
 
 | word | meaning |
 |---|---|

@@ -4,8 +4,8 @@
 //
 // It decides nothing and looks at nothing. The one rule: every cluster.Reason
 // has exactly one row, and the row is true for every place that the reason is
-// shown in. The files *_zh.go have the same texts in Chinese. docs/failures.md
-// and docs/failures.zh.md are written from them.
+// shown in. The files *_zh.go have the same texts in Chinese. docs/reference/reasons.md
+// and docs/reference/reasons.zh.md are written from them.
 package reasons
 
 import (

@@ -18,7 +18,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-var update = flag.Bool("update", false, "write docs/failures.md and its translation anew")
+var update = flag.Bool("update", false, "write docs/reference/reasons.md and its translation anew")
 
 // reasons reads every constant of type Reason from the source, by value.
 func reasons(t *testing.T) map[cluster.Reason][]string {

@@ -15,10 +15,10 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-var update = flag.Bool("update", false, "write docs/client-settings.md anew")
+var update = flag.Bool("update", false, "write docs/reference/client-settings.md anew")
 
 func TestDocumentation(t *testing.T) {
-	const file = "../../../docs/client-settings.md"
+	const file = "../../../docs/reference/client-settings.md"
 	want := document(t)
 	if *update {
 		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
@@ -30,7 +30,7 @@ func TestDocumentation(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(want, string(got)); diff != "" {
-		t.Errorf("docs/client-settings.md is out of date (go test ./internal/ops/advise -run Documentation -update):\n%s", diff)
+		t.Errorf("docs/reference/client-settings.md is out of date (go test ./internal/ops/advise -run Documentation -update):\n%s", diff)
 	}
 }
 
@@ -145,7 +145,7 @@ const documentHead = `# Settings for clients
 <!-- Written by a test from internal/ops/advise. Do not edit: change the rules or kinds there, then run
      go test ./internal/ops/advise -run Documentation -update -->
 
-With the right settings a driver or pool comes through a [switch](clients.md#open-connections-during-a-switch) with a short wait instead
+With the right settings a driver or pool comes through a [switch](../clients.md#open-connections-during-a-switch) with a short wait instead
 of minutes of errors. On any node, this prints those for your cluster, each with its reason, and
 ready to be pasted:
 

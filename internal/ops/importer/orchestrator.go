@@ -322,7 +322,7 @@ func orchestratorRules(get func(string) string) []rule {
 		{names: "SlaveLagQuery ReplicationLagQuery ReasonableReplicationLagSeconds ReasonableMaintenance*", fate: ByItself,
 			why: "Baton measures how far replicas are behind; readers.max_lag judges it"},
 		{names: "Listen* HTTP* Auth* OAuth* PowerAuth* AccessToken* UseSSL UseMutualTLS SSL* Status* URLPrefix ReadOnly WebMessage StaticPath RemoveTextFromHostnameDisplay MaxOutdatedKeysToShow ProblemIgnore*",
-			fate: NoEqual, why: "http.listen has the web page and the API, and `baton token` says who may use them (docs/web.md)"},
+			fate: NoEqual, why: "http.listen has the web page and the API, and `baton token` says who may use them (docs/web-ui-and-api.md)"},
 		{names: "Graphite*", fate: NoEqual, why: "Prometheus can ask every node: http.listen"},
 		{names: "*Agent* StaleSeed* Seed*", fate: NoEqual, why: "`baton rejoin --reclone` copies data to a server"},
 		{names: "Zk*", fate: NoEqual, why: "endpoints[].zookeeper writes JSON into a node of ZooKeeper"},

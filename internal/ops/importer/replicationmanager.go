@@ -285,7 +285,7 @@ func repmanRules(get func(string) string) []rule {
 		{names: "alert-* monitoring-*-script *-script *-script-*", fate: NoEqual, why: "notify.targets has webhooks, chats and mail"},
 		{names: "graphite*", fate: NoEqual, why: "Prometheus can ask every node: http.listen"},
 		{names: "http-* api-* oauth* git-* cloud18*", fate: NoEqual,
-			why: "http.listen has the web page and the API, and `baton token` says who may use them (docs/web.md)"},
+			why: "http.listen has the web page and the API, and `baton token` says who may use them (docs/web-ui-and-api.md)"},
 		{names: "backup-* scheduler-* prov-* opensvc-* kube-* slapos-* onpremise-* binlog-* sysbench-* test* optimize-* vault-* sst-*", fate: NoEqual,
 			why: "Baton makes no backups, installs no servers and runs no jobs"},
 		{names: "db-servers-* monitoring-* log-* verbose title include working-directory share-directory check-type daemon mariadb-*", fate: ByItself,

@@ -14,7 +14,7 @@ import (
 )
 
 const head = `# Made by "baton import" from %s.
-# docs/move.md says how to go on.
+# docs/migration.md says how to go on.
 `
 
 // text writes the configuration.

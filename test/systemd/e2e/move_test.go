@@ -38,7 +38,7 @@ systemctl enable keepalived; systemctl restart keepalived`
 
 const hasAddress = "ip address | grep -F " + systemd.VirtualAddress + "/"
 
-// TestTheMoveFromKeepalived does what docs/move.md says, there and back, while clients write at
+// TestTheMoveFromKeepalived does what docs/migration.md says, there and back, while clients write at
 // the address that keepalived holds.
 func TestTheMoveFromKeepalived(t *testing.T) {
 	h := exampleHosts(t, "keepalived")
@@ -108,10 +108,10 @@ func TestTheMoveFromKeepalived(t *testing.T) {
 	on(t, h, "db2", hasAddress)
 }
 
-// line is the one of docs/move.md that contains something.
+// line is the one of docs/migration.md that contains something.
 func line(t *testing.T, with string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../../docs/move.md")
+	text, err := os.ReadFile("../../../docs/migration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,6 +120,6 @@ func line(t *testing.T, with string) string {
 			return strings.TrimSpace(l)
 		}
 	}
-	t.Fatalf("docs/move.md has no command with %q", with)
+	t.Fatalf("docs/migration.md has no command with %q", with)
 	return ""
 }

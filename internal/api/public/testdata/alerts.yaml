@@ -68,7 +68,7 @@ tests:
             exp_annotations:
               summary: db1 of shop has lost the store
               description: If all nodes say so, a majority of the store's members is down. If not, this one is cut off.
-              runbook_url: https://github.com/baton-db/baton/blob/main/docs/failures.md#store-silent
+              runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#store-silent
       - eval_time: 2m
         alertname: BatonReplicaBehind
         exp_alerts:
@@ -113,7 +113,7 @@ tests:
             exp_annotations:
               summary: 2 nodes of shop say that they are the primary
               description: Two clusters may have the same name, or a node is scraped twice. If not, see the runbook.
-              runbook_url: https://github.com/baton-db/baton/blob/main/docs/failures.md#two-writable
+              runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#two-writable
       - eval_time: 1m
         alertname: BatonCritical
         exp_alerts:
@@ -121,7 +121,7 @@ tests:
             exp_annotations:
               summary: "db1 of shop: ack-set-empty"
               description: "`baton status` says more."
-              runbook_url: https://github.com/baton-db/baton/blob/main/docs/failures.md#ack-set-empty
+              runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#ack-set-empty
       - eval_time: 3m
         alertname: BatonWarning
         exp_alerts:
@@ -129,7 +129,7 @@ tests:
             exp_annotations:
               summary: "db2 of shop: server-down"
               description: "`baton status` says more."
-              runbook_url: https://github.com/baton-db/baton/blob/main/docs/failures.md#server-down
+              runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#server-down
 
   - name: All agents of shop are gone.
     interval: 15s
@@ -184,4 +184,4 @@ tests:
             exp_annotations:
               summary: "A failover in shop is at risk: replica-lag"
               description: "`baton status` says more."
-              runbook_url: https://github.com/baton-db/baton/blob/main/docs/failures.md#replica-lag
+              runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#replica-lag
