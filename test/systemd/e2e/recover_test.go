@@ -32,7 +32,7 @@ func TestTheClusterFromABackup(t *testing.T) {
 	on(t, h, restored, `systemctl stop mariadb; mv /var/lib/mysql /var/lib/mysql.old
 		mariadb-backup --copy-back --target-dir=backup; chown -R mysql: /var/lib/mysql; systemctl start mariadb`)
 	run(typed(t, "Restore the whole cluster from a backup"), restored)
-	run(strings.ReplaceAll(typed(t, "The whole store is lost"), "CLUSTER", "shop"), "")
+	run(strings.ReplaceAll(typed(t, "Rebuild the store after quorum loss"), "CLUSTER", "shop"), "")
 	run("baton setup", "")
 
 	if now := steady(t, h); now != restored {
