@@ -1,7 +1,8 @@
-# Three instances of AWS in three zones of a region, without a virtual address: clients
-# outside come by an Elastic IP, clients inside by a route that leads across the zones'
-# subnets to an address that the primary's host has, and by a name at Route 53. The
-# instances' role has the permissions (docs/reference/configuration.md), so there is no file of keys.
+# Three AWS instances in three availability zones of one region, without an ARP-based VIP.
+# External clients connect through an Elastic IP. Internal clients use a Route 53 name, or a
+# VPC route that points an address to the primary's host across subnets. The instance role
+# has the required permissions (docs/endpoints/clouds.md, docs/endpoints/dns.md), so no
+# keys_file is needed.
 node: db1
 cluster: shop
 nodes:
@@ -21,7 +22,7 @@ endpoints:
     timeout: 5s
     check: 30s
     aws_route:
-      destination: 10.99.0.1/32 # on the loopback interface of both hosts; source/destination check off
+      destination: 10.99.0.1/32 # on the loopback interface of both hosts; disable the source/destination check
       tables: [rtb-0aaaaaaaaaaaaaaaa, rtb-0bbbbbbbbbbbbbbbb]
       to: [db1=eni-0aaaaaaaaaaaaaaaa, db2=eni-0bbbbbbbbbbbbbbbb]
       region: eu-central-1

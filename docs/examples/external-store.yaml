@@ -1,7 +1,8 @@
-# An etcd cluster that runs already keeps the record, for many clusters of servers. If
-# anything but Baton uses it, its members need
+# An existing etcd cluster stores the cluster record; many Baton clusters can share it.
+# If other applications also use this etcd, start its members with
 #   --auto-compaction-mode=periodic --auto-compaction-retention=1h
-# or they are full within a week, and no failover is possible. Where etcd knows users, add
+# Otherwise etcd fills up within a week, and failover becomes impossible.
+# If etcd authentication is enabled, add these keys to store:
 #   user: baton, password_file: etcd.password
 node: db1
 cluster: shop

@@ -1,5 +1,5 @@
-# Three servers on one quiet LAN, out for about a second when a host is lost.
-# db3 takes the backups and is never primary; its server listens elsewhere.
+# Three servers on one stable LAN. Losing the primary's host causes an outage of about a second.
+# db3 is used for backups and is never promoted; its server has a different port and socket.
 node: db1
 cluster: shop
 profile: fast
@@ -21,6 +21,6 @@ addresses:
   - {address: 10.77.0.50, interface: eth0}
   - {address: "fd77::50", interface: eth0}
 detection:
-  # Clients come in over eth1; replication and the store use eth0.
+  # Clients connect through eth1; replication and the store use eth0.
   track:
     - {interface: eth1, gateway: 192.168.7.1}

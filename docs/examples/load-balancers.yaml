@@ -1,6 +1,6 @@
-# No virtual address: clients come through two HAProxies and two ProxySQLs, set by
-# whichever node is primary, and local services on the witness's host through its own
-# nginx and MySQL Router. Prometheus and other load balancers ask every node over HTTP.
+# A cluster without a VIP. Clients connect through two HAProxy and two ProxySQL instances,
+# which the primary's agent updates. Services on the witness host use its local nginx and
+# MySQL Router. Prometheus and other load balancers poll every node over HTTP.
 node: db1
 cluster: shop
 nodes:

@@ -1,5 +1,5 @@
-# Clients that come by a name: one in your own DNS zone, set by dynamic update, and a
-# zone that the nodes themselves answer for. docs/endpoints/dns.md says what both need.
+# Clients connect by DNS name. Baton sets one name in your own zone by dynamic update, and
+# the agents serve a second zone. See docs/endpoints/dns.md for the requirements of both.
 node: db1
 cluster: shop
 nodes:
@@ -20,5 +20,5 @@ endpoints:
       secret_file: tsig.secret
 dns:
   zone: shop.db.example.org
-  # Name servers that clients ask already: they follow by NOTIFY and transfer.
+  # Name servers that clients already use. They are updated by NOTIFY and zone transfer.
   secondaries: [10.0.0.53]

@@ -1,5 +1,5 @@
-# A cluster that runs already is watched, and nothing is changed: the way to see
-# what Baton would do before it may. Later: mode: active, and restart the agents.
+# Observe mode: Baton monitors an existing cluster and shows what it would do, but changes
+# nothing. To let Baton manage the cluster, set mode: active and restart the agents.
 node: db1
 cluster: shop
 mode: observe

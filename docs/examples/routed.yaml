@@ -1,5 +1,5 @@
-# Addresses that routers lead to: on loopback, announced by BGP from the agent itself, with
-# BFD. docs/endpoints/routes.md says what the routers need.
+# Routed VIPs: the VIPs are on the loopback interface, and the agent announces them by BGP,
+# with BFD. See docs/endpoints/routes.md for the router configuration.
 node: db1
 cluster: shop
 nodes:

@@ -1,7 +1,7 @@
-# Two data centres and a witness in the cloud. After the loss of a whole site the other
-# one takes over by itself, with every write that a client saw acknowledged: the witness
-# makes up the majority, and every write was there. As long as the primary's own site has
-# another server that could serve, the role stays in it.
+# Two data centres and a witness in the cloud. If a whole site is lost, Baton fails over to
+# the other site without losing acknowledged writes: the witness completes the quorum, and the
+# other site has received every acknowledged write. If the primary's own site still has an
+# eligible replica, Baton promotes that replica instead.
 node: a1
 cluster: orders
 profile: wan
@@ -18,8 +18,8 @@ server:
   probe: {password_file: probe.password}
 durability:
   mode: lossless
-  # A write is answered once the other data centre has it, which takes a round trip between
-  # the two. While that one is away, the primary's neighbour acknowledges in its place.
+  # A commit returns once the other data centre has received it, which adds one round trip.
+  # While the other data centre is unreachable, a replica in the primary's site acknowledges.
   across_sites: true
-  # If nobody is left to acknowledge, writes wait; better that than an answer that is lost.
+  # If no replica can acknowledge, commits wait, so that no acknowledged write can be lost.
   alone: wait

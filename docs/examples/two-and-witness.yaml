@@ -1,5 +1,5 @@
-# Two servers and a witness on one LAN, the smallest cluster there is.
-# The witness may be any small machine that fails independently of both servers.
+# The smallest possible cluster: two database servers and a witness on one LAN.
+# The witness can be any small machine that fails independently of both servers.
 node: db1
 cluster: shop
 nodes:

@@ -1,4 +1,4 @@
-# The name of each host is that of its node. A witness has `baton_role: witness`.
+# Each host name is also the Baton node name. For a witness, set `baton_role: witness`.
 baton:
   hosts:
     db1: {ansible_host: 10.0.0.11}
@@ -8,4 +8,4 @@ baton:
     ansible_user: root
     baton_cluster: shop
     baton_addresses: [10.0.0.50@eth0]
-    baton_package: baton_amd64.deb # on the machine that Ansible runs on
+    baton_package: baton_amd64.deb # path on the Ansible control node

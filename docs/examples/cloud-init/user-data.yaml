@@ -1,12 +1,12 @@
 #cloud-config
-# Makes a new Debian host a node of a cluster. `baton init` has made the files of all nodes in
-# baton-shop; this puts each node's into a copy of this file, which its host gets as user data:
+# Sets up a new Debian host as a cluster node. First run `baton init` to generate the files of all
+# nodes in baton-shop. The following loop then creates one user data file per node:
 #
 #   for node in db1 db2 db3; do
 #     sed "s|NODE_FILES|$(tar -C baton-shop/$node -cz . | base64 -w0)|" user-data.yaml >$node.yaml
 #   done
 #
-# Whoever can read a host's user data has its passwords: take it away when the host is up.
+# The user data contains the node's passwords, so delete it after the host has been set up.
 
 packages: [mariadb-server, mariadb-backup]
 

@@ -1,8 +1,8 @@
 # baton_cluster and baton_package have no default: see inventory.yaml.
 
-baton_group: baton # the inventory's group with all hosts of the cluster
+baton_group: baton # the inventory group that contains all hosts of the cluster
 baton_role: data # or witness: a host without a database server
-baton_addresses: [] # virtual ones for the clients, as ADDRESS@INTERFACE
+baton_addresses: [] # VIPs for the clients, as ADDRESS@INTERFACE
 baton_server_packages: [mariadb-server, mariadb-backup]
-baton_init_options: "" # more words for `baton init`, such as --profile wan
-baton_setup_options: "" # and for `baton setup`: --restart-server, if a server has data
+baton_init_options: "" # extra arguments for `baton init`, such as --profile wan
+baton_setup_options: "" # extra arguments for `baton setup`, such as --restart-server if a server has data

@@ -1,5 +1,5 @@
-# What docs/install.md has people type. The files of the cluster are made on its first host and
-# reach the others through Ansible's memory: the machine that it runs on keeps no secret.
+# Automates the steps of docs/install.md. The cluster's files are generated on the first host and
+# copied to the other hosts through Ansible's memory, so the control node stores no secrets.
 
 - name: Install the database server
   ansible.builtin.apt:
@@ -16,11 +16,11 @@
 - name: Install Baton
   ansible.builtin.apt:
     deb: /var/cache/baton.deb
-  when: not (ansible_check_mode and baton_copied is changed) # a check has copied nothing
+  when: not (ansible_check_mode and baton_copied is changed) # check mode does not copy the package
 
 - name: See who is a node already
   ansible.builtin.stat:
-    path: /etc/systemd/system/multi-user.target.wants/baton.service # the last thing that `baton setup` makes
+    path: /etc/systemd/system/multi-user.target.wants/baton.service # `baton setup` creates this link last
   register: baton_node
 
 - name: Make this host a node
