@@ -16,7 +16,7 @@ func TestSafetyNamesWhatThereIs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, found := strings.Cut(string(page), "## The invariants, and what checks each")
+	_, table, found := strings.Cut(string(page), "## Invariants and their tests")
 	table, _, _ = strings.Cut(table, "\n## ")
 	rows := regexp.MustCompile(`(?m)^\| I[0-9]+ \|.*$`).FindAllString(table, -1)
 	if !found || len(rows) < 15 {
