@@ -1,5 +1,5 @@
-// Package core_test keeps the core pure: no clock, I/O, goroutine, lock, log or
-// random number inside.
+// Package core_test checks that the core packages have no side effects: they use no clock, I/O,
+// goroutines, locks, logging or unseeded random numbers.
 package core_test
 
 import (
@@ -16,27 +16,27 @@ import (
 	"testing"
 )
 
-const core = "github.com/baton-db/baton/internal/core/"
+const coreImportPrefix = "github.com/baton-db/baton/internal/core/"
 
-// pure are the packages that the core may import besides itself: they compute.
-// Whoever wants another one shows that it does nothing else.
-var pure = []string{
+// allowedImports lists the packages outside the core that the core may import. Add a package only
+// if it has no side effects.
+var allowedImports = []string{
 	"bytes", "cmp", "container/heap", "crypto/sha256", "encoding", "encoding/binary", "encoding/hex", "encoding/json",
 	"errors", "fmt", "hash/fnv", "iter", "maps", "math", "math/bits", "math/rand/v2", "net/netip", "reflect", "slices",
 	"sort", "strconv", "strings", "time", "unicode", "unicode/utf8",
 }
 
-// impure are names of pure packages that read or change the world.
-var impure = map[string][]string{
+// forbiddenNames lists the names in allowed packages that do I/O or read the clock.
+var forbiddenNames = map[string][]string{
 	"fmt": {"Print", "Printf", "Println", "Scan", "Scanf", "Scanln"},
 	"time": {"Now", "Since", "Until", "After", "AfterFunc", "Tick", "NewTicker", "NewTimer",
 		"Sleep", "Local", "LoadLocation"},
 }
 
-// seeded are the names of math/rand/v2 that need no global source.
-var seeded = []string{"New", "NewPCG", "NewChaCha8", "NewZipf", "PCG", "ChaCha8", "Rand", "Source", "Zipf"}
+// seededRandNames lists the names in math/rand/v2 that do not use the global source.
+var seededRandNames = []string{"New", "NewPCG", "NewChaCha8", "NewZipf", "PCG", "ChaCha8", "Rand", "Source", "Zipf"}
 
-func TestTheCoreIsPure(t *testing.T) {
+func TestCore_HasNoSideEffects(t *testing.T) {
 	documented := map[string]bool{}
 	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(name, ".go") {
@@ -48,7 +48,7 @@ func TestTheCoreIsPure(t *testing.T) {
 			return err
 		}
 		if strings.HasSuffix(name, "_test.go") {
-			for _, finding := range sleeps(fset, file) {
+			for _, finding := range findSleeps(fset, file) {
 				t.Error(finding)
 			}
 			return nil
@@ -56,7 +56,7 @@ func TestTheCoreIsPure(t *testing.T) {
 
 		dir := filepath.Dir(name)
 		documented[dir] = documented[dir] || strings.HasPrefix(file.Doc.Text(), "Package "+file.Name.Name+" ")
-		for _, finding := range check(fset, file) {
+		for _, finding := range checkPurity(fset, file) {
 			t.Error(finding)
 		}
 		return nil
@@ -66,7 +66,7 @@ func TestTheCoreIsPure(t *testing.T) {
 	}
 	for _, want := range []string{"cluster", "gtid", "detect", "candidate"} {
 		if _, seen := documented[want]; !seen {
-			t.Errorf("package %s was not found: is the test looking at the right place?", want)
+			t.Errorf("package %s was not found: check the directory that the test scans", want)
 		}
 	}
 
@@ -77,9 +77,9 @@ func TestTheCoreIsPure(t *testing.T) {
 	}
 }
 
-// check returns everything in a file that is not pure.
-func check(fset *token.FileSet, file *ast.File) []string {
-	c := checker{fset: fset, imports: map[string]string{}}
+// checkPurity returns all purity violations in a file.
+func checkPurity(fset *token.FileSet, file *ast.File) []string {
+	c := purityChecker{fset: fset, imports: map[string]string{}}
 	for _, spec := range file.Imports {
 		c.checkImport(spec)
 	}
@@ -90,45 +90,45 @@ func check(fset *token.FileSet, file *ast.File) []string {
 	return c.findings
 }
 
-type checker struct {
+type purityChecker struct {
 	fset     *token.FileSet
-	imports  map[string]string // local name to path
+	imports  map[string]string // maps the local name to the import path
 	findings []string
 }
 
-func (c *checker) found(n ast.Node, format string, args ...any) {
+func (c *purityChecker) report(n ast.Node, format string, args ...any) {
 	c.findings = append(c.findings, fmt.Sprintf("%s: %s", c.fset.Position(n.Pos()), fmt.Sprintf(format, args...)))
 }
 
-func (c *checker) checkImport(spec *ast.ImportSpec) {
+func (c *purityChecker) checkImport(spec *ast.ImportSpec) {
 	from, err := strconv.Unquote(spec.Path.Value)
 	if err != nil {
-		c.found(spec, "import %s", spec.Path.Value)
+		c.report(spec, "import %s", spec.Path.Value)
 		return
 	}
-	if !strings.HasPrefix(from, core) && !slices.Contains(pure, from) {
-		c.found(spec, "imports %s, which is neither of the core nor on the list of pure packages", from)
+	if !strings.HasPrefix(from, coreImportPrefix) && !slices.Contains(allowedImports, from) {
+		c.report(spec, "imports %s, which is neither a core package nor in allowedImports", from)
 	}
 	name := strings.TrimSuffix(from, "/v2")
 	name = path.Base(name)
 	if spec.Name != nil {
 		if name = spec.Name.Name; name == "." || name == "_" {
-			c.found(spec, "imports %s as %q, which hides what is used of it", from, name)
+			c.report(spec, "imports %s as %q, which hides what is used from it", from, name)
 		}
 	}
 
 	c.imports[name] = from
 }
 
-// checkDecl looks for state that outlives a call, and code that nobody calls.
-func (c *checker) checkDecl(d ast.Decl) {
+// checkDecl reports package-level variables, init functions and functions without a body.
+func (c *purityChecker) checkDecl(d ast.Decl) {
 	switch d := d.(type) {
 	case *ast.FuncDecl:
 		if d.Recv == nil && d.Name.Name == "init" {
-			c.found(d, "func init runs unasked")
+			c.report(d, "func init runs implicitly")
 		}
 		if d.Body == nil {
-			c.found(d, "%s has its body elsewhere", d.Name.Name)
+			c.report(d, "%s has no Go body", d.Name.Name)
 		}
 
 	case *ast.GenDecl:
@@ -139,72 +139,72 @@ func (c *checker) checkDecl(d ast.Decl) {
 			v := spec.(*ast.ValueSpec)
 			for i, name := range v.Names {
 				if name.Name != "_" && (i >= len(v.Values) || !c.isNewError(v.Values[i])) {
-					c.found(name, "variable %s of the package can change: make it a constant or the result of a function", name.Name)
+					c.report(name, "package-level variable %s is mutable: use a constant or a function", name.Name)
 				}
 			}
 		}
 	}
 }
 
-func (c *checker) isNewError(e ast.Expr) bool {
+func (c *purityChecker) isNewError(e ast.Expr) bool {
 	call, ok := e.(*ast.CallExpr)
 	if !ok {
 		return false
 	}
-	from, name := c.selected(call.Fun)
+	from, name := c.qualifiedName(call.Fun)
 	return from == "errors" && name == "New"
 }
 
-// selected returns the package and name of a qualified identifier.
-func (c *checker) selected(n ast.Node) (from, name string) {
+// qualifiedName returns the import path and the name of a qualified identifier.
+func (c *purityChecker) qualifiedName(n ast.Node) (from, name string) {
 	sel, ok := n.(*ast.SelectorExpr)
 	if !ok {
 		return "", ""
 	}
 	x, ok := sel.X.(*ast.Ident)
-	if !ok || x.Obj != nil { // a variable of that name
+	if !ok || x.Obj != nil { // a variable shadows the package name
 		return "", ""
 	}
 	return c.imports[x.Name], sel.Sel.Name
 }
 
-func (c *checker) checkNode(n ast.Node) bool {
+func (c *purityChecker) checkNode(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.GoStmt:
-		c.found(n, "starts a goroutine")
+		c.report(n, "starts a goroutine")
 	case *ast.SendStmt:
-		c.found(n, "sends to a channel")
+		c.report(n, "sends to a channel")
 	case *ast.SelectStmt:
-		c.found(n, "waits for channels")
+		c.report(n, "waits for channels")
 	case *ast.ChanType:
-		c.found(n, "has a channel")
+		c.report(n, "has a channel")
 	case *ast.UnaryExpr:
 		if n.Op == token.ARROW {
-			c.found(n, "receives from a channel")
+			c.report(n, "receives from a channel")
 		}
 	case *ast.CallExpr:
 		if f, ok := n.Fun.(*ast.Ident); ok && f.Obj == nil && (f.Name == "print" || f.Name == "println") {
-			c.found(n, "prints")
+			c.report(n, "prints")
 		}
 	case *ast.SelectorExpr:
-		from, name := c.selected(n)
-		if slices.Contains(impure[from], name) || from == "math/rand/v2" && !slices.Contains(seeded, name) {
-			c.found(n, "uses %s.%s", from, name)
+		from, name := c.qualifiedName(n)
+		if slices.Contains(forbiddenNames[from], name) || from == "math/rand/v2" && !slices.Contains(seededRandNames, name) {
+			c.report(n, "uses %s.%s", from, name)
 		}
 	}
 	return true
 }
 
-// sleeps finds tests that wait for time to pass.
-func sleeps(fset *token.FileSet, file *ast.File) []string {
-	c := checker{fset: fset, imports: map[string]string{}}
+// findSleeps reports calls of time.Sleep in a test file.
+func findSleeps(fset *token.FileSet, file *ast.File) []string {
+	c := purityChecker{fset: fset, imports: map[string]string{}}
 	for _, spec := range file.Imports {
 		c.checkImport(spec)
 	}
-	c.findings = nil // tests may import what they like
+	c.findings = nil // tests may import any package
 	ast.Inspect(file, func(n ast.Node) bool {
-		if from, name := c.selected(n); from == "time" && name == "Sleep" {
-			c.found(n, "a test of the core sleeps")
+		if from, name := c.qualifiedName(n); from == "time" && name == "Sleep" {
+			c.report(n, "core tests must not call time.Sleep")
 		}
 		return true
 	})
