@@ -213,8 +213,8 @@ type Alternative struct {
 
 // PlanOf makes the plan of a choice.
 func PlanOf(c candidate.Choice) Plan {
-	plan := Plan{Candidate: c.Winner, By: c.Decided}
-	for _, p := range c.Passed {
+	plan := Plan{Candidate: c.Winner, By: c.DecidedBy}
+	for _, p := range c.Rejected {
 		plan.Passed = append(plan.Passed, Alternative{Node: p.Node, Reason: p.Reason, Detail: p.Detail,
 			Possible: possible(p.Reason)})
 	}

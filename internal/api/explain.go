@@ -185,7 +185,7 @@ func evidence(s Snapshot, st Status) []string {
 }
 
 func ifGone(s Snapshot, o decide.Outlook, past []timeline.Switch) IfGone {
-	g := IfGone{Promoted: o.Choice.Winner, By: o.Choice.Decided, Forced: o.Forced, Needed: o.Needed}
+	g := IfGone{Promoted: o.Choice.Winner, By: o.Choice.DecidedBy, Forced: o.Forced, Needed: o.Needed}
 	if o.Held != cluster.Nothing {
 		g.Held = &Verdict{Reason: o.Held, Detail: o.HeldDetail}
 	}

@@ -9,8 +9,8 @@ import (
 
 func TestChoose_RanksByApplyTime(t *testing.T) {
 	const mb = 1 << 20
-	replica := func(name cluster.NodeName, executed string, b cluster.Backlog, more ...with) Replica {
-		r := node(name, "0-1-9000", append(more, applied(executed))...)
+	replica := func(name cluster.NodeName, executed string, b cluster.Backlog, more ...replicaOption) Replica {
+		r := newTestReplica(name, "0-1-9000", append(more, withApplied(executed))...)
 		r.Server.Replica.Received, r.Server.Replica.Backlog = gtid.MustParse("0-1-9000"), b
 		return r
 	}
@@ -22,24 +22,24 @@ func TestChoose_RanksByApplyTime(t *testing.T) {
 	}
 	fast := cluster.Backlog{Bytes: 4 * mb, ByteRate: 2 * mb}
 
-	// db3 wins every case, against the order of names.
+	// db3 must win every case, although db2 would win by name.
 	for name, tt := range map[string]struct{ db2, db3 Replica }{
-		"most of a transaction is done":  {replica("db2", "0-1-8999", rows(100, 9000, 100)), replica("db3", "0-1-8999", rows(8000, 9000, 100))},
-		"the other has to start again":   {replica("db2", "0-1-8999", cluster.Backlog{Bytes: 1000}), replica("db3", "0-1-8999", rows(7000, 9000, 100))},
-		"less is done, but faster":       {replica("db2", "0-1-8999", rows(5000, 9000, 10)), replica("db3", "0-1-8999", rows(1000, 9000, 1000))},
-		"no total, more rows are done":   {replica("db2", "0-1-8999", rows(100, 0, 100)), replica("db3", "0-1-8999", rows(8000, 0, 100))},
-		"committing":                     {replica("db2", "0-1-8999", rows(100, 9000, 100)), replica("db3", "0-1-8999", rows(9000, 9000, 0))},
-		"many small against few large":   {replica("db2", "0-1-8998", cluster.Backlog{Bytes: 900 * mb, ByteRate: 9 * mb}), replica("db3", "0-1-1000", fast)},
-		"many small against a slow one":  {replica("db2", "0-1-8999", rows(100, 9000, 100)), replica("db3", "0-1-1000", fast)},
-		"the other has DDL still ahead":  {replica("db2", "0-1-1000", fast), replica("db3", "0-1-8999", in(cluster.ApplierStatement, 10, 60))},
-		"longer in DDL of unknown size":  {replica("db2", "0-1-8999", in(cluster.ApplierStatement, 2, 0)), replica("db3", "0-1-8999", in(cluster.ApplierStatement, 50, 0))},
-		"the other is blocked":           {replica("db2", "0-1-8999", in(cluster.ApplierBlocked, 9, 0)), replica("db3", "0-1-1000", fast)},
-		"blocked, but minutes ahead":     {replica("db2", "0-1-1000", cluster.Backlog{Bytes: 900 * mb, ByteRate: mb}), replica("db3", "0-1-8999", in(cluster.ApplierBlocked, 9, 0))},
-		"within a second, fewer to do":   {replica("db2", "0-1-8990", cluster.Backlog{Bytes: 100, ByteRate: mb}), replica("db3", "0-1-8995", cluster.Backlog{Bytes: mb / 2, ByteRate: mb})},
-		"an old agent, by transactions":  {replica("db2", "0-1-8000", cluster.Backlog{}), replica("db3", "0-1-1000", fast)},
-		"preference comes before a time": {replica("db2", "0-1-9000", cluster.Backlog{}), replica("db3", "0-1-1000", fast, prefer(1))},
+		"most of a transaction is done":                 {replica("db2", "0-1-8999", rows(100, 9000, 100)), replica("db3", "0-1-8999", rows(8000, 9000, 100))},
+		"db2 has not started the transaction":           {replica("db2", "0-1-8999", cluster.Backlog{Bytes: 1000}), replica("db3", "0-1-8999", rows(7000, 9000, 100))},
+		"fewer rows are done, but at a higher rate":     {replica("db2", "0-1-8999", rows(5000, 9000, 10)), replica("db3", "0-1-8999", rows(1000, 9000, 1000))},
+		"total is unknown, more rows are done":          {replica("db2", "0-1-8999", rows(100, 0, 100)), replica("db3", "0-1-8999", rows(8000, 0, 100))},
+		"committing":                                    {replica("db2", "0-1-8999", rows(100, 9000, 100)), replica("db3", "0-1-8999", rows(9000, 9000, 0))},
+		"many small transactions beat a few large ones": {replica("db2", "0-1-8998", cluster.Backlog{Bytes: 900 * mb, ByteRate: 9 * mb}), replica("db3", "0-1-1000", fast)},
+		"many small transactions beat a slow one":       {replica("db2", "0-1-8999", rows(100, 9000, 100)), replica("db3", "0-1-1000", fast)},
+		"db2 has not reached the DDL yet":               {replica("db2", "0-1-1000", fast), replica("db3", "0-1-8999", in(cluster.ApplierStatement, 10, 60))},
+		"further into DDL of unknown duration":          {replica("db2", "0-1-8999", in(cluster.ApplierStatement, 2, 0)), replica("db3", "0-1-8999", in(cluster.ApplierStatement, 50, 0))},
+		"db2 is blocked":                                {replica("db2", "0-1-8999", in(cluster.ApplierBlocked, 9, 0)), replica("db3", "0-1-1000", fast)},
+		"blocked, but minutes ahead":                    {replica("db2", "0-1-1000", cluster.Backlog{Bytes: 900 * mb, ByteRate: mb}), replica("db3", "0-1-8999", in(cluster.ApplierBlocked, 9, 0))},
+		"equal times, fewer transactions to apply":      {replica("db2", "0-1-8990", cluster.Backlog{Bytes: 100, ByteRate: mb}), replica("db3", "0-1-8995", cluster.Backlog{Bytes: mb / 2, ByteRate: mb})},
+		"older agent reports only a transaction count":  {replica("db2", "0-1-8000", cluster.Backlog{}), replica("db3", "0-1-1000", fast)},
+		"preference outranks apply time":                {replica("db2", "0-1-9000", cluster.Backlog{}), replica("db3", "0-1-1000", fast, withPreference(1))},
 	} {
-		for _, e := range []Election{among(tt.db2, tt.db3), among(tt.db2, tt.db3).planned()} {
+		for _, e := range []Election{electionAmong(tt.db2, tt.db3), electionAmong(tt.db2, tt.db3).asSwitchover()} {
 			if c, _ := Choose(e); c.Winner != "db3" {
 				t.Errorf("%s (planned: %t): %s wins; %s", name, e.Planned, c.Winner, c.Summary())
 			}

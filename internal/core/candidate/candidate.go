@@ -1,9 +1,9 @@
-// Package candidate answers which replica becomes primary, and why each other
-// node was passed over.
+// Package candidate chooses the replica that becomes primary, and explains why each other node was
+// rejected.
 //
-// It never asks a server and never waits: who has not promised yet is passed
-// over. The one rule: every node that is given the same facts makes the same
-// choice, whatever order they come in. (docs/dev/design.md, An election.)
+// It never queries a server and never waits: a node that has not promised yet is rejected. The
+// choice is deterministic: given the same facts, in any order, every node chooses the same replica.
+// See docs/dev/design.md, "An election".
 package candidate
 
 import (
@@ -11,36 +11,35 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// Replica is one data node as a choice sees it.
+// Replica describes one data node as input to an election.
 type Replica struct {
 	Node   cluster.Node
 	Server cluster.ServerFact
-	// Promise is the node's promise for the election's epoch; nil if it has
-	// not given one.
+	// Promise is the node's promise for the election's epoch, or nil if the node has not promised.
 	Promise *cluster.Promise
 	Errant  gtid.Set
-	// Observes says that its agent only observes (mode: observe): it would
-	// carry nothing out.
-	Observes bool
-	// Maintenance says who works on it, and why; empty if nobody does.
-	Maintenance string
-	Held        string // why it waits for a person; empty if it does not
-	Unfit       string // what clients would lose with it, by its settings; empty if nothing
-	Strain      string // of a check upon which a primary would be replaced; empty if there is none
-	Network     string // what is wrong with the clients' network there; empty if nothing is
-	Failed      bool   // failed as primary or candidate in the switch that is going on
-	// Unheard says that its agent has not been heard of lately: what its fact
-	// says of the server may be over, so it counts as down.
-	Unheard bool
+	// ObserveOnly is true if the node's agent runs with mode: observe, and so would not promote it.
+	ObserveOnly bool
+	// Maintenance describes who put the node in maintenance and why. It is empty if the node is not
+	// in maintenance.
+	Maintenance    string
+	HoldReason     string // why it waits for the operator; empty if it is not held
+	UnfitReason    string // why its settings are unsuitable for a primary; may be empty
+	CheckBreach    string // a breached health check that triggers failover; may be empty
+	NetworkProblem string // the problem with its client network; may be empty
+	Failed         bool   // it failed as primary or candidate in the current failover
+	// AgentUnresponsive is true if the node's agent has not reported recently. Its fact may be
+	// stale, so the server counts as down.
+	AgentUnresponsive bool
 }
 
-// Of returns the replica that a node's configuration and fact describe, in an
-// election at that epoch. A promise for another epoch does not count.
-func Of(node cluster.Node, fact cluster.Fact, election cluster.Epoch) Replica {
-	r := Replica{Node: node, Server: fact.Server, Errant: fact.Errant, Held: fact.Held,
-		Observes: fact.Mode == cluster.Observe, Unfit: fact.Server.UnfitAsPrimary()}
+// NewReplica builds a Replica from a node's configuration and fact, for the election of the given
+// epoch. It ignores a promise for another epoch.
+func NewReplica(node cluster.Node, fact cluster.Fact, election cluster.Epoch) Replica {
+	r := Replica{Node: node, Server: fact.Server, Errant: fact.Errant, HoldReason: fact.Held,
+		ObserveOnly: fact.Mode == cluster.Observe, UnfitReason: fact.Server.UnfitAsPrimary()}
 	if fact.Network.State == cluster.Down || fact.Network.State == cluster.Suspect {
-		r.Network = fact.Network.Evidence
+		r.NetworkProblem = fact.Network.Evidence
 	}
 	if fact.Promise != nil && fact.Promise.Epoch == election {
 		r.Promise = fact.Promise
@@ -48,95 +47,97 @@ func Of(node cluster.Node, fact cluster.Fact, election cluster.Epoch) Replica {
 	return r
 }
 
-// Election is everything that a choice rests on.
+// Election holds all inputs for choosing a primary.
 type Election struct {
-	// Replicas are all data nodes that could be chosen or whose data counts:
-	// after a failure the old primary too, in a planned switch all but it.
+	// Replicas are the data nodes that could be chosen or whose data must be considered. A failover
+	// includes the old primary; a switchover does not.
 	Replicas []Replica
-	// Quorums are those of the record. If they are satisfied by servers that
-	// are up, then nothing acknowledged can be on the others alone, and those
-	// cannot hold the election up. Without quorums every promise counts.
-	Quorums    []cluster.AckQuorum
-	Old        cluster.NodeName // the primary that is replaced
-	OldSite    string           // its site
-	OldVersion string           // what its server said; empty if that is not known
-	Sites      []string         // in order of preference
-	Wanted     cluster.NodeName
-	// Planned says that the primary lives and will hand off: nobody has
-	// promised, and the one chosen will be given everything.
+	// Quorums are the ack quorums of the record. If servers that are up satisfy them, no
+	// acknowledged transaction can exist only on the other servers, so those cannot block the
+	// election. Without quorums, the data of every promise is required.
+	Quorums       []cluster.AckQuorum
+	OldPrimary    cluster.NodeName // the primary that is being replaced
+	OldSite       string           // the old primary's site
+	OldVersion    string           // the old primary's server version; empty if unknown
+	Sites         []string         // in order of preference
+	RequestedNode cluster.NodeName
+	// Planned is true for a switchover: the primary is alive, no node has promised, and the winner
+	// will receive all transactions from the primary.
 	Planned bool
-	// Force says that a person accepts to lose what cannot be had.
+	// Force is true if the operator accepts the loss of transactions that cannot be retrieved.
 	Force bool
 }
 
 // Choice is the outcome of an election.
 type Choice struct {
-	// Winner is to become primary; empty if nobody can.
+	// Winner is the node to promote. It is empty if no node is eligible.
 	Winner cluster.NodeName
-	// Required is what the winner must hold before it serves; empty in a
-	// planned switch, where the old primary's final position says it.
+	// Required is the GTID set that the winner must have before it serves. It is empty in a
+	// switchover, which uses the old primary's final position instead.
 	Required gtid.Set
-	// Source is a node that holds all of Required, if the winner does not.
+	// Source is a node that has all of Required. It is set only if the winner lacks part of
+	// Required.
 	Source cluster.NodeName
-	// Apart is what somebody wrote on the winner alone: whoever has gone past it would lack
-	// it for ever.
-	Apart gtid.Set
-	// Decided is the comparison by which the winner came before the runner-up,
-	// OnlyCandidate or AskedFor; without a winner, why there is none.
-	Decided cluster.Reason
-	// Passed are all the others, sorted by name.
-	Passed []Passed
+	// WinnerOnly holds transactions that were written directly on the winner while it was a
+	// replica. A replica that is already past their sequence numbers would never receive them.
+	WinnerOnly gtid.Set
+	// DecidedBy is the comparison that ranked the winner above the second-best node, or
+	// OnlyCandidate or RequestedByOperator. Without a winner, it is the reason why no node was
+	// chosen.
+	DecidedBy cluster.Reason
+	// Rejected lists all other nodes, sorted by name.
+	Rejected []Rejection
 }
 
-// Passed is a node that was not chosen.
-type Passed struct {
+// Rejection explains why a node was not chosen.
+type Rejection struct {
 	Node   cluster.NodeName
 	Reason cluster.Reason
-	Detail string // the evidence, for people
+	Detail string // the evidence, for operators
 }
 
-// Choose elects a primary. It reports false if nobody can be chosen; the
-// choice then says why, and why not for each node.
+// Choose elects a primary. If no node is eligible, it returns false, and the Choice gives the
+// overall reason and a reason for each node.
 //
-// Nodes that must not serve are dropped (disqualify), and so are those that
-// could not come to hold everything required, by themselves or from another.
-// The rest is put in order by the comparisons of rank. Reluctance comes before
-// all of them: a node that failed in this switch, that is too new for another to
-// follow, or older than the primary before, is chosen only if nobody else can serve.
+// Choose first rejects the nodes that must not serve (see disqualify), and those that neither have
+// all required transactions nor can fetch them from another node. It then orders the rest with
+// rank. Some nodes are chosen only as a last resort, whatever their rank: a node that already
+// failed in this failover, that is too new for another node to replicate from, or that is older
+// than the old primary.
 //
-// What somebody wrote on a replica counts only if nobody can serve without that replica,
-// and what a person accepts to lose is lost only if nobody can serve with it.
+// Transactions written directly on a replica are required only if no node can serve without that
+// replica. A forced election loses transactions only if no node can serve with them.
 func Choose(e Election) (Choice, bool) {
 	if e.Force {
-		whole := e
-		whole.Force = false
-		if c, found := Choose(whole); found {
+		unforced := e
+		unforced.Force = false
+		if c, found := Choose(unforced); found {
 			return c, true
 		}
 	}
 
-	c, strays, found := choose(e, "")
+	c, strays, found := chooseWithLocalWrites(e, "")
 	for _, n := range strays {
 		if found {
 			break
 		}
-		if with, _, can := choose(e, n); can {
+		if with, _, can := chooseWithLocalWrites(e, n); can {
 			return with, true
 		}
 	}
 	return c, found
 }
 
-// choose elects a primary among nodes whose strays do not count, but those of one; it also
-// returns whose they are.
-func choose(e Election, counted cluster.NodeName) (c Choice, strays []cluster.NodeName, found bool) {
-	f := newField(e, counted)
-	c, found = f.choose()
-	for _, r := range f.runners {
+// chooseWithLocalWrites elects a primary, treating writes made directly on replicas as errant,
+// except those on the node counted. It also returns the other nodes that have such writes.
+func chooseWithLocalWrites(e Election, counted cluster.NodeName) (c Choice, strays []cluster.NodeName, found bool) {
+	f := newCandidatePool(e, counted)
+	c, found = f.chooseWinner()
+	for _, r := range f.contenders {
 		switch {
-		case r.stray.IsZero():
+		case r.localWrites.IsZero():
 		case r.Node.Name == counted && c.Winner == counted:
-			c.Apart = r.stray
+			c.WinnerOnly = r.localWrites
 		case r.Node.Name != counted:
 			strays = append(strays, r.Node.Name)
 		}
@@ -144,18 +145,18 @@ func choose(e Election, counted cluster.NodeName) (c Choice, strays []cluster.No
 	return c, strays, found
 }
 
-func (f *field) choose() (Choice, bool) {
+func (f *candidatePool) chooseWinner() (Choice, bool) {
 	e := f.election
-	if e.Wanted != "" {
-		f.passUnwanted(e.Wanted)
+	if e.RequestedNode != "" {
+		f.rejectUnrequested(e.RequestedNode)
 	}
-	if len(f.running()) == 0 {
-		return f.nobody(cluster.NobodyToPromote)
+	if len(f.eligible()) == 0 {
+		return f.noWinner(cluster.NobodyToPromote)
 	}
-	f.passUnable()
-	if len(f.running()) == 0 {
-		return f.nobody(cluster.NoOneHoldsAll)
+	f.rejectIncomplete()
+	if len(f.eligible()) == 0 {
+		return f.noWinner(cluster.NoOneHoldsAll)
 	}
-	f.passReluctant()
-	return f.winner(), true
+	f.rejectLastResorts()
+	return f.pickWinner(), true
 }

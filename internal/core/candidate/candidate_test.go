@@ -9,381 +9,381 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// passed is the reason of each node that was passed over.
-type passed map[cluster.NodeName]cluster.Reason
+// rejections maps each rejected node to the reason for its rejection.
+type rejections map[cluster.NodeName]cluster.Reason
 
-type outcome struct {
+type choiceSummary struct {
 	Winner   cluster.NodeName
 	Required string
 	Source   cluster.NodeName
 	Decided  cluster.Reason
-	Passed   passed
+	Passed   rejections
 }
 
-func outcomeOf(c Choice) outcome {
-	o := outcome{c.Winner, c.Required.String(), c.Source, c.Decided, passed{}}
-	for _, p := range c.Passed {
+func summarizeChoice(c Choice) choiceSummary {
+	o := choiceSummary{c.Winner, c.Required.String(), c.Source, c.DecidedBy, rejections{}}
+	for _, p := range c.Rejected {
 		o.Passed[p.Node] = p.Reason
 	}
 	return o
 }
 
-func check(t *testing.T, e Election, want outcome) {
+func checkChoice(t *testing.T, e Election, want choiceSummary) {
 	t.Helper()
 	c, ok := Choose(e)
-	if diff := cmp.Diff(want, outcomeOf(c)); diff != "" {
+	if diff := cmp.Diff(want, summarizeChoice(c)); diff != "" {
 		t.Errorf("(-want +got)\n%s\n%s", diff, c.Summary())
 	}
 	if ok != (c.Winner != "") {
 		t.Errorf("ok is %t with winner %q", ok, c.Winner)
 	}
-	for _, p := range c.Passed {
+	for _, p := range c.Rejected {
 		if p.Reason == "" || p.Detail == "" {
-			t.Errorf("%s is passed over without reason or evidence: %+v", p.Node, p)
+			t.Errorf("%s was rejected without a reason or detail: %+v", p.Node, p)
 		}
 	}
 }
 
-func TestWhoMayServe(t *testing.T) {
-	ok := node("db3", "0-1-100")
-	// Each of these would win by name if it were eligible.
+func TestChoose_RejectsIneligibleNodes(t *testing.T) {
+	ok := newTestReplica("db3", "0-1-100")
+	// Each of these nodes would win by name if it were eligible.
 	for name, tt := range map[string]struct {
 		other Replica
 		why   cluster.Reason
 	}{
-		"a node marked never":              {node("db2", "0-1-100", never), cluster.PassedNever},
-		"a node whose agent only observes": {node("db2", "0-1-100", observes), cluster.PassedObserving},
-		"a node that somebody works on": {
-			node("db2", "0-1-100", func(r *Replica) { r.Maintenance = "ann works on it" }), cluster.PassedMaintenance},
-		"a node that has not promised": {node("db2", "0-1-100", silent), cluster.PassedNoPromise},
+		"a node marked never":              {newTestReplica("db2", "0-1-100", neverPromote), cluster.PassedNever},
+		"a node whose agent only observes": {newTestReplica("db2", "0-1-100", observeOnly), cluster.PassedObserving},
+		"a node in maintenance": {
+			newTestReplica("db2", "0-1-100", func(r *Replica) { r.Maintenance = "put in maintenance by ann" }), cluster.PassedMaintenance},
+		"a node that has not promised": {newTestReplica("db2", "0-1-100", withoutPromise), cluster.PassedNoPromise},
 		"a node with errant transactions": {
-			node("db2", "0-1-100,0-2-7", errant("0-2-7")), cluster.PassedDiverged},
-		"a node without binary log":                   {node("db2", "0-1-100", noBinLog), cluster.PassedNoBinLog},
-		"a node that does not log what it replicates": {node("db2", "0-1-100", noLogUpdates), cluster.PassedNoBinLog},
-		"a node whose data ends in an earlier term":   {node("db2", "0-1-90", marked(term-1)), cluster.PassedOldEpoch},
-		"a node that nobody else could replicate from": {
-			node("db2", "0-1-100", version("11.4.2-MariaDB")), cluster.PassedNewerServer},
-		"a node that has lost the clients' network":     {node("db2", "0-1-100", cutOff), cluster.PassedNetwork},
-		"a node that failed in this switch":             {node("db2", "0-1-100", failed), cluster.PassedFailed},
-		"a node whose server stopped after it promised": {node("db2", "0-1-100", down), cluster.PassedServerDown},
+			newTestReplica("db2", "0-1-100,0-2-7", withErrant("0-2-7")), cluster.PassedDiverged},
+		"a node without binary log":              {newTestReplica("db2", "0-1-100", noBinLog), cluster.PassedNoBinLog},
+		"a node without log_slave_updates":       {newTestReplica("db2", "0-1-100", noLogUpdates), cluster.PassedNoBinLog},
+		"a node with data from an earlier epoch": {newTestReplica("db2", "0-1-90", withMarker(previousEpoch-1)), cluster.PassedOldEpoch},
+		"a node too new for the others to replicate from": {
+			newTestReplica("db2", "0-1-100", withVersion("11.4.2-MariaDB")), cluster.PassedNewerServer},
+		"a node without the client network":             {newTestReplica("db2", "0-1-100", networkDown), cluster.PassedNetwork},
+		"a node that failed in this failover":           {newTestReplica("db2", "0-1-100", failedBefore), cluster.PassedFailed},
+		"a node whose server stopped after it promised": {newTestReplica("db2", "0-1-100", serverStopped), cluster.PassedServerDown},
 		"a node whose server restarted since it promised": {
-			node("db2", "0-1-100", restarted("0-1-100")), cluster.PassedRestarted},
-		"a node whose agent is silent":                   {node("db2", "0-1-100", unheard), cluster.PassedServerDown},
-		"a node that waits for a person":                 {node("db2", "0-1-100", held), cluster.PassedHeld},
-		"never is said first of a node with many faults": {node("db2", "0-1-90", down, held, never), cluster.PassedNever},
+			newTestReplica("db2", "0-1-100", restartedWith("0-1-100")), cluster.PassedRestarted},
+		"a node whose agent does not respond": {newTestReplica("db2", "0-1-100", agentUnresponsive), cluster.PassedServerDown},
+		"a held node":                         {newTestReplica("db2", "0-1-100", heldForOperator), cluster.PassedHeld},
+		"a node with several faults, of which never is reported first,": {newTestReplica("db2", "0-1-90", serverStopped, heldForOperator, neverPromote), cluster.PassedNever},
 	} {
-		t.Run(name+" is passed over", func(t *testing.T) {
-			check(t, among(tt.other, ok), outcome{"db3", "0-1-100", "", cluster.OnlyCandidate, passed{"db2": tt.why}})
+		t.Run(name+" is rejected", func(t *testing.T) {
+			checkChoice(t, electionAmong(tt.other, ok), choiceSummary{"db3", "0-1-100", "", cluster.OnlyCandidate, rejections{"db2": tt.why}})
 		})
 	}
 }
 
-func TestOrder(t *testing.T) {
+func TestChoose_Ranking(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
-		want     outcome
+		want     choiceSummary
 	}{
-		"equal ones are split by name": {
-			among(node("db3", "0-1-100"), node("db2", "0-1-100")),
-			outcome{"db2", "0-1-100", "", cluster.PassedName, passed{"db3": cluster.PassedName}}},
-		"less to apply comes before name": {
-			among(node("db2", "0-1-100", applied("0-1-90")), node("db3", "0-1-100", applied("0-1-95"))),
-			outcome{"db3", "0-1-100", "", cluster.PassedBehind, passed{"db2": cluster.PassedBehind}}},
-		"one that holds everything comes before one that would have to fetch, however little": {
-			among(node("db2", "0-1-99"), node("db3", "0-1-100", applied("0-1-10"))),
-			outcome{"db3", "0-1-100", "", cluster.PassedIncomplete, passed{"db2": cluster.PassedIncomplete}}},
-		"the preferred one fetches what it lacks": {
-			among(node("db2", "0-1-100"), node("db3", "0-1-90", prefer(1))),
-			outcome{"db3", "0-1-100", "db2", cluster.PassedPreference, passed{"db2": cluster.PassedPreference}}},
-		"of two preferred ones the more preferred": {
-			among(node("db2", "0-1-100", prefer(1)), node("db3", "0-1-100", prefer(2)), node("db4", "0-1-100")),
-			outcome{"db3", "0-1-100", "", cluster.PassedPreference,
-				passed{"db2": cluster.PassedPreference, "db4": cluster.PassedPreference}}},
-		"the old primary's site comes before preference and before the order of sites": {
-			among(node("db2", "0-1-100", at("a"), prefer(9)), node("db3", "0-1-100", at("b"))).sites("b", "a", "b"),
-			outcome{"db3", "0-1-100", "", cluster.PassedSite, passed{"db2": cluster.PassedSite}}},
-		"then the sites in their order": {
-			among(node("db2", "0-1-100", at("cloud")), node("db3", "0-1-100", at("c")),
-				node("db4", "0-1-100", at("b"))).sites("a", "a", "b", "c", "cloud"),
-			outcome{"db4", "0-1-100", "", cluster.PassedSite, passed{"db2": cluster.PassedSite, "db3": cluster.PassedSite}}},
-		"a site that nobody configured comes last": {
-			among(node("db2", "0-1-100", at("x")), node("db3", "0-1-100", at("c"))).sites("a", "b", "c"),
-			outcome{"db3", "0-1-100", "", cluster.PassedSite, passed{"db2": cluster.PassedSite}}},
-		"each one passed over has its own reason": {
-			among(node("db2", "0-1-100"), node("db3", "0-1-100", at("b")),
-				node("db4", "0-1-100", prefer(-1)), node("db5", "0-1-50")),
-			outcome{"db2", "0-1-100", "", cluster.PassedIncomplete, passed{
+		"a tie is broken by name": {
+			electionAmong(newTestReplica("db3", "0-1-100"), newTestReplica("db2", "0-1-100")),
+			choiceSummary{"db2", "0-1-100", "", cluster.PassedName, rejections{"db3": cluster.PassedName}}},
+		"a smaller backlog outranks the name": {
+			electionAmong(newTestReplica("db2", "0-1-100", withApplied("0-1-90")), newTestReplica("db3", "0-1-100", withApplied("0-1-95"))),
+			choiceSummary{"db3", "0-1-100", "", cluster.PassedBehind, rejections{"db2": cluster.PassedBehind}}},
+		"a complete node outranks one that must fetch": {
+			electionAmong(newTestReplica("db2", "0-1-99"), newTestReplica("db3", "0-1-100", withApplied("0-1-10"))),
+			choiceSummary{"db3", "0-1-100", "", cluster.PassedIncomplete, rejections{"db2": cluster.PassedIncomplete}}},
+		"the preferred node fetches its missing transactions": {
+			electionAmong(newTestReplica("db2", "0-1-100"), newTestReplica("db3", "0-1-90", withPreference(1))),
+			choiceSummary{"db3", "0-1-100", "db2", cluster.PassedPreference, rejections{"db2": cluster.PassedPreference}}},
+		"the higher preference wins": {
+			electionAmong(newTestReplica("db2", "0-1-100", withPreference(1)), newTestReplica("db3", "0-1-100", withPreference(2)), newTestReplica("db4", "0-1-100")),
+			choiceSummary{"db3", "0-1-100", "", cluster.PassedPreference,
+				rejections{"db2": cluster.PassedPreference, "db4": cluster.PassedPreference}}},
+		"the old primary's site outranks preference and site order": {
+			electionAmong(newTestReplica("db2", "0-1-100", atSite("a"), withPreference(9)), newTestReplica("db3", "0-1-100", atSite("b"))).withSites("b", "a", "b"),
+			choiceSummary{"db3", "0-1-100", "", cluster.PassedSite, rejections{"db2": cluster.PassedSite}}},
+		"other sites rank in their configured order": {
+			electionAmong(newTestReplica("db2", "0-1-100", atSite("cloud")), newTestReplica("db3", "0-1-100", atSite("c")),
+				newTestReplica("db4", "0-1-100", atSite("b"))).withSites("a", "a", "b", "c", "cloud"),
+			choiceSummary{"db4", "0-1-100", "", cluster.PassedSite, rejections{"db2": cluster.PassedSite, "db3": cluster.PassedSite}}},
+		"an unlisted site ranks last": {
+			electionAmong(newTestReplica("db2", "0-1-100", atSite("x")), newTestReplica("db3", "0-1-100", atSite("c"))).withSites("a", "b", "c"),
+			choiceSummary{"db3", "0-1-100", "", cluster.PassedSite, rejections{"db2": cluster.PassedSite}}},
+		"each rejected node has its own reason": {
+			electionAmong(newTestReplica("db2", "0-1-100"), newTestReplica("db3", "0-1-100", atSite("b")),
+				newTestReplica("db4", "0-1-100", withPreference(-1)), newTestReplica("db5", "0-1-50")),
+			choiceSummary{"db2", "0-1-100", "", cluster.PassedIncomplete, rejections{
 				"db3": cluster.PassedSite, "db4": cluster.PassedPreference, "db5": cluster.PassedIncomplete}}},
 	} {
-		t.Run(name, func(t *testing.T) { check(t, tt.election, tt.want) })
+		t.Run(name, func(t *testing.T) { checkChoice(t, tt.election, tt.want) })
 	}
 }
 
-func TestNothingAcknowledgedIsLost(t *testing.T) {
+func TestChoose_RequiresAcknowledgedWrites(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
-		want     outcome
+		want     choiceSummary
 	}{
-		"what was received counts, although it is not applied": {
-			among(node("db2", "0-1-90"), node("db3", "0-1-100", applied("0-1-50"))),
-			outcome{"db3", "0-1-100", "", cluster.PassedIncomplete, passed{"db2": cluster.PassedIncomplete}}},
-		"after a restart only what was applied counts": {
-			among(node("db2", "0-1-90"), node("db3", "0-1-100", applied("0-1-50"), restarted("0-1-60"))),
-			outcome{"db2", "0-1-90", "", cluster.OnlyCandidate, passed{"db3": cluster.PassedRestarted}}},
-		"what a restarted server had applied must be had": {
-			among(node("db2", "0-1-90"), node("db3", "0-1-100", restarted("0-1-95"))),
-			outcome{"", "0-1-95", "", cluster.NoOneHoldsAll,
-				passed{"db2": cluster.PassedIncomplete, "db3": cluster.PassedRestarted}}},
-		"and so must what a server had that stopped": {
-			among(node("db2", "0-1-90"), node("db3", "0-1-100", applied("0-1-95"), down)),
-			outcome{"", "0-1-95", "", cluster.NoOneHoldsAll,
-				passed{"db2": cluster.PassedIncomplete, "db3": cluster.PassedServerDown}}},
-		"and so must what a silent node has applied since its promise": {
-			among(node("db2", "0-1-90"), node("db3", "0-1-100", unheard,
-				func(r *Replica) { r.Promise.Executed = gtid.MustParse("0-1-90") })).acked(1, "db2", "db3"),
-			outcome{"", "0-1-100", "", cluster.NoOneHoldsAll,
-				passed{"db2": cluster.PassedIncomplete, "db3": cluster.PassedServerDown}}},
-		"but not if the others show everything acknowledged": {
-			among(node("db1", "0-1-120", down), node("db2", "0-1-90"), node("db3", "0-1-100")).acked(1, "db2", "db3"),
-			outcome{"db3", "0-1-100", "", cluster.PassedIncomplete,
-				passed{"db1": cluster.PassedServerDown, "db2": cluster.PassedIncomplete}}},
-		"nor do they wait for a host that is gone": {
-			among(node("db2", "0-1-90"), node("db3", "0-1-100"), node("db4", "0-1-120", unheard)).acked(2, "db2", "db3", "db4"),
-			outcome{"db3", "0-1-100", "", cluster.PassedIncomplete,
-				passed{"db2": cluster.PassedIncomplete, "db4": cluster.PassedServerDown}}},
-		"a returned primary counts like any other node": {
-			among(node("db1", "0-1-120"), node("db2", "0-1-90", prefer(1)), node("db3", "0-1-100")).acked(1, "db2", "db3"),
-			outcome{"db2", "0-1-120", "db1", cluster.PassedPreference,
-				passed{"db1": cluster.PassedPreference, "db3": cluster.PassedPreference}}},
-		"one that may never serve still gives what it has": {
-			among(node("db2", "0-1-100", never), node("db3", "0-1-90")),
-			outcome{"db3", "0-1-100", "db2", cluster.OnlyCandidate, passed{"db2": cluster.PassedNever}}},
-		"one without binary log cannot": {
-			among(node("db2", "0-1-100", noBinLog), node("db3", "0-1-90")),
-			outcome{"", "0-1-100", "", cluster.NoOneHoldsAll,
-				passed{"db2": cluster.PassedNoBinLog, "db3": cluster.PassedIncomplete}}},
-		"nor can one that is too new to be replicated from": {
-			among(node("db2", "0-1-100", version("11.4.2")), node("db3", "0-1-90")),
-			outcome{"db2", "0-1-100", "", cluster.OnlyCandidate, passed{"db3": cluster.PassedIncomplete}}},
-		"what a diverged node alone has is not asked for": {
-			among(node("db2", "0-1-100,0-2-7", errant("0-2-7")), node("db3", "0-1-100")).acked(1, "db2", "db3"),
-			outcome{"db3", "0-1-100", "", cluster.OnlyCandidate, passed{"db2": cluster.PassedDiverged}}},
-		"but what it received of the primary is, where its word is needed": {
-			among(node("db2", "0-1-105,0-2-7", errant("0-2-7")), node("db3", "0-1-100")).acked(1, "db2", "db3"),
-			outcome{"", "0-1-105", "", cluster.NoOneHoldsAll,
-				passed{"db2": cluster.PassedDiverged, "db3": cluster.PassedIncomplete}}},
-		"the tail of an earlier primary is not asked for": {
-			among(node("db1", "0-1-120", marked(term-1)), node("db2", "0-1-100,0-4-130"), node("db3", "0-1-100,0-4-125")),
-			outcome{"db2", "0-1-100,0-4-130", "", cluster.PassedIncomplete,
-				passed{"db1": cluster.PassedOldEpoch, "db3": cluster.PassedIncomplete}}},
-		"a node that received the marker but has not applied it is of the new term": {
-			among(node("db2", "0-1-100,0-4-110"), node("db3", "0-1-100,0-4-130", applied("0-1-90"), marked(term-1))),
-			outcome{"db3", "0-1-100,0-4-130", "", cluster.PassedIncomplete, passed{"db2": cluster.PassedIncomplete}}},
-		"a backup's past makes nobody lack it": {
-			among(node("db2", "0-*-100,0-1-120"), node("db3", "0-1-120,0-3-50")),
-			outcome{"db2", "0-*-100,0-1-120,0-3-50", "", cluster.PassedName, passed{"db3": cluster.PassedName}}},
-		"nobody holds everything": {
-			among(node("db2", "0-1-100,1-1-5"), node("db3", "0-1-90,1-1-7")),
-			outcome{"", "0-1-100,1-1-7", "", cluster.NoOneHoldsAll,
-				passed{"db2": cluster.PassedIncomplete, "db3": cluster.PassedIncomplete}}},
-		"a person accepts that: those with the most are left": {
-			among(node("db2", "0-1-100,1-1-5"), node("db3", "0-1-90,1-1-7"), node("db4", "0-1-90,1-1-5")).forced(),
-			outcome{"db2", "0-1-100,1-1-5", "", cluster.PassedBehind,
-				passed{"db3": cluster.PassedBehind, "db4": cluster.PassedIncomplete}}},
-		"a person accepts to lose what only a stopped server has": {
-			among(node("db2", "0-1-90"), node("db3", "0-1-100", down)).forced(),
-			outcome{"db2", "0-1-90", "", cluster.OnlyCandidate, passed{"db3": cluster.PassedServerDown}}},
-		"and then the preferred one fetches what can still be had": {
-			among(node("db2", "0-1-90", prefer(1)), node("db3", "0-1-100", down), node("db4", "0-1-95")).forced(),
-			outcome{"db2", "0-1-95", "db4", cluster.PassedPreference,
-				passed{"db3": cluster.PassedServerDown, "db4": cluster.PassedPreference}}},
-		"nobody is there": {among(), outcome{"", "", "", cluster.NobodyToPromote, passed{}}},
-		"nobody may serve": {
-			among(node("db2", "0-1-100", never), node("db3", "0-1-100", silent)),
-			outcome{"", "0-1-100", "", cluster.NobodyToPromote,
-				passed{"db2": cluster.PassedNever, "db3": cluster.PassedNoPromise}}},
+		"received transactions are required even if not applied": {
+			electionAmong(newTestReplica("db2", "0-1-90"), newTestReplica("db3", "0-1-100", withApplied("0-1-50"))),
+			choiceSummary{"db3", "0-1-100", "", cluster.PassedIncomplete, rejections{"db2": cluster.PassedIncomplete}}},
+		"after a restart only applied transactions are required": {
+			electionAmong(newTestReplica("db2", "0-1-90"), newTestReplica("db3", "0-1-100", withApplied("0-1-50"), restartedWith("0-1-60"))),
+			choiceSummary{"db2", "0-1-90", "", cluster.OnlyCandidate, rejections{"db3": cluster.PassedRestarted}}},
+		"applied transactions of a restarted server are required": {
+			electionAmong(newTestReplica("db2", "0-1-90"), newTestReplica("db3", "0-1-100", restartedWith("0-1-95"))),
+			choiceSummary{"", "0-1-95", "", cluster.NoOneHoldsAll,
+				rejections{"db2": cluster.PassedIncomplete, "db3": cluster.PassedRestarted}}},
+		"applied transactions of a stopped server are required": {
+			electionAmong(newTestReplica("db2", "0-1-90"), newTestReplica("db3", "0-1-100", withApplied("0-1-95"), serverStopped)),
+			choiceSummary{"", "0-1-95", "", cluster.NoOneHoldsAll,
+				rejections{"db2": cluster.PassedIncomplete, "db3": cluster.PassedServerDown}}},
+		"transactions that an unresponsive node applied after its promise are required": {
+			electionAmong(newTestReplica("db2", "0-1-90"), newTestReplica("db3", "0-1-100", agentUnresponsive,
+				func(r *Replica) { r.Promise.Executed = gtid.MustParse("0-1-90") })).withAckQuorum(1, "db2", "db3"),
+			choiceSummary{"", "0-1-100", "", cluster.NoOneHoldsAll,
+				rejections{"db2": cluster.PassedIncomplete, "db3": cluster.PassedServerDown}}},
+		"a stopped server is not needed if the others satisfy the quorum": {
+			electionAmong(newTestReplica("db1", "0-1-120", serverStopped), newTestReplica("db2", "0-1-90"), newTestReplica("db3", "0-1-100")).withAckQuorum(1, "db2", "db3"),
+			choiceSummary{"db3", "0-1-100", "", cluster.PassedIncomplete,
+				rejections{"db1": cluster.PassedServerDown, "db2": cluster.PassedIncomplete}}},
+		"a lost host is not needed if the others satisfy the quorum": {
+			electionAmong(newTestReplica("db2", "0-1-90"), newTestReplica("db3", "0-1-100"), newTestReplica("db4", "0-1-120", agentUnresponsive)).withAckQuorum(2, "db2", "db3", "db4"),
+			choiceSummary{"db3", "0-1-100", "", cluster.PassedIncomplete,
+				rejections{"db2": cluster.PassedIncomplete, "db4": cluster.PassedServerDown}}},
+		"a returned primary is treated like any other node": {
+			electionAmong(newTestReplica("db1", "0-1-120"), newTestReplica("db2", "0-1-90", withPreference(1)), newTestReplica("db3", "0-1-100")).withAckQuorum(1, "db2", "db3"),
+			choiceSummary{"db2", "0-1-120", "db1", cluster.PassedPreference,
+				rejections{"db1": cluster.PassedPreference, "db3": cluster.PassedPreference}}},
+		"a node marked never can be the source": {
+			electionAmong(newTestReplica("db2", "0-1-100", neverPromote), newTestReplica("db3", "0-1-90")),
+			choiceSummary{"db3", "0-1-100", "db2", cluster.OnlyCandidate, rejections{"db2": cluster.PassedNever}}},
+		"a node without a binary log cannot be the source": {
+			electionAmong(newTestReplica("db2", "0-1-100", noBinLog), newTestReplica("db3", "0-1-90")),
+			choiceSummary{"", "0-1-100", "", cluster.NoOneHoldsAll,
+				rejections{"db2": cluster.PassedNoBinLog, "db3": cluster.PassedIncomplete}}},
+		"a node of a newer series cannot be the source": {
+			electionAmong(newTestReplica("db2", "0-1-100", withVersion("11.4.2")), newTestReplica("db3", "0-1-90")),
+			choiceSummary{"db2", "0-1-100", "", cluster.OnlyCandidate, rejections{"db3": cluster.PassedIncomplete}}},
+		"errant transactions are not required": {
+			electionAmong(newTestReplica("db2", "0-1-100,0-2-7", withErrant("0-2-7")), newTestReplica("db3", "0-1-100")).withAckQuorum(1, "db2", "db3"),
+			choiceSummary{"db3", "0-1-100", "", cluster.OnlyCandidate, rejections{"db2": cluster.PassedDiverged}}},
+		"the primary's transactions on a diverged node are required if the quorum needs it": {
+			electionAmong(newTestReplica("db2", "0-1-105,0-2-7", withErrant("0-2-7")), newTestReplica("db3", "0-1-100")).withAckQuorum(1, "db2", "db3"),
+			choiceSummary{"", "0-1-105", "", cluster.NoOneHoldsAll,
+				rejections{"db2": cluster.PassedDiverged, "db3": cluster.PassedIncomplete}}},
+		"unacknowledged writes of an earlier primary are not required": {
+			electionAmong(newTestReplica("db1", "0-1-120", withMarker(previousEpoch-1)), newTestReplica("db2", "0-1-100,0-4-130"), newTestReplica("db3", "0-1-100,0-4-125")),
+			choiceSummary{"db2", "0-1-100,0-4-130", "", cluster.PassedIncomplete,
+				rejections{"db1": cluster.PassedOldEpoch, "db3": cluster.PassedIncomplete}}},
+		"a received but unapplied marker counts as the new epoch": {
+			electionAmong(newTestReplica("db2", "0-1-100,0-4-110"), newTestReplica("db3", "0-1-100,0-4-130", withApplied("0-1-90"), withMarker(previousEpoch-1))),
+			choiceSummary{"db3", "0-1-100,0-4-130", "", cluster.PassedIncomplete, rejections{"db2": cluster.PassedIncomplete}}},
+		"a position restored from a backup causes no missing transactions": {
+			electionAmong(newTestReplica("db2", "0-*-100,0-1-120"), newTestReplica("db3", "0-1-120,0-3-50")),
+			choiceSummary{"db2", "0-*-100,0-1-120,0-3-50", "", cluster.PassedName, rejections{"db3": cluster.PassedName}}},
+		"no node has all required transactions": {
+			electionAmong(newTestReplica("db2", "0-1-100,1-1-5"), newTestReplica("db3", "0-1-90,1-1-7")),
+			choiceSummary{"", "0-1-100,1-1-7", "", cluster.NoOneHoldsAll,
+				rejections{"db2": cluster.PassedIncomplete, "db3": cluster.PassedIncomplete}}},
+		"a forced election keeps the most advanced nodes": {
+			electionAmong(newTestReplica("db2", "0-1-100,1-1-5"), newTestReplica("db3", "0-1-90,1-1-7"), newTestReplica("db4", "0-1-90,1-1-5")).withForce(),
+			choiceSummary{"db2", "0-1-100,1-1-5", "", cluster.PassedBehind,
+				rejections{"db3": cluster.PassedBehind, "db4": cluster.PassedIncomplete}}},
+		"a forced election drops transactions that only a stopped server has": {
+			electionAmong(newTestReplica("db2", "0-1-90"), newTestReplica("db3", "0-1-100", serverStopped)).withForce(),
+			choiceSummary{"db2", "0-1-90", "", cluster.OnlyCandidate, rejections{"db3": cluster.PassedServerDown}}},
+		"in a forced election the preferred node fetches the available transactions": {
+			electionAmong(newTestReplica("db2", "0-1-90", withPreference(1)), newTestReplica("db3", "0-1-100", serverStopped), newTestReplica("db4", "0-1-95")).withForce(),
+			choiceSummary{"db2", "0-1-95", "db4", cluster.PassedPreference,
+				rejections{"db3": cluster.PassedServerDown, "db4": cluster.PassedPreference}}},
+		"no replicas": {electionAmong(), choiceSummary{"", "", "", cluster.NobodyToPromote, rejections{}}},
+		"no eligible replicas": {
+			electionAmong(newTestReplica("db2", "0-1-100", neverPromote), newTestReplica("db3", "0-1-100", withoutPromise)),
+			choiceSummary{"", "0-1-100", "", cluster.NobodyToPromote,
+				rejections{"db2": cluster.PassedNever, "db3": cluster.PassedNoPromise}}},
 	} {
-		t.Run(name, func(t *testing.T) { check(t, tt.election, tt.want) })
+		t.Run(name, func(t *testing.T) { checkChoice(t, tt.election, tt.want) })
 	}
 }
 
-func TestWhoFailedBefore(t *testing.T) {
+func TestChoose_FailedNodeIsLastResort(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
-		want     outcome
+		want     choiceSummary
 	}{
-		"it is chosen after all if it is the only one": {
-			among(node("db2", "0-1-100", failed)),
-			outcome{"db2", "0-1-100", "", cluster.OnlyCandidate, passed{}}},
-		"or if nobody else could come to hold everything": {
-			among(node("db2", "0-1-100", failed, noLogUpdates), node("db3", "0-1-100", failed),
-				node("db4", "0-1-90", version("10.6.1"))),
-			outcome{"db3", "0-1-100", "", cluster.OnlyCandidate,
-				passed{"db2": cluster.PassedNoBinLog, "db4": cluster.PassedIncomplete}}},
-		"another one fetches from it what it alone has": {
-			among(node("db2", "0-1-100", failed), node("db3", "0-1-90")),
-			outcome{"db3", "0-1-100", "db2", cluster.OnlyCandidate, passed{"db2": cluster.PassedFailed}}},
-		"but rather from one that did not fail": {
-			among(node("db2", "0-1-100", failed), node("db3", "0-1-90", prefer(1)), node("db4", "0-1-100")),
-			outcome{"db3", "0-1-100", "db4", cluster.PassedPreference,
-				passed{"db2": cluster.PassedFailed, "db4": cluster.PassedPreference}}},
-		"when all failed, one that needs nothing of others comes before the preferred one that does": {
-			among(node("db2", "0-1-100", failed), node("db3", "0-1-90", failed, prefer(1))),
-			outcome{"db2", "0-1-100", "", cluster.OnlyCandidate, passed{"db3": cluster.PassedIncomplete}}},
+		"a failed node wins if it is the only node": {
+			electionAmong(newTestReplica("db2", "0-1-100", failedBefore)),
+			choiceSummary{"db2", "0-1-100", "", cluster.OnlyCandidate, rejections{}}},
+		"a failed node wins if no other node can get all transactions": {
+			electionAmong(newTestReplica("db2", "0-1-100", failedBefore, noLogUpdates), newTestReplica("db3", "0-1-100", failedBefore),
+				newTestReplica("db4", "0-1-90", withVersion("10.6.1"))),
+			choiceSummary{"db3", "0-1-100", "", cluster.OnlyCandidate,
+				rejections{"db2": cluster.PassedNoBinLog, "db4": cluster.PassedIncomplete}}},
+		"another node fetches from the failed node": {
+			electionAmong(newTestReplica("db2", "0-1-100", failedBefore), newTestReplica("db3", "0-1-90")),
+			choiceSummary{"db3", "0-1-100", "db2", cluster.OnlyCandidate, rejections{"db2": cluster.PassedFailed}}},
+		"a source that has not failed is preferred": {
+			electionAmong(newTestReplica("db2", "0-1-100", failedBefore), newTestReplica("db3", "0-1-90", withPreference(1)), newTestReplica("db4", "0-1-100")),
+			choiceSummary{"db3", "0-1-100", "db4", cluster.PassedPreference,
+				rejections{"db2": cluster.PassedFailed, "db4": cluster.PassedPreference}}},
+		"among failed nodes, a complete node outranks a preferred one": {
+			electionAmong(newTestReplica("db2", "0-1-100", failedBefore), newTestReplica("db3", "0-1-90", failedBefore, withPreference(1))),
+			choiceSummary{"db2", "0-1-100", "", cluster.OnlyCandidate, rejections{"db3": cluster.PassedIncomplete}}},
 	} {
-		t.Run(name, func(t *testing.T) { check(t, tt.election, tt.want) })
+		t.Run(name, func(t *testing.T) { checkChoice(t, tt.election, tt.want) })
 	}
 }
 
-func TestVersions(t *testing.T) {
+func TestChoose_ServerVersions(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
-		want     outcome
+		want     choiceSummary
 	}{
 		"patch levels of one series replicate both ways": {
-			among(node("db2", "0-1-9", version("10.11.9-MariaDB")), node("db3", "0-1-9", version("10.11.2-MariaDB"))),
-			outcome{"db2", "0-1-9", "", cluster.PassedName, passed{"db3": cluster.PassedName}}},
+			electionAmong(newTestReplica("db2", "0-1-9", withVersion("10.11.9-MariaDB")), newTestReplica("db3", "0-1-9", withVersion("10.11.2-MariaDB"))),
+			choiceSummary{"db2", "0-1-9", "", cluster.PassedName, rejections{"db3": cluster.PassedName}}},
 		"series are compared as numbers": {
-			among(node("db2", "0-1-9", version("10.11.9-MariaDB")), node("db3", "0-1-9", version("10.6.2-MariaDB"))),
-			outcome{"db3", "0-1-9", "", cluster.OnlyCandidate, passed{"db2": cluster.PassedNewerServer}}},
-		"in the middle of an upgrade the oldest leads": {
-			among(node("db2", "0-1-9", version("9.7.4")), node("db3", "0-1-9", version("8.4.2")),
-				node("db4", "0-1-9", version("9.7.4"))),
-			outcome{"db3", "0-1-9", "", cluster.OnlyCandidate,
-				passed{"db2": cluster.PassedNewerServer, "db4": cluster.PassedNewerServer}}},
-		"a newer one that nobody is left to follow may lead": {
-			among(node("db2", "0-1-9", version("11.4.2")), node("db3", "0-1-9", version("10.6.2"), silent)),
-			outcome{"db2", "0-1-9", "", cluster.OnlyCandidate, passed{"db3": cluster.PassedNoPromise}}},
-		"and so may one without whom nobody could": {
-			among(node("db2", "0-1-9", version("11.4.2")), node("db3", "0-1-9", version("10.6.2"), never)),
-			outcome{"db2", "0-1-9", "", cluster.OnlyCandidate, passed{"db3": cluster.PassedNever}}},
-		"once the primary is upgraded, one that is not yet comes last": {
-			among(node("db2", "0-1-9", version("8.0.33")), node("db3", "0-1-9", version("8.4.2"))).after("8.4.2"),
-			outcome{"db3", "0-1-9", "", cluster.OnlyCandidate, passed{"db2": cluster.OlderServer}}},
-		"but it leads where nobody else can": {
-			among(node("db2", "0-1-9", version("8.0.33")), node("db3", "0-1-9", version("8.4.2"), never)).after("8.4.2"),
-			outcome{"db2", "0-1-9", "", cluster.OnlyCandidate, passed{"db3": cluster.PassedNever}}},
-		"before that, the primary's own version leads": {
-			among(node("db2", "0-1-9", version("11.8.2")), node("db3", "0-1-9", version("10.11.6"))).after("10.11.6-MariaDB"),
-			outcome{"db3", "0-1-9", "", cluster.OnlyCandidate, passed{"db2": cluster.PassedNewerServer}}},
-		"one as new as the primary may be asked for, whoever is left to be upgraded": {
-			among(node("db2", "0-1-9", version("8.0.33")),
-				node("db3", "0-1-9", version("8.4.2"))).after("8.4.2").planned().wanted("db3"),
-			outcome{"db3", "", "", cluster.AskedFor, passed{"db2": cluster.PassedNotAsked}}},
-		"a version that cannot be read is left to replication itself": {
-			among(node("db2", "0-1-9", version("")), node("db3", "0-1-9")),
-			outcome{"db2", "0-1-9", "", cluster.PassedName, passed{"db3": cluster.PassedName}}},
-		"the handshake's prefix of MariaDB is no version": {
-			among(node("db2", "0-1-9", version("5.5.5-10.11.6-MariaDB")), node("db3", "0-1-9", version("10.11.6-MariaDB"))),
-			outcome{"db2", "0-1-9", "", cluster.PassedName, passed{"db3": cluster.PassedName}}},
+			electionAmong(newTestReplica("db2", "0-1-9", withVersion("10.11.9-MariaDB")), newTestReplica("db3", "0-1-9", withVersion("10.6.2-MariaDB"))),
+			choiceSummary{"db3", "0-1-9", "", cluster.OnlyCandidate, rejections{"db2": cluster.PassedNewerServer}}},
+		"during an upgrade the oldest version wins": {
+			electionAmong(newTestReplica("db2", "0-1-9", withVersion("9.7.4")), newTestReplica("db3", "0-1-9", withVersion("8.4.2")),
+				newTestReplica("db4", "0-1-9", withVersion("9.7.4"))),
+			choiceSummary{"db3", "0-1-9", "", cluster.OnlyCandidate,
+				rejections{"db2": cluster.PassedNewerServer, "db4": cluster.PassedNewerServer}}},
+		"a newer node wins if no older replica remains": {
+			electionAmong(newTestReplica("db2", "0-1-9", withVersion("11.4.2")), newTestReplica("db3", "0-1-9", withVersion("10.6.2"), withoutPromise)),
+			choiceSummary{"db2", "0-1-9", "", cluster.OnlyCandidate, rejections{"db3": cluster.PassedNoPromise}}},
+		"a newer node wins if no other node is eligible": {
+			electionAmong(newTestReplica("db2", "0-1-9", withVersion("11.4.2")), newTestReplica("db3", "0-1-9", withVersion("10.6.2"), neverPromote)),
+			choiceSummary{"db2", "0-1-9", "", cluster.OnlyCandidate, rejections{"db3": cluster.PassedNever}}},
+		"a node older than the old primary ranks last": {
+			electionAmong(newTestReplica("db2", "0-1-9", withVersion("8.0.33")), newTestReplica("db3", "0-1-9", withVersion("8.4.2"))).withOldVersion("8.4.2"),
+			choiceSummary{"db3", "0-1-9", "", cluster.OnlyCandidate, rejections{"db2": cluster.OlderServer}}},
+		"a node older than the old primary wins if no other is eligible": {
+			electionAmong(newTestReplica("db2", "0-1-9", withVersion("8.0.33")), newTestReplica("db3", "0-1-9", withVersion("8.4.2"), neverPromote)).withOldVersion("8.4.2"),
+			choiceSummary{"db2", "0-1-9", "", cluster.OnlyCandidate, rejections{"db3": cluster.PassedNever}}},
+		"before the primary is upgraded, its version wins": {
+			electionAmong(newTestReplica("db2", "0-1-9", withVersion("11.8.2")), newTestReplica("db3", "0-1-9", withVersion("10.11.6"))).withOldVersion("10.11.6-MariaDB"),
+			choiceSummary{"db3", "0-1-9", "", cluster.OnlyCandidate, rejections{"db2": cluster.PassedNewerServer}}},
+		"a node as new as the primary may be requested despite older replicas": {
+			electionAmong(newTestReplica("db2", "0-1-9", withVersion("8.0.33")),
+				newTestReplica("db3", "0-1-9", withVersion("8.4.2"))).withOldVersion("8.4.2").asSwitchover().withRequested("db3"),
+			choiceSummary{"db3", "", "", cluster.AskedFor, rejections{"db2": cluster.PassedNotAsked}}},
+		"an unknown version is not rejected": {
+			electionAmong(newTestReplica("db2", "0-1-9", withVersion("")), newTestReplica("db3", "0-1-9")),
+			choiceSummary{"db2", "0-1-9", "", cluster.PassedName, rejections{"db3": cluster.PassedName}}},
+		"the MariaDB handshake prefix is ignored": {
+			electionAmong(newTestReplica("db2", "0-1-9", withVersion("5.5.5-10.11.6-MariaDB")), newTestReplica("db3", "0-1-9", withVersion("10.11.6-MariaDB"))),
+			choiceSummary{"db2", "0-1-9", "", cluster.PassedName, rejections{"db3": cluster.PassedName}}},
 	} {
-		t.Run(name, func(t *testing.T) { check(t, tt.election, tt.want) })
+		t.Run(name, func(t *testing.T) { checkChoice(t, tt.election, tt.want) })
 	}
 }
 
-func TestAPersonAsksForANode(t *testing.T) {
+func TestChoose_RequestedNode(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
-		want     outcome
+		want     choiceSummary
 	}{
-		"it wins against everything that is only preference": {
-			among(node("db2", "0-1-100", prefer(9)), node("db3", "0-1-90", at("far"))).wanted("db3"),
-			outcome{"db3", "0-1-100", "db2", cluster.AskedFor, passed{"db2": cluster.PassedNotAsked}}},
-		"also if it failed before": {
-			among(node("db2", "0-1-100"), node("db3", "0-1-100", failed)).wanted("db3"),
-			outcome{"db3", "0-1-100", "", cluster.AskedFor, passed{"db2": cluster.PassedNotAsked}}},
-		"the refusal has its reason": {
-			among(node("db2", "0-1-100"), node("db3", "0-1-100", never)).wanted("db3"),
-			outcome{"", "0-1-100", "", cluster.PassedNever, passed{"db2": cluster.PassedNotAsked, "db3": cluster.PassedNever}}},
-		"it is refused if others could not replicate from it": {
-			among(node("db2", "0-1-100"), node("db3", "0-1-100", version("11.4"))).wanted("db3"),
-			outcome{"", "0-1-100", "", cluster.PassedNewerServer,
-				passed{"db2": cluster.PassedNotAsked, "db3": cluster.PassedNewerServer}}},
-		"a node that is not there cannot be in its way": {
-			among(node("db2", "0-1-100", silent), node("db3", "0-1-100", version("11.4"))).wanted("db3"),
-			outcome{"db3", "0-1-100", "", cluster.AskedFor, passed{"db2": cluster.PassedNoPromise}}},
-		"unless the person insists": {
-			among(node("db2", "0-1-100"), node("db3", "0-1-100", version("11.4"))).wanted("db3").forced(),
-			outcome{"db3", "0-1-100", "", cluster.AskedFor, passed{"db2": cluster.PassedNotAsked}}},
-		"it is refused if it lacks what nobody can give it": {
-			among(node("db2", "0-1-100", noBinLog), node("db3", "0-1-90")).wanted("db3"),
-			outcome{"", "0-1-100", "", cluster.NoOneHoldsAll,
-				passed{"db2": cluster.PassedNoBinLog, "db3": cluster.PassedIncomplete}}},
-		"unless the person accepts the loss": {
-			among(node("db2", "0-1-100", noBinLog), node("db3", "0-1-90")).wanted("db3").forced(),
-			outcome{"db3", "0-1-90", "", cluster.AskedFor, passed{"db2": cluster.PassedNoBinLog}}},
-		"a node that is none of ours": {
-			among(node("db2", "0-1-100")).wanted("db9"),
-			outcome{"", "0-1-100", "", cluster.NobodyToPromote, passed{"db2": cluster.PassedNotAsked}}},
+		"the requested node outranks site and preference": {
+			electionAmong(newTestReplica("db2", "0-1-100", withPreference(9)), newTestReplica("db3", "0-1-90", atSite("far"))).withRequested("db3"),
+			choiceSummary{"db3", "0-1-100", "db2", cluster.AskedFor, rejections{"db2": cluster.PassedNotAsked}}},
+		"the requested node wins even if it failed before": {
+			electionAmong(newTestReplica("db2", "0-1-100"), newTestReplica("db3", "0-1-100", failedBefore)).withRequested("db3"),
+			choiceSummary{"db3", "0-1-100", "", cluster.AskedFor, rejections{"db2": cluster.PassedNotAsked}}},
+		"a refusal gives the requested node's reason": {
+			electionAmong(newTestReplica("db2", "0-1-100"), newTestReplica("db3", "0-1-100", neverPromote)).withRequested("db3"),
+			choiceSummary{"", "0-1-100", "", cluster.PassedNever, rejections{"db2": cluster.PassedNotAsked, "db3": cluster.PassedNever}}},
+		"refused if the others could not replicate from it": {
+			electionAmong(newTestReplica("db2", "0-1-100"), newTestReplica("db3", "0-1-100", withVersion("11.4"))).withRequested("db3"),
+			choiceSummary{"", "0-1-100", "", cluster.PassedNewerServer,
+				rejections{"db2": cluster.PassedNotAsked, "db3": cluster.PassedNewerServer}}},
+		"an older node without a promise does not block it": {
+			electionAmong(newTestReplica("db2", "0-1-100", withoutPromise), newTestReplica("db3", "0-1-100", withVersion("11.4"))).withRequested("db3"),
+			choiceSummary{"db3", "0-1-100", "", cluster.AskedFor, rejections{"db2": cluster.PassedNoPromise}}},
+		"force overrides the version check": {
+			electionAmong(newTestReplica("db2", "0-1-100"), newTestReplica("db3", "0-1-100", withVersion("11.4"))).withRequested("db3").withForce(),
+			choiceSummary{"db3", "0-1-100", "", cluster.AskedFor, rejections{"db2": cluster.PassedNotAsked}}},
+		"refused if it cannot fetch its missing transactions": {
+			electionAmong(newTestReplica("db2", "0-1-100", noBinLog), newTestReplica("db3", "0-1-90")).withRequested("db3"),
+			choiceSummary{"", "0-1-100", "", cluster.NoOneHoldsAll,
+				rejections{"db2": cluster.PassedNoBinLog, "db3": cluster.PassedIncomplete}}},
+		"force accepts the loss of the missing transactions": {
+			electionAmong(newTestReplica("db2", "0-1-100", noBinLog), newTestReplica("db3", "0-1-90")).withRequested("db3").withForce(),
+			choiceSummary{"db3", "0-1-90", "", cluster.AskedFor, rejections{"db2": cluster.PassedNoBinLog}}},
+		"unknown node": {
+			electionAmong(newTestReplica("db2", "0-1-100")).withRequested("db9"),
+			choiceSummary{"", "0-1-100", "", cluster.NobodyToPromote, rejections{"db2": cluster.PassedNotAsked}}},
 	} {
-		t.Run(name, func(t *testing.T) { check(t, tt.election, tt.want) })
+		t.Run(name, func(t *testing.T) { checkChoice(t, tt.election, tt.want) })
 	}
 }
 
-func TestPlannedSwitch(t *testing.T) {
+func TestChoose_Switchover(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
-		want     outcome
+		want     choiceSummary
 	}{
-		"nobody needs to have promised, and the old primary's position will be required": {
-			among(node("db2", "0-1-100"), node("db3", "0-1-100", prefer(1))).planned(),
-			outcome{"db3", "", "", cluster.PassedPreference, passed{"db2": cluster.PassedPreference}}},
-		"least behind the others counts as least to apply": {
-			among(node("db2", "0-1-90"), node("db3", "0-1-100")).planned(),
-			outcome{"db3", "", "", cluster.PassedBehind, passed{"db2": cluster.PassedBehind}}},
-		"what must not serve is refused with its reason": {
-			among(node("db2", "0-1-100", down)).planned().wanted("db2"),
-			outcome{"", "", "", cluster.PassedServerDown, passed{"db2": cluster.PassedServerDown}}},
-		"one that others could not follow is passed over": {
-			among(node("db2", "0-1-100", version("11.4")), node("db3", "0-1-100")).planned(),
-			outcome{"db3", "", "", cluster.OnlyCandidate, passed{"db2": cluster.PassedNewerServer}}},
+		"no promises are needed and nothing is required yet": {
+			electionAmong(newTestReplica("db2", "0-1-100"), newTestReplica("db3", "0-1-100", withPreference(1))).asSwitchover(),
+			choiceSummary{"db3", "", "", cluster.PassedPreference, rejections{"db2": cluster.PassedPreference}}},
+		"the replica with the least lag wins": {
+			electionAmong(newTestReplica("db2", "0-1-90"), newTestReplica("db3", "0-1-100")).asSwitchover(),
+			choiceSummary{"db3", "", "", cluster.PassedBehind, rejections{"db2": cluster.PassedBehind}}},
+		"an ineligible node is refused with its reason": {
+			electionAmong(newTestReplica("db2", "0-1-100", serverStopped)).asSwitchover().withRequested("db2"),
+			choiceSummary{"", "", "", cluster.PassedServerDown, rejections{"db2": cluster.PassedServerDown}}},
+		"a node too new for the other replicas is rejected": {
+			electionAmong(newTestReplica("db2", "0-1-100", withVersion("11.4")), newTestReplica("db3", "0-1-100")).asSwitchover(),
+			choiceSummary{"db3", "", "", cluster.OnlyCandidate, rejections{"db2": cluster.PassedNewerServer}}},
 	} {
-		t.Run(name, func(t *testing.T) { check(t, tt.election, tt.want) })
+		t.Run(name, func(t *testing.T) { checkChoice(t, tt.election, tt.want) })
 	}
 }
 
-func TestEvidenceIsReadable(t *testing.T) {
-	c, _ := Choose(among(
-		node("db2", "0-1-100"), node("db3", "0-1-90"), node("db4", "0-1-100", at("far")),
-		node("db5", "0-1-100,0-5-3", errant("0-5-3"))))
-	want := []Passed{
+func TestChoose_RejectionDetails(t *testing.T) {
+	c, _ := Choose(electionAmong(
+		newTestReplica("db2", "0-1-100"), newTestReplica("db3", "0-1-90"), newTestReplica("db4", "0-1-100", atSite("far")),
+		newTestReplica("db5", "0-1-100,0-5-3", withErrant("0-5-3"))))
+	want := []Rejection{
 		{"db3", cluster.PassedIncomplete, "it would have to fetch 0-1-91..100"},
-		{"db4", cluster.PassedSite, `site "far" comes after ""`},
-		{"db5", cluster.PassedDiverged, "it alone has 0-5-3"},
+		{"db4", cluster.PassedSite, "site \"far\" is less preferred than \"\""},
+		{"db5", cluster.PassedDiverged, "it has errant transactions: 0-5-3"},
 	}
-	if diff := cmp.Diff(want, c.Passed); diff != "" {
+	if diff := cmp.Diff(want, c.Rejected); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 }
 
-func TestOnlyAPromiseForThisElectionCounts(t *testing.T) {
+func TestNewReplica_IgnoresPromiseOfOtherEpoch(t *testing.T) {
 	fact := cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp}, Errant: gtid.MustParse("0-2-1"), Held: "why",
-		Promise: &cluster.Promise{Epoch: election - 1}}
+		Promise: &cluster.Promise{Epoch: electionEpoch - 1}}
 	n := cluster.Node{Name: "db2"}
-	if r := Of(n, fact, election); r.Promise != nil || r.Held != "why" || r.Errant.IsZero() || r.Node.Name != "db2" ||
+	if r := NewReplica(n, fact, electionEpoch); r.Promise != nil || r.HoldReason != "why" || r.Errant.IsZero() || r.Node.Name != "db2" ||
 		r.Server.State != cluster.ServerUp {
 		t.Errorf("got %+v", r)
 	}
-	if r := Of(n, fact, election-1); r.Promise != fact.Promise {
+	if r := NewReplica(n, fact, electionEpoch-1); r.Promise != fact.Promise {
 		t.Error("the promise for the election is missing")
 	}
 }
 
-// TestADivergedServerIsTheLastResort: it alone has something, which the others would lack
-// for ever. So a person must force it, and nobody else must be able to serve.
-func TestADivergedServerIsTheLastResort(t *testing.T) {
-	less, more := node("db2", "0-1-90,0-2-7", errant("0-2-7")), node("db3", "0-1-100,0-3-7", errant("0-3-7"))
-	less.Held, more.Held = "it has transactions that the primary does not", "so has this one"
-	if c, ok := Choose(among(less, more)); ok {
-		t.Errorf("%s is chosen although nobody forced it", c.Winner)
+// The other nodes would permanently lack a diverged node's errant transactions. So it is chosen
+// only if the operator forces the election and no other node can serve.
+func TestChoose_DivergedNodeNeedsForce(t *testing.T) {
+	less, more := newTestReplica("db2", "0-1-90,0-2-7", withErrant("0-2-7")), newTestReplica("db3", "0-1-100,0-3-7", withErrant("0-3-7"))
+	less.HoldReason, more.HoldReason = "it has transactions that the primary does not", "it has errant transactions too"
+	if c, ok := Choose(electionAmong(less, more)); ok {
+		t.Errorf("%s was chosen without force", c.Winner)
 	}
-	if c, _ := Choose(among(less, more).forced()); c.Winner != "db3" {
-		t.Errorf("%q is chosen, and db3 has more in common with the others: %s", c.Winner, c.Summary())
+	if c, _ := Choose(electionAmong(less, more).withForce()); c.Winner != "db3" {
+		t.Errorf("got %q, want db3, which has more non-errant transactions: %s", c.Winner, c.Summary())
 	}
-	if c, _ := Choose(among(less, more, node("db4", "0-1-80")).forced()); c.Winner != "db4" {
-		t.Errorf("%q is chosen, and db4 is sound: %s", c.Winner, c.Summary())
+	if c, _ := Choose(electionAmong(less, more, newTestReplica("db4", "0-1-80")).withForce()); c.Winner != "db4" {
+		t.Errorf("got %q, want db4, which has not diverged: %s", c.Winner, c.Summary())
 	}
-	if c, ok := Choose(among(less, more).forced().planned()); ok {
-		t.Errorf("%s is chosen in a planned switch", c.Winner)
+	if c, ok := Choose(electionAmong(less, more).withForce().asSwitchover()); ok {
+		t.Errorf("%s was chosen in a switchover", c.Winner)
 	}
 }

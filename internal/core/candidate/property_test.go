@@ -12,9 +12,9 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// drawReplica draws a node of a history in which server 1 wrote the numbers up
-// to 20 and then, in a newer term, server 4 those up to 40. Some kept a tail of
-// server 1's that the newer term never had.
+// drawReplica generates a random replica. In its history, server 1 wrote sequence numbers up to 20,
+// and server 4 wrote up to 40 in a newer epoch. Some replicas have extra transactions of server 1
+// that the newer epoch never had.
 func drawReplica(t *rapid.T, name cluster.NodeName) Replica {
 	upTo := func(n int) string {
 		switch {
@@ -28,35 +28,35 @@ func drawReplica(t *rapid.T, name cluster.NodeName) Replica {
 
 	received := rapid.IntRange(0, 40).Draw(t, "received")
 	done := rapid.IntRange(0, received).Draw(t, "applied")
-	some := func(label string, w with) with {
+	some := func(label string, w replicaOption) replicaOption {
 		if rapid.IntRange(0, 5).Draw(t, label) == 0 {
 			return w
 		}
 		return func(*Replica) {}
 	}
 
-	epoch := term - 1
+	epoch := previousEpoch - 1
 	if done > 20 {
-		epoch = term
+		epoch = previousEpoch
 	}
-	peculiar := []with{
-		applied(upTo(done)), marked(epoch),
-		prefer(rapid.IntRange(0, 1).Draw(t, "prefer")),
-		at(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "site")),
-		some("never", never), some("failed", failed), some("no log", noBinLog),
-		some("held", held), some("newer", version("11.4.2")),
+	options := []replicaOption{
+		withApplied(upTo(done)), withMarker(epoch),
+		withPreference(rapid.IntRange(0, 1).Draw(t, "prefer")),
+		atSite(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "site")),
+		some("never", neverPromote), some("failed", failedBefore), some("no log", noBinLog),
+		some("held", heldForOperator), some("newer", withVersion("11.4.2")),
 	}
 
 	if received > 15 && done <= 20 && rapid.Bool().Draw(t, "tail") {
-		return node(name, "0-1-25", append(peculiar, applied("0-1-25"))...)
+		return newTestReplica(name, "0-1-25", append(options, withApplied("0-1-25"))...)
 	}
-	r := node(name, upTo(received), peculiar...)
-	some("silent", silent)(&r)
+	r := newTestReplica(name, upTo(received), options...)
+	some("silent", withoutPromise)(&r)
 	switch rapid.IntRange(0, 7).Draw(t, "server") {
 	case 0:
-		down(&r)
+		serverStopped(&r)
 	case 1:
-		restarted(upTo(done))(&r)
+		restartedWith(upTo(done))(&r)
 	}
 
 	return r
@@ -71,15 +71,15 @@ func drawElection(t *rapid.T) Election {
 		e.Replicas = append(e.Replicas, drawReplica(t, name))
 	}
 	if rapid.Bool().Draw(t, "quorum") {
-		e = e.acked(1, names...)
+		e = e.withAckQuorum(1, names...)
 	}
 	if len(names) > 0 && rapid.IntRange(0, 3).Draw(t, "wanted") == 0 {
-		e.Wanted = rapid.SampledFrom(names).Draw(t, "which")
+		e.RequestedNode = rapid.SampledFrom(names).Draw(t, "which")
 	}
 	return e
 }
 
-func TestEveryNodeChoosesTheSame(t *testing.T) {
+func TestChoose_IsIndependentOfInputOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := drawElection(t)
 		first, _ := Choose(e)
@@ -91,15 +91,15 @@ func TestEveryNodeChoosesTheSame(t *testing.T) {
 		before := slices.Clone(again.Replicas)
 		other, _ := Choose(again)
 		if diff := cmp.Diff(first, other); diff != "" {
-			t.Fatalf("in another order:\n%s", diff)
+			t.Fatalf("the choice depends on the input order:\n%s", diff)
 		}
 		if diff := cmp.Diff(before, again.Replicas); diff != "" {
-			t.Fatalf("the choice changed what it was given:\n%s", diff)
+			t.Fatalf("Choose modified its input:\n%s", diff)
 		}
 	})
 }
 
-func TestWhoeverIsChosenCanServe(t *testing.T) {
+func TestChoose_WinnerIsEligible(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := drawElection(t)
 		c, ok := Choose(e)
@@ -107,20 +107,20 @@ func TestWhoeverIsChosenCanServe(t *testing.T) {
 		for _, r := range e.Replicas {
 			all[r.Node.Name] = r
 		}
-		if want := len(all); ok && len(c.Passed) != want-1 || !ok && len(c.Passed) != want {
-			t.Fatalf("%d of %d nodes were passed over, winner %q", len(c.Passed), want, c.Winner)
+		if want := len(all); ok && len(c.Rejected) != want-1 || !ok && len(c.Rejected) != want {
+			t.Fatalf("%d of %d nodes were rejected, winner %q", len(c.Rejected), want, c.Winner)
 		}
 		if !ok {
 			return
 		}
 		w := all[c.Winner]
-		if w.Node.Never || w.Promise == nil || !w.up() || w.restarted() || w.Held != "" || !w.Server.BinLog {
+		if w.Node.Never || w.Promise == nil || !w.isUp() || w.restartedSincePromise() || w.HoldReason != "" || !w.Server.BinLog {
 			t.Fatalf("%s must not serve: %+v", c.Winner, w)
 		}
 		has := w.Promise.Held()
 		if c.Source != "" {
 			s := all[c.Source]
-			if !s.up() || s.Promise == nil || !s.Server.BinLog || s.restarted() {
+			if !s.isUp() || s.Promise == nil || !s.Server.BinLog || s.restartedSincePromise() {
 				t.Fatalf("%s cannot be a source: %+v", c.Source, s)
 			}
 			has = has.Union(s.Promise.Held())
@@ -132,13 +132,11 @@ func TestWhoeverIsChosenCanServe(t *testing.T) {
 	})
 }
 
-// TestAcknowledgedWritesSurvive plays the primary: it writes numbered
-// transactions, each of which is acknowledged once k members have received it;
-// then it dies, and so may the servers of replicas after their promise. As long
-// as the living ones satisfy the quorum, the choice must require everything
-// acknowledged; if they do not, there must be no choice that lacks any of what
-// the dead ones had applied.
-func TestAcknowledgedWritesSurvive(t *testing.T) {
+// The test simulates a primary that writes numbered transactions, each acknowledged once k members
+// have received it. Then the primary dies, and some replicas die after their promise. If the
+// surviving replicas satisfy the quorum, the choice must require every acknowledged transaction.
+// Otherwise it must require everything that the dead replicas had applied.
+func TestChoose_AcknowledgedWritesSurvive(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 5).Draw(t, "members")
 		k := rapid.IntRange(1, n).Draw(t, "k")
@@ -150,16 +148,16 @@ func TestAcknowledgedWritesSurvive(t *testing.T) {
 			name := cluster.NodeName(fmt.Sprintf("db%d", i+2))
 			got := rapid.IntRange(1, 30).Draw(t, "received")
 			done := rapid.IntRange(1, got).Draw(t, "applied")
-			r := node(name, fmt.Sprintf("0-1-%d", got), func(r *Replica) {
+			r := newTestReplica(name, fmt.Sprintf("0-1-%d", got), func(r *Replica) {
 				r.Server.Executed = gtid.MustParse(fmt.Sprintf("0-1-%d", done))
 				r.Promise.Executed = r.Server.Executed
-			}, prefer(rapid.IntRange(0, 2).Draw(t, "prefer")))
+			}, withPreference(rapid.IntRange(0, 2).Draw(t, "prefer")))
 			members, received = append(members, name), append(received, got)
 			switch rapid.IntRange(0, 5).Draw(t, "fate") {
 			case 0:
-				silent(&r)
+				withoutPromise(&r)
 			case 1:
-				down(&r)
+				serverStopped(&r)
 				applied = max(applied, done)
 			default:
 				living = append(living, name)
@@ -169,20 +167,20 @@ func TestAcknowledgedWritesSurvive(t *testing.T) {
 			e.Replicas = append(e.Replicas, r)
 		}
 
-		e = e.acked(k, members...)
+		e = e.withAckQuorum(k, members...)
 		c, ok := Choose(e)
 		if !ok {
 			return
 		}
 		slices.Sort(received)
-		acknowledged := received[n-k] // at least k members had it
+		acknowledged := received[n-k] // at least k members received it
 		if must := gtid.MustParse(fmt.Sprintf("0-1-%d", acknowledged)); e.Quorums[0].Satisfied(living) &&
 			!c.Required.Contains(must) {
-			t.Fatalf("k=%d: acknowledged were %s, required is %s", k, must, c.Required)
+			t.Fatalf("k=%d: %s was acknowledged, but only %s is required", k, must, c.Required)
 		}
 		if must := gtid.MustParse(fmt.Sprintf("0-1-%d", applied)); !e.Quorums[0].Satisfied(living) &&
 			!c.Required.Contains(must) {
-			t.Fatalf("k=%d: %s was applied somewhere, required is %s", k, must, c.Required)
+			t.Fatalf("k=%d: %s was applied on a replica, but only %s is required", k, must, c.Required)
 		}
 	})
 }

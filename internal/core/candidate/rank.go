@@ -8,25 +8,25 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// rank compares two nodes that could both come to hold everything required. It
-// is negative if a comes first. It names the comparison that decided, and says
-// how the later one fell behind.
+// rank compares two nodes that can both obtain all required transactions. The order is negative if
+// a is better. rank also returns the comparison that decided, and a description of why the other
+// node is worse.
 //
-// All of them have every acknowledged transaction, or can get it from another
-// (passUnable). A farther or less preferred node is therefore not taken merely because it
-// received a little more; among equally near and equally preferred ones, one that has to
-// fetch comes after one that does not, as it needs another server to live on, unless that one lags.
-func (f *field) rank(a, b *runner) (order int, by cluster.Reason, detail string) {
+// Both nodes have every acknowledged transaction or can fetch it (see rejectIncomplete). So a
+// farther or less preferred node does not win merely because it received a little more. If site and
+// preference are equal, a node that must fetch ranks lower, because it depends on another server
+// staying up, unless the complete node lags.
+func (f *candidatePool) rank(a, b *contender) (order int, by cluster.Reason, detail string) {
 	for _, c := range []struct {
 		by      cluster.Reason
-		compare func(*field, *runner, *runner) (int, string)
+		compare func(*candidatePool, *contender, *contender) (int, string)
 	}{
-		{cluster.PassedMove, (*field).compareByTerm},
-		{cluster.PassedSite, (*field).compareBySite},
-		{cluster.PassedPreference, (*field).compareByPreference},
-		{cluster.PassedIncomplete, (*field).compareByCompleteness},
-		{cluster.PassedBehind, (*field).compareByLeftToApply},
-		{cluster.PassedName, (*field).compareByName},
+		{cluster.PassedMove, (*candidatePool).compareByIncumbency},
+		{cluster.PassedSite, (*candidatePool).compareBySite},
+		{cluster.PassedPreference, (*candidatePool).compareByPreference},
+		{cluster.PassedIncomplete, (*candidatePool).compareByCompleteness},
+		{cluster.PassedBehind, (*candidatePool).compareByApplyTime},
+		{cluster.PassedName, (*candidatePool).compareByName},
 	} {
 		if order, detail := c.compare(f, a, b); order != 0 {
 			return order, c.by, detail
@@ -35,31 +35,31 @@ func (f *field) rank(a, b *runner) (order int, by cluster.Reason, detail string)
 	return 0, cluster.PassedName, ""
 }
 
-// compareByTerm puts the primary before first: if it can be chosen at all it
-// lost its term through no fault of its own, and moving the role would trouble
-// its clients for nothing. One that failed never gets here beside another.
-func (f *field) compareByTerm(a, b *runner) (int, string) {
-	rank := func(r *runner) int {
-		if r.Node.Name == f.election.Old && !r.Failed {
+// compareByIncumbency prefers the old primary. If it is eligible, its epoch ended without a fault
+// of its own, and moving the primary role would disturb clients for no benefit. An old primary that
+// failed is never compared here with a healthy node.
+func (f *candidatePool) compareByIncumbency(a, b *contender) (int, string) {
+	rank := func(r *contender) int {
+		if r.Node.Name == f.election.OldPrimary && !r.Failed {
 			return 0
 		}
 		return 1
 	}
-	return cmp.Compare(rank(a), rank(b)), fmt.Sprintf("%s was primary before and is well", f.election.Old)
+	return cmp.Compare(rank(a), rank(b)), fmt.Sprintf("%s was the primary and is healthy", f.election.OldPrimary)
 }
 
-// compareBySite puts the old primary's site first, then the sites in their
-// configured order, then those that nobody configured.
-func (f *field) compareBySite(a, b *runner) (int, string) {
+// compareBySite prefers the old primary's site, then the sites in their configured order, then
+// sites that are not listed.
+func (f *candidatePool) compareBySite(a, b *contender) (int, string) {
 	nearer, farther := a, b
-	order := cmp.Compare(f.distance(a), f.distance(b))
+	order := cmp.Compare(f.siteRank(a), f.siteRank(b))
 	if order > 0 {
 		nearer, farther = b, a
 	}
-	return order, fmt.Sprintf("site %q comes after %q", farther.Node.Site, nearer.Node.Site)
+	return order, fmt.Sprintf("site %q is less preferred than %q", farther.Node.Site, nearer.Node.Site)
 }
 
-func (f *field) distance(r *runner) int {
+func (f *candidatePool) siteRank(r *contender) int {
 	if r.Node.Site == f.election.OldSite {
 		return -1
 	}
@@ -69,17 +69,18 @@ func (f *field) distance(r *runner) int {
 	return len(f.election.Sites)
 }
 
-// compareByPreference puts the higher preference of the configuration first.
-func (f *field) compareByPreference(a, b *runner) (int, string) {
+// compareByPreference prefers the node with the higher configured preference.
+func (f *candidatePool) compareByPreference(a, b *contender) (int, string) {
 	return cmp.Compare(b.Node.Prefer, a.Node.Prefer),
 		fmt.Sprintf("prefer %d is less than %d", min(a.Node.Prefer, b.Node.Prefer), max(a.Node.Prefer, b.Node.Prefer))
 }
 
-// compareByCompleteness puts one that holds everything before one that has to
-// fetch some of it, unless it needs longer to apply: the other can fetch from its relay log.
-func (f *field) compareByCompleteness(a, b *runner) (int, string) {
-	incomplete := func(r *runner) int {
-		if r.lacks.IsZero() {
+// compareByCompleteness prefers a node that has all required transactions to one that must fetch
+// some. There is no preference if the complete node needs longer to apply them, because the other
+// node can fetch from its relay log.
+func (f *candidatePool) compareByCompleteness(a, b *contender) (int, string) {
+	incomplete := func(r *contender) int {
+		if r.missing.IsZero() {
 			return 0
 		}
 		return 1
@@ -89,13 +90,13 @@ func (f *field) compareByCompleteness(a, b *runner) (int, string) {
 	if order > 0 {
 		complete, other = b, a
 	}
-	if order == 0 || complete.isMeasured() && f.applyTime(complete) > f.applyTime(other) {
+	if order == 0 || complete.hasMeasuredBacklog() && f.applyTime(complete) > f.applyTime(other) {
 		return 0, ""
 	}
-	return order, fmt.Sprintf("it would have to fetch %s", other.lacks)
+	return order, fmt.Sprintf("it would have to fetch %s", other.missing)
 }
 
-// compareByName makes every node choose the same one of two equal ones.
-func (f *field) compareByName(a, b *runner) (int, string) {
-	return cmp.Compare(a.Node.Name, b.Node.Name), "equal otherwise; names decide"
+// compareByName breaks ties by node name, so that every node makes the same choice.
+func (f *candidatePool) compareByName(a, b *contender) (int, string) {
+	return cmp.Compare(a.Node.Name, b.Node.Name), "the candidates are equal, so the node name decides"
 }

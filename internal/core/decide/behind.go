@@ -30,7 +30,7 @@ func (w World) Behind(n cluster.NodeName) string {
 
 // cannotTakeOver says why the one who was asked for is passed over, and what to do.
 func cannotTakeOver(wanted cluster.NodeName, c candidate.Choice) string {
-	for _, p := range c.Passed {
+	for _, p := range c.Rejected {
 		if p.Node != wanted {
 			continue
 		}

@@ -20,15 +20,15 @@ func choose(w World, wanted cluster.NodeName, now cluster.Instant) (candidate.Ch
 func Preview(w World, wanted cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
 	e := w.election(w.Record.Primary, wanted, true, now)
 	for i := range e.Replicas {
-		if r := &e.Replicas[i]; w.alive(r.Node.Name, now) && !w.follows(r.Node.Name, now) && r.Held == "" {
-			r.Held = "it does not replicate from " + string(w.Record.Primary)
+		if r := &e.Replicas[i]; w.alive(r.Node.Name, now) && !w.follows(r.Node.Name, now) && r.HoldReason == "" {
+			r.HoldReason = "it does not replicate from " + string(w.Record.Primary)
 		}
 	}
 	return candidate.Choose(e)
 }
 
 func (w World) election(old, wanted cluster.NodeName, planned bool, now cluster.Instant) candidate.Election {
-	e := candidate.Election{Sites: w.Sites, Old: old, Wanted: wanted, Planned: planned,
+	e := candidate.Election{Sites: w.Sites, OldPrimary: old, RequestedNode: wanted, Planned: planned,
 		Force: w.Record.Force, Quorums: w.quorums()}
 	e.OldVersion = w.fact(old).Server.Version
 	if n, ok := w.Settings.Node(old); ok {
@@ -38,13 +38,13 @@ func (w World) election(old, wanted cluster.NodeName, planned bool, now cluster.
 		if n.Role != cluster.Data || planned && n.Name == old {
 			continue
 		}
-		r := candidate.Of(n, w.fact(n.Name), w.Record.Epoch)
+		r := candidate.NewReplica(n, w.fact(n.Name), w.Record.Epoch)
 		if m := w.Record.Maintained(n.Name); m != nil {
 			r.Maintenance = strings.TrimSuffix(fmt.Sprintf("%s works on it: %s", m.By, m.Why), ": ")
 		}
 		for _, check := range w.Settings.FailOverOn {
-			if s := w.fact(n.Name).Strained(check); s != nil && r.Strain == "" {
-				r.Strain = s.Detail
+			if s := w.fact(n.Name).Strained(check); s != nil && r.CheckBreach == "" {
+				r.CheckBreach = s.Detail
 			}
 		}
 
@@ -54,12 +54,12 @@ func (w World) election(old, wanted cluster.NodeName, planned bool, now cluster.
 			p.Received, r.Promise = p.Executed, &p
 		}
 
-		r.Unheard = !w.fresh(n.Name, now, w.electing(planned))
+		r.AgentUnresponsive = !w.fresh(n.Name, now, w.electing(planned))
 		for _, f := range w.Record.Failed {
 			r.Failed = r.Failed || f == n.Name
 		}
 		if r.Server.Empty && w.hasData() {
-			r.Held = "its server is empty, and the cluster has data"
+			r.HoldReason = "its server is empty, and the cluster has data"
 		}
 		e.Replicas = append(e.Replicas, r)
 	}
@@ -80,8 +80,8 @@ func (w World) acknowledged(n cluster.NodeName) bool {
 
 // passedOver says in words why nobody was chosen.
 func passedOver(c candidate.Choice) string {
-	parts := make([]string, len(c.Passed))
-	for i, p := range c.Passed {
+	parts := make([]string, len(c.Rejected))
+	for i, p := range c.Rejected {
 		parts[i] = fmt.Sprintf("%s: %s", p.Node, p.Reason)
 		if p.Detail != "" {
 			parts[i] += " (" + p.Detail + ")"

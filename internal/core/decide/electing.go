@@ -78,7 +78,7 @@ func electing(w World, now cluster.Instant) Outcome {
 		}
 	}
 
-	if until := w.PhaseAt.Add(w.Settings.Patience()); now < until && !w.Record.Force && choice.Decided != cluster.AskedFor &&
+	if until := w.PhaseAt.Add(w.Settings.Patience()); now < until && !w.Record.Force && choice.DecidedBy != cluster.AskedFor &&
 		!w.Settings.Near(w.Record.Previous, choice.Winner) {
 		if n := w.nearStillSilent(promised, now); n != "" {
 			return stay(cluster.AwaitingPromises, fmt.Sprintf("%s could serve, and %s, of the same site as %s, may promise, too",
@@ -87,7 +87,7 @@ func electing(w World, now cluster.Instant) Outcome {
 	}
 
 	next := begin(w, choice, now)
-	detail := fmt.Sprintf("%s chosen (%s)", choice.Winner, choice.Decided)
+	detail := fmt.Sprintf("%s chosen (%s)", choice.Winner, choice.DecidedBy)
 	if w.Record.Force {
 		next.Forced = next.Epoch
 		detail = fmt.Sprintf("%s, forced by a person with promises of %s only", detail, list(promised))

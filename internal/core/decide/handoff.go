@@ -133,7 +133,7 @@ func begin(w World, choice candidate.Choice, now cluster.Instant) cluster.Record
 	if f := w.fact(choice.Winner); f.Server.Flavor != "mysql" {
 		// Whoever had it alone before may never have served.
 		gone := next.Apart.Subtract(f.Server.Held().Union(choice.Required).Named())
-		next.Apart = next.Apart.Subtract(gone).Union(f.Errant).Union(choice.Apart)
+		next.Apart = next.Apart.Subtract(gone).Union(f.Errant).Union(choice.WinnerOnly)
 	}
 	next.Quorums = term(w, next.Epoch, choice.Winner, w.acknowledging(choice.Winner, now))
 	return w.adoptOldHistory(w.arrived(next))

@@ -85,7 +85,7 @@ func TestANodeInMaintenanceIsNotChosen(t *testing.T) {
 		t.Errorf("the outlook is %+v", o)
 	}
 	if choice, ok := Preview(newWorld(inMaintenance("db2")), "", noon); !ok || choice.Winner != "db3" ||
-		choice.Passed[0].Reason != cluster.PassedMaintenance || choice.Passed[0].Detail != "ann works on it: new disk" {
+		choice.Rejected[0].Reason != cluster.PassedMaintenance || choice.Rejected[0].Detail != "ann works on it: new disk" {
 		t.Errorf("a switchover would go to %+v", choice)
 	}
 	lost := newWorld(network("db1", cluster.Down), network("db2", cluster.Up),

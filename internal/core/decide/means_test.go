@@ -89,7 +89,7 @@ func TestWithWhomClientsWouldMissSomethingServesOnlyIfThereIsNobodyElse(t *testi
 	}
 
 	if out := Next(newWorld(promises, unfit("db2")), noon); out.Next == nil || out.Next.Primary != "db3" ||
-		out.Choice.Passed[1].Reason != cluster.Unfit {
+		out.Choice.Rejected[1].Reason != cluster.Unfit {
 		t.Errorf("db3 is to be primary: %+v %s", out.Next, out.Detail)
 	}
 	if out := Next(newWorld(promises, unfit("db2"), unfit("db3")), noon); out.Next == nil || out.Next.Primary == "" {

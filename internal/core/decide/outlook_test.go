@@ -21,10 +21,10 @@ type told struct {
 }
 
 func tell(o Outlook) told {
-	t := told{Winner: o.Choice.Winner, Forced: o.Forced, By: o.Choice.Decided, Held: o.Held, Stuck: o.Stuck,
+	t := told{Winner: o.Choice.Winner, Forced: o.Forced, By: o.Choice.DecidedBy, Held: o.Held, Stuck: o.Stuck,
 		Needed: o.Needed, Proven: o.Proven,
 		Unheard: o.Unheard.String(), ToApply: o.ToApply}
-	for _, p := range o.Choice.Passed {
+	for _, p := range o.Choice.Rejected {
 		if t.Passed == nil {
 			t.Passed = map[cluster.NodeName]cluster.Reason{}
 		}

@@ -41,7 +41,7 @@ func PreviewFailover(w World, to cluster.NodeName, force bool, now cluster.Insta
 		p.Blocked = cluster.ReadinessReason{Reason: out.Why, Detail: out.Detail}
 		return p
 	case out.Choice == nil: // the election rewinds a diverged server first
-		p.Choice = candidate.Choice{Winner: out.Next.Rejoin.Node, Decided: cluster.OnlyCandidate}
+		p.Choice = candidate.Choice{Winner: out.Next.Rejoin.Node, DecidedBy: cluster.OnlyCandidate}
 	}
 
 	unforced := *asked.Next

@@ -216,7 +216,7 @@ func (w World) sourceRisk(member, winner cluster.NodeName) (cluster.Reason, stri
 	switch support := source.Connection.Support; {
 	case !source.BinLog || !source.LogUpdates:
 		return cluster.PassedNoBinLog, "it does not log what it replicates"
-	case !electable && candidate.Older(replica.Version, source.Version) != "":
+	case !electable && candidate.DescribeOlderVersion(replica.Version, source.Version) != "":
 		return cluster.PassedNewerServer, "its server is of a newer series, and it cannot be promoted itself"
 	case replica.Connection.NeedsTLS && support == cluster.TLSNone,
 		replica.Connection.Found.Verify && support == cluster.TLSUnverified:

@@ -371,7 +371,7 @@ func TestANodeThatOnlyObservesTakesNoPart(t *testing.T) {
 		t.Errorf("a primary that holds its lease is fenced, and nobody could take over: %s", out.Detail)
 	}
 	if choice, ok := Preview(newWorld(observes("db2")), "", noon); !ok || choice.Winner != "db3" ||
-		choice.Passed[0].Reason != cluster.PassedObserving {
+		choice.Rejected[0].Reason != cluster.PassedObserving {
 		t.Errorf("got %+v", choice)
 	}
 	out := Next(newWorld(electingAfterDb1, promise("db2", "0-1-100"), observes("db3")), noon)

@@ -37,7 +37,7 @@ func (n *Node) Assess(f cluster.Fact) {
 	unfit := srv.UnfitAsPrimary()
 	say(cluster.Unfit, up && unfit != "" && !self.Never && !srv.Replica.Broken, "%s", unfit)
 	say(cluster.PrimaryNever, self.Never && r.Primary == n.Self, "nodes[%s].never is true", n.Self)
-	older := candidate.Older(srv.Version, n.Board.Facts[r.Primary].Value.Server.Version)
+	older := candidate.DescribeOlderVersion(srv.Version, n.Board.Facts[r.Primary].Value.Server.Version)
 	say(cluster.OlderServer, up && r.Primary != n.Self && older != "", "%s", older)
 	recloned := r.RejoinOf(n.Self) != nil && r.Rejoin.Method == cluster.Reclone && n.Rejoining != ""
 	say(cluster.ServerDown, srv.State != cluster.ServerUnknown && !up && !recloned, "the server is %s", srv.State)

@@ -188,8 +188,8 @@ func (r *Recorder) Beacon(rev cluster.Revision, mine bool) {
 // Chose notes how the candidate of that epoch's election was chosen. The node
 // whose swap it became calls it.
 func (r *Recorder) Chose(epoch cluster.Epoch, c candidate.Choice) {
-	choice := Choice{Chosen: c.Winner, By: c.Decided}
-	for _, p := range c.Passed {
+	choice := Choice{Chosen: c.Winner, By: c.DecidedBy}
+	for _, p := range c.Rejected {
 		choice.Passed = append(choice.Passed, Passed(p))
 	}
 	r.mu.Lock()

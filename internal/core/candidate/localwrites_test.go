@@ -1,0 +1,69 @@
+package candidate
+
+import (
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// A user wrote directly on the replica db2 just before the primary failed, and its agent has not
+// noticed yet. If those writes were required, no node could be elected.
+func TestChoose_LocalWritesAreNotRequired(t *testing.T) {
+	id := func(n uint32) replicaOption { return func(r *Replica) { r.Server.ID = n } }
+	settled := cluster.AckQuorum{Epoch: previousEpoch, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}
+	before := cluster.AckQuorum{Epoch: previousEpoch - 1, Primary: "db2", Members: []cluster.NodeName{"db1", "db3"}, K: 1}
+	restarted := before
+	restarted.Primary, restarted.Witness = "", "db2"
+	written := gtid.MustParse("0-2-101..103")
+	for name, tt := range map[string]struct {
+		other   Replica
+		quorums []cluster.AckQuorum
+		wins    cluster.NodeName
+		asked   bool
+	}{
+		"the direct writes are not required": {newTestReplica("db3", "0-1-100", id(3)), []cluster.AckQuorum{settled}, "db3", false},
+		"db2 was primary in an unsettled epoch": {newTestReplica("db3", "0-1-100", id(3)),
+			[]cluster.AckQuorum{before, settled}, "", true},
+		"the other replica has not applied the marker": {newTestReplica("db3", "0-1-90", id(3), withMarker(previousEpoch-1)),
+			[]cluster.AckQuorum{settled}, "db2", true},
+		"db2 was primary and has restarted since": {newTestReplica("db3", "0-1-100", id(3)),
+			[]cluster.AckQuorum{restarted, settled}, "", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := electionAmong(newTestReplica("db2", "0-1-100,0-2-101..103", id(2)), tt.other)
+			e.OldPrimary, e.Quorums = "db1", tt.quorums
+			c, _ := Choose(e)
+			if c.Required.Contains(written) != tt.asked || tt.wins != "" && c.Winner != tt.wins {
+				t.Errorf("got winner %q with required set %s; want %q, direct writes required: %t", c.Winner,
+					c.Required, tt.wins, tt.asked)
+			}
+		})
+	}
+}
+
+// Only db2 has the acknowledged writes, and it also has direct writes. So db2 must serve. The
+// choice records the direct writes, because another replica may be past their sequence numbers.
+func TestChoose_ReplicaWithLocalWritesIsLastResort(t *testing.T) {
+	id := func(n uint32) replicaOption { return func(r *Replica) { r.Server.ID = n } }
+	e := electionAmong(newTestReplica("db2", "0-1-105,0-2-106", id(2)), newTestReplica("db3", "0-1-100,0-3-101", id(3)))
+	e.OldPrimary, e.Quorums = "db1", []cluster.AckQuorum{
+		{Epoch: previousEpoch, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}
+	c, found := Choose(e)
+	if !found || c.Winner != "db2" || !gtid.MustParse("0-2-106").Contains(c.WinnerOnly) || c.WinnerOnly.IsZero() {
+		t.Errorf("got winner %q with WinnerOnly %s: %s", c.Winner, c.WinnerOnly, c.Summary())
+	}
+}
+
+// No replica acknowledged db1's last writes, and its server lost them in a restart. db2 had
+// received them, and has had a direct write since.
+func TestChoose_RequiresWritesTruncatedOnPrimary(t *testing.T) {
+	id := func(n uint32) replicaOption { return func(r *Replica) { r.Server.ID = n } }
+	again := func(r *Replica) { r.Server.Start, r.Promise.Start = "second", "second" }
+	e := electionAmong(newTestReplica("db1", "0-1-100", id(1), again), newTestReplica("db2", "0-1-105,0-2-106", id(2)), newTestReplica("db3", "0-1-90", id(3)))
+	e.Quorums = []cluster.AckQuorum{{Epoch: previousEpoch, Primary: "db1", K: 1, Start: "first"}}
+	c, found := Choose(e)
+	if !found || c.Winner != "db2" || !c.Required.Contains(gtid.MustParse("0-1-105")) {
+		t.Errorf("%q wins and must have %s: %s", c.Winner, c.Required, c.Summary())
+	}
+}

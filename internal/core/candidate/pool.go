@@ -1,0 +1,263 @@
+package candidate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// candidatePool holds all replicas of one election, including the rejected ones.
+type candidatePool struct {
+	election    Election
+	oldSeries   releaseSeries // the old primary's release series; zero if unknown
+	contenders  []*contender  // sorted by name
+	required    gtid.Set
+	applyTarget gtid.Set // the transactions that the winner must apply before it serves
+}
+
+// contender is a replica together with the results of its evaluation in an election.
+type contender struct {
+	Replica
+	series      releaseSeries
+	available   gtid.Set // the transactions that the node can be relied on to have
+	source      cluster.NodeName
+	missing     gtid.Set // the required transactions that it lacks
+	localWrites gtid.Set // direct writes that its agent has not reported as errant yet
+
+	rejectReason cluster.Reason // empty while the node is eligible
+	detail       string
+}
+
+func (r *contender) reject(why cluster.Reason, detail string) { r.rejectReason, r.detail = why, detail }
+
+func newCandidatePool(e Election, counted cluster.NodeName) *candidatePool {
+	f := &candidatePool{election: e, oldSeries: parseReleaseSeries(e.OldVersion)}
+	for _, r := range e.Replicas {
+		f.contenders = append(f.contenders,
+			&contender{Replica: r, series: parseReleaseSeries(r.Server.Version), available: r.availableTransactions(e.Planned, e.Force)})
+	}
+	slices.SortFunc(f.contenders, func(a, b *contender) int { return cmp.Compare(a.Node.Name, b.Node.Name) })
+	if !e.Planned {
+		f.findLocalWrites(counted)
+	}
+	for _, r := range f.contenders {
+		r.disqualify(e.Planned, e.Force && !e.Planned)
+	}
+	f.rejectDiverged()
+	if e.Planned {
+		for _, r := range f.contenders {
+			f.applyTarget = f.applyTarget.Union(r.available)
+		}
+	} else {
+		f.rejectOldEpochs()
+		f.required = f.requiredTransactions()
+		f.applyTarget = f.required
+	}
+
+	for _, r := range f.contenders {
+		r.missing = f.required.Subtract(r.available)
+	}
+	return f
+}
+
+func (f *candidatePool) eligible() []*contender {
+	return slices.DeleteFunc(slices.Clone(f.contenders), func(r *contender) bool { return r.rejectReason != "" })
+}
+
+// disqualify rejects a node that must not be chosen, regardless of the other nodes. It checks the
+// most permanent reasons first, because they are the most useful to the operator.
+func (r *contender) disqualify(planned, force bool) {
+	s := r.Server
+	switch {
+	case r.Node.Never:
+		r.reject(cluster.PassedNever, "it is configured with never: true")
+	case r.ObserveOnly:
+		r.reject(cluster.PassedObserving, "its agent only observes (mode: observe) and would not promote it")
+	case r.Maintenance != "":
+		r.reject(cluster.PassedMaintenance, r.Maintenance)
+	case !planned && r.Promise == nil:
+		r.reject(cluster.PassedNoPromise, "it has not stopped replication and promised yet")
+	case !r.Errant.IsZero() && !force:
+		r.reject(cluster.PassedDiverged, "it has errant transactions: "+r.Errant.String())
+	case r.HoldReason != "" && r.Errant.IsZero():
+		r.reject(cluster.PassedHeld, r.HoldReason)
+	case r.AgentUnresponsive:
+		r.reject(cluster.PassedServerDown, "its agent has not reported recently")
+	case !r.isUp():
+		r.reject(cluster.PassedServerDown, "its server is "+cmp.Or(string(s.State), "unknown"))
+	case s.Refuses != "":
+		r.reject(cluster.PassedServerDown, "its server refuses the agent's login: "+s.Refuses)
+	case !planned && r.restartedSincePromise():
+		r.reject(cluster.PassedRestarted, "its server restarted after its promise, and it has not promised again")
+	case !s.BinLog:
+		r.reject(cluster.PassedNoBinLog, "its binary log is disabled")
+	case !s.LogUpdates:
+		r.reject(cluster.PassedNoBinLog, "it does not write replicated transactions to its binary log")
+	case planned && s.Connection.Unfit != "": // the other replicas could not connect to it
+		r.reject(cluster.Unfit, s.Connection.Unfit)
+	case planned && s.Replica.Broken, !planned && !force && r.isPermanentlyBroken():
+		r.reject(cluster.PassedFailed, "it cannot apply its relay log: "+s.Replica.Error)
+	}
+}
+
+// rejectDiverged rejects nodes with errant transactions if another node can serve. Only a forced
+// election may choose such a node, because the other nodes would permanently lack those
+// transactions.
+func (f *candidatePool) rejectDiverged() {
+	hasUndiverged := slices.ContainsFunc(f.eligible(), func(r *contender) bool { return r.Errant.IsZero() })
+	for _, r := range f.eligible() {
+		if hasUndiverged && !r.Errant.IsZero() {
+			r.reject(cluster.PassedDiverged, "it has errant transactions: "+r.Errant.String())
+		}
+	}
+}
+
+// rejectUnrequested rejects every node except the one that the operator requested. That node stays
+// eligible even if it failed before, because the operator chose it deliberately.
+func (f *candidatePool) rejectUnrequested(wanted cluster.NodeName) {
+	for _, r := range f.eligible() {
+		if r.Node.Name != wanted {
+			r.reject(cluster.PassedNotAsked, fmt.Sprintf("%s was requested", wanted))
+		} else if why := f.describeTooNew(r); why != "" && !f.election.Force {
+			r.reject(cluster.PassedNewerServer, why)
+		}
+	}
+}
+
+// rejectIncomplete rejects the nodes that neither have all required transactions nor can fetch
+// them. If that applies to all nodes and the election is forced, it keeps the most advanced nodes,
+// and the winner's data becomes the requirement.
+func (f *candidatePool) rejectIncomplete() {
+	able := func(r *contender) bool { return r.missing.IsZero() || r.source != "" }
+	for _, r := range f.eligible() {
+		r.source = f.findSource(r)
+	}
+	if f.election.Force && !slices.ContainsFunc(f.eligible(), able) {
+		f.rejectSubsets()
+		return
+	}
+	for _, r := range f.eligible() {
+		if !able(r) {
+			r.reject(cluster.PassedIncomplete, fmt.Sprintf("it lacks %s, and cannot fetch them from any other node", r.missing))
+		}
+	}
+}
+
+// rejectSubsets rejects each node whose transactions are a strict subset of another eligible
+// node's.
+func (f *candidatePool) rejectSubsets() {
+	all := f.eligible()
+	for _, r := range all {
+		better := slices.IndexFunc(all, func(o *contender) bool {
+			return o.rejectReason == "" && o.available.Contains(r.nonErrant()) && !r.available.Contains(o.nonErrant())
+		})
+		if better >= 0 {
+			r.reject(cluster.PassedIncomplete, fmt.Sprintf("%s has all of its transactions, and also %s", all[better].Node.Name,
+				all[better].available.Subtract(r.available)))
+		}
+	}
+}
+
+// nonErrant returns the node's available transactions without the errant ones.
+func (r *contender) nonErrant() gtid.Set { return r.available.Subtract(r.Errant) }
+
+// rejectLastResorts rejects the nodes that should serve only if no better node is eligible.
+func (f *candidatePool) rejectLastResorts() {
+	if f.election.RequestedNode != "" {
+		return
+	}
+	for _, why := range []func(*contender) (cluster.Reason, string){
+		func(r *contender) (cluster.Reason, string) { return cluster.PassedNewerServer, f.describeTooNew(r) },
+		func(r *contender) (cluster.Reason, string) { return cluster.OlderServer, f.describeTooOld(r) },
+		func(r *contender) (cluster.Reason, string) { return cluster.Unfit, r.UnfitReason },
+		func(r *contender) (cluster.Reason, string) { return cluster.PassedNetwork, r.NetworkProblem },
+		func(r *contender) (cluster.Reason, string) { return cluster.PassedStrained, r.CheckBreach },
+		func(r *contender) (cluster.Reason, string) { return cluster.PassedFailed, r.describeFailure() },
+		// A node may have failed while it fetched from another replica. So among failed nodes,
+		// prefer those that need not fetch.
+		func(r *contender) (cluster.Reason, string) {
+			return cluster.PassedIncomplete, r.describeFailedAndIncomplete()
+		},
+	} {
+		left := f.eligible()
+		willing := func(r *contender) bool { _, detail := why(r); return detail == "" }
+		if !slices.ContainsFunc(left, willing) {
+			continue
+		}
+		for _, r := range left {
+			if reason, detail := why(r); detail != "" {
+				r.reject(reason, detail)
+			}
+		}
+	}
+}
+
+func (r *contender) describeFailure() string {
+	if !r.Failed {
+		return ""
+	}
+	return "it already failed in this failover"
+}
+
+func (r *contender) describeFailedAndIncomplete() string {
+	if !r.Failed || r.missing.IsZero() {
+		return ""
+	}
+	return fmt.Sprintf("it already failed in this failover, and would have to fetch %s", r.missing)
+}
+
+// noWinner returns the Choice of an election in which no node is eligible.
+func (f *candidatePool) noWinner(why cluster.Reason) (Choice, bool) {
+	c := Choice{Required: f.required, DecidedBy: why}
+	for _, r := range f.contenders {
+		c.Rejected = append(c.Rejected, Rejection{r.Node.Name, r.rejectReason, r.detail})
+		if r.Node.Name == f.election.RequestedNode && why == cluster.NobodyToPromote {
+			c.DecidedBy = r.rejectReason // report why the requested node was rejected
+		}
+	}
+	return c, false
+}
+
+// pickWinner ranks the eligible nodes and returns the Choice for the best one.
+func (f *candidatePool) pickWinner() Choice {
+	running := f.eligible()
+	slices.SortFunc(running, func(a, b *contender) int { order, _, _ := f.rank(a, b); return order })
+	first := running[0]
+	c := Choice{Winner: first.Node.Name, Required: f.required, DecidedBy: cluster.OnlyCandidate}
+	if !first.missing.IsZero() {
+		if c.Source = first.source; c.Source == "" {
+			c.Required = first.available // forced election: the missing transactions are lost
+		}
+	}
+
+	switch {
+	case f.election.RequestedNode != "":
+		c.DecidedBy = cluster.AskedFor
+	case len(running) > 1:
+		_, c.DecidedBy, _ = f.rank(first, running[1])
+	}
+
+	for _, r := range f.contenders {
+		if r == first {
+			continue
+		}
+		if r.rejectReason == "" {
+			_, r.rejectReason, r.detail = f.rank(first, r)
+		}
+		c.Rejected = append(c.Rejected, Rejection{r.Node.Name, r.rejectReason, r.detail})
+	}
+	return c
+}
+
+// Summary lists the rejected nodes and their reasons in one line, for example "db2: never; db3: …".
+func (c Choice) Summary() string {
+	parts := make([]string, len(c.Rejected))
+	for i, p := range c.Rejected {
+		parts[i] = fmt.Sprintf("%s: %s (%s)", p.Node, p.Reason, p.Detail)
+	}
+	return strings.Join(parts, "; ")
+}

@@ -1,0 +1,285 @@
+package candidate
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+func (r Replica) isUp() bool { return r.Server.State == cluster.ServerUp && !r.AgentUnresponsive }
+
+// restartedSincePromise reports whether the server has restarted since the node gave its promise.
+func (r Replica) restartedSincePromise() bool {
+	return r.Promise != nil && r.Promise.Start != r.Server.Start
+}
+
+// availableTransactions returns the transactions that the node can be relied on to have.
+// Transactions that were received but not applied are lost once the server has stopped: MariaDB
+// purges the relay log, and MySQL fetches it again (relay_log_recovery) from a source that may be
+// dead.
+func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
+	switch {
+	case planned:
+		return r.Server.Held()
+	case r.Promise == nil:
+		return gtid.Set{}
+	case !r.isUp():
+		// The applier kept running after the promise. The transactions that it applied are durable,
+		// and may be the reason why the promise is still valid.
+		return r.appliedTransactions()
+	case r.restartedSincePromise():
+		return r.Server.Executed
+	case forced && r.isPermanentlyBroken():
+		return r.appliedTransactions()
+	}
+
+	// After the promise, the applier continues with the transactions already received. The executed
+	// set names transactions explicitly that a MariaDB position only covers.
+	return r.Promise.Held().Union(r.Server.Executed)
+}
+
+// isPermanentlyBroken reports whether the node was already chosen in this failover and could not
+// apply its relay log. Transactions that only this node received are lost unless the operator
+// repairs its replication.
+func (r Replica) isPermanentlyBroken() bool { return r.Failed && r.Server.Replica.Broken }
+
+// markerEpoch returns the newest epoch whose marker transaction the node has applied.
+func (r Replica) markerEpoch() cluster.Epoch {
+	if r.Promise == nil {
+		return 0
+	}
+	if r.isUp() && r.restartedSincePromise() {
+		return r.Server.Marker
+	}
+	return max(r.Promise.Marker, r.Server.Marker)
+}
+
+// isReliable reports whether all of the node's transactions may be required of the next primary.
+// That is the case if its promise is valid, its server is up, and it is neither diverged nor held.
+func (r *contender) isReliable() bool {
+	return r.Promise != nil && r.isUp() && !r.restartedSincePromise() && r.Errant.IsZero() && r.HoldReason == ""
+}
+
+// findLocalWrites finds transactions that were written directly on a replica so recently that its
+// agent has not reported them as errant. If they were required, the other nodes could not get them,
+// and the election would have no winner.
+//
+// A node that has applied the marker of the newest settled epoch has every earlier transaction.
+// Since then, only the primaries named in the quorums have written. So if that node lacks
+// transactions that originated on another node, they are not part of the common history, unless
+// that other node was one of those primaries.
+func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
+	quorums := f.election.Quorums
+	if len(quorums) == 0 || quorums[0].Epoch == 0 {
+		return
+	}
+	for _, r := range f.contenders {
+		served := slices.ContainsFunc(quorums, func(q cluster.AckQuorum) bool {
+			return q.Primary == r.Node.Name || q.Witness == r.Node.Name // or a primary whose server has restarted
+		})
+		if served || !r.isReliable() || r.Server.ID == 0 {
+			continue
+		}
+		for _, o := range f.contenders {
+			if o != r && o.isReliable() && o.markerEpoch() >= quorums[0].Epoch {
+				r.localWrites = r.available.Subtract(o.available).OfServer(r.Server.ID)
+				break
+			}
+		}
+	}
+
+	for _, r := range f.contenders {
+		if r.Node.Name != counted {
+			r.Errant = r.Errant.Union(r.localWrites)
+		}
+	}
+}
+
+// rejectOldEpochs rejects nodes whose data belongs to an earlier epoch than another node's.
+// Transactions that only those nodes have were never acknowledged in the newest epoch: they are the
+// last writes of a primary that was replaced.
+//
+// The marker is read from applied data, so a node may have received a newer marker without applying
+// it. That is the case if it has everything that a node with the newest marker has applied. A node
+// that diverged before that marker cannot have all of it.
+func (f *candidatePool) rejectOldEpochs() {
+	var newest cluster.Epoch
+	for _, r := range f.contenders {
+		if r.isReliable() {
+			newest = max(newest, r.markerEpoch())
+		}
+	}
+
+	marked := slices.DeleteFunc(slices.Clone(f.contenders), func(r *contender) bool { return !r.isReliable() || r.markerEpoch() < newest })
+	reaches := (*contender).hasReceivedAllOf
+	if members, epoch := f.ackingNodes(); epoch > newest && len(members) > 0 {
+		newest, marked = epoch, members
+		reaches = func(r, m *contender) bool { return r.available.Contains(m.available.Named()) }
+	}
+	for _, r := range f.contenders {
+		if r.Promise == nil || r.markerEpoch() >= newest || slices.Contains(marked, r) {
+			continue
+		}
+		if slices.ContainsFunc(marked, func(m *contender) bool { return reaches(r, m) }) {
+			continue
+		}
+		var known gtid.Set
+		for _, m := range marked {
+			known = known.Union(m.available.Named()) // numbers that are only covered may be the old primary's writes
+		}
+		if !known.Contains(f.unappliedAcks(r)) {
+			continue // direct writes on this node or on a marked node hide its epoch
+		}
+		r.available = r.available.Subtract(r.available.Subtract(known))
+		if r.rejectReason == "" {
+			r.reject(cluster.PassedOldEpoch, fmt.Sprintf("its data is from epoch %d, but the newest epoch is %d", r.markerEpoch(), newest))
+		}
+	}
+}
+
+// unappliedAcks returns the transactions that a node may have acknowledged although its applied
+// data is older. These are the transactions that it received, but did not apply, from a primary
+// whose ack set included it. A relay log comes from a single source, because changing the source
+// discards it. An unknown source may have been that primary.
+func (f *candidatePool) unappliedAcks(r *contender) gtid.Set {
+	source := r.Server.Replica.Source
+	if !slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
+		return slices.Contains(q.Members, r.Node.Name) && (source == "" || source == q.Primary || source == q.Witness)
+	}) {
+		return gtid.Set{}
+	}
+	return r.available.Subtract(r.appliedTransactions())
+}
+
+// ackingNodes returns the newest epoch whose marker is known to be acknowledged, and the reliable
+// nodes that were primary or in the ack set in that epoch or a later one. At least some of them
+// have received the marker. So even if no node has applied it yet, the last writes of an earlier
+// primary are not mistaken for the newest data.
+func (f *candidatePool) ackingNodes() (members []*contender, epoch cluster.Epoch) {
+	if len(f.election.Quorums) == 0 || f.election.Quorums[0].K == 0 {
+		return nil, 0
+	}
+	for _, r := range f.contenders {
+		if r.isReliable() && slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
+			return q.Primary == r.Node.Name || slices.Contains(q.Members, r.Node.Name)
+		}) {
+			members = append(members, r)
+		}
+	}
+	return members, f.election.Quorums[0].Epoch
+}
+
+// hasReceivedAllOf reports whether r has received everything that m has applied. If so, it extends
+// r.available to include it.
+//
+// MariaDB positions are ambiguous. Suppose that a server wrote up to 189, and again from 200 on. To
+// a node that has applied the later transactions, that server seems to have written 190 to 199 as
+// well. To a node that has applied another server's 190 to 199 and only received the rest, it does
+// not. But if r received more than it applied, its source accepted its applied position, so that
+// position is part of the common history. If m has all of it, r lacks nothing below it.
+func (r *contender) hasReceivedAllOf(m *contender) bool {
+	if r.available.Contains(m.appliedTransactions()) {
+		return true
+	}
+	own := r.appliedTransactions()
+	if own.Contains(r.available) || !m.appliedTransactions().Contains(own) {
+		return false
+	}
+	filled := r.available.Covering(own)
+	if !filled.Contains(m.appliedTransactions()) {
+		return false
+	}
+	r.available = filled
+	return true
+}
+
+// appliedTransactions returns the transactions that the node has applied. For a reliable node, they
+// include the data from which its marker was read.
+func (r Replica) appliedTransactions() gtid.Set { return r.Promise.Executed.Union(r.Server.Executed) }
+
+// requiredTransactions returns the GTID set that the next primary must have: every transaction that
+// a client may have seen acknowledged, and everything else that the reliable nodes have.
+//
+// The promises that satisfy a quorum cover everything acknowledged in its epoch. If the reliable
+// nodes satisfy all quorums, a server that died after its promise does not block the election.
+// Otherwise, the transactions that the other nodes certainly had are required too.
+func (f *candidatePool) requiredTransactions() gtid.Set {
+	var names []cluster.NodeName
+	var reliable, all gtid.Set
+	for _, r := range f.contenders {
+		if r.isReliable() {
+			names = append(names, r.Node.Name)
+			reliable = reliable.Union(r.available)
+		}
+		all = all.Union(r.available.Subtract(r.Errant))
+	}
+
+	if f.primaryMayHaveTruncated() {
+		for _, r := range f.contenders {
+			if !r.localWrites.IsZero() {
+				reliable = reliable.Union(r.available.Subtract(r.Errant))
+			}
+		}
+	}
+
+	unsatisfied := func(q cluster.AckQuorum) bool { return !q.Satisfied(names) }
+	enough := len(f.election.Quorums) > 0 && !slices.ContainsFunc(f.election.Quorums, unsatisfied)
+	if enough || f.election.Force && len(names) > 0 {
+		return reliable
+	}
+	return reliable.Union(all)
+}
+
+// primaryMayHaveTruncated reports whether a primary with an empty ack set has restarted, and so may
+// have lost the end of its binary log. Those transactions are then required from any replica that
+// received them, even one with direct writes.
+func (f *candidatePool) primaryMayHaveTruncated() bool {
+	return slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
+		return len(q.Members) == 0 && slices.ContainsFunc(f.contenders, func(r *contender) bool {
+			return r.Node.Name == q.Primary && r.Promise != nil && q.OtherLife(r.Promise.Start)
+		})
+	})
+}
+
+// findSource returns the node from which r can fetch its missing transactions. That node must have
+// all required transactions, and r must be able to replicate from it. The result is empty if r
+// lacks nothing or no node qualifies.
+func (f *candidatePool) findSource(r *contender) cluster.NodeName {
+	if r.missing.IsZero() || r.available.Passed(r.missing) {
+		return ""
+	}
+	late := func(s *contender) bool { return s.Server.Replica.Late() && !s.Server.Executed.Contains(f.required) }
+	var best *contender
+	for _, s := range f.contenders {
+		if s == r || late(s) || !s.isReliable() || !s.missing.IsZero() || !s.Server.BinLog || !s.Server.LogUpdates ||
+			s.series.newerThan(r.series) {
+			continue
+		}
+		if best == nil || f.compareAsSource(s, best) < 0 {
+			best = s
+		}
+	}
+
+	if best == nil {
+		return ""
+	}
+	return best.Node.Name
+}
+
+// compareAsSource prefers the source that has not failed, and then the one that can provide the
+// transactions sooner.
+func (f *candidatePool) compareAsSource(a, b *contender) int {
+	if a.Failed != b.Failed {
+		if a.Failed {
+			return 1
+		}
+		return -1
+	}
+	if order, _ := f.compareByApplyTime(a, b); order != 0 {
+		return order
+	}
+	order, _ := f.compareByName(a, b)
+	return order
+}
