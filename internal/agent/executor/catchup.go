@@ -51,7 +51,7 @@ func (h *Host) newFollower(n cluster.NodeName, slowWriters bool) *follower {
 	f := &follower{h: h, replica: h.OpenReplica(n),
 		tracker: catchup.Tracker{Candidate: n, Settings: h.Settings(), SlowWriters: slowWriters, Began: h.Time.Now()}}
 	if slowWriters {
-		f.tracker.Delay = h.CommitDelay.Current()
+		f.tracker.CommitDelay = h.CommitDelay.Current()
 	}
 	return f
 }
@@ -130,7 +130,7 @@ func (f *follower) awaitShortRound(ctx context.Context, mayRefuse bool) (refusal
 		if now := h.Time.Now(); (elapsed > short || !inRound) && f.tracker.IsDue(now) {
 			primary, _ = f.readPrimary(ctx, primary)
 			f.sample(ctx, primary)
-			if why := f.tracker.Refusal(); why != "" && mayRefuse && ctx.Err() == nil {
+			if why := f.tracker.RefusalReason(); why != "" && mayRefuse && ctx.Err() == nil {
 				return why + f.failures(), nil
 			}
 		}
@@ -184,8 +184,8 @@ func (f *follower) sample(ctx context.Context, primary gtid.Set) {
 	_, facts := f.h.Situation()
 	f.tracker.Add(catchup.Sample{At: f.h.Time.Now(), Primary: primary, Candidate: f.executed,
 		Working: facts[f.tracker.Candidate].Server.Replica.Backlog.Current.IsWorking()})
-	f.delayCommits(ctx, f.tracker.Delay)
-	f.h.Progressed(f.tracker.Progress() + f.failures())
+	f.delayCommits(ctx, f.tracker.CommitDelay)
+	f.h.Progressed(f.tracker.DescribeProgress() + f.failures())
 }
 
 func (f *follower) delayCommits(ctx context.Context, d time.Duration) {
@@ -207,7 +207,7 @@ func (f *follower) failures() (text string) {
 // Otherwise read-only would wait for a whole delay with all clients blocked. Ending the delay
 // instead would let a burst of writes in.
 func (f *follower) shortenDelay(ctx context.Context) {
-	clock, delay, short := f.h.Time, f.tracker.Delay, budgetOf(f.tracker.Settings).round/2
+	clock, delay, short := f.h.Time, f.tracker.CommitDelay, budgetOf(f.tracker.Settings).round/2
 	if delay <= short {
 		return
 	}

@@ -61,7 +61,7 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 		}
 		h.Log.WarnContext(ctx, "clients write again until the next attempt of the switchover", "after", pause, "err", err)
 		h.Progressed(err.Error())
-		candidate.delayCommits(ctx, candidate.tracker.Delay)
+		candidate.delayCommits(ctx, candidate.tracker.CommitDelay)
 		if h.Time.Sleep(ctx, pause); ctx.Err() != nil {
 			return none, ctx.Err()
 		}

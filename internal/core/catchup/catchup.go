@@ -1,5 +1,5 @@
-// Package catchup judges whether the candidate of a switchover is catching up with the primary,
-// and by how much commits must be delayed so that it does.
+// Package catchup measures whether the candidate of a switchover is catching up with the primary,
+// and computes the commit delay that it needs to do so.
 package catchup
 
 import (
@@ -10,54 +10,59 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// Interval is the time between two samples.
-const Interval = 500 * time.Millisecond
+// SampleInterval is the time between two samples.
+const SampleInterval = 500 * time.Millisecond
 
-// firstDelay is the first commit delay. It is doubled with every sample that shows too little gain.
-const firstDelay = 4 * time.Millisecond
+// initialCommitDelay is the first commit delay. The delay doubles with every sample in which the
+// candidate catches up too slowly.
+const initialCommitDelay = 4 * time.Millisecond
 
-// Sample holds the positions of both servers at one instant.
+// Sample holds the GTID positions of the primary and the candidate at one instant.
 type Sample struct {
 	At                 cluster.Instant
 	Primary, Candidate gtid.Set
-	// Working reports that the candidate makes progress within a long transaction.
+	// Working is true if the candidate is making progress within a long transaction.
 	Working bool
 }
 
-// point is a sample in numbers of transactions. written and applied count from the first sample.
-type point struct {
+// samplePoint is a sample converted to transaction counts. written and applied are totals since the
+// first sample.
+type samplePoint struct {
 	at                        cluster.Instant
 	backlog, written, applied uint64
 }
 
-// Tracker follows one catch-up. Set its exported fields, then call Add about every Interval.
+// Tracker tracks the progress of one catch-up. Set its exported fields, then call Add about every
+// SampleInterval.
 type Tracker struct {
 	Candidate   cluster.NodeName
 	Settings    cluster.Settings
 	SlowWriters bool
 	// Began is when the catch-up began. timing.catch_up counts from then.
 	Began cluster.Instant
-	// Delay is how long each commit on the primary is to be delayed. Add raises it if SlowWriters is set.
-	Delay time.Duration
+	// CommitDelay is the delay to add to each commit on the primary. Add increases it if
+	// SlowWriters is set.
+	CommitDelay time.Duration
 
 	last      Sample
-	points    []point         // of the last window, oldest first
+	points    []samplePoint   // the samples of the last rate window, oldest first
 	appliedAt cluster.Instant // when the candidate last committed
-	workedAt  cluster.Instant // when it last committed or worked within a transaction
+	workedAt  cluster.Instant // when it last committed or advanced within a transaction
 	changedAt cluster.Instant // rates from before this instant do not predict the future
 }
 
-// window is the time over which rates are compared.
-func (t *Tracker) window() time.Duration { return max(t.Settings.Handoff/2, Interval) }
+// rateWindow returns the period over which the write and apply rates are compared.
+func (t *Tracker) rateWindow() time.Duration { return max(t.Settings.Handoff/2, SampleInterval) }
 
-// maxDelay keeps a delayed commit well below the bound on blocking and the timeout of the write probe.
-func (t *Tracker) maxDelay() time.Duration {
+// maxCommitDelay returns the upper limit of the commit delay. It is well below timing.max_block and
+// the timeout of the write probe.
+func (t *Tracker) maxCommitDelay() time.Duration {
 	return min(t.Settings.BlockLimit()/2, t.Settings.Hang/4, time.Second)
 }
 
 // IsDue reports whether it is time for the next sample.
 func (t *Tracker) IsDue(now cluster.Instant) bool {
-	return len(t.points) == 0 || now.Sub(t.last.At) >= Interval
+	return len(t.points) == 0 || now.Sub(t.last.At) >= SampleInterval
 }
 
 // Restart discards the samples after a time in which none were taken. The delay and the time limit stay.
@@ -68,9 +73,9 @@ func RoundLimit(s cluster.Settings) time.Duration { return s.BlockLimit() / 5 }
 
 // Add records a sample.
 func (t *Tracker) Add(s Sample) {
-	p := point{at: s.At, backlog: s.Primary.Ahead(s.Candidate)}
+	p := samplePoint{at: s.At, backlog: s.Primary.Ahead(s.Candidate)}
 	if len(t.points) == 0 {
-		t.last, t.points = s, []point{p}
+		t.last, t.points = s, []samplePoint{p}
 		t.appliedAt, t.workedAt, t.changedAt = s.At, s.At, s.At
 		return
 	}
@@ -78,12 +83,12 @@ func (t *Tracker) Add(s Sample) {
 	written, applied := s.Primary.Ahead(t.last.Primary), s.Candidate.Ahead(t.last.Candidate)
 	p.written, p.applied = before.written+written, before.applied+applied
 	t.last, t.points = s, append(t.points, p)
-	for s.At.Sub(t.points[1].at) >= t.window() {
+	for s.At.Sub(t.points[1].at) >= t.rateWindow() {
 		t.points = t.points[1:]
 	}
 
-	if s.At.Sub(t.appliedAt) >= max(t.window()/4, 3*Interval) {
-		t.changedAt = s.At // a lock or a long transaction says nothing about the rate after it
+	if s.At.Sub(t.appliedAt) >= max(t.rateWindow()/4, 3*SampleInterval) {
+		t.changedAt = s.At // the rate during a lock or long transaction predicts nothing
 	}
 	if applied > 0 || p.backlog == 0 {
 		t.appliedAt, t.workedAt = s.At, s.At
@@ -91,8 +96,8 @@ func (t *Tracker) Add(s Sample) {
 		t.workedAt = s.At
 	}
 	// Slower writers do not help a candidate that makes no progress.
-	if t.SlowWriters && (applied > 0 || s.Working) && 2*written > applied && t.Delay < t.maxDelay() {
-		t.Delay, t.changedAt = min(max(2*t.Delay, firstDelay), t.maxDelay()), s.At
+	if t.SlowWriters && (applied > 0 || s.Working) && 2*written > applied && t.CommitDelay < t.maxCommitDelay() {
+		t.CommitDelay, t.changedAt = min(max(2*t.CommitDelay, initialCommitDelay), t.maxCommitDelay()), s.At
 	}
 }
 
@@ -108,19 +113,22 @@ func (t *Tracker) rates() (applied, written float64) {
 
 func (t *Tracker) backlog() uint64 { return t.points[len(t.points)-1].backlog }
 
-// timeLeft estimates when the backlog is gone; gaining is false if it does not shrink.
+// timeLeft estimates the time until the backlog is applied. gaining is false if the backlog is not
+// shrinking.
 func (t *Tracker) timeLeft() (left time.Duration, gaining bool) {
 	applied, written := t.rates()
 	if applied <= written {
 		return 0, false
 	}
-	return seconds(float64(t.backlog()) / (applied - written)), true
+	return secondsToDuration(float64(t.backlog()) / (applied - written)), true
 }
 
-func seconds(s float64) time.Duration { return time.Duration(min(s, 1e9) * float64(time.Second)) }
+func secondsToDuration(s float64) time.Duration {
+	return time.Duration(min(s, 1e9) * float64(time.Second))
+}
 
-// Progress describes the catch-up for the operator.
-func (t *Tracker) Progress() string {
+// DescribeProgress describes the state of the catch-up for the operator.
+func (t *Tracker) DescribeProgress() string {
 	text := fmt.Sprintf("%s has %d transactions still to apply", t.Candidate, t.backlog())
 	applied, written := t.rates()
 	switch {
@@ -133,19 +141,20 @@ func (t *Tracker) Progress() string {
 			text += fmt.Sprintf("; about %s left", max(left.Round(time.Second), time.Second))
 		}
 	}
-	if t.Delay > 0 {
-		text += fmt.Sprintf("; commits are delayed by %s", t.Delay)
+	if t.CommitDelay > 0 {
+		text += fmt.Sprintf("; commits are delayed by %s", t.CommitDelay)
 	}
 	return text
 }
 
-// Refusal returns why the switchover should be refused, with the remedy; empty while waiting is worthwhile.
-func (t *Tracker) Refusal() string {
+// RefusalReason returns why the switchover should be refused, with the remedy. It returns "" while
+// waiting can still succeed.
+func (t *Tracker) RefusalReason() string {
 	const wait = "wait until it has caught up (baton status), or name another node"
 	now, limit := t.last.At, t.Settings.CatchUpLimit()
 	if stalled := now.Sub(t.workedAt); stalled >= t.Settings.Handoff {
 		return fmt.Sprintf("%s has %d transactions still to apply and has made no progress for %s. It has to apply them first: "+
-			"look there for a lock, a backup or stopped replication (SHOW PROCESSLIST), %s",
+			"check that node for a lock, a backup or stopped replication (SHOW PROCESSLIST), %s",
 			t.Candidate, t.backlog(), stalled.Round(time.Second), wait)
 	}
 
@@ -155,12 +164,12 @@ func (t *Tracker) Refusal() string {
 	}
 	remaining := limit - now.Sub(t.Began)
 	left, gaining := t.timeLeft()
-	measured := now.Sub(t.changedAt) >= t.window()
+	measured := now.Sub(t.changedAt) >= t.rateWindow()
 	switch {
 	case remaining <= 0, measured && gaining && left > remaining:
-		return fmt.Sprintf("%s does not catch up within %s (timing.catch_up): %s. %s", t.Candidate, limit, t.Progress(), remedy)
+		return fmt.Sprintf("%s does not catch up within %s (timing.catch_up): %s. %s", t.Candidate, limit, t.DescribeProgress(), remedy)
 	case measured && !gaining:
-		return fmt.Sprintf("%s cannot keep up%s: %s. %s", t.Candidate, t.exceededLimit(), t.Progress(), remedy)
+		return fmt.Sprintf("%s cannot keep up%s: %s. %s", t.Candidate, t.exceededLimit(), t.DescribeProgress(), remedy)
 	}
 	return ""
 }
@@ -169,7 +178,7 @@ func (t *Tracker) Refusal() string {
 func (t *Tracker) exceededLimit() string {
 	limit := t.Settings.BlockLimit()
 	if applied, _ := t.rates(); applied > 0 {
-		if lag := seconds(float64(t.backlog()) / applied).Round(100 * time.Millisecond); lag > limit {
+		if lag := secondsToDuration(float64(t.backlog()) / applied).Round(100 * time.Millisecond); lag > limit {
 			return fmt.Sprintf(", and the switch would block clients for about %s (timing.max_block is %s)", lag, limit)
 		}
 	}

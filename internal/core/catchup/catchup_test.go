@@ -10,38 +10,39 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// workload is a primary and a candidate in transactions per second.
+// workload describes the primary's write rate and the candidate's apply rate, in transactions per
+// second.
 type workload struct {
 	backlog, write, apply float64
-	threads               float64       // of the writers, which a commit delay limits
-	pause                 time.Duration // the candidate commits nothing for so long
-	working               bool          // during the pause
+	threads               float64       // number of writer threads; a commit delay limits each
+	pause                 time.Duration // initial period in which the candidate commits nothing
+	working               bool          // the candidate makes progress during the pause
 }
 
-// run follows a workload until the backlog is gone or the switchover is refused.
+// run simulates the workload until the backlog is applied or the switchover is refused.
 func (w workload) run(slowWriters bool) (took time.Duration, refusal string, delay time.Duration) {
 	t := Tracker{Candidate: "db2", SlowWriters: slowWriters,
 		Settings: cluster.Settings{Handoff: 20 * time.Second, Hang: 3 * time.Second}}
 	position := func(n float64) gtid.Set { return gtid.MustParse(fmt.Sprintf("0-1-%.0f", n)) }
-	for written, applied := 1+w.backlog, 1.0; applied < written; took += Interval {
+	for written, applied := 1+w.backlog, 1.0; applied < written; took += SampleInterval {
 		t.Add(Sample{At: cluster.Instant(took), Primary: position(written), Candidate: position(applied),
 			Working: w.working && took <= w.pause})
-		if refusal = t.Refusal(); refusal != "" {
+		if refusal = t.RefusalReason(); refusal != "" {
 			break
 		}
 		rate := w.write
-		if t.Delay > 0 {
-			rate = min(rate, w.threads/t.Delay.Seconds())
+		if t.CommitDelay > 0 {
+			rate = min(rate, w.threads/t.CommitDelay.Seconds())
 		}
-		written += rate * Interval.Seconds()
+		written += rate * SampleInterval.Seconds()
 		if took >= w.pause {
-			applied += w.apply * Interval.Seconds()
+			applied += w.apply * SampleInterval.Seconds()
 		}
 	}
-	return took, refusal, t.Delay
+	return took, refusal, t.CommitDelay
 }
 
-func TestTracker(t *testing.T) {
+func TestTracker_CatchUpOrRefusal(t *testing.T) {
 	overload := workload{backlog: 5000, write: 800, apply: 500, threads: 32}
 	for name, tt := range map[string]struct {
 		workload
@@ -50,10 +51,10 @@ func TestTracker(t *testing.T) {
 		refusedAt   time.Duration
 		delay       time.Duration
 	}{
-		"gains for longer than the handoff timeout": {workload: workload{backlog: 15000, write: 500, apply: 800}},
+		"catch-up takes longer than the handoff timeout": {workload: workload{backlog: 15000, write: 500, apply: 800}},
 		"overload": {workload: overload, refusedAt: 10 * time.Second,
 			refusal: "about 16s (timing.max_block is 500ms): db2 has 8000 transactions still to apply; it applies 500/s, clients write 800/s. Retry with --slow-writers"},
-		"gains too slowly": {workload: workload{backlog: 5000, write: 490, apply: 500}, refusedAt: 10 * time.Second,
+		"catches up too slowly": {workload: workload{backlog: 5000, write: 490, apply: 500}, refusedAt: 10 * time.Second,
 			refusal: "does not catch up within 2m0s (timing.catch_up)"},
 		"overload with slowed writers": {workload: overload, slowWriters: true, delay: 128 * time.Millisecond},
 		"writers are not slowed without need": {workload: workload{backlog: 5000, write: 100, apply: 500, threads: 32},
