@@ -25,7 +25,7 @@ import (
 
 // channelState is what the agent stores about its server's replication channel.
 type channelState struct {
-	channel.Memory
+	channel.TLSState
 	// Password is a digest of the password that Baton last gave the channel, which the
 	// server does not show. Empty: unknown.
 	Password string `json:"password,omitempty"`
@@ -34,7 +34,7 @@ type channelState struct {
 }
 
 func (s channelState) equal(o channelState) bool {
-	return s.Memory == o.Memory && s.Password == o.Password && maps.Equal(s.Names, o.Names)
+	return s.TLSState == o.TLSState && s.Password == o.Password && maps.Equal(s.Names, o.Names)
 }
 
 func passwordDigest(password string) string {
@@ -114,9 +114,9 @@ func (m *channelManager) save() {
 	m.saved = state
 }
 
-func (m *channelManager) policy() channel.Policy {
+func (m *channelManager) policy() channel.TLSPolicy {
 	r := m.agent.Config.ServerOf(m.agent.Config.Node).Replication
-	return channel.Policy{TLS: r.TLS, CA: r.CA}
+	return channel.TLSPolicy{TLS: r.TLS, CA: r.CA}
 }
 
 // wasEncrypted reports whether this server's channel has worked with TLS.
@@ -182,7 +182,7 @@ func (m *channelManager) wanted(n cluster.NodeName, facts map[cluster.NodeName]c
 	at := sourcesOf(c)[n]
 	s := db.Source{Node: n, Host: at.Addr().String(), Port: int(at.Port()), Heartbeat: m.agent.settings.Tick(),
 		Account: db.Account{User: c.ServerOf(c.Node).Replication.User, Password: m.agent.inForce().passwords.Replication.Reveal()},
-		TLS: channel.Choose(m.minimum(facts).Found, m.policy(), channel.Weakest(supports), func(t cluster.ChannelTLS) bool {
+		TLS: channel.ChooseTLS(m.minimum(facts).Found, m.policy(), channel.WeakestSupport(supports), func(t cluster.ChannelTLS) bool {
 			f, has := m.failed[t]
 			return has && clock.Now().Sub(f.at) < tlsRetry
 		})}
@@ -195,11 +195,11 @@ func (m *channelManager) wanted(n cluster.NodeName, facts map[cluster.NodeName]c
 // minimum returns the TLS that the channel must keep: what it was found with or, if this
 // server has no channel and never had an encrypted one, what the other nodes use.
 func (m *channelManager) minimum(facts map[cluster.NodeName]cluster.Fact) cluster.ConnectionFact {
-	found := cluster.ConnectionFact{Found: m.state.Found, Encrypted: m.state.Encrypted}
+	found := cluster.ConnectionFact{Found: m.state.Baseline, Encrypted: m.state.Encrypted}
 	if found.Found.Enabled || m.observed.Replica.Source != "" {
 		return found
 	}
-	found = channel.Inherit(m.peers(facts))
+	found = channel.StrictestPeer(m.peers(facts))
 	found.Found = localFiles(found.Found, m.own.files)
 	return found
 }
@@ -240,13 +240,13 @@ func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 	m.learnNames(facts)
 	r := s.Replica
 	if r.User != backfill.User {
-		m.state.Memory = m.state.Observe(r, facts[r.Source].Server.Connection.Support, m.policy())
+		m.state.TLSState = m.state.Observe(r, facts[r.Source].Server.Connection.Support, m.policy())
 	}
 	if r.TLSFailed && r.TLS.Enabled && r.TLS == m.state.Trial {
 		m.failed[r.TLS] = tlsFailure{clock.Now(), r.Error}
 	}
 
-	f := cluster.ConnectionFact{Found: m.state.Found, Encrypted: m.state.Encrypted, NeedsTLS: m.minimum(facts).Encrypted,
+	f := cluster.ConnectionFact{Found: m.state.Baseline, Encrypted: m.state.Encrypted, NeedsTLS: m.minimum(facts).Encrypted,
 		Support: m.own.support, Name: m.own.name}
 	if want, drifted := m.drift(facts); drifted {
 		f.Drifted = sameLogin(want, m.accepted)
@@ -303,7 +303,7 @@ func (m *channelManager) problems(facts map[cluster.NodeName]cluster.Fact) (prob
 		if r.TLS.Enabled {
 			text = fmt.Sprintf("replication from %s is not verified with %s", r.Source, policy.CA)
 		}
-		strictest := channel.Choose(m.state.Found, policy, cluster.TLSUsable, func(cluster.ChannelTLS) bool { return false })
+		strictest := channel.ChooseTLS(m.state.Baseline, policy, cluster.TLSUsable, func(cluster.ChannelTLS) bool { return false })
 		if f, has := m.failed[strictest]; has {
 			text += ": " + f.why
 		}

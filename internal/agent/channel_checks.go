@@ -40,7 +40,7 @@ func (m *channelManager) watchCertificate(ctx context.Context) {
 		facts := m.facts()
 		m.mu.Lock()
 		start, ca := m.observed.Start, m.policy().CA
-		for _, f := range []cluster.ConnectionFact{m.minimum(facts), channel.Inherit(m.peers(facts))} {
+		for _, f := range []cluster.ConnectionFact{m.minimum(facts), channel.StrictestPeer(m.peers(facts))} {
 			if f.Found.Verify {
 				ca = cmp.Or(ca, localFiles(f.Found, m.own.files).CA)
 			}

@@ -1,8 +1,8 @@
 // Package channel decides which TLS options a replication channel gets.
 //
-// The options that a channel was found with are its minimum. The configuration can only
-// add to them, and only as far as the servers support it: Baton never downgrades a channel,
-// and an unusable setting does not stop a channel that works.
+// The channel's existing options are the minimum. The configuration can only strengthen them, and
+// only as far as the servers support it. So Baton never downgrades a channel, and an unusable
+// setting does not stop a working channel.
 package channel
 
 import (
@@ -11,44 +11,44 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Policy is what the configuration asks for.
-type Policy struct {
+// TLSPolicy is the replication TLS that the configuration requires.
+type TLSPolicy struct {
 	TLS bool
 	CA  string // empty: any certificate is accepted
 }
 
-// IsMetBy reports whether a channel with these options does what the policy asks for.
-func (p Policy) IsMetBy(t cluster.ChannelTLS) bool {
+// IsMetBy reports whether a channel with the given options satisfies the policy.
+func (p TLSPolicy) IsMetBy(t cluster.ChannelTLS) bool {
 	return !p.TLS || t.Enabled && (p.CA == "" || t.Verify && t.CA == p.CA)
 }
 
-// Memory is what a node has learned about its own channel. It is stored on disk.
-type Memory struct {
-	Found     cluster.ChannelTLS `json:"found,omitzero"`
-	Encrypted bool               `json:"encrypted,omitempty"` // as in cluster.ConnectionFact
-	// Trial holds options that Baton has set and that have not connected yet. They are not
-	// a minimum, so that Baton can withdraw them, also after a restart of the agent.
+// TLSState is the TLS state of a node's own replication channel. It is stored on disk.
+type TLSState struct {
+	Baseline  cluster.ChannelTLS `json:"found,omitzero"`
+	Encrypted bool               `json:"encrypted,omitempty"` // see cluster.ConnectionFact.Encrypted
+	// Trial holds options that Baton has set but with which the channel has not connected yet. They
+	// are not part of the baseline, so Baton can revert them, even after a restart of the agent.
 	Trial cluster.ChannelTLS `json:"trial,omitzero"`
 }
 
-// Observe returns the memory after an observation of the channel, whose source has the
-// given support.
-func (m Memory) Observe(r cluster.ReplicaFact, source cluster.TLSSupport, p Policy) Memory {
+// Observe returns the updated state after an observation of the channel. source is the TLS support
+// of the channel's source.
+func (m TLSState) Observe(r cluster.ReplicaFact, source cluster.TLSSupport, p TLSPolicy) TLSState {
 	switch {
 	case !r.TLS.Enabled && r.Receiver && r.Source != "" && !p.TLS:
-		return Memory{} // the operator has turned TLS off, and the configuration allows it
+		return TLSState{} // the operator has turned TLS off, and the configuration allows it
 	case !r.TLS.Enabled:
 	case r.Receiver:
-		return Memory{Found: r.TLS, Encrypted: m.Encrypted || source.IsOffered()}
+		return TLSState{Baseline: r.TLS, Encrypted: m.Encrypted || source.IsOffered()}
 	case r.TLS != m.Trial:
-		m.Found = r.TLS
+		m.Baseline = r.TLS
 	}
 	return m
 }
 
-// Inherit returns the peer whose channel is the model for a node that has never had one,
-// such as the primary of an adopted cluster: the one with the strictest options.
-func Inherit(peers []cluster.ConnectionFact) (model cluster.ConnectionFact) {
+// StrictestPeer returns the connection settings of the peer with the strictest TLS options. A node
+// that never had a channel, such as the primary of an adopted cluster, inherits them.
+func StrictestPeer(peers []cluster.ConnectionFact) (model cluster.ConnectionFact) {
 	rank := func(f cluster.ConnectionFact) (n int) {
 		for _, has := range []bool{f.Found.Enabled, f.Encrypted, f.Found.Verify, f.Found.CA != "", f.Found.Cert != ""} {
 			if n <<= 1; has {
@@ -65,9 +65,9 @@ func Inherit(peers []cluster.ConnectionFact) (model cluster.ConnectionFact) {
 	return model
 }
 
-// Weakest returns the lowest known support. A channel is upgraded only as far as every
-// server that can become primary supports it, because the upgrade is never taken back.
-func Weakest(all []cluster.TLSSupport) cluster.TLSSupport {
+// WeakestSupport returns the lowest known level of TLS support. A channel is upgraded only to a
+// level that every possible primary supports, because an upgrade is never reverted.
+func WeakestSupport(all []cluster.TLSSupport) cluster.TLSSupport {
 	for _, s := range []cluster.TLSSupport{cluster.TLSNone, cluster.TLSUnverified} {
 		if slices.Contains(all, s) {
 			return s
@@ -76,9 +76,9 @@ func Weakest(all []cluster.TLSSupport) cluster.TLSSupport {
 	return cluster.TLSUsable
 }
 
-// Choose returns the strictest options that the policy asks for, the servers support and
-// that have not failed. It never returns less than minimum.
-func Choose(minimum cluster.ChannelTLS, p Policy, support cluster.TLSSupport,
+// ChooseTLS returns the strictest options that the policy requires, that the servers support, and
+// that have not failed. The result is never weaker than minimum.
+func ChooseTLS(minimum cluster.ChannelTLS, p TLSPolicy, support cluster.TLSSupport,
 	hasFailed func(cluster.ChannelTLS) bool) cluster.ChannelTLS {
 	if !p.TLS || support == cluster.TLSNone {
 		return minimum

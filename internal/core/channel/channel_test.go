@@ -8,64 +8,64 @@ import (
 )
 
 var (
-	plain     = cluster.ChannelTLS{}
-	encrypted = cluster.ChannelTLS{Enabled: true}
-	verified  = cluster.ChannelTLS{Enabled: true, Verify: true, CA: "/ca.pem"}
-	adopted   = cluster.ChannelTLS{Enabled: true, Verify: true, CA: "/old.pem", Cert: "/c.pem", Key: "/k.pem"}
-	strict    = Policy{TLS: true, CA: "/ca.pem"}
+	plainChannel     = cluster.ChannelTLS{}
+	encryptedChannel = cluster.ChannelTLS{Enabled: true}
+	verifiedChannel  = cluster.ChannelTLS{Enabled: true, Verify: true, CA: "/ca.pem"}
+	adoptedChannel   = cluster.ChannelTLS{Enabled: true, Verify: true, CA: "/old.pem", Cert: "/c.pem", Key: "/k.pem"}
+	strictPolicy     = TLSPolicy{TLS: true, CA: "/ca.pem"}
 )
 
-func TestChoose(t *testing.T) {
-	newCA := adopted
-	newCA.CA = strict.CA
+func TestChooseTLS(t *testing.T) {
+	newCA := adoptedChannel
+	newCA.CA = strictPolicy.CA
 	for name, tt := range map[string]struct {
 		minimum cluster.ChannelTLS
-		policy  Policy
+		policy  TLSPolicy
 		support cluster.TLSSupport
 		failed  []cluster.ChannelTLS
 		want    cluster.ChannelTLS
 	}{
-		"no key, plain":           {plain, Policy{}, cluster.TLSUsable, nil, plain},
-		"no key, adopted":         {adopted, Policy{}, cluster.TLSNone, nil, adopted},
-		"tls":                     {plain, Policy{TLS: true}, cluster.TLSUsable, nil, encrypted},
-		"tls keeps verification":  {adopted, Policy{TLS: true}, cluster.TLSUsable, nil, adopted},
-		"tls and ca":              {plain, strict, cluster.TLSUsable, nil, verified},
-		"new CA keeps the client": {adopted, strict, cluster.TLSUsable, nil, newCA},
-		"wrong CA keeps the old":  {adopted, strict, cluster.TLSUnverified, nil, adopted},
-		"no certificates":         {plain, strict, cluster.TLSNone, nil, plain},
-		"unverifiable":            {plain, strict, cluster.TLSUnverified, nil, encrypted},
-		"verification failed":     {plain, strict, cluster.TLSUsable, []cluster.ChannelTLS{verified}, encrypted},
-		"all failed":              {plain, strict, cluster.TLSUsable, []cluster.ChannelTLS{verified, encrypted}, plain},
-		"no fallback":             {verified, strict, cluster.TLSNone, []cluster.ChannelTLS{verified}, verified},
+		"TLS not configured, plain channel":     {plainChannel, TLSPolicy{}, cluster.TLSUsable, nil, plainChannel},
+		"TLS not configured, adopted channel":   {adoptedChannel, TLSPolicy{}, cluster.TLSNone, nil, adoptedChannel},
+		"tls":                                   {plainChannel, TLSPolicy{TLS: true}, cluster.TLSUsable, nil, encryptedChannel},
+		"tls keeps verification":                {adoptedChannel, TLSPolicy{TLS: true}, cluster.TLSUsable, nil, adoptedChannel},
+		"tls and ca":                            {plainChannel, strictPolicy, cluster.TLSUsable, nil, verifiedChannel},
+		"a new CA keeps the client certificate": {adoptedChannel, strictPolicy, cluster.TLSUsable, nil, newCA},
+		"a wrong CA keeps the old options":      {adoptedChannel, strictPolicy, cluster.TLSUnverified, nil, adoptedChannel},
+		"no certificates":                       {plainChannel, strictPolicy, cluster.TLSNone, nil, plainChannel},
+		"unverifiable":                          {plainChannel, strictPolicy, cluster.TLSUnverified, nil, encryptedChannel},
+		"verification failed":                   {plainChannel, strictPolicy, cluster.TLSUsable, []cluster.ChannelTLS{verifiedChannel}, encryptedChannel},
+		"all failed":                            {plainChannel, strictPolicy, cluster.TLSUsable, []cluster.ChannelTLS{verifiedChannel, encryptedChannel}, plainChannel},
+		"no fallback":                           {verifiedChannel, strictPolicy, cluster.TLSNone, []cluster.ChannelTLS{verifiedChannel}, verifiedChannel},
 	} {
-		got := Choose(tt.minimum, tt.policy, tt.support, func(o cluster.ChannelTLS) bool { return slices.Contains(tt.failed, o) })
+		got := ChooseTLS(tt.minimum, tt.policy, tt.support, func(o cluster.ChannelTLS) bool { return slices.Contains(tt.failed, o) })
 		if got != tt.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, tt.want)
 		}
 	}
 }
 
-func TestMemoryObserve(t *testing.T) {
-	known := Memory{Found: adopted, Encrypted: true}
+func TestTLSState_Observe(t *testing.T) {
+	known := TLSState{Baseline: adoptedChannel, Encrypted: true}
 	connected := func(o cluster.ChannelTLS) cluster.ReplicaFact {
 		return cluster.ReplicaFact{Source: "db1", Receiver: true, TLS: o}
 	}
 	for name, tt := range map[string]struct {
-		before  Memory
+		before  TLSState
 		replica cluster.ReplicaFact
 		source  cluster.TLSSupport
-		policy  Policy
-		want    Memory
+		policy  TLSPolicy
+		want    TLSState
 	}{
-		"adoption":             {Memory{}, connected(adopted), cluster.TLSUsable, Policy{}, known},
-		"stopped channel":      {Memory{}, cluster.ReplicaFact{TLS: adopted}, cluster.TLSUsable, Policy{}, Memory{Found: adopted}},
-		"promotion":            {known, cluster.ReplicaFact{}, cluster.TLSUnknown, Policy{}, known},
-		"back-fill":            {known, cluster.ReplicaFact{Foreign: "127.0.0.1:1", Receiver: true}, "", Policy{}, known},
-		"turned off":           {known, connected(plain), cluster.TLSUsable, Policy{}, Memory{}},
-		"drift":                {known, connected(plain), cluster.TLSUsable, strict, known},
-		"silent plain text":    {Memory{}, connected(encrypted), cluster.TLSNone, Policy{}, Memory{Found: encrypted}},
-		"trial is no minimum":  {Memory{Trial: verified}, cluster.ReplicaFact{TLS: verified}, "", strict, Memory{Trial: verified}},
-		"trial that connected": {Memory{Trial: adopted}, connected(adopted), cluster.TLSUsable, strict, known},
+		"adoption":        {TLSState{}, connected(adoptedChannel), cluster.TLSUsable, TLSPolicy{}, known},
+		"stopped channel": {TLSState{}, cluster.ReplicaFact{TLS: adoptedChannel}, cluster.TLSUsable, TLSPolicy{}, TLSState{Baseline: adoptedChannel}},
+		"promotion":       {known, cluster.ReplicaFact{}, cluster.TLSUnknown, TLSPolicy{}, known},
+		"back-fill":       {known, cluster.ReplicaFact{Foreign: "127.0.0.1:1", Receiver: true}, "", TLSPolicy{}, known},
+		"turned off":      {known, connected(plainChannel), cluster.TLSUsable, TLSPolicy{}, TLSState{}},
+		"drift":           {known, connected(plainChannel), cluster.TLSUsable, strictPolicy, known},
+		"fallback to plain text without an error": {TLSState{}, connected(encryptedChannel), cluster.TLSNone, TLSPolicy{}, TLSState{Baseline: encryptedChannel}},
+		"trial options are not the baseline":      {TLSState{Trial: verifiedChannel}, cluster.ReplicaFact{TLS: verifiedChannel}, "", strictPolicy, TLSState{Trial: verifiedChannel}},
+		"trial that connected":                    {TLSState{Trial: adoptedChannel}, connected(adoptedChannel), cluster.TLSUsable, strictPolicy, known},
 	} {
 		if got := tt.before.Observe(tt.replica, tt.source, tt.policy); got != tt.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, tt.want)
@@ -73,9 +73,9 @@ func TestMemoryObserve(t *testing.T) {
 	}
 }
 
-func TestInherit_TakesStrictestChannel(t *testing.T) {
-	got := Inherit([]cluster.ConnectionFact{{}, {Found: encrypted}, {Found: adopted}, {Found: verified}})
-	if got.Found != adopted {
+func TestStrictestPeer(t *testing.T) {
+	got := StrictestPeer([]cluster.ConnectionFact{{}, {Found: encryptedChannel}, {Found: adoptedChannel}, {Found: verifiedChannel}})
+	if got.Found != adoptedChannel {
 		t.Errorf("got %+v", got.Found)
 	}
 }
