@@ -83,7 +83,7 @@ func tryNotify(ctx context.Context, c *config.Config, only string) ([]cli.Told, 
 // act.
 func lacks(c *config.Config) func(context.Context) []string {
 	active := *c
-	active.Mode = cluster.Active
+	active.Mode = cluster.ModeActive
 	return func(ctx context.Context) []string {
 		var all []string
 		for _, f := range preflight.CheckStart(ctx, &active).Errors() {

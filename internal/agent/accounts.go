@@ -25,7 +25,7 @@ const accountsAgain = 10 * time.Second
 // The first time `baton setup` has made them.
 func (a *Agent) keepAccounts(ctx context.Context) {
 	c := a.Config
-	if a.Accounts == nil || c.Witness() || c.Mode == cluster.Observe {
+	if a.Accounts == nil || c.Witness() || c.Mode == cluster.ModeObserve {
 		return
 	}
 	var now []netip.Addr

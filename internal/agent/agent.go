@@ -121,7 +121,7 @@ func start(ctx context.Context, o Options) (a *Agent, err error) {
 		o.Wall = time.Now
 	}
 	a = &Agent{Options: o, id: newIncarnation(), settings: c.Settings(), events: make(chan event, 1024), live: &api.Live{},
-		hearing: &hearing{h: node.Hearing{Every: c.Settings().Tick(), Call: c.Settings().Call}}, rewatch: make(chan []*watcher, 1)}
+		hearing: &hearing{h: node.Hearing{Every: c.Settings().PollInterval(), Call: c.Settings().StoreTimeout}}, rewatch: make(chan []*watcher, 1)}
 	a.window.live, a.window.late = a.live, &a.lates
 	a.Log = o.Log.With("node", string(c.Node), "cluster", c.Cluster)
 	if err := wasDismissed(c); err != nil {
@@ -192,13 +192,13 @@ func (a *Agent) newLoop(m memory) *loop {
 	l.window = &a.window
 	l.names = a.names
 	a.window.keeper.Store(l.keeper)
-	l.swapper = &swapper{self: c.Node, wall: a.Wall, call: a.settings.Patience() / 2, swap: a.store.swap,
+	l.swapper = &swapper{self: c.Node, wall: a.Wall, call: a.settings.GracePeriod() / 2, swap: a.store.swap,
 		refuse: a.store.refuse, change: l.keeper.change, hasChanged: l.keeper.hasChanged, ended: a.swapEnded}
-	l.facts = newPublisher(2*a.settings.Call, a.store.PutFact, func(f cluster.Fact, rev cluster.Revision) {
+	l.facts = newPublisher(2*a.settings.StoreTimeout, a.store.PutFact, func(f cluster.Fact, rev cluster.Revision) {
 		a.recorder.Beacon(rev, true)
 		a.post(func(l *loop) { l.Board.SawFact(f.Node, f, rev, clock.Now()) })
 	})
-	l.views = newPublisher(2*a.settings.Call, a.store.PutView, func(v cluster.View, rev cluster.Revision) {})
+	l.views = newPublisher(2*a.settings.StoreTimeout, a.store.PutView, func(v cluster.View, rev cluster.Revision) {})
 	l.lanes = &lanes{perform: func(context.Context, reconcile.Step) (node.Result, error) {
 		return node.Result{}, errors.New("a witness has nothing to do")
 	},
@@ -291,7 +291,7 @@ func (a *Agent) run(ctx context.Context) error {
 		a.spawn(func() { a.notices.Run(work) })
 	}
 	a.loop.hooks.Run(work, a.spawn)
-	if a.Config.Mode == cluster.Observe && !a.host.witness {
+	if a.Config.Mode == cluster.ModeObserve && !a.host.witness {
 		a.spawn(func() { a.lookWhatLacks(work) })
 	}
 	a.spawn(func() { a.watchNodes(work) })

@@ -50,7 +50,7 @@ func (w *applierWatch) annotate(s *cluster.ServerFact, r cluster.Record, now clu
 	switch {
 	case !hasWork:
 		w.since, w.current = 0, cluster.LongTransaction{}
-	case w.since == 0 || s.Start != w.server.Start || !s.Executed.Equal(w.server.Executed):
+	case w.since == 0 || s.Incarnation != w.server.Incarnation || !s.Executed.Equal(w.server.Executed):
 		w.since, w.current = now, cluster.LongTransaction{}
 	}
 	if w.isLong = hasWork && (isAwaited || now.Sub(w.since) >= applierWatchAfter); w.isLong {
@@ -81,7 +81,7 @@ func (w *applierWatch) update(since cluster.Instant, t cluster.LongTransaction) 
 
 // isRepointAwaited reports whether this server is in the ack set and does not replicate from the primary yet.
 func isRepointAwaited(self cluster.NodeName, r cluster.Record, rep cluster.ReplicaFact) bool {
-	return r.HasPrimary() && slices.Contains(r.Acks().Members, self) && (rep.Source != r.Primary || !rep.Started)
+	return r.HasPrimary() && slices.Contains(r.CurrentAckQuorum().Members, self) && (rep.Source != r.Primary || !rep.Started)
 }
 
 // isApplierAwaited reports whether a promotion waits for this server to apply what it has received.
@@ -117,7 +117,7 @@ func (h *hostParts) sampleTransaction(ctx context.Context, a *Agent) {
 		if latest != since || !h.process.Alive() {
 			return
 		}
-		interval := min(a.inForce().settings.PromoteStall/applierSamples, applierInterval)
+		interval := min(a.inForce().settings.PromoteStallTimeout/applierSamples, applierInterval)
 		if !started { // clients may be waiting for a short transaction: do not compete with it
 			started = true
 			next.Reset(interval / 5)

@@ -161,7 +161,7 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 			}
 
 			l.Board.Record.Phase = cluster.PhaseSteady
-			l.Assess(cluster.Fact{Node: "db1", Serving: 5})
+			l.Assess(cluster.Fact{Node: "db1", ServingEpoch: 5})
 			status := l.Conditions[cluster.EndpointWrong].Detail
 			if !strings.HasPrefix(status, "0 of 1 virtual addresses are bound on the primary and answer: ") ||
 				!strings.Contains(status, tt.says) {
@@ -185,9 +185,9 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 			// The term begins all the same: it waits for addresses for a while, and no longer.
 			w := l.World(l.senses(clock.Now()))
 			w.Record.Phase, w.PhaseAt = cluster.PhasePromoting, clock.Now()
-			w.Settings.PromoteStall = time.Second
+			w.Settings.PromoteStallTimeout = time.Second
 			w.Facts = map[cluster.NodeName]decide.Seen[cluster.Fact]{
-				"db1": {Value: cluster.Fact{Node: "db1", Serving: 5, Marked: 5,
+				"db1": {Value: cluster.Fact{Node: "db1", ServingEpoch: 5, MarkerAckedEpoch: 5,
 					Server: cluster.ServerFact{State: cluster.ServerUp}}, At: clock.Now(), Rev: 99}}
 			w.Lease, w.StoreSilent = lease.Watch{Holder: "db1", Epoch: 5, SeenAt: w.PhaseAt.Add(time.Second), Rev: 60}, false
 			if out := decide.Next(w, w.PhaseAt.Add(900*time.Millisecond)); out.Next != nil ||
@@ -205,7 +205,7 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 					t.Fatalf("it is mended, and not bound: %s", log.String())
 				}
 			}
-			l.Assess(cluster.Fact{Node: "db1", Serving: 5})
+			l.Assess(cluster.Fact{Node: "db1", ServingEpoch: 5})
 			if left := l.Conditions[cluster.EndpointWrong].Detail + l.Conditions[cluster.AddressForeign].Detail; left != "" {
 				t.Errorf("once it is bound, status says %q", left)
 			}

@@ -128,7 +128,7 @@ func (m *channelManager) wasEncrypted() bool {
 
 func (m *channelManager) learnNames(facts map[cluster.NodeName]cluster.Fact) {
 	for n, f := range facts {
-		if name := f.Server.Connection.Name; name != "" && m.state.Names[name] != n {
+		if name := f.Server.Connection.CertHostname; name != "" && m.state.Names[name] != n {
 			names := map[string]cluster.NodeName{} // a copy: save may be reading the old map
 			maps.Copy(names, m.state.Names)
 			names[name] = n
@@ -152,7 +152,7 @@ func (m *channelManager) source(n cluster.NodeName) db.Source {
 	m.mu.Lock()
 	m.learnNames(facts)
 	s := m.wanted(n, facts)
-	isTrial := s.TLS != m.minimum(facts).Found && s.TLS != m.state.Trial
+	isTrial := s.TLS != m.minimum(facts).BaselineTLS && s.TLS != m.state.Trial
 	if isTrial {
 		m.state.Trial = s.TLS
 	}
@@ -174,20 +174,20 @@ func (m *channelManager) wanted(n cluster.NodeName, facts map[cluster.NodeName]c
 			if support == cluster.TLSUnknown && m.observed.Replica.Receiver {
 				support = cluster.TLSNone // a working channel is upgraded for good, so every server must be checked first
 			}
-			if node.Role == cluster.Data && !node.Never {
+			if node.Role == cluster.DataRole && !node.Never {
 				supports = append(supports, support)
 			}
 		}
 	}
 	at := sourcesOf(c)[n]
-	s := db.Source{Node: n, Host: at.Addr().String(), Port: int(at.Port()), Heartbeat: m.agent.settings.Tick(),
+	s := db.Source{Node: n, Host: at.Addr().String(), Port: int(at.Port()), Heartbeat: m.agent.settings.PollInterval(),
 		Account: db.Account{User: c.ServerOf(c.Node).Replication.User, Password: m.agent.inForce().passwords.Replication.Reveal()},
-		TLS: channel.ChooseTLS(m.minimum(facts).Found, m.policy(), channel.WeakestSupport(supports), func(t cluster.ChannelTLS) bool {
+		TLS: channel.ChooseTLS(m.minimum(facts).BaselineTLS, m.policy(), channel.WeakestSupport(supports), func(t cluster.ChannelTLS) bool {
 			f, has := m.failed[t]
 			return has && clock.Now().Sub(f.at) < tlsRetry
 		})}
 	if s.TLS.Verify {
-		s.Name = facts[n].Server.Connection.Name
+		s.Name = facts[n].Server.Connection.CertHostname
 	}
 	return s
 }
@@ -195,17 +195,17 @@ func (m *channelManager) wanted(n cluster.NodeName, facts map[cluster.NodeName]c
 // minimum returns the TLS that the channel must keep: what it was found with or, if this
 // server has no channel and never had an encrypted one, what the other nodes use.
 func (m *channelManager) minimum(facts map[cluster.NodeName]cluster.Fact) cluster.ConnectionFact {
-	found := cluster.ConnectionFact{Found: m.state.Baseline, Encrypted: m.state.Encrypted}
-	if found.Found.Enabled || m.observed.Replica.Source != "" {
+	found := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted}
+	if found.BaselineTLS.Enabled || m.observed.Replica.Source != "" {
 		return found
 	}
 	found = channel.StrictestPeer(m.peers(facts))
-	found.Found = localFiles(found.Found, m.own.files)
+	found.BaselineTLS = localFiles(found.BaselineTLS, m.own.files)
 	return found
 }
 
 func (m *channelManager) peers(facts map[cluster.NodeName]cluster.Fact) (all []cluster.ConnectionFact) {
-	for _, n := range m.agent.settings.OtherData(m.agent.Config.Node) {
+	for _, n := range m.agent.settings.DataNodesExcept(m.agent.Config.Node) {
 		all = append(all, facts[n].Server.Connection)
 	}
 	return all
@@ -246,12 +246,12 @@ func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 		m.failed[r.TLS] = tlsFailure{clock.Now(), r.Error}
 	}
 
-	f := cluster.ConnectionFact{Found: m.state.Baseline, Encrypted: m.state.Encrypted, NeedsTLS: m.minimum(facts).Encrypted,
-		Support: m.own.support, Name: m.own.name}
+	f := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted, NeedsTLS: m.minimum(facts).Encrypted,
+		Support: m.own.support, CertHostname: m.own.name}
 	if want, drifted := m.drift(facts); drifted {
 		f.Drifted = sameLogin(want, m.accepted)
 	}
-	f.Problem, f.Unfit = m.problems(facts)
+	f.Problem, f.UnfitReason = m.problems(facts)
 	return f
 }
 
@@ -282,7 +282,7 @@ func (m *channelManager) problems(facts map[cluster.NodeName]cluster.Fact) (prob
 	policy, r := m.policy(), m.observed.Replica
 	if m.own.err != nil {
 		wouldFail := func(f cluster.ConnectionFact) bool {
-			return f.Encrypted && (m.own.support == cluster.TLSNone || f.Found.Verify && f.Found.CA == m.own.ca)
+			return f.Encrypted && (m.own.support == cluster.TLSNone || f.BaselineTLS.Verify && f.BaselineTLS.CA == m.own.ca)
 		}
 		if slices.ContainsFunc(append(m.peers(facts), m.minimum(facts)), wouldFail) && !m.agent.Config.Self().Never {
 			unfit = "encrypted channels could not replicate from it: " + m.own.err.Error()

@@ -39,10 +39,10 @@ func (m *channelManager) watchCertificate(ctx context.Context) {
 	clock.Every(ctx, channelTick, func() {
 		facts := m.facts()
 		m.mu.Lock()
-		start, ca := m.observed.Start, m.policy().CA
+		start, ca := m.observed.Incarnation, m.policy().CA
 		for _, f := range []cluster.ConnectionFact{m.minimum(facts), channel.StrictestPeer(m.peers(facts))} {
-			if f.Found.Verify {
-				ca = cmp.Or(ca, localFiles(f.Found, m.own.files).CA)
+			if f.BaselineTLS.Verify {
+				ca = cmp.Or(ca, localFiles(f.BaselineTLS, m.own.files).CA)
 			}
 		}
 		m.mu.Unlock()
@@ -100,7 +100,7 @@ func (m *channelManager) watchDrift(ctx context.Context) {
 		}
 	}
 	clock.Every(ctx, channelTick, func() {
-		if m.save(); m.agent.Config.Mode == cluster.Observe {
+		if m.save(); m.agent.Config.Mode == cluster.ModeObserve {
 			return
 		}
 		facts, now := m.facts(), clock.Now()
@@ -140,7 +140,7 @@ func (m *channelManager) circumstances(facts map[cluster.NodeName]cluster.Fact) 
 	r := m.observed.Replica
 	text := fmt.Sprintf("%p %s %t", m.agent.inForce(), facts[r.Source].Agent, r.Denied)
 	for _, f := range m.peers(facts) {
-		text += " " + string(f.Support) + f.Name
+		text += " " + string(f.Support) + f.CertHostname
 	}
 	return text
 }

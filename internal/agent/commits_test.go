@@ -60,7 +60,7 @@ func TestCommitProgress(t *testing.T) {
 				writes = writes.Observe(probe).Progressed(progress.OfCommits().At)
 			}
 			why, _ := writes.Stuck(limit)
-			if blocked := commits.blocked(now, limit); (blocked != "") != tt.blocked || (why != cluster.Nothing) != tt.failed {
+			if blocked := commits.blocked(now, limit); (blocked != "") != tt.blocked || (why != cluster.NoReason) != tt.failed {
 				t.Errorf("blocked: %q, failed: %q; want %t and %t", blocked, why, tt.blocked, tt.failed)
 			}
 		})

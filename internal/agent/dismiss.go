@@ -41,7 +41,7 @@ func dismissalFile(c *config.Config) string { return filepath.Join(c.StateDir(),
 // err says what a person can do on the host.
 func (d dismissal) err(c *config.Config) error {
 	server := "Its server is read-only and follows nobody any more"
-	if c.Mode == cluster.Observe {
+	if c.Mode == cluster.ModeObserve {
 		server = "Its server was not changed"
 	}
 	return fmt.Errorf("%w %s at %s, by %s. %s. To clean up: apt-get purge baton. To let the node in again: `baton node add %s=%s` on a node of the cluster, and `baton join` here", ErrDismissed, d.Cluster, d.At, d.By, server, c.Node, c.Self().Address)
@@ -73,7 +73,7 @@ func (a *Agent) answerDismissal(link *peer.Link) {
 		return a.letGo(ctx, n)
 	}))
 	link.Handle(standDownPath, peer.JSON(func(ctx context.Context, from cluster.NodeName, by string) (bool, error) {
-		if a.Config.Mode == cluster.Observe {
+		if a.Config.Mode == cluster.ModeObserve {
 			return false, errors.New("it only observes, and does not change its server")
 		}
 		a.Log.Warn("this node is about to be removed: its server receives nothing more", "by", by, "said", from)
@@ -255,7 +255,7 @@ func countedOn(_ context.Context, snap api.Snapshot, n cluster.NodeName, _ bool)
 // isHeard reports whether a node's agent lives.
 func isHeard(snap api.Snapshot, n cluster.NodeName) bool {
 	f, heard := snap.Facts[n]
-	return heard && f.Age <= max(3*snap.Settings.Beat, snap.Settings.AckLeave)
+	return heard && f.Age <= max(3*snap.Settings.HeartbeatInterval, snap.Settings.AckLeaveTimeout)
 }
 
 // standDown has a replica that lives acknowledge nothing more. Its agent is there until nobody
@@ -263,11 +263,11 @@ func isHeard(snap api.Snapshot, n cluster.NodeName) bool {
 func (a *Agent) standDown(ctx context.Context, snap api.Snapshot, n cluster.NodeName, force bool) (string, error) {
 	node, _ := snap.Settings.Node(n)
 	replica := snap.Facts[n].Value.Server.Replica
-	observes := snap.Mode == cluster.Observe || snap.Facts[n].Value.Mode == cluster.Observe
-	if !isHeard(snap, n) || node.Role == cluster.Witness || observes || !replica.Started {
+	observes := snap.Mode == cluster.ModeObserve || snap.Facts[n].Value.Mode == cluster.ModeObserve
+	if !isHeard(snap, n) || node.Role == cluster.WitnessRole || observes || !replica.Started {
 		return "", nil
 	}
-	if snap.Record.Maintained(n) == nil { // else its agent has it follow again
+	if snap.Record.MaintenanceOf(n) == nil { // else its agent has it follow again
 		return "it is taken out of service", a.maintain(ctx, cluster.RequestMaintenance, n, "it is being removed")
 	}
 	return a.tell(ctx, n, standDownPath, "its server stops receiving", force), nil
@@ -275,14 +275,14 @@ func (a *Agent) standDown(ctx context.Context, snap api.Snapshot, n cluster.Node
 
 // endMaintenance forgets that somebody worked on the node.
 func (a *Agent) endMaintenance(ctx context.Context, snap api.Snapshot, n cluster.NodeName, _ bool) (string, error) {
-	if snap.Record.Maintained(n) == nil {
+	if snap.Record.MaintenanceOf(n) == nil {
 		return "", nil
 	}
 	return "its maintenance ends", a.maintain(ctx, cluster.RequestMaintenanceEnd, n, "it is removed")
 }
 
 func (a *Agent) maintain(ctx context.Context, kind cluster.RequestKind, n cluster.NodeName, why string) error {
-	q := cluster.Request{Schema: cluster.Schema, ID: string(kind) + "-" + strings.ToLower(rand.Text()[:10]), Kind: kind, Node: n,
+	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: string(kind) + "-" + strings.ToLower(rand.Text()[:10]), Kind: kind, Node: n,
 		By: auth.Of(ctx).Name, Why: why, At: a.Wall().UTC().Format(time.RFC3339Nano)}
 	if err := a.Submit(ctx, q); err != nil {
 		return unavailable(err)

@@ -19,7 +19,7 @@ type emptiness struct {
 
 // of is called with one observation after the other, never with two at a time.
 func (e *emptiness) of(ctx context.Context, s cluster.ServerFact) bool {
-	if s.Marker != 0 || e.holds == s.Start || !e.fillable() {
+	if s.Marker != 0 || e.holds == s.Incarnation || !e.fillable() {
 		return false
 	}
 	empty, err := e.ask(ctx)
@@ -28,7 +28,7 @@ func (e *emptiness) of(ctx context.Context, s cluster.ServerFact) bool {
 		return false
 	}
 	if !empty {
-		e.holds = s.Start
+		e.holds = s.Incarnation
 	}
 	return empty
 }

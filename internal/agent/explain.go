@@ -24,7 +24,7 @@ type explained struct {
 // explain thinks through what would be done now if nobody only observed. What
 // it finds goes to people, and nowhere else.
 func (l *loop) explain(w decide.World, in reconcile.Input, now cluster.Instant) {
-	if l.Mode != cluster.Observe {
+	if l.Mode != cluster.ModeObserve {
 		return
 	}
 	e := decide.Explain(w, now)
@@ -60,7 +60,7 @@ func planned(p *api.Plan) string {
 func wouldOf(e decide.Explanation) *api.Would {
 	r := e.World.Record
 	w := &api.Would{
-		Supposed: e.Supposed, Primary: r.Primary, Followers: r.Acks().Members,
+		Supposed: e.Supposed, Primary: r.Primary, Followers: r.CurrentAckQuorum().Members,
 		Changes: e.Now.Next != nil && e.World.RecordRev != 0, Reason: e.Now.Why, Detail: e.Now.Detail,
 		Failover: foreseen(e.Then), IfLost: foreseen(e.IfLost),
 	}
@@ -75,7 +75,7 @@ func wouldOf(e decide.Explanation) *api.Would {
 		}
 	}
 
-	if src := e.World.Facts[r.Primary].Value.Server.SemiSrc; e.World.Settings.Durability == cluster.Lossless &&
+	if src := e.World.Facts[r.Primary].Value.Server.SemiSyncSource; e.World.Settings.Durability == cluster.Lossless &&
 		r.Primary != "" && !(src.Enabled && src.Active) {
 		w.Lossy = fmt.Sprintf("commits on %s wait for no acknowledgement: what it had not passed on would be lost (mode: active switches semi-synchronous replication on)", r.Primary)
 	}
@@ -101,7 +101,7 @@ func foreseen(o *decide.Outcome) *api.Plan {
 // else when it is taken over.
 func rehearse(e decide.Explanation, in reconcile.Input, now cluster.Instant) []string {
 	w := e.World
-	in.Own.Mode, in.Peers, in.PhaseAt = cluster.Active, map[cluster.NodeName]cluster.Fact{}, now.Add(-time.Hour)
+	in.Own.Mode, in.Peers, in.PhaseAt = cluster.ModeActive, map[cluster.NodeName]cluster.Fact{}, now.Add(-time.Hour)
 	in.Rev = max(w.RecordRev, 1)
 	for n, seen := range w.Facts {
 		in.Peers[n] = seen.Value

@@ -34,11 +34,11 @@ func (h *hostParts) watchForeignReplicas(ctx context.Context, a *Agent) {
 	var shown string
 	for next := range clock.Rounds(ctx, nil) {
 		now := a.inForce()
-		next.Reset(clock.UntilTick(now.settings.Tick()))
+		next.Reset(clock.UntilTick(now.settings.PollInterval()))
 		_, peers := h.executor.Situation()
 		acks := peers[a.Config.Node].ForeignAcks
 
-		call, cancel := context.WithTimeout(ctx, now.settings.Hang)
+		call, cancel := context.WithTimeout(ctx, now.settings.HangTimeout)
 		var streams []foreignStream
 		var err error
 		if acks.Count > 0 {

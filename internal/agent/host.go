@@ -78,7 +78,7 @@ type hostParts struct {
 	queue        hoststat.Queue
 	disk         atomic.Pointer[detect.Disk] // of the server's data, as it was seen last
 	writeTook    atomic.Int64                // how long the last write that was made took, in nanoseconds; 0: there was none in this term
-	readsLog     atomic.Bool                 // see cluster.ServerFact.ReadsLog
+	readsLog     atomic.Bool                 // see cluster.ServerFact.ScanningBinlog
 	writesSilent atomic.Bool                 // the last write of the primary did not come back
 }
 
@@ -86,7 +86,7 @@ type hostParts struct {
 // something, and only on a host that Baton has managed before or manages now.
 func openHost(ctx context.Context, a *Agent) (h *hostParts, err error) {
 	c := a.Config
-	h = &hostParts{witness: c.Self().Role == cluster.Witness, observes: c.Mode == cluster.Observe,
+	h = &hostParts{witness: c.Self().Role == cluster.WitnessRole, observes: c.Mode == cluster.ModeObserve,
 		gate: noGate{}, vip: noAddresses{}}
 	if h.lock, err = lockHost(c); err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func openHost(ctx context.Context, a *Agent) (h *hostParts, err error) {
 
 	h.endpoints, err = endpointmgr.Open(endpointmgr.Options{Config: c, Passwords: a.inForce().passwords, Timeline: a.recorder,
 		Log: a.Log, Wall: a.Wall, ServerTLS: a.serverTLS,
-		Report: func(leads []cluster.Lead) { a.post(func(l *loop) { l.Leads = leads }) }})
+		Report: func(leads []cluster.EndpointStatus) { a.post(func(l *loop) { l.Leads = leads }) }})
 	if err != nil {
 		return nil, err
 	}
@@ -218,7 +218,7 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 		a.spawn(func() { newClearing(h, a).run(ctx) })
 		a.spawn(func() {
 			netcheck.Run(ctx, netcheck.TrackerOptions{Config: func() *config.Config { return a.inForce().config }, Log: a.Log,
-				Report: func(v cluster.LayerView) { a.post(func(l *loop) { l.Network = v }) }})
+				Report: func(v cluster.HealthResult) { a.post(func(l *loop) { l.Network = v }) }})
 		})
 	}
 

@@ -70,7 +70,7 @@ func (h *hostParts) openServer(a *Agent) error {
 		noticed: func(k proc.Kind) { a.post(func(l *loop) { l.sawProcess(k) }) }, appeared: func() { h.observer.kick() }}
 
 	h.applier.self, h.applier.wake = c.Node, make(chan struct{}, 1)
-	h.observer = &observer{read: h.read, process: h.process, pid: h.process.pid, every: a.settings.Tick(), progress: &h.progress,
+	h.observer = &observer{read: h.read, process: h.process, pid: h.process.pid, every: a.settings.PollInterval(), progress: &h.progress,
 		hang: func() time.Duration { return h.hangs(a.inForce().settings) }, log: a.Log,
 		report: func(s cluster.ServerFact, began cluster.Instant) { a.post(func(l *loop) { l.observed(s, began) }) },
 		kicks:  make(chan struct{}, 1), turn: make(chan struct{}, 1),
@@ -108,8 +108,8 @@ func (h *hostParts) openServer(a *Agent) error {
 	h.diverged, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
 		Program: own.Binlog, LostDir: c.LostDir(), StateDir: c.StateDir(), Database: server, Link: h.cloner.Link, Log: a.Log,
 		LogLimit: func() int64 { return int64(a.inForce().config.Rejoin.KeepLog) },
-		Patience: 30*time.Second + 20*a.settings.Tick(),
-		Found:    func(errant gtid.Set, lost cluster.Lost) { a.post(func(l *loop) { l.foundLost(errant, lost) }) },
+		Patience: 30*time.Second + 20*a.settings.PollInterval(),
+		Found:    func(errant gtid.Set, lost cluster.ErrantSummary) { a.post(func(l *loop) { l.foundLost(errant, lost) }) },
 		Dropped:  func(detail string) { a.post(func(l *loop) { l.Conditions.Put(cluster.RecoveryDropped, detail) }) }})
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (h *hostParts) read(ctx context.Context) (cluster.ServerFact, string, error
 	}
 	if err == nil {
 		o.Server.Connection = h.channel.observe(o.Server)
-		o.Server.ReadsLog = h.readsLog.Load()
+		o.Server.ScanningBinlog = h.readsLog.Load()
 		h.logs.Saw(o.Server)
 		h.applier.annotate(&o.Server, r, clock.Now())
 		o.Server.Empty = h.emptiness.of(ctx, o.Server)

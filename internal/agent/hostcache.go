@@ -25,7 +25,7 @@ func (h *hostParts) unblockNodes(ctx context.Context, a *Agent) {
 	for next := range clock.Rounds(ctx, nil) {
 		next.Reset(clock.UntilTick(channelTick))
 		record, facts := h.executor.Situation()
-		if record.Paused != nil || record.Maintained(self) != nil {
+		if record.Paused != nil || record.MaintenanceOf(self) != nil {
 			continue
 		}
 		var blocked []cluster.NodeName

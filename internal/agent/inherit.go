@@ -10,10 +10,10 @@ import (
 // was of a version that did not store them. Otherwise the node would not be held, and could be
 // elected, until it has been compared with the primary again.
 func (a *Agent) inheritErrant(ctx context.Context) {
-	if a.memory.Epoch == 0 || a.memory.HasErrant || !a.memory.Errant.IsZero() || a.Config.Mode != cluster.Active {
+	if a.memory.Epoch == 0 || a.memory.HasErrant || !a.memory.Errant.IsZero() || a.Config.Mode != cluster.ModeActive {
 		return
 	}
-	call, cancel := context.WithTimeout(ctx, 2*a.settings.Call)
+	call, cancel := context.WithTimeout(ctx, 2*a.settings.StoreTimeout)
 	defer cancel()
 	snapshot, err := a.store.Snapshot(call)
 	if err != nil {

@@ -33,7 +33,7 @@ type keeper struct {
 	changed chan struct{} // the lease was taken, lost or refused: the loop should look
 	kick    chan struct{}
 	again   chan struct{} // the voters are to be asked now
-	over    atomic.Pointer[cluster.Over]
+	over    atomic.Pointer[cluster.ReleasedLease]
 
 	mu     sync.Mutex
 	keeps  node.Keeper
@@ -52,7 +52,7 @@ func (k *keeper) unlock() {
 
 // want says which epoch's lease is to be held from now on, given what was seen in the store.
 func (k *keeper) want(epoch cluster.Epoch, b *node.Board) {
-	k.over.Store(b.Record.Over)
+	k.over.Store(b.Record.Released)
 	k.mu.Lock()
 	k.keeps.Found = b.Found
 	k.keeps.Saw(b.Lease)
@@ -161,7 +161,7 @@ func (k *keeper) next() node.Renewal {
 // once sends one renewal. What it proves counts from before it was sent.
 func (k *keeper) once(ctx context.Context, r node.Renewal) {
 	sent := clock.Now()
-	call, cancel := context.WithTimeout(ctx, k.keeps.Settings.Call)
+	call, cancel := context.WithTimeout(ctx, k.keeps.Settings.StoreTimeout)
 	rev, err := k.renew(call, r)
 	cancel()
 	if err != nil {

@@ -19,10 +19,10 @@ const (
 // keepStore keeps an etcd that somebody else runs from filling up, and has the members of
 // the embedded one compared. Every node does, so that it goes on whoever is away.
 func (a *Agent) keepStore(ctx context.Context) {
-	reason, every := cluster.StoreFilling, fillsEvery
+	reason, every := cluster.StoreNearlyFull, fillsEvery
 	var look func(context.Context) (string, error)
 	if m := a.store.member; m != nil {
-		reason, every, look = cluster.StoreDiffers, compareEvery, m.Differ
+		reason, every, look = cluster.StoreInconsistent, compareEvery, m.Differ
 	} else {
 		upkeep := store.NewUpkeep(a.store.etcd)
 		look = func(ctx context.Context) (string, error) { return upkeep.Look(ctx, time.Now()) }
@@ -36,7 +36,7 @@ func (a *Agent) keepStore(ctx context.Context) {
 			a.Log.Warn("the store cannot be looked after; it is tried again", "err", err)
 		} else {
 			a.post(func(l *loop) {
-				if reason == cluster.StoreFilling && l.Board.Record.Primary != l.Self {
+				if reason == cluster.StoreNearlyFull && l.Board.Record.Primary != l.Self {
 					problem = "" // all nodes see the same: one says it
 				}
 				l.Conditions.Put(reason, problem)

@@ -18,16 +18,16 @@ func TestHandoverLimit_FollowsReloadAndHooks(t *testing.T) {
 	reloaded.Hooks = []config.Hook{{Wait: true, Limit: 2 * time.Minute}, {Veto: true, Limit: 3 * time.Minute}, {Limit: 9 * time.Minute}}
 	a := &Agent{Options: Options{Config: started}, settings: started.Settings()}
 	a.current.Store(&inForce{config: &reloaded, settings: reloaded.Settings()})
-	if got, want := a.handoverLimit(), 63*time.Minute+2*started.Settings().Patience(); got != want {
+	if got, want := a.handoverLimit(), 63*time.Minute+2*started.Settings().GracePeriod(); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
 func TestStandDown_SkipsObservingNode(t *testing.T) {
 	c := nodeWithState(t)
-	fact := cluster.Fact{Mode: cluster.Observe}
+	fact := cluster.Fact{Mode: cluster.ModeObserve}
 	fact.Server.Replica.Started = true
-	snap := api.Snapshot{Mode: cluster.Active, Settings: c.Settings(),
+	snap := api.Snapshot{Mode: cluster.ModeActive, Settings: c.Settings(),
 		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{"db2": {Value: fact}}}
 	snap.Record.Maintenance = []cluster.Maintenance{{Node: "db2"}}
 	if waits, err := (&Agent{Options: Options{Config: c}}).standDown(t.Context(), snap, "db2", false); waits != "" || err != nil {

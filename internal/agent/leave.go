@@ -19,7 +19,7 @@ const stopping = "its agent is being stopped"
 // replaced: by a request like a person's, so that nobody is refused and no failure is counted.
 // It returns when that is done, or cannot be.
 func (a *Agent) handRoleOver(ctx context.Context, why string) {
-	if a.Config.Mode == cluster.Observe || a.host.witness {
+	if a.Config.Mode == cluster.ModeObserve || a.host.witness {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.handoverLimit())
@@ -42,7 +42,7 @@ func (a *Agent) handRoleOver(ctx context.Context, why string) {
 			return
 
 		case s.ask != nil:
-			call, cancel := context.WithTimeout(ctx, a.settings.Patience())
+			call, cancel := context.WithTimeout(ctx, a.settings.GracePeriod())
 			err := a.Submit(call, *s.ask)
 			cancel()
 			if err != nil {
@@ -61,7 +61,7 @@ func (a *Agent) withdraw(ctx context.Context, id string) {
 	if id == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.settings.Patience())
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.settings.GracePeriod())
 	defer cancel()
 	_ = a.Forget(ctx, id) // at worst it is refused in the next epoch
 }
@@ -69,7 +69,7 @@ func (a *Agent) withdraw(ctx context.Context, id string) {
 // handoverLimit is how long handRoleOver waits, by the configuration in force.
 func (a *Agent) handoverLimit() time.Duration {
 	now := a.inForce()
-	return now.config.HookWait() + now.settings.Handoff + 2*now.settings.Patience()
+	return now.config.HookWait() + now.settings.HandoffTimeout + 2*now.settings.GracePeriod()
 }
 
 // departure is how far a node has come that hands the role over because it leaves.
@@ -100,7 +100,7 @@ func departureOf(l *loop, asked, why string) departure {
 		return departure{}
 	case asked == "":
 		return departure{ask: &cluster.Request{
-			Schema: cluster.Schema, ID: "switchover-" + strings.ToLower(rand.Text()[:10]), Kind: cluster.RequestSwitchover,
+			SchemaVersion: cluster.SchemaVersion, ID: "switchover-" + strings.ToLower(rand.Text()[:10]), Kind: cluster.RequestSwitchover,
 			By: string(l.Self), Why: why, Epoch: r.Epoch, At: l.wall().UTC().Format(time.RFC3339Nano),
 			SlowWriters: true, // the alternative is a failover, which blocks clients until the backlog is applied
 		}}
@@ -121,7 +121,7 @@ func (a *Agent) leave(ctx context.Context) {
 		l.Leaving = true
 		l.left = func() { once.Do(func() { close(left) }) }
 	})
-	limit := time.NewTimer(2*a.settings.Patience() + time.Second)
+	limit := time.NewTimer(2*a.settings.GracePeriod() + time.Second)
 	defer limit.Stop()
 	select {
 	case <-left:

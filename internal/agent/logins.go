@@ -16,7 +16,7 @@ const loginsPath = "logins"
 // Logins implements api.Agent.
 func (a *Agent) Logins(ctx context.Context) []convergence.Logins {
 	servers := slices.DeleteFunc(slices.Clone(a.inForce().config.Nodes),
-		func(n config.Node) bool { return n.Role != cluster.Data })
+		func(n config.Node) bool { return n.Role != cluster.DataRole })
 	return ofEach(ctx, a, servers, loginsPath, a.logins, func(n cluster.NodeName, err error) convergence.Logins {
 		return convergence.Logins{Node: n, Why: err.Error()}
 	})

@@ -25,7 +25,7 @@ func (h *hostParts) watchLogSearch(ctx context.Context, a *Agent) {
 	var logs hoststat.BinaryLogs
 	var advanced cluster.Instant
 	extended := false
-	clock.Every(ctx, a.settings.Tick(), func() {
+	clock.Every(ctx, a.settings.PollInterval(), func() {
 		r, facts := h.executor.Situation()
 		before := logs
 		logs = hoststat.BinaryLogs{}
@@ -38,7 +38,7 @@ func (h *hostParts) watchLogSearch(ctx context.Context, a *Agent) {
 		h.readsLog.Store(advanced != 0 && clock.Now().Sub(advanced) < logReadHolds)
 
 		own := facts[self].Server.Replica
-		extend := own.Source == r.Primary && own.Started && facts[r.Primary].Server.ReadsLog && (extended || !own.Receiving)
+		extend := own.Source == r.Primary && own.Started && facts[r.Primary].Server.ScanningBinlog && (extended || !own.Receiving)
 		if server, can := h.database.(db.SilenceSetter); can && extend != extended {
 			var silence time.Duration // the default
 			if extend {

@@ -159,7 +159,7 @@ func (l *loop) step(ctx context.Context) time.Duration {
 	if l.delay != nil {
 		l.delay.allow(l.MaySlowWriters(look.World.StoreSilent))
 	}
-	if l.Mode == cluster.Active {
+	if l.Mode == cluster.ModeActive {
 		l.hooks.Ask(look.World, now)
 		l.swapper.try(ctx, look.Outcome, look.World)
 		l.keeper.want(look.Plan.Lease, &l.Board)
@@ -214,7 +214,7 @@ func (l *loop) sayWhy() {
 		return
 	}
 	l.saidWhy = l.Outcome.Why
-	if l.Outcome.Why != cluster.Nothing {
+	if l.Outcome.Why != cluster.NoReason {
 		l.log.Log(context.Background(), loudness(l.Outcome.Why), "nothing is decided now", "why", l.Outcome.Why, "detail",
 			l.Outcome.Detail, "phase", l.Board.Record.Phase, "epoch", l.Board.Record.Epoch)
 	}
@@ -274,7 +274,7 @@ func (l *loop) sawRecord(r cluster.Record, rev cluster.Revision) {
 	}
 	l.timeline.Saw(r, rev)
 	l.log.Info("record", "epoch", r.Epoch, "phase", r.Phase, "primary", r.Primary, "reason", r.Reason, "by", r.By, "acks",
-		r.Acks().Members, "detail", r.Detail)
+		r.CurrentAckQuorum().Members, "detail", r.Detail)
 	if r.Epoch > l.memory.Epoch {
 		l.memory.Epoch = r.Epoch
 		if err := l.remember(l.memory); err != nil {
@@ -294,13 +294,13 @@ func (l *loop) sawRecord(r cluster.Record, rev cluster.Revision) {
 
 // observed takes in what the server looks like now.
 func (l *loop) observed(s cluster.ServerFact, began cluster.Instant) {
-	if s.Start != l.Server.Start && l.Server.Start != "" && s.Start != "" {
-		l.log.Warn("the server has restarted", "was", l.Server.Start, "is", s.Start)
+	if s.Incarnation != l.Server.Incarnation && l.Server.Incarnation != "" && s.Incarnation != "" {
+		l.log.Warn("the server has restarted", "was", l.Server.Incarnation, "is", s.Incarnation)
 	}
 	if s.State != cluster.ServerStopped {
 		l.Host.Stopped = ""
 	}
-	l.isRefused("looking at this server", s.Refuses)
+	l.isRefused("looking at this server", s.LoginError)
 	l.Observed(s, began)
 }
 

@@ -17,7 +17,7 @@ import (
 // no more. By the record before, it would take itself for the primary, and answer those that wait.
 func TestAStepSeesTheRecordThatAskedForIt(t *testing.T) {
 	l := reviewed()
-	l.Mode, l.live, l.kick = cluster.Active, &api.Live{}, func() {}
+	l.Mode, l.live, l.kick = cluster.ModeActive, &api.Live{}, func() {}
 	l.timeline = timeline.NewRecorder(timeline.Options{Node: l.Self, Clock: "c", Now: clock.Now})
 	l.facts, l.views = &publisher[cluster.Fact]{}, &publisher[cluster.View]{}
 	l.swapper, l.tell, l.inquire = &swapper{busy: true}, func(*node.Beat) {}, func(node.Inquiry) {}
@@ -38,9 +38,9 @@ func TestAStepSeesTheRecordThatAskedForIt(t *testing.T) {
 	l.memory.Errant = gtid.MustParse("0-1-9")
 	l.remember = func(memory) error { l.lanes.all.Wait(); return nil }
 
-	l.Board.Record = cluster.Record{Schema: cluster.Schema, Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2",
+	l.Board.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2",
 		Previous: "db1", Planned: true}
-	l.Observed(cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true, SemiSrc: cluster.SemiSyncFact{Enabled: true}}, clock.Now())
+	l.Observed(cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true, SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}, clock.Now())
 	l.step(t.Context())
 	l.lanes.all.Wait()
 

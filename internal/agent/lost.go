@@ -24,7 +24,7 @@ import (
 // primary to compare with, but an election in which this server must not take part.
 func (l *loop) tendDiverged() {
 	m := l.memory
-	if l.Mode == cluster.Active {
+	if l.Mode == cluster.ModeActive {
 		m.Errant = l.Divergence.Errant
 	}
 	m.OutsideSource = l.OutsideSource
@@ -42,7 +42,7 @@ func (l *loop) tendDiverged() {
 }
 
 // foundLost takes in what an audit found.
-func (l *loop) foundLost(errant gtid.Set, lost cluster.Lost) {
+func (l *loop) foundLost(errant gtid.Set, lost cluster.ErrantSummary) {
 	if errant.Equal(l.Divergence.Errant) {
 		l.Lost, l.LostOf = lost, errant
 	}

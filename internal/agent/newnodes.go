@@ -119,7 +119,7 @@ func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, asked api.Ne
 	made := api.InvitedNode{Node: name}
 	c := a.inForce().config
 	addr, err := netip.ParseAddr(strings.TrimSpace(asked.Address))
-	n := config.Node{Name: name, Role: cmp.Or(asked.Role, cluster.Data), Address: addr.Unmap(), Site: asked.Site,
+	n := config.Node{Name: name, Role: cmp.Or(asked.Role, cluster.DataRole), Address: addr.Unmap(), Site: asked.Site,
 		Prefer: asked.Prefer, Never: asked.Never}
 	switch there, is := c.NodeNamed(name); {
 	case a.link == nil:
@@ -129,7 +129,7 @@ func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, asked api.Ne
 			"%s (%s) is a node of this cluster already", name, there.Address)
 	case err != nil:
 		return made, refused(http.StatusBadRequest, "write one, such as "+string(name)+"=10.0.0.14", "%q is no IP address", asked.Address)
-	case n.Role != cluster.Data && n.Role != cluster.Witness:
+	case n.Role != cluster.DataRole && n.Role != cluster.WitnessRole:
 		return made, refused(http.StatusBadRequest, "use data or witness", "%q is no role", n.Role)
 	}
 
@@ -147,7 +147,7 @@ func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, asked api.Ne
 	}
 
 	secret := join.NewSecret()
-	i, err := join.New(secret, cluster.Node{Name: name, Role: n.Role, Site: n.Site, Prefer: n.Prefer, Never: n.Never},
+	i, err := join.New(secret, cluster.Node{Name: name, Role: n.Role, Site: n.Site, Preference: n.Prefer, NeverPromote: n.Never},
 		n.Address, own, auth.Of(ctx).Name, a.Wall(), lasts)
 	if err != nil {
 		return made, err
@@ -190,7 +190,7 @@ func (a *Agent) putInvitation(ctx context.Context, i join.Invitation) error {
 func (a *Agent) doors(c *config.Config, role cluster.Role) []netip.AddrPort {
 	all := []netip.AddrPort{c.Link(c.Self())}
 	for _, n := range c.Nodes {
-		if n.Name != c.Node && (role == cluster.Witness || n.Role == cluster.Data) && len(all) < 5 {
+		if n.Name != c.Node && (role == cluster.WitnessRole || n.Role == cluster.DataRole) && len(all) < 5 {
 			all = append(all, c.Link(n))
 		}
 	}
@@ -304,8 +304,8 @@ func (a *Agent) shown(ctx context.Context, q join.Ask) (join.Invitation, error) 
 }
 
 func nodeOf(i join.Invitation) config.Node {
-	return config.Node{Name: i.Node.Name, Role: i.Node.Role, Address: i.Address, Site: i.Node.Site, Prefer: i.Node.Prefer,
-		Never: i.Node.Never}
+	return config.Node{Name: i.Node.Name, Role: i.Node.Role, Address: i.Address, Site: i.Node.Site, Prefer: i.Node.Preference,
+		Never: i.Node.NeverPromote}
 }
 
 func (a *Agent) filesFor(i join.Invitation, secret string) (join.Bundle, error) {

@@ -45,7 +45,7 @@ func newClearing(h *hostParts, a *Agent) *clearing {
 func awaitedHere(self cluster.NodeName, r cluster.Record, own cluster.Fact) bool {
 	switch r.Phase {
 	case cluster.PhasePromoting:
-		return r.Primary == self && own.Marked != r.Epoch || isApplierAwaited(self, r, own.Server)
+		return r.Primary == self && own.MarkerAckedEpoch != r.Epoch || isApplierAwaited(self, r, own.Server)
 	case cluster.PhaseElecting:
 		return own.Promise == nil || own.Promise.Epoch != r.Epoch
 	}

@@ -68,9 +68,9 @@ func TestOnlyWhereTheClusterWaitsForThisServerIsAnybodyEnded(t *testing.T) {
 		want bool
 	}{
 		"it is being promoted": {cluster.Record{Epoch: 5, Phase: cluster.PhasePromoting, Primary: "db1"},
-			cluster.Fact{Marked: 4}, true},
+			cluster.Fact{MarkerAckedEpoch: 4}, true},
 		"its term has begun": {cluster.Record{Epoch: 5, Phase: cluster.PhasePromoting, Primary: "db1"},
-			cluster.Fact{Marked: 5}, false},
+			cluster.Fact{MarkerAckedEpoch: 5}, false},
 		"another one is being promoted": {cluster.Record{Epoch: 5, Phase: cluster.PhasePromoting, Primary: "db2"},
 			cluster.Fact{}, false},
 		"an election lacks its promise": {cluster.Record{Epoch: 5, Phase: cluster.PhaseElecting},
@@ -78,7 +78,7 @@ func TestOnlyWhereTheClusterWaitsForThisServerIsAnybodyEnded(t *testing.T) {
 		"it has promised": {cluster.Record{Epoch: 5, Phase: cluster.PhaseElecting},
 			cluster.Fact{Promise: &cluster.Promise{Epoch: 5}}, false},
 		"it serves, and a backup locks it": {cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
-			cluster.Fact{Marked: 4}, false},
+			cluster.Fact{MarkerAckedEpoch: 4}, false},
 	} {
 		if got := awaitedHere("db1", tt.r, tt.own); got != tt.want {
 			t.Errorf("%s: %t", name, got)

@@ -36,9 +36,9 @@ const lookForServer = 100 * time.Millisecond
 // No failover waits for that of a replica.
 func lookEvery(s cluster.Settings, primary bool) time.Duration {
 	if !primary {
-		return s.Tick()
+		return s.PollInterval()
 	}
-	return max(s.Patience()/150, 5*time.Millisecond)
+	return max(s.GracePeriod()/150, 5*time.Millisecond)
 }
 
 // serverProcess finds the server's process by its socket, again after every

@@ -63,24 +63,24 @@ func (h *hostParts) monitorProgress(ctx context.Context, a *Agent) {
 		if h.needsSamples(a) {
 			h.sampleWhileLate(ctx, a)
 		}
-		next.Reset(clock.UntilTick(a.inForce().settings.Hang / progressSamples))
+		next.Reset(clock.UntilTick(a.inForce().settings.HangTimeout / progressSamples))
 	}
 }
 
 // needsSamples reports whether the server is late. A promotion counts as a wait for its candidate.
 func (h *hostParts) needsSamples(a *Agent) bool {
 	r, facts := h.executor.Situation()
-	if r.Phase == cluster.PhasePromoting && r.Primary == a.Config.Node && facts[r.Primary].Serving != r.Epoch {
+	if r.Phase == cluster.PhasePromoting && r.Primary == a.Config.Node && facts[r.Primary].ServingEpoch != r.Epoch {
 		h.progress.promotion.begin()
 	} else {
 		h.progress.promotion.end()
 	}
-	return h.progress.isLate(a.inForce().settings.Hang/progressSamples/2) && h.process.Alive()
+	return h.progress.isLate(a.inForce().settings.HangTimeout/progressSamples/2) && h.process.Alive()
 }
 
 func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 	m, pid, dir := &h.progress, h.process.pid(), h.process.dataDir()
-	hang := a.inForce().settings.Hang
+	hang := a.inForce().settings.HangTimeout
 	period, began := hang/progressSamples, clock.Now()
 
 	var reader activityReader

@@ -67,7 +67,7 @@ func unwell(in reconcile.Input, w decide.World) string {
 		return "the store does not answer this node"
 	case w.Unreadable != "":
 		return "what the store holds cannot be read: " + w.Unreadable
-	case self.Role == cluster.Data && in.Own.Server.State != cluster.ServerUp:
+	case self.Role == cluster.DataRole && in.Own.Server.State != cluster.ServerUp:
 		return "the server is " + cmp.Or(string(in.Own.Server.State), "not known")
 	}
 	return ""
@@ -78,10 +78,10 @@ func (l *loop) show(in reconcile.Input, w decide.World) {
 	if l.window == nil {
 		return
 	}
-	look := &public.Observation{At: in.Now, Stale: max(2*l.Settings.Patience(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
+	look := &public.Observation{At: in.Now, Stale: max(2*l.Settings.GracePeriod(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
 		NotPrimary: reconcile.NotPrimary(in), NotReplica: reconcile.NotReplica(in), Unwell: unwell(in, w)}
 	if lag, known := l.ReadLag(l.Self, in.Own.Server.Executed, in.Now); known {
-		look.AppliedAt, look.Interval = in.Now.Add(-lag), l.Settings.Tick()
+		look.AppliedAt, look.Interval = in.Now.Add(-lag), l.Settings.PollInterval()
 	}
 	l.window.look.Store(look)
 }
@@ -128,7 +128,7 @@ func (p *publicly) say(address, wrong string) string {
 func (a *Agent) answerPublicly(ctx context.Context, again time.Duration) {
 	h := web.Handler(web.Options{Public: public.Handler(a.Config.Cluster, &a.window, clock.Now, a.Log),
 		API: a.people, Door: a.door(), Now: a.Wall, Log: a.Log, Stay: public.Stay, Provider: provider(a.Config.HTTP.Login)})
-	a.listenOn(ctx, a.Config.HTTP.Listen, again, cluster.NotListening,
+	a.listenOn(ctx, a.Config.HTTP.Listen, again, cluster.HTTPNotListening,
 		func(ctx context.Context, address string, listening func()) error {
 			return a.answerOn(ctx, address, h, listening)
 		})

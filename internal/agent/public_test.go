@@ -91,7 +91,7 @@ func listening(t *testing.T, http config.HTTP) (conditions <-chan string) {
 				case <-told:
 				default:
 				}
-				told <- l.Conditions[cluster.NotListening].Detail
+				told <- l.Conditions[cluster.HTTPNotListening].Detail
 			case <-done:
 				return
 			}
@@ -238,7 +238,7 @@ func TestOverTLSOnlyThoseWithACertificateAreAnswered(t *testing.T) {
 func TestADNSAddressThatIsTakenIsSaidAndTriedAgain(t *testing.T) {
 	taken := dnsTaken(t)
 	c := &config.Config{Node: "db1", Cluster: "shop",
-		Nodes: []config.Node{{Name: "db1", Role: cluster.Data, Address: netip.MustParseAddr("127.0.0.1")}},
+		Nodes: []config.Node{{Name: "db1", Role: cluster.DataRole, Address: netip.MustParseAddr("127.0.0.1")}},
 		DNS: config.DNS{Zone: "shop.test", Listen: []string{taken.addr}, Primary: "primary", Replicas: "replicas",
 			TTL: time.Second, Stale: time.Minute}}
 	a := &Agent{Options: Options{Config: c, Log: slog.New(slog.DiscardHandler)}, events: make(chan event, 64),

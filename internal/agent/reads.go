@@ -21,10 +21,10 @@ func (l *loop) sawReads(n cluster.NodeName, wrong string) {
 func (l *loop) sayReads() {
 	var all []string
 	for _, n := range l.Settings.DataNodes() {
-		others := l.Settings.OtherData(n)
-		if l.unread[n] != "" && l.View[n].Server.State == cluster.Up && slices.Index(others, l.Self) == 0 {
+		others := l.Settings.DataNodesExcept(n)
+		if l.unread[n] != "" && l.View[n].Server.State == cluster.HealthUp && slices.Index(others, l.Self) == 0 {
 			all = append(all, string(n)+": "+l.unread[n])
 		}
 	}
-	l.Conditions.Put(cluster.BusinessUnread, strings.Join(all, "; "))
+	l.Conditions.Put(cluster.BusinessReadFailing, strings.Join(all, "; "))
 }

@@ -38,20 +38,22 @@ func TestReload(t *testing.T) {
 		err      string
 	}{
 		"a preference changes": {"address: 10.77.0.12}", "address: 10.77.0.12, prefer: 7}",
-			func(s cluster.Settings) bool { n, _ := s.Node("db2"); return n.Prefer == 7 },
+			func(s cluster.Settings) bool { n, _ := s.Node("db2"); return n.Preference == 7 },
 			[]string{"nodes[db2].prefer: 0 becomes 7", "line=8"}, ""},
 		"a limit changes": {"cluster: shop", "cluster: shop\ntiming: {hang: 2s}",
-			func(s cluster.Settings) bool { return s.Hang == 2*time.Second }, []string{"timing.hang: 1s becomes 2s"}, ""},
+			func(s cluster.Settings) bool { return s.HangTimeout == 2*time.Second }, []string{"timing.hang: 1s becomes 2s"}, ""},
 		"what cannot change at run time is named, the rest is taken over": {"cluster: shop",
 			"cluster: shop\ntiming: {hang: 2s, lease: 900ms}",
-			func(s cluster.Settings) bool { return s.Hang == 2*time.Second && s.Lease == 750*time.Millisecond },
+			func(s cluster.Settings) bool {
+				return s.HangTimeout == 2*time.Second && s.Lease == 750*time.Millisecond
+			},
 			[]string{"timing.hang: 1s becomes 2s", "NOT changed",
 				"timing.lease: 750ms becomes 900ms: it is not changed at run time: restart the agent"}, ""},
 		"a misspelt key changes nothing": {"cluster: shop", "cluster: shop\ntiming: {hang: 2s, lese: 1s}",
-			func(s cluster.Settings) bool { return s.Hang == time.Second }, nil, "lese"},
+			func(s cluster.Settings) bool { return s.HangTimeout == time.Second }, nil, "lese"},
 		"a missing password changes nothing": {"probe: {password_file: secret}",
 			"probe: {password_file: nowhere}\ntiming: {hang: 2s}",
-			func(s cluster.Settings) bool { return s.Hang == time.Second }, nil, "nowhere"},
+			func(s cluster.Settings) bool { return s.HangTimeout == time.Second }, nil, "nowhere"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -120,7 +120,7 @@ func (a *Agent) bridge(ctx context.Context) error {
 	if !k.goesOn(now) {
 		return nil // it has just handed the role over, and lets its lease run out
 	}
-	until := now.Add(max(a.settings.InStore().Lease, bridgeLasts))
+	until := now.Add(max(a.settings.ForStoreLease().Lease, bridgeLasts))
 	if k.cover(until) {
 		return k.await(ctx, held.Epoch, until) // they wait for as long as they were asked for
 	}
@@ -182,7 +182,7 @@ func (k *keeper) prolong(ctx context.Context, record cluster.Revision, until clu
 		if r.Epoch == 0 {
 			return executor.ErrLeaseOver
 		}
-		call, cancel := context.WithTimeout(ctx, k.keeps.Settings.Call)
+		call, cancel := context.WithTimeout(ctx, k.keeps.Settings.StoreTimeout)
 		r.Record, r.Anew = record, nil // it has just been written anew
 		_, err := k.renew(call, r)
 		cancel()

@@ -33,7 +33,7 @@ endpoints: [{name: road, %s}]
 		t.Fatal(err)
 	}
 	s, err := endpointmgr.Open(endpointmgr.Options{Config: cfg, Log: slog.New(slog.DiscardHandler),
-		Report:    func([]cluster.Lead) {},
+		Report:    func([]cluster.EndpointStatus) {},
 		Passwords: config.Passwords{Endpoints: make([]config.Secret, 1), Neighbors: make([][]config.Secret, 1)},
 		Timeline:  timeline.NewRecorder(timeline.Options{Node: "db1", Now: clock.Now})})
 	if err != nil {
@@ -66,7 +66,7 @@ func TestWhichAgentMayBeReplacedInPlace(t *testing.T) {
 			none, "a switch is going on"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := &loop{Node: node.Node{Self: "db1", Settings: cluster.Settings{Lease: tt.lease, Renew: time.Minute},
+			l := &loop{Node: node.Node{Self: "db1", Settings: cluster.Settings{Lease: tt.lease, RenewInterval: time.Minute},
 				Board: node.NewBoard()}, hearing: &hearing{}, lanes: &lanes{}, endpoints: tt.leads}
 			l.hearing.h.Every = time.Minute
 			l.hearing.heard(clock.Now())
@@ -81,7 +81,7 @@ func TestWhichAgentMayBeReplacedInPlace(t *testing.T) {
 
 // The next agent may take longer to start than a short lease lasts.
 func TestALeaseThatTheNodesKeepIsProlongedForARestart(t *testing.T) {
-	s := cluster.Settings{Lease: bridgeLasts * 3 / 4, Renew: 100 * time.Millisecond, Call: time.Second, Beat: time.Second}
+	s := cluster.Settings{Lease: bridgeLasts * 3 / 4, RenewInterval: 100 * time.Millisecond, StoreTimeout: time.Second, HeartbeatInterval: time.Second}
 	var rev atomic.Int64
 	k := &keeper{keeps: node.Keeper{Settings: s, Self: "db1"}, log: slog.New(slog.DiscardHandler),
 		renew: func(context.Context, node.Renewal) (cluster.Revision, error) {

@@ -26,16 +26,16 @@ import (
 // reviewed is the loop of db1, which the record names at epoch 5, revision 51.
 func reviewed() *loop {
 	s := cluster.Settings{
-		Nodes: []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data},
-			{Name: "db3", Role: cluster.Data}},
-		Lease: time.Second, Renew: 250 * time.Millisecond, Call: 125 * time.Millisecond,
+		Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole},
+			{Name: "db3", Role: cluster.DataRole}},
+		Lease: time.Second, RenewInterval: 250 * time.Millisecond, StoreTimeout: 125 * time.Millisecond,
 		Durability: cluster.Lossless, Acks: 1,
 	}
 	l := &loop{Node: node.Node{Self: "db1", Settings: s, Board: node.NewBoard(), Conditions: node.Conditions{}},
 		log: slog.New(slog.DiscardHandler), wall: time.Now,
 		voter: &voter{}, keeper: &keeper{keeps: node.Keeper{Settings: s, Self: "db1"}}, hearing: &hearing{}, lanes: &lanes{},
 		endpoints: &endpointmgr.Set{}, hooks: &hooks.Set{}}
-	l.Board.Record = cluster.Record{Schema: cluster.Schema, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
+	l.Board.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 		Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}}
 	l.Board.RecordRev = 51
 	return l
@@ -49,8 +49,8 @@ func TestACutCountsOnlyWithThePositionReadAfterIt(t *testing.T) {
 	l := reviewed()
 	l.CutAt = gtid.MustParse("0-1-50")
 	l.sawGate(node.GateSeen{Mode: reconcile.GateOpenLeased, Cut: []cluster.NodeName{"db3"}})
-	if f := l.Own(); slices.Contains(f.AckCut, "db3") && !f.CutAt.IsZero() {
-		t.Errorf("the fact says that db3 is cut at %s, which is the position of an earlier cut", f.CutAt)
+	if f := l.Own(); slices.Contains(f.CutReplicas, "db3") && !f.CutPosition.IsZero() {
+		t.Errorf("the fact says that db3 is cut at %s, which is the position of an earlier cut", f.CutPosition)
 	}
 }
 
@@ -74,7 +74,7 @@ func TestANewAgentExtendsAGateThatItFindsOpen(t *testing.T) {
 	l := reviewed()
 	now := clock.Now()
 	l.keeper.keeps.Held = lease.Lease{Epoch: 5, Until: now.Add(time.Minute)}
-	l.Server = cluster.ServerFact{State: cluster.ServerUp, SemiSrc: cluster.SemiSyncFact{Enabled: true}}
+	l.Server = cluster.ServerFact{State: cluster.ServerUp, SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}
 	l.sawGate(node.GateSeen{Mode: reconcile.GateOpenLeased})
 	if plan := reconcile.Next(l.Input(l.senses(now))); !plan.Has(reconcile.GateLease) {
 		t.Errorf("nobody extends the gate: %v", plan.Steps)
@@ -150,14 +150,14 @@ func TestAStoreThatWasWipedIsNotBelieved(t *testing.T) {
 	l.hearing, l.kick = &hearing{}, func() {}
 	l.Board = node.NewBoard()
 	l.Board.Newest = 7
-	l.sawRecord(cluster.Record{Schema: cluster.Schema, Epoch: 1, Phase: cluster.PhaseSteady, Primary: "db2"}, 3)
+	l.sawRecord(cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Phase: cluster.PhaseSteady, Primary: "db2"}, 3)
 	if l.Board.RecordRev != 0 || l.Board.WentBack == "" {
 		t.Fatalf("the record was taken in (revision %d), or nothing was said: %q", l.Board.RecordRev, l.Board.WentBack)
 	}
 	l.hearing.h.Every = time.Second
 	l.hearing.heard(clock.Now())
 	if out := decide.Next(l.World(l.senses(clock.Now())), clock.Now()); out.Next != nil ||
-		out.Why != cluster.StoreWentBack {
+		out.Why != cluster.StoreRolledBack {
 		t.Errorf("something was decided: %+v", out)
 	}
 }
@@ -172,7 +172,7 @@ func TestACutThatIsBeingUndoneTakesNobodyOutOfTheRecord(t *testing.T) {
 	l.hearing.heard(now)
 	l.CutAt, l.CutFor = gtid.MustParse("0-1-50"), []cluster.NodeName{"db3"}
 	own := l.Own()
-	own.Serving = 5
+	own.ServingEpoch = 5
 	l.Board.SawFact("db1", own, 60, now)
 	l.Board.SawFact("db2", cluster.Fact{Server: cluster.ServerFact{Executed: gtid.MustParse("0-1-50")}}, 61, now)
 	if out := decide.Next(l.World(l.senses(now)), now); out.Why != cluster.AckLeft || out.Next == nil {

@@ -78,7 +78,7 @@ const peopleWait = 3 * time.Second
 
 // Submit writes a request into the store. It implements api.Agent.
 func (a *Agent) Submit(ctx context.Context, q cluster.Request) error {
-	if a.Config.Mode == cluster.Observe {
+	if a.Config.Mode == cluster.ModeObserve {
 		return errors.New("this node runs in mode observe and asks for nothing: ask another node")
 	}
 	s, err := a.sharedStore()

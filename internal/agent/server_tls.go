@@ -22,7 +22,7 @@ func (a *Agent) serverTLS(n cluster.NodeName) *dbtls.Client {
 // serverAddresses returns the addresses of all data nodes.
 func (a *Agent) serverAddresses() (all []netip.Addr) {
 	for _, n := range a.Config.Nodes {
-		if n.Role == cluster.Data {
+		if n.Role == cluster.DataRole {
 			all = append(all, n.Address)
 		}
 	}

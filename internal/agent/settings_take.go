@@ -32,7 +32,7 @@ const (
 // part in anything. If the store does not answer at once, followSettings does it later: a
 // primary's lease runs.
 func (a *Agent) catchUp(ctx context.Context) {
-	call, cancel := context.WithTimeout(ctx, 2*a.settings.Call)
+	call, cancel := context.WithTimeout(ctx, 2*a.settings.StoreTimeout)
 	all, _, err := a.store.versions(call)
 	cancel()
 	next, now := newest(all), a.inForce().config
@@ -173,7 +173,7 @@ func (a *Agent) takeSettings(ctx context.Context, next config.Shared, since clus
 
 // settingsBehind says why this node does not run with the newest settings; nothing if it does.
 func (a *Agent) settingsBehind(why string) {
-	a.post(func(l *loop) { l.Conditions.Put(cluster.SettingsBehind, why) })
+	a.post(func(l *loop) { l.Conditions.Put(cluster.SettingsOutdated, why) })
 }
 
 // share says how many nodes run with a version.
@@ -191,7 +191,7 @@ func (l *loop) runWith(version int, now cluster.Instant) share {
 	for _, n := range l.Settings.Nodes {
 		if seen, known := l.Board.Facts[n.Name]; known && n.Name != l.Self && now.Sub(seen.At) < gone {
 			heard++
-			if seen.Value.Settings == version {
+			if seen.Value.SettingsVersion == version {
 				with++
 			}
 		}
@@ -267,7 +267,7 @@ func (l *loop) settingsTurn(next config.Shared, since, now cluster.Instant) bool
 		}
 		seen, known := l.Board.Facts[n.Name]
 		f := seen.Value
-		there := f.Settings >= next.Version && (n.Role == cluster.Witness || f.Server.State != "")
+		there := f.SettingsVersion >= next.Version && (n.Role == cluster.WitnessRole || f.Server.State != "")
 		if known && !there && now.Sub(seen.At) < gone && now.Sub(since) < patience {
 			return false
 		}

@@ -16,7 +16,7 @@ func TestAgentsAreReplacedOneAfterTheOtherAndThePrimarysLast(t *testing.T) {
 	type facts map[cluster.NodeName]decide.Seen[cluster.Fact]
 	runs := func(version int, seen time.Duration) decide.Seen[cluster.Fact] {
 		return decide.Seen[cluster.Fact]{At: since.Add(seen),
-			Value: cluster.Fact{Settings: version, Server: cluster.ServerFact{State: cluster.ServerUp}}}
+			Value: cluster.Fact{SettingsVersion: version, Server: cluster.ServerFact{State: cluster.ServerUp}}}
 	}
 	begun := runs(7, 0)
 	begun.Value.Server.State = ""
@@ -38,8 +38,8 @@ func TestAgentsAreReplacedOneAfterTheOtherAndThePrimarysLast(t *testing.T) {
 		"those behind it not all at the same time": {"w1", facts{"db2": runs(6, 65*time.Second), "db3": runs(6, 65*time.Second)}, 65 * time.Second, false},
 	} {
 		l := &loop{Node: node.Node{Self: tt.self, Board: node.NewBoard(), Settings: cluster.Settings{Nodes: []cluster.Node{
-			{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data}, {Name: "db3", Role: cluster.Data},
-			{Name: "w0", Role: cluster.Witness}, {Name: "w1", Role: cluster.Witness}}}}}
+			{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}, {Name: "db3", Role: cluster.DataRole},
+			{Name: "w0", Role: cluster.WitnessRole}, {Name: "w1", Role: cluster.WitnessRole}}}}}
 		tt.facts["w0"] = runs(6, 0) // left out, and there all the same
 		l.Board.Record.Primary, l.Board.Facts = "db1", tt.facts
 		if got := l.settingsTurn(config.Shared{Version: 7, Without: []cluster.NodeName{"w0"}}, since, since.Add(tt.after)); got != tt.turn {
@@ -75,7 +75,7 @@ func TestOneRefusalKeepsNewSettingsFromCounting(t *testing.T) {
 func TestWhoseSettingsCountWhereTheStoreHasOlderOnes(t *testing.T) {
 	now := cluster.Instant(time.Hour)
 	fact := func(version int, seen time.Duration) decide.Seen[cluster.Fact] {
-		return decide.Seen[cluster.Fact]{At: now.Add(-seen), Value: cluster.Fact{Settings: version}}
+		return decide.Seen[cluster.Fact]{At: now.Add(-seen), Value: cluster.Fact{SettingsVersion: version}}
 	}
 	for name, tt := range map[string]struct {
 		db2, db3 decide.Seen[cluster.Fact]

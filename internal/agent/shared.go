@@ -42,7 +42,7 @@ type shared struct {
 // that somebody else runs.
 func openStore(ctx context.Context, a *Agent) (*shared, error) {
 	c := a.Config
-	s := &shared{hurry: make(chan struct{}, 1), hearing: a.hearing, log: a.Log, call: a.settings.Call}
+	s := &shared{hurry: make(chan struct{}, 1), hearing: a.hearing, log: a.Log, call: a.settings.StoreTimeout}
 	if c.Store.External() {
 		if err := s.dial(c, a.inForce().passwords.Store.Reveal()); err != nil {
 			return nil, err
@@ -231,7 +231,7 @@ func leaders(r cluster.Record, self cluster.NodeName, s cluster.Settings) (names
 	if len(r.Voters) == 0 {
 		return []cluster.NodeName{r.Primary}
 	}
-	for _, role := range []cluster.Role{cluster.Witness, cluster.Data} {
+	for _, role := range []cluster.Role{cluster.WitnessRole, cluster.DataRole} {
 		for _, n := range s.Nodes {
 			if n.Role == role && n.Name != r.Primary && n.Name != self {
 				names = append(names, n.Name)

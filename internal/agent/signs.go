@@ -36,7 +36,7 @@ func (a *lastAnswers) of(n cluster.NodeName) cluster.Instant {
 func (l *loop) suspect() {
 	r, lease := l.Board.Record, l.Board.Lease
 	seen := l.voter.now().Heard(lease)
-	late := clock.Now().Sub(seen) > l.Settings.Renew+2*l.Settings.Call
+	late := clock.Now().Sub(seen) > l.Settings.RenewInterval+2*l.Settings.StoreTimeout
 	if len(r.Voters) > 0 && !late {
 		l.renewed()
 	}

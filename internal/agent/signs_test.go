@@ -123,16 +123,16 @@ func TestOneNodeSaysThatTheUsersStatementFails(t *testing.T) {
 			if n == self {
 				continue
 			}
-			state := cluster.Up
+			state := cluster.HealthUp
 			if n == "db2" {
-				state = cluster.Down // then that is what is wrong
+				state = cluster.HealthDown // then that is what is wrong
 			}
-			l.sawLayer(n, detect.Server, cluster.LayerView{State: state})
+			l.sawLayer(n, detect.Server, cluster.HealthResult{State: state})
 			l.sawReads(n, "denied")
 		}
 
 		l.sayReads()
-		if got := l.Conditions[cluster.BusinessUnread].Detail; got != want {
+		if got := l.Conditions[cluster.BusinessReadFailing].Detail; got != want {
 			t.Errorf("%s says %q, want %q", self, got, want)
 		}
 		l.sawReads("db1", "")

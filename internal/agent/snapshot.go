@@ -63,7 +63,7 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 
 // endpointsOf are the endpoints besides virtual addresses that Baton leads, on whichever node.
 func endpointsOf(c *config.Config) (all []api.EndpointSetting) {
-	if c.Mode == cluster.Observe {
+	if c.Mode == cluster.ModeObserve {
 		return nil
 	}
 	for i, e := range c.Endpoints {
@@ -92,7 +92,7 @@ func waits(why cluster.Reason) bool {
 	switch why {
 	case cluster.AwaitingFence, cluster.AwaitingPromises, cluster.AwaitingCatchUp,
 		cluster.AwaitingDrain, cluster.AwaitingMarker,
-		cluster.AwaitingEndpoints, cluster.AwaitingDetach, cluster.AwaitingNodes, cluster.NobodyToPromote:
+		cluster.AwaitingEndpoints, cluster.AwaitingDetach, cluster.AwaitingNodes, cluster.NoEligibleCandidate:
 		return true
 	}
 	return false
@@ -115,7 +115,7 @@ func (l *loop) preview(w decide.World, now cluster.Instant) *api.Preview {
 		return nil
 	}
 	w.Requests = []decide.Seen[cluster.Request]{
-		{Value: cluster.Request{Schema: cluster.Schema, ID: "preview", Kind: cluster.RequestSwitchover, By: string(l.Self)}}}
+		{Value: cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: "preview", Kind: cluster.RequestSwitchover, By: string(l.Self)}}}
 	var plan api.Plan
 	switch out := decide.Next(w, now); {
 	case len(out.Refused) > 0:
@@ -128,7 +128,7 @@ func (l *loop) preview(w decide.World, now cluster.Instant) *api.Preview {
 	}
 	plan.Waits = []api.Waiting{
 		{For: cluster.AwaitingDrain, Node: l.Board.Record.Primary,
-			Detail: fmt.Sprintf("open transactions, for at most %s", l.Settings.Drain)},
+			Detail: fmt.Sprintf("open transactions, for at most %s", l.Settings.DrainTimeout)},
 		{For: cluster.AwaitingCatchUp, Node: plan.Candidate, Detail: fmt.Sprintf(
 			"its backlog, for at most %s while clients write; they are then blocked for at most %s",
 			l.Settings.CatchUpLimit(), l.Settings.BlockLimit())},

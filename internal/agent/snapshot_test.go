@@ -21,14 +21,14 @@ func TestADryRunKnowsWhoIsTooFarBehind(t *testing.T) {
 	}
 
 	w := decide.World{
-		Settings: cluster.Settings{Handoff: 10 * time.Second},
+		Settings: cluster.Settings{HandoffTimeout: 10 * time.Second},
 		Facts: map[cluster.NodeName]decide.Seen[cluster.Fact]{"db2": server("0-1-100"),
 			"db3": server("0-1-90100"), "db4": server("0-1-200")},
 	}
 
 	plan := withoutLaggards(api.Plan{Candidate: "db2", Passed: []api.Alternative{
-		{Node: "db3", Reason: cluster.PassedBehind, Possible: true},
-		{Node: "db4", Reason: cluster.PassedBehind, Detail: "a little", Possible: true},
+		{Node: "db3", Reason: cluster.RejectedLargerBacklog, Possible: true},
+		{Node: "db4", Reason: cluster.RejectedLargerBacklog, Detail: "a little", Possible: true},
 	}}, w)
 	if a := plan.Passed[0]; a.Possible || !strings.Contains(a.Detail, "90000 transactions still to apply") {
 		t.Errorf("a laggard: %+v", a)

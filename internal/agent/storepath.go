@@ -146,8 +146,8 @@ func (a *Agent) storePaths() []*storePath {
 			reset: func(ctx context.Context, silent time.Duration) (int, error) {
 				return fence.ResetSilent(ctx, at.Addr(), ports(self.Port(), at.Port()), silent)
 			},
-			quiet: func() time.Duration { return a.hearing.overdue(clock.Now()) + s.Tick() },
-			after: s.Tick() + s.Call/4, every: max(s.Call/4, 10*time.Millisecond), limit: s.Call, long: 2 * s.Patience(),
+			quiet: func() time.Duration { return a.hearing.overdue(clock.Now()) + s.PollInterval() },
+			after: s.PollInterval() + s.StoreTimeout/4, every: max(s.StoreTimeout/4, 10*time.Millisecond), limit: s.StoreTimeout, long: 2 * s.GracePeriod(),
 		})
 	}
 	return all

@@ -40,7 +40,7 @@ type strains struct {
 // watchStrains measures, again and again, until ctx ends.
 func (h *hostParts) watchStrains(ctx context.Context, a *Agent) {
 	s := &strains{host: h, self: a.Config.Node, gauges: map[string]detect.Gauge{}, diskTime: hoststat.ReadDiskTime}
-	var said []cluster.Strain
+	var said []cluster.CheckBreach
 	for next := range clock.Rounds(ctx, nil) {
 		now := a.inForce()
 		next.Reset(now.config.Health.Every)
@@ -72,11 +72,11 @@ func (h *hostParts) serves(self cluster.NodeName) bool {
 }
 
 // measure takes every measurement once and returns what lasts.
-func (s *strains) measure(ctx context.Context, h config.Health, serves bool) []cluster.Strain {
+func (s *strains) measure(ctx context.Context, h config.Health, serves bool) []cluster.CheckBreach {
 	s.unknown = map[string]string{}
 	ctx, cancel := context.WithTimeout(ctx, max(h.Every, time.Second))
 	defer cancel()
-	var found []cluster.Strain
+	var found []cluster.CheckBreach
 	look := func(t detect.Threshold, v float64) {
 		g := s.gauges[t.Name].Look(v, clock.Now(), t)
 		s.gauges[t.Name] = g

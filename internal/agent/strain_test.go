@@ -150,10 +150,10 @@ func TestConnectionsThatFailAreFound(t *testing.T) {
 // TestAStrainIsTold: it is in the fact, and a condition, until it is over.
 func TestAStrainIsTold(t *testing.T) {
 	l := reviewed()
-	l.Strains = []cluster.Strain{{Check: "cpu", Detail: "cpu: 99 %"}, {Check: "disk", Detail: "disk: 95 %"}}
+	l.Strains = []cluster.CheckBreach{{Check: "cpu", Detail: "cpu: 99 %"}, {Check: "disk", Detail: "disk: 95 %"}}
 	f := l.Own()
-	if f.Strained("cpu") == nil || f.Strained("disk") == nil || f.Strained("locks") != nil {
-		t.Errorf("the fact says %v", f.Strains)
+	if f.BreachOf("cpu") == nil || f.BreachOf("disk") == nil || f.BreachOf("locks") != nil {
+		t.Errorf("the fact says %v", f.CheckBreaches)
 	}
 	l.Assess(f)
 	if got := l.Conditions[cluster.Degraded].Detail; got != "cpu: 99 %; disk: 95 %" {

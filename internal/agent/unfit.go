@@ -24,11 +24,11 @@ func (h *hostParts) watchFitness(ctx context.Context, a *Agent) {
 		next.Reset(clock.UntilTick(time.Second))
 		_, peers := h.executor.Situation()
 		now, server := clock.Now(), peers[c.Node].Server
-		if server.State != cluster.ServerUp || server.Start == start && now.Sub(asked) < fitnessEvery {
+		if server.State != cluster.ServerUp || server.Incarnation == start && now.Sub(asked) < fitnessEvery {
 			continue
 		}
-		start, asked = server.Start, now
-		call, cancel := context.WithTimeout(ctx, a.inForce().settings.Hang)
+		start, asked = server.Incarnation, now
+		call, cancel := context.WithTimeout(ctx, a.inForce().settings.HangTimeout)
 		unfit, filters, err := preflight.Unfit(call, c, db.Account{User: c.ServerOf(c.Node).User,
 			Password: a.inForce().passwords.Agent.Reveal()})
 		cancel()

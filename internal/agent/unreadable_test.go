@@ -27,16 +27,16 @@ import (
 // for it, however it came: by the watch, or with everything else at its start.
 func TestWhatCannotBeReadIsShownAndNotActedUpon(t *testing.T) {
 	good := map[string]any{
-		"record": cluster.Record{Schema: 1, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
+		"record": cluster.Record{SchemaVersion: 1, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 			Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1}}},
-		"lease": cluster.Lease{Schema: 1, Epoch: 5, Holder: "db1", Agent: "a", Length: time.Minute},
-		"facts/db1": cluster.Fact{Schema: 1, Node: "db1", Agent: "a", Config: "c", Epoch: 5, Serving: 5,
+		"lease": cluster.Lease{SchemaVersion: 1, Epoch: 5, Holder: "db1", Agent: "a", Length: time.Minute},
+		"facts/db1": cluster.Fact{Schema: 1, Node: "db1", Agent: "a", ConfigHash: "c", Epoch: 5, ServingEpoch: 5,
 			Server: cluster.ServerFact{State: cluster.ServerUp, Executed: gtid.MustParse("0-1-9")}},
-		"facts/db3": cluster.Fact{Schema: 1, Node: "db3", Agent: "a", Config: "c", Epoch: 5,
+		"facts/db3": cluster.Fact{Schema: 1, Node: "db3", Agent: "a", ConfigHash: "c", Epoch: 5,
 			Server: cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true}},
 		"views/db3": cluster.View{Schema: 1, Observer: "db3",
-			Of: map[cluster.NodeName]cluster.NodeView{"db1": {Server: cluster.LayerView{State: cluster.Up}}}},
-		"requests/r": cluster.Request{Schema: 1, ID: "r", Kind: "resting", By: "ann"}, // of a kind that is refused
+			Nodes: map[cluster.NodeName]cluster.NodeView{"db1": {Server: cluster.HealthResult{State: cluster.HealthUp}}}},
+		"requests/r": cluster.Request{SchemaVersion: 1, ID: "r", Kind: "resting", By: "ann"}, // of a kind that is refused
 	}
 
 	bad := map[string]func(whole []byte) []byte{
@@ -108,14 +108,14 @@ func seeing(t *testing.T, good map[string]any) (*loop, []string) {
 	l := &loop{log: slog.New(slog.DiscardHandler), wall: time.Now, hearing: &hearing{}, voter: &voter{}, kick: func() {},
 		remember: func(memory) error { return nil }, endpoints: &endpointmgr.Set{}, hooks: &hooks.Set{},
 		timeline: timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "c", Now: clock.Now}),
-		Node: node.Node{Self: "db2", Agent: "b", Config: "c", Mode: cluster.Active, Board: node.NewBoard(),
+		Node: node.Node{Self: "db2", Agent: "b", Config: "c", Mode: cluster.ModeActive, Board: node.NewBoard(),
 			Conditions: node.Conditions{}, Settings: cluster.Settings{
-				Nodes: []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data},
-					{Name: "db3", Role: cluster.Data}},
-				Lease: time.Minute, Renew: 15 * time.Second, Call: 7 * time.Second, Beat: time.Minute,
-				AckLeave: 2 * time.Minute, Acks: 1}}}
+				Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole},
+					{Name: "db3", Role: cluster.DataRole}},
+				Lease: time.Minute, RenewInterval: 15 * time.Second, StoreTimeout: 7 * time.Second, HeartbeatInterval: time.Minute,
+				AckLeaveTimeout: 2 * time.Minute, Acks: 1}}}
 
-	l.Observed(cluster.ServerFact{State: cluster.ServerUp, Start: "s", ReadOnly: true, BinLog: true, LogUpdates: true,
+	l.Observed(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: true, BinLog: true, LogUpdates: true,
 		Replica: cluster.ReplicaFact{Source: "db1", Started: true, Receiver: true, SemiSync: true}}, clock.Now())
 	now := clock.Now()
 	l.sawRecord(good["record"].(cluster.Record), 50)
@@ -136,7 +136,7 @@ func holds(l *loop) []string {
 		all = append(all, string(n), b.Facts[n].Value.Server.Executed.String())
 	}
 	for _, n := range slices.Sorted(maps.Keys(b.Views)) {
-		all = append(all, string(n), string(b.Views[n].Value.Of["db1"].Server.State))
+		all = append(all, string(n), string(b.Views[n].Value.Nodes["db1"].Server.State))
 	}
 	return append(all, slices.Sorted(maps.Keys(b.Requests))...)
 }

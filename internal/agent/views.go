@@ -21,7 +21,7 @@ type watcher struct {
 	prober *probe.Prober
 	limits detect.Limits
 	away   func(detect.Layer) time.Duration // deadline of one probe
-	report func(cluster.NodeName, detect.Layer, cluster.LayerView)
+	report func(cluster.NodeName, detect.Layer, cluster.HealthResult)
 	// reads is told how the user's own statement fails, or that it does not.
 	reads    func(of cluster.NodeName, wrong string)
 	answered *lastAnswers
@@ -52,7 +52,7 @@ func newWatchers(a *Agent, c *config.Config) ([]*watcher, error) {
 			return nil, err
 		}
 		all = append(all, &watcher{node: n, prober: p, limits: c.Limits(), away: away, answered: &a.answered, log: a.Log,
-			report: func(n cluster.NodeName, layer detect.Layer, v cluster.LayerView) {
+			report: func(n cluster.NodeName, layer detect.Layer, v cluster.HealthResult) {
 				a.post(func(l *loop) { l.sawLayer(n, layer, v) })
 			},
 			reads:   func(n cluster.NodeName, wrong string) { a.post(func(l *loop) { l.sawReads(n, wrong) }) },
@@ -99,7 +99,7 @@ func (w *watcher) run(ctx context.Context) {
 
 func (w *watcher) watch(ctx context.Context, layer detect.Layer) {
 	track := detect.New(layer, w.limits)
-	var said cluster.LayerView
+	var said cluster.HealthResult
 	var wrong string
 	var refused string
 	var blocked bool
@@ -166,7 +166,7 @@ func refusalOf(layer detect.Layer, r probe.Result) string {
 }
 
 // sawLayer takes in what a watcher concluded, and has it published.
-func (l *loop) sawLayer(n cluster.NodeName, layer detect.Layer, v cluster.LayerView) {
+func (l *loop) sawLayer(n cluster.NodeName, layer detect.Layer, v cluster.HealthResult) {
 	l.SawLayer(n, func(view *cluster.NodeView) {
 		switch layer {
 		case detect.Host:

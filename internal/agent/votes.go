@@ -178,9 +178,9 @@ func (a *Agent) beats(ctx context.Context) {
 	for next := range clock.Rounds(ctx, nil) {
 		missing := len(a.lines.to)
 		answered.Range(func(any, any) bool { missing--; return true })
-		next.Reset(a.settings.Beat)
-		if missing > 0 && clock.Now().Sub(begun) < 30*a.settings.Beat {
-			next.Reset(a.settings.Beat / 10)
+		next.Reset(a.settings.HeartbeatInterval)
+		if missing > 0 && clock.Now().Sub(begun) < 30*a.settings.HeartbeatInterval {
+			next.Reset(a.settings.HeartbeatInterval / 10)
 		}
 		beat := a.beat.Load()
 		if beat != nil {
@@ -204,7 +204,7 @@ func (k *keeper) asks(ctx context.Context) {
 		q, whom := k.keeps.Asks(now, k.blind(now))
 		wait := k.keeps.AskAgain(now)
 		if len(whom) == 0 {
-			wait = k.keeps.Settings.Beat // whoever has something to be asked says so
+			wait = k.keeps.Settings.HeartbeatInterval // whoever has something to be asked says so
 		}
 		k.mu.Unlock()
 		next.Reset(max(wait, time.Millisecond))

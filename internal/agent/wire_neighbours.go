@@ -114,7 +114,7 @@ func (h *hostParts) joinOutside(a *Agent, l *loop) {
 		Hear: func(ips []netip.Addr, tokens []string) (netcheck.Ear, error) { return h.set.Hear(ips, tokens) },
 		Say: func(all map[cluster.Reason]string) {
 			a.post(func(l *loop) {
-				l.blame(cluster.AddressUnseen, "others", all[cluster.AddressUnseen])
+				l.blame(cluster.AddressUnverified, "others", all[cluster.AddressUnverified])
 				l.blame(cluster.AddressDuplicate, "others", all[cluster.AddressDuplicate])
 				l.blame(cluster.AddressForeign, "others", all[cluster.AddressForeign])
 			})
@@ -144,7 +144,7 @@ func (h *hostParts) spawnOutside(ctx context.Context, a *Agent) {
 				a.Log.DebugContext(ctx, "have the addresses announced again", "by", primary, "err", err)
 			}
 		},
-		Say: func(detail string) { a.post(func(l *loop) { l.Conditions.Put(cluster.AddressStray, detail) }) }}
+		Say: func(detail string) { a.post(func(l *loop) { l.Conditions.Put(cluster.AddressOnWrongHost, detail) }) }}
 
 	a.spawn(func() { s.Run(ctx) })
 	if o := a.loop.observers; o != nil {

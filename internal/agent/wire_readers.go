@@ -41,7 +41,7 @@ func (h *hostParts) openReaders(a *Agent) error {
 		Held: func() lease.Lease { return h.keeper.held() },
 		Members: func() vip.Members {
 			_, facts := h.executor.Situation()
-			return cluster.ByMAC(facts)
+			return cluster.NodesByMAC(facts)
 		},
 		Ask: func(ctx context.Context, of cluster.NodeName, q readers.Question) (answer readers.Answer, err error) {
 			if a.link == nil {
@@ -54,7 +54,7 @@ func (h *hostParts) openReaders(a *Agent) error {
 			a.post(func(l *loop) {
 				l.Readers = s.Have
 				l.blame(cluster.AddressForeign, "readers", s.Foreign)
-				l.Conditions.Put(cluster.ReadersNowhere, s.Nowhere)
+				l.Conditions.Put(cluster.ReaderAddressUnbound, s.Nowhere)
 			})
 		}}
 

@@ -40,7 +40,7 @@ func newWord(a *Agent) *word {
 	if a.link == nil {
 		return nil
 	}
-	w := &word{self: a.Config.Node, call: a.settings.Call, log: a.Log,
+	w := &word{self: a.Config.Node, call: a.settings.StoreTimeout, log: a.Log,
 		tell: func(ctx context.Context, n cluster.NodeName, s wording) error {
 			var none struct{}
 			return a.link.Call(ctx, n, wordPath, s, &none)

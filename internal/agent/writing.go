@@ -48,7 +48,7 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 			recorded = at
 		}
 		// In pieces no longer than the limit: after each it is looked at what the server lacks.
-		hang := now.settings.Hang
+		hang := now.settings.HangTimeout
 		within := min(hang, own.Left(clock.Now(), h.hangs(now.settings)))
 		starved := h.watchStarving(ctx, within)
 		h.progress.write.begin()
@@ -75,7 +75,7 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 			business = detect.Writes{}
 		} else {
 			business = h.proveBusiness(ctx, business, statement, now.config.Detection.Timeout.Business)
-			if why, stuck := business.Stuck(h.hangs(now.settings)); business.Worked && p.stuck == "" && why != cluster.Nothing {
+			if why, stuck := business.Stuck(h.hangs(now.settings)); business.Worked && p.stuck == "" && why != cluster.NoReason {
 				p.why, p.stuck = why, "server.business.write: "+stuck
 			}
 			if words, failing := business.Failing(); failing && !business.Worked {
@@ -137,16 +137,16 @@ func (h *hostParts) watchStarving(ctx context.Context, within time.Duration) (st
 // may only be waiting for a processor.
 func (h *hostParts) hangs(s cluster.Settings) time.Duration {
 	if h.queue.Long() {
-		return max(s.Hang, 2*s.Patience())
+		return max(s.HangTimeout, 2*s.GracePeriod())
 	}
-	return s.Hang
+	return s.HangTimeout
 }
 
 // mendSchema makes Baton's schema anew that somebody has dropped, with the marker of
 // this term: without it this server's data would look older than any copy that still
 // has one. It returns why that did not come about.
 func (h *hostParts) mendSchema(ctx context.Context, a *Agent, epoch cluster.Epoch) string {
-	ctx, cancel := context.WithTimeout(ctx, a.inForce().settings.Hang)
+	ctx, cancel := context.WithTimeout(ctx, a.inForce().settings.HangTimeout)
 	defer cancel()
 	err := h.database.EnsureSchema(ctx)
 	if err == nil {
@@ -230,7 +230,7 @@ type proved struct {
 // reason to move the role: it would fail on the next server just as well.
 func (l *loop) provedWriting(p proved) {
 	l.CannotWrite, l.CannotWriteWhy, l.CommitsBlocked = p.stuck, p.why, p.blocked
-	l.Conditions.Put(cluster.BusinessWrong, p.wrong)
+	l.Conditions.Put(cluster.BusinessWriteFailing, p.wrong)
 	l.Conditions.Put(cluster.WritesLocked, p.locked)
 	l.isRefused("writing", p.refused)
 }
@@ -261,7 +261,7 @@ func (h *hostParts) watchDisk(ctx context.Context, a *Agent) {
 
 // recordEvents notes which scheduled events are enabled, for the next primary.
 func (h *hostParts) recordEvents(ctx context.Context, a *Agent) {
-	call, cancel := context.WithTimeout(ctx, a.inForce().settings.Hang)
+	call, cancel := context.WithTimeout(ctx, a.inForce().settings.HangTimeout)
 	defer cancel()
 	if _, err := h.database.RecordEvents(call); err != nil {
 		a.Log.Debug("record the scheduled events", "err", err)

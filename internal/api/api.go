@@ -225,9 +225,9 @@ func PlanOf(c candidate.Choice) Plan {
 // for by name.
 func possible(why cluster.Reason) bool {
 	switch why {
-	case cluster.PassedSite, cluster.PassedPreference, cluster.PassedBehind, cluster.PassedName,
-		cluster.PassedFailed, cluster.PassedNetwork,
-		cluster.PassedStrained, cluster.Unfit, cluster.OlderServer:
+	case cluster.RejectedFartherSite, cluster.RejectedLessPreferred, cluster.RejectedLargerBacklog, cluster.RejectedByNameOrder,
+		cluster.RejectedFailedBefore, cluster.RejectedNetworkLost,
+		cluster.RejectedDegraded, cluster.UnfitAsPrimary, cluster.OlderServer:
 		return true
 	}
 	return false

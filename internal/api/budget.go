@@ -166,11 +166,11 @@ func failures(set cluster.Settings, around Surroundings, t Took, past []timeline
 		cluster.PrimaryDiskReadOnly, cluster.PrimaryDiskStuck}
 
 	lease := Stretch{Name: "until its lease has surely run out", Takes: &t.Lease,
-		From: fmt.Sprintf("at most: timing.lease %s, renewed every %s", set.Lease, set.Renew),
+		From: fmt.Sprintf("at most: timing.lease %s, renewed every %s", set.Lease, set.RenewInterval),
 		took: timeline.Stopping(gone...)}
 	noticed := before("until its agent has seen it, and clients are shut out",
 		timeline.Stopping(died...), past, "such failures")
-	silence := timeline.Millis(set.Hang)
+	silence := timeline.Millis(set.HangTimeout)
 	hangs := Stretch{Name: "until it counts as hung", Takes: &silence, From: "timing.hang",
 		took: within(silence, timeline.Stopping(hung...))}
 	fenced := before("until clients are shut out", beyond(silence, timeline.Stopping(hung...)), past, "such failures")

@@ -59,8 +59,8 @@ func (a *advisor) ofSettings(set cluster.Settings, around Surroundings) {
 	if saves := set.Lease - quickLease; saves > 0 {
 		a.say(saves, "the host is gone", "timing.lease is %s: with profile fast, which needs a network without longer pauses, it is %s, and the loss of a host is noticed so much sooner", set.Lease, quickLease)
 	}
-	if saves := set.Hang - quickHang; saves > 0 {
-		a.say(saves, ServerHangs, "timing.hang is %s: a server that hangs is taken for busy for so long; profile fast has %s", set.Hang, quickHang)
+	if saves := set.HangTimeout - quickHang; saves > 0 {
+		a.say(saves, ServerHangs, "timing.hang is %s: a server that hangs is taken for busy for so long; profile fast has %s", set.HangTimeout, quickHang)
 	}
 	l := around.Limits
 	if takes := probesTake(l, around.Deadline); l.Normal > 0 && takes > quickProbes {

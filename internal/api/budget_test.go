@@ -102,7 +102,7 @@ func TestABudgetAddsUpWhatIsKnown(t *testing.T) {
 // known, and so is the sum.
 func TestABudgetGuessesNothing(t *testing.T) {
 	s := apitest.Shop()
-	s.Settings.Lease, s.Settings.Hang = 2*time.Second, 3*time.Second
+	s.Settings.Lease, s.Settings.HangTimeout = 2*time.Second, 3*time.Second
 	b := api.BudgetOf(s, nil, api.Surroundings{})
 	for _, w := range b.Ways {
 		if w.Total != nil {

@@ -113,7 +113,7 @@ func ExplanationOf(s Snapshot, past []timeline.Switch) Explanation {
 		e.Switchover = new(plan)
 		if plan.Refused == "" && plan.Candidate != "" {
 			lag := s.lagOf(plan.Candidate)
-			took := takes(0, timeline.TypicalOf(past, timeline.WholeSwitchover), lag.Transactions, s.Facts[plan.Candidate].Value.Server, lag.Due)
+			took := takes(0, timeline.TypicalOf(past, timeline.WholeSwitchover), lag.Transactions, s.Facts[plan.Candidate].Value.Server, lag.PrimaryPosition)
 			if !lag.Known {
 				took.Apply, took.Total = nil, nil
 			}
@@ -149,10 +149,10 @@ func evidence(s Snapshot, st Status) []string {
 		say("the agent of %s was last heard of %s ago", p, f.Age.Round(time.Millisecond))
 	default:
 		say("its own agent says that the server is %s", f.Value.Server.State)
-		if why := f.Value.Server.CannotWrite; why != "" {
+		if why := f.Value.Server.WriteError; why != "" {
 			say("its own agent says that writes do not come back: %s", why)
 		}
-		if n := f.Value.Network; n.State == cluster.Down || n.State == cluster.Suspect {
+		if n := f.Value.Network; n.State == cluster.HealthDown || n.State == cluster.HealthSuspect {
 			say("its own agent says that the clients' network is %s: %s", n.State, n.Evidence)
 		}
 	}
@@ -186,10 +186,10 @@ func evidence(s Snapshot, st Status) []string {
 
 func ifGone(s Snapshot, o decide.Outlook, past []timeline.Switch) IfGone {
 	g := IfGone{Promoted: o.Choice.Winner, By: o.Choice.DecidedBy, Forced: o.Forced, Needed: o.Needed}
-	if o.Held != cluster.Nothing {
+	if o.Held != cluster.NoReason {
 		g.Held = &Verdict{Reason: o.Held, Detail: o.HeldDetail}
 	}
-	if o.Stuck != cluster.Nothing {
+	if o.Stuck != cluster.NoReason {
 		g.Stuck, g.By = &Verdict{Reason: o.Stuck, Detail: o.StuckDetail}, ""
 	}
 	if len(o.NoQuorum) > 0 {
@@ -225,7 +225,7 @@ func risks(s Snapshot, o decide.Outlook, g IfGone) []string {
 		say("nobody could write until %s or the missing nodes are back; `baton failover --force` would promote %s and lose up to %d transactions that clients may have seen acknowledged", o.Primary, o.Forced, g.Loses)
 	case o.Proven:
 		say("no write that a client saw acknowledged would be lost")
-	case s.Record.Acks().K > 0:
+	case s.Record.CurrentAckQuorum().K > 0:
 		say("acknowledged writes could be lost although commits wait for replicas")
 	case g.Loses > 0:
 		say("up to %d transactions that clients saw acknowledged would be lost: nobody waits for replicas here", g.Loses)

@@ -27,7 +27,7 @@ func TestTheInventoryHasWhatIsConfigured(t *testing.T) {
 		for n, change := range map[cluster.NodeName]func(*cluster.Fact){
 			"db1": func(f *cluster.Fact) {
 				f.Server.Flavor, f.Server.Version, f.Build = "mariadb", "10.11.6", "1.2.0"
-				f.Leads = []cluster.Lead{{Endpoint: "pool", Kind: "haproxy", Wanted: "db1", To: "db1"}}
+				f.EndpointStatuses = []cluster.EndpointStatus{{Endpoint: "pool", Kind: "haproxy", Wanted: "db1", To: "db1"}}
 			},
 			"db2": func(f *cluster.Fact) { f.Readers = []string{"10.77.0.60"} },
 		} {

@@ -32,7 +32,7 @@ func FormatLag(lag time.Duration, atLeast bool) string {
 
 func (r *Row) setLag(lag cluster.Lag) {
 	if lag.Known {
-		r.Behind, r.Lag, r.LagAtLeast = &lag.Transactions, new(timeline.Millis(lag.Time)), lag.AtLeast
+		r.Behind, r.Lag, r.LagAtLeast = &lag.Transactions, new(timeline.Millis(lag.Time)), lag.LowerBound
 	}
 }
 
@@ -46,5 +46,5 @@ func (r Row) LagText() string {
 
 // CanLag reports whether the node is a data node other than the primary, so that a missing lag means unknown.
 func (r Row) CanLag() bool {
-	return r.Role == cluster.Data && r.Part != IsPrimary && r.Part != IsPromoting
+	return r.Role == cluster.DataRole && r.Part != IsPrimary && r.Part != IsPromoting
 }

@@ -112,7 +112,7 @@ func changesBetween(a, b Snapshot) []Event {
 // conditionsOf are those that somebody should be told of: of a node that is in
 // maintenance none. One that is out of order still when that is over begins then.
 func conditionsOf(s Snapshot, n cluster.NodeName) []cluster.Condition {
-	if s.Record.Maintained(n) != nil {
+	if s.Record.MaintenanceOf(n) != nil {
 		return nil
 	}
 	return s.Facts[n].Value.Conditions

@@ -139,7 +139,7 @@ func (s *Server) due(ctx context.Context, snap Snapshot) time.Duration {
 }
 
 func (s *Server) keep(ctx context.Context, snap Snapshot, p Appointment, late time.Duration) {
-	q := cluster.Request{Schema: cluster.Schema, ID: p.ID, Kind: p.Kind, To: p.To, Node: p.Node, Why: p.Why, By: p.By,
+	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: p.ID, Kind: p.Kind, To: p.To, Node: p.Node, Why: p.Why, By: p.By,
 		SlowWriters: p.SlowWriters, Epoch: snap.Record.Epoch, At: s.Now().UTC().Format(time.RFC3339Nano)}
 	a := auth.Action{ID: p.ID, At: auth.Stamp(s.Now()), Who: auth.Person{Name: p.By}, Node: string(snap.Node),
 		What: wording(q) + ", as planned", Why: p.Why, Epoch: uint64(q.Epoch)}

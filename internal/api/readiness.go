@@ -48,14 +48,14 @@ func failoverPlan(s Snapshot, force bool) Plan {
 		plan.By, plan.Blocked = "", &Verdict{Reason: p.Blocked.Reason, Detail: p.Blocked.Detail}
 	case p.Choice.Winner == primary:
 		plan.Candidate, plan.By = "", ""
-		plan.Blocked = &Verdict{Reason: cluster.NobodyToPromote, Detail: fmt.Sprintf("%s would be elected again", primary)}
+		plan.Blocked = &Verdict{Reason: cluster.NoEligibleCandidate, Detail: fmt.Sprintf("%s would be elected again", primary)}
 	}
 
 	if primary != "" {
 		plan.Waits = append(plan.Waits, Waiting{For: cluster.AwaitingFence, Node: primary,
 			Detail: fmt.Sprintf("it says that it is fenced, or its lease of %s runs out", s.Settings.Lease)})
 	}
-	if members := s.Record.Acks().Members; !force && len(members) > 0 {
+	if members := s.Record.CurrentAckQuorum().Members; !force && len(members) > 0 {
 		plan.Waits = append(plan.Waits, Waiting{For: cluster.AwaitingPromises, Detail: "of " + Names(members)})
 	}
 	return plan
@@ -68,7 +68,7 @@ func lastSwitchOf(s Snapshot) *LastSwitch {
 		return s.LastSwitch
 	}
 	last := *s.LastSwitch
-	if r := s.Record; r.Phase == cluster.PhaseSteady || r.Primary != "" && s.Facts[r.Primary].Value.Serving == r.Epoch {
+	if r := s.Record; r.Phase == cluster.PhaseSteady || r.Primary != "" && s.Facts[r.Primary].Value.ServingEpoch == r.Epoch {
 		last.Ongoing = false // the history is read less often than the record
 	} else if stopped, err := time.Parse(time.RFC3339, last.WritesStoppedAt); err == nil {
 		last.Took = max(last.Took, timeline.Millis(s.Wall.Sub(stopped)))

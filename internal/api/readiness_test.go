@@ -23,10 +23,10 @@ func TestReadiness_DocumentsAgree(t *testing.T) {
 		in   api.Snapshot
 		want cluster.ReadinessState
 	}{
-		"healthy":          {apitest.Shop(), cluster.Ready},
-		"asynchronous":     {apitest.Lagging(), cluster.AtRisk},
-		"one host down":    {apitest.OneHostDown(), cluster.NotPossible},
-		"no store contact": {apitest.CutOff(), cluster.NotPossible},
+		"healthy":          {apitest.Shop(), cluster.FailoverReady},
+		"asynchronous":     {apitest.Lagging(), cluster.FailoverAtRisk},
+		"one host down":    {apitest.OneHostDown(), cluster.FailoverNotPossible},
+		"no store contact": {apitest.CutOff(), cluster.FailoverNotPossible},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, x := api.StatusOf(tt.in).Readiness, api.ExplanationOf(tt.in, nil)
@@ -36,7 +36,7 @@ func TestReadiness_DocumentsAgree(t *testing.T) {
 			if diff := cmp.Diff(r, x.Readiness); diff != "" {
 				t.Errorf("(-status +explanation):\n%s", diff)
 			}
-			if g := x.IfGone; g.Promoted != r.Winner || (g.Stuck != nil) != (r.State == cluster.NotPossible) {
+			if g := x.IfGone; g.Promoted != r.Winner || (g.Stuck != nil) != (r.State == cluster.FailoverNotPossible) {
 				t.Errorf("%+v contradicts %+v", g, r)
 			}
 		})

@@ -48,7 +48,7 @@ func rejoinStatus(s Snapshot) *RejoinStatus {
 	}
 	fact := s.Facts[j.Node].Value
 	copying := fact.CopyProgress()
-	return &RejoinStatus{Rejoin: *j, Progress: fact.Rejoining, CopiedBytes: copying.Copied, TotalBytes: copying.Total}
+	return &RejoinStatus{Rejoin: *j, Progress: fact.RejoinProgress, CopiedBytes: copying.Copied, TotalBytes: copying.Total}
 }
 
 // planRejoin thinks a rejoin through and looks at the hosts. What is in their way
@@ -68,7 +68,7 @@ func (s *Server) planRejoin(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	p := RejoinPlan{RejoinPlan: decide.PlanRejoin(*snap.World, q, snap.WorldAt)}
-	if p.Refused == "" && p.Method == cluster.Reclone && s.Rejoins != nil {
+	if p.Refused == "" && p.Method == cluster.RejoinReclone && s.Rejoins != nil {
 		look, err := s.Rejoins.LookRejoin(r.Context(), p.RejoinPlan)
 		if err != nil {
 			return &Error{Status: http.StatusServiceUnavailable, Message: err.Error(),
@@ -90,8 +90,8 @@ func (t *tracked) rejoin(st RequestState, s Snapshot) RequestState {
 		st.Status = Accepted
 	case done != nil && done.ID == t.ID && done.Failed != "":
 		st.Status, st.Reason, st.Detail = Failed, cluster.RejoinFailed, done.Failed
-	case done != nil && done.ID == t.ID && done.Method == cluster.Hold,
-		t.ask.Method == cluster.Hold && t.seen && s.Rev != t.seenRev:
+	case done != nil && done.ID == t.ID && done.Method == cluster.RejoinHold,
+		t.ask.Method == cluster.RejoinHold && t.seen && s.Rev != t.seenRev:
 		st.Status, st.Detail = Done, string(t.ask.Node)+" is left as it is"
 	case done != nil && done.ID == t.ID:
 		st.Status, st.Detail = Done, string(done.Node)+" follows again; "+done.Detail

@@ -35,28 +35,28 @@ func rejoined(t *testing.T, method cluster.RejoinMethod, records ...cluster.Reco
 }
 
 func TestWhatBecomesOfARejoin(t *testing.T) {
-	under := cluster.Record{Rejoin: &cluster.Rejoin{ID: "r1", Node: "db3", Method: cluster.Reclone}}
-	other := cluster.Record{Rejoin: &cluster.Rejoin{ID: "r2", Node: "db2", Method: cluster.Reclone}}
+	under := cluster.Record{Rejoin: &cluster.Rejoin{ID: "r1", Node: "db3", Method: cluster.RejoinReclone}}
+	other := cluster.Record{Rejoin: &cluster.Rejoin{ID: "r2", Node: "db2", Method: cluster.RejoinReclone}}
 	ended := func(id, failed string, m cluster.RejoinMethod) cluster.Record {
-		return cluster.Record{Rejoined: &cluster.Rejoined{ID: id, Node: "db3", Method: m, Failed: failed, Detail: "in words"}}
+		return cluster.Record{Rejoined: &cluster.FinishedRejoin{ID: id, Node: "db3", Method: m, Failed: failed, Detail: "in words"}}
 	}
 	for name, tt := range map[string]struct {
 		state  api.RequestState
 		status api.RequestStatus
 		detail string
 	}{
-		"nobody has dealt with it": {rejoined(t, cluster.Reclone), api.Pending, ""},
-		"it is under way":          {rejoined(t, cluster.Reclone, under), api.Accepted, ""},
-		"another one is":           {rejoined(t, cluster.Reclone, other), api.Pending, ""},
-		"the node follows": {rejoined(t, cluster.Reclone, under, ended("r1", "", cluster.Reclone)), api.Done,
+		"nobody has dealt with it": {rejoined(t, cluster.RejoinReclone), api.Pending, ""},
+		"it is under way":          {rejoined(t, cluster.RejoinReclone, under), api.Accepted, ""},
+		"another one is":           {rejoined(t, cluster.RejoinReclone, other), api.Pending, ""},
+		"the node follows": {rejoined(t, cluster.RejoinReclone, under, ended("r1", "", cluster.RejoinReclone)), api.Done,
 			"db3 follows again; in words"},
-		"it failed": {rejoined(t, cluster.Reclone, under,
-			ended("r1", "the donor died", cluster.Reclone)), api.Failed, "the donor died"},
-		"another one ended": {rejoined(t, cluster.Reclone, under, ended("r0", "", cluster.Reclone)), api.Failed,
+		"it failed": {rejoined(t, cluster.RejoinReclone, under,
+			ended("r1", "the donor died", cluster.RejoinReclone)), api.Failed, "the donor died"},
+		"another one ended": {rejoined(t, cluster.RejoinReclone, under, ended("r0", "", cluster.RejoinReclone)), api.Failed,
 			"it is not under way any more, and nobody knows what came of it: see `baton status`"},
-		"it is left as it is": {rejoined(t, cluster.Hold, ended("r1", "", cluster.Hold)),
+		"it is left as it is": {rejoined(t, cluster.RejoinHold, ended("r1", "", cluster.RejoinHold)),
 			api.Done, "db3 is left as it is"},
-		"leaving it called off a rejoin": {rejoined(t, cluster.Hold, ended("r0", "called off by ann", cluster.Reclone)),
+		"leaving it called off a rejoin": {rejoined(t, cluster.RejoinHold, ended("r0", "called off by ann", cluster.RejoinReclone)),
 			api.Done, "db3 is left as it is"},
 	} {
 		if tt.state.Status != tt.status || tt.state.Detail != tt.detail {
@@ -76,17 +76,17 @@ func (h hosts) LookRejoin(context.Context, decide.RejoinPlan) (api.RejoinLook, e
 }
 
 func TestAPlanSaysWhatWouldBeDoneAndWhatIsInTheWay(t *testing.T) {
-	nodes := []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data},
-		{Name: "db3", Role: cluster.Data}}
-	settings := cluster.Settings{Cluster: "shop", Nodes: nodes, Beat: time.Second, AckLeave: time.Second}
+	nodes := []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole},
+		{Name: "db3", Role: cluster.DataRole}}
+	settings := cluster.Settings{Cluster: "shop", Nodes: nodes, HeartbeatInterval: time.Second, AckLeaveTimeout: time.Second}
 	world := decide.World{Self: "db1", Settings: settings, RecordRev: 1,
 		Record: cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
 		Facts:  map[cluster.NodeName]decide.Seen[cluster.Fact]{}}
 	for _, n := range nodes {
-		f := cluster.Fact{Node: n.Name, Mode: cluster.Active, Epoch: 5, Server: cluster.ServerFact{State: cluster.ServerUp}}
+		f := cluster.Fact{Node: n.Name, Mode: cluster.ModeActive, Epoch: 5, Server: cluster.ServerFact{State: cluster.ServerUp}}
 		f.Server.Replica = cluster.ReplicaFact{Source: "db1", Started: true, Receiver: true, Applier: true}
 		if n.Name == "db1" {
-			f.Serving, f.Server.Replica = 5, cluster.ReplicaFact{}
+			f.ServingEpoch, f.Server.Replica = 5, cluster.ReplicaFact{}
 		}
 		world.Facts[n.Name] = decide.Seen[cluster.Fact]{Value: f}
 	}

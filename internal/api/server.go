@@ -208,7 +208,7 @@ func (s *Server) asked(w http.ResponseWriter, r *http.Request) (snap Snapshot, q
 		return snap, q, ask, err
 	}
 	q = cluster.Request{
-		Schema: cluster.Schema, ID: fmt.Sprintf("%s-%s", ask.Kind, strings.ToLower(rand.Text()[:10])),
+		SchemaVersion: cluster.SchemaVersion, ID: fmt.Sprintf("%s-%s", ask.Kind, strings.ToLower(rand.Text()[:10])),
 		Kind: ask.Kind, To: ask.To, Node: ask.Node, Force: ask.Force, Method: ask.Method, Drop: ask.Drop, Why: ask.Why,
 		By: fmt.Sprintf("%s@%s", auth.Of(r.Context()).Name, snap.Node), Epoch: cmp.Or(ask.Epoch, snap.Record.Epoch),
 		At: s.Now().UTC().Format(time.RFC3339Nano), SlowWriters: ask.SlowWriters,

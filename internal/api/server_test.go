@@ -119,17 +119,19 @@ func TestBehindIsCountedFromSets(t *testing.T) {
 
 func TestTheEndpointsAreThePrimarysAndEveryHostsOwn(t *testing.T) {
 	s := apitest.Shop()
-	lead := func(n cluster.NodeName, leads ...cluster.Lead) {
+	lead := func(n cluster.NodeName, leads ...cluster.EndpointStatus) {
 		f := s.Facts[n]
-		f.Value.Leads = leads
+		f.Value.EndpointStatuses = leads
 		s.Facts[n] = f
 	}
-	app := cluster.Lead{Endpoint: "app", Wanted: "db1", To: "db1", Settled: true}
-	proxy := func(on cluster.NodeName) cluster.Lead { return cluster.Lead{On: on, Endpoint: "proxy", Wanted: "db1"} }
+	app := cluster.EndpointStatus{Endpoint: "app", Wanted: "db1", To: "db1", Settled: true}
+	proxy := func(on cluster.NodeName) cluster.EndpointStatus {
+		return cluster.EndpointStatus{On: on, Endpoint: "proxy", Wanted: "db1"}
+	}
 	lead("db1", proxy("db1"), app)
-	lead("db2", cluster.Lead{Endpoint: "app", Wanted: "db2"}, proxy("db2")) // not the primary any more
+	lead("db2", cluster.EndpointStatus{Endpoint: "app", Wanted: "db2"}, proxy("db2")) // not the primary any more
 	s.Record.Primary = "db1"
-	want := []cluster.Lead{app, proxy("db1"), proxy("db2")}
+	want := []cluster.EndpointStatus{app, proxy("db1"), proxy("db2")}
 	if diff := cmp.Diff(want, api.StatusOf(s).Endpoints); diff != "" {
 		t.Error(diff)
 	}

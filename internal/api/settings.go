@@ -116,8 +116,8 @@ func (s *Server) settings(ctx context.Context) (Settings, error) {
 	all := Settings{SettingsVersion: now.visibleTo(auth.Of(ctx).Role), Nodes: []SettingsNode{}}
 	for _, n := range snap.Settings.Nodes {
 		f, known := snap.Facts[n.Name]
-		all.Nodes = append(all.Nodes, SettingsNode{Node: n.Name, Version: f.Value.Settings,
-			Silent: !known || f.Age > 3*snap.Settings.Beat})
+		all.Nodes = append(all.Nodes, SettingsNode{Node: n.Name, Version: f.Value.SettingsVersion,
+			Silent: !known || f.Age > 3*snap.Settings.HeartbeatInterval})
 	}
 	return all, nil
 }

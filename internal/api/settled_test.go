@@ -29,10 +29,10 @@ func TestSettled(t *testing.T) {
 		"a member of the store is missing": {with(func(s *api.Status) { s.Store.Members, s.Store.Healthy = 3, 2 }), false},
 		"the store does not answer":        {with(func(s *api.Status) { s.Store.Silent = true }), false},
 		"all only observe": {with(func(s *api.Status) {
-			s.Known, s.Phase, s.Mode, s.Nodes[0].Part = false, "", cluster.Observe, api.IsAlone
+			s.Known, s.Phase, s.Mode, s.Nodes[0].Part = false, "", cluster.ModeObserve, api.IsAlone
 		}), true},
 		"one of them is not heard of": {with(func(s *api.Status) {
-			s.Known, s.Phase, s.Mode, s.Nodes[0].Part = false, "", cluster.Observe, api.IsSilent
+			s.Known, s.Phase, s.Mode, s.Nodes[0].Part = false, "", cluster.ModeObserve, api.IsSilent
 		}), false},
 		"nobody has decided anything yet": {with(func(s *api.Status) { s.Known, s.Phase = false, "" }), false},
 	} {

@@ -40,9 +40,9 @@ type Status struct {
 	Maintenance []cluster.Maintenance `json:"maintenance,omitempty"`
 	// Rejoin is a node's way back, with how far it has come, and Rejoined what
 	// came of the one before. LeftAlone are nodes that a person wants held.
-	Rejoin    *RejoinStatus      `json:"rejoin,omitempty"`
-	Rejoined  *cluster.Rejoined  `json:"rejoined,omitempty"`
-	LeftAlone []cluster.NodeName `json:"left_alone,omitempty"`
+	Rejoin    *RejoinStatus           `json:"rejoin,omitempty"`
+	Rejoined  *cluster.FinishedRejoin `json:"rejoined,omitempty"`
+	LeftAlone []cluster.NodeName      `json:"left_alone,omitempty"`
 
 	Lease  LeaseStatus `json:"lease"`
 	Acks   AckStatus   `json:"acks"`
@@ -52,7 +52,7 @@ type Status struct {
 	// Readiness says whether a failover would work if the primary's host were lost now.
 	Readiness *cluster.Readiness `json:"readiness,omitempty"`
 	// Endpoints are what clients are led through beside the primary's addresses.
-	Endpoints []cluster.Lead `json:"endpoints,omitempty"`
+	Endpoints []cluster.EndpointStatus `json:"endpoints,omitempty"`
 
 	// Waiting is what the present phase waits for, and Verdict why nothing
 	// else is done.
@@ -156,9 +156,9 @@ func StatusOf(s Snapshot) Status {
 		At: s.Wall.UTC().Format(time.RFC3339), Known: s.Rev != 0,
 		Epoch: r.Epoch, Phase: r.Phase, Primary: r.Primary, Candidate: r.Candidate, Previous: r.Previous,
 		Since: r.Since, Reason: r.Reason, Detail: r.Detail, Paused: r.Paused, Maintenance: r.Maintenance,
-		Rejoin: rejoinStatus(s), Rejoined: r.Rejoined, LeftAlone: r.Held,
+		Rejoin: rejoinStatus(s), Rejoined: r.Rejoined, LeftAlone: r.HeldNodes,
 		Lease: leaseStatus(s), Store: s.Store,
-		Acks:      AckStatus{Durability: s.Settings.Durability, K: r.Acks().K, Members: r.Acks().Members, Joining: r.Joining},
+		Acks:      AckStatus{Durability: s.Settings.Durability, K: r.CurrentAckQuorum().K, Members: r.CurrentAckQuorum().Members, Joining: r.Joining},
 		Endpoints: leads(s),
 		Waiting:   s.Waiting, Requests: s.Requests, Preview: previewOf(s), LastSwitch: lastSwitchOf(s), Would: s.Would,
 		Readiness: readinessOf(s), Applying: applyingOf(s),
@@ -167,7 +167,7 @@ func StatusOf(s Snapshot) Status {
 	if r.Phase == cluster.PhaseSteady && r.Reason == cluster.Bootstrapped {
 		st.Detail = "this cluster's first primary" // the record says what was so before
 	}
-	if s.Verdict.Reason != cluster.Nothing {
+	if s.Verdict.Reason != cluster.NoReason {
 		st.Verdict = &s.Verdict
 	}
 	for _, n := range s.Settings.Nodes {
@@ -192,23 +192,23 @@ func (st Status) row(n cluster.NodeName) (Row, bool) {
 
 // leads are the endpoints that the primary sets, and those that hosts have each
 // for themselves.
-func leads(s Snapshot) []cluster.Lead {
-	all := slices.Clone(s.Facts[s.Record.Primary].Value.Leads)
+func leads(s Snapshot) []cluster.EndpointStatus {
+	all := slices.Clone(s.Facts[s.Record.Primary].Value.EndpointStatuses)
 	for _, n := range slices.Sorted(maps.Keys(s.Facts)) {
-		for _, l := range s.Facts[n].Value.Leads {
+		for _, l := range s.Facts[n].Value.EndpointStatuses {
 			if n != s.Record.Primary && l.On != "" {
 				all = append(all, l)
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b cluster.Lead) int { return cmp.Compare(a.Endpoint, b.Endpoint) })
+	slices.SortStableFunc(all, func(a, b cluster.EndpointStatus) int { return cmp.Compare(a.Endpoint, b.Endpoint) })
 	return all
 }
 
 func leaseStatus(s Snapshot) LeaseStatus {
 	length := s.Settings.Lease
 	if len(s.Record.Voters) == 0 {
-		length = s.Settings.InStore().Lease
+		length = s.Settings.ForStoreLease().Lease
 	}
 	return LeaseStatus{
 		Holder: s.Lease.Value.Holder, AgeMS: s.Lease.Age.Milliseconds(), LengthMS: length.Milliseconds(),
@@ -224,20 +224,20 @@ func rowOf(s Snapshot, n cluster.Node) Row {
 	}
 	f := seen.Value
 	row.AgentAgeMS, row.Build, row.Mode = new(seen.Age.Milliseconds()), f.Build, f.Mode
-	row.Differs = f.Config != s.Facts[s.Node].Value.Config
+	row.Differs = f.ConfigHash != s.Facts[s.Node].Value.ConfigHash
 	row.Server, row.ServerVersion, row.Flavor, row.ReadOnly = f.Server.State, f.Server.Version,
 		f.Server.Flavor, f.Server.ReadOnly
 	row.Follows = cmp.Or(string(f.Server.Replica.Source), f.Server.Replica.Foreign)
 	row.Receiving, row.ReplError = f.Server.Replica.Receiving, f.Server.Replica.Error
-	row.Acks = slices.Contains(s.Record.Acks().Members, n.Name)
-	row.Gate, row.Serving, row.Fenced, row.Addresses = f.Gate, f.Serving, f.Fenced, f.Addresses
+	row.Acks = slices.Contains(s.Record.CurrentAckQuorum().Members, n.Name)
+	row.Gate, row.Serving, row.Fenced, row.Addresses = f.Gate, f.ServingEpoch, f.FencedEpoch, f.Addresses
 	row.Readers = f.Readers
-	row.Held, row.Errant, row.Lost, row.Conditions = f.Held, f.Errant.String(), f.Lost.String(), f.Conditions
-	row.Would, row.Lacks, row.Preheated = f.Would, f.Lacks, f.Preheated
+	row.Held, row.Errant, row.Lost, row.Conditions = f.HoldReason, f.Errant.String(), f.ErrantReport.String(), f.Conditions
+	row.Would, row.Lacks, row.Preheated = f.PlannedSteps, f.MissingPrerequisites, f.PreheatResult
 	row.setLag(s.lagOf(n.Name))
 	row.Part = partOf(s, n, seen)
 	for _, o := range slices.Sorted(maps.Keys(s.Views)) {
-		if s.Views[o].Value.Of[n.Name].Server.State == cluster.Down {
+		if s.Views[o].Value.Nodes[n.Name].Server.State == cluster.HealthDown {
 			row.Unreachable = append(row.Unreachable, o)
 		}
 	}
@@ -246,22 +246,24 @@ func rowOf(s Snapshot, n cluster.Node) Row {
 
 // silentAfter is how long an agent may be quiet before it counts as silent:
 // three of the beats at which it rewrites its fact.
-func silentAfter(s cluster.Settings) time.Duration { return max(3*s.Beat, s.AckLeave) }
+func silentAfter(s cluster.Settings) time.Duration {
+	return max(3*s.HeartbeatInterval, s.AckLeaveTimeout)
+}
 
 func partOf(s Snapshot, n cluster.Node, seen Aged[cluster.Fact]) Part {
 	f, r := seen.Value, s.Record
 	switch {
 	case seen.Age > silentAfter(s.Settings):
 		return IsSilent
-	case n.Role == cluster.Witness:
+	case n.Role == cluster.WitnessRole:
 		return IsWitness
-	case n.Name == r.Primary && (r.Phase != cluster.PhasePromoting || f.Serving == r.Epoch):
+	case n.Name == r.Primary && (r.Phase != cluster.PhasePromoting || f.ServingEpoch == r.Epoch):
 		return IsPrimary
 	case n.Name == r.Primary:
 		return IsPromoting
 	case n.Name == r.Candidate:
 		return IsCandidate
-	case f.Held != "":
+	case f.HoldReason != "":
 		return IsHeld
 	case f.Server.Replica.Source == "" && f.Server.Replica.Foreign == "":
 		return IsAlone
@@ -313,7 +315,7 @@ func (st Status) Headline() string {
 // Settled reports that nothing is left to wait for: a primary serves, and every other
 // server follows it; or, where all only observe, everybody is heard of.
 func (s Status) Settled() bool {
-	observed := !s.Known && s.Mode == cluster.Observe
+	observed := !s.Known && s.Mode == cluster.ModeObserve
 	under := s.Rejoin != nil || s.Store.Silent || s.Store.Healthy < s.Store.Members
 	if !observed && (s.Phase != cluster.PhaseSteady || under) {
 		return false

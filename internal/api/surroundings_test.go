@@ -139,7 +139,7 @@ func with(h convergence.Host, c convergence.Clients) convergence.Host {
 // TestEveryAdviceHasItsFigure: what saves most comes first, from the figures given.
 func TestEveryAdviceHasItsFigure(t *testing.T) {
 	s := apitest.Shop()
-	s.Settings.Lease, s.Settings.Hang = 2*time.Second, 3*time.Second
+	s.Settings.Lease, s.Settings.HangTimeout = 2*time.Second, 3*time.Second
 	s.Endpoints = []api.EndpointSetting{{Name: "dns", Kind: "dns", Cached: 20 * time.Second}}
 	wait := int64(150_000)
 	primary := host("db1", nil)

@@ -12,7 +12,9 @@ import (
 
 // DefaultThrottleLag is the throttle check's limit if the caller names none. Lag is sampled once
 // per beat, so a lower limit would react to single samples.
-func DefaultThrottleLag(s cluster.Settings) time.Duration { return max(2*time.Second, 2*s.Beat) }
+func DefaultThrottleLag(s cluster.Settings) time.Duration {
+	return max(2*time.Second, 2*s.HeartbeatInterval)
+}
 
 // CheckThrottle reports whether a batch job may continue: a primary serves, and no relevant replica
 // lags by more than limit. The reason has no free text, so anonymous callers may see it.
@@ -22,7 +24,7 @@ func CheckThrottle(s Snapshot, limit time.Duration) CheckAnswer {
 	switch {
 	case r.Primary != "" && r.Phase != cluster.PhaseSteady:
 		return CheckAnswer{Reason: fmt.Sprintf("the primary is changing (phase %s)", r.Phase)}
-	case r.Primary == "" || primary.Value.Serving != r.Epoch:
+	case r.Primary == "" || primary.Value.ServingEpoch != r.Epoch:
 		return CheckAnswer{Reason: "no primary is serving"}
 	case primary.Age > silentAfter(s.Settings) || leaseStatus(s).Overdue:
 		return CheckAnswer{Reason: fmt.Sprintf("this node has no current data from the primary %s", r.Primary)}
@@ -31,7 +33,7 @@ func CheckThrottle(s Snapshot, limit time.Duration) CheckAnswer {
 	var counted []cluster.NodeName
 	var ignored []string
 	anyFailed := false
-	for _, n := range s.Settings.OtherData(r.Primary) {
+	for _, n := range s.Settings.DataNodesExcept(r.Primary) {
 		why, failed := throttleExclusion(s, n)
 		if anyFailed = anyFailed || failed; why != "" {
 			ignored = append(ignored, fmt.Sprintf("%s (%s)", n, why))
@@ -56,7 +58,7 @@ func checkWorstLag(s Snapshot, replicas []cluster.NodeName, limit time.Duration)
 	lag := s.lagOf(worst)
 	if lag.Time > limit {
 		return CheckAnswer{Reason: fmt.Sprintf("the lag of %s is %s (%d transactions), above the limit of %s",
-			worst, FormatLag(lag.Time, lag.AtLeast), lag.Transactions, limit)}
+			worst, FormatLag(lag.Time, lag.LowerBound), lag.Transactions, limit)}
 	}
 	if i := slices.IndexFunc(replicas, func(n cluster.NodeName) bool { return !s.lagOf(n).IsExact() }); i >= 0 {
 		return CheckAnswer{Reason: fmt.Sprintf("the lag of %s is unknown", replicas[i])}
@@ -72,13 +74,13 @@ func throttleExclusion(s Snapshot, n cluster.NodeName) (why string, failed bool)
 	f := seen.Value
 	silent := !known || seen.Age > silentAfter(s.Settings)
 	switch {
-	case s.Record.Maintained(n) != nil:
+	case s.Record.MaintenanceOf(n) != nil:
 		return "maintenance", false
 	case f.Server.Replica.Delay > 0:
 		return "delayed", false
 	case s.Record.RejoinOf(n) != nil:
 		return "rejoining", true
-	case f.Held != "":
+	case f.HoldReason != "":
 		return "held", true
 	case silent && isSeenDown(s, n),
 		!silent && (f.Server.State == cluster.ServerStopped || f.Server.State == cluster.ServerExiting):
@@ -93,10 +95,10 @@ func isSeenDown(s Snapshot, n cluster.NodeName) (down bool) {
 		if view.Age > silentAfter(s.Settings) {
 			continue
 		}
-		switch view.Value.Of[n].Server.State {
-		case cluster.Up:
+		switch view.Value.Nodes[n].Server.State {
+		case cluster.HealthUp:
 			return false
-		case cluster.Down:
+		case cluster.HealthDown:
 			down = true
 		}
 	}

@@ -115,7 +115,7 @@ func factsIn(c *config.Config) advise.Facts {
 		at, _ := netip.ParseAddrPort(c.HTTP.Listen[0]) // it was checked when the file was read
 		f.AgentPort = int(at.Port())
 		for _, n := range c.Nodes {
-			if n.Role == cluster.Data {
+			if n.Role == cluster.DataRole {
 				f.Agents = append(f.Agents, n.Address.String())
 			}
 		}

@@ -207,7 +207,7 @@ func (e *Env) event(hosts []string) (legacyhook.Event, error) {
 		called[node] = host
 	}
 	for _, n := range c.Nodes {
-		if n.Role != cluster.Data {
+		if n.Role != cluster.DataRole {
 			continue
 		}
 		s := legacyhook.Server{Node: n.Name, Host: string(n.Name), IP: n.Address, Port: c.ServerOf(n.Name).Port}

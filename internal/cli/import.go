@@ -61,7 +61,7 @@ only their owner may read; otherwise nowhere. docs/migration.md tells how to go 
 		strings.Join(importer.Tools(), ", "))
 	cmd.Flags().StringVar(&out, "out", "", "`file` to write (default: standard output)")
 	cmd.Flags().StringVar(&n.profile, "profile", string(config.Balanced), "fast, balanced or wan")
-	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.Observe), "active, or observe to watch and do nothing")
+	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeObserve), "active, or observe to watch and do nothing")
 	cmd.Flags().StringVar(&n.flavor, "flavor", "", "`flavor` of the servers: mariadb or mysql")
 	n.register(cmd)
 	return cmd

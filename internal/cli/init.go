@@ -53,7 +53,7 @@ The key of the authority (ca/ca.key) is needed again only to add a node
 	}
 
 	cmd.Flags().StringVar(&n.profile, "profile", string(config.Balanced), "fast, balanced or wan")
-	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.Active), "active, or observe to watch and do nothing")
+	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeActive), "active, or observe to watch and do nothing")
 	cmd.Flags().StringVar(&n.flavor, "flavor", config.MariaDB, "`flavor` of the servers")
 	cmd.Flags().StringVar(&n.dir, "dir", "", "`directory` to make (default: ./baton-<cluster>)")
 	cmd.Flags().StringVar(&n.from, "from", "", "`file` with the configuration, which says all but --dir")
@@ -118,8 +118,8 @@ func (n newCluster) options() (generate.Options, error) {
 		}
 	}
 
-	add(cluster.Data, "data", n.data)
-	add(cluster.Witness, "witness", n.witnesses)
+	add(cluster.DataRole, "data", n.data)
+	add(cluster.WitnessRole, "witness", n.witnesses)
 	for _, text := range n.addresses {
 		address, device, ok := strings.Cut(text, "@")
 		if !ok || address == "" || device == "" {

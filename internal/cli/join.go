@@ -145,14 +145,14 @@ func (e *Env) joined(ctx context.Context, c *api.Client, n cluster.NodeName, rep
 
 	row := st.Nodes[i]
 	switch {
-	case row.Role == cluster.Witness:
+	case row.Role == cluster.WitnessRole:
 		return "", nil
 	case st.Rejoin != nil && st.Rejoin.Node == n:
 		*replace = false
 		e.progress.set(rejoinStep(st))
 		return getsData + OrDash(st.Rejoin.Progress), nil
 	case *replace && row.Part != api.IsSilent && row.Server == cluster.ServerUp:
-		ask := api.Ask{Kind: cluster.RequestRejoin, Node: n, Method: cluster.Reclone, Why: "baton join --replace-data"}
+		ask := api.Ask{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinReclone, Why: "baton join --replace-data"}
 		if plan, err := c.PlanRejoin(ctx, ask); err != nil || plan.Refused != "" {
 			return "the server's data cannot be replaced yet: " + OrDash(plan.Refused), nil
 		}

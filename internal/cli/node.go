@@ -70,7 +70,7 @@ With --file everything that the host needs is written into a file for ` + "`bato
 	}
 
 	flags := cmd.Flags()
-	flags.StringVar(&n.role, "role", string(cluster.Data), "data, or witness for a node without a server")
+	flags.StringVar(&n.role, "role", string(cluster.DataRole), "data, or witness for a node without a server")
 	flags.StringVar(&n.site, "site", "", "`site` that it is in")
 	flags.IntVar(&n.prefer, "prefer", 0, "higher `number`s are preferred as primary")
 	flags.BoolVar(&n.never, "never", false, "never make it the primary")
@@ -95,7 +95,7 @@ func (n newNode) parse(arg string) (config.Node, error) {
 	if err != nil {
 		return config.Node{}, Usage("%q is no IP address; write one, such as %s=10.0.0.14", address, name)
 	}
-	if n.role != string(cluster.Data) && n.role != string(cluster.Witness) {
+	if n.role != string(cluster.DataRole) && n.role != string(cluster.WitnessRole) {
 		return config.Node{}, Usage("--role %s: use data or witness", n.role)
 	}
 	return config.Node{Name: cluster.NodeName(name), Role: cluster.Role(n.role), Address: ip.Unmap(), Site: cmp.Or(n.site, site),

@@ -15,9 +15,9 @@ func readinessLines(r *cluster.Readiness) []string {
 	}
 	var verdict string
 	switch r.State {
-	case cluster.Ready:
+	case cluster.FailoverReady:
 		verdict = fmt.Sprintf("ready: %s would take over", r.Winner)
-	case cluster.AtRisk:
+	case cluster.FailoverAtRisk:
 		verdict = fmt.Sprintf("at risk: %s would take over", r.Winner)
 	default:
 		verdict = "not possible: no node would take over automatically"
@@ -25,7 +25,7 @@ func readinessLines(r *cluster.Readiness) []string {
 	switch {
 	case r.MayLoseWrites:
 		verdict += "; acknowledged writes could be lost"
-	case r.State != cluster.NotPossible:
+	case r.State != cluster.FailoverNotPossible:
 		verdict += "; no acknowledged write would be lost"
 	}
 

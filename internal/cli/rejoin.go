@@ -90,8 +90,8 @@ func (f rejoinFlags) ask() (api.Ask, error) {
 	a := api.Ask{Kind: cluster.RequestRejoin, To: cluster.NodeName(f.from),
 		Force: f.force, Drop: f.drop, Why: f.why}
 	n := 0
-	for m, is := range map[cluster.RejoinMethod]bool{cluster.Rewind: f.rewind,
-		cluster.Reclone: f.reclone, cluster.Hold: f.hold} {
+	for m, is := range map[cluster.RejoinMethod]bool{cluster.RejoinRewind: f.rewind,
+		cluster.RejoinReclone: f.reclone, cluster.RejoinHold: f.hold} {
 		if is {
 			a.Method = m
 			n++
@@ -108,13 +108,13 @@ func (f rejoinFlags) ask() (api.Ask, error) {
 	case (f.from != "" || f.drop) && !f.reclone:
 		return a, Usage("--from and --drop-old are for --reclone")
 	case f.asIs:
-		a.Method = cluster.AsIs
+		a.Method = cluster.RejoinAsIs
 	}
 	return a, nil
 }
 
 func (e *Env) rejoin(ctx context.Context, c *api.Client, a api.Ask, f rejoinFlags) error {
-	if a.Method != cluster.Hold || f.dryRun {
+	if a.Method != cluster.RejoinHold || f.dryRun {
 		p, err := c.PlanRejoin(ctx, a)
 		if err != nil {
 			return err
@@ -140,7 +140,7 @@ func (e *Env) rejoin(ctx context.Context, c *api.Client, a api.Ask, f rejoinFlag
 		if !f.yes {
 			a.To = p.Donor // unasked, whoever is fit by then may give its data
 		}
-		if err := e.confirm(f.yes || p.Method == cluster.Hold, rejoinQuestion(p)); err != nil {
+		if err := e.confirm(f.yes || p.Method == cluster.RejoinHold, rejoinQuestion(p)); err != nil {
 			return err
 		}
 	}
@@ -150,9 +150,9 @@ func (e *Env) rejoin(ctx context.Context, c *api.Client, a api.Ask, f rejoinFlag
 
 func rejoinQuestion(p api.RejoinPlan) string {
 	switch p.Method {
-	case cluster.Rewind:
+	case cluster.RejoinRewind:
 		return fmt.Sprintf("Undo on %s what only its server has", p.Node) + "?"
-	case cluster.AsIs:
+	case cluster.RejoinAsIs:
 		return fmt.Sprintf("Let %s replicate without comparing the data?", p.Node)
 	}
 	return fmt.Sprintf("Replace all data of %s by a copy of %s's?", p.Node, p.Donor)
@@ -173,14 +173,14 @@ func rejoinText(p api.RejoinPlan, drop bool) string {
 	}
 
 	switch p.Method {
-	case cluster.Hold:
+	case cluster.RejoinHold:
 		say("rejoin of %s: it would be left as it is", p.Node)
-	case cluster.AsIs:
+	case cluster.RejoinAsIs:
 		say("rejoin of %s: it would follow from its present position", p.Node)
-	case cluster.Rewind:
+	case cluster.RejoinRewind:
 		say("rejoin of %s: rewind", p.Node)
 		say("  what only its server has would be undone, then it would follow")
-	case cluster.Reclone:
+	case cluster.RejoinReclone:
 		say("rejoin of %s: reclone from %s (%s)", p.Node, p.Donor, p.DonorWhy)
 		if l := p.Look; l != nil {
 			say("  about %s would be copied into %s, where %s are free", size(l.Bytes),

@@ -59,7 +59,7 @@ func planAll(ctx context.Context, c *api.Client, a api.Ask) ([]api.RejoinPlan, e
 	}
 	plans := []api.RejoinPlan{}
 	for _, row := range st.Nodes {
-		if row.Role != cluster.Data || row.Name == st.Primary {
+		if row.Role != cluster.DataRole || row.Name == st.Primary {
 			continue
 		}
 		a.Node = row.Name
@@ -79,7 +79,7 @@ func (e *Env) rejoinEach(ctx context.Context, c *api.Client, a api.Ask, nodes []
 	if f.asIs {
 		question = fmt.Sprintf("Let %s replicate without comparing the data?", api.Names(nodes))
 	} else {
-		a.Method = cluster.Reclone
+		a.Method = cluster.RejoinReclone
 	}
 	if err := e.confirm(f.yes, question); err != nil {
 		return err

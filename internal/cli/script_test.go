@@ -174,7 +174,7 @@ func history() []timeline.NodePart {
 	}
 	rec := func(phase cluster.Phase, primary cluster.NodeName) cluster.Record {
 		return cluster.Record{
-			Schema: 1, Epoch: 7, Phase: phase, Primary: primary, Previous: "db2", By: "db1",
+			SchemaVersion: 1, Epoch: 7, Phase: phase, Primary: primary, Previous: "db2", By: "db1",
 			Reason: cluster.PrimaryResigned, Detail: "mariadbd was killed by signal 9", Since: "2026-03-01T02:58:07Z",
 		}
 	}
@@ -187,8 +187,8 @@ func history() []timeline.NodePart {
 		why     cluster.Reason
 	}{
 		{100, 11, cluster.PhaseElecting, "", cluster.PrimaryResigned},
-		{130, 12, cluster.PhasePromoting, "db1", cluster.PromisesIn},
-		{190, 13, cluster.PhaseSteady, "db1", cluster.TermBegan},
+		{130, 12, cluster.PhasePromoting, "db1", cluster.ElectionDecided},
+		{190, 13, cluster.PhaseSteady, "db1", cluster.EpochBegan},
 	} {
 		now = c.at
 		nodes["db1"].Swapped(rec(c.phase, c.primary), c.rev, c.why, "")

@@ -103,7 +103,7 @@ func (e *Env) head(b *strings.Builder, st api.Status) {
 	line("store", storeText(st.Store))
 	label := "failover"
 	for _, text := range readinessLines(st.Readiness) {
-		if st.Readiness.State != cluster.Ready {
+		if st.Readiness.State != cluster.FailoverReady {
 			text = e.paint(yellow, text)
 		}
 		line(label, text)
@@ -136,7 +136,7 @@ func (e *Env) head(b *strings.Builder, st api.Status) {
 		line("held", fmt.Sprintf("%s, %s", api.Names(st.LeftAlone), why))
 	}
 
-	if st.Mode == cluster.Observe {
+	if st.Mode == cluster.ModeObserve {
 		line("mode", e.paint(yellow, "observe: nothing is done, only explained"))
 	}
 	if w := st.Would; w != nil {
@@ -260,9 +260,9 @@ func endpointTable(b *strings.Builder, st api.Status) {
 		switch {
 		case l.Wanted == "":
 			to = "stands by, not ready"
-		case l.Unseen:
+		case l.TargetUnknown:
 			to = "not known"
-		case l.Told:
+		case l.Unverifiable:
 			to = "told " + string(l.Wanted) + ", cannot be asked"
 		}
 
@@ -271,7 +271,7 @@ func endpointTable(b *strings.Builder, st api.Status) {
 			name += " on " + string(l.On)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\n", name, l.Kind, to, OrDash(string(l.Wanted)),
-			l.Repaired, OrDash(Printable(l.Because)))
+			l.RepairCount, OrDash(Printable(l.Because)))
 	}
 
 	w.Flush() // into a Builder, which takes everything
@@ -288,7 +288,7 @@ func addressesText(r api.Row) string {
 
 func serverText(r api.Row) string {
 	switch {
-	case r.Role == cluster.Witness:
+	case r.Role == cluster.WitnessRole:
 		return "none"
 	case r.Server == cluster.ServerUnknown:
 		return "-"
@@ -356,8 +356,8 @@ func (e *Env) attention(b *strings.Builder, st api.Status) {
 		if r.Part == api.IsSilent {
 			say("", "its agent is not to be heard of")
 		}
-		if r.Mode == cluster.Observe && slices.ContainsFunc(st.Nodes,
-			func(o api.Row) bool { return o.Mode == cluster.Active && o.Part != api.IsSilent }) {
+		if r.Mode == cluster.ModeObserve && slices.ContainsFunc(st.Nodes,
+			func(o api.Row) bool { return o.Mode == cluster.ModeActive && o.Part != api.IsSilent }) {
 			say("", "its agent only observes (mode: observe): it is never promoted, and its acknowledgement is not counted on")
 		}
 		for _, lack := range r.Lacks {

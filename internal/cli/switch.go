@@ -241,7 +241,7 @@ func promoted(plan api.Plan, st api.Status, to cluster.NodeName) (cluster.NodeNa
 			return "", fmt.Sprintf("%s cannot be promoted, %s", to, timeline.Because(a.Reason, a.Detail))
 		}
 	}
-	if plan.Blocked != nil && slices.ContainsFunc(st.Nodes, func(r api.Row) bool { return r.Name == to && r.Role == cluster.Data }) {
+	if plan.Blocked != nil && slices.ContainsFunc(st.Nodes, func(r api.Row) bool { return r.Name == to && r.Role == cluster.DataRole }) {
 		return promoted(plan, st, "") // the election would not come to compare the nodes
 	}
 	return "", fmt.Sprintf("%q is no data node of cluster %s", to, st.Cluster)

@@ -81,7 +81,7 @@ func eventText(ev api.Event) string {
 		return fmt.Sprintf("%s: over: %s", ev.Node, timeline.Because(ev.Condition.Reason, ""))
 	case ev.Condition != nil:
 		return fmt.Sprintf("%s: %s", ev.Node, timeline.Because(ev.Condition.Reason, ev.Condition.Detail))
-	case ev.Verdict != nil && ev.Verdict.Reason == cluster.Nothing:
+	case ev.Verdict != nil && ev.Verdict.Reason == cluster.NoReason:
 		return "nothing is held back any more"
 	case ev.Verdict != nil:
 		return "no action: " + timeline.Because(ev.Verdict.Reason, ev.Verdict.Detail)

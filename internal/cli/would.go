@@ -43,7 +43,7 @@ func wouldText(w api.Would) []said {
 		lines = append(lines, passed(*w.Failover)...)
 	case w.Changes:
 		say("would", "change the record: %s", timeline.Because(w.Reason, w.Detail))
-	case w.Reason != cluster.Nothing && w.Primary != "":
+	case w.Reason != cluster.NoReason && w.Primary != "":
 		say("would not", "fail over: %s", timeline.Because(w.Reason, w.Detail))
 	case w.Primary != "":
 		say("would not", "do anything to the primary: it is well")

@@ -172,7 +172,7 @@ func CheckStart(ctx context.Context, cfg *Config, host Host, own ServerLooker) F
 	c.host(ctx, host)
 	before := len(c.found)
 	c.ownServerNow(ctx, own)
-	if cfg.Mode == cluster.Observe {
+	if cfg.Mode == cluster.ModeObserve {
 		c.found[before:].asWarnings()
 	}
 	return c.found.sorted()
@@ -181,7 +181,7 @@ func CheckStart(ctx context.Context, cfg *Config, host Host, own ServerLooker) F
 // ownServerNow judges this host's server, which may be silent.
 func (c *check) ownServerNow(ctx context.Context, own ServerLooker) {
 	n, i := c.cfg.Self(), slices.IndexFunc(c.cfg.Nodes, func(n Node) bool { return n.Name == c.cfg.Node })
-	if n.Role != cluster.Data {
+	if n.Role != cluster.DataRole {
 		return
 	}
 	seen, err := own(ctx, n)
@@ -262,7 +262,7 @@ func (c *check) servers(ctx context.Context, looker ServerLooker) {
 	ids := make(map[uint32]cluster.NodeName)
 	silent := make(map[cluster.NodeName]error)
 	for i, n := range c.cfg.Nodes {
-		if n.Role != cluster.Data {
+		if n.Role != cluster.DataRole {
 			continue
 		}
 		seen, err := looker(ctx, n)

@@ -92,7 +92,7 @@ func (c *check) virtual(seen HostSeen, list string, all []Address) {
 // once notes what is in the way once Baton binds addresses. While it only observes, clients
 // may need them where they are.
 func (c *check) once(key, what, mend string) {
-	if c.cfg.Mode == cluster.Observe {
+	if c.cfg.Mode == cluster.ModeObserve {
 		c.at(Warning, key, what, "before mode: active, "+mend)
 		return
 	}
@@ -150,7 +150,7 @@ func listed(words []string) string {
 
 // tracked: what is to be watched is there.
 func (c *check) tracked(seen HostSeen) {
-	if c.cfg.Self().Role != cluster.Data {
+	if c.cfg.Self().Role != cluster.DataRole {
 		return
 	}
 	for i, t := range c.cfg.Detection.Track {

@@ -98,7 +98,7 @@ func TestCheck(t *testing.T) {
 			vip(w, "10.77.0.50", "eth0")
 		}, []string{"addresses[0].address: somebody else has configured 10.77.0.50/24 on eth0 here; remove it from this host's network configuration, or stop what moves it: Baton binds it, and on one host only"}},
 		"the same while Baton only observes": {func(w world) {
-			w.cfg.Mode = cluster.Observe
+			w.cfg.Mode = cluster.ModeObserve
 			w.host.Interfaces[1].Networks = append(w.host.Interfaces[1].Networks, prefixes("10.77.0.50/24")...)
 			vip(w, "10.77.0.50", "eth0")
 			vip(w, "10.77.0.51", "eth0")

@@ -176,9 +176,9 @@ const AutoMAC = "auto"
 
 // Durability says when a commit is answered.
 type Durability struct {
-	Mode  cluster.Durability  `key:"mode"`
-	Acks  int                 `key:"acks"`
-	Alone cluster.AlonePolicy `key:"alone"`
+	Mode  cluster.Durability        `key:"mode"`
+	Acks  int                       `key:"acks"`
+	Alone cluster.EmptyAckSetPolicy `key:"alone"`
 	// AcrossSites wants a commit to be at another site, too.
 	AcrossSites bool `key:"across_sites"`
 	// DisconnectForeignReplicas lets the primary disconnect semi-synchronous replicas outside the cluster.
@@ -312,7 +312,7 @@ func (c *Config) LostDir() string { return filepath.Join(c.DataDir, "lost", c.Cl
 func (c *Config) ServerAddresses() map[cluster.NodeName]netip.AddrPort {
 	all := map[cluster.NodeName]netip.AddrPort{}
 	for _, n := range c.Nodes {
-		if n.Role == cluster.Data {
+		if n.Role == cluster.DataRole {
 			all[n.Name] = netip.AddrPortFrom(n.Address, uint16(c.ServerOf(n.Name).Port))
 		}
 	}
@@ -340,11 +340,11 @@ func (c *Config) HasLink() bool {
 func (c *Config) Settings() cluster.Settings {
 	s := cluster.Settings{
 		Cluster: c.Cluster,
-		Lease:   c.Timing.Lease, Renew: c.Timing.Renew, Call: c.Timing.Call, Drift: c.Timing.Drift, Margin: c.Timing.Margin,
-		Pace: c.Timing.Pace, Beat: c.Timing.Beat, Hang: c.Timing.Hang, Drain: c.Timing.Drain, Handoff: c.Timing.Handoff,
+		Lease:   c.Timing.Lease, RenewInterval: c.Timing.Renew, StoreTimeout: c.Timing.Call, Drift: c.Timing.Drift, Margin: c.Timing.Margin,
+		Grace: c.Timing.Pace, HeartbeatInterval: c.Timing.Beat, HangTimeout: c.Timing.Hang, DrainTimeout: c.Timing.Drain, HandoffTimeout: c.Timing.Handoff,
 		MaxBlock: c.Timing.MaxBlock, CatchUp: c.Timing.CatchUp,
-		PromoteStall: c.Timing.PromoteStall, AckLeave: c.Timing.AckLeave, PromiseWait: c.Timing.PromiseWait,
-		Durability: c.Durability.Mode, Acks: c.Durability.Acks, Alone: c.Durability.Alone,
+		PromoteStallTimeout: c.Timing.PromoteStall, AckLeaveTimeout: c.Timing.AckLeave, PromiseWait: c.Timing.PromiseWait,
+		Durability: c.Durability.Mode, Acks: c.Durability.Acks, OnEmptyAckSet: c.Durability.Alone,
 		AcrossSites: c.Durability.AcrossSites, BackFill: c.Durability.BackFill,
 		FailOverOn: c.Health.failOverOn(),
 		CoolDown:   c.Automation.CoolDown, MaxPerHour: c.Automation.MaxPerHour,
@@ -352,7 +352,7 @@ func (c *Config) Settings() cluster.Settings {
 	}
 
 	for _, n := range c.Nodes {
-		s.Nodes = append(s.Nodes, cluster.Node{Name: n.Name, Role: n.Role, Site: n.Site, Prefer: n.Prefer, Never: n.Never})
+		s.Nodes = append(s.Nodes, cluster.Node{Name: n.Name, Role: n.Role, Site: n.Site, Preference: n.Prefer, NeverPromote: n.Never})
 	}
 	cluster.SortNodes(s.Nodes)
 	return s

@@ -147,17 +147,17 @@ automation: {cool_down: 3m, max_per_hour: 2}
 	want := cluster.Settings{
 		Cluster: "shop",
 		Nodes: []cluster.Node{
-			{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data}, {Name: "w1", Role: cluster.Witness},
+			{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}, {Name: "w1", Role: cluster.WitnessRole},
 		},
-		Lease: 750 * time.Millisecond, Renew: 187500 * time.Microsecond, Call: 93750 * time.Microsecond, Drift: 0.01,
-		Margin: 20 * time.Millisecond, Pace: 750 * time.Millisecond,
-		Beat: time.Second, Hang: 2 * time.Second, Drain: 5 * time.Second, Handoff: 10 * time.Second,
-		PromoteStall: 5 * time.Second,
-		AckLeave:     1500 * time.Millisecond, PromiseWait: 375 * time.Millisecond,
+		Lease: 750 * time.Millisecond, RenewInterval: 187500 * time.Microsecond, StoreTimeout: 93750 * time.Microsecond, Drift: 0.01,
+		Margin: 20 * time.Millisecond, Grace: 750 * time.Millisecond,
+		HeartbeatInterval: time.Second, HangTimeout: 2 * time.Second, DrainTimeout: 5 * time.Second, HandoffTimeout: 10 * time.Second,
+		PromoteStallTimeout: 5 * time.Second,
+		AckLeaveTimeout:     1500 * time.Millisecond, PromiseWait: 375 * time.Millisecond,
 		MaxBlock: 500 * time.Millisecond, CatchUp: time.Minute,
-		Durability: cluster.Lossless, Acks: 1, Alone: cluster.AloneWait, AcrossSites: true, BackFill: 5 * time.Second,
+		Durability: cluster.Lossless, Acks: 1, OnEmptyAckSet: cluster.EmptyAckSetWait, AcrossSites: true, BackFill: 5 * time.Second,
 		CoolDown: 3 * time.Minute, MaxPerHour: 2,
-		Rejoin: cluster.RejoinPolicy{Acknowledged: cluster.Hold, Unacknowledged: cluster.Rewind},
+		Rejoin: cluster.RejoinPolicy{Acknowledged: cluster.RejoinHold, Unacknowledged: cluster.RejoinRewind},
 	}
 
 	if diff := cmp.Diff(want, cfg.Settings()); diff != "" {

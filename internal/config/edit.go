@@ -189,7 +189,7 @@ func entryOfNode(n Node) *yaml.Node {
 		entry.Content = append(entry.Content, quoted(key), value)
 	}
 	say("name", quoted(string(n.Name)))
-	if n.Role == cluster.Witness {
+	if n.Role == cluster.WitnessRole {
 		say("role", quoted(string(n.Role)))
 	}
 	say("address", quoted(n.Address.String()))

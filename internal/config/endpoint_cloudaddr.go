@@ -201,7 +201,7 @@ func (l *loader) judgeCloudNodes(path string, to []string, v cloudAddress) {
 			continue
 		case !known:
 			l.report(path, fmt.Sprintf("%q is none of nodes:", node), "use "+orList(l.cfg.dataNodes()))
-		case n.Role != cluster.Data:
+		case n.Role != cluster.DataRole:
 			l.report(path, node+" has no server", "remove it")
 		case !is:
 			l.report(path, fmt.Sprintf("%q is no ID of %s…", id, orList(v.begins)), "write it as "+node+"="+v.to)

@@ -69,7 +69,7 @@ func (l *loader) judgeByNode(block string, words []string, what, like string, ju
 		l.check(path, name, judge)
 		l.once(names, path, name, fmt.Sprintf("give every node a %s of its own", what))
 		l.once(nodes, path, node, "name every node once")
-		if n, ok := l.cfg.NodeNamed(cluster.NodeName(node)); !ok || n.Role != cluster.Data {
+		if n, ok := l.cfg.NodeNamed(cluster.NodeName(node)); !ok || n.Role != cluster.DataRole {
 			l.report(path, fmt.Sprintf("%q is no data node", node), "use "+orList(l.cfg.dataNodes()))
 		}
 	}
@@ -86,7 +86,9 @@ func byNode(words []string) map[cluster.NodeName]string {
 }
 
 // dataNodes are the names of the nodes that have a server.
-func (c *Config) dataNodes() []string { return slices.Sorted(slices.Values(c.nodeNames(cluster.Data))) }
+func (c *Config) dataNodes() []string {
+	return slices.Sorted(slices.Values(c.nodeNames(cluster.DataRole)))
+}
 
 // ServerNames are the names of the servers by node, where they are not the nodes'.
 func (h HAProxy) ServerNames() map[cluster.NodeName]string {

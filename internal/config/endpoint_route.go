@@ -57,7 +57,7 @@ func (l *loader) judgeRoutes(block string, e Endpoint) {
 	witness := len(e.Nodes) > 0
 	for _, name := range e.Nodes {
 		n, ok := c.NodeNamed(cluster.NodeName(name))
-		witness = witness && (!ok || n.Role == cluster.Witness)
+		witness = witness && (!ok || n.Role == cluster.WitnessRole)
 	}
 	if !witness {
 		l.report(block, "is for hosts that have no database",
@@ -66,7 +66,7 @@ func (l *loader) judgeRoutes(block string, e Endpoint) {
 	seen := map[string]int{}
 	for i, w := range e.Route.Ways {
 		path := at(block+".ways", i, "")
-		if n, ok := c.NodeNamed(w.Node); w.Node != "" && (!ok || n.Role != cluster.Data) {
+		if n, ok := c.NodeNamed(w.Node); w.Node != "" && (!ok || n.Role != cluster.DataRole) {
 			l.report(at(block+".ways", i, "node"), fmt.Sprintf("%q is no data node", w.Node), "name the one that it leads to")
 		}
 		if w.Gateway.IsValid() {
@@ -76,7 +76,7 @@ func (l *loader) judgeRoutes(block string, e Endpoint) {
 
 	for _, n := range c.Nodes {
 		for _, a := range c.RoutedAddresses() {
-			if n.Role == cluster.Data &&
+			if n.Role == cluster.DataRole &&
 				!slices.ContainsFunc(c.WaysTo(n, e.Route), func(w Way) bool { return sameFamily(a)(w.Gateway) }) {
 				l.report(block+".ways", fmt.Sprintf("there is no way to %s for %s", n.Name, a),
 					"add one: {node: "+string(n.Name)+", gateway: …}, an address of the same family")

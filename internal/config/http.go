@@ -143,7 +143,7 @@ func (l *loader) judgePort(path, address string) {
 		taken(c.Store.PeerPort, "store.peer_port", "the embedded store")
 	}
 	taken(c.PeerLink.Port, "peer.port", "the link between the agents")
-	if n, ok := c.NodeNamed(c.Node); ok && n.Role == cluster.Data {
+	if n, ok := c.NodeNamed(c.Node); ok && n.Role == cluster.DataRole {
 		taken(c.ServerOf(c.Node).Port, "server.port", "the server")
 	}
 }

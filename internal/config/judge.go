@@ -39,7 +39,7 @@ func (l *loader) judge() {
 	if r := l.cfg.Rejoin; l.cfg.Server.Flavor == MySQL {
 		for key, m := range map[string]cluster.RejoinMethod{"rejoin.acknowledged": r.Acknowledged,
 			"rejoin.unacknowledged": r.Unacknowledged} {
-			if m == cluster.Rewind {
+			if m == cluster.RejoinRewind {
 				l.report(key, "MySQL cannot undo transactions", "use reclone or hold")
 			}
 		}
@@ -69,7 +69,7 @@ func (l *loader) judgeNames() {
 // judgeMembers: how many there are, and whether they differ.
 func (l *loader) judgeMembers() {
 	c := l.cfg
-	data := len(c.nodeNames(cluster.Data))
+	data := len(c.nodeNames(cluster.DataRole))
 	switch n := len(c.Nodes); {
 	case n == 0:
 	case n == 1:
@@ -106,7 +106,7 @@ func (l *loader) judgeMembers() {
 func (l *loader) judgeRoles() {
 	var data, able []cluster.NodeName
 	for i, n := range l.cfg.Nodes {
-		if n.Role == cluster.Data {
+		if n.Role == cluster.DataRole {
 			data = append(data, n.Name)
 			if !n.Never {
 				able = append(able, n.Name)
@@ -166,7 +166,7 @@ func (l *loader) judgeLossOfSite() {
 	var able []string // the sites of the servers that may be primary
 	for _, n := range l.cfg.Nodes {
 		nodes[n.Site]++
-		if n.Role == cluster.Data && !n.Never {
+		if n.Role == cluster.DataRole && !n.Never {
 			able = append(able, n.Site)
 		}
 	}

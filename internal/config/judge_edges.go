@@ -200,7 +200,7 @@ func (l *loader) judgeDurability() {
 			fmt.Sprintf("write at most %d", replicas))
 	}
 
-	if d.Alone == cluster.AloneWait && replicas == 1 {
+	if d.Alone == cluster.EmptyAckSetWait && replicas == 1 {
 		l.warn("durability.alone", "with one replica, every commit waits while that replica is away",
 			"use continue, or add a data node")
 	}

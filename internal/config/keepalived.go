@@ -99,7 +99,7 @@ vrrp_instance baton_%s {
 func (c *Config) keepalivedPeers() []string {
 	var peers []string
 	for _, n := range c.Nodes {
-		if n.Role == cluster.Data && n.Name != c.Node {
+		if n.Role == cluster.DataRole && n.Name != c.Node {
 			peers = append(peers, n.Address.String())
 		}
 	}

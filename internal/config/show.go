@@ -187,4 +187,4 @@ func quoted(s string) *yaml.Node {
 }
 
 // Witness reports whether this node has no server.
-func (c *Config) Witness() bool { return c.Self().Role == cluster.Witness }
+func (c *Config) Witness() bool { return c.Self().Role == cluster.WitnessRole }

@@ -228,7 +228,7 @@ func neverNodeIsNotPromoted(t *testing.T, l *lab.Lab) {
 	primary := primaryOf(t, l)
 	never, other := replicas(l, primary)[0], replicas(l, primary)[1]
 	baton(t, l, primary, "config", "set", "nodes["+never+"].prefer=100", "nodes["+never+"].never=true", "nodes["+primary+"].never=true")
-	_, err := waitCondition(inTime(t), l, primary, cluster.PrimaryNever, true)
+	_, err := waitCondition(inTime(t), l, primary, cluster.PrimaryMarkedNever, true)
 	noError(t, err)
 	noError(t, waitChoice(inTime(t), l, never, other))
 	refused(t, l, primary, "never", "switchover", "--to", never)

@@ -112,7 +112,7 @@ func leadToThePrimary(t *testing.T, l *lab.Lab) {
 	if err := l.Endpoints.Wait(inTime(t), l.Endpoints.All(), primaryOf(t, l)); err != nil {
 		t.Error(err)
 	}
-	everyEndpoint(t, l, func(e cluster.Lead) error {
+	everyEndpoint(t, l, func(e cluster.EndpointStatus) error {
 		if !e.Settled || string(e.To) != primaryOf(t, l) || e.Because != "" {
 			return fmt.Errorf("status says %+v", e)
 		}
@@ -121,7 +121,7 @@ func leadToThePrimary(t *testing.T, l *lab.Lab) {
 }
 
 // everyEndpoint waits until what the primary's status says of every endpoint is right.
-func everyEndpoint(t *testing.T, l *lab.Lab, right func(cluster.Lead) error) {
+func everyEndpoint(t *testing.T, l *lab.Lab, right func(cluster.EndpointStatus) error) {
 	t.Helper()
 	err := waitStatus(inTime(t), l, "status says how every endpoint stands",
 		[]string{primaryOf(t, l)}, func(st api.Status) error {
@@ -144,15 +144,15 @@ func everyEndpoint(t *testing.T, l *lab.Lab, right func(cluster.Lead) error) {
 	}
 }
 
-func leadOf(st api.Status, r lab.Endpoint) (cluster.Lead, error) {
+func leadOf(st api.Status, r lab.Endpoint) (cluster.EndpointStatus, error) {
 	return leadCalled(st, r.Entry())
 }
 
 // leadCalled is what status says of an endpoint.
-func leadCalled(st api.Status, name string) (cluster.Lead, error) {
-	i := slices.IndexFunc(st.Endpoints, func(e cluster.Lead) bool { return e.Endpoint == name && e.Wanted != "" })
+func leadCalled(st api.Status, name string) (cluster.EndpointStatus, error) {
+	i := slices.IndexFunc(st.Endpoints, func(e cluster.EndpointStatus) bool { return e.Endpoint == name && e.Wanted != "" })
 	if i < 0 {
-		return cluster.Lead{}, fmt.Errorf("status knows no %s: %+v", name, st.Endpoints)
+		return cluster.EndpointStatus{}, fmt.Errorf("status knows no %s: %+v", name, st.Endpoints)
 	}
 	return st.Endpoints[i], nil
 }
@@ -168,7 +168,7 @@ func repaired(t *testing.T, l *lab.Lab, r lab.Endpoint) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return e.Repaired
+	return e.RepairCount
 }
 
 // isPutRight: somebody leads an endpoint to a replica, behind Baton's back.
@@ -181,7 +181,7 @@ func isPutRight(t *testing.T, l *lab.Lab, r lab.Endpoint) {
 	}
 	if err := waitStatus(ctx, l, "it is found out", []string{primary}, func(st api.Status) error {
 		e, err := leadOf(st, r)
-		if err == nil && e.Repaired <= before {
+		if err == nil && e.RepairCount <= before {
 			err = fmt.Errorf("status says %+v", e)
 		}
 		return err

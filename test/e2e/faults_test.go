@@ -260,7 +260,7 @@ func TestAnAddressThatSomebodyAddedElsewhereIsGivenUp(t *testing.T) {
 	if err := l.Faults.Inject(ctx, f, other); err != nil {
 		t.Fatal(err)
 	}
-	detail, err := waitCondition(ctx, l, other, cluster.AddressStray, true)
+	detail, err := waitCondition(ctx, l, other, cluster.AddressOnWrongHost, true)
 	if err != nil {
 		t.Fatal(err)
 	}

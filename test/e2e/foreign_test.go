@@ -36,20 +36,20 @@ func TestForeignReplica_MariaDB(t *testing.T) {
 	l, ctx := up(t, lab.Options{Flavor: config.MariaDB, Rewind: true}), inTime(t)
 	foreign, clients := attachForeignReplica(t, l, "--rpl-semi-sync-slave-enabled=ON", "--rpl-semi-sync-slave-kill-conn-timeout=1")
 	old := primaryOf(t, l)
-	requireCondition(t, l, old, cluster.SemiSyncStranger, "server_id 900", foreign.host, "SET GLOBAL rpl_semi_sync_slave_enabled = OFF")
+	requireCondition(t, l, old, cluster.SemiSyncForeignReplica, "server_id 900", foreign.host, "SET GLOBAL rpl_semi_sync_slave_enabled = OFF")
 
 	// On request it is disconnected and stays away. Clients on its host are not affected.
 	baton(t, l, old, "config", "set", "durability.disconnect_foreign_replicas=true")
 	const dumpThreads = "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'outside'"
 	waitValue(t, l, old, dumpThreads, "0")
-	requireNoCondition(t, l, old, cluster.SemiSyncStranger)
+	requireNoCondition(t, l, old, cluster.SemiSyncForeignReplica)
 	requireWrites(t, clients)
 	baton(t, l, old, "config", "set", "durability.disconnect_foreign_replicas=false")
 	if n, err := l.Servers.Ask(ctx, old, dumpThreads); err != nil || n != "0" {
 		t.Errorf("the disconnected replica has %s connections, %v", n, err)
 	}
 	foreign.exec(t, "STOP SLAVE", "START SLAVE")
-	requireCondition(t, l, old, cluster.SemiSyncStranger, "server_id 900")
+	requireCondition(t, l, old, cluster.SemiSyncForeignReplica, "server_id 900")
 
 	// The primary commits on the foreign acknowledgement until its lease ends.
 	inject(t, l, "partition-nodes", old)
@@ -94,7 +94,7 @@ func TestForeignReplica_MySQL(t *testing.T) {
 	foreign.exec(t, "START REPLICA")
 	waitValue(t, l, primary, waitCount, "2")
 	noError(t, foreign.Signal(unix.SIGSTOP))
-	requireCondition(t, l, primary, cluster.SemiSyncStranger, "SET GLOBAL rpl_semi_sync_replica_enabled = OFF")
+	requireCondition(t, l, primary, cluster.SemiSyncForeignReplica, "SET GLOBAL rpl_semi_sync_replica_enabled = OFF")
 	requireWrites(t, clients)
 
 	v, err := l.Load.Judge(ctx, clients.Stop(), lab.WholeRun(), lab.ShortestTerm)

@@ -198,7 +198,7 @@ func (h historyLab) errantHoldAfterUpgrade() {
 			}
 			return nil
 		}))
-		if first.Held == "" || first.Errant.IsZero() {
+		if first.HoldReason == "" || first.Errant.IsZero() {
 			h.t.Errorf("upgrade %t: the new agent has forgotten the hold", upgrade)
 		}
 	}

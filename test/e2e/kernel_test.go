@@ -41,7 +41,7 @@ func TestOldKernel_AdoptedClusterStaysWritable(t *testing.T) {
 
 	t.Run("without meta time the agent refuses to start", func(t *testing.T) {
 		before := footprint(t, l, "db1")
-		if err := l.Agents.SetMode(inTime(t), "db1", cluster.Active); err != nil {
+		if err := l.Agents.SetMode(inTime(t), "db1", cluster.ModeActive); err != nil {
 			t.Fatal(err)
 		}
 		if p, runs := process.Recorded(l.Dir, "db1-agent"); runs {

@@ -36,7 +36,7 @@ func TestWhoStopsThePrimarysAgentGetsAPlannedSwitch(t *testing.T) {
 	}
 	others := replicas(l, primary)
 	err = waitStatus(ctx, l, "the role has moved as planned", others, func(s api.Status) error {
-		if string(s.Primary) == primary || s.Phase != cluster.PhaseSteady || s.Reason != cluster.SwitchoverAsked {
+		if string(s.Primary) == primary || s.Phase != cluster.PhaseSteady || s.Reason != cluster.SwitchoverRequested {
 			return fmt.Errorf("%s is primary, %s, because of %s", s.Primary, s.Phase, s.Reason)
 		}
 		return nil

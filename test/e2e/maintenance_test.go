@@ -37,7 +37,7 @@ func TestANodeInMaintenanceIsPassedOver(t *testing.T) {
 			return errors.New("it has not thought about a switch yet")
 		}
 		for _, p := range st.Preview.Switchover.Passed {
-			if p.Node == cluster.NodeName(worked) && p.Reason == cluster.PassedMaintenance {
+			if p.Node == cluster.NodeName(worked) && p.Reason == cluster.RejectedMaintenance {
 				return fmt.Errorf("%s is passed over: %s", worked, p.Detail)
 			}
 		}

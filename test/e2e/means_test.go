@@ -35,7 +35,7 @@ func TestWhatIsWrongWithBatonsOwnAccountsMovesNoRole(t *testing.T) {
 	onProbes := func(change string) { alterUser(t, l, primary, "baton_probe", change) }
 	onProbes("PASSWORD EXPIRE")
 	endSessionsOf(t, l, primary, "baton_probe")
-	detail, err := waitCondition(ctx, l, primary, cluster.BatonRefused, true)
+	detail, err := waitCondition(ctx, l, primary, cluster.AccountRefused, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestWhatIsWrongWithBatonsOwnAccountsMovesNoRole(t *testing.T) {
 	}
 	primary = next
 	onProbes("IDENTIFIED BY " + "'" + l.Secrets.Probe + "' PASSWORD EXPIRE NEVER")
-	if _, err := waitCondition(ctx, l, primary, cluster.BatonRefused, false); err != nil {
+	if _, err := waitCondition(ctx, l, primary, cluster.AccountRefused, false); err != nil {
 		t.Error(err)
 	}
 	if err := l.WaitSteady(ctx); err != nil {
@@ -93,7 +93,7 @@ func TestAChangedPasswordOfTheAgentsMovesNoRole(t *testing.T) {
 			}
 			for _, r := range st.Nodes {
 				if string(r.Name) == n && !slices.ContainsFunc(r.Conditions,
-					func(c cluster.Condition) bool { return c.Reason == cluster.BatonRefused }) {
+					func(c cluster.Condition) bool { return c.Reason == cluster.AccountRefused }) {
 					return fmt.Errorf("its conditions are %v", r.Conditions)
 				}
 			}
@@ -238,7 +238,7 @@ func TestAReplicaByWhichClientsWouldMissSomethingIsPassedOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	baton(t, l, primary, "maintenance", late, "off")
-	if detail, err := waitCondition(ctx, l, late, cluster.Unfit, true); err != nil ||
+	if detail, err := waitCondition(ctx, l, late, cluster.UnfitAsPrimary, true); err != nil ||
 		!strings.Contains(detail, "3600 s late") {
 		t.Fatalf("people are told %q, %v", detail, err)
 	}
@@ -284,7 +284,7 @@ func TestAReplicaThatLeavesDataOutIsNamedBeforeItIsNeeded(t *testing.T) {
 		}
 	}
 	filter("billing.%")
-	if detail, err := waitCondition(ctx, l, partial, cluster.Unfit, true); err != nil ||
+	if detail, err := waitCondition(ctx, l, partial, cluster.UnfitAsPrimary, true); err != nil ||
 		!strings.Contains(detail, "billing.%") {
 		t.Fatalf("people are told %q, %v", detail, err)
 	}
@@ -292,7 +292,7 @@ func TestAReplicaThatLeavesDataOutIsNamedBeforeItIsNeeded(t *testing.T) {
 		t.Error(err)
 	}
 	filter("")
-	if _, err := waitCondition(ctx, l, partial, cluster.Unfit, false); err != nil {
+	if _, err := waitCondition(ctx, l, partial, cluster.UnfitAsPrimary, false); err != nil {
 		t.Error(err)
 	}
 
@@ -313,7 +313,7 @@ func TestAReplicaThatLeavesDataOutIsNamedBeforeItIsNeeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	listen("bind_address=" + host + "\n")
-	if detail, err := waitCondition(ctx, l, partial, cluster.Unfit, true); err != nil ||
+	if detail, err := waitCondition(ctx, l, partial, cluster.UnfitAsPrimary, true); err != nil ||
 		!strings.Contains(detail, "it listens on "+host+" alone") {
 		t.Fatalf("people are told %q, %v", detail, err)
 	}
@@ -326,7 +326,7 @@ func TestAReplicaThatLeavesDataOutIsNamedBeforeItIsNeeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	listen("")
-	if _, err := waitCondition(ctx, l, partial, cluster.Unfit, false); err != nil {
+	if _, err := waitCondition(ctx, l, partial, cluster.UnfitAsPrimary, false); err != nil {
 		t.Error(err)
 	}
 	if err := l.WaitSteady(ctx); err != nil {

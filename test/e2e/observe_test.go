@@ -204,11 +204,11 @@ func TestAClusterIsTakenOverUnderLoad(t *testing.T) {
 func takeOver(t *testing.T, l *lab.Lab) error {
 	ctx := inTime(t)
 	for _, n := range l.Nodes() {
-		if err := l.Agents.SetMode(ctx, n, cluster.Active); err != nil {
+		if err := l.Agents.SetMode(ctx, n, cluster.ModeActive); err != nil {
 			return err
 		}
 		err := waitStatus(ctx, l, "its store is well again", []string{n}, func(st api.Status) error {
-			if st.Mode != cluster.Active || st.Online != len(l.Nodes()) || st.Store.Members == 0 ||
+			if st.Mode != cluster.ModeActive || st.Online != len(l.Nodes()) || st.Store.Members == 0 ||
 				st.Store.Healthy != st.Store.Members {
 				return fmt.Errorf("mode %s, %d agents heard of, %d of %d members", st.Mode, st.Online,
 					st.Store.Healthy, st.Store.Members)
@@ -231,13 +231,13 @@ func takeOver(t *testing.T, l *lab.Lab) error {
 
 func anObserverAmongActiveNodes(t *testing.T, l *lab.Lab) {
 	ctx := inTime(t)
-	if err := l.Agents.SetMode(ctx, "db2", cluster.Observe); err != nil {
+	if err := l.Agents.SetMode(ctx, "db2", cluster.ModeObserve); err != nil {
 		t.Fatal(err)
 	}
 	err := waitStatus(ctx, l, "db2 is counted on for nothing", []string{"db1", "db3"}, func(st api.Status) error {
 		for _, r := range st.Nodes {
 			if r.Name == "db2" && !slices.ContainsFunc(r.Conditions,
-				func(c cluster.Condition) bool { return c.Reason == cluster.SemiSyncStranger }) {
+				func(c cluster.Condition) bool { return c.Reason == cluster.SemiSyncForeignReplica }) {
 				return fmt.Errorf("db2, in mode %s, does not say that it acknowledges for nobody: %v", r.Mode, r.Conditions)
 			}
 		}
@@ -249,7 +249,7 @@ func anObserverAmongActiveNodes(t *testing.T, l *lab.Lab) {
 		case p == nil || p.Switchover.Candidate != "db3":
 			return fmt.Errorf("a switchover would lead to %+v", p)
 		case !slices.ContainsFunc(p.Switchover.Passed, func(a api.Alternative) bool {
-			return a.Node == "db2" && a.Reason == cluster.PassedObserving && !a.Possible
+			return a.Node == "db2" && a.Reason == cluster.RejectedObserveOnly && !a.Possible
 		}):
 			return fmt.Errorf("it is not said that db2 only observes: %+v", p.Switchover.Passed)
 		}

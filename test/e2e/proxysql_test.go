@@ -118,7 +118,7 @@ func handEditIsPutRight(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
 		"LOAD MYSQL SERVERS TO RUNTIME")
 	if err := waitStatus(inTime(t), l, "it is found out", []string{primary}, func(st api.Status) error {
 		e, err := leadCalled(st, "proxysql")
-		if err == nil && e.Repaired <= before.Repaired {
+		if err == nil && e.RepairCount <= before.RepairCount {
 			err = fmt.Errorf("status says %+v", e)
 		}
 		return err

@@ -138,7 +138,7 @@ func allFallBehind(t *testing.T, l *lab.Lab) {
 	if err := l.Servers.Do(ctx, primary, "INSERT INTO app.many (v) VALUES (1)"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := waitCondition(ctx, l, primary, cluster.ReadersNowhere, true); err != nil {
+	if _, err := waitCondition(ctx, l, primary, cluster.ReaderAddressUnbound, true); err != nil {
 		t.Fatal(err)
 	}
 	for _, a := range l.ReaderAddresses() {

@@ -36,7 +36,7 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 	must(t, l.WaitSteady(ctx))
 	all, primary := l.Nodes(), primaryOf(t, l)
 	first, second := replicas(l, primary)[0], replicas(l, primary)[1]
-	ready := wantVerdict{state: cluster.Ready, winner: first}
+	ready := wantVerdict{state: cluster.FailoverReady, winner: first}
 	step := func(name string, run func(t *testing.T)) {
 		if !t.Run(name, run) {
 			t.FailNow()
@@ -53,7 +53,7 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 	})
 	step("paused", func(t *testing.T) {
 		baton(t, l, primary, "pause")
-		wantVerdict{state: cluster.NotPossible, reason: cluster.IsPaused}.await(t, l, all...)
+		wantVerdict{state: cluster.FailoverNotPossible, reason: cluster.ClusterPaused}.await(t, l, all...)
 		baton(t, l, primary, "resume")
 	})
 	step("filter and lag", func(t *testing.T) {
@@ -62,14 +62,14 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 				"START SLAVE SQL_THREAD"))
 		}
 		filter("billing.%")
-		wantVerdict{state: cluster.AtRisk, winner: second, lossy: true, reason: cluster.ReplicationFilter}.await(t, l, all...)
+		wantVerdict{state: cluster.FailoverAtRisk, winner: second, lossy: true, reason: cluster.ReplicationFilter}.await(t, l, all...)
 		filter("")
 
 		release, err := keep(ctx, l, first, "FLUSH TABLES WITH READ LOCK")
 		must(t, err)
 		defer release()
 		must(t, l.Servers.Do(ctx, primary, "CREATE DATABASE lagging"))
-		wantVerdict{state: cluster.AtRisk, winner: second, reason: cluster.ReplicaLag}.await(t, l, all...)
+		wantVerdict{state: cluster.FailoverAtRisk, winner: second, reason: cluster.ReplicaLag}.await(t, l, all...)
 	})
 	step("purged binary logs", func(t *testing.T) {
 		maintenance(t, l, primary, second, "on")
@@ -77,15 +77,15 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 		must(t, l.Servers.Do(ctx, primary, "CREATE DATABASE purged"))
 		must(t, lab.Until(ctx, first+" applies it", func(ctx context.Context) error { return l.Servers.Do(ctx, first, "SHOW TABLES IN purged") }))
 		removeLogs(t, l, first)
-		wantVerdict{state: cluster.AtRisk, winner: first, reason: cluster.BinlogPurged}.await(t, l, all...)
+		wantVerdict{state: cluster.FailoverAtRisk, winner: first, reason: cluster.BinlogPurged}.await(t, l, all...)
 		maintenance(t, l, primary, second, "off")
 		must(t, l.WaitSteady(ctx))
 		ready.await(t, l, all...)
 	})
 	step("one of three hosts cut off", func(t *testing.T) {
 		inject(t, l, "partition-nodes", second)
-		wantVerdict{state: cluster.NotPossible, reason: cluster.NoStoreQuorum}.await(t, l, primary, first)
-		wantVerdict{state: cluster.NotPossible, reason: cluster.StoreSilent}.await(t, l, second)
+		wantVerdict{state: cluster.FailoverNotPossible, reason: cluster.NoStoreQuorum}.await(t, l, primary, first)
+		wantVerdict{state: cluster.FailoverNotPossible, reason: cluster.StoreUnavailable}.await(t, l, second)
 		_, err := l.Faults.Heal(ctx)
 		must(t, err)
 		must(t, l.Settle(ctx))
@@ -101,7 +101,7 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 			}))
 			must(t, l.Servers.Do(ctx, n, "STOP SLAVE IO_THREAD"))
 		}
-		wantVerdict{state: cluster.NotPossible, lossy: true, reason: cluster.AckSetEmpty}.await(t, l, all...)
+		wantVerdict{state: cluster.FailoverNotPossible, lossy: true, reason: cluster.AckSetEmpty}.await(t, l, all...)
 		inject(t, l, "power", primary)
 		insist(t, l, first, "resume")
 
@@ -123,7 +123,7 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 		becomesPrimary(t, l, first)
 	})
 	step("one of three hosts down", func(t *testing.T) {
-		wantVerdict{state: cluster.NotPossible, reason: cluster.NoStoreQuorum}.await(t, l, first, second)
+		wantVerdict{state: cluster.FailoverNotPossible, reason: cluster.NoStoreQuorum}.await(t, l, first, second)
 	})
 }
 
@@ -139,7 +139,7 @@ func TestReadiness_ExternalStoreOutlivesTheWitness(t *testing.T) {
 	if primaryOf(t, l) != primary {
 		primary, replica = replica, primary
 	}
-	ready := wantVerdict{state: cluster.Ready, winner: replica}
+	ready := wantVerdict{state: cluster.FailoverReady, winner: replica}
 	ready.await(t, l, primary, replica, "w1")
 
 	inject(t, l, "power", "w1")
@@ -203,7 +203,7 @@ func (want wantVerdict) matches(r cluster.Readiness) bool {
 // commandsShow checks the verdict in the output of a node's commands.
 func commandsShow(t *testing.T, l *lab.Lab, node string, r cluster.Readiness) error {
 	commands := [][]string{{"status"}, {"explain"}}
-	if len(r.Reasons) == 0 || len(r.Reasons) == 1 && r.Reasons[0].Reason == cluster.IsPaused { // in the other states they may be refused
+	if len(r.Reasons) == 0 || len(r.Reasons) == 1 && r.Reasons[0].Reason == cluster.ClusterPaused { // in the other states they may be refused
 		commands = append(commands, []string{"switchover", "--dry-run"}, []string{"failover", "--dry-run"})
 	}
 	for _, command := range commands {

@@ -28,7 +28,7 @@ func TestAWholeSiteIsLost(t *testing.T) {
 	v = drill(t, l, "site", before)
 	stayed(t, primary, v)
 	t.Logf("the other site: outage %.0f ms", v.OutageMS)
-	if _, err := waitCondition(inTime(t), l, primary, cluster.AcksOfOneSite, false); err != nil {
+	if _, err := waitCondition(inTime(t), l, primary, cluster.AcksFromOneSite, false); err != nil {
 		t.Error(err)
 	}
 }

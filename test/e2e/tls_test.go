@@ -140,7 +140,7 @@ func keepsOffPlainText(t *testing.T, l *lab.Lab) {
 	for _, n := range []string{"db2", "db3"} {
 		editFile(t, optionFileOf(l, n), l.TLSSettings(n), "skip_ssl\n")
 		restartServer(t, l, n)
-		waitDetail(t, l, n, cluster.Unfit, "offers no TLS")
+		waitDetail(t, l, n, cluster.UnfitAsPrimary, "offers no TLS")
 		waitSteady(t, l)
 	}
 	noError(t, lab.Until(withinMinute(t), "a switchover is refused for lack of TLS", func(context.Context) error {
@@ -229,7 +229,7 @@ func rotatesPasswords(t *testing.T, l *lab.Lab) {
 	alter(others[1])
 	reloadAgents(t, l)
 	for _, n := range others {
-		waitDetail(t, l, n, cluster.BatonRefused, "trying the replication account")
+		waitDetail(t, l, n, cluster.AccountRefused, "trying the replication account")
 	}
 	if now := dumpThreads(t, l, primary); !slices.Equal(now, before) {
 		t.Errorf("the replicas' connections changed from %v to %v while the primary had the old password", before, now)
@@ -243,7 +243,7 @@ func rotatesPasswords(t *testing.T, l *lab.Lab) {
 		}
 	}
 	alike(t, l, primary, others[0])
-	waitWithout(t, l, cluster.BatonRefused)
+	waitWithout(t, l, cluster.AccountRefused)
 	if now := primaryOf(t, l); now != primary {
 		t.Errorf("the rotation moved the primary from %s to %s", primary, now)
 	}
@@ -261,7 +261,7 @@ func probesLogIn(t *testing.T, l *lab.Lab) {
 			return err
 		}))
 	}
-	waitWithout(t, l, cluster.BatonRefused)
+	waitWithout(t, l, cluster.AccountRefused)
 	waitWithout(t, l, cluster.ReplicationTLS)
 }
 

@@ -159,7 +159,7 @@ func told(t *testing.T, l *lab.Lab) {
 	primary := primaryOf(t, l)
 	err := waitStatus(inTime(t), l, "applications are led to "+primary, l.DataNodes(), func(st api.Status) error {
 		v, err := l.Store.AppPrimary(inTime(t))
-		switch i := slices.IndexFunc(st.Endpoints, func(e cluster.Lead) bool { return e.Endpoint == lab.AppEndpoint }); {
+		switch i := slices.IndexFunc(st.Endpoints, func(e cluster.EndpointStatus) bool { return e.Endpoint == lab.AppEndpoint }); {
 		case err != nil:
 			return err
 		case string(v.Node) != primary || v.Epoch != st.Epoch || v.Port == 0 || !v.Address.IsValid():

@@ -103,7 +103,7 @@ func letAgentsLook(ctx context.Context, l *lab.Lab, times int) error {
 			if err != nil {
 				return fmt.Errorf("ask the agent of %s: %w", other, err)
 			}
-			now := raw.Facts[cluster.NodeName(n)].Wall
+			now := raw.Facts[cluster.NodeName(n)].WallTime
 			if before, known := last[n]; known && now != before {
 				told[n]++
 			}

@@ -155,7 +155,7 @@ func (a *Agents) Primary(ctx context.Context) (string, error) {
 	}
 
 	if a.Manager == ByNobody || !slices.ContainsFunc(a.Nodes(),
-		func(n string) bool { return a.modeOf(n) == cluster.Active }) {
+		func(n string) bool { return a.modeOf(n) == cluster.ModeActive }) {
 		return a.servers.WritablePrimary(ctx)
 	}
 	st, err := a.newest(ctx)
@@ -219,7 +219,7 @@ const takesOver = 8 * time.Second
 // is after Up: they know who is primary and how they would begin.
 func (a *Agents) observed(ctx context.Context) error {
 	for _, n := range a.Nodes() {
-		if a.modeOf(n) != cluster.Observe {
+		if a.modeOf(n) != cluster.ModeObserve {
 			continue
 		}
 		st, err := a.Status(ctx, n)

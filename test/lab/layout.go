@@ -237,12 +237,12 @@ func (l *Layout) modeOf(node string) cluster.Mode {
 		return m
 	}
 	if l.Observe {
-		return cluster.Observe
+		return cluster.ModeObserve
 	}
-	return cluster.Active
+	return cluster.ModeActive
 }
 
 // observes reports whether any agent of the lab only observes.
 func (l *Layout) observes() bool {
-	return slices.ContainsFunc(l.Nodes(), func(n string) bool { return l.modeOf(n) == cluster.Observe })
+	return slices.ContainsFunc(l.Nodes(), func(n string) bool { return l.modeOf(n) == cluster.ModeObserve })
 }

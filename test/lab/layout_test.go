@@ -61,7 +61,7 @@ func TestWhatALabIsMadeOf(t *testing.T) {
 
 func TestAModeIsThatOfANode(t *testing.T) {
 	l := assemble(&Layout{Options: Options{Dir: t.TempDir(), Servers: 2, Witness: true}})
-	err := l.Agents.SetMode(t.Context(), "db3", cluster.Observe)
+	err := l.Agents.SetMode(t.Context(), "db3", cluster.ModeObserve)
 	if err == nil || err.Error() != `"db3" is no node of this lab; there are db1, db2, w1` || l.Modes != nil {
 		t.Errorf("it said %v, and keeps %v", err, l.Modes)
 	}

@@ -99,7 +99,7 @@ func acknowledging(st api.Status) int {
 	}
 	replicas, elsewhere := 0, 0
 	for _, r := range st.Nodes {
-		if r.Role == cluster.Data && r.Name != st.Primary {
+		if r.Role == cluster.DataRole && r.Name != st.Primary {
 			replicas++
 			if r.Site != site[st.Primary] {
 				elsewhere++

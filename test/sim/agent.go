@@ -71,7 +71,7 @@ func (h *host) startAgent() {
 	h.agents++
 	a := &agent{w: w, h: h, running: map[reconcile.Lane]*span{}, judge: node.Judge{Window: node.ReceivingWindow(s)}}
 	name := fmt.Sprintf("%s#%d", h.name, h.agents)
-	a.n = node.Node{Self: h.name, Agent: name, Mode: cluster.Active, Settings: s, Config: called, Board: node.NewBoard(),
+	a.n = node.Node{Self: h.name, Agent: name, Mode: cluster.ModeActive, Settings: s, Config: called, Board: node.NewBoard(),
 		Conditions: node.Conditions{}}
 	a.n.Board.Newest, a.n.Divergence.Errant = h.memory, h.errant
 	if h.undoing != nil {
@@ -81,7 +81,7 @@ func (h *host) startAgent() {
 	a.keeper = node.Keeper{Settings: s, Self: h.name, Agent: name}
 	a.execute = a.executor()
 	a.execute.Progress = &fenceProgress{a: a}
-	a.started, a.hearing = h.clock(), node.Hearing{Every: s.Tick(), Call: s.Call}
+	a.started, a.hearing = h.clock(), node.Hearing{Every: s.PollInterval(), Call: s.StoreTimeout}
 	h.agent, h.frozen = a, 0
 	w.trace(string(h.name), "the agent starts, remembering epoch %d", h.memory)
 	if h.data {
@@ -90,10 +90,10 @@ func (h *host) startAgent() {
 			h.gate.mode = reconcile.GateClosed // it was managed before
 		}
 		a.every(time.Second, a.lookAround)
-		a.every(s.Renew, a.observeNow)
+		a.every(s.RenewInterval, a.observeNow)
 		a.every(w.draw.limits.Normal, a.proveWriting)
-		a.renewIn(s.Renew)
-		a.every(s.Renew/2, a.ask)
+		a.renewIn(s.RenewInterval)
+		a.every(s.RenewInterval/2, a.ask)
 		a.lookAround()
 		a.observeNow()
 	}
@@ -104,8 +104,8 @@ func (h *host) startAgent() {
 		}
 	}
 
-	a.every(s.Tick()/2, a.listen)
-	a.every(s.Beat, a.beat)
+	a.every(s.PollInterval()/2, a.listen)
+	a.every(s.HeartbeatInterval, a.beat)
 	a.beat()
 	a.look()
 }
@@ -223,7 +223,7 @@ func (a *agent) trySwap(look node.Look) {
 	}
 	a.swapping = true
 	for _, q := range out.Refused {
-		a.w.store.call(a, putsOther, a.w.settings.Patience()/2, func() (cluster.Revision, error) {
+		a.w.store.call(a, putsOther, a.w.settings.GracePeriod()/2, func() (cluster.Revision, error) {
 			if _, there := a.w.store.requests[q.ID]; !there {
 				return 0, errGuard
 			}
@@ -247,7 +247,7 @@ func (a *agent) trySwap(look node.Look) {
 		}
 		key = &value
 	}
-	a.w.store.call(a, swaps, a.w.settings.Patience()/2,
+	a.w.store.call(a, swaps, a.w.settings.GracePeriod()/2,
 		a.w.store.swap(a.h, look.World.RecordRev, out.LeaseRev, next, key, sent, out.Why, out.Done), func(rev cluster.Revision, err error) {
 			a.swapping = false
 			switch {
@@ -276,7 +276,7 @@ func (a *agent) writeFact() {
 	}
 	f := *a.facts.next
 	a.facts.next, a.facts.busy = nil, true
-	a.w.store.call(a, putsFact, 2*a.w.settings.Call, a.w.store.putFact(f), func(rev cluster.Revision, err error) {
+	a.w.store.call(a, putsFact, 2*a.w.settings.StoreTimeout, a.w.store.putFact(f), func(rev cluster.Revision, err error) {
 		a.facts.busy = false
 		if err == nil {
 			a.n.Board.SawFact(f.Node, f, rev, a.h.clock())
@@ -287,7 +287,7 @@ func (a *agent) writeFact() {
 		if a.facts.next == nil {
 			a.facts.next = &f
 		}
-		a.after(a.w.settings.Call/4, a.writeFact)
+		a.after(a.w.settings.StoreTimeout/4, a.writeFact)
 	})
 }
 
@@ -297,7 +297,7 @@ func (a *agent) writeView() {
 	}
 	v := *a.views.next
 	a.views.next, a.views.busy = nil, true
-	a.w.store.call(a, putsView, 2*a.w.settings.Call, a.w.store.putView(v), func(_ cluster.Revision, err error) {
+	a.w.store.call(a, putsView, 2*a.w.settings.StoreTimeout, a.w.store.putView(v), func(_ cluster.Revision, err error) {
 		a.views.busy = false
 		if err == nil {
 			a.writeView()
@@ -306,7 +306,7 @@ func (a *agent) writeView() {
 		if a.views.next == nil {
 			a.views.next = &v
 		}
-		a.after(a.w.settings.Call/4, a.writeView)
+		a.after(a.w.settings.StoreTimeout/4, a.writeView)
 	})
 }
 
@@ -335,7 +335,7 @@ func (a *agent) renew() {
 		return
 	}
 	sent := a.h.clock()
-	a.w.store.call(a, renews, a.w.settings.Call, a.w.store.renew(a.h, r, sent),
+	a.w.store.call(a, renews, a.w.settings.StoreTimeout, a.w.store.renew(a.h, r, sent),
 		func(rev cluster.Revision, err error) {
 			if err != nil {
 				a.look()
@@ -364,7 +364,7 @@ func (a *agent) listen() {
 // askStore reads the lease key.
 func (a *agent) askStore() {
 	var seen entry[cluster.Lease]
-	a.w.store.call(a, reads, a.w.settings.Call, func() (cluster.Revision, error) { seen = a.w.store.lease; return 0, nil },
+	a.w.store.call(a, reads, a.w.settings.StoreTimeout, func() (cluster.Revision, error) { seen = a.w.store.lease; return 0, nil },
 		func(_ cluster.Revision, err error) {
 			if err != nil {
 				a.hearing.Missed()
@@ -430,7 +430,7 @@ func (a *agent) sawNews(n news) {
 
 func (a *agent) sawRecord(r cluster.Record, rev cluster.Revision) {
 	if len(r.Voters) > 0 && a.h.old {
-		a.n.Board.CannotRead(node.RecordKey, cluster.ErrNewer, rev, a.h.clock())
+		a.n.Board.CannotRead(node.RecordKey, cluster.ErrNewerSchema, rev, a.h.clock())
 		return
 	}
 	if r.Epoch >= a.n.Board.Newest {
@@ -481,13 +481,13 @@ func (a *agent) observe(done func(cluster.ServerFact, error)) {
 	}
 
 	if !srv.listens() {
-		a.after(time.Millisecond, func() { finish(a.judge.Silent(srv.alive(), a.h.clock(), s.Hang), errServerDown) })
+		a.after(time.Millisecond, func() { finish(a.judge.Silent(srv.alive(), a.h.clock(), s.HangTimeout), errServerDown) })
 		return
 	}
-	patience := a.judge.Patience(a.h.clock(), s.Hang)
+	patience := a.judge.Patience(a.h.clock(), s.HangTimeout)
 	a.w.after(a.w.between(200*time.Microsecond, 2*time.Millisecond), func() {
 		if !srv.answers() {
-			a.after(patience, func() { finish(a.judge.Silent(srv.alive(), a.h.clock(), s.Hang), errServerDown) })
+			a.after(patience, func() { finish(a.judge.Silent(srv.alive(), a.h.clock(), s.HangTimeout), errServerDown) })
 			return
 		}
 		f, tick := srv.fact()
@@ -514,10 +514,10 @@ func (a *agent) proveWriting() {
 	now := a.h.clock()
 	switch {
 	case !serves, !a.h.srv.full:
-		a.failing, a.n.CannotWrite, a.n.CannotWriteWhy = 0, "", cluster.Nothing
+		a.failing, a.n.CannotWrite, a.n.CannotWriteWhy = 0, "", cluster.NoReason
 	case a.failing == 0:
 		a.failing = now
-	case now.Sub(a.failing) >= a.w.settings.Hang:
+	case now.Sub(a.failing) >= a.w.settings.HangTimeout:
 		a.n.CannotWrite, a.n.CannotWriteWhy = "disk full", cluster.PrimaryDiskFull
 		a.look()
 	}
@@ -533,15 +533,15 @@ func (a *agent) watch(of *host) {
 	t := &watcher{of: of, port: detect.New(detect.Port, a.w.draw.limits),
 		server: detect.New(detect.Server, a.w.draw.limits)}
 	a.watched = append(a.watched, t)
-	a.probe(t, &t.port, a.w.draw.timeout, func(v *cluster.NodeView, l cluster.LayerView) { v.Port = l }, of.srv.listens)
-	a.probe(t, &t.server, a.w.settings.Hang, func(v *cluster.NodeView, l cluster.LayerView) { v.Server = l },
+	a.probe(t, &t.port, a.w.draw.timeout, func(v *cluster.NodeView, l cluster.HealthResult) { v.Port = l }, of.srv.listens)
+	a.probe(t, &t.server, a.w.settings.HangTimeout, func(v *cluster.NodeView, l cluster.HealthResult) { v.Server = l },
 		of.srv.answers)
 }
 
 // probe asks one layer, again and again.
 func (a *agent) probe(t *watcher, track *detect.Track, timeout time.Duration,
-	put func(*cluster.NodeView, cluster.LayerView), answers func() bool) {
-	var said cluster.LayerView
+	put func(*cluster.NodeView, cluster.HealthResult), answers func() bool) {
+	var said cluster.HealthResult
 	var ask func()
 	ask = func() {
 		sent := a.h.clock()

@@ -90,11 +90,11 @@ func TestABackFillThatIsInterruptedEnds(t *testing.T) {
 		"its agent dies":      func(w *world, h *host) { h.killAgent(); w.after(time.Second, h.startAgent) },
 		"its server dies":     func(w *world, h *host) { h.srv.crash(""); w.after(3*time.Second, h.srv.start) },
 		"its host dies":       func(w *world, h *host) { h.crash(); w.after(8*time.Second, h.start) },
-		"the dead one starts": func(w *world, h *host) { w.node(w.store.record.value.Before()).srv.start() },
+		"the dead one starts": func(w *world, h *host) { w.node(w.store.record.value.PreviousWriter()).srv.start() },
 	} {
 		for seed := range uint64(5) {
 			strikes := func(w *world, h *host) {
-				if h != nil && (name != "the dead one starts" || w.store.record.value.Before() != "") {
+				if h != nil && (name != "the dead one starts" || w.store.record.value.PreviousWriter() != "") {
 					strike(w, h)
 				}
 			}

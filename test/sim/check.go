@@ -57,7 +57,7 @@ func (w *world) names(which func(*host) bool) (names []string) {
 func (w *world) checkGrant(h *host, until cluster.Instant) {
 	granted := cluster.Instant(0)
 	if sent, ever := w.store.sent[h.name]; ever {
-		granted = sent.Add(h.agent.n.Settings.InStore().Lease)
+		granted = sent.Add(h.agent.n.Settings.ForStoreLease().Lease)
 	}
 	known, so := h.agent.n.Board.Record, w.store.record.value
 	for _, r := range []cluster.Record{known, so} {
@@ -80,7 +80,7 @@ func (w *world) checkSaid(h *host, seen node.Result) {
 		w.violate("%s says that it is fenced, and its gate is %s", h.name, mode)
 	}
 
-	if p := seen.Promise; p != nil && p.Start == srv.begun() {
+	if p := seen.Promise; p != nil && p.Incarnation == srv.begun() {
 		own := srv.set().OfServer(srv.id) // somebody may write there by mistake
 		named := p.Received.Union(own)
 		switch {
@@ -177,13 +177,13 @@ func (w *world) checkTold(primary *server) {
 // recordChanged looks at every change of the record.
 func (w *world) recordChanged(before, next cluster.Record) {
 	w.trace("REC", "epoch %d %s, primary %s, candidate %s, acks %v: %s, %s", next.Epoch, next.Phase, next.Primary,
-		next.Candidate, next.Acks().Members, next.Reason, next.Detail)
+		next.Candidate, next.CurrentAckQuorum().Members, next.Reason, next.Detail)
 	if w.tracing && next.Phase == cluster.PhasePromoting && next.Phase != before.Phase {
 		w.trace("REC", "required %s from %q, quorums %+v", next.Required, next.Source, before.Quorums)
 		for _, h := range w.nodes {
 			if p := w.store.facts[h.name].value.Promise; p != nil {
 				w.trace("REC", "%s promised epoch %d at %s: received %s, executed %s, marker %d; it is at %s", h.name, p.Epoch,
-					p.Start, p.Received, p.Executed, p.Marker, w.store.facts[h.name].value.Server.Executed)
+					p.Incarnation, p.Received, p.Executed, p.Marker, w.store.facts[h.name].value.Server.Executed)
 			}
 		}
 	}
@@ -201,14 +201,14 @@ func (w *world) recordChanged(before, next cluster.Record) {
 	}
 	ends := before.Phase == cluster.PhaseSteady &&
 		(next.Phase == cluster.PhaseFencing || next.Phase == cluster.PhaseElecting)
-	if p := w.node(before.Primary); ends && next.Reason != cluster.FailoverForced && w.well(p) {
+	if p := w.node(before.Primary); ends && next.Reason != cluster.FailoverRequested && w.well(p) {
 		w.violate("%s is replaced although nothing is wrong with it: %s, %s", p.name, next.Reason, next.Detail)
 	}
 }
 
 // recovery is how long after a fault a host may need until all is as it was.
 func (w *world) recovery() int64 {
-	return int64(4*w.settings.Patience() + w.settings.Hang + 5*time.Second)
+	return int64(4*w.settings.GracePeriod() + w.settings.HangTimeout + 5*time.Second)
 }
 
 // well reports that a host, its links and the store have long been in order.
@@ -226,12 +226,12 @@ func (w *world) well(h *host) bool {
 		h.srv.full || w.store.unreached[h.i] > 0 || !w.store.majority(h.i) {
 		return false
 	}
-	if h.timing != nil && h.timing.Call < 2*w.draw.link && len(w.store.record.value.Voters) == 0 {
+	if h.timing != nil && h.timing.StoreTimeout < 2*w.draw.link && len(w.store.record.value.Voters) == 0 {
 		return false // it gives its renewals up before the store can answer
 	}
 
 	// The store stands in for the voters only where the primary has a lease, and a long one.
-	if (h.agent.keeper.Held.Epoch == 0 || w.settings.Lease < w.settings.Patience()) && !w.majorityVotes() {
+	if (h.agent.keeper.Held.Epoch == 0 || w.settings.Lease < w.settings.GracePeriod()) && !w.majorityVotes() {
 		return false
 	}
 	return w.now-h.sick > long && w.now-c.storeSick > long
@@ -241,7 +241,7 @@ func (w *world) well(h *host) bool {
 func (w *world) majorityVotes() bool {
 	voting := 0
 	for _, h := range w.nodes {
-		if h.agent != nil && h.shut == 0 && w.now-h.sick > int64(w.settings.Patience()) {
+		if h.agent != nil && h.shut == 0 && w.now-h.sick > int64(w.settings.GracePeriod()) {
 			voting++
 		}
 	}
@@ -265,7 +265,7 @@ func (w *world) settle() {
 		return
 	}
 
-	bound := 60*time.Second + 20*w.settings.Patience() + 4*w.settings.PromoteStall
+	bound := 60*time.Second + 20*w.settings.GracePeriod() + 4*w.settings.PromoteStallTimeout
 	w.slow = w.slow || w.hasBacklog() || slices.ContainsFunc(w.nodes, func(h *host) bool { return h.data && len(h.srv.replica.relay) > 100 })
 	if w.slow {
 		bound = time.Hour // who has much to apply may take its time
@@ -296,7 +296,7 @@ func (w *world) unwell() string {
 		}
 		f := w.store.facts[h.name].value
 		rep := &h.srv.replica
-		if f.Held == "" && !(h.srv.up && rep.source == p && rep.connected && rep.problem == "") {
+		if f.HoldReason == "" && !(h.srv.up && rep.source == p && rep.connected && rep.problem == "") {
 			return fmt.Sprintf("%s does not follow %s (%s); %s", h.name, p.name, rep.problem, w.waits())
 		}
 		if why := w.unreported(h.srv, p.srv, f); why != "" {

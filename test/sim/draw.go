@@ -29,35 +29,35 @@ type draw struct {
 // found draws a cluster and starts it.
 func (w *world) found() {
 	r := w.rng
-	s := cluster.Settings{Cluster: "sim", Durability: cluster.Lossless, Acks: 1, Alone: cluster.AloneContinue,
+	s := cluster.Settings{Cluster: "sim", Durability: cluster.Lossless, Acks: 1, OnEmptyAckSet: cluster.EmptyAckSetContinue,
 		Drift: 0.01, CoolDown: 10 * time.Second}
 	ms := time.Millisecond
 	profile := "balanced"
 	quick := r.IntN(2) == 0
 	if w.draw.linked = r.IntN(4) != 0; quick {
 		profile = "fast"
-		s.Lease, s.Margin, s.Beat, s.Hang, s.Drain, s.PromoteStall = 750*ms, 20*ms, time.Second,
+		s.Lease, s.Margin, s.HeartbeatInterval, s.HangTimeout, s.DrainTimeout, s.PromoteStallTimeout = 750*ms, 20*ms, time.Second,
 			time.Second, 2*time.Second, 5*time.Second
-		w.draw.limits = detect.Limits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, Hang: s.Hang}
+		w.draw.limits = detect.Limits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, Hang: s.HangTimeout}
 		w.draw.timeout = 200 * ms
 	} else {
-		s.Lease, s.Margin, s.Beat, s.Hang, s.Drain, s.PromoteStall = 2*time.Second, 50*ms, time.Second,
+		s.Lease, s.Margin, s.HeartbeatInterval, s.HangTimeout, s.DrainTimeout, s.PromoteStallTimeout = 2*time.Second, 50*ms, time.Second,
 			3*time.Second, 3*time.Second, 10*time.Second
-		w.draw.limits = detect.Limits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, Hang: s.Hang}
+		w.draw.limits = detect.Limits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, Hang: s.HangTimeout}
 		w.draw.timeout = 500 * ms
 	}
 
-	s.Renew, s.Call = s.Lease/4, s.Lease/8
+	s.RenewInterval, s.StoreTimeout = s.Lease/4, s.Lease/8
 	if quick && r.IntN(2) == 0 {
-		profile, s.Pace, s.Lease, s.Renew, s.Margin = "short", s.Lease, 350*ms, 60*ms, 10*ms
+		profile, s.Grace, s.Lease, s.RenewInterval, s.Margin = "short", s.Lease, 350*ms, 60*ms, 10*ms
 	}
-	s.Handoff, s.AckLeave, s.PromiseWait = max(2*s.Drain, 2*s.Patience()), 2*s.Patience(), s.Patience()/2
+	s.HandoffTimeout, s.AckLeaveTimeout, s.PromiseWait = max(2*s.DrainTimeout, 2*s.GracePeriod()), 2*s.GracePeriod(), s.GracePeriod()/2
 	if r.IntN(4) == 0 {
 		s.Durability = cluster.Async
 		s.BackFill = []time.Duration{0, 50 * ms, 5 * time.Second}[r.IntN(3)]
 	}
 	if r.IntN(4) == 0 {
-		s.Alone = cluster.AloneWait
+		s.OnEmptyAckSet = cluster.EmptyAckSetWait
 	}
 	shape := []string{"2+witness", "2+witness", "3", "3", "5", "3+2"}[r.IntN(6)]
 	add := func(name cluster.NodeName, role cluster.Role, site string) {
@@ -69,11 +69,11 @@ func (w *world) found() {
 		if shape == "3+2" {
 			site = []string{"east", "east", "east", "west", "west"}[i]
 		}
-		add(cluster.NodeName(fmt.Sprintf("db%d", i+1)), cluster.Data, site)
+		add(cluster.NodeName(fmt.Sprintf("db%d", i+1)), cluster.DataRole, site)
 	}
 
 	if shape == "2+witness" {
-		add("w1", cluster.Witness, "")
+		add("w1", cluster.WitnessRole, "")
 	}
 	w.settings = s
 	w.sites(w.result.Seed, shape)
@@ -81,12 +81,12 @@ func (w *world) found() {
 	w.draw.link = []time.Duration{ms, 5 * ms, 20 * ms}[r.IntN(3)]
 	w.draw.spare = r.IntN(3) == 0
 	w.draw.trunc, w.draw.start, w.draw.adopted = r.IntN(2) == 0, r.IntN(4) != 0, r.IntN(2) == 0
-	w.draw.faults, w.draw.apart = w.between(40*time.Second, 90*time.Second), w.between(s.Patience(), 6*s.Patience())
+	w.draw.faults, w.draw.apart = w.between(40*time.Second, 90*time.Second), w.between(s.GracePeriod(), 6*s.GracePeriod())
 	if w.chance(0.15) { // one thing at a time, and for long
 		w.draw.faults, w.draw.apart = 3*time.Minute, w.between(10*time.Second, 40*time.Second)
 	}
 	w.result.About = fmt.Sprintf("%s nodes%s, %s, %s, alone: %s; links up to %s, applying up to %s, truncating: %t, agents start servers: %t, adopted: %t, a fault every %s or so",
-		shape, w.whereabouts(), s.Durability, profile, s.Alone, w.draw.link, w.draw.apply, w.draw.trunc, w.draw.start,
+		shape, w.whereabouts(), s.Durability, profile, s.OnEmptyAckSet, w.draw.link, w.draw.apply, w.draw.trunc, w.draw.start,
 		w.draw.adopted, w.draw.apart.Round(ms))
 	w.trace("", "%s", w.result.About)
 	w.assemble()
@@ -102,7 +102,7 @@ func (w *world) assemble() {
 		w.nodes = append(w.nodes, newHost(w, i, n))
 	}
 	if w.draw.spare {
-		w.nodes = append(w.nodes, newHost(w, len(s.Nodes), cluster.Node{Name: spare, Role: cluster.Witness}))
+		w.nodes = append(w.nodes, newHost(w, len(s.Nodes), cluster.Node{Name: spare, Role: cluster.WitnessRole}))
 	}
 	w.store = newStore(w)
 	for _, h := range w.nodes {

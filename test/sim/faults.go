@@ -243,14 +243,14 @@ func (c *chaos) strikeServer(f Fault, h *host) {
 	case ServerCrash:
 		h.srv.crash("")
 	case ServerStop:
-		h.srv.shutDown(w.between(0, 3*w.settings.Hang), w.between(0, time.Second))
+		h.srv.shutDown(w.between(0, 3*w.settings.HangTimeout), w.between(0, time.Second))
 	case ServerHang:
 		if !h.srv.listens() {
 			return
 		}
 		h.srv.hung = true
 		life := h.srv.life
-		c.lasts(10*time.Millisecond, 3*w.settings.Hang, func() {
+		c.lasts(10*time.Millisecond, 3*w.settings.HangTimeout, func() {
 			h.sicken()
 			if h.srv.life == life {
 				h.srv.goOn()
@@ -259,7 +259,7 @@ func (c *chaos) strikeServer(f Fault, h *host) {
 
 	case DiskFull:
 		h.srv.full = true
-		c.lasts(100*time.Millisecond, 4*w.settings.Hang, func() { h.srv.full = false; h.sicken() })
+		c.lasts(100*time.Millisecond, 4*w.settings.HangTimeout, func() { h.srv.full = false; h.sicken() })
 	}
 }
 
@@ -336,7 +336,7 @@ func (c *chaos) strikeNetwork(f Fault, h *host) {
 func (c *chaos) ask(f Fault) {
 	w := c.w
 	c.asked++
-	q := cluster.Request{Schema: cluster.Schema, ID: fmt.Sprintf("r%d", c.asked),
+	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: fmt.Sprintf("r%d", c.asked),
 		Kind: cluster.RequestSwitchover, By: "somebody"}
 	if f == Failover {
 		q.Kind = cluster.RequestFailover

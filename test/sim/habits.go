@@ -47,7 +47,7 @@ func (w *world) ordinary(seed uint64) {
 	s := &w.settings
 	s.CoolDown = []time.Duration{10 * time.Second, time.Minute, 10 * time.Minute}[own.IntN(3)]
 	s.MaxPerHour = []int{0, 1, 3}[own.IntN(3)]
-	s.Rejoin.Unacknowledged = cluster.Rewind
+	s.Rejoin.Unacknowledged = cluster.RejoinRewind
 	w.habits = &habits{w: w, own: own, jams: rand.New(rand.NewPCG(seed, 0x1062))}
 	w.trace("", "limits: a cool-down of %s, %d failovers an hour", s.CoolDown, s.MaxPerHour)
 	w.after(5*time.Second, w.habits.next)
@@ -111,7 +111,7 @@ func (b *habits) stop() {
 	}
 	w.note(PlannedStop, h)
 	w.chaos.ask(Switchover)
-	late := w.now + int64(w.settings.Handoff)
+	late := w.now + int64(w.settings.HandoffTimeout)
 	var look func()
 	look = func() {
 		if w.store.record.value.Primary == h.name && w.now < late {
@@ -119,8 +119,8 @@ func (b *habits) stop() {
 			return
 		}
 		h.sicken()
-		h.srv.shutDown(b.between(0, w.settings.Hang), b.between(0, time.Second))
-		w.after(b.between(w.settings.Hang, 4*w.settings.Hang), h.srv.start)
+		h.srv.shutDown(b.between(0, w.settings.HangTimeout), b.between(0, time.Second))
+		w.after(b.between(w.settings.HangTimeout, 4*w.settings.HangTimeout), h.srv.start)
 	}
 
 	w.after(20*time.Millisecond, look)
@@ -139,7 +139,7 @@ func (b *habits) jam() {
 	}
 	w.note(ApplierJam, h)
 	h.srv.jammed = true
-	w.after(time.Duration(b.jams.Int64N(int64(2*w.settings.PromoteStall))), func() {
+	w.after(time.Duration(b.jams.Int64N(int64(2*w.settings.PromoteStallTimeout))), func() {
 		h.srv.jammed = false
 		h.srv.applyNext()
 	})
@@ -176,11 +176,11 @@ func (b *habits) look() {
 func (b *habits) checkJoining(r cluster.Record) {
 	w := b.w
 	p := w.node(r.Primary)
-	if r.Joining == "" || r.Phase != cluster.PhaseSteady || len(r.Acks().Members) > 0 ||
-		w.settings.Alone == cluster.AloneWait || p == nil || !w.well(p) || w.isLoaded() {
+	if r.Joining == "" || r.Phase != cluster.PhaseSteady || len(r.CurrentAckQuorum().Members) > 0 ||
+		w.settings.OnEmptyAckSet == cluster.EmptyAckSetWait || p == nil || !w.well(p) || w.isLoaded() {
 		return
 	}
-	most := 2*w.settings.AckLeave + 2*time.Second
+	most := 2*w.settings.AckLeaveTimeout + 2*time.Second
 	if waited := time.Duration(w.now - max(w.chaos.served, b.since)); waited > most {
 		w.violate("clients have waited %s for %s, which is only joining", waited, r.Joining)
 	}
@@ -207,7 +207,7 @@ func (a *agent) audit() {
 			}
 		}
 		a.n.LostOf = errant
-		a.n.Lost = cluster.Lost{What: "some rows", See: "a file", Unacknowledged: !told, Undoable: true, Harmless: !wrote}
+		a.n.Lost = cluster.ErrantSummary{What: "some rows", ReportPath: "a file", Unacknowledged: !told, Undoable: true, NoDataChanged: !wrote}
 		a.look()
 	})
 }

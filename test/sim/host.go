@@ -62,7 +62,7 @@ type address struct {
 }
 
 func newHost(w *world, i int, n cluster.Node) *host {
-	h := &host{w: w, i: i, name: n.Name, data: n.Role == cluster.Data, up: true, gate: gate{mode: reconcile.GateMissing}}
+	h := &host{w: w, i: i, name: n.Name, data: n.Role == cluster.DataRole, up: true, gate: gate{mode: reconcile.GateMissing}}
 	h.rate = 1 + (w.rng.Float64()-0.5)*0.98*w.settings.Drift
 	h.boot = -int64(w.between(time.Minute, time.Hour))
 	if h.data {

@@ -62,7 +62,7 @@ func discardedBacklog(t *telling) {
 	t.until(10*time.Second, "it leaves the ack set", func() bool { return t.members() == string(sole.name) })
 	t.do("the other one lags", func() { sole.srv.lagging = true; t.later(func() { sole.srv.lagging = false }) })
 	t.pass(time.Second)
-	t.do("the first one is back, and is preferred", func() { w.settings.Nodes[next.i].Prefer = 1; reconnect() })
+	t.do("the first one is back, and is preferred", func() { w.settings.Nodes[next.i].Preference = 1; reconnect() })
 	t.perhaps(5*time.Second, func() bool { return next.srv.received().Contains(p.srv.set()) && t.members() == string(sole.name) })
 	t.do("the primary dies before it has joined, and the laggard promises last", func() {
 		t.power(p)

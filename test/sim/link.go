@@ -50,7 +50,7 @@ func (a *agent) ask() {
 		blind = a.hearing.Quiet(sent)
 	}
 	q, whom := a.keeper.Asks(sent, blind)
-	q.Over = a.n.Board.Record.Over
+	q.Over = a.n.Board.Record.Released
 	for _, name := range whom {
 		if voter := w.node(name); !w.stage.askLost(a.h, voter) {
 			a.tell(voter, func(o *agent) { o.asked(a, q, sent) })
@@ -174,7 +174,7 @@ func (w *world) checkPromised() {
 		if h.data && (h.agent == nil || h.frozen > w.now || !h.srv.answers() || !w.calm(h)) {
 			return
 		}
-		if h.data && h != p && !h.srv.replica.started && w.store.record.value.CountsOn(h.name) {
+		if h.data && h != p && !h.srv.replica.started && w.store.record.value.ReliesOn(h.name) {
 			return // it stopped, as something is wrong with its data, just before the store was gone
 		}
 	}
@@ -192,5 +192,5 @@ func (w *world) calm(h *host) bool {
 			return false
 		}
 	}
-	return w.now-h.sick > int64(4*w.settings.Patience()+w.settings.Hang+w.settings.AckLeave+5*time.Second)
+	return w.now-h.sick > int64(4*w.settings.GracePeriod()+w.settings.HangTimeout+w.settings.AckLeaveTimeout+5*time.Second)
 }

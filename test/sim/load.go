@@ -36,7 +36,7 @@ func (w *world) addLoad(seed uint64) {
 		case w.chaos.calm || p == nil:
 		case own.IntN(2) == 0 && takes(p) && !p.srv.locking && !p.srv.large.committing:
 			w.note(LargeTransaction, p)
-			p.srv.commitLarge(size{commit: upTo(3 * s.Hang), transfer: upTo(2 * s.AckLeave), apply: upTo(3 * s.PromoteStall)})
+			p.srv.commitLarge(size{commit: upTo(3 * s.HangTimeout), transfer: upTo(2 * s.AckLeaveTimeout), apply: upTo(3 * s.PromoteStallTimeout)})
 		case h.data && !h.srv.lagging:
 			w.note(SlowApplier, h)
 			h.srv.lagging = true
@@ -56,7 +56,7 @@ func (w *world) isTroubled(h *host) bool {
 
 // isLoaded reports whether a large commit, transfer or rollback may have held up clients lately.
 func (w *world) isLoaded() bool {
-	return w.loadUntil != 0 && w.now < w.loadUntil+int64(2*w.settings.AckLeave+4*time.Second)
+	return w.loadUntil != 0 && w.now < w.loadUntil+int64(2*w.settings.AckLeaveTimeout+4*time.Second)
 }
 
 // hasBacklog reports whether a replica lacks a transaction that takes long to receive or apply.
@@ -82,7 +82,7 @@ func (w *world) checkStall(before, next cluster.Record) {
 		return
 	}
 	c := w.node(before.Primary)
-	if w.well(c) && c.srv.isApplyingLarge() && w.now-c.srv.large.applyingSince > int64(2*w.settings.Beat) &&
+	if w.well(c) && c.srv.isApplyingLarge() && w.now-c.srv.large.applyingSince > int64(2*w.settings.HeartbeatInterval) &&
 		!c.srv.set().Contains(before.Required) {
 		w.violate("%s is given up while it applies a large transaction: %s", c.name, next.Detail)
 	}
@@ -110,7 +110,7 @@ func (w *world) trueLag(primary, replica *server) lagSample {
 
 // watchLag checks, whenever isCalm holds, that every node reports each replica's true lag.
 func (w *world) watchLag(isCalm func() bool) {
-	window := 2 * (w.settings.Beat + w.settings.Tick()) // the age of a reading, and of the primary's position before it
+	window := 2 * (w.settings.HeartbeatInterval + w.settings.PollInterval()) // the age of a reading, and of the primary's position before it
 	history := map[*host][]lagSample{}
 	calmSince := w.now
 	var look func()
@@ -147,14 +147,14 @@ func (w *world) wrongLag(replica *host, recent []lagSample) string {
 		low.time, low.transactions = min(low.time, s.time), min(low.transactions, s.transactions)
 		high.time, high.transactions = max(high.time, s.time), max(high.transactions, s.transactions)
 	}
-	tolerance := w.settings.Beat + high.time/20
-	perBeat := int(w.settings.Beat/(20*ms)) * len(w.clients) // more than the clients write
+	tolerance := w.settings.HeartbeatInterval + high.time/20
+	perBeat := int(w.settings.HeartbeatInterval/(20*ms)) * len(w.clients) // more than the clients write
 	for _, h := range w.nodes {
-		if h.agent == nil || h.agent.n.Board.Record.Epoch != w.store.record.value.Epoch || h.clock().Sub(h.agent.started) < 3*w.settings.Beat {
+		if h.agent == nil || h.agent.n.Board.Record.Epoch != w.store.record.value.Epoch || h.clock().Sub(h.agent.started) < 3*w.settings.HeartbeatInterval {
 			continue
 		}
 		lag := h.agent.last.World.Lags[replica.name]
-		isLowerBound := lag.AtLeast && !w.draw.linked // only beats carry the other agents' measurements
+		isLowerBound := lag.LowerBound && !w.draw.linked // only beats carry the other agents' measurements
 		if !isLowerBound && (!lag.IsExact() || lag.Time < low.time-tolerance) || lag.Time > high.time+tolerance ||
 			int(lag.Transactions) < low.transactions-perBeat || int(lag.Transactions) > high.transactions+len(w.clients) {
 			return fmt.Sprintf("%s reports the lag of %s as %+v; it was %s to %s, and %d to %d transactions",

@@ -29,7 +29,7 @@ func (w *world) helpOut() {
 				continue
 			}
 			if h.data && h != p && h.agent != nil && (h.agent.n.Divergence.Held() != "" || h.srv.replica.problem != "" ||
-				r.CannotFollow(h.agent.n.Server) != "") {
+				r.RecloneReason(h.agent.n.Server) != "") {
 				if !w.result.Forced && w.unreported(h.srv, p.srv, w.store.facts[h.name].value) != "" {
 					continue // nobody throws away what nobody has told of
 				}
@@ -47,7 +47,7 @@ func (w *world) helpOut() {
 	if r.Phase == cluster.PhaseElecting && !r.Force && !w.result.Forced && stuck {
 		w.result.Forced = true
 		w.trace("", "a person forces the election")
-		_, _ = w.store.putRequest(cluster.Request{Schema: cluster.Schema, ID: "force",
+		_, _ = w.store.putRequest(cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: "force",
 			Kind: cluster.RequestFailover, Force: true, By: "somebody"})
 	}
 }

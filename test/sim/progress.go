@@ -25,13 +25,13 @@ func (p *fenceProgress) Watch() (stop func()) {
 		if watch != p.watch {
 			return
 		}
-		a.after(a.n.Settings.Hang/4, sample)
+		a.after(a.n.Settings.HangTimeout/4, sample)
 		srv, now := a.h.srv, a.h.clock()
 		s := detect.Sample{At: now, LogWritten: srv.answers() && !srv.full && srv.large.committing}
 		if left := time.Duration(srv.large.undoneAt - a.w.now); srv.answers() && left > 0 {
 			s.Engine = detect.Engine{At: now, Rows: map[string]uint64{"applier": rowsIn(left)}}
 		}
-		p.progress = p.progress.Observe(s, a.n.Settings.Hang)
+		p.progress = p.progress.Observe(s, a.n.Settings.HangTimeout)
 	}
 	sample()
 	return func() {
@@ -42,9 +42,9 @@ func (p *fenceProgress) Watch() (stop func()) {
 }
 
 func (p *fenceProgress) IsBusy() bool {
-	return p.progress.OfFence().Within(p.a.h.clock(), p.a.n.Settings.Hang)
+	return p.progress.OfFence().Within(p.a.h.clock(), p.a.n.Settings.HangTimeout)
 }
 
 func (p *fenceProgress) IsStalled() bool {
-	return p.since != 0 && p.a.h.clock().Sub(p.since) >= p.a.n.Settings.Hang && !p.IsBusy()
+	return p.since != 0 && p.a.h.clock().Sub(p.since) >= p.a.n.Settings.HangTimeout && !p.IsBusy()
 }

@@ -36,7 +36,7 @@ func (w *world) probeReadiness() {
 		repairs = append(repairs, w.degrade())
 	}
 	w.probeStore()
-	w.awaitReady(w.now+int64(3*w.settings.Beat+w.settings.Hang+storeProbeEvery), repairs)
+	w.awaitReady(w.now+int64(3*w.settings.HeartbeatInterval+w.settings.HangTimeout+storeProbeEvery), repairs)
 }
 
 // awaitReady removes the primary's host as soon as any node's verdict is ready, at the earliest at
@@ -47,7 +47,7 @@ func (w *world) awaitReady(from int64, repairs []func()) {
 		if w.now >= from {
 			verdict = w.bestVerdict()
 		}
-		return verdict.State == cluster.Ready
+		return verdict.State == cluster.FailoverReady
 	}
 	w.chaos.awaits(time.Duration(from-w.now)+5*time.Second, isReady, func(ready bool) {
 		w.trace("", "with %d lasting faults the verdict is %+v", len(repairs), verdict)
@@ -74,7 +74,7 @@ func (w *world) degrade() (repair func()) {
 	h, peer := others[w.rng.IntN(len(others))], w.nodes[w.rng.IntN(len(w.nodes))]
 	request := func(kind cluster.RequestKind) func() {
 		return func() {
-			_, _ = w.store.putRequest(cluster.Request{Schema: cluster.Schema, ID: string(kind) + string(h.name), Kind: kind,
+			_, _ = w.store.putRequest(cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: string(kind) + string(h.name), Kind: kind,
 				Node: h.name, By: "operator"})
 		}
 	}
@@ -137,7 +137,7 @@ func (w *world) bestVerdict() (verdict cluster.Readiness) {
 			continue
 		}
 		n, in := &h.agent.n, h.agent.last.Input
-		if verdict.State != cluster.Ready {
+		if verdict.State != cluster.FailoverReady {
 			verdict = decide.AssessReadiness(n.ForecastWorld(h.agent.last.World, in.Own, in.Now), in.Now)
 		}
 	}
@@ -155,7 +155,7 @@ func (w *world) losePrimary(verdict cluster.Readiness) {
 	lostBefore, lostAt := len(w.missing(old.srv)), w.now // by an earlier forced election
 	old.crash()
 
-	limit := 10*w.settings.Patience() + 2*w.settings.PromoteStall
+	limit := 10*w.settings.GracePeriod() + 2*w.settings.PromoteStallTimeout
 	for _, h := range w.nodes {
 		if h.data {
 			limit += time.Duration(len(h.srv.replica.relay)) * w.draw.apply

@@ -54,7 +54,7 @@ func (s *server) hasBeyond(position gtid.Set) bool {
 
 // heartbeat connects a receiver that is not, and notices what comes in.
 func (s *server) heartbeat() {
-	s.w.after(s.w.settings.Renew, s.heartbeat)
+	s.w.after(s.w.settings.RenewInterval, s.heartbeat)
 	r := &s.replica
 	if !s.answers() || !r.started || r.source == nil {
 		return
@@ -70,7 +70,7 @@ func (s *server) heartbeat() {
 		r.ticks++
 		r.heard = s.w.now
 		s.pump()
-	case time.Duration(s.w.now-r.heard) > 4*s.w.settings.Renew+time.Second:
+	case time.Duration(s.w.now-r.heard) > 4*s.w.settings.RenewInterval+time.Second:
 		r.connected = false
 	}
 }

@@ -21,7 +21,7 @@ func (w *world) retimings(seed uint64) {
 	// The checks know the longer timing: what it allows, the shorter one does.
 	short := w.settings
 	f := []float64{0.3, 0.5, 0.8}[own.IntN(3)]
-	for _, d := range []*time.Duration{&short.Lease, &short.Renew, &short.Call, &short.AckLeave, &short.PromiseWait} {
+	for _, d := range []*time.Duration{&short.Lease, &short.RenewInterval, &short.StoreTimeout, &short.AckLeaveTimeout, &short.PromiseWait} {
 		*d = time.Duration(float64(*d) * f)
 	}
 	from, to := w.settings, short

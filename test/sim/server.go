@@ -78,7 +78,7 @@ type server struct {
 func newServer(w *world, h *host) *server {
 	s := &server{w: w, h: h, id: uint32(h.i + 1), up: true, life: 1, readOnly: true}
 	s.replica.applier = true
-	w.after(w.between(0, w.settings.Renew), s.heartbeat)
+	w.after(w.between(0, w.settings.RenewInterval), s.heartbeat)
 	return s
 }
 
@@ -172,7 +172,7 @@ func (s *server) recount() {
 // heldByMember reports whether a member of the ack set other than those two has
 // a transaction.
 func (w *world) heldByMember(t txn, but *server, nor *host) bool {
-	members := w.store.record.value.Acks().Members
+	members := w.store.record.value.CurrentAckQuorum().Members
 	if len(members) == 0 {
 		return false // what nobody acknowledged is committed for good before it is answered
 	}
@@ -349,9 +349,9 @@ func (s *server) begun() string { return fmt.Sprintf("%s-%d", s.h.name, s.life) 
 func (s *server) fact() (cluster.ServerFact, string) {
 	r := &s.replica
 	f := cluster.ServerFact{
-		Start: s.begun(), Flavor: "mariadb", Version: "10.11.6-MariaDB", ID: s.id,
+		Incarnation: s.begun(), Flavor: "mariadb", Version: "10.11.6-MariaDB", ID: s.id,
 		ReadOnly: s.readOnly, BinLog: true, LogUpdates: true, Executed: s.set(), Marker: s.marker,
-		SemiSrc: cluster.SemiSyncFact{Enabled: s.semiSource, Active: s.semiSource,
+		SemiSyncSource: cluster.SemiSyncFact{Enabled: s.semiSource, Active: s.semiSource,
 			Waiting: len(s.waiting), Clients: s.semiClients()},
 	}
 

@@ -101,7 +101,7 @@ func TestTheChecksSeeWhatIsWrong(t *testing.T) {
 			w.checkTold(p.srv)
 		},
 		"a gate is open for longer than the lease": func(w *world, p, _ *host) {
-			p.extend(p.clock().Add(2 * w.settings.InStore().Lease)) // whoever keeps it
+			p.extend(p.clock().Add(2 * w.settings.ForStoreLease().Lease)) // whoever keeps it
 		},
 		"a primary is replaced that is well": func(w *world, p, _ *host) {
 			next := w.store.record.value

@@ -24,7 +24,7 @@ func (w *world) sites(seed uint64, shape string) {
 	case shape == "5" && own.IntN(2) == 0, shape == "3+2" && own.IntN(2) == 0:
 		at = "a a b b c"
 		if own.IntN(2) == 0 {
-			s.Nodes[4].Role = cluster.Witness
+			s.Nodes[4].Role = cluster.WitnessRole
 		}
 		w.draw.site = own
 	case shape == "3" && own.IntN(4) == 0:
@@ -49,7 +49,7 @@ func (w *world) whereabouts() string {
 	if len(at) == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" in %s (across sites: %t)", strings.Join(at, " "), w.settings.SpansSites())
+	return fmt.Sprintf(" in %s (across sites: %t)", strings.Join(at, " "), w.settings.RequiresRemoteAck())
 }
 
 // siteOf are the hosts of a node's site.
@@ -95,7 +95,7 @@ func (c *chaos) loseSite() {
 func (c *chaos) siteGone() {
 	w := c.w
 	p := w.store.record.value.Primary
-	lost, promised := w.siteOf(p), w.settings.SpansSites() && !w.draw.spare && w.unwell() == "" && w.ableElsewhere()
+	lost, promised := w.siteOf(p), w.settings.RequiresRemoteAck() && !w.draw.spare && w.unwell() == "" && w.ableElsewhere()
 	// One that has just come back acknowledges until it has what it lost, and is missing then.
 	for _, h := range lost {
 		promised = promised && (h == w.node(p) || w.now-h.sick > w.recovery())
@@ -155,8 +155,8 @@ func (w *world) settled() bool {
 	if slices.ContainsFunc(w.nodes, func(h *host) bool { return h.data && len(h.srv.replica.relay) > 0 }) {
 		return false
 	}
-	return !w.settings.SpansSites() || r.Phase == cluster.PhaseSteady && len(r.Acks().Members) > 0 &&
-		!slices.ContainsFunc(r.Acks().Members, func(m cluster.NodeName) bool {
+	return !w.settings.RequiresRemoteAck() || r.Phase == cluster.PhaseSteady && len(r.CurrentAckQuorum().Members) > 0 &&
+		!slices.ContainsFunc(r.CurrentAckQuorum().Members, func(m cluster.NodeName) bool {
 			return slices.Contains(near, w.node(m)) || !w.node(m).srv.replica.acks
 		})
 }
@@ -165,6 +165,6 @@ func (w *world) settled() bool {
 func (w *world) ableElsewhere() bool {
 	near := w.siteOf(w.store.record.value.Primary)
 	return slices.ContainsFunc(w.nodes, func(h *host) bool {
-		return h.data && !slices.Contains(near, h) && w.store.facts[h.name].value.Held == ""
+		return h.data && !slices.Contains(near, h) && w.store.facts[h.name].value.HoldReason == ""
 	})
 }

@@ -37,26 +37,26 @@ func NewStage(c scenario.Cluster, seed uint64, trace bool) *Stage {
 	w := newWorld(Options{Seed: seed, Trace: trace})
 	w.scripted, w.chaos.w, w.chaos.over = true, w, 1
 	ms := time.Millisecond
-	s := cluster.Settings{Cluster: "stage", Durability: cluster.Lossless, Acks: 1, Alone: cluster.AloneContinue,
+	s := cluster.Settings{Cluster: "stage", Durability: cluster.Lossless, Acks: 1, OnEmptyAckSet: cluster.EmptyAckSetContinue,
 		Drift: 0.01, CoolDown: 30 * time.Second,
-		Lease: 750 * ms, Margin: 20 * ms, Beat: time.Second, Hang: time.Second, Drain: 2 * time.Second,
-		PromoteStall: 5 * time.Second}
-	s.Renew, s.Call = s.Lease/4, s.Lease/8
-	s.Handoff, s.AckLeave, s.PromiseWait = max(2*s.Drain, 2*s.Lease), 2*s.Lease, s.Lease/2
+		Lease: 750 * ms, Margin: 20 * ms, HeartbeatInterval: time.Second, HangTimeout: time.Second, DrainTimeout: 2 * time.Second,
+		PromoteStallTimeout: 5 * time.Second}
+	s.RenewInterval, s.StoreTimeout = s.Lease/4, s.Lease/8
+	s.HandoffTimeout, s.AckLeaveTimeout, s.PromiseWait = max(2*s.DrainTimeout, 2*s.Lease), 2*s.Lease, s.Lease/2
 	if c.Async {
 		s.Durability, s.BackFill = cluster.Async, 5*time.Second
 	}
 	if c.Wait {
-		s.Alone = cluster.AloneWait
+		s.OnEmptyAckSet = cluster.EmptyAckSetWait
 	}
 	for i := range c.Servers {
-		s.Nodes = append(s.Nodes, cluster.Node{Name: cluster.NodeName(fmt.Sprintf("db%d", i+1)), Role: cluster.Data})
+		s.Nodes = append(s.Nodes, cluster.Node{Name: cluster.NodeName(fmt.Sprintf("db%d", i+1)), Role: cluster.DataRole})
 	}
 	if c.Witness {
-		s.Nodes = append(s.Nodes, cluster.Node{Name: "w1", Role: cluster.Witness})
+		s.Nodes = append(s.Nodes, cluster.Node{Name: "w1", Role: cluster.WitnessRole})
 	}
 	w.settings = s
-	w.draw = draw{limits: detect.Limits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, Hang: s.Hang},
+	w.draw = draw{limits: detect.Limits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, Hang: s.HangTimeout},
 		timeout: 200 * ms, linked: true,
 		apply: 5 * ms, link: ms, trunc: true}
 	w.assemble()
@@ -68,7 +68,7 @@ func (s *Stage) Begin(ctx context.Context) (scenario.Cast, error) {
 	wrong := ""
 	well := func() bool {
 		wrong = s.w.unwell()
-		if members := s.w.store.record.value.Acks().Members; wrong == "" && s.w.settings.Durability == cluster.Lossless &&
+		if members := s.w.store.record.value.CurrentAckQuorum().Members; wrong == "" && s.w.settings.Durability == cluster.Lossless &&
 			len(members) != len(s.w.settings.DataNodes())-1 {
 			wrong = fmt.Sprintf("the ack set is %v", members)
 		}
@@ -144,7 +144,7 @@ func (s *Stage) Look(context.Context) (scenario.Observation, error) {
 		if _, announced := h.has(); announced {
 			sight.Address = append(sight.Address, string(h.name))
 		}
-		if h.agent != nil && h.agent.n.Outcome.Why != cluster.Nothing && !slices.Contains(sight.Why, h.agent.n.Outcome.Why) {
+		if h.agent != nil && h.agent.n.Outcome.Why != cluster.NoReason && !slices.Contains(sight.Why, h.agent.n.Outcome.Why) {
 			sight.Why = append(sight.Why, h.agent.n.Outcome.Why)
 		}
 	}
@@ -291,7 +291,7 @@ func (s *Stage) loseStoreLeader() error {
 
 // ask asks as a person would.
 func (s *Stage) ask(a scenario.Action, to cluster.NodeName) error {
-	q := cluster.Request{Schema: cluster.Schema, ID: fmt.Sprintf("r%d", len(s.w.why)),
+	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: fmt.Sprintf("r%d", len(s.w.why)),
 		Kind: cluster.RequestSwitchover, To: to, By: "somebody"}
 	if a == scenario.Failover {
 		q.Kind = cluster.RequestFailover
@@ -306,8 +306,8 @@ func (s *Stage) ask(a scenario.Action, to cluster.NodeName) error {
 // held names a node that a person has to provision anew, and will.
 func (s *Stage) held() string {
 	for n, f := range s.w.store.facts {
-		if f.value.Held != "" {
-			return fmt.Sprintf("%s: %s", n, f.value.Held)
+		if f.value.HoldReason != "" {
+			return fmt.Sprintf("%s: %s", n, f.value.HoldReason)
 		}
 	}
 	return ""

@@ -203,7 +203,7 @@ func (s *store) call(a *agent, what operation, within time.Duration, apply func(
 
 	w.after(a.h.wait(within), func() { answer(0, errNoAnswer) })
 	if !s.reachable(i) || w.chance(w.chaos.storeLoss) {
-		inTouch := s.reachable(i) || w.now-s.inTouch[i] < int64(w.settings.Call)
+		inTouch := s.reachable(i) || w.now-s.inTouch[i] < int64(w.settings.StoreTimeout)
 		if s.serves() && inTouch && w.chance(0.3) {
 			w.after(w.between(0, 2*w.settings.Lease), func() { // it was on its way all the same
 				if s.serves() {

@@ -167,7 +167,7 @@ func clockIsOff(t *telling, by time.Duration) {
 		})
 		t.do("its server is started", dead.srv.start)
 		t.until(15*time.Second, "all is well again",
-			func() bool { return w.unwell() == "" && len(t.record().Acks().Members) == 2 })
+			func() bool { return w.unwell() == "" && len(t.record().CurrentAckQuorum().Members) == 2 })
 		t.do("the clock is set right", func() { t.p.wallOff = 0 })
 	}
 

@@ -157,7 +157,7 @@ func leavesTooEarly(t *telling) {
 	w, p := t.w, t.p
 	leaves, stays := t.others[0], t.others[1]
 	t.agentDies(leaves)
-	t.pass(w.settings.AckLeave - 700*ms)
+	t.pass(w.settings.AckLeaveTimeout - 700*ms)
 	t.do("the other gets nothing any more", func() { w.store.leader = leaves.i; t.apart(p.i, stays.i) })
 	t.cutOff(leaves)
 	t.pass(200 * ms)
@@ -176,7 +176,7 @@ func oldWord(t *telling) {
 	t.pass(3 * time.Second)
 	t.do("clients pause", func() { w.stage.quiet = true })
 	t.agentDies(leaves)
-	cut := w.now + int64(w.settings.AckLeave)
+	cut := w.now + int64(w.settings.AckLeaveTimeout)
 	underWay := false
 	t.do("a word of the one that lags is under way for long", func() {
 		w.store.leader = leaves.i
@@ -189,8 +189,8 @@ func oldWord(t *telling) {
 		}
 	})
 
-	t.perhaps(w.settings.Beat+100*ms, func() bool { return underWay })
-	t.pass(2 * w.settings.Call)
+	t.perhaps(w.settings.HeartbeatInterval+100*ms, func() bool { return underWay })
+	t.pass(2 * w.settings.StoreTimeout)
 	received := loses.srv.received()
 	t.do("its server restarts, and receives nothing any more", func() {
 		t.apart(p.i, loses.i)
@@ -200,7 +200,7 @@ func oldWord(t *telling) {
 
 	t.perhaps(0, func() bool { return !loses.srv.received().Contains(received) })
 	t.cutOff(leaves)
-	t.perhaps(500*ms, func() bool { return w.store.facts[loses.name].value.Server.Held().Contains(received) })
+	t.perhaps(500*ms, func() bool { return w.store.facts[loses.name].value.Server.Transactions().Contains(received) })
 	t.pass(30 * ms)
 	t.do("the primary dies", func() { t.power(p) })
 	t.pass(8 * time.Second)

@@ -73,7 +73,7 @@ func lateAnswer(t *telling) {
 	t.do("the answer to the one after that comes late, and it hears nothing else", func() {
 		w.stage.answer = func(h *host, o operation) time.Duration {
 			if h == p && o == renews {
-				return w.settings.Call - 15*ms
+				return w.settings.StoreTimeout - 15*ms
 			}
 			return 0
 		}
@@ -82,7 +82,7 @@ func lateAnswer(t *telling) {
 
 	newest = w.store.lease.rev
 	t.perhaps(time.Second, func() bool { return w.store.lease.rev != newest })
-	t.perhaps(100*ms, func() bool { return w.store.facts[p.name].value.Fenced == epoch })
+	t.perhaps(100*ms, func() bool { return w.store.facts[p.name].value.FencedEpoch == epoch })
 	t.perhaps(100*ms, func() bool { return t.record().Epoch > epoch })
 	t.pass(50 * ms) // the answer comes
 	t.do("it is cut off", func() { t.isolate(p) })
@@ -103,7 +103,7 @@ func fencedAndServing(t *telling) {
 		p.agent.deliver(func() { p.agent.n.Leaving = true; p.agent.look() })
 	})
 
-	t.until(300*ms, "it says that it is fenced", func() bool { return w.store.facts[p.name].value.Fenced == epoch })
+	t.until(300*ms, "it says that it is fenced", func() bool { return w.store.facts[p.name].value.FencedEpoch == epoch })
 	t.do("it is killed, and started again", func() {
 		p.killAgent()
 		w.stage.late = func(h *host, o operation) time.Duration {
@@ -162,7 +162,7 @@ func lateWord(t *telling) {
 
 	t.perhaps(350*ms, func() bool { return takes(p) })
 	t.do("it does not hear of what becomes of that", func() { t.deaf(p) })
-	t.perhaps(600*ms, func() bool { return w.store.facts[p.name].value.Fenced == epoch })
+	t.perhaps(600*ms, func() bool { return w.store.facts[p.name].value.FencedEpoch == epoch })
 	if t.comes(200*ms, func() bool { return t.record().Epoch > epoch }) {
 		t.do("it is cut off", func() { t.isolate(p) })
 		t.pass(time.Second)
@@ -223,8 +223,8 @@ func goesOnMeanwhile(t *telling) {
 	w, p := t.w, t.p
 	epoch := t.record().Epoch
 	t.do("firewalls are slow", func() { w.stage.slowBlock = 2 * time.Second })
-	t.do("its machine is paused", func() { p.pause(w.settings.Patience()+time.Second, true) })
-	t.perhaps(w.settings.Patience()+time.Second, func() bool { return t.record().Phase == cluster.PhaseElecting })
+	t.do("its machine is paused", func() { p.pause(w.settings.GracePeriod()+time.Second, true) })
+	t.perhaps(w.settings.GracePeriod()+time.Second, func() bool { return t.record().Phase == cluster.PhaseElecting })
 
 	r := t.others[0]
 	before := r.srv.received()

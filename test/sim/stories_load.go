@@ -40,7 +40,7 @@ func lagOnEveryNode(t *telling) {
 // largeTransactionIsNoFailure: each stage takes several times the timeouts, and nothing moves.
 func largeTransactionIsNoFailure(t *telling) {
 	s, epoch := t.w.settings, t.record().Epoch
-	z := size{commit: 4 * s.Hang, transfer: 3 * s.AckLeave, apply: 2 * s.PromoteStall}
+	z := size{commit: 4 * s.HangTimeout, transfer: 3 * s.AckLeaveTimeout, apply: 2 * s.PromoteStallTimeout}
 	t.do("a large transaction", func() { t.p.srv.commitLarge(z) })
 	t.comes(z.commit+z.transfer+z.apply+time.Second, func() bool {
 		t.never("the epoch changes", t.record().Epoch != epoch)
@@ -63,7 +63,7 @@ func (t *telling) losePrimaryOnce(within time.Duration) {
 
 // lostWhileApplying: all replicas are within one transaction that takes several times timing.promote_stall.
 func lostWhileApplying(t *telling) {
-	apply := 4 * t.w.settings.PromoteStall
+	apply := 4 * t.w.settings.PromoteStallTimeout
 	t.do("a large transaction", func() { t.p.srv.commitLarge(size{commit: 100 * ms, apply: apply}) })
 	t.pass(time.Second)
 	t.losePrimaryOnce(apply + 10*time.Second)
@@ -79,7 +79,7 @@ func lostWhileSending(t *telling) {
 // lostWhileAllLag: all replicas need longer than timing.promote_stall for their relay logs.
 func lostWhileAllLag(t *telling) {
 	t.slowDown(t.others...)
-	t.pass(2 * t.w.settings.PromoteStall)
+	t.pass(2 * t.w.settings.PromoteStallTimeout)
 	t.losePrimaryOnce(time.Minute)
 }
 
@@ -89,7 +89,7 @@ func (t *telling) switchWithinLimit(to *host) (moved, blocked bool) {
 	w, limit := t.w, t.w.settings.BlockLimit()
 	t.do("a switchover to "+string(to.name), func() { _ = t.ask(scenario.Switchover, to.name) })
 	writableAt := w.now
-	t.comes(w.settings.CatchUpLimit()+2*w.settings.Handoff, func() bool {
+	t.comes(w.settings.CatchUpLimit()+2*w.settings.HandoffTimeout, func() bool {
 		if takes(t.p) || takes(to) {
 			t.never(fmt.Sprintf("clients were blocked for %s", time.Duration(w.now-writableAt)),
 				blocked && w.now-writableAt > int64(limit))
@@ -115,7 +115,7 @@ func switchToSlowCandidate(t *telling) {
 
 // switchBesideLargeTransaction: the candidate needs longer than timing.handoff for one transaction.
 func switchBesideLargeTransaction(t *telling) {
-	t.do("a large transaction", func() { t.p.srv.commitLarge(size{commit: 100 * ms, apply: 2 * t.w.settings.Handoff}) })
+	t.do("a large transaction", func() { t.p.srv.commitLarge(size{commit: 100 * ms, apply: 2 * t.w.settings.HandoffTimeout}) })
 	t.pass(2 * time.Second)
 	moved, _ := t.switchWithinLimit(t.others[0])
 	t.never("the switchover fails although the candidate catches up", !moved)

@@ -42,7 +42,7 @@ func droppedAndKnown(t *telling) {
 	held := r.srv.received()
 	t.perhaps(time.Second, func() bool {
 		f := w.store.facts[r.name].value
-		return t.record().Phase == cluster.PhaseElecting && f.Epoch == t.record().Epoch && f.Server.Held().Contains(held) &&
+		return t.record().Phase == cluster.PhaseElecting && f.Epoch == t.record().Epoch && f.Server.Transactions().Contains(held) &&
 			(f.Promise == nil || f.Promise.Epoch < f.Epoch)
 	})
 
@@ -119,7 +119,7 @@ func restartsWhilePromoted(t *telling) {
 
 	t.perhaps(2*time.Second, func() bool { return takes(c) })
 	t.pass(600 * ms)
-	t.perhaps(0, func() bool { return len(t.record().Acks().Members) > 0 && takes(c) })
+	t.perhaps(0, func() bool { return len(t.record().CurrentAckQuorum().Members) > 0 && takes(c) })
 	t.do("it restarts, and its agent, too", func() {
 		c.sicken()
 		c.killAgent()
@@ -146,10 +146,10 @@ func cutOffOnItsWayBack(t *telling) {
 	t.do("it comes up again", p.srv.start)
 	next := w.node(t.record().Primary)
 	t.perhaps(10*time.Second, func() bool {
-		return t.record().Joining == p.name || slices.Contains(t.record().Acks().Members, p.name)
+		return t.record().Joining == p.name || slices.Contains(t.record().CurrentAckQuorum().Members, p.name)
 	})
 	t.do("and does not reach the next one", func() { w.store.leader = t.witness().i; t.apart(p.i, next.i) })
-	t.perhaps(5*time.Second, func() bool { return !slices.Contains(t.record().Acks().Members, p.name) })
+	t.perhaps(5*time.Second, func() bool { return !slices.Contains(t.record().CurrentAckQuorum().Members, p.name) })
 	t.pass(time.Second)
 	t.point()
 }

@@ -16,7 +16,7 @@ const longLease = 4 * time.Second
 // lengthen has the next agents of a host ask for a long lease, as while new settings come into force.
 func (t *telling) lengthen(h *host) {
 	s := t.w.settings
-	s.Pace, s.Lease = s.Patience(), longLease
+	s.Grace, s.Lease = s.GracePeriod(), longLease
 	h.timing = &s
 }
 
@@ -108,7 +108,7 @@ func overLongAgo(t *telling) {
 	t.do("the primary's agent stands still for longer than its lease, and is the first to say so", func() {
 		t.freeze(p, w.settings.Lease+50*ms)
 		w.stage.late = func(_ *host, o operation) time.Duration {
-			if o == swaps && w.store.facts[p.name].value.Fenced < epoch {
+			if o == swaps && w.store.facts[p.name].value.FencedEpoch < epoch {
 				return -1
 			}
 			return 0
@@ -116,7 +116,7 @@ func overLongAgo(t *telling) {
 	})
 	t.perhaps(5*time.Second, func() bool {
 		r := t.record()
-		return r.Epoch > epoch && r.Phase == cluster.PhaseSteady && r.Primary == p.name && r.Over != nil
+		return r.Epoch > epoch && r.Phase == cluster.PhaseSteady && r.Primary == p.name && r.Released != nil
 	})
 	t.pass(2 * time.Second)
 	witnessBound(t)
@@ -129,7 +129,7 @@ func candidateGivesUp(t *telling) {
 	grantedLate(t, t.witness())
 	t.perhaps(longLease/2, func() bool { return t.w.store.lease.value.Holder == c.name })
 	t.do("the candidate's agent is told to stop", func() { t.stop(c) })
-	t.perhaps(time.Second, func() bool { over := t.record().Over; return over != nil && over.Node == c.name })
+	t.perhaps(time.Second, func() bool { over := t.record().Released; return over != nil && over.Node == c.name })
 	t.do("it is started again", func() { t.restart(c) })
 	outlasted(t)
 }

@@ -224,7 +224,9 @@ func (t *telling) end() {
 func (t *telling) record() cluster.Record { return t.w.store.record.value }
 
 // members is the ack set in words.
-func (t *telling) members() string { return strings.Join(names(t.record().Acks().Members), " ") }
+func (t *telling) members() string {
+	return strings.Join(names(t.record().CurrentAckQuorum().Members), " ")
+}
 
 func names(nodes []cluster.NodeName) (all []string) {
 	for _, n := range nodes {

@@ -46,7 +46,7 @@ func TestNumbersLeftOutWithoutTheMarker(t *testing.T) {
 	waited := 0
 	for seed := range uint64(storySeeds) {
 		if told := stories[i].with(directions{unmarked: true}, seed, false); strings.Contains(told.Wrong,
-			string(cluster.NobodyToPromote)) {
+			string(cluster.NoEligibleCandidate)) {
 			waited++
 		}
 	}

@@ -21,14 +21,14 @@ const spare = cluster.NodeName("w9")
 func (h *host) set() (cluster.Settings, string) {
 	s := h.settings()
 	if h.w.draw.spare && !h.spared {
-		s.Nodes = append(slices.Clone(s.Nodes), cluster.Node{Name: spare, Role: cluster.Witness})
+		s.Nodes = append(slices.Clone(s.Nodes), cluster.Node{Name: spare, Role: cluster.WitnessRole})
 	}
 	return s, h.called
 }
 
 // strikeVersions has one of these faults begin.
 func (c *chaos) strikeVersions(f Fault, h *host) {
-	w, l := c.w, c.w.settings.Patience()
+	w, l := c.w, c.w.settings.GracePeriod()
 	restart := func(h *host) {
 		h.sicken()
 		h.killAgent()

@@ -40,7 +40,7 @@ func candidate(server db.Server, asks func(context.Context, cluster.NodeName, Qu
 	host := &executor.Host{Database: server, InUse: new(sync.Mutex), Opening: new(sync.Mutex)}
 	return &Taker{Ask: asks, InSession: host.InSession, Progressed: func(string) {}, Log: slog.New(slog.DiscardHandler),
 		Settings: func() cluster.Settings {
-			return cluster.Settings{BackFill: budget, Lease: lease, Renew: 10 * time.Millisecond, Durability: cluster.Async}
+			return cluster.Settings{BackFill: budget, Lease: lease, RenewInterval: 10 * time.Millisecond, Durability: cluster.Async}
 		},
 		Observe: func(ctx context.Context) (cluster.ServerFact, error) {
 			o, err := server.Observe(ctx)

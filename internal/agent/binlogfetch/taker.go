@@ -72,7 +72,7 @@ func (t *Taker) fill(ctx context.Context, s reconcile.Step) (timeline.BackFill, 
 
 	// It has an end of its own: no candidate is given up meanwhile because one transaction
 	// takes long.
-	defer clock.Repeat(limited, t.Settings().Tick(), func() {
+	defer clock.Repeat(limited, t.Settings().PollInterval(), func() {
 		n++
 		t.Progressed(fmt.Sprintf("back-fill from %s, %d", s.Node, n))
 	})()
@@ -197,7 +197,7 @@ func (t *Taker) takeIn(ctx, limited context.Context, given gtid.Set) {
 // which nothing moves for a while ends.
 func (t *Taker) askTail(ctx context.Context, of cluster.NodeName, q Question) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	quiet := max(backFillQuiet, t.Settings().Patience())
+	quiet := max(backFillQuiet, t.Settings().GracePeriod())
 	late := time.AfterFunc(quiet, func() { cancel(fmt.Errorf("the agent of %s does not answer", of)) })
 	stream, err := t.Ask(ctx, of, q)
 	if err != nil {

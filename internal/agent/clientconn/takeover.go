@@ -77,7 +77,7 @@ func (t *Takeover) Tend(in reconcile.Input) {
 func owed(in reconcile.Input, of cluster.NodeName, since cluster.Instant) owing {
 	r := in.Record
 	f, known := in.Peers[of]
-	if known && f.Network.State != "" && f.Network.State != cluster.Up {
+	if known && f.Network.State != "" && f.Network.State != cluster.HealthUp {
 		known = false // whatever it did, its clients have not heard of it
 	}
 	switch {
@@ -87,7 +87,7 @@ func owed(in reconcile.Input, of cluster.NodeName, since cluster.Instant) owing 
 		if known && f.ClientsReset >= r.Epoch {
 			return owesNothing
 		}
-		if in.Now.Sub(since) < 2*in.Settings.Patience() {
+		if in.Now.Sub(since) < 2*in.Settings.GracePeriod() {
 			return owesLater
 		}
 	case known && f.ClientsReset > 0 && f.ClientsReset+1 >= r.Epoch:

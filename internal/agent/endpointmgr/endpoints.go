@@ -39,7 +39,7 @@ type Options struct {
 	ServerTLS func(cluster.NodeName) *dbtls.Client
 	// Report is told where all of them lead whenever one has something new to say, one
 	// call after the other.
-	Report func([]cluster.Lead)
+	Report func([]cluster.EndpointStatus)
 }
 
 // A Set is the endpoints that this node leads. Central ones it leads to itself for as long
@@ -58,7 +58,7 @@ type Set struct {
 func Open(o Options) (*Set, error) {
 	s := &Set{o: o, at: o.Config.ServerAddresses()}
 	for i, e := range o.Config.Endpoints {
-		if o.Config.Mode == cluster.Observe || !o.Config.LeadsEndpoint(i) {
+		if o.Config.Mode == cluster.ModeObserve || !o.Config.LeadsEndpoint(i) {
 			continue
 		}
 		kind := o.Config.KindOf(i)
@@ -149,7 +149,7 @@ func (s *Set) saw(e *led, now endpoint.State) {
 	e.history.tell(s.o.Timeline, e.state, now)
 	e.state = now
 
-	var leads []cluster.Lead
+	var leads []cluster.EndpointStatus
 	for _, e := range s.all {
 		if e.state.Want.Node != "" || e.state.Problem != nil {
 			leads = append(leads, e.shown(s.o.Config.Node))

@@ -50,19 +50,19 @@ func (r *rig) has(central, own endpoint.Endpoint) {
 
 // TestWhoLeadsWhat: one endpoint is central, of the other one this host has its own.
 func TestWhoLeadsWhat(t *testing.T) {
-	serves := cluster.Fact{Node: "db2", Serving: 5}
-	own := func(to cluster.NodeName) []cluster.Lead {
-		return []cluster.Lead{{On: "db1", Endpoint: "proxy", Kind: "own", Wanted: to, To: to, Settled: true}}
+	serves := cluster.Fact{Node: "db2", ServingEpoch: 5}
+	own := func(to cluster.NodeName) []cluster.EndpointStatus {
+		return []cluster.EndpointStatus{{On: "db1", Endpoint: "proxy", Kind: "own", Wanted: to, To: to, Settled: true}}
 	}
 	for name, tt := range map[string]struct {
 		phase        cluster.Phase
 		primary      cluster.NodeName
 		change       func(r *rig, in *reconcile.Input)
 		central, own cluster.NodeName
-		shown        []cluster.Lead // of this node
+		shown        []cluster.EndpointStatus // of this node
 	}{
 		"the primary leads both to itself": {cluster.PhaseSteady, "db1", func(*rig, *reconcile.Input) {}, "db1", "db1",
-			append([]cluster.Lead{{Endpoint: "app", Kind: "central", Wanted: "db1", To: "db1", Settled: true}}, own("db1")...)},
+			append([]cluster.EndpointStatus{{Endpoint: "app", Kind: "central", Wanted: "db1", To: "db1", Settled: true}}, own("db1")...)},
 		"a replica leads what is its own to the primary": {cluster.PhaseSteady, "db2", func(_ *rig, in *reconcile.Input) {
 			in.Lease = lease.Lease{}
 		}, "", "db2", own("db2")},
@@ -117,7 +117,7 @@ func TestWhatStandsByAndIsNotReadyIsShown(t *testing.T) {
 	r.has(&leadable{}, &leadable{})
 	bgp := r.add(config.Endpoint{Name: "bgp"}, "frr", false, &leadable{})
 	r.saw(bgp, endpoint.State{Name: "bgp", Kind: "frr", Problem: errors.New("the router refuses us")})
-	want := []cluster.Lead{{On: "db1", Endpoint: "bgp", Kind: "frr", Because: "the router refuses us"}}
+	want := []cluster.EndpointStatus{{On: "db1", Endpoint: "bgp", Kind: "frr", Because: "the router refuses us"}}
 	if diff := cmp.Diff(want, r.shown()); diff != "" {
 		t.Errorf("shown:\n%s", diff)
 	}

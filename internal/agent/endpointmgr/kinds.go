@@ -75,7 +75,7 @@ func (o opening) note() string {
 // nodeOf is whose server has an address.
 func (o opening) nodeOf(a netip.Addr) (cluster.NodeName, bool) {
 	for _, n := range o.config.Nodes {
-		if n.Role == cluster.Data && n.Address == a {
+		if n.Role == cluster.DataRole && n.Address == a {
 			return n.Name, true
 		}
 	}
@@ -86,7 +86,7 @@ func (o opening) nodeOf(a netip.Addr) (cluster.NodeName, bool) {
 func (o opening) servers() []tmpl.Server {
 	var all []tmpl.Server
 	for _, n := range o.config.Nodes {
-		if n.Role == cluster.Data {
+		if n.Role == cluster.DataRole {
 			all = append(all, tmpl.Server{Node: n.Name, Address: n.Address, Port: o.config.ServerOf(n.Name).Port})
 		}
 	}

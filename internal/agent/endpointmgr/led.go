@@ -20,10 +20,10 @@ type led struct {
 }
 
 // shown is where it leads, as other nodes and people see it.
-func (e *led) shown(self cluster.NodeName) cluster.Lead {
+func (e *led) shown(self cluster.NodeName) cluster.EndpointStatus {
 	s := e.state
-	lead := cluster.Lead{Endpoint: s.Name, Kind: string(s.Kind), Wanted: s.Want.Node, To: s.Got.Node, Settled: s.Settled,
-		Told: s.Told, Unseen: s.Want.Node != "" && !s.Looked && !s.Told, Blind: s.Blind, Repaired: s.Repaired}
+	lead := cluster.EndpointStatus{Endpoint: s.Name, Kind: string(s.Kind), Wanted: s.Want.Node, To: s.Got.Node, Settled: s.Settled,
+		Unverifiable: s.Told, TargetUnknown: s.Want.Node != "" && !s.Looked && !s.Told, ObservationStale: s.Blind, RepairCount: s.Repaired}
 	if s.Want.Node == "" || e.own {
 		lead.On = self
 	}

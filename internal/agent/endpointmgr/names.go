@@ -30,7 +30,7 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 		Replicas: d.Replicas, TTL: d.TTL, Stale: d.Stale}
 	for _, n := range c.Nodes {
 		known := server.Node{Name: n.Name, Address: n.Address}
-		if n.Role == cluster.Data {
+		if n.Role == cluster.DataRole {
 			known.Port = uint16(c.ServerOf(n.Name).Port)
 		}
 		z.Nodes = append(z.Nodes, known)

@@ -72,13 +72,13 @@ func TestWhereTheNamesLead(t *testing.T) {
 		"a candidate that does not serve yet": {phase(cluster.PhasePromoting, "db2", "db1"), "db1", onlyDB3},
 		"one that serves": {func(n *named) {
 			phase(cluster.PhasePromoting, "db2", "db1")(n)
-			n.change("db2", func(s *decide.Seen[cluster.Fact]) { s.Value.Serving = 6 })
+			n.change("db2", func(s *decide.Seen[cluster.Fact]) { s.Value.ServingEpoch = 6 })
 		}, "db2", onlyDB3},
 		"this one is, and does not serve yet": {phase(cluster.PhasePromoting, "db3", "db1"),
 			"db1", []cluster.NodeName{"db2"}},
 		"this one is, and serves": {func(n *named) {
 			phase(cluster.PhasePromoting, "db3", "db1")(n)
-			n.in.Own.Serving = 6
+			n.in.Own.ServingEpoch = 6
 		}, "db3", []cluster.NodeName{"db2"}},
 		"a replica that says nothing any more": {func(n *named) {
 			n.change("db2", func(s *decide.Seen[cluster.Fact]) { s.At = 95 * second })
@@ -98,11 +98,11 @@ func TestWhereTheNamesLead(t *testing.T) {
 		"one in maintenance": {func(n *named) {
 			n.in.Record = n.in.Record.WithMaintenance(cluster.Maintenance{Node: "db2"})
 		}, "db1", onlyDB3},
-		"none is well": {func(n *named) { delete(n.Board.Facts, "db2"); n.in.Own.Held = "diverged" },
+		"none is well": {func(n *named) { delete(n.Board.Facts, "db2"); n.in.Own.HoldReason = "diverged" },
 			"db1", []cluster.NodeName{"db1"}},
 		"none is, and nobody instead": {func(n *named) {
 			delete(n.Board.Facts, "db2")
-			n.in.Own.Held,
+			n.in.Own.HoldReason,
 				n.zone.orPrimary = "diverged", false
 		}, "db1", nil},
 		"the store was lost for long":     {func(n *named) { n.in.Now = 150 * second }, "db1", both},
@@ -137,7 +137,7 @@ func TestWhatCannotBeBelievedIsNoNewsForTheZone(t *testing.T) {
 		t.Errorf("with a record that cannot be read, it counts as heard at %s", time.Duration(got.HeardAt))
 	}
 	n.w.Unreadable = ""
-	n.change("db2", func(s *decide.Seen[cluster.Fact]) { s.Rev, s.At, s.Value.Held = 70, 130*second, "diverged" })
+	n.change("db2", func(s *decide.Seen[cluster.Fact]) { s.Rev, s.At, s.Value.HoldReason = 70, 130*second, "diverged" })
 	n.in.Own.Server.Executed = gtid.MustParse("0-1-201")
 	n.Lag.Saw(130*second, gtid.MustParse("0-1-201"))
 	n.hearAndName()

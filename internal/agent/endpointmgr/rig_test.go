@@ -31,7 +31,7 @@ type rig struct {
 	log      *endpointtest.Log
 
 	mu    sync.Mutex
-	leads []cluster.Lead
+	leads []cluster.EndpointStatus
 	news  chan struct{}
 }
 
@@ -39,8 +39,8 @@ func newRig() *rig {
 	r := &rig{log: &endpointtest.Log{}, news: make(chan struct{}, 1),
 		timeline: timeline.NewRecorder(timeline.Options{Node: "db1", Now: clock.Now}),
 		Node:     node.Node{Self: "db1", Board: node.NewBoard(), Conditions: node.Conditions{}}}
-	r.Settings.Nodes = []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data}}
-	r.Board.Record = cluster.Record{Schema: cluster.Schema, Epoch: 5, Phase: cluster.PhasePromoting, Primary: "db1"}
+	r.Settings.Nodes = []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}
+	r.Board.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhasePromoting, Primary: "db1"}
 	r.Board.RecordRev = 51
 	r.timeline.Saw(r.Board.Record, r.Board.RecordRev)
 	return r
@@ -52,7 +52,7 @@ func (r *rig) options(c *config.Config) Options {
 	return Options{Config: c, Timeline: r.timeline, Log: log, Wall: time.Now, Report: r.heard}
 }
 
-func (r *rig) heard(leads []cluster.Lead) {
+func (r *rig) heard(leads []cluster.EndpointStatus) {
 	r.mu.Lock()
 	r.leads = leads
 	r.mu.Unlock()
@@ -63,7 +63,7 @@ func (r *rig) heard(leads []cluster.Lead) {
 }
 
 // shown is where the endpoints lead, as this node says it.
-func (r *rig) shown() []cluster.Lead {
+func (r *rig) shown() []cluster.EndpointStatus {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.leads
@@ -141,7 +141,7 @@ func (r *rig) looks() (reconcile.Input, node.Senses) {
 
 // lead has this node serve, so that the endpoints are led here.
 func (r *rig) lead() {
-	r.Board.SawFact("db1", cluster.Fact{Node: "db1", Serving: 5}, 60, clock.Now())
+	r.Board.SawFact("db1", cluster.Fact{Node: "db1", ServingEpoch: 5}, 60, clock.Now())
 	in, s := r.looks()
 	r.Lead(in, r.World(s))
 }
@@ -173,7 +173,7 @@ func (r *rig) status(name string) string {
 // condition is what the node says is wrong with its endpoints once its term is steady.
 func (r *rig) condition() string {
 	r.Leads, r.Board.Record.Phase = r.shown(), cluster.PhaseSteady
-	r.Assess(cluster.Fact{Node: "db1", Serving: 5})
+	r.Assess(cluster.Fact{Node: "db1", ServingEpoch: 5})
 	r.Board.Record.Phase = cluster.PhasePromoting
 	return r.Conditions[cluster.EndpointWrong].Detail
 }

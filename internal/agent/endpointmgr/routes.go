@@ -44,7 +44,7 @@ func openRoutes(o opening) (endpoint.Endpoint, error) {
 	r := route.Options{Owner: o.config.Cluster + "/" + o.Name, Addresses: o.config.RoutedAddresses(),
 		Ways: map[cluster.NodeName][]route.Way{}}
 	for _, n := range o.config.Nodes {
-		if n.Role != cluster.Data {
+		if n.Role != cluster.DataRole {
 			continue
 		}
 		for _, w := range o.config.WaysTo(n, o.Route) {

@@ -50,19 +50,19 @@ type Audit struct {
 }
 
 // told is that for the others.
-func (a Audit) told() cluster.Lost {
+func (a Audit) told() cluster.ErrantSummary {
 	if a.err != nil {
 		why := a.err.Error()
-		return cluster.Lost{What: "not known yet: " + why, InTheWay: "they could not be looked at: " + why}
+		return cluster.ErrantSummary{What: "not known yet: " + why, UndoObstacle: "they could not be looked at: " + why}
 	}
 	what := a.Summary.Headline()
 	if a.since != nil {
 		what += " (" + a.since.String() + ")"
 	}
 	inTheWay := a.Summary.Undo.InTheWay
-	return cluster.Lost{
-		What: what, See: filepath.Join(a.Dir, txreport.ReportFile), Undoable: inTheWay == "", InTheWay: inTheWay,
-		Unacknowledged: a.Summary.Acknowledged() == txreport.NotAcknowledged, Harmless: a.Summary.ChangedNothing(),
+	return cluster.ErrantSummary{
+		What: what, ReportPath: filepath.Join(a.Dir, txreport.ReportFile), Undoable: inTheWay == "", UndoObstacle: inTheWay,
+		Unacknowledged: a.Summary.Acknowledged() == txreport.NotAcknowledged, NoDataChanged: a.Summary.ChangedNothing(),
 		ForeignAcks: a.foreignAcks,
 	}
 }
@@ -221,7 +221,7 @@ func (a *auditor) table(ctx context.Context, database, table string) (txreport.T
 // answered to nobody (docs/dev/safety.md, 15 to 19).
 func (s seen) acknowledged() (of func(gtid.Set) txreport.Acknowledged, why string) {
 	maybe := func(gtid.Set) txreport.Acknowledged { return txreport.MaybeAnswered }
-	t, forced := s.term, s.record.Forced
+	t, forced := s.term, s.record.ForcedEpoch
 	switch {
 	case !s.lossless:
 		return maybe, "durability.mode is async: commits are answered at once"

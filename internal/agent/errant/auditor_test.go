@@ -36,12 +36,12 @@ func TestWhatClientsMayHaveBeenTold(t *testing.T) {
 			"0-1-105", txreport.MaybeAnswered},
 		"it does not remember a term": {with(func(s *seen) { s.term = Term{} }),
 			"0-1-105", txreport.MaybeAnswered},
-		"an election since was forced": {with(func(s *seen) { s.record.Forced = 6 }),
+		"an election since was forced": {with(func(s *seen) { s.record.ForcedEpoch = 6 }),
 			"0-1-105", txreport.MaybeAnswered},
-		"one before was forced": {with(func(s *seen) { s.record.Forced = 4 }),
+		"one before was forced": {with(func(s *seen) { s.record.ForcedEpoch = 4 }),
 			"0-1-105", txreport.NotAcknowledged},
 		"another server's, and an election was forced before": {
-			with(func(s *seen) { s.record.Forced = 4; s.term.Ended = gtid.MustParse("0-2-110") }),
+			with(func(s *seen) { s.record.ForcedEpoch = 4; s.term.Ended = gtid.MustParse("0-2-110") }),
 			"0-2-105", txreport.MaybeAnswered},
 		"another server's, and no election was ever forced": {
 			with(func(s *seen) { s.term.Ended = gtid.MustParse("0-2-110") }), "0-2-105", txreport.NotAcknowledged},
@@ -64,7 +64,7 @@ func TestWhatClientsMayHaveBeenTold(t *testing.T) {
 // TestATermIsRemembered: with what the server had at its end.
 func TestATermIsRemembered(t *testing.T) {
 	var kept Term
-	n := &node.Node{Self: "db1", Mode: cluster.Active, Board: node.NewBoard(), Conditions: node.Conditions{},
+	n := &node.Node{Self: "db1", Mode: cluster.ModeActive, Board: node.NewBoard(), Conditions: node.Conditions{},
 		Settings: cluster.Settings{Durability: cluster.Lossless}}
 	n.Board.RecordRev = 1
 	see := func(primary cluster.NodeName, epoch cluster.Epoch, server cluster.ServerFact) {

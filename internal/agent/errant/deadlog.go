@@ -63,7 +63,7 @@ func (d *deadLogs) look(s seen) {
 	news := s.up() != d.now.up() || s.life() != d.now.life() || s.settled != d.now.settled
 	d.now = s
 	if s.up() && s.life() != "" && s.life() != d.afterL {
-		d.after, d.afterL = s.server.Held(), s.life()
+		d.after, d.afterL = s.server.Transactions(), s.life()
 	}
 	d.mu.Unlock()
 	if news {

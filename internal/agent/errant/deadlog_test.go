@@ -41,7 +41,7 @@ func (d *server) sign(t *testing.T, settled bool, others ...gtid.Set) seen {
 		t.Fatal(err)
 	}
 	return seen{self: "db3", record: cluster.Record{Epoch: 7, Primary: "db1"}, server: o.Server,
-		term: Term{Epoch: 5, Life: o.Server.Start}, settled: settled, others: others}
+		term: Term{Epoch: 5, Life: o.Server.Incarnation}, settled: settled, others: others}
 }
 
 // TestWhatCrashRecoveryDropsIsWrittenDown: a primary's server is killed with a
@@ -183,7 +183,7 @@ func TestALogThatHeldNothingElseIsNotKept(t *testing.T) {
 // later audit says that something may be missing.
 func TestALogThatCannotBeKeptIsSaid(t *testing.T) {
 	logs, _ := deadLogOf(t, &server{}, 1<<20)
-	logs.look(seen{self: "db3", server: cluster.ServerFact{Start: "first"}, term: Term{Epoch: 5, Life: "first"}})
+	logs.look(seen{self: "db3", server: cluster.ServerFact{Incarnation: "first"}, term: Term{Epoch: 5, Life: "first"}})
 	logs.KeepLog(within(t))
 	kept, err := logs.copies()
 	if err != nil || len(kept) != 1 {
@@ -204,7 +204,7 @@ func TestALogThatCannotBeKeptIsSaid(t *testing.T) {
 	}
 	for range mostKeptLogs + 2 {
 		logs.now.term.Life += "x"
-		logs.now.server.Start = logs.now.term.Life
+		logs.now.server.Incarnation = logs.now.term.Life
 		logs.KeepLog(within(t))
 	}
 

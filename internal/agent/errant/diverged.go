@@ -31,8 +31,8 @@ type Options struct {
 	Patience time.Duration     // until it is known what only this server has
 	Log      *slog.Logger
 
-	Found   func(errant gtid.Set, lost cluster.Lost) // what an audit found
-	Dropped func(detail string)                      // what crash recovery dropped; empty: nothing
+	Found   func(errant gtid.Set, lost cluster.ErrantSummary) // what an audit found
+	Dropped func(detail string)                               // what crash recovery dropped; empty: nothing
 }
 
 // Data is that of this host's server, as far as it differs from the others'.
@@ -56,7 +56,7 @@ func (d *Data) Look(n *node.Node, was Term) Term {
 	term := was.next(n, d.deadLogs.has)
 	s := see(n, term)
 	d.auditor.look(s)
-	if n.Mode == cluster.Active {
+	if n.Mode == cluster.ModeActive {
 		d.deadLogs.look(s)
 	}
 	return term

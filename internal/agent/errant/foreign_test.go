@@ -11,8 +11,8 @@ import (
 
 func TestTerm_ForeignAcksOutliveAgentRestart(t *testing.T) {
 	primary := func() *node.Node {
-		n := &node.Node{Self: "db1", Mode: cluster.Active, Board: node.NewBoard(), Settings: cluster.Settings{Durability: cluster.Lossless},
-			Server: cluster.ServerFact{State: cluster.ServerUp, ID: 1, Start: "s", Executed: gtid.MustParse("0-1-110")}}
+		n := &node.Node{Self: "db1", Mode: cluster.ModeActive, Board: node.NewBoard(), Settings: cluster.Settings{Durability: cluster.Lossless},
+			Server: cluster.ServerFact{State: cluster.ServerUp, ID: 1, Incarnation: "s", Executed: gtid.MustParse("0-1-110")}}
 		n.SawRecord(cluster.Record{Epoch: 5, Primary: "db1"}, 1, 1)
 		return n
 	}

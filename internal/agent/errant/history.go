@@ -153,7 +153,7 @@ func (w *HistoryWatch) sample(o db.Observation, last continuity.Sample) (continu
 	done := make(chan continuity.Sample, 1)
 	go func() { // not awaited: a read from a stalled disk cannot be interrupted
 		srv, h := o.Server, o.History
-		s := continuity.Sample{Start: srv.Start, UUID: srv.UUID, Writable: !srv.ReadOnly, HasChannel: h.HasChannel,
+		s := continuity.Sample{Start: srv.Incarnation, UUID: srv.UUID, Writable: !srv.ReadOnly, HasChannel: h.HasChannel,
 			Applying: srv.Replica.Applier, Logged: h.Logged, Base: h.Base}
 		s.Data, _ = fileIs(filepath.Join(h.DataDir, systemTablespace))
 		s.Oldest, _ = oldestLog(h, last.Oldest)

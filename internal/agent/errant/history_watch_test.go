@@ -19,12 +19,12 @@ func TestHistoryWatch_KeepsAChangeUntilAllNodesAreRepaired(t *testing.T) {
 	read := func(context.Context) (db.Observation, error) { return db.Observation{}, nil }
 	for _, step := range []struct {
 		name  string
-		reset *cluster.Reset
+		reset *cluster.HistoryReset
 		want  string
 	}{
-		{"recorded", &cluster.Reset{ID: "reset", Outdated: []cluster.NodeName{"db2"}}, "reset"},
+		{"recorded", &cluster.HistoryReset{ID: "reset", Outdated: []cluster.NodeName{"db2"}}, "reset"},
 		{"dropped from the record", nil, "reset"},
-		{"repaired", &cluster.Reset{ID: "reset"}, ""},
+		{"repaired", &cluster.HistoryReset{ID: "reset"}, ""},
 	} {
 		o, err := w.Observe(t.Context(), read, cluster.Record{Reset: step.reset}, true)
 		if err != nil || o.Server.History.ID != step.want {

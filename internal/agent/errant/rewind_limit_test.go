@@ -14,10 +14,10 @@ func TestAudit_ReportsTheRowLimitOfARewind(t *testing.T) {
 		t.Fatalf("audit: %v, %v", found, err)
 	}
 	forecast := found.told()
-	if forecast.Undoable || !strings.Contains(forecast.InTheWay, "more than 100000") {
+	if forecast.Undoable || !strings.Contains(forecast.UndoObstacle, "more than 100000") {
 		t.Fatalf("the audit reports %+v, want the row limit", forecast)
 	}
-	if _, err := d.rewind(); err == nil || !strings.Contains(err.Error(), forecast.InTheWay) {
-		t.Errorf("the rewind returned %v, want the audit's reason %q", err, forecast.InTheWay)
+	if _, err := d.rewind(); err == nil || !strings.Contains(err.Error(), forecast.UndoObstacle) {
+		t.Errorf("the rewind returned %v, want the audit's reason %q", err, forecast.UndoObstacle)
 	}
 }

@@ -35,11 +35,11 @@ func (t Term) Equal(o Term) bool {
 // the server held.
 func (t Term) next(n *node.Node, has func(life string) bool) Term {
 	r, srv := n.Board.Record, n.Server
-	if n.Mode != cluster.Active || n.Board.RecordRev == 0 {
+	if n.Mode != cluster.ModeActive || n.Board.RecordRev == 0 {
 		return t
 	}
 
-	unkept := func(life string) bool { return life != "" && srv.Start != life && !has(life) }
+	unkept := func(life string) bool { return life != "" && srv.Incarnation != life && !has(life) }
 	_, unsure := n.Conditions[cluster.SemiSyncOff]
 	now := t
 	switch {
@@ -50,7 +50,7 @@ func (t Term) next(n *node.Node, has func(life string) bool) Term {
 		}
 		if srv.State == cluster.ServerUp && !srv.ReadOnly {
 			now.Unkept = now.Unkept || t.continues() && unkept(t.Life)
-			now.Life = srv.Start
+			now.Life = srv.Incarnation
 		}
 		now.Waited = now.Waited && !unsure
 		now.ForeignAcks = n.Foreign.Acks.Uncompensated || now.ForeignAcks && !n.Foreign.Verified
@@ -95,9 +95,9 @@ func see(n *node.Node, t Term) seen {
 	r := n.Board.Record
 	s := seen{self: n.Self, record: r, server: n.Server, errant: n.Divergence.Errant, term: t,
 		lossless: n.Settings.Durability == cluster.Lossless,
-		settled:  r.Phase == cluster.PhaseSteady && n.Board.Facts[r.Primary].Value.Serving == r.Epoch}
+		settled:  r.Phase == cluster.PhaseSteady && n.Board.Facts[r.Primary].Value.ServingEpoch == r.Epoch}
 	for _, other := range n.Settings.DataNodes() {
-		held := n.Board.Facts[other].Value.Server.Held()
+		held := n.Board.Facts[other].Value.Server.Transactions()
 		switch {
 		case other == n.Self:
 		case r.Primary == other:
@@ -112,4 +112,4 @@ func see(n *node.Node, t Term) seen {
 func (s seen) up() bool { return s.server.State == cluster.ServerUp }
 
 // life is that of the server, as it was seen last.
-func (s seen) life() string { return s.server.Start }
+func (s seen) life() string { return s.server.Incarnation }

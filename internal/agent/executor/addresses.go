@@ -29,7 +29,7 @@ func (h *Host) bind(ctx context.Context, epoch cluster.Epoch) (node.Result, erro
 	}
 
 	_, peers := h.Situation()
-	err := h.Addresses.Bind(ctx, until, cluster.ByMAC(peers))
+	err := h.Addresses.Bind(ctx, until, cluster.NodesByMAC(peers))
 	addresses := h.LookAtAddresses(ctx)
 	r := node.Result{Addresses: &addresses}
 	if ctx.Err() == nil { // called off, it says nothing of them

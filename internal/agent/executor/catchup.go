@@ -111,7 +111,7 @@ func (f *follower) awaitStatementsWithinLimit(ctx context.Context) (waited bool,
 func (f *follower) awaitShortRound(ctx context.Context, mayRefuse bool) (refusal string, err error) {
 	h, settings := f.h, f.tracker.Settings
 	short := budgetOf(settings).round
-	f.read(ctx, settings.Patience()) // connects, which must not count as part of a round
+	f.read(ctx, settings.GracePeriod()) // connects, which must not count as part of a round
 	var primary, target gtid.Set
 	var began cluster.Instant
 	for inRound := false; !f.unreadable; {
@@ -120,7 +120,7 @@ func (f *follower) awaitShortRound(ctx context.Context, mayRefuse bool) (refusal
 			target, began = primary, h.Time.Now()
 		}
 		elapsed := h.Time.Now().Sub(began)
-		if inRound && f.hasApplied(ctx, target, settings.Patience()) {
+		if inRound && f.hasApplied(ctx, target, settings.GracePeriod()) {
 			if elapsed <= short {
 				return "", nil
 			}
@@ -183,7 +183,7 @@ func (f *follower) read(ctx context.Context, timeout time.Duration) {
 func (f *follower) sample(ctx context.Context, primary gtid.Set) {
 	_, facts := f.h.Situation()
 	f.tracker.Add(catchup.Sample{At: f.h.Time.Now(), Primary: primary, Candidate: f.executed,
-		Working: facts[f.tracker.Candidate].Server.Replica.Backlog.Current.IsWorking()})
+		Working: facts[f.tracker.Candidate].Server.Replica.Backlog.Current.IsProgressing()})
 	f.delayCommits(ctx, f.tracker.CommitDelay)
 	f.h.Progressed(f.tracker.DescribeProgress() + f.failures())
 }

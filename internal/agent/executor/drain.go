@@ -85,7 +85,7 @@ func (r *retries) next(err error, s cluster.Settings) (pause time.Duration, agai
 		return r.pause, true
 	}
 	again, r.metLock = !r.metLock, true
-	return max(r.pause, min(s.Drain, s.Handoff/4)), again
+	return max(r.pause, min(s.DrainTimeout, s.HandoffTimeout/4)), again
 }
 
 // isServing reports whether clients can write here. If so, no final position of this epoch has
@@ -185,7 +185,7 @@ func verb(query string) string {
 // or when the time for that is over.
 func (h *Host) awaitTransactions(ctx context.Context, session db.Session) error {
 	var seen transactions
-	for deadline := h.Time.Now().Add(h.Settings().Drain); h.Time.Now() < deadline; {
+	for deadline := h.Time.Now().Add(h.Settings().DrainTimeout); h.Time.Now() < deadline; {
 		open, err := session.OpenTransactions(ctx)
 		if err != nil {
 			return fmt.Errorf("look for open transactions: %w", err)

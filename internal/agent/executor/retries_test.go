@@ -32,7 +32,7 @@ func TestRetries_HeldLockIsRetriedOnce(t *testing.T) {
 			var schedule retries
 			var pauses []time.Duration
 			for range 3 {
-				if pause, again := schedule.next(err, cluster.Settings{Drain: 10 * sec, Handoff: 20 * sec}); again {
+				if pause, again := schedule.next(err, cluster.Settings{DrainTimeout: 10 * sec, HandoffTimeout: 20 * sec}); again {
 					pauses = append(pauses, pause)
 				}
 			}

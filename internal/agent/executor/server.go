@@ -90,7 +90,7 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 // word, with the position read after the stop.
 func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Epoch) (node.Result, error) {
 	var none node.Result
-	others := h.Settings().OtherData(h.Self)
+	others := h.Settings().DataNodesExcept(h.Self)
 	err := h.timed(timeline.StepBlock, func() error { return h.Gate.Block(ctx, others...) })
 	if err != nil && !errors.Is(err, ErrNoGate) {
 		return none, fmt.Errorf("block the path to the old source: %w", err)
@@ -98,7 +98,7 @@ func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Ep
 
 	p := cluster.Promise{Epoch: epoch}
 	_, peers := h.Situation()
-	life := peers[h.Self].Server.Start // as it was read last: if that is an old one, this is done again
+	life := peers[h.Self].Server.Incarnation // as it was read last: if that is an old one, this is done again
 	// A default channel from outside the cluster is the operator's, and acknowledged nothing of ours.
 	outside, keep := peers[h.Self].Server.OutsideDefaultChannel()
 	err = h.timed(timeline.StepStopReceiver, func() error {
@@ -118,14 +118,14 @@ func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Ep
 		return none, fmt.Errorf("read the position after the receiver stopped: %w", err)
 	}
 	switch {
-	case keep && server.Replica.Outside != outside.Source:
+	case keep && server.Replica.ExternalSource != outside.Source:
 		return none, errors.New("the default replication channel was changed meanwhile")
 	case keep:
 		p.Received, p.Executed, p.Marker = server.Executed, server.Executed, server.Marker
 	case server.Replica.Started || server.Replica.Receiver:
 		return none, errors.New("the receiver is running again")
 	}
-	if p.Start = server.Start; p.Start != life {
+	if p.Incarnation = server.Incarnation; p.Incarnation != life {
 		return none, errors.New("the server restarted meanwhile")
 	}
 

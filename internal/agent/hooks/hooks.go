@@ -54,7 +54,7 @@ const queued = 16
 // New has a node's hooks ready; an agent that only observes has none.
 func New(o Options) *Set {
 	s := &Set{o: o, asked: map[string]bool{}, failed: map[string]string{}}
-	if o.Config.Mode == cluster.Active {
+	if o.Config.Mode == cluster.ModeActive {
 		for _, h := range o.Config.Hooks {
 			s.all = append(s.all, hook{h, make(chan moment, queued)})
 		}

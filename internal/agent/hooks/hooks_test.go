@@ -50,7 +50,7 @@ func hooksOn(node cluster.NodeName, all ...config.Hook) *hooked {
 		}
 	}
 	h := &hooked{told: make(chan [2]string, 8)}
-	h.Set = New(Options{Config: &config.Config{Node: node, Cluster: "shop", Mode: cluster.Active, Hooks: all},
+	h.Set = New(Options{Config: &config.Config{Node: node, Cluster: "shop", Mode: cluster.ModeActive, Hooks: all},
 		Log:      slog.New(slog.NewTextHandler(&h.log, nil)),
 		Timeline: timeline.NewRecorder(timeline.Options{Node: node, Now: clock.Now}),
 		Answer:   func(request, why string) { h.told <- [2]string{request, why} },

@@ -105,7 +105,7 @@ func (c *Claims) Run(ctx context.Context) {
 func (c *Claims) answer(ctx context.Context, e vip.Event) (other claim, ours bool) {
 	record, facts := c.Situation()
 	mac := e.MAC.String()
-	other = claim{of: e.Address.String(), mac: e.MAC, node: cluster.ByMAC(facts)[mac],
+	other = claim{of: e.Address.String(), mac: e.MAC, node: cluster.NodesByMAC(facts)[mac],
 		virtual: e.Address.MAC.String() == mac}
 	if rightful(c.Self, record, c.Held(), clock.Now()) {
 		if err := c.Addresses.Reannounce(); err != nil {

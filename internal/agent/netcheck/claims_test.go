@@ -54,7 +54,7 @@ func TestAClaimNamesTheNodeOrSaysThatItIsNone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := claim{of: "10.0.0.9", mac: hw, node: cluster.ByMAC(peers)[mac]}
+		c := claim{of: "10.0.0.9", mac: hw, node: cluster.NodesByMAC(peers)[mac]}
 		if c.node != want.node || c.reason() != want.reason || c.String() != want.text {
 			t.Errorf("%s: %s, %q", c.reason(), c.node, c)
 		}

@@ -89,10 +89,10 @@ func (m mine) judgeOne(l looked, s vip.Lookup, found *amiss) {
 	if r := s.Routed; r != nil && home.Here && !l.came[s.IP] {
 		switch {
 		case r.Answered:
-			found.add(s.IP, cluster.AddressUnseen, by, "what is sent to %s via %s is answered elsewhere than at %s",
+			found.add(s.IP, cluster.AddressUnverified, by, "what is sent to %s via %s is answered elsewhere than at %s",
 				s.IP, r.Via, m.self)
 		case l.came[m.own] && m.own.Is6() == s.IP.Is6(): // otherwise echoes may not come through at all
-			found.add(s.IP, cluster.AddressUnseen, by, "what is sent to %s via %s does not come to %s",
+			found.add(s.IP, cluster.AddressUnverified, by, "what is sent to %s via %s does not come to %s",
 				s.IP, r.Via, m.self)
 		}
 	}
@@ -116,9 +116,9 @@ func (m mine) judgeOne(l looked, s vip.Lookup, found *amiss) {
 	switch {
 	case len(s.Here) > 0: // it would not hear us
 	case !here && len(s.Answers) == 0:
-		found.add(s.IP, cluster.AddressUnseen, by, "nobody answers for %s", s.IP)
+		found.add(s.IP, cluster.AddressUnverified, by, "nobody answers for %s", s.IP)
 	case !here:
-		found.add(s.IP, cluster.AddressUnseen, by, "%s does not answer for %s", m.self, s.IP)
+		found.add(s.IP, cluster.AddressUnverified, by, "%s does not answer for %s", m.self, s.IP)
 	}
 
 	if s.Cached != "" && s.Cached != home.MAC && !slices.Contains(home.Other, s.Cached) {
@@ -126,7 +126,7 @@ func (m mine) judgeOne(l looked, s vip.Lookup, found *amiss) {
 		if s.Fixed {
 			how = "a permanent neighbour entry sends what is for %s to %s"
 		}
-		found.add(s.IP, cluster.AddressUnseen, by, how, s.IP, m.named(s.Cached))
+		found.add(s.IP, cluster.AddressUnverified, by, how, s.IP, m.named(s.Cached))
 	}
 }
 

@@ -24,7 +24,7 @@ func primary() (mine, netip.Addr) {
 	facts := map[cluster.NodeName]cluster.Fact{"db1": {MACs: []string{macDB1}}, "db2": {MACs: []string{macDB2}},
 		"db3": {MACs: []string{macDB3}}}
 	return mine{self: "db2", homes: map[netip.Addr]vip.Home{ip: {MAC: macDB2, Other: []string{macOther}}},
-		owners: cluster.ByMAC(facts)}, ip
+		owners: cluster.NodesByMAC(facts)}, ip
 }
 
 func answers(macs ...string) []vip.Answer {
@@ -52,7 +52,7 @@ func TestWhatOthersSeeOfAnAddress(t *testing.T) {
 		"it cannot look": {vip.Lookup{Interface: "eth0", Wrong: "operation not permitted"}, nil,
 			"10.77.0.10: cannot look: operation not permitted"},
 		"nobody answers": {vip.Lookup{Interface: "eth0"}, map[cluster.Reason]string{
-			cluster.AddressUnseen: "nobody answers for 10.77.0.10 (seen from db3)"}, "nobody answers for 10.77.0.10"},
+			cluster.AddressUnverified: "nobody answers for 10.77.0.10 (seen from db3)"}, "nobody answers for 10.77.0.10"},
 		"a node answers, too": {vip.Lookup{Interface: "eth0", Answers: answers(macDB2, macDB1)}, map[cluster.Reason]string{
 			cluster.AddressDuplicate: "db1 (02:00:00:00:00:11) also answers for 10.77.0.10 (seen from db3)"},
 			"10.77.0.10 answers with 02:00:00:00:00:12, 1.5 ms and with 02:00:00:00:00:11 (db1), 3 ms"},
@@ -61,16 +61,16 @@ func TestWhatOthersSeeOfAnAddress(t *testing.T) {
 				cluster.AddressForeign: "00:50:56:00:00:99 also answers for 10.77.0.10: it is none of our hosts (seen from db3)"},
 			"10.77.0.10 answers with 00:50:56:00:00:99, 1.5 ms and with 02:00:00:00:00:12, 3 ms"},
 		"only the host before answers": {vip.Lookup{Interface: "eth0", Answers: answers(macDB1)}, map[cluster.Reason]string{
-			cluster.AddressDuplicate: "db1 (02:00:00:00:00:11) also answers for 10.77.0.10 (seen from db3)",
-			cluster.AddressUnseen:    "db2 does not answer for 10.77.0.10 (seen from db3)"},
+			cluster.AddressDuplicate:  "db1 (02:00:00:00:00:11) also answers for 10.77.0.10 (seen from db3)",
+			cluster.AddressUnverified: "db2 does not answer for 10.77.0.10 (seen from db3)"},
 			"10.77.0.10 answers with 02:00:00:00:00:11 (db1), 1.5 ms"},
 		"its kernel knows the host before": {vip.Lookup{Interface: "eth0", Answers: answers(macDB2), Cached: macDB1},
 			map[cluster.Reason]string{
-				cluster.AddressUnseen: "what is for 10.77.0.10 still goes to 02:00:00:00:00:11 (db1) (seen from db3)"},
+				cluster.AddressUnverified: "what is for 10.77.0.10 still goes to 02:00:00:00:00:11 (db1) (seen from db3)"},
 			"10.77.0.10 answers with 02:00:00:00:00:12, 1.5 ms (its kernel had 02:00:00:00:00:11 (db1))"},
 		"somebody has written an entry": {vip.Lookup{Interface: "eth0", Answers: answers(macDB2), Cached: macForeign,
 			Fixed: true}, map[cluster.Reason]string{
-			cluster.AddressUnseen: "a permanent neighbour entry sends what is for 10.77.0.10 to 00:50:56:00:00:99 (seen from db3)"},
+			cluster.AddressUnverified: "a permanent neighbour entry sends what is for 10.77.0.10 to 00:50:56:00:00:99 (seen from db3)"},
 			"10.77.0.10 answers with 02:00:00:00:00:12, 1.5 ms (its kernel had 00:50:56:00:00:99)"},
 		"it has the address itself": {vip.Lookup{Interface: "eth0", Here: []string{"10.77.0.10/24 on eth0"}},
 			map[cluster.Reason]string{

@@ -166,7 +166,7 @@ func (o *Observers) mend(ctx context.Context, before, now amiss) {
 func (o *Observers) look(ctx context.Context, nodes []cluster.NodeName,
 	told func(cluster.NodeName) bool) (mine, []looked) {
 	_, facts := o.Situation()
-	own := mine{self: o.Self, own: o.Own, owners: cluster.ByMAC(facts), servers: byServer(facts)}
+	own := mine{self: o.Self, own: o.Own, owners: cluster.NodesByMAC(facts), servers: byServer(facts)}
 	var err error
 	if own.homes, err = o.Homes(); err != nil {
 		o.Log.WarnContext(ctx, "look where the addresses are here", "err", err)

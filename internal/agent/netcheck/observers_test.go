@@ -192,7 +192,7 @@ func TestOthersLookAfterATakeover(t *testing.T) {
 		// The lease is over: nobody is asked any more.
 		n.see("w1", vip.Lookup{Interface: "ens3"})
 		time.Sleep(slow + 2*soon)
-		if got := n.settled(); got.said[cluster.AddressUnseen] == "" {
+		if got := n.settled(); got.said[cluster.AddressUnverified] == "" {
 			t.Errorf("nobody answers, and it says %v", got.said)
 		}
 		in.Lease = lease.Lease{}
@@ -277,7 +277,7 @@ func TestANodeBehindARouterLooksByEchoes(t *testing.T) {
 				go func() { defer close(done); n.Run(ctx) }()
 				n.Tend(tookOver(clock.Now()))
 				time.Sleep(soon + 2*earWait)
-				said := n.settled().said[cluster.AddressUnseen]
+				said := n.settled().said[cluster.AddressUnverified]
 				if told := n.events()["seen-from w1"]; len(told) == 0 || told[0] != tt.told || said != tt.said {
 					t.Errorf("on the timeline: %q, want %q\nsaid: %q, want %q", told, tt.told, said, tt.said)
 				}

@@ -31,14 +31,14 @@ type tracking struct {
 }
 
 // state is how the network counts now.
-func (t *tracking) state() cluster.LayerState {
+func (t *tracking) state() cluster.HealthState {
 	switch {
 	case t.lost:
-		return cluster.Down
+		return cluster.HealthDown
 	case t.bad > 0 || t.back:
-		return cluster.Suspect
+		return cluster.HealthSuspect
 	}
-	return cluster.Up
+	return cluster.HealthUp
 }
 
 // looked takes in one look, which began then.
@@ -69,7 +69,7 @@ type TrackerOptions struct {
 	Config func() *config.Config // that is in force now; which networks there are does not change
 	Log    *slog.Logger
 	// Report is told how they count, all in one, whenever that changes.
-	Report func(cluster.LayerView)
+	Report func(cluster.HealthResult)
 }
 
 // Run watches the clients' networks that the configuration names, each by itself, so that
@@ -86,11 +86,11 @@ func Run(ctx context.Context, o TrackerOptions) {
 	}
 
 	var mu sync.Mutex
-	seen := make([]cluster.LayerView, len(c.Detection.Track))
+	seen := make([]cluster.HealthResult, len(c.Detection.Track))
 	var trackers sync.WaitGroup
 	for i, t := range c.Detection.Track {
 		trackers.Go(func() {
-			o.track(ctx, asker, t, func(v cluster.LayerView) {
+			o.track(ctx, asker, t, func(v cluster.HealthResult) {
 				mu.Lock()
 				defer mu.Unlock()
 				seen[i] = v
@@ -106,8 +106,8 @@ func Run(ctx context.Context, o TrackerOptions) {
 }
 
 // worst is all tracked networks in one: as bad as the worst, which is named.
-func worst(all []cluster.LayerView) cluster.LayerView {
-	for _, s := range []cluster.LayerState{cluster.Down, cluster.Suspect, cluster.Up} {
+func worst(all []cluster.HealthResult) cluster.HealthResult {
+	for _, s := range []cluster.HealthState{cluster.HealthDown, cluster.HealthSuspect, cluster.HealthUp} {
 		var evidence []string
 		found := false
 		for _, v := range all {
@@ -120,10 +120,10 @@ func worst(all []cluster.LayerView) cluster.LayerView {
 			}
 		}
 		if found {
-			return cluster.LayerView{State: s, Evidence: strings.Join(evidence, "; ")}
+			return cluster.HealthResult{State: s, Evidence: strings.Join(evidence, "; ")}
 		}
 	}
-	return cluster.LayerView{}
+	return cluster.HealthResult{}
 }
 
 // linkProber is what track needs of a vip.Asker.
@@ -134,9 +134,9 @@ type linkProber interface {
 
 // track looks at one network until ctx ends, quicker after a bad look, and says how it
 // counts whenever that changes.
-func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.Track, say func(cluster.LayerView)) {
+func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.Track, say func(cluster.HealthResult)) {
 	var track tracking
-	var said cluster.LayerView
+	var said cluster.HealthResult
 	for next := range clock.Rounds(ctx, nil) {
 		c := o.Config()
 		d, settings := c.Detection, c.Settings()
@@ -150,14 +150,14 @@ func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.Tr
 
 		// By the time one is sure, every node has looked: of a gateway that fails
 		// all of them, none is to believe that it alone is cut off.
-		limit := max(settings.Patience(), d.Normal+d.Timeout.Host+settings.Tick())
+		limit := max(settings.GracePeriod(), d.Normal+d.Timeout.Host+settings.PollInterval())
 		track.looked(wrong == "", began, clock.Now(), limit, d.Failures, d.Recover)
-		v := cluster.LayerView{State: track.state(), Evidence: wrong}
-		if wrong == "" && v.State != cluster.Up {
+		v := cluster.HealthResult{State: track.state(), Evidence: wrong}
+		if wrong == "" && v.State != cluster.HealthUp {
 			v.Evidence = said.Evidence // good again, and not for long enough to be believed
 		}
 		every := d.Normal
-		if v.State != cluster.Up {
+		if v.State != cluster.HealthUp {
 			every = d.Critical
 		}
 		next.Reset(every)

@@ -62,7 +62,7 @@ func TestATrackedNetwork(t *testing.T) {
 			if track.back != tt.back {
 				t.Errorf("back and not believed yet: %t, want %t", track.back, tt.back)
 			}
-			if n := len(tt.looks); n > 0 && (track.state() == cluster.Up) != (tt.looks[n-1].well && !tt.lost && !tt.back) {
+			if n := len(tt.looks); n > 0 && (track.state() == cluster.HealthUp) != (tt.looks[n-1].well && !tt.lost && !tt.back) {
 				t.Errorf("state %s after a last look that was good: %t", track.state(), tt.looks[n-1].well)
 			}
 		})
@@ -70,20 +70,20 @@ func TestATrackedNetwork(t *testing.T) {
 }
 
 func TestSeveralTrackedNetworksAreAsBadAsTheWorst(t *testing.T) {
-	up, suspect := cluster.LayerView{State: cluster.Up},
-		cluster.LayerView{State: cluster.Suspect, Evidence: "eth2 is slow"}
-	down := cluster.LayerView{State: cluster.Down, Evidence: "eth1 has no carrier"}
+	up, suspect := cluster.HealthResult{State: cluster.HealthUp},
+		cluster.HealthResult{State: cluster.HealthSuspect, Evidence: "eth2 is slow"}
+	down := cluster.HealthResult{State: cluster.HealthDown, Evidence: "eth1 has no carrier"}
 	for name, tt := range map[string]struct {
-		all  []cluster.LayerView
-		want cluster.LayerView
+		all  []cluster.HealthResult
+		want cluster.HealthResult
 	}{
-		"not looked at yet": {[]cluster.LayerView{{}, {}}, cluster.LayerView{}},
-		"all are well":      {[]cluster.LayerView{up, up}, up},
-		"one is suspect":    {[]cluster.LayerView{up, suspect}, suspect},
-		"one is down":       {[]cluster.LayerView{down, suspect, up}, down},
-		"two are down": {[]cluster.LayerView{down, down},
-			cluster.LayerView{State: cluster.Down, Evidence: "eth1 has no carrier; eth1 has no carrier"}},
-		"one is not looked at yet": {[]cluster.LayerView{up, {}}, up},
+		"not looked at yet": {[]cluster.HealthResult{{}, {}}, cluster.HealthResult{}},
+		"all are well":      {[]cluster.HealthResult{up, up}, up},
+		"one is suspect":    {[]cluster.HealthResult{up, suspect}, suspect},
+		"one is down":       {[]cluster.HealthResult{down, suspect, up}, down},
+		"two are down": {[]cluster.HealthResult{down, down},
+			cluster.HealthResult{State: cluster.HealthDown, Evidence: "eth1 has no carrier; eth1 has no carrier"}},
+		"one is not looked at yet": {[]cluster.HealthResult{up, {}}, up},
 	} {
 		if got := worst(tt.all); got != tt.want {
 			t.Errorf("%s: %+v, want %+v", name, got, tt.want)

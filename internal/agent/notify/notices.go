@@ -56,7 +56,7 @@ func (t *Teller) Look(w decide.World, own cluster.Fact, out decide.Outcome, now 
 		}
 	}
 	for node := range v.Conditions {
-		if w.Record.Maintained(node) != nil {
+		if w.Record.MaintenanceOf(node) != nil {
 			delete(v.Conditions, node) // nobody is alarmed by it
 		}
 	}

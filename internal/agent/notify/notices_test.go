@@ -77,7 +77,7 @@ func TestPeopleAreToldWhatIsOutOfOrder(t *testing.T) {
 	w := decide.World{Self: "db1", Facts: map[cluster.NodeName]decide.Seen[cluster.Fact]{}}
 	w.Record = cluster.Record{Primary: "db1", Maintenance: []cluster.Maintenance{{Node: "db3"}}}
 	for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
-		w.Settings.Nodes = append(w.Settings.Nodes, cluster.Node{Name: n, Role: cluster.Data})
+		w.Settings.Nodes = append(w.Settings.Nodes, cluster.Node{Name: n, Role: cluster.DataRole})
 		w.Facts[n] = decide.Seen[cluster.Fact]{At: now, Value: cluster.Fact{Node: n, Conditions: []cluster.Condition{
 			{Reason: cluster.ReplicaBroken, Detail: "on " + string(n)},
 			{Reason: cluster.ObserveOnly, Detail: "it only watches"}}}}
@@ -90,7 +90,7 @@ func TestPeopleAreToldWhatIsOutOfOrder(t *testing.T) {
 		}}}
 
 	own := cluster.Fact{Node: "db1", Conditions: []cluster.Condition{{Reason: cluster.ServerDown, Detail: "here"}}}
-	out := decide.Outcome{Why: cluster.NobodyToPromote, Detail: "nobody is left"}
+	out := decide.Outcome{Why: cluster.NoEligibleCandidate, Detail: "nobody is left"}
 	teller.Look(w, own, out, now, time.Now(), nil)
 	if got, want := strings.Join(told, " "), "nobody-to-promote server-down replication-broken"; got != want {
 		t.Errorf("told: %s, want %s", got, want)

@@ -175,7 +175,7 @@ func TestWhatADeadSpeakerDidNotTellTheNextOneTells(t *testing.T) {
 
 func TestANodeWithoutTheStoreSpeaksForItself(t *testing.T) {
 	s := on("db3")
-	s.Alone, s.Held, s.HeldDetail = true, cluster.StoreSilent, "no majority answers"
+	s.Alone, s.Held, s.HeldDetail = true, cluster.StoreUnavailable, "no majority answers"
 	s.has("db2", cluster.ReplicaBroken)
 	s.look()
 	want(t, s.after(5*time.Second), "[WARNING] shop/db3: store-silent")

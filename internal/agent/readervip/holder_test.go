@@ -374,7 +374,7 @@ func TestWhomTheNodeFindsWell(t *testing.T) {
 		able   bool
 	}{
 		"both replicas": {func(*Holder, *node.Node, *reconcile.Input) {}, both, true},
-		"one is held":   {func(_ *Holder, _ *node.Node, in *reconcile.Input) { in.Own.Held = "diverged" }, both[:1], false},
+		"one is held":   {func(_ *Holder, _ *node.Node, in *reconcile.Input) { in.Own.HoldReason = "diverged" }, both[:1], false},
 		"one is far behind": {func(h *Holder, n *node.Node, _ *reconcile.Input) {
 			h.MaxLag = 25 * time.Second
 			nodetest.Change(n, "db2", func(s *decide.Seen[cluster.Fact]) { s.Value.Server.Executed = gtid.MustParse("0-1-100") })

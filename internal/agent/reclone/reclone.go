@@ -195,7 +195,7 @@ func (c *Cloner) copy(ctx context.Context, s reconcile.Step, before datadir.Stat
 	if err := ctx.Err(); err != nil {
 		return at, err
 	}
-	if r := c.Record(); r.RejoinOf(c.Self) == nil || r.Rejoin.ID != s.Asked || r.CountsOn(c.Self) {
+	if r := c.Record(); r.RejoinOf(c.Self) == nil || r.Rejoin.ID != s.Asked || r.ReliesOn(c.Self) {
 		return at, errors.New("the record changed meanwhile: this server's data is to stay as it is")
 	}
 	return at, nil

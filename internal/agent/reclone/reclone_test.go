@@ -199,7 +199,7 @@ func TestDataGoesOnlyToWhomTheRecordSays(t *testing.T) {
 	if err := donor("db2").mayGive("db3", asking{"r1"}); err == nil {
 		t.Error("before there is a record")
 	}
-	record.Rejoin = &cluster.Rejoin{ID: "r1", Node: "db3", Donor: "db2", Method: cluster.Reclone}
+	record.Rejoin = &cluster.Rejoin{ID: "r1", Node: "db3", Donor: "db2", Method: cluster.RejoinReclone}
 	if err := donor("db2").mayGive("db3", asking{"r1"}); err != nil {
 		t.Error(err)
 	}

@@ -241,7 +241,7 @@ func (c *Cluster) change(s api.Snapshot, q cluster.Request) api.Snapshot {
 	to, from := cmp.Or(q.To, s.Preview.Switchover.Candidate), s.Record.Primary
 	s.Record.Epoch++
 	s.Record.Phase, s.Record.Candidate = cluster.PhaseHandoff, to
-	s.Record.Request, s.Record.Reason, s.Record.Detail = q.ID, cluster.SwitchoverAsked, "asked by "+q.By
+	s.Record.Request, s.Record.Reason, s.Record.Detail = q.ID, cluster.SwitchoverRequested, "asked by "+q.By
 	c.publish(s)
 	s.Rev++
 	s.Record.Epoch++

@@ -12,7 +12,7 @@ func (c *Cluster) Logins(context.Context) []convergence.Logins {
 	s := c.Snapshot()
 	var all []convergence.Logins
 	for _, n := range s.Settings.Nodes {
-		if n.Role != cluster.Data {
+		if n.Role != cluster.DataRole {
 			continue
 		}
 		here := convergence.Logins{Node: n.Name, Clients: []convergence.Login{}}

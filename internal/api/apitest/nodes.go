@@ -16,7 +16,7 @@ func (c *Cluster) Nodes(context.Context) ([]api.NodeInfo, error) {
 	for _, n := range c.Snapshot().Settings.Nodes {
 		all = append(all, api.NodeInfo{Name: n.Name, Role: n.Role, Address: "10.77.0.11", Site: n.Site, State: api.NodeMember})
 	}
-	return append(all, api.NodeInfo{Name: "db9", Role: cluster.Data, Address: "10.77.0.19", State: api.NodeInvited,
+	return append(all, api.NodeInfo{Name: "db9", Role: cluster.DataRole, Address: "10.77.0.19", State: api.NodeInvited,
 		Expires: "2026-03-02T12:00:00Z"}), nil
 }
 

@@ -64,7 +64,7 @@ func (c *Cluster) ChangeSettings(ctx context.Context, by string, q api.SettingsA
 		}
 		plan.Nodes = append(plan.Nodes, e)
 		f := s.Facts[n.Name]
-		f.Value.Settings = plan.Version
+		f.Value.SettingsVersion = plan.Version
 		s.Facts[n.Name] = api.Aged[cluster.Fact](f)
 	}
 	if !q.DryRun {

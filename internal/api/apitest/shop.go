@@ -25,31 +25,31 @@ func set(text string) gtid.Set {
 // Shop is a healthy cluster: three data nodes and a witness, db1 primary.
 func Shop() api.Snapshot {
 	s := api.Snapshot{
-		Node: "db1", Build: "v0.1.0", Mode: cluster.Active, Wall: Wall(),
+		Node: "db1", Build: "v0.1.0", Mode: cluster.ModeActive, Wall: Wall(),
 		Settings: cluster.Settings{
-			Cluster: "shop", Lease: 750 * time.Millisecond, Renew: 94 * time.Millisecond, Hang: time.Second, Drift: 0.01,
-			Margin: 20 * time.Millisecond, Beat: time.Second, AckLeave: 1500 * time.Millisecond, Handoff: 4 * time.Second,
+			Cluster: "shop", Lease: 750 * time.Millisecond, RenewInterval: 94 * time.Millisecond, HangTimeout: time.Second, Drift: 0.01,
+			Margin: 20 * time.Millisecond, HeartbeatInterval: time.Second, AckLeaveTimeout: 1500 * time.Millisecond, HandoffTimeout: 4 * time.Second,
 			Durability: cluster.Lossless, Acks: 1,
 			Nodes: []cluster.Node{
-				{Name: "db1", Role: cluster.Data, Site: "a"}, {Name: "db2", Role: cluster.Data, Site: "a"},
-				{Name: "db3", Role: cluster.Data, Site: "b"}, {Name: "w1", Role: cluster.Witness, Site: "b"},
+				{Name: "db1", Role: cluster.DataRole, Site: "a"}, {Name: "db2", Role: cluster.DataRole, Site: "a"},
+				{Name: "db3", Role: cluster.DataRole, Site: "b"}, {Name: "w1", Role: cluster.WitnessRole, Site: "b"},
 			},
 		},
 		Record: cluster.Record{
-			Schema: 1, Epoch: 7, Phase: cluster.PhaseSteady, Primary: "db1", Previous: "db2", By: "db3",
+			SchemaVersion: 1, Epoch: 7, Phase: cluster.PhaseSteady, Primary: "db1", Previous: "db2", By: "db3",
 			Reason: cluster.PrimaryResigned, Detail: "mariadbd (pid 812) was killed by signal 9", Since: "2026-03-01T02:58:07Z",
 			Quorums: []cluster.AckQuorum{{Epoch: 7, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}},
 		},
 		Rev: 101,
-		Lease: api.Aged[cluster.Lease]{Value: cluster.Lease{Schema: 1, Epoch: 7, Holder: "db1", Seq: 55},
+		Lease: api.Aged[cluster.Lease]{Value: cluster.Lease{SchemaVersion: 1, Epoch: 7, Holder: "db1", Seq: 55},
 			Age: 90 * time.Millisecond},
 		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{},
 		Views: map[cluster.NodeName]api.Aged[cluster.View]{},
 		Store: api.Store{Leader: "db1", Members: 4, Healthy: 4},
 		Preview: &api.Preview{
 			Switchover: api.Plan{
-				Candidate: "db2", By: cluster.PassedSite,
-				Passed: []api.Alternative{{Node: "db3", Reason: cluster.PassedSite, Detail: "b, not a", Possible: true}},
+				Candidate: "db2", By: cluster.RejectedFartherSite,
+				Passed: []api.Alternative{{Node: "db3", Reason: cluster.RejectedFartherSite, Detail: "b, not a", Possible: true}},
 				Waits:  []api.Waiting{{For: cluster.AwaitingDrain, Node: "db1", Detail: "3 transactions are open, at most 5s"}},
 			},
 		},
@@ -67,11 +67,11 @@ func Shop() api.Snapshot {
 	}
 
 	primary := fact("db1", "up", "0-1-4711")
-	primary.Serving, primary.Gate, primary.Addresses = 7, "clients", []string{"10.77.0.50", "fd77::50"}
+	primary.ServingEpoch, primary.Gate, primary.Addresses = 7, "clients", []string{"10.77.0.50", "fd77::50"}
 	s.Facts["db1"] = aged(primary, 40*time.Millisecond)
 	s.Facts["db2"] = aged(replica("db2", "0-1-4711"), 900*time.Millisecond)
 	s.Facts["db3"] = aged(replica("db3", "0-1-4702"), 350*time.Millisecond)
-	s.Facts["w1"] = aged(cluster.Fact{Schema: 1, Node: "w1", Agent: "a", Mode: cluster.Active, Config: "c0ffee"},
+	s.Facts["w1"] = aged(cluster.Fact{Schema: 1, Node: "w1", Agent: "a", Mode: cluster.ModeActive, ConfigHash: "c0ffee"},
 		600*time.Millisecond)
 	return Imagined(s)
 }
@@ -105,7 +105,7 @@ func Lagging() api.Snapshot {
 		f := replica(n, executed)
 		f.Server.Replica.Received = set("0-1-4702")
 		if n == "db3" {
-			f.Mode = cluster.Observe
+			f.Mode = cluster.ModeObserve
 		} else {
 			f.Server.Replica.Backlog.TransactionRate = 300
 		}
@@ -149,7 +149,7 @@ func Broken() api.Snapshot {
 	s.Waiting = []api.Waiting{{For: cluster.AwaitingPromises, Node: "db3", Detail: "its server is stopped"}}
 	s.Verdict = api.Verdict{Reason: cluster.AwaitingPromises,
 		Detail: "needed are the promises of 2 of db2, db3, or of db1 itself"}
-	s.Requests = []cluster.Request{{Schema: 1, ID: "switchover-x", Kind: cluster.RequestSwitchover, To: "db2",
+	s.Requests = []cluster.Request{{SchemaVersion: 1, ID: "switchover-x", Kind: cluster.RequestSwitchover, To: "db2",
 		By: "ann@db2", Refused: "a switch is going on already"}}
 	s.Preview = &api.Preview{
 		Switchover: api.Plan{Refused: "a switch is going on already (electing at epoch 8): wait for it to end"},
@@ -160,15 +160,15 @@ func Broken() api.Snapshot {
 	db2.Server.Replica = cluster.ReplicaFact{Source: "db1", Error: "error 1236: could not find\nthe GTID position"}
 	db2.Conditions = []cluster.Condition{{Reason: cluster.ReplicaBroken, Detail: "error 1236"},
 		{Reason: cluster.NotRealtime}}
-	db2.Config = "other"
+	db2.ConfigHash = "other"
 	s.Facts["db2"] = aged(db2, 200*time.Millisecond)
 
 	db3 := fact("db3", cluster.ServerStopped, "")
-	db3.Held, db3.Errant = "errant transactions wait for a person", set("0-3-17")
+	db3.HoldReason, db3.Errant = "errant transactions wait for a person", set("0-3-17")
 	s.Facts["db3"] = aged(db3, 100*time.Millisecond)
 	s.Views["w1"] = api.Aged[cluster.View]{Value: cluster.View{Schema: 1, Observer: "w1",
-		Of: map[cluster.NodeName]cluster.NodeView{
-			"db1": {Server: cluster.LayerView{State: cluster.Down, Evidence: "i/o timeout"}},
+		Nodes: map[cluster.NodeName]cluster.NodeView{
+			"db1": {Server: cluster.HealthResult{State: cluster.HealthDown, Evidence: "i/o timeout"}},
 		}}, Age: time.Second}
 	delete(s.Facts, "w1")
 	return Imagined(s)
@@ -178,7 +178,7 @@ func Broken() api.Snapshot {
 // and the server of db1 has just died.
 func Observed() api.Snapshot {
 	s := Shop()
-	s.Mode, s.Rev, s.Record, s.Lease, s.Preview, s.LastSwitch = cluster.Observe, 0, cluster.Record{},
+	s.Mode, s.Rev, s.Record, s.Lease, s.Preview, s.LastSwitch = cluster.ModeObserve, 0, cluster.Record{},
 		api.Aged[cluster.Lease]{}, nil, nil
 	s.Verdict = api.Verdict{Reason: cluster.AwaitingNodes, Detail: "not heard of, or without an answering server: db1"}
 	s.Would = &api.Would{
@@ -186,21 +186,21 @@ func Observed() api.Snapshot {
 		Begin:   &api.Begin{Reason: cluster.AwaitingNodes, Detail: s.Verdict.Detail},
 		Changes: true, Reason: cluster.PrimaryResigned,
 		Detail: "the server of db1 is stopped, and its agent would give the role up at once",
-		Failover: &api.Plan{Candidate: "db2", By: cluster.PassedSite, Passed: []api.Alternative{
-			{Node: "db1", Reason: cluster.PassedNoPromise, Detail: "it has not promised"},
-			{Node: "db3", Reason: cluster.PassedSite, Detail: "b, not a"}}},
+		Failover: &api.Plan{Candidate: "db2", By: cluster.RejectedFartherSite, Passed: []api.Alternative{
+			{Node: "db1", Reason: cluster.RejectedNoPromise, Detail: "it has not promised"},
+			{Node: "db3", Reason: cluster.RejectedFartherSite, Detail: "b, not a"}}},
 		Lossy: "commits on db1 wait for no acknowledgement",
 	}
 
 	for n, f := range s.Facts {
-		f.Value.Mode, f.Value.Gate, f.Value.Serving, f.Value.Addresses = cluster.Observe, "missing", 0, nil
+		f.Value.Mode, f.Value.Gate, f.Value.ServingEpoch, f.Value.Addresses = cluster.ModeObserve, "missing", 0, nil
 		switch n {
 		case "db1":
 			f.Value.Server.State = cluster.ServerStopped
 		case "db2":
-			f.Value.Would = []string{"stop receiving, and promise the other nodes so", "read_only off"}
+			f.Value.PlannedSteps = []string{"stop receiving, and promise the other nodes so", "read_only off"}
 		case "db3":
-			f.Value.Lacks = []string{"server of db3: baton@localhost lacks RELOAD; GRANT RELOAD\x1b[2J"}
+			f.Value.MissingPrerequisites = []string{"server of db3: baton@localhost lacks RELOAD; GRANT RELOAD\x1b[2J"}
 		}
 		s.Facts[n] = f
 	}
@@ -213,7 +213,7 @@ func Watched() api.Snapshot {
 	s := Observed()
 	s.Would.Begin = &api.Begin{Primary: "db1", Reason: cluster.Bootstrapped,
 		Detail: "db1 is writable and the others replicate from it"}
-	s.Would.Changes, s.Would.Reason, s.Would.Detail = false, cluster.Nothing, ""
+	s.Would.Changes, s.Would.Reason, s.Would.Detail = false, cluster.NoReason, ""
 	s.Would.Failover, s.Would.IfLost = nil, s.Would.Failover
 	f := s.Facts["db1"]
 	f.Value.Server.State = cluster.ServerUp
@@ -225,10 +225,10 @@ func Watched() api.Snapshot {
 func lags(s api.Snapshot) map[cluster.NodeName]cluster.Lag {
 	all := map[cluster.NodeName]cluster.Lag{}
 	due := s.Facts[s.Record.Primary].Value.Server.Executed
-	for _, n := range s.Settings.OtherData(s.Record.Primary) {
+	for _, n := range s.Settings.DataNodesExcept(s.Record.Primary) {
 		if srv := s.Facts[n].Value.Server; !due.IsZero() && srv.State != "" {
 			behind := due.Ahead(srv.Executed)
-			all[n] = cluster.Lag{Known: true, Due: due, Transactions: behind, Time: time.Duration(behind) * time.Second / 10}
+			all[n] = cluster.Lag{Known: true, PrimaryPosition: due, Transactions: behind, Time: time.Duration(behind) * time.Second / 10}
 		}
 	}
 	return all
@@ -239,7 +239,7 @@ func aged(f cluster.Fact, age time.Duration) api.Aged[cluster.Fact] {
 }
 
 func fact(n cluster.NodeName, state cluster.ServerState, executed string) cluster.Fact {
-	f := cluster.Fact{Schema: 1, Node: n, Agent: "a", Seq: 12, Mode: cluster.Active, Config: "c0ffee",
+	f := cluster.Fact{Schema: 1, Node: n, Agent: "a", Seq: 12, Mode: cluster.ModeActive, ConfigHash: "c0ffee",
 		Build: "v0.1.0", Epoch: 7, RecordRev: 101}
 	f.Server = cluster.ServerFact{State: state, Flavor: "mariadb", Version: "10.11.6", BinLog: true, LogUpdates: true}
 	if executed != "" {

@@ -230,13 +230,13 @@ func ofStatus(say say, st api.Status) {
 	}
 	for _, l := range st.Endpoints {
 		say("baton_endpoint_settled", bit(l.Settled), l.Endpoint, l.Kind, string(l.On))
-		say("baton_endpoint_repairs_total", float64(l.Repaired), l.Endpoint, l.Kind, string(l.On))
-		say("baton_endpoint_repaired", float64(l.Repaired), l.Endpoint, l.Kind, string(l.On))
+		say("baton_endpoint_repairs_total", float64(l.RepairCount), l.Endpoint, l.Kind, string(l.On))
+		say("baton_endpoint_repaired", float64(l.RepairCount), l.Endpoint, l.Kind, string(l.On))
 	}
 }
 
 func ofReadiness(say say, r cluster.Readiness) {
-	for _, state := range []cluster.ReadinessState{cluster.Ready, cluster.AtRisk, cluster.NotPossible} {
+	for _, state := range []cluster.ReadinessState{cluster.FailoverReady, cluster.FailoverAtRisk, cluster.FailoverNotPossible} {
 		say("baton_failover_readiness", bit(state == r.State), string(state))
 	}
 	say("baton_failover_may_lose_writes", bit(r.MayLoseWrites))
@@ -263,7 +263,7 @@ func ofNode(say say, st api.Status, row api.Row) {
 		known, _ := reasons.Explain(c.Reason)
 		say("baton_condition", 1, node, string(c.Reason), string(known.Severity))
 	}
-	if row.Role != cluster.Data {
+	if row.Role != cluster.DataRole {
 		return
 	}
 	say("baton_node_server_up", bit(row.Server == cluster.ServerUp), node)

@@ -21,7 +21,7 @@ func measured(n *node) *node {
 	shop.Calls = []convergence.Calls{{Endpoint: "dns", Kind: "dns",
 		Set: convergence.Distribution{Count: 4, Failed: 1, Median: 21_000, Worst: 640_000, Sum: 700_000}}}
 	db1 := shop.Facts["db1"]
-	db1.Value.Leads = []cluster.Lead{{Endpoint: "dns", Kind: "dns", Wanted: "db1", To: "db1", Settled: true, Repaired: 2}}
+	db1.Value.EndpointStatuses = []cluster.EndpointStatus{{Endpoint: "dns", Kind: "dns", Wanted: "db1", To: "db1", Settled: true, RepairCount: 2}}
 	db1.Value.Conditions = []cluster.Condition{{Reason: cluster.RenewalLate}}
 	shop.Facts["db1"] = db1
 	db2 := shop.Facts["db2"]

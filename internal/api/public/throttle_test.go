@@ -22,10 +22,10 @@ func TestThrottle(t *testing.T) {
 			n.snapshot.Facts[of] = f
 		}
 	}
-	view := func(by cluster.NodeName, state cluster.LayerState, age time.Duration) change {
+	view := func(by cluster.NodeName, state cluster.HealthState, age time.Duration) change {
 		return func(n *node) {
 			n.snapshot.Views[by] = api.Aged[cluster.View]{Age: age,
-				Value: cluster.View{Of: map[cluster.NodeName]cluster.NodeView{"db3": {Server: cluster.LayerView{State: state}}}}}
+				Value: cluster.View{Nodes: map[cluster.NodeName]cluster.NodeView{"db3": {Server: cluster.HealthResult{State: state}}}}}
 		}
 	}
 	maintenance := func(of cluster.NodeName) change {
@@ -49,9 +49,9 @@ func TestThrottle(t *testing.T) {
 			"no: the lag of db3 is 15s (5597 transactions), above the limit of 2s"},
 		"a higher limit": {[]change{lagging}, "?lag=15s", 200, "within the limit of 15s"},
 		"a lower limit":  {nil, "?lag=500ms", 429, "above the limit of 500ms"},
-		"a longer beat":  {[]change{func(n *node) { n.snapshot.Settings.Beat = 5 * time.Second }}, "", 200, "limit of 10s"},
+		"a longer beat":  {[]change{func(n *node) { n.snapshot.Settings.HeartbeatInterval = 5 * time.Second }}, "", 200, "limit of 10s"},
 		"unknown lag":    {[]change{unknown}, "?lag=1h", 429, "the lag of db3 is unknown"},
-		"a lower bound": {[]change{lag("db3", cluster.Lag{Known: true, AtLeast: true, Time: time.Second})}, "?lag=1h", 429,
+		"a lower bound": {[]change{lag("db3", cluster.Lag{Known: true, LowerBound: true, Time: time.Second})}, "?lag=1h", 429,
 			"the lag of db3 is unknown"},
 		"a broken applier counts": {[]change{lagging, fact("db3", func(f *api.Aged[cluster.Fact]) {
 			f.Value.Server.Replica.Broken = true
@@ -61,21 +61,21 @@ func TestThrottle(t *testing.T) {
 		"a delayed replica": {[]change{lagging, fact("db3", func(f *api.Aged[cluster.Fact]) {
 			f.Value.Server.Replica.Delay = 3600
 		})}, "", 200, "ignored: db3 (delayed)"},
-		"a held replica": {[]change{lagging, fact("db3", func(f *api.Aged[cluster.Fact]) { f.Value.Held = "secret" })},
+		"a held replica": {[]change{lagging, fact("db3", func(f *api.Aged[cluster.Fact]) { f.Value.HoldReason = "secret" })},
 			"", 200, "ignored: db3 (held)"},
 		"a reclone": {[]change{unknown, func(n *node) { n.snapshot.Record.Rejoin = &cluster.Rejoin{Node: "db3"} }},
 			"", 200, "ignored: db3 (rejoining)"},
 		"a stopped server": {[]change{lagging, fact("db3", stopped)}, "", 200, "ignored: db3 (down)"},
-		"a lost host": {[]change{unknown, fact("db3", silent), view("db1", cluster.Down, 0), view("w1", cluster.Up, time.Hour)},
+		"a lost host": {[]change{unknown, fact("db3", silent), view("db1", cluster.HealthDown, 0), view("w1", cluster.HealthUp, time.Hour)},
 			"", 200, "ignored: db3 (down)"},
 		"a silent agent whose server answers": {
-			[]change{unknown, fact("db3", silent), view("db1", cluster.Down, 0), view("db2", cluster.Up, 0)}, "", 429, "unknown"},
+			[]change{unknown, fact("db3", silent), view("db1", cluster.HealthDown, 0), view("db2", cluster.HealthUp, 0)}, "", 429, "unknown"},
 		"all replicas in maintenance": {[]change{maintenance("db2"), maintenance("db3")}, "", 200, "no replica counts"},
 		"the last replica is down":    {[]change{maintenance("db2"), fact("db3", stopped)}, "", 429, "no replica counts"},
 
 		"a switchover": {[]change{func(n *node) { n.snapshot.Record.Phase = cluster.PhaseHandoff }}, "", 429, "phase handoff"},
 		"an election":  {[]change{func(n *node) { n.snapshot.Record.Primary = "" }}, "", 429, "no primary is serving"},
-		"a fenced primary": {[]change{fact("db1", func(f *api.Aged[cluster.Fact]) { f.Value.Serving = 0 })}, "", 429,
+		"a fenced primary": {[]change{fact("db1", func(f *api.Aged[cluster.Fact]) { f.Value.ServingEpoch = 0 })}, "", 429,
 			"no primary is serving"},
 		"a silent primary":    {[]change{fact("db1", silent)}, "", 429, "no current data from the primary db1"},
 		"an expired lease":    {[]change{func(n *node) { n.snapshot.Lease.Age = time.Second }}, "", 429, "no current data"},

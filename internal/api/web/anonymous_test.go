@@ -28,12 +28,12 @@ func TestAnonymousCallers_SeeNoFreeText(t *testing.T) {
 	s := apitest.Shop()
 	s.Facts = maps.Clone(s.Facts)
 	f := s.Facts["db2"]
-	f.Value.Server.Replica.Error, f.Value.Held, f.Value.Lacks = "PRIVATE", "PRIVATE", []string{"PRIVATE"}
-	f.Value.Lost = cluster.Lost{What: "1 transaction", See: "/PRIVATE"}
+	f.Value.Server.Replica.Error, f.Value.HoldReason, f.Value.MissingPrerequisites = "PRIVATE", "PRIVATE", []string{"PRIVATE"}
+	f.Value.ErrantReport = cluster.ErrantSummary{What: "1 transaction", ReportPath: "/PRIVATE"}
 	f.Value.Conditions = []cluster.Condition{{Reason: cluster.HookFailed, Detail: "PRIVATE"}}
 	s.Facts["db2"] = f
 	s.Record.Paused = &cluster.Pause{By: "alice", Why: "PRIVATE"}
-	s.Verdict = api.Verdict{Reason: cluster.IsPaused, Detail: "PRIVATE"}
+	s.Verdict = api.Verdict{Reason: cluster.ClusterPaused, Detail: "PRIVATE"}
 	c, at := start(t, s, func(o *Options) {
 		o.Public = public.Handler("shop", fixedSource{s}, func() cluster.Instant { return 0 }, slog.New(slog.DiscardHandler))
 	})

@@ -115,7 +115,7 @@ func (s *site) look(role auth.Role) state {
 	v.Wrong = s.looked(troubles(v.Nodes), role)
 	for _, r := range v.Nodes {
 		switch {
-		case r.Role == cluster.Witness:
+		case r.Role == cluster.WitnessRole:
 			v.Watch = append(v.Watch, r)
 		case r.Name == v.Status.Primary:
 			v.Primary = append(v.Primary, r)

@@ -186,7 +186,7 @@ func changes(a, b api.Status) []Step {
 		say(len(come) > 0, "has %s", strings.Join(come, ", "))
 	}
 	for _, now := range b.Endpoints {
-		i := slices.IndexFunc(a.Endpoints, func(l cluster.Lead) bool { return l.Endpoint == now.Endpoint && l.On == now.On })
+		i := slices.IndexFunc(a.Endpoints, func(l cluster.EndpointStatus) bool { return l.Endpoint == now.Endpoint && l.On == now.On })
 		if i >= 0 && a.Endpoints[i].To != now.To && now.To != "" {
 			all = append(all, Step{Text: "%s", Of: fmt.Sprintf("%s → %s", now.Endpoint, now.To)})
 		}

@@ -108,7 +108,7 @@ type Bundle struct {
 func Init(opts Options) (Bundle, config.Findings) {
 	opts.Nodes = slices.Clone(opts.Nodes)
 	for i := range opts.Nodes {
-		opts.Nodes[i].Role = cmp.Or(opts.Nodes[i].Role, cluster.Data)
+		opts.Nodes[i].Role = cmp.Or(opts.Nodes[i].Role, cluster.DataRole)
 	}
 	found := judge(opts)
 	p := plan{opts: opts, accounts: newAccounts(opts)}
@@ -244,7 +244,7 @@ func (p *plan) secrets(found *config.Findings) {
 		for _, file := range slices.Sorted(maps.Keys(p.opts.Ready.Secrets)) {
 			p.add(secret, p.opts.Ready.Secrets[file], name, file)
 		}
-		if n.Role == cluster.Data {
+		if n.Role == cluster.DataRole {
 			p.add(secret, line(p.accounts.Agent), name, "agent.password")
 			p.add(secret, line(p.accounts.Replication), name, "repl.password")
 			if file := p.opts.Ready.WriterFile; file != "" {

@@ -26,11 +26,11 @@ func options(dir string) Options {
 	return Options{
 		Dir: dir, Cluster: "shop", Profile: config.Fast, Sites: []string{"a", "no"},
 		Nodes: []config.Node{
-			{Name: "db1", Address: netip.MustParseAddr("10.77.0.11"), Role: cluster.Data, Site: "a", Prefer: 10},
-			{Name: "db2", Address: netip.MustParseAddr("fd77::12"), Role: cluster.Data, Site: "no"},
-			{Name: "db3", Address: netip.MustParseAddr("10.77.0.13"), Role: cluster.Data, Site: "a", Never: true},
-			node("n", "fd77::", cluster.Witness),
-			node("7", "10.77.0.21", cluster.Witness),
+			{Name: "db1", Address: netip.MustParseAddr("10.77.0.11"), Role: cluster.DataRole, Site: "a", Prefer: 10},
+			{Name: "db2", Address: netip.MustParseAddr("fd77::12"), Role: cluster.DataRole, Site: "no"},
+			{Name: "db3", Address: netip.MustParseAddr("10.77.0.13"), Role: cluster.DataRole, Site: "a", Never: true},
+			node("n", "fd77::", cluster.WitnessRole),
+			node("7", "10.77.0.21", cluster.WitnessRole),
 		},
 		Addresses: []config.Address{{Address: netip.MustParseAddr("10.77.0.50"), Interface: "eth0"},
 			{Address: netip.MustParseAddr("fd77::50"), Interface: "eth0"}},
@@ -125,7 +125,7 @@ func TestWhatIsWrittenIsAcceptedAndEqualOnEveryNode(t *testing.T) {
 		if err := found.Err(); err != nil {
 			t.Fatal(err)
 		}
-		if passwords.Probe.Reveal() == "" || (passwords.Agent.Reveal() == "") != (n.Role == cluster.Witness) {
+		if passwords.Probe.Reveal() == "" || (passwords.Agent.Reveal() == "") != (n.Role == cluster.WitnessRole) {
 			t.Errorf("%s: it does not have the passwords that it needs", n.Name)
 		}
 		if want := filepath.Join(dir, string(n.Name), "tls", string(n.Name)+".key"); cfg.TLS.Key != want {

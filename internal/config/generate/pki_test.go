@@ -25,7 +25,7 @@ func TestABundleIsAcceptedByThoseWhoReadIt(t *testing.T) {
 		Nodes: []config.Node{
 			{Name: "db1", Address: netip.MustParseAddr("10.77.0.11")},
 			{Name: "db2", Address: netip.MustParseAddr("fd77::12")},
-			{Name: "w1", Address: netip.MustParseAddr("10.77.0.20"), Role: cluster.Witness},
+			{Name: "w1", Address: netip.MustParseAddr("10.77.0.20"), Role: cluster.WitnessRole},
 		},
 		Issue: func(name string, nodes []config.Node) (generate.Certificates, error) {
 			ca, err := pki.NewAuthority(name, now)

@@ -68,7 +68,7 @@ func chosenKeys(opts Options, node cluster.NodeName) map[string]string {
 	keys := map[string]string{
 		"node": Quote(string(node)), "cluster": Quote(opts.Cluster),
 		"profile": Quote(string(cmp.Or(opts.Profile, config.Balanced))),
-		"mode":    Quote(string(cmp.Or(opts.Mode, cluster.Active))),
+		"mode":    Quote(string(cmp.Or(opts.Mode, cluster.ModeActive))),
 
 		"server.flavor": Quote(cmp.Or(opts.Flavor, config.MariaDB)),
 		"server.user":   "baton", "server.password_file": "agent.password",
@@ -98,7 +98,7 @@ func nodesText(opts Options) string {
 	b.WriteString("nodes:\n")
 	for _, n := range opts.Nodes {
 		fmt.Fprintf(&b, "  - {name: %s, role: %s, address: %s", Quote(string(n.Name)),
-			Quote(string(cmp.Or(n.Role, cluster.Data))), ip(n.Address))
+			Quote(string(cmp.Or(n.Role, cluster.DataRole))), ip(n.Address))
 		if n.Site != "" {
 			fmt.Fprintf(&b, ", site: %s", Quote(n.Site))
 		}

@@ -11,7 +11,7 @@ import (
 // FuzzChange: whatever stands under a cluster's keys, it is read whole or not at
 // all, and never as another node's or another request's.
 func FuzzChange(f *testing.F) {
-	request, err := cluster.Encode(cluster.Request{Schema: 1, ID: "r1", Kind: cluster.RequestPause, By: "ann"})
+	request, err := cluster.Encode(cluster.Request{SchemaVersion: 1, ID: "r1", Kind: cluster.RequestPause, By: "ann"})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func FuzzChange(f *testing.F) {
 		}
 		_, name, _ := strings.Cut(key, "/")
 		said := string(c.Fact.Node) + string(c.View.Observer) + c.Request.ID // the others are empty
-		if c.Err != nil && (c.Record.Schema != 0 || c.Lease.Schema != 0 || said != "") || c.Err == nil && said != name {
+		if c.Err != nil && (c.Record.SchemaVersion != 0 || c.Lease.SchemaVersion != 0 || said != "") || c.Err == nil && said != name {
 			t.Fatalf("%q holding %s became %+v", key, value, c)
 		}
 	})
@@ -60,7 +60,7 @@ func TestAValueOfAnotherNameIsNotBelieved(t *testing.T) {
 	} {
 		c, ours := s.change(Event{KV: KV{Key: "/baton/shop/" + key, Value: []byte(value), Rev: 9}})
 		if !ours || c.Err == nil || !strings.Contains(c.Err.Error(), "damaged, or was written by hand") ||
-			c.Fact.Schema+c.View.Schema+c.Request.Schema != 0 {
+			c.Fact.Schema+c.View.Schema+c.Request.SchemaVersion != 0 {
 			t.Errorf("%s: %+v", key, c)
 		}
 	}

@@ -76,7 +76,7 @@ func (f *candidatePool) ownApplyTime(r *contender) time.Duration {
 // activeTransaction returns the long transaction in which r's applier is making progress, or the
 // zero value if there is no such transaction.
 func (r *contender) activeTransaction() cluster.LongTransaction {
-	if t := r.Server.Replica.Backlog.Current; t.IsWorking() && t.State != cluster.ApplierRollback {
+	if t := r.Server.Replica.Backlog.Current; t.IsProgressing() && t.State != cluster.ApplierRollback {
 		return t
 	}
 	return cluster.LongTransaction{}

@@ -19,12 +19,12 @@ type replicaOption func(*Replica)
 func newTestReplica(name cluster.NodeName, transactions string, options ...replicaOption) Replica {
 	has := gtid.MustParse(transactions)
 	r := Replica{
-		Node: cluster.Node{Name: name, Role: cluster.Data},
+		Node: cluster.Node{Name: name, Role: cluster.DataRole},
 		Server: cluster.ServerFact{
-			State: cluster.ServerUp, Start: "first", Version: "10.11.6-MariaDB-log",
+			State: cluster.ServerUp, Incarnation: "first", Version: "10.11.6-MariaDB-log",
 			BinLog: true, LogUpdates: true, Executed: has, Marker: previousEpoch,
 		},
-		Promise: &cluster.Promise{Epoch: electionEpoch, Start: "first", Executed: has, Received: has, Marker: previousEpoch},
+		Promise: &cluster.Promise{Epoch: electionEpoch, Incarnation: "first", Executed: has, Received: has, Marker: previousEpoch},
 	}
 	for _, p := range options {
 		p(&r)
@@ -39,8 +39,8 @@ func withApplied(transactions string) replicaOption {
 	}
 }
 func atSite(site string) replicaOption    { return func(r *Replica) { r.Node.Site = site } }
-func withPreference(n int) replicaOption  { return func(r *Replica) { r.Node.Prefer = n } }
-func neverPromote(r *Replica)             { r.Node.Never = true }
+func withPreference(n int) replicaOption  { return func(r *Replica) { r.Node.Preference = n } }
+func neverPromote(r *Replica)             { r.Node.NeverPromote = true }
 func observeOnly(r *Replica)              { r.ObserveOnly, r.Promise = true, nil }
 func withoutPromise(r *Replica)           { r.Promise = nil }
 func failedBefore(r *Replica)             { r.Failed = true }
@@ -56,7 +56,7 @@ func withVersion(v string) replicaOption  { return func(r *Replica) { r.Server.V
 // restartedWith makes the server restart after its promise, with the given applied transactions.
 func restartedWith(transactions string) replicaOption {
 	return func(r *Replica) {
-		r.Server.Start = "second"
+		r.Server.Incarnation = "second"
 		r.Server.Executed = gtid.MustParse(transactions)
 	}
 }

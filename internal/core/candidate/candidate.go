@@ -36,9 +36,9 @@ type Replica struct {
 // NewReplica builds a Replica from a node's configuration and fact, for the election of the given
 // epoch. It ignores a promise for another epoch.
 func NewReplica(node cluster.Node, fact cluster.Fact, election cluster.Epoch) Replica {
-	r := Replica{Node: node, Server: fact.Server, Errant: fact.Errant, HoldReason: fact.Held,
-		ObserveOnly: fact.Mode == cluster.Observe, UnfitReason: fact.Server.UnfitAsPrimary()}
-	if fact.Network.State == cluster.Down || fact.Network.State == cluster.Suspect {
+	r := Replica{Node: node, Server: fact.Server, Errant: fact.Errant, HoldReason: fact.HoldReason,
+		ObserveOnly: fact.Mode == cluster.ModeObserve, UnfitReason: fact.Server.WhyUnfitAsPrimary()}
+	if fact.Network.State == cluster.HealthDown || fact.Network.State == cluster.HealthSuspect {
 		r.NetworkProblem = fact.Network.Evidence
 	}
 	if fact.Promise != nil && fact.Promise.Epoch == election {
@@ -151,11 +151,11 @@ func (f *candidatePool) chooseWinner() (Choice, bool) {
 		f.rejectUnrequested(e.RequestedNode)
 	}
 	if len(f.eligible()) == 0 {
-		return f.noWinner(cluster.NobodyToPromote)
+		return f.noWinner(cluster.NoEligibleCandidate)
 	}
 	f.rejectIncomplete()
 	if len(f.eligible()) == 0 {
-		return f.noWinner(cluster.NoOneHoldsAll)
+		return f.noWinner(cluster.NoCompleteReplica)
 	}
 	f.rejectLastResorts()
 	return f.pickWinner(), true

@@ -14,7 +14,7 @@ func TestChoose_LocalWritesAreNotRequired(t *testing.T) {
 	settled := cluster.AckQuorum{Epoch: previousEpoch, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}
 	before := cluster.AckQuorum{Epoch: previousEpoch - 1, Primary: "db2", Members: []cluster.NodeName{"db1", "db3"}, K: 1}
 	restarted := before
-	restarted.Primary, restarted.Witness = "", "db2"
+	restarted.Primary, restarted.RestartedPrimary = "", "db2"
 	written := gtid.MustParse("0-2-101..103")
 	for name, tt := range map[string]struct {
 		other   Replica
@@ -59,9 +59,9 @@ func TestChoose_ReplicaWithLocalWritesIsLastResort(t *testing.T) {
 // received them, and has had a direct write since.
 func TestChoose_RequiresWritesTruncatedOnPrimary(t *testing.T) {
 	id := func(n uint32) replicaOption { return func(r *Replica) { r.Server.ID = n } }
-	again := func(r *Replica) { r.Server.Start, r.Promise.Start = "second", "second" }
+	again := func(r *Replica) { r.Server.Incarnation, r.Promise.Incarnation = "second", "second" }
 	e := electionAmong(newTestReplica("db1", "0-1-100", id(1), again), newTestReplica("db2", "0-1-105,0-2-106", id(2)), newTestReplica("db3", "0-1-90", id(3)))
-	e.Quorums = []cluster.AckQuorum{{Epoch: previousEpoch, Primary: "db1", K: 1, Start: "first"}}
+	e.Quorums = []cluster.AckQuorum{{Epoch: previousEpoch, Primary: "db1", K: 1, PrimaryIncarnation: "first"}}
 	c, found := Choose(e)
 	if !found || c.Winner != "db2" || !c.Required.Contains(gtid.MustParse("0-1-105")) {
 		t.Errorf("%q wins and must have %s: %s", c.Winner, c.Required, c.Summary())

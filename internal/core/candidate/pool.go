@@ -73,34 +73,34 @@ func (f *candidatePool) eligible() []*contender {
 func (r *contender) disqualify(planned, force bool) {
 	s := r.Server
 	switch {
-	case r.Node.Never:
-		r.reject(cluster.PassedNever, "it is configured with never: true")
+	case r.Node.NeverPromote:
+		r.reject(cluster.RejectedNeverPromote, "it is configured with never: true")
 	case r.ObserveOnly:
-		r.reject(cluster.PassedObserving, "its agent only observes (mode: observe) and would not promote it")
+		r.reject(cluster.RejectedObserveOnly, "its agent only observes (mode: observe) and would not promote it")
 	case r.Maintenance != "":
-		r.reject(cluster.PassedMaintenance, r.Maintenance)
+		r.reject(cluster.RejectedMaintenance, r.Maintenance)
 	case !planned && r.Promise == nil:
-		r.reject(cluster.PassedNoPromise, "it has not stopped replication and promised yet")
+		r.reject(cluster.RejectedNoPromise, "it has not stopped replication and promised yet")
 	case !r.Errant.IsZero() && !force:
-		r.reject(cluster.PassedDiverged, "it has errant transactions: "+r.Errant.String())
+		r.reject(cluster.RejectedDiverged, "it has errant transactions: "+r.Errant.String())
 	case r.HoldReason != "" && r.Errant.IsZero():
-		r.reject(cluster.PassedHeld, r.HoldReason)
+		r.reject(cluster.RejectedHeld, r.HoldReason)
 	case r.AgentUnresponsive:
-		r.reject(cluster.PassedServerDown, "its agent has not reported recently")
+		r.reject(cluster.RejectedServerDown, "its agent has not reported recently")
 	case !r.isUp():
-		r.reject(cluster.PassedServerDown, "its server is "+cmp.Or(string(s.State), "unknown"))
-	case s.Refuses != "":
-		r.reject(cluster.PassedServerDown, "its server refuses the agent's login: "+s.Refuses)
+		r.reject(cluster.RejectedServerDown, "its server is "+cmp.Or(string(s.State), "unknown"))
+	case s.LoginError != "":
+		r.reject(cluster.RejectedServerDown, "its server refuses the agent's login: "+s.LoginError)
 	case !planned && r.restartedSincePromise():
-		r.reject(cluster.PassedRestarted, "its server restarted after its promise, and it has not promised again")
+		r.reject(cluster.RejectedRestarted, "its server restarted after its promise, and it has not promised again")
 	case !s.BinLog:
-		r.reject(cluster.PassedNoBinLog, "its binary log is disabled")
+		r.reject(cluster.RejectedNoBinLog, "its binary log is disabled")
 	case !s.LogUpdates:
-		r.reject(cluster.PassedNoBinLog, "it does not write replicated transactions to its binary log")
-	case planned && s.Connection.Unfit != "": // the other replicas could not connect to it
-		r.reject(cluster.Unfit, s.Connection.Unfit)
+		r.reject(cluster.RejectedNoBinLog, "it does not write replicated transactions to its binary log")
+	case planned && s.Connection.UnfitReason != "": // the other replicas could not connect to it
+		r.reject(cluster.UnfitAsPrimary, s.Connection.UnfitReason)
 	case planned && s.Replica.Broken, !planned && !force && r.isPermanentlyBroken():
-		r.reject(cluster.PassedFailed, "it cannot apply its relay log: "+s.Replica.Error)
+		r.reject(cluster.RejectedFailedBefore, "it cannot apply its relay log: "+s.Replica.Error)
 	}
 }
 
@@ -111,7 +111,7 @@ func (f *candidatePool) rejectDiverged() {
 	hasUndiverged := slices.ContainsFunc(f.eligible(), func(r *contender) bool { return r.Errant.IsZero() })
 	for _, r := range f.eligible() {
 		if hasUndiverged && !r.Errant.IsZero() {
-			r.reject(cluster.PassedDiverged, "it has errant transactions: "+r.Errant.String())
+			r.reject(cluster.RejectedDiverged, "it has errant transactions: "+r.Errant.String())
 		}
 	}
 }
@@ -121,9 +121,9 @@ func (f *candidatePool) rejectDiverged() {
 func (f *candidatePool) rejectUnrequested(wanted cluster.NodeName) {
 	for _, r := range f.eligible() {
 		if r.Node.Name != wanted {
-			r.reject(cluster.PassedNotAsked, fmt.Sprintf("%s was requested", wanted))
+			r.reject(cluster.RejectedNotRequested, fmt.Sprintf("%s was requested", wanted))
 		} else if why := f.describeTooNew(r); why != "" && !f.election.Force {
-			r.reject(cluster.PassedNewerServer, why)
+			r.reject(cluster.RejectedNewerServer, why)
 		}
 	}
 }
@@ -142,7 +142,7 @@ func (f *candidatePool) rejectIncomplete() {
 	}
 	for _, r := range f.eligible() {
 		if !able(r) {
-			r.reject(cluster.PassedIncomplete, fmt.Sprintf("it lacks %s, and cannot fetch them from any other node", r.missing))
+			r.reject(cluster.RejectedIncomplete, fmt.Sprintf("it lacks %s, and cannot fetch them from any other node", r.missing))
 		}
 	}
 }
@@ -156,7 +156,7 @@ func (f *candidatePool) rejectSubsets() {
 			return o.rejectReason == "" && o.available.Contains(r.nonErrant()) && !r.available.Contains(o.nonErrant())
 		})
 		if better >= 0 {
-			r.reject(cluster.PassedIncomplete, fmt.Sprintf("%s has all of its transactions, and also %s", all[better].Node.Name,
+			r.reject(cluster.RejectedIncomplete, fmt.Sprintf("%s has all of its transactions, and also %s", all[better].Node.Name,
 				all[better].available.Subtract(r.available)))
 		}
 	}
@@ -171,16 +171,16 @@ func (f *candidatePool) rejectLastResorts() {
 		return
 	}
 	for _, why := range []func(*contender) (cluster.Reason, string){
-		func(r *contender) (cluster.Reason, string) { return cluster.PassedNewerServer, f.describeTooNew(r) },
+		func(r *contender) (cluster.Reason, string) { return cluster.RejectedNewerServer, f.describeTooNew(r) },
 		func(r *contender) (cluster.Reason, string) { return cluster.OlderServer, f.describeTooOld(r) },
-		func(r *contender) (cluster.Reason, string) { return cluster.Unfit, r.UnfitReason },
-		func(r *contender) (cluster.Reason, string) { return cluster.PassedNetwork, r.NetworkProblem },
-		func(r *contender) (cluster.Reason, string) { return cluster.PassedStrained, r.CheckBreach },
-		func(r *contender) (cluster.Reason, string) { return cluster.PassedFailed, r.describeFailure() },
+		func(r *contender) (cluster.Reason, string) { return cluster.UnfitAsPrimary, r.UnfitReason },
+		func(r *contender) (cluster.Reason, string) { return cluster.RejectedNetworkLost, r.NetworkProblem },
+		func(r *contender) (cluster.Reason, string) { return cluster.RejectedDegraded, r.CheckBreach },
+		func(r *contender) (cluster.Reason, string) { return cluster.RejectedFailedBefore, r.describeFailure() },
 		// A node may have failed while it fetched from another replica. So among failed nodes,
 		// prefer those that need not fetch.
 		func(r *contender) (cluster.Reason, string) {
-			return cluster.PassedIncomplete, r.describeFailedAndIncomplete()
+			return cluster.RejectedIncomplete, r.describeFailedAndIncomplete()
 		},
 	} {
 		left := f.eligible()
@@ -215,7 +215,7 @@ func (f *candidatePool) noWinner(why cluster.Reason) (Choice, bool) {
 	c := Choice{Required: f.required, DecidedBy: why}
 	for _, r := range f.contenders {
 		c.Rejected = append(c.Rejected, Rejection{r.Node.Name, r.rejectReason, r.detail})
-		if r.Node.Name == f.election.RequestedNode && why == cluster.NobodyToPromote {
+		if r.Node.Name == f.election.RequestedNode && why == cluster.NoEligibleCandidate {
 			c.DecidedBy = r.rejectReason // report why the requested node was rejected
 		}
 	}
@@ -236,7 +236,7 @@ func (f *candidatePool) pickWinner() Choice {
 
 	switch {
 	case f.election.RequestedNode != "":
-		c.DecidedBy = cluster.AskedFor
+		c.DecidedBy = cluster.RequestedByOperator
 	case len(running) > 1:
 		_, c.DecidedBy, _ = f.rank(first, running[1])
 	}

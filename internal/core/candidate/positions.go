@@ -12,7 +12,7 @@ func (r Replica) isUp() bool { return r.Server.State == cluster.ServerUp && !r.A
 
 // restartedSincePromise reports whether the server has restarted since the node gave its promise.
 func (r Replica) restartedSincePromise() bool {
-	return r.Promise != nil && r.Promise.Start != r.Server.Start
+	return r.Promise != nil && r.Promise.Incarnation != r.Server.Incarnation
 }
 
 // availableTransactions returns the transactions that the node can be relied on to have.
@@ -22,7 +22,7 @@ func (r Replica) restartedSincePromise() bool {
 func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 	switch {
 	case planned:
-		return r.Server.Held()
+		return r.Server.Transactions()
 	case r.Promise == nil:
 		return gtid.Set{}
 	case !r.isUp():
@@ -37,7 +37,7 @@ func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 
 	// After the promise, the applier continues with the transactions already received. The executed
 	// set names transactions explicitly that a MariaDB position only covers.
-	return r.Promise.Held().Union(r.Server.Executed)
+	return r.Promise.Transactions().Union(r.Server.Executed)
 }
 
 // isPermanentlyBroken reports whether the node was already chosen in this failover and could not
@@ -77,7 +77,7 @@ func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
 	}
 	for _, r := range f.contenders {
 		served := slices.ContainsFunc(quorums, func(q cluster.AckQuorum) bool {
-			return q.Primary == r.Node.Name || q.Witness == r.Node.Name // or a primary whose server has restarted
+			return q.Primary == r.Node.Name || q.RestartedPrimary == r.Node.Name // or a primary whose server has restarted
 		})
 		if served || !r.isReliable() || r.Server.ID == 0 {
 			continue
@@ -134,7 +134,7 @@ func (f *candidatePool) rejectOldEpochs() {
 		}
 		r.available = r.available.Subtract(r.available.Subtract(known))
 		if r.rejectReason == "" {
-			r.reject(cluster.PassedOldEpoch, fmt.Sprintf("its data is from epoch %d, but the newest epoch is %d", r.markerEpoch(), newest))
+			r.reject(cluster.RejectedOldEpoch, fmt.Sprintf("its data is from epoch %d, but the newest epoch is %d", r.markerEpoch(), newest))
 		}
 	}
 }
@@ -146,7 +146,7 @@ func (f *candidatePool) rejectOldEpochs() {
 func (f *candidatePool) unappliedAcks(r *contender) gtid.Set {
 	source := r.Server.Replica.Source
 	if !slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
-		return slices.Contains(q.Members, r.Node.Name) && (source == "" || source == q.Primary || source == q.Witness)
+		return slices.Contains(q.Members, r.Node.Name) && (source == "" || source == q.Primary || source == q.RestartedPrimary)
 	}) {
 		return gtid.Set{}
 	}
@@ -224,7 +224,7 @@ func (f *candidatePool) requiredTransactions() gtid.Set {
 		}
 	}
 
-	unsatisfied := func(q cluster.AckQuorum) bool { return !q.Satisfied(names) }
+	unsatisfied := func(q cluster.AckQuorum) bool { return !q.IsSatisfiedBy(names) }
 	enough := len(f.election.Quorums) > 0 && !slices.ContainsFunc(f.election.Quorums, unsatisfied)
 	if enough || f.election.Force && len(names) > 0 {
 		return reliable
@@ -238,7 +238,7 @@ func (f *candidatePool) requiredTransactions() gtid.Set {
 func (f *candidatePool) primaryMayHaveTruncated() bool {
 	return slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
 		return len(q.Members) == 0 && slices.ContainsFunc(f.contenders, func(r *contender) bool {
-			return r.Node.Name == q.Primary && r.Promise != nil && q.OtherLife(r.Promise.Start)
+			return r.Node.Name == q.Primary && r.Promise != nil && q.PrimaryRestarted(r.Promise.Incarnation)
 		})
 	})
 }
@@ -250,7 +250,9 @@ func (f *candidatePool) findSource(r *contender) cluster.NodeName {
 	if r.missing.IsZero() || r.available.Passed(r.missing) {
 		return ""
 	}
-	late := func(s *contender) bool { return s.Server.Replica.Late() && !s.Server.Executed.Contains(f.required) }
+	late := func(s *contender) bool {
+		return s.Server.Replica.IsDelayedOrBroken() && !s.Server.Executed.Contains(f.required)
+	}
 	var best *contender
 	for _, s := range f.contenders {
 		if s == r || late(s) || !s.isReliable() || !s.missing.IsZero() || !s.Server.BinLog || !s.Server.LogUpdates ||

@@ -114,16 +114,16 @@ func TestChoose_WinnerIsEligible(t *testing.T) {
 			return
 		}
 		w := all[c.Winner]
-		if w.Node.Never || w.Promise == nil || !w.isUp() || w.restartedSincePromise() || w.HoldReason != "" || !w.Server.BinLog {
+		if w.Node.NeverPromote || w.Promise == nil || !w.isUp() || w.restartedSincePromise() || w.HoldReason != "" || !w.Server.BinLog {
 			t.Fatalf("%s must not serve: %+v", c.Winner, w)
 		}
-		has := w.Promise.Held()
+		has := w.Promise.Transactions()
 		if c.Source != "" {
 			s := all[c.Source]
 			if !s.isUp() || s.Promise == nil || !s.Server.BinLog || s.restartedSincePromise() {
 				t.Fatalf("%s cannot be a source: %+v", c.Source, s)
 			}
-			has = has.Union(s.Promise.Held())
+			has = has.Union(s.Promise.Transactions())
 		}
 
 		if !has.Contains(c.Required) {
@@ -174,11 +174,11 @@ func TestChoose_AcknowledgedWritesSurvive(t *testing.T) {
 		}
 		slices.Sort(received)
 		acknowledged := received[n-k] // at least k members received it
-		if must := gtid.MustParse(fmt.Sprintf("0-1-%d", acknowledged)); e.Quorums[0].Satisfied(living) &&
+		if must := gtid.MustParse(fmt.Sprintf("0-1-%d", acknowledged)); e.Quorums[0].IsSatisfiedBy(living) &&
 			!c.Required.Contains(must) {
 			t.Fatalf("k=%d: %s was acknowledged, but only %s is required", k, must, c.Required)
 		}
-		if must := gtid.MustParse(fmt.Sprintf("0-1-%d", applied)); !e.Quorums[0].Satisfied(living) &&
+		if must := gtid.MustParse(fmt.Sprintf("0-1-%d", applied)); !e.Quorums[0].IsSatisfiedBy(living) &&
 			!c.Required.Contains(must) {
 			t.Fatalf("k=%d: %s was applied on a replica, but only %s is required", k, must, c.Required)
 		}

@@ -21,18 +21,18 @@ func (f *candidatePool) rank(a, b *contender) (order int, by cluster.Reason, det
 		by      cluster.Reason
 		compare func(*candidatePool, *contender, *contender) (int, string)
 	}{
-		{cluster.PassedMove, (*candidatePool).compareByIncumbency},
-		{cluster.PassedSite, (*candidatePool).compareBySite},
-		{cluster.PassedPreference, (*candidatePool).compareByPreference},
-		{cluster.PassedIncomplete, (*candidatePool).compareByCompleteness},
-		{cluster.PassedBehind, (*candidatePool).compareByApplyTime},
-		{cluster.PassedName, (*candidatePool).compareByName},
+		{cluster.RejectedOldPrimaryHealthy, (*candidatePool).compareByIncumbency},
+		{cluster.RejectedFartherSite, (*candidatePool).compareBySite},
+		{cluster.RejectedLessPreferred, (*candidatePool).compareByPreference},
+		{cluster.RejectedIncomplete, (*candidatePool).compareByCompleteness},
+		{cluster.RejectedLargerBacklog, (*candidatePool).compareByApplyTime},
+		{cluster.RejectedByNameOrder, (*candidatePool).compareByName},
 	} {
 		if order, detail := c.compare(f, a, b); order != 0 {
 			return order, c.by, detail
 		}
 	}
-	return 0, cluster.PassedName, ""
+	return 0, cluster.RejectedByNameOrder, ""
 }
 
 // compareByIncumbency prefers the old primary. If it is eligible, its epoch ended without a fault
@@ -71,8 +71,8 @@ func (f *candidatePool) siteRank(r *contender) int {
 
 // compareByPreference prefers the node with the higher configured preference.
 func (f *candidatePool) compareByPreference(a, b *contender) (int, string) {
-	return cmp.Compare(b.Node.Prefer, a.Node.Prefer),
-		fmt.Sprintf("prefer %d is less than %d", min(a.Node.Prefer, b.Node.Prefer), max(a.Node.Prefer, b.Node.Prefer))
+	return cmp.Compare(b.Node.Preference, a.Node.Preference),
+		fmt.Sprintf("prefer %d is less than %d", min(a.Node.Preference, b.Node.Preference), max(a.Node.Preference, b.Node.Preference))
 }
 
 // compareByCompleteness prefers a node that has all required transactions to one that must fetch

@@ -48,7 +48,7 @@ func TestChoose_RejectsReplicaOfOldPrimary(t *testing.T) {
 // db1's sequence numbers without containing its transactions.
 func TestChoose_CoveredOldWritesAreNotRequired(t *testing.T) {
 	db1 := newTestReplica("db1", "0-1-438,0-2-431", withMarker(previousEpoch-1), restartedWith("0-1-438,0-2-431"),
-		func(r *Replica) { r.Promise.Start = "second" })
+		func(r *Replica) { r.Promise.Incarnation = "second" })
 	db2 := newTestReplica("db2", "0-1-49,0-2-453")
 	db3 := newTestReplica("db3", "0-1-49,0-2-373", withReceived("0-2-450"),
 		func(r *Replica) { r.Server.Executed = gtid.MustParse("0-1-49,0-2-450") })

@@ -52,12 +52,12 @@ type Tracker struct {
 }
 
 // rateWindow returns the period over which the write and apply rates are compared.
-func (t *Tracker) rateWindow() time.Duration { return max(t.Settings.Handoff/2, SampleInterval) }
+func (t *Tracker) rateWindow() time.Duration { return max(t.Settings.HandoffTimeout/2, SampleInterval) }
 
 // maxCommitDelay returns the upper limit of the commit delay. It is well below timing.max_block and
 // the timeout of the write probe.
 func (t *Tracker) maxCommitDelay() time.Duration {
-	return min(t.Settings.BlockLimit()/2, t.Settings.Hang/4, time.Second)
+	return min(t.Settings.BlockLimit()/2, t.Settings.HangTimeout/4, time.Second)
 }
 
 // IsDue reports whether it is time for the next sample.
@@ -152,7 +152,7 @@ func (t *Tracker) DescribeProgress() string {
 func (t *Tracker) RefusalReason() string {
 	const wait = "wait until it has caught up (baton status), or name another node"
 	now, limit := t.last.At, t.Settings.CatchUpLimit()
-	if stalled := now.Sub(t.workedAt); stalled >= t.Settings.Handoff {
+	if stalled := now.Sub(t.workedAt); stalled >= t.Settings.HandoffTimeout {
 		return fmt.Sprintf("%s has %d transactions still to apply and has made no progress for %s. It has to apply them first: "+
 			"check that node for a lock, a backup or stopped replication (SHOW PROCESSLIST), %s",
 			t.Candidate, t.backlog(), stalled.Round(time.Second), wait)

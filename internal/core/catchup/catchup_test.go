@@ -22,7 +22,7 @@ type workload struct {
 // run simulates the workload until the backlog is applied or the switchover is refused.
 func (w workload) run(slowWriters bool) (took time.Duration, refusal string, delay time.Duration) {
 	t := Tracker{Candidate: "db2", SlowWriters: slowWriters,
-		Settings: cluster.Settings{Handoff: 20 * time.Second, Hang: 3 * time.Second}}
+		Settings: cluster.Settings{HandoffTimeout: 20 * time.Second, HangTimeout: 3 * time.Second}}
 	position := func(n float64) gtid.Set { return gtid.MustParse(fmt.Sprintf("0-1-%.0f", n)) }
 	for written, applied := 1+w.backlog, 1.0; applied < written; took += SampleInterval {
 		t.Add(Sample{At: cluster.Instant(took), Primary: position(written), Candidate: position(applied),

@@ -50,7 +50,7 @@ func (m TLSState) Observe(r cluster.ReplicaFact, source cluster.TLSSupport, p TL
 // that never had a channel, such as the primary of an adopted cluster, inherits them.
 func StrictestPeer(peers []cluster.ConnectionFact) (model cluster.ConnectionFact) {
 	rank := func(f cluster.ConnectionFact) (n int) {
-		for _, has := range []bool{f.Found.Enabled, f.Encrypted, f.Found.Verify, f.Found.CA != "", f.Found.Cert != ""} {
+		for _, has := range []bool{f.BaselineTLS.Enabled, f.Encrypted, f.BaselineTLS.Verify, f.BaselineTLS.CA != "", f.BaselineTLS.Cert != ""} {
 			if n <<= 1; has {
 				n++
 			}

@@ -74,8 +74,8 @@ func TestTLSState_Observe(t *testing.T) {
 }
 
 func TestStrictestPeer(t *testing.T) {
-	got := StrictestPeer([]cluster.ConnectionFact{{}, {Found: encryptedChannel}, {Found: adoptedChannel}, {Found: verifiedChannel}})
-	if got.Found != adoptedChannel {
-		t.Errorf("got %+v", got.Found)
+	got := StrictestPeer([]cluster.ConnectionFact{{}, {BaselineTLS: encryptedChannel}, {BaselineTLS: adoptedChannel}, {BaselineTLS: verifiedChannel}})
+	if got.BaselineTLS != adoptedChannel {
+		t.Errorf("got %+v", got.BaselineTLS)
 	}
 }

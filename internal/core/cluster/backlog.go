@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// The apply rates that are assumed until a rate has been measured, and for agents of earlier
-// versions, which measure none.
+// Default apply rates. They are used until a rate has been measured, and for agents of earlier
+// versions, which do not measure it.
 const (
 	AssumedTransactionRate = 100     // transactions per second
 	AssumedByteRate        = 1 << 20 // relay log bytes per second
@@ -17,9 +17,9 @@ const (
 // maxApplySeconds keeps an estimate within the range of time.Duration.
 const maxApplySeconds = 1e9
 
-// Backlog describes what a replica has received and not applied, and how fast it applies. It
-// changes constantly, so it travels in beats and never causes a write to the store. It is zero for
-// an idle replica and for agents of earlier versions.
+// Backlog describes the transactions that a replica has received but not applied, and its apply
+// rate. It changes constantly, so it is sent in heartbeats and never causes a write to the store.
+// It is zero for an idle replica and for agents of earlier versions.
 type Backlog struct {
 	Bytes uint64 `json:"bytes,omitempty"` // in the relay log, including all of Current
 	// ByteRate and TransactionRate are the recent apply rates per second; 0 if not measured.
@@ -27,11 +27,11 @@ type Backlog struct {
 	TransactionRate float64 `json:"transaction_rate,omitempty"`
 	// Current is set while the applier has work and has not committed anything for about a second.
 	Current LongTransaction `json:"current,omitzero"`
-	// RelayPosition is where the applier is in the relay log. Only the agent on that host uses it.
+	// RelayPosition is the applier's position in the relay log. Only the local agent uses it.
 	RelayPosition LogPosition `json:"-"`
 }
 
-// ApplierState says what an applier does while its GTID position does not change.
+// ApplierState describes the activity of an applier while its GTID position does not change.
 type ApplierState string
 
 // The states of an applier within one transaction.
@@ -39,10 +39,10 @@ const (
 	ApplierRows      ApplierState = "rows"      // changes rows
 	ApplierStatement ApplierState = "statement" // works without changing rows: DDL, a table scan, a commit
 	ApplierRollback  ApplierState = "rollback"
-	ApplierBlocked   ApplierState = "blocked" // shows no work: it waits for a lock, hangs or is stopped
+	ApplierBlocked   ApplierState = "blocked" // no progress: waits for a lock, hangs or is stopped
 )
 
-// LongTransaction is the transaction that an applier is in. Values that are not known are zero.
+// LongTransaction describes the transaction that an applier is executing. Unknown values are zero.
 type LongTransaction struct {
 	State     ApplierState `json:"state"`
 	Seconds   float64      `json:"seconds"` // since the applier's last commit
@@ -55,8 +55,8 @@ type LongTransaction struct {
 	SourceSeconds float64 `json:"source_seconds,omitempty"`
 }
 
-// IsWorking reports whether the applier is making progress within a long transaction.
-func (t LongTransaction) IsWorking() bool { return t.State != "" && t.State != ApplierBlocked }
+// IsProgressing reports whether the applier is making progress within a long transaction.
+func (t LongTransaction) IsProgressing() bool { return t.State != "" && t.State != ApplierBlocked }
 
 // SecondsLeft estimates the time until the transaction commits.
 func (t LongTransaction) SecondsLeft() (seconds float64, known bool) {
@@ -82,7 +82,7 @@ func (s ServerFact) ApplyTime(target gtid.Set) (estimate time.Duration, known bo
 	if left == 0 {
 		return 0, true
 	}
-	if s.Replica.Late() {
+	if s.Replica.IsDelayedOrBroken() {
 		return 0, false
 	}
 
@@ -97,14 +97,15 @@ func (s ServerFact) ApplyTime(target gtid.Set) (estimate time.Duration, known bo
 		b.Bytes -= min(b.Bytes, b.Current.Bytes)
 	}
 	if relayed > 0 {
-		seconds += b.secondsFor(relayed) * min(left/relayed, 1)
+		seconds += b.estimateSeconds(relayed) * min(left/relayed, 1)
 	}
 	seconds += max(left-relayed, 0) / cmp.Or(b.TransactionRate, AssumedTransactionRate)
 	return time.Duration(min(seconds, maxApplySeconds) * float64(time.Second)), true
 }
 
-// secondsFor estimates the time for b.Bytes, which hold that many transactions.
-func (b Backlog) secondsFor(transactions float64) float64 {
+// estimateSeconds estimates the time to apply b.Bytes, which contain the given number of
+// transactions.
+func (b Backlog) estimateSeconds(transactions float64) float64 {
 	if b.Bytes > 0 && b.ByteRate > 0 {
 		return float64(b.Bytes) / b.ByteRate
 	}

@@ -1,10 +1,8 @@
-// Package cluster holds the nouns that every node agrees on: nodes, the record
-// that says who is primary, the lease, and the facts and views that decisions
-// are made from.
+// Package cluster defines the types that all nodes share: nodes, the record that names the primary,
+// the lease, and the facts and views on which decisions are based.
 //
-// It never reads a clock, a file or a network. The one rule: a value decoded
-// from the store and encoded again loses nothing, also not the fields that a
-// newer version of Baton wrote (see codec.go).
+// It never reads a clock, a file or the network. Decoding a value from the store and encoding it
+// again must lose nothing, including fields written by a newer version of Baton (see codec.go).
 package cluster
 
 import (
@@ -16,17 +14,16 @@ import (
 // NodeName is the name of a host that runs Baton, unique in its cluster.
 type NodeName string
 
-// Epoch numbers the terms of primaries. It grows by one with every change of
-// primary and is the fencing token.
+// Epoch numbers the periods in which one node is primary. It increases by one with every change of
+// primary, and serves as the fencing token.
 type Epoch uint64
 
 // Revision is the store's number for one version of one key. Zero means that
 // the key does not exist.
 type Revision int64
 
-// Instant is a reading of one node's own monotonic clock, in nanoseconds since
-// that host booted (suspension included). Instants of two nodes, or of one
-// node before and after a boot, are never compared.
+// Instant is a reading of a node's monotonic clock, in nanoseconds since the host booted, including
+// time suspended. Instants of different nodes or different boots must not be compared.
 type Instant int64
 
 // Add returns the instant d after i.
@@ -35,114 +32,118 @@ func (i Instant) Add(d time.Duration) Instant { return i + Instant(d) }
 // Sub returns the time that passed from j to i.
 func (i Instant) Sub(j Instant) time.Duration { return time.Duration(i - j) }
 
-// Role says what a node takes part in.
+// Role distinguishes data nodes from witnesses.
 type Role string
 
 // The roles of a node.
 const (
-	Data    Role = "data"    // has a database server
-	Witness Role = "witness" // observes and votes, has no server
+	DataRole    Role = "data"    // has a database server
+	WitnessRole Role = "witness" // observes and votes, has no server
 )
 
 // Node is one member of a cluster as the configuration describes it.
 type Node struct {
-	Name   NodeName `json:"name"`
-	Role   Role     `json:"role"`
-	Site   string   `json:"site,omitempty"`   // data centre; empty means the one unnamed site
-	Prefer int      `json:"prefer,omitempty"` // higher is preferred as primary
-	Never  bool     `json:"never,omitempty"`  // never promote this node
+	Name         NodeName `json:"name"`
+	Role         Role     `json:"role"`
+	Site         string   `json:"site,omitempty"`   // data center; empty means the default site
+	Preference   int      `json:"prefer,omitempty"` // higher is preferred as primary
+	NeverPromote bool     `json:"never,omitempty"`  // never promote this node
 }
 
-// Durability says when a commit is answered.
+// Durability selects when a commit is confirmed to the client.
 type Durability string
 
-// The kinds of durability.
+// The durability modes.
 const (
-	Lossless Durability = "lossless" // semi-synchronous, never falling back
+	Lossless Durability = "lossless" // semi-synchronous, with no fallback to asynchronous
 	Async    Durability = "async"    // a failover may lose the newest transactions
 )
 
-// AlonePolicy says what a primary does whose last acknowledging replica left.
-type AlonePolicy string
+// EmptyAckSetPolicy selects what a primary does when its last acknowledging replica has left
+// (durability.alone).
+type EmptyAckSetPolicy string
 
-// What a primary does when nobody is left to acknowledge.
+// The policies for an empty ack set.
 const (
-	AloneContinue AlonePolicy = "continue" // commit without acknowledgement, only this primary's data may be elected
-	AloneWait     AlonePolicy = "wait"     // commits wait until a replica is back
+	EmptyAckSetContinue EmptyAckSetPolicy = "continue" // commit without acknowledgement; only this primary's data may be elected
+	EmptyAckSetWait     EmptyAckSetPolicy = "wait"     // commits wait until a replica is back
 )
 
-// Mode says whether Baton acts.
+// Mode selects whether an agent acts or only observes.
 type Mode string
 
 // The modes of a node.
 const (
-	Active  Mode = "active"
-	Observe Mode = "observe" // watch and explain, change nothing
+	ModeActive  Mode = "active"
+	ModeObserve Mode = "observe" // monitor and explain, but change nothing
 )
 
-// Settings are the numbers and the membership that the protocol runs with.
-// They come from the configuration, are the same on every node, and are hashed
-// into every fact so that nodes which differ are noticed.
+// Settings holds the membership and the parameters of the protocol. They come from the
+// configuration and must be the same on every node. Every fact carries their hash, so that
+// differences are detected.
 type Settings struct {
 	Cluster string `json:"cluster"`
 	Nodes   []Node `json:"nodes"` // sorted by name
 
-	Lease  time.Duration `json:"lease"`  // L: how long a renewal is valid, counted from before it was sent
-	Renew  time.Duration `json:"renew"`  // a renewal is sent this often; L/4
-	Call   time.Duration `json:"call"`   // deadline of one call to the store; L/8
-	Drift  float64       `json:"drift"`  // by how much two clocks may differ in speed, as a ratio
-	Margin time.Duration `json:"margin"` // safety margin on top of drift
-	// Pace is how long something is waited for that usually comes at once; 0: as long as the lease.
-	Pace time.Duration `json:"pace,omitempty"`
+	Lease         time.Duration `json:"lease"`  // L: validity of a renewal, counted from before it is sent
+	RenewInterval time.Duration `json:"renew"`  // interval between renewals; L/4
+	StoreTimeout  time.Duration `json:"call"`   // timeout of one call to the store; L/8
+	Drift         float64       `json:"drift"`  // maximum difference in rate between two clocks, as a ratio
+	Margin        time.Duration `json:"margin"` // safety margin on top of drift
+	// Grace is how long to wait for an event that normally happens at once. 0 means the length of
+	// the lease.
+	Grace time.Duration `json:"pace,omitempty"`
 
-	Beat         time.Duration `json:"beat"`          // facts and views are rewritten at least this often
-	Hang         time.Duration `json:"hang"`          // a server that answers nothing for so long is hung
-	Drain        time.Duration `json:"drain"`         // open transactions get so long before a planned switch
-	Handoff      time.Duration `json:"handoff"`       // a planned switch that has not reached promoting by then is rolled back
-	PromoteStall time.Duration `json:"promote_stall"` // a candidate without progress for so long is fenced
-	AckLeave     time.Duration `json:"ack_leave"`     // an acknowledging replica silent for so long leaves the ack set
-	PromiseWait  time.Duration `json:"promise_wait"`  // async: how long an election waits for more promises than one
+	HeartbeatInterval   time.Duration `json:"beat"`          // facts and views are published at least this often
+	HangTimeout         time.Duration `json:"hang"`          // a server that does not respond for this long is hung
+	DrainTimeout        time.Duration `json:"drain"`         // time for open transactions to finish before a switchover
+	HandoffTimeout      time.Duration `json:"handoff"`       // a switchover that is not promoting by then is rolled back
+	PromoteStallTimeout time.Duration `json:"promote_stall"` // a candidate without progress for this long is fenced
+	AckLeaveTimeout     time.Duration `json:"ack_leave"`     // a replica that does not acknowledge for this long leaves the ack set
+	PromiseWait         time.Duration `json:"promise_wait"`  // async mode: how long an election waits for further promises
 
-	// MaxBlock and CatchUp bound a switchover; read them with BlockLimit and CatchUpLimit.
+	// MaxBlock and CatchUp are the time limits of a switchover. Read them with BlockLimit and
+	// CatchUpLimit.
 	MaxBlock time.Duration `json:"max_block,omitempty"`
 	CatchUp  time.Duration `json:"catch_up,omitempty"`
 
-	Durability Durability  `json:"durability"`
-	Acks       int         `json:"acks"` // k: acknowledgements a commit waits for
-	Alone      AlonePolicy `json:"alone"`
-	// AcrossSites wants a commit to be at another site, too, before it is answered.
+	Durability    Durability        `json:"durability"`
+	Acks          int               `json:"acks"` // k: number of acknowledgements that a commit waits for
+	OnEmptyAckSet EmptyAckSetPolicy `json:"alone"`
+	// AcrossSites requires an acknowledgement from another site before a commit is confirmed.
 	AcrossSites bool `json:"across_sites,omitempty"`
-	// BackFill is for how long, in asynchronous mode, a new primary fetches what the
-	// binary log of the dead one holds; 0: not at all.
+	// BackFill limits how long a new primary fetches transactions from the failed primary's binary
+	// log in asynchronous mode. 0 disables the backfill.
 	BackFill time.Duration `json:"back_fill,omitempty"`
 
-	// FailOverOn names the checks of layer 4 upon which the primary is replaced,
-	// sorted. The others only alert.
+	// FailOverOn lists the resource checks that trigger a failover, sorted. The other checks only
+	// raise alerts.
 	FailOverOn []string `json:"fail_over_on,omitempty"`
 
-	CoolDown   time.Duration `json:"cool_down"`    // no second automatic failover within this time of a finished one
-	MaxPerHour int           `json:"max_per_hour"` // automatic failovers in an hour; 0 means no limit
+	CoolDown   time.Duration `json:"cool_down"`    // minimum time between automatic failovers
+	MaxPerHour int           `json:"max_per_hour"` // limit on automatic failovers per hour; 0 means no limit
 
-	Rejoin RejoinPolicy `json:"rejoin,omitzero"` // of a node whose server has diverged
+	Rejoin RejoinPolicy `json:"rejoin,omitzero"` // how a diverged node rejoins
 }
 
-// Patience is how long something is waited for that usually comes at once.
-func (s Settings) Patience() time.Duration { return cmp.Or(s.Pace, s.Lease) }
+// GracePeriod returns how long to wait for an event that normally happens at once.
+func (s Settings) GracePeriod() time.Duration { return cmp.Or(s.Grace, s.Lease) }
 
-// Tick is how often a node looks at what tells nothing by itself, such as its own server.
-func (s Settings) Tick() time.Duration { return s.Patience() / 4 }
+// PollInterval returns how often a node polls state that produces no events, such as its own
+// server.
+func (s Settings) PollInterval() time.Duration { return s.GracePeriod() / 4 }
 
-// InStore are the settings for a lease that the store keeps. Its renewals are writes to
-// several disks, so that it is never shorter than what is waited for anyway.
-func (s Settings) InStore() Settings {
-	if s.Patience() > s.Lease {
-		s.Lease, s.Renew = s.Patience(), s.Tick()
+// ForStoreLease returns the settings for a lease that is kept in the store. Each renewal then
+// writes to several disks, so the lease is at least as long as the grace period.
+func (s Settings) ForStoreLease() Settings {
+	if s.GracePeriod() > s.Lease {
+		s.Lease, s.RenewInterval = s.GracePeriod(), s.PollInterval()
 	}
 	return s
 }
 
-// Names are those of all nodes, sorted.
-func (s Settings) Names() []NodeName {
+// NodeNames returns the names of all nodes, sorted.
+func (s Settings) NodeNames() []NodeName {
 	names := make([]NodeName, 0, len(s.Nodes))
 	for _, n := range s.Nodes {
 		names = append(names, n.Name)
@@ -151,7 +152,7 @@ func (s Settings) Names() []NodeName {
 	return names
 }
 
-// Node returns the node of that name.
+// Node returns the node with the given name.
 func (s Settings) Node(name NodeName) (Node, bool) {
 	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == name })
 	if i < 0 {
@@ -164,7 +165,7 @@ func (s Settings) Node(name NodeName) (Node, bool) {
 func (s Settings) DataNodes() []NodeName {
 	var names []NodeName
 	for _, n := range s.Nodes {
-		if n.Role == Data {
+		if n.Role == DataRole {
 			names = append(names, n.Name)
 		}
 	}
@@ -172,15 +173,15 @@ func (s Settings) DataNodes() []NodeName {
 	return names
 }
 
-// OtherData returns the data nodes but one.
-func (s Settings) OtherData(but NodeName) []NodeName {
-	return slices.DeleteFunc(s.DataNodes(), func(n NodeName) bool { return n == but })
+// DataNodesExcept returns the names of all data nodes except the given one.
+func (s Settings) DataNodesExcept(excluded NodeName) []NodeName {
+	return slices.DeleteFunc(s.DataNodes(), func(n NodeName) bool { return n == excluded })
 }
 
-// Majority is the smallest number of nodes that is more than half of all.
+// Majority returns the smallest number of nodes that is more than half of the cluster.
 func (s Settings) Majority() int { return len(s.Nodes)/2 + 1 }
 
-// SortNodes puts nodes into the order that Settings wants.
+// SortNodes sorts nodes by name, as Settings.Nodes requires.
 func SortNodes(nodes []Node) {
 	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })
 }

@@ -8,43 +8,43 @@ import (
 	"strings"
 )
 
-// ErrNewer says that a stored value was written by a newer version of Baton.
-// Whoever meets it keeps what it holds and decides nothing.
-var ErrNewer = errors.New("written by a newer version of baton")
+// ErrNewerSchema means that a stored value was written by a newer version of Baton. A node that
+// gets this error keeps its current state and makes no decisions.
+var ErrNewerSchema = errors.New("written by a newer version of baton")
 
-// checkSchema refuses values that this build cannot understand whole.
+// checkSchema returns an error for a schema version that this build does not fully support.
 func checkSchema(schema int) error {
 	switch {
-	case schema > Newest:
-		return fmt.Errorf("schema %d: %w (this one knows schema %d)", schema, ErrNewer, Newest)
+	case schema > MaxSchemaVersion:
+		return fmt.Errorf("schema %d: %w (this build supports schema %d)", schema, ErrNewerSchema, MaxSchemaVersion)
 	case schema < 1:
-		return fmt.Errorf("schema %d is not a schema number", schema)
+		return fmt.Errorf("invalid schema version %d", schema)
 	}
 	return nil
 }
 
-// DecodeRecord reads a record as the store holds it.
+// DecodeRecord decodes and validates a record from the store.
 func DecodeRecord(b []byte) (Record, error) {
 	r, err := decode[Record](b)
 	if err != nil {
 		return Record{}, fmt.Errorf("decode record: %w", err)
 	}
-	if err := checkSchema(r.Schema); err != nil {
+	if err := checkSchema(r.SchemaVersion); err != nil {
 		return r, err
 	}
-	return r, r.sound()
+	return r, r.validate()
 }
 
-// DecodeLease reads a lease as the store holds it.
+// DecodeLease decodes a lease from the store.
 func DecodeLease(b []byte) (Lease, error) {
 	l, err := decode[Lease](b)
 	if err != nil {
 		return Lease{}, fmt.Errorf("decode lease: %w", err)
 	}
-	return l, checkSchema(l.Schema)
+	return l, checkSchema(l.SchemaVersion)
 }
 
-// DecodeFact reads a fact as the store holds it.
+// DecodeFact decodes and validates a fact from the store.
 func DecodeFact(b []byte) (Fact, error) {
 	f, err := decode[Fact](b)
 	if err != nil {
@@ -53,10 +53,10 @@ func DecodeFact(b []byte) (Fact, error) {
 	if err := checkSchema(f.Schema); err != nil {
 		return f, err
 	}
-	return f, f.sound()
+	return f, f.validate()
 }
 
-// DecodeView reads a view as the store holds it.
+// DecodeView decodes a view from the store.
 func DecodeView(b []byte) (View, error) {
 	v, err := decode[View](b)
 	if err != nil {
@@ -65,13 +65,13 @@ func DecodeView(b []byte) (View, error) {
 	return v, checkSchema(v.Schema)
 }
 
-// DecodeRequest reads a request as the store holds it.
+// DecodeRequest decodes a request from the store.
 func DecodeRequest(b []byte) (Request, error) {
 	r, err := decode[Request](b)
 	if err != nil {
 		return Request{}, fmt.Errorf("decode request: %w", err)
 	}
-	return r, checkSchema(r.Schema)
+	return r, checkSchema(r.SchemaVersion)
 }
 
 func decode[T any](b []byte) (T, error) {
@@ -89,47 +89,47 @@ func Encode[T Record | Lease | Fact | View | Request](v T) ([]byte, error) {
 	return b, nil
 }
 
-// The plain types have no methods, so that the json package encodes the known
-// fields of the types without coming back here.
+// The plain types have no methods, so encoding/json handles their known fields without calling the
+// custom marshalers recursively.
 type (
 	plainRecord Record
 	plainFact   Fact
 	plainView   View
 )
 
-// MarshalJSON keeps the fields that a newer version wrote.
-func (r Record) MarshalJSON() ([]byte, error) { return MarshalKeeping(plainRecord(r), r.unknown) }
+// MarshalJSON encodes the record, including unknown fields written by a newer version.
+func (r Record) MarshalJSON() ([]byte, error) { return MarshalWithUnknown(plainRecord(r), r.unknown) }
 
-// UnmarshalJSON keeps the fields that it does not know.
+// UnmarshalJSON decodes the record and preserves unknown fields.
 func (r *Record) UnmarshalJSON(b []byte) error {
-	unknown, err := UnmarshalKeeping(b, (*plainRecord)(r))
+	unknown, err := UnmarshalWithUnknown(b, (*plainRecord)(r))
 	r.unknown = unknown
 	return err
 }
 
-// MarshalJSON keeps the fields that a newer version wrote.
-func (f Fact) MarshalJSON() ([]byte, error) { return MarshalKeeping(plainFact(f), f.unknown) }
+// MarshalJSON encodes the fact, including unknown fields written by a newer version.
+func (f Fact) MarshalJSON() ([]byte, error) { return MarshalWithUnknown(plainFact(f), f.unknown) }
 
-// UnmarshalJSON keeps the fields that it does not know.
+// UnmarshalJSON decodes the fact and preserves unknown fields.
 func (f *Fact) UnmarshalJSON(b []byte) error {
-	unknown, err := UnmarshalKeeping(b, (*plainFact)(f))
+	unknown, err := UnmarshalWithUnknown(b, (*plainFact)(f))
 	f.unknown = unknown
 	return err
 }
 
-// MarshalJSON keeps the fields that a newer version wrote.
-func (v View) MarshalJSON() ([]byte, error) { return MarshalKeeping(plainView(v), v.unknown) }
+// MarshalJSON encodes the view, including unknown fields written by a newer version.
+func (v View) MarshalJSON() ([]byte, error) { return MarshalWithUnknown(plainView(v), v.unknown) }
 
-// UnmarshalJSON keeps the fields that it does not know.
+// UnmarshalJSON decodes the view and preserves unknown fields.
 func (v *View) UnmarshalJSON(b []byte) error {
-	unknown, err := UnmarshalKeeping(b, (*plainView)(v))
+	unknown, err := UnmarshalWithUnknown(b, (*plainView)(v))
 	v.unknown = unknown
 	return err
 }
 
-// MarshalKeeping encodes a value together with the fields that UnmarshalKeeping
-// did not know. It serves every package that stores values of its own.
-func MarshalKeeping(plain any, unknown map[string]json.RawMessage) ([]byte, error) {
+// MarshalWithUnknown encodes a value together with the unknown fields that UnmarshalWithUnknown
+// returned. Other packages use it for their own stored values.
+func MarshalWithUnknown(plain any, unknown map[string]json.RawMessage) ([]byte, error) {
 	known, err := json.Marshal(plain)
 	if err != nil || len(unknown) == 0 {
 		return known, err
@@ -138,14 +138,14 @@ func MarshalKeeping(plain any, unknown map[string]json.RawMessage) ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
-	// Both are objects and neither is empty: {a} + {b} = {a,b}.
+	// Both are non-empty JSON objects, so they can be joined: {a} + {b} = {a,b}.
 	joined := append(known[:len(known)-1:len(known)-1], ',')
 	return append(joined, rest[1:]...), nil
 }
 
-// UnmarshalKeeping decodes into plain, a pointer to a struct without methods,
-// and returns the top-level fields that the struct does not have.
-func UnmarshalKeeping(b []byte, plain any) (map[string]json.RawMessage, error) {
+// UnmarshalWithUnknown decodes b into plain, a pointer to a struct without methods, and returns the
+// top-level fields that the struct does not have.
+func UnmarshalWithUnknown(b []byte, plain any) (map[string]json.RawMessage, error) {
 	if err := json.Unmarshal(b, plain); err != nil {
 		return nil, err
 	}

@@ -2,8 +2,8 @@ package cluster
 
 import "fmt"
 
-// CopyProgress is how much of a donor's data a reclone has copied. It travels as text in
-// Fact.Rejoining, in the form that agents of all versions write and display.
+// CopyProgress is the amount of the donor's data that a reclone has copied. It is sent as text in
+// Fact.RejoinProgress, in a format that agents of all versions write and display.
 type CopyProgress struct {
 	Copied, Total int64 // bytes; Total is an estimate
 	Donor         NodeName
@@ -19,7 +19,7 @@ func (p CopyProgress) String() string {
 // node is not copying.
 func (f Fact) CopyProgress() CopyProgress {
 	var p CopyProgress
-	if _, err := fmt.Sscanf(f.Rejoining, copyProgressFormat, &p.Copied, &p.Total, &p.Donor); err != nil {
+	if _, err := fmt.Sscanf(f.RejoinProgress, copyProgressFormat, &p.Copied, &p.Total, &p.Donor); err != nil {
 		return CopyProgress{}
 	}
 	p.Copied, p.Total = p.Copied<<20, p.Total<<20

@@ -8,254 +8,265 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// Fact is what one agent knows of its own host. It is written at once upon
-// change and at a slow beat.
+// Fact is the state of one host as reported by its agent. The agent publishes it immediately on
+// every change, and also periodically.
 type Fact struct {
 	Schema int      `json:"schema"`
 	Node   NodeName `json:"node"`
-	Agent  string   `json:"agent"` // incarnation of the agent, new at every start
-	Seq    uint64   `json:"seq"`   // grows with every fact of one incarnation
-	// Wall is this host's wall clock when the fact was written, in Unix seconds:
-	// nodes know by it whose clock is wrong.
-	Wall   int64  `json:"wall,omitempty"`
-	Mode   Mode   `json:"mode"`
-	Config string `json:"config"` // hash of the settings this agent runs with
-	// Rules is the hash of those among them that elections and the lease rest on; empty from a
-	// version that did not tell them apart.
-	Rules string `json:"rules,omitempty"`
-	// Settings is the version of the cluster's settings that this agent runs with; 0: those of
-	// its file alone.
-	Settings int    `json:"settings,omitempty"`
-	Build    string `json:"build,omitempty"`
+	Agent  string   `json:"agent"` // identifies the agent's incarnation; changes at every start
+	Seq    uint64   `json:"seq"`   // increases with every fact of one incarnation
+	// WallTime is the host's wall clock when the fact was written, in Unix seconds. Nodes use it to
+	// detect a wrong clock.
+	WallTime   int64  `json:"wall,omitempty"`
+	Mode       Mode   `json:"mode"`
+	ConfigHash string `json:"config"` // hash of the agent's settings
+	// RulesHash is the hash of the settings on which elections and the lease depend. It is empty
+	// for agents of earlier versions.
+	RulesHash string `json:"rules,omitempty"`
+	// SettingsVersion is the version of the cluster-wide settings that the agent uses. 0 means that
+	// it uses only its configuration file.
+	SettingsVersion int    `json:"settings,omitempty"`
+	Build           string `json:"build,omitempty"`
 
-	// Epoch and RecordRev are those of the newest record that the agent had
-	// seen, and acted on, when it wrote the fact.
+	// Epoch and RecordRev identify the newest record that the agent had seen and acted on when it
+	// wrote the fact.
 	Epoch     Epoch    `json:"epoch"`
 	RecordRev Revision `json:"record_rev"`
 
-	// Seen is the newest epoch that this agent, or one before it on this host,
-	// has ever seen. A record of an older one is refused here.
-	Seen Epoch `json:"seen,omitempty"`
+	// NewestSeenEpoch is the highest epoch that any agent on this host has ever seen. The agent
+	// refuses a record with a lower epoch.
+	NewestSeenEpoch Epoch `json:"seen,omitempty"`
 
 	Server ServerFact `json:"server,omitzero"` // zero for a witness
 
-	// Promise says that this node takes part in no epoch before Promise.Epoch
-	// any more: its receiver is stopped and its path to the old source blocked.
+	// Promise states that this node no longer takes part in any epoch before Promise.Epoch. Its
+	// receiver is stopped and its connection to the old source is blocked.
 	Promise *Promise `json:"promise,omitempty"`
-	// Fenced is the highest epoch whose fencing this host has completed: no
-	// client can write here under it or an earlier one.
-	Fenced Epoch `json:"fenced,omitempty"`
-	// ClientsReset is the highest epoch of which this host has reset all clients that
-	// it had. It is for who takes over: no decision rests on it.
+	// FencedEpoch is the highest epoch for which this host has completed fencing. No client can
+	// write here in that epoch or an earlier one.
+	FencedEpoch Epoch `json:"fenced,omitempty"`
+	// ClientsReset is the highest epoch for which this host has reset all its client connections.
+	// It is information for the next primary; no decision depends on it.
 	ClientsReset Epoch `json:"clients_reset,omitempty"`
-	// Drained is the final position of a primary that handed off at this epoch.
-	Drained *Position `json:"drained,omitempty"`
+	// FinalPosition is the last GTID position of a primary that has stopped writes for a
+	// switchover.
+	FinalPosition *Position `json:"drained,omitempty"`
 	// RunsCatchUp is false for agents of earlier versions. While it is true of the primary, no
 	// other node begins a switchover. A replica discards an acknowledged backlog only if it is true of all nodes.
 	RunsCatchUp bool `json:"runs_catch_up,omitempty"`
 	// CatchUp is set while a requested switchover waits for its candidate.
 	CatchUp *CatchUpProgress `json:"catch_up,omitempty"`
-	// Muted says that this host does not answer ARP for the cluster's
-	// addresses any more, for the handover of that epoch.
-	Muted Epoch `json:"muted,omitempty"`
-	// Serving is the epoch under which this host serves clients: promoted,
-	// lease held, gate open, writable.
-	Serving Epoch `json:"serving,omitempty"`
-	// Marked is the epoch whose marker transaction was acknowledged here.
-	Marked Epoch `json:"marked,omitempty"`
-	// Endpoints is the epoch for which all endpoints were seen to lead here.
-	Endpoints Epoch `json:"endpoints,omitempty"`
-	// Leads is where what this node sets beside its own addresses (names, load
-	// balancers, values in other stores) leads, for people: no switch waits for it.
-	Leads []Lead `json:"leads,omitempty"`
-	// Network is the clients' network as this host tracks it; zero if it tracks
-	// none. Suspect is after a first bad look, and down what has lasted.
-	Network LayerView `json:"network,omitzero"`
-	// Readers are the addresses for readers that this host has, for people.
+	// ARPMutedEpoch is the epoch of the switchover for which this host has stopped responding to
+	// ARP requests for the VIPs.
+	ARPMutedEpoch Epoch `json:"muted,omitempty"`
+	// ServingEpoch is the epoch in which this host serves clients: it is promoted, holds the lease,
+	// has its gate open, and is writable.
+	ServingEpoch Epoch `json:"serving,omitempty"`
+	// MarkerAckedEpoch is the epoch whose marker transaction was acknowledged on this host.
+	MarkerAckedEpoch Epoch `json:"marked,omitempty"`
+	// EndpointsEpoch is the epoch for which all endpoints were verified to point to this host.
+	EndpointsEpoch Epoch `json:"endpoints,omitempty"`
+	// EndpointStatuses shows operators where the endpoints point that this node manages in addition
+	// to its VIPs, such as DNS names, load balancers and keys in other stores. No failover or
+	// switchover waits for them.
+	EndpointStatuses []EndpointStatus `json:"leads,omitempty"`
+	// Network is the state of the client network on this host, or zero if the host does not monitor
+	// it. The state is Suspect after the first failed check, and Down if the failure persists.
+	Network HealthResult `json:"network,omitzero"`
+	// Readers are the reader VIPs bound on this host. They are only displayed.
 	Readers []string `json:"readers,omitempty"`
-	// Progress changes whenever a promotion gets on. Others only compare it.
+	// Progress changes whenever a promotion makes progress. Other nodes only check whether it has
+	// changed.
 	Progress string `json:"progress,omitempty"`
-	// Gate is for whom the gate of this host is open (package reconcile).
+	// Gate describes which clients this host's gate admits (see package reconcile).
 	Gate string `json:"gate,omitempty"`
-	// AckCut are the nodes whose replication this primary's gate cuts, and
-	// CutAt is the primary's position read after the newest cut: nothing beyond
-	// it was acknowledged by them.
-	AckCut []NodeName `json:"ack_cut,omitempty"`
-	// Cutting are those whom its gate is about to cut off, or has, with the position still to be
-	// read. It is said before it is done: what they see of the server then is the gate.
-	Cutting []NodeName `json:"cutting,omitempty"`
-	CutAt   gtid.Set   `json:"cut_at,omitzero"`
+	// CutReplicas are the nodes whose replication this primary's gate blocks. CutPosition is the
+	// primary's position, read after the latest cut. Those nodes have acknowledged nothing beyond
+	// it.
+	CutReplicas []NodeName `json:"ack_cut,omitempty"`
+	// PendingCuts are the nodes that the gate is about to block, or has blocked before the position
+	// was read. The primary publishes them first, so that their failed health checks are not taken
+	// as evidence against its server.
+	PendingCuts []NodeName `json:"cutting,omitempty"`
+	CutPosition gtid.Set   `json:"cut_at,omitzero"`
 	// ForeignAcks describes, on a primary, the acknowledgements of replicas outside the cluster.
 	ForeignAcks ForeignAcks `json:"foreign_acks,omitzero"`
-	// Errant is what this server has and the primary does not.
+	// Errant is the set of transactions that this server has and the primary lacks.
 	Errant gtid.Set `json:"errant,omitzero"`
-	// Lost is what those transactions did, once they have been looked at.
-	Lost Lost `json:"lost,omitzero"`
-	// Held says why this node does not follow the primary, empty if it does.
-	Held string `json:"held,omitempty"`
-	// Rejoined is what came, on this host, of the newest rejoin; Rejoining is how
-	// far one under way has come, for people.
-	Rejoined  *RejoinResult `json:"rejoined,omitempty"`
-	Rejoining string        `json:"rejoining,omitempty"`
-	// Preheated is what came of the last time at which this replica's server read
-	// what the primary has in memory. It is for people.
-	Preheated string `json:"preheated,omitempty"`
-	// Links are the nodes whose agents answer this one directly, sorted.
+	// ErrantReport summarizes the errant transactions once they have been audited.
+	ErrantReport ErrantSummary `json:"lost,omitzero"`
+	// HoldReason explains why this node does not replicate from the primary. It is empty if the
+	// node is not held.
+	HoldReason string `json:"held,omitempty"`
+	// RejoinResult is the result of the latest rejoin on this host. RejoinProgress describes a
+	// rejoin in progress, for operators.
+	RejoinResult   *RejoinResult `json:"rejoined,omitempty"`
+	RejoinProgress string        `json:"rejoining,omitempty"`
+	// PreheatResult describes, for operators, the last time that this replica loaded the data that
+	// the primary has in memory.
+	PreheatResult string `json:"preheated,omitempty"`
+	// Links are the nodes whose agents respond to this agent directly, sorted.
 	Links []NodeName `json:"links,omitempty"`
 	// BlockedBy are the nodes whose servers refuse this host with error 1129, sorted.
 	BlockedBy []NodeName `json:"blocked_by,omitempty"`
 	// Store is the store's membership as this node sees it. Only the readiness verdict uses it.
 	Store StoreFact `json:"store,omitzero"`
-	// LinkKey is the fingerprint of the key by which they know this one, in a cluster without certificates.
+	// LinkKey is the fingerprint of the key that authenticates this agent to its peers in a cluster
+	// without certificates.
 	LinkKey string `json:"link_key,omitempty"`
-	// Conditions are what a person should know of, by name (package health).
+	// Conditions are the problems on this host that the operator should know about (see package
+	// health).
 	Conditions []Condition `json:"conditions,omitempty"`
-	// Strains are what layer 4 finds here: it degrades, and is a reason to fail
-	// over only where Settings.FailOverOn names the check.
-	Strains []Strain `json:"strains,omitempty"`
-	// Would and Lacks are, of an agent that only observes, the steps that its host
-	// would take if it acted, and what is in the way of that. For people only.
-	Would []string `json:"would,omitempty"`
-	Lacks []string `json:"lacks,omitempty"`
+	// CheckBreaches are the resource checks that exceed their limits on this host. They mark the
+	// node as degraded, and cause a failover only if Settings.FailOverOn names the check.
+	CheckBreaches []CheckBreach `json:"strains,omitempty"`
+	// PlannedSteps and MissingPrerequisites are set by an agent in observe mode. They list the
+	// steps that the host would take in active mode, and the obstacles to them. They are only
+	// displayed.
+	PlannedSteps         []string `json:"would,omitempty"`
+	MissingPrerequisites []string `json:"lacks,omitempty"`
 
-	// MACs are this host's link-layer addresses on the interfaces of virtual
-	// addresses, so that others can name the owner of a duplicate.
+	// MACs are the MAC addresses of this host's VIP interfaces. Other nodes use them to identify
+	// the owner of a duplicate address.
 	MACs []string `json:"macs,omitempty"`
-	// Addresses are the cluster's virtual addresses that are bound here.
+	// Addresses are the cluster's VIPs that are bound on this host.
 	Addresses []string `json:"addresses,omitempty"`
-	// Realtime says that the agent runs under real-time priority.
+	// Realtime is true if the agent runs with real-time priority.
 	Realtime bool `json:"realtime,omitempty"`
 
 	unknown map[string]json.RawMessage
 }
 
-// Lost says what transactions did that only one server has.
-type Lost struct {
-	What string `json:"what"`          // in words
-	See  string `json:"see,omitempty"` // where it is written down, on that node
-	// Unacknowledged says that surely no client was told that one of them is
-	// committed.
+// ErrantSummary describes the effect of a server's errant transactions.
+type ErrantSummary struct {
+	What       string `json:"what"`          // description for operators
+	ReportPath string `json:"see,omitempty"` // path of the full report on that node
+	// Unacknowledged is true if it is certain that no client received a commit confirmation for any
+	// of the transactions.
 	Unacknowledged bool `json:"unacknowledged,omitempty"`
-	// Harmless says that they changed no data, so that there is nothing to look at.
-	Harmless bool `json:"harmless,omitempty"`
+	// NoDataChanged is true if the transactions changed no data, so the operator need not review
+	// them.
+	NoDataChanged bool `json:"harmless,omitempty"`
 	// ForeignAcks means that this server was primary while a replica outside the cluster
 	// acknowledged commits, so these transactions may be acknowledged writes of clients.
 	ForeignAcks bool `json:"foreign_acks,omitempty"`
-	// Undoable says that they can be undone, and InTheWay why not.
-	Undoable bool   `json:"undoable,omitempty"`
-	InTheWay string `json:"in_the_way,omitempty"`
+	// Undoable is true if the transactions can be rewound. Otherwise UndoObstacle explains why not.
+	Undoable     bool   `json:"undoable,omitempty"`
+	UndoObstacle string `json:"in_the_way,omitempty"`
 }
 
-func (l Lost) String() string {
+func (l ErrantSummary) String() string {
 	switch {
-	case l.See == "":
+	case l.ReportPath == "":
 		return l.What
-	case l.Harmless:
-		return l.What + ", which changed no data; see " + l.See
+	case l.NoDataChanged:
+		return l.What + ", which changed no data; see " + l.ReportPath
 	case l.Unacknowledged:
-		return l.What + ", of which no client was told that it is committed; see " + l.See
+		return l.What + ", which no client saw committed; see " + l.ReportPath
 	}
-	return l.What + ", of which clients may have been told that they are committed; see " + l.See
+	return l.What + ", which clients may have seen committed; see " + l.ReportPath
 }
 
-// Lead is where one endpoint leads clients, as the node that keeps it there has
-// seen it: the primary, or, where hosts have it each for themselves, that host's.
-type Lead struct {
-	// On is the host whose own it is; empty if there is one of it.
+// EndpointStatus reports where one endpoint routes clients, as observed by the node that manages
+// it. That node is the primary or, for a host-local endpoint, the host itself.
+type EndpointStatus struct {
+	// On is the host of a host-local endpoint. It is empty for a cluster-wide endpoint.
 	On       NodeName `json:"on,omitempty"`
 	Endpoint string   `json:"endpoint"`
 	Kind     string   `json:"kind"`
-	Wanted   NodeName `json:"wanted"`       // empty: it stands by, and is not ready for it
-	To       NodeName `json:"to,omitempty"` // as it was seen last; empty: nowhere, or not seen yet
-	Settled  bool     `json:"settled"`      // it was seen to lead where it should
-	// Told says that it has accepted what is wanted, and cannot be asked where it leads.
-	Told bool `json:"told,omitempty"`
-	// Unseen says that nobody knows yet where it leads.
-	Unseen bool `json:"unseen,omitempty"`
-	// Blind says that it was seen once, and that no look has succeeded for minutes.
-	Blind    bool   `json:"blind,omitempty"`
-	Because  string `json:"because,omitempty"`
-	Repaired int    `json:"repaired,omitempty"` // how often somebody else has led it astray in this term
+	Wanted   NodeName `json:"wanted"`       // desired target; empty for a standby node that is not ready
+	To       NodeName `json:"to,omitempty"` // last observed target; empty if none or not observed yet
+	Settled  bool     `json:"settled"`      // the endpoint was observed to point to the desired target
+	// Unverifiable is true if the endpoint has accepted the desired target, but its actual target
+	// cannot be queried.
+	Unverifiable bool `json:"told,omitempty"`
+	// TargetUnknown is true if the endpoint's target has not been observed yet.
+	TargetUnknown bool `json:"unseen,omitempty"`
+	// ObservationStale is true if the target was observed once, but every query has failed for
+	// minutes.
+	ObservationStale bool   `json:"blind,omitempty"`
+	Because          string `json:"because,omitempty"`
+	RepairCount      int    `json:"repaired,omitempty"` // number of external changes corrected in this epoch
 }
 
-func (l Lead) String() string {
+func (l EndpointStatus) String() string {
 	name := l.Endpoint
 	if l.On != "" {
 		name += " on " + string(l.On)
 	}
-	if l.Told {
-		return fmt.Sprintf("%s was told %s, and cannot be asked", name, l.Wanted)
+	if l.Unverifiable {
+		return fmt.Sprintf("%s was set to %s, which cannot be verified", name, l.Wanted)
 	}
 	if l.Wanted == "" {
-		return fmt.Sprintf("%s is not ready to lead there, because %s", name, l.Because)
+		return fmt.Sprintf("%s is not ready to point to this node, because %s", name, l.Because)
 	}
-	text := fmt.Sprintf("%s leads to %s", name, orNowhere(l.To))
-	if l.Unseen {
-		text = fmt.Sprintf("where %s leads is not known", name)
+	text := fmt.Sprintf("%s points to %s", name, nameOrNowhere(l.To))
+	if l.TargetUnknown {
+		text = fmt.Sprintf("the target of %s is unknown", name)
 	}
 	if l.To != l.Wanted || !l.Settled {
 		text += ", wanted " + string(l.Wanted)
 	}
 	switch {
 	case l.Because != "" && l.Settled && l.To == l.Wanted:
-		text += ", and not all is well: " + l.Because
+		text += ", but reports a problem: " + l.Because
 	case l.Because != "":
 		text += ", because " + l.Because
 	}
 	return text
 }
 
-func orNowhere(n NodeName) string {
+func nameOrNowhere(n NodeName) string {
 	if n == "" {
 		return "nowhere"
 	}
 	return string(n)
 }
 
-// Strain is a check of layer 4 (detect.Gauge) that has been past its limit for
-// its time.
-type Strain struct {
+// CheckBreach is a resource check (see detect.Gauge) that has exceeded its limit for the configured
+// duration.
+type CheckBreach struct {
 	Check  string `json:"check"`
 	Detail string `json:"detail,omitempty"`
 }
 
-// Strained returns what a check finds on the host; nil if nothing is wrong.
-func (f Fact) Strained(check string) *Strain {
-	i := slices.IndexFunc(f.Strains, func(s Strain) bool { return s.Check == check })
+// BreachOf returns the breach of the named check on this host, or nil if the check passes.
+func (f Fact) BreachOf(check string) *CheckBreach {
+	i := slices.IndexFunc(f.CheckBreaches, func(s CheckBreach) bool { return s.Check == check })
 	if i < 0 {
 		return nil
 	}
-	return &f.Strains[i]
+	return &f.CheckBreaches[i]
 }
 
-// Condition is one thing out of order on a host.
+// Condition is one problem on a host.
 type Condition struct {
 	Reason Reason `json:"reason"`
 	Detail string `json:"detail,omitempty"`
-	Since  string `json:"since,omitempty"` // wall clock, RFC 3339, for people
+	Since  string `json:"since,omitempty"` // wall-clock time in RFC 3339 format, for display
 }
 
-// Promise is a replica's word that it receives nothing of an older epoch any
-// more, with what it holds.
+// Promise is a replica's guarantee that it receives no more transactions from an earlier epoch,
+// together with its GTID position.
 type Promise struct {
-	Epoch    Epoch    `json:"epoch"`
-	Start    string   `json:"start"` // the server's start identity at that time
-	Received gtid.Set `json:"received,omitzero"`
-	Executed gtid.Set `json:"executed,omitzero"`
-	Marker   Epoch    `json:"marker,omitempty"`
+	Epoch       Epoch    `json:"epoch"`
+	Incarnation string   `json:"start"` // the server's incarnation at the time of the promise
+	Received    gtid.Set `json:"received,omitzero"`
+	Executed    gtid.Set `json:"executed,omitzero"`
+	Marker      Epoch    `json:"marker,omitempty"`
 }
 
-// Held returns everything that the promising server has.
-func (p Promise) Held() gtid.Set { return p.Executed.Union(p.Received) }
+// Transactions returns all transactions that the server had applied or received when it promised.
+func (p Promise) Transactions() gtid.Set { return p.Executed.Union(p.Received) }
 
-// Position is a GTID set at the end of a term.
+// Position is a GTID set at the end of an epoch.
 type Position struct {
 	Epoch Epoch    `json:"epoch"`
 	At    gtid.Set `json:"at,omitzero"`
 }
 
-// ByMAC says whose a link-layer address is, by what the nodes say of theirs.
-func ByMAC(facts map[NodeName]Fact) map[string]NodeName {
+// NodesByMAC maps each MAC address in the facts to the node that reported it.
+func NodesByMAC(facts map[NodeName]Fact) map[string]NodeName {
 	owners := map[string]NodeName{}
 	for n, f := range facts {
 		for _, mac := range f.MACs {
@@ -265,7 +276,7 @@ func ByMAC(facts map[NodeName]Fact) map[string]NodeName {
 	return owners
 }
 
-// Cuts reports that this node's gate stands between its server and another node, or is about to.
-func (f Fact) Cuts(n NodeName) bool {
-	return slices.Contains(f.AckCut, n) || slices.Contains(f.Cutting, n)
+// CutsOff reports whether this node's gate blocks node n from its server, or is about to.
+func (f Fact) CutsOff(n NodeName) bool {
+	return slices.Contains(f.CutReplicas, n) || slices.Contains(f.PendingCuts, n)
 }

@@ -2,8 +2,8 @@ package cluster
 
 import "fmt"
 
-// ForeignAcks is what a primary knows about semi-synchronous replicas that are not nodes of the
-// cluster. The server counts their acknowledgements, but no election asks them.
+// ForeignAcks describes a primary's semi-synchronous replicas that are not nodes of the cluster.
+// The server counts their acknowledgements, but they take no part in elections.
 type ForeignAcks struct {
 	// Count is the number of such replicas that are connected.
 	Count int `json:"count,omitempty"`

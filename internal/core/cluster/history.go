@@ -12,32 +12,35 @@ import (
 type HistoryChange struct {
 	ID   string `json:"id"`
 	What string `json:"what"`
-	// Writable says that the server accepted writes at the time.
+	// Writable is true if the server accepted writes at the time of the change.
 	Writable bool `json:"writable,omitempty"`
 }
 
-// Reset records that the GTID history of a primary was changed outside replication. GTID sets
-// from before and after it cannot be compared: the same GTID may name different transactions.
-type Reset struct {
-	ID   string   `json:"id"` // of the HistoryChange
+// HistoryReset records that the GTID history of a primary was changed outside replication. GTID
+// sets from before and after the change cannot be compared, because the same GTID may name
+// different transactions.
+type HistoryReset struct {
+	ID   string   `json:"id"` // ID of the HistoryChange
 	Node NodeName `json:"node"`
 	What string   `json:"what"`
 	// Outdated are the nodes whose positions belong to the other history, sorted.
 	Outdated []NodeName `json:"outdated,omitempty"`
 }
 
-// IsOutdated reports that the positions of n belong to another GTID history than the primary's.
+// IsOutdated reports whether the positions of n belong to a different GTID history than the
+// primary's.
 func (r Record) IsOutdated(n NodeName) bool {
 	return r.Reset != nil && slices.Contains(r.Reset.Outdated, n)
 }
 
-// IsUnrecorded reports a change that the record has not adopted as the cluster's history.
+// IsUnrecorded reports whether c is a history change that the record has not adopted yet.
 func (r Record) IsUnrecorded(c HistoryChange) bool {
 	return c.ID != "" && (r.Reset == nil || r.Reset.ID != c.ID)
 }
 
-// NeedsPurged returns what s has still to replicate and the source's binary log no longer holds.
-func (s ServerFact) NeedsPurged(source ServerFact) gtid.Set {
+// NeededButPurged returns the transactions that s still has to replicate but that the source has
+// purged from its binary log.
+func (s ServerFact) NeededButPurged(source ServerFact) gtid.Set {
 	has := s.Executed.Union(s.Replica.Received) // a delayed replica keeps such transactions in its relay log
 	needs := source.Purged.Subtract(has)
 	if s.Executed.IsZero() || has.Passed(needs) {
@@ -46,9 +49,9 @@ func (s ServerFact) NeedsPurged(source ServerFact) gtid.Set {
 	return needs
 }
 
-// HistoryHold says why the GTID sets of n cannot be compared with the cluster's; empty if they
-// can. Such a node does not replicate, is not elected and is never rewound.
-func (r Record) HistoryHold(n NodeName, s ServerFact) string {
+// HistoryHoldReason returns why the GTID sets of n cannot be compared with the cluster's, or "" if
+// they can. Such a node does not replicate, is not elected and is never rewound.
+func (r Record) HistoryHoldReason(n NodeName, s ServerFact) string {
 	switch {
 	case r.IsOutdated(n):
 		return fmt.Sprintf("its GTID history is not the primary's (%s: %s)", r.Reset.Node, r.Reset.What)
@@ -60,10 +63,11 @@ func (r Record) HistoryHold(n NodeName, s ServerFact) string {
 	return ""
 }
 
-// LacksPosition reports a replica that was restored from a backup without its GTID position. In
-// a cluster that is just being founded, all servers may be in that state and still be equal.
+// LacksPosition reports whether n is a replica that was restored from a backup without its GTID
+// position. It is false during bootstrap, when all servers may be in that state and still have
+// equal data.
 func (r Record) LacksPosition(n NodeName, s ServerFact) bool {
 	founded := len(r.Quorums) > 0 && r.Quorums[0].Primary != ""
-	return founded && n != r.Primary && n != r.Acks().Primary && r.RejoinOf(n) == nil &&
+	return founded && n != r.Primary && n != r.CurrentAckQuorum().Primary && r.RejoinOf(n) == nil &&
 		s.State == ServerUp && s.Marker != 0 && s.Executed.IsZero() && !s.Replica.Started
 }

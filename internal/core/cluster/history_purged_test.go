@@ -6,7 +6,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestNeedsPurged_DelayedReplica(t *testing.T) {
+func TestNeededButPurged_DelayedReplica(t *testing.T) {
 	parse := func(text string) gtid.Set {
 		s, err := gtid.Parse(text)
 		if err != nil {
@@ -17,8 +17,8 @@ func TestNeedsPurged_DelayedReplica(t *testing.T) {
 	source := ServerFact{Purged: parse("0-1-300")}
 	for received, wantsPurged := range map[string]bool{"0-1-400": false, "0-1-200": true} {
 		replica := ServerFact{Executed: parse("0-1-100"), Replica: ReplicaFact{Delay: 3600, Received: parse(received)}}
-		if needs := replica.NeedsPurged(source); needs.IsZero() == wantsPurged {
-			t.Errorf("with %s in its relay log it needs %q", received, needs)
+		if needs := replica.NeededButPurged(source); needs.IsZero() == wantsPurged {
+			t.Errorf("with %s in the relay log: got purged set %q", received, needs)
 		}
 	}
 }

@@ -5,12 +5,12 @@ type ReadinessState string
 
 // The states of readiness.
 const (
-	Ready       ReadinessState = "ready"        // a failover would complete and lose no acknowledged write
-	AtRisk      ReadinessState = "at-risk"      // a replica would be elected, but with a risk of loss, delay or reduced service
-	NotPossible ReadinessState = "not-possible" // no failover would complete without an operator
+	FailoverReady       ReadinessState = "ready"        // a failover would complete and lose no acknowledged write
+	FailoverAtRisk      ReadinessState = "at-risk"      // a replica would be elected, but with a risk of loss, delay or reduced service
+	FailoverNotPossible ReadinessState = "not-possible" // no failover would complete without an operator
 )
 
-// Readiness says whether a failover would work if the primary's host were lost now.
+// Readiness reports whether a failover would succeed if the primary's host were lost now.
 type Readiness struct {
 	// State is ready, at-risk or not-possible.
 	State ReadinessState `json:"state"`
@@ -25,20 +25,22 @@ type Readiness struct {
 // ReadinessReason is one obstacle to a failover, or one risk in it.
 type ReadinessReason struct {
 	Reason Reason `json:"reason"`
-	// Node is the node that causes it; empty if it concerns the whole cluster.
+	// Node is the node that causes the problem. It is empty if the problem concerns the whole
+	// cluster.
 	Node   NodeName `json:"node,omitempty"`
 	Detail string   `json:"detail"`
 }
 
-// Reasons that only the readiness verdict gives. It also uses those of decisions and conditions.
+// Reasons that are specific to failover readiness. Readiness also uses the reasons of decisions and
+// conditions.
 const (
 	NoStoreQuorum        Reason = "no-store-quorum"       // the store would lose its quorum
 	NoLeaseQuorum        Reason = "no-lease-quorum"       // too few voters would remain to grant the lease
 	NoPrimary            Reason = "no-primary"            // there is no primary to fail over from
 	SwitchInProgress     Reason = "switch-in-progress"    // the primary's epoch is not steady
-	Asynchronous         Reason = "asynchronous"          // commits wait for no replica
+	Asynchronous         Reason = "asynchronous"          // commits do not wait for any replica
 	ReplicationFilter    Reason = "replication-filter"    // a server that the failover depends on omits changes
-	BinlogPurged         Reason = "binlog-purged"         // a binary log lacks what a replica would need from it
+	BinlogPurged         Reason = "binlog-purged"         // a replica would need transactions that were purged
 	ReplicaLag           Reason = "replica-lag"           // the failover would wait for a replica to catch up
 	SurvivorsPartitioned Reason = "survivors-partitioned" // the remaining nodes do not all reach each other
 	TooFewAckReplicas    Reason = "too-few-ack-replicas"  // commits on the new primary would block
@@ -48,8 +50,8 @@ const (
 type StoreFact struct {
 	// Members are the voting members. One that runs on a node's host has that node's name.
 	Members []NodeName `json:"members,omitempty"`
-	// Unreachable are the members that do not answer this node.
+	// Unreachable are the members that do not respond to this node.
 	Unreachable []NodeName `json:"unreachable,omitempty"`
-	// Alarm names the alarms because of which the store refuses writes.
+	// Alarm names the active alarms that make the store refuse writes.
 	Alarm string `json:"alarm,omitempty"`
 }

@@ -11,146 +11,145 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// Schema is the version of the values that this build writes, and Newest that of
-// those that it reads. A node that meets a higher one decides nothing and keeps what
-// it holds.
+// SchemaVersion is the version of the values that this build writes, and MaxSchemaVersion is the
+// highest version that it can read. A node that reads a higher version keeps its current state and
+// makes no decisions.
 const (
-	Schema = 1
-	Newest = schemaVoters
+	SchemaVersion    = 1
+	MaxSchemaVersion = schemaWithVoters
 )
 
-// schemaVoters is that of a record whose lease is kept by voters: who does not know them
-// would conclude from the lease key that nobody holds it.
-const schemaVoters = 2
+// schemaWithVoters is the schema version of a record whose lease is kept by voters. An older agent
+// that does not know about voters would wrongly conclude from the lease key that the lease has
+// expired.
+const schemaWithVoters = 2
 
-// Phase is where a cluster is in the life of a term.
+// Phase is the cluster's current stage within an epoch.
 type Phase string
 
-// The phases. PhaseSteady and PhaseHandoff have a primary that serves,
-// PhasePromoting has one that is about to; the other two have none.
+// The phases. In PhaseSteady and PhaseHandoff a primary serves. In PhasePromoting a primary is
+// about to serve. The other two phases have no primary.
 const (
 	PhaseSteady    Phase = "steady"    // the primary holds the lease
-	PhaseHandoff   Phase = "handoff"   // planned: the primary drains and stops writing
-	PhaseFencing   Phase = "fencing"   // forced: wait until the old primary surely cannot serve
+	PhaseHandoff   Phase = "handoff"   // switchover: the primary drains and stops writes
+	PhaseFencing   Phase = "fencing"   // failover: wait until the old primary certainly cannot serve
 	PhaseElecting  Phase = "electing"  // replicas stop receiving and promise
-	PhasePromoting Phase = "promoting" // the chosen node catches up, takes the lease and opens
+	PhasePromoting Phase = "promoting" // the chosen node catches up, takes the lease and opens its gate
 )
 
-// Record is the one shared value that says who is primary. It changes only by
-// compare-and-swap in the store.
+// Record is the single shared value that names the primary. It changes only by compare-and-swap in
+// the store.
 type Record struct {
-	Schema int   `json:"schema"`
-	Epoch  Epoch `json:"epoch"`
-	Phase  Phase `json:"phase"`
+	SchemaVersion int   `json:"schema"`
+	Epoch         Epoch `json:"epoch"`
+	Phase         Phase `json:"phase"`
 
 	// Primary is the only node that may hold the lease of this epoch. It is
 	// empty in fencing and electing.
 	Primary NodeName `json:"primary,omitempty"`
-	// Candidate is, in handoff, the node that is to become primary; in fencing
-	// and electing the one that a person asked for.
+	// Candidate is the future primary during a handoff. During fencing and electing, it is the node
+	// that the operator requested.
 	Candidate NodeName `json:"candidate,omitempty"`
-	// Previous is the node that held the role before, or is being fenced.
+	// Previous is the former primary, or the primary that is being fenced.
 	Previous NodeName `json:"previous,omitempty"`
-	// Planned says that the previous primary drained and is alive: addresses
+	// Planned is true after a switchover: the previous primary has drained and is alive, so VIPs
 	// move make-before-break.
 	Planned bool `json:"planned,omitempty"`
 
-	Reason  Reason   `json:"reason"`            // why the record became what it is
-	Detail  string   `json:"detail,omitempty"`  // the evidence, for people
-	By      NodeName `json:"by,omitempty"`      // the node whose swap won
-	Request string   `json:"request,omitempty"` // the request that asked for it
+	Reason  Reason   `json:"reason"`            // the reason for the latest change
+	Detail  string   `json:"detail,omitempty"`  // the evidence, for operators
+	By      NodeName `json:"by,omitempty"`      // the node whose compare-and-swap succeeded
+	Request string   `json:"request,omitempty"` // ID of the request that caused the change
 
-	// Force says that a person wants the election decided with the promises
-	// that there are.
+	// Force is true if the operator has asked to decide the election with the available promises.
 	Force bool `json:"force,omitempty"`
-	// Forced is the newest epoch whose election was decided in that way, or of
-	// which nobody knows: acknowledged writes of a term before it may be lost.
-	Forced Epoch `json:"forced,omitempty"`
+	// ForcedEpoch is the newest epoch whose election was forced, or may have been. Acknowledged
+	// writes of earlier epochs may be lost.
+	ForcedEpoch Epoch `json:"forced,omitempty"`
 
-	// Required is what the primary must hold before it serves: the position
-	// that its election was decided on.
+	// Required is the GTID set that the primary must have before it serves. The election determines
+	// it.
 	Required gtid.Set `json:"required,omitzero"`
-	// Apart is what the primary alone had when it was elected all the same. On
-	// MariaDB nobody gets that by following it: who lacks it needs a copy of its data.
-	Apart gtid.Set `json:"apart,omitzero"`
-	// Source is a node that holds Required, when the primary lacked some of it.
+	// PrimaryOnly holds the errant transactions with which the primary was elected. MariaDB
+	// replicas do not receive them by replication, so a replica that lacks them needs a reclone.
+	PrimaryOnly gtid.Set `json:"apart,omitzero"`
+	// Source is a node that has all of Required. It is set if the primary lacked part of it.
 	Source NodeName `json:"source,omitempty"`
-	// Failed are the nodes passed over in the switch that is going on, because
-	// they failed as primary or as candidate during it.
+	// Failed are the nodes that failed as primary or candidate during the current failover. The
+	// election avoids them.
 	Failed []NodeName `json:"failed,omitempty"`
 
-	// Voters keep the lease: it lasts for as long as a majority of them has granted it.
-	// Empty: the store keeps it, by renewals.
+	// Voters are the nodes that keep the lease: it is valid while a majority of them grants it. If
+	// Voters is empty, the primary renews the lease in the store.
 	Voters []NodeName `json:"voters,omitempty"`
-	// Over are leases that were seen to be over before they had run out.
-	Over *Over `json:"over,omitempty"`
+	// Released identifies leases that are known to have ended before their expiry.
+	Released *ReleasedLease `json:"over,omitempty"`
 
-	// Quorums says whose promises an election needs: all of them must be
-	// satisfied. The last one is the present term's; earlier ones are kept
-	// until the term's marker transaction has been acknowledged.
+	// Quorums define whose promises an election needs; all of them must be satisfied. The last one
+	// belongs to the current epoch. Earlier ones are kept until the current epoch's marker
+	// transaction is acknowledged.
 	Quorums []AckQuorum `json:"quorums,omitempty"`
-	// Joining is a replica that is to acknowledge while the present ack set is
-	// empty; it enters the set once it holds everything.
+	// Joining is a replica that starts to acknowledge while the ack set is empty. It enters the set
+	// once it has all earlier transactions.
 	Joining NodeName `json:"joining,omitempty"`
 
 	Paused *Pause `json:"paused,omitempty"`
-	// Maintenance are the nodes that somebody works on, sorted by name. The
-	// primary is never among them.
+	// Maintenance lists the nodes in maintenance, sorted by name. It never includes the primary.
 	Maintenance []Maintenance `json:"maintenance,omitempty"`
 
-	// Rejoin is a node's way back that is under way, and Rejoined what came of the
-	// one before. Held are the nodes that a person wants left as they are.
-	Rejoin   *Rejoin    `json:"rejoin,omitempty"`
-	Rejoined *Rejoined  `json:"rejoined,omitempty"`
-	Held     []NodeName `json:"held,omitempty"`
+	// Rejoin is the rejoin in progress, and Rejoined is the result of the previous one. HeldNodes
+	// are the nodes that must be left unchanged until the operator acts.
+	Rejoin    *Rejoin         `json:"rejoin,omitempty"`
+	Rejoined  *FinishedRejoin `json:"rejoined,omitempty"`
+	HeldNodes []NodeName      `json:"held,omitempty"`
 
 	// Reset is set while some node's data predates a change of the primary's GTID history.
-	Reset *Reset `json:"reset,omitempty"`
+	Reset *HistoryReset `json:"reset,omitempty"`
 
-	// FromEmpty is the epoch at which the cluster began, if it began with empty
-	// servers only: in that term the primary's binary logs hold everything, and an
-	// empty server needs no copy of its data.
-	FromEmpty Epoch `json:"from_empty,omitempty"`
+	// EmptyBootstrapEpoch is the first epoch of a cluster that started with only empty servers. In
+	// that epoch the primary's binary logs contain all data, so an empty server needs no copy.
+	EmptyBootstrapEpoch Epoch `json:"from_empty,omitempty"`
 
-	// Since is the wall-clock time (RFC 3339) at which By wrote the record. It
-	// is shown to people and used by no decision.
+	// Since is the wall-clock time (RFC 3339) at which By wrote the record. It is only displayed;
+	// no decision uses it.
 	Since string `json:"since,omitempty"`
-	// Switches are the wall-clock seconds of the latest automatic failovers,
-	// newest last, for the limit per hour.
-	Switches []int64 `json:"switches,omitempty"`
+	// FailoverTimes are the Unix times of the latest automatic failovers, newest last. They are
+	// used for the hourly limit.
+	FailoverTimes []int64 `json:"switches,omitempty"`
 
 	unknown map[string]json.RawMessage
 }
 
-// Over says that the leases of a node are over which it had taken up to that token: the agent
-// that held the newest of them has said that it is fenced, or has had its clients wait for good.
-// The leases of other nodes may go on.
-type Over struct {
+// ReleasedLease states that all leases of Node up to Token have ended. The agent that held the
+// newest of them has reported that it is fenced, or that it has permanently blocked its clients.
+// Leases of other nodes are not affected.
+type ReleasedLease struct {
 	Node  NodeName `json:"node"`
 	Token Revision `json:"token"`
 }
 
-// KeptBy returns the record with its lease kept by voters; by the store if there are none.
-func (r Record) KeptBy(voters []NodeName) Record {
-	r.Voters, r.Schema = voters, Schema
+// WithVoters returns a copy of the record in which the given voters keep the lease. Without voters,
+// the store keeps it.
+func (r Record) WithVoters(voters []NodeName) Record {
+	r.Voters, r.SchemaVersion = voters, SchemaVersion
 	if len(voters) > 0 {
-		r.Schema = schemaVoters
+		r.SchemaVersion = schemaWithVoters
 	} else {
-		r.Over = nil
+		r.Released = nil
 	}
 	return r
 }
 
-// Pause is maintenance: nothing automatic happens while it is set.
+// Pause describes a pause of the cluster. Baton takes no automatic action while it is set.
 type Pause struct {
 	By  string `json:"by"`
 	Why string `json:"why,omitempty"`
 	At  string `json:"at"`
 }
 
-// Maintenance is that somebody works on one node: it is not promoted, its server
-// is not started and its replication not set going, and nobody is alarmed by it.
-// What keeps clients from writing there goes on.
+// Maintenance marks a node on which the operator is working. Baton does not promote it, start its
+// server, restart its replication, or raise alerts for it. It still prevents clients from writing
+// there.
 type Maintenance struct {
 	Node NodeName `json:"node"`
 	By   string   `json:"by"`
@@ -158,8 +157,8 @@ type Maintenance struct {
 	At   string   `json:"at"`
 }
 
-// Maintained returns the maintenance that a node is in; nil if it is in none.
-func (r Record) Maintained(n NodeName) *Maintenance {
+// MaintenanceOf returns the maintenance entry of node n, or nil if n is not in maintenance.
+func (r Record) MaintenanceOf(n NodeName) *Maintenance {
 	i := slices.IndexFunc(r.Maintenance, func(m Maintenance) bool { return m.Node == n })
 	if i < 0 {
 		return nil
@@ -167,8 +166,8 @@ func (r Record) Maintained(n NodeName) *Maintenance {
 	return &r.Maintenance[i]
 }
 
-// WithMaintenance returns the record with m in it, instead of an earlier one of
-// the same node.
+// WithMaintenance returns a copy of the record with m added. It replaces an earlier entry for the
+// same node.
 func (r Record) WithMaintenance(m Maintenance) Record {
 	r = r.WithoutMaintenance(m.Node)
 	r.Maintenance = append(r.Maintenance, m)
@@ -176,7 +175,7 @@ func (r Record) WithMaintenance(m Maintenance) Record {
 	return r
 }
 
-// WithoutMaintenance returns the record with the maintenance of a node over.
+// WithoutMaintenance returns a copy of the record in which node n is not in maintenance.
 func (r Record) WithoutMaintenance(n NodeName) Record {
 	r.Maintenance = slices.DeleteFunc(slices.Clone(r.Maintenance), func(m Maintenance) bool { return m.Node == n })
 	if len(r.Maintenance) == 0 {
@@ -185,41 +184,45 @@ func (r Record) WithoutMaintenance(n NodeName) Record {
 	return r
 }
 
-// AckQuorum is one term's rule for which promises show every transaction that
-// a client saw acknowledged in it.
+// AckQuorum defines which promises an election needs in order to see every transaction that was
+// acknowledged to a client in one epoch.
 type AckQuorum struct {
 	Epoch   Epoch      `json:"epoch"`
 	Primary NodeName   `json:"primary"`
-	Members []NodeName `json:"members"` // the ack set, sorted; empty: only the primary's data may be elected
-	K       int        `json:"k"`       // acknowledgements that a commit waited for; 0: asynchronous, any one promise will do
-	// Start is the start identity of the primary's server in that term. The
-	// primary's own promise is proof only in the same life: a server that was
-	// killed may come back without its newest acknowledged transactions.
-	Start string `json:"start,omitempty"`
-	// Boots are those of the members' hosts in which they acknowledge. Servers do not
-	// sync what they received, so a host that has lost its power since may lack
-	// something that it acknowledged.
-	Boots map[NodeName]string `json:"boots,omitempty"`
+	Members []NodeName `json:"members"` // the ack set, sorted; if empty, only the primary's data may be elected
+	K       int        `json:"k"`       // acknowledgements per commit; 0 means asynchronous, where any promise is enough
+	// PrimaryIncarnation identifies the primary's server process in that epoch. The primary's own
+	// promise is sufficient only if the server has not restarted, because a killed server may lose
+	// its newest acknowledged transactions.
+	PrimaryIncarnation string `json:"start,omitempty"`
+	// BootIDs are the boot IDs of the members' hosts while they acknowledge. Servers do not sync
+	// the relay log, so a host that has lost power since may lack transactions that it
+	// acknowledged.
+	BootIDs map[NodeName]string `json:"boots,omitempty"`
 
-	// In an election: the members of which that is so, and who else must promise then.
-	Forgetful []NodeName `json:"-"`
-	Witness   NodeName   `json:"-"`
+	// These two fields are set only during an election. RebootedMembers may have lost acknowledged
+	// transactions. RestartedPrimary is the node that must then promise as well.
+	RebootedMembers  []NodeName `json:"-"`
+	RestartedPrimary NodeName   `json:"-"`
 }
 
-// OtherLife reports that the primary's server is, by its start identity, another one than
-// that of the term: it may lack what it had answered.
-func (q AckQuorum) OtherLife(start string) bool { return q.Start != "" && start != q.Start }
+// PrimaryRestarted reports whether the given incarnation differs from the primary's incarnation in
+// that epoch. If so, the server may have lost transactions that it confirmed to clients.
+func (q AckQuorum) PrimaryRestarted(start string) bool {
+	return q.PrimaryIncarnation != "" && start != q.PrimaryIncarnation
+}
 
-// BootOf returns the part of a server's start identity that tells its host's boot.
-func BootOf(start string) string {
+// BootIDOf returns the boot ID of the host, which is the first part of a server's incarnation.
+func BootIDOf(start string) string {
 	boot, _, _ := strings.Cut(start, "-")
 	return boot
 }
 
-// Satisfied reports whether promises of those nodes show everything that was
-// acknowledged: the primary's own, or n-k+1 of the n members, and among too many
-// forgetful ones the primary's besides, though its server has restarted.
-func (q AckQuorum) Satisfied(promised []NodeName) bool {
+// IsSatisfiedBy reports whether the promises of the given nodes cover every acknowledged
+// transaction. That needs the primary's own promise, or those of n-k+1 of the n members. If too
+// many of those members have rebooted, the primary must promise as well, even if its server has
+// restarted.
+func (q AckQuorum) IsSatisfiedBy(promised []NodeName) bool {
 	if slices.Contains(promised, q.Primary) {
 		return true
 	}
@@ -235,20 +238,20 @@ func (q AckQuorum) Satisfied(promised []NodeName) bool {
 			continue
 		}
 		have++
-		if !slices.Contains(q.Forgetful, m) {
+		if !slices.Contains(q.RebootedMembers, m) {
 			certain++
 		}
 	}
 
-	enough := q.Needed()
-	return certain >= enough || have >= enough && slices.Contains(promised, q.Witness)
+	enough := q.PromisesNeeded()
+	return certain >= enough || have >= enough && slices.Contains(promised, q.RestartedPrimary)
 }
 
-// Needed returns how many members' promises are enough.
-func (q AckQuorum) Needed() int { return max(1, len(q.Members)-q.K+1) }
+// PromisesNeeded returns the number of members that must promise.
+func (q AckQuorum) PromisesNeeded() int { return max(1, len(q.Members)-q.K+1) }
 
-// Missing returns the members whose promise is not among promised.
-func (q AckQuorum) Missing(promised []NodeName) []NodeName {
+// MissingPromises returns the members that are not in promised.
+func (q AckQuorum) MissingPromises(promised []NodeName) []NodeName {
 	var missing []NodeName
 	for _, m := range q.Members {
 		if !slices.Contains(promised, m) {
@@ -258,11 +261,10 @@ func (q AckQuorum) Missing(promised []NodeName) []NodeName {
 	return missing
 }
 
-// Without returns those who are left when gone leave the set, and whether they
-// may leave: the others hold everything until at, the position that was read
-// after the gone ones were cut off. Whether an empty set will do is another
-// question.
-func (q AckQuorum) Without(gone []NodeName, at gtid.Set, held func(NodeName) gtid.Set) (rest []NodeName, may bool) {
+// WithoutMembers returns the members that remain when gone leave the ack set, and whether they may
+// leave. They may if enough remaining members have every transaction up to at, the position read
+// after the leaving members were cut off. The caller decides whether an empty set is acceptable.
+func (q AckQuorum) WithoutMembers(gone []NodeName, at gtid.Set, held func(NodeName) gtid.Set) (rest []NodeName, may bool) {
 	rest = slices.DeleteFunc(slices.Clone(q.Members), func(m NodeName) bool { return slices.Contains(gone, m) })
 	hold := 0
 	for _, m := range rest {
@@ -273,42 +275,42 @@ func (q AckQuorum) Without(gone []NodeName, at gtid.Set, held func(NodeName) gti
 	return rest, hold >= min(q.K, len(rest))
 }
 
-// Acks returns the present term's rule; the zero value if there is none.
-func (r Record) Acks() AckQuorum {
+// CurrentAckQuorum returns the ack quorum of the current epoch, or the zero value if the record has
+// no quorums.
+func (r Record) CurrentAckQuorum() AckQuorum {
 	if len(r.Quorums) == 0 {
 		return AckQuorum{}
 	}
 	return r.Quorums[len(r.Quorums)-1]
 }
 
-// Before returns the primary of the term before this one that took writes: the
-// newest transactions of an asynchronous term may be nowhere but there. It is
-// empty once this term's marker is acknowledged, and if there is none.
-func (r Record) Before() NodeName {
+// PreviousWriter returns the primary of the last earlier epoch that accepted writes. In
+// asynchronous mode, the newest transactions may exist only there. The result is empty once the
+// current epoch's marker is acknowledged, or if there was no such primary.
+func (r Record) PreviousWriter() NodeName {
 	if n := len(r.Quorums); n > 1 && r.Quorums[n-1].Epoch == r.Epoch {
 		return r.Quorums[n-2].Primary
 	}
 	return ""
 }
 
-// Wants reports that a server needs a copy of the primary's data before it can
-// follow: it is empty, and binary logs do not reach back to the beginning.
-func (r Record) Wants(n NodeName, s ServerFact) bool {
+// NeedsInitialCopy reports whether a server needs a copy of the primary's data before it can
+// replicate. That is the case if it is empty and the binary logs do not contain the full history.
+func (r Record) NeedsInitialCopy(n NodeName, s ServerFact) bool {
 	follows := r.Primary != "" && s.Replica.Source == r.Primary
-	return s.Empty && n != r.Primary && !follows && (r.FromEmpty == 0 || r.FromEmpty != r.Epoch)
+	return s.Empty && n != r.Primary && !follows && (r.EmptyBootstrapEpoch == 0 || r.EmptyBootstrapEpoch != r.Epoch)
 }
 
-// CannotFollow says why a server gets by no replication what it lacks of the primary's
-// data, so that it needs a copy; empty if it may get all.
-func (r Record) CannotFollow(s ServerFact) string {
+// RecloneReason returns why the server needs a reclone, or "" if replication can catch it up.
+func (r Record) RecloneReason(s ServerFact) string {
 	switch {
 	case r.Primary == "" || s.State != ServerUp:
 		return ""
 	case s.Replica.Purged && s.Replica.Source == r.Primary:
-		return fmt.Sprintf("%s has removed binary logs that this server needs", r.Primary)
-	case s.Flavor != "mysql" && !s.Executed.Named().Contains(r.Apart):
-		return fmt.Sprintf("%s, of which this server lacks a part, is what the primary alone had when it was elected",
-			r.Apart)
+		return fmt.Sprintf("%s has purged binary logs that this server needs", r.Primary)
+	case s.Flavor != "mysql" && !s.Executed.Named().Contains(r.PrimaryOnly):
+		return fmt.Sprintf("the primary was elected with the errant transactions %s, and this server lacks some of them",
+			r.PrimaryOnly)
 	}
 	return ""
 }
@@ -316,59 +318,60 @@ func (r Record) CannotFollow(s ServerFact) string {
 // HasPrimary reports whether some node may hold the lease.
 func (r Record) HasPrimary() bool { return r.Primary != "" }
 
-// Lease is the value by which the primary's agent renews its permission to
-// serve. Only its change and its revision matter to others.
+// Lease is the stored value with which the primary's agent renews its permission to serve. Other
+// nodes mainly watch for changes of its revision.
 type Lease struct {
-	Schema int      `json:"schema"`
-	Epoch  Epoch    `json:"epoch"`
-	Holder NodeName `json:"holder"`
-	Agent  string   `json:"agent"` // the incarnation of the agent that renews
-	Seq    uint64   `json:"seq"`
-	// Length is how long the holder counts on this renewal: others wait for no
-	// less, whatever their own settings say.
+	SchemaVersion int      `json:"schema"`
+	Epoch         Epoch    `json:"epoch"`
+	Holder        NodeName `json:"holder"`
+	Agent         string   `json:"agent"` // the incarnation of the renewing agent
+	Seq           uint64   `json:"seq"`
+	// Length is how long the holder relies on this renewal. Other nodes wait at least this long,
+	// regardless of their own settings.
 	Length time.Duration `json:"length,omitempty"`
-	// Earlier is how long the longest lease before this one was that voters may still have granted.
-	Earlier time.Duration `json:"earlier,omitempty"`
-	// Isolation is how long the holder serves at most after the store, or every voter, last
-	// confirmed the lease; 0: as long as a majority of the voters grants it.
-	Isolation time.Duration `json:"isolation,omitempty"`
+	// PreviousLength is the length of the longest earlier lease that voters may still be granting.
+	PreviousLength time.Duration `json:"earlier,omitempty"`
+	// IsolationLimit is the maximum time that the holder serves after the store, or every voter,
+	// last confirmed the lease. 0 means that it serves as long as a majority of the voters grants
+	// the lease.
+	IsolationLimit time.Duration `json:"isolation,omitempty"`
 }
 
-// RequestKind is what a person asks for.
+// RequestKind is the operation that an operator requests.
 type RequestKind string
 
-// The requests.
+// The kinds of request.
 const (
 	RequestSwitchover RequestKind = "switchover"
 	RequestFailover   RequestKind = "failover"
 	RequestPause      RequestKind = "pause"
 	RequestResume     RequestKind = "resume"
 
-	RequestMaintenance    RequestKind = "maintenance"     // of Node begins
-	RequestMaintenanceEnd RequestKind = "maintenance-end" // of Node is over
+	RequestMaintenance    RequestKind = "maintenance"     // put Node in maintenance
+	RequestMaintenanceEnd RequestKind = "maintenance-end" // take Node out of maintenance
 
 	RequestRejoin RequestKind = "rejoin"
 )
 
-// Request is one thing that a person asked for through any node.
+// Request is an operation that an operator has requested through any node.
 type Request struct {
-	Schema int         `json:"schema"`
-	ID     string      `json:"id"`
-	Kind   RequestKind `json:"kind"`
-	To     NodeName    `json:"to,omitempty"`    // switchover, failover: the wanted primary; rejoin: whose data
-	Node   NodeName    `json:"node,omitempty"`  // rejoin, maintenance: which node
-	Force  bool        `json:"force,omitempty"` // failover: although promises are missing; rejoin: although nobody else acknowledges
-	// Method is how a node is to rejoin; empty: as the configuration says. Drop
-	// removes the data that a reclone replaced.
+	SchemaVersion int         `json:"schema"`
+	ID            string      `json:"id"`
+	Kind          RequestKind `json:"kind"`
+	To            NodeName    `json:"to,omitempty"`    // switchover, failover: the new primary; rejoin: the donor
+	Node          NodeName    `json:"node,omitempty"`  // rejoin, maintenance: the affected node
+	Force         bool        `json:"force,omitempty"` // failover: despite missing promises; rejoin: even if it empties the ack set
+	// Method selects how the node rejoins; if empty, the configured policy applies. Drop deletes
+	// the old data after a reclone.
 	Method RejoinMethod `json:"method,omitempty"`
 	Drop   bool         `json:"drop,omitempty"`
-	By     string       `json:"by"` // who asked
+	By     string       `json:"by"` // the requesting user
 	Why    string       `json:"why,omitempty"`
-	Epoch  Epoch        `json:"epoch"` // the epoch that the person was looking at
+	Epoch  Epoch        `json:"epoch"` // the epoch that the operator saw when making the request
 	At     string       `json:"at"`
 	// SlowWriters lets a switchover delay commits on the primary until its candidate has caught up.
 	SlowWriters bool `json:"slow_writers,omitempty"`
-	// Refused is why the request was turned down. A refused request is kept
-	// until the one who asked has read it.
+	// Refused is the reason why the request was refused. A refused request is kept until the
+	// requester has read it.
 	Refused string `json:"refused,omitempty"`
 }

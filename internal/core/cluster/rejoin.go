@@ -5,54 +5,52 @@ import (
 	"slices"
 )
 
-// RejoinMethod is a way in which a node that cannot simply follow comes back.
+// RejoinMethod selects how a node that cannot simply resume replication returns to the cluster.
 type RejoinMethod string
 
-// The ways back.
+// The rejoin methods.
 const (
-	Rewind  RejoinMethod = "rewind"  // undo what only this server has, then follow
-	Reclone RejoinMethod = "reclone" // take a copy of another server's data in place of its own, then follow
-	Hold    RejoinMethod = "hold"    // leave it as it is until a person decides
-	AsIs    RejoinMethod = "as-is"   // the operator has repaired its GTID history: follow from its present position
+	RejoinRewind  RejoinMethod = "rewind"  // undo the errant transactions, then replicate
+	RejoinReclone RejoinMethod = "reclone" // replace the data with a copy from another server, then replicate
+	RejoinHold    RejoinMethod = "hold"    // leave the node unchanged until the operator decides
+	RejoinAsIs    RejoinMethod = "as-is"   // the operator has repaired its GTID history: replicate from its current position
 )
 
-// RejoinPolicy says how a node comes back whose server has transactions that the
-// primary does not have, without a person having said so.
+// RejoinPolicy selects how a node with errant transactions rejoins automatically.
 type RejoinPolicy struct {
-	Acknowledged   RejoinMethod `json:"acknowledged,omitempty"`   // a client may have been told that one of them is committed
-	Unacknowledged RejoinMethod `json:"unacknowledged,omitempty"` // none of them was ever answered
+	Acknowledged   RejoinMethod `json:"acknowledged,omitempty"`   // if a client may have seen one of them committed
+	Unacknowledged RejoinMethod `json:"unacknowledged,omitempty"` // if no client saw any of them committed
 }
 
-// Rejoin is one node's way back while it is under way. There is one at a time:
-// each costs the cluster a copy of the data while it lasts.
+// Rejoin describes a rejoin in progress. Only one runs at a time, because the cluster has one copy
+// of the data less while it runs.
 type Rejoin struct {
-	ID     string       `json:"id"` // of the request
+	ID     string       `json:"id"` // ID of the request
 	Node   NodeName     `json:"node"`
 	Method RejoinMethod `json:"method"`
-	Donor  NodeName     `json:"donor,omitempty"` // reclone: whose data it gets
-	Drop   bool         `json:"drop,omitempty"`  // reclone: remove the old data once the copy is in its place
-	By     string       `json:"by,omitempty"`    // who asked
-	At     string       `json:"at,omitempty"`    // when, for people
+	Donor  NodeName     `json:"donor,omitempty"` // reclone: the node to copy from
+	Drop   bool         `json:"drop,omitempty"`  // reclone: delete the old data once the copy is in place
+	By     string       `json:"by,omitempty"`    // the requesting user
+	At     string       `json:"at,omitempty"`    // time of the request, for display
 }
 
-// Rejoined is what came of the newest way back that has ended.
-type Rejoined struct {
+// FinishedRejoin is the result of the most recently finished rejoin.
+type FinishedRejoin struct {
 	ID     string       `json:"id"`
 	Node   NodeName     `json:"node"`
 	Method RejoinMethod `json:"method"`
-	Failed string       `json:"failed,omitempty"` // why; empty: the node follows
+	Failed string       `json:"failed,omitempty"` // the failure reason; empty if the node replicates again
 	Detail string       `json:"detail,omitempty"`
 }
 
-// RejoinResult is what a node says of its part: what had to be done on its host
-// is done, or why it is not.
+// RejoinResult is a node's report that the local part of a rejoin has succeeded or failed.
 type RejoinResult struct {
 	ID     string `json:"id"`
 	Failed string `json:"failed,omitempty"`
 	Detail string `json:"detail,omitempty"`
 }
 
-// RejoinOf returns the way back that a node is on; nil if it is on none.
+// RejoinOf returns the rejoin in progress for node n, or nil if n is not rejoining.
 func (r Record) RejoinOf(n NodeName) *Rejoin {
 	if r.Rejoin == nil || r.Rejoin.Node != n {
 		return nil
@@ -60,15 +58,16 @@ func (r Record) RejoinOf(n NodeName) *Rejoin {
 	return r.Rejoin
 }
 
-// CountsOn reports whether an election could need what n holds: it is, or was in a
-// term that is not settled, one of those who acknowledge, or the primary of it.
-func (r Record) CountsOn(n NodeName) bool {
+// ReliesOn reports whether an election could need the data of n. That is the case if n is the
+// primary, the candidate, or in the ack set, now or in an epoch that is not settled yet.
+func (r Record) ReliesOn(n NodeName) bool {
 	return r.Primary == n || r.Candidate == n || r.Joining == n ||
 		slices.ContainsFunc(r.Quorums, func(q AckQuorum) bool { return q.Primary == n || slices.Contains(q.Members, n) })
 }
 
-// Left reports whether the rejoin is over as far as the node's own host goes.
-func (j Rejoin) Left(f Fact) bool { return f.Rejoined != nil && f.Rejoined.ID == j.ID }
+// IsDoneOnHost reports whether the node's fact shows that the local part of the rejoin has
+// finished.
+func (j Rejoin) IsDoneOnHost(f Fact) bool { return f.RejoinResult != nil && f.RejoinResult.ID == j.ID }
 
 func (j Rejoin) String() string {
 	text := fmt.Sprintf("%s of %s", j.Method, j.Node)
@@ -76,7 +75,7 @@ func (j Rejoin) String() string {
 		text += " from " + string(j.Donor)
 	}
 	if j.By != "" {
-		text += ", asked by " + j.By
+		text += ", requested by " + j.By
 	}
 	return text
 }

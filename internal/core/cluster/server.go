@@ -6,77 +6,80 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// ServerState says what a host's database server is doing.
+// ServerState is the state of a host's database server.
 type ServerState string
 
 // The states of a server.
 const (
-	ServerUnknown  ServerState = ""         // not looked at yet
+	ServerUnknown  ServerState = ""         // not observed yet
 	ServerStopped  ServerState = "stopped"  // there is no process
-	ServerExiting  ServerState = "exiting"  // the process is dying: being shut down, memory being freed, core being dumped
-	ServerStarting ServerState = "starting" // a process that does not take connections yet
-	ServerUp       ServerState = "up"       // answers
-	ServerHung     ServerState = "hung"     // accepts, or did, but answered nothing and made no progress for the hang limit
+	ServerExiting  ServerState = "exiting"  // the process is shutting down, freeing memory or dumping core
+	ServerStarting ServerState = "starting" // the process does not accept connections yet
+	ServerUp       ServerState = "up"       // the server responds
+	ServerHung     ServerState = "hung"     // no response and no progress for timing.hang
 )
 
-// ServerFact is what an agent sees of its own database server.
+// ServerFact is the state of a database server as observed by its own agent.
 type ServerFact struct {
 	State ServerState `json:"state,omitempty"`
-	// ShutDown says that a server that is exiting or stopped was told to end, and did not
-	// die. Agents of earlier versions do not say it.
-	ShutDown bool   `json:"shut_down,omitempty"`
-	Start    string `json:"start,omitempty"` // start identity: differs after every restart of the server
-	Flavor   string `json:"flavor,omitempty"`
-	Version  string `json:"version,omitempty"`
-	ID       uint32 `json:"id,omitempty"` // server_id
-	// Refuses says that the server answers, and turns the agent's own account away.
-	// The rest is as it was read last then: nothing can be asked of the server.
-	Refuses string `json:"refuses,omitempty"`
-	// Busy says what a server is doing that makes progress but has not answered its agent for the
-	// hang limit. It counts as up, and the rest is as it was read last.
-	Busy string `json:"busy,omitempty"`
-	// Unfit says what clients would lose if this server were primary, by its settings:
-	// data that it leaves out, or the way to it.
-	Unfit string `json:"unfit,omitempty"`
-	// Filters are its replication and binary log filters, each as "name = value". Unfit names them, too.
+	// ShutDown is true if an exiting or stopped server was shut down in an orderly way and did not
+	// crash. Agents of earlier versions do not set it.
+	ShutDown    bool   `json:"shut_down,omitempty"`
+	Incarnation string `json:"start,omitempty"` // changes with every restart of the server
+	Flavor      string `json:"flavor,omitempty"`
+	Version     string `json:"version,omitempty"`
+	ID          uint32 `json:"id,omitempty"` // server_id
+	// LoginError is set if the server responds but refuses the agent's account. The agent cannot
+	// query it then, so the other fields keep their last values.
+	LoginError string `json:"refuses,omitempty"`
+	// BusyReason describes the activity of a server that makes progress but has not responded to
+	// its agent for timing.hang. The server counts as up, and the other fields keep their last
+	// values.
+	BusyReason string `json:"busy,omitempty"`
+	// UnfitReason explains why the server's settings are unsuitable for a primary: clients would
+	// lose data or could not connect.
+	UnfitReason string `json:"unfit,omitempty"`
+	// Filters are the server's replication and binary log filters, each as "name = value".
+	// UnfitReason also names them.
 	Filters []string `json:"filters,omitempty"`
 	// ReadOnly is true only if it was read back from the running server.
 	ReadOnly bool `json:"read_only,omitempty"`
-	// CannotWrite says that the write probe failed for the hang limit, in a way
-	// that is no wait for an acknowledgement; the text says how.
-	CannotWrite string `json:"cannot_write,omitempty"`
-	// CannotWriteWhy is the reason that follows from it: PrimaryDiskFull,
-	// PrimaryDiskReadOnly, PrimaryDiskStuck, or PrimaryCannotWrite. Agents of
-	// earlier versions do not say it.
-	CannotWriteWhy Reason `json:"cannot_write_why,omitempty"`
-	// CommitsBlocked says that commits in a hung server have waited for the hang limit without any
-	// progress in the binary log; the text describes it.
+	// WriteError is set if the write probe has failed for timing.hang, for a reason other than
+	// waiting for an acknowledgement.
+	WriteError string `json:"cannot_write,omitempty"`
+	// WriteErrorReason classifies WriteError as PrimaryDiskFull, PrimaryDiskReadOnly,
+	// PrimaryDiskStuck or PrimaryCannotWrite. Agents of earlier versions do not set it.
+	WriteErrorReason Reason `json:"cannot_write_why,omitempty"`
+	// CommitsBlocked is set, with a description, if commits in a hung server have waited for
+	// timing.hang without any progress in the binary log.
 	CommitsBlocked string `json:"commits_blocked,omitempty"`
-	// ReadsLog says that a replica of this primary receives nothing while a dump thread advances in
-	// the binary log, as it does when it searches for that replica's position.
-	ReadsLog bool `json:"reads_log,omitempty"`
-	// BinLog and LogUpdates say whether this server could be a source.
+	// ScanningBinlog is true if a replica of this primary receives nothing while a dump thread
+	// advances in the binary log. That happens while the thread searches for the replica's
+	// position.
+	ScanningBinlog bool `json:"reads_log,omitempty"`
+	// BinLog and LogUpdates are log_bin and log_slave_updates. A replication source needs both.
 	BinLog     bool `json:"bin_log,omitempty"`
 	LogUpdates bool `json:"log_updates,omitempty"`
-	// Empty says that the server holds nobody's data yet, and that this host can give
-	// it a copy of another server's.
+	// Empty is true if the server has no user data yet, and this host is able to clone another
+	// server.
 	Empty bool `json:"empty,omitempty"`
 
-	// Reading counts the times that this agent read the server's position.
-	Reading  uint64   `json:"reading,omitempty"`
-	Executed gtid.Set `json:"executed,omitzero"` // applied and in the binary log
-	Marker   Epoch    `json:"marker,omitempty"`  // newest epoch marker in the data
+	// ReadCount is the number of times that the agent has read the server's position.
+	ReadCount uint64   `json:"reading,omitempty"`
+	Executed  gtid.Set `json:"executed,omitzero"` // applied and in the binary log
+	Marker    Epoch    `json:"marker,omitempty"`  // newest epoch marker in the data
 
 	UUID string `json:"uuid,omitempty"` // server_uuid; empty on MariaDB
-	// Purged is what the binary log no longer holds; zero if nothing was purged, or that is unknown.
+	// Purged is the set of transactions purged from the binary log. It is zero if nothing was
+	// purged or the set is unknown.
 	Purged gtid.Set `json:"purged,omitzero"`
 	// History is a change of this server's GTID history outside replication.
 	History HistoryChange `json:"history,omitzero"`
 	// StrayPosition is the part of a MariaDB primary's gtid_slave_pos that no replica can receive.
 	StrayPosition gtid.Set `json:"stray_position,omitzero"`
 
-	Replica ReplicaFact  `json:"replica,omitzero"`
-	SemiSrc SemiSyncFact `json:"semi_source,omitzero"`
+	Replica        ReplicaFact  `json:"replica,omitzero"`
+	SemiSyncSource SemiSyncFact `json:"semi_source,omitzero"`
 
 	Connection ConnectionFact `json:"connection,omitzero"`
 
@@ -88,26 +91,28 @@ type ServerFact struct {
 	ConnectedKnown bool `json:"connected_known,omitempty"`
 }
 
-// ReplicaFact is the receiving side of a server. The zero value follows nobody.
+// ReplicaFact is the replica status of a server. The zero value means that the server has no
+// source.
 type ReplicaFact struct {
-	Source   NodeName `json:"source,omitempty"`    // empty: none, or at no address of ours
-	SourceID uint32   `json:"source_id,omitempty"` // the server_id that the source gave when this server connected
+	Source   NodeName `json:"source,omitempty"`    // empty if there is no source, or it is not a known node address
+	SourceID uint32   `json:"source_id,omitempty"` // the source's server_id, as reported at connection time
 	Foreign  string   `json:"foreign,omitempty"`
-	// Outside is host:port of the default channel's source if that is at no address of ours.
-	Outside   string   `json:"-"`
-	Receiver  bool     `json:"receiver,omitempty"`  // the receiver is connected and running
-	Started   bool     `json:"started,omitempty"`   // the receiver was started: it is connected or tries to connect
-	Applier   bool     `json:"applier,omitempty"`   // the applier is running
-	Receiving bool     `json:"receiving,omitempty"` // something came in within the last few heartbeats
-	SemiSync  bool     `json:"semi_sync,omitempty"` // acknowledges
-	Delay     int      `json:"delay,omitempty"`     // seconds by which it is to apply late
-	Received  gtid.Set `json:"received,omitzero"`   // applied or in the relay log
-	Error     string   `json:"error,omitempty"`
-	// Broken says that the applier stopped with Error: what was received stays unapplied until
-	// a person has mended that.
+	// ExternalSource is the host:port of the default channel's source if that is not a known node
+	// address.
+	ExternalSource string   `json:"-"`
+	Receiver       bool     `json:"receiver,omitempty"`  // the receiver is connected and running
+	Started        bool     `json:"started,omitempty"`   // the receiver was started: it is connected or tries to connect
+	Applier        bool     `json:"applier,omitempty"`   // the applier is running
+	Receiving      bool     `json:"receiving,omitempty"` // data arrived within the last few replication heartbeats
+	SemiSync       bool     `json:"semi_sync,omitempty"` // the replica sends semi-sync acknowledgements
+	Delay          int      `json:"delay,omitempty"`     // configured replication delay in seconds
+	Received       gtid.Set `json:"received,omitzero"`   // applied or in the relay log
+	Error          string   `json:"error,omitempty"`
+	// Broken is true if the applier has stopped with Error. The relay log stays unapplied until the
+	// operator repairs it.
 	Broken bool `json:"broken,omitempty"`
-	// Purged says that the source has removed binary logs that this server needs, so
-	// that it can never follow it again.
+	// Purged is true if the source has purged binary logs that this server needs, so replication
+	// cannot resume.
 	Purged bool `json:"purged,omitempty"`
 
 	Backlog Backlog `json:"backlog,omitzero"`
@@ -124,63 +129,63 @@ type ReplicaFact struct {
 	HostBlocked bool `json:"host_blocked,omitempty"`
 }
 
-// Late reports that the server does not apply what it receives: not yet, or not before
-// somebody has mended its replication.
-func (r ReplicaFact) Late() bool { return r.Delay > 0 || r.Broken }
+// IsDelayedOrBroken reports whether the server does not apply transactions promptly, because it has
+// a replication delay or its applier has failed.
+func (r ReplicaFact) IsDelayedOrBroken() bool { return r.Delay > 0 || r.Broken }
 
-// SemiSyncFact is the acknowledged side of a server.
+// SemiSyncFact is the semi-synchronous replication status of a source.
 type SemiSyncFact struct {
 	Enabled bool `json:"enabled,omitempty"`
-	Active  bool `json:"active,omitempty"` // commits really wait
-	// Weak is which setting lets a commit be answered without an acknowledgement
-	// although it is enabled: somebody changed it.
-	Weak    string `json:"weak,omitempty"`
-	Clients int    `json:"clients,omitempty"`
-	Waiting int    `json:"waiting,omitempty"` // sessions waiting for an acknowledgement
+	Active  bool `json:"active,omitempty"` // commits actually wait for an acknowledgement
+	// WeakSetting names a setting, changed outside Baton, that lets commits complete without an
+	// acknowledgement although semi-sync is enabled.
+	WeakSetting string `json:"weak,omitempty"`
+	Clients     int    `json:"clients,omitempty"`
+	Waiting     int    `json:"waiting,omitempty"` // sessions waiting for an acknowledgement
 	// WaitCount is the number of acknowledgements that a commit waits for; 0 if the server has no
 	// such setting (MariaDB always waits for one).
 	WaitCount int `json:"wait_count,omitempty"`
-	// Stuck says that some have been waiting for a while although nothing was
-	// committed: an acknowledgement may have been lost on its way.
+	// Stuck is true if sessions have been waiting for some time while nothing was committed. An
+	// acknowledgement may have been lost.
 	Stuck bool `json:"stuck,omitempty"`
 }
 
-// Waits reports whether commits wait, and go on waiting.
-func (s SemiSyncFact) Waits() bool { return s.Enabled && s.Weak == "" }
+// IsEnforced reports whether commits wait for an acknowledgement without any fallback.
+func (s SemiSyncFact) IsEnforced() bool { return s.Enabled && s.WeakSetting == "" }
 
-// Held returns everything that the server has: applied or received. What is to be
-// applied late is not counted on.
-func (s ServerFact) Held() gtid.Set {
+// Transactions returns all transactions that the server has applied or received. For a delayed
+// replica, it returns only the applied ones.
+func (s ServerFact) Transactions() gtid.Set {
 	if s.Replica.Delay > 0 {
 		return s.Executed
 	}
 	return s.Executed.Union(s.Replica.Received)
 }
 
-// UnfitAsPrimary says why clients would be worse off with this server than with another
-// one; empty if they would not.
-func (s ServerFact) UnfitAsPrimary() string {
+// WhyUnfitAsPrimary returns why this server would be a worse primary for clients than another
+// server, or "" if it is suitable.
+func (s ServerFact) WhyUnfitAsPrimary() string {
 	switch {
-	case s.Unfit != "":
-		return s.Unfit
-	case s.Connection.Unfit != "":
-		return s.Connection.Unfit
+	case s.UnfitReason != "":
+		return s.UnfitReason
+	case s.Connection.UnfitReason != "":
+		return s.Connection.UnfitReason
 	case s.Replica.Broken:
-		return "it cannot apply what it received: " + s.Replica.Error
+		return "it cannot apply its relay log: " + s.Replica.Error
 	case s.Replica.Delay > 0:
-		return fmt.Sprintf("it applies %d s late", s.Replica.Delay)
+		return fmt.Sprintf("it has a replication delay of %d s", s.Replica.Delay)
 	}
 	return ""
 }
 
-// OwnLost returns what this server once wrote itself and has not got any more,
-// although primary has it: a crashed MariaDB primary drops the end of its log
-// that it believes nobody received. A replica skips transactions that bear its
-// own id, and would lack them for ever without a word; it takes them only if it
-// acknowledges (MariaDB, MDEV-21117).
-func (s ServerFact) OwnLost(primary gtid.Set) gtid.Set {
+// MissingOwnTransactions returns the transactions that originated on this server and that primary
+// has, but that this server has lost. A crashed MariaDB primary truncates the end of its binary
+// log, assuming that no replica received it. A replica silently skips transactions with its own
+// server_id, so it would lack them permanently. It accepts them only if it is a semi-sync replica
+// (MariaDB, MDEV-21117).
+func (s ServerFact) MissingOwnTransactions(primary gtid.Set) gtid.Set {
 	if s.ID == 0 {
 		return gtid.Set{}
 	}
-	return primary.Subtract(s.Held()).OfServer(s.ID)
+	return primary.Subtract(s.Transactions()).OfServer(s.ID)
 }

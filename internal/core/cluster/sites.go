@@ -2,15 +2,15 @@ package cluster
 
 import "slices"
 
-// Near reports whether n is of the primary's own site, where it matters: a commit is to
-// be at another site before it is answered, and data nodes are in several. Nodes without
-// a site are together in one of their own.
-func (s Settings) Near(primary, n NodeName) bool {
-	return s.SpansSites() && s.siteOf(n) == s.siteOf(primary)
+// IsAtPrimarySite reports whether n is at the primary's site. It is always false unless
+// RequiresRemoteAck is true. Nodes without a configured site together form one site.
+func (s Settings) IsAtPrimarySite(primary, n NodeName) bool {
+	return s.RequiresRemoteAck() && s.siteOf(n) == s.siteOf(primary)
 }
 
-// SpansSites reports whether commits are to be at another site, and there is one.
-func (s Settings) SpansSites() bool {
+// RequiresRemoteAck reports whether commits need an acknowledgement from another site. That needs
+// lossless mode, AcrossSites, and data nodes at more than one site.
+func (s Settings) RequiresRemoteAck() bool {
 	if s.Durability != Lossless || !s.AcrossSites {
 		return false
 	}
@@ -23,12 +23,13 @@ func (s Settings) siteOf(n NodeName) string {
 	return node.Site
 }
 
-// Acknowledging returns those of able that are to acknowledge what a primary commits. A
-// server counts whoever acknowledges. So of the primary's own site there is one less than
-// a commit waits for, and no commit is answered that is nowhere else. If nobody of another
-// site is able, all are: a commit at two servers of one site is better than none.
-func (s Settings) Acknowledging(primary NodeName, able []NodeName) []NodeName {
-	near := func(n NodeName) bool { return s.Near(primary, n) }
+// SelectAckSet returns the nodes in able that should acknowledge the primary's commits. A server
+// counts acknowledgements from any replica. So the set has at most k-1 replicas from the primary's
+// site, which ensures that every confirmed commit has reached another site. If no replica at
+// another site is able, all of able are returned, because a commit on two servers of one site is
+// safer than on one.
+func (s Settings) SelectAckSet(primary NodeName, able []NodeName) []NodeName {
+	near := func(n NodeName) bool { return s.IsAtPrimarySite(primary, n) }
 	if !slices.ContainsFunc(able, func(n NodeName) bool { return !near(n) }) {
 		return able
 	}

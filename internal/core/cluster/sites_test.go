@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-func TestACommitIsToBeAtAnotherSite(t *testing.T) {
-	// Nodes are named after their sites: a1 and a2 are in a. Those called n have none.
+func TestSelectAckSet_RequiresRemoteAck(t *testing.T) {
+	// Nodes are named after their sites: a1 and a2 are at site a. Nodes whose name starts with n
+	// have no site.
 	all := func(names string) (nodes []NodeName) {
 		for n := range strings.FieldsSeq(names) {
 			nodes = append(nodes, NodeName(n))
@@ -19,38 +20,38 @@ func TestACommitIsToBeAtAnotherSite(t *testing.T) {
 		nodes string
 		acks  int
 		able  string
-		want  string // for a1
+		want  string // the ack set if a1 is primary
 	}{
-		"those of other sites alone":                 {"a1 a2 b1 b2", 1, "a2 b1 b2", "b1 b2"},
-		"nobody is there":                            {"a1 a2 a3 b1", 1, "a2 a3", "a2 a3"},
-		"two are needed, and one may be next to it":  {"a1 a2 a3 b1", 2, "a2 a3 b1", "a2 b1"},
-		"of the others as many as there are":         {"a1 a2 b1 b2 c1", 2, "a2 b1 b2 c1", "a2 b1 b2 c1"},
-		"a site has a witness only, so it is no way": {"a1 a2 wb", 1, "a2", "a2"},
-		"one site":                           {"a1 a2 a3", 1, "a2 a3", "a2 a3"},
-		"those without a site are elsewhere": {"a1 a2 n1 n2", 1, "a2 n1 n2", "n1 n2"},
+		"only replicas at other sites":             {"a1 a2 b1 b2", 1, "a2 b1 b2", "b1 b2"},
+		"no replica at another site is able":       {"a1 a2 a3 b1", 1, "a2 a3", "a2 a3"},
+		"two acks allow one local replica":         {"a1 a2 a3 b1", 2, "a2 a3 b1", "a2 b1"},
+		"all replicas at other sites are included": {"a1 a2 b1 b2 c1", 2, "a2 b1 b2 c1", "a2 b1 b2 c1"},
+		"the other site has only a witness":        {"a1 a2 wb", 1, "a2", "a2"},
+		"one site":                                 {"a1 a2 a3", 1, "a2 a3", "a2 a3"},
+		"nodes without a site count as remote":     {"a1 a2 n1 n2", 1, "a2 n1 n2", "n1 n2"},
 	} {
 		s := Settings{Durability: Lossless, AcrossSites: true, Acks: tt.acks}
 		for _, n := range all(tt.nodes) {
-			node := Node{Name: n, Role: Data, Site: string(n[:1])}
+			node := Node{Name: n, Role: DataRole, Site: string(n[:1])}
 			switch node.Site {
 			case "n":
 				node.Site = ""
 			case "w":
-				node.Site, node.Role = "b", Witness
+				node.Site, node.Role = "b", WitnessRole
 			}
 			s.Nodes = append(s.Nodes, node)
 		}
 
 		SortNodes(s.Nodes)
-		if got := s.Acknowledging("a1", all(tt.able)); !slices.Equal(got, all(tt.want)) {
-			t.Errorf("%s: %v acknowledge, want %s", name, got, tt.want)
+		if got := s.SelectAckSet("a1", all(tt.able)); !slices.Equal(got, all(tt.want)) {
+			t.Errorf("%s: got ack set %v, want %s", name, got, tt.want)
 		}
 		for _, off := range []func(*Settings){func(s *Settings) { s.AcrossSites = false },
 			func(s *Settings) { s.Durability = Async }} {
 			without := s
 			off(&without)
-			if got := without.Acknowledging("a1", all(tt.able)); !slices.Equal(got, all(tt.able)) {
-				t.Errorf("%s, and it is not wanted: %v acknowledge, want %s", name, got, tt.able)
+			if got := without.SelectAckSet("a1", all(tt.able)); !slices.Equal(got, all(tt.able)) {
+				t.Errorf("%s, without cross-site acks: got ack set %v, want %s", name, got, tt.able)
 			}
 		}
 	}

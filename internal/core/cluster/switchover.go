@@ -12,19 +12,20 @@ const DefaultMaxBlock = 500 * time.Millisecond
 func (s Settings) BlockLimit() time.Duration { return cmp.Or(s.MaxBlock, DefaultMaxBlock) }
 
 // CatchUpLimit returns how long a switchover waits for its candidate to catch up.
-func (s Settings) CatchUpLimit() time.Duration { return cmp.Or(s.CatchUp, 6*s.Handoff) }
+func (s Settings) CatchUpLimit() time.Duration { return cmp.Or(s.CatchUp, 6*s.HandoffTimeout) }
 
-// CatchUp is the wait of a requested switchover for its candidate. The record stays steady, and
-// clients write, until it is done. Only the primary's agent knows it.
+// CatchUp is the state of a requested switchover that waits for its candidate to catch up. Until it
+// is done, the record stays steady and clients keep writing. Only the primary's agent has this
+// state.
 type CatchUp struct {
 	Request     string
 	Candidate   NodeName
 	SlowWriters bool
 	Done        bool
-	Refusal     string // once done: why the switchover must not begin; empty if it may
+	Refusal     string // when done: why the switchover is refused; empty if it may start
 }
 
-// CatchUpProgress is what the primary publishes about a CatchUp that takes time.
+// CatchUpProgress is the progress report that the primary publishes for a slow CatchUp.
 type CatchUpProgress struct {
 	Request string `json:"request"`
 	Detail  string `json:"detail"`

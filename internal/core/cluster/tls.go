@@ -15,7 +15,7 @@ type ChannelTLS struct {
 	Version string `json:"version,omitempty"` // MySQL only
 }
 
-// TLSSupport is the TLS that a server offers to its clients, as its own agent checked it.
+// TLSSupport is the level of TLS that a server offers to clients, as checked by its own agent.
 type TLSSupport string
 
 // The levels of TLS support.
@@ -31,16 +31,17 @@ func (s TLSSupport) IsOffered() bool { return s == TLSUnverified || s == TLSUsab
 
 // ConnectionFact is the state of a node's replication connection settings.
 type ConnectionFact struct {
-	// Found is the TLS of the node's most recent channel. It outlasts the channel itself,
-	// which a promotion or a reclone removes.
-	Found ChannelTLS `json:"found,omitzero"`
+	// BaselineTLS holds the TLS options of the node's most recent channel. They are kept when a
+	// promotion or a reclone removes the channel.
+	BaselineTLS ChannelTLS `json:"found,omitzero"`
 	// Encrypted reports that the channel was connected to a source that offered TLS. MariaDB
 	// uses plain text without an error if the source offers none and Verify is off.
 	Encrypted bool `json:"encrypted,omitempty"`
 
 	Support TLSSupport `json:"support,omitempty"`
-	// Name is the host name in the server's certificate, if that lacks the node's address.
-	Name string `json:"name,omitempty"`
+	// CertHostname is the host name in the server's certificate. It is set if the certificate does
+	// not contain the node's address.
+	CertHostname string `json:"name,omitempty"`
 
 	// Drifted reports that the channel's TLS options or credentials differ from the wanted
 	// ones, and that the source has accepted a login with those.
@@ -49,6 +50,7 @@ type ConnectionFact struct {
 	NeedsTLS bool `json:"needs_tls,omitempty"`
 	// Problem is the detail of the condition ReplicationTLS.
 	Problem string `json:"problem,omitempty"`
-	// Unfit says why encrypted channels could not connect if this server were the primary.
-	Unfit string `json:"unfit,omitempty"`
+	// UnfitReason explains why encrypted channels could not connect if this server were the
+	// primary.
+	UnfitReason string `json:"unfit,omitempty"`
 }

@@ -2,39 +2,39 @@ package cluster
 
 import "encoding/json"
 
-// View is what one node's observer sees of the data nodes.
+// View holds the results of one node's health checks of the data nodes.
 type View struct {
 	Schema   int                   `json:"schema"`
 	Observer NodeName              `json:"observer"`
 	Agent    string                `json:"agent"`
 	Seq      uint64                `json:"seq"`
-	Of       map[NodeName]NodeView `json:"of"`
+	Nodes    map[NodeName]NodeView `json:"of"`
 
 	unknown map[string]json.RawMessage
 }
 
-// LayerState is one layer of one node as an observer judges it.
-type LayerState string
+// HealthState is the state of one health check of one node, as evaluated by an observer.
+type HealthState string
 
-// The states of a layer.
+// The states of a health check.
 const (
-	Unknown LayerState = ""
-	Up      LayerState = "up"
-	Suspect LayerState = "suspect"
-	Down    LayerState = "down"
+	HealthUnknown HealthState = ""
+	HealthUp      HealthState = "up"
+	HealthSuspect HealthState = "suspect"
+	HealthDown    HealthState = "down"
 )
 
-// NodeView is one observer's verdict on one data node, layer by layer.
+// NodeView holds the results of one observer's health checks of one data node.
 type NodeView struct {
-	Host     LayerView `json:"host,omitzero"`     // ICMP
-	Port     LayerView `json:"port,omitzero"`     // TCP
-	Server   LayerView `json:"server,omitzero"`   // handshake and SELECT 1, with a deadline
-	Business LayerView `json:"business,omitzero"` // the user's own statement
+	Host     HealthResult `json:"host,omitzero"`     // ICMP
+	Port     HealthResult `json:"port,omitzero"`     // TCP
+	Server   HealthResult `json:"server,omitzero"`   // handshake and SELECT 1, with a deadline
+	Business HealthResult `json:"business,omitzero"` // the user-defined SQL check
 }
 
-// LayerView is one layer's state with its evidence.
-type LayerView struct {
-	State    LayerState `json:"state,omitempty"`
-	Evidence string     `json:"evidence,omitempty"` // the last error
-	Micros   int64      `json:"us,omitempty"`       // latency of the last answer, in microseconds
+// HealthResult is the state of one health check, with its evidence.
+type HealthResult struct {
+	State    HealthState `json:"state,omitempty"`
+	Evidence string      `json:"evidence,omitempty"` // the last error
+	Micros   int64       `json:"us,omitempty"`       // latency of the last response, in microseconds
 }

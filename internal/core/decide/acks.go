@@ -20,8 +20,8 @@ const joinLag = 1000
 // The order of the steps is the safety of it: docs/dev/design.md, The ack set.
 func acks(w World, now cluster.Instant) Outcome {
 	r := w.Record
-	q := r.Acks()
-	if w.Self != r.Primary || w.Settings.Durability != cluster.Lossless || w.fact(w.Self).Serving != r.Epoch {
+	q := r.CurrentAckQuorum()
+	if w.Self != r.Primary || w.Settings.Durability != cluster.Lossless || w.fact(w.Self).ServingEpoch != r.Epoch {
 		return Outcome{}
 	}
 	if out := removeAck(w, q); out.Next != nil {
@@ -38,11 +38,11 @@ func acks(w World, now cluster.Instant) Outcome {
 func (w World) boots(before map[cluster.NodeName]string, members ...cluster.NodeName) map[cluster.NodeName]string {
 	known := maps.Clone(before)
 	for _, m := range members {
-		if start := w.fact(m).Server.Start; start != "" {
+		if start := w.fact(m).Server.Incarnation; start != "" {
 			if known == nil {
 				known = make(map[cluster.NodeName]string)
 			}
-			known[m] = cluster.BootOf(start)
+			known[m] = cluster.BootIDOf(start)
 		}
 	}
 	return known
@@ -53,13 +53,13 @@ func (w World) boots(before map[cluster.NodeName]string, members ...cluster.Node
 func booted(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 	for _, m := range q.Members {
 		s := w.fact(m).Server
-		if q.Boots[m] == "" || s.Start == "" || cluster.BootOf(s.Start) == q.Boots[m] ||
+		if q.BootIDs[m] == "" || s.Incarnation == "" || cluster.BootIDOf(s.Incarnation) == q.BootIDs[m] ||
 			!w.follows(m, now) || !s.Replica.SemiSync || !w.holdsCheckpoint(m) {
 			continue
 		}
 		next := w.Record
 		next.Quorums = slices.Clone(w.Record.Quorums)
-		next.Quorums[len(next.Quorums)-1].Boots = w.boots(q.Boots, m)
+		next.Quorums[len(next.Quorums)-1].BootIDs = w.boots(q.BootIDs, m)
 		return swap(next, w.Record.Reason, w.Record.Detail).because(cluster.AckJoined,
 			fmt.Sprintf("%s has everything again that its host's restart may have cost", m))
 	}
@@ -71,12 +71,12 @@ func booted(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 func removeAck(w World, q cluster.AckQuorum) Outcome {
 	own := w.fact(w.Self)
 	cut := slices.DeleteFunc(slices.Clone(q.Members),
-		func(m cluster.NodeName) bool { return !slices.Contains(own.AckCut, m) })
-	if len(cut) == 0 || own.CutAt.IsZero() {
+		func(m cluster.NodeName) bool { return !slices.Contains(own.CutReplicas, m) })
+	if len(cut) == 0 || own.CutPosition.IsZero() {
 		return Outcome{} // the position of the cut is not known: reconcile cuts anew
 	}
-	rest, may := q.Without(cut, own.CutAt, func(m cluster.NodeName) gtid.Set { return w.fact(m).Server.Held() })
-	if len(rest) == 0 && w.Settings.Alone == cluster.AloneWait {
+	rest, may := q.WithoutMembers(cut, own.CutPosition, func(m cluster.NodeName) gtid.Set { return w.fact(m).Server.Transactions() })
+	if len(rest) == 0 && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
 		return Outcome{}
 	}
 	if !may {
@@ -92,7 +92,7 @@ func removeAck(w World, q cluster.AckQuorum) Outcome {
 		acknowledge += "s"
 	}
 	detail := fmt.Sprintf("%s fell silent; %s %s from now on", list(cut), list(rest), acknowledge)
-	near := func(m cluster.NodeName) bool { return w.Settings.Near(w.Self, m) }
+	near := func(m cluster.NodeName) bool { return w.Settings.IsAtPrimarySite(w.Self, m) }
 	if !slices.ContainsFunc(cut, func(m cluster.NodeName) bool { return !near(m) }) && !slices.ContainsFunc(rest, near) {
 		detail = fmt.Sprintf("%s, next to %s, no longer acknowledge; %s do, which are elsewhere",
 			list(cut), w.Self, list(rest))
@@ -121,20 +121,20 @@ func addAck(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 	if j := w.Record.Joining; j != "" {
 		f := w.fact(j)
 		switch {
-		case slices.Contains(own.AckCut, j):
+		case slices.Contains(own.CutReplicas, j):
 			next := w.Record
 			next.Joining = ""
 			return swap(next, w.Record.Reason, w.Record.Detail).because(cluster.AckLeft,
 				fmt.Sprintf("%s left before it had joined", j))
 		case !w.follows(j, now):
-		case own.Server.SemiSrc.Enabled && f.Server.Replica.SemiSync && w.holdsCheckpoint(j):
+		case own.Server.SemiSyncSource.Enabled && f.Server.Replica.SemiSync && w.holdsCheckpoint(j):
 			return withMember(w, q, j)
 		}
 		return Outcome{}
 	}
 
 	for _, n := range w.farthestFirst() {
-		if n == w.Self || slices.Contains(q.Members, n) || slices.Contains(own.AckCut, n) || w.rejoins(n) {
+		if n == w.Self || slices.Contains(q.Members, n) || slices.Contains(own.CutReplicas, n) || w.rejoins(n) {
 			continue // one that is to get other data must be missed by nobody
 		}
 		if !w.heard(n, now) {
@@ -143,7 +143,7 @@ func addAck(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 		if len(q.Members) > 0 && w.returns(n, now) {
 			return withMember(w, q, n)
 		}
-		if len(q.Members) == 0 && w.Settings.Alone == cluster.AloneWait && w.returns(n, now) {
+		if len(q.Members) == 0 && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait && w.returns(n, now) {
 			return joining(w, n) // commits wait although nobody acknowledges: it could not follow otherwise
 		}
 		if !w.follows(n, now) || len(q.Members) > 0 && !w.mayAcknowledge(n) {
@@ -158,7 +158,7 @@ func addAck(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 		if len(q.Members) > 0 {
 			return withMember(w, q, n)
 		}
-		if w.Joins.pauses(n, now) && w.Settings.Alone != cluster.AloneWait {
+		if w.Joins.pauses(n, now) && w.Settings.OnEmptyAckSet != cluster.EmptyAckSetWait {
 			continue
 		}
 		return joining(w, n)
@@ -182,7 +182,7 @@ func withMember(w World, q cluster.AckQuorum, n cluster.NodeName) Outcome {
 	}
 	q.Members = append(slices.Clone(q.Members), n)
 	slices.Sort(q.Members)
-	q.Boots = w.boots(q.Boots, n)
+	q.BootIDs = w.boots(q.BootIDs, n)
 	next.Quorums[len(next.Quorums)-1] = q
 	return swap(next, w.Record.Reason, w.Record.Detail).because(cluster.AckJoined,
 		fmt.Sprintf("%s acknowledges from now on", n))
@@ -196,16 +196,16 @@ func (w World) follows(n cluster.NodeName, now cluster.Instant) bool {
 	rep := f.Server.Replica
 	return w.alive(n, now) && !w.observes(n) && f.Epoch == w.Record.Epoch && rep.Source == w.Record.Primary &&
 		rep.Receiver && rep.Applier && rep.Delay == 0 &&
-		f.Held == "" && f.Errant.IsZero()
+		f.HoldReason == "" && f.Errant.IsZero()
 }
 
 // returns reports that n is ready to follow and must acknowledge in order to:
 // it lost transactions that it once wrote itself (cluster.OwnLost).
 func (w World) returns(n cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(n)
-	lost := f.Server.OwnLost(w.fact(w.Record.Primary).Server.Executed)
+	lost := f.Server.MissingOwnTransactions(w.fact(w.Record.Primary).Server.Executed)
 	rep := f.Server.Replica
-	return w.alive(n, now) && !w.observes(n) && f.Epoch == w.Record.Epoch && f.Server.ReadOnly && f.Held == "" &&
+	return w.alive(n, now) && !w.observes(n) && f.Epoch == w.Record.Epoch && f.Server.ReadOnly && f.HoldReason == "" &&
 		f.Errant.IsZero() && !lost.IsZero() &&
 		!(rep.Source == w.Record.Primary && rep.Started)
 }
@@ -226,19 +226,19 @@ const joinPatience = 500 * time.Millisecond
 func TrackAcks(before map[cluster.NodeName]cluster.Instant, w World,
 	now cluster.Instant) map[cluster.NodeName]cluster.Instant {
 	silent := make(map[cluster.NodeName]cluster.Instant)
-	long := now.Add(-w.Settings.AckLeave)
-	if own := w.fact(w.Self); w.Self != w.Record.Primary || own.Serving != w.Record.Epoch ||
-		own.Server.Refuses != "" || own.Server.Busy != "" {
+	long := now.Add(-w.Settings.AckLeaveTimeout)
+	if own := w.fact(w.Self); w.Self != w.Record.Primary || own.ServingEpoch != w.Record.Epoch ||
+		own.Server.LoginError != "" || own.Server.BusyReason != "" {
 		return silent
 	}
-	members := w.Record.Acks().Members
+	members := w.Record.CurrentAckQuorum().Members
 	watched := slices.Clone(members)
 	if w.Record.Joining != "" {
 		watched = append(watched, w.Record.Joining)
 	}
 	for _, m := range watched {
 		if !(m == w.Record.Joining && w.heldUp()) && w.follows(m, now) && w.fact(m).Server.Replica.SemiSync &&
-			w.fresh(m, now, w.Settings.Beat+w.Settings.AckLeave/2) && !w.hearsNothing(m) {
+			w.fresh(m, now, w.Settings.HeartbeatInterval+w.Settings.AckLeaveTimeout/2) && !w.hearsNothing(m) {
 			continue
 		}
 		if m != w.Record.Joining && w.isRepointing(m, now) {
@@ -254,7 +254,7 @@ func TrackAcks(before map[cluster.NodeName]cluster.Instant, w World,
 	}
 
 	heard := slices.DeleteFunc(slices.Clone(members), func(m cluster.NodeName) bool { _, is := silent[m]; return is })
-	if len(heard) < w.Record.Acks().K {
+	if len(heard) < w.Record.CurrentAckQuorum().K {
 		for m := range silent {
 			if w.leaves(m) {
 				silent[m] = min(silent[m], long)
@@ -263,7 +263,7 @@ func TrackAcks(before map[cluster.NodeName]cluster.Instant, w World,
 	}
 	if len(heard) == 0 {
 		for _, m := range members {
-			if w.fact(m).Server.Refuses != "" && w.fresh(m, now, w.staleAfter()) {
+			if w.fact(m).Server.LoginError != "" && w.fresh(m, now, w.staleAfter()) {
 				delete(silent, m)
 			}
 		}
@@ -275,7 +275,7 @@ func TrackAcks(before map[cluster.NodeName]cluster.Instant, w World,
 // even a heartbeat. The primary answers, does not send, and is not searching its binary log.
 func (w World) hearsNothing(m cluster.NodeName) bool {
 	own := w.fact(w.Self).Server
-	return own.SemiSrc.Stuck && !own.ReadsLog && !w.fact(m).Server.Replica.Receiving
+	return own.SemiSyncSource.Stuck && !own.ScanningBinlog && !w.fact(m).Server.Replica.Receiving
 }
 
 // isRepointing reports that m must finish or roll back one long transaction before it can replicate
@@ -284,16 +284,16 @@ func (w World) hearsNothing(m cluster.NodeName) bool {
 func (w World) isRepointing(m cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(m)
 	rep := f.Server.Replica
-	if w.Record.Paused != nil || w.Record.Maintained(m) != nil {
+	if w.Record.Paused != nil || w.Record.MaintenanceOf(m) != nil {
 		return false // its agent leaves replication as it is
 	}
-	if left, known := rep.Backlog.Current.SecondsLeft(); known && w.Settings.Alone == cluster.AloneContinue &&
-		left > w.Settings.Handoff.Seconds() {
+	if left, known := rep.Backlog.Current.SecondsLeft(); known && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetContinue &&
+		left > w.Settings.HandoffTimeout.Seconds() {
 		return false
 	}
-	return w.alive(m, now) && w.fresh(m, now, w.Settings.Beat+w.Settings.AckLeave/2) && !w.observes(m) &&
-		f.Epoch == w.Record.Epoch && f.Held == "" && f.Errant.IsZero() && !rep.Late() &&
-		(rep.Source != w.Record.Primary || !rep.Started) && rep.Backlog.Current.IsWorking()
+	return w.alive(m, now) && w.fresh(m, now, w.Settings.HeartbeatInterval+w.Settings.AckLeaveTimeout/2) && !w.observes(m) &&
+		f.Epoch == w.Record.Epoch && f.HoldReason == "" && f.Errant.IsZero() && !rep.IsDelayedOrBroken() &&
+		(rep.Source != w.Record.Primary || !rep.Started) && rep.Backlog.Current.IsProgressing()
 }
 
 // AckSilent returns the members that have not acknowledged for longer than the
@@ -302,7 +302,7 @@ func AckSilent(silent map[cluster.NodeName]cluster.Instant, s cluster.Settings,
 	now cluster.Instant) []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range slices.Sorted(maps.Keys(silent)) {
-		if now.Sub(silent[n]) >= s.AckLeave {
+		if now.Sub(silent[n]) >= s.AckLeaveTimeout {
 			names = append(names, n)
 		}
 	}

@@ -32,9 +32,9 @@ const (
 func (a Afar) Look(w World, now cluster.Instant) Afar {
 	r := w.Record
 	switch {
-	case w.Self != r.Primary || !w.Settings.SpansSites():
+	case w.Self != r.Primary || !w.Settings.RequiresRemoteAck():
 		return Afar{}
-	case a.epoch != r.Epoch || w.fact(w.Self).Serving != r.Epoch:
+	case a.epoch != r.Epoch || w.fact(w.Self).ServingEpoch != r.Epoch:
 		return Afar{epoch: r.Epoch, until: now}
 	case w.StoreSilent:
 		return a // no news is no evidence
@@ -46,7 +46,7 @@ func (a Afar) Look(w World, now cluster.Instant) Afar {
 	}
 
 	before := a.Gone
-	a.Gone = w.leftAfar() || a.missed != 0 && now.Sub(a.missed) >= w.Settings.Patience()
+	a.Gone = w.leftAfar() || a.missed != 0 && now.Sub(a.missed) >= w.Settings.GracePeriod()
 	if !a.Gone {
 		return a
 	}
@@ -70,24 +70,24 @@ func (a Afar) Spare(w World, now cluster.Instant) []cluster.NodeName {
 		return nil
 	}
 	own := w.fact(w.Self).Server.Executed
-	acknowledge := slices.DeleteFunc(slices.Clone(w.Record.Acks().Members),
+	acknowledge := slices.DeleteFunc(slices.Clone(w.Record.CurrentAckQuorum().Members),
 		func(m cluster.NodeName) bool { return !w.acknowledges(m) })
 	if !slices.ContainsFunc(acknowledge, func(m cluster.NodeName) bool {
-		return !w.Settings.Near(w.Self, m) && w.unreceived(m) == 0
+		return !w.Settings.IsAtPrimarySite(w.Self, m) && w.unreceived(m) == 0
 	}) {
 		return nil
 	}
 
-	stay := w.Settings.Acknowledging(w.Self, acknowledge)
+	stay := w.Settings.SelectAckSet(w.Self, acknowledge)
 	return slices.DeleteFunc(acknowledge, func(m cluster.NodeName) bool {
-		return slices.Contains(stay, m) || !w.fact(m).Server.OwnLost(own).IsZero()
+		return slices.Contains(stay, m) || !w.fact(m).Server.MissingOwnTransactions(own).IsZero()
 	})
 }
 
 // trial is for how long nothing must have been amiss before other sites are relied on
 // alone: longer than it takes until the silence of a node is noticed.
 func (a Afar) trial(s cluster.Settings) time.Duration {
-	return min((s.AckLeave+s.Beat)<<min(max(a.times-1, 0), 10), max(longestTrial, s.AckLeave+s.Beat))
+	return min((s.AckLeaveTimeout+s.HeartbeatInterval)<<min(max(a.times-1, 0), 10), max(longestTrial, s.AckLeaveTimeout+s.HeartbeatInterval))
 }
 
 // acknowledges reports that a member of the ack set does, as far as the primary knows,
@@ -102,12 +102,12 @@ func (w World) acknowledges(m cluster.NodeName) bool {
 func (w World) leaves(m cluster.NodeName) bool {
 	state := w.fact(m).Server.State
 	return state == cluster.ServerStopped || state == cluster.ServerExiting ||
-		w.Record.Maintained(m) != nil || w.rejoins(m)
+		w.Record.MaintenanceOf(m) != nil || w.rejoins(m)
 }
 
 // acksAfar reports that commits get on with the acknowledgement of another site.
 func (w World) acksAfar() bool {
-	return !w.fact(w.Self).Server.SemiSrc.Stuck && slices.ContainsFunc(w.afar(), w.acknowledges)
+	return !w.fact(w.Self).Server.SemiSyncSource.Stuck && slices.ContainsFunc(w.afar(), w.acknowledges)
 }
 
 // leftAfar reports that there is nobody to wait for in other sites.
@@ -117,14 +117,14 @@ func (w World) leftAfar() bool {
 
 // afar are the members of the ack set that are of other sites than the primary.
 func (w World) afar() []cluster.NodeName {
-	return slices.DeleteFunc(slices.Clone(w.Record.Acks().Members),
-		func(m cluster.NodeName) bool { return w.Settings.Near(w.Record.Primary, m) })
+	return slices.DeleteFunc(slices.Clone(w.Record.CurrentAckQuorum().Members),
+		func(m cluster.NodeName) bool { return w.Settings.IsAtPrimarySite(w.Record.Primary, m) })
 }
 
 // farthestFirst are the data nodes, those of the primary's own site last.
 func (w World) farthestFirst() []cluster.NodeName {
 	data := w.Settings.DataNodes()
-	near := func(n cluster.NodeName) bool { return w.Settings.Near(w.Record.Primary, n) }
+	near := func(n cluster.NodeName) bool { return w.Settings.IsAtPrimarySite(w.Record.Primary, n) }
 	return append(slices.DeleteFunc(slices.Clone(data), near),
 		slices.DeleteFunc(data, func(n cluster.NodeName) bool { return !near(n) })...)
 }
@@ -138,7 +138,7 @@ func (w World) ready(primary cluster.NodeName, now cluster.Instant) []cluster.No
 		f := w.fact(n)
 		electing := w.Record.Phase == cluster.PhaseElecting
 		here := electing && knows(n) || w.heard(n, now) && (!electing || knows(w.Record.Previous))
-		fit := here && w.alive(n, now) && !w.observes(n) && f.Held == "" && f.Errant.IsZero() && !f.Server.Replica.Late()
+		fit := here && w.alive(n, now) && !w.observes(n) && f.HoldReason == "" && f.Errant.IsZero() && !f.Server.Replica.IsDelayedOrBroken()
 		return n == primary || !fit || w.rejoins(n) || f.Server.Empty && w.hasData()
 	})
 }
@@ -147,7 +147,7 @@ func (w World) ready(primary cluster.NodeName, now cluster.Instant) []cluster.No
 // of gone.
 func (w World) standIn(gone cluster.NodeName, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool {
-		return n != gone && w.Settings.Near(w.Record.Primary, n) && w.follows(n, now)
+		return n != gone && w.Settings.IsAtPrimarySite(w.Record.Primary, n) && w.follows(n, now)
 	})
 }
 
@@ -155,7 +155,7 @@ func (w World) standIn(gone cluster.NodeName, now cluster.Instant) bool {
 // those of the primary's own fill it up to one less than commits wait for, and stand in
 // for the others.
 func (w World) mayAcknowledge(n cluster.NodeName) bool {
-	members := w.Record.Acks().Members
-	return !w.Settings.Near(w.Record.Primary, n) || w.Afar.Gone ||
-		slices.Contains(w.Settings.Acknowledging(w.Record.Primary, append(slices.Clone(members), n)), n)
+	members := w.Record.CurrentAckQuorum().Members
+	return !w.Settings.IsAtPrimarySite(w.Record.Primary, n) || w.Afar.Gone ||
+		slices.Contains(w.Settings.SelectAckSet(w.Record.Primary, append(slices.Clone(members), n)), n)
 }

@@ -23,7 +23,7 @@ func members(names ...cluster.NodeName) change {
 	return record(func(r *cluster.Record) { r.Quorums[0].Members = names })
 }
 
-var commitsStandStill = fact("db1", func(f *cluster.Fact) { f.Server.SemiSrc.Stuck = true })
+var commitsStandStill = fact("db1", func(f *cluster.Fact) { f.Server.SemiSyncSource.Stuck = true })
 
 // watched for so long, every 100 ms, until noon.
 func (w World) watched(d time.Duration) World {
@@ -82,8 +82,8 @@ func TestWhoAcknowledgesWhereThereAreSites(t *testing.T) {
 			var enters cluster.NodeName
 			if out.Next != nil {
 				enters = out.Next.Joining
-				for _, m := range out.Next.Acks().Members {
-					if !slices.Contains(tt.world.Record.Acks().Members, m) {
+				for _, m := range out.Next.CurrentAckQuorum().Members {
+					if !slices.Contains(tt.world.Record.CurrentAckQuorum().Members, m) {
 						enters = m
 					}
 				}
@@ -174,9 +174,9 @@ func TestAFarSiteThatComesAndGoesIsReliedOnLessAndLessSoon(t *testing.T) {
 // TestTheAckSetOfATermWithSites holds who acknowledges from the first commit on.
 func TestTheAckSetOfATermWithSites(t *testing.T) {
 	four := func(w *World) {
-		w.Settings.Nodes = append(w.Settings.Nodes, cluster.Node{Name: "db4", Role: cluster.Data, Site: "b"})
+		w.Settings.Nodes = append(w.Settings.Nodes, cluster.Node{Name: "db4", Role: cluster.DataRole, Site: "b"})
 		f := w.Facts["db3"]
-		f.Value.Node, f.Value.Agent, f.Value.Server.Start = "db4", "a-db4", "s-db4"
+		f.Value.Node, f.Value.Agent, f.Value.Server.Incarnation = "db4", "a-db4", "s-db4"
 		w.Facts["db4"] = f
 		w.Record.Quorums[0].Members = []cluster.NodeName{"db3", "db4"}
 	}
@@ -193,7 +193,7 @@ func TestTheAckSetOfATermWithSites(t *testing.T) {
 		return func(w *World) {
 			w.Record.Phase, w.Record.Candidate = cluster.PhaseHandoff, to
 			fact("db1", func(f *cluster.Fact) {
-				f.Drained = &cluster.Position{Epoch: 5, At: position("0-1-100")}
+				f.FinalPosition = &cluster.Position{Epoch: 5, At: position("0-1-100")}
 				f.Server.ReadOnly = true
 			})(w)
 		}
@@ -219,7 +219,7 @@ func TestTheAckSetOfATermWithSites(t *testing.T) {
 			if out.Next == nil || out.Next.Primary != tt.primary {
 				t.Fatalf("%s is not promoted: %s %s %+v", tt.primary, out.Why, out.Detail, out.Next)
 			}
-			if got := out.Next.Acks().Members; !slices.Equal(got, tt.want) {
+			if got := out.Next.CurrentAckQuorum().Members; !slices.Equal(got, tt.want) {
 				t.Errorf("the ack set is %v, want %v", got, tt.want)
 			}
 		})

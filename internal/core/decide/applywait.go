@@ -25,7 +25,7 @@ func (w World) ApplyWait() (ApplyWait, bool) {
 	if source := w.fact(r.Source).Server; w.isFetching() && !source.Executed.Contains(r.Required) {
 		node, s = r.Source, source
 	}
-	target := r.Required.Union(s.Held())
+	target := r.Required.Union(s.Transactions())
 	c := ApplyWait{Node: node, Transactions: target.Ahead(s.Executed), Backlog: s.Replica.Backlog}
 	c.Estimate, c.HasEstimate = s.ApplyTime(target)
 	return c, r.Phase == cluster.PhasePromoting && c.Transactions > 0
@@ -33,7 +33,7 @@ func (w World) ApplyWait() (ApplyWait, bool) {
 
 // isFetching reports whether the candidate has yet to receive transactions from another replica.
 func (w World) isFetching() bool {
-	return w.Record.Source != "" && !w.fact(w.Record.Primary).Server.Held().Contains(w.Record.Required)
+	return w.Record.Source != "" && !w.fact(w.Record.Primary).Server.Transactions().Contains(w.Record.Required)
 }
 
 // describePromotion says what the candidate is doing.

@@ -11,7 +11,7 @@ import (
 func db2Applies(w *World) {
 	electingAfterDb1(w)
 	w.Record.Phase, w.Record.Primary, w.Record.Required = cluster.PhasePromoting, "db2", position("0-1-101")
-	w.Record.Switches = []int64{w.Wall - 20}
+	w.Record.FailoverTimes = []int64{w.Wall - 20}
 	promise("db2", "0-1-101")(w)
 	promise("db3", "0-1-101")(w)
 }
@@ -72,14 +72,14 @@ func TestAckSet_WaitsForRepointingMemberWithinLimits(t *testing.T) {
 			f.Server.Replica.Backlog.Current = cluster.LongTransaction{State: cluster.ApplierStatement, SourceSeconds: seconds}
 		})
 	}
-	alone := func(p cluster.AlonePolicy) change { return func(w *World) { w.Settings.Alone = p } }
+	alone := func(p cluster.EmptyAckSetPolicy) change { return func(w *World) { w.Settings.OnEmptyAckSet = p } }
 	for name, tt := range map[string]struct {
 		changes []change
 		want    bool
 	}{
-		"a short statement":          {[]change{alone(cluster.AloneContinue), applies(1)}, true},
-		"a long one":                 {[]change{alone(cluster.AloneContinue), applies(600)}, false},
-		"a long one with alone wait": {[]change{alone(cluster.AloneWait), applies(600)}, true},
+		"a short statement":          {[]change{alone(cluster.EmptyAckSetContinue), applies(1)}, true},
+		"a long one":                 {[]change{alone(cluster.EmptyAckSetContinue), applies(600)}, false},
+		"a long one with alone wait": {[]change{alone(cluster.EmptyAckSetWait), applies(600)}, true},
 		"the cluster is paused":      {[]change{applies(1), record(func(r *cluster.Record) { r.Paused = &cluster.Pause{} })}, false},
 	} {
 		if got := newWorld(tt.changes...).isRepointing("db2", noon); got != tt.want {
@@ -99,7 +99,7 @@ func TestPromoting_OneIncidentCountsAsOneFailover(t *testing.T) {
 		"the candidate may have served":       {func(w *World) { w.Lease.Holder, w.Lease.Epoch = "db2", 6 }, 2},
 	} {
 		got := Next(newWorld(db2Applies, phase(cluster.PhasePromoting, time.Minute), tt.change), noon)
-		if got.Why != cluster.CandidateStalled || len(got.Next.Switches) != tt.want {
+		if got.Why != cluster.CandidateStalled || len(got.Next.FailoverTimes) != tt.want {
 			t.Errorf("%s: got %s and %+v, want %d failovers", name, got.Why, got.Next, tt.want)
 		}
 	}

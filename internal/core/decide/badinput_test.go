@@ -27,8 +27,8 @@ func TestBadInputIsRefusedWithTheReasonAndWhatToDoInstead(t *testing.T) {
 	errant := fact("db3", func(f *cluster.Fact) { f.Errant = position("0-3-7") })
 	lost := func(inTheWay string) change {
 		return fact("db3", func(f *cluster.Fact) {
-			f.Errant, f.Held = position("0-3-7"), "it diverged"
-			f.Lost = cluster.Lost{What: "1 transaction", See: "/lost/7/report.txt", InTheWay: inTheWay}
+			f.Errant, f.HoldReason = position("0-3-7"), "it diverged"
+			f.ErrantReport = cluster.ErrantSummary{What: "1 transaction", ReportPath: "/lost/7/report.txt", UndoObstacle: inTheWay}
 		})
 	}
 
@@ -41,7 +41,7 @@ func TestBadInputIsRefusedWithTheReasonAndWhatToDoInstead(t *testing.T) {
 		"a failover to an unknown node": {
 			newWorld(asked(cluster.Request{Kind: cluster.RequestFailover, To: "db9"})),
 			[]string{`"db9" is no data node`, "there are db1, db2, db3"}},
-		"a rejoin of an unknown node": {newWorld(rejoin("db9", cluster.Reclone)),
+		"a rejoin of an unknown node": {newWorld(rejoin("db9", cluster.RejoinReclone)),
 			[]string{`"db9" is no data node`, "there are db1, db2, db3"}},
 		"maintenance of an unknown node": {
 			newWorld(asked(cluster.Request{Kind: cluster.RequestMaintenance, Node: "db9"})),
@@ -66,25 +66,25 @@ func TestBadInputIsRefusedWithTheReasonAndWhatToDoInstead(t *testing.T) {
 		"a second failover": {
 			newWorld(electingAfterDb1, asked(cluster.Request{Kind: cluster.RequestFailover})),
 			[]string{"a failover is going on already", "--force decides it"}},
-		"a rejoin of the current primary": {newWorld(rejoin("db1", cluster.Reclone)),
+		"a rejoin of the current primary": {newWorld(rejoin("db1", cluster.RejoinReclone)),
 			[]string{"db1 is the primary: its data is the data of the cluster", "baton switchover"}},
-		"a rewind of the current primary": {newWorld(rejoin("db1", cluster.Rewind)),
+		"a rewind of the current primary": {newWorld(rejoin("db1", cluster.RejoinRewind)),
 			[]string{"db1 is the primary", "baton switchover"}},
 		"a rewind of an event in statement format": {
 			newWorld(lost("0-3-7 is logged as a statement and not as rows: UPDATE app.t SET v = 1"),
-				rejoin("db3", cluster.Rewind)), []string{"0-3-7 is logged as a statement and not as rows: UPDATE app.t SET v = 1",
+				rejoin("db3", cluster.RejoinRewind)), []string{"0-3-7 is logged as a statement and not as rows: UPDATE app.t SET v = 1",
 				"baton rejoin db3 --reclone"}},
 		"a rewind of DDL": {
-			newWorld(lost("0-3-7 is logged as a statement and not as rows: CREATE TABLE app.t"), rejoin("db3", cluster.Rewind)),
+			newWorld(lost("0-3-7 is logged as a statement and not as rows: CREATE TABLE app.t"), rejoin("db3", cluster.RejoinRewind)),
 			[]string{"CREATE TABLE app.t", "baton rejoin db3 --reclone"}},
 		"a rewind before anybody has looked": {
-			newWorld(fact("db3", func(f *cluster.Fact) { f.Errant, f.Held = position("0-3-7"), "it diverged" }),
-				rejoin("db3", cluster.Rewind)), []string{"still writing down what 0-3-7 did", "ask again"}},
+			newWorld(fact("db3", func(f *cluster.Fact) { f.Errant, f.HoldReason = position("0-3-7"), "it diverged" }),
+				rejoin("db3", cluster.RejoinRewind)), []string{"still writing down what 0-3-7 did", "ask again"}},
 		"a rewind of MySQL": {
 			newWorld(lost("MySQL has no way to undo row events"),
-				fact("db3", func(f *cluster.Fact) { f.Server.Flavor = "mysql" }), rejoin("db3", cluster.Rewind)),
+				fact("db3", func(f *cluster.Fact) { f.Server.Flavor = "mysql" }), rejoin("db3", cluster.RejoinRewind)),
 			[]string{"MySQL cannot undo", "baton rejoin db3 --reclone"}},
-		"a second rejoin while there is one": {newWorld(lost(""), rejoins("db2"), rejoin("db3", cluster.Reclone)),
+		"a second rejoin while there is one": {newWorld(lost(""), rejoins("db2"), rejoin("db3", cluster.RejoinReclone)),
 			[]string{"one rejoin at a time", "baton rejoin db2 --hold"}},
 		"a request of a screen that shows the past": {
 			newWorld(asked(cluster.Request{Kind: cluster.RequestSwitchover, Epoch: 4})),
@@ -92,7 +92,7 @@ func TestBadInputIsRefusedWithTheReasonAndWhatToDoInstead(t *testing.T) {
 		"a request that a later version could read": {newWorld(asked(cluster.Request{Kind: "teleport"})),
 			[]string{"does not know requests of kind", `"teleport"`}},
 		"a switchover while the primary is no more ": {
-			newWorld(fact("db1", func(f *cluster.Fact) { f.Serving = 0 }), switchover("db3")),
+			newWorld(fact("db1", func(f *cluster.Fact) { f.ServingEpoch = 0 }), switchover("db3")),
 			[]string{"db1 does not serve now", "baton status"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -125,7 +125,7 @@ func TestOfTwoRequestsAtOnceOneIsCarriedOut(t *testing.T) {
 	two := func(w *World) {
 		for i, to := range []cluster.NodeName{"db2", "db3"} {
 			w.Requests = append(w.Requests, Seen[cluster.Request]{Rev: cluster.Revision(60 + i),
-				Value: cluster.Request{Schema: 1, ID: "r" + string(to), Kind: cluster.RequestSwitchover, To: to, By: "ann"}})
+				Value: cluster.Request{SchemaVersion: 1, ID: "r" + string(to), Kind: cluster.RequestSwitchover, To: to, By: "ann"}})
 		}
 	}
 

@@ -18,8 +18,8 @@ func (w World) Behind(n cluster.NodeName) string {
 	assumed := time.Duration(min(left/cluster.AssumedTransactionRate, 1e9)) * time.Second
 	takes = min(takes, assumed)
 	limit, key := w.Settings.CatchUpLimit(), "timing.catch_up"
-	if !b.Current.IsWorking() && (!known || b.TransactionRate == 0 && b.ByteRate == 0) {
-		takes, limit, key = assumed, w.Settings.Handoff, "timing.handoff"
+	if !b.Current.IsProgressing() && (!known || b.TransactionRate == 0 && b.ByteRate == 0) {
+		takes, limit, key = assumed, w.Settings.HandoffTimeout, "timing.handoff"
 	}
 	if takes <= limit {
 		return ""
@@ -47,13 +47,13 @@ func cannotTakeOver(wanted cluster.NodeName, c candidate.Choice) string {
 func instead(why cluster.Reason, n cluster.NodeName) string {
 	const other = "name another node, or none (without --to)"
 	switch why {
-	case cluster.PassedHeld:
+	case cluster.RejectedHeld:
 		return fmt.Sprintf("See why with `baton status`, bring it back (`baton rejoin %s` has the ways), or %s", n, other)
-	case cluster.PassedDiverged:
+	case cluster.RejectedDiverged:
 		return fmt.Sprintf("Bring it back first (`baton lost` on it says what it alone has, `baton rejoin %s` the ways), or %s", n, other)
-	case cluster.PassedMaintenance:
+	case cluster.RejectedMaintenance:
 		return fmt.Sprintf("End that first (baton maintenance %s off), or %s", n, other)
-	case cluster.PassedServerDown:
+	case cluster.RejectedServerDown:
 		return "Start it first, or " + other
 	}
 	return "Mend that first, or " + other

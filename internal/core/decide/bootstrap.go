@@ -19,10 +19,10 @@ func bootstrap(w World, now cluster.Instant) Outcome {
 		switch {
 		case !w.fresh(n.Name, now, w.staleAfter()):
 			missing = append(missing, n.Name)
-		case n.Role == cluster.Witness:
+		case n.Role == cluster.WitnessRole:
 		case f.Server.State != cluster.ServerUp:
 			missing = append(missing, n.Name)
-		case f.Mode == cluster.Observe:
+		case f.Mode == cluster.ModeObserve:
 			observing = append(observing, n.Name)
 		default:
 			if !f.Server.ReadOnly {
@@ -43,30 +43,30 @@ func bootstrap(w World, now cluster.Instant) Outcome {
 	case len(w.differing(now)) > 0:
 		return stay(cluster.ConfigDiffers, fmt.Sprintf("%s runs with other settings than %s", list(w.differing(now)), w.Self))
 	case len(writable) > 1:
-		return stay(cluster.TwoWritable, fmt.Sprintf(
+		return stay(cluster.MultipleWritable, fmt.Sprintf(
 			"%s are writable: set read_only on all but the one that clients use", list(writable)))
 	case len(writable) == 1:
 		return adopt(w, writable[0])
 	}
 
 	if holders := w.holders(); len(holders) == 1 && len(w.Settings.DataNodes()) > 1 {
-		if n, _ := w.Settings.Node(holders[0]); n.Never {
-			return stay(cluster.NobodyToPromote, fmt.Sprintf(
+		if n, _ := w.Settings.Node(holders[0]); n.NeverPromote {
+			return stay(cluster.NoEligibleCandidate, fmt.Sprintf(
 				"only %[1]s has data, and it is marked never: restore the data on another node, or remove never: true from %[1]s until the others have a copy", n.Name))
 		}
 		return adopt(w, holders[0])
 	}
-	first := cluster.Record{Schema: cluster.Schema, Epoch: firstEpoch(w),
-		Phase: cluster.PhaseElecting, Forced: unknownBefore(w),
+	first := cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: firstEpoch(w),
+		Phase: cluster.PhaseElecting, ForcedEpoch: unknownBefore(w),
 		// Nothing was promised to anybody yet, so every data node is asked.
 		Quorums: []cluster.AckQuorum{{Members: w.Settings.DataNodes(), K: 1}}}
 	if len(sources) == 1 && w.sourceOf(sources[0]) == "" {
-		if n, _ := w.Settings.Node(sources[0]); !n.Never {
+		if n, _ := w.Settings.Node(sources[0]); !n.NeverPromote {
 			first.Candidate = n.Name
 		}
 	}
 	if !w.hasData() {
-		first.FromEmpty = first.Epoch
+		first.EmptyBootstrapEpoch = first.Epoch
 	}
 	return swap(first, cluster.Bootstrapped, "no server is writable: all are asked what they hold")
 }
@@ -81,7 +81,7 @@ func (w World) sourceOf(n cluster.NodeName) cluster.NodeName {
 	}
 	var known []cluster.NodeName
 	for _, m := range w.Settings.DataNodes() {
-		if s := w.fact(m).Server; m != n && s.ID == own.Replica.SourceID && s.Executed.Contains(own.Held()) {
+		if s := w.fact(m).Server; m != n && s.ID == own.Replica.SourceID && s.Executed.Contains(own.Transactions()) {
 			known = append(known, m)
 		}
 	}
@@ -98,7 +98,7 @@ func firstEpoch(w World) cluster.Epoch {
 	newest := cluster.Epoch(0)
 	for _, n := range w.Settings.Nodes {
 		f := w.fact(n.Name)
-		newest = max(newest, f.Seen, f.Server.Marker)
+		newest = max(newest, f.NewestSeenEpoch, f.Server.Marker)
 	}
 	return newest + 1
 }
@@ -126,21 +126,21 @@ func adopt(w World, p cluster.NodeName) Outcome {
 		case f.Empty:
 			empty = append(empty, n)
 		default:
-			return stay(cluster.NoOneHoldsAll, fmt.Sprintf(
+			return stay(cluster.NoCompleteReplica, fmt.Sprintf(
 				"%s is writable, but %s does not replicate from it and has data of its own: point it there, or set %s read-only to let baton elect", p, n, p))
 		}
 	}
 
 	why := fmt.Sprintf("%s is writable and the others replicate from it", p)
-	first := cluster.Record{Schema: cluster.Schema, Epoch: firstEpoch(w), Phase: cluster.PhasePromoting,
-		Primary: p, Forced: unknownBefore(w)}
+	first := cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: firstEpoch(w), Phase: cluster.PhasePromoting,
+		Primary: p, ForcedEpoch: unknownBefore(w)}
 	switch {
 	case len(empty) == 0:
 	case !w.hasData():
-		first.FromEmpty = first.Epoch
+		first.EmptyBootstrapEpoch = first.Epoch
 		why = fmt.Sprintf("all servers are empty, and %s is writable", p)
-	case len(members) == 0 && w.Settings.Durability == cluster.Lossless && w.Settings.Alone == cluster.AloneWait:
-		return stay(cluster.NoOneHoldsAll, fmt.Sprintf(
+	case len(members) == 0 && w.Settings.Durability == cluster.Lossless && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait:
+		return stay(cluster.NoCompleteReplica, fmt.Sprintf(
 			"%s has the data, and %s are empty: commits would wait for acknowledgements (durability.alone: wait), and no copy can be made of a server whose commits wait. Write alone: continue until the others have the data", p, list(empty)))
 	default:
 		why = fmt.Sprintf("%s has the data, and %s get a copy of it", p, list(empty))
@@ -150,6 +150,6 @@ func adopt(w World, p cluster.NodeName) Outcome {
 	if w.Settings.Durability == cluster.Lossless {
 		w.Record.Quorums = []cluster.AckQuorum{{Primary: p, K: w.Settings.Acks}}
 	}
-	first.Quorums = term(w, first.Epoch, p, w.Settings.Acknowledging(p, members))
+	first.Quorums = term(w, first.Epoch, p, w.Settings.SelectAckSet(p, members))
 	return swap(first, cluster.Bootstrapped, why)
 }

@@ -10,9 +10,9 @@ import (
 func TestBootstrap_NeverNode(t *testing.T) {
 	neverDb1 := func(w *World) {
 		w.RecordRev, w.Record, w.Lease.Rev = 0, cluster.Record{}, 0
-		w.Settings.Nodes[0].Never = true
+		w.Settings.Nodes[0].NeverPromote = true
 		for _, n := range w.Settings.DataNodes() {
-			fact(n, func(f *cluster.Fact) { f.Epoch, f.Serving, f.Marked = 0, 0, 0 })(w)
+			fact(n, func(f *cluster.Fact) { f.Epoch, f.ServingEpoch, f.MarkerAckedEpoch = 0, 0, 0 })(w)
 		}
 	}
 	readOnly := fact("db1", func(f *cluster.Fact) { f.Server.ReadOnly = true })
@@ -21,7 +21,7 @@ func TestBootstrap_NeverNode(t *testing.T) {
 	}
 
 	out := Next(newWorld(neverDb1, readOnly, empty("db2"), empty("db3")), noon)
-	if out.Next != nil || out.Why != cluster.NobodyToPromote || !strings.Contains(out.Detail, "never") {
+	if out.Next != nil || out.Why != cluster.NoEligibleCandidate || !strings.Contains(out.Detail, "never") {
 		t.Errorf("read-only, with the only data: got %+v, want no record and a reason", out)
 	}
 	out = Next(newWorld(neverDb1, readOnly), noon)

@@ -33,13 +33,13 @@ func TestSwitchover_OutsideChannel(t *testing.T) {
 }
 
 func TestAutomaticRewind_Withheld(t *testing.T) {
-	diverged := func(lost cluster.Lost) change {
+	diverged := func(lost cluster.ErrantSummary) change {
 		return func(w *World) {
-			w.Settings.Rejoin.Unacknowledged = cluster.Rewind
-			w.Settings.Nodes[1].Never = true // db3 is the last successor
-			lost.See, lost.Undoable = "report.txt", true
+			w.Settings.Rejoin.Unacknowledged = cluster.RejoinRewind
+			w.Settings.Nodes[1].NeverPromote = true // db3 is the last successor
+			lost.ReportPath, lost.Undoable = "report.txt", true
 			fact("db3", func(f *cluster.Fact) {
-				f.Server.ID, f.Errant, f.Held, f.Lost = 3, position("0-3-101..101"), "errant", lost
+				f.Server.ID, f.Errant, f.HoldReason, f.ErrantReport = 3, position("0-3-101..101"), "errant", lost
 				f.Server.Executed = f.Server.Executed.Union(f.Errant)
 			})(w)
 		}
@@ -48,10 +48,10 @@ func TestAutomaticRewind_Withheld(t *testing.T) {
 		world World
 		want  bool
 	}{
-		"unacknowledged":                    {newWorld(diverged(cluster.Lost{Unacknowledged: true})), true},
-		"unacknowledged, with a channel":    {newWorld(diverged(cluster.Lost{Unacknowledged: true}), hasChannel("db3", "feed", false)), false},
-		"written on the last successor":     {newWorld(diverged(cluster.Lost{})), true},
-		"acknowledged by a foreign replica": {newWorld(diverged(cluster.Lost{ForeignAcks: true})), false},
+		"unacknowledged":                    {newWorld(diverged(cluster.ErrantSummary{Unacknowledged: true})), true},
+		"unacknowledged, with a channel":    {newWorld(diverged(cluster.ErrantSummary{Unacknowledged: true}), hasChannel("db3", "feed", false)), false},
+		"written on the last successor":     {newWorld(diverged(cluster.ErrantSummary{})), true},
+		"acknowledged by a foreign replica": {newWorld(diverged(cluster.ErrantSummary{ForeignAcks: true})), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if out := rejoinByPolicy(tt.world, noon); (out.Next != nil) != tt.want {

@@ -18,12 +18,12 @@ type Checkpoint struct {
 
 // holdsCheckpoint reports whether n has applied or received the primary's checkpoint.
 func (w World) holdsCheckpoint(n cluster.NodeName) bool {
-	return !w.Checkpoint.Pending && w.fact(n).Server.Held().Contains(w.orOwnPosition(w.Checkpoint.Position))
+	return !w.Checkpoint.Pending && w.fact(n).Server.Transactions().Contains(w.orOwnPosition(w.Checkpoint.Position))
 }
 
 // unreceived counts the transactions that the primary had when n was last read, and n had not received.
 func (w World) unreceived(n cluster.NodeName) uint64 {
-	return w.orOwnPosition(w.Lags[n].Due).Ahead(w.fact(n).Server.Held())
+	return w.orOwnPosition(w.Lags[n].PrimaryPosition).Ahead(w.fact(n).Server.Transactions())
 }
 
 func (w World) orOwnPosition(position gtid.Set) gtid.Set {

@@ -35,20 +35,20 @@ func (w World) election(old, wanted cluster.NodeName, planned bool, now cluster.
 		e.OldSite = n.Site
 	}
 	for _, n := range w.Settings.Nodes {
-		if n.Role != cluster.Data || planned && n.Name == old {
+		if n.Role != cluster.DataRole || planned && n.Name == old {
 			continue
 		}
 		r := candidate.NewReplica(n, w.fact(n.Name), w.Record.Epoch)
-		if m := w.Record.Maintained(n.Name); m != nil {
+		if m := w.Record.MaintenanceOf(n.Name); m != nil {
 			r.Maintenance = strings.TrimSuffix(fmt.Sprintf("%s works on it: %s", m.By, m.Why), ": ")
 		}
 		for _, check := range w.Settings.FailOverOn {
-			if s := w.fact(n.Name).Strained(check); s != nil && r.CheckBreach == "" {
+			if s := w.fact(n.Name).BreachOf(check); s != nil && r.CheckBreach == "" {
 				r.CheckBreach = s.Detail
 			}
 		}
 
-		if r.Server.Replica.Late() && r.Promise != nil && w.quickOnes(now) && !w.acknowledged(n.Name) {
+		if r.Server.Replica.IsDelayedOrBroken() && r.Promise != nil && w.quickOnes(now) && !w.acknowledged(n.Name) {
 			// Nobody waits for what it has still to apply: others have it.
 			p := *r.Promise
 			p.Received, r.Promise = p.Executed, &p
@@ -70,7 +70,7 @@ func (w World) election(old, wanted cluster.NodeName, planned bool, now cluster.
 // quickOnes reports that a node has promised that applies what it receives at once.
 func (w World) quickOnes(now cluster.Instant) bool {
 	return slices.ContainsFunc(w.standing(w.promised(), now),
-		func(n cluster.NodeName) bool { return !w.fact(n).Server.Replica.Late() })
+		func(n cluster.NodeName) bool { return !w.fact(n).Server.Replica.IsDelayedOrBroken() })
 }
 
 // acknowledged reports that an acknowledged write may be at n alone.

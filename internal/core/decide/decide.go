@@ -13,16 +13,16 @@ import (
 func Next(w World, now cluster.Instant) Outcome {
 	switch {
 	case w.StoreSilent:
-		return stay(cluster.StoreSilent, "no majority of the store answers this node")
+		return stay(cluster.StoreUnavailable, "no majority of the store answers this node")
 	case w.WentBack != "":
-		return stay(cluster.StoreWentBack, w.WentBack)
+		return stay(cluster.StoreRolledBack, w.WentBack)
 	case w.Unreadable != "":
 		return stay(cluster.NewerSchema, w.Unreadable)
 	case w.RecordRev == 0:
 		return w.firstKept(bootstrap(w, now))
-	case w.Record.Schema > cluster.Newest:
+	case w.Record.SchemaVersion > cluster.MaxSchemaVersion:
 		return stay(cluster.NewerSchema, fmt.Sprintf("the record has schema %d, this build knows %d",
-			w.Record.Schema, cluster.Newest))
+			w.Record.SchemaVersion, cluster.MaxSchemaVersion))
 	}
 
 	if out := trackHistory(w); out.Next != nil {
@@ -53,7 +53,7 @@ func steady(w World, now cluster.Instant) Outcome {
 		return out
 	}
 	f, held := failure(w, now)
-	if f.why != cluster.Nothing {
+	if f.why != cluster.NoReason {
 		return endTerm(w, f)
 	}
 	if out := acks(w, now); out.Next != nil {
@@ -62,7 +62,7 @@ func steady(w World, now cluster.Instant) Outcome {
 	if out := rejoinOver(w, now); out.Next != nil {
 		return out
 	}
-	if held.Why == cluster.Nothing {
+	if held.Why == cluster.NoReason {
 		if out := rejoinByPolicy(w, now); out.Next != nil {
 			return out
 		}
@@ -81,7 +81,7 @@ func fencing(w World, now cluster.Instant) Outcome {
 	r := w.Record
 	next := r
 	next.Phase = cluster.PhaseElecting
-	if f := w.fact(r.Previous); f.Fenced+1 >= r.Epoch && f.Fenced > 0 && w.saidSinceLease(r.Previous) {
+	if f := w.fact(r.Previous); f.FencedEpoch+1 >= r.Epoch && f.FencedEpoch > 0 && w.saidSinceLease(r.Previous) {
 		return swap(w.over(next, r.Previous), r.Reason, r.Detail).because(cluster.PrimaryFenced,
 			fmt.Sprintf("%s reports that it is fenced", r.Previous)).guarded(w)
 	}
@@ -120,12 +120,12 @@ func promoting(w World, now cluster.Instant) Outcome {
 	}
 	r := w.Record
 	c, f := r.Primary, w.fact(r.Primary)
-	serving := f.Serving == r.Epoch
-	if fail, _ := failure(w, now); fail.why != cluster.Nothing {
+	serving := f.ServingEpoch == r.Epoch
+	if fail, _ := failure(w, now); fail.why != cluster.NoReason {
 		return endTerm(w, fail)
 	}
 	if !serving {
-		if why, detail, at := stalled(w, now); why != cluster.Nothing {
+		if why, detail, at := stalled(w, now); why != cluster.NoReason {
 			return endTerm(w, failed{why: why, detail: detail})
 		} else {
 			return stay(cluster.AwaitingCatchUp, w.describePromotion()).wake(at)
@@ -135,11 +135,11 @@ func promoting(w World, now cluster.Instant) Outcome {
 	if out := acks(w, now); out.Next != nil {
 		return out
 	}
-	if f.Marked != r.Epoch {
+	if f.MarkerAckedEpoch != r.Epoch {
 		return stay(cluster.AwaitingMarker, fmt.Sprintf("%s serves; nobody has acknowledged its term yet", c))
 	}
-	grace := w.PhaseAt.Add(w.Settings.PromoteStall)
-	if f.Endpoints != r.Epoch && now < grace {
+	grace := w.PhaseAt.Add(w.Settings.PromoteStallTimeout)
+	if f.EndpointsEpoch != r.Epoch && now < grace {
 		return stay(cluster.AwaitingEndpoints, fmt.Sprintf("%s serves; not every endpoint is verified", c)).wake(grace)
 	}
 	if source := f.Server.Replica.Source; source != "" && now < grace {
@@ -149,11 +149,11 @@ func promoting(w World, now cluster.Instant) Outcome {
 	next.Phase = cluster.PhaseSteady
 	next.Quorums = slices.Clone(r.Quorums[max(0, len(r.Quorums)-1):])
 	if len(next.Quorums) > 0 {
-		next.Quorums[0].Start = f.Server.Start // it may have restarted before it served
+		next.Quorums[0].PrimaryIncarnation = f.Server.Incarnation // it may have restarted before it served
 	}
 	next.Failed = nil
 	next.Source = ""
-	return swap(next, r.Reason, r.Detail).because(cluster.TermBegan, fmt.Sprintf("%s serves at epoch %d", c, r.Epoch))
+	return swap(next, r.Reason, r.Detail).because(cluster.EpochBegan, fmt.Sprintf("%s serves at epoch %d", c, r.Epoch))
 }
 
 // stalled judges a candidate that does not serve yet.
@@ -164,11 +164,11 @@ func stalled(w World, now cluster.Instant) (cluster.Reason, string, cluster.Inst
 		return cluster.CandidateLost, fmt.Sprintf("the agent of %s only observes now (mode: observe)", c), 0
 	}
 	heard := max(seen.At, w.PhaseAt, w.HeardAt)
-	silentAt := heard.Add(2 * w.Settings.Patience())
+	silentAt := heard.Add(2 * w.Settings.GracePeriod())
 	if now >= silentAt {
 		return cluster.CandidateLost, fmt.Sprintf("nothing heard from %s for %s", c, now.Sub(heard)), 0
 	}
-	if f := seen.Value; f.Server.Replica.Broken && f.Epoch == w.Record.Epoch && now >= w.PhaseAt.Add(w.Settings.Patience()) {
+	if f := seen.Value; f.Server.Replica.Broken && f.Epoch == w.Record.Epoch && now >= w.PhaseAt.Add(w.Settings.GracePeriod()) {
 		// It was started anew for the promotion, and stopped again.
 		return cluster.CandidateStalled, fmt.Sprintf("%s cannot apply what it received: %s", c, f.Server.Replica.Error), 0
 	}
@@ -178,16 +178,16 @@ func stalled(w World, now cluster.Instant) (cluster.Reason, string, cluster.Inst
 		// candidate has received it, too: its own progress has only just begun then.
 		moved = max(moved, w.Facts[source].MovedAt)
 	}
-	stallAt := moved.Add(w.Settings.PromoteStall)
+	stallAt := moved.Add(w.Settings.PromoteStallTimeout)
 	if now >= stallAt {
 		return cluster.CandidateStalled, fmt.Sprintf("no progress for %s: %s", now.Sub(moved).Round(time.Millisecond), w.describePromotion()), 0
 	}
-	return cluster.Nothing, "", min(silentAt, stallAt)
+	return cluster.NoReason, "", min(silentAt, stallAt)
 }
 
 // isStuckByItself reports whether a candidate's own server holds the promotion up, whatever its source does.
 func isStuckByItself(s cluster.ServerFact, r cluster.Record) bool {
-	return s.State != cluster.ServerUp || s.Held().Contains(r.Required) && s.Replica.Backlog.Current.State == cluster.ApplierBlocked
+	return s.State != cluster.ServerUp || s.Transactions().Contains(r.Required) && s.Replica.Backlog.Current.State == cluster.ApplierBlocked
 }
 
 func list(names []cluster.NodeName) string {

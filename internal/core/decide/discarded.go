@@ -13,7 +13,7 @@ import (
 func (w World) lostDiscardedBacklog(q cluster.AckQuorum, m cluster.NodeName) bool {
 	own := w.fact(m).Promise
 	restarted := own != nil && slices.ContainsFunc(w.Record.Quorums, func(later cluster.AckQuorum) bool {
-		return later.Epoch > q.Epoch && later.Primary == m && later.OtherLife(own.Start)
+		return later.Epoch > q.Epoch && later.Primary == m && later.PrimaryRestarted(own.Incarnation)
 	})
 	repointed := slices.ContainsFunc(q.Members, func(n cluster.NodeName) bool { return w.fact(n).Server.Replica.Source == m })
 	if !restarted || !repointed {
@@ -21,7 +21,7 @@ func (w World) lostDiscardedBacklog(q cluster.AckQuorum, m cluster.NodeName) boo
 	}
 	var held gtid.Set
 	for _, n := range w.promised() {
-		held = held.Union(w.fact(n).Promise.Held())
+		held = held.Union(w.fact(n).Promise.Transactions())
 	}
 	return !held.Contains(w.Record.Required)
 }

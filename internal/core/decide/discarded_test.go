@@ -19,19 +19,19 @@ func TestQuorums_DiscardedBacklogMustSurviveOnThePrimary(t *testing.T) {
 	} {
 		fact := func(start, holds, source string) Seen[cluster.Fact] {
 			return Seen[cluster.Fact]{Value: cluster.Fact{
-				Server:  cluster.ServerFact{Start: start, Replica: cluster.ReplicaFact{Source: cluster.NodeName(source)}},
-				Promise: &cluster.Promise{Epoch: 3, Start: start, Executed: gtid.MustParse(holds)}}}
+				Server:  cluster.ServerFact{Incarnation: start, Replica: cluster.ReplicaFact{Source: cluster.NodeName(source)}},
+				Promise: &cluster.Promise{Epoch: 3, Incarnation: start, Executed: gtid.MustParse(holds)}}}
 		}
 		w := World{
-			Settings: cluster.Settings{Nodes: []cluster.Node{{Name: "db2", Role: cluster.Data}, {Name: "db3", Role: cluster.Data}}},
+			Settings: cluster.Settings{Nodes: []cluster.Node{{Name: "db2", Role: cluster.DataRole}, {Name: "db3", Role: cluster.DataRole}}},
 			Record: cluster.Record{Epoch: 3, Phase: cluster.PhaseElecting, Required: gtid.MustParse("0-1-500"), Quorums: []cluster.AckQuorum{
 				{Epoch: 1, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1},
-				{Epoch: 2, Primary: "db2", Members: []cluster.NodeName{"db3"}, K: 1, Start: "boot-1"},
+				{Epoch: 2, Primary: "db2", Members: []cluster.NodeName{"db3"}, K: 1, PrimaryIncarnation: "boot-1"},
 			}},
 			Facts: map[cluster.NodeName]Seen[cluster.Fact]{
 				"db2": fact("boot-2", c.recovered, ""), "db3": fact("boot-1", "0-1-10", c.laggardSource)},
 		}
-		if got := w.quorums()[0].Satisfied(w.promised()); got != c.want {
+		if got := w.quorums()[0].IsSatisfiedBy(w.promised()); got != c.want {
 			t.Errorf("%s: the earlier ack set is satisfied: %t, want %t", name, got, c.want)
 		}
 	}

@@ -18,16 +18,16 @@ func electing(w World, now cluster.Instant) Outcome {
 		return out
 	}
 	promised := w.promised()
-	if out := undoToElect(w, promised, now); out.Why != cluster.Nothing {
+	if out := undoToElect(w, promised, now); out.Why != cluster.NoReason {
 		return out
 	}
 	standing := w.standing(promised, now)
 	for i, q := range w.quorums() {
-		if !q.Satisfied(standing) && !w.Record.Force {
+		if !q.IsSatisfiedBy(standing) && !w.Record.Force {
 			if out := undoHarmless(w, append(slices.Clone(q.Members), q.Primary), promised, now); out.Next != nil {
 				return out
 			}
-			return stay(cluster.AwaitingPromises, awaited(w, w.Record.Quorums[i], standing, now)).wake(now.Add(w.Settings.Tick()))
+			return stay(cluster.AwaitingPromises, awaited(w, w.Record.Quorums[i], standing, now)).wake(now.Add(w.Settings.PollInterval()))
 		}
 	}
 
@@ -36,8 +36,8 @@ func electing(w World, now cluster.Instant) Outcome {
 	}
 	if n, lost := w.lostButHeldElsewhere(promised, now); n != "" && !w.Record.Force {
 		return stay(cluster.AwaitingPromises, fmt.Sprintf(
-			"%s has lost %s since its term, and %s has received it: it is waited for", w.Record.Acks().Primary, lost, n)).wake(
-			now.Add(w.Settings.Tick()))
+			"%s has lost %s since its term, and %s has received it: it is waited for", w.Record.CurrentAckQuorum().Primary, lost, n)).wake(
+			now.Add(w.Settings.PollInterval()))
 	}
 
 	if until := w.PhaseAt.Add(w.Settings.PromiseWait); now < until && !w.Record.Force &&
@@ -46,17 +46,17 @@ func electing(w World, now cluster.Instant) Outcome {
 			"%s lost its lease through no fault of its own and may promise, too", w.Record.Previous)).wake(until)
 	}
 
-	if (w.Record.Acks().K == 0 || w.soleWord(promised)) && !w.Record.Force {
+	if (w.Record.CurrentAckQuorum().K == 0 || w.soleWord(promised)) && !w.Record.Force {
 		if until, more := w.morePromises(promised, now); more {
 			return stay(cluster.AwaitingPromises, "more nodes may promise").wake(until)
 		}
 	}
 
 	choice, ok := choose(w, w.Record.Candidate, now)
-	wishedUntil := w.PhaseAt.Add(w.Settings.PromoteStall)
+	wishedUntil := w.PhaseAt.Add(w.Settings.PromoteStallTimeout)
 	if !ok && w.Record.Candidate != "" {
 		if now < wishedUntil {
-			o := stay(cluster.NobodyToPromote, passedOver(choice)).wake(wishedUntil)
+			o := stay(cluster.NoEligibleCandidate, passedOver(choice)).wake(wishedUntil)
 			o.Choice = &choice
 			return o
 		}
@@ -66,20 +66,20 @@ func electing(w World, now cluster.Instant) Outcome {
 		if out := undoHarmless(w, w.Settings.DataNodes(), promised, now); out.Next != nil {
 			return out
 		}
-		o := stay(cluster.NobodyToPromote, passedOver(choice))
+		o := stay(cluster.NoEligibleCandidate, passedOver(choice))
 		o.Choice = &choice
 		return o
 	}
 
-	if until := w.PhaseAt.Add(w.Settings.Patience()); now < until && !w.Record.Force && w.lastResort(choice.Winner) {
+	if until := w.PhaseAt.Add(w.Settings.GracePeriod()); now < until && !w.Record.Force && w.lastResort(choice.Winner) {
 		if n := w.betterStillSilent(promised, now); n != "" {
 			return stay(cluster.AwaitingPromises, fmt.Sprintf(
 				"%s could serve but is not well placed to, and %s may promise, too", choice.Winner, n)).wake(until)
 		}
 	}
 
-	if until := w.PhaseAt.Add(w.Settings.Patience()); now < until && !w.Record.Force && choice.DecidedBy != cluster.AskedFor &&
-		!w.Settings.Near(w.Record.Previous, choice.Winner) {
+	if until := w.PhaseAt.Add(w.Settings.GracePeriod()); now < until && !w.Record.Force && choice.DecidedBy != cluster.RequestedByOperator &&
+		!w.Settings.IsAtPrimarySite(w.Record.Previous, choice.Winner) {
 		if n := w.nearStillSilent(promised, now); n != "" {
 			return stay(cluster.AwaitingPromises, fmt.Sprintf("%s could serve, and %s, of the same site as %s, may promise, too",
 				choice.Winner, n, w.Record.Previous)).wake(until)
@@ -89,10 +89,10 @@ func electing(w World, now cluster.Instant) Outcome {
 	next := begin(w, choice, now)
 	detail := fmt.Sprintf("%s chosen (%s)", choice.Winner, choice.DecidedBy)
 	if w.Record.Force {
-		next.Forced = next.Epoch
+		next.ForcedEpoch = next.Epoch
 		detail = fmt.Sprintf("%s, forced by a person with promises of %s only", detail, list(promised))
 	}
-	o := swap(next, w.Record.Reason, w.Record.Detail).because(cluster.PromisesIn, detail)
+	o := swap(next, w.Record.Reason, w.Record.Detail).because(cluster.ElectionDecided, detail)
 	o.Choice = &choice
 	return o
 }
@@ -105,7 +105,7 @@ func (w World) blamelessStillSilent(promised []cluster.NodeName, now cluster.Ins
 	p := w.Record.Previous
 	f := w.fact(p)
 	return p != "" && !slices.Contains(w.Record.Failed, p) && !slices.Contains(promised, p) &&
-		w.alive(p, now) && f.Fenced+1 >= w.Record.Epoch && f.Fenced > 0 && f.Held == ""
+		w.alive(p, now) && f.FencedEpoch+1 >= w.Record.Epoch && f.FencedEpoch > 0 && f.HoldReason == ""
 }
 
 // lastResort reports a node that should serve only if nobody else can: it failed
@@ -113,9 +113,9 @@ func (w World) blamelessStillSilent(promised []cluster.NodeName, now cluster.Ins
 // for a strain.
 func (w World) lastResort(n cluster.NodeName) bool {
 	strained := slices.ContainsFunc(w.Settings.FailOverOn,
-		func(check string) bool { return w.fact(n).Strained(check) != nil })
+		func(check string) bool { return w.fact(n).BreachOf(check) != nil })
 	return slices.Contains(w.Record.Failed, n) || notUp(w.fact(n).Network) || strained ||
-		w.fact(n).Server.UnfitAsPrimary() != ""
+		w.fact(n).Server.WhyUnfitAsPrimary() != ""
 }
 
 // betterStillSilent returns a living node that is no last resort and has not
@@ -135,7 +135,7 @@ func (w World) betterStillSilent(promised []cluster.NodeName, now cluster.Instan
 // must not leave the site because they came first.
 func (w World) nearStillSilent(promised []cluster.NodeName, now cluster.Instant) cluster.NodeName {
 	for _, n := range w.Settings.Nodes {
-		if w.Settings.Near(w.Record.Previous, n.Name) && w.couldServe(n, w.Record.Previous, now) &&
+		if w.Settings.IsAtPrimarySite(w.Record.Previous, n.Name) && w.couldServe(n, w.Record.Previous, now) &&
 			w.fresh(n.Name, now, w.electing(false)) &&
 			!slices.Contains(promised, n.Name) && !w.lastResort(n.Name) {
 			return n.Name
@@ -148,9 +148,9 @@ func (w World) nearStillSilent(promised []cluster.NodeName, now cluster.Instant)
 // acknowledged and whose server has restarted since. It may have dropped what
 // replicas received of it, and would give the same numbers to other transactions.
 func (w World) soleWord(promised []cluster.NodeName) bool {
-	q := w.Record.Acks()
+	q := w.Record.CurrentAckQuorum()
 	p := w.fact(q.Primary).Promise
-	return len(q.Members) == 0 && slices.Contains(promised, q.Primary) && q.OtherLife(p.Start)
+	return len(q.Members) == 0 && slices.Contains(promised, q.Primary) && q.PrimaryRestarted(p.Incarnation)
 }
 
 // lostButHeldElsewhere returns a node that had received what such a primary has
@@ -162,17 +162,17 @@ func (w World) lostButHeldElsewhere(promised []cluster.NodeName, now cluster.Ins
 	var held gtid.Set
 	for _, n := range promised {
 		if w.fresh(n, now, w.electing(false)) && w.alive(n, now) {
-			held = held.Union(w.fact(n).Promise.Held())
+			held = held.Union(w.fact(n).Promise.Transactions())
 		}
 	}
 
-	id := w.fact(w.Record.Acks().Primary).Server.ID
+	id := w.fact(w.Record.CurrentAckQuorum().Primary).Server.ID
 	for _, n := range w.Settings.DataNodes() {
 		f := w.fact(n)
-		if id == 0 || f.Held != "" || !f.Errant.IsZero() {
+		if id == 0 || f.HoldReason != "" || !f.Errant.IsZero() {
 			continue
 		}
-		if lost := f.Server.Held().Subtract(held).OfServer(id); !lost.IsZero() {
+		if lost := f.Server.Transactions().Subtract(held).OfServer(id); !lost.IsZero() {
 			return n, lost
 		}
 	}
@@ -202,10 +202,10 @@ func (w World) quorums() []cluster.AckQuorum {
 	all := slices.Clone(w.Record.Quorums)
 	for i, q := range all {
 		p := w.fact(q.Primary).Promise
-		if len(q.Members) > 0 && p != nil && q.OtherLife(p.Start) {
-			all[i].Primary, all[i].Witness = "", q.Primary
+		if len(q.Members) > 0 && p != nil && q.PrimaryRestarted(p.Incarnation) {
+			all[i].Primary, all[i].RestartedPrimary = "", q.Primary
 		}
-		all[i].Forgetful = w.forgetful(q)
+		all[i].RebootedMembers = w.forgetful(q)
 	}
 	return all
 }
@@ -215,7 +215,7 @@ func (w World) quorums() []cluster.AckQuorum {
 func (w World) forgetful(q cluster.AckQuorum) []cluster.NodeName {
 	return slices.DeleteFunc(slices.Clone(q.Members), func(m cluster.NodeName) bool {
 		p := w.fact(m).Promise
-		return p == nil || (q.Boots[m] == "" || cluster.BootOf(p.Start) == q.Boots[m]) && !w.lostDiscardedBacklog(q, m)
+		return p == nil || (q.BootIDs[m] == "" || cluster.BootIDOf(p.Incarnation) == q.BootIDs[m]) && !w.lostDiscardedBacklog(q, m)
 	})
 }
 
@@ -226,7 +226,7 @@ func (w World) standing(promised []cluster.NodeName, now cluster.Instant) []clus
 	return slices.DeleteFunc(slices.Clone(promised), func(n cluster.NodeName) bool {
 		f := w.fact(n)
 		p := f.Promise
-		lives := w.fresh(n, now, w.electing(false)) && f.Server.State == cluster.ServerUp && f.Server.Start == p.Start
+		lives := w.fresh(n, now, w.electing(false)) && f.Server.State == cluster.ServerUp && f.Server.Incarnation == p.Incarnation
 		return !lives && !p.Executed.Union(f.Server.Executed).Contains(p.Received)
 	})
 }
@@ -241,10 +241,10 @@ func awaited(w World, q cluster.AckQuorum, promised []cluster.NodeName, now clus
 		fmt.Fprintf(&b, "nobody has been primary yet, so all of %s say what they hold; missing: ", list(q.Members))
 	} else {
 		fmt.Fprintf(&b, "the term of %s at epoch %d was acknowledged by %s; needed are the promises of %d of them, or of %s itself; missing: ",
-			q.Primary, q.Epoch, list(q.Members), q.Needed(), q.Primary)
+			q.Primary, q.Epoch, list(q.Members), q.PromisesNeeded(), q.Primary)
 	}
 
-	for i, m := range q.Missing(promised) {
+	for i, m := range q.MissingPromises(promised) {
 		if i > 0 {
 			b.WriteString(", ")
 		}
@@ -254,8 +254,8 @@ func awaited(w World, q cluster.AckQuorum, promised []cluster.NodeName, now clus
 			state = "its agent is silent"
 		case w.observes(m):
 			state = "its agent only observes: mode: observe"
-		case w.fact(m).Server.Refuses != "":
-			state = "its server refuses the agent: " + w.fact(m).Server.Refuses
+		case w.fact(m).Server.LoginError != "":
+			state = "its server refuses the agent: " + w.fact(m).Server.LoginError
 		}
 		fmt.Fprintf(&b, "%s (%s)", m, state)
 	}

@@ -21,11 +21,11 @@ func (w World) hasData() bool { return len(w.holders()) > 0 }
 // nothing to lose. What keeps it from that is told as a reason.
 func fillByPolicy(w World, now cluster.Instant) Outcome {
 	for _, n := range w.Settings.DataNodes() {
-		if !w.Record.Wants(n, w.fact(n).Server) || slices.Contains(w.Record.Held, n) {
+		if !w.Record.NeedsInitialCopy(n, w.fact(n).Server) || slices.Contains(w.Record.HeldNodes, n) {
 			continue
 		}
 		q := cluster.Request{ID: fmt.Sprintf("empty-%d-%s", w.RecordRev, n), Kind: cluster.RequestRejoin,
-			Node: n, Method: cluster.Reclone}
+			Node: n, Method: cluster.RejoinReclone}
 		p := PlanRejoin(w, q, now)
 		if p.Refused != "" {
 			continue

@@ -22,17 +22,17 @@ func TestAnEmptyServerGetsTheData(t *testing.T) {
 	}{
 		"one that is empty is filled": {newWorld(leaves, emptied("db3")), "db3"},
 		"not while a person wants it left alone": {
-			newWorld(leaves, emptied("db3"), func(w *World) { w.Record.Held = []cluster.NodeName{"db3"} }), ""},
+			newWorld(leaves, emptied("db3"), func(w *World) { w.Record.HeldNodes = []cluster.NodeName{"db3"} }), ""},
 		"not where the binary logs hold everything": {
-			newWorld(leaves, emptied("db3"), func(w *World) { w.Record.FromEmpty = w.Record.Epoch }), ""},
+			newWorld(leaves, emptied("db3"), func(w *World) { w.Record.EmptyBootstrapEpoch = w.Record.Epoch }), ""},
 		"in a later term nobody knows that": {
-			newWorld(leaves, emptied("db3"), func(w *World) { w.Record.FromEmpty = w.Record.Epoch - 1 }), "db3"},
+			newWorld(leaves, emptied("db3"), func(w *World) { w.Record.EmptyBootstrapEpoch = w.Record.Epoch - 1 }), "db3"},
 		"servers with data are left alone": {newWorld(), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := Next(tt.world, noon)
 			var got cluster.NodeName
-			if out.Next != nil && out.Next.Rejoin != nil && out.Next.Rejoin.Method == cluster.Reclone {
+			if out.Next != nil && out.Next.Rejoin != nil && out.Next.Rejoin.Method == cluster.RejoinReclone {
 				got = out.Next.Rejoin.Node
 			}
 			if got != tt.want {
@@ -52,9 +52,11 @@ func TestNobodyEmptyTakesOverData(t *testing.T) {
 	}
 
 	promises := func(n cluster.NodeName) change {
-		return fact(n, func(f *cluster.Fact) { f.Epoch, f.Promise = 2, &cluster.Promise{Epoch: 2, Start: f.Server.Start} })
+		return fact(n, func(f *cluster.Fact) {
+			f.Epoch, f.Promise = 2, &cluster.Promise{Epoch: 2, Incarnation: f.Server.Incarnation}
+		})
 	}
-	later := noon.Add(newWorld().Settings.PromoteStall * 10)
+	later := noon.Add(newWorld().Settings.PromoteStallTimeout * 10)
 	w := newWorld(electing, silent("db1"), emptied("db2"), emptied("db3"), promises("db2"), promises("db3"))
 	for _, force := range []bool{false, true} {
 		w.Record.Force = force

@@ -46,10 +46,10 @@ func (w World) whyLogsMissing(n cluster.NodeName, now cluster.Instant) string {
 	if n == r.Primary || !f.Errant.IsZero() {
 		return ""
 	}
-	if why := r.CannotFollow(f.Server); why != "" {
+	if why := r.RecloneReason(f.Server); why != "" {
 		return why
 	}
-	if needs := f.Server.NeedsPurged(w.fact(r.Primary).Server); !needs.IsZero() && !w.follows(n, now) {
+	if needs := f.Server.NeededButPurged(w.fact(r.Primary).Server); !needs.IsZero() && !w.follows(n, now) {
 		return fmt.Sprintf("%s has purged %s, which this server needs", r.Primary, needs)
 	}
 	return ""
@@ -57,7 +57,7 @@ func (w World) whyLogsMissing(n cluster.NodeName, now cluster.Instant) string {
 
 // whyOnlyCopy says why n cannot be repaired by replication or by a rewind; empty if it may be.
 func (w World) whyOnlyCopy(n cluster.NodeName) string {
-	if hold := w.Record.HistoryHold(n, w.fact(n).Server); hold != "" {
+	if hold := w.Record.HistoryHoldReason(n, w.fact(n).Server); hold != "" {
 		return hold
 	}
 	if missing := w.missingOnPrimary(n); !missing.IsZero() {

@@ -8,11 +8,11 @@ import (
 )
 
 // errantOn gives a replica errant transactions that can be undone, and all servers their server_id.
-func errantOn(n cluster.NodeName, gtids string, audit cluster.Lost) change {
+func errantOn(n cluster.NodeName, gtids string, audit cluster.ErrantSummary) change {
 	return func(w *World) {
 		diverged(n)(w)
-		audit.See, audit.Undoable = "report.txt", true
-		fact(n, func(f *cluster.Fact) { f.Errant, f.Lost = position(gtids), audit })(w)
+		audit.ReportPath, audit.Undoable = "report.txt", true
+		fact(n, func(f *cluster.Fact) { f.Errant, f.ErrantReport = position(gtids), audit })(w)
 		for i, name := range w.Settings.DataNodes() {
 			fact(name, func(f *cluster.Fact) { f.Server.ID = uint32(i + 1) })(w)
 		}
@@ -24,32 +24,32 @@ func rejoinPolicyIs(m cluster.RejoinMethod) change {
 }
 
 func TestAutomaticRejoin_NeedsEvidence(t *testing.T) {
-	otherDiverged := errantOn("db2", "0-2-101..101", cluster.Lost{})
-	otherHeld := record(func(r *cluster.Record) { r.Held = []cluster.NodeName{"db2"} })
+	otherDiverged := errantOn("db2", "0-2-101..101", cluster.ErrantSummary{})
+	otherHeld := record(func(r *cluster.Record) { r.HeldNodes = []cluster.NodeName{"db2"} })
 	elected := record(func(r *cluster.Record) { r.Required = position("0-3-40") })
 	for name, tt := range map[string]struct {
 		world  World
 		begins bool
 	}{
 		"last candidate, written on the replica": {
-			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-3-101..101", cluster.Lost{})), true},
+			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-3-101..101", cluster.ErrantSummary{})), true},
 		"last candidate, written by the primary": {
-			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-1-5..100", cluster.Lost{})), false},
+			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-1-5..100", cluster.ErrantSummary{})), false},
 		"last candidate, written by a third server": {
-			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-2-5..100", cluster.Lost{})), false},
+			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-2-5..100", cluster.ErrantSummary{})), false},
 		"last candidate, server_id is not unique": {
-			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-3-101..101", cluster.Lost{}),
+			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-3-101..101", cluster.ErrantSummary{}),
 				fact("db2", func(f *cluster.Fact) { f.Server.ID = 3 })), false},
 		"no data changed, written by the primary": {
-			newWorld(errantOn("db3", "0-1-5..100", cluster.Lost{Harmless: true})), false},
+			newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{NoDataChanged: true})), false},
 		"rewind policy, written by the primary": {
-			newWorld(errantOn("db3", "0-1-5..100", cluster.Lost{}), rejoinPolicyIs(cluster.Rewind)), false},
+			newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{}), rejoinPolicyIs(cluster.RejoinRewind)), false},
 		"reclone policy, written by the primary": {
-			newWorld(errantOn("db3", "0-1-5..100", cluster.Lost{}), rejoinPolicyIs(cluster.Reclone)), false},
+			newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{}), rejoinPolicyIs(cluster.RejoinReclone)), false},
 		"unacknowledged, but the primary was elected with them": {
-			newWorld(elected, errantOn("db3", "0-3-40", cluster.Lost{Unacknowledged: true}), rejoinPolicyIs(cluster.Rewind)), false},
+			newWorld(elected, errantOn("db3", "0-3-40", cluster.ErrantSummary{Unacknowledged: true}), rejoinPolicyIs(cluster.RejoinRewind)), false},
 		"unacknowledged tail of the previous primary": {
-			newWorld(elected, errantOn("db3", "0-3-41..42", cluster.Lost{Unacknowledged: true}), rejoinPolicyIs(cluster.Rewind)), true},
+			newWorld(elected, errantOn("db3", "0-3-41..42", cluster.ErrantSummary{Unacknowledged: true}), rejoinPolicyIs(cluster.RejoinRewind)), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := Next(tt.world, noon)
@@ -61,21 +61,21 @@ func TestAutomaticRejoin_NeedsEvidence(t *testing.T) {
 }
 
 func TestPlanRejoin_PrimaryLostItsOwnTransactions(t *testing.T) {
-	w := newWorld(errantOn("db3", "0-1-5..100", cluster.Lost{}), rejoinPolicyIs(cluster.Rewind))
-	if p := PlanRejoin(w, cluster.Request{Node: "db3", Method: cluster.Rewind}, noon); !strings.Contains(p.Refused, "--reclone") {
+	w := newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{}), rejoinPolicyIs(cluster.RejoinRewind))
+	if p := PlanRejoin(w, cluster.Request{Node: "db3", Method: cluster.RejoinRewind}, noon); !strings.Contains(p.Refused, "--reclone") {
 		t.Errorf("a rewind would delete rows that the primary has: %+v", p)
 	}
-	if p := PlanRejoin(w, cluster.Request{Node: "db3"}, noon); p.Method != cluster.Reclone || p.Refused != "" {
+	if p := PlanRejoin(w, cluster.Request{Node: "db3"}, noon); p.Method != cluster.RejoinReclone || p.Refused != "" {
 		t.Errorf("without a method the plan is %+v, want a reclone", p)
 	}
 }
 
 func TestPlanRejoin_AuditIsBehindTheServer(t *testing.T) {
-	w := newWorld(errantOn("db3", "0-3-101", cluster.Lost{}), fact("db3", func(f *cluster.Fact) {
+	w := newWorld(errantOn("db3", "0-3-101", cluster.ErrantSummary{}), fact("db3", func(f *cluster.Fact) {
 		f.Server.Executed = position("0-1-100,0-3-105")
-		f.Lost.Undoable, f.Lost.InTheWay = false, "0-3-102 came after the first of them"
+		f.ErrantReport.Undoable, f.ErrantReport.UndoObstacle = false, "0-3-102 came after the first of them"
 	}))
-	p := PlanRejoin(w, cluster.Request{Node: "db3", Method: cluster.Rewind}, noon)
+	p := PlanRejoin(w, cluster.Request{Node: "db3", Method: cluster.RejoinRewind}, noon)
 	if !strings.Contains(p.Refused, "0-3-102..105") || !strings.Contains(p.Refused, "again") || strings.Contains(p.Refused, "reclone") {
 		t.Errorf("refused: %q, want the advice to wait for the audit", p.Refused)
 	}

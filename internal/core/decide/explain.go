@@ -79,7 +79,7 @@ func (w World) someoneActs(now cluster.Instant) bool {
 // would have written their facts just now.
 func (w World) ifActive(now cluster.Instant) World {
 	return w.withFacts(func(n cluster.NodeName, s *Seen[cluster.Fact]) {
-		s.Value.Mode = cluster.Active
+		s.Value.Mode = cluster.ModeActive
 		if w.fresh(n, now, w.staleAfter()) {
 			s.At, s.MovedAt = now, now
 		}
@@ -111,7 +111,7 @@ func (w World) supposed(now cluster.Instant) (World, bool) {
 		}
 	}
 
-	q.Members = w.Settings.Acknowledging(p, q.Members)
+	q.Members = w.Settings.SelectAckSet(p, q.Members)
 	seen := w.Facts[p].At // a living agent renews
 	w = w.withFacts(func(n cluster.NodeName, s *Seen[cluster.Fact]) {
 		s.Rev, s.Value.Epoch, s.Value.RecordRev = 2, 1, 1
@@ -120,13 +120,13 @@ func (w World) supposed(now cluster.Instant) (World, bool) {
 		}
 		switch s.Value.Server.State {
 		case cluster.ServerUp, cluster.ServerHung:
-			s.Value.Serving, s.Value.Marked, s.Value.Endpoints = 1, 1, 1
+			s.Value.ServingEpoch, s.Value.MarkerAckedEpoch, s.Value.EndpointsEpoch = 1, 1, 1
 		case cluster.ServerStopped, cluster.ServerExiting:
-			s.Value.Fenced = 1 // its agent gives the role up at once (package reconcile)
+			s.Value.FencedEpoch = 1 // its agent gives the role up at once (package reconcile)
 		}
 	})
 
-	w.Record = cluster.Record{Schema: cluster.Schema, Epoch: 1, Phase: cluster.PhaseSteady, Primary: p,
+	w.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Phase: cluster.PhaseSteady, Primary: p,
 		Quorums: []cluster.AckQuorum{q}}
 	w.RecordRev, w.PhaseAt = 1, now.Add(-w.patience())
 	w.Lease = lease.Watch{Rev: 1, Holder: p, Epoch: 1, SeenAt: seen, HeardAt: w.Lease.HeardAt}
@@ -157,7 +157,9 @@ func (w World) shownPrimary() (cluster.NodeName, bool) {
 }
 
 // patience is longer than any wait for more promises or for a wished candidate.
-func (w World) patience() time.Duration { return w.Settings.PromiseWait + w.Settings.PromoteStall }
+func (w World) patience() time.Duration {
+	return w.Settings.PromiseWait + w.Settings.PromoteStallTimeout
+}
 
 // ifLost is what would come of losing the primary with its host now.
 func (w World) ifLost(now cluster.Instant) *Outcome {
@@ -167,7 +169,7 @@ func (w World) ifLost(now cluster.Instant) *Outcome {
 		return nil
 	case len(o.NoQuorum) > 0:
 		return new(stay(o.NoQuorum[0].Reason, o.NoQuorum[0].Detail))
-	case o.Held != cluster.Nothing:
+	case o.Held != cluster.NoReason:
 		return new(stay(o.Held, o.HeldDetail))
 	}
 	return o.survivors.elect(now, false)
@@ -181,12 +183,12 @@ func (w World) foresee(next cluster.Record, now cluster.Instant) *Outcome {
 	w.RecordRev++
 	w = w.withinHistory(now)
 	w = w.withFacts(func(n cluster.NodeName, s *Seen[cluster.Fact]) {
-		if !w.alive(n, now) || w.observes(n) || s.Value.Held != "" {
+		if !w.alive(n, now) || w.observes(n) || s.Value.HoldReason != "" {
 			return
 		}
 		srv := s.Value.Server
 		s.At, s.Value.Epoch = now, next.Epoch
-		s.Value.Promise = &cluster.Promise{Epoch: next.Epoch, Start: srv.Start, Received: srv.Replica.Received,
+		s.Value.Promise = &cluster.Promise{Epoch: next.Epoch, Incarnation: srv.Incarnation, Received: srv.Replica.Received,
 			Executed: srv.Executed, Marker: srv.Marker}
 	})
 	out := electing(w, now)

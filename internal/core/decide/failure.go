@@ -29,13 +29,13 @@ type failed struct {
 // something is wrong (docs/dev/design.md, When a primary has failed).
 func failure(w World, now cluster.Instant) (failed, Outcome) {
 	f := confirmed(w, now)
-	if f.why == cluster.Nothing {
+	if f.why == cluster.NoReason {
 		return failed{}, suspicion(w, now)
 	}
-	if held := limits(w, f, now); held.Why != cluster.Nothing {
+	if held := limits(w, f, now); held.Why != cluster.NoReason {
 		return failed{}, held
 	}
-	if n := len(withinHour(w.Record.Switches, w.Wall)); !f.byPerson && !w.isFailoverUnfinished() &&
+	if n := len(withinHour(w.Record.FailoverTimes, w.Wall)); !f.byPerson && !w.isFailoverUnfinished() &&
 		w.Settings.MaxPerHour > 0 && n >= w.Settings.MaxPerHour {
 		// It has moved often enough: back to where it was, if that server is well again.
 		f.blameless = f.blameless || f.closed && w.alive(w.Record.Primary, now)
@@ -49,13 +49,13 @@ func failure(w World, now cluster.Instant) (failed, Outcome) {
 func confirmed(w World, now cluster.Instant) failed {
 	r := w.Record
 	p, f := r.Primary, w.fact(r.Primary)
-	if f.Fenced >= r.Epoch && w.saidSinceLease(p) {
+	if f.FencedEpoch >= r.Epoch && w.saidSinceLease(p) {
 		up := f.Server.State == cluster.ServerUp
 		if !up && f.Server.ShutDown {
 			return failed{why: cluster.PrimaryResigned, closed: true, fenced: true, byPerson: true,
 				detail: fmt.Sprintf("the server of %s was shut down", p)}
 		}
-		return failed{why: cluster.PrimaryResigned, closed: true, fenced: true, blameless: up && f.Server.CannotWrite == "",
+		return failed{why: cluster.PrimaryResigned, closed: true, fenced: true, blameless: up && f.Server.WriteError == "",
 			detail: fmt.Sprintf("%s gave the role up and is fenced (server %s)", p, f.Server.State)}
 	}
 
@@ -64,14 +64,14 @@ func confirmed(w World, now cluster.Instant) failed {
 		return failed{why: cluster.LeaseExpired, closed: true, blameless: w.alive(p, now),
 			detail: w.ranOut(p, now)}
 	}
-	if r.Phase == cluster.PhasePromoting && f.Serving != r.Epoch {
+	if r.Phase == cluster.PhasePromoting && f.ServingEpoch != r.Epoch {
 		return failed{} // it does not serve yet: judged by its progress alone
 	}
 	if !w.fresh(p, now, w.staleAfter()) {
 		return failed{}
 	}
-	if f.Server.CannotWrite != "" {
-		return failed{why: cannotWrite(f.Server), detail: fmt.Sprintf("%s: %s", p, f.Server.CannotWrite)}
+	if f.Server.WriteError != "" {
+		return failed{why: cannotWrite(f.Server), detail: fmt.Sprintf("%s: %s", p, f.Server.WriteError)}
 	}
 	down := w.seenDown(p, now, func(v cluster.NodeView) bool { return notUp(v.Server) })
 	if f.Server.State == cluster.ServerHung && len(down)+1 >= w.Settings.Majority() {
@@ -88,11 +88,11 @@ func confirmed(w World, now cluster.Instant) failed {
 			detail: fmt.Sprintf("%s cannot reach the server of %s, and no replica receives from it", list(down), p)}
 	}
 
-	if f.Network.State == cluster.Down && w.someoneReachable(p, now) {
+	if f.Network.State == cluster.HealthDown && w.someoneReachable(p, now) {
 		return failed{why: cluster.NetworkLost, detail: fmt.Sprintf("%s: %s", p, f.Network.Evidence)}
 	}
 	for _, check := range w.Settings.FailOverOn {
-		if s := f.Strained(check); s != nil && w.someoneUnstrained(p, check, now) {
+		if s := f.BreachOf(check); s != nil && w.someoneUnstrained(p, check, now) {
 			return failed{why: cluster.PrimaryDegraded, detail: fmt.Sprintf("%s: %s", p, s.Detail)}
 		}
 	}
@@ -122,15 +122,15 @@ func (w World) saidSinceLease(n cluster.NodeName) bool {
 // the same check finds nothing wrong. If there is none, moving would mend nothing.
 func (w World) someoneUnstrained(p cluster.NodeName, check string, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
-		return w.fact(n.Name).Strained(check) == nil && w.fit(n) && w.couldServe(n, p, now)
+		return w.fact(n.Name).BreachOf(check) == nil && w.fit(n) && w.couldServe(n, p, now)
 	})
 }
 
 // cannotWrite is the reason for replacing a primary whose writes do not come back.
 func cannotWrite(s cluster.ServerFact) cluster.Reason {
-	switch s.CannotWriteWhy {
+	switch s.WriteErrorReason {
 	case cluster.PrimaryDiskFull, cluster.PrimaryDiskReadOnly, cluster.PrimaryDiskStuck:
-		return s.CannotWriteWhy
+		return s.WriteErrorReason
 	}
 	return cluster.PrimaryCannotWrite
 }
@@ -138,11 +138,11 @@ func cannotWrite(s cluster.ServerFact) cluster.Reason {
 // suspicion explains why nothing is done although some node has trouble.
 func suspicion(w World, now cluster.Instant) Outcome {
 	p := w.Record.Primary
-	o := stay(cluster.Nothing, "")
+	o := stay(cluster.NoReason, "")
 	switch srv := w.fact(p).Server; {
 	case srv.State != cluster.ServerHung:
 	case srv.CommitsBlocked != "":
-		o = stay(cluster.NobodyToPromote, fmt.Sprintf("the server of %s is hung (%s), and no other node could take over",
+		o = stay(cluster.NoEligibleCandidate, fmt.Sprintf("the server of %s is hung (%s), and no other node could take over",
 			p, srv.CommitsBlocked))
 	default:
 		o = stay(cluster.NoMajority, fmt.Sprintf("the server of %s does not answer its agent's status query, "+
@@ -169,7 +169,7 @@ func suspicion(w World, now cluster.Instant) Outcome {
 // had a moment to begin. The whole cool-down is for those that serve, if badly.
 func limits(w World, f failed, now cluster.Instant) Outcome {
 	if w.Record.Paused != nil {
-		return stay(cluster.IsPaused, fmt.Sprintf("paused by %s; otherwise: %s, %s", w.Record.Paused.By, f.why, f.detail))
+		return stay(cluster.ClusterPaused, fmt.Sprintf("paused by %s; otherwise: %s, %s", w.Record.Paused.By, f.why, f.detail))
 	}
 	if differ := w.disagreeing(now); len(differ) > 0 {
 		return stay(cluster.ConfigDiffers, fmt.Sprintf("%s runs with other settings than %s; otherwise: %s, %s",
@@ -178,7 +178,7 @@ func limits(w World, f failed, now cluster.Instant) Outcome {
 	if f.byPerson {
 		return Outcome{}
 	}
-	recent := past(w.Record.Switches, w.Wall)
+	recent := past(w.Record.FailoverTimes, w.Wall)
 	serves := f.why == cluster.PrimaryDegraded
 	coolDown := w.Settings.CoolDown
 	if !serves {
@@ -186,7 +186,7 @@ func limits(w World, f failed, now cluster.Instant) Outcome {
 	}
 	if n := len(recent); !f.closed && n > 0 && w.Wall-recent[n-1] < int64(coolDown.Seconds()) {
 		why := fmt.Sprintf("the last failover was %d s ago and the cool-down is %s", w.Wall-recent[n-1], coolDown)
-		return heldBack(cluster.CoolingDown, f, why, recent[n-1]+int64(coolDown.Seconds())).wake(now.Add(w.Settings.Beat))
+		return heldBack(cluster.CoolingDown, f, why, recent[n-1]+int64(coolDown.Seconds())).wake(now.Add(w.Settings.HeartbeatInterval))
 	}
 	hour, limit := withinHour(recent, w.Wall), w.Settings.MaxPerHour
 	n := len(hour)
@@ -195,14 +195,14 @@ func limits(w World, f failed, now cluster.Instant) Outcome {
 	}
 	why := fmt.Sprintf("there were %d automatic failovers within the last hour and the limit is %d", n, limit)
 	if serves {
-		return heldBack(cluster.TooManyFailovers, f, why, hour[n-limit]+3600).wake(now.Add(w.Settings.Beat))
+		return heldBack(cluster.TooManyFailovers, f, why, hour[n-limit]+3600).wake(now.Add(w.Settings.HeartbeatInterval))
 	}
 	if f.closed && f.blameless {
 		return Outcome{} // it is well, and takes its role back: nothing moves
 	}
 	if until := hour[n-1] + pauseAfter(n-limit); w.Wall < until {
 		return heldBack(cluster.TooManyFailovers, f, why,
-			until).wake(now.Add(min(w.Settings.Beat, time.Duration(until-w.Wall)*time.Second)))
+			until).wake(now.Add(min(w.Settings.HeartbeatInterval, time.Duration(until-w.Wall)*time.Second)))
 	}
 	return Outcome{}
 }
@@ -273,7 +273,7 @@ func endTerm(w World, f failed) Outcome {
 		next = w.over(next, r.Primary)
 	}
 	if !f.byPerson && !w.isFailoverUnfinished() {
-		next.Switches = append(slices.Clone(withinHour(r.Switches, w.Wall)), w.Wall)
+		next.FailoverTimes = append(slices.Clone(withinHour(r.FailoverTimes, w.Wall)), w.Wall)
 	}
 	return swap(next, f.why, f.detail).guarded(w)
 }
@@ -287,11 +287,13 @@ func (w World) isFailoverUnfinished() bool {
 }
 
 // notUp reports a layer that failed at its last look.
-func notUp(l cluster.LayerView) bool { return l.State == cluster.Down || l.State == cluster.Suspect }
+func notUp(l cluster.HealthResult) bool {
+	return l.State == cluster.HealthDown || l.State == cluster.HealthSuspect
+}
 
 // unreachable reports a server that an observer is sure it cannot talk to.
 func unreachable(v cluster.NodeView) bool {
-	return v.Server.State == cluster.Down || v.Port.State == cluster.Down
+	return v.Server.State == cluster.HealthDown || v.Port.State == cluster.HealthDown
 }
 
 // blocked reports that a gate may stand between n and p: n promised in this epoch
@@ -299,7 +301,7 @@ func unreachable(v cluster.NodeView) bool {
 // What n sees of p proves nothing then.
 func (w World) blocked(n, p cluster.NodeName) bool {
 	f := w.fact(n)
-	return w.fact(p).Cuts(n) ||
+	return w.fact(p).CutsOff(n) ||
 		f.Promise != nil && f.Promise.Epoch == w.Record.Epoch && f.Server.Replica.Source != p
 }
 
@@ -311,7 +313,7 @@ func (w World) seenDown(p cluster.NodeName, now cluster.Instant, says func(clust
 		if n.Name == p || !ok || w.blocked(n.Name, p) || now.Sub(max(seen.At, w.HeardAt)) > w.staleAfter() {
 			continue
 		}
-		if says(seen.Value.Of[p]) {
+		if says(seen.Value.Nodes[p]) {
 			names = append(names, n.Name)
 		}
 	}
@@ -337,7 +339,7 @@ func (w World) someoneAlive(p cluster.NodeName, now cluster.Instant) bool {
 
 // fit reports that clients would lose nothing with n, by the settings of its server. A
 // primary whose server runs is not given up for one with which they would.
-func (w World) fit(n cluster.Node) bool { return w.fact(n.Name).Server.UnfitAsPrimary() == "" }
+func (w World) fit(n cluster.Node) bool { return w.fact(n.Name).Server.WhyUnfitAsPrimary() == "" }
 
 // someoneReachable reports whether another data node could take over to which
 // the clients' network looks well. If it does to none, the gateway is what is
@@ -349,6 +351,6 @@ func (w World) someoneReachable(p cluster.NodeName, now cluster.Instant) bool {
 }
 
 func (w World) couldServe(n cluster.Node, p cluster.NodeName, now cluster.Instant) bool {
-	return n.Name != p && n.Role == cluster.Data && !n.Never && w.Record.Maintained(n.Name) == nil &&
-		w.alive(n.Name, now) && !w.observes(n.Name) && w.fact(n.Name).Held == "" && w.fact(n.Name).Errant.IsZero()
+	return n.Name != p && n.Role == cluster.DataRole && !n.NeverPromote && w.Record.MaintenanceOf(n.Name) == nil &&
+		w.alive(n.Name, now) && !w.observes(n.Name) && w.fact(n.Name).HoldReason == "" && w.fact(n.Name).Errant.IsZero()
 }

@@ -38,17 +38,17 @@ func FuzzOneOddValue(f *testing.F) {
 	promoted := newWorld(electingAfterDb1, promise("db2", "0-1-100"), promise("db3", "0-1-120"))
 	handoff := newWorld(phase(cluster.PhaseHandoff, time.Second), record(func(r *cluster.Record) { r.Candidate = "db2" }))
 	view := cluster.View{Schema: 1, Observer: "db3",
-		Of: map[cluster.NodeName]cluster.NodeView{"db1": {Server: cluster.LayerView{State: cluster.Down},
-			Port: cluster.LayerView{State: cluster.Down}}}}
+		Nodes: map[cluster.NodeName]cluster.NodeView{"db1": {Server: cluster.HealthResult{State: cluster.HealthDown},
+			Port: cluster.HealthResult{State: cluster.HealthDown}}}}
 	for kind, seeds := range map[int][][]byte{
 		oddRecord:  {encoded(f, healthy.Record), encoded(f, promoted.Record), encoded(f, handoff.Record)},
-		oddLease:   {encoded(f, cluster.Lease{Schema: 1, Epoch: 5, Holder: "db1", Agent: "a-db1", Length: time.Second})},
+		oddLease:   {encoded(f, cluster.Lease{SchemaVersion: 1, Epoch: 5, Holder: "db1", Agent: "a-db1", Length: time.Second})},
 		oddPrimary: {encoded(f, healthy.Facts["db1"].Value)},
 		oddReplica: {encoded(f, healthy.Facts["db2"].Value), encoded(f, promoted.Facts["db2"].Value)},
 		oddView:    {encoded(f, view)},
-		oddRequest: {encoded(f, cluster.Request{Schema: 1, ID: "r1", Kind: cluster.RequestSwitchover,
+		oddRequest: {encoded(f, cluster.Request{SchemaVersion: 1, ID: "r1", Kind: cluster.RequestSwitchover,
 			To: "db2", By: "ann", Epoch: 5}),
-			encoded(f, cluster.Request{Schema: 1, ID: "r1", Kind: cluster.RequestFailover, Force: true, By: "ann"})},
+			encoded(f, cluster.Request{SchemaVersion: 1, ID: "r1", Kind: cluster.RequestFailover, Force: true, By: "ann"})},
 	} {
 		for _, seed := range seeds {
 			for _, odd := range clustertest.Odd(seed) {

@@ -18,7 +18,7 @@ func handoff(w World, now cluster.Instant) Outcome {
 		return out
 	}
 	r := w.Record
-	if f, _ := failure(w, now); f.why != cluster.Nothing {
+	if f, _ := failure(w, now); f.why != cluster.NoReason {
 		return endTerm(w, f)
 	}
 	p, c := w.fact(r.Primary), w.fact(r.Candidate)
@@ -26,20 +26,20 @@ func handoff(w World, now cluster.Instant) Outcome {
 		return rollBack(w, cluster.HandoffAborted, fmt.Sprintf(
 			"the agent of %s only observes now (mode: observe)", r.Candidate))
 	}
-	drained := p.Drained != nil && p.Drained.Epoch == r.Epoch // clients wait
+	drained := p.FinalPosition != nil && p.FinalPosition.Epoch == r.Epoch // clients wait
 	if drained && c.Server.State == cluster.ServerUp &&
-		c.Server.Executed.Contains(p.Drained.At) {
-		return takeOver(w, *p.Drained, now)
+		c.Server.Executed.Contains(p.FinalPosition.At) {
+		return takeOver(w, *p.FinalPosition, now)
 	}
-	deadline := w.PhaseAt.Add(w.Settings.Handoff)
+	deadline := w.PhaseAt.Add(w.Settings.HandoffTimeout)
 	if drained {
-		deadline = min(deadline, w.movedLast(r.Primary, r.Candidate).Add(w.Settings.Patience()))
+		deadline = min(deadline, w.movedLast(r.Primary, r.Candidate).Add(w.Settings.GracePeriod()))
 	}
 	switch {
 	case !w.alive(r.Candidate, now):
 		return rollBack(w, cluster.HandoffAborted, fmt.Sprintf(
 			"%s is not to be heard of any more, or its server is %s", r.Candidate, c.Server.State))
-	case c.Held != "" || !c.Errant.IsZero():
+	case c.HoldReason != "" || !c.Errant.IsZero():
 		return rollBack(w, cluster.HandoffAborted, fmt.Sprintf("%s diverged: %s", r.Candidate, c.Errant))
 	case now >= deadline:
 		return rollBack(w, cluster.HandoffTimedOut,
@@ -56,12 +56,12 @@ func (w World) movedLast(a, b cluster.NodeName) cluster.Instant {
 
 // handoffState says in words how far a handoff has come.
 func handoffState(p, c cluster.Fact, r cluster.Record) string {
-	if p.Drained == nil || p.Drained.Epoch != r.Epoch {
+	if p.FinalPosition == nil || p.FinalPosition.Epoch != r.Epoch {
 		progress, _, _ := strings.Cut(p.Progress, "|") // without the position
 		return fmt.Sprintf("%s still drains: %s", r.Primary, progress)
 	}
 	return fmt.Sprintf("%s drained; %s still has to apply %s", r.Primary, r.Candidate,
-		p.Drained.At.Subtract(c.Server.Executed))
+		p.FinalPosition.At.Subtract(c.Server.Executed))
 }
 
 // takeOver makes the candidate primary: it holds everything, and the old
@@ -76,13 +76,13 @@ func takeOver(w World, final cluster.Position, now cluster.Instant) Outcome {
 	next.Required, next.Source = final.At, ""
 	next.Joining = ""
 	var members []cluster.NodeName
-	for _, m := range append(slices.Clone(r.Acks().Members), r.Primary) {
+	for _, m := range append(slices.Clone(r.CurrentAckQuorum().Members), r.Primary) {
 		if m != r.Candidate && !slices.Contains(members, m) {
 			members = append(members, m)
 		}
 	}
 
-	if w.Settings.SpansSites() {
+	if w.Settings.RequiresRemoteAck() {
 		members = w.acknowledging(r.Candidate, now)
 	}
 	next.Quorums = term(w, next.Epoch, r.Candidate, members)
@@ -101,11 +101,11 @@ func rollBack(w World, why cluster.Reason, detail string) Outcome {
 	next.Previous = r.Primary
 	next.Planned = false
 	next.Source = ""
-	next.Quorums = term(w, next.Epoch, r.Primary, r.Acks().Members)
-	if q := r.Acks(); q.Primary == r.Primary {
+	next.Quorums = term(w, next.Epoch, r.Primary, r.CurrentAckQuorum().Members)
+	if q := r.CurrentAckQuorum(); q.Primary == r.Primary {
 		// It goes on with what it had. If its server has restarted meanwhile it may lack
 		// some of that, and has to notice.
-		next.Quorums[len(next.Quorums)-1].Start = q.Start
+		next.Quorums[len(next.Quorums)-1].PrimaryIncarnation = q.PrimaryIncarnation
 	}
 	return swap(next, why, detail).guarded(w)
 }
@@ -113,12 +113,12 @@ func rollBack(w World, why cluster.Reason, detail string) Outcome {
 // term adds the rule of a new term to those that elections still have to
 // satisfy: until its marker is acknowledged, old and new.
 func term(w World, epoch cluster.Epoch, primary cluster.NodeName, members []cluster.NodeName) []cluster.AckQuorum {
-	q := cluster.AckQuorum{Epoch: epoch, Primary: primary, Start: w.fact(primary).Server.Start}
+	q := cluster.AckQuorum{Epoch: epoch, Primary: primary, PrimaryIncarnation: w.fact(primary).Server.Incarnation}
 	if w.Settings.Durability == cluster.Lossless {
 		q.K = w.Settings.Acks
 		q.Members = slices.Clone(members)
 		slices.Sort(q.Members)
-		q.Boots = w.boots(nil, q.Members...)
+		q.BootIDs = w.boots(nil, q.Members...)
 	}
 	return append(slices.Clone(w.Record.Quorums), q)
 }
@@ -132,8 +132,8 @@ func begin(w World, choice candidate.Choice, now cluster.Instant) cluster.Record
 	next.Required, next.Source = choice.Required, choice.Source
 	if f := w.fact(choice.Winner); f.Server.Flavor != "mysql" {
 		// Whoever had it alone before may never have served.
-		gone := next.Apart.Subtract(f.Server.Held().Union(choice.Required).Named())
-		next.Apart = next.Apart.Subtract(gone).Union(f.Errant).Union(choice.WinnerOnly)
+		gone := next.PrimaryOnly.Subtract(f.Server.Transactions().Union(choice.Required).Named())
+		next.PrimaryOnly = next.PrimaryOnly.Subtract(gone).Union(f.Errant).Union(choice.WinnerOnly)
 	}
 	next.Quorums = term(w, next.Epoch, choice.Winner, w.acknowledging(choice.Winner, now))
 	return w.adoptOldHistory(w.arrived(next))
@@ -149,16 +149,16 @@ func begin(w World, choice candidate.Choice, now cluster.Instant) cluster.Record
 // Where commits are to be at another site it depends on the winner's who that is, whoever
 // acknowledged before.
 func (w World) acknowledging(winner cluster.NodeName, now cluster.Instant) []cluster.NodeName {
-	if w.Settings.SpansSites() {
-		return w.Settings.Acknowledging(winner, w.ready(winner, now))
+	if w.Settings.RequiresRemoteAck() {
+		return w.Settings.SelectAckSet(winner, w.ready(winner, now))
 	}
-	promised, before := w.promised(), w.Record.Acks().Members
+	promised, before := w.promised(), w.Record.CurrentAckQuorum().Members
 	var members []cluster.NodeName
 	for _, n := range w.Settings.DataNodes() {
 		f := w.fact(n)
 		counts := slices.Contains(promised, n) ||
 			slices.Contains(before, n) && w.alive(n, now) && w.heard(n, now) && !w.observes(n)
-		if counts && n != winner && f.Held == "" && f.Errant.IsZero() && !f.Server.Replica.Late() {
+		if counts && n != winner && f.HoldReason == "" && f.Errant.IsZero() && !f.Server.Replica.IsDelayedOrBroken() {
 			members = append(members, n)
 		}
 	}

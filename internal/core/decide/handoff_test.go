@@ -11,11 +11,11 @@ import (
 // dropped what clients were told, and finds that out by this (reconcile).
 func TestWhoGetsTheRoleBackIsHeldToItsServerOfBefore(t *testing.T) {
 	w := newWorld(phase(cluster.PhaseHandoff, 11*time.Second),
-		fact("db1", func(f *cluster.Fact) { f.Server.Start = "restarted" }))
+		fact("db1", func(f *cluster.Fact) { f.Server.Incarnation = "restarted" }))
 	w.Record.Epoch, w.Record.Candidate, w.Lease.Epoch = 6, "db2", 6
-	w.Record.Quorums[0].Start = "of before"
+	w.Record.Quorums[0].PrimaryIncarnation = "of before"
 	o := Next(w, noon)
-	if o.Next == nil || o.Next.Primary != "db1" || o.Next.Acks().Epoch != 7 || o.Next.Acks().Start != "of before" {
+	if o.Next == nil || o.Next.Primary != "db1" || o.Next.CurrentAckQuorum().Epoch != 7 || o.Next.CurrentAckQuorum().PrimaryIncarnation != "of before" {
 		t.Errorf("%s, %s: the record becomes %+v", o.Why, o.Detail, o.Next)
 	}
 }
@@ -34,7 +34,7 @@ func TestClientsDoNotWaitForACandidateThatDoesNotGetOn(t *testing.T) {
 		return w
 	}
 
-	drained := fact("db1", func(f *cluster.Fact) { f.Drained = &cluster.Position{Epoch: 6, At: position("0-1-120")} })
+	drained := fact("db1", func(f *cluster.Fact) { f.FinalPosition = &cluster.Position{Epoch: 6, At: position("0-1-120")} })
 	for name, tt := range map[string]struct {
 		world World
 		why   cluster.Reason

@@ -21,19 +21,19 @@ func trackHistory(w World) Outcome {
 // become outdated, and the ack set empty: an acknowledgement or promise from the old history
 // proves nothing about the new one, so only the primary's data may be elected.
 func recordReset(w World) Outcome {
-	r, q := w.Record, w.Record.Acks()
+	r, q := w.Record, w.Record.CurrentAckQuorum()
 	p := cmp.Or(r.Primary, q.Primary)
 	f := w.fact(p)
 	change := f.Server.History
 	onlyCopy := !r.HasPrimary() && q.K > 0 && len(q.Members) == 0 && r.RejoinOf(p) == nil
-	if !r.IsUnrecorded(change) || !change.Writable && f.Serving != r.Epoch && !onlyCopy {
+	if !r.IsUnrecorded(change) || !change.Writable && f.ServingEpoch != r.Epoch && !onlyCopy {
 		return Outcome{}
 	}
 
-	next := withReset(w, r, cluster.Reset{ID: change.ID, Node: p, What: change.What},
+	next := withReset(w, r, cluster.HistoryReset{ID: change.ID, Node: p, What: change.What},
 		func(n cluster.NodeName) bool { return n != p })
-	next.Required, next.Source, next.Apart, next.FromEmpty, next.Joining = gtid.Set{}, "", gtid.Set{}, 0, ""
-	next.Quorums = []cluster.AckQuorum{{Epoch: q.Epoch, Primary: p, K: q.K, Start: q.Start}}
+	next.Required, next.Source, next.PrimaryOnly, next.EmptyBootstrapEpoch, next.Joining = gtid.Set{}, "", gtid.Set{}, 0, ""
+	next.Quorums = []cluster.AckQuorum{{Epoch: q.Epoch, Primary: p, K: q.K, PrimaryIncarnation: q.PrimaryIncarnation}}
 	detail := fmt.Sprintf("%s: %s", p, change.What)
 	if r.Phase == cluster.PhaseHandoff {
 		w.Record = next
@@ -43,12 +43,12 @@ func recordReset(w World) Outcome {
 }
 
 // withReset returns r with a new history. A rejoin in progress belongs to the old one and ends.
-func withReset(w World, r cluster.Record, reset cluster.Reset, outdated func(cluster.NodeName) bool) cluster.Record {
+func withReset(w World, r cluster.Record, reset cluster.HistoryReset, outdated func(cluster.NodeName) bool) cluster.Record {
 	reset.Outdated = slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return !outdated(n) })
 	slices.Sort(reset.Outdated)
 	r.Reset = &reset
 	if j := r.Rejoin; j != nil {
-		r.Rejoin, r.Rejoined = nil, &cluster.Rejoined{ID: j.ID, Node: j.Node, Method: j.Method,
+		r.Rejoin, r.Rejoined = nil, &cluster.FinishedRejoin{ID: j.ID, Node: j.Node, Method: j.Method,
 			Failed: "the GTID history of the primary changed meanwhile"}
 	}
 	return r
@@ -64,7 +64,7 @@ func releaseRepaired(w World) Outcome {
 	reset := *r.Reset
 	reset.Outdated = slices.DeleteFunc(slices.Clone(reset.Outdated), func(n cluster.NodeName) bool {
 		j, f := r.RejoinOf(n), w.fact(n)
-		repaired := j != nil && j.Method != cluster.Rewind && j.Left(f) && f.Rejoined.Failed == ""
+		repaired := j != nil && j.Method != cluster.RejoinRewind && j.IsDoneOnHost(f) && f.RejoinResult.Failed == ""
 		return repaired || !slices.Contains(w.Settings.DataNodes(), n)
 	})
 
@@ -112,12 +112,12 @@ func (w World) withinHistory(now cluster.Instant) World {
 	elected := w.electedHistory(now)
 	return w.withFacts(func(n cluster.NodeName, s *Seen[cluster.Fact]) {
 		f := &s.Value
-		hold := w.Record.HistoryHold(n, f.Server)
+		hold := w.Record.HistoryHoldReason(n, f.Server)
 		switch {
 		case w.historyOf(n) != elected:
-			f.Held, f.Promise = cmp.Or(hold, "the operator chose a node with another GTID history"), nil
-		case f.Held == hold:
-			f.Held = ""
+			f.HoldReason, f.Promise = cmp.Or(hold, "the operator chose a node with another GTID history"), nil
+		case f.HoldReason == hold:
+			f.HoldReason = ""
 		}
 	})
 }
@@ -148,7 +148,7 @@ func (w World) adoptOldHistory(next cluster.Record) cluster.Record {
 	if !r.IsOutdated(next.Primary) {
 		return next
 	}
-	return withReset(w, next, cluster.Reset{ID: fmt.Sprintf("forced-%d", next.Epoch), Node: next.Primary,
+	return withReset(w, next, cluster.HistoryReset{ID: fmt.Sprintf("forced-%d", next.Epoch), Node: next.Primary,
 		What: fmt.Sprintf("it was promoted by force with data from before the change on %s", r.Reset.Node)},
 		func(n cluster.NodeName) bool { return !r.IsOutdated(n) })
 }
@@ -156,9 +156,9 @@ func (w World) adoptOldHistory(next cluster.Record) cluster.Record {
 // planAsIs checks the operator's statement that a node's data and position are correct.
 func (w World) planAsIs(p *RejoinPlan) {
 	s := w.fact(p.Node).Server
-	beyond := s.Held().Subtract(w.fact(w.Record.Primary).Server.Executed)
+	beyond := s.Transactions().Subtract(w.fact(w.Record.Primary).Server.Executed)
 	switch {
-	case w.Record.HistoryHold(p.Node, s) == "":
+	case w.Record.HistoryHoldReason(p.Node, s) == "":
 		p.Refused = fmt.Sprintf("%s is not held because of a changed GTID history, and --as-is ends no other hold", p.Node)
 	case s.State != cluster.ServerUp:
 		p.Refused = fmt.Sprintf("the server of %s is %s: start it first", p.Node, s.State)

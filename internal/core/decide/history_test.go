@@ -24,13 +24,13 @@ func afterReset(w *World) {
 
 func TestReset_IsRecordedInEveryPhase(t *testing.T) {
 	for name, c := range map[string]change{
-		"steady":    record(func(r *cluster.Record) { r.Required, r.FromEmpty = position("0-1-90"), 5 }),
+		"steady":    record(func(r *cluster.Record) { r.Required, r.EmptyBootstrapEpoch = position("0-1-90"), 5 }),
 		"paused":    record(func(r *cluster.Record) { r.Paused = &cluster.Pause{} }),
 		"rejoining": rejoins("db3"),
 		"electing":  func(w *World) { electingAfterDb1(w); promise("db2", "0-1-100")(w); promise("db3", "0-1-100")(w) },
 		"switchover": func(w *World) {
 			w.Record.Phase, w.Record.Candidate = cluster.PhaseHandoff, "db2"
-			fact("db1", func(f *cluster.Fact) { f.Drained = &cluster.Position{Epoch: 5, At: position("0-1-5")} })(w)
+			fact("db1", func(f *cluster.Fact) { f.FinalPosition = &cluster.Position{Epoch: 5, At: position("0-1-5")} })(w)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -38,8 +38,8 @@ func TestReset_IsRecordedInEveryPhase(t *testing.T) {
 			if r == nil || !r.IsOutdated("db2") || !r.IsOutdated("db3") || r.IsOutdated("db1") {
 				t.Fatalf("the record becomes %+v", r)
 			}
-			if r.Primary == "db2" || r.Candidate != "" || len(r.Acks().Members) > 0 || r.Acks().Primary != "db1" ||
-				!r.Required.IsZero() || r.FromEmpty != 0 || r.Rejoin != nil {
+			if r.Primary == "db2" || r.Candidate != "" || len(r.CurrentAckQuorum().Members) > 0 || r.CurrentAckQuorum().Primary != "db1" ||
+				!r.Required.IsZero() || r.EmptyBootstrapEpoch != 0 || r.Rejoin != nil {
 				t.Errorf("the record still relies on the old history: %+v", r)
 			}
 		})
@@ -47,11 +47,11 @@ func TestReset_IsRecordedInEveryPhase(t *testing.T) {
 }
 
 func TestReset_OfAReplicaHoldsOnlyThatReplica(t *testing.T) {
-	w := newWorld(logReset("db3", false), rejoinPolicyIs(cluster.Reclone), purged("db3"))
+	w := newWorld(logReset("db3", false), rejoinPolicyIs(cluster.RejoinReclone), purged("db3"))
 	if out := Next(w, noon); out.Next != nil {
 		t.Errorf("the record changes: %s", out.Detail)
 	}
-	if p := PlanRejoin(w, cluster.Request{Node: "db3"}, noon); p.Method != cluster.Reclone || p.Donor != "db2" || p.Cause == "" {
+	if p := PlanRejoin(w, cluster.Request{Node: "db3"}, noon); p.Method != cluster.RejoinReclone || p.Donor != "db2" || p.Cause == "" {
 		t.Errorf("the plan is %+v", p)
 	}
 	if _, ok := Preview(w.withinHistory(noon), "db3", noon); ok {
@@ -61,15 +61,15 @@ func TestReset_OfAReplicaHoldsOnlyThatReplica(t *testing.T) {
 
 func TestRestoredWithoutPosition_IsHeldAndKeepsItsData(t *testing.T) {
 	restored := fact("db3", func(f *cluster.Fact) { f.Server.Executed, f.Server.Replica = position(""), cluster.ReplicaFact{} })
-	w := newWorld(restored, acknowledgedBy("db2"), rejoinPolicyIs(cluster.Reclone))
+	w := newWorld(restored, acknowledgedBy("db2"), rejoinPolicyIs(cluster.RejoinReclone))
 	if out := Next(w, noon); out.Next != nil {
 		t.Errorf("the record changes: %s", out.Detail)
 	}
-	if hold := w.Record.HistoryHold("db3", w.fact("db3").Server); !strings.Contains(hold, "empty GTID state") {
+	if hold := w.Record.HistoryHoldReason("db3", w.fact("db3").Server); !strings.Contains(hold, "empty GTID state") {
 		t.Errorf("the hold is %q", hold)
 	}
 	w.Record = cluster.Record{Epoch: 6, Phase: cluster.PhaseElecting, Quorums: []cluster.AckQuorum{{Members: w.Settings.DataNodes(), K: 1}}}
-	if hold := w.Record.HistoryHold("db3", w.fact("db3").Server); hold != "" {
+	if hold := w.Record.HistoryHoldReason("db3", w.fact("db3").Server); hold != "" {
 		t.Errorf("a cluster restored from one backup cannot elect: %s", hold)
 	}
 }
@@ -77,7 +77,7 @@ func TestRestoredWithoutPosition_IsHeldAndKeepsItsData(t *testing.T) {
 func TestReset_Election(t *testing.T) {
 	replicas := func(w *World) { promise("db2", "0-1-100")(w); promise("db3", "0-1-100")(w) }
 	restarted := func(w *World) {
-		fact("db1", func(f *cluster.Fact) { f.Server.Start, f.Server.ID, f.Serving = "again", 1, 0 })(w)
+		fact("db1", func(f *cluster.Fact) { f.Server.Incarnation, f.Server.ID, f.ServingEpoch = "again", 1, 0 })(w)
 		promise("db1", "0-1-5")(w)
 	}
 	forced := func(to cluster.NodeName) change {
@@ -98,7 +98,7 @@ func TestReset_Election(t *testing.T) {
 		"forced to a replica":        {[]change{restarted, forced("db3")}, "db3", "0-1-100", []cluster.NodeName{"db1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(append([]change{afterReset, electingAfterDb1, phase(cluster.PhaseElecting, settings().Handoff), replicas},
+			w := newWorld(append([]change{afterReset, electingAfterDb1, phase(cluster.PhaseElecting, settings().HandoffTimeout), replicas},
 				tt.changes...)...)
 			out := Next(w, noon)
 			if tt.winner == "" {
@@ -111,8 +111,8 @@ func TestReset_Election(t *testing.T) {
 			if r == nil || r.Primary != tt.winner || r.Required.String() != tt.required || !slices.Equal(r.Reset.Outdated, tt.outdated) {
 				t.Fatalf("%s: %+v", out.Detail, r)
 			}
-			if slices.ContainsFunc(r.Acks().Members, r.IsOutdated) {
-				t.Errorf("the ack set is %v", r.Acks().Members)
+			if slices.ContainsFunc(r.CurrentAckQuorum().Members, r.IsOutdated) {
+				t.Errorf("the ack set is %v", r.CurrentAckQuorum().Members)
 			}
 		})
 	}
@@ -126,7 +126,7 @@ func TestReset_OutdatedReplicaDoesNotJoinTheAckSet(t *testing.T) {
 }
 
 func TestReset_PlanRejoin(t *testing.T) {
-	wait := func(w *World) { w.Settings.Alone = cluster.AloneWait }
+	wait := func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait }
 	positionSet := fact("db3", func(f *cluster.Fact) { f.Server.Executed, f.Server.Replica = position("0-1-3"), cluster.ReplicaFact{} })
 	for name, tt := range map[string]struct {
 		world   World
@@ -134,12 +134,12 @@ func TestReset_PlanRejoin(t *testing.T) {
 		refused string
 	}{
 		"reclone":                      {newWorld(afterReset), cluster.Request{}, ""},
-		"rewind":                       {newWorld(afterReset), cluster.Request{Method: cluster.Rewind}, "--reclone"},
+		"rewind":                       {newWorld(afterReset), cluster.Request{Method: cluster.RejoinRewind}, "--reclone"},
 		"from an outdated donor":       {newWorld(afterReset), cluster.Request{To: "db2"}, "db2 cannot give"},
 		"while commits wait":           {newWorld(afterReset, wait), cluster.Request{}, "durability.alone"},
-		"as is":                        {newWorld(afterReset, positionSet), cluster.Request{Method: cluster.AsIs}, ""},
-		"as is, with the old position": {newWorld(afterReset), cluster.Request{Method: cluster.AsIs}, "0-1-6..100"},
-		"as is, errant transactions":   {newWorld(diverged("db3")), cluster.Request{Method: cluster.AsIs}, "no other hold"},
+		"as is":                        {newWorld(afterReset, positionSet), cluster.Request{Method: cluster.RejoinAsIs}, ""},
+		"as is, with the old position": {newWorld(afterReset), cluster.Request{Method: cluster.RejoinAsIs}, "0-1-6..100"},
+		"as is, errant transactions":   {newWorld(diverged("db3")), cluster.Request{Method: cluster.RejoinAsIs}, "no other hold"},
 	} {
 		tt.request.Node = "db3"
 		if p := PlanRejoin(tt.world, tt.request, noon); (p.Refused == "") != (tt.refused == "") || !strings.Contains(p.Refused, tt.refused) {
@@ -151,7 +151,7 @@ func TestReset_PlanRejoin(t *testing.T) {
 func TestReset_NodeIsReleasedOnlyByASuccessfulRepair(t *testing.T) {
 	for failed, outdated := range map[string]bool{"": false, "the copy broke off": true} {
 		r := Next(newWorld(afterReset, rejoins("db3"),
-			fact("db3", func(f *cluster.Fact) { f.Rejoined = &cluster.RejoinResult{ID: "r0", Failed: failed} })), noon).Next
+			fact("db3", func(f *cluster.Fact) { f.RejoinResult = &cluster.RejoinResult{ID: "r0", Failed: failed} })), noon).Next
 		if r == nil || r.IsOutdated("db3") != outdated || !r.IsOutdated("db2") {
 			t.Errorf("failed %q: the record becomes %+v", failed, r)
 		}

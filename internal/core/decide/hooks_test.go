@@ -23,25 +23,25 @@ func TestASwitchoverWaitsForItsHooksAndNothingElseDoes(t *testing.T) {
 		refused string
 		awaits  bool // the primary's agent has to run them
 	}{
-		"they have not been run":  {newWorld(from("db1"), wanted, hooks(nil)), cluster.Nothing, "", "", true},
-		"another node waits, too": {newWorld(from("db2"), wanted, hooks(nil)), cluster.Nothing, "", "", false},
+		"they have not been run":  {newWorld(from("db1"), wanted, hooks(nil)), cluster.NoReason, "", "", true},
+		"another node waits, too": {newWorld(from("db2"), wanted, hooks(nil)), cluster.NoReason, "", "", false},
 		"they let it begin": {newWorld(from("db1"), wanted, hooks(map[string]string{"r1": ""})),
-			cluster.SwitchoverAsked, cluster.PhaseHandoff, "", false},
+			cluster.SwitchoverRequested, cluster.PhaseHandoff, "", false},
 		"they turn it down": {newWorld(from("db1"), wanted, hooks(map[string]string{"r1": "not now"})),
 			cluster.RequestRefused, "", "not now", false},
 		"they spoke of another one": {newWorld(from("db1"), wanted, hooks(map[string]string{"q0": "not now"})),
-			cluster.Nothing, "", "", true},
+			cluster.NoReason, "", "", true},
 		"a pause goes past it": {newWorld(from("db2"), wanted, paused, hooks(nil)), cluster.PausedByRequest,
 			cluster.PhaseSteady, "", false},
-		"a failover goes past it": {newWorld(from("db2"), wanted, hooks(nil), sees("db2", cluster.Down, "db1"),
-			sees("db3", cluster.Down, "db1"), receivesNothing("db2", "db3")), cluster.PrimaryUnreachable,
+		"a failover goes past it": {newWorld(from("db2"), wanted, hooks(nil), sees("db2", cluster.HealthDown, "db1"),
+			sees("db3", cluster.HealthDown, "db1"), receivesNothing("db2", "db3")), cluster.PrimaryUnreachable,
 			cluster.PhaseFencing, "", false},
 		"it is impossible anyway": {newWorld(from("db1"),
 			asked(cluster.Request{Kind: cluster.RequestSwitchover, To: "db9"}), hooks(nil)), cluster.RequestRefused, "",
 			`"db9" is no data node of this cluster; there are db1, db2, db3`, false},
 		"a failover by a person": {newWorld(from("db2"), asked(cluster.Request{Kind: cluster.RequestFailover}),
-			hooks(nil)), cluster.FailoverForced, cluster.PhaseFencing, "", false},
-		"there are no such commands": {newWorld(from("db2"), wanted), cluster.SwitchoverAsked,
+			hooks(nil)), cluster.FailoverRequested, cluster.PhaseFencing, "", false},
+		"there are no such commands": {newWorld(from("db2"), wanted), cluster.SwitchoverRequested,
 			cluster.PhaseHandoff, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {

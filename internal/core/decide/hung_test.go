@@ -16,8 +16,8 @@ func TestHungBinaryLog(t *testing.T) {
 	}{
 		"commits make no progress": {newWorld(hung, blocked), cluster.PrimaryHung},
 		"commits make progress":    {newWorld(hung), cluster.NoMajority},
-		"no replica is up":         {newWorld(hung, blocked, fact("db2", serverDown), fact("db3", serverDown)), cluster.NobodyToPromote},
-		"the server answers again": {newWorld(blocked), cluster.Nothing},
+		"no replica is up":         {newWorld(hung, blocked, fact("db2", serverDown), fact("db3", serverDown)), cluster.NoEligibleCandidate},
+		"the server answers again": {newWorld(blocked), cluster.NoReason},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if out := Next(tt.world, noon); out.Why != tt.want || (out.Next != nil) != (tt.want == cluster.PrimaryHung) {

@@ -33,12 +33,12 @@ func (j Joins) Look(w World, now cluster.Instant) Joins {
 		if j.failed == nil {
 			j.failed, j.until = map[cluster.NodeName]int{}, map[cluster.NodeName]cluster.Instant{}
 		}
-		if slices.Contains(r.Acks().Members, was) {
+		if slices.Contains(r.CurrentAckQuorum().Members, was) {
 			delete(j.failed, was)
 			delete(j.until, was)
 		} else {
 			j.failed[was]++
-			j.until[was] = now.Add(min(w.Settings.AckLeave<<min(j.failed[was], 10), longestPause))
+			j.until[was] = now.Add(min(w.Settings.AckLeaveTimeout<<min(j.failed[was], 10), longestPause))
 		}
 	}
 
@@ -52,6 +52,6 @@ func (j Joins) pauses(n cluster.NodeName, now cluster.Instant) bool { return now
 // heldUp reports that clients' commits stand still for the one that is joining, although
 // they need not wait for anybody.
 func (w World) heldUp() bool {
-	return w.Record.Joining != "" && len(w.Record.Acks().Members) == 0 && w.Settings.Alone != cluster.AloneWait &&
-		w.fact(w.Self).Server.SemiSrc.Stuck
+	return w.Record.Joining != "" && len(w.Record.CurrentAckQuorum().Members) == 0 && w.Settings.OnEmptyAckSet != cluster.EmptyAckSetWait &&
+		w.fact(w.Self).Server.SemiSyncSource.Stuck
 }

@@ -10,7 +10,7 @@ import (
 
 // What a replica says of itself may all be well, and its acknowledgements do not come.
 func TestCommitsDoNotWaitLongForOneThatIsOnlyJoining(t *testing.T) {
-	stuck := fact("db1", func(f *cluster.Fact) { f.Server.SemiSrc.Stuck = true })
+	stuck := fact("db1", func(f *cluster.Fact) { f.Server.SemiSyncSource.Stuck = true })
 	joining := record(func(r *cluster.Record) { r.Quorums[0].Members, r.Joining = nil, "db2" })
 	for name, tt := range map[string]struct {
 		world World
@@ -20,11 +20,11 @@ func TestCommitsDoNotWaitLongForOneThatIsOnlyJoining(t *testing.T) {
 			newWorld(from("db1"), joining, stuck), []cluster.NodeName{"db2"}},
 		"commits get on": {newWorld(from("db1"), joining), nil},
 		"commits wait for somebody in any case": {
-			newWorld(from("db1"), joining, stuck, func(w *World) { w.Settings.Alone = cluster.AloneWait }), nil},
+			newWorld(from("db1"), joining, stuck, func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait }), nil},
 		"commits stand still for members: they are needed": {newWorld(from("db1"), stuck), nil},
 	} {
 		silent := TrackAcks(nil, tt.world, noon)
-		if got := AckSilent(silent, tt.world.Settings, noon.Add(tt.world.Settings.AckLeave)); !slices.Equal(got, tt.want) {
+		if got := AckSilent(silent, tt.world.Settings, noon.Add(tt.world.Settings.AckLeaveTimeout)); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v are let go, want %v", name, got, tt.want)
 		}
 	}
@@ -54,7 +54,7 @@ func TestOneThatDoesNotManageToJoinIsAskedAgainAfterAPauseThatGrows(t *testing.T
 		}
 		pauses = append(pauses, now.Sub(from))
 	}
-	if !slices.IsSorted(pauses) || pauses[0] < idle.Settings.AckLeave || pauses[0] == pauses[2] {
+	if !slices.IsSorted(pauses) || pauses[0] < idle.Settings.AckLeaveTimeout || pauses[0] == pauses[2] {
 		t.Errorf("the pauses were %v", pauses)
 	}
 	idle.Joins, idle.HeardAt = j, now
@@ -89,8 +89,8 @@ func TestCommitsDoNotWaitForAServerThatIsKnownToBeDown(t *testing.T) {
 // What keeps commits waiting is let go after a moment, however long members may be silent.
 func TestJoiningHasAShorterLimitThanMembersHave(t *testing.T) {
 	w := newWorld(from("db1"), record(func(r *cluster.Record) { r.Quorums[0].Members, r.Joining = nil, "db2" }),
-		fact("db1", func(f *cluster.Fact) { f.Server.SemiSrc.Stuck = true }),
-		func(w *World) { w.Settings.AckLeave = time.Minute })
+		fact("db1", func(f *cluster.Fact) { f.Server.SemiSyncSource.Stuck = true }),
+		func(w *World) { w.Settings.AckLeaveTimeout = time.Minute })
 	silent := TrackAcks(nil, w, noon)
 	later := noon.Add(joinPatience)
 	if got := AckSilent(TrackAcks(silent, w, later), w.Settings, later); !slices.Equal(got, []cluster.NodeName{"db2"}) {
@@ -101,7 +101,7 @@ func TestJoiningHasAShorterLimitThanMembersHave(t *testing.T) {
 // TestWhoIsConnectedAndHearsNothingIsSilent: the primary takes commits in, which wait, and
 // sends nothing to a replica that is connected.
 func TestWhoIsConnectedAndHearsNothingIsSilent(t *testing.T) {
-	stuck := fact("db1", func(f *cluster.Fact) { f.Server.SemiSrc.Stuck = true })
+	stuck := fact("db1", func(f *cluster.Fact) { f.Server.SemiSyncSource.Stuck = true })
 	deaf := fact("db2", func(f *cluster.Fact) { f.Server.Replica.Receiving = false })
 	if silent := TrackAcks(nil, newWorld(from("db1"), stuck, deaf), noon); silent["db2"] == 0 || silent["db3"] != 0 {
 		t.Errorf("silent are %v, want db2", silent)

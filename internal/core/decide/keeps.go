@@ -11,7 +11,7 @@ import (
 // steadfast is for how long something must have been so before others keep the lease for it: each change of who
 // does is a write that all have to hear of.
 func (w World) steadfast(since, now cluster.Instant) bool {
-	return since != 0 && now.Sub(since) >= 3*w.Settings.Beat
+	return since != 0 && now.Sub(since) >= 3*w.Settings.HeartbeatInterval
 }
 
 // keeps says who is to keep the lease, if others than now. Only the primary that serves changes that
@@ -22,7 +22,7 @@ func keeps(w World, now cluster.Instant) (Outcome, bool) {
 		return Outcome{}, false
 	}
 	change := func(voters []cluster.NodeName, why cluster.Reason, detail string) (Outcome, bool) {
-		o := swap(r.KeptBy(voters), r.Reason, r.Detail).because(why, detail).guarded(w)
+		o := swap(r.WithVoters(voters), r.Reason, r.Detail).because(why, detail).guarded(w)
 		o.Keeps = true
 		return o, true
 	}
@@ -37,7 +37,7 @@ func keeps(w World, now cluster.Instant) (Outcome, bool) {
 			return change(nil, cluster.LeaseToStore, fmt.Sprintf("%s could not take over: most nodes do not answer it directly", list(w.Apart(now))))
 		}
 	}
-	if all := w.Settings.Names(); w.steadfast(w.LinkedAt, now) && !slices.Equal(r.Voters, all) {
+	if all := w.Settings.NodeNames(); w.steadfast(w.LinkedAt, now) && !slices.Equal(r.Voters, all) {
 		return change(all, cluster.LeaseToNodes, "the nodes reach each other directly")
 	}
 	return Outcome{}, false
@@ -46,7 +46,7 @@ func keeps(w World, now cluster.Instant) (Outcome, bool) {
 // firstKept has the nodes keep the first lease of a cluster, if they all reach each other already.
 func (w World) firstKept(o Outcome) Outcome {
 	if o.Next != nil && w.LinkedAt != 0 {
-		next := o.Next.KeptBy(w.Settings.Names())
+		next := o.Next.WithVoters(w.Settings.NodeNames())
 		o.Next = &next
 	}
 	return o
@@ -73,7 +73,7 @@ func (w World) ToStoreAt() cluster.Instant {
 
 // Unlinked are the nodes that do not answer n directly, by what it says.
 func (w World) Unlinked(n cluster.NodeName) []cluster.NodeName {
-	return slices.DeleteFunc(w.Settings.Names(), func(m cluster.NodeName) bool {
+	return slices.DeleteFunc(w.Settings.NodeNames(), func(m cluster.NodeName) bool {
 		return m == n || slices.Contains(w.fact(n).Links, m)
 	})
 }
@@ -114,7 +114,7 @@ func (w World) Apart(now cluster.Instant) (names []cluster.NodeName) {
 // over notes in a record that replaces the present one that the leases of n are over.
 func (w World) over(next cluster.Record, n cluster.NodeName) cluster.Record {
 	if len(next.Voters) > 0 {
-		next.Over = &cluster.Over{Node: n, Token: w.Lease.Rev}
+		next.Released = &cluster.ReleasedLease{Node: n, Token: w.Lease.Rev}
 	}
 	return next
 }

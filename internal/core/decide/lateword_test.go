@@ -12,7 +12,7 @@ import (
 func TestTheWordOfAnEarlierAgentDoesNotCount(t *testing.T) {
 	word := func(agent string) change {
 		return func(w *World) {
-			fact("db1", func(f *cluster.Fact) { f.Agent, f.Fenced = agent, 5 })(w)
+			fact("db1", func(f *cluster.Fact) { f.Agent, f.FencedEpoch = agent, 5 })(w)
 			s := w.Facts["db1"]
 			s.Rev = w.Lease.Rev + 1
 			w.Facts["db1"] = s

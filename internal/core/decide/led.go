@@ -11,9 +11,9 @@ import "github.com/baton-db/baton/internal/core/cluster"
 func Led(w World) cluster.NodeName {
 	r := w.Record
 	switch {
-	case w.StoreSilent, w.WentBack != "", w.Unreadable != "", w.RecordRev == 0, r.Schema > cluster.Newest:
+	case w.StoreSilent, w.WentBack != "", w.Unreadable != "", w.RecordRev == 0, r.SchemaVersion > cluster.MaxSchemaVersion:
 		return ""
-	case r.Phase == cluster.PhasePromoting && w.fact(r.Primary).Serving != r.Epoch && !w.Word.Is(r):
+	case r.Phase == cluster.PhasePromoting && w.fact(r.Primary).ServingEpoch != r.Epoch && !w.Word.Is(r):
 		return ""
 	}
 	return r.Primary

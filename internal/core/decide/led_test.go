@@ -12,7 +12,7 @@ func TestWhereANodeLeadsWhatItsHostHasForItself(t *testing.T) {
 	promoting := func(w *World) {
 		w.Record.Epoch, w.Record.Phase, w.Record.Primary, w.Record.Previous = 6, cluster.PhasePromoting, "db3", "db1"
 	}
-	serves := func(e cluster.Epoch) change { return fact("db3", func(f *cluster.Fact) { f.Serving = e }) }
+	serves := func(e cluster.Epoch) change { return fact("db3", func(f *cluster.Fact) { f.ServingEpoch = e }) }
 	word := func(of cluster.NodeName, e cluster.Epoch) change { return func(w *World) { w.Word = Word{of, e} } }
 	for name, tt := range map[string]struct {
 		world World
@@ -35,7 +35,7 @@ func TestWhereANodeLeadsWhatItsHostHasForItself(t *testing.T) {
 		"nothing is changed by a store that went back":       {newWorld(func(w *World) { w.WentBack = "it did" }), ""},
 		"nothing is changed by a record that cannot be read": {newWorld(func(w *World) { w.Unreadable = "odd" }), ""},
 		"nothing is changed without a record":                {newWorld(func(w *World) { w.RecordRev = 0 }), ""},
-		"nothing is changed by a record of a newer version":  {newWorld(func(w *World) { w.Record.Schema = cluster.Newest + 1 }), ""},
+		"nothing is changed by a record of a newer version":  {newWorld(func(w *World) { w.Record.SchemaVersion = cluster.MaxSchemaVersion + 1 }), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := Led(tt.world); got != tt.want {

@@ -78,18 +78,18 @@ func TestANodeInMaintenanceIsNotChosen(t *testing.T) {
 		t.Errorf("got %s (%s), %+v", out.Why, out.Detail, out.Next)
 	}
 	nobody := newWorld(electingAfterDb1, promise("db2", "0-1-100"), promise("db3", "0-1-100"), inMaintenance("db2", "db3"))
-	if out := Next(nobody, noon); out.Next != nil || out.Why != cluster.NobodyToPromote {
+	if out := Next(nobody, noon); out.Next != nil || out.Why != cluster.NoEligibleCandidate {
 		t.Errorf("all are being worked on, and: %s, %+v", out.Why, out.Next)
 	}
-	if o, _ := IfPrimaryWereGone(newWorld(inMaintenance("db2", "db3")), noon); o.Stuck != cluster.NobodyToPromote {
+	if o, _ := IfPrimaryWereGone(newWorld(inMaintenance("db2", "db3")), noon); o.Stuck != cluster.NoEligibleCandidate {
 		t.Errorf("the outlook is %+v", o)
 	}
 	if choice, ok := Preview(newWorld(inMaintenance("db2")), "", noon); !ok || choice.Winner != "db3" ||
-		choice.Rejected[0].Reason != cluster.PassedMaintenance || choice.Rejected[0].Detail != "ann works on it: new disk" {
+		choice.Rejected[0].Reason != cluster.RejectedMaintenance || choice.Rejected[0].Detail != "ann works on it: new disk" {
 		t.Errorf("a switchover would go to %+v", choice)
 	}
-	lost := newWorld(network("db1", cluster.Down), network("db2", cluster.Up),
-		network("db3", cluster.Down), inMaintenance("db2"))
+	lost := newWorld(network("db1", cluster.HealthDown), network("db2", cluster.HealthUp),
+		network("db3", cluster.HealthDown), inMaintenance("db2"))
 	if out := Next(lost, noon); out.Next != nil && out.Next.Phase == cluster.PhaseFencing {
 		t.Errorf("the only other node that clients reach is being worked on, and: %s", out.Why)
 	}

@@ -13,12 +13,12 @@ func late(n cluster.NodeName) change {
 }
 
 func unfit(n cluster.NodeName) change {
-	return fact(n, func(f *cluster.Fact) { f.Server.Unfit = "it leaves changes out" })
+	return fact(n, func(f *cluster.Fact) { f.Server.UnfitReason = "it leaves changes out" })
 }
 
 func TestAServerThatRefusesItsAgentIsNeitherReplacedNorChosen(t *testing.T) {
 	refuses := func(n cluster.NodeName) change {
-		return fact(n, func(f *cluster.Fact) { f.Server.Refuses = "the password has expired" })
+		return fact(n, func(f *cluster.Fact) { f.Server.LoginError = "the password has expired" })
 	}
 	if out := Next(newWorld(refuses("db1")), noon); out.Next != nil {
 		t.Errorf("the primary serves, and the record becomes %+v: %s", out.Next, out.Detail)
@@ -89,7 +89,7 @@ func TestWithWhomClientsWouldMissSomethingServesOnlyIfThereIsNobodyElse(t *testi
 	}
 
 	if out := Next(newWorld(promises, unfit("db2")), noon); out.Next == nil || out.Next.Primary != "db3" ||
-		out.Choice.Rejected[1].Reason != cluster.Unfit {
+		out.Choice.Rejected[1].Reason != cluster.UnfitAsPrimary {
 		t.Errorf("db3 is to be primary: %+v %s", out.Next, out.Detail)
 	}
 	if out := Next(newWorld(promises, unfit("db2"), unfit("db3")), noon); out.Next == nil || out.Next.Primary == "" {
@@ -97,7 +97,7 @@ func TestWithWhomClientsWouldMissSomethingServesOnlyIfThereIsNobodyElse(t *testi
 	}
 
 	// db1 listens where nobody comes, as the others do: the role would go round for ever.
-	unreachable := []change{sees("db2", cluster.Down, "db1"), sees("db3", cluster.Down, "db1"),
+	unreachable := []change{sees("db2", cluster.HealthDown, "db1"), sees("db3", cluster.HealthDown, "db1"),
 		receivesNothing("db2", "db3")}
 	if out := Next(newWorld(append(unreachable, unfit("db2"), unfit("db3"))...), noon); out.Next != nil {
 		t.Errorf("nobody is better off, and the role moves: %s", out.Detail)

@@ -50,11 +50,11 @@ type Outlook struct {
 // where there is none to lose.
 func IfPrimaryWereGone(w World, now cluster.Instant) (Outlook, bool) {
 	p := w.Record.Primary
-	if w.RecordRev == 0 || p == "" || w.Unreadable != "" || w.Record.Schema > cluster.Newest {
+	if w.RecordRev == 0 || p == "" || w.Unreadable != "" || w.Record.SchemaVersion > cluster.MaxSchemaVersion {
 		return Outlook{}, false
 	}
 	o := Outlook{Primary: p}
-	if out := w.undecidable(now); out.Why != cluster.Nothing {
+	if out := w.undecidable(now); out.Why != cluster.NoReason {
 		o.NoQuorum = []cluster.ReadinessReason{{Reason: out.Why,
 			Detail: out.Detail + "; ask another node for the current state"}}
 		return o, true
@@ -67,7 +67,7 @@ func IfPrimaryWereGone(w World, now cluster.Instant) (Outlook, bool) {
 	}
 
 	for _, n := range w.Settings.DataNodes() {
-		if s.alive(n, now) && !s.observes(n) && s.fact(n).Held == "" {
+		if s.alive(n, now) && !s.observes(n) && s.fact(n).HoldReason == "" {
 			o.Promised = append(o.Promised, n)
 		}
 	}
@@ -88,13 +88,13 @@ func IfPrimaryWereGone(w World, now cluster.Instant) (Outlook, bool) {
 	}
 	if out.Choice == nil { // it would be made fit for it first
 		o.Forced = out.Next.Rejoin.Node
-		o.Unheard = w.fact(p).Server.Executed.Subtract(w.fact(o.Forced).Server.Held())
+		o.Unheard = w.fact(p).Server.Executed.Subtract(w.fact(o.Forced).Server.Transactions())
 		return o, true
 	}
 	winner := out.Choice.Winner
 	o.Unheard = w.fact(p).Server.Executed.Subtract(out.Choice.Required)
 	o.ToApply = out.Choice.Required.Ahead(s.fact(winner).Server.Executed)
-	if o.Stuck != cluster.Nothing {
+	if o.Stuck != cluster.NoReason {
 		o.Forced = winner
 		return o, true
 	}

@@ -44,47 +44,47 @@ func TestWhatBecomesOfAClusterWhosePrimaryIsGone(t *testing.T) {
 	}{
 		"all is well: either could take over, and both must promise": {
 			newWorld(),
-			told{Winner: "db2", By: cluster.PassedName, Needed: both, Proven: true,
-				Passed: passed{"db1": cluster.PassedNoPromise, "db3": cluster.PassedName}}},
+			told{Winner: "db2", By: cluster.RejectedByNameOrder, Needed: both, Proven: true,
+				Passed: passed{"db1": cluster.RejectedNoPromise, "db3": cluster.RejectedByNameOrder}}},
 		"the one that received more is preferred, and what it has not applied is counted": {
 			newWorld(fact("db3", func(f *cluster.Fact) { f.Server.Replica.Received = position("0-1-120") })),
-			told{Winner: "db3", By: cluster.PassedIncomplete, ToApply: 20, Needed: both, Proven: true,
-				Passed: passed{"db1": cluster.PassedNoPromise, "db2": cluster.PassedIncomplete}}},
+			told{Winner: "db3", By: cluster.RejectedIncomplete, ToApply: 20, Needed: both, Proven: true,
+				Passed: passed{"db1": cluster.RejectedNoPromise, "db2": cluster.RejectedIncomplete}}},
 		"one of two is silent: nobody knows what it acknowledged": {
 			newWorld(silent("db3"), wrote),
 			told{Stuck: cluster.AwaitingPromises, Forced: "db2", Unheard: "0-1-101..130"}},
 		"the silent one has left the ack set: the other is enough, and the last": {
 			newWorld(silent("db3"), record(func(r *cluster.Record) { r.Quorums[0].Members = []cluster.NodeName{"db2"} })),
 			told{Winner: "db2", By: cluster.OnlyCandidate, Needed: []cluster.NodeName{"db2"}, Proven: true,
-				Passed: passed{"db1": cluster.PassedNoPromise, "db3": cluster.PassedNoPromise}}},
+				Passed: passed{"db1": cluster.RejectedNoPromise, "db3": cluster.RejectedNoPromise}}},
 		"nobody acknowledges: only the primary's data may be elected": {
 			newWorld(wrote, record(func(r *cluster.Record) { r.Quorums[0].Members = nil })),
 			told{Stuck: cluster.AwaitingPromises, Forced: "db2", Unheard: "0-1-101..130"}},
 		"asynchronous: what nobody has received is lost": {
 			newWorld(wrote, async),
-			told{Winner: "db2", By: cluster.PassedName, Unheard: "0-1-101..130",
-				Passed: passed{"db1": cluster.PassedNoPromise, "db3": cluster.PassedName}}},
+			told{Winner: "db2", By: cluster.RejectedByNameOrder, Unheard: "0-1-101..130",
+				Passed: passed{"db1": cluster.RejectedNoPromise, "db3": cluster.RejectedByNameOrder}}},
 		"paused: it would be left to a person": {
 			newWorld(record(func(r *cluster.Record) { r.Paused = &cluster.Pause{By: "ann"} })),
-			told{Held: cluster.IsPaused, Winner: "db2", By: cluster.PassedName, Needed: both, Proven: true,
-				Passed: passed{"db1": cluster.PassedNoPromise, "db3": cluster.PassedName}}},
+			told{Held: cluster.ClusterPaused, Winner: "db2", By: cluster.RejectedByNameOrder, Needed: both, Proven: true,
+				Passed: passed{"db1": cluster.RejectedNoPromise, "db3": cluster.RejectedByNameOrder}}},
 		"the limit of the hour has just been reached": {
-			newWorld(record(func(r *cluster.Record) { r.Switches = []int64{999_000, 999_100, 1_000_000} })),
-			told{Held: cluster.TooManyFailovers, Winner: "db2", By: cluster.PassedName, Needed: both, Proven: true,
-				Passed: passed{"db1": cluster.PassedNoPromise, "db3": cluster.PassedName}}},
+			newWorld(record(func(r *cluster.Record) { r.FailoverTimes = []int64{999_000, 999_100, 1_000_000} })),
+			told{Held: cluster.TooManyFailovers, Winner: "db2", By: cluster.RejectedByNameOrder, Needed: both, Proven: true,
+				Passed: passed{"db1": cluster.RejectedNoPromise, "db3": cluster.RejectedByNameOrder}}},
 		"all others only observe or are held": {
-			newWorld(fact("db2", func(f *cluster.Fact) { f.Mode = cluster.Observe }),
-				fact("db3", func(f *cluster.Fact) { f.Held = "waits for a person" })),
+			newWorld(fact("db2", func(f *cluster.Fact) { f.Mode = cluster.ModeObserve }),
+				fact("db3", func(f *cluster.Fact) { f.HoldReason = "waits for a person" })),
 			told{Stuck: cluster.AwaitingPromises, Unheard: "0-1-100"}},
 		"it is upgraded, and not all others are": {
 			newWorld(fact("db1", func(f *cluster.Fact) { f.Server.Version = "11.8.2" }),
 				fact("db3", func(f *cluster.Fact) { f.Server.Version = "11.8.2" })),
 			told{Winner: "db3", By: cluster.OnlyCandidate, Needed: both, Proven: true,
-				Passed: passed{"db1": cluster.PassedNoPromise, "db2": cluster.OlderServer}}},
+				Passed: passed{"db1": cluster.RejectedNoPromise, "db2": cluster.OlderServer}}},
 		"a request that is open does not disturb": {
 			newWorld(asked(cluster.Request{Kind: cluster.RequestPause})),
-			told{Winner: "db2", By: cluster.PassedName, Needed: both, Proven: true,
-				Passed: passed{"db1": cluster.PassedNoPromise, "db3": cluster.PassedName}}},
+			told{Winner: "db2", By: cluster.RejectedByNameOrder, Needed: both, Proven: true,
+				Passed: passed{"db1": cluster.RejectedNoPromise, "db3": cluster.RejectedByNameOrder}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before := newWorld()
@@ -96,7 +96,7 @@ func TestWhatBecomesOfAClusterWhosePrimaryIsGone(t *testing.T) {
 			if diff := cmp.Diff(tt.want, tell(o)); diff != "" {
 				t.Errorf("(-want +got):\n%s\n%+v", diff, o)
 			}
-			if o.Stuck != cluster.Nothing && o.StuckDetail == "" {
+			if o.Stuck != cluster.NoReason && o.StuckDetail == "" {
 				t.Error("stuck, and nothing is said of why")
 			}
 			if before.Facts["db2"].Value.Promise != nil || tt.world.Facts["db2"].Value.Promise != nil {
@@ -124,7 +124,7 @@ func TestTheOutlookIsWhatHappens(t *testing.T) {
 	for _, n := range []cluster.NodeName{"db2", "db3"} {
 		s := w.Facts[n]
 		s.At = later
-		s.Value.Promise = &cluster.Promise{Epoch: w.Record.Epoch, Start: s.Value.Server.Start,
+		s.Value.Promise = &cluster.Promise{Epoch: w.Record.Epoch, Incarnation: s.Value.Server.Incarnation,
 			Executed: s.Value.Server.Executed, Received: s.Value.Server.Replica.Received, Marker: 5}
 		w.Facts[n] = s
 	}

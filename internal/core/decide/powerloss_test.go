@@ -11,10 +11,10 @@ import (
 func TestWhoLostItsPowerCannotSayWhatItHadAcknowledged(t *testing.T) {
 	boots := func(names ...cluster.NodeName) change {
 		return record(func(r *cluster.Record) {
-			r.Quorums[0].Start = "b1-db1"
-			r.Quorums[0].Boots = make(map[cluster.NodeName]string)
+			r.Quorums[0].PrimaryIncarnation = "b1-db1"
+			r.Quorums[0].BootIDs = make(map[cluster.NodeName]string)
 			for _, n := range names {
-				r.Quorums[0].Boots[n] = "b1"
+				r.Quorums[0].BootIDs[n] = "b1"
 			}
 		})
 	}
@@ -22,7 +22,7 @@ func TestWhoLostItsPowerCannotSayWhatItHadAcknowledged(t *testing.T) {
 	inBoot := func(boot string, names ...cluster.NodeName) change {
 		return func(w *World) {
 			for _, n := range names {
-				fact(n, func(f *cluster.Fact) { f.Server.Start = boot + "-" + string(n) })(w)
+				fact(n, func(f *cluster.Fact) { f.Server.Incarnation = boot + "-" + string(n) })(w)
 			}
 		}
 	}
@@ -74,8 +74,8 @@ func TestWhoLostItsPowerCannotSayWhatItHadAcknowledged(t *testing.T) {
 func TestABootIsNotedOnceAllIsThereAgain(t *testing.T) {
 	before := func(w *World) {
 		w.Self = "db1"
-		w.Record.Quorums[0].Boots = map[cluster.NodeName]string{"db2": "b1", "db3": "s"}
-		fact("db2", func(f *cluster.Fact) { f.Server.Start = "b2-db2" })(w)
+		w.Record.Quorums[0].BootIDs = map[cluster.NodeName]string{"db2": "b1", "db3": "s"}
+		fact("db2", func(f *cluster.Fact) { f.Server.Incarnation = "b2-db2" })(w)
 	}
 	behind := fact("db2", func(f *cluster.Fact) {
 		f.Server.Executed, f.Server.Replica.Received = position("0-1-90"), position("0-1-90")
@@ -84,7 +84,7 @@ func TestABootIsNotedOnceAllIsThereAgain(t *testing.T) {
 		t.Errorf("it lacks something: %+v", out)
 	}
 	out := Next(newWorld(before), noon)
-	if out.Next == nil || out.Next.Acks().Boots["db2"] != "b2" || out.Next.Acks().Boots["db3"] != "s" {
+	if out.Next == nil || out.Next.CurrentAckQuorum().BootIDs["db2"] != "b2" || out.Next.CurrentAckQuorum().BootIDs["db3"] != "s" {
 		t.Errorf("it has everything: %+v", out)
 	}
 }

@@ -19,7 +19,7 @@ type FailoverPreview struct {
 // PreviewFailover runs a failover request and its election on the current state. Unlike
 // AssessReadiness it removes no host: a primary that is alive takes part. to may be empty.
 func PreviewFailover(w World, to cluster.NodeName, force bool, now cluster.Instant) FailoverPreview {
-	if out := w.undecidable(now); out.Why != cluster.Nothing {
+	if out := w.undecidable(now); out.Why != cluster.NoReason {
 		return FailoverPreview{Refused: out.Detail}
 	}
 	asked := request(w, cluster.Request{Kind: cluster.RequestFailover, To: to, Force: force}, now)

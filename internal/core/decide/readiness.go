@@ -15,40 +15,40 @@ import (
 func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
 	o, ok := IfPrimaryWereGone(w, now)
 	if !ok {
-		return cluster.Readiness{State: cluster.NotPossible, Reasons: []cluster.ReadinessReason{whyNoPrimary(w, now)}}
+		return cluster.Readiness{State: cluster.FailoverNotPossible, Reasons: []cluster.ReadinessReason{whyNoPrimary(w, now)}}
 	}
 
 	obstacles := slices.Clone(o.NoQuorum)
 	var risks []cluster.ReadinessReason
 	switch o.Held {
-	case cluster.Nothing:
+	case cluster.NoReason:
 	case cluster.TooManyFailovers: // ends by itself within seconds
 		risks = append(risks, cluster.ReadinessReason{Reason: o.Held, Detail: o.HeldDetail})
 	default:
 		obstacles = append(obstacles, cluster.ReadinessReason{Reason: o.Held, Detail: o.HeldDetail})
 	}
-	if o.Stuck != cluster.Nothing {
+	if o.Stuck != cluster.NoReason {
 		obstacles = append(obstacles, cluster.ReadinessReason{Reason: o.Stuck, Detail: o.StuckDetail})
 	}
 
 	losses := w.lossRisks(o.Choice.Winner)
 	r := cluster.Readiness{MayLoseWrites: len(losses) > 0 || o.Stuck == cluster.AwaitingPromises}
 	if len(obstacles) > 0 {
-		r.State, r.Reasons = cluster.NotPossible, slices.Concat(obstacles, losses, risks)
+		r.State, r.Reasons = cluster.FailoverNotPossible, slices.Concat(obstacles, losses, risks)
 		return r
 	}
 
-	r.State, r.Winner = cluster.Ready, o.Choice.Winner
+	r.State, r.Winner = cluster.FailoverReady, o.Choice.Winner
 	r.Reasons = slices.Concat(losses, risks, w.clusterRisks(o, now), w.winnerRisks(o), w.catchUpRisks(o, now))
 	if len(r.Reasons) > 0 {
-		r.State = cluster.AtRisk
+		r.State = cluster.FailoverAtRisk
 	}
 	return r
 }
 
 // whyNoPrimary explains the verdict of a cluster that has no primary to lose.
 func whyNoPrimary(w World, now cluster.Instant) cluster.ReadinessReason {
-	if out := w.undecidable(now); out.Why != cluster.Nothing {
+	if out := w.undecidable(now); out.Why != cluster.NoReason {
 		return cluster.ReadinessReason{Reason: out.Why, Detail: out.Detail}
 	}
 	r := cluster.ReadinessReason{Reason: cluster.NoPrimary, Detail: "the cluster has not been bootstrapped"}
@@ -65,18 +65,18 @@ func whyNoPrimary(w World, now cluster.Instant) cluster.ReadinessReason {
 // promises that it needs. winner may be empty.
 func (w World) lossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
 	var all []cluster.ReadinessReason
-	q := w.Record.Acks()
+	q := w.Record.CurrentAckQuorum()
 	switch {
 	case slices.ContainsFunc(w.Record.Quorums, func(q cluster.AckQuorum) bool { return q.K == 0 }):
 		all = append(all, cluster.ReadinessReason{Reason: cluster.Asynchronous,
 			Detail: "commits wait for no replica, so the newest transactions may exist only on the primary"})
-	case len(q.Members) == 0 && w.Settings.Alone != cluster.AloneWait:
+	case len(q.Members) == 0 && w.Settings.OnEmptyAckSet != cluster.EmptyAckSetWait:
 		all = append(all, cluster.ReadinessReason{Reason: cluster.AckSetEmpty, Node: q.Primary,
 			Detail: "no replica acknowledges commits, so the newest transactions may exist only on the primary"})
 	}
-	all = append(all, w.conditions(q.Primary, cluster.SemiSyncOff, cluster.SemiSyncStranger, cluster.HistoryChanged)...)
-	if w.fact(q.Primary).ForeignAcks.Uncompensated && w.conditions(q.Primary, cluster.SemiSyncStranger) == nil {
-		all = append(all, cluster.ReadinessReason{Reason: cluster.SemiSyncStranger, Node: q.Primary,
+	all = append(all, w.conditions(q.Primary, cluster.SemiSyncOff, cluster.SemiSyncForeignReplica, cluster.HistoryChanged)...)
+	if w.fact(q.Primary).ForeignAcks.Uncompensated && w.conditions(q.Primary, cluster.SemiSyncForeignReplica) == nil {
+		all = append(all, cluster.ReadinessReason{Reason: cluster.SemiSyncForeignReplica, Node: q.Primary,
 			Detail: "some commits may have been acknowledged only by a replica outside the cluster"})
 	}
 
@@ -149,8 +149,8 @@ func (w World) clusterRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 		}
 	}
 
-	q := o.next.Acks()
-	if len(q.Members) < q.K && (len(q.Members) > 0 || w.Settings.Alone == cluster.AloneWait) {
+	q := o.next.CurrentAckQuorum()
+	if len(q.Members) < q.K && (len(q.Members) > 0 || w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait) {
 		add(cluster.TooFewAckReplicas, "", "commits on %s would block: %d replicas would remain, and %d must acknowledge",
 			winner, len(q.Members), q.K)
 	}
@@ -161,10 +161,10 @@ func (w World) clusterRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 // only if there is no better one.
 func (w World) winnerRisks(o Outlook) []cluster.ReadinessReason {
 	winner := o.Choice.Winner
-	all := w.conditions(winner, cluster.Unfit, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
-		cluster.MisconfiguredNode, cluster.BatonRefused, cluster.ChannelOnReplica)
+	all := w.conditions(winner, cluster.UnfitAsPrimary, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
+		cluster.MisconfiguredNode, cluster.AccountRefused, cluster.ChannelOnReplica)
 	for _, check := range w.Settings.FailOverOn {
-		if s := w.fact(winner).Strained(check); s != nil {
+		if s := w.fact(winner).BreachOf(check); s != nil {
 			all = append(all, cluster.ReadinessReason{Reason: cluster.Degraded, Node: winner, Detail: s.Detail})
 		}
 	}
@@ -181,18 +181,18 @@ func (w World) catchUpRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 
 	for _, n := range o.Promised {
 		srv := s.fact(n).Server
-		if n == winner || slices.Contains(w.Record.Acks().Members, n) {
+		if n == winner || slices.Contains(w.Record.CurrentAckQuorum().Members, n) {
 			switch {
 			case srv.Replica.Broken:
 				add(cluster.ReplicaBroken, n, "it acknowledges transactions that it cannot apply: %s", srv.Replica.Error)
-			case w.Lags[n].Time > w.Settings.Handoff:
+			case w.Lags[n].Time > w.Settings.HandoffTimeout:
 				add(cluster.ReplicaLag, n, "it is more than %s behind (timing.handoff), and the failover could wait until it has caught up",
-					w.Settings.Handoff)
+					w.Settings.HandoffTimeout)
 			}
 		}
 
-		if n != winner && slices.Contains(w.Record.Acks().Members, n) {
-			if why, detail := w.sourceRisk(n, winner); why != cluster.Nothing {
+		if n != winner && slices.Contains(w.Record.CurrentAckQuorum().Members, n) {
+			if why, detail := w.sourceRisk(n, winner); why != cluster.NoReason {
 				add(why, n, "it may be the only replica with the last transaction, and %s could not fetch it: %s", winner, detail)
 			}
 		}
@@ -201,7 +201,7 @@ func (w World) catchUpRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 		if n == winner {
 			source = o.Choice.Source
 		}
-		if missing := s.fact(source).Server.Purged.Subtract(srv.Held()); !missing.IsZero() && s.alive(n, now) {
+		if missing := s.fact(source).Server.Purged.Subtract(srv.Transactions()); !missing.IsZero() && s.alive(n, now) {
 			add(cluster.BinlogPurged, source, "its binary log no longer has %s, which %s would need from it", missing, n)
 		}
 	}
@@ -212,15 +212,15 @@ func (w World) catchUpRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 func (w World) sourceRisk(member, winner cluster.NodeName) (cluster.Reason, string) {
 	source, replica := w.fact(member).Server, w.fact(winner).Server
 	node, _ := w.Settings.Node(member)
-	electable := !node.Never && w.Record.Maintained(member) == nil
+	electable := !node.NeverPromote && w.Record.MaintenanceOf(member) == nil
 	switch support := source.Connection.Support; {
 	case !source.BinLog || !source.LogUpdates:
-		return cluster.PassedNoBinLog, "it does not log what it replicates"
+		return cluster.RejectedNoBinLog, "it does not log what it replicates"
 	case !electable && candidate.DescribeOlderVersion(replica.Version, source.Version) != "":
-		return cluster.PassedNewerServer, "its server is of a newer series, and it cannot be promoted itself"
+		return cluster.RejectedNewerServer, "its server is of a newer series, and it cannot be promoted itself"
 	case replica.Connection.NeedsTLS && support == cluster.TLSNone,
-		replica.Connection.Found.Verify && support == cluster.TLSUnverified:
+		replica.Connection.BaselineTLS.Verify && support == cluster.TLSUnverified:
 		return cluster.ReplicationTLS, "its server has no certificate that the encrypted channel accepts"
 	}
-	return cluster.Nothing, ""
+	return cluster.NoReason, ""
 }

@@ -32,18 +32,18 @@ func cannotReachMembers(n cluster.NodeName, members ...cluster.NodeName) change 
 func withWitnesses(names ...cluster.NodeName) change {
 	return func(w *World) {
 		for _, n := range names {
-			w.Settings.Nodes = append(w.Settings.Nodes, cluster.Node{Name: n, Role: cluster.Witness})
-			w.Facts[n] = Seen[cluster.Fact]{Value: cluster.Fact{Node: n, Config: "c1", Mode: cluster.Active}, At: noon}
+			w.Settings.Nodes = append(w.Settings.Nodes, cluster.Node{Name: n, Role: cluster.WitnessRole})
+			w.Facts[n] = Seen[cluster.Fact]{Value: cluster.Fact{Node: n, ConfigHash: "c1", Mode: cluster.ModeActive}, At: noon}
 		}
 	}
 }
 
 // leaseKeptByNodes makes all nodes voters that reach each other.
 func leaseKeptByNodes(w *World) {
-	w.Record = w.Record.KeptBy(w.Settings.Names())
-	for _, n := range w.Settings.Names() {
+	w.Record = w.Record.WithVoters(w.Settings.NodeNames())
+	for _, n := range w.Settings.NodeNames() {
 		fact(n, func(f *cluster.Fact) {
-			f.Links = slices.DeleteFunc(w.Settings.Names(), func(m cluster.NodeName) bool { return m == n })
+			f.Links = slices.DeleteFunc(w.Settings.NodeNames(), func(m cluster.NodeName) bool { return m == n })
 		})(w)
 	}
 }
@@ -59,7 +59,7 @@ func raises(n cluster.NodeName, why cluster.Reason) change {
 }
 
 func filtered(n cluster.NodeName, filter string) change {
-	return fact(n, func(f *cluster.Fact) { f.Server.Filters, f.Server.Unfit = []string{filter}, filter })
+	return fact(n, func(f *cluster.Fact) { f.Server.Filters, f.Server.UnfitReason = []string{filter}, filter })
 }
 
 func positioned(n cluster.NodeName, executed, received string) change {
@@ -88,13 +88,13 @@ func summary(r cluster.Readiness) string {
 
 func TestAssessReadiness(t *testing.T) {
 	paused := record(func(r *cluster.Record) { r.Paused = &cluster.Pause{By: "ann"} })
-	observing := func(f *cluster.Fact) { f.Mode = cluster.Observe }
-	otherConfig := func(f *cluster.Fact) { f.Config = "c2" }
+	observing := func(f *cluster.Fact) { f.Mode = cluster.ModeObserve }
+	otherConfig := func(f *cluster.Fact) { f.ConfigHash = "c2" }
 	broken := func(f *cluster.Fact) { f.Server.Replica.Broken, f.Server.Replica.Applier = true, false }
 	purged := func(f *cluster.Fact) { f.Server.Purged = position("0-1-60") }
-	never := func(w *World) { w.Settings.Nodes[1].Never, w.Settings.Nodes[2].Never = true, true }
+	never := func(w *World) { w.Settings.Nodes[1].NeverPromote, w.Settings.Nodes[2].NeverPromote = true, true }
 	db3Down := func(w *World) { silent("db3")(w); ackSet("db2")(w) }
-	db3IsWitness := func(w *World) { w.Settings.Nodes[2].Role = cluster.Witness; ackSet("db2")(w) }
+	db3IsWitness := func(w *World) { w.Settings.Nodes[2].Role = cluster.WitnessRole; ackSet("db2")(w) }
 
 	for name, tt := range map[string]struct {
 		changes []change
@@ -105,8 +105,8 @@ func TestAssessReadiness(t *testing.T) {
 		"two servers and a witness": {[]change{db3IsWitness}, "ready db2"},
 
 		"a member does not log what it replicates": {[]change{fact("db3", func(f *cluster.Fact) { f.Server.LogUpdates = false })},
-			"at-risk db2, " + string(cluster.PassedNoBinLog) + "(db3)"},
-		"a member that is never promoted is newer": {[]change{func(w *World) { w.Settings.Nodes[2].Never = true },
+			"at-risk db2, " + string(cluster.RejectedNoBinLog) + "(db3)"},
+		"a member that is never promoted is newer": {[]change{func(w *World) { w.Settings.Nodes[2].NeverPromote = true },
 			fact("db2", func(f *cluster.Fact) { f.Server.Version = "10.11.6" }),
 			fact("db3", func(f *cluster.Fact) { f.Server.Version = "11.8.2" })}, "at-risk db2, newer-server(db3)"},
 		"a member offers no TLS": {[]change{fact("db2", func(f *cluster.Fact) { f.Server.Connection.NeedsTLS = true }),
@@ -137,7 +137,7 @@ func TestAssessReadiness(t *testing.T) {
 			"not-possible, no-lease-quorum"},
 		"one link missing among five": {[]change{withWitnesses("w1", "w2"), leaseKeptByNodes, linkedTo("db2", "db1", "db3", "w1")},
 			"at-risk db2, survivors-partitioned(db2)"},
-		"a replica cannot reach the winner's server": {[]change{sees("db3", cluster.Down, "db2")},
+		"a replica cannot reach the winner's server": {[]change{sees("db3", cluster.HealthDown, "db2")},
 			"at-risk db2, survivors-partitioned(db3)"},
 		"no store contact": {[]change{func(w *World) { w.StoreSilent = true }}, "not-possible, store-silent"},
 		"store went back":  {[]change{func(w *World) { w.WentBack = "older" }}, "not-possible, store-went-back"},
@@ -152,8 +152,8 @@ func TestAssessReadiness(t *testing.T) {
 		"switchover in progress": {[]change{phase(cluster.PhaseHandoff, 0)}, "at-risk db2, switch-in-progress"},
 		"lease not taken":        {[]change{func(w *World) { w.Lease.Holder = "" }}, "not-possible, switch-in-progress"},
 		"the cool-down does not apply to a lost host": {
-			[]change{record(func(r *cluster.Record) { r.Switches = []int64{999_999} })}, "ready db2"},
-		"hourly limit reached": {[]change{record(func(r *cluster.Record) { r.Switches = []int64{999_000, 999_100, 1_000_000} })},
+			[]change{record(func(r *cluster.Record) { r.FailoverTimes = []int64{999_999} })}, "ready db2"},
+		"hourly limit reached": {[]change{record(func(r *cluster.Record) { r.FailoverTimes = []int64{999_000, 999_100, 1_000_000} })},
 			"at-risk db2, too-many-failovers"},
 		"replicas' configurations differ":     {[]change{fact("db3", otherConfig)}, "not-possible, config-differs"},
 		"the primary's configuration differs": {[]change{fact("db1", otherConfig)}, "at-risk db2, config-differs"},
@@ -161,21 +161,21 @@ func TestAssessReadiness(t *testing.T) {
 		"one replica in maintenance":  {[]change{inMaintenance("db2")}, "ready db3"},
 		"all replicas in maintenance": {[]change{inMaintenance("db2", "db3")}, "not-possible, nobody-to-promote"},
 		"all replicas never":          {[]change{never}, "not-possible, nobody-to-promote"},
-		"a held replica outside the ack set": {[]change{fact("db2", func(f *cluster.Fact) { f.Held = "errant" }), ackSet("db3")},
+		"a held replica outside the ack set": {[]change{fact("db2", func(f *cluster.Fact) { f.HoldReason = "errant" }), ackSet("db3")},
 			"ready db3"},
-		"a held member of the ack set": {[]change{fact("db2", func(f *cluster.Fact) { f.Held = "errant" })},
+		"a held member of the ack set": {[]change{fact("db2", func(f *cluster.Fact) { f.HoldReason = "errant" })},
 			"not-possible lossy, awaiting-promises"},
 		"the only replica is broken":     {[]change{db3IsWitness, fact("db2", broken)}, "not-possible, nobody-to-promote"},
 		"a broken member of the ack set": {[]change{fact("db2", broken)}, "at-risk db3, replication-broken(db2)"},
 		"the winner's disk is full":      {[]change{raises("db2", cluster.DiskUnfit)}, "at-risk db2, disk-unfit(db2)"},
-		"no replica would remain to acknowledge": {[]change{db3IsWitness, func(w *World) { w.Settings.Alone = cluster.AloneWait }},
+		"no replica would remain to acknowledge": {[]change{db3IsWitness, func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait }},
 			"at-risk db2, too-few-ack-replicas"},
 
 		"asynchronous": {[]change{record(func(r *cluster.Record) { r.Quorums = []cluster.AckQuorum{{Epoch: 5, Primary: "db1"}} })},
 			"at-risk db2 lossy, asynchronous"},
 		"empty ack set":             {[]change{ackSet()}, "not-possible lossy, awaiting-promises, ack-set-empty(db1)"},
 		"semi-sync off":             {[]change{raises("db1", cluster.SemiSyncOff)}, "at-risk db2 lossy, semi-sync-off(db1)"},
-		"foreign semi-sync replica": {[]change{raises("db1", cluster.SemiSyncStranger)}, "at-risk db2 lossy, semi-sync-stranger(db1)"},
+		"foreign semi-sync replica": {[]change{raises("db1", cluster.SemiSyncForeignReplica)}, "at-risk db2 lossy, semi-sync-stranger(db1)"},
 		"foreign replica gone, its commits not yet replicated": {
 			[]change{fact("db1", func(f *cluster.Fact) { f.ForeignAcks.Uncompensated = true })}, "at-risk db2 lossy, semi-sync-stranger(db1)"},
 		"foreign replica compensated": {[]change{fact("db1", func(f *cluster.Fact) { f.ForeignAcks.Count = 1 })}, "ready db2"},
@@ -201,7 +201,7 @@ func TestAssessReadiness(t *testing.T) {
 			func(w *World) { w.Lags = map[cluster.NodeName]cluster.Lag{"db3": {Known: true, Time: time.Hour}} }}, "at-risk db2, replica-lag(db3)"},
 		"a lag within timing.handoff": {
 			[]change{func(w *World) {
-				w.Lags = map[cluster.NodeName]cluster.Lag{"db3": {Known: true, Time: w.Settings.Handoff}}
+				w.Lags = map[cluster.NodeName]cluster.Lag{"db3": {Known: true, Time: w.Settings.HandoffTimeout}}
 			}}, "ready db2"},
 		"the newer reading of two current replicas does not decide": {[]change{positioned("db3", "0-1-120", "0-1-120"),
 			func(w *World) { w.PrimaryHad.Recently = position("0-1-90") }}, "ready db2"},
@@ -214,7 +214,7 @@ func TestAssessReadiness(t *testing.T) {
 			if summary(got) != tt.want {
 				t.Errorf("got  %s\nwant %s\n%+v", summary(got), tt.want, got)
 			}
-			for _, n := range w.Settings.Names() {
+			for _, n := range w.Settings.NodeNames() {
 				if w.Facts[n].AgeUnknown {
 					continue // it is down
 				}

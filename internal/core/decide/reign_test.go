@@ -29,10 +29,10 @@ func TestTheAckSetOfANewTerm(t *testing.T) {
 			[]cluster.NodeName{"db3"}},
 		"one is held": {
 			newWorld(electingAfterDb1, blameless, promise("db1", "0-1-100"),
-				fact("db3", func(f *cluster.Fact) { f.Held = "errant" })), []cluster.NodeName{"db2"}},
+				fact("db3", func(f *cluster.Fact) { f.HoldReason = "errant" })), []cluster.NodeName{"db2"}},
 		"one only observes": {
 			newWorld(electingAfterDb1, blameless, promise("db1", "0-1-100"),
-				fact("db3", func(f *cluster.Fact) { f.Mode = cluster.Observe })), []cluster.NodeName{"db2"}},
+				fact("db3", func(f *cluster.Fact) { f.Mode = cluster.ModeObserve })), []cluster.NodeName{"db2"}},
 		"one had left the set before": {newWorld(electingAfterDb1, blameless, promise("db1", "0-1-100"),
 			record(func(r *cluster.Record) {
 				r.Quorums = []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1}}
@@ -43,7 +43,7 @@ func TestTheAckSetOfANewTerm(t *testing.T) {
 			if out.Next == nil || out.Next.Primary != "db1" {
 				t.Fatalf("db1 was not elected: %s %s", out.Why, out.Detail)
 			}
-			if got := out.Next.Acks().Members; !slices.Equal(got, tt.want) {
+			if got := out.Next.CurrentAckQuorum().Members; !slices.Equal(got, tt.want) {
 				t.Errorf("the ack set is %v, want %v", got, tt.want)
 			}
 		})

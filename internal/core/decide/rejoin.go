@@ -33,7 +33,7 @@ func PlanRejoin(w World, q cluster.Request, now cluster.Instant) RejoinPlan {
 	}
 	f := w.fact(q.Node)
 	if p.Method == "" && p.Cause != "" {
-		p.Method = cluster.Reclone
+		p.Method = cluster.RejoinReclone
 	}
 	if p.Method == "" {
 		if f.Errant.IsZero() {
@@ -44,15 +44,15 @@ func PlanRejoin(w World, q cluster.Request, now cluster.Instant) RejoinPlan {
 	}
 
 	switch p.Method {
-	case cluster.Hold:
-	case cluster.Rewind:
+	case cluster.RejoinHold:
+	case cluster.RejoinRewind:
 		p.Refused = w.mayRewind(q, f)
 		if !f.Errant.IsZero() {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("it has %s", f.Lost))
+			p.Warnings = append(p.Warnings, fmt.Sprintf("it has %s", f.ErrantReport))
 		}
-	case cluster.AsIs:
+	case cluster.RejoinAsIs:
 		w.planAsIs(&p)
-	case cluster.Reclone:
+	case cluster.RejoinReclone:
 		w.planReclone(q, now, &p)
 	default:
 		p.Refused = fmt.Sprintf("there is no way to rejoin that is called %q: use rewind, reclone or hold", p.Method)
@@ -65,23 +65,23 @@ func PlanRejoin(w World, q cluster.Request, now cluster.Instant) RejoinPlan {
 func (w World) mayRejoin(q cluster.Request, now cluster.Instant) string {
 	r := w.Record
 	n, ok := w.Settings.Node(q.Node)
-	toElect := r.Phase == cluster.PhaseElecting && q.Method == cluster.Rewind // what it has may be needed
+	toElect := r.Phase == cluster.PhaseElecting && q.Method == cluster.RejoinRewind // what it has may be needed
 	switch {
-	case !ok || n.Role != cluster.Data:
+	case !ok || n.Role != cluster.DataRole:
 		return fmt.Sprintf("%q is no data node of this cluster; there are %s", q.Node, list(w.Settings.DataNodes()))
 	case q.Node == r.Primary:
 		return fmt.Sprintf("%s is the primary: its data is the data of the cluster, and there is nothing that it could rejoin. Hand the role over first (baton switchover)", q.Node)
-	case q.Method == cluster.Hold:
+	case q.Method == cluster.RejoinHold:
 		return "" // that is always possible
 	case r.Phase == cluster.PhaseElecting && !toElect:
 		return fmt.Sprintf("a primary is being elected (epoch %d): wait for it to end. If nobody can take over, baton rejoin NODE --rewind makes a held server fit for it, and baton failover --force decides it", r.Epoch)
 	case r.Phase != cluster.PhaseSteady && !toElect:
 		return fmt.Sprintf("a switch is going on (%s at epoch %d): wait for it to end", r.Phase, r.Epoch)
-	case r.Rejoin != nil && !r.Rejoin.Left(w.fact(r.Rejoin.Node)):
+	case r.Rejoin != nil && !r.Rejoin.IsDoneOnHost(w.fact(r.Rejoin.Node)):
 		return fmt.Sprintf("one rejoin at a time: there is the %s. Wait for it to end (baton status), or call it off (baton rejoin %s --hold)", r.Rejoin, r.Rejoin.Node)
 	case r.Paused != nil:
 		return "the cluster is paused, so the node would not follow afterwards: baton resume first"
-	case r.Maintained(q.Node) != nil:
+	case r.MaintenanceOf(q.Node) != nil:
 		return fmt.Sprintf("somebody works on %s, and it is left alone: baton maintenance %s off first", q.Node, q.Node)
 	case !w.fresh(q.Node, now, w.staleAfter()):
 		return fmt.Sprintf("nothing is heard of the agent of %s, which would have to do it: start it (systemctl start baton)",
@@ -90,7 +90,7 @@ func (w World) mayRejoin(q cluster.Request, now cluster.Instant) string {
 		return fmt.Sprintf("the agent of %s only observes: write mode: active into its file and restart it", q.Node)
 	case w.channelObstacle(q.Node) != "":
 		return w.channelObstacle(q.Node)
-	case !toElect && w.fact(r.Primary).Serving != r.Epoch:
+	case !toElect && w.fact(r.Primary).ServingEpoch != r.Epoch:
 		return fmt.Sprintf("%s does not serve now, so there is nobody to follow: see `baton status`", r.Primary)
 	}
 
@@ -99,13 +99,13 @@ func (w World) mayRejoin(q cluster.Request, now cluster.Instant) string {
 
 // rejoinPolicy is the way back that the configuration has for a diverged server.
 func (w World) rejoinPolicy(f cluster.Fact) cluster.RejoinMethod {
-	if f.Lost.Harmless && f.Lost.Undoable {
-		return cluster.Rewind // nothing of anybody's is lost, and nothing is there to be looked at
+	if f.ErrantReport.NoDataChanged && f.ErrantReport.Undoable {
+		return cluster.RejoinRewind // nothing of anybody's is lost, and nothing is there to be looked at
 	}
-	if f.Lost.Unacknowledged {
-		return cmp.Or(w.Settings.Rejoin.Unacknowledged, cluster.Hold)
+	if f.ErrantReport.Unacknowledged {
+		return cmp.Or(w.Settings.Rejoin.Unacknowledged, cluster.RejoinHold)
 	}
-	return cmp.Or(w.Settings.Rejoin.Acknowledged, cluster.Hold)
+	return cmp.Or(w.Settings.Rejoin.Acknowledged, cluster.RejoinHold)
 }
 
 // mayRewind says why what only a node's server has cannot be undone; empty if it
@@ -115,19 +115,19 @@ func (w World) mayRewind(q cluster.Request, f cluster.Fact) string {
 	switch {
 	case w.whyOnlyCopy(q.Node) != "":
 		return fmt.Sprintf("a rewind could delete rows that the primary has, because %s. So %s", w.whyOnlyCopy(q.Node), instead)
-	case f.Errant.IsZero() && f.Held == "":
+	case f.Errant.IsZero() && f.HoldReason == "":
 		return fmt.Sprintf("%s has nothing that the primary lacks, so there is nothing to undo", q.Node)
 	case f.Server.Flavor == "mysql":
 		return "MySQL cannot undo transactions: " + instead
 	case f.Errant.IsZero():
 		return ""
-	case f.Lost.See == "" && f.Lost.InTheWay == "":
+	case f.ErrantReport.ReportPath == "" && f.ErrantReport.UndoObstacle == "":
 		return fmt.Sprintf("its agent is still writing down what %s did: ask again in a moment", f.Errant)
 	case !w.unaudited(q.Node).IsZero():
 		return fmt.Sprintf("%s was written on %s after its last audit: stop the writes there, and try again in a few seconds",
 			w.unaudited(q.Node), q.Node)
-	case !f.Lost.Undoable:
-		return fmt.Sprintf("they cannot be undone: %s. So %s", f.Lost.InTheWay, instead)
+	case !f.ErrantReport.Undoable:
+		return fmt.Sprintf("they cannot be undone: %s. So %s", f.ErrantReport.UndoObstacle, instead)
 	}
 	return ""
 }
@@ -137,9 +137,9 @@ func (w World) mayRewind(q cluster.Request, f cluster.Fact) string {
 func rejoinByPolicy(w World, now cluster.Instant) Outcome {
 	for _, n := range w.Settings.DataNodes() {
 		f := w.fact(n)
-		copied := n != w.Record.Primary && w.Record.CannotFollow(f.Server) != "" &&
-			w.Settings.Rejoin.Unacknowledged == cluster.Reclone
-		if f.Errant.IsZero() && !copied || !f.Errant.IsZero() && f.Lost.See == "" || slices.Contains(w.Record.Held, n) {
+		copied := n != w.Record.Primary && w.Record.RecloneReason(f.Server) != "" &&
+			w.Settings.Rejoin.Unacknowledged == cluster.RejoinReclone
+		if f.Errant.IsZero() && !copied || !f.Errant.IsZero() && f.ErrantReport.ReportPath == "" || slices.Contains(w.Record.HeldNodes, n) {
 			continue
 		}
 		if w.whyOnlyCopy(n) != "" {
@@ -150,11 +150,11 @@ func rejoinByPolicy(w World, now cluster.Instant) Outcome {
 		}
 		q := cluster.Request{ID: fmt.Sprintf("policy-%d-%s", w.RecordRev, n), Kind: cluster.RequestRejoin, Node: n}
 		p, why := PlanRejoin(w, q, now), "as the configuration says"
-		if p.Method == cluster.Hold && w.lastSuccessor(n) {
-			q.Method = cluster.Rewind
+		if p.Method == cluster.RejoinHold && w.lastSuccessor(n) {
+			q.Method = cluster.RejoinRewind
 			p, why = PlanRejoin(w, q, now), "as nobody else could take over"
 		}
-		if p.Refused != "" || p.Method == cluster.Hold {
+		if p.Refused != "" || p.Method == cluster.RejoinHold {
 			continue
 		}
 		next := w.Record
@@ -173,11 +173,11 @@ func rejoinByPolicy(w World, now cluster.Instant) Outcome {
 func (w World) lastSuccessor(n cluster.NodeName) bool {
 	r := w.Record
 	node, _ := w.Settings.Node(n)
-	lossless := w.Settings.Durability == cluster.Lossless && r.Forced == 0 && // no client's write was ever left behind
-		!w.fact(n).Lost.ForeignAcks
-	return lossless && !node.Never && n != r.Previous && w.originatedErrant(n) && !slices.ContainsFunc(w.Settings.Nodes, func(o cluster.Node) bool {
-		return o.Role == cluster.Data && !o.Never && o.Name != n && o.Name != r.Primary &&
-			w.fact(o.Name).Errant.IsZero() && w.fact(o.Name).Held == ""
+	lossless := w.Settings.Durability == cluster.Lossless && r.ForcedEpoch == 0 && // no client's write was ever left behind
+		!w.fact(n).ErrantReport.ForeignAcks
+	return lossless && !node.NeverPromote && n != r.Previous && w.originatedErrant(n) && !slices.ContainsFunc(w.Settings.Nodes, func(o cluster.Node) bool {
+		return o.Role == cluster.DataRole && !o.NeverPromote && o.Name != n && o.Name != r.Primary &&
+			w.fact(o.Name).Errant.IsZero() && w.fact(o.Name).HoldReason == ""
 	})
 }
 
@@ -202,16 +202,16 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 			w.Record.Primary, q.Node))
 	}
 
-	acks := w.Record.Acks().Members
+	acks := w.Record.CurrentAckQuorum().Members
 	if w.Record.IsOutdated(q.Node) && p.Donor == w.Record.Primary && len(acks) == 0 &&
-		w.Settings.Durability == cluster.Lossless && w.Settings.Alone == cluster.AloneWait {
+		w.Settings.Durability == cluster.Lossless && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
 		p.Refused = fmt.Sprintf("commits on %s wait for a replica (durability.alone: wait), and such a server cannot be copied: "+
 			"set durability.alone to continue until the repair is complete", p.Donor)
 		return
 	}
 	if w.Settings.Durability == cluster.Lossless && slices.Contains(acks, q.Node) &&
 		len(acks) == 1 && !w.standIn(q.Node, now) {
-		if w.Settings.Alone == cluster.AloneWait {
+		if w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
 			p.Refused = fmt.Sprintf("%s is the only one that acknowledges, and commits wait for it (durability.alone: wait): bring another replica back first", q.Node)
 			return
 		}
@@ -240,7 +240,7 @@ func (w World) donor(q cluster.Request, now cluster.Instant) (donor cluster.Node
 		switch {
 		case n == q.Node:
 			return "it is the one that gets the data"
-		case node.Role != cluster.Data:
+		case node.Role != cluster.DataRole:
 			return "it has no data"
 		case !w.alive(n, now):
 			return "its server or its agent is not well"
@@ -248,7 +248,7 @@ func (w World) donor(q cluster.Request, now cluster.Instant) (donor cluster.Node
 			return fmt.Sprintf("it does not replicate from %s", r.Primary)
 		case w.observes(n):
 			return "its agent only observes"
-		case f.Held != "" || !f.Errant.IsZero():
+		case f.HoldReason != "" || !f.Errant.IsZero():
 			return "it is held itself"
 		}
 		return ""
@@ -277,8 +277,8 @@ func (w World) donor(q cluster.Request, now cluster.Instant) (donor cluster.Node
 	self, _ := w.Settings.Node(q.Node)
 	cost := func(n cluster.NodeName) [4]int {
 		node, _ := w.Settings.Node(n)
-		return [4]int{yes(n == r.Primary), yes(!node.Never),
-			yes(slices.Contains(r.Acks().Members, n)), yes(node.Site != self.Site)}
+		return [4]int{yes(n == r.Primary), yes(!node.NeverPromote),
+			yes(slices.Contains(r.CurrentAckQuorum().Members, n)), yes(node.Site != self.Site)}
 	}
 
 	best := slices.MinFunc(able, func(a, b cluster.NodeName) int {
@@ -327,8 +327,8 @@ func rejoin(w World, q cluster.Request, now cluster.Instant) Outcome {
 		return refuse(q, p.Refused)
 	}
 	next := w.Record
-	next.Held = slices.DeleteFunc(slices.Clone(next.Held), func(n cluster.NodeName) bool { return n == q.Node })
-	if p.Method == cluster.Hold {
+	next.HeldNodes = slices.DeleteFunc(slices.Clone(next.HeldNodes), func(n cluster.NodeName) bool { return n == q.Node })
+	if p.Method == cluster.RejoinHold {
 		return carriedOut(q, hold(next, q))
 	}
 	next.Rejoin = &cluster.Rejoin{ID: q.ID, Node: q.Node, Method: p.Method, Donor: p.Donor,
@@ -341,14 +341,14 @@ func rejoin(w World, q cluster.Request, now cluster.Instant) Outcome {
 func hold(next cluster.Record, q cluster.Request) Outcome {
 	detail := fmt.Sprintf("%s is left as it is, asked by %s", q.Node, q.By)
 	if j := next.RejoinOf(q.Node); j != nil {
-		next.Rejoined = &cluster.Rejoined{ID: j.ID, Node: j.Node, Method: j.Method, Failed: "called off by " + q.By}
+		next.Rejoined = &cluster.FinishedRejoin{ID: j.ID, Node: j.Node, Method: j.Method, Failed: "called off by " + q.By}
 		next.Rejoin = nil
 		detail += "; its " + string(j.Method) + " is called off"
 	} else {
-		next.Rejoined = &cluster.Rejoined{ID: q.ID, Node: q.Node, Method: cluster.Hold}
+		next.Rejoined = &cluster.FinishedRejoin{ID: q.ID, Node: q.Node, Method: cluster.RejoinHold}
 	}
-	next.Held = append(next.Held, q.Node)
-	slices.Sort(next.Held)
+	next.HeldNodes = append(next.HeldNodes, q.Node)
+	slices.Sort(next.HeldNodes)
 	return swap(next, next.Reason, next.Detail).because(cluster.RejoinHeld, detail)
 }
 
@@ -356,7 +356,7 @@ func hold(next cluster.Record, q cluster.Request) Outcome {
 // have to acknowledge, to get back what it lost itself before.
 func (w World) rejoins(n cluster.NodeName) bool {
 	j := w.Record.RejoinOf(n)
-	return j != nil && !j.Left(w.fact(n))
+	return j != nil && !j.IsDoneOnHost(w.fact(n))
 }
 
 // arrived ends the rejoin of whoever takes the role. Left as it is, it would go on once that
@@ -368,24 +368,24 @@ func (w World) arrived(next cluster.Record) cluster.Record {
 		return next
 	}
 	res := cluster.RejoinResult{Detail: "it has taken the role: its data is that of the cluster now"}
-	if f := w.fact(j.Node); j.Left(f) {
-		res = *f.Rejoined
+	if f := w.fact(j.Node); j.IsDoneOnHost(f) {
+		res = *f.RejoinResult
 	}
 	next.Rejoin = nil
-	next.Rejoined = &cluster.Rejoined{ID: j.ID, Node: j.Node, Method: j.Method, Failed: res.Failed, Detail: res.Detail}
+	next.Rejoined = &cluster.FinishedRejoin{ID: j.ID, Node: j.Node, Method: j.Method, Failed: res.Failed, Detail: res.Detail}
 	return next
 }
 
 // rejoinOver ends a rejoin whose node follows, or says that it has failed.
 func rejoinOver(w World, now cluster.Instant) Outcome {
 	j := w.Record.Rejoin
-	if j == nil || !j.Left(w.fact(j.Node)) {
+	if j == nil || !j.IsDoneOnHost(w.fact(j.Node)) {
 		return Outcome{}
 	}
-	res := *w.fact(j.Node).Rejoined
-	undone := res.Failed == "" && j.Method == cluster.Rewind
+	res := *w.fact(j.Node).RejoinResult
+	undone := res.Failed == "" && j.Method == cluster.RejoinRewind
 	if res.Failed == "" && !w.follows(j.Node, now) && j.Node != w.Record.Primary {
-		why := w.Record.CannotFollow(w.fact(j.Node).Server)
+		why := w.Record.RecloneReason(w.fact(j.Node).Server)
 		if why == "" {
 			return Outcome{}
 		}
@@ -394,14 +394,14 @@ func rejoinOver(w World, now cluster.Instant) Outcome {
 
 	next := w.Record
 	next.Rejoin = nil
-	next.Rejoined = &cluster.Rejoined{ID: j.ID, Node: j.Node, Method: j.Method, Failed: res.Failed, Detail: res.Detail}
+	next.Rejoined = &cluster.FinishedRejoin{ID: j.ID, Node: j.Node, Method: j.Method, Failed: res.Failed, Detail: res.Detail}
 	why, detail := cluster.RejoinEnded, fmt.Sprintf("%s is back (%s)", j.Node, j.Method)
 	if res.Failed != "" {
 		why, detail = cluster.RejoinFailed, fmt.Sprintf("%s: %s", j, res.Failed)
 		interrupted := j.Donor != "" && !w.alive(j.Donor, now) // another one may give its data
-		if j.By == "" && !undone && !interrupted && !slices.Contains(next.Held, j.Node) {
-			next.Held = append(slices.Clone(next.Held), j.Node) // it would come to the same again
-			slices.Sort(next.Held)
+		if j.By == "" && !undone && !interrupted && !slices.Contains(next.HeldNodes, j.Node) {
+			next.HeldNodes = append(slices.Clone(next.HeldNodes), j.Node) // it would come to the same again
+			slices.Sort(next.HeldNodes)
 		}
 	}
 	return swap(next, w.Record.Reason, w.Record.Detail).because(why, detail)

@@ -13,10 +13,10 @@ import (
 func diverged(n cluster.NodeName) change {
 	return func(w *World) {
 		fact(n, func(f *cluster.Fact) {
-			f.Errant, f.Held = position("0-3-101"), "it has transactions that the primary does not: 0-3-101"
+			f.Errant, f.HoldReason = position("0-3-101"), "it has transactions that the primary does not: 0-3-101"
 			f.Server.ID, f.Server.Replica = uint32(n[len(n)-1]-'0'), cluster.ReplicaFact{}
 		})(w)
-		acknowledgedBy(slices.DeleteFunc(slices.Clone(w.Record.Acks().Members),
+		acknowledgedBy(slices.DeleteFunc(slices.Clone(w.Record.CurrentAckQuorum().Members),
 			func(m cluster.NodeName) bool { return m == n })...)(w)
 	}
 }
@@ -29,7 +29,7 @@ func acknowledgedBy(nodes ...cluster.NodeName) change {
 
 func rejoins(n cluster.NodeName) change {
 	return record(func(r *cluster.Record) {
-		r.Rejoin = &cluster.Rejoin{ID: "r0", Node: n, Method: cluster.Reclone, Donor: "db2", By: "bob"}
+		r.Rejoin = &cluster.Rejoin{ID: "r0", Node: n, Method: cluster.RejoinReclone, Donor: "db2", By: "bob"}
 	})
 }
 
@@ -39,7 +39,7 @@ func purged(n cluster.NodeName) change {
 		fact(n, func(f *cluster.Fact) {
 			f.Server.Replica = cluster.ReplicaFact{Source: "db1", Error: "1236", Purged: true}
 		})(w)
-		acknowledgedBy(slices.DeleteFunc(slices.Clone(w.Record.Acks().Members),
+		acknowledgedBy(slices.DeleteFunc(slices.Clone(w.Record.CurrentAckQuorum().Members),
 			func(m cluster.NodeName) bool { return m == n })...)(w)
 	}
 }
@@ -57,8 +57,8 @@ func TestWhoMayRejoinAndHow(t *testing.T) {
 	drop := func(q *cluster.Request) { q.Drop = true }
 	from := func(n cluster.NodeName) func(*cluster.Request) { return func(q *cluster.Request) { q.To = n } }
 	fourth := func(w *World) { // db4 has never been part of it
-		w.Settings.Nodes = append(slices.Clone(w.Settings.Nodes), cluster.Node{Name: "db4", Role: cluster.Data})
-		w.Facts["db4"] = Seen[cluster.Fact]{Value: cluster.Fact{Node: "db4", Agent: "a4", Mode: cluster.Active, Epoch: 5,
+		w.Settings.Nodes = append(slices.Clone(w.Settings.Nodes), cluster.Node{Name: "db4", Role: cluster.DataRole})
+		w.Facts["db4"] = Seen[cluster.Fact]{Value: cluster.Fact{Node: "db4", Agent: "a4", Mode: cluster.ModeActive, Epoch: 5,
 			Server: cluster.ServerFact{State: cluster.ServerStopped}}, At: noon}
 	}
 
@@ -67,70 +67,70 @@ func TestWhoMayRejoinAndHow(t *testing.T) {
 		want    string // the rejoin that begins; empty: none
 		refused string // a part of why not
 	}{
-		"a diverged replica gets the data of the other one": {newWorld(diverged("db3"), ask("db3", cluster.Reclone)),
+		"a diverged replica gets the data of the other one": {newWorld(diverged("db3"), ask("db3", cluster.RejoinReclone)),
 			"reclone of db3 from db2, asked by alice", ""},
 		"the only other server is the primary": {
-			newWorld(diverged("db3"), silent("db2"), ask("db3", cluster.Reclone)),
+			newWorld(diverged("db3"), silent("db2"), ask("db3", cluster.RejoinReclone)),
 			"reclone of db3 from db1, asked by alice", ""},
 		"the donor that was named": {
-			newWorld(diverged("db3"), ask("db3", cluster.Reclone, from("db1"))), "reclone of db3 from db1, asked by alice", ""},
-		"a new node whose server does not run yet": {newWorld(fourth, ask("db4", cluster.Reclone)),
+			newWorld(diverged("db3"), ask("db3", cluster.RejoinReclone, from("db1"))), "reclone of db3 from db1, asked by alice", ""},
+		"a new node whose server does not run yet": {newWorld(fourth, ask("db4", cluster.RejoinReclone)),
 			"reclone of db4 from db2, asked by alice", ""},
-		"a replica that is well, if a person wants it": {newWorld(ask("db3", cluster.Reclone)),
+		"a replica that is well, if a person wants it": {newWorld(ask("db3", cluster.RejoinReclone)),
 			"reclone of db3 from db2, asked by alice", ""},
 		"the last one that acknowledges, by force": {
-			newWorld(acknowledgedBy("db3"), ask("db3", cluster.Reclone, force)), "reclone of db3 from db2, asked by alice", ""},
+			newWorld(acknowledgedBy("db3"), ask("db3", cluster.RejoinReclone, force)), "reclone of db3 from db2, asked by alice", ""},
 		"one that was to be left as it is": {
-			newWorld(diverged("db3"), record(func(r *cluster.Record) { r.Held = []cluster.NodeName{"db3"} }),
-				ask("db3", cluster.Reclone)), "reclone of db3 from db2, asked by alice", ""},
+			newWorld(diverged("db3"), record(func(r *cluster.Record) { r.HeldNodes = []cluster.NodeName{"db3"} }),
+				ask("db3", cluster.RejoinReclone)), "reclone of db3 from db2, asked by alice", ""},
 
 		"one that can never follow again, on one word": {newWorld(purged("db3"), ask("db3", "")),
 			"reclone of db3 from db2, asked by alice", ""},
 
-		"not a node that there is not":       {newWorld(ask("db9", cluster.Reclone)), "", "no data node"},
-		"not the primary":                    {newWorld(ask("db1", cluster.Reclone)), "", "baton switchover"},
-		"not the primary, whatever is asked": {newWorld(ask("db1", cluster.Hold)), "", "baton switchover"},
-		"not while another one does": {newWorld(diverged("db3"), rejoins("db2"), ask("db3", cluster.Reclone)),
+		"not a node that there is not":       {newWorld(ask("db9", cluster.RejoinReclone)), "", "no data node"},
+		"not the primary":                    {newWorld(ask("db1", cluster.RejoinReclone)), "", "baton switchover"},
+		"not the primary, whatever is asked": {newWorld(ask("db1", cluster.RejoinHold)), "", "baton switchover"},
+		"not while another one does": {newWorld(diverged("db3"), rejoins("db2"), ask("db3", cluster.RejoinReclone)),
 			"", "baton rejoin db2 --hold"},
 		"not the same one twice": {
-			newWorld(diverged("db3"), rejoins("db3"), ask("db3", cluster.Reclone)), "", "one rejoin at a time"},
+			newWorld(diverged("db3"), rejoins("db3"), ask("db3", cluster.RejoinReclone)), "", "one rejoin at a time"},
 		"not during a switch": {
-			newWorld(electingAfterDb1, ask("db3", cluster.Reclone, func(q *cluster.Request) { q.Epoch = 6 })), "",
+			newWorld(electingAfterDb1, ask("db3", cluster.RejoinReclone, func(q *cluster.Request) { q.Epoch = 6 })), "",
 			"wait for it to end"},
 		"not in a cluster that one did not see": {
-			newWorld(ask("db3", cluster.Reclone, func(q *cluster.Request) { q.Epoch = 4 })), "", "look again"},
+			newWorld(ask("db3", cluster.RejoinReclone, func(q *cluster.Request) { q.Epoch = 4 })), "", "look again"},
 		"not in a pause": {
 			newWorld(diverged("db3"), record(func(r *cluster.Record) { r.Paused = &cluster.Pause{} }),
-				ask("db3", cluster.Reclone)), "", "baton resume"},
-		"not while somebody works on it": {newWorld(inMaintenance("db3"), ask("db3", cluster.Reclone)),
+				ask("db3", cluster.RejoinReclone)), "", "baton resume"},
+		"not while somebody works on it": {newWorld(inMaintenance("db3"), ask("db3", cluster.RejoinReclone)),
 			"", "baton maintenance db3 off"},
 		"not without its agent": {
-			newWorld(silent("db3"), ask("db3", cluster.Reclone)), "", "nothing is heard"},
+			newWorld(silent("db3"), ask("db3", cluster.RejoinReclone)), "", "nothing is heard"},
 		"not if its agent only observes": {
-			newWorld(fact("db3", func(f *cluster.Fact) { f.Mode = cluster.Observe }), ask("db3", cluster.Reclone)), "",
+			newWorld(fact("db3", func(f *cluster.Fact) { f.Mode = cluster.ModeObserve }), ask("db3", cluster.RejoinReclone)), "",
 			"only observes"},
 		"not the last one that acknowledges": {
-			newWorld(acknowledgedBy("db3"), ask("db3", cluster.Reclone)), "", "--force"},
+			newWorld(acknowledgedBy("db3"), ask("db3", cluster.RejoinReclone)), "", "--force"},
 		"nor if commits would wait for it": {
-			newWorld(acknowledgedBy("db3"), func(w *World) { w.Settings.Alone = cluster.AloneWait },
-				ask("db3", cluster.Reclone, force)), "", "durability.alone: wait"},
-		"not from itself": {newWorld(diverged("db3"), ask("db3", cluster.Reclone, from("db3"))), "",
+			newWorld(acknowledgedBy("db3"), func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait },
+				ask("db3", cluster.RejoinReclone, force)), "", "durability.alone: wait"},
+		"not from itself": {newWorld(diverged("db3"), ask("db3", cluster.RejoinReclone, from("db3"))), "",
 			"the one that gets the data"},
 		"not from one that is held, too": {
-			newWorld(diverged("db3"), diverged("db2"), ask("db3", cluster.Reclone, from("db2"))), "", "db2 cannot give"},
+			newWorld(diverged("db3"), diverged("db2"), ask("db3", cluster.RejoinReclone, from("db2"))), "", "db2 cannot give"},
 		"not from nobody": {
-			newWorld(diverged("db3"), ask("db3", cluster.Reclone, from("db9"))), "", "no data node"},
+			newWorld(diverged("db3"), ask("db3", cluster.RejoinReclone, from("db9"))), "", "no data node"},
 		"not if its only copy would be lost": {
-			newWorld(diverged("db3"), ask("db3", cluster.Reclone, drop)), "", "--drop-old"},
-		"nothing to undo": {newWorld(ask("db3", cluster.Rewind)), "", "nothing to undo"},
+			newWorld(diverged("db3"), ask("db3", cluster.RejoinReclone, drop)), "", "--drop-old"},
+		"nothing to undo": {newWorld(ask("db3", cluster.RejoinRewind)), "", "nothing to undo"},
 		"MySQL cannot undo": {
 			newWorld(diverged("db3"), fact("db3", func(f *cluster.Fact) { f.Server.Flavor = "mysql" }),
-				ask("db3", cluster.Rewind)), "", "--reclone"},
+				ask("db3", cluster.RejoinRewind)), "", "--reclone"},
 		"no way of that name": {newWorld(diverged("db3"), ask("db3", "pray")),
 			"", "rewind, reclone or hold"},
 		"one that follows needs no way back": {newWorld(ask("db3", "")), "", "follows by itself"},
 		"nobody is there while the primary is out": {
-			newWorld(diverged("db3"), fact("db1", func(f *cluster.Fact) { f.Serving = 0 }), ask("db3", cluster.Reclone)), "",
+			newWorld(diverged("db3"), fact("db1", func(f *cluster.Fact) { f.ServingEpoch = 0 }), ask("db3", cluster.RejoinReclone)), "",
 			"does not serve"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -145,7 +145,7 @@ func TestWhoMayRejoinAndHow(t *testing.T) {
 				!slices.Equal(out.Done, []string{"r1"}) || out.Next.Epoch != 5 {
 				t.Fatalf("refused %+v, next %+v", out.Refused, out.Next)
 			}
-			if slices.Contains(out.Next.Held, tt.world.Requests[0].Value.Node) {
+			if slices.Contains(out.Next.HeldNodes, tt.world.Requests[0].Value.Node) {
 				t.Error("it is still to be left as it is")
 			}
 		})
@@ -153,10 +153,10 @@ func TestWhoMayRejoinAndHow(t *testing.T) {
 }
 
 func TestAHeldNodeIsLeftAloneAndItsRejoinIsCalledOff(t *testing.T) {
-	q := cluster.Request{Kind: cluster.RequestRejoin, Node: "db3", Method: cluster.Hold}
+	q := cluster.Request{Kind: cluster.RequestRejoin, Node: "db3", Method: cluster.RejoinHold}
 	out := Next(newWorld(diverged("db3"), rejoins("db3"), asked(q)), noon)
 	if out.Next == nil || out.Next.Rejoin != nil || out.Why != cluster.RejoinHeld ||
-		!slices.Equal(out.Next.Held, []cluster.NodeName{"db3"}) ||
+		!slices.Equal(out.Next.HeldNodes, []cluster.NodeName{"db3"}) ||
 		out.Next.Rejoined == nil || out.Next.Rejoined.ID != "r0" || !strings.Contains(out.Next.Rejoined.Failed, "alice") {
 		t.Errorf("%s, %+v", out.Why, out.Next)
 	}
@@ -168,9 +168,9 @@ func TestAHeldNodeIsLeftAloneAndItsRejoinIsCalledOff(t *testing.T) {
 
 func TestARejoinEndsWhenTheNodeFollowsOrHasFailed(t *testing.T) {
 	says := func(failed string) change {
-		return fact("db3", func(f *cluster.Fact) { f.Rejoined = &cluster.RejoinResult{ID: "r0", Failed: failed} })
+		return fact("db3", func(f *cluster.Fact) { f.RejoinResult = &cluster.RejoinResult{ID: "r0", Failed: failed} })
 	}
-	ended := func(w World) *cluster.Rejoined {
+	ended := func(w World) *cluster.FinishedRejoin {
 		if out := Next(w, noon); out.Next != nil && out.Next.Rejoin == nil {
 			return out.Next.Rejoined
 		}
@@ -181,7 +181,7 @@ func TestARejoinEndsWhenTheNodeFollowsOrHasFailed(t *testing.T) {
 		t.Errorf("the node has not said anything: %+v", got)
 	}
 	if got := ended(newWorld(rejoins("db3"), fact("db3",
-		func(f *cluster.Fact) { f.Rejoined = &cluster.RejoinResult{ID: "an older one"} }))); got != nil {
+		func(f *cluster.Fact) { f.RejoinResult = &cluster.RejoinResult{ID: "an older one"} }))); got != nil {
 		t.Errorf("it spoke of another one: %+v", got)
 	}
 	if got := ended(newWorld(rejoins("db3"), says(""),
@@ -209,8 +209,8 @@ func TestWhoeverTakesTheRoleIsOnNoWayBack(t *testing.T) {
 		"it has said its part": {ID: "r0", Detail: "three rows"},
 	} {
 		out := Next(newWorld(electingAfterDb1, rejoins("db2"), promise("db2", "0-1-100"), promise("db3", "0-1-100"),
-			fact("db3", func(f *cluster.Fact) { f.Held = "somebody wrote there" }),
-			fact("db2", func(f *cluster.Fact) { f.Rejoined = said })), noon)
+			fact("db3", func(f *cluster.Fact) { f.HoldReason = "somebody wrote there" }),
+			fact("db2", func(f *cluster.Fact) { f.RejoinResult = said })), noon)
 		if out.Next == nil || out.Next.Primary != "db2" {
 			t.Fatalf("%s: %+v", name, out)
 		}
@@ -225,7 +225,7 @@ func TestARejoiningNodeDoesNotEnterTheAckSet(t *testing.T) {
 	enters := func(changes ...change) bool {
 		w := newWorld(append([]change{from("db1"), acknowledgedBy("db2")}, changes...)...)
 		out := Next(w, noon)
-		return out.Next != nil && slices.Contains(out.Next.Acks().Members, "db3")
+		return out.Next != nil && slices.Contains(out.Next.CurrentAckQuorum().Members, "db3")
 	}
 
 	if !enters() {
@@ -248,8 +248,8 @@ func TestARejoiningNodeDoesNotEnterTheAckSet(t *testing.T) {
 }
 
 // lost is what a node's agent says of what only its server has.
-func lost(n cluster.NodeName, l cluster.Lost) change {
-	return fact(n, func(f *cluster.Fact) { f.Lost = l })
+func lost(n cluster.NodeName, l cluster.ErrantSummary) change {
+	return fact(n, func(f *cluster.Fact) { f.ErrantReport = l })
 }
 
 func TestWhatIsUndoneAndWhoseWayBackBeginsByItself(t *testing.T) {
@@ -259,9 +259,9 @@ func TestWhatIsUndoneAndWhoseWayBackBeginsByItself(t *testing.T) {
 		}
 	}
 
-	ask := asked(cluster.Request{Kind: cluster.RequestRejoin, Node: "db3", Method: cluster.Rewind, Epoch: 5, At: "now"})
-	told := cluster.Lost{What: "3 transactions", See: "there", Undoable: true}
-	untold := cluster.Lost{What: "3 transactions", See: "there", Undoable: true, Unacknowledged: true}
+	ask := asked(cluster.Request{Kind: cluster.RequestRejoin, Node: "db3", Method: cluster.RejoinRewind, Epoch: 5, At: "now"})
+	told := cluster.ErrantSummary{What: "3 transactions", ReportPath: "there", Undoable: true}
+	untold := cluster.ErrantSummary{What: "3 transactions", ReportPath: "there", Undoable: true, Unacknowledged: true}
 	for name, tt := range map[string]struct {
 		world World
 		want  string // the rejoin that begins; empty: none
@@ -271,50 +271,50 @@ func TestWhatIsUndoneAndWhoseWayBackBeginsByItself(t *testing.T) {
 			"rewind of db3, asked by alice", ""},
 		"not before it is written down": {newWorld(diverged("db3"), ask), "", "still writing down"},
 		"not what cannot be, and the event is named": {
-			newWorld(diverged("db3"), lost("db3", cluster.Lost{See: "there",
-				InTheWay: "0-3-101 is logged as a statement: DROP TABLE t"}), ask), "",
+			newWorld(diverged("db3"), lost("db3", cluster.ErrantSummary{ReportPath: "there",
+				UndoObstacle: "0-3-101 is logged as a statement: DROP TABLE t"}), ask), "",
 			"DROP TABLE t. So give db3 new data instead, baton rejoin db3 --reclone"},
 		"not what could not be looked at": {
-			newWorld(diverged("db3"), lost("db3", cluster.Lost{InTheWay: "no decoder"}), ask), "", "no decoder"},
+			newWorld(diverged("db3"), lost("db3", cluster.ErrantSummary{UndoObstacle: "no decoder"}), ask), "", "no decoder"},
 		"a rewind that was interrupted goes on": {
-			newWorld(fact("db3", func(f *cluster.Fact) { f.Held = "a rewind of 0-3-101 is not finished" }),
+			newWorld(fact("db3", func(f *cluster.Fact) { f.HoldReason = "a rewind of 0-3-101 is not finished" }),
 				acknowledgedBy("db2"), ask), "rewind of db3, asked by alice", ""},
 		"what no client was told of, by itself": {
-			newWorld(diverged("db3"), lost("db3", untold), policy(cluster.Hold, cluster.Rewind)), "rewind of db3", ""},
+			newWorld(diverged("db3"), lost("db3", untold), policy(cluster.RejoinHold, cluster.RejoinRewind)), "rewind of db3", ""},
 		"not by itself if a client may have been told": {
-			newWorld(diverged("db3"), lost("db3", told), policy(cluster.Hold, cluster.Rewind)), "", ""},
+			newWorld(diverged("db3"), lost("db3", told), policy(cluster.RejoinHold, cluster.RejoinRewind)), "", ""},
 		"by itself whatever is wanted if no data changed": {
-			newWorld(diverged("db3"), lost("db3", cluster.Lost{See: "there", Undoable: true, Harmless: true}),
-				policy(cluster.Hold, cluster.Hold)), "rewind of db3", ""},
+			newWorld(diverged("db3"), lost("db3", cluster.ErrantSummary{ReportPath: "there", Undoable: true, NoDataChanged: true}),
+				policy(cluster.RejoinHold, cluster.RejoinHold)), "rewind of db3", ""},
 		"unless that is wanted": {
-			newWorld(diverged("db3"), lost("db3", told), policy(cluster.Reclone, cluster.Rewind)),
+			newWorld(diverged("db3"), lost("db3", told), policy(cluster.RejoinReclone, cluster.RejoinRewind)),
 			"reclone of db3 from db2", ""},
-		"a copy for one that can never follow again": {newWorld(purged("db3"), policy(cluster.Hold, cluster.Reclone)),
+		"a copy for one that can never follow again": {newWorld(purged("db3"), policy(cluster.RejoinHold, cluster.RejoinReclone)),
 			"reclone of db3 from db2", ""},
 		"not if nothing is ever to be copied by itself": {
-			newWorld(purged("db3"), policy(cluster.Hold, cluster.Rewind)), "", ""},
+			newWorld(purged("db3"), policy(cluster.RejoinHold, cluster.RejoinRewind)), "", ""},
 		"not by itself before it is written down": {
-			newWorld(diverged("db3"), policy(cluster.Rewind, cluster.Rewind)), "", ""},
+			newWorld(diverged("db3"), policy(cluster.RejoinRewind, cluster.RejoinRewind)), "", ""},
 		"not by itself if it cannot be undone": {
-			newWorld(diverged("db3"), lost("db3", cluster.Lost{See: "there", InTheWay: "DDL", Unacknowledged: true}),
-				policy(cluster.Hold, cluster.Rewind)), "", ""},
+			newWorld(diverged("db3"), lost("db3", cluster.ErrantSummary{ReportPath: "there", UndoObstacle: "DDL", Unacknowledged: true}),
+				policy(cluster.RejoinHold, cluster.RejoinRewind)), "", ""},
 		"whatever the configuration has if all who could take over have diverged": {
-			newWorld(diverged("db2"), diverged("db3"), lost("db3", told), policy(cluster.Hold, cluster.Rewind)),
+			newWorld(diverged("db2"), diverged("db3"), lost("db3", told), policy(cluster.RejoinHold, cluster.RejoinRewind)),
 			"rewind of db3", ""},
 		"but not what clients wrote on the primary before": {
-			newWorld(diverged("db2"), diverged("db3"), lost("db3", told), policy(cluster.Hold, cluster.Rewind),
+			newWorld(diverged("db2"), diverged("db3"), lost("db3", told), policy(cluster.RejoinHold, cluster.RejoinRewind),
 				record(func(r *cluster.Record) { r.Previous = "db3" })), "", ""},
 		"nor where clients' writes may have been left behind": {
-			newWorld(diverged("db2"), diverged("db3"), lost("db3", told), policy(cluster.Hold, cluster.Rewind),
-				record(func(r *cluster.Record) { r.Forced = 4 })), "", ""},
+			newWorld(diverged("db2"), diverged("db3"), lost("db3", told), policy(cluster.RejoinHold, cluster.RejoinRewind),
+				record(func(r *cluster.Record) { r.ForcedEpoch = 4 })), "", ""},
 		"nor what a person wants left as it is": {
-			newWorld(diverged("db2"), diverged("db3"), lost("db3", told), policy(cluster.Hold, cluster.Rewind),
-				record(func(r *cluster.Record) { r.Held = []cluster.NodeName{"db3"} })), "", ""},
+			newWorld(diverged("db2"), diverged("db3"), lost("db3", told), policy(cluster.RejoinHold, cluster.RejoinRewind),
+				record(func(r *cluster.Record) { r.HeldNodes = []cluster.NodeName{"db3"} })), "", ""},
 		"not by itself if a person wants it left as it is": {
-			newWorld(diverged("db3"), lost("db3", untold), policy(cluster.Hold, cluster.Rewind),
-				record(func(r *cluster.Record) { r.Held = []cluster.NodeName{"db3"} })), "", ""},
+			newWorld(diverged("db3"), lost("db3", untold), policy(cluster.RejoinHold, cluster.RejoinRewind),
+				record(func(r *cluster.Record) { r.HeldNodes = []cluster.NodeName{"db3"} })), "", ""},
 		"not by itself in a pause": {
-			newWorld(diverged("db3"), lost("db3", untold), policy(cluster.Hold, cluster.Rewind),
+			newWorld(diverged("db3"), lost("db3", untold), policy(cluster.RejoinHold, cluster.RejoinRewind),
 				record(func(r *cluster.Record) { r.Paused = &cluster.Pause{} })), "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -334,13 +334,13 @@ func TestWhatIsUndoneAndWhoseWayBackBeginsByItself(t *testing.T) {
 	}
 
 	t.Run("a copy whose donor died begins anew, from another one", func(t *testing.T) {
-		w := newWorld(purged("db3"), policy(cluster.Hold, cluster.Reclone), silent("db2"))
-		w.Record.Rejoin = &cluster.Rejoin{ID: "policy-1-db3", Node: "db3", Method: cluster.Reclone, Donor: "db2"}
+		w := newWorld(purged("db3"), policy(cluster.RejoinHold, cluster.RejoinReclone), silent("db2"))
+		w.Record.Rejoin = &cluster.Rejoin{ID: "policy-1-db3", Node: "db3", Method: cluster.RejoinReclone, Donor: "db2"}
 		fact("db3", func(f *cluster.Fact) {
-			f.Rejoined = &cluster.RejoinResult{ID: "policy-1-db3", Failed: "the connection broke"}
+			f.RejoinResult = &cluster.RejoinResult{ID: "policy-1-db3", Failed: "the connection broke"}
 		})(&w)
 		out := Next(w, noon)
-		if out.Next == nil || out.Next.Rejoin != nil || slices.Contains(out.Next.Held, "db3") {
+		if out.Next == nil || out.Next.Rejoin != nil || slices.Contains(out.Next.HeldNodes, "db3") {
 			t.Fatalf("%+v", out)
 		}
 		w.Record = *out.Next
@@ -350,13 +350,13 @@ func TestWhatIsUndoneAndWhoseWayBackBeginsByItself(t *testing.T) {
 	})
 
 	t.Run("one that failed by itself is left to a person", func(t *testing.T) {
-		w := newWorld(diverged("db3"), lost("db3", untold), policy(cluster.Hold, cluster.Rewind))
-		w.Record.Rejoin = &cluster.Rejoin{ID: "policy-1-db3", Node: "db3", Method: cluster.Rewind}
+		w := newWorld(diverged("db3"), lost("db3", untold), policy(cluster.RejoinHold, cluster.RejoinRewind))
+		w.Record.Rejoin = &cluster.Rejoin{ID: "policy-1-db3", Node: "db3", Method: cluster.RejoinRewind}
 		fact("db3", func(f *cluster.Fact) {
-			f.Rejoined = &cluster.RejoinResult{ID: "policy-1-db3", Failed: "somebody wrote there"}
+			f.RejoinResult = &cluster.RejoinResult{ID: "policy-1-db3", Failed: "somebody wrote there"}
 		})(&w)
 		out := Next(w, noon)
-		if out.Next == nil || out.Next.Rejoin != nil || !slices.Contains(out.Next.Held, "db3") {
+		if out.Next == nil || out.Next.Rejoin != nil || !slices.Contains(out.Next.HeldNodes, "db3") {
 			t.Fatalf("%+v", out)
 		}
 		w.Record = *out.Next

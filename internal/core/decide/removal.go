@@ -58,20 +58,20 @@ func WithoutNode(w World, n cluster.NodeName, v Voters, now cluster.Instant) Rem
 			against("only %d of the %d other members of the store answer, which is no majority: nobody could write", answer, all)
 		}
 	}
-	if node.Role == cluster.Witness || r.Primary == "" {
+	if node.Role == cluster.WitnessRole || r.Primary == "" {
 		return out
 	}
 
 	successor := func(o cluster.NodeName) bool {
 		other, _ := left.Node(o)
-		return o != r.Primary && !other.Never && w.follows(o, now) && r.Maintained(o) == nil
+		return o != r.Primary && !other.NeverPromote && w.follows(o, now) && r.MaintenanceOf(o) == nil
 	}
 	if !slices.ContainsFunc(left.DataNodes(), successor) {
 		against("nobody else could take over from %s now: no other replica follows it that may become primary", r.Primary)
 	}
-	acks := r.Acks().Members
+	acks := r.CurrentAckQuorum().Members
 	if slices.Contains(acks, n) && len(acks) == 1 {
-		if w.Settings.Alone == cluster.AloneWait {
+		if w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
 			out.Refused = fmt.Sprintf("%s alone acknowledges what %s commits, and without it commits would wait for ever: bring another replica back first", n, r.Primary)
 		} else {
 			against("%s alone acknowledges what %s commits: without it, writes that clients saw acknowledged are lost with %s",

@@ -11,7 +11,7 @@ func TestWhatTheRemovalOfANodeMeans(t *testing.T) {
 	more := func(nodes ...cluster.Node) change {
 		return func(w *World) { w.Settings.Nodes = append(w.Settings.Nodes, nodes...) }
 	}
-	w1, w2 := cluster.Node{Name: "w1", Role: cluster.Witness}, cluster.Node{Name: "w2", Role: cluster.Witness}
+	w1, w2 := cluster.Node{Name: "w1", Role: cluster.WitnessRole}, cluster.Node{Name: "w2", Role: cluster.WitnessRole}
 	all := func(answer int) Voters { return Voters{All: 5, Answer: answer, Member: true, Answers: true} }
 	for name, tt := range map[string]struct {
 		world   World
@@ -31,7 +31,7 @@ func TestWhatTheRemovalOfANodeMeans(t *testing.T) {
 		})), node: "db2", refused: "a switch is going on"},
 		"two would be left": {world: newWorld(), node: "db2", refused: "2 nodes would be left"},
 		"one server would be left": {world: newWorld(more(w1, w2), func(w *World) {
-			w.Settings.Nodes[2].Role = cluster.Witness
+			w.Settings.Nodes[2].Role = cluster.WitnessRole
 		}), node: "db2", refused: "only db1 would have a server"},
 
 		"the others are no majority": {world: newWorld(more(w1, w2)), node: "db3", voters: all(3),
@@ -40,14 +40,14 @@ func TestWhatTheRemovalOfANodeMeans(t *testing.T) {
 			voters: Voters{All: 5, Answer: 3, Member: true}},
 		"nobody else follows": {world: newWorld(more(w1), silent("db2")), node: "db3",
 			against: []string{"nobody else could take over from db1"}},
-		"the other one is never to be primary": {world: newWorld(more(w1), func(w *World) { w.Settings.Nodes[1].Never = true }),
+		"the other one is never to be primary": {world: newWorld(more(w1), func(w *World) { w.Settings.Nodes[1].NeverPromote = true }),
 			node: "db3", against: []string{"nobody else could take over from db1"}},
 		"it alone acknowledges": {world: newWorld(more(w1), record(func(r *cluster.Record) {
 			r.Quorums[0].Members = []cluster.NodeName{"db3"}
 		})), node: "db3", against: []string{"db3 alone acknowledges"}},
 		"it alone acknowledges, and somebody must": {world: newWorld(more(w1), record(func(r *cluster.Record) {
 			r.Quorums[0].Members = []cluster.NodeName{"db3"}
-		}), func(w *World) { w.Settings.Alone = cluster.AloneWait }), node: "db3", refused: "commits would wait for ever"},
+		}), func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait }), node: "db3", refused: "commits would wait for ever"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := WithoutNode(tt.world, tt.node, tt.voters, noon)

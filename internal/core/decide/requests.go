@@ -41,7 +41,7 @@ func request(w World, q cluster.Request, now cluster.Instant) Outcome {
 	}
 
 	if q.To != "" {
-		if n, ok := w.Settings.Node(q.To); !ok || n.Role != cluster.Data {
+		if n, ok := w.Settings.Node(q.To); !ok || n.Role != cluster.DataRole {
 			return refuse(q, fmt.Sprintf("%q is no data node of this cluster; there are %s", q.To, list(w.Settings.DataNodes())))
 		}
 	}
@@ -113,7 +113,7 @@ func switchover(w World, q cluster.Request, now cluster.Instant) Outcome {
 	if q.To == r.Primary {
 		return refuse(q, fmt.Sprintf("%s is the primary already: nothing has to be done, or name another node", q.To))
 	}
-	if f := w.fact(r.Primary); f.Serving != r.Epoch || w.Lease.Expired(now, w.Settings) {
+	if f := w.fact(r.Primary); f.ServingEpoch != r.Epoch || w.Lease.Expired(now, w.Settings) {
 		return refuse(q, fmt.Sprintf("%s does not serve now, so nothing can be handed over: see `baton status`", r.Primary))
 	}
 	if why := w.channelObstacle(r.Primary); why != "" {
@@ -138,7 +138,7 @@ func switchover(w World, q cluster.Request, now cluster.Instant) Outcome {
 	next.Request = q.ID
 	next.Failed = nil
 	next.Joining = ""
-	o := carriedOut(q, swap(next, cluster.SwitchoverAsked, askedBy(q)).guarded(w))
+	o := carriedOut(q, swap(next, cluster.SwitchoverRequested, askedBy(q)).guarded(w))
 	o.Choice = &choice
 	return o
 }
@@ -154,12 +154,12 @@ func failover(w World, q cluster.Request) Outcome {
 		}
 		next := r
 		next.Force, next.Candidate, next.Request = true, q.To, q.ID
-		return carriedOut(q, swap(next, r.Reason, r.Detail).because(cluster.FailoverForced, askedBy(q)))
+		return carriedOut(q, swap(next, r.Reason, r.Detail).because(cluster.FailoverRequested, askedBy(q)))
 	case q.To == r.Primary:
 		return refuse(q, fmt.Sprintf("%s is the primary already", q.To))
 	}
 
-	o := endTerm(w, failed{why: cluster.FailoverForced, detail: askedBy(q), byPerson: true})
+	o := endTerm(w, failed{why: cluster.FailoverRequested, detail: askedBy(q), byPerson: true})
 	o.Next.Candidate, o.Next.Force, o.Next.Request = q.To, q.Force, q.ID
 	o.Next.Failed = append(slices.Clone(r.Failed), r.Primary)
 	return carriedOut(q, o)

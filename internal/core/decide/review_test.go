@@ -24,10 +24,10 @@ func TestPromisesThatStand(t *testing.T) {
 				fact("db3", func(f *cluster.Fact) { f.Server.State = cluster.ServerStopped })), cluster.AwaitingPromises},
 		"one that had applied everything holds nobody up when it dies": {
 			newWorld(electingAfterDb1, promise("db2", "0-1-100"), promise("db3", "0-1-100"),
-				quiet("db3", 1500*time.Millisecond)), cluster.PromisesIn},
+				quiet("db3", 1500*time.Millisecond)), cluster.ElectionDecided},
 		"a person may go on without it": {
 			newWorld(electingAfterDb1, promise("db2", "0-1-100"), promise("db3", "0-1-101"), quiet("db3", 1500*time.Millisecond),
-				record(func(r *cluster.Record) { r.Force = true })), cluster.PromisesIn},
+				record(func(r *cluster.Record) { r.Force = true })), cluster.ElectionDecided},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if out := Next(tt.world, noon); out.Why != tt.why {
@@ -51,7 +51,7 @@ func quiet(n cluster.NodeName, d time.Duration) change {
 // the position that goes with it. db3 alone may have acknowledged 0-1-101.
 func TestNobodyLeavesWithoutThePositionOfTheCut(t *testing.T) {
 	w := newWorld(from("db1"), fact("db1", func(f *cluster.Fact) {
-		f.AckCut,
+		f.CutReplicas,
 			f.Server.Executed = []cluster.NodeName{"db3"}, position("0-1-101")
 	}))
 	if out := Next(w, noon); out.Next != nil {
@@ -66,7 +66,7 @@ func TestTheInvitedOneIsLetGoOnlyOnceItIsCut(t *testing.T) {
 	if out := Next(newWorld(from("db1"), joining, silent("db2")), noon); out.Next != nil {
 		t.Fatalf("it was let go while its server may acknowledge: %+v", out.Next)
 	}
-	cut := fact("db1", func(f *cluster.Fact) { f.AckCut = []cluster.NodeName{"db2"} })
+	cut := fact("db1", func(f *cluster.Fact) { f.CutReplicas = []cluster.NodeName{"db2"} })
 	if out := Next(newWorld(from("db1"), joining, silent("db2"), cut), noon); out.Next == nil || out.Next.Joining != "" {
 		t.Fatalf("it is cut and silent and was not let go: %+v", out)
 	}
@@ -78,13 +78,13 @@ func TestJoining(t *testing.T) {
 		return record(func(r *cluster.Record) { r.Quorums[0].Members, r.Quorums[0].K = names, k })
 	}
 	two := func(w *World) { w.Settings.Acks = 2 }
-	wait := func(w *World) { w.Settings.Alone = cluster.AloneWait }
+	wait := func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait }
 	behind := fact("db1", func(f *cluster.Fact) { f.Server.Executed = position("0-1-150") })
 
 	// The policy was `continue` when the set became empty, and is `wait` now:
 	// what was committed alone is nowhere else.
 	if out := Next(newWorld(from("db1"), members(1), wait, behind), noon); out.Next == nil || out.Next.Joining != "db2" ||
-		len(out.Next.Acks().Members) != 0 {
+		len(out.Next.CurrentAckQuorum().Members) != 0 {
 		t.Errorf("an empty set is entered by way of an invitation, whatever the policy: %+v", out.Next)
 	}
 	// n = k = 2 needs the promise of one of them: of the new one, too.
@@ -93,8 +93,8 @@ func TestJoining(t *testing.T) {
 	}
 	// A cluster that was asynchronous becomes lossless.
 	w := newWorld(from("db1"), members(0), record(func(r *cluster.Record) { r.Joining = "db2" }))
-	if out := Next(w, noon); out.Next == nil || out.Next.Acks().K != 1 ||
-		!slices.Equal(out.Next.Acks().Members, []cluster.NodeName{"db2"}) {
+	if out := Next(w, noon); out.Next == nil || out.Next.CurrentAckQuorum().K != 1 ||
+		!slices.Equal(out.Next.CurrentAckQuorum().Members, []cluster.NodeName{"db2"}) {
 		t.Errorf("the first member brings the present number of acknowledgements: %+v", out.Next)
 	}
 }
@@ -161,12 +161,14 @@ func TestAnAdoptedPrimaryWithoutALeaseIsNotTakenForStopped(t *testing.T) {
 // TestSwitchesOfTheFuture: a node whose wall clock was a year ahead wrote them.
 func TestSwitchesOfTheFuture(t *testing.T) {
 	year := int64(365 * 24 * 3600)
-	ahead := record(func(r *cluster.Record) { r.Switches = []int64{1_000_000 + year, 1_000_001 + year, 1_000_002 + year} })
+	ahead := record(func(r *cluster.Record) {
+		r.FailoverTimes = []int64{1_000_000 + year, 1_000_001 + year, 1_000_002 + year}
+	})
 	if out := Next(newWorld(ahead, leaseSeen(time.Hour)), noon); out.Next == nil {
 		t.Errorf("nothing is done for a year: %s %s", out.Why, out.Detail)
 	}
 	hung := fact("db1", func(f *cluster.Fact) { f.Server.State = cluster.ServerHung })
-	if out := Next(newWorld(ahead, hung, sees("db2", cluster.Down, "db1")), noon); out.Next == nil {
+	if out := Next(newWorld(ahead, hung, sees("db2", cluster.HealthDown, "db1")), noon); out.Next == nil {
 		t.Errorf("the cool-down takes a year: %s %s", out.Why, out.Detail)
 	}
 }
@@ -178,19 +180,19 @@ func TestBlockedObserversAreNoWitnesses(t *testing.T) {
 		electingAfterDb1(w)
 		w.Record.Phase, w.Record.Primary = cluster.PhasePromoting, "db2"
 		w.Lease.Epoch, w.Lease.Holder = 6, "db2"
-		fact("db2", func(f *cluster.Fact) { f.Serving, f.Server.Replica = 6, cluster.ReplicaFact{} })(w)
+		fact("db2", func(f *cluster.Fact) { f.ServingEpoch, f.Server.Replica = 6, cluster.ReplicaFact{} })(w)
 	}
 
-	w := newWorld(promise("db1", "0-1-100"), promise("db3", "0-1-100"), serving, sees("db1", cluster.Down, "db2"),
-		sees("db3", cluster.Down, "db2"))
+	w := newWorld(promise("db1", "0-1-100"), promise("db3", "0-1-100"), serving, sees("db1", cluster.HealthDown, "db2"),
+		sees("db3", cluster.HealthDown, "db2"))
 	if out := Next(w, noon); out.Next != nil {
 		t.Fatalf("a healthy primary is replaced, because those that still apply have blocked their paths: %s", out.Detail)
 	}
 	follow := fact("db1", func(f *cluster.Fact) { f.Server.Replica.Source = "db2" })
 	follow3 := fact("db3", func(f *cluster.Fact) { f.Server.Replica.Source = "db2" })
 	cannot := receivesNothing("db1", "db3")
-	w = newWorld(promise("db1", "0-1-100"), promise("db3", "0-1-100"), serving, sees("db1", cluster.Down, "db2"),
-		sees("db3", cluster.Down, "db2"), follow, follow3, cannot)
+	w = newWorld(promise("db1", "0-1-100"), promise("db3", "0-1-100"), serving, sees("db1", cluster.HealthDown, "db2"),
+		sees("db3", cluster.HealthDown, "db2"), follow, follow3, cannot)
 	if out := Next(w, noon); out.Why != cluster.PrimaryUnreachable {
 		t.Fatalf("once they follow, their word counts: %s %s", out.Why, out.Detail)
 	}
@@ -214,11 +216,11 @@ func TestTheHoldersOwnLeaseCounts(t *testing.T) {
 func TestTheWordOfThoseWhomThePrimaryCutsOffDoesNotCount(t *testing.T) {
 	both := []cluster.NodeName{"db2", "db3"}
 	for name, cut := range map[string]change{
-		"they are cut off":               fact("db1", func(f *cluster.Fact) { f.AckCut = both }),
-		"they are just being cut off":    fact("db1", func(f *cluster.Fact) { f.Cutting = both }),
-		"one is, and the other is to be": fact("db1", func(f *cluster.Fact) { f.AckCut, f.Cutting = both[:1], both[1:] }),
+		"they are cut off":               fact("db1", func(f *cluster.Fact) { f.CutReplicas = both }),
+		"they are just being cut off":    fact("db1", func(f *cluster.Fact) { f.PendingCuts = both }),
+		"one is, and the other is to be": fact("db1", func(f *cluster.Fact) { f.CutReplicas, f.PendingCuts = both[:1], both[1:] }),
 	} {
-		w := newWorld(sees("db2", cluster.Down, "db1"), sees("db3", cluster.Down, "db1"), receivesNothing("db2", "db3"), cut)
+		w := newWorld(sees("db2", cluster.HealthDown, "db1"), sees("db3", cluster.HealthDown, "db1"), receivesNothing("db2", "db3"), cut)
 		if out := Next(w, noon); out.Next != nil {
 			t.Errorf("%s: a healthy primary is replaced: %s", name, out.Detail)
 		}
@@ -233,7 +235,7 @@ func TestTheWordOfThoseWhomThePrimaryCutsOffDoesNotCount(t *testing.T) {
 func TestTheOldPrimarysWordAfterARestart(t *testing.T) {
 	began := func(start string, members ...cluster.NodeName) change {
 		return record(func(r *cluster.Record) {
-			r.Failed, r.Quorums[0].Start, r.Quorums[0].Members = nil, start, members
+			r.Failed, r.Quorums[0].PrimaryIncarnation, r.Quorums[0].Members = nil, start, members
 		})
 	}
 
@@ -242,14 +244,14 @@ func TestTheOldPrimarysWordAfterARestart(t *testing.T) {
 		why   cluster.Reason
 	}{
 		"the same life of the server: its word is enough": {
-			newWorld(electingAfterDb1, promise("db1", "0-1-100"), began("s-db1", "db2", "db3")), cluster.PromisesIn},
+			newWorld(electingAfterDb1, promise("db1", "0-1-100"), began("s-db1", "db2", "db3")), cluster.ElectionDecided},
 		"another life: it may have lost what db2 has": {
 			newWorld(electingAfterDb1, promise("db1", "0-1-100"), began("s-older", "db2", "db3")), cluster.AwaitingPromises},
 		"another life, and the others have promised": {
 			newWorld(electingAfterDb1, promise("db1", "0-1-100"), promise("db2", "0-1-101"), promise("db3", "0-1-100"),
-				began("s-older", "db2", "db3")), cluster.PromisesIn},
+				began("s-older", "db2", "db3")), cluster.ElectionDecided},
 		"another life, and nobody else acknowledged": {
-			newWorld(electingAfterDb1, promise("db1", "0-1-100"), began("s-older"), waited), cluster.PromisesIn},
+			newWorld(electingAfterDb1, promise("db1", "0-1-100"), began("s-older"), waited), cluster.ElectionDecided},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if out := Next(tt.world, noon); out.Why != tt.why {
@@ -271,7 +273,7 @@ func waited(w *World) { w.PhaseAt = noon.Add(-w.Settings.PromiseWait) }
 func TestWhatARestartedPrimaryDroppedIsAwaited(t *testing.T) {
 	began := func(start string) change {
 		return record(func(r *cluster.Record) {
-			r.Failed, r.Quorums[0].Start, r.Quorums[0].Members = nil, start, nil
+			r.Failed, r.Quorums[0].PrimaryIncarnation, r.Quorums[0].Members = nil, start, nil
 		})
 	}
 
@@ -279,7 +281,7 @@ func TestWhatARestartedPrimaryDroppedIsAwaited(t *testing.T) {
 	has := func(at string) change {
 		return fact("db2", func(f *cluster.Fact) { f.Server.Replica.Received = position(at) })
 	}
-	held := fact("db2", func(f *cluster.Fact) { f.Held = "errant" })
+	held := fact("db2", func(f *cluster.Fact) { f.HoldReason = "errant" })
 	for name, tt := range map[string]struct {
 		world World
 		why   cluster.Reason
@@ -287,7 +289,7 @@ func TestWhatARestartedPrimaryDroppedIsAwaited(t *testing.T) {
 		"the others are given a moment to promise": {
 			newWorld(electingAfterDb1, id, promise("db1", "0-1-100"), began("s-older")), cluster.AwaitingPromises},
 		"the same life dropped nothing: nobody is waited for": {
-			newWorld(electingAfterDb1, id, promise("db1", "0-1-100"), began("s-db1"), has("0-1-102")), cluster.PromisesIn},
+			newWorld(electingAfterDb1, id, promise("db1", "0-1-100"), began("s-db1"), has("0-1-102")), cluster.ElectionDecided},
 		"db2 had received more: it is waited for, however long": {
 			newWorld(electingAfterDb1, id, promise("db1", "0-1-100"), began("s-older"), has("0-1-102"), waited),
 			cluster.AwaitingPromises},
@@ -296,22 +298,22 @@ func TestWhatARestartedPrimaryDroppedIsAwaited(t *testing.T) {
 			cluster.AwaitingPromises},
 		"it has promised: the winner fetches it": {
 			newWorld(electingAfterDb1, id, promise("db1", "0-1-100"), promise("db2", "0-1-102"), began("s-older"),
-				has("0-1-102"), waited), cluster.PromisesIn},
+				has("0-1-102"), waited), cluster.ElectionDecided},
 		"it has promised and died since: it is waited for": {
 			newWorld(electingAfterDb1, id, promise("db1", "0-1-100"), promise("db2", "0-1-102"), began("s-older"),
 				has("0-1-102"), silent("db2"), waited), cluster.AwaitingPromises},
 		"another who promised has it, too": {
 			newWorld(electingAfterDb1, id, promise("db1", "0-1-100"), promise("db3", "0-1-102"), began("s-older"),
-				has("0-1-102"), waited), cluster.PromisesIn},
+				has("0-1-102"), waited), cluster.ElectionDecided},
 		"what it has beyond that is another's: that is no loss": {
 			newWorld(electingAfterDb1, id, promise("db1", "0-1-100"), began("s-older"), has("0-1-100,0-2-50"), waited),
-			cluster.PromisesIn},
+			cluster.ElectionDecided},
 		"it has diverged: a person decides over it": {
 			newWorld(electingAfterDb1, id, promise("db1", "0-1-100"), began("s-older"), has("0-1-102"), held, waited),
-			cluster.PromisesIn},
+			cluster.ElectionDecided},
 		"a person says that it is not to be waited for any more": {
 			newWorld(electingAfterDb1, id, promise("db1", "0-1-100"), began("s-older"), has("0-1-102"),
-				record(func(r *cluster.Record) { r.Force = true }), waited), cluster.PromisesIn},
+				record(func(r *cluster.Record) { r.Force = true }), waited), cluster.ElectionDecided},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if out := Next(tt.world, noon); out.Why != tt.why {
@@ -325,16 +327,18 @@ func TestWhatARestartedPrimaryDroppedIsAwaited(t *testing.T) {
 // again when it has begun, for the candidate may have restarted in between.
 func TestATermRemembersTheLifeOfItsServer(t *testing.T) {
 	out := Next(newWorld(electingAfterDb1, promise("db2", "0-1-100"), promise("db3", "0-1-100")), noon)
-	if out.Next == nil || out.Next.Acks().Start != "s-db2" {
+	if out.Next == nil || out.Next.CurrentAckQuorum().PrimaryIncarnation != "s-db2" {
 		t.Fatalf("got %+v", out.Next)
 	}
 	serving := func(w *World) {
 		w.Record = *out.Next
 		w.Lease.Epoch, w.Lease.Holder = 6, "db2"
-		fact("db2", func(f *cluster.Fact) { f.Serving, f.Marked, f.Endpoints, f.Server.Start = 6, 6, 6, "s-db2-again" })(w)
+		fact("db2", func(f *cluster.Fact) {
+			f.ServingEpoch, f.MarkerAckedEpoch, f.EndpointsEpoch, f.Server.Incarnation = 6, 6, 6, "s-db2-again"
+		})(w)
 	}
 	if out := Next(newWorld(serving), noon); out.Next == nil || out.Next.Phase != cluster.PhaseSteady ||
-		out.Next.Acks().Start != "s-db2-again" {
+		out.Next.CurrentAckQuorum().PrimaryIncarnation != "s-db2-again" {
 		t.Fatalf("got %+v", out.Next)
 	}
 }
@@ -343,7 +347,7 @@ func TestATermRemembersTheLifeOfItsServer(t *testing.T) {
 // promises, nor promotes. mode may differ between nodes.
 func TestANodeThatOnlyObservesTakesNoPart(t *testing.T) {
 	observes := func(n cluster.NodeName) change {
-		return fact(n, func(f *cluster.Fact) { f.Mode = cluster.Observe })
+		return fact(n, func(f *cluster.Fact) { f.Mode = cluster.ModeObserve })
 	}
 	none := func(w *World) { w.RecordRev, w.Record, w.Lease.Rev = 0, cluster.Record{}, 0 }
 	if out := Next(newWorld(none, observes("db1")), noon); out.Next != nil || out.Why != cluster.ObserveOnly {
@@ -361,7 +365,7 @@ func TestANodeThatOnlyObservesTakesNoPart(t *testing.T) {
 		cluster.Request{Kind: cluster.RequestFailover, To: "db3", Force: true})), noon); len(out.Refused) == 0 {
 		t.Error("a failover is begun to a node that will not take the role")
 	}
-	unreachable := []change{sees("db2", cluster.Down, "db1"), sees("db3", cluster.Down, "db1"),
+	unreachable := []change{sees("db2", cluster.HealthDown, "db1"), sees("db3", cluster.HealthDown, "db1"),
 		receivesNothing("db2", "db3")}
 	if out := Next(newWorld(append(unreachable, observes("db3"))...), noon); out.Next == nil ||
 		out.Why != cluster.PrimaryUnreachable {
@@ -371,7 +375,7 @@ func TestANodeThatOnlyObservesTakesNoPart(t *testing.T) {
 		t.Errorf("a primary that holds its lease is fenced, and nobody could take over: %s", out.Detail)
 	}
 	if choice, ok := Preview(newWorld(observes("db2")), "", noon); !ok || choice.Winner != "db3" ||
-		choice.Rejected[0].Reason != cluster.PassedObserving {
+		choice.Rejected[0].Reason != cluster.RejectedObserveOnly {
 		t.Errorf("got %+v", choice)
 	}
 	out := Next(newWorld(electingAfterDb1, promise("db2", "0-1-100"), observes("db3")), noon)
@@ -384,10 +388,10 @@ func TestANodeThatOnlyObservesTakesNoPart(t *testing.T) {
 // TestACandidateThatTurnsToObservingIsGivenUp: at once, not when its time is up.
 // Its server may hold the final position: it would still not promote it.
 func TestACandidateThatTurnsToObservingIsGivenUp(t *testing.T) {
-	observes := fact("db2", func(f *cluster.Fact) { f.Mode = cluster.Observe })
+	observes := fact("db2", func(f *cluster.Fact) { f.Mode = cluster.ModeObserve })
 	handingOver := func(w *World) {
 		w.Record.Epoch, w.Record.Phase, w.Record.Candidate, w.Lease.Epoch = 6, cluster.PhaseHandoff, "db2", 6
-		fact("db1", func(f *cluster.Fact) { f.Drained = &cluster.Position{Epoch: 6, At: position("0-1-100")} })(w)
+		fact("db1", func(f *cluster.Fact) { f.FinalPosition = &cluster.Position{Epoch: 6, At: position("0-1-100")} })(w)
 	}
 	if out := Next(newWorld(handingOver, observes), noon); out.Next == nil || out.Next.Primary != "db1" ||
 		out.Why != cluster.HandoffAborted {
@@ -407,9 +411,9 @@ func TestACandidateThatTurnsToObservingIsGivenUp(t *testing.T) {
 // that does not fail over must not have to read the manual.
 func TestWhatIsHeldSaysUntilWhenAndWhatReleasesIt(t *testing.T) {
 	hung := []change{fact("db1", func(f *cluster.Fact) { f.Server.State = cluster.ServerHung }),
-		sees("db2", cluster.Down, "db1")}
+		sees("db2", cluster.HealthDown, "db1")}
 	busy := []change{strained("db1", "locks"), failOverOn("locks")}
-	switches := func(at ...int64) change { return record(func(r *cluster.Record) { r.Switches = at }) }
+	switches := func(at ...int64) change { return record(func(r *cluster.Record) { r.FailoverTimes = at }) }
 	wall := func(at int64) change { return func(w *World) { w.Wall = at } }
 	for name, tt := range map[string]struct {
 		world World
@@ -445,7 +449,7 @@ func TestWhatIsHeldSaysUntilWhenAndWhatReleasesIt(t *testing.T) {
 
 	limited := append(busy, switches(999_000, 999_100, 999_200),
 		asked(cluster.Request{Kind: cluster.RequestFailover, By: "alice"}))
-	if out := Next(newWorld(limited...), noon); out.Next == nil || len(out.Next.Switches) != 3 {
+	if out := Next(newWorld(limited...), noon); out.Next == nil || len(out.Next.FailoverTimes) != 3 {
 		t.Errorf("a person may always ask for it, and it does not count: %s %s", out.Why, out.Detail)
 	}
 }

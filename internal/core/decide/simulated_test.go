@@ -27,7 +27,7 @@ func TestWhoLostItsOwnTransactionsComesBack(t *testing.T) {
 	members := func(names ...cluster.NodeName) change {
 		return record(func(r *cluster.Record) { r.Quorums[0].Members = names })
 	}
-	wait := func(w *World) { w.Settings.Alone = cluster.AloneWait }
+	wait := func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait }
 	db3Gone := silent("db3")
 
 	for name, tt := range map[string]struct {
@@ -49,7 +49,7 @@ func TestWhoLostItsOwnTransactionsComesBack(t *testing.T) {
 			var got []cluster.NodeName
 			var joining cluster.NodeName
 			if out.Next != nil {
-				got, joining = out.Next.Acks().Members, out.Next.Joining
+				got, joining = out.Next.CurrentAckQuorum().Members, out.Next.Joining
 			}
 			if !slices.Equal(got, tt.members) || joining != tt.joining {
 				t.Errorf("acknowledging %v, joining %q; want %v, %q (%s %s)", got, joining, tt.members,

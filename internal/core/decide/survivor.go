@@ -32,7 +32,7 @@ func forceWithoutVoters(w World, now cluster.Instant) (o Outcome, applies bool) 
 			"%s do not answer and may still grant the lease to %s; without the store it stops serving within %s",
 			list(unreachable), w.Lease.Holder, wait.Round(time.Second))).wake(until), true
 	}
-	next := r.KeptBy(nil)
+	next := r.WithVoters(nil)
 	next.Phase = cluster.PhaseElecting
 	return swap(next, r.Reason, r.Detail).because(cluster.LeaseExpired, fmt.Sprintf(
 		"neither the store nor %s has confirmed the lease of %s for %s; the store keeps the lease from now on",

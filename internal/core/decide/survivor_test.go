@@ -12,7 +12,7 @@ func TestForceWithoutVoters(t *testing.T) {
 	survivor := func(w *World) {
 		electingAfterDb1(w)
 		w.Self, w.External, w.Record.Force = "db3", true, true
-		w.Record = w.Record.KeptBy(w.Settings.Names())
+		w.Record = w.Record.WithVoters(w.Settings.NodeNames())
 		w.Lease.Isolation, w.Lease.Votes.Needed, w.Lease.Votes.Over = 10*time.Second, 2, 1
 	}
 	late := phase(cluster.PhaseFencing, limit)

@@ -32,7 +32,7 @@ func (w World) afterLoss(now cluster.Instant, gone ...cluster.NodeName) survivor
 	w = w.levelled(now)
 
 	var s survivors
-	for _, n := range w.Settings.Names() {
+	for _, n := range w.Settings.NodeNames() {
 		if !slices.Contains(gone, n) && w.fresh(n, now, w.staleAfter()) && w.heard(n, now) {
 			s.online = append(s.online, n)
 		}
@@ -65,7 +65,7 @@ func (w World) afterLoss(now cluster.Instant, gone ...cluster.NodeName) survivor
 			mostVotes, len(voters), lease.Majority(voters))
 	}
 	if i := slices.IndexFunc(s.online, func(n cluster.NodeName) bool { return w.fact(n).Store.Alarm != "" }); i >= 0 {
-		lacks(cluster.StoreFilling, "the store refuses writes: %s", w.fact(s.online[i]).Store.Alarm)
+		lacks(cluster.StoreNearlyFull, "the store refuses writes: %s", w.fact(s.online[i]).Store.Alarm)
 	}
 
 	s.World = w.withFacts(func(n cluster.NodeName, seen *Seen[cluster.Fact]) {
@@ -82,7 +82,7 @@ func (w World) afterLoss(now cluster.Instant, gone ...cluster.NodeName) survivor
 // storeMembers returns the store's voting members. Every node takes them from the same fact.
 // Without one, every node is a member of an embedded store, and an external store is unknown.
 func (w World) storeMembers(now cluster.Instant) []cluster.NodeName {
-	for _, n := range w.Settings.Names() {
+	for _, n := range w.Settings.NodeNames() {
 		if members := w.fact(n).Store.Members; len(members) > 0 && w.fresh(n, now, w.staleAfter()) {
 			return members
 		}
@@ -90,7 +90,7 @@ func (w World) storeMembers(now cluster.Instant) []cluster.NodeName {
 	if w.External {
 		return nil
 	}
-	return w.Settings.Names()
+	return w.Settings.NodeNames()
 }
 
 // reachedMembers counts the store members that n would reach. An embedded member stops with its agent.
@@ -129,11 +129,11 @@ func (w World) levelled(now cluster.Instant) World {
 	}
 	current := slices.DeleteFunc(w.receivingFrom(p, now), func(n cluster.NodeName) bool {
 		f := w.fact(n)
-		return !f.Errant.IsZero() || !f.Server.Held().Contains(recent)
+		return !f.Errant.IsZero() || !f.Server.Transactions().Contains(recent)
 	})
 	var newest gtid.Set
 	for _, n := range current {
-		newest = newest.Union(w.fact(n).Server.Held())
+		newest = newest.Union(w.fact(n).Server.Transactions())
 	}
 	return w.withFacts(func(n cluster.NodeName, seen *Seen[cluster.Fact]) {
 		if !slices.Contains(current, n) {
@@ -151,13 +151,13 @@ func (w World) levelled(now cluster.Instant) World {
 func (w World) seenBy(n cluster.NodeName) World {
 	f := w.fact(n)
 	switch {
-	case f.Rules == w.Rules:
-	case slices.Contains(w.Akin, f.Rules):
+	case f.RulesHash == w.Rules:
+	case slices.Contains(w.Akin, f.RulesHash):
 		w.Akin = []string{w.Rules}
 	default:
 		w.Akin = nil
 	}
-	w.Self, w.Config, w.Rules = n, f.Config, f.Rules
+	w.Self, w.Config, w.Rules = n, f.ConfigHash, f.RulesHash
 	return w
 }
 
@@ -167,7 +167,7 @@ func (s survivors) hold(now cluster.Instant) Outcome {
 	w, p := s.World, s.Record.Primary
 	w.Lease.SeenAt, w.Lease.HeardAt, w.Lease.Votes = now.Add(-longAgo), 0, lease.Votes{}
 	f := confirmed(w, now)
-	if f.why == cluster.Nothing {
+	if f.why == cluster.NoReason {
 		return stay(cluster.SwitchInProgress, fmt.Sprintf("%s has not taken the lease yet", p))
 	}
 	f.detail = fmt.Sprintf("%s is gone", p)
@@ -177,14 +177,14 @@ func (s survivors) hold(now cluster.Instant) Outcome {
 		if w.observes(n) {
 			continue
 		}
-		if held = limits(w.seenBy(n), f, now); held.Why == cluster.Nothing {
+		if held = limits(w.seenBy(n), f, now); held.Why == cluster.NoReason {
 			return held
 		}
 	}
 	switch {
 	case len(s.deciding) == 0:
 		return limits(w, f, now)
-	case held.Why == cluster.Nothing:
+	case held.Why == cluster.NoReason:
 		return stay(cluster.ObserveOnly, "all remaining agents run with mode: observe")
 	}
 	return held
@@ -210,7 +210,7 @@ func (s survivors) electUnder(r cluster.Record, now cluster.Instant) *Outcome {
 
 // undecidable returns why this node can decide nothing; Why is Nothing if it can.
 func (w World) undecidable(now cluster.Instant) Outcome {
-	if w.StoreSilent || w.WentBack != "" || w.Unreadable != "" || w.Record.Schema > cluster.Newest {
+	if w.StoreSilent || w.WentBack != "" || w.Unreadable != "" || w.Record.SchemaVersion > cluster.MaxSchemaVersion {
 		return Next(w, now)
 	}
 	return Outcome{}

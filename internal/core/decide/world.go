@@ -150,7 +150,7 @@ func (o Outcome) guarded(w World) Outcome {
 
 // staleAfter is how long a fact counts without having been rewritten.
 func (w World) staleAfter() time.Duration {
-	return max(3*w.Settings.Beat, w.Settings.AckLeave)
+	return max(3*w.Settings.HeartbeatInterval, w.Settings.AckLeaveTimeout)
 }
 
 // fresh reports whether n's agent has been heard of lately.
@@ -171,18 +171,18 @@ func (w World) fact(n cluster.NodeName) cluster.Fact { return w.Facts[n].Value }
 // alive reports that n's agent was heard of lately and its server does what it says.
 func (w World) alive(n cluster.NodeName, now cluster.Instant) bool {
 	s := w.fact(n).Server
-	return w.fresh(n, now, w.staleAfter()) && s.State == cluster.ServerUp && s.Refuses == ""
+	return w.fresh(n, now, w.staleAfter()) && s.State == cluster.ServerUp && s.LoginError == ""
 }
 
 // observes reports that n's agent only observes: it sees what others see, and
 // carries nothing out.
-func (w World) observes(n cluster.NodeName) bool { return w.fact(n).Mode == cluster.Observe }
+func (w World) observes(n cluster.NodeName) bool { return w.fact(n).Mode == cluster.ModeObserve }
 
 // differing returns nodes heard of lately whose settings are not ours.
 func (w World) differing(now cluster.Instant) []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range slices.Sorted(maps.Keys(w.Facts)) {
-		if w.fresh(n, now, w.staleAfter()) && w.fact(n).Config != w.Config {
+		if w.fresh(n, now, w.staleAfter()) && w.fact(n).ConfigHash != w.Config {
 			names = append(names, n)
 		}
 	}
@@ -192,7 +192,7 @@ func (w World) differing(now cluster.Instant) []cluster.NodeName {
 // disagreeing returns those of them that must not decide about one lease together.
 func (w World) disagreeing(now cluster.Instant) []cluster.NodeName {
 	return slices.DeleteFunc(w.differing(now), func(n cluster.NodeName) bool {
-		rules := w.fact(n).Rules
+		rules := w.fact(n).RulesHash
 		return rules != "" && (rules == w.Rules || slices.Contains(w.Akin, rules))
 	})
 }

@@ -19,14 +19,14 @@ type change func(*World)
 func settings() cluster.Settings {
 	return cluster.Settings{
 		Cluster: "shop",
-		Nodes: []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data},
-			{Name: "db3", Role: cluster.Data}},
-		Lease: time.Second, Renew: 250 * time.Millisecond, Call: 125 * time.Millisecond, Drift: 0.01,
-		Margin: 20 * time.Millisecond,
-		Beat:   time.Second, Hang: time.Second, Drain: 5 * time.Second, Handoff: 10 * time.Second,
-		PromoteStall: 5 * time.Second,
-		AckLeave:     2 * time.Second, PromiseWait: time.Second,
-		Durability: cluster.Lossless, Acks: 1, Alone: cluster.AloneContinue,
+		Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole},
+			{Name: "db3", Role: cluster.DataRole}},
+		Lease: time.Second, RenewInterval: 250 * time.Millisecond, StoreTimeout: 125 * time.Millisecond, Drift: 0.01,
+		Margin:            20 * time.Millisecond,
+		HeartbeatInterval: time.Second, HangTimeout: time.Second, DrainTimeout: 5 * time.Second, HandoffTimeout: 10 * time.Second,
+		PromoteStallTimeout: 5 * time.Second,
+		AckLeaveTimeout:     2 * time.Second, PromiseWait: time.Second,
+		Durability: cluster.Lossless, Acks: 1, OnEmptyAckSet: cluster.EmptyAckSetContinue,
 		CoolDown: time.Minute, MaxPerHour: 3,
 	}
 }
@@ -42,7 +42,7 @@ func position(text string) gtid.Set {
 func newWorld(changes ...change) World {
 	w := World{
 		Self: "db2", Config: "c1", Settings: settings(),
-		Record: cluster.Record{Schema: cluster.Schema, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
+		Record: cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 			Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}},
 		RecordRev: 50, PhaseAt: noon.Add(-time.Hour),
 		Lease: lease.Watch{Rev: 90, Holder: "db1", Epoch: 5, Agent: "a-db1", SeenAt: noon.Add(-100 * time.Millisecond)},
@@ -52,20 +52,20 @@ func newWorld(changes ...change) World {
 	}
 
 	for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
-		f := cluster.Fact{Schema: cluster.Schema, Node: n, Agent: "a-" + string(n), Config: "c1", Epoch: 5,
-			RecordRev: 50, Mode: cluster.Active,
-			Server: cluster.ServerFact{State: cluster.ServerUp, Start: "s-" + string(n), Flavor: "mariadb",
+		f := cluster.Fact{Schema: cluster.SchemaVersion, Node: n, Agent: "a-" + string(n), ConfigHash: "c1", Epoch: 5,
+			RecordRev: 50, Mode: cluster.ModeActive,
+			Server: cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s-" + string(n), Flavor: "mariadb",
 				Version: "10.11.19", ReadOnly: n != "db1",
 				BinLog: true, LogUpdates: true, Executed: position("0-1-100"), Marker: 5}}
 		if n == "db1" {
-			f.Serving, f.Marked, f.Endpoints = 5, 5, 5
-			f.Server.SemiSrc = cluster.SemiSyncFact{Enabled: true, Active: true, Clients: 2}
+			f.ServingEpoch, f.MarkerAckedEpoch, f.EndpointsEpoch = 5, 5, 5
+			f.Server.SemiSyncSource = cluster.SemiSyncFact{Enabled: true, Active: true, Clients: 2}
 		} else {
 			f.Server.Replica = cluster.ReplicaFact{Source: "db1", Receiver: true, Started: true, Applier: true, Receiving: true,
 				SemiSync: true, Received: position("0-1-100")}
 		}
 		w.Facts[n] = Seen[cluster.Fact]{Value: f, Rev: 80, At: noon.Add(-200 * time.Millisecond)}
-		w.Views[n] = Seen[cluster.View]{Value: cluster.View{Observer: n, Of: map[cluster.NodeName]cluster.NodeView{}},
+		w.Views[n] = Seen[cluster.View]{Value: cluster.View{Observer: n, Nodes: map[cluster.NodeName]cluster.NodeView{}},
 			At: noon.Add(-200 * time.Millisecond)}
 	}
 
@@ -78,8 +78,8 @@ func newWorld(changes ...change) World {
 func from(self cluster.NodeName) change { return func(w *World) { w.Self = self } }
 
 // network has a node say how the clients' network looks there.
-func network(n cluster.NodeName, state cluster.LayerState) change {
-	return fact(n, func(f *cluster.Fact) { f.Network = cluster.LayerView{State: state, Evidence: "eth1 has no carrier"} })
+func network(n cluster.NodeName, state cluster.HealthState) change {
+	return fact(n, func(f *cluster.Fact) { f.Network = cluster.HealthResult{State: state, Evidence: "eth1 has no carrier"} })
 }
 
 func serverDown(f *cluster.Fact) { f.Server.State = cluster.ServerStopped }
@@ -119,16 +119,16 @@ func electingAfterDb1(w *World) {
 func promise(n cluster.NodeName, received string) change {
 	return fact(n, func(f *cluster.Fact) {
 		f.Server.Replica.Received = position(received)
-		f.Promise = &cluster.Promise{Epoch: 6, Start: f.Server.Start, Executed: f.Server.Executed,
+		f.Promise = &cluster.Promise{Epoch: 6, Incarnation: f.Server.Incarnation, Executed: f.Server.Executed,
 			Received: position(received), Marker: 5}
 	})
 }
 
-func sees(n cluster.NodeName, state cluster.LayerState, of cluster.NodeName) change {
+func sees(n cluster.NodeName, state cluster.HealthState, of cluster.NodeName) change {
 	return func(w *World) {
 		v := w.Views[n]
-		v.Value.Of[of] = cluster.NodeView{Host: cluster.LayerView{State: state}, Port: cluster.LayerView{State: state},
-			Server: cluster.LayerView{State: state}}
+		v.Value.Nodes[of] = cluster.NodeView{Host: cluster.HealthResult{State: state}, Port: cluster.HealthResult{State: state},
+			Server: cluster.HealthResult{State: state}}
 		w.Views[n] = v
 	}
 }
@@ -143,7 +143,7 @@ func receivesNothing(names ...cluster.NodeName) change {
 
 func asked(q cluster.Request) change {
 	return func(w *World) {
-		q.Schema, q.ID, q.By = cluster.Schema, "r1", "alice"
+		q.SchemaVersion, q.ID, q.By = cluster.SchemaVersion, "r1", "alice"
 		w.Requests = append(w.Requests, Seen[cluster.Request]{Value: q})
 	}
 }

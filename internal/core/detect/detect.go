@@ -66,7 +66,7 @@ type Track struct {
 	layer  Layer
 	limits Limits
 
-	state    cluster.LayerState
+	state    cluster.HealthState
 	evidence string
 	latency  time.Duration
 	failures int // since the last answer
@@ -142,16 +142,16 @@ func (t Track) answer(r Result) Track {
 	t.latency = r.Latency
 	t.failures, t.counted, t.hung = 0, 0, false
 	t.unanswered, t.askedAt = t.out > 0, t.seen
-	if t.state == cluster.Down || t.answers > 0 {
+	if t.state == cluster.HealthDown || t.answers > 0 {
 		t.answers++
 		if t.answers < t.limits.Recover {
-			t.state = cluster.Suspect
+			t.state = cluster.HealthSuspect
 			t.evidence = fmt.Sprintf("answers again, %d of %d times", t.answers, t.limits.Recover)
 			return t
 		}
 	}
 
-	t.state, t.evidence, t.answers = cluster.Up, "", 0
+	t.state, t.evidence, t.answers = cluster.HealthUp, "", 0
 	return t
 }
 
@@ -171,9 +171,9 @@ func (t Track) failure(r Result) Track {
 	}
 	switch {
 	case t.answers > 0, t.counted >= t.limits.Failures:
-		t.state = cluster.Down
-	case t.state != cluster.Down:
-		t.state = cluster.Suspect
+		t.state = cluster.HealthDown
+	case t.state != cluster.HealthDown:
+		t.state = cluster.HealthSuspect
 	}
 
 	t.answers = 0
@@ -230,7 +230,7 @@ func (t Track) move(now cluster.Instant) Track {
 // latch makes a hang lasting: one answer does not undo it.
 func (t Track) latch() Track {
 	if t.silence() >= t.limits.Hang {
-		t.state, t.answers, t.hung = cluster.Down, 0, true
+		t.state, t.answers, t.hung = cluster.HealthDown, 0, true
 		if t.failures == 0 {
 			t.evidence = fmt.Sprintf("no answer for %s", t.limits.Hang)
 		}
@@ -257,11 +257,11 @@ func (t Track) slow() bool { return t.out > 0 && t.seen.Sub(t.outAt) >= t.limits
 
 // Verdict returns the layer as it is judged at now. Its evidence stays the same
 // while the cause does.
-func (t Track) Verdict(now cluster.Instant) cluster.LayerView {
+func (t Track) Verdict(now cluster.Instant) cluster.HealthResult {
 	t = t.advance(now)
-	v := cluster.LayerView{State: t.state, Evidence: t.evidence, Micros: t.latency.Microseconds()}
-	if (v.State == cluster.Up || v.State == cluster.Unknown) && t.slow() {
-		v.State = cluster.Suspect
+	v := cluster.HealthResult{State: t.state, Evidence: t.evidence, Micros: t.latency.Microseconds()}
+	if (v.State == cluster.HealthUp || v.State == cluster.HealthUnknown) && t.slow() {
+		v.State = cluster.HealthSuspect
 		v.Evidence = fmt.Sprintf("no answer for %s", t.limits.Slow)
 	}
 	return v
@@ -271,7 +271,7 @@ func (t Track) Verdict(now cluster.Instant) cluster.LayerView {
 // due.
 func (t Track) Next() time.Duration {
 	switch {
-	case t.failures >= 2 || t.state == cluster.Down || t.answers > 0:
+	case t.failures >= 2 || t.state == cluster.HealthDown || t.answers > 0:
 		return t.limits.Critical
 	case t.failures == 1 || t.slow():
 		return t.limits.Suspect

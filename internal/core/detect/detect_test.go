@@ -12,10 +12,10 @@ import (
 const (
 	ms = time.Millisecond
 
-	unknown = cluster.Unknown
-	up      = cluster.Up
-	suspect = cluster.Suspect
-	down    = cluster.Down
+	unknown = cluster.HealthUnknown
+	up      = cluster.HealthUp
+	suspect = cluster.HealthSuspect
+	down    = cluster.HealthDown
 )
 
 // limits as of profile fast; the observer's loop turns every 100 ms.
@@ -27,7 +27,7 @@ var limits = Limits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, 
 type event struct {
 	at   time.Duration
 	what func(Track, cluster.Instant) Track
-	want cluster.LayerState
+	want cluster.HealthState
 }
 
 // boot is when the stories begin: instants are not zero.
@@ -216,22 +216,22 @@ func TestHung(t *testing.T) {
 func TestEvidence(t *testing.T) {
 	for name, tt := range map[string]struct {
 		story []event
-		want  cluster.LayerView
+		want  cluster.HealthResult
 	}{
 		"the latency of the last answer": {
-			[]event{{1500 * time.Microsecond, answered(0), up}}, cluster.LayerView{State: up, Micros: 1500}},
+			[]event{{1500 * time.Microsecond, answered(0), up}}, cluster.HealthResult{State: up, Micros: 1500}},
 		"the last error": {
 			[]event{{2 * ms, answered(0), up}, {5 * ms, refused(3 * ms), suspect}},
-			cluster.LayerView{State: suspect, Evidence: "connection refused", Micros: 2000}},
+			cluster.HealthResult{State: suspect, Evidence: "connection refused", Micros: 2000}},
 		"an open question": {
 			[]event{{0, ask, unknown}, {400 * ms, awake(0, 400*ms), suspect}},
-			cluster.LayerView{State: suspect, Evidence: "no answer for 250ms"}},
+			cluster.HealthResult{State: suspect, Evidence: "no answer for 250ms"}},
 		"a hang": {
 			[]event{{0, ask, unknown}, {1300 * ms, awake(0, 1300*ms), down}},
-			cluster.LayerView{State: down, Evidence: "no answer for 1s"}},
+			cluster.HealthResult{State: down, Evidence: "no answer for 1s"}},
 		"recovering": {
 			[]event{{0, ask, unknown}, {1000 * ms, awake(0, 1000*ms), down}, {1001 * ms, answered(0), suspect}},
-			cluster.LayerView{State: suspect, Evidence: "answers again, 1 of 2 times", Micros: 1001000}},
+			cluster.HealthResult{State: suspect, Evidence: "answers again, 1 of 2 times", Micros: 1001000}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			track := play(t, New(Server, limits), tt.story)

@@ -82,11 +82,11 @@ func (g Gauge) Look(v float64, now cluster.Instant, t Threshold) Gauge {
 
 // Strain is what the gauge shows now; nil if all is well. Its words stay the
 // same for as long as it lasts.
-func (g Gauge) Strain(t Threshold) *cluster.Strain {
+func (g Gauge) Strain(t Threshold) *cluster.CheckBreach {
 	if !g.lasts {
 		return nil
 	}
-	return &cluster.Strain{Check: t.Name, Detail: g.detail}
+	return &cluster.CheckBreach{Check: t.Name, Detail: g.detail}
 }
 
 func number(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }

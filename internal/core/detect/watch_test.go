@@ -15,7 +15,7 @@ type server func(asked time.Duration) (latency time.Duration, outcome Outcome)
 // change is when an observer changed its mind.
 type change struct {
 	at    time.Duration
-	state cluster.LayerState
+	state cluster.HealthState
 }
 
 // watch runs an observer's loop in virtual time: it turns every 50 ms but where
@@ -24,7 +24,7 @@ func watch(layer Layer, until time.Duration, s server, paused func(time.Duration
 	const turn, deadline = 50 * ms, 300 * ms
 	track := New(layer, limits)
 	var changes []change
-	var last cluster.LayerState
+	var last cluster.HealthState
 	var sent, end time.Duration
 	var outcome Outcome
 	out := false

@@ -157,7 +157,7 @@ func (w Writes) Left(now cluster.Instant, limit time.Duration) time.Duration {
 // that is not so.
 func (w Writes) Stuck(limit time.Duration) (cluster.Reason, string) {
 	if w.since == 0 || w.last.Ended.Sub(w.since) < limit {
-		return cluster.Nothing, ""
+		return cluster.NoReason, ""
 	}
 	wrong := w.last.Disk.Wrong()
 	switch {

@@ -29,27 +29,27 @@ func TestAWriteThatFailsForTheLimitIsStuck(t *testing.T) {
 		want   cluster.Reason
 		says   string
 	}{
-		"it works": {[]Write{at(1, WriteDone)}, cluster.Nothing, ""},
+		"it works": {[]Write{at(1, WriteDone)}, cluster.NoReason, ""},
 		"it fails, not for long yet": {
-			[]Write{at(1, WriteDone), at(1000, WriteSilent), at(1500, WriteSilent)}, cluster.Nothing, ""},
+			[]Write{at(1, WriteDone), at(1000, WriteSilent), at(1500, WriteSilent)}, cluster.NoReason, ""},
 		"it has failed for the limit since asked": {[]Write{at(1, WriteDone), at(1000, WriteSilent), at(1900, WriteSilent)},
 			cluster.PrimaryCannotWrite, "words"},
 		"it worked in between": {
-			[]Write{at(1, WriteSilent), at(900, WriteDone), at(1000, WriteSilent), at(1800, WriteSilent)}, cluster.Nothing, ""},
+			[]Write{at(1, WriteSilent), at(900, WriteDone), at(1000, WriteSilent), at(1800, WriteSilent)}, cluster.NoReason, ""},
 		"waiting for an acknowledgement is no fail": {
-			[]Write{at(1, WriteSilent), at(900, WriteWaits), at(1200, WriteSilent)}, cluster.Nothing, ""},
+			[]Write{at(1, WriteSilent), at(900, WriteWaits), at(1200, WriteSilent)}, cluster.NoReason, ""},
 		"a backup holds its lock for long": {
-			[]Write{at(1, WriteLocked), at(5000, WriteLocked), at(50000, WriteLocked)}, cluster.Nothing, ""},
+			[]Write{at(1, WriteLocked), at(5000, WriteLocked), at(50000, WriteLocked)}, cluster.NoReason, ""},
 		"a lock does not excuse a full disk": {[]Write{at(1, WriteLocked, full), at(5000, WriteLocked, full)},
 			cluster.PrimaryDiskFull, "no room is left"},
 		"a lock does not excuse a dead disk": {[]Write{at(1, WriteLocked, readOnly), at(5000, WriteLocked, readOnly)},
 			cluster.PrimaryDiskReadOnly, "read-only"},
 		"no slot for the probe is no word of writing": {
-			[]Write{at(1, WriteNoSlot), at(5000, WriteNoSlot), at(9000, WriteNoSlot)}, cluster.Nothing, ""},
+			[]Write{at(1, WriteNoSlot), at(5000, WriteNoSlot), at(9000, WriteNoSlot)}, cluster.NoReason, ""},
 		"the server refuses the probe's account": {
-			[]Write{at(1, WriteDone), at(1000, WriteRefused), at(5000, WriteRefused)}, cluster.Nothing, ""},
+			[]Write{at(1, WriteDone), at(1000, WriteRefused), at(5000, WriteRefused)}, cluster.NoReason, ""},
 		"refusals are no part of a row of failures": {
-			[]Write{at(1, WriteSilent), at(900, WriteRefused), at(5000, WriteSilent)}, cluster.Nothing, ""},
+			[]Write{at(1, WriteSilent), at(900, WriteRefused), at(5000, WriteSilent)}, cluster.NoReason, ""},
 		"the server waits for room": {[]Write{at(1, WriteSilent, full), at(1500, WriteSilent, full)},
 			cluster.PrimaryDiskFull, "words; no room is left on the file system of /d"},
 		"the server says that there is no room": {[]Write{at(1, WriteNoRoom, unseen), at(1500, WriteNoRoom, unseen)},
@@ -57,7 +57,7 @@ func TestAWriteThatFailsForTheLimitIsStuck(t *testing.T) {
 		"the server says that it cannot write": {[]Write{at(1, WriteNoDisk), at(1500, WriteNoDisk)},
 			cluster.PrimaryDiskReadOnly, "words"},
 		"a thread has waited for the disk always": {
-			[]Write{at(1, WriteSilent, waits(7, 8)), at(900, WriteSilent, waits(8, 9))}, cluster.Nothing, ""},
+			[]Write{at(1, WriteSilent, waits(7, 8)), at(900, WriteSilent, waits(8, 9))}, cluster.NoReason, ""},
 		"a thread has waited for the disk so long": {
 			[]Write{at(1, WriteSilent, waits(7, 8)), at(1500, WriteSilent, waits(8, 9))}, cluster.PrimaryDiskStuck, "1 threads"},
 		"threads come and go, as under load": {[]Write{at(1, WriteSilent, waits(7)), at(1500, WriteSilent, waits(8))},

@@ -117,10 +117,10 @@ func (w Watch) ExpiresAt(s cluster.Settings) cluster.Instant {
 	if w.Votes.Needed > 0 {
 		return w.Votes.Next
 	}
-	s = s.InStore()
+	s = s.ForStoreLease()
 	expires := w.SeenAt.Add(Lasts(max(s.Lease, w.Length), s))
 	if w.HeardAt != 0 {
-		expires = max(expires, w.HeardAt.Add(s.Renew+2*s.Call+s.Margin))
+		expires = max(expires, w.HeardAt.Add(s.RenewInterval+2*s.StoreTimeout+s.Margin))
 	}
 	return expires
 }

@@ -11,12 +11,12 @@ import (
 // An Ask is what the holder of a lease asks of every voter, again and again: to grant it to
 // nobody else for so long.
 type Ask struct {
-	Epoch  cluster.Epoch    `json:"epoch"`
-	Holder cluster.NodeName `json:"holder"`
-	Token  cluster.Revision `json:"token"` // the revision of the lease key by which it took the lease
-	Length time.Duration    `json:"length"`
-	Over   *cluster.Over    `json:"over,omitempty"`  // as the record has it
-	Blind  time.Duration    `json:"blind,omitempty"` // for how long the store has not answered the holder
+	Epoch  cluster.Epoch          `json:"epoch"`
+	Holder cluster.NodeName       `json:"holder"`
+	Token  cluster.Revision       `json:"token"` // the revision of the lease key by which it took the lease
+	Length time.Duration          `json:"length"`
+	Over   *cluster.ReleasedLease `json:"over,omitempty"`  // as the record has it
+	Blind  time.Duration          `json:"blind,omitempty"` // for how long the store has not answered the holder
 }
 
 // Answer says whether the voter grants that, or why not.
@@ -71,11 +71,11 @@ func (v Voter) Saw(r cluster.Record, key Watch) Voter {
 	if len(r.Voters) > 0 {
 		v.Token = max(v.Token, key.Rev)
 	}
-	return v.free(r.Over)
+	return v.free(r.Released)
 }
 
 // free lets go what was granted for a lease that is over.
-func (v Voter) free(over *cluster.Over) Voter {
+func (v Voter) free(over *cluster.ReleasedLease) Voter {
 	if over != nil && over.Node == v.To && v.Of <= over.Token {
 		v.Until = 0
 	}
@@ -135,7 +135,7 @@ func (v Voter) Ends(key Watch, s cluster.Settings) cluster.Instant {
 
 	ends := key.SeenAt.Add(Lasts(max(s.Lease, key.Length), s))
 	if v.Bound(key.Holder) != 0 {
-		return max(ends, v.Until.Add(s.Renew))
+		return max(ends, v.Until.Add(s.RenewInterval))
 	}
 	return ends
 }

@@ -42,11 +42,11 @@ func TestAVoterGrantsOneHostAtATime(t *testing.T) {
 		{"the next one after it", ask("b", 8, 80), 6020 * ms, true},
 		{"the same host's next agent", ask("a", 7, 75), 5500 * ms, true},
 		{"the next one, once the lease is seen to be over",
-			Ask{Epoch: 8, Holder: "b", Token: 80, Length: time.Second, Over: &cluster.Over{Node: "a", Token: 70}}, 5500 * ms, true},
+			Ask{Epoch: 8, Holder: "b", Token: 80, Length: time.Second, Over: &cluster.ReleasedLease{Node: "a", Token: 70}}, 5500 * ms, true},
 		{"the same, if an older lease is what is over",
-			Ask{Epoch: 8, Holder: "b", Token: 80, Length: time.Second, Over: &cluster.Over{Node: "a", Token: 69}}, 5500 * ms, false},
+			Ask{Epoch: 8, Holder: "b", Token: 80, Length: time.Second, Over: &cluster.ReleasedLease{Node: "a", Token: 69}}, 5500 * ms, false},
 		{"the same, if somebody else's is", Ask{Epoch: 8, Holder: "b", Token: 80, Length: time.Second,
-			Over: &cluster.Over{Node: "c", Token: 90}}, 5500 * ms, false},
+			Over: &cluster.ReleasedLease{Node: "c", Token: 90}}, 5500 * ms, false},
 	} {
 		if _, got := v.Asked(tt.q, tt.now, true, settings); got.Granted != tt.yes || got.Granted == (got.Why != "") {
 			t.Errorf("%s: %+v", tt.name, got)
@@ -100,7 +100,7 @@ func TestANewAgentStandsByWhatTheOneBeforeGranted(t *testing.T) {
 // A voter that restarts in a promotion refuses the candidate for a lease. That is no silence of the candidate's.
 func TestWhoHadToBeRefusedHasTimeToAskAgain(t *testing.T) {
 	s := settings
-	s.Renew = 250 * time.Millisecond
+	s.RenewInterval = 250 * time.Millisecond
 	key := Watch{Rev: 70, Holder: "a", Epoch: 7, SeenAt: 1000 * ms}
 	promoting := cluster.Record{Epoch: 7, Phase: cluster.PhasePromoting, Primary: "a", Voters: abc}
 

@@ -38,8 +38,8 @@ type applyMeter struct {
 func (m *applyMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
 	b := &s.Replica.Backlog
 	b.RelayPosition = cluster.LogPosition{} // an idle replica's backlog is zero
-	if s.Start != m.start || s.Replica.Received.IsZero() {
-		*m = applyMeter{start: s.Start}
+	if s.Incarnation != m.start || s.Replica.Received.IsZero() {
+		*m = applyMeter{start: s.Incarnation}
 	}
 	if s.Replica.Received.IsZero() {
 		*b = cluster.Backlog{}

@@ -21,48 +21,48 @@ func (n *Node) Assess(f cluster.Fact) {
 		n.Conditions.Put(reason, detail)
 	}
 
-	serving := f.Serving == r.Epoch && r.Primary == n.Self
+	serving := f.ServingEpoch == r.Epoch && r.Primary == n.Self
 	astray, blind := n.astray(serving)
 	say(cluster.EndpointWrong, r.Phase == cluster.PhaseSteady && astray != "", "%s", astray)
-	say(cluster.EndpointUnseen, blind != "", "%s", blind)
+	say(cluster.EndpointUnobservable, blind != "", "%s", blind)
 	n.Conditions.Put(cluster.HostBlocked, describeBlock(f.BlockedBy))
 	self, _ := n.Settings.Node(n.Self)
-	if self.Role != cluster.Data {
+	if self.Role != cluster.DataRole {
 		return
 	}
 	up := srv.State == cluster.ServerUp
-	say(cluster.NetworkLost, f.Network.State == cluster.Down, "%s", f.Network.Evidence)
+	say(cluster.NetworkLost, f.Network.State == cluster.HealthDown, "%s", f.Network.Evidence)
 	wrong := n.misconfigured(srv)
 	say(cluster.MisconfiguredNode, up && wrong != "", "%s", wrong)
-	unfit := srv.UnfitAsPrimary()
-	say(cluster.Unfit, up && unfit != "" && !self.Never && !srv.Replica.Broken, "%s", unfit)
-	say(cluster.PrimaryNever, self.Never && r.Primary == n.Self, "nodes[%s].never is true", n.Self)
+	unfit := srv.WhyUnfitAsPrimary()
+	say(cluster.UnfitAsPrimary, up && unfit != "" && !self.NeverPromote && !srv.Replica.Broken, "%s", unfit)
+	say(cluster.PrimaryMarkedNever, self.NeverPromote && r.Primary == n.Self, "nodes[%s].never is true", n.Self)
 	older := candidate.DescribeOlderVersion(srv.Version, n.Board.Facts[r.Primary].Value.Server.Version)
 	say(cluster.OlderServer, up && r.Primary != n.Self && older != "", "%s", older)
-	recloned := r.RejoinOf(n.Self) != nil && r.Rejoin.Method == cluster.Reclone && n.Rejoining != ""
+	recloned := r.RejoinOf(n.Self) != nil && r.Rejoin.Method == cluster.RejoinReclone && n.Rejoining != ""
 	say(cluster.ServerDown, srv.State != cluster.ServerUnknown && !up && !recloned, "the server is %s", srv.State)
-	say(cluster.Degraded, len(f.Strains) > 0, "%s", strainsOf(f))
+	say(cluster.Degraded, len(f.CheckBreaches) > 0, "%s", strainsOf(f))
 	say(cluster.DiskUnfit, n.Host.DiskUnfit != "", "%s", n.Host.DiskUnfit)
 	broken := srv.Replica.Error
-	if why := r.CannotFollow(srv); why != "" && r.Primary != n.Self {
+	if why := r.RecloneReason(srv); why != "" && r.Primary != n.Self {
 		broken = fmt.Sprintf("%s: baton rejoin %s gives it new data%s", why, n.Self, because(broken))
 	}
 	say(cluster.ReplicaBroken, up && broken != "", "%s", broken)
 	say(cluster.ReplicationTLS, up && srv.Connection.Problem != "", "%s", srv.Connection.Problem)
 	say(cluster.Diverged, !f.Errant.IsZero(), "%s", f.Errant)
 	wait := reconcile.CommitsWait(r, n.Settings)
-	say(cluster.SemiSyncOff, serving && wait && !(srv.SemiSrc.Waits() && srv.SemiSrc.Active),
-		"commits do not wait although %v must acknowledge%s", r.Acks().Members, because(srv.SemiSrc.Weak))
-	say(cluster.AckSetEmpty, serving && n.Settings.Durability == cluster.Lossless && len(r.Acks().Members) == 0,
+	say(cluster.SemiSyncOff, serving && wait && !(srv.SemiSyncSource.IsEnforced() && srv.SemiSyncSource.Active),
+		"commits do not wait although %v must acknowledge%s", r.CurrentAckQuorum().Members, because(srv.SemiSyncSource.WeakSetting))
+	say(cluster.AckSetEmpty, serving && n.Settings.Durability == cluster.Lossless && len(r.CurrentAckQuorum().Members) == 0,
 		"nobody acknowledges: a failure of this host loses what it alone has")
 	near := n.nearAcks()
-	say(cluster.AcksOfOneSite, serving && len(near) > 0,
+	say(cluster.AcksFromOneSite, serving && len(near) > 0,
 		"writes may be at this site only, acknowledged by %v: if it is lost, so are the newest ones", near)
-	if n.Mode == cluster.Observe {
-		say(cluster.TwoWritable, up && !srv.ReadOnly && r.Primary != "" && r.Primary != n.Self,
+	if n.Mode == cluster.ModeObserve {
+		say(cluster.MultipleWritable, up && !srv.ReadOnly && r.Primary != "" && r.Primary != n.Self,
 			"this server takes writes although %s is the primary, and this node only observes: nothing keeps clients from it",
 			r.Primary)
-		say(cluster.SemiSyncStranger, n.Board.RecordRev != 0 && up && srv.Replica.SemiSync &&
+		say(cluster.SemiSyncForeignReplica, n.Board.RecordRev != 0 && up && srv.Replica.SemiSync &&
 			!reconcile.Acknowledges(r, n.Settings, n.Self),
 			"this server acknowledges although nobody counts on it, so the primary keeps it from replicating; this node only observes and does not switch that off (SET GLOBAL rpl_semi_sync_slave_enabled = OFF, on MySQL rpl_semi_sync_replica_enabled, then restart the receiver)")
 		return // what is said below is of a term, a gate and a lease that it does not have
@@ -79,9 +79,9 @@ func (n *Node) Assess(f cluster.Fact) {
 // nearAcks are the members of the ack set of this primary's own site, if they are enough
 // for a commit to be answered; nil if every one is at another site, too.
 func (n *Node) nearAcks() []cluster.NodeName {
-	q := n.Board.Record.Acks()
+	q := n.Board.Record.CurrentAckQuorum()
 	near := slices.DeleteFunc(slices.Clone(q.Members),
-		func(m cluster.NodeName) bool { return !n.Settings.Near(n.Self, m) })
+		func(m cluster.NodeName) bool { return !n.Settings.IsAtPrimarySite(n.Self, m) })
 	if len(near) < max(q.K, 1) {
 		return nil
 	}
@@ -106,12 +106,12 @@ func (n *Node) astray(serving bool) (astray, blind string) {
 			n.Host.Addresses, because(n.Unbound)))
 	}
 	for _, l := range n.Leads {
-		first := l.Unseen && l.Because == "" // the first attempt is on its way, and has a time limit
+		first := l.TargetUnknown && l.Because == "" // the first attempt is on its way, and has a time limit
 		switch {
 		case !serving && l.On == "":
-		case !l.Settled && !l.Told && !first:
+		case !l.Settled && !l.Unverifiable && !first:
 			wrong = append(wrong, l.String())
-		case l.Blind:
+		case l.ObservationStale:
 			unseen = append(unseen, l.String())
 		}
 	}
@@ -145,7 +145,7 @@ func (n *Node) misconfigured(srv cluster.ServerFact) string {
 // acknowledging is how many replicas may acknowledge on this primary: members
 // of the ack set, and one that is about to become one.
 func (n *Node) acknowledging() int {
-	members := len(n.Board.Record.Acks().Members)
+	members := len(n.Board.Record.CurrentAckQuorum().Members)
 	if n.Board.Record.Joining != "" {
 		members++
 	}
@@ -155,7 +155,7 @@ func (n *Node) acknowledging() int {
 // strainsOf is what layer 4 finds on a host, in words.
 func strainsOf(f cluster.Fact) string {
 	var words []string
-	for _, s := range f.Strains {
+	for _, s := range f.CheckBreaches {
 		words = append(words, s.Detail)
 	}
 	return strings.Join(words, "; ")

@@ -52,9 +52,9 @@ func (b Beat) SentAt(now cluster.Instant) Beat {
 func (n *Node) beat(f cluster.Fact) Beat {
 	n.links.beats++
 	s := f.Server
-	return Beat{Agent: n.Agent, Count: n.links.beats, Fact: n.published.Seq, View: n.viewSeq, Wall: f.Wall,
+	return Beat{Agent: n.Agent, Count: n.links.beats, Fact: n.published.Seq, View: n.viewSeq, Wall: f.WallTime,
 		readAt: n.readAt, Lags: n.sharedLags,
-		Executed: s.Executed, Received: s.Replica.Received, Reading: s.Reading, Waiting: s.SemiSrc.Waiting, Progress: f.Progress,
+		Executed: s.Executed, Received: s.Replica.Received, Reading: s.ReadCount, Waiting: s.SemiSyncSource.Waiting, Progress: f.Progress,
 		Backlog: s.Replica.Backlog}
 }
 
@@ -66,9 +66,9 @@ func (n *Node) SawBeat(from cluster.NodeName, beat Beat, now cluster.Instant) {
 	}
 	if seen, known := b.Facts[from]; known && seen.Value.Agent == beat.Agent && seen.Value.Seq == beat.Fact {
 		f := seen.Value
-		f.Wall, f.Progress = beat.Wall, beat.Progress
+		f.WallTime, f.Progress = beat.Wall, beat.Progress
 		f.Server.Executed, f.Server.Replica.Received = beat.Executed, beat.Received
-		f.Server.Reading, f.Server.SemiSrc.Waiting = beat.Reading, beat.Waiting
+		f.Server.ReadCount, f.Server.SemiSyncSource.Waiting = beat.Reading, beat.Waiting
 		f.Server.Replica.Backlog = beat.Backlog
 		b.renew(from, f, seen.Rev, now)
 	}

@@ -96,7 +96,7 @@ func (b *Board) SawLease(l cluster.Lease, rev cluster.Revision, now cluster.Inst
 	}
 	heard := b.Lease.HeardAt
 	b.Lease = lease.Watch{Rev: rev, Holder: l.Holder, Epoch: l.Epoch, Agent: l.Agent,
-		Length: l.Length, Earlier: l.Earlier, Isolation: l.Isolation, SeenAt: now, HeardAt: heard}.Under(b.Record)
+		Length: l.Length, Earlier: l.PreviousLength, Isolation: l.IsolationLimit, SeenAt: now, HeardAt: heard}.Under(b.Record)
 	return true
 }
 
@@ -105,14 +105,14 @@ func (b *Board) SawLease(l cluster.Lease, rev cluster.Revision, now cluster.Inst
 // end is counted from now, and whoever acts upon it names this version of it.
 func (b *Board) CannotRead(key string, why error, rev cluster.Revision, now cluster.Instant) {
 	b.Unreadable[key] = why
-	if key == LeaseKey && !errors.Is(why, cluster.ErrNewer) && rev > b.Lease.Rev {
+	if key == LeaseKey && !errors.Is(why, cluster.ErrNewerSchema) && rev > b.Lease.Rev {
 		b.Lease.Rev, b.Lease.SeenAt = rev, now
 	}
 }
 
 // newerLease is why the lease cannot be read, if a newer version wrote it.
 func (b *Board) newerLease() error {
-	if why := b.Unreadable[LeaseKey]; errors.Is(why, cluster.ErrNewer) {
+	if why := b.Unreadable[LeaseKey]; errors.Is(why, cluster.ErrNewerSchema) {
 		return why
 	}
 	return nil
@@ -135,8 +135,8 @@ func (b *Board) renew(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, 
 		seen.MovedAt = now
 	}
 	b.Facts[n] = seen
-	if known && f.Wall != 0 {
-		b.Walls[n] = f.Wall - seconds(now)
+	if known && f.WallTime != 0 {
+		b.Walls[n] = f.WallTime - seconds(now)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 // arrives at a later revision.
 func TestAnOlderFactDoesNotTakeThePlaceOfANewerOne(t *testing.T) {
 	b := NewBoard()
-	b.SawFact("db1", cluster.Fact{Agent: "a", Seq: 7, Fenced: 3}, 10, 100)
+	b.SawFact("db1", cluster.Fact{Agent: "a", Seq: 7, FencedEpoch: 3}, 10, 100)
 	b.SawFact("db1", cluster.Fact{Agent: "a", Seq: 6}, 11, 200)
 	if got := b.Facts["db1"]; got.Value.Seq != 7 || got.Rev != 10 || got.At != 100 {
 		t.Errorf("got %+v", got)

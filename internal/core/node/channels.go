@@ -13,25 +13,25 @@ import (
 // primary. On any other server the default channel is Baton's, wherever it points.
 func (n *Node) classifyDefaultChannel(s *cluster.ServerFact) {
 	rep, primary, unmanaged := s.Replica, n.Board.Record.Primary == n.Self, n.Board.Newest == 0
-	if s.Start == "" {
+	if s.Incarnation == "" {
 		return // never read
 	}
-	fromNode := rep.SourceID != 0 && slices.ContainsFunc(n.Settings.OtherData(n.Self),
+	fromNode := rep.SourceID != 0 && slices.ContainsFunc(n.Settings.DataNodesExcept(n.Self),
 		func(m cluster.NodeName) bool { return n.Board.Facts[m].Value.Server.ID == rep.SourceID })
 	switch {
-	case rep.Outside == "" || fromNode:
+	case rep.ExternalSource == "" || fromNode:
 		n.OutsideSource = ""
 	case !s.ReadOnly && (primary || unmanaged):
-		n.OutsideSource = rep.Outside
-	case rep.Outside != n.OutsideSource || unmanaged:
+		n.OutsideSource = rep.ExternalSource
+	case rep.ExternalSource != n.OutsideSource || unmanaged:
 		n.OutsideSource = ""
 	}
 	if n.OutsideSource == "" {
 		return
 	}
-	s.Channels = append([]cluster.Channel{{Source: rep.Outside, Running: rep.Started || rep.Applier}}, s.Channels...)
+	s.Channels = append([]cluster.Channel{{Source: rep.ExternalSource, Running: rep.Started || rep.Applier}}, s.Channels...)
 	s.Replica = cluster.ReplicaFact{SemiSync: rep.SemiSync,
-		Foreign: strings.TrimPrefix(strings.TrimPrefix(rep.Foreign, rep.Outside), ", ")}
+		Foreign: strings.TrimPrefix(strings.TrimPrefix(rep.Foreign, rep.ExternalSource), ", ")}
 }
 
 // assessChannels sets the conditions for replication channels from outside the cluster.
@@ -50,7 +50,7 @@ func (n *Node) assessChannels(srv cluster.ServerFact, serving bool) {
 	}
 
 	// The primary reports these, because the host that has the channel may be gone.
-	for _, m := range n.Settings.OtherData(n.Self) {
+	for _, m := range n.Settings.DataNodesExcept(n.Self) {
 		other := n.Board.Facts[m].Value.Server
 		for _, c := range other.Channels {
 			if serving && !slices.ContainsFunc(srv.Channels, func(own cluster.Channel) bool {

@@ -27,13 +27,13 @@ func TestClassifyDefaultChannel(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := Node{Self: "db1", Board: NewBoard(), OutsideSource: tt.remembered, Settings: cluster.Settings{
-				Nodes: []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data}}}}
+				Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}}}
 			n.Board.Facts["db2"] = decide.Seen[cluster.Fact]{Value: cluster.Fact{Server: cluster.ServerFact{ID: 2}}}
 			if tt.primary != "" {
 				n.SawRecord(cluster.Record{Epoch: 1, Primary: tt.primary}, 1, 1)
 			}
-			n.Observed(cluster.ServerFact{State: cluster.ServerUp, Start: "s", ReadOnly: tt.readOnly,
-				Replica: cluster.ReplicaFact{Foreign: source, Outside: source, SourceID: tt.sourceID}}, 1)
+			n.Observed(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: tt.readOnly,
+				Replica: cluster.ReplicaFact{Foreign: source, ExternalSource: source, SourceID: tt.sourceID}}, 1)
 			if _, got := n.Server.OutsideDefaultChannel(); got != tt.want || (n.Server.Replica.Foreign == "") != tt.want {
 				t.Errorf("channels %v, replica %+v; want the operator's: %t", n.Server.Channels, n.Server.Replica, tt.want)
 			}

@@ -17,13 +17,13 @@ type checkpoint struct {
 // update discards the checkpoint when the ack set, the semi-sync settings or the start of a
 // server have changed, and takes a new one from the first reading that began after that.
 func (c checkpoint) update(n *Node, now cluster.Instant) checkpoint {
-	r, semi := n.Board.Record, n.Server.SemiSrc
+	r, semi := n.Board.Record, n.Server.SemiSyncSource
 	if r.Primary != n.Self {
 		return checkpoint{Checkpoint: decide.Checkpoint{Pending: true}}
 	}
-	state := fmt.Sprint(r.Epoch, r.Acks().Members, r.Joining, semi.Waits(), semi.Active, semi.WaitCount)
+	state := fmt.Sprint(r.Epoch, r.CurrentAckQuorum().Members, r.Joining, semi.IsEnforced(), semi.Active, semi.WaitCount)
 	for _, name := range n.Settings.DataNodes() {
-		state += " " + n.Board.Facts[name].Value.Server.Start
+		state += " " + n.Board.Facts[name].Value.Server.Incarnation
 	}
 
 	switch {

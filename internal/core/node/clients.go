@@ -34,7 +34,7 @@ func (n *Node) LedByName(in reconcile.Input) cluster.NodeName {
 	case cluster.PhaseSteady, cluster.PhaseHandoff:
 		return r.Primary
 	case cluster.PhasePromoting:
-		if f, _, ok := n.saidBy(r.Primary, in); ok && f.Serving >= r.Epoch {
+		if f, _, ok := n.saidBy(r.Primary, in); ok && f.ServingEpoch >= r.Epoch {
 			return r.Primary
 		}
 	}
@@ -50,7 +50,7 @@ const quietFor = 4
 // dies, no replica receives anything.
 func (n *Node) Readable(of cluster.NodeName, in reconcile.Input, maxLag time.Duration) (behind time.Duration, ok bool) {
 	f, at, ok := n.saidBy(of, in)
-	if !ok || n.Heard.Sub(at) > quietFor*n.Settings.Beat ||
+	if !ok || n.Heard.Sub(at) > quietFor*n.Settings.HeartbeatInterval ||
 		reconcile.NotReadable(of, f, reconcile.GateMode(f.Gate), in) != "" {
 		return 0, false
 	}

@@ -38,7 +38,7 @@ func (e effect) show(s *cluster.ServerFact) {
 	}
 	switch e.step.Kind {
 	case reconcile.Promote:
-		s.SemiSrc.Enabled, s.SemiSrc.Active, s.SemiSrc.Weak = e.step.On, e.step.On, ""
+		s.SemiSyncSource.Enabled, s.SemiSyncSource.Active, s.SemiSyncSource.WeakSetting = e.step.On, e.step.On, ""
 	case reconcile.SetWritable:
 		s.ReadOnly = false
 	}

@@ -16,17 +16,19 @@ func TestAnOlderReadingTakesNothingBack(t *testing.T) {
 
 	n.Take(reconcile.Step{Kind: reconcile.Promote, On: true}, Result{Changed: 30})
 	n.Take(reconcile.Step{Kind: reconcile.SetWritable}, Result{Changed: 40})
-	serves := func() bool { return n.Server.SemiSrc.Waits() && n.Server.SemiSrc.Active && !n.Server.ReadOnly }
+	serves := func() bool {
+		return n.Server.SemiSyncSource.IsEnforced() && n.Server.SemiSyncSource.Active && !n.Server.ReadOnly
+	}
 	if !serves() {
 		t.Errorf("after both steps: %+v", n.Server)
 	}
 	if n.Observed(read, 20); !serves() {
 		t.Errorf("after an older reading: %+v", n.Server)
 	}
-	if n.Observed(read, 35); n.Server.SemiSrc.Enabled || n.Server.ReadOnly {
+	if n.Observed(read, 35); n.Server.SemiSyncSource.Enabled || n.Server.ReadOnly {
 		t.Errorf("after one from between the steps: %+v", n.Server)
 	}
-	if n.Observed(read, 50); n.Server.SemiSrc.Enabled || !n.Server.ReadOnly {
+	if n.Observed(read, 50); n.Server.SemiSyncSource.Enabled || !n.Server.ReadOnly {
 		t.Errorf("after a later one: %+v", n.Server)
 	}
 

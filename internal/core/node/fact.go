@@ -15,29 +15,29 @@ import (
 // Own is this node's fact but for what depends on the rest of the input.
 func (n *Node) Own() cluster.Fact {
 	return cluster.Fact{
-		Schema: cluster.Schema, Node: n.Self, Agent: n.Agent, Mode: n.Mode, Config: n.Config, Rules: n.Rules,
-		Settings: n.Version, Build: n.Build,
-		Epoch: n.Board.Record.Epoch, RecordRev: n.Acted, Seen: n.Board.Newest, Server: n.Server,
-		Promise: n.Promise, Fenced: n.Fenced, ClientsReset: n.ClientsReset, Drained: n.Drained, Muted: n.Muted,
-		Marked: n.Marked, Endpoints: n.Endpoints,
-		Gate: n.gateShown(), AckCut: n.CutFor, CutAt: n.CutAt, Cutting: n.Plan.Cutting, Addresses: n.Addresses, Readers: n.Readers,
+		Schema: cluster.SchemaVersion, Node: n.Self, Agent: n.Agent, Mode: n.Mode, ConfigHash: n.Config, RulesHash: n.Rules,
+		SettingsVersion: n.Version, Build: n.Build,
+		Epoch: n.Board.Record.Epoch, RecordRev: n.Acted, NewestSeenEpoch: n.Board.Newest, Server: n.Server,
+		Promise: n.Promise, FencedEpoch: n.Fenced, ClientsReset: n.ClientsReset, FinalPosition: n.Drained, ARPMutedEpoch: n.Muted,
+		MarkerAckedEpoch: n.Marked, EndpointsEpoch: n.Endpoints,
+		Gate: n.gateShown(), CutReplicas: n.CutFor, CutPosition: n.CutAt, PendingCuts: n.Plan.Cutting, Addresses: n.Addresses, Readers: n.Readers,
 		MACs: n.MACs, LinkKey: n.LinkKey, Realtime: n.Realtime,
-		Strains: n.Strains, Leads: n.Leads, Would: n.Would, Lacks: n.Lacks, Errant: n.Divergence.Errant,
-		ForeignAcks: n.Foreign.Acks, Held: n.whyHeld(), Lost: n.lost(),
-		Rejoined: n.Rejoined, Rejoining: n.Rejoining, Preheated: n.Preheated,
+		CheckBreaches: n.Strains, EndpointStatuses: n.Leads, PlannedSteps: n.Would, MissingPrerequisites: n.Lacks, Errant: n.Divergence.Errant,
+		ForeignAcks: n.Foreign.Acks, HoldReason: n.whyHeld(), ErrantReport: n.lost(),
+		RejoinResult: n.Rejoined, RejoinProgress: n.Rejoining, PreheatResult: n.Preheated,
 	}
 }
 
 // whyHeld says why this server does not follow; empty if nothing keeps it.
 func (n *Node) whyHeld() string {
-	return cmp.Or(n.Host.Unfinished, n.Host.Rewinding, n.Board.Record.HistoryHold(n.Self, n.Server), n.Divergence.Held())
+	return cmp.Or(n.Host.Unfinished, n.Host.Rewinding, n.Board.Record.HistoryHoldReason(n.Self, n.Server), n.Divergence.Held())
 }
 
 // lost is what the errant transactions did, as far as it is known of these very ones:
 // what becomes of them is decided by it.
-func (n *Node) lost() cluster.Lost {
+func (n *Node) lost() cluster.ErrantSummary {
 	if n.Divergence.Errant.IsZero() || !n.Divergence.Errant.Equal(n.LostOf) {
-		return cluster.Lost{}
+		return cluster.ErrantSummary{}
 	}
 	return n.Lost
 }
@@ -54,19 +54,19 @@ func (n *Node) gateShown() string {
 // compose completes the own fact with what follows from the whole input.
 func (n *Node) compose(in reconcile.Input, wall time.Time) cluster.Fact {
 	f := n.Own()
-	f.Serving = reconcile.Serving(in)
-	f.Server.CannotWrite, f.Server.CannotWriteWhy = n.CannotWrite, n.CannotWriteWhy
-	f.Server.Unfit, f.Server.Filters = n.Unfit, n.Filters
+	f.ServingEpoch = reconcile.Serving(in)
+	f.Server.WriteError, f.Server.WriteErrorReason = n.CannotWrite, n.CannotWriteWhy
+	f.Server.UnfitReason, f.Server.Filters = n.Unfit, n.Filters
 	f.Server.CommitsBlocked = n.CommitsBlocked
 	f.Store = n.Store
 	f.RunsCatchUp, f.CatchUp = true, n.catchUpProgress()
 	f.Network, f.BlockedBy = n.Network, n.blockedBy()
 	f.Progress = n.Progress + "|" + f.Server.Executed.String()
-	if r := n.Board.Record; r.Primary == n.Self && (f.Serving == 0 && r.Phase == cluster.PhaseSteady ||
+	if r := n.Board.Record; r.Primary == n.Self && (f.ServingEpoch == 0 && r.Phase == cluster.PhaseSteady ||
 		r.Phase == cluster.PhaseHandoff && n.Plan.Waits != "") {
 		f.Progress = n.Plan.Waits
 	}
-	f.Wall = wall.Unix()
+	f.WallTime = wall.Unix()
 	n.Assess(f)
 	n.assessHistory(f, in.Now)
 	f.Conditions = n.Conditions.list(wall)
@@ -83,15 +83,15 @@ func (n *Node) publish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
 
 	beat := n.often()
 	// Without a record nobody waits for an agent that only observes.
-	calm := n.Board.Record.Phase == cluster.PhaseSteady || n.Board.RecordRev == 0 && n.Mode == cluster.Observe
-	if !calm || n.Board.Record.Joining != "" || f.Server.SemiSrc.Stuck {
+	calm := n.Board.Record.Phase == cluster.PhaseSteady || n.Board.RecordRev == 0 && n.Mode == cluster.ModeObserve
+	if !calm || n.Board.Record.Joining != "" || f.Server.SemiSyncSource.Stuck {
 		// With each of these news a replica repeats an acknowledgement that got lost.
-		beat = n.Settings.Tick()
+		beat = n.Settings.PollInterval()
 	}
 	// A new primary has been chosen by what all had: nobody waits for positions then.
 	positions := !calm && n.Board.Record.Phase != cluster.PhasePromoting
 	was, is := essence(n.published, positions), essence(f, positions)
-	if now.Sub(n.publishedAt) < n.Settings.Tick() {
+	if now.Sub(n.publishedAt) < n.Settings.PollInterval() {
 		// Nobody waits for it, and it goes out with the next news: in a switch every write
 		// costs all hosts time that clients wait for.
 		was.RecordRev = is.RecordRev
@@ -108,18 +108,18 @@ func (n *Node) publish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
 // still so, which they can only of what the store has from this agent.
 func (n *Node) often() time.Duration {
 	if n.links.all && n.Board.Facts[n.Self].Value.Agent == n.Agent && len(n.Board.Unreadable) == 0 {
-		return seldom * n.Settings.Beat
+		return seldom * n.Settings.HeartbeatInterval
 	}
-	return n.Settings.Beat
+	return n.Settings.HeartbeatInterval
 }
 
 // essence is a fact without what changes all the time. With every commit that is so of positions.
 func essence(f cluster.Fact, positions bool) cluster.Fact {
-	f.Seq, f.Wall, f.Server.Reading = 0, 0, 0
+	f.Seq, f.WallTime, f.Server.ReadCount = 0, 0, 0
 	f.Server.Replica.Backlog, f.Server.Replica.AppliedTo = cluster.Backlog{}, cluster.LogPosition{}
 	if !positions {
 		f.Server.Executed, f.Server.Replica.Received, f.Progress = gtid.Set{}, gtid.Set{}, ""
-		f.Server.SemiSrc.Waiting = 0
+		f.Server.SemiSyncSource.Waiting = 0
 	}
 	return f
 }

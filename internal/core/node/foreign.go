@@ -18,13 +18,13 @@ func (n *Node) assessForeignAcks(srv cluster.ServerFact, serving bool) {
 		critical = n.describeForeign(srv, "a failover can lose acknowledged writes")
 	case n.Foreign.Compensated:
 		compensated = n.describeForeign(srv, fmt.Sprintf("commits wait for %d acknowledgements instead of %d",
-			srv.SemiSrc.WaitCount, n.Settings.Acks))
-	case foreign.Count > 0 && len(n.Board.Record.Acks().Members) == 0:
+			srv.SemiSyncSource.WaitCount, n.Settings.Acks))
+	case foreign.Count > 0 && len(n.Board.Record.CurrentAckQuorum().Members) == 0:
 		critical = n.describeForeign(srv, "a failover can lose acknowledged writes once a node acknowledges again")
-	case srv.SemiSrc.Clients-n.Foreign.Suspected() > n.acknowledging():
-		critical = fmt.Sprintf("%d replicas acknowledge, the record knows of %d", srv.SemiSrc.Clients, n.acknowledging())
+	case srv.SemiSyncSource.Clients-n.Foreign.Suspected() > n.acknowledging():
+		critical = fmt.Sprintf("%d replicas acknowledge, the record knows of %d", srv.SemiSyncSource.Clients, n.acknowledging())
 	}
-	n.Conditions.Put(cluster.SemiSyncStranger, critical)
+	n.Conditions.Put(cluster.SemiSyncForeignReplica, critical)
 	n.Conditions.Put(cluster.SemiSyncCompensated, compensated)
 }
 

@@ -19,9 +19,9 @@ func (h handing) look(n *Node) handing {
 		return handing{}
 	}
 	if h.epoch != r.Epoch {
-		h = handing{epoch: r.Epoch, since: n.Server.Reading}
+		h = handing{epoch: r.Epoch, since: n.Server.ReadCount}
 	}
-	if !h.read && n.Server.Reading > h.since {
+	if !h.read && n.Server.ReadCount > h.since {
 		h.read, h.has = true, n.Server.Executed
 	}
 	return h

@@ -22,9 +22,9 @@ type Hearing struct {
 // primary renews there, or at every beat if it does not.
 func Listens(r cluster.Record, s cluster.Settings) time.Duration {
 	if len(r.Voters) > 0 {
-		return s.Beat
+		return s.HeartbeatInterval
 	}
-	return s.Tick()
+	return s.PollInterval()
 }
 
 // limit is how long the store may be quiet before nothing is concluded from it any more.

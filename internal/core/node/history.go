@@ -20,7 +20,7 @@ func (n *Node) assessHistory(f cluster.Fact, now cluster.Instant) {
 func (n *Node) historyProblem(srv cluster.ServerFact) string {
 	r := n.Board.Record
 	switch {
-	case r.Primary != n.Self && r.HistoryHold(n.Self, srv) != "":
+	case r.Primary != n.Self && r.HistoryHoldReason(n.Self, srv) != "":
 		return "this server cannot replicate and is not promoted; its data is kept. To repair: baton rejoin --all"
 	case r.Primary != n.Self:
 		return ""
@@ -45,14 +45,14 @@ func (n *Node) purgedTooEarly(srv cluster.ServerFact, now cluster.Instant) strin
 		return ""
 	}
 	var found []string
-	for _, name := range n.Settings.OtherData(n.Self) {
+	for _, name := range n.Settings.DataNodesExcept(n.Self) {
 		seen := n.Board.Facts[name]
 		s := seen.Value.Server
-		connected := s.State == cluster.ServerUp && s.Replica.Receiver && now.Sub(seen.At) <= silentBeats*n.Settings.Beat
-		if connected || seen.Value.Held != "" || r.RejoinOf(name) != nil {
+		connected := s.State == cluster.ServerUp && s.Replica.Receiver && now.Sub(seen.At) <= silentBeats*n.Settings.HeartbeatInterval
+		if connected || seen.Value.HoldReason != "" || r.RejoinOf(name) != nil {
 			continue
 		}
-		if needs := s.NeedsPurged(srv); !needs.IsZero() {
+		if needs := s.NeededButPurged(srv); !needs.IsZero() {
 			found = append(found, fmt.Sprintf("%s still needs %s", name, needs))
 		}
 	}
@@ -68,7 +68,7 @@ func (n *Node) identityProblem(srv cluster.ServerFact) string {
 		return ""
 	}
 	var found []string
-	for _, name := range n.Settings.OtherData(n.Self) {
+	for _, name := range n.Settings.DataNodesExcept(n.Self) {
 		other := n.Board.Facts[name].Value.Server
 		if srv.UUID != "" && other.UUID == srv.UUID {
 			found = append(found, fmt.Sprintf("server_uuid %s is also that of %s: on one of the two that is a replica, "+

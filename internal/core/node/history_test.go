@@ -24,8 +24,8 @@ func TestLogsPurged_NamesOnlyDisconnectedReplicasThatNeedThem(t *testing.T) {
 		"connected, position outdated":   {"0-1-40", true, time.Second, ""},
 		"position unknown":               {"", false, time.Minute, ""},
 	} {
-		n := Node{Self: "db1", Board: NewBoard(), Conditions: Conditions{}, Settings: cluster.Settings{Beat: time.Second,
-			Nodes: []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data}}}}
+		n := Node{Self: "db1", Board: NewBoard(), Conditions: Conditions{}, Settings: cluster.Settings{HeartbeatInterval: time.Second,
+			Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}}}
 		n.Board.Record = cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}
 		n.Board.Facts["db2"] = decide.Seen[cluster.Fact]{At: now.Add(-tt.silent), Value: cluster.Fact{Server: cluster.ServerFact{
 			State: cluster.ServerUp, Executed: gtid.MustParse(tt.executed), Replica: cluster.ReplicaFact{Receiver: tt.receiver}}}}

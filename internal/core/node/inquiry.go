@@ -35,7 +35,7 @@ func (n *Node) count(v lease.Voter, now cluster.Instant) lease.Votes {
 	ends := v.Ends(key, n.Settings)
 	votes := lease.Votes{Needed: lease.Lost(voters), Next: ends}
 	if now >= ends {
-		votes.Next = now.Add(n.Settings.Beat)
+		votes.Next = now.Add(n.Settings.HeartbeatInterval)
 	}
 	for _, m := range voters {
 		said := n.links.over[m]
@@ -58,7 +58,7 @@ func (n *Node) inquire(v lease.Voter, now cluster.Instant) (q *Inquiry, next clu
 	case now < ends:
 		return nil, ends
 	}
-	every := min(max(now.Sub(ends)/8, n.Settings.Lease/64), n.Settings.Beat)
+	every := min(max(now.Sub(ends)/8, n.Settings.Lease/64), n.Settings.HeartbeatInterval)
 	if now < n.links.inquired.Add(every) {
 		return nil, n.links.inquired.Add(every)
 	}

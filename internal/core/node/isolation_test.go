@@ -11,7 +11,7 @@ import (
 // holdLease runs a keeper for a minute. It returns how long it held the lease and how often a renewal was late.
 func holdLease(k *Keeper, granting []cluster.NodeName, storeAnswers bool) (held time.Duration, late int) {
 	const start, step = cluster.Instant(time.Hour), 100 * time.Millisecond
-	k.Settings, k.Self = cluster.Settings{Lease: 2 * time.Second, Renew: 500 * time.Millisecond, Beat: time.Second}, "db1"
+	k.Settings, k.Self = cluster.Settings{Lease: 2 * time.Second, RenewInterval: 500 * time.Millisecond, HeartbeatInterval: time.Second}, "db1"
 	k.Want(1, 7, []cluster.NodeName{"db1", "db2", "db3"})
 	rev := cluster.Revision(8)
 	for ; held < time.Minute; held += step {
@@ -48,7 +48,7 @@ func TestKeeper_IsolationLimit(t *testing.T) {
 			if got, _ := holdLease(&k, tt.granting, tt.storeAnswers); got != tt.want {
 				t.Errorf("the lease lasted %s, want %s", got, tt.want)
 			}
-			if got := k.value(all, 0).Isolation; (got == 10*time.Second) != tt.external {
+			if got := k.value(all, 0).IsolationLimit; (got == 10*time.Second) != tt.external {
 				t.Errorf("the lease key announces a limit of %s", got)
 			}
 		})

@@ -26,7 +26,9 @@ type Judge struct {
 
 // ReceivingWindow is how long a replica may receive nothing although its source
 // sends a heartbeat every Renew.
-func ReceivingWindow(s cluster.Settings) time.Duration { return 3*s.Tick() + s.Tick()/2 }
+func ReceivingWindow(s cluster.Settings) time.Duration {
+	return 3*s.PollInterval() + s.PollInterval()/2
+}
 
 // stuckAfter is how long commits must have waited without any transaction
 // getting on before they count as stuck.
@@ -41,7 +43,7 @@ type stillness struct {
 
 func (w *stillness) stuck(f cluster.ServerFact, now cluster.Instant) bool {
 	switch {
-	case f.SemiSrc.Waiting == 0:
+	case f.SemiSyncSource.Waiting == 0:
 		w.since = 0
 	case w.since == 0 || !w.at.Equal(f.Executed):
 		w.at, w.since = f.Executed, now
@@ -60,12 +62,12 @@ type receives struct {
 // everything that the server receives.
 func (j *Judge) Answered(f cluster.ServerFact, tick string, now cluster.Instant) cluster.ServerFact {
 	j.reading++
-	f.State, f.Reading = cluster.ServerUp, j.reading
+	f.State, f.ReadCount = cluster.ServerUp, j.reading
 	if tick != j.receives.tick {
 		j.receives.tick, j.receives.at = tick, now
 	}
 	f.Replica.Receiving = f.Replica.Receiver && now.Sub(j.receives.at) < j.Window
-	f.SemiSrc.Stuck = j.still.stuck(f, now)
+	f.SemiSyncSource.Stuck = j.still.stuck(f, now)
 	j.apply.measure(&f, now)
 	j.last, j.answered = f, now
 	return f
@@ -80,7 +82,7 @@ func (j *Judge) Refused(why string, same bool, now cluster.Instant) cluster.Serv
 	if known && same {
 		j.last.State = cluster.ServerUp
 	}
-	j.last.Refuses, j.last.Busy, j.answered = why, "", now
+	j.last.LoginError, j.last.BusyReason, j.answered = why, "", now
 	return j.last
 }
 
@@ -90,10 +92,10 @@ func (j *Judge) Silent(alive bool, now cluster.Instant, hang time.Duration) clus
 	if j.last.State == cluster.ServerUp && j.answered == 0 {
 		j.answered = now
 	}
-	j.last.State, j.last.Refuses = j.state(alive, now, hang), ""
-	j.last.Busy = ""
+	j.last.State, j.last.LoginError = j.state(alive, now, hang), ""
+	j.last.BusyReason = ""
 	if j.last.State == cluster.ServerUp && now.Sub(j.answered) >= hang {
-		j.last.Busy = j.progress.What
+		j.last.BusyReason = j.progress.What
 	}
 	return j.last
 }

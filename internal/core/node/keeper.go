@@ -132,7 +132,7 @@ func (k *Keeper) Next(now cluster.Instant) Renewal {
 	switch {
 	case byVotes:
 		r.Key = &key
-		r.Lease.Earlier = k.before // for a voter that restarts, and finds only this
+		r.Lease.PreviousLength = k.before // for a voter that restarts, and finds only this
 	case k.record == k.Found.Rev:
 		r.Key, r.Anew = &key, k.Found.Record
 	}
@@ -142,14 +142,14 @@ func (k *Keeper) Next(now cluster.Instant) Renewal {
 // value is what the lease key is to say of a lease that those voters keep.
 func (k *Keeper) value(voters []cluster.NodeName, now cluster.Instant) cluster.Lease {
 	k.seq++
-	return cluster.Lease{Schema: cluster.Schema, Epoch: k.epoch, Holder: k.Self, Agent: k.Agent, Seq: k.seq,
-		Length: k.length(k.usual(voters), now), Isolation: k.isolation(voters)}
+	return cluster.Lease{SchemaVersion: cluster.SchemaVersion, Epoch: k.epoch, Holder: k.Self, Agent: k.Agent, Seq: k.seq,
+		Length: k.length(k.usual(voters), now), IsolationLimit: k.isolation(voters)}
 }
 
 // usual is how long a lease lasts that those voters keep.
 func (k *Keeper) usual(voters []cluster.NodeName) time.Duration {
 	if len(voters) == 0 {
-		return k.Settings.InStore().Lease
+		return k.Settings.ForStoreLease().Lease
 	}
 	return k.Settings.Lease
 }
@@ -164,18 +164,18 @@ func (k *Keeper) usual(voters []cluster.NodeName) time.Duration {
 func (k *Keeper) Due(now cluster.Instant) time.Duration {
 	if k.needsNoWrite(now) {
 		confirm, _ := k.isolatedAt()
-		return min(k.Settings.Beat, confirm.Sub(now))
+		return min(k.Settings.HeartbeatInterval, confirm.Sub(now))
 	}
-	s := k.Settings.InStore()
-	due := k.wrote.Add(s.Renew / 2)
+	s := k.Settings.ForStoreLease()
+	due := k.wrote.Add(s.RenewInterval / 2)
 	if k.epoch == 0 || now.Sub(max(k.wrote, k.first)) > 2*s.Lease {
-		due = k.tried.Add(s.Renew)
+		due = k.tried.Add(s.RenewInterval)
 	}
 	return due.Sub(now)
 }
 
 // Retry is how long a write may be without an answer until the next is sent.
-func (k *Keeper) Retry() time.Duration { return k.Settings.Call / 2 }
+func (k *Keeper) Retry() time.Duration { return k.Settings.StoreTimeout / 2 }
 
 // Kept is what an answer led to.
 type Kept struct {
@@ -202,7 +202,7 @@ func (k *Keeper) Renewed(epoch cluster.Epoch, sent, now cluster.Instant, rev clu
 		return Kept{Changed: true}
 	}
 	k.token = max(k.token, rev)
-	k.stored = max(k.stored, sent.Add(k.Settings.InStore().Lease))
+	k.stored = max(k.stored, sent.Add(k.Settings.ForStoreLease().Lease))
 	if len(k.voters) > 0 {
 		return Kept{Changed: true} // now they can be asked
 	}

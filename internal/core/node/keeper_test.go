@@ -9,8 +9,8 @@ import (
 )
 
 func TestARenewalWithoutAnAnswerIsNotTheLastForLong(t *testing.T) {
-	k := Keeper{Settings: cluster.Settings{Lease: 800 * time.Millisecond, Renew: 200 * time.Millisecond,
-		Call: 100 * time.Millisecond}, Self: "db1"}
+	k := Keeper{Settings: cluster.Settings{Lease: 800 * time.Millisecond, RenewInterval: 200 * time.Millisecond,
+		StoreTimeout: 100 * time.Millisecond}, Self: "db1"}
 	start := cluster.Instant(time.Hour)
 	due := func(after time.Duration) time.Duration { return k.Due(start.Add(after)) }
 	k.Want(1, 7, nil)
@@ -94,8 +94,8 @@ func TestTheLeastThatWasLeftOfTheLease(t *testing.T) {
 
 // The lease of the agent before runs out meanwhile, and with it the term of a healthy primary.
 func TestARestartedAgentRepeatsItsFirstRenewalSoon(t *testing.T) {
-	k := Keeper{Settings: cluster.Settings{Lease: 800 * time.Millisecond, Renew: 200 * time.Millisecond,
-		Call: 100 * time.Millisecond}, Self: "db1"}
+	k := Keeper{Settings: cluster.Settings{Lease: 800 * time.Millisecond, RenewInterval: 200 * time.Millisecond,
+		StoreTimeout: 100 * time.Millisecond}, Self: "db1"}
 	start := cluster.Instant(time.Hour)
 	k.Want(1, 7, nil)
 	k.Next(start)

@@ -76,7 +76,7 @@ func (l *Lag) Measure(executed gtid.Set, at cluster.Instant) cluster.Lag {
 	for next > 0 && !executed.Contains(l.seen[next-1].executed) {
 		next--
 	}
-	lag := cluster.Lag{Known: true, Due: due}
+	lag := cluster.Lag{Known: true, PrimaryPosition: due}
 	switch {
 	case !known && next == 0:
 		return cluster.Lag{}
@@ -87,7 +87,7 @@ func (l *Lag) Measure(executed gtid.Set, at cluster.Instant) cluster.Lag {
 	lag.Transactions = due.Ahead(executed)
 	after := l.seen[next]
 	if next == 0 {
-		lag.Time, lag.AtLeast = at.Sub(after.since), true
+		lag.Time, lag.LowerBound = at.Sub(after.since), true
 		return lag
 	}
 	// The commits between two samples are assumed to be evenly spaced.

@@ -34,7 +34,9 @@ func (n *Node) Answered(by cluster.NodeName, now cluster.Instant) {
 }
 
 // lostAfter is for how long a node need not have answered to count as reached. All are asked at every beat.
-func lostAfter(s cluster.Settings) time.Duration { return 2*s.Beat + s.Beat/4 }
+func lostAfter(s cluster.Settings) time.Duration {
+	return 2*s.HeartbeatInterval + s.HeartbeatInterval/4
+}
 
 // reached are the nodes that have answered lately.
 func (n *Node) reached(now cluster.Instant) (all []cluster.NodeName) {
@@ -73,14 +75,14 @@ func (n *Node) sayLinks(w decide.World, now cluster.Instant) {
 	if w.Held > now && len(w.Record.Voters) > 0 && w.StoreSilent {
 		alone = fmt.Sprintf("the store has not answered for %s", now.Sub(w.StoreAt).Round(time.Second))
 	}
-	if w.Held > now && len(w.Record.Voters) == 0 && n.HasLink && now.Sub(n.Board.PhaseAt) > 10*n.Settings.Beat {
-		for _, m := range w.Settings.Names() {
+	if w.Held > now && len(w.Record.Voters) == 0 && n.HasLink && now.Sub(n.Board.PhaseAt) > 10*n.Settings.HeartbeatInterval {
+		for _, m := range w.Settings.NodeNames() {
 			if missing := w.Unlinked(m); len(missing) > 0 {
 				apart = fmt.Sprintf("%s is not answered by %v", m, missing)
 				break
 			}
 		}
 	}
-	n.Conditions.Put(cluster.ServingOnPromises, alone)
-	n.Conditions.Put(cluster.NodesApart, apart)
+	n.Conditions.Put(cluster.ServingWithoutStore, alone)
+	n.Conditions.Put(cluster.NodesNotLinked, apart)
 }

@@ -19,7 +19,7 @@ type serverReading struct {
 // only a beat says how old its position is, and it arrives even while the store is slow.
 func (n *Node) lastReading(of cluster.NodeName, now cluster.Instant) serverReading {
 	seen, known := n.Board.Facts[of]
-	r := serverReading{seen.Value.Server, seen.At.Add(-n.Settings.Tick()), seen.At, known && !seen.AgeUnknown}
+	r := serverReading{seen.Value.Server, seen.At.Add(-n.Settings.PollInterval()), seen.At, known && !seen.AgeUnknown}
 	if of == n.Self {
 		r = serverReading{n.Server, now, now, true}
 	}
@@ -27,7 +27,7 @@ func (n *Node) lastReading(of cluster.NodeName, now cluster.Instant) serverReadi
 	case r.State != cluster.ServerUp || r.isFrozen():
 	case of == n.Self:
 		r.at, r.latest = n.readAt, n.readAt
-	case beat.ReadingAge > 0 && beat.Agent == seen.Value.Agent && beat.Reading >= r.Reading:
+	case beat.ReadingAge > 0 && beat.Agent == seen.Value.Agent && beat.Reading >= r.ReadCount:
 		r.Executed, r.at, r.dated = beat.Executed, beat.arrivedAt.Add(-beat.ReadingAge), true
 		r.latest = r.at
 	}
@@ -35,7 +35,7 @@ func (n *Node) lastReading(of cluster.NodeName, now cluster.Instant) serverReadi
 }
 
 // isFrozen reports whether the server counts as up although its agent cannot read it.
-func (r serverReading) isFrozen() bool { return r.Refuses != "" || r.Busy != "" }
+func (r serverReading) isFrozen() bool { return r.LoginError != "" || r.BusyReason != "" }
 
 // isTrusted reports whether the reading is at most maxAge old and shows the server's real position.
 func (r serverReading) isTrusted(now cluster.Instant, maxAge time.Duration) bool {
@@ -53,21 +53,21 @@ func (n *Node) measureLags(now cluster.Instant) {
 	if primary.dated {
 		n.Lag.sawBetween(primary.at, primary.latest, primary.Executed)
 	}
-	maxAge := 2 * (n.Settings.Beat + n.Settings.Tick()) // one beat may be lost
+	maxAge := 2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval()) // one beat may be lost
 	if !primary.isTrusted(now, maxAge) {
 		return
 	}
 
-	for _, name := range n.Settings.OtherData(r.Primary) {
+	for _, name := range n.Settings.DataNodesExcept(r.Primary) {
 		replica := n.lastReading(name, now)
-		if !replica.isTrusted(now, maxAge) || r.HistoryHold(name, replica.ServerFact) != "" {
+		if !replica.isTrusted(now, maxAge) || r.HistoryHoldReason(name, replica.ServerFact) != "" {
 			continue
 		}
 		lag := n.Lag.Measure(replica.Executed, replica.at)
 		switch {
 		case !lag.Known:
 			continue
-		case lag.AtLeast:
+		case lag.LowerBound:
 			lag = n.completeFromPeers(name, lag, now.Add(-maxAge))
 		case lag.Time > 0:
 			n.sharedLags[name] = lag.Time
@@ -79,10 +79,10 @@ func (n *Node) measureLags(now cluster.Instant) {
 // completeFromPeers replaces a lower bound with the newest measurement that another agent has sent since then.
 func (n *Node) completeFromPeers(of cluster.NodeName, lag cluster.Lag, since cluster.Instant) cluster.Lag {
 	lowerBound := lag.Time
-	for _, peer := range n.Settings.Names() {
+	for _, peer := range n.Settings.NodeNames() {
 		beat := n.links.told[peer]
 		if measured, ok := beat.Lags[of]; ok && peer != n.Self && beat.arrivedAt >= since {
-			lag.Time, lag.AtLeast, since = max(measured, lowerBound), false, beat.arrivedAt
+			lag.Time, lag.LowerBound, since = max(measured, lowerBound), false, beat.arrivedAt
 		}
 	}
 	return lag
@@ -93,7 +93,7 @@ func (n *Node) completeFromPeers(of cluster.NodeName, lag cluster.Lag, since clu
 // replica had everything until asOf, because the primary may have committed at any time since.
 func (n *Node) ReadLag(of cluster.NodeName, executed gtid.Set, asOf cluster.Instant) (time.Duration, bool) {
 	primary := n.lastReading(n.Board.Record.Primary, asOf)
-	if lag := n.lags[of]; lag.IsExact() && primary.isTrusted(asOf, n.Settings.Beat+2*n.Settings.Tick()) {
+	if lag := n.lags[of]; lag.IsExact() && primary.isTrusted(asOf, n.Settings.HeartbeatInterval+2*n.Settings.PollInterval()) {
 		return lag.Time, true
 	}
 	applied, known := n.Lag.AppliedAt(executed)

@@ -32,11 +32,11 @@ func TestLag_Measure(t *testing.T) {
 		"between two samples":        {"1-149", 20, cluster.Lag{Known: true, Transactions: 149, Time: 9500 * time.Millisecond}},
 		"one long transaction":       {"1-298", 90, cluster.Lag{Known: true, Transactions: 1, Time: 29500 * time.Millisecond}},
 		"gap of a parallel applier":  {"1-198:200-298", 20, cluster.Lag{Known: true, Transactions: 1, Time: 9010 * time.Millisecond}},
-		"older than the history":     {"1-50", 20, cluster.Lag{Known: true, Transactions: 248, Time: 10 * time.Second, AtLeast: true}},
+		"older than the history":     {"1-50", 20, cluster.Lag{Known: true, Transactions: 248, Time: 10 * time.Second, LowerBound: true}},
 		"read before the history":    {"1-50", 9, cluster.Lag{}},
 	} {
 		got := history.Measure(gtid.MustParse(source+tt.executed), atSecond(tt.at))
-		if got.Known != tt.want.Known || got.Transactions != tt.want.Transactions || got.AtLeast != tt.want.AtLeast ||
+		if got.Known != tt.want.Known || got.Transactions != tt.want.Transactions || got.LowerBound != tt.want.LowerBound ||
 			got.Time.Round(time.Millisecond) != tt.want.Time {
 			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
 		}
@@ -50,8 +50,8 @@ func TestMeasureLags_UnknownIsNotZero(t *testing.T) {
 		"silent":      func(s *seen) { s.At = atSecond(90) },
 		"stored only": func(s *seen) { s.AgeUnknown = true },
 		"hung":        func(s *seen) { s.Value.Server.State = cluster.ServerHung },
-		"refusing":    func(s *seen) { s.Value.Server.Refuses = "access denied" },
-		"busy":        func(s *seen) { s.Value.Server.Busy = "writing the binary log" },
+		"refusing":    func(s *seen) { s.Value.Server.LoginError = "access denied" },
+		"busy":        func(s *seen) { s.Value.Server.BusyReason = "writing the binary log" },
 		"never read":  func(s *seen) { s.Value.Server = cluster.ServerFact{State: cluster.ServerStopped} },
 	} {
 		for _, changed := range []cluster.NodeName{"db1", "db2"} {

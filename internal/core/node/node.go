@@ -78,11 +78,11 @@ type Node struct {
 	Unfit          string   // what clients would lose with this server, by its settings
 	Filters        []string // its replication and binary log filters
 	Progress       string
-	Strains        []cluster.Strain  // what layer 4 finds here
-	Leads          []cluster.Lead    // where the endpoints lead that this node sets
-	Network        cluster.LayerView // the clients', as it is tracked here
-	Unbound        string            // why the addresses could not be bound at the last attempt
-	Readers        []string          // the addresses for readers that this host has
+	Strains        []cluster.CheckBreach    // what layer 4 finds here
+	Leads          []cluster.EndpointStatus // where the endpoints lead that this node sets
+	Network        cluster.HealthResult     // the clients', as it is tracked here
+	Unbound        string                   // why the addresses could not be bound at the last attempt
+	Readers        []string                 // the addresses for readers that this host has
 
 	// Would and Lacks are what an agent that only observes tells people: the steps
 	// that this host would take, and what is in the way of that.
@@ -95,8 +95,8 @@ type Node struct {
 	OutsideSource string
 
 	Divergence reconcile.Divergence
-	Lost       cluster.Lost // what errant transactions did
-	LostOf     gtid.Set     // which those were
+	Lost       cluster.ErrantSummary // what errant transactions did
+	LostOf     gtid.Set              // which those were
 	AckSilent  map[cluster.NodeName]cluster.Instant
 	Joins      decide.Joins
 	Afar       decide.Afar
@@ -209,7 +209,7 @@ func (n *Node) Look(s Senses) Look {
 	n.ForgetCuts(n.Plan)
 	look.World, look.Outcome, look.Input, look.Plan = w, n.Outcome, in, n.Plan
 
-	look.WakeAt = sooner(now.Add(n.Settings.Tick()), n.Outcome.WakeAt)
+	look.WakeAt = sooner(now.Add(n.Settings.PollInterval()), n.Outcome.WakeAt)
 	look.WakeAt = sooner(look.WakeAt, n.Plan.WakeAt)
 	look.WakeAt = sooner(look.WakeAt, n.rush(now))
 	inquiry, next := n.inquire(s.Vote, now)
@@ -237,7 +237,7 @@ func sooner(a, b cluster.Instant) cluster.Instant {
 // SettledSteps notes, after a look's steps were handed out, whether all that run
 // are still wanted. Then the record that asked for them is acted upon.
 func (n *Node) SettledSteps(settled bool) {
-	if settled && n.Server.Reading >= n.Unsure {
+	if settled && n.Server.ReadCount >= n.Unsure {
 		n.Acted = n.Board.RecordRev
 	}
 }
@@ -246,7 +246,7 @@ func (n *Node) SettledSteps(settled bool) {
 // The reading under way may be older than that; the one after it is not.
 func (n *Node) StepFailed(s reconcile.Step) {
 	if s.Lane == reconcile.LaneServer {
-		n.Unsure = n.Server.Reading + 2
+		n.Unsure = n.Server.ReadCount + 2
 	}
 }
 
@@ -256,7 +256,7 @@ func (n *Node) Input(s Senses) reconcile.Input {
 	host.Done = maps.Clone(n.Host.Done)
 	host.Unextended = host.Gate == reconcile.GateOpenLeased && !s.Extends
 	n.handing = n.handing.look(n)
-	if p := n.Board.Facts[n.Board.Record.Primary].Value.Server; !p.SemiSrc.Stuck || !n.Server.Held().Contains(p.Executed) {
+	if p := n.Board.Facts[n.Board.Record.Primary].Value.Server; !p.SemiSyncSource.Stuck || !n.Server.Transactions().Contains(p.Executed) {
 		n.stuck = 0
 	} else if n.stuck == 0 {
 		n.stuck = s.Now
@@ -265,7 +265,7 @@ func (n *Node) Input(s Senses) reconcile.Input {
 		Begun: n.handing.has, Unread: n.handing.epoch != 0 && !n.handing.read,
 		Self: n.Self, Settings: n.Settings, Record: n.Board.Record, Rev: n.Board.RecordRev, PhaseAt: n.Board.PhaseAt,
 		Own: n.Own(), Host: host, Lease: s.Lease, Bound: n.bound(s), Peers: n.Board.Peers(),
-		Running: s.Running, StuckSince: n.stuck, Leaving: n.Leaving, Warned: n.Board.Facts[n.Self].Value.Cutting,
+		Running: s.Running, StuckSince: n.stuck, Leaving: n.Leaving, Warned: n.Board.Facts[n.Self].Value.PendingCuts,
 		StoreSilent: s.StoreSilent, Now: s.Now,
 	}
 }
@@ -295,7 +295,7 @@ func (n *Node) World(s Senses) decide.World {
 // same way. A beat updates only positions, and only in the stored fact that it names, so promises
 // and cuts still count only once the store has them.
 func (n *Node) takeOwnBeat(beat Beat, now cluster.Instant) {
-	if now.Sub(n.links.ownBeatAt) >= n.Settings.Beat {
+	if now.Sub(n.links.ownBeatAt) >= n.Settings.HeartbeatInterval {
 		n.links.ownBeatAt = now
 		n.SawBeat(n.Self, beat, now)
 	}
@@ -310,7 +310,7 @@ func (n *Node) knownFacts(now cluster.Instant) map[cluster.NodeName]decide.Seen[
 	}
 	facts := maps.Clone(n.Board.Facts)
 	own.At = now // it lives, however long ago it has told the store so
-	own.Value.AckCut = slices.DeleteFunc(slices.Clone(own.Value.AckCut),
+	own.Value.CutReplicas = slices.DeleteFunc(slices.Clone(own.Value.CutReplicas),
 		func(c cluster.NodeName) bool { return !slices.Contains(n.CutFor, c) })
 	facts[n.Self] = own
 	return facts
@@ -340,7 +340,7 @@ const (
 func (n *Node) SawRecord(r cluster.Record, rev cluster.Revision, now cluster.Instant) News {
 	before := n.Board.Record.Epoch
 	if r.Epoch < n.Board.Newest {
-		n.Board.WentBack = fmt.Sprintf("the record is of epoch %d, and this node has seen epoch %d: the store was restored from an old copy, or is another one; the way out is in docs/reference/reasons.md under %s", r.Epoch, n.Board.Newest, cluster.StoreWentBack)
+		n.Board.WentBack = fmt.Sprintf("the record is of epoch %d, and this node has seen epoch %d: the store was restored from an old copy, or is another one; the way out is in docs/reference/reasons.md under %s", r.Epoch, n.Board.Newest, cluster.StoreRolledBack)
 		return TooOld
 	}
 	if !n.Board.SawRecord(r, rev, now) {
@@ -356,10 +356,10 @@ func (n *Node) SawRecord(r cluster.Record, rev cluster.Revision, now cluster.Ins
 func (n *Node) Observed(s cluster.ServerFact, began cluster.Instant) {
 	n.later(&s, began)
 	n.classifyDefaultChannel(&s)
-	if n.Promise != nil && n.Promise.Start != s.Start && s.State == cluster.ServerUp {
+	if n.Promise != nil && n.Promise.Incarnation != s.Incarnation && s.State == cluster.ServerUp {
 		n.Promise = nil // received but unapplied transactions may be gone: promise anew
 	}
-	if s.Reading != n.Server.Reading {
+	if s.ReadCount != n.Server.ReadCount {
 		n.readAt = began
 	}
 	n.Server = s
@@ -370,7 +370,7 @@ func (n *Node) Observed(s cluster.ServerFact, began cluster.Instant) {
 func (n *Node) ServerGone(state cluster.ServerState, shutDown bool) {
 	n.Server.State = state
 	n.Server.ShutDown = n.Server.ShutDown || shutDown
-	n.CannotWrite, n.CannotWriteWhy = "", cluster.Nothing
+	n.CannotWrite, n.CannotWriteWhy = "", cluster.NoReason
 	n.effects = nil
 }
 

@@ -13,9 +13,9 @@ import (
 // lease that it is not meant to have.
 func TestConditionsOfANodeThatOnlyObserves(t *testing.T) {
 	n := Node{
-		Self: "db2", Mode: cluster.Observe, WantRealtime: true, Conditions: Conditions{},
+		Self: "db2", Mode: cluster.ModeObserve, WantRealtime: true, Conditions: Conditions{},
 		Settings: cluster.Settings{Durability: cluster.Lossless, Acks: 1,
-			Nodes: []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data}}},
+			Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}},
 	}
 
 	n.Host.Gate = "missing"
@@ -36,7 +36,7 @@ func TestConditionsOfANodeThatOnlyObserves(t *testing.T) {
 	}
 
 	first := look(1000)
-	if got := reasons(first); !slices.Equal(got, []cluster.Reason{cluster.SemiSyncStranger, cluster.TwoWritable}) {
+	if got := reasons(first); !slices.Equal(got, []cluster.Reason{cluster.SemiSyncForeignReplica, cluster.MultipleWritable}) {
 		t.Errorf("got %v", got)
 	}
 	if again := look(2000); !slices.Equal(again, first) {

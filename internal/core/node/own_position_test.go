@@ -23,26 +23,26 @@ type busyPrimary struct {
 func seqPosition(seq int) gtid.Set { return gtid.MustParse(fmt.Sprintf("0-1-%d", seq)) }
 
 func newBusyPrimary(q cluster.AckQuorum, joining cluster.NodeName) *busyPrimary {
-	s := cluster.Settings{Lease: 2 * time.Second, Beat: time.Second, AckLeave: 4 * time.Second, Acks: 1,
-		Durability: cluster.Lossless, Nodes: []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data}}}
+	s := cluster.Settings{Lease: 2 * time.Second, HeartbeatInterval: time.Second, AckLeaveTimeout: 4 * time.Second, Acks: 1,
+		Durability: cluster.Lossless, Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}}
 	p := &busyPrimary{now: cluster.Instant(time.Hour), rev: 1,
-		Node: &Node{Self: "db1", Agent: "a", Mode: cluster.Active, Settings: s, Board: NewBoard(), Conditions: Conditions{}}}
+		Node: &Node{Self: "db1", Agent: "a", Mode: cluster.ModeActive, Settings: s, Board: NewBoard(), Conditions: Conditions{}}}
 	p.Host.Gate = reconcile.GateOpenLeased
 	q.Epoch, q.Primary, q.K = 2, "db1", 1
-	p.SawRecord(cluster.Record{Schema: cluster.Schema, Epoch: 2, Phase: cluster.PhaseSteady, Primary: "db1",
+	p.SawRecord(cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 2, Phase: cluster.PhaseSteady, Primary: "db1",
 		Quorums: []cluster.AckQuorum{q}, Joining: joining}, p.rev, p.now)
 	return p
 }
 
 // tick lets half a second pass. db2 reports that it holds the transactions up to held.
 func (p *busyPrimary) tick(boot string, held int) Look {
-	p.now, p.committed, p.rev = p.now.Add(p.Settings.Tick()), p.committed+2500, p.rev+2
+	p.now, p.committed, p.rev = p.now.Add(p.Settings.PollInterval()), p.committed+2500, p.rev+2
 	p.Answered("db2", p.now)
-	p.Board.SawFact("db2", cluster.Fact{Node: "db2", Agent: "b", Mode: cluster.Active, Epoch: 2,
-		Server: cluster.ServerFact{State: cluster.ServerUp, Start: boot + "-1", ReadOnly: true, Executed: seqPosition(held),
+	p.Board.SawFact("db2", cluster.Fact{Node: "db2", Agent: "b", Mode: cluster.ModeActive, Epoch: 2,
+		Server: cluster.ServerFact{State: cluster.ServerUp, Incarnation: boot + "-1", ReadOnly: true, Executed: seqPosition(held),
 			Replica: cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true, SemiSync: true}}}, p.rev-1, p.now)
-	p.Observed(cluster.ServerFact{State: cluster.ServerUp, Reading: p.Server.Reading + 1, Executed: seqPosition(p.committed),
-		SemiSrc: cluster.SemiSyncFact{Enabled: true, Active: true}}, p.now)
+	p.Observed(cluster.ServerFact{State: cluster.ServerUp, ReadCount: p.Server.ReadCount + 1, Executed: seqPosition(p.committed),
+		SemiSyncSource: cluster.SemiSyncFact{Enabled: true, Active: true}}, p.now)
 
 	look := p.Look(Senses{Now: p.now, Extends: true, Lease: lease.Lease{Epoch: 2, Until: p.now.Add(time.Second)}})
 	if look.Fact != nil && !p.storeDown {
@@ -62,7 +62,7 @@ func TestOwnEntry_IsAtMostOneBeatOld(t *testing.T) {
 		if behind := seqPosition(p.committed).Ahead(w.Facts["db1"].Value.Server.Executed); behind > 5000 {
 			t.Fatalf("the own position is %d transactions old", behind)
 		}
-		if age := p.now.Sub(w.Views["db1"].At); age > p.Settings.Beat {
+		if age := p.now.Sub(w.Views["db1"].At); age > p.Settings.HeartbeatInterval {
 			t.Fatalf("the own view is %s old", age)
 		}
 	}
@@ -81,7 +81,7 @@ func TestOwnEntry_PromiseCountsOnlyOnceStored(t *testing.T) {
 
 // A reboot loses the unsynced end of the relay log, which may be the only copy of acknowledged writes.
 func TestCheckpoint_RebootedMemberMustRefetchWhatItAcknowledged(t *testing.T) {
-	p := newBusyPrimary(cluster.AckQuorum{Members: []cluster.NodeName{"db2"}, Boots: map[cluster.NodeName]string{"db2": "boot1"}}, "")
+	p := newBusyPrimary(cluster.AckQuorum{Members: []cluster.NodeName{"db2"}, BootIDs: map[cluster.NodeName]string{"db2": "boot1"}}, "")
 	for range 21 {
 		p.tick("boot1", max(p.committed, 1))
 	}
@@ -91,7 +91,7 @@ func TestCheckpoint_RebootedMemberMustRefetchWhatItAcknowledged(t *testing.T) {
 			t.Fatalf("db2 lacks an acknowledged write, and the record changes: %s", out.Detail)
 		}
 	}
-	if next := p.tick("boot2", p.committed).Outcome.Next; next == nil || next.Acks().Boots["db2"] != "boot2" {
+	if next := p.tick("boot2", p.committed).Outcome.Next; next == nil || next.CurrentAckQuorum().BootIDs["db2"] != "boot2" {
 		t.Errorf("db2 has caught up, and its new boot is not recorded: %+v", next)
 	}
 }

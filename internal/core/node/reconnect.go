@@ -15,7 +15,7 @@ const reconnectNotice = time.Second
 // Replicas take turns so that the primary keeps receiving acknowledgements.
 func (n *Node) hasReconnectTurn(own cluster.Fact, now cluster.Instant) bool {
 	next := reconcile.WantsReconnect(n.Board.Record, own)
-	stale := max(3*n.Settings.Beat, n.Settings.AckLeave)
+	stale := max(3*n.Settings.HeartbeatInterval, n.Settings.AckLeaveTimeout)
 	for _, seen := range n.Board.Facts {
 		next = next && (now.Sub(seen.At) > stale || !reconcile.ReconnectsFirst(n.Board.Record, n.Self, seen.Value))
 	}

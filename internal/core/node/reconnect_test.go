@@ -25,7 +25,7 @@ func TestReconnectTurn_OneReplicaAtATime(t *testing.T) {
 		"the peer is connecting":      {replica("db2", false, false), 0, false},
 		"the peer's agent is stopped": {replica("db2", true, true), time.Minute, true},
 	} {
-		n := Node{Self: "db3", Settings: cluster.Settings{Beat: time.Second}, Board: NewBoard()}
+		n := Node{Self: "db3", Settings: cluster.Settings{HeartbeatInterval: time.Second}, Board: NewBoard()}
 		n.Board.Record = cluster.Record{Primary: "db1", Phase: cluster.PhaseSteady}
 		now, own := cluster.Instant(0).Add(time.Hour), replica("db3", true, true)
 		n.Board.SawFact(tt.peer.Node, tt.peer, 1, now.Add(-tt.age))

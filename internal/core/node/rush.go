@@ -15,11 +15,11 @@ const rushLasts = 75 * time.Millisecond
 
 // rush is until when news are kept back; 0 if they are not.
 func (n *Node) rush(now cluster.Instant) cluster.Instant {
-	r, end := n.Board.Record, n.Board.PhaseAt.Add(min(rushLasts, n.Settings.Tick()))
+	r, end := n.Board.Record, n.Board.PhaseAt.Add(min(rushLasts, n.Settings.PollInterval()))
 	waiting := r.Phase == cluster.PhaseElecting ||
-		r.Phase == cluster.PhasePromoting && n.Board.Facts[r.Primary].Value.Marked != r.Epoch
+		r.Phase == cluster.PhasePromoting && n.Board.Facts[r.Primary].Value.MarkerAckedEpoch != r.Epoch
 	// Where nobody acknowledges, what a replica says before its promise may be all that is ever known of it.
-	if !waiting || now >= end || r.Phase == cluster.PhaseElecting && len(r.Acks().Members) == 0 {
+	if !waiting || now >= end || r.Phase == cluster.PhaseElecting && len(r.CurrentAckQuorum().Members) == 0 {
 		return 0
 	}
 	return end
@@ -29,10 +29,10 @@ func (n *Node) rush(now cluster.Instant) cluster.Instant {
 // once the new one serves and has the addresses, which come a moment later: both go in one write.
 func (n *Node) awaited(f cluster.Fact) cluster.Fact {
 	if len(f.Addresses) < n.Host.Addresses {
-		f.Serving = 0
+		f.ServingEpoch = 0
 	}
 	return cluster.Fact{
-		Agent: f.Agent, Promise: f.Promise, Fenced: f.Fenced, ClientsReset: f.ClientsReset,
-		Serving: f.Serving, Marked: f.Marked, Server: cluster.ServerFact{State: f.Server.State, Start: f.Server.Start},
+		Agent: f.Agent, Promise: f.Promise, FencedEpoch: f.FencedEpoch, ClientsReset: f.ClientsReset,
+		ServingEpoch: f.ServingEpoch, MarkerAckedEpoch: f.MarkerAckedEpoch, Server: cluster.ServerFact{State: f.Server.State, Incarnation: f.Server.Incarnation},
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // hasSaid returns a node that has written a fact at the beginning of a phase, and that fact.
 func hasSaid(phase cluster.Phase) (*Node, cluster.Fact) {
-	n := &Node{Self: "db2", Agent: "a", Settings: cluster.Settings{Lease: time.Second, Beat: time.Second}, Board: NewBoard()}
+	n := &Node{Self: "db2", Agent: "a", Settings: cluster.Settings{Lease: time.Second, HeartbeatInterval: time.Second}, Board: NewBoard()}
 	n.links.all = true
 	n.Board.SawRecord(cluster.Record{Epoch: 2, Phase: phase, Primary: "db1",
 		Quorums: []cluster.AckQuorum{{Members: []cluster.NodeName{"db2"}}}}, 1, cluster.Instant(time.Hour))
@@ -49,7 +49,7 @@ func TestANewPrimarySaysAtOnceThatItHasTheAddresses(t *testing.T) {
 		n.Host.Addresses = len(addresses)
 
 		for bound := range len(addresses) + 1 {
-			f.Serving, f.Addresses = 2, addresses[:bound]
+			f.ServingEpoch, f.Addresses = 2, addresses[:bound]
 			if written := n.publish(f, n.Board.PhaseAt) != nil; written != (bound == len(addresses)) {
 				t.Errorf("with %d of %d addresses written is %t", bound, len(addresses), written)
 			}
@@ -65,7 +65,7 @@ func TestAFactThatTheStoreHasLostIsWrittenAtTheNextBeat(t *testing.T) {
 		"it was written over":          func(b *Board) { b.CannotRead("fact/db2", errors.New("no JSON"), 3, b.PhaseAt) },
 	} {
 		n, f := hasSaid(cluster.PhaseSteady)
-		beat := n.Board.PhaseAt.Add(n.Settings.Beat)
+		beat := n.Board.PhaseAt.Add(n.Settings.HeartbeatInterval)
 		if n.publish(f, beat) != nil {
 			t.Fatal("it is written although nothing has happened")
 		}

@@ -17,20 +17,20 @@ const noon = cluster.Instant(100 * time.Second)
 func watcher() *Node {
 	n := &Node{
 		Self: "db2", Config: "c", Conditions: Conditions{}, Board: NewBoard(), Settings: cluster.Settings{
-			Nodes: []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data},
-				{Name: "db3", Role: cluster.Data}},
-			Lease: time.Second, Renew: 250 * time.Millisecond, Call: 125 * time.Millisecond, Beat: time.Second,
-			AckLeave: 2 * time.Second, Acks: 1,
+			Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole},
+				{Name: "db3", Role: cluster.DataRole}},
+			Lease: time.Second, RenewInterval: 250 * time.Millisecond, StoreTimeout: 125 * time.Millisecond, HeartbeatInterval: time.Second,
+			AckLeaveTimeout: 2 * time.Second, Acks: 1,
 		},
 	}
 
 	n.SawRecord(record(), 50, noon)
-	n.Board.SawLease(cluster.Lease{Schema: 1, Epoch: 5, Holder: "db1", Agent: "a", Length: time.Second}, 90, noon)
+	n.Board.SawLease(cluster.Lease{SchemaVersion: 1, Epoch: 5, Holder: "db1", Agent: "a", Length: time.Second}, 90, noon)
 	for _, name := range []cluster.NodeName{"db1", "db2", "db3"} {
-		f := cluster.Fact{Schema: 1, Node: name, Config: "c", Epoch: 5,
+		f := cluster.Fact{Schema: 1, Node: name, ConfigHash: "c", Epoch: 5,
 			Server: cluster.ServerFact{State: cluster.ServerUp, ReadOnly: name != "db1"}}
 		if name == "db1" {
-			f.Serving = 5
+			f.ServingEpoch = 5
 		}
 		n.Board.SawFact(name, f, 80, noon)
 	}
@@ -38,7 +38,7 @@ func watcher() *Node {
 }
 
 func record() cluster.Record {
-	return cluster.Record{Schema: 1, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
+	return cluster.Record{SchemaVersion: 1, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 		Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1}}}
 }
 
@@ -47,7 +47,7 @@ func (n *Node) looksAt(at cluster.Instant) Look {
 }
 
 func TestWhatCannotBeReadLeadsToNoSwitch(t *testing.T) {
-	newer := fmt.Errorf("schema 2: %w", cluster.ErrNewer)
+	newer := fmt.Errorf("schema 2: %w", cluster.ErrNewerSchema)
 	damaged := errors.New("unexpected end of JSON input")
 	soon, late := noon.Add(900*time.Millisecond), noon.Add(10*time.Second)
 	for name, tt := range map[string]struct {
@@ -59,10 +59,10 @@ func TestWhatCannotBeReadLeadsToNoSwitch(t *testing.T) {
 		"a newer record, though the lease has run out":       {RecordKey, newer, late, cluster.NewerSchema},
 		"a damaged record, though the lease has run out":     {RecordKey, damaged, late, cluster.NewerSchema},
 		"a newer lease, which may last longer than this one": {LeaseKey, newer, late, cluster.NewerSchema},
-		"a damaged fact of the primary, which renews":        {"facts/db1", damaged, soon, cluster.Nothing},
-		"a newer fact of another":                            {"facts/db3", newer, soon, cluster.Nothing},
+		"a damaged fact of the primary, which renews":        {"facts/db1", damaged, soon, cluster.NoReason},
+		"a newer fact of another":                            {"facts/db3", newer, soon, cluster.NoReason},
 		"a damaged lease: it is counted from when it was seen": {LeaseKey, damaged,
-			noon.Add(1500 * time.Millisecond), cluster.Nothing},
+			noon.Add(1500 * time.Millisecond), cluster.NoReason},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := watcher()
@@ -103,8 +103,8 @@ func TestAnOddRecordFencesNobody(t *testing.T) {
 	for what, odd := range clustertest.Odd(b) {
 		n := watcher()
 		n.Self = "db1"
-		n.Server = cluster.ServerFact{State: cluster.ServerUp, Start: "s",
-			SemiSrc: cluster.SemiSyncFact{Enabled: true, Active: true}}
+		n.Server = cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s",
+			SemiSyncSource: cluster.SemiSyncFact{Enabled: true, Active: true}}
 		n.Host.Gate = "leased"
 		lease := n.held()
 		r, err := cluster.DecodeRecord(odd)

@@ -24,14 +24,14 @@ func (n *Node) SawLayer(of cluster.NodeName, change func(*cluster.NodeView)) {
 // watcher takes to look twice, it may still be what was seen before.
 func (n *Node) veil(now cluster.Instant) {
 	for of := range n.View {
-		if slices.Contains(n.Host.Blocked, of) || n.Board.Facts[of].Value.Cuts(n.Self) {
+		if slices.Contains(n.Host.Blocked, of) || n.Board.Facts[of].Value.CutsOff(n.Self) {
 			if n.veiled == nil {
 				n.veiled = map[cluster.NodeName]cluster.Instant{}
 			}
 			if _, veiled := n.veiled[of]; !veiled {
 				n.ViewNews = true
 			}
-			n.veiled[of] = now.Add(n.Settings.Patience())
+			n.veiled[of] = now.Add(n.Settings.GracePeriod())
 		}
 	}
 
@@ -51,17 +51,17 @@ func (n *Node) publishView(now cluster.Instant) *cluster.View {
 		return nil
 	}
 	n.ViewNews = false
-	v := cluster.View{Schema: cluster.Schema, Observer: n.Self, Agent: n.Agent, Seq: n.viewSeq + 1,
-		Of: map[cluster.NodeName]cluster.NodeView{}}
+	v := cluster.View{Schema: cluster.SchemaVersion, Observer: n.Self, Agent: n.Agent, Seq: n.viewSeq + 1,
+		Nodes: map[cluster.NodeName]cluster.NodeView{}}
 	for of, seen := range n.View {
 		if _, veiled := n.veiled[of]; veiled {
 			seen = cluster.NodeView{Host: seen.Host}
 		}
-		v.Of[of] = seen
+		v.Nodes[of] = seen
 	}
-	if !due && maps.Equal(v.Of, n.viewed) {
+	if !due && maps.Equal(v.Nodes, n.viewed) {
 		return nil // the news is of a node of which nothing is said now
 	}
-	n.viewSeq, n.viewAt, n.viewed = v.Seq, now, v.Of
+	n.viewSeq, n.viewAt, n.viewed = v.Seq, now, v.Nodes
 	return &v
 }

@@ -14,10 +14,10 @@ import (
 // remembers of it.
 func TestAGateIsNoEvidence(t *testing.T) {
 	const noon = cluster.Instant(time.Hour)
-	down := cluster.LayerView{State: cluster.Down, Evidence: "connection refused"}
+	down := cluster.HealthResult{State: cluster.HealthDown, Evidence: "connection refused"}
 	fresh := func() *Node {
-		n := &Node{Self: "db2", Settings: cluster.Settings{Lease: time.Second, Beat: time.Second}, Board: NewBoard()}
-		n.SawLayer("db1", func(v *cluster.NodeView) { v.Server, v.Host = down, cluster.LayerView{State: cluster.Up} })
+		n := &Node{Self: "db2", Settings: cluster.Settings{Lease: time.Second, HeartbeatInterval: time.Second}, Board: NewBoard()}
+		n.SawLayer("db1", func(v *cluster.NodeView) { v.Server, v.Host = down, cluster.HealthResult{State: cluster.HealthUp} })
 		return n
 	}
 
@@ -27,7 +27,7 @@ func TestAGateIsNoEvidence(t *testing.T) {
 		if v == nil {
 			return cluster.NodeView{}, false
 		}
-		return v.Of["db1"], true
+		return v.Nodes["db1"], true
 	}
 
 	if v, told := says(fresh(), noon); !told || v.Server != down {
@@ -38,22 +38,22 @@ func TestAGateIsNoEvidence(t *testing.T) {
 			n.SawGate(reconcile.GateOpenRead, nil, map[bool][]cluster.NodeName{true: {"db1"}}[shut])
 		},
 		"it was cut off": func(n *Node, shut bool) {
-			f := cluster.Fact{Node: "db1", AckCut: map[bool][]cluster.NodeName{true: {"db2"}}[shut]}
+			f := cluster.Fact{Node: "db1", CutReplicas: map[bool][]cluster.NodeName{true: {"db2"}}[shut]}
 			n.Board.Facts["db1"] = decide.Seen[cluster.Fact]{Value: f}
 		},
 		"it is about to be": func(n *Node, shut bool) {
-			f := cluster.Fact{Node: "db1", Cutting: map[bool][]cluster.NodeName{true: {"db2"}}[shut]}
+			f := cluster.Fact{Node: "db1", PendingCuts: map[bool][]cluster.NodeName{true: {"db2"}}[shut]}
 			n.Board.Facts["db1"] = decide.Seen[cluster.Fact]{Value: f}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := fresh()
 			shut(n, true)
-			if v, told := says(n, noon); !told || v.Server.State != cluster.Unknown || v.Host.State != cluster.Up {
+			if v, told := says(n, noon); !told || v.Server.State != cluster.HealthUnknown || v.Host.State != cluster.HealthUp {
 				t.Errorf("while it is shut out it says %+v", v)
 			}
 			shut(n, false)
-			if v, told := says(n, noon.Add(999*time.Millisecond)); told && v.Server.State != cluster.Unknown {
+			if v, told := says(n, noon.Add(999*time.Millisecond)); told && v.Server.State != cluster.HealthUnknown {
 				t.Errorf("let in again just now, it says %+v", v)
 			}
 			if v, told := says(n, noon.Add(1001*time.Millisecond)); !told || v.Server != down {

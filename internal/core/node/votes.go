@@ -53,10 +53,10 @@ func union(a, b []cluster.NodeName) []cluster.NodeName {
 // AskAgain is how long after now the next ask is to be sent, if there was one to be sent now: sooner while a majority
 // has not answered the last ones.
 func (k *Keeper) AskAgain(now cluster.Instant) time.Duration {
-	if now.Sub(k.last) > k.Settings.Renew {
-		return k.Settings.Renew / 6
+	if now.Sub(k.last) > k.Settings.RenewInterval {
+		return k.Settings.RenewInterval / 6
 	}
-	return k.Settings.Renew / 3
+	return k.Settings.RenewInterval / 3
 }
 
 // Answered takes in what a voter has answered to an ask that was sent at sent, or why there was no
@@ -134,6 +134,6 @@ func (k *Keeper) Unchanged() {
 // was sent cannot be given up: it may have been carried out.
 func (k *Keeper) abandon(now cluster.Instant) {
 	if c := k.change; c != nil && c.sent == 0 && now.Sub(c.begun) > k.Settings.Lease/4 {
-		k.change, k.patient = nil, now.Add(10*k.Settings.Patience())
+		k.change, k.patient = nil, now.Add(10*k.Settings.GracePeriod())
 	}
 }

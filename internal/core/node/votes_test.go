@@ -15,7 +15,7 @@ var voters = []cluster.NodeName{"db1", "db2", "db3"}
 // holder is db1's keeper, which has taken the lease of epoch 7 at 1000 ms.
 func holder(voters []cluster.NodeName) Keeper {
 	k := Keeper{Self: "db1", Agent: "a", Open: true, Settings: cluster.Settings{Lease: time.Second,
-		Renew: 250 * time.Millisecond, Call: 125 * time.Millisecond, Drift: 0.01, Margin: 10 * time.Millisecond}}
+		RenewInterval: 250 * time.Millisecond, StoreTimeout: 125 * time.Millisecond, Drift: 0.01, Margin: 10 * time.Millisecond}}
 	k.Want(7, 70, voters)
 	r := k.Next(1000 * ms)
 	k.Renewed(r.Epoch, 1000*ms, 1005*ms, 71)
@@ -154,7 +154,7 @@ func TestAReplacedAgentsSuccessorHasTheVotersWait(t *testing.T) {
 // A voter that restarts has only the key to tell for how long it may have granted the lease.
 func TestTheKeySaysAllThatNewVotersWereAskedFor(t *testing.T) {
 	const now = cluster.Instant(time.Hour)
-	k := Keeper{Self: "db1", Settings: cluster.Settings{Lease: 350 * time.Millisecond, Pace: 750 * time.Millisecond}}
+	k := Keeper{Self: "db1", Settings: cluster.Settings{Lease: 350 * time.Millisecond, Grace: 750 * time.Millisecond}}
 	k.Want(1, 1, nil)
 	k.Renewed(1, now, now, 2)
 
@@ -164,20 +164,20 @@ func TestTheKeySaysAllThatNewVotersWereAskedFor(t *testing.T) {
 	for _, n := range whom {
 		k.Answered(n, q, now, now, lease.Answer{Granted: true})
 	}
-	if key, ok := k.Change(to, 1, now); !ok || key.Length != k.Settings.Pace {
+	if key, ok := k.Change(to, 1, now); !ok || key.Length != k.Settings.Grace {
 		t.Errorf("the key says %s (%t), and they have granted %s", key.Length, ok, q.Length)
 	}
 }
 
 func TestAnEarlierLeaseIsHandedOnUntilAnEpochIsSteady(t *testing.T) {
 	b := NewBoard()
-	b.SawLease(cluster.Lease{Epoch: 2, Holder: "db2", Length: time.Second, Earlier: time.Minute}, 1, 1)
+	b.SawLease(cluster.Lease{Epoch: 2, Holder: "db2", Length: time.Second, PreviousLength: time.Minute}, 1, 1)
 	handedOn := func(phase cluster.Phase) time.Duration {
 		b.SawRecord(cluster.Record{Epoch: 2, Phase: phase}, b.RecordRev+1, 1)
 		k := Keeper{Self: "db1"}
 		k.Saw(b.Lease)
 		k.Want(3, 9, []cluster.NodeName{"db1", "db2", "db3"})
-		return k.Next(1).Lease.Earlier
+		return k.Next(1).Lease.PreviousLength
 	}
 	if first, then := handedOn(cluster.PhasePromoting), handedOn(cluster.PhaseSteady); first != time.Minute || then != time.Second {
 		t.Errorf("%s, then %s; want a minute, then a second", first, then)

@@ -36,8 +36,8 @@ func TestTheLimitsGoByTheClockThatMostHave(t *testing.T) {
 			start := cluster.Instant(10 * time.Minute)
 			for m, ahead := range tt.other {
 				name := cluster.NodeName(m)
-				n.Board.SawFact(name, cluster.Fact{Node: name, Wall: 1}, 1, start) // of long ago, read at the start
-				n.Board.SawFact(name, cluster.Fact{Node: name, Wall: noon.Unix() + ahead}, 2, start.Add(time.Minute))
+				n.Board.SawFact(name, cluster.Fact{Node: name, WallTime: 1}, 1, start) // of long ago, read at the start
+				n.Board.SawFact(name, cluster.Fact{Node: name, WallTime: noon.Unix() + ahead}, 2, start.Add(time.Minute))
 			}
 			later := 30 * time.Minute
 			got := n.wall(noon.Add(later+time.Duration(tt.own)*time.Second), start.Add(time.Minute+later))
@@ -52,7 +52,7 @@ func TestTheLimitsGoByTheClockThatMostHave(t *testing.T) {
 // at any time.
 func TestAFactOfLongAgoTellsNoTime(t *testing.T) {
 	b := NewBoard()
-	b.SawFact("db2", cluster.Fact{Node: "db2", Wall: 1}, 1, 0)
+	b.SawFact("db2", cluster.Fact{Node: "db2", WallTime: 1}, 1, 0)
 	if len(b.Walls) != 0 {
 		t.Errorf("it is believed: %v", b.Walls)
 	}

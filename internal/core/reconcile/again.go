@@ -16,8 +16,8 @@ func ackAgain(in Input, plan *Plan) {
 		return
 	}
 	p := in.Peers[in.Record.Primary]
-	asked := cluster.Epoch(p.Server.Reading) // once per news of it
-	if !p.Server.SemiSrc.Stuck || p.Serving != in.Record.Epoch || !in.Own.Server.Held().Contains(p.Server.Executed) ||
+	asked := cluster.Epoch(p.Server.ReadCount) // once per news of it
+	if !p.Server.SemiSyncSource.Stuck || p.ServingEpoch != in.Record.Epoch || !in.Own.Server.Transactions().Contains(p.Server.Executed) ||
 		in.Host.Done[AckAgain] == asked {
 		return
 	}
@@ -25,7 +25,7 @@ func ackAgain(in Input, plan *Plan) {
 	if !in.Own.Server.Executed.Contains(p.Server.Executed) {
 		// It would stop receiving until it has applied its backlog. And after a large transaction, the
 		// primary's report is usually older than the acknowledgement.
-		turns += len(in.Record.Acks().Members)
+		turns += len(in.Record.CurrentAckQuorum().Members)
 	}
 	if at := in.StuckSince.Add(time.Duration(turns) * turn); in.Now < at {
 		plan.wake(at)
@@ -41,8 +41,8 @@ const turn = time.Second
 // turnsBefore is how many other replicas are to try it first. As many as commits wait for
 // do it together. Whoever of them has not received everything yet acknowledges it with the rest.
 func turnsBefore(in Input) int {
-	first := 1 - max(in.Record.Acks().K, 1)
-	for _, m := range in.Record.Acks().Members {
+	first := 1 - max(in.Record.CurrentAckQuorum().K, 1)
+	for _, m := range in.Record.CurrentAckQuorum().Members {
 		r := in.Peers[m].Server
 		if m < in.Self && r.State == cluster.ServerUp && r.Replica.Receiver && r.Replica.SemiSync {
 			first++
@@ -56,7 +56,7 @@ func turnsBefore(in Input) int {
 // follow again would stop that step half-way, for ever anew. Where somebody works on the
 // node, it is not stopped at all: what then stands still would be taken for their doing.
 func reconnecting(in Input, acknowledge bool) (Step, bool) {
-	maintained := in.Record.Maintained(in.Self) != nil
+	maintained := in.Record.MaintenanceOf(in.Self) != nil
 	i := slices.IndexFunc(in.Running, func(s Step) bool {
 		return s.Kind == SemiReplica && (s.On == acknowledge || maintained) || s.Kind == AckAgain && (acknowledge || maintained) ||
 			s.Kind == Reconnect && s.Epoch == in.Record.Epoch && (acknowledge || !s.On || maintained)

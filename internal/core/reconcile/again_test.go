@@ -14,7 +14,7 @@ func TestOneReplicaAfterTheOtherAcknowledgesAgain(t *testing.T) {
 		Received: position("0-1-100")}
 	at := func(self cluster.NodeName, waited time.Duration, changes ...change) bool {
 		in := replicaOf(append([]change{
-			peer("db1", func(f *cluster.Fact) { f.Server.SemiSrc.Stuck, f.Server.Reading = true, 77 }),
+			peer("db1", func(f *cluster.Fact) { f.Server.SemiSyncSource.Stuck, f.Server.ReadCount = true, 77 }),
 			func(in *Input) {
 				for _, n := range []cluster.NodeName{"db2", "db3"} {
 					f := in.Own

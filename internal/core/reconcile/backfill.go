@@ -12,12 +12,12 @@ import (
 // answered to nobody.
 func fills(in Input) bool {
 	r, s := in.Record, in.Settings
-	return s.Durability == cluster.Async && s.BackFill > 0 && !r.Planned && r.Before() != "" && r.Before() != in.Self &&
+	return s.Durability == cluster.Async && s.BackFill > 0 && !r.Planned && r.PreviousWriter() != "" && r.PreviousWriter() != in.Self &&
 		in.Host.Done[BackFill] != r.Epoch
 }
 
 func backFill(in Input, plan *Plan) {
-	if n := in.Record.Before(); fills(in) {
+	if n := in.Record.PreviousWriter(); fills(in) {
 		plan.add(LaneServer, Step{Kind: BackFill, Epoch: in.Record.Epoch, Node: n, Why: MayFill(n, in.Peers[n])})
 	}
 }
@@ -27,8 +27,8 @@ func backFill(in Input, plan *Plan) {
 func gives(in Input) bool {
 	r, s := in.Record, in.Settings
 	return s.Durability == cluster.Async && s.BackFill > 0 && !r.Planned &&
-		r.Phase == cluster.PhasePromoting && r.Before() == in.Self &&
-		in.Peers[r.Primary].Serving != r.Epoch
+		r.Phase == cluster.PhasePromoting && r.PreviousWriter() == in.Self &&
+		in.Peers[r.Primary].ServingEpoch != r.Epoch
 }
 
 // MayFill says why the log of a node's server cannot be fetched, from what its
@@ -37,7 +37,7 @@ func MayFill(n cluster.NodeName, f cluster.Fact) string {
 	switch {
 	case f.Node == "":
 		return fmt.Sprintf("the agent of %s has said nothing yet", n)
-	case f.Mode == cluster.Observe:
+	case f.Mode == cluster.ModeObserve:
 		return fmt.Sprintf("the agent of %s only observes (mode: observe)", n)
 	}
 	switch f.Server.State {

@@ -13,10 +13,10 @@ func chosen(changes ...change) Input {
 	in := base("db2")
 	in.Host.Gate = GateOpenRead
 	in.Settings.Durability, in.Settings.BackFill = cluster.Async, 5*time.Second
-	in.Record = cluster.Record{Schema: cluster.Schema, Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2",
+	in.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2",
 		Previous: "db1", Required: position("0-1-100"),
 		Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1"}, {Epoch: 6, Primary: "db2"}}}
-	in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 6, Fenced: 5,
+	in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 6, FencedEpoch: 5,
 		Server: cluster.ServerFact{State: cluster.ServerStopped}}
 	in.Own.Server.Replica = cluster.ReplicaFact{Source: "db1", Applier: true, Received: position("0-1-100")}
 	in.Host.Bound = in.Host.Addresses
@@ -43,7 +43,10 @@ func TestACandidateFetchesWhatOnlyTheDeadServerHas(t *testing.T) {
 			chosen(host(func(h *Host) { h.Done[BackFill] = 5 })), []Kind{BackFill}},
 		"nobody wants it": {chosen(func(in *Input) { in.Settings.BackFill = 0 }), []Kind{Promote}},
 		"commits waited, so there is nothing": {
-			chosen(func(in *Input) { in.Settings.Durability = cluster.Lossless; in.Settings.Alone = cluster.AloneWait }),
+			chosen(func(in *Input) {
+				in.Settings.Durability = cluster.Lossless
+				in.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait
+			}),
 			[]Kind{Promote}},
 		"a planned switch leaves nothing behind": {chosen(func(in *Input) { in.Record.Planned = true }), []Kind{Promote}},
 		"it was primary itself before": {
@@ -96,7 +99,7 @@ func TestWhoseLogCannotBeAskedFor(t *testing.T) {
 			false},
 		"nobody knows":           {cluster.Fact{Node: "db1"}, false},
 		"nothing was ever heard": {cluster.Fact{}, false},
-		"its agent does not act": {cluster.Fact{Node: "db1", Mode: cluster.Observe,
+		"its agent does not act": {cluster.Fact{Node: "db1", Mode: cluster.ModeObserve,
 			Server: cluster.ServerFact{State: cluster.ServerStopped}}, false},
 	} {
 		if why := MayFill("db1", tt.fact); (why == "") != tt.may {
@@ -109,14 +112,14 @@ func TestWhoseLogCannotBeAskedFor(t *testing.T) {
 func TestADeadServerIsNotStartedWhileItsLogIsRead(t *testing.T) {
 	dead := func(since time.Duration, changes ...change) Input {
 		in := chosen(changes...)
-		in.Self, in.Own.Node, in.Own.Fenced = "db1", "db1", 6
+		in.Self, in.Own.Node, in.Own.FencedEpoch = "db1", "db1", 6
 		in.Own.Server = cluster.ServerFact{State: cluster.ServerStopped}
 		in.Host.Gate, in.Host.Bound, in.Host.Startable = GateClosed, 0, true
 		in.PhaseAt = noon.Add(-since)
 		return in
 	}
 
-	serves := func(in *Input) { in.Peers["db2"] = cluster.Fact{Node: "db2", Epoch: 6, Serving: 6} }
+	serves := func(in *Input) { in.Peers["db2"] = cluster.Fact{Node: "db2", Epoch: 6, ServingEpoch: 6} }
 	for name, tt := range map[string]struct {
 		in     Input
 		starts bool

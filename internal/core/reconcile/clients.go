@@ -59,21 +59,21 @@ func NotReadable(node cluster.NodeName, said cluster.Fact, gate GateMode, in Inp
 	self, _ := in.Settings.Node(node)
 	behindGate := gate != GateOpenRead && gate != GateMissing
 	switch {
-	case self.Role != cluster.Data:
+	case self.Role != cluster.DataRole:
 		return "a witness has no server"
 	case in.Rev == 0:
 		return "there is no record of the cluster yet"
 	case r.Primary == node:
 		return "this node is primary"
-	case r.Maintained(node) != nil:
+	case r.MaintenanceOf(node) != nil:
 		return "somebody works on this node"
 	case srv.State != cluster.ServerUp:
 		return "the server is " + cmp.Or(string(srv.State), "not known")
-	case said.Held != "":
-		return "the node is held: " + said.Held
+	case said.HoldReason != "":
+		return "the node is held: " + said.HoldReason
 	case !srv.ReadOnly:
 		return "the server takes writes and is not primary"
-	case said.Mode == cluster.Active && behindGate:
+	case said.Mode == cluster.ModeActive && behindGate:
 		return "the gate is shut"
 	case srv.Replica.Error != "":
 		return "replication has stopped: " + srv.Replica.Error

@@ -73,13 +73,13 @@ func TestWhyClientsAreNotLedHere(t *testing.T) {
 			"the primary is db1, this is db2", "the server is stopped"},
 		"a server not looked at": {[]change{func(in *Input) { in.Own.Server.State = "" }},
 			"the primary is db1, this is db2", "the server is not known"},
-		"a node that is held": {[]change{func(in *Input) { in.Own.Held = "diverged" }},
+		"a node that is held": {[]change{func(in *Input) { in.Own.HoldReason = "diverged" }},
 			"the primary is db1, this is db2", "the node is held: diverged"},
 		"a replica that is written": {[]change{func(in *Input) { in.Own.Server.ReadOnly = false }},
 			"the primary is db1, this is db2", "the server takes writes and is not primary"},
 		"a replica's shut gate": {[]change{func(in *Input) { in.Host.Gate = GateClosed }},
 			"the primary is db1, this is db2", "the gate is shut"},
-		"one that only observes": {[]change{func(in *Input) { in.Host.Gate, in.Own.Mode = "", cluster.Observe }},
+		"one that only observes": {[]change{func(in *Input) { in.Host.Gate, in.Own.Mode = "", cluster.ModeObserve }},
 			"the primary is db1, this is db2", ""},
 		"a broken replica": {[]change{func(in *Input) { in.Own.Server.Replica.Error = "1062" }},
 			"the primary is db1, this is db2", "replication has stopped: 1062"},
@@ -93,9 +93,9 @@ func TestWhyClientsAreNotLedHere(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			in := Input{Self: "db2", Now: 1000, Rev: 51,
 				Record: cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
-				Settings: cluster.Settings{Nodes: []cluster.Node{{Name: "db1", Role: cluster.Data},
-					{Name: "db2", Role: cluster.Data}, {Name: "w1", Role: cluster.Witness}}}}
-			in.Own.Mode, in.Host.Gate = cluster.Active, GateOpenRead
+				Settings: cluster.Settings{Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole},
+					{Name: "db2", Role: cluster.DataRole}, {Name: "w1", Role: cluster.WitnessRole}}}}
+			in.Own.Mode, in.Host.Gate = cluster.ModeActive, GateOpenRead
 			in.Own.Server = cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true,
 				Replica: cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true, Receiving: true}}
 			for _, c := range tt.change {

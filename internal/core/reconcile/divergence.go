@@ -41,12 +41,12 @@ func (d Divergence) Look(in Input) Divergence {
 	if r.Primary == in.Self {
 		return Divergence{}
 	}
-	if srv.State == cluster.ServerUp && d.start != srv.Start {
+	if srv.State == cluster.ServerUp && d.start != srv.Incarnation {
 		lost := d.Errant.Subtract(srv.Executed.Named())
-		d = Divergence{start: srv.Start, Errant: d.Errant.Subtract(lost)}
+		d = Divergence{start: srv.Incarnation, Errant: d.Errant.Subtract(lost)}
 	}
-	if r.Primary == "" || p.Serving != r.Epoch || srv.State != cluster.ServerUp ||
-		r.HistoryHold(in.Self, srv) != "" || r.IsUnrecorded(p.Server.History) {
+	if r.Primary == "" || p.ServingEpoch != r.Epoch || srv.State != cluster.ServerUp ||
+		r.HistoryHoldReason(in.Self, srv) != "" || r.IsUnrecorded(p.Server.History) {
 		return Divergence{start: d.start, Errant: d.Errant} // nothing to compare with: what was known stays
 	}
 
@@ -54,10 +54,10 @@ func (d Divergence) Look(in Input) Divergence {
 	case !d.taken || d.epoch != r.Epoch || d.agent != p.Agent:
 		return d.snap(in)
 	case !d.dated:
-		d.dated = p.Server.Reading != d.reading
-		d.reading = p.Server.Reading
+		d.dated = p.Server.ReadCount != d.reading
+		d.reading = p.Server.ReadCount
 		return d
-	case p.Server.Reading < d.reading+readings:
+	case p.Server.ReadCount < d.reading+readings:
 		return d
 	}
 	d.Errant = d.snapshot.Subtract(p.Server.Executed)
@@ -71,8 +71,8 @@ func (d Divergence) Look(in Input) Divergence {
 // snap takes the next snapshot.
 func (d Divergence) snap(in Input) Divergence {
 	p := in.Peers[in.Record.Primary]
-	return Divergence{start: d.start, snapshot: in.Own.Server.Held(), epoch: in.Record.Epoch, agent: p.Agent,
-		reading: p.Server.Reading, taken: true, Errant: d.Errant}
+	return Divergence{start: d.start, snapshot: in.Own.Server.Transactions(), epoch: in.Record.Epoch, agent: p.Agent,
+		reading: p.Server.ReadCount, taken: true, Errant: d.Errant}
 }
 
 // Undone is what is known once everything that only this server had was taken back.

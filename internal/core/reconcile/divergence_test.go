@@ -12,7 +12,7 @@ func TestOldNewsOfThePrimaryMakesNobodyDiverged(t *testing.T) {
 	in := replicaOf(server(func(s *cluster.ServerFact) { s.Executed = position("0-1-150") }))
 	news := func(reading uint64, at string) {
 		p := in.Peers["db1"]
-		p.Server.Reading, p.Server.Executed = reading, position(at)
+		p.Server.ReadCount, p.Server.Executed = reading, position(at)
 		in.Peers["db1"] = p
 	}
 

@@ -52,22 +52,22 @@ func (t ForeignTracker) Update(in Input) ForeignTracker {
 	case srv.State != cluster.ServerUp:
 		t.adjust = false
 		return t
-	case t.start != srv.Start:
-		t = ForeignTracker{start: srv.Start}
+	case t.start != srv.Incarnation:
+		t = ForeignTracker{start: srv.Incarnation}
 	}
-	if t.reading != srv.Reading {
+	if t.reading != srv.ReadCount {
 		t.read(in)
 	}
 
 	// Without an ack set only the primary's own data can be elected, whoever acknowledges.
 	foreign := t.Acks.Count
-	if len(in.Record.Acks().Members) == 0 {
+	if len(in.Record.CurrentAckQuorum().Members) == 0 {
 		foreign = 0
 	}
 	caughtUp := t.hasCheckpoint && ackSetHolds(in, t.checkpoint)
 	t.compensate(in, foreign, caughtUp)
 
-	t.Compensated = foreign > 0 && srv.SemiSrc.WaitCount >= in.Settings.Acks+foreign
+	t.Compensated = foreign > 0 && srv.SemiSyncSource.WaitCount >= in.Settings.Acks+foreign
 	exposed := foreign > 0 && !t.Compensated
 	t.Unprotected = exposed && (t.extra < foreign || t.hasCheckpoint)
 	switch {
@@ -86,12 +86,12 @@ func (t *ForeignTracker) read(in Input) {
 	excess, names := countForeign(in)
 	count := min(excess, t.excess)
 	switch {
-	case count != t.Acks.Count || excess != count || srv.SemiSrc.WaitCount != t.waitCount:
+	case count != t.Acks.Count || excess != count || srv.SemiSyncSource.WaitCount != t.waitCount:
 		t.hasCheckpoint = false
 	case !t.hasCheckpoint:
 		t.checkpoint, t.hasCheckpoint = srv.Executed, true
 	}
-	t.reading, t.excess, t.waitCount = srv.Reading, excess, srv.SemiSrc.WaitCount
+	t.reading, t.excess, t.waitCount = srv.ReadCount, excess, srv.SemiSyncSource.WaitCount
 	t.Acks.Count, t.Acks.Replicas, t.seen = count, "", t.seen || count > 0
 	if count > 0 {
 		t.Acks.Replicas = names
@@ -102,16 +102,16 @@ func (t *ForeignTracker) read(in Input) {
 func (t *ForeignTracker) compensate(in Input, foreign int, caughtUp bool) {
 	srv := in.Own.Server
 	t.extra, t.adjust = 0, false
-	if srv.SemiSrc.WaitCount == 0 {
+	if srv.SemiSyncSource.WaitCount == 0 {
 		return
 	}
-	if !srv.SemiSrc.Stuck {
+	if !srv.SemiSyncSource.Stuck {
 		t.stuckSince = 0
 	} else if t.stuckSince == 0 {
 		t.stuckSince = in.Now
 	}
 	// Commits that the ack set holds, and that still wait, wait for a foreign replica.
-	stalled := t.stuckSince != 0 && in.Now.Sub(t.stuckSince) >= in.Settings.AckLeave && ackSetHolds(in, srv.Executed)
+	stalled := t.stuckSince != 0 && in.Now.Sub(t.stuckSince) >= in.Settings.AckLeaveTimeout && ackSetHolds(in, srv.Executed)
 	if stalled && t.Compensated {
 		t.suspendedUntil = in.Now.Add(compensationRetry)
 	}
@@ -121,12 +121,12 @@ func (t *ForeignTracker) compensate(in Input, foreign int, caughtUp bool) {
 	}
 
 	// A higher count that this agent did not set stays until commits wait because of it.
-	present := srv.SemiSrc.WaitCount - in.Settings.Acks
-	mayLower := suspended && stalled || caughtUp && foreign == t.extra && (t.seen || srv.SemiSrc.Stuck)
-	if present > t.extra && !mayLower && srv.SemiSrc.Enabled {
+	present := srv.SemiSyncSource.WaitCount - in.Settings.Acks
+	mayLower := suspended && stalled || caughtUp && foreign == t.extra && (t.seen || srv.SemiSyncSource.Stuck)
+	if present > t.extra && !mayLower && srv.SemiSyncSource.Enabled {
 		t.extra = present
 	}
-	t.adjust = present != t.extra && (t.seen || srv.SemiSrc.Stuck)
+	t.adjust = present != t.extra && (t.seen || srv.SemiSyncSource.Stuck)
 }
 
 // countForeign returns how many semi-synchronous replicas are not nodes, and the names of all
@@ -134,7 +134,7 @@ func (t *ForeignTracker) compensate(in Input, foreign int, caughtUp bool) {
 func countForeign(in Input) (count int, names string) {
 	srv := in.Own.Server
 	nodes, acknowledging, unidentified := map[uint32]bool{}, 0, 0
-	for _, n := range in.Settings.OtherData(in.Self) {
+	for _, n := range in.Settings.DataNodesExcept(in.Self) {
 		peer := in.Peers[n].Server
 		nodes[peer.ID] = Acknowledges(in.Record, in.Settings, n) || peer.Replica.SemiSync || slices.Contains(in.Host.Cut, n)
 		if nodes[peer.ID] && !srv.ConnectedKnown {
@@ -155,15 +155,15 @@ func countForeign(in Input) (count int, names string) {
 	}
 	acknowledging += min(unidentified, len(foreign))
 	if srv.ConnectedKnown && len(foreign) == 0 {
-		return max(0, srv.SemiSrc.Clients-len(srv.Connected)), "" // a client need not register
+		return max(0, srv.SemiSyncSource.Clients-len(srv.Connected)), "" // a client need not register
 	}
-	return max(0, srv.SemiSrc.Clients-acknowledging), strings.Join(foreign, ", ")
+	return max(0, srv.SemiSyncSource.Clients-acknowledging), strings.Join(foreign, ", ")
 }
 
 // ackSetHolds reports whether enough members of the ack set hold a position for an election to find it.
 func ackSetHolds(in Input, position gtid.Set) bool {
-	_, holds := in.Record.Acks().Without(nil, position,
-		func(n cluster.NodeName) gtid.Set { return in.Peers[n].Server.Held() })
+	_, holds := in.Record.CurrentAckQuorum().WithoutMembers(nil, position,
+		func(n cluster.NodeName) gtid.Set { return in.Peers[n].Server.Transactions() })
 	return holds
 }
 

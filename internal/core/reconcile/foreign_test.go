@@ -14,9 +14,9 @@ type foreignRig struct{ in Input }
 // newForeignRig has db2 and db3 connected; waitCount is 0 for MariaDB.
 func newForeignRig(waitCount int) *foreignRig {
 	r := &foreignRig{primaryOf()}
-	r.in.Settings.AckLeave = 2 * time.Second
+	r.in.Settings.AckLeaveTimeout = 2 * time.Second
 	r.in.Lease.Until = noon.Add(time.Hour)
-	r.in.Own.Server.SemiSrc.WaitCount = waitCount
+	r.in.Own.Server.SemiSyncSource.WaitCount = waitCount
 	r.membersHold("0-1-100")
 	r.connect(2, 2, 3)
 	return r
@@ -24,7 +24,7 @@ func newForeignRig(waitCount int) *foreignRig {
 
 func (r *foreignRig) connect(semiSync int, ids ...uint32) {
 	srv := &r.in.Own.Server
-	srv.SemiSrc.Clients, srv.Connected, srv.ConnectedKnown = semiSync, nil, true
+	srv.SemiSyncSource.Clients, srv.Connected, srv.ConnectedKnown = semiSync, nil, true
 	for _, id := range ids {
 		srv.Connected = append(srv.Connected, cluster.ConnectedReplica{ID: id})
 	}
@@ -41,14 +41,14 @@ func (r *foreignRig) membersHold(at string) {
 func (r *foreignRig) run(d time.Duration) int {
 	for end := r.in.Now.Add(d); r.in.Now < end; {
 		r.in.Now = r.in.Now.Add(500 * time.Millisecond)
-		r.in.Own.Server.Reading++
+		r.in.Own.Server.ReadCount++
 		r.in.Foreign = r.in.Foreign.Update(r.in)
 		steps := Next(r.in).Steps
 		if i := slices.IndexFunc(steps, func(s Step) bool { return s.Kind == SemiSource }); i >= 0 {
-			r.in.Own.Server.SemiSrc.WaitCount = r.in.Settings.Acks + steps[i].Extra
+			r.in.Own.Server.SemiSyncSource.WaitCount = r.in.Settings.Acks + steps[i].Extra
 		}
 	}
-	return r.in.Own.Server.SemiSrc.WaitCount
+	return r.in.Own.Server.SemiSyncSource.WaitCount
 }
 
 func TestForeignTracker_Count(t *testing.T) {
@@ -110,7 +110,7 @@ func TestForeignTracker_LowersCountOnlyOnceAckSetHoldsWaitingCommits(t *testing.
 			r := newForeignRig(1)
 			r.connect(3, 2, 3, 900)
 			r.run(3 * time.Second)
-			r.in.Own.Server.Executed, r.in.Own.Server.SemiSrc.Stuck = position("0-1-110"), true
+			r.in.Own.Server.Executed, r.in.Own.Server.SemiSyncSource.Stuck = position("0-1-110"), true
 			if leaves {
 				r.connect(2, 2, 3)
 			}
@@ -121,7 +121,7 @@ func TestForeignTracker_LowersCountOnlyOnceAckSetHoldsWaitingCommits(t *testing.
 			if got := r.run(time.Second); got != 1 || r.in.Foreign.Acks.Uncompensated == leaves {
 				t.Fatalf("commits wait for %d with %+v", got, r.in.Foreign.Acks)
 			}
-			r.in.Own.Server.SemiSrc.Stuck = false
+			r.in.Own.Server.SemiSyncSource.Stuck = false
 			if got := r.run(compensationRetry + time.Second); (got == 2) == leaves {
 				t.Errorf("a minute later commits wait for %d", got)
 			}
@@ -134,7 +134,7 @@ func TestForeignTracker_KeepsHigherCountUntilCommitsWait(t *testing.T) {
 	if got := r.run(time.Minute); got != 2 {
 		t.Fatalf("the count was changed to %d without need", got)
 	}
-	r.in.Own.Server.SemiSrc.Stuck = true
+	r.in.Own.Server.SemiSyncSource.Stuck = true
 	if got := r.run(time.Second); got != 1 {
 		t.Errorf("commits that the ack set holds wait for %d", got)
 	}

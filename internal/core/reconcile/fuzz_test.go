@@ -26,10 +26,10 @@ func FuzzOddRecordsAndPeers(f *testing.F) {
 	r.Phase, r.Epoch, r.Previous, r.Planned, r.Required, r.Source, r.Joining = cluster.PhasePromoting, 6, "db2", true,
 		position("0-1-120"), "db3", "db3"
 	seeds(r, func() ([]byte, error) { return cluster.Encode(r) }, false)
-	p := cluster.Fact{Schema: 1, Node: "db1", Epoch: 5, RecordRev: 50, Serving: 5, Addresses: []string{"a", "b"},
+	p := cluster.Fact{Schema: 1, Node: "db1", Epoch: 5, RecordRev: 50, ServingEpoch: 5, Addresses: []string{"a", "b"},
 		Server: cluster.ServerFact{State: cluster.ServerUp, Executed: position("0-1-100"),
-			SemiSrc: cluster.SemiSyncFact{Stuck: true},
-			Replica: cluster.ReplicaFact{Received: position("0-1-100"), SemiSync: true}}}
+			SemiSyncSource: cluster.SemiSyncFact{Stuck: true},
+			Replica:        cluster.ReplicaFact{Received: position("0-1-100"), SemiSync: true}}}
 	seeds(p, func() ([]byte, error) { return cluster.Encode(p) }, true)
 
 	f.Fuzz(func(t *testing.T, peer bool, b []byte) {

@@ -18,7 +18,7 @@ import (
 // gate, and the addresses stay, until the candidate serves.
 func handOver(in Input, plan *Plan) {
 	r := in.Record
-	if d := in.Own.Drained; d != nil && d.Epoch == r.Epoch {
+	if d := in.Own.FinalPosition; d != nil && d.Epoch == r.Epoch {
 		plan.Waits = fmt.Sprintf("%s has to apply %s", r.Candidate, d.At)
 		return
 	}
@@ -34,7 +34,7 @@ func handOver(in Input, plan *Plan) {
 
 	// It is worth a wait, and no more than that: who has not moved by then is
 	// moved once the candidate serves. A drain that has begun goes on.
-	if until := in.PhaseAt.Add(min(in.Settings.Patience(), in.Settings.Handoff/4)); in.Now < until && !in.Own.Server.ReadOnly {
+	if until := in.PhaseAt.Add(min(in.Settings.GracePeriod(), in.Settings.HandoffTimeout/4)); in.Now < until && !in.Own.Server.ReadOnly {
 		if names := notMoved(in); len(names) > 0 {
 			plan.Waits = fmt.Sprintf("%s move to %s first", strings.Join(names, ", "), r.Candidate)
 			plan.wake(until)
@@ -70,17 +70,17 @@ func notMoved(in Input) []string {
 // promises as before, so what it finds is no less.
 func movesAhead(in Input, n cluster.NodeName, f cluster.Fact) bool {
 	r := in.Record
-	q := r.Acks()
-	if n == r.Candidate || r.Candidate == "" || f.Server.State != cluster.ServerUp || f.Held != "" ||
-		f.Mode == cluster.Observe || f.Server.Replica.Delay > 0 {
+	q := r.CurrentAckQuorum()
+	if n == r.Candidate || r.Candidate == "" || f.Server.State != cluster.ServerUp || f.HoldReason != "" ||
+		f.Mode == cluster.ModeObserve || f.Server.Replica.Delay > 0 {
 		return false
 	}
 	stays := waitsFor(in)
-	if s := in.peer(stays).Server.Replica; q.K > 1 || in.peer(r.Primary).Server.SemiSrc.WaitCount > 1 ||
+	if s := in.peer(stays).Server.Replica; q.K > 1 || in.peer(r.Primary).Server.SemiSyncSource.WaitCount > 1 ||
 		slices.Contains(q.Members, n) && !(stays != "" && stays != n && s.SemiSync && s.Receiver) {
 		return false
 	}
-	if !f.Server.OwnLost(r.Required.Union(in.peer(r.Primary).Server.Held())).IsZero() {
+	if !f.Server.MissingOwnTransactions(r.Required.Union(in.peer(r.Primary).Server.Transactions())).IsZero() {
 		// It once wrote what it has lost, gets that back only from whom it
 		// acknowledges to, and is doing so: moved, it might skip it for ever.
 		return false
@@ -94,10 +94,10 @@ func movesAhead(in Input, n cluster.NodeName, f cluster.Fact) bool {
 // record alone, so that nobody relies on one that relies on him.
 func waitsFor(in Input) cluster.NodeName {
 	r := in.Record
-	members := r.Acks().Members
-	afar := slices.IndexFunc(members, func(m cluster.NodeName) bool { return !in.Settings.Near(r.Primary, m) })
+	members := r.CurrentAckQuorum().Members
+	afar := slices.IndexFunc(members, func(m cluster.NodeName) bool { return !in.Settings.IsAtPrimarySite(r.Primary, m) })
 	switch {
-	case in.Settings.Near(r.Primary, r.Candidate) && afar >= 0:
+	case in.Settings.IsAtPrimarySite(r.Primary, r.Candidate) && afar >= 0:
 		return members[afar]
 	case slices.Contains(members, r.Candidate):
 		return r.Candidate
@@ -108,15 +108,15 @@ func waitsFor(in Input) cluster.NodeName {
 // acknowledgesNext reports whether this node is to acknowledge once the candidate is
 // primary. Until then the candidate's commits wait for nobody, so it may begin at once.
 func acknowledgesNext(in Input) bool {
-	if !in.Settings.SpansSites() {
+	if !in.Settings.RequiresRemoteAck() {
 		return Acknowledges(in.Record, in.Settings, in.Self)
 	}
 	able := slices.DeleteFunc(in.Settings.DataNodes(), func(n cluster.NodeName) bool {
 		f := in.peer(n)
-		return n == in.Record.Candidate || f.Server.State != cluster.ServerUp || f.Held != "" ||
-			f.Mode == cluster.Observe || f.Server.Replica.Delay > 0
+		return n == in.Record.Candidate || f.Server.State != cluster.ServerUp || f.HoldReason != "" ||
+			f.Mode == cluster.ModeObserve || f.Server.Replica.Delay > 0
 	})
-	return slices.Contains(in.Settings.Acknowledging(in.Record.Candidate, able), in.Self)
+	return slices.Contains(in.Settings.SelectAckSet(in.Record.Candidate, able), in.Self)
 }
 
 // handoffSecondary is the part of the other nodes. The candidate applies P's
@@ -132,12 +132,12 @@ func handoffSecondary(in Input, plan *Plan) {
 		plan.add(LaneServer, Step{Kind: BeginLog, Epoch: r.Epoch})
 	}
 	p, srv := in.Peers[r.Primary], in.Own.Server
-	if p.Drained == nil || p.Drained.Epoch != r.Epoch {
+	if p.FinalPosition == nil || p.FinalPosition.Epoch != r.Epoch {
 		ackAgain(in, plan) // commits that wait keep the old primary from turning read-only
 		return
 	}
-	if !srv.Executed.Contains(p.Drained.At) {
-		plan.add(LaneServer, Step{Kind: Apply, Epoch: r.Epoch, Position: p.Drained.At})
+	if !srv.Executed.Contains(p.FinalPosition.At) {
+		plan.add(LaneServer, Step{Kind: Apply, Epoch: r.Epoch, Position: p.FinalPosition.At})
 		return
 	}
 }

@@ -14,10 +14,10 @@ import (
 // still follows db1. All three have everything.
 func handingOver(in Input, changes ...change) Input {
 	phase(cluster.PhaseHandoff, 6, "db1", "")(&in)
-	in.Settings.Handoff = 10 * time.Second
+	in.Settings.HandoffTimeout = 10 * time.Second
 	in.Record.Candidate, in.Host.Done[BeginLog] = "db2", 6
 	in.Record.Quorums = []cluster.AckQuorum{{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}
-	in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 6, Serving: 6,
+	in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 6, ServingEpoch: 6,
 		Server: cluster.ServerFact{State: cluster.ServerUp, Executed: position("0-1-100")}}
 	for _, n := range []cluster.NodeName{"db2", "db3"} {
 		in.Peers[n] = cluster.Fact{Node: n, Server: cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true,
@@ -86,7 +86,7 @@ func TestHandoff(t *testing.T) {
 	}
 
 	moved := peer("db3", func(f *cluster.Fact) { f.Server.Replica = following("db2") })
-	drained := peer("db1", func(f *cluster.Fact) { f.Drained = &cluster.Position{Epoch: 6, At: position("0-1-110")} })
+	drained := peer("db1", func(f *cluster.Fact) { f.FinalPosition = &cluster.Position{Epoch: 6, At: position("0-1-110")} })
 	stopped := server(func(s *cluster.ServerFact) { s.Replica.Started, s.Replica.Receiver = false, false })
 	for name, tt := range map[string]struct {
 		in    Input
@@ -104,12 +104,12 @@ func TestHandoff(t *testing.T) {
 			handingOver(primaryOf(), moved, func(in *Input) { in.Begun = position("0-1-105") }), "",
 			"db2 has to apply 0-1-101..105 first"},
 		"one that only observes is not waited for": {
-			handingOver(primaryOf(), peer("db3", func(f *cluster.Fact) { f.Mode = cluster.Observe })), "drain", ""},
+			handingOver(primaryOf(), peer("db3", func(f *cluster.Fact) { f.Mode = cluster.ModeObserve })), "drain", ""},
 		"one whose server is down is not waited for": {
 			handingOver(primaryOf(), peer("db3", func(f *cluster.Fact) { f.Server.State = cluster.ServerStopped })), "drain",
 			""},
 		"one that is held is not waited for": {
-			handingOver(primaryOf(), peer("db3", func(f *cluster.Fact) { f.Held = "errant" })), "drain", ""},
+			handingOver(primaryOf(), peer("db3", func(f *cluster.Fact) { f.HoldReason = "errant" })), "drain", ""},
 		"the candidate does not acknowledge, so the other one stays": {
 			handingOver(primaryOf(), peer("db2", func(f *cluster.Fact) { f.Server.Replica.SemiSync = false })), "drain", ""},
 		"one that lost what it wrote itself is not waited for": {
@@ -168,7 +168,7 @@ func TestHandoff(t *testing.T) {
 		"the candidate follows on until the position is final": {handingOver(replicaOf()), "probe-addresses", ""},
 		"commits wait on the old primary for an acknowledgement that got lost: it is repeated": {
 			handingOver(replicaOf(), peer("db1", func(f *cluster.Fact) {
-				f.Server.SemiSrc.Stuck, f.Server.Reading = true, 77
+				f.Server.SemiSyncSource.Stuck, f.Server.ReadCount = true, 77
 			})), "probe-addresses ack-again", ""},
 		"the candidate applies the final position": {handingOver(replicaOf(), drained),
 			"probe-addresses apply 0-1-110", ""},
@@ -177,7 +177,7 @@ func TestHandoff(t *testing.T) {
 			"probe-addresses", ""},
 		"a final position of another handoff is not taken for one": {
 			handingOver(replicaOf(), peer("db1", func(f *cluster.Fact) {
-				f.Drained = &cluster.Position{Epoch: 4, At: position("0-1-90")}
+				f.FinalPosition = &cluster.Position{Epoch: 4, At: position("0-1-90")}
 			})), "probe-addresses", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -200,7 +200,7 @@ func TestHandoff(t *testing.T) {
 // says the same: the source would hear none of them.
 func TestAnAcknowledgementThatIsBeingRepeatedIsNotBegunAgain(t *testing.T) {
 	under := Step{Lane: LaneServer, Kind: AckAgain, Epoch: 76}
-	stuck := peer("db1", func(f *cluster.Fact) { f.Server.SemiSrc.Stuck, f.Server.Reading = true, 77 })
+	stuck := peer("db1", func(f *cluster.Fact) { f.Server.SemiSyncSource.Stuck, f.Server.ReadCount = true, 77 })
 	for name, in := range map[string]Input{
 		"a replica":                  replicaOf(stuck, running(under)),
 		"the candidate of a handoff": handingOver(replicaOf(), stuck, running(under)),

@@ -11,7 +11,7 @@ import (
 // TestClientsOfAnOldPrimaryWaitUntilTheNewOneServes: db2 has handed over to db1. Whom
 // read_only does not bind would write on db2 as soon as its gate lets him.
 func TestClientsOfAnOldPrimaryWaitUntilTheNewOneServes(t *testing.T) {
-	serves := peer("db1", func(f *cluster.Fact) { f.Serving, f.Addresses = 7, []string{"a", "b"} })
+	serves := peer("db1", func(f *cluster.Fact) { f.ServingEpoch, f.Addresses = 7, []string{"a", "b"} })
 	bound := host(func(h *Host) { h.Bound, h.Muted = 2, true })
 	late := func(in *Input) { in.PhaseAt = in.Now.Add(-in.Settings.Lease) }
 	for name, tt := range map[string]struct {

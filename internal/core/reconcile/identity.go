@@ -11,7 +11,7 @@ import (
 // events with its own server_id, and a source disconnects a replica when another has its id.
 func yieldsServerID(in Input) bool {
 	r, srv := in.Record, in.Own.Server
-	if r.Phase == cluster.PhaseHandoff || r.Maintained(in.Self) != nil || !srv.ReadOnly ||
+	if r.Phase == cluster.PhaseHandoff || r.MaintenanceOf(in.Self) != nil || !srv.ReadOnly ||
 		srv.ID == 0 || srv.ID == in.Settings.SpareServerID(in.Self) {
 		return false
 	}

@@ -26,7 +26,7 @@ func relayLogAction(in Input) RelayLogAction {
 	rep, primary := srv.Replica, in.Peers[r.Primary].Server
 	primaryHasBacklog := primary.State == cluster.ServerUp && primary.Executed.Contains(rep.Received.Subtract(srv.Executed))
 	switch {
-	case rep.Broken, !srv.OwnLost(r.Required.Union(primary.Held())).IsZero():
+	case rep.Broken, !srv.MissingOwnTransactions(r.Required.Union(primary.Transactions())).IsZero():
 		return ""
 	case r.Source == in.Self && !primaryHasBacklog:
 		return "" // the primary still fetches from this replica
@@ -60,7 +60,7 @@ func isLossDetectable(in Input) bool {
 	hasOldAgent := slices.ContainsFunc(in.Settings.Nodes, func(n cluster.Node) bool {
 		return n.Name != in.Self && !in.Peers[n.Name].RunsCatchUp
 	})
-	return in.Peers[in.Record.Primary].Serving == in.Record.Epoch && !hasOldAgent
+	return in.Peers[in.Record.Primary].ServingEpoch == in.Record.Epoch && !hasOldAgent
 }
 
 // isPastHalfway reports that a long transaction is likely to commit sooner than it could be rolled back.
@@ -98,8 +98,8 @@ func relayFetch(in Input) (Step, bool) {
 	if slices.ContainsFunc(in.Running, func(s Step) bool { return s.Key() == step.Key() }) {
 		return step, true
 	}
-	if r.Source == "" || in.Host.Done[FetchRelayLog] == r.Epoch || srv.Held().Contains(r.Required) ||
-		!srv.Executed.Contains(srv.Replica.Received) || !srv.OwnLost(r.Required).IsZero() {
+	if r.Source == "" || in.Host.Done[FetchRelayLog] == r.Epoch || srv.Transactions().Contains(r.Required) ||
+		!srv.Executed.Contains(srv.Replica.Received) || !srv.MissingOwnTransactions(r.Required).IsZero() {
 		return Step{}, false
 	}
 	source := in.Peers[r.Source].Server

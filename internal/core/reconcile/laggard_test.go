@@ -21,7 +21,7 @@ func laggingInput() Input {
 		Settings: cluster.Settings{Nodes: []cluster.Node{{Name: "db1"}, {Name: "db2"}, {Name: "db3"}}},
 		Peers: map[cluster.NodeName]cluster.Fact{
 			"db1": {RunsCatchUp: true},
-			"db2": {RunsCatchUp: true, Serving: 2, Server: cluster.ServerFact{State: cluster.ServerUp, Executed: all}},
+			"db2": {RunsCatchUp: true, ServingEpoch: 2, Server: cluster.ServerFact{State: cluster.ServerUp, Executed: all}},
 		},
 	}
 }

@@ -70,8 +70,8 @@ func primary(in Input, plan *Plan) {
 // under the numbers of before (skipNumbers). So it does in promoting: what was
 // acknowledged there, before the marker was, Required says nothing of.
 func otherLife(in Input) bool {
-	q, srv := in.Record.Acks(), in.Own.Server
-	return srv.State == cluster.ServerUp && q.Primary == in.Self && srv.Start != "" && q.OtherLife(srv.Start)
+	q, srv := in.Record.CurrentAckQuorum(), in.Own.Server
+	return srv.State == cluster.ServerUp && q.Primary == in.Self && srv.Incarnation != "" && q.PrimaryRestarted(srv.Incarnation)
 }
 
 // prepared brings a candidate's data up to what its election was decided on and
@@ -88,20 +88,20 @@ func prepared(in Input, plan *Plan) bool {
 		plan.add(LaneAddress, Step{Kind: ProbeAddresses, Epoch: r.Epoch})
 	}
 	if s, wanted := relayFetch(in); wanted {
-		plan.Waits = fmt.Sprintf("it fetches %s from the relay log of %s", r.Required.Subtract(srv.Held()), r.Source)
+		plan.Waits = fmt.Sprintf("it fetches %s from the relay log of %s", r.Required.Subtract(srv.Transactions()), r.Source)
 		plan.add(LaneServer, s)
 		return false
 	}
 	switch {
-	case !srv.Executed.Contains(r.Required) && !srv.Held().Contains(r.Required):
+	case !srv.Executed.Contains(r.Required) && !srv.Transactions().Contains(r.Required):
 		if r.Source == "" {
-			plan.Waits = fmt.Sprintf("it lacks %s, and nobody is named to fetch it from", r.Required.Subtract(srv.Held()))
+			plan.Waits = fmt.Sprintf("it lacks %s, and nobody is named to fetch it from", r.Required.Subtract(srv.Transactions()))
 			return false
 		}
 		if keepsEncryption(in, r.Source, plan) {
 			return false
 		}
-		plan.Waits = fmt.Sprintf("it fetches %s from %s", r.Required.Subtract(srv.Held()), r.Source)
+		plan.Waits = fmt.Sprintf("it fetches %s from %s", r.Required.Subtract(srv.Transactions()), r.Source)
 		if srv.Replica.Source != r.Source || !srv.Replica.Started || slices.Contains(in.Host.Blocked, r.Source) {
 			if !srv.Executed.Contains(srv.Replica.Received) {
 				plan.add(LaneServer, Step{Kind: Apply, Epoch: r.Epoch, Position: srv.Replica.Received})
@@ -110,7 +110,7 @@ func prepared(in Input, plan *Plan) bool {
 			// It skips what it once wrote and has lost, unless it acknowledges: what
 			// Required merely covers may be of that kind. The source's commits wait for
 			// nobody now, so acknowledging harms nothing.
-			own := !srv.OwnLost(r.Required).IsZero() || !r.Required.Named().Equal(r.Required)
+			own := !srv.MissingOwnTransactions(r.Required).IsZero() || !r.Required.Named().Equal(r.Required)
 			plan.add(LaneServer, Step{Kind: Follow, Epoch: r.Epoch, Node: r.Source, On: own})
 			return false
 		}
@@ -118,23 +118,23 @@ func prepared(in Input, plan *Plan) bool {
 		plan.add(LaneServer, Step{Kind: Apply, Epoch: r.Epoch, Position: r.Required})
 		return false
 
-	case !srv.Executed.Contains(srv.Held()):
-		plan.Waits = fmt.Sprintf("it applies %s", srv.Held().Subtract(srv.Executed))
+	case !srv.Executed.Contains(srv.Transactions()):
+		plan.Waits = fmt.Sprintf("it applies %s", srv.Transactions().Subtract(srv.Executed))
 		// What it alone has may have the numbers of what it has received.
-		plan.add(LaneServer, Step{Kind: Apply, Epoch: r.Epoch, Position: srv.Held(),
-			On: !r.Apart.IsZero() && r.Forced == r.Epoch})
+		plan.add(LaneServer, Step{Kind: Apply, Epoch: r.Epoch, Position: srv.Transactions(),
+			On: !r.PrimaryOnly.IsZero() && r.ForcedEpoch == r.Epoch})
 		backFill(in, plan) // under way, it is what brings more to be applied: it goes on
 		return false
 
 	case fills(in):
-		plan.Waits = fmt.Sprintf("it fetches what the binary log of %s holds", r.Before())
+		plan.Waits = fmt.Sprintf("it fetches what the binary log of %s holds", r.PreviousWriter())
 		backFill(in, plan)
 		return false
 	case fed(in) && (in.Host.NoCut || srv.Replica.Foreign != ""):
 		plan.add(LaneServer, Step{Kind: Detach, Epoch: r.Epoch}) // there is no other way
 		return false
 	case fed(in), follows(srv) && srv.ReadOnly && in.Host.Done[Promote] != r.Epoch,
-		srv.SemiSrc.Enabled != wait && (wait || srv.ReadOnly):
+		srv.SemiSyncSource.Enabled != wait && (wait || srv.ReadOnly):
 		// One step over one connection: a server that restarts in between
 		// comes back as it was configured, and the step begins again. A part of it hangs
 		// behind commits that wait, so one that takes writes is told by serve.
@@ -165,9 +165,9 @@ func serve(in Input, plan *Plan) {
 		plan.Waits = "the server was made a replica by hand: it must be detached by hand (RESET REPLICA ALL)"
 	}
 	want, strange := CommitsWait(r, in.Settings) && !awaited(in), len(strangers(in)) > 0
-	if (srv.SemiSrc.Enabled != want || srv.SemiSrc.Weak != "") && !(want && strange) {
+	if (srv.SemiSyncSource.Enabled != want || srv.SemiSyncSource.WeakSetting != "") && !(want && strange) {
 		plan.add(LaneServer, Step{Kind: SemiSource, On: want, Extra: in.Foreign.extra})
-	} else if want && srv.SemiSrc.Enabled && in.Foreign.adjust {
+	} else if want && srv.SemiSyncSource.Enabled && in.Foreign.adjust {
 		plan.add(LaneServer, Step{Kind: SemiSource, On: true, Extra: in.Foreign.extra})
 	}
 	if !in.Lease.Valid(r.Epoch, in.Now) {
@@ -184,7 +184,7 @@ func serve(in Input, plan *Plan) {
 		plan.Waits = "it cuts off those who might acknowledge and are not in the ack set"
 		return
 	}
-	if srv.ReadOnly && want && !srv.SemiSrc.Waits() {
+	if srv.ReadOnly && want && !srv.SemiSyncSource.IsEnforced() {
 		plan.Waits = "its commits are to wait for acknowledgements first"
 		return
 	}
@@ -197,14 +197,14 @@ func serve(in Input, plan *Plan) {
 		plan.Waits = "it asks whether somebody has the addresses" // a second question would take longer
 	case in.Host.Bound < in.Host.Addresses || in.Host.Muted:
 		plan.add(LaneAddress, Step{Kind: BindAddresses, Epoch: r.Epoch})
-	case in.Own.Endpoints != r.Epoch:
+	case in.Own.EndpointsEpoch != r.Epoch:
 		plan.add(LaneVerify, Step{Kind: VerifyPaths, Epoch: r.Epoch})
 	}
 
-	switch late := in.PhaseAt.Add(in.Settings.Patience()); {
+	switch late := in.PhaseAt.Add(in.Settings.GracePeriod()); {
 	case forgets:
 		// Once the first replica follows: clients wait for that, and both cost the disks.
-		if in.Own.Marked == r.Epoch || in.Now >= late {
+		if in.Own.MarkerAckedEpoch == r.Epoch || in.Now >= late {
 			plan.add(LaneServer, Step{Kind: Detach, Epoch: r.Epoch})
 		} else {
 			plan.wake(late)
@@ -212,8 +212,8 @@ func serve(in Input, plan *Plan) {
 	case len(in.Host.Blocked) > 0 && !follows(srv):
 		plan.add(LaneGate, Step{Kind: ReleaseBlocked})
 	}
-	if in.Own.Marked != r.Epoch {
-		if srv.SemiSrc.Enabled != want || want && !srv.SemiSrc.Waits() {
+	if in.Own.MarkerAckedEpoch != r.Epoch {
+		if srv.SemiSyncSource.Enabled != want || want && !srv.SemiSyncSource.IsEnforced() {
 			return // a marker that waits for nobody proves nothing
 		}
 		plan.add(LaneMarker, Step{Kind: WriteMarker, Epoch: r.Epoch})
@@ -229,8 +229,8 @@ func serve(in Input, plan *Plan) {
 // stand still for nothing.
 func awaited(in Input) bool {
 	r := in.Record
-	if r.Joining == "" || len(r.Acks().Members) > 0 || in.Settings.Alone == cluster.AloneWait ||
-		in.Own.Server.SemiSrc.Enabled {
+	if r.Joining == "" || len(r.CurrentAckQuorum().Members) > 0 || in.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait ||
+		in.Own.Server.SemiSyncSource.Enabled {
 		return false
 	}
 	rep := in.Peers[r.Joining].Server.Replica
@@ -249,11 +249,11 @@ func awaited(in Input) bool {
 // knows.
 func skipNumbers(in Input) bool {
 	r := in.Record
-	if !CommitsWait(r, in.Settings) || r.Forced == r.Epoch {
+	if !CommitsWait(r, in.Settings) || r.ForcedEpoch == r.Epoch {
 		return true
 	}
 	return slices.ContainsFunc(r.Quorums, func(q cluster.AckQuorum) bool {
-		return q.Primary == in.Self && q.Epoch < r.Epoch && q.OtherLife(in.Own.Server.Start)
+		return q.Primary == in.Self && q.Epoch < r.Epoch && q.PrimaryRestarted(in.Own.Server.Incarnation)
 	})
 }
 
@@ -271,7 +271,7 @@ func strangers(in Input) []cluster.NodeName {
 		f := in.Peers[n]
 		innocent := f.Epoch == in.Record.Epoch && !f.Server.Replica.SemiSync
 		// One that is being let in is taken out of AckCut first.
-		cut := slices.Contains(in.Host.Cut, n) && slices.Contains(in.Own.AckCut, n)
+		cut := slices.Contains(in.Host.Cut, n) && slices.Contains(in.Own.CutReplicas, n)
 		if n != in.Self && !innocent && !cut && !Acknowledges(in.Record, in.Settings, n) {
 			names = append(names, n)
 		}
@@ -294,13 +294,13 @@ func keepAckSet(in Input, plan *Plan) {
 	for _, n := range leave {
 		// A cut that another agent made, or that was abandoned half-way, is made
 		// again: what counts is the position that is read after it.
-		if !slices.Contains(in.Host.Cut, n) || !slices.Contains(in.Own.AckCut, n) || in.Own.CutAt.IsZero() {
+		if !slices.Contains(in.Host.Cut, n) || !slices.Contains(in.Own.CutReplicas, n) || in.Own.CutPosition.IsZero() {
 			cut = append(cut, n)
 		}
 	}
 
-	members := r.Acks().Members
-	lastOnes := in.Settings.Alone == cluster.AloneWait && !slices.ContainsFunc(members, func(m cluster.NodeName) bool {
+	members := r.CurrentAckQuorum().Members
+	lastOnes := in.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait && !slices.ContainsFunc(members, func(m cluster.NodeName) bool {
 		return !slices.Contains(cut, m) && !slices.Contains(in.Host.Cut, m)
 	})
 	if lastOnes {
@@ -349,19 +349,19 @@ func keepAckSet(in Input, plan *Plan) {
 // record: decide.removeAck goes by the same rule. Until then their gate stays
 // shut, for what they acknowledged after the cut nobody else would be asked for.
 func leaving(in Input) bool {
-	cut := slices.DeleteFunc(slices.Clone(in.Own.AckCut),
+	cut := slices.DeleteFunc(slices.Clone(in.Own.CutReplicas),
 		func(n cluster.NodeName) bool { return !slices.Contains(in.Host.Cut, n) })
-	if len(cut) == 0 || in.Own.CutAt.IsZero() {
+	if len(cut) == 0 || in.Own.CutPosition.IsZero() {
 		return false
 	}
-	rest, may := in.Record.Acks().Without(cut, in.Own.CutAt,
-		func(n cluster.NodeName) gtid.Set { return in.Peers[n].Server.Held() })
+	rest, may := in.Record.CurrentAckQuorum().WithoutMembers(cut, in.Own.CutPosition,
+		func(n cluster.NodeName) gtid.Set { return in.Peers[n].Server.Transactions() })
 	return may && len(rest) > 0
 }
 
 // fenceUnlessDone fences a primary that must not go on, once.
 func fenceUnlessDone(in Input, plan *Plan, epoch cluster.Epoch) {
-	if in.Own.Fenced < epoch || in.Host.Gate == GateOpenLeased {
+	if in.Own.FencedEpoch < epoch || in.Host.Gate == GateOpenLeased {
 		plan.add(LaneGate, Step{Kind: Fence, Epoch: epoch, Urgent: true})
 	}
 }

@@ -19,7 +19,7 @@ func TestTheQuestionForAnOwnerIsAskedOnce(t *testing.T) {
 				in.Lease = lease.Lease{Epoch: 6, Until: noon.Add(time.Second)}
 				in.Record.Quorums = append(in.Record.Quorums,
 					cluster.AckQuorum{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1})
-				in.Own.Marked = 6
+				in.Own.MarkerAckedEpoch = 6
 				in.Host.Done = map[Kind]cluster.Epoch{ProbeAddresses: asked, CarryEvents: 6}
 			},
 			host(func(h *Host) { h.Bound = 0 })}, more...)...)

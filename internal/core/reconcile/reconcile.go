@@ -11,11 +11,11 @@ func Next(in Input) Plan {
 	var plan Plan
 	n, ok := in.Settings.Node(in.Self)
 	switch {
-	case !ok || n.Role != cluster.Data:
+	case !ok || n.Role != cluster.DataRole:
 		return plan // a witness has nothing to do on its host
 	case in.Rev == 0:
 		noRecord(in, &plan)
-	case in.Record.Schema > cluster.Newest:
+	case in.Record.SchemaVersion > cluster.MaxSchemaVersion:
 		plan.Waits = "the record was written by a newer version: this host keeps what it holds"
 	case in.Record.Primary == in.Self:
 		primary(in, &plan)
@@ -46,7 +46,7 @@ func readersGate(in Input, plan *Plan) {
 	srv := in.Own.Server
 	// While the addresses are here, muted or not, clients that write may still be led
 	// here, and read_only does not bind each of them.
-	readable := srv.State == cluster.ServerUp && srv.ReadOnly && in.Own.Held == "" && in.Host.Bound == 0
+	readable := srv.State == cluster.ServerUp && srv.ReadOnly && in.Own.HoldReason == "" && in.Host.Bound == 0
 
 	// A step that an earlier record asked for may make it writable yet, or may
 	// have done so since it was read: an agent that stood still comes back to a
@@ -91,7 +91,7 @@ func CommitsWait(r cluster.Record, s cluster.Settings) bool {
 	if s.Durability != cluster.Lossless {
 		return false
 	}
-	return len(r.Acks().Members) > 0 || r.Joining != "" || s.Alone == cluster.AloneWait
+	return len(r.CurrentAckQuorum().Members) > 0 || r.Joining != "" || s.OnEmptyAckSet == cluster.EmptyAckSetWait
 }
 
 // peer is what is known of a node, this one included.
@@ -104,5 +104,5 @@ func (in Input) peer(n cluster.NodeName) cluster.Fact {
 
 // Acknowledges reports whether node's acknowledgement counts, or is about to.
 func Acknowledges(r cluster.Record, s cluster.Settings, node cluster.NodeName) bool {
-	return s.Durability == cluster.Lossless && (r.Joining == node || slices.Contains(r.Acks().Members, node))
+	return s.Durability == cluster.Lossless && (r.Joining == node || slices.Contains(r.CurrentAckQuorum().Members, node))
 }

@@ -21,21 +21,21 @@ func base(self cluster.NodeName) Input {
 	in := Input{
 		Self: self,
 		Settings: cluster.Settings{
-			Nodes: []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data},
-				{Name: "db3", Role: cluster.Data}, {Name: "w1", Role: cluster.Witness}},
-			Lease: time.Second, Durability: cluster.Lossless, Acks: 1, Alone: cluster.AloneContinue,
+			Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole},
+				{Name: "db3", Role: cluster.DataRole}, {Name: "w1", Role: cluster.WitnessRole}},
+			Lease: time.Second, Durability: cluster.Lossless, Acks: 1, OnEmptyAckSet: cluster.EmptyAckSetContinue,
 		},
-		Record: cluster.Record{Schema: cluster.Schema, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
+		Record: cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 			Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}},
 		Rev: 50, PhaseAt: noon.Add(-time.Hour), Now: noon,
 		Host: Host{Addresses: 2, Done: map[Kind]cluster.Epoch{}},
-		Peers: map[cluster.NodeName]cluster.Fact{"db1": {Node: "db1", Epoch: 5, Serving: 5, Addresses: []string{"a", "b"},
+		Peers: map[cluster.NodeName]cluster.Fact{"db1": {Node: "db1", Epoch: 5, ServingEpoch: 5, Addresses: []string{"a", "b"},
 			Server: cluster.ServerFact{Executed: position("0-1-100")}}},
 		Warned: []cluster.NodeName{"db1", "db2", "db3"},
 	}
 
 	in.Own = cluster.Fact{Node: self, RecordRev: 50,
-		Server: cluster.ServerFact{State: cluster.ServerUp, Start: "s1", ReadOnly: true, Executed: position("0-1-100")}}
+		Server: cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s1", ReadOnly: true, Executed: position("0-1-100")}}
 	return in
 }
 
@@ -45,8 +45,8 @@ func primaryOf(changes ...change) Input {
 	in.Host.Gate, in.Host.Bound = GateOpenLeased, 2
 	in.Host.Done[CarryEvents] = 5
 	in.Own.Server.ReadOnly = false
-	in.Own.Server.SemiSrc.Enabled = true
-	in.Own.Marked, in.Own.Endpoints = 5, 5
+	in.Own.Server.SemiSyncSource.Enabled = true
+	in.Own.MarkerAckedEpoch, in.Own.EndpointsEpoch = 5, 5
 	return with(in, changes)
 }
 
@@ -93,14 +93,16 @@ func own(edit func(*cluster.Fact)) change          { return func(in *Input) { ed
 
 // cutOff says that this agent has cut nodes off.
 func cutOff(names ...cluster.NodeName) change {
-	return func(in *Input) { in.Host.Cut, in.Own.AckCut, in.Own.CutAt = names, names, position("0-1-100") }
+	return func(in *Input) {
+		in.Host.Cut, in.Own.CutReplicas, in.Own.CutPosition = names, names, position("0-1-100")
+	}
 }
 
 func detached(in *Input) { in.Own.Server.Replica = cluster.ReplicaFact{} }
 
 // promoted is a candidate that has been cut off from its source, and not forgotten it.
 func promoted(in *Input) {
-	in.Own.Server.SemiSrc.Enabled = true
+	in.Own.Server.SemiSyncSource.Enabled = true
 	in.Host.Blocked, in.Host.Done[Promote] = []cluster.NodeName{"db1"}, in.Record.Epoch
 }
 
@@ -123,9 +125,9 @@ func ownLost(in *Input) {
 // closed is a host after its fence: nothing is open, everything is latched.
 func closed(in *Input) {
 	in.Host.Gate, in.Host.Muted = GateClosed, true
-	in.Own.Server.ReadOnly, in.Own.Server.SemiSrc.Enabled = true, false
+	in.Own.Server.ReadOnly, in.Own.Server.SemiSyncSource.Enabled = true, false
 	in.Lease = in.Lease.Latch(5)
-	in.Own.Fenced = 5
+	in.Own.FencedEpoch = 5
 }
 
 // TestNext holds the steps of a host against a sentence about it.
@@ -135,7 +137,7 @@ func TestNext(t *testing.T) {
 	}
 	serves := func(n cluster.NodeName, epoch cluster.Epoch) change {
 		return func(in *Input) {
-			in.Peers[n] = cluster.Fact{Node: n, Epoch: epoch, Serving: epoch, Addresses: []string{"a", "b"},
+			in.Peers[n] = cluster.Fact{Node: n, Epoch: epoch, ServingEpoch: epoch, Addresses: []string{"a", "b"},
 				Server: cluster.ServerFact{Executed: position("0-1-100")}}
 		}
 	}
@@ -181,9 +183,9 @@ func TestNext(t *testing.T) {
 		"the gate is timed, so it may become writable": {
 			primaryOf(server(func(s *cluster.ServerFact) { s.ReadOnly = true })), "writable", 5},
 		"it serves and binds, and marks the term": {
-			primaryOf(host(func(h *Host) { h.Bound = 1 }), own(func(f *cluster.Fact) { f.Marked = 4 })), "address marker", 5},
+			primaryOf(host(func(h *Host) { h.Bound = 1 }), own(func(f *cluster.Fact) { f.MarkerAckedEpoch = 4 })), "address marker", 5},
 		"commits wait for nobody, against the record": {
-			primaryOf(server(func(s *cluster.ServerFact) { s.SemiSrc.Enabled = false })), "semi-source on", 5},
+			primaryOf(server(func(s *cluster.ServerFact) { s.SemiSyncSource.Enabled = false })), "semi-source on", 5},
 		"nobody is left to acknowledge, as the record says": {
 			primaryOf(func(in *Input) { in.Record.Quorums[0].Members = nil }), "semi-source off", 5},
 		"so is one that need not acknowledge any more": {
@@ -196,7 +198,7 @@ func TestNext(t *testing.T) {
 			in.AckSilent, in.Warned = []cluster.NodeName{"db3"}, []cluster.NodeName{"db2"}
 		}), "", 5},
 		"the last member is not cut off where commits wait": {primaryOf(func(in *Input) {
-			in.AckSilent, in.Settings.Alone = []cluster.NodeName{"db2", "db3"}, cluster.AloneWait
+			in.AckSilent, in.Settings.OnEmptyAckSet = []cluster.NodeName{"db2", "db3"}, cluster.EmptyAckSetWait
 		}), "", 5},
 		"one that left stays cut while it acknowledges": {primaryOf(func(in *Input) {
 			in.Record.Quorums[0].Members = []cluster.NodeName{"db2"}
@@ -209,7 +211,7 @@ func TestNext(t *testing.T) {
 		}, cutOff("db3")), "uncut-replica db3", 5},
 		"handing over, it drains": {primaryOf(phase(cluster.PhaseHandoff, 6, "db1", ""), taken(6)), "drain", 6},
 		"drained, it keeps the lease and its clients": {primaryOf(phase(cluster.PhaseHandoff, 6, "db1", ""), taken(6),
-			own(func(f *cluster.Fact) { f.Drained = &cluster.Position{Epoch: 6} }),
+			own(func(f *cluster.Fact) { f.FinalPosition = &cluster.Position{Epoch: 6} }),
 			server(func(s *cluster.ServerFact) { s.ReadOnly = true })), "", 6},
 		"rolled back, it is made writable again": {
 			primaryOf(phase(cluster.PhasePromoting, 7, "db1", "db1"), taken(7),
@@ -250,23 +252,23 @@ func TestNext(t *testing.T) {
 		"one that has promised to receive nothing is": {candidate(server(func(s *cluster.ServerFact) { s.Replica.Started = false })),
 			"promote on", 0},
 		"promoted, it takes the lease": {
-			candidate(detached, server(func(s *cluster.ServerFact) { s.SemiSrc.Enabled = true })), "", 6},
+			candidate(detached, server(func(s *cluster.ServerFact) { s.SemiSyncSource.Enabled = true })), "", 6},
 		"with the lease, its gate is timed": {
-			candidate(detached, taken(6), server(func(s *cluster.ServerFact) { s.SemiSrc.Enabled = true })), "gate", 6},
+			candidate(detached, taken(6), server(func(s *cluster.ServerFact) { s.SemiSyncSource.Enabled = true })), "gate", 6},
 		"it takes writes before its source is forgotten": {
 			candidate(promoted, taken(6), host(func(h *Host) { h.Gate = GateOpenLeased })), "writable", 6},
 		"nor does it do so before a replica follows": {candidate(promoted, taken(6), serving), "address marker", 6},
 		"unless that takes long": {candidate(promoted, taken(6), serving, func(in *Input) { in.PhaseAt = noon.Add(-time.Minute) }),
 			"address detach marker", 6},
 		"it forgets its source while the path is still shut": {
-			candidate(promoted, taken(6), serving, own(func(f *cluster.Fact) { f.Marked = 6 })), "address detach events", 6},
+			candidate(promoted, taken(6), serving, own(func(f *cluster.Fact) { f.MarkerAckedEpoch = 6 })), "address detach events", 6},
 		"a candidate that begins to receive again is cut off again": {
 			candidate(promoted, taken(6), host(func(h *Host) { h.Blocked = nil })), "promote db1 on", 0},
 		"without a firewall it forgets its source first": {candidate(host(func(h *Host) { h.NoCut = true })), "detach", 0},
 		"so it does with a source that is no node": {
 			candidate(server(func(s *cluster.ServerFact) { s.Replica.Foreign = "10.0.0.9:3306" })), "detach", 0},
 		"a candidate that restarted meanwhile begins again": {
-			candidate(detached, taken(6), server(func(s *cluster.ServerFact) { s.SemiSrc.Enabled = false })), "promote on", 0},
+			candidate(detached, taken(6), server(func(s *cluster.ServerFact) { s.SemiSyncSource.Enabled = false })), "promote on", 0},
 		"a candidate whose server died is fenced": {
 			candidate(server(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped })), "fence", 0},
 
@@ -288,13 +290,13 @@ func TestNext(t *testing.T) {
 		"after a planned switch it mutes and has clients wait": {
 			primaryOf(phase(cluster.PhasePromoting, 7, "db2", "db1"), taken(6), func(in *Input) {
 				in.Record.Planned, in.Record.Required, in.Host.Gate, in.PhaseAt = true, position("0-1-100"), GateHeld, noon
-			}, server(func(s *cluster.ServerFact) { s.ReadOnly, s.SemiSrc.Enabled = true, false })), "mute follow db2", 0},
+			}, server(func(s *cluster.ServerFact) { s.ReadOnly, s.SemiSyncSource.Enabled = true, false })), "mute follow db2", 0},
 		"after a planned switch it cannot mute, and drops the addresses in the end": {
 			primaryOf(phase(cluster.PhaseSteady, 7, "db2", "db1"), func(in *Input) {
 				in.Lease = lease.Lease{}
 				in.Record.Planned, in.Record.Required, in.Host.Gate, in.PhaseAt = true, position("0-1-100"),
 					GateClosed, noon.Add(-2*time.Second)
-			}, server(func(s *cluster.ServerFact) { s.ReadOnly, s.SemiSrc.Enabled = true, false })), "release follow db2", 0},
+			}, server(func(s *cluster.ServerFact) { s.ReadOnly, s.SemiSyncSource.Enabled = true, false })), "release follow db2", 0},
 		"after a planned switch a writable old primary is fenced": {
 			primaryOf(phase(cluster.PhasePromoting, 7, "db2", "db1"), taken(6), func(in *Input) { in.Record.Planned = true }),
 			"fence", 0},
@@ -302,7 +304,7 @@ func TestNext(t *testing.T) {
 			replicaOf(serves("db1", 5), server(func(s *cluster.ServerFact) {
 				s.Replica, s.Executed = cluster.ReplicaFact{}, position("0-1-100,0-2-103")
 			})), "", 0},
-		"a held node serves nobody and receives nothing": {replicaOf(own(func(f *cluster.Fact) { f.Held = "errant" })),
+		"a held node serves nobody and receives nothing": {replicaOf(own(func(f *cluster.Fact) { f.HoldReason = "errant" })),
 			"gate-close stop-replication", 0},
 
 		// Replicas.
@@ -310,10 +312,10 @@ func TestNext(t *testing.T) {
 			"probe-addresses promise", 0},
 		"an election: it has promised": {
 			replicaOf(phase(cluster.PhaseElecting, 6, "", "db1"),
-				own(func(f *cluster.Fact) { f.Promise = &cluster.Promise{Epoch: 6, Start: "s1"} })), "probe-addresses", 0},
+				own(func(f *cluster.Fact) { f.Promise = &cluster.Promise{Epoch: 6, Incarnation: "s1"} })), "probe-addresses", 0},
 		"its server restarted, so it promises anew": {
 			replicaOf(phase(cluster.PhaseElecting, 6, "", "db1"),
-				own(func(f *cluster.Fact) { f.Promise = &cluster.Promise{Epoch: 6, Start: "s0"} })), "probe-addresses promise", 0},
+				own(func(f *cluster.Fact) { f.Promise = &cluster.Promise{Epoch: 6, Incarnation: "s0"} })), "probe-addresses promise", 0},
 		"a new primary: what was received is applied before it follows": {
 			replicaOf(phase(cluster.PhasePromoting, 6, "db3", "db1"),
 				func(in *Input) { in.Record.Required = position("0-1-103") },
@@ -380,7 +382,7 @@ func TestNext(t *testing.T) {
 		"the candidate of a handoff applies the final position": {
 			replicaOf(phase(cluster.PhaseHandoff, 6, "db1", ""), func(in *Input) {
 				in.Record.Candidate = "db2"
-				in.Peers["db1"] = cluster.Fact{Drained: &cluster.Position{Epoch: 6, At: position("0-1-110")}}
+				in.Peers["db1"] = cluster.Fact{FinalPosition: &cluster.Position{Epoch: 6, At: position("0-1-110")}}
 			}), "probe-addresses begin-log apply 0-1-110", 0},
 	} {
 		t.Run(name, func(t *testing.T) {

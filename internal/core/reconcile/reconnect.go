@@ -13,8 +13,8 @@ const reconnectLag = 1000
 // WantsReconnect reports whether a node's channel has drifted and can be repaired now.
 func WantsReconnect(r cluster.Record, f cluster.Fact) bool {
 	s := f.Server
-	if !s.Connection.Drifted || f.Mode == cluster.Observe || f.Held != "" || r.Phase != cluster.PhaseSteady ||
-		r.Paused != nil || r.Maintained(f.Node) != nil || !s.Replica.Applier {
+	if !s.Connection.Drifted || f.Mode == cluster.ModeObserve || f.HoldReason != "" || r.Phase != cluster.PhaseSteady ||
+		r.Paused != nil || r.MaintenanceOf(f.Node) != nil || !s.Replica.Applier {
 		return false
 	}
 	return !s.Replica.Receiver || s.Replica.Delay > 0 || s.Replica.Received.Ahead(s.Executed) <= reconnectLag
@@ -31,7 +31,7 @@ func ReconnectsFirst(r cluster.Record, self cluster.NodeName, peer cluster.Fact)
 	if WantsReconnect(r, peer) {
 		return peer.Node < self || !rep.Receiver
 	}
-	return !rep.Receiver && rep.Error == "" && peer.Held == "" && peer.Mode != cluster.Observe && r.Maintained(peer.Node) == nil
+	return !rep.Receiver && rep.Error == "" && peer.HoldReason == "" && peer.Mode != cluster.ModeObserve && r.MaintenanceOf(peer.Node) == nil
 }
 
 // reconnectDue reports whether this replica repairs its channel now. A channel that is
@@ -49,7 +49,7 @@ func reconnectDue(in Input) bool {
 // channel that works under another host name is left alone if it would fail under the node's.
 func keepsEncryption(in Input, source cluster.NodeName, plan *Plan) bool {
 	srv, theirs := in.Own.Server, in.Peers[source].Server.Connection
-	if r := srv.Replica; r.Receiver && r.Source == "" && r.TLS.Verify && (theirs.Unfit != "" || theirs.Support == cluster.TLSUnknown) {
+	if r := srv.Replica; r.Receiver && r.Source == "" && r.TLS.Verify && (theirs.UnfitReason != "" || theirs.Support == cluster.TLSUnknown) {
 		plan.Waits = fmt.Sprintf("it stays connected to %s until the certificate of %s is valid for that node", r.Host, source)
 		return true
 	}

@@ -50,7 +50,7 @@ func TestReconnect(t *testing.T) {
 		"encrypted channel, source without TLS": {replicaOf(standsStill, encrypted, noTLS), ""},
 		"silent fallback is stopped":            {replicaOf(encrypted, noTLS), StopReplication},
 		"verified only under another name": {replicaOf(byName,
-			source(cluster.ConnectionFact{Support: cluster.TLSUnverified, Unfit: "wrong name"})), ""},
+			source(cluster.ConnectionFact{Support: cluster.TLSUnverified, UnfitReason: "wrong name"})), ""},
 	} {
 		var got Kind
 		for _, s := range Next(tt.in).Steps {

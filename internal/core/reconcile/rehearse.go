@@ -56,10 +56,10 @@ func (in Input) taken(s Step) Input {
 		host.Gate, host.Unextended = GateOpenLeased, false
 	case Fence:
 		host.Gate, host.Bound, host.Muted = GateClosed, 0, false
-		in.Own.Fenced, srv.ReadOnly, in.Lease = max(in.Own.Fenced, s.Epoch), true, in.Lease.Latch(s.Epoch)
+		in.Own.FencedEpoch, srv.ReadOnly, in.Lease = max(in.Own.FencedEpoch, s.Epoch), true, in.Lease.Latch(s.Epoch)
 	case Cut:
 		host.Cut = append(slices.Clone(host.Cut), s.Nodes...)
-		in.Own.AckCut = slices.Clone(host.Cut)
+		in.Own.CutReplicas = slices.Clone(host.Cut)
 	case Uncut:
 		host.Cut = slices.DeleteFunc(slices.Clone(host.Cut),
 			func(n cluster.NodeName) bool { return slices.Contains(s.Nodes, n) })
@@ -70,9 +70,9 @@ func (in Input) taken(s Step) Input {
 	case Release:
 		host.Bound, host.Muted = 0, false
 	case VerifyPaths:
-		in.Own.Endpoints = s.Epoch
+		in.Own.EndpointsEpoch = s.Epoch
 	case Promise:
-		in.Own.Promise = &cluster.Promise{Epoch: s.Epoch, Start: srv.Start, Received: srv.Replica.Received,
+		in.Own.Promise = &cluster.Promise{Epoch: s.Epoch, Incarnation: srv.Incarnation, Received: srv.Replica.Received,
 			Executed: srv.Executed, Marker: srv.Marker}
 		srv.Replica.Started, srv.Replica.Receiver, srv.Replica.Receiving = false, false, false
 	case StopReplication:
@@ -83,20 +83,20 @@ func (in Input) taken(s Step) Input {
 	case Apply:
 		srv.Executed = srv.Executed.Union(s.Position)
 	case Promote:
-		srv.SemiSrc.Enabled = s.On
+		srv.SemiSyncSource.Enabled = s.On
 		if s.Node != "" {
 			host.Blocked = append(slices.Clone(host.Blocked), s.Node)
 		}
 	case Detach:
 		srv.Replica = cluster.ReplicaFact{}
 	case SemiSource:
-		srv.SemiSrc.Enabled = s.On
+		srv.SemiSyncSource.Enabled = s.On
 	case SemiReplica:
 		srv.Replica.SemiSync = s.On
 	case SetWritable, SetReadOnly:
 		srv.ReadOnly = s.Kind == SetReadOnly
 	case WriteMarker:
-		in.Own.Marked = s.Epoch
+		in.Own.MarkerAckedEpoch = s.Epoch
 	case ReleaseBlocked:
 		host.Blocked = nil
 	}

@@ -15,11 +15,11 @@ func TestRehearse(t *testing.T) {
 		in.Lease, in.Host.Gate, in.Host.Bound, in.Host.Done = lease.Lease{}, GateMissing, 0, nil
 		in.Record.Epoch, in.Record.Phase = 1, cluster.PhasePromoting
 		in.Record.Quorums = []cluster.AckQuorum{{Epoch: 1, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}
-		in.Own.Epoch, in.Own.Marked, in.Own.Endpoints, in.Own.Server.SemiSrc, in.Own.Server.Replica.SemiSync = 1, 0,
+		in.Own.Epoch, in.Own.MarkerAckedEpoch, in.Own.EndpointsEpoch, in.Own.Server.SemiSyncSource, in.Own.Server.Replica.SemiSync = 1, 0,
 			0, cluster.SemiSyncFact{}, false
 		in.Peers = map[cluster.NodeName]cluster.Fact{}
 		for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
-			in.Peers[n] = cluster.Fact{Node: n, Epoch: 1, Mode: cluster.Active,
+			in.Peers[n] = cluster.Fact{Node: n, Epoch: 1, Mode: cluster.ModeActive,
 				Server: cluster.ServerFact{State: cluster.ServerUp, Executed: position("0-1-100")}}
 		}
 	}

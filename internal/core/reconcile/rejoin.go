@@ -18,20 +18,20 @@ import (
 // until somebody acknowledges, it may be the only one who can, and is never taken out.
 func rejoin(in Input, plan *Plan) bool {
 	j := in.Record.RejoinOf(in.Self)
-	if j == nil || j.Left(in.Own) {
+	if j == nil || j.IsDoneOnHost(in.Own) {
 		return false
 	}
 	srv := in.Own.Server
 	up := srv.State == cluster.ServerUp
-	counted := in.Record.CountsOn(in.Self)
+	counted := in.Record.ReliesOn(in.Self)
 	begun := in.Host.Rewinding != "" // nobody gets anything from this server before that is over
-	awaited := counted && in.Settings.Alone == cluster.AloneWait
+	awaited := counted && in.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait
 	// Where it is awaited it goes on also if nothing is left to undo: an agent that died before it could say so
 	// has left it waiting for what never comes.
-	undoes := j.Method == cluster.Rewind &&
-		(awaited || in.Own.Held != "" && (in.Record.Phase == cluster.PhaseElecting || begun))
+	undoes := j.Method == cluster.RejoinRewind &&
+		(awaited || in.Own.HoldReason != "" && (in.Record.Phase == cluster.PhaseElecting || begun))
 	if in.Record.Phase != cluster.PhaseSteady && !undoes &&
-		(counted || up && in.Own.Held == "" && in.Settings.Durability != cluster.Lossless) {
+		(counted || up && in.Own.HoldReason == "" && in.Settings.Durability != cluster.Lossless) {
 		return false // its word may be needed, or its data may be the best there is
 	}
 	if stays(in) && !undoes {
@@ -45,12 +45,12 @@ func rejoin(in Input, plan *Plan) bool {
 		plan.Waits = fmt.Sprintf("%s: it has to leave the ack set first", j)
 	case up && srv.Replica.SemiSync:
 		plan.add(LaneServer, Step{Kind: SemiReplica, On: false})
-	case j.Method == cluster.AsIs:
+	case j.Method == cluster.RejoinAsIs:
 		plan.add(LaneServer, Step{Kind: AcceptHistory, Asked: j.ID})
-	case j.Method == cluster.Reclone:
+	case j.Method == cluster.RejoinReclone:
 		plan.Waits = j.String()
 		plan.add(LaneServer, Step{Kind: Reclone, Node: j.Donor, Asked: j.ID})
-	case j.Method == cluster.Rewind:
+	case j.Method == cluster.RejoinRewind:
 		if !up && srv.State != cluster.ServerHung { // it seems to hang while it removes its logs
 			plan.Waits = fmt.Sprintf("%s: its server is %s", j, srv.State)
 			startServer(in, plan)
@@ -68,4 +68,4 @@ func rejoin(in Input, plan *Plan) bool {
 
 // stays reports that this server goes on receiving whatever is wrong with its data: commits
 // may wait for it, and while the store is silent nobody can take it out of the ack set.
-func stays(in Input) bool { return in.StoreSilent && in.Record.CountsOn(in.Self) }
+func stays(in Input) bool { return in.StoreSilent && in.Record.ReliesOn(in.Self) }

@@ -9,13 +9,13 @@ import (
 
 func TestAServersDataIsReplacedOnlyOnceNobodyCountsOnIt(t *testing.T) {
 	reclone := func(in *Input) {
-		in.Record.Rejoin = &cluster.Rejoin{ID: "r1", Node: "db2", Method: cluster.Reclone, Donor: "db3"}
+		in.Record.Rejoin = &cluster.Rejoin{ID: "r1", Node: "db2", Method: cluster.RejoinReclone, Donor: "db3"}
 	}
 	left := func(in *Input) {
 		in.Record.Quorums = []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db3"}, K: 1}}
 	}
 	stopped := server(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped })
-	held := own(func(f *cluster.Fact) { f.Held = "it has transactions that the primary does not" })
+	held := own(func(f *cluster.Fact) { f.HoldReason = "it has transactions that the primary does not" })
 	async := func(in *Input) { in.Settings.Durability = cluster.Async; left(in); in.Record.Quorums[0].K = 0 }
 	electing := phase(cluster.PhaseElecting, 6, "", "db1")
 	shut := host(func(h *Host) { h.Gate = GateClosed })
@@ -38,7 +38,7 @@ func TestAServersDataIsReplacedOnlyOnceNobodyCountsOnIt(t *testing.T) {
 		"another node's rejoin is none of its business": {
 			replicaOf(reclone, func(in *Input) { in.Record.Rejoin.Node = "db3" }), ""},
 		"once it has done its part it follows": {
-			replicaOf(reclone, left, detached, own(func(f *cluster.Fact) { f.Rejoined = &cluster.RejoinResult{ID: "r1"} })),
+			replicaOf(reclone, left, detached, own(func(f *cluster.Fact) { f.RejoinResult = &cluster.RejoinResult{ID: "r1"} })),
 			"follow db1"},
 		"one that a primary of before still counts on takes part in the election": {
 			replicaOf(reclone, detached, electing, func(in *Input) {
@@ -53,26 +53,28 @@ func TestAServersDataIsReplacedOnlyOnceNobodyCountsOnIt(t *testing.T) {
 		"in async mode one without a server has nothing to lose": {
 			replicaOf(reclone, async, stopped, shut, electing), "reclone db3"},
 		"the primary never": {
-			primaryOf(func(in *Input) { in.Record.Rejoin = &cluster.Rejoin{ID: "r1", Node: "db1", Method: cluster.Reclone} }),
+			primaryOf(func(in *Input) {
+				in.Record.Rejoin = &cluster.Rejoin{ID: "r1", Node: "db1", Method: cluster.RejoinReclone}
+			}),
 			""},
 		"a rewind needs a server that runs": {
 			replicaOf(reclone, left, stopped, shut, host(func(h *Host) { h.Startable = true }),
-				func(in *Input) { in.Record.Rejoin.Method = cluster.Rewind }), "start-server"},
+				func(in *Input) { in.Record.Rejoin.Method = cluster.RejoinRewind }), "start-server"},
 		"what its server has beyond the primary is undone": {
-			replicaOf(reclone, left, detached, held, shut, func(in *Input) { in.Record.Rejoin.Method = cluster.Rewind }),
+			replicaOf(reclone, left, detached, held, shut, func(in *Input) { in.Record.Rejoin.Method = cluster.RejoinRewind }),
 			"rewind db1"},
 		"in an election too, whoever counts on it: held, it gives no word": {
-			replicaOf(reclone, detached, held, shut, electing, func(in *Input) { in.Record.Rejoin.Method = cluster.Rewind }),
+			replicaOf(reclone, detached, held, shut, electing, func(in *Input) { in.Record.Rejoin.Method = cluster.RejoinRewind }),
 			"rewind"},
 		"where commits wait for it, it never leaves the set: it is undone there": {
 			replicaOf(reclone, detached, held, shut, func(in *Input) {
-				in.Record.Rejoin.Method = cluster.Rewind
-				in.Settings.Alone = cluster.AloneWait
+				in.Record.Rejoin.Method = cluster.RejoinRewind
+				in.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait
 			}), "rewind db1"},
 		"it is undone there, and its agent died before it could say so": {
 			replicaOf(reclone, detached, func(in *Input) {
-				in.Record.Rejoin.Method = cluster.Rewind
-				in.Settings.Alone = cluster.AloneWait
+				in.Record.Rejoin.Method = cluster.RejoinRewind
+				in.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait
 			}), "rewind db1"},
 		"a copy waits for an election that may need what it replaces": {
 			replicaOf(reclone, detached, held, shut, electing), "probe-addresses"},
@@ -92,8 +94,8 @@ func TestAServersDataIsReplacedOnlyOnceNobodyCountsOnIt(t *testing.T) {
 // election, and what it alone has cannot be undone.
 func TestWhoHasSomethingAloneGivesItsWordOnlyAsTheLastResort(t *testing.T) {
 	diverged := own(func(f *cluster.Fact) {
-		f.Errant, f.Held, f.Lost = position("0-2-101"), "it has what the primary lacks",
-			cluster.Lost{See: "there", InTheWay: "DDL"}
+		f.Errant, f.HoldReason, f.ErrantReport = position("0-2-101"), "it has what the primary lacks",
+			cluster.ErrantSummary{ReportPath: "there", UndoObstacle: "DDL"}
 	})
 	force := func(in *Input) { in.Record.Force = true }
 	electing := phase(cluster.PhaseElecting, 6, "", "db1")
@@ -104,20 +106,20 @@ func TestWhoHasSomethingAloneGivesItsWordOnlyAsTheLastResort(t *testing.T) {
 		"nobody forces it":   {replicaOf(detached, electing, diverged), false},
 		"a person forces it": {replicaOf(detached, electing, diverged, force), true},
 		"it can be undone": {replicaOf(detached, electing, diverged, force,
-			own(func(f *cluster.Fact) { f.Lost = cluster.Lost{See: "there", Undoable: true} })), false},
+			own(func(f *cluster.Fact) { f.ErrantReport = cluster.ErrantSummary{ReportPath: "there", Undoable: true} })), false},
 		"undoing it failed": {replicaOf(detached, electing, diverged, force, func(in *Input) {
-			in.Record.Rejoin = &cluster.Rejoin{ID: "r1", Node: "db2", Method: cluster.Rewind}
-			in.Own.Lost, in.Own.Rejoined = cluster.Lost{See: "there", Undoable: true},
+			in.Record.Rejoin = &cluster.Rejoin{ID: "r1", Node: "db2", Method: cluster.RejoinRewind}
+			in.Own.ErrantReport, in.Own.RejoinResult = cluster.ErrantSummary{ReportPath: "there", Undoable: true},
 				&cluster.RejoinResult{ID: "r1", Failed: "a row is another"}
 		}), true},
 		"it is half undone": {replicaOf(detached, electing, diverged, force,
 			host(func(h *Host) { h.Rewinding = "a rewind is not finished" })), false},
 		"its data is half replaced": {replicaOf(detached, electing, diverged, force,
 			host(func(h *Host) { h.Unfinished = "a copy is not in place" })), false},
-		"it waits for something else": {replicaOf(detached, electing, force, own(func(f *cluster.Fact) { f.Held = "x" })),
+		"it waits for something else": {replicaOf(detached, electing, force, own(func(f *cluster.Fact) { f.HoldReason = "x" })),
 			false},
 		"on MySQL nothing can be undone": {replicaOf(detached, electing, diverged, force,
-			own(func(f *cluster.Fact) { f.Lost = cluster.Lost{} }), server(func(s *cluster.ServerFact) { s.Flavor = "mysql" })),
+			own(func(f *cluster.Fact) { f.ErrantReport = cluster.ErrantSummary{} }), server(func(s *cluster.ServerFact) { s.Flavor = "mysql" })),
 			true},
 	} {
 		if got := strings.Contains(stepsOf(tt.in), "promise"); got != tt.promises {
@@ -158,7 +160,7 @@ func TestWhatAServerHasAloneIsRememberedOverRestarts(t *testing.T) {
 	if got := known.Look(in).Errant; !got.Equal(known.Errant) {
 		t.Errorf("it is %s", got)
 	}
-	in.Own.Server.Start, in.Own.Server.Executed = "s2", position("0-1-100,0-2-103")
+	in.Own.Server.Incarnation, in.Own.Server.Executed = "s2", position("0-1-100,0-2-103")
 	if got := known.Look(in).Errant; !got.Equal(position("0-2-101..103")) {
 		t.Errorf("crash recovery dropped the rest, and it is %s", got)
 	}
@@ -181,7 +183,7 @@ func TestACopyGoesOnOverChangesOfTheRecord(t *testing.T) {
 
 // TestWhoCountsGoesOnReceivingWhileNobodyCanTakeItOut: it stops at once when the store answers.
 func TestWhoCountsGoesOnReceivingWhileNobodyCanTakeItOut(t *testing.T) {
-	in := replicaOf(own(func(f *cluster.Fact) { f.Held = "it has transactions that the primary does not" }))
+	in := replicaOf(own(func(f *cluster.Fact) { f.HoldReason = "it has transactions that the primary does not" }))
 	for _, silent := range []bool{true, false} {
 		in.StoreSilent = silent
 		if stops := Next(in).Has(StopReplication); stops == silent {

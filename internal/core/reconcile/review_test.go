@@ -42,7 +42,7 @@ func TestStrangersAreCutBeforeWritesBegin(t *testing.T) {
 	if !plan.Has(SetWritable) {
 		t.Errorf("db3 is cut, so writes may begin; got %v", plan.Steps)
 	}
-	plan = Next(again(cutOff("db3"), own(func(f *cluster.Fact) { f.AckCut = nil })))
+	plan = Next(again(cutOff("db3"), own(func(f *cluster.Fact) { f.CutReplicas = nil })))
 	if got := cutOf(plan); len(got) != 1 || plan.Has(SetWritable) {
 		t.Errorf("db3 is being let in: it must be cut anew before anything is writable, got %v", plan.Steps)
 	}
@@ -60,7 +60,7 @@ func TestStrangersAreCutBeforeWritesBegin(t *testing.T) {
 		t.Errorf("a host that can cut nobody must not wait for it for ever; got %v", plan.Steps)
 	}
 	plan = Next(again(func(in *Input) {
-		in.Record.Quorums[1].Members, in.Own.Server.SemiSrc.Enabled = nil, false
+		in.Record.Quorums[1].Members, in.Own.Server.SemiSyncSource.Enabled = nil, false
 	}))
 	if !plan.Has(SetWritable) {
 		t.Errorf("commits wait for nobody, so nobody's acknowledgement counts; got %v", plan.Steps)
@@ -90,7 +90,7 @@ func TestACutWithoutItsPositionIsMadeAgain(t *testing.T) {
 	if got := cutOf(Next(primaryOf(cut))); len(got) != 1 || got[0] != "db3" {
 		t.Errorf("want db3 cut again, got %v", got)
 	}
-	done := own(func(f *cluster.Fact) { f.AckCut, f.CutAt = []cluster.NodeName{"db3"}, position("0-1-100") })
+	done := own(func(f *cluster.Fact) { f.CutReplicas, f.CutPosition = []cluster.NodeName{"db3"}, position("0-1-100") })
 	if got := cutOf(Next(primaryOf(cut, done))); got != nil {
 		t.Errorf("it is cut and the position is known, got %v", got)
 	}
@@ -100,7 +100,7 @@ func TestACutWithoutItsPositionIsMadeAgain(t *testing.T) {
 // it alone, and it is let go only once it is cut.
 func TestTheInvitedOneIsCutWhateverThePolicy(t *testing.T) {
 	plan := Next(primaryOf(func(in *Input) {
-		in.Settings.Alone = cluster.AloneWait
+		in.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait
 		in.Record.Quorums[0].Members, in.Record.Joining = nil, "db2"
 		in.AckSilent = []cluster.NodeName{"db2"}
 		in.Peers["db3"] = cluster.Fact{Node: "db3", Epoch: 5}
@@ -113,7 +113,7 @@ func TestTheInvitedOneIsCutWhateverThePolicy(t *testing.T) {
 // TestTheMarkerWaitsForTheAcknowledgement: a marker that is written while commits
 // do not wait proves nothing, and earlier quorums are given up for it.
 func TestTheMarkerWaitsForTheAcknowledgement(t *testing.T) {
-	plan := Next(primaryOf(own(func(f *cluster.Fact) { f.Marked, f.Server.SemiSrc.Enabled = 0, false })))
+	plan := Next(primaryOf(own(func(f *cluster.Fact) { f.MarkerAckedEpoch, f.Server.SemiSyncSource.Enabled = 0, false })))
 	if plan.Has(WriteMarker) || !plan.Has(SemiSource) {
 		t.Errorf("want commits to wait first, got %v", plan.Steps)
 	}
@@ -125,7 +125,7 @@ func TestTheMarkerWaitsForTheAcknowledgement(t *testing.T) {
 func TestATermDoesNotGoOnWithAnotherLifeOfTheServer(t *testing.T) {
 	back := func(start string) Input {
 		return primaryOf(func(in *Input) {
-			in.Lease, in.Record.Quorums[0].Start = lease.Lease{}, start
+			in.Lease, in.Record.Quorums[0].PrimaryIncarnation = lease.Lease{}, start
 			in.Own.Server.ReadOnly, in.Host.Gate = true, GateClosed
 		})
 	}
@@ -149,8 +149,8 @@ func TestAnAbandonedRemovalReopensTheGate(t *testing.T) {
 
 	cut := func(silent ...cluster.NodeName) change {
 		return func(in *Input) {
-			in.Settings.Alone, in.AckSilent = cluster.AloneWait, silent
-			in.Host.Cut, in.Own.AckCut, in.Own.CutAt = []cluster.NodeName{"db3"}, []cluster.NodeName{"db3"}, position("0-1-100")
+			in.Settings.OnEmptyAckSet, in.AckSilent = cluster.EmptyAckSetWait, silent
+			in.Host.Cut, in.Own.CutReplicas, in.Own.CutPosition = []cluster.NodeName{"db3"}, []cluster.NodeName{"db3"}, position("0-1-100")
 		}
 	}
 
@@ -161,14 +161,14 @@ func TestAnAbandonedRemovalReopensTheGate(t *testing.T) {
 		"nobody is left who could acknowledge, and db2 lacks something: the removal is abandoned": {
 			primaryOf(cut("db2", "db3"), has("0-1-99")), "uncut-replica db3"},
 		"it goes on being abandoned although the cut is not counted any more": {
-			primaryOf(cut("db2", "db3"), has("0-1-99"), own(func(f *cluster.Fact) { f.AckCut = nil })), "uncut-replica db3"},
+			primaryOf(cut("db2", "db3"), has("0-1-99"), own(func(f *cluster.Fact) { f.CutReplicas = nil })), "uncut-replica db3"},
 		"db2 has everything, so db3 leaves the record first": {
 			primaryOf(cut("db2", "db3"), has("0-1-100")), ""},
 		"db2 acknowledges and is about to have everything: db3 stays cut": {
 			primaryOf(cut("db3"), has("0-1-99")), ""},
 		"where the primary may go on alone, db2 is cut off too and both leave": {
 			primaryOf(cut("db2", "db3"), has("0-1-99"), func(in *Input) {
-				in.Settings.Alone = cluster.AloneContinue
+				in.Settings.OnEmptyAckSet = cluster.EmptyAckSetContinue
 			}), "cut-replica db2"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -23,7 +23,7 @@ func secondary(in Input, plan *Plan) {
 		return
 	}
 
-	if open(in) || in.Own.Fenced < owedFence(in) {
+	if open(in) || in.Own.FencedEpoch < owedFence(in) {
 		plan.Waits = "it is being fenced"
 		plan.add(LaneGate, Step{Kind: Fence, Epoch: endedEpoch(in), Urgent: true})
 		return
@@ -117,8 +117,8 @@ func handedOver(in Input) bool {
 // wait: until the new one serves and the addresses are there. Those whom read_only does
 // not bind would write here, and whoever comes would find nobody who takes his writes.
 func holdsOn(in Input, plan *Plan) bool {
-	giveUp := in.PhaseAt.Add(in.Settings.Patience())
-	served := in.Peers[in.Record.Primary].Serving == in.Record.Epoch && in.Host.Bound == 0
+	giveUp := in.PhaseAt.Add(in.Settings.GracePeriod())
+	served := in.Peers[in.Record.Primary].ServingEpoch == in.Record.Epoch && in.Host.Bound == 0
 	if in.Host.Gate != GateHeld || served || in.Now >= giveUp {
 		return false
 	}
@@ -138,7 +138,7 @@ func release(in Input, plan *Plan) {
 		return
 	}
 
-	giveUp := in.PhaseAt.Add(in.Settings.Patience())
+	giveUp := in.PhaseAt.Add(in.Settings.GracePeriod())
 	if !in.Host.Muted && in.Now < giveUp {
 		plan.add(LaneAddress, Step{Kind: Mute, Epoch: in.Record.Epoch})
 		plan.wake(giveUp)
@@ -146,7 +146,7 @@ func release(in Input, plan *Plan) {
 	}
 
 	p := in.Peers[in.Record.Primary]
-	taken := in.Record.Primary != "" && p.Serving == in.Record.Epoch && len(p.Addresses) >= in.Host.Addresses
+	taken := in.Record.Primary != "" && p.ServingEpoch == in.Record.Epoch && len(p.Addresses) >= in.Host.Addresses
 	if taken || in.Now >= giveUp {
 		plan.add(LaneAddress, Step{Kind: Release})
 		return
@@ -165,9 +165,9 @@ func promise(in Input, plan *Plan) {
 	case in.Now < in.Bound:
 		plan.Waits = "the primary of the term before may still hold the lease, by this node's own vote"
 		plan.wake(in.Bound)
-	case in.Own.Held != "" && !lastResort(in):
-		plan.Waits = in.Own.Held
-	case p == nil || p.Epoch != in.Record.Epoch || p.Start != srv.Start:
+	case in.Own.HoldReason != "" && !lastResort(in):
+		plan.Waits = in.Own.HoldReason
+	case p == nil || p.Epoch != in.Record.Epoch || p.Incarnation != srv.Incarnation:
 		plan.add(LaneServer, Step{Kind: Promise, Epoch: in.Record.Epoch})
 	}
 }
@@ -177,12 +177,12 @@ func promise(in Input, plan *Plan) {
 // first, and whoever can be undone (decide.undoToElect).
 func lastResort(in Input) bool {
 	own, j := in.Own, in.Record.RejoinOf(in.Self)
-	if hold := in.Record.HistoryHold(in.Self, own.Server); hold != "" {
-		return in.Record.Force && own.Held == hold // decide.withinHistory chooses whose promises count
+	if hold := in.Record.HistoryHoldReason(in.Self, own.Server); hold != "" {
+		return in.Record.Force && own.HoldReason == hold // decide.withinHistory chooses whose promises count
 	}
-	failed := j != nil && j.Method == cluster.Rewind && j.Left(own) && own.Rejoined.Failed != ""
+	failed := j != nil && j.Method == cluster.RejoinRewind && j.IsDoneOnHost(own) && own.RejoinResult.Failed != ""
 	return in.Record.Force && !own.Errant.IsZero() && in.Host.Unfinished == "" && in.Host.Rewinding == "" &&
-		(own.Server.Flavor == "mysql" || own.Lost.InTheWay != "" || failed)
+		(own.Server.Flavor == "mysql" || own.ErrantReport.UndoObstacle != "" || failed)
 }
 
 // probeEarly asks for an owner of the addresses while it is not decided yet who
@@ -204,11 +204,11 @@ func follow(in Input, plan *Plan) {
 	case srv.State != cluster.ServerUp:
 		startServer(in, plan)
 		return
-	case srv.SemiSrc.Enabled:
+	case srv.SemiSyncSource.Enabled:
 		plan.add(LaneServer, Step{Kind: SemiSource, On: false})
 		return
-	case in.Own.Held != "":
-		plan.Waits = in.Own.Held
+	case in.Own.HoldReason != "":
+		plan.Waits = in.Own.HoldReason
 		if srv.Replica.Receiver && !stays(in) {
 			plan.add(LaneServer, Step{Kind: StopReplication})
 		}
@@ -223,7 +223,7 @@ func follow(in Input, plan *Plan) {
 		plan.add(LaneServer, Step{Kind: SetServerID})
 		return
 	}
-	if r.Wants(in.Self, srv) {
+	if r.NeedsInitialCopy(in.Self, srv) {
 		plan.Waits = fmt.Sprintf("its server is empty: it gets a copy of the data of %s first", r.Primary)
 		return
 	}
@@ -232,7 +232,7 @@ func follow(in Input, plan *Plan) {
 	}
 	acknowledge := Acknowledges(r, in.Settings, in.Self)
 	p := in.Peers[r.Primary].Server
-	lost := srv.OwnLost(r.Required.Union(p.Held()))
+	lost := srv.MissingOwnTransactions(r.Required.Union(p.Transactions()))
 	blocked := slices.Contains(in.Host.Blocked, r.Primary)
 	if s, under := runningRefetch(in, acknowledge); under {
 		plan.add(LaneServer, s)
@@ -269,7 +269,7 @@ func follow(in Input, plan *Plan) {
 		plan.Waits = "somebody works on this node: replication is left as it is"
 		return
 	}
-	if why := r.CannotFollow(srv); why != "" && !blocked {
+	if why := r.RecloneReason(srv); why != "" && !blocked {
 		plan.Waits = why + ": it needs new data (reclone)"
 		return
 	}
@@ -280,7 +280,7 @@ func follow(in Input, plan *Plan) {
 			// It may get it by way of another replica, and always be ahead of what is known of the primary.
 			plan.add(LaneServer, Step{Kind: StopReplication})
 		}
-	case !acknowledge && r.Required.Union(p.Held()).CoversBeyond(p.Executed):
+	case !acknowledge && r.Required.Union(p.Transactions()).CoversBeyond(p.Executed):
 		// Some of it may be this server's own, and lost here: it would skip that.
 		plan.Waits = fmt.Sprintf("%s has not applied everything yet: whether some of it was written here, and lost, is not known", r.Primary)
 	case srv.Replica.Delay > 0 && !p.Executed.Contains(srv.Replica.Received):
@@ -316,7 +316,7 @@ func follow(in Input, plan *Plan) {
 func leftAlone(in Input) bool {
 	srv, p := in.Own.Server, in.Own.Promise
 	stoppedByUs := len(in.Host.Blocked) > 0 || in.Host.NoCut && p != nil && p.Epoch == in.Record.Epoch
-	return in.Record.Maintained(in.Self) != nil && in.Record.Phase == cluster.PhaseSteady && !stoppedByUs &&
+	return in.Record.MaintenanceOf(in.Self) != nil && in.Record.Phase == cluster.PhaseSteady && !stoppedByUs &&
 		(srv.Replica.Source == in.Record.Primary || srv.Replica.Source == "")
 }
 
@@ -329,18 +329,18 @@ func mayNotAcknowledge(in Input) bool {
 
 // heldBeyond is what this server has and the primary is not known to have.
 func heldBeyond(in Input) gtid.Set {
-	held := in.Own.Server.Held()
+	held := in.Own.Server.Transactions()
 	if in.Record.Required.Contains(held) {
 		return gtid.Set{}
 	}
-	return held.Subtract(in.Record.Required.Union(in.Peers[in.Record.Primary].Server.Held()))
+	return held.Subtract(in.Record.Required.Union(in.Peers[in.Record.Primary].Server.Transactions()))
 }
 
 // startServer starts a stopped server where the configuration says how, unless
 // somebody works on it, or an election could still be decided without it.
 func startServer(in Input, plan *Plan) {
 	stopped := in.Own.Server.State == cluster.ServerStopped
-	if !stopped || !in.Host.Startable || in.Record.Paused != nil || in.Record.Maintained(in.Self) != nil {
+	if !stopped || !in.Host.Startable || in.Record.Paused != nil || in.Record.MaintenanceOf(in.Self) != nil {
 		return
 	}
 	if in.Host.Stopped != "" {
@@ -354,9 +354,9 @@ func startServer(in Input, plan *Plan) {
 	}
 
 	if in.Record.Phase != cluster.PhaseSteady {
-		at := in.PhaseAt.Add(2 * in.Settings.Patience())
+		at := in.PhaseAt.Add(2 * in.Settings.GracePeriod())
 		if gives(in) {
-			at = in.PhaseAt.Add(in.Settings.BackFill + 2*in.Settings.Patience())
+			at = in.PhaseAt.Add(in.Settings.BackFill + 2*in.Settings.GracePeriod())
 		}
 		if in.Now < at {
 			plan.wake(at)

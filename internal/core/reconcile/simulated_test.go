@@ -15,7 +15,7 @@ import (
 func TestACutThatInterruptsAReturnIsNoDeadlock(t *testing.T) {
 	left := func(in *Input) {
 		in.Record.Quorums[0].Members = []cluster.NodeName{"db3"}
-		in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 5, Serving: 5,
+		in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 5, ServingEpoch: 5,
 			Server: cluster.ServerFact{Executed: position("0-1-100,0-2-90")}}
 		in.Own.Server.ID = 2
 	}
@@ -88,7 +88,7 @@ func TestNoReaderIsLetInWhileAnEarlierRecordsStepIsOnItsWay(t *testing.T) {
 
 // closedAt is a host that was fenced at an epoch of its own.
 func closedAt(epoch cluster.Epoch) change {
-	return func(in *Input) { in.Lease, in.Own.Fenced = in.Lease.Latch(epoch), epoch }
+	return func(in *Input) { in.Lease, in.Own.FencedEpoch = in.Lease.Latch(epoch), epoch }
 }
 
 // TestWhoMustAcknowledgeToComeBackIsLetInWhereNobodyCounts: db2 has lost what it
@@ -97,7 +97,7 @@ func closedAt(epoch cluster.Epoch) change {
 func TestWhoMustAcknowledgeToComeBackIsLetInWhereNobodyCounts(t *testing.T) {
 	alone := func(in *Input) {
 		cutOff("db2")(in)
-		in.Record.Quorums[0].Members, in.Own.Server.SemiSrc.Enabled = nil, false
+		in.Record.Quorums[0].Members, in.Own.Server.SemiSyncSource.Enabled = nil, false
 		in.Peers["db2"] = cluster.Fact{Node: "db2", Epoch: 5, RecordRev: 50,
 			Server: cluster.ServerFact{State: cluster.ServerUp, Replica: cluster.ReplicaFact{Source: "db1", SemiSync: true}}}
 	}
@@ -117,7 +117,7 @@ func TestWhoMustAcknowledgeToComeBackIsLetInWhereNobodyCounts(t *testing.T) {
 			primaryOf(alone, func(in *Input) { in.Record.Joining = "db3" }), ""},
 		"it was being let in when db3 was called: it is cut off anew, and commits do not wait before that": {
 			primaryOf(alone, func(in *Input) {
-				in.Record.Joining, in.Own.AckCut = "db3", nil
+				in.Record.Joining, in.Own.CutReplicas = "db3", nil
 				in.Peers["db3"] = cluster.Fact{Node: "db3", Epoch: 5}
 			}), "cut-replica db2"},
 	} {
@@ -190,7 +190,7 @@ func TestAPrimaryThatDiedInAHandoffIsNotGivenTheRoleBack(t *testing.T) {
 		return primaryOf(phase(cluster.PhasePromoting, 6, "db1", "db1"), func(in *Input) {
 			in.Lease, in.Record.Reason = lease.Lease{}, reason
 			in.Record.Quorums = append(in.Record.Quorums,
-				cluster.AckQuorum{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1, Start: start})
+				cluster.AckQuorum{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1, PrimaryIncarnation: start})
 			in.Own.Server.ReadOnly, in.Host.Gate = true, GateClosed
 		})
 	}

@@ -31,7 +31,7 @@ func looking(t *testing.T, d Driver) {
 
 	o := db1.observe()
 	s := o.Server
-	if s.State != cluster.ServerUp || s.Start != id.Start || s.ID != 1 || !s.ReadOnly || !s.BinLog ||
+	if s.State != cluster.ServerUp || s.Incarnation != id.Start || s.ID != 1 || !s.ReadOnly || !s.BinLog ||
 		!s.Executed.IsZero() || s.Marker != 0 || s.Replica.Source != "" || s.Replica.Foreign != "" {
 		t.Errorf("a fresh server is read-only and follows nobody; got %+v", s)
 	}
@@ -130,7 +130,7 @@ func looking(t *testing.T, d Driver) {
 		db2.observe()
 	})
 	t.Run("what the server would do when started again is asked of its option files", func(t *testing.T) {
-		before := db1.observe().Server.Start
+		before := db1.observe().Server.Incarnation
 		db1.Stop(t)
 		db1.options.Args = db1.kind.restart
 		db1.Up(t)

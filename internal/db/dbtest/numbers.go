@@ -56,7 +56,7 @@ func numbers(t *testing.T, d Driver) {
 			if unmarked, err = skip(ctx, s); err != nil {
 				return err
 			}
-			if o := db1.observe(); o.Server.SemiSrc.Waits() != semiSync || !o.Server.ReadOnly {
+			if o := db1.observe(); o.Server.SemiSyncSource.IsEnforced() != semiSync || !o.Server.ReadOnly {
 				t.Errorf("it is left as it was; got %s", describe(o))
 			}
 			return s.SetReadOnly(ctx, false, 0)

@@ -30,7 +30,7 @@ func replicating(t *testing.T, d Driver) {
 		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
 		client := db1.inBackground("INSERT INTO app.t VALUES (3)")
 		db1.untilWaiting(1)
-		if o := db1.observe().Server.SemiSrc; !o.Enabled || !o.Active || o.Clients != 0 || o.Waiting != 1 {
+		if o := db1.observe().Server.SemiSyncSource; !o.Enabled || !o.Active || o.Clients != 0 || o.Waiting != 1 {
 			t.Errorf("one commit waits and nobody acknowledges; got %+v", o)
 		}
 		want := db1.observe().Server.Executed
@@ -64,7 +64,7 @@ func replicating(t *testing.T, d Driver) {
 
 	t.Run("a setting that lets commits through unacknowledged is named, and set right", func(t *testing.T) {
 		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
-		if o := db1.observe().Server.SemiSrc; !o.Waits() {
+		if o := db1.observe().Server.SemiSyncSource; !o.IsEnforced() {
 			t.Fatalf("got %+v", o)
 		}
 		name := "rpl_semi_sync_source_timeout"
@@ -72,11 +72,11 @@ func replicating(t *testing.T, d Driver) {
 			name = "rpl_semi_sync_master_timeout"
 		}
 		db1.Exec(t, "SET GLOBAL "+name+" = 10000")
-		if o := db1.observe().Server.SemiSrc; o.Waits() || o.Weak != name+" is 10000" {
+		if o := db1.observe().Server.SemiSyncSource; o.IsEnforced() || o.WeakSetting != name+" is 10000" {
 			t.Errorf("got %+v", o)
 		}
 		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
-		if o := db1.observe().Server.SemiSrc; !o.Waits() {
+		if o := db1.observe().Server.SemiSyncSource; !o.IsEnforced() {
 			t.Errorf("got %+v", o)
 		}
 		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, false, 0) })
@@ -86,7 +86,7 @@ func replicating(t *testing.T, d Driver) {
 		db2.follow(db1, true)
 		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
 		db1.Exec(t, "INSERT INTO app.t VALUES (4)")
-		if o := db1.observe().Server.SemiSrc; o.Clients != 1 || !o.Active {
+		if o := db1.observe().Server.SemiSyncSource; o.Clients != 1 || !o.Active {
 			t.Errorf("got %+v", o)
 		}
 	})

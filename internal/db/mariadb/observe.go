@@ -67,25 +67,25 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 	var channels []cluster.Channel
 	channels, r.Others = s.SplitChannels(r.named)
 	o.Server = cluster.ServerFact{
-		State:      cluster.ServerUp,
-		Start:      id.Start,
-		Flavor:     id.Flavor,
-		Version:    id.Version,
-		ID:         uint32(sqlbase.Number(v["server_id"])),
-		ReadOnly:   sqlbase.IsReadOnly(v["read_only"]),
-		BinLog:     id.BinLog,
-		LogUpdates: id.LogUpdates,
-		Executed:   executed,
-		Channels:   channels,
+		State:       cluster.ServerUp,
+		Incarnation: id.Start,
+		Flavor:      id.Flavor,
+		Version:     id.Version,
+		ID:          uint32(sqlbase.Number(v["server_id"])),
+		ReadOnly:    sqlbase.IsReadOnly(v["read_only"]),
+		BinLog:      id.BinLog,
+		LogUpdates:  id.LogUpdates,
+		Executed:    executed,
+		Channels:    channels,
 		Replica: r.Fact(s.NodeOf,
 			// Switched off, it still acknowledges until the receiver restarts.
 			sqlbase.IsOn(v["replica_semi"]) || sqlbase.IsOn(semi["Rpl_semi_sync_slave_status"])),
-		SemiSrc: cluster.SemiSyncFact{
+		SemiSyncSource: cluster.SemiSyncFact{
 			Enabled: sqlbase.IsOn(v["source_semi"]),
 			Active:  sqlbase.IsOn(semi["Rpl_semi_sync_master_status"]),
 			Clients: int(sqlbase.Number(semi["Rpl_semi_sync_master_clients"])),
 			Waiting: int(sqlbase.Number(semi["Rpl_semi_sync_master_wait_sessions"])),
-			Weak: sqlbase.WeakSemiSync(sqlbase.IsOn(v["source_semi"]), map[string]string{
+			WeakSetting: sqlbase.WeakSemiSync(sqlbase.IsOn(v["source_semi"]), map[string]string{
 				"rpl_semi_sync_master_timeout": v["semi_timeout"], "rpl_semi_sync_master_wait_point": v["semi_point"],
 				"rpl_semi_sync_master_wait_no_slave": v["semi_alone"],
 			}, s.Acks),

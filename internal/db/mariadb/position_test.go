@@ -46,7 +46,7 @@ func TestObserve_WhileCommitsHoldTheBinaryLog(t *testing.T) {
 	}
 	defer server.Close()
 	o, err := server.Observe(ctx)
-	if err != nil || o.Server.SemiSrc.Waiting == 0 || !o.Server.Executed.Contains(o.History.Logged) {
+	if err != nil || o.Server.SemiSyncSource.Waiting == 0 || !o.Server.Executed.Contains(o.History.Logged) {
 		t.Errorf("observed %+v, %v", o.Server, err)
 	}
 }

@@ -78,7 +78,7 @@ func TestASourceThatWaitsForFewerReplicasThanItShouldIsNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		o, err := server.Observe(ctx)
-		if is := o.Server.SemiSrc; err != nil || is.Weak != tt.want || is.Waits() != (tt.want == "") {
+		if is := o.Server.SemiSyncSource; err != nil || is.WeakSetting != tt.want || is.IsEnforced() != (tt.want == "") {
 			t.Errorf("%d acknowledgements: %+v, %v", tt.acks, is, err)
 		}
 	}

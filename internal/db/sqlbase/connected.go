@@ -12,7 +12,7 @@ import (
 // ReadConnected adds the registered replicas to an observation in which some replica
 // acknowledges. If the server refuses the statement, they stay unknown.
 func (s *Server) ReadConnected(ctx context.Context, l *Link, f *cluster.ServerFact) error {
-	if f.SemiSrc.Clients == 0 {
+	if f.SemiSyncSource.Clients == 0 {
 		return nil
 	}
 	rows, err := l.Query(ctx, s.dialect.Registered)

@@ -47,8 +47,8 @@ func (r Replica) Fact(nodeOf func(string, int) (cluster.NodeName, bool), semiSyn
 	if node, ours := nodeOf(r.Host, r.Port); ours {
 		f.Source = node
 	} else {
-		f.Outside = fmt.Sprintf("%s:%d", r.Host, r.Port)
-		f.Foreign = strings.Join(append([]string{f.Outside}, r.Others...), ", ")
+		f.ExternalSource = fmt.Sprintf("%s:%d", r.Host, r.Port)
+		f.Foreign = strings.Join(append([]string{f.ExternalSource}, r.Others...), ", ")
 	}
 
 	f.Receiver, f.Started = r.Receiver == "Yes", !r.ReceiverStopped()

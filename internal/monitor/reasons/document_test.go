@@ -65,7 +65,7 @@ func gravestFirst(rows []Row) []Row {
 }
 
 func (p page) heading(r cluster.Reason) string {
-	if r == cluster.Nothing {
+	if r == cluster.NoReason {
 		return p.noReason
 	}
 	return "`" + string(r) + "`"

@@ -75,8 +75,8 @@ func TestAFirstElectionIsNoFailover(t *testing.T) {
 	}
 
 	w.swap(0, "db1", first(cluster.PhaseElecting, ""), cluster.Bootstrapped, "", nil)
-	w.swap(40, "db2", first(cluster.PhasePromoting, "db1"), cluster.PromisesIn, "", nil)
-	w.swap(90, "db1", first(cluster.PhaseSteady, "db1"), cluster.TermBegan, "", nil)
+	w.swap(40, "db2", first(cluster.PhasePromoting, "db1"), cluster.ElectionDecided, "", nil)
+	w.swap(90, "db1", first(cluster.PhaseSteady, "db1"), cluster.EpochBegan, "", nil)
 	s := merged(t, w.parts())
 	if s.Kind != Bootstrap || s.From != "" || s.To != "db1" || !s.Ended {
 		t.Errorf("told as %s, from %q to %q", s.Kind, s.From, s.To)
@@ -230,9 +230,9 @@ func partition(clocks map[cluster.NodeName]time.Duration) *world {
 	term := record(21, cluster.PhaseSteady, func(r *cluster.Record) { r.Primary, r.Previous = "db2", "db1" })
 	w.swap(0, "db2", fencing, cluster.LeaseExpired, "", map[cluster.NodeName]float64{"db1": 10_000, "db3": 2})
 	w.swap(1, "db3", electing, cluster.LeaseExpired, "", map[cluster.NodeName]float64{"db1": 9_999.1, "db2": 2})
-	w.swap(60, "db2", promoting, cluster.PromisesIn, "", map[cluster.NodeName]float64{"db1": 9_940.2, "db3": 2})
+	w.swap(60, "db2", promoting, cluster.ElectionDecided, "", map[cluster.NodeName]float64{"db1": 9_940.2, "db3": 2})
 	w.step("db2", StepOpenGate, 100, 101, OK, "")
-	w.swap(120, "db2", term, cluster.TermBegan, "", map[cluster.NodeName]float64{"db1": 9_880.3, "db3": 2})
+	w.swap(120, "db2", term, cluster.EpochBegan, "", map[cluster.NodeName]float64{"db1": 9_880.3, "db3": 2})
 	w.step("db1", StepFollow, 10_100, 10_300, OK, "db2")
 	return w
 }
@@ -266,20 +266,20 @@ func TestASwitchoverIsOneSwitchOfTwoEpochs(t *testing.T) {
 	}
 	asked := func(e cluster.Epoch, p cluster.Phase, primary, candidate cluster.NodeName) cluster.Record {
 		return record(e, p, func(r *cluster.Record) {
-			r.Primary, r.Candidate, r.Reason, r.Detail = primary, candidate, cluster.SwitchoverAsked, "asked by root"
+			r.Primary, r.Candidate, r.Reason, r.Detail = primary, candidate, cluster.SwitchoverRequested, "asked by root"
 		})
 	}
-	w.swap(0, "db1", asked(8, cluster.PhaseHandoff, "db1", "db2"), cluster.SwitchoverAsked, "", others)
+	w.swap(0, "db1", asked(8, cluster.PhaseHandoff, "db1", "db2"), cluster.SwitchoverRequested, "", others)
 	w.step("db1", StepDrain, 1, 20, OK, "")
 	w.step("db2", StepApply, 5, 25, OK, "")
 	w.swap(26, "db1", asked(9, cluster.PhasePromoting, "db2", ""), cluster.DrainedAndApplied, "", others)
 	w.step("db2", StepOpenGate, 30, 31, OK, "")
-	w.swap(60, "db1", asked(9, cluster.PhaseSteady, "db2", ""), cluster.TermBegan, "", others)
+	w.swap(60, "db1", asked(9, cluster.PhaseSteady, "db2", ""), cluster.EpochBegan, "", others)
 
 	back := record(11, cluster.PhaseSteady, func(r *cluster.Record) {
 		r.Primary, r.Reason, r.Detail = "db2", cluster.HandoffTimedOut, "drain took 10s"
 	})
-	w.swap(90_000, "db1", asked(10, cluster.PhaseHandoff, "db2", "db1"), cluster.SwitchoverAsked, "", others)
+	w.swap(90_000, "db1", asked(10, cluster.PhaseHandoff, "db2", "db1"), cluster.SwitchoverRequested, "", others)
 	w.swap(100_000, "db1", back, cluster.HandoffTimedOut, "", others)
 
 	got := Switches(w.parts())
@@ -293,7 +293,7 @@ func TestASwitchoverIsOneSwitchOfTwoEpochs(t *testing.T) {
 		Reason       cluster.Reason
 	}
 	for i, want := range []told{
-		{8, 9, Switchover, "db1", "db2", cluster.SwitchoverAsked},
+		{8, 9, Switchover, "db1", "db2", cluster.SwitchoverRequested},
 		{10, 11, RolledBack, "db2", "db2", cluster.HandoffTimedOut},
 	} {
 		s := got[i]

@@ -23,12 +23,12 @@ func (w *world) handsOver() {
 	others := map[cluster.NodeName]float64{"db2": 1, "db3": 1}
 	asked := func(e cluster.Epoch, p cluster.Phase, primary, candidate cluster.NodeName) cluster.Record {
 		return record(e, p, func(r *cluster.Record) {
-			r.Primary, r.Candidate, r.Reason, r.Detail, r.Planned = primary, candidate, cluster.SwitchoverAsked,
+			r.Primary, r.Candidate, r.Reason, r.Detail, r.Planned = primary, candidate, cluster.SwitchoverRequested,
 				"asked by root", candidate == ""
 		})
 	}
 
-	w.swap(0, "db1", asked(8, cluster.PhaseHandoff, "db1", "db2"), cluster.SwitchoverAsked, "", others)
+	w.swap(0, "db1", asked(8, cluster.PhaseHandoff, "db1", "db2"), cluster.SwitchoverRequested, "", others)
 	w.step("db1", StepReadOnly, 100, 300, Failed, "a lock does not come")
 	w.at(600)
 	held := w.nodes["db1"].Begin(StepHoldGate, "")
@@ -40,7 +40,7 @@ func (w *world) handsOver() {
 	w.step("db2", StepWritable, 671, 700, OK, "")
 	w.step("db2", StepAddress, 701, 750, OK, "")
 	w.step("db2", StepMarker, 701, 780, OK, "")
-	w.swap(790, "db2", asked(9, cluster.PhaseSteady, "db2", ""), cluster.TermBegan, "",
+	w.swap(790, "db2", asked(9, cluster.PhaseSteady, "db2", ""), cluster.EpochBegan, "",
 		map[cluster.NodeName]float64{"db1": 1, "db3": 1})
 }
 
@@ -130,10 +130,10 @@ func TestAHandoverThatIsTakenBackBeforeAnybodyWaitedIsNoOutage(t *testing.T) {
 	}
 
 	w.swap(0, "db1", record(8, cluster.PhaseHandoff, func(r *cluster.Record) { r.Primary, r.Candidate = "db1", "db2" }),
-		cluster.SwitchoverAsked, "", others)
+		cluster.SwitchoverRequested, "", others)
 	w.swap(10_000, "db1", back(cluster.PhasePromoting), cluster.HandoffTimedOut, "", others)
 	w.step("db1", StepOpenGate, 10_010, 10_020, OK, "")
-	w.swap(10_050, "db1", back(cluster.PhaseSteady), cluster.TermBegan, "", others)
+	w.swap(10_050, "db1", back(cluster.PhaseSteady), cluster.EpochBegan, "", others)
 	s := merged(t, w.parts())
 	if s.Kind != RolledBack || s.Took != 0 || !strings.Contains(s.Outage(), "none") {
 		t.Errorf("%s: clients could write all the time, told: %s (%s)", s.Title(), s.Took.D(), s.Outage())
@@ -148,13 +148,13 @@ func TestOutage_ExcludesUndoneAttempt(t *testing.T) {
 	}
 
 	w.swap(0, "db1", record(8, cluster.PhaseHandoff, func(r *cluster.Record) { r.Primary, r.Candidate = "db1", "db2" }),
-		cluster.SwitchoverAsked, "", others)
+		cluster.SwitchoverRequested, "", others)
 	w.step("db1", StepHoldGate, 100, 350, Failed, "too slow")
 	w.step("db1", StepReadOnly, 110, 120, OK, "")
 	w.step("db1", StepHoldGate, 2000, 2030, OK, "")
 	w.swap(2040, "db1", term(cluster.PhasePromoting), cluster.DrainedAndApplied, "", others)
 	w.step("db2", StepOpenGate, 2090, 2100, OK, "")
-	w.swap(2200, "db1", term(cluster.PhaseSteady), cluster.TermBegan, "", others)
+	w.swap(2200, "db1", term(cluster.PhaseSteady), cluster.EpochBegan, "", others)
 	if s := merged(t, w.parts()); !near(s.Took, 100) {
 		t.Errorf("the outage is %s, want 100ms", s.Took.D())
 	}

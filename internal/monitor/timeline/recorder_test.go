@@ -314,7 +314,7 @@ func TestAPartKeepsWhatANewerVersionWrote(t *testing.T) {
 	if string(fields["weather"]) != `{"rain":true}` {
 		t.Errorf("lost: %s", b)
 	}
-	if _, err := Decode([]byte(`{"schema":2}`)); !errors.Is(err, cluster.ErrNewer) {
+	if _, err := Decode([]byte(`{"schema":2}`)); !errors.Is(err, cluster.ErrNewerSchema) {
 		t.Errorf("schema 2 gave %v", err)
 	}
 	if _, err := Decode([]byte(`{`)); err == nil || !strings.Contains(err.Error(), "history") {

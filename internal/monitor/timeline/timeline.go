@@ -170,12 +170,12 @@ type plainPart NodePart
 
 // MarshalJSON keeps the fields that a newer version wrote.
 func (p NodePart) MarshalJSON() ([]byte, error) {
-	return cluster.MarshalKeeping(plainPart(p), p.unknown)
+	return cluster.MarshalWithUnknown(plainPart(p), p.unknown)
 }
 
 // UnmarshalJSON keeps the fields that it does not know.
 func (p *NodePart) UnmarshalJSON(b []byte) error {
-	unknown, err := cluster.UnmarshalKeeping(b, (*plainPart)(p))
+	unknown, err := cluster.UnmarshalWithUnknown(b, (*plainPart)(p))
 	p.unknown = unknown
 	return err
 }
@@ -199,7 +199,7 @@ func Decode(b []byte) (NodePart, error) {
 	switch {
 	case p.Schema > Schema:
 		return p, fmt.Errorf("decode a part of the history: schema %d: %w (this one knows schema %d)",
-			p.Schema, cluster.ErrNewer, Schema)
+			p.Schema, cluster.ErrNewerSchema, Schema)
 	case p.Schema < 1:
 		return NodePart{}, fmt.Errorf("decode a part of the history: schema %d is not a schema number", p.Schema)
 	}

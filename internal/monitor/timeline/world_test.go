@@ -61,7 +61,7 @@ func (w *world) parts() []NodePart {
 }
 
 func record(epoch cluster.Epoch, phase cluster.Phase, change func(*cluster.Record)) cluster.Record {
-	r := cluster.Record{Schema: cluster.Schema, Epoch: epoch, Phase: phase, Reason: cluster.PrimaryResigned,
+	r := cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: epoch, Phase: phase, Reason: cluster.PrimaryResigned,
 		Detail: "mariadbd (pid 812) was killed by signal 9", Since: "2026-03-01T02:58:07Z"}
 	change(&r)
 	return r
@@ -94,11 +94,11 @@ func crash(clocks map[cluster.NodeName]time.Duration) *world {
 	w.step("db3", StepPromise, 4, 38, OK, "holds 0-1-4709")
 
 	promoting := record(7, cluster.PhasePromoting, func(r *cluster.Record) { r.Previous, r.Primary = "db1", "db2" })
-	w.swap(40, "db3", promoting, cluster.PromisesIn, "db2 chosen (more-to-apply)",
+	w.swap(40, "db3", promoting, cluster.ElectionDecided, "db2 chosen (more-to-apply)",
 		map[cluster.NodeName]float64{"db1": 5, "db2": 1})
-	w.nodes["db3"].Chose(7, candidate.Choice{Winner: "db2", DecidedBy: cluster.PassedBehind, Rejected: []candidate.Rejection{
-		{Node: "db1", Reason: cluster.PassedServerDown, Detail: "no process"},
-		{Node: "db3", Reason: cluster.PassedBehind, Detail: "2 transactions more to apply than db2"},
+	w.nodes["db3"].Chose(7, candidate.Choice{Winner: "db2", DecidedBy: cluster.RejectedLargerBacklog, Rejected: []candidate.Rejection{
+		{Node: "db1", Reason: cluster.RejectedServerDown, Detail: "no process"},
+		{Node: "db3", Reason: cluster.RejectedLargerBacklog, Detail: "2 transactions more to apply than db2"},
 	}})
 	w.step("db2", StepApply, 42, 103, OK, "to 0-1-4711")
 	w.step("db2", StepPromote, 103, 121, OK, "")
@@ -111,7 +111,7 @@ func crash(clocks map[cluster.NodeName]time.Duration) *world {
 	w.step("db2", StepVerify, 127, 140, OK, "10.77.0.50 answers here")
 
 	w.swap(163, "db2", record(7, cluster.PhaseSteady, func(r *cluster.Record) { r.Previous, r.Primary = "db1", "db2" }),
-		cluster.TermBegan, "db2 serves at epoch 7", map[cluster.NodeName]float64{"db1": 2, "db3": 2})
+		cluster.EpochBegan, "db2 serves at epoch 7", map[cluster.NodeName]float64{"db1": 2, "db3": 2})
 	w.step("db1", StepFollow, 2200, 2950, OK, "db2")
 	return w
 }

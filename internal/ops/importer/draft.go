@@ -79,7 +79,7 @@ func (d *draft) at(host string) *node {
 	if i >= 0 {
 		return d.nodes[i]
 	}
-	n := &node{host: host, ip: ip, role: cluster.Data}
+	n := &node{host: host, ip: ip, role: cluster.DataRole}
 	d.nodes = append(d.nodes, n)
 	return n
 }

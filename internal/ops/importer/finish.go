@@ -158,7 +158,7 @@ func (d *draft) missing() config.Findings {
 				fmt.Sprintf("say --data %s=ADDRESS", n.name))
 		}
 	}
-	data := slices.ContainsFunc(d.nodes, func(n *node) bool { return n.role != cluster.Witness })
+	data := slices.ContainsFunc(d.nodes, func(n *node) bool { return n.role != cluster.WitnessRole })
 	switch {
 	case !data:
 		add("nodes", "no file names the servers", "name each, such as --data db1=10.77.0.11")

@@ -145,7 +145,7 @@ func (d *draft) nodesText() string {
 	}
 	for _, n := range d.nodes {
 		fmt.Fprintf(&b, "  - {name: %s, address: %s", generate.Quote(n.name), ip(n.ip))
-		if n.role == cluster.Witness {
+		if n.role == cluster.WitnessRole {
 			b.WriteString(", role: witness")
 		}
 		if n.site != "" {

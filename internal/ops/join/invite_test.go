@@ -53,7 +53,7 @@ func TestADamagedWordIsNamed(t *testing.T) {
 func TestOnlyTheWordOpensAnInvitation(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	secret, pair := join.NewSecret(), join.Pair{Cert: []byte("cert"), Key: []byte("the key")}
-	made, err := join.New(secret, cluster.Node{Name: "db4", Role: cluster.Data}, netip.MustParseAddr("10.0.0.14"), pair,
+	made, err := join.New(secret, cluster.Node{Name: "db4", Role: cluster.DataRole}, netip.MustParseAddr("10.0.0.14"), pair,
 		"alice", now, time.Hour)
 	if err != nil {
 		t.Fatal(err)

@@ -170,14 +170,14 @@ func ByHand(c *config.Config, n config.Node) []string {
 	if c.Store.External() {
 		ports = fmt.Sprint(c.PeerLink.Port)
 	}
-	if n.Role == cluster.Data {
+	if n.Role == cluster.DataRole {
 		ports = fmt.Sprintf("%d, ", c.ServerOf(n.Name).Port) + ports
 	}
 	add("a firewall between the hosts must let %s through to the ports %s of the others, and them to it", n.Address, ports)
 	if c.Store.External() {
 		add("the store of store.endpoints must let %s in, too", n.Address)
 	}
-	if n.Role != cluster.Data {
+	if n.Role != cluster.DataRole {
 		return notes
 	}
 

@@ -26,8 +26,8 @@ func shop(t *testing.T) (dir string, ca *pki.Authority) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "shop")
 	_, found := generate.Init(generate.Options{Dir: dir, Cluster: "shop", Unit: "mariadb",
-		Nodes: []config.Node{node("db1", "10.0.0.11", cluster.Data), node("db2", "10.0.0.12", cluster.Data),
-			node("w1", "10.0.0.13", cluster.Witness)},
+		Nodes: []config.Node{node("db1", "10.0.0.11", cluster.DataRole), node("db2", "10.0.0.12", cluster.DataRole),
+			node("w1", "10.0.0.13", cluster.WitnessRole)},
 		Addresses: []config.Address{{Address: netip.MustParseAddr("10.0.0.50"), Interface: "eth0"}},
 		SQL:       func(generate.Accounts) (string, error) { return "", nil },
 		Issue: func(name string, nodes []config.Node) (c generate.Certificates, err error) {
@@ -84,7 +84,7 @@ func TestANewNodeGetsWhatItNeedsAndNobodyElsesKey(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	db4 := node("db4", "10.0.0.14", cluster.Data)
+	db4 := node("db4", "10.0.0.14", cluster.DataRole)
 	b, found := join.Files(load(t, dir), db4, join.Pair(pair))
 	if err := found.Err(); err != nil {
 		t.Fatal(err)
@@ -118,7 +118,7 @@ func TestANewNodeGetsWhatItNeedsAndNobodyElsesKey(t *testing.T) {
 
 func TestAWitnessGetsNoPasswordsOfTheServers(t *testing.T) {
 	all, _ := shop(t)
-	b, found := join.Files(load(t, filepath.Join(all, "db1")), node("w2", "10.0.0.14", cluster.Witness), join.Pair{})
+	b, found := join.Files(load(t, filepath.Join(all, "db1")), node("w2", "10.0.0.14", cluster.WitnessRole), join.Pair{})
 	if err := found.Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -146,16 +146,16 @@ func TestWhatCannotBeIsRefusedAndWhatIsElsewhereNamed(t *testing.T) {
 		node config.Node
 		want string
 	}{
-		"the address is taken":        {"db1", node("db4", "10.0.0.12", cluster.Data), "10.0.0.12"},
-		"the address is the clients'": {"db1", node("db4", "10.0.0.50", cluster.Data), "10.0.0.50"},
-		"no name for a node":          {"db1", node("DB 4", "10.0.0.14", cluster.Data), "no name for a node"},
-		"a witness has no passwords":  {"w1", node("db4", "10.0.0.14", cluster.Data), "ask a node with a server"},
+		"the address is taken":        {"db1", node("db4", "10.0.0.12", cluster.DataRole), "10.0.0.12"},
+		"the address is the clients'": {"db1", node("db4", "10.0.0.50", cluster.DataRole), "10.0.0.50"},
+		"no name for a node":          {"db1", node("DB 4", "10.0.0.14", cluster.DataRole), "no name for a node"},
+		"a witness has no passwords":  {"w1", node("db4", "10.0.0.14", cluster.DataRole), "ask a node with a server"},
 	} {
 		if _, said := files(tt.from, tt.node); !strings.Contains(said, tt.want) {
 			t.Errorf("%s: %q, want %q", name, said, tt.want)
 		}
 	}
-	if _, said := files("w1", node("w2", "10.0.0.14", cluster.Witness)); said != "" {
+	if _, said := files("w1", node("w2", "10.0.0.14", cluster.WitnessRole)); said != "" {
 		t.Errorf("a witness invites another one: %s", said)
 	}
 
@@ -167,7 +167,7 @@ func TestWhatCannotBeIsRefusedAndWhatIsElsewhereNamed(t *testing.T) {
 	elsewhere := filepath.Join(t.TempDir(), "agent.password")
 	put(t, filepath.Dir(elsewhere), "agent.password", "secret-8", 0o600)
 	put(t, db1, "baton.yaml", strings.Replace(string(text), "password_file: agent.password", "password_file: "+elsewhere, 1), 0o644)
-	if b, said := files("db1", node("db4", "10.0.0.14", cluster.Data)); said != "" || !slices.Equal(b.Lacks, []string{elsewhere}) {
+	if b, said := files("db1", node("db4", "10.0.0.14", cluster.DataRole)); said != "" || !slices.Equal(b.Lacks, []string{elsewhere}) {
 		t.Errorf("%s; it lacks %v, want %s", said, b.Lacks, elsewhere)
 	}
 }

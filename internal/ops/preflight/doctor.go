@@ -40,7 +40,7 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 	seen, failed := make([]config.ServerSeen, len(cfg.Nodes)), make([]error, len(cfg.Nodes))
 	var asking sync.WaitGroup // all at once: the silence of one is waited for while the others speak
 	for i, n := range cfg.Nodes {
-		if n.Role == cluster.Data {
+		if n.Role == cluster.DataRole {
 			asking.Go(func() {
 				if seen[i], failed[i] = servers.LookAtServer(ctx, n); failed[i] == nil && seen[i].Local {
 					servers.lookAtKeys(ctx, &seen[i])

@@ -94,7 +94,7 @@ func (s Servers) open(server config.Server, agent db.Account) (db.Server, error)
 
 // ReadOnly reports whether this host's server refuses its clients' writes.
 func ReadOnly(ctx context.Context, cfg *config.Config) (bool, error) {
-	if cfg.Self().Role == cluster.Witness {
+	if cfg.Self().Role == cluster.WitnessRole {
 		return false, errors.New("this node is a witness, and has no account on it")
 	}
 	s := newServers(cfg, patience)

@@ -19,7 +19,7 @@ func forEachFlavor(t *testing.T, test func(t *testing.T, h *host)) {
 	for flavor, args := range map[string][]string{config.MariaDB: nil, config.MySQL: {config.MySQL}} {
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
-			test(t, newHost(t, func(o *generate.Options) { o.Mode = cluster.Observe }, args...))
+			test(t, newHost(t, func(o *generate.Options) { o.Mode = cluster.ModeObserve }, args...))
 		})
 	}
 }

@@ -237,7 +237,7 @@ func (p *plan) data() config.Findings {
 	}
 	about := "server of " + string(p.cfg.Node)
 	ofCluster := s.follows && slices.ContainsFunc(p.cfg.Nodes, func(n config.Node) bool {
-		return n.Role == cluster.Data && n.Name != p.cfg.Node && (n.Address.String() == s.source || string(n.Name) == s.source)
+		return n.Role == cluster.DataRole && n.Name != p.cfg.Node && (n.Address.String() == s.source || string(n.Name) == s.source)
 	})
 	copied := s.empty || j.ReplaceData
 	switch {

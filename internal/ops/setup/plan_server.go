@@ -47,7 +47,7 @@ func (p *plan) server(ctx context.Context) config.Findings {
 		return config.Findings{refuse(about, err.Error(), "correct server.flavor")}
 	}
 
-	acts := p.cfg.Mode != cluster.Observe // observe mode changes no setting
+	acts := p.cfg.Mode != cluster.ModeObserve // observe mode changes no setting
 	changes := acts && len(s.lacks(generate.ServerOptions(own.Flavor, p.cfg.Self().Address))) > 0
 	found = a.checkAdministrator(ctx, about, own.Flavor, driver.Privileges, changes)
 	failed := func(err error) config.Findings {

@@ -107,7 +107,7 @@ func (p *plan) checkServerUnit(ctx context.Context, own config.Server) (found co
 	}
 	report := func(fails bool, about, what string) {
 		f := refuse(about, what, remedy)
-		if !fails || p.cfg.Mode == cluster.Observe {
+		if !fails || p.cfg.Mode == cluster.ModeObserve {
 			f.Severity = config.Warning
 		}
 		found = append(found, f)

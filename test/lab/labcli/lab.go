@@ -176,7 +176,7 @@ func newUpCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 		"`mode` of the agents; observe: set replication up by hand first, and let Baton only watch; baton lab mode active then takes the cluster over")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		m, err := labMode(*mode)
-		o.Observe = m == cluster.Observe
+		o.Observe = m == cluster.ModeObserve
 		return err
 	}
 

@@ -13,10 +13,10 @@ import (
 // labMode reads a mode that a person typed.
 func labMode(text string) (cluster.Mode, error) {
 	switch m := cluster.Mode(text); m {
-	case cluster.Active, cluster.Observe:
+	case cluster.ModeActive, cluster.ModeObserve:
 		return m, nil
 	}
-	return "", cli.Usage("mode %q: use %s or %s", text, cluster.Active, cluster.Observe)
+	return "", cli.Usage("mode %q: use %s or %s", text, cluster.ModeActive, cluster.ModeObserve)
 }
 
 func newModeCommand(e *cli.Env, o *lab.Options) *cobra.Command {

@@ -132,8 +132,8 @@ func wantPlanned(t *testing.T, h *systemd.Hosts, before, now string, j load.Jour
 	if err != nil {
 		t.Fatal(err)
 	}
-	if now == before || st.Reason != cluster.SwitchoverAsked {
-		t.Errorf("the role went from %s to %s because of %s, want %s", before, now, st.Reason, cluster.SwitchoverAsked)
+	if now == before || st.Reason != cluster.SwitchoverRequested {
+		t.Errorf("the role went from %s to %s because of %s, want %s", before, now, st.Reason, cluster.SwitchoverRequested)
 	}
 	if failed := load.CountConnects(j, 0, true).Failed; len(failed) > 0 {
 		t.Errorf("connects failed: %v", failed)

@@ -30,7 +30,7 @@ func actAsAgent(m *embed.Member, self cluster.NodeName, lease time.Duration) {
 		for range s.Watch(ctx, 0) {
 		}
 	}()
-	rev, _ := s.SwapRecord(ctx, 0, nil, cluster.Record{Schema: cluster.Schema, Epoch: 1,
+	rev, _ := s.SwapRecord(ctx, 0, nil, cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 1,
 		Phase: cluster.PhaseSteady, Primary: "db1"})
 	renew, beat := time.NewTicker(lease/4), time.NewTicker(time.Second)
 	for seq := uint64(1); ; seq++ {
@@ -38,12 +38,12 @@ func actAsAgent(m *embed.Member, self cluster.NodeName, lease time.Duration) {
 		select {
 		case <-renew.C:
 			if rev != 0 { // its swap has won: it is the primary
-				_, err = s.RenewLease(ctx, rev, cluster.Lease{Schema: cluster.Schema, Epoch: 1, Holder: self, Seq: seq})
+				_, err = s.RenewLease(ctx, rev, cluster.Lease{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Holder: self, Seq: seq})
 			}
 		case <-beat.C:
-			if _, err = s.PutFact(ctx, cluster.Fact{Schema: cluster.Schema, Node: self, Seq: seq,
+			if _, err = s.PutFact(ctx, cluster.Fact{Schema: cluster.SchemaVersion, Node: self, Seq: seq,
 				Build: strings.Repeat("x", 1000)}); err == nil {
-				_, err = s.PutView(ctx, cluster.View{Schema: cluster.Schema, Observer: self, Seq: seq,
+				_, err = s.PutView(ctx, cluster.View{Schema: cluster.SchemaVersion, Observer: self, Seq: seq,
 					Agent: strings.Repeat("x", 500)})
 			}
 		}

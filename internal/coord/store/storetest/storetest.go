@@ -80,23 +80,23 @@ func within(t *testing.T) context.Context {
 }
 
 func record(epoch cluster.Epoch) cluster.Record {
-	return cluster.Record{Schema: cluster.Schema, Epoch: epoch, Phase: cluster.PhaseSteady, Primary: "db1"}
+	return cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: epoch, Phase: cluster.PhaseSteady, Primary: "db1"}
 }
 
 func lease(seq uint64) cluster.Lease {
-	return cluster.Lease{Schema: cluster.Schema, Epoch: 1, Holder: "db1", Agent: "a", Seq: seq}
+	return cluster.Lease{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Holder: "db1", Agent: "a", Seq: seq}
 }
 
 func fact(node cluster.NodeName, seq uint64) cluster.Fact {
-	return cluster.Fact{Schema: cluster.Schema, Node: node, Seq: seq}
+	return cluster.Fact{Schema: cluster.SchemaVersion, Node: node, Seq: seq}
 }
 
 func view(node cluster.NodeName, seq uint64) cluster.View {
-	return cluster.View{Schema: cluster.Schema, Observer: node, Seq: seq}
+	return cluster.View{Schema: cluster.SchemaVersion, Observer: node, Seq: seq}
 }
 
 func request(id string) cluster.Request {
-	return cluster.Request{Schema: cluster.Schema, ID: id, Kind: cluster.RequestSwitchover, By: "ops"}
+	return cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: id, Kind: cluster.RequestSwitchover, By: "ops"}
 }
 
 // must returns the revision of a write that has to succeed.

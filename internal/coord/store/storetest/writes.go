@@ -195,10 +195,10 @@ func unreadable(t *testing.T, r *Rig) {
 		if want := []string{"facts/db1", "lease", "record", "requests/odd", "views/db1"}; !slices.Equal(keys, want) {
 			t.Errorf("%s: unreadable are %q, want %q", name, keys, want)
 		}
-		if got.Record.Rev != newer || !errors.Is(got.Record.Err, cluster.ErrNewer) || got.Record.Value.Epoch != 0 {
+		if got.Record.Rev != newer || !errors.Is(got.Record.Err, cluster.ErrNewerSchema) || got.Record.Value.Epoch != 0 {
 			t.Errorf("%s: the newer record is %+v", name, got.Record)
 		}
-		if errors.Is(got.Facts["db1"].Err, cluster.ErrNewer) || got.Facts["db2"].Err != nil ||
+		if errors.Is(got.Facts["db1"].Err, cluster.ErrNewerSchema) || got.Facts["db2"].Err != nil ||
 			got.Facts["db3"].Value.Seq != 1 || len(got.Facts) != 3 {
 			t.Errorf("%s: facts %+v", name, got.Facts)
 		}

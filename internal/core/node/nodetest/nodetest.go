@@ -17,20 +17,20 @@ const Second = cluster.Instant(time.Second)
 // Replica has a node be db3 at 100 s: db1 is primary at epoch 5, db2 and db3 follow it. It
 // returns what db3 makes of that.
 func Replica(n *node.Node) reconcile.Input {
-	n.Self, n.Settings.Beat, n.Board = "db3", time.Second, node.NewBoard()
-	n.Settings.Nodes = []cluster.Node{{Name: "db1", Role: cluster.Data}, {Name: "db2", Role: cluster.Data},
-		{Name: "db3", Role: cluster.Data}}
-	n.Board.Record = cluster.Record{Schema: cluster.Schema, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}
+	n.Self, n.Settings.HeartbeatInterval, n.Board = "db3", time.Second, node.NewBoard()
+	n.Settings.Nodes = []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole},
+		{Name: "db3", Role: cluster.DataRole}}
+	n.Board.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}
 	n.Lag.Saw(80*Second, gtid.MustParse("0-1-100"))
 	n.Lag.Saw(95*Second, gtid.MustParse("0-1-200"))
 
 	replica := func(name cluster.NodeName) cluster.Fact {
-		return cluster.Fact{Node: name, Mode: cluster.Active, Gate: string(reconcile.GateOpenRead),
+		return cluster.Fact{Node: name, Mode: cluster.ModeActive, Gate: string(reconcile.GateOpenRead),
 			Server: cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true, Executed: gtid.MustParse("0-1-200"),
 				Replica: cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true, Receiving: true}}}
 	}
 	for i, f := range []cluster.Fact{replica("db2"),
-		{Node: "db1", Mode: cluster.Active, Serving: 5, Server: cluster.ServerFact{State: cluster.ServerUp}}} {
+		{Node: "db1", Mode: cluster.ModeActive, ServingEpoch: 5, Server: cluster.ServerFact{State: cluster.ServerUp}}} {
 		n.Board.Facts[f.Node] = decide.Seen[cluster.Fact]{Value: f, Rev: cluster.Revision(41 - i), At: 99 * Second}
 	}
 	return reconcile.Input{Self: "db3", Now: 100 * Second, Settings: n.Settings, Record: n.Board.Record, Rev: 51,
