@@ -89,7 +89,7 @@ func TestWhatCannotBeReadIsShownAndNotActedUpon(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for what, odd := range clustertest.Odd(whole) {
+	for what, odd := range clustertest.Corruptions(whole) {
 		if _, err := cluster.DecodeRecord(odd); err != nil {
 			l, kept := seeing(t, good)
 			l.sawBatch(store.Batch{Changes: []store.Change{{Key: "record", Kind: store.KindRecord, Rev: 99, Err: err}}},

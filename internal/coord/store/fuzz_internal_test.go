@@ -25,10 +25,10 @@ func FuzzChange(f *testing.F) {
 		f.Add(key, []byte(`{"schema":2,"node":"db1","observer":"db1","id":"r1"}`))
 	}
 
-	for _, odd := range clustertest.Odd(request) {
+	for _, odd := range clustertest.Corruptions(request) {
 		f.Add("requests/r1", odd)
 	}
-	for _, odd := range clustertest.Odd(view) {
+	for _, odd := range clustertest.Corruptions(view) {
 		f.Add("views/db1", odd)
 	}
 	s := New(nil, "shop", Options{})

@@ -58,7 +58,7 @@ func FuzzDecode(f *testing.F) {
 	r, l, fact, v, q := populatedValues()
 	for _, b := range [][]byte{mustEncode(f, r), mustEncode(f, l), mustEncode(f, fact), mustEncode(f, v), mustEncode(f, q)} {
 		f.Add(b)
-		for _, odd := range clustertest.Odd(b) {
+		for _, odd := range clustertest.Corruptions(b) {
 			f.Add(odd)
 		}
 	}

@@ -51,7 +51,7 @@ func FuzzOneOddValue(f *testing.F) {
 			encoded(f, cluster.Request{SchemaVersion: 1, ID: "r1", Kind: cluster.RequestFailover, Force: true, By: "ann"})},
 	} {
 		for _, seed := range seeds {
-			for _, odd := range clustertest.Odd(seed) {
+			for _, odd := range clustertest.Corruptions(seed) {
 				f.Add(kind, odd)
 			}
 		}

@@ -100,7 +100,7 @@ func TestAnOddRecordFencesNobody(t *testing.T) {
 		t.Fatal(err)
 	}
 	read := 0
-	for what, odd := range clustertest.Odd(b) {
+	for what, odd := range clustertest.Corruptions(b) {
 		n := watcher()
 		n.Self = "db1"
 		n.Server = cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s",

@@ -17,7 +17,7 @@ func FuzzOddRecordsAndPeers(f *testing.F) {
 			f.Fatalf("%v: %v", v, err)
 		}
 		f.Add(peer, b)
-		for _, odd := range clustertest.Odd(b) {
+		for _, odd := range clustertest.Corruptions(b) {
 			f.Add(peer, odd)
 		}
 	}
