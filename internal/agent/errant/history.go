@@ -88,7 +88,7 @@ func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (
 	if !reflect.DeepEqual(withoutPositions(before), withoutPositions(w.state)) {
 		signal(w.changed)
 	}
-	o.Server.History, o.Server.StrayPosition = w.state.Change, w.state.Stray
+	o.Server.History, o.Server.StrayPosition = w.state.Change, w.state.StrayPosition
 	if o.Server.UUID == "" {
 		o.Server.Purged = w.state.Purged()
 	}
@@ -118,7 +118,7 @@ func (w *HistoryWatch) Resume(repaired bool) {
 	w.paused = false
 	w.round++
 	if repaired {
-		w.state = continuity.State{Last: continuity.Sample{Start: w.state.Last.Start}}
+		w.state = continuity.State{Last: continuity.Sample{Incarnation: w.state.Last.Incarnation}}
 		signal(w.changed)
 	}
 }
@@ -153,9 +153,9 @@ func (w *HistoryWatch) sample(o db.Observation, last continuity.Sample) (continu
 	done := make(chan continuity.Sample, 1)
 	go func() { // not awaited: a read from a stalled disk cannot be interrupted
 		srv, h := o.Server, o.History
-		s := continuity.Sample{Start: srv.Incarnation, UUID: srv.UUID, Writable: !srv.ReadOnly, HasChannel: h.HasChannel,
+		s := continuity.Sample{Incarnation: srv.Incarnation, UUID: srv.UUID, Writable: !srv.ReadOnly, HasChannel: h.HasChannel,
 			Applying: srv.Replica.Applier, Logged: h.Logged, Base: h.Base}
-		s.Data, _ = fileIs(filepath.Join(h.DataDir, systemTablespace))
+		s.DataDirID, _ = fileIs(filepath.Join(h.DataDir, systemTablespace))
 		s.Oldest, _ = oldestLog(h, last.Oldest)
 		w.reading.Store(false)
 		done <- s

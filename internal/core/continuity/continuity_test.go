@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	own   = "aaaaaaaa-0000-0000-0000-000000000001"
-	other = "bbbbbbbb-0000-0000-0000-000000000002"
+	ownUUID   = "aaaaaaaa-0000-0000-0000-000000000001"
+	otherUUID = "bbbbbbbb-0000-0000-0000-000000000002"
 )
 
-func set(text string) gtid.Set {
+func mustParse(text string) gtid.Set {
 	s, err := gtid.Parse(text)
 	if err != nil {
 		panic(err)
@@ -20,66 +20,68 @@ func set(text string) gtid.Set {
 	return s
 }
 
-type edit func(*Sample)
+type sampleEdit func(*Sample)
 
-func at(logged, base string) edit {
-	return func(s *Sample) { s.Logged, s.Base = set(logged), set(base) }
+func withPosition(logged, base string) sampleEdit {
+	return func(s *Sample) { s.Logged, s.Base = mustParse(logged), mustParse(base) }
 }
 
-func oldest(number uint64, created uint32, before string) edit {
-	return func(s *Sample) { s.Oldest = LogFile{number, created, set(before)} }
+func withOldestLog(number uint64, created uint32, before string) sampleEdit {
+	return func(s *Sample) { s.Oldest = LogFile{number, created, mustParse(before)} }
 }
 
-func restarted(s *Sample)  { s.Start, s.Writable = "second", false }
-func restored(s *Sample)   { s.Start, s.Data, s.Writable = "second", "other data", false }
-func unreadable(s *Sample) { s.Oldest, s.Data = LogFile{}, "" }
-func stopped(s *Sample)    { s.Applying = false }
-func channel(s *Sample)    { s.HasChannel = true }
+func restartServer(s *Sample) { s.Incarnation, s.Writable = "second", false }
+func restoreDataDir(s *Sample) {
+	s.Incarnation, s.DataDirID, s.Writable = "second", "other data", false
+}
+func makeFilesUnreadable(s *Sample) { s.Oldest, s.DataDirID = LogFile{}, "" }
+func stopApplier(s *Sample)         { s.Applying = false }
+func addChannel(s *Sample)          { s.HasChannel = true }
 
-func TestNext(t *testing.T) {
-	primary := Sample{Start: "first", Data: "data", Writable: true, Logged: set("0-1-100"),
+func TestState_DetectsHistoryChanges(t *testing.T) {
+	primary := Sample{Incarnation: "first", DataDirID: "data", Writable: true, Logged: mustParse("0-1-100"),
 		Oldest: LogFile{Number: 1, Created: 10}}
 	replica := primary
-	replica.Writable, replica.HasChannel, replica.Applying, replica.Base = false, true, true, set("0-1-100")
+	replica.Writable, replica.HasChannel, replica.Applying, replica.Base = false, true, true, mustParse("0-1-100")
 	mysql, mysqlReplica := primary, replica
-	mysql.UUID, mysql.Logged = own, set(own+":1-100")
-	mysqlReplica.UUID, mysqlReplica.Logged, mysqlReplica.Base = other, mysql.Logged, gtid.Set{}
-	newLog := oldest(1, 20, "")
+	mysql.UUID, mysql.Logged = ownUUID, mustParse(ownUUID+":1-100")
+	mysqlReplica.UUID, mysqlReplica.Logged, mysqlReplica.Base = otherUUID, mysql.Logged, gtid.Set{}
+	newLog := withOldestLog(1, 20, "")
 
 	for name, tt := range map[string]struct {
 		first  Sample
-		steps  [][]edit // each is applied to the sample before
+		steps  [][]sampleEdit // each step modifies the previous sample
 		change string
 		stray  string
 	}{
-		"writes":                     {primary, [][]edit{{at("0-1-200", "")}}, "", ""},
-		"purge":                      {primary, [][]edit{{at("0-1-200", ""), oldest(3, 20, "0-1-150")}}, "", ""},
-		"reset":                      {primary, [][]edit{{at("", ""), newLog}, {at("0-1-500", "")}}, "RESET MASTER", ""},
-		"reset, old position passed": {primary, [][]edit{{at("0-1-500", ""), newLog}}, "after 0-1-100", ""},
-		"reset to a later file":      {primary, [][]edit{{at("0-1-1", ""), oldest(9, 20, "")}}, "reset", ""},
-		"reset, files unreadable":    {primary, [][]edit{{unreadable}, {at("0-1-1", "")}}, "reset", ""},
-		"reset, then a crash":        {primary, [][]edit{{restarted, at("0-1-500", ""), newLog}}, "reset", ""},
-		"reset survives a restart":   {primary, [][]edit{{at("", ""), newLog}, {restarted}}, "reset", ""},
-		"reset, state set again":     {primary, [][]edit{{oldest(1, 20, "0-1-100")}}, "", ""},
-		"reset of a former replica": {replica, [][]edit{{func(s *Sample) { s.Writable, s.HasChannel = true, false }},
-			{at("0-2-1", "0-1-100"), newLog}}, "reset", "0-1-100"},
-		"crash recovery shortens the log": {primary, [][]edit{{restarted, at("0-1-90", "")}}, "", ""},
-		"data directory restored":         {primary, [][]edit{{at("", ""), newLog}, {restored, at("", "0-1-50")}}, "", ""},
-		"domain deleted":                  {primary, [][]edit{{at("0-1-100,7-1-5", "")}, {at("0-1-101", "")}}, "", ""},
+		"writes":                     {primary, [][]sampleEdit{{withPosition("0-1-200", "")}}, "", ""},
+		"purge":                      {primary, [][]sampleEdit{{withPosition("0-1-200", ""), withOldestLog(3, 20, "0-1-150")}}, "", ""},
+		"reset":                      {primary, [][]sampleEdit{{withPosition("", ""), newLog}, {withPosition("0-1-500", "")}}, "RESET MASTER", ""},
+		"reset, old position passed": {primary, [][]sampleEdit{{withPosition("0-1-500", ""), newLog}}, "after 0-1-100", ""},
+		"reset to a later file":      {primary, [][]sampleEdit{{withPosition("0-1-1", ""), withOldestLog(9, 20, "")}}, "reset", ""},
+		"reset, files unreadable":    {primary, [][]sampleEdit{{makeFilesUnreadable}, {withPosition("0-1-1", "")}}, "reset", ""},
+		"reset, then a crash":        {primary, [][]sampleEdit{{restartServer, withPosition("0-1-500", ""), newLog}}, "reset", ""},
+		"reset survives a restart":   {primary, [][]sampleEdit{{withPosition("", ""), newLog}, {restartServer}}, "reset", ""},
+		"reset, state set again":     {primary, [][]sampleEdit{{withOldestLog(1, 20, "0-1-100")}}, "", ""},
+		"reset of a former replica": {replica, [][]sampleEdit{{func(s *Sample) { s.Writable, s.HasChannel = true, false }},
+			{withPosition("0-2-1", "0-1-100"), newLog}}, "reset", "0-1-100"},
+		"crash recovery shortens the log": {primary, [][]sampleEdit{{restartServer, withPosition("0-1-90", "")}}, "", ""},
+		"data directory restored":         {primary, [][]sampleEdit{{withPosition("", ""), newLog}, {restoreDataDir, withPosition("", "0-1-50")}}, "", ""},
+		"domain deleted":                  {primary, [][]sampleEdit{{withPosition("0-1-100,7-1-5", "")}, {withPosition("0-1-101", "")}}, "", ""},
 
-		"gtid_slave_pos set":            {primary, [][]edit{{at("0-1-5001", "0-7-5000")}}, "", "0-7-5000"},
-		"gtid_slave_pos set back":       {primary, [][]edit{{at("0-1-5001", "0-7-5000")}, {at("0-1-5002", "0-1-5001")}}, "", ""},
-		"gtid_slave_pos of a channel":   {primary, [][]edit{{channel, at("0-1-100", "5-7-5000")}}, "", ""},
-		"gtid_purged set":               {mysql, [][]edit{{at(own+":1-100,"+other+":1-9", other+":1-9")}}, "gtid_purged", ""},
-		"MySQL logs removed while down": {mysql, [][]edit{{restarted, at(own+":1-100", own+":1-100"), newLog}}, "", ""},
-		"MySQL written and purged":      {mysql, [][]edit{{at(own+":1-200", own+":1-150"), oldest(2, 20, own+":1-150")}}, "", ""},
-		"MySQL reset, position passed":  {mysql, [][]edit{{at(own+":1-500", ""), newLog}}, "RESET BINARY LOGS", ""},
-		"MariaDB replica reset":         {replica, [][]edit{{at("", "0-1-100"), newLog}}, "", ""},
-		"reset hides errant writes":     {replica, [][]edit{{at("0-1-100,0-3-101", "0-1-100")}, {at("", "0-1-100"), newLog}}, "reset", ""},
-		"MariaDB replica lost position": {replica, [][]edit{{stopped, at("", ""), newLog}}, "reset", ""},
-		"MariaDB replica from a dump":   {replica, [][]edit{{stopped, at("", ""), newLog}, {at("", "0-1-80")}}, "", ""},
-		"MySQL replica reset":           {mysqlReplica, [][]edit{{at("", ""), newLog}, {at(own+":101-105", "")}}, "reset", ""},
-		"MySQL replica from a dump":     {mysqlReplica, [][]edit{{at("", ""), newLog}, {at(own+":1-80", own+":1-80")}}, "", ""},
+		"gtid_slave_pos set":            {primary, [][]sampleEdit{{withPosition("0-1-5001", "0-7-5000")}}, "", "0-7-5000"},
+		"gtid_slave_pos set back":       {primary, [][]sampleEdit{{withPosition("0-1-5001", "0-7-5000")}, {withPosition("0-1-5002", "0-1-5001")}}, "", ""},
+		"gtid_slave_pos of a channel":   {primary, [][]sampleEdit{{addChannel, withPosition("0-1-100", "5-7-5000")}}, "", ""},
+		"gtid_purged set":               {mysql, [][]sampleEdit{{withPosition(ownUUID+":1-100,"+otherUUID+":1-9", otherUUID+":1-9")}}, "gtid_purged", ""},
+		"MySQL logs removed while down": {mysql, [][]sampleEdit{{restartServer, withPosition(ownUUID+":1-100", ownUUID+":1-100"), newLog}}, "", ""},
+		"MySQL written and purged":      {mysql, [][]sampleEdit{{withPosition(ownUUID+":1-200", ownUUID+":1-150"), withOldestLog(2, 20, ownUUID+":1-150")}}, "", ""},
+		"MySQL reset, position passed":  {mysql, [][]sampleEdit{{withPosition(ownUUID+":1-500", ""), newLog}}, "RESET BINARY LOGS", ""},
+		"MariaDB replica reset":         {replica, [][]sampleEdit{{withPosition("", "0-1-100"), newLog}}, "", ""},
+		"reset hides errant writes":     {replica, [][]sampleEdit{{withPosition("0-1-100,0-3-101", "0-1-100")}, {withPosition("", "0-1-100"), newLog}}, "reset", ""},
+		"MariaDB replica lost position": {replica, [][]sampleEdit{{stopApplier, withPosition("", ""), newLog}}, "reset", ""},
+		"MariaDB replica from a dump":   {replica, [][]sampleEdit{{stopApplier, withPosition("", ""), newLog}, {withPosition("", "0-1-80")}}, "", ""},
+		"MySQL replica reset":           {mysqlReplica, [][]sampleEdit{{withPosition("", ""), newLog}, {withPosition(ownUUID+":101-105", "")}}, "reset", ""},
+		"MySQL replica from a dump":     {mysqlReplica, [][]sampleEdit{{withPosition("", ""), newLog}, {withPosition(ownUUID+":1-80", ownUUID+":1-80")}}, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sample := tt.first
@@ -93,7 +95,7 @@ func TestNext(t *testing.T) {
 			if got := state.Change.What; (got == "") != (tt.change == "") || !strings.Contains(got, tt.change) {
 				t.Errorf("change is %q, want %q", got, tt.change)
 			}
-			if got := state.Stray.String(); got != tt.stray {
+			if got := state.StrayPosition.String(); got != tt.stray {
 				t.Errorf("stray position is %q, want %q", got, tt.stray)
 			}
 		})
