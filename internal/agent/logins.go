@@ -14,11 +14,11 @@ import (
 const loginsPath = "logins"
 
 // Logins implements api.Agent.
-func (a *Agent) Logins(ctx context.Context) []convergence.Logins {
+func (a *Agent) Logins(ctx context.Context) []convergence.NodeLogins {
 	servers := slices.DeleteFunc(slices.Clone(a.inForce().config.Nodes),
 		func(n config.Node) bool { return n.Role != cluster.DataRole })
-	return ofEach(ctx, a, servers, loginsPath, a.logins, func(n cluster.NodeName, err error) convergence.Logins {
-		return convergence.Logins{Node: n, Why: err.Error()}
+	return ofEach(ctx, a, servers, loginsPath, a.logins, func(n cluster.NodeName, err error) convergence.NodeLogins {
+		return convergence.NodeLogins{Node: n, ReadError: err.Error()}
 	})
 }
 
@@ -29,10 +29,10 @@ func (a *Agent) answerLogins(link *peer.Link) {
 }
 
 // logins asks this host's server.
-func (a *Agent) logins(ctx context.Context) convergence.Logins {
+func (a *Agent) logins(ctx context.Context) convergence.NodeLogins {
 	all, err := a.host.database.Logins(ctx)
 	if err != nil {
-		return convergence.Logins{Node: a.Config.Node, Why: err.Error()}
+		return convergence.NodeLogins{Node: a.Config.Node, ReadError: err.Error()}
 	}
-	return convergence.Logins{Node: a.Config.Node, Clients: all}
+	return convergence.NodeLogins{Node: a.Config.Node, Clients: all}
 }

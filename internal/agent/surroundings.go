@@ -26,7 +26,7 @@ func (a *Agent) Surroundings(ctx context.Context) api.Surroundings {
 	s := api.Surroundings{Limits: c.Limits(), Deadline: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&
 		c.Conns.Limit > 0 && c.HasLink()}
 	s.Hosts = ofEach(ctx, a, c.Nodes, surroundingsPath, a.surroundings, func(n cluster.NodeName, err error) convergence.Host {
-		return convergence.Host{Node: n, Why: err.Error()}
+		return convergence.Host{Node: n, ReadError: err.Error()}
 	})
 	return s
 }
@@ -86,20 +86,20 @@ func (a *Agent) surroundings(ctx context.Context) convergence.Host {
 
 	h := hostnet.Look(c.Self().Address, addresses)
 	h.Node = c.Node
-	h.Calls = a.host.endpoints.Calls()
+	h.EndpointLatency = a.host.endpoints.Calls()
 	if c.Witness() {
 		return h
 	}
 	if limits, err := a.host.database.Limits(ctx); err != nil {
 		h.Missing = append(h.Missing, err.Error())
 	} else {
-		h.Server = &limits
+		h.ServerLimits = &limits
 	}
 
 	if connected, err := a.host.probes.Clients(ctx); err != nil {
 		h.Missing = append(h.Missing, err.Error())
 	} else {
-		h.Clients = &connected
+		h.ClientConnections = &connected
 	}
 	return h
 }

@@ -49,8 +49,8 @@ func called(t *testing.T) *endpointmgr.Set {
 // silentServer is a server that does not answer.
 type silentServer struct{ db.Server }
 
-func (silentServer) Limits(context.Context) (convergence.Server, error) {
-	return convergence.Server{}, errors.New("the server is frozen")
+func (silentServer) Limits(context.Context) (convergence.ServerLimits, error) {
+	return convergence.ServerLimits{}, errors.New("the server is frozen")
 }
 
 func (silentServer) Logins(context.Context) ([]convergence.Login, error) {
@@ -86,30 +86,30 @@ addresses: [{address: 192.0.2.9, interface: lo}]
 	got := asks.Surroundings(t.Context())
 
 	// A person waits two seconds, in which a machine under load may not have answered.
-	for limit := time.Now().Add(time.Minute); len(got.Hosts) == 4 && got.Hosts[0].Why != "" && time.Now().Before(limit); {
+	for limit := time.Now().Add(time.Minute); len(got.Hosts) == 4 && got.Hosts[0].ReadError != "" && time.Now().Before(limit); {
 		got = asks.Surroundings(t.Context())
 	}
 	if len(got.Hosts) != 4 || got.Limits.Normal == 0 || got.Deadline == 0 {
 		t.Fatalf("got %+v", got)
 	}
 	db1, db2, db3 := got.Hosts[0], got.Hosts[1], got.Hosts[2]
-	if db1.Node != "db1" || db1.Why != "" || db1.TCP["tcp_retries2"] == 0 || len(db1.Paths) != 1 || db1.Server != nil {
+	if db1.Node != "db1" || db1.ReadError != "" || db1.TCP["tcp_retries2"] == 0 || len(db1.Paths) != 1 || db1.ServerLimits != nil {
 		t.Errorf("of the one over the link: %+v", db1)
 	}
-	if db2.Node != "db2" || db2.Why != "" || len(db2.Calls) != 1 || db2.Clients == nil ||
+	if db2.Node != "db2" || db2.ReadError != "" || len(db2.EndpointLatency) != 1 || db2.ClientConnections == nil ||
 		!slices.Contains(db2.Missing, "the server is frozen") {
 		t.Errorf("of the own one: %+v", db2)
 	}
-	if db3.Node != "db3" || db3.Why == "" || len(db3.TCP) > 0 {
+	if db3.Node != "db3" || db3.ReadError == "" || len(db3.TCP) > 0 {
 		t.Errorf("of one that cannot be asked: %+v", db3)
 	}
 	logins := asks.Logins(t.Context())
-	if len(logins) != 3 || logins[0].Node != "db2" || len(logins[0].Clients) != 1 || logins[1].Node != "db3" || logins[1].Why == "" {
+	if len(logins) != 3 || logins[0].Node != "db2" || len(logins[0].Clients) != 1 || logins[1].Node != "db3" || logins[1].ReadError == "" {
 		t.Errorf("who is connected to the own server, and to one that cannot be asked: %+v", logins)
 	}
 
 	asks.link = nil
-	if alone := asks.Surroundings(t.Context()); alone.Hosts[0].Why != "there is no direct link to the other agents (tls)" || alone.Hosts[1].Why != "" {
+	if alone := asks.Surroundings(t.Context()); alone.Hosts[0].ReadError != "there is no direct link to the other agents (tls)" || alone.Hosts[1].ReadError != "" {
 		t.Errorf("without a link: %+v", alone.Hosts)
 	}
 }

@@ -99,7 +99,7 @@ type Agent interface {
 	Surroundings(ctx context.Context) Surroundings
 
 	// Logins has all agents ask their servers who is connected, as patiently.
-	Logins(ctx context.Context) []convergence.Logins
+	Logins(ctx context.Context) []convergence.NodeLogins
 }
 
 // Aged is a shared value and how long ago this node saw it change.
@@ -145,7 +145,7 @@ type Snapshot struct {
 	Endpoints []EndpointSetting
 	// Calls is how long the calls of those that this node leads took since its agent
 	// started.
-	Calls []convergence.Calls
+	Calls []convergence.EndpointLatency
 
 	// World is what the newest decision rested on, at WorldAt by this node's own
 	// clock; nil if nothing can be thought through.

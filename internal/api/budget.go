@@ -36,9 +36,9 @@ type Budget struct {
 	Last []LastSwitch `json:"last,omitempty"`
 	// Hosts is what was read of every node's host, Notes what that means for a switch,
 	// and Usual what is known of devices and systems that cannot be asked.
-	Hosts []convergence.Host  `json:"hosts,omitempty"`
-	Notes []convergence.Note  `json:"notes,omitempty"`
-	Usual []convergence.Known `json:"usual,omitempty"`
+	Hosts []convergence.Host              `json:"hosts,omitempty"`
+	Notes []convergence.Note              `json:"notes,omitempty"`
+	Usual []convergence.DocumentedTimeout `json:"usual,omitempty"`
 	// Advice is what would shorten it, what saves most first.
 	Advice []Advice `json:"advice,omitempty"`
 }
@@ -89,7 +89,7 @@ type Endpoint struct {
 	Cached *timeline.Millis `json:"cached_ms,omitempty"`
 	// Calls is how long its calls took since the agent that leads it started; nil:
 	// no agent has made any.
-	Calls *convergence.Calls `json:"calls,omitempty"`
+	Calls *convergence.EndpointLatency `json:"calls,omitempty"`
 }
 
 // Advice is one thing that would shorten an outage.
@@ -114,7 +114,7 @@ const mostLast = 5
 func BudgetOf(s Snapshot, past []timeline.Switch, around Surroundings) Budget {
 	x := ExplanationOf(s, past)
 	b := Budget{Schema: BudgetSchema, Cluster: x.Cluster, Node: x.Node, At: x.At, Epoch: x.Epoch, Primary: x.Primary,
-		Hosts: around.Hosts, Usual: convergence.Usual()}
+		Hosts: around.Hosts, Usual: convergence.DocumentedTimeouts()}
 	if g := x.IfGone; g != nil && g.Stuck == nil {
 		b.Ways = failures(s.Settings, around, g.Took, past)
 	}
@@ -137,7 +137,7 @@ func BudgetOf(s Snapshot, past []timeline.Switch, around Surroundings) Budget {
 	}
 
 	for _, h := range b.Hosts {
-		b.Notes = append(b.Notes, convergence.Notes(h)...)
+		b.Notes = append(b.Notes, convergence.ExplainSettings(h)...)
 	}
 	b.Afterwards = afterwards(s, around, b, past)
 	b.Advice = advice(s, around, b, past)
@@ -145,10 +145,10 @@ func BudgetOf(s Snapshot, past []timeline.Switch, around Surroundings) Budget {
 }
 
 // callsOf are the calls of an endpoint by whose agent has made most of them.
-func callsOf(hosts []convergence.Host, endpoint string) *convergence.Calls {
-	var most *convergence.Calls
+func callsOf(hosts []convergence.Host, endpoint string) *convergence.EndpointLatency {
+	var most *convergence.EndpointLatency
 	for _, h := range hosts {
-		for _, c := range h.Calls {
+		for _, c := range h.EndpointLatency {
 			if c.Endpoint == endpoint && (most == nil || c.Set.Count+c.Observe.Count > most.Set.Count+most.Observe.Count) {
 				most = &c
 			}

@@ -87,8 +87,8 @@ func (a *advisor) ofReplication(set cluster.Settings, b Budget, around Surroundi
 	if t := timeline.TypicalOf(past, acknowledged); t.Median.D() > slowAck {
 		a.say(t.Median.D(), "the first commits", "a new primary served %s before a replica acknowledged its first transaction (worst %s): look with `baton history` at how long the replicas took to follow", timeline.Duration(t.Median.D()), timeline.Duration(t.Worst.D()))
 	}
-	if h, ok := around.host(b.Primary); ok && h.Server != nil && h.Server.AckWait != nil {
-		if wait := time.Duration(*h.Server.AckWait) * time.Microsecond; wait > slowAck {
+	if h, ok := around.host(b.Primary); ok && h.ServerLimits != nil && h.ServerLimits.AckWait != nil {
+		if wait := time.Duration(*h.ServerLimits.AckWait) * time.Microsecond; wait > slowAck {
 			a.say(wait, "every commit", "since the server started commits have waited %s on the average for their acknowledgement, and a replica that was away for long may be most of that; if it is so all the time: replicas that are nearer, or with faster disks (sync_binlog, sync_relay_log)", timeline.Duration(wait))
 		}
 	}
@@ -123,8 +123,8 @@ func (a *advisor) ofClients(b Budget, around Surroundings) {
 		return
 	}
 	saves, why := unsetKeepalive, "what a client waits that has keepalive as Linux sets it; one without waits for ever"
-	if c := h.Clients; c != nil && c.Heard != nil && c.Heard.Every > 0 && c.Heard.Probed == c.Heard.Idle {
-		saves, why = time.Duration(c.Heard.Every)*time.Millisecond, "how far apart the clients here ask"
+	if c := h.ClientConnections; c != nil && c.ClientProbes != nil && c.ClientProbes.IntervalMillis > 0 && c.ClientProbes.Probed == c.ClientProbes.Idle {
+		saves, why = time.Duration(c.ClientProbes.IntervalMillis)*time.Millisecond, "how far apart the clients here ask"
 	}
 	a.say(saves, "idle clients of a host that is gone",
 		"connections.tickle is off: nobody tells them that their connection is over (%s)", why)

@@ -33,11 +33,11 @@ func (c *Client) Ledger(ctx context.Context) (Ledger, error) {
 	return get[Ledger](ctx, c, "/v1/connections")
 }
 
-func (s *Server) logins(ctx context.Context) ([]convergence.Logins, error) {
+func (s *Server) logins(ctx context.Context) ([]convergence.NodeLogins, error) {
 	return s.Agent.Logins(ctx), nil
 }
 
 // Logins returns who is connected to the servers of all data nodes.
-func (c *Client) Logins(ctx context.Context) ([]convergence.Logins, error) {
-	return get[[]convergence.Logins](ctx, c, "/v1/logins")
+func (c *Client) Logins(ctx context.Context) ([]convergence.NodeLogins, error) {
+	return get[[]convergence.NodeLogins](ctx, c, "/v1/logins")
 }

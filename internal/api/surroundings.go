@@ -24,7 +24,7 @@ type Surroundings struct {
 // host is the host of a node, if anything is known of it.
 func (s Surroundings) host(n cluster.NodeName) (convergence.Host, bool) {
 	for _, h := range s.Hosts {
-		if h.Node == n && h.Why == "" {
+		if h.Node == n && h.ReadError == "" {
 			return h, true
 		}
 	}
@@ -70,13 +70,13 @@ func neighboursOf(hosts []convergence.Host) (n neighbours) {
 	for _, h := range hosts {
 		here, deaf := false, false
 		for _, p := range h.Paths {
-			if !p.Neighbour() {
+			if !p.IsNeighbour() {
 				continue
 			}
 			here = true
-			heeds, known := convergence.Heeds(p.Settings, p.Address.Is6())
+			heeds, known := convergence.AcceptsAnnouncements(p.Sysctls, p.Address.Is6())
 			deaf = deaf || known && !heeds || p.Entry == "permanent"
-			least, most, known := convergence.Stale(p.Settings)
+			least, most, known := convergence.StaleEntryDuration(p.Sysctls)
 			if n.unknown = n.unknown || !known; !known {
 				continue
 			}
@@ -128,7 +128,7 @@ func idle(around Surroundings, b Budget, past []timeline.Switch) []Stretch {
 	}
 
 	all := []Stretch{told}
-	if c := h.Clients; c != nil {
+	if c := h.ClientConnections; c != nil {
 		all = append(all, ofClients(c)...)
 	}
 	return append(all, ofServerSide(h)...)
@@ -145,20 +145,20 @@ func tickled(s timeline.Switch) (timeline.Millis, bool) {
 
 // ofClients says what was seen of the clients' own keepalive. Nothing else of it can
 // be seen from a server.
-func ofClients(c *convergence.Clients) []Stretch {
+func ofClients(c *convergence.ClientConnections) []Stretch {
 	p := Stretch{Name: "those that the tickle misses: the client's own keepalive"}
-	switch h := c.Heard; {
+	switch h := c.ClientProbes; {
 	case c.Connections == 0:
 		p.From = "no client is connected now"
 	case h == nil || h.Idle == 0:
 		p.From = "not known: no connection was idle while the agent looked"
 	case h.Probed == 0:
 		p.From = fmt.Sprintf("none has asked on any of %d idle connections in %s: off, or longer than that", h.Idle,
-			text(h.Over))
+			text(h.PeriodMillis))
 	default:
-		p.From = fmt.Sprintf("%d of %d idle connections have asked in %s", h.Probed, h.Idle, text(h.Over))
-		if h.Every > 0 {
-			p.Takes = new(timeline.Millis(time.Duration(h.Every) * time.Millisecond))
+		p.From = fmt.Sprintf("%d of %d idle connections have asked in %s", h.Probed, h.Idle, text(h.PeriodMillis))
+		if h.IntervalMillis > 0 {
+			p.Takes = new(timeline.Millis(time.Duration(h.IntervalMillis) * time.Millisecond))
 			p.From += ", this long apart at most; the others: off, or longer"
 		}
 	}
@@ -167,37 +167,37 @@ func ofClients(c *convergence.Clients) []Stretch {
 
 // ofServerSide says when a server finds out that a client is gone.
 func ofServerSide(h convergence.Host) []Stretch {
-	c := h.Clients
+	c := h.ClientConnections
 	if c == nil || c.Connections == 0 {
 		return nil
 	}
 	p := Stretch{Name: "the other way round: until the server knows that a client is gone"}
-	ends, known := convergence.KeepaliveEnds(h.TCP)
+	ends, known := convergence.KeepaliveTimeout(h.TCP)
 	switch {
-	case c.Kept == 0 && c.Unwatched > 0:
+	case c.WithKeepalive == 0 && c.WithoutTimer > 0:
 		p.From = fmt.Sprintf("never: none of %d connections has a keepalive timer", c.Connections)
 		if wait := waitOf(h); wait > 0 {
 			p.Takes, p.From = new(timeline.Millis(wait)), p.From+"; wait_timeout ends it"
 		}
-	case c.Kept == 0:
+	case c.WithKeepalive == 0:
 		p.From = "not known: all connections are busy"
 	default:
-		if s := h.Server; s != nil && s.Keepalive != nil && *s.Keepalive > 0 {
+		if s := h.ServerLimits; s != nil && s.Keepalive != nil && *s.Keepalive > 0 {
 			ends += time.Duration(*s.Keepalive-h.TCP["tcp_keepalive_time"]) * time.Second
 		}
 		if known {
 			p.Takes = new(timeline.Millis(ends))
 		}
-		p.From = fmt.Sprintf("keepalive runs on %d of %d connections (the longest has %s to go), %d have no timer; its sessions and locks stay so long", c.Kept, c.Connections, text(c.Longest), c.Unwatched)
+		p.From = fmt.Sprintf("keepalive runs on %d of %d connections (the longest has %s to go), %d have no timer; its sessions and locks stay so long", c.WithKeepalive, c.Connections, text(c.Longest), c.WithoutTimer)
 	}
 	return []Stretch{p}
 }
 
 func waitOf(h convergence.Host) time.Duration {
-	if h.Server == nil || h.Server.Wait == nil {
+	if h.ServerLimits == nil || h.ServerLimits.Wait == nil {
 		return 0
 	}
-	return time.Duration(*h.Server.Wait) * time.Second
+	return time.Duration(*h.ServerLimits.Wait) * time.Second
 }
 
 func text(ms int64) string {

@@ -57,29 +57,29 @@ func TestTheLastTimeStandsNextToWhatWasForeseen(t *testing.T) {
 }
 
 // host is a neighbour with settings as Linux has them.
-func host(n cluster.NodeName, settings convergence.Settings) convergence.Host {
-	s := convergence.Settings{"base_reachable_time_ms": 30000, "delay_first_probe_time": 5, "ucast_solicit": 3,
+func host(n cluster.NodeName, settings convergence.Sysctls) convergence.Host {
+	s := convergence.Sysctls{"base_reachable_time_ms": 30000, "delay_first_probe_time": 5, "ucast_solicit": 3,
 		"retrans_time_ms": 1000, "drop_gratuitous_arp": 0}
 	for name, v := range settings {
 		s[name] = v
 	}
-	return convergence.Host{Node: n, Paths: []convergence.Path{
-		{Address: netip.MustParseAddr("10.77.0.50"), Interface: "eth0", Settings: s}}}
+	return convergence.Host{Node: n, Paths: []convergence.AddressPath{
+		{Address: netip.MustParseAddr("10.77.0.50"), Interface: "eth0", Sysctls: s}}}
 }
 
 func TestWhoWaitsLonger(t *testing.T) {
 	primary := host("db1", nil)
-	primary.Paths[0].Here = true
-	primary.TCP = convergence.Settings{"tcp_keepalive_time": 7200, "tcp_keepalive_intvl": 75, "tcp_keepalive_probes": 9}
-	minutes := convergence.Heard{Over: 600_000, Idle: 4, Probed: 4, Every: 60_000}
+	primary.Paths[0].IsLocal = true
+	primary.TCP = convergence.Sysctls{"tcp_keepalive_time": 7200, "tcp_keepalive_intvl": 75, "tcp_keepalive_probes": 9}
+	minutes := convergence.KeepaliveStats{PeriodMillis: 600_000, Idle: 4, Probed: 4, IntervalMillis: 60_000}
 	for name, tt := range map[string]struct {
 		around api.Surroundings
 		want   map[string]string // a part: how long, and where from
 		most   string            // of the advice
 	}{
-		"nobody could be asked": {api.Surroundings{Hosts: []convergence.Host{{Node: "db2", Why: "no link"}}}, nil, ""},
+		"nobody could be asked": {api.Surroundings{Hosts: []convergence.Host{{Node: "db2", ReadError: "no link"}}}, nil, ""},
 		"all is as usual": {api.Surroundings{Tickle: true,
-			Hosts: []convergence.Host{with(primary, convergence.Clients{Connections: 3, Kept: 2, Busy: 1, Longest: 7_000_000}),
+			Hosts: []convergence.Host{with(primary, convergence.ClientConnections{Connections: 3, WithKeepalive: 2, WithOtherTimer: 1, Longest: 7_000_000}),
 				host("db2", nil)}},
 			map[string]string{
 				"neighbours that heed the announcement":                             "? the history has no switch that another node has watched, as seen from other nodes; such neighbours are db2",
@@ -89,18 +89,18 @@ func TestWhoWaitsLonger(t *testing.T) {
 				"the other way round: until the server knows that a client is gone": "2h11m15s keepalive runs on 2 of 3 connections",
 			}, ""},
 		"a neighbour is deaf": {api.Surroundings{Tickle: true,
-			Hosts: []convergence.Host{primary, host("db2", convergence.Settings{"drop_gratuitous_arp": 1}), host("db3", nil)}},
+			Hosts: []convergence.Host{primary, host("db2", convergence.Sysctls{"drop_gratuitous_arp": 1}), host("db3", nil)}},
 			map[string]string{"neighbours that heed the announcement": "? the history has no switch that another node has watched, as seen from other nodes; such neighbours are db2, db3, of which db2 would not"}, "53s clients on such hosts"},
 		"nobody tells idle clients": {api.Surroundings{
-			Hosts: []convergence.Host{with(primary, convergence.Clients{Connections: 3, Unwatched: 3,
-				Heard: &convergence.Heard{Over: 600_000, Idle: 3}})}},
+			Hosts: []convergence.Host{with(primary, convergence.ClientConnections{Connections: 3, WithoutTimer: 3,
+				ClientProbes: &convergence.KeepaliveStats{PeriodMillis: 600_000, Idle: 3}})}},
 			map[string]string{
 				"idle connections to a host that is gone":                           "? connections.tickle is off",
 				"those that the tickle misses: the client's own keepalive":          "? none has asked on any of 3 idle connections in 10m0s",
 				"the other way round: until the server knows that a client is gone": "? never: none of 3 connections has a keepalive timer",
 			}, "2h11m15s idle clients"},
 		"nobody tells them, but they ask": {api.Surroundings{
-			Hosts: []convergence.Host{with(primary, convergence.Clients{Connections: 4, Heard: &minutes})}},
+			Hosts: []convergence.Host{with(primary, convergence.ClientConnections{Connections: 4, ClientProbes: &minutes})}},
 			map[string]string{"those that the tickle misses: the client's own keepalive": "1m0s 4 of 4 idle connections have asked in 10m0s"}, "1m0s idle clients"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -131,8 +131,8 @@ func TestWhoWaitsLonger(t *testing.T) {
 	}
 }
 
-func with(h convergence.Host, c convergence.Clients) convergence.Host {
-	h.Clients = &c
+func with(h convergence.Host, c convergence.ClientConnections) convergence.Host {
+	h.ClientConnections = &c
 	return h
 }
 
@@ -143,9 +143,9 @@ func TestEveryAdviceHasItsFigure(t *testing.T) {
 	s.Endpoints = []api.EndpointSetting{{Name: "dns", Kind: "dns", Cached: 20 * time.Second}}
 	wait := int64(150_000)
 	primary := host("db1", nil)
-	primary.Paths[0].Here, primary.Server = true, &convergence.Server{AckWait: &wait}
+	primary.Paths[0].IsLocal, primary.ServerLimits = true, &convergence.ServerLimits{AckWait: &wait}
 	other := host("db2", nil)
-	other.Calls = []convergence.Calls{{Endpoint: "dns", Set: convergence.Distribution{Count: 9, Median: 600_000, Worst: 900_000}}}
+	other.EndpointLatency = []convergence.EndpointLatency{{Endpoint: "dns", Set: convergence.Distribution{Count: 9, Median: 600_000, Worst: 900_000}}}
 	around := api.Surroundings{Tickle: true, Hosts: []convergence.Host{primary, other}, Deadline: 500 * time.Millisecond}
 	around.Limits.Normal, around.Limits.Suspect, around.Limits.Critical, around.Limits.Failures = time.Second,
 		250*time.Millisecond, 100*time.Millisecond, 3

@@ -67,10 +67,10 @@ func (e *Env) clientFacts(ctx context.Context) (known, error) {
 // shortestWait is the wait_timeout that clients meet on one server or another.
 func shortestWait(b api.Budget) (least time.Duration) {
 	for _, h := range b.Hosts {
-		if h.Server == nil || h.Server.Wait == nil {
+		if h.ServerLimits == nil || h.ServerLimits.Wait == nil {
 			continue
 		}
-		if wait := time.Duration(*h.Server.Wait) * time.Second; least == 0 || wait < least {
+		if wait := time.Duration(*h.ServerLimits.Wait) * time.Second; least == 0 || wait < least {
 			least = wait
 		}
 	}

@@ -170,7 +170,7 @@ func (e *Env) endpoints(b *strings.Builder, endpoints []api.Endpoint) {
 }
 
 // callsText is what an agent measured since it started.
-func callsText(c convergence.Calls) string {
+func callsText(c convergence.EndpointLatency) string {
 	one := func(what string, d convergence.Distribution) string {
 		if d.Count == 0 {
 			return ""

@@ -18,7 +18,7 @@ func (e *Env) surroundings(b *strings.Builder, x api.Budget, all bool) {
 	e.hosts(b, x.Hosts)
 	var shown []convergence.Note
 	for _, n := range x.Notes {
-		if all || n.Mend != "" {
+		if all || n.Recommendation != "" {
 			shown = append(shown, n)
 		}
 	}
@@ -32,9 +32,9 @@ func (e *Env) surroundings(b *strings.Builder, x api.Budget, all bool) {
 	}
 	for _, g := range alikeNotes(shown) {
 		fmt.Fprintf(b, "  %s = %s on %s\n", g.Setting, g.Value, strings.Join(g.nodes, ", "))
-		point(b, "", g.Means)
-		if g.Mend != "" {
-			point(b, "mend", g.Mend)
+		point(b, "", g.Effect)
+		if g.Recommendation != "" {
+			point(b, "mend", g.Recommendation)
 		}
 	}
 
@@ -43,7 +43,7 @@ func (e *Env) surroundings(b *strings.Builder, x api.Budget, all bool) {
 	}
 	e.title(b, "What is known of others, by their documentation; nothing of it is measured")
 	for _, k := range x.Usual {
-		fmt.Fprintf(b, "  %s: %s: %s\n", k.Who, k.What, k.Takes)
+		fmt.Fprintf(b, "  %s: %s: %s\n", k.System, k.Subject, k.Duration)
 		point(b, "advice", k.Advice)
 		point(b, "source", k.Source)
 	}
@@ -54,8 +54,8 @@ func (e *Env) hosts(b *strings.Builder, hosts []convergence.Host) {
 	e.title(b, "The hosts, as their agents have just read them")
 	t := NewTable(b)
 	for _, h := range hosts {
-		if h.Why != "" {
-			fmt.Fprintf(t, "  %s\tnot known: %s\n", h.Node, Printable(h.Why))
+		if h.ReadError != "" {
+			fmt.Fprintf(t, "  %s\tnot known: %s\n", h.Node, Printable(h.ReadError))
 			continue
 		}
 		name := string(h.Node)
@@ -74,13 +74,13 @@ func (e *Env) hosts(b *strings.Builder, hosts []convergence.Host) {
 	t.Flush()
 }
 
-func pathText(p convergence.Path) string {
+func pathText(p convergence.AddressPath) string {
 	switch {
-	case p.Why != "":
-		return fmt.Sprintf("%s: %s", p.Address, p.Why)
-	case p.Here && p.Loopback:
+	case p.ReadError != "":
+		return fmt.Sprintf("%s: %s", p.Address, p.ReadError)
+	case p.IsLocal && p.Loopback:
 		return fmt.Sprintf("%s is here, on lo; neighbours are on %s", p.Address, p.Interface)
-	case p.Here:
+	case p.IsLocal:
 		return fmt.Sprintf("%s is here, on %s", p.Address, p.Interface)
 	case p.Gateway.IsValid():
 		return fmt.Sprintf("%s is behind the router %s on %s: whose neighbour table counts",
@@ -101,7 +101,7 @@ type noteOfNodes struct {
 func alikeNotes(notes []convergence.Note) (all []noteOfNodes) {
 	for _, n := range notes {
 		i := slices.IndexFunc(all, func(g noteOfNodes) bool {
-			return g.Setting == n.Setting && g.Value == n.Value && g.Means == n.Means && g.Mend == n.Mend
+			return g.Setting == n.Setting && g.Value == n.Value && g.Effect == n.Effect && g.Recommendation == n.Recommendation
 		})
 		if i < 0 {
 			i = len(all)

@@ -84,7 +84,7 @@ type Looker interface {
 	// Load reads how much the server is used. It does not wait for locks.
 	Load(ctx context.Context) (Load, error)
 	// Limits reads what the server does about connections.
-	Limits(ctx context.Context) (convergence.Server, error)
+	Limits(ctx context.Context) (convergence.ServerLimits, error)
 	// Logins counts the clients that are connected, by user and host: without Baton's own
 	// sessions, replication and the server's.
 	Logins(ctx context.Context) ([]convergence.Login, error)

@@ -26,13 +26,13 @@ func TestTheDoctorReadsEveryHost(t *testing.T) {
 		t.Errorf("%d hosts were read, want %d", len(before.Hosts), len(l.DataNodes()))
 	}
 	for _, h := range before.Hosts {
-		if h.Why != "" || len(h.Missing) > 0 || h.Server == nil || h.Server.Wait == nil ||
-			h.Clients == nil || h.TCP["tcp_retries2"] == 0 {
+		if h.ReadError != "" || len(h.Missing) > 0 || h.ServerLimits == nil || h.ServerLimits.Wait == nil ||
+			h.ClientConnections == nil || h.TCP["tcp_retries2"] == 0 {
 			t.Errorf("of %s: %+v", h.Node, h)
 		}
 		for _, p := range h.Paths {
-			if here := string(h.Node) == primary; p.Here != here || p.Neighbour() == here ||
-				p.Settings["base_reachable_time_ms"] == 0 {
+			if here := string(h.Node) == primary; p.IsLocal != here || p.IsNeighbour() == here ||
+				p.Sysctls["base_reachable_time_ms"] == 0 {
 				t.Errorf("of %s: %+v", h.Node, p)
 			}
 		}

@@ -19,7 +19,7 @@ type Probes struct {
 	now    func() cluster.Instant
 
 	mu     sync.Mutex
-	probes convergence.Probes
+	probes convergence.KeepaliveDetector
 }
 
 // NewProbes listens on this host's database ports. Serves says whether this node is the primary.
@@ -39,7 +39,7 @@ func (p *Probes) Run(ctx context.Context) {
 }
 
 func (p *Probes) look(ctx context.Context) {
-	var counted []convergence.Counted
+	var counted []convergence.ConnCounters
 	serves, now := p.serves(), p.now()
 	if serves {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -50,7 +50,7 @@ func (p *Probes) look(ctx context.Context) {
 		}
 		for _, w := range watches {
 			if w.Told {
-				counted = append(counted, convergence.Counted{Client: w.Remote, SegmentsIn: w.SegmentsIn, DataIn: w.DataIn,
+				counted = append(counted, convergence.ConnCounters{Client: w.Remote, SegmentsIn: w.SegmentsIn, DataIn: w.DataIn,
 					DataOut: w.DataOut, AckAge: time.Duration(w.SinceAckIn) * time.Millisecond})
 			}
 		}
@@ -59,34 +59,34 @@ func (p *Probes) look(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !serves {
-		p.probes = convergence.Probes{}
+		p.probes = convergence.KeepaliveDetector{}
 		return
 	}
-	p.probes.Look(now, counted)
+	p.probes.Observe(now, counted)
 }
 
-func (p *Probes) heard() *convergence.Heard {
+func (p *Probes) heard() *convergence.KeepaliveStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.probes.Heard()
+	return p.probes.Stats()
 }
 
 // Clients counts the connections by what watches over them now, with what was heard of them.
-func (p *Probes) Clients(ctx context.Context) (convergence.Clients, error) {
+func (p *Probes) Clients(ctx context.Context) (convergence.ClientConnections, error) {
 	watches, err := p.list(ctx)
 	if err != nil {
-		return convergence.Clients{}, err
+		return convergence.ClientConnections{}, err
 	}
 	all := clientsOf(watches)
-	all.Heard = p.heard()
+	all.ClientProbes = p.heard()
 	return all, nil
 }
 
-func clientsOf(watches []fence.Watch) convergence.Clients {
-	all := make([]convergence.Watched, len(watches))
+func clientsOf(watches []fence.Watch) convergence.ClientConnections {
+	all := make([]convergence.ConnTimer, len(watches))
 	for i, w := range watches {
-		all[i] = convergence.Watched{Kept: w.Timer == fence.Keepalive,
-			Busy: w.Timer != fence.Keepalive && w.Timer != fence.NoTimer, Expires: w.Expires}
+		all[i] = convergence.ConnTimer{KeepaliveRunning: w.Timer == fence.Keepalive,
+			OtherTimerRunning: w.Timer != fence.Keepalive && w.Timer != fence.NoTimer, Expires: w.Expires}
 	}
-	return convergence.ClientsOf(all)
+	return convergence.SummarizeTimers(all)
 }

@@ -40,7 +40,7 @@ func TestClientsAreListenedToWhileThisNodeServes(t *testing.T) {
 		segments.Add(1)
 		time.Sleep(probesEvery)
 		synctest.Wait()
-		want := &convergence.Heard{Over: probesEvery.Milliseconds(), Idle: 1, Probed: 1}
+		want := &convergence.KeepaliveStats{PeriodMillis: probesEvery.Milliseconds(), Idle: 1, Probed: 1}
 		if diff := cmp.Diff(want, p.heard()); diff != "" {
 			t.Error(diff)
 		}
@@ -58,7 +58,7 @@ func TestClientsAreListenedToWhileThisNodeServes(t *testing.T) {
 func TestTheTimersOfConnections(t *testing.T) {
 	got := clientsOf([]fence.Watch{{Timer: fence.Keepalive, Expires: 7000}, {Timer: fence.Keepalive, Expires: 9000},
 		{Timer: fence.Retransmission, Expires: 99999}, {Timer: fence.NoTimer}})
-	if diff := cmp.Diff(convergence.Clients{Connections: 4, Kept: 2, Busy: 1, Unwatched: 1, Longest: 9000}, got); diff != "" {
+	if diff := cmp.Diff(convergence.ClientConnections{Connections: 4, WithKeepalive: 2, WithOtherTimer: 1, WithoutTimer: 1, Longest: 9000}, got); diff != "" {
 		t.Error(diff)
 	}
 }

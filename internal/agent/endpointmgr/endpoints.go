@@ -159,8 +159,8 @@ func (s *Set) saw(e *led, now endpoint.State) {
 }
 
 // Calls is how long the calls of each endpoint took since this agent started.
-func (s *Set) Calls() []convergence.Calls {
-	var all []convergence.Calls
+func (s *Set) Calls() []convergence.EndpointLatency {
+	var all []convergence.EndpointLatency
 	for _, e := range s.all {
 		if c, called := e.calls.all(); called {
 			c.Endpoint, c.Kind = e.Name, string(e.Kind)

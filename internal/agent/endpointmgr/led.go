@@ -37,7 +37,7 @@ func (e *led) shown(self cluster.NodeName) cluster.EndpointStatus {
 // whoever asks reads them.
 type calls struct {
 	mu           sync.Mutex
-	set, observe convergence.Times
+	set, observe convergence.LatencyHistogram
 }
 
 func (c *calls) took(call endpoint.Call, took time.Duration, err error) {
@@ -48,12 +48,12 @@ func (c *calls) took(call endpoint.Call, took time.Duration, err error) {
 		times = &c.set
 	}
 	// What cannot be asked, or leads to somebody else, has answered.
-	times.Took(took, err != nil && !errors.Is(err, endpoint.ErrUnseen) && !errors.Is(err, endpoint.ErrForeign))
+	times.Observe(took, err != nil && !errors.Is(err, endpoint.ErrUnseen) && !errors.Is(err, endpoint.ErrForeign))
 }
 
-func (c *calls) all() (_ convergence.Calls, called bool) {
+func (c *calls) all() (_ convergence.EndpointLatency, called bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := convergence.Calls{Set: c.set.Distribution(), Observe: c.observe.Distribution()}
+	all := convergence.EndpointLatency{Set: c.set.Distribution(), Observe: c.observe.Distribution()}
 	return all, all.Set.Count+all.Observe.Count > 0
 }

@@ -8,14 +8,14 @@ import (
 )
 
 // Logins implements api.Agent: three connections of a shop are where the primary is.
-func (c *Cluster) Logins(context.Context) []convergence.Logins {
+func (c *Cluster) Logins(context.Context) []convergence.NodeLogins {
 	s := c.Snapshot()
-	var all []convergence.Logins
+	var all []convergence.NodeLogins
 	for _, n := range s.Settings.Nodes {
 		if n.Role != cluster.DataRole {
 			continue
 		}
-		here := convergence.Logins{Node: n.Name, Clients: []convergence.Login{}}
+		here := convergence.NodeLogins{Node: n.Name, Clients: []convergence.Login{}}
 		if n.Name == s.Record.Primary {
 			here.Clients = []convergence.Login{{User: "shop", Host: "10.77.0.21", Connections: 3}}
 		}

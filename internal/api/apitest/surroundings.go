@@ -14,29 +14,29 @@ import (
 // one is behind a router and one cannot be asked.
 func (c *Cluster) Surroundings(context.Context) api.Surroundings {
 	v := func(n int64) *int64 { return &n }
-	settings := func(deaf int64) convergence.Settings {
-		return convergence.Settings{"arp_announce": 2, "arp_ignore": 0, "drop_gratuitous_arp": deaf, "rp_filter": 0,
+	settings := func(deaf int64) convergence.Sysctls {
+		return convergence.Sysctls{"arp_announce": 2, "arp_ignore": 0, "drop_gratuitous_arp": deaf, "rp_filter": 0,
 			"base_reachable_time_ms": 30000, "delay_first_probe_time": 5, "ucast_solicit": 3, "retrans_time_ms": 1000}
 	}
 	address := netip.MustParseAddr("10.77.0.50")
-	tcp := convergence.Settings{"tcp_keepalive_time": 7200, "tcp_keepalive_intvl": 75,
+	tcp := convergence.Sysctls{"tcp_keepalive_time": 7200, "tcp_keepalive_intvl": 75,
 		"tcp_keepalive_probes": 9, "tcp_retries2": 15}
-	db1 := convergence.Host{Node: "db1", Paths: []convergence.Path{
-		{Address: address, Interface: "eth0", Here: true, Settings: settings(0)}}, TCP: tcp,
-		Server: &convergence.Server{Wait: v(28800), BackLog: v(90), Keepalive: v(0)},
-		Clients: &convergence.Clients{Connections: 120, Kept: 100, Busy: 20, Longest: 7_199_000,
-			Heard: &convergence.Heard{Over: 600_000, Idle: 90, Probed: 60, Every: 90_000}},
-		Calls: []convergence.Calls{{Endpoint: "app-name", Kind: "dns",
+	db1 := convergence.Host{Node: "db1", Paths: []convergence.AddressPath{
+		{Address: address, Interface: "eth0", IsLocal: true, Sysctls: settings(0)}}, TCP: tcp,
+		ServerLimits: &convergence.ServerLimits{Wait: v(28800), BackLog: v(90), Keepalive: v(0)},
+		ClientConnections: &convergence.ClientConnections{Connections: 120, WithKeepalive: 100, WithOtherTimer: 20, Longest: 7_199_000,
+			ClientProbes: &convergence.KeepaliveStats{PeriodMillis: 600_000, Idle: 90, Probed: 60, IntervalMillis: 90_000}},
+		EndpointLatency: []convergence.EndpointLatency{{Endpoint: "app-name", Kind: "dns",
 			Set:     convergence.Distribution{Count: 4, Failed: 1, Median: 21_000, Worst: 640_000, Sum: 700_000},
 			Observe: convergence.Distribution{Count: 300, Median: 2_000, Worst: 9_000, Sum: 600_000}}}}
 
-	db2 := convergence.Host{Node: "db2", Paths: []convergence.Path{
-		{Address: address, Interface: "eth0", Entry: "stale", MAC: "02:00:00:00:00:01", Settings: settings(1)}}, TCP: tcp,
+	db2 := convergence.Host{Node: "db2", Paths: []convergence.AddressPath{
+		{Address: address, Interface: "eth0", Entry: "stale", MAC: "02:00:00:00:00:01", Sysctls: settings(1)}}, TCP: tcp,
 		Missing: []string{"read the load: permission denied"}}
-	w1 := convergence.Host{Node: "w1", Paths: []convergence.Path{
-		{Address: address, Interface: "eth0", Gateway: netip.MustParseAddr("10.78.0.1"), Settings: settings(0)}}, TCP: tcp}
+	w1 := convergence.Host{Node: "w1", Paths: []convergence.AddressPath{
+		{Address: address, Interface: "eth0", Gateway: netip.MustParseAddr("10.78.0.1"), Sysctls: settings(0)}}, TCP: tcp}
 	return api.Surroundings{
-		Hosts: []convergence.Host{db1, db2, {Node: "db3", Why: "ask db3 for surroundings: no answer"}, w1},
+		Hosts: []convergence.Host{db1, db2, {Node: "db3", ReadError: "ask db3 for surroundings: no answer"}, w1},
 		Limits: detect.Limits{Normal: 250 * time.Millisecond, Suspect: 100 * time.Millisecond,
 			Critical: 50 * time.Millisecond, Failures: 3},
 		Deadline: 200 * time.Millisecond, Tickle: true,

@@ -195,7 +195,7 @@ func ofCluster(say say, s api.Snapshot) {
 	}
 }
 
-func ofCalls(say say, c convergence.Calls, call string, d convergence.Distribution) {
+func ofCalls(say say, c convergence.EndpointLatency, call string, d convergence.Distribution) {
 	say("baton_endpoint_calls_total", float64(d.Count-d.Failed), c.Endpoint, c.Kind, call, "ok")
 	say("baton_endpoint_calls_total", float64(d.Failed), c.Endpoint, c.Kind, call, "failed")
 	say("baton_endpoint_calls_seconds_total", seconds(d.Sum), c.Endpoint, c.Kind, call)

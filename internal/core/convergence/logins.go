@@ -2,15 +2,16 @@ package convergence
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-// Logins are who is connected to a node's server, by its own list.
-type Logins struct {
+// NodeLogins lists the clients that are connected to a node's server, according to its process
+// list.
+type NodeLogins struct {
 	Node cluster.NodeName `json:"node"`
-	// Why says why nobody knows; empty: it was asked.
-	Why     string  `json:"why,omitempty"`
-	Clients []Login `json:"clients"`
+	// ReadError explains why the list could not be read. It is empty on success.
+	ReadError string  `json:"why,omitempty"`
+	Clients   []Login `json:"clients"`
 }
 
-// Login is one account from one host.
+// Login counts the connections of one account from one host.
 type Login struct {
 	User        string `json:"user"`
 	Host        string `json:"host"` // without the port

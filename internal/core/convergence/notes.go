@@ -9,18 +9,18 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Note is one setting of a host and what it means when the primary moves.
+// Note explains how one setting of a host affects clients when the primary changes.
 type Note struct {
 	Node    cluster.NodeName `json:"node"`
-	Setting string           `json:"setting"` // its whole name
+	Setting string           `json:"setting"` // the full name
 	Value   string           `json:"value"`
-	Means   string           `json:"means"`
-	// Mend is what would be better; empty: nothing.
-	Mend string `json:"mend,omitempty"`
+	Effect  string           `json:"means"`
+	// Recommendation suggests a better value. It is empty if no change is needed.
+	Recommendation string `json:"mend,omitempty"`
 }
 
-// Notes says what the settings of a host mean for a move, one after the other.
-func Notes(h Host) []Note {
+// ExplainSettings returns a note for each setting of the host that affects a change of primary.
+func ExplainSettings(h Host) []Note {
 	var all []Note
 	seen := map[string]bool{}
 	for _, p := range h.Paths {
@@ -32,39 +32,39 @@ func Notes(h Host) []Note {
 			continue // two addresses on one interface
 		}
 		seen[family+p.Interface] = true
-		for _, name := range slices.Sorted(maps.Keys(p.Settings)) {
-			means, mend := ofInterface(p, name, p.Settings[name])
-			if means == "" {
+		for _, name := range slices.Sorted(maps.Keys(p.Sysctls)) {
+			effect, fix := explainInterfaceSetting(p, name, p.Sysctls[name])
+			if effect == "" {
 				continue
 			}
 			of := "conf"
-			if neighbourTable(name) {
+			if isNeighbourSetting(name) {
 				of = "neigh"
 			}
 			all = append(all, Note{Node: h.Node, Setting: fmt.Sprintf("net.%s.%s.%s.%s", family, of, p.Interface, name),
-				Value: fmt.Sprint(p.Settings[name]), Means: means, Mend: mend})
+				Value: fmt.Sprint(p.Sysctls[name]), Effect: effect, Recommendation: fix})
 		}
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(h.TCP)) {
-		if means, mend := ofTCP(h.TCP, name); means != "" {
+		if effect, fix := explainTCPSetting(h.TCP, name); effect != "" {
 			all = append(all, Note{Node: h.Node, Setting: "net.ipv4." + name,
-				Value: fmt.Sprint(h.TCP[name]), Means: means, Mend: mend})
+				Value: fmt.Sprint(h.TCP[name]), Effect: effect, Recommendation: fix})
 		}
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(h.Conntrack)) {
-		if means, mend := ofConntrack(h, name); means != "" {
+		if effect, fix := explainConntrackSetting(h, name); effect != "" {
 			all = append(all, Note{Node: h.Node, Setting: "net.netfilter." + name,
-				Value: fmt.Sprint(h.Conntrack[name]), Means: means, Mend: mend})
+				Value: fmt.Sprint(h.Conntrack[name]), Effect: effect, Recommendation: fix})
 		}
 	}
 
-	return append(all, ofServer(h)...)
+	return append(all, explainServerLimits(h)...)
 }
 
-// neighbourTable reports whether a setting is one of the neighbour table's.
-func neighbourTable(name string) bool {
+// isNeighbourSetting reports whether a setting belongs to the kernel's neighbour table.
+func isNeighbourSetting(name string) bool {
 	switch name {
 	case "base_reachable_time_ms", "delay_first_probe_time", "ucast_solicit",
 		"retrans_time_ms", "gc_stale_time", "locktime":
@@ -73,140 +73,140 @@ func neighbourTable(name string) bool {
 	return false
 }
 
-// NeighbourNames are the settings of the neighbour table that matter for a move.
-func NeighbourNames() []string {
+// NeighbourSettingNames returns the neighbour table settings that affect the move of a VIP.
+func NeighbourSettingNames() []string {
 	return []string{"base_reachable_time_ms", "delay_first_probe_time", "gc_stale_time", "locktime",
 		"retrans_time_ms", "ucast_solicit"}
 }
 
-// ofInterface says what a setting of an interface means. What a host does as the
-// address's owner and what it does as its neighbour are different things; every data
-// node is both in turn.
-func ofInterface(p Path, name string, v int64) (means, mend string) {
+// explainInterfaceSetting describes the effect of a network interface setting. A setting can affect
+// the host as the owner of a VIP or as a neighbour of the owner. Every data node has both roles at
+// different times.
+func explainInterfaceSetting(p AddressPath, name string, v int64) (effect, fix string) {
 	switch name {
 	case "arp_accept":
 		if v == 0 {
-			return "as a neighbour, an announcement changes an entry that it has, and makes none that it has not: nothing is lost, it asks when it needs one", ""
+			return "as a neighbour, it updates existing ARP entries from announcements but creates no new ones; this is harmless, because it sends an ARP request when needed", ""
 		}
-		return "as a neighbour, an announcement also makes an entry that was not there: it need not ask", ""
+		return "as a neighbour, it also creates new ARP entries from announcements, so it needs no ARP request", ""
 
 	case "drop_gratuitous_arp":
 		if v != 0 {
-			return "as a neighbour, it ignores the announcements of a new primary: it goes on with the old one's link-layer address for " + staleText(p.Settings), "set it to 0"
+			return "as a neighbour, it ignores the announcements of a new primary and keeps using the old primary's MAC address for " + describeStaleTime(p.Sysctls), "set it to 0"
 		}
-		return "as a neighbour, it heeds announcements", ""
+		return "as a neighbour, it accepts announcements", ""
 
 	case "drop_unsolicited_na":
 		if v != 0 {
-			return "as a neighbour, it ignores the advertisements of a new primary: it goes on with the old one's link-layer address for " + staleText(p.Settings), "set it to 0"
+			return "as a neighbour, it ignores the advertisements of a new primary and keeps using the old primary's MAC address for " + describeStaleTime(p.Sysctls), "set it to 0"
 		}
-		return "as a neighbour, it heeds advertisements", ""
+		return "as a neighbour, it accepts advertisements", ""
 
 	case "arp_announce":
 		if v < 2 {
-			return "what it asks for itself from the address says \"tell the address\": a late one of an old primary leads its neighbours back to it", "set it to 2"
+			return "its ARP requests can use the VIP as the sender address, so a late request from an old primary points its neighbours back to it", "set it to 2"
 		}
-		return "what it asks for itself names its own address, never the one that moves", ""
+		return "its ARP requests use its own address as the sender, never the VIP", ""
 
 	case "arp_ignore":
 		switch {
 		case v == 8:
-			return "it answers nobody who asks for its addresses", "set it to at most 2: nobody finds the address here"
+			return "it does not respond to any ARP request", "set it to at most 2; otherwise no host can reach the VIP here"
 		case p.Loopback && v == 0:
-			return "it answers here for the address on lo: neighbours may learn a way past the router, which no route takes back", "set it to 1, if only routers are to lead there"
+			return "it responds to ARP for the VIP on lo, so neighbours may bypass the router, and withdrawing the route does not undo that", "set it to 1 if the VIP should be reachable only through routers"
 		case p.Loopback:
-			return "it does not answer here for the address on lo: only routers lead there", ""
+			return "it does not respond to ARP for the VIP on lo, so the VIP is reachable only through routers", ""
 		case v == 0:
-			return "it answers for the address on every interface: where two of them are in one network, neighbours may learn the wrong one", ""
+			return "it responds to ARP for the VIP on every interface; if two interfaces share a network, neighbours may learn the wrong one", ""
 		}
-		return "it answers for the address on its own interface", ""
+		return "it responds to ARP for the VIP only on the VIP's interface", ""
 
 	case "arp_notify":
-		return "the kernel announces nothing when an address is added, whatever this says: Baton does, and repeats it", ""
+		return "regardless of this setting, the kernel does not announce an added address; Baton sends and repeats the announcement", ""
 	case "ndisc_notify":
-		return "the kernel announces nothing when an address is added without duplicate detection, whatever this says: Baton does", ""
+		return "regardless of this setting, the kernel does not announce an address added without duplicate detection; Baton announces it", ""
 	case "rp_filter":
 		switch v {
 		case 0:
-			return "packets are taken on any interface", ""
+			return "packets are accepted on any interface", ""
 		case 1:
-			return "strict: a client whose packets come in on another interface than the answer would leave by is not heard",
-				"set it to 2 where there are two uplinks or a service network"
+			return "strict: a client's packets are dropped if they arrive on a different interface than the response would use",
+				"set it to 2 if the host has two uplinks or a service network"
 		}
-		return "loose: packets are taken if there is any way back", ""
+		return "loose: packets are accepted if there is any route back to the sender", ""
 
 	case "promote_secondaries":
-		return "Baton's addresses are /32 and do not depend on it", ""
+		return "Baton's VIPs are /32 and do not depend on this setting", ""
 	}
 
-	return ofNeighbourTable(p, name, v)
+	return explainNeighbourSetting(p, name, v)
 }
 
-func ofNeighbourTable(p Path, name string, v int64) (means, mend string) {
+func explainNeighbourSetting(p AddressPath, name string, v int64) (effect, fix string) {
 	switch name {
 	case "base_reachable_time_ms":
-		if least, most, known := Stale(p.Settings); known {
-			return fmt.Sprintf("as a neighbour that no announcement reaches, it would find out by itself after %s to %s",
+		if least, most, known := StaleEntryDuration(p.Sysctls); known {
+			return fmt.Sprintf("as a neighbour that misses the announcement, it would detect the move after %s to %s",
 				least.Round(time.Second), most.Round(time.Second)), ""
 		}
 	case "gc_stale_time":
-		return fmt.Sprintf("an entry that nobody uses may be forgotten after %ds; until then it is checked when it is used",
+		return fmt.Sprintf("an unused entry may be removed after %ds; until then it is verified on use",
 			v), ""
 	case "locktime":
 		if !p.Address.Is6() && v > 0 {
-			return fmt.Sprintf("an entry that changed less than %s ago heeds an announcement only if it is a request, or a reply to the sender itself: Baton sends both", time.Duration(v)*time.Second/100), ""
+			return fmt.Sprintf("an entry that changed less than %s ago is updated only by an ARP request, or by a reply addressed to the sender; Baton sends both", time.Duration(v)*time.Second/100), ""
 		}
 	}
 	return "", ""
 }
 
-func staleText(s Settings) string {
-	least, most, known := Stale(s)
+func describeStaleTime(s Sysctls) string {
+	least, most, known := StaleEntryDuration(s)
 	if !known {
-		return "a time that is not known"
+		return "an unknown time"
 	}
 	return fmt.Sprintf("%s to %s", least.Round(time.Second), most.Round(time.Second))
 }
 
-func ofTCP(s Settings, name string) (means, mend string) {
+func explainTCPSetting(s Sysctls, name string) (effect, fix string) {
 	switch name {
 	case "tcp_keepalive_time":
-		if ends, ok := KeepaliveEnds(s); ok {
-			return fmt.Sprintf("an idle connection that asks at all (SO_KEEPALIVE) and has not set its own times ends %s after the other side is gone", ends), ""
+		if ends, ok := KeepaliveTimeout(s); ok {
+			return fmt.Sprintf("an idle connection with SO_KEEPALIVE and default timers is closed %s after its peer fails", ends), ""
 		}
 	case "tcp_retries2":
-		if ends, ok := RetriesEnd(s); ok {
-			return fmt.Sprintf("a connection that has sent something to a host that is gone ends after %s at the least, if no reset reaches it and it has not set TCP_USER_TIMEOUT, which nobody but its program can see", ends.Round(time.Second)), ""
+		if ends, ok := RetransmissionTimeout(s); ok {
+			return fmt.Sprintf("a connection with unacknowledged data to a failed host is closed after at least %s, unless it receives a reset or sets TCP_USER_TIMEOUT, which only its own program can see", ends.Round(time.Second)), ""
 		}
 	case "tcp_syn_retries":
-		return "a connect that meets silence is tried again after 1, 3, 7 … seconds; one that meets the gate is refused at once", ""
+		return "a connection attempt without a response is retried after 1, 3, 7 … seconds; the gate refuses an attempt immediately", ""
 	}
 	return "", ""
 }
 
-func ofConntrack(h Host, name string) (means, mend string) {
+func explainConntrackSetting(h Host, name string) (effect, fix string) {
 	v := h.Conntrack[name]
 	switch name {
 	case "nf_conntrack_tcp_timeout_established":
-		means = fmt.Sprintf("this host's own firewall forgets an idle connection after %s: what comes later is not taken for part of it", time.Duration(v)*time.Second)
+		effect = fmt.Sprintf("this host's firewall stops tracking an idle connection after %s, and does not associate later packets with it", time.Duration(v)*time.Second)
 		if idle, ok := h.TCP["tcp_keepalive_time"]; ok && v < idle {
-			return means, fmt.Sprintf("set it above tcp_keepalive_time (%ds), or pooled connections hang without a switch", idle)
+			return effect, fmt.Sprintf("set it above tcp_keepalive_time (%ds), or pooled connections can hang even without a failover", idle)
 		}
-		return means, ""
+		return effect, ""
 
 	case "nf_conntrack_tcp_timeout_unacknowledged":
-		return fmt.Sprintf("a connection with something unanswered is forgotten after %s", time.Duration(v)*time.Second), ""
+		return fmt.Sprintf("a connection with unacknowledged data is no longer tracked after %s", time.Duration(v)*time.Second), ""
 	case "nf_conntrack_tcp_be_liberal":
 		if v == 0 {
-			return "out-of-window segments count as invalid: of the packets of a tickle one passes all the same", ""
+			return "out-of-window segments count as invalid, but one of the tickle ACK packets still passes", ""
 		}
 		return "out-of-window segments pass", ""
 
 	case "nf_conntrack_tcp_loose":
 		if v == 0 {
-			return "connections that were begun elsewhere are invalid here: where the firewall drops those, the answer to a tickle does not arrive", "set it to 1 if the firewall drops what is invalid"
+			return "connections that were opened to another host count as invalid here; if the firewall drops those, the response to a tickle ACK is lost", "set it to 1 if the firewall drops invalid packets"
 		}
-		return "connections that were begun elsewhere are taken up: the answer to a tickle arrives", ""
+		return "connections that were opened to another host are tracked here, so the response to a tickle ACK arrives", ""
 	}
 	return "", ""
 }

@@ -5,56 +5,56 @@ import (
 	"time"
 )
 
-// longWait is above what a server should let a connection sleep that its client may
-// have forgotten: it holds a slot and, in a transaction, locks.
-const longWait = 28800
+// maxWaitTimeoutSeconds is the highest recommended wait_timeout. An abandoned connection occupies a
+// slot and, within a transaction, holds locks.
+const maxWaitTimeoutSeconds = 28800
 
-// ofServer says what the limits of a database server mean for a move.
-func ofServer(h Host) (all []Note) {
-	s := h.Server
+// explainServerLimits describes how a server's connection settings affect a change of primary.
+func explainServerLimits(h Host) (all []Note) {
+	s := h.ServerLimits
 	if s == nil {
 		return nil
 	}
-	say := func(name string, v *int64, means, mend string) {
+	addNote := func(name string, v *int64, effect, fix string) {
 		if v != nil {
-			all = append(all, Note{Node: h.Node, Setting: "@@" + name, Value: fmt.Sprint(*v), Means: means, Mend: mend})
+			all = append(all, Note{Node: h.Node, Setting: "@@" + name, Value: fmt.Sprint(*v), Effect: effect, Recommendation: fix})
 		}
 	}
 
-	mend := ""
-	if s.Wait != nil && *s.Wait > longWait {
-		mend = "set it to what the longest pause of a pool is, 28800 at most"
+	fix := ""
+	if s.Wait != nil && *s.Wait > maxWaitTimeoutSeconds {
+		fix = "set it to the longest idle time of your connection pools, at most 28800"
 	}
-	say("wait_timeout", s.Wait, fmt.Sprintf("the server ends a connection that has been idle for %s: pools must use or check theirs before that, or meet the same error as in a switch", seconds(s.Wait)), mend)
-	say("interactive_timeout", s.Interactive, fmt.Sprintf("the same for interactive clients: %s", seconds(s.Interactive)),
+	addNote("wait_timeout", s.Wait, fmt.Sprintf("the server closes a connection that has been idle for %s; pools must use or check their connections sooner, or they get the same error as in a failover", formatSeconds(s.Wait)), fix)
+	addNote("interactive_timeout", s.Interactive, fmt.Sprintf("the server closes an interactive connection that has been idle for %s", formatSeconds(s.Interactive)),
 		"")
-	say("net_read_timeout", s.NetRead, fmt.Sprintf(
-		"a client that goes silent in the middle of a statement holds its session, and a planned switch's drain, for %s",
-		seconds(s.NetRead)), "")
-	say("net_write_timeout", s.NetWrite, fmt.Sprintf(
-		"a client that takes no more of its result holds its session, and a planned switch's drain, for %s",
-		seconds(s.NetWrite)), "")
-	say("connect_timeout", s.Connect, fmt.Sprintf(
-		"a connect that goes no further holds a slot for %s", seconds(s.Connect)), "")
-	mend = ""
-	if s.BackLog != nil && h.Clients != nil && int64(h.Clients.Connections) > *s.BackLog {
-		mend = fmt.Sprintf("set it to more than %d: that many clients come back at once after a switch, and each that finds no room waits a second", h.Clients.Connections)
+	addNote("net_read_timeout", s.NetRead, fmt.Sprintf(
+		"a client that stops sending in the middle of a statement keeps its session, and delays the drain of a switchover, for %s",
+		formatSeconds(s.NetRead)), "")
+	addNote("net_write_timeout", s.NetWrite, fmt.Sprintf(
+		"a client that stops reading its result keeps its session, and delays the drain of a switchover, for %s",
+		formatSeconds(s.NetWrite)), "")
+	addNote("connect_timeout", s.Connect, fmt.Sprintf(
+		"an incomplete login occupies a connection slot for %s", formatSeconds(s.Connect)), "")
+	fix = ""
+	if s.BackLog != nil && h.ClientConnections != nil && int64(h.ClientConnections.Connections) > *s.BackLog {
+		fix = fmt.Sprintf("set it to more than %d: that many clients reconnect at once after a failover or switchover, and each one that exceeds the queue waits a second", h.ClientConnections.Connections)
 	}
-	say("back_log", s.BackLog, "so many clients may come back at the same moment after a switch before one of them has to wait a second", mend)
+	addNote("back_log", s.BackLog, "this many clients can reconnect at once after a failover or switchover before one of them has to wait a second", fix)
 	if s.Keepalive != nil {
-		means := "sockets of clients ask whether the client is there as the kernel says (net.ipv4.tcp_keepalive_time)"
+		effect := "client sockets send keepalive probes according to the kernel's setting (net.ipv4.tcp_keepalive_time)"
 		if *s.Keepalive > 0 {
-			means = fmt.Sprintf("sockets of clients ask after %s of silence whether the client is there", seconds(s.Keepalive))
+			effect = fmt.Sprintf("client sockets send a keepalive probe after %s without traffic", formatSeconds(s.Keepalive))
 		}
-		say("tcp_keepalive_time", s.Keepalive, means, "")
+		addNote("tcp_keepalive_time", s.Keepalive, effect, "")
 	}
 
 	return all
 }
 
-func seconds(v *int64) string {
+func formatSeconds(v *int64) string {
 	if v == nil {
-		return "a time that is not known"
+		return "an unknown time"
 	}
 	return (time.Duration(*v) * time.Second).String()
 }

@@ -10,8 +10,8 @@ import (
 
 // Limits implements db.Looker. It asks over the connection of the read probe. What a
 // flavor does not have stays unknown.
-func (s *Server) Limits(ctx context.Context) (convergence.Server, error) {
-	var limits convergence.Server
+func (s *Server) Limits(ctx context.Context) (convergence.ServerLimits, error) {
+	var limits convergence.ServerLimits
 	err := s.Read.Use(ctx, func(l *Link) error {
 		variables, err := l.Query(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN
 			('wait_timeout', 'interactive_timeout', 'net_read_timeout', 'net_write_timeout', 'connect_timeout', 'back_log', 'tcp_keepalive_time')`)
@@ -25,7 +25,7 @@ func (s *Server) Limits(ctx context.Context) (convergence.Server, error) {
 			}
 		}
 
-		limits = convergence.Server{
+		limits = convergence.ServerLimits{
 			Wait: value["wait_timeout"], Interactive: value["interactive_timeout"], NetRead: value["net_read_timeout"],
 			NetWrite: value["net_write_timeout"],
 			Connect:  value["connect_timeout"], BackLog: value["back_log"], Keepalive: value["tcp_keepalive_time"],
@@ -40,7 +40,7 @@ func (s *Server) Limits(ctx context.Context) (convergence.Server, error) {
 		return nil
 	})
 	if err != nil {
-		return convergence.Server{}, fmt.Errorf("read what the server at %s does about connections: %w", s.Socket, err)
+		return convergence.ServerLimits{}, fmt.Errorf("read what the server at %s does about connections: %w", s.Socket, err)
 	}
 	return limits, nil
 }

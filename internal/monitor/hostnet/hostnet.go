@@ -62,9 +62,9 @@ func Look(self netip.Addr, addresses []Binding) (h convergence.Host) {
 		defer table.Close()
 	}
 
-	read := map[string]convergence.Settings{}
+	read := map[string]convergence.Sysctls{}
 	for _, b := range addresses {
-		p := convergence.Path{Address: b.Address, Why: "its routes cannot be read"}
+		p := convergence.AddressPath{Address: b.Address, ReadError: "its routes cannot be read"}
 		if err == nil {
 			p = path(table, b)
 		}
@@ -78,7 +78,7 @@ func Look(self netip.Addr, addresses []Binding) (h convergence.Host) {
 		}
 
 		if p.Interface != "" {
-			p.Settings = settingsOnce(&h, read, p.Interface, b.Address.Is6())
+			p.Sysctls = settingsOnce(&h, read, p.Interface, b.Address.Is6())
 		}
 		h.Paths = append(h.Paths, p)
 	}
@@ -103,7 +103,7 @@ func Look(self netip.Addr, addresses []Binding) (h convergence.Host) {
 
 // settingsOnce reads what matters of an interface, unless that was done for another
 // address on it.
-func settingsOnce(h *convergence.Host, known map[string]convergence.Settings, name string, v6 bool) convergence.Settings {
+func settingsOnce(h *convergence.Host, known map[string]convergence.Sysctls, name string, v6 bool) convergence.Sysctls {
 	family := familyOf(v6)
 	if s, done := known[family+name]; done {
 		return s
@@ -142,25 +142,25 @@ func interfaceOf(self netip.Addr) (string, error) {
 }
 
 // path asks the kernel how it would get to an address.
-func path(table *netlink.Handle, b Binding) convergence.Path {
+func path(table *netlink.Handle, b Binding) convergence.AddressPath {
 	a := b.Address
-	p := convergence.Path{Address: a, Interface: b.Interface}
+	p := convergence.AddressPath{Address: a, Interface: b.Interface}
 	routes, err := table.RouteGet(a.AsSlice())
 	if err != nil || len(routes) == 0 {
-		if p.Why = "this host has no route to it"; err != nil && !errors.Is(err, unix.ENETUNREACH) &&
+		if p.ReadError = "this host has no route to it"; err != nil && !errors.Is(err, unix.ENETUNREACH) &&
 			!errors.Is(err, unix.EHOSTUNREACH) {
-			p.Why = fmt.Sprintf("ask for the route to it: %v", err)
+			p.ReadError = fmt.Sprintf("ask for the route to it: %v", err)
 		}
 		return p
 	}
 
 	r := routes[0]
-	if p.Here = r.Type == unix.RTN_LOCAL; p.Here || p.Interface == "lo" {
+	if p.IsLocal = r.Type == unix.RTN_LOCAL; p.IsLocal || p.Interface == "lo" {
 		return p
 	}
 	link, err := table.LinkByIndex(r.LinkIndex)
 	if err != nil {
-		p.Why = fmt.Sprintf("look up the interface of the route to it: %v", err)
+		p.ReadError = fmt.Sprintf("look up the interface of the route to it: %v", err)
 		return p
 	}
 	p.Interface = link.Attrs().Name
@@ -174,7 +174,7 @@ func path(table *netlink.Handle, b Binding) convergence.Path {
 	}
 	entries, err := table.NeighList(r.LinkIndex, family)
 	if err != nil {
-		p.Why = fmt.Sprintf("list the neighbours on %s: %v", p.Interface, err)
+		p.ReadError = fmt.Sprintf("list the neighbours on %s: %v", p.Interface, err)
 		return p
 	}
 	for _, n := range entries {
@@ -199,8 +199,8 @@ func stateName(state int) string {
 
 // interfaceSettings reads what matters of an interface, each put together with that of
 // all interfaces.
-func interfaceSettings(name, family string, v6 bool) (s convergence.Settings, missing []string) {
-	s = convergence.Settings{}
+func interfaceSettings(name, family string, v6 bool) (s convergence.Sysctls, missing []string) {
+	s = convergence.Sysctls{}
 	for setting, how := range ofInterface(v6) {
 		of, err := readOne(family, "conf", name, setting)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -216,13 +216,13 @@ func interfaceSettings(name, family string, v6 bool) (s convergence.Settings, mi
 		s[setting] = of
 	}
 
-	neighbours, more := readAll(filepath.Join(family, "neigh", name), convergence.NeighbourNames()...)
+	neighbours, more := readAll(filepath.Join(family, "neigh", name), convergence.NeighbourSettingNames()...)
 	maps.Copy(s, neighbours)
 	return s, append(missing, more...)
 }
 
-func readAll(folder string, names ...string) (s convergence.Settings, missing []string) {
-	s = convergence.Settings{}
+func readAll(folder string, names ...string) (s convergence.Sysctls, missing []string) {
+	s = convergence.Sysctls{}
 	for _, n := range names {
 		switch v, err := readOne(folder, n); {
 		case err == nil:

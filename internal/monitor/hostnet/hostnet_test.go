@@ -79,27 +79,27 @@ func TestAHostIsReadAsItIsNow(t *testing.T) {
 	if len(h.Missing) > 0 {
 		t.Errorf("not read: %v", h.Missing)
 	}
-	want := []convergence.Path{
-		{Address: at("10.9.0.50"), Interface: "e0", Here: true},
+	want := []convergence.AddressPath{
+		{Address: at("10.9.0.50"), Interface: "e0", IsLocal: true},
 		{Address: at("10.9.0.51"), Interface: "e0", Entry: "permanent", MAC: "02:00:00:00:00:51"},
 		{Address: at("10.9.0.52"), Interface: "e0"},
 		{Address: at("10.8.0.1"), Interface: "e0", Gateway: at("10.9.0.254")},
 		{Address: at("fd09::50"), Interface: "e0"},
-		{Address: at("10.7.0.7"), Interface: "e0", Here: true, Loopback: true},
-		{Address: at("192.0.2.1"), Why: "this host has no route to it"},
+		{Address: at("10.7.0.7"), Interface: "e0", IsLocal: true, Loopback: true},
+		{Address: at("192.0.2.1"), ReadError: "this host has no route to it"},
 	}
-	if diff := cmp.Diff(want, h.Paths, cmpopts.IgnoreFields(convergence.Path{}, "Settings"),
+	if diff := cmp.Diff(want, h.Paths, cmpopts.IgnoreFields(convergence.AddressPath{}, "Settings"),
 		cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
 		t.Error(diff)
 	}
 	var neighbours []bool
 	for _, p := range h.Paths {
-		neighbours = append(neighbours, p.Neighbour())
+		neighbours = append(neighbours, p.IsNeighbour())
 	}
 	if diff := cmp.Diff([]bool{false, true, true, false, true, false, false}, neighbours); diff != "" {
 		t.Errorf("who is a neighbour: %s", diff)
 	}
-	v4, v6 := h.Paths[0].Settings, h.Paths[4].Settings
+	v4, v6 := h.Paths[0].Sysctls, h.Paths[4].Sysctls
 	for name, want := range map[string]int64{"arp_announce": 2, "arp_ignore": 1, "rp_filter": 2,
 		"base_reachable_time_ms": 4000, "ucast_solicit": 3} {
 		if got, ok := v4[name]; !ok || got != want {
@@ -118,8 +118,8 @@ func TestAHostIsReadAsItIsNow(t *testing.T) {
 	// Asked again, it is read again.
 	set(t, "ipv4/conf/all/arp_announce", "0")
 	if again := hostnet.Look(at("10.9.0.1"), []hostnet.Binding{
-		bound("10.9.0.50", "e0")}); again.Paths[0].Settings["arp_announce"] != 1 {
-		t.Errorf("after a change: %v", again.Paths[0].Settings)
+		bound("10.9.0.50", "e0")}); again.Paths[0].Sysctls["arp_announce"] != 1 {
+		t.Errorf("after a change: %v", again.Paths[0].Sysctls)
 	}
 }
 
@@ -127,13 +127,13 @@ func TestAnInterfaceThatIsNotThere(t *testing.T) {
 	inOwnNetwork(t)
 	h := hostnet.Look(netip.MustParseAddr("10.9.0.1"),
 		[]hostnet.Binding{{Address: netip.MustParseAddr("192.0.2.9"), Interface: "gone0"}})
-	if p := h.Paths[0]; p.Why == "" || len(p.Settings) > 0 {
+	if p := h.Paths[0]; p.ReadError == "" || len(p.Sysctls) > 0 {
 		t.Errorf("got %+v", p)
 	}
 	// Nor is the one of its own address.
 	h = hostnet.Look(netip.MustParseAddr("10.9.0.99"),
 		[]hostnet.Binding{{Address: netip.MustParseAddr("10.9.0.77"), Interface: "lo"}})
-	if len(h.Missing) != 1 || len(h.Paths[0].Settings) > 0 {
+	if len(h.Missing) != 1 || len(h.Paths[0].Sysctls) > 0 {
 		t.Errorf("got %+v", h)
 	}
 }

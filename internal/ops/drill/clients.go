@@ -15,14 +15,14 @@ import (
 type look struct {
 	began, ended time.Time
 	primary      cluster.NodeName
-	logins       []convergence.Logins
+	logins       []convergence.NodeLogins
 	own          convergence.Login // the drill's connections, as the servers list them
 	why          string            // it is not known
 }
 
 // at counts a client's connections to a server; known is false if that was not asked.
 func (l look) at(n cluster.NodeName, user, host string) (count int, known bool) {
-	i := slices.IndexFunc(l.logins, func(s convergence.Logins) bool { return s.Node == n && s.Why == "" })
+	i := slices.IndexFunc(l.logins, func(s convergence.NodeLogins) bool { return s.Node == n && s.ReadError == "" })
 	if i < 0 {
 		return 0, false
 	}
@@ -52,7 +52,7 @@ func clientsOf(before look, after []look, broken time.Time) (all []Client, why s
 				all = append(all, follow(Client{User: c.User, Host: c.Host, Before: count, After: count}, before, after, broken))
 			}
 		}
-		why = s.Why
+		why = s.ReadError
 	}
 	return all, why
 }

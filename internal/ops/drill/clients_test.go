@@ -12,7 +12,7 @@ func TestAClientIsBackWhenItIsWithTheNewPrimary(t *testing.T) {
 	broken := time.Unix(1000, 0)
 	// db1 was primary; db2 has had two connections of the one that reads all the time.
 	lookAt := func(after time.Duration, primary cluster.NodeName, on1, on2 int) look {
-		servers := []convergence.Logins{{Node: "db1", Clients: []convergence.Login{{User: "shop", Host: "web1", Connections: on1}}},
+		servers := []convergence.NodeLogins{{Node: "db1", Clients: []convergence.Login{{User: "shop", Host: "web1", Connections: on1}}},
 			{Node: "db2", Clients: []convergence.Login{{User: "shop", Host: "web1", Connections: on2}}}}
 		return look{began: broken.Add(after), ended: broken.Add(after), primary: primary, logins: servers}
 	}
@@ -47,7 +47,7 @@ func TestAClientIsBackWhenItIsWithTheNewPrimary(t *testing.T) {
 
 func TestTheDrillsOwnConnectionsAreNoClients(t *testing.T) {
 	own := convergence.Login{User: "shop", Host: "db1", Connections: 4}
-	before := look{primary: "db1", own: own, logins: []convergence.Logins{{Node: "db1", Clients: []convergence.Login{own}}}}
+	before := look{primary: "db1", own: own, logins: []convergence.NodeLogins{{Node: "db1", Clients: []convergence.Login{own}}}}
 	if all, why := clientsOf(before, nil, time.Time{}); len(all) > 0 || why != "" {
 		t.Errorf("got %+v, %s", all, why)
 	}

@@ -1,0 +1,184 @@
+// Package convergence estimates how long clients and network devices keep using a host that is no
+// longer the primary. The estimates are based on settings read from the nodes' hosts.
+//
+// It reads nothing itself; package hostnet and the agent do that. A value that could not be read is
+// reported as unknown, and a typical value is never presented as a measured one.
+package convergence
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// Host holds the network settings and state that an agent read from its host on request.
+type Host struct {
+	Node cluster.NodeName `json:"node"`
+	// ReadError explains why nothing could be read from the host. It is empty on success.
+	ReadError string `json:"why,omitempty"`
+
+	Paths []AddressPath `json:"paths,omitempty"` // one for each VIP
+	// TCP holds the kernel's TCP settings, such as tcp_keepalive_time.
+	TCP Sysctls `json:"tcp,omitempty"`
+	// Conntrack holds the nf_conntrack_* settings. It is nil if connection tracking is not loaded.
+	Conntrack         Sysctls            `json:"conntrack,omitempty"`
+	ServerLimits      *ServerLimits      `json:"server,omitempty"`  // nil for a witness, or if the server did not respond
+	ClientConnections *ClientConnections `json:"clients,omitempty"` // nil for a witness, or if they could not be listed
+	EndpointLatency   []EndpointLatency  `json:"calls,omitempty"`   // one for each endpoint of the host
+	// Missing lists what could not be read, with the reasons.
+	Missing []string `json:"missing,omitempty"`
+}
+
+// Sysctls maps the last component of a kernel setting's name to its value. A setting is absent if
+// it could not be read or the kernel does not have it.
+type Sysctls map[string]int64
+
+// AddressPath describes how a host would reach one of the cluster's VIPs.
+type AddressPath struct {
+	Address netip.Addr `json:"address"`
+	// Interface is the interface that has the VIP, or through which the host would reach it.
+	Interface string `json:"interface,omitempty"`
+	IsLocal   bool   `json:"here,omitempty"` // the VIP is bound on this host
+	// Loopback is true if the VIP is bound on lo. Interface is then the interface of the node's own
+	// address, on which neighbours would send ARP requests.
+	Loopback bool `json:"loopback,omitempty"`
+	// Gateway is the next hop to the VIP. It is unset if the host is a direct neighbour.
+	Gateway netip.Addr `json:"gateway,omitzero"`
+	// Entry is the state of the VIP's entry in the neighbour table, or empty if there is no entry.
+	Entry string `json:"entry,omitempty"`
+	MAC   string `json:"mac,omitempty"`
+	// Sysctls are the effective settings of the interface for the VIP's address family, combined
+	// with conf/all as the kernel does.
+	Sysctls Sysctls `json:"settings,omitempty"`
+	// ReadError explains why the path could not be determined.
+	ReadError string `json:"why,omitempty"`
+}
+
+// IsNeighbour reports whether the host would resolve the VIP directly with ARP or neighbour
+// discovery.
+func (p AddressPath) IsNeighbour() bool {
+	return p.ReadError == "" && !p.IsLocal && !p.Gateway.IsValid() && p.Interface != "" && !p.Loopback
+}
+
+// ServerLimits holds a database server's connection settings.
+type ServerLimits struct {
+	// The connection timeouts in seconds, and back_log. A field is nil if the server has no such
+	// setting.
+	Wait        *int64 `json:"wait_timeout_s,omitempty"`
+	Interactive *int64 `json:"interactive_timeout_s,omitempty"`
+	NetRead     *int64 `json:"net_read_timeout_s,omitempty"`
+	NetWrite    *int64 `json:"net_write_timeout_s,omitempty"`
+	Connect     *int64 `json:"connect_timeout_s,omitempty"`
+	BackLog     *int64 `json:"back_log,omitempty"`
+	// Keepalive is the server's own TCP keepalive time in seconds. It is 0 if the kernel's value
+	// applies, and nil if the server has no such setting.
+	Keepalive *int64 `json:"tcp_keepalive_time_s,omitempty"`
+	// AckWait is the average time that commits have waited for an acknowledgement since the server
+	// started, in microseconds. It is nil if commits do not wait or the server does not report it.
+	AckWait *int64 `json:"ack_wait_us,omitempty"`
+}
+
+// ClientConnections summarizes the kernel's state of a server's client connections.
+type ClientConnections struct {
+	Connections int `json:"connections"`
+	// WithKeepalive counts the connections with a running keepalive timer. WithOtherTimer counts
+	// those on which another timer hides the keepalive state. WithoutTimer counts those with no
+	// timer, on which the server cannot detect a failed client.
+	WithKeepalive  int `json:"kept"`
+	WithOtherTimer int `json:"busy"`
+	WithoutTimer   int `json:"unwatched"`
+	// Longest is the longest remaining time of a keepalive timer, in milliseconds.
+	Longest int64 `json:"longest_ms"`
+	// ClientProbes describes the keepalive probes that the clients send.
+	ClientProbes *KeepaliveStats `json:"heard,omitempty"`
+}
+
+// KeepaliveStats describes the keepalive probes observed on idle client connections.
+type KeepaliveStats struct {
+	// PeriodMillis is the length of the observation, in milliseconds.
+	PeriodMillis int64 `json:"over_ms"`
+	// Idle counts the connections that carried no data between two samples. Probed counts those
+	// among them whose client sent a keepalive probe.
+	Idle   int `json:"idle"`
+	Probed int `json:"probed"`
+	// IntervalMillis is the longest observed time between two probes, in milliseconds, at the
+	// resolution of the samples. It is 0 if no connection was probed twice.
+	IntervalMillis int64 `json:"every_ms,omitempty"`
+}
+
+// EndpointLatency holds the durations of one endpoint's calls since the agent started.
+type EndpointLatency struct {
+	Endpoint string       `json:"endpoint"`
+	Kind     string       `json:"kind"`
+	Set      Distribution `json:"set"`
+	Observe  Distribution `json:"observe"`
+}
+
+// Distribution summarizes the durations of many calls.
+type Distribution struct {
+	Count  int64 `json:"count"`
+	Failed int64 `json:"failed,omitempty"` // failed calls, which are included in the other figures
+	Median int64 `json:"median_us"`        // in microseconds, accurate to 10 %
+	Worst  int64 `json:"worst_us"`
+	Sum    int64 `json:"sum_us"`
+}
+
+// StaleEntryDuration returns how long a Linux host keeps sending to an outdated neighbour table
+// entry if it receives no announcement. The entry stays valid for 0.5 to 1.5 times
+// base_reachable_time. The host then waits for delay_first_probe_time and sends ucast_solicit
+// probes, one every retrans_time, before it broadcasts. See RFC 4861, sections 6.3.2 and 7.3.3.
+func StaleEntryDuration(s Sysctls) (least, most time.Duration, known bool) {
+	base, ok1 := s["base_reachable_time_ms"]
+	first, ok2 := s["delay_first_probe_time"]
+	asks, ok3 := s["ucast_solicit"]
+	apart, ok4 := s["retrans_time_ms"]
+	if !ok1 || !ok2 || !ok3 || !ok4 {
+		return 0, 0, false
+	}
+	rest := time.Duration(first)*time.Second + time.Duration(asks*apart)*time.Millisecond
+	return time.Duration(base/2)*time.Millisecond + rest, time.Duration(base*3/2)*time.Millisecond + rest, true
+}
+
+// AcceptsAnnouncements reports whether a host immediately updates an existing entry from a
+// gratuitous ARP or an unsolicited neighbour advertisement.
+func AcceptsAnnouncements(s Sysctls, v6 bool) (heeds, known bool) {
+	name := "drop_gratuitous_arp"
+	if v6 {
+		name = "drop_unsolicited_na"
+	}
+	drops, known := s[name]
+	return drops == 0, known
+}
+
+// KeepaliveTimeout returns the time after which the kernel closes an idle connection with
+// SO_KEEPALIVE whose peer has failed.
+func KeepaliveTimeout(s Sysctls) (time.Duration, bool) {
+	idle, ok1 := s["tcp_keepalive_time"]
+	apart, ok2 := s["tcp_keepalive_intvl"]
+	probes, ok3 := s["tcp_keepalive_probes"]
+	return time.Duration(idle+apart*probes) * time.Second, ok1 && ok2 && ok3
+}
+
+// The limits of the Linux retransmission timeout, which doubles with each retry (TCP_RTO_MIN and
+// TCP_RTO_MAX in include/net/tcp.h).
+const (
+	rtoMin = 200 * time.Millisecond
+	rtoMax = 120 * time.Second
+)
+
+// RetransmissionTimeout returns the minimum time after which the kernel closes a connection whose
+// data is not acknowledged. It is computed from tcp_retries2, as in the kernel's ip-sysctl.rst.
+func RetransmissionTimeout(s Sysctls) (time.Duration, bool) {
+	n, ok := s["tcp_retries2"]
+	if !ok || n < 0 {
+		return 0, false
+	}
+	var all time.Duration
+	wait := rtoMin
+	for range min(n, 1000) + 1 {
+		all += min(wait, rtoMax)
+		wait = min(2*wait, rtoMax)
+	}
+	return all, true
+}

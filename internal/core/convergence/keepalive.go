@@ -1,0 +1,121 @@
+package convergence
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// ConnCounters holds the kernel's TCP counters for one client connection.
+type ConnCounters struct {
+	Client     netip.AddrPort
+	SegmentsIn uint32 // all received segments
+	DataIn     uint32 // received and sent segments that carried data
+	DataOut    uint32
+	// AckAge is the time since the kernel last accepted an acknowledgement.
+	AckAge time.Duration
+}
+
+// KeepaliveDetector detects which clients send TCP keepalive probes, from periodic samples of their
+// connections' counters. A probe carries no data and acknowledges nothing new, so the kernel counts
+// the segment without accepting an acknowledgement. The response to the server's own probe is
+// accepted as an acknowledgement, which distinguishes the two.
+//
+// The zero value is ready to use. It tracks at most maxTrackedConns connections and ignores the
+// rest.
+type KeepaliveDetector struct {
+	began, at cluster.Instant
+	last      map[netip.AddrPort]trackedConn
+	stats     KeepaliveStats
+}
+
+type trackedConn struct {
+	ConnCounters
+	idle, probed bool            // already counted in the statistics
+	probedAt     cluster.Instant // time of the last probe; 0 if none was seen
+}
+
+// maxTrackedConns is the maximum number of connections that a KeepaliveDetector tracks.
+const maxTrackedConns = 2000
+
+// ackAgeTolerance is the allowed difference between the kernel's timestamps and the sample times.
+const ackAgeTolerance = 100 * time.Millisecond
+
+// Observe records the counters of all connections at now.
+func (p *KeepaliveDetector) Observe(now cluster.Instant, all []ConnCounters) {
+	if p.at == 0 {
+		p.began = now
+	}
+	next := make(map[netip.AddrPort]trackedConn, min(len(all), maxTrackedConns))
+	for _, c := range all {
+		if len(next) >= maxTrackedConns {
+			break
+		}
+		h := trackedConn{ConnCounters: c}
+		if before, known := p.last[c.Client]; known && p.at != 0 {
+			h = p.compare(before, c, now)
+		}
+		next[c.Client] = h
+	}
+	p.last, p.at = next, now
+}
+
+// compare classifies the traffic on one connection since the previous sample.
+func (p *KeepaliveDetector) compare(before trackedConn, c ConnCounters, now cluster.Instant) trackedConn {
+	h := before
+	h.ConnCounters = c
+	if c.DataIn != before.DataIn || c.DataOut != before.DataOut || c.SegmentsIn < before.SegmentsIn {
+		h.probedAt = 0 // the connection was used, or a new one reuses the port
+		return h
+	}
+	if !h.idle {
+		h.idle = true
+		p.stats.Idle++
+	}
+	if c.SegmentsIn == before.SegmentsIn || c.AckAge <= now.Sub(p.at)+ackAgeTolerance {
+		return h
+	}
+	if !h.probed {
+		h.probed = true
+		p.stats.Probed++
+	}
+	if h.probedAt != 0 {
+		p.stats.IntervalMillis = max(p.stats.IntervalMillis, now.Sub(h.probedAt).Milliseconds())
+	}
+	h.probedAt = now
+	return h
+}
+
+// Stats returns the collected statistics, or nil before the second sample.
+func (p *KeepaliveDetector) Stats() *KeepaliveStats {
+	if p.at <= p.began {
+		return nil
+	}
+	h := p.stats
+	h.PeriodMillis = p.at.Sub(p.began).Milliseconds()
+	return &h
+}
+
+// ConnTimer describes the kernel timer that runs for one client connection.
+type ConnTimer struct {
+	KeepaliveRunning, OtherTimerRunning bool  // which kind of timer is running
+	Expires                             int64 // time until the keepalive timer expires, in milliseconds
+}
+
+// SummarizeTimers counts the client connections by the kind of timer that runs for them.
+func SummarizeTimers(all []ConnTimer) ClientConnections {
+	c := ClientConnections{Connections: len(all)}
+	for _, w := range all {
+		switch {
+		case w.KeepaliveRunning:
+			c.WithKeepalive++
+			c.Longest = max(c.Longest, w.Expires)
+		case w.OtherTimerRunning:
+			c.WithOtherTimer++
+		default:
+			c.WithoutTimer++
+		}
+	}
+	return c
+}
