@@ -208,7 +208,7 @@ func (a *Agent) newLoop(m memory) *loop {
 	l.hooks = hooks.New(hooks.Options{Config: c, Timeline: a.recorder, Log: a.Log,
 		Answer: func(request, why string) { a.post(func(l *loop) { l.HooksSaid(request, why) }) },
 		Failed: func(which string) { a.post(func(l *loop) { l.Conditions.Put(cluster.HookFailed, which) }) }})
-	l.Hooks.Wanted = l.hooks.Delays()
+	l.Hooks.Configured = l.hooks.Delays()
 	l.notices = a.notices
 	die := interruptions{file: a.DieAt, log: a.Log}
 	l.lanes.perform, l.swapper.swap = die.around(l.lanes.perform), die.aroundSwap(l.swapper.swap)

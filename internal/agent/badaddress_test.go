@@ -184,17 +184,17 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 
 			// The term begins all the same: it waits for addresses for a while, and no longer.
 			w := l.World(l.senses(clock.Now()))
-			w.Record.Phase, w.PhaseAt = cluster.PhasePromoting, clock.Now()
+			w.Record.Phase, w.PhaseStartedAt = cluster.PhasePromoting, clock.Now()
 			w.Settings.PromoteStallTimeout = time.Second
-			w.Facts = map[cluster.NodeName]decide.Seen[cluster.Fact]{
+			w.Facts = map[cluster.NodeName]decide.Observed[cluster.Fact]{
 				"db1": {Value: cluster.Fact{Node: "db1", ServingEpoch: 5, MarkerAckedEpoch: 5,
 					Server: cluster.ServerFact{State: cluster.ServerUp}}, At: clock.Now(), Rev: 99}}
-			w.Lease, w.StoreSilent = lease.Watch{Holder: "db1", Epoch: 5, SeenAt: w.PhaseAt.Add(time.Second), Rev: 60}, false
-			if out := decide.Next(w, w.PhaseAt.Add(900*time.Millisecond)); out.Next != nil ||
+			w.Lease, w.StoreUnavailable = lease.Watch{Holder: "db1", Epoch: 5, SeenAt: w.PhaseStartedAt.Add(time.Second), Rev: 60}, false
+			if out := decide.Next(w, w.PhaseStartedAt.Add(900*time.Millisecond)); out.Next != nil ||
 				out.Why != cluster.AwaitingEndpoints {
 				t.Errorf("at first it comes to %+v", out)
 			}
-			if out := decide.Next(w, w.PhaseAt.Add(1100*time.Millisecond)); out.Next == nil ||
+			if out := decide.Next(w, w.PhaseStartedAt.Add(1100*time.Millisecond)); out.Next == nil ||
 				out.Next.Phase != cluster.PhaseSteady || out.Next.Primary != "db1" {
 				t.Errorf("then it comes to %+v", out)
 			}

@@ -160,15 +160,15 @@ func (a *Agent) RemoveNode(ctx context.Context, n cluster.NodeName, how api.Remo
 	if !ok || snap.World == nil {
 		return state, unavailable(errors.New("the agent has only just started and has not read the store yet"))
 	}
-	plan := decide.WithoutNode(*snap.World, n, a.voters(ctx, s, n), snap.WorldAt)
-	state.Means, state.Against = plan.Means, plan.Against
+	plan := decide.PlanRemoval(*snap.World, n, a.voters(ctx, s, n), snap.WorldAt)
+	state.Means, state.Against = plan.Means, plan.Objections
 	switch {
 	case plan.Refused != "":
 		return state, refused(http.StatusConflict, "", "%s", plan.Refused)
 	case how.DryRun:
 		return state, nil
-	case len(plan.Against) > 0 && !how.Force:
-		return state, refused(http.StatusConflict, "mend that first, or insist with --force", "%s", plan.Against[0])
+	case len(plan.Objections) > 0 && !how.Force:
+		return state, refused(http.StatusConflict, "mend that first, or insist with --force", "%s", plan.Objections[0])
 	}
 
 	if state.Waits = a.unsettled(ctx); state.Waits != "" {
@@ -222,8 +222,8 @@ func (a *Agent) removed(ctx context.Context, s *shared, state api.LeavingNode, h
 }
 
 // voters are those of the embedded store, with the member of a node.
-func (a *Agent) voters(ctx context.Context, s *shared, n cluster.NodeName) decide.Voters {
-	var v decide.Voters
+func (a *Agent) voters(ctx context.Context, s *shared, n cluster.NodeName) decide.StoreMembers {
+	var v decide.StoreMembers
 	if s.member == nil {
 		return v
 	}
@@ -235,12 +235,12 @@ func (a *Agent) voters(ctx context.Context, s *shared, n cluster.NodeName) decid
 		if m.State != api.MemberVoter {
 			continue
 		}
-		v.All++
+		v.Total++
 		if m.Error == "" {
-			v.Answer++
+			v.Responding++
 		}
 		if m.Node == n {
-			v.Member, v.Answers = true, m.Error == ""
+			v.IncludesNode, v.NodeResponds = true, m.Error == ""
 		}
 	}
 	return v
@@ -249,7 +249,7 @@ func (a *Agent) voters(ctx context.Context, s *shared, n cluster.NodeName) decid
 // The steps of a removal. Each says what is waited for; nothing if the next one may follow.
 
 func countedOn(_ context.Context, snap api.Snapshot, n cluster.NodeName, _ bool) (string, error) {
-	return decide.CountsOn(snap.Record, n), nil
+	return decide.WhyStillNeeded(snap.Record, n), nil
 }
 
 // isHeard reports whether a node's agent lives.

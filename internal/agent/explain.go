@@ -60,15 +60,15 @@ func planned(p *api.Plan) string {
 func wouldOf(e decide.Explanation) *api.Would {
 	r := e.World.Record
 	w := &api.Would{
-		Supposed: e.Supposed, Primary: r.Primary, Followers: r.CurrentAckQuorum().Members,
-		Changes: e.Now.Next != nil && e.World.RecordRev != 0, Reason: e.Now.Why, Detail: e.Now.Detail,
-		Failover: foreseen(e.Then), IfLost: foreseen(e.IfLost),
+		Supposed: e.RecordInferred, Primary: r.Primary, Followers: r.CurrentAckQuorum().Members,
+		Changes: e.Current.Next != nil && e.World.RecordRev != 0, Reason: e.Current.Why, Detail: e.Current.Detail,
+		Failover: foreseen(e.Election), IfLost: foreseen(e.IfPrimaryLost),
 	}
 
 	if w.IfLost != nil { // that the one that is lost is not chosen goes without saying
 		w.IfLost.Passed = slices.DeleteFunc(w.IfLost.Passed, func(a api.Alternative) bool { return a.Node == r.Primary })
 	}
-	if f := e.First; f != nil {
+	if f := e.Bootstrap; f != nil {
 		w.Begin = &api.Begin{Reason: f.Why, Detail: f.Detail}
 		if f.Next != nil {
 			w.Begin.Primary, w.Begin.Elects = f.Next.Primary, f.Next.Primary == ""
@@ -114,19 +114,19 @@ func rehearse(e decide.Explanation, in reconcile.Input, now cluster.Instant) []s
 
 	var steps []reconcile.Step
 	switch {
-	case e.Then != nil:
+	case e.Election != nil:
 		if w.Record.Primary != in.Self {
 			at(w.Record) // as it would have been all along
 		}
-		electing := *e.Now.Next
+		electing := *e.Current.Next
 		electing.Phase = cluster.PhaseElecting
 		steps = at(electing)
-		if e.Then.Next != nil {
-			steps = append(steps, at(*e.Then.Next)...)
+		if e.Election.Next != nil {
+			steps = append(steps, at(*e.Election.Next)...)
 		}
-	case e.First != nil && e.First.Next != nil:
-		steps = at(*e.First.Next)
-	case w.RecordRev != 0 && !e.Supposed:
+	case e.Bootstrap != nil && e.Bootstrap.Next != nil:
+		steps = at(*e.Bootstrap.Next)
+	case w.RecordRev != 0 && !e.RecordInferred:
 		steps = at(w.Record)
 	}
 
@@ -140,7 +140,7 @@ func rehearse(e decide.Explanation, in reconcile.Input, now cluster.Instant) []s
 // lacking is what is in the way of mode: active on this host.
 func (l *loop) lacking() []string {
 	all := slices.Clone(l.explained.lacks)
-	if same := (decide.World{Settings: l.Settings, Facts: l.Board.Facts}).SameServerID(l.Self); same != "" {
+	if same := (decide.World{Settings: l.Settings, Facts: l.Board.Facts}).DescribeDuplicateServerID(l.Self); same != "" {
 		all = append(all, same)
 	}
 	return all

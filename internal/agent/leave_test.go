@@ -64,9 +64,9 @@ func TestWhoLeavesHandsTheRoleOver(t *testing.T) {
 			l.hearing.heard(clock.Now())
 			l.Self, l.Board.Record, l.Board.RecordRev = "db1", tt.record, 9
 			l.Host.Bound, l.Host.Gate, l.Server.Replica.Started = tt.bound, tt.gate, tt.follows
-			l.Board.Requests = map[string]decide.Seen[cluster.Request]{}
+			l.Board.Requests = map[string]decide.Observed[cluster.Request]{}
 			if tt.there {
-				l.Board.Requests[asked] = decide.Seen[cluster.Request]{Value: cluster.Request{ID: asked, Refused: tt.refused}}
+				l.Board.Requests[asked] = decide.Observed[cluster.Request]{Value: cluster.Request{ID: asked, Refused: tt.refused}}
 			}
 			if d := departureOf(l, tt.asked, stopping); (d.ask != nil) != tt.asks || d.over != tt.over {
 				t.Errorf("%+v, want it to ask: %t, to be over: %t", d, tt.asks, tt.over)

@@ -157,7 +157,7 @@ func (l *loop) step(ctx context.Context) time.Duration {
 	}
 	l.situation.set(l.Board.Record, look.Input.Peers) // before any step begins that it has asked for
 	if l.delay != nil {
-		l.delay.allow(l.MaySlowWriters(look.World.StoreSilent))
+		l.delay.allow(l.MaySlowWriters(look.World.StoreUnavailable))
 	}
 	if l.Mode == cluster.ModeActive {
 		l.hooks.Ask(look.World, now)

@@ -208,7 +208,7 @@ func (a *Agent) dressed(b join.Bundle) join.Bundle {
 func (a *Agent) notesOn(ctx context.Context, c *config.Config, n config.Node, b join.Bundle, found config.Findings) []string {
 	s := c.Settings()
 	s.Nodes = append(s.Nodes, cluster.Node{Name: n.Name, Role: n.Role})
-	all := []string{decide.Losses(s)}
+	all := []string{decide.DescribeFaultTolerance(s)}
 	_, now := config.Load(c.File)
 	for _, f := range found {
 		known := slices.ContainsFunc(now, func(o config.Finding) bool { return o.What == f.What })

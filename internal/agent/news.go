@@ -58,14 +58,14 @@ func (l *loop) sawSnapshot(s store.Snapshot, now cluster.Instant) {
 	}
 
 	maps.DeleteFunc(l.Board.Facts, func(n cluster.NodeName,
-		_ decide.Seen[cluster.Fact]) bool {
+		_ decide.Observed[cluster.Fact]) bool {
 		return s.Facts[n].Rev == 0
 	})
 	maps.DeleteFunc(l.Board.Views, func(n cluster.NodeName,
-		_ decide.Seen[cluster.View]) bool {
+		_ decide.Observed[cluster.View]) bool {
 		return s.Views[n].Rev == 0
 	})
-	maps.DeleteFunc(l.Board.Requests, func(id string, _ decide.Seen[cluster.Request]) bool {
+	maps.DeleteFunc(l.Board.Requests, func(id string, _ decide.Observed[cluster.Request]) bool {
 		return s.Requests[id].Rev == 0
 	})
 }

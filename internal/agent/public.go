@@ -63,10 +63,10 @@ func (w *window) Switches() []api.LastSwitch {
 func unwell(in reconcile.Input, w decide.World) string {
 	self, _ := in.Settings.Node(in.Self)
 	switch {
-	case w.StoreSilent:
+	case w.StoreUnavailable:
 		return "the store does not answer this node"
-	case w.Unreadable != "":
-		return "what the store holds cannot be read: " + w.Unreadable
+	case w.DecodeError != "":
+		return "what the store holds cannot be read: " + w.DecodeError
 	case self.Role == cluster.DataRole && in.Own.Server.State != cluster.ServerUp:
 		return "the server is " + cmp.Or(string(in.Own.Server.State), "not known")
 	}

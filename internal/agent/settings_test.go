@@ -13,9 +13,9 @@ import (
 
 func TestAgentsAreReplacedOneAfterTheOtherAndThePrimarysLast(t *testing.T) {
 	const since = cluster.Instant(time.Hour)
-	type facts map[cluster.NodeName]decide.Seen[cluster.Fact]
-	runs := func(version int, seen time.Duration) decide.Seen[cluster.Fact] {
-		return decide.Seen[cluster.Fact]{At: since.Add(seen),
+	type facts map[cluster.NodeName]decide.Observed[cluster.Fact]
+	runs := func(version int, seen time.Duration) decide.Observed[cluster.Fact] {
+		return decide.Observed[cluster.Fact]{At: since.Add(seen),
 			Value: cluster.Fact{SettingsVersion: version, Server: cluster.ServerFact{State: cluster.ServerUp}}}
 	}
 	begun := runs(7, 0)
@@ -74,11 +74,11 @@ func TestOneRefusalKeepsNewSettingsFromCounting(t *testing.T) {
 // comes from another cluster brings its own to nobody.
 func TestWhoseSettingsCountWhereTheStoreHasOlderOnes(t *testing.T) {
 	now := cluster.Instant(time.Hour)
-	fact := func(version int, seen time.Duration) decide.Seen[cluster.Fact] {
-		return decide.Seen[cluster.Fact]{At: now.Add(-seen), Value: cluster.Fact{SettingsVersion: version}}
+	fact := func(version int, seen time.Duration) decide.Observed[cluster.Fact] {
+		return decide.Observed[cluster.Fact]{At: now.Add(-seen), Value: cluster.Fact{SettingsVersion: version}}
 	}
 	for name, tt := range map[string]struct {
-		db2, db3 decide.Seen[cluster.Fact]
+		db2, db3 decide.Observed[cluster.Fact]
 		want     share
 	}{
 		"all have them":      {fact(7, 0), fact(7, 0), byMost},
@@ -89,7 +89,7 @@ func TestWhoseSettingsCountWhereTheStoreHasOlderOnes(t *testing.T) {
 	} {
 		l := &loop{Node: node.Node{Self: "db1", Board: node.NewBoard(), Settings: cluster.Settings{Nodes: []cluster.Node{
 			{Name: "db1"}, {Name: "db2"}, {Name: "db3"}}}}}
-		l.Board.Facts = map[cluster.NodeName]decide.Seen[cluster.Fact]{"db1": fact(7, 0), "db2": tt.db2, "db3": tt.db3}
+		l.Board.Facts = map[cluster.NodeName]decide.Observed[cluster.Fact]{"db1": fact(7, 0), "db2": tt.db2, "db3": tt.db3}
 		if got := l.runWith(7, now); got != tt.want {
 			t.Errorf("%s: %d, want %d", name, got, tt.want)
 		}

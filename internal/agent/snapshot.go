@@ -28,7 +28,7 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 	}
 
 	s.Store = l.storeLooks
-	s.Store.Silent = w.StoreSilent
+	s.Store.Silent = w.StoreUnavailable
 	s.Places, s.Endpoints, s.Calls = l.places, l.ways, l.endpoints.Calls()
 	for n, seen := range l.Board.Facts {
 		s.Facts[n] = api.Aged[cluster.Fact]{Value: seen.Value, Age: now.Sub(seen.At)}
@@ -102,7 +102,7 @@ func waits(why cluster.Reason) bool {
 // preferred: they are too far behind for a planned switch.
 func withoutLaggards(plan api.Plan, w decide.World) api.Plan {
 	for i, a := range plan.Passed {
-		if why := w.Behind(a.Node); a.Possible && why != "" {
+		if why := w.DescribeExcessiveLag(a.Node); a.Possible && why != "" {
 			plan.Passed[i].Possible, plan.Passed[i].Detail = false, why
 		}
 	}
@@ -114,16 +114,16 @@ func (l *loop) preview(w decide.World, now cluster.Instant) *api.Preview {
 	if l.Board.RecordRev == 0 {
 		return nil
 	}
-	w.Requests = []decide.Seen[cluster.Request]{
+	w.Requests = []decide.Observed[cluster.Request]{
 		{Value: cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: "preview", Kind: cluster.RequestSwitchover, By: string(l.Self)}}}
 	var plan api.Plan
 	switch out := decide.Next(w, now); {
 	case len(out.Refused) > 0:
 		plan.Refused = out.Refused[0].Refused
-	case w.StoreSilent:
+	case w.StoreUnavailable:
 		plan.Refused = out.Detail
 	default:
-		choice, _ := decide.Preview(w, "", now)
+		choice, _ := decide.PreviewSwitchover(w, "", now)
 		plan = withoutLaggards(api.PlanOf(choice), w)
 	}
 	plan.Waits = []api.Waiting{

@@ -14,15 +14,15 @@ import (
 // TestADryRunKnowsWhoIsTooFarBehind: named with --to such a node would be refused, so
 // it is not shown as one that could be named.
 func TestADryRunKnowsWhoIsTooFarBehind(t *testing.T) {
-	server := func(received string) decide.Seen[cluster.Fact] {
+	server := func(received string) decide.Observed[cluster.Fact] {
 		var f cluster.Fact
 		f.Server.Executed, f.Server.Replica.Received = gtid.MustParse("0-1-100"), gtid.MustParse(received)
-		return decide.Seen[cluster.Fact]{Value: f}
+		return decide.Observed[cluster.Fact]{Value: f}
 	}
 
 	w := decide.World{
 		Settings: cluster.Settings{HandoffTimeout: 10 * time.Second},
-		Facts: map[cluster.NodeName]decide.Seen[cluster.Fact]{"db2": server("0-1-100"),
+		Facts: map[cluster.NodeName]decide.Observed[cluster.Fact]{"db2": server("0-1-100"),
 			"db3": server("0-1-90100"), "db4": server("0-1-200")},
 	}
 

@@ -66,7 +66,7 @@ func (p *swapper) try(ctx context.Context, out decide.Outcome, w decide.World) {
 		}
 		s := swapOf{prev: w.RecordRev, lease: out.LeaseRev, next: *out.Next, done: out.Done, out: out}
 		s.next.By, s.next.Since = p.self, p.wall().UTC().Format(time.RFC3339Nano)
-		if out.Keeps {
+		if out.ChangesVoters {
 			key, may := p.change(s.next.Voters, s.prev)
 			if !may {
 				return

@@ -97,11 +97,11 @@ func TestTheWordOfANodeIsItsOwn(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		say  cluster.Epoch
-		want decide.Word
+		want decide.PrimaryAnnouncement
 	}{
-		{6, decide.Word{Of: "db2", Epoch: 6}},
-		{5, decide.Word{Of: "db2", Epoch: 6}}, // it was under way for long
-		{8, decide.Word{Of: "db2", Epoch: 8}},
+		{6, decide.PrimaryAnnouncement{Primary: "db2", Epoch: 6}},
+		{5, decide.PrimaryAnnouncement{Primary: "db2", Epoch: 6}}, // it was under way for long
+		{8, decide.PrimaryAnnouncement{Primary: "db2", Epoch: 8}},
 	} {
 		say(wording{Epoch: tt.say, Open: true})
 		(<-events)(l)

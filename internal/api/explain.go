@@ -103,7 +103,7 @@ func ExplanationOf(s Snapshot, past []timeline.Switch) Explanation {
 
 	e.Meaning, _ = reasons.Explain(s.Verdict.Reason)
 	if s.World != nil {
-		if o, ok := decide.IfPrimaryWereGone(*s.World, s.WorldAt); ok {
+		if o, ok := decide.ForecastFailover(*s.World, s.WorldAt); ok {
 			e.IfGone = new(ifGone(s, o, past))
 		}
 	}
@@ -184,16 +184,16 @@ func evidence(s Snapshot, st Status) []string {
 	return said
 }
 
-func ifGone(s Snapshot, o decide.Outlook, past []timeline.Switch) IfGone {
-	g := IfGone{Promoted: o.Choice.Winner, By: o.Choice.DecidedBy, Forced: o.Forced, Needed: o.Needed}
-	if o.Held != cluster.NoReason {
-		g.Held = &Verdict{Reason: o.Held, Detail: o.HeldDetail}
+func ifGone(s Snapshot, o decide.FailoverForecast, past []timeline.Switch) IfGone {
+	g := IfGone{Promoted: o.Choice.Winner, By: o.Choice.DecidedBy, Forced: o.ForcedWinner, Needed: o.CriticalNodes}
+	if o.DeferReason != cluster.NoReason {
+		g.Held = &Verdict{Reason: o.DeferReason, Detail: o.DeferDetail}
 	}
-	if o.Stuck != cluster.NoReason {
-		g.Stuck, g.By = &Verdict{Reason: o.Stuck, Detail: o.StuckDetail}, ""
+	if o.BlockReason != cluster.NoReason {
+		g.Stuck, g.By = &Verdict{Reason: o.BlockReason, Detail: o.BlockDetail}, ""
 	}
-	if len(o.NoQuorum) > 0 {
-		g.Stuck = &Verdict{Reason: o.NoQuorum[0].Reason, Detail: o.NoQuorum[0].Detail}
+	if len(o.MissingQuorums) > 0 {
+		g.Stuck = &Verdict{Reason: o.MissingQuorums[0].Reason, Detail: o.MissingQuorums[0].Detail}
 	}
 	for _, a := range PlanOf(o.Choice).Passed {
 		if a.Node != o.Primary {
@@ -201,8 +201,8 @@ func ifGone(s Snapshot, o decide.Outlook, past []timeline.Switch) IfGone {
 		}
 	}
 
-	if !o.Proven && !o.Unheard.IsZero() {
-		g.Loses, g.Lost = o.Unheard.Count(), o.Unheard.String()
+	if !o.ProvenLossless && !o.Unreplicated.IsZero() {
+		g.Loses, g.Lost = o.Unreplicated.Count(), o.Unreplicated.String()
 	}
 	lease := s.World.Lease
 	lease.SeenAt, lease.HeardAt = s.WorldAt, 0
@@ -213,17 +213,17 @@ func ifGone(s Snapshot, o decide.Outlook, past []timeline.Switch) IfGone {
 }
 
 // risks says in words what the loss of the primary would put at risk.
-func risks(s Snapshot, o decide.Outlook, g IfGone) []string {
+func risks(s Snapshot, o decide.FailoverForecast, g IfGone) []string {
 	var said []string
 	say := func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }
 	switch {
-	case len(o.NoQuorum) > 0:
+	case len(o.MissingQuorums) > 0:
 		say("no node could be elected until the quorum is back: %s", g.Stuck.Detail)
-	case g.Stuck != nil && o.Forced == "":
+	case g.Stuck != nil && o.ForcedWinner == "":
 		say("nobody could write until %s or another node with the data is back", o.Primary)
 	case g.Stuck != nil:
-		say("nobody could write until %s or the missing nodes are back; `baton failover --force` would promote %s and lose up to %d transactions that clients may have seen acknowledged", o.Primary, o.Forced, g.Loses)
-	case o.Proven:
+		say("nobody could write until %s or the missing nodes are back; `baton failover --force` would promote %s and lose up to %d transactions that clients may have seen acknowledged", o.Primary, o.ForcedWinner, g.Loses)
+	case o.ProvenLossless:
 		say("no write that a client saw acknowledged would be lost")
 	case s.Record.CurrentAckQuorum().K > 0:
 		say("acknowledged writes could be lost although commits wait for replicas")
@@ -234,7 +234,7 @@ func risks(s Snapshot, o decide.Outlook, g IfGone) []string {
 	}
 
 	switch fill := s.Settings.BackFill; {
-	case g.Stuck != nil || o.Proven || s.Settings.Durability != cluster.Async:
+	case g.Stuck != nil || o.ProvenLossless || s.Settings.Durability != cluster.Async:
 	case fill == 0:
 		say("so they would be if only its server died, as nothing is fetched from its binary log then (durability.back_fill: 0)")
 	default:
@@ -244,8 +244,8 @@ func risks(s Snapshot, o decide.Outlook, g IfGone) []string {
 	if g.Held != nil {
 		say("it would be left to a person: %s", g.Held.Reason)
 	}
-	if len(o.Needed) > 0 && g.Stuck == nil {
-		say("if %s were lost as well, nobody could be elected until one of the lost ones is back", anyOf(o.Needed))
+	if len(o.CriticalNodes) > 0 && g.Stuck == nil {
+		say("if %s were lost as well, nobody could be elected until one of the lost ones is back", anyOf(o.CriticalNodes))
 	}
 	return said
 }

@@ -38,7 +38,7 @@ func TestWhatIsAtRisk(t *testing.T) {
 		s := apitest.Shop()
 		edit(&s)
 		s = apitest.Imagined(s)
-		s.World.External = true // its quorum does not depend on the nodes
+		s.World.ExternalStore = true // its quorum does not depend on the nodes
 		return s
 	}
 

@@ -239,7 +239,7 @@ func (a *agent) trySwap(look node.Look) {
 	next.By = a.n.Self
 	var key *cluster.Lease
 	sent := a.h.clock()
-	if out.Keeps {
+	if out.ChangesVoters {
 		value, may := a.keeper.Change(next.Voters, look.World.RecordRev, sent)
 		if !may {
 			a.after(time.Millisecond, func() { a.swapping = false; a.ask() })
@@ -419,7 +419,7 @@ func (a *agent) sawNews(n news) {
 		for name, e := range n.views {
 			b.SawView(name, e.value, e.rev, now)
 		}
-		b.Requests = map[string]decide.Seen[cluster.Request]{}
+		b.Requests = map[string]decide.Observed[cluster.Request]{}
 		for _, e := range n.requests {
 			b.SawRequest(e.value, e.rev, now)
 		}

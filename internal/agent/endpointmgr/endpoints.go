@@ -120,7 +120,7 @@ func (s *Set) Lead(in reconcile.Input, w decide.World) {
 		here = s.target(in.Self, in.Record)
 	}
 	if !in.Leaving {
-		there = s.target(decide.Led(w), in.Record)
+		there = s.target(decide.LocalEndpointTarget(w), in.Record)
 	}
 
 	for _, e := range s.all {

@@ -76,7 +76,7 @@ func TestWhoLeadsWhat(t *testing.T) {
 		"and sooner than its fact says so, if it has told so itself": {cluster.PhasePromoting, "db2",
 			func(r *rig, in *reconcile.Input) {
 				in.Lease = lease.Lease{}
-				r.Board.Told(decide.Word{Of: "db2", Epoch: 5})
+				r.Board.Told(decide.PrimaryAnnouncement{Primary: "db2", Epoch: 5})
 			}, "", "db2", own("db2")},
 		"a primary whose gate is shut leads nothing central": {cluster.PhaseSteady, "db1", func(_ *rig, in *reconcile.Input) {
 			in.Host.Gate = reconcile.GateClosed

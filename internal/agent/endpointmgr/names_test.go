@@ -42,7 +42,7 @@ func (n *named) hearAndName() {
 	n.zone.Look(&n.Node, n.in)
 }
 
-func (n *named) change(who cluster.NodeName, edit func(*decide.Seen[cluster.Fact])) {
+func (n *named) change(who cluster.NodeName, edit func(*decide.Observed[cluster.Fact])) {
 	nodetest.Change(&n.Node, who, edit)
 }
 
@@ -64,7 +64,7 @@ func TestWhereTheNamesLead(t *testing.T) {
 		"all is well": {func(*named) {}, "db1", both},
 		"the primary has just died": {func(n *named) {
 			n.in.Own.Server.Replica.Receiving = false
-			n.change("db2", func(s *decide.Seen[cluster.Fact]) { s.Value.Server.Replica.Receiving = false })
+			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Replica.Receiving = false })
 		}, "db1", both},
 		"the primary drains":                  {phase(cluster.PhaseHandoff, "db1", ""), "db1", both},
 		"the primary is being fenced":         {phase(cluster.PhaseFencing, "", "db1"), "db1", both},
@@ -72,7 +72,7 @@ func TestWhereTheNamesLead(t *testing.T) {
 		"a candidate that does not serve yet": {phase(cluster.PhasePromoting, "db2", "db1"), "db1", onlyDB3},
 		"one that serves": {func(n *named) {
 			phase(cluster.PhasePromoting, "db2", "db1")(n)
-			n.change("db2", func(s *decide.Seen[cluster.Fact]) { s.Value.ServingEpoch = 6 })
+			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.ServingEpoch = 6 })
 		}, "db2", onlyDB3},
 		"this one is, and does not serve yet": {phase(cluster.PhasePromoting, "db3", "db1"),
 			"db1", []cluster.NodeName{"db2"}},
@@ -81,17 +81,17 @@ func TestWhereTheNamesLead(t *testing.T) {
 			n.in.Own.ServingEpoch = 6
 		}, "db3", []cluster.NodeName{"db2"}},
 		"a replica that says nothing any more": {func(n *named) {
-			n.change("db2", func(s *decide.Seen[cluster.Fact]) { s.At = 95 * second })
+			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.At = 95 * second })
 		}, "db1", onlyDB3},
 		"one that was never heard": {func(n *named) { delete(n.Board.Facts, "db2") }, "db1", onlyDB3},
 		"one that is broken": {func(n *named) {
-			n.change("db2", func(s *decide.Seen[cluster.Fact]) { s.Value.Server.Replica.Error = "1062" })
+			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Replica.Error = "1062" })
 		}, "db1", onlyDB3},
 		"one whose gate is shut": {func(n *named) {
-			n.change("db2", func(s *decide.Seen[cluster.Fact]) { s.Value.Gate = string(reconcile.GateClosed) })
+			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Gate = string(reconcile.GateClosed) })
 		}, "db1", onlyDB3},
 		"one that is too far behind": {func(n *named) {
-			n.change("db2", func(s *decide.Seen[cluster.Fact]) { s.Value.Server.Executed = gtid.MustParse("0-1-100") })
+			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Executed = gtid.MustParse("0-1-100") })
 		}, "db1", onlyDB3},
 		"one of which nobody knows how far": {func(n *named) { n.in.Own.Server.Executed = gtid.MustParse("0-1-99") },
 			"db1", []cluster.NodeName{"db2"}},
@@ -131,13 +131,13 @@ func TestWhatCannotBeBelievedIsNoNewsForTheZone(t *testing.T) {
 	n.in.Rev = 51
 	n.hearAndName()
 	n.in.Now, n.heard = 130*second, 130*second
-	n.w.Unreadable = "record: a newer version wrote it"
+	n.w.DecodeError = "record: a newer version wrote it"
 	n.hearAndName()
 	if got := n.zone.Known(); got.HeardAt != 100*second {
 		t.Errorf("with a record that cannot be read, it counts as heard at %s", time.Duration(got.HeardAt))
 	}
-	n.w.Unreadable = ""
-	n.change("db2", func(s *decide.Seen[cluster.Fact]) { s.Rev, s.At, s.Value.HoldReason = 70, 130*second, "diverged" })
+	n.w.DecodeError = ""
+	n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Rev, s.At, s.Value.HoldReason = 70, 130*second, "diverged" })
 	n.in.Own.Server.Executed = gtid.MustParse("0-1-201")
 	n.Lag.Saw(130*second, gtid.MustParse("0-1-201"))
 	n.hearAndName()

@@ -117,9 +117,9 @@ func (s *Set) queue(h hook, m moment) {
 // Ask has the hooks run that a switchover waits for, once for each request.
 func (s *Set) Ask(w decide.World, now cluster.Instant) {
 	maps.DeleteFunc(s.asked, func(id string, _ bool) bool {
-		return !slices.ContainsFunc(w.Requests, func(q decide.Seen[cluster.Request]) bool { return q.Value.ID == id })
+		return !slices.ContainsFunc(w.Requests, func(q decide.Observed[cluster.Request]) bool { return q.Value.ID == id })
 	})
-	if q, next, ok := decide.AwaitsHooks(w, now); ok && !s.asked[q.ID] {
+	if q, next, ok := decide.SwitchoverAwaitingHooks(w, now); ok && !s.asked[q.ID] {
 		s.asked[q.ID] = true
 		s.ask(q.ID, next)
 	}

@@ -47,8 +47,8 @@ func meaningOf(r cluster.Reason) Meaning {
 // what the history says of the newest switch, once it does.
 func (t *Teller) Look(w decide.World, own cluster.Fact, out decide.Outcome, now cluster.Instant, wall time.Time,
 	outage *time.Duration) {
-	v := View{Now: now, Wall: wall, Outage: outage, Speaker: decide.Speaker(w, now), Alone: w.StoreSilent,
-		Record: w.Record, Alive: func(n cluster.NodeName) bool { return decide.HeardOf(w, n, now) },
+	v := View{Now: now, Wall: wall, Outage: outage, Speaker: decide.NotifyingNode(w, now), Alone: w.StoreUnavailable,
+		Record: w.Record, Alive: func(n cluster.NodeName) bool { return decide.HasRecentFact(w, n, now) },
 		Conditions: map[cluster.NodeName][]cluster.Condition{w.Self: tellable(own)}}
 	for node, f := range w.Facts {
 		if node != w.Self {

@@ -118,17 +118,17 @@ func Lagging() api.Snapshot {
 func Imagined(s api.Snapshot) api.Snapshot {
 	s.WorldAt = cluster.Instant(time.Hour)
 	w := decide.World{
-		Self: s.Node, Config: "c0ffee", Settings: s.Settings, Record: s.Record, RecordRev: s.Rev, Wall: Wall().Unix(),
-		StoreSilent: s.Store.Silent,
+		Self: s.Node, ConfigHash: "c0ffee", Settings: s.Settings, Record: s.Record, RecordRev: s.Rev, WallTime: Wall().Unix(),
+		StoreUnavailable: s.Store.Silent,
 		Lease: lease.Watch{Rev: 1, Holder: s.Lease.Value.Holder, Epoch: s.Lease.Value.Epoch,
 			SeenAt: s.WorldAt.Add(-s.Lease.Age)},
-		Facts: map[cluster.NodeName]decide.Seen[cluster.Fact]{}, Views: map[cluster.NodeName]decide.Seen[cluster.View]{},
+		Facts: map[cluster.NodeName]decide.Observed[cluster.Fact]{}, Views: map[cluster.NodeName]decide.Observed[cluster.View]{},
 	}
 	for n, f := range s.Facts {
-		w.Facts[n] = decide.Seen[cluster.Fact]{Value: f.Value, Rev: 1, At: s.WorldAt.Add(-f.Age)}
+		w.Facts[n] = decide.Observed[cluster.Fact]{Value: f.Value, Rev: 1, At: s.WorldAt.Add(-f.Age)}
 	}
 	for n, v := range s.Views {
-		w.Views[n] = decide.Seen[cluster.View]{Value: v.Value, Rev: 1, At: s.WorldAt.Add(-v.Age)}
+		w.Views[n] = decide.Observed[cluster.View]{Value: v.Value, Rev: 1, At: s.WorldAt.Add(-v.Age)}
 	}
 	w.Lags = lags(s)
 	s.World = &w

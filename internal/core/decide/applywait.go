@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// ApplyWait is the apply work that a promotion waits for.
+// ApplyWait describes the transactions that must be applied before a promotion can finish.
 type ApplyWait struct {
 	// Node is the candidate, or the replica that has to apply before the candidate can fetch from it.
 	Node         cluster.NodeName
@@ -18,7 +18,8 @@ type ApplyWait struct {
 	HasEstimate  bool
 }
 
-// ApplyWait returns what the current promotion waits for; false if it waits for no applier.
+// ApplyWait returns the apply work that the current promotion waits for. It returns false if the
+// promotion does not wait for an applier.
 func (w World) ApplyWait() (ApplyWait, bool) {
 	r := w.Record
 	node, s := r.Primary, w.fact(r.Primary).Server
@@ -36,7 +37,7 @@ func (w World) isFetching() bool {
 	return w.Record.Source != "" && !w.fact(w.Record.Primary).Server.Transactions().Contains(w.Record.Required)
 }
 
-// describePromotion says what the candidate is doing.
+// describePromotion describes the candidate's current activity for the operator.
 func (w World) describePromotion() string {
 	r := w.Record
 	c, waits := w.ApplyWait()

@@ -7,9 +7,9 @@ import (
 )
 
 func TestSwitchover_WaitsForCatchUp(t *testing.T) {
-	world := func(self cluster.NodeName, c cluster.CatchUp, changes ...change) World {
-		w := newWorld(append([]change{asked(cluster.Request{Kind: cluster.RequestSwitchover, SlowWriters: true}),
-			fact("db1", func(f *cluster.Fact) { f.RunsCatchUp = true })}, changes...)...)
+	world := func(self cluster.NodeName, c cluster.CatchUp, changes ...worldOption) World {
+		w := newWorld(append([]worldOption{withRequest(cluster.Request{Kind: cluster.RequestSwitchover, SlowWriters: true}),
+			editFact("db1", func(f *cluster.Fact) { f.RunsCatchUp = true })}, changes...)...)
 		w.Requests[0].Value.ID = "r"
 		w.Self, w.CatchUp = self, c
 		return w
@@ -17,8 +17,8 @@ func TestSwitchover_WaitsForCatchUp(t *testing.T) {
 	running := cluster.CatchUp{Request: "r", Candidate: "db3", SlowWriters: true}
 	done, failed := running, running
 	done.Done, failed.Done, failed.Refusal = true, true, "too slow"
-	farBehind := fact("db3", func(f *cluster.Fact) { f.Server.Replica.Received = position("0-1-900000") })
-	oldPrimary := fact("db1", func(f *cluster.Fact) { f.RunsCatchUp = false })
+	farBehind := editFact("db3", func(f *cluster.Fact) { f.Server.Replica.Received = mustParseGTID("0-1-900000") })
+	oldPrimary := editFact("db1", func(f *cluster.Fact) { f.RunsCatchUp = false })
 
 	for name, tt := range map[string]struct {
 		world          World
@@ -29,18 +29,18 @@ func TestSwitchover_WaitsForCatchUp(t *testing.T) {
 		"another node leaves it to the primary": {world: world("db2", cluster.CatchUp{})},
 		"the candidate is kept":                 {world: world("db1", running), awaited: "db3"},
 		"an estimate does not end a catch-up":   {world: world("db1", running, farBehind), awaited: "db3"},
-		"an estimate does not prevent one":      {world: world("db1", cluster.CatchUp{}, farBehind, fact("db2", serverDown)), awaited: "db3"},
-		"a lost candidate is replaced":          {world: world("db1", done, fact("db3", serverDown)), awaited: "db2"},
+		"an estimate does not prevent one":      {world: world("db1", cluster.CatchUp{}, farBehind, editFact("db2", serverDown)), awaited: "db3"},
+		"a lost candidate is replaced":          {world: world("db1", done, editFact("db3", serverDown)), awaited: "db2"},
 		"caught up":                             {world: world("db1", done), begun: "db3"},
 		"not caught up":                         {world: world("db1", failed), refused: true},
 		"primary of an earlier version":         {world: world("db2", cluster.CatchUp{}, oldPrimary), begun: "db2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, awaited := AwaitsCatchUp(tt.world, noon)
+			c, awaited := PendingCatchUp(tt.world, testNow)
 			if c.Candidate != tt.awaited || c.SlowWriters != awaited {
 				t.Errorf("awaits %+v, want a catch-up of %q", c, tt.awaited)
 			}
-			out := Next(tt.world, noon)
+			out := Next(tt.world, testNow)
 			var begun cluster.NodeName
 			if out.Next != nil {
 				begun = out.Next.Candidate
@@ -48,8 +48,8 @@ func TestSwitchover_WaitsForCatchUp(t *testing.T) {
 			if begun != tt.begun || (len(out.Refused) > 0) != tt.refused {
 				t.Errorf("begins a handoff to %q and refuses %v, want %q and %t", begun, out.Refused, tt.begun, tt.refused)
 			}
-			if tt.world.Hooks.Wanted = true; awaited {
-				if _, _, runs := AwaitsHooks(tt.world, noon); runs {
+			if tt.world.Hooks.Configured = true; awaited {
+				if _, _, runs := SwitchoverAwaitingHooks(tt.world, testNow); runs {
 					t.Error("hooks run before the candidate has caught up")
 				}
 			}

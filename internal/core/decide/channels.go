@@ -7,9 +7,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// channelObstacle names the outside replication channels that keep a node from being a replica,
-// and the statements that clear them; empty if there are none.
-func (w World) channelObstacle(n cluster.NodeName) string {
+// describeBlockingChannels lists the external replication channels that prevent a node from being a
+// replica, and the statements that remove the obstacle. It returns "" if there are no such
+// channels.
+func (w World) describeBlockingChannels(n cluster.NodeName) string {
 	srv := w.fact(n).Server
 	var channels, statements []string
 	for _, c := range srv.Channels {

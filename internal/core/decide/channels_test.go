@@ -7,16 +7,16 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func hasChannel(n cluster.NodeName, name string, running bool) change {
-	return fact(n, func(f *cluster.Fact) {
+func hasChannel(n cluster.NodeName, name string, running bool) worldOption {
+	return editFact(n, func(f *cluster.Fact) {
 		f.Server.Channels = []cluster.Channel{{Name: name, Source: "legacy:3306", Running: running}}
 	})
 }
 
 func TestSwitchover_OutsideChannel(t *testing.T) {
 	for name, tt := range map[string]struct {
-		channel change
-		want    string // in the refusal
+		channel worldOption
+		want    string // expected in the refusal
 	}{
 		"running on the primary":   {hasChannel("db1", "it's", true), "STOP SLAVE 'it''s'"},
 		"stopped on the primary":   {hasChannel("db1", "feed", false), ""},
@@ -24,7 +24,7 @@ func TestSwitchover_OutsideChannel(t *testing.T) {
 		"stopped on the candidate": {hasChannel("db2", "feed", false), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			out := Next(newWorld(tt.channel, asked(cluster.Request{Kind: cluster.RequestSwitchover, To: "db2"})), noon)
+			out := Next(newWorld(tt.channel, withRequest(cluster.Request{Kind: cluster.RequestSwitchover, To: "db2"})), testNow)
 			if (out.Next == nil) != (tt.want != "") || !strings.Contains(out.Detail, tt.want) {
 				t.Errorf("got %s (%s), want %q", out.Why, out.Detail, tt.want)
 			}
@@ -33,13 +33,13 @@ func TestSwitchover_OutsideChannel(t *testing.T) {
 }
 
 func TestAutomaticRewind_Withheld(t *testing.T) {
-	diverged := func(lost cluster.ErrantSummary) change {
+	diverged := func(lost cluster.ErrantSummary) worldOption {
 		return func(w *World) {
 			w.Settings.Rejoin.Unacknowledged = cluster.RejoinRewind
-			w.Settings.Nodes[1].NeverPromote = true // db3 is the last successor
+			w.Settings.Nodes[1].NeverPromote = true // db3 is the last candidate
 			lost.ReportPath, lost.Undoable = "report.txt", true
-			fact("db3", func(f *cluster.Fact) {
-				f.Server.ID, f.Errant, f.HoldReason, f.ErrantReport = 3, position("0-3-101..101"), "errant", lost
+			editFact("db3", func(f *cluster.Fact) {
+				f.Server.ID, f.Errant, f.HoldReason, f.ErrantReport = 3, mustParseGTID("0-3-101..101"), "errant", lost
 				f.Server.Executed = f.Server.Executed.Union(f.Errant)
 			})(w)
 		}
@@ -50,11 +50,11 @@ func TestAutomaticRewind_Withheld(t *testing.T) {
 	}{
 		"unacknowledged":                    {newWorld(diverged(cluster.ErrantSummary{Unacknowledged: true})), true},
 		"unacknowledged, with a channel":    {newWorld(diverged(cluster.ErrantSummary{Unacknowledged: true}), hasChannel("db3", "feed", false)), false},
-		"written on the last successor":     {newWorld(diverged(cluster.ErrantSummary{})), true},
+		"written on the last candidate":     {newWorld(diverged(cluster.ErrantSummary{})), true},
 		"acknowledged by a foreign replica": {newWorld(diverged(cluster.ErrantSummary{ForeignAcks: true})), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if out := rejoinByPolicy(tt.world, noon); (out.Next != nil) != tt.want {
+			if out := startAutomaticRejoin(tt.world, testNow); (out.Next != nil) != tt.want {
 				t.Errorf("got %q (%s), want a rewind: %t", out.Why, out.Detail, tt.want)
 			}
 		})

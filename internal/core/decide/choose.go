@@ -10,26 +10,26 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// choose decides the election of the present epoch.
-func choose(w World, wanted cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
-	return candidate.Choose(w.election(w.Record.Previous, wanted, false, now))
+// chooseCandidate runs the election of the current epoch.
+func chooseCandidate(w World, wanted cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
+	return candidate.Choose(w.buildElection(w.Record.Previous, wanted, false, now))
 }
 
-// Preview tells who would be promoted by a planned switch now, and why not the
-// others. wanted may be empty.
-func Preview(w World, wanted cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
-	e := w.election(w.Record.Primary, wanted, true, now)
+// PreviewSwitchover returns the node that a switchover would promote now, and why the others would
+// be rejected. wanted may be empty.
+func PreviewSwitchover(w World, wanted cluster.NodeName, now cluster.Instant) (candidate.Choice, bool) {
+	e := w.buildElection(w.Record.Primary, wanted, true, now)
 	for i := range e.Replicas {
-		if r := &e.Replicas[i]; w.alive(r.Node.Name, now) && !w.follows(r.Node.Name, now) && r.HoldReason == "" {
+		if r := &e.Replicas[i]; w.isAlive(r.Node.Name, now) && !w.isHealthyReplica(r.Node.Name, now) && r.HoldReason == "" {
 			r.HoldReason = "it does not replicate from " + string(w.Record.Primary)
 		}
 	}
 	return candidate.Choose(e)
 }
 
-func (w World) election(old, wanted cluster.NodeName, planned bool, now cluster.Instant) candidate.Election {
+func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now cluster.Instant) candidate.Election {
 	e := candidate.Election{Sites: w.Sites, OldPrimary: old, RequestedNode: wanted, Planned: planned,
-		Force: w.Record.Force, Quorums: w.quorums()}
+		Force: w.Record.Force, Quorums: w.effectiveQuorums()}
 	e.OldVersion = w.fact(old).Server.Version
 	if n, ok := w.Settings.Node(old); ok {
 		e.OldSite = n.Site
@@ -40,7 +40,7 @@ func (w World) election(old, wanted cluster.NodeName, planned bool, now cluster.
 		}
 		r := candidate.NewReplica(n, w.fact(n.Name), w.Record.Epoch)
 		if m := w.Record.MaintenanceOf(n.Name); m != nil {
-			r.Maintenance = strings.TrimSuffix(fmt.Sprintf("%s works on it: %s", m.By, m.Why), ": ")
+			r.Maintenance = strings.TrimSuffix(fmt.Sprintf("put in maintenance by %s: %s", m.By, m.Why), ": ")
 		}
 		for _, check := range w.Settings.FailOverOn {
 			if s := w.fact(n.Name).BreachOf(check); s != nil && r.CheckBreach == "" {
@@ -48,17 +48,17 @@ func (w World) election(old, wanted cluster.NodeName, planned bool, now cluster.
 			}
 		}
 
-		if r.Server.Replica.IsDelayedOrBroken() && r.Promise != nil && w.quickOnes(now) && !w.acknowledged(n.Name) {
-			// Nobody waits for what it has still to apply: others have it.
+		if r.Server.Replica.IsDelayedOrBroken() && r.Promise != nil && w.hasPromiseFromPromptApplier(now) && !w.isInAnyAckSet(n.Name) {
+			// Do not wait for its unapplied transactions: other nodes have the acknowledged ones.
 			p := *r.Promise
 			p.Received, r.Promise = p.Executed, &p
 		}
 
-		r.AgentUnresponsive = !w.fresh(n.Name, now, w.electing(planned))
+		r.AgentUnresponsive = !w.isFactFresh(n.Name, now, w.maxCandidateFactAge(planned))
 		for _, f := range w.Record.Failed {
 			r.Failed = r.Failed || f == n.Name
 		}
-		if r.Server.Empty && w.hasData() {
+		if r.Server.Empty && w.clusterHasData() {
 			r.HoldReason = "its server is empty, and the cluster has data"
 		}
 		e.Replicas = append(e.Replicas, r)
@@ -67,19 +67,21 @@ func (w World) election(old, wanted cluster.NodeName, planned bool, now cluster.
 	return e
 }
 
-// quickOnes reports that a node has promised that applies what it receives at once.
-func (w World) quickOnes(now cluster.Instant) bool {
-	return slices.ContainsFunc(w.standing(w.promised(), now),
+// hasPromiseFromPromptApplier reports whether a node that is neither delayed nor broken has given a
+// valid promise.
+func (w World) hasPromiseFromPromptApplier(now cluster.Instant) bool {
+	return slices.ContainsFunc(w.validPromises(w.promisedNodes(), now),
 		func(n cluster.NodeName) bool { return !w.fact(n).Server.Replica.IsDelayedOrBroken() })
 }
 
-// acknowledged reports that an acknowledged write may be at n alone.
-func (w World) acknowledged(n cluster.NodeName) bool {
+// isInAnyAckSet reports whether n is in any ack set of the record, and so may be the only node with
+// an acknowledged write.
+func (w World) isInAnyAckSet(n cluster.NodeName) bool {
 	return slices.ContainsFunc(w.Record.Quorums, func(q cluster.AckQuorum) bool { return slices.Contains(q.Members, n) })
 }
 
-// passedOver says in words why nobody was chosen.
-func passedOver(c candidate.Choice) string {
+// describeRejections explains why no candidate was chosen.
+func describeRejections(c candidate.Choice) string {
 	parts := make([]string, len(c.Rejected))
 	for i, p := range c.Rejected {
 		parts[i] = fmt.Sprintf("%s: %s", p.Node, p.Reason)
@@ -87,15 +89,15 @@ func passedOver(c candidate.Choice) string {
 			parts[i] += " (" + p.Detail + ")"
 		}
 	}
-	return "nobody can take over: " + strings.Join(parts, "; ")
+	return "no node can take over: " + strings.Join(parts, "; ")
 }
 
-// electing is how long a node may be silent and still be chosen. During an
-// election facts are rewritten with every renewal interval, so silence tells
-// sooner than in a steady term.
-func (w World) electing(planned bool) time.Duration {
+// maxCandidateFactAge returns how old a node's fact may be for the node to be eligible. During an
+// election, facts are published at every renewal interval, so the limit is shorter than in a steady
+// epoch.
+func (w World) maxCandidateFactAge(planned bool) time.Duration {
 	if planned {
-		return w.staleAfter()
+		return w.maxFactAge()
 	}
 	return w.Settings.Lease
 }

@@ -9,180 +9,184 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Next returns what the record should become, seen from w.Self at now.
+// Next decides the next state of the record, from the point of view of w.Self at now.
 func Next(w World, now cluster.Instant) Outcome {
 	switch {
-	case w.StoreSilent:
-		return stay(cluster.StoreUnavailable, "no majority of the store answers this node")
-	case w.WentBack != "":
-		return stay(cluster.StoreRolledBack, w.WentBack)
-	case w.Unreadable != "":
-		return stay(cluster.NewerSchema, w.Unreadable)
+	case w.StoreUnavailable:
+		return noChange(cluster.StoreUnavailable, "this node cannot reach a quorum of the store")
+	case w.StoreRollback != "":
+		return noChange(cluster.StoreRolledBack, w.StoreRollback)
+	case w.DecodeError != "":
+		return noChange(cluster.NewerSchema, w.DecodeError)
 	case w.RecordRev == 0:
-		return w.firstKept(bootstrap(w, now))
+		return w.withInitialVoters(bootstrap(w, now))
 	case w.Record.SchemaVersion > cluster.MaxSchemaVersion:
-		return stay(cluster.NewerSchema, fmt.Sprintf("the record has schema %d, this build knows %d",
+		return noChange(cluster.NewerSchema, fmt.Sprintf("the record has schema %d, but this build supports schema %d",
 			w.Record.SchemaVersion, cluster.MaxSchemaVersion))
 	}
 
 	if out := trackHistory(w); out.Next != nil {
 		return out
 	}
-	w = w.withinHistory(now)
+	w = w.restrictToHistory(now)
 	switch w.Record.Phase {
 	case cluster.PhaseSteady:
-		return steady(w, now)
+		return decideSteady(w, now)
 	case cluster.PhaseHandoff:
-		return handoff(w, now)
+		return decideHandoff(w, now)
 	case cluster.PhaseFencing:
-		return fencing(w, now)
+		return decideFencing(w, now)
 	case cluster.PhaseElecting:
-		return electing(w, now)
+		return decideElecting(w, now)
 	case cluster.PhasePromoting:
-		return promoting(w, now)
+		return decidePromoting(w, now)
 	}
-	return stay(cluster.NewerSchema, fmt.Sprintf("the record's phase %q is not known to this build", w.Record.Phase))
+	return noChange(cluster.NewerSchema, fmt.Sprintf("the record's phase %q is not known to this build", w.Record.Phase))
 }
 
-// steady: a primary serves. Requests first, then failures, then the ack set.
-func steady(w World, now cluster.Instant) Outcome {
-	if out, acted := requests(w, now); acted {
+// decideSteady decides while a primary serves. It handles requests first, then failures, then the
+// ack set.
+func decideSteady(w World, now cluster.Instant) Outcome {
+	if out, acted := handleNextRequest(w, now); acted {
 		return out
 	}
-	if out, changed := keeps(w, now); changed {
+	if out, changed := chooseLeaseVoters(w, now); changed {
 		return out
 	}
-	f, held := failure(w, now)
+	f, held := approveFailover(w, now)
 	if f.why != cluster.NoReason {
-		return endTerm(w, f)
+		return endEpoch(w, f)
 	}
-	if out := acks(w, now); out.Next != nil {
+	if out := updateAckSet(w, now); out.Next != nil {
 		return out
 	}
-	if out := rejoinOver(w, now); out.Next != nil {
+	if out := finishRejoin(w, now); out.Next != nil {
 		return out
 	}
 	if held.Why == cluster.NoReason {
-		if out := rejoinByPolicy(w, now); out.Next != nil {
+		if out := startAutomaticRejoin(w, now); out.Next != nil {
 			return out
 		}
-		if out := fillByPolicy(w, now); out.Next != nil {
+		if out := cloneEmptyServer(w, now); out.Next != nil {
 			return out
 		}
 	}
 	return held
 }
 
-// fencing waits until the previous primary surely cannot serve.
-func fencing(w World, now cluster.Instant) Outcome {
-	if out, acted := requests(w, now); acted {
+// decideFencing waits until the previous primary certainly cannot serve, and then starts the
+// election.
+func decideFencing(w World, now cluster.Instant) Outcome {
+	if out, acted := handleNextRequest(w, now); acted {
 		return out
 	}
 	r := w.Record
 	next := r
 	next.Phase = cluster.PhaseElecting
-	if f := w.fact(r.Previous); f.FencedEpoch+1 >= r.Epoch && f.FencedEpoch > 0 && w.saidSinceLease(r.Previous) {
-		return swap(w.over(next, r.Previous), r.Reason, r.Detail).because(cluster.PrimaryFenced,
-			fmt.Sprintf("%s reports that it is fenced", r.Previous)).guarded(w)
+	if f := w.fact(r.Previous); f.FencedEpoch+1 >= r.Epoch && f.FencedEpoch > 0 && w.isFactNewerThanLease(r.Previous) {
+		return replaceRecord(w.withReleasedLease(next, r.Previous), r.Reason, r.Detail).withReason(cluster.PrimaryFenced,
+			fmt.Sprintf("%s reports that it is fenced", r.Previous)).withLeaseGuard(w)
 	}
-	if w.neverLeased() && !r.Force {
-		return stay(cluster.AwaitingFence, fmt.Sprintf(
-			"%s was writable before it ever held a lease, so no lease's end stops it: it must report that it is fenced, or a person must say that it is gone (baton failover --force)", r.Previous))
+	if w.isWritableWithoutLease() && !r.Force {
+		return noChange(cluster.AwaitingFence, fmt.Sprintf(
+			"%s was writable before it held a lease, so lease expiry does not stop it: it must report that it is fenced, or the operator must confirm that it is down (baton failover --force)", r.Previous))
 	}
 	if out, applies := forceWithoutVoters(w, now); applies {
 		return out
 	}
 	if w.Lease.Expired(now, w.Settings) {
-		return swap(next, r.Reason, r.Detail).because(cluster.LeaseExpired, w.ranOut(r.Previous, now)).guarded(w)
+		return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.LeaseExpired, w.describeLeaseExpiry(r.Previous, now)).withLeaseGuard(w)
 	}
-	return stay(cluster.AwaitingFence, fmt.Sprintf("%s may still hold its lease", r.Previous)).wake(
+	return noChange(cluster.AwaitingFence, fmt.Sprintf("%s may still hold its lease", r.Previous)).withWakeAt(
 		w.Lease.ExpiresAt(w.Settings))
 }
 
-// neverLeased reports that the primary to be fenced was adopted as it was,
-// writable, and that nobody has held a lease since. A candidate is read-only
-// until it holds one.
-func (w World) neverLeased() bool {
+// isWritableWithoutLease reports whether the primary to be fenced was adopted while writable, and
+// no node has held a lease since. An elected candidate, in contrast, is read-only until it holds
+// the lease.
+func (w World) isWritableWithoutLease() bool {
 	s := w.fact(w.Record.Previous).Server
 	return w.Lease.Rev == 0 && (s.State == cluster.ServerUp || s.State == cluster.ServerHung) && !s.ReadOnly
 }
 
-// because keeps the record's own reason and gives the step its own.
-func (o Outcome) because(why cluster.Reason, detail string) Outcome {
+// withReason sets the reason of the outcome without changing the reason stored in the record.
+func (o Outcome) withReason(why cluster.Reason, detail string) Outcome {
 	o.Why, o.Detail = why, detail
 	return o
 }
 
-// promoting waits until the new primary serves, or is known not to.
-func promoting(w World, now cluster.Instant) Outcome {
-	if out, acted := requests(w, now); acted {
+// decidePromoting waits until the new primary serves or its promotion has failed.
+func decidePromoting(w World, now cluster.Instant) Outcome {
+	if out, acted := handleNextRequest(w, now); acted {
 		return out
 	}
 	r := w.Record
 	c, f := r.Primary, w.fact(r.Primary)
 	serving := f.ServingEpoch == r.Epoch
-	if fail, _ := failure(w, now); fail.why != cluster.NoReason {
-		return endTerm(w, fail)
+	if fail, _ := approveFailover(w, now); fail.why != cluster.NoReason {
+		return endEpoch(w, fail)
 	}
 	if !serving {
-		if why, detail, at := stalled(w, now); why != cluster.NoReason {
-			return endTerm(w, failed{why: why, detail: detail})
+		if why, detail, at := checkCandidateProgress(w, now); why != cluster.NoReason {
+			return endEpoch(w, primaryFailure{why: why, detail: detail})
 		} else {
-			return stay(cluster.AwaitingCatchUp, w.describePromotion()).wake(at)
+			return noChange(cluster.AwaitingCatchUp, w.describePromotion()).withWakeAt(at)
 		}
 	}
 
-	if out := acks(w, now); out.Next != nil {
+	if out := updateAckSet(w, now); out.Next != nil {
 		return out
 	}
 	if f.MarkerAckedEpoch != r.Epoch {
-		return stay(cluster.AwaitingMarker, fmt.Sprintf("%s serves; nobody has acknowledged its term yet", c))
+		return noChange(cluster.AwaitingMarker, fmt.Sprintf("%s serves; no replica has acknowledged its epoch marker yet", c))
 	}
-	grace := w.PhaseAt.Add(w.Settings.PromoteStallTimeout)
+	grace := w.PhaseStartedAt.Add(w.Settings.PromoteStallTimeout)
 	if f.EndpointsEpoch != r.Epoch && now < grace {
-		return stay(cluster.AwaitingEndpoints, fmt.Sprintf("%s serves; not every endpoint is verified", c)).wake(grace)
+		return noChange(cluster.AwaitingEndpoints, fmt.Sprintf("%s serves; not every endpoint is verified", c)).withWakeAt(grace)
 	}
 	if source := f.Server.Replica.Source; source != "" && now < grace {
-		return stay(cluster.AwaitingDetach, fmt.Sprintf("%s serves, and is still set up as a replica of %s", c, source)).wake(grace)
+		return noChange(cluster.AwaitingDetach, fmt.Sprintf("%s serves, but is still configured as a replica of %s", c, source)).withWakeAt(grace)
 	}
 	next := r
 	next.Phase = cluster.PhaseSteady
 	next.Quorums = slices.Clone(r.Quorums[max(0, len(r.Quorums)-1):])
 	if len(next.Quorums) > 0 {
-		next.Quorums[0].PrimaryIncarnation = f.Server.Incarnation // it may have restarted before it served
+		next.Quorums[0].PrimaryIncarnation = f.Server.Incarnation // the server may have restarted during the promotion
 	}
 	next.Failed = nil
 	next.Source = ""
-	return swap(next, r.Reason, r.Detail).because(cluster.EpochBegan, fmt.Sprintf("%s serves at epoch %d", c, r.Epoch))
+	return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.EpochBegan, fmt.Sprintf("%s serves at epoch %d", c, r.Epoch))
 }
 
-// stalled judges a candidate that does not serve yet.
-func stalled(w World, now cluster.Instant) (cluster.Reason, string, cluster.Instant) {
+// checkCandidateProgress checks a candidate that does not serve yet. It returns the reason and
+// detail if the candidate is lost or stalled, and otherwise the time of the next check.
+func checkCandidateProgress(w World, now cluster.Instant) (cluster.Reason, string, cluster.Instant) {
 	c := w.Record.Primary
 	seen := w.Facts[c]
-	if w.observes(c) {
-		return cluster.CandidateLost, fmt.Sprintf("the agent of %s only observes now (mode: observe)", c), 0
+	if w.isObserveOnly(c) {
+		return cluster.CandidateLost, fmt.Sprintf("the agent of %s has changed to observe mode (mode: observe)", c), 0
 	}
-	heard := max(seen.At, w.PhaseAt, w.HeardAt)
-	silentAt := heard.Add(2 * w.Settings.GracePeriod())
-	if now >= silentAt {
-		return cluster.CandidateLost, fmt.Sprintf("nothing heard from %s for %s", c, now.Sub(heard)), 0
+	lastReportAt := max(seen.At, w.PhaseStartedAt, w.StoreRecoveredAt)
+	lostAt := lastReportAt.Add(2 * w.Settings.GracePeriod())
+	if now >= lostAt {
+		return cluster.CandidateLost, fmt.Sprintf("no report from %s for %s", c, now.Sub(lastReportAt)), 0
 	}
-	if f := seen.Value; f.Server.Replica.Broken && f.Epoch == w.Record.Epoch && now >= w.PhaseAt.Add(w.Settings.GracePeriod()) {
-		// It was started anew for the promotion, and stopped again.
-		return cluster.CandidateStalled, fmt.Sprintf("%s cannot apply what it received: %s", c, f.Server.Replica.Error), 0
+	if f := seen.Value; f.Server.Replica.Broken && f.Epoch == w.Record.Epoch && now >= w.PhaseStartedAt.Add(w.Settings.GracePeriod()) {
+		// The applier was restarted for the promotion, and has failed again.
+		return cluster.CandidateStalled, fmt.Sprintf("%s cannot apply its relay log: %s", c, f.Server.Replica.Error), 0
 	}
-	moved := max(seen.MovedAt, w.PhaseAt, w.HeardAt)
+	progressAt := max(seen.ProgressAt, w.PhaseStartedAt, w.StoreRecoveredAt)
 	if source := w.Record.Source; source != "" && !isStuckByItself(seen.Value.Server, w.Record) {
-		// The source must apply a transaction before it can send it. That time counts after the
-		// candidate has received it, too: its own progress has only just begun then.
-		moved = max(moved, w.Facts[source].MovedAt)
+		// The source must apply a transaction before it can send it. The source's progress still
+		// counts after the candidate has received the transaction, because the candidate has only
+		// just started to apply it.
+		progressAt = max(progressAt, w.Facts[source].ProgressAt)
 	}
-	stallAt := moved.Add(w.Settings.PromoteStallTimeout)
+	stallAt := progressAt.Add(w.Settings.PromoteStallTimeout)
 	if now >= stallAt {
-		return cluster.CandidateStalled, fmt.Sprintf("no progress for %s: %s", now.Sub(moved).Round(time.Millisecond), w.describePromotion()), 0
+		return cluster.CandidateStalled, fmt.Sprintf("no progress for %s: %s", now.Sub(progressAt).Round(time.Millisecond), w.describePromotion()), 0
 	}
-	return cluster.NoReason, "", min(silentAt, stallAt)
+	return cluster.NoReason, "", min(lostAt, stallAt)
 }
 
 // isStuckByItself reports whether a candidate's own server holds the promotion up, whatever its source does.
@@ -190,7 +194,7 @@ func isStuckByItself(s cluster.ServerFact, r cluster.Record) bool {
 	return s.State != cluster.ServerUp || s.Transactions().Contains(r.Required) && s.Replica.Backlog.Current.State == cluster.ApplierBlocked
 }
 
-func list(names []cluster.NodeName) string {
+func formatNames(names []cluster.NodeName) string {
 	if len(names) == 0 {
 		return "nobody"
 	}

@@ -8,32 +8,32 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// TestNext holds what the record becomes against a sentence about the world.
-func TestNext(t *testing.T) {
-	hung := fact("db1", func(f *cluster.Fact) { f.Server.State = cluster.ServerHung })
+// The test checks the next record for each described state of the cluster.
+func TestNext_RecordTransitions(t *testing.T) {
+	hung := editFact("db1", func(f *cluster.Fact) { f.Server.State = cluster.ServerHung })
 	promotingDb2 := func(w *World) {
 		electingAfterDb1(w)
-		w.Record.Phase, w.Record.Primary, w.Record.Required = cluster.PhasePromoting, "db2", position("0-1-100")
+		w.Record.Phase, w.Record.Primary, w.Record.Required = cluster.PhasePromoting, "db2", mustParseGTID("0-1-100")
 		w.Record.Quorums = append(w.Record.Quorums,
 			cluster.AckQuorum{Epoch: 6, Primary: "db2", Members: []cluster.NodeName{"db3"}, K: 1})
 	}
 	handingOver := func(w *World) {
 		w.Record.Epoch, w.Record.Phase, w.Record.Candidate = 6, cluster.PhaseHandoff, "db2"
 		w.Lease.Epoch = 6
-		w.PhaseAt = noon.Add(-10 * time.Millisecond)
+		w.PhaseStartedAt = testNow.Add(-10 * time.Millisecond)
 	}
-	serves := func(n cluster.NodeName, epoch cluster.Epoch) change {
+	serves := func(n cluster.NodeName, epoch cluster.Epoch) worldOption {
 		return func(w *World) {
-			fact(n, func(f *cluster.Fact) {
+			editFact(n, func(f *cluster.Fact) {
 				f.Epoch, f.ServingEpoch, f.MarkerAckedEpoch, f.EndpointsEpoch = epoch, epoch, epoch, epoch
 			})(w)
 			w.Lease.Epoch, w.Lease.Holder = epoch, n
 		}
 	}
-	drained := fact("db1", func(f *cluster.Fact) { f.FinalPosition = &cluster.Position{Epoch: 6, At: position("0-1-100")} })
+	drained := editFact("db1", func(f *cluster.Fact) { f.FinalPosition = &cluster.Position{Epoch: 6, At: mustParseGTID("0-1-100")} })
 
 	type want struct {
-		phase   cluster.Phase // "" : the record stays
+		phase   cluster.Phase // empty if the record must not change
 		epoch   cluster.Epoch
 		primary cluster.NodeName
 		why     cluster.Reason
@@ -42,263 +42,263 @@ func TestNext(t *testing.T) {
 		world World
 		want  want
 	}{
-		"all is well": {newWorld(), want{why: cluster.NoReason}},
+		"healthy cluster": {newWorld(), want{why: cluster.NoReason}},
 
 		// Failures of a serving primary.
-		"the lease has surely run out, so nothing is left to be fenced": {
-			newWorld(leaseSeen(1031 * time.Millisecond)), want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
-		"a lease that could still be valid on a slower clock is waited for": {
-			newWorld(leaseSeen(1029 * time.Millisecond)), want{why: cluster.NoReason}},
-		"the store does not answer, so an old lease says nothing": {
-			newWorld(leaseSeen(time.Hour), func(w *World) { w.StoreSilent = true }), want{why: cluster.StoreUnavailable}},
-		"the store has just come back, so the primary gets time to renew": {
-			newWorld(leaseSeen(2*time.Second), func(w *World) { w.Lease.HeardAt = noon.Add(-400 * time.Millisecond) }),
+		"an expired lease skips fencing": {
+			newWorld(withLeaseAge(1031 * time.Millisecond)), want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
+		"a lease that may be valid on a slower clock has not expired": {
+			newWorld(withLeaseAge(1029 * time.Millisecond)), want{why: cluster.NoReason}},
+		"no lease expires while the store is unavailable": {
+			newWorld(withLeaseAge(time.Hour), func(w *World) { w.StoreUnavailable = true }), want{why: cluster.StoreUnavailable}},
+		"the primary gets time to renew after the store recovers": {
+			newWorld(withLeaseAge(2*time.Second), func(w *World) { w.Lease.HeardAt = testNow.Add(-400 * time.Millisecond) }),
 			want{why: cluster.NoReason}},
-		"the store has been back long enough": {
-			newWorld(leaseSeen(2*time.Second), func(w *World) { w.Lease.HeardAt = noon.Add(-600 * time.Millisecond) }),
+		"the lease expires once the store's grace period is over": {
+			newWorld(withLeaseAge(2*time.Second), func(w *World) { w.Lease.HeardAt = testNow.Add(-600 * time.Millisecond) }),
 			want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
-		"its server was shut down, however often servers failed before": {
-			newWorld(fenced(5), fact("db1", func(f *cluster.Fact) {
+		"an orderly shutdown ignores the failover limits": {
+			newWorld(primaryFenced(5), editFact("db1", func(f *cluster.Fact) {
 				f.Server.State,
 					f.Server.ShutDown = cluster.ServerExiting, true
 			}),
-				record(func(r *cluster.Record) { r.FailoverTimes = []int64{999_800, 999_900, 1_000_000} })),
+				editRecord(func(r *cluster.Record) { r.FailoverTimes = []int64{999_800, 999_900, 1_000_000} })),
 			want{cluster.PhaseElecting, 6, "", cluster.PrimaryResigned}},
-		"the primary says that it is fenced": {newWorld(fenced(5)),
+		"the primary reports that it is fenced": {newWorld(primaryFenced(5)),
 			want{cluster.PhaseElecting, 6, "", cluster.PrimaryResigned}},
-		"a fence that is older than the last renewal is another agent's": {
-			newWorld(fenced(5), func(w *World) { w.Lease.Rev += 5 }), want{why: cluster.NoReason}},
-		"a fence of an earlier term says nothing of this one": {newWorld(fenced(4)), want{why: cluster.NoReason}},
-		"its agent calls it hung and another node agrees": {newWorld(hung, sees("db2", cluster.HealthSuspect, "db1")),
+		"a fence report older than the last renewal is ignored": {
+			newWorld(primaryFenced(5), func(w *World) { w.Lease.Rev += 5 }), want{why: cluster.NoReason}},
+		"a fence report of an earlier epoch is ignored": {newWorld(primaryFenced(4)), want{why: cluster.NoReason}},
+		"the primary is hung and another node confirms it": {newWorld(hung, withView("db2", cluster.HealthSuspect, "db1")),
 			want{cluster.PhaseFencing, 6, "", cluster.PrimaryHung}},
-		"its agent calls it hung but others get answers": {
-			newWorld(hung, sees("db2", cluster.HealthUp, "db1")), want{why: cluster.NoMajority}},
-		"its agent says that writes do not come back": {
-			newWorld(fact("db1", func(f *cluster.Fact) { f.Server.WriteError = "disk full" })),
+		"the primary is hung but responds to other nodes": {
+			newWorld(hung, withView("db2", cluster.HealthUp, "db1")), want{why: cluster.NoMajority}},
+		"the primary reports that writes fail": {
+			newWorld(editFact("db1", func(f *cluster.Fact) { f.Server.WriteError = "disk full" })),
 			want{cluster.PhaseFencing, 6, "", cluster.PrimaryCannotWrite}},
-		"its agent says that writes do not come back for want of room": {
-			newWorld(fact("db1", func(f *cluster.Fact) {
+		"the primary reports that writes fail on a full disk": {
+			newWorld(editFact("db1", func(f *cluster.Fact) {
 				f.Server.WriteError, f.Server.WriteErrorReason = "no room", cluster.PrimaryDiskFull
 			})), want{cluster.PhaseFencing, 6, "", cluster.PrimaryDiskFull}},
-		"a reason that this build does not know is no other kind of failure": {
-			newWorld(fact("db1", func(f *cluster.Fact) {
+		"an unknown write failure reason maps to the generic one": {
+			newWorld(editFact("db1", func(f *cluster.Fact) {
 				f.Server.WriteError, f.Server.WriteErrorReason = "odd", "of-a-newer-version"
 			})), want{cluster.PhaseFencing, 6, "", cluster.PrimaryCannotWrite}},
-		"a strain alone is no failure": {newWorld(strained("db1", "locks")), want{why: cluster.NoReason}},
-		"a strain upon which to fail over": {
-			newWorld(strained("db1", "locks"), failOverOn("locks")), want{cluster.PhaseFencing, 6, "", cluster.PrimaryDegraded}},
-		"a strain of another check than those upon which to fail over": {
-			newWorld(strained("db1", "cpu"), failOverOn("locks")), want{why: cluster.NoReason}},
-		"a strain that everybody else has too": {
-			newWorld(strained("db1", "cpu"), strained("db2", "cpu"), strained("db3", "cpu"), failOverOn("cpu")),
+		"a check breach alone causes no failover": {newWorld(withBreach("db1", "locks")), want{why: cluster.NoReason}},
+		"a breach of a failover check causes a failover": {
+			newWorld(withBreach("db1", "locks"), failOverOn("locks")), want{cluster.PhaseFencing, 6, "", cluster.PrimaryDegraded}},
+		"a breach of another check causes no failover": {
+			newWorld(withBreach("db1", "cpu"), failOverOn("locks")), want{why: cluster.NoReason}},
+		"a breach on all nodes causes no failover": {
+			newWorld(withBreach("db1", "cpu"), withBreach("db2", "cpu"), withBreach("db3", "cpu"), failOverOn("cpu")),
 			want{why: cluster.NoReason}},
-		"a strain that one of the others has too": {
-			newWorld(strained("db1", "cpu"), strained("db2", "cpu"), failOverOn("cpu")),
+		"a breach causes a failover if one replica is healthy": {
+			newWorld(withBreach("db1", "cpu"), withBreach("db2", "cpu"), failOverOn("cpu")),
 			want{cluster.PhaseFencing, 6, "", cluster.PrimaryDegraded}},
-		"a strain, a moment after the last failover": {
-			newWorld(strained("db1", "locks"), failOverOn("locks"), func(w *World) {
-				w.Settings.CoolDown, w.Record.FailoverTimes = time.Minute, []int64{w.Wall - 10}
+		"a breach during the cool-down is deferred": {
+			newWorld(withBreach("db1", "locks"), failOverOn("locks"), func(w *World) {
+				w.Settings.CoolDown, w.Record.FailoverTimes = time.Minute, []int64{w.WallTime - 10}
 			}), want{why: cluster.CoolingDown}},
-		"replicas still receive, so it is our network": {
-			newWorld(sees("db2", cluster.HealthDown, "db1"), sees("db3", cluster.HealthDown, "db1")), want{why: cluster.ObserversCutOff}},
-		"a majority cannot reach it and nobody receives": {
-			newWorld(sees("db2", cluster.HealthDown, "db1"), sees("db3", cluster.HealthDown, "db1"), receivesNothing("db2", "db3")),
+		"no failover while replicas still receive": {
+			newWorld(withView("db2", cluster.HealthDown, "db1"), withView("db3", cluster.HealthDown, "db1")), want{why: cluster.ObserversCutOff}},
+		"a majority cannot reach the primary and no replica receives": {
+			newWorld(withView("db2", cluster.HealthDown, "db1"), withView("db3", cluster.HealthDown, "db1"), receivesNothing("db2", "db3")),
 			want{cluster.PhaseFencing, 6, "", cluster.PrimaryUnreachable}},
-		"one of three is no majority": {
-			newWorld(sees("db2", cluster.HealthDown, "db1"), receivesNothing("db2", "db3")), want{why: cluster.NoMajority}},
-		"it is unreachable, but nobody else could serve": {
-			newWorld(sees("db2", cluster.HealthDown, "db1"), sees("db3", cluster.HealthDown, "db1"), receivesNothing("db2", "db3"),
-				fact("db2", func(f *cluster.Fact) { f.Server.State = cluster.ServerStopped }),
-				fact("db3", func(f *cluster.Fact) { f.HoldReason = "diverged" })), want{why: cluster.NoReason}},
-		"the clients' network is dead on the primary": {newWorld(network("db1", cluster.HealthDown)),
+		"one of three observers is not a majority": {
+			newWorld(withView("db2", cluster.HealthDown, "db1"), receivesNothing("db2", "db3")), want{why: cluster.NoMajority}},
+		"the primary is unreachable but no node can take over": {
+			newWorld(withView("db2", cluster.HealthDown, "db1"), withView("db3", cluster.HealthDown, "db1"), receivesNothing("db2", "db3"),
+				editFact("db2", func(f *cluster.Fact) { f.Server.State = cluster.ServerStopped }),
+				editFact("db3", func(f *cluster.Fact) { f.HoldReason = "diverged" })), want{why: cluster.NoReason}},
+		"the client network is down on the primary": {newWorld(withNetworkState("db1", cluster.HealthDown)),
 			want{cluster.PhaseFencing, 6, "", cluster.NetworkLost}},
-		"the clients' network looks bad on the primary": {
-			newWorld(network("db1", cluster.HealthSuspect)), want{why: cluster.NoReason}},
-		"the clients' network is dead on a replica": {
-			newWorld(network("db2", cluster.HealthDown)), want{why: cluster.NoReason}},
-		"it is dead on the primary and on one replica": {
-			newWorld(network("db1", cluster.HealthDown), network("db2", cluster.HealthDown)),
+		"the client network is suspect on the primary": {
+			newWorld(withNetworkState("db1", cluster.HealthSuspect)), want{why: cluster.NoReason}},
+		"the client network is down on a replica": {
+			newWorld(withNetworkState("db2", cluster.HealthDown)), want{why: cluster.NoReason}},
+		"the client network is down on the primary and one replica": {
+			newWorld(withNetworkState("db1", cluster.HealthDown), withNetworkState("db2", cluster.HealthDown)),
 			want{cluster.PhaseFencing, 6, "", cluster.NetworkLost}},
-		"it is dead or bad everywhere: nobody is better off": {
-			newWorld(network("db1", cluster.HealthDown), network("db2", cluster.HealthDown), network("db3", cluster.HealthSuspect)),
+		"the client network fails on all nodes": {
+			newWorld(withNetworkState("db1", cluster.HealthDown), withNetworkState("db2", cluster.HealthDown), withNetworkState("db3", cluster.HealthSuspect)),
 			want{why: cluster.NoReason}},
 
-		// Limits on automation.
-		"paused, nothing automatic happens": {
-			newWorld(leaseSeen(time.Hour), record(func(r *cluster.Record) { r.Paused = &cluster.Pause{By: "alice"} })),
+		// Limits on automatic failovers.
+		"a paused cluster does not fail over": {
+			newWorld(withLeaseAge(time.Hour), editRecord(func(r *cluster.Record) { r.Paused = &cluster.Pause{By: "alice"} })),
 			want{why: cluster.ClusterPaused}},
-		"a node runs with other settings": {
-			newWorld(leaseSeen(time.Hour), fact("db3", func(f *cluster.Fact) { f.ConfigHash = "c2" })),
+		"a node with different settings blocks the failover": {
+			newWorld(withLeaseAge(time.Hour), editFact("db3", func(f *cluster.Fact) { f.ConfigHash = "c2" })),
 			want{why: cluster.ConfigDiffers}},
-		"it differs in nothing that an election rests on": {
-			newWorld(leaseSeen(time.Hour), fact("db3", func(f *cluster.Fact) { f.ConfigHash, f.RulesHash = "c2", "r1" }),
-				func(w *World) { w.Rules = "r1" }),
+		"settings differ but the election rules are equal": {
+			newWorld(withLeaseAge(time.Hour), editFact("db3", func(f *cluster.Fact) { f.ConfigHash, f.RulesHash = "c2", "r1" }),
+				func(w *World) { w.RulesHash = "r1" }),
 			want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
-		"its timing is about to be the same": {
-			newWorld(leaseSeen(time.Hour), fact("db3", func(f *cluster.Fact) { f.ConfigHash, f.RulesHash = "c2", "r2" }),
-				func(w *World) { w.Rules, w.Akin = "r1", []string{"r2"} }),
+		"settings differ only in timing during a rollout": {
+			newWorld(withLeaseAge(time.Hour), editFact("db3", func(f *cluster.Fact) { f.ConfigHash, f.RulesHash = "c2", "r2" }),
+				func(w *World) { w.RulesHash, w.CompatibleRules = "r1", []string{"r2"} }),
 			want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
-		"it differs in more than its timing": {
-			newWorld(leaseSeen(time.Hour), fact("db3", func(f *cluster.Fact) { f.ConfigHash, f.RulesHash = "c2", "r3" }),
-				func(w *World) { w.Rules, w.Akin = "r1", []string{"r2"} }),
+		"settings differ in more than timing": {
+			newWorld(withLeaseAge(time.Hour), editFact("db3", func(f *cluster.Fact) { f.ConfigHash, f.RulesHash = "c2", "r3" }),
+				func(w *World) { w.RulesHash, w.CompatibleRules = "r1", []string{"r2"} }),
 			want{why: cluster.ConfigDiffers}},
-		"a hung primary right after a failover is left alone": {
-			newWorld(hung, sees("db2", cluster.HealthDown, "db1"),
-				record(func(r *cluster.Record) { r.FailoverTimes = []int64{1_000_000 - 9} })), want{why: cluster.CoolingDown}},
-		"a hung primary within the cool-down keeps nobody from writing for long": {
-			newWorld(hung, sees("db2", cluster.HealthDown, "db1"),
-				record(func(r *cluster.Record) { r.FailoverTimes = []int64{1_000_000 - 10} })),
+		"a hung primary is kept during the warm-up": {
+			newWorld(hung, withView("db2", cluster.HealthDown, "db1"),
+				editRecord(func(r *cluster.Record) { r.FailoverTimes = []int64{1_000_000 - 9} })), want{why: cluster.CoolingDown}},
+		"a hung primary is replaced after the warm-up despite the cool-down": {
+			newWorld(hung, withView("db2", cluster.HealthDown, "db1"),
+				editRecord(func(r *cluster.Record) { r.FailoverTimes = []int64{1_000_000 - 10} })),
 			want{cluster.PhaseFencing, 6, "", cluster.PrimaryHung}},
 		"a dead primary right after a failover is replaced": {
-			newWorld(leaseSeen(time.Hour), record(func(r *cluster.Record) { r.FailoverTimes = []int64{1_000_000 - 30} })),
+			newWorld(withLeaseAge(time.Hour), editRecord(func(r *cluster.Record) { r.FailoverTimes = []int64{1_000_000 - 30} })),
 			want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
-		"the fourth failover within an hour goes on, for nobody serves": {
-			newWorld(leaseSeen(time.Hour), record(func(r *cluster.Record) { r.FailoverTimes = []int64{999_000, 999_100, 999_200} })),
+		"the fourth failover in an hour proceeds if no primary serves": {
+			newWorld(withLeaseAge(time.Hour), editRecord(func(r *cluster.Record) { r.FailoverTimes = []int64{999_000, 999_100, 999_200} })),
 			want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
-		"the fourth within a moment waits for a second": {
-			newWorld(leaseSeen(time.Hour), fact("db1", serverDown),
-				record(func(r *cluster.Record) { r.FailoverTimes = []int64{999_800, 999_900, 1_000_000} })),
+		"the fourth failover waits one second after the third": {
+			newWorld(withLeaseAge(time.Hour), editFact("db1", serverDown),
+				editRecord(func(r *cluster.Record) { r.FailoverTimes = []int64{999_800, 999_900, 1_000_000} })),
 			want{why: cluster.TooManyFailovers}},
-		"but not if the primary is well again: nothing moves": {
-			newWorld(leaseSeen(time.Hour), record(func(r *cluster.Record) {
+		"no backoff if the old primary is healthy again": {
+			newWorld(withLeaseAge(time.Hour), editRecord(func(r *cluster.Record) {
 				r.FailoverTimes = []int64{999_800, 999_900, 1_000_000}
 			})), want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
-		"the tenth waits for longer": {
-			newWorld(leaseSeen(time.Hour), fact("db1", serverDown), record(func(r *cluster.Record) {
+		"the tenth failover has a longer backoff": {
+			newWorld(withLeaseAge(time.Hour), editFact("db1", serverDown), editRecord(func(r *cluster.Record) {
 				r.FailoverTimes = []int64{999_100, 999_200, 999_300, 999_400, 999_500, 999_600, 999_700, 999_800, 999_980}
 			})), want{why: cluster.TooManyFailovers}},
-		"and no longer than half a minute": {
-			newWorld(leaseSeen(time.Hour), fact("db1", serverDown), record(func(r *cluster.Record) {
+		"the backoff is at most 30 seconds": {
+			newWorld(withLeaseAge(time.Hour), editFact("db1", serverDown), editRecord(func(r *cluster.Record) {
 				r.FailoverTimes = []int64{999_100, 999_200, 999_300, 999_400, 999_500, 999_600, 999_700, 999_800, 999_970}
 			})), want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
-		"a strain is not worth a fourth move": {
-			newWorld(strained("db1", "locks"), failOverOn("locks"),
-				record(func(r *cluster.Record) { r.FailoverTimes = []int64{999_000, 999_100, 999_200} })),
+		"a check breach does not exceed the hourly limit": {
+			newWorld(withBreach("db1", "locks"), failOverOn("locks"),
+				editRecord(func(r *cluster.Record) { r.FailoverTimes = []int64{999_000, 999_100, 999_200} })),
 			want{why: cluster.TooManyFailovers}},
-		"three failovers, the first of them long ago": {
-			newWorld(leaseSeen(time.Hour), record(func(r *cluster.Record) { r.FailoverTimes = []int64{900_000, 999_100, 999_200} })),
+		"failovers older than an hour do not count": {
+			newWorld(withLeaseAge(time.Hour), editRecord(func(r *cluster.Record) { r.FailoverTimes = []int64{900_000, 999_100, 999_200} })),
 			want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
 
 		// Fencing.
-		"the fenced primary reports it": {
-			newWorld(electingAfterDb1, phase(cluster.PhaseFencing, 0), fenced(5)),
+		"the old primary reports that it is fenced": {
+			newWorld(electingAfterDb1, inPhase(cluster.PhaseFencing, 0), primaryFenced(5)),
 			want{cluster.PhaseElecting, 6, "", cluster.PrimaryFenced}},
-		"nothing is heard of the fenced primary, its lease may last": {
-			newWorld(electingAfterDb1, phase(cluster.PhaseFencing, 0)), want{why: cluster.AwaitingFence}},
-		"nothing is heard of the fenced primary, its lease is over": {
-			newWorld(electingAfterDb1, phase(cluster.PhaseFencing, 0), leaseSeen(2*time.Second)),
+		"no fence report and the lease may be valid": {
+			newWorld(electingAfterDb1, inPhase(cluster.PhaseFencing, 0)), want{why: cluster.AwaitingFence}},
+		"no fence report and the lease has expired": {
+			newWorld(electingAfterDb1, inPhase(cluster.PhaseFencing, 0), withLeaseAge(2*time.Second)),
 			want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
 
 		// Elections.
-		"the old primary, whose disk is full, has promised first: the others are waited for": {
-			newWorld(electingAfterDb1, promise("db1", "0-1-100")), want{why: cluster.AwaitingPromises}},
-		"the others do not promise: it is better than nobody": {
-			newWorld(electingAfterDb1, promise("db1", "0-1-100"), phase(cluster.PhaseElecting, time.Second)),
+		"the failed primary promised first, so the election waits for the others": {
+			newWorld(electingAfterDb1, withPromise("db1", "0-1-100")), want{why: cluster.AwaitingPromises}},
+		"the failed primary wins if the others do not promise": {
+			newWorld(electingAfterDb1, withPromise("db1", "0-1-100"), inPhase(cluster.PhaseElecting, time.Second)),
 			want{cluster.PhasePromoting, 6, "db1", cluster.ElectionDecided}},
-		"it has promised first, and nobody else is alive": {
-			newWorld(electingAfterDb1, promise("db1", "0-1-100"), fact("db2", serverDown), fact("db3", serverDown)),
+		"the failed primary wins if no other node is alive": {
+			newWorld(electingAfterDb1, withPromise("db1", "0-1-100"), editFact("db2", serverDown), editFact("db3", serverDown)),
 			want{cluster.PhasePromoting, 6, "db1", cluster.ElectionDecided}},
-		"clients do not reach the first that promised": {
-			newWorld(electingAfterDb1, promise("db1", "0-1-100"), promise("db2", "0-1-100"), network("db2", cluster.HealthDown)),
+		"the first replica to promise has no client network": {
+			newWorld(electingAfterDb1, withPromise("db1", "0-1-100"), withPromise("db2", "0-1-100"), withNetworkState("db2", cluster.HealthDown)),
 			want{why: cluster.AwaitingPromises}},
-		"clients reach the second": {
-			newWorld(electingAfterDb1, promise("db1", "0-1-100"), promise("db2", "0-1-100"), promise("db3", "0-1-100"),
-				network("db2", cluster.HealthDown)), want{cluster.PhasePromoting, 6, "db3", cluster.ElectionDecided}},
+		"the second replica to promise has a client network": {
+			newWorld(electingAfterDb1, withPromise("db1", "0-1-100"), withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100"),
+				withNetworkState("db2", cluster.HealthDown)), want{cluster.PhasePromoting, 6, "db3", cluster.ElectionDecided}},
 		"one of two promises is not enough": {
-			newWorld(electingAfterDb1, promise("db2", "0-1-100")), want{why: cluster.AwaitingPromises}},
-		"both promises are in and equal, the name decides": {
-			newWorld(electingAfterDb1, promise("db2", "0-1-100"), promise("db3", "0-1-100")),
+			newWorld(electingAfterDb1, withPromise("db2", "0-1-100")), want{why: cluster.AwaitingPromises}},
+		"two equal promises are decided by name": {
+			newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100")),
 			want{cluster.PhasePromoting, 6, "db2", cluster.ElectionDecided}},
 		"the old primary's own promise is enough": {
-			newWorld(electingAfterDb1, promise("db1", "0-1-100"), record(func(r *cluster.Record) { r.Failed = nil })),
+			newWorld(electingAfterDb1, withPromise("db1", "0-1-100"), editRecord(func(r *cluster.Record) { r.Failed = nil })),
 			want{cluster.PhasePromoting, 6, "db1", cluster.ElectionDecided}},
-		"the old primary is well and not to blame, so its promise is waited for": {
-			newWorld(electingAfterDb1, promise("db2", "0-1-100"), promise("db3", "0-1-100"),
-				fact("db1", func(f *cluster.Fact) { f.FencedEpoch = 5 }),
-				record(func(r *cluster.Record) { r.Failed = nil })), want{why: cluster.AwaitingPromises}},
-		"the old primary is well and promised like the others: the role stays": {
-			newWorld(electingAfterDb1, promise("db1", "0-1-100"), promise("db2", "0-1-100"), promise("db3", "0-1-100"),
-				record(func(r *cluster.Record) { r.Failed, r.Previous = nil, "db3" })),
+		"the election waits for a healthy old primary that is not at fault": {
+			newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100"),
+				editFact("db1", func(f *cluster.Fact) { f.FencedEpoch = 5 }),
+				editRecord(func(r *cluster.Record) { r.Failed = nil })), want{why: cluster.AwaitingPromises}},
+		"a healthy old primary that promised is elected again": {
+			newWorld(electingAfterDb1, withPromise("db1", "0-1-100"), withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100"),
+				editRecord(func(r *cluster.Record) { r.Failed, r.Previous = nil, "db3" })),
 			want{cluster.PhasePromoting, 6, "db3", cluster.ElectionDecided}},
-		"the old primary is to blame, so nobody waits for its promise": {
-			newWorld(electingAfterDb1, promise("db2", "0-1-100"), promise("db3", "0-1-100"),
-				fact("db1", func(f *cluster.Fact) { f.FencedEpoch = 5 })),
+		"the election does not wait for an old primary that failed": {
+			newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100"),
+				editFact("db1", func(f *cluster.Fact) { f.FencedEpoch = 5 })),
 			want{cluster.PhasePromoting, 6, "db2", cluster.ElectionDecided}},
-		"a promise for an earlier epoch is none": {
-			newWorld(electingAfterDb1, promise("db2", "0-1-100"), promise("db3", "0-1-100"),
-				fact("db3", func(f *cluster.Fact) { f.Promise.Epoch = 5 })), want{why: cluster.AwaitingPromises}},
-		"the term before has not been marked yet, so both must be satisfied": {
-			newWorld(electingAfterDb1, promise("db2", "0-1-100"), record(func(r *cluster.Record) {
+		"a promise for an earlier epoch is ignored": {
+			newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100"),
+				editFact("db3", func(f *cluster.Fact) { f.Promise.Epoch = 5 })), want{why: cluster.AwaitingPromises}},
+		"both quorums must be satisfied until the marker is acknowledged": {
+			newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), editRecord(func(r *cluster.Record) {
 				r.Quorums = []cluster.AckQuorum{{Epoch: 4, Primary: "db3", Members: []cluster.NodeName{"db1"}, K: 1},
 					{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1}}
 			})), want{why: cluster.AwaitingPromises}},
-		"nobody acknowledged the old primary: only its data will do": {
-			newWorld(electingAfterDb1, promise("db2", "0-1-100"), promise("db3", "0-1-100"), record(func(r *cluster.Record) {
+		"an empty ack set requires the old primary's promise": {
+			newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100"), editRecord(func(r *cluster.Record) {
 				r.Quorums = []cluster.AckQuorum{{Epoch: 5, Primary: "db1", K: 1}}
 			})), want{why: cluster.AwaitingPromises}},
-		"a person forces the election with one promise": {
-			newWorld(electingAfterDb1, promise("db2", "0-1-100"), record(func(r *cluster.Record) { r.Force = true })),
+		"the operator forces the election with one promise": {
+			newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), editRecord(func(r *cluster.Record) { r.Force = true })),
 			want{cluster.PhasePromoting, 6, "db2", cluster.ElectionDecided}},
-		"asynchronous: a living replica may still promise": {
-			newWorld(electingAfterDb1, promise("db2", "0-1-100"), async), want{why: cluster.AwaitingPromises}},
+		"asynchronous: the election waits for a live replica": {
+			newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), asyncMode), want{why: cluster.AwaitingPromises}},
 		"asynchronous: the wait for more promises is over": {
-			newWorld(electingAfterDb1, promise("db2", "0-1-100"), async, phase(cluster.PhaseElecting, 2*time.Second)),
+			newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), asyncMode, inPhase(cluster.PhaseElecting, 2*time.Second)),
 			want{cluster.PhasePromoting, 6, "db2", cluster.ElectionDecided}},
 
 		// Promotion.
-		"the candidate still applies": {
+		"the candidate is still applying": {
 			newWorld(promotingDb2), want{why: cluster.AwaitingCatchUp}},
-		"the candidate falls silent before it holds the lease": {
-			newWorld(promotingDb2, phase(cluster.PhasePromoting, 3*time.Second), silent("db2")),
+		"the candidate stops responding before it holds the lease": {
+			newWorld(promotingDb2, inPhase(cluster.PhasePromoting, 3*time.Second), withStaleFact("db2")),
 			want{cluster.PhaseFencing, 7, "", cluster.CandidateLost}},
 		"the candidate makes no progress": {
-			newWorld(promotingDb2, phase(cluster.PhasePromoting, 6*time.Second)),
+			newWorld(promotingDb2, inPhase(cluster.PhasePromoting, 6*time.Second)),
 			want{cluster.PhaseFencing, 7, "", cluster.CandidateStalled}},
 		"the candidate waits for a source that makes progress": {
-			newWorld(promotingDb2, phase(cluster.PhasePromoting, 6*time.Second), func(w *World) {
-				w.Record.Source, w.Record.Required = "db3", position("0-1-9999")
+			newWorld(promotingDb2, inPhase(cluster.PhasePromoting, 6*time.Second), func(w *World) {
+				w.Record.Source, w.Record.Required = "db3", mustParseGTID("0-1-9999")
 				source := w.Facts["db3"]
-				source.MovedAt = noon
+				source.ProgressAt = testNow
 				w.Facts["db3"] = source
 			}), want{why: cluster.AwaitingCatchUp}},
-		"the candidate has not been slow for long": {
-			newWorld(promotingDb2, phase(cluster.PhasePromoting, 4*time.Second)), want{why: cluster.AwaitingCatchUp}},
-		"the candidate serves but nobody has acknowledged its term": {
-			newWorld(promotingDb2, serves("db2", 6), fact("db2", func(f *cluster.Fact) { f.MarkerAckedEpoch = 0 })),
+		"the candidate has not reached the stall timeout": {
+			newWorld(promotingDb2, inPhase(cluster.PhasePromoting, 4*time.Second)), want{why: cluster.AwaitingCatchUp}},
+		"the candidate serves but its marker is not acknowledged": {
+			newWorld(promotingDb2, serves("db2", 6), editFact("db2", func(f *cluster.Fact) { f.MarkerAckedEpoch = 0 })),
 			want{why: cluster.AwaitingMarker}},
-		"the candidate serves and is still set up as a replica": {
+		"the candidate serves and is still configured as a replica": {
 			newWorld(promotingDb2, serves("db2", 6)), want{why: cluster.AwaitingDetach}},
 		"the candidate serves and everything is verified": {
-			newWorld(promotingDb2, serves("db2", 6), fact("db2", func(f *cluster.Fact) { f.Server.Replica = cluster.ReplicaFact{} })),
+			newWorld(promotingDb2, serves("db2", 6), editFact("db2", func(f *cluster.Fact) { f.Server.Replica = cluster.ReplicaFact{} })),
 			want{cluster.PhaseSteady, 6, "db2", cluster.EpochBegan}},
-		"an endpoint that does not come does not hold the term up": {
-			newWorld(promotingDb2, serves("db2", 6), fact("db2", func(f *cluster.Fact) { f.EndpointsEpoch = 0 }),
-				phase(cluster.PhasePromoting, 6*time.Second)), want{cluster.PhaseSteady, 6, "db2", cluster.EpochBegan}},
-		"the candidate's lease ran out while it was being verified": {
-			newWorld(promotingDb2, serves("db2", 6), leaseSeen(2*time.Second)),
+		"an unverified endpoint delays the steady phase only until a timeout": {
+			newWorld(promotingDb2, serves("db2", 6), editFact("db2", func(f *cluster.Fact) { f.EndpointsEpoch = 0 }),
+				inPhase(cluster.PhasePromoting, 6*time.Second)), want{cluster.PhaseSteady, 6, "db2", cluster.EpochBegan}},
+		"the candidate's lease expires during verification": {
+			newWorld(promotingDb2, serves("db2", 6), withLeaseAge(2*time.Second)),
 			want{cluster.PhaseElecting, 7, "", cluster.LeaseExpired}},
 
-		// Planned switches.
-		"the primary still drains": {newWorld(handingOver), want{why: cluster.AwaitingDrain}},
-		"the candidate holds the final position": {newWorld(handingOver, drained),
+		// Switchovers.
+		"the primary is still draining": {newWorld(handingOver), want{why: cluster.AwaitingDrain}},
+		"the candidate has applied the final position": {newWorld(handingOver, drained),
 			want{cluster.PhasePromoting, 7, "db2", cluster.DrainedAndApplied}},
-		"the candidate lacks some of it": {
-			newWorld(handingOver, drained, fact("db2", func(f *cluster.Fact) { f.Server.Executed = position("0-1-99") })),
+		"the candidate has not reached the final position": {
+			newWorld(handingOver, drained, editFact("db2", func(f *cluster.Fact) { f.Server.Executed = mustParseGTID("0-1-99") })),
 			want{why: cluster.AwaitingDrain}},
 		"a final position of another handoff does not count": {
-			newWorld(handingOver, fact("db1", func(f *cluster.Fact) {
-				f.FinalPosition = &cluster.Position{Epoch: 4, At: position("0-1-1")}
+			newWorld(handingOver, editFact("db1", func(f *cluster.Fact) {
+				f.FinalPosition = &cluster.Position{Epoch: 4, At: mustParseGTID("0-1-1")}
 			})), want{why: cluster.AwaitingDrain}},
-		"the handoff takes too long, so the primary goes on": {
-			newWorld(handingOver, phase(cluster.PhaseHandoff, 11*time.Second)),
+		"a handoff that times out is rolled back": {
+			newWorld(handingOver, inPhase(cluster.PhaseHandoff, 11*time.Second)),
 			want{cluster.PhasePromoting, 7, "db1", cluster.HandoffTimedOut}},
-		"the candidate is lost, so the primary goes on": {
-			newWorld(handingOver, silent("db2")), want{cluster.PhasePromoting, 7, "db1", cluster.HandoffAborted}},
-		"the primary dies while it hands over": {
-			newWorld(handingOver, leaseSeen(2*time.Second)), want{cluster.PhaseElecting, 7, "", cluster.LeaseExpired}},
+		"a handoff whose candidate is lost is rolled back": {
+			newWorld(handingOver, withStaleFact("db2")), want{cluster.PhasePromoting, 7, "db1", cluster.HandoffAborted}},
+		"the primary dies during the handoff": {
+			newWorld(handingOver, withLeaseAge(2*time.Second)), want{cluster.PhaseElecting, 7, "", cluster.LeaseExpired}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			out := Next(tt.world, noon)
+			out := Next(tt.world, testNow)
 			got := want{why: out.Why}
 			if out.Next != nil {
 				got.phase, got.epoch, got.primary = out.Next.Phase, out.Next.Epoch, out.Next.Primary
@@ -308,56 +308,56 @@ func TestNext(t *testing.T) {
 			}
 			endsTerm := out.Next != nil && out.Next.Primary != tt.world.Record.Primary && tt.world.Record.Primary != ""
 			if endsTerm && (out.LeaseRev == nil || *out.LeaseRev != tt.world.Lease.Rev) {
-				t.Error("a swap that ends a term must be guarded by the lease's revision")
+				t.Error("a swap that ends an epoch must be guarded by the lease's revision")
 			}
 		})
 	}
 }
 
-func async(w *World) {
+func asyncMode(w *World) {
 	w.Settings.Durability = cluster.Async
 	for i := range w.Record.Quorums {
 		w.Record.Quorums[i].K, w.Record.Quorums[i].Members = 0, nil
 	}
 }
 
-// TestRequests holds what persons are answered.
-func TestRequests(t *testing.T) {
+// The test checks which operator requests are accepted and which are refused.
+func TestRequests_AcceptedOrRefused(t *testing.T) {
 	for name, tt := range map[string]struct {
 		world   World
 		phase   cluster.Phase
 		refused bool
 	}{
 		"a switchover to a replica that keeps up begins": {
-			newWorld(asked(cluster.Request{Kind: cluster.RequestSwitchover, To: "db3"})), cluster.PhaseHandoff, false},
-		"a switchover to nobody in particular begins": {
-			newWorld(asked(cluster.Request{Kind: cluster.RequestSwitchover})), cluster.PhaseHandoff, false},
+			newWorld(withRequest(cluster.Request{Kind: cluster.RequestSwitchover, To: "db3"})), cluster.PhaseHandoff, false},
+		"a switchover without a target begins": {
+			newWorld(withRequest(cluster.Request{Kind: cluster.RequestSwitchover})), cluster.PhaseHandoff, false},
 		"a switchover to the primary is refused": {
-			newWorld(asked(cluster.Request{Kind: cluster.RequestSwitchover, To: "db1"})), "", true},
+			newWorld(withRequest(cluster.Request{Kind: cluster.RequestSwitchover, To: "db1"})), "", true},
 		"a switchover to an unknown node is refused": {
-			newWorld(asked(cluster.Request{Kind: cluster.RequestSwitchover, To: "db9"})), "", true},
+			newWorld(withRequest(cluster.Request{Kind: cluster.RequestSwitchover, To: "db9"})), "", true},
 		"a switchover while another runs is refused": {
-			newWorld(electingAfterDb1, asked(cluster.Request{Kind: cluster.RequestSwitchover})), "", true},
-		"a switchover from a screen that is old is refused": {
-			newWorld(asked(cluster.Request{Kind: cluster.RequestSwitchover, Epoch: 4})), "", true},
+			newWorld(electingAfterDb1, withRequest(cluster.Request{Kind: cluster.RequestSwitchover})), "", true},
+		"a switchover for an old epoch is refused": {
+			newWorld(withRequest(cluster.Request{Kind: cluster.RequestSwitchover, Epoch: 4})), "", true},
 		"a switchover to a diverged replica is refused": {
-			newWorld(asked(cluster.Request{Kind: cluster.RequestSwitchover, To: "db3"}),
-				fact("db3", func(f *cluster.Fact) { f.Errant = position("0-3-7") })), "", true},
-		"a switchover to one that does not follow": {
-			newWorld(asked(cluster.Request{Kind: cluster.RequestSwitchover, To: "db3"}),
-				fact("db3", func(f *cluster.Fact) { f.Server.Replica.Receiver = false })), "", true},
-		"a failover takes the role from a living primary": {
-			newWorld(asked(cluster.Request{Kind: cluster.RequestFailover})), cluster.PhaseFencing, false},
+			newWorld(withRequest(cluster.Request{Kind: cluster.RequestSwitchover, To: "db3"}),
+				editFact("db3", func(f *cluster.Fact) { f.Errant = mustParseGTID("0-3-7") })), "", true},
+		"a switchover to a node that does not replicate is refused": {
+			newWorld(withRequest(cluster.Request{Kind: cluster.RequestSwitchover, To: "db3"}),
+				editFact("db3", func(f *cluster.Fact) { f.Server.Replica.Receiver = false })), "", true},
+		"a failover fences a live primary": {
+			newWorld(withRequest(cluster.Request{Kind: cluster.RequestFailover})), cluster.PhaseFencing, false},
 		"a failover while one runs already is refused": {
-			newWorld(electingAfterDb1, asked(cluster.Request{Kind: cluster.RequestFailover})), "", true},
-		"a forced failover decides an election that lingers": {
-			newWorld(electingAfterDb1, asked(cluster.Request{Kind: cluster.RequestFailover, Force: true})),
+			newWorld(electingAfterDb1, withRequest(cluster.Request{Kind: cluster.RequestFailover})), "", true},
+		"a forced failover decides a blocked election": {
+			newWorld(electingAfterDb1, withRequest(cluster.Request{Kind: cluster.RequestFailover, Force: true})),
 			cluster.PhaseElecting, false},
-		"a pause":  {newWorld(asked(cluster.Request{Kind: cluster.RequestPause})), cluster.PhaseSteady, false},
-		"a resume": {newWorld(asked(cluster.Request{Kind: cluster.RequestResume})), cluster.PhaseSteady, false},
+		"a pause":  {newWorld(withRequest(cluster.Request{Kind: cluster.RequestPause})), cluster.PhaseSteady, false},
+		"a resume": {newWorld(withRequest(cluster.Request{Kind: cluster.RequestResume})), cluster.PhaseSteady, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			out := Next(tt.world, noon)
+			out := Next(tt.world, testNow)
 			if tt.refused {
 				if out.Next != nil || len(out.Refused) != 1 || out.Refused[0].Refused == "" {
 					t.Fatalf("want a refusal with its reason, got %+v", out)
@@ -371,33 +371,33 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-// TestBootstrap holds how a cluster gets its first record.
+// TestBootstrap checks how a cluster gets its first record.
 func TestBootstrap(t *testing.T) {
 	fresh := func(w *World) {
 		w.RecordRev, w.Record, w.Lease.Rev = 0, cluster.Record{}, 0
 		for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
-			fact(n, func(f *cluster.Fact) { f.Epoch, f.ServingEpoch, f.MarkerAckedEpoch = 0, 0, 0 })(w)
+			editFact(n, func(f *cluster.Fact) { f.Epoch, f.ServingEpoch, f.MarkerAckedEpoch = 0, 0, 0 })(w)
 		}
 	}
 
-	readOnly := fact("db1", func(f *cluster.Fact) { f.Server.ReadOnly = true })
-	alone := func(n cluster.NodeName) change {
-		return fact(n, func(f *cluster.Fact) { f.Server.Replica = cluster.ReplicaFact{} })
+	readOnly := editFact("db1", func(f *cluster.Fact) { f.Server.ReadOnly = true })
+	alone := func(n cluster.NodeName) worldOption {
+		return editFact(n, func(f *cluster.Fact) { f.Server.Replica = cluster.ReplicaFact{} })
 	}
-	empty := func(n cluster.NodeName) change {
-		return fact(n, func(f *cluster.Fact) { f.Server.Replica, f.Server.Empty = cluster.ReplicaFact{}, true })
+	empty := func(n cluster.NodeName) worldOption {
+		return editFact(n, func(f *cluster.Fact) { f.Server.Replica, f.Server.Empty = cluster.ReplicaFact{}, true })
 	}
 	ids := func(w *World) {
 		for i, n := range []cluster.NodeName{"db1", "db2", "db3"} {
-			fact(n, func(f *cluster.Fact) { f.Server.ID = uint32(i + 1) })(w)
+			editFact(n, func(f *cluster.Fact) { f.Server.ID = uint32(i + 1) })(w)
 		}
 	}
 
-	// byName replicates from a host that the configuration does not have.
-	byName := func(n cluster.NodeName, id uint32, has string) change {
-		return fact(n, func(f *cluster.Fact) {
+	// byName makes a node replicate from a host name that is not in the configuration.
+	byName := func(n cluster.NodeName, id uint32, has string) worldOption {
+		return editFact(n, func(f *cluster.Fact) {
 			f.Server.Replica.Source, f.Server.Replica.Foreign, f.Server.Replica.SourceID = "", "db1.example.com:3306", id
-			f.Server.Executed, f.Server.Replica.Received = position(has), position(has)
+			f.Server.Executed, f.Server.Replica.Received = mustParseGTID(has), mustParseGTID(has)
 		})
 	}
 
@@ -407,40 +407,40 @@ func TestBootstrap(t *testing.T) {
 		primary cluster.NodeName
 		why     cluster.Reason
 	}{
-		"a source that is known by another address is recognised": {
+		"a source under another address is identified by server_id": {
 			newWorld(fresh, ids, byName("db2", 1, "0-1-100"), byName("db3", 1, "0-1-99")),
 			cluster.PhasePromoting, "db1", cluster.Bootstrapped},
-		"a source that is none of ours is not": {newWorld(fresh, ids, byName("db2", 9, "0-1-100")),
+		"an external source is not identified as a node": {newWorld(fresh, ids, byName("db2", 9, "0-1-100")),
 			"", "", cluster.NoCompleteReplica},
-		"nor is one with a number of ours and other data": {newWorld(fresh, ids, byName("db2", 1, "0-1-101")),
+		"a source with a node's server_id but other data is not identified": {newWorld(fresh, ids, byName("db2", 1, "0-1-101")),
 			"", "", cluster.NoCompleteReplica},
-		"a node has not reported": {newWorld(fresh, silent("db3")),
+		"a node has not reported": {newWorld(fresh, withStaleFact("db3")),
 			"", "", cluster.AwaitingNodes},
 		"one writable server with replicas is adopted": {newWorld(fresh),
 			cluster.PhasePromoting, "db1", cluster.Bootstrapped},
-		"a writable server that nobody follows is not": {newWorld(fresh, alone("db3")),
+		"a writable server is not adopted if another node has its own data": {newWorld(fresh, alone("db3")),
 			"", "", cluster.NoCompleteReplica},
-		"two writable servers wait for a person": {
-			newWorld(fresh, fact("db2", func(f *cluster.Fact) { f.Server.ReadOnly = false })), "", "", cluster.MultipleWritable},
-		"three new servers elect": {
+		"two writable servers need the operator": {
+			newWorld(fresh, editFact("db2", func(f *cluster.Fact) { f.Server.ReadOnly = false })), "", "", cluster.MultipleWritable},
+		"three standalone read-only servers hold an election": {
 			newWorld(fresh, readOnly, alone("db2"), alone("db3")), cluster.PhaseElecting, "", cluster.Bootstrapped},
-		"all but one are empty: that one begins": {
+		"the only server with data is adopted": {
 			newWorld(fresh, readOnly, empty("db2"), empty("db3")), cluster.PhasePromoting, "db1", cluster.Bootstrapped},
-		"a writable one with data begins, others are empty": {newWorld(fresh, empty("db2"), empty("db3")),
+		"a writable server with empty peers is adopted": {newWorld(fresh, empty("db2"), empty("db3")),
 			cluster.PhasePromoting, "db1", cluster.Bootstrapped},
-		"empty ones beside a replica do no harm": {newWorld(fresh, empty("db3")),
+		"an empty server next to a replica does not block adoption": {newWorld(fresh, empty("db3")),
 			cluster.PhasePromoting, "db1", cluster.Bootstrapped},
-		"three empty servers elect": {
+		"three empty servers hold an election": {
 			newWorld(fresh, readOnly, empty("db1"), empty("db2"), empty("db3")),
 			cluster.PhaseElecting, "", cluster.Bootstrapped},
-		"nobody can be copied while commits wait for acknowledgements": {
+		"empty servers cannot be cloned while commits wait for acks": {
 			newWorld(fresh, readOnly, empty("db2"), empty("db3"), func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait }),
 			"", "", cluster.NoCompleteReplica},
-		"read-only servers with settings that differ wait": {
-			newWorld(fresh, readOnly, fact("db3", func(f *cluster.Fact) { f.ConfigHash = "c2" })), "", "", cluster.ConfigDiffers},
+		"different settings block the bootstrap": {
+			newWorld(fresh, readOnly, editFact("db3", func(f *cluster.Fact) { f.ConfigHash = "c2" })), "", "", cluster.ConfigDiffers},
 	} {
 		t.Run(name, func(t *testing.T) {
-			out := Next(tt.world, noon)
+			out := Next(tt.world, testNow)
 			var phase cluster.Phase
 			var primary cluster.NodeName
 			if out.Next != nil {
@@ -453,28 +453,26 @@ func TestBootstrap(t *testing.T) {
 	}
 }
 
-// TestAckSet follows the ack set through leaving and joining.
-
-// TestAStoreFoundedAnewGoesOnAboveWhatNodesRemember: an agent refuses a record of
-// an older epoch than it has seen, so a first one must be newer than all.
-func TestAStoreFoundedAnewGoesOnAboveWhatNodesRemember(t *testing.T) {
+// An agent refuses a record with an older epoch than it has seen, so the first record of a
+// re-created store must have a higher epoch than any node remembers.
+func TestBootstrap_EpochExceedsRememberedEpochs(t *testing.T) {
 	noRecord := func(w *World) { w.Record, w.RecordRev = cluster.Record{}, 0 }
 	remembers := func(n cluster.NodeName, seen, marker cluster.Epoch) func(*World) {
-		return fact(n, func(f *cluster.Fact) { f.NewestSeenEpoch, f.Server.Marker = seen, marker })
+		return editFact(n, func(f *cluster.Fact) { f.NewestSeenEpoch, f.Server.Marker = seen, marker })
 	}
 	for name, tt := range map[string]struct {
 		world World
 		want  cluster.Epoch
 	}{
-		"nobody remembers anything": {
+		"no node remembers an epoch": {
 			newWorld(noRecord, remembers("db1", 0, 0), remembers("db2", 0, 0), remembers("db3", 0, 0)), 1},
 		"an agent has seen more than the others": {
 			newWorld(noRecord, remembers("db1", 6, 6), remembers("db2", 9, 6), remembers("db3", 0, 0)), 10},
-		"the agents forgot, their data did not": {
+		"only the markers in the data remember epochs": {
 			newWorld(noRecord, remembers("db1", 0, 7), remembers("db2", 0, 7), remembers("db3", 0, 6)), 8},
 	} {
 		t.Run(name, func(t *testing.T) {
-			out := Next(tt.world, noon)
+			out := Next(tt.world, testNow)
 			if out.Next == nil || out.Next.Epoch != tt.want ||
 				!slices.ContainsFunc(out.Next.Quorums, func(q cluster.AckQuorum) bool { return q.Epoch == tt.want }) {
 				t.Errorf("%s %s: %+v, want epoch %d", out.Why, out.Detail, out.Next, tt.want)
@@ -482,22 +480,22 @@ func TestAStoreFoundedAnewGoesOnAboveWhatNodesRemember(t *testing.T) {
 		})
 	}
 
-	old := newWorld(func(w *World) { w.WentBack = "the record is of epoch 1" })
-	if out := Next(old, noon); out.Next != nil || out.Why != cluster.StoreRolledBack {
-		t.Errorf("an old record was acted on: %+v", out)
+	old := newWorld(func(w *World) { w.StoreRollback = "the record is of epoch 1" })
+	if out := Next(old, testNow); out.Next != nil || out.Why != cluster.StoreRolledBack {
+		t.Errorf("a record from a rolled-back store was used: %+v", out)
 	}
 }
 
 func TestAckSet(t *testing.T) {
-	cut := func(at string, names ...cluster.NodeName) change {
-		return fact("db1", func(f *cluster.Fact) { f.CutReplicas, f.CutPosition = names, position(at) })
+	cut := func(at string, names ...cluster.NodeName) worldOption {
+		return editFact("db1", func(f *cluster.Fact) { f.CutReplicas, f.CutPosition = names, mustParseGTID(at) })
 	}
-	empty := record(func(r *cluster.Record) { r.Quorums[0].Members = nil })
-	only := func(n cluster.NodeName) change {
-		return record(func(r *cluster.Record) { r.Quorums[0].Members = []cluster.NodeName{n} })
+	empty := editRecord(func(r *cluster.Record) { r.Quorums[0].Members = nil })
+	only := func(n cluster.NodeName) worldOption {
+		return editRecord(func(r *cluster.Record) { r.Quorums[0].Members = []cluster.NodeName{n} })
 	}
-	acknowledgesNot := func(n cluster.NodeName) change {
-		return fact(n, func(f *cluster.Fact) { f.Server.Replica.SemiSync = false })
+	acknowledgesNot := func(n cluster.NodeName) worldOption {
+		return editFact(n, func(f *cluster.Fact) { f.Server.Replica.SemiSync = false })
 	}
 	for name, tt := range map[string]struct {
 		world   World
@@ -505,51 +503,51 @@ func TestAckSet(t *testing.T) {
 		members []cluster.NodeName
 		joining cluster.NodeName
 	}{
-		"nobody leaves whose replication is not cut": {newWorld(from("db1")), cluster.NoReason, nil, ""},
-		"one leaves when the other holds everything": {newWorld(from("db1"), cut("0-1-100", "db3")),
+		"no member leaves before it is cut off": {newWorld(seenFrom("db1")), cluster.NoReason, nil, ""},
+		"a member leaves when the other has the cut position": {newWorld(seenFrom("db1"), cut("0-1-100", "db3")),
 			cluster.AckLeft, []cluster.NodeName{"db2"}, ""},
-		"nobody leaves before the other holds everything": {
-			newWorld(from("db1"), cut("0-1-101", "db3")), cluster.NoReason, nil, ""},
-		"the last one leaves: only the primary's data counts": {
-			newWorld(from("db1"), only("db2"), cut("0-1-101", "db2", "db3")), cluster.AckLeft, []cluster.NodeName{}, ""},
-		"the last one stays where commits are to wait": {
-			newWorld(from("db1"), only("db2"), cut("0-1-101", "db2", "db3"),
+		"no member leaves before the other has the cut position": {
+			newWorld(seenFrom("db1"), cut("0-1-101", "db3")), cluster.NoReason, nil, ""},
+		"the last member leaves and the set is empty": {
+			newWorld(seenFrom("db1"), only("db2"), cut("0-1-101", "db2", "db3")), cluster.AckLeft, []cluster.NodeName{}, ""},
+		"the last member stays with alone: wait": {
+			newWorld(seenFrom("db1"), only("db2"), cut("0-1-101", "db2", "db3"),
 				func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait }), cluster.NoReason, nil, ""},
-		"another node does not decide it": {
-			newWorld(from("db2"), cut("0-1-100", "db3")), cluster.NoReason, nil, ""},
-		"a replica that caught up enters before it acknowledges": {newWorld(from("db1"), only("db2"), acknowledgesNot("db3")),
+		"only the primary changes the ack set": {
+			newWorld(seenFrom("db2"), cut("0-1-100", "db3")), cluster.NoReason, nil, ""},
+		"a replica that caught up enters before it acknowledges": {newWorld(seenFrom("db1"), only("db2"), acknowledgesNot("db3")),
 			cluster.AckJoined, []cluster.NodeName{"db2", "db3"}, ""},
 		"a replica far behind does not enter": {
-			newWorld(from("db1"), only("db2"), fact("db1", func(f *cluster.Fact) { f.Server.Executed = position("0-1-5000") })),
+			newWorld(seenFrom("db1"), only("db2"), editFact("db1", func(f *cluster.Fact) { f.Server.Executed = mustParseGTID("0-1-5000") })),
 			cluster.NoReason, nil, ""},
-		"a replica that is cut does not enter": {
-			newWorld(from("db1"), only("db2"), cut("0-1-100", "db3")), cluster.NoReason, nil, ""},
-		"into an empty set one is invited first": {newWorld(from("db1"), empty),
+		"a replica that is cut off does not enter": {
+			newWorld(seenFrom("db1"), only("db2"), cut("0-1-100", "db3")), cluster.NoReason, nil, ""},
+		"a replica first becomes the joining node of an empty set": {newWorld(seenFrom("db1"), empty),
 			cluster.AckJoining, nil, "db2"},
-		"the invited one enters once it holds everything": {
-			newWorld(from("db1"), empty, record(func(r *cluster.Record) { r.Joining = "db2" })), cluster.AckJoined,
+		"the joining replica enters once it has the checkpoint": {
+			newWorld(seenFrom("db1"), empty, editRecord(func(r *cluster.Record) { r.Joining = "db2" })), cluster.AckJoined,
 			[]cluster.NodeName{"db2"}, ""},
-		"the invited one does not enter before it acknowledges": {
-			newWorld(from("db1"), empty, record(func(r *cluster.Record) { r.Joining = "db2" }), acknowledgesNot("db2")),
+		"the joining replica does not enter before it acknowledges": {
+			newWorld(seenFrom("db1"), empty, editRecord(func(r *cluster.Record) { r.Joining = "db2" }), acknowledgesNot("db2")),
 			cluster.NoReason, nil, ""},
-		"the invited one does not enter before commits wait": {
-			newWorld(from("db1"), empty, record(func(r *cluster.Record) { r.Joining = "db2" }),
-				fact("db1", func(f *cluster.Fact) { f.Server.SemiSyncSource.Enabled = false })), cluster.NoReason, nil, ""},
-		"one that lost what it wrote itself enters before it follows": {
-			newWorld(from("db1"), only("db2"), fact("db1",
-				func(f *cluster.Fact) { f.Server.Executed = position("0-1-100,0-7-95") }),
-				fact("db3", func(f *cluster.Fact) {
-					f.Server.ID, f.Server.Executed, f.Server.Replica = 7, position("0-1-50,0-7-90"), cluster.ReplicaFact{}
+		"the joining replica does not enter before commits wait": {
+			newWorld(seenFrom("db1"), empty, editRecord(func(r *cluster.Record) { r.Joining = "db2" }),
+				editFact("db1", func(f *cluster.Fact) { f.Server.SemiSyncSource.Enabled = false })), cluster.NoReason, nil, ""},
+		"a replica that lost its own transactions enters before it replicates": {
+			newWorld(seenFrom("db1"), only("db2"), editFact("db1",
+				func(f *cluster.Fact) { f.Server.Executed = mustParseGTID("0-1-100,0-7-95") }),
+				editFact("db3", func(f *cluster.Fact) {
+					f.Server.ID, f.Server.Executed, f.Server.Replica = 7, mustParseGTID("0-1-50,0-7-90"), cluster.ReplicaFact{}
 				})), cluster.AckJoined, []cluster.NodeName{"db2", "db3"}, ""},
-		"the invited one is let go when it does not follow": {
-			newWorld(from("db1"), empty, record(func(r *cluster.Record) { r.Joining = "db2" }), silent("db2"),
+		"an unresponsive joining replica is dropped": {
+			newWorld(seenFrom("db1"), empty, editRecord(func(r *cluster.Record) { r.Joining = "db2" }), withStaleFact("db2"),
 				cut("0-1-100", "db2")), cluster.AckLeft, []cluster.NodeName{}, ""},
-		"the invited one is let go once it is cut off, whatever it says": {
-			newWorld(from("db1"), empty, record(func(r *cluster.Record) { r.Joining = "db2" }), cut("0-1-100", "db2")),
+		"a joining replica that is cut off is dropped despite its fact": {
+			newWorld(seenFrom("db1"), empty, editRecord(func(r *cluster.Record) { r.Joining = "db2" }), cut("0-1-100", "db2")),
 			cluster.AckLeft, []cluster.NodeName{}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			out := Next(tt.world, noon)
+			out := Next(tt.world, testNow)
 			if out.Why != tt.why {
 				t.Fatalf("got %q (%s), want %q", out.Why, out.Detail, tt.why)
 			}
@@ -560,22 +558,22 @@ func TestAckSet(t *testing.T) {
 				t.Errorf("members %v, joining %q; want %v, %q", got, out.Next.Joining, tt.members, tt.joining)
 			}
 			if out.Next.Epoch != 5 || out.Next.Primary != "db1" {
-				t.Errorf("the term must go on, got epoch %d of %s", out.Next.Epoch, out.Next.Primary)
+				t.Errorf("the epoch must not change, got epoch %d of %s", out.Next.Epoch, out.Next.Primary)
 			}
 		})
 	}
 }
 
-func strained(n cluster.NodeName, check string) func(*World) {
-	return fact(n, func(f *cluster.Fact) {
+func withBreach(n cluster.NodeName, check string) func(*World) {
+	return editFact(n, func(f *cluster.Fact) {
 		f.CheckBreaches = []cluster.CheckBreach{{Check: check, Detail: check + ": too much"}}
 	})
 }
 
-// fenced has db1 say, after its newest renewal, that nobody can write there any more.
-func fenced(epoch cluster.Epoch) change {
+// primaryFenced makes db1 report, after its latest renewal, that it is fenced.
+func primaryFenced(epoch cluster.Epoch) worldOption {
 	return func(w *World) {
-		fact("db1", func(f *cluster.Fact) { f.FencedEpoch, f.Server.State = epoch, cluster.ServerStopped })(w)
+		editFact("db1", func(f *cluster.Fact) { f.FencedEpoch, f.Server.State = epoch, cluster.ServerStopped })(w)
 		s := w.Facts["db1"]
 		s.Rev = w.Lease.Rev + 1
 		w.Facts["db1"] = s
@@ -586,14 +584,13 @@ func failOverOn(checks ...string) func(*World) {
 	return func(w *World) { w.Settings.FailOverOn = checks }
 }
 
-// TestAShutdownCountsAsNoFailure: an upgrade that restarts one server after the other
-// must not use up what the limits leave for failures.
-func TestAShutdownCountsAsNoFailure(t *testing.T) {
+// An upgrade that restarts one server after another must not use up the hourly failover limit.
+func TestFailoverLimits_IgnoreOrderlyShutdown(t *testing.T) {
 	for shutDown, counted := range map[bool]int{true: 0, false: 1} {
-		w := newWorld(fenced(5), fact("db1", func(f *cluster.Fact) {
+		w := newWorld(primaryFenced(5), editFact("db1", func(f *cluster.Fact) {
 			f.Server.State, f.Server.ShutDown = cluster.ServerStopped, shutDown
 		}))
-		if o := Next(w, noon); o.Next == nil || len(o.Next.FailoverTimes) != counted {
+		if o := Next(w, testNow); o.Next == nil || len(o.Next.FailoverTimes) != counted {
 			t.Errorf("shut down %t: the record becomes %+v, want %d counted failovers", shutDown, o.Next, counted)
 		}
 	}

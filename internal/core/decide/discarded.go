@@ -7,9 +7,10 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// lostDiscardedBacklog reports that m became primary after the epoch of q, and has since lost part of
-// what it was elected with in a crash. A member that replicates from m may have discarded its own
-// copy (reconcile.canDiscard), so the members' promises no longer show every acknowledged write.
+// lostDiscardedBacklog reports whether m became primary after the epoch of q, and then crashed and
+// lost some of the transactions with which it was elected. A member that replicates from m may have
+// discarded its own copy (see reconcile.canDiscard), so the members' promises no longer cover every
+// acknowledged write.
 func (w World) lostDiscardedBacklog(q cluster.AckQuorum, m cluster.NodeName) bool {
 	own := w.fact(m).Promise
 	restarted := own != nil && slices.ContainsFunc(w.Record.Quorums, func(later cluster.AckQuorum) bool {
@@ -20,7 +21,7 @@ func (w World) lostDiscardedBacklog(q cluster.AckQuorum, m cluster.NodeName) boo
 		return false
 	}
 	var held gtid.Set
-	for _, n := range w.promised() {
+	for _, n := range w.promisedNodes() {
 		held = held.Union(w.fact(n).Promise.Transactions())
 	}
 	return !held.Contains(w.Record.Required)

@@ -13,12 +13,12 @@ func TestQuorums_DiscardedBacklogMustSurviveOnThePrimary(t *testing.T) {
 		recovered, laggardSource string
 		want                     bool
 	}{
-		"the primary has recovered everything":   {"0-1-500", "db2", true},
-		"recovery dropped the discarded end":     {"0-1-490", "db2", false},
-		"no member has changed its source to it": {"0-1-490", "db1", true},
+		"the primary has recovered everything":                     {"0-1-500", "db2", true},
+		"recovery dropped transactions that the replica discarded": {"0-1-490", "db2", false},
+		"no member has changed its source to it":                   {"0-1-490", "db1", true},
 	} {
-		fact := func(start, holds, source string) Seen[cluster.Fact] {
-			return Seen[cluster.Fact]{Value: cluster.Fact{
+		fact := func(start, holds, source string) Observed[cluster.Fact] {
+			return Observed[cluster.Fact]{Value: cluster.Fact{
 				Server:  cluster.ServerFact{Incarnation: start, Replica: cluster.ReplicaFact{Source: cluster.NodeName(source)}},
 				Promise: &cluster.Promise{Epoch: 3, Incarnation: start, Executed: gtid.MustParse(holds)}}}
 		}
@@ -28,10 +28,10 @@ func TestQuorums_DiscardedBacklogMustSurviveOnThePrimary(t *testing.T) {
 				{Epoch: 1, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1},
 				{Epoch: 2, Primary: "db2", Members: []cluster.NodeName{"db3"}, K: 1, PrimaryIncarnation: "boot-1"},
 			}},
-			Facts: map[cluster.NodeName]Seen[cluster.Fact]{
+			Facts: map[cluster.NodeName]Observed[cluster.Fact]{
 				"db2": fact("boot-2", c.recovered, ""), "db3": fact("boot-1", "0-1-10", c.laggardSource)},
 		}
-		if got := w.quorums()[0].IsSatisfiedBy(w.promised()); got != c.want {
+		if got := w.effectiveQuorums()[0].IsSatisfiedBy(w.promisedNodes()); got != c.want {
 			t.Errorf("%s: the earlier ack set is satisfied: %t, want %t", name, got, c.want)
 		}
 	}

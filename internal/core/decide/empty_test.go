@@ -7,30 +7,30 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func emptied(n cluster.NodeName) change {
-	return fact(n, func(f *cluster.Fact) {
+func withEmptyServer(n cluster.NodeName) worldOption {
+	return editFact(n, func(f *cluster.Fact) {
 		f.Server.Replica, f.Server.Empty, f.Server.Executed, f.Server.Marker = cluster.ReplicaFact{}, true, gtid.Set{}, 0
 	})
 }
 
-// TestAnEmptyServerGetsTheData: nobody has to ask for it, as there is nothing to lose.
-func TestAnEmptyServerGetsTheData(t *testing.T) {
+// An empty server has no data to lose, so its reclone needs no request.
+func TestEmptyServer_IsClonedAutomatically(t *testing.T) {
 	leaves := func(w *World) { w.Record.Quorums[len(w.Record.Quorums)-1].Members = []cluster.NodeName{"db2"} }
 	for name, tt := range map[string]struct {
 		world World
 		want  cluster.NodeName
 	}{
-		"one that is empty is filled": {newWorld(leaves, emptied("db3")), "db3"},
-		"not while a person wants it left alone": {
-			newWorld(leaves, emptied("db3"), func(w *World) { w.Record.HeldNodes = []cluster.NodeName{"db3"} }), ""},
-		"not where the binary logs hold everything": {
-			newWorld(leaves, emptied("db3"), func(w *World) { w.Record.EmptyBootstrapEpoch = w.Record.Epoch }), ""},
-		"in a later term nobody knows that": {
-			newWorld(leaves, emptied("db3"), func(w *World) { w.Record.EmptyBootstrapEpoch = w.Record.Epoch - 1 }), "db3"},
-		"servers with data are left alone": {newWorld(), ""},
+		"an empty server is cloned": {newWorld(leaves, withEmptyServer("db3")), "db3"},
+		"not if it is held": {
+			newWorld(leaves, withEmptyServer("db3"), func(w *World) { w.Record.HeldNodes = []cluster.NodeName{"db3"} }), ""},
+		"not if the binary logs have the full history": {
+			newWorld(leaves, withEmptyServer("db3"), func(w *World) { w.Record.EmptyBootstrapEpoch = w.Record.Epoch }), ""},
+		"cloned in a later epoch, when the logs may be incomplete": {
+			newWorld(leaves, withEmptyServer("db3"), func(w *World) { w.Record.EmptyBootstrapEpoch = w.Record.Epoch - 1 }), "db3"},
+		"servers with data are not cloned": {newWorld(), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			out := Next(tt.world, noon)
+			out := Next(tt.world, testNow)
 			var got cluster.NodeName
 			if out.Next != nil && out.Next.Rejoin != nil && out.Next.Rejoin.Method == cluster.RejoinReclone {
 				got = out.Next.Rejoin.Node
@@ -42,22 +42,22 @@ func TestAnEmptyServerGetsTheData(t *testing.T) {
 	}
 }
 
-// TestNobodyEmptyTakesOverData: an asynchronous election goes by any promise, and an
-// empty server gives one like the others.
-func TestNobodyEmptyTakesOverData(t *testing.T) {
+// Any promise can decide an asynchronous election, and an empty server promises like the others. It
+// must still not be elected.
+func TestElection_RejectsEmptyServer(t *testing.T) {
 	electing := func(w *World) {
 		w.Settings.Durability = cluster.Async
 		w.Record.Phase, w.Record.Epoch, w.Record.Previous, w.Record.Primary = cluster.PhaseElecting, 2, "db1", ""
 		w.Record.Quorums = []cluster.AckQuorum{{Epoch: 1, Primary: "db1"}}
 	}
 
-	promises := func(n cluster.NodeName) change {
-		return fact(n, func(f *cluster.Fact) {
+	promises := func(n cluster.NodeName) worldOption {
+		return editFact(n, func(f *cluster.Fact) {
 			f.Epoch, f.Promise = 2, &cluster.Promise{Epoch: 2, Incarnation: f.Server.Incarnation}
 		})
 	}
-	later := noon.Add(newWorld().Settings.PromoteStallTimeout * 10)
-	w := newWorld(electing, silent("db1"), emptied("db2"), emptied("db3"), promises("db2"), promises("db3"))
+	later := testNow.Add(newWorld().Settings.PromoteStallTimeout * 10)
+	w := newWorld(electing, withStaleFact("db1"), withEmptyServer("db2"), withEmptyServer("db3"), promises("db2"), promises("db3"))
 	for _, force := range []bool{false, true} {
 		w.Record.Force = force
 		if out := Next(w, later); out.Next != nil && out.Next.Primary != "" {

@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// missingOnPrimary returns the errant transactions of n that the primary once had: it wrote
-// them, or was elected with them. They show that the primary's GTID history has changed. The
-// primary may still have their rows, so they are no evidence that the data of n is unwanted.
+// missingOnPrimary returns the errant transactions of n that the primary once had, because it wrote
+// them or was elected with them. They show that the primary's GTID history has changed. The primary
+// may still have their rows, so they are not evidence that the data of n is unwanted.
 func (w World) missingOnPrimary(n cluster.NodeName) gtid.Set {
 	primary, errant := cmp.Or(w.Record.Primary, w.Record.Previous), w.fact(n).Errant
 	if primary == n {
@@ -24,14 +24,15 @@ func (w World) missingOnPrimary(n cluster.NodeName) gtid.Set {
 	return missing
 }
 
-// originatedErrant reports that every errant transaction of n was written on n itself.
+// originatedErrant reports whether every errant transaction of n was written on n itself.
 func (w World) originatedErrant(n cluster.NodeName) bool {
 	f := w.fact(n)
-	return f.Errant.OfServer(f.Server.ID).Equal(f.Errant) && w.SameServerID(n) == ""
+	return f.Errant.OfServer(f.Server.ID).Equal(f.Errant) && w.DescribeDuplicateServerID(n) == ""
 }
 
-// unaudited returns what was written on n after its errant transactions were determined.
-func (w World) unaudited(n cluster.NodeName) gtid.Set {
+// unauditedWrites returns the transactions that were written on n after its errant set was last
+// computed.
+func (w World) unauditedWrites(n cluster.NodeName) gtid.Set {
 	if !w.Record.HasPrimary() {
 		return gtid.Set{} // errant transactions are determined only against a primary
 	}
@@ -39,8 +40,8 @@ func (w World) unaudited(n cluster.NodeName) gtid.Set {
 	return f.Server.Executed.OfServer(f.Server.ID).Subtract(w.fact(w.Record.Primary).Server.Executed).Subtract(f.Errant)
 }
 
-// whyLogsMissing says why the primary's binary log cannot bring n up to date; empty if it may.
-// A node with errant transactions is left to the rejoin policy.
+// whyLogsMissing returns why the primary's binary log cannot bring n up to date, or "" if it may be
+// able to. Nodes with errant transactions are handled by the rejoin policy instead.
 func (w World) whyLogsMissing(n cluster.NodeName, now cluster.Instant) string {
 	r, f := w.Record, w.fact(n)
 	if n == r.Primary || !f.Errant.IsZero() {
@@ -49,14 +50,15 @@ func (w World) whyLogsMissing(n cluster.NodeName, now cluster.Instant) string {
 	if why := r.RecloneReason(f.Server); why != "" {
 		return why
 	}
-	if needs := f.Server.NeededButPurged(w.fact(r.Primary).Server); !needs.IsZero() && !w.follows(n, now) {
+	if needs := f.Server.NeededButPurged(w.fact(r.Primary).Server); !needs.IsZero() && !w.isHealthyReplica(n, now) {
 		return fmt.Sprintf("%s has purged %s, which this server needs", r.Primary, needs)
 	}
 	return ""
 }
 
-// whyOnlyCopy says why n cannot be repaired by replication or by a rewind; empty if it may be.
-func (w World) whyOnlyCopy(n cluster.NodeName) string {
+// whyRecloneRequired returns why neither replication nor a rewind can repair n, or "" if one of
+// them may.
+func (w World) whyRecloneRequired(n cluster.NodeName) string {
 	if hold := w.Record.HistoryHoldReason(n, w.fact(n).Server); hold != "" {
 		return hold
 	}

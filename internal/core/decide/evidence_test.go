@@ -7,26 +7,27 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// errantOn gives a replica errant transactions that can be undone, and all servers their server_id.
-func errantOn(n cluster.NodeName, gtids string, audit cluster.ErrantSummary) change {
+// errantOn gives a replica errant transactions that can be undone, and gives every server a unique
+// server_id.
+func errantOn(n cluster.NodeName, gtids string, audit cluster.ErrantSummary) worldOption {
 	return func(w *World) {
-		diverged(n)(w)
+		withDivergence(n)(w)
 		audit.ReportPath, audit.Undoable = "report.txt", true
-		fact(n, func(f *cluster.Fact) { f.Errant, f.ErrantReport = position(gtids), audit })(w)
+		editFact(n, func(f *cluster.Fact) { f.Errant, f.ErrantReport = mustParseGTID(gtids), audit })(w)
 		for i, name := range w.Settings.DataNodes() {
-			fact(name, func(f *cluster.Fact) { f.Server.ID = uint32(i + 1) })(w)
+			editFact(name, func(f *cluster.Fact) { f.Server.ID = uint32(i + 1) })(w)
 		}
 	}
 }
 
-func rejoinPolicyIs(m cluster.RejoinMethod) change {
+func rejoinPolicyIs(m cluster.RejoinMethod) worldOption {
 	return func(w *World) { w.Settings.Rejoin = cluster.RejoinPolicy{Acknowledged: m, Unacknowledged: m} }
 }
 
 func TestAutomaticRejoin_NeedsEvidence(t *testing.T) {
 	otherDiverged := errantOn("db2", "0-2-101..101", cluster.ErrantSummary{})
-	otherHeld := record(func(r *cluster.Record) { r.HeldNodes = []cluster.NodeName{"db2"} })
-	elected := record(func(r *cluster.Record) { r.Required = position("0-3-40") })
+	otherHeld := editRecord(func(r *cluster.Record) { r.HeldNodes = []cluster.NodeName{"db2"} })
+	elected := editRecord(func(r *cluster.Record) { r.Required = mustParseGTID("0-3-40") })
 	for name, tt := range map[string]struct {
 		world  World
 		begins bool
@@ -39,7 +40,7 @@ func TestAutomaticRejoin_NeedsEvidence(t *testing.T) {
 			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-2-5..100", cluster.ErrantSummary{})), false},
 		"last candidate, server_id is not unique": {
 			newWorld(otherDiverged, otherHeld, errantOn("db3", "0-3-101..101", cluster.ErrantSummary{}),
-				fact("db2", func(f *cluster.Fact) { f.Server.ID = 3 })), false},
+				editFact("db2", func(f *cluster.Fact) { f.Server.ID = 3 })), false},
 		"no data changed, written by the primary": {
 			newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{NoDataChanged: true})), false},
 		"rewind policy, written by the primary": {
@@ -52,7 +53,7 @@ func TestAutomaticRejoin_NeedsEvidence(t *testing.T) {
 			newWorld(elected, errantOn("db3", "0-3-41..42", cluster.ErrantSummary{Unacknowledged: true}), rejoinPolicyIs(cluster.RejoinRewind)), true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			out := Next(tt.world, noon)
+			out := Next(tt.world, testNow)
 			if begins := out.Next != nil && out.Next.Rejoin != nil; begins != tt.begins {
 				t.Errorf("a rejoin begins: %t, want %t (%s)", begins, tt.begins, out.Detail)
 			}
@@ -62,20 +63,20 @@ func TestAutomaticRejoin_NeedsEvidence(t *testing.T) {
 
 func TestPlanRejoin_PrimaryLostItsOwnTransactions(t *testing.T) {
 	w := newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{}), rejoinPolicyIs(cluster.RejoinRewind))
-	if p := PlanRejoin(w, cluster.Request{Node: "db3", Method: cluster.RejoinRewind}, noon); !strings.Contains(p.Refused, "--reclone") {
+	if p := PlanRejoin(w, cluster.Request{Node: "db3", Method: cluster.RejoinRewind}, testNow); !strings.Contains(p.Refused, "--reclone") {
 		t.Errorf("a rewind would delete rows that the primary has: %+v", p)
 	}
-	if p := PlanRejoin(w, cluster.Request{Node: "db3"}, noon); p.Method != cluster.RejoinReclone || p.Refused != "" {
+	if p := PlanRejoin(w, cluster.Request{Node: "db3"}, testNow); p.Method != cluster.RejoinReclone || p.Refused != "" {
 		t.Errorf("without a method the plan is %+v, want a reclone", p)
 	}
 }
 
 func TestPlanRejoin_AuditIsBehindTheServer(t *testing.T) {
-	w := newWorld(errantOn("db3", "0-3-101", cluster.ErrantSummary{}), fact("db3", func(f *cluster.Fact) {
-		f.Server.Executed = position("0-1-100,0-3-105")
+	w := newWorld(errantOn("db3", "0-3-101", cluster.ErrantSummary{}), editFact("db3", func(f *cluster.Fact) {
+		f.Server.Executed = mustParseGTID("0-1-100,0-3-105")
 		f.ErrantReport.Undoable, f.ErrantReport.UndoObstacle = false, "0-3-102 came after the first of them"
 	}))
-	p := PlanRejoin(w, cluster.Request{Node: "db3", Method: cluster.RejoinRewind}, noon)
+	p := PlanRejoin(w, cluster.Request{Node: "db3", Method: cluster.RejoinRewind}, testNow)
 	if !strings.Contains(p.Refused, "0-3-102..105") || !strings.Contains(p.Refused, "again") || strings.Contains(p.Refused, "reclone") {
 		t.Errorf("refused: %q, want the advice to wait for the audit", p.Refused)
 	}

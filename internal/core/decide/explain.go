@@ -10,83 +10,82 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// Explanation is what would be done if the agents that only observe acted. It
-// is for people: nothing of it may be swapped in.
+// Explanation describes what Baton would do if the agents in observe mode were active. It is only
+// for display and must never be written to the store.
 type Explanation struct {
-	// First is, without a record, the first one that active agents would write,
-	// or why they would not; nil if there is a record.
-	First *Outcome
-	// Supposed says that there is no record, and that what the servers show was
-	// taken for one: who is writable, and who follows.
-	Supposed bool
-	// World is what Now was decided on. Without a record in it, the servers do
-	// not show one.
+	// Bootstrap is the first record that active agents would write, or the reason why they would
+	// not. It is nil if a record exists.
+	Bootstrap *Outcome
+	// RecordInferred is true if there is no record, and one was inferred from the servers'
+	// read_only settings and replication topology.
+	RecordInferred bool
+	// World is the input from which Current was decided. If it has no record, none could be
+	// inferred from the servers.
 	World World
-	// Now is what would be decided at this moment.
-	Now Outcome
-	// Then is what would come of an election that Now leads to, once the old
-	// primary is fenced and every node that lives has promised; nil if Now leads
-	// to none.
-	Then *Outcome
-	// IfLost is the same, should the primary be lost at this moment; nil if
-	// there is none to lose.
-	IfLost *Outcome
+	// Current is the decision that would be made now.
+	Current Outcome
+	// Election is the result of the election that Current would start, after the old primary is
+	// fenced and every live node has promised. It is nil if Current starts no election.
+	Election *Outcome
+	// IfPrimaryLost is the result of the election if the primary were lost now. It is nil if there
+	// is no primary.
+	IfPrimaryLost *Outcome
 }
 
-// Explain thinks through what w leads to. Where no node acts, all are supposed
-// to; where some do, what those that only observe would not do is not supposed.
+// Explain simulates the decisions that follow from w. If no node is active, it assumes that all
+// nodes are. If some are active, nodes in observe mode are treated as they are.
 func Explain(w World, now cluster.Instant) Explanation {
 	w.Requests = nil
 	var e Explanation
-	if w.RecordRev == 0 || !w.someoneActs(now) {
-		w = w.ifActive(now)
+	if w.RecordRev == 0 || !w.hasActiveDataNode(now) {
+		w = w.withAllActive(now)
 	}
-	if w.RecordRev == 0 && !w.StoreSilent {
+	if w.RecordRev == 0 && !w.StoreUnavailable {
 		first := bootstrap(w, now)
-		e.First = &first
-		w, e.Supposed = w.supposed(now)
+		e.Bootstrap = &first
+		w, e.RecordInferred = w.withInferredRecord(now)
 	}
 
 	e.World = w
-	if w.RecordRev == 0 && e.First != nil {
-		e.Now = *e.First
+	if w.RecordRev == 0 && e.Bootstrap != nil {
+		e.Current = *e.Bootstrap
 		return e
 	}
-	e.Now = Next(w, now)
-	if e.Supposed && e.Now.Why == cluster.PrimaryResigned {
+	e.Current = Next(w, now)
+	if e.RecordInferred && e.Current.Why == cluster.PrimaryResigned {
 		p := w.Record.Primary
-		e.Now.Detail = fmt.Sprintf("the server of %s is %s, and its agent would give the role up at once", p,
+		e.Current.Detail = fmt.Sprintf("the server of %s is %s, and its agent would resign immediately", p,
 			w.fact(p).Server.State)
 	}
 
-	if next := e.Now.Next; next != nil && (next.Phase == cluster.PhaseFencing || next.Phase == cluster.PhaseElecting) {
-		e.Then = w.foresee(*next, now)
-	} else if w.Record.Phase == cluster.PhaseSteady && !w.StoreSilent {
-		e.IfLost = w.ifLost(now)
+	if next := e.Current.Next; next != nil && (next.Phase == cluster.PhaseFencing || next.Phase == cluster.PhaseElecting) {
+		e.Election = w.simulateElection(*next, now)
+	} else if w.Record.Phase == cluster.PhaseSteady && !w.StoreUnavailable {
+		e.IfPrimaryLost = w.simulatePrimaryLoss(now)
 	}
 
 	return e
 }
 
-// someoneActs reports whether a data node that was heard of lately is active.
-func (w World) someoneActs(now cluster.Instant) bool {
+// hasActiveDataNode reports whether a data node that reported recently is in active mode.
+func (w World) hasActiveDataNode(now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool {
-		return w.fresh(n, now, w.staleAfter()) && !w.observes(n)
+		return w.isFactFresh(n, now, w.maxFactAge()) && !w.isObserveOnly(n)
 	})
 }
 
-// ifActive is the world as it would be if every agent acted: those that live
-// would have written their facts just now.
-func (w World) ifActive(now cluster.Instant) World {
-	return w.withFacts(func(n cluster.NodeName, s *Seen[cluster.Fact]) {
+// withAllActive returns a copy of w in which every agent is in active mode, and every live agent
+// has just published its fact.
+func (w World) withAllActive(now cluster.Instant) World {
+	return w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
 		s.Value.Mode = cluster.ModeActive
-		if w.fresh(n, now, w.staleAfter()) {
-			s.At, s.MovedAt = now, now
+		if w.isFactFresh(n, now, w.maxFactAge()) {
+			s.At, s.ProgressAt = now, now
 		}
 	})
 }
 
-func (w World) withFacts(edit func(cluster.NodeName, *Seen[cluster.Fact])) World {
+func (w World) withFacts(edit func(cluster.NodeName, *Observed[cluster.Fact])) World {
 	facts := maps.Clone(w.Facts)
 	for n, s := range facts {
 		edit(n, &s)
@@ -96,24 +95,24 @@ func (w World) withFacts(edit func(cluster.NodeName, *Seen[cluster.Fact])) World
 	return w
 }
 
-// supposed is the world with the record that the servers' present state amounts
-// to, in the middle of its term: the one that the others replicate from is the
-// primary, and they acknowledge. It reports false if they show none.
-func (w World) supposed(now cluster.Instant) (World, bool) {
-	p, ok := w.shownPrimary()
+// withInferredRecord returns a copy of w with a steady record inferred from the servers' state. The
+// server that the others replicate from is the primary, and its replicas form the ack set. It
+// returns false if no primary can be inferred.
+func (w World) withInferredRecord(now cluster.Instant) (World, bool) {
+	p, ok := w.inferPrimary()
 	if srv := w.fact(p).Server; !ok || srv.State == cluster.ServerUp && srv.ReadOnly {
 		return w, false
 	}
 	q := cluster.AckQuorum{Epoch: 1, Primary: p}
 	for _, n := range w.Settings.DataNodes() {
-		if n != p && w.Settings.Durability == cluster.Lossless && w.sourceOf(n) == p && w.alive(n, now) {
+		if n != p && w.Settings.Durability == cluster.Lossless && w.sourceOf(n) == p && w.isAlive(n, now) {
 			q.Members, q.K = append(q.Members, n), w.Settings.Acks
 		}
 	}
 
 	q.Members = w.Settings.SelectAckSet(p, q.Members)
-	seen := w.Facts[p].At // a living agent renews
-	w = w.withFacts(func(n cluster.NodeName, s *Seen[cluster.Fact]) {
+	seen := w.Facts[p].At // a live agent would renew the lease
+	w = w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
 		s.Rev, s.Value.Epoch, s.Value.RecordRev = 2, 1, 1
 		if n != p {
 			return
@@ -122,20 +121,20 @@ func (w World) supposed(now cluster.Instant) (World, bool) {
 		case cluster.ServerUp, cluster.ServerHung:
 			s.Value.ServingEpoch, s.Value.MarkerAckedEpoch, s.Value.EndpointsEpoch = 1, 1, 1
 		case cluster.ServerStopped, cluster.ServerExiting:
-			s.Value.FencedEpoch = 1 // its agent gives the role up at once (package reconcile)
+			s.Value.FencedEpoch = 1 // its agent would resign immediately (package reconcile)
 		}
 	})
 
 	w.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Phase: cluster.PhaseSteady, Primary: p,
 		Quorums: []cluster.AckQuorum{q}}
-	w.RecordRev, w.PhaseAt = 1, now.Add(-w.patience())
+	w.RecordRev, w.PhaseStartedAt = 1, now.Add(-w.maxElectionWait())
 	w.Lease = lease.Watch{Rev: 1, Holder: p, Epoch: 1, SeenAt: seen, HeardAt: w.Lease.HeardAt}
 	return w, true
 }
 
-// shownPrimary is the node that others replicate from and that replicates from
-// nobody; where there is one data node, that one.
-func (w World) shownPrimary() (cluster.NodeName, bool) {
+// inferPrimary returns the node that others replicate from and that has no source itself. If there
+// is only one data node, it returns that node.
+func (w World) inferPrimary() (cluster.NodeName, bool) {
 	data := w.Settings.DataNodes()
 	if len(data) == 1 {
 		_, known := w.Facts[data[0]]
@@ -156,34 +155,34 @@ func (w World) shownPrimary() (cluster.NodeName, bool) {
 	return roots[0], true
 }
 
-// patience is longer than any wait for more promises or for a wished candidate.
-func (w World) patience() time.Duration {
+// maxElectionWait returns a duration longer than any wait for further promises or for a requested
+// candidate.
+func (w World) maxElectionWait() time.Duration {
 	return w.Settings.PromiseWait + w.Settings.PromoteStallTimeout
 }
 
-// ifLost is what would come of losing the primary with its host now.
-func (w World) ifLost(now cluster.Instant) *Outcome {
-	o, ok := IfPrimaryWereGone(w, now)
+// simulatePrimaryLoss returns the outcome if the primary's host were lost now.
+func (w World) simulatePrimaryLoss(now cluster.Instant) *Outcome {
+	o, ok := ForecastFailover(w, now)
 	switch {
 	case !ok:
 		return nil
-	case len(o.NoQuorum) > 0:
-		return new(stay(o.NoQuorum[0].Reason, o.NoQuorum[0].Detail))
-	case o.Held != cluster.NoReason:
-		return new(stay(o.Held, o.HeldDetail))
+	case len(o.MissingQuorums) > 0:
+		return new(noChange(o.MissingQuorums[0].Reason, o.MissingQuorums[0].Detail))
+	case o.DeferReason != cluster.NoReason:
+		return new(noChange(o.DeferReason, o.DeferDetail))
 	}
-	return o.survivors.elect(now, false)
+	return o.survivors.simulateFailover(now, false)
 }
 
-// foresee is what an election would lead to in which every node promises that
-// lives and acts.
-func (w World) foresee(next cluster.Record, now cluster.Instant) *Outcome {
-	w.Record, w.PhaseAt = next, now.Add(-w.patience())
+// simulateElection returns the result of an election in which every live, active node promises.
+func (w World) simulateElection(next cluster.Record, now cluster.Instant) *Outcome {
+	w.Record, w.PhaseStartedAt = next, now.Add(-w.maxElectionWait())
 	w.Record.Phase = cluster.PhaseElecting
 	w.RecordRev++
-	w = w.withinHistory(now)
-	w = w.withFacts(func(n cluster.NodeName, s *Seen[cluster.Fact]) {
-		if !w.alive(n, now) || w.observes(n) || s.Value.HoldReason != "" {
+	w = w.restrictToHistory(now)
+	w = w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
+		if !w.isAlive(n, now) || w.isObserveOnly(n) || s.Value.HoldReason != "" {
 			return
 		}
 		srv := s.Value.Server
@@ -191,13 +190,13 @@ func (w World) foresee(next cluster.Record, now cluster.Instant) *Outcome {
 		s.Value.Promise = &cluster.Promise{Epoch: next.Epoch, Incarnation: srv.Incarnation, Received: srv.Replica.Received,
 			Executed: srv.Executed, Marker: srv.Marker}
 	})
-	out := electing(w, now)
+	out := decideElecting(w, now)
 	return &out
 }
 
-// SameServerID says which other data nodes' servers have n's server_id, if any:
-// neither of two such servers replicates what the other wrote.
-func (w World) SameServerID(n cluster.NodeName) string {
+// DescribeDuplicateServerID names the other data nodes that have the same server_id as n, or
+// returns "". Two such servers skip each other's transactions.
+func (w World) DescribeDuplicateServerID(n cluster.NodeName) string {
 	id := w.fact(n).Server.ID
 	var same []cluster.NodeName
 	for _, m := range w.Settings.DataNodes() {
@@ -208,5 +207,5 @@ func (w World) SameServerID(n cluster.NodeName) string {
 	if len(same) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("its server_id %d is also that of %s: give every server its own", id, list(same))
+	return fmt.Sprintf("its server_id %d is also used by %s: give every server a unique server_id", id, formatNames(same))
 }

@@ -8,126 +8,127 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// failed says that a term must end, and why.
-type failed struct {
+// primaryFailure describes why an epoch must end.
+type primaryFailure struct {
 	why    cluster.Reason
 	detail string
-	// closed says that the primary surely cannot serve any more, so that
-	// nothing is left to be fenced.
-	closed bool
-	// fenced says that its agent has said so: what nodes have granted it is free.
+	// cannotServe is true if the primary certainly cannot serve any more, so no fencing phase is
+	// needed.
+	cannotServe bool
+	// fenced is true if the primary's agent has reported that it is fenced, which releases the
+	// voters' grants.
 	fenced bool
-	// blameless says that the primary itself is not at fault: it may be chosen
-	// again at once.
-	blameless bool
-	// byPerson says that somebody wanted it, by a request or by shutting the server
-	// down: limits do not apply, and it is no failure that they count.
-	byPerson bool
+	// notAtFault is true if the primary did not cause the failure, so it may be elected again
+	// immediately.
+	notAtFault bool
+	// byOperator is true if the operator caused the failover, by a request or by shutting down the
+	// server. The failover limits neither apply to it nor count it.
+	byOperator bool
 }
 
-// failure confirms that the primary must be replaced, or says why not although
-// something is wrong (docs/dev/design.md, When a primary has failed).
-func failure(w World, now cluster.Instant) (failed, Outcome) {
-	f := confirmed(w, now)
+// approveFailover returns the failure for which the primary must be replaced now. If there is a
+// problem but no failover is allowed, the Outcome explains why. See docs/dev/design.md, "When a
+// primary has failed".
+func approveFailover(w World, now cluster.Instant) (primaryFailure, Outcome) {
+	f := detectPrimaryFailure(w, now)
 	if f.why == cluster.NoReason {
-		return failed{}, suspicion(w, now)
+		return primaryFailure{}, explainNoFailover(w, now)
 	}
-	if held := limits(w, f, now); held.Why != cluster.NoReason {
-		return failed{}, held
+	if held := checkFailoverLimits(w, f, now); held.Why != cluster.NoReason {
+		return primaryFailure{}, held
 	}
-	if n := len(withinHour(w.Record.FailoverTimes, w.Wall)); !f.byPerson && !w.isFailoverUnfinished() &&
+	if n := len(timesInLastHour(w.Record.FailoverTimes, w.WallTime)); !f.byOperator && !w.isFailoverUnfinished() &&
 		w.Settings.MaxPerHour > 0 && n >= w.Settings.MaxPerHour {
-		// It has moved often enough: back to where it was, if that server is well again.
-		f.blameless = f.blameless || f.closed && w.alive(w.Record.Primary, now)
-		f.detail += fmt.Sprintf("; the %s automatic failover within an hour: find out what repeats", ordinal(n+1))
+		// The hourly limit is reached, so prefer the old primary if its server is healthy again.
+		f.notAtFault = f.notAtFault || f.cannotServe && w.isAlive(w.Record.Primary, now)
+		f.detail += fmt.Sprintf("; this is the %s automatic failover within an hour: investigate the recurring cause", ordinal(n+1))
 	}
 	return f, Outcome{}
 }
 
-// confirmed applies the rules in order of what each rests on: the primary's own
-// word, the lease, then the word of others.
-func confirmed(w World, now cluster.Instant) failed {
+// detectPrimaryFailure checks whether the primary has failed. It evaluates the evidence in this
+// order: the primary's own report, the lease, and the reports of other nodes.
+func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 	r := w.Record
 	p, f := r.Primary, w.fact(r.Primary)
-	if f.FencedEpoch >= r.Epoch && w.saidSinceLease(p) {
+	if f.FencedEpoch >= r.Epoch && w.isFactNewerThanLease(p) {
 		up := f.Server.State == cluster.ServerUp
 		if !up && f.Server.ShutDown {
-			return failed{why: cluster.PrimaryResigned, closed: true, fenced: true, byPerson: true,
+			return primaryFailure{why: cluster.PrimaryResigned, cannotServe: true, fenced: true, byOperator: true,
 				detail: fmt.Sprintf("the server of %s was shut down", p)}
 		}
-		return failed{why: cluster.PrimaryResigned, closed: true, fenced: true, blameless: up && f.Server.WriteError == "",
-			detail: fmt.Sprintf("%s gave the role up and is fenced (server %s)", p, f.Server.State)}
+		return primaryFailure{why: cluster.PrimaryResigned, cannotServe: true, fenced: true, notAtFault: up && f.Server.WriteError == "",
+			detail: fmt.Sprintf("%s resigned and is fenced (server %s)", p, f.Server.State)}
 	}
 
 	holds := w.Lease.Holder == p && (r.Phase != cluster.PhasePromoting || w.Lease.Epoch == r.Epoch)
 	if holds && w.Lease.Expired(now, w.Settings) {
-		return failed{why: cluster.LeaseExpired, closed: true, blameless: w.alive(p, now),
-			detail: w.ranOut(p, now)}
+		return primaryFailure{why: cluster.LeaseExpired, cannotServe: true, notAtFault: w.isAlive(p, now),
+			detail: w.describeLeaseExpiry(p, now)}
 	}
 	if r.Phase == cluster.PhasePromoting && f.ServingEpoch != r.Epoch {
-		return failed{} // it does not serve yet: judged by its progress alone
+		return primaryFailure{} // not serving yet: only its promotion progress is evaluated
 	}
-	if !w.fresh(p, now, w.staleAfter()) {
-		return failed{}
+	if !w.isFactFresh(p, now, w.maxFactAge()) {
+		return primaryFailure{}
 	}
 	if f.Server.WriteError != "" {
-		return failed{why: cannotWrite(f.Server), detail: fmt.Sprintf("%s: %s", p, f.Server.WriteError)}
+		return primaryFailure{why: writeFailureReason(f.Server), detail: fmt.Sprintf("%s: %s", p, f.Server.WriteError)}
 	}
-	down := w.seenDown(p, now, func(v cluster.NodeView) bool { return notUp(v.Server) })
+	down := w.observersReporting(p, now, func(v cluster.NodeView) bool { return isCheckFailing(v.Server) })
 	if f.Server.State == cluster.ServerHung && len(down)+1 >= w.Settings.Majority() {
-		return failed{why: cluster.PrimaryHung, detail: fmt.Sprintf(
-			"the server of %s answers neither its own agent nor %s", p, list(down))}
+		return primaryFailure{why: cluster.PrimaryHung, detail: fmt.Sprintf(
+			"the server of %s responds neither to its own agent nor to %s", p, formatNames(down))}
 	}
-	if f.Server.State == cluster.ServerHung && f.Server.CommitsBlocked != "" && w.someoneAlive(p, now) {
-		return failed{why: cluster.PrimaryHung, detail: fmt.Sprintf(
+	if f.Server.State == cluster.ServerHung && f.Server.CommitsBlocked != "" && w.hasFitCandidate(p, now) {
+		return primaryFailure{why: cluster.PrimaryHung, detail: fmt.Sprintf(
 			"the server of %s does not answer its agent's status query; %s", p, f.Server.CommitsBlocked)}
 	}
-	if down := w.seenDown(p, now, unreachable); len(down) >= w.Settings.Majority() &&
-		len(w.receivingFrom(p, now)) == 0 && w.someoneAlive(p, now) {
-		return failed{why: cluster.PrimaryUnreachable,
-			detail: fmt.Sprintf("%s cannot reach the server of %s, and no replica receives from it", list(down), p)}
+	if down := w.observersReporting(p, now, isServerUnreachable); len(down) >= w.Settings.Majority() &&
+		len(w.replicasReceivingFrom(p, now)) == 0 && w.hasFitCandidate(p, now) {
+		return primaryFailure{why: cluster.PrimaryUnreachable,
+			detail: fmt.Sprintf("%s cannot reach the server of %s, and no replica receives from it", formatNames(down), p)}
 	}
 
-	if f.Network.State == cluster.HealthDown && w.someoneReachable(p, now) {
-		return failed{why: cluster.NetworkLost, detail: fmt.Sprintf("%s: %s", p, f.Network.Evidence)}
+	if f.Network.State == cluster.HealthDown && w.hasCandidateWithNetwork(p, now) {
+		return primaryFailure{why: cluster.NetworkLost, detail: fmt.Sprintf("%s: %s", p, f.Network.Evidence)}
 	}
 	for _, check := range w.Settings.FailOverOn {
-		if s := f.BreachOf(check); s != nil && w.someoneUnstrained(p, check, now) {
-			return failed{why: cluster.PrimaryDegraded, detail: fmt.Sprintf("%s: %s", p, s.Detail)}
+		if s := f.BreachOf(check); s != nil && w.hasCandidatePassingCheck(p, check, now) {
+			return primaryFailure{why: cluster.PrimaryDegraded, detail: fmt.Sprintf("%s: %s", p, s.Detail)}
 		}
 	}
 
-	return failed{}
+	return primaryFailure{}
 }
 
-// ranOut says how it shows that the lease of a node is over.
-func (w World) ranOut(n cluster.NodeName, now cluster.Instant) string {
+// describeLeaseExpiry describes the evidence that the lease of n has expired.
+func (w World) describeLeaseExpiry(n cluster.NodeName, now cluster.Instant) string {
 	if v := w.Lease.Votes; v.Needed > 0 {
-		return fmt.Sprintf("%d of %d nodes have heard nothing of %s for longer than its lease lasts", v.Over,
+		return fmt.Sprintf("%d of %d nodes have received no renewal from %s for longer than its lease", v.Over,
 			len(w.Record.Voters), n)
 	}
 	return fmt.Sprintf("%s has not renewed its lease for %s", n, now.Sub(w.Lease.SeenAt).Round(time.Millisecond))
 }
 
-// saidSinceLease reports that what n's fact says is newer than n's newest renewal.
-// A fact may be under way for long: one of an agent that was killed may arrive when
-// the next agent has taken the lease up. Only the agent that renewed last knows what
-// has become of it since.
-func (w World) saidSinceLease(n cluster.NodeName) bool {
+// isFactNewerThanLease reports whether n's fact was written after n's latest lease renewal, by the
+// same agent. A fact can be delayed: the fact of a killed agent may arrive after the next agent has
+// taken the lease. Only the agent that renewed last knows the current state of the lease.
+func (w World) isFactNewerThanLease(n cluster.NodeName) bool {
 	l := w.Lease
 	return w.Facts[n].Rev > l.Rev && (l.Holder != n || l.Agent == "" || l.Agent == w.fact(n).Agent)
 }
 
-// someoneUnstrained reports whether another data node could take over to which
-// the same check finds nothing wrong. If there is none, moving would mend nothing.
-func (w World) someoneUnstrained(p cluster.NodeName, check string, now cluster.Instant) bool {
+// hasCandidatePassingCheck reports whether another data node that passes the given check could take
+// over. Without one, a failover would not help.
+func (w World) hasCandidatePassingCheck(p cluster.NodeName, check string, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
-		return w.fact(n.Name).BreachOf(check) == nil && w.fit(n) && w.couldServe(n, p, now)
+		return w.fact(n.Name).BreachOf(check) == nil && w.isFitAsPrimary(n) && w.canTakeOver(n, p, now)
 	})
 }
 
-// cannotWrite is the reason for replacing a primary whose writes do not come back.
-func cannotWrite(s cluster.ServerFact) cluster.Reason {
+// writeFailureReason returns the failover reason for a primary whose writes do not complete.
+func writeFailureReason(s cluster.ServerFact) cluster.Reason {
 	switch s.WriteErrorReason {
 	case cluster.PrimaryDiskFull, cluster.PrimaryDiskReadOnly, cluster.PrimaryDiskStuck:
 		return s.WriteErrorReason
@@ -135,87 +136,90 @@ func cannotWrite(s cluster.ServerFact) cluster.Reason {
 	return cluster.PrimaryCannotWrite
 }
 
-// suspicion explains why nothing is done although some node has trouble.
-func suspicion(w World, now cluster.Instant) Outcome {
+// explainNoFailover explains why no failover starts although a node reports a problem with the
+// primary.
+func explainNoFailover(w World, now cluster.Instant) Outcome {
 	p := w.Record.Primary
-	o := stay(cluster.NoReason, "")
+	o := noChange(cluster.NoReason, "")
 	switch srv := w.fact(p).Server; {
 	case srv.State != cluster.ServerHung:
 	case srv.CommitsBlocked != "":
-		o = stay(cluster.NoEligibleCandidate, fmt.Sprintf("the server of %s is hung (%s), and no other node could take over",
+		o = noChange(cluster.NoEligibleCandidate, fmt.Sprintf("the server of %s is hung (%s), and no other node could take over",
 			p, srv.CommitsBlocked))
 	default:
-		o = stay(cluster.NoMajority, fmt.Sprintf("the server of %s does not answer its agent's status query, "+
+		o = noChange(cluster.NoMajority, fmt.Sprintf("the server of %s does not answer its agent's status query, "+
 			"but no majority sees it down; it is replaced if its commits stop making progress", p))
 	}
-	if down := w.seenDown(p, now, unreachable); len(down) > 0 {
-		receiving := w.receivingFrom(p, now)
+	if down := w.observersReporting(p, now, isServerUnreachable); len(down) > 0 {
+		receiving := w.replicasReceivingFrom(p, now)
 		switch {
 		case len(receiving) > 0:
-			o = stay(cluster.ObserversCutOff, fmt.Sprintf("%s cannot reach the server of %s, but %s still receives from it",
-				list(down), p, list(receiving)))
+			o = noChange(cluster.ObserversCutOff, fmt.Sprintf("%s cannot reach the server of %s, but %s still receives from it",
+				formatNames(down), p, formatNames(receiving)))
 		case len(down) < w.Settings.Majority():
-			o = stay(cluster.NoMajority, fmt.Sprintf("only %s of %d nodes cannot reach the server of %s",
-				list(down), len(w.Settings.Nodes), p))
+			o = noChange(cluster.NoMajority, fmt.Sprintf("only %s of %d nodes cannot reach the server of %s",
+				formatNames(down), len(w.Settings.Nodes), p))
 		}
 	}
-	return o.wake(w.Lease.ExpiresAt(w.Settings))
+	return o.withWakeAt(w.Lease.ExpiresAt(w.Settings))
 }
 
-// limits says why a confirmed failure is left alone for now; Why is Nothing if it is
-// not. They keep the role from moving to and fro, and never a cluster without a writer
-// for longer than some seconds. A primary that has stopped serving is replaced however
-// short ago the last failover was; one that runs, while no client can write, once it has
-// had a moment to begin. The whole cool-down is for those that serve, if badly.
-func limits(w World, f failed, now cluster.Instant) Outcome {
+// checkFailoverLimits returns why a confirmed failure does not cause a failover yet. Why is
+// NoReason if the failover may start.
+//
+// The limits prevent flapping, but never leave a cluster without a writer for more than some
+// seconds. A primary that has stopped serving is replaced regardless of the cool-down. A primary
+// that runs but accepts no writes is replaced after a short warm-up period. The full cool-down
+// applies only to a degraded primary that still serves.
+func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome {
 	if w.Record.Paused != nil {
-		return stay(cluster.ClusterPaused, fmt.Sprintf("paused by %s; otherwise: %s, %s", w.Record.Paused.By, f.why, f.detail))
+		return noChange(cluster.ClusterPaused, fmt.Sprintf("paused by %s; pending failover: %s, %s", w.Record.Paused.By, f.why, f.detail))
 	}
-	if differ := w.disagreeing(now); len(differ) > 0 {
-		return stay(cluster.ConfigDiffers, fmt.Sprintf("%s runs with other settings than %s; otherwise: %s, %s",
-			list(differ), w.Self, f.why, f.detail))
+	if differ := w.nodesWithIncompatibleRules(now); len(differ) > 0 {
+		return noChange(cluster.ConfigDiffers, fmt.Sprintf("%s has different settings than %s; pending failover: %s, %s",
+			formatNames(differ), w.Self, f.why, f.detail))
 	}
-	if f.byPerson {
+	if f.byOperator {
 		return Outcome{}
 	}
-	recent := past(w.Record.FailoverTimes, w.Wall)
+	recent := dropFutureTimes(w.Record.FailoverTimes, w.WallTime)
 	serves := f.why == cluster.PrimaryDegraded
 	coolDown := w.Settings.CoolDown
 	if !serves {
-		coolDown = min(coolDown, beginning)
+		coolDown = min(coolDown, warmupGrace)
 	}
-	if n := len(recent); !f.closed && n > 0 && w.Wall-recent[n-1] < int64(coolDown.Seconds()) {
-		why := fmt.Sprintf("the last failover was %d s ago and the cool-down is %s", w.Wall-recent[n-1], coolDown)
-		return heldBack(cluster.CoolingDown, f, why, recent[n-1]+int64(coolDown.Seconds())).wake(now.Add(w.Settings.HeartbeatInterval))
+	if n := len(recent); !f.cannotServe && n > 0 && w.WallTime-recent[n-1] < int64(coolDown.Seconds()) {
+		why := fmt.Sprintf("the last failover was %d s ago and the cool-down is %s", w.WallTime-recent[n-1], coolDown)
+		return deferFailover(cluster.CoolingDown, f, why, recent[n-1]+int64(coolDown.Seconds())).withWakeAt(now.Add(w.Settings.HeartbeatInterval))
 	}
-	hour, limit := withinHour(recent, w.Wall), w.Settings.MaxPerHour
+	hour, limit := timesInLastHour(recent, w.WallTime), w.Settings.MaxPerHour
 	n := len(hour)
 	if limit == 0 || n < limit {
 		return Outcome{}
 	}
 	why := fmt.Sprintf("there were %d automatic failovers within the last hour and the limit is %d", n, limit)
 	if serves {
-		return heldBack(cluster.TooManyFailovers, f, why, hour[n-limit]+3600).wake(now.Add(w.Settings.HeartbeatInterval))
+		return deferFailover(cluster.TooManyFailovers, f, why, hour[n-limit]+3600).withWakeAt(now.Add(w.Settings.HeartbeatInterval))
 	}
-	if f.closed && f.blameless {
-		return Outcome{} // it is well, and takes its role back: nothing moves
+	if f.cannotServe && f.notAtFault {
+		return Outcome{} // the primary is healthy and is elected again, so the role does not move
 	}
-	if until := hour[n-1] + pauseAfter(n-limit); w.Wall < until {
-		return heldBack(cluster.TooManyFailovers, f, why,
-			until).wake(now.Add(min(w.Settings.HeartbeatInterval, time.Duration(until-w.Wall)*time.Second)))
+	if until := hour[n-1] + failoverBackoffSeconds(n-limit); w.WallTime < until {
+		return deferFailover(cluster.TooManyFailovers, f, why,
+			until).withWakeAt(now.Add(min(w.Settings.HeartbeatInterval, time.Duration(until-w.WallTime)*time.Second)))
 	}
 	return Outcome{}
 }
 
-// beginning is the time in which a new primary may be slow, with nothing in memory and all
-// clients coming at once.
-const beginning = 10 * time.Second
+// warmupGrace is the time for which a new primary may be slow, because its caches are cold and all
+// clients reconnect at once.
+const warmupGrace = 10 * time.Second
 
-// pauseAfter is for how many seconds after the last failover the next one waits where
-// clients cannot write, with so many more than the limit within the hour. It grows, so
-// that what repeats costs less and less; and it stays short, as without a writer every
-// second counts and the next cause may be another one.
-func pauseAfter(more int) int64 { return min(int64(1)<<min(more, 10), 30) }
+// failoverBackoffSeconds returns the minimum time since the last failover when clients cannot
+// write. more is the number of failovers above the hourly limit. The backoff grows, so that a
+// recurring fault causes fewer failovers. It stays short, because the cluster has no writer
+// meanwhile, and the next failure may have a different cause.
+func failoverBackoffSeconds(more int) int64 { return min(int64(1)<<min(more, 10), 30) }
 
 func ordinal(n int) string {
 	switch {
@@ -230,52 +234,52 @@ func ordinal(n int) string {
 	return fmt.Sprintf("%dth", n)
 }
 
-// heldBack says in words what is held, until when it holds by itself, and how a
-// person releases it. The time is wall clock, as the limits are.
-func heldBack(why cluster.Reason, f failed, because string, until int64) Outcome {
-	return stay(why, fmt.Sprintf("held until %s, or until somebody runs `baton failover`: %s (%s), and %s",
+// deferFailover returns an outcome that explains which failover is deferred, until when, and how
+// the operator can start it. until is wall-clock time, like the limits.
+func deferFailover(why cluster.Reason, f primaryFailure, because string, until int64) Outcome {
+	return noChange(why, fmt.Sprintf("failover deferred until %s, or until you run `baton failover`: %s (%s), and %s",
 		time.Unix(until, 0).UTC().Format(time.RFC3339), f.detail, f.why, because))
 }
 
-// past returns the times that were written by a clock that is not far ahead of
-// this one: a node whose wall clock was wrong must not hold the others up.
-func past(times []int64, wall int64) []int64 {
+// dropFutureTimes removes the times that are more than a minute ahead of wall. A node with a wrong
+// clock must not block failovers on the other nodes.
+func dropFutureTimes(times []int64, wall int64) []int64 {
 	return slices.DeleteFunc(slices.Clone(times), func(t int64) bool { return t > wall+60 })
 }
 
-// withinHour returns the times of the last hour before wall.
-func withinHour(times []int64, wall int64) []int64 {
-	return slices.DeleteFunc(past(times, wall), func(t int64) bool { return wall-t >= 3600 })
+// timesInLastHour returns the times that are less than an hour before wall.
+func timesInLastHour(times []int64, wall int64) []int64 {
+	return slices.DeleteFunc(dropFutureTimes(times, wall), func(t int64) bool { return wall-t >= 3600 })
 }
 
-// endTerm returns the outcome that takes the role away from the primary.
-func endTerm(w World, f failed) Outcome {
+// endEpoch returns the outcome that ends the epoch and removes the primary from the record.
+func endEpoch(w World, f primaryFailure) Outcome {
 	r := w.Record
 	next := r
 	next.Epoch++
 	next.Phase = cluster.PhaseFencing
-	if f.closed {
+	if f.cannotServe {
 		next.Phase = cluster.PhaseElecting
 	}
 	next.Previous, next.Primary, next.Candidate = r.Primary, "", ""
 	next.Planned, next.Request, next.Force, next.Joining = false, "", false, ""
 	if n := len(r.Quorums); r.Phase == cluster.PhasePromoting && n > 1 &&
 		r.Quorums[n-1].Epoch == r.Epoch && w.Lease.Epoch != r.Epoch {
-		// It never took the lease (this swap is guarded), so it never served:
-		// nothing was acknowledged in its term.
+		// The candidate never took the lease, which the guard on this swap ensures. So it never
+		// served, and nothing was acknowledged in its epoch.
 		next.Quorums = slices.Clone(r.Quorums[:n-1])
 	}
 
-	if !f.blameless && !slices.Contains(r.Failed, r.Primary) {
+	if !f.notAtFault && !slices.Contains(r.Failed, r.Primary) {
 		next.Failed = append(slices.Clone(r.Failed), r.Primary)
 	}
 	if f.fenced {
-		next = w.over(next, r.Primary)
+		next = w.withReleasedLease(next, r.Primary)
 	}
-	if !f.byPerson && !w.isFailoverUnfinished() {
-		next.FailoverTimes = append(slices.Clone(withinHour(r.FailoverTimes, w.Wall)), w.Wall)
+	if !f.byOperator && !w.isFailoverUnfinished() {
+		next.FailoverTimes = append(slices.Clone(timesInLastHour(r.FailoverTimes, w.WallTime)), w.WallTime)
 	}
-	return swap(next, f.why, f.detail).guarded(w)
+	return replaceRecord(next, f.why, f.detail).withLeaseGuard(w)
 }
 
 // isFailoverUnfinished reports whether the record's primary is the winner of an election that has
@@ -286,31 +290,32 @@ func (w World) isFailoverUnfinished() bool {
 	return r.Phase == cluster.PhasePromoting && elected && w.Lease.Epoch != r.Epoch
 }
 
-// notUp reports a layer that failed at its last look.
-func notUp(l cluster.HealthResult) bool {
+// isCheckFailing reports whether the latest run of a health check failed.
+func isCheckFailing(l cluster.HealthResult) bool {
 	return l.State == cluster.HealthDown || l.State == cluster.HealthSuspect
 }
 
-// unreachable reports a server that an observer is sure it cannot talk to.
-func unreachable(v cluster.NodeView) bool {
+// isServerUnreachable reports whether an observer has confirmed that it cannot connect to the
+// server.
+func isServerUnreachable(v cluster.NodeView) bool {
 	return v.Server.State == cluster.HealthDown || v.Port.State == cluster.HealthDown
 }
 
-// blocked reports that a gate may stand between n and p: n promised in this epoch
-// and does not follow p yet, so it has blocked its own path; or p has cut n off.
-// What n sees of p proves nothing then.
-func (w World) blocked(n, p cluster.NodeName) bool {
+// isPathBlocked reports whether a gate may block traffic between n and p. Either n has promised in
+// this epoch and blocks the path until it replicates from p, or p has cut off n. In both cases, n's
+// health checks of p are not evidence.
+func (w World) isPathBlocked(n, p cluster.NodeName) bool {
 	f := w.fact(n)
 	return w.fact(p).CutsOff(n) ||
 		f.Promise != nil && f.Promise.Epoch == w.Record.Epoch && f.Server.Replica.Source != p
 }
 
-// seenDown returns the other nodes heard of lately whose view of p says so.
-func (w World) seenDown(p cluster.NodeName, now cluster.Instant, says func(cluster.NodeView) bool) []cluster.NodeName {
+// observersReporting returns the other nodes whose recent view of p satisfies the predicate.
+func (w World) observersReporting(p cluster.NodeName, now cluster.Instant, says func(cluster.NodeView) bool) []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range w.Settings.Nodes {
 		seen, ok := w.Views[n.Name]
-		if n.Name == p || !ok || w.blocked(n.Name, p) || now.Sub(max(seen.At, w.HeardAt)) > w.staleAfter() {
+		if n.Name == p || !ok || w.isPathBlocked(n.Name, p) || now.Sub(max(seen.At, w.StoreRecoveredAt)) > w.maxFactAge() {
 			continue
 		}
 		if says(seen.Value.Nodes[p]) {
@@ -320,37 +325,38 @@ func (w World) seenDown(p cluster.NodeName, now cluster.Instant, says func(clust
 	return names
 }
 
-// receivingFrom returns the replicas that still receive from p.
-func (w World) receivingFrom(p cluster.NodeName, now cluster.Instant) []cluster.NodeName {
+// replicasReceivingFrom returns the replicas that still receive data from p.
+func (w World) replicasReceivingFrom(p cluster.NodeName, now cluster.Instant) []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range w.Settings.DataNodes() {
 		f := w.fact(n)
-		if n != p && w.fresh(n, now, w.staleAfter()) && f.Server.Replica.Source == p && f.Server.Replica.Receiving {
+		if n != p && w.isFactFresh(n, now, w.maxFactAge()) && f.Server.Replica.Source == p && f.Server.Replica.Receiving {
 			names = append(names, n)
 		}
 	}
 	return names
 }
 
-// someoneAlive reports whether another data node could take over.
-func (w World) someoneAlive(p cluster.NodeName, now cluster.Instant) bool {
-	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool { return w.fit(n) && w.couldServe(n, p, now) })
+// hasFitCandidate reports whether another suitable data node could take over.
+func (w World) hasFitCandidate(p cluster.NodeName, now cluster.Instant) bool {
+	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool { return w.isFitAsPrimary(n) && w.canTakeOver(n, p, now) })
 }
 
-// fit reports that clients would lose nothing with n, by the settings of its server. A
-// primary whose server runs is not given up for one with which they would.
-func (w World) fit(n cluster.Node) bool { return w.fact(n.Name).Server.WhyUnfitAsPrimary() == "" }
+// isFitAsPrimary reports whether the settings of n's server are suitable for a primary. A running
+// primary is never replaced by an unsuitable node.
+func (w World) isFitAsPrimary(n cluster.Node) bool {
+	return w.fact(n.Name).Server.WhyUnfitAsPrimary() == ""
+}
 
-// someoneReachable reports whether another data node could take over to which
-// the clients' network looks well. If it does to none, the gateway is what is
-// broken.
-func (w World) someoneReachable(p cluster.NodeName, now cluster.Instant) bool {
+// hasCandidateWithNetwork reports whether another data node with a working client network could
+// take over. If the network check fails on all nodes, the gateway is at fault.
+func (w World) hasCandidateWithNetwork(p cluster.NodeName, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
-		return !notUp(w.fact(n.Name).Network) && w.fit(n) && w.couldServe(n, p, now)
+		return !isCheckFailing(w.fact(n.Name).Network) && w.isFitAsPrimary(n) && w.canTakeOver(n, p, now)
 	})
 }
 
-func (w World) couldServe(n cluster.Node, p cluster.NodeName, now cluster.Instant) bool {
+func (w World) canTakeOver(n cluster.Node, p cluster.NodeName, now cluster.Instant) bool {
 	return n.Name != p && n.Role == cluster.DataRole && !n.NeverPromote && w.Record.MaintenanceOf(n.Name) == nil &&
-		w.alive(n.Name, now) && !w.observes(n.Name) && w.fact(n.Name).HoldReason == "" && w.fact(n.Name).Errant.IsZero()
+		w.isAlive(n.Name, now) && !w.isObserveOnly(n.Name) && w.fact(n.Name).HoldReason == "" && w.fact(n.Name).Errant.IsZero()
 }

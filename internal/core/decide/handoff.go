@@ -10,63 +10,63 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// handoff: the primary drains, the candidate catches up with its final
-// position. Whatever goes wrong before the candidate holds it leads back to the
-// primary with a new epoch: nothing is lost, nothing was moved.
-func handoff(w World, now cluster.Instant) Outcome {
-	if out, acted := requests(w, now); acted {
+// decideHandoff decides during a switchover, while the primary drains and the candidate catches up
+// with its final position. Any problem before the candidate has that position returns the role to
+// the primary in a new epoch, without losing data or moving endpoints.
+func decideHandoff(w World, now cluster.Instant) Outcome {
+	if out, acted := handleNextRequest(w, now); acted {
 		return out
 	}
 	r := w.Record
-	if f, _ := failure(w, now); f.why != cluster.NoReason {
-		return endTerm(w, f)
+	if f, _ := approveFailover(w, now); f.why != cluster.NoReason {
+		return endEpoch(w, f)
 	}
 	p, c := w.fact(r.Primary), w.fact(r.Candidate)
-	if w.observes(r.Candidate) {
-		return rollBack(w, cluster.HandoffAborted, fmt.Sprintf(
-			"the agent of %s only observes now (mode: observe)", r.Candidate))
+	if w.isObserveOnly(r.Candidate) {
+		return rollBackHandoff(w, cluster.HandoffAborted, fmt.Sprintf(
+			"the agent of %s has changed to observe mode (mode: observe)", r.Candidate))
 	}
-	drained := p.FinalPosition != nil && p.FinalPosition.Epoch == r.Epoch // clients wait
+	drained := p.FinalPosition != nil && p.FinalPosition.Epoch == r.Epoch // clients are blocked
 	if drained && c.Server.State == cluster.ServerUp &&
 		c.Server.Executed.Contains(p.FinalPosition.At) {
-		return takeOver(w, *p.FinalPosition, now)
+		return completeHandoff(w, *p.FinalPosition, now)
 	}
-	deadline := w.PhaseAt.Add(w.Settings.HandoffTimeout)
+	deadline := w.PhaseStartedAt.Add(w.Settings.HandoffTimeout)
 	if drained {
-		deadline = min(deadline, w.movedLast(r.Primary, r.Candidate).Add(w.Settings.GracePeriod()))
+		deadline = min(deadline, w.lastProgressAt(r.Primary, r.Candidate).Add(w.Settings.GracePeriod()))
 	}
 	switch {
-	case !w.alive(r.Candidate, now):
-		return rollBack(w, cluster.HandoffAborted, fmt.Sprintf(
-			"%s is not to be heard of any more, or its server is %s", r.Candidate, c.Server.State))
+	case !w.isAlive(r.Candidate, now):
+		return rollBackHandoff(w, cluster.HandoffAborted, fmt.Sprintf(
+			"the agent of %s does not respond, or its server is %s", r.Candidate, c.Server.State))
 	case c.HoldReason != "" || !c.Errant.IsZero():
-		return rollBack(w, cluster.HandoffAborted, fmt.Sprintf("%s diverged: %s", r.Candidate, c.Errant))
+		return rollBackHandoff(w, cluster.HandoffAborted, fmt.Sprintf("%s diverged: %s", r.Candidate, c.Errant))
 	case now >= deadline:
-		return rollBack(w, cluster.HandoffTimedOut,
-			fmt.Sprintf("not handed over within %s: %s", now.Sub(w.PhaseAt).Round(time.Millisecond), handoffState(p, c, r)))
+		return rollBackHandoff(w, cluster.HandoffTimedOut,
+			fmt.Sprintf("the switchover did not finish within %s: %s", now.Sub(w.PhaseStartedAt).Round(time.Millisecond), describeHandoff(p, c, r)))
 	}
 
-	return stay(cluster.AwaitingDrain, handoffState(p, c, r)).wake(min(deadline, w.Lease.ExpiresAt(w.Settings)))
+	return noChange(cluster.AwaitingDrain, describeHandoff(p, c, r)).withWakeAt(min(deadline, w.Lease.ExpiresAt(w.Settings)))
 }
 
-// movedLast is when one of them got on last.
-func (w World) movedLast(a, b cluster.NodeName) cluster.Instant {
-	return max(w.Facts[a].MovedAt, w.Facts[b].MovedAt, w.PhaseAt, w.HeardAt)
+// lastProgressAt returns the last time that either of the two nodes made progress.
+func (w World) lastProgressAt(a, b cluster.NodeName) cluster.Instant {
+	return max(w.Facts[a].ProgressAt, w.Facts[b].ProgressAt, w.PhaseStartedAt, w.StoreRecoveredAt)
 }
 
-// handoffState says in words how far a handoff has come.
-func handoffState(p, c cluster.Fact, r cluster.Record) string {
+// describeHandoff describes the progress of a handoff for the operator.
+func describeHandoff(p, c cluster.Fact, r cluster.Record) string {
 	if p.FinalPosition == nil || p.FinalPosition.Epoch != r.Epoch {
 		progress, _, _ := strings.Cut(p.Progress, "|") // without the position
-		return fmt.Sprintf("%s still drains: %s", r.Primary, progress)
+		return fmt.Sprintf("%s is still draining: %s", r.Primary, progress)
 	}
 	return fmt.Sprintf("%s drained; %s still has to apply %s", r.Primary, r.Candidate,
 		p.FinalPosition.At.Subtract(c.Server.Executed))
 }
 
-// takeOver makes the candidate primary: it holds everything, and the old
-// primary is read-only and alive, so addresses move make-before-break.
-func takeOver(w World, final cluster.Position, now cluster.Instant) Outcome {
+// completeHandoff makes the candidate primary. The candidate has all transactions, and the old
+// primary is read-only and alive, so VIPs move make-before-break.
+func completeHandoff(w World, final cluster.Position, now cluster.Instant) Outcome {
 	r := w.Record
 	next := r
 	next.Epoch++
@@ -83,16 +83,16 @@ func takeOver(w World, final cluster.Position, now cluster.Instant) Outcome {
 	}
 
 	if w.Settings.RequiresRemoteAck() {
-		members = w.acknowledging(r.Candidate, now)
+		members = w.initialAckSet(r.Candidate, now)
 	}
-	next.Quorums = term(w, next.Epoch, r.Candidate, members)
-	next = w.arrived(next)
-	return swap(w.over(next, r.Primary), r.Reason, r.Detail).because(cluster.DrainedAndApplied,
-		fmt.Sprintf("%s holds everything that %s had", r.Candidate, r.Primary)).guarded(w)
+	next.Quorums = appendAckQuorum(w, next.Epoch, r.Candidate, members)
+	next = w.endRejoinOfNewPrimary(next)
+	return replaceRecord(w.withReleasedLease(next, r.Primary), r.Reason, r.Detail).withReason(cluster.DrainedAndApplied,
+		fmt.Sprintf("%s has applied all transactions of %s", r.Candidate, r.Primary)).withLeaseGuard(w)
 }
 
-// rollBack gives the role back to the primary of a handoff.
-func rollBack(w World, why cluster.Reason, detail string) Outcome {
+// rollBackHandoff aborts a switchover and returns the role to the old primary.
+func rollBackHandoff(w World, why cluster.Reason, detail string) Outcome {
 	r := w.Record
 	next := r
 	next.Epoch++
@@ -101,63 +101,63 @@ func rollBack(w World, why cluster.Reason, detail string) Outcome {
 	next.Previous = r.Primary
 	next.Planned = false
 	next.Source = ""
-	next.Quorums = term(w, next.Epoch, r.Primary, r.CurrentAckQuorum().Members)
+	next.Quorums = appendAckQuorum(w, next.Epoch, r.Primary, r.CurrentAckQuorum().Members)
 	if q := r.CurrentAckQuorum(); q.Primary == r.Primary {
-		// It goes on with what it had. If its server has restarted meanwhile it may lack
-		// some of that, and has to notice.
+		// Keep the incarnation from before the handoff. If the server has restarted meanwhile, it
+		// may have lost transactions, and its agent must detect that.
 		next.Quorums[len(next.Quorums)-1].PrimaryIncarnation = q.PrimaryIncarnation
 	}
-	return swap(next, why, detail).guarded(w)
+	return replaceRecord(next, why, detail).withLeaseGuard(w)
 }
 
-// term adds the rule of a new term to those that elections still have to
-// satisfy: until its marker is acknowledged, old and new.
-func term(w World, epoch cluster.Epoch, primary cluster.NodeName, members []cluster.NodeName) []cluster.AckQuorum {
+// appendAckQuorum returns the record's quorums with one added for a new epoch. Until the new marker
+// is acknowledged, an election must satisfy both the old and the new quorums.
+func appendAckQuorum(w World, epoch cluster.Epoch, primary cluster.NodeName, members []cluster.NodeName) []cluster.AckQuorum {
 	q := cluster.AckQuorum{Epoch: epoch, Primary: primary, PrimaryIncarnation: w.fact(primary).Server.Incarnation}
 	if w.Settings.Durability == cluster.Lossless {
 		q.K = w.Settings.Acks
 		q.Members = slices.Clone(members)
 		slices.Sort(q.Members)
-		q.BootIDs = w.boots(nil, q.Members...)
+		q.BootIDs = w.withCurrentBootIDs(nil, q.Members...)
 	}
 	return append(slices.Clone(w.Record.Quorums), q)
 }
 
-// begin returns the record by which the winner of an election begins its term.
-func begin(w World, choice candidate.Choice, now cluster.Instant) cluster.Record {
+// promoteWinner returns the record that starts the promotion of the election's winner.
+func promoteWinner(w World, choice candidate.Choice, now cluster.Instant) cluster.Record {
 	next := w.Record
 	next.Phase = cluster.PhasePromoting
 	next.Primary, next.Candidate = choice.Winner, ""
 	next.Planned = false
 	next.Required, next.Source = choice.Required, choice.Source
 	if f := w.fact(choice.Winner); f.Server.Flavor != "mysql" {
-		// Whoever had it alone before may never have served.
+		// An earlier winner with errant transactions may never have served, so drop those that the
+		// new winner lacks.
 		gone := next.PrimaryOnly.Subtract(f.Server.Transactions().Union(choice.Required).Named())
 		next.PrimaryOnly = next.PrimaryOnly.Subtract(gone).Union(f.Errant).Union(choice.WinnerOnly)
 	}
-	next.Quorums = term(w, next.Epoch, choice.Winner, w.acknowledging(choice.Winner, now))
-	return w.adoptOldHistory(w.arrived(next))
+	next.Quorums = appendAckQuorum(w, next.Epoch, choice.Winner, w.initialAckSet(choice.Winner, now))
+	return w.adoptOldHistory(w.endRejoinOfNewPrimary(next))
 }
 
-// acknowledging are the nodes that make up the ack set of a term that begins:
-// those that promised, and living members of the set before. Where the old
-// primary's own promise decided the election, theirs are still on the way; left
-// out, the new set would be empty, and this primary the only one that could be
-// elected until they had joined again. Whoever does not come after all falls
-// silent and leaves.
+// initialAckSet returns the ack set of a new epoch: the nodes that have promised, and the live
+// members of the previous set. If the old primary's own promise decided the election, the members'
+// promises may not have arrived yet. Without them the new set would be empty, and only this primary
+// could be elected until they had joined again. A member that does not acknowledge times out and
+// leaves the set.
 //
-// Where commits are to be at another site it depends on the winner's who that is, whoever
-// acknowledged before.
-func (w World) acknowledging(winner cluster.NodeName, now cluster.Instant) []cluster.NodeName {
+// If commits need an acknowledgement from another site, the set depends on the winner's site
+// instead of the previous set.
+func (w World) initialAckSet(winner cluster.NodeName, now cluster.Instant) []cluster.NodeName {
 	if w.Settings.RequiresRemoteAck() {
-		return w.Settings.SelectAckSet(winner, w.ready(winner, now))
+		return w.Settings.SelectAckSet(winner, w.ackCandidates(winner, now))
 	}
-	promised, before := w.promised(), w.Record.CurrentAckQuorum().Members
+	promised, before := w.promisedNodes(), w.Record.CurrentAckQuorum().Members
 	var members []cluster.NodeName
 	for _, n := range w.Settings.DataNodes() {
 		f := w.fact(n)
 		counts := slices.Contains(promised, n) ||
-			slices.Contains(before, n) && w.alive(n, now) && w.heard(n, now) && !w.observes(n)
+			slices.Contains(before, n) && w.isAlive(n, now) && w.isAgentConfirmedAlive(n, now) && !w.isObserveOnly(n)
 		if counts && n != winner && f.HoldReason == "" && f.Errant.IsZero() && !f.Server.Replica.IsDelayedOrBroken() {
 			members = append(members, n)
 		}

@@ -17,9 +17,9 @@ func trackHistory(w World) Outcome {
 	return releaseRepaired(w)
 }
 
-// recordReset adopts the changed GTID history of the primary as the cluster's. All other nodes
-// become outdated, and the ack set empty: an acknowledgement or promise from the old history
-// proves nothing about the new one, so only the primary's data may be elected.
+// recordReset adopts the primary's changed GTID history as the cluster's history. It marks all
+// other nodes as outdated and empties the ack set. An acknowledgement or promise from the old
+// history proves nothing about the new one, so only the primary's data may be elected.
 func recordReset(w World) Outcome {
 	r, q := w.Record, w.Record.CurrentAckQuorum()
 	p := cmp.Or(r.Primary, q.Primary)
@@ -37,12 +37,13 @@ func recordReset(w World) Outcome {
 	detail := fmt.Sprintf("%s: %s", p, change.What)
 	if r.Phase == cluster.PhaseHandoff {
 		w.Record = next
-		return rollBack(w, cluster.HandoffAborted, detail)
+		return rollBackHandoff(w, cluster.HandoffAborted, detail)
 	}
-	return swap(next, r.Reason, r.Detail).because(cluster.HistoryChanged, detail)
+	return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.HistoryChanged, detail)
 }
 
-// withReset returns r with a new history. A rejoin in progress belongs to the old one and ends.
+// withReset returns r with a new GTID history. It ends a rejoin in progress, which belongs to the
+// old history.
 func withReset(w World, r cluster.Record, reset cluster.HistoryReset, outdated func(cluster.NodeName) bool) cluster.Record {
 	reset.Outdated = slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return !outdated(n) })
 	slices.Sort(reset.Outdated)
@@ -54,8 +55,8 @@ func withReset(w World, r cluster.Record, reset cluster.HistoryReset, outdated f
 	return r
 }
 
-// releaseRepaired removes repaired and removed nodes from the outdated ones, and ends the reset
-// when none is left.
+// releaseRepaired removes repaired and deleted nodes from the list of outdated nodes, and ends the
+// reset when the list is empty.
 func releaseRepaired(w World) Outcome {
 	r := w.Record
 	if r.Reset == nil || r.Phase != cluster.PhaseSteady {
@@ -69,7 +70,7 @@ func releaseRepaired(w World) Outcome {
 	})
 
 	next := r
-	detail := fmt.Sprintf("nodes that still have the old GTID history: %s", list(reset.Outdated))
+	detail := fmt.Sprintf("nodes that still have the old GTID history: %s", formatNames(reset.Outdated))
 	switch {
 	case len(reset.Outdated) < len(r.Reset.Outdated):
 		// An election since the reset may have required the primary's stray position.
@@ -79,7 +80,7 @@ func releaseRepaired(w World) Outcome {
 	default:
 		return Outcome{}
 	}
-	return swap(next, r.Reason, r.Detail).because(cluster.HistoryRepaired, detail)
+	return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.HistoryRepaired, detail)
 }
 
 // historyClass groups nodes whose GTID sets can be compared, in order of preference.
@@ -103,14 +104,14 @@ func (w World) historyOf(n cluster.NodeName) historyClass {
 	return currentHistory
 }
 
-// withinHistory returns the world in which only the nodes of one GTID history take part; the
-// others are held and their promises ignored, whatever their last facts say.
-func (w World) withinHistory(now cluster.Instant) World {
+// restrictToHistory returns a copy of w in which only the nodes of one GTID history take part. The
+// other nodes are held and their promises are ignored, regardless of their last facts.
+func (w World) restrictToHistory(now cluster.Instant) World {
 	if !slices.ContainsFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return w.historyOf(n) != currentHistory }) {
 		return w
 	}
 	elected := w.electedHistory(now)
-	return w.withFacts(func(n cluster.NodeName, s *Seen[cluster.Fact]) {
+	return w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
 		f := &s.Value
 		hold := w.Record.HistoryHoldReason(n, f.Server)
 		switch {
@@ -122,8 +123,9 @@ func (w World) withinHistory(now cluster.Instant) World {
 	})
 }
 
-// electedHistory is the cluster's history, unless the operator has forced an election: then it is
-// that of the requested node, or the best one of which a server is up.
+// electedHistory returns the GTID history whose nodes take part in an election. That is the
+// cluster's history, unless the election is forced. A forced election uses the history of the
+// requested node, or the best history that has a running server.
 func (w World) electedHistory(now cluster.Instant) historyClass {
 	r := w.Record
 	if !r.Force || r.HasPrimary() {
@@ -134,15 +136,15 @@ func (w World) electedHistory(now cluster.Instant) historyClass {
 	}
 	best := brokenHistory
 	for _, n := range w.Settings.DataNodes() {
-		if w.alive(n, now) && !w.observes(n) && !w.fact(n).Server.Empty {
+		if w.isAlive(n, now) && !w.isObserveOnly(n) && !w.fact(n).Server.Empty {
 			best = min(best, w.historyOf(n))
 		}
 	}
 	return best
 }
 
-// adoptOldHistory makes the old history the cluster's again if a forced election chose an
-// outdated node. The nodes with the newer history become the outdated ones.
+// adoptOldHistory restores the old GTID history as the cluster's if a forced election chose an
+// outdated node. The nodes with the newer history become outdated.
 func (w World) adoptOldHistory(next cluster.Record) cluster.Record {
 	r := w.Record
 	if !r.IsOutdated(next.Primary) {
@@ -163,7 +165,7 @@ func (w World) planAsIs(p *RejoinPlan) {
 	case s.State != cluster.ServerUp:
 		p.Refused = fmt.Sprintf("the server of %s is %s: start it first", p.Node, s.State)
 	case !beyond.IsZero():
-		p.Refused = fmt.Sprintf("%s lists %s, which the primary does not: correct its GTID state first, or run baton rejoin %s --reclone",
+		p.Refused = fmt.Sprintf("%s has %s in its GTID state, but the primary does not: correct its GTID state first, or run baton rejoin %s --reclone",
 			p.Node, beyond, p.Node)
 	default:
 		p.Warnings = append(p.Warnings, fmt.Sprintf(

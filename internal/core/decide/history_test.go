@@ -8,33 +8,37 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func logReset(n cluster.NodeName, writable bool) change {
-	return fact(n, func(f *cluster.Fact) {
-		f.Server.Executed = position("0-1-5")
+func withBinlogReset(n cluster.NodeName, writable bool) worldOption {
+	return editFact(n, func(f *cluster.Fact) {
+		f.Server.Executed = mustParseGTID("0-1-5")
 		f.Server.History = cluster.HistoryChange{ID: "x", What: "the binary log was reset", Writable: writable}
 	})
 }
 
-// afterReset is the cluster once a reset of db1 is recorded. The replicas' facts do not show it.
+// afterReset records a binary log reset of db1. The replicas' facts do not reflect it yet.
 func afterReset(w *World) {
-	logReset("db1", true)(w)
-	w.Record = *Next(*w, noon).Next
-	fact("db1", func(f *cluster.Fact) { f.Server.History = cluster.HistoryChange{} })(w)
+	withBinlogReset("db1", true)(w)
+	w.Record = *Next(*w, testNow).Next
+	editFact("db1", func(f *cluster.Fact) { f.Server.History = cluster.HistoryChange{} })(w)
 }
 
 func TestReset_IsRecordedInEveryPhase(t *testing.T) {
-	for name, c := range map[string]change{
-		"steady":    record(func(r *cluster.Record) { r.Required, r.EmptyBootstrapEpoch = position("0-1-90"), 5 }),
-		"paused":    record(func(r *cluster.Record) { r.Paused = &cluster.Pause{} }),
-		"rejoining": rejoins("db3"),
-		"electing":  func(w *World) { electingAfterDb1(w); promise("db2", "0-1-100")(w); promise("db3", "0-1-100")(w) },
+	for name, c := range map[string]worldOption{
+		"steady":    editRecord(func(r *cluster.Record) { r.Required, r.EmptyBootstrapEpoch = mustParseGTID("0-1-90"), 5 }),
+		"paused":    editRecord(func(r *cluster.Record) { r.Paused = &cluster.Pause{} }),
+		"rejoining": withRejoin("db3"),
+		"electing": func(w *World) {
+			electingAfterDb1(w)
+			withPromise("db2", "0-1-100")(w)
+			withPromise("db3", "0-1-100")(w)
+		},
 		"switchover": func(w *World) {
 			w.Record.Phase, w.Record.Candidate = cluster.PhaseHandoff, "db2"
-			fact("db1", func(f *cluster.Fact) { f.FinalPosition = &cluster.Position{Epoch: 5, At: position("0-1-5")} })(w)
+			editFact("db1", func(f *cluster.Fact) { f.FinalPosition = &cluster.Position{Epoch: 5, At: mustParseGTID("0-1-5")} })(w)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := Next(newWorld(logReset("db1", true), c), noon).Next
+			r := Next(newWorld(withBinlogReset("db1", true), c), testNow).Next
 			if r == nil || !r.IsOutdated("db2") || !r.IsOutdated("db3") || r.IsOutdated("db1") {
 				t.Fatalf("the record becomes %+v", r)
 			}
@@ -47,22 +51,22 @@ func TestReset_IsRecordedInEveryPhase(t *testing.T) {
 }
 
 func TestReset_OfAReplicaHoldsOnlyThatReplica(t *testing.T) {
-	w := newWorld(logReset("db3", false), rejoinPolicyIs(cluster.RejoinReclone), purged("db3"))
-	if out := Next(w, noon); out.Next != nil {
+	w := newWorld(withBinlogReset("db3", false), rejoinPolicyIs(cluster.RejoinReclone), withPurgedSource("db3"))
+	if out := Next(w, testNow); out.Next != nil {
 		t.Errorf("the record changes: %s", out.Detail)
 	}
-	if p := PlanRejoin(w, cluster.Request{Node: "db3"}, noon); p.Method != cluster.RejoinReclone || p.Donor != "db2" || p.Cause == "" {
+	if p := PlanRejoin(w, cluster.Request{Node: "db3"}, testNow); p.Method != cluster.RejoinReclone || p.Donor != "db2" || p.Cause == "" {
 		t.Errorf("the plan is %+v", p)
 	}
-	if _, ok := Preview(w.withinHistory(noon), "db3", noon); ok {
+	if _, ok := PreviewSwitchover(w.restrictToHistory(testNow), "db3", testNow); ok {
 		t.Error("db3 could be promoted")
 	}
 }
 
 func TestRestoredWithoutPosition_IsHeldAndKeepsItsData(t *testing.T) {
-	restored := fact("db3", func(f *cluster.Fact) { f.Server.Executed, f.Server.Replica = position(""), cluster.ReplicaFact{} })
+	restored := editFact("db3", func(f *cluster.Fact) { f.Server.Executed, f.Server.Replica = mustParseGTID(""), cluster.ReplicaFact{} })
 	w := newWorld(restored, acknowledgedBy("db2"), rejoinPolicyIs(cluster.RejoinReclone))
-	if out := Next(w, noon); out.Next != nil {
+	if out := Next(w, testNow); out.Next != nil {
 		t.Errorf("the record changes: %s", out.Detail)
 	}
 	if hold := w.Record.HistoryHoldReason("db3", w.fact("db3").Server); !strings.Contains(hold, "empty GTID state") {
@@ -75,32 +79,32 @@ func TestRestoredWithoutPosition_IsHeldAndKeepsItsData(t *testing.T) {
 }
 
 func TestReset_Election(t *testing.T) {
-	replicas := func(w *World) { promise("db2", "0-1-100")(w); promise("db3", "0-1-100")(w) }
+	replicas := func(w *World) { withPromise("db2", "0-1-100")(w); withPromise("db3", "0-1-100")(w) }
 	restarted := func(w *World) {
-		fact("db1", func(f *cluster.Fact) { f.Server.Incarnation, f.Server.ID, f.ServingEpoch = "again", 1, 0 })(w)
-		promise("db1", "0-1-5")(w)
+		editFact("db1", func(f *cluster.Fact) { f.Server.Incarnation, f.Server.ID, f.ServingEpoch = "again", 1, 0 })(w)
+		withPromise("db1", "0-1-5")(w)
 	}
-	forced := func(to cluster.NodeName) change {
-		return record(func(r *cluster.Record) { r.Force, r.Candidate = true, to })
+	forced := func(to cluster.NodeName) worldOption {
+		return editRecord(func(r *cluster.Record) { r.Force, r.Candidate = true, to })
 	}
-	async := record(func(r *cluster.Record) { r.Quorums[0].K = 0 })
+	async := editRecord(func(r *cluster.Record) { r.Quorums[0].K = 0 })
 	for name, tt := range map[string]struct {
-		changes  []change
+		changes  []worldOption
 		winner   cluster.NodeName
 		required string
 		outdated []cluster.NodeName
 	}{
-		"primary lost":               {[]change{silent("db1")}, "", "", nil},
-		"primary lost, asynchronous": {[]change{silent("db1"), async}, "", "", nil},
-		"primary restarted":          {[]change{restarted}, "db1", "0-1-5", []cluster.NodeName{"db2", "db3"}},
-		"forced, primary restarted":  {[]change{restarted, forced("")}, "db1", "0-1-5", []cluster.NodeName{"db2", "db3"}},
-		"forced, primary lost":       {[]change{silent("db1"), forced("")}, "db2", "0-1-100", []cluster.NodeName{"db1"}},
-		"forced to a replica":        {[]change{restarted, forced("db3")}, "db3", "0-1-100", []cluster.NodeName{"db1"}},
+		"primary lost":               {[]worldOption{withStaleFact("db1")}, "", "", nil},
+		"primary lost, asynchronous": {[]worldOption{withStaleFact("db1"), async}, "", "", nil},
+		"primary restarted":          {[]worldOption{restarted}, "db1", "0-1-5", []cluster.NodeName{"db2", "db3"}},
+		"forced, primary restarted":  {[]worldOption{restarted, forced("")}, "db1", "0-1-5", []cluster.NodeName{"db2", "db3"}},
+		"forced, primary lost":       {[]worldOption{withStaleFact("db1"), forced("")}, "db2", "0-1-100", []cluster.NodeName{"db1"}},
+		"forced to a replica":        {[]worldOption{restarted, forced("db3")}, "db3", "0-1-100", []cluster.NodeName{"db1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(append([]change{afterReset, electingAfterDb1, phase(cluster.PhaseElecting, settings().HandoffTimeout), replicas},
+			w := newWorld(append([]worldOption{afterReset, electingAfterDb1, inPhase(cluster.PhaseElecting, testSettings().HandoffTimeout), replicas},
 				tt.changes...)...)
-			out := Next(w, noon)
+			out := Next(w, testNow)
 			if tt.winner == "" {
 				if out.Next != nil {
 					t.Fatalf("%s is promoted without the writes since the reset", out.Next.Primary)
@@ -119,15 +123,17 @@ func TestReset_Election(t *testing.T) {
 }
 
 func TestReset_OutdatedReplicaDoesNotJoinTheAckSet(t *testing.T) {
-	// As a replica whose agent is of an earlier version, and follows again by itself.
-	if out := Next(newWorld(afterReset, from("db1")), noon); out.Next != nil {
+	// This simulates a replica with an older agent, which resumes replication by itself.
+	if out := Next(newWorld(afterReset, seenFrom("db1")), testNow); out.Next != nil {
 		t.Errorf("the record changes: %s", out.Detail)
 	}
 }
 
 func TestReset_PlanRejoin(t *testing.T) {
 	wait := func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait }
-	positionSet := fact("db3", func(f *cluster.Fact) { f.Server.Executed, f.Server.Replica = position("0-1-3"), cluster.ReplicaFact{} })
+	positionSet := editFact("db3", func(f *cluster.Fact) {
+		f.Server.Executed, f.Server.Replica = mustParseGTID("0-1-3"), cluster.ReplicaFact{}
+	})
 	for name, tt := range map[string]struct {
 		world   World
 		request cluster.Request
@@ -135,14 +141,14 @@ func TestReset_PlanRejoin(t *testing.T) {
 	}{
 		"reclone":                      {newWorld(afterReset), cluster.Request{}, ""},
 		"rewind":                       {newWorld(afterReset), cluster.Request{Method: cluster.RejoinRewind}, "--reclone"},
-		"from an outdated donor":       {newWorld(afterReset), cluster.Request{To: "db2"}, "db2 cannot give"},
+		"from an outdated donor":       {newWorld(afterReset), cluster.Request{To: "db2"}, "db2 cannot be the donor"},
 		"while commits wait":           {newWorld(afterReset, wait), cluster.Request{}, "durability.alone"},
 		"as is":                        {newWorld(afterReset, positionSet), cluster.Request{Method: cluster.RejoinAsIs}, ""},
 		"as is, with the old position": {newWorld(afterReset), cluster.Request{Method: cluster.RejoinAsIs}, "0-1-6..100"},
-		"as is, errant transactions":   {newWorld(diverged("db3")), cluster.Request{Method: cluster.RejoinAsIs}, "no other hold"},
+		"as is, errant transactions":   {newWorld(withDivergence("db3")), cluster.Request{Method: cluster.RejoinAsIs}, "no other hold"},
 	} {
 		tt.request.Node = "db3"
-		if p := PlanRejoin(tt.world, tt.request, noon); (p.Refused == "") != (tt.refused == "") || !strings.Contains(p.Refused, tt.refused) {
+		if p := PlanRejoin(tt.world, tt.request, testNow); (p.Refused == "") != (tt.refused == "") || !strings.Contains(p.Refused, tt.refused) {
 			t.Errorf("%s: refused %q, want %q", name, p.Refused, tt.refused)
 		}
 	}
@@ -150,8 +156,8 @@ func TestReset_PlanRejoin(t *testing.T) {
 
 func TestReset_NodeIsReleasedOnlyByASuccessfulRepair(t *testing.T) {
 	for failed, outdated := range map[string]bool{"": false, "the copy broke off": true} {
-		r := Next(newWorld(afterReset, rejoins("db3"),
-			fact("db3", func(f *cluster.Fact) { f.RejoinResult = &cluster.RejoinResult{ID: "r0", Failed: failed} })), noon).Next
+		r := Next(newWorld(afterReset, withRejoin("db3"),
+			editFact("db3", func(f *cluster.Fact) { f.RejoinResult = &cluster.RejoinResult{ID: "r0", Failed: failed} })), testNow).Next
 		if r == nil || r.IsOutdated("db3") != outdated || !r.IsOutdated("db2") {
 			t.Errorf("failed %q: the record becomes %+v", failed, r)
 		}

@@ -7,20 +7,20 @@ import (
 )
 
 // The other nodes' health checks succeed, because reads do not need the binary log.
-func TestHungBinaryLog(t *testing.T) {
-	hung := fact("db1", func(f *cluster.Fact) { f.Server.State = cluster.ServerHung })
-	blocked := fact("db1", func(f *cluster.Fact) { f.Server.CommitsBlocked = "commits wait" })
+func TestFailover_HungBinaryLog(t *testing.T) {
+	hung := editFact("db1", func(f *cluster.Fact) { f.Server.State = cluster.ServerHung })
+	blocked := editFact("db1", func(f *cluster.Fact) { f.Server.CommitsBlocked = "commits wait" })
 	for name, tt := range map[string]struct {
 		world World
 		want  cluster.Reason
 	}{
 		"commits make no progress": {newWorld(hung, blocked), cluster.PrimaryHung},
 		"commits make progress":    {newWorld(hung), cluster.NoMajority},
-		"no replica is up":         {newWorld(hung, blocked, fact("db2", serverDown), fact("db3", serverDown)), cluster.NoEligibleCandidate},
+		"no replica is up":         {newWorld(hung, blocked, editFact("db2", serverDown), editFact("db3", serverDown)), cluster.NoEligibleCandidate},
 		"the server answers again": {newWorld(blocked), cluster.NoReason},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if out := Next(tt.world, noon); out.Why != tt.want || (out.Next != nil) != (tt.want == cluster.PrimaryHung) {
+			if out := Next(tt.world, testNow); out.Why != tt.want || (out.Next != nil) != (tt.want == cluster.PrimaryHung) {
 				t.Errorf("got %q (%s), want %q", out.Why, out.Detail, tt.want)
 			}
 		})

@@ -8,20 +8,20 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func inMaintenance(nodes ...cluster.NodeName) change {
-	return record(func(r *cluster.Record) {
+func inMaintenance(nodes ...cluster.NodeName) worldOption {
+	return editRecord(func(r *cluster.Record) {
 		for _, n := range nodes {
 			*r = r.WithMaintenance(cluster.Maintenance{Node: n, By: "ann", Why: "new disk"})
 		}
 	})
 }
 
-func TestWhoIsInMaintenance(t *testing.T) {
-	on := func(n cluster.NodeName) change {
-		return asked(cluster.Request{Kind: cluster.RequestMaintenance, Node: n, Why: "new disk", At: "now", Epoch: 3})
+func TestMaintenance_Requests(t *testing.T) {
+	on := func(n cluster.NodeName) worldOption {
+		return withRequest(cluster.Request{Kind: cluster.RequestMaintenance, Node: n, Why: "new disk", At: "now", Epoch: 3})
 	}
-	off := func(n cluster.NodeName) change {
-		return asked(cluster.Request{Kind: cluster.RequestMaintenanceEnd, Node: n})
+	off := func(n cluster.NodeName) worldOption {
+		return withRequest(cluster.Request{Kind: cluster.RequestMaintenanceEnd, Node: n})
 	}
 	names := func(r *cluster.Record) (all []cluster.NodeName) {
 		for _, m := range r.Maintenance {
@@ -35,26 +35,26 @@ func TestWhoIsInMaintenance(t *testing.T) {
 		want    []cluster.NodeName
 		refused bool
 	}{
-		"a replica, whatever epoch one looked at": {newWorld(on("db3")), []cluster.NodeName{"db3"}, false},
-		"a second one": {newWorld(inMaintenance("db3"), on("db2")),
+		"a replica, even with an old epoch in the request": {newWorld(on("db3")), []cluster.NodeName{"db3"}, false},
+		"a second replica": {newWorld(inMaintenance("db3"), on("db2")),
 			[]cluster.NodeName{"db2", "db3"}, false},
-		"one that was already": {newWorld(inMaintenance("db3"), on("db3")),
+		"a node that is already in maintenance": {newWorld(inMaintenance("db3"), on("db3")),
 			[]cluster.NodeName{"db3"}, false},
-		"the work is done": {newWorld(inMaintenance("db2", "db3"), off("db3")),
+		"ending maintenance": {newWorld(inMaintenance("db2", "db3"), off("db3")),
 			[]cluster.NodeName{"db2"}, false},
-		"it was in none": {newWorld(off("db3")), nil, false},
+		"ending maintenance that was not started": {newWorld(off("db3")), nil, false},
 		"in the middle of an election": {newWorld(electingAfterDb1, on("db1")),
 			[]cluster.NodeName{"db1"}, false},
-		"not the primary": {newWorld(on("db1")), nil, true},
-		"not who is about to be": {
-			newWorld(phase(cluster.PhaseHandoff, 0), record(func(r *cluster.Record) { r.Candidate = "db2" }), on("db2")), nil,
+		"refused for the primary": {newWorld(on("db1")), nil, true},
+		"refused for the switchover candidate": {
+			newWorld(inPhase(cluster.PhaseHandoff, 0), editRecord(func(r *cluster.Record) { r.Candidate = "db2" }), on("db2")), nil,
 			true},
-		"not a node that there is not": {newWorld(on("db9")), nil, true},
-		"a switchover to one in maintenance is none": {
-			newWorld(inMaintenance("db3"), asked(cluster.Request{Kind: cluster.RequestSwitchover, To: "db3"})), nil, true},
+		"refused for an unknown node": {newWorld(on("db9")), nil, true},
+		"a switchover to a node in maintenance is refused": {
+			newWorld(inMaintenance("db3"), withRequest(cluster.Request{Kind: cluster.RequestSwitchover, To: "db3"})), nil, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			out := Next(tt.world, noon)
+			out := Next(tt.world, testNow)
 			if (len(out.Refused) > 0) != tt.refused || (out.Next == nil) != tt.refused {
 				t.Fatalf("refused %+v, next %+v", out.Refused, out.Next)
 			}
@@ -69,28 +69,28 @@ func TestWhoIsInMaintenance(t *testing.T) {
 	}
 }
 
-// Its promise counts, and what it has is fetched from it; it is not chosen.
-func TestANodeInMaintenanceIsNotChosen(t *testing.T) {
-	election := newWorld(electingAfterDb1, promise("db2", "0-1-120"), promise("db3", "0-1-100"), inMaintenance("db2"))
-	out := Next(election, noon)
+// A node in maintenance is not elected, but its promise counts and the winner can fetch from it.
+func TestMaintenance_NodeIsNotElected(t *testing.T) {
+	election := newWorld(electingAfterDb1, withPromise("db2", "0-1-120"), withPromise("db3", "0-1-100"), inMaintenance("db2"))
+	out := Next(election, testNow)
 	if out.Next == nil || out.Next.Primary != "db3" || out.Next.Source != "db2" ||
-		!out.Next.Required.Contains(position("0-1-120")) {
+		!out.Next.Required.Contains(mustParseGTID("0-1-120")) {
 		t.Errorf("got %s (%s), %+v", out.Why, out.Detail, out.Next)
 	}
-	nobody := newWorld(electingAfterDb1, promise("db2", "0-1-100"), promise("db3", "0-1-100"), inMaintenance("db2", "db3"))
-	if out := Next(nobody, noon); out.Next != nil || out.Why != cluster.NoEligibleCandidate {
-		t.Errorf("all are being worked on, and: %s, %+v", out.Why, out.Next)
+	nobody := newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100"), inMaintenance("db2", "db3"))
+	if out := Next(nobody, testNow); out.Next != nil || out.Why != cluster.NoEligibleCandidate {
+		t.Errorf("all replicas are in maintenance, but got %s, %+v", out.Why, out.Next)
 	}
-	if o, _ := IfPrimaryWereGone(newWorld(inMaintenance("db2", "db3")), noon); o.Stuck != cluster.NoEligibleCandidate {
-		t.Errorf("the outlook is %+v", o)
+	if o, _ := ForecastFailover(newWorld(inMaintenance("db2", "db3")), testNow); o.BlockReason != cluster.NoEligibleCandidate {
+		t.Errorf("unexpected forecast: %+v", o)
 	}
-	if choice, ok := Preview(newWorld(inMaintenance("db2")), "", noon); !ok || choice.Winner != "db3" ||
-		choice.Rejected[0].Reason != cluster.RejectedMaintenance || choice.Rejected[0].Detail != "ann works on it: new disk" {
+	if choice, ok := PreviewSwitchover(newWorld(inMaintenance("db2")), "", testNow); !ok || choice.Winner != "db3" ||
+		choice.Rejected[0].Reason != cluster.RejectedMaintenance || choice.Rejected[0].Detail != "put in maintenance by ann: new disk" {
 		t.Errorf("a switchover would go to %+v", choice)
 	}
-	lost := newWorld(network("db1", cluster.HealthDown), network("db2", cluster.HealthUp),
-		network("db3", cluster.HealthDown), inMaintenance("db2"))
-	if out := Next(lost, noon); out.Next != nil && out.Next.Phase == cluster.PhaseFencing {
-		t.Errorf("the only other node that clients reach is being worked on, and: %s", out.Why)
+	lost := newWorld(withNetworkState("db1", cluster.HealthDown), withNetworkState("db2", cluster.HealthUp),
+		withNetworkState("db3", cluster.HealthDown), inMaintenance("db2"))
+	if out := Next(lost, testNow); out.Next != nil && out.Next.Phase == cluster.PhaseFencing {
+		t.Errorf("the only reachable replica is in maintenance, but a failover started: %s", out.Why)
 	}
 }

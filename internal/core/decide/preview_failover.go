@@ -7,32 +7,34 @@ import (
 
 // FailoverPreview is the expected result of an operator's failover request.
 type FailoverPreview struct {
-	// Refused is why the request would be refused; empty if it would be accepted.
+	// Refused is the reason why the request would be refused. It is empty if the request would be
+	// accepted.
 	Refused string
-	// Choice is the result of the election. Without a winner, Blocked says what it would wait for.
+	// Choice is the result of the election. If it has no winner, Blocked explains what the election
+	// would wait for.
 	Choice  candidate.Choice
 	Blocked cluster.ReadinessReason
 	// MayLoseWrites is true if the winner could lack acknowledged writes.
 	MayLoseWrites bool
 }
 
-// PreviewFailover runs a failover request and its election on the current state. Unlike
-// AssessReadiness it removes no host: a primary that is alive takes part. to may be empty.
+// PreviewFailover simulates a failover request and its election on the current state. Unlike
+// AssessReadiness, it removes no host, so a live primary takes part. to may be empty.
 func PreviewFailover(w World, to cluster.NodeName, force bool, now cluster.Instant) FailoverPreview {
-	if out := w.undecidable(now); out.Why != cluster.NoReason {
+	if out := w.whyUndecidable(now); out.Why != cluster.NoReason {
 		return FailoverPreview{Refused: out.Detail}
 	}
-	asked := request(w, cluster.Request{Kind: cluster.RequestFailover, To: to, Force: force}, now)
+	asked := handleRequest(w, cluster.Request{Kind: cluster.RequestFailover, To: to, Force: force}, now)
 	if asked.Next == nil {
 		return FailoverPreview{Refused: asked.Detail}
 	}
-	s := w.afterLoss(now)
-	if len(s.noQuorum) > 0 && !force {
-		return FailoverPreview{Blocked: s.noQuorum[0]}
+	s := w.withoutHosts(now)
+	if len(s.missingQuorums) > 0 && !force {
+		return FailoverPreview{Blocked: s.missingQuorums[0]}
 	}
 
 	var p FailoverPreview
-	out := s.electUnder(*asked.Next, now)
+	out := s.electWithRecord(*asked.Next, now)
 	if out.Choice != nil {
 		p.Choice = *out.Choice
 	}
@@ -46,6 +48,6 @@ func PreviewFailover(w World, to cluster.NodeName, force bool, now cluster.Insta
 
 	unforced := *asked.Next
 	unforced.Force = false
-	p.MayLoseWrites = len(w.lossRisks(p.Choice.Winner)) > 0 || force && s.electUnder(unforced, now).Next == nil
+	p.MayLoseWrites = len(w.lossRisks(p.Choice.Winner)) > 0 || force && s.electWithRecord(unforced, now).Next == nil
 	return p
 }

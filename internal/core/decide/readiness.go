@@ -9,30 +9,31 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// AssessReadiness returns the verdict on a failover after the loss of the primary's host. The
-// decision and the election are the real ones (IfPrimaryWereGone); it adds the risks that they
-// accept. Ready is a guarantee that the simulator checks (docs/dev/safety.md).
+// AssessReadiness evaluates whether a failover would succeed after the loss of the primary's host.
+// It uses the real decision and election (see ForecastFailover), and adds the risks that they
+// accept. The state FailoverReady is a guarantee that the simulator checks (see
+// docs/dev/safety.md).
 func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
-	o, ok := IfPrimaryWereGone(w, now)
+	o, ok := ForecastFailover(w, now)
 	if !ok {
 		return cluster.Readiness{State: cluster.FailoverNotPossible, Reasons: []cluster.ReadinessReason{whyNoPrimary(w, now)}}
 	}
 
-	obstacles := slices.Clone(o.NoQuorum)
+	obstacles := slices.Clone(o.MissingQuorums)
 	var risks []cluster.ReadinessReason
-	switch o.Held {
+	switch o.DeferReason {
 	case cluster.NoReason:
-	case cluster.TooManyFailovers: // ends by itself within seconds
-		risks = append(risks, cluster.ReadinessReason{Reason: o.Held, Detail: o.HeldDetail})
+	case cluster.TooManyFailovers: // this delay ends by itself within seconds
+		risks = append(risks, cluster.ReadinessReason{Reason: o.DeferReason, Detail: o.DeferDetail})
 	default:
-		obstacles = append(obstacles, cluster.ReadinessReason{Reason: o.Held, Detail: o.HeldDetail})
+		obstacles = append(obstacles, cluster.ReadinessReason{Reason: o.DeferReason, Detail: o.DeferDetail})
 	}
-	if o.Stuck != cluster.NoReason {
-		obstacles = append(obstacles, cluster.ReadinessReason{Reason: o.Stuck, Detail: o.StuckDetail})
+	if o.BlockReason != cluster.NoReason {
+		obstacles = append(obstacles, cluster.ReadinessReason{Reason: o.BlockReason, Detail: o.BlockDetail})
 	}
 
 	losses := w.lossRisks(o.Choice.Winner)
-	r := cluster.Readiness{MayLoseWrites: len(losses) > 0 || o.Stuck == cluster.AwaitingPromises}
+	r := cluster.Readiness{MayLoseWrites: len(losses) > 0 || o.BlockReason == cluster.AwaitingPromises}
 	if len(obstacles) > 0 {
 		r.State, r.Reasons = cluster.FailoverNotPossible, slices.Concat(obstacles, losses, risks)
 		return r
@@ -46,16 +47,16 @@ func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
 	return r
 }
 
-// whyNoPrimary explains the verdict of a cluster that has no primary to lose.
+// whyNoPrimary returns the readiness reason for a cluster without a primary.
 func whyNoPrimary(w World, now cluster.Instant) cluster.ReadinessReason {
-	if out := w.undecidable(now); out.Why != cluster.NoReason {
+	if out := w.whyUndecidable(now); out.Why != cluster.NoReason {
 		return cluster.ReadinessReason{Reason: out.Why, Detail: out.Detail}
 	}
 	r := cluster.ReadinessReason{Reason: cluster.NoPrimary, Detail: "the cluster has not been bootstrapped"}
 	switch {
 	case w.RecordRev != 0:
 		r.Detail = fmt.Sprintf("epoch %d is in phase %s", w.Record.Epoch, w.Record.Phase)
-	case slices.ContainsFunc(w.Settings.DataNodes(), w.observes):
+	case slices.ContainsFunc(w.Settings.DataNodes(), w.isObserveOnly):
 		r.Reason, r.Detail = cluster.ObserveOnly, "the cluster is not managed while a data node runs with mode: observe"
 	}
 	return r
@@ -69,13 +70,13 @@ func (w World) lossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
 	switch {
 	case slices.ContainsFunc(w.Record.Quorums, func(q cluster.AckQuorum) bool { return q.K == 0 }):
 		all = append(all, cluster.ReadinessReason{Reason: cluster.Asynchronous,
-			Detail: "commits wait for no replica, so the newest transactions may exist only on the primary"})
+			Detail: "commits do not wait for any replica, so the newest transactions may exist only on the primary"})
 	case len(q.Members) == 0 && w.Settings.OnEmptyAckSet != cluster.EmptyAckSetWait:
 		all = append(all, cluster.ReadinessReason{Reason: cluster.AckSetEmpty, Node: q.Primary,
 			Detail: "no replica acknowledges commits, so the newest transactions may exist only on the primary"})
 	}
-	all = append(all, w.conditions(q.Primary, cluster.SemiSyncOff, cluster.SemiSyncForeignReplica, cluster.HistoryChanged)...)
-	if w.fact(q.Primary).ForeignAcks.Uncompensated && w.conditions(q.Primary, cluster.SemiSyncForeignReplica) == nil {
+	all = append(all, w.conditionsOf(q.Primary, cluster.SemiSyncOff, cluster.SemiSyncForeignReplica, cluster.HistoryChanged)...)
+	if w.fact(q.Primary).ForeignAcks.Uncompensated && w.conditionsOf(q.Primary, cluster.SemiSyncForeignReplica) == nil {
 		all = append(all, cluster.ReadinessReason{Reason: cluster.SemiSyncForeignReplica, Node: q.Primary,
 			Detail: "some commits may have been acknowledged only by a replica outside the cluster"})
 	}
@@ -85,7 +86,7 @@ func (w World) lossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
 	for _, n := range w.Settings.DataNodes() {
 		filters := w.fact(n).Server.Filters
 		switch {
-		case n == q.Primary: // it applies nothing, so only what it logs matters
+		case n == q.Primary: // the primary applies nothing, so only binary log filters matter
 			filters = slices.DeleteFunc(slices.Clone(filters), func(f string) bool { return !strings.HasPrefix(f, "binlog_") })
 		case n != winner && !slices.Contains(q.Members, n):
 			continue
@@ -99,8 +100,8 @@ func (w World) lossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
 	return all
 }
 
-// conditions returns those conditions of a node that have one of the reasons.
-func (w World) conditions(n cluster.NodeName, reasons ...cluster.Reason) (found []cluster.ReadinessReason) {
+// reportableConditions returns the conditions of node n that have one of the given reasons.
+func (w World) conditionsOf(n cluster.NodeName, reasons ...cluster.Reason) (found []cluster.ReadinessReason) {
 	for _, c := range w.fact(n).Conditions {
 		if slices.Contains(reasons, c.Reason) {
 			found = append(found, cluster.ReadinessReason{Reason: c.Reason, Node: n, Detail: c.Detail})
@@ -109,8 +110,9 @@ func (w World) conditions(n cluster.NodeName, reasons ...cluster.Reason) (found 
 	return found
 }
 
-// clusterRisks lists what makes the outcome of a successful election uncertain.
-func (w World) clusterRisks(o Outlook, now cluster.Instant) (all []cluster.ReadinessReason) {
+// clusterRisks lists the cluster-wide problems that could affect a failover even if its election
+// succeeds.
+func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []cluster.ReadinessReason) {
 	add := func(why cluster.Reason, n cluster.NodeName, format string, args ...any) {
 		all = append(all, cluster.ReadinessReason{Reason: why, Node: n, Detail: fmt.Sprintf(format, args...)})
 	}
@@ -118,8 +120,8 @@ func (w World) clusterRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 	if r := w.Record; r.Phase != cluster.PhaseSteady {
 		add(cluster.SwitchInProgress, "", "epoch %d is in phase %s", r.Epoch, r.Phase)
 	}
-	if differ := w.seenBy(winner).disagreeing(now); len(differ) > 0 {
-		add(cluster.ConfigDiffers, "", "%s runs with other settings than %s", list(differ), winner)
+	if differ := w.asSeenBy(winner).nodesWithIncompatibleRules(now); len(differ) > 0 {
+		add(cluster.ConfigDiffers, "", "%s has different settings than %s", formatNames(differ), winner)
 	}
 
 	for _, c := range w.fact(o.Primary).Server.Channels {
@@ -128,8 +130,9 @@ func (w World) clusterRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 		}
 	}
 	for _, n := range o.Promised {
-		all = append(all, w.conditions(n, cluster.ClonedServer)...)
-		// The node's agent takes seconds to confirm errant transactions, and may hold it during the election.
+		all = append(all, w.conditionsOf(n, cluster.ClonedServer)...)
+		// The node's agent takes seconds to confirm errant transactions, and may hold the node
+		// during the election.
 		srv := w.fact(n).Server
 		own := srv.Executed.OfServer(srv.ID).Union(srv.Executed.OfUUID(srv.UUID))
 		if errant := own.Subtract(w.fact(o.Primary).Server.Executed); !errant.IsZero() {
@@ -137,15 +140,15 @@ func (w World) clusterRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 		}
 	}
 
-	cutOff := o.survivors.seenDown(winner, now, unreachable)
+	cutOff := o.survivors.observersReporting(winner, now, isServerUnreachable)
 	for _, n := range o.survivors.deciding {
 		missing := slices.DeleteFunc(slices.Clone(o.survivors.deciding), func(m cluster.NodeName) bool {
-			return !(len(w.Record.Voters) > 0 && slices.Contains(w.Unlinked(n), m) ||
-				!w.External && w.missesMember(n, m) ||
-				m == winner && slices.Contains(cutOff, n) && w.alive(n, now))
+			return !(len(w.Record.Voters) > 0 && slices.Contains(w.UnlinkedPeers(n), m) ||
+				!w.ExternalStore && w.cannotReachMember(n, m) ||
+				m == winner && slices.Contains(cutOff, n) && w.isAlive(n, now))
 		})
 		if len(missing) > 0 {
-			add(cluster.SurvivorsPartitioned, n, "it does not reach %s", list(missing))
+			add(cluster.SurvivorsPartitioned, n, "it does not reach %s", formatNames(missing))
 		}
 	}
 
@@ -159,9 +162,9 @@ func (w World) clusterRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 
 // winnerRisks lists why the winner would be a poor primary. The election takes such a node
 // only if there is no better one.
-func (w World) winnerRisks(o Outlook) []cluster.ReadinessReason {
+func (w World) winnerRisks(o FailoverForecast) []cluster.ReadinessReason {
 	winner := o.Choice.Winner
-	all := w.conditions(winner, cluster.UnfitAsPrimary, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
+	all := w.conditionsOf(winner, cluster.UnfitAsPrimary, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
 		cluster.MisconfiguredNode, cluster.AccountRefused, cluster.ChannelOnReplica)
 	for _, check := range w.Settings.FailOverOn {
 		if s := w.fact(winner).BreachOf(check); s != nil {
@@ -171,9 +174,10 @@ func (w World) winnerRisks(o Outlook) []cluster.ReadinessReason {
 	return all
 }
 
-// catchUpRisks lists what could delay or prevent the replicas' catch-up. Any member of the ack
-// set may be the only one that receives the last transaction, and the failover then depends on it.
-func (w World) catchUpRisks(o Outlook, now cluster.Instant) (all []cluster.ReadinessReason) {
+// catchUpRisks lists the problems that could delay or prevent the replicas' catch-up. Any member of
+// the ack set may be the only one that receives the last transaction, and the failover then depends
+// on it.
+func (w World) catchUpRisks(o FailoverForecast, now cluster.Instant) (all []cluster.ReadinessReason) {
 	add := func(why cluster.Reason, n cluster.NodeName, format string, args ...any) {
 		all = append(all, cluster.ReadinessReason{Reason: why, Node: n, Detail: fmt.Sprintf(format, args...)})
 	}
@@ -201,23 +205,23 @@ func (w World) catchUpRisks(o Outlook, now cluster.Instant) (all []cluster.Readi
 		if n == winner {
 			source = o.Choice.Source
 		}
-		if missing := s.fact(source).Server.Purged.Subtract(srv.Transactions()); !missing.IsZero() && s.alive(n, now) {
+		if missing := s.fact(source).Server.Purged.Subtract(srv.Transactions()); !missing.IsZero() && s.isAlive(n, now) {
 			add(cluster.BinlogPurged, source, "its binary log no longer has %s, which %s would need from it", missing, n)
 		}
 	}
 	return all
 }
 
-// sourceRisk says why the winner could not replicate from a member of the ack set.
+// sourceRisk returns why the winner could not replicate from a member of the ack set.
 func (w World) sourceRisk(member, winner cluster.NodeName) (cluster.Reason, string) {
 	source, replica := w.fact(member).Server, w.fact(winner).Server
 	node, _ := w.Settings.Node(member)
 	electable := !node.NeverPromote && w.Record.MaintenanceOf(member) == nil
 	switch support := source.Connection.Support; {
 	case !source.BinLog || !source.LogUpdates:
-		return cluster.RejectedNoBinLog, "it does not log what it replicates"
+		return cluster.RejectedNoBinLog, "it does not write replicated transactions to its binary log"
 	case !electable && candidate.DescribeOlderVersion(replica.Version, source.Version) != "":
-		return cluster.RejectedNewerServer, "its server is of a newer series, and it cannot be promoted itself"
+		return cluster.RejectedNewerServer, "its server is of a newer release series, and it cannot be promoted itself"
 	case replica.Connection.NeedsTLS && support == cluster.TLSNone,
 		replica.Connection.BaselineTLS.Verify && support == cluster.TLSUnverified:
 		return cluster.ReplicationTLS, "its server has no certificate that the encrypted channel accepts"

@@ -12,10 +12,10 @@ func TestAckSet_StaleFactAdmitsNoReplica(t *testing.T) {
 		w.Settings.AcrossSites = true
 		w.Settings.Nodes[0].Site, w.Settings.Nodes[1].Site, w.Settings.Nodes[2].Site = "a", "a", "b"
 	}
-	withoutDb3 := record(func(r *cluster.Record) { r.Quorums[0].Members = []cluster.NodeName{"db2"} })
-	knowsElection := fact("db1", func(f *cluster.Fact) { f.Epoch = 6 })
+	withoutDb3 := editRecord(func(r *cluster.Record) { r.Quorums[0].Members = []cluster.NodeName{"db2"} })
+	knowsElection := editFact("db1", func(f *cluster.Fact) { f.Epoch = 6 })
 	for evidence, tt := range map[string]struct {
-		change change
+		change worldOption
 		want   bool
 	}{
 		"a new fact": {func(*World) {}, true},
@@ -24,10 +24,10 @@ func TestAckSet_StaleFactAdmitsNoReplica(t *testing.T) {
 			seen.AgeUnknown = true
 			w.Facts["db3"] = seen
 		}, false},
-		"an old fact after the store has returned": {func(w *World) { silent("db3")(w); w.HeardAt = noon }, false},
+		"an old fact after the store has returned": {func(w *World) { withStaleFact("db3")(w); w.StoreRecoveredAt = testNow }, false},
 	} {
 		t.Run(evidence, func(t *testing.T) {
-			out := Next(newWorld(from("db1"), withoutDb3, tt.change), noon)
+			out := Next(newWorld(seenFrom("db1"), withoutDb3, tt.change), testNow)
 			if got := out.Why == cluster.AckJoined; got != tt.want {
 				t.Errorf("in a steady epoch: %s, %s", out.Why, out.Detail)
 			}
@@ -35,7 +35,7 @@ func TestAckSet_StaleFactAdmitsNoReplica(t *testing.T) {
 				newWorld(electingAfterDb1, knowsElection, tt.change),
 				newWorld(electingAfterDb1, knowsElection, twoSites, withoutDb3, tt.change),
 			} {
-				if got := w.acknowledging("db1", noon); slices.Contains(got, "db3") != tt.want {
+				if got := w.initialAckSet("db1", testNow); slices.Contains(got, "db3") != tt.want {
 					t.Errorf("a new epoch begins with %v (across sites: %t)", got, w.Settings.AcrossSites)
 				}
 			}

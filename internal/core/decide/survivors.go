@@ -10,49 +10,51 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// survivors is the cluster after the hypothetical loss of some hosts.
-type survivors struct {
+// survivingCluster is the state of the cluster after the simulated loss of some hosts.
+type survivingCluster struct {
 	// World is the input for the real decision code. Only the deciding nodes have fresh facts in it.
 	World
-	// online are the nodes whose agents would still run, and deciding those of them
-	// that would still reach a quorum of the store.
+	// online are the nodes whose agents would still run. deciding are the online nodes that would
+	// still reach a quorum of the store.
 	online, deciding []cluster.NodeName
-	// noQuorum lists the quorums that would be lost.
-	noQuorum []cluster.ReadinessReason
+	// missingQuorums lists the quorums that would be lost.
+	missingQuorums []cluster.ReadinessReason
 }
 
-// longAgo is older than any lease and any limit on the age of a fact.
-const longAgo = 100 * time.Hour
+// expiredAge is longer than any lease and any limit on the age of a fact.
+const expiredAge = 100 * time.Hour
 
-// afterLoss removes hosts from the world, with their agents, servers, store members and votes.
-func (w World) afterLoss(now cluster.Instant, gone ...cluster.NodeName) survivors {
-	past := now.Add(-longAgo)
-	// The grace after an outage of the store delays failovers. It does not show that a node is alive.
-	w.Requests, w.HeardAt = nil, past
-	w = w.levelled(now)
+// withoutHosts simulates the loss of the given hosts, including their agents, servers, store
+// members and votes.
+func (w World) withoutHosts(now cluster.Instant, gone ...cluster.NodeName) survivingCluster {
+	past := now.Add(-expiredAge)
+	// The grace period after an outage of the store delays failovers, but does not prove that a
+	// node is alive.
+	w.Requests, w.StoreRecoveredAt = nil, past
+	w = w.withEqualizedPositions(now)
 
-	var s survivors
+	var s survivingCluster
 	for _, n := range w.Settings.NodeNames() {
-		if !slices.Contains(gone, n) && w.fresh(n, now, w.staleAfter()) && w.heard(n, now) {
+		if !slices.Contains(gone, n) && w.isFactFresh(n, now, w.maxFactAge()) && w.isAgentConfirmedAlive(n, now) {
 			s.online = append(s.online, n)
 		}
 	}
 	var members []cluster.NodeName
-	if len(gone) > 0 { // otherwise the store's answers show that it has a quorum
+	if len(gone) > 0 { // if no host is removed, the store's responses prove its quorum
 		members = w.storeMembers(now)
 	}
 	mostMembers, mostVotes := 0, 0
 	for _, n := range s.online {
-		reached := w.reachedMembers(n, members, s.online, gone)
+		reached := w.countReachableMembers(n, members, s.online, gone)
 		mostMembers = max(mostMembers, reached)
 		if (len(members) == 0 || reached > len(members)/2) && !slices.Contains(w.WithoutStore, n) {
 			s.deciding = append(s.deciding, n)
-			mostVotes = max(mostVotes, w.reachedVoters(n, s.online))
+			mostVotes = max(mostVotes, w.countReachableVoters(n, s.online))
 		}
 	}
 
 	lacks := func(why cluster.Reason, format string, args ...any) {
-		s.noQuorum = append(s.noQuorum, cluster.ReadinessReason{Reason: why, Detail: fmt.Sprintf(format, args...)})
+		s.missingQuorums = append(s.missingQuorums, cluster.ReadinessReason{Reason: why, Detail: fmt.Sprintf(format, args...)})
 	}
 	switch voters := w.Record.Voters; {
 	case len(members) > 0 && mostMembers <= len(members)/2:
@@ -68,7 +70,7 @@ func (w World) afterLoss(now cluster.Instant, gone ...cluster.NodeName) survivor
 		lacks(cluster.StoreNearlyFull, "the store refuses writes: %s", w.fact(s.online[i]).Store.Alarm)
 	}
 
-	s.World = w.withFacts(func(n cluster.NodeName, seen *Seen[cluster.Fact]) {
+	s.World = w.withFacts(func(n cluster.NodeName, seen *Observed[cluster.Fact]) {
 		if slices.Contains(gone, n) { // the election still compares versions with the old primary's
 			seen.Value = cluster.Fact{Node: n, Server: cluster.ServerFact{Version: seen.Value.Server.Version}}
 		}
@@ -79,39 +81,41 @@ func (w World) afterLoss(now cluster.Instant, gone ...cluster.NodeName) survivor
 	return s
 }
 
-// storeMembers returns the store's voting members. Every node takes them from the same fact.
-// Without one, every node is a member of an embedded store, and an external store is unknown.
+// storeMembers returns the store's voting members. Every node takes them from the same fact. If no
+// fact lists them, all nodes count as members of an embedded store, and the members of an external
+// store are unknown.
 func (w World) storeMembers(now cluster.Instant) []cluster.NodeName {
 	for _, n := range w.Settings.NodeNames() {
-		if members := w.fact(n).Store.Members; len(members) > 0 && w.fresh(n, now, w.staleAfter()) {
+		if members := w.fact(n).Store.Members; len(members) > 0 && w.isFactFresh(n, now, w.maxFactAge()) {
 			return members
 		}
 	}
-	if w.External {
+	if w.ExternalStore {
 		return nil
 	}
 	return w.Settings.NodeNames()
 }
 
-// reachedMembers counts the store members that n would reach. An embedded member stops with its agent.
-func (w World) reachedMembers(n cluster.NodeName, members, online, gone []cluster.NodeName) (count int) {
+// countReachableMembers counts the store members that n would reach. An embedded member stops with
+// its agent.
+func (w World) countReachableMembers(n cluster.NodeName, members, online, gone []cluster.NodeName) (count int) {
 	for _, m := range members {
 		_, isNode := w.Settings.Node(m)
-		stopped := slices.Contains(gone, m) || !w.External && isNode && !slices.Contains(online, m)
-		if !stopped && !w.missesMember(n, m) && (w.External || !w.missesMember(m, n)) {
+		stopped := slices.Contains(gone, m) || !w.ExternalStore && isNode && !slices.Contains(online, m)
+		if !stopped && !w.cannotReachMember(n, m) && (w.ExternalStore || !w.cannotReachMember(m, n)) {
 			count++
 		}
 	}
 	return count
 }
 
-func (w World) missesMember(n, member cluster.NodeName) bool {
+func (w World) cannotReachMember(n, member cluster.NodeName) bool {
 	return slices.Contains(w.fact(n).Store.Unreachable, member)
 }
 
-// reachedVoters counts the lease voters that would answer n.
-func (w World) reachedVoters(n cluster.NodeName, online []cluster.NodeName) (count int) {
-	unlinked := w.Unlinked(n)
+// countReachableVoters counts the lease voters that would respond to n.
+func (w World) countReachableVoters(n cluster.NodeName, online []cluster.NodeName) (count int) {
+	unlinked := w.UnlinkedPeers(n)
 	for _, m := range w.Record.Voters {
 		if slices.Contains(online, m) && !slices.Contains(unlinked, m) {
 			count++
@@ -120,14 +124,15 @@ func (w World) reachedVoters(n cluster.NodeName, online []cluster.NodeName) (cou
 	return count
 }
 
-// levelled gives all replicas that keep up with a live primary the same position. Their facts were
-// read at different moments, so under load the newest one would win, and on each node another.
-func (w World) levelled(now cluster.Instant) World {
-	p, recent := w.Record.Primary, w.PrimaryHad.Recently
-	if recent.IsZero() || !w.alive(p, now) {
+// withEqualizedPositions gives the same position to all replicas that keep up with a live primary.
+// Their facts were read at different times. So under load the most recently read replica would win,
+// and each node would predict a different winner.
+func (w World) withEqualizedPositions(now cluster.Instant) World {
+	p, recent := w.Record.Primary, w.PrimaryPositions.Recently
+	if recent.IsZero() || !w.isAlive(p, now) {
 		return w
 	}
-	current := slices.DeleteFunc(w.receivingFrom(p, now), func(n cluster.NodeName) bool {
+	current := slices.DeleteFunc(w.replicasReceivingFrom(p, now), func(n cluster.NodeName) bool {
 		f := w.fact(n)
 		return !f.Errant.IsZero() || !f.Server.Transactions().Contains(recent)
 	})
@@ -135,7 +140,7 @@ func (w World) levelled(now cluster.Instant) World {
 	for _, n := range current {
 		newest = newest.Union(w.fact(n).Server.Transactions())
 	}
-	return w.withFacts(func(n cluster.NodeName, seen *Seen[cluster.Fact]) {
+	return w.withFacts(func(n cluster.NodeName, seen *Observed[cluster.Fact]) {
 		if !slices.Contains(current, n) {
 			return
 		}
@@ -147,70 +152,70 @@ func (w World) levelled(now cluster.Instant) World {
 	})
 }
 
-// seenBy returns the world with the configuration that node n runs with.
-func (w World) seenBy(n cluster.NodeName) World {
+// asSeenBy returns a copy of w with the identity and configuration hashes of node n.
+func (w World) asSeenBy(n cluster.NodeName) World {
 	f := w.fact(n)
 	switch {
-	case f.RulesHash == w.Rules:
-	case slices.Contains(w.Akin, f.RulesHash):
-		w.Akin = []string{w.Rules}
+	case f.RulesHash == w.RulesHash:
+	case slices.Contains(w.CompatibleRules, f.RulesHash):
+		w.CompatibleRules = []string{w.RulesHash}
 	default:
-		w.Akin = nil
+		w.CompatibleRules = nil
 	}
-	w.Self, w.Config, w.Rules = n, f.ConfigHash, f.RulesHash
+	w.Self, w.ConfigHash, w.RulesHash = n, f.ConfigHash, f.RulesHash
 	return w
 }
 
-// hold returns what would keep all survivors from ending the epoch of a lost primary once its
-// lease has expired. Why is Nothing if one of them would end it.
-func (s survivors) hold(now cluster.Instant) Outcome {
+// failoverObstacle returns the reason that would prevent every surviving node from ending the lost
+// primary's epoch after its lease has expired. Why is NoReason if one of them would end it.
+func (s survivingCluster) failoverObstacle(now cluster.Instant) Outcome {
 	w, p := s.World, s.Record.Primary
-	w.Lease.SeenAt, w.Lease.HeardAt, w.Lease.Votes = now.Add(-longAgo), 0, lease.Votes{}
-	f := confirmed(w, now)
+	w.Lease.SeenAt, w.Lease.HeardAt, w.Lease.Votes = now.Add(-expiredAge), 0, lease.Votes{}
+	f := detectPrimaryFailure(w, now)
 	if f.why == cluster.NoReason {
-		return stay(cluster.SwitchInProgress, fmt.Sprintf("%s has not taken the lease yet", p))
+		return noChange(cluster.SwitchInProgress, fmt.Sprintf("%s has not taken the lease yet", p))
 	}
 	f.detail = fmt.Sprintf("%s is gone", p)
 
 	var held Outcome
 	for _, n := range s.deciding {
-		if w.observes(n) {
+		if w.isObserveOnly(n) {
 			continue
 		}
-		if held = limits(w.seenBy(n), f, now); held.Why == cluster.NoReason {
+		if held = checkFailoverLimits(w.asSeenBy(n), f, now); held.Why == cluster.NoReason {
 			return held
 		}
 	}
 	switch {
 	case len(s.deciding) == 0:
-		return limits(w, f, now)
+		return checkFailoverLimits(w, f, now)
 	case held.Why == cluster.NoReason:
-		return stay(cluster.ObserveOnly, "all remaining agents run with mode: observe")
+		return noChange(cluster.ObserveOnly, "all remaining agents run with mode: observe")
 	}
 	return held
 }
 
-// elect returns the result of the election that follows the loss of the primary.
-func (s survivors) elect(now cluster.Instant, force bool) *Outcome {
-	next := *endTerm(s.World, failed{why: cluster.LeaseExpired, closed: true}).Next
+// simulateFailover returns the result of the election that follows the loss of the primary.
+func (s survivingCluster) simulateFailover(now cluster.Instant, force bool) *Outcome {
+	next := *endEpoch(s.World, primaryFailure{why: cluster.LeaseExpired, cannotServe: true}).Next
 	next.Force = force
-	return s.electUnder(next, now)
+	return s.electWithRecord(next, now)
 }
 
-// electUnder returns the result of the election under a record. A replica with a broken applier
+// electWithRecord returns the result of the election for record r. A replica with a broken applier
 // would be tried and would fail, so it counts as failed from the start.
-func (s survivors) electUnder(r cluster.Record, now cluster.Instant) *Outcome {
+func (s survivingCluster) electWithRecord(r cluster.Record, now cluster.Instant) *Outcome {
 	for _, n := range s.deciding {
 		if s.fact(n).Server.Replica.Broken {
 			r.Failed = append(slices.Clone(r.Failed), n)
 		}
 	}
-	return s.foresee(r, now)
+	return s.simulateElection(r, now)
 }
 
-// undecidable returns why this node can decide nothing; Why is Nothing if it can.
-func (w World) undecidable(now cluster.Instant) Outcome {
-	if w.StoreSilent || w.WentBack != "" || w.Unreadable != "" || w.Record.SchemaVersion > cluster.MaxSchemaVersion {
+// whyUndecidable returns why this node cannot make any decision. Why is NoReason if it can.
+func (w World) whyUndecidable(now cluster.Instant) Outcome {
+	if w.StoreUnavailable || w.StoreRollback != "" || w.DecodeError != "" || w.Record.SchemaVersion > cluster.MaxSchemaVersion {
 		return Next(w, now)
 	}
 	return Outcome{}

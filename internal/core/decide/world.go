@@ -1,10 +1,10 @@
-// Package decide answers what the record should become next.
+// Package decide computes the next state of the cluster record.
 //
-// Every node runs Next over the same shared facts and tries to swap in what it
-// returns; exactly one swap wins. Next reads no clock and performs nothing. The
-// rule that must not be broken: a record that ends a term is returned only
-// with a guard on the lease key's revision (Outcome.LeaseRev), so that a
-// renewal this node has not seen makes the swap fail. (docs/dev/design.md, Lease and gate.)
+// Every node runs Next on the same shared facts and tries to write the result with
+// compare-and-swap; exactly one node succeeds. Next reads no clock and has no side effects. A
+// record that ends an epoch must always be returned with a guard on the lease key's revision
+// (Outcome.LeaseRev), so that a renewal that this node has not seen makes the swap fail. See
+// docs/dev/design.md, "Lease and gate".
 package decide
 
 import (
@@ -18,187 +18,201 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// Seen is a shared value with what this node knows of its arrival.
-type Seen[T any] struct {
+// Observed is a shared value with its revision and the time when this node received it.
+type Observed[T any] struct {
 	Value T
 	Rev   cluster.Revision
 	At    cluster.Instant // when this node last saw it change
-	// MovedAt is, for facts, when this node last saw its Progress change.
-	MovedAt cluster.Instant
+	// ProgressAt is the time when this node last saw a fact's Progress change. It is set only for
+	// facts.
+	ProgressAt cluster.Instant
 	// AgeUnknown marks the first fact of a node that this agent read. It may have been in the store
 	// for any length of time.
 	AgeUnknown bool
 }
 
-// World is everything that one node's decision rests on.
+// World holds all inputs of one node's decision.
 type World struct {
-	Self   cluster.NodeName
-	Config string // hash of this node's settings
-	Rules  string // hash of those that elections and the lease rest on
-	// Akin are the rules of the versions of the cluster's settings right before and after this
-	// node's own, if only their timing differs: see docs/dev/safety.md, 5.
-	Akin     []string
-	Settings cluster.Settings
-	Sites    []string // in order of preference
+	Self       cluster.NodeName
+	ConfigHash string // hash of this node's settings
+	RulesHash  string // hash of the settings on which elections and the lease depend
+	// CompatibleRules are the rules hashes of the settings versions directly before and after this
+	// node's version, if they differ only in timing. See docs/dev/safety.md, rule 5.
+	CompatibleRules []string
+	Settings        cluster.Settings
+	Sites           []string // in order of preference
 
 	Record    cluster.Record
-	RecordRev cluster.Revision // 0: there is no record
-	// WentBack, if not empty, says that the store holds a record of an older
-	// epoch than this node has seen. Record is not that one.
-	WentBack string
-	// Unreadable, if not empty, says why this build cannot read the record or the
-	// lease that the store holds. Record and Lease are what it could read last.
-	Unreadable string
-	PhaseAt    cluster.Instant // when this node first saw the present epoch and phase
-	Lease      lease.Watch
+	RecordRev cluster.Revision // 0 if there is no record
+	// StoreRollback is set, with a description, if the store has a record with an older epoch than
+	// this node has seen. Record does not hold that older record.
+	StoreRollback string
+	// DecodeError explains why this build cannot read the stored record or lease, or is empty. If
+	// it is set, Record and Lease hold the last readable values.
+	DecodeError    string
+	PhaseStartedAt cluster.Instant // when this node first saw the current epoch and phase
+	Lease          lease.Watch
 
-	Facts    map[cluster.NodeName]Seen[cluster.Fact]
-	Views    map[cluster.NodeName]Seen[cluster.View]
-	Requests []Seen[cluster.Request] // oldest first
-	// Word is what a primary told this node directly, ahead of its fact.
-	Word Word
+	Facts    map[cluster.NodeName]Observed[cluster.Fact]
+	Views    map[cluster.NodeName]Observed[cluster.View]
+	Requests []Observed[cluster.Request] // oldest first
+	// Announcement is the latest message that a new primary sent to this node directly, ahead of
+	// its fact.
+	Announcement PrimaryAnnouncement
 
-	Hooks Hooks
-	// CatchUp is, on the primary, the latest catch-up for a switchover.
+	Hooks HookState
+	// CatchUp is the latest catch-up for a switchover. It is set only on the primary.
 	CatchUp cluster.CatchUp
 
-	// Held is until when this node holds the lease of the record's epoch; 0: it does not.
-	Held cluster.Instant
-	// LinkedAt is since when all nodes reach each other directly, and ApartAt since when one that could
-	// take over reaches too few; 0: that is not so.
-	LinkedAt, ApartAt cluster.Instant
-	// UnvotedAt is since when the store answers this primary, and no majority of the voters does; 0: that is not so.
-	UnvotedAt cluster.Instant
-	// External says that the store is run by somebody else, and may outlive most of the nodes.
-	External bool
+	// LeaseHeldUntil is the expiry of this node's lease for the record's epoch, or 0 if it holds no
+	// lease.
+	LeaseHeldUntil cluster.Instant
+	// LinkedSince is the time since which all nodes reach each other directly. IsolatedSince is the
+	// time since which a possible candidate reaches too few nodes. Each is 0 if its condition is
+	// false.
+	LinkedSince, IsolatedSince cluster.Instant
+	// VotersMissingSince is the time since which this primary reaches the store but no majority of
+	// the voters, or 0.
+	VotersMissingSince cluster.Instant
+	// ExternalStore is true if the store is not embedded, and so may survive the loss of most
+	// nodes.
+	ExternalStore bool
 
-	// StoreSilent says that the store does not answer this node now.
-	StoreSilent bool
-	// StoreAt is when it answered last.
-	StoreAt cluster.Instant
-	// HeardAt is when the store last came back after a silence.
-	HeardAt cluster.Instant
-	// AckSilentSince is, on the primary, since when a member of the ack set
-	// does not acknowledge (TrackAcks).
-	AckSilentSince map[cluster.NodeName]cluster.Instant
-	// Checkpoint is, on the primary, what a replica must hold before an election may rely on it.
+	// StoreUnavailable is true if the store currently does not respond to this node.
+	StoreUnavailable bool
+	// StoreRespondedAt is the time of the store's last response.
+	StoreRespondedAt cluster.Instant
+	// StoreRecoveredAt is the time when the store last recovered from an outage.
+	StoreRecoveredAt cluster.Instant
+	// AckMissingSince maps each ack set member that does not acknowledge to the time when it
+	// stopped (see TrackMissingAcks). It is set only on the primary.
+	AckMissingSince map[cluster.NodeName]cluster.Instant
+	// Checkpoint is the position that a replica must have before an election may rely on it. It is
+	// set only on the primary.
 	Checkpoint Checkpoint
 	// Lags has the lag of every replica for which it is known.
 	Lags map[cluster.NodeName]cluster.Lag
-	// Joins are, on the primary, those who did not manage to join the ack set.
-	Joins Joins
-	// Afar is, on the primary, how well replicas of other sites acknowledge.
-	Afar Afar
-	// Wall is the time of day that most nodes agree on, in Unix seconds, for the
-	// cool-down and the limit per hour alone.
-	Wall int64
+	// JoinBackoff tracks the replicas that failed to join the ack set. It is set only on the
+	// primary.
+	JoinBackoff JoinBackoff
+	// RemoteAcks tracks the acknowledgements of replicas at other sites. It is set only on the
+	// primary.
+	RemoteAcks RemoteAckState
+	// WallTime is the wall-clock time that most nodes agree on, in Unix seconds. Only the cool-down
+	// and the hourly failover limit use it.
+	WallTime int64
 
 	// Only forecasts use the following fields.
 
-	// WithoutStore are the nodes that report directly that the store does not answer them.
+	// WithoutStore are the nodes that report directly that they cannot reach the store.
 	WithoutStore []cluster.NodeName
-	// PrimaryHad are earlier positions of the primary; zero where unknown. A replica that has Recently
-	// is current.
-	PrimaryHad struct{ Recently gtid.Set }
+	// PrimaryPositions holds earlier positions of the primary, or zero if unknown. A replica that
+	// has reached Recently counts as current.
+	PrimaryPositions struct{ Recently gtid.Set }
 }
 
-// Outcome is what one look at the world leads to.
+// Outcome is the result of one decision.
 type Outcome struct {
-	// Next is the record to swap in; nil if it should stay as it is.
+	// Next is the record to write with compare-and-swap, or nil if the record stays unchanged.
 	Next *cluster.Record
 	// LeaseRev, if not nil, is the revision the lease key must still have.
 	LeaseRev *cluster.Revision
-	// Keeps says that others are to keep the lease of a primary that serves: its keeper has to agree
-	// (node.Keeper.Change), and the swap writes the lease key, too.
-	Keeps bool
-	// Done are requests that this swap carries out: deleted with it.
+	// ChangesVoters is true if the swap changes who keeps the lease of a serving primary. The lease
+	// holder must agree (see node.LeaseHolder.PrepareChange), and the swap also writes the lease
+	// key.
+	ChangesVoters bool
+	// Done lists the IDs of the requests that this swap fulfills. The swap deletes them.
 	Done []string
-	// Refused are requests to be written back with their refusal.
+	// Refused lists the requests to write back with their refusal reason.
 	Refused []cluster.Request
-	// Why is the reason of Next or, without one, for leaving things alone.
+	// Why is the reason for Next or, if Next is nil, the reason for taking no action.
 	Why    cluster.Reason
 	Detail string
-	// WakeAt is when to look again although nothing changed; 0: no need.
+	// WakeAt is the time to decide again even if no input changes, or 0 if that is not needed.
 	WakeAt cluster.Instant
-	// Choice is how the candidate was chosen, if one was.
+	// Choice is the result of the election, if one took place.
 	Choice *candidate.Choice
 
-	catchUp *cluster.CatchUp // of one request: it waits for this
+	catchUp *cluster.CatchUp // the catch-up that a switchover request waits for
 }
 
-func stay(why cluster.Reason, detail string) Outcome { return Outcome{Why: why, Detail: detail} }
+func noChange(why cluster.Reason, detail string) Outcome { return Outcome{Why: why, Detail: detail} }
 
-func (o Outcome) wake(at cluster.Instant) Outcome {
+func (o Outcome) withWakeAt(at cluster.Instant) Outcome {
 	if o.WakeAt == 0 || at < o.WakeAt {
 		o.WakeAt = at
 	}
 	return o
 }
 
-// swap returns the outcome that replaces the record.
-func swap(next cluster.Record, why cluster.Reason, detail string) Outcome {
+// replaceRecord returns an outcome that replaces the record with next.
+func replaceRecord(next cluster.Record, why cluster.Reason, detail string) Outcome {
 	next.Reason, next.Detail = why, detail
 	return Outcome{Next: &next, Why: why, Detail: detail}
 }
 
-// guarded makes the swap fail if the lease was renewed meanwhile.
-func (o Outcome) guarded(w World) Outcome {
+// withLeaseGuard makes the swap fail if the lease was renewed in the meantime.
+func (o Outcome) withLeaseGuard(w World) Outcome {
 	rev := w.Lease.Rev
 	o.LeaseRev = &rev
 	return o
 }
 
-// staleAfter is how long a fact counts without having been rewritten.
-func (w World) staleAfter() time.Duration {
+// maxFactAge returns how long a fact stays valid without an update.
+func (w World) maxFactAge() time.Duration {
 	return max(3*w.Settings.HeartbeatInterval, w.Settings.AckLeaveTimeout)
 }
 
-// fresh reports whether n's agent has been heard of lately.
-func (w World) fresh(n cluster.NodeName, now cluster.Instant, within time.Duration) bool {
+// isFactFresh reports whether n's fact was updated, or the store recovered, within the given time.
+func (w World) isFactFresh(n cluster.NodeName, now cluster.Instant, within time.Duration) bool {
 	seen, ok := w.Facts[n]
-	return ok && now.Sub(max(seen.At, w.HeardAt)) <= within
+	return ok && now.Sub(max(seen.At, w.StoreRecoveredAt)) <= within
 }
 
-// heard reports positive evidence that n's agent ran lately. Unlike fresh, it gives no benefit of
-// the doubt after this agent's start or the store's return. Entering the ack set requires it.
-func (w World) heard(n cluster.NodeName, now cluster.Instant) bool {
+// isAgentConfirmedAlive reports whether there is positive evidence that n's agent ran recently.
+// Unlike isFactFresh, it allows no grace period after this agent's start or the store's recovery. A
+// node needs this evidence to enter the ack set.
+func (w World) isAgentConfirmedAlive(n cluster.NodeName, now cluster.Instant) bool {
 	seen, ok := w.Facts[n]
-	return ok && (n == w.Self || !seen.AgeUnknown && now.Sub(seen.At) <= w.staleAfter())
+	return ok && (n == w.Self || !seen.AgeUnknown && now.Sub(seen.At) <= w.maxFactAge())
 }
 
 func (w World) fact(n cluster.NodeName) cluster.Fact { return w.Facts[n].Value }
 
-// alive reports that n's agent was heard of lately and its server does what it says.
-func (w World) alive(n cluster.NodeName, now cluster.Instant) bool {
+// isAlive reports whether n's agent has reported recently, and its server is up and accepts the
+// agent's login.
+func (w World) isAlive(n cluster.NodeName, now cluster.Instant) bool {
 	s := w.fact(n).Server
-	return w.fresh(n, now, w.staleAfter()) && s.State == cluster.ServerUp && s.LoginError == ""
+	return w.isFactFresh(n, now, w.maxFactAge()) && s.State == cluster.ServerUp && s.LoginError == ""
 }
 
-// observes reports that n's agent only observes: it sees what others see, and
-// carries nothing out.
-func (w World) observes(n cluster.NodeName) bool { return w.fact(n).Mode == cluster.ModeObserve }
+// isObserveOnly reports whether n's agent runs in observe mode, in which it monitors the cluster
+// but takes no action.
+func (w World) isObserveOnly(n cluster.NodeName) bool { return w.fact(n).Mode == cluster.ModeObserve }
 
-// differing returns nodes heard of lately whose settings are not ours.
-func (w World) differing(now cluster.Instant) []cluster.NodeName {
+// nodesWithOtherConfig returns the nodes that have reported recently and whose settings differ from
+// this node's.
+func (w World) nodesWithOtherConfig(now cluster.Instant) []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range slices.Sorted(maps.Keys(w.Facts)) {
-		if w.fresh(n, now, w.staleAfter()) && w.fact(n).ConfigHash != w.Config {
+		if w.isFactFresh(n, now, w.maxFactAge()) && w.fact(n).ConfigHash != w.ConfigHash {
 			names = append(names, n)
 		}
 	}
 	return names
 }
 
-// disagreeing returns those of them that must not decide about one lease together.
-func (w World) disagreeing(now cluster.Instant) []cluster.NodeName {
-	return slices.DeleteFunc(w.differing(now), func(n cluster.NodeName) bool {
+// nodesWithIncompatibleRules returns the nodes whose settings differ so much from this node's that
+// they must not decide about the same lease.
+func (w World) nodesWithIncompatibleRules(now cluster.Instant) []cluster.NodeName {
+	return slices.DeleteFunc(w.nodesWithOtherConfig(now), func(n cluster.NodeName) bool {
 		rules := w.fact(n).RulesHash
-		return rules != "" && (rules == w.Rules || slices.Contains(w.Akin, rules))
+		return rules != "" && (rules == w.RulesHash || slices.Contains(w.CompatibleRules, rules))
 	})
 }
 
-// promised returns the promises for the present epoch, by node.
-func (w World) promised() []cluster.NodeName {
+// promisedNodes returns the nodes that have promised for the current epoch.
+func (w World) promisedNodes() []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range w.Settings.DataNodes() {
 		if p := w.fact(n).Promise; p != nil && p.Epoch == w.Record.Epoch {

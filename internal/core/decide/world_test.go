@@ -8,15 +8,14 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// The builders describe a cluster of three data nodes, db1 the primary at
-// epoch 5 with 100 transactions, everything well, at the instant noon, seen
-// from db2. Options change it.
+// The test helpers build a healthy cluster of three data nodes, seen from db2 at testNow. db1 is
+// the primary in epoch 5 and has 100 transactions. Options modify this state.
 
-const noon = cluster.Instant(100 * time.Second)
+const testNow = cluster.Instant(100 * time.Second)
 
-type change func(*World)
+type worldOption func(*World)
 
-func settings() cluster.Settings {
+func testSettings() cluster.Settings {
 	return cluster.Settings{
 		Cluster: "shop",
 		Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole},
@@ -31,7 +30,7 @@ func settings() cluster.Settings {
 	}
 }
 
-func position(text string) gtid.Set {
+func mustParseGTID(text string) gtid.Set {
 	s, err := gtid.Parse(text)
 	if err != nil {
 		panic(err)
@@ -39,16 +38,16 @@ func position(text string) gtid.Set {
 	return s
 }
 
-func newWorld(changes ...change) World {
+func newWorld(changes ...worldOption) World {
 	w := World{
-		Self: "db2", Config: "c1", Settings: settings(),
+		Self: "db2", ConfigHash: "c1", Settings: testSettings(),
 		Record: cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 			Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}},
-		RecordRev: 50, PhaseAt: noon.Add(-time.Hour),
-		Lease: lease.Watch{Rev: 90, Holder: "db1", Epoch: 5, Agent: "a-db1", SeenAt: noon.Add(-100 * time.Millisecond)},
-		Facts: map[cluster.NodeName]Seen[cluster.Fact]{},
-		Views: map[cluster.NodeName]Seen[cluster.View]{},
-		Wall:  1_000_000,
+		RecordRev: 50, PhaseStartedAt: testNow.Add(-time.Hour),
+		Lease:    lease.Watch{Rev: 90, Holder: "db1", Epoch: 5, Agent: "a-db1", SeenAt: testNow.Add(-100 * time.Millisecond)},
+		Facts:    map[cluster.NodeName]Observed[cluster.Fact]{},
+		Views:    map[cluster.NodeName]Observed[cluster.View]{},
+		WallTime: 1_000_000,
 	}
 
 	for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
@@ -56,17 +55,17 @@ func newWorld(changes ...change) World {
 			RecordRev: 50, Mode: cluster.ModeActive,
 			Server: cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s-" + string(n), Flavor: "mariadb",
 				Version: "10.11.19", ReadOnly: n != "db1",
-				BinLog: true, LogUpdates: true, Executed: position("0-1-100"), Marker: 5}}
+				BinLog: true, LogUpdates: true, Executed: mustParseGTID("0-1-100"), Marker: 5}}
 		if n == "db1" {
 			f.ServingEpoch, f.MarkerAckedEpoch, f.EndpointsEpoch = 5, 5, 5
 			f.Server.SemiSyncSource = cluster.SemiSyncFact{Enabled: true, Active: true, Clients: 2}
 		} else {
 			f.Server.Replica = cluster.ReplicaFact{Source: "db1", Receiver: true, Started: true, Applier: true, Receiving: true,
-				SemiSync: true, Received: position("0-1-100")}
+				SemiSync: true, Received: mustParseGTID("0-1-100")}
 		}
-		w.Facts[n] = Seen[cluster.Fact]{Value: f, Rev: 80, At: noon.Add(-200 * time.Millisecond)}
-		w.Views[n] = Seen[cluster.View]{Value: cluster.View{Observer: n, Nodes: map[cluster.NodeName]cluster.NodeView{}},
-			At: noon.Add(-200 * time.Millisecond)}
+		w.Facts[n] = Observed[cluster.Fact]{Value: f, Rev: 80, At: testNow.Add(-200 * time.Millisecond)}
+		w.Views[n] = Observed[cluster.View]{Value: cluster.View{Observer: n, Nodes: map[cluster.NodeName]cluster.NodeView{}},
+			At: testNow.Add(-200 * time.Millisecond)}
 	}
 
 	for _, c := range changes {
@@ -75,16 +74,16 @@ func newWorld(changes ...change) World {
 	return w
 }
 
-func from(self cluster.NodeName) change { return func(w *World) { w.Self = self } }
+func seenFrom(self cluster.NodeName) worldOption { return func(w *World) { w.Self = self } }
 
-// network has a node say how the clients' network looks there.
-func network(n cluster.NodeName, state cluster.HealthState) change {
-	return fact(n, func(f *cluster.Fact) { f.Network = cluster.HealthResult{State: state, Evidence: "eth1 has no carrier"} })
+// withNetworkState sets the state of the client network that a node reports.
+func withNetworkState(n cluster.NodeName, state cluster.HealthState) worldOption {
+	return editFact(n, func(f *cluster.Fact) { f.Network = cluster.HealthResult{State: state, Evidence: "eth1 has no carrier"} })
 }
 
 func serverDown(f *cluster.Fact) { f.Server.State = cluster.ServerStopped }
 
-func fact(n cluster.NodeName, edit func(*cluster.Fact)) change {
+func editFact(n cluster.NodeName, edit func(*cluster.Fact)) worldOption {
 	return func(w *World) {
 		s := w.Facts[n]
 		edit(&s.Value)
@@ -92,39 +91,39 @@ func fact(n cluster.NodeName, edit func(*cluster.Fact)) change {
 	}
 }
 
-func silent(n cluster.NodeName) change {
+func withStaleFact(n cluster.NodeName) worldOption {
 	return func(w *World) {
 		s := w.Facts[n]
-		s.At, s.MovedAt = noon.Add(-time.Minute), noon.Add(-time.Minute)
+		s.At, s.ProgressAt = testNow.Add(-time.Minute), testNow.Add(-time.Minute)
 		w.Facts[n] = s
 	}
 }
 
-func record(edit func(*cluster.Record)) change { return func(w *World) { edit(&w.Record) } }
+func editRecord(edit func(*cluster.Record)) worldOption { return func(w *World) { edit(&w.Record) } }
 
-func leaseSeen(ago time.Duration) change {
-	return func(w *World) { w.Lease.SeenAt = noon.Add(-ago) }
+func withLeaseAge(ago time.Duration) worldOption {
+	return func(w *World) { w.Lease.SeenAt = testNow.Add(-ago) }
 }
 
-func phase(p cluster.Phase, since time.Duration) change {
-	return func(w *World) { w.Record.Phase, w.PhaseAt = p, noon.Add(-since) }
+func inPhase(p cluster.Phase, since time.Duration) worldOption {
+	return func(w *World) { w.Record.Phase, w.PhaseStartedAt = p, testNow.Add(-since) }
 }
 
 func electingAfterDb1(w *World) {
 	w.Record.Epoch, w.Record.Phase, w.Record.Previous, w.Record.Primary = 6, cluster.PhaseElecting, "db1", ""
 	w.Record.Failed = []cluster.NodeName{"db1"}
-	w.PhaseAt = noon.Add(-10 * time.Millisecond)
+	w.PhaseStartedAt = testNow.Add(-10 * time.Millisecond)
 }
 
-func promise(n cluster.NodeName, received string) change {
-	return fact(n, func(f *cluster.Fact) {
-		f.Server.Replica.Received = position(received)
+func withPromise(n cluster.NodeName, received string) worldOption {
+	return editFact(n, func(f *cluster.Fact) {
+		f.Server.Replica.Received = mustParseGTID(received)
 		f.Promise = &cluster.Promise{Epoch: 6, Incarnation: f.Server.Incarnation, Executed: f.Server.Executed,
-			Received: position(received), Marker: 5}
+			Received: mustParseGTID(received), Marker: 5}
 	})
 }
 
-func sees(n cluster.NodeName, state cluster.HealthState, of cluster.NodeName) change {
+func withView(n cluster.NodeName, state cluster.HealthState, of cluster.NodeName) worldOption {
 	return func(w *World) {
 		v := w.Views[n]
 		v.Value.Nodes[of] = cluster.NodeView{Host: cluster.HealthResult{State: state}, Port: cluster.HealthResult{State: state},
@@ -133,17 +132,17 @@ func sees(n cluster.NodeName, state cluster.HealthState, of cluster.NodeName) ch
 	}
 }
 
-func receivesNothing(names ...cluster.NodeName) change {
+func receivesNothing(names ...cluster.NodeName) worldOption {
 	return func(w *World) {
 		for _, n := range names {
-			fact(n, func(f *cluster.Fact) { f.Server.Replica.Receiving = false })(w)
+			editFact(n, func(f *cluster.Fact) { f.Server.Replica.Receiving = false })(w)
 		}
 	}
 }
 
-func asked(q cluster.Request) change {
+func withRequest(q cluster.Request) worldOption {
 	return func(w *World) {
 		q.SchemaVersion, q.ID, q.By = cluster.SchemaVersion, "r1", "alice"
-		w.Requests = append(w.Requests, Seen[cluster.Request]{Value: q})
+		w.Requests = append(w.Requests, Observed[cluster.Request]{Value: q})
 	}
 }

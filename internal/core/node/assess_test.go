@@ -16,7 +16,7 @@ func TestAssess(t *testing.T) {
 			Settings: cluster.Settings{Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole},
 				{Name: "db2", Role: cluster.DataRole}}, Durability: cluster.Async}}
 		n.Board.Record = cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}
-		n.Board.Facts["db2"] = decide.Seen[cluster.Fact]{Value: cluster.Fact{Node: "db2", Server: cluster.ServerFact{ID: 2}}}
+		n.Board.Facts["db2"] = decide.Observed[cluster.Fact]{Value: cluster.Fact{Node: "db2", Server: cluster.ServerFact{ID: 2}}}
 		n.Host.Addresses, n.Host.Bound = 2, 2
 		return n, cluster.Fact{Node: "db1", ServingEpoch: 5,
 			Server: cluster.ServerFact{State: cluster.ServerUp, ID: 1, BinLog: true, LogUpdates: true}}
@@ -40,12 +40,12 @@ func TestAssess(t *testing.T) {
 		}, cluster.ServerDown, "the server is stopped"},
 		"its primary is upgraded, and it is not": {func(n *Node, f *cluster.Fact) {
 			n.Board.Record.Primary, f.ServingEpoch, f.Server.Version = "db2", 0, "8.0.33"
-			n.Board.Facts["db2"] = decide.Seen[cluster.Fact]{
+			n.Board.Facts["db2"] = decide.Observed[cluster.Fact]{
 				Value: cluster.Fact{Node: "db2", Server: cluster.ServerFact{ID: 2, Version: "8.4.2"}}}
 		}, cluster.OlderServer, "its server is of series 8.0, and its primary's of series 8.4"},
 		"its primary is to be upgraded last": {func(n *Node, f *cluster.Fact) {
 			n.Board.Record.Primary, f.ServingEpoch, f.Server.Version = "db2", 0, "8.4.2"
-			n.Board.Facts["db2"] = decide.Seen[cluster.Fact]{
+			n.Board.Facts["db2"] = decide.Observed[cluster.Fact]{
 				Value: cluster.Fact{Node: "db2", Server: cluster.ServerFact{ID: 2, Version: "8.0.33"}}}
 		}, "", ""},
 		"an address is not bound": {func(n *Node, _ *cluster.Fact) { n.Host.Bound = 1 }, cluster.EndpointWrong,

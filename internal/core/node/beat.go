@@ -73,7 +73,7 @@ func (n *Node) SawBeat(from cluster.NodeName, beat Beat, now cluster.Instant) {
 		b.renew(from, f, seen.Rev, now)
 	}
 	if seen, known := b.Views[from]; known && seen.Value.Agent == beat.Agent && seen.Value.Seq == beat.View {
-		b.Views[from] = decide.Seen[cluster.View]{Value: seen.Value, Rev: seen.Rev, At: now}
+		b.Views[from] = decide.Observed[cluster.View]{Value: seen.Value, Rev: seen.Rev, At: now}
 	}
 	if n.links.told == nil {
 		n.links.told = map[cluster.NodeName]Beat{}

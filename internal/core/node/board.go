@@ -25,12 +25,12 @@ type Board struct {
 	Found     Found
 
 	Lease    lease.Watch
-	Facts    map[cluster.NodeName]decide.Seen[cluster.Fact]
-	Views    map[cluster.NodeName]decide.Seen[cluster.View]
-	Requests map[string]decide.Seen[cluster.Request]
+	Facts    map[cluster.NodeName]decide.Observed[cluster.Fact]
+	Views    map[cluster.NodeName]decide.Observed[cluster.View]
+	Requests map[string]decide.Observed[cluster.Request]
 	// Word is the newest term of which its primary told this node directly that
 	// clients can pass its gate.
-	Word decide.Word
+	Word decide.PrimaryAnnouncement
 
 	// Walls are the other nodes' wall clocks, in Unix seconds as they would be when
 	// this node's own clock of instants was at its start: by facts that were
@@ -55,16 +55,16 @@ type Found struct {
 // NewBoard returns a board on which nothing has been seen.
 func NewBoard() Board {
 	return Board{
-		Facts:      map[cluster.NodeName]decide.Seen[cluster.Fact]{},
-		Views:      map[cluster.NodeName]decide.Seen[cluster.View]{},
-		Requests:   map[string]decide.Seen[cluster.Request]{},
+		Facts:      map[cluster.NodeName]decide.Observed[cluster.Fact]{},
+		Views:      map[cluster.NodeName]decide.Observed[cluster.View]{},
+		Requests:   map[string]decide.Observed[cluster.Request]{},
 		Unreadable: map[string]error{},
 		Walls:      map[cluster.NodeName]int64{},
 	}
 }
 
 // Told takes in what a primary says directly. An older term's word is no news.
-func (b *Board) Told(w decide.Word) {
+func (b *Board) Told(w decide.PrimaryAnnouncement) {
 	if w.Epoch > b.Word.Epoch {
 		b.Word = w
 	}
@@ -130,9 +130,9 @@ func (b *Board) SawFact(n cluster.NodeName, f cluster.Fact, rev cluster.Revision
 // renew puts a fact in the place of the one before it.
 func (b *Board) renew(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, now cluster.Instant) {
 	before, known := b.Facts[n]
-	seen := decide.Seen[cluster.Fact]{Value: f, Rev: rev, At: now, MovedAt: before.MovedAt, AgeUnknown: !known}
+	seen := decide.Observed[cluster.Fact]{Value: f, Rev: rev, At: now, ProgressAt: before.ProgressAt, AgeUnknown: !known}
 	if !known || before.Value.Progress != f.Progress || before.Value.Epoch != f.Epoch || before.Value.Agent != f.Agent {
-		seen.MovedAt = now
+		seen.ProgressAt = now
 	}
 	b.Facts[n] = seen
 	if known && f.WallTime != 0 {
@@ -143,24 +143,24 @@ func (b *Board) renew(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, 
 // SawView takes in a version of n's view.
 func (b *Board) SawView(n cluster.NodeName, v cluster.View, rev cluster.Revision, now cluster.Instant) {
 	if rev > b.Views[n].Rev {
-		b.Views[n] = decide.Seen[cluster.View]{Value: v, Rev: rev, At: now}
+		b.Views[n] = decide.Observed[cluster.View]{Value: v, Rev: rev, At: now}
 	}
 }
 
 // SawRequest takes in a version of a request.
 func (b *Board) SawRequest(q cluster.Request, rev cluster.Revision, now cluster.Instant) {
 	if rev > b.Requests[q.ID].Rev {
-		b.Requests[q.ID] = decide.Seen[cluster.Request]{Value: q, Rev: rev, At: now}
+		b.Requests[q.ID] = decide.Observed[cluster.Request]{Value: q, Rev: rev, At: now}
 	}
 }
 
 // Asked returns the requests, oldest first.
-func (b *Board) Asked() []decide.Seen[cluster.Request] {
-	var all []decide.Seen[cluster.Request]
+func (b *Board) Asked() []decide.Observed[cluster.Request] {
+	var all []decide.Observed[cluster.Request]
 	for _, q := range b.Requests {
 		all = append(all, q)
 	}
-	slices.SortFunc(all, func(x, y decide.Seen[cluster.Request]) int {
+	slices.SortFunc(all, func(x, y decide.Observed[cluster.Request]) int {
 		return cmp.Or(cmp.Compare(x.Rev, y.Rev), cmp.Compare(x.Value.ID, y.Value.ID))
 	})
 	return all

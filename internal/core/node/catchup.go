@@ -9,7 +9,7 @@ import (
 // trackCatchUp starts the catch-up that a requested switchover waits for, and completes the input
 // of reconcile with it.
 func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
-	awaited, ok := decide.AwaitsCatchUp(w, in.Now)
+	awaited, ok := decide.PendingCatchUp(w, in.Now)
 	if ok && awaited != n.CatchUp {
 		n.CatchUp, n.Progress = awaited, ""
 	}

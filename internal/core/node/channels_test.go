@@ -28,7 +28,7 @@ func TestClassifyDefaultChannel(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := Node{Self: "db1", Board: NewBoard(), OutsideSource: tt.remembered, Settings: cluster.Settings{
 				Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}}}
-			n.Board.Facts["db2"] = decide.Seen[cluster.Fact]{Value: cluster.Fact{Server: cluster.ServerFact{ID: 2}}}
+			n.Board.Facts["db2"] = decide.Observed[cluster.Fact]{Value: cluster.Fact{Server: cluster.ServerFact{ID: 2}}}
 			if tt.primary != "" {
 				n.SawRecord(cluster.Record{Epoch: 1, Primary: tt.primary}, 1, 1)
 			}

@@ -11,7 +11,7 @@ import (
 // HeardStore notes when the store was heard last with something that can be believed. It
 // has said nothing since silent.
 func (n *Node) HeardStore(in reconcile.Input, w decide.World, silent time.Duration) {
-	if in.Rev != 0 && w.Unreadable == "" && w.WentBack == "" { // what cannot be believed is no news
+	if in.Rev != 0 && w.DecodeError == "" && w.StoreRollback == "" { // what cannot be believed is no news
 		n.Heard = in.Now.Add(-silent)
 	}
 }

@@ -19,7 +19,7 @@ func (n *Node) ForecastWorld(w decide.World, own cluster.Fact, now cluster.Insta
 	}
 
 	// A position is up to a beat and a tick old, the primary's as well as a replica's.
-	w.PrimaryHad.Recently, _ = n.Lag.Had(now.Add(-2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval())))
+	w.PrimaryPositions.Recently, _ = n.Lag.Had(now.Add(-2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval())))
 
 	for from, beat := range n.links.told {
 		if beat.StoreSilent && from != n.Self && beat.Agent == w.Facts[from].Value.Agent && slices.Contains(own.Links, from) {

@@ -5,10 +5,10 @@ package node
 func (n *Node) HooksSaid(request, why string) {
 	said := map[string]string{} // a new one, for people may be reading the other
 	for _, q := range n.Board.Asked() {
-		if before, known := n.Hooks.Said[q.Value.ID]; known {
+		if before, known := n.Hooks.Results[q.Value.ID]; known {
 			said[q.Value.ID] = before
 		}
 	}
 	said[request] = why
-	n.Hooks.Said = said
+	n.Hooks.Results = said
 }

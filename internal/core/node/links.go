@@ -64,20 +64,20 @@ func (l *links) look(w *decide.World, now cluster.Instant) {
 		}
 		return at
 	}
-	l.linkedAt, l.apartAt = since(w.Linked(now), l.linkedAt), since(len(w.Apart(now)) > 0, l.apartAt)
-	l.unvotedAt = since(w.DoubtAt() != 0 && w.StoreAt >= w.DoubtAt(), l.unvotedAt)
-	w.LinkedAt, w.ApartAt, w.UnvotedAt = l.linkedAt, l.apartAt, l.unvotedAt
+	l.linkedAt, l.apartAt = since(w.IsFullyLinked(now), l.linkedAt), since(len(w.IsolatedNodes(now)) > 0, l.apartAt)
+	l.unvotedAt = since(w.VoterTimeoutAt() != 0 && w.StoreRespondedAt >= w.VoterTimeoutAt(), l.unvotedAt)
+	w.LinkedSince, w.IsolatedSince, w.VotersMissingSince = l.linkedAt, l.apartAt, l.unvotedAt
 }
 
 // sayLinks notes, on a primary that serves, what people should know of who keeps its lease.
 func (n *Node) sayLinks(w decide.World, now cluster.Instant) {
 	alone, apart := "", ""
-	if w.Held > now && len(w.Record.Voters) > 0 && w.StoreSilent {
-		alone = fmt.Sprintf("the store has not answered for %s", now.Sub(w.StoreAt).Round(time.Second))
+	if w.LeaseHeldUntil > now && len(w.Record.Voters) > 0 && w.StoreUnavailable {
+		alone = fmt.Sprintf("the store has not answered for %s", now.Sub(w.StoreRespondedAt).Round(time.Second))
 	}
-	if w.Held > now && len(w.Record.Voters) == 0 && n.HasLink && now.Sub(n.Board.PhaseAt) > 10*n.Settings.HeartbeatInterval {
+	if w.LeaseHeldUntil > now && len(w.Record.Voters) == 0 && n.HasLink && now.Sub(n.Board.PhaseAt) > 10*n.Settings.HeartbeatInterval {
 		for _, m := range w.Settings.NodeNames() {
-			if missing := w.Unlinked(m); len(missing) > 0 {
+			if missing := w.UnlinkedPeers(m); len(missing) > 0 {
 				apart = fmt.Sprintf("%s is not answered by %v", m, missing)
 				break
 			}

@@ -44,7 +44,7 @@ func TestLag_Measure(t *testing.T) {
 }
 
 func TestMeasureLags_UnknownIsNotZero(t *testing.T) {
-	type seen = decide.Seen[cluster.Fact]
+	type seen = decide.Observed[cluster.Fact]
 	for name, change := range map[string]func(*seen){
 		"current":     nil,
 		"silent":      func(s *seen) { s.At = atSecond(90) },

@@ -98,8 +98,8 @@ type Node struct {
 	Lost       cluster.ErrantSummary // what errant transactions did
 	LostOf     gtid.Set              // which those were
 	AckSilent  map[cluster.NodeName]cluster.Instant
-	Joins      decide.Joins
-	Afar       decide.Afar
+	Joins      decide.JoinBackoff
+	Afar       decide.RemoteAckState
 	Conditions Conditions
 	View       map[cluster.NodeName]cluster.NodeView
 	ViewNews   bool
@@ -127,7 +127,7 @@ type Node struct {
 	CatchUp    cluster.CatchUp // the latest one on this node
 	catchingUp bool            // a switchover waits for it
 
-	Hooks   decide.Hooks
+	Hooks   decide.HookState
 	Outcome decide.Outcome
 	Plan    reconcile.Plan
 
@@ -191,18 +191,18 @@ func (n *Node) Look(s Senses) Look {
 	w := n.World(s)
 	n.links.look(&w, now)
 	n.sayLinks(w, now)
-	n.Joins = n.Joins.Look(w, now)
-	w.Joins = n.Joins
-	if n.AckSilent = decide.TrackAcks(n.AckSilent, w, now); s.StoreSilent {
+	n.Joins = n.Joins.Update(w, now)
+	w.JoinBackoff = n.Joins
+	if n.AckSilent = decide.TrackMissingAcks(n.AckSilent, w, now); s.StoreSilent {
 		n.AckSilent = nil // no news is no evidence, and nobody could be removed now
 	}
-	w.AckSilentSince = n.AckSilent
-	n.Afar = n.Afar.Look(w, now)
-	w.Afar = n.Afar
+	w.AckMissingSince = n.AckSilent
+	n.Afar = n.Afar.Update(w, now)
+	w.RemoteAcks = n.Afar
 	n.Outcome = decide.Next(w, now)
 
-	in.AckSilent = decide.AckSilent(n.AckSilent, n.Settings, now)
-	in.AckSpare = n.Afar.Spare(w, now)
+	in.AckSilent = decide.TimedOutAckMembers(n.AckSilent, n.Settings, now)
+	in.AckSpare = n.Afar.RemovableLocalMembers(w, now)
 	in.ReconnectTurn = n.hasReconnectTurn(in.Own, now)
 	n.trackCatchUp(w, &in)
 	n.Plan = reconcile.Next(in)
@@ -216,11 +216,11 @@ func (n *Node) Look(s Senses) Look {
 	look.Inquiry, look.WakeAt = inquiry, sooner(look.WakeAt, next)
 	if s.Lease.Valid(n.Board.Record.Epoch, now) {
 		look.WakeAt = sooner(look.WakeAt, s.Lease.Until)
-		if doubt := w.DoubtAt(); doubt != 0 {
+		if doubt := w.VoterTimeoutAt(); doubt != 0 {
 			look.AskStore = now >= doubt && s.StoreAt < doubt
 			look.WakeAt = sooner(look.WakeAt, max(doubt, now.Add(n.Settings.Lease/16)))
 		}
-		if at := w.ToStoreAt(); at > now {
+		if at := w.StoreFallbackAt(); at > now {
 			look.WakeAt = sooner(look.WakeAt, at)
 		}
 	}
@@ -273,19 +273,19 @@ func (n *Node) Input(s Senses) reconcile.Input {
 // World is what this node's decisions rest on.
 func (n *Node) World(s Senses) decide.World {
 	w := decide.World{
-		Self: n.Self, Config: n.Config, Rules: n.Rules, Akin: n.Akin, Settings: n.Settings, Sites: n.Sites,
-		Record: n.Board.Record, RecordRev: n.Board.RecordRev, PhaseAt: n.Board.PhaseAt, Lease: n.Board.Lease,
-		Facts: n.knownFacts(s.Now), Views: n.Board.Views, Requests: n.Board.Asked(), Word: n.Board.Word,
+		Self: n.Self, ConfigHash: n.Config, RulesHash: n.Rules, CompatibleRules: n.Akin, Settings: n.Settings, Sites: n.Sites,
+		Record: n.Board.Record, RecordRev: n.Board.RecordRev, PhaseStartedAt: n.Board.PhaseAt, Lease: n.Board.Lease,
+		Facts: n.knownFacts(s.Now), Views: n.Board.Views, Requests: n.Board.Asked(), Announcement: n.Board.Word,
 		Checkpoint: n.checkpoint.Checkpoint, Lags: n.lags, Hooks: n.Hooks, CatchUp: n.CatchUp,
-		External: n.External, WentBack: n.Board.WentBack, StoreSilent: s.StoreSilent, StoreAt: s.StoreAt, HeardAt: s.HeardAt, Wall: n.wall(s.Wall, s.Now),
+		ExternalStore: n.External, StoreRollback: n.Board.WentBack, StoreUnavailable: s.StoreSilent, StoreRespondedAt: s.StoreAt, StoreRecoveredAt: s.HeardAt, WallTime: n.wall(s.Wall, s.Now),
 	}
 
 	w.Lease.HeardAt, w.Lease.Votes = s.HeardAt, n.count(s.Vote, s.Now)
 	if s.Lease.Valid(n.Board.Record.Epoch, s.Now) {
-		w.Held = s.Lease.Until
+		w.LeaseHeldUntil = s.Lease.Until
 	}
 	if why := cmp.Or(n.Board.Unreadable[RecordKey], n.Board.newerLease()); why != nil {
-		w.Unreadable = why.Error()
+		w.DecodeError = why.Error()
 		w.RecordRev = max(w.RecordRev, 1) // there is one: nothing is to be founded
 	}
 	return w
@@ -303,7 +303,7 @@ func (n *Node) takeOwnBeat(beat Beat, now cluster.Instant) {
 
 // knownFacts are the newest facts. What the own one says of cuts counts only for
 // as long as they stand: a node may acknowledge again before that is published.
-func (n *Node) knownFacts(now cluster.Instant) map[cluster.NodeName]decide.Seen[cluster.Fact] {
+func (n *Node) knownFacts(now cluster.Instant) map[cluster.NodeName]decide.Observed[cluster.Fact] {
 	own, published := n.Board.Facts[n.Self]
 	if !published {
 		return n.Board.Facts

@@ -39,11 +39,11 @@ func TestAGateIsNoEvidence(t *testing.T) {
 		},
 		"it was cut off": func(n *Node, shut bool) {
 			f := cluster.Fact{Node: "db1", CutReplicas: map[bool][]cluster.NodeName{true: {"db2"}}[shut]}
-			n.Board.Facts["db1"] = decide.Seen[cluster.Fact]{Value: f}
+			n.Board.Facts["db1"] = decide.Observed[cluster.Fact]{Value: f}
 		},
 		"it is about to be": func(n *Node, shut bool) {
 			f := cluster.Fact{Node: "db1", PendingCuts: map[bool][]cluster.NodeName{true: {"db2"}}[shut]}
-			n.Board.Facts["db1"] = decide.Seen[cluster.Fact]{Value: f}
+			n.Board.Facts["db1"] = decide.Observed[cluster.Fact]{Value: f}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -31,14 +31,14 @@ func Replica(n *node.Node) reconcile.Input {
 	}
 	for i, f := range []cluster.Fact{replica("db2"),
 		{Node: "db1", Mode: cluster.ModeActive, ServingEpoch: 5, Server: cluster.ServerFact{State: cluster.ServerUp}}} {
-		n.Board.Facts[f.Node] = decide.Seen[cluster.Fact]{Value: f, Rev: cluster.Revision(41 - i), At: 99 * Second}
+		n.Board.Facts[f.Node] = decide.Observed[cluster.Fact]{Value: f, Rev: cluster.Revision(41 - i), At: 99 * Second}
 	}
 	return reconcile.Input{Self: "db3", Now: 100 * Second, Settings: n.Settings, Record: n.Board.Record, Rev: 51,
 		Own: replica("db3")}
 }
 
 // Change edits what a node has said.
-func Change(n *node.Node, who cluster.NodeName, edit func(*decide.Seen[cluster.Fact])) {
+func Change(n *node.Node, who cluster.NodeName, edit func(*decide.Observed[cluster.Fact])) {
 	seen := n.Board.Facts[who]
 	edit(&seen)
 	n.Board.Facts[who] = seen

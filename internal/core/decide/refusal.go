@@ -8,9 +8,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Behind says why a node is too far behind even to try a switchover; empty if it is not. A node
-// that applies gets the time of a catch-up. For one that does not, the rate is a guess, and the limit is lower.
-func (w World) Behind(n cluster.NodeName) string {
+// DescribeExcessiveLag explains why a node lags too much even to attempt a switchover, or returns
+// "" if it does not. For a node that is applying, the limit is timing.catch_up. For other nodes the
+// apply rate is a guess, so the lower timing.handoff applies.
+func (w World) DescribeExcessiveLag(n cluster.NodeName) string {
 	srv := w.fact(n).Server
 	left, b := srv.Replica.Received.Ahead(srv.Executed), srv.Replica.Backlog
 	takes, known := srv.ApplyTime(srv.Replica.Received)
@@ -28,8 +29,9 @@ func (w World) Behind(n cluster.NodeName) string {
 		"wait until it has caught up (baton status), or name another node", n, left, takes.Round(time.Second), limit, key)
 }
 
-// cannotTakeOver says why the one who was asked for is passed over, and what to do.
-func cannotTakeOver(wanted cluster.NodeName, c candidate.Choice) string {
+// describeRejectedTarget explains why the requested node was rejected, and what the operator can
+// do.
+func describeRejectedTarget(wanted cluster.NodeName, c candidate.Choice) string {
 	for _, p := range c.Rejected {
 		if p.Node != wanted {
 			continue
@@ -38,28 +40,28 @@ func cannotTakeOver(wanted cluster.NodeName, c candidate.Choice) string {
 		if p.Detail != "" {
 			text += " (" + p.Detail + ")"
 		}
-		return text + ". " + instead(p.Reason, wanted)
+		return text + ". " + rejectionRemedy(p.Reason, wanted)
 	}
-	return passedOver(c)
+	return describeRejections(c)
 }
 
-// instead is what to do about a reason for which a node is passed over.
-func instead(why cluster.Reason, n cluster.NodeName) string {
-	const other = "name another node, or none (without --to)"
+// rejectionRemedy returns advice for the operator on a rejection reason.
+func rejectionRemedy(why cluster.Reason, n cluster.NodeName) string {
+	const other = "name another node, or omit --to"
 	switch why {
 	case cluster.RejectedHeld:
-		return fmt.Sprintf("See why with `baton status`, bring it back (`baton rejoin %s` has the ways), or %s", n, other)
+		return fmt.Sprintf("Find the cause with `baton status`, rejoin it (`baton rejoin %s` lists the methods), or %s", n, other)
 	case cluster.RejectedDiverged:
-		return fmt.Sprintf("Bring it back first (`baton lost` on it says what it alone has, `baton rejoin %s` the ways), or %s", n, other)
+		return fmt.Sprintf("Rejoin it first (`baton lost` on that node shows its errant transactions, `baton rejoin %s` lists the methods), or %s", n, other)
 	case cluster.RejectedMaintenance:
-		return fmt.Sprintf("End that first (baton maintenance %s off), or %s", n, other)
+		return fmt.Sprintf("End its maintenance first (baton maintenance %s off), or %s", n, other)
 	case cluster.RejectedServerDown:
 		return "Start it first, or " + other
 	}
-	return "Mend that first, or " + other
+	return "Fix that first, or " + other
 }
 
-func names(nodes []cluster.Node) []cluster.NodeName {
+func namesOfNodes(nodes []cluster.Node) []cluster.NodeName {
 	all := make([]cluster.NodeName, len(nodes))
 	for i, n := range nodes {
 		all[i] = n.Name

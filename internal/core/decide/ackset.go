@@ -1,0 +1,312 @@
+package decide
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// maxJoinLag is the maximum number of transactions that a replica may lack when it enters the ack
+// set. Safety does not depend on it: a lagging member only makes the catch-up after an election
+// longer.
+const maxJoinLag = 1000
+
+// updateAckSet maintains the ack set, the replicas whose acknowledgements count. Only the primary's
+// node changes the set, because only its gate can cut off a replica. Safety depends on the order of
+// the steps; see docs/dev/design.md, "The ack set".
+func updateAckSet(w World, now cluster.Instant) Outcome {
+	r := w.Record
+	q := r.CurrentAckQuorum()
+	if w.Self != r.Primary || w.Settings.Durability != cluster.Lossless || w.fact(w.Self).ServingEpoch != r.Epoch {
+		return Outcome{}
+	}
+	if out := shrinkAckSet(w, q); out.Next != nil {
+		return out
+	}
+	if out := recordMemberReboot(w, q, now); out.Next != nil {
+		return out
+	}
+	return growAckSet(w, q, now)
+}
+
+// withCurrentBootIDs returns a copy of before, updated with the current boot IDs of the members'
+// hosts where they are known.
+func (w World) withCurrentBootIDs(before map[cluster.NodeName]string, members ...cluster.NodeName) map[cluster.NodeName]string {
+	known := maps.Clone(before)
+	for _, m := range members {
+		if start := w.fact(m).Server.Incarnation; start != "" {
+			if known == nil {
+				known = make(map[cluster.NodeName]string)
+			}
+			known[m] = cluster.BootIDOf(start)
+		}
+	}
+	return known
+}
+
+// recordMemberReboot records the new boot ID of a member's host, once the member again has every
+// transaction that was acknowledged before the reboot.
+func recordMemberReboot(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
+	for _, m := range q.Members {
+		s := w.fact(m).Server
+		if q.BootIDs[m] == "" || s.Incarnation == "" || cluster.BootIDOf(s.Incarnation) == q.BootIDs[m] ||
+			!w.isHealthyReplica(m, now) || !s.Replica.SemiSync || !w.hasCheckpoint(m) {
+			continue
+		}
+		next := w.Record
+		next.Quorums = slices.Clone(w.Record.Quorums)
+		next.Quorums[len(next.Quorums)-1].BootIDs = w.withCurrentBootIDs(q.BootIDs, m)
+		return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckJoined,
+			fmt.Sprintf("%s has recovered all transactions that it may have lost in the reboot", m))
+	}
+	return Outcome{}
+}
+
+// shrinkAckSet removes the members whose replication the gate has cut off, once the remaining
+// members have every transaction that was acknowledged before the cut.
+func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
+	own := w.fact(w.Self)
+	cut := slices.DeleteFunc(slices.Clone(q.Members),
+		func(m cluster.NodeName) bool { return !slices.Contains(own.CutReplicas, m) })
+	if len(cut) == 0 || own.CutPosition.IsZero() {
+		return Outcome{} // the cut position is unknown: package reconcile repeats the cut
+	}
+	rest, may := q.WithoutMembers(cut, own.CutPosition, func(m cluster.NodeName) gtid.Set { return w.fact(m).Server.Transactions() })
+	if len(rest) == 0 && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
+		return Outcome{}
+	}
+	if !may {
+		return noChange(cluster.AckLeft, fmt.Sprintf("%s cannot leave the ack set until %s has the transactions that it acknowledged",
+			formatNames(cut), formatNames(rest)))
+	}
+	next := w.Record
+	next.Quorums = slices.Clone(w.Record.Quorums)
+	q.Members = rest
+	next.Quorums[len(next.Quorums)-1] = q
+	acknowledge := "acknowledge"
+	if len(rest) < 2 {
+		acknowledge += "s"
+	}
+	detail := fmt.Sprintf("%s stopped acknowledging; %s %s from now on", formatNames(cut), formatNames(rest), acknowledge)
+	near := func(m cluster.NodeName) bool { return w.Settings.IsAtPrimarySite(w.Self, m) }
+	if !slices.ContainsFunc(cut, func(m cluster.NodeName) bool { return !near(m) }) && !slices.ContainsFunc(rest, near) {
+		detail = fmt.Sprintf("%s, at the same site as %s, left the ack set; %s acknowledge from another site",
+			formatNames(cut), w.Self, formatNames(rest))
+	}
+	if len(rest) == 0 {
+		detail = fmt.Sprintf("%s stopped acknowledging and the ack set is empty: only %s's data may be elected", formatNames(cut), w.Self)
+	}
+	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckLeft, detail)
+}
+
+// growAckSet adds a replica that has caught up to the ack set.
+//
+// If the set has members, the replica enters the record first and starts to acknowledge afterwards,
+// because every acknowledgement that the server counts must be known to the record. If the set is
+// empty, no election relies on acknowledgements. The replica then starts to acknowledge first
+// (Record.Joining), and enters the set once it has everything that was committed before commits
+// began to wait for it. If the set has fewer than k members, the replica's promise alone would
+// satisfy an election, so it must have everything too. A joining replica that is dropped may still
+// acknowledge, so it is cut off first.
+//
+// Replicas at the primary's site are considered last, and are usually not added (see
+// siteAllowsAck). A replica that must acknowledge in order to replicate is added regardless, until
+// it has recovered its own lost transactions (see RemoteAckState.RemovableLocalMembers).
+func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
+	own := w.fact(w.Self)
+	if j := w.Record.Joining; j != "" {
+		f := w.fact(j)
+		switch {
+		case slices.Contains(own.CutReplicas, j):
+			next := w.Record
+			next.Joining = ""
+			return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckLeft,
+				fmt.Sprintf("%s was cut off before it joined the ack set", j))
+		case !w.isHealthyReplica(j, now):
+		case own.Server.SemiSyncSource.Enabled && f.Server.Replica.SemiSync && w.hasCheckpoint(j):
+			return addAckMember(w, q, j)
+		}
+		return Outcome{}
+	}
+
+	for _, n := range w.dataNodesRemoteFirst() {
+		if n == w.Self || slices.Contains(q.Members, n) || slices.Contains(own.CutReplicas, n) || w.isRejoining(n) {
+			continue // no election may rely on a node whose data will be replaced
+		}
+		if !w.isAgentConfirmedAlive(n, now) {
+			continue
+		}
+		if len(q.Members) > 0 && w.needsOwnTransactions(n, now) {
+			return addAckMember(w, q, n)
+		}
+		if len(q.Members) == 0 && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait && w.needsOwnTransactions(n, now) {
+			return startJoining(w, n) // commits wait for an ack, and it cannot replicate without acknowledging
+		}
+		if !w.isHealthyReplica(n, now) || len(q.Members) > 0 && !w.siteAllowsAck(n) {
+			continue
+		}
+		if w.countUnreceived(n) > maxJoinLag {
+			continue
+		}
+		if 0 < len(q.Members) && len(q.Members) < q.K && !w.hasCheckpoint(n) {
+			continue
+		}
+		if len(q.Members) > 0 {
+			return addAckMember(w, q, n)
+		}
+		if w.JoinBackoff.isBackingOff(n, now) && w.Settings.OnEmptyAckSet != cluster.EmptyAckSetWait {
+			continue
+		}
+		return startJoining(w, n)
+	}
+
+	return Outcome{}
+}
+
+func startJoining(w World, n cluster.NodeName) Outcome {
+	next := w.Record
+	next.Joining = n
+	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckJoining, fmt.Sprintf("%s is joining the ack set", n))
+}
+
+func addAckMember(w World, q cluster.AckQuorum, n cluster.NodeName) Outcome {
+	next := w.Record
+	next.Joining = ""
+	next.Quorums = slices.Clone(w.Record.Quorums)
+	if len(q.Members) == 0 {
+		q.K = w.Settings.Acks // the epoch may have started in asynchronous mode
+	}
+	q.Members = append(slices.Clone(q.Members), n)
+	slices.Sort(q.Members)
+	q.BootIDs = w.withCurrentBootIDs(q.BootIDs, n)
+	next.Quorums[len(next.Quorums)-1] = q
+	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckJoined,
+		fmt.Sprintf("%s joined the ack set", n))
+}
+
+// isHealthyReplica reports whether n replicates from the current primary and an election could rely
+// on it. A node in observe mode does not qualify, because it would neither promise nor promote. A
+// delayed replica does not qualify, because an election would have to wait for its acknowledged
+// transactions.
+func (w World) isHealthyReplica(n cluster.NodeName, now cluster.Instant) bool {
+	f := w.fact(n)
+	rep := f.Server.Replica
+	return w.isAlive(n, now) && !w.isObserveOnly(n) && f.Epoch == w.Record.Epoch && rep.Source == w.Record.Primary &&
+		rep.Receiver && rep.Applier && rep.Delay == 0 &&
+		f.HoldReason == "" && f.Errant.IsZero()
+}
+
+// needsOwnTransactions reports whether n is ready to replicate but has lost transactions that
+// originated on it. It can receive them only while it acknowledges (see
+// cluster.ServerFact.MissingOwnTransactions).
+func (w World) needsOwnTransactions(n cluster.NodeName, now cluster.Instant) bool {
+	f := w.fact(n)
+	lost := f.Server.MissingOwnTransactions(w.fact(w.Record.Primary).Server.Executed)
+	rep := f.Server.Replica
+	return w.isAlive(n, now) && !w.isObserveOnly(n) && f.Epoch == w.Record.Epoch && f.Server.ReadOnly && f.HoldReason == "" &&
+		f.Errant.IsZero() && !lost.IsZero() &&
+		!(rep.Source == w.Record.Primary && rep.Started)
+}
+
+// joinStallTimeout is how long commits may stall for a replica that is still joining the ack set.
+const joinStallTimeout = 500 * time.Millisecond
+
+// TrackMissingAcks returns, for each ack set member that does not acknowledge, the time when it
+// stopped. before is the result of the previous call, which the agent keeps. Package reconcile cuts
+// off members that exceed the timeout. A joining replica counts as not acknowledging whenever
+// commits stall, regardless of what it reports, because dropping it loses nothing. A member whose
+// server is known to be down times out immediately if commits would wait for it.
+//
+// A server that refuses its agent's login is assumed to keep its last configuration. If it is the
+// primary's server, no member is cut off, because the cut position could not be read. If it is a
+// member's server, that member times out only while other members acknowledge.
+func TrackMissingAcks(before map[cluster.NodeName]cluster.Instant, w World,
+	now cluster.Instant) map[cluster.NodeName]cluster.Instant {
+	missing := make(map[cluster.NodeName]cluster.Instant)
+	timedOutAt := now.Add(-w.Settings.AckLeaveTimeout)
+	if own := w.fact(w.Self); w.Self != w.Record.Primary || own.ServingEpoch != w.Record.Epoch ||
+		own.Server.LoginError != "" || own.Server.BusyReason != "" {
+		return missing
+	}
+	members := w.Record.CurrentAckQuorum().Members
+	watched := slices.Clone(members)
+	if w.Record.Joining != "" {
+		watched = append(watched, w.Record.Joining)
+	}
+	for _, m := range watched {
+		if !(m == w.Record.Joining && w.isJoinBlockingCommits()) && w.isHealthyReplica(m, now) && w.fact(m).Server.Replica.SemiSync &&
+			w.isFactFresh(m, now, w.Settings.HeartbeatInterval+w.Settings.AckLeaveTimeout/2) && !w.isStreamStalled(m) {
+			continue
+		}
+		if m != w.Record.Joining && w.isRepointing(m, now) {
+			continue
+		}
+		missing[m] = now
+		if since, ok := before[m]; ok {
+			missing[m] = since
+		}
+		if m == w.Record.Joining && w.isJoinBlockingCommits() && now.Sub(missing[m]) >= joinStallTimeout {
+			missing[m] = min(missing[m], timedOutAt)
+		}
+	}
+
+	acking := slices.DeleteFunc(slices.Clone(members), func(m cluster.NodeName) bool { _, is := missing[m]; return is })
+	if len(acking) < w.Record.CurrentAckQuorum().K {
+		for m := range missing {
+			if w.isAckMemberUnavailable(m) {
+				missing[m] = min(missing[m], timedOutAt)
+			}
+		}
+	}
+	if len(acking) == 0 {
+		for _, m := range members {
+			if w.fact(m).Server.LoginError != "" && w.isFactFresh(m, now, w.maxFactAge()) {
+				delete(missing, m)
+			}
+		}
+	}
+	return missing
+}
+
+// isStreamStalled reports whether commits wait although m is connected, and m receives nothing, not
+// even a replication heartbeat. The primary then responds, but neither sends events nor searches
+// its binary log.
+func (w World) isStreamStalled(m cluster.NodeName) bool {
+	own := w.fact(w.Self).Server
+	return own.SemiSyncSource.Stuck && !own.ScanningBinlog && !w.fact(m).Server.Replica.Receiving
+}
+
+// isRepointing reports that m must finish or roll back one long transaction before it can replicate
+// from this primary, and is making progress in it. Commits that need not wait for a replica
+// (durability.alone) wait for that only if it is not expected to exceed timing.handoff.
+func (w World) isRepointing(m cluster.NodeName, now cluster.Instant) bool {
+	f := w.fact(m)
+	rep := f.Server.Replica
+	if w.Record.Paused != nil || w.Record.MaintenanceOf(m) != nil {
+		return false // its agent leaves replication as it is
+	}
+	if left, known := rep.Backlog.Current.SecondsLeft(); known && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetContinue &&
+		left > w.Settings.HandoffTimeout.Seconds() {
+		return false
+	}
+	return w.isAlive(m, now) && w.isFactFresh(m, now, w.Settings.HeartbeatInterval+w.Settings.AckLeaveTimeout/2) && !w.isObserveOnly(m) &&
+		f.Epoch == w.Record.Epoch && f.HoldReason == "" && f.Errant.IsZero() && !rep.IsDelayedOrBroken() &&
+		(rep.Source != w.Record.Primary || !rep.Started) && rep.Backlog.Current.IsProgressing()
+}
+
+// TimedOutAckMembers returns the members that have not acknowledged for at least
+// Settings.AckLeaveTimeout, sorted.
+func TimedOutAckMembers(silent map[cluster.NodeName]cluster.Instant, s cluster.Settings,
+	now cluster.Instant) []cluster.NodeName {
+	var names []cluster.NodeName
+	for _, n := range slices.Sorted(maps.Keys(silent)) {
+		if now.Sub(silent[n]) >= s.AckLeaveTimeout {
+			names = append(names, n)
+		}
+	}
+	return names
+}

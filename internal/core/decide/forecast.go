@@ -1,0 +1,109 @@
+package decide
+
+import (
+	"github.com/baton-db/baton/internal/core/candidate"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// FailoverForecast predicts what would happen if the primary's whole host were lost now, which is
+// the worst single failure. It has no logic of its own: it runs the real decision code on a
+// simulated state.
+type FailoverForecast struct {
+	Primary cluster.NodeName // the primary whose loss is simulated
+
+	// MissingQuorums lists the quorums that would be lost. No election can take place without them.
+	MissingQuorums []cluster.ReadinessReason
+
+	// DeferReason is the reason that would prevent an automatic failover, or NoReason. DeferDetail
+	// gives the evidence.
+	DeferReason cluster.Reason
+	DeferDetail string
+
+	// Choice is the result of the election. If it has no winner, the election would be blocked, and
+	// BlockReason and BlockDetail explain why.
+	Choice      candidate.Choice
+	BlockReason cluster.Reason
+	BlockDetail string
+	// ForcedWinner is the node that --force would promote in a blocked election. It is empty if
+	// force would not help.
+	ForcedWinner cluster.NodeName
+
+	// Promised are the nodes that would promise.
+	Promised []cluster.NodeName
+	// Unreplicated holds the transactions that the primary has executed and the winner, or the
+	// forced winner, would lack, according to the newest facts.
+	Unreplicated gtid.Set
+	// ProvenLossless is true if the promises would cover every acknowledged write.
+	ProvenLossless bool
+	// ToApply is how many transactions the winner would have to apply.
+	ToApply uint64
+	// CriticalNodes are the other nodes whose additional loss would block the election. It is empty
+	// if the election is blocked already.
+	CriticalNodes []cluster.NodeName
+
+	survivors survivingCluster
+	next      cluster.Record // the record with which the winner would start
+}
+
+// ForecastFailover simulates the loss of the primary's host. It returns false if there is no
+// primary.
+func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
+	p := w.Record.Primary
+	if w.RecordRev == 0 || p == "" || w.DecodeError != "" || w.Record.SchemaVersion > cluster.MaxSchemaVersion {
+		return FailoverForecast{}, false
+	}
+	o := FailoverForecast{Primary: p}
+	if out := w.whyUndecidable(now); out.Why != cluster.NoReason {
+		o.MissingQuorums = []cluster.ReadinessReason{{Reason: out.Why,
+			Detail: out.Detail + "; ask another node for the current state"}}
+		return o, true
+	}
+	s := w.withoutHosts(now, p)
+	held := s.failoverObstacle(now)
+	o.survivors, o.MissingQuorums, o.DeferReason, o.DeferDetail = s, s.missingQuorums, held.Why, held.Detail
+	if len(o.MissingQuorums) > 0 {
+		return o, true
+	}
+
+	for _, n := range w.Settings.DataNodes() {
+		if s.isAlive(n, now) && !s.isObserveOnly(n) && s.fact(n).HoldReason == "" {
+			o.Promised = append(o.Promised, n)
+		}
+	}
+	out := s.simulateFailover(now, false)
+	switch {
+	case out.Next == nil:
+		o.BlockReason, o.BlockDetail = out.Why, out.Detail
+		if out.Choice != nil {
+			o.Choice = *out.Choice
+		}
+		out = s.simulateFailover(now, true)
+	case out.Choice == nil:
+		o.BlockReason, o.BlockDetail = cluster.AwaitingPromises, "the election would first wait for the "+out.Detail
+	}
+	if out.Next == nil {
+		o.Unreplicated = w.fact(p).Server.Executed
+		return o, true
+	}
+	if out.Choice == nil { // the election would rewind the node first
+		o.ForcedWinner = out.Next.Rejoin.Node
+		o.Unreplicated = w.fact(p).Server.Executed.Subtract(w.fact(o.ForcedWinner).Server.Transactions())
+		return o, true
+	}
+	winner := out.Choice.Winner
+	o.Unreplicated = w.fact(p).Server.Executed.Subtract(out.Choice.Required)
+	o.ToApply = out.Choice.Required.Ahead(s.fact(winner).Server.Executed)
+	if o.BlockReason != cluster.NoReason {
+		o.ForcedWinner = winner
+		return o, true
+	}
+	o.Choice, o.next = *out.Choice, *out.Next
+	o.ProvenLossless = len(w.lossRisks(winner)) == 0
+	for _, n := range s.deciding {
+		if rest := w.withoutHosts(now, p, n); len(rest.missingQuorums) > 0 || rest.simulateFailover(now, false).Next == nil {
+			o.CriticalNodes = append(o.CriticalNodes, n)
+		}
+	}
+	return o, true
+}

@@ -1,0 +1,59 @@
+package decide
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// JoinBackoff tracks, on the primary, the replicas that failed to join an empty ack set. Commits
+// wait for a replica while it joins, which is acceptable only briefly. A replica that does not
+// succeed is dropped (see TrackMissingAcks) and retried with exponential backoff. It is a value
+// type, and the zero value is ready to use.
+type JoinBackoff struct {
+	epoch    cluster.Epoch
+	joining  cluster.NodeName // Record.Joining at the last update
+	failures map[cluster.NodeName]int
+	retryAt  map[cluster.NodeName]cluster.Instant
+}
+
+// maxJoinBackoff is the maximum delay between two attempts of a replica to join the ack set.
+const maxJoinBackoff = time.Minute
+
+// Update returns the state after observing the record at now.
+func (j JoinBackoff) Update(w World, now cluster.Instant) JoinBackoff {
+	r := w.Record
+	if j.epoch != r.Epoch || w.Self != r.Primary {
+		return JoinBackoff{epoch: r.Epoch, joining: r.Joining}
+	}
+	if was := j.joining; was != "" && was != r.Joining {
+		j.failures, j.retryAt = maps.Clone(j.failures), maps.Clone(j.retryAt)
+		if j.failures == nil {
+			j.failures, j.retryAt = map[cluster.NodeName]int{}, map[cluster.NodeName]cluster.Instant{}
+		}
+		if slices.Contains(r.CurrentAckQuorum().Members, was) {
+			delete(j.failures, was)
+			delete(j.retryAt, was)
+		} else {
+			j.failures[was]++
+			j.retryAt[was] = now.Add(min(w.Settings.AckLeaveTimeout<<min(j.failures[was], 10), maxJoinBackoff))
+		}
+	}
+
+	j.joining = r.Joining
+	return j
+}
+
+// isBackingOff reports whether n must wait before its next attempt to join.
+func (j JoinBackoff) isBackingOff(n cluster.NodeName, now cluster.Instant) bool {
+	return now < j.retryAt[n]
+}
+
+// isJoinBlockingCommits reports whether commits are stalled only because a replica is joining the
+// empty ack set.
+func (w World) isJoinBlockingCommits() bool {
+	return w.Record.Joining != "" && len(w.Record.CurrentAckQuorum().Members) == 0 && w.Settings.OnEmptyAckSet != cluster.EmptyAckSetWait &&
+		w.fact(w.Self).Server.SemiSyncSource.Stuck
+}

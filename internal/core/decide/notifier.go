@@ -1,0 +1,26 @@
+package decide
+
+import (
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// NotifyingNode returns the node that sends the cluster's notifications. That is the lease holder
+// or, without one, the first node by name that has reported recently. The result is empty if no
+// node has. Two nodes may briefly disagree, which affects only notifications.
+func NotifyingNode(w World, now cluster.Instant) cluster.NodeName {
+	if h := w.Lease.Holder; h != "" && !w.Lease.Expired(now, w.Settings) && HasRecentFact(w, h, now) {
+		return h
+	}
+	heard := slices.DeleteFunc(namesOfNodes(w.Settings.Nodes), func(n cluster.NodeName) bool { return !HasRecentFact(w, n, now) })
+	if len(heard) == 0 {
+		return ""
+	}
+	return slices.Min(heard)
+}
+
+// HasRecentFact reports whether the agent of n has reported recently.
+func HasRecentFact(w World, n cluster.NodeName, now cluster.Instant) bool {
+	return w.isFactFresh(n, now, w.maxFactAge())
+}

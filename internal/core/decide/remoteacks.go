@@ -1,0 +1,164 @@
+package decide
+
+import (
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// RemoteAckState tracks, on the primary, whether replicas at other sites acknowledge commits (see
+// cluster.SettingsVersion.SelectAckSet). It determines when replicas at the primary's site must
+// acknowledge instead, and when they can stop. It is a value type, and the zero value is ready to
+// use.
+type RemoteAckState struct {
+	epoch cluster.Epoch
+	// missingSince is the time since which no remote replica acknowledges, or 0 if one does.
+	missingSince cluster.Instant
+	// Unavailable is true if remote acknowledgements have been missing for too long, or are not
+	// expected to resume soon.
+	Unavailable       bool
+	lastUnavailableAt cluster.Instant // the last time that Unavailable was true
+	outageCount       int             // number of recent outages of the remote sites
+}
+
+// Each outage of a remote site blocks commits for one lease, until the outage is detected. So the
+// probation before the primary relies on that site again doubles with each outage.
+const (
+	maxRemoteProbation    = 10 * time.Minute
+	outageCountResetAfter = time.Hour
+)
+
+// Update returns the state after observing w at now.
+func (a RemoteAckState) Update(w World, now cluster.Instant) RemoteAckState {
+	r := w.Record
+	switch {
+	case w.Self != r.Primary || !w.Settings.RequiresRemoteAck():
+		return RemoteAckState{}
+	case a.epoch != r.Epoch || w.fact(w.Self).ServingEpoch != r.Epoch:
+		return RemoteAckState{epoch: r.Epoch, lastUnavailableAt: now}
+	case w.StoreUnavailable:
+		return a // without the store, stale facts are not evidence
+	}
+	if w.hasRemoteAcks() {
+		a.missingSince = 0
+	} else if a.missingSince == 0 {
+		a.missingSince = now
+	}
+
+	before := a.Unavailable
+	a.Unavailable = w.allRemoteMembersUnavailable() || a.missingSince != 0 && now.Sub(a.missingSince) >= w.Settings.GracePeriod()
+	if !a.Unavailable {
+		return a
+	}
+	if !before {
+		if now.Sub(a.lastUnavailableAt) >= outageCountResetAfter {
+			a.outageCount = 0
+		}
+		a.outageCount++
+	}
+	a.lastUnavailableAt = now
+	return a
+}
+
+// RemovableLocalMembers returns the ack set members at the primary's site that are no longer
+// needed. That requires that the remote members have passed their probation, and that one of them
+// has caught up, so that commits do not wait for its backlog. A member that is recovering its own
+// lost transactions must keep acknowledging until it has them (see
+// cluster.ServerFact.MissingOwnTransactions).
+func (a RemoteAckState) RemovableLocalMembers(w World, now cluster.Instant) []cluster.NodeName {
+	if a.epoch == 0 || a.epoch != w.Record.Epoch || a.Unavailable || a.missingSince != 0 || w.StoreUnavailable ||
+		now < a.lastUnavailableAt.Add(a.probation(w.Settings)) {
+		return nil
+	}
+	own := w.fact(w.Self).Server.Executed
+	acknowledge := slices.DeleteFunc(slices.Clone(w.Record.CurrentAckQuorum().Members),
+		func(m cluster.NodeName) bool { return !w.isAcking(m) })
+	if !slices.ContainsFunc(acknowledge, func(m cluster.NodeName) bool {
+		return !w.Settings.IsAtPrimarySite(w.Self, m) && w.countUnreceived(m) == 0
+	}) {
+		return nil
+	}
+
+	stay := w.Settings.SelectAckSet(w.Self, acknowledge)
+	return slices.DeleteFunc(acknowledge, func(m cluster.NodeName) bool {
+		return slices.Contains(stay, m) || !w.fact(m).Server.MissingOwnTransactions(own).IsZero()
+	})
+}
+
+// probation returns how long the remote members must be healthy before the primary relies on them
+// alone. It is longer than the time needed to detect an unresponsive node.
+func (a RemoteAckState) probation(s cluster.Settings) time.Duration {
+	return min((s.AckLeaveTimeout+s.HeartbeatInterval)<<min(max(a.outageCount-1, 0), 10), max(maxRemoteProbation, s.AckLeaveTimeout+s.HeartbeatInterval))
+}
+
+// isAcking reports whether ack set member m acknowledges, as far as the primary knows, and is
+// expected to continue.
+func (w World) isAcking(m cluster.NodeName) bool {
+	_, silent := w.AckMissingSince[m]
+	return !silent && !w.isAckMemberUnavailable(m)
+}
+
+// isAckMemberUnavailable reports whether ack set member m cannot acknowledge for some time, because
+// its server is down, it is in maintenance, or it is rejoining.
+func (w World) isAckMemberUnavailable(m cluster.NodeName) bool {
+	state := w.fact(m).Server.State
+	return state == cluster.ServerStopped || state == cluster.ServerExiting ||
+		w.Record.MaintenanceOf(m) != nil || w.isRejoining(m)
+}
+
+// hasRemoteAcks reports whether commits complete with acknowledgements from another site.
+func (w World) hasRemoteAcks() bool {
+	return !w.fact(w.Self).Server.SemiSyncSource.Stuck && slices.ContainsFunc(w.remoteAckMembers(), w.isAcking)
+}
+
+// allRemoteMembersUnavailable reports whether no ack set member at another site is worth waiting
+// for.
+func (w World) allRemoteMembersUnavailable() bool {
+	return !slices.ContainsFunc(w.remoteAckMembers(), func(m cluster.NodeName) bool { return !w.isAckMemberUnavailable(m) })
+}
+
+// remoteAckMembers returns the ack set members that are not at the primary's site.
+func (w World) remoteAckMembers() []cluster.NodeName {
+	return slices.DeleteFunc(slices.Clone(w.Record.CurrentAckQuorum().Members),
+		func(m cluster.NodeName) bool { return w.Settings.IsAtPrimarySite(w.Record.Primary, m) })
+}
+
+// dataNodesRemoteFirst returns the data nodes, with those at the primary's site last.
+func (w World) dataNodesRemoteFirst() []cluster.NodeName {
+	data := w.Settings.DataNodes()
+	near := func(n cluster.NodeName) bool { return w.Settings.IsAtPrimarySite(w.Record.Primary, n) }
+	return append(slices.DeleteFunc(slices.Clone(data), near),
+		slices.DeleteFunc(data, func(n cluster.NodeName) bool { return !near(n) })...)
+}
+
+// ackCandidates returns the nodes that could acknowledge the commits of a new primary. If the old
+// primary has not seen the election, a node qualifies only if it has seen the election itself.
+// Otherwise a node that was lost together with the old primary could still look alive, and commits
+// would wait for it.
+func (w World) ackCandidates(primary cluster.NodeName, now cluster.Instant) []cluster.NodeName {
+	knows := func(n cluster.NodeName) bool { return w.fact(n).Epoch == w.Record.Epoch }
+	return slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool {
+		f := w.fact(n)
+		electing := w.Record.Phase == cluster.PhaseElecting
+		here := electing && knows(n) || w.isAgentConfirmedAlive(n, now) && (!electing || knows(w.Record.Previous))
+		fit := here && w.isAlive(n, now) && !w.isObserveOnly(n) && f.HoldReason == "" && f.Errant.IsZero() && !f.Server.Replica.IsDelayedOrBroken()
+		return n == primary || !fit || w.isRejoining(n) || f.Server.Empty && w.clusterHasData()
+	})
+}
+
+// hasLocalSubstitute reports whether a replica at the primary's site could acknowledge in place of
+// gone.
+func (w World) hasLocalSubstitute(gone cluster.NodeName, now cluster.Instant) bool {
+	return slices.ContainsFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool {
+		return n != gone && w.Settings.IsAtPrimarySite(w.Record.Primary, n) && w.isHealthyReplica(n, now)
+	})
+}
+
+// siteAllowsAck reports whether the site of replica n allows it to enter the ack set. At most k-1
+// members may be at the primary's site, unless the remote members are unavailable.
+func (w World) siteAllowsAck(n cluster.NodeName) bool {
+	members := w.Record.CurrentAckQuorum().Members
+	return !w.Settings.IsAtPrimarySite(w.Record.Primary, n) || w.RemoteAcks.Unavailable ||
+		slices.Contains(w.Settings.SelectAckSet(w.Record.Primary, append(slices.Clone(members), n)), n)
+}

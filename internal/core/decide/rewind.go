@@ -1,0 +1,77 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// rewindForForcedElection starts the rewind of a diverged server during a forced election that no
+// other node can win. With its errant transactions, the server could neither apply its relay log
+// nor be a source. The election first waits for nodes that have not diverged. Why is NoReason if no
+// node can be rewound.
+func rewindForForcedElection(w World, promised []cluster.NodeName, now cluster.Instant) Outcome {
+	r := w.Record
+	if !r.Force || slices.ContainsFunc(promised, func(n cluster.NodeName) bool { return w.fact(n).Errant.IsZero() }) {
+		return Outcome{}
+	}
+	if j := r.Rejoin; j != nil && !j.IsDoneOnHost(w.fact(j.Node)) {
+		return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for the %s", j))
+	}
+	best := cluster.NodeName("")
+	var held gtid.Set // the non-errant transactions of best
+	for _, n := range w.Settings.DataNodes() {
+		f := w.fact(n)
+		if !w.isAlive(n, now) || w.isObserveOnly(n) || slices.Contains(promised, n) {
+			continue
+		}
+		if f.HoldReason == "" && !slices.Contains(promised, r.Candidate) {
+			return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for the promise of %s", n))
+		}
+		q := cluster.Request{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinRewind}
+		failed := r.Rejoin != nil && r.Rejoin.Node == n // its rejoin has already finished without success
+		node, _ := w.Settings.Node(n)
+		if failed || f.Errant.IsZero() || node.NeverPromote || PlanRejoin(w, q, now).Refused != "" {
+			continue
+		}
+		common := f.Server.Transactions().Subtract(f.Errant)
+		if best == "" || n == r.Candidate || best != r.Candidate && common.Contains(held) && !held.Contains(common) {
+			best, held = n, common
+		}
+	}
+
+	if best == "" {
+		return Outcome{}
+	}
+	return startElectionRewind(w, best, "because no other node can take over")
+}
+
+// rewindNoOpTransactions starts the rewind of a node whose promise the election needs, if its
+// errant transactions changed no data. Such a rewind needs no approval from the operator.
+func rewindNoOpTransactions(w World, lacking, promised []cluster.NodeName, now cluster.Instant) Outcome {
+	r := w.Record
+	if r.Rejoin != nil && !r.Rejoin.IsDoneOnHost(w.fact(r.Rejoin.Node)) {
+		return Outcome{}
+	}
+	for _, n := range w.Settings.DataNodes() {
+		f := w.fact(n)
+		failed := r.Rejoin != nil && r.Rejoin.Node == n // its rejoin has already finished without success
+		if f.Errant.IsZero() || !f.ErrantReport.NoDataChanged || failed || !slices.Contains(lacking, n) || slices.Contains(promised, n) ||
+			slices.Contains(r.HeldNodes, n) || !w.isAlive(n, now) {
+			continue
+		}
+		if PlanRejoin(w, cluster.Request{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinRewind}, now).Refused == "" {
+			return startElectionRewind(w, n, "because the election needs its promise and no data changed")
+		}
+	}
+	return Outcome{}
+}
+
+func startElectionRewind(w World, n cluster.NodeName, why string) Outcome {
+	next := w.Record
+	next.Rejoin = &cluster.Rejoin{ID: fmt.Sprintf("elect-%d-%s", w.RecordRev, n), Node: n, Method: cluster.RejoinRewind}
+	next.Rejoined = nil
+	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.RejoinBegan, next.Rejoin.String()+", "+why)
+}

@@ -1,0 +1,124 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/lease"
+)
+
+// isStableSince reports whether a condition has lasted long enough to justify moving the lease
+// between the voters and the store. Each move is a write that all nodes must see.
+func (w World) isStableSince(since, now cluster.Instant) bool {
+	return since != 0 && now.Sub(since) >= 3*w.Settings.HeartbeatInterval
+}
+
+// chooseLeaseVoters decides whether to change who keeps the lease: the voters or the store. Only
+// the serving primary makes this change (see Outcome.ChangesVoters).
+func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
+	r := w.Record
+	if r.Primary != w.Self || w.LeaseHeldUntil <= now {
+		return Outcome{}, false
+	}
+	change := func(voters []cluster.NodeName, why cluster.Reason, detail string) (Outcome, bool) {
+		o := replaceRecord(r.WithVoters(voters), r.Reason, r.Detail).withReason(why, detail).withLeaseGuard(w)
+		o.ChangesVoters = true
+		return o, true
+	}
+
+	if len(r.Voters) > 0 {
+		switch lost := w.UnlinkedPeers(w.Self); {
+		case w.VotersMissingSince != 0 && now >= w.StoreFallbackAt():
+			return change(nil, cluster.LeaseToStore, "the primary cannot reach a majority of the nodes directly, but can reach the store")
+		case w.ExternalStore && len(lost) > 0:
+			return change(nil, cluster.LeaseToStore, fmt.Sprintf("%s does not respond to the primary; with the lease in the store, the remaining nodes can take over even if more are lost", formatNames(lost)))
+		case w.isStableSince(w.IsolatedSince, now):
+			return change(nil, cluster.LeaseToStore, fmt.Sprintf("%s could not take over, because it cannot reach a majority of the nodes directly", formatNames(w.IsolatedNodes(now))))
+		}
+	}
+	if all := w.Settings.NodeNames(); w.isStableSince(w.LinkedSince, now) && !slices.Equal(r.Voters, all) {
+		return change(all, cluster.LeaseToNodes, "the nodes reach each other directly")
+	}
+	return Outcome{}, false
+}
+
+// withInitialVoters makes all nodes voters in a cluster's first record, if they can already reach
+// each other.
+func (w World) withInitialVoters(o Outcome) Outcome {
+	if o.Next != nil && w.LinkedSince != 0 {
+		next := o.Next.WithVoters(w.Settings.NodeNames())
+		o.Next = &next
+	}
+	return o
+}
+
+// VoterTimeoutAt returns the time at which the voters count as unresponsive unless they renew this
+// node's lease before. It returns 0 if this node holds no lease from voters. Renewals are much more
+// frequent, so reaching this time means that no majority responds.
+func (w World) VoterTimeoutAt() cluster.Instant {
+	if len(w.Record.Voters) == 0 || w.LeaseHeldUntil == 0 {
+		return 0
+	}
+	return w.LeaseHeldUntil.Add(-w.Settings.Lease * 5 / 8)
+}
+
+// StoreFallbackAt returns when the lease moves to the store because the store responds and the
+// voters do not. It returns 0 in any other situation. After a short network outage, the store may
+// recover just before the voters and be slow to complete a swap. The voters alone cannot renew the
+// lease during that swap, so they get a short time to recover first.
+func (w World) StoreFallbackAt() cluster.Instant {
+	if w.VotersMissingSince == 0 {
+		return 0
+	}
+	return w.VotersMissingSince.Add(w.Settings.Lease / 8)
+}
+
+// UnlinkedPeers returns the nodes that n cannot reach directly, according to its fact.
+func (w World) UnlinkedPeers(n cluster.NodeName) []cluster.NodeName {
+	return slices.DeleteFunc(w.Settings.NodeNames(), func(m cluster.NodeName) bool {
+		return m == n || slices.Contains(w.fact(n).Links, m)
+	})
+}
+
+// IsFullyLinked reports whether all live nodes reach each other directly, according to their facts,
+// and are enough to keep a lease. With an external store, all nodes must be alive; see
+// chooseLeaseVoters.
+func (w World) IsFullyLinked(now cluster.Instant) bool {
+	var living []cluster.NodeName
+	for _, n := range w.Settings.Nodes {
+		if w.isFactFresh(n.Name, now, w.maxFactAge()) {
+			living = append(living, n.Name)
+		}
+	}
+	if len(living) < w.Settings.Majority() || w.ExternalStore && len(living) < len(w.Settings.Nodes) || len(w.nodesWithIncompatibleRules(now)) > 0 {
+		return false
+	}
+	for _, n := range living {
+		links := w.fact(n).Links
+		for _, m := range living {
+			if m != n && !slices.Contains(links, m) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// IsolatedNodes returns the live data nodes that reach too few voters to hold a lease.
+func (w World) IsolatedNodes(now cluster.Instant) (names []cluster.NodeName) {
+	for _, n := range w.Settings.DataNodes() {
+		if w.isFactFresh(n, now, w.maxFactAge()) && len(w.fact(n).Links)+1 < lease.Majority(w.Record.Voters) {
+			names = append(names, n)
+		}
+	}
+	return names
+}
+
+// withReleasedLease returns next with the leases of n marked as released.
+func (w World) withReleasedLease(next cluster.Record, n cluster.NodeName) cluster.Record {
+	if len(next.Voters) > 0 {
+		next.Released = &cluster.ReleasedLease{Node: n, Token: w.Lease.Rev}
+	}
+	return next
+}
