@@ -16,12 +16,12 @@ type commitProgress struct {
 
 // observe takes in a write probe. hung says that the server neither answers the agent's status
 // query nor makes progress.
-func (p *commitProgress) observe(w detect.Write, hung bool) {
+func (p *commitProgress) observe(w detect.WriteAttempt, hung bool) {
 	switch {
-	case w.How != detect.WriteWaits || !hung:
+	case w.Outcome != detect.WriteAwaitsAck || !hung:
 		p.blockedSince = 0
 	case p.blockedSince == 0:
-		p.blockedSince = w.Ended
+		p.blockedSince = w.EndedAt
 	}
 }
 

@@ -19,18 +19,18 @@ func TestCommitProgress(t *testing.T) {
 	write := func(f *os.File) error { _, err := f.WriteString("event"); return err }
 	send := func(f *os.File) error { _, err := f.Seek(100, io.SeekCurrent); return err }
 	for name, tt := range map[string]struct {
-		how             detect.WriteEnd
+		how             detect.WriteOutcome
 		silent          bool // the status query is not answered
 		server          func(log *os.File) error
 		blocked, failed bool
 	}{
-		"commits wait in a hung server":       {detect.WriteWaits, true, nothing, true, false},
-		"commits wait for a replica":          {detect.WriteWaits, false, nothing, false, false},
-		"a large transaction is being sent":   {detect.WriteWaits, true, send, false, false},
+		"commits wait in a hung server":       {detect.WriteAwaitsAck, true, nothing, true, false},
+		"commits wait for a replica":          {detect.WriteAwaitsAck, false, nothing, false, false},
+		"a large transaction is being sent":   {detect.WriteAwaitsAck, true, send, false, false},
 		"a backup holds a lock":               {detect.WriteLocked, true, nothing, false, false},
-		"the probe does not return":           {detect.WriteSilent, true, nothing, false, true},
-		"it queues behind a large commit":     {detect.WriteSilent, true, write, false, false},
-		"it hangs while a replica catches up": {detect.WriteSilent, false, send, false, true},
+		"the probe does not return":           {detect.WriteTimedOut, true, nothing, false, true},
+		"it queues behind a large commit":     {detect.WriteTimedOut, true, write, false, false},
+		"it hangs while a replica catches up": {detect.WriteTimedOut, false, send, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			log, err := os.Create(filepath.Join(t.TempDir(), "binlog.000001"))
@@ -39,8 +39,8 @@ func TestCommitProgress(t *testing.T) {
 			}
 			defer log.Close()
 			var commits commitProgress
-			var writes detect.Writes
-			var progress detect.Progress
+			var writes detect.WriteTracker
+			var progress detect.ProgressTracker
 			var logs hoststat.BinaryLogs
 			var judge node.Judge
 			now := cluster.Instant(time.Hour)
@@ -49,17 +49,17 @@ func TestCommitProgress(t *testing.T) {
 				if err := tt.server(log); err != nil {
 					t.Fatal(err)
 				}
-				probe := detect.Write{Asked: now, Ended: now.Add(time.Second), How: tt.how}
-				now = probe.Ended
+				probe := detect.WriteAttempt{StartedAt: now, EndedAt: now.Add(time.Second), Outcome: tt.how}
+				now = probe.EndedAt
 				before := logs
 				logs = hoststat.ReadBinaryLogs(os.Getpid(), "")
-				progress = progress.Observe(detect.Sample{At: now, LogWritten: logs.WrittenSince(before),
+				progress = progress.Observe(detect.ActivitySample{At: now, LogWritten: logs.WrittenSince(before),
 					LogSent: logs.ReadSince(before)}, limit)
-				judge.Progressed(progress.OfServer())
+				judge.Progressed(progress.ServerEvidence())
 				commits.observe(probe, tt.silent && judge.Silent(true, now, limit).State == cluster.ServerHung)
-				writes = writes.Observe(probe).Progressed(progress.OfCommits().At)
+				writes = writes.Observe(probe).WithProgress(progress.CommitEvidence().At)
 			}
-			why, _ := writes.Stuck(limit)
+			why, _ := writes.FailureReason(limit)
 			if blocked := commits.blocked(now, limit); (blocked != "") != tt.blocked || (why != cluster.NoReason) != tt.failed {
 				t.Errorf("blocked: %q, failed: %q; want %t and %t", blocked, why, tt.blocked, tt.failed)
 			}

@@ -98,7 +98,7 @@ func (o *observer) readWatched(ctx context.Context) (cluster.ServerFact, string,
 	if err == nil || ctx.Err() == nil {
 		o.progress.status.end()
 	}
-	o.judge.Progressed(o.progress.seen().OfServer())
+	o.judge.Progressed(o.progress.seen().ServerEvidence())
 	return fact, tick, err
 }
 

@@ -42,14 +42,14 @@ type progressMonitor struct {
 	write, business, status, fence, promotion pendingWait
 
 	awaitsAck atomic.Bool // the last write probe waited for an acknowledgement
-	latest    atomic.Pointer[detect.Progress]
+	latest    atomic.Pointer[detect.ProgressTracker]
 }
 
-func (m *progressMonitor) seen() detect.Progress {
+func (m *progressMonitor) seen() detect.ProgressTracker {
 	if p := m.latest.Load(); p != nil {
 		return *p
 	}
-	return detect.Progress{}
+	return detect.ProgressTracker{}
 }
 
 func (m *progressMonitor) isLate(d time.Duration) bool {
@@ -101,9 +101,9 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 		}
 	})
 
-	var progress detect.Progress
+	var progress detect.ProgressTracker
 	var logs hoststat.BinaryLogs
-	var threads map[int]detect.Thread
+	var threads map[int]detect.ThreadSample
 	logged := map[string]bool{}
 	for h.needsSamples(a) && h.process.pid() == pid {
 		engine, tasks := reader.latest(hang)
@@ -114,7 +114,7 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 		}
 		before := logs
 		logs, threads = hoststat.ReadBinaryLogs(pid, dir), hoststat.ReadTasks(pid, dir, tasks)
-		s := detect.Sample{At: clock.Now(), Threads: threads, Engine: engine,
+		s := detect.ActivitySample{At: clock.Now(), Threads: threads, InnoDBSample: engine,
 			LogWritten: logs.WrittenSince(before), LogSent: m.awaitsAck.Load() && logs.ReadSince(before)}
 		if queued.hasLasted(period * 3 / 2) {
 			answered, _ := fence.Answered(ctx, scopeOf(a.Config), s.At.Sub(began)+hang, period)
@@ -124,10 +124,10 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 		m.latest.Store(new(progress))
 
 		took := s.At.Sub(began)
-		if e := progress.OfPromotion(); e.At == s.At && m.promotion.hasLasted(hang) {
+		if e := progress.PromotionEvidence(); e.At == s.At && m.promotion.hasLasted(hang) {
 			h.executor.Progressed(fmt.Sprintf("%s, after %s", e.What, took.Round(100*time.Millisecond)))
 		}
-		for _, e := range []detect.Evidence{progress.OfServer(), progress.OfFence()} {
+		for _, e := range []detect.ProgressEvidence{progress.ServerEvidence(), progress.FenceEvidence()} {
 			if e.At == s.At && took >= hang/2 && !logged[e.What] {
 				logged[e.What] = true
 				a.Log.Info("the server is busy and makes progress", "doing", e.What)
@@ -165,7 +165,7 @@ func (r *activityReader) run(ctx context.Context, server db.Server, period time.
 }
 
 // latest returns the last reading. The threads' tasks are left out once it is older than maxAge.
-func (r *activityReader) latest(maxAge time.Duration) (detect.Engine, map[int]detect.Task) {
+func (r *activityReader) latest(maxAge time.Duration) (detect.InnoDBSample, map[int]detect.Task) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a, tasks := r.activity, map[int]detect.Task{}
@@ -177,7 +177,7 @@ func (r *activityReader) latest(maxAge time.Duration) (detect.Engine, map[int]de
 			tasks[id] = detect.EndSession
 		}
 	}
-	return detect.Engine{At: r.at, Rows: a.Rows, RedoFull: a.RedoFull, Flushed: a.Flushed, FreeWaits: a.FreeWaits}, tasks
+	return detect.InnoDBSample{At: r.at, Rows: a.Rows, RedoFull: a.RedoFull, Flushed: a.Flushed, FreeWaits: a.FreeWaits}, tasks
 }
 
 // fenceProgress implements executor.Progress.
@@ -191,6 +191,8 @@ func (p fenceProgress) Watch() (stop func()) {
 	return p.monitor.fence.end
 }
 
-func (p fenceProgress) IsBusy() bool { return p.monitor.seen().OfFence().Within(clock.Now(), p.hang()) }
+func (p fenceProgress) IsBusy() bool {
+	return p.monitor.seen().FenceEvidence().IsYoungerThan(clock.Now(), p.hang())
+}
 
 func (p fenceProgress) IsStalled() bool { return p.monitor.fence.hasLasted(p.hang()) && !p.IsBusy() }

@@ -58,25 +58,25 @@ func TestAPrimaryThatAnswersNoWritesIsOnTheTimeline(t *testing.T) {
 	ms := func(n int) cluster.Instant {
 		return cluster.Instant(time.Hour).Add(time.Duration(n) * time.Millisecond)
 	}
-	write := func(asked, ended int, how detect.WriteEnd) detect.Write {
-		return detect.Write{Asked: ms(asked), Ended: ms(ended), How: how}
+	write := func(asked, ended int, how detect.WriteOutcome) detect.WriteAttempt {
+		return detect.WriteAttempt{StartedAt: ms(asked), EndedAt: ms(ended), Outcome: how}
 	}
 	for name, tt := range map[string]struct {
-		writes []detect.Write
+		writes []detect.WriteAttempt
 		want   []cluster.Instant // since when
 		lasts  bool
 	}{
-		"all come back": {[]detect.Write{write(0, 5, detect.WriteDone),
+		"all come back": {[]detect.WriteAttempt{write(0, 5, detect.WriteDone),
 			write(250, 255, detect.WriteDone)}, nil, false},
-		"commits wait for a replica": {[]detect.Write{write(0, 5, detect.WriteDone),
-			write(250, 950, detect.WriteWaits), write(1000, 1700, detect.WriteWaits)}, []cluster.Instant{ms(5)}, true},
-		"and do not any more": {[]detect.Write{write(0, 5, detect.WriteDone),
-			write(250, 950, detect.WriteWaits), write(1000, 1100, detect.WriteDone)}, []cluster.Instant{ms(5)}, false},
-		"one takes long": {[]detect.Write{write(0, 5, detect.WriteDone),
+		"commits wait for a replica": {[]detect.WriteAttempt{write(0, 5, detect.WriteDone),
+			write(250, 950, detect.WriteAwaitsAck), write(1000, 1700, detect.WriteAwaitsAck)}, []cluster.Instant{ms(5)}, true},
+		"and do not any more": {[]detect.WriteAttempt{write(0, 5, detect.WriteDone),
+			write(250, 950, detect.WriteAwaitsAck), write(1000, 1100, detect.WriteDone)}, []cluster.Instant{ms(5)}, false},
+		"one takes long": {[]detect.WriteAttempt{write(0, 5, detect.WriteDone),
 			write(250, 850, detect.WriteDone)}, []cluster.Instant{ms(250)}, false},
-		"none has come back in this term yet": {[]detect.Write{write(0, 700, detect.WriteWaits),
+		"none has come back in this term yet": {[]detect.WriteAttempt{write(0, 700, detect.WriteAwaitsAck),
 			write(750, 760, detect.WriteDone)}, nil, false},
-		"a backup holds a lock": {[]detect.Write{write(0, 5, detect.WriteDone),
+		"a backup holds a lock": {[]detect.WriteAttempt{write(0, 5, detect.WriteDone),
 			write(250, 950, detect.WriteLocked)}, nil, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -127,7 +127,7 @@ func TestOneNodeSaysThatTheUsersStatementFails(t *testing.T) {
 			if n == "db2" {
 				state = cluster.HealthDown // then that is what is wrong
 			}
-			l.sawLayer(n, detect.Server, cluster.HealthResult{State: state})
+			l.sawLayer(n, detect.ServerProbe, cluster.HealthResult{State: state})
 			l.sawReads(n, "denied")
 		}
 

@@ -18,26 +18,26 @@ type stall struct {
 
 // saw takes in what came of a write. One that took longer than patience is a stall even
 // though it came back.
-func (s *stall) saw(w detect.Write, patience time.Duration) {
-	switch w.How {
+func (s *stall) saw(w detect.WriteAttempt, patience time.Duration) {
+	switch w.Outcome {
 	case detect.WriteDone:
-		switch slow := w.Ended.Sub(w.Asked); {
+		switch slow := w.EndedAt.Sub(w.StartedAt); {
 		case s.span != nil:
 			s.span.End(timeline.OK, "")
 			s.span = nil
 		case s.came != 0 && slow > patience:
-			s.timeline.Since(timeline.StepStall, w.Asked, "").End(timeline.OK,
+			s.timeline.Since(timeline.StepStall, w.StartedAt, "").End(timeline.OK,
 				"a write took "+slow.Round(time.Millisecond).String())
 		}
-		s.came = w.Ended
+		s.came = w.EndedAt
 
-	case detect.WriteAnswered, detect.WriteLocked, detect.WriteNoSlot:
+	case detect.WriteExpectedError, detect.WriteLocked, detect.WriteNoConnection:
 
 		// It is somebody's doing, or no word about writing.
 	default:
 		if s.span == nil && s.came != 0 {
-			why := w.Words
-			if w.How == detect.WriteWaits {
+			why := w.Message
+			if w.Outcome == detect.WriteAwaitsAck {
 				why = "commits wait for a replica's acknowledgement"
 			}
 			s.span = s.timeline.Since(timeline.StepStall, s.came, why)

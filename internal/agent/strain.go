@@ -78,7 +78,7 @@ func (s *strains) measure(ctx context.Context, h config.Health, serves bool) []c
 	defer cancel()
 	var found []cluster.CheckBreach
 	look := func(t detect.Threshold, v float64) {
-		g := s.gauges[t.Name].Look(v, clock.Now(), t)
+		g := s.gauges[t.Name].Observe(v, clock.Now(), t)
 		s.gauges[t.Name] = g
 	}
 	s.ofHost(look, h)
@@ -95,7 +95,7 @@ func (s *strains) measure(ctx context.Context, h config.Health, serves bool) []c
 		s.ofPrometheus(ctx, look, q)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.gauges)) {
-		if strain := s.gauges[name].Strain(detect.Threshold{Name: name}); strain != nil {
+		if strain := s.gauges[name].Breach(detect.Threshold{Name: name}); strain != nil {
 			found = append(found, *strain)
 		}
 	}

@@ -20,8 +20,8 @@ type watcher struct {
 	node   cluster.NodeName
 	prober *probe.Prober
 	limits detect.Limits
-	away   func(detect.Layer) time.Duration // deadline of one probe
-	report func(cluster.NodeName, detect.Layer, cluster.HealthResult)
+	away   func(detect.ProbeKind) time.Duration // deadline of one probe
+	report func(cluster.NodeName, detect.ProbeKind, cluster.HealthResult)
 	// reads is told how the user's own statement fails, or that it does not.
 	reads    func(of cluster.NodeName, wrong string)
 	answered *lastAnswers
@@ -41,9 +41,9 @@ func newWatchers(a *Agent, c *config.Config) ([]*watcher, error) {
 		return nil, err
 	}
 	t := c.Detection.Timeout
-	away := func(l detect.Layer) time.Duration {
-		return map[detect.Layer]time.Duration{detect.Host: t.Host, detect.Port: t.Port, detect.Server: t.Server,
-			detect.Business: t.Business}[l]
+	away := func(l detect.ProbeKind) time.Duration {
+		return map[detect.ProbeKind]time.Duration{detect.HostProbe: t.Host, detect.PortProbe: t.Port, detect.ServerProbe: t.Server,
+			detect.BusinessProbe: t.Business}[l]
 	}
 	var all []*watcher
 	for n, at := range sourcesOf(c) {
@@ -52,7 +52,7 @@ func newWatchers(a *Agent, c *config.Config) ([]*watcher, error) {
 			return nil, err
 		}
 		all = append(all, &watcher{node: n, prober: p, limits: c.Limits(), away: away, answered: &a.answered, log: a.Log,
-			report: func(n cluster.NodeName, layer detect.Layer, v cluster.HealthResult) {
+			report: func(n cluster.NodeName, layer detect.ProbeKind, v cluster.HealthResult) {
 				a.post(func(l *loop) { l.sawLayer(n, layer, v) })
 			},
 			reads:   func(n cluster.NodeName, wrong string) { a.post(func(l *loop) { l.sawReads(n, wrong) }) },
@@ -97,31 +97,31 @@ func (w *watcher) run(ctx context.Context) {
 	w.prober.Close()
 }
 
-func (w *watcher) watch(ctx context.Context, layer detect.Layer) {
-	track := detect.New(layer, w.limits)
+func (w *watcher) watch(ctx context.Context, layer detect.ProbeKind) {
+	track := detect.NewHealthTracker(layer, w.limits)
 	var said cluster.HealthResult
 	var wrong string
 	var refused string
 	var blocked bool
 	for next := range clock.Rounds(ctx, nil) {
 		sent := clock.Now()
-		track = track.Asked(sent, w.away(layer))
+		track = track.ProbeStarted(sent, w.away(layer))
 		answer := w.prober.Ask(ctx, layer)
 		now := clock.Now()
-		if layer == detect.Business && answer.Detail != wrong && ctx.Err() == nil {
+		if layer == detect.BusinessProbe && answer.Detail != wrong && ctx.Err() == nil {
 			wrong = answer.Detail
 			w.reads(w.node, wrong)
 		}
 		if evidence, ok := answer.Evidence(); ok {
 			track = track.Observe(now, evidence)
-			if layer == detect.Server && answer.Class == probe.Answered {
+			if layer == detect.ServerProbe && answer.Class == probe.Answered {
 				w.answered.saw(w.node, now)
 			}
 		} else {
 			track = track.Tick(now)
 		}
 
-		if layer == detect.Server {
+		if layer == detect.ServerProbe {
 			w.answers.Store(answer.Class == probe.Answered)
 			if is := answer.Class == probe.Blocked; is != blocked {
 				blocked = is
@@ -132,13 +132,13 @@ func (w *watcher) watch(ctx context.Context, layer detect.Layer) {
 			refused = why
 			w.refused(why)
 		}
-		if v := track.Verdict(now); v.State != said.State || v.Evidence != said.Evidence {
+		if v := track.Evaluate(now); v.State != said.State || v.Evidence != said.Evidence {
 			w.log.Info("a node looks different", "of", w.node, "layer", layer, "state", v.State, "evidence", v.Evidence)
 			said = v
 			w.report(w.node, layer, v)
 		}
 
-		wait := track.Next()
+		wait := track.NextInterval()
 		if wait == w.limits.Normal && answer.Alive() { // failures are counted at full intervals
 			wait = clock.UntilTick(wait)
 		}
@@ -158,24 +158,24 @@ func (w *watcher) watch(ctx context.Context, layer detect.Layer) {
 
 // refusalOf is why the server turned the account of probes away. What it says to the
 // user's own statement is the user's.
-func refusalOf(layer detect.Layer, r probe.Result) string {
-	if layer == detect.Server && r.Class == probe.Denied {
+func refusalOf(layer detect.ProbeKind, r probe.Result) string {
+	if layer == detect.ServerProbe && r.Class == probe.Denied {
 		return r.Detail
 	}
 	return ""
 }
 
 // sawLayer takes in what a watcher concluded, and has it published.
-func (l *loop) sawLayer(n cluster.NodeName, layer detect.Layer, v cluster.HealthResult) {
+func (l *loop) sawLayer(n cluster.NodeName, layer detect.ProbeKind, v cluster.HealthResult) {
 	l.SawLayer(n, func(view *cluster.NodeView) {
 		switch layer {
-		case detect.Host:
+		case detect.HostProbe:
 			view.Host = v
-		case detect.Port:
+		case detect.PortProbe:
 			view.Port = v
-		case detect.Server:
+		case detect.ServerProbe:
 			view.Server = v
-		case detect.Business:
+		case detect.BusinessProbe:
 			view.Business = v
 		}
 	})

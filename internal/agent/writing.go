@@ -23,7 +23,7 @@ const eventsEvery = 10 * time.Second
 // and one that waits for a lock are answers. The user's own statement, if there
 // is one, has to succeed too.
 func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
-	var own, business detect.Writes
+	var own, business detect.WriteTracker
 	still := stall{timeline: a.recorder}
 	var recorded cluster.Instant
 	var commits commitProgress
@@ -33,7 +33,7 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 		r, _ := h.executor.Situation()
 		serves := r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhasePromoting
 		if r.Primary != a.Config.Node || !serves || !h.process.Alive() {
-			own, business, commits = detect.Writes{}, detect.Writes{}, commitProgress{}
+			own, business, commits = detect.WriteTracker{}, detect.WriteTracker{}, commitProgress{}
 			still.over()
 			h.progress.write.end()
 			h.progress.awaitsAck.Store(false)
@@ -49,46 +49,46 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 		}
 		// In pieces no longer than the limit: after each it is looked at what the server lacks.
 		hang := now.settings.HangTimeout
-		within := min(hang, own.Left(clock.Now(), h.hangs(now.settings)))
+		within := min(hang, own.NextTimeout(clock.Now(), h.hangs(now.settings)))
 		starved := h.watchStarving(ctx, within)
 		h.progress.write.begin()
 		wrote, answer := h.ask(ctx, within, h.database.WriteProbe, ownEnd)
 		if starved() {
 			hang = h.hangs(now.settings)
 		}
-		if wrote.How != detect.WriteSilent && wrote.How != detect.WriteWaits {
+		if wrote.Outcome != detect.WriteTimedOut && wrote.Outcome != detect.WriteAwaitsAck {
 			h.progress.write.end()
 		}
-		h.progress.awaitsAck.Store(wrote.How == detect.WriteWaits)
+		h.progress.awaitsAck.Store(wrote.Outcome == detect.WriteAwaitsAck)
 		commits.observe(wrote, h.observer.hung())
-		own = own.Observe(wrote).Progressed(h.progress.seen().OfCommits().At)
+		own = own.Observe(wrote).WithProgress(h.progress.seen().CommitEvidence().At)
 		still.saw(wrote, hang/2)
-		if wrote.How == detect.WriteDone {
-			h.writeTook.Store(int64(max(wrote.Ended.Sub(wrote.Asked), 1)))
+		if wrote.Outcome == detect.WriteDone {
+			h.writeTook.Store(int64(max(wrote.EndedAt.Sub(wrote.StartedAt), 1)))
 		}
 		p := proved{refused: answer.Refused, blocked: commits.blocked(clock.Now(), hang)}
-		p.why, p.stuck = own.Stuck(hang)
+		p.why, p.stuck = own.FailureReason(hang)
 		if locked := own.LockedFor(clock.Now()); locked >= hang {
 			p.locked = "the write probe has met a lock for " + locked.Round(time.Second).String()
 		}
 		if statement := now.config.ServerOf(a.Config.Node).Business.Write; statement == "" {
-			business = detect.Writes{}
+			business = detect.WriteTracker{}
 		} else {
 			business = h.proveBusiness(ctx, business, statement, now.config.Detection.Timeout.Business)
-			if why, stuck := business.Stuck(h.hangs(now.settings)); business.Worked && p.stuck == "" && why != cluster.NoReason {
+			if why, stuck := business.FailureReason(h.hangs(now.settings)); business.HasSucceeded && p.stuck == "" && why != cluster.NoReason {
 				p.why, p.stuck = why, "server.business.write: "+stuck
 			}
-			if words, failing := business.Failing(); failing && !business.Worked {
+			if words, failing := business.LastFailure(); failing && !business.HasSucceeded {
 				p.wrong = words
 			}
-			p.wrong = cmp.Or(p.wrong, business.Refused())
+			p.wrong = cmp.Or(p.wrong, business.LastRefusal())
 		}
 
 		if answer.Verdict == db.NoSchema && r.Phase == cluster.PhaseSteady {
 			p.refused = h.mendSchema(ctx, a, r.Epoch)
 		}
-		h.writesSilent.Store(own.Silent())
-		if _, failing := own.Failing(); failing || still.lasts() {
+		h.writesSilent.Store(own.LastTimedOut())
+		if _, failing := own.LastFailure(); failing || still.lasts() {
 			next.Reset(now.config.Detection.Critical)
 		}
 		a.post(func(l *loop) { l.provedWriting(p) })
@@ -97,20 +97,20 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 
 // proveBusiness runs the user's write statement. If that goes unanswered while the server makes
 // progress, Baton's own write decides whether all commits are queued or only this statement is stuck.
-func (h *hostParts) proveBusiness(ctx context.Context, writes detect.Writes, statement string, limit time.Duration) detect.Writes {
+func (h *hostParts) proveBusiness(ctx context.Context, writes detect.WriteTracker, statement string, limit time.Duration) detect.WriteTracker {
 	h.progress.business.begin()
 	defer h.progress.business.end()
 	probe := func(ctx context.Context) db.Answer { return h.database.BusinessProbe(ctx, statement) }
 	did, _ := h.ask(ctx, limit, probe, businessEnd)
 	writes = writes.Observe(did)
-	if did.How != detect.WriteSilent {
+	if did.Outcome != detect.WriteTimedOut {
 		return writes
 	}
-	if h.progress.seen().OfCommits().At < did.Asked {
+	if h.progress.seen().CommitEvidence().At < did.StartedAt {
 		return writes
 	}
-	if own, _ := h.ask(ctx, limit/5, h.database.WriteProbe, ownEnd); own.How != detect.WriteDone {
-		return writes.Progressed(h.progress.seen().OfCommits().At)
+	if own, _ := h.ask(ctx, limit/5, h.database.WriteProbe, ownEnd); own.Outcome != detect.WriteDone {
+		return writes.WithProgress(h.progress.seen().CommitEvidence().At)
 	}
 	did, _ = h.ask(ctx, limit/5, probe, businessEnd) // the queue may have cleared only just now
 	return writes.Observe(did)
@@ -161,53 +161,53 @@ func (h *hostParts) mendSchema(ctx context.Context, a *Agent, epoch cluster.Epoc
 
 // ask has one write made, and looks at the host if it did not come about.
 func (h *hostParts) ask(ctx context.Context, within time.Duration, probe func(context.Context) db.Answer,
-	end func(db.Verdict) detect.WriteEnd) (detect.Write, db.Answer) {
+	end func(db.Verdict) detect.WriteOutcome) (detect.WriteAttempt, db.Answer) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	w := detect.Write{Asked: clock.Now()}
+	w := detect.WriteAttempt{StartedAt: clock.Now()}
 	answer := probe(ctx)
-	w.Ended, w.How = clock.Now(), end(answer.Verdict)
-	w.Words = strings.TrimSpace(string(answer.Verdict) + " " + answer.Detail)
+	w.EndedAt, w.Outcome = clock.Now(), end(answer.Verdict)
+	w.Message = strings.TrimSpace(string(answer.Verdict) + " " + answer.Detail)
 	if answer.Verdict == db.NoAnswer && answer.Detail != "" {
-		w.Words = answer.Detail // which says that, and more
+		w.Message = answer.Detail // which says that, and more
 	}
-	if w.How != detect.WriteDone && w.How != detect.WriteAnswered && w.How != detect.WriteWaits {
+	if w.Outcome != detect.WriteDone && w.Outcome != detect.WriteExpectedError && w.Outcome != detect.WriteAwaitsAck {
 		if d := h.disk.Load(); d != nil {
 			w.Disk = *d
 		}
-		w.Waiting = hoststat.WaitingThreads(h.process.pid())
+		w.BlockedThreads = hoststat.WaitingThreads(h.process.pid())
 	}
 	return w, answer
 }
 
 // ownEnd puts the answer to Baton's own write in the words of package detect.
-func ownEnd(v db.Verdict) detect.WriteEnd {
+func ownEnd(v db.Verdict) detect.WriteOutcome {
 	switch v {
 	case db.Done:
 		return detect.WriteDone
 	case db.AckWait:
-		return detect.WriteWaits
+		return detect.WriteAwaitsAck
 	case db.ReadOnly, db.NoSchema, db.Killed:
-		return detect.WriteAnswered
+		return detect.WriteExpectedError
 	case db.LockWait:
 		return detect.WriteLocked
 	case db.TooManyConnections:
-		return detect.WriteNoSlot
+		return detect.WriteNoConnection
 	case db.Denied, db.Misfit:
 		return detect.WriteRefused
 	case db.DiskFull:
-		return detect.WriteNoRoom
+		return detect.WriteDiskFull
 	case db.DiskReadOnly:
-		return detect.WriteNoDisk
+		return detect.WriteDiskReadOnly
 	case db.NoAnswer:
-		return detect.WriteSilent
+		return detect.WriteTimedOut
 	}
 	return detect.WriteFailed
 }
 
 // businessEnd does that with the user's statement. A table that is not there is
 // no work done, and is not there on the replicas either.
-func businessEnd(v db.Verdict) detect.WriteEnd {
+func businessEnd(v db.Verdict) detect.WriteOutcome {
 	if v == db.NoSchema {
 		return detect.WriteRefused
 	}
@@ -251,7 +251,7 @@ func (h *hostParts) watchDisk(ctx context.Context, a *Agent) {
 			continue
 		}
 		h.disk.Store(&d)
-		if why := d.Unfit(); why != unfit {
+		if why := d.StartProblem(); why != unfit {
 			a.Log.Info("the disk of the server's data", "dir", dir, "unfit", why, "free", d.Free)
 			unfit = why
 			a.post(func(l *loop) { l.Host.DiskUnfit = why })

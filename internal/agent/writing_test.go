@@ -10,23 +10,23 @@ import (
 // Only a write that was made, or refused by order, shows that the server works. What
 // it refuses to an account, or because of the statement, says nothing against it.
 func TestTheAnswersToAWriteInTheWordsOfDetection(t *testing.T) {
-	for verdict, want := range map[db.Verdict][2]detect.WriteEnd{
+	for verdict, want := range map[db.Verdict][2]detect.WriteOutcome{
 		db.Done:               {detect.WriteDone, detect.WriteDone},
-		db.AckWait:            {detect.WriteWaits, detect.WriteWaits},
+		db.AckWait:            {detect.WriteAwaitsAck, detect.WriteAwaitsAck},
 		db.LockWait:           {detect.WriteLocked, detect.WriteLocked},
-		db.ReadOnly:           {detect.WriteAnswered, detect.WriteAnswered},
-		db.NoSchema:           {detect.WriteAnswered, detect.WriteRefused},
-		db.Killed:             {detect.WriteAnswered, detect.WriteAnswered},
-		db.TooManyConnections: {detect.WriteNoSlot, detect.WriteNoSlot},
-		db.DiskFull:           {detect.WriteNoRoom, detect.WriteNoRoom},
-		db.DiskReadOnly:       {detect.WriteNoDisk, detect.WriteNoDisk},
-		db.NoAnswer:           {detect.WriteSilent, detect.WriteSilent},
+		db.ReadOnly:           {detect.WriteExpectedError, detect.WriteExpectedError},
+		db.NoSchema:           {detect.WriteExpectedError, detect.WriteRefused},
+		db.Killed:             {detect.WriteExpectedError, detect.WriteExpectedError},
+		db.TooManyConnections: {detect.WriteNoConnection, detect.WriteNoConnection},
+		db.DiskFull:           {detect.WriteDiskFull, detect.WriteDiskFull},
+		db.DiskReadOnly:       {detect.WriteDiskReadOnly, detect.WriteDiskReadOnly},
+		db.NoAnswer:           {detect.WriteTimedOut, detect.WriteTimedOut},
 		db.Denied:             {detect.WriteRefused, detect.WriteRefused},
 		db.Misfit:             {detect.WriteRefused, detect.WriteRefused},
 		db.Lost:               {detect.WriteFailed, detect.WriteFailed},
 		db.Failed:             {detect.WriteFailed, detect.WriteFailed},
 	} {
-		if got := [2]detect.WriteEnd{ownEnd(verdict), businessEnd(verdict)}; got != want {
+		if got := [2]detect.WriteOutcome{ownEnd(verdict), businessEnd(verdict)}; got != want {
 			t.Errorf("%s: %v, want %v", verdict, got, want)
 		}
 	}

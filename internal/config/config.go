@@ -362,7 +362,7 @@ func (c *Config) Settings() cluster.Settings {
 func (c *Config) Limits() detect.Limits {
 	d := c.Detection
 	return detect.Limits{Normal: d.Normal, Suspect: d.Suspect, Critical: d.Critical, Failures: d.Failures,
-		Recover: d.Recover, Hang: c.Timing.Hang}
+		RecoverAfter: d.Recover, HangTimeout: c.Timing.Hang}
 }
 
 // where is the line of path, or of the nearest block around it that the file

@@ -132,7 +132,7 @@ func (h Health) Threshold(name string) detect.Threshold {
 	rows := checkRows()
 	r := rows[slices.IndexFunc(rows, func(r checkRow) bool { return r.name == name })]
 	c := r.of(&h)
-	return detect.Threshold{Name: name, What: r.what, Limit: float64(c.Above), For: c.For}
+	return detect.Threshold{Name: name, Description: r.what, Limit: float64(c.Above), For: c.For}
 }
 
 // failOverOn names the checks upon which a primary is replaced.

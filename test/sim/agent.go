@@ -526,12 +526,12 @@ func (a *agent) proveWriting() {
 // watcher looks at another node's server.
 type watcher struct {
 	of           *host
-	port, server detect.Track
+	port, server detect.HealthTracker
 }
 
 func (a *agent) watch(of *host) {
-	t := &watcher{of: of, port: detect.New(detect.Port, a.w.draw.limits),
-		server: detect.New(detect.Server, a.w.draw.limits)}
+	t := &watcher{of: of, port: detect.NewHealthTracker(detect.PortProbe, a.w.draw.limits),
+		server: detect.NewHealthTracker(detect.ServerProbe, a.w.draw.limits)}
 	a.watched = append(a.watched, t)
 	a.probe(t, &t.port, a.w.draw.timeout, func(v *cluster.NodeView, l cluster.HealthResult) { v.Port = l }, of.srv.listens)
 	a.probe(t, &t.server, a.w.settings.HangTimeout, func(v *cluster.NodeView, l cluster.HealthResult) { v.Server = l },
@@ -539,23 +539,23 @@ func (a *agent) watch(of *host) {
 }
 
 // probe asks one layer, again and again.
-func (a *agent) probe(t *watcher, track *detect.Track, timeout time.Duration,
+func (a *agent) probe(t *watcher, track *detect.HealthTracker, timeout time.Duration,
 	put func(*cluster.NodeView, cluster.HealthResult), answers func() bool) {
 	var said cluster.HealthResult
 	var ask func()
 	ask = func() {
 		sent := a.h.clock()
-		*track = track.Asked(sent, timeout)
-		end := func(o detect.Outcome, why string) func() {
+		*track = track.ProbeStarted(sent, timeout)
+		end := func(o detect.ProbeOutcome, why string) func() {
 			return func() {
 				now := a.h.clock()
-				*track = track.Observe(now, detect.Result{Sent: sent, Outcome: o, Latency: now.Sub(sent), Error: why})
-				if v := track.Verdict(now); v.State != said.State || v.Evidence != said.Evidence {
+				*track = track.Observe(now, detect.ProbeResult{Sent: sent, ProbeOutcome: o, Latency: now.Sub(sent), Error: why})
+				if v := track.Evaluate(now); v.State != said.State || v.Evidence != said.Evidence {
 					said = v
 					a.n.SawLayer(t.of.name, func(nv *cluster.NodeView) { put(nv, v) })
 					a.look()
 				}
-				a.after(track.Next(), ask)
+				a.after(track.NextInterval(), ask)
 			}
 		}
 
@@ -565,13 +565,13 @@ func (a *agent) probe(t *watcher, track *detect.Track, timeout time.Duration,
 			back := w.net.delay(t.of.i, a.h.i)
 			switch {
 			case !t.of.up || !w.net.both(a.h.i, t.of.i) || there+back > timeout:
-				a.after(timeout-min(there, timeout), end(detect.NoAnswer, "no answer"))
+				a.after(timeout-min(there, timeout), end(detect.NoResponse, "no answer"))
 			case w.refused(a.h, t.of) || !t.of.srv.listens():
 				a.after(back, end(detect.Refused, "connection refused"))
 			case answers():
-				a.after(back, end(detect.Answered, ""))
+				a.after(back, end(detect.Responded, ""))
 			default:
-				a.after(timeout-min(there, timeout), end(detect.NoAnswer, "no answer"))
+				a.after(timeout-min(there, timeout), end(detect.NoResponse, "no answer"))
 			}
 		})
 	}

@@ -38,12 +38,12 @@ func (w *world) found() {
 		profile = "fast"
 		s.Lease, s.Margin, s.HeartbeatInterval, s.HangTimeout, s.DrainTimeout, s.PromoteStallTimeout = 750*ms, 20*ms, time.Second,
 			time.Second, 2*time.Second, 5*time.Second
-		w.draw.limits = detect.Limits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, Hang: s.HangTimeout}
+		w.draw.limits = detect.Limits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, HangTimeout: s.HangTimeout}
 		w.draw.timeout = 200 * ms
 	} else {
 		s.Lease, s.Margin, s.HeartbeatInterval, s.HangTimeout, s.DrainTimeout, s.PromoteStallTimeout = 2*time.Second, 50*ms, time.Second,
 			3*time.Second, 3*time.Second, 10*time.Second
-		w.draw.limits = detect.Limits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, Hang: s.HangTimeout}
+		w.draw.limits = detect.Limits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, HangTimeout: s.HangTimeout}
 		w.draw.timeout = 500 * ms
 	}
 

@@ -13,13 +13,13 @@ type fenceProgress struct {
 	a        *agent
 	watch    int             // the number of the newest watch; the timers of older ones are void
 	since    cluster.Instant // 0: the server is not watched
-	progress detect.Progress
+	progress detect.ProgressTracker
 }
 
 func (p *fenceProgress) Watch() (stop func()) {
 	p.watch++
 	a, watch := p.a, p.watch
-	p.since, p.progress = a.h.clock(), detect.Progress{}
+	p.since, p.progress = a.h.clock(), detect.ProgressTracker{}
 	var sample func()
 	sample = func() {
 		if watch != p.watch {
@@ -27,9 +27,9 @@ func (p *fenceProgress) Watch() (stop func()) {
 		}
 		a.after(a.n.Settings.HangTimeout/4, sample)
 		srv, now := a.h.srv, a.h.clock()
-		s := detect.Sample{At: now, LogWritten: srv.answers() && !srv.full && srv.large.committing}
+		s := detect.ActivitySample{At: now, LogWritten: srv.answers() && !srv.full && srv.large.committing}
 		if left := time.Duration(srv.large.undoneAt - a.w.now); srv.answers() && left > 0 {
-			s.Engine = detect.Engine{At: now, Rows: map[string]uint64{"applier": rowsIn(left)}}
+			s.InnoDBSample = detect.InnoDBSample{At: now, Rows: map[string]uint64{"applier": rowsIn(left)}}
 		}
 		p.progress = p.progress.Observe(s, a.n.Settings.HangTimeout)
 	}
@@ -42,7 +42,7 @@ func (p *fenceProgress) Watch() (stop func()) {
 }
 
 func (p *fenceProgress) IsBusy() bool {
-	return p.progress.OfFence().Within(p.a.h.clock(), p.a.n.Settings.HangTimeout)
+	return p.progress.FenceEvidence().IsYoungerThan(p.a.h.clock(), p.a.n.Settings.HangTimeout)
 }
 
 func (p *fenceProgress) IsStalled() bool {

@@ -56,7 +56,7 @@ func NewStage(c scenario.Cluster, seed uint64, trace bool) *Stage {
 		s.Nodes = append(s.Nodes, cluster.Node{Name: "w1", Role: cluster.WitnessRole})
 	}
 	w.settings = s
-	w.draw = draw{limits: detect.Limits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, Hang: s.HangTimeout},
+	w.draw = draw{limits: detect.Limits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, HangTimeout: s.HangTimeout},
 		timeout: 200 * ms, linked: true,
 		apply: 5 * ms, link: ms, trunc: true}
 	w.assemble()

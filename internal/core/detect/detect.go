@@ -1,10 +1,9 @@
-// Package detect answers whether one layer of one node is up, suspect or down,
-// from the results of a series of probes, with the evidence.
+// Package detect evaluates health checks. From a series of probe results, it decides whether a
+// host, port or server is up, suspect or down, and gives the evidence.
 //
-// It never probes and reads no clock: its caller says when a probe began and
-// what came of it. The one rule: only an unanswered question is evidence. Time
-// in which nothing was asked, or in which the observer itself stood still, is
-// never held against a server.
+// It runs no probes and reads no clock: the caller reports when each probe started and how it
+// ended. Only a probe without a response is evidence. Time in which no probe ran, or in which the
+// observer itself was paused, never counts against a server.
 package detect
 
 import (
@@ -14,266 +13,267 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Layer is what a probe looks at.
-type Layer string
+// ProbeKind identifies what a health check probes.
+type ProbeKind string
 
-// The layers, from the network up.
+// The kinds of probe, from the network level up.
 const (
-	Host     Layer = "host"     // ICMP echo
-	Port     Layer = "port"     // TCP connect
-	Server   Layer = "server"   // handshake and SELECT 1
-	Business Layer = "business" // the user's own statement
+	HostProbe     ProbeKind = "host"     // ICMP echo
+	PortProbe     ProbeKind = "port"     // TCP connect
+	ServerProbe   ProbeKind = "server"   // handshake and SELECT 1
+	BusinessProbe ProbeKind = "business" // the user-defined SQL check
 )
 
-// silenceTells reports whether single unanswered probes add up. A host that
-// answers neither echo nor connect is gone. A server may be slow: it gets the
-// hang limit.
-func (l Layer) silenceTells() bool { return l == Host || l == Port }
+// countsTimeouts reports whether each timed-out probe counts as a failure. A host that responds to
+// neither ping nor TCP connect is down. A server may only be slow, so the hang timeout applies to
+// it instead.
+func (l ProbeKind) countsTimeouts() bool { return l == HostProbe || l == PortProbe }
 
-// Outcome is what came of one probe.
-type Outcome uint8
+// ProbeOutcome classifies the result of one probe.
+type ProbeOutcome uint8
 
-// The outcomes.
+// The outcomes of a probe.
 const (
-	// NoAnswer says that the deadline passed, or that the server said it cannot
-	// answer now (too many connections, disk full). It may be a passing thing.
-	NoAnswer Outcome = iota
-	// Refused says that something answered in the server's place: connection
-	// refused or reset, host unreachable.
+	// NoResponse means that the probe timed out, or that the server reported that it cannot respond
+	// now (too many connections, disk full). The cause may be temporary.
+	NoResponse ProbeOutcome = iota
+	// Refused means that the network stack rejected the probe: connection refused or reset, or host
+	// unreachable.
 	Refused
-	// Answered says that the answer came, whatever it said: a lock wait
-	// timeout answers a probe that writes.
-	Answered
+	// Responded means that the server responded, even if with an error. For example, a lock wait
+	// timeout is a response to a write probe.
+	Responded
 )
 
-// Result is the end of one probe.
-type Result struct {
-	Sent    cluster.Instant // when the probe began
-	Outcome Outcome
-	Latency time.Duration // of an answer
-	Error   string        // what went wrong, for people; the same for the same cause
+// ProbeResult is the result of one probe.
+type ProbeResult struct {
+	Sent         cluster.Instant // when the probe started
+	ProbeOutcome ProbeOutcome
+	Latency      time.Duration // time until the response
+	Error        string        // error text for operators; must be stable for the same cause
 }
 
-// Track is the state of one layer of one node. It is a value: its methods
-// return the next one. Make it with New.
+// HealthTracker holds the state of one health check of one node. It is a value type: its methods
+// return the updated tracker. Create it with NewHealthTracker.
 //
-// The caller calls Asked when it starts a probe and Observe when one ends, and
-// may call Tick in between, to have a hang noticed while a probe is still out.
-// It says how long it may stay away (Asked) and must not be later than that by
-// more than Limits.Pause, nor later with its next probe than Next: otherwise it
-// is taken to have stood still. Verdict may be called at any time.
-type Track struct {
-	layer  Layer
-	limits Limits
+// The caller calls ProbeStarted when it starts a probe, and Observe when the probe ends. It may
+// call Tick in between, so that a hang is detected while a probe is in flight. The caller must call
+// again within the time that it passed to ProbeStarted, and must start the next probe within
+// NextInterval. If it is late by more than Limits.MaxObserverDelay, the tracker assumes that the
+// observer was paused. Evaluate may be called at any time.
+type HealthTracker struct {
+	probeKind ProbeKind
+	limits    Limits
 
-	state    cluster.HealthState
-	evidence string
-	latency  time.Duration
-	failures int // since the last answer
-	counted  int // of those, the ones that add up to down
-	answers  int // in a row since it was down, while it recovers
-	hung     bool
+	state           cluster.HealthState
+	evidence        string
+	latency         time.Duration
+	failures        int // since the last response
+	countedFailures int // the failures that count towards the state down
+	recoveries      int // consecutive responses while recovering from down
+	hung            bool
 
-	begun     bool            // seen is set
-	seen      cluster.Instant // the latest now
-	dueBack   cluster.Instant // when the observer should be seen again
-	resumedAt cluster.Instant // when it last came back from standing still
+	started    bool            // lastSeen is set
+	lastSeen   cluster.Instant // the latest time that the caller passed
+	nextCallBy cluster.Instant // when the observer is expected to call again
+	resumedAt  cluster.Instant // when the observer last resumed after a pause
 
-	// When probes were sent, to put results in order.
-	answerSent, failureSent cluster.Instant
+	// The send times of the latest probes, used to order their results.
+	successSentAt, failureSentAt cluster.Instant
 
-	// Since when; moved on when the observer stood still.
-	everAnswered                     bool
-	answeredAt, askedAt, failedSince cluster.Instant
-	unanswered                       bool // no question since askedAt has been answered
-	out                              int  // probes without a result
-	outAt                            cluster.Instant
+	// The following times are shifted forward by any pause of the observer.
+	everResponded                           bool
+	respondedAt, awaitingSince, failedSince cluster.Instant
+	awaiting                                bool // no probe has had a response since awaitingSince
+	inFlight                                int  // number of probes without a result
+	inFlightSince                           cluster.Instant
 }
 
-// New returns the track of a layer that nothing is known of. Limits must be
-// valid; zero ones are defaults.
-func New(layer Layer, limits Limits) Track {
-	return Track{layer: layer, limits: limits.withDefaults()}
+// NewHealthTracker returns a tracker in the unknown state. The limits must be valid; zero fields
+// get their defaults.
+func NewHealthTracker(layer ProbeKind, limits Limits) HealthTracker {
+	return HealthTracker{probeKind: layer, limits: limits.withDefaults()}
 }
 
-// Tick notes that the observer is awake at now.
-func (t Track) Tick(now cluster.Instant) Track { return t.advance(now) }
+// Tick records that the observer is running at now.
+func (t HealthTracker) Tick(now cluster.Instant) HealthTracker { return t.advance(now) }
 
-// Asked notes that a probe begins at now. The caller may not be back before
-// away has passed: the probe's deadline if it waits for that, 0 if it calls
-// Tick meanwhile.
-func (t Track) Asked(now cluster.Instant, away time.Duration) Track {
+// ProbeStarted records that a probe starts at now. away is how long the caller may take to call
+// again: the probe's timeout if it blocks, or 0 if it calls Tick meanwhile.
+func (t HealthTracker) ProbeStarted(now cluster.Instant, away time.Duration) HealthTracker {
 	t = t.advance(now)
-	if t.out == 0 {
-		t.outAt = t.seen
+	if t.inFlight == 0 {
+		t.inFlightSince = t.lastSeen
 	}
-	t.out++
-	t.dueBack = t.seen.Add(away)
-	return t.open(t.seen)
+	t.inFlight++
+	t.nextCallBy = t.lastSeen.Add(away)
+	return t.markAwaiting(t.lastSeen)
 }
 
-// Observe takes the result of a probe that ended at now.
-func (t Track) Observe(now cluster.Instant, r Result) Track {
-	t = t.move(now)
-	t.out, t.outAt = max(0, t.out-1), t.seen
+// Observe records the result of a probe that ended at now.
+func (t HealthTracker) Observe(now cluster.Instant, r ProbeResult) HealthTracker {
+	t = t.advanceClock(now)
+	t.inFlight, t.inFlightSince = max(0, t.inFlight-1), t.lastSeen
 	switch {
-	case r.Outcome == Answered:
-		return t.answer(r)
-	case t.everAnswered && r.Sent < t.answerSent:
-		return t // a later question has been answered already
-	case r.Outcome == NoAnswer && r.Sent < t.resumedAt:
-		// The deadline passed while this observer stood still; the answer may
-		// have been there in time.
-		t.unanswered = t.out > 0
+	case r.ProbeOutcome == Responded:
+		return t.recordSuccess(r)
+	case t.everResponded && r.Sent < t.successSentAt:
+		return t // a later probe has already succeeded
+	case r.ProbeOutcome == NoResponse && r.Sent < t.resumedAt:
+		// The probe timed out while this observer was paused, so the response may have arrived in
+		// time.
+		t.awaiting = t.inFlight > 0
 		return t
 	}
-	return t.failure(r)
+	return t.recordFailure(r)
 }
 
-func (t Track) answer(r Result) Track {
-	if t.failures > 0 && r.Sent < t.failureSent {
-		// Older than the last failure: it shows that the server lived then, not
-		// that it lives now.
-		t.answeredAt, t.everAnswered = max(t.answeredAt, min(r.Sent, t.seen)), true
+func (t HealthTracker) recordSuccess(r ProbeResult) HealthTracker {
+	if t.failures > 0 && r.Sent < t.failureSentAt {
+		// This probe was sent before the last failure. It shows that the server was alive then, but
+		// not that it is alive now.
+		t.respondedAt, t.everResponded = max(t.respondedAt, min(r.Sent, t.lastSeen)), true
 		return t
 	}
 
-	t.answerSent, t.answeredAt, t.everAnswered = max(t.answerSent, r.Sent), t.seen, true
+	t.successSentAt, t.respondedAt, t.everResponded = max(t.successSentAt, r.Sent), t.lastSeen, true
 	t.latency = r.Latency
-	t.failures, t.counted, t.hung = 0, 0, false
-	t.unanswered, t.askedAt = t.out > 0, t.seen
-	if t.state == cluster.HealthDown || t.answers > 0 {
-		t.answers++
-		if t.answers < t.limits.Recover {
+	t.failures, t.countedFailures, t.hung = 0, 0, false
+	t.awaiting, t.awaitingSince = t.inFlight > 0, t.lastSeen
+	if t.state == cluster.HealthDown || t.recoveries > 0 {
+		t.recoveries++
+		if t.recoveries < t.limits.RecoverAfter {
 			t.state = cluster.HealthSuspect
-			t.evidence = fmt.Sprintf("answers again, %d of %d times", t.answers, t.limits.Recover)
+			t.evidence = fmt.Sprintf("responds again, %d of %d times", t.recoveries, t.limits.RecoverAfter)
 			return t
 		}
 	}
 
-	t.state, t.evidence, t.answers = cluster.HealthUp, "", 0
+	t.state, t.evidence, t.recoveries = cluster.HealthUp, "", 0
 	return t
 }
 
-func (t Track) failure(r Result) Track {
+func (t HealthTracker) recordFailure(r ProbeResult) HealthTracker {
 	if t.failures == 0 {
-		t.failedSince = min(max(r.Sent, t.resumedAt), t.seen)
-		t.failureSent = r.Sent
+		t.failedSince = min(max(r.Sent, t.resumedAt), t.lastSeen)
+		t.failureSentAt = r.Sent
 	}
 	t.failures++
-	t.failureSent = max(t.failureSent, r.Sent)
+	t.failureSentAt = max(t.failureSentAt, r.Sent)
 	t.evidence = r.Error
-	if r.Outcome == Refused || t.layer.silenceTells() {
-		t.counted++
+	if r.ProbeOutcome == Refused || t.probeKind.countsTimeouts() {
+		t.countedFailures++
 	}
-	if r.Outcome == NoAnswer {
-		t = t.open(t.failedSince)
+	if r.ProbeOutcome == NoResponse {
+		t = t.markAwaiting(t.failedSince)
 	}
 	switch {
-	case t.answers > 0, t.counted >= t.limits.Failures:
+	case t.recoveries > 0, t.countedFailures >= t.limits.Failures:
 		t.state = cluster.HealthDown
 	case t.state != cluster.HealthDown:
 		t.state = cluster.HealthSuspect
 	}
 
-	t.answers = 0
-	if r.Outcome == NoAnswer && (t.failures > 1 || t.seen.Sub(t.askedAt) >= t.limits.Hang) {
-		return t.latch() // a single lost probe proves no hang, unless it lasted for all of it
+	t.recoveries = 0
+	if r.ProbeOutcome == NoResponse && (t.failures > 1 || t.lastSeen.Sub(t.awaitingSince) >= t.limits.HangTimeout) {
+		return t.markIfHung() // one lost probe proves no hang, unless it lasted the whole hang timeout
 	}
 	return t
 }
 
-// open notes that a question is open since then, if none was before.
-func (t Track) open(since cluster.Instant) Track {
-	if !t.unanswered {
-		t.unanswered, t.askedAt = true, since
+// markAwaiting records that a response is awaited since the given time, unless one was already
+// awaited.
+func (t HealthTracker) markAwaiting(since cluster.Instant) HealthTracker {
+	if !t.awaiting {
+		t.awaiting, t.awaitingSince = true, since
 	}
 	return t
 }
 
-// advance moves the track on to now, and notices a hang while a probe is out.
-// What is not being asked, or only just, shows none.
-func (t Track) advance(now cluster.Instant) Track {
-	t = t.move(now)
-	if t.slow() {
-		return t.latch()
+// advance moves the tracker to now, and detects a hang while a probe is in flight. It detects no
+// hang if no probe is in flight or the probe has only just started.
+func (t HealthTracker) advance(now cluster.Instant) HealthTracker {
+	t = t.advanceClock(now)
+	if t.isSlow() {
+		return t.markIfHung()
 	}
 	return t
 }
 
-// move moves the track on to now. If the observer was away for longer than it
-// should be, that time is taken out of all reckoning.
-func (t Track) move(now cluster.Instant) Track {
-	if !t.begun {
-		t.begun, t.seen = true, now
+// advanceClock moves the tracker to now. If the observer was paused for longer than allowed, that
+// time is excluded from all timeouts.
+func (t HealthTracker) advanceClock(now cluster.Instant) HealthTracker {
+	if !t.started {
+		t.started, t.lastSeen = true, now
 		return t
 	}
-	if now <= t.seen {
+	if now <= t.lastSeen {
 		return t
 	}
-	away, due := now.Sub(t.seen), max(t.dueBack, t.seen)
-	if t.out == 0 {
-		due = t.seen.Add(t.Next())
+	away, due := now.Sub(t.lastSeen), max(t.nextCallBy, t.lastSeen)
+	if t.inFlight == 0 {
+		due = t.lastSeen.Add(t.NextInterval())
 	}
-	if now.Sub(due) > t.limits.Pause {
+	if now.Sub(due) > t.limits.MaxObserverDelay {
 		t.resumedAt = now
-		t.answeredAt = t.answeredAt.Add(away)
-		t.askedAt = t.askedAt.Add(away)
-		t.outAt = t.outAt.Add(away)
+		t.respondedAt = t.respondedAt.Add(away)
+		t.awaitingSince = t.awaitingSince.Add(away)
+		t.inFlightSince = t.inFlightSince.Add(away)
 		t.failedSince = t.failedSince.Add(away)
 	}
 
-	t.seen = now
+	t.lastSeen = now
 	return t
 }
 
-// latch makes a hang lasting: one answer does not undo it.
-func (t Track) latch() Track {
-	if t.silence() >= t.limits.Hang {
-		t.state, t.answers, t.hung = cluster.HealthDown, 0, true
+// markIfHung sets the state to down once the hang timeout is reached. Recovery then needs the usual
+// number of consecutive responses.
+func (t HealthTracker) markIfHung() HealthTracker {
+	if t.unresponsiveFor() >= t.limits.HangTimeout {
+		t.state, t.recoveries, t.hung = cluster.HealthDown, 0, true
 		if t.failures == 0 {
-			t.evidence = fmt.Sprintf("no answer for %s", t.limits.Hang)
+			t.evidence = fmt.Sprintf("no response for %s", t.limits.HangTimeout)
 		}
 	}
 	return t
 }
 
-// silence is for how long nothing has been answered. It counts from the last
-// answer; but of the time before the first question that was not answered,
-// when nobody asked, at most a quarter of the hang limit counts.
-func (t Track) silence() time.Duration {
-	if !t.unanswered {
+// unresponsiveFor returns how long there has been no response, counted from the last one. Of the
+// idle time before the first failed probe, at most a quarter of the hang timeout counts.
+func (t HealthTracker) unresponsiveFor() time.Duration {
+	if !t.awaiting {
 		return 0
 	}
-	since := t.askedAt
-	if t.everAnswered {
-		since = max(t.answeredAt, since.Add(-t.limits.Hang/4))
+	since := t.awaitingSince
+	if t.everResponded {
+		since = max(t.respondedAt, since.Add(-t.limits.HangTimeout/4))
 	}
-	return t.seen.Sub(since)
+	return t.lastSeen.Sub(since)
 }
 
-// slow reports whether an answer has been awaited for suspiciously long.
-func (t Track) slow() bool { return t.out > 0 && t.seen.Sub(t.outAt) >= t.limits.Slow }
+// isSlow reports whether a probe has been in flight for at least Limits.SlowAfter.
+func (t HealthTracker) isSlow() bool {
+	return t.inFlight > 0 && t.lastSeen.Sub(t.inFlightSince) >= t.limits.SlowAfter
+}
 
-// Verdict returns the layer as it is judged at now. Its evidence stays the same
-// while the cause does.
-func (t Track) Verdict(now cluster.Instant) cluster.HealthResult {
+// Evaluate returns the state of the health check at now. The evidence text stays the same as long
+// as the cause does.
+func (t HealthTracker) Evaluate(now cluster.Instant) cluster.HealthResult {
 	t = t.advance(now)
 	v := cluster.HealthResult{State: t.state, Evidence: t.evidence, Micros: t.latency.Microseconds()}
-	if (v.State == cluster.HealthUp || v.State == cluster.HealthUnknown) && t.slow() {
+	if (v.State == cluster.HealthUp || v.State == cluster.HealthUnknown) && t.isSlow() {
 		v.State = cluster.HealthSuspect
-		v.Evidence = fmt.Sprintf("no answer for %s", t.limits.Slow)
+		v.Evidence = fmt.Sprintf("no response for %s", t.limits.SlowAfter)
 	}
 	return v
 }
 
-// Next returns how long after the beginning of the last probe the next one is
-// due.
-func (t Track) Next() time.Duration {
+// NextInterval returns the time from the start of the last probe to the start of the next one.
+func (t HealthTracker) NextInterval() time.Duration {
 	switch {
-	case t.failures >= 2 || t.state == cluster.HealthDown || t.answers > 0:
+	case t.failures >= 2 || t.state == cluster.HealthDown || t.recoveries > 0:
 		return t.limits.Critical
-	case t.failures == 1 || t.slow():
+	case t.failures == 1 || t.isSlow():
 		return t.limits.Suspect
 	}
 	return t.limits.Normal

@@ -6,32 +6,31 @@ import (
 	"time"
 )
 
-// Limits are the numbers that a layer is judged by. The zero value of each
-// field means its default.
+// Limits holds the intervals and thresholds of a health check. A zero field means its default.
 type Limits struct {
-	// Normal, Suspect and Critical are the time from one probe to the next:
-	// while all is well (1s), after the first failure (250ms), and after the
-	// second, while down and while recovering (100ms).
+	// Normal, Suspect and Critical are the probe intervals. Normal applies while the check passes
+	// (default 1s), and Suspect after the first failure (250ms). Critical applies after the second
+	// failure, while down and while recovering (100ms).
 	Normal, Suspect, Critical time.Duration
-	// Failures in a row make the layer down (3). Of a server or the user's
-	// statement, only refusals count; silence is judged by Hang.
+	// Failures is the number of consecutive failures that set the state to down (default 3). For
+	// server and user-defined checks only refusals count; HangTimeout applies to timeouts.
 	Failures int
-	// Recover is how many answers in a row make a layer up that was down (2).
-	// One failure among them makes it down again.
-	Recover int
-	// Hang is how long an open question may keep the server silent, counted
-	// from its last answer, before the layer is down (3s).
-	Hang time.Duration
-	// Slow is how long an answer may be awaited before the layer is suspect
-	// (the lesser of Suspect and Hang).
-	Slow time.Duration
-	// Pause is how late the observer's own loop may be (a quarter of Hang). If
-	// it was away for longer, it stood still itself, and that time is no
-	// evidence.
-	Pause time.Duration
+	// RecoverAfter is the number of consecutive responses that change the state from down to up
+	// (default 2). One failure among them sets it to down again.
+	RecoverAfter int
+	// HangTimeout is how long a probed server may not respond, counted from its last response,
+	// before the state is down (default 3s).
+	HangTimeout time.Duration
+	// SlowAfter is how long a probe may be in flight before the state is suspect. The default is
+	// the smaller of Suspect and HangTimeout.
+	SlowAfter time.Duration
+	// MaxObserverDelay is how late the observer's own loop may be. The default is a quarter of
+	// HangTimeout. A longer delay counts as a pause of the observer, and is not evidence against
+	// the server.
+	MaxObserverDelay time.Duration
 }
 
-// The defaults that do not follow from others.
+// The defaults that are not derived from other limits.
 const (
 	defaultNormal   = time.Second
 	defaultSuspect  = 250 * time.Millisecond
@@ -42,44 +41,44 @@ const (
 )
 
 func (l Limits) withDefaults() Limits {
-	orElse(&l.Normal, defaultNormal)
-	orElse(&l.Suspect, min(l.Normal, defaultSuspect))
-	orElse(&l.Critical, min(l.Suspect, defaultCritical))
-	orElse(&l.Hang, defaultHang)
-	orElse(&l.Slow, min(l.Suspect, l.Hang))
-	orElse(&l.Pause, l.Hang/4)
-	orElse(&l.Failures, defaultFailures)
-	orElse(&l.Recover, defaultRecover)
+	setDefault(&l.Normal, defaultNormal)
+	setDefault(&l.Suspect, min(l.Normal, defaultSuspect))
+	setDefault(&l.Critical, min(l.Suspect, defaultCritical))
+	setDefault(&l.HangTimeout, defaultHang)
+	setDefault(&l.SlowAfter, min(l.Suspect, l.HangTimeout))
+	setDefault(&l.MaxObserverDelay, l.HangTimeout/4)
+	setDefault(&l.Failures, defaultFailures)
+	setDefault(&l.RecoverAfter, defaultRecover)
 	return l
 }
 
-func orElse[T time.Duration | int](v *T, otherwise T) {
+func setDefault[T time.Duration | int](v *T, otherwise T) {
 	if *v == 0 {
 		*v = otherwise
 	}
 }
 
-// Validate reports everything that is wrong, with the name of each field and
-// what would be right. Zero fields are judged by their defaults.
+// Validate returns an error that names every invalid field and its valid range. Zero fields are
+// validated with their defaults.
 func (l Limits) Validate() error {
 	var errs []error
-	wrong := func(bad bool, format string, args ...any) {
+	check := func(bad bool, format string, args ...any) {
 		if bad {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
 
 	l = l.withDefaults()
-	wrong(l.Normal < 0, "normal: %s is less than nothing", l.Normal)
-	wrong(l.Suspect < 0, "suspect: %s is less than nothing", l.Suspect)
-	wrong(l.Critical < 0, "critical: %s is less than nothing", l.Critical)
-	wrong(l.Suspect > l.Normal, "suspect: %s must be at most normal, %s: a suspect is looked at more often", l.Suspect,
+	check(l.Normal < 0, "normal: %s must not be negative", l.Normal)
+	check(l.Suspect < 0, "suspect: %s must not be negative", l.Suspect)
+	check(l.Critical < 0, "critical: %s must not be negative", l.Critical)
+	check(l.Suspect > l.Normal, "suspect: %s must be at most normal, %s: a suspect node is probed more often", l.Suspect,
 		l.Normal)
-	wrong(l.Critical > l.Suspect, "critical: %s must be at most suspect, %s", l.Critical, l.Suspect)
-	wrong(l.Failures < 2, "failures: %d must be at least 2: a single lost probe proves nothing", l.Failures)
-	wrong(l.Recover < 1, "recover: %d must be at least 1", l.Recover)
-	wrong(l.Hang < 0, "hang: %s is less than nothing", l.Hang)
-	wrong(l.Slow < 0 || l.Slow > l.Hang, "slow: %s must be from 0s to hang, %s", l.Slow, l.Hang)
-	wrong(l.Pause < 0 || l.Pause > l.Hang, "pause: %s must be from 0s to hang, %s", l.Pause, l.Hang)
+	check(l.Critical > l.Suspect, "critical: %s must be at most suspect, %s", l.Critical, l.Suspect)
+	check(l.Failures < 2, "failures: %d must be at least 2: a single lost probe proves nothing", l.Failures)
+	check(l.RecoverAfter < 1, "recover: %d must be at least 1", l.RecoverAfter)
+	check(l.HangTimeout < 0, "hang: %s must not be negative", l.HangTimeout)
+	check(l.SlowAfter < 0 || l.SlowAfter > l.HangTimeout, "slow: %s must be from 0s to hang, %s", l.SlowAfter, l.HangTimeout)
+	check(l.MaxObserverDelay < 0 || l.MaxObserverDelay > l.HangTimeout, "pause: %s must be from 0s to hang, %s", l.MaxObserverDelay, l.HangTimeout)
 	return errors.Join(errs...)
 }

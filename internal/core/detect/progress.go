@@ -7,64 +7,66 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Task is what a thread of the server does that commits or a fence can wait for.
+// Task is work of a server thread that can delay commits or a fence.
 type Task uint8
 
-// The tasks. Threads without one, such as those of queries and of background flushing, are never
-// evidence of progress: they also run in a server whose commits are deadlocked.
+// The tasks. Threads without a task, such as query threads and background flushing, are never
+// evidence of progress, because they also run in a server whose commits are deadlocked.
 const (
 	NoTask     Task = iota
-	SyncLog         // it waits in fsync of a binary log
+	SyncLog         // the thread waits in fsync of a binary log
 	WriteLog        // it waits in another write to a binary log or the redo log
 	RemoveFile      // it waits while the kernel removes or truncates a file
 	RunCommit       // its session commits, or removes a table or logs
 	EndSession      // its session was killed and has not ended yet
 )
 
-// Thread is one sample of a thread.
-type Thread struct {
+// ThreadSample is one sample of a server thread.
+type ThreadSample struct {
 	Task     Task
 	Blocked  bool // in an uninterruptible wait, as for a disk
 	Runnable bool
 	CPU      time.Duration
 	Sleeps   uint64 // voluntary context switches
-	// DiskWritten counts the bytes that the disk it waits for has written or discarded; 0: unknown.
+	// DiskWritten counts the bytes written or discarded by the disk that the thread waits for. It
+	// is 0 if unknown.
 	DiskWritten uint64
 }
 
-// Engine is one sample of InnoDB's counters.
-type Engine struct {
-	At        cluster.Instant   // 0: there is no sample
-	Rows      map[string]uint64 // changed by each of the largest open transactions
+// InnoDBSample is one sample of InnoDB's counters.
+type InnoDBSample struct {
+	At        cluster.Instant   // 0 if there is no sample
+	Rows      map[string]uint64 // rows changed by each of the largest open transactions
 	RedoFull  bool              // writers may have to wait for a checkpoint
 	Flushed   uint64            // grows when pages are written
 	FreeWaits uint64            // waits for a free page in the buffer pool
 }
 
-// Sample is what a server was doing at one time.
-type Sample struct {
+// ActivitySample describes the activity of a server at one time.
+type ActivitySample struct {
 	At cluster.Instant
-	// LogWritten and LogSent compare the binary logs with the previous sample. LogSent is set
-	// only while commits wait for an acknowledgement.
+	// LogWritten and LogSent are true if the binary log was written or sent since the previous
+	// sample. LogSent is set only while commits wait for an acknowledgement.
 	LogWritten, LogSent bool
-	// ServesOthers says that the server answers clients while the agent's SELECT 1 is queued.
+	// ServesOthers is true if the server responds to clients while the agent's SELECT 1 is queued.
 	ServesOthers bool
-	Threads      map[int]Thread
-	Engine       Engine
+	Threads      map[int]ThreadSample
+	InnoDBSample InnoDBSample
 }
 
-// Evidence is the newest sign of progress of one kind. The zero value is none.
-type Evidence struct {
+// ProgressEvidence is the latest evidence of one kind of progress. The zero value means no
+// evidence.
+type ProgressEvidence struct {
 	At   cluster.Instant
 	What string
 }
 
-// Within reports whether the evidence is younger than the limit.
-func (e Evidence) Within(now cluster.Instant, limit time.Duration) bool {
+// IsYoungerThan reports whether there is evidence that is younger than limit.
+func (e ProgressEvidence) IsYoungerThan(now cluster.Instant, limit time.Duration) bool {
 	return e.At != 0 && now.Sub(e.At) < limit
 }
 
-func newest(all ...Evidence) (e Evidence) {
+func newestEvidence(all ...ProgressEvidence) (e ProgressEvidence) {
 	for _, other := range all {
 		if other.At > e.At {
 			e = other
@@ -74,29 +76,34 @@ func newest(all ...Evidence) (e Evidence) {
 }
 
 const (
-	// activityHangs is for how many times timing.hang activity excuses commits that show no other
-	// progress. Activity, such as CPU time, has no counter that must end: it could be an endless loop.
-	activityHangs = 20
-	// cleanupLimit is the same limit for a fence. It is longer, because no client waits for it.
+	// maxActivityHangFactor limits how long mere activity counts as progress of commits, as a
+	// multiple of timing.hang. Activity such as CPU time does not prove that the work will end: it
+	// could be an endless loop.
+	maxActivityHangFactor = 20
+	// cleanupLimit is the corresponding limit during a fence. It is longer, because no client waits
+	// for it.
 	cleanupLimit = 30 * time.Minute
-	// minimumCPU is more than a thread that waits for a lock uses between two samples.
+	// minimumCPU is the CPU time between two samples that counts as work. A thread that waits for a
+	// lock uses less.
 	minimumCPU = 15 * time.Millisecond
-	// minimumDiskRate, in bytes a second, is what a disk must write to count as busy, not hung.
+	// minimumDiskRate is the write rate, in bytes per second, at which a disk counts as busy
+	// instead of hung.
 	minimumDiskRate = 1 << 20
 )
 
-// Progress distinguishes a busy server from a hung one, by the samples of one period in which the
-// agent waits for it. It is a value: Observe returns the next one. The zero value has seen nothing.
-type Progress struct {
+// ProgressTracker distinguishes a busy server from a hung one, using the samples taken while the
+// agent waits for the server. It is a value type: Observe returns the updated tracker. The zero
+// value is ready to use.
+type ProgressTracker struct {
 	began cluster.Instant
-	last  Sample
+	last  ActivitySample
 
-	logged, synced, sent, undone Evidence // finite work
-	active, cleaning             Evidence // activity
+	logged, synced, sent, undone ProgressEvidence // work that is certain to end
+	active, cleaning             ProgressEvidence // activity that could be endless
 }
 
-// Observe takes in a sample.
-func (p Progress) Observe(s Sample, hang time.Duration) Progress {
+// Observe returns the tracker after one more sample.
+func (p ProgressTracker) Observe(s ActivitySample, hang time.Duration) ProgressTracker {
 	last := p.last
 	p.last = s
 	if p.began == 0 {
@@ -104,21 +111,21 @@ func (p Progress) Observe(s Sample, hang time.Duration) Progress {
 		return p
 	}
 	if s.LogWritten {
-		p.logged = Evidence{s.At, "writing the binary log"}
+		p.logged = ProgressEvidence{s.At, "writing the binary log"}
 	}
 	if s.LogSent {
-		p.sent = Evidence{s.At, "sending the binary log to a replica"}
+		p.sent = ProgressEvidence{s.At, "sending the binary log to a replica"}
 	}
 
 	var activity, cleanup string
 	if s.ServesOthers {
 		activity = "answering other clients"
 	}
-	if last.Engine.At != 0 && s.Engine.At > last.Engine.At {
-		if s.Engine.hasUndoneSince(last.Engine) {
-			p.undone = Evidence{s.At, "rolling back a transaction"}
+	if last.InnoDBSample.At != 0 && s.InnoDBSample.At > last.InnoDBSample.At {
+		if s.InnoDBSample.hasUndoneSince(last.InnoDBSample) {
+			p.undone = ProgressEvidence{s.At, "rolling back a transaction"}
 		}
-		if s.Engine.hasMadeRoomSince(last.Engine) {
+		if s.InnoDBSample.hasMadeRoomSince(last.InnoDBSample) {
 			activity = "flushing pages to make room for writes"
 		}
 	}
@@ -127,7 +134,7 @@ func (p Progress) Observe(s Sample, hang time.Duration) Progress {
 		case !exists:
 		case was.Task == SyncLog && is.Sleeps > was.Sleeps:
 			// Only a completed request wakes a thread in fsync.
-			p.synced = Evidence{s.At, "syncing the binary log"}
+			p.synced = ProgressEvidence{s.At, "syncing the binary log"}
 		case was.Task == EndSession:
 			cleanup = cmp.Or(is.activitySince(was, s.At.Sub(last.At)), cleanup)
 		default:
@@ -136,16 +143,16 @@ func (p Progress) Observe(s Sample, hang time.Duration) Progress {
 	}
 
 	unproven := s.At.Sub(max(p.began, p.logged.At, p.synced.At, p.undone.At))
-	if activity != "" && unproven <= activityHangs*hang {
-		p.active = Evidence{s.At, activity}
+	if activity != "" && unproven <= maxActivityHangFactor*hang {
+		p.active = ProgressEvidence{s.At, activity}
 	}
 	if cleanup != "" && unproven <= cleanupLimit {
-		p.cleaning = Evidence{s.At, cleanup}
+		p.cleaning = ProgressEvidence{s.At, cleanup}
 	}
 	return p
 }
 
-func (e Engine) hasUndoneSince(before Engine) bool {
+func (e InnoDBSample) hasUndoneSince(before InnoDBSample) bool {
 	for id, rows := range e.Rows {
 		if rows < before.Rows[id] {
 			return true
@@ -154,12 +161,13 @@ func (e Engine) hasUndoneSince(before Engine) bool {
 	return false
 }
 
-func (e Engine) hasMadeRoomSince(before Engine) bool {
+func (e InnoDBSample) hasMadeRoomSince(before InnoDBSample) bool {
 	return e.Flushed > before.Flushed && (e.RedoFull || e.FreeWaits > before.FreeWaits)
 }
 
-// activitySince describes how a thread has worked on its task since an earlier sample; empty if it has not.
-func (t Thread) activitySince(was Thread, elapsed time.Duration) string {
+// activitySince describes the work that a thread has done on its task since an earlier sample. It
+// returns "" if there was none.
+func (t ThreadSample) activitySince(was ThreadSample, elapsed time.Duration) string {
 	if t.Task == NoTask || was.Task == NoTask {
 		return ""
 	}
@@ -182,15 +190,24 @@ func (t Thread) activitySince(was Thread, elapsed time.Duration) string {
 	return "running a commit or DDL statement"
 }
 
-// OfCommits returns the progress that excuses a write which does not complete.
-func (p Progress) OfCommits() Evidence { return newest(p.logged, p.synced, p.active) }
+// CommitEvidence returns the latest progress that explains a write which does not complete.
+func (p ProgressTracker) CommitEvidence() ProgressEvidence {
+	return newestEvidence(p.logged, p.synced, p.active)
+}
 
-// OfServer returns the progress that excuses a status query which is not answered. That query
-// can queue behind a commit that waits for its acknowledgement.
-func (p Progress) OfServer() Evidence { return newest(p.OfCommits(), p.sent) }
+// ServerEvidence returns the latest progress that explains a status query without a response. That
+// query can be queued behind a commit that waits for its acknowledgement.
+func (p ProgressTracker) ServerEvidence() ProgressEvidence {
+	return newestEvidence(p.CommitEvidence(), p.sent)
+}
 
-// OfFence returns the progress that excuses a server which does not turn read-only.
-func (p Progress) OfFence() Evidence { return newest(p.OfCommits(), p.undone, p.cleaning) }
+// FenceEvidence returns the latest progress that explains why a server has not become read-only.
+func (p ProgressTracker) FenceEvidence() ProgressEvidence {
+	return newestEvidence(p.CommitEvidence(), p.undone, p.cleaning)
+}
 
-// OfPromotion returns a candidate's progress besides applying: it uses no CPU, or changes no position.
-func (p Progress) OfPromotion() Evidence { return newest(p.synced, p.undone, p.active) }
+// PromotionEvidence returns the latest progress of a candidate other than applying transactions.
+// Such work uses no CPU, or does not change the GTID position.
+func (p ProgressTracker) PromotionEvidence() ProgressEvidence {
+	return newestEvidence(p.synced, p.undone, p.active)
+}

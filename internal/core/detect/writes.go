@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Disk is what the kernel says of the file system that a server writes to.
+// Disk is the state of the file system that a server writes to.
 type Disk struct {
 	Dir        string
 	Free, Size uint64 // bytes
@@ -16,176 +16,182 @@ type Disk struct {
 }
 
 const (
-	// fullBelow is how little room counts as none: a server writes in larger
-	// pieces than a file system allots.
-	fullBelow = 1 << 20
-	// startAbove is how much room a server needs to start. One that starts on a
-	// full disk begins a new binary log and waits; killed there, it has lost what
-	// tells it which transactions to keep (MariaDB 10.11, tried).
-	startAbove = 16 << 20
+	// minFreeToWrite is the free space below which a disk counts as full. A server writes in larger
+	// units than the file system allocates.
+	minFreeToWrite = 1 << 20
+	// minFreeToStart is the free space that a server needs to start. A server that starts on a full
+	// disk opens a new binary log and waits. If it is killed then, it loses the information about
+	// which transactions to keep (observed with MariaDB 10.11).
+	minFreeToStart = 16 << 20
 )
 
-// Wrong says why a server cannot write to the disk; empty if it can, or if
-// nothing is known of the disk.
-func (d Disk) Wrong() string { return d.lacks(fullBelow) }
+// WriteProblem returns why a server cannot write to the disk. It returns "" if it can, or if the
+// disk's state is unknown.
+func (d Disk) WriteProblem() string { return d.describeProblem(minFreeToWrite) }
 
-// Unfit says why no server is to be started on the disk; empty if one may.
-func (d Disk) Unfit() string { return d.lacks(startAbove) }
+// StartProblem returns why a server must not be started on the disk, or "" if it may.
+func (d Disk) StartProblem() string { return d.describeProblem(minFreeToStart) }
 
-func (d Disk) lacks(room uint64) string {
+func (d Disk) describeProblem(room uint64) string {
 	switch {
 	case d.Dir == "":
 		return ""
 	case d.ReadOnly:
 		return "the file system of " + d.Dir + " is read-only"
 	case d.Free < min(room, d.Size/20+1):
-		return "no room is left on the file system of " + d.Dir
+		return "no space is left on the file system of " + d.Dir
 	}
 	return ""
 }
 
-// WriteEnd is how one attempt to write on the primary ended.
-type WriteEnd uint8
+// WriteOutcome classifies the result of one write probe on the primary.
+type WriteOutcome uint8
 
-// The ends of a write.
+// The outcomes of a write probe.
 const (
-	// WriteSilent: nothing came back by the deadline.
-	WriteSilent WriteEnd = iota
+	// WriteTimedOut means that there was no response before the deadline.
+	WriteTimedOut WriteOutcome = iota
 	WriteDone
-	// WriteAnswered: the server refused as it was told to. It works.
-	WriteAnswered
-	// WriteLocked: somebody holds a lock that the write would have to wait for.
+	// WriteExpectedError means that the server rejected the write as it was configured to. The
+	// server works.
+	WriteExpectedError
+	// WriteLocked means that another session holds a lock that the write would have to wait for.
 	WriteLocked
-	// WriteNoSlot: no connection was left for the probe. It is no word about
-	// writing.
-	WriteNoSlot
-	// WriteRefused: the server answered, and turned away who asked or what he asked
-	// for. It would do so on every host, as accounts and tables are replicated.
+	// WriteNoConnection means that no connection was available for the probe. It is no evidence
+	// about writes.
+	WriteNoConnection
+	// WriteRefused means that the server responded but refused the account or the statement. That
+	// would happen on every host, because accounts and tables are replicated.
 	WriteRefused
-	// WriteNoRoom and WriteNoDisk: the server's own words for a full disk, and
-	// for one that takes no writes.
-	WriteNoRoom
-	WriteNoDisk
-	// WriteFailed: another error.
+	// WriteDiskFull and WriteDiskReadOnly mean that the server itself reported a full or read-only
+	// disk.
+	WriteDiskFull
+	WriteDiskReadOnly
+	// WriteFailed means any other error.
 	WriteFailed
-	// WriteWaits: the server works, and the commit waits for a replica's
-	// acknowledgement, as those of clients do.
-	WriteWaits
+	// WriteAwaitsAck means that the server works, and the commit waits for a replica's
+	// acknowledgement, as clients' commits do.
+	WriteAwaitsAck
 )
 
-// Write is one attempt with what the host looked like when it had ended.
-type Write struct {
-	Asked, Ended cluster.Instant
-	How          WriteEnd
-	Words        string // the server's, or where the write is stuck; for people
-	Disk         Disk   // zero: not looked at
-	Waiting      []int  // the server's threads that wait for a disk
+// WriteAttempt is the result of one write probe, with the state of the host when it ended.
+type WriteAttempt struct {
+	StartedAt, EndedAt cluster.Instant
+	Outcome            WriteOutcome
+	Message            string // the server's error, or where the write is stuck; for operators
+	Disk               Disk   // zero if not checked
+	BlockedThreads     []int  // the server's threads that wait for a disk
 }
 
-// Writes judges attempts to write, one after the other. It is a value: Observe
-// returns the next one. The zero value has seen nothing.
-type Writes struct {
-	// Worked: one has succeeded in this term.
-	Worked bool
+// WriteTracker evaluates a series of write probes. It is a value type: Observe returns the updated
+// tracker. The zero value is ready to use.
+type WriteTracker struct {
+	// HasSucceeded is true if a write probe has succeeded in this epoch.
+	HasSucceeded bool
 
-	since   cluster.Instant // of the first failure of a row; 0: the last was none
-	last    Write
-	waiting []int // threads that waited for a disk at every failure of the row
-	// locked is since when nothing but locks were met; 0: the last was none.
-	locked cluster.Instant
-	// refused is what the server said if it refused the last attempt.
-	refused string
+	failingSince cluster.Instant // start of the current run of failures; 0 if the last probe did not fail
+	last         WriteAttempt
+	waiting      []int // threads that waited for a disk at every failure of the run
+	// lockedSince is the time since which every probe has met a lock, or 0.
+	lockedSince cluster.Instant
+	// refusal is the server's message if it refused the last probe.
+	refusal string
 }
 
-// Observe takes in an attempt. A failure counts from when it was asked for. A
-// lock is no failure, unless the disk is one that nobody could write to: then
-// it is held by somebody who waits for the disk, or hides that it is dead.
-func (w Writes) Observe(a Write) Writes {
-	if a.How != WriteLocked {
-		w.locked = 0
-	} else if w.locked == 0 {
-		w.locked = a.Asked
+// Observe returns the tracker after one more probe. A failure counts from the start of its probe. A
+// lock is not a failure unless the disk is full or read-only. In that case the lock holder is
+// waiting for the disk, or the lock hides the disk's failure.
+func (w WriteTracker) Observe(a WriteAttempt) WriteTracker {
+	if a.Outcome != WriteLocked {
+		w.lockedSince = 0
+	} else if w.lockedSince == 0 {
+		w.lockedSince = a.StartedAt
 	}
 
-	w.refused = ""
+	w.refusal = ""
 	switch {
-	case a.How == WriteRefused:
-		return Writes{Worked: w.Worked, refused: a.Words}
-	case a.How == WriteNoSlot:
+	case a.Outcome == WriteRefused:
+		return WriteTracker{HasSucceeded: w.HasSucceeded, refusal: a.Message}
+	case a.Outcome == WriteNoConnection:
 		return w
-	case a.How == WriteDone, a.How == WriteAnswered, a.How == WriteWaits, a.How == WriteLocked && a.Disk.Wrong() == "":
-		return Writes{Worked: w.Worked || a.How == WriteDone, locked: w.locked}
-	case w.since == 0:
-		w.since, w.waiting = a.Asked, a.Waiting
+	case a.Outcome == WriteDone, a.Outcome == WriteExpectedError, a.Outcome == WriteAwaitsAck, a.Outcome == WriteLocked && a.Disk.WriteProblem() == "":
+		return WriteTracker{HasSucceeded: w.HasSucceeded || a.Outcome == WriteDone, lockedSince: w.lockedSince}
+	case w.failingSince == 0:
+		w.failingSince, w.waiting = a.StartedAt, a.BlockedThreads
 	default:
-		w.waiting = slices.DeleteFunc(slices.Clone(w.waiting), func(t int) bool { return !slices.Contains(a.Waiting, t) })
+		w.waiting = slices.DeleteFunc(slices.Clone(w.waiting), func(t int) bool { return !slices.Contains(a.BlockedThreads, t) })
 	}
 
 	w.last = a
 	return w
 }
 
-// Progressed takes in that the server made progress at a time. If the last attempt went
-// unanswered, it has queued behind that work, and the failures count only from then.
-func (w Writes) Progressed(at cluster.Instant) Writes {
-	if w.Silent() {
-		w.since = max(w.since, at)
+// WithProgress records that the server made progress at the given time. If the last probe timed
+// out, it was queued behind that work, so the failures count only from then.
+func (w WriteTracker) WithProgress(at cluster.Instant) WriteTracker {
+	if w.LastTimedOut() {
+		w.failingSince = max(w.failingSince, at)
 	}
 	return w
 }
 
-// Failing reports that the last attempt failed, and what it said.
-func (w Writes) Failing() (words string, failing bool) { return w.last.Words, w.since != 0 }
+// LastFailure returns the message of the last failed probe, and whether writes are still failing.
+func (w WriteTracker) LastFailure() (message string, failing bool) {
+	return w.last.Message, w.failingSince != 0
+}
 
-// Refused is what the server said if it refused the last attempt; else nothing.
-func (w Writes) Refused() string { return w.refused }
+// LastRefusal returns the server's message if it refused the last probe, and otherwise "".
+func (w WriteTracker) LastRefusal() string { return w.refusal }
 
-// Silent reports that the last attempt failed because nothing came back: a
-// statement that has to wait for commits would not come back either.
-func (w Writes) Silent() bool { return w.since != 0 && w.last.How == WriteSilent }
+// LastTimedOut reports whether the last probe failed without any response. Any statement that has
+// to wait for commits would then hang too.
+func (w WriteTracker) LastTimedOut() bool {
+	return w.failingSince != 0 && w.last.Outcome == WriteTimedOut
+}
 
-// Left is how long an attempt at now may take until writes have failed for the
-// limit: all of it if none has failed, never nothing.
-func (w Writes) Left(now cluster.Instant, limit time.Duration) time.Duration {
-	if w.since == 0 {
+// NextTimeout returns the timeout for a probe that starts at now: the time until writes will have
+// failed for limit. It is the whole limit if no probe has failed, and never less than a fifth of
+// it.
+func (w WriteTracker) NextTimeout(now cluster.Instant, limit time.Duration) time.Duration {
+	if w.failingSince == 0 {
 		return limit
 	}
-	return min(limit, max(w.since.Add(limit).Sub(now), limit/5))
+	return min(limit, max(w.failingSince.Add(limit).Sub(now), limit/5))
 }
 
-// Stuck says why no write has come back for the limit; Reason is Nothing if
-// that is not so.
-func (w Writes) Stuck(limit time.Duration) (cluster.Reason, string) {
-	if w.since == 0 || w.last.Ended.Sub(w.since) < limit {
+// FailureReason returns the reason and detail if writes have failed for at least limit. Otherwise
+// the reason is cluster.NoReason.
+func (w WriteTracker) FailureReason(limit time.Duration) (cluster.Reason, string) {
+	if w.failingSince == 0 || w.last.EndedAt.Sub(w.failingSince) < limit {
 		return cluster.NoReason, ""
 	}
-	wrong := w.last.Disk.Wrong()
+	wrong := w.last.Disk.WriteProblem()
 	switch {
-	case w.last.Disk.ReadOnly || w.last.How == WriteNoDisk:
-		return cluster.PrimaryDiskReadOnly, w.with(wrong)
-	case wrong != "" || w.last.How == WriteNoRoom:
-		return cluster.PrimaryDiskFull, w.with(wrong)
-	case w.last.How == WriteSilent && len(w.waiting) > 0:
-		return cluster.PrimaryDiskStuck, w.with(fmt.Sprintf(
-			"%d threads of the server have been waiting for a disk all the time", len(w.waiting)))
+	case w.last.Disk.ReadOnly || w.last.Outcome == WriteDiskReadOnly:
+		return cluster.PrimaryDiskReadOnly, w.messageWith(wrong)
+	case wrong != "" || w.last.Outcome == WriteDiskFull:
+		return cluster.PrimaryDiskFull, w.messageWith(wrong)
+	case w.last.Outcome == WriteTimedOut && len(w.waiting) > 0:
+		return cluster.PrimaryDiskStuck, w.messageWith(fmt.Sprintf(
+			"%d threads of the server have been waiting for a disk during every failed write", len(w.waiting)))
 	}
-	return cluster.PrimaryCannotWrite, w.last.Words
+	return cluster.PrimaryCannotWrite, w.last.Message
 }
 
-func (w Writes) with(evidence string) string {
+func (w WriteTracker) messageWith(evidence string) string {
 	switch {
 	case evidence == "":
-		return w.last.Words
-	case w.last.Words == "":
+		return w.last.Message
+	case w.last.Message == "":
 		return evidence
 	}
-	return w.last.Words + "; " + evidence
+	return w.last.Message + "; " + evidence
 }
 
-// LockedFor is for how long every attempt met a lock, seen at now.
-func (w Writes) LockedFor(now cluster.Instant) time.Duration {
-	if w.locked == 0 {
+// LockedFor returns how long every probe has met a lock, as of now.
+func (w WriteTracker) LockedFor(now cluster.Instant) time.Duration {
+	if w.lockedSince == 0 {
 		return 0
 	}
-	return now.Sub(w.locked)
+	return now.Sub(w.lockedSince)
 }

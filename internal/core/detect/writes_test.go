@@ -8,11 +8,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestAWriteThatFailsForTheLimitIsStuck(t *testing.T) {
+func TestWriteTracker_FailureReason(t *testing.T) {
 	const limit = time.Second
-	at := func(ms int, how WriteEnd, change ...func(*Write)) Write {
+	at := func(ms int, how WriteOutcome, change ...func(*WriteAttempt)) WriteAttempt {
 		asked := cluster.Instant(time.Duration(ms) * time.Millisecond)
-		w := Write{Asked: asked, Ended: asked.Add(100 * time.Millisecond), How: how, Words: "words",
+		w := WriteAttempt{StartedAt: asked, EndedAt: asked.Add(100 * time.Millisecond), Outcome: how, Message: "words",
 			Disk: Disk{Dir: "/d", Free: 1 << 30, Size: 1 << 31}}
 		for _, c := range change {
 			c(&w)
@@ -20,123 +20,123 @@ func TestAWriteThatFailsForTheLimitIsStuck(t *testing.T) {
 		return w
 	}
 
-	full := func(w *Write) { w.Disk.Free = 4096 }
-	readOnly := func(w *Write) { w.Disk.ReadOnly = true }
-	unseen := func(w *Write) { w.Disk = Disk{} }
-	waits := func(threads ...int) func(*Write) { return func(w *Write) { w.Waiting = threads } }
+	full := func(w *WriteAttempt) { w.Disk.Free = 4096 }
+	readOnly := func(w *WriteAttempt) { w.Disk.ReadOnly = true }
+	unseen := func(w *WriteAttempt) { w.Disk = Disk{} }
+	waits := func(threads ...int) func(*WriteAttempt) { return func(w *WriteAttempt) { w.BlockedThreads = threads } }
 	for name, tt := range map[string]struct {
-		writes []Write
+		writes []WriteAttempt
 		want   cluster.Reason
 		says   string
 	}{
-		"it works": {[]Write{at(1, WriteDone)}, cluster.NoReason, ""},
-		"it fails, not for long yet": {
-			[]Write{at(1, WriteDone), at(1000, WriteSilent), at(1500, WriteSilent)}, cluster.NoReason, ""},
-		"it has failed for the limit since asked": {[]Write{at(1, WriteDone), at(1000, WriteSilent), at(1900, WriteSilent)},
+		"writes succeed": {[]WriteAttempt{at(1, WriteDone)}, cluster.NoReason, ""},
+		"failing for less than the limit": {
+			[]WriteAttempt{at(1, WriteDone), at(1000, WriteTimedOut), at(1500, WriteTimedOut)}, cluster.NoReason, ""},
+		"failing for the limit since the first probe started": {[]WriteAttempt{at(1, WriteDone), at(1000, WriteTimedOut), at(1900, WriteTimedOut)},
 			cluster.PrimaryCannotWrite, "words"},
-		"it worked in between": {
-			[]Write{at(1, WriteSilent), at(900, WriteDone), at(1000, WriteSilent), at(1800, WriteSilent)}, cluster.NoReason, ""},
-		"waiting for an acknowledgement is no fail": {
-			[]Write{at(1, WriteSilent), at(900, WriteWaits), at(1200, WriteSilent)}, cluster.NoReason, ""},
+		"a success resets the failures": {
+			[]WriteAttempt{at(1, WriteTimedOut), at(900, WriteDone), at(1000, WriteTimedOut), at(1800, WriteTimedOut)}, cluster.NoReason, ""},
+		"waiting for an acknowledgement is not a failure": {
+			[]WriteAttempt{at(1, WriteTimedOut), at(900, WriteAwaitsAck), at(1200, WriteTimedOut)}, cluster.NoReason, ""},
 		"a backup holds its lock for long": {
-			[]Write{at(1, WriteLocked), at(5000, WriteLocked), at(50000, WriteLocked)}, cluster.NoReason, ""},
-		"a lock does not excuse a full disk": {[]Write{at(1, WriteLocked, full), at(5000, WriteLocked, full)},
-			cluster.PrimaryDiskFull, "no room is left"},
-		"a lock does not excuse a dead disk": {[]Write{at(1, WriteLocked, readOnly), at(5000, WriteLocked, readOnly)},
+			[]WriteAttempt{at(1, WriteLocked), at(5000, WriteLocked), at(50000, WriteLocked)}, cluster.NoReason, ""},
+		"a lock does not excuse a full disk": {[]WriteAttempt{at(1, WriteLocked, full), at(5000, WriteLocked, full)},
+			cluster.PrimaryDiskFull, "no space is left"},
+		"a lock does not excuse a dead disk": {[]WriteAttempt{at(1, WriteLocked, readOnly), at(5000, WriteLocked, readOnly)},
 			cluster.PrimaryDiskReadOnly, "read-only"},
-		"no slot for the probe is no word of writing": {
-			[]Write{at(1, WriteNoSlot), at(5000, WriteNoSlot), at(9000, WriteNoSlot)}, cluster.NoReason, ""},
+		"a lack of connections is not a write failure": {
+			[]WriteAttempt{at(1, WriteNoConnection), at(5000, WriteNoConnection), at(9000, WriteNoConnection)}, cluster.NoReason, ""},
 		"the server refuses the probe's account": {
-			[]Write{at(1, WriteDone), at(1000, WriteRefused), at(5000, WriteRefused)}, cluster.NoReason, ""},
-		"refusals are no part of a row of failures": {
-			[]Write{at(1, WriteSilent), at(900, WriteRefused), at(5000, WriteSilent)}, cluster.NoReason, ""},
-		"the server waits for room": {[]Write{at(1, WriteSilent, full), at(1500, WriteSilent, full)},
-			cluster.PrimaryDiskFull, "words; no room is left on the file system of /d"},
-		"the server says that there is no room": {[]Write{at(1, WriteNoRoom, unseen), at(1500, WriteNoRoom, unseen)},
+			[]WriteAttempt{at(1, WriteDone), at(1000, WriteRefused), at(5000, WriteRefused)}, cluster.NoReason, ""},
+		"a refusal resets the failures": {
+			[]WriteAttempt{at(1, WriteTimedOut), at(900, WriteRefused), at(5000, WriteTimedOut)}, cluster.NoReason, ""},
+		"the server waits for disk space": {[]WriteAttempt{at(1, WriteTimedOut, full), at(1500, WriteTimedOut, full)},
+			cluster.PrimaryDiskFull, "words; no space is left on the file system of /d"},
+		"the server reports a full disk": {[]WriteAttempt{at(1, WriteDiskFull, unseen), at(1500, WriteDiskFull, unseen)},
 			cluster.PrimaryDiskFull, "words"},
-		"the server says that it cannot write": {[]Write{at(1, WriteNoDisk), at(1500, WriteNoDisk)},
+		"the server reports a read-only disk": {[]WriteAttempt{at(1, WriteDiskReadOnly), at(1500, WriteDiskReadOnly)},
 			cluster.PrimaryDiskReadOnly, "words"},
-		"a thread has waited for the disk always": {
-			[]Write{at(1, WriteSilent, waits(7, 8)), at(900, WriteSilent, waits(8, 9))}, cluster.NoReason, ""},
-		"a thread has waited for the disk so long": {
-			[]Write{at(1, WriteSilent, waits(7, 8)), at(1500, WriteSilent, waits(8, 9))}, cluster.PrimaryDiskStuck, "1 threads"},
-		"threads come and go, as under load": {[]Write{at(1, WriteSilent, waits(7)), at(1500, WriteSilent, waits(8))},
+		"a thread waits for the disk for less than the limit": {
+			[]WriteAttempt{at(1, WriteTimedOut, waits(7, 8)), at(900, WriteTimedOut, waits(8, 9))}, cluster.NoReason, ""},
+		"a thread waits for the disk for the whole limit": {
+			[]WriteAttempt{at(1, WriteTimedOut, waits(7, 8)), at(1500, WriteTimedOut, waits(8, 9))}, cluster.PrimaryDiskStuck, "1 threads"},
+		"different threads wait, as under load": {[]WriteAttempt{at(1, WriteTimedOut, waits(7)), at(1500, WriteTimedOut, waits(8))},
 			cluster.PrimaryCannotWrite, "words"},
-		"a row of failures begins anew": {
-			[]Write{at(1, WriteSilent, waits(7)), at(500, WriteDone), at(600, WriteSilent, waits(8)),
-				at(1700, WriteSilent, waits(8))}, cluster.PrimaryDiskStuck, "1 threads"},
+		"a new run of failures tracks new threads": {
+			[]WriteAttempt{at(1, WriteTimedOut, waits(7)), at(500, WriteDone), at(600, WriteTimedOut, waits(8)),
+				at(1700, WriteTimedOut, waits(8))}, cluster.PrimaryDiskStuck, "1 threads"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var w Writes
+			var w WriteTracker
 			for _, a := range tt.writes {
 				w = w.Observe(a)
 			}
-			if why, words := w.Stuck(limit); why != tt.want || !strings.Contains(words, tt.says) {
+			if why, words := w.FailureReason(limit); why != tt.want || !strings.Contains(words, tt.says) {
 				t.Errorf("got %s %q, want %s %q", why, words, tt.want, tt.says)
 			}
 		})
 	}
 }
 
-func TestLeftOfTheLimit(t *testing.T) {
+func TestWriteTracker_NextTimeout(t *testing.T) {
 	const limit = time.Second
 	now := cluster.Instant(time.Hour)
-	failed := func(since time.Duration) Writes {
-		return Writes{}.Observe(Write{Asked: now.Add(-since), Ended: now, How: WriteSilent})
+	failed := func(since time.Duration) WriteTracker {
+		return WriteTracker{}.Observe(WriteAttempt{StartedAt: now.Add(-since), EndedAt: now, Outcome: WriteTimedOut})
 	}
 	for name, tt := range map[string]struct {
-		w    Writes
+		w    WriteTracker
 		want time.Duration
 	}{
-		"nothing failed":           {Writes{}, limit},
-		"failing for a while":      {failed(600 * time.Millisecond), 400 * time.Millisecond},
-		"nearly over, but no less": {failed(950 * time.Millisecond), 200 * time.Millisecond},
-		"over":                     {failed(5 * time.Second), 200 * time.Millisecond},
+		"nothing failed":            {WriteTracker{}, limit},
+		"failing for a while":       {failed(600 * time.Millisecond), 400 * time.Millisecond},
+		"the timeout has a minimum": {failed(950 * time.Millisecond), 200 * time.Millisecond},
+		"over":                      {failed(5 * time.Second), 200 * time.Millisecond},
 	} {
-		if got := tt.w.Left(now, limit); got != tt.want {
+		if got := tt.w.NextTimeout(now, limit); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
 		}
 	}
 }
 
-func TestARefusalIsToldOfUntilAWriteComesBack(t *testing.T) {
-	w := Writes{}.Observe(Write{How: WriteDone}).Observe(Write{How: WriteRefused, Words: "the password has expired"})
-	if w.Refused() != "the password has expired" || !w.Worked {
+func TestWriteTracker_ReportsRefusalUntilSuccess(t *testing.T) {
+	w := WriteTracker{}.Observe(WriteAttempt{Outcome: WriteDone}).Observe(WriteAttempt{Outcome: WriteRefused, Message: "the password has expired"})
+	if w.LastRefusal() != "the password has expired" || !w.HasSucceeded {
 		t.Errorf("%+v", w)
 	}
-	if w = w.Observe(Write{How: WriteDone}); w.Refused() != "" {
-		t.Errorf("it works again, and %q", w.Refused())
+	if w = w.Observe(WriteAttempt{Outcome: WriteDone}); w.LastRefusal() != "" {
+		t.Errorf("got refusal %q after a successful write", w.LastRefusal())
 	}
 }
 
-func TestALockIsTimed(t *testing.T) {
-	at := func(s int, how WriteEnd) Write {
-		return Write{Asked: cluster.Instant(time.Duration(s) * time.Second),
-			Ended: cluster.Instant(time.Duration(s) * time.Second), How: how}
+func TestWriteTracker_LockedFor(t *testing.T) {
+	at := func(s int, how WriteOutcome) WriteAttempt {
+		return WriteAttempt{StartedAt: cluster.Instant(time.Duration(s) * time.Second),
+			EndedAt: cluster.Instant(time.Duration(s) * time.Second), Outcome: how}
 	}
-	w := Writes{}.Observe(at(1, WriteDone)).Observe(at(2, WriteLocked)).Observe(at(3, WriteLocked))
+	w := WriteTracker{}.Observe(at(1, WriteDone)).Observe(at(2, WriteLocked)).Observe(at(3, WriteLocked))
 	if got := w.LockedFor(cluster.Instant(5 * time.Second)); got != 3*time.Second {
 		t.Errorf("locked for %s, want 3s", got)
 	}
 	if got := w.Observe(at(6, WriteDone)).LockedFor(cluster.Instant(7 * time.Second)); got != 0 {
-		t.Errorf("not locked any more, and %s", got)
+		t.Errorf("got lock time %s after a successful write", got)
 	}
 }
 
-func TestADiskIsUnfit(t *testing.T) {
+func TestDisk_WriteAndStartProblems(t *testing.T) {
 	for name, tt := range map[string]struct {
 		d            Disk
 		wrong, unfit bool
 	}{
-		"not known":              {Disk{}, false, false},
-		"much room":              {Disk{Dir: "/d", Free: 1 << 30, Size: 1 << 40}, false, false},
-		"too little to start on": {Disk{Dir: "/d", Free: 8 << 20, Size: 1 << 40}, false, true},
-		"full":                   {Disk{Dir: "/d", Free: 1 << 10, Size: 1 << 40}, true, true},
-		"read-only":              {Disk{Dir: "/d", Free: 1 << 30, Size: 1 << 40, ReadOnly: true}, true, true},
-		"a small one with room":  {Disk{Dir: "/d", Free: 4 << 20, Size: 8 << 20}, false, false},
+		"not known":                      {Disk{}, false, false},
+		"plenty of space":                {Disk{Dir: "/d", Free: 1 << 30, Size: 1 << 40}, false, false},
+		"too little space to start":      {Disk{Dir: "/d", Free: 8 << 20, Size: 1 << 40}, false, true},
+		"full":                           {Disk{Dir: "/d", Free: 1 << 10, Size: 1 << 40}, true, true},
+		"read-only":                      {Disk{Dir: "/d", Free: 1 << 30, Size: 1 << 40, ReadOnly: true}, true, true},
+		"a small disk with enough space": {Disk{Dir: "/d", Free: 4 << 20, Size: 8 << 20}, false, false},
 	} {
-		if (tt.d.Wrong() != "") != tt.wrong || (tt.d.Unfit() != "") != tt.unfit {
-			t.Errorf("%s: wrong %q, unfit %q", name, tt.d.Wrong(), tt.d.Unfit())
+		if (tt.d.WriteProblem() != "") != tt.wrong || (tt.d.StartProblem() != "") != tt.unfit {
+			t.Errorf("%s: wrong %q, unfit %q", name, tt.d.WriteProblem(), tt.d.StartProblem())
 		}
 	}
 }

@@ -17,7 +17,7 @@ type Judge struct {
 
 	last     cluster.ServerFact
 	answered cluster.Instant // when a reading was last answered; 0: never
-	progress detect.Evidence
+	progress detect.ProgressEvidence
 	reading  uint64
 	receives receives
 	still    stillness
@@ -101,7 +101,7 @@ func (j *Judge) Silent(alive bool, now cluster.Instant, hang time.Duration) clus
 }
 
 // Progressed takes in the newest evidence that a silent server makes progress.
-func (j *Judge) Progressed(e detect.Evidence) { j.progress = e }
+func (j *Judge) Progressed(e detect.ProgressEvidence) { j.progress = e }
 
 // Patience is how long the next reading may take: to the moment at which a
 // server that stays silent is hung, if that is nearer than half the limit.
@@ -124,7 +124,7 @@ func (j *Judge) state(alive bool, now cluster.Instant, hang time.Duration) clust
 	case j.last.State == cluster.ServerStopped, j.last.State == cluster.ServerUnknown,
 		j.last.State == cluster.ServerStarting, j.last.State == cluster.ServerExiting:
 		return cluster.ServerStarting
-	case j.progress.Within(now, hang):
+	case j.progress.IsYoungerThan(now, hang):
 		return cluster.ServerUp
 	case now.Sub(j.answered) >= hang:
 		return cluster.ServerHung

@@ -17,7 +17,7 @@ import (
 
 // ReadTasks samples the given threads of a server, and those that wait in a system call on a log
 // or in the removal of a file. Such a wait replaces a given task, except that of a killed session.
-func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detect.Thread {
+func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detect.ThreadSample {
 	process, err := procfs.NewProc(pid)
 	if err != nil {
 		return nil
@@ -30,7 +30,7 @@ func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detec
 		}
 	}
 
-	threads := map[int]detect.Thread{}
+	threads := map[int]detect.ThreadSample{}
 	for id, task := range tasks {
 		thread, err := process.Thread(id)
 		if err != nil {
@@ -41,7 +41,7 @@ func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detec
 		if statErr != nil || statusErr != nil {
 			continue
 		}
-		t := detect.Thread{Task: task, Blocked: stat.State == "D", Runnable: stat.State == "R",
+		t := detect.ThreadSample{Task: task, Blocked: stat.State == "D", Runnable: stat.State == "R",
 			CPU: time.Duration(stat.CPUTime() * float64(time.Second)), Sleeps: status.VoluntaryCtxtSwitches}
 		if t.Blocked {
 			disk, _ := ReadDiskTime(cmp.Or(files[id], dataDir)) // zero where there is no local disk

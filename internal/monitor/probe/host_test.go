@@ -17,10 +17,10 @@ func TestAPingThatIsCalledOffHarmsNobody(t *testing.T) {
 	for range 500 {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		p.Ask(ctx, detect.Host)
-		want(t, "after one that was called off", p.Ask(t.Context(), detect.Host), probe.Answered)
+		p.Ask(ctx, detect.HostProbe)
+		want(t, "after one that was called off", p.Ask(t.Context(), detect.HostProbe), probe.Answered)
 
-		p.Ask(ctx, detect.Host)
+		p.Ask(ctx, detect.HostProbe)
 		p.Close()
 	}
 }

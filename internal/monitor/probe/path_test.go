@@ -73,8 +73,8 @@ func TestPaths(t *testing.T) {
 	} {
 		p := prober(t, tt.target)
 		for range 2 {
-			want(t, name, p.Ask(t.Context(), detect.Host), tt.host)
-			want(t, name, p.Ask(t.Context(), detect.Port), tt.port)
+			want(t, name, p.Ask(t.Context(), detect.HostProbe), tt.host)
+			want(t, name, p.Ask(t.Context(), detect.PortProbe), tt.port)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestThePortIsProbedWithoutAConnection(t *testing.T) {
 	at := listener.Addr().(*net.TCPAddr)
 	p := prober(t, probe.Target{Address: loopback, Port: uint16(at.Port)})
 	for range 20 {
-		want(t, "listening", p.Ask(t.Context(), detect.Port), probe.Answered)
+		want(t, "listening", p.Ask(t.Context(), detect.PortProbe), probe.Answered)
 	}
 	client, err := net.DialTCP("tcp", nil, at)
 	if err != nil {

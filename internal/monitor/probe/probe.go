@@ -39,7 +39,7 @@ const (
 // Result is what came of one question. It is evidence of nothing if its class
 // is Unavailable.
 type Result struct {
-	Layer   detect.Layer
+	Layer   detect.ProbeKind
 	Class   Class
 	Sent    cluster.Instant // when the question was sent
 	Latency time.Duration   // until the answer, or until it was given up
@@ -57,15 +57,15 @@ func (r Result) Alive() bool {
 
 // Evidence puts a result in the words of package detect. ok is false if it is
 // no evidence.
-func (r Result) Evidence() (e detect.Result, ok bool) {
-	e = detect.Result{Sent: r.Sent, Latency: r.Latency, Error: r.Detail}
+func (r Result) Evidence() (e detect.ProbeResult, ok bool) {
+	e = detect.ProbeResult{Sent: r.Sent, Latency: r.Latency, Error: r.Detail}
 	switch r.Class {
 	case Answered, Denied, Blocked, ServerError:
-		e.Outcome = detect.Answered
+		e.ProbeOutcome = detect.Responded
 	case Refused, Unreachable:
-		e.Outcome = detect.Refused
+		e.ProbeOutcome = detect.Refused
 	case NoAnswer, TooManyConnections:
-		e.Outcome = detect.NoAnswer
+		e.ProbeOutcome = detect.NoResponse
 	default:
 		return e, false
 	}
@@ -131,24 +131,24 @@ func New(t Target) (*Prober, error) {
 }
 
 // Layers returns the layers that can be asked about this target.
-func (p *Prober) Layers() []detect.Layer {
-	layers := []detect.Layer{detect.Host, detect.Port, detect.Server}
+func (p *Prober) Layers() []detect.ProbeKind {
+	layers := []detect.ProbeKind{detect.HostProbe, detect.PortProbe, detect.ServerProbe}
 	if p.target.Business != "" {
-		layers = append(layers, detect.Business)
+		layers = append(layers, detect.BusinessProbe)
 	}
 	return layers
 }
 
 // Ask asks one layer and returns within its timeout.
-func (p *Prober) Ask(ctx context.Context, layer detect.Layer) Result {
+func (p *Prober) Ask(ctx context.Context, layer detect.ProbeKind) Result {
 	var ask func(context.Context) (Class, string)
 	var timeout time.Duration
 	switch layer {
-	case detect.Host:
+	case detect.HostProbe:
 		ask, timeout = p.host.ping, p.target.HostTimeout
-	case detect.Port:
+	case detect.PortProbe:
 		ask, timeout = p.connect, p.target.PortTimeout
-	case detect.Business:
+	case detect.BusinessProbe:
 		ask, timeout = p.business.ask, p.target.BusinessTimeout
 	default:
 		ask, timeout = p.server.ask, p.target.ServerTimeout

@@ -56,7 +56,7 @@ func needRaw(t *testing.T, p *probe.Prober) {
 	if os.Getuid() == 0 {
 		return
 	}
-	if r := p.Ask(t.Context(), detect.Host); r.Class == probe.Unavailable {
+	if r := p.Ask(t.Context(), detect.HostProbe); r.Class == probe.Unavailable {
 		t.Skipf("SKIPPED, NOTHING WAS TESTED: pinging needs root or CAP_NET_RAW: %s", r.Detail)
 	}
 }
@@ -89,7 +89,7 @@ func TestAServerThatWorksAnswersOnEveryLayer(t *testing.T) {
 		for _, layer := range layers {
 			r := p.Ask(t.Context(), layer)
 			want(t, "round "+strconv.Itoa(round), r, probe.Answered)
-			if e, ok := r.Evidence(); !ok || e.Outcome != detect.Answered || e.Latency <= 0 || e.Sent != r.Sent || !r.Alive() {
+			if e, ok := r.Evidence(); !ok || e.ProbeOutcome != detect.Responded || e.Latency <= 0 || e.Sent != r.Sent || !r.Alive() {
 				t.Errorf("%s: evidence %+v", r.Layer, e)
 			}
 		}
@@ -110,17 +110,17 @@ func TestAFrozenServerDoesNotAnswerThoughItsHostAcceptsConnections(t *testing.T)
 	fresh := prober(t, probe.Target{Address: loopback, Port: uint16(s.Port), ServerTimeout: 20 * time.Millisecond})
 	for range 20 {
 		for what, p := range map[string]*probe.Prober{"over a held connection": p, "over a new connection": fresh} {
-			r := p.Ask(t.Context(), detect.Server)
+			r := p.Ask(t.Context(), detect.ServerProbe)
 			want(t, what, r, probe.NoAnswer)
-			if e, ok := r.Evidence(); !ok || e.Outcome != detect.NoAnswer || r.Alive() {
+			if e, ok := r.Evidence(); !ok || e.ProbeOutcome != detect.NoResponse || r.Alive() {
 				t.Errorf("%s: evidence %+v", what, e)
 			}
 		}
 	}
 
-	want(t, "frozen", patient.Ask(t.Context(), detect.Port), probe.Answered)
+	want(t, "frozen", patient.Ask(t.Context(), detect.PortProbe), probe.Answered)
 	s.Thaw(t)
-	want(t, "thawed", patient.Ask(t.Context(), detect.Server), probe.Answered)
+	want(t, "thawed", patient.Ask(t.Context(), detect.ServerProbe), probe.Answered)
 
 	// Two probers asked twenty times each while it was frozen. Their questions
 	// were left open for two seconds each, however often they were asked.
@@ -135,9 +135,9 @@ func TestHeldConnection_IsReopenedWhenTLSBecomesRequired(t *testing.T) {
 	// No certificate verifies against a CA file that does not exist.
 	tls := &dbtls.Client{CA: t.TempDir() + "/ca.pem", Mode: func() dbtls.Mode { return mode }}
 	p := prober(t, probe.Target{Address: loopback, Port: uint16(server(t).Port), TLS: tls})
-	want(t, "before TLS is required", p.Ask(t.Context(), detect.Server), probe.Answered)
+	want(t, "before TLS is required", p.Ask(t.Context(), detect.ServerProbe), probe.Answered)
 	mode = dbtls.Required
-	if r := p.Ask(t.Context(), detect.Server); r.Class == probe.Answered {
+	if r := p.Ask(t.Context(), detect.ServerProbe); r.Class == probe.Answered {
 		t.Error("the probe still uses its unverified connection")
 	}
 }
@@ -156,21 +156,21 @@ func TestADeadServerRefusesAndIsSeenAgainAtOnce(t *testing.T) {
 	s := dbtest.Start(t, dbtest.Options{Port: freePort(t)})
 	s.Unlogged(t, "CREATE USER probe@'127.0.0.1' IDENTIFIED BY 'secret'")
 	p := prober(t, probe.Target{Address: loopback, Port: uint16(s.Port)})
-	want(t, "up", p.Ask(t.Context(), detect.Server), probe.Answered)
+	want(t, "up", p.Ask(t.Context(), detect.ServerProbe), probe.Answered)
 	s.Kill(t)
-	for _, layer := range []detect.Layer{detect.Server, detect.Port} {
+	for _, layer := range []detect.ProbeKind{detect.ServerProbe, detect.PortProbe} {
 		r := p.Ask(t.Context(), layer)
 		want(t, "killed", r, probe.Refused)
-		if e, ok := r.Evidence(); !ok || e.Outcome != detect.Refused || r.Alive() {
+		if e, ok := r.Evidence(); !ok || e.ProbeOutcome != detect.Refused || r.Alive() {
 			t.Errorf("killed, %s: evidence %+v", layer, e)
 		}
 	}
 
 	s.Up(t)
-	want(t, "up again", p.Ask(t.Context(), detect.Server), probe.Answered)
+	want(t, "up again", p.Ask(t.Context(), detect.ServerProbe), probe.Answered)
 	s.Stop(t)
 	s.Up(t)
-	want(t, "restarted while nobody asked", p.Ask(t.Context(), detect.Server), probe.Answered)
+	want(t, "restarted while nobody asked", p.Ask(t.Context(), detect.ServerProbe), probe.Answered)
 }
 
 func freePort(t *testing.T) int {
@@ -188,7 +188,7 @@ func TestAServerWithoutSlotsIsToldFromADeadOne(t *testing.T) {
 	s := server(t)
 	s.Unlogged(t, "CREATE USER app@'127.0.0.1'")
 	held := prober(t, probe.Target{Address: loopback, Port: uint16(s.Port)})
-	want(t, "at first", held.Ask(t.Context(), detect.Server), probe.Answered)
+	want(t, "at first", held.Ask(t.Context(), detect.ServerProbe), probe.Answered)
 	clients := s.Client(t, "app", "")
 	var conns []*sql.Conn
 	for c, err := clients.Conn(t.Context()); err == nil; c, err = clients.Conn(t.Context()) {
@@ -197,11 +197,11 @@ func TestAServerWithoutSlotsIsToldFromADeadOne(t *testing.T) {
 	if len(conns) == 0 {
 		t.Fatal("no client got in")
 	}
-	want(t, "over a held connection", held.Ask(t.Context(), detect.Server), probe.Answered)
+	want(t, "over a held connection", held.Ask(t.Context(), detect.ServerProbe), probe.Answered)
 	late := prober(t, probe.Target{Address: loopback, Port: uint16(s.Port)})
-	r := late.Ask(t.Context(), detect.Server)
+	r := late.Ask(t.Context(), detect.ServerProbe)
 	want(t, "over a new connection", r, probe.TooManyConnections)
-	if e, ok := r.Evidence(); !ok || e.Outcome != detect.NoAnswer || !r.Alive() {
+	if e, ok := r.Evidence(); !ok || e.ProbeOutcome != detect.NoResponse || !r.Alive() {
 		t.Errorf("evidence %+v", e)
 	}
 	for _, c := range conns {
@@ -213,17 +213,17 @@ func TestWhatTheServerSaysIsAnAnswerEvenIfItIsNo(t *testing.T) {
 	t.Parallel()
 	s := server(t)
 	p := prober(t, probe.Target{Address: loopback, Port: uint16(s.Port), Business: "SELECT * FROM nowhere.at_all"})
-	r := p.Ask(t.Context(), detect.Business)
+	r := p.Ask(t.Context(), detect.BusinessProbe)
 	want(t, "a table that is not there", r, probe.Denied)
 	s.Unlogged(t, "GRANT SELECT ON *.* TO probe@'127.0.0.1'")
 	r = prober(t, probe.Target{Address: loopback, Port: uint16(s.Port), Business: "SELECT * FROM nowhere.at_all"}).Ask(
-		t.Context(), detect.Business)
+		t.Context(), detect.BusinessProbe)
 	want(t, "a table that is not there, to one who may see it", r, probe.ServerError)
 	s.Unlogged(t, "DROP USER probe@'127.0.0.1'")
 	p = prober(t, probe.Target{Address: loopback, Port: uint16(s.Port)})
-	r = p.Ask(t.Context(), detect.Server)
+	r = p.Ask(t.Context(), detect.ServerProbe)
 	want(t, "an account that is not there", r, probe.Denied)
-	if e, ok := r.Evidence(); !ok || e.Outcome != detect.Answered {
+	if e, ok := r.Evidence(); !ok || e.ProbeOutcome != detect.Responded {
 		t.Errorf("evidence %+v", e)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // Who logs in anew, as a client would, and returns the id of the server that it finds.
 func Who(ctx context.Context, t Target) (id uint32, r Result) {
-	r = Result{Layer: detect.Server, Sent: clock.Now()}
+	r = Result{Layer: detect.ServerProbe, Sent: clock.Now()}
 	if t.ServerTimeout <= 0 {
 		t.ServerTimeout = time.Second
 	}
