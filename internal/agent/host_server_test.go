@@ -16,7 +16,7 @@ import (
 type oldServer struct{ db.Server }
 
 func (oldServer) Observe(context.Context) (db.Observation, error) {
-	return db.Observation{}, fmt.Errorf("observe the server: %w", flavor.Judge(map[string]string{"version": "5.7.44"}))
+	return db.Observation{}, fmt.Errorf("observe the server: %w", flavor.CheckSupported(map[string]string{"version": "5.7.44"}))
 }
 
 func TestAnAgentEndsBesideAServerThatIsNotSupported(t *testing.T) {

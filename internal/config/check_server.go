@@ -36,7 +36,7 @@ func shown(seen ServerSeen, name string) string {
 func (c *check) server(i int, n Node, seen ServerSeen) {
 	about := "server of " + string(n.Name)
 	if no := seen.Unsupported; no != nil {
-		c.add(Error, about, no.Error(), no.Shown, no.Mend)
+		c.add(Error, about, no.Error(), no.CheckStatement, no.Remedy)
 		return
 	}
 	want := c.cfg.ServerOf(n.Name)

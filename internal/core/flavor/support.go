@@ -1,11 +1,12 @@
 // Package flavor identifies the supported database servers and classifies their login errors.
 //
-// On the first connection to a server, callers send Question, which every server of the protocol
-// accepts, and pass the result to Judge. Nothing else may be concluded about a server that Judge
-// rejects, because its responses to other queries may have a different meaning.
+// On the first connection to a server, callers send IdentifyQuery, which every server with the
+// MySQL protocol accepts, and pass the result to CheckSupported. Callers must conclude nothing else
+// about a server that CheckSupported rejects, because its responses to other queries may have a
+// different meaning.
 //
 // Login errors are classified by error number only. A rejected login is still a response, so it is
-// no evidence that the server has failed.
+// not evidence that the server has failed.
 package flavor
 
 import (
@@ -14,102 +15,103 @@ import (
 	"strings"
 )
 
-// The flavors of servers, as the configuration names them.
+// The server flavors, as named in the configuration.
 const (
 	MariaDB = "mariadb"
 	MySQL   = "mysql"
 )
 
-// Question reads what Judge needs, in rows of Variable_name and Value.
-const Question = `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'gtid_strict_mode',
+// IdentifyQuery returns the variables that CheckSupported needs, as rows of Variable_name and
+// Value.
+const IdentifyQuery = `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'gtid_strict_mode',
 	'wsrep_on', 'wsrep_provider', 'group_replication_group_name', 'binlog_storage_engine')`
 
-// Error refuses a server.
+// Error reports a server that Baton does not support.
 type Error struct {
-	Server string // "MySQL 5.7.44"
-	Why    string // "Baton needs 8.0.26 or later"
-	Shown  string // the statement that shows it
-	Mend   string
+	Server         string // for example "MySQL 5.7.44"
+	Why            string // for example "Baton needs 8.0.26 or later"
+	CheckStatement string // an SQL statement that shows the problem
+	Remedy         string
 }
 
 func (e *Error) Error() string { return e.Server + " is not supported: " + e.Why }
 
-// release is the number of a version, such as 10.5.9.
-type release [3]int
+// serverVersion is a three-part version number, such as 10.5.9.
+type serverVersion [3]int
 
-func (r release) String() string { return fmt.Sprintf("%d.%d.%d", r[0], r[1], r[2]) }
+func (r serverVersion) String() string { return fmt.Sprintf("%d.%d.%d", r[0], r[1], r[2]) }
 
-// floor is the oldest release of a flavor that has what Baton says to it.
-type floor struct {
+// minimumVersion is the oldest release of a flavor that has the features Baton needs.
+type minimumVersion struct {
 	name  string
-	least release
+	least serverVersion
 	why   string
 }
 
-func floorOf(flavor string) floor {
+func minimumVersionOf(flavor string) minimumVersion {
 	if flavor == MariaDB {
-		return floor{"MariaDB", release{10, 5, 9}, "the privilege `SLAVE MONITOR`"}
+		return minimumVersion{"MariaDB", serverVersion{10, 5, 9}, "the privilege `SLAVE MONITOR`"}
 	}
-	return floor{"MySQL", release{8, 0, 26}, "semi-synchronous replication with `source` and `replica` in its names"}
+	return minimumVersion{"MySQL", serverVersion{8, 0, 26}, "semi-synchronous replication with `source` and `replica` in its names"}
 }
 
-// lookalikes speak the protocol, call themselves MySQL of some version, and replicate
-// in ways of their own.
-func lookalikes() []lookalike {
-	return []lookalike{{"tidb", "TiDB"}, {"oceanbase", "OceanBase"}, {"vitess", "Vitess"},
+// incompatibleProducts returns the products that use the MySQL protocol and report a MySQL version,
+// but have their own replication.
+func incompatibleProducts() []incompatibleProduct {
+	return []incompatibleProduct{{"tidb", "TiDB"}, {"oceanbase", "OceanBase"}, {"vitess", "Vitess"},
 		{"-cluster", "MySQL NDB Cluster"}}
 }
 
-// lookalike is known by a sign in its version.
-type lookalike struct{ sign, name string }
+// incompatibleProduct is identified by a marker in its version string.
+type incompatibleProduct struct{ versionMarker, name string }
 
-// FlavorOf tells a server's flavor by its answer to Question.
-func FlavorOf(answer map[string]string) string {
-	if _, has := answer["gtid_strict_mode"]; has || strings.Contains(answer["version"], "MariaDB") {
+// FlavorOf returns a server's flavor from the result of IdentifyQuery.
+func FlavorOf(variables map[string]string) string {
+	if _, has := variables["gtid_strict_mode"]; has || strings.Contains(variables["version"], "MariaDB") {
 		return MariaDB
 	}
 	return MySQL
 }
 
-// Judge returns an *Error for a server that Baton cannot manage, nil for others.
-func Judge(answer map[string]string) error {
-	version := answer["version"]
-	f := floorOf(FlavorOf(answer))
-	for _, l := range lookalikes() {
-		if strings.Contains(strings.ToLower(version), l.sign) {
-			return &Error{Server: l.name + " (" + version + ")", Why: "it replicates in a way of its own",
-				Shown: "SELECT VERSION()", Mend: "use MariaDB or MySQL"}
+// CheckSupported returns an *Error for a server that Baton cannot manage, and otherwise nil.
+func CheckSupported(variables map[string]string) error {
+	version := variables["version"]
+	f := minimumVersionOf(FlavorOf(variables))
+	for _, l := range incompatibleProducts() {
+		if strings.Contains(strings.ToLower(version), l.versionMarker) {
+			return &Error{Server: l.name + " (" + version + ")", Why: "it uses its own replication mechanism",
+				CheckStatement: "SELECT VERSION()", Remedy: "use MariaDB or MySQL"}
 		}
 	}
 
-	is := parse(version)
-	server := f.name + " " + is.String()
+	actual := parseVersion(version)
+	server := f.name + " " + actual.String()
 	switch {
-	case older(is, f.least):
+	case isOlder(actual, f.least):
 		return &Error{Server: server, Why: "Baton needs " + f.least.String() + " or later",
-			Shown: "SELECT VERSION()", Mend: "upgrade it first"}
-	case strings.EqualFold(answer["wsrep_on"], "ON") && answer["wsrep_provider"] != "" &&
-		answer["wsrep_provider"] != "none":
+			CheckStatement: "SELECT VERSION()", Remedy: "upgrade it first"}
+	case strings.EqualFold(variables["wsrep_on"], "ON") && variables["wsrep_provider"] != "" &&
+		variables["wsrep_provider"] != "none":
 		return &Error{Server: server + " with Galera", Why: "Galera decides by itself which servers take writes",
-			Shown: "SELECT @@global.wsrep_on, @@global.wsrep_provider",
-			Mend:  "use asynchronous or semi-synchronous replication: write wsrep_on = OFF into its option file and restart it"}
+			CheckStatement: "SELECT @@global.wsrep_on, @@global.wsrep_provider",
+			Remedy:         "use asynchronous or semi-synchronous replication: set wsrep_on = OFF in its option file and restart it"}
 
-	case strings.EqualFold(answer["binlog_storage_engine"], "innodb"):
+	case strings.EqualFold(variables["binlog_storage_engine"], "innodb"):
 		return &Error{Server: server + " with its binary log in InnoDB",
-			Why: "commits would not wait for replicas before others see them", Shown: "SELECT @@global.binlog_storage_engine",
-			Mend: "remove binlog_storage_engine from its option file and restart it"}
-	case answer["group_replication_group_name"] != "":
+			Why: "commits would not wait for replicas before others see them", CheckStatement: "SELECT @@global.binlog_storage_engine",
+			Remedy: "remove binlog_storage_engine from its option file and restart it"}
+	case variables["group_replication_group_name"] != "":
 		return &Error{Server: server + " with Group Replication", Why: "the group elects its primary by itself",
-			Shown: "SELECT @@global.group_replication_group_name",
-			Mend:  "use asynchronous or semi-synchronous replication: STOP GROUP_REPLICATION, UNINSTALL PLUGIN group_replication, and remove its settings from the option file"}
+			CheckStatement: "SELECT @@global.group_replication_group_name",
+			Remedy:         "use asynchronous or semi-synchronous replication: STOP GROUP_REPLICATION, UNINSTALL PLUGIN group_replication, and remove its settings from the option file"}
 	}
 
 	return nil
 }
 
-// parse reads the number at the beginning of a version, such as 10.11.6-MariaDB-log.
-// Some servers say 5.5.5- in front of it, for old replicas.
-func parse(version string) (r release) {
+// parseVersion parses the number at the start of a version string, such as 10.11.6-MariaDB-log.
+// Some servers add the prefix 5.5.5- for old replicas.
+func parseVersion(version string) (r serverVersion) {
 	if rest, old := strings.CutPrefix(version, "5.5.5-"); old {
 		version = rest
 	}
@@ -124,23 +126,23 @@ func parse(version string) (r release) {
 	return r
 }
 
-// NeedsInitRole reports whether a MariaDB server throws away what no replica received,
-// when it recovers from a crash, only with init_rpl_role = SLAVE. (Its manual,
-// "Semisynchronous Replication".)
+// NeedsInitRole reports whether a MariaDB server needs init_rpl_role = SLAVE to discard, during
+// crash recovery, the transactions that no replica received. See "Semisynchronous Replication" in
+// the MariaDB manual.
 func NeedsInitRole(flavor, version string) bool {
 	if flavor != MariaDB {
 		return false
 	}
-	is := parse(version)
-	for _, since := range []release{{10, 6, 19}, {10, 11, 9}, {11, 1, 6}, {11, 2, 5}, {11, 4, 3}} {
-		if is[0] == since[0] && is[1] == since[1] {
-			return !older(is, since)
+	actual := parseVersion(version)
+	for _, since := range []serverVersion{{10, 6, 19}, {10, 11, 9}, {11, 1, 6}, {11, 2, 5}, {11, 4, 3}} {
+		if actual[0] == since[0] && actual[1] == since[1] {
+			return !isOlder(actual, since)
 		}
 	}
-	return !older(is, release{11, 4, 3})
+	return !isOlder(actual, serverVersion{11, 4, 3})
 }
 
-func older(a, b release) bool {
+func isOlder(a, b serverVersion) bool {
 	for i := range a {
 		if a[i] != b[i] {
 			return a[i] < b[i]

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestJudge(t *testing.T) {
+func TestCheckSupported_Versions(t *testing.T) {
 	for version, want := range map[string]string{
 		"10.11.19-MariaDB-0+deb12u1":    "",
 		"10.5.9-MariaDB":                "",
@@ -23,21 +23,21 @@ func TestJudge(t *testing.T) {
 		"26.1.0":                        "",
 		"8.0.25":                        "MySQL 8.0.25 is not supported: Baton needs 8.0.26 or later",
 		"5.7.44-log":                    "MySQL 5.7.44 is not supported: Baton needs 8.0.26 or later",
-		"8.0.11-TiDB-v8.5.1":            "TiDB (8.0.11-TiDB-v8.5.1) is not supported: it replicates in a way of its own",
-		"8.0.36-cluster":                "MySQL NDB Cluster (8.0.36-cluster) is not supported: it replicates in a way of its own",
+		"8.0.11-TiDB-v8.5.1":            "TiDB (8.0.11-TiDB-v8.5.1) is not supported: it uses its own replication mechanism",
+		"8.0.36-cluster":                "MySQL NDB Cluster (8.0.36-cluster) is not supported: it uses its own replication mechanism",
 		"":                              "MySQL 0.0.0 is not supported: Baton needs 8.0.26 or later",
 	} {
-		said := ""
-		if err := Judge(map[string]string{"version": version}); err != nil {
-			said = err.Error()
+		got := ""
+		if err := CheckSupported(map[string]string{"version": version}); err != nil {
+			got = err.Error()
 		}
-		if said != want {
-			t.Errorf("%q: got %q, want %q", version, said, want)
+		if got != want {
+			t.Errorf("%q: got %q, want %q", version, got, want)
 		}
 	}
 }
 
-func TestServersThatElectByThemselvesAreRefused(t *testing.T) {
+func TestCheckSupported_RejectsClusterPlugins(t *testing.T) {
 	for name, tt := range map[string]struct {
 		answer map[string]string
 		want   string
@@ -45,25 +45,25 @@ func TestServersThatElectByThemselvesAreRefused(t *testing.T) {
 		"Galera": {map[string]string{"version": "10.11.6-MariaDB", "wsrep_on": "ON",
 			"wsrep_provider": "/usr/lib/galera/libgalera_smm.so"},
 			"MariaDB 10.11.6 with Galera is not supported"},
-		"Galera that is installed and off": {map[string]string{"version": "10.11.6-MariaDB", "wsrep_on": "OFF",
+		"Galera installed but disabled": {map[string]string{"version": "10.11.6-MariaDB", "wsrep_on": "OFF",
 			"wsrep_provider": "/usr/lib/galera/libgalera_smm.so"}, ""},
-		"the switch without a provider": {map[string]string{"version": "8.0.36-28.1", "wsrep_on": "ON",
+		"wsrep_on without a provider": {map[string]string{"version": "8.0.36-28.1", "wsrep_on": "ON",
 			"wsrep_provider": "none"}, ""},
 		"Group Replication": {map[string]string{"version": "8.4.3",
 			"group_replication_group_name": "2c7d3b3e-0000-4000-8000-000000000001"},
 			"MySQL 8.4.3 with Group Replication is not supported"},
-		"a binary log of another kind": {map[string]string{"version": "12.3.1-MariaDB", "binlog_storage_engine": "innodb"},
+		"binary log in InnoDB": {map[string]string{"version": "12.3.1-MariaDB", "binlog_storage_engine": "innodb"},
 			"MariaDB 12.3.1 with its binary log in InnoDB is not supported"},
-		"its plugin, without a group": {map[string]string{"version": "8.4.3", "group_replication_group_name": ""}, ""},
+		"Group Replication plugin without a group": {map[string]string{"version": "8.4.3", "group_replication_group_name": ""}, ""},
 	} {
-		err := Judge(tt.answer)
+		err := CheckSupported(tt.answer)
 		if (err != nil) != (tt.want != "") || err != nil && !strings.HasPrefix(err.Error(), tt.want) {
 			t.Errorf("%s: got %v, want %q", name, err, tt.want)
 		}
 	}
 }
 
-func TestWhoNeedsARoleForRecovery(t *testing.T) {
+func TestNeedsInitRole(t *testing.T) {
 	for version, want := range map[string]bool{
 		"10.5.29-MariaDB": false, "10.6.18-MariaDB": false, "10.6.19-MariaDB": true,
 		"10.11.8-MariaDB": false, "10.11.9-MariaDB": true,
@@ -78,12 +78,12 @@ func TestWhoNeedsARoleForRecovery(t *testing.T) {
 	}
 }
 
-func TestTheManualHasTheTable(t *testing.T) {
+func TestInstallDoc_ContainsSupportTable(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/install.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(string(page), "\n"+table()+"\n") {
-		t.Errorf("docs/install.md does not have this table:\n%s", table())
+	if !strings.Contains(string(page), "\n"+supportTable()+"\n") {
+		t.Errorf("docs/install.md does not have this table:\n%s", supportTable())
 	}
 }

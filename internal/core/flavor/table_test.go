@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// table writes as Markdown which servers are supported, for docs/install.md.
-func table() string {
-	mariadb, mysql := floorOf(MariaDB), floorOf(MySQL)
+// supportTable returns the Markdown table of supported servers for docs/install.md.
+func supportTable() string {
+	mariadb, mysql := minimumVersionOf(MariaDB), minimumVersionOf(MySQL)
 	var b strings.Builder
 	b.WriteString("| server | support |\n|---|---|\n")
 	for _, row := range [][2]string{
@@ -20,16 +20,16 @@ func table() string {
 			"refused: these products manage their own failover"},
 		{"MariaDB with `binlog_storage_engine = innodb`",
 			"refused: commits become visible before a replica has acknowledged them"},
-		{names(), "refused: these products use their own replication mechanisms"},
+		{incompatibleProductNames(), "refused: these products use their own replication mechanisms"},
 	} {
 		fmt.Fprintf(&b, "| %s | %s |\n", row[0], row[1])
 	}
 	return b.String()
 }
 
-func names() string {
+func incompatibleProductNames() string {
 	var all []string
-	for _, l := range lookalikes() {
+	for _, l := range incompatibleProducts() {
 		all = append(all, l.name)
 	}
 	return strings.Join(all, ", ")

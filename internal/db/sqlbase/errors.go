@@ -68,7 +68,7 @@ func Breaks(err error) bool {
 
 // Verdict says in Baton's words what an error means.
 func Verdict(err error) db.Verdict {
-	if _, refused := flavor.Mend(Code(err)); refused || noWayIn(err) {
+	if _, refused := flavor.RemedyForRefusal(Code(err)); refused || noWayIn(err) {
 		return db.Denied
 	}
 	switch Code(err) {
@@ -139,7 +139,7 @@ func refusedTo(user string, err error) error {
 	if Verdict(err) != db.Denied || errors.As(err, &known) {
 		return err
 	}
-	mend, _ := flavor.Mend(Code(err))
+	mend, _ := flavor.RemedyForRefusal(Code(err))
 	return &db.RefusedError{User: user, Why: err, Mend: mend}
 }
 

@@ -47,12 +47,12 @@ func (s *Server) identify(ctx context.Context, l *Link) (db.Identity, error) {
 // speaksWith refuses a server that is not supported, or is of another flavor: its
 // answers would not mean what they seem to.
 func (d Dialect) speaksWith(ctx context.Context, l *Link) error {
-	got, err := l.Query(ctx, flavor.Question)
+	got, err := l.Query(ctx, flavor.IdentifyQuery)
 	if err != nil {
 		return err
 	}
 	answer := Variables(got)
-	if err := flavor.Judge(answer); err != nil {
+	if err := flavor.CheckSupported(answer); err != nil {
 		return err
 	}
 	if is := flavor.FlavorOf(answer); is != d.Flavor {

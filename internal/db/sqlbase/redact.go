@@ -33,7 +33,7 @@ func redactOwn(err error) error {
 // redactUser redacts the error of a user's statement, which may read any row.
 func redactUser(err error) error {
 	e, ok := errors.AsType[*mysql.MySQLError](err)
-	if _, refused := flavor.Mend(Code(err)); !ok || refused {
+	if _, refused := flavor.RemedyForRefusal(Code(err)); !ok || refused {
 		return err
 	}
 	return redactedError{e}

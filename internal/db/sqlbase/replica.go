@@ -58,9 +58,9 @@ func (r Replica) Fact(nodeOf func(string, int) (cluster.NodeName, bool), semiSyn
 	f.AppliedTo = r.Positions.Applied
 	f.Error = r.IOError
 	f.TLSFailed = !f.Receiver && r.IOErrno == CrSSLConnection
-	f.HostBlocked = !f.Receiver && r.IOErrno == flavor.HostBlocked
+	f.HostBlocked = !f.Receiver && r.IOErrno == flavor.CodeHostBlocked
 	f.Purged = r.ReceiverStopped() && strings.Contains(r.IOError, "purged") // so both flavors say it, with several numbers
-	if mend, refused := flavor.Mend(uint16(r.IOErrno)); refused {
+	if mend, refused := flavor.RemedyForRefusal(uint16(r.IOErrno)); refused {
 		f.Error += " (" + mend + ")"
 		f.Denied = !f.Receiver && !f.HostBlocked
 	}

@@ -57,10 +57,10 @@ func classify(err error) (Class, string) {
 }
 
 func classifyServer(e *mysql.MySQLError) (Class, string) {
-	if e.Number == flavor.HostBlocked {
+	if e.Number == flavor.CodeHostBlocked {
 		return Blocked, "the server blocks this host (max_connect_errors)"
 	}
-	if mend, refused := flavor.Mend(e.Number); refused {
+	if mend, refused := flavor.RemedyForRefusal(e.Number); refused {
 		return Denied, fmt.Sprintf("%v (%s)", e, mend)
 	}
 	switch e.Number {

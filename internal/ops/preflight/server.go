@@ -237,7 +237,7 @@ func askWith(ctx context.Context, network, address string, a db.Account, tls *db
 		return config.ServerSeen{}, err
 	}
 	defer pool.Close()
-	v, err := variables(ctx, pool, flavor.Question)
+	v, err := variables(ctx, pool, flavor.IdentifyQuery)
 	if err != nil {
 		err = fmt.Errorf("ask the server at %s as %s: %w", address, a.User, asSilence(err))
 		if v = map[string]string{"version": said.version()}; v["version"] == "" {
@@ -245,7 +245,7 @@ func askWith(ctx context.Context, network, address string, a db.Account, tls *db
 		}
 	}
 
-	if no, refused := errors.AsType[*flavor.Error](flavor.Judge(v)); refused {
+	if no, refused := errors.AsType[*flavor.Error](flavor.CheckSupported(v)); refused {
 		return config.ServerSeen{Flavor: flavor.FlavorOf(v), Version: v["version"], Unsupported: no}, nil
 	}
 	if err != nil {

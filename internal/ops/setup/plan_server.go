@@ -81,8 +81,8 @@ func (p *plan) server(ctx context.Context) config.Findings {
 
 // unfit refuses a server that no setting makes fit.
 func unfit(about string, own config.Server, s server) (found config.Findings) {
-	if no, refused := errors.AsType[*flavor.Error](flavor.Judge(s.variables)); refused {
-		return config.Findings{refuse(about, no.Error(), no.Mend)}
+	if no, refused := errors.AsType[*flavor.Error](flavor.CheckSupported(s.variables)); refused {
+		return config.Findings{refuse(about, no.Error(), no.Remedy)}
 	}
 	if is := flavor.FlavorOf(s.variables); is != own.Flavor {
 		return config.Findings{refuse(about, fmt.Sprintf("it is %s %s, not %s", is, s.version, own.Flavor),
