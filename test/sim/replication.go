@@ -37,7 +37,7 @@ func (s *server) received() gtid.Set {
 	held := s.set()
 	if n := len(s.replica.relay); n > 0 {
 		t := s.replica.relay[n-1]
-		held, _ = held.Through(fmt.Sprintf("0-%d-%d", t.server, t.seq))
+		held, _ = held.WithReceived(fmt.Sprintf("0-%d-%d", t.server, t.seq))
 	}
 	return held
 }

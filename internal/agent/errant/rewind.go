@@ -132,7 +132,7 @@ func (r *rewinder) run(ctx context.Context, session db.Session) (did string, err
 		return "", fmt.Errorf("read what the binary log has: %w", err)
 	case in.Undone && (logged.Equal(in.State) || logged.IsZero()):
 		did = in.Did
-	case logged.EndsAs(in.State.Union(in.Errant)):
+	case logged.HasSameLastGTIDs(in.State.Union(in.Errant)):
 		if did, err = r.undo(ctx, undoing, in); err != nil {
 			return "", err
 		}

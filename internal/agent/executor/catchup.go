@@ -228,7 +228,7 @@ func (f *follower) awaitFinal(ctx context.Context, final gtid.Set, d deadline) e
 	for !f.hasApplied(ctx, final, d.left()) && !f.unreadable {
 		if d.isOver() {
 			return fmt.Errorf("%w: %s had %d transactions still to apply%s", errTooSlow, f.tracker.Candidate,
-				final.Ahead(f.executed), f.failures())
+				final.CountAhead(f.executed), f.failures())
 		}
 		if f.h.Time.Sleep(ctx, lookApart/2); ctx.Err() != nil {
 			return ctx.Err()

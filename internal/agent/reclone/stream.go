@@ -111,7 +111,7 @@ func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.P
 	if err := c.Link().Call(ctx, s.Node, askState, asking{s.Asked}, &after); err != nil {
 		return "", err
 	}
-	return gtid.StateAt(before.Logged, after.Logged, position)
+	return gtid.BinlogStateAt(before.Logged, after.Logged, position)
 }
 
 // counter counts what is read.

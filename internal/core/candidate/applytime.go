@@ -36,7 +36,7 @@ func (f *candidatePool) compareByApplyTime(a, b *contender) (int, string) {
 }
 
 func (f *candidatePool) transactionsToApply(r *contender) uint64 {
-	return f.applyTarget.Ahead(r.Server.Executed)
+	return f.applyTarget.CountAhead(r.Server.Executed)
 }
 
 // applyTime estimates how long r needs to apply its backlog, taking the other replicas'

@@ -116,7 +116,7 @@ func (f *candidatePool) rejectOldEpochs() {
 	reaches := (*contender).hasReceivedAllOf
 	if members, epoch := f.ackingNodes(); epoch > newest && len(members) > 0 {
 		newest, marked = epoch, members
-		reaches = func(r, m *contender) bool { return r.available.Contains(m.available.Named()) }
+		reaches = func(r, m *contender) bool { return r.available.Contains(m.available.WithoutCovered()) }
 	}
 	for _, r := range f.contenders {
 		if r.Promise == nil || r.markerEpoch() >= newest || slices.Contains(marked, r) {
@@ -127,7 +127,7 @@ func (f *candidatePool) rejectOldEpochs() {
 		}
 		var known gtid.Set
 		for _, m := range marked {
-			known = known.Union(m.available.Named()) // numbers that are only covered may be the old primary's writes
+			known = known.Union(m.available.WithoutCovered()) // numbers that are only covered may be the old primary's writes
 		}
 		if !known.Contains(f.unappliedAcks(r)) {
 			continue // direct writes on this node or on a marked node hide its epoch
@@ -247,7 +247,7 @@ func (f *candidatePool) primaryMayHaveTruncated() bool {
 // all required transactions, and r must be able to replicate from it. The result is empty if r
 // lacks nothing or no node qualifies.
 func (f *candidatePool) findSource(r *contender) cluster.NodeName {
-	if r.missing.IsZero() || r.available.Passed(r.missing) {
+	if r.missing.IsZero() || r.available.IsPast(r.missing) {
 		return ""
 	}
 	late := func(s *contender) bool {

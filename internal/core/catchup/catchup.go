@@ -73,14 +73,14 @@ func RoundLimit(s cluster.Settings) time.Duration { return s.BlockLimit() / 5 }
 
 // Add records a sample.
 func (t *Tracker) Add(s Sample) {
-	p := samplePoint{at: s.At, backlog: s.Primary.Ahead(s.Candidate)}
+	p := samplePoint{at: s.At, backlog: s.Primary.CountAhead(s.Candidate)}
 	if len(t.points) == 0 {
 		t.last, t.points = s, []samplePoint{p}
 		t.appliedAt, t.workedAt, t.changedAt = s.At, s.At, s.At
 		return
 	}
 	before := t.points[len(t.points)-1]
-	written, applied := s.Primary.Ahead(t.last.Primary), s.Candidate.Ahead(t.last.Candidate)
+	written, applied := s.Primary.CountAhead(t.last.Primary), s.Candidate.CountAhead(t.last.Candidate)
 	p.written, p.applied = before.written+written, before.applied+applied
 	t.last, t.points = s, append(t.points, p)
 	for s.At.Sub(t.points[1].at) >= t.rateWindow() {

@@ -43,7 +43,7 @@ func (r Record) IsUnrecorded(c HistoryChange) bool {
 func (s ServerFact) NeededButPurged(source ServerFact) gtid.Set {
 	has := s.Executed.Union(s.Replica.Received) // a delayed replica keeps such transactions in its relay log
 	needs := source.Purged.Subtract(has)
-	if s.Executed.IsZero() || has.Passed(needs) {
+	if s.Executed.IsZero() || has.IsPast(needs) {
 		return gtid.Set{} // its position is unknown, or it would not request them
 	}
 	return needs

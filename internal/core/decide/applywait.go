@@ -27,7 +27,7 @@ func (w World) ApplyWait() (ApplyWait, bool) {
 		node, s = r.Source, source
 	}
 	target := r.Required.Union(s.Transactions())
-	c := ApplyWait{Node: node, Transactions: target.Ahead(s.Executed), Backlog: s.Replica.Backlog}
+	c := ApplyWait{Node: node, Transactions: target.CountAhead(s.Executed), Backlog: s.Replica.Backlog}
 	c.Estimate, c.HasEstimate = s.ApplyTime(target)
 	return c, r.Phase == cluster.PhasePromoting && c.Transactions > 0
 }

@@ -24,7 +24,7 @@ func (w World) hasCheckpoint(n cluster.NodeName) bool {
 // countUnreceived counts the transactions that the primary had, and n had not received, when n was
 // last observed.
 func (w World) countUnreceived(n cluster.NodeName) uint64 {
-	return w.orOwnPosition(w.Lags[n].PrimaryPosition).Ahead(w.fact(n).Server.Transactions())
+	return w.orOwnPosition(w.Lags[n].PrimaryPosition).CountAhead(w.fact(n).Server.Transactions())
 }
 
 func (w World) orOwnPosition(position gtid.Set) gtid.Set {

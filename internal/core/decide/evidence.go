@@ -19,7 +19,7 @@ func (w World) missingOnPrimary(n cluster.NodeName) gtid.Set {
 	s := w.fact(primary).Server
 	missing := errant.OfServer(s.ID).Union(errant.OfUUID(s.UUID))
 	if w.Record.HasPrimary() {
-		missing = missing.Union(errant.Subtract(errant.Subtract(w.Record.Required.Named())))
+		missing = missing.Union(errant.Subtract(errant.Subtract(w.Record.Required.WithoutCovered())))
 	}
 	return missing
 }

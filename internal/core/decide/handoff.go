@@ -133,7 +133,7 @@ func promoteWinner(w World, choice candidate.Choice, now cluster.Instant) cluste
 	if f := w.fact(choice.Winner); f.Server.Flavor != "mysql" {
 		// An earlier winner with errant transactions may never have served, so drop those that the
 		// new winner lacks.
-		gone := next.PrimaryOnly.Subtract(f.Server.Transactions().Union(choice.Required).Named())
+		gone := next.PrimaryOnly.Subtract(f.Server.Transactions().Union(choice.Required).WithoutCovered())
 		next.PrimaryOnly = next.PrimaryOnly.Subtract(gone).Union(f.Errant).Union(choice.WinnerOnly)
 	}
 	next.Quorums = appendAckQuorum(w, next.Epoch, choice.Winner, w.initialAckSet(choice.Winner, now))

@@ -13,7 +13,7 @@ import (
 // apply rate is a guess, so the lower timing.handoff applies.
 func (w World) DescribeExcessiveLag(n cluster.NodeName) string {
 	srv := w.fact(n).Server
-	left, b := srv.Replica.Received.Ahead(srv.Executed), srv.Replica.Backlog
+	left, b := srv.Replica.Received.CountAhead(srv.Executed), srv.Replica.Backlog
 	takes, known := srv.ApplyTime(srv.Replica.Received)
 	// A rate that was measured just after a lock is far too low, and the catch-up measures anyway.
 	assumed := time.Duration(min(left/cluster.AssumedTransactionRate, 1e9)) * time.Second

@@ -1,24 +1,27 @@
 package gtid
 
-// LeftOut is how many numbers a MariaDB server leaves out that may have lost something,
-// so that none is given twice. It is more than a server can have lost, and small enough
-// for a domain's 2^64 numbers to last.
-const LeftOut = 1_000_000_000
+// SequenceGap is the number of sequence numbers that a MariaDB server skips if it may have lost
+// transactions, so that no number is used twice. It exceeds any possible loss, and is small enough
+// that a domain's 2^64 numbers do not run out.
+const SequenceGap = 1_000_000_000
 
-// Ahead returns how many transactions s has that o has not, for people and for judging
-// how long applying them takes. Of a domain of MariaDB only what lies beyond the greatest
-// number of o is ahead, as numbers grow whoever writes; each is counted once, and those
-// that were left out are not. What o lacks of earlier numbers is counted as it is named.
-func (s Set) Ahead(o Set) uint64 {
+// CountAhead returns the number of transactions that s has and o lacks, for display and for
+// estimating apply time.
+//
+// In a MariaDB domain, sequence numbers increase regardless of the server that writes. So a range
+// that extends beyond the highest number of o counts only from that number. Each number counts
+// once, and skipped numbers (see SequenceGap) do not count. Missing ranges below the highest number
+// of o count in full.
+func (s Set) CountAhead(o Set) uint64 {
 	var n uint64
 	beyond := map[uint32]ranges{}
 	for _, e := range s.Subtract(o).entries {
-		if e.from.kind != mariadb {
+		if e.from.flavorKind != kindMariaDB {
 			n += Set{[]entry{e}}.Count()
 			continue
 		}
-		reached := o.reached(e.from.domain)
-		for _, r := range e.have {
+		reached := o.highestSequence(e.from.domain)
+		for _, r := range e.ranges {
 			if r.last > reached {
 				r.first = max(r.first, reached+1)
 			}
@@ -28,7 +31,7 @@ func (s Set) Ahead(o Set) uint64 {
 
 	for _, all := range beyond {
 		for _, r := range all {
-			n += (r.size()-1)%(LeftOut-1) + 1 // the number after a gap was given
+			n += (r.size()-1)%(SequenceGap-1) + 1 // the number after a gap is a real transaction
 		}
 	}
 	return n

@@ -11,9 +11,9 @@ const (
 	uuidB = "4e11fa47-71ca-11e1-9e33-c80aa9429562"
 )
 
-func TestParseAndWrite(t *testing.T) {
+func TestParse_CanonicalString(t *testing.T) {
 	for name, tt := range map[string]struct{ text, want string }{
-		"nothing is the empty set":                      {"", ""},
+		"empty text is the empty set":                   {"", ""},
 		"white space is the empty set":                  {" \n\t", ""},
 		"one transaction":                               {uuidA + ":5", uuidA + ":5"},
 		"an interval of one is written short":           {uuidA + ":5-5", uuidA + ":5"},
@@ -29,21 +29,21 @@ func TestParseAndWrite(t *testing.T) {
 		"a tagged GTID":                                 {uuidA + ":blue:1-5", uuidA + ":blue:1-5"},
 		"tags are lower case and sorted, untagged first": {
 			uuidA + ":Red:1:blue:2-3:4," + uuidA + ":9", uuidA + ":9:blue:2-4:red:1"},
-		"a tag may return":                      {uuidA + ":x:1:y:2:x:3", uuidA + ":x:1:3:y:2"},
-		"a state of MariaDB":                    {"0-3-7,0-1-8", "0-1-8,0-3-7"},
-		"a state with several domains":          {"5-1-1, 0-2-4", "0-2-4,5-1-1"},
-		"numbers, not letters, give the order":  {"10-1-1,9-1-1,9-10-1,9-9-1", "9-1-1,9-9-1,9-10-1,10-1-1"},
-		"the same server twice keeps the later": {"0-1-8,0-1-20,0-1-9", "0-1-20"},
-		"number 0 stands for nothing":           {"0-1-0", ""},
-		"a range of MariaDB":                    {"0-1-101..105", "0-1-101..105"},
-		"a range from 1 is written short":       {"0-1-1..105", "0-1-105"},
-		"a range of one":                        {"0-1-7..7", "0-1-7..7"},
-		"several ranges of one server":          {"0-1-20..30,0-1-1..5", "0-1-5,0-1-20..30"},
-		"what is covered comes first":           {"0-1-120,0-*-100", "0-*-100,0-1-120"},
-		"a covered range":                       {"0-*-50..100", "0-*-50..100"},
+		"a tag may repeat":                       {uuidA + ":x:1:y:2:x:3", uuidA + ":x:1:3:y:2"},
+		"a state of MariaDB":                     {"0-3-7,0-1-8", "0-1-8,0-3-7"},
+		"a state with several domains":           {"5-1-1, 0-2-4", "0-2-4,5-1-1"},
+		"entries are sorted numerically":         {"10-1-1,9-1-1,9-10-1,9-9-1", "9-1-1,9-9-1,9-10-1,10-1-1"},
+		"the same server twice keeps the later":  {"0-1-8,0-1-20,0-1-9", "0-1-20"},
+		"sequence number 0 means no transaction": {"0-1-0", ""},
+		"a range of MariaDB":                     {"0-1-101..105", "0-1-101..105"},
+		"a range from 1 is written short":        {"0-1-1..105", "0-1-105"},
+		"a range of one":                         {"0-1-7..7", "0-1-7..7"},
+		"several ranges of one server":           {"0-1-20..30,0-1-1..5", "0-1-5,0-1-20..30"},
+		"covered ranges come first":              {"0-1-120,0-*-100", "0-*-100,0-1-120"},
+		"a covered range":                        {"0-*-50..100", "0-*-50..100"},
 		"the greatest number of MariaDB": {"4294967295-4294967295-18446744073709551615",
 			"4294967295-4294967295-18446744073709551615"},
-		"both kinds, as no server prints": {"0-1-5," + uuidA + ":1", uuidA + ":1,0-1-5"},
+		"both flavors mixed": {"0-1-5," + uuidA + ":1", uuidA + ":1,0-1-5"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := Parse(tt.text)
@@ -60,7 +60,7 @@ func TestParseAndWrite(t *testing.T) {
 	}
 }
 
-func TestSyntaxErrorsSayWhatAndWhere(t *testing.T) {
+func TestParse_SyntaxErrorDetails(t *testing.T) {
 	const number = "a transaction number or an interval such as 1-5, from 1 to 9223372036854775806"
 	for name, tt := range map[string]struct {
 		text   string
@@ -68,7 +68,7 @@ func TestSyntaxErrorsSayWhatAndWhere(t *testing.T) {
 		part   string
 		want   string
 	}{
-		"no kind at all": {"hello", 0, "hello",
+		"neither flavor": {"hello", 0, "hello",
 			"a MySQL set such as " + uuidA + ":1-5 or a MariaDB GTID such as 0-1-100"},
 		"the second element": {"0-1-5, 0-1", 7, "0-1",
 			"a MySQL set such as " + uuidA + ":1-5 or a MariaDB GTID such as 0-1-100"},
@@ -79,7 +79,7 @@ func TestSyntaxErrorsSayWhatAndWhere(t *testing.T) {
 		"a UUID alone":            {uuidA, 0, uuidA, "an interval after the UUID, such as " + uuidA + ":1-5"},
 		"a UUID and a colon":      {uuidA + ":", 37, "", number},
 		"number 0":                {uuidA + ":1:0", 39, "0", number},
-		"a number too great":      {uuidA + ":9223372036854775807", 37, "9223372036854775807", number},
+		"a number out of range":   {uuidA + ":9223372036854775807", 37, "9223372036854775807", number},
 		"a sign":                  {uuidA + ":+1", 37, "+1", number},
 		"an interval with no end": {uuidA + ":1-", 37, "1-", number},
 		"an interval of three":    {uuidA + ":1-2-3", 37, "1-2-3", number},
@@ -89,7 +89,7 @@ func TestSyntaxErrorsSayWhatAndWhere(t *testing.T) {
 		"a tag too long": {uuidA + ":a23456789012345678901234567890123:1", 37,
 			"a23456789012345678901234567890123", number},
 		"two tags in a row": {uuidA + ":a:b:1", 39, "b", number},
-		"a domain too great": {"4294967296-1-1", 0, "4294967296-1-1",
+		"a domain out of range": {"4294967296-1-1", 0, "4294967296-1-1",
 			"a domain from 0 to 4294967295 before the first hyphen"},
 		"a server that is a word": {"0-x-1", 0, "0-x-1", "a server id from 0 to 4294967295 between the hyphens"},
 		"no sequence number": {"0-1-", 0, "0-1-",
@@ -104,7 +104,7 @@ func TestSyntaxErrorsSayWhatAndWhere(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s, err := Parse(tt.text)
 			if !s.IsZero() {
-				t.Errorf("a wrong text gave %q", s)
+				t.Errorf("invalid text gave %q", s)
 			}
 			e, ok := err.(*SyntaxError)
 			if !ok {
@@ -117,7 +117,7 @@ func TestSyntaxErrorsSayWhatAndWhere(t *testing.T) {
 	}
 }
 
-func TestErrorsOfLongTextsAreShort(t *testing.T) {
+func TestParse_TruncatesLongTextInError(t *testing.T) {
 	_, err := Parse(strings.Repeat("0-1-5,", 1000) + "oops")
 	if err == nil {
 		t.Fatal("no error")
@@ -127,20 +127,20 @@ func TestErrorsOfLongTextsAreShort(t *testing.T) {
 	}
 }
 
-func TestSets(t *testing.T) {
+func TestSet_Operations(t *testing.T) {
 	for name, tt := range map[string]struct {
 		a, b     string
 		contains bool
 		union    string
 		minus    string
 	}{
-		"two empty sets":                 {"", "", true, "", ""},
-		"everything contains nothing":    {"0-1-5", "", true, "0-1-5", "0-1-5"},
-		"nothing contains not something": {"", "0-1-5", false, "0-1-5", ""},
-		"a hole is cut out":              {uuidA + ":1-10", uuidA + ":4-6", true, uuidA + ":1-10", uuidA + ":1-3:7-10"},
-		"tags are sources of their own":  {uuidA + ":1-10", uuidA + ":t:4-6", false, uuidA + ":1-10:t:4-6", uuidA + ":1-10"},
-		"a replica behind its source":    {"0-1-105", "0-1-100", true, "0-1-105", "0-1-101..105"},
-		"an old primary with a tail that the new one lacks": {
+		"two empty sets":                               {"", "", true, "", ""},
+		"any set contains the empty set":               {"0-1-5", "", true, "0-1-5", "0-1-5"},
+		"the empty set does not contain a transaction": {"", "0-1-5", false, "0-1-5", ""},
+		"a hole is cut out":                            {uuidA + ":1-10", uuidA + ":4-6", true, uuidA + ":1-10", uuidA + ":1-3:7-10"},
+		"tags are separate sources":                    {uuidA + ":1-10", uuidA + ":t:4-6", false, uuidA + ":1-10:t:4-6", uuidA + ":1-10"},
+		"a replica behind its source":                  {"0-1-105", "0-1-100", true, "0-1-105", "0-1-101..105"},
+		"an old primary with transactions that the new one lacks": {
 			"0-1-105", "0-1-100,0-2-110", false, "0-1-105,0-2-110", "0-1-101..105"},
 		"the kinds do not mix": {uuidA + ":1", "0-1-1", false, uuidA + ":1,0-1-1", uuidA + ":1"},
 		"up to the last number": {
@@ -161,7 +161,7 @@ func TestSets(t *testing.T) {
 	}
 }
 
-func TestCount(t *testing.T) {
+func TestSet_Count(t *testing.T) {
 	for text, want := range map[string]uint64{
 		"":                               0,
 		uuidA + ":1-3:7," + uuidB + ":5": 5,
@@ -169,7 +169,7 @@ func TestCount(t *testing.T) {
 		"0-1-101..105,1-1-2":             7,
 		"0-*-100":                        0,
 		"0-1-18446744073709551615":       18446744073709551615,
-		"0-1-18446744073709551615,0-2-1": 18446744073709551615, // no more can be counted
+		"0-1-18446744073709551615,0-2-1": 18446744073709551615, // the count saturates
 	} {
 		if got := MustParse(text).Count(); got != want {
 			t.Errorf("%q counts %d, want %d", text, got, want)
@@ -177,7 +177,7 @@ func TestCount(t *testing.T) {
 	}
 }
 
-func TestStoredForm(t *testing.T) {
+func TestSet_JSON(t *testing.T) {
 	type fact struct {
 		Has Set `json:"has,omitzero"`
 	}
@@ -190,7 +190,7 @@ func TestStoredForm(t *testing.T) {
 	}
 	f := fact{MustParse("9-9-9")}
 	if err := json.Unmarshal([]byte(`{"has":"0-1"}`), &f); err == nil || !f.Has.Equal(MustParse("9-9-9")) {
-		t.Errorf("a wrong text: %v, and the set became %s", err, f.Has)
+		t.Errorf("invalid text: got error %v and set %s", err, f.Has)
 	}
 	if err := json.Unmarshal([]byte(`{"has":"0-1-2"}`), &f); err != nil || !f.Has.Equal(MustParse("0-1-2")) {
 		t.Errorf("read %s, %v", f.Has, err)

@@ -2,71 +2,71 @@ package gtid
 
 import "testing"
 
-func position(t *testing.T, text string) Set {
+func mustParsePosition(t *testing.T, text string) Set {
 	t.Helper()
-	s, err := Set{}.Through(text)
+	s, err := Set{}.WithReceived(text)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-func TestPositions(t *testing.T) {
+func TestWithReceived_ParsesPositions(t *testing.T) {
 	for name, tt := range map[string]struct{ text, want string }{
 		"a position covers its domain":           {"0-1-100", "0-*-100,0-1-100"},
-		"each domain by itself":                  {"1-7-5, 0-1-100", "0-*-100,0-1-100,1-*-5,1-7-5"},
+		"each domain is covered separately":      {"1-7-5, 0-1-100", "0-*-100,0-1-100,1-*-5,1-7-5"},
 		"an empty one covers nothing":            {"", ""},
 		"number 0 covers nothing":                {"0-1-0", ""},
 		"a position of MySQL is a set":           {uuidA + ":1-5", uuidA + ":1-5"},
 		"an empty line from a server is nothing": {"\n", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := position(t, tt.text).String(); got != tt.want {
+			if got := mustParsePosition(t, tt.text).String(); got != tt.want {
 				t.Errorf("%q, want %q", got, tt.want)
 			}
 		})
 	}
 
 	for name, text := range map[string]string{
-		"two of one domain":      "0-1-100,0-2-50",
-		"a range is no place":    "0-1-5..9",
-		"nor is what is covered": "0-*-5",
-		"half a GTID":            "0-1",
+		"two GTIDs in one domain":           "0-1-100,0-2-50",
+		"a range is not a position":         "0-1-5..9",
+		"a covered range is not a position": "0-*-5",
+		"half a GTID":                       "0-1",
 	} {
 		t.Run(name, func(t *testing.T) {
-			if s, err := (Set{}).Through(text); err == nil {
+			if s, err := (Set{}).WithReceived(text); err == nil {
 				t.Errorf("read as %q", s)
 			}
 		})
 	}
 }
 
-// What one server has, seen beside another. Both are given as gtid_binlog_state
-// and gtid_slave_pos, with the first GTID that is logged where it is known.
-func TestServersSideBySide(t *testing.T) {
+// The test compares the transactions of two servers. Each is given as gtid_binlog_state,
+// gtid_slave_pos and, if known, the first logged GTID.
+func TestParseExecuted_ComparesServers(t *testing.T) {
 	type server struct{ state, slavePos, oldest string }
 	for name, tt := range map[string]struct {
 		a, b     server
 		contains bool
-		missing  string // what a lacks of b
+		missing  string // the transactions of b that a lacks
 	}{
-		"provisioned from a backup, it does not lack what came with it": {
+		"a restored server has the backup's transactions": {
 			server{"", "0-1-100", ""}, server{"0-1-100", "", ""}, true, ""},
-		"nor what another server wrote before the backup": {
+		"a restored server has earlier transactions of other servers": {
 			server{"0-1-120", "0-1-120", ""}, server{"0-1-120,0-3-50", "", ""}, true, ""},
-		"its past makes nobody else seem behind": {
+		"a covered range does not make another server look behind": {
 			server{"0-1-100", "", ""}, server{"", "0-1-100", ""}, true, ""},
-		"nor does it after it wrote on": {
+		"only transactions written after the restore are missing elsewhere": {
 			server{"0-1-100", "", ""}, server{"0-2-103", "0-1-100", "0-2-101"}, false, "0-2-103"},
-		"it lacks what came after the backup": {
+		"a restored server lacks transactions after the backup": {
 			server{"", "0-1-100", ""}, server{"0-1-105", "", ""}, false, "0-1-101..105"},
-		"a stray write after its backup is noticed": {
+		"an errant write after the backup is detected": {
 			server{"0-1-200", "0-1-200", "0-1-101"}, server{"0-1-100,0-3-101", "", ""}, false, "0-3-101..101"},
-		"but not where its whole past is only a position": {
+		"an errant write within a covered range is not detected": {
 			server{"0-1-200", "0-1-200", ""}, server{"0-1-100,0-3-101", "", ""}, true, ""},
 		"a former replica that became primary covers no more than it replicated": {
 			server{"0-2-110,0-1-100", "0-1-100", ""}, server{"0-1-105", "", ""}, false, "0-1-101..105"},
-		"a domain of its own is not covered by another": {
+		"one domain does not cover another": {
 			server{"", "0-1-100", ""}, server{"1-1-5", "", ""}, false, "1-1-5"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -88,7 +88,7 @@ func TestServersSideBySide(t *testing.T) {
 	}
 }
 
-func TestExecutedSaysWhichTextIsWrong(t *testing.T) {
+func TestParseExecuted_ErrorNamesInvalidInput(t *testing.T) {
 	for _, tt := range [][4]string{
 		{"x", "", "", "gtid_binlog_state: "},
 		{"", "0-1-5,0-2-6", "", "gtid_slave_pos: "},
@@ -100,19 +100,19 @@ func TestExecutedSaysWhichTextIsWrong(t *testing.T) {
 	}
 }
 
-func TestReceived(t *testing.T) {
+func TestWithReceived_CoversOnlyNewRange(t *testing.T) {
 	for name, tt := range map[string]struct{ executed, io, want string }{
-		"between the two it has whatever there is": {"0-1-60", "0-1-120", "0-*-61..120,0-1-120"},
-		"of another server too":                    {"0-1-60", "0-2-120", "0-*-61..120,0-1-60,0-2-120"},
-		"nothing came":                             {"0-1-60", "0-1-60", "0-1-60"},
-		"the receiver has not started":             {"0-1-60", "", "0-1-60"},
-		"an old reading changes nothing":           {"0-1-60", "0-1-50", "0-1-60"},
-		"a server that had nothing":                {"", "0-1-5", "0-*-5,0-1-5"},
-		"another domain":                           {"0-1-60", "0-1-60,1-1-3", "0-1-60,1-*-3,1-1-3"},
-		"MySQL names what came":                    {uuidA + ":1-5", uuidA + ":4-9", uuidA + ":1-9"},
+		"the range between executed and received is covered": {"0-1-60", "0-1-120", "0-*-61..120,0-1-120"},
+		"the position is from another server":                {"0-1-60", "0-2-120", "0-*-61..120,0-1-60,0-2-120"},
+		"nothing was received":                               {"0-1-60", "0-1-60", "0-1-60"},
+		"the receiver has not started":                       {"0-1-60", "", "0-1-60"},
+		"an old reading changes nothing":                     {"0-1-60", "0-1-50", "0-1-60"},
+		"a server that had nothing":                          {"", "0-1-5", "0-*-5,0-1-5"},
+		"another domain":                                     {"0-1-60", "0-1-60,1-1-3", "0-1-60,1-*-3,1-1-3"},
+		"MySQL names the received transactions":              {uuidA + ":1-5", uuidA + ":4-9", uuidA + ":1-9"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, err := MustParse(tt.executed).Through(tt.io)
+			s, err := MustParse(tt.executed).WithReceived(tt.io)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -122,16 +122,16 @@ func TestReceived(t *testing.T) {
 		})
 	}
 
-	if s, err := MustParse("0-1-5").Through("0-1-6,0-1-7"); err == nil {
+	if s, err := MustParse("0-1-5").WithReceived("0-1-6,0-1-7"); err == nil {
 		t.Errorf("two of one domain: %s", s)
 	}
-	behind, _ := MustParse("0-1-60").Through("0-1-120")
+	behind, _ := MustParse("0-1-60").WithReceived("0-1-120")
 	if !behind.Contains(MustParse("0-2-61..80")) || behind.Contains(MustParse("0-3-59..59")) {
 		t.Errorf("%s covers the wrong part", behind)
 	}
 
-	// A primary that began to write at 61 has it in its state as 0-2-120.
-	if behind, _ = MustParse("0-1-60").Through("0-2-120"); !behind.Contains(MustParse("0-1-60,0-2-120")) {
+	// A primary that started to write at 61 lists these transactions as 0-2-120.
+	if behind, _ = MustParse("0-1-60").WithReceived("0-2-120"); !behind.Contains(MustParse("0-1-60,0-2-120")) {
 		t.Errorf("%s seems to lack some of what it received", behind)
 	}
 }
@@ -156,7 +156,7 @@ func TestParseTransaction(t *testing.T) {
 	}
 }
 
-func TestStatesThatEndAlike(t *testing.T) {
+func TestHasSameLastGTIDs(t *testing.T) {
 	before, after := MustParse("0-1-24,0-2-33"), MustParse("0-1-24,0-2-33,0-3-34")
 	primary, err := ParseExecuted("0-1-24,0-2-33", "0-1-24", "")
 	if err != nil {
@@ -166,11 +166,11 @@ func TestStatesThatEndAlike(t *testing.T) {
 	if errant.String() != "0-3-25..34" {
 		t.Fatalf("what the primary lacks is %s", errant)
 	}
-	if all := before.Union(errant); !after.EndsAs(all) || !all.EndsAs(after) {
+	if all := before.Union(errant); !after.HasSameLastGTIDs(all) || !all.HasSameLastGTIDs(after) {
 		t.Errorf("%s does not end as %s", after, all)
 	}
 	for _, other := range []string{"0-1-24,0-2-33", "0-1-24,0-2-33,0-3-35", "0-1-24,0-2-34", "1-1-24,0-2-33,0-3-34"} {
-		if o := MustParse(other); after.EndsAs(o) || o.EndsAs(after) {
+		if o := MustParse(other); after.HasSameLastGTIDs(o) || o.HasSameLastGTIDs(after) {
 			t.Errorf("%s ends as %s", after, o)
 		}
 	}

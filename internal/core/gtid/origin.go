@@ -9,7 +9,7 @@ import (
 func (s Set) OfUUID(uuid string) Set {
 	var of Set
 	for _, e := range s.entries {
-		if e.from.kind == mysql && strings.EqualFold(string(appendUUID(nil, e.from.uuid)), uuid) {
+		if e.from.flavorKind == kindMySQL && strings.EqualFold(string(appendUUID(nil, e.from.uuid)), uuid) {
 			of.entries = append(of.entries, e)
 		}
 	}
@@ -19,6 +19,6 @@ func (s Set) OfUUID(uuid string) Set {
 // InDomainsOf returns s without the MariaDB domains that do not occur in o.
 func (s Set) InDomainsOf(o Set) Set {
 	return Set{slices.DeleteFunc(slices.Clone(s.entries), func(e entry) bool {
-		return e.from.kind == mariadb && o.reached(e.from.domain) == 0
+		return e.from.flavorKind == kindMariaDB && o.highestSequence(e.from.domain) == 0
 	})}
 }

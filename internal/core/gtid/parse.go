@@ -9,23 +9,23 @@ import (
 	"strings"
 )
 
-// maxMySQL is the greatest transaction number of MySQL, 2^63-2.
-const maxMySQL = math.MaxInt64 - 1
+// maxMySQLSequence is the highest transaction number in MySQL, 2^63-2.
+const maxMySQLSequence = math.MaxInt64 - 1
 
-// A SyntaxError says what is wrong in a text and at which place.
+// SyntaxError describes an invalid part of a GTID text and its location.
 type SyntaxError struct {
 	Text   string // the whole text
-	Offset int    // of the wrong part, in bytes from 0
-	Part   string // the wrong part
-	Want   string // what would be right
+	Offset int    // offset of the invalid part, in bytes from 0
+	Part   string // the invalid part
+	Want   string // a description of the expected input
 }
 
 func (e *SyntaxError) Error() string {
-	return fmt.Sprintf("GTID set %s: %s at byte %d: want %s", shorten(e.Text), shorten(e.Part), e.Offset, e.Want)
+	return fmt.Sprintf("GTID set %s: %s at byte %d: want %s", quoteTruncated(e.Text), quoteTruncated(e.Part), e.Offset, e.Want)
 }
 
-// shorten quotes a text; sets of a megabyte exist.
-func shorten(s string) string {
+// quoteTruncated quotes s and truncates it if it is long. A GTID set can be a megabyte in size.
+func quoteTruncated(s string) string {
 	const enough = 80
 	if len(s) <= enough {
 		return strconv.Quote(s)
@@ -33,25 +33,24 @@ func shorten(s string) string {
 	return strconv.Quote(s[:enough]) + "…"
 }
 
-// Parse reads a set as a server prints it: a GTID set of MySQL (gtid_executed,
-// Retrieved_Gtid_Set …), or a binary-log state of MariaDB (gtid_binlog_state);
-// also what String writes. The syntax tells the kinds apart. White space, line
-// breaks, upper case and empty elements are accepted as servers accept them.
-// An error is a *SyntaxError.
+// Parse parses a MySQL GTID set (such as gtid_executed or Retrieved_Gtid_Set), a MariaDB binary log
+// state (gtid_binlog_state), or the output of String. It detects the flavor from the syntax. Like
+// the servers, it accepts white space, line breaks, upper case and empty elements. Any error is a
+// *SyntaxError.
 //
-// A position of MariaDB means something else: use ParsePosition.
+// A MariaDB position has a different meaning; parse it with Set.WithReceived or ParseExecuted.
 func Parse(text string) (Set, error) {
-	b := builder{text: text}
-	for at, element := range elements(text) {
-		if err := b.element(at, element); err != nil {
+	b := setBuilder{text: text}
+	for at, element := range splitElements(text) {
+		if err := b.parseElement(at, element); err != nil {
 			return Set{}, err
 		}
 	}
-	return b.set(), nil
+	return b.build(), nil
 }
 
-// MustParse is Parse for texts that are known to be right, such as those in
-// tests. It panics otherwise.
+// MustParse is like Parse but panics on an error. It is for text that is known to be valid, such as
+// in tests.
 func MustParse(text string) Set {
 	s, err := Parse(text)
 	if err != nil {
@@ -60,13 +59,12 @@ func MustParse(text string) Set {
 	return s
 }
 
-// elements yields the parts between commas that are not blank, trimmed, with
-// their offsets.
-func elements(text string) func(yield func(int, string) bool) {
+// splitElements yields the trimmed, non-blank parts between commas, with their offsets.
+func splitElements(text string) func(yield func(int, string) bool) {
 	return func(yield func(int, string) bool) {
 		for at := 0; at <= len(text); {
 			part, _, _ := strings.Cut(text[at:], ",")
-			start, trimmed := trim(at, part)
+			start, trimmed := trimWithOffset(at, part)
 			if trimmed != "" && !yield(start, trimmed) {
 				return
 			}
@@ -75,22 +73,22 @@ func elements(text string) func(yield func(int, string) bool) {
 	}
 }
 
-// trim removes white space, and moves the offset accordingly.
-func trim(at int, s string) (int, string) {
+// trimWithOffset trims white space from s and adjusts its offset accordingly.
+func trimWithOffset(at int, s string) (int, string) {
 	left := strings.TrimLeft(s, " \t\r\n")
 	return at + len(s) - len(left), strings.TrimRight(left, " \t\r\n")
 }
 
-// builder collects spans in any order.
-type builder struct {
+// setBuilder builds a Set from spans in any order.
+type setBuilder struct {
 	text    string
 	entries []entry
 	index   map[source]int
 }
 
-func (b *builder) add(from source, r span) {
+func (b *setBuilder) add(from source, r span) {
 	if n := len(b.entries); n > 0 && b.entries[n-1].from == from {
-		b.entries[n-1].have = append(b.entries[n-1].have, r)
+		b.entries[n-1].ranges = append(b.entries[n-1].ranges, r)
 		return
 	}
 	i, found := b.index[from]
@@ -102,54 +100,54 @@ func (b *builder) add(from source, r span) {
 		b.index[from] = i
 		b.entries = append(b.entries, entry{from: from})
 	}
-	b.entries[i].have = append(b.entries[i].have, r)
+	b.entries[i].ranges = append(b.entries[i].ranges, r)
 }
 
-func (b *builder) set() Set {
+func (b *setBuilder) build() Set {
 	for i := range b.entries {
-		b.entries[i].have = normalised(b.entries[i].have)
+		b.entries[i].ranges = normalizeSpans(b.entries[i].ranges)
 	}
 	slices.SortFunc(b.entries, func(x, y entry) int { return x.from.compare(y.from) })
 	return Set{b.entries}
 }
 
-func (b *builder) wrong(at int, part, want string) error {
+func (b *setBuilder) syntaxError(at int, part, want string) error {
 	return &SyntaxError{Text: b.text, Offset: at, Part: part, Want: want}
 }
 
-// element reads what stands between two commas.
-func (b *builder) element(at int, s string) error {
+// parseElement parses one comma-separated element of a set.
+func (b *setBuilder) parseElement(at int, s string) error {
 	head, _, colon := strings.Cut(s, ":")
 	switch strings.Count(head, "-") {
 	case 2:
 		if !colon {
-			return b.mariadb(at, s)
+			return b.parseMariaDBElement(at, s)
 		}
 	case 4:
-		return b.mysql(at, s)
+		return b.parseMySQLElement(at, s)
 	}
-	return b.wrong(at, s, "a MySQL set such as 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5 or a MariaDB GTID such as 0-1-100")
+	return b.syntaxError(at, s, "a MySQL set such as 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5 or a MariaDB GTID such as 0-1-100")
 }
 
-func (b *builder) mysql(at int, s string) error {
+func (b *setBuilder) parseMySQLElement(at int, s string) error {
 	head, rest, colon := strings.Cut(s, ":")
-	_, id := trim(at, head)
+	_, id := trimWithOffset(at, head)
 	uuid, ok := parseUUID(id)
 	if !ok {
-		return b.wrong(at, head, "a UUID such as 3e11fa47-71ca-11e1-9e33-c80aa9429562")
+		return b.syntaxError(at, head, "a UUID such as 3e11fa47-71ca-11e1-9e33-c80aa9429562")
 	}
 	if !colon {
-		return b.wrong(at, s, "an interval after the UUID, such as "+id+":1-5")
+		return b.syntaxError(at, s, "an interval after the UUID, such as "+id+":1-5")
 	}
-	from := source{kind: mysql, uuid: uuid}
-	bare := false // whether a tag has had no interval yet
+	from := source{flavorKind: kindMySQL, uuid: uuid}
+	bare := false // true if the last tag has no interval yet
 	for pos := at + len(head) + 1; ; {
 		part, after, more := strings.Cut(rest, ":")
-		start, word := trim(pos, part)
+		start, word := trimWithOffset(pos, part)
 		if tag, isTag := parseTag(word); isTag && more && !bare {
 			from.tag, bare = tag, true
 		} else {
-			r, err := b.interval(start, word)
+			r, err := b.parseInterval(start, word)
 			if err != nil {
 				return err
 			}
@@ -164,25 +162,25 @@ func (b *builder) mysql(at int, s string) error {
 	}
 }
 
-// interval reads 7 or 1-5.
-func (b *builder) interval(at int, s string) (span, error) {
+// parseInterval parses a number or an interval, such as 7 or 1-5.
+func (b *setBuilder) parseInterval(at int, s string) (span, error) {
 	const want = "a transaction number or an interval such as 1-5, from 1 to 9223372036854775806"
 	lo, hi, isRange := strings.Cut(s, "-")
-	_, lo = trim(0, lo)
-	first, ok := parseNumber(lo, maxMySQL)
+	_, lo = trimWithOffset(0, lo)
+	first, ok := parseNumber(lo, maxMySQLSequence)
 	if !ok || first == 0 {
-		return span{}, b.wrong(at, s, want)
+		return span{}, b.syntaxError(at, s, want)
 	}
 	if !isRange {
 		return span{first, first}, nil
 	}
-	_, hi = trim(0, hi)
-	last, ok := parseNumber(hi, maxMySQL)
+	_, hi = trimWithOffset(0, hi)
+	last, ok := parseNumber(hi, maxMySQLSequence)
 	if !ok {
-		return span{}, b.wrong(at, s, want)
+		return span{}, b.syntaxError(at, s, want)
 	}
 	if last < first {
-		return span{}, b.wrong(at, s, "an interval that does not end before it begins")
+		return span{}, b.syntaxError(at, s, "an interval that does not end before it begins")
 	}
 	return span{first, last}, nil
 }
@@ -201,8 +199,8 @@ func parseUUID(s string) (id [16]byte, ok bool) {
 	return id, err == nil
 }
 
-// parseTag reads a tag of MySQL 8.3 and later: up to 32 letters, digits and
-// underscores, not beginning with a digit.
+// parseTag parses a GTID tag of MySQL 8.3 and later: up to 32 letters, digits and underscores, not
+// starting with a digit.
 func parseTag(s string) (string, bool) {
 	if s == "" || len(s) > 32 || s[0] >= '0' && s[0] <= '9' {
 		return "", false
@@ -217,9 +215,9 @@ func parseTag(s string) (string, bool) {
 	return strings.ToLower(s), true
 }
 
-// parseNumber reads decimal digits and nothing else.
+// parseNumber parses a decimal number up to limit. It accepts only digits.
 func parseNumber(s string, limit uint64) (uint64, bool) {
-	if s == "" || s[0] < '0' || s[0] > '9' { // ParseUint allows no sign, but be plain about it
+	if s == "" || s[0] < '0' || s[0] > '9' { // reject a sign explicitly, although ParseUint does too
 		return 0, false
 	}
 	n, err := strconv.ParseUint(s, 10, 64)

@@ -11,14 +11,14 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is a set written out: every transaction by itself.
-type model struct {
+// setModel is a reference implementation of a set that stores every transaction separately.
+type setModel struct {
 	names  map[string]bool // source and number
 	covers map[string]bool // domain and number
 }
 
-// modelSources are few and their numbers small, so that sets meet. Each has its
-// prefix in text, and the domain that could cover it.
+// modelSources is a short list, and the numbers are small, so that generated sets overlap. Each
+// source has its text prefix and the domain that could cover it.
 var modelSources = []struct{ text, domain string }{
 	{uuidA, ""}, {uuidA + ":tag", ""}, {uuidB, ""},
 	{"0-1", "0"}, {"0-2", "0"}, {"1-1", "1"}, {"0-*", "0"}, {"1-*", "1"},
@@ -26,15 +26,15 @@ var modelSources = []struct{ text, domain string }{
 
 const modelNumbers = 14
 
-type drawn struct {
+type generatedSet struct {
 	text string
 	set  Set
-	model
+	setModel
 }
 
-// drawSet draws a set as a text in no particular order, and its model.
-func drawSet(t *rapid.T, label string) drawn {
-	m := model{map[string]bool{}, map[string]bool{}}
+// drawSet generates a random set as unordered text, together with its model.
+func drawSet(t *rapid.T, label string) generatedSet {
+	m := setModel{map[string]bool{}, map[string]bool{}}
 	var parts []string
 	for range rapid.IntRange(0, 8).Draw(t, label+" spans") {
 		from := rapid.SampledFrom(modelSources).Draw(t, "source")
@@ -43,9 +43,9 @@ func drawSet(t *rapid.T, label string) drawn {
 		parts = append(parts, spanText(from.text, from.domain != "", first, last))
 		for n := first; n <= last; n++ {
 			if strings.HasSuffix(from.text, "*") {
-				m.covers[key(from.domain, n)] = true
+				m.covers[modelKey(from.domain, n)] = true
 			} else {
-				m.names[key(from.text, n)] = true
+				m.names[modelKey(from.text, n)] = true
 			}
 		}
 	}
@@ -55,7 +55,7 @@ func drawSet(t *rapid.T, label string) drawn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return drawn{text, set, m}
+	return generatedSet{text, set, m}
 }
 
 func spanText(source string, isMariaDB bool, first, last int) string {
@@ -65,10 +65,10 @@ func spanText(source string, isMariaDB bool, first, last int) string {
 	return fmt.Sprintf("%s:%d-%d", source, first, last)
 }
 
-func key(source string, n int) string { return fmt.Sprintf("%s#%d", source, n) }
+func modelKey(source string, n int) string { return fmt.Sprintf("%s#%d", source, n) }
 
-// has says whether a model has a transaction, by name or because it covers it.
-func (m model) has(transaction string) bool {
+// has reports whether the model names or covers a transaction.
+func (m setModel) has(transaction string) bool {
 	if m.names[transaction] {
 		return true
 	}
@@ -77,21 +77,21 @@ func (m model) has(transaction string) bool {
 	return isMariaDB && len(domain) == 1 && m.covers[domain+"#"+number]
 }
 
-func (m model) minus(o model) model {
-	left := model{maps.Clone(m.names), map[string]bool{}}
+func (m setModel) minus(o setModel) setModel {
+	left := setModel{maps.Clone(m.names), map[string]bool{}}
 	maps.DeleteFunc(left.names, func(k string, _ bool) bool { return o.has(k) })
 	return left
 }
 
-func (m model) plus(o model) model {
-	sum := model{maps.Clone(m.names), maps.Clone(m.covers)}
+func (m setModel) plus(o setModel) setModel {
+	sum := setModel{maps.Clone(m.names), maps.Clone(m.covers)}
 	maps.Copy(sum.names, o.names)
 	maps.Copy(sum.covers, o.covers)
 	return sum
 }
 
-// spelt returns the set that a model stands for, made one by one.
-func (m model) spelt(t *rapid.T) Set {
+// toSet builds the Set for a model, one transaction at a time.
+func (m setModel) toSet(t *rapid.T) Set {
 	var all Set
 	add := func(k, star string, isMariaDB bool) {
 		source, number, _ := strings.Cut(k, "#")
@@ -111,18 +111,18 @@ func (m model) spelt(t *rapid.T) Set {
 	return all
 }
 
-func TestSetsBehaveLikeSetsWrittenOut(t *testing.T) {
+func TestSet_MatchesReferenceModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := drawSet(t, "a"), drawSet(t, "b")
-		equal := func(what string, got Set, want model) {
-			if w := want.spelt(t); !got.Equal(w) || got.String() != w.String() {
+		equal := func(what string, got Set, want setModel) {
+			if w := want.toSet(t); !got.Equal(w) || got.String() != w.String() {
 				t.Fatalf("%s of %q and %q: %q, want %q", what, a.text, b.text, got, w)
 			}
 		}
-		equal("parse", a.set, a.model)
-		equal("union", a.set.Union(b.set), a.plus(b.model))
-		equal("difference", a.set.Subtract(b.set), a.minus(b.model))
-		if got, want := a.set.Contains(b.set), len(b.minus(a.model).names) == 0; got != want {
+		equal("parse", a.set, a.setModel)
+		equal("union", a.set.Union(b.set), a.plus(b.setModel))
+		equal("difference", a.set.Subtract(b.set), a.minus(b.setModel))
+		if got, want := a.set.Contains(b.set), len(b.minus(a.setModel).names) == 0; got != want {
 			t.Fatalf("%q contains %q: %t, want %t", a.text, b.text, got, want)
 		}
 		if got, want := a.set.Count(), uint64(len(a.names)); got != want {
@@ -131,7 +131,7 @@ func TestSetsBehaveLikeSetsWrittenOut(t *testing.T) {
 	})
 }
 
-func TestLaws(t *testing.T) {
+func TestSet_AlgebraicLaws(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b, c := drawSet(t, "a").set, drawSet(t, "b").set, drawSet(t, "c").set
 		holds := func(law string, ok bool) {
@@ -154,7 +154,7 @@ func TestLaws(t *testing.T) {
 	})
 }
 
-func TestTheTextOfASetIsReadAsTheSameSet(t *testing.T) {
+func TestSet_StringRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := drawSet(t, "a").set, drawSet(t, "b").set
 		for _, s := range []Set{a, a.Union(b), a.Subtract(b)} {
@@ -166,8 +166,8 @@ func TestTheTextOfASetIsReadAsTheSameSet(t *testing.T) {
 	})
 }
 
-// No set may change because another was made from it.
-func TestSetsShareNoChange(t *testing.T) {
+// Deriving a new set must not modify an existing one.
+func TestSet_IsImmutable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sets := []Set{drawSet(t, "a").set, drawSet(t, "b").set, drawSet(t, "c").set}
 		var texts []string
@@ -207,7 +207,7 @@ func FuzzParse(f *testing.F) {
 			e, ok := err.(*SyntaxError)
 			if !ok || e.Offset < 0 || e.Offset+len(e.Part) > len(text) ||
 				text[e.Offset:e.Offset+len(e.Part)] != e.Part || e.Want == "" {
-				t.Fatalf("%q: the error points beside the text: %#v", text, err)
+				t.Fatalf("%q: the error's offset does not match the text: %#v", text, err)
 			}
 			return
 		}
@@ -223,7 +223,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func FuzzThrough(f *testing.F) {
+func FuzzWithReceived(f *testing.F) {
 	f.Add("0-1-60", "0-2-120")
 	f.Add("", "0-1-5,1-1-7")
 	f.Add(uuidA+":1-5", uuidA+":6")
@@ -233,21 +233,21 @@ func FuzzThrough(f *testing.F) {
 		if err != nil {
 			return
 		}
-		now, err := s.Through(position)
+		now, err := s.WithReceived(position)
 		if err != nil {
 			return
 		}
-		// Who has come to a position has what the position names.
-		reached, err := Set{}.Through(position)
+		// A server that has reached a position has the transactions that the position names.
+		reached, err := Set{}.WithReceived(position)
 		if err != nil || !now.Contains(s) || !now.Contains(reached) {
 			t.Fatalf("%q through %q is %q, %v", had, position, now, err)
 		}
 	})
 }
 
-// busy is a set as of a group of MySQL servers after years: few sources, many
-// holes.
-func busy(seed uint64) string {
+// fragmentedSetText returns a set like that of a MySQL cluster after years of use, with few sources
+// and many gaps.
+func fragmentedSetText(seed uint64) string {
 	random := rand.New(rand.NewPCG(seed, 1))
 	var b strings.Builder
 	for source := range 8 {
@@ -264,8 +264,8 @@ func busy(seed uint64) string {
 }
 
 func BenchmarkLargeMySQLSets(b *testing.B) {
-	text := busy(1)
-	one, other := MustParse(text), MustParse(busy(2))
+	text := fragmentedSetText(1)
+	one, other := MustParse(text), MustParse(fragmentedSetText(2))
 	b.Run("parse", func(b *testing.B) {
 		b.SetBytes(int64(len(text)))
 		for b.Loop() {
@@ -289,7 +289,7 @@ func BenchmarkLargeMySQLSets(b *testing.B) {
 	}
 }
 
-func TestManySourcesStaySorted(t *testing.T) {
+func TestParse_SortsManySources(t *testing.T) {
 	var parts []string
 	for server := range 300 {
 		parts = append(parts, fmt.Sprintf("%d-%d-%d", server%7, (server*37)%300, server+1))

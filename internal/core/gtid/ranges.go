@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// span is the transactions numbered from first to last, both included.
+// span is an inclusive range of transaction numbers.
 type span struct{ first, last uint64 }
 
-// size is the length of a span. It cannot overflow: numbers begin at 1.
+// size returns the length of the span. It cannot overflow, because numbers start at 1.
 func (r span) size() uint64 { return r.last - r.first + 1 }
 
-// ranges is sorted; its spans neither overlap nor touch.
+// ranges is a sorted list of spans that neither overlap nor touch.
 type ranges []span
 
-// normalised returns the same transactions as ranges. It may reorder spans.
-func normalised(spans []span) ranges {
+// normalizeSpans sorts and merges spans into ranges. It may reorder its argument.
+func normalizeSpans(spans []span) ranges {
 	byFirst := func(a, b span) int { return cmp.Compare(a.first, b.first) }
 	if !slices.IsSortedFunc(spans, byFirst) {
 		slices.SortFunc(spans, byFirst)
@@ -27,7 +27,7 @@ func normalised(spans []span) ranges {
 	return slices.Clip(out)
 }
 
-// push appends a span that begins at or after the beginning of the last one.
+// push appends a span that does not start before the last span, and merges the two if they touch.
 func (a ranges) push(r span) ranges {
 	if n := len(a); n > 0 && r.first-1 <= a[n-1].last {
 		a[n-1].last = max(a[n-1].last, r.last)
@@ -83,9 +83,9 @@ func (a ranges) subtract(b ranges) ranges {
 	return out
 }
 
-// firstEndingAt returns the index of the first span that does not end before n.
-// It looks near the beginning first: the next one is mostly close by, but a
-// small set may have to leap over most of a great one.
+// firstEndingAt returns the index of the first span that does not end before n. It uses exponential
+// search: the result is usually near the start, but a small set may have to skip most of a large
+// one.
 func firstEndingAt(a ranges, n uint64) int {
 	near := 1
 	for near < len(a) && a[near-1].last < n {

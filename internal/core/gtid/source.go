@@ -7,61 +7,63 @@ import (
 	"strings"
 )
 
-type kind uint8
+type flavorKind uint8
 
 const (
-	mysql kind = iota + 1
-	mariadb
+	kindMySQL flavorKind = iota + 1
+	kindMariaDB
 )
 
-// source is whose numbers a range belongs to.
+// source identifies the origin of a range of transaction numbers.
 type source struct {
-	kind kind
+	flavorKind flavorKind
 
 	uuid [16]byte // MySQL
 	tag  string   // MySQL since 8.3; lower case
 
-	domain uint32 // MariaDB
-	any    bool   // MariaDB: covers every server of the domain
-	server uint32 // MariaDB
+	domain    uint32 // MariaDB
+	anyServer bool   // MariaDB: covers every server of the domain
+	server    uint32 // MariaDB
 }
 
-// covering returns the source that stands for every server of a domain.
-func covering(domain uint32) source { return source{kind: mariadb, domain: domain, any: true} }
+// coveringSource returns the source that stands for every server of a domain.
+func coveringSource(domain uint32) source {
+	return source{flavorKind: kindMariaDB, domain: domain, anyServer: true}
+}
 
-// covers reports whether the source only covers and names no transaction.
-func (f source) covers() bool { return f.any }
+// isCovering reports whether the source covers a domain instead of naming a server's transactions.
+func (f source) isCovering() bool { return f.anyServer }
 
 func (f source) compare(o source) int {
-	if f.kind != o.kind {
-		return cmp.Compare(f.kind, o.kind)
+	if f.flavorKind != o.flavorKind {
+		return cmp.Compare(f.flavorKind, o.flavorKind)
 	}
-	if f.kind == mysql {
+	if f.flavorKind == kindMySQL {
 		return cmp.Or(strings.Compare(string(f.uuid[:]), string(o.uuid[:])), strings.Compare(f.tag, o.tag))
 	}
 	if c := cmp.Compare(f.domain, o.domain); c != 0 {
 		return c
 	}
 	switch {
-	case f.any == o.any:
+	case f.anyServer == o.anyServer:
 		return cmp.Compare(f.server, o.server)
-	case f.any:
+	case f.anyServer:
 		return -1
 	}
 	return 1
 }
 
-// String writes the set as servers do, in canonical order and without white
-// space; what servers cannot write, in the notation of the package comment.
+// String formats the set as the servers do, in canonical order and without white space. For ranges
+// that a server cannot express, it uses the notation of the package comment.
 func (s Set) String() string {
 	var b []byte
 	for i, e := range s.entries {
-		if e.from.kind == mariadb {
+		if e.from.flavorKind == kindMariaDB {
 			b = appendMariaDB(b, e)
 			continue
 		}
 		// One UUID with several tags is written once: uuid:1-5:tag:1-3.
-		if i > 0 && s.entries[i-1].from.kind == mysql && s.entries[i-1].from.uuid == e.from.uuid {
+		if i > 0 && s.entries[i-1].from.flavorKind == kindMySQL && s.entries[i-1].from.uuid == e.from.uuid {
 			b = append(b, ':')
 		} else {
 			b = appendComma(b)
@@ -93,7 +95,7 @@ func appendMySQL(b []byte, e entry) []byte {
 	if e.from.tag != "" {
 		b = append(append(b, e.from.tag...), ':')
 	}
-	for i, r := range e.have {
+	for i, r := range e.ranges {
 		if i > 0 {
 			b = append(b, ':')
 		}
@@ -106,10 +108,10 @@ func appendMySQL(b []byte, e entry) []byte {
 }
 
 func appendMariaDB(b []byte, e entry) []byte {
-	for _, r := range e.have {
+	for _, r := range e.ranges {
 		b = appendComma(b)
 		b = append(strconv.AppendUint(b, uint64(e.from.domain), 10), '-')
-		if e.from.any {
+		if e.from.anyServer {
 			b = append(b, '*')
 		} else {
 			b = strconv.AppendUint(b, uint64(e.from.server), 10)
@@ -123,10 +125,10 @@ func appendMariaDB(b []byte, e entry) []byte {
 	return b
 }
 
-// MarshalText writes the set as String does.
+// MarshalText formats the set like String.
 func (s Set) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// UnmarshalText reads a set as Parse does.
+// UnmarshalText parses a set like Parse.
 func (s *Set) UnmarshalText(text []byte) error {
 	set, err := Parse(string(text))
 	if err != nil {

@@ -56,7 +56,7 @@ func (m *applyMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
 		b.Current = cluster.LongTransaction{State: cluster.ApplierBlocked, Seconds: now.Sub(m.standingAt).Seconds()}
 	}
 
-	switch applied := s.Executed.Ahead(m.executed); {
+	switch applied := s.Executed.CountAhead(m.executed); {
 	case m.since == 0:
 		m.beginInterval(s, now)
 	case now.Sub(m.since) < minRateInterval:

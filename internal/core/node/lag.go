@@ -84,7 +84,7 @@ func (l *Lag) Measure(executed gtid.Set, at cluster.Instant) cluster.Lag {
 		return lag
 	}
 
-	lag.Transactions = due.Ahead(executed)
+	lag.Transactions = due.CountAhead(executed)
 	after := l.seen[next]
 	if next == 0 {
 		lag.Time, lag.LowerBound = at.Sub(after.since), true
@@ -92,7 +92,7 @@ func (l *Lag) Measure(executed gtid.Set, at cluster.Instant) cluster.Lag {
 	}
 	// The commits between two samples are assumed to be evenly spaced.
 	before := l.seen[next-1]
-	missing, all := after.executed.Ahead(executed), after.executed.Ahead(before.executed)
+	missing, all := after.executed.CountAhead(executed), after.executed.CountAhead(before.executed)
 	share := float64(min(missing, all)) / (float64(all) + 1)
 	lag.Time = at.Sub(after.since) + time.Duration(share*float64(after.since.Sub(before.at)))
 	return lag

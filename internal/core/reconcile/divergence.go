@@ -42,7 +42,7 @@ func (d Divergence) Look(in Input) Divergence {
 		return Divergence{}
 	}
 	if srv.State == cluster.ServerUp && d.start != srv.Incarnation {
-		lost := d.Errant.Subtract(srv.Executed.Named())
+		lost := d.Errant.Subtract(srv.Executed.WithoutCovered())
 		d = Divergence{start: srv.Incarnation, Errant: d.Errant.Subtract(lost)}
 	}
 	if r.Primary == "" || p.ServingEpoch != r.Epoch || srv.State != cluster.ServerUp ||

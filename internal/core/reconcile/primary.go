@@ -110,7 +110,7 @@ func prepared(in Input, plan *Plan) bool {
 			// It skips what it once wrote and has lost, unless it acknowledges: what
 			// Required merely covers may be of that kind. The source's commits wait for
 			// nobody now, so acknowledging harms nothing.
-			own := !srv.MissingOwnTransactions(r.Required).IsZero() || !r.Required.Named().Equal(r.Required)
+			own := !srv.MissingOwnTransactions(r.Required).IsZero() || !r.Required.WithoutCovered().Equal(r.Required)
 			plan.add(LaneServer, Step{Kind: Follow, Epoch: r.Epoch, Node: r.Source, On: own})
 			return false
 		}

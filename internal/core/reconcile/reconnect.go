@@ -17,7 +17,7 @@ func WantsReconnect(r cluster.Record, f cluster.Fact) bool {
 		r.Paused != nil || r.MaintenanceOf(f.Node) != nil || !s.Replica.Applier {
 		return false
 	}
-	return !s.Replica.Receiver || s.Replica.Delay > 0 || s.Replica.Received.Ahead(s.Executed) <= reconnectLag
+	return !s.Replica.Receiver || s.Replica.Delay > 0 || s.Replica.Received.CountAhead(s.Executed) <= reconnectLag
 }
 
 // ReconnectsFirst reports whether self must wait for peer before it interrupts its own

@@ -38,7 +38,7 @@ func (s *session) SkipNumbers(ctx context.Context, epoch cluster.Epoch,
 			return sqlbase.Refusal("the server takes writes already: its numbers are given")
 		}
 		domain := sqlbase.Number(got[0]["domain"])
-		to := skip{last{domain, 0, newest(got[0]["state"], got[0]["pos"])[domain].seq + gtid.LeftOut}, epoch, node}
+		to := skip{last{domain, 0, newest(got[0]["state"], got[0]["pos"])[domain].seq + gtid.SequenceGap}, epoch, node}
 		if sqlbase.IsOn(got[0]["waits"]) {
 			unmarked, err = s.skipBeside(ctx, to)
 			return err

@@ -60,7 +60,7 @@ func (s *Server) received(ctx context.Context, l *sqlbase.Link, r replication, e
 	if !r.Configured {
 		return executed, true, nil
 	}
-	received, err := executed.Through(r.received)
+	received, err := executed.WithReceived(r.received)
 	if err != nil {
 		return gtid.Set{}, false, fmt.Errorf("read the received position: %w", err)
 	}
@@ -81,7 +81,7 @@ func (s *Server) received(ctx context.Context, l *sqlbase.Link, r replication, e
 	for _, f := range scan.found {
 		ids = append(ids, f.id)
 	}
-	received, err = executed.Through(write(newest(ids...)))
+	received, err = executed.WithReceived(write(newest(ids...)))
 	if err != nil {
 		return gtid.Set{}, false, fmt.Errorf("read the relay log: %w", err)
 	}
