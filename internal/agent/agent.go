@@ -183,7 +183,9 @@ func (a *Agent) newLoop(m memory) *loop {
 	l.keeper = &keeper{
 		keeps: node.Keeper{Settings: a.settings, Self: c.Node, Agent: a.id, External: l.External}, renew: a.renewLease,
 		extend: a.host.extend, log: a.Log,
-		ask:   func(n cluster.NodeName, q lease.Ask, answered func(lease.Answer)) { a.lines.ask(n, q, answered) },
+		ask: func(n cluster.NodeName, q lease.VoteRequest, answered func(lease.VoteResponse)) {
+			a.lines.ask(n, q, answered)
+		},
 		blind: a.blind, changed: make(chan struct{}, 1), kick: make(chan struct{}, 1), again: make(chan struct{}, 1),
 		onTick: func(now cluster.Instant) { a.hearing.heard(now) },
 		late:   a.renewalLate,

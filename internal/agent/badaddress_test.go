@@ -189,7 +189,7 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 			w.Facts = map[cluster.NodeName]decide.Observed[cluster.Fact]{
 				"db1": {Value: cluster.Fact{Node: "db1", ServingEpoch: 5, MarkerAckedEpoch: 5,
 					Server: cluster.ServerFact{State: cluster.ServerUp}}, At: clock.Now(), Rev: 99}}
-			w.Lease, w.StoreUnavailable = lease.Watch{Holder: "db1", Epoch: 5, SeenAt: w.PhaseStartedAt.Add(time.Second), Rev: 60}, false
+			w.Lease, w.StoreUnavailable = lease.Observation{Holder: "db1", Epoch: 5, SeenAt: w.PhaseStartedAt.Add(time.Second), Rev: 60}, false
 			if out := decide.Next(w, w.PhaseStartedAt.Add(900*time.Millisecond)); out.Next != nil ||
 				out.Why != cluster.AwaitingEndpoints {
 				t.Errorf("at first it comes to %+v", out)

@@ -26,7 +26,7 @@ import (
 type keeper struct {
 	renew  func(ctx context.Context, r node.Renewal) (cluster.Revision, error)
 	extend func(ctx context.Context, until cluster.Instant) error // the kernel's copies of the lease
-	ask    func(n cluster.NodeName, q lease.Ask, answered func(lease.Answer))
+	ask    func(n cluster.NodeName, q lease.VoteRequest, answered func(lease.VoteResponse))
 	blind  func(now cluster.Instant) time.Duration // for how long the store has not answered
 	log    *slog.Logger
 
@@ -75,7 +75,7 @@ func (k *keeper) Latch(epoch cluster.Epoch) {
 func (k *keeper) OpenGate(ctx context.Context, epoch cluster.Epoch) error {
 	k.mu.Lock()
 	defer k.unlock()
-	if !k.keeps.Held.Valid(epoch, clock.Now()) {
+	if !k.keeps.Held.IsValid(epoch, clock.Now()) {
 		return executor.ErrLeaseOver
 	}
 	if err := k.extend(ctx, k.keeps.Until()); err != nil {
@@ -109,7 +109,7 @@ func (k *keeper) held() lease.Lease {
 // Until is when the lease of an epoch ends, and whether it is held now.
 func (k *keeper) Until(epoch cluster.Epoch) (cluster.Instant, bool) {
 	held := k.held()
-	return held.Until, held.Valid(epoch, clock.Now())
+	return held.Until, held.IsValid(epoch, clock.Now())
 }
 
 // run renews until ctx ends. A renewal that hangs does not delay the next one,

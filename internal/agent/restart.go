@@ -114,7 +114,7 @@ func (a *Agent) bridge(ctx context.Context) error {
 	k := a.loop.keeper
 	held := k.held()
 	now := clock.Now()
-	if !held.Valid(held.Epoch, now) {
+	if !held.IsValid(held.Epoch, now) {
 		return nil
 	}
 	if !k.goesOn(now) {
@@ -162,7 +162,7 @@ func (k *keeper) await(ctx context.Context, epoch cluster.Epoch, until cluster.I
 	for {
 		held := k.held()
 		switch {
-		case !held.Valid(epoch, clock.Now()):
+		case !held.IsValid(epoch, clock.Now()):
 			return executor.ErrLeaseOver
 		case held.Until >= until:
 			return nil

@@ -87,8 +87,8 @@ func TestALeaseThatTheNodesKeepIsProlongedForARestart(t *testing.T) {
 		renew: func(context.Context, node.Renewal) (cluster.Revision, error) {
 			return cluster.Revision(rev.Add(1)), nil
 		},
-		ask: func(_ cluster.NodeName, _ lease.Ask, answered func(lease.Answer)) {
-			answered(lease.Answer{Granted: true})
+		ask: func(_ cluster.NodeName, _ lease.VoteRequest, answered func(lease.VoteResponse)) {
+			answered(lease.VoteResponse{Granted: true})
 		},
 		blind: func(cluster.Instant) time.Duration { return 0 }, onTick: func(cluster.Instant) {}, late: func(string) {},
 		kick: make(chan struct{}, 1), again: make(chan struct{}, 1)}
@@ -98,7 +98,7 @@ func TestALeaseThatTheNodesKeepIsProlongedForARestart(t *testing.T) {
 	a.spawn(func() { k.asks(t.Context()) })
 
 	k.want(1, &node.Board{Record: cluster.Record{Voters: []cluster.NodeName{"db1", "db2", "db3"}}, RecordRev: 1})
-	for !k.held().Valid(1, clock.Now()) {
+	for !k.held().IsValid(1, clock.Now()) {
 		time.Sleep(time.Millisecond)
 	}
 

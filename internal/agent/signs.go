@@ -35,7 +35,7 @@ func (a *lastAnswers) of(n cluster.NodeName) cluster.Instant {
 // one: a host that is gone tells nobody when its clients began to wait.
 func (l *loop) suspect() {
 	r, lease := l.Board.Record, l.Board.Lease
-	seen := l.voter.now().Heard(lease)
+	seen := l.voter.now().LastContact(lease)
 	late := clock.Now().Sub(seen) > l.Settings.RenewInterval+2*l.Settings.StoreTimeout
 	if len(r.Voters) > 0 && !late {
 		l.renewed()
@@ -63,7 +63,7 @@ func (l *loop) proved(primary cluster.NodeName, why cluster.Reason) {
 	if primary == l.Self || !missed && !unheard {
 		return
 	}
-	if at := l.answered.of(primary); at != 0 && (!missed || at > l.voter.now().Heard(l.Board.Lease)) {
+	if at := l.answered.of(primary); at != 0 && (!missed || at > l.voter.now().LastContact(l.Board.Lease)) {
 		l.timeline.Since(timeline.StepDetect, at, "the server of "+string(primary)+" had answered until then").End(
 			timeline.OK, "")
 	}

@@ -20,7 +20,7 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 		Node: l.Self, Agent: l.Agent, Build: l.Build, Mode: l.Mode, Wall: l.wall(), Settings: l.Settings,
 		Record: l.Board.Record, Rev: l.Board.RecordRev,
 		Lease: api.Aged[cluster.Lease]{Value: cluster.Lease{Epoch: l.Board.Lease.Epoch, Holder: l.Board.Lease.Holder,
-			Agent: l.Board.Lease.Agent}, Age: now.Sub(l.voter.now().Heard(l.Board.Lease))},
+			Agent: l.Board.Lease.Agent}, Age: now.Sub(l.voter.now().LastContact(l.Board.Lease))},
 		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{}, Views: map[cluster.NodeName]api.Aged[cluster.View]{},
 		Verdict: api.Verdict{Reason: l.Outcome.Why, Detail: l.Outcome.Detail},
 		Preview: l.preview(w, now), LastSwitch: l.lastSwitch, Would: l.explained.would,

@@ -25,25 +25,25 @@ type voter struct {
 	mu    sync.Mutex
 	begun bool
 	vote  lease.Voter
-	key   lease.Watch
+	key   lease.Observation
 }
 
 // saw takes in what the store holds, before anything rests on it.
-func (v *voter) saw(r cluster.Record, key lease.Watch) {
+func (v *voter) saw(r cluster.Record, key lease.Observation) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.key = key
 	if v.begun {
-		v.vote = v.vote.Saw(r, key)
+		v.vote = v.vote.ObserveStore(r, key)
 	}
 }
 
 // begin is saw for the first that an agent reads.
-func (v *voter) begin(r cluster.Record, key lease.Watch) {
+func (v *voter) begin(r cluster.Record, key lease.Observation) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if !v.begun {
-		v.begun, v.key, v.vote = true, key, lease.Begin(v.started, r, key, v.settings)
+		v.begun, v.key, v.vote = true, key, lease.NewVoter(v.started, r, key, v.settings)
 	}
 }
 
@@ -53,12 +53,12 @@ func (v *voter) now() lease.Voter {
 	return v.vote
 }
 
-func (v *voter) asked(q lease.Ask) (answer lease.Answer) {
+func (v *voter) asked(q lease.VoteRequest) (answer lease.VoteResponse) {
 	now := clock.Now()
 	hears := v.hears(now)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.vote, answer = v.vote.Asked(q, now, hears, v.settings)
+	v.vote, answer = v.vote.HandleRequest(q, now, hears, v.settings)
 	return answer
 }
 
@@ -67,19 +67,19 @@ func (v *voter) over(token cluster.Revision) bool {
 	now := clock.Now()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.key.Rev == token && now >= v.vote.Ends(v.key, v.settings)
+	return v.key.Rev == token && now >= v.vote.ExpiryOf(v.key, v.settings)
 }
 
 // message is what the agents say to each other directly.
 type message struct {
-	Beat    *node.Beat    `json:"beat,omitempty"`
-	Ask     *lease.Ask    `json:"ask,omitempty"`
-	Inquiry *node.Inquiry `json:"inquiry,omitempty"`
+	Beat    *node.Beat         `json:"beat,omitempty"`
+	Ask     *lease.VoteRequest `json:"ask,omitempty"`
+	Inquiry *node.Inquiry      `json:"inquiry,omitempty"`
 }
 
 type reply struct {
-	Answer *lease.Answer `json:"answer,omitempty"`
-	Over   bool          `json:"over,omitempty"`
+	Answer *lease.VoteResponse `json:"answer,omitempty"`
+	Over   bool                `json:"over,omitempty"`
 }
 
 // hear answers another agent.
@@ -88,9 +88,9 @@ func (v *voter) hear(from cluster.NodeName, text []byte) []byte {
 	var r reply
 	switch err := json.Unmarshal(text, &m); {
 	case err != nil:
-		r.Answer = &lease.Answer{Why: "what it was asked cannot be read: " + err.Error()}
+		r.Answer = &lease.VoteResponse{Why: "what it was asked cannot be read: " + err.Error()}
 	case m.Ask != nil && m.Ask.Holder != from:
-		r.Answer = &lease.Answer{Why: "a primary asks for itself"}
+		r.Answer = &lease.VoteResponse{Why: "a primary asks for itself"}
 	case m.Ask != nil:
 		answer := v.asked(*m.Ask)
 		r.Answer = &answer
@@ -127,7 +127,7 @@ func (a *Agent) newLines(ctx context.Context, link *peer.Link, up func()) *lines
 }
 
 // ask asks one voter, this node included.
-func (l *lines) ask(n cluster.NodeName, q lease.Ask, answered func(lease.Answer)) {
+func (l *lines) ask(n cluster.NodeName, q lease.VoteRequest, answered func(lease.VoteResponse)) {
 	if n == l.name {
 		answered(l.self.asked(q))
 		return
@@ -208,15 +208,15 @@ func (k *keeper) asks(ctx context.Context) {
 		}
 		k.mu.Unlock()
 		next.Reset(max(wait, time.Millisecond))
-		q.Over = k.over.Load()
+		q.Released = k.over.Load()
 		for _, n := range whom {
-			k.ask(n, q, func(a lease.Answer) { k.answered(ctx, n, q, now, a) })
+			k.ask(n, q, func(a lease.VoteResponse) { k.answered(ctx, n, q, now, a) })
 		}
 	}
 }
 
 // answered takes in a voter's answer to what was asked at sent.
-func (k *keeper) answered(ctx context.Context, voter cluster.NodeName, q lease.Ask, sent cluster.Instant, a lease.Answer) {
+func (k *keeper) answered(ctx context.Context, voter cluster.NodeName, q lease.VoteRequest, sent cluster.Instant, a lease.VoteResponse) {
 	k.mu.Lock()
 	defer k.unlock()
 	k.kept(ctx, q.Epoch, k.keeps.Answered(voter, q, sent, clock.Now(), a))

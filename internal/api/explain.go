@@ -205,7 +205,7 @@ func ifGone(s Snapshot, o decide.FailoverForecast, past []timeline.Switch) IfGon
 		g.Loses, g.Lost = o.Unreplicated.Count(), o.Unreplicated.String()
 	}
 	lease := s.World.Lease
-	lease.SeenAt, lease.HeardAt = s.WorldAt, 0
+	lease.SeenAt, lease.StoreRecoveredAt = s.WorldAt, 0
 	g.Took = takes(timeline.Millis(lease.ExpiresAt(s.Settings).Sub(s.WorldAt)),
 		timeline.TypicalOf(past, timeline.Election), o.ToApply, s.Facts[o.Choice.Winner].Value.Server, o.Choice.Required)
 	g.Risks = risks(s, o, g)

@@ -391,7 +391,7 @@ func (a *agent) sawNews(n news) {
 		a.begun = true
 		key := node.NewBoard()
 		key.SawLease(n.lease.value, n.lease.rev, now)
-		a.vote = lease.Begin(a.started, n.record.value, key.Lease, a.n.Settings)
+		a.vote = lease.NewVoter(a.started, n.record.value, key.Lease, a.n.Settings)
 	}
 	if n.record != nil && n.record.rev != 0 {
 		a.sawRecord(n.record.value, n.record.rev)
@@ -401,7 +401,7 @@ func (a *agent) sawNews(n news) {
 	}
 	if n.lease != nil && n.lease.rev != 0 {
 		b.SawLease(n.lease.value, n.lease.rev, now)
-		a.vote = a.vote.Saw(b.Record, b.Lease)
+		a.vote = a.vote.ObserveStore(b.Record, b.Lease)
 	}
 	if n.fact != nil {
 		b.SawFact(n.fact.value.Node, n.fact.value, n.fact.rev, now)
@@ -434,7 +434,7 @@ func (a *agent) sawRecord(r cluster.Record, rev cluster.Revision) {
 		return
 	}
 	if r.Epoch >= a.n.Board.Newest {
-		a.vote = a.vote.Saw(r, a.n.Board.Lease) // before anything rests on it
+		a.vote = a.vote.ObserveStore(r, a.n.Board.Lease) // before anything rests on it
 	}
 	if a.n.SawRecord(r, rev, a.h.clock()) == node.Newer {
 		a.h.memory = max(a.h.memory, r.Epoch)

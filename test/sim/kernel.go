@@ -92,7 +92,7 @@ type leaseHand struct{ a *agent }
 
 func (l leaseHand) Until(epoch cluster.Epoch) (cluster.Instant, bool) {
 	held := l.a.keeper.Held
-	return held.Until, held.Valid(epoch, l.a.h.clock())
+	return held.Until, held.IsValid(epoch, l.a.h.clock())
 }
 
 func (l leaseHand) OpenGate(_ context.Context, epoch cluster.Epoch) error {

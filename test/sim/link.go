@@ -50,7 +50,7 @@ func (a *agent) ask() {
 		blind = a.hearing.Quiet(sent)
 	}
 	q, whom := a.keeper.Asks(sent, blind)
-	q.Over = a.n.Board.Record.Released
+	q.Released = a.n.Board.Record.Released
 	for _, name := range whom {
 		if voter := w.node(name); !w.stage.askLost(a.h, voter) {
 			a.tell(voter, func(o *agent) { o.asked(a, q, sent) })
@@ -59,11 +59,11 @@ func (a *agent) ask() {
 }
 
 // asked answers a primary: without disk, store or loop.
-func (a *agent) asked(by *agent, q lease.Ask, sent cluster.Instant) {
+func (a *agent) asked(by *agent, q lease.VoteRequest, sent cluster.Instant) {
 	w, now := a.w, a.h.clock()
 	silent, _ := a.hearing.State(now)
-	var answer lease.Answer
-	a.vote, answer = a.vote.Asked(q, now, !silent, a.n.Settings)
+	var answer lease.VoteResponse
+	a.vote, answer = a.vote.HandleRequest(q, now, !silent, a.n.Settings)
 	if answer.Granted && w.chaos.over == 0 && !w.store.serves() && w.chance(0.02) {
 		w.after(w.between(0, w.settings.Lease/2), func() { w.chaos.backElsewhere(by.h, a.h) })
 	}
@@ -95,7 +95,7 @@ func (a *agent) inquire(q node.Inquiry) {
 			continue
 		}
 		a.tell(o, func(v *agent) {
-			if key := v.n.Board.Lease; key.Rev != q.Token || v.h.clock() < v.vote.Ends(key, v.n.Settings) {
+			if key := v.n.Board.Lease; key.Rev != q.Token || v.h.clock() < v.vote.ExpiryOf(key, v.n.Settings) {
 				return
 			}
 			v.tell(a.h, func(by *agent) {
@@ -135,7 +135,7 @@ func (c *chaos) backElsewhere(p, voter *host) {
 
 // noteGrant notes for the invariants until when o has granted the lease to this host, which counts from when it
 // asked.
-func (h *host) noteGrant(o *host, q lease.Ask, sent cluster.Instant) {
+func (h *host) noteGrant(o *host, q lease.VoteRequest, sent cluster.Instant) {
 	if h.grants == nil {
 		h.grants = map[cluster.NodeName]cluster.Instant{}
 	}

@@ -46,7 +46,7 @@ func (c claim) String() string {
 // that have an address, the one of the newest epoch stays, and the lease says
 // whose that is. The other gives it up.
 func rightful(self cluster.NodeName, r cluster.Record, held lease.Lease, now cluster.Instant) bool {
-	return r.Primary == self && held.Valid(r.Epoch, now)
+	return r.Primary == self && held.IsValid(r.Epoch, now)
 }
 
 // Claims acts upon what happens to this host's addresses from outside. Of two

@@ -19,7 +19,7 @@ func TestOfTwoHostsWithAnAddressTheOneWithTheLeaseOfTheNewestEpochKeepsIt(t *tes
 		"the primary, whose lease runs":    {record, lease.Lease{Epoch: 7, Until: now + 1}, true},
 		"the primary, whose lease ran out": {record, lease.Lease{Epoch: 7, Until: now}, false},
 		"the primary, which was fenced": {record,
-			lease.Lease{Epoch: 7, Until: now + 1, Latched: 7}, false},
+			lease.Lease{Epoch: 7, Until: now + 1, RevokedEpoch: 7}, false},
 		"a primary with the lease of the term before": {record, lease.Lease{Epoch: 6, Until: now + 1}, false},
 		"the old primary, whose lease still runs": {cluster.Record{Epoch: 8, Primary: "db2"},
 			lease.Lease{Epoch: 7, Until: now + 1}, false},

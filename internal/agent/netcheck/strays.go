@@ -53,7 +53,7 @@ func undue(self cluster.NodeName, r cluster.Record, leased bool) bool {
 func (s *Strays) leader() (primary cluster.NodeName, epoch cluster.Epoch, is bool) {
 	record, _ := s.Situation()
 	held := s.Held()
-	return record.Primary, record.Epoch, undue(s.Self, record, held.Valid(held.Epoch, clock.Now()))
+	return record.Primary, record.Epoch, undue(s.Self, record, held.IsValid(held.Epoch, clock.Now()))
 }
 
 // Run looks for them until ctx ends.

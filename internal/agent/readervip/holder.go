@@ -93,7 +93,7 @@ type Holder struct {
 
 // New returns a holder that has nothing yet.
 func New(o Options) *Holder {
-	lasts := lease.Lasts(max(o.Hold, o.Settings.Lease), o.Settings) + kernelLate
+	lasts := lease.SafeWait(max(o.Hold, o.Settings.Lease), o.Settings) + kernelLate
 	return &Holder{Options: o, every: o.Hold / 8, reset: fence.ResetAt, now: clock.Now, kick: make(chan struct{}, 1),
 		book:    readers.Book{Lasts: lasts, Nodes: o.Settings.DataNodes(), Self: o.Self},
 		claimed: map[string]cluster.Instant{}, until: map[netip.Addr]cluster.Instant{}}
@@ -250,7 +250,7 @@ func (r *Holder) Answer(from cluster.NodeName, q readers.Question) (readers.Answ
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.now()
-	if !r.look.gives || q.Epoch != r.look.epoch || now.Sub(r.look.at) > r.Hold || !r.Held().Valid(r.look.epoch, now) {
+	if !r.look.gives || q.Epoch != r.look.epoch || now.Sub(r.look.at) > r.Hold || !r.Held().IsValid(r.look.epoch, now) {
 		return readers.Answer{}, fmt.Errorf("%s does not serve as primary of epoch %d", r.Self, q.Epoch)
 	}
 	if !r.book.Hear(from, q, now) {

@@ -120,7 +120,7 @@ func Imagined(s api.Snapshot) api.Snapshot {
 	w := decide.World{
 		Self: s.Node, ConfigHash: "c0ffee", Settings: s.Settings, Record: s.Record, RecordRev: s.Rev, WallTime: Wall().Unix(),
 		StoreUnavailable: s.Store.Silent,
-		Lease: lease.Watch{Rev: 1, Holder: s.Lease.Value.Holder, Epoch: s.Lease.Value.Epoch,
+		Lease: lease.Observation{Rev: 1, Holder: s.Lease.Value.Holder, Epoch: s.Lease.Value.Epoch,
 			SeenAt: s.WorldAt.Add(-s.Lease.Age)},
 		Facts: map[cluster.NodeName]decide.Observed[cluster.Fact]{}, Views: map[cluster.NodeName]decide.Observed[cluster.View]{},
 	}

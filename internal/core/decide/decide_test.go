@@ -52,10 +52,10 @@ func TestNext_RecordTransitions(t *testing.T) {
 		"no lease expires while the store is unavailable": {
 			newWorld(withLeaseAge(time.Hour), func(w *World) { w.StoreUnavailable = true }), want{why: cluster.StoreUnavailable}},
 		"the primary gets time to renew after the store recovers": {
-			newWorld(withLeaseAge(2*time.Second), func(w *World) { w.Lease.HeardAt = testNow.Add(-400 * time.Millisecond) }),
+			newWorld(withLeaseAge(2*time.Second), func(w *World) { w.Lease.StoreRecoveredAt = testNow.Add(-400 * time.Millisecond) }),
 			want{why: cluster.NoReason}},
 		"the lease expires once the store's grace period is over": {
-			newWorld(withLeaseAge(2*time.Second), func(w *World) { w.Lease.HeardAt = testNow.Add(-600 * time.Millisecond) }),
+			newWorld(withLeaseAge(2*time.Second), func(w *World) { w.Lease.StoreRecoveredAt = testNow.Add(-600 * time.Millisecond) }),
 			want{cluster.PhaseElecting, 6, "", cluster.LeaseExpired}},
 		"an orderly shutdown ignores the failover limits": {
 			newWorld(primaryFenced(5), editFact("db1", func(f *cluster.Fact) {

@@ -128,7 +128,7 @@ func (w World) withInferredRecord(now cluster.Instant) (World, bool) {
 	w.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Phase: cluster.PhaseSteady, Primary: p,
 		Quorums: []cluster.AckQuorum{q}}
 	w.RecordRev, w.PhaseStartedAt = 1, now.Add(-w.maxElectionWait())
-	w.Lease = lease.Watch{Rev: 1, Holder: p, Epoch: 1, SeenAt: seen, HeardAt: w.Lease.HeardAt}
+	w.Lease = lease.Observation{Rev: 1, Holder: p, Epoch: 1, SeenAt: seen, StoreRecoveredAt: w.Lease.StoreRecoveredAt}
 	return w, true
 }
 

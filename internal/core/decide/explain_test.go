@@ -13,7 +13,7 @@ import (
 // writable, and db2 and db3 replicate from it asynchronously.
 func newObservedWorld(changes ...worldOption) World {
 	return newWorld(append([]worldOption{func(w *World) {
-		w.Record, w.RecordRev, w.Lease, w.PhaseStartedAt = cluster.Record{}, 0, lease.Watch{}, 0
+		w.Record, w.RecordRev, w.Lease, w.PhaseStartedAt = cluster.Record{}, 0, lease.Observation{}, 0
 		for n := range w.Facts {
 			editFact(n, func(f *cluster.Fact) {
 				f.Mode, f.Epoch, f.RecordRev, f.ServingEpoch, f.MarkerAckedEpoch, f.EndpointsEpoch = cluster.ModeObserve, 0, 0, 0, 0, 0

@@ -105,7 +105,7 @@ func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 // describeLeaseExpiry describes the evidence that the lease of n has expired.
 func (w World) describeLeaseExpiry(n cluster.NodeName, now cluster.Instant) string {
 	if v := w.Lease.Votes; v.Needed > 0 {
-		return fmt.Sprintf("%d of %d nodes have received no renewal from %s for longer than its lease", v.Over,
+		return fmt.Sprintf("%d of %d nodes have received no renewal from %s for longer than its lease", v.Expired,
 			len(w.Record.Voters), n)
 	}
 	return fmt.Sprintf("%s has not renewed its lease for %s", n, now.Sub(w.Lease.SeenAt).Round(time.Millisecond))

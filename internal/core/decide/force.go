@@ -18,15 +18,15 @@ import (
 func forceWithoutVoters(w World, now cluster.Instant) (o Outcome, applies bool) {
 	r := w.Record
 	unreachable := slices.DeleteFunc(w.UnlinkedPeers(w.Self), func(n cluster.NodeName) bool { return !slices.Contains(r.Voters, n) })
-	if !r.Force || !w.ExternalStore || w.Lease.Rev == 0 || !slices.Contains(r.Voters, w.Self) || len(unreachable) < lease.Lost(r.Voters) {
+	if !r.Force || !w.ExternalStore || w.Lease.Rev == 0 || !slices.Contains(r.Voters, w.Self) || len(unreachable) < lease.ExpiryQuorum(r.Voters) {
 		return Outcome{}, false
 	}
-	if w.Lease.Isolation == 0 {
+	if w.Lease.IsolationLimit == 0 {
 		return noChange(cluster.AwaitingFence, fmt.Sprintf(
 			"%s may still grant the lease to %s, whose agent is of an older version and serves without the store indefinitely: bring one of them back",
 			formatNames(unreachable), w.Lease.Holder)), true
 	}
-	wait := lease.Lasts(max(w.Settings.Lease, w.Lease.Longest())+w.Lease.Isolation, w.Settings)
+	wait := lease.SafeWait(max(w.Settings.Lease, w.Lease.LongestLength())+w.Lease.IsolationLimit, w.Settings)
 	if until := w.PhaseStartedAt.Add(wait); now < until {
 		return noChange(cluster.AwaitingFence, fmt.Sprintf(
 			"%s do not answer and may still grant the lease to %s; without the store it stops serving within %s",

@@ -13,7 +13,7 @@ func TestForceWithoutVoters(t *testing.T) {
 		electingAfterDb1(w)
 		w.Self, w.ExternalStore, w.Record.Force = "db3", true, true
 		w.Record = w.Record.WithVoters(w.Settings.NodeNames())
-		w.Lease.Isolation, w.Lease.Votes.Needed, w.Lease.Votes.Over = 10*time.Second, 2, 1
+		w.Lease.IsolationLimit, w.Lease.Votes.Needed, w.Lease.Votes.Expired = 10*time.Second, 2, 1
 	}
 	late := inPhase(cluster.PhaseFencing, limit)
 	for name, tt := range map[string]struct {
@@ -24,7 +24,7 @@ func TestForceWithoutVoters(t *testing.T) {
 		"the old primary may still serve":        {[]worldOption{inPhase(cluster.PhaseFencing, limit-time.Millisecond)}, false},
 		"during an election":                     {[]worldOption{inPhase(cluster.PhaseElecting, limit)}, true},
 		"too early in an election":               {[]worldOption{inPhase(cluster.PhaseElecting, time.Second), withPromise("db3", "0-1-100")}, false},
-		"the old primary has no isolation limit": {[]worldOption{late, func(w *World) { w.Lease.Isolation = 0 }}, false},
+		"the old primary has no isolation limit": {[]worldOption{late, func(w *World) { w.Lease.IsolationLimit = 0 }}, false},
 		"the old primary had a longer lease":     {[]worldOption{late, func(w *World) { w.Lease.Length = 5 * time.Second }}, false},
 		"the failover is not forced":             {[]worldOption{late, func(w *World) { w.Record.Force = false }}, false},
 		"this node is not a voter":               {[]worldOption{late, func(w *World) { w.Record.Voters = []cluster.NodeName{"db1", "db2"} }}, false},

@@ -82,7 +82,7 @@ func injectValue(w *World, kind int, b []byte) bool {
 	case corruptLease:
 		var l cluster.Lease
 		l, err = cluster.DecodeLease(b)
-		w.Lease = lease.Watch{Rev: 91, Holder: l.Holder, Epoch: l.Epoch, Agent: l.Agent, Length: l.Length, SeenAt: at}
+		w.Lease = lease.Observation{Rev: 91, Holder: l.Holder, Epoch: l.Epoch, Agent: l.Agent, Length: l.Length, SeenAt: at}
 	case corruptPrimaryFact, corruptReplicaFact:
 		var f cluster.Fact
 		f, err = cluster.DecodeFact(b)

@@ -170,7 +170,7 @@ func (w World) asSeenBy(n cluster.NodeName) World {
 // primary's epoch after its lease has expired. Why is NoReason if one of them would end it.
 func (s survivingCluster) failoverObstacle(now cluster.Instant) Outcome {
 	w, p := s.World, s.Record.Primary
-	w.Lease.SeenAt, w.Lease.HeardAt, w.Lease.Votes = now.Add(-expiredAge), 0, lease.Votes{}
+	w.Lease.SeenAt, w.Lease.StoreRecoveredAt, w.Lease.Votes = now.Add(-expiredAge), 0, lease.ExpiryVotes{}
 	f := detectPrimaryFailure(w, now)
 	if f.why == cluster.NoReason {
 		return noChange(cluster.SwitchInProgress, fmt.Sprintf("%s has not taken the lease yet", p))

@@ -90,11 +90,11 @@ func TestFencedPrimary_ReleasesLease(t *testing.T) {
 		t.Fatalf("%s: %+v", o.Why, o.Next)
 	}
 
-	silent := newWorld(byNodes, func(w *World) { w.Lease.Votes = lease.Votes{Needed: 2, Over: 2} })
+	silent := newWorld(byNodes, func(w *World) { w.Lease.Votes = lease.ExpiryVotes{Needed: 2, Expired: 2} })
 	if o := Next(silent, testNow); o.Why != cluster.LeaseExpired || o.Next.Released != nil {
 		t.Errorf("want lease expiry without a release, got %s, %+v", o.Why, o.Next)
 	}
-	silent.Lease.Votes.Over = 1
+	silent.Lease.Votes.Expired = 1
 	if o := Next(silent, testNow); o.Next != nil {
 		t.Errorf("a single expired vote ended the epoch: %s", o.Why)
 	}

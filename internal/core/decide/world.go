@@ -51,7 +51,7 @@ type World struct {
 	// it is set, Record and Lease hold the last readable values.
 	DecodeError    string
 	PhaseStartedAt cluster.Instant // when this node first saw the current epoch and phase
-	Lease          lease.Watch
+	Lease          lease.Observation
 
 	Facts    map[cluster.NodeName]Observed[cluster.Fact]
 	Views    map[cluster.NodeName]Observed[cluster.View]

@@ -44,7 +44,7 @@ func newWorld(changes ...worldOption) World {
 		Record: cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 			Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}},
 		RecordRev: 50, PhaseStartedAt: testNow.Add(-time.Hour),
-		Lease:    lease.Watch{Rev: 90, Holder: "db1", Epoch: 5, Agent: "a-db1", SeenAt: testNow.Add(-100 * time.Millisecond)},
+		Lease:    lease.Observation{Rev: 90, Holder: "db1", Epoch: 5, Agent: "a-db1", SeenAt: testNow.Add(-100 * time.Millisecond)},
 		Facts:    map[cluster.NodeName]Observed[cluster.Fact]{},
 		Views:    map[cluster.NodeName]Observed[cluster.View]{},
 		WallTime: 1_000_000,

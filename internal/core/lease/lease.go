@@ -1,10 +1,9 @@
-// Package lease answers until when the primary may serve, from both sides: the
-// holder's, which must never think it longer than it is, and the watcher's,
-// which must never think it shorter.
+// Package lease computes how long the primary may serve, for both the lease holder and the other
+// nodes. The holder must never overestimate the lease, and an observer must never underestimate it.
 //
-// It compares only instants of one and the same node's monotonic clock. The
-// rule that must not be broken: a holder counts from before it asked, a
-// watcher from after it saw. (docs/dev/design.md, Lease and gate.)
+// The package compares only instants from the same node's monotonic clock. The holder must count
+// from before it sent a renewal, and an observer from after it saw the renewal. See
+// docs/dev/design.md, "Lease and gate".
 package lease
 
 import (
@@ -13,129 +12,130 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Lease is the holder's side of the lease. The zero value holds nothing.
+// Lease is the holder's view of the lease. The zero value means that no lease is held.
 type Lease struct {
-	Epoch cluster.Epoch   // the term that it is for
-	Until cluster.Instant // serving must have ended by then
-	// Latched is the highest epoch that this agent fenced or resigned. No
-	// answer from the store makes it serve under that epoch again.
-	Latched cluster.Epoch
+	Epoch cluster.Epoch   // the epoch for which the lease is held
+	Until cluster.Instant // the holder must have stopped serving by then
+	// RevokedEpoch is the highest epoch in which this agent has fenced itself or resigned. No
+	// response from the store lets it serve in that epoch again.
+	RevokedEpoch cluster.Epoch
 }
 
-// Valid reports whether the holder may serve under epoch at now.
-func (h Lease) Valid(epoch cluster.Epoch, now cluster.Instant) bool {
-	return h.Epoch == epoch && epoch > h.Latched && now < h.Until
+// IsValid reports whether the holder may serve in epoch at now.
+func (h Lease) IsValid(epoch cluster.Epoch, now cluster.Instant) bool {
+	return h.Epoch == epoch && epoch > h.RevokedEpoch && now < h.Until
 }
 
-// Left is how long the lease of epoch still lasts at now; zero if it does not.
-func (h Lease) Left(epoch cluster.Epoch, now cluster.Instant) time.Duration {
-	if !h.Valid(epoch, now) {
+// Remaining returns the time left of the lease for epoch at now, or zero if it is not valid.
+func (h Lease) Remaining(epoch cluster.Epoch, now cluster.Instant) time.Duration {
+	if !h.IsValid(epoch, now) {
 		return 0
 	}
 	return h.Until.Sub(now)
 }
 
-// Renewed is the lease of epoch after it was granted until then, by an answer that is
-// being looked at now. An answer changes nothing if the epoch was latched, if it would
-// shorten the lease, if it came after its own end, or if the lease had already run out
-// in between: whoever let it run out has stopped serving and needs a new epoch.
+// Renewed returns the lease after a grant that lasts to until and is processed at now. The grant is
+// ignored if the epoch was revoked, if it would shorten the lease, or if it arrives after its own
+// expiry. If the lease has expired in the meantime, the epoch is revoked: the holder has stopped
+// serving and needs a new epoch.
 func (h Lease) Renewed(epoch cluster.Epoch, until, now cluster.Instant) Lease {
 	switch {
-	case epoch <= h.Latched, epoch < h.Epoch, until <= h.Until, now >= until:
+	case epoch <= h.RevokedEpoch, epoch < h.Epoch, until <= h.Until, now >= until:
 		return h
 	case h.Epoch == epoch && now >= h.Until:
-		return h.Latch(epoch)
+		return h.Revoke(epoch)
 	}
 	h.Epoch, h.Until = epoch, until
 	return h
 }
 
-// Latch gives up every epoch up to and including epoch, for good.
-func (h Lease) Latch(epoch cluster.Epoch) Lease {
-	h.Latched = max(h.Latched, epoch)
-	if h.Epoch <= h.Latched {
+// Revoke permanently gives up the lease for every epoch up to and including epoch.
+func (h Lease) Revoke(epoch cluster.Epoch) Lease {
+	h.RevokedEpoch = max(h.RevokedEpoch, epoch)
+	if h.Epoch <= h.RevokedEpoch {
 		h.Until = 0
 	}
 	return h
 }
 
-// Lost reports that the holder had the lease of epoch and let it run out.
-func (h Lease) Lost(epoch cluster.Epoch, now cluster.Instant) bool {
-	return h.Epoch == epoch && (epoch <= h.Latched || now >= h.Until)
+// IsLost reports whether the holder had the lease for epoch, and it has expired or was revoked.
+func (h Lease) IsLost(epoch cluster.Epoch, now cluster.Instant) bool {
+	return h.Epoch == epoch && (epoch <= h.RevokedEpoch || now >= h.Until)
 }
 
-// longest bounds the length that a lease key is believed: a damaged one must not
-// overflow, and look as if it had run out long ago. Its own next renewal mends it.
-const longest = 24 * time.Hour
+// maxLeaseLength caps the length read from a lease key. A corrupt length must not overflow and make
+// the lease look long expired. The holder's next renewal repairs the key.
+const maxLeaseLength = 24 * time.Hour
 
-// Watch is what a node has seen of the lease key.
-type Watch struct {
-	Rev    cluster.Revision // of the newest version seen; 0: there is none
+// Observation is a node's view of the lease key.
+type Observation struct {
+	Rev    cluster.Revision // revision of the newest version seen; 0 if there is no key
 	Holder cluster.NodeName
 	Epoch  cluster.Epoch
 	Agent  string
-	// Length is the holder's own L, as it wrote it; zero if it did not.
+	// Length is the lease length L that the holder wrote, or zero if it wrote none.
 	Length time.Duration
-	// Earlier is that of the leases before it, as long as one of them may go on.
-	Earlier time.Duration
-	// Isolation is cluster.Lease.Isolation.
-	Isolation time.Duration
-	// SeenAt is when this node saw the newest version, or first looked.
+	// PreviousLength is the length of earlier leases, as long as one of them may still be valid.
+	PreviousLength time.Duration
+	// IsolationLimit is copied from cluster.Lease.IsolationLimit.
+	IsolationLimit time.Duration
+	// SeenAt is when this node saw the newest version, or when it first read the key.
 	SeenAt cluster.Instant
-	// HeardAt is when the store answered again after it had been silent to
-	// this node; zero if it never was.
-	HeardAt cluster.Instant
-	// Votes is what the voters say of a lease that they keep; the zero value: the store does.
-	Votes Votes
+	// StoreRecoveredAt is when the store last responded to this node after an outage, or zero if
+	// there was no outage.
+	StoreRecoveredAt cluster.Instant
+	// Votes is the voters' view of a lease that they keep. It is the zero value if the store keeps
+	// the lease.
+	Votes ExpiryVotes
 }
 
-// Under is what is known of the key under that record: once its holder's epoch is steady, a majority
-// has granted it, and all earlier leases are over.
-func (w Watch) Under(r cluster.Record) Watch {
+// ForRecord returns the observation adjusted for record r. Once the holder's epoch is steady, a
+// majority has granted its lease, so all earlier leases have ended.
+func (w Observation) ForRecord(r cluster.Record) Observation {
 	if r.Phase == cluster.PhaseSteady && r.Epoch == w.Epoch {
-		w.Earlier = 0
+		w.PreviousLength = 0
 	}
 	return w
 }
 
-// Longest is the longest lease that may go on.
-func (w Watch) Longest() time.Duration { return max(w.Length, w.Earlier) }
+// LongestLength returns the length of the longest lease that may still be valid.
+func (w Observation) LongestLength() time.Duration { return max(w.Length, w.PreviousLength) }
 
-// ExpiresAt is when this node may conclude that the holder has stopped, if it
-// sees no change until then.
+// ExpiresAt returns when this node may conclude that the holder has stopped, if the lease key does
+// not change before then.
 //
-// Safety rests on SeenAt alone: whatever the holder last sent was sent before
-// it was seen here. HeardAt only prevents a needless failover: a holder who
-// lives renews within L/4 of the store's return, plus one call, so it is given
-// that long once the store is back.
+// Safety depends only on SeenAt: the holder sent its last renewal before this node saw it.
+// StoreRecoveredAt only prevents an unnecessary failover. A live holder renews within L/4 plus one
+// call after the store recovers, so it gets that much time.
 //
-// The holder may run with other settings than this node, and its fact may be too
-// old to tell: the longer one of both leases counts.
+// The holder may use different settings than this node, and its fact may be too old to show that.
+// So the longer of the two lease lengths applies.
 //
-// Where voters keep the lease, it is when that is worth another look.
-func (w Watch) ExpiresAt(s cluster.Settings) cluster.Instant {
+// If voters keep the lease, the result is the time to check the votes again.
+func (w Observation) ExpiresAt(s cluster.Settings) cluster.Instant {
 	if w.Votes.Needed > 0 {
-		return w.Votes.Next
+		return w.Votes.NextCheck
 	}
 	s = s.ForStoreLease()
-	expires := w.SeenAt.Add(Lasts(max(s.Lease, w.Length), s))
-	if w.HeardAt != 0 {
-		expires = max(expires, w.HeardAt.Add(s.RenewInterval+2*s.StoreTimeout+s.Margin))
+	expires := w.SeenAt.Add(SafeWait(max(s.Lease, w.Length), s))
+	if w.StoreRecoveredAt != 0 {
+		expires = max(expires, w.StoreRecoveredAt.Add(s.RenewInterval+2*s.StoreTimeout+s.Margin))
 	}
 	return expires
 }
 
-// Expired reports whether the lease has surely run out at now. The swap that
-// acts upon it must also compare Rev: a renewal on its way makes it fail.
-func (w Watch) Expired(now cluster.Instant, s cluster.Settings) bool {
+// Expired reports whether the lease has certainly expired at now. A swap that relies on this must
+// also compare Rev, so that a renewal in flight makes it fail.
+func (w Observation) Expired(now cluster.Instant, s cluster.Settings) bool {
 	if w.Votes.Needed > 0 {
-		return w.Votes.Over >= w.Votes.Needed
+		return w.Votes.Expired >= w.Votes.Needed
 	}
 	return now >= w.ExpiresAt(s)
 }
 
-// Lasts is for how long others count on a lease of that length, from when they heard of it: its
-// holder counts from before he asked, and is sure to have stopped by then.
-func Lasts(length time.Duration, s cluster.Settings) time.Duration {
-	return time.Duration(float64(min(length, longest))*(1+s.Drift)) + s.Margin
+// SafeWait returns how long other nodes must wait for a lease of the given length, from the time
+// when they learned of it. The holder counts from before its request, so it has certainly stopped
+// by then.
+func SafeWait(length time.Duration, s cluster.Settings) time.Duration {
+	return time.Duration(float64(min(length, maxLeaseLength))*(1+s.Drift)) + s.Margin
 }

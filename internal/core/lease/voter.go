@@ -8,161 +8,168 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// An Ask is what the holder of a lease asks of every voter, again and again: to grant it to
-// nobody else for so long.
-type Ask struct {
-	Epoch  cluster.Epoch          `json:"epoch"`
-	Holder cluster.NodeName       `json:"holder"`
-	Token  cluster.Revision       `json:"token"` // the revision of the lease key by which it took the lease
-	Length time.Duration          `json:"length"`
-	Over   *cluster.ReleasedLease `json:"over,omitempty"`  // as the record has it
-	Blind  time.Duration          `json:"blind,omitempty"` // for how long the store has not answered the holder
+// VoteRequest is the request that the lease holder sends repeatedly to every voter. It asks the
+// voter not to grant the lease to any other node for Length.
+type VoteRequest struct {
+	Epoch       cluster.Epoch          `json:"epoch"`
+	Holder      cluster.NodeName       `json:"holder"`
+	Token       cluster.Revision       `json:"token"` // the revision of the lease key with which it took the lease
+	Length      time.Duration          `json:"length"`
+	Released    *cluster.ReleasedLease `json:"over,omitempty"`  // copied from the record
+	StoreOutage time.Duration          `json:"blind,omitempty"` // how long the store has not responded to the holder
 }
 
-// Answer says whether the voter grants that, or why not.
-type Answer struct {
+// VoteResponse reports whether the voter grants the lease, or why it refuses.
+type VoteResponse struct {
 	Granted bool   `json:"granted,omitempty"`
 	Why     string `json:"why,omitempty"`
 }
 
-// A Voter is one node's part in the leases that the nodes keep. It grants the lease to one host at a
-// time, and two majorities have a voter in common: so nobody holds a lease while another one does,
-// whatever anybody believes of him.
+// Voter is one node's state in the voting on the lease. A voter grants the lease to one host at a
+// time, and any two majorities share a voter. So two nodes never hold the lease at the same time,
+// even if a failure is detected wrongly.
 //
-// It is kept in memory alone. An agent that has just started grants nothing before it has read the
-// store (Begin), and then stands by what the one before it may have promised.
+// The state is kept only in memory. An agent that has just started grants nothing until it has read
+// the store (see NewVoter). It then honors any grant that the previous agent may have made.
 type Voter struct {
-	// Epoch and Token are the newest that were heard of. Whoever comes with older ones is refused,
-	// also if the newer one was: else he could serve again after somebody else has.
+	// Epoch and Token are the newest ones that the voter has seen. A request with older ones is
+	// refused, even if the newer request was refused too. Otherwise an old holder could serve again
+	// after a newer one has served.
 	Epoch cluster.Epoch
 	Token cluster.Revision
 
-	// To is who was granted a lease last, Of is its token, and until Until nobody else is.
-	To    cluster.NodeName
-	Of    cluster.Revision
-	Until cluster.Instant
-	// At is when that was asked for last.
-	At cluster.Instant
+	// GrantedTo is the node that got the last grant, and GrantedToken is its token. No other node
+	// gets a grant before GrantedUntil.
+	GrantedTo    cluster.NodeName
+	GrantedToken cluster.Revision
+	GrantedUntil cluster.Instant
+	// GrantedAt is the time of the last granted request.
+	GrantedAt cluster.Instant
 
-	begun bool
+	initialized bool
 }
 
-// Begin is the voter of an agent that started at started, once it has read the record and the lease
-// key from a majority of the store. What the agent before it has granted is not known; it ends at the latest
-// with the longest lease that the key speaks of.
+// NewVoter returns the voter for an agent that started at started and has read the record and the
+// lease key from a quorum of the store. The grants of the previous agent are unknown, but they end
+// no later than the longest lease that the key names.
 //
-// In the midst of a term its primary has held a majority since any earlier holder did, so only the
-// primary's lease can still go on.
-func Begin(started cluster.Instant, r cluster.Record, key Watch, s cluster.Settings) Voter {
-	v := Voter{begun: true}
+// In an established epoch, the primary has held a majority more recently than any earlier holder,
+// so only its lease can still be valid.
+func NewVoter(started cluster.Instant, r cluster.Record, key Observation, s cluster.Settings) Voter {
+	v := Voter{initialized: true}
 	if key.Rev == 0 {
-		return v.Saw(r, key) // nobody has ever had one
+		return v.ObserveStore(r, key) // no node has ever held a lease
 	}
-	v.Until = started.Add(Lasts(max(s.Lease, key.Longest()), s))
+	v.GrantedUntil = started.Add(SafeWait(max(s.Lease, key.LongestLength()), s))
 	if (r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhaseHandoff) && r.Primary == key.Holder {
-		v.To, v.Of = key.Holder, key.Rev
+		v.GrantedTo, v.GrantedToken = key.Holder, key.Rev
 	}
-	return v.Saw(r, key)
+	return v.ObserveStore(r, key)
 }
 
-// Saw takes in what the store holds.
-func (v Voter) Saw(r cluster.Record, key Watch) Voter {
+// ObserveStore updates the voter from the stored record and lease key.
+func (v Voter) ObserveStore(r cluster.Record, key Observation) Voter {
 	v.Epoch = max(v.Epoch, r.Epoch)
 	if len(r.Voters) > 0 {
 		v.Token = max(v.Token, key.Rev)
 	}
-	return v.free(r.Released)
+	return v.release(r.Released)
 }
 
-// free lets go what was granted for a lease that is over.
-func (v Voter) free(over *cluster.ReleasedLease) Voter {
-	if over != nil && over.Node == v.To && v.Of <= over.Token {
-		v.Until = 0
+// release cancels the grant if its lease has been released.
+func (v Voter) release(over *cluster.ReleasedLease) Voter {
+	if over != nil && over.Node == v.GrantedTo && v.GrantedToken <= over.Token {
+		v.GrantedUntil = 0
 	}
 	return v
 }
 
-// IsolationLimit is for how long a primary may be without a store that answers others. It serves, but
-// nobody could let commits go on if a replica fell silent that they wait for.
+// IsolationLimit returns how long a primary may serve without the store while the store responds to
+// other nodes. Such a primary can serve, but it could not remove an unresponsive replica from the
+// ack set, so commits would block.
 func IsolationLimit(s cluster.Settings) time.Duration { return max(10*time.Second, 2*s.Lease) }
 
-// Asked answers a holder. hears says that the store answers this node.
-func (v Voter) Asked(q Ask, now cluster.Instant, hears bool, s cluster.Settings) (Voter, Answer) {
-	if !v.begun {
-		return v, Answer{Why: "its agent has just started, and has not read the store yet"}
+// HandleRequest processes a holder's vote request, and returns the updated voter and the response.
+// storeAvailable is true if the store responds to this node.
+func (v Voter) HandleRequest(q VoteRequest, now cluster.Instant, storeAvailable bool, s cluster.Settings) (Voter, VoteResponse) {
+	if !v.initialized {
+		return v, VoteResponse{Why: "its agent has just started, and has not read the store yet"}
 	}
 	if q.Epoch < v.Epoch || q.Token < v.Token {
-		return v, Answer{Why: fmt.Sprintf("it has heard of a newer lease, of epoch %d", v.Epoch)}
+		return v, VoteResponse{Why: fmt.Sprintf("it has seen a newer lease, of epoch %d", v.Epoch)}
 	}
 	v.Epoch, v.Token = q.Epoch, q.Token
-	v = v.free(q.Over)
+	v = v.release(q.Released)
 
 	switch {
-	case now < v.Until && v.To != q.Holder:
-		return v, Answer{Why: fmt.Sprintf("%s may hold a lease for another %s", orSomebody(v.To), v.Until.Sub(now))}
-	case hears && q.Blind > IsolationLimit(s):
-		return v, Answer{Why: fmt.Sprintf("the store answers here, and has not answered the primary for %s",
-			q.Blind.Round(time.Second))}
+	case now < v.GrantedUntil && v.GrantedTo != q.Holder:
+		return v, VoteResponse{Why: fmt.Sprintf("%s may hold a lease for another %s", holderName(v.GrantedTo), v.GrantedUntil.Sub(now))}
+	case storeAvailable && q.StoreOutage > IsolationLimit(s):
+		return v, VoteResponse{Why: fmt.Sprintf("the store responds to this voter, but has not responded to the primary for %s",
+			q.StoreOutage.Round(time.Second))}
 	}
 
-	v.To, v.Of, v.At = q.Holder, q.Token, now
-	v.Until = max(v.Until, now.Add(Lasts(q.Length, s)))
-	return v, Answer{Granted: true}
+	v.GrantedTo, v.GrantedToken, v.GrantedAt = q.Holder, q.Token, now
+	v.GrantedUntil = max(v.GrantedUntil, now.Add(SafeWait(q.Length, s)))
+	return v, VoteResponse{Granted: true}
 }
 
-func orSomebody(n cluster.NodeName) string {
+func holderName(n cluster.NodeName) string {
 	if n == "" {
 		return "somebody"
 	}
 	return string(n)
 }
 
-// Bound is until when this voter has granted the lease to another node than self: 0 if it has not.
-func (v Voter) Bound(self cluster.NodeName) cluster.Instant {
-	if v.To == self {
+// GrantedToOtherUntil returns the end of this voter's grant to a node other than self, or 0 if
+// there is no such grant.
+func (v Voter) GrantedToOtherUntil(self cluster.NodeName) cluster.Instant {
+	if v.GrantedTo == self {
 		return 0
 	}
-	return v.Until
+	return v.GrantedUntil
 }
 
-// Ends is when the lease of that key runs out as far as this voter is concerned, unless it grants it once
-// more: nobody may have asked it yet. Whom it has had to refuse, as after a restart in the midst of a
-// promotion, it leaves the time to ask again.
-func (v Voter) Ends(key Watch, s cluster.Settings) cluster.Instant {
-	if v.To == key.Holder && v.Of >= key.Rev {
-		return v.Until
+// ExpiryOf returns when the lease in key expires for this voter, unless it grants the lease again.
+// The holder may not have sent a request yet. If the voter had to refuse the holder, for example
+// after a restart during a promotion, it allows time for another request.
+func (v Voter) ExpiryOf(key Observation, s cluster.Settings) cluster.Instant {
+	if v.GrantedTo == key.Holder && v.GrantedToken >= key.Rev {
+		return v.GrantedUntil
 	}
 
-	ends := key.SeenAt.Add(Lasts(max(s.Lease, key.Length), s))
-	if v.Bound(key.Holder) != 0 {
-		return max(ends, v.Until.Add(s.RenewInterval))
+	ends := key.SeenAt.Add(SafeWait(max(s.Lease, key.Length), s))
+	if v.GrantedToOtherUntil(key.Holder) != 0 {
+		return max(ends, v.GrantedUntil.Add(s.RenewInterval))
 	}
 	return ends
 }
 
-// Heard is when this voter heard last of who holds the lease of that key.
-func (v Voter) Heard(key Watch) cluster.Instant {
-	if v.To == key.Holder {
-		return max(v.At, key.SeenAt)
+// LastContact returns when this voter last had evidence of the holder of the lease in key.
+func (v Voter) LastContact(key Observation) cluster.Instant {
+	if v.GrantedTo == key.Holder {
+		return max(v.GrantedAt, key.SeenAt)
 	}
 	return key.SeenAt
 }
 
-// Votes is what a node knows of the voters that keep a lease.
-type Votes struct {
-	Needed int             // for so many a lease must have run out to be over
-	Over   int             // for so many it has
-	Next   cluster.Instant // when it may have for one more
+// ExpiryVotes counts the voters for which a lease has expired.
+type ExpiryVotes struct {
+	Needed    int             // the lease is over once it has expired for this many voters
+	Expired   int             // the number of voters for which it has expired
+	NextCheck cluster.Instant // when it may expire for one more voter
 }
 
-// Majority is the smallest number of voters that is more than half.
+// Majority returns the smallest number of voters that is more than half of them.
 func Majority(voters []cluster.NodeName) int { return len(voters)/2 + 1 }
 
-// Lost is of how many voters a lease must have run out so that the others are no majority.
-func Lost(voters []cluster.NodeName) int { return len(voters) - Majority(voters) + 1 }
+// ExpiryQuorum returns the number of voters for which a lease must have expired, so that the
+// remaining ones are not a majority.
+func ExpiryQuorum(voters []cluster.NodeName) int { return len(voters) - Majority(voters) + 1 }
 
-// Counted is until when a majority of the voters has granted a lease, given until when each has.
-func Counted(voters []cluster.NodeName, granted map[cluster.NodeName]cluster.Instant) cluster.Instant {
+// MajorityGrantedUntil returns the time until which a majority of the voters has granted the lease,
+// given the end of each voter's grant.
+func MajorityGrantedUntil(voters []cluster.NodeName, granted map[cluster.NodeName]cluster.Instant) cluster.Instant {
 	all := make([]cluster.Instant, 0, len(voters))
 	for _, n := range voters {
 		all = append(all, granted[n])

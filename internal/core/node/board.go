@@ -24,7 +24,7 @@ type Board struct {
 	Newest    cluster.Epoch // the highest epoch ever seen, over restarts too
 	Found     Found
 
-	Lease    lease.Watch
+	Lease    lease.Observation
 	Facts    map[cluster.NodeName]decide.Observed[cluster.Fact]
 	Views    map[cluster.NodeName]decide.Observed[cluster.View]
 	Requests map[string]decide.Observed[cluster.Request]
@@ -83,7 +83,7 @@ func (b *Board) SawRecord(r cluster.Record, rev cluster.Revision, now cluster.In
 		b.Found = Found{&r, rev}
 	}
 	b.Record, b.RecordRev, b.Newest = r, rev, r.Epoch
-	b.Lease = b.Lease.Under(r)
+	b.Lease = b.Lease.ForRecord(r)
 	delete(b.Unreadable, RecordKey)
 	b.WentBack = ""
 	return true
@@ -94,9 +94,9 @@ func (b *Board) SawLease(l cluster.Lease, rev cluster.Revision, now cluster.Inst
 	if rev <= b.Lease.Rev {
 		return false
 	}
-	heard := b.Lease.HeardAt
-	b.Lease = lease.Watch{Rev: rev, Holder: l.Holder, Epoch: l.Epoch, Agent: l.Agent,
-		Length: l.Length, Earlier: l.PreviousLength, Isolation: l.IsolationLimit, SeenAt: now, HeardAt: heard}.Under(b.Record)
+	heard := b.Lease.StoreRecoveredAt
+	b.Lease = lease.Observation{Rev: rev, Holder: l.Holder, Epoch: l.Epoch, Agent: l.Agent,
+		Length: l.Length, PreviousLength: l.PreviousLength, IsolationLimit: l.IsolationLimit, SeenAt: now, StoreRecoveredAt: heard}.ForRecord(b.Record)
 	return true
 }
 

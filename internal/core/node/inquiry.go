@@ -27,20 +27,20 @@ func (n *Node) Ended(by cluster.NodeName, token cluster.Revision, now cluster.In
 
 // count is what this node knows of the votes for the lease of the key that was seen last. What others
 // said of theirs is forgotten soon: they may have granted it again.
-func (n *Node) count(v lease.Voter, now cluster.Instant) lease.Votes {
+func (n *Node) count(v lease.Voter, now cluster.Instant) lease.ExpiryVotes {
 	voters, key := n.Board.Record.Voters, n.Board.Lease
 	if len(voters) == 0 {
-		return lease.Votes{}
+		return lease.ExpiryVotes{}
 	}
-	ends := v.Ends(key, n.Settings)
-	votes := lease.Votes{Needed: lease.Lost(voters), Next: ends}
+	ends := v.ExpiryOf(key, n.Settings)
+	votes := lease.ExpiryVotes{Needed: lease.ExpiryQuorum(voters), NextCheck: ends}
 	if now >= ends {
-		votes.Next = now.Add(n.Settings.HeartbeatInterval)
+		votes.NextCheck = now.Add(n.Settings.HeartbeatInterval)
 	}
 	for _, m := range voters {
 		said := n.links.over[m]
 		if m == n.Self && now >= ends || m != n.Self && said.token == key.Rev && now.Sub(said.at) <= n.Settings.Lease/2 {
-			votes.Over++
+			votes.Expired++
 		}
 	}
 	return votes
@@ -49,7 +49,7 @@ func (n *Node) count(v lease.Voter, now cluster.Instant) lease.Votes {
 // inquire returns what is to be asked of the other voters now, if anything, and when to look again. The longer
 // a lease has been over without an end of the term, the less it hurries.
 func (n *Node) inquire(v lease.Voter, now cluster.Instant) (q *Inquiry, next cluster.Instant) {
-	r, ends := n.Board.Record, v.Ends(n.Board.Lease, n.Settings)
+	r, ends := n.Board.Record, v.ExpiryOf(n.Board.Lease, n.Settings)
 	switch {
 	case len(r.Voters) == 0 || r.Phase == cluster.PhaseElecting:
 		return nil, 0
@@ -72,5 +72,5 @@ func (n *Node) bound(s Senses) cluster.Instant {
 	if len(n.Board.Record.Voters) == 0 {
 		return 0
 	}
-	return s.Vote.Bound(n.Self)
+	return s.Vote.GrantedToOtherUntil(n.Self)
 }

@@ -22,9 +22,9 @@ func holdLease(k *Keeper, granting []cluster.NodeName, storeAnswers bool) (held 
 		}
 		q, _ := k.Asks(now, 0)
 		for _, v := range granting {
-			k.Answered(v, q, now, now, lease.Answer{Granted: true})
+			k.Answered(v, q, now, now, lease.VoteResponse{Granted: true})
 		}
-		if !k.Held.Valid(1, now) {
+		if !k.Held.IsValid(1, now) {
 			break
 		}
 	}

@@ -65,12 +65,12 @@ func (k *Keeper) Want(epoch cluster.Epoch, record cluster.Revision, voters []clu
 
 // Keeps reports that a lease is wanted, and neither given up nor lost.
 func (k *Keeper) Keeps(now cluster.Instant) bool {
-	return k.epoch > k.Held.Latched && !k.Held.Lost(k.epoch, now)
+	return k.epoch > k.Held.RevokedEpoch && !k.Held.IsLost(k.epoch, now)
 }
 
 // Latch gives up every term up to epoch.
 func (k *Keeper) Latch(epoch cluster.Epoch) {
-	k.Held = k.Held.Latch(epoch)
+	k.Held = k.Held.Revoke(epoch)
 	k.Open = false
 	if k.epoch <= epoch {
 		k.epoch = 0
@@ -89,8 +89,8 @@ func (k *Keeper) Cover(until cluster.Instant) {
 // the gate open for longer than this one's leases last: it had other settings, or it
 // prolonged the lease to be replaced. Until that is over the others have to wait for it,
 // or they would conclude the end of the lease from this agent's shorter ones.
-func (k *Keeper) Saw(w lease.Watch) {
-	k.key, k.before = max(k.key, w.Rev), w.Longest()
+func (k *Keeper) Saw(w lease.Observation) {
+	k.key, k.before = max(k.key, w.Rev), w.LongestLength()
 	switch {
 	case w.Holder != k.Self:
 	case w.Agent != k.Agent:
@@ -220,9 +220,9 @@ func (k *Keeper) prolong(now cluster.Instant) Kept {
 	before := k.Held
 	k.Held = k.Held.Renewed(k.epoch, until, now)
 	if k.Held.Until <= before.Until || k.Held.Epoch != k.epoch {
-		return Kept{Changed: k.Held.Latched != before.Latched || len(k.voters) == 0}
+		return Kept{Changed: k.Held.RevokedEpoch != before.RevokedEpoch || len(k.voters) == 0}
 	}
-	kept := Kept{Extend: k.Open, Changed: before.Epoch != k.epoch || !before.Valid(k.epoch, now)}
+	kept := Kept{Extend: k.Open, Changed: before.Epoch != k.epoch || !before.IsValid(k.epoch, now)}
 	if before.Epoch == k.epoch {
 		k.low = k.low.saw(before.Until.Sub(now), now)
 		// A lease that was extended for a restart needs no renewal for a while.
@@ -276,14 +276,14 @@ func (k *Keeper) grantedBy(voters []cluster.NodeName) cluster.Instant {
 	if len(voters) == 0 {
 		return k.stored
 	}
-	return lease.Counted(voters, k.votes.until)
+	return lease.MajorityGrantedUntil(voters, k.votes.until)
 }
 
 // Prolong makes the lease last until then, after the store has accepted a renewal for
 // epoch that covers it, and while none that does not can be accepted any more. It reports
 // whether the lease was still held at now. Voters need only be asked: see Cover.
 func (k *Keeper) Prolong(epoch cluster.Epoch, until, now cluster.Instant) bool {
-	if !k.Held.Valid(epoch, now) || k.covers < until {
+	if !k.Held.IsValid(epoch, now) || k.covers < until {
 		return false
 	}
 	k.Held.Until = max(k.Held.Until, until)

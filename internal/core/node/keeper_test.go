@@ -45,7 +45,7 @@ func TestAnEarlierAgentsLongerLeaseIsCovered(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := Keeper{Settings: cluster.Settings{Lease: time.Second}, Self: "db1", Agent: "new"}
-			k.Saw(lease.Watch{Holder: "db1", Agent: tt.agent, Length: 5 * time.Second, SeenAt: start})
+			k.Saw(lease.Observation{Holder: "db1", Agent: tt.agent, Length: 5 * time.Second, SeenAt: start})
 			k.Want(1, 7, nil)
 			if got := k.Next(start.Add(tt.after)).Lease.Length; got != tt.want {
 				t.Errorf("the renewal has others wait for %s, want %s", got, tt.want)

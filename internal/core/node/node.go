@@ -214,7 +214,7 @@ func (n *Node) Look(s Senses) Look {
 	look.WakeAt = sooner(look.WakeAt, n.rush(now))
 	inquiry, next := n.inquire(s.Vote, now)
 	look.Inquiry, look.WakeAt = inquiry, sooner(look.WakeAt, next)
-	if s.Lease.Valid(n.Board.Record.Epoch, now) {
+	if s.Lease.IsValid(n.Board.Record.Epoch, now) {
 		look.WakeAt = sooner(look.WakeAt, s.Lease.Until)
 		if doubt := w.VoterTimeoutAt(); doubt != 0 {
 			look.AskStore = now >= doubt && s.StoreAt < doubt
@@ -280,8 +280,8 @@ func (n *Node) World(s Senses) decide.World {
 		ExternalStore: n.External, StoreRollback: n.Board.WentBack, StoreUnavailable: s.StoreSilent, StoreRespondedAt: s.StoreAt, StoreRecoveredAt: s.HeardAt, WallTime: n.wall(s.Wall, s.Now),
 	}
 
-	w.Lease.HeardAt, w.Lease.Votes = s.HeardAt, n.count(s.Vote, s.Now)
-	if s.Lease.Valid(n.Board.Record.Epoch, s.Now) {
+	w.Lease.StoreRecoveredAt, w.Lease.Votes = s.HeardAt, n.count(s.Vote, s.Now)
+	if s.Lease.IsValid(n.Board.Record.Epoch, s.Now) {
 		w.LeaseHeldUntil = s.Lease.Until
 	}
 	if why := cmp.Or(n.Board.Unreadable[RecordKey], n.Board.newerLease()); why != nil {

@@ -29,19 +29,19 @@ func (k *Keeper) ByVotes() bool { return len(k.voters) > 0 }
 
 // Asks returns what is to be asked of whom at now; nobody if there is no need. blind is for how long
 // the store has not answered this node.
-func (k *Keeper) Asks(now cluster.Instant, blind time.Duration) (lease.Ask, []cluster.NodeName) {
+func (k *Keeper) Asks(now cluster.Instant, blind time.Duration) (lease.VoteRequest, []cluster.NodeName) {
 	whom := k.voters
 	if k.change != nil {
 		whom = union(whom, k.change.to)
 	}
 	if !k.Keeps(now) || k.token == 0 || len(whom) == 0 {
-		return lease.Ask{}, nil
+		return lease.VoteRequest{}, nil
 	}
 	length := k.length(k.Settings.Lease, now)
 	if k.change != nil {
 		length = max(length, k.Held.Until.Sub(now)) // the kernel may have been told more by the store's word
 	}
-	return lease.Ask{Epoch: k.epoch, Holder: k.Self, Token: k.token, Length: length, Blind: blind}, whom
+	return lease.VoteRequest{Epoch: k.epoch, Holder: k.Self, Token: k.token, Length: length, StoreOutage: blind}, whom
 }
 
 func union(a, b []cluster.NodeName) []cluster.NodeName {
@@ -61,7 +61,7 @@ func (k *Keeper) AskAgain(now cluster.Instant) time.Duration {
 
 // Answered takes in what a voter has answered to an ask that was sent at sent, or why there was no
 // answer.
-func (k *Keeper) Answered(voter cluster.NodeName, q lease.Ask, sent, now cluster.Instant, a lease.Answer) Kept {
+func (k *Keeper) Answered(voter cluster.NodeName, q lease.VoteRequest, sent, now cluster.Instant, a lease.VoteResponse) Kept {
 	if q.Epoch != k.epoch {
 		return Kept{}
 	}
@@ -89,7 +89,7 @@ func (k *Keeper) Refused() map[cluster.NodeName]string { return maps.Clone(k.vot
 // with value, which it has to write into the lease key, under that key's own guard. Until the new voters have granted
 // what the kernel was told already, it may not.
 func (k *Keeper) Change(to []cluster.NodeName, record cluster.Revision, now cluster.Instant) (value cluster.Lease, ok bool) {
-	if k.epoch == 0 || k.record != record || !k.Held.Valid(k.epoch, now) || now < k.patient {
+	if k.epoch == 0 || k.record != record || !k.Held.IsValid(k.epoch, now) || now < k.patient {
 		return cluster.Lease{}, false
 	}
 	if k.change == nil || k.change.record != record || !slices.Equal(k.change.to, to) {

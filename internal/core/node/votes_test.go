@@ -28,19 +28,19 @@ func (k *Keeper) hears(t *testing.T, from cluster.NodeName, sent, now cluster.In
 	if len(whom) == 0 {
 		t.Fatalf("nobody is asked at %d", sent)
 	}
-	return k.Answered(from, q, sent, now, lease.Answer{Granted: true})
+	return k.Answered(from, q, sent, now, lease.VoteResponse{Granted: true})
 }
 
 func TestTheLeaseIsWhatAMajorityHasGranted(t *testing.T) {
 	k := holder(voters)
-	if k.Held.Valid(7, 1006*ms) {
+	if k.Held.IsValid(7, 1006*ms) {
 		t.Fatal("it is held although no voter has been asked")
 	}
 	if r := k.Next(1010 * ms); r.Epoch != 0 {
 		t.Error("it is written into the store once more")
 	}
 	k.hears(t, "db1", 1010*ms, 1010*ms)
-	if k.Held.Valid(7, 1011*ms) {
+	if k.Held.IsValid(7, 1011*ms) {
 		t.Fatal("it is held by one vote of three")
 	}
 	if kept := k.hears(t, "db3", 1020*ms, 1030*ms); !kept.Extend || k.Held.Until != 2010*ms {
@@ -51,12 +51,12 @@ func TestTheLeaseIsWhatAMajorityHasGranted(t *testing.T) {
 		t.Errorf("db1 was asked last at 1010, and it lasts until %d", k.Held.Until)
 	}
 	q, _ := k.Asks(1600*ms, 0)
-	k.Answered("db2", q, 1600*ms, 1601*ms, lease.Answer{Why: "no"})
+	k.Answered("db2", q, 1600*ms, 1601*ms, lease.VoteResponse{Why: "no"})
 	if k.Held.Until != 2010*ms {
 		t.Errorf("a refusal prolongs it until %d", k.Held.Until)
 	}
-	late := k.Answered("db2", q, 1600*ms, 2010*ms, lease.Answer{Granted: true})
-	if late.Extend || k.Held.Valid(7, 2010*ms) {
+	late := k.Answered("db2", q, 1600*ms, 2010*ms, lease.VoteResponse{Granted: true})
+	if late.Extend || k.Held.IsValid(7, 2010*ms) {
 		t.Error("an answer that comes after its end opens the gate again")
 	}
 }
@@ -74,8 +74,8 @@ func TestOthersKeepTheLeaseOnlyOnceTheyKnowWhatTheKernelWasTold(t *testing.T) {
 	if len(whom) != 3 || 1100*ms+cluster.Instant(q.Length) < 2000*ms {
 		t.Fatalf("%v are asked for %s", whom, q.Length)
 	}
-	k.Answered("db1", q, 1100*ms, 1100*ms, lease.Answer{Granted: true})
-	k.Answered("db2", q, 1100*ms, 1102*ms, lease.Answer{Granted: true})
+	k.Answered("db1", q, 1100*ms, 1100*ms, lease.VoteResponse{Granted: true})
+	k.Answered("db2", q, 1100*ms, 1102*ms, lease.VoteResponse{Granted: true})
 	value, ok := k.Change(voters, 70, 1103*ms)
 	if !ok || value.Holder != "db1" || value.Epoch != 7 {
 		t.Fatalf("a majority has granted it: %+v, %t", value, ok)
@@ -139,7 +139,7 @@ func TestBackToTheStore(t *testing.T) {
 // TestAReplacedAgentsSuccessorHasTheVotersWait: they are asked for as long as the gate was left open.
 func TestAReplacedAgentsSuccessorHasTheVotersWait(t *testing.T) {
 	k := Keeper{Settings: cluster.Settings{Lease: time.Second}, Self: "db1", Agent: "new"}
-	k.Saw(lease.Watch{Rev: 60, Holder: "db1", Agent: "old", Length: 5 * time.Second, SeenAt: 1000 * ms})
+	k.Saw(lease.Observation{Rev: 60, Holder: "db1", Agent: "old", Length: 5 * time.Second, SeenAt: 1000 * ms})
 	k.Want(7, 70, voters)
 	r := k.Next(2000 * ms)
 	if r.Key == nil || *r.Key != 60 || r.Lease.Length != 4*time.Second {
@@ -162,7 +162,7 @@ func TestTheKeySaysAllThatNewVotersWereAskedFor(t *testing.T) {
 	k.Change(to, 1, now)
 	q, whom := k.Asks(now, 0)
 	for _, n := range whom {
-		k.Answered(n, q, now, now, lease.Answer{Granted: true})
+		k.Answered(n, q, now, now, lease.VoteResponse{Granted: true})
 	}
 	if key, ok := k.Change(to, 1, now); !ok || key.Length != k.Settings.Grace {
 		t.Errorf("the key says %s (%t), and they have granted %s", key.Length, ok, q.Length)

@@ -9,7 +9,7 @@ import (
 
 // Admits reports whether this node is the record's primary and clients can pass its gate.
 func Admits(in Input) bool {
-	return in.Record.Primary == in.Self && in.Lease.Valid(in.Record.Epoch, in.Now) && in.Host.Gate == GateOpenLeased
+	return in.Record.Primary == in.Self && in.Lease.IsValid(in.Record.Epoch, in.Now) && in.Host.Gate == GateOpenLeased
 }
 
 // Leads reports whether endpoints are led to this node: its term has begun, and clients

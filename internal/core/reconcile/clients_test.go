@@ -23,7 +23,7 @@ func TestWhoSpeaksForTheAddresses(t *testing.T) {
 		"another is primary":             func(in *Input) { in.Record.Primary = "db1" },
 		"the lease is over":              func(in *Input) { in.Lease.Until = in.Now },
 		"the lease is an earlier term's": func(in *Input) { in.Record.Epoch++ },
-		"it has fenced itself":           func(in *Input) { in.Lease.Latched = 6 },
+		"it has fenced itself":           func(in *Input) { in.Lease.RevokedEpoch = 6 },
 		"the gate is shut":               func(in *Input) { in.Host.Gate = GateClosed },
 		"the gate is open for readers":   func(in *Input) { in.Host.Gate = GateOpenRead },
 		"an address is not bound":        func(in *Input) { in.Host.Bound = 1 },

@@ -18,7 +18,7 @@ func primary(in Input, plan *Plan) {
 		plan.Waits = "the agent is being stopped"
 		fenceUnlessDone(in, plan, r.Epoch)
 		return
-	case in.Lease.Lost(r.Epoch, in.Now):
+	case in.Lease.IsLost(r.Epoch, in.Now):
 		plan.Waits = "the lease has run out"
 		fenceUnlessDone(in, plan, r.Epoch)
 		return
@@ -170,7 +170,7 @@ func serve(in Input, plan *Plan) {
 	} else if want && srv.SemiSyncSource.Enabled && in.Foreign.adjust {
 		plan.add(LaneServer, Step{Kind: SemiSource, On: true, Extra: in.Foreign.extra})
 	}
-	if !in.Lease.Valid(r.Epoch, in.Now) {
+	if !in.Lease.IsValid(r.Epoch, in.Now) {
 		plan.Waits = "it takes the lease"
 		return
 	}

@@ -66,7 +66,7 @@ func readersGate(in Input, plan *Plan) {
 // Serving is the epoch under which this host serves clients; 0 if it does not.
 func Serving(in Input) cluster.Epoch {
 	r, srv := in.Record, in.Own.Server
-	if r.Primary != in.Self || !in.Lease.Valid(r.Epoch, in.Now) || in.Host.Gate != GateOpenLeased {
+	if r.Primary != in.Self || !in.Lease.IsValid(r.Epoch, in.Now) || in.Host.Gate != GateOpenLeased {
 		return 0
 	}
 	if srv.State != cluster.ServerUp || srv.ReadOnly || fed(in) {

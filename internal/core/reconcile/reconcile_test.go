@@ -126,7 +126,7 @@ func ownLost(in *Input) {
 func closed(in *Input) {
 	in.Host.Gate, in.Host.Muted = GateClosed, true
 	in.Own.Server.ReadOnly, in.Own.Server.SemiSyncSource.Enabled = true, false
-	in.Lease = in.Lease.Latch(5)
+	in.Lease = in.Lease.Revoke(5)
 	in.Own.FencedEpoch = 5
 }
 
@@ -412,7 +412,7 @@ func TestNothingOpensWithoutTheLease(t *testing.T) {
 			cluster.PhaseElecting, cluster.PhasePromoting} {
 			for _, gate := range []GateMode{GateMissing, GateClosed, GateOpenRead, GateOpenLeased} {
 				for _, held := range []lease.Lease{{}, {Epoch: 4, Until: noon + 1}, {Epoch: 5, Until: noon},
-					{Epoch: 5, Until: noon + 1}, {Epoch: 5, Until: noon + 1, Latched: 5}} {
+					{Epoch: 5, Until: noon + 1}, {Epoch: 5, Until: noon + 1, RevokedEpoch: 5}} {
 					for _, state := range []cluster.ServerState{cluster.ServerUp, cluster.ServerHung,
 						cluster.ServerStopped, cluster.ServerStarting} {
 						for _, readOnly := range []bool{true, false} {
@@ -422,7 +422,7 @@ func TestNothingOpensWithoutTheLease(t *testing.T) {
 							if ph == cluster.PhaseFencing || ph == cluster.PhaseElecting {
 								in.Record.Primary, in.Record.Previous = "", "db1"
 							}
-							valid := in.Record.Primary == self && held.Valid(5, noon)
+							valid := in.Record.Primary == self && held.IsValid(5, noon)
 							plan := Next(in)
 							for _, s := range plan.Steps {
 								switch s.Kind {

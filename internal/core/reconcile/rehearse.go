@@ -24,8 +24,8 @@ func Rehearse(in Input) (steps []Step, after Input) {
 	for range rehearsed {
 		plan := Next(in)
 		moved := false
-		if plan.Lease != 0 && !in.Lease.Valid(plan.Lease, in.Now) {
-			in.Lease, moved = lease.Lease{Epoch: plan.Lease, Until: in.Now.Add(in.Settings.Lease), Latched: in.Lease.Latched},
+		if plan.Lease != 0 && !in.Lease.IsValid(plan.Lease, in.Now) {
+			in.Lease, moved = lease.Lease{Epoch: plan.Lease, Until: in.Now.Add(in.Settings.Lease), RevokedEpoch: in.Lease.RevokedEpoch},
 				true
 		}
 		for _, s := range plan.Steps {
@@ -56,7 +56,7 @@ func (in Input) taken(s Step) Input {
 		host.Gate, host.Unextended = GateOpenLeased, false
 	case Fence:
 		host.Gate, host.Bound, host.Muted = GateClosed, 0, false
-		in.Own.FencedEpoch, srv.ReadOnly, in.Lease = max(in.Own.FencedEpoch, s.Epoch), true, in.Lease.Latch(s.Epoch)
+		in.Own.FencedEpoch, srv.ReadOnly, in.Lease = max(in.Own.FencedEpoch, s.Epoch), true, in.Lease.Revoke(s.Epoch)
 	case Cut:
 		host.Cut = append(slices.Clone(host.Cut), s.Nodes...)
 		in.Own.CutReplicas = slices.Clone(host.Cut)

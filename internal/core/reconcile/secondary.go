@@ -100,7 +100,7 @@ func open(in Input) bool {
 	// the fence must go on, or they would be let in again.
 	hangsBehindCut := srv.State == cluster.ServerHung && len(in.Host.Cut) > 0
 	writable := (srv.State == cluster.ServerUp || hangsBehindCut) && !srv.ReadOnly
-	leased := in.Lease.Valid(in.Lease.Epoch, in.Now)
+	leased := in.Lease.IsValid(in.Lease.Epoch, in.Now)
 	return writable || leased || in.Host.Gate == GateOpenLeased || in.Host.Gate == GateHeld ||
 		in.Host.Bound > 0 && !in.Host.Muted
 }

@@ -88,7 +88,7 @@ func TestNoReaderIsLetInWhileAnEarlierRecordsStepIsOnItsWay(t *testing.T) {
 
 // closedAt is a host that was fenced at an epoch of its own.
 func closedAt(epoch cluster.Epoch) change {
-	return func(in *Input) { in.Lease, in.Own.FencedEpoch = in.Lease.Latch(epoch), epoch }
+	return func(in *Input) { in.Lease, in.Own.FencedEpoch = in.Lease.Revoke(epoch), epoch }
 }
 
 // TestWhoMustAcknowledgeToComeBackIsLetInWhereNobodyCounts: db2 has lost what it
