@@ -77,8 +77,8 @@ type Agent struct {
 	memory   memory
 	voter    *voter
 	lines    *lines
-	beat     atomic.Pointer[node.Beat] // as the last look has it
-	joined   sync.Mutex                // guards store, for the API, which is up before it
+	beat     atomic.Pointer[node.Heartbeat] // as the last look has it
+	joined   sync.Mutex                     // guards store, for the API, which is up before it
 	store    *shared
 	host     *hostParts
 	listener net.Listener
@@ -121,7 +121,7 @@ func start(ctx context.Context, o Options) (a *Agent, err error) {
 		o.Wall = time.Now
 	}
 	a = &Agent{Options: o, id: newIncarnation(), settings: c.Settings(), events: make(chan event, 1024), live: &api.Live{},
-		hearing: &hearing{h: node.Hearing{Every: c.Settings().PollInterval(), Call: c.Settings().StoreTimeout}}, rewatch: make(chan []*watcher, 1)}
+		hearing: &hearing{h: node.StoreLiveness{PollInterval: c.Settings().PollInterval(), CallTimeout: c.Settings().StoreTimeout}}, rewatch: make(chan []*watcher, 1)}
 	a.window.live, a.window.late = a.live, &a.lates
 	a.Log = o.Log.With("node", string(c.Node), "cluster", c.Cluster)
 	if err := wasDismissed(c); err != nil {
@@ -133,9 +133,9 @@ func start(ctx context.Context, o Options) (a *Agent, err error) {
 	a.voter = &voter{settings: a.settings, started: clock.Now(), hears: func(now cluster.Instant) bool {
 		silent, _ := a.hearing.state(now)
 		return !silent
-	}, beat: func(from cluster.NodeName, b node.Beat) {
+	}, beat: func(from cluster.NodeName, b node.Heartbeat) {
 		now := clock.Now()
-		a.offer(func(l *loop) { l.SawBeat(from, b, now) })
+		a.offer(func(l *loop) { l.ReceiveHeartbeat(from, b, now) })
 	}}
 	m, err := remember(c.StateDir())
 	if err != nil {
@@ -168,20 +168,20 @@ func (a *Agent) newLoop(m memory) *loop {
 	c := a.Config
 	l := &loop{
 		Node: node.Node{Self: c.Node, Agent: a.id, Mode: c.Mode, Build: a.Build, Settings: a.settings,
-			Sites: c.Sites, Config: c.Hash(), Rules: c.Rules(), Akin: c.Akin(c.Before), Version: c.Shared.Version,
-			Board: node.NewBoard(), Conditions: node.Conditions{}, WantRealtime: c.Realtime},
+			Sites: c.Sites, ConfigHash: c.Hash(), RulesHash: c.Rules(), CompatibleRules: c.Akin(c.Before), SettingsVersion: c.Shared.Version,
+			Cache: node.NewClusterCache(), Conditions: node.Conditions{}, WantRealtime: c.Realtime},
 		log: a.Log, wall: a.Wall, hearing: a.hearing, answered: &a.answered, timeline: a.recorder, live: a.live,
 		kick: func() {}, memory: m, remember: func(m memory) error { return m.keep(c.StateDir()) },
 	}
 
-	l.Board.Newest, l.Divergence.Errant = m.Epoch, m.Errant
+	l.Cache.NewestEpoch, l.Divergence.Errant = m.Epoch, m.Errant
 	l.OutsideSource = m.OutsideSource
-	l.External, l.HasLink = c.Store.External(), a.link != nil
+	l.ExternalStore, l.HasLink = c.Store.External(), a.link != nil
 	l.inquire, l.askStore, l.tell = a.inquire, a.store.ask, a.beat.Store
 	l.voter = a.voter
 	l.Host.Addresses = len(c.Addresses)
 	l.keeper = &keeper{
-		keeps: node.Keeper{Settings: a.settings, Self: c.Node, Agent: a.id, External: l.External}, renew: a.renewLease,
+		keeps: node.LeaseHolder{Settings: a.settings, Self: c.Node, Agent: a.id, ExternalStore: l.ExternalStore}, renew: a.renewLease,
 		extend: a.host.extend, log: a.Log,
 		ask: func(n cluster.NodeName, q lease.VoteRequest, answered func(lease.VoteResponse)) {
 			a.lines.ask(n, q, answered)
@@ -198,18 +198,18 @@ func (a *Agent) newLoop(m memory) *loop {
 		refuse: a.store.refuse, change: l.keeper.change, hasChanged: l.keeper.hasChanged, ended: a.swapEnded}
 	l.facts = newPublisher(2*a.settings.StoreTimeout, a.store.PutFact, func(f cluster.Fact, rev cluster.Revision) {
 		a.recorder.Beacon(rev, true)
-		a.post(func(l *loop) { l.Board.SawFact(f.Node, f, rev, clock.Now()) })
+		a.post(func(l *loop) { l.Cache.UpdateFact(f.Node, f, rev, clock.Now()) })
 	})
 	l.views = newPublisher(2*a.settings.StoreTimeout, a.store.PutView, func(v cluster.View, rev cluster.Revision) {})
-	l.lanes = &lanes{perform: func(context.Context, reconcile.Step) (node.Result, error) {
-		return node.Result{}, errors.New("a witness has nothing to do")
+	l.lanes = &lanes{perform: func(context.Context, reconcile.Step) (node.StepResult, error) {
+		return node.StepResult{}, errors.New("a witness has nothing to do")
 	},
 		results: make(chan finished, 16), timeline: a.recorder, log: a.Log, cancels: map[reconcile.Lane]context.CancelFunc{}}
 	a.host.join(a, l)
 	l.word = newWord(a)
 	l.hooks = hooks.New(hooks.Options{Config: c, Timeline: a.recorder, Log: a.Log,
-		Answer: func(request, why string) { a.post(func(l *loop) { l.HooksSaid(request, why) }) },
-		Failed: func(which string) { a.post(func(l *loop) { l.Conditions.Put(cluster.HookFailed, which) }) }})
+		Answer: func(request, why string) { a.post(func(l *loop) { l.SetHookResult(request, why) }) },
+		Failed: func(which string) { a.post(func(l *loop) { l.Conditions.Set(cluster.HookFailed, which) }) }})
 	l.Hooks.Configured = l.hooks.Delays()
 	l.notices = a.notices
 	die := interruptions{file: a.DieAt, log: a.Log}

@@ -123,13 +123,13 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 
 			h := quietExecutor()
 			h.Log, h.Lease = l.log, l.keeper
-			l.keeper.keeps.Held = lease.Lease{Epoch: 5, Until: clock.Now().Add(time.Hour)}
-			h.Situation = func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return l.Board.Record, nil }
+			l.keeper.keeps.Current = lease.Lease{Epoch: 5, Until: clock.Now().Add(time.Hour)}
+			h.Situation = func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return l.Cache.Record, nil }
 			h.Addresses = &vipOf{Set: set, log: l.log,
 				blame: func(why cluster.Reason, detail string) { l.blame(why, "bind", detail) }}
-			l.Board.Record.Phase = cluster.PhasePromoting
+			l.Cache.Record.Phase = cluster.PhasePromoting
 			l.timeline = h.timeline
-			h.timeline.Saw(l.Board.Record, l.Board.RecordRev)
+			h.timeline.Saw(l.Cache.Record, l.Cache.RecordRev)
 			l.lanes = &lanes{perform: h.perform, results: make(chan finished, 2), timeline: h.timeline, log: l.log,
 				cancels: map[reconcile.Lane]context.CancelFunc{}}
 			l.Host.Addresses = 1
@@ -160,8 +160,8 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 				attempt()
 			}
 
-			l.Board.Record.Phase = cluster.PhaseSteady
-			l.Assess(cluster.Fact{Node: "db1", ServingEpoch: 5})
+			l.Cache.Record.Phase = cluster.PhaseSteady
+			l.UpdateConditions(cluster.Fact{Node: "db1", ServingEpoch: 5})
 			status := l.Conditions[cluster.EndpointWrong].Detail
 			if !strings.HasPrefix(status, "0 of 1 virtual addresses are bound on the primary and answer: ") ||
 				!strings.Contains(status, tt.says) {
@@ -183,7 +183,7 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 			}
 
 			// The term begins all the same: it waits for addresses for a while, and no longer.
-			w := l.World(l.senses(clock.Now()))
+			w := l.DecisionInput(l.senses(clock.Now()))
 			w.Record.Phase, w.PhaseStartedAt = cluster.PhasePromoting, clock.Now()
 			w.Settings.PromoteStallTimeout = time.Second
 			w.Facts = map[cluster.NodeName]decide.Observed[cluster.Fact]{
@@ -205,7 +205,7 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 					t.Fatalf("it is mended, and not bound: %s", log.String())
 				}
 			}
-			l.Assess(cluster.Fact{Node: "db1", ServingEpoch: 5})
+			l.UpdateConditions(cluster.Fact{Node: "db1", ServingEpoch: 5})
 			if left := l.Conditions[cluster.EndpointWrong].Detail + l.Conditions[cluster.AddressForeign].Detail; left != "" {
 				t.Errorf("once it is bound, status says %q", left)
 			}

@@ -12,6 +12,6 @@ import (
 func (a *Agent) watchCertificates(ctx context.Context) {
 	clock.Every(ctx, time.Minute, func() {
 		end := a.Config.CertificatesEnd(a.Wall())
-		a.post(func(l *loop) { l.Conditions.Put(cluster.CertificateExpiring, end) })
+		a.post(func(l *loop) { l.Conditions.Set(cluster.CertificateExpiring, end) })
 	})
 }

@@ -42,9 +42,9 @@ func TestCommitProgress(t *testing.T) {
 			var writes detect.WriteTracker
 			var progress detect.ProgressTracker
 			var logs hoststat.BinaryLogs
-			var judge node.Judge
+			var judge node.ServerMonitor
 			now := cluster.Instant(time.Hour)
-			judge.Answered(cluster.ServerFact{}, "", now)
+			judge.RecordReading(cluster.ServerFact{}, "", now)
 			for range 6 {
 				if err := tt.server(log); err != nil {
 					t.Fatal(err)
@@ -55,8 +55,8 @@ func TestCommitProgress(t *testing.T) {
 				logs = hoststat.ReadBinaryLogs(os.Getpid(), "")
 				progress = progress.Observe(detect.ActivitySample{At: now, LogWritten: logs.WrittenSince(before),
 					LogSent: logs.ReadSince(before)}, limit)
-				judge.Progressed(progress.ServerEvidence())
-				commits.observe(probe, tt.silent && judge.Silent(true, now, limit).State == cluster.ServerHung)
+				judge.RecordProgress(progress.ServerEvidence())
+				commits.observe(probe, tt.silent && judge.RecordNoResponse(true, now, limit).State == cluster.ServerHung)
 				writes = writes.Observe(probe).WithProgress(progress.CommitEvidence().At)
 			}
 			why, _ := writes.FailureReason(limit)

@@ -83,7 +83,7 @@ func (a *Agent) answerDismissal(link *peer.Link) {
 		})
 	}))
 	link.Handle(dismissPath, peer.JSON(func(ctx context.Context, from cluster.NodeName, by string) (bool, error) {
-		primary, err := askLoop(ctx, a, func(l *loop) cluster.NodeName { return l.Board.Record.Primary })
+		primary, err := askLoop(ctx, a, func(l *loop) cluster.NodeName { return l.Cache.Record.Primary })
 		if err != nil {
 			return false, err
 		}

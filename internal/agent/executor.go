@@ -31,13 +31,13 @@ type stepRunner struct {
 }
 
 // perform carries out one step.
-func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.Result, error) {
+func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	switch s.Kind {
 	case reconcile.StartServer:
 		if why, err := stoppedOnPurpose(ctx, e.starts()); why != "" || err != nil {
-			return node.Result{Stopped: why}, err
+			return node.StepResult{StoppedBy: why}, err
 		}
-		return node.Result{}, e.logs.Starting(func() error {
+		return node.StepResult{}, e.logs.Starting(func() error {
 			e.diverged.KeepLog(ctx) // its recovery may drop what nobody else has
 			return e.process.Start(ctx)
 		})
@@ -45,17 +45,17 @@ func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.Result
 	case reconcile.BackFill:
 		f, err := e.taker.Take(ctx, s)
 		if err != nil {
-			return node.Result{}, err
+			return node.StepResult{}, err
 		}
 		e.timeline.BackFilled(f)
-		return node.Result{Done: true}, nil
+		return node.StepResult{Done: true}, nil
 	case reconcile.FetchRelayLog:
 		record, _ := e.Situation()
 		if err := e.taker.TakeRelayLog(ctx, s, record.Required); err != nil {
-			return node.Result{}, err
+			return node.StepResult{}, err
 		}
 		_, err := e.Observe(ctx)
-		return node.Result{Done: err == nil}, err
+		return node.StepResult{Done: err == nil}, err
 	case reconcile.Reclone, reconcile.Rewind, reconcile.AcceptHistory:
 		return e.rejoin(ctx, s)
 	}

@@ -40,7 +40,7 @@ func quietExecutor() *stepRunner {
 	return &stepRunner{timeline: recorder, Host: &executor.Host{
 		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealTime{}, Part: recorder.Timed,
 		InUse: new(sync.Mutex), Opening: new(sync.Mutex),
-		Gate: &weakGate{}, Lease: &keeper{keeps: node.Keeper{Self: "db1"}}, Sockets: quietSockets{},
+		Gate: &weakGate{}, Lease: &keeper{keeps: node.LeaseHolder{Self: "db1"}}, Sockets: quietSockets{},
 		Newcomers: &clientconn.Newcomers{Gate: func() *fence.Gate { return nil }},
 		Addresses: noAddresses{}, Process: quietProcess{},
 		Settings: func() cluster.Settings { return cluster.Settings{} }, Hung: no, Silent: no,
@@ -119,7 +119,7 @@ func TestAFenceIsNotHeldUpByACut(t *testing.T) {
 	<-waits
 	fence := []reconcile.Step{{Kind: reconcile.Fence, Lane: reconcile.LaneGate, Epoch: 5, Urgent: true}}
 	l.want(t.Context(), fence, clock.Now())
-	if f := next(); f.step.Kind != reconcile.Cut || f.err == nil || f.seen.CutAt != nil {
+	if f := next(); f.step.Kind != reconcile.Cut || f.err == nil || f.seen.CutPosition != nil {
 		t.Errorf("%s ended with %v: a cut without its position is none", f.step.Kind, f.err)
 	}
 	l.want(t.Context(), fence, clock.Now())

@@ -29,7 +29,7 @@ func (l *loop) explain(w decide.World, in reconcile.Input, now cluster.Instant) 
 	}
 	e := decide.Explain(w, now)
 	l.explained.would = wouldOf(e)
-	l.Would, l.Lacks = rehearse(e, in, now), l.lacking()
+	l.PlannedSteps, l.MissingPrerequisites = rehearse(e, in, now), l.lacking()
 	would := l.explained.would
 	said := fmt.Sprint(would.Changes, would.Reason, planned(would.Failover), planned(would.IfLost),
 		would.Begin != nil && would.Begin.Primary != "")
@@ -140,7 +140,7 @@ func rehearse(e decide.Explanation, in reconcile.Input, now cluster.Instant) []s
 // lacking is what is in the way of mode: active on this host.
 func (l *loop) lacking() []string {
 	all := slices.Clone(l.explained.lacks)
-	if same := (decide.World{Settings: l.Settings, Facts: l.Board.Facts}).DescribeDuplicateServerID(l.Self); same != "" {
+	if same := (decide.World{Settings: l.Settings, Facts: l.Cache.Facts}).DescribeDuplicateServerID(l.Self); same != "" {
 		all = append(all, same)
 	}
 	return all
@@ -166,7 +166,7 @@ func (a *Agent) lookWhatLacks(ctx context.Context) {
 		}
 		a.post(func(l *loop) {
 			l.explained.lacks = lacks
-			l.Conditions.Put(cluster.ObserveOnly, left)
+			l.Conditions.Set(cluster.ObserveOnly, left)
 		})
 	})
 }

@@ -11,33 +11,33 @@ import (
 // hearing is node.Hearing for several goroutines.
 type hearing struct {
 	mu sync.Mutex
-	h  node.Hearing
+	h  node.StoreLiveness
 }
 
 // listen has the store be asked so often from now on.
 func (h *hearing) listen(every time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.h.Every = every
+	h.h.PollInterval = every
 }
 
 // every is how often it is asked.
 func (h *hearing) every() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.h.Every
+	return h.h.PollInterval
 }
 
 func (h *hearing) heard(now cluster.Instant) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.h.Heard(now)
+	h.h.RecordResponse(now)
 }
 
 func (h *hearing) missed() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.h.Missed()
+	h.h.RecordFailure()
 }
 
 func (h *hearing) state(now cluster.Instant) (silent bool, back cluster.Instant) {
@@ -55,5 +55,5 @@ func (h *hearing) overdue(now cluster.Instant) time.Duration {
 func (h *hearing) quiet(now cluster.Instant) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.h.Quiet(now)
+	return h.h.SinceLastResponse(now)
 }

@@ -100,7 +100,7 @@ func openHost(ctx context.Context, a *Agent) (h *hostParts, err error) {
 
 	h.endpoints, err = endpointmgr.Open(endpointmgr.Options{Config: c, Passwords: a.inForce().passwords, Timeline: a.recorder,
 		Log: a.Log, Wall: a.Wall, ServerTLS: a.serverTLS,
-		Report: func(leads []cluster.EndpointStatus) { a.post(func(l *loop) { l.Leads = leads }) }})
+		Report: func(leads []cluster.EndpointStatus) { a.post(func(l *loop) { l.EndpointStatuses = leads }) }})
 	if err != nil {
 		return nil, err
 	}

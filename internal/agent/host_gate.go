@@ -103,7 +103,7 @@ func (h *hostParts) lookAround(ctx context.Context, a *Agent) {
 			a.post(func(l *loop) { l.sawGate(gate) })
 		}
 		if bound, muted, err := h.vip.Observe(ctx); err == nil {
-			a.post(func(l *loop) { l.SawAddresses(bound, muted) })
+			a.post(func(l *loop) { l.UpdateAddresses(bound, muted) })
 		}
 	})
 }
@@ -123,7 +123,7 @@ func (h *hostParts) watchGate(ctx context.Context, a *Agent) {
 		case <-look.C:
 			look.Reset(clock.UntilTick(time.Second))
 		case t := <-tampered:
-			a.post(func(l *loop) { l.Conditions.Put(cluster.GateFlushed, fmt.Sprintf("%+v", t)) })
+			a.post(func(l *loop) { l.Conditions.Set(cluster.GateFlushed, fmt.Sprintf("%+v", t)) })
 		}
 	}
 }

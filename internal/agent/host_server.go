@@ -74,12 +74,12 @@ func (h *hostParts) openServer(a *Agent) error {
 		hang: func() time.Duration { return h.hangs(a.inForce().settings) }, log: a.Log,
 		report: func(s cluster.ServerFact, began cluster.Instant) { a.post(func(l *loop) { l.observed(s, began) }) },
 		kicks:  make(chan struct{}, 1), turn: make(chan struct{}, 1),
-		judge: node.Judge{Window: node.ReceivingWindow(a.settings)}}
+		judge: node.ServerMonitor{ReceiveTimeout: node.ReceiveTimeoutFor(a.settings)}}
 
 	h.commitDelay = openCommitDelay(server, c.StateDir(), a.Log)
 	h.executor = &stepRunner{
 		timeline: a.recorder, process: h.process, starts: h.process.start,
-		rejoined: func(p string) { a.post(func(l *loop) { l.Rejoining = p }) },
+		rejoined: func(p string) { a.post(func(l *loop) { l.RejoinProgress = p }) },
 	}
 	h.executor.Host = &executor.Host{
 		Self: c.Node, Settings: func() cluster.Settings { return a.inForce().settings }, Log: a.Log,
@@ -91,7 +91,7 @@ func (h *hostParts) openServer(a *Agent) error {
 		Source:      h.channel.source,
 		Fenced: func(e cluster.Epoch) {
 			a.post(func(l *loop) {
-				l.HasFenced(e)
+				l.MarkFenced(e)
 				l.kick()
 			})
 		},
@@ -110,7 +110,7 @@ func (h *hostParts) openServer(a *Agent) error {
 		LogLimit: func() int64 { return int64(a.inForce().config.Rejoin.KeepLog) },
 		Patience: 30*time.Second + 20*a.settings.PollInterval(),
 		Found:    func(errant gtid.Set, lost cluster.ErrantSummary) { a.post(func(l *loop) { l.foundLost(errant, lost) }) },
-		Dropped:  func(detail string) { a.post(func(l *loop) { l.Conditions.Put(cluster.RecoveryDropped, detail) }) }})
+		Dropped:  func(detail string) { a.post(func(l *loop) { l.Conditions.Set(cluster.RecoveryDropped, detail) }) }})
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (h *hostParts) openPreheater(a *Agent) {
 	}
 	h.heater = &preheat.Heater{Self: a.Config.Node, Server: server, Log: a.Log,
 		Config: func() config.Preheat { return a.inForce().config.Preheat },
-		Say:    func(p string) { a.post(func(l *loop) { l.Preheated = p }) },
+		Say:    func(p string) { a.post(func(l *loop) { l.PreheatResult = p }) },
 		Ask: func(ctx context.Context, n cluster.NodeName) (io.ReadCloser, error) {
 			return a.stream(ctx, n, preheat.Path, nil)
 		}}

@@ -41,12 +41,12 @@ func (i interruptions) at(point string) {
 }
 
 // around is perform with a point before and one after every step.
-func (i interruptions) around(perform func(context.Context, reconcile.Step) (node.Result, error)) func(context.Context,
-	reconcile.Step) (node.Result, error) {
+func (i interruptions) around(perform func(context.Context, reconcile.Step) (node.StepResult, error)) func(context.Context,
+	reconcile.Step) (node.StepResult, error) {
 	if i.file == "" {
 		return perform
 	}
-	return func(ctx context.Context, s reconcile.Step) (node.Result, error) {
+	return func(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 		i.at("before " + string(s.Kind))
 		seen, err := perform(ctx, s)
 		if err == nil {

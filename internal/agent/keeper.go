@@ -36,7 +36,7 @@ type keeper struct {
 	over    atomic.Pointer[cluster.ReleasedLease]
 
 	mu     sync.Mutex
-	keeps  node.Keeper
+	keeps  node.LeaseHolder
 	onTick func(now cluster.Instant) // a renewal was accepted: the store is alive
 	late   func(detail string)       // one came late
 	shown  atomic.Pointer[public.Serving]
@@ -45,18 +45,18 @@ type keeper struct {
 // unlock ends what may have changed the lease or the gate, and shows how they are
 // now to those who may not wait for the lock.
 func (k *keeper) unlock() {
-	k.shown.Store(&public.Serving{Epoch: k.keeps.Held.Epoch, Until: k.keeps.Held.Until, Open: k.keeps.Open,
-		Lowest: k.keeps.Lowest(clock.Now())})
+	k.shown.Store(&public.Serving{Epoch: k.keeps.Current.Epoch, Until: k.keeps.Current.Until, Open: k.keeps.GateOpen,
+		Lowest: k.keeps.MinRemaining(clock.Now())})
 	k.mu.Unlock()
 }
 
 // want says which epoch's lease is to be held from now on, given what was seen in the store.
-func (k *keeper) want(epoch cluster.Epoch, b *node.Board) {
+func (k *keeper) want(epoch cluster.Epoch, b *node.ClusterCache) {
 	k.over.Store(b.Record.Released)
 	k.mu.Lock()
-	k.keeps.Found = b.Found
-	k.keeps.Saw(b.Lease)
-	changed := k.keeps.Want(epoch, b.RecordRev, b.Record.Voters)
+	k.keeps.Initial = b.Initial
+	k.keeps.ObserveKey(b.Lease)
+	changed := k.keeps.SetDesired(epoch, b.RecordRev, b.Record.Voters)
 	k.mu.Unlock()
 	if changed {
 		signal(k.kick)
@@ -67,7 +67,7 @@ func (k *keeper) want(epoch cluster.Epoch, b *node.Board) {
 func (k *keeper) Latch(epoch cluster.Epoch) {
 	k.mu.Lock()
 	defer k.unlock()
-	k.keeps.Latch(epoch)
+	k.keeps.Revoke(epoch)
 }
 
 // OpenGate opens the gate for what is left of the lease of epoch, and has every
@@ -75,13 +75,13 @@ func (k *keeper) Latch(epoch cluster.Epoch) {
 func (k *keeper) OpenGate(ctx context.Context, epoch cluster.Epoch) error {
 	k.mu.Lock()
 	defer k.unlock()
-	if !k.keeps.Held.IsValid(epoch, clock.Now()) {
+	if !k.keeps.Current.IsValid(epoch, clock.Now()) {
 		return executor.ErrLeaseOver
 	}
-	if err := k.extend(ctx, k.keeps.Until()); err != nil {
+	if err := k.extend(ctx, k.keeps.GateDeadline()); err != nil {
 		return err
 	}
-	k.keeps.Open = true
+	k.keeps.GateOpen = true
 	return nil
 }
 
@@ -89,21 +89,21 @@ func (k *keeper) OpenGate(ctx context.Context, epoch cluster.Epoch) error {
 func (k *keeper) GateShut() {
 	k.mu.Lock()
 	defer k.unlock()
-	k.keeps.Open = false
+	k.keeps.GateOpen = false
 }
 
 // extends reports whether renewals extend the gate.
 func (k *keeper) extends() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.keeps.Open
+	return k.keeps.GateOpen
 }
 
 // held is the lease that is held, or was last.
 func (k *keeper) held() lease.Lease {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.keeps.Held
+	return k.keeps.Current
 }
 
 // Until is when the lease of an epoch ends, and whether it is held now.
@@ -133,10 +133,10 @@ func (k *keeper) run(ctx context.Context) {
 
 		r := k.next()
 		if r.Epoch == 0 {
-			next.Reset(max(k.due(), k.keeps.Retry()))
+			next.Reset(max(k.due(), k.keeps.RetryInterval()))
 			continue
 		}
-		next.Reset(k.keeps.Retry())
+		next.Reset(k.keeps.RetryInterval())
 		calls.Add(1)
 		go func() {
 			defer calls.Done()
@@ -149,13 +149,13 @@ func (k *keeper) run(ctx context.Context) {
 func (k *keeper) due() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.keeps.Due(clock.Now())
+	return k.keeps.TimeToNextWrite(clock.Now())
 }
 
 func (k *keeper) next() node.Renewal {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.keeps.Next(clock.Now())
+	return k.keeps.NextRenewal(clock.Now())
 }
 
 // once sends one renewal. What it proves counts from before it was sent.
@@ -174,20 +174,20 @@ func (k *keeper) once(ctx context.Context, r node.Renewal) {
 	defer k.unlock()
 	now := clock.Now()
 	k.onTick(now)
-	k.kept(ctx, r.Epoch, k.keeps.Renewed(r.Epoch, sent, now, rev))
+	k.kept(ctx, r.Epoch, k.keeps.RecordRenewal(r.Epoch, sent, now, rev))
 	signal(k.again)
 }
 
 // kept does what an answer led to. The caller holds the lock.
-func (k *keeper) kept(ctx context.Context, epoch cluster.Epoch, kept node.Kept) {
-	if kept.Late > 0 {
-		k.log.Warn("a renewal of the lease was late", "epoch", epoch, "after", kept.Late, "lease", kept.Of)
+func (k *keeper) kept(ctx context.Context, epoch cluster.Epoch, kept node.RenewResult) {
+	if kept.LateInterval > 0 {
+		k.log.Warn("a renewal of the lease was late", "epoch", epoch, "after", kept.LateInterval, "lease", kept.LeaseLength)
 		go k.late(fmt.Sprintf("%s after the one before, of a lease of %s",
-			kept.Late.Round(time.Millisecond), kept.Of))
+			kept.LateInterval.Round(time.Millisecond), kept.LeaseLength))
 	}
 
-	if kept.Extend {
-		if err := k.extend(ctx, k.keeps.Until()); err != nil {
+	if kept.ExtendGate {
+		if err := k.extend(ctx, k.keeps.GateDeadline()); err != nil {
 			k.log.Error("hand the lease to the kernel", "epoch", epoch, "err", err)
 		}
 	}
@@ -195,7 +195,7 @@ func (k *keeper) kept(ctx context.Context, epoch cluster.Epoch, kept node.Kept) 
 	if kept.Changed {
 		signal(k.changed)
 	}
-	if kept.Renew {
+	if kept.RenewNow {
 		signal(k.kick)
 	}
 }
@@ -205,7 +205,7 @@ func (k *keeper) kept(ctx context.Context, epoch cluster.Epoch, kept node.Kept) 
 func (k *keeper) change(to []cluster.NodeName, record cluster.Revision) (value cluster.Lease, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	value, ok = k.keeps.Change(to, record, clock.Now())
+	value, ok = k.keeps.PrepareChange(to, record, clock.Now())
 	if !ok {
 		signal(k.again)
 	}
@@ -218,9 +218,9 @@ func (k *keeper) hasChanged(ctx context.Context, epoch cluster.Epoch, rev cluste
 	defer k.unlock()
 	switch {
 	case err == nil:
-		k.kept(ctx, epoch, k.keeps.Changed(rev, sent, clock.Now()))
+		k.kept(ctx, epoch, k.keeps.CommitChange(rev, sent, clock.Now()))
 	case errors.Is(err, store.ErrLost), errors.Is(err, store.ErrNoSpace):
-		k.keeps.Unchanged()
+		k.keeps.RecordChangeRefused()
 	}
 }
 

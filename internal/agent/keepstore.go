@@ -36,10 +36,10 @@ func (a *Agent) keepStore(ctx context.Context) {
 			a.Log.Warn("the store cannot be looked after; it is tried again", "err", err)
 		} else {
 			a.post(func(l *loop) {
-				if reason == cluster.StoreNearlyFull && l.Board.Record.Primary != l.Self {
+				if reason == cluster.StoreNearlyFull && l.Cache.Record.Primary != l.Self {
 					problem = "" // all nodes see the same: one says it
 				}
-				l.Conditions.Put(reason, problem)
+				l.Conditions.Set(reason, problem)
 			})
 		}
 	})

@@ -16,7 +16,7 @@ import (
 // finished is the end of one step, as the loop learns of it.
 type finished struct {
 	step reconcile.Step
-	seen node.Result
+	seen node.StepResult
 	err  error
 }
 
@@ -24,7 +24,7 @@ type finished struct {
 // methods.
 type lanes struct {
 	node.Lanes
-	perform  func(ctx context.Context, s reconcile.Step) (node.Result, error)
+	perform  func(ctx context.Context, s reconcile.Step) (node.StepResult, error)
 	results  chan finished
 	timeline *timeline.Recorder
 	log      *slog.Logger
@@ -37,7 +37,7 @@ type lanes struct {
 // returns when to ask again because of a step that has to wait; 0 if there is
 // none.
 func (l *lanes) want(ctx context.Context, steps []reconcile.Step, now cluster.Instant) (wake cluster.Instant) {
-	turn := l.Want(steps, now)
+	turn := l.Schedule(steps, now)
 	for _, lane := range turn.Cancel {
 		l.cancels[lane]()
 	}
@@ -79,4 +79,4 @@ func (l *lanes) start(ctx context.Context, s reconcile.Step) {
 }
 
 // finish frees the lane of a step that ended.
-func (l *lanes) finish(f finished, now cluster.Instant) { l.Ended(f.step, f.err != nil, now) }
+func (l *lanes) finish(f finished, now cluster.Instant) { l.MarkFinished(f.step, f.err != nil, now) }

@@ -35,12 +35,12 @@ func (g *lazyGate) get(ctx context.Context, initial fence.Mode, until cluster.In
 	return gate, nil
 }
 
-func (g *lazyGate) State(ctx context.Context) (node.GateSeen, error) {
+func (g *lazyGate) State(ctx context.Context) (node.GateState, error) {
 	g.mu.Lock()
 	gate := g.gate
 	g.mu.Unlock()
 	if gate == nil {
-		return node.GateSeen{Mode: reconcile.GateMissing}, nil
+		return node.GateState{Mode: reconcile.GateMissing}, nil
 	}
 	return gate.State(ctx)
 }

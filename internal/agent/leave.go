@@ -81,10 +81,10 @@ type departure struct {
 }
 
 func departureOf(l *loop, asked, why string) departure {
-	r := l.Board.Record
+	r := l.Cache.Record
 	silent, _ := l.hearing.state(clock.Now())
 	switch {
-	case l.Board.RecordRev == 0:
+	case l.Cache.RecordRev == 0:
 		return departure{over: true}
 	case silent:
 		return departure{over: true, refused: "the store does not answer this node"}
@@ -106,7 +106,7 @@ func departureOf(l *loop, asked, why string) departure {
 		}}
 	}
 
-	if q, there := l.Board.Requests[asked]; there {
+	if q, there := l.Cache.Requests[asked]; there {
 		return departure{over: q.Value.Refused != "", refused: q.Value.Refused}
 	}
 	return departure{over: r.Request == asked, refused: r.Detail} // it was called off
@@ -118,7 +118,7 @@ func (a *Agent) leave(ctx context.Context) {
 	left := make(chan struct{})
 	var once sync.Once
 	a.post(func(l *loop) {
-		l.Leaving = true
+		l.ShuttingDown = true
 		l.left = func() { once.Do(func() { close(left) }) }
 	})
 	limit := time.NewTimer(2*a.settings.GracePeriod() + time.Second)

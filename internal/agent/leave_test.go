@@ -60,13 +60,13 @@ func TestWhoLeavesHandsTheRoleOver(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := reviewed()
 			l.wall = time.Now
-			l.hearing.h.Every = time.Hour
+			l.hearing.h.PollInterval = time.Hour
 			l.hearing.heard(clock.Now())
-			l.Self, l.Board.Record, l.Board.RecordRev = "db1", tt.record, 9
+			l.Self, l.Cache.Record, l.Cache.RecordRev = "db1", tt.record, 9
 			l.Host.Bound, l.Host.Gate, l.Server.Replica.Started = tt.bound, tt.gate, tt.follows
-			l.Board.Requests = map[string]decide.Observed[cluster.Request]{}
+			l.Cache.Requests = map[string]decide.Observed[cluster.Request]{}
 			if tt.there {
-				l.Board.Requests[asked] = decide.Observed[cluster.Request]{Value: cluster.Request{ID: asked, Refused: tt.refused}}
+				l.Cache.Requests[asked] = decide.Observed[cluster.Request]{Value: cluster.Request{ID: asked, Refused: tt.refused}}
 			}
 			if d := departureOf(l, tt.asked, stopping); (d.ask != nil) != tt.asks || d.over != tt.over {
 				t.Errorf("%+v, want it to ask: %t, to be over: %t", d, tt.asks, tt.over)

@@ -42,8 +42,8 @@ type loop struct {
 	facts    *publisher[cluster.Fact]
 	views    *publisher[cluster.View]
 	kick     func() // observe the server again, now
-	inquire  func(node.Inquiry)
-	tell     func(*node.Beat)
+	inquire  func(node.ExpiryQuery)
+	tell     func(*node.Heartbeat)
 	askStore func()
 
 	memory   memory
@@ -124,10 +124,10 @@ func (l *loop) drain(events <-chan event) {
 func (l *loop) finished(f finished) {
 	l.lanes.finish(f, clock.Now())
 	if f.err != nil {
-		l.StepFailed(f.step)
+		l.RecordStepFailure(f.step)
 	}
-	l.Take(f.step, f.seen)
-	if f.step.Kind == reconcile.Fence && f.seen.Fenced != 0 {
+	l.ApplyResult(f.step, f.seen)
+	if f.step.Kind == reconcile.Fence && f.seen.FencedEpoch != 0 {
 		l.kick()
 	}
 }
@@ -137,7 +137,7 @@ func (l *loop) step(ctx context.Context) time.Duration {
 	now := clock.Now()
 	l.suspect()
 	l.sayReads()
-	look := l.Look(l.senses(now))
+	look := l.Tick(l.senses(now))
 	if look.Fact != nil {
 		l.facts.put(*look.Fact)
 	}
@@ -147,22 +147,22 @@ func (l *loop) step(ctx context.Context) time.Duration {
 	l.sayWhy()
 	l.sayConditions()
 	wake := look.WakeAt
-	l.hearing.listen(node.Listens(l.Board.Record, l.Settings))
-	l.tell(&look.Beat)
-	if look.Inquiry != nil {
-		l.inquire(*look.Inquiry)
+	l.hearing.listen(node.StorePollInterval(l.Cache.Record, l.Settings))
+	l.tell(&look.Heartbeat)
+	if look.ExpiryQuery != nil {
+		l.inquire(*look.ExpiryQuery)
 	}
-	if look.AskStore {
+	if look.PollStore {
 		l.askStore()
 	}
-	l.situation.set(l.Board.Record, look.Input.Peers) // before any step begins that it has asked for
+	l.situation.set(l.Cache.Record, look.Input.Peers) // before any step begins that it has asked for
 	if l.delay != nil {
 		l.delay.allow(l.MaySlowWriters(look.World.StoreUnavailable))
 	}
 	if l.Mode == cluster.ModeActive {
 		l.hooks.Ask(look.World, now)
 		l.swapper.try(ctx, look.Outcome, look.World)
-		l.keeper.want(look.Plan.Lease, &l.Board)
+		l.keeper.want(look.Plan.Lease, &l.Cache)
 		if at := l.lanes.want(ctx, look.Plan.Steps, now); at != 0 {
 			wake = min(wake, at)
 		}
@@ -178,11 +178,11 @@ func (l *loop) step(ctx context.Context) time.Duration {
 		l.word.tend(ctx, look.Input) // before what this node leads, which is work
 	}
 	l.endpoints.Lead(look.Input, look.World)
-	l.SettledSteps(l.lanes.Settled(look.Plan.Steps))
+	l.MarkRecordApplied(l.lanes.AllRunningWanted(look.Plan.Steps))
 	l.explain(look.World, look.Input, now)
 	l.tendDiverged()
 	l.show(look.Input, look.World)
-	l.HeardStore(look.Input, look.World, l.hearing.quiet(now))
+	l.NoteStoreContact(look.Input, look.World, l.hearing.quiet(now))
 	if l.names != nil {
 		l.names.Look(&l.Node, look.Input)
 	}
@@ -193,18 +193,18 @@ func (l *loop) step(ctx context.Context) time.Duration {
 	if l.notices != nil {
 		l.notices.Look(look.World, look.Input.Own, look.Outcome, now, l.wall(), l.outage())
 	}
-	if l.Leaving && l.Board.Record.Primary != l.Self && !l.lanes.Busy() {
+	if l.ShuttingDown && l.Cache.Record.Primary != l.Self && !l.lanes.HasRunningSteps() {
 		l.left()
 	}
 	return max(wake.Sub(clock.Now()), time.Millisecond)
 }
 
 // senses are what a look at now rests on besides what the loop has taken in.
-func (l *loop) senses(now cluster.Instant) node.Senses {
+func (l *loop) senses(now cluster.Instant) node.TickInput {
 	held := l.keeper.held()
 	silent, back := l.hearing.state(now)
-	return node.Senses{Now: now, Wall: l.wall(), Lease: held, Extends: l.keeper.extends(), Vote: l.voter.now(),
-		StoreSilent: silent, StoreAt: now.Add(-l.hearing.quiet(now)), HeardAt: back, Running: l.lanes.Running()}
+	return node.TickInput{Now: now, WallTime: l.wall(), Lease: held, RenewalsExtendGate: l.keeper.extends(), Vote: l.voter.now(),
+		StoreUnavailable: silent, StoreRespondedAt: now.Add(-l.hearing.quiet(now)), StoreRecoveredAt: back, Running: l.lanes.RunningSteps()}
 }
 
 // sayWhy logs the reason of a decision, or for leaving things alone, when it
@@ -216,7 +216,7 @@ func (l *loop) sayWhy() {
 	l.saidWhy = l.Outcome.Why
 	if l.Outcome.Why != cluster.NoReason {
 		l.log.Log(context.Background(), loudness(l.Outcome.Why), "nothing is decided now", "why", l.Outcome.Why, "detail",
-			l.Outcome.Detail, "phase", l.Board.Record.Phase, "epoch", l.Board.Record.Epoch)
+			l.Outcome.Detail, "phase", l.Cache.Record.Phase, "epoch", l.Cache.Record.Epoch)
 	}
 }
 
@@ -255,16 +255,16 @@ func loudness(why cluster.Reason) slog.Level {
 
 // sawRecord takes in a record from the watch or from the own swap.
 func (l *loop) sawRecord(r cluster.Record, rev cluster.Revision) {
-	before, said := l.Board.Record, l.Board.WentBack
-	if r.Epoch >= l.Board.Newest {
-		l.voter.saw(r, l.Board.Lease)
+	before, said := l.Cache.Record, l.Cache.StoreRollback
+	if r.Epoch >= l.Cache.NewestEpoch {
+		l.voter.saw(r, l.Cache.Lease)
 	}
-	switch l.SawRecord(r, rev, clock.Now()) {
-	case node.Known:
+	switch l.ReceiveRecord(r, rev, clock.Now()) {
+	case node.RecordUnchanged:
 		return
-	case node.TooOld:
-		if l.Board.WentBack != said {
-			l.log.Error("the store has gone back: its record is not believed", "epoch", r.Epoch, "seen", l.Board.Newest)
+	case node.RecordStale:
+		if l.Cache.StoreRollback != said {
+			l.log.Error("the store has gone back: its record is not believed", "epoch", r.Epoch, "seen", l.Cache.NewestEpoch)
 		}
 		return
 	}
@@ -301,7 +301,7 @@ func (l *loop) observed(s cluster.ServerFact, began cluster.Instant) {
 		l.Host.Stopped = ""
 	}
 	l.isRefused("looking at this server", s.LoginError)
-	l.Observed(s, began)
+	l.UpdateServer(s, began)
 }
 
 // sawProcess takes in what became of the server's process, before any reading
@@ -309,11 +309,11 @@ func (l *loop) observed(s cluster.ServerFact, began cluster.Instant) {
 func (l *loop) sawProcess(k proc.Kind) {
 	switch k {
 	case shuttingDown:
-		l.ServerGone(cluster.ServerExiting, true)
+		l.MarkServerGone(cluster.ServerExiting, true)
 	case proc.Exiting:
-		l.ServerGone(cluster.ServerExiting, false)
+		l.MarkServerGone(cluster.ServerExiting, false)
 	case proc.Gone:
-		l.ServerGone(cluster.ServerStopped, false)
+		l.MarkServerGone(cluster.ServerStopped, false)
 	default:
 		return
 	}
@@ -341,4 +341,4 @@ func (s *situation) get() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
 }
 
 // sawGate takes in the gate as it was read from the kernel.
-func (l *loop) sawGate(s node.GateSeen) { l.SawGate(s.Mode, s.Cut, s.Blocked) }
+func (l *loop) sawGate(s node.GateState) { l.UpdateGate(s.Mode, s.Cut, s.Blocked) }

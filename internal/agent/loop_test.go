@@ -20,27 +20,27 @@ func TestAStepSeesTheRecordThatAskedForIt(t *testing.T) {
 	l.Mode, l.live, l.kick = cluster.ModeActive, &api.Live{}, func() {}
 	l.timeline = timeline.NewRecorder(timeline.Options{Node: l.Self, Clock: "c", Now: clock.Now})
 	l.facts, l.views = &publisher[cluster.Fact]{}, &publisher[cluster.View]{}
-	l.swapper, l.tell, l.inquire = &swapper{busy: true}, func(*node.Beat) {}, func(node.Inquiry) {}
-	l.situation.set(l.Board.Record, nil)
+	l.swapper, l.tell, l.inquire = &swapper{busy: true}, func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
+	l.situation.set(l.Cache.Record, nil)
 
 	seen := make(chan cluster.Record, 1)
 	l.lanes = &lanes{timeline: l.timeline, log: l.log, results: make(chan finished, 16),
 		cancels: map[reconcile.Lane]context.CancelFunc{},
-		perform: func(_ context.Context, s reconcile.Step) (node.Result, error) {
+		perform: func(_ context.Context, s reconcile.Step) (node.StepResult, error) {
 			if s.Kind == reconcile.SemiSource {
 				r, _ := l.situation.get()
 				seen <- r
 			}
-			return node.Result{}, nil
+			return node.StepResult{}, nil
 		}}
 
 	// The loop has something to remember, and the disk is slower than the steps.
 	l.memory.Errant = gtid.MustParse("0-1-9")
 	l.remember = func(memory) error { l.lanes.all.Wait(); return nil }
 
-	l.Board.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2",
+	l.Cache.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2",
 		Previous: "db1", Planned: true}
-	l.Observed(cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true, SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}, clock.Now())
+	l.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true, SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}, clock.Now())
 	l.step(t.Context())
 	l.lanes.all.Wait()
 

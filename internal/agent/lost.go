@@ -44,7 +44,7 @@ func (l *loop) tendDiverged() {
 // foundLost takes in what an audit found.
 func (l *loop) foundLost(errant gtid.Set, lost cluster.ErrantSummary) {
 	if errant.Equal(l.Divergence.Errant) {
-		l.Lost, l.LostOf = lost, errant
+		l.ErrantReport, l.AuditedErrant = lost, errant
 	}
 }
 

@@ -26,7 +26,7 @@ func (l *loop) sawBatch(b store.Batch, now cluster.Instant) {
 // sawSnapshot takes in everything that there is, and drops what is not there
 // any more.
 func (l *loop) sawSnapshot(s store.Snapshot, now cluster.Instant) {
-	l.Board.Unreadable, l.Board.WentBack = map[string]error{}, ""
+	l.Cache.DecodeErrors, l.Cache.StoreRollback = map[string]error{}, ""
 	for key, err := range s.Unreadable() {
 		l.cannotRead(key, err, s.Lease.Rev, now)
 	}
@@ -37,35 +37,35 @@ func (l *loop) sawSnapshot(s store.Snapshot, now cluster.Instant) {
 		l.sawLease(s.Lease.Value, s.Lease.Rev, now)
 	}
 	if s.Record.Err == nil && s.Lease.Err == nil {
-		l.voter.begin(l.Board.Record, l.Board.Lease)
+		l.voter.begin(l.Cache.Record, l.Cache.Lease)
 	}
 	for n, e := range s.Facts {
 		if e.Err == nil {
-			l.Board.SawFact(n, e.Value, e.Rev, now)
+			l.Cache.UpdateFact(n, e.Value, e.Rev, now)
 		}
 	}
 
 	for n, e := range s.Views {
 		if e.Err == nil {
-			l.Board.SawView(n, e.Value, e.Rev, now)
+			l.Cache.UpdateView(n, e.Value, e.Rev, now)
 		}
 	}
 
 	for _, e := range s.Requests {
 		if e.Err == nil {
-			l.Board.SawRequest(e.Value, e.Rev, now)
+			l.Cache.UpdateRequest(e.Value, e.Rev, now)
 		}
 	}
 
-	maps.DeleteFunc(l.Board.Facts, func(n cluster.NodeName,
+	maps.DeleteFunc(l.Cache.Facts, func(n cluster.NodeName,
 		_ decide.Observed[cluster.Fact]) bool {
 		return s.Facts[n].Rev == 0
 	})
-	maps.DeleteFunc(l.Board.Views, func(n cluster.NodeName,
+	maps.DeleteFunc(l.Cache.Views, func(n cluster.NodeName,
 		_ decide.Observed[cluster.View]) bool {
 		return s.Views[n].Rev == 0
 	})
-	maps.DeleteFunc(l.Board.Requests, func(id string, _ decide.Observed[cluster.Request]) bool {
+	maps.DeleteFunc(l.Cache.Requests, func(id string, _ decide.Observed[cluster.Request]) bool {
 		return s.Requests[id].Rev == 0
 	})
 }
@@ -73,10 +73,10 @@ func (l *loop) sawSnapshot(s store.Snapshot, now cluster.Instant) {
 // cannotRead notes a value that this build cannot read. What this node holds it
 // keeps; it decides nothing on what it cannot read.
 func (l *loop) cannotRead(key string, err error, rev cluster.Revision, now cluster.Instant) {
-	if _, known := l.Board.Unreadable[key]; !known {
+	if _, known := l.Cache.DecodeErrors[key]; !known {
 		l.log.Error("a shared value cannot be read", "key", key, "err", err)
 	}
-	l.Board.CannotRead(key, err, rev, now)
+	l.Cache.SetDecodeError(key, err, rev, now)
 }
 
 func (l *loop) sawChange(c store.Change, now cluster.Instant) {
@@ -84,18 +84,18 @@ func (l *loop) sawChange(c store.Change, now cluster.Instant) {
 		l.cannotRead(c.Key, c.Err, c.Rev, now)
 		return
 	}
-	delete(l.Board.Unreadable, c.Key)
+	delete(l.Cache.DecodeErrors, c.Key)
 	name := cluster.NodeName(c.Name)
 	switch {
 	case c.Kind == store.KindRecord && c.Deleted:
 		l.log.Error("the record was deleted from the store; this node goes by the last one it has seen",
-			"epoch", l.Board.Record.Epoch)
+			"epoch", l.Cache.Record.Epoch)
 	case c.Kind == store.KindFact && c.Deleted:
-		delete(l.Board.Facts, name)
+		delete(l.Cache.Facts, name)
 	case c.Kind == store.KindView && c.Deleted:
-		delete(l.Board.Views, name)
+		delete(l.Cache.Views, name)
 	case c.Kind == store.KindRequest && c.Deleted:
-		delete(l.Board.Requests, c.Name)
+		delete(l.Cache.Requests, c.Name)
 	case c.Deleted:
 	case c.Kind == store.KindRecord:
 		l.sawRecord(c.Record, c.Rev)
@@ -103,18 +103,18 @@ func (l *loop) sawChange(c store.Change, now cluster.Instant) {
 		l.sawLease(c.Lease, c.Rev, now)
 	case c.Kind == store.KindFact:
 		l.timeline.Beacon(c.Rev, false)
-		l.Board.SawFact(name, c.Fact, c.Rev, now)
+		l.Cache.UpdateFact(name, c.Fact, c.Rev, now)
 	case c.Kind == store.KindView:
-		l.Board.SawView(name, c.View, c.Rev, now)
+		l.Cache.UpdateView(name, c.View, c.Rev, now)
 	case c.Kind == store.KindRequest:
-		l.Board.SawRequest(c.Request, c.Rev, now)
+		l.Cache.UpdateRequest(c.Request, c.Rev, now)
 	}
 }
 
 // sawLease takes in a version of the lease key.
 func (l *loop) sawLease(lease cluster.Lease, rev cluster.Revision, now cluster.Instant) {
-	if l.Board.SawLease(lease, rev, now) {
-		l.voter.saw(l.Board.Record, l.Board.Lease)
+	if l.Cache.UpdateLease(lease, rev, now) {
+		l.voter.saw(l.Cache.Record, l.Cache.Lease)
 		l.timeline.Beacon(rev, false)
 		l.renewed()
 	}

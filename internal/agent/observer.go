@@ -29,7 +29,7 @@ type observer struct {
 	// turn is held by the one reading that is under way. Whoever waits for it
 	// gives up with its own context: a fence must not wait for a server that hangs.
 	turn  chan struct{}
-	judge node.Judge
+	judge node.ServerMonitor
 	// progress distinguishes a busy server from a hung one; nil: silence alone decides.
 	progress *progressMonitor
 
@@ -61,19 +61,19 @@ func (o *observer) observe(ctx context.Context) (cluster.ServerFact, error) {
 	if ctx.Err() != nil {
 		return cluster.ServerFact{}, ctx.Err()
 	}
-	call, cancel := context.WithTimeout(ctx, o.judge.Patience(clock.Now(), o.hang()))
+	call, cancel := context.WithTimeout(ctx, o.judge.NextReadTimeout(clock.Now(), o.hang()))
 	defer cancel()
 	began := clock.Now()
 	fact, tick, err := o.readWatched(call)
 	refused, turnedAway := errors.AsType[*db.RefusedError](err)
 	switch {
 	case err == nil:
-		fact = o.judge.Answered(fact, tick, clock.Now())
+		fact = o.judge.RecordReading(fact, tick, clock.Now())
 		o.readPID = o.pid()
 	case turnedAway && o.process.Alive():
-		fact = o.judge.Refused(refused.Error(), o.readPID == o.pid(), clock.Now())
+		fact = o.judge.RecordRefusal(refused.Error(), o.readPID == o.pid(), clock.Now())
 	default:
-		fact = o.judge.Silent(o.process.Alive(), clock.Now(), o.hang())
+		fact = o.judge.RecordNoResponse(o.process.Alive(), clock.Now(), o.hang())
 		if ending, ordered := o.process.Ending(); fact.State == cluster.ServerStopped {
 			fact.ShutDown = ordered
 			if ending {
@@ -98,7 +98,7 @@ func (o *observer) readWatched(ctx context.Context) (cluster.ServerFact, string,
 	if err == nil || ctx.Err() == nil {
 		o.progress.status.end()
 	}
-	o.judge.Progressed(o.progress.seen().ServerEvidence())
+	o.judge.RecordProgress(o.progress.seen().ServerEvidence())
 	return fact, tick, err
 }
 

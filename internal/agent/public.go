@@ -158,7 +158,7 @@ func (a *Agent) listenOn(ctx context.Context, addresses []string, again time.Dur
 	defer all.Wait()
 	var wrongs publicly
 	say := func(wrong string) {
-		a.post(func(l *loop) { l.Conditions.Put(otherwise, wrong) })
+		a.post(func(l *loop) { l.Conditions.Set(otherwise, wrong) })
 	}
 	for _, address := range addresses {
 		all.Go(func() {

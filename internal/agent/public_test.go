@@ -42,7 +42,7 @@ func TestWhatIsShownOfTheLease(t *testing.T) {
 		t.Error("something is held before there is a keeper")
 	}
 	w.keeper.Store(k)
-	k.want(5, &node.Board{RecordRev: 51})
+	k.want(5, &node.ClusterCache{RecordRev: 51})
 	before := clock.Now()
 	k.once(t.Context(), k.next())
 	s := w.Serving()

@@ -26,5 +26,5 @@ func (l *loop) sayReads() {
 			all = append(all, string(n)+": "+l.unread[n])
 		}
 	}
-	l.Conditions.Put(cluster.BusinessReadFailing, strings.Join(all, "; "))
+	l.Conditions.Set(cluster.BusinessReadFailing, strings.Join(all, "; "))
 }

@@ -20,5 +20,5 @@ func (l *loop) isRefused(doing, why string) {
 	} else {
 		l.refused[doing] = doing + ": " + why
 	}
-	l.Conditions.Put(cluster.AccountRefused, strings.Join(slices.Sorted(maps.Values(l.refused)), "; "))
+	l.Conditions.Set(cluster.AccountRefused, strings.Join(slices.Sorted(maps.Values(l.refused)), "; "))
 }

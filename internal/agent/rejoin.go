@@ -51,7 +51,7 @@ func (a *Agent) LookRejoin(ctx context.Context, p decide.RejoinPlan) (api.Rejoin
 // rejoin carries out this host's part of a rejoin, once: whether it is done or
 // has failed, it is over, and the others learn of it. A failure is told to the
 // person who asked, who decides whether to try again.
-func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.Result, error) {
+func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	var detail string
 	var err error
 	e.rejoining("%s begins", s.Kind)
@@ -70,7 +70,7 @@ func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.Result,
 	if rewinding == "" {
 		e.history.Resume(err == nil)
 	}
-	goesOn := node.Result{Rejoin: &node.RejoinSeen{Rewinding: rewinding}}
+	goesOn := node.StepResult{Rejoin: &node.RejoinState{UnfinishedRewind: rewinding}}
 	if ctx.Err() != nil {
 		// Nobody wants it any more, or the record asks for something else first.
 		return goesOn, errors.Join(ctx.Err(), err)
@@ -87,5 +87,5 @@ func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.Result,
 		e.Log.Error("the rejoin failed", "step", s.String(), "request", s.Asked, "err", err)
 	}
 	undone := s.Kind != reconcile.Reclone && err == nil
-	return node.Result{Rejoin: &node.RejoinSeen{Over: over, Rewinding: rewinding, Undone: undone}}, nil
+	return node.StepResult{Rejoin: &node.RejoinState{Finished: over, UnfinishedRewind: rewinding, Undone: undone}}, nil
 }

@@ -82,8 +82,8 @@ func (a *Agent) reload() error {
 	a.rewatch <- watchers
 	akin := next.Akin(next.Before)
 	a.post(func(l *loop) {
-		l.Settings, l.Sites, l.Config, l.Rules = next.Settings(), next.Sites, next.Hash(), next.Rules()
-		l.Version, l.Akin = next.Shared.Version, akin
+		l.Settings, l.Sites, l.ConfigHash, l.RulesHash = next.Settings(), next.Sites, next.Hash(), next.Rules()
+		l.SettingsVersion, l.CompatibleRules = next.Shared.Version, akin
 		l.Host.Startable = len(next.ServerOf(next.Node).Start) > 0
 	})
 	return nil

@@ -87,16 +87,16 @@ func askLoop[T any](ctx context.Context, a *Agent, question func(*loop) T) (answ
 }
 
 func (l *loop) mayRestart() error {
-	r := l.Board.Record
+	r := l.Cache.Record
 	refuse := func(what, mend string) error {
 		return &api.Error{Status: http.StatusConflict, Message: what, Mend: mend}
 	}
 	switch silent, _ := l.hearing.state(clock.Now()); {
 	case silent:
 		return refuse("the store does not answer this node", "bring it back first")
-	case l.Board.RecordRev != 0 && r.Phase != cluster.PhaseSteady:
+	case l.Cache.RecordRev != 0 && r.Phase != cluster.PhaseSteady:
 		return refuse(fmt.Sprintf("a switch is going on: %s, epoch %d", r.Phase, r.Epoch), "ask again when it is over")
-	case l.lanes.Busy():
+	case l.lanes.HasRunningSteps():
 		return refuse("this host is in the middle of a step", "ask again in a moment")
 	case r.Primary == l.Self && l.endpoints.Sessions():
 		return refuse("this is the primary, and its BGP sessions end with this process: routers would have no way here for seconds", "hand the role over first: baton switchover")
@@ -129,7 +129,7 @@ func (a *Agent) bridge(ctx context.Context) error {
 		record cluster.Record
 		rev    cluster.Revision
 	}
-	was, err := askLoop(ctx, a, func(l *loop) version { return version{l.Board.Record, l.Board.RecordRev} })
+	was, err := askLoop(ctx, a, func(l *loop) version { return version{l.Cache.Record, l.Cache.RecordRev} })
 	if err != nil {
 		return err
 	}
@@ -145,16 +145,16 @@ func (a *Agent) bridge(ctx context.Context) error {
 func (k *keeper) goesOn(now cluster.Instant) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.keeps.Keeps(now)
+	return k.keeps.IsRenewing(now)
 }
 
 // cover has whoever is asked from now on wait until then. It reports whether voters keep the lease.
 func (k *keeper) cover(until cluster.Instant) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.keeps.Cover(until)
+	k.keeps.CoverUntil(until)
 	signal(k.kick)
-	return k.keeps.ByVotes()
+	return k.keeps.UsesVoters()
 }
 
 // await waits until the lease lasts until then.
@@ -166,7 +166,7 @@ func (k *keeper) await(ctx context.Context, epoch cluster.Epoch, until cluster.I
 			return executor.ErrLeaseOver
 		case held.Until >= until:
 			return nil
-		case !clock.Waited(ctx, k.keeps.Retry()/4):
+		case !clock.Waited(ctx, k.keeps.RetryInterval()/4):
 			return ctx.Err()
 		}
 	}
@@ -175,7 +175,7 @@ func (k *keeper) await(ctx context.Context, epoch cluster.Epoch, until cluster.I
 // prolong renews the lease under that revision of the record, and has it and the kernel's
 // copies of it last until then.
 func (k *keeper) prolong(ctx context.Context, record cluster.Revision, until cluster.Instant) error {
-	again := time.NewTicker(k.keeps.Retry())
+	again := time.NewTicker(k.keeps.RetryInterval())
 	defer again.Stop()
 	for {
 		r := k.next()
@@ -183,7 +183,7 @@ func (k *keeper) prolong(ctx context.Context, record cluster.Revision, until clu
 			return executor.ErrLeaseOver
 		}
 		call, cancel := context.WithTimeout(ctx, k.keeps.Settings.StoreTimeout)
-		r.Record, r.Anew = record, nil // it has just been written anew
+		r.Record, r.RewriteRecord = record, nil // it has just been written anew
 		_, err := k.renew(call, r)
 		cancel()
 		switch {
@@ -205,11 +205,11 @@ func (k *keeper) prolong(ctx context.Context, record cluster.Revision, until clu
 func (k *keeper) handOver(ctx context.Context, epoch cluster.Epoch, until cluster.Instant) error {
 	k.mu.Lock()
 	defer k.unlock()
-	if !k.keeps.Prolong(epoch, until, clock.Now()) {
+	if !k.keeps.ExtendTo(epoch, until, clock.Now()) {
 		return executor.ErrLeaseOver
 	}
-	if !k.keeps.Open {
+	if !k.keeps.GateOpen {
 		return nil
 	}
-	return k.extend(ctx, k.keeps.Until())
+	return k.extend(ctx, k.keeps.GateDeadline())
 }

@@ -67,10 +67,10 @@ func TestWhichAgentMayBeReplacedInPlace(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := &loop{Node: node.Node{Self: "db1", Settings: cluster.Settings{Lease: tt.lease, RenewInterval: time.Minute},
-				Board: node.NewBoard()}, hearing: &hearing{}, lanes: &lanes{}, endpoints: tt.leads}
-			l.hearing.h.Every = time.Minute
+				Cache: node.NewClusterCache()}, hearing: &hearing{}, lanes: &lanes{}, endpoints: tt.leads}
+			l.hearing.h.PollInterval = time.Minute
 			l.hearing.heard(clock.Now())
-			l.Board.Record, l.Board.RecordRev = tt.record, 1
+			l.Cache.Record, l.Cache.RecordRev = tt.record, 1
 			err := l.mayRestart()
 			if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v, want %q", err, tt.want)
@@ -83,7 +83,7 @@ func TestWhichAgentMayBeReplacedInPlace(t *testing.T) {
 func TestALeaseThatTheNodesKeepIsProlongedForARestart(t *testing.T) {
 	s := cluster.Settings{Lease: bridgeLasts * 3 / 4, RenewInterval: 100 * time.Millisecond, StoreTimeout: time.Second, HeartbeatInterval: time.Second}
 	var rev atomic.Int64
-	k := &keeper{keeps: node.Keeper{Settings: s, Self: "db1"}, log: slog.New(slog.DiscardHandler),
+	k := &keeper{keeps: node.LeaseHolder{Settings: s, Self: "db1"}, log: slog.New(slog.DiscardHandler),
 		renew: func(context.Context, node.Renewal) (cluster.Revision, error) {
 			return cluster.Revision(rev.Add(1)), nil
 		},
@@ -97,7 +97,7 @@ func TestALeaseThatTheNodesKeepIsProlongedForARestart(t *testing.T) {
 	a.spawn(func() { k.run(t.Context()) })
 	a.spawn(func() { k.asks(t.Context()) })
 
-	k.want(1, &node.Board{Record: cluster.Record{Voters: []cluster.NodeName{"db1", "db2", "db3"}}, RecordRev: 1})
+	k.want(1, &node.ClusterCache{Record: cluster.Record{Voters: []cluster.NodeName{"db1", "db2", "db3"}}, RecordRev: 1})
 	for !k.held().IsValid(1, clock.Now()) {
 		time.Sleep(time.Millisecond)
 	}

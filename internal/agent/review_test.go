@@ -31,13 +31,13 @@ func reviewed() *loop {
 		Lease: time.Second, RenewInterval: 250 * time.Millisecond, StoreTimeout: 125 * time.Millisecond,
 		Durability: cluster.Lossless, Acks: 1,
 	}
-	l := &loop{Node: node.Node{Self: "db1", Settings: s, Board: node.NewBoard(), Conditions: node.Conditions{}},
+	l := &loop{Node: node.Node{Self: "db1", Settings: s, Cache: node.NewClusterCache(), Conditions: node.Conditions{}},
 		log: slog.New(slog.DiscardHandler), wall: time.Now,
-		voter: &voter{}, keeper: &keeper{keeps: node.Keeper{Settings: s, Self: "db1"}}, hearing: &hearing{}, lanes: &lanes{},
+		voter: &voter{}, keeper: &keeper{keeps: node.LeaseHolder{Settings: s, Self: "db1"}}, hearing: &hearing{}, lanes: &lanes{},
 		endpoints: &endpointmgr.Set{}, hooks: &hooks.Set{}}
-	l.Board.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
+	l.Cache.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 		Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}}
-	l.Board.RecordRev = 51
+	l.Cache.RecordRev = 51
 	return l
 }
 
@@ -47,9 +47,9 @@ func reviewed() *loop {
 // db3 acknowledged between 50 and now may be nowhere else.
 func TestACutCountsOnlyWithThePositionReadAfterIt(t *testing.T) {
 	l := reviewed()
-	l.CutAt = gtid.MustParse("0-1-50")
-	l.sawGate(node.GateSeen{Mode: reconcile.GateOpenLeased, Cut: []cluster.NodeName{"db3"}})
-	if f := l.Own(); slices.Contains(f.CutReplicas, "db3") && !f.CutPosition.IsZero() {
+	l.CutPosition = gtid.MustParse("0-1-50")
+	l.sawGate(node.GateState{Mode: reconcile.GateOpenLeased, Cut: []cluster.NodeName{"db3"}})
+	if f := l.OwnFact(); slices.Contains(f.CutReplicas, "db3") && !f.CutPosition.IsZero() {
 		t.Errorf("the fact says that db3 is cut at %s, which is the position of an earlier cut", f.CutPosition)
 	}
 }
@@ -60,9 +60,9 @@ func TestACutCountsOnlyWithThePositionReadAfterIt(t *testing.T) {
 func TestAFactSpeaksOfARecordOnlyOnceItIsActedOn(t *testing.T) {
 	l := reviewed()
 	l.Self = "db3"
-	l.Board.Record.Quorums[0].Members = []cluster.NodeName{"db2"}
-	l.lanes.Begun(reconcile.Step{Kind: reconcile.Follow, Lane: reconcile.LaneServer, Epoch: 5, Node: "db1", On: true})
-	if f := l.Own(); f.RecordRev == 51 {
+	l.Cache.Record.Quorums[0].Members = []cluster.NodeName{"db2"}
+	l.lanes.MarkStarted(reconcile.Step{Kind: reconcile.Follow, Lane: reconcile.LaneServer, Epoch: 5, Node: "db1", On: true})
+	if f := l.OwnFact(); f.RecordRev == 51 {
 		t.Error("the fact claims that this node has acted on revision 51 while `follow db1 on` of an earlier one runs")
 	}
 }
@@ -73,10 +73,10 @@ func TestAFactSpeaksOfARecordOnlyOnceItIsActedOn(t *testing.T) {
 func TestANewAgentExtendsAGateThatItFindsOpen(t *testing.T) {
 	l := reviewed()
 	now := clock.Now()
-	l.keeper.keeps.Held = lease.Lease{Epoch: 5, Until: now.Add(time.Minute)}
+	l.keeper.keeps.Current = lease.Lease{Epoch: 5, Until: now.Add(time.Minute)}
 	l.Server = cluster.ServerFact{State: cluster.ServerUp, SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}
-	l.sawGate(node.GateSeen{Mode: reconcile.GateOpenLeased})
-	if plan := reconcile.Next(l.Input(l.senses(now))); !plan.Has(reconcile.GateLease) {
+	l.sawGate(node.GateState{Mode: reconcile.GateOpenLeased})
+	if plan := reconcile.Next(l.ReconcileInput(l.senses(now))); !plan.Has(reconcile.GateLease) {
 		t.Errorf("nobody extends the gate: %v", plan.Steps)
 	}
 }
@@ -84,12 +84,12 @@ func TestANewAgentExtendsAGateThatItFindsOpen(t *testing.T) {
 // TestTheHoldersLeaseIsPassedOn: other nodes wait for no less than it.
 func TestTheHoldersLeaseIsPassedOn(t *testing.T) {
 	l := reviewed()
-	l.keeper.want(5, &node.Board{RecordRev: 51})
+	l.keeper.want(5, &node.ClusterCache{RecordRev: 51})
 	if sent := l.keeper.next().Lease; sent.Length != time.Second {
 		t.Errorf("the renewal says that it lasts %s, want 1s", sent.Length)
 	}
-	l.Board.SawLease(cluster.Lease{Epoch: 5, Holder: "db2", Length: 10 * time.Second}, 90, clock.Now())
-	if got := l.Board.Lease.Length; got != 10*time.Second {
+	l.Cache.UpdateLease(cluster.Lease{Epoch: 5, Holder: "db2", Length: 10 * time.Second}, 90, clock.Now())
+	if got := l.Cache.Lease.Length; got != 10*time.Second {
 		t.Errorf("a renewal for 10 s was seen, and %s is waited for", got)
 	}
 }
@@ -99,15 +99,15 @@ func TestTheHoldersLeaseIsPassedOn(t *testing.T) {
 func TestWhatAnOldPrimaryCouldNotWriteIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := reviewed()
-		l.CannotWrite = "disk full"
-		l.Board.Record.Primary = "db2"
+		l.WriteError = "disk full"
+		l.Cache.Record.Primary = "db2"
 		a := &Agent{Options: Options{Config: &config.Config{Node: "db1"}, Log: l.log}, settings: l.Settings,
 			events: make(chan event, 100)}
 		a.Config.Detection.Normal = time.Second
 		a.current.Store(&inForce{config: a.Config, settings: l.Settings})
 		h := &hostParts{process: &serverProcess{}, executor: &stepRunner{
 			Host: &executor.Host{Situation: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
-				return l.Board.Record, nil
+				return l.Cache.Record, nil
 			}}}}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
@@ -115,8 +115,8 @@ func TestWhatAnOldPrimaryCouldNotWriteIsForgotten(t *testing.T) {
 		for len(a.events) > 0 {
 			(<-a.events)(l)
 		}
-		if l.CannotWrite != "" {
-			t.Errorf("it still says %q", l.CannotWrite)
+		if l.WriteError != "" {
+			t.Errorf("it still says %q", l.WriteError)
 		}
 	})
 }
@@ -136,10 +136,10 @@ func TestAHostWithoutAFirewallCutsNobody(t *testing.T) {
 	if !l.Host.NoCut {
 		t.Error("the loop does not know that this host cannot cut anybody off")
 	}
-	l.sawGate(node.GateSeen{Mode: reconcile.GateOpenLeased}) // what the stand-in remembers
-	l.Assess(l.Own())
-	if c, is := l.Conditions[cluster.GateMissing]; !is || l.Own().Gate != string(reconcile.GateMissing) {
-		t.Errorf("nobody is told that there is no gate: condition %+v, gate %q", c, l.Own().Gate)
+	l.sawGate(node.GateState{Mode: reconcile.GateOpenLeased}) // what the stand-in remembers
+	l.UpdateConditions(l.OwnFact())
+	if c, is := l.Conditions[cluster.GateMissing]; !is || l.OwnFact().Gate != string(reconcile.GateMissing) {
+		t.Errorf("nobody is told that there is no gate: condition %+v, gate %q", c, l.OwnFact().Gate)
 	}
 }
 
@@ -148,15 +148,15 @@ func TestAHostWithoutAFirewallCutsNobody(t *testing.T) {
 func TestAStoreThatWasWipedIsNotBelieved(t *testing.T) {
 	l := reviewed()
 	l.hearing, l.kick = &hearing{}, func() {}
-	l.Board = node.NewBoard()
-	l.Board.Newest = 7
+	l.Cache = node.NewClusterCache()
+	l.Cache.NewestEpoch = 7
 	l.sawRecord(cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Phase: cluster.PhaseSteady, Primary: "db2"}, 3)
-	if l.Board.RecordRev != 0 || l.Board.WentBack == "" {
-		t.Fatalf("the record was taken in (revision %d), or nothing was said: %q", l.Board.RecordRev, l.Board.WentBack)
+	if l.Cache.RecordRev != 0 || l.Cache.StoreRollback == "" {
+		t.Fatalf("the record was taken in (revision %d), or nothing was said: %q", l.Cache.RecordRev, l.Cache.StoreRollback)
 	}
-	l.hearing.h.Every = time.Second
+	l.hearing.h.PollInterval = time.Second
 	l.hearing.heard(clock.Now())
-	if out := decide.Next(l.World(l.senses(clock.Now())), clock.Now()); out.Next != nil ||
+	if out := decide.Next(l.DecisionInput(l.senses(clock.Now())), clock.Now()); out.Next != nil ||
 		out.Why != cluster.StoreRolledBack {
 		t.Errorf("something was decided: %+v", out)
 	}
@@ -168,18 +168,18 @@ func TestACutThatIsBeingUndoneTakesNobodyOutOfTheRecord(t *testing.T) {
 	l := reviewed()
 	l.hearing = &hearing{}
 	now := clock.Now()
-	l.hearing.h.Every = time.Second
+	l.hearing.h.PollInterval = time.Second
 	l.hearing.heard(now)
-	l.CutAt, l.CutFor = gtid.MustParse("0-1-50"), []cluster.NodeName{"db3"}
-	own := l.Own()
+	l.CutPosition, l.CutReplicas = gtid.MustParse("0-1-50"), []cluster.NodeName{"db3"}
+	own := l.OwnFact()
 	own.ServingEpoch = 5
-	l.Board.SawFact("db1", own, 60, now)
-	l.Board.SawFact("db2", cluster.Fact{Server: cluster.ServerFact{Executed: gtid.MustParse("0-1-50")}}, 61, now)
-	if out := decide.Next(l.World(l.senses(now)), now); out.Why != cluster.AckLeft || out.Next == nil {
+	l.Cache.UpdateFact("db1", own, 60, now)
+	l.Cache.UpdateFact("db2", cluster.Fact{Server: cluster.ServerFact{Executed: gtid.MustParse("0-1-50")}}, 61, now)
+	if out := decide.Next(l.DecisionInput(l.senses(now)), now); out.Why != cluster.AckLeft || out.Next == nil {
 		t.Fatalf("a cut that stands: db3 leaves; got %s %q", out.Why, out.Detail)
 	}
 	l.ForgetCuts(reconcile.Plan{Steps: []reconcile.Step{{Kind: reconcile.Uncut, Nodes: []cluster.NodeName{"db3"}}}})
-	if out := decide.Next(l.World(l.senses(now)), now); out.Next != nil {
+	if out := decide.Next(l.DecisionInput(l.senses(now)), now); out.Next != nil {
 		t.Errorf("db3 leaves the record while the gate lets it in: %s", out.Detail)
 	}
 }

@@ -178,12 +178,12 @@ func (a *Agent) watchStore(ctx context.Context) {
 		}
 		a.post(func(l *loop) {
 			l.storeLooks, l.Node.Store = looks, members
-			l.Conditions.Put(cluster.StoreDegraded, degraded(looks))
-			l.Conditions.Put(cluster.StoreSlow, a.store.slowDisk())
+			l.Conditions.Set(cluster.StoreDegraded, degraded(looks))
+			l.Conditions.Set(cluster.StoreSlow, a.store.slowDisk())
 			if last != nil {
 				l.lastSwitch, l.lastRead = last, now
 			}
-			r := l.Board.Record
+			r := l.Cache.Record
 			if byNodes := len(r.Voters) > 0; r.Phase == cluster.PhaseSteady && looks.Leader == l.Self && byNodes == (r.Primary == l.Self) {
 				go a.store.handLead(ctx, leaders(r, l.Self, l.Settings))
 			}
@@ -198,8 +198,8 @@ const toldBy = time.Second
 // outage is for how long nobody could write in the switch that led to the present term;
 // nil before the history tells.
 func (l *loop) outage() *time.Duration {
-	if s := l.lastSwitch; s != nil && s.Epoch == l.Board.Record.Epoch && l.Board.Record.Phase == cluster.PhaseSteady &&
-		l.lastRead.Sub(l.Board.PhaseAt) > toldBy {
+	if s := l.lastSwitch; s != nil && s.Epoch == l.Cache.Record.Epoch && l.Cache.Record.Phase == cluster.PhaseSteady &&
+		l.lastRead.Sub(l.Cache.PhaseStartedAt) > toldBy {
 		took := s.Took.D()
 		return &took
 	}
@@ -223,10 +223,10 @@ const lateLasts = time.Minute
 // while.
 func (a *Agent) renewalLate(detail string) {
 	seq := a.lates.Add(1)
-	a.post(func(l *loop) { l.Conditions.Put(cluster.RenewalLate, detail) })
+	a.post(func(l *loop) { l.Conditions.Set(cluster.RenewalLate, detail) })
 	time.AfterFunc(lateLasts, func() {
 		if a.lates.Load() == seq {
-			a.post(func(l *loop) { l.Conditions.Put(cluster.RenewalLate, "") })
+			a.post(func(l *loop) { l.Conditions.Set(cluster.RenewalLate, "") })
 		}
 	})
 }

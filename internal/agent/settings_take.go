@@ -142,7 +142,7 @@ func (a *Agent) takeSettings(ctx context.Context, next config.Shared, since clus
 
 	akin := now.Akin(now.Before, wanted)
 	turn, err := askLoop(ctx, a, func(l *loop) bool {
-		l.Akin = akin
+		l.CompatibleRules = akin
 		return l.settingsTurn(next, since, clock.Now())
 	})
 	switch {
@@ -173,7 +173,7 @@ func (a *Agent) takeSettings(ctx context.Context, next config.Shared, since clus
 
 // settingsBehind says why this node does not run with the newest settings; nothing if it does.
 func (a *Agent) settingsBehind(why string) {
-	a.post(func(l *loop) { l.Conditions.Put(cluster.SettingsOutdated, why) })
+	a.post(func(l *loop) { l.Conditions.Set(cluster.SettingsOutdated, why) })
 }
 
 // share says how many nodes run with a version.
@@ -189,7 +189,7 @@ const (
 func (l *loop) runWith(version int, now cluster.Instant) share {
 	heard, with := 1, 1
 	for _, n := range l.Settings.Nodes {
-		if seen, known := l.Board.Facts[n.Name]; known && n.Name != l.Self && now.Sub(seen.At) < gone {
+		if seen, known := l.Cache.Facts[n.Name]; known && n.Name != l.Self && now.Sub(seen.At) < gone {
 			heard++
 			if seen.Value.SettingsVersion == version {
 				with++
@@ -255,7 +255,7 @@ func (a *Agent) reloadWith(next config.Shared) error {
 // not waited for.
 func (l *loop) settingsTurn(next config.Shared, since, now cluster.Instant) bool {
 	place := func(n cluster.NodeName) string {
-		if n == l.Board.Record.Primary {
+		if n == l.Cache.Record.Primary {
 			return "~" + string(n) // after all names
 		}
 		return string(n)
@@ -265,7 +265,7 @@ func (l *loop) settingsTurn(next config.Shared, since, now cluster.Instant) bool
 		if n.Name == l.Self || strings.Compare(place(n.Name), place(l.Self)) > 0 || slices.Contains(next.Without, n.Name) {
 			continue
 		}
-		seen, known := l.Board.Facts[n.Name]
+		seen, known := l.Cache.Facts[n.Name]
 		f := seen.Value
 		there := f.SettingsVersion >= next.Version && (n.Role == cluster.WitnessRole || f.Server.State != "")
 		if known && !there && now.Sub(seen.At) < gone && now.Sub(since) < patience {
@@ -278,5 +278,5 @@ func (l *loop) settingsTurn(next config.Shared, since, now cluster.Instant) bool
 
 // endsSessions reports whether clients would lose their way if this agent were replaced now.
 func (l *loop) endsSessions() bool {
-	return l.Board.Record.Primary == l.Self && l.endpoints.Sessions()
+	return l.Cache.Record.Primary == l.Self && l.endpoints.Sessions()
 }

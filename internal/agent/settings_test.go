@@ -37,11 +37,11 @@ func TestAgentsAreReplacedOneAfterTheOtherAndThePrimarysLast(t *testing.T) {
 		"nor one for ever that does not get on":    {"db3", facts{"db2": runs(6, 65*time.Second)}, 65 * time.Second, true},
 		"those behind it not all at the same time": {"w1", facts{"db2": runs(6, 65*time.Second), "db3": runs(6, 65*time.Second)}, 65 * time.Second, false},
 	} {
-		l := &loop{Node: node.Node{Self: tt.self, Board: node.NewBoard(), Settings: cluster.Settings{Nodes: []cluster.Node{
+		l := &loop{Node: node.Node{Self: tt.self, Cache: node.NewClusterCache(), Settings: cluster.Settings{Nodes: []cluster.Node{
 			{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}, {Name: "db3", Role: cluster.DataRole},
 			{Name: "w0", Role: cluster.WitnessRole}, {Name: "w1", Role: cluster.WitnessRole}}}}}
 		tt.facts["w0"] = runs(6, 0) // left out, and there all the same
-		l.Board.Record.Primary, l.Board.Facts = "db1", tt.facts
+		l.Cache.Record.Primary, l.Cache.Facts = "db1", tt.facts
 		if got := l.settingsTurn(config.Shared{Version: 7, Without: []cluster.NodeName{"w0"}}, since, since.Add(tt.after)); got != tt.turn {
 			t.Errorf("%s: %t", name, got)
 		}
@@ -87,9 +87,9 @@ func TestWhoseSettingsCountWhereTheStoreHasOlderOnes(t *testing.T) {
 		"one is heard of":    {fact(0, 0), fact(7, time.Minute), byFew},
 		"nobody is heard of": {fact(7, time.Minute), fact(0, time.Minute), unknown},
 	} {
-		l := &loop{Node: node.Node{Self: "db1", Board: node.NewBoard(), Settings: cluster.Settings{Nodes: []cluster.Node{
+		l := &loop{Node: node.Node{Self: "db1", Cache: node.NewClusterCache(), Settings: cluster.Settings{Nodes: []cluster.Node{
 			{Name: "db1"}, {Name: "db2"}, {Name: "db3"}}}}}
-		l.Board.Facts = map[cluster.NodeName]decide.Observed[cluster.Fact]{"db1": fact(7, 0), "db2": tt.db2, "db3": tt.db3}
+		l.Cache.Facts = map[cluster.NodeName]decide.Observed[cluster.Fact]{"db1": fact(7, 0), "db2": tt.db2, "db3": tt.db3}
 		if got := l.runWith(7, now); got != tt.want {
 			t.Errorf("%s: %d, want %d", name, got, tt.want)
 		}

@@ -184,8 +184,8 @@ func (s *shared) swap(ctx context.Context, w swapOf) (cluster.Revision, error) {
 
 // writeLease renews the lease or, where voters keep it, takes it.
 func (s *shared) writeLease(ctx context.Context, r node.Renewal) (cluster.Revision, error) {
-	if r.Anew != nil {
-		return s.SwapKeepers(ctx, r.Record, *r.Key, *r.Anew, r.Lease)
+	if r.RewriteRecord != nil {
+		return s.SwapKeepers(ctx, r.Record, *r.Key, *r.RewriteRecord, r.Lease)
 	}
 	if r.Key != nil {
 		return s.TakeLease(ctx, r.Record, *r.Key, r.Lease)

@@ -34,7 +34,7 @@ func (a *lastAnswers) of(n cluster.NodeName) cluster.Instant {
 // suspect notes on the timeline that the primary's renewals are missing, since the last
 // one: a host that is gone tells nobody when its clients began to wait.
 func (l *loop) suspect() {
-	r, lease := l.Board.Record, l.Board.Lease
+	r, lease := l.Cache.Record, l.Cache.Lease
 	seen := l.voter.now().LastContact(lease)
 	late := clock.Now().Sub(seen) > l.Settings.RenewInterval+2*l.Settings.StoreTimeout
 	if len(r.Voters) > 0 && !late {
@@ -63,7 +63,7 @@ func (l *loop) proved(primary cluster.NodeName, why cluster.Reason) {
 	if primary == l.Self || !missed && !unheard {
 		return
 	}
-	if at := l.answered.of(primary); at != 0 && (!missed || at > l.voter.now().LastContact(l.Board.Lease)) {
+	if at := l.answered.of(primary); at != 0 && (!missed || at > l.voter.now().LastContact(l.Cache.Lease)) {
 		l.timeline.Since(timeline.StepDetect, at, "the server of "+string(primary)+" had answered until then").End(
 			timeline.OK, "")
 	}

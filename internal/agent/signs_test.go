@@ -35,7 +35,7 @@ func TestTheSignsOfAFailureCountFromTheLastSignOfLife(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := reviewed()
 			l.Self, l.timeline, l.answered = "db2", during(5), &lastAnswers{}
-			l.Board.Lease.Holder, l.Board.Lease.SeenAt = "db1", renewed
+			l.Cache.Lease.Holder, l.Cache.Lease.SeenAt = "db1", renewed
 			l.answered.saw("db1", tt.answered)
 			l.suspect()
 			l.proved("db1", tt.why)
@@ -101,7 +101,7 @@ func TestAPrimaryThatAnswersNoWritesIsOnTheTimeline(t *testing.T) {
 func TestTheOutageIsToldOnceAllHaveToldTheirPart(t *testing.T) {
 	l := reviewed()
 	steady := clock.Now()
-	l.Board.PhaseAt = steady
+	l.Cache.PhaseStartedAt = steady
 	l.lastSwitch = &api.LastSwitch{Epoch: 5, Took: timeline.Millis(time.Second)}
 	for after, known := range map[time.Duration]bool{-time.Minute: false, 500 * time.Millisecond: false,
 		1500 * time.Millisecond: true} {
@@ -109,7 +109,7 @@ func TestTheOutageIsToldOnceAllHaveToldTheirPart(t *testing.T) {
 			t.Errorf("read %s after the switch, it is known: %t", after, !known)
 		}
 	}
-	l.Board.Record.Epoch = 6
+	l.Cache.Record.Epoch = 6
 	if l.outage() != nil {
 		t.Error("the outage of the switch before is told of this one")
 	}

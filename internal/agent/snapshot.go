@@ -18,9 +18,9 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 	forecast := l.ForecastWorld(w, own, now)
 	s := api.Snapshot{
 		Node: l.Self, Agent: l.Agent, Build: l.Build, Mode: l.Mode, Wall: l.wall(), Settings: l.Settings,
-		Record: l.Board.Record, Rev: l.Board.RecordRev,
-		Lease: api.Aged[cluster.Lease]{Value: cluster.Lease{Epoch: l.Board.Lease.Epoch, Holder: l.Board.Lease.Holder,
-			Agent: l.Board.Lease.Agent}, Age: now.Sub(l.voter.now().LastContact(l.Board.Lease))},
+		Record: l.Cache.Record, Rev: l.Cache.RecordRev,
+		Lease: api.Aged[cluster.Lease]{Value: cluster.Lease{Epoch: l.Cache.Lease.Epoch, Holder: l.Cache.Lease.Holder,
+			Agent: l.Cache.Lease.Agent}, Age: now.Sub(l.voter.now().LastContact(l.Cache.Lease))},
 		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{}, Views: map[cluster.NodeName]api.Aged[cluster.View]{},
 		Verdict: api.Verdict{Reason: l.Outcome.Why, Detail: l.Outcome.Detail},
 		Preview: l.preview(w, now), LastSwitch: l.lastSwitch, Would: l.explained.would,
@@ -30,7 +30,7 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 	s.Store = l.storeLooks
 	s.Store.Silent = w.StoreUnavailable
 	s.Places, s.Endpoints, s.Calls = l.places, l.ways, l.endpoints.Calls()
-	for n, seen := range l.Board.Facts {
+	for n, seen := range l.Cache.Facts {
 		s.Facts[n] = api.Aged[cluster.Fact]{Value: seen.Value, Age: now.Sub(seen.At)}
 	}
 
@@ -38,25 +38,25 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 		own.Seq = s.Facts[l.Self].Value.Seq
 		s.Facts[l.Self] = api.Aged[cluster.Fact]{Value: own}
 	}
-	for n, seen := range l.Board.Views {
+	for n, seen := range l.Cache.Views {
 		s.Views[n] = api.Aged[cluster.View]{Value: seen.Value, Age: now.Sub(seen.At)}
 	}
-	for _, q := range l.Board.Asked() {
+	for _, q := range l.Cache.SortedRequests() {
 		s.Requests = append(s.Requests, q.Value)
 	}
 	if l.Outcome.Next == nil && waits(l.Outcome.Why) {
-		s.Waiting = append(s.Waiting, api.Waiting{For: l.Outcome.Why, Node: l.Board.Record.Primary, Detail: l.Outcome.Detail})
+		s.Waiting = append(s.Waiting, api.Waiting{For: l.Outcome.Why, Node: l.Cache.Record.Primary, Detail: l.Outcome.Detail})
 	}
-	if c := s.Facts[l.Board.Record.Primary].Value.CatchUp; c != nil {
-		s.Waiting = append(s.Waiting, api.Waiting{For: cluster.AwaitingDrain, Node: l.Board.Record.Primary,
+	if c := s.Facts[l.Cache.Record.Primary].Value.CatchUp; c != nil {
+		s.Waiting = append(s.Waiting, api.Waiting{For: cluster.AwaitingDrain, Node: l.Cache.Record.Primary,
 			Detail: "before the switchover, " + c.Detail})
 	}
 	if l.Plan.Waits != "" {
 		s.Waiting = append(s.Waiting, api.Waiting{Node: l.Self, Detail: l.Plan.Waits})
 	}
-	for _, key := range slices.Sorted(maps.Keys(l.Board.Unreadable)) {
+	for _, key := range slices.Sorted(maps.Keys(l.Cache.DecodeErrors)) {
 		s.Waiting = append(s.Waiting, api.Waiting{For: cluster.NewerSchema,
-			Detail: fmt.Sprintf("%s: %s", key, l.Board.Unreadable[key])})
+			Detail: fmt.Sprintf("%s: %s", key, l.Cache.DecodeErrors[key])})
 	}
 	return s
 }
@@ -111,7 +111,7 @@ func withoutLaggards(plan api.Plan, w decide.World) api.Plan {
 
 // preview returns what a switchover requested now would do. Package api adds the failover plans.
 func (l *loop) preview(w decide.World, now cluster.Instant) *api.Preview {
-	if l.Board.RecordRev == 0 {
+	if l.Cache.RecordRev == 0 {
 		return nil
 	}
 	w.Requests = []decide.Observed[cluster.Request]{
@@ -127,7 +127,7 @@ func (l *loop) preview(w decide.World, now cluster.Instant) *api.Preview {
 		plan = withoutLaggards(api.PlanOf(choice), w)
 	}
 	plan.Waits = []api.Waiting{
-		{For: cluster.AwaitingDrain, Node: l.Board.Record.Primary,
+		{For: cluster.AwaitingDrain, Node: l.Cache.Record.Primary,
 			Detail: fmt.Sprintf("open transactions, for at most %s", l.Settings.DrainTimeout)},
 		{For: cluster.AwaitingCatchUp, Node: plan.Candidate, Detail: fmt.Sprintf(
 			"its backlog, for at most %s while clients write; they are then blocked for at most %s",

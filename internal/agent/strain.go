@@ -55,8 +55,8 @@ func (h *hostParts) watchStrains(ctx context.Context, a *Agent) {
 		}
 		unknown := s.unknowns()
 		a.post(func(l *loop) {
-			l.Strains = found
-			l.Conditions.Put(cluster.CheckUnknown, unknown)
+			l.CheckBreaches = found
+			l.Conditions.Set(cluster.CheckUnknown, unknown)
 		})
 	}
 }

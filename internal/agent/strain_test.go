@@ -150,17 +150,17 @@ func TestConnectionsThatFailAreFound(t *testing.T) {
 // TestAStrainIsTold: it is in the fact, and a condition, until it is over.
 func TestAStrainIsTold(t *testing.T) {
 	l := reviewed()
-	l.Strains = []cluster.CheckBreach{{Check: "cpu", Detail: "cpu: 99 %"}, {Check: "disk", Detail: "disk: 95 %"}}
-	f := l.Own()
+	l.CheckBreaches = []cluster.CheckBreach{{Check: "cpu", Detail: "cpu: 99 %"}, {Check: "disk", Detail: "disk: 95 %"}}
+	f := l.OwnFact()
 	if f.BreachOf("cpu") == nil || f.BreachOf("disk") == nil || f.BreachOf("locks") != nil {
 		t.Errorf("the fact says %v", f.CheckBreaches)
 	}
-	l.Assess(f)
+	l.UpdateConditions(f)
 	if got := l.Conditions[cluster.Degraded].Detail; got != "cpu: 99 %; disk: 95 %" {
 		t.Errorf("the condition says %q", got)
 	}
-	l.Strains = nil
-	if l.Assess(l.Own()); l.Conditions[cluster.Degraded].Detail != "" {
+	l.CheckBreaches = nil
+	if l.UpdateConditions(l.OwnFact()); l.Conditions[cluster.Degraded].Detail != "" {
 		t.Error("it is over, and still told")
 	}
 }

@@ -36,7 +36,7 @@ func (h *hostParts) watchFitness(ctx context.Context, a *Agent) {
 			a.Log.Debug("look at what the server leaves out", "err", err)
 		} else if unfit != said {
 			said = unfit
-			a.post(func(l *loop) { l.Unfit, l.Filters = unfit, filters })
+			a.post(func(l *loop) { l.UnfitReason, l.Filters = unfit, filters })
 		}
 	}
 }

@@ -63,7 +63,7 @@ func TestWhatCannotBeReadIsShownAndNotActedUpon(t *testing.T) {
 				l.sawBatch(store.Batch{Changes: []store.Change{
 					{Key: key, Kind: kindOf(key), Name: nameOf(key), Rev: 99, Err: unreadable(t, key, damage(whole))}}}, clock.Now())
 				now := clock.Now()
-				look := l.Look(node.Senses{Now: now, Wall: time.Now()})
+				look := l.Tick(node.TickInput{Now: now, WallTime: time.Now()})
 				if look.Outcome.Next != nil {
 					t.Errorf("the record would become %+v: %s", look.Outcome.Next, look.Outcome.Detail)
 				}
@@ -94,7 +94,7 @@ func TestWhatCannotBeReadIsShownAndNotActedUpon(t *testing.T) {
 			l, kept := seeing(t, good)
 			l.sawBatch(store.Batch{Changes: []store.Change{{Key: "record", Kind: store.KindRecord, Rev: 99, Err: err}}},
 				clock.Now())
-			if out := l.Look(node.Senses{Now: clock.Now(), Wall: time.Now()}).Outcome; out.Next != nil ||
+			if out := l.Tick(node.TickInput{Now: clock.Now(), WallTime: time.Now()}).Outcome; out.Next != nil ||
 				!slices.Equal(holds(l), kept) {
 				t.Errorf("%s: %+v", what, out)
 			}
@@ -108,29 +108,29 @@ func seeing(t *testing.T, good map[string]any) (*loop, []string) {
 	l := &loop{log: slog.New(slog.DiscardHandler), wall: time.Now, hearing: &hearing{}, voter: &voter{}, kick: func() {},
 		remember: func(memory) error { return nil }, endpoints: &endpointmgr.Set{}, hooks: &hooks.Set{},
 		timeline: timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "c", Now: clock.Now}),
-		Node: node.Node{Self: "db2", Agent: "b", Config: "c", Mode: cluster.ModeActive, Board: node.NewBoard(),
+		Node: node.Node{Self: "db2", Agent: "b", ConfigHash: "c", Mode: cluster.ModeActive, Cache: node.NewClusterCache(),
 			Conditions: node.Conditions{}, Settings: cluster.Settings{
 				Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole},
 					{Name: "db3", Role: cluster.DataRole}},
 				Lease: time.Minute, RenewInterval: 15 * time.Second, StoreTimeout: 7 * time.Second, HeartbeatInterval: time.Minute,
 				AckLeaveTimeout: 2 * time.Minute, Acks: 1}}}
 
-	l.Observed(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: true, BinLog: true, LogUpdates: true,
+	l.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: true, BinLog: true, LogUpdates: true,
 		Replica: cluster.ReplicaFact{Source: "db1", Started: true, Receiver: true, SemiSync: true}}, clock.Now())
 	now := clock.Now()
 	l.sawRecord(good["record"].(cluster.Record), 50)
 	l.sawLease(good["lease"].(cluster.Lease), 90, now)
 	for _, n := range []string{"db1", "db3"} {
-		l.Board.SawFact(cluster.NodeName(n), good["facts/"+n].(cluster.Fact), 80, now)
+		l.Cache.UpdateFact(cluster.NodeName(n), good["facts/"+n].(cluster.Fact), 80, now)
 	}
-	l.Board.SawView("db3", good["views/db3"].(cluster.View), 81, now)
-	l.Board.SawRequest(good["requests/r"].(cluster.Request), 82, now)
+	l.Cache.UpdateView("db3", good["views/db3"].(cluster.View), 81, now)
+	l.Cache.UpdateRequest(good["requests/r"].(cluster.Request), 82, now)
 	return l, holds(l)
 }
 
 // holds is what a node knows of the others, in words.
 func holds(l *loop) []string {
-	b := l.Board
+	b := l.Cache
 	all := []string{string(b.Record.Primary), string(b.Record.Phase), string(b.Lease.Holder)}
 	for _, n := range slices.Sorted(maps.Keys(b.Facts)) {
 		all = append(all, string(n), b.Facts[n].Value.Server.Executed.String())

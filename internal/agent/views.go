@@ -56,7 +56,7 @@ func newWatchers(a *Agent, c *config.Config) ([]*watcher, error) {
 				a.post(func(l *loop) { l.sawLayer(n, layer, v) })
 			},
 			reads:   func(n cluster.NodeName, wrong string) { a.post(func(l *loop) { l.sawReads(n, wrong) }) },
-			blocked: func(is bool) { a.post(func(l *loop) { l.SawBlock(n, is) }) },
+			blocked: func(is bool) { a.post(func(l *loop) { l.SetProbeBlocked(n, is) }) },
 			refused: func(why string) { a.post(func(l *loop) { l.isRefused("asking the server of "+string(n), why) }) }})
 	}
 	return all, nil
@@ -167,7 +167,7 @@ func refusalOf(layer detect.ProbeKind, r probe.Result) string {
 
 // sawLayer takes in what a watcher concluded, and has it published.
 func (l *loop) sawLayer(n cluster.NodeName, layer detect.ProbeKind, v cluster.HealthResult) {
-	l.SawLayer(n, func(view *cluster.NodeView) {
+	l.UpdateView(n, func(view *cluster.NodeView) {
 		switch layer {
 		case detect.HostProbe:
 			view.Host = v

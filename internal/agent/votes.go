@@ -20,7 +20,7 @@ type voter struct {
 	settings cluster.Settings
 	started  cluster.Instant
 	hears    func(now cluster.Instant) bool // the store answers this node
-	beat     func(from cluster.NodeName, b node.Beat)
+	beat     func(from cluster.NodeName, b node.Heartbeat)
 
 	mu    sync.Mutex
 	begun bool
@@ -72,9 +72,9 @@ func (v *voter) over(token cluster.Revision) bool {
 
 // message is what the agents say to each other directly.
 type message struct {
-	Beat    *node.Beat         `json:"beat,omitempty"`
+	Beat    *node.Heartbeat    `json:"beat,omitempty"`
 	Ask     *lease.VoteRequest `json:"ask,omitempty"`
-	Inquiry *node.Inquiry      `json:"inquiry,omitempty"`
+	Inquiry *node.ExpiryQuery  `json:"inquiry,omitempty"`
 }
 
 type reply struct {
@@ -159,12 +159,12 @@ func (l *lines) say(n cluster.NodeName, m message, answered func(reply)) {
 }
 
 // inquire asks all other nodes whether a lease has run out for them, too.
-func (a *Agent) inquire(q node.Inquiry) {
+func (a *Agent) inquire(q node.ExpiryQuery) {
 	for n := range a.lines.to {
 		a.lines.say(n, message{Inquiry: &q}, func(r reply) {
 			if r.Over {
 				now := clock.Now()
-				a.offer(func(l *loop) { l.Ended(n, q.Token, now) })
+				a.offer(func(l *loop) { l.RecordLeaseExpiry(n, q.Token, now) })
 			}
 		})
 	}
@@ -190,7 +190,7 @@ func (a *Agent) beats(ctx context.Context) {
 			a.lines.say(n, message{Beat: beat}, func(reply) {
 				now := clock.Now()
 				answered.Store(n, true)
-				a.offer(func(l *loop) { l.Answered(n, now) })
+				a.offer(func(l *loop) { l.RecordPeerResponse(n, now) })
 			})
 		}
 	}
@@ -201,8 +201,8 @@ func (k *keeper) asks(ctx context.Context) {
 	for next := range clock.Rounds(ctx, k.again) {
 		k.mu.Lock()
 		now := clock.Now()
-		q, whom := k.keeps.Asks(now, k.blind(now))
-		wait := k.keeps.AskAgain(now)
+		q, whom := k.keeps.NextVoteRequest(now, k.blind(now))
+		wait := k.keeps.VoteRequestInterval(now)
 		if len(whom) == 0 {
 			wait = k.keeps.Settings.HeartbeatInterval // whoever has something to be asked says so
 		}
@@ -219,7 +219,7 @@ func (k *keeper) asks(ctx context.Context) {
 func (k *keeper) answered(ctx context.Context, voter cluster.NodeName, q lease.VoteRequest, sent cluster.Instant, a lease.VoteResponse) {
 	k.mu.Lock()
 	defer k.unlock()
-	k.kept(ctx, q.Epoch, k.keeps.Answered(voter, q, sent, clock.Now(), a))
+	k.kept(ctx, q.Epoch, k.keeps.RecordVote(voter, q, sent, clock.Now(), a))
 }
 
 // blind is for how long the store has not answered this node; 0 if it does.

@@ -22,7 +22,7 @@ type weakGate struct {
 	cut   []cluster.NodeName
 }
 
-func (g *weakGate) State(context.Context) (node.GateSeen, error) {
+func (g *weakGate) State(context.Context) (node.GateState, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	mode := g.mode
@@ -30,7 +30,7 @@ func (g *weakGate) State(context.Context) (node.GateSeen, error) {
 		leased && clock.Now() >= g.until {
 		mode = reconcile.GateClosed
 	}
-	return node.GateSeen{Mode: mode, Cut: slices.Clone(g.cut)}, nil
+	return node.GateState{Mode: mode, Cut: slices.Clone(g.cut)}, nil
 }
 
 func (g *weakGate) set(mode reconcile.GateMode, until cluster.Instant) error {

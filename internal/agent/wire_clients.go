@@ -22,7 +22,7 @@ func openClients(a *Agent, c *config.Config) *clientconn.Ledger {
 	}
 	o := clientconn.Options{Self: c.Node, Services: services, Limit: c.Conns.Limit, Log: a.Log,
 		Every: func() time.Duration { return a.inForce().config.Conns.Every },
-		Raise: func(why cluster.Reason, detail string) { a.post(func(l *loop) { l.Conditions.Put(why, detail) }) }}
+		Raise: func(why cluster.Reason, detail string) { a.post(func(l *loop) { l.Conditions.Set(why, detail) }) }}
 	if c.HasLink() {
 		o.Stream = func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error) {
 			return a.link.Stream(ctx, from, clientconn.Path, nil)

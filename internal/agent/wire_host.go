@@ -24,12 +24,12 @@ type gateOf struct {
 	sources map[cluster.NodeName]netip.AddrPort // the other nodes' servers
 }
 
-func (g gateOf) State(ctx context.Context) (node.GateSeen, error) {
+func (g gateOf) State(ctx context.Context) (node.GateState, error) {
 	s, err := g.Gate.State(ctx)
 	if err != nil {
-		return node.GateSeen{}, err
+		return node.GateState{}, err
 	}
-	state := node.GateSeen{Mode: reconcile.GateMode(s.Mode), Cut: s.Cut}
+	state := node.GateState{Mode: reconcile.GateMode(s.Mode), Cut: s.Cut}
 	if s.Mode == fence.Asking || s.Mode == fence.Held {
 		state.Mode = reconcile.GateHeld
 	}
@@ -68,8 +68,8 @@ func (g gateOf) at(nodes []cluster.NodeName) []netip.AddrPort {
 // noGate stands in where the host has no nftables. What it cannot do it says.
 type noGate struct{}
 
-func (noGate) State(context.Context) (node.GateSeen, error) {
-	return node.GateSeen{Mode: reconcile.GateMissing}, nil
+func (noGate) State(context.Context) (node.GateState, error) {
+	return node.GateState{Mode: reconcile.GateMissing}, nil
 }
 func (noGate) Close(context.Context) error                        { return executor.ErrNoGate }
 func (noGate) OpenReadOnly(context.Context) error                 { return executor.ErrNoGate }

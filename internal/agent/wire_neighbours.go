@@ -144,7 +144,7 @@ func (h *hostParts) spawnOutside(ctx context.Context, a *Agent) {
 				a.Log.DebugContext(ctx, "have the addresses announced again", "by", primary, "err", err)
 			}
 		},
-		Say: func(detail string) { a.post(func(l *loop) { l.Conditions.Put(cluster.AddressOnWrongHost, detail) }) }}
+		Say: func(detail string) { a.post(func(l *loop) { l.Conditions.Set(cluster.AddressOnWrongHost, detail) }) }}
 
 	a.spawn(func() { s.Run(ctx) })
 	if o := a.loop.observers; o != nil {
@@ -168,7 +168,7 @@ func (h *hostParts) watchAddresses(ctx context.Context, a *Agent) {
 func (h *hostParts) lostAddress(ctx context.Context, a *Agent, address string, due bool) {
 	addresses := h.executor.LookAtAddresses(ctx)
 	a.post(func(l *loop) {
-		l.SawAddresses(addresses.Bound, addresses.Muted)
+		l.UpdateAddresses(addresses.Bound, addresses.Muted)
 		if due {
 			detail := address + " was removed from this host, and not by Baton: it is bound again"
 			l.timeline.Note(timeline.StepLostAddress, timeline.Failed, detail)
@@ -179,13 +179,13 @@ func (h *hostParts) lostAddress(ctx context.Context, a *Agent, address string, d
 
 // passing shows for a while what is put right already.
 func (l *loop) passing(a *Agent, reason cluster.Reason, detail string) {
-	l.Conditions.Put(reason, detail)
+	l.Conditions.Set(reason, detail)
 	l.passed++
 	seq := l.passed
 	time.AfterFunc(netcheck.Shown, func() {
 		a.post(func(l *loop) {
 			if l.passed == seq {
-				l.Conditions.Put(reason, "")
+				l.Conditions.Set(reason, "")
 			}
 		})
 	})
@@ -209,5 +209,5 @@ func (l *loop) blame(reason cluster.Reason, by, detail string) {
 	for _, who := range slices.Sorted(maps.Keys(said)) {
 		all = append(all, said[who])
 	}
-	l.Conditions.Put(reason, strings.Join(all, "; "))
+	l.Conditions.Set(reason, strings.Join(all, "; "))
 }

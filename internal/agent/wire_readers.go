@@ -54,7 +54,7 @@ func (h *hostParts) openReaders(a *Agent) error {
 			a.post(func(l *loop) {
 				l.Readers = s.Have
 				l.blame(cluster.AddressForeign, "readers", s.Foreign)
-				l.Conditions.Put(cluster.ReaderAddressUnbound, s.Nowhere)
+				l.Conditions.Set(cluster.ReaderAddressUnbound, s.Nowhere)
 			})
 		}}
 

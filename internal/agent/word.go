@@ -80,7 +80,7 @@ func (w *word) tend(ctx context.Context, in reconcile.Input) {
 func (a *Agent) answerWord(link *peer.Link) {
 	link.Handle(wordPath, peer.JSON(func(_ context.Context, from cluster.NodeName, s wording) (struct{}, error) {
 		if s.Open {
-			a.post(func(l *loop) { l.Board.Told(decide.PrimaryAnnouncement{Primary: from, Epoch: s.Epoch}) })
+			a.post(func(l *loop) { l.Cache.SetAnnouncement(decide.PrimaryAnnouncement{Primary: from, Epoch: s.Epoch}) })
 		}
 		return struct{}{}, nil
 	}))

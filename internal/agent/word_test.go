@@ -82,7 +82,7 @@ func TestTheWordOfANodeIsItsOwn(t *testing.T) {
 	events := make(chan event, 10)
 	db1 := &Agent{events: events}
 	link := linked(t, func(l *peer.Link) { db1.answerWord(l) })
-	l := &loop{Node: node.Node{Self: "db1", Board: node.NewBoard()}}
+	l := &loop{Node: node.Node{Self: "db1", Cache: node.NewClusterCache()}}
 	say := func(s wording) {
 		t.Helper()
 		var none struct{}
@@ -105,8 +105,8 @@ func TestTheWordOfANodeIsItsOwn(t *testing.T) {
 	} {
 		say(wording{Epoch: tt.say, Open: true})
 		(<-events)(l)
-		if l.Board.Word != tt.want {
-			t.Errorf("epoch %d: the word is %v, want %v", tt.say, l.Board.Word, tt.want)
+		if l.Cache.Announcement != tt.want {
+			t.Errorf("epoch %d: the word is %v, want %v", tt.say, l.Cache.Announcement, tt.want)
 		}
 	}
 }

@@ -229,9 +229,9 @@ type proved struct {
 // statement fails that has never succeeded in this term. The latter is no
 // reason to move the role: it would fail on the next server just as well.
 func (l *loop) provedWriting(p proved) {
-	l.CannotWrite, l.CannotWriteWhy, l.CommitsBlocked = p.stuck, p.why, p.blocked
-	l.Conditions.Put(cluster.BusinessWriteFailing, p.wrong)
-	l.Conditions.Put(cluster.WritesLocked, p.locked)
+	l.WriteError, l.WriteErrorReason, l.CommitsBlocked = p.stuck, p.why, p.blocked
+	l.Conditions.Set(cluster.BusinessWriteFailing, p.wrong)
+	l.Conditions.Set(cluster.WritesLocked, p.locked)
 	l.isRefused("writing", p.refused)
 }
 

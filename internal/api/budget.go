@@ -199,7 +199,7 @@ func failures(set cluster.Settings, around Surroundings, t Took, past []timeline
 func probing(set cluster.Settings, around Surroundings) Stretch {
 	probes := probesTake(around.Limits, around.Deadline)
 	l := around.Limits
-	return Stretch{Name: "until the others are sure", Takes: new(timeline.Millis(max(probes, node.ReceivingWindow(set)))),
+	return Stretch{Name: "until the others are sure", Takes: new(timeline.Millis(max(probes, node.ReceiveTimeoutFor(set)))),
 		From: fmt.Sprintf("at most: detection.normal %s, suspect %s, critical %s, %d failures of %s each", l.Normal,
 			l.Suspect, l.Critical, l.Failures, around.Deadline)}
 }

@@ -24,15 +24,15 @@ type agent struct {
 	late time.Duration // what it wants of the store takes so much longer to get there
 
 	n       node.Node
-	keeper  node.Keeper
-	hearing node.Hearing
+	keeper  node.LeaseHolder
+	hearing node.StoreLiveness
 	started cluster.Instant
 	begun   bool // it has read the store
-	told    node.Beat
-	last    node.Look
+	told    node.Heartbeat
+	last    node.TickResult
 	vote    lease.Voter
 	lanes   node.Lanes
-	judge   node.Judge
+	judge   node.ServerMonitor
 
 	execute  *executor.Host
 	running  map[reconcile.Lane]*span // the steps under way, each until its context ends
@@ -69,19 +69,19 @@ func (h *host) startAgent() {
 		return
 	}
 	h.agents++
-	a := &agent{w: w, h: h, running: map[reconcile.Lane]*span{}, judge: node.Judge{Window: node.ReceivingWindow(s)}}
+	a := &agent{w: w, h: h, running: map[reconcile.Lane]*span{}, judge: node.ServerMonitor{ReceiveTimeout: node.ReceiveTimeoutFor(s)}}
 	name := fmt.Sprintf("%s#%d", h.name, h.agents)
-	a.n = node.Node{Self: h.name, Agent: name, Mode: cluster.ModeActive, Settings: s, Config: called, Board: node.NewBoard(),
+	a.n = node.Node{Self: h.name, Agent: name, Mode: cluster.ModeActive, Settings: s, ConfigHash: called, Cache: node.NewClusterCache(),
 		Conditions: node.Conditions{}}
-	a.n.Board.Newest, a.n.Divergence.Errant = h.memory, h.errant
+	a.n.Cache.NewestEpoch, a.n.Divergence.Errant = h.memory, h.errant
 	if h.undoing != nil {
 		a.n.Host.Rewinding = rewindBegun
 	}
 	a.n.Host.Startable = h.data && w.draw.start
-	a.keeper = node.Keeper{Settings: s, Self: h.name, Agent: name}
+	a.keeper = node.LeaseHolder{Settings: s, Self: h.name, Agent: name}
 	a.execute = a.executor()
 	a.execute.Progress = &fenceProgress{a: a}
-	a.started, a.hearing = h.clock(), node.Hearing{Every: s.PollInterval(), Call: s.StoreTimeout}
+	a.started, a.hearing = h.clock(), node.StoreLiveness{PollInterval: s.PollInterval(), CallTimeout: s.StoreTimeout}
 	h.agent, h.frozen = a, 0
 	w.trace(string(h.name), "the agent starts, remembering epoch %d", h.memory)
 	if h.data {
@@ -141,7 +141,7 @@ func (a *agent) look() {
 		return
 	}
 	w, now := a.w, a.h.clock()
-	look := a.n.Look(a.senses(now))
+	look := a.n.Tick(a.senses(now))
 	a.last = look
 	w.result.Steps++
 	a.h.errant = a.n.Divergence.Errant
@@ -155,26 +155,26 @@ func (a *agent) look() {
 		a.writeView()
 	}
 	a.trySwap(look)
-	a.told, a.hearing.Every = look.Beat, node.Listens(a.n.Board.Record, a.n.Settings)
-	if look.Inquiry != nil {
-		a.inquire(*look.Inquiry)
+	a.told, a.hearing.PollInterval = look.Heartbeat, node.StorePollInterval(a.n.Cache.Record, a.n.Settings)
+	if look.ExpiryQuery != nil {
+		a.inquire(*look.ExpiryQuery)
 	}
-	if look.AskStore {
+	if look.PollStore {
 		a.askStore()
 	}
-	a.keeper.Found = a.n.Board.Found
-	a.keeper.Saw(a.n.Board.Lease)
-	if a.keeper.Want(look.Plan.Lease, a.n.Board.RecordRev, a.n.Board.Record.Voters) && a.h.data {
+	a.keeper.Initial = a.n.Cache.Initial
+	a.keeper.ObserveKey(a.n.Cache.Lease)
+	if a.keeper.SetDesired(look.Plan.Lease, a.n.Cache.RecordRev, a.n.Cache.Record.Voters) && a.h.data {
 		a.renewIn(0)
 	}
-	turn := a.lanes.Want(look.Plan.Steps, now)
+	turn := a.lanes.Schedule(look.Plan.Steps, now)
 	for _, lane := range turn.Cancel {
 		a.running[lane].err = executor.ErrNotWanted
 	}
 	for _, s := range turn.Start {
 		a.begin(s)
 	}
-	a.n.SettledSteps(a.lanes.Settled(look.Plan.Steps))
+	a.n.MarkRecordApplied(a.lanes.AllRunningWanted(look.Plan.Steps))
 	a.peers = look.Input.Peers
 	at := look.WakeAt
 	if turn.WakeAt != 0 {
@@ -188,15 +188,15 @@ func (a *agent) look() {
 		}
 	})
 
-	if a.n.Leaving && a.n.Board.Record.Primary != a.n.Self && !a.lanes.Busy() {
+	if a.n.ShuttingDown && a.n.Cache.Record.Primary != a.n.Self && !a.lanes.HasRunningSteps() {
 		a.left()
 	}
 }
 
-func (a *agent) senses(now cluster.Instant) node.Senses {
+func (a *agent) senses(now cluster.Instant) node.TickInput {
 	silent, back := a.hearing.State(now)
-	return node.Senses{Now: now, Wall: a.w.wall().Add(a.h.wallOff), Lease: a.keeper.Held, Extends: a.keeper.Open,
-		Vote: a.vote, StoreSilent: silent, StoreAt: a.hearing.Last(), HeardAt: back, Running: a.lanes.Running()}
+	return node.TickInput{Now: now, WallTime: a.w.wall().Add(a.h.wallOff), Lease: a.keeper.Current, RenewalsExtendGate: a.keeper.GateOpen,
+		Vote: a.vote, StoreUnavailable: silent, StoreRespondedAt: a.hearing.LastResponseAt(), StoreRecoveredAt: back, Running: a.lanes.RunningSteps()}
 }
 
 // left ends an agent that was told to stop.
@@ -216,7 +216,7 @@ func (a *agent) left() {
 	}
 }
 
-func (a *agent) trySwap(look node.Look) {
+func (a *agent) trySwap(look node.TickResult) {
 	out := look.Outcome
 	if out.Next == nil && len(out.Refused) == 0 || a.swapping {
 		return
@@ -240,7 +240,7 @@ func (a *agent) trySwap(look node.Look) {
 	var key *cluster.Lease
 	sent := a.h.clock()
 	if out.ChangesVoters {
-		value, may := a.keeper.Change(next.Voters, look.World.RecordRev, sent)
+		value, may := a.keeper.PrepareChange(next.Voters, look.World.RecordRev, sent)
 		if !may {
 			a.after(time.Millisecond, func() { a.swapping = false; a.ask() })
 			return
@@ -254,17 +254,17 @@ func (a *agent) trySwap(look node.Look) {
 			case err == nil:
 				a.w.trace(string(a.h.name), "swapped: %s, %s", out.Why, out.Detail)
 				if key != nil {
-					kept := a.keeper.Changed(rev, sent, a.h.clock())
-					if kept.Extend {
-						a.h.extend(a.keeper.Until())
+					kept := a.keeper.CommitChange(rev, sent, a.h.clock())
+					if kept.ExtendGate {
+						a.h.extend(a.keeper.GateDeadline())
 					}
-					if kept.Renew {
+					if kept.RenewNow {
 						a.renewIn(0)
 					}
 				}
 				a.sawRecord(next, rev)
 			case key != nil && errors.Is(err, errGuard):
-				a.keeper.Unchanged()
+				a.keeper.RecordChangeRefused()
 			}
 			a.look()
 		})
@@ -279,7 +279,7 @@ func (a *agent) writeFact() {
 	a.w.store.call(a, putsFact, 2*a.w.settings.StoreTimeout, a.w.store.putFact(f), func(rev cluster.Revision, err error) {
 		a.facts.busy = false
 		if err == nil {
-			a.n.Board.SawFact(f.Node, f, rev, a.h.clock())
+			a.n.Cache.UpdateFact(f.Node, f, rev, a.h.clock())
 			a.writeFact()
 			a.look()
 			return
@@ -318,19 +318,19 @@ func (a *agent) renewIn(d time.Duration) {
 		if turn != a.renewals {
 			return
 		}
-		if wait := a.keeper.Due(a.h.clock()); d > 0 && wait > 0 {
+		if wait := a.keeper.TimeToNextWrite(a.h.clock()); d > 0 && wait > 0 {
 			a.renewIn(wait)
 			return
 		}
 		a.renew()
-		a.renewIn(a.keeper.Retry())
+		a.renewIn(a.keeper.RetryInterval())
 	})
 }
 
 // renew sends a renewal of the lease, if one is to be sent. It waits for none
 // before it.
 func (a *agent) renew() {
-	r := a.keeper.Next(a.h.clock())
+	r := a.keeper.NextRenewal(a.h.clock())
 	if r.Epoch == 0 {
 		return
 	}
@@ -342,10 +342,10 @@ func (a *agent) renew() {
 				return
 			}
 			now := a.h.clock()
-			a.hearing.Heard(now)
-			kept := a.keeper.Renewed(r.Epoch, sent, now, rev)
-			if kept.Extend {
-				a.h.extend(a.keeper.Until())
+			a.hearing.RecordResponse(now)
+			kept := a.keeper.RecordRenewal(r.Epoch, sent, now, rev)
+			if kept.ExtendGate {
+				a.h.extend(a.keeper.GateDeadline())
 			}
 			if kept.Changed {
 				a.look()
@@ -356,7 +356,7 @@ func (a *agent) renew() {
 
 // listen reads the lease key when the store has been quiet.
 func (a *agent) listen() {
-	if a.hearing.Quiet(a.h.clock()) >= a.hearing.Every {
+	if a.hearing.SinceLastResponse(a.h.clock()) >= a.hearing.PollInterval {
 		a.askStore()
 	}
 }
@@ -367,14 +367,14 @@ func (a *agent) askStore() {
 	a.w.store.call(a, reads, a.w.settings.StoreTimeout, func() (cluster.Revision, error) { seen = a.w.store.lease; return 0, nil },
 		func(_ cluster.Revision, err error) {
 			if err != nil {
-				a.hearing.Missed()
+				a.hearing.RecordFailure()
 				a.look()
 				return
 			}
 			now := a.h.clock()
-			a.hearing.Heard(now)
+			a.hearing.RecordResponse(now)
 			if seen.rev != 0 {
-				a.n.Board.SawLease(seen.value, seen.rev, now)
+				a.n.Cache.UpdateLease(seen.value, seen.rev, now)
 			}
 			a.look()
 		})
@@ -382,15 +382,15 @@ func (a *agent) askStore() {
 
 // sawNews takes in what the watch delivered.
 func (a *agent) sawNews(n news) {
-	now, b := a.h.clock(), &a.n.Board
-	a.hearing.Heard(now)
+	now, b := a.h.clock(), &a.n.Cache
+	a.hearing.RecordResponse(now)
 	if n.snapshot {
-		b.WentBack = ""
+		b.StoreRollback = ""
 	}
 	if n.snapshot && !a.begun {
 		a.begun = true
-		key := node.NewBoard()
-		key.SawLease(n.lease.value, n.lease.rev, now)
+		key := node.NewClusterCache()
+		key.UpdateLease(n.lease.value, n.lease.rev, now)
 		a.vote = lease.NewVoter(a.started, n.record.value, key.Lease, a.n.Settings)
 	}
 	if n.record != nil && n.record.rev != 0 {
@@ -400,28 +400,28 @@ func (a *agent) sawNews(n news) {
 		delete(b.Requests, id)
 	}
 	if n.lease != nil && n.lease.rev != 0 {
-		b.SawLease(n.lease.value, n.lease.rev, now)
+		b.UpdateLease(n.lease.value, n.lease.rev, now)
 		a.vote = a.vote.ObserveStore(b.Record, b.Lease)
 	}
 	if n.fact != nil {
-		b.SawFact(n.fact.value.Node, n.fact.value, n.fact.rev, now)
+		b.UpdateFact(n.fact.value.Node, n.fact.value, n.fact.rev, now)
 	}
 	if n.view != nil {
-		b.SawView(n.view.value.Observer, n.view.value, n.view.rev, now)
+		b.UpdateView(n.view.value.Observer, n.view.value, n.view.rev, now)
 	}
 	if n.request != nil {
-		b.SawRequest(n.request.value, n.request.rev, now)
+		b.UpdateRequest(n.request.value, n.request.rev, now)
 	}
 	if n.snapshot {
 		for name, e := range n.facts {
-			b.SawFact(name, e.value, e.rev, now)
+			b.UpdateFact(name, e.value, e.rev, now)
 		}
 		for name, e := range n.views {
-			b.SawView(name, e.value, e.rev, now)
+			b.UpdateView(name, e.value, e.rev, now)
 		}
 		b.Requests = map[string]decide.Observed[cluster.Request]{}
 		for _, e := range n.requests {
-			b.SawRequest(e.value, e.rev, now)
+			b.UpdateRequest(e.value, e.rev, now)
 		}
 	}
 
@@ -430,13 +430,13 @@ func (a *agent) sawNews(n news) {
 
 func (a *agent) sawRecord(r cluster.Record, rev cluster.Revision) {
 	if len(r.Voters) > 0 && a.h.old {
-		a.n.Board.CannotRead(node.RecordKey, cluster.ErrNewerSchema, rev, a.h.clock())
+		a.n.Cache.SetDecodeError(node.RecordKey, cluster.ErrNewerSchema, rev, a.h.clock())
 		return
 	}
-	if r.Epoch >= a.n.Board.Newest {
-		a.vote = a.vote.ObserveStore(r, a.n.Board.Lease) // before anything rests on it
+	if r.Epoch >= a.n.Cache.NewestEpoch {
+		a.vote = a.vote.ObserveStore(r, a.n.Cache.Lease) // before anything rests on it
 	}
-	if a.n.SawRecord(r, rev, a.h.clock()) == node.Newer {
+	if a.n.ReceiveRecord(r, rev, a.h.clock()) == node.RecordNewer {
 		a.h.memory = max(a.h.memory, r.Epoch)
 		if a.h.data {
 			a.observeNow()
@@ -453,10 +453,10 @@ func (a *agent) lookAround() {
 
 func (a *agent) readGate() {
 	g := &a.h.gate
-	a.n.SawGate(a.h.mode(), append([]cluster.NodeName(nil), g.cut...), append([]cluster.NodeName(nil), g.blocked...))
+	a.n.UpdateGate(a.h.mode(), append([]cluster.NodeName(nil), g.cut...), append([]cluster.NodeName(nil), g.blocked...))
 }
 
-func (a *agent) readAddresses() { a.n.SawAddresses(a.h.boundHere(), a.h.addr.muted) }
+func (a *agent) readAddresses() { a.n.UpdateAddresses(a.h.boundHere(), a.h.addr.muted) }
 
 func (a *agent) observeNow() { a.observe(func(cluster.ServerFact, error) {}) }
 
@@ -470,7 +470,7 @@ func (a *agent) observe(done func(cluster.ServerFact, error)) {
 	srv, s, began := a.h.srv, a.w.settings, a.h.clock()
 	finish := func(f cluster.ServerFact, err error) {
 		a.reading = false
-		a.n.Observed(f, began)
+		a.n.UpdateServer(f, began)
 		done(f, err)
 		next := a.waiting
 		a.waiting = nil
@@ -481,18 +481,18 @@ func (a *agent) observe(done func(cluster.ServerFact, error)) {
 	}
 
 	if !srv.listens() {
-		a.after(time.Millisecond, func() { finish(a.judge.Silent(srv.alive(), a.h.clock(), s.HangTimeout), errServerDown) })
+		a.after(time.Millisecond, func() { finish(a.judge.RecordNoResponse(srv.alive(), a.h.clock(), s.HangTimeout), errServerDown) })
 		return
 	}
-	patience := a.judge.Patience(a.h.clock(), s.HangTimeout)
+	patience := a.judge.NextReadTimeout(a.h.clock(), s.HangTimeout)
 	a.w.after(a.w.between(200*time.Microsecond, 2*time.Millisecond), func() {
 		if !srv.answers() {
-			a.after(patience, func() { finish(a.judge.Silent(srv.alive(), a.h.clock(), s.HangTimeout), errServerDown) })
+			a.after(patience, func() { finish(a.judge.RecordNoResponse(srv.alive(), a.h.clock(), s.HangTimeout), errServerDown) })
 			return
 		}
 		f, tick := srv.fact()
 		a.after(a.w.between(100*time.Microsecond, time.Millisecond),
-			func() { finish(a.judge.Answered(f, tick, a.h.clock()), nil) })
+			func() { finish(a.judge.RecordReading(f, tick, a.h.clock()), nil) })
 	})
 }
 
@@ -500,7 +500,7 @@ func (a *agent) observe(done func(cluster.ServerFact, error)) {
 func (a *agent) serverGone(state cluster.ServerState, shutDown bool) {
 	a.deliver(func() {
 		if !a.h.srv.alive() {
-			a.n.ServerGone(state, shutDown)
+			a.n.MarkServerGone(state, shutDown)
 			a.observeNow()
 			a.look()
 		}
@@ -509,16 +509,16 @@ func (a *agent) serverGone(state cluster.ServerState, shutDown bool) {
 
 // proveWriting has the primary prove that a write comes back.
 func (a *agent) proveWriting() {
-	r := a.n.Board.Record
+	r := a.n.Cache.Record
 	serves := r.Primary == a.n.Self && (r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhasePromoting) && a.h.srv.up
 	now := a.h.clock()
 	switch {
 	case !serves, !a.h.srv.full:
-		a.failing, a.n.CannotWrite, a.n.CannotWriteWhy = 0, "", cluster.NoReason
+		a.failing, a.n.WriteError, a.n.WriteErrorReason = 0, "", cluster.NoReason
 	case a.failing == 0:
 		a.failing = now
 	case now.Sub(a.failing) >= a.w.settings.HangTimeout:
-		a.n.CannotWrite, a.n.CannotWriteWhy = "disk full", cluster.PrimaryDiskFull
+		a.n.WriteError, a.n.WriteErrorReason = "disk full", cluster.PrimaryDiskFull
 		a.look()
 	}
 }
@@ -552,7 +552,7 @@ func (a *agent) probe(t *watcher, track *detect.HealthTracker, timeout time.Dura
 				*track = track.Observe(now, detect.ProbeResult{Sent: sent, ProbeOutcome: o, Latency: now.Sub(sent), Error: why})
 				if v := track.Evaluate(now); v.State != said.State || v.Evidence != said.Evidence {
 					said = v
-					a.n.SawLayer(t.of.name, func(nv *cluster.NodeView) { put(nv, v) })
+					a.n.UpdateView(t.of.name, func(nv *cluster.NodeView) { put(nv, v) })
 					a.look()
 				}
 				a.after(track.NextInterval(), ask)

@@ -11,7 +11,7 @@ import (
 // backFill brings over what the log of a dead primary holds, transaction by
 // transaction, for as long as that is there to be read and time is left. As in
 // production it never fails, and each part of it may be the last.
-func (a *agent) backFill(ctx context.Context, s reconcile.Step) (node.Result, error) {
+func (a *agent) backFill(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	w, own, asleep := a.w, a.h.srv, hostTime{a}.Sleep
 	from, until := w.node(s.Node), w.now+int64(w.settings.BackFill)
 	on := control{a: a, life: own.life}
@@ -30,7 +30,7 @@ func (a *agent) backFill(ctx context.Context, s reconcile.Step) (node.Result, er
 		}
 
 		if err := on.do(ctx, func(srv *server) error { more = srv.fillFrom(from.srv); return nil }); err != nil {
-			return node.Result{}, err
+			return node.StepResult{}, err
 		}
 		if more {
 			a.execute.Progressed("back-fill " + own.position())
@@ -38,10 +38,10 @@ func (a *agent) backFill(ctx context.Context, s reconcile.Step) (node.Result, er
 		}
 	}
 	if ctx.Err() != nil {
-		return node.Result{}, ctx.Err()
+		return node.StepResult{}, ctx.Err()
 	}
 	_, err := a.observed(ctx)
-	return node.Result{Done: err == nil}, err
+	return node.StepResult{Done: err == nil}, err
 }
 
 // fillFrom applies the next transaction of a dead server's log, if that continues

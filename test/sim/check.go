@@ -59,7 +59,7 @@ func (w *world) checkGrant(h *host, until cluster.Instant) {
 	if sent, ever := w.store.sent[h.name]; ever {
 		granted = sent.Add(h.agent.n.Settings.ForStoreLease().Lease)
 	}
-	known, so := h.agent.n.Board.Record, w.store.record.value
+	known, so := h.agent.n.Cache.Record, w.store.record.value
 	for _, r := range []cluster.Record{known, so} {
 		if len(r.Voters) > 0 {
 			granted = max(granted, h.grantedBy(r.Voters))
@@ -74,9 +74,9 @@ func (w *world) checkGrant(h *host, until cluster.Instant) {
 }
 
 // checkSaid holds what a step says was done against the host: others count on it.
-func (w *world) checkSaid(h *host, seen node.Result) {
+func (w *world) checkSaid(h *host, seen node.StepResult) {
 	srv, mode := h.srv, h.mode()
-	if seen.Fenced != 0 && mode != reconcile.GateClosed {
+	if seen.FencedEpoch != 0 && mode != reconcile.GateClosed {
 		w.violate("%s says that it is fenced, and its gate is %s", h.name, mode)
 	}
 
@@ -91,19 +91,19 @@ func (w *world) checkSaid(h *host, seen node.Result) {
 		}
 	}
 
-	if seen.CutAt != nil {
+	if seen.CutPosition != nil {
 		for _, n := range seen.Gate.Cut {
 			r := w.node(n).srv
 			got := r.received().OfServer(srv.id)
 			got = got.Subtract(got.Subtract(srv.set())) // the rest is of an earlier term, and was rewound here
-			if r.replica.source == h && r.replica.life == srv.life && !seen.CutAt.Contains(got) {
-				w.violate("%s cut %s off at %s, which holds %s", h.name, n, seen.CutAt, r.received())
+			if r.replica.source == h && r.replica.life == srv.life && !seen.CutPosition.Contains(got) {
+				w.violate("%s cut %s off at %s, which holds %s", h.name, n, seen.CutPosition, r.received())
 			}
 		}
 	}
 
-	r := h.agent.n.Board.Record
-	if d := seen.Drained; d != nil && r.Phase == cluster.PhaseHandoff && r.Epoch == d.Epoch &&
+	r := h.agent.n.Cache.Record
+	if d := seen.FinalPosition; d != nil && r.Phase == cluster.PhaseHandoff && r.Epoch == d.Epoch &&
 		srv.answers() { // else it counts no more
 		bound, _ := h.has()
 		through := mode == reconcile.GateOpenLeased ||
@@ -222,7 +222,7 @@ func (w *world) well(h *host) bool {
 	if h.old && len(w.store.record.value.Voters) > 0 {
 		return false // it cannot read who keeps its lease
 	}
-	if c.storeLoss > 0 || c.storeSlow > 0 || h.agent == nil || h.agent.n.Leaving || !h.srv.answers() ||
+	if c.storeLoss > 0 || c.storeSlow > 0 || h.agent == nil || h.agent.n.ShuttingDown || !h.srv.answers() ||
 		h.srv.full || w.store.unreached[h.i] > 0 || !w.store.majority(h.i) {
 		return false
 	}
@@ -231,7 +231,7 @@ func (w *world) well(h *host) bool {
 	}
 
 	// The store stands in for the voters only where the primary has a lease, and a long one.
-	if (h.agent.keeper.Held.Epoch == 0 || w.settings.Lease < w.settings.GracePeriod()) && !w.majorityVotes() {
+	if (h.agent.keeper.Current.Epoch == 0 || w.settings.Lease < w.settings.GracePeriod()) && !w.majorityVotes() {
 		return false
 	}
 	return w.now-h.sick > long && w.now-c.storeSick > long

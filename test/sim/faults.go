@@ -193,7 +193,7 @@ func (c *chaos) strikeAt(f Fault, h *host) {
 	case AgentStop:
 		h.sicken()
 		if a := h.agent; a != nil {
-			a.deliver(func() { a.n.Leaving = true; a.look() })
+			a.deliver(func() { a.n.ShuttingDown = true; a.look() })
 			a.after(2*l+time.Second, a.left)
 			c.lasts(3*l, 6*l, h.startAgent)
 		}

@@ -206,8 +206,8 @@ func (a *agent) audit() {
 				told, wrote = told || t.write.acked, true
 			}
 		}
-		a.n.LostOf = errant
-		a.n.Lost = cluster.ErrantSummary{What: "some rows", ReportPath: "a file", Unacknowledged: !told, Undoable: true, NoDataChanged: !wrote}
+		a.n.AuditedErrant = errant
+		a.n.ErrantReport = cluster.ErrantSummary{What: "some rows", ReportPath: "a file", Unacknowledged: !told, Undoable: true, NoDataChanged: !wrote}
 		a.look()
 	})
 }
@@ -222,14 +222,14 @@ var errWritable = errors.New("the server is not read-only")
 
 // rewind takes back what only this server has. Everything may be interrupted at any point,
 // and goes on there.
-func (a *agent) rewind(ctx context.Context, s reconcile.Step) (node.Result, error) {
+func (a *agent) rewind(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	h, w := a.h, a.w
-	over := func(detail string) (node.Result, error) {
+	over := func(detail string) (node.StepResult, error) {
 		_, err := a.observed(ctx)
 		if err != nil {
-			return node.Result{}, err
+			return node.StepResult{}, err
 		}
-		return node.Result{Rejoin: &node.RejoinSeen{Over: &cluster.RejoinResult{ID: s.Asked, Detail: detail}, Undone: true}},
+		return node.StepResult{Rejoin: &node.RejoinState{Finished: &cluster.RejoinResult{ID: s.Asked, Detail: detail}, Undone: true}},
 			nil
 	}
 	if h.undoing == nil && a.n.Divergence.Errant.IsZero() {
@@ -239,7 +239,7 @@ func (a *agent) rewind(ctx context.Context, s reconcile.Step) (node.Result, erro
 		h.undoing = &undoing{asked: s.Asked, what: a.n.Divergence.Errant}
 	}
 	a.n.Host.Rewinding = rewindBegun
-	half := node.Result{Rejoin: &node.RejoinSeen{Rewinding: rewindBegun}}
+	half := node.StepResult{Rejoin: &node.RejoinState{UnfinishedRewind: rewindBegun}}
 
 	hostTime{a}.Sleep(ctx, w.between(5*time.Millisecond, time.Second))
 	if ctx.Err() != nil {

@@ -33,9 +33,9 @@ func (f firewall) change(how func(*gate)) error {
 	return nil
 }
 
-func (f firewall) State(context.Context) (node.GateSeen, error) {
+func (f firewall) State(context.Context) (node.GateState, error) {
 	g := &f.a.h.gate
-	return node.GateSeen{Mode: f.a.h.mode(), Cut: slices.Clone(g.cut), Blocked: slices.Clone(g.blocked)}, nil
+	return node.GateState{Mode: f.a.h.mode(), Cut: slices.Clone(g.cut), Blocked: slices.Clone(g.blocked)}, nil
 }
 
 func (f firewall) Close(context.Context) error {
@@ -91,7 +91,7 @@ func without(list, drop []cluster.NodeName) []cluster.NodeName {
 type leaseHand struct{ a *agent }
 
 func (l leaseHand) Until(epoch cluster.Epoch) (cluster.Instant, bool) {
-	held := l.a.keeper.Held
+	held := l.a.keeper.Current
 	return held.Until, held.IsValid(epoch, l.a.h.clock())
 }
 
@@ -99,15 +99,15 @@ func (l leaseHand) OpenGate(_ context.Context, epoch cluster.Epoch) error {
 	if _, valid := l.Until(epoch); !valid {
 		return executor.ErrLeaseOver
 	}
-	l.a.h.extend(l.a.keeper.Until())
-	l.a.keeper.Open = true
+	l.a.h.extend(l.a.keeper.GateDeadline())
+	l.a.keeper.GateOpen = true
 	l.a.w.during(0, time.Millisecond, func() {})
 	return nil
 }
 
-func (l leaseHand) GateShut() { l.a.keeper.Open = false }
+func (l leaseHand) GateShut() { l.a.keeper.GateOpen = false }
 
-func (l leaseHand) Latch(epoch cluster.Epoch) { l.a.keeper.Latch(epoch) }
+func (l leaseHand) Latch(epoch cluster.Epoch) { l.a.keeper.Revoke(epoch) }
 
 // sockets are the connections of a host's clients.
 type sockets struct{ a *agent }

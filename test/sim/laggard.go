@@ -29,7 +29,7 @@ func (s *server) followAs(source *host, as db.Source) error {
 
 // fetchRelayLog applies the end of a lagging replica's relay log, if it continues this server's log.
 // As in production, a failure only ends the attempt.
-func (a *agent) fetchRelayLog(ctx context.Context, s reconcile.Step) (node.Result, error) {
+func (a *agent) fetchRelayLog(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	w, from := a.w, a.w.node(s.Node)
 	hostTime{a}.Sleep(ctx, w.between(time.Millisecond, 20*time.Millisecond))
 	err := control{a: a, life: a.h.srv.life}.do(ctx, func(srv *server) error {
@@ -39,7 +39,7 @@ func (a *agent) fetchRelayLog(ctx context.Context, s reconcile.Step) (node.Resul
 		}
 		relay := from.srv.replica.relay
 		for i := find(relay, srv.log[len(srv.log)-1]) + 1; i > 0 && i < len(relay); i++ {
-			if relay[i].server == srv.id || !a.n.Board.Record.Required.Contains(relay[i].gtid()) {
+			if relay[i].server == srv.id || !a.n.Cache.Record.Required.Contains(relay[i].gtid()) {
 				break
 			}
 			srv.append(relay[i])
@@ -49,7 +49,7 @@ func (a *agent) fetchRelayLog(ctx context.Context, s reconcile.Step) (node.Resul
 	if err == nil {
 		_, err = a.observed(ctx)
 	}
-	return node.Result{Done: err == nil}, err
+	return node.StepResult{Done: err == nil}, err
 }
 
 // discardedBacklog: only a lagging replica acknowledges, and the other one is elected. That one dies as

@@ -123,7 +123,7 @@ func (s *server) beginApplying() time.Duration {
 		if a == nil || !s.isApplyingLarge() {
 			return
 		}
-		if r := a.n.Board.Record; r.Phase == cluster.PhasePromoting && (r.Primary == s.h.name || r.Source == s.h.name) &&
+		if r := a.n.Cache.Record; r.Phase == cluster.PhasePromoting && (r.Primary == s.h.name || r.Source == s.h.name) &&
 			!s.set().Contains(r.Required) {
 			a.deliver(func() { a.execute.Progressed(fmt.Sprintf("%d rows so far", s.backlog().Current.Rows)) })
 		}

@@ -47,10 +47,10 @@ func (a *agent) ask() {
 	w, sent := a.w, a.h.clock()
 	blind := time.Duration(0)
 	if silent, _ := a.hearing.State(sent); silent {
-		blind = a.hearing.Quiet(sent)
+		blind = a.hearing.SinceLastResponse(sent)
 	}
-	q, whom := a.keeper.Asks(sent, blind)
-	q.Released = a.n.Board.Record.Released
+	q, whom := a.keeper.NextVoteRequest(sent, blind)
+	q.Released = a.n.Cache.Record.Released
 	for _, name := range whom {
 		if voter := w.node(name); !w.stage.askLost(a.h, voter) {
 			a.tell(voter, func(o *agent) { o.asked(a, q, sent) })
@@ -71,16 +71,16 @@ func (a *agent) asked(by *agent, q lease.VoteRequest, sent cluster.Instant) {
 		if p != by {
 			return // it asked in another life
 		}
-		kept := p.keeper.Answered(a.h.name, q, sent, p.h.clock(), answer)
+		kept := p.keeper.RecordVote(a.h.name, q, sent, p.h.clock(), answer)
 		if answer.Granted {
 			p.h.noteGrant(a.h, q, sent)
 		}
-		if kept.Extend {
+		if kept.ExtendGate {
 			w.result.Voted++
 			if !w.store.serves() {
 				w.result.Promised++
 			}
-			p.h.extend(p.keeper.Until())
+			p.h.extend(p.keeper.GateDeadline())
 		}
 		if kept.Changed {
 			p.look()
@@ -89,17 +89,17 @@ func (a *agent) asked(by *agent, q lease.VoteRequest, sent cluster.Instant) {
 }
 
 // inquire asks the other voters whether a lease has run out for them, too.
-func (a *agent) inquire(q node.Inquiry) {
+func (a *agent) inquire(q node.ExpiryQuery) {
 	for _, o := range a.w.nodes {
 		if o == a.h {
 			continue
 		}
 		a.tell(o, func(v *agent) {
-			if key := v.n.Board.Lease; key.Rev != q.Token || v.h.clock() < v.vote.ExpiryOf(key, v.n.Settings) {
+			if key := v.n.Cache.Lease; key.Rev != q.Token || v.h.clock() < v.vote.ExpiryOf(key, v.n.Settings) {
 				return
 			}
 			v.tell(a.h, func(by *agent) {
-				by.n.Ended(v.h.name, q.Token, by.h.clock())
+				by.n.RecordLeaseExpiry(v.h.name, q.Token, by.h.clock())
 				by.look()
 			})
 		})
@@ -112,8 +112,8 @@ func (a *agent) beat() {
 	for _, o := range a.w.nodes {
 		if o != a.h {
 			a.tell(o, func(v *agent) {
-				v.n.SawBeat(a.h.name, told, v.h.clock())
-				v.tell(a.h, func(by *agent) { by.n.Answered(v.h.name, by.h.clock()) })
+				v.n.ReceiveHeartbeat(a.h.name, told, v.h.clock())
+				v.tell(a.h, func(by *agent) { by.n.RecordPeerResponse(v.h.name, by.h.clock()) })
 			})
 		}
 	}
@@ -167,7 +167,7 @@ func (w *world) checkPromised() {
 		len(w.store.record.value.Voters) == 0 || time.Duration(w.now-w.chaos.served) < 4*time.Second {
 		return
 	}
-	if p.clock().Sub(p.agent.n.Board.PhaseAt) < 4*time.Second {
+	if p.clock().Sub(p.agent.n.Cache.PhaseStartedAt) < 4*time.Second {
 		return // a switch has just ended, which took a part of that time
 	}
 	for _, h := range w.nodes {

@@ -150,7 +150,7 @@ func (w *world) wrongLag(replica *host, recent []lagSample) string {
 	tolerance := w.settings.HeartbeatInterval + high.time/20
 	perBeat := int(w.settings.HeartbeatInterval/(20*ms)) * len(w.clients) // more than the clients write
 	for _, h := range w.nodes {
-		if h.agent == nil || h.agent.n.Board.Record.Epoch != w.store.record.value.Epoch || h.clock().Sub(h.agent.started) < 3*w.settings.HeartbeatInterval {
+		if h.agent == nil || h.agent.n.Cache.Record.Epoch != w.store.record.value.Epoch || h.clock().Sub(h.agent.started) < 3*w.settings.HeartbeatInterval {
 			continue
 		}
 		lag := h.agent.last.World.Lags[replica.name]

@@ -70,7 +70,7 @@ func (c *chaos) strikeLease(f Fault) {
 	case LateWord:
 		a := h.agent
 		a.late = w.between(l/4, 2*l)
-		a.deliver(func() { a.n.Leaving = true; a.look() })
+		a.deliver(func() { a.n.ShuttingDown = true; a.look() })
 		c.lasts(10*time.Millisecond, l/4, func() { h.killAgent(); h.startAgent() })
 	}
 }

@@ -23,11 +23,11 @@ func (a *agent) executor() *executor.Host {
 		Observe:   a.observed,
 		Hung:      func() bool { return a.n.Server.State == cluster.ServerHung },
 		Silent:    func() bool { return a.failing != 0 },
-		Situation: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return a.n.Board.Record, a.peers },
+		Situation: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return a.n.Cache.Record, a.peers },
 		Source:    func(n cluster.NodeName) db.Source { return db.Source{Node: n} },
 		Fenced: func(e cluster.Epoch) {
-			a.w.checkSaid(a.h, node.Result{Fenced: e})
-			a.n.HasFenced(e)
+			a.w.checkSaid(a.h, node.StepResult{FencedEpoch: e})
+			a.n.MarkFenced(e)
 			a.observeNow()
 			a.after(0, a.look)
 		},
@@ -63,12 +63,12 @@ func (a *agent) begin(s reconcile.Step) {
 	})
 }
 
-func (a *agent) perform(ctx context.Context, s reconcile.Step) (node.Result, error) {
+func (a *agent) perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	switch s.Kind {
 	case reconcile.StartServer:
 		a.w.after(a.w.between(200*time.Millisecond, 2*time.Second), a.h.srv.start)
 		hostTime{a}.Sleep(ctx, a.w.between(200*time.Millisecond, 3*time.Second))
-		return node.Result{}, ctx.Err()
+		return node.StepResult{}, ctx.Err()
 	case reconcile.BackFill:
 		return a.backFill(ctx, s)
 	case reconcile.FetchRelayLog:
@@ -80,20 +80,20 @@ func (a *agent) perform(ctx context.Context, s reconcile.Step) (node.Result, err
 }
 
 // finished tells the loop what came of a step.
-func (a *agent) finished(s reconcile.Step, seen node.Result, err error) {
+func (a *agent) finished(s reconcile.Step, seen node.StepResult, err error) {
 	w := a.w
 	if err != nil {
 		w.trace(string(a.h.name), "fails at %s: %v", s, err)
 	}
 	delete(a.running, s.Lane)
-	a.lanes.Ended(s, err != nil, a.h.clock())
+	a.lanes.MarkFinished(s, err != nil, a.h.clock())
 	if err != nil {
-		a.n.StepFailed(s)
+		a.n.RecordStepFailure(s)
 	}
 	w.checkSaid(a.h, seen)
-	a.n.Take(s, seen)
+	a.n.ApplyResult(s, seen)
 
-	if seen.Fenced != 0 {
+	if seen.FencedEpoch != 0 {
 		a.observeNow()
 		if w.chaos.over == 0 && w.chance(0.1) {
 			w.after(w.between(time.Millisecond, 20*time.Millisecond), func() { w.chaos.strikeAt(AgentKill, a.h) })

@@ -269,8 +269,8 @@ func (s *store) renew(h *host, r node.Renewal, sent cluster.Instant) func() (clu
 		s.sent[h.name] = max(s.sent[h.name], sent)
 		e := s.lease
 		n := news{lease: &e}
-		if r.Anew != nil {
-			anew := entry[cluster.Record]{*r.Anew, e.rev}
+		if r.RewriteRecord != nil {
+			anew := entry[cluster.Record]{*r.RewriteRecord, e.rev}
 			s.record, n.record = anew, &anew
 		}
 		s.tell(n)

@@ -124,7 +124,7 @@ func mayWriteAnywhere(t *telling) {
 	}
 	t.until(15*time.Second, "all is well again", func() bool { return t.w.unwell() == "" })
 	for _, h := range t.w.nodes {
-		t.never(string(h.name)+" has something that the primary has not", !h.agent.n.Own().Errant.IsZero())
+		t.never(string(h.name)+" has something that the primary has not", !h.agent.n.OwnFact().Errant.IsZero())
 	}
 	t.point()
 }

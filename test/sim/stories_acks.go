@@ -231,7 +231,7 @@ func takenBackAlone(t *telling) {
 // word. Its server goes on acknowledging until it is cut off, a while later.
 func (t *telling) agentDies(h *host) {
 	t.do("the agent of a replica dies", func() { h.sicken(); h.killAgent(); t.later(h.startAgent) })
-	t.until(5*time.Second, "it is missed", func() bool { return t.p.agent.n.AckSilent[h.name] != 0 })
+	t.until(5*time.Second, "it is missed", func() bool { return t.p.agent.n.AckMissingSince[h.name] != 0 })
 }
 
 // cutOff waits until the primary has cut a replica off; if the store was silent to it

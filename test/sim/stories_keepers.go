@@ -80,7 +80,7 @@ func storeBackFirst(t *telling) {
 			return 0
 		}
 	})
-	t.perhaps(w.settings.Lease/5, func() bool { return p.agent.hearing.Last() > back })
+	t.perhaps(w.settings.Lease/5, func() bool { return p.agent.hearing.LastResponseAt() > back })
 	t.do("the voters do", func() { w.stage.unasked = nil })
 
 	t.pass(3 * w.settings.Lease)
@@ -101,7 +101,7 @@ func lateKey(t *telling) {
 			case h == p && o == renews:
 				taking = true
 				return 600 * ms
-			case h == p && o == putsFact && p.agent.n.Fenced == epoch:
+			case h == p && o == putsFact && p.agent.n.FencedEpoch == epoch:
 				said = true
 				return 650 * ms
 			}
@@ -122,7 +122,7 @@ func lateKey(t *telling) {
 // servesBlind has the primary's new agent lose the store as soon as it serves: it will not hear of what
 // the one before it has under way.
 func servesBlind(t *telling) {
-	t.perhaps(400*ms, func() bool { return t.p.agent.keeper.Open && takes(t.p) })
+	t.perhaps(400*ms, func() bool { return t.p.agent.keeper.GateOpen && takes(t.p) })
 	t.do("it loses the store", func() { t.blind(t.p) })
 	t.pass(3 * time.Second)
 	t.point()
@@ -142,7 +142,7 @@ func shorterList(t *telling) {
 		t.restart(p)
 		t.later(func() { p.timing, p.called = nil, ""; t.restart(p) })
 	})
-	t.perhaps(400*ms, func() bool { return p.agent.keeper.Open })
+	t.perhaps(400*ms, func() bool { return p.agent.keeper.GateOpen })
 	t.do("two are cut off from three", func() {
 		for _, h := range t.others[1:] {
 			t.apart(p.i, h.i)
@@ -194,7 +194,7 @@ func changeSentTwice(t *telling) {
 	})
 	t.perhaps(time.Minute, func() bool { return sent == 2 })
 	t.pass(20 * ms)
-	t.do("it loses the store, and notices it", func() { t.blind(p); p.agent.hearing.Missed() })
+	t.do("it loses the store, and notices it", func() { t.blind(p); p.agent.hearing.RecordFailure() })
 	outlasted(t)
 }
 

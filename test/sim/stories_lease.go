@@ -23,7 +23,7 @@ func unseenRenewal(t *telling) {
 			return 0
 		}
 		// What is sent before the freeze gets lost; what is sent after it arrives.
-		left := p.agent.keeper.Held.Until.Sub(p.clock())
+		left := p.agent.keeper.Current.Until.Sub(p.clock())
 		w.after(left/2, func() { p.frozen = w.now + int64(left/2-8*ms) })
 	})
 
@@ -66,7 +66,7 @@ func lateAnswer(t *telling) {
 			}
 			return 0
 		}
-		left := p.agent.keeper.Held.Until.Sub(p.clock())
+		left := p.agent.keeper.Current.Until.Sub(p.clock())
 		w.after(left/3, func() { p.frozen = w.now + int64(left*2/3-50*ms) })
 	})
 
@@ -100,7 +100,7 @@ func fencedAndServing(t *telling) {
 		for _, h := range t.others {
 			t.freeze(h, 400*ms)
 		}
-		p.agent.deliver(func() { p.agent.n.Leaving = true; p.agent.look() })
+		p.agent.deliver(func() { p.agent.n.ShuttingDown = true; p.agent.look() })
 	})
 
 	t.until(300*ms, "it says that it is fenced", func() bool { return w.store.facts[p.name].value.FencedEpoch == epoch })
@@ -142,17 +142,17 @@ func lateWord(t *telling) {
 		w.store.leader = t.others[0].i
 		w.stage.late = func(h *host, o operation) time.Duration {
 			switch {
-			case h == p && o == putsFact && first != nil && first.n.Fenced == epoch:
+			case h == p && o == putsFact && first != nil && first.n.FencedEpoch == epoch:
 				return 400 * ms
 			case h == p && o == swaps:
 				return -1
 			}
 			return 0
 		}
-		first.deliver(func() { first.n.Leaving = true; first.look() })
+		first.deliver(func() { first.n.ShuttingDown = true; first.look() })
 	})
 
-	t.until(300*ms, "it has fenced itself", func() bool { return first.n.Fenced == epoch })
+	t.until(300*ms, "it has fenced itself", func() bool { return first.n.FencedEpoch == epoch })
 	t.pass(8 * ms)
 	t.do("it is killed, and started again", func() {
 		p.killAgent()

@@ -278,7 +278,7 @@ func (t *telling) restart(h *host) {
 func (t *telling) stop(h *host) {
 	h.sicken()
 	a := h.agent
-	a.deliver(func() { a.n.Leaving = true; a.look() })
+	a.deliver(func() { a.n.ShuttingDown = true; a.look() })
 }
 
 // apart cuts the ways between two hosts, until the end or until they are mended.

@@ -71,12 +71,12 @@ func TestWhoLeadsWhat(t *testing.T) {
 		}, "", "", nil},
 		"and then before its term is steady": {cluster.PhasePromoting, "db2", func(r *rig, in *reconcile.Input) {
 			in.Lease = lease.Lease{}
-			r.Board.SawFact("db2", serves, 60, in.Now)
+			r.Cache.UpdateFact("db2", serves, 60, in.Now)
 		}, "", "db2", own("db2")},
 		"and sooner than its fact says so, if it has told so itself": {cluster.PhasePromoting, "db2",
 			func(r *rig, in *reconcile.Input) {
 				in.Lease = lease.Lease{}
-				r.Board.Told(decide.PrimaryAnnouncement{Primary: "db2", Epoch: 5})
+				r.Cache.SetAnnouncement(decide.PrimaryAnnouncement{Primary: "db2", Epoch: 5})
 			}, "", "db2", own("db2")},
 		"a primary whose gate is shut leads nothing central": {cluster.PhaseSteady, "db1", func(_ *rig, in *reconcile.Input) {
 			in.Host.Gate = reconcile.GateClosed
@@ -88,14 +88,14 @@ func TestWhoLeadsWhat(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig()
-				r.Board.Record.Phase, r.Board.Record.Primary = tt.phase, tt.primary
+				r.Cache.Record.Phase, r.Cache.Record.Primary = tt.phase, tt.primary
 				var app, proxy leadable
 				r.has(&app, &proxy)
 				in, s := r.looks()
 				tt.change(r, &in)
 
 				r.run(t)
-				r.Lead(in, r.World(s))
+				r.Lead(in, r.DecisionInput(s))
 				synctest.Wait()
 				if app.at.Node != tt.central || proxy.at.Node != tt.own {
 					t.Errorf("led: app to %q, proxy to %q; want %q and %q", app.at.Node, proxy.at.Node, tt.central, tt.own)
@@ -136,7 +136,7 @@ func TestHowLongAnEndpointsCallsTakeIsKept(t *testing.T) {
 		r.has(&leadable{set: 40 * time.Millisecond, observe: 3 * time.Millisecond, fails: 1}, &leadable{})
 		r.run(t)
 		in, s := r.looks()
-		r.Lead(in, r.World(s))
+		r.Lead(in, r.DecisionInput(s))
 		time.Sleep(time.Second)
 		synctest.Wait()
 

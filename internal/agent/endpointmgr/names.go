@@ -54,11 +54,11 @@ func (z *Zone) Look(n *node.Node, in reconcile.Input) {
 		return
 	}
 
-	now := server.Snapshot{HeardAt: n.Heard, Epoch: in.Record.Epoch, Primary: n.LedByName(in)}
+	now := server.Snapshot{HeardAt: n.StoreContactAt, Epoch: in.Record.Epoch, Primary: n.DNSTarget(in)}
 	newest := in.Rev
 	for _, name := range in.Settings.DataNodes() {
-		newest = max(newest, n.Board.Facts[name].Rev)
-		if _, ok := n.Readable(name, in, z.maxLag); ok && name != now.Primary {
+		newest = max(newest, n.Cache.Facts[name].Rev)
+		if _, ok := n.CanServeReads(name, in, z.maxLag); ok && name != now.Primary {
 			now.Replicas = append(now.Replicas, name)
 		}
 	}

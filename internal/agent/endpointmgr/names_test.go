@@ -38,7 +38,7 @@ func newNamed() *named {
 }
 
 func (n *named) hearAndName() {
-	n.HeardStore(n.in, n.w, n.in.Now.Sub(n.heard))
+	n.NoteStoreContact(n.in, n.w, n.in.Now.Sub(n.heard))
 	n.zone.Look(&n.Node, n.in)
 }
 
@@ -83,7 +83,7 @@ func TestWhereTheNamesLead(t *testing.T) {
 		"a replica that says nothing any more": {func(n *named) {
 			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.At = 95 * second })
 		}, "db1", onlyDB3},
-		"one that was never heard": {func(n *named) { delete(n.Board.Facts, "db2") }, "db1", onlyDB3},
+		"one that was never heard": {func(n *named) { delete(n.Cache.Facts, "db2") }, "db1", onlyDB3},
 		"one that is broken": {func(n *named) {
 			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Replica.Error = "1062" })
 		}, "db1", onlyDB3},
@@ -98,10 +98,10 @@ func TestWhereTheNamesLead(t *testing.T) {
 		"one in maintenance": {func(n *named) {
 			n.in.Record = n.in.Record.WithMaintenance(cluster.Maintenance{Node: "db2"})
 		}, "db1", onlyDB3},
-		"none is well": {func(n *named) { delete(n.Board.Facts, "db2"); n.in.Own.HoldReason = "diverged" },
+		"none is well": {func(n *named) { delete(n.Cache.Facts, "db2"); n.in.Own.HoldReason = "diverged" },
 			"db1", []cluster.NodeName{"db1"}},
 		"none is, and nobody instead": {func(n *named) {
-			delete(n.Board.Facts, "db2")
+			delete(n.Cache.Facts, "db2")
 			n.in.Own.HoldReason,
 				n.zone.orPrimary = "diverged", false
 		}, "db1", nil},
@@ -139,7 +139,7 @@ func TestWhatCannotBeBelievedIsNoNewsForTheZone(t *testing.T) {
 	n.w.DecodeError = ""
 	n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Rev, s.At, s.Value.HoldReason = 70, 130*second, "diverged" })
 	n.in.Own.Server.Executed = gtid.MustParse("0-1-201")
-	n.Lag.Saw(130*second, gtid.MustParse("0-1-201"))
+	n.PrimaryHistory.Add(130*second, gtid.MustParse("0-1-201"))
 	n.hearAndName()
 	want := server.Snapshot{Serial: 70, HeardAt: 130 * second, Epoch: 5, Primary: "db1",
 		Replicas: []cluster.NodeName{"db3"}}

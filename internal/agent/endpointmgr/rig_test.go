@@ -38,11 +38,11 @@ type rig struct {
 func newRig() *rig {
 	r := &rig{log: &endpointtest.Log{}, news: make(chan struct{}, 1),
 		timeline: timeline.NewRecorder(timeline.Options{Node: "db1", Now: clock.Now}),
-		Node:     node.Node{Self: "db1", Board: node.NewBoard(), Conditions: node.Conditions{}}}
+		Node:     node.Node{Self: "db1", Cache: node.NewClusterCache(), Conditions: node.Conditions{}}}
 	r.Settings.Nodes = []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}
-	r.Board.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhasePromoting, Primary: "db1"}
-	r.Board.RecordRev = 51
-	r.timeline.Saw(r.Board.Record, r.Board.RecordRev)
+	r.Cache.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhasePromoting, Primary: "db1"}
+	r.Cache.RecordRev = 51
+	r.timeline.Saw(r.Cache.Record, r.Cache.RecordRev)
 	return r
 }
 
@@ -131,19 +131,19 @@ func (r *rig) run(t *testing.T) {
 
 // looks is what this node makes of what it has seen, while it has the lease and lets
 // clients in.
-func (r *rig) looks() (reconcile.Input, node.Senses) {
+func (r *rig) looks() (reconcile.Input, node.TickInput) {
 	now := clock.Now()
-	s := node.Senses{Now: now, Wall: time.Now(), Lease: lease.Lease{Epoch: 5, Until: now.Add(time.Hour)}, HeardAt: now}
-	in := r.Input(s)
+	s := node.TickInput{Now: now, WallTime: time.Now(), Lease: lease.Lease{Epoch: 5, Until: now.Add(time.Hour)}, StoreRecoveredAt: now}
+	in := r.ReconcileInput(s)
 	in.Host.Gate = reconcile.GateOpenLeased
 	return in, s
 }
 
 // lead has this node serve, so that the endpoints are led here.
 func (r *rig) lead() {
-	r.Board.SawFact("db1", cluster.Fact{Node: "db1", ServingEpoch: 5}, 60, clock.Now())
+	r.Cache.UpdateFact("db1", cluster.Fact{Node: "db1", ServingEpoch: 5}, 60, clock.Now())
 	in, s := r.looks()
-	r.Lead(in, r.World(s))
+	r.Lead(in, r.DecisionInput(s))
 }
 
 // until waits until it is so.
@@ -172,9 +172,9 @@ func (r *rig) status(name string) string {
 
 // condition is what the node says is wrong with its endpoints once its term is steady.
 func (r *rig) condition() string {
-	r.Leads, r.Board.Record.Phase = r.shown(), cluster.PhaseSteady
-	r.Assess(cluster.Fact{Node: "db1", ServingEpoch: 5})
-	r.Board.Record.Phase = cluster.PhasePromoting
+	r.EndpointStatuses, r.Cache.Record.Phase = r.shown(), cluster.PhaseSteady
+	r.UpdateConditions(cluster.Fact{Node: "db1", ServingEpoch: 5})
+	r.Cache.Record.Phase = cluster.PhasePromoting
 	return r.Conditions[cluster.EndpointWrong].Detail
 }
 

@@ -64,11 +64,11 @@ func TestWhatClientsMayHaveBeenTold(t *testing.T) {
 // TestATermIsRemembered: with what the server had at its end.
 func TestATermIsRemembered(t *testing.T) {
 	var kept Term
-	n := &node.Node{Self: "db1", Mode: cluster.ModeActive, Board: node.NewBoard(), Conditions: node.Conditions{},
+	n := &node.Node{Self: "db1", Mode: cluster.ModeActive, Cache: node.NewClusterCache(), Conditions: node.Conditions{},
 		Settings: cluster.Settings{Durability: cluster.Lossless}}
-	n.Board.RecordRev = 1
+	n.Cache.RecordRev = 1
 	see := func(primary cluster.NodeName, epoch cluster.Epoch, server cluster.ServerFact) {
-		n.Board.Record = cluster.Record{Primary: primary, Epoch: epoch}
+		n.Cache.Record = cluster.Record{Primary: primary, Epoch: epoch}
 		n.Server = server
 		kept = kept.next(n, func(string) bool { return true })
 	}
@@ -94,9 +94,9 @@ func TestATermIsRemembered(t *testing.T) {
 	see("db2", 6, at("110", true))
 	see("db2", 6, at("111", true))
 	want("what it had when it was read-only, and no more", Term{Epoch: 5, Waited: true, Ended: gtid.MustParse("0-1-110")})
-	n.Conditions.Put(cluster.SemiSyncOff, "it is off")
+	n.Conditions.Set(cluster.SemiSyncOff, "it is off")
 	see("db1", 7, at("120", false))
-	n.Conditions.Put(cluster.SemiSyncOff, "")
+	n.Conditions.Set(cluster.SemiSyncOff, "")
 	see("db1", 7, at("120", false))
 	see("db1", 8, at("121", false))
 	want("commits did not wait in a term that went straight on", Term{Epoch: 8})

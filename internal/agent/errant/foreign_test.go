@@ -11,9 +11,9 @@ import (
 
 func TestTerm_ForeignAcksOutliveAgentRestart(t *testing.T) {
 	primary := func() *node.Node {
-		n := &node.Node{Self: "db1", Mode: cluster.ModeActive, Board: node.NewBoard(), Settings: cluster.Settings{Durability: cluster.Lossless},
+		n := &node.Node{Self: "db1", Mode: cluster.ModeActive, Cache: node.NewClusterCache(), Settings: cluster.Settings{Durability: cluster.Lossless},
 			Server: cluster.ServerFact{State: cluster.ServerUp, ID: 1, Incarnation: "s", Executed: gtid.MustParse("0-1-110")}}
-		n.SawRecord(cluster.Record{Epoch: 5, Primary: "db1"}, 1, 1)
+		n.ReceiveRecord(cluster.Record{Epoch: 5, Primary: "db1"}, 1, 1)
 		return n
 	}
 	kept := func(string) bool { return true }
@@ -25,7 +25,7 @@ func TestTerm_ForeignAcksOutliveAgentRestart(t *testing.T) {
 		n := primary()
 		n.Foreign.Verified = verified
 		term := stored.next(n, kept)
-		n.SawRecord(cluster.Record{Epoch: 6, Primary: "db2"}, 2, 2)
+		n.ReceiveRecord(cluster.Record{Epoch: 6, Primary: "db2"}, 2, 2)
 		n.Server.ReadOnly = true
 		of, why := see(n, term.next(n, kept)).acknowledged()
 		if got := of(gtid.MustParse("0-1-105")); got != want {

@@ -34,8 +34,8 @@ func (t Term) Equal(o Term) bool {
 // when that is over. Has tells whether somebody looked after what the log of a life of
 // the server held.
 func (t Term) next(n *node.Node, has func(life string) bool) Term {
-	r, srv := n.Board.Record, n.Server
-	if n.Mode != cluster.ModeActive || n.Board.RecordRev == 0 {
+	r, srv := n.Cache.Record, n.Server
+	if n.Mode != cluster.ModeActive || n.Cache.RecordRev == 0 {
 		return t
 	}
 
@@ -92,12 +92,12 @@ type seen struct {
 }
 
 func see(n *node.Node, t Term) seen {
-	r := n.Board.Record
+	r := n.Cache.Record
 	s := seen{self: n.Self, record: r, server: n.Server, errant: n.Divergence.Errant, term: t,
 		lossless: n.Settings.Durability == cluster.Lossless,
-		settled:  r.Phase == cluster.PhaseSteady && n.Board.Facts[r.Primary].Value.ServingEpoch == r.Epoch}
+		settled:  r.Phase == cluster.PhaseSteady && n.Cache.Facts[r.Primary].Value.ServingEpoch == r.Epoch}
 	for _, other := range n.Settings.DataNodes() {
-		held := n.Board.Facts[other].Value.Server.Transactions()
+		held := n.Cache.Facts[other].Value.Server.Transactions()
 		switch {
 		case other == n.Self:
 		case r.Primary == other:

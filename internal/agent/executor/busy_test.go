@@ -51,8 +51,8 @@ func TestFence_WaitsForBusyServer(t *testing.T) {
 				h.Gate = gateThatCannotCut{h.Gate}
 			}
 			done, err := h.Perform(t.Context(), reconcile.Step{Kind: reconcile.Fence, Epoch: 5})
-			if err != nil || done.Fenced != 5 {
-				t.Fatalf("fenced %d: %v", done.Fenced, err)
+			if err != nil || done.FencedEpoch != 5 {
+				t.Fatalf("fenced %d: %v", done.FencedEpoch, err)
 			}
 			got := outcome{slices.Equal(done.Gate.Cut, []cluster.NodeName{"w1"}), slices.Contains(s.asked, "kill the server")}
 			if got != tt.want {

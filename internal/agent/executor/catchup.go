@@ -58,7 +58,7 @@ func (h *Host) newFollower(n cluster.NodeName, slowWriters bool) *follower {
 
 // catchUp performs the step that precedes a handoff. It waits for the candidate and for long
 // statements, each of which the candidate then has to apply.
-func (h *Host) catchUp(ctx context.Context, s reconcile.Step) (node.Result, error) {
+func (h *Host) catchUp(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	f := h.newFollower(s.Node, s.On)
 	defer f.replica.Close()
 	for {
@@ -68,10 +68,10 @@ func (h *Host) catchUp(ctx context.Context, s reconcile.Step) (node.Result, erro
 			waited, refusal, err = f.awaitStatementsWithinLimit(ctx)
 		}
 		if err != nil {
-			return node.Result{}, err
+			return node.StepResult{}, err
 		}
 		if refusal != "" || !waited {
-			return node.Result{CaughtUp: &refusal}, nil
+			return node.StepResult{CatchUpRefusal: &refusal}, nil
 		}
 	}
 }

@@ -17,8 +17,8 @@ import (
 
 // drain ends this server's part as primary. While clients go on writing, it waits for long
 // transactions and for the candidate. Then it stops all writing and reads the final position.
-func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) (node.Result, error) {
-	var none node.Result
+func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
+	var none node.StepResult
 	if err := h.awaitTransactions(ctx, session); err != nil {
 		return none, err
 	}
@@ -38,7 +38,7 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 		}
 		final, err := h.lastWord(ctx, session, a)
 		if err == nil {
-			return node.Result{Drained: &cluster.Position{Epoch: s.Epoch, At: final}}, nil
+			return node.StepResult{FinalPosition: &cluster.Position{Epoch: s.Epoch, At: final}}, nil
 		}
 		if !errors.Is(err, db.ErrLockWait) && !errors.Is(err, errTooSlow) {
 			return none, err

@@ -78,7 +78,7 @@ type Host struct {
 
 // Perform carries out one step. One that fails, or is not wanted any more, may have changed the
 // gate before: it is read back, so that what nobody wants there is taken away.
-func (h *Host) Perform(ctx context.Context, s reconcile.Step) (node.Result, error) {
+func (h *Host) Perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	r, err := h.perform(ctx, s)
 	if err != nil && r.Gate == nil {
 		if state, unread := h.Gate.State(context.WithoutCancel(ctx)); unread == nil {
@@ -88,7 +88,7 @@ func (h *Host) Perform(ctx context.Context, s reconcile.Step) (node.Result, erro
 	return r, err
 }
 
-func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.Result, error) {
+func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	switch s.Kind {
 	case reconcile.GateClose:
 		h.Lease.GateShut()
@@ -168,37 +168,37 @@ func (h *Host) Dismiss(ctx context.Context) error {
 }
 
 // afterGate reads the gate back after a step on it.
-func (h *Host) afterGate(ctx context.Context, err error) (node.Result, error) {
+func (h *Host) afterGate(ctx context.Context, err error) (node.StepResult, error) {
 	state, readErr := h.Gate.State(ctx)
 	if readErr != nil {
-		return node.Result{}, errors.Join(err, fmt.Errorf("read the gate back: %w", readErr))
+		return node.StepResult{}, errors.Join(err, fmt.Errorf("read the gate back: %w", readErr))
 	}
-	return node.Result{Gate: &state}, err
+	return node.StepResult{Gate: &state}, err
 }
 
 // gateNow reads the gate back after a step that needed it, if there is one.
-func (h *Host) gateNow(ctx context.Context) (node.Result, error) {
+func (h *Host) gateNow(ctx context.Context) (node.StepResult, error) {
 	state, err := h.Gate.State(ctx)
 	if err != nil && !errors.Is(err, ErrNoGate) {
-		return node.Result{}, fmt.Errorf("read the gate back: %w", err)
+		return node.StepResult{}, fmt.Errorf("read the gate back: %w", err)
 	}
-	return node.Result{Gate: &state}, nil
+	return node.StepResult{Gate: &state}, nil
 }
 
 // cut stops nodes from replicating from here, then reads the position: nothing
 // after it was acknowledged by them.
-func (h *Host) cut(ctx context.Context, nodes []cluster.NodeName) (node.Result, error) {
+func (h *Host) cut(ctx context.Context, nodes []cluster.NodeName) (node.StepResult, error) {
 	if err := h.Gate.Cut(ctx, nodes...); err != nil {
-		return node.Result{}, fmt.Errorf("cut the replication of %v: %w", nodes, err)
+		return node.StepResult{}, fmt.Errorf("cut the replication of %v: %w", nodes, err)
 	}
 	state, err := h.Gate.State(ctx)
 	if err != nil {
-		return node.Result{}, fmt.Errorf("read the gate back: %w", err)
+		return node.StepResult{}, fmt.Errorf("read the gate back: %w", err)
 	}
 
 	server, err := h.Observe(ctx)
 	if err != nil {
-		return node.Result{}, fmt.Errorf("read the position after the cut: %w", err)
+		return node.StepResult{}, fmt.Errorf("read the position after the cut: %w", err)
 	}
-	return node.Result{Gate: &state, CutAt: &server.Executed}, nil
+	return node.StepResult{Gate: &state, CutPosition: &server.Executed}, nil
 }

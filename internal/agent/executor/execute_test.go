@@ -18,7 +18,7 @@ func TestAStepThatIsCalledOffTellsWhatItLeft(t *testing.T) {
 	s := &stage{fails: map[string]bool{"observe": true}}
 	cut := []cluster.NodeName{"db2"}
 	got, err := s.host().Perform(t.Context(), reconcile.Step{Kind: reconcile.Cut, Nodes: cut})
-	if err == nil || got.Gate == nil || !slices.Equal(got.Gate.Cut, cut) || got.CutAt != nil {
+	if err == nil || got.Gate == nil || !slices.Equal(got.Gate.Cut, cut) || got.CutPosition != nil {
 		t.Errorf("%+v, %v", got, err)
 	}
 }

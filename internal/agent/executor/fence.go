@@ -16,11 +16,11 @@ const withdrawTime = time.Second
 
 // fence makes sure that no client can write here any more. The gate alone does it;
 // everything after that is for the clients' sake, and so that it stays so.
-func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.Result, error) {
+func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
 	h.Lease.Latch(epoch) // waits for an extension under way: none comes after this
 	closing := h.timed(timeline.StepCloseGate, func() error { return h.Gate.Close(ctx) })
 	if closing != nil && !errors.Is(closing, ErrNoGate) {
-		return node.Result{}, fmt.Errorf("close the gate: %w", closing)
+		return node.StepResult{}, fmt.Errorf("close the gate: %w", closing)
 	}
 	if closing == nil && !h.Process.Alive() {
 		h.Fenced(epoch) // the others need not wait for what is done for the clients' sake
@@ -38,12 +38,12 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.Result, err
 	silenced := h.timed(timeline.StepReadOnly, func() error { return h.silenceServer(ctx) })
 	wait()
 	if silenced != nil {
-		return node.Result{}, errors.Join(silenced, withdrawal)
+		return node.StepResult{}, errors.Join(silenced, withdrawal)
 	}
 
 	state, err := h.Gate.State(ctx)
 	if err != nil {
-		return node.Result{}, fmt.Errorf("read the gate back: %w", err)
+		return node.StepResult{}, fmt.Errorf("read the gate back: %w", err)
 	}
 	addresses := h.LookAtAddresses(ctx)
 	if withdrawal == nil && len(addresses.Bound) > 0 && !addresses.Muted {
@@ -52,7 +52,7 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.Result, err
 
 	// Clients cannot write here any more, and others may know; that an address
 	// is still announced is an error all the same, so that it is tried again.
-	r := node.Result{Gate: &state, Addresses: &addresses, Fenced: epoch}
+	r := node.StepResult{Gate: &state, Addresses: &addresses, FencedEpoch: epoch}
 	if resetting == nil {
 		r.ClientsReset = epoch
 	}

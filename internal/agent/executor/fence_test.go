@@ -24,8 +24,8 @@ func TestAFenceWaitsForNoStatementBehindAWriteThatHangs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if done.Fenced != 5 || !slices.Contains(s.asked, "kill the server") {
-		t.Errorf("fenced %d after %v", done.Fenced, s.asked)
+	if done.FencedEpoch != 5 || !slices.Contains(s.asked, "kill the server") {
+		t.Errorf("fenced %d after %v", done.FencedEpoch, s.asked)
 	}
 }
 
@@ -99,8 +99,8 @@ func TestFence(t *testing.T) {
 			if got := strings.Join(s.asked, ", "); got != tt.asked {
 				t.Errorf("asked %q, want %q", got, tt.asked)
 			}
-			if done.Fenced != tt.fenced || (err != nil) != tt.again {
-				t.Errorf("fenced %d, error %v; want %d and an error: %t", done.Fenced, err, tt.fenced, tt.again)
+			if done.FencedEpoch != tt.fenced || (err != nil) != tt.again {
+				t.Errorf("fenced %d, error %v; want %d and an error: %t", done.FencedEpoch, err, tt.fenced, tt.again)
 			}
 		})
 	}
@@ -122,7 +122,7 @@ func TestAFencesMuteThatDoesNothingIsAnError(t *testing.T) {
 	s := &stage{bound: []string{"10.0.0.9"}}
 	h := s.host()
 	h.Addresses = deafAddresses{stageAddresses{s}}
-	if done, err := h.fence(t.Context(), 5); err == nil || done.Fenced != 5 {
+	if done, err := h.fence(t.Context(), 5); err == nil || done.FencedEpoch != 5 {
 		t.Errorf("got %v; the address is still announced", err)
 	}
 }

@@ -19,7 +19,7 @@ var ErrNoGate = errors.New("no nftables on this host")
 
 // Gate is the firewall in front of the database port.
 type Gate interface {
-	State(ctx context.Context) (node.GateSeen, error)
+	State(ctx context.Context) (node.GateState, error)
 	Close(ctx context.Context) error
 	OpenReadOnly(ctx context.Context) error
 	// Hold keeps clients waiting without refusing them, for the moment of a planned

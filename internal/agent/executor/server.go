@@ -17,7 +17,7 @@ import (
 
 // onServer carries out a step on the database server and reads the server anew. Where clients
 // wait, and what the step has changed is known, that is said instead.
-func (h *Host) onServer(ctx context.Context, s reconcile.Step) (r node.Result, err error) {
+func (h *Host) onServer(ctx context.Context, s reconcile.Step) (r node.StepResult, err error) {
 	err = h.InSession(ctx, func(session db.Session) (err error) {
 		r, err = h.inSession(ctx, session, s)
 		return err
@@ -25,18 +25,18 @@ func (h *Host) onServer(ctx context.Context, s reconcile.Step) (r node.Result, e
 	if err != nil || s.Kind == reconcile.Promise || s.Kind == reconcile.BeginLog { // read already, or the same
 		return r, err
 	}
-	if node.KnownEffect(s.Kind) {
-		r.Changed = h.Time.Now()
+	if node.HasKnownEffect(s.Kind) {
+		r.ChangedAt = h.Time.Now()
 		return r, nil
 	}
 	if _, err := h.Observe(ctx); err != nil {
-		return node.Result{}, fmt.Errorf("read the server after the step: %w", err)
+		return node.StepResult{}, fmt.Errorf("read the server after the step: %w", err)
 	}
 	return r, nil
 }
 
-func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.Step) (node.Result, error) {
-	var none node.Result
+func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
+	var none node.StepResult
 	switch s.Kind {
 	case reconcile.Promise:
 		return h.promise(ctx, session, s.Epoch)
@@ -52,7 +52,7 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 
 	case reconcile.BeginLog:
 		h.beginLog(ctx, session)
-		return node.Result{Done: true}, nil
+		return node.StepResult{Done: true}, nil
 	case reconcile.Promote:
 		return h.promote(ctx, session, s)
 	case reconcile.Detach:
@@ -79,7 +79,7 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 		if err := session.AcknowledgeAgain(ctx); err != nil {
 			return none, err
 		}
-		return node.Result{Done: true}, nil
+		return node.StepResult{Done: true}, nil
 	}
 
 	return none, fmt.Errorf("nobody knows how to do %q", s.Kind)
@@ -88,8 +88,8 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 // promise blocks the path to every other server first, for stopping a receiver that is
 // connected to a frozen one takes seconds; then it stops receiving; then it gives the
 // word, with the position read after the stop.
-func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Epoch) (node.Result, error) {
-	var none node.Result
+func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Epoch) (node.StepResult, error) {
+	var none node.StepResult
 	others := h.Settings().DataNodesExcept(h.Self)
 	err := h.timed(timeline.StepBlock, func() error { return h.Gate.Block(ctx, others...) })
 	if err != nil && !errors.Is(err, ErrNoGate) {
@@ -137,9 +137,9 @@ func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Ep
 	return r, nil
 }
 
-func (h *Host) follow(ctx context.Context, session db.Session, s reconcile.Step) (node.Result, error) {
+func (h *Host) follow(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	if err := h.Gate.Unblock(ctx, s.Node); err != nil && !errors.Is(err, ErrNoGate) {
-		return node.Result{}, fmt.Errorf("open the path to %s: %w", s.Node, err)
+		return node.StepResult{}, fmt.Errorf("open the path to %s: %w", s.Node, err)
 	}
 
 	source := h.Source(s.Node)
@@ -151,7 +151,7 @@ func (h *Host) follow(ctx context.Context, session db.Session, s reconcile.Step)
 		source.Has = theirs.Executed.Subtract(theirs.Purged.Subtract(peers[h.Self].Server.Executed))
 	}
 	if err := session.Follow(ctx, source); err != nil {
-		return node.Result{}, err // which says whom it was to follow
+		return node.StepResult{}, err // which says whom it was to follow
 	}
 	return h.gateNow(ctx)
 }
@@ -173,8 +173,8 @@ func (h *Host) apply(ctx context.Context, session db.Session, s reconcile.Step) 
 // promote cuts the server off from its source and, if commits are to wait, makes it a
 // source that waits. It stays read-only, and set up as a replica: to stop a receiver and to
 // forget its source takes some 20 ms, and clients need not wait for that.
-func (h *Host) promote(ctx context.Context, session db.Session, s reconcile.Step) (node.Result, error) {
-	var none node.Result
+func (h *Host) promote(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
+	var none node.StepResult
 	if s.Node != "" {
 		if err := h.Gate.Block(ctx, s.Node); err != nil {
 			return none, fmt.Errorf("block the path to %s: %w", s.Node, err)
@@ -265,7 +265,7 @@ const markerWait = time.Minute
 // writeMarker writes the first transaction of an epoch. It returns when that is
 // acknowledged, which may take until a replica comes. The server must be able to be told
 // other things meanwhile, so this has no part in the session.
-func (h *Host) writeMarker(ctx context.Context, epoch cluster.Epoch) (node.Result, error) {
+func (h *Host) writeMarker(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
 	ctx, cancel := h.Time.Within(ctx, markerWait)
 	defer cancel()
 
@@ -279,20 +279,20 @@ func (h *Host) writeMarker(ctx context.Context, epoch cluster.Epoch) (node.Resul
 		}
 	}
 	if err != nil {
-		return node.Result{}, fmt.Errorf("write the marker of epoch %d: %w", epoch, err)
+		return node.StepResult{}, fmt.Errorf("write the marker of epoch %d: %w", epoch, err)
 	}
-	return node.Result{Marked: epoch}, nil
+	return node.StepResult{MarkerAckedEpoch: epoch}, nil
 }
 
 // carryEvents enables on the new primary what was enabled on the old one.
-func (h *Host) carryEvents(ctx context.Context, session db.Session) (node.Result, error) {
+func (h *Host) carryEvents(ctx context.Context, session db.Session) (node.StepResult, error) {
 	enabled, unknown, err := session.EnableEvents(ctx)
 	if err != nil {
-		return node.Result{}, fmt.Errorf("enable the scheduled events: %w", err)
+		return node.StepResult{}, fmt.Errorf("enable the scheduled events: %w", err)
 	}
 	if len(enabled) > 0 {
 		h.Log.Info("scheduled events carried over", "events", enabled)
 	}
 	names := strings.Join(unknown, ", ")
-	return node.Result{Done: true, UnknownEvents: &names}, nil
+	return node.StepResult{Done: true, UnknownEvents: &names}, nil
 }

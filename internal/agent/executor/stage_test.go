@@ -59,8 +59,8 @@ type stageGate struct {
 	out   []cluster.NodeName // those that are cut
 }
 
-func (g *stageGate) State(context.Context) (node.GateSeen, error) {
-	return node.GateSeen{Mode: g.mode, Cut: g.out}, nil
+func (g *stageGate) State(context.Context) (node.GateState, error) {
+	return node.GateState{Mode: g.mode, Cut: g.out}, nil
 }
 
 func (g *stageGate) Cut(_ context.Context, nodes ...cluster.NodeName) error {

@@ -127,7 +127,7 @@ func (k outlook) asksOtherwise(before outlook) bool {
 func (r *Holder) Look(n *node.Node, in reconcile.Input) {
 	look := outlook{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, gives: reconcile.NotPrimary(in) == ""}
 	for _, name := range in.Settings.DataNodes() {
-		if behind, ok := n.Readable(name, in, r.MaxLag); ok && name != look.primary {
+		if behind, ok := n.CanServeReads(name, in, r.MaxLag); ok && name != look.primary {
 			look.well = append(look.well, readers.Node{Name: name, Behind: behind, Settled: behind <= r.MaxLag/2})
 			look.able = look.able || name == in.Self
 		}

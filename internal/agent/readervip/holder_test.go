@@ -390,7 +390,7 @@ func TestWhomTheNodeFindsWell(t *testing.T) {
 			h, n := New(Options{Self: "db3", MaxLag: 10 * time.Second, OrPrimary: true}), &node.Node{}
 			in := nodetest.Replica(n)
 			tt.change(h, n, &in)
-			n.HeardStore(in, decide.World{}, 0)
+			n.NoteStoreContact(in, decide.World{}, 0)
 			h.Look(n, in)
 			if diff := cmp.Diff(tt.want, h.look.well); diff != "" || h.look.able != tt.able {
 				t.Errorf("readers may be led here: %t, and to %s", h.look.able, diff)

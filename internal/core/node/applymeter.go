@@ -12,48 +12,48 @@ const (
 	minRateInterval = 200 * time.Millisecond
 	// rateSmoothing is the time over which apply rates are averaged.
 	rateSmoothing = 2 * time.Second
-	// blockedAfter is how long an applier that has work may commit nothing before it counts as blocked,
-	// unless the reading shows work within a transaction.
+	// blockedAfter is how long an applier with a backlog may commit nothing before it counts as
+	// blocked, unless the reading shows progress within a transaction.
 	blockedAfter = 1500 * time.Millisecond
 )
 
 // applyMeter measures a replica's apply rates from successive readings of its server.
 type applyMeter struct {
-	start     string // the server's start identity
-	since     cluster.Instant
-	executed  gtid.Set // at since
-	appliedTo cluster.LogPosition
-	received  gtid.Set // at the last reading that was measured
+	incarnation string // identifies the server process
+	since       cluster.Instant
+	executed    gtid.Set // the executed set at the start of the interval
+	appliedTo   cluster.LogPosition
+	received    gtid.Set // the received set at the last measured reading
 
 	// saturated is true if the applier was busy throughout the last interval, so that the rates are
 	// its capacity. Otherwise they are the rates at which transactions arrived.
 	saturated                 bool
 	byteRate, transactionRate float64
 
-	standing   gtid.Set
-	standingAt cluster.Instant // since when the applier has work and is at standing; 0 without work
+	stalledPosition gtid.Set
+	stalledSince    cluster.Instant // since when the applier has a backlog at stalledPosition; 0 if idle
 }
 
-// measure completes the backlog of a reading.
+// measure fills in the apply rates and the applier state in the backlog of a reading.
 func (m *applyMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
 	b := &s.Replica.Backlog
 	b.RelayPosition = cluster.LogPosition{} // an idle replica's backlog is zero
-	if s.Incarnation != m.start || s.Replica.Received.IsZero() {
-		*m = applyMeter{start: s.Incarnation}
+	if s.Incarnation != m.incarnation || s.Replica.Received.IsZero() {
+		*m = applyMeter{incarnation: s.Incarnation}
 	}
 	if s.Replica.Received.IsZero() {
 		*b = cluster.Backlog{}
 		return
 	}
 
-	hadWork, hasWork := m.standingAt != 0, !s.Executed.Contains(s.Replica.Received)
+	hadWork, hasWork := m.stalledSince != 0, !s.Executed.Contains(s.Replica.Received)
 	switch {
 	case !hasWork:
-		m.standingAt, b.Bytes = 0, 0
-	case !hadWork || !s.Executed.Equal(m.standing):
-		m.standing, m.standingAt = s.Executed, now
-	case b.Current.State == "" && now.Sub(m.standingAt) >= blockedAfter:
-		b.Current = cluster.LongTransaction{State: cluster.ApplierBlocked, Seconds: now.Sub(m.standingAt).Seconds()}
+		m.stalledSince, b.Bytes = 0, 0
+	case !hadWork || !s.Executed.Equal(m.stalledPosition):
+		m.stalledPosition, m.stalledSince = s.Executed, now
+	case b.Current.State == "" && now.Sub(m.stalledSince) >= blockedAfter:
+		b.Current = cluster.LongTransaction{State: cluster.ApplierBlocked, Seconds: now.Sub(m.stalledSince).Seconds()}
 	}
 
 	switch applied := s.Executed.CountAhead(m.executed); {
@@ -66,7 +66,7 @@ func (m *applyMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
 	case !hadWork:
 		m.saturated, m.byteRate, m.transactionRate = false, 0, 0
 		m.beginInterval(s, now)
-	case b.Current.State == cluster.ApplierBlocked: // waiting says nothing about the rate
+	case b.Current.State == cluster.ApplierBlocked: // time spent waiting does not indicate the rate
 		m.beginInterval(s, now)
 	default:
 		m.received = s.Replica.Received
@@ -88,7 +88,7 @@ func (m *applyMeter) updateRates(s *cluster.ServerFact, applied uint64, interval
 	saturated := !s.Executed.Contains(m.received)
 	switch {
 	case !saturated:
-		m.byteRate, m.transactionRate = above(bytes, cluster.AssumedByteRate), above(transactions, cluster.AssumedTransactionRate)
+		m.byteRate, m.transactionRate = rateIfAbove(bytes, cluster.AssumedByteRate), rateIfAbove(transactions, cluster.AssumedTransactionRate)
 	case !m.saturated:
 		m.byteRate, m.transactionRate = bytes, transactions
 	default:
@@ -99,8 +99,9 @@ func (m *applyMeter) updateRates(s *cluster.ServerFact, applied uint64, interval
 	m.saturated = saturated
 }
 
-// above returns an arrival rate if it shows that the applier is faster than assumed, and 0 otherwise.
-func above(rate, assumed float64) float64 {
+// rateIfAbove returns an arrival rate if it shows that the applier is faster than assumed, and
+// otherwise 0.
+func rateIfAbove(rate, assumed float64) float64 {
 	if rate > assumed {
 		return rate
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 func TestApplyMeter_Rates(t *testing.T) {
-	var j Judge
-	at := noon
+	var j ServerMonitor
+	at := testNow
 	for _, step := range []struct {
 		name               string
 		after              time.Duration
@@ -21,20 +21,20 @@ func TestApplyMeter_Rates(t *testing.T) {
 		state              cluster.ApplierState
 	}{
 		{"first reading", time.Second, 100, 100, 0, ""},
-		{"few arrivals say nothing", time.Second, 105, 105, 0, ""},
-		{"many are a lower bound", time.Second, 605, 900, 500, ""},
-		{"a moment is not measured", 100 * time.Millisecond, 605, 950, 500, ""},
+		{"a low arrival rate is ignored", time.Second, 105, 105, 0, ""},
+		{"a high arrival rate is a lower bound", time.Second, 605, 900, 500, ""},
+		{"a short interval is not measured", 100 * time.Millisecond, 605, 950, 500, ""},
 		{"busy throughout", 900 * time.Millisecond, 645, 990, 40, ""},
 		{"averaged", time.Second, 705, 990, 50, ""},
 		{"blocked", 30 * time.Second, 705, 990, 50, cluster.ApplierBlocked},
-		{"the wait does not count", time.Second, 755, 990, 50, ""},
+		{"blocked time is not counted", time.Second, 755, 990, 50, ""},
 		{"caught up", time.Second, 990, 990, 235, ""},
 		{"idle", time.Second, 990, 990, 0, ""},
 	} {
 		at = at.Add(step.after)
 		position := func(n uint64) gtid.Set { return gtid.MustParse(fmt.Sprint("0-1-", n)) }
 		const size = 20_000
-		got := j.Answered(cluster.ServerFact{Executed: position(step.executed), Replica: cluster.ReplicaFact{
+		got := j.RecordReading(cluster.ServerFact{Executed: position(step.executed), Replica: cluster.ReplicaFact{
 			Received: position(step.received), AppliedTo: cluster.LogPosition{File: "bin.000001", Offset: size * step.executed},
 			Backlog: cluster.Backlog{Bytes: 300 + size*(step.received-step.executed)}}}, "", at).Replica.Backlog
 		if got.TransactionRate != step.rate || got.ByteRate != size*step.rate || got.Current.State != step.state {
@@ -50,7 +50,7 @@ func TestBacklog_CausesNoStoreWrite(t *testing.T) {
 	var busy cluster.Fact
 	busy.Server.Replica.Backlog = cluster.Backlog{Bytes: 1, ByteRate: 2, Current: cluster.LongTransaction{Rows: 3}}
 	busy.Server.Replica.AppliedTo.Offset = 4
-	if got := essence(busy, true); !reflect.DeepEqual(got, cluster.Fact{}) {
+	if got := withoutVolatileFields(busy, true); !reflect.DeepEqual(got, cluster.Fact{}) {
 		t.Errorf("a write is caused by %+v", got.Server.Replica)
 	}
 }

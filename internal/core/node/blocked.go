@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// SawBlock records whether another node's server refuses this host's probes with error 1129.
-func (n *Node) SawBlock(server cluster.NodeName, blocked bool) {
+// SetProbeBlocked records whether another node's server refuses this host's probes with error 1129.
+func (n *Node) SetProbeBlocked(server cluster.NodeName, blocked bool) {
 	n.probesBlocked = slices.DeleteFunc(n.probesBlocked, func(s cluster.NodeName) bool { return s == server })
 	if blocked {
 		n.probesBlocked = append(n.probesBlocked, server)
@@ -25,8 +25,8 @@ func (n *Node) blockedBy() []cluster.NodeName {
 	return slices.Compact(all)
 }
 
-// describeBlock returns the detail of the condition HostBlocked.
-func describeBlock(servers []cluster.NodeName) string {
+// describeHostBlock returns the detail of the condition HostBlocked.
+func describeHostBlock(servers []cluster.NodeName) string {
 	if len(servers) == 0 {
 		return ""
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// trackCatchUp starts the catch-up that a requested switchover waits for, and completes the input
-// of reconcile with it.
+// trackCatchUp starts the catch-up that a requested switchover waits for, and adds it to the input
+// for package reconcile.
 func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
 	awaited, ok := decide.PendingCatchUp(w, in.Now)
 	if ok && awaited != n.CatchUp {
@@ -17,14 +17,16 @@ func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
 	in.CatchUp, in.CatchingUp = n.CatchUp, ok
 }
 
-// finishCatchUp records the result of a CatchUp step, unless another one is awaited by now.
+// finishCatchUp records the result of a catch-up step, unless a different catch-up is pending by
+// now.
 func (n *Node) finishCatchUp(s reconcile.Step, refusal string) {
 	if c := &n.CatchUp; c.Request == s.Asked && c.Candidate == s.Node {
 		c.Done, c.Refusal = true, refusal
 	}
 }
 
-// catchUpProgress returns nil for a catch-up that is done at once, which saves a write to the store.
+// catchUpProgress returns the progress report of the running catch-up. It returns nil for a
+// catch-up that finishes immediately, which saves a write to the store.
 func (n *Node) catchUpProgress() *cluster.CatchUpProgress {
 	if !n.catchingUp || n.Progress == "" {
 		return nil
@@ -32,16 +34,16 @@ func (n *Node) catchUpProgress() *cluster.CatchUpProgress {
 	return &cluster.CatchUpProgress{Request: n.CatchUp.Request, Detail: n.Progress}
 }
 
-// MaySlowWriters reports whether a switchover that may delay commits on this node is under way.
+// MaySlowWriters reports whether a switchover that may delay commits on this node is in progress.
 // Whenever it is false, the agent restores the server's own commit delay.
 func (n *Node) MaySlowWriters(storeSilent bool) bool {
-	c, r := n.CatchUp, n.Board.Record
-	if !c.SlowWriters || c.Refusal != "" || r.Primary != n.Self || n.Leaving || storeSilent {
+	c, r := n.CatchUp, n.Cache.Record
+	if !c.SlowWriters || c.Refusal != "" || r.Primary != n.Self || n.ShuttingDown || storeSilent {
 		return false
 	}
 	if r.Phase == cluster.PhaseHandoff {
 		return r.Request == c.Request
 	}
-	q, pending := n.Board.Requests[c.Request]
+	q, pending := n.Cache.Requests[c.Request]
 	return r.Phase == cluster.PhaseSteady && pending && q.Value.Refused == ""
 }

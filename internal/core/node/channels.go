@@ -8,16 +8,17 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// classifyDefaultChannel moves the default channel from s.Replica to s.Channels if it is the
-// operator's: it replicates from outside the cluster, and did so while this server was the writable
-// primary. On any other server the default channel is Baton's, wherever it points.
+// classifyDefaultChannel moves the default channel from s.Replica to s.Channels if it belongs to
+// the operator. That is the case if it replicates from outside the cluster, and did so while this
+// server was the writable primary. On any other server, Baton owns the default channel, whatever
+// its source is.
 func (n *Node) classifyDefaultChannel(s *cluster.ServerFact) {
-	rep, primary, unmanaged := s.Replica, n.Board.Record.Primary == n.Self, n.Board.Newest == 0
+	rep, primary, unmanaged := s.Replica, n.Cache.Record.Primary == n.Self, n.Cache.NewestEpoch == 0
 	if s.Incarnation == "" {
-		return // never read
+		return // the server has not been read yet
 	}
 	fromNode := rep.SourceID != 0 && slices.ContainsFunc(n.Settings.DataNodesExcept(n.Self),
-		func(m cluster.NodeName) bool { return n.Board.Facts[m].Value.Server.ID == rep.SourceID })
+		func(m cluster.NodeName) bool { return n.Cache.Facts[m].Value.Server.ID == rep.SourceID })
 	switch {
 	case rep.ExternalSource == "" || fromNode:
 		n.OutsideSource = ""
@@ -34,10 +35,10 @@ func (n *Node) classifyDefaultChannel(s *cluster.ServerFact) {
 		Foreign: strings.TrimPrefix(strings.TrimPrefix(rep.Foreign, rep.ExternalSource), ", ")}
 }
 
-// assessChannels sets the conditions for replication channels from outside the cluster.
-func (n *Node) assessChannels(srv cluster.ServerFact, serving bool) {
+// updateChannelConditions sets the conditions for replication channels from outside the cluster.
+func (n *Node) updateChannelConditions(srv cluster.ServerFact, serving bool) {
 	var misplaced, leftBehind []string
-	primary := n.Board.Record.Primary
+	primary := n.Cache.Record.Primary
 	for _, c := range srv.Channels {
 		if primary == "" || primary == n.Self || srv.State != cluster.ServerUp || !c.BlocksReplica() {
 			continue
@@ -49,9 +50,9 @@ func (n *Node) assessChannels(srv cluster.ServerFact, serving bool) {
 		misplaced = append(misplaced, fmt.Sprintf("%s %s. Run on %s: %s", c, effect, n.Self, c.UnblockStatements(srv.Flavor)))
 	}
 
-	// The primary reports these, because the host that has the channel may be gone.
+	// The primary reports these channels, because the host that has them may be down.
 	for _, m := range n.Settings.DataNodesExcept(n.Self) {
-		other := n.Board.Facts[m].Value.Server
+		other := n.Cache.Facts[m].Value.Server
 		for _, c := range other.Channels {
 			if serving && !slices.ContainsFunc(srv.Channels, func(own cluster.Channel) bool {
 				return own.Running && (own.Source == c.Source || own.Name != "" && own.Name == c.Name)
@@ -62,6 +63,6 @@ func (n *Node) assessChannels(srv cluster.ServerFact, serving bool) {
 			}
 		}
 	}
-	n.Conditions.Put(cluster.ChannelOnReplica, strings.Join(misplaced, ". "))
-	n.Conditions.Put(cluster.ChannelLeftBehind, strings.Join(leftBehind, ". "))
+	n.Conditions.Set(cluster.ChannelOnReplica, strings.Join(misplaced, ". "))
+	n.Conditions.Set(cluster.ChannelLeftBehind, strings.Join(leftBehind, ". "))
 }

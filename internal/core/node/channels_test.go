@@ -14,7 +14,7 @@ func TestClassifyDefaultChannel(t *testing.T) {
 		readOnly   bool
 		sourceID   uint32
 		remembered string
-		want       bool // the channel is the operator's
+		want       bool // the channel belongs to the operator
 	}{
 		"on the primary":                           {"db1", false, 900, "", true},
 		"on a writable server before adoption":     {"", false, 0, "", true},
@@ -26,13 +26,13 @@ func TestClassifyDefaultChannel(t *testing.T) {
 		"on an old primary, with a changed source": {"db2", true, 0, "other:3306", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := Node{Self: "db1", Board: NewBoard(), OutsideSource: tt.remembered, Settings: cluster.Settings{
+			n := Node{Self: "db1", Cache: NewClusterCache(), OutsideSource: tt.remembered, Settings: cluster.Settings{
 				Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}}}
-			n.Board.Facts["db2"] = decide.Observed[cluster.Fact]{Value: cluster.Fact{Server: cluster.ServerFact{ID: 2}}}
+			n.Cache.Facts["db2"] = decide.Observed[cluster.Fact]{Value: cluster.Fact{Server: cluster.ServerFact{ID: 2}}}
 			if tt.primary != "" {
-				n.SawRecord(cluster.Record{Epoch: 1, Primary: tt.primary}, 1, 1)
+				n.ReceiveRecord(cluster.Record{Epoch: 1, Primary: tt.primary}, 1, 1)
 			}
-			n.Observed(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: tt.readOnly,
+			n.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: tt.readOnly,
 				Replica: cluster.ReplicaFact{Foreign: source, ExternalSource: source, SourceID: tt.sourceID}}, 1)
 			if _, got := n.Server.OutsideDefaultChannel(); got != tt.want || (n.Server.Replica.Foreign == "") != tt.want {
 				t.Errorf("channels %v, replica %+v; want the operator's: %t", n.Server.Channels, n.Server.Replica, tt.want)

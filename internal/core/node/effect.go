@@ -7,32 +7,34 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// An effect is what a step has done to the server, and when it had. A reading that began before
-// that may not show it.
-type effect struct {
+// stepEffect is a change that a step made to the server, with the time when it completed. A reading
+// that started earlier may not show it.
+type stepEffect struct {
 	at   cluster.Instant
 	step reconcile.Step
 }
 
-// KnownEffect reports that it is known what a step of this kind changes: the server need not be read
-// for it.
-func KnownEffect(k reconcile.Kind) bool { return k == reconcile.Promote || k == reconcile.SetWritable }
-
-// changed takes in that the server has done as a step told it.
-func (n *Node) changed(e effect) {
-	n.effects = append(n.effects, e)
-	e.show(&n.Server)
+// HasKnownEffect reports whether the effect of this kind of step is known, so that the server need
+// not be read after it.
+func HasKnownEffect(k reconcile.Kind) bool {
+	return k == reconcile.Promote || k == reconcile.SetWritable
 }
 
-// later adds to a reading what was changed after it had begun.
-func (n *Node) later(s *cluster.ServerFact, began cluster.Instant) {
-	n.effects = slices.DeleteFunc(n.effects, func(e effect) bool { return e.at <= began })
+// recordEffect records a completed change and applies it to the cached server state.
+func (n *Node) recordEffect(e stepEffect) {
+	n.effects = append(n.effects, e)
+	e.applyTo(&n.Server)
+}
+
+// applyLaterEffects applies to a reading the changes that were made after the reading started.
+func (n *Node) applyLaterEffects(s *cluster.ServerFact, began cluster.Instant) {
+	n.effects = slices.DeleteFunc(n.effects, func(e stepEffect) bool { return e.at <= began })
 	for _, e := range n.effects {
-		e.show(s)
+		e.applyTo(s)
 	}
 }
 
-func (e effect) show(s *cluster.ServerFact) {
+func (e stepEffect) applyTo(s *cluster.ServerFact) {
 	if s.State != cluster.ServerUp {
 		return
 	}

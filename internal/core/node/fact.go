@@ -12,91 +12,92 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// Own is this node's fact but for what depends on the rest of the input.
-func (n *Node) Own() cluster.Fact {
+// OwnFact returns this node's fact without the fields that depend on the reconcile input.
+func (n *Node) OwnFact() cluster.Fact {
 	return cluster.Fact{
-		Schema: cluster.SchemaVersion, Node: n.Self, Agent: n.Agent, Mode: n.Mode, ConfigHash: n.Config, RulesHash: n.Rules,
-		SettingsVersion: n.Version, Build: n.Build,
-		Epoch: n.Board.Record.Epoch, RecordRev: n.Acted, NewestSeenEpoch: n.Board.Newest, Server: n.Server,
-		Promise: n.Promise, FencedEpoch: n.Fenced, ClientsReset: n.ClientsReset, FinalPosition: n.Drained, ARPMutedEpoch: n.Muted,
-		MarkerAckedEpoch: n.Marked, EndpointsEpoch: n.Endpoints,
-		Gate: n.gateShown(), CutReplicas: n.CutFor, CutPosition: n.CutAt, PendingCuts: n.Plan.Cutting, Addresses: n.Addresses, Readers: n.Readers,
+		Schema: cluster.SchemaVersion, Node: n.Self, Agent: n.Agent, Mode: n.Mode, ConfigHash: n.ConfigHash, RulesHash: n.RulesHash,
+		SettingsVersion: n.SettingsVersion, Build: n.Build,
+		Epoch: n.Cache.Record.Epoch, RecordRev: n.AppliedRecordRev, NewestSeenEpoch: n.Cache.NewestEpoch, Server: n.Server,
+		Promise: n.Promise, FencedEpoch: n.FencedEpoch, ClientsReset: n.ClientsReset, FinalPosition: n.FinalPosition, ARPMutedEpoch: n.ARPMutedEpoch,
+		MarkerAckedEpoch: n.MarkerAckedEpoch, EndpointsEpoch: n.EndpointsEpoch,
+		Gate: n.displayedGateMode(), CutReplicas: n.CutReplicas, CutPosition: n.CutPosition, PendingCuts: n.Plan.Cutting, Addresses: n.Addresses, Readers: n.Readers,
 		MACs: n.MACs, LinkKey: n.LinkKey, Realtime: n.Realtime,
-		CheckBreaches: n.Strains, EndpointStatuses: n.Leads, PlannedSteps: n.Would, MissingPrerequisites: n.Lacks, Errant: n.Divergence.Errant,
-		ForeignAcks: n.Foreign.Acks, HoldReason: n.whyHeld(), ErrantReport: n.lost(),
-		RejoinResult: n.Rejoined, RejoinProgress: n.Rejoining, PreheatResult: n.Preheated,
+		CheckBreaches: n.CheckBreaches, EndpointStatuses: n.EndpointStatuses, PlannedSteps: n.PlannedSteps, MissingPrerequisites: n.MissingPrerequisites, Errant: n.Divergence.Errant,
+		ForeignAcks: n.Foreign.Acks, HoldReason: n.currentHoldReason(), ErrantReport: n.currentErrantSummary(),
+		RejoinResult: n.RejoinResult, RejoinProgress: n.RejoinProgress, PreheatResult: n.PreheatResult,
 	}
 }
 
-// whyHeld says why this server does not follow; empty if nothing keeps it.
-func (n *Node) whyHeld() string {
-	return cmp.Or(n.Host.Unfinished, n.Host.Rewinding, n.Board.Record.HistoryHoldReason(n.Self, n.Server), n.Divergence.Held())
+// currentHoldReason returns why this server must not replicate, or "" if nothing prevents it.
+func (n *Node) currentHoldReason() string {
+	return cmp.Or(n.Host.Unfinished, n.Host.Rewinding, n.Cache.Record.HistoryHoldReason(n.Self, n.Server), n.Divergence.Held())
 }
 
-// lost is what the errant transactions did, as far as it is known of these very ones:
-// what becomes of them is decided by it.
-func (n *Node) lost() cluster.ErrantSummary {
-	if n.Divergence.Errant.IsZero() || !n.Divergence.Errant.Equal(n.LostOf) {
+// currentErrantSummary returns the audit summary only if it describes exactly the current errant
+// set. The summary determines what happens to those transactions, so a stale one must not be used.
+func (n *Node) currentErrantSummary() cluster.ErrantSummary {
+	if n.Divergence.Errant.IsZero() || !n.Divergence.Errant.Equal(n.AuditedErrant) {
 		return cluster.ErrantSummary{}
 	}
-	return n.Lost
+	return n.ErrantReport
 }
 
-// gateShown is the gate as people see it. One that only remembers what was asked
-// of it is none.
-func (n *Node) gateShown() string {
+// displayedGateMode returns the gate mode that operators see. On a host without a firewall, the
+// gate only records the requested mode, so it is shown as missing.
+func (n *Node) displayedGateMode() string {
 	if n.Host.NoCut {
 		return string(reconcile.GateMissing)
 	}
 	return string(n.Host.Gate)
 }
 
-// compose completes the own fact with what follows from the whole input.
-func (n *Node) compose(in reconcile.Input, wall time.Time) cluster.Fact {
-	f := n.Own()
+// completeFact returns this node's full fact, including the fields that depend on the reconcile
+// input.
+func (n *Node) completeFact(in reconcile.Input, wall time.Time) cluster.Fact {
+	f := n.OwnFact()
 	f.ServingEpoch = reconcile.Serving(in)
-	f.Server.WriteError, f.Server.WriteErrorReason = n.CannotWrite, n.CannotWriteWhy
-	f.Server.UnfitReason, f.Server.Filters = n.Unfit, n.Filters
+	f.Server.WriteError, f.Server.WriteErrorReason = n.WriteError, n.WriteErrorReason
+	f.Server.UnfitReason, f.Server.Filters = n.UnfitReason, n.Filters
 	f.Server.CommitsBlocked = n.CommitsBlocked
 	f.Store = n.Store
 	f.RunsCatchUp, f.CatchUp = true, n.catchUpProgress()
 	f.Network, f.BlockedBy = n.Network, n.blockedBy()
 	f.Progress = n.Progress + "|" + f.Server.Executed.String()
-	if r := n.Board.Record; r.Primary == n.Self && (f.ServingEpoch == 0 && r.Phase == cluster.PhaseSteady ||
+	if r := n.Cache.Record; r.Primary == n.Self && (f.ServingEpoch == 0 && r.Phase == cluster.PhaseSteady ||
 		r.Phase == cluster.PhaseHandoff && n.Plan.Waits != "") {
 		f.Progress = n.Plan.Waits
 	}
 	f.WallTime = wall.Unix()
-	n.Assess(f)
-	n.assessHistory(f, in.Now)
-	f.Conditions = n.Conditions.list(wall)
+	n.UpdateConditions(f)
+	n.updateHistoryConditions(f, in.Now)
+	f.Conditions = n.Conditions.sorted(wall)
 	return f
 }
 
-// publish returns the own fact to be written if something of it matters now, or
-// if it is time for the beat. Outside of a switch a new position alone waits for
-// the beat.
-func (n *Node) publish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
-	if n.rush(now) != 0 && reflect.DeepEqual(n.awaited(n.published), n.awaited(f)) {
+// factToPublish returns the fact to write to the store, or nil. It returns the fact if a relevant
+// field has changed or the rewrite interval has passed. In a steady epoch, a new position alone
+// does not cause a write.
+func (n *Node) factToPublish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
+	if n.coalesceUntil(now) != 0 && reflect.DeepEqual(n.criticalFields(n.published), n.criticalFields(f)) {
 		return nil
 	}
 
-	beat := n.often()
-	// Without a record nobody waits for an agent that only observes.
-	calm := n.Board.Record.Phase == cluster.PhaseSteady || n.Board.RecordRev == 0 && n.Mode == cluster.ModeObserve
-	if !calm || n.Board.Record.Joining != "" || f.Server.SemiSyncSource.Stuck {
-		// With each of these news a replica repeats an acknowledgement that got lost.
-		beat = n.Settings.PollInterval()
+	interval := n.rewriteInterval()
+	// Without a record, no node waits for an agent in observe mode.
+	quiescent := n.Cache.Record.Phase == cluster.PhaseSteady || n.Cache.RecordRev == 0 && n.Mode == cluster.ModeObserve
+	if !quiescent || n.Cache.Record.Joining != "" || f.Server.SemiSyncSource.Stuck {
+		// Each of these updates makes a replica resend a lost acknowledgement.
+		interval = n.Settings.PollInterval()
 	}
-	// A new primary has been chosen by what all had: nobody waits for positions then.
-	positions := !calm && n.Board.Record.Phase != cluster.PhasePromoting
-	was, is := essence(n.published, positions), essence(f, positions)
+	// Once the new primary is chosen, no node waits for positions.
+	positions := !quiescent && n.Cache.Record.Phase != cluster.PhasePromoting
+	was, is := withoutVolatileFields(n.published, positions), withoutVolatileFields(f, positions)
 	if now.Sub(n.publishedAt) < n.Settings.PollInterval() {
-		// Nobody waits for it, and it goes out with the next news: in a switch every write
-		// costs all hosts time that clients wait for.
+		// No node waits for the record revision, so it is sent with the next change. During a
+		// failover or switchover, every write costs all hosts time while clients wait.
 		was.RecordRev = is.RecordRev
 	}
-	if now.Sub(n.publishedAt) < beat && reflect.DeepEqual(was, is) {
+	if now.Sub(n.publishedAt) < interval && reflect.DeepEqual(was, is) {
 		return nil
 	}
 	f.Seq = n.published.Seq + 1
@@ -104,17 +105,19 @@ func (n *Node) publish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
 	return &f
 }
 
-// often is how often what has not changed is written anew: seldom where beats tell that it is
-// still so, which they can only of what the store has from this agent.
-func (n *Node) often() time.Duration {
-	if n.links.all && n.Board.Facts[n.Self].Value.Agent == n.Agent && len(n.Board.Unreadable) == 0 {
-		return seldom * n.Settings.HeartbeatInterval
+// rewriteInterval returns how often an unchanged fact or view is rewritten. The interval is long if
+// heartbeats confirm that nothing has changed. They can confirm only a fact that this agent has
+// written to the store.
+func (n *Node) rewriteInterval() time.Duration {
+	if n.links.allReachable && n.Cache.Facts[n.Self].Value.Agent == n.Agent && len(n.Cache.DecodeErrors) == 0 {
+		return heartbeatsPerRewrite * n.Settings.HeartbeatInterval
 	}
 	return n.Settings.HeartbeatInterval
 }
 
-// essence is a fact without what changes all the time. With every commit that is so of positions.
-func essence(f cluster.Fact, positions bool) cluster.Fact {
+// withoutVolatileFields returns f without the fields that change constantly. Positions change with
+// every commit, and are kept only if positions is true.
+func withoutVolatileFields(f cluster.Fact, positions bool) cluster.Fact {
 	f.Seq, f.WallTime, f.Server.ReadCount = 0, 0, 0
 	f.Server.Replica.Backlog, f.Server.Replica.AppliedTo = cluster.Backlog{}, cluster.LogPosition{}
 	if !positions {
@@ -124,11 +127,11 @@ func essence(f cluster.Fact, positions bool) cluster.Fact {
 	return f
 }
 
-// Conditions are what is out of order here, by reason.
+// Conditions holds the current problems of this host, by reason.
 type Conditions map[cluster.Reason]cluster.Condition
 
-// Put sets the condition, or clears it if there is nothing to say.
-func (c Conditions) Put(reason cluster.Reason, detail string) {
+// Set sets a condition, or clears it if detail is empty.
+func (c Conditions) Set(reason cluster.Reason, detail string) {
 	if detail == "" {
 		delete(c, reason)
 		return
@@ -139,9 +142,9 @@ func (c Conditions) Put(reason cluster.Reason, detail string) {
 	c[reason] = cluster.Condition{Reason: reason, Detail: detail}
 }
 
-// list returns all of them, sorted. Those that are new since the last look are
-// dated with this one.
-func (c Conditions) list(wall time.Time) []cluster.Condition {
+// sorted returns all conditions, sorted by reason. It sets Since to wall for conditions that are
+// new.
+func (c Conditions) sorted(wall time.Time) []cluster.Condition {
 	var all []cluster.Condition
 	for _, r := range slices.Sorted(maps.Keys(c)) {
 		if v := c[r]; v.Since == "" {

@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// ForecastWorld returns a copy of w for the readiness verdict and for dry runs. It adds what no
-// decision depends on: this node's unpublished fact, an earlier position of the primary, and the
-// nodes that report that they have lost the store.
+// ForecastWorld returns a copy of w for the readiness verdict and for dry runs. It adds data that
+// no decision depends on: this node's unpublished fact, an earlier position of the primary, and the
+// nodes that report that they cannot reach the store.
 func (n *Node) ForecastWorld(w decide.World, own cluster.Fact, now cluster.Instant) decide.World {
 	w.Facts, w.Views = maps.Clone(w.Facts), maps.Clone(w.Views)
 	if seen, published := w.Facts[n.Self]; published && own.Node != "" {
@@ -18,11 +18,11 @@ func (n *Node) ForecastWorld(w decide.World, own cluster.Fact, now cluster.Insta
 		w.Facts[n.Self] = seen
 	}
 
-	// A position is up to a beat and a tick old, the primary's as well as a replica's.
-	w.PrimaryPositions.Recently, _ = n.Lag.Had(now.Add(-2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval())))
+	// A position of the primary or a replica can be one heartbeat plus one poll interval old.
+	w.PrimaryPositions.Recently, _ = n.PrimaryHistory.PositionAt(now.Add(-2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval())))
 
-	for from, beat := range n.links.told {
-		if beat.StoreSilent && from != n.Self && beat.Agent == w.Facts[from].Value.Agent && slices.Contains(own.Links, from) {
+	for from, beat := range n.links.heartbeats {
+		if beat.StoreUnavailable && from != n.Self && beat.Agent == w.Facts[from].Value.Agent && slices.Contains(own.Links, from) {
 			w.WithoutStore = append(w.WithoutStore, from)
 		}
 	}

@@ -8,8 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// assessForeignAcks sets the conditions for replicas that acknowledge outside the ack set.
-func (n *Node) assessForeignAcks(srv cluster.ServerFact, serving bool) {
+// updateForeignAckConditions sets the conditions for replicas that acknowledge although they are
+// not in the ack set.
+func (n *Node) updateForeignAckConditions(srv cluster.ServerFact, serving bool) {
 	foreign := n.Foreign.Acks
 	var critical, compensated string
 	switch {
@@ -19,13 +20,13 @@ func (n *Node) assessForeignAcks(srv cluster.ServerFact, serving bool) {
 	case n.Foreign.Compensated:
 		compensated = n.describeForeign(srv, fmt.Sprintf("commits wait for %d acknowledgements instead of %d",
 			srv.SemiSyncSource.WaitCount, n.Settings.Acks))
-	case foreign.Count > 0 && len(n.Board.Record.CurrentAckQuorum().Members) == 0:
+	case foreign.Count > 0 && len(n.Cache.Record.CurrentAckQuorum().Members) == 0:
 		critical = n.describeForeign(srv, "a failover can lose acknowledged writes once a node acknowledges again")
-	case srv.SemiSyncSource.Clients-n.Foreign.Suspected() > n.acknowledging():
-		critical = fmt.Sprintf("%d replicas acknowledge, the record knows of %d", srv.SemiSyncSource.Clients, n.acknowledging())
+	case srv.SemiSyncSource.Clients-n.Foreign.Suspected() > n.expectedAckCount():
+		critical = fmt.Sprintf("%d replicas acknowledge, but the record lists %d", srv.SemiSyncSource.Clients, n.expectedAckCount())
 	}
-	n.Conditions.Put(cluster.SemiSyncForeignReplica, critical)
-	n.Conditions.Put(cluster.SemiSyncCompensated, compensated)
+	n.Conditions.Set(cluster.SemiSyncForeignReplica, critical)
+	n.Conditions.Set(cluster.SemiSyncCompensated, compensated)
 }
 
 // describeForeign names the foreign replicas, their effect and the remedy.

@@ -7,18 +7,19 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// silentBeats is after how many missed heartbeats a replica no longer counts as connected.
-const silentBeats = 10
+// maxMissedHeartbeats is the number of missed heartbeats after which a replica no longer counts as
+// connected.
+const maxMissedHeartbeats = 10
 
-// assessHistory sets the conditions about GTID history and server identity.
-func (n *Node) assessHistory(f cluster.Fact, now cluster.Instant) {
-	n.Conditions.Put(cluster.HistoryChanged, n.historyProblem(f.Server))
-	n.Conditions.Put(cluster.LogsPurged, n.purgedTooEarly(f.Server, now))
-	n.Conditions.Put(cluster.ClonedServer, n.identityProblem(f.Server))
+// updateHistoryConditions sets the conditions about GTID history and server identity.
+func (n *Node) updateHistoryConditions(f cluster.Fact, now cluster.Instant) {
+	n.Conditions.Set(cluster.HistoryChanged, n.historyProblem(f.Server))
+	n.Conditions.Set(cluster.LogsPurged, n.describePurgedLogs(f.Server, now))
+	n.Conditions.Set(cluster.ClonedServer, n.identityProblem(f.Server))
 }
 
 func (n *Node) historyProblem(srv cluster.ServerFact) string {
-	r := n.Board.Record
+	r := n.Cache.Record
 	switch {
 	case r.Primary != n.Self && r.HistoryHoldReason(n.Self, srv) != "":
 		return "this server cannot replicate and is not promoted; its data is kept. To repair: baton rejoin --all"
@@ -36,19 +37,19 @@ func (n *Node) historyProblem(srv cluster.ServerFact) string {
 	return ""
 }
 
-// purgedTooEarly names the disconnected replicas that need what the primary has purged. The
-// position that a connected replica last published may be outdated, and the server does not
-// purge a file that it is sending.
-func (n *Node) purgedTooEarly(srv cluster.ServerFact, now cluster.Instant) string {
-	r := n.Board.Record
+// describePurgedLogs names the disconnected replicas that need binary logs which the primary has
+// purged. It skips connected replicas: their published position may be outdated, and the server
+// does not purge a file that it is sending.
+func (n *Node) describePurgedLogs(srv cluster.ServerFact, now cluster.Instant) string {
+	r := n.Cache.Record
 	if r.Primary != n.Self || r.Phase != cluster.PhaseSteady || r.Reset != nil || srv.Purged.IsZero() {
 		return ""
 	}
 	var found []string
 	for _, name := range n.Settings.DataNodesExcept(n.Self) {
-		seen := n.Board.Facts[name]
+		seen := n.Cache.Facts[name]
 		s := seen.Value.Server
-		connected := s.State == cluster.ServerUp && s.Replica.Receiver && now.Sub(seen.At) <= silentBeats*n.Settings.HeartbeatInterval
+		connected := s.State == cluster.ServerUp && s.Replica.Receiver && now.Sub(seen.At) <= maxMissedHeartbeats*n.Settings.HeartbeatInterval
 		if connected || seen.Value.HoldReason != "" || r.RejoinOf(name) != nil {
 			continue
 		}
@@ -62,24 +63,25 @@ func (n *Node) purgedTooEarly(srv cluster.ServerFact, now cluster.Instant) strin
 	return "binary logs were purged, and " + strings.Join(found, "; ") + ". To repair: baton rejoin --all"
 }
 
-// identityProblem says which node this server is a clone of, and what to do about it.
+// identityProblem names the nodes with the same server_id or server_uuid as this server, and gives
+// the remedy.
 func (n *Node) identityProblem(srv cluster.ServerFact) string {
 	if srv.State != cluster.ServerUp {
 		return ""
 	}
 	var found []string
 	for _, name := range n.Settings.DataNodesExcept(n.Self) {
-		other := n.Board.Facts[name].Value.Server
+		other := n.Cache.Facts[name].Value.Server
 		if srv.UUID != "" && other.UUID == srv.UUID {
-			found = append(found, fmt.Sprintf("server_uuid %s is also that of %s: on one of the two that is a replica, "+
+			found = append(found, fmt.Sprintf("server_uuid %s is also used by %s: on the one that is a replica, "+
 				"delete auto.cnf in the data directory and restart the server", srv.UUID, name))
 		}
 		if srv.ID != 0 && other.ID == srv.ID {
-			found = append(found, fmt.Sprintf("server_id %d is also that of %s: give each server its own", srv.ID, name))
+			found = append(found, fmt.Sprintf("server_id %d is also used by %s: give each server a unique server_id", srv.ID, name))
 		}
 	}
 	if srv.ID == n.Settings.SpareServerID(n.Self) {
-		found = append(found, fmt.Sprintf("its server_id was that of another node, so Baton set %d until the next restart: "+
+		found = append(found, fmt.Sprintf("another node had the same server_id, so Baton set %d until the next restart: "+
 			"choose another unused server_id, write it into the option file and apply it with SET GLOBAL", srv.ID))
 	}
 	return strings.Join(found, "; ")

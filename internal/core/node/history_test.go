@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestLogsPurged_NamesOnlyDisconnectedReplicasThatNeedThem(t *testing.T) {
+func TestLogsPurged_NamesOnlyDisconnectedReplicas(t *testing.T) {
 	const now = cluster.Instant(time.Hour)
 	for name, tt := range map[string]struct {
 		executed string
@@ -24,12 +24,12 @@ func TestLogsPurged_NamesOnlyDisconnectedReplicasThatNeedThem(t *testing.T) {
 		"connected, position outdated":   {"0-1-40", true, time.Second, ""},
 		"position unknown":               {"", false, time.Minute, ""},
 	} {
-		n := Node{Self: "db1", Board: NewBoard(), Conditions: Conditions{}, Settings: cluster.Settings{HeartbeatInterval: time.Second,
+		n := Node{Self: "db1", Cache: NewClusterCache(), Conditions: Conditions{}, Settings: cluster.Settings{HeartbeatInterval: time.Second,
 			Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}}}
-		n.Board.Record = cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}
-		n.Board.Facts["db2"] = decide.Observed[cluster.Fact]{At: now.Add(-tt.silent), Value: cluster.Fact{Server: cluster.ServerFact{
+		n.Cache.Record = cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}
+		n.Cache.Facts["db2"] = decide.Observed[cluster.Fact]{At: now.Add(-tt.silent), Value: cluster.Fact{Server: cluster.ServerFact{
 			State: cluster.ServerUp, Executed: gtid.MustParse(tt.executed), Replica: cluster.ReplicaFact{Receiver: tt.receiver}}}}
-		n.assessHistory(cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp, Purged: gtid.MustParse("0-1-50")}}, now)
+		n.updateHistoryConditions(cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp, Purged: gtid.MustParse("0-1-50")}}, now)
 		if got := n.Conditions[cluster.LogsPurged].Detail; (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
 			t.Errorf("%s: the condition is %q, want %q", name, got, tt.want)
 		}

@@ -1,14 +1,14 @@
 package node
 
-// HooksSaid takes in what came of the hooks that a request waited for: why it may not
-// begin; empty: it may. What they said of requests that are gone is forgotten.
-func (n *Node) HooksSaid(request, why string) {
-	said := map[string]string{} // a new one, for people may be reading the other
-	for _, q := range n.Board.Asked() {
+// SetHookResult records the result of the hooks for a request. why is the reason for refusing the
+// request, or "" if it may start. Results of requests that no longer exist are dropped.
+func (n *Node) SetHookResult(request, why string) {
+	results := map[string]string{} // use a new map, because API handlers may be reading the old one
+	for _, q := range n.Cache.SortedRequests() {
 		if before, known := n.Hooks.Results[q.Value.ID]; known {
-			said[q.Value.ID] = before
+			results[q.Value.ID] = before
 		}
 	}
-	said[request] = why
-	n.Hooks.Results = said
+	results[request] = why
+	n.Hooks.Results = results
 }

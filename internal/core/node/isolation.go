@@ -8,35 +8,35 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-const never = cluster.Instant(math.MaxInt64)
+const noDeadline = cluster.Instant(math.MaxInt64)
 
-// isolation is how long a lease that those voters keep may go on without a confirmation by the
-// store or by all of them; 0: without limit. An external store can outlive a majority of the nodes,
-// and the limit lets the survivor conclude that the primary has stopped.
-func (k *Keeper) isolation(voters []cluster.NodeName) time.Duration {
-	if !k.External || len(voters) == 0 {
+// isolationLimit returns how long a lease kept by voters may last without a confirmation by the
+// store or by all voters. 0 means no limit. An external store can survive the loss of most nodes,
+// and the limit lets a surviving node conclude that the primary has stopped.
+func (k *LeaseHolder) isolationLimit(voters []cluster.NodeName) time.Duration {
+	if !k.ExternalStore || len(voters) == 0 {
 		return 0
 	}
 	return lease.IsolationLimit(k.Settings)
 }
 
-// isolatedAt returns when the lease key is to be rewritten as a confirmation, and when the lease
-// ends at the latest without one.
-func (k *Keeper) isolatedAt() (confirm, end cluster.Instant) {
-	limit := k.isolation(k.voters)
+// isolationDeadlines returns when the lease key must be rewritten as a confirmation, and when the
+// lease ends without one.
+func (k *LeaseHolder) isolationDeadlines() (confirm, end cluster.Instant) {
+	limit := k.isolationLimit(k.voters)
 	if limit == 0 {
-		return never, never
+		return noDeadline, noDeadline
 	}
-	byAll := never
+	byAll := noDeadline
 	for _, v := range k.voters {
 		byAll = min(byAll, k.votes.until[v])
 	}
-	confirmed := max(k.wrote, byAll)
+	confirmed := max(k.lastWriteAt, byAll)
 	return confirmed.Add(limit / 2), confirmed.Add(limit)
 }
 
 // needsNoWrite reports whether the voters keep a lease that has been taken and is confirmed.
-func (k *Keeper) needsNoWrite(now cluster.Instant) bool {
-	confirm, _ := k.isolatedAt()
-	return k.ByVotes() && k.token != 0 && now < confirm
+func (k *LeaseHolder) needsNoWrite(now cluster.Instant) bool {
+	confirm, _ := k.isolationDeadlines()
+	return k.UsesVoters() && k.token != 0 && now < confirm
 }

@@ -9,39 +9,38 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// Failed steps are tried again after retryFirst, then less and less often.
+// A failed step is retried after minRetryDelay, and then with exponential backoff.
 const (
-	retryFirst = 20 * time.Millisecond
-	retryMost  = 2 * time.Second
+	minRetryDelay = 20 * time.Millisecond
+	maxRetryDelay = 2 * time.Second
 )
 
-// Lanes says which steps run: one at a time in each lane. Again and again it is
-// told what is wanted: a running step that still is goes on, another is
-// cancelled. The zero value runs nothing.
+// Lanes schedules steps, one at a time in each lane. The caller repeatedly passes the desired
+// steps. A running step that is still desired continues, and any other is canceled. The zero value
+// runs nothing.
 type Lanes struct {
 	running map[reconcile.Lane]reconcile.Step
-	retries map[string]retry
+	retries map[string]retryState
 }
 
-// retry says when a step that failed may be tried again.
-type retry struct {
+// retryState holds the backoff of a failed step.
+type retryState struct {
 	after cluster.Instant
 	wait  time.Duration
 }
 
-// Turn is what is to change in what runs.
-type Turn struct {
-	Cancel []reconcile.Lane // whose running step is not wanted any more
+// LaneChanges lists the steps to cancel and to start.
+type LaneChanges struct {
+	Cancel []reconcile.Lane // lanes whose running step is no longer wanted
 	Start  []reconcile.Step
-	// WakeAt is when to ask again because of a step that has to wait; 0 if
-	// there is none.
+	// WakeAt is the time when a step's retry backoff ends, or 0 if no step is waiting.
 	WakeAt cluster.Instant
 }
 
-// Want starts the first wanted step of every lane that is free, and cancels
-// what is not wanted any more.
-func (l *Lanes) Want(steps []reconcile.Step, now cluster.Instant) Turn {
-	var turn Turn
+// Schedule starts the first desired step of every free lane, and cancels running steps that are no
+// longer desired.
+func (l *Lanes) Schedule(steps []reconcile.Step, now cluster.Instant) LaneChanges {
+	var turn LaneChanges
 	var first []reconcile.Step
 	wanted := map[string]bool{}
 	urgent := false
@@ -70,23 +69,23 @@ func (l *Lanes) Want(steps []reconcile.Step, now cluster.Instant) Turn {
 			}
 			continue
 		}
-		l.Begun(s)
+		l.MarkStarted(s)
 		turn.Start = append(turn.Start, s)
 	}
 
 	return turn
 }
 
-// Begun notes that a step runs.
-func (l *Lanes) Begun(s reconcile.Step) {
+// MarkStarted records that a step is running.
+func (l *Lanes) MarkStarted(s reconcile.Step) {
 	if l.running == nil {
 		l.running = map[reconcile.Lane]reconcile.Step{}
 	}
 	l.running[s.Lane] = s
 }
 
-// Ended frees the lane of a step.
-func (l *Lanes) Ended(s reconcile.Step, failed bool, now cluster.Instant) {
+// MarkFinished frees the lane of a step, and updates its retry backoff.
+func (l *Lanes) MarkFinished(s reconcile.Step, failed bool, now cluster.Instant) {
 	delete(l.running, s.Lane)
 	key := s.Key()
 	if !failed {
@@ -94,15 +93,15 @@ func (l *Lanes) Ended(s reconcile.Step, failed bool, now cluster.Instant) {
 		return
 	}
 	if l.retries == nil {
-		l.retries = map[string]retry{}
+		l.retries = map[string]retryState{}
 	}
-	wait := min(max(retryFirst, 2*l.retries[key].wait), retryMost)
-	l.retries[key] = retry{after: now.Add(wait), wait: wait}
+	wait := min(max(minRetryDelay, 2*l.retries[key].wait), maxRetryDelay)
+	l.retries[key] = retryState{after: now.Add(wait), wait: wait}
 }
 
-// Settled reports that every running step is still wanted: none that an earlier
-// record asked for is on its way.
-func (l *Lanes) Settled(steps []reconcile.Step) bool {
+// AllRunningWanted reports whether every running step is among steps. If so, no step of an earlier
+// record is still in flight.
+func (l *Lanes) AllRunningWanted(steps []reconcile.Step) bool {
 	for _, r := range l.running {
 		if !slices.ContainsFunc(steps, func(s reconcile.Step) bool { return s.Key() == r.Key() }) {
 			return false
@@ -111,8 +110,8 @@ func (l *Lanes) Settled(steps []reconcile.Step) bool {
 	return true
 }
 
-// Running are the steps under way, at most one of each lane, in no order.
-func (l *Lanes) Running() []reconcile.Step { return slices.Collect(maps.Values(l.running)) }
+// RunningSteps returns the running steps, at most one per lane, in no particular order.
+func (l *Lanes) RunningSteps() []reconcile.Step { return slices.Collect(maps.Values(l.running)) }
 
-// Busy reports whether anything is running.
-func (l *Lanes) Busy() bool { return len(l.running) > 0 }
+// HasRunningSteps reports whether any step is running.
+func (l *Lanes) HasRunningSteps() bool { return len(l.running) > 0 }

@@ -9,39 +9,40 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// links is what this node knows of the direct link between the agents.
-type links struct {
-	heard map[cluster.NodeName]cluster.Instant // when each answered last
-	all   bool                                 // all others have lately
-	beats uint64                               // told by this node
-	told  map[cluster.NodeName]Beat            // the newest of each other node
+// peerLinks holds this node's state of the direct connections between the agents.
+type peerLinks struct {
+	lastResponse   map[cluster.NodeName]cluster.Instant // when each peer last responded
+	allReachable   bool                                 // all peers have responded recently
+	heartbeatCount uint64                               // heartbeats built by this node
+	heartbeats     map[cluster.NodeName]Heartbeat       // the newest heartbeat of each node
 
-	ownBeatAt cluster.Instant // when this node last took in its own beat
+	ownHeartbeatAt cluster.Instant // when this node last processed its own heartbeat
 
-	linkedAt, apartAt, unvotedAt cluster.Instant    // see decide.World
-	by                           []cluster.NodeName // the voters, at the last look
+	linkedSince, isolatedSince, votersMissingSince cluster.Instant    // see decide.World
+	lastVoters                                     []cluster.NodeName // the voters at the last update
 
-	over     map[cluster.NodeName]overAt // who has said that a lease has run out there
-	inquired cluster.Instant             // when the others were asked for that last
+	expiryReports   map[cluster.NodeName]expiryReport // voters that reported an expired lease
+	expiryQueriedAt cluster.Instant                   // when the last ExpiryQuery was sent
 }
 
-// Answered notes that another node's agent has answered this one directly.
-func (n *Node) Answered(by cluster.NodeName, now cluster.Instant) {
-	if n.links.heard == nil {
-		n.links.heard = map[cluster.NodeName]cluster.Instant{}
+// RecordPeerResponse records that another node's agent has responded to this one directly.
+func (n *Node) RecordPeerResponse(by cluster.NodeName, now cluster.Instant) {
+	if n.links.lastResponse == nil {
+		n.links.lastResponse = map[cluster.NodeName]cluster.Instant{}
 	}
-	n.links.heard[by] = now
+	n.links.lastResponse[by] = now
 }
 
-// lostAfter is for how long a node need not have answered to count as reached. All are asked at every beat.
-func lostAfter(s cluster.Settings) time.Duration {
+// peerTimeout returns how long a peer counts as reachable after its last response. Every peer is
+// contacted once per heartbeat interval.
+func peerTimeout(s cluster.Settings) time.Duration {
 	return 2*s.HeartbeatInterval + s.HeartbeatInterval/4
 }
 
-// reached are the nodes that have answered lately.
-func (n *Node) reached(now cluster.Instant) (all []cluster.NodeName) {
-	for by, at := range n.links.heard {
-		if now.Sub(at) <= lostAfter(n.Settings) {
+// reachablePeers returns the nodes that have responded recently.
+func (n *Node) reachablePeers(now cluster.Instant) (all []cluster.NodeName) {
+	for by, at := range n.links.lastResponse {
+		if now.Sub(at) <= peerTimeout(n.Settings) {
 			all = append(all, by)
 		}
 	}
@@ -49,11 +50,11 @@ func (n *Node) reached(now cluster.Instant) (all []cluster.NodeName) {
 	return all
 }
 
-// look notes since when the nodes reach each other, or one of them too few, and since when
-// only the store answers.
-func (l *links) look(w *decide.World, now cluster.Instant) {
-	if !slices.Equal(l.by, w.Record.Voters) {
-		l.by, l.linkedAt, l.apartAt = w.Record.Voters, 0, 0 // it has just been decided on that
+// update tracks since when all nodes are linked, a node is isolated, or only the store responds,
+// and copies these times to w.
+func (l *peerLinks) update(w *decide.World, now cluster.Instant) {
+	if !slices.Equal(l.lastVoters, w.Record.Voters) {
+		l.lastVoters, l.linkedSince, l.isolatedSince = w.Record.Voters, 0, 0 // the voters have just changed, so restart the timers
 	}
 	since := func(so bool, at cluster.Instant) cluster.Instant {
 		switch {
@@ -64,25 +65,25 @@ func (l *links) look(w *decide.World, now cluster.Instant) {
 		}
 		return at
 	}
-	l.linkedAt, l.apartAt = since(w.IsFullyLinked(now), l.linkedAt), since(len(w.IsolatedNodes(now)) > 0, l.apartAt)
-	l.unvotedAt = since(w.VoterTimeoutAt() != 0 && w.StoreRespondedAt >= w.VoterTimeoutAt(), l.unvotedAt)
-	w.LinkedSince, w.IsolatedSince, w.VotersMissingSince = l.linkedAt, l.apartAt, l.unvotedAt
+	l.linkedSince, l.isolatedSince = since(w.IsFullyLinked(now), l.linkedSince), since(len(w.IsolatedNodes(now)) > 0, l.isolatedSince)
+	l.votersMissingSince = since(w.VoterTimeoutAt() != 0 && w.StoreRespondedAt >= w.VoterTimeoutAt(), l.votersMissingSince)
+	w.LinkedSince, w.IsolatedSince, w.VotersMissingSince = l.linkedSince, l.isolatedSince, l.votersMissingSince
 }
 
-// sayLinks notes, on a primary that serves, what people should know of who keeps its lease.
-func (n *Node) sayLinks(w decide.World, now cluster.Instant) {
-	alone, apart := "", ""
+// updateLinkConditions sets a serving primary's conditions about who keeps its lease.
+func (n *Node) updateLinkConditions(w decide.World, now cluster.Instant) {
+	withoutStore, unlinked := "", ""
 	if w.LeaseHeldUntil > now && len(w.Record.Voters) > 0 && w.StoreUnavailable {
-		alone = fmt.Sprintf("the store has not answered for %s", now.Sub(w.StoreRespondedAt).Round(time.Second))
+		withoutStore = fmt.Sprintf("the store has not responded for %s", now.Sub(w.StoreRespondedAt).Round(time.Second))
 	}
-	if w.LeaseHeldUntil > now && len(w.Record.Voters) == 0 && n.HasLink && now.Sub(n.Board.PhaseAt) > 10*n.Settings.HeartbeatInterval {
+	if w.LeaseHeldUntil > now && len(w.Record.Voters) == 0 && n.HasLink && now.Sub(n.Cache.PhaseStartedAt) > 10*n.Settings.HeartbeatInterval {
 		for _, m := range w.Settings.NodeNames() {
 			if missing := w.UnlinkedPeers(m); len(missing) > 0 {
-				apart = fmt.Sprintf("%s is not answered by %v", m, missing)
+				unlinked = fmt.Sprintf("%s gets no response from %v", m, missing)
 				break
 			}
 		}
 	}
-	n.Conditions.Put(cluster.ServingWithoutStore, alone)
-	n.Conditions.Put(cluster.NodesNotLinked, apart)
+	n.Conditions.Set(cluster.ServingWithoutStore, withoutStore)
+	n.Conditions.Set(cluster.NodesNotLinked, unlinked)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// serverReading is a server as this node last heard of it.
+// serverReading is the latest state of a server that this node has received.
 type serverReading struct {
 	cluster.ServerFact
 	// The server had that position at some time from at to latest, by this node's clock.
@@ -15,19 +15,20 @@ type serverReading struct {
 	dated      bool // false for a fact of unknown age
 }
 
-// lastReading returns the newest reading of a node's server. It prefers a beat to the stored fact:
-// only a beat says how old its position is, and it arrives even while the store is slow.
+// lastReading returns the newest reading of a node's server. It prefers a heartbeat to the stored
+// fact, because only a heartbeat gives the age of its position, and it arrives even while the store
+// is slow.
 func (n *Node) lastReading(of cluster.NodeName, now cluster.Instant) serverReading {
-	seen, known := n.Board.Facts[of]
+	seen, known := n.Cache.Facts[of]
 	r := serverReading{seen.Value.Server, seen.At.Add(-n.Settings.PollInterval()), seen.At, known && !seen.AgeUnknown}
 	if of == n.Self {
 		r = serverReading{n.Server, now, now, true}
 	}
-	switch beat := n.links.told[of]; {
+	switch beat := n.links.heartbeats[of]; {
 	case r.State != cluster.ServerUp || r.isFrozen():
 	case of == n.Self:
 		r.at, r.latest = n.readAt, n.readAt
-	case beat.ReadingAge > 0 && beat.Agent == seen.Value.Agent && beat.Reading >= r.ReadCount:
+	case beat.ReadingAge > 0 && beat.Agent == seen.Value.Agent && beat.ReadCount >= r.ReadCount:
 		r.Executed, r.at, r.dated = beat.Executed, beat.arrivedAt.Add(-beat.ReadingAge), true
 		r.latest = r.at
 	}
@@ -48,12 +49,12 @@ func (r serverReading) isTrusted(now cluster.Instant, maxAge time.Duration) bool
 // known. It is the only source of lag figures (docs/load.md, "How lag is measured").
 func (n *Node) measureLags(now cluster.Instant) {
 	n.lags, n.sharedLags = map[cluster.NodeName]cluster.Lag{}, map[cluster.NodeName]time.Duration{}
-	r := n.Board.Record
+	r := n.Cache.Record
 	primary := n.lastReading(r.Primary, now)
 	if primary.dated {
-		n.Lag.sawBetween(primary.at, primary.latest, primary.Executed)
+		n.PrimaryHistory.addBetween(primary.at, primary.latest, primary.Executed)
 	}
-	maxAge := 2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval()) // one beat may be lost
+	maxAge := 2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval()) // allows for one lost heartbeat
 	if !primary.isTrusted(now, maxAge) {
 		return
 	}
@@ -63,7 +64,7 @@ func (n *Node) measureLags(now cluster.Instant) {
 		if !replica.isTrusted(now, maxAge) || r.HistoryHoldReason(name, replica.ServerFact) != "" {
 			continue
 		}
-		lag := n.Lag.Measure(replica.Executed, replica.at)
+		lag := n.PrimaryHistory.Measure(replica.Executed, replica.at)
 		switch {
 		case !lag.Known:
 			continue
@@ -76,11 +77,12 @@ func (n *Node) measureLags(now cluster.Instant) {
 	}
 }
 
-// completeFromPeers replaces a lower bound with the newest measurement that another agent has sent since then.
+// completeFromPeers replaces a lower bound of the lag with the newest measurement that another
+// agent has sent since the given time.
 func (n *Node) completeFromPeers(of cluster.NodeName, lag cluster.Lag, since cluster.Instant) cluster.Lag {
 	lowerBound := lag.Time
 	for _, peer := range n.Settings.NodeNames() {
-		beat := n.links.told[peer]
+		beat := n.links.heartbeats[peer]
 		if measured, ok := beat.Lags[of]; ok && peer != n.Self && beat.arrivedAt >= since {
 			lag.Time, lag.LowerBound, since = max(measured, lowerBound), false, beat.arrivedAt
 		}
@@ -88,14 +90,14 @@ func (n *Node) completeFromPeers(of cluster.NodeName, lag cluster.Lag, since clu
 	return lag
 }
 
-// ReadLag returns the lag that limits for readers are compared with. While the primary's beats
-// arrive, that is the measured lag. Otherwise it is the time from the last instant at which the
-// replica had everything until asOf, because the primary may have committed at any time since.
+// ReadLag returns the lag that is compared with the limits for readers. While the primary's
+// heartbeats arrive, that is the measured lag. Otherwise it is the time from when the replica was
+// last caught up until asOf, because the primary may have committed at any time since.
 func (n *Node) ReadLag(of cluster.NodeName, executed gtid.Set, asOf cluster.Instant) (time.Duration, bool) {
-	primary := n.lastReading(n.Board.Record.Primary, asOf)
+	primary := n.lastReading(n.Cache.Record.Primary, asOf)
 	if lag := n.lags[of]; lag.IsExact() && primary.isTrusted(asOf, n.Settings.HeartbeatInterval+2*n.Settings.PollInterval()) {
 		return lag.Time, true
 	}
-	applied, known := n.Lag.AppliedAt(executed)
+	applied, known := n.PrimaryHistory.CaughtUpAt(executed)
 	return asOf.Sub(applied), known
 }

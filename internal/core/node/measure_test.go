@@ -11,14 +11,14 @@ import (
 
 func atSecond(s float64) cluster.Instant { return cluster.Instant(s * float64(time.Second)) }
 
-func TestLag_Measure(t *testing.T) {
+func TestPositionHistory_Measure(t *testing.T) {
 	const source = "3e11fa47-71ca-11e1-9e33-c80aa9429562:"
-	var history Lag // 99 commits a second, then idle from 12 s to 60 s, then one commit
+	var history PositionHistory // 99 commits a second, then idle from 12 s to 60 s, then one commit
 	for _, s := range []struct {
 		at  float64
 		set string
 	}{{10, "1-100"}, {11, "1-199"}, {12, "1-298"}, {60, "1-298"}, {61, "1-299"}, {90, "1-299"}} {
-		history.Saw(atSecond(s.at), gtid.MustParse(source+s.set))
+		history.Add(atSecond(s.at), gtid.MustParse(source+s.set))
 	}
 
 	for name, tt := range map[string]struct {
@@ -62,7 +62,7 @@ func TestMeasureLags_UnknownIsNotZero(t *testing.T) {
 				if of == changed && change != nil {
 					change(&s)
 				}
-				n.Board.Facts[of] = s
+				n.Cache.Facts[of] = s
 			}
 			if n.measureLags(atSecond(100)); n.lags["db2"].Known != (change == nil) {
 				t.Errorf("%s is %s: the lag is %+v", changed, name, n.lags["db2"])
@@ -71,23 +71,23 @@ func TestMeasureLags_UnknownIsNotZero(t *testing.T) {
 	}
 }
 
-// A fact that spent seconds in a slow store arrives after newer beats.
-func TestMeasureLags_LateFactIsNoLag(t *testing.T) {
+// A fact that was delayed for seconds by a slow store arrives after newer heartbeats.
+func TestMeasureLags_DelayedFactCausesNoLag(t *testing.T) {
 	p := newBusyPrimary(cluster.AckQuorum{}, "")
 	for range 10 {
 		p.tick("boot1", 1)
 	}
-	p.SawBeat("db2", Beat{Agent: "b", Count: 1, Fact: 9, Reading: 10, Executed: seqPosition(p.committed), ReadingAge: 1}, p.now)
+	p.ReceiveHeartbeat("db2", Heartbeat{Agent: "b", Count: 1, FactSeq: 9, ReadCount: 10, Executed: seqPosition(p.committed), ReadingAge: 1}, p.now)
 	if lag := p.tick("boot1", 1).World.Lags["db2"]; !lag.Known || lag.Transactions != 0 {
-		t.Errorf("db2 had everything at its last beat, and its lag is %+v", lag)
+		t.Errorf("db2 was caught up at its last heartbeat, but its lag is %+v", lag)
 	}
 }
 
-func TestLag_LostTransactionsOfEarlierPrimaryAreNoLag(t *testing.T) {
-	var history Lag
-	history.Saw(atSecond(10), gtid.MustParse("0-1-100,0-3-120"))
-	history.Saw(atSecond(20), gtid.MustParse("0-1-100"))
+func TestPositionHistory_IgnoresLostTransactions(t *testing.T) {
+	var history PositionHistory
+	history.Add(atSecond(10), gtid.MustParse("0-1-100,0-3-120"))
+	history.Add(atSecond(20), gtid.MustParse("0-1-100"))
 	if lag := history.Measure(gtid.MustParse("0-1-100"), atSecond(90)); !lag.IsExact() || lag.Time != 0 {
-		t.Errorf("the replica has everything of the present primary, and its lag is %+v", lag)
+		t.Errorf("the replica has all transactions of the current primary, but its lag is %+v", lag)
 	}
 }

@@ -8,10 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// TestConditionsOfANodeThatOnlyObserves: it says what nobody keeps in order on its
-// host, keeps saying it since the same moment, and says nothing of a gate and a
-// lease that it is not meant to have.
-func TestConditionsOfANodeThatOnlyObserves(t *testing.T) {
+// A node in observe mode reports the problems that it does not correct, with a stable start time.
+// It reports nothing about a gate or a lease, because it is not meant to have them.
+func TestUpdateConditions_ObserveMode(t *testing.T) {
 	n := Node{
 		Self: "db2", Mode: cluster.ModeObserve, WantRealtime: true, Conditions: Conditions{},
 		Settings: cluster.Settings{Durability: cluster.Lossless, Acks: 1,
@@ -19,14 +18,14 @@ func TestConditionsOfANodeThatOnlyObserves(t *testing.T) {
 	}
 
 	n.Host.Gate = "missing"
-	n.Board.RecordRev = 5
-	n.Board.Record = cluster.Record{Epoch: 3, Phase: cluster.PhaseSteady, Primary: "db1",
+	n.Cache.RecordRev = 5
+	n.Cache.Record = cluster.Record{Epoch: 3, Phase: cluster.PhaseSteady, Primary: "db1",
 		Quorums: []cluster.AckQuorum{{Epoch: 3, Primary: "db1", K: 1}}}
 	n.Server = cluster.ServerFact{State: cluster.ServerUp, BinLog: true, LogUpdates: true,
 		Replica: cluster.ReplicaFact{SemiSync: true}}
 	look := func(at int64) []cluster.Condition {
-		n.Assess(n.Own())
-		return n.Conditions.list(time.Unix(at, 0))
+		n.UpdateConditions(n.OwnFact())
+		return n.Conditions.sorted(time.Unix(at, 0))
 	}
 	reasons := func(all []cluster.Condition) (names []cluster.Reason) {
 		for _, c := range all {
@@ -40,7 +39,7 @@ func TestConditionsOfANodeThatOnlyObserves(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 	if again := look(2000); !slices.Equal(again, first) {
-		t.Errorf("nothing has changed, and %v became %v", first, again)
+		t.Errorf("the conditions changed without cause from %v to %v", first, again)
 	}
 	n.Server.ReadOnly, n.Server.Replica.SemiSync = true, false
 	if left := look(3000); len(left) > 0 {

@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// busyPrimary drives db1, a serving primary that commits 5,000 transactions a second, through Look.
+// busyPrimary calls Tick for db1, a serving primary that commits 5,000 transactions per second.
 type busyPrimary struct {
 	*Node
 	now       cluster.Instant
@@ -26,35 +26,35 @@ func newBusyPrimary(q cluster.AckQuorum, joining cluster.NodeName) *busyPrimary 
 	s := cluster.Settings{Lease: 2 * time.Second, HeartbeatInterval: time.Second, AckLeaveTimeout: 4 * time.Second, Acks: 1,
 		Durability: cluster.Lossless, Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}}
 	p := &busyPrimary{now: cluster.Instant(time.Hour), rev: 1,
-		Node: &Node{Self: "db1", Agent: "a", Mode: cluster.ModeActive, Settings: s, Board: NewBoard(), Conditions: Conditions{}}}
+		Node: &Node{Self: "db1", Agent: "a", Mode: cluster.ModeActive, Settings: s, Cache: NewClusterCache(), Conditions: Conditions{}}}
 	p.Host.Gate = reconcile.GateOpenLeased
 	q.Epoch, q.Primary, q.K = 2, "db1", 1
-	p.SawRecord(cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 2, Phase: cluster.PhaseSteady, Primary: "db1",
+	p.ReceiveRecord(cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 2, Phase: cluster.PhaseSteady, Primary: "db1",
 		Quorums: []cluster.AckQuorum{q}, Joining: joining}, p.rev, p.now)
 	return p
 }
 
-// tick lets half a second pass. db2 reports that it holds the transactions up to held.
-func (p *busyPrimary) tick(boot string, held int) Look {
+// tick advances the time by half a second. db2 reports that it has the transactions up to held.
+func (p *busyPrimary) tick(boot string, held int) TickResult {
 	p.now, p.committed, p.rev = p.now.Add(p.Settings.PollInterval()), p.committed+2500, p.rev+2
-	p.Answered("db2", p.now)
-	p.Board.SawFact("db2", cluster.Fact{Node: "db2", Agent: "b", Mode: cluster.ModeActive, Epoch: 2,
+	p.RecordPeerResponse("db2", p.now)
+	p.Cache.UpdateFact("db2", cluster.Fact{Node: "db2", Agent: "b", Mode: cluster.ModeActive, Epoch: 2,
 		Server: cluster.ServerFact{State: cluster.ServerUp, Incarnation: boot + "-1", ReadOnly: true, Executed: seqPosition(held),
 			Replica: cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true, SemiSync: true}}}, p.rev-1, p.now)
-	p.Observed(cluster.ServerFact{State: cluster.ServerUp, ReadCount: p.Server.ReadCount + 1, Executed: seqPosition(p.committed),
+	p.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, ReadCount: p.Server.ReadCount + 1, Executed: seqPosition(p.committed),
 		SemiSyncSource: cluster.SemiSyncFact{Enabled: true, Active: true}}, p.now)
 
-	look := p.Look(Senses{Now: p.now, Extends: true, Lease: lease.Lease{Epoch: 2, Until: p.now.Add(time.Second)}})
+	look := p.Tick(TickInput{Now: p.now, RenewalsExtendGate: true, Lease: lease.Lease{Epoch: 2, Until: p.now.Add(time.Second)}})
 	if look.Fact != nil && !p.storeDown {
-		p.Board.SawFact(p.Self, *look.Fact, p.rev, p.now)
+		p.Cache.UpdateFact(p.Self, *look.Fact, p.rev, p.now)
 	}
 	if look.View != nil {
-		p.Board.SawView(p.Self, *look.View, p.rev, p.now)
+		p.Cache.UpdateView(p.Self, *look.View, p.rev, p.now)
 	}
 	return look
 }
 
-func TestOwnEntry_IsAtMostOneBeatOld(t *testing.T) {
+func TestOwnEntry_IsAtMostOneHeartbeatOld(t *testing.T) {
 	p := newBusyPrimary(cluster.AckQuorum{Members: []cluster.NodeName{"db2"}}, "")
 	p.tick("boot1", 1)
 	for range 40 {
@@ -100,7 +100,7 @@ func TestCheckpoint_RebootedMemberMustRefetchWhatItAcknowledged(t *testing.T) {
 func TestCheckpoint_ReplicaJoinsUnderLoad(t *testing.T) {
 	for joining, want := range map[cluster.NodeName]cluster.Reason{"": cluster.AckJoining, "db2": cluster.AckJoined} {
 		p := newBusyPrimary(cluster.AckQuorum{}, joining)
-		var look Look
+		var look TickResult
 		for range 6 {
 			look = p.tick("boot1", max(p.committed, 1))
 		}
@@ -112,7 +112,7 @@ func TestCheckpoint_ReplicaJoinsUnderLoad(t *testing.T) {
 
 func TestAckSet_ReplicaWithLaggingReceiverDoesNotJoin(t *testing.T) {
 	p := newBusyPrimary(cluster.AckQuorum{}, "")
-	var look Look
+	var look TickResult
 	for range 20 {
 		look = p.tick("boot1", max(p.committed/2, 2500))
 	}

@@ -18,17 +18,17 @@ func TestReconnectTurn_OneReplicaAtATime(t *testing.T) {
 		age  time.Duration
 		want bool
 	}{
-		"the peer is in order":        {replica("db2", false, true), 0, true},
-		"the peer comes first":        {replica("db2", true, true), 0, false},
-		"the peer comes later":        {replica("db4", true, true), 0, true},
-		"the peer has begun":          {replica("db4", true, false), 0, false},
-		"the peer is connecting":      {replica("db2", false, false), 0, false},
-		"the peer's agent is stopped": {replica("db2", true, true), time.Minute, true},
+		"the peer needs no repair":        {replica("db2", false, true), 0, true},
+		"the peer comes first":            {replica("db2", true, true), 0, false},
+		"the peer comes later":            {replica("db4", true, true), 0, true},
+		"the peer has started its repair": {replica("db4", true, false), 0, false},
+		"the peer is connecting":          {replica("db2", false, false), 0, false},
+		"the peer's agent is stopped":     {replica("db2", true, true), time.Minute, true},
 	} {
-		n := Node{Self: "db3", Settings: cluster.Settings{HeartbeatInterval: time.Second}, Board: NewBoard()}
-		n.Board.Record = cluster.Record{Primary: "db1", Phase: cluster.PhaseSteady}
+		n := Node{Self: "db3", Settings: cluster.Settings{HeartbeatInterval: time.Second}, Cache: NewClusterCache()}
+		n.Cache.Record = cluster.Record{Primary: "db1", Phase: cluster.PhaseSteady}
 		now, own := cluster.Instant(0).Add(time.Hour), replica("db3", true, true)
-		n.Board.SawFact(tt.peer.Node, tt.peer, 1, now.Add(-tt.age))
+		n.Cache.UpdateFact(tt.peer.Node, tt.peer, 1, now.Add(-tt.age))
 		if n.hasReconnectTurn(own, now) {
 			t.Errorf("%s: the replica did not wait for the others to see its fact", name)
 		}

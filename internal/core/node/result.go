@@ -6,115 +6,118 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// Result is what a step found on this host, and what it has done: all that a look
-// after it rests on. What is nil or zero, the step says nothing of.
-type Result struct {
-	Gate      *GateSeen
-	Addresses *AddressesSeen
+// StepResult holds what a step observed and changed on this host, as input for the next tick. A nil
+// or zero field means that the step reports nothing about it.
+type StepResult struct {
+	Gate      *GateState
+	Addresses *AddressState
 
-	Promise *cluster.Promise
-	Drained *cluster.Position
-	// CaughtUp is why the switchover must be refused after its catch-up; empty if it may begin.
-	CaughtUp *string
-	// CutAt is the position that was read after the nodes in Gate.Cut had been cut off.
-	CutAt *gtid.Set
+	Promise       *cluster.Promise
+	FinalPosition *cluster.Position
+	// CatchUpRefusal is set after a catch-up. It is the reason for refusing the switchover, or ""
+	// if it may start.
+	CatchUpRefusal *string
+	// CutPosition is the position that was read after the nodes in Gate.Cut were cut off.
+	CutPosition *gtid.Set
 
-	// Changed is when the server had done as it was told, if it was not read since.
-	Changed cluster.Instant
+	// ChangedAt is the time when the step's change took effect on the server, if the server was not
+	// read afterwards.
+	ChangedAt cluster.Instant
 
-	// Done says that a one-time step has succeeded for its epoch.
-	Done         bool
-	Fenced       cluster.Epoch
-	ClientsReset cluster.Epoch
-	Muted        cluster.Epoch
-	Marked       cluster.Epoch
+	// Done is true if a one-time step has succeeded for its epoch.
+	Done             bool
+	FencedEpoch      cluster.Epoch
+	ClientsReset     cluster.Epoch
+	ARPMutedEpoch    cluster.Epoch
+	MarkerAckedEpoch cluster.Epoch
 
-	// Unbound is why the addresses could not be bound; empty: they could.
-	Unbound *string
-	// UnknownEvents are scheduled events of which nobody knows whether they were enabled.
+	// BindError is the reason why the VIPs could not be bound, or "" on success.
+	BindError *string
+	// UnknownEvents names the scheduled events for which it is unknown whether they were enabled.
 	UnknownEvents *string
-	// Stopped says who has stopped the server and wants it to stay so.
-	Stopped string
-	Rejoin  *RejoinSeen
+	// StoppedBy is set if the server was stopped deliberately and must stay stopped. It describes
+	// the evidence.
+	StoppedBy string
+	Rejoin    *RejoinState
 }
 
-// GateSeen is the gate as the kernel has it.
-type GateSeen struct {
+// GateState is the state of the gate in the kernel.
+type GateState struct {
 	Mode    reconcile.GateMode
 	Cut     []cluster.NodeName
 	Blocked []cluster.NodeName
 }
 
-// AddressesSeen are the cluster's addresses that are bound here, and whether they are muted.
-type AddressesSeen struct {
+// AddressState lists the VIPs bound on this host, and whether ARP responses for them are muted.
+type AddressState struct {
 	Bound []string
 	Muted bool
 }
 
-// RejoinSeen is how far a rejoin has come: over, if Over is there.
-type RejoinSeen struct {
-	Over      *cluster.RejoinResult
-	Rewinding string // a rewind that was begun and is not over
-	Undone    bool   // nothing is left of what only this server had
+// RejoinState is the progress of a rejoin. The rejoin has ended if Finished is set.
+type RejoinState struct {
+	Finished         *cluster.RejoinResult
+	UnfinishedRewind string // describes a rewind that has started but not finished
+	Undone           bool   // all errant transactions were undone
 }
 
-// Take takes in what came of a step.
-func (n *Node) Take(s reconcile.Step, r Result) {
+// ApplyResult updates the node's state with the result of a step.
+func (n *Node) ApplyResult(s reconcile.Step, r StepResult) {
 	if g := r.Gate; g != nil {
-		n.SawGate(g.Mode, g.Cut, g.Blocked)
+		n.UpdateGate(g.Mode, g.Cut, g.Blocked)
 	}
 	if a := r.Addresses; a != nil {
-		n.SawAddresses(a.Bound, a.Muted)
+		n.UpdateAddresses(a.Bound, a.Muted)
 		if s.Kind == reconcile.VerifyPaths && len(a.Bound) >= n.Host.Addresses && !a.Muted {
-			n.Endpoints = s.Epoch
+			n.EndpointsEpoch = s.Epoch
 		}
 	}
-	if r.CutAt != nil && r.Gate != nil {
-		n.HasCut(r.Gate.Cut, *r.CutAt)
+	if r.CutPosition != nil && r.Gate != nil {
+		n.MarkCut(r.Gate.Cut, *r.CutPosition)
 	}
 	if r.Promise != nil {
 		n.Promise = r.Promise
 	}
-	if r.CaughtUp != nil {
-		n.finishCatchUp(s, *r.CaughtUp)
+	if r.CatchUpRefusal != nil {
+		n.finishCatchUp(s, *r.CatchUpRefusal)
 	}
-	if r.Drained != nil {
-		n.Drained = r.Drained
+	if r.FinalPosition != nil {
+		n.FinalPosition = r.FinalPosition
 		if n.Host.Gate == reconcile.GateOpenLeased {
-			n.Host.Gate = reconcile.GateHeld // so it was left, and it is not read once more
+			n.Host.Gate = reconcile.GateHeld // the drain left the gate held, and it is not read again
 		}
 	}
 
-	if r.Changed != 0 {
-		n.changed(effect{r.Changed, s})
+	if r.ChangedAt != 0 {
+		n.recordEffect(stepEffect{r.ChangedAt, s})
 	}
 	if r.Done {
-		n.HasDone(s.Kind, s.Epoch)
+		n.MarkStepDone(s.Kind, s.Epoch)
 	}
-	if r.Fenced != 0 {
-		n.HasFenced(r.Fenced)
+	if r.FencedEpoch != 0 {
+		n.MarkFenced(r.FencedEpoch)
 	}
 	n.ClientsReset = max(n.ClientsReset, r.ClientsReset)
-	if r.Muted != 0 {
-		n.Muted = r.Muted
+	if r.ARPMutedEpoch != 0 {
+		n.ARPMutedEpoch = r.ARPMutedEpoch
 	}
-	if r.Marked != 0 {
-		n.Marked = r.Marked
+	if r.MarkerAckedEpoch != 0 {
+		n.MarkerAckedEpoch = r.MarkerAckedEpoch
 	}
 
-	if r.Unbound != nil {
-		n.Unbound = *r.Unbound
+	if r.BindError != nil {
+		n.BindError = *r.BindError
 	}
 	if r.UnknownEvents != nil {
-		n.Conditions.Put(cluster.EventsUnknown, *r.UnknownEvents)
+		n.Conditions.Set(cluster.EventsUnknown, *r.UnknownEvents)
 	}
-	if r.Stopped != "" {
-		n.Host.Stopped = r.Stopped
+	if r.StoppedBy != "" {
+		n.Host.Stopped = r.StoppedBy
 	}
 	if j := r.Rejoin; j != nil {
-		n.Rejoining, n.Host.Rewinding = "", j.Rewinding
-		if j.Over != nil {
-			n.Rejoined = j.Over
+		n.RejoinProgress, n.Host.Rewinding = "", j.UnfinishedRewind
+		if j.Finished != nil {
+			n.RejoinResult = j.Finished
 		}
 		if j.Undone {
 			n.Divergence = n.Divergence.Undone() // there may be no primary to compare with

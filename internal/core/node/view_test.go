@@ -9,21 +9,20 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// TestAGateIsNoEvidence: what a node sees of one whose server it is shut out of
-// is a gate of ours, also for a while after it opened, and whatever its agent
-// remembers of it.
-func TestAGateIsNoEvidence(t *testing.T) {
+// If a gate blocks a node from a server, the node's health checks show only the gate. They must be
+// masked, also for a short time after the gate opens, whatever results the agent has cached.
+func TestView_MasksChecksBlockedByGate(t *testing.T) {
 	const noon = cluster.Instant(time.Hour)
 	down := cluster.HealthResult{State: cluster.HealthDown, Evidence: "connection refused"}
 	fresh := func() *Node {
-		n := &Node{Self: "db2", Settings: cluster.Settings{Lease: time.Second, HeartbeatInterval: time.Second}, Board: NewBoard()}
-		n.SawLayer("db1", func(v *cluster.NodeView) { v.Server, v.Host = down, cluster.HealthResult{State: cluster.HealthUp} })
+		n := &Node{Self: "db2", Settings: cluster.Settings{Lease: time.Second, HeartbeatInterval: time.Second}, Cache: NewClusterCache()}
+		n.UpdateView("db1", func(v *cluster.NodeView) { v.Server, v.Host = down, cluster.HealthResult{State: cluster.HealthUp} })
 		return n
 	}
 
 	says := func(n *Node, now cluster.Instant) (cluster.NodeView, bool) {
-		n.veil(now)
-		v := n.publishView(now)
+		n.maskBlockedPeers(now)
+		v := n.viewToPublish(now)
 		if v == nil {
 			return cluster.NodeView{}, false
 		}
@@ -31,33 +30,33 @@ func TestAGateIsNoEvidence(t *testing.T) {
 	}
 
 	if v, told := says(fresh(), noon); !told || v.Server != down {
-		t.Errorf("nothing stands between, and it says %+v", v)
+		t.Errorf("no gate is in the way, but got view %+v", v)
 	}
 	for name, shut := range map[string]func(*Node, bool){
-		"its own path is blocked": func(n *Node, shut bool) {
-			n.SawGate(reconcile.GateOpenRead, nil, map[bool][]cluster.NodeName{true: {"db1"}}[shut])
+		"the node has blocked its own path": func(n *Node, shut bool) {
+			n.UpdateGate(reconcile.GateOpenRead, nil, map[bool][]cluster.NodeName{true: {"db1"}}[shut])
 		},
-		"it was cut off": func(n *Node, shut bool) {
+		"the node is cut off": func(n *Node, shut bool) {
 			f := cluster.Fact{Node: "db1", CutReplicas: map[bool][]cluster.NodeName{true: {"db2"}}[shut]}
-			n.Board.Facts["db1"] = decide.Observed[cluster.Fact]{Value: f}
+			n.Cache.Facts["db1"] = decide.Observed[cluster.Fact]{Value: f}
 		},
-		"it is about to be": func(n *Node, shut bool) {
+		"the node is about to be cut off": func(n *Node, shut bool) {
 			f := cluster.Fact{Node: "db1", PendingCuts: map[bool][]cluster.NodeName{true: {"db2"}}[shut]}
-			n.Board.Facts["db1"] = decide.Observed[cluster.Fact]{Value: f}
+			n.Cache.Facts["db1"] = decide.Observed[cluster.Fact]{Value: f}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := fresh()
 			shut(n, true)
 			if v, told := says(n, noon); !told || v.Server.State != cluster.HealthUnknown || v.Host.State != cluster.HealthUp {
-				t.Errorf("while it is shut out it says %+v", v)
+				t.Errorf("got view %+v while blocked, want it masked", v)
 			}
 			shut(n, false)
 			if v, told := says(n, noon.Add(999*time.Millisecond)); told && v.Server.State != cluster.HealthUnknown {
-				t.Errorf("let in again just now, it says %+v", v)
+				t.Errorf("got view %+v just after unblocking, want it masked", v)
 			}
 			if v, told := says(n, noon.Add(1001*time.Millisecond)); !told || v.Server != down {
-				t.Errorf("a lease later it still finds it down, and says %+v (%t)", v, told)
+				t.Errorf("got view %+v (%t) one lease after unblocking, want the server down", v, told)
 			}
 		})
 	}

@@ -9,131 +9,132 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// votes are what the voters have answered in this epoch.
-type votes struct {
-	until   map[cluster.NodeName]cluster.Instant // they have granted the lease until then
+// voteTally holds the voters' responses in this epoch.
+type voteTally struct {
+	until   map[cluster.NodeName]cluster.Instant // the end of each voter's grant
 	refused map[cluster.NodeName]string
 }
 
-// change is that others are to keep the lease. From when that is written until the outcome is
-// known, the lease is prolonged only for as long as both have granted it.
-type change struct {
+// voterChange is a pending change of who keeps the lease. Until its outcome is known, the lease is
+// extended only as far as both the old and the new keepers have granted it.
+type voterChange struct {
 	to     []cluster.NodeName
-	record cluster.Revision // that is to be replaced
+	record cluster.Revision // the revision of the record to replace
 	begun  cluster.Instant
-	sent   int // swaps that may have been carried out
+	sent   int // number of swaps that may have been applied
 }
 
-// ByVotes reports that voters keep the lease.
-func (k *Keeper) ByVotes() bool { return len(k.voters) > 0 }
+// UsesVoters reports whether voters keep the lease.
+func (k *LeaseHolder) UsesVoters() bool { return len(k.voters) > 0 }
 
-// Asks returns what is to be asked of whom at now; nobody if there is no need. blind is for how long
-// the store has not answered this node.
-func (k *Keeper) Asks(now cluster.Instant, blind time.Duration) (lease.VoteRequest, []cluster.NodeName) {
-	whom := k.voters
-	if k.change != nil {
-		whom = union(whom, k.change.to)
+// NextVoteRequest returns the request to send at now and its recipients. It returns no recipients
+// if no request is needed. storeOutage is how long the store has not responded to this node.
+func (k *LeaseHolder) NextVoteRequest(now cluster.Instant, storeOutage time.Duration) (lease.VoteRequest, []cluster.NodeName) {
+	recipients := k.voters
+	if k.pendingChange != nil {
+		recipients = unionOfNodes(recipients, k.pendingChange.to)
 	}
-	if !k.Keeps(now) || k.token == 0 || len(whom) == 0 {
+	if !k.IsRenewing(now) || k.token == 0 || len(recipients) == 0 {
 		return lease.VoteRequest{}, nil
 	}
-	length := k.length(k.Settings.Lease, now)
-	if k.change != nil {
-		length = max(length, k.Held.Until.Sub(now)) // the kernel may have been told more by the store's word
+	length := k.requestedLength(k.Settings.Lease, now)
+	if k.pendingChange != nil {
+		length = max(length, k.Current.Until.Sub(now)) // the kernel may have been given a longer lease from the store
 	}
-	return lease.VoteRequest{Epoch: k.epoch, Holder: k.Self, Token: k.token, Length: length, StoreOutage: blind}, whom
+	return lease.VoteRequest{Epoch: k.epoch, Holder: k.Self, Token: k.token, Length: length, StoreOutage: storeOutage}, recipients
 }
 
-func union(a, b []cluster.NodeName) []cluster.NodeName {
+func unionOfNodes(a, b []cluster.NodeName) []cluster.NodeName {
 	all := slices.Concat(a, b)
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// AskAgain is how long after now the next ask is to be sent, if there was one to be sent now: sooner while a majority
-// has not answered the last ones.
-func (k *Keeper) AskAgain(now cluster.Instant) time.Duration {
-	if now.Sub(k.last) > k.Settings.RenewInterval {
+// VoteRequestInterval returns the time from now until the next vote request. It is shorter while no
+// majority has responded to the last requests.
+func (k *LeaseHolder) VoteRequestInterval(now cluster.Instant) time.Duration {
+	if now.Sub(k.lastExtendedAt) > k.Settings.RenewInterval {
 		return k.Settings.RenewInterval / 6
 	}
 	return k.Settings.RenewInterval / 3
 }
 
-// Answered takes in what a voter has answered to an ask that was sent at sent, or why there was no
-// answer.
-func (k *Keeper) Answered(voter cluster.NodeName, q lease.VoteRequest, sent, now cluster.Instant, a lease.VoteResponse) Kept {
+// RecordVote processes a voter's response to a request that was sent at sent. For a failed request,
+// a holds the error as a refusal.
+func (k *LeaseHolder) RecordVote(voter cluster.NodeName, q lease.VoteRequest, sent, now cluster.Instant, a lease.VoteResponse) RenewResult {
 	if q.Epoch != k.epoch {
-		return Kept{}
+		return RenewResult{}
 	}
 	if k.votes.until == nil {
-		k.votes = votes{map[cluster.NodeName]cluster.Instant{}, map[cluster.NodeName]string{}}
+		k.votes = voteTally{map[cluster.NodeName]cluster.Instant{}, map[cluster.NodeName]string{}}
 	}
 	if !a.Granted {
 		k.votes.refused[voter] = a.Why
-		return Kept{}
+		return RenewResult{}
 	}
 	delete(k.votes.refused, voter)
 	k.votes.until[voter] = max(k.votes.until[voter], sent.Add(q.Length))
-	if len(k.voters) == 0 && k.change == nil {
-		return Kept{}
+	if len(k.voters) == 0 && k.pendingChange == nil {
+		return RenewResult{}
 	}
-	kept := k.prolong(now)
-	kept.Changed = kept.Changed || k.change != nil
-	return kept
+	result := k.extendToGrants(now)
+	result.Changed = result.Changed || k.pendingChange != nil
+	return result
 }
 
-// Refused says of each voter that does not grant the lease, or does not answer, why.
-func (k *Keeper) Refused() map[cluster.NodeName]string { return maps.Clone(k.votes.refused) }
+// Refusals returns the reason for each voter that refuses the lease or does not respond.
+func (k *LeaseHolder) Refusals() map[cluster.NodeName]string { return maps.Clone(k.votes.refused) }
 
-// Change prepares for others to keep the lease, by a swap of that record. ok says that it may be sent now:
-// with value, which it has to write into the lease key, under that key's own guard. Until the new voters have granted
-// what the kernel was told already, it may not.
-func (k *Keeper) Change(to []cluster.NodeName, record cluster.Revision, now cluster.Instant) (value cluster.Lease, ok bool) {
-	if k.epoch == 0 || k.record != record || !k.Held.IsValid(k.epoch, now) || now < k.patient {
+// PrepareChange prepares a swap of the given record revision that moves the lease to other voters,
+// or to the store. If ok is true, the swap may be sent now. It must write value to the lease key,
+// guarded by that key's revision. ok is false until the new voters have granted as much time as the
+// kernel was already given.
+func (k *LeaseHolder) PrepareChange(to []cluster.NodeName, record cluster.Revision, now cluster.Instant) (value cluster.Lease, ok bool) {
+	if k.epoch == 0 || k.recordRev != record || !k.Current.IsValid(k.epoch, now) || now < k.changeBackoffUntil {
 		return cluster.Lease{}, false
 	}
-	if k.change == nil || k.change.record != record || !slices.Equal(k.change.to, to) {
-		if k.change != nil && k.change.sent > 0 {
-			return cluster.Lease{}, false // the one before may yet be carried out
+	if k.pendingChange == nil || k.pendingChange.record != record || !slices.Equal(k.pendingChange.to, to) {
+		if k.pendingChange != nil && k.pendingChange.sent > 0 {
+			return cluster.Lease{}, false // the previous swap may still be applied
 		}
-		k.change = &change{to: to, record: record, begun: now}
+		k.pendingChange = &voterChange{to: to, record: record, begun: now}
 	}
-	if len(to) > 0 && k.grantedBy(to) < k.Held.Until {
+	if len(to) > 0 && k.grantedUntil(to) < k.Current.Until {
 		return cluster.Lease{}, false
 	}
-	k.change.sent++
-	value = k.value(to, now)
-	value.Length = max(value.Length, k.Held.Until.Sub(now)) // as the voters were asked
+	k.pendingChange.sent++
+	value = k.leaseValue(to, now)
+	value.Length = max(value.Length, k.Current.Until.Sub(now)) // match the length requested from the voters
 	return value, true
 }
 
-// Changed takes in that the store has carried out a change that was sent at sent.
-func (k *Keeper) Changed(rev cluster.Revision, sent, now cluster.Instant) Kept {
-	if k.change == nil || rev <= k.record {
-		return Kept{Changed: true}
+// CommitChange records that the store has applied the change that was sent at sent.
+func (k *LeaseHolder) CommitChange(rev cluster.Revision, sent, now cluster.Instant) RenewResult {
+	if k.pendingChange == nil || rev <= k.recordRev {
+		return RenewResult{Changed: true}
 	}
-	k.voters, k.change = k.change.to, nil
-	k.record, k.key, k.token, k.wrote = rev, rev, rev, max(k.wrote, sent)
-	k.stored = max(k.stored, sent.Add(k.usual(nil)))
-	kept := k.prolong(now)
-	kept.Renew = !k.ByVotes()
-	return kept
+	k.voters, k.pendingChange = k.pendingChange.to, nil
+	k.recordRev, k.keyRev, k.token, k.lastWriteAt = rev, rev, rev, max(k.lastWriteAt, sent)
+	k.storeGrantUntil = max(k.storeGrantUntil, sent.Add(k.normalLength(nil)))
+	result := k.extendToGrants(now)
+	result.RenewNow = !k.UsesVoters()
+	return result
 }
 
-// Unchanged takes in that the store has refused one swap. It may be because it has carried out
-// an earlier one whose answer was lost.
-func (k *Keeper) Unchanged() {
-	if c := k.change; c != nil {
+// RecordChangeRefused records that the store has refused one swap. The cause may be that it applied
+// an earlier swap whose response was lost.
+func (k *LeaseHolder) RecordChangeRefused() {
+	if c := k.pendingChange; c != nil {
 		if c.sent--; c.sent <= 0 {
-			k.change = nil
+			k.pendingChange = nil
 		}
 	}
 }
 
-// abandon gives up a change whose voters do not answer, before the lease suffers from it. One that
-// was sent cannot be given up: it may have been carried out.
-func (k *Keeper) abandon(now cluster.Instant) {
-	if c := k.change; c != nil && c.sent == 0 && now.Sub(c.begun) > k.Settings.Lease/4 {
-		k.change, k.patient = nil, now.Add(10*k.Settings.GracePeriod())
+// abandonStalledChange drops a change whose new voters do not respond, before it endangers the
+// lease. A change that was already sent cannot be dropped, because it may have been applied.
+func (k *LeaseHolder) abandonStalledChange(now cluster.Instant) {
+	if c := k.pendingChange; c != nil && c.sent == 0 && now.Sub(c.begun) > k.Settings.Lease/4 {
+		k.pendingChange, k.changeBackoffUntil = nil, now.Add(10*k.Settings.GracePeriod())
 	}
 }

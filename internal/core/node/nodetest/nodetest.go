@@ -17,12 +17,12 @@ const Second = cluster.Instant(time.Second)
 // Replica has a node be db3 at 100 s: db1 is primary at epoch 5, db2 and db3 follow it. It
 // returns what db3 makes of that.
 func Replica(n *node.Node) reconcile.Input {
-	n.Self, n.Settings.HeartbeatInterval, n.Board = "db3", time.Second, node.NewBoard()
+	n.Self, n.Settings.HeartbeatInterval, n.Cache = "db3", time.Second, node.NewClusterCache()
 	n.Settings.Nodes = []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole},
 		{Name: "db3", Role: cluster.DataRole}}
-	n.Board.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}
-	n.Lag.Saw(80*Second, gtid.MustParse("0-1-100"))
-	n.Lag.Saw(95*Second, gtid.MustParse("0-1-200"))
+	n.Cache.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}
+	n.PrimaryHistory.Add(80*Second, gtid.MustParse("0-1-100"))
+	n.PrimaryHistory.Add(95*Second, gtid.MustParse("0-1-200"))
 
 	replica := func(name cluster.NodeName) cluster.Fact {
 		return cluster.Fact{Node: name, Mode: cluster.ModeActive, Gate: string(reconcile.GateOpenRead),
@@ -31,15 +31,15 @@ func Replica(n *node.Node) reconcile.Input {
 	}
 	for i, f := range []cluster.Fact{replica("db2"),
 		{Node: "db1", Mode: cluster.ModeActive, ServingEpoch: 5, Server: cluster.ServerFact{State: cluster.ServerUp}}} {
-		n.Board.Facts[f.Node] = decide.Observed[cluster.Fact]{Value: f, Rev: cluster.Revision(41 - i), At: 99 * Second}
+		n.Cache.Facts[f.Node] = decide.Observed[cluster.Fact]{Value: f, Rev: cluster.Revision(41 - i), At: 99 * Second}
 	}
-	return reconcile.Input{Self: "db3", Now: 100 * Second, Settings: n.Settings, Record: n.Board.Record, Rev: 51,
+	return reconcile.Input{Self: "db3", Now: 100 * Second, Settings: n.Settings, Record: n.Cache.Record, Rev: 51,
 		Own: replica("db3")}
 }
 
 // Change edits what a node has said.
 func Change(n *node.Node, who cluster.NodeName, edit func(*decide.Observed[cluster.Fact])) {
-	seen := n.Board.Facts[who]
+	seen := n.Cache.Facts[who]
 	edit(&seen)
-	n.Board.Facts[who] = seen
+	n.Cache.Facts[who] = seen
 }

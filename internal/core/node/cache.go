@@ -1,0 +1,177 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/core/lease"
+)
+
+// The keys of the record and the lease in ClusterCache.DecodeErrors.
+const (
+	RecordKey = "record"
+	LeaseKey  = "lease"
+)
+
+// ClusterCache holds the values that this node has read from the store, with the times when it
+// received them.
+type ClusterCache struct {
+	Record         cluster.Record
+	RecordRev      cluster.Revision
+	PhaseStartedAt cluster.Instant
+	NewestEpoch    cluster.Epoch // the highest epoch ever seen; persisted across restarts
+	Initial        InitialRecord
+
+	Lease    lease.Observation
+	Facts    map[cluster.NodeName]decide.Observed[cluster.Fact]
+	Views    map[cluster.NodeName]decide.Observed[cluster.View]
+	Requests map[string]decide.Observed[cluster.Request]
+	// Announcement names the latest epoch whose primary reported directly that it accepts clients.
+	Announcement decide.PrimaryAnnouncement
+
+	// WallOffsets holds each node's wall clock, in Unix seconds, minus this node's monotonic clock.
+	// It uses only facts that were written while this agent was running.
+	WallOffsets map[cluster.NodeName]int64
+
+	// StoreRollback is set, with a description, if the stored record has an older epoch than
+	// NewestEpoch.
+	StoreRollback string
+
+	// DecodeErrors maps each key that this build cannot decode to its error. No decision is made
+	// while the record is unreadable or the lease has a newer schema.
+	DecodeErrors map[string]error
+}
+
+// InitialRecord is the first version of the record that an agent saw. Earlier agents on the same
+// host cannot have seen a later one.
+type InitialRecord struct {
+	Record *cluster.Record
+	Rev    cluster.Revision
+}
+
+// NewClusterCache returns an empty cache.
+func NewClusterCache() ClusterCache {
+	return ClusterCache{
+		Facts:        map[cluster.NodeName]decide.Observed[cluster.Fact]{},
+		Views:        map[cluster.NodeName]decide.Observed[cluster.View]{},
+		Requests:     map[string]decide.Observed[cluster.Request]{},
+		DecodeErrors: map[string]error{},
+		WallOffsets:  map[cluster.NodeName]int64{},
+	}
+}
+
+// SetAnnouncement stores a primary's direct announcement, unless one with the same or a newer epoch
+// is known.
+func (b *ClusterCache) SetAnnouncement(w decide.PrimaryAnnouncement) {
+	if w.Epoch > b.Announcement.Epoch {
+		b.Announcement = w
+	}
+}
+
+// UpdateRecord stores a version of the record and reports whether it is new. It ignores a record
+// with an older epoch than any seen before.
+func (b *ClusterCache) UpdateRecord(r cluster.Record, rev cluster.Revision, now cluster.Instant) bool {
+	if rev <= b.RecordRev || r.Epoch < b.NewestEpoch {
+		return false
+	}
+	if r.Epoch != b.Record.Epoch || r.Phase != b.Record.Phase {
+		b.PhaseStartedAt = now
+	}
+	if b.Initial.Record == nil {
+		b.Initial = InitialRecord{&r, rev}
+	}
+	b.Record, b.RecordRev, b.NewestEpoch = r, rev, r.Epoch
+	b.Lease = b.Lease.ForRecord(r)
+	delete(b.DecodeErrors, RecordKey)
+	b.StoreRollback = ""
+	return true
+}
+
+// UpdateLease stores a version of the lease key and reports whether it is new.
+func (b *ClusterCache) UpdateLease(l cluster.Lease, rev cluster.Revision, now cluster.Instant) bool {
+	if rev <= b.Lease.Rev {
+		return false
+	}
+	heard := b.Lease.StoreRecoveredAt
+	b.Lease = lease.Observation{Rev: rev, Holder: l.Holder, Epoch: l.Epoch, Agent: l.Agent,
+		Length: l.Length, PreviousLength: l.PreviousLength, IsolationLimit: l.IsolationLimit, SeenAt: now, StoreRecoveredAt: heard}.ForRecord(b.Record)
+	return true
+}
+
+// SetDecodeError records that a key's value cannot be decoded, and keeps the previous value. A
+// corrupt lease still counts as a renewal: its expiry is counted from now, and a swap that relies
+// on the expiry is guarded by this revision.
+func (b *ClusterCache) SetDecodeError(key string, why error, rev cluster.Revision, now cluster.Instant) {
+	b.DecodeErrors[key] = why
+	if key == LeaseKey && !errors.Is(why, cluster.ErrNewerSchema) && rev > b.Lease.Rev {
+		b.Lease.Rev, b.Lease.SeenAt = rev, now
+	}
+}
+
+// leaseSchemaError returns the lease's decode error if a newer version of Baton wrote the lease.
+func (b *ClusterCache) leaseSchemaError() error {
+	if why := b.DecodeErrors[LeaseKey]; errors.Is(why, cluster.ErrNewerSchema) {
+		return why
+	}
+	return nil
+}
+
+// UpdateFact stores a version of n's fact.
+func (b *ClusterCache) UpdateFact(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, now cluster.Instant) {
+	before, known := b.Facts[n]
+	if rev <= before.Rev || known && f.Agent == before.Value.Agent && f.Seq < before.Value.Seq {
+		return // an older fact arrived out of order
+	}
+	b.replaceFact(n, f, rev, now)
+}
+
+// replaceFact replaces the cached fact of n and updates its timestamps.
+func (b *ClusterCache) replaceFact(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, now cluster.Instant) {
+	before, known := b.Facts[n]
+	seen := decide.Observed[cluster.Fact]{Value: f, Rev: rev, At: now, ProgressAt: before.ProgressAt, AgeUnknown: !known}
+	if !known || before.Value.Progress != f.Progress || before.Value.Epoch != f.Epoch || before.Value.Agent != f.Agent {
+		seen.ProgressAt = now
+	}
+	b.Facts[n] = seen
+	if known && f.WallTime != 0 {
+		b.WallOffsets[n] = f.WallTime - instantSeconds(now)
+	}
+}
+
+// UpdateView stores a version of n's view.
+func (b *ClusterCache) UpdateView(n cluster.NodeName, v cluster.View, rev cluster.Revision, now cluster.Instant) {
+	if rev > b.Views[n].Rev {
+		b.Views[n] = decide.Observed[cluster.View]{Value: v, Rev: rev, At: now}
+	}
+}
+
+// UpdateRequest stores a version of a request.
+func (b *ClusterCache) UpdateRequest(q cluster.Request, rev cluster.Revision, now cluster.Instant) {
+	if rev > b.Requests[q.ID].Rev {
+		b.Requests[q.ID] = decide.Observed[cluster.Request]{Value: q, Rev: rev, At: now}
+	}
+}
+
+// SortedRequests returns the requests, oldest first.
+func (b *ClusterCache) SortedRequests() []decide.Observed[cluster.Request] {
+	var all []decide.Observed[cluster.Request]
+	for _, q := range b.Requests {
+		all = append(all, q)
+	}
+	slices.SortFunc(all, func(x, y decide.Observed[cluster.Request]) int {
+		return cmp.Or(cmp.Compare(x.Rev, y.Rev), cmp.Compare(x.Value.ID, y.Value.ID))
+	})
+	return all
+}
+
+// LatestFacts returns the newest fact of every node.
+func (b *ClusterCache) LatestFacts() map[cluster.NodeName]cluster.Fact {
+	facts := make(map[cluster.NodeName]cluster.Fact, len(b.Facts))
+	for n, seen := range b.Facts {
+		facts[n] = seen.Value
+	}
+	return facts
+}

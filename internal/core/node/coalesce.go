@@ -1,0 +1,43 @@
+package node
+
+import (
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// While clients wait for a new primary, many things change on every host that no other node waits
+// for. Writing each change costs all hosts an fsync and delays the critical writes. So for a short
+// time, such changes are published only together with critical ones. To the other nodes this looks
+// like a slow store.
+
+// coalesceWindow is the maximum time for which non-critical changes are delayed, from the start of
+// a phase.
+const coalesceWindow = 75 * time.Millisecond
+
+// coalesceUntil returns the time until which non-critical changes are delayed, or 0 if they are not
+// delayed.
+func (n *Node) coalesceUntil(now cluster.Instant) cluster.Instant {
+	r, end := n.Cache.Record, n.Cache.PhaseStartedAt.Add(min(coalesceWindow, n.Settings.PollInterval()))
+	waiting := r.Phase == cluster.PhaseElecting ||
+		r.Phase == cluster.PhasePromoting && n.Cache.Facts[r.Primary].Value.MarkerAckedEpoch != r.Epoch
+	// With an empty ack set, a replica's fact before its promise may be the only information ever
+	// received from it.
+	if !waiting || now >= end || r.Phase == cluster.PhaseElecting && len(r.CurrentAckQuorum().Members) == 0 {
+		return 0
+	}
+	return end
+}
+
+// criticalFields returns the part of a fact that a normal failover or switchover waits for. The old
+// primary releases its clients once the new one serves and has the VIPs. The VIPs follow a moment
+// later, so both are published in one write.
+func (n *Node) criticalFields(f cluster.Fact) cluster.Fact {
+	if len(f.Addresses) < n.Host.Addresses {
+		f.ServingEpoch = 0
+	}
+	return cluster.Fact{
+		Agent: f.Agent, Promise: f.Promise, FencedEpoch: f.FencedEpoch, ClientsReset: f.ClientsReset,
+		ServingEpoch: f.ServingEpoch, MarkerAckedEpoch: f.MarkerAckedEpoch, Server: cluster.ServerFact{State: f.Server.State, Incarnation: f.Server.Incarnation},
+	}
+}

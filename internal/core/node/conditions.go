@@ -1,0 +1,162 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/candidate"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/reconcile"
+)
+
+// UpdateConditions sets or clears the conditions that follow from this host's state.
+func (n *Node) UpdateConditions(f cluster.Fact) {
+	srv, r := f.Server, n.Cache.Record
+	setIf := func(reason cluster.Reason, is bool, format string, args ...any) {
+		detail := ""
+		if is {
+			detail = fmt.Sprintf(format, args...)
+		}
+		n.Conditions.Set(reason, detail)
+	}
+
+	serving := f.ServingEpoch == r.Epoch && r.Primary == n.Self
+	wrongTargets, unobservable := n.endpointProblems(serving)
+	setIf(cluster.EndpointWrong, r.Phase == cluster.PhaseSteady && wrongTargets != "", "%s", wrongTargets)
+	setIf(cluster.EndpointUnobservable, unobservable != "", "%s", unobservable)
+	n.Conditions.Set(cluster.HostBlocked, describeHostBlock(f.BlockedBy))
+	self, _ := n.Settings.Node(n.Self)
+	if self.Role != cluster.DataRole {
+		return
+	}
+	up := srv.State == cluster.ServerUp
+	setIf(cluster.NetworkLost, f.Network.State == cluster.HealthDown, "%s", f.Network.Evidence)
+	wrong := n.whyMisconfigured(srv)
+	setIf(cluster.MisconfiguredNode, up && wrong != "", "%s", wrong)
+	unfit := srv.WhyUnfitAsPrimary()
+	setIf(cluster.UnfitAsPrimary, up && unfit != "" && !self.NeverPromote && !srv.Replica.Broken, "%s", unfit)
+	setIf(cluster.PrimaryMarkedNever, self.NeverPromote && r.Primary == n.Self, "nodes[%s].never is true", n.Self)
+	older := candidate.DescribeOlderVersion(srv.Version, n.Cache.Facts[r.Primary].Value.Server.Version)
+	setIf(cluster.OlderServer, up && r.Primary != n.Self && older != "", "%s", older)
+	recloned := r.RejoinOf(n.Self) != nil && r.Rejoin.Method == cluster.RejoinReclone && n.RejoinProgress != ""
+	setIf(cluster.ServerDown, srv.State != cluster.ServerUnknown && !up && !recloned, "the server is %s", srv.State)
+	setIf(cluster.Degraded, len(f.CheckBreaches) > 0, "%s", describeBreaches(f))
+	setIf(cluster.DiskUnfit, n.Host.DiskUnfit != "", "%s", n.Host.DiskUnfit)
+	broken := srv.Replica.Error
+	if why := r.RecloneReason(srv); why != "" && r.Primary != n.Self {
+		broken = fmt.Sprintf("%s: baton rejoin %s reclones it%s", why, n.Self, withCause(broken))
+	}
+	setIf(cluster.ReplicaBroken, up && broken != "", "%s", broken)
+	setIf(cluster.ReplicationTLS, up && srv.Connection.Problem != "", "%s", srv.Connection.Problem)
+	setIf(cluster.Diverged, !f.Errant.IsZero(), "%s", f.Errant)
+	wait := reconcile.CommitsWait(r, n.Settings)
+	setIf(cluster.SemiSyncOff, serving && wait && !(srv.SemiSyncSource.IsEnforced() && srv.SemiSyncSource.Active),
+		"commits do not wait although %v must acknowledge%s", r.CurrentAckQuorum().Members, withCause(srv.SemiSyncSource.WeakSetting))
+	setIf(cluster.AckSetEmpty, serving && n.Settings.Durability == cluster.Lossless && len(r.CurrentAckQuorum().Members) == 0,
+		"no replica acknowledges commits: if this host fails, its unreplicated transactions are lost")
+	near := n.sufficientLocalAckMembers()
+	setIf(cluster.AcksFromOneSite, serving && len(near) > 0,
+		"writes may exist only at this site, acknowledged by %v: if the site is lost, the newest writes are lost", near)
+	if n.Mode == cluster.ModeObserve {
+		setIf(cluster.MultipleWritable, up && !srv.ReadOnly && r.Primary != "" && r.Primary != n.Self,
+			"this server accepts writes although %s is the primary, and this node only observes, so it does not block clients",
+			r.Primary)
+		setIf(cluster.SemiSyncForeignReplica, n.Cache.RecordRev != 0 && up && srv.Replica.SemiSync &&
+			!reconcile.Acknowledges(r, n.Settings, n.Self),
+			"this server acknowledges although it is not in the ack set, so the primary blocks its replication; this node only observes and does not disable semi-sync (SET GLOBAL rpl_semi_sync_slave_enabled = OFF, on MySQL rpl_semi_sync_replica_enabled, then restart the receiver)")
+		return // the remaining conditions concern a gate and a lease, which it does not have
+	}
+
+	n.updateForeignAckConditions(srv, serving)
+	n.updateChannelConditions(srv, serving)
+	setIf(cluster.GateMissing, n.Host.NoCut || n.Host.Gate == reconcile.GateMissing && n.Cache.RecordRev != 0,
+		"no firewall gate: only read_only and connection resets block clients, and only while this agent runs")
+	setIf(cluster.NotRealtime, n.WantRealtime && !n.Realtime,
+		"the lease is renewed without real-time priority: under load it may expire on a healthy host")
+}
+
+// sufficientLocalAckMembers returns the ack set members at this primary's site if they alone can
+// acknowledge a commit. It returns nil if every commit also needs another site.
+func (n *Node) sufficientLocalAckMembers() []cluster.NodeName {
+	q := n.Cache.Record.CurrentAckQuorum()
+	near := slices.DeleteFunc(slices.Clone(q.Members),
+		func(m cluster.NodeName) bool { return !n.Settings.IsAtPrimarySite(n.Self, m) })
+	if len(near) < max(q.K, 1) {
+		return nil
+	}
+	return near
+}
+
+// withCause formats a cause as a suffix for a message. It returns "" if there is no cause.
+func withCause(why string) string {
+	if why == "" {
+		return ""
+	}
+	return ": " + why
+}
+
+// endpointProblems describes the endpoints managed by this node that do not point to the primary,
+// and those whose target could not be observed for a long time. A serving primary reports all
+// endpoints; other nodes report only their host-local ones.
+func (n *Node) endpointProblems(serving bool) (astray, unobservable string) {
+	var wrong, unseen []string
+	if serving && (n.Host.Bound < n.Host.Addresses || n.Host.Muted) {
+		wrong = append(wrong, fmt.Sprintf("%d of %d VIPs are bound and active on the primary%s", n.activeVIPCount(),
+			n.Host.Addresses, withCause(n.BindError)))
+	}
+	for _, l := range n.EndpointStatuses {
+		first := l.TargetUnknown && l.Because == "" // the first attempt is still running, and has a timeout
+		switch {
+		case !serving && l.On == "":
+		case !l.Settled && !l.Unverifiable && !first:
+			wrong = append(wrong, l.String())
+		case l.ObservationStale:
+			unseen = append(unseen, l.String())
+		}
+	}
+	return strings.Join(wrong, "; "), strings.Join(unseen, "; ")
+}
+
+// activeVIPCount returns the number of VIPs that this host has bound and responds for.
+func (n *Node) activeVIPCount() int {
+	if n.Host.Muted {
+		return 0
+	}
+	return n.Host.Bound
+}
+
+// whyMisconfigured returns why this server could not be a replication source, or "".
+func (n *Node) whyMisconfigured(srv cluster.ServerFact) string {
+	switch {
+	case !srv.BinLog:
+		return "its binary log is disabled"
+	case !srv.LogUpdates:
+		return "it does not write replicated transactions to its binary log"
+	}
+	for _, name := range n.Settings.DataNodes() {
+		if other := n.Cache.Facts[name].Value.Server; name != n.Self && srv.ID != 0 && other.ID == srv.ID {
+			return fmt.Sprintf("it has server_id %d, which %s also uses", srv.ID, name)
+		}
+	}
+	return ""
+}
+
+// expectedAckCount returns the number of replicas that may acknowledge to this primary: the members
+// of the ack set and a joining replica.
+func (n *Node) expectedAckCount() int {
+	members := len(n.Cache.Record.CurrentAckQuorum().Members)
+	if n.Cache.Record.Joining != "" {
+		members++
+	}
+	return members
+}
+
+// describeBreaches joins the details of a host's breached resource checks.
+func describeBreaches(f cluster.Fact) string {
+	var details []string
+	for _, s := range f.CheckBreaches {
+		details = append(details, s.Detail)
+	}
+	return strings.Join(details, "; ")
+}

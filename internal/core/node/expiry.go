@@ -1,0 +1,78 @@
+package node
+
+import (
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/lease"
+)
+
+// expiryReport is another voter's report that a lease has expired, with the time when it arrived.
+type expiryReport struct {
+	token cluster.Revision
+	at    cluster.Instant
+}
+
+// ExpiryQuery asks the other voters whether a lease has expired for them. A node sends it once the
+// lease has expired for itself.
+type ExpiryQuery struct {
+	Token cluster.Revision `json:"token"`
+}
+
+// RecordLeaseExpiry records that the lease with the given token has expired for another voter.
+func (n *Node) RecordLeaseExpiry(by cluster.NodeName, token cluster.Revision, now cluster.Instant) {
+	if n.links.expiryReports == nil {
+		n.links.expiryReports = map[cluster.NodeName]expiryReport{}
+	}
+	n.links.expiryReports[by] = expiryReport{token, now}
+}
+
+// countExpiryVotes counts the voters for which the current lease has expired. Reports of other
+// voters are valid only briefly, because those voters may have granted the lease again.
+func (n *Node) countExpiryVotes(v lease.Voter, now cluster.Instant) lease.ExpiryVotes {
+	voters, key := n.Cache.Record.Voters, n.Cache.Lease
+	if len(voters) == 0 {
+		return lease.ExpiryVotes{}
+	}
+	ends := v.ExpiryOf(key, n.Settings)
+	votes := lease.ExpiryVotes{Needed: lease.ExpiryQuorum(voters), NextCheck: ends}
+	if now >= ends {
+		votes.NextCheck = now.Add(n.Settings.HeartbeatInterval)
+	}
+	for _, m := range voters {
+		report := n.links.expiryReports[m]
+		if m == n.Self && now >= ends || m != n.Self && report.token == key.Rev && now.Sub(report.at) <= n.Settings.Lease/2 {
+			votes.Expired++
+		}
+	}
+	return votes
+}
+
+// nextExpiryQuery returns the query to send to the other voters now, if any, and the time of the
+// next check. The interval grows with the time for which the lease has been expired without the
+// epoch ending.
+func (n *Node) nextExpiryQuery(v lease.Voter, now cluster.Instant) (q *ExpiryQuery, next cluster.Instant) {
+	r, ends := n.Cache.Record, v.ExpiryOf(n.Cache.Lease, n.Settings)
+	switch {
+	case len(r.Voters) == 0 || r.Phase == cluster.PhaseElecting:
+		return nil, 0
+	case r.Phase == cluster.PhasePromoting && n.Cache.Lease.Epoch != r.Epoch:
+		return nil, 0 // the lease has not been taken yet
+	case now < ends:
+		return nil, ends
+	}
+	every := min(max(now.Sub(ends)/8, n.Settings.Lease/64), n.Settings.HeartbeatInterval)
+	if now < n.links.expiryQueriedAt.Add(every) {
+		return nil, n.links.expiryQueriedAt.Add(every)
+	}
+	n.links.expiryQueriedAt = now
+	return &ExpiryQuery{Token: n.Cache.Lease.Rev}, now.Add(every)
+}
+
+// ownGrantUntil returns the time before which this node must not stop receiving for an election.
+// Until then, the old primary may still serve on this node's vote. It returns 0 if the store keeps
+// the lease, because the election starts only after that lease has ended.
+func (n *Node) ownGrantUntil(s TickInput) cluster.Instant {
+	if len(n.Cache.Record.Voters) == 0 {
+		return 0
+	}
+	return s.Vote.GrantedToOtherUntil(n.Self)
+}

@@ -1,0 +1,88 @@
+package node
+
+import (
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// heartbeatsPerRewrite is the number of heartbeats after which an unchanged fact is rewritten to
+// the store, if all nodes are linked directly. Each write costs an fsync on every host of the
+// store.
+const heartbeatsPerRewrite = 60
+
+// Heartbeat is the periodic message that an agent sends directly to its peers. It shows that the
+// agent is alive, and carries the parts of its fact that change constantly.
+type Heartbeat struct {
+	Agent    string `json:"agent"`
+	Count    uint64 `json:"count"` // increases with every heartbeat
+	FactSeq  uint64 `json:"fact"`  // sequence number of the last fact written; its other fields still apply
+	ViewSeq  uint64 `json:"view"`  // sequence number of the last view written
+	WallTime int64  `json:"wall,omitempty"`
+
+	Executed  gtid.Set `json:"executed,omitzero"`
+	Received  gtid.Set `json:"received,omitzero"`
+	ReadCount uint64   `json:"reading,omitempty"`
+	Waiting   int      `json:"waiting,omitempty"`
+	Progress  string   `json:"progress,omitempty"`
+
+	Backlog cluster.Backlog `json:"backlog,omitzero"`
+
+	// ReadingAge is the age of the positions when the heartbeat was sent. It is 0 for agents of
+	// earlier versions.
+	ReadingAge time.Duration   `json:"reading_age,omitempty"`
+	readAt     cluster.Instant // by the sender's clock
+	arrivedAt  cluster.Instant // by the receiver's clock
+	// Lags are the non-zero replication lags that the sender has measured, for agents that started
+	// too recently to measure them.
+	Lags map[cluster.NodeName]time.Duration `json:"lags,omitempty"`
+
+	// StoreUnavailable is true while the store does not respond to this node, which its fact cannot
+	// report.
+	StoreUnavailable bool `json:"store_silent,omitempty"`
+}
+
+// SentAt returns the heartbeat with ReadingAge set for sending at now.
+func (b Heartbeat) SentAt(now cluster.Instant) Heartbeat {
+	if b.readAt != 0 {
+		b.ReadingAge = max(now.Sub(b.readAt), 1)
+	}
+	return b
+}
+
+// buildHeartbeat returns this node's next heartbeat, based on its current fact f.
+func (n *Node) buildHeartbeat(f cluster.Fact) Heartbeat {
+	n.links.heartbeatCount++
+	s := f.Server
+	return Heartbeat{Agent: n.Agent, Count: n.links.heartbeatCount, FactSeq: n.published.Seq, ViewSeq: n.viewSeq, WallTime: f.WallTime,
+		readAt: n.readAt, Lags: n.sharedLags,
+		Executed: s.Executed, Received: s.Replica.Received, ReadCount: s.ReadCount, Waiting: s.SemiSyncSource.Waiting, Progress: f.Progress,
+		Backlog: s.Replica.Backlog}
+}
+
+// ReceiveHeartbeat processes a heartbeat from a node. It updates the cached fact and view only if
+// the heartbeat names exactly those versions.
+func (n *Node) ReceiveHeartbeat(from cluster.NodeName, beat Heartbeat, now cluster.Instant) {
+	b := &n.Cache
+	if before := n.links.heartbeats[from]; before.Agent == beat.Agent && beat.Count <= before.Count {
+		return // an older heartbeat arrived out of order
+	}
+	if seen, known := b.Facts[from]; known && seen.Value.Agent == beat.Agent && seen.Value.Seq == beat.FactSeq {
+		f := seen.Value
+		f.WallTime, f.Progress = beat.WallTime, beat.Progress
+		f.Server.Executed, f.Server.Replica.Received = beat.Executed, beat.Received
+		f.Server.ReadCount, f.Server.SemiSyncSource.Waiting = beat.ReadCount, beat.Waiting
+		f.Server.Replica.Backlog = beat.Backlog
+		b.replaceFact(from, f, seen.Rev, now)
+	}
+	if seen, known := b.Views[from]; known && seen.Value.Agent == beat.Agent && seen.Value.Seq == beat.ViewSeq {
+		b.Views[from] = decide.Observed[cluster.View]{Value: seen.Value, Rev: seen.Rev, At: now}
+	}
+	if n.links.heartbeats == nil {
+		n.links.heartbeats = map[cluster.NodeName]Heartbeat{}
+	}
+	beat.arrivedAt = now
+	n.links.heartbeats[from] = beat
+}

@@ -1,0 +1,298 @@
+package node
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/lease"
+)
+
+// LeaseHolder is the holder's state machine for the lease. It tracks the desired epoch, the current
+// lease, and whether renewals extend the gate. It sends nothing itself.
+//
+// The record determines who keeps the lease. If the store keeps it, the holder renews it there (see
+// NextRenewal). If voters keep it, the holder takes it once in the store and then sends them
+// repeated requests (see NextVoteRequest).
+type LeaseHolder struct {
+	Settings      cluster.Settings
+	Self          cluster.NodeName
+	Agent         string // the agent's incarnation
+	Initial       InitialRecord
+	ExternalStore bool // the store does not run on the nodes
+
+	Current      lease.Lease
+	GateOpen     bool // the gate is open for this lease, so renewals extend it
+	LateRenewals int  // number of renewals that came more than half a lease after the previous one
+
+	coverUntil        cluster.Instant  // every request must last at least until then
+	epoch             cluster.Epoch    // the desired epoch; 0 if no lease is wanted
+	recordRev         cluster.Revision // the record revision that guards writes of the lease key
+	keyRev            cluster.Revision // the newest revision of the lease key seen, from any writer
+	longestKnownLease time.Duration    // the longest lease that the key names
+	token             cluster.Revision // the newest revision that this agent wrote in this epoch; 0 if none
+	seq               uint64
+	lastAttemptAt     cluster.Instant // when NextRenewal was last called
+	firstWriteAt      cluster.Instant // when this agent sent its first write
+	lastWriteAt       cluster.Instant // send time of the newest write that the store accepted
+	storeGrantUntil   cluster.Instant // end of the store's grant for this epoch
+	lastExtendedAt    cluster.Instant // when the lease was last extended
+	lastLength        time.Duration   // the normal lease length at that time
+	minRemaining      remainingWindow
+
+	voters             []cluster.NodeName // the nodes that keep the lease; empty if the store keeps it
+	votes              voteTally
+	pendingChange      *voterChange
+	changeBackoffUntil cluster.Instant // no voter change is attempted before then, because the last one failed
+}
+
+// SetDesired sets the epoch whose lease to hold, the record revision that guards it, and the
+// voters. Without voters, the store keeps the lease. It reports whether the epoch or revision is
+// new.
+func (k *LeaseHolder) SetDesired(epoch cluster.Epoch, record cluster.Revision, voters []cluster.NodeName) bool {
+	changed := epoch != 0 && (k.epoch != epoch || k.recordRev != record)
+	if k.epoch != epoch {
+		k.token, k.storeGrantUntil, k.votes = 0, 0, voteTally{}
+	}
+	k.epoch = epoch
+	if record < k.recordRev {
+		return changed // the main loop has not seen this agent's own swap yet
+	}
+	if k.pendingChange != nil && record > k.pendingChange.record {
+		k.pendingChange = nil // this record shows the outcome of the change
+	}
+	k.recordRev, k.voters = record, voters
+	return changed
+}
+
+// IsRenewing reports whether a lease is wanted and has been neither revoked nor lost.
+func (k *LeaseHolder) IsRenewing(now cluster.Instant) bool {
+	return k.epoch > k.Current.RevokedEpoch && !k.Current.IsLost(k.epoch, now)
+}
+
+// Revoke permanently gives up the lease for all epochs up to epoch.
+func (k *LeaseHolder) Revoke(epoch cluster.Epoch) {
+	k.Current = k.Current.Revoke(epoch)
+	k.GateOpen = false
+	if k.epoch <= epoch {
+		k.epoch = 0
+	}
+}
+
+// CoverUntil makes all further requests last at least to until. If voters keep the lease, the lease
+// key is rewritten, because a restarted voter reads there how long its earlier grants may last.
+func (k *LeaseHolder) CoverUntil(until cluster.Instant) {
+	if until > k.coverUntil {
+		k.coverUntil, k.token = until, 0
+	}
+}
+
+// ObserveKey processes an observation of the lease key. The previous agent may have left the gate
+// open for longer than this agent's lease, because it had other settings or extended the lease for
+// a restart. The other nodes must wait until that time too. Otherwise they would conclude from this
+// agent's shorter leases that the gate is closed.
+func (k *LeaseHolder) ObserveKey(w lease.Observation) {
+	k.keyRev, k.longestKnownLease = max(k.keyRev, w.Rev), w.LongestLength()
+	switch {
+	case w.Holder != k.Self:
+	case w.Agent != k.Agent:
+		k.CoverUntil(w.SeenAt.Add(w.Length))
+	case w.Epoch == k.epoch && k.token != 0:
+		k.token = max(k.token, w.Rev) // the response to this write was lost
+	}
+}
+
+// requestedLength returns the lease length to request at now. It is never shorter than the time
+// that the kernel was already given.
+func (k *LeaseHolder) requestedLength(l time.Duration, now cluster.Instant) time.Duration {
+	return max(l, k.coverUntil.Sub(now))
+}
+
+// Renewal is a write of the lease key to send to the store. Epoch is 0 if no write is needed.
+type Renewal struct {
+	Epoch  cluster.Epoch
+	Record cluster.Revision // the record revision that guards the write
+	// Key is the revision that the lease key must still have, or nil for no such guard. A killed
+	// agent may have a write in flight, which must not override its successor's.
+	Key   *cluster.Revision
+	Lease cluster.Lease
+	// RewriteRecord is the record if it must be rewritten unchanged in the same transaction. The
+	// store then refuses renewals of earlier agents, which may name a shorter lease.
+	RewriteRecord *cluster.Record
+}
+
+// NextRenewal returns the write of the lease key to send at now.
+func (k *LeaseHolder) NextRenewal(now cluster.Instant) Renewal {
+	k.lastAttemptAt = now
+	byVotes := len(k.voters) > 0
+	if !k.IsRenewing(now) || k.needsNoWrite(now) {
+		return Renewal{}
+	}
+	k.firstWriteAt = cmp.Or(k.firstWriteAt, now)
+
+	r := Renewal{Epoch: k.epoch, Record: k.recordRev, Lease: k.leaseValue(k.voters, now)}
+	key := k.keyRev
+	switch {
+	case byVotes:
+		r.Key = &key
+		r.Lease.PreviousLength = k.longestKnownLease // a restarted voter has only this value
+	case k.recordRev == k.Initial.Rev:
+		r.Key, r.RewriteRecord = &key, k.Initial.Record
+	}
+	return r
+}
+
+// leaseValue returns the value of the lease key for a lease that the given voters keep.
+func (k *LeaseHolder) leaseValue(voters []cluster.NodeName, now cluster.Instant) cluster.Lease {
+	k.seq++
+	return cluster.Lease{SchemaVersion: cluster.SchemaVersion, Epoch: k.epoch, Holder: k.Self, Agent: k.Agent, Seq: k.seq,
+		Length: k.requestedLength(k.normalLength(voters), now), IsolationLimit: k.isolationLimit(voters)}
+}
+
+// normalLength returns the normal length of a lease that the given voters keep.
+func (k *LeaseHolder) normalLength(voters []cluster.NodeName) time.Duration {
+	if len(voters) == 0 {
+		return k.Settings.ForStoreLease().Lease
+	}
+	return k.Settings.Lease
+}
+
+// TimeToNextWrite returns the time from now until the next write of the lease key is due.
+//
+// Other nodes expect one write per RenewInterval. The holder sends twice as many, because a fresher
+// lease survives a longer network outage. Until the store accepts a write, another is sent every
+// RetryInterval, because the network may recover at any moment while the lease runs. The same
+// applies to a newly started agent, which races the previous agent's lease. After two leases,
+// retries slow down. A lease that voters keep needs no more writes once it is taken.
+func (k *LeaseHolder) TimeToNextWrite(now cluster.Instant) time.Duration {
+	if k.needsNoWrite(now) {
+		confirm, _ := k.isolationDeadlines()
+		return min(k.Settings.HeartbeatInterval, confirm.Sub(now))
+	}
+	s := k.Settings.ForStoreLease()
+	due := k.lastWriteAt.Add(s.RenewInterval / 2)
+	if k.epoch == 0 || now.Sub(max(k.lastWriteAt, k.firstWriteAt)) > 2*s.Lease {
+		due = k.lastAttemptAt.Add(s.RenewInterval)
+	}
+	return due.Sub(now)
+}
+
+// RetryInterval returns how long to wait for the response to a write before sending the next one.
+func (k *LeaseHolder) RetryInterval() time.Duration { return k.Settings.StoreTimeout / 2 }
+
+// RenewResult is the effect of a response from the store or a voter.
+type RenewResult struct {
+	// ExtendGate is true if the kernel's copies of the lease must be extended to
+	// LeaseHolder.GateDeadline.
+	ExtendGate bool
+	// LateInterval is the time since the previous renewal if that was too long, and otherwise 0.
+	LateInterval time.Duration
+	LeaseLength  time.Duration // the length of the lease
+	// Changed is true if the node should re-evaluate its state, because the lease was taken or the
+	// response did not extend it.
+	Changed bool
+	// RenewNow is true if the next renewal must be sent immediately. The lease has just moved to
+	// the store, which has seen few renewals so far.
+	RenewNow bool
+}
+
+// RecordRenewal processes a write for epoch that was sent at sent, and that the store accepted at
+// revision rev. now is the time of processing.
+func (k *LeaseHolder) RecordRenewal(epoch cluster.Epoch, sent, now cluster.Instant, rev cluster.Revision) RenewResult {
+	k.lastWriteAt, k.keyRev = max(k.lastWriteAt, sent), max(k.keyRev, rev)
+	if epoch != k.epoch {
+		return RenewResult{Changed: true}
+	}
+	k.token = max(k.token, rev)
+	k.storeGrantUntil = max(k.storeGrantUntil, sent.Add(k.Settings.ForStoreLease().Lease))
+	if len(k.voters) > 0 {
+		return RenewResult{Changed: true} // the voters can be asked now
+	}
+	return k.extendToGrants(now)
+}
+
+// extendToGrants extends the lease to the time until which it has been granted.
+func (k *LeaseHolder) extendToGrants(now cluster.Instant) RenewResult {
+	k.abandonStalledChange(now)
+	_, isolated := k.isolationDeadlines()
+	until := min(k.grantedUntil(k.voters), isolated)
+	if k.pendingChange != nil {
+		until = min(until, k.grantedUntil(k.pendingChange.to))
+	}
+	before := k.Current
+	k.Current = k.Current.Renewed(k.epoch, until, now)
+	if k.Current.Until <= before.Until || k.Current.Epoch != k.epoch {
+		return RenewResult{Changed: k.Current.RevokedEpoch != before.RevokedEpoch || len(k.voters) == 0}
+	}
+	result := RenewResult{ExtendGate: k.GateOpen, Changed: before.Epoch != k.epoch || !before.IsValid(k.epoch, now)}
+	if before.Epoch == k.epoch {
+		k.minRemaining = k.minRemaining.observe(before.Until.Sub(now), now)
+		// A lease that was extended for a restart needs no renewal for a while.
+		if late := now.Sub(k.lastExtendedAt); k.lastExtendedAt != 0 && late > k.lastLength/2 && before.Until.Sub(now) < k.lastLength/2 {
+			k.LateRenewals++
+			result.LateInterval, result.LeaseLength = late, k.lastLength
+		}
+	}
+	k.lastExtendedAt, k.lastLength = now, k.normalLength(k.voters)
+	return result
+}
+
+// MinRemaining returns the shortest remaining lease time at a renewal in the last one to two
+// minutes, or 0 if there was no renewal.
+func (k *LeaseHolder) MinRemaining(now cluster.Instant) time.Duration {
+	if now.Sub(k.minRemaining.startedAt) > 2*remainingWindowLength {
+		return 0
+	}
+	return k.minRemaining.minimum()
+}
+
+// remainingWindow tracks the shortest remaining lease time in the current minute and in the
+// previous one.
+type remainingWindow struct {
+	startedAt cluster.Instant
+	current   time.Duration
+	previous  time.Duration // 0 if unknown
+}
+
+const remainingWindowLength = time.Minute
+
+func (l remainingWindow) observe(left time.Duration, now cluster.Instant) remainingWindow {
+	switch since := now.Sub(l.startedAt); {
+	case l.startedAt == 0 || since > 2*remainingWindowLength:
+		return remainingWindow{startedAt: now, current: left}
+	case since > remainingWindowLength:
+		return remainingWindow{startedAt: now, current: left, previous: l.current}
+	}
+	l.current = min(l.current, left)
+	return l
+}
+
+func (l remainingWindow) minimum() time.Duration {
+	if l.previous == 0 {
+		return l.current
+	}
+	return min(l.current, l.previous)
+}
+
+// grantedUntil returns the time until which the given voters, or the store if there are no voters,
+// have granted the lease.
+func (k *LeaseHolder) grantedUntil(voters []cluster.NodeName) cluster.Instant {
+	if len(voters) == 0 {
+		return k.storeGrantUntil
+	}
+	return lease.MajorityGrantedUntil(voters, k.votes.until)
+}
+
+// ExtendTo extends the lease to until. The store must have accepted a renewal for epoch that covers
+// this time, and must no longer accept a shorter one. It reports whether the lease was still held
+// at now. If voters keep the lease, CoverUntil is enough.
+func (k *LeaseHolder) ExtendTo(epoch cluster.Epoch, until, now cluster.Instant) bool {
+	if !k.Current.IsValid(epoch, now) || k.coverUntil < until {
+		return false
+	}
+	k.Current.Until = max(k.Current.Until, until)
+	return true
+}
+
+// GateDeadline returns the time at which the kernel must close the gate.
+func (k *LeaseHolder) GateDeadline() cluster.Instant { return k.Current.Until.Add(-k.Settings.Margin) }

@@ -1,0 +1,133 @@
+package node
+
+import (
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// ServerMonitor derives the state of the local server from successful and failed readings. A server
+// that neither responds nor makes progress for the hang timeout is hung. A server without a process
+// is stopped.
+type ServerMonitor struct {
+	// ReceiveTimeout is how long a replica may receive nothing and still count as receiving.
+	ReceiveTimeout time.Duration
+
+	last         cluster.ServerFact
+	respondedAt  cluster.Instant // time of the last response; 0 if there was none
+	progress     detect.ProgressEvidence
+	readCount    uint64
+	receiveState receiveTracker
+	stall        stallDetector
+	apply        applyMeter
+}
+
+// ReceiveTimeoutFor returns how long a replica may receive nothing and still count as receiving. It
+// allows for a few missed replication heartbeats from the source.
+func ReceiveTimeoutFor(s cluster.Settings) time.Duration {
+	return 3*s.PollInterval() + s.PollInterval()/2
+}
+
+// stuckAfter is how long commits must wait, without any transaction completing, before they count
+// as stuck.
+const stuckAfter = 200 * time.Millisecond
+
+// stallDetector detects stuck commits: sessions wait for an acknowledgement, and the position does
+// not advance.
+type stallDetector struct {
+	at    gtid.Set
+	since cluster.Instant // 0 if no session waits
+}
+
+func (w *stallDetector) isStuck(f cluster.ServerFact, now cluster.Instant) bool {
+	switch {
+	case f.SemiSyncSource.Waiting == 0:
+		w.since = 0
+	case w.since == 0 || !w.at.Equal(f.Executed):
+		w.at, w.since = f.Executed, now
+	}
+	return w.since != 0 && now.Sub(w.since) >= stuckAfter
+}
+
+// receiveTracker tracks when a replica last received data, using a value that changes with every
+// received event.
+type receiveTracker struct {
+	tick string
+	at   cluster.Instant
+}
+
+// RecordReading processes a reading that completed at now, and returns the server's fact. tick must
+// change whenever the server receives replication data.
+func (j *ServerMonitor) RecordReading(f cluster.ServerFact, tick string, now cluster.Instant) cluster.ServerFact {
+	j.readCount++
+	f.State, f.ReadCount = cluster.ServerUp, j.readCount
+	if tick != j.receiveState.tick {
+		j.receiveState.tick, j.receiveState.at = tick, now
+	}
+	f.Replica.Receiving = f.Replica.Receiver && now.Sub(j.receiveState.at) < j.ReceiveTimeout
+	f.SemiSyncSource.Stuck = j.stall.isStuck(f, now)
+	j.apply.measure(&f, now)
+	j.last, j.respondedAt = f, now
+	return f
+}
+
+// RecordRefusal records that the server responded at now but refused the agent's login. The server
+// works, but its state could not be read. same is true if it is the process that was read last;
+// nothing is known about a different process.
+func (j *ServerMonitor) RecordRefusal(why string, same bool, now cluster.Instant) cluster.ServerFact {
+	known := j.last.State == cluster.ServerUp || j.last.State == cluster.ServerHung
+	j.last.State = cluster.ServerStarting
+	if known && same {
+		j.last.State = cluster.ServerUp
+	}
+	j.last.LoginError, j.last.BusyReason, j.respondedAt = why, "", now
+	return j.last
+}
+
+// RecordNoResponse records a reading that had no response by now. alive is true if the server has a
+// process.
+func (j *ServerMonitor) RecordNoResponse(alive bool, now cluster.Instant, hang time.Duration) cluster.ServerFact {
+	if j.last.State == cluster.ServerUp && j.respondedAt == 0 {
+		j.respondedAt = now
+	}
+	j.last.State, j.last.LoginError = j.stateWithoutResponse(alive, now, hang), ""
+	j.last.BusyReason = ""
+	if j.last.State == cluster.ServerUp && now.Sub(j.respondedAt) >= hang {
+		j.last.BusyReason = j.progress.What
+	}
+	return j.last
+}
+
+// RecordProgress records the latest evidence that an unresponsive server makes progress.
+func (j *ServerMonitor) RecordProgress(e detect.ProgressEvidence) { j.progress = e }
+
+// NextReadTimeout returns the timeout for the next reading. That is half of the hang timeout, or
+// the time until an unresponsive server would count as hung if that is shorter.
+func (j *ServerMonitor) NextReadTimeout(now cluster.Instant, hang time.Duration) time.Duration {
+	half := hang / 2
+	if j.respondedAt == 0 {
+		return half
+	}
+	if left := max(j.respondedAt, j.progress.At).Add(hang).Sub(now); left > 0 && left < half {
+		return left
+	}
+	return half
+}
+
+// stateWithoutResponse returns the state of a server that did not respond.
+func (j *ServerMonitor) stateWithoutResponse(alive bool, now cluster.Instant, hang time.Duration) cluster.ServerState {
+	switch {
+	case !alive:
+		return cluster.ServerStopped
+	case j.last.State == cluster.ServerStopped, j.last.State == cluster.ServerUnknown,
+		j.last.State == cluster.ServerStarting, j.last.State == cluster.ServerExiting:
+		return cluster.ServerStarting
+	case j.progress.IsYoungerThan(now, hang):
+		return cluster.ServerUp
+	case now.Sub(j.respondedAt) >= hang:
+		return cluster.ServerHung
+	}
+	return j.last.State
+}

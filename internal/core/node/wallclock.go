@@ -1,0 +1,28 @@
+package node
+
+import (
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// medianWallTime returns the median of all known wall clocks, in Unix seconds. The limits on
+// automatic failovers use it, also across restarts of agents. A node with a wrong clock must
+// neither bypass the limits nor block other nodes. With an even number of clocks, it returns its
+// own time, clamped to the two middle values.
+func (n *Node) medianWallTime(own time.Time, now cluster.Instant) int64 {
+	self := own.Unix()
+	all := []int64{self}
+	for node, wall := range n.Cache.WallOffsets {
+		if _, member := n.Settings.Node(node); member && node != n.Self {
+			all = append(all, wall+instantSeconds(now))
+		}
+	}
+	slices.Sort(all)
+	low, high := all[(len(all)-1)/2], all[len(all)/2]
+	return min(max(self, low), high)
+}
+
+// instantSeconds converts an instant to whole seconds, the unit of the wall clocks here.
+func instantSeconds(t cluster.Instant) int64 { return int64(t / cluster.Instant(time.Second)) }
