@@ -33,7 +33,7 @@ func newNamed() *named {
 		Server: server.New(server.Options{
 			Log: slog.New(slog.DiscardHandler), Zone: server.Zone{Name: "shop.test",
 				Nodes: []server.Node{{Name: "db1", Address: netip.MustParseAddr("10.77.0.11")}}}})}}
-	n.in = nodetest.Replica(&n.Node)
+	n.in = nodetest.SetUpReplica(&n.Node)
 	return n
 }
 
@@ -43,7 +43,7 @@ func (n *named) hearAndName() {
 }
 
 func (n *named) change(who cluster.NodeName, edit func(*decide.Observed[cluster.Fact])) {
-	nodetest.Change(&n.Node, who, edit)
+	nodetest.EditFact(&n.Node, who, edit)
 }
 
 func TestWhereTheNamesLead(t *testing.T) {

@@ -377,7 +377,7 @@ func TestWhomTheNodeFindsWell(t *testing.T) {
 		"one is held":   {func(_ *Holder, _ *node.Node, in *reconcile.Input) { in.Own.HoldReason = "diverged" }, both[:1], false},
 		"one is far behind": {func(h *Holder, n *node.Node, _ *reconcile.Input) {
 			h.MaxLag = 25 * time.Second
-			nodetest.Change(n, "db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Executed = gtid.MustParse("0-1-100") })
+			nodetest.EditFact(n, "db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Executed = gtid.MustParse("0-1-100") })
 		}, []readers.Node{{Name: "db2", Behind: 19 * time.Second}, both[1]}, true},
 		"this one is primary": {func(_ *Holder, _ *node.Node, in *reconcile.Input) { in.Record.Primary = "db3" }, nil, false},
 		"and serves": {func(_ *Holder, _ *node.Node, in *reconcile.Input) {
@@ -388,7 +388,7 @@ func TestWhomTheNodeFindsWell(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h, n := New(Options{Self: "db3", MaxLag: 10 * time.Second, OrPrimary: true}), &node.Node{}
-			in := nodetest.Replica(n)
+			in := nodetest.SetUpReplica(n)
 			tt.change(h, n, &in)
 			n.NoteStoreContact(in, decide.World{}, 0)
 			h.Look(n, in)

@@ -1,4 +1,4 @@
-// Package nodetest has nodes in a cluster that is well, for tests that spoil it.
+// Package nodetest builds nodes in a healthy cluster, as a starting point for tests.
 package nodetest
 
 import (
@@ -11,12 +11,12 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// Second is one by the clock of a node.
+// Second is one second on a node's monotonic clock.
 const Second = cluster.Instant(time.Second)
 
-// Replica has a node be db3 at 100 s: db1 is primary at epoch 5, db2 and db3 follow it. It
-// returns what db3 makes of that.
-func Replica(n *node.Node) reconcile.Input {
+// SetUpReplica initializes n as db3 at 100 s, in a cluster where db1 is primary in epoch 5, and db2
+// and db3 replicate from it. It returns the reconcile input of db3.
+func SetUpReplica(n *node.Node) reconcile.Input {
 	n.Self, n.Settings.HeartbeatInterval, n.Cache = "db3", time.Second, node.NewClusterCache()
 	n.Settings.Nodes = []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole},
 		{Name: "db3", Role: cluster.DataRole}}
@@ -37,8 +37,8 @@ func Replica(n *node.Node) reconcile.Input {
 		Own: replica("db3")}
 }
 
-// Change edits what a node has said.
-func Change(n *node.Node, who cluster.NodeName, edit func(*decide.Observed[cluster.Fact])) {
+// EditFact modifies the cached fact of a node.
+func EditFact(n *node.Node, who cluster.NodeName, edit func(*decide.Observed[cluster.Fact])) {
 	seen := n.Cache.Facts[who]
 	edit(&seen)
 	n.Cache.Facts[who] = seen
