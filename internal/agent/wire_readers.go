@@ -43,7 +43,7 @@ func (h *hostParts) openReaders(a *Agent) error {
 			_, facts := h.executor.Situation()
 			return cluster.NodesByMAC(facts)
 		},
-		Ask: func(ctx context.Context, of cluster.NodeName, q readers.Question) (answer readers.Answer, err error) {
+		Ask: func(ctx context.Context, of cluster.NodeName, q readers.AddressRequest) (answer readers.AddressResponse, err error) {
 			if a.link == nil {
 				return answer, errors.New("there is no direct link to the other agents (tls)")
 			}
@@ -71,7 +71,7 @@ func (h *hostParts) answerReaders(link *peer.Link) {
 	if h.readers == nil {
 		return
 	}
-	answer := func(_ context.Context, from cluster.NodeName, q readers.Question) (readers.Answer, error) {
+	answer := func(_ context.Context, from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
 		return h.readers.Answer(from, q)
 	}
 	link.Handle(readersPath, peer.JSON(answer))

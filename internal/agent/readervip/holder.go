@@ -55,7 +55,7 @@ type Options struct {
 	Settings  cluster.Settings
 
 	Set     Set
-	Ask     func(context.Context, cluster.NodeName, readers.Question) (readers.Answer, error)
+	Ask     func(context.Context, cluster.NodeName, readers.AddressRequest) (readers.AddressResponse, error)
 	Held    func() lease.Lease
 	Members func() vip.Members
 	Say     func(Said)
@@ -75,7 +75,7 @@ type Holder struct {
 
 	mu      sync.Mutex
 	look    outlook
-	book    readers.Book
+	book    readers.Assignments
 	want    map[netip.Addr]cluster.NodeName
 	without map[netip.Addr]cluster.Instant // since when an address is on no host
 	claimed map[string]cluster.Instant     // by strangers, and when that was heard last
@@ -95,7 +95,7 @@ type Holder struct {
 func New(o Options) *Holder {
 	lasts := lease.SafeWait(max(o.Hold, o.Settings.Lease), o.Settings) + kernelLate
 	return &Holder{Options: o, every: o.Hold / 8, reset: fence.ResetAt, now: clock.Now, kick: make(chan struct{}, 1),
-		book:    readers.Book{Lasts: lasts, Nodes: o.Settings.DataNodes(), Self: o.Self},
+		book:    readers.Assignments{GrantDuration: lasts, Nodes: o.Settings.DataNodes(), Self: o.Self},
 		claimed: map[string]cluster.Instant{}, until: map[netip.Addr]cluster.Instant{}}
 }
 
@@ -115,7 +115,7 @@ type outlook struct {
 	gives bool
 	// able says that readers may be led here.
 	able bool
-	well []readers.Node
+	well []readers.Candidate
 }
 
 // asksOtherwise reports whether what was asked at a look before is of no use any more.
@@ -128,7 +128,7 @@ func (r *Holder) Look(n *node.Node, in reconcile.Input) {
 	look := outlook{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, gives: reconcile.NotPrimary(in) == ""}
 	for _, name := range in.Settings.DataNodes() {
 		if behind, ok := n.CanServeReads(name, in, r.MaxLag); ok && name != look.primary {
-			look.well = append(look.well, readers.Node{Name: name, Behind: behind, Settled: behind <= r.MaxLag/2})
+			look.well = append(look.well, readers.Candidate{Name: name, Lag: behind, CaughtUp: behind <= r.MaxLag/2})
 			look.able = look.able || name == in.Self
 		}
 	}
@@ -147,7 +147,7 @@ func (r *Holder) tend(look outlook) {
 				own = append(own, ip)
 			}
 		}
-		r.book.Begin(look.at, own...)
+		r.book.Reset(look.at, own...)
 		r.want, r.without = nil, map[netip.Addr]cluster.Instant{}
 	}
 	hangUp := r.hangUp
@@ -197,8 +197,8 @@ func (r *Holder) turn(ctx context.Context) (gaveUp bool) {
 
 	r.seq++
 	asked := r.now()
-	answer, err := r.petition(ctx, look, readers.Question{Epoch: look.epoch, Agent: r.Agent, Seq: r.seq,
-		Has: has, Failed: r.failed, Unable: !look.able})
+	answer, err := r.petition(ctx, look, readers.AddressRequest{Epoch: look.epoch, Agent: r.Agent, Seq: r.seq,
+		Bound: has, Failed: r.failed, Unable: !look.able})
 	foreign := ""
 	switch {
 	case err != nil:
@@ -219,22 +219,22 @@ func (r *Holder) turn(ctx context.Context) (gaveUp bool) {
 }
 
 // petition asks the primary, which may be this node.
-func (r *Holder) petition(ctx context.Context, look outlook, q readers.Question) (readers.Answer, error) {
+func (r *Holder) petition(ctx context.Context, look outlook, q readers.AddressRequest) (readers.AddressResponse, error) {
 	if look.primary == r.Self {
 		return r.Answer(r.Self, q)
 	}
 	r.mu.Lock()
-	maps.DeleteFunc(r.until, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Has, ip) })
+	maps.DeleteFunc(r.until, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Bound, ip) })
 	r.mu.Unlock()
 	if look.primary == "" {
-		return readers.Answer{}, errors.New("there is no primary")
+		return readers.AddressResponse{}, errors.New("there is no primary")
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.Hold/2)
 	defer cancel()
 	r.mu.Lock()
 	if r.look.asksOtherwise(look) {
 		r.mu.Unlock()
-		return readers.Answer{}, errors.New("it is not to be asked any more")
+		return readers.AddressResponse{}, errors.New("it is not to be asked any more")
 	}
 	r.hangUp = cancel
 	r.mu.Unlock()
@@ -246,30 +246,30 @@ func (r *Holder) petition(ctx context.Context, look outlook, q readers.Question)
 }
 
 // Answer is what the primary says to a node that asks, itself included.
-func (r *Holder) Answer(from cluster.NodeName, q readers.Question) (readers.Answer, error) {
+func (r *Holder) Answer(from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.now()
 	if !r.look.gives || q.Epoch != r.look.epoch || now.Sub(r.look.at) > r.Hold || !r.Held().IsValid(r.look.epoch, now) {
-		return readers.Answer{}, fmt.Errorf("%s does not serve as primary of epoch %d", r.Self, q.Epoch)
+		return readers.AddressResponse{}, fmt.Errorf("%s does not serve as primary of epoch %d", r.Self, q.Epoch)
 	}
-	if !r.book.Hear(from, q, now) {
-		return readers.Answer{}, fmt.Errorf("a newer question of %s was answered already", from)
+	if !r.book.RecordRequest(from, q, now) {
+		return readers.AddressResponse{}, fmt.Errorf("a newer question of %s was answered already", from)
 	}
 	if from == r.Self {
 		// From now on others may be given what this node says it does not have: should
 		// it begin anew soon, it must not take that for its own.
-		maps.DeleteFunc(r.until, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Has, ip) })
+		maps.DeleteFunc(r.until, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Bound, ip) })
 	}
 
-	well := slices.DeleteFunc(slices.Clone(r.look.well), func(n readers.Node) bool { return !r.book.Asks(n.Name, now) })
+	well := slices.DeleteFunc(slices.Clone(r.look.well), func(n readers.Candidate) bool { return !r.book.IsAvailable(n.Name, now) })
 	var otherwise cluster.NodeName
 	if r.OrPrimary {
 		otherwise = r.Self
 	}
-	barred := func(n cluster.NodeName, ip netip.Addr) bool { return r.book.Barred(n, ip, now) }
+	barred := func(n cluster.NodeName, ip netip.Addr) bool { return r.book.IsBarred(n, ip, now) }
 	r.want = readers.Assign(r.Addresses, well, otherwise, r.book.Holders(now), barred)
-	return r.book.Give(from, r.want, now), nil
+	return r.book.Grant(from, r.want, now), nil
 }
 
 // here are the addresses that this host has, by what its kernel says.
@@ -382,7 +382,7 @@ func (r *Holder) nowhere(look outlook, now cluster.Instant) string {
 			r.without[ip] = now
 		}
 		switch to := r.want[ip]; {
-		case !is || now.Sub(since) <= r.book.Lasts:
+		case !is || now.Sub(since) <= r.book.GrantDuration:
 		case to == "":
 			all = append(all, fmt.Sprintf("%s is on no host: no replica is well and at most %s behind", ip, r.MaxLag))
 		default:

@@ -64,15 +64,15 @@ func newReaderCell() *readerCell {
 			Held:    func() lease.Lease { return lease.Lease{Epoch: h.look.epoch, Until: c.now.Add(time.Second)} },
 			Members: func() vip.Members { return vip.Members{"02:00:00:00:00:02": "db2"} },
 			Say:     func(s Said) { h.status = s },
-			Ask: func(_ context.Context, of cluster.NodeName, q readers.Question) (readers.Answer, error) {
+			Ask: func(_ context.Context, of cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
 				if c.down[of] || c.down[n] {
-					return readers.Answer{}, errors.New("nobody answers")
+					return readers.AddressResponse{}, errors.New("nobody answers")
 				}
 				return c.hosts[of].Answer(n, q)
 			}})
 
 		h.now = func() cluster.Instant { return c.now }
-		h.book = readers.Book{Lasts: 5 * time.Second, Nodes: []cluster.NodeName{"db1", "db2", "db3"}, Self: n}
+		h.book = readers.Assignments{GrantDuration: 5 * time.Second, Nodes: []cluster.NodeName{"db1", "db2", "db3"}, Self: n}
 		h.reset = func(_ context.Context, at []netip.AddrPort) (int, error) {
 			h.did = append(h.did, fmt.Sprintf("reset %v", at))
 			return 1, nil
@@ -89,7 +89,7 @@ func newReaderCell() *readerCell {
 func (c *readerCell) term(primary cluster.NodeName, epoch cluster.Epoch, well ...cluster.NodeName) {
 	look := outlook{at: c.now, epoch: epoch, primary: primary}
 	for _, n := range well {
-		look.well = append(look.well, readers.Node{Name: n, Settled: true})
+		look.well = append(look.well, readers.Candidate{Name: n, CaughtUp: true})
 	}
 	for n, h := range c.hosts {
 		if !c.down[n] {
@@ -155,7 +155,7 @@ func TestADeadPrimaryThatIsAskedDelaysNobody(t *testing.T) {
 	had := len(db2.kernel)
 	asked, gone := make(chan struct{}), make(chan struct{})
 	first := true
-	db2.Ask = func(ctx context.Context, _ cluster.NodeName, _ readers.Question) (readers.Answer, error) {
+	db2.Ask = func(ctx context.Context, _ cluster.NodeName, _ readers.AddressRequest) (readers.AddressResponse, error) {
 		if first {
 			first = false
 			close(asked)
@@ -164,7 +164,7 @@ func TestADeadPrimaryThatIsAskedDelaysNobody(t *testing.T) {
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			t.Error("it was waited for until its time was over")
 		}
-		return readers.Answer{}, ctx.Err()
+		return readers.AddressResponse{}, ctx.Err()
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -341,18 +341,18 @@ func TestWhoCannotTakeAnAddressIsPassedOver(t *testing.T) {
 func TestOnlyAPrimaryThatServesGivesAddresses(t *testing.T) {
 	c := newReaderCell()
 	h := c.hosts["db1"]
-	for name, change := range map[string]func(*readers.Question){
-		"":                func(*readers.Question) {},
-		"of another term": func(q *readers.Question) { q.Epoch = 4 },
-		"its lease is over": func(*readers.Question) {
+	for name, change := range map[string]func(*readers.AddressRequest){
+		"":                func(*readers.AddressRequest) {},
+		"of another term": func(q *readers.AddressRequest) { q.Epoch = 4 },
+		"its lease is over": func(*readers.AddressRequest) {
 			h.Held = func() lease.Lease { return lease.Lease{Epoch: 5, Until: c.now} }
 		},
-		"its loop has stood still":   func(*readers.Question) { c.now = c.now.Add(4 * time.Second) },
-		"it is not primary any more": func(*readers.Question) { h.look.gives = false },
+		"its loop has stood still":   func(*readers.AddressRequest) { c.now = c.now.Add(4 * time.Second) },
+		"it is not primary any more": func(*readers.AddressRequest) { h.look.gives = false },
 	} {
 		c := c
 		held := h.Held
-		q := readers.Question{Epoch: 5, Agent: name, Seq: 1}
+		q := readers.AddressRequest{Epoch: 5, Agent: name, Seq: 1}
 		h.look.gives, h.look.at = true, c.now
 		change(&q)
 		_, err := h.Answer("db2", q)
@@ -366,11 +366,11 @@ func TestOnlyAPrimaryThatServesGivesAddresses(t *testing.T) {
 // TestWhomTheNodeFindsWell is what one look comes to, by the same judgement as that of the
 // names.
 func TestWhomTheNodeFindsWell(t *testing.T) {
-	both := []readers.Node{{Name: "db2", Behind: 4 * time.Second, Settled: true},
-		{Name: "db3", Behind: 5 * time.Second, Settled: true}}
+	both := []readers.Candidate{{Name: "db2", Lag: 4 * time.Second, CaughtUp: true},
+		{Name: "db3", Lag: 5 * time.Second, CaughtUp: true}}
 	for name, tt := range map[string]struct {
 		change func(*Holder, *node.Node, *reconcile.Input)
-		want   []readers.Node
+		want   []readers.Candidate
 		able   bool
 	}{
 		"both replicas": {func(*Holder, *node.Node, *reconcile.Input) {}, both, true},
@@ -378,7 +378,7 @@ func TestWhomTheNodeFindsWell(t *testing.T) {
 		"one is far behind": {func(h *Holder, n *node.Node, _ *reconcile.Input) {
 			h.MaxLag = 25 * time.Second
 			nodetest.EditFact(n, "db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Executed = gtid.MustParse("0-1-100") })
-		}, []readers.Node{{Name: "db2", Behind: 19 * time.Second}, both[1]}, true},
+		}, []readers.Candidate{{Name: "db2", Lag: 19 * time.Second}, both[1]}, true},
 		"this one is primary": {func(_ *Holder, _ *node.Node, in *reconcile.Input) { in.Record.Primary = "db3" }, nil, false},
 		"and serves": {func(_ *Holder, _ *node.Node, in *reconcile.Input) {
 			in.Record.Primary, in.Host.Gate = "db3", reconcile.GateOpenLeased

@@ -1,9 +1,8 @@
-// Package readers answers which node is to have which of the addresses for readers, and
-// when it may be given one.
+// Package readers assigns the reader VIPs to nodes, and decides when a node may take one.
 //
-// It never says that clients may write anywhere: an address is no permission. The rule
-// that must not be broken: an address is given to one node at a time, and to another one
-// only when the one before has said that it does not have it, or its time is over.
+// A reader VIP never permits writes. Each VIP is granted to one node at a time. It moves to another
+// node only after the previous holder has reported that it no longer has the VIP, or its grant has
+// expired.
 package readers
 
 import (
@@ -16,23 +15,22 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Node is one that readers may be led to.
-type Node struct {
+// Candidate is a node that can serve reads.
+type Candidate struct {
 	Name cluster.NodeName
-	// Behind is how far it is behind the primary.
-	Behind time.Duration
-	// Settled says that it is so little behind that it may be given something. Between
-	// this limit and the one at which it is not among those that may have an address, it
-	// keeps what it has: one that is about as far behind as is allowed would lose its
-	// addresses and get them back all the time.
-	Settled bool
+	// Lag is the node's replication lag.
+	Lag time.Duration
+	// CatchUpRefusal is true if the lag is low enough for the node to get additional VIPs. Between
+	// this limit and the maximum lag, a node keeps the VIPs that it has. Otherwise a node near the
+	// maximum lag would constantly lose and regain them.
+	CaughtUp bool
 }
 
-// Assign says who is to have each address: one of those that are well, and otherwise the
-// node named (empty: nobody, and the address is left out). It keeps what is so as far as it can: who has one
-// and is well goes on having it, unless another has two fewer. barred says that a node has been
-// unable to take an address.
-func Assign(addresses []netip.Addr, well []Node, otherwise cluster.NodeName, had map[netip.Addr]cluster.NodeName,
+// Assign assigns each address to a healthy node, or else to fallback. If fallback is empty, such an
+// address is omitted. Assign keeps current assignments where possible: a healthy node keeps an
+// address unless another node has two fewer. barred reports whether a node has recently failed to
+// take an address.
+func Assign(addresses []netip.Addr, healthy []Candidate, fallback cluster.NodeName, current map[netip.Addr]cluster.NodeName,
 	barred func(cluster.NodeName, netip.Addr) bool) map[netip.Addr]cluster.NodeName {
 	to, count := map[netip.Addr]cluster.NodeName{}, map[cluster.NodeName]int{}
 	give := func(a netip.Addr, n cluster.NodeName) {
@@ -44,13 +42,13 @@ func Assign(addresses []netip.Addr, well []Node, otherwise cluster.NodeName, had
 	}
 
 	for _, a := range addresses {
-		if n := had[a]; slices.ContainsFunc(well, func(w Node) bool { return w.Name == n }) && !barred(n, a) {
+		if n := current[a]; slices.ContainsFunc(healthy, func(w Candidate) bool { return w.Name == n }) && !barred(n, a) {
 			give(a, n)
 		}
 	}
 
-	next := func(a netip.Addr) (Node, bool) {
-		return best(well, count, func(n cluster.NodeName) bool { return barred(n, a) })
+	next := func(a netip.Addr) (Candidate, bool) {
+		return bestCandidate(healthy, count, func(n cluster.NodeName) bool { return barred(n, a) })
 	}
 	for _, a := range addresses {
 		if _, is := to[a]; is {
@@ -58,13 +56,13 @@ func Assign(addresses []netip.Addr, well []Node, otherwise cluster.NodeName, had
 		}
 		if n, ok := next(a); ok {
 			give(a, n.Name)
-		} else if otherwise != "" {
-			to[a] = otherwise
+		} else if fallback != "" {
+			to[a] = fallback
 		}
 	}
 
 	for _, a := range slices.SortedFunc(maps.Keys(to), netip.Addr.Compare) {
-		if n, ok := next(a); ok && n.Settled && count[to[a]] >= count[n.Name]+2 {
+		if n, ok := next(a); ok && n.CaughtUp && count[to[a]] >= count[n.Name]+2 {
 			give(a, n.Name)
 		}
 	}
@@ -72,20 +70,20 @@ func Assign(addresses []netip.Addr, well []Node, otherwise cluster.NodeName, had
 	return to
 }
 
-// best is who gets an address: one that may be given something, with the fewest, the least
-// behind by whole seconds, by name.
-func best(well []Node, count map[cluster.NodeName]int, barred func(cluster.NodeName) bool) (Node, bool) {
-	able := slices.DeleteFunc(slices.Clone(well), func(n Node) bool { return barred(n.Name) })
+// bestCandidate chooses the node for an address. It prefers nodes that are caught up, then those
+// with the fewest addresses, then the lowest lag in whole seconds. The name breaks ties.
+func bestCandidate(healthy []Candidate, count map[cluster.NodeName]int, barred func(cluster.NodeName) bool) (Candidate, bool) {
+	able := slices.DeleteFunc(slices.Clone(healthy), func(n Candidate) bool { return barred(n.Name) })
 	if len(able) == 0 {
-		return Node{}, false
+		return Candidate{}, false
 	}
-	return slices.MinFunc(able, func(a, b Node) int {
-		return cmp.Or(boolean(b.Settled)-boolean(a.Settled), count[a.Name]-count[b.Name],
-			cmp.Compare(a.Behind/time.Second, b.Behind/time.Second), cmp.Compare(a.Name, b.Name))
+	return slices.MinFunc(able, func(a, b Candidate) int {
+		return cmp.Or(boolToInt(b.CaughtUp)-boolToInt(a.CaughtUp), count[a.Name]-count[b.Name],
+			cmp.Compare(a.Lag/time.Second, b.Lag/time.Second), cmp.Compare(a.Name, b.Name))
 	}), true
 }
 
-func boolean(b bool) int {
+func boolToInt(b bool) int {
 	if b {
 		return 1
 	}

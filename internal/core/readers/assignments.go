@@ -1,0 +1,158 @@
+package readers
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// AddressRequest is the request that each node sends periodically to the primary's agent.
+type AddressRequest struct {
+	Epoch cluster.Epoch `json:"epoch"`
+	// Agent and Seq identify an older request that arrives out of order.
+	Agent string `json:"agent"`
+	Seq   uint64 `json:"seq"`
+	// Bound are the addresses that the node's kernel has. Failed are those that it could not bind.
+	Bound  []netip.Addr `json:"has,omitempty"`
+	Failed []netip.Addr `json:"failed,omitempty"`
+	// Unable is true if the node considers itself unable to serve reads.
+	Unable bool `json:"unable,omitempty"`
+}
+
+// AddressResponse lists the addresses that the node should have. The node counts their lifetime
+// from before its request, so a delayed response can only shorten it.
+type AddressResponse struct {
+	Addresses []netip.Addr `json:"addresses,omitempty"`
+}
+
+// Assignments is the primary's table of which node has which reader VIP. It is empty at the start
+// of an epoch, and is filled from the nodes' requests.
+type Assignments struct {
+	// GrantDuration is how long the primary must assume that a node has an address after a grant.
+	// It is longer than the node's own count, so that the node's kernel has certainly removed the
+	// address.
+	GrantDuration time.Duration
+	// Nodes are all nodes that may have an address. Self is the node that owns this table.
+	Nodes []cluster.NodeName
+	Self  cluster.NodeName
+
+	since    cluster.Instant
+	own      []netip.Addr
+	seen     map[netip.Addr]bool // addresses that had a known holder in this epoch, so no other node has them
+	grants   map[netip.Addr]grant
+	requests map[cluster.NodeName]lastRequest
+	failed   map[bindFailure]cluster.Instant
+}
+
+type grant struct {
+	node  cluster.NodeName
+	until cluster.Instant
+}
+
+type lastRequest struct {
+	agent  string
+	seq    uint64
+	at     cluster.Instant
+	unable bool
+}
+
+type bindFailure struct {
+	node cluster.NodeName
+	ip   netip.Addr
+}
+
+// bindFailureBackoff is how long a node that failed to bind an address is not granted it again.
+const bindFailureBackoff = 30 * time.Second
+
+// Reset clears the table when an epoch starts, or resumes after a pause in which another node may
+// have granted addresses. own are this node's unexpired addresses that it has not reported as
+// released to any primary, so no other node can have been granted them. Like every node, it reports
+// in its requests whether it still has them.
+func (b *Assignments) Reset(now cluster.Instant, own ...netip.Addr) {
+	b.since, b.own, b.seen = now, own, map[netip.Addr]bool{}
+	b.grants, b.requests, b.failed = map[netip.Addr]grant{}, map[cluster.NodeName]lastRequest{}, map[bindFailure]cluster.Instant{}
+}
+
+// RecordRequest processes a node's request and reports whether it is new. It ignores a request that
+// is older than a known one.
+func (b *Assignments) RecordRequest(node cluster.NodeName, q AddressRequest, now cluster.Instant) bool {
+	if before, is := b.requests[node]; is && before.agent == q.Agent && before.seq >= q.Seq {
+		return false
+	}
+	b.requests[node] = lastRequest{q.Agent, q.Seq, now, q.Unable}
+	for ip, g := range b.grants {
+		if g.node == node && !slices.Contains(q.Bound, ip) {
+			delete(b.grants, ip)
+		}
+	}
+
+	for _, ip := range q.Bound {
+		if g, is := b.grants[ip]; !is || g.until <= now {
+			b.grants[ip], b.seen[ip] = grant{node, now.Add(b.GrantDuration)}, true
+		}
+	}
+
+	for _, ip := range q.Failed {
+		b.failed[bindFailure{node, ip}] = now.Add(bindFailureBackoff)
+	}
+	return true
+}
+
+// Grant returns the addresses that a requesting node may have now, among those that want assigns to
+// it.
+func (b *Assignments) Grant(node cluster.NodeName, want map[netip.Addr]cluster.NodeName, now cluster.Instant) AddressResponse {
+	var a AddressResponse
+	for _, ip := range slices.SortedFunc(maps.Keys(want), netip.Addr.Compare) {
+		if want[ip] != node {
+			continue
+		}
+		g, is := b.grants[ip]
+		is = is && g.until > now
+		if is && g.node != node || !is && !b.isKnownFree(ip, now) {
+			continue
+		}
+		b.grants[ip], b.seen[ip] = grant{node, now.Add(b.GrantDuration)}, true
+		a.Addresses = append(a.Addresses, ip)
+	}
+	return a
+}
+
+// isKnownFree reports whether an address without a grant is certainly not on any node. That is the
+// case if it had a holder since the last Reset, if all possible holders have reported, or if all
+// earlier grants have expired.
+func (b *Assignments) isKnownFree(ip netip.Addr, now cluster.Instant) bool {
+	hasReported := func(n cluster.NodeName) bool { return b.requests[n].at != 0 }
+	switch {
+	case now >= b.since.Add(b.GrantDuration) || b.seen[ip]:
+		return true
+	case slices.Contains(b.own, ip):
+		return hasReported(b.Self)
+	}
+	return !slices.ContainsFunc(b.Nodes, func(n cluster.NodeName) bool { return !hasReported(n) })
+}
+
+// Holders returns the node that has, or may have, each address.
+func (b *Assignments) Holders(now cluster.Instant) map[netip.Addr]cluster.NodeName {
+	all := map[netip.Addr]cluster.NodeName{}
+	for ip, g := range b.grants {
+		if g.until > now {
+			all[ip] = g.node
+		}
+	}
+	return all
+}
+
+// IsAvailable reports whether a node has sent a recent request and can serve reads. Only such a
+// node can be granted an address.
+func (b *Assignments) IsAvailable(node cluster.NodeName, now cluster.Instant) bool {
+	a, is := b.requests[node]
+	return is && !a.unable && now < a.at.Add(b.GrantDuration)
+}
+
+// IsBarred reports whether a node has recently failed to bind the address.
+func (b *Assignments) IsBarred(node cluster.NodeName, ip netip.Addr, now cluster.Instant) bool {
+	return now < b.failed[bindFailure{node, ip}]
+}
