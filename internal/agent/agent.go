@@ -179,7 +179,7 @@ func (a *Agent) newLoop(m memory) *loop {
 	l.ExternalStore, l.HasLink = c.Store.External(), a.link != nil
 	l.inquire, l.askStore, l.tell = a.inquire, a.store.ask, a.beat.Store
 	l.voter = a.voter
-	l.Host.Addresses = len(c.Addresses)
+	l.Host.AddressCount = len(c.Addresses)
 	l.keeper = &keeper{
 		keeps: node.LeaseHolder{Settings: a.settings, Self: c.Node, Agent: a.id, ExternalStore: l.ExternalStore}, renew: a.renewLease,
 		extend: a.host.extend, log: a.Log,

@@ -132,8 +132,8 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 			h.timeline.Saw(l.Cache.Record, l.Cache.RecordRev)
 			l.lanes = &lanes{perform: h.perform, results: make(chan finished, 2), timeline: h.timeline, log: l.log,
 				cancels: map[reconcile.Lane]context.CancelFunc{}}
-			l.Host.Addresses = 1
-			step := []reconcile.Step{{Kind: reconcile.BindAddresses, Lane: reconcile.LaneAddress, Epoch: 5}}
+			l.Host.AddressCount = 1
+			step := []reconcile.Step{{StepKind: reconcile.StepBindAddresses, Lane: reconcile.LaneAddress, Epoch: 5}}
 			attempt := func() {
 				t.Helper()
 				wake := l.lanes.want(t.Context(), step, clock.Now())
@@ -151,7 +151,7 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 			}
 			attempt()
 			for range 20 { // on a busy machine an owner may answer too late to be found
-				if l.Host.Bound == 0 {
+				if l.Host.BoundCount == 0 {
 					break
 				}
 				if err := set.Drop(t.Context()); err != nil {
@@ -200,7 +200,7 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 			}
 
 			tt.mend(t, there)
-			for tries := 1; l.Host.Bound == 0; tries++ {
+			for tries := 1; l.Host.BoundCount == 0; tries++ {
 				if attempt(); tries > 20 {
 					t.Fatalf("it is mended, and not bound: %s", log.String())
 				}

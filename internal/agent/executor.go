@@ -32,8 +32,8 @@ type stepRunner struct {
 
 // perform carries out one step.
 func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
-	switch s.Kind {
-	case reconcile.StartServer:
+	switch s.StepKind {
+	case reconcile.StepStartServer:
 		if why, err := stoppedOnPurpose(ctx, e.starts()); why != "" || err != nil {
 			return node.StepResult{StoppedBy: why}, err
 		}
@@ -42,21 +42,21 @@ func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepRe
 			return e.process.Start(ctx)
 		})
 
-	case reconcile.BackFill:
+	case reconcile.StepBackfill:
 		f, err := e.taker.Take(ctx, s)
 		if err != nil {
 			return node.StepResult{}, err
 		}
 		e.timeline.BackFilled(f)
 		return node.StepResult{Done: true}, nil
-	case reconcile.FetchRelayLog:
+	case reconcile.StepFetchRelayLog:
 		record, _ := e.Situation()
 		if err := e.taker.TakeRelayLog(ctx, s, record.Required); err != nil {
 			return node.StepResult{}, err
 		}
 		_, err := e.Observe(ctx)
 		return node.StepResult{Done: err == nil}, err
-	case reconcile.Reclone, reconcile.Rewind, reconcile.AcceptHistory:
+	case reconcile.StepReclone, reconcile.StepRewind, reconcile.StepAcceptHistory:
 		return e.rejoin(ctx, s)
 	}
 	return e.Perform(ctx, s)
@@ -67,20 +67,20 @@ func (e *stepRunner) rejoining(format string, args ...any) { e.rejoined(fmt.Spri
 
 // timelineStep is the name under which a step stands in the timeline.
 func timelineStep(s reconcile.Step) timeline.Step {
-	switch s.Kind {
-	case reconcile.GateLease:
+	switch s.StepKind {
+	case reconcile.StepGateLease:
 		return timeline.StepOpenGate
-	case reconcile.BindAddresses:
+	case reconcile.StepBindAddresses:
 		return timeline.StepAddress
-	case reconcile.FetchRelayLog:
+	case reconcile.StepFetchRelayLog:
 		return timeline.StepFetch
-	case reconcile.SetReadOnly:
+	case reconcile.StepSetReadOnly:
 		return timeline.StepReadOnly
-	case reconcile.Apply:
+	case reconcile.StepApply:
 		if !s.Position.IsZero() && s.Node != "" {
 			return timeline.StepFetch
 		}
 		return timeline.StepApply
 	}
-	return timeline.Step(s.Kind)
+	return timeline.Step(s.StepKind)
 }

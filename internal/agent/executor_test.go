@@ -114,17 +114,17 @@ func TestAFenceIsNotHeldUpByACut(t *testing.T) {
 		panic("not reached")
 	}
 
-	l.want(t.Context(), []reconcile.Step{{Kind: reconcile.Cut, Lane: reconcile.LaneGate,
+	l.want(t.Context(), []reconcile.Step{{StepKind: reconcile.StepCutReplica, Lane: reconcile.LaneGate,
 		Nodes: []cluster.NodeName{"db3"}}}, clock.Now())
 	<-waits
-	fence := []reconcile.Step{{Kind: reconcile.Fence, Lane: reconcile.LaneGate, Epoch: 5, Urgent: true}}
+	fence := []reconcile.Step{{StepKind: reconcile.StepFence, Lane: reconcile.LaneGate, Epoch: 5, Urgent: true}}
 	l.want(t.Context(), fence, clock.Now())
-	if f := next(); f.step.Kind != reconcile.Cut || f.err == nil || f.seen.CutPosition != nil {
-		t.Errorf("%s ended with %v: a cut without its position is none", f.step.Kind, f.err)
+	if f := next(); f.step.StepKind != reconcile.StepCutReplica || f.err == nil || f.seen.CutPosition != nil {
+		t.Errorf("%s ended with %v: a cut without its position is none", f.step.StepKind, f.err)
 	}
 	l.want(t.Context(), fence, clock.Now())
-	if f := next(); f.step.Kind != reconcile.Fence || f.err != nil {
-		t.Errorf("%s ended with %v", f.step.Kind, f.err)
+	if f := next(); f.step.StepKind != reconcile.StepFence || f.err != nil {
+		t.Errorf("%s ended with %v", f.step.StepKind, f.err)
 	}
 	l.all.Wait()
 }

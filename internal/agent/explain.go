@@ -101,14 +101,14 @@ func foreseen(o *decide.Outcome) *api.Plan {
 // else when it is taken over.
 func rehearse(e decide.Explanation, in reconcile.Input, now cluster.Instant) []string {
 	w := e.World
-	in.Own.Mode, in.Peers, in.PhaseAt = cluster.ModeActive, map[cluster.NodeName]cluster.Fact{}, now.Add(-time.Hour)
+	in.Own.Mode, in.Peers, in.PhaseStartedAt = cluster.ModeActive, map[cluster.NodeName]cluster.Fact{}, now.Add(-time.Hour)
 	in.Rev = max(w.RecordRev, 1)
 	for n, seen := range w.Facts {
 		in.Peers[n] = seen.Value
 	}
 	at := func(r cluster.Record) (steps []reconcile.Step) {
 		in.Record, in.Own.Epoch = r, r.Epoch
-		steps, in = reconcile.Rehearse(in)
+		steps, in = reconcile.DryRun(in)
 		return steps
 	}
 
@@ -132,7 +132,7 @@ func rehearse(e decide.Explanation, in reconcile.Input, now cluster.Instant) []s
 
 	words := make([]string, len(steps))
 	for i, s := range steps {
-		words[i] = s.InWords()
+		words[i] = s.Description()
 	}
 	return slices.Compact(words)
 }

@@ -162,8 +162,8 @@ func (h *hostParts) join(a *Agent, l *loop) {
 	}
 	h.executor.Gate, h.executor.Addresses, h.executor.Lease = h.gate, h.vip, l.keeper
 	h.executor.Situation, h.keeper = l.situation.get, l.keeper
-	_, l.Host.NoCut = h.gate.(*weakGate)
-	l.Host.Rewinding = h.diverged.Unfinished()
+	_, l.Host.NoFirewall = h.gate.(*weakGate)
+	l.Host.UnfinishedRewind = h.diverged.Unfinished()
 	l.lanes.perform = h.executor.perform
 	l.diverged = h.diverged
 	l.kick, l.heater, l.delay = h.observer.kick, h.heater, h.commitDelay
@@ -175,7 +175,7 @@ func (h *hostParts) join(a *Agent, l *loop) {
 		l.takeover = h.takeover
 	}
 
-	l.Host.Unfinished = h.cloner.Resume()
+	l.Host.UnfinishedReclone = h.cloner.Resume()
 	l.Host.Startable = len(a.Config.ServerOf(a.Config.Node).Start) > 0
 	if h.set != nil {
 		l.hasMACs(h.set.MACs())

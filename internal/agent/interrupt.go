@@ -47,10 +47,10 @@ func (i interruptions) around(perform func(context.Context, reconcile.Step) (nod
 		return perform
 	}
 	return func(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
-		i.at("before " + string(s.Kind))
+		i.at("before " + string(s.StepKind))
 		seen, err := perform(ctx, s)
 		if err == nil {
-			i.at("after " + string(s.Kind))
+			i.at("after " + string(s.StepKind))
 		}
 		return seen, err
 	}

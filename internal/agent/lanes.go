@@ -51,7 +51,7 @@ func (l *lanes) start(ctx context.Context, s reconcile.Step) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	l.cancels[s.Lane] = func() { cancel(executor.ErrNotWanted) }
 	var span *timeline.Running
-	if s.Asked == "" { // a rejoin is part of no switch, and takes hours
+	if s.RequestID == "" { // a rejoin is part of no switch, and takes hours
 		span = l.timeline.Begin(timelineStep(s), s.String())
 	}
 	l.log.Debug("step begins", "step", s.String(), "epoch", s.Epoch)

@@ -93,7 +93,7 @@ func departureOf(l *loop, asked, why string) departure {
 			return departure{over: true}
 		}
 		// Its clients are told, and its server follows the new primary.
-		told := r.Phase == cluster.PhaseSteady && l.Host.Bound == 0 && l.Host.Gate != reconcile.GateHeld
+		told := r.Phase == cluster.PhaseSteady && l.Host.BoundCount == 0 && l.Host.Gate != reconcile.GateHeld
 		return departure{over: told && (asked == "" || l.Server.Replica.Started), leads: leaders(r, l.Self, l.Settings)}
 
 	case r.Phase != cluster.PhaseSteady:

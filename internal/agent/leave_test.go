@@ -63,7 +63,7 @@ func TestWhoLeavesHandsTheRoleOver(t *testing.T) {
 			l.hearing.h.PollInterval = time.Hour
 			l.hearing.heard(clock.Now())
 			l.Self, l.Cache.Record, l.Cache.RecordRev = "db1", tt.record, 9
-			l.Host.Bound, l.Host.Gate, l.Server.Replica.Started = tt.bound, tt.gate, tt.follows
+			l.Host.BoundCount, l.Host.Gate, l.Server.Replica.Started = tt.bound, tt.gate, tt.follows
 			l.Cache.Requests = map[string]decide.Observed[cluster.Request]{}
 			if tt.there {
 				l.Cache.Requests[asked] = decide.Observed[cluster.Request]{Value: cluster.Request{ID: asked, Refused: tt.refused}}

@@ -127,7 +127,7 @@ func (l *loop) finished(f finished) {
 		l.RecordStepFailure(f.step)
 	}
 	l.ApplyResult(f.step, f.seen)
-	if f.step.Kind == reconcile.Fence && f.seen.FencedEpoch != 0 {
+	if f.step.StepKind == reconcile.StepFence && f.seen.FencedEpoch != 0 {
 		l.kick()
 	}
 }
@@ -298,7 +298,7 @@ func (l *loop) observed(s cluster.ServerFact, began cluster.Instant) {
 		l.log.Warn("the server has restarted", "was", l.Server.Incarnation, "is", s.Incarnation)
 	}
 	if s.State != cluster.ServerStopped {
-		l.Host.Stopped = ""
+		l.Host.StoppedBy = ""
 	}
 	l.isRefused("looking at this server", s.LoginError)
 	l.UpdateServer(s, began)

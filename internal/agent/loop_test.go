@@ -27,7 +27,7 @@ func TestAStepSeesTheRecordThatAskedForIt(t *testing.T) {
 	l.lanes = &lanes{timeline: l.timeline, log: l.log, results: make(chan finished, 16),
 		cancels: map[reconcile.Lane]context.CancelFunc{},
 		perform: func(_ context.Context, s reconcile.Step) (node.StepResult, error) {
-			if s.Kind == reconcile.SemiSource {
+			if s.StepKind == reconcile.StepSemiSyncSource {
 				r, _ := l.situation.get()
 				seen <- r
 			}

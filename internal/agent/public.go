@@ -79,7 +79,7 @@ func (l *loop) show(in reconcile.Input, w decide.World) {
 		return
 	}
 	look := &public.Observation{At: in.Now, Stale: max(2*l.Settings.GracePeriod(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
-		NotPrimary: reconcile.NotPrimary(in), NotReplica: reconcile.NotReplica(in), Unwell: unwell(in, w)}
+		NotPrimary: reconcile.WhyNotWritable(in), NotReplica: reconcile.WhyNotHealthyReplica(in), Unwell: unwell(in, w)}
 	if lag, known := l.ReadLag(l.Self, in.Own.Server.Executed, in.Now); known {
 		look.AppliedAt, look.Interval = in.Now.Add(-lag), l.Settings.PollInterval()
 	}

@@ -27,7 +27,7 @@ func (h *hostParts) openCloner(a *Agent, own config.Server) {
 		Rate:   func() int64 { return int64(a.inForce().config.Rejoin.Rate) },
 		Link:   func() *peer.Link { return a.link }, Source: h.executor.Source, Record: h.record,
 		Start: h.process.Start, Stop: h.process.Stop, Say: h.executor.rejoined,
-		Unfinished: func(why string) { a.post(func(l *loop) { l.Host.Unfinished = why }) },
+		Unfinished: func(why string) { a.post(func(l *loop) { l.Host.UnfinishedReclone = why }) },
 	}
 	h.executor.cloner = h.cloner
 }
@@ -54,15 +54,15 @@ func (a *Agent) LookRejoin(ctx context.Context, p decide.RejoinPlan) (api.Rejoin
 func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	var detail string
 	var err error
-	e.rejoining("%s begins", s.Kind)
+	e.rejoining("%s begins", s.StepKind)
 	e.history.Pause()
-	switch s.Kind {
-	case reconcile.AcceptHistory:
+	switch s.StepKind {
+	case reconcile.StepAcceptHistory:
 		detail = "its data was not changed"
-	case reconcile.Reclone:
+	case reconcile.StepReclone:
 		e.CloseSession() // of a server that is about to be another one
 		detail, err = e.cloner.Run(ctx, s)
-	case reconcile.Rewind:
+	case reconcile.StepRewind:
 		detail, err = e.diverged.Rewind(ctx, e.InSession)
 	}
 
@@ -76,16 +76,16 @@ func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepRes
 		return goesOn, errors.Join(ctx.Err(), err)
 	}
 	var final errant.Refusal
-	if err != nil && s.Kind == reconcile.Rewind && rewinding != "" && !errors.As(err, &final) {
+	if err != nil && s.StepKind == reconcile.StepRewind && rewinding != "" && !errors.As(err, &final) {
 		return goesOn, err // half done, and nothing speaks against the rest: the server was away, say
 	}
 
 	_, _ = e.Observe(ctx) // what it is now; a server that does not run is no news
-	over := &cluster.RejoinResult{ID: s.Asked, Detail: detail}
+	over := &cluster.RejoinResult{ID: s.RequestID, Detail: detail}
 	if err != nil {
 		over.Failed = err.Error()
-		e.Log.Error("the rejoin failed", "step", s.String(), "request", s.Asked, "err", err)
+		e.Log.Error("the rejoin failed", "step", s.String(), "request", s.RequestID, "err", err)
 	}
-	undone := s.Kind != reconcile.Reclone && err == nil
+	undone := s.StepKind != reconcile.StepReclone && err == nil
 	return node.StepResult{Rejoin: &node.RejoinState{Finished: over, UnfinishedRewind: rewinding, Undone: undone}}, nil
 }

@@ -61,7 +61,7 @@ func TestAFactSpeaksOfARecordOnlyOnceItIsActedOn(t *testing.T) {
 	l := reviewed()
 	l.Self = "db3"
 	l.Cache.Record.Quorums[0].Members = []cluster.NodeName{"db2"}
-	l.lanes.MarkStarted(reconcile.Step{Kind: reconcile.Follow, Lane: reconcile.LaneServer, Epoch: 5, Node: "db1", On: true})
+	l.lanes.MarkStarted(reconcile.Step{StepKind: reconcile.StepReplicate, Lane: reconcile.LaneServer, Epoch: 5, Node: "db1", On: true})
 	if f := l.OwnFact(); f.RecordRev == 51 {
 		t.Error("the fact claims that this node has acted on revision 51 while `follow db1 on` of an earlier one runs")
 	}
@@ -76,7 +76,7 @@ func TestANewAgentExtendsAGateThatItFindsOpen(t *testing.T) {
 	l.keeper.keeps.Current = lease.Lease{Epoch: 5, Until: now.Add(time.Minute)}
 	l.Server = cluster.ServerFact{State: cluster.ServerUp, SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}
 	l.sawGate(node.GateState{Mode: reconcile.GateOpenLeased})
-	if plan := reconcile.Next(l.ReconcileInput(l.senses(now))); !plan.Has(reconcile.GateLease) {
+	if plan := reconcile.Next(l.ReconcileInput(l.senses(now))); !plan.Has(reconcile.StepGateLease) {
 		t.Errorf("nobody extends the gate: %v", plan.Steps)
 	}
 }
@@ -133,7 +133,7 @@ func TestAHostWithoutAFirewallCutsNobody(t *testing.T) {
 	h := &hostParts{gate: &weakGate{}, executor: &stepRunner{Host: &executor.Host{}}, diverged: alone,
 		observer: &observer{}, cloner: &reclone.Cloner{StateDir: t.TempDir()}}
 	h.join(&Agent{Options: Options{Config: c, Log: l.log}}, l)
-	if !l.Host.NoCut {
+	if !l.Host.NoFirewall {
 		t.Error("the loop does not know that this host cannot cut anybody off")
 	}
 	l.sawGate(node.GateState{Mode: reconcile.GateOpenLeased}) // what the stand-in remembers
@@ -178,7 +178,7 @@ func TestACutThatIsBeingUndoneTakesNobodyOutOfTheRecord(t *testing.T) {
 	if out := decide.Next(l.DecisionInput(l.senses(now)), now); out.Why != cluster.AckLeft || out.Next == nil {
 		t.Fatalf("a cut that stands: db3 leaves; got %s %q", out.Why, out.Detail)
 	}
-	l.ForgetCuts(reconcile.Plan{Steps: []reconcile.Step{{Kind: reconcile.Uncut, Nodes: []cluster.NodeName{"db3"}}}})
+	l.ForgetCuts(reconcile.Plan{Steps: []reconcile.Step{{StepKind: reconcile.StepUncutReplica, Nodes: []cluster.NodeName{"db3"}}}})
 	if out := decide.Next(l.DecisionInput(l.senses(now)), now); out.Next != nil {
 		t.Errorf("db3 leaves the record while the gate lets it in: %s", out.Detail)
 	}

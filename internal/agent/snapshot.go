@@ -51,8 +51,8 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 		s.Waiting = append(s.Waiting, api.Waiting{For: cluster.AwaitingDrain, Node: l.Cache.Record.Primary,
 			Detail: "before the switchover, " + c.Detail})
 	}
-	if l.Plan.Waits != "" {
-		s.Waiting = append(s.Waiting, api.Waiting{Node: l.Self, Detail: l.Plan.Waits})
+	if l.Plan.WaitReason != "" {
+		s.Waiting = append(s.Waiting, api.Waiting{Node: l.Self, Detail: l.Plan.WaitReason})
 	}
 	for _, key := range slices.Sorted(maps.Keys(l.Cache.DecodeErrors)) {
 		s.Waiting = append(s.Waiting, api.Waiting{For: cluster.NewerSchema,

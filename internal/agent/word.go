@@ -59,7 +59,7 @@ func (w *word) tend(ctx context.Context, in reconcile.Input) {
 	if r.Primary != w.self || r.Phase != cluster.PhasePromoting {
 		return
 	}
-	now := wording{Epoch: r.Epoch, Open: reconcile.Leads(in)}
+	now := wording{Epoch: r.Epoch, Open: reconcile.IsEndpointTarget(in)}
 	if now == w.last || w.last.Epoch == now.Epoch && w.last.Open {
 		return
 	}

@@ -75,7 +75,7 @@ func (h *host) startAgent() {
 		Conditions: node.Conditions{}}
 	a.n.Cache.NewestEpoch, a.n.Divergence.Errant = h.memory, h.errant
 	if h.undoing != nil {
-		a.n.Host.Rewinding = rewindBegun
+		a.n.Host.UnfinishedRewind = rewindBegun
 	}
 	a.n.Host.Startable = h.data && w.draw.start
 	a.keeper = node.LeaseHolder{Settings: s, Self: h.name, Agent: name}
@@ -85,7 +85,7 @@ func (h *host) startAgent() {
 	h.agent, h.frozen = a, 0
 	w.trace(string(h.name), "the agent starts, remembering epoch %d", h.memory)
 	if h.data {
-		a.n.Host.Addresses = 1
+		a.n.Host.AddressCount = 1
 		if h.memory > 0 && h.mode() != reconcile.GateOpenLeased {
 			h.gate.mode = reconcile.GateClosed // it was managed before
 		}

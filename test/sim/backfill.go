@@ -18,7 +18,7 @@ func (a *agent) backFill(ctx context.Context, s reconcile.Step) (node.StepResult
 	life := from.srv.life
 
 	asleep(ctx, w.between(time.Millisecond, 20*time.Millisecond))
-	for more := s.Why == ""; more && ctx.Err() == nil; {
+	for more := s.SkipReason == ""; more && ctx.Err() == nil; {
 		if from.srv.dies() {
 			asleep(ctx, 5*time.Millisecond)
 			continue

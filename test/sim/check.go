@@ -334,7 +334,7 @@ func (w *world) waits() string {
 			continue
 		}
 		n := &h.agent.n
-		fmt.Fprintf(&b, "%s: %s %s; %s; steps %v. ", h.name, n.Outcome.Why, n.Outcome.Detail, n.Plan.Waits, n.Plan.Steps)
+		fmt.Fprintf(&b, "%s: %s %s; %s; steps %v. ", h.name, n.Outcome.Why, n.Outcome.Detail, n.Plan.WaitReason, n.Plan.Steps)
 	}
 	return b.String()
 }

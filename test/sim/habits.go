@@ -229,16 +229,16 @@ func (a *agent) rewind(ctx context.Context, s reconcile.Step) (node.StepResult, 
 		if err != nil {
 			return node.StepResult{}, err
 		}
-		return node.StepResult{Rejoin: &node.RejoinState{Finished: &cluster.RejoinResult{ID: s.Asked, Detail: detail}, Undone: true}},
+		return node.StepResult{Rejoin: &node.RejoinState{Finished: &cluster.RejoinResult{ID: s.RequestID, Detail: detail}, Undone: true}},
 			nil
 	}
 	if h.undoing == nil && a.n.Divergence.Errant.IsZero() {
 		return over("there was nothing left to take back")
 	}
 	if h.undoing == nil {
-		h.undoing = &undoing{asked: s.Asked, what: a.n.Divergence.Errant}
+		h.undoing = &undoing{asked: s.RequestID, what: a.n.Divergence.Errant}
 	}
-	a.n.Host.Rewinding = rewindBegun
+	a.n.Host.UnfinishedRewind = rewindBegun
 	half := node.StepResult{Rejoin: &node.RejoinState{UnfinishedRewind: rewindBegun}}
 
 	hostTime{a}.Sleep(ctx, w.between(5*time.Millisecond, time.Second))

@@ -28,7 +28,7 @@ func (w *world) helpOut() {
 			if w.now < h.renewed+int64(settling) {
 				continue
 			}
-			if h.data && h != p && h.agent != nil && (h.agent.n.Divergence.Held() != "" || h.srv.replica.problem != "" ||
+			if h.data && h != p && h.agent != nil && (h.agent.n.Divergence.HoldReason() != "" || h.srv.replica.problem != "" ||
 				r.RecloneReason(h.agent.n.Server) != "") {
 				if !w.result.Forced && w.unreported(h.srv, p.srv, w.store.facts[h.name].value) != "" {
 					continue // nobody throws away what nobody has told of
@@ -42,7 +42,7 @@ func (w *world) helpOut() {
 		return
 	}
 
-	diverged := func(h *host) bool { return h.agent != nil && h.agent.n.Divergence.Held() != "" }
+	diverged := func(h *host) bool { return h.agent != nil && h.agent.n.Divergence.HoldReason() != "" }
 	stuck := slices.ContainsFunc(w.nodes, diverged) || len(w.result.Coverage[StrayWrite]) > 0 // two whom somebody wrote on
 	if r.Phase == cluster.PhaseElecting && !r.Force && !w.result.Forced && stuck {
 		w.result.Forced = true

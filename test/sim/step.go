@@ -64,16 +64,16 @@ func (a *agent) begin(s reconcile.Step) {
 }
 
 func (a *agent) perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
-	switch s.Kind {
-	case reconcile.StartServer:
+	switch s.StepKind {
+	case reconcile.StepStartServer:
 		a.w.after(a.w.between(200*time.Millisecond, 2*time.Second), a.h.srv.start)
 		hostTime{a}.Sleep(ctx, a.w.between(200*time.Millisecond, 3*time.Second))
 		return node.StepResult{}, ctx.Err()
-	case reconcile.BackFill:
+	case reconcile.StepBackfill:
 		return a.backFill(ctx, s)
-	case reconcile.FetchRelayLog:
+	case reconcile.StepFetchRelayLog:
 		return a.fetchRelayLog(ctx, s)
-	case reconcile.Rewind:
+	case reconcile.StepRewind:
 		return a.rewind(ctx, s)
 	}
 	return a.execute.Perform(ctx, s)

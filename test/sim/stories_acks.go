@@ -259,6 +259,6 @@ func cutByAFormerPrimary(t *telling) {
 	t.do("a replica is gone", func() { w.store.leader = next.i; t.power(away) })
 	t.until(10*time.Second, "it is cut off", func() bool { return t.members() == string(next.name) })
 	t.move(next)
-	t.until(5*time.Second, "the former primary lets it in again", func() bool { return len(p.agent.n.Host.Cut) == 0 })
+	t.until(5*time.Second, "the former primary lets it in again", func() bool { return len(p.agent.n.Host.StepCutReplica) == 0 })
 	t.point()
 }

@@ -115,7 +115,7 @@ func TestABackFillGoesAsFarAsItCan(t *testing.T) {
 		}
 		return sent
 	})
-	step := reconcile.Step{Kind: reconcile.BackFill, Epoch: 6, Node: "db1"}
+	step := reconcile.Step{StepKind: reconcile.StepBackfill, Epoch: 6, Node: "db1"}
 	has := func() gtid.Set { return gtid.MustParse(here.Value(t, "SELECT @@global.gtid_binlog_state")) }
 
 	if f, err := candidate(server, db1, time.Minute, 0).fill(within(t), step); err == nil || f.Known ||
@@ -135,7 +135,7 @@ func TestABackFillGoesAsFarAsItCan(t *testing.T) {
 		t.Errorf("left is %s, the server lacks %s", tail, all.Subtract(has()))
 	}
 	short := step
-	short.Why = "its server runs"
+	short.SkipReason = "its server runs"
 	if f, err := h.fill(within(t), short); err == nil || f.Known {
 		t.Errorf("it cannot be tried: %+v, %v", f, err)
 	}

@@ -61,8 +61,8 @@ func (t *Taker) Take(ctx context.Context, s reconcile.Step) (timeline.BackFill, 
 // fill does it, and says why not all of it could be done.
 func (t *Taker) fill(ctx context.Context, s reconcile.Step) (timeline.BackFill, error) {
 	f := timeline.BackFill{From: s.Node, Reason: cluster.BackFilled}
-	if s.Why != "" {
-		return f, errors.New(s.Why)
+	if s.SkipReason != "" {
+		return f, errors.New(s.SkipReason)
 	}
 	budget := t.Settings().BackFill
 	limited, cancel := context.WithTimeoutCause(ctx, budget,

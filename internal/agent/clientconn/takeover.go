@@ -52,7 +52,7 @@ const (
 // Tend is called with every look of the loop.
 func (t *Takeover) Tend(in reconcile.Input) {
 	epoch := in.Record.Epoch
-	if !reconcile.Speaks(in) {
+	if !reconcile.IsServingVIPs(in) {
 		t.since = 0
 		return
 	}

@@ -116,10 +116,10 @@ func (s *Set) Sessions() bool {
 // more. This host's own lead where the record says. Who leaves changes none.
 func (s *Set) Lead(in reconcile.Input, w decide.World) {
 	var here, there endpoint.Target
-	if reconcile.Leads(in) && !in.Leaving {
+	if reconcile.IsEndpointTarget(in) && !in.ShuttingDown {
 		here = s.target(in.Self, in.Record)
 	}
-	if !in.Leaving {
+	if !in.ShuttingDown {
 		there = s.target(decide.LocalEndpointTarget(w), in.Record)
 	}
 

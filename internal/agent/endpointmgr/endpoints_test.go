@@ -82,7 +82,7 @@ func TestWhoLeadsWhat(t *testing.T) {
 			in.Host.Gate = reconcile.GateClosed
 		}, "", "db1", own("db1")},
 		"an agent that leaves changes nothing any more": {cluster.PhaseSteady, "db1", func(_ *rig, in *reconcile.Input) {
-			in.Leaving = true
+			in.ShuttingDown = true
 		}, "", "", nil},
 	} {
 		t.Run(name, func(t *testing.T) {

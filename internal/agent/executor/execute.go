@@ -89,16 +89,16 @@ func (h *Host) Perform(ctx context.Context, s reconcile.Step) (node.StepResult, 
 }
 
 func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
-	switch s.Kind {
-	case reconcile.GateClose:
+	switch s.StepKind {
+	case reconcile.StepGateClose:
 		h.Lease.GateShut()
 		return h.afterGate(ctx, h.Gate.Close(ctx))
 
-	case reconcile.GateReadOnly:
+	case reconcile.StepGateReadOnly:
 		h.Lease.GateShut()
 		return h.afterGate(ctx, h.admitReaders(ctx))
 
-	case reconcile.GateLease:
+	case reconcile.StepGateLease:
 		err := h.Lease.OpenGate(ctx, s.Epoch)
 		if err == nil {
 			err = h.Gate.Resume(ctx) // of a switch that was called off
@@ -106,29 +106,29 @@ func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, 
 		}
 		return h.afterGate(ctx, err)
 
-	case reconcile.Cut:
+	case reconcile.StepCutReplica:
 		return h.cut(ctx, s.Nodes)
-	case reconcile.Uncut:
+	case reconcile.StepUncutReplica:
 		return h.afterGate(ctx, h.Gate.Uncut(ctx, s.Nodes...))
-	case reconcile.ReleaseBlocked:
+	case reconcile.StepUnblockPaths:
 		return h.afterGate(ctx, h.Gate.Unblock(ctx))
-	case reconcile.Fence:
+	case reconcile.StepFence:
 		return h.fence(ctx, s.Epoch)
 
-	case reconcile.ProbeAddresses:
+	case reconcile.StepProbeAddresses:
 		return h.probe(ctx)
-	case reconcile.BindAddresses:
+	case reconcile.StepBindAddresses:
 		return h.bind(ctx, s.Epoch)
-	case reconcile.Mute:
+	case reconcile.StepMuteARP:
 		return h.mute(ctx, s.Epoch)
-	case reconcile.Release:
+	case reconcile.StepReleaseAddresses:
 		return h.release(ctx)
-	case reconcile.VerifyPaths:
+	case reconcile.StepVerifyEndpoints:
 		return h.verify(ctx)
 
-	case reconcile.WriteMarker:
+	case reconcile.StepWriteMarker:
 		return h.writeMarker(ctx, s.Epoch)
-	case reconcile.CatchUp:
+	case reconcile.StepCatchUp:
 		return h.catchUp(ctx, s)
 	}
 

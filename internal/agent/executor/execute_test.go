@@ -17,7 +17,7 @@ import (
 func TestAStepThatIsCalledOffTellsWhatItLeft(t *testing.T) {
 	s := &stage{fails: map[string]bool{"observe": true}}
 	cut := []cluster.NodeName{"db2"}
-	got, err := s.host().Perform(t.Context(), reconcile.Step{Kind: reconcile.Cut, Nodes: cut})
+	got, err := s.host().Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepCutReplica, Nodes: cut})
 	if err == nil || got.Gate == nil || !slices.Equal(got.Gate.Cut, cut) || got.CutPosition != nil {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -45,7 +45,7 @@ func (s *slowSkip) SetReadOnly(_ context.Context, on bool, _ time.Duration) erro
 func TestAServerStaysReadOnlyIfTheLeaseEndsWhileNumbersAreLeftOut(t *testing.T) {
 	s, h := &slowSkip{}, new(stage).host()
 	h.Lease = s
-	err := h.setWritable(t.Context(), s, reconcile.Step{Kind: reconcile.SetWritable, Epoch: 7, On: true})
+	err := h.setWritable(t.Context(), s, reconcile.Step{StepKind: reconcile.StepSetWritable, Epoch: 7, On: true})
 	if !errors.Is(err, ErrLeaseOver) || s.opened {
 		t.Errorf("made writable: %t; %v", s.opened, err)
 	}

@@ -20,7 +20,7 @@ func TestAFenceWaitsForNoStatementBehindAWriteThatHangs(t *testing.T) {
 	s := &stage{fails: map[string]bool{}, alive: true, runs: true}
 	h := s.host()
 	h.Silent = func() bool { return true }
-	done, err := h.Perform(t.Context(), reconcile.Step{Kind: reconcile.Fence, Epoch: 5})
+	done, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestAFenceThatIsGivenUpKillsNobody(t *testing.T) {
 			h := s.host()
 			ctx, cancel := context.WithCancelCause(t.Context())
 			h.Database = givesUp{end: func() { cancel(tt.why) }}
-			_, err := h.Perform(ctx, reconcile.Step{Kind: reconcile.Fence, Epoch: 5})
+			_, err := h.Perform(ctx, reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
 			if killed := slices.Contains(s.asked, "kill the server"); killed != tt.killed || !killed && err == nil {
 				t.Errorf("killed: %t after %v, and it says %v", killed, s.asked, err)
 			}
@@ -89,7 +89,7 @@ func TestFence(t *testing.T) {
 			for _, r := range tt.refused {
 				s.fails[r] = true
 			}
-			done, err := s.host().Perform(t.Context(), reconcile.Step{Kind: reconcile.Fence, Epoch: 5})
+			done, err := s.host().Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
 
 			// The addresses and the server are seen to beside each other.
 			i := slices.Index(s.asked, "kill the server")
@@ -109,7 +109,7 @@ func TestFence(t *testing.T) {
 // TestADeadServersFenceKeepsNobodyWaiting: behind the closed gate nobody can write.
 func TestADeadServersFenceKeepsNobodyWaiting(t *testing.T) {
 	s := &stage{fails: map[string]bool{}}
-	if _, err := s.host().Perform(t.Context(), reconcile.Step{Kind: reconcile.Fence, Epoch: 5}); err != nil {
+	if _, err := s.host().Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5}); err != nil {
 		t.Fatal(err)
 	}
 	if got := strings.Join(s.asked, ", "); got != "close the gate, tell the others, reset the clients, mute" {
@@ -168,13 +168,13 @@ func TestTheServerCanBeToldThingsWhileTheSchemaWaits(t *testing.T) {
 	h.Database = f
 	marked := make(chan error, 1)
 	go func() {
-		_, err := h.Perform(t.Context(), reconcile.Step{Kind: reconcile.WriteMarker, Epoch: 5})
+		_, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepWriteMarker, Epoch: 5})
 		marked <- err
 	}()
 	<-f.waits
 	told := make(chan error, 1)
 	go func() {
-		_, err := h.Perform(t.Context(), reconcile.Step{Kind: reconcile.SetReadOnly})
+		_, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepSetReadOnly})
 		told <- err
 	}()
 	select {
@@ -196,24 +196,24 @@ func TestTheServerCanBeToldThingsWhileTheSchemaWaits(t *testing.T) {
 // they have theirs is said only if it is so, for the next primary relies on it.
 func TestWhoLetsTheAddressesGoResetsItsClientsFirst(t *testing.T) {
 	for name, tt := range map[string]struct {
-		step    reconcile.Kind
+		step    reconcile.StepKind
 		refused string
 		asked   string
 		reset   cluster.Epoch
 	}{
-		"a release": {reconcile.Release, "", "reset the clients, drop, newcomers go on", 7},
-		"a release without the kernel's help": {reconcile.Release, "reset the clients",
+		"a release": {reconcile.StepReleaseAddresses, "", "reset the clients, drop, newcomers go on", 7},
+		"a release without the kernel's help": {reconcile.StepReleaseAddresses, "reset the clients",
 			"reset the clients, drop, newcomers go on", 0},
-		"a release that fails": {reconcile.Release, "drop", "reset the clients, drop", 0},
-		"a fence": {reconcile.Fence, "",
+		"a release that fails": {reconcile.StepReleaseAddresses, "drop", "reset the clients, drop", 0},
+		"a fence": {reconcile.StepFence, "",
 			"close the gate, tell the others, reset the clients, mute", 5},
-		"a fence without the kernel's help": {reconcile.Fence, "reset the clients",
+		"a fence without the kernel's help": {reconcile.StepFence, "reset the clients",
 			"close the gate, tell the others, reset the clients, mute", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &stage{fails: map[string]bool{tt.refused: true}, bound: []string{"10.0.0.9"}}
 			h := s.host()
-			done, err := h.Perform(t.Context(), reconcile.Step{Kind: tt.step, Epoch: 5})
+			done, err := h.Perform(t.Context(), reconcile.Step{StepKind: tt.step, Epoch: 5})
 			if (err != nil) != (tt.refused == "drop") {
 				t.Errorf("it ended with %v", err)
 			}

@@ -75,7 +75,7 @@ func TestFence_KillsOnlyWithEvidence(t *testing.T) {
 				return cluster.Record{Epoch: 6, Primary: "db2", Previous: "db1"},
 					map[cluster.NodeName]cluster.Fact{"db1": {Server: tt.server}}
 			}
-			done, err := h.Perform(t.Context(), reconcile.Step{Kind: reconcile.Fence, Epoch: 5})
+			done, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
 			got := outcome{done.FencedEpoch == 5, slices.Contains(s.asked, "end the sessions"), slices.Contains(s.asked, "kill the server")}
 			if got != tt.want || (err == nil) != tt.want.fenced {
 				t.Errorf("got %+v and error %v, want %+v", got, err, tt.want)

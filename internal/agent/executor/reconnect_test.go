@@ -22,7 +22,7 @@ func TestReconnect_BusyApplierKeepsReceiving(t *testing.T) {
 	h := (&stage{}).host()
 	h.Database = &failingServer{}
 	h.Observe = func(context.Context) (cluster.ServerFact, error) { return server, nil }
-	if _, err := h.Perform(t.Context(), reconcile.Step{Kind: reconcile.Reconnect, Node: "db2"}); !errors.Is(err, errApplierBusy) {
+	if _, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepReconnect, Node: "db2"}); !errors.Is(err, errApplierBusy) {
 		t.Errorf("got %v, want %v", err, errApplierBusy)
 	}
 }

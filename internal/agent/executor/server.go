@@ -22,10 +22,10 @@ func (h *Host) onServer(ctx context.Context, s reconcile.Step) (r node.StepResul
 		r, err = h.inSession(ctx, session, s)
 		return err
 	})
-	if err != nil || s.Kind == reconcile.Promise || s.Kind == reconcile.BeginLog { // read already, or the same
+	if err != nil || s.StepKind == reconcile.StepPromise || s.StepKind == reconcile.StepRotateBinlog { // read already, or the same
 		return r, err
 	}
-	if node.HasKnownEffect(s.Kind) {
+	if node.HasKnownEffect(s.StepKind) {
 		r.ChangedAt = h.Time.Now()
 		return r, nil
 	}
@@ -37,52 +37,52 @@ func (h *Host) onServer(ctx context.Context, s reconcile.Step) (r node.StepResul
 
 func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	var none node.StepResult
-	switch s.Kind {
-	case reconcile.Promise:
+	switch s.StepKind {
+	case reconcile.StepPromise:
 		return h.promise(ctx, session, s.Epoch)
-	case reconcile.StopReplication:
+	case reconcile.StepStopReplication:
 		_, err := session.StopReceiver(ctx)
 		return none, err
-	case reconcile.Follow:
+	case reconcile.StepReplicate:
 		return h.follow(ctx, session, s)
-	case reconcile.Reconnect:
+	case reconcile.StepReconnect:
 		return h.reconnect(ctx, session, s)
-	case reconcile.Apply:
+	case reconcile.StepApply:
 		return none, h.apply(ctx, session, s)
 
-	case reconcile.BeginLog:
+	case reconcile.StepRotateBinlog:
 		h.beginLog(ctx, session)
 		return node.StepResult{Done: true}, nil
-	case reconcile.Promote:
+	case reconcile.StepPromote:
 		return h.promote(ctx, session, s)
-	case reconcile.Detach:
+	case reconcile.StepDetach:
 		return none, h.detach(ctx, session)
-	case reconcile.SetWritable:
+	case reconcile.StepSetWritable:
 		return none, h.setWritable(ctx, session, s)
-	case reconcile.CarryEvents:
+	case reconcile.StepEnableEvents:
 		return h.carryEvents(ctx, session)
-	case reconcile.Drain:
+	case reconcile.StepDrain:
 		return h.drain(ctx, session, s)
-	case reconcile.SetReadOnly:
+	case reconcile.StepSetReadOnly:
 		return none, session.SetReadOnly(ctx, true, lockWait)
 
-	case reconcile.SetServerID:
+	case reconcile.StepSetServerID:
 		return none, h.setServerID(ctx, session)
-	case reconcile.AlignPosition:
+	case reconcile.StepAlignPosition:
 		return none, alignPosition(ctx, session)
 
-	case reconcile.SemiSource:
+	case reconcile.StepSemiSyncSource:
 		return none, h.commitsWait(ctx, session, s.On, s.Extra)
-	case reconcile.SemiReplica:
+	case reconcile.StepSemiSyncReplica:
 		return none, session.ReplicaSemiSync(ctx, s.On)
-	case reconcile.AckAgain:
+	case reconcile.StepResendAck:
 		if err := session.AcknowledgeAgain(ctx); err != nil {
 			return none, err
 		}
 		return node.StepResult{Done: true}, nil
 	}
 
-	return none, fmt.Errorf("nobody knows how to do %q", s.Kind)
+	return none, fmt.Errorf("nobody knows how to do %q", s.StepKind)
 }
 
 // promise blocks the path to every other server first, for stopping a receiver that is

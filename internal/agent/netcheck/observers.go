@@ -70,7 +70,7 @@ type term struct {
 // Tend is called with every look of the loop, and only says when they are to look.
 func (o *Observers) Tend(in reconcile.Input) {
 	var now term
-	if reconcile.Speaks(in) && in.Record.Phase != cluster.PhaseHandoff { // there, the next one is looked at
+	if reconcile.IsServingVIPs(in) && in.Record.Phase != cluster.PhaseHandoff { // there, the next one is looked at
 		now = term{in.Record.Epoch, in.Record.Previous}
 	}
 	if now == o.last {

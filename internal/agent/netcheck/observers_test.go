@@ -140,12 +140,12 @@ func TestOthersLookAfterATakeover(t *testing.T) {
 		go func() { defer close(done); n.Run(ctx) }()
 
 		in := tookOver(clock.Now())
-		in.Host.Bound = 0
+		in.Host.BoundCount = 0
 		n.Tend(in) // the addresses are not bound yet
 		if got := n.settled(); len(got.asked) > 0 {
 			t.Fatalf("asked already: %v", got.asked)
 		}
-		in.Host.Bound = 2
+		in.Host.BoundCount = 2
 		for range 3 {
 			n.Tend(in)
 			synctest.Wait()
@@ -294,6 +294,6 @@ func tookOver(now cluster.Instant) reconcile.Input {
 		Self: "db2", Now: now,
 		Record: cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2", Previous: "db1"},
 		Lease:  lease.Lease{Epoch: 6, Until: now.Add(time.Second)},
-		Host:   reconcile.Host{Gate: reconcile.GateOpenLeased, Addresses: 2, Bound: 2},
+		Host:   reconcile.Host{Gate: reconcile.GateOpenLeased, AddressCount: 2, BoundCount: 2},
 	}
 }

@@ -125,7 +125,7 @@ func (k outlook) asksOtherwise(before outlook) bool {
 
 // Look takes in what the node knows now.
 func (r *Holder) Look(n *node.Node, in reconcile.Input) {
-	look := outlook{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, gives: reconcile.NotPrimary(in) == ""}
+	look := outlook{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, gives: reconcile.WhyNotWritable(in) == ""}
 	for _, name := range in.Settings.DataNodes() {
 		if behind, ok := n.CanServeReads(name, in, r.MaxLag); ok && name != look.primary {
 			look.well = append(look.well, readers.Candidate{Name: name, Lag: behind, CaughtUp: behind <= r.MaxLag/2})

@@ -97,7 +97,7 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 			return "", err
 		}
 	}
-	if !at.Placed() || at.ID != s.Asked {
+	if !at.Placed() || at.ID != s.RequestID {
 		if at, err = c.copy(ctx, s, at); err != nil {
 			return "", err
 		}
@@ -164,7 +164,7 @@ func (c *Cloner) copy(ctx context.Context, s reconcile.Step, before datadir.Stat
 	if err != nil {
 		return at, err
 	}
-	at = datadir.State{ID: s.Asked, Dir: place, Donor: string(s.Node), Old: place.OldName(time.Now())}
+	at = datadir.State{ID: s.RequestID, Dir: place, Donor: string(s.Node), Old: place.OldName(time.Now())}
 	if before.HasUnfinishedData() {
 		at.Old, at.Unfinished = before.Old, at.Old // what is in place now was never whole
 	} else if err := c.journal().Save(at); err != nil {
@@ -189,13 +189,13 @@ func (c *Cloner) copy(ctx context.Context, s reconcile.Step, before datadir.Stat
 		return at, err
 	}
 	c.Say("has a copy of the data of " + string(s.Node) + " and puts it on disk")
-	if err := place.Seal(look, s.Asked); err != nil {
+	if err := place.Seal(look, s.RequestID); err != nil {
 		return at, err
 	}
 	if err := ctx.Err(); err != nil {
 		return at, err
 	}
-	if r := c.Record(); r.RejoinOf(c.Self) == nil || r.Rejoin.ID != s.Asked || r.ReliesOn(c.Self) {
+	if r := c.Record(); r.RejoinOf(c.Self) == nil || r.Rejoin.ID != s.RequestID || r.ReliesOn(c.Self) {
 		return at, errors.New("the record changed meanwhile: this server's data is to stay as it is")
 	}
 	return at, nil

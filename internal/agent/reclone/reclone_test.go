@@ -116,7 +116,7 @@ func (s recloneSession) Reseed(_ context.Context, state string, _ gtid.Set) erro
 	return nil
 }
 
-var step = reconcile.Step{Kind: reconcile.Reclone, Node: "db2", Asked: "r1"}
+var step = reconcile.Step{StepKind: reconcile.StepReclone, Node: "db2", RequestID: "r1"}
 
 // TestAnInterruptedExchangeIsTakenUp: an agent that finds a copy in place that its
 // server was not told of goes on there, and holds the node until then.

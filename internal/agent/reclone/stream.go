@@ -57,7 +57,7 @@ func (c *Cloner) donor(ctx context.Context, s reconcile.Step, place datadir.Plac
 		return d, errors.New("there is no direct link to the other agents: write tls")
 	}
 	for until := time.Now().Add(donorReady); ; clock.Waited(ctx, time.Second) {
-		err = link.Call(ctx, s.Node, askState, asking{s.Asked}, &d)
+		err = link.Call(ctx, s.Node, askState, asking{s.RequestID}, &d)
 		if err == nil {
 			break
 		}
@@ -85,7 +85,7 @@ func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.P
 	if err := place.Begin(look, true); err != nil {
 		return "", err
 	}
-	stream, err := c.Link().Stream(ctx, s.Node, askStream, asking{s.Asked})
+	stream, err := c.Link().Stream(ctx, s.Node, askStream, asking{s.RequestID})
 	if err != nil {
 		return "", err
 	}
@@ -108,7 +108,7 @@ func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.P
 		return "", err
 	}
 	var after dataOf
-	if err := c.Link().Call(ctx, s.Node, askState, asking{s.Asked}, &after); err != nil {
+	if err := c.Link().Call(ctx, s.Node, askState, asking{s.RequestID}, &after); err != nil {
 		return "", err
 	}
 	return gtid.BinlogStateAt(before.Logged, after.Logged, position)

@@ -14,13 +14,13 @@ func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
 		n.CatchUp, n.Progress = awaited, ""
 	}
 	n.catchingUp = ok
-	in.CatchUp, in.CatchingUp = n.CatchUp, ok
+	in.StepCatchUp, in.CatchingUp = n.CatchUp, ok
 }
 
 // finishCatchUp records the result of a catch-up step, unless a different catch-up is pending by
 // now.
 func (n *Node) finishCatchUp(s reconcile.Step, refusal string) {
-	if c := &n.CatchUp; c.Request == s.Asked && c.Candidate == s.Node {
+	if c := &n.CatchUp; c.Request == s.RequestID && c.Candidate == s.Node {
 		c.Done, c.Refusal = true, refusal
 	}
 }

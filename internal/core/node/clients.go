@@ -51,7 +51,7 @@ const maxMissedHeartbeatsForReads = 4
 func (n *Node) CanServeReads(of cluster.NodeName, in reconcile.Input, maxLag time.Duration) (behind time.Duration, ok bool) {
 	f, at, ok := n.latestFactOf(of, in)
 	if !ok || n.StoreContactAt.Sub(at) > maxMissedHeartbeatsForReads*n.Settings.HeartbeatInterval ||
-		reconcile.NotReadable(of, f, reconcile.GateMode(f.Gate), in) != "" {
+		reconcile.WhyNotReadable(of, f, reconcile.GateMode(f.Gate), in) != "" {
 		return 0, false
 	}
 	// The primary's position is known only up to the last contact with the store.

@@ -33,7 +33,7 @@ func (n *Node) coalesceUntil(now cluster.Instant) cluster.Instant {
 // primary releases its clients once the new one serves and has the VIPs. The VIPs follow a moment
 // later, so both are published in one write.
 func (n *Node) criticalFields(f cluster.Fact) cluster.Fact {
-	if len(f.Addresses) < n.Host.Addresses {
+	if len(f.Addresses) < n.Host.AddressCount {
 		f.ServingEpoch = 0
 	}
 	return cluster.Fact{

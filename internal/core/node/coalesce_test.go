@@ -46,7 +46,7 @@ func TestPublish_DelaysNonCriticalChangesInFailover(t *testing.T) {
 func TestPublish_ServingAndVIPsInOneWrite(t *testing.T) {
 	for _, addresses := range [][]string{nil, {"10.0.0.50", "fd00::50"}} {
 		n, f := newPublishedNode(cluster.PhasePromoting)
-		n.Host.Addresses = len(addresses)
+		n.Host.AddressCount = len(addresses)
 
 		for bound := range len(addresses) + 1 {
 			f.ServingEpoch, f.Addresses = 2, addresses[:bound]

@@ -50,7 +50,7 @@ func (n *Node) UpdateConditions(f cluster.Fact) {
 	setIf(cluster.ReplicaBroken, up && broken != "", "%s", broken)
 	setIf(cluster.ReplicationTLS, up && srv.Connection.Problem != "", "%s", srv.Connection.Problem)
 	setIf(cluster.Diverged, !f.Errant.IsZero(), "%s", f.Errant)
-	wait := reconcile.CommitsWait(r, n.Settings)
+	wait := reconcile.CommitsNeedAck(r, n.Settings)
 	setIf(cluster.SemiSyncOff, serving && wait && !(srv.SemiSyncSource.IsEnforced() && srv.SemiSyncSource.Active),
 		"commits do not wait although %v must acknowledge%s", r.CurrentAckQuorum().Members, withCause(srv.SemiSyncSource.WeakSetting))
 	setIf(cluster.AckSetEmpty, serving && n.Settings.Durability == cluster.Lossless && len(r.CurrentAckQuorum().Members) == 0,
@@ -63,14 +63,14 @@ func (n *Node) UpdateConditions(f cluster.Fact) {
 			"this server accepts writes although %s is the primary, and this node only observes, so it does not block clients",
 			r.Primary)
 		setIf(cluster.SemiSyncForeignReplica, n.Cache.RecordRev != 0 && up && srv.Replica.SemiSync &&
-			!reconcile.Acknowledges(r, n.Settings, n.Self),
+			!reconcile.ShouldAcknowledge(r, n.Settings, n.Self),
 			"this server acknowledges although it is not in the ack set, so the primary blocks its replication; this node only observes and does not disable semi-sync (SET GLOBAL rpl_semi_sync_slave_enabled = OFF, on MySQL rpl_semi_sync_replica_enabled, then restart the receiver)")
 		return // the remaining conditions concern a gate and a lease, which it does not have
 	}
 
 	n.updateForeignAckConditions(srv, serving)
 	n.updateChannelConditions(srv, serving)
-	setIf(cluster.GateMissing, n.Host.NoCut || n.Host.Gate == reconcile.GateMissing && n.Cache.RecordRev != 0,
+	setIf(cluster.GateMissing, n.Host.NoFirewall || n.Host.Gate == reconcile.GateMissing && n.Cache.RecordRev != 0,
 		"no firewall gate: only read_only and connection resets block clients, and only while this agent runs")
 	setIf(cluster.NotRealtime, n.WantRealtime && !n.Realtime,
 		"the lease is renewed without real-time priority: under load it may expire on a healthy host")
@@ -101,9 +101,9 @@ func withCause(why string) string {
 // endpoints; other nodes report only their host-local ones.
 func (n *Node) endpointProblems(serving bool) (astray, unobservable string) {
 	var wrong, unseen []string
-	if serving && (n.Host.Bound < n.Host.Addresses || n.Host.Muted) {
+	if serving && (n.Host.BoundCount < n.Host.AddressCount || n.Host.Muted) {
 		wrong = append(wrong, fmt.Sprintf("%d of %d VIPs are bound and active on the primary%s", n.activeVIPCount(),
-			n.Host.Addresses, withCause(n.BindError)))
+			n.Host.AddressCount, withCause(n.BindError)))
 	}
 	for _, l := range n.EndpointStatuses {
 		first := l.TargetUnknown && l.Because == "" // the first attempt is still running, and has a timeout
@@ -123,7 +123,7 @@ func (n *Node) activeVIPCount() int {
 	if n.Host.Muted {
 		return 0
 	}
-	return n.Host.Bound
+	return n.Host.BoundCount
 }
 
 // whyMisconfigured returns why this server could not be a replication source, or "".

@@ -17,7 +17,7 @@ func TestUpdateConditions(t *testing.T) {
 				{Name: "db2", Role: cluster.DataRole}}, Durability: cluster.Async}}
 		n.Cache.Record = cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}
 		n.Cache.Facts["db2"] = decide.Observed[cluster.Fact]{Value: cluster.Fact{Node: "db2", Server: cluster.ServerFact{ID: 2}}}
-		n.Host.Addresses, n.Host.Bound = 2, 2
+		n.Host.AddressCount, n.Host.BoundCount = 2, 2
 		return n, cluster.Fact{Node: "db1", ServingEpoch: 5,
 			Server: cluster.ServerFact{State: cluster.ServerUp, ID: 1, BinLog: true, LogUpdates: true}}
 	}
@@ -48,14 +48,16 @@ func TestUpdateConditions(t *testing.T) {
 			n.Cache.Facts["db2"] = decide.Observed[cluster.Fact]{
 				Value: cluster.Fact{Node: "db2", Server: cluster.ServerFact{ID: 2, Version: "8.0.33"}}}
 		}, "", ""},
-		"an address is not bound": {func(n *Node, _ *cluster.Fact) { n.Host.Bound = 1 }, cluster.EndpointWrong,
+		"an address is not bound": {func(n *Node, _ *cluster.Fact) { n.Host.BoundCount = 1 }, cluster.EndpointWrong,
 			"1 of 2 VIPs are bound and active on the primary"},
 		"the addresses are muted": {func(n *Node, _ *cluster.Fact) { n.Host.Muted = true },
 			cluster.EndpointWrong, "0 of 2 VIPs are bound and active on the primary"},
 		"unbound VIPs during a promotion": {
-			func(n *Node, _ *cluster.Fact) { n.Host.Bound, n.Cache.Record.Phase = 1, cluster.PhasePromoting }, "", ""},
+			func(n *Node, _ *cluster.Fact) { n.Host.BoundCount, n.Cache.Record.Phase = 1, cluster.PhasePromoting }, "", ""},
 		"a replica has no addresses": {
-			func(n *Node, f *cluster.Fact) { n.Host.Bound, n.Cache.Record.Primary, f.ServingEpoch = 0, "db2", 0 }, "", ""},
+			func(n *Node, f *cluster.Fact) {
+				n.Host.BoundCount, n.Cache.Record.Primary, f.ServingEpoch = 0, "db2", 0
+			}, "", ""},
 		"an endpoint points to another node": {func(n *Node, _ *cluster.Fact) {
 			n.EndpointStatuses = []cluster.EndpointStatus{{Endpoint: "app", Wanted: "db1", To: "db2"}}
 		}, cluster.EndpointWrong, "app points to db2, wanted db1"},

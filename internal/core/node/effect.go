@@ -16,8 +16,8 @@ type stepEffect struct {
 
 // HasKnownEffect reports whether the effect of this kind of step is known, so that the server need
 // not be read after it.
-func HasKnownEffect(k reconcile.Kind) bool {
-	return k == reconcile.Promote || k == reconcile.SetWritable
+func HasKnownEffect(k reconcile.StepKind) bool {
+	return k == reconcile.StepPromote || k == reconcile.StepSetWritable
 }
 
 // recordEffect records a completed change and applies it to the cached server state.
@@ -38,10 +38,10 @@ func (e stepEffect) applyTo(s *cluster.ServerFact) {
 	if s.State != cluster.ServerUp {
 		return
 	}
-	switch e.step.Kind {
-	case reconcile.Promote:
+	switch e.step.StepKind {
+	case reconcile.StepPromote:
 		s.SemiSyncSource.Enabled, s.SemiSyncSource.Active, s.SemiSyncSource.WeakSetting = e.step.On, e.step.On, ""
-	case reconcile.SetWritable:
+	case reconcile.StepSetWritable:
 		s.ReadOnly = false
 	}
 }

@@ -14,8 +14,8 @@ func TestStepEffect_SurvivesOlderReading(t *testing.T) {
 	read := cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true}
 	n.UpdateServer(read, 10)
 
-	n.ApplyResult(reconcile.Step{Kind: reconcile.Promote, On: true}, StepResult{ChangedAt: 30})
-	n.ApplyResult(reconcile.Step{Kind: reconcile.SetWritable}, StepResult{ChangedAt: 40})
+	n.ApplyResult(reconcile.Step{StepKind: reconcile.StepPromote, On: true}, StepResult{ChangedAt: 30})
+	n.ApplyResult(reconcile.Step{StepKind: reconcile.StepSetWritable}, StepResult{ChangedAt: 40})
 	serves := func() bool {
 		return n.Server.SemiSyncSource.IsEnforced() && n.Server.SemiSyncSource.Active && !n.Server.ReadOnly
 	}
@@ -32,7 +32,7 @@ func TestStepEffect_SurvivesOlderReading(t *testing.T) {
 		t.Errorf("after a later one: %+v", n.Server)
 	}
 
-	n.ApplyResult(reconcile.Step{Kind: reconcile.SetWritable}, StepResult{ChangedAt: 70})
+	n.ApplyResult(reconcile.Step{StepKind: reconcile.StepSetWritable}, StepResult{ChangedAt: 70})
 	n.MarkServerGone(cluster.ServerStopped, false)
 	if n.UpdateServer(read, 60); !n.Server.ReadOnly {
 		t.Error("a change to a stopped server was applied to its successor")

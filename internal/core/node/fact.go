@@ -20,7 +20,7 @@ func (n *Node) OwnFact() cluster.Fact {
 		Epoch: n.Cache.Record.Epoch, RecordRev: n.AppliedRecordRev, NewestSeenEpoch: n.Cache.NewestEpoch, Server: n.Server,
 		Promise: n.Promise, FencedEpoch: n.FencedEpoch, ClientsReset: n.ClientsReset, FinalPosition: n.FinalPosition, ARPMutedEpoch: n.ARPMutedEpoch,
 		MarkerAckedEpoch: n.MarkerAckedEpoch, EndpointsEpoch: n.EndpointsEpoch,
-		Gate: n.displayedGateMode(), CutReplicas: n.CutReplicas, CutPosition: n.CutPosition, PendingCuts: n.Plan.Cutting, Addresses: n.Addresses, Readers: n.Readers,
+		Gate: n.displayedGateMode(), CutReplicas: n.CutReplicas, CutPosition: n.CutPosition, PendingCuts: n.Plan.PendingCuts, Addresses: n.Addresses, Readers: n.Readers,
 		MACs: n.MACs, LinkKey: n.LinkKey, Realtime: n.Realtime,
 		CheckBreaches: n.CheckBreaches, EndpointStatuses: n.EndpointStatuses, PlannedSteps: n.PlannedSteps, MissingPrerequisites: n.MissingPrerequisites, Errant: n.Divergence.Errant,
 		ForeignAcks: n.Foreign.Acks, HoldReason: n.currentHoldReason(), ErrantReport: n.currentErrantSummary(),
@@ -30,7 +30,7 @@ func (n *Node) OwnFact() cluster.Fact {
 
 // currentHoldReason returns why this server must not replicate, or "" if nothing prevents it.
 func (n *Node) currentHoldReason() string {
-	return cmp.Or(n.Host.Unfinished, n.Host.Rewinding, n.Cache.Record.HistoryHoldReason(n.Self, n.Server), n.Divergence.Held())
+	return cmp.Or(n.Host.UnfinishedReclone, n.Host.UnfinishedRewind, n.Cache.Record.HistoryHoldReason(n.Self, n.Server), n.Divergence.HoldReason())
 }
 
 // currentErrantSummary returns the audit summary only if it describes exactly the current errant
@@ -45,7 +45,7 @@ func (n *Node) currentErrantSummary() cluster.ErrantSummary {
 // displayedGateMode returns the gate mode that operators see. On a host without a firewall, the
 // gate only records the requested mode, so it is shown as missing.
 func (n *Node) displayedGateMode() string {
-	if n.Host.NoCut {
+	if n.Host.NoFirewall {
 		return string(reconcile.GateMissing)
 	}
 	return string(n.Host.Gate)
@@ -55,7 +55,7 @@ func (n *Node) displayedGateMode() string {
 // input.
 func (n *Node) completeFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	f := n.OwnFact()
-	f.ServingEpoch = reconcile.Serving(in)
+	f.ServingEpoch = reconcile.ServingEpoch(in)
 	f.Server.WriteError, f.Server.WriteErrorReason = n.WriteError, n.WriteErrorReason
 	f.Server.UnfitReason, f.Server.Filters = n.UnfitReason, n.Filters
 	f.Server.CommitsBlocked = n.CommitsBlocked
@@ -64,8 +64,8 @@ func (n *Node) completeFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	f.Network, f.BlockedBy = n.Network, n.blockedBy()
 	f.Progress = n.Progress + "|" + f.Server.Executed.String()
 	if r := n.Cache.Record; r.Primary == n.Self && (f.ServingEpoch == 0 && r.Phase == cluster.PhaseSteady ||
-		r.Phase == cluster.PhaseHandoff && n.Plan.Waits != "") {
-		f.Progress = n.Plan.Waits
+		r.Phase == cluster.PhaseHandoff && n.Plan.WaitReason != "") {
+		f.Progress = n.Plan.WaitReason
 	}
 	f.WallTime = wall.Unix()
 	n.UpdateConditions(f)

@@ -22,7 +22,7 @@ func (n *Node) updateForeignAckConditions(srv cluster.ServerFact, serving bool) 
 			srv.SemiSyncSource.WaitCount, n.Settings.Acks))
 	case foreign.Count > 0 && len(n.Cache.Record.CurrentAckQuorum().Members) == 0:
 		critical = n.describeForeign(srv, "a failover can lose acknowledged writes once a node acknowledges again")
-	case srv.SemiSyncSource.Clients-n.Foreign.Suspected() > n.expectedAckCount():
+	case srv.SemiSyncSource.Clients-n.Foreign.SuspectedCount() > n.expectedAckCount():
 		critical = fmt.Sprintf("%d replicas acknowledge, but the record lists %d", srv.SemiSyncSource.Clients, n.expectedAckCount())
 	}
 	n.Conditions.Set(cluster.SemiSyncForeignReplica, critical)

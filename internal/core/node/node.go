@@ -96,7 +96,7 @@ type Node struct {
 	// the operator (see classifyDefaultChannel). The agent keeps it across restarts.
 	OutsideSource string
 
-	Divergence      reconcile.Divergence
+	Divergence      reconcile.DivergenceDetector
 	ErrantReport    cluster.ErrantSummary // the audit summary of errant transactions
 	AuditedErrant   gtid.Set              // the transactions that ErrantReport describes
 	AckMissingSince map[cluster.NodeName]cluster.Instant
@@ -175,7 +175,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 	now := s.Now
 	var look TickResult
 	in := n.ReconcileInput(s)
-	n.Divergence = n.Divergence.Look(in)
+	n.Divergence = n.Divergence.Update(in)
 	n.Foreign = n.Foreign.Update(in)
 	in.Foreign = n.Foreign
 	in.Own = n.completeFact(in, s.WallTime)
@@ -203,8 +203,8 @@ func (n *Node) Tick(s TickInput) TickResult {
 	w.RemoteAcks = n.RemoteAcks
 	n.Outcome = decide.Next(w, now)
 
-	in.AckSilent = decide.TimedOutAckMembers(n.AckMissingSince, n.Settings, now)
-	in.AckSpare = n.RemoteAcks.RemovableLocalMembers(w, now)
+	in.AckTimedOut = decide.TimedOutAckMembers(n.AckMissingSince, n.Settings, now)
+	in.AckRemovable = n.RemoteAcks.RemovableLocalMembers(w, now)
 	in.ReconnectTurn = n.hasReconnectTurn(in.Own, now)
 	n.trackCatchUp(w, &in)
 	n.Plan = reconcile.Next(in)
@@ -256,7 +256,7 @@ func (n *Node) RecordStepFailure(s reconcile.Step) {
 func (n *Node) ReconcileInput(s TickInput) reconcile.Input {
 	host := n.Host
 	host.Done = maps.Clone(n.Host.Done)
-	host.Unextended = host.Gate == reconcile.GateOpenLeased && !s.RenewalsExtendGate
+	host.InheritedGate = host.Gate == reconcile.GateOpenLeased && !s.RenewalsExtendGate
 	n.handoffStart = n.handoffStart.update(n)
 	if p := n.Cache.Facts[n.Cache.Record.Primary].Value.Server; !p.SemiSyncSource.Stuck || !n.Server.Transactions().Contains(p.Executed) {
 		n.stuckSince = 0
@@ -264,11 +264,11 @@ func (n *Node) ReconcileInput(s TickInput) reconcile.Input {
 		n.stuckSince = s.Now
 	}
 	return reconcile.Input{
-		Begun: n.handoffStart.position, Unread: n.handoffStart.epoch != 0 && !n.handoffStart.captured,
-		Self: n.Self, Settings: n.Settings, Record: n.Cache.Record, Rev: n.Cache.RecordRev, PhaseAt: n.Cache.PhaseStartedAt,
-		Own: n.OwnFact(), Host: host, Lease: s.Lease, Bound: n.ownGrantUntil(s), Peers: n.Cache.LatestFacts(),
-		Running: s.Running, StuckSince: n.stuckSince, Leaving: n.ShuttingDown, Warned: n.Cache.Facts[n.Self].Value.PendingCuts,
-		StoreSilent: s.StoreUnavailable, Now: s.Now,
+		HandoffPosition: n.handoffStart.position, HandoffPositionPending: n.handoffStart.epoch != 0 && !n.handoffStart.captured,
+		Self: n.Self, Settings: n.Settings, Record: n.Cache.Record, Rev: n.Cache.RecordRev, PhaseStartedAt: n.Cache.PhaseStartedAt,
+		Own: n.OwnFact(), Host: host, Lease: s.Lease, VoteGrantedUntil: n.ownGrantUntil(s), Peers: n.Cache.LatestFacts(),
+		Running: s.Running, StuckSince: n.stuckSince, ShuttingDown: n.ShuttingDown, PublishedCuts: n.Cache.Facts[n.Self].Value.PendingCuts,
+		StoreUnavailable: s.StoreUnavailable, Now: s.Now,
 	}
 }
 
@@ -321,7 +321,7 @@ func (n *Node) knownFacts(now cluster.Instant) map[cluster.NodeName]decide.Obser
 // ForgetCuts withdraws the cuts that the plan is about to lift, before the steps run.
 func (n *Node) ForgetCuts(plan reconcile.Plan) {
 	for _, s := range plan.Steps {
-		if s.Kind == reconcile.Uncut {
+		if s.StepKind == reconcile.StepUncutReplica {
 			n.CutReplicas = slices.DeleteFunc(slices.Clone(n.CutReplicas),
 				func(c cluster.NodeName) bool { return slices.Contains(s.Nodes, c) })
 		}
@@ -378,13 +378,13 @@ func (n *Node) MarkServerGone(state cluster.ServerState, shutDown bool) {
 
 // UpdateGate stores the state of the gate as read from the kernel.
 func (n *Node) UpdateGate(mode reconcile.GateMode, cut, blocked []cluster.NodeName) {
-	n.Host.Gate, n.Host.Cut, n.Host.Blocked = mode, cut, blocked
+	n.Host.Gate, n.Host.StepCutReplica, n.Host.Blocked = mode, cut, blocked
 	n.CutReplicas = slices.DeleteFunc(slices.Clone(n.CutReplicas), func(c cluster.NodeName) bool { return !slices.Contains(cut, c) })
 }
 
 // UpdateAddresses stores which VIPs are bound on this host.
 func (n *Node) UpdateAddresses(bound []string, muted bool) {
-	n.Addresses, n.Host.Bound, n.Host.Muted = bound, len(bound), muted
+	n.Addresses, n.Host.BoundCount, n.Host.Muted = bound, len(bound), muted
 }
 
 // MarkFenced records that fencing is complete for epoch.
@@ -397,9 +397,9 @@ func (n *Node) MarkFenced(epoch cluster.Epoch) {
 func (n *Node) MarkCut(cut []cluster.NodeName, at gtid.Set) { n.CutPosition, n.CutReplicas = at, cut }
 
 // MarkStepDone records that a one-time step has succeeded for an epoch.
-func (n *Node) MarkStepDone(kind reconcile.Kind, epoch cluster.Epoch) {
+func (n *Node) MarkStepDone(kind reconcile.StepKind, epoch cluster.Epoch) {
 	if n.Host.Done == nil {
-		n.Host.Done = map[reconcile.Kind]cluster.Epoch{}
+		n.Host.Done = map[reconcile.StepKind]cluster.Epoch{}
 	}
 	n.Host.Done[kind] = epoch
 }

@@ -68,7 +68,7 @@ func (n *Node) ApplyResult(s reconcile.Step, r StepResult) {
 	}
 	if a := r.Addresses; a != nil {
 		n.UpdateAddresses(a.Bound, a.Muted)
-		if s.Kind == reconcile.VerifyPaths && len(a.Bound) >= n.Host.Addresses && !a.Muted {
+		if s.StepKind == reconcile.StepVerifyEndpoints && len(a.Bound) >= n.Host.AddressCount && !a.Muted {
 			n.EndpointsEpoch = s.Epoch
 		}
 	}
@@ -92,7 +92,7 @@ func (n *Node) ApplyResult(s reconcile.Step, r StepResult) {
 		n.recordEffect(stepEffect{r.ChangedAt, s})
 	}
 	if r.Done {
-		n.MarkStepDone(s.Kind, s.Epoch)
+		n.MarkStepDone(s.StepKind, s.Epoch)
 	}
 	if r.FencedEpoch != 0 {
 		n.MarkFenced(r.FencedEpoch)
@@ -112,15 +112,15 @@ func (n *Node) ApplyResult(s reconcile.Step, r StepResult) {
 		n.Conditions.Set(cluster.EventsUnknown, *r.UnknownEvents)
 	}
 	if r.StoppedBy != "" {
-		n.Host.Stopped = r.StoppedBy
+		n.Host.StoppedBy = r.StoppedBy
 	}
 	if j := r.Rejoin; j != nil {
-		n.RejoinProgress, n.Host.Rewinding = "", j.UnfinishedRewind
+		n.RejoinProgress, n.Host.UnfinishedRewind = "", j.UnfinishedRewind
 		if j.Finished != nil {
 			n.RejoinResult = j.Finished
 		}
 		if j.Undone {
-			n.Divergence = n.Divergence.Undone() // there may be no primary to compare with
+			n.Divergence = n.Divergence.AfterRewind() // there may be no primary to compare with
 		}
 	}
 }

@@ -8,85 +8,86 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// chosen is db2 after db1's asynchronous term ended with the death of its server.
-func chosen(changes ...change) Input {
-	in := base("db2")
+// newAsyncCandidate returns the input of db2, elected after db1's server died in an asynchronous
+// epoch.
+func newAsyncCandidate(changes ...inputOption) Input {
+	in := baseInput("db2")
 	in.Host.Gate = GateOpenRead
 	in.Settings.Durability, in.Settings.BackFill = cluster.Async, 5*time.Second
 	in.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2",
-		Previous: "db1", Required: position("0-1-100"),
+		Previous: "db1", Required: mustParseGTID("0-1-100"),
 		Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1"}, {Epoch: 6, Primary: "db2"}}}
 	in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 6, FencedEpoch: 5,
 		Server: cluster.ServerFact{State: cluster.ServerStopped}}
-	in.Own.Server.Replica = cluster.ReplicaFact{Source: "db1", Applier: true, Received: position("0-1-100")}
-	in.Host.Bound = in.Host.Addresses
-	return with(in, changes)
+	in.Own.Server.Replica = cluster.ReplicaFact{Source: "db1", Applier: true, Received: mustParseGTID("0-1-100")}
+	in.Host.BoundCount = in.Host.AddressCount
+	return applyOptions(in, changes)
 }
 
-func kinds(p Plan) (all []Kind) {
+func serverStepKinds(p Plan) (all []StepKind) {
 	for _, s := range p.Steps {
 		if s.Lane == LaneServer {
-			all = append(all, s.Kind)
+			all = append(all, s.StepKind)
 		}
 	}
 	return all
 }
 
-func TestACandidateFetchesWhatOnlyTheDeadServerHas(t *testing.T) {
+func TestBackfill_FetchesFromFailedPrimary(t *testing.T) {
 	for name, tt := range map[string]struct {
 		in   Input
-		want []Kind
+		want []StepKind
 	}{
-		"the server before is dead": {chosen(), []Kind{BackFill}},
-		"once in a term":            {chosen(host(func(h *Host) { h.Done[BackFill] = 6 })), []Kind{Promote}},
-		"another term's does not count": {
-			chosen(host(func(h *Host) { h.Done[BackFill] = 5 })), []Kind{BackFill}},
-		"nobody wants it": {chosen(func(in *Input) { in.Settings.BackFill = 0 }), []Kind{Promote}},
-		"commits waited, so there is nothing": {
-			chosen(func(in *Input) {
+		"the previous primary's server is dead": {newAsyncCandidate(), []StepKind{StepBackfill}},
+		"only once per epoch":                   {newAsyncCandidate(editHost(func(h *Host) { h.Done[StepBackfill] = 6 })), []StepKind{StepPromote}},
+		"a backfill of another epoch does not count": {
+			newAsyncCandidate(editHost(func(h *Host) { h.Done[StepBackfill] = 5 })), []StepKind{StepBackfill}},
+		"backfill is disabled": {newAsyncCandidate(func(in *Input) { in.Settings.BackFill = 0 }), []StepKind{StepPromote}},
+		"lossless mode needs no backfill": {
+			newAsyncCandidate(func(in *Input) {
 				in.Settings.Durability = cluster.Lossless
 				in.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait
 			}),
-			[]Kind{Promote}},
-		"a planned switch leaves nothing behind": {chosen(func(in *Input) { in.Record.Planned = true }), []Kind{Promote}},
-		"it was primary itself before": {
-			chosen(func(in *Input) { in.Record.Quorums[0].Primary = "db2" }), []Kind{Promote}},
-		"first it applies what it has received": {
-			chosen(server(func(s *cluster.ServerFact) { s.Replica.Received = position("0-1-104") })), []Kind{Apply, BackFill}},
-		"the one between never served, so db1's log": {
-			chosen(func(in *Input) { in.Record.Previous = "db3" }), []Kind{BackFill}},
+			[]StepKind{StepPromote}},
+		"a switchover needs no backfill": {newAsyncCandidate(func(in *Input) { in.Record.Planned = true }), []StepKind{StepPromote}},
+		"the candidate was the previous primary": {
+			newAsyncCandidate(func(in *Input) { in.Record.Quorums[0].Primary = "db2" }), []StepKind{StepPromote}},
+		"the candidate also applies its relay log": {
+			newAsyncCandidate(editServer(func(s *cluster.ServerFact) { s.Replica.Received = mustParseGTID("0-1-104") })), []StepKind{StepApply, StepBackfill}},
+		"a candidate in between never served, so db1 is the source": {
+			newAsyncCandidate(func(in *Input) { in.Record.Previous = "db3" }), []StepKind{StepBackfill}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			plan := Next(tt.in)
-			if got := kinds(plan); !slices.Equal(got, tt.want) {
+			if got := serverStepKinds(plan); !slices.Equal(got, tt.want) {
 				t.Errorf("%v, want %v", got, tt.want)
 			}
 			for _, s := range plan.Steps {
-				if s.Kind == BackFill && (s.Node != "db1" || s.Why != "") {
-					t.Errorf("%s from %q: %q", s, s.Node, s.Why)
+				if s.StepKind == StepBackfill && (s.Node != "db1" || s.SkipReason != "") {
+					t.Errorf("%s from %q: %q", s, s.Node, s.SkipReason)
 				}
 			}
 		})
 	}
 }
 
-// TestABackFillUnderWayIsNotDisturbed: what it brings is received before it is
-// applied, and no reading of that may end it.
-func TestABackFillUnderWayIsNotDisturbed(t *testing.T) {
-	before := Next(chosen()).Steps
-	in := chosen(server(func(s *cluster.ServerFact) {
+// Backfilled transactions are received before they are applied. A reading that shows this state
+// must not cancel the backfill.
+func TestBackfill_RunningStepIsNotCanceled(t *testing.T) {
+	before := Next(newAsyncCandidate()).Steps
+	in := newAsyncCandidate(editServer(func(s *cluster.ServerFact) {
 		s.Replica = cluster.ReplicaFact{Foreign: "127.0.0.1:63132", Started: true, Receiver: true, Applier: true,
-			Received: position("0-1-160")}
+			Received: mustParseGTID("0-1-160")}
 	}))
-	// Nor does it that the server it was dead of comes back.
+	// A restart of the failed server must not cancel it either.
 	in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 6, Server: cluster.ServerFact{State: cluster.ServerStarting}}
-	i := slices.IndexFunc(before, func(s Step) bool { return s.Kind == BackFill })
+	i := slices.IndexFunc(before, func(s Step) bool { return s.StepKind == StepBackfill })
 	if i < 0 || !slices.ContainsFunc(Next(in).Steps, func(s Step) bool { return s.Key() == before[i].Key() }) {
-		t.Errorf("%v is not wanted any more: %v", before, Next(in).Steps)
+		t.Errorf("%v is no longer planned: %v", before, Next(in).Steps)
 	}
 }
 
-func TestWhoseLogCannotBeAskedFor(t *testing.T) {
+func TestBackfillObstacle(t *testing.T) {
 	for name, tt := range map[string]struct {
 		fact cluster.Fact
 		may  bool
@@ -94,28 +95,28 @@ func TestWhoseLogCannotBeAskedFor(t *testing.T) {
 		"dead":                   {cluster.Fact{Node: "db1", Server: cluster.ServerFact{State: cluster.ServerStopped}}, true},
 		"dying":                  {cluster.Fact{Node: "db1", Server: cluster.ServerFact{State: cluster.ServerExiting}}, true},
 		"hung, and being killed": {cluster.Fact{Node: "db1", Server: cluster.ServerFact{State: cluster.ServerHung}}, true},
-		"alive, for all we know": {cluster.Fact{Node: "db1", Server: cluster.ServerFact{State: cluster.ServerUp}}, false},
-		"coming up": {cluster.Fact{Node: "db1", Server: cluster.ServerFact{State: cluster.ServerStarting}},
+		"last reported as up":    {cluster.Fact{Node: "db1", Server: cluster.ServerFact{State: cluster.ServerUp}}, false},
+		"server is starting": {cluster.Fact{Node: "db1", Server: cluster.ServerFact{State: cluster.ServerStarting}},
 			false},
-		"nobody knows":           {cluster.Fact{Node: "db1"}, false},
-		"nothing was ever heard": {cluster.Fact{}, false},
-		"its agent does not act": {cluster.Fact{Node: "db1", Mode: cluster.ModeObserve,
+		"server state is unknown": {cluster.Fact{Node: "db1"}, false},
+		"no fact":                 {cluster.Fact{}, false},
+		"observe mode": {cluster.Fact{Node: "db1", Mode: cluster.ModeObserve,
 			Server: cluster.ServerFact{State: cluster.ServerStopped}}, false},
 	} {
-		if why := MayFill("db1", tt.fact); (why == "") != tt.may {
+		if why := BackfillObstacle("db1", tt.fact); (why == "") != tt.may {
 			t.Errorf("%s: %q", name, why)
 		}
 	}
 }
 
-// TestADeadServerIsNotStartedWhileItsLogIsRead: its recovery may drop the end of it.
-func TestADeadServerIsNotStartedWhileItsLogIsRead(t *testing.T) {
-	dead := func(since time.Duration, changes ...change) Input {
-		in := chosen(changes...)
+// Crash recovery may truncate the binary log that the candidate is reading.
+func TestBackfill_SourceServerIsNotStarted(t *testing.T) {
+	dead := func(since time.Duration, changes ...inputOption) Input {
+		in := newAsyncCandidate(changes...)
 		in.Self, in.Own.Node, in.Own.FencedEpoch = "db1", "db1", 6
 		in.Own.Server = cluster.ServerFact{State: cluster.ServerStopped}
-		in.Host.Gate, in.Host.Bound, in.Host.Startable = GateClosed, 0, true
-		in.PhaseAt = noon.Add(-since)
+		in.Host.Gate, in.Host.BoundCount, in.Host.Startable = GateClosed, 0, true
+		in.PhaseStartedAt = testNow.Add(-since)
 		return in
 	}
 
@@ -124,16 +125,16 @@ func TestADeadServerIsNotStartedWhileItsLogIsRead(t *testing.T) {
 		in     Input
 		starts bool
 	}{
-		"while it may be read": {dead(3 * time.Second), false},
-		"not for ever":         {dead(7 * time.Second), true},
-		"the new one serves":   {dead(3*time.Second, serves), true},
-		"nobody reads it, if commits waited": {
+		"not while the log may be read":       {dead(3 * time.Second), false},
+		"started after the timeout":           {dead(7 * time.Second), true},
+		"started once the new primary serves": {dead(3*time.Second, serves), true},
+		"started in lossless mode": {
 			dead(3*time.Second, func(in *Input) { in.Settings.Durability = cluster.Lossless }), true},
-		"the log of another is read, not this one": {
+		"started if another node is the backfill source": {
 			dead(3*time.Second, func(in *Input) { in.Record.Quorums[0].Primary = "db3" }), true},
 	} {
-		if got := Next(tt.in).Has(StartServer); got != tt.starts {
-			t.Errorf("%s: it is started: %t, %+v", name, got, Next(tt.in))
+		if got := Next(tt.in).Has(StepStartServer); got != tt.starts {
+			t.Errorf("%s: started: %t, %+v", name, got, Next(tt.in))
 		}
 	}
 }

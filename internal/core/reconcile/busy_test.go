@@ -8,12 +8,14 @@ import (
 )
 
 func TestWritableServerThatHangsStaysCutOff(t *testing.T) {
-	plan := Next(replicaOf(detached, func(in *Input) {
+	plan := Next(replicaInput(withoutSource, func(in *Input) {
 		in.Own.Server.State, in.Own.Server.ReadOnly = cluster.ServerHung, false
-		in.Host.Gate, in.Host.Cut = GateClosed, []cluster.NodeName{"db1", "db3", "w1"}
+		in.Host.Gate, in.Host.StepCutReplica = GateClosed, []cluster.NodeName{"db1", "db3", "w1"}
 	}))
-	has := func(k Kind) bool { return slices.ContainsFunc(plan.Steps, func(s Step) bool { return s.Kind == k }) }
-	if !has(Fence) || has(Uncut) {
+	has := func(k StepKind) bool {
+		return slices.ContainsFunc(plan.Steps, func(s Step) bool { return s.StepKind == k })
+	}
+	if !has(StepFence) || has(StepUncutReplica) {
 		t.Errorf("got %v, want a fence and the cut kept", plan.Steps)
 	}
 }

@@ -1,14 +1,14 @@
 package reconcile
 
-// catchUp lets the primary wait for the candidate of a requested switchover while it serves.
-func catchUp(in Input, plan *Plan) {
-	if c := in.CatchUp; in.CatchingUp {
-		plan.add(LaneCatchUp, Step{Kind: CatchUp, Epoch: in.Record.Epoch, Node: c.Candidate, Asked: c.Request, On: c.SlowWriters})
+// planCatchUp makes the serving primary wait for the candidate of a requested switchover.
+func planCatchUp(in Input, plan *Plan) {
+	if c := in.StepCatchUp; in.CatchingUp {
+		plan.add(LaneCatchUp, Step{StepKind: StepCatchUp, Epoch: in.Record.Epoch, Node: c.Candidate, RequestID: c.Request, On: c.SlowWriters})
 	}
 }
 
 // drainStep returns the step that ends the primary's writes in a handoff.
 func drainStep(in Input) Step {
 	r := in.Record
-	return Step{Kind: Drain, Epoch: r.Epoch, On: in.CatchUp.SlowWriters && in.CatchUp.Request == r.Request}
+	return Step{StepKind: StepDrain, Epoch: r.Epoch, On: in.StepCatchUp.SlowWriters && in.StepCatchUp.Request == r.Request}
 }

@@ -7,25 +7,25 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Admits reports whether this node is the record's primary and clients can pass its gate.
-func Admits(in Input) bool {
+// AcceptsClients reports whether this node is the record's primary and its gate admits clients.
+func AcceptsClients(in Input) bool {
 	return in.Record.Primary == in.Self && in.Lease.IsValid(in.Record.Epoch, in.Now) && in.Host.Gate == GateOpenLeased
 }
 
-// Leads reports whether endpoints are led to this node: its term has begun, and clients
-// can pass its gate.
-func Leads(in Input) bool {
-	return (in.Record.Phase == cluster.PhaseSteady || in.Record.Phase == cluster.PhasePromoting) && Admits(in)
+// IsEndpointTarget reports whether endpoints should point to this node: its epoch has started, and
+// its gate admits clients.
+func IsEndpointTarget(in Input) bool {
+	return (in.Record.Phase == cluster.PhaseSteady || in.Record.Phase == cluster.PhasePromoting) && AcceptsClients(in)
 }
 
-// Speaks says that this host leads the clients: it has the lease, its gate lets them
-// in, and the addresses are bound and announced here.
-func Speaks(in Input) bool {
-	return Admits(in) && in.Host.Addresses > 0 && in.Host.Bound >= in.Host.Addresses && !in.Host.Muted
+// IsServingVIPs reports whether this host holds the lease, its gate admits clients, and all VIPs
+// are bound and announced here.
+func IsServingVIPs(in Input) bool {
+	return AcceptsClients(in) && in.Host.AddressCount > 0 && in.Host.BoundCount >= in.Host.AddressCount && !in.Host.Muted
 }
 
-// NotPrimary says why clients that write are not to be led here; empty if they may.
-func NotPrimary(in Input) string {
+// WhyNotWritable returns why writes must not be routed to this node, or "" if they may.
+func WhyNotWritable(in Input) string {
 	r := in.Record
 	switch {
 	case r.Primary == "":
@@ -34,28 +34,28 @@ func NotPrimary(in Input) string {
 		return fmt.Sprintf("the primary is %s, this is %s", r.Primary, in.Self)
 	case in.Host.Gate != GateOpenLeased:
 		return "the gate is not open for clients that write"
-	case Serving(in) != r.Epoch:
-		return "this server does not take writes now"
+	case ServingEpoch(in) != r.Epoch:
+		return "this server does not accept writes now"
 	}
 	return ""
 }
 
-// NotReplica says why clients that read are not to be led here; empty if they may.
-func NotReplica(in Input) string {
-	if why := NotReadable(in.Self, in.Own, in.Host.Gate, in); why != "" {
+// WhyNotHealthyReplica returns why reads must not be routed to this node, or "" if they may.
+func WhyNotHealthyReplica(in Input) string {
+	if why := WhyNotReadable(in.Self, in.Own, in.Host.Gate, in); why != "" {
 		return why
 	}
 	if r := in.Own.Server.Replica; in.Record.Phase == cluster.PhaseSteady && (!r.Receiving || !r.Applier) {
-		return fmt.Sprintf("nothing comes in from %s, or it is not applied", in.Record.Primary)
+		return fmt.Sprintf("the server does not receive or apply transactions from %s", in.Record.Primary)
 	}
 	return ""
 }
 
-// NotReadable says why clients that read are not to be led to a node, however far
-// behind it is; empty if they may. While a switch goes on, replicas are between two
-// sources and have what they have.
-func NotReadable(node cluster.NodeName, said cluster.Fact, gate GateMode, in Input) string {
-	r, srv := in.Record, said.Server
+// WhyNotReadable returns why reads must not be routed to a node, regardless of its lag, or "" if
+// they may. During a failover or switchover, replicas are changing their source, so the source is
+// not checked.
+func WhyNotReadable(node cluster.NodeName, fact cluster.Fact, gate GateMode, in Input) string {
+	r, srv := in.Record, fact.Server
 	self, _ := in.Settings.Node(node)
 	behindGate := gate != GateOpenRead && gate != GateMissing
 	switch {
@@ -66,21 +66,21 @@ func NotReadable(node cluster.NodeName, said cluster.Fact, gate GateMode, in Inp
 	case r.Primary == node:
 		return "this node is primary"
 	case r.MaintenanceOf(node) != nil:
-		return "somebody works on this node"
+		return "this node is in maintenance"
 	case srv.State != cluster.ServerUp:
 		return "the server is " + cmp.Or(string(srv.State), "not known")
-	case said.HoldReason != "":
-		return "the node is held: " + said.HoldReason
+	case fact.HoldReason != "":
+		return "the node is held: " + fact.HoldReason
 	case !srv.ReadOnly:
-		return "the server takes writes and is not primary"
-	case said.Mode == cluster.ModeActive && behindGate:
-		return "the gate is shut"
+		return "the server accepts writes but is not primary"
+	case fact.Mode == cluster.ModeActive && behindGate:
+		return "the gate is closed"
 	case srv.Replica.Error != "":
 		return "replication has stopped: " + srv.Replica.Error
 	case r.Phase != cluster.PhaseSteady:
 		return ""
 	case srv.Replica.Source != r.Primary:
-		return fmt.Sprintf("the server does not follow %s", r.Primary)
+		return fmt.Sprintf("the server does not replicate from %s", r.Primary)
 	}
 
 	return ""

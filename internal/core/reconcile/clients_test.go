@@ -8,39 +8,39 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// tookOver is what db2 rests on when it has taken over at epoch 6.
-func tookOver() Input {
+// newPromotedInput returns the input of db2 after it has taken over in epoch 6.
+func newPromotedInput() Input {
 	now := cluster.Instant(0).Add(100 * time.Millisecond)
 	return Input{Self: "db2", Now: now, Record: cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2"},
-		Lease: lease.Lease{Epoch: 6, Until: now.Add(time.Second)}, Host: Host{Gate: GateOpenLeased, Addresses: 2, Bound: 2}}
+		Lease: lease.Lease{Epoch: 6, Until: now.Add(time.Second)}, Host: Host{Gate: GateOpenLeased, AddressCount: 2, BoundCount: 2}}
 }
 
-func TestWhoSpeaksForTheAddresses(t *testing.T) {
-	if in := tookOver(); !Speaks(in) {
-		t.Fatal("who has taken over does not speak")
+func TestIsServingVIPs(t *testing.T) {
+	if in := newPromotedInput(); !IsServingVIPs(in) {
+		t.Fatal("the new primary does not serve the VIPs")
 	}
 	for name, change := range map[string]func(*Input){
-		"another is primary":             func(in *Input) { in.Record.Primary = "db1" },
-		"the lease is over":              func(in *Input) { in.Lease.Until = in.Now },
-		"the lease is an earlier term's": func(in *Input) { in.Record.Epoch++ },
-		"it has fenced itself":           func(in *Input) { in.Lease.RevokedEpoch = 6 },
-		"the gate is shut":               func(in *Input) { in.Host.Gate = GateClosed },
-		"the gate is open for readers":   func(in *Input) { in.Host.Gate = GateOpenRead },
-		"an address is not bound":        func(in *Input) { in.Host.Bound = 1 },
-		"the addresses are muted":        func(in *Input) { in.Host.Muted = true },
-		"there is no address":            func(in *Input) { in.Host.Addresses, in.Host.Bound = 0, 0 },
+		"another node is primary":           func(in *Input) { in.Record.Primary = "db1" },
+		"the lease has expired":             func(in *Input) { in.Lease.Until = in.Now },
+		"the lease is for an earlier epoch": func(in *Input) { in.Record.Epoch++ },
+		"it has fenced itself":              func(in *Input) { in.Lease.RevokedEpoch = 6 },
+		"the gate is closed":                func(in *Input) { in.Host.Gate = GateClosed },
+		"the gate is open for readers":      func(in *Input) { in.Host.Gate = GateOpenRead },
+		"an address is not bound":           func(in *Input) { in.Host.BoundCount = 1 },
+		"the addresses are muted":           func(in *Input) { in.Host.Muted = true },
+		"there is no address":               func(in *Input) { in.Host.AddressCount, in.Host.BoundCount = 0, 0 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			in := tookOver()
-			if change(&in); Speaks(in) {
-				t.Error("it speaks")
+			in := newPromotedInput()
+			if change(&in); IsServingVIPs(in) {
+				t.Error("got true, want false")
 			}
 		})
 	}
 }
 
-func TestWhyClientsAreNotLedHere(t *testing.T) {
-	// db1 is primary and serves; db2 follows it.
+func TestRoutingChecks_GiveReasons(t *testing.T) {
+	// db1 is the serving primary, and db2 replicates from it.
 	db1 := func(in *Input) {
 		in.Self, in.Lease, in.Host.Gate = "db1", lease.Lease{Epoch: 5, Until: in.Now.Add(time.Second)}, GateOpenLeased
 		in.Own.Server = cluster.ServerFact{State: cluster.ServerUp}
@@ -52,13 +52,13 @@ func TestWhyClientsAreNotLedHere(t *testing.T) {
 	}{
 		"the primary": {[]change{db1}, "", "this node is primary"},
 		"a replica":   {nil, "the primary is db1, this is db2", ""},
-		"one whose gate is shut": {[]change{db1, func(in *Input) { in.Host.Gate = GateClosed }},
+		"a primary with a closed gate": {[]change{db1, func(in *Input) { in.Host.Gate = GateClosed }},
 			"the gate is not open for clients that write", "this node is primary"},
-		"one that is read-only": {[]change{db1, func(in *Input) { in.Own.Server.ReadOnly = true }},
-			"this server does not take writes now", "this node is primary"},
-		"one whose lease is over": {[]change{db1, func(in *Input) { in.Lease.Until = in.Now }},
-			"this server does not take writes now", "this node is primary"},
-		"a replica during a switch": {[]change{func(in *Input) {
+		"a read-only primary": {[]change{db1, func(in *Input) { in.Own.Server.ReadOnly = true }},
+			"this server does not accept writes now", "this node is primary"},
+		"a primary with an expired lease": {[]change{db1, func(in *Input) { in.Lease.Until = in.Now }},
+			"this server does not accept writes now", "this node is primary"},
+		"a replica during an election": {[]change{func(in *Input) {
 			in.Record.Primary, in.Record.Phase, in.Own.Server.Replica = "", cluster.PhaseElecting, cluster.ReplicaFact{}
 		}}, "the cluster has no primary now", ""},
 		"a witness": {[]change{func(in *Input) { in.Self = "w1" }},
@@ -68,27 +68,27 @@ func TestWhyClientsAreNotLedHere(t *testing.T) {
 		"a replica in maintenance": {[]change{func(in *Input) {
 			in.Record = in.Record.WithMaintenance(cluster.Maintenance{Node: "db2"})
 		}},
-			"the primary is db1, this is db2", "somebody works on this node"},
+			"the primary is db1, this is db2", "this node is in maintenance"},
 		"a server that is down": {[]change{func(in *Input) { in.Own.Server.State = cluster.ServerStopped }},
 			"the primary is db1, this is db2", "the server is stopped"},
-		"a server not looked at": {[]change{func(in *Input) { in.Own.Server.State = "" }},
+		"a server in an unknown state": {[]change{func(in *Input) { in.Own.Server.State = "" }},
 			"the primary is db1, this is db2", "the server is not known"},
 		"a node that is held": {[]change{func(in *Input) { in.Own.HoldReason = "diverged" }},
 			"the primary is db1, this is db2", "the node is held: diverged"},
-		"a replica that is written": {[]change{func(in *Input) { in.Own.Server.ReadOnly = false }},
-			"the primary is db1, this is db2", "the server takes writes and is not primary"},
-		"a replica's shut gate": {[]change{func(in *Input) { in.Host.Gate = GateClosed }},
-			"the primary is db1, this is db2", "the gate is shut"},
-		"one that only observes": {[]change{func(in *Input) { in.Host.Gate, in.Own.Mode = "", cluster.ModeObserve }},
+		"a writable replica": {[]change{func(in *Input) { in.Own.Server.ReadOnly = false }},
+			"the primary is db1, this is db2", "the server accepts writes but is not primary"},
+		"a replica with a closed gate": {[]change{func(in *Input) { in.Host.Gate = GateClosed }},
+			"the primary is db1, this is db2", "the gate is closed"},
+		"a replica in observe mode": {[]change{func(in *Input) { in.Host.Gate, in.Own.Mode = "", cluster.ModeObserve }},
 			"the primary is db1, this is db2", ""},
 		"a broken replica": {[]change{func(in *Input) { in.Own.Server.Replica.Error = "1062" }},
 			"the primary is db1, this is db2", "replication has stopped: 1062"},
-		"one that follows another": {[]change{func(in *Input) { in.Own.Server.Replica.Source = "db3" }},
-			"the primary is db1, this is db2", "the server does not follow db1"},
-		"one that is cut off": {[]change{func(in *Input) { in.Own.Server.Replica.Receiving = false }},
-			"the primary is db1, this is db2", "nothing comes in from db1, or it is not applied"},
-		"one that does not apply": {[]change{func(in *Input) { in.Own.Server.Replica.Applier = false }},
-			"the primary is db1, this is db2", "nothing comes in from db1, or it is not applied"},
+		"a replica with another source": {[]change{func(in *Input) { in.Own.Server.Replica.Source = "db3" }},
+			"the primary is db1, this is db2", "the server does not replicate from db1"},
+		"a replica that receives nothing": {[]change{func(in *Input) { in.Own.Server.Replica.Receiving = false }},
+			"the primary is db1, this is db2", "the server does not receive or apply transactions from db1"},
+		"a replica with a stopped applier": {[]change{func(in *Input) { in.Own.Server.Replica.Applier = false }},
+			"the primary is db1, this is db2", "the server does not receive or apply transactions from db1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			in := Input{Self: "db2", Now: 1000, Rev: 51,
@@ -101,10 +101,10 @@ func TestWhyClientsAreNotLedHere(t *testing.T) {
 			for _, c := range tt.change {
 				c(&in)
 			}
-			if got := NotPrimary(in); got != tt.primary {
+			if got := WhyNotWritable(in); got != tt.primary {
 				t.Errorf("as primary: %q, want %q", got, tt.primary)
 			}
-			if got := NotReplica(in); got != tt.replica {
+			if got := WhyNotHealthyReplica(in); got != tt.replica {
 				t.Errorf("as replica: %q, want %q", got, tt.replica)
 			}
 		})

@@ -6,38 +6,38 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// TestADelayedReplicaFollowsANewPrimaryAtOnce: what it has received and not applied comes
-// again from the new one, if that has it.
-func TestADelayedReplicaFollowsANewPrimaryAtOnce(t *testing.T) {
-	behind := server(func(s *cluster.ServerFact) {
-		s.Executed = position("0-1-50")
+// A delayed replica need not apply its relay log first if the new primary can send those
+// transactions again.
+func TestDelayedReplica_RepointsImmediately(t *testing.T) {
+	behind := editServer(func(s *cluster.ServerFact) {
+		s.Executed = mustParseGTID("0-1-50")
 		s.Replica = cluster.ReplicaFact{Source: "db3", Started: true, Receiver: true, Applier: true, Delay: 3600,
-			Received: position("0-1-100")}
+			Received: mustParseGTID("0-1-100")}
 	})
 
 	not := func(in *Input) { in.Record.Quorums[0].Members = []cluster.NodeName{"db3"} }
 	for name, tt := range map[string]struct {
 		in   Input
-		want Kind
+		want StepKind
 	}{
-		"the new primary has all of it": {replicaOf(behind, not), Follow},
-		"the new primary has not got that far": {replicaOf(behind, not,
-			server(func(s *cluster.ServerFact) { s.Replica.Received = position("0-1-101") })), ""},
-		"without a delay it stops receiving": {replicaOf(behind, not,
-			server(func(s *cluster.ServerFact) { s.Replica.Delay = 0 })), StopReplication},
-		"and applies what it has": {replicaOf(behind, not,
-			server(func(s *cluster.ServerFact) { s.Replica.Delay, s.Replica.Started = 0, false })), Apply},
-		"one that gets the new primary's writes from another replica is ahead of what is known, and stops": {replicaOf(not,
-			server(func(s *cluster.ServerFact) {
-				s.Executed = position("0-1-101")
+		"the new primary has the whole relay log": {replicaInput(behind, not), StepReplicate},
+		"the new primary lacks part of the relay log": {replicaInput(behind, not,
+			editServer(func(s *cluster.ServerFact) { s.Replica.Received = mustParseGTID("0-1-101") })), ""},
+		"without a delay it first stops receiving": {replicaInput(behind, not,
+			editServer(func(s *cluster.ServerFact) { s.Replica.Delay = 0 })), StepStopReplication},
+		"without a delay it then applies its relay log": {replicaInput(behind, not,
+			editServer(func(s *cluster.ServerFact) { s.Replica.Delay, s.Replica.Started = 0, false })), StepApply},
+		"a replica that is ahead of the primary's known position stops receiving": {replicaInput(not,
+			editServer(func(s *cluster.ServerFact) {
+				s.Executed = mustParseGTID("0-1-101")
 				s.Replica = cluster.ReplicaFact{Source: "db3", Started: true, Receiver: true, Applier: true, Received: s.Executed}
-			})), StopReplication},
+			})), StepStopReplication},
 	} {
 		plan := Next(tt.in)
-		if len(plan.Steps) == 0 && tt.want == "" && plan.Waits != "" {
+		if len(plan.Steps) == 0 && tt.want == "" && plan.WaitReason != "" {
 			continue
 		}
-		if len(plan.Steps) != 1 || plan.Steps[0].Kind != tt.want {
+		if len(plan.Steps) != 1 || plan.Steps[0].StepKind != tt.want {
 			t.Errorf("%s: %v, want %q", name, plan.Steps, tt.want)
 		}
 	}

@@ -7,81 +7,82 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// readings is how many readings later than the first news of the primary after the own
-// snapshot its position must have been taken.
-const readings = 8
+// readingsUntilCompare is the number of readings that the primary must make, after its first update
+// following the snapshot, before the two positions are compared.
+const readingsUntilCompare = 8
 
-// Divergence finds what this server has and the primary does not.
+// DivergenceDetector finds errant transactions: those that this server has and the primary lacks.
 //
-// The two positions are never read at the same moment: a replica that keeps up is usually
-// ahead of what the primary last published. So a snapshot of the own position is held
-// against a reading that the primary surely made later. What is known of the primary at the
-// moment of the snapshot says nothing of that: an agent that has just started has it from
-// the store, where it may be many seconds old. The next news was under way for two leases at
-// most; readings are a quarter of a lease apart, so that one that came readings later is later
-// than the snapshot, too.
-type Divergence struct {
-	snapshot gtid.Set
-	epoch    cluster.Epoch
-	agent    string // the primary's agent when the snapshot was taken
-	reading  uint64 // of the primary's: known when the snapshot was taken, or in the first news after that
-	taken    bool
-	dated    bool   // there has been news since
-	start    string // of the own server: another one may have other data
+// The two positions are never read at the same moment, and a current replica is usually ahead of
+// the primary's last published position. So a snapshot of this server's position is compared with a
+// reading that the primary certainly made later. The primary's fact at the time of the snapshot
+// cannot date that: a newly started agent reads it from the store, where it may be many seconds
+// old. The next update is delayed by at most two leases. Readings are a quarter of a lease apart,
+// so one that is readingsUntilCompare later than that update is also later than the snapshot.
+type DivergenceDetector struct {
+	snapshot    gtid.Set
+	epoch       cluster.Epoch
+	agent       string // the primary's agent when the snapshot was taken
+	reading     uint64 // the primary's ReadCount at the snapshot, or in its first update after that
+	hasSnapshot bool
+	sawUpdate   bool   // an update from the primary has arrived since the snapshot
+	incarnation string // of the local server; after a restart it may have other data
 
-	// Errant is what was found; it stays until a later look finds otherwise, over restarts
-	// too: an election that took it for common history could demand it of everybody.
+	// Errant is the detected set. It persists, also across restarts, until a later comparison
+	// changes it. An election that mistook it for common history could require it of every node.
 	Errant gtid.Set
 }
 
-// Look compares once more and returns what is known now.
-func (d Divergence) Look(in Input) Divergence {
+// Update returns the detector after one more comparison.
+func (d DivergenceDetector) Update(in Input) DivergenceDetector {
 	p, r := in.Peers[in.Record.Primary], in.Record
 	srv := in.Own.Server
 	if r.Primary == in.Self {
-		return Divergence{}
+		return DivergenceDetector{}
 	}
-	if srv.State == cluster.ServerUp && d.start != srv.Incarnation {
+	if srv.State == cluster.ServerUp && d.incarnation != srv.Incarnation {
 		lost := d.Errant.Subtract(srv.Executed.WithoutCovered())
-		d = Divergence{start: srv.Incarnation, Errant: d.Errant.Subtract(lost)}
+		d = DivergenceDetector{incarnation: srv.Incarnation, Errant: d.Errant.Subtract(lost)}
 	}
 	if r.Primary == "" || p.ServingEpoch != r.Epoch || srv.State != cluster.ServerUp ||
 		r.HistoryHoldReason(in.Self, srv) != "" || r.IsUnrecorded(p.Server.History) {
-		return Divergence{start: d.start, Errant: d.Errant} // nothing to compare with: what was known stays
+		return DivergenceDetector{incarnation: d.incarnation, Errant: d.Errant} // no comparison is possible, so keep the previous result
 	}
 
 	switch {
-	case !d.taken || d.epoch != r.Epoch || d.agent != p.Agent:
-		return d.snap(in)
-	case !d.dated:
-		d.dated = p.Server.ReadCount != d.reading
+	case !d.hasSnapshot || d.epoch != r.Epoch || d.agent != p.Agent:
+		return d.takeSnapshot(in)
+	case !d.sawUpdate:
+		d.sawUpdate = p.Server.ReadCount != d.reading
 		d.reading = p.Server.ReadCount
 		return d
-	case p.Server.ReadCount < d.reading+readings:
+	case p.Server.ReadCount < d.reading+readingsUntilCompare:
 		return d
 	}
 	d.Errant = d.snapshot.Subtract(p.Server.Executed)
 	if !d.Errant.OfServer(srv.ID).IsZero() {
-		// What was written here since the snapshot is errant, too.
+		// Transactions written on this server since the snapshot are errant too.
 		d.Errant = d.Errant.Union(srv.Executed.OfServer(srv.ID).Subtract(p.Server.Executed))
 	}
-	return d.snap(in)
+	return d.takeSnapshot(in)
 }
 
-// snap takes the next snapshot.
-func (d Divergence) snap(in Input) Divergence {
+// takeSnapshot records this server's position for the next comparison.
+func (d DivergenceDetector) takeSnapshot(in Input) DivergenceDetector {
 	p := in.Peers[in.Record.Primary]
-	return Divergence{start: d.start, snapshot: in.Own.Server.Transactions(), epoch: in.Record.Epoch, agent: p.Agent,
-		reading: p.Server.ReadCount, taken: true, Errant: d.Errant}
+	return DivergenceDetector{incarnation: d.incarnation, snapshot: in.Own.Server.Transactions(), epoch: in.Record.Epoch, agent: p.Agent,
+		reading: p.Server.ReadCount, hasSnapshot: true, Errant: d.Errant}
 }
 
-// Undone is what is known once everything that only this server had was taken back.
-// What was read before that says nothing of it any more.
-func (d Divergence) Undone() Divergence { return Divergence{start: d.start} }
+// AfterRewind returns the detector's state after all errant transactions were undone. Earlier
+// snapshots no longer apply.
+func (d DivergenceDetector) AfterRewind() DivergenceDetector {
+	return DivergenceDetector{incarnation: d.incarnation}
+}
 
-// Held says why a node with errant transactions does not follow; empty if it
-// has none.
-func (d Divergence) Held() string {
+// HoldReason returns why a node with errant transactions must not replicate, or "" if it has no
+// errant transactions.
+func (d DivergenceDetector) HoldReason() string {
 	if d.Errant.IsZero() {
 		return ""
 	}

@@ -6,32 +6,32 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// TestOldNewsOfThePrimaryMakesNobodyDiverged: an agent that starts has the primary's fact from
-// the store, where it is written seldom, and its server has long got more than that says.
-func TestOldNewsOfThePrimaryMakesNobodyDiverged(t *testing.T) {
-	in := replicaOf(server(func(s *cluster.ServerFact) { s.Executed = position("0-1-150") }))
+// A newly started agent reads the primary's fact from the store, where it is rarely rewritten. The
+// agent's own server may be far ahead of that fact.
+func TestDivergence_IgnoresStalePrimaryFact(t *testing.T) {
+	in := replicaInput(editServer(func(s *cluster.ServerFact) { s.Executed = mustParseGTID("0-1-150") }))
 	news := func(reading uint64, at string) {
 		p := in.Peers["db1"]
-		p.Server.ReadCount, p.Server.Executed = reading, position(at)
+		p.Server.ReadCount, p.Server.Executed = reading, mustParseGTID(at)
 		in.Peers["db1"] = p
 	}
 
 	news(10, "0-1-100")
-	d := Divergence{}.Look(in)
+	d := DivergenceDetector{}.Update(in)
 	for _, told := range []struct {
 		reading uint64
 		at      string
 		errant  string
 	}{
-		{90, "0-1-149", ""}, // read before the snapshot, which had come by then
-		{90 + readings - 1, "0-1-149", ""},
-		{90 + readings, "0-1-149", "0-1-150..150"},
-		{90 + 2*readings, "0-1-160", "0-1-150..150"}, // the next snapshot's first news
-		{90 + 3*readings, "0-1-160", ""},
+		{90, "0-1-149", ""}, // read before the snapshot was taken
+		{90 + readingsUntilCompare - 1, "0-1-149", ""},
+		{90 + readingsUntilCompare, "0-1-149", "0-1-150..150"},
+		{90 + 2*readingsUntilCompare, "0-1-160", "0-1-150..150"}, // the first update after the next snapshot
+		{90 + 3*readingsUntilCompare, "0-1-160", ""},
 	} {
 		news(told.reading, told.at)
-		d = d.Look(in)
-		if got := d.Look(in).Errant.String(); got != told.errant {
+		d = d.Update(in)
+		if got := d.Update(in).Errant.String(); got != told.errant {
 			t.Errorf("reading %d, %s: errant is %q, want %q", told.reading, told.at, got, told.errant)
 		}
 	}

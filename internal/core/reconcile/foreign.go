@@ -12,29 +12,30 @@ import (
 // compensationRetry is how long a primary stops waiting for a foreign replica that has stalled commits.
 const compensationRetry = time.Minute
 
-// ForeignTracker follows, on the primary, the semi-synchronous replicas that are not nodes.
+// ForeignTracker tracks, on the primary, the semi-synchronous replicas that are not nodes of the
+// cluster.
 //
-// The server counts any acknowledgement. Where the number that a commit waits for can be set
-// (MySQL), it is raised by the number of foreign replicas, so that durability.acks of them still
-// come from the ack set. Lowering it answers waiting commits, so that happens only once the ack
-// set holds them. See docs/dev/safety.md, Foreign replicas.
+// The server counts acknowledgements from any replica. On MySQL, the required number can be
+// configured. It is raised by the number of foreign replicas, so that durability.acks
+// acknowledgements still come from the ack set. Lowering it releases waiting commits, so that
+// happens only once the ack set has them. See docs/dev/safety.md, "Foreign replicas".
 type ForeignTracker struct {
 	// Acks is the result for the node's fact.
 	Acks cluster.ForeignAcks
-	// Compensated means that commits wait for Acks.Count more acknowledgements. Unprotected means
-	// that they do not, and that this is not about to change.
+	// Compensated is true if commits wait for Acks.Count additional acknowledgements. Unprotected
+	// is true if they do not, and no adjustment is pending.
 	Compensated, Unprotected bool
-	// Verified means that the ack set is known to hold every commit that was answered.
-	// An agent that has just started knows neither this nor Acks.Uncompensated.
+	// Verified is true if the ack set is known to have every commit that was confirmed to a client.
+	// A newly started agent knows neither this nor Acks.Uncompensated.
 	Verified bool
 
 	extra  int  // acknowledgements to wait for beyond durability.acks
-	adjust bool // the server is to be set to that now
+	adjust bool // the server's setting must be changed now
 
-	start   string // of the server
-	reading uint64
-	excess  int  // foreign replicas according to the last reading alone
-	seen    bool // there has been a foreign replica
+	incarnation string // identifies the server process
+	reading     uint64
+	excess      int  // foreign replicas according to the last reading alone
+	seen        bool // there has been a foreign replica
 	// checkpoint is a position that was read after Acks.Count or waitCount last changed.
 	checkpoint    gtid.Set
 	hasCheckpoint bool
@@ -43,7 +44,7 @@ type ForeignTracker struct {
 	stuckSince, suspendedUntil cluster.Instant
 }
 
-// Update returns the tracker's state after one more look.
+// Update returns the tracker's state after one more tick.
 func (t ForeignTracker) Update(in Input) ForeignTracker {
 	srv := in.Own.Server
 	switch {
@@ -52,14 +53,15 @@ func (t ForeignTracker) Update(in Input) ForeignTracker {
 	case srv.State != cluster.ServerUp:
 		t.adjust = false
 		return t
-	case t.start != srv.Incarnation:
-		t = ForeignTracker{start: srv.Incarnation}
+	case t.incarnation != srv.Incarnation:
+		t = ForeignTracker{incarnation: srv.Incarnation}
 	}
 	if t.reading != srv.ReadCount {
-		t.read(in)
+		t.recordReading(in)
 	}
 
-	// Without an ack set only the primary's own data can be elected, whoever acknowledges.
+	// With an empty ack set, only the primary's data can be elected, so foreign acknowledgements do
+	// not matter.
 	foreign := t.Acks.Count
 	if len(in.Record.CurrentAckQuorum().Members) == 0 {
 		foreign = 0
@@ -73,15 +75,15 @@ func (t ForeignTracker) Update(in Input) ForeignTracker {
 	switch {
 	case exposed:
 		t.Acks.Uncompensated, t.Verified = true, false
-	case caughtUp && Serving(in) != 0:
+	case caughtUp && ServingEpoch(in) != 0:
 		t.Acks.Uncompensated, t.Verified = false, true
 	}
 	return t
 }
 
-// read takes in a new reading of the server. A foreign replica counts once two readings in a row
-// show it, because the server counts a node twice for a moment when it reconnects.
-func (t *ForeignTracker) read(in Input) {
+// recordReading processes a new reading of the server. A foreign replica counts once two
+// consecutive readings show it, because the server briefly counts a reconnecting node twice.
+func (t *ForeignTracker) recordReading(in Input) {
 	srv := in.Own.Server
 	excess, names := countForeign(in)
 	count := min(excess, t.excess)
@@ -110,7 +112,7 @@ func (t *ForeignTracker) compensate(in Input, foreign int, caughtUp bool) {
 	} else if t.stuckSince == 0 {
 		t.stuckSince = in.Now
 	}
-	// Commits that the ack set holds, and that still wait, wait for a foreign replica.
+	// If commits still wait although the ack set has them, they wait for a foreign replica.
 	stalled := t.stuckSince != 0 && in.Now.Sub(t.stuckSince) >= in.Settings.AckLeaveTimeout && ackSetHolds(in, srv.Executed)
 	if stalled && t.Compensated {
 		t.suspendedUntil = in.Now.Add(compensationRetry)
@@ -120,7 +122,7 @@ func (t *ForeignTracker) compensate(in Input, foreign int, caughtUp bool) {
 		t.extra = foreign
 	}
 
-	// A higher count that this agent did not set stays until commits wait because of it.
+	// A higher count that this agent did not set is kept until it blocks commits.
 	present := srv.SemiSyncSource.WaitCount - in.Settings.Acks
 	mayLower := suspended && stalled || caughtUp && foreign == t.extra && (t.seen || srv.SemiSyncSource.Stuck)
 	if present > t.extra && !mayLower && srv.SemiSyncSource.Enabled {
@@ -129,18 +131,19 @@ func (t *ForeignTracker) compensate(in Input, foreign int, caughtUp bool) {
 	t.adjust = present != t.extra && (t.seen || srv.SemiSyncSource.Stuck)
 }
 
-// countForeign returns how many semi-synchronous replicas are not nodes, and the names of all
-// connected replicas that are not nodes: the server does not say which of them acknowledge.
+// countForeign returns the number of semi-synchronous replicas that are not nodes. It also returns
+// the names of all connected replicas that are not nodes, because the server does not report which
+// of them acknowledge.
 func countForeign(in Input) (count int, names string) {
 	srv := in.Own.Server
 	nodes, acknowledging, unidentified := map[uint32]bool{}, 0, 0
 	for _, n := range in.Settings.DataNodesExcept(in.Self) {
 		peer := in.Peers[n].Server
-		nodes[peer.ID] = Acknowledges(in.Record, in.Settings, n) || peer.Replica.SemiSync || slices.Contains(in.Host.Cut, n)
+		nodes[peer.ID] = ShouldAcknowledge(in.Record, in.Settings, n) || peer.Replica.SemiSync || slices.Contains(in.Host.StepCutReplica, n)
 		if nodes[peer.ID] && !srv.ConnectedKnown {
 			acknowledging++
 		}
-		if peer.ID == 0 && Acknowledges(in.Record, in.Settings, n) {
+		if peer.ID == 0 && ShouldAcknowledge(in.Record, in.Settings, n) {
 			unidentified++ // its agent cannot read its server, which may still replicate
 		}
 	}
@@ -160,12 +163,14 @@ func countForeign(in Input) (count int, names string) {
 	return max(0, srv.SemiSyncSource.Clients-acknowledging), strings.Join(foreign, ", ")
 }
 
-// ackSetHolds reports whether enough members of the ack set hold a position for an election to find it.
+// ackSetHolds reports whether enough members of the ack set have a position that any election will
+// find it.
 func ackSetHolds(in Input, position gtid.Set) bool {
 	_, holds := in.Record.CurrentAckQuorum().WithoutMembers(nil, position,
 		func(n cluster.NodeName) gtid.Set { return in.Peers[n].Server.Transactions() })
 	return holds
 }
 
-// Suspected is the number of foreign replicas in the last reading, confirmed or not.
-func (t ForeignTracker) Suspected() int { return t.excess }
+// SuspectedCount returns the number of foreign replicas in the last reading, whether confirmed or
+// not.
+func (t ForeignTracker) SuspectedCount() int { return t.excess }

@@ -8,21 +8,22 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// foreignRig is a primary whose tracker is updated reading by reading. Its server obeys the plan.
-type foreignRig struct{ in Input }
+// foreignFixture simulates a primary whose tracker is updated with each reading, and whose server
+// executes the plan.
+type foreignFixture struct{ in Input }
 
-// newForeignRig has db2 and db3 connected; waitCount is 0 for MariaDB.
-func newForeignRig(waitCount int) *foreignRig {
-	r := &foreignRig{primaryOf()}
+// newForeignFixture returns a fixture with db2 and db3 connected. waitCount is 0 for MariaDB.
+func newForeignFixture(waitCount int) *foreignFixture {
+	r := &foreignFixture{primaryInput()}
 	r.in.Settings.AckLeaveTimeout = 2 * time.Second
-	r.in.Lease.Until = noon.Add(time.Hour)
+	r.in.Lease.Until = testNow.Add(time.Hour)
 	r.in.Own.Server.SemiSyncSource.WaitCount = waitCount
 	r.membersHold("0-1-100")
 	r.connect(2, 2, 3)
 	return r
 }
 
-func (r *foreignRig) connect(semiSync int, ids ...uint32) {
+func (r *foreignFixture) connect(semiSync int, ids ...uint32) {
 	srv := &r.in.Own.Server
 	srv.SemiSyncSource.Clients, srv.Connected, srv.ConnectedKnown = semiSync, nil, true
 	for _, id := range ids {
@@ -30,21 +31,21 @@ func (r *foreignRig) connect(semiSync int, ids ...uint32) {
 	}
 }
 
-func (r *foreignRig) membersHold(at string) {
+func (r *foreignFixture) membersHold(at string) {
 	for n, id := range map[cluster.NodeName]uint32{"db2": 2, "db3": 3} {
-		r.in.Peers[n] = cluster.Fact{Epoch: 5, Server: cluster.ServerFact{ID: id, Executed: position(at),
+		r.in.Peers[n] = cluster.Fact{Epoch: 5, Server: cluster.ServerFact{ID: id, Executed: mustParseGTID(at),
 			Replica: cluster.ReplicaFact{SemiSync: true}}}
 	}
 }
 
-// run lets that much time pass, and returns the wait count afterwards.
-func (r *foreignRig) run(d time.Duration) int {
+// run advances the time by d, and returns the resulting wait count.
+func (r *foreignFixture) run(d time.Duration) int {
 	for end := r.in.Now.Add(d); r.in.Now < end; {
 		r.in.Now = r.in.Now.Add(500 * time.Millisecond)
 		r.in.Own.Server.ReadCount++
 		r.in.Foreign = r.in.Foreign.Update(r.in)
 		steps := Next(r.in).Steps
-		if i := slices.IndexFunc(steps, func(s Step) bool { return s.Kind == SemiSource }); i >= 0 {
+		if i := slices.IndexFunc(steps, func(s Step) bool { return s.StepKind == StepSemiSyncSource }); i >= 0 {
 			r.in.Own.Server.SemiSyncSource.WaitCount = r.in.Settings.Acks + steps[i].Extra
 		}
 	}
@@ -57,15 +58,15 @@ func TestForeignTracker_Count(t *testing.T) {
 		ids      []uint32
 		want     int
 	}{
-		"only nodes":                           {2, []uint32{2, 3}, 0},
-		"an asynchronous foreign replica":      {2, []uint32{2, 3, 900}, 0},
-		"a semi-synchronous one":               {3, []uint32{2, 3, 900}, 1},
-		"one in place of a member that is off": {2, []uint32{2, 900}, 1},
-		"one that has not registered":          {3, []uint32{2, 3}, 1},
-		"two of three":                         {4, []uint32{2, 3, 900, 901, 902}, 2},
+		"only nodes":                                       {2, []uint32{2, 3}, 0},
+		"an asynchronous foreign replica":                  {2, []uint32{2, 3, 900}, 0},
+		"a semi-synchronous foreign replica":               {3, []uint32{2, 3, 900}, 1},
+		"a foreign replica while a member is disconnected": {2, []uint32{2, 900}, 1},
+		"a foreign replica that has not registered":        {3, []uint32{2, 3}, 1},
+		"two of three foreign replicas acknowledge":        {4, []uint32{2, 3, 900, 901, 902}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newForeignRig(1)
+			r := newForeignFixture(1)
 			r.connect(tt.semiSync, tt.ids...)
 			if got := r.run(3 * time.Second); got != 1+tt.want || r.in.Foreign.Acks.Count != tt.want || r.in.Foreign.Acks.Uncompensated {
 				t.Errorf("commits wait for %d with %+v, want %d foreign replicas, compensated", got, r.in.Foreign.Acks, tt.want)
@@ -75,7 +76,7 @@ func TestForeignTracker_Count(t *testing.T) {
 }
 
 func TestForeignTracker_IgnoresReconnectingNode(t *testing.T) {
-	r := newForeignRig(0)
+	r := newForeignFixture(0)
 	r.connect(3, 2, 3)
 	r.run(500 * time.Millisecond)
 	if got := r.in.Foreign.Acks; got != (cluster.ForeignAcks{}) {
@@ -84,9 +85,9 @@ func TestForeignTracker_IgnoresReconnectingNode(t *testing.T) {
 }
 
 func TestForeignTracker_UncompensatedUntilAckSetCatchesUp(t *testing.T) {
-	r := newForeignRig(0)
+	r := newForeignFixture(0)
 	r.connect(3, 2, 3, 900)
-	r.in.Own.Server.Executed = position("0-1-110")
+	r.in.Own.Server.Executed = mustParseGTID("0-1-110")
 	r.run(2 * time.Second)
 	if f := r.in.Foreign; !f.Unprotected || !f.Acks.Uncompensated || f.Acks.Replicas != "server_id 900" {
 		t.Fatalf("with the replica connected: %+v", f)
@@ -103,14 +104,14 @@ func TestForeignTracker_UncompensatedUntilAckSetCatchesUp(t *testing.T) {
 	}
 }
 
-// Lowering the count answers the commits that only the foreign replica has acknowledged.
-func TestForeignTracker_LowersCountOnlyOnceAckSetHoldsWaitingCommits(t *testing.T) {
+// Lowering the count releases commits that only the foreign replica has acknowledged.
+func TestForeignTracker_LowersCountAfterAckSetCatchesUp(t *testing.T) {
 	for name, leaves := range map[string]bool{"the replica leaves": true, "the replica stalls": false} {
 		t.Run(name, func(t *testing.T) {
-			r := newForeignRig(1)
+			r := newForeignFixture(1)
 			r.connect(3, 2, 3, 900)
 			r.run(3 * time.Second)
-			r.in.Own.Server.Executed, r.in.Own.Server.SemiSyncSource.Stuck = position("0-1-110"), true
+			r.in.Own.Server.Executed, r.in.Own.Server.SemiSyncSource.Stuck = mustParseGTID("0-1-110"), true
 			if leaves {
 				r.connect(2, 2, 3)
 			}
@@ -130,7 +131,7 @@ func TestForeignTracker_LowersCountOnlyOnceAckSetHoldsWaitingCommits(t *testing.
 }
 
 func TestForeignTracker_KeepsHigherCountUntilCommitsWait(t *testing.T) {
-	r := newForeignRig(2)
+	r := newForeignFixture(2)
 	if got := r.run(time.Minute); got != 2 {
 		t.Fatalf("the count was changed to %d without need", got)
 	}
@@ -140,8 +141,8 @@ func TestForeignTracker_KeepsHigherCountUntilCommitsWait(t *testing.T) {
 	}
 }
 
-func TestForeignTracker_MemberWithUnknownServerIDIsNotForeign(t *testing.T) {
-	r := newForeignRig(1)
+func TestForeignTracker_UnknownServerIDIsNotForeign(t *testing.T) {
+	r := newForeignFixture(1)
 	r.in.Peers["db3"] = cluster.Fact{Epoch: 5}
 	if got := r.run(3 * time.Second); got != 1 || r.in.Foreign.Acks.Count != 0 {
 		t.Errorf("commits wait for %d with %+v, want no foreign replica", got, r.in.Foreign.Acks)

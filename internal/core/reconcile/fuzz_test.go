@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// FuzzOddRecordsAndPeers: whatever the store says of the cluster, a host's steps
-// can be listed, and none opens it to writes without the lease.
-func FuzzOddRecordsAndPeers(f *testing.F) {
+// FuzzNext_CorruptRecordOrFact checks that planning succeeds for any stored record or fact, and
+// that no step opens the host to writes without the lease.
+func FuzzNext_CorruptRecordOrFact(f *testing.F) {
 	seeds := func(v any, encode func() ([]byte, error), peer bool) {
 		b, err := encode()
 		if err != nil {
@@ -21,20 +21,20 @@ func FuzzOddRecordsAndPeers(f *testing.F) {
 			f.Add(peer, odd)
 		}
 	}
-	r := base("db1").Record
+	r := baseInput("db1").Record
 	seeds(r, func() ([]byte, error) { return cluster.Encode(r) }, false)
 	r.Phase, r.Epoch, r.Previous, r.Planned, r.Required, r.Source, r.Joining = cluster.PhasePromoting, 6, "db2", true,
-		position("0-1-120"), "db3", "db3"
+		mustParseGTID("0-1-120"), "db3", "db3"
 	seeds(r, func() ([]byte, error) { return cluster.Encode(r) }, false)
 	p := cluster.Fact{Schema: 1, Node: "db1", Epoch: 5, RecordRev: 50, ServingEpoch: 5, Addresses: []string{"a", "b"},
-		Server: cluster.ServerFact{State: cluster.ServerUp, Executed: position("0-1-100"),
+		Server: cluster.ServerFact{State: cluster.ServerUp, Executed: mustParseGTID("0-1-100"),
 			SemiSyncSource: cluster.SemiSyncFact{Stuck: true},
-			Replica:        cluster.ReplicaFact{Received: position("0-1-100"), SemiSync: true}}}
+			Replica:        cluster.ReplicaFact{Received: mustParseGTID("0-1-100"), SemiSync: true}}}
 	seeds(p, func() ([]byte, error) { return cluster.Encode(p) }, true)
 
 	f.Fuzz(func(t *testing.T, peer bool, b []byte) {
-		for _, in := range []Input{primaryOf(), primaryOf(closed), replicaOf(),
-			primaryOf(phase(cluster.PhaseHandoff, 6, "db1", "")), replicaOf(phase(cluster.PhasePromoting, 6, "db2", "db1"))} {
+		for _, in := range []Input{primaryInput(), primaryInput(afterFence), replicaInput(),
+			primaryInput(inPhase(cluster.PhaseHandoff, 6, "db1", "")), replicaInput(inPhase(cluster.PhasePromoting, 6, "db2", "db1"))} {
 			if peer {
 				fact, err := cluster.DecodeFact(b)
 				if err != nil {
@@ -54,13 +54,13 @@ func FuzzOddRecordsAndPeers(f *testing.F) {
 			in.Lease = lease.Lease{}
 			plan := Next(in)
 			for _, s := range plan.Steps {
-				switch s.Kind {
-				case GateLease, SetWritable, BindAddresses, WriteMarker:
+				switch s.StepKind {
+				case StepGateLease, StepSetWritable, StepBindAddresses, StepWriteMarker:
 					t.Fatalf("%s\nopened %s without the lease: %s", b, in.Self, s.Key())
 				}
 			}
 
-			Serving(in)
+			ServingEpoch(in)
 		}
 	})
 }

@@ -8,36 +8,35 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// What a planned switch does before the role moves, while the old primary P
-// still has it (phase handoff). Everything that can be done while P takes
-// writes is done then: clients wait only from the moment at which P turns
-// read-only.
+// This file plans the handoff phase of a switchover, while the old primary still has the role. As
+// much as possible is done while it accepts writes. Clients are blocked only from the moment when
+// it becomes read-only.
 
-// handOver is P's part: once the candidate gets on with applying and the other replicas follow the candidate, drain,
-// stop all writing, say what the final position is. From then on clients wait at the
-// gate, and the addresses stay, until the candidate serves.
-func handOver(in Input, plan *Plan) {
+// planPrimaryHandoff plans the old primary's steps. Once the candidate has caught up and the other
+// replicas replicate from the candidate, it drains, stops all writes and publishes the final
+// position. Clients are then blocked at the gate, and the VIPs stay, until the candidate serves.
+func planPrimaryHandoff(in Input, plan *Plan) {
 	r := in.Record
 	if d := in.Own.FinalPosition; d != nil && d.Epoch == r.Epoch {
-		plan.Waits = fmt.Sprintf("%s has to apply %s", r.Candidate, d.At)
+		plan.WaitReason = fmt.Sprintf("%s has to apply %s", r.Candidate, d.At)
 		return
 	}
 
-	// It may be kept from applying by a lock, a long statement or an error, and clients would
-	// wait for it in vain.
-	if left := in.Begun.Subtract(in.peer(r.Candidate).Server.Executed); in.Unread || !left.IsZero() {
+	// A lock, a long statement or an error may stop the candidate's applier. Clients must not be
+	// blocked in that case.
+	if left := in.HandoffPosition.Subtract(in.factOf(r.Candidate).Server.Executed); in.HandoffPositionPending || !left.IsZero() {
 		if !in.Own.Server.ReadOnly {
-			plan.Waits = fmt.Sprintf("%s has to apply %s first", r.Candidate, left)
-			return // the next reading, or the next fact, wakes this node
+			plan.WaitReason = fmt.Sprintf("%s has to apply %s first", r.Candidate, left)
+			return // the next reading or fact wakes this node
 		}
 	}
 
-	// It is worth a wait, and no more than that: who has not moved by then is
-	// moved once the candidate serves. A drain that has begun goes on.
-	if until := in.PhaseAt.Add(min(in.Settings.GracePeriod(), in.Settings.HandoffTimeout/4)); in.Now < until && !in.Own.Server.ReadOnly {
-		if names := notMoved(in); len(names) > 0 {
-			plan.Waits = fmt.Sprintf("%s move to %s first", strings.Join(names, ", "), r.Candidate)
-			plan.wake(until)
+	// Wait only briefly for the replicas. Any that has not been repointed by then is repointed once
+	// the candidate serves. A drain that has started continues.
+	if until := in.PhaseStartedAt.Add(min(in.Settings.GracePeriod(), in.Settings.HandoffTimeout/4)); in.Now < until && !in.Own.Server.ReadOnly {
+		if names := replicasNotRepointed(in); len(names) > 0 {
+			plan.WaitReason = fmt.Sprintf("waiting for %s to replicate from %s", strings.Join(names, ", "), r.Candidate)
+			plan.wakeBy(until)
 			return
 		}
 	}
@@ -45,13 +44,13 @@ func handOver(in Input, plan *Plan) {
 	plan.add(LaneServer, drainStep(in))
 }
 
-// notMoved are the replicas of this primary that are to follow the candidate
-// before it takes over, and do not receive from it yet.
-func notMoved(in Input) []string {
+// replicasNotRepointed returns the replicas that should replicate from the candidate before it
+// takes over, and do not yet.
+func replicasNotRepointed(in Input) []string {
 	var names []string
 	for _, n := range in.Settings.DataNodes() {
 		f, known := in.Peers[n]
-		if n == in.Self || !known || !movesAhead(in, n, f) {
+		if n == in.Self || !known || !repointsEarly(in, n, f) {
 			continue
 		}
 		if rep := f.Server.Replica; rep.Source != in.Record.Candidate || !rep.Receiver {
@@ -61,106 +60,107 @@ func notMoved(in Input) []string {
 	return names
 }
 
-// movesAhead reports whether n, of which f is known, is to follow the candidate
-// during the handoff. The candidate's log has what n still lacks of the old
-// primary, and n acknowledges to the new one from its first commit on.
+// repointsEarly reports whether node n, with fact f, should replicate from the candidate during the
+// handoff. The candidate's binary log has the old primary's transactions that n still lacks, and n
+// can then acknowledge the new primary's first commit.
 //
-// It must not cost an acknowledgement that commits wait for now: with k = 1 that of one
-// is enough (waitsFor), if it does acknowledge. An election in this term needs as many
-// promises as before, so what it finds is no less.
-func movesAhead(in Input, n cluster.NodeName, f cluster.Fact) bool {
+// Repointing must not remove an acknowledgement that commits wait for now. With k = 1, one replica
+// is enough (see remainingAcker), provided that it acknowledges. An election in this epoch needs
+// the same promises as before, so it still finds every acknowledged write.
+func repointsEarly(in Input, n cluster.NodeName, f cluster.Fact) bool {
 	r := in.Record
 	q := r.CurrentAckQuorum()
 	if n == r.Candidate || r.Candidate == "" || f.Server.State != cluster.ServerUp || f.HoldReason != "" ||
 		f.Mode == cluster.ModeObserve || f.Server.Replica.Delay > 0 {
 		return false
 	}
-	stays := waitsFor(in)
-	if s := in.peer(stays).Server.Replica; q.K > 1 || in.peer(r.Primary).Server.SemiSyncSource.WaitCount > 1 ||
-		slices.Contains(q.Members, n) && !(stays != "" && stays != n && s.SemiSync && s.Receiver) {
+	acker := remainingAcker(in)
+	if s := in.factOf(acker).Server.Replica; q.K > 1 || in.factOf(r.Primary).Server.SemiSyncSource.WaitCount > 1 ||
+		slices.Contains(q.Members, n) && !(acker != "" && acker != n && s.SemiSync && s.Receiver) {
 		return false
 	}
-	if !f.Server.MissingOwnTransactions(r.Required.Union(in.peer(r.Primary).Server.Transactions())).IsZero() {
-		// It once wrote what it has lost, gets that back only from whom it
-		// acknowledges to, and is doing so: moved, it might skip it for ever.
+	if !f.Server.MissingOwnTransactions(r.Required.Union(in.factOf(r.Primary).Server.Transactions())).IsZero() {
+		// The node is recovering its own lost transactions, which it receives only from a source to
+		// which it acknowledges. If it were repointed, it might skip them permanently.
 		return false
 	}
 	return f.Server.Replica.Source == r.Primary || f.Server.Replica.Source == r.Candidate
 }
 
-// waitsFor is whose acknowledgement commits wait for while the others move ahead: the
-// candidate's, if it counts; where every commit is to be at another site, and the
-// candidate is of the primary's own, that of the first member elsewhere. It depends on the
-// record alone, so that nobody relies on one that relies on him.
-func waitsFor(in Input) cluster.NodeName {
+// remainingAcker returns the replica that keeps acknowledging the old primary's commits while the
+// others are repointed. That is the candidate if it is in the ack set. If commits need another site
+// and the candidate is at the primary's site, it is the first member at another site. The result
+// depends only on the record, so that two replicas never rely on each other.
+func remainingAcker(in Input) cluster.NodeName {
 	r := in.Record
 	members := r.CurrentAckQuorum().Members
-	afar := slices.IndexFunc(members, func(m cluster.NodeName) bool { return !in.Settings.IsAtPrimarySite(r.Primary, m) })
+	remote := slices.IndexFunc(members, func(m cluster.NodeName) bool { return !in.Settings.IsAtPrimarySite(r.Primary, m) })
 	switch {
-	case in.Settings.IsAtPrimarySite(r.Primary, r.Candidate) && afar >= 0:
-		return members[afar]
+	case in.Settings.IsAtPrimarySite(r.Primary, r.Candidate) && remote >= 0:
+		return members[remote]
 	case slices.Contains(members, r.Candidate):
 		return r.Candidate
 	}
 	return ""
 }
 
-// acknowledgesNext reports whether this node is to acknowledge once the candidate is
-// primary. Until then the candidate's commits wait for nobody, so it may begin at once.
-func acknowledgesNext(in Input) bool {
+// acksAfterSwitchover reports whether this node will acknowledge once the candidate is primary.
+// Until then the candidate's commits do not wait for acknowledgements, so the node may start
+// immediately.
+func acksAfterSwitchover(in Input) bool {
 	if !in.Settings.RequiresRemoteAck() {
-		return Acknowledges(in.Record, in.Settings, in.Self)
+		return ShouldAcknowledge(in.Record, in.Settings, in.Self)
 	}
 	able := slices.DeleteFunc(in.Settings.DataNodes(), func(n cluster.NodeName) bool {
-		f := in.peer(n)
+		f := in.factOf(n)
 		return n == in.Record.Candidate || f.Server.State != cluster.ServerUp || f.HoldReason != "" ||
 			f.Mode == cluster.ModeObserve || f.Server.Replica.Delay > 0
 	})
 	return slices.Contains(in.Settings.SelectAckSet(in.Record.Candidate, able), in.Self)
 }
 
-// handoffSecondary is the part of the other nodes. The candidate applies P's
-// final position; the others move to it.
-func handoffSecondary(in Input, plan *Plan) {
+// planReplicaHandoff plans the steps of the other nodes during a handoff. The candidate applies the
+// old primary's final position, and the other replicas are repointed to the candidate.
+func planReplicaHandoff(in Input, plan *Plan) {
 	r := in.Record
 	if in.Self != r.Candidate {
-		moveAhead(in, plan)
+		planEarlyRepoint(in, plan)
 		return
 	}
-	probeEarly(in, plan)
-	if in.Host.Done[BeginLog] != r.Epoch {
-		plan.add(LaneServer, Step{Kind: BeginLog, Epoch: r.Epoch})
+	planEarlyProbe(in, plan)
+	if in.Host.Done[StepRotateBinlog] != r.Epoch {
+		plan.add(LaneServer, Step{StepKind: StepRotateBinlog, Epoch: r.Epoch})
 	}
 	p, srv := in.Peers[r.Primary], in.Own.Server
 	if p.FinalPosition == nil || p.FinalPosition.Epoch != r.Epoch {
-		ackAgain(in, plan) // commits that wait keep the old primary from turning read-only
+		planAckResend(in, plan) // waiting commits prevent the old primary from becoming read-only
 		return
 	}
 	if !srv.Executed.Contains(p.FinalPosition.At) {
-		plan.add(LaneServer, Step{Kind: Apply, Epoch: r.Epoch, Position: p.FinalPosition.At})
+		plan.add(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: p.FinalPosition.At})
 		return
 	}
 }
 
-// moveAhead makes this replica follow the candidate: stop receiving, apply what
-// was received (changing the source throws the rest away), and wait until the
-// candidate has all of that: a source refuses a replica that is ahead of it.
-func moveAhead(in Input, plan *Plan) {
+// planEarlyRepoint makes this replica replicate from the candidate. The replica stops receiving and
+// applies its relay log, which a change of source would discard. It then waits until the candidate
+// has the same transactions, because a source refuses a replica that is ahead of it.
+func planEarlyRepoint(in Input, plan *Plan) {
 	r, srv := in.Record, in.Own.Server
-	if !movesAhead(in, in.Self, in.Own) || len(in.Host.Blocked) > 0 {
+	if !repointsEarly(in, in.Self, in.Own) || len(in.Host.Blocked) > 0 {
 		return
 	}
 	rep := srv.Replica
 	switch {
 	case rep.Source == r.Candidate && rep.Started:
 	case rep.Started:
-		plan.add(LaneServer, Step{Kind: StopReplication})
+		plan.add(LaneServer, Step{StepKind: StepStopReplication})
 	case !srv.Executed.Contains(rep.Received):
-		plan.add(LaneServer, Step{Kind: Apply, Epoch: r.Epoch, Position: rep.Received})
+		plan.add(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: rep.Received})
 	case !in.Peers[r.Candidate].Server.Executed.Contains(srv.Executed):
-		plan.Waits = fmt.Sprintf("%s has not applied %s yet", r.Candidate,
+		plan.WaitReason = fmt.Sprintf("%s has not applied %s yet", r.Candidate,
 			srv.Executed.Subtract(in.Peers[r.Candidate].Server.Executed))
 	default:
-		plan.add(LaneServer, Step{Kind: Follow, Epoch: r.Epoch, Node: r.Candidate, On: acknowledgesNext(in)})
+		plan.add(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Candidate, On: acksAfterSwitchover(in)})
 	}
 }

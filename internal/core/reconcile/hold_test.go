@@ -8,34 +8,34 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// TestClientsOfAnOldPrimaryWaitUntilTheNewOneServes: db2 has handed over to db1. Whom
-// read_only does not bind would write on db2 as soon as its gate lets him.
-func TestClientsOfAnOldPrimaryWaitUntilTheNewOneServes(t *testing.T) {
-	serves := peer("db1", func(f *cluster.Fact) { f.ServingEpoch, f.Addresses = 7, []string{"a", "b"} })
-	bound := host(func(h *Host) { h.Bound, h.Muted = 2, true })
-	late := func(in *Input) { in.PhaseAt = in.Now.Add(-in.Settings.Lease) }
+// db2 has handed over to db1. An account that bypasses read_only would write on db2 as soon as the
+// gate admitted it.
+func TestSwitchover_BlocksClientsUntilNewPrimaryServes(t *testing.T) {
+	serves := editPeer("db1", func(f *cluster.Fact) { f.ServingEpoch, f.Addresses = 7, []string{"a", "b"} })
+	bound := editHost(func(h *Host) { h.BoundCount, h.Muted = 2, true })
+	late := func(in *Input) { in.PhaseStartedAt = in.Now.Add(-in.Settings.Lease) }
 	for name, tt := range map[string]struct {
-		changes []change
-		steps   string // on the gate and the addresses
+		changes []inputOption
+		steps   string // the steps on the gate and the VIPs
 	}{
-		"the new one does not serve yet":             {[]change{bound}, ""},
-		"it serves: the addresses go first":          {[]change{bound, serves}, "release"},
-		"the addresses are gone: readers are let in": {[]change{serves}, "gate-read-only"},
-		"there are no addresses, and nobody serves":  {nil, ""},
-		"nobody comes for as long as a lease lasts":  {[]change{late}, "gate-read-only"},
-		"the kernel has shut the gate meanwhile": {
-			[]change{host(func(h *Host) { h.Gate = GateClosed })}, "gate-read-only"},
-		"its server is writable, whoever did that": {
-			[]change{server(func(s *cluster.ServerFact) { s.ReadOnly = false })}, "fence"},
-		"the switch was none that was planned: a fence": {[]change{func(in *Input) { in.Record.Planned = false }}, "fence"},
+		"the new primary does not serve yet":                {[]inputOption{bound}, ""},
+		"the VIPs are released first once it serves":        {[]inputOption{bound, serves}, "release"},
+		"readers are admitted once the VIPs are gone":       {[]inputOption{serves}, "gate-read-only"},
+		"no VIPs are bound, and no primary serves":          {nil, ""},
+		"readers are admitted after a timeout of one lease": {[]inputOption{late}, "gate-read-only"},
+		"the kernel has closed the gate meanwhile": {
+			[]inputOption{editHost(func(h *Host) { h.Gate = GateClosed })}, "gate-read-only"},
+		"a writable server is fenced": {
+			[]inputOption{editServer(func(s *cluster.ServerFact) { s.ReadOnly = false })}, "fence"},
+		"the old primary of a failover is fenced": {[]inputOption{func(in *Input) { in.Record.Planned = false }}, "fence"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			in := replicaOf(phase(cluster.PhasePromoting, 7, "db1", "db2"),
-				host(func(h *Host) { h.Gate = GateHeld }), func(in *Input) {
-					in.Record.Planned, in.Own.RecordRev, in.PhaseAt = true, in.Rev, in.Now
+			in := replicaInput(inPhase(cluster.PhasePromoting, 7, "db1", "db2"),
+				editHost(func(h *Host) { h.Gate = GateHeld }), func(in *Input) {
+					in.Record.Planned, in.Own.RecordRev, in.PhaseStartedAt = true, in.Rev, in.Now
 				})
 			var steps []string
-			plan := Next(with(in, tt.changes))
+			plan := Next(applyOptions(in, tt.changes))
 			for _, s := range plan.Steps {
 				if s.Lane == LaneGate || s.Lane == LaneAddress {
 					steps = append(steps, s.String())
@@ -43,20 +43,19 @@ func TestClientsOfAnOldPrimaryWaitUntilTheNewOneServes(t *testing.T) {
 			}
 
 			if got := strings.Join(steps, " "); got != tt.steps {
-				t.Errorf("steps %q, want %q (%s)", got, tt.steps, plan.Waits)
+				t.Errorf("steps %q, want %q (%s)", got, tt.steps, plan.WaitReason)
 			}
 			if tt.steps == "" && (plan.WakeAt == 0 || plan.WakeAt > in.Now.Add(time.Minute)) {
-				t.Error("it does not look again by itself")
+				t.Error("the plan has no wake-up time")
 			}
 		})
 	}
 }
 
-// TestASwitchThatWasCalledOffLetsClientsGoOn: the gate opens before the server is
-// writable, as ever.
-func TestASwitchThatWasCalledOffLetsClientsGoOn(t *testing.T) {
-	in := primaryOf(host(func(h *Host) { h.Gate = GateHeld }), server(func(s *cluster.ServerFact) { s.ReadOnly = true }))
-	if plan := Next(in); !plan.Has(GateLease) || plan.Has(SetWritable) {
+// As always, the gate opens before the server becomes writable.
+func TestSwitchover_RollbackReopensGate(t *testing.T) {
+	in := primaryInput(editHost(func(h *Host) { h.Gate = GateHeld }), editServer(func(s *cluster.ServerFact) { s.ReadOnly = true }))
+	if plan := Next(in); !plan.Has(StepGateLease) || plan.Has(StepSetWritable) {
 		t.Errorf("steps %v, want the gate to open, and nothing else yet", plan.Steps)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Next returns what the host of in.Self has to do now.
+// Next returns the steps that the host of in.Self must take now.
 func Next(in Input) Plan {
 	var plan Plan
 	n, ok := in.Settings.Node(in.Self)
@@ -14,95 +14,94 @@ func Next(in Input) Plan {
 	case !ok || n.Role != cluster.DataRole:
 		return plan // a witness has nothing to do on its host
 	case in.Rev == 0:
-		noRecord(in, &plan)
+		planWithoutRecord(in, &plan)
 	case in.Record.SchemaVersion > cluster.MaxSchemaVersion:
-		plan.Waits = "the record was written by a newer version: this host keeps what it holds"
+		plan.WaitReason = "the record was written by a newer version: this host keeps its current state"
 	case in.Record.Primary == in.Self:
-		primary(in, &plan)
+		planPrimary(in, &plan)
 	default:
-		secondary(in, &plan)
+		planSecondary(in, &plan)
 	}
 	return plan
 }
 
-// noRecord: nothing is decided yet. A gate that is there already stays shut for
-// a server that is not read-only; where none is, an unmanaged server goes on as
-// it is until it is adopted.
-func noRecord(in Input, plan *Plan) {
-	plan.Waits = "there is no record yet"
+// planWithoutRecord plans for a cluster that has no record yet. An existing gate stays closed for a
+// server that is not read-only. Without a gate, an unmanaged server is left unchanged until it is
+// adopted.
+func planWithoutRecord(in Input, plan *Plan) {
+	plan.WaitReason = "there is no record yet"
 	switch in.Host.Gate {
 	case "", GateMissing:
 		return
 	case GateOpenLeased, GateHeld:
-		// What is left of the lease of the agent before this one: the kernel
-		// ends it, unless the record lets this one renew it first.
+		// This is the remainder of the previous agent's lease. The kernel ends it, unless a record
+		// lets this agent renew it first.
 		return
 	}
-	readersGate(in, plan)
+	planReplicaGate(in, plan)
 }
 
-// readersGate keeps the gate of a server that must not take writes.
-func readersGate(in Input, plan *Plan) {
+// planReplicaGate opens or closes the gate of a server that must not accept writes.
+func planReplicaGate(in Input, plan *Plan) {
 	srv := in.Own.Server
-	// While the addresses are here, muted or not, clients that write may still be led
-	// here, and read_only does not bind each of them.
-	readable := srv.State == cluster.ServerUp && srv.ReadOnly && in.Own.HoldReason == "" && in.Host.Bound == 0
+	// While the VIPs are bound here, even if muted, writing clients may still arrive, and read_only
+	// does not apply to all accounts.
+	readable := srv.State == cluster.ServerUp && srv.ReadOnly && in.Own.HoldReason == "" && in.Host.BoundCount == 0
 
-	// A step that an earlier record asked for may make it writable yet, or may
-	// have done so since it was read: an agent that stood still comes back to a
-	// lease that is over, and to a reading from before. The kernel has shut the
-	// gate; it stays so until no such step is on its way.
+	// A step of an earlier record may still make the server writable, or may have done so since the
+	// last reading. For example, a paused agent resumes with an expired lease and a stale reading.
+	// The kernel has closed the gate, and it stays closed until no such step is in flight.
 	settled := in.Own.RecordRev == in.Rev
 	switch {
 	case readable && !settled:
-		plan.Waits = "steps of an earlier record are to end first"
+		plan.WaitReason = "waiting for the steps of an earlier record to finish"
 	case readable && in.Host.Gate != GateOpenRead:
-		plan.add(LaneGate, Step{Kind: GateReadOnly})
+		plan.add(LaneGate, Step{StepKind: StepGateReadOnly})
 	case !readable && in.Host.Gate != GateClosed:
-		plan.add(LaneGate, Step{Kind: GateClose})
+		plan.add(LaneGate, Step{StepKind: StepGateClose})
 	}
 }
 
-// Serving is the epoch under which this host serves clients; 0 if it does not.
-func Serving(in Input) cluster.Epoch {
+// ServingEpoch returns the epoch in which this host serves clients, or 0 if it does not serve.
+func ServingEpoch(in Input) cluster.Epoch {
 	r, srv := in.Record, in.Own.Server
 	if r.Primary != in.Self || !in.Lease.IsValid(r.Epoch, in.Now) || in.Host.Gate != GateOpenLeased {
 		return 0
 	}
-	if srv.State != cluster.ServerUp || srv.ReadOnly || fed(in) {
+	if srv.State != cluster.ServerUp || srv.ReadOnly || canStillReceive(in) {
 		return 0
 	}
 	return r.Epoch
 }
 
-// follows reports that a server is set up as somebody's replica.
-func follows(s cluster.ServerFact) bool { return s.Replica.Source != "" || s.Replica.Foreign != "" }
+// hasSource reports whether a server is configured as a replica.
+func hasSource(s cluster.ServerFact) bool { return s.Replica.Source != "" || s.Replica.Foreign != "" }
 
-// fed reports that something may still come in from this server's source. Once its receiver has
-// stopped or the path is blocked, it may take writes, although it is still set up as a replica.
-func fed(in Input) bool {
+// canStillReceive reports whether this server may still receive transactions from its source. Once
+// its receiver has stopped or the path is blocked, it may accept writes although it is still
+// configured as a replica.
+func canStillReceive(in Input) bool {
 	rep := in.Own.Server.Replica
 	return rep.Foreign != "" || rep.Source != "" && rep.Started && !slices.Contains(in.Host.Blocked, rep.Source)
 }
 
-// CommitsWait reports whether commits on the record's primary must wait for an
-// acknowledgement.
-func CommitsWait(r cluster.Record, s cluster.Settings) bool {
+// CommitsNeedAck reports whether commits on the record's primary must wait for an acknowledgement.
+func CommitsNeedAck(r cluster.Record, s cluster.Settings) bool {
 	if s.Durability != cluster.Lossless {
 		return false
 	}
 	return len(r.CurrentAckQuorum().Members) > 0 || r.Joining != "" || s.OnEmptyAckSet == cluster.EmptyAckSetWait
 }
 
-// peer is what is known of a node, this one included.
-func (in Input) peer(n cluster.NodeName) cluster.Fact {
+// fetchNodeFact returns the fact of node n, which may be this node.
+func (in Input) factOf(n cluster.NodeName) cluster.Fact {
 	if n == in.Self {
 		return in.Own
 	}
 	return in.Peers[n]
 }
 
-// Acknowledges reports whether node's acknowledgement counts, or is about to.
-func Acknowledges(r cluster.Record, s cluster.Settings, node cluster.NodeName) bool {
+// ShouldAcknowledge reports whether the node is in the ack set or is joining it.
+func ShouldAcknowledge(r cluster.Record, s cluster.Settings, node cluster.NodeName) bool {
 	return s.Durability == cluster.Lossless && (r.Joining == node || slices.Contains(r.CurrentAckQuorum().Members, node))
 }

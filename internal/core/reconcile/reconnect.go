@@ -6,9 +6,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// reconnectLag is how many unapplied transactions a connected replica may have when its
-// channel is repaired. It receives nothing until it has applied them.
-const reconnectLag = 1000
+// maxReconnectLag is the maximum number of unapplied transactions for a repair of a connected
+// replica's channel. The replica receives nothing until it has applied them.
+const maxReconnectLag = 1000
 
 // WantsReconnect reports whether a node's channel has drifted and can be repaired now.
 func WantsReconnect(r cluster.Record, f cluster.Fact) bool {
@@ -17,7 +17,7 @@ func WantsReconnect(r cluster.Record, f cluster.Fact) bool {
 		r.Paused != nil || r.MaintenanceOf(f.Node) != nil || !s.Replica.Applier {
 		return false
 	}
-	return !s.Replica.Receiver || s.Replica.Delay > 0 || s.Replica.Received.CountAhead(s.Executed) <= reconnectLag
+	return !s.Replica.Receiver || s.Replica.Delay > 0 || s.Replica.Received.CountAhead(s.Executed) <= maxReconnectLag
 }
 
 // ReconnectsFirst reports whether self must wait for peer before it interrupts its own
@@ -34,9 +34,9 @@ func ReconnectsFirst(r cluster.Record, self cluster.NodeName, peer cluster.Fact)
 	return !rep.Receiver && rep.Error == "" && peer.HoldReason == "" && peer.Mode != cluster.ModeObserve && r.MaintenanceOf(peer.Node) == nil
 }
 
-// reconnectDue reports whether this replica repairs its channel now. A channel that is
-// not connected has nothing to interrupt, so it does not wait for its turn.
-// A delayed replica would lose its relay log, so it waits while the primary has purged part of that.
+// reconnectDue reports whether this replica should repair its channel now. A disconnected channel
+// has nothing to interrupt, so it does not wait for its turn. A delayed replica would lose its
+// relay log, so it waits while the primary has purged some of those transactions.
 func reconnectDue(in Input) bool {
 	if srv := in.Own.Server; srv.Replica.Delay > 0 && !in.Peers[in.Record.Primary].Server.Purged.Subtract(srv.Executed).IsZero() {
 		return false
@@ -44,21 +44,22 @@ func reconnectDue(in Input) bool {
 	return WantsReconnect(in.Record, in.Own) && (in.ReconnectTurn || !in.Own.Server.Replica.Receiver)
 }
 
-// keepsEncryption reports whether an encrypted channel must not be pointed at source. MariaDB
-// would connect in plain text to a source without TLS, unless the channel verifies. An adopted
-// channel that works under another host name is left alone if it would fail under the node's.
-func keepsEncryption(in Input, source cluster.NodeName, plan *Plan) bool {
-	srv, theirs := in.Own.Server, in.Peers[source].Server.Connection
-	if r := srv.Replica; r.Receiver && r.Source == "" && r.TLS.Verify && (theirs.UnfitReason != "" || theirs.Support == cluster.TLSUnknown) {
-		plan.Waits = fmt.Sprintf("it stays connected to %s until the certificate of %s is valid for that node", r.Host, source)
+// preventTLSDowngrade reports whether an encrypted channel must not be pointed at source, and adds
+// the wait or the stop to the plan. MariaDB would connect in plain text to a source without TLS,
+// unless the channel verifies the certificate. An adopted channel that works with another host name
+// is left unchanged if it would fail with the node's address.
+func preventTLSDowngrade(in Input, source cluster.NodeName, plan *Plan) bool {
+	srv, sourceConn := in.Own.Server, in.Peers[source].Server.Connection
+	if r := srv.Replica; r.Receiver && r.Source == "" && r.TLS.Verify && (sourceConn.UnfitReason != "" || sourceConn.Support == cluster.TLSUnknown) {
+		plan.WaitReason = fmt.Sprintf("it stays connected to %s until the certificate of %s is valid for that node", r.Host, source)
 		return true
 	}
-	if !srv.Connection.NeedsTLS || theirs.Support != cluster.TLSNone {
+	if !srv.Connection.NeedsTLS || sourceConn.Support != cluster.TLSNone {
 		return false
 	}
-	plan.Waits = fmt.Sprintf("%s offers no TLS, and replication was encrypted", source)
+	plan.WaitReason = fmt.Sprintf("%s offers no TLS, and replication was encrypted", source)
 	if srv.Replica.Started && srv.Replica.Source == source {
-		plan.add(LaneServer, Step{Kind: StopReplication})
+		plan.add(LaneServer, Step{StepKind: StepStopReplication})
 	}
 	return true
 }

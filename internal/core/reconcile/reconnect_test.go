@@ -7,55 +7,55 @@ import (
 )
 
 func TestReconnect(t *testing.T) {
-	drifted := server(func(s *cluster.ServerFact) { s.Connection.Drifted = true })
+	drifted := editServer(func(s *cluster.ServerFact) { s.Connection.Drifted = true })
 	hasTurn := func(in *Input) { in.ReconnectTurn = true }
-	denied := server(func(s *cluster.ServerFact) { s.Replica.Receiver, s.Replica.Denied = false, true })
-	lags := server(func(s *cluster.ServerFact) {
-		s.Executed, s.Replica.Received = position("0-1-100"), position("0-1-9000")
+	denied := editServer(func(s *cluster.ServerFact) { s.Replica.Receiver, s.Replica.Denied = false, true })
+	lags := editServer(func(s *cluster.ServerFact) {
+		s.Executed, s.Replica.Received = mustParseGTID("0-1-100"), mustParseGTID("0-1-9000")
 	})
-	source := func(c cluster.ConnectionFact) change {
+	source := func(c cluster.ConnectionFact) inputOption {
 		return func(in *Input) {
 			p := in.Peers["db1"]
 			p.Server.Connection = c
 			in.Peers["db1"] = p
 		}
 	}
-	delayed := server(func(s *cluster.ServerFact) { s.Replica.Delay = 3600 })
+	delayed := editServer(func(s *cluster.ServerFact) { s.Replica.Delay = 3600 })
 	purged := func(in *Input) {
 		p := in.Peers["db1"]
-		p.Server.Purged = position("0-1-5000")
+		p.Server.Purged = mustParseGTID("0-1-5000")
 		in.Peers["db1"] = p
 	}
-	encrypted := server(func(s *cluster.ServerFact) { s.Connection.NeedsTLS = true })
+	encrypted := editServer(func(s *cluster.ServerFact) { s.Connection.NeedsTLS = true })
 	noTLS := source(cluster.ConnectionFact{Support: cluster.TLSNone})
-	byName := server(func(s *cluster.ServerFact) { s.Replica.Source, s.Replica.TLS.Verify = "", true })
+	byName := editServer(func(s *cluster.ServerFact) { s.Replica.Source, s.Replica.TLS.Verify = "", true })
 
 	for name, tt := range map[string]struct {
 		in   Input
-		want Kind
+		want StepKind
 	}{
-		"no drift":                     {replicaOf(hasTurn), ""},
-		"waits for its turn":           {replicaOf(drifted), ""},
-		"has its turn":                 {replicaOf(drifted, hasTurn), Reconnect},
-		"denied channel does not wait": {replicaOf(drifted, denied), Reconnect},
-		"lagging replica stays":        {replicaOf(drifted, hasTurn, lags), ""},
-		"delayed replica":              {replicaOf(drifted, hasTurn, lags, delayed), Reconnect},
-		"delayed replica, source has purged its relay log": {replicaOf(drifted, hasTurn, lags, delayed, purged), ""},
-		"maintenance": {replicaOf(drifted, denied, maintained), ""},
-		"stopped applier": {replicaOf(drifted, denied,
-			server(func(s *cluster.ServerFact) { s.Replica.Applier = false })), ""},
-		"the step continues": {replicaOf(standsStill,
-			running(Step{Kind: Reconnect, Epoch: 5, Node: "db1", On: true})), Reconnect},
-		"plain channel, source without TLS":     {replicaOf(standsStill, noTLS), Follow},
-		"encrypted channel, source without TLS": {replicaOf(standsStill, encrypted, noTLS), ""},
-		"silent fallback is stopped":            {replicaOf(encrypted, noTLS), StopReplication},
-		"verified only under another name": {replicaOf(byName,
+		"no drift":                     {replicaInput(hasTurn), ""},
+		"waits for its turn":           {replicaInput(drifted), ""},
+		"has its turn":                 {replicaInput(drifted, hasTurn), StepReconnect},
+		"denied channel does not wait": {replicaInput(drifted, denied), StepReconnect},
+		"lagging replica stays":        {replicaInput(drifted, hasTurn, lags), ""},
+		"delayed replica":              {replicaInput(drifted, hasTurn, lags, delayed), StepReconnect},
+		"delayed replica, source has purged its relay log": {replicaInput(drifted, hasTurn, lags, delayed, purged), ""},
+		"maintenance": {replicaInput(drifted, denied, inMaintenance), ""},
+		"stopped applier": {replicaInput(drifted, denied,
+			editServer(func(s *cluster.ServerFact) { s.Replica.Applier = false })), ""},
+		"the step continues": {replicaInput(receiverStopped,
+			withRunningStep(Step{StepKind: StepReconnect, Epoch: 5, Node: "db1", On: true})), StepReconnect},
+		"plain channel, source without TLS":     {replicaInput(receiverStopped, noTLS), StepReplicate},
+		"encrypted channel, source without TLS": {replicaInput(receiverStopped, encrypted, noTLS), ""},
+		"silent fallback is stopped":            {replicaInput(encrypted, noTLS), StepStopReplication},
+		"verified only under another name": {replicaInput(byName,
 			source(cluster.ConnectionFact{Support: cluster.TLSUnverified, UnfitReason: "wrong name"})), ""},
 	} {
-		var got Kind
+		var got StepKind
 		for _, s := range Next(tt.in).Steps {
-			if s.Lane == LaneServer || s.Kind == Reconnect {
-				got = s.Kind
+			if s.Lane == LaneServer || s.StepKind == StepReconnect {
+				got = s.StepKind
 			}
 		}
 		if got != tt.want {

@@ -6,66 +6,65 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// rejoin gives this server back to the cluster in the way that the record says.
-// It reports false if there is no such thing to do here, or not now: this host
-// then does what any other does.
+// planRejoin plans the rejoin that the record names for this node. It returns false if there is no
+// such rejoin or it cannot run now. The host then acts like any other replica.
 //
-// What the server has is touched only once nobody counts on it. A member of the
-// ack set stops receiving and waits until the primary has taken it out of the
-// set, as it does with whoever falls silent; until then it takes part in an
-// election like the others. One that has what the primary lacked takes part in none:
-// to undo that is its way into one, and what it has received stays. Where commits wait
-// until somebody acknowledges, it may be the only one who can, and is never taken out.
-func rejoin(in Input, plan *Plan) bool {
+// The server's data is changed only once no election relies on it. A member of the ack set stops
+// receiving, and waits until the primary removes it like any member that does not acknowledge.
+// Until then it takes part in elections. A node with errant transactions takes part in no election:
+// the rewind makes it eligible, and keeps its relay log. With durability.alone: wait, the node may
+// be the only one that can acknowledge, so it is never removed.
+func planRejoin(in Input, plan *Plan) bool {
 	j := in.Record.RejoinOf(in.Self)
 	if j == nil || j.IsDoneOnHost(in.Own) {
 		return false
 	}
 	srv := in.Own.Server
 	up := srv.State == cluster.ServerUp
-	counted := in.Record.ReliesOn(in.Self)
-	begun := in.Host.Rewinding != "" // nobody gets anything from this server before that is over
-	awaited := counted && in.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait
-	// Where it is awaited it goes on also if nothing is left to undo: an agent that died before it could say so
-	// has left it waiting for what never comes.
-	undoes := j.Method == cluster.RejoinRewind &&
-		(awaited || in.Own.HoldReason != "" && (in.Record.Phase == cluster.PhaseElecting || begun))
-	if in.Record.Phase != cluster.PhaseSteady && !undoes &&
-		(counted || up && in.Own.HoldReason == "" && in.Settings.Durability != cluster.Lossless) {
-		return false // its word may be needed, or its data may be the best there is
+	reliedOn := in.Record.ReliesOn(in.Self)
+	rewindStarted := in.Host.UnfinishedRewind != "" // no node can use this server's data until the rewind finishes
+	commitsWaitForIt := reliedOn && in.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait
+	// If commits wait for this node, the rewind runs even if nothing is left to undo. Otherwise, if
+	// an agent died before it reported the result, the node would wait forever.
+	rewindsNow := j.Method == cluster.RejoinRewind &&
+		(commitsWaitForIt || in.Own.HoldReason != "" && (in.Record.Phase == cluster.PhaseElecting || rewindStarted))
+	if in.Record.Phase != cluster.PhaseSteady && !rewindsNow &&
+		(reliedOn || up && in.Own.HoldReason == "" && in.Settings.Durability != cluster.Lossless) {
+		return false // an election may need its promise, or its data may be the newest
 	}
-	if stays(in) && !undoes {
+	if mustKeepReceiving(in) && !rewindsNow {
 		return false
 	}
 	switch {
 	case up && srv.Replica.Started:
-		plan.Waits = fmt.Sprintf("%s: it stops receiving first", j)
-		plan.add(LaneServer, Step{Kind: StopReplication})
-	case counted && !undoes:
-		plan.Waits = fmt.Sprintf("%s: it has to leave the ack set first", j)
+		plan.WaitReason = fmt.Sprintf("%s: it stops receiving first", j)
+		plan.add(LaneServer, Step{StepKind: StepStopReplication})
+	case reliedOn && !rewindsNow:
+		plan.WaitReason = fmt.Sprintf("%s: it has to leave the ack set first", j)
 	case up && srv.Replica.SemiSync:
-		plan.add(LaneServer, Step{Kind: SemiReplica, On: false})
+		plan.add(LaneServer, Step{StepKind: StepSemiSyncReplica, On: false})
 	case j.Method == cluster.RejoinAsIs:
-		plan.add(LaneServer, Step{Kind: AcceptHistory, Asked: j.ID})
+		plan.add(LaneServer, Step{StepKind: StepAcceptHistory, RequestID: j.ID})
 	case j.Method == cluster.RejoinReclone:
-		plan.Waits = j.String()
-		plan.add(LaneServer, Step{Kind: Reclone, Node: j.Donor, Asked: j.ID})
+		plan.WaitReason = j.String()
+		plan.add(LaneServer, Step{StepKind: StepReclone, Node: j.Donor, RequestID: j.ID})
 	case j.Method == cluster.RejoinRewind:
-		if !up && srv.State != cluster.ServerHung { // it seems to hang while it removes its logs
-			plan.Waits = fmt.Sprintf("%s: its server is %s", j, srv.State)
-			startServer(in, plan)
+		if !up && srv.State != cluster.ServerHung { // the server appears hung while it removes its binary logs
+			plan.WaitReason = fmt.Sprintf("%s: its server is %s", j, srv.State)
+			planServerStart(in, plan)
 			break
 		}
-		plan.Waits = j.String()
-		plan.add(LaneServer, Step{Kind: Rewind, Node: in.Record.Primary, Asked: j.ID})
+		plan.WaitReason = j.String()
+		plan.add(LaneServer, Step{StepKind: StepRewind, Node: in.Record.Primary, RequestID: j.ID})
 
 	default:
-		return false // of a later version
+		return false // a method from a newer version
 	}
 
 	return true
 }
 
-// stays reports that this server goes on receiving whatever is wrong with its data: commits
-// may wait for it, and while the store is silent nobody can take it out of the ack set.
-func stays(in Input) bool { return in.StoreSilent && in.Record.ReliesOn(in.Self) }
+// mustKeepReceiving reports whether this server must keep receiving despite a problem with its
+// data. Commits may wait for it, and it cannot be removed from the ack set while the store is
+// unavailable.
+func mustKeepReceiving(in Input) bool { return in.StoreUnavailable && in.Record.ReliesOn(in.Self) }

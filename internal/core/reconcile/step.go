@@ -1,11 +1,10 @@
-// Package reconcile answers what this host has to do next, given the record.
+// Package reconcile plans the steps that this host must take to match the record.
 //
-// Next compares the record with what the host is doing and returns the steps
-// whose time has come, as data; somebody else performs them and asks again.
-// It is level-triggered: an agent that starts in the middle of a switch gets
-// the steps that are still missing. The rule that must not be broken: no step
-// that opens this host to writes is returned unless the lease of the record's
-// epoch is held at that instant.
+// Next compares the record with the host's state and returns the steps that are due, as data. The
+// caller executes them and calls Next again. Planning is level-triggered: an agent that starts
+// during a failover or switchover gets the steps that are still missing. Next must never return a
+// step that opens this host to writes unless the lease of the record's epoch is held at that
+// instant.
 package reconcile
 
 import (
@@ -16,62 +15,62 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// Kind names a step.
-type Kind string
+// StepKind identifies the action of a step.
+type StepKind string
 
-// The steps on the gate and its neighbours in the firewall.
+// The steps on the gate and the related firewall rules.
 const (
-	GateClose    Kind = "gate-close"
-	GateReadOnly Kind = "gate-read-only" // let clients read: the server is verifiably read-only
-	GateLease    Kind = "gate"           // let clients in until the lease ends
-	Fence        Kind = "fence"          // everything that stops clients from writing here, in order
-	Cut          Kind = "cut-replica"    // stop Nodes from replicating from here
-	Uncut        Kind = "uncut-replica"
+	StepGateClose    StepKind = "gate-close"
+	StepGateReadOnly StepKind = "gate-read-only" // admit readers: the server is verified to be read-only
+	StepGateLease    StepKind = "gate"           // admit clients until the lease expires
+	StepFence        StepKind = "fence"          // run all actions that stop writes on this host, in order
+	StepCutReplica   StepKind = "cut-replica"    // block replication from this host to Nodes
+	StepUncutReplica StepKind = "uncut-replica"
 )
 
-// The steps on the cluster's addresses.
+// The steps on the cluster's VIPs.
 const (
-	ProbeAddresses Kind = "probe-addresses" // does a living owner answer?
-	BindAddresses  Kind = "address"         // bind and announce
-	Mute           Kind = "mute"            // do not answer ARP for the addresses any more
-	Release        Kind = "release"         // reset the clients that are left, drop the addresses
-	VerifyPaths    Kind = "verify"          // do the endpoints lead here, seen from outside?
+	StepProbeAddresses   StepKind = "probe-addresses" // check whether another host responds for the VIPs
+	StepBindAddresses    StepKind = "address"         // bind and announce the VIPs
+	StepMuteARP          StepKind = "mute"            // stop responding to ARP for the VIPs
+	StepReleaseAddresses StepKind = "release"         // reset the remaining clients and remove the VIPs
+	StepVerifyEndpoints  StepKind = "verify"          // verify from outside that the endpoints point here
 )
 
 // The steps on the database server.
 const (
-	StartServer     Kind = "start-server"
-	Promise         Kind = "promise"      // block the path to the source, stop receiving, read the position
-	Follow          Kind = "follow"       // replicate from Node
-	Apply           Kind = "apply"        // wait until Position is applied
-	BackFill        Kind = "back-fill"    // fetch what the log of Node's dead server holds
-	FetchRelayLog   Kind = "relay-log"    // fetch what Node has received and not applied
-	BeginLog        Kind = "begin-log"    // begin a new binary log, in which replicas find their position sooner
-	Promote         Kind = "promote"      // prepare to be a source; the path to Node, if named, is blocked first
-	Detach          Kind = "detach"       // forget the source
-	SemiSource      Kind = "semi-source"  // make commits wait for an acknowledgement, or not
-	SemiReplica     Kind = "semi-replica" // acknowledge, or not
-	SetWritable     Kind = "writable"
-	SetReadOnly     Kind = "read-only"
-	Drain           Kind = "drain" // wait for open transactions, turn read-only, read the final position
-	WriteMarker     Kind = "marker"
-	CarryEvents     Kind = "events" // enable the scheduled events that the promotion left disabled
-	ReleaseBlocked  Kind = "unblock"
-	StopReplication Kind = "stop-replication" // stop receiving
-	AckAgain        Kind = "ack-again"        // say once more that everything has been received
-	Reconnect       Kind = "reconnect"        // give the channel from Node the current TLS options and credentials
-	Rewind          Kind = "rewind"           // undo what only this server has
-	Reclone         Kind = "reclone"          // take a copy of Node's data in place of the own
-	AcceptHistory   Kind = "accept-history"   // take the server's present GTID state as correct
-	AlignPosition   Kind = "align-position"   // set a primary's replica position to the end of its binary log
-	SetServerID     Kind = "server-id"        // take the spare server_id
+	StepStartServer     StepKind = "start-server"
+	StepPromise         StepKind = "promise"      // block the path to the source, stop receiving, read the position
+	StepReplicate       StepKind = "follow"       // replicate from Node
+	StepApply           StepKind = "apply"        // wait until Position is applied
+	StepBackfill        StepKind = "back-fill"    // fetch transactions from the binary log of Node's failed server
+	StepFetchRelayLog   StepKind = "relay-log"    // fetch the transactions that Node has received but not applied
+	StepRotateBinlog    StepKind = "begin-log"    // rotate the binary log, so that replicas find their position sooner
+	StepPromote         StepKind = "promote"      // prepare to be a source; first block the path to Node, if set
+	StepDetach          StepKind = "detach"       // remove the replication source
+	StepSemiSyncSource  StepKind = "semi-source"  // set whether commits wait for an acknowledgement
+	StepSemiSyncReplica StepKind = "semi-replica" // set whether this replica acknowledges
+	StepSetWritable     StepKind = "writable"
+	StepSetReadOnly     StepKind = "read-only"
+	StepDrain           StepKind = "drain" // wait for open transactions, set read_only, read the final position
+	StepWriteMarker     StepKind = "marker"
+	StepEnableEvents    StepKind = "events" // enable the scheduled events that the promotion left disabled
+	StepUnblockPaths    StepKind = "unblock"
+	StepStopReplication StepKind = "stop-replication" // stop receiving
+	StepResendAck       StepKind = "ack-again"        // resend the acknowledgement for all received transactions
+	StepReconnect       StepKind = "reconnect"        // give the channel from Node the current TLS options and credentials
+	StepRewind          StepKind = "rewind"           // undo the errant transactions
+	StepReclone         StepKind = "reclone"          // replace the data with a copy from Node
+	StepAcceptHistory   StepKind = "accept-history"   // accept the server's current GTID state as correct
+	StepAlignPosition   StepKind = "align-position"   // set a primary's replica position to the end of its binary log
+	StepSetServerID     StepKind = "server-id"        // change to the spare server_id
 )
 
-// CatchUp waits, while the primary serves, until Node is close enough for the switchover Asked.
-const CatchUp Kind = "catch-up"
+// StepCatchUp waits, while the primary serves, until Node is close enough for the switchover with
+// the step's RequestID.
+const StepCatchUp StepKind = "catch-up"
 
-// Lane is a sequence in which one step runs at a time; lanes run beside each
-// other.
+// Lane is a queue in which one step runs at a time. Different lanes run in parallel.
 type Lane string
 
 // The lanes.
@@ -84,33 +83,32 @@ const (
 	LaneCatchUp Lane = "catch-up"
 )
 
-// Step is one thing to do on this host. The zero values of the fields that a
-// kind does not use are ignored.
+// Step is one action on this host. Fields that its kind does not use are zero and ignored.
 type Step struct {
-	Kind     Kind
-	Lane     Lane
-	Epoch    cluster.Epoch
-	Node     cluster.NodeName   // Follow: the source
-	Nodes    []cluster.NodeName // Cut, Uncut
-	Position gtid.Set           // Apply: what must be applied
-	On       bool               // SemiSource, SemiReplica; Follow: acknowledge; SetWritable: skip numbers first; Apply: whatever the order of numbers; CatchUp, Drain: slow the writers
-	Extra    int                // SemiSource: acknowledgements to wait for beyond durability.acks
-	RelayLog RelayLogAction     // Follow: what becomes of unapplied transactions
-	Urgent   bool               // whatever runs in the server lane is abandoned for it
-	Asked    string             // Rewind, Reclone, CatchUp: the request
-	Why      string             // BackFill: why it cannot be had; empty: it is to be tried
+	StepKind   StepKind
+	Lane       Lane
+	Epoch      cluster.Epoch
+	Node       cluster.NodeName   // StepReplicate: the source
+	Nodes      []cluster.NodeName // StepCutReplica, StepUncutReplica: the affected nodes
+	Position   gtid.Set           // StepApply: the transactions to apply
+	On         bool               // semi-sync steps: enable; StepReplicate: acknowledge; StepSetWritable: skip sequence numbers first; StepApply: ignore sequence order; StepCatchUp, StepDrain: slow the writers
+	Extra      int                // StepSemiSyncSource: acknowledgements to wait for beyond durability.acks
+	RelayLog   RelayLogAction     // StepReplicate: what to do with unapplied transactions
+	Urgent     bool               // cancel any running step in the server lane
+	RequestID  string             // StepRewind, StepReclone, StepCatchUp: the ID of the request
+	SkipReason string             // StepBackfill: why it is impossible; empty if it should be tried
 }
 
-// Key identifies a step: a running step whose key is still wanted goes on.
+// Key identifies a step. A running step continues as long as a planned step has the same key.
 func (s Step) Key() string {
-	if s.Kind == Promote {
-		s.Node = "" // it is not begun anew once it has blocked the path to that one
+	if s.StepKind == StepPromote {
+		s.Node = "" // the step must not restart once it has blocked the path to that node
 	}
-	return fmt.Sprintf("%s/%d/%s/%v/%s/%t/%s/%d/%s", s.Kind, s.Epoch, s.Node, s.Nodes, s.Position, s.On, s.Asked, s.Extra, s.RelayLog)
+	return fmt.Sprintf("%s/%d/%s/%v/%s/%t/%s/%d/%s", s.StepKind, s.Epoch, s.Node, s.Nodes, s.Position, s.On, s.RequestID, s.Extra, s.RelayLog)
 }
 
 func (s Step) String() string {
-	text := string(s.Kind)
+	text := string(s.StepKind)
 	if s.Node != "" {
 		text += " " + string(s.Node)
 	}
@@ -121,11 +119,11 @@ func (s Step) String() string {
 		text += " " + s.Position.String()
 	}
 	switch {
-	case s.On && s.Kind == SetWritable:
+	case s.On && s.StepKind == StepSetWritable:
 		text += ", skipping numbers"
 	case s.On:
 		text += " on"
-	case s.Kind == SemiSource || s.Kind == SemiReplica:
+	case s.StepKind == StepSemiSyncSource || s.StepKind == StepSemiSyncReplica:
 		text += " off"
 	}
 	if s.RelayLog != "" {
@@ -134,102 +132,104 @@ func (s Step) String() string {
 	return text
 }
 
-// GateMode says for whom the gate is open.
+// GateMode selects which clients the gate admits.
 type GateMode string
 
 // The modes of the gate.
 const (
-	GateMissing    GateMode = "missing" // no gate: nothing is held back
+	GateMissing    GateMode = "missing" // there is no gate, so nothing is blocked
 	GateClosed     GateMode = "closed"
 	GateOpenRead   GateMode = "read-only" // open without a time limit: the server is read-only
-	GateOpenLeased GateMode = "leased"    // open until the lease ends
-	GateHeld       GateMode = "held"      // nobody is refused, and nobody gets through: a planned switch goes on
+	GateOpenLeased GateMode = "leased"    // open until the lease expires
+	GateHeld       GateMode = "held"      // clients are blocked without being refused, during a switchover
 )
 
-// Host is what the agent sees of its own host, besides its server.
+// Host is the state of the agent's own host, apart from its server.
 type Host struct {
 	Gate GateMode
-	// Unextended says that the gate was found open for a lease that another
-	// agent held: nobody extends it.
-	Unextended bool
-	Cut        []cluster.NodeName // whose replication from here is cut
-	Blocked    []cluster.NodeName // to whose server this host's path is blocked
-	Addresses  int                // how many addresses the cluster has
-	Bound      int                // how many of them are bound here
-	Muted      bool
-	Startable  bool // the configuration says how to start the server
-	NoCut      bool // this host has no firewall: it cannot cut anybody
-	// Unfinished says that the server's data was being replaced and what is
-	// missing; empty: it is whole.
-	Unfinished string
-	// Rewinding says the same of a rewind that was begun.
-	Rewinding string
-	// DiskUnfit says why no server is to be started on the disk of its data;
-	// empty: one may.
+	// InheritedGate is true if the gate is open for a previous agent's lease, so no renewal extends
+	// it.
+	InheritedGate  bool
+	StepCutReplica []cluster.NodeName // the nodes whose replication from this host is cut off
+	Blocked        []cluster.NodeName // the nodes whose servers this host is blocked from reaching
+	AddressCount   int                // the number of VIPs of the cluster
+	BoundCount     int                // the number of VIPs bound on this host
+	Muted          bool
+	Startable      bool // the configuration has a command to start the server
+	NoFirewall     bool // this host has no firewall, so it cannot cut off any node
+	// UnfinishedReclone is set, with a description, if a replacement of the server's data has not
+	// finished.
+	UnfinishedReclone string
+	// UnfinishedRewind is set, with a description, if a rewind has started but not finished.
+	UnfinishedRewind string
+	// DiskUnfit explains why no server may be started on the data disk. It is empty if the disk is
+	// usable.
 	DiskUnfit string
-	// Stopped says that somebody has stopped the server on purpose, and how that is
-	// known; empty: nobody has. It is his to start.
-	Stopped string
-	// Done are the epochs for which one-time steps have succeeded.
-	Done map[Kind]cluster.Epoch
+	// StoppedBy is set, with the evidence, if an operator stopped the server deliberately. Only the
+	// operator may start it again.
+	StoppedBy string
+	// Done maps each one-time step to the epoch for which it last succeeded.
+	Done map[StepKind]cluster.Epoch
 }
 
-// Input is everything that the steps of one host depend on.
+// Input holds all inputs for planning the steps of one host.
 type Input struct {
-	Self     cluster.NodeName
-	Settings cluster.Settings
-	Record   cluster.Record
-	Rev      cluster.Revision
-	PhaseAt  cluster.Instant // when this node first saw the present epoch and phase
-	Own      cluster.Fact    // as it would be published now
-	Host     Host
-	Lease    lease.Lease
-	// Bound is until when this node has granted the lease to another one, who may still serve: it
-	// receives what that one writes.
-	Bound cluster.Instant
-	Peers map[cluster.NodeName]cluster.Fact
-	// AckSilent are members of the ack set that have not acknowledged for
-	// longer than the limit.
-	AckSilent []cluster.NodeName
-	// Foreign is what the primary knows of semi-synchronous replicas outside the cluster.
+	Self           cluster.NodeName
+	Settings       cluster.Settings
+	Record         cluster.Record
+	Rev            cluster.Revision
+	PhaseStartedAt cluster.Instant // when this node first saw the current epoch and phase
+	Own            cluster.Fact    // this node's fact as it would be published now
+	Host           Host
+	Lease          lease.Lease
+	// VoteGrantedUntil is the end of this node's lease grant to another node. That node may serve
+	// until then, so this node must keep receiving its writes.
+	VoteGrantedUntil cluster.Instant
+	Peers            map[cluster.NodeName]cluster.Fact
+	// AckTimedOut are the members of the ack set that have not acknowledged for longer than the
+	// timeout.
+	AckTimedOut []cluster.NodeName
+	// Foreign is the primary's state of semi-synchronous replicas outside the cluster.
 	Foreign ForeignTracker
-	// Warned are the nodes of whom the store says that this one cuts them off.
-	Warned []cluster.NodeName
-	// AckSpare are members whose acknowledgement need not count any more, for there
-	// are enough of other sites.
-	AckSpare []cluster.NodeName
-	// Begun is what this primary had when the handoff had begun; Unread says that it has not
-	// been read since.
-	Begun  gtid.Set
-	Unread bool
-	// CatchUp is the latest catch-up of this primary, and CatchingUp says that a switchover waits for it.
-	CatchUp    cluster.CatchUp
-	CatchingUp bool
-	// StuckSince is since when the primary says that commits wait for an acknowledgement that
-	// may have got lost, and this replica has received them; 0: it does not.
+	// PublishedCuts are the nodes that this node's stored fact lists as about to be cut off.
+	PublishedCuts []cluster.NodeName
+	// AckRemovable are the members that are no longer needed, because enough members at other sites
+	// acknowledge.
+	AckRemovable []cluster.NodeName
+	// HandoffPosition is this primary's position at the start of the handoff.
+	// HandoffPositionPending is true until the server has been read after that start.
+	HandoffPosition        gtid.Set
+	HandoffPositionPending bool
+	// StepCatchUp is this primary's latest catch-up. CatchingUp is true while a switchover waits
+	// for it.
+	StepCatchUp cluster.CatchUp
+	CatchingUp  bool
+	// StuckSince is the time since which the primary reports stuck commits that this replica has
+	// received, so an acknowledgement may be lost. It is 0 otherwise.
 	StuckSince cluster.Instant
-	// ReconnectTurn reports that this replica may interrupt its channel to repair it.
+	// ReconnectTurn is true if this replica may interrupt its channel to repair it.
 	ReconnectTurn bool
-	// Running are the steps under way.
+	// Running are the steps in progress.
 	Running []Step
-	// Leaving says that this agent is being stopped: it gives up the role and
-	// takes part in no election.
-	Leaving bool
-	// StoreSilent says that the store does not answer this node: no record changes for it.
-	StoreSilent bool
-	Now         cluster.Instant
+	// ShuttingDown is true while the agent is stopping. It then gives up the primary role and takes
+	// part in no election.
+	ShuttingDown bool
+	// StoreUnavailable is true if the store does not respond to this node, so it sees no changes of
+	// the record.
+	StoreUnavailable bool
+	Now              cluster.Instant
 }
 
-// Plan is what the host is to do now.
+// Plan lists what the host must do now.
 type Plan struct {
-	// Lease is the epoch whose lease is to be taken and renewed; 0: none.
+	// Lease is the epoch whose lease to take and renew, or 0 for no lease.
 	Lease cluster.Epoch
 	Steps []Step
-	// Cutting are the nodes whom the gate is to cut off: the others learn of it first.
-	Cutting []cluster.NodeName
-	// Waits says in words what the host waits for, if it does.
-	Waits string
-	// WakeAt is when to look again although nothing changed; 0: no need.
+	// PendingCuts are the nodes that the gate will cut off. They are published before the cut.
+	PendingCuts []cluster.NodeName
+	// WaitReason describes what the host is waiting for, if anything.
+	WaitReason string
+	// WakeAt is the time to plan again even if no input changes, or 0 if that is not needed.
 	WakeAt cluster.Instant
 }
 
@@ -238,16 +238,16 @@ func (p *Plan) add(lane Lane, s Step) {
 	p.Steps = append(p.Steps, s)
 }
 
-func (p *Plan) wake(at cluster.Instant) {
+func (p *Plan) wakeBy(at cluster.Instant) {
 	if p.WakeAt == 0 || at < p.WakeAt {
 		p.WakeAt = at
 	}
 }
 
-// Has reports whether the plan contains a step of that kind.
-func (p Plan) Has(kind Kind) bool {
+// Has reports whether the plan contains a step of the given kind.
+func (p Plan) Has(kind StepKind) bool {
 	for _, s := range p.Steps {
-		if s.Kind == kind {
+		if s.StepKind == kind {
 			return true
 		}
 	}

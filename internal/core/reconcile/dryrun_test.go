@@ -8,11 +8,10 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// TestRehearse holds all the steps of a host, in order, against a sentence
-// about it.
-func TestRehearse(t *testing.T) {
+// The test checks the full sequence of steps for each described state of a host.
+func TestDryRun(t *testing.T) {
 	unmanaged := func(in *Input) {
-		in.Lease, in.Host.Gate, in.Host.Bound, in.Host.Done = lease.Lease{}, GateMissing, 0, nil
+		in.Lease, in.Host.Gate, in.Host.BoundCount, in.Host.Done = lease.Lease{}, GateMissing, 0, nil
 		in.Record.Epoch, in.Record.Phase = 1, cluster.PhasePromoting
 		in.Record.Quorums = []cluster.AckQuorum{{Epoch: 1, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}
 		in.Own.Epoch, in.Own.MarkerAckedEpoch, in.Own.EndpointsEpoch, in.Own.Server.SemiSyncSource, in.Own.Server.Replica.SemiSync = 1, 0,
@@ -20,7 +19,7 @@ func TestRehearse(t *testing.T) {
 		in.Peers = map[cluster.NodeName]cluster.Fact{}
 		for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
 			in.Peers[n] = cluster.Fact{Node: n, Epoch: 1, Mode: cluster.ModeActive,
-				Server: cluster.ServerFact{State: cluster.ServerUp, Executed: position("0-1-100")}}
+				Server: cluster.ServerFact{State: cluster.ServerUp, Executed: mustParseGTID("0-1-100")}}
 		}
 	}
 
@@ -29,50 +28,50 @@ func TestRehearse(t *testing.T) {
 	}
 	chosen := func(in *Input) {
 		electing(in)
-		in.Record.Phase, in.Record.Primary, in.Record.Required = cluster.PhasePromoting, "db2", position("0-1-105")
+		in.Record.Phase, in.Record.Primary, in.Record.Required = cluster.PhasePromoting, "db2", mustParseGTID("0-1-105")
 		in.Record.Quorums = []cluster.AckQuorum{{Epoch: 6, Primary: "db2", Members: []cluster.NodeName{"db3"}, K: 1}}
-		in.Own.Server.Replica.Received = position("0-1-105")
+		in.Own.Server.Replica.Received = mustParseGTID("0-1-105")
 		in.Peers["db3"] = cluster.Fact{Node: "db3", Epoch: 6, Server: cluster.ServerFact{State: cluster.ServerUp}}
 	}
 
-	noAddress := host(func(h *Host) { h.Addresses = 0 })
+	noAddress := editHost(func(h *Host) { h.AddressCount = 0 })
 	for name, tt := range map[string]struct {
 		in    Input
 		steps string
 	}{
-		"a primary that is well has nothing to do": {primaryOf(), ""},
-		"a replica that is well has nothing to do": {replicaOf(), ""},
-		"a running primary is adopted": {primaryOf(unmanaged),
+		"a healthy primary has nothing to do": {primaryInput(), ""},
+		"a healthy replica has nothing to do": {replicaInput(), ""},
+		"a running primary is adopted": {primaryInput(unmanaged),
 			"probe-addresses, promote on, gate, address, verify, marker, events"},
-		"without virtual addresses, too": {primaryOf(unmanaged, noAddress),
+		"a running primary without VIPs is adopted": {primaryInput(unmanaged, noAddress),
 			"promote on, gate, verify, marker, events"},
-		"its replica is adopted":              {replicaOf(unmanaged), "gate-read-only, semi-replica on"},
-		"a replica takes part in an election": {replicaOf(electing), "probe-addresses, promise"},
-		"it wins: applies, then promotes": {replicaOf(chosen),
+		"a running replica is adopted":        {replicaInput(unmanaged), "gate-read-only, semi-replica on"},
+		"a replica takes part in an election": {replicaInput(electing), "probe-addresses, promise"},
+		"the winner applies its relay log and is promoted": {replicaInput(chosen),
 			"cut-replica db1, probe-addresses, apply 0-1-105, promote db1 on, gate, writable, address, verify, detach, " +
 				"unblock, marker, events"},
-		"the primary's server has died: it fences": {
-			primaryOf(server(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped })), "fence"},
+		"a primary whose server has died is fenced": {
+			primaryInput(editServer(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped })), "fence"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before := len(tt.in.Host.Done)
-			steps, after := Rehearse(tt.in)
+			steps, after := DryRun(tt.in)
 			var texts []string
 			for _, s := range steps {
 				texts = append(texts, s.String())
-				if s.InWords() == s.String() {
-					t.Errorf("%s is not said in words", s)
+				if s.Description() == s.String() {
+					t.Errorf("%s has no description", s)
 				}
 			}
 
 			if got := strings.Join(texts, ", "); got != tt.steps {
 				t.Errorf("got  %s\nwant %s", got, tt.steps)
 			}
-			if again, _ := Rehearse(after); len(again) != 0 && tt.in.Record.Phase != cluster.PhaseElecting {
-				t.Errorf("afterwards there is still to do: %v", again)
+			if again, _ := DryRun(after); len(again) != 0 && tt.in.Record.Phase != cluster.PhaseElecting {
+				t.Errorf("steps remain after the dry run: %v", again)
 			}
 			if len(tt.in.Host.Done) != before {
-				t.Error("a rehearsal has changed what the host has done")
+				t.Error("the dry run modified its input")
 			}
 		})
 	}

@@ -7,7 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// laggingInput is db3 with a backlog from db1, just after db2 was elected with all of it.
+// laggingInput returns the input of db3 with a backlog from db1, just after db2 was elected with
+// all of that backlog.
 func laggingInput() Input {
 	applied, all := gtid.MustParse("0-1-10"), gtid.MustParse("0-1-500")
 	return Input{
@@ -47,21 +48,21 @@ func TestRelayLogAction_DiscardsOnlyWithEvidence(t *testing.T) {
 		"the primary has only received it": {primary(func(s *cluster.ServerFact) {
 			s.Executed, s.Replica.Received = gtid.MustParse("0-1-499"), s.Executed
 		}), ""},
-		"the primary's server is down":    {primary(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped }), ""},
-		"the primary has purged a part":   {primary(func(s *cluster.ServerFact) { s.Purged = gtid.MustParse("0-1-11") }), ""},
-		"the primary purged only applied": {primary(func(s *cluster.ServerFact) { s.Purged = gtid.MustParse("0-1-10") }), DiscardRelayLog},
+		"the primary's server is down":                 {primary(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped }), ""},
+		"the primary has purged a part":                {primary(func(s *cluster.ServerFact) { s.Purged = gtid.MustParse("0-1-11") }), ""},
+		"the primary purged only applied transactions": {primary(func(s *cluster.ServerFact) { s.Purged = gtid.MustParse("0-1-10") }), DiscardRelayLog},
 		"the primary has no lease yet": {func(in *Input) {
 			in.Peers["db2"] = cluster.Fact{RunsCatchUp: true, Server: in.Peers["db2"].Server}
 		}, ""},
-		"an agent of an earlier version may elect": {func(in *Input) { in.Peers["db1"] = cluster.Fact{} }, ""},
-		"no election needs the primary":            {func(in *Input) { in.Record.Quorums[0].Members = []cluster.NodeName{"db3"} }, ""},
-		"an election can omit a member":            {func(in *Input) { in.Record.Quorums[0].K = 2 }, ""},
-		"the earlier ack set is over":              {func(in *Input) { in.Record.Quorums = in.Record.Quorums[1:] }, DiscardRelayLog},
-		"the backlog is from the primary":          {func(in *Input) { in.Own.Server.Replica.Source = "db2" }, KeepRelayLog},
-		"a long transaction has begun":             {current(10), DiscardRelayLog},
-		"a long transaction nearly ends":           {current(90), ""},
-		"the backlog is short":                     {func(in *Input) { in.Own.Server.Executed = gtid.MustParse("0-1-499") }, ""},
-		"the applier is broken":                    {func(in *Input) { in.Own.Server.Replica.Broken = true }, ""},
+		"an agent of an earlier version may elect":  {func(in *Input) { in.Peers["db1"] = cluster.Fact{} }, ""},
+		"the primary is not in the earlier ack set": {func(in *Input) { in.Record.Quorums[0].Members = []cluster.NodeName{"db3"} }, ""},
+		"an election can omit a member":             {func(in *Input) { in.Record.Quorums[0].K = 2 }, ""},
+		"the earlier ack set no longer applies":     {func(in *Input) { in.Record.Quorums = in.Record.Quorums[1:] }, DiscardRelayLog},
+		"the backlog is from the primary":           {func(in *Input) { in.Own.Server.Replica.Source = "db2" }, KeepRelayLog},
+		"a long transaction has begun":              {current(10), DiscardRelayLog},
+		"a long transaction nearly ends":            {current(90), ""},
+		"the backlog is short":                      {func(in *Input) { in.Own.Server.Executed = gtid.MustParse("0-1-499") }, ""},
+		"the applier is broken":                     {func(in *Input) { in.Own.Server.Replica.Broken = true }, ""},
 		"MySQL needs no evidence to keep it": {func(in *Input) {
 			in.Own.Server.Flavor, in.Peers = "mysql", nil
 		}, KeepRelayLog},

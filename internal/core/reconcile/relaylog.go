@@ -8,12 +8,14 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// RelayLogAction says what a Follow step does with transactions that are received and not applied.
+// RelayLogAction selects what StepReplicate does with transactions that are received but not
+// applied.
 type RelayLogAction string
 
-// The actions. With the zero value the step refuses while anything is unapplied.
+// The relay log actions. With the zero value, the step fails while any transaction is unapplied.
 const (
-	// KeepRelayLog repoints only the receiver. Where the server refuses that, the backlog is applied first.
+	// KeepRelayLog repoints only the receiver. If the server refuses that, the backlog is applied
+	// first.
 	KeepRelayLog RelayLogAction = "keep"
 	// DiscardRelayLog also allows the replica to drop its backlog and fetch it from the new source.
 	DiscardRelayLog RelayLogAction = "discard"
@@ -45,8 +47,8 @@ func canDiscard(in Input) bool {
 	if !in.Peers[r.Primary].Server.Purged.Subtract(srv.Executed).IsZero() || isPastHalfway(srv.Replica.Backlog.Current) {
 		return false
 	}
-	// With one acknowledgement, an election needs the promise of every member of an earlier ack set.
-	// If the primary is one of them, its copy takes the place of this one.
+	// With k = 1, an election needs the promise of every member of an earlier ack set. If the
+	// primary is one of them, its copy replaces this replica's copy.
 	return !slices.ContainsFunc(r.Quorums, func(q cluster.AckQuorum) bool {
 		replaced := q.K <= 1 && slices.Contains(q.Members, r.Primary) && isLossDetectable(in)
 		return q.Epoch < r.Epoch && slices.Contains(q.Members, in.Self) && !replaced
@@ -63,17 +65,17 @@ func isLossDetectable(in Input) bool {
 	return in.Peers[in.Record.Primary].ServingEpoch == in.Record.Epoch && !hasOldAgent
 }
 
-// isPastHalfway reports that a long transaction is likely to commit sooner than it could be rolled back.
-// One of unknown size is finished, too.
+// isPastHalfway reports whether a long transaction is likely to commit sooner than it could be
+// rolled back. It is also true for a transaction of unknown size.
 func isPastHalfway(t cluster.LongTransaction) bool {
 	return t.State == cluster.ApplierRows && 2*t.Rows >= t.TotalRows
 }
 
-// runningRefetch returns the Follow step that discards the backlog, if one is under way for the present
-// record. Its own intermediate states, such as a stopped applier, are no reason to cancel it.
+// runningRefetch returns the running StepReplicate that discards the backlog for the current
+// record, if there is one. Its intermediate states, such as a stopped applier, must not cancel it.
 func runningRefetch(in Input, acknowledge bool) (Step, bool) {
 	i := slices.IndexFunc(in.Running, func(s Step) bool {
-		return s.Kind == Follow && s.RelayLog == DiscardRelayLog && s.Epoch == in.Record.Epoch && s.On == acknowledge
+		return s.StepKind == StepReplicate && s.RelayLog == DiscardRelayLog && s.Epoch == in.Record.Epoch && s.On == acknowledge
 	})
 	if i < 0 {
 		return Step{}, false
@@ -81,30 +83,31 @@ func runningRefetch(in Input, acknowledge bool) (Step, bool) {
 	return in.Running[i], true
 }
 
-// shortBacklog is an apply time that is shorter than the ways around a backlog.
+// shortBacklog is the apply time below which applying a backlog is faster than bypassing it.
 const shortBacklog = 50 * time.Millisecond
 
-// appliesSlowly reports that a server needs longer than that for target, or has already taken longer.
+// appliesSlowly reports whether a server needs longer than shortBacklog to apply target, or has
+// already taken longer.
 func appliesSlowly(in Input, s cluster.ServerFact, target gtid.Set) bool {
 	needs, known := s.ApplyTime(target)
-	return !known || needs > shortBacklog || in.Now.Sub(in.PhaseAt) > 2*shortBacklog
+	return !known || needs > shortBacklog || in.Now.Sub(in.PhaseStartedAt) > 2*shortBacklog
 }
 
-// relayFetch returns the step by which a candidate gets what it lacks from the relay log of a lagging
-// source. It is tried once in an epoch, and runs to its end.
-func relayFetch(in Input) (Step, bool) {
+// relayFetchStep returns the step with which a candidate fetches missing transactions from the
+// relay log of a lagging source. The step is tried once per epoch and is not canceled.
+func relayFetchStep(in Input) (Step, bool) {
 	r, srv := in.Record, in.Own.Server
-	step := Step{Kind: FetchRelayLog, Epoch: r.Epoch, Node: r.Source}
+	step := Step{StepKind: StepFetchRelayLog, Epoch: r.Epoch, Node: r.Source}
 	if slices.ContainsFunc(in.Running, func(s Step) bool { return s.Key() == step.Key() }) {
 		return step, true
 	}
-	if r.Source == "" || in.Host.Done[FetchRelayLog] == r.Epoch || srv.Transactions().Contains(r.Required) ||
+	if r.Source == "" || in.Host.Done[StepFetchRelayLog] == r.Epoch || srv.Transactions().Contains(r.Required) ||
 		!srv.Executed.Contains(srv.Replica.Received) || !srv.MissingOwnTransactions(r.Required).IsZero() {
 		return Step{}, false
 	}
 	source := in.Peers[r.Source].Server
 	if source.Executed.Contains(source.Replica.Received) || !srv.Executed.Contains(source.Executed) {
-		return Step{}, false // the next transactions are in its binary log
+		return Step{}, false // the next transactions are in the source's binary log
 	}
 	return step, appliesSlowly(in, source, r.Required)
 }
