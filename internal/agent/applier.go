@@ -145,7 +145,7 @@ func (h *hostParts) sampleTransaction(ctx context.Context, a *Agent) {
 		current, progressed := tracker.add(sample, reader.transaction)
 		h.applier.update(since, current)
 		if progressed && isApplierAwaited(a.Config.Node, h.record(), server) {
-			h.executor.Progressed(fmt.Sprintf("applying one transaction for %.1fs, %d rows so far", current.Seconds, current.Rows))
+			h.executor.ReportProgress(fmt.Sprintf("applying one transaction for %.1fs, %d rows so far", current.Seconds, current.Rows))
 		}
 	}
 }

@@ -124,7 +124,7 @@ func TestAnAddressThatCannotBeBoundIsNamedEverywhere(t *testing.T) {
 			h := quietExecutor()
 			h.Log, h.Lease = l.log, l.keeper
 			l.keeper.keeps.Current = lease.Lease{Epoch: 5, Until: clock.Now().Add(time.Hour)}
-			h.Situation = func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return l.Cache.Record, nil }
+			h.ClusterState = func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return l.Cache.Record, nil }
 			h.Addresses = &vipOf{Set: set, log: l.log,
 				blame: func(why cluster.Reason, detail string) { l.blame(why, "bind", detail) }}
 			l.Cache.Record.Phase = cluster.PhasePromoting

@@ -50,7 +50,7 @@ func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepRe
 		e.timeline.BackFilled(f)
 		return node.StepResult{Done: true}, nil
 	case reconcile.StepFetchRelayLog:
-		record, _ := e.Situation()
+		record, _ := e.ClusterState()
 		if err := e.taker.TakeRelayLog(ctx, s, record.Required); err != nil {
 			return node.StepResult{}, err
 		}

@@ -38,13 +38,13 @@ func quietExecutor() *stepRunner {
 	no := func() bool { return false }
 	recorder := timeline.NewRecorder(timeline.Options{Node: "db1", Clock: "boot", Now: clock.Now})
 	return &stepRunner{timeline: recorder, Host: &executor.Host{
-		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealTime{}, Part: recorder.Timed,
-		InUse: new(sync.Mutex), Opening: new(sync.Mutex),
+		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealTime{}, BeginSpan: recorder.Timed,
+		SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		Gate: &weakGate{}, Lease: &keeper{keeps: node.LeaseHolder{Self: "db1"}}, Sockets: quietSockets{},
-		Newcomers: &clientconn.Newcomers{Gate: func() *fence.Gate { return nil }},
-		Addresses: noAddresses{}, Process: quietProcess{},
-		Settings: func() cluster.Settings { return cluster.Settings{} }, Hung: no, Silent: no,
-		Fenced: func(cluster.Epoch) {}, Progressed: func(string) {},
+		PendingConns: &clientconn.Newcomers{Gate: func() *fence.Gate { return nil }},
+		Addresses:    noAddresses{}, Process: quietProcess{},
+		Settings: func() cluster.Settings { return cluster.Settings{} }, Hung: no, WriteTimedOut: no,
+		OnFenced: func(cluster.Epoch) {}, ReportProgress: func(string) {},
 		Observe: func(context.Context) (cluster.ServerFact, error) { return cluster.ServerFact{}, nil },
 	}}
 }

@@ -35,7 +35,7 @@ func (h *hostParts) watchForeignReplicas(ctx context.Context, a *Agent) {
 	for next := range clock.Rounds(ctx, nil) {
 		now := a.inForce()
 		next.Reset(clock.UntilTick(now.settings.PollInterval()))
-		_, peers := h.executor.Situation()
+		_, peers := h.executor.ClusterState()
 		acks := peers[a.Config.Node].ForeignAcks
 
 		call, cancel := context.WithTimeout(ctx, now.settings.HangTimeout)

@@ -112,7 +112,7 @@ func openHost(ctx context.Context, a *Agent) (h *hostParts, err error) {
 		return nil, err
 	}
 	h.executor.Sockets = socketsOf{scopeOf(c)}
-	h.executor.Newcomers = &clientconn.Newcomers{Scope: scopeOf(c), At: serviceAddresses(c), Gate: h.firewall}
+	h.executor.PendingConns = &clientconn.Newcomers{Scope: scopeOf(c), At: serviceAddresses(c), Gate: h.firewall}
 	if h.observes {
 		var wanted []netip.Addr
 		for _, addr := range c.Addresses {
@@ -161,7 +161,7 @@ func (h *hostParts) join(a *Agent, l *loop) {
 		return
 	}
 	h.executor.Gate, h.executor.Addresses, h.executor.Lease = h.gate, h.vip, l.keeper
-	h.executor.Situation, h.keeper = l.situation.get, l.keeper
+	h.executor.ClusterState, h.keeper = l.situation.get, l.keeper
 	_, l.Host.NoFirewall = h.gate.(*weakGate)
 	l.Host.UnfinishedRewind = h.diverged.Unfinished()
 	l.lanes.perform = h.executor.perform
@@ -246,7 +246,7 @@ func (h *hostParts) close(ctx context.Context) error {
 	f := h.firewall()
 	opens := f != nil && h.harmless(ctx)
 	if opens && h.executor != nil {
-		errs = append(errs, h.executor.Dismiss(ctx)) // the resets must leave before the address goes
+		errs = append(errs, h.executor.ResetBlockedClients(ctx)) // the resets must leave before the address goes
 	}
 	if h.set != nil {
 		errs = append(errs, h.set.Drop(ctx), h.set.Close())
@@ -259,7 +259,7 @@ func (h *hostParts) close(ctx context.Context) error {
 	}
 	if opens {
 		if h.executor != nil {
-			errs = append(errs, h.executor.Dismiss(ctx)) // who has come since
+			errs = append(errs, h.executor.ResetBlockedClients(ctx)) // who has come since
 		}
 		errs = append(errs, f.Remove(ctx))
 	} else if f != nil {

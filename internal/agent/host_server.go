@@ -83,19 +83,19 @@ func (h *hostParts) openServer(a *Agent) error {
 	}
 	h.executor.Host = &executor.Host{
 		Self: c.Node, Settings: func() cluster.Settings { return a.inForce().settings }, Log: a.Log,
-		Time: executor.RealTime{}, Part: a.recorder.Timed, InUse: new(sync.Mutex), Opening: new(sync.Mutex),
+		Time: executor.RealTime{}, BeginSpan: a.recorder.Timed, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		Database: server, Process: h.process, OpenReplica: a.openCandidate, CommitDelay: h.commitDelay,
-		Observe: h.observer.observe, Hung: h.observer.hung, Silent: h.writesSilent.Load,
-		Progress:    fenceProgress{&h.progress, h.observer.hang},
-		Replication: own.Replication.User,
-		Source:      h.channel.source,
-		Fenced: func(e cluster.Epoch) {
+		Observe: h.observer.observe, Hung: h.observer.hung, WriteTimedOut: h.writesSilent.Load,
+		Progress:        fenceProgress{&h.progress, h.observer.hang},
+		ReplicationUser: own.Replication.User,
+		Source:          h.channel.source,
+		OnFenced: func(e cluster.Epoch) {
 			a.post(func(l *loop) {
 				l.MarkFenced(e)
 				l.kick()
 			})
 		},
-		Progressed: func(p string) { a.post(func(l *loop) { l.Progress = p }) },
+		ReportProgress: func(p string) { a.post(func(l *loop) { l.Progress = p }) },
 	}
 
 	h.openCloner(a, own)
@@ -121,7 +121,7 @@ func (h *hostParts) openServer(a *Agent) error {
 		Process: h.process, Record: h.record, Log: a.Log}
 	h.executor.logs = h.logs
 	h.executor.taker = &binlogfetch.Taker{Settings: h.executor.Settings, Observe: h.executor.Observe,
-		InSession: h.executor.InSession, Progressed: h.executor.Progressed, Encrypts: h.channel.wasEncrypted, Log: a.Log,
+		InSession: h.executor.InSession, Progressed: h.executor.ReportProgress, Encrypts: h.channel.wasEncrypted, Log: a.Log,
 		Ask: func(ctx context.Context, of cluster.NodeName, q binlogfetch.Question) (io.ReadCloser, error) {
 			return a.stream(ctx, of, binlogfetch.Path, q)
 		}}

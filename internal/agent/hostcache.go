@@ -24,7 +24,7 @@ func (h *hostParts) unblockNodes(ctx context.Context, a *Agent) {
 	self, handled := a.Config.Node, map[cluster.NodeName]version{}
 	for next := range clock.Rounds(ctx, nil) {
 		next.Reset(clock.UntilTick(channelTick))
-		record, facts := h.executor.Situation()
+		record, facts := h.executor.ClusterState()
 		if record.Paused != nil || record.MaintenanceOf(self) != nil {
 			continue
 		}

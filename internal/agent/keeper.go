@@ -76,7 +76,7 @@ func (k *keeper) OpenGate(ctx context.Context, epoch cluster.Epoch) error {
 	k.mu.Lock()
 	defer k.unlock()
 	if !k.keeps.Current.IsValid(epoch, clock.Now()) {
-		return executor.ErrLeaseOver
+		return executor.ErrLeaseExpired
 	}
 	if err := k.extend(ctx, k.keeps.GateDeadline()); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (k *keeper) OpenGate(ctx context.Context, epoch cluster.Epoch) error {
 }
 
 // GateShut tells that the gate is not open for the lease any more.
-func (k *keeper) GateShut() {
+func (k *keeper) OnGateClosed() {
 	k.mu.Lock()
 	defer k.unlock()
 	k.keeps.GateOpen = false

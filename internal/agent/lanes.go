@@ -49,7 +49,7 @@ func (l *lanes) want(ctx context.Context, steps []reconcile.Step, now cluster.In
 
 func (l *lanes) start(ctx context.Context, s reconcile.Step) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	l.cancels[s.Lane] = func() { cancel(executor.ErrNotWanted) }
+	l.cancels[s.Lane] = func() { cancel(executor.ErrStepCancelled) }
 	var span *timeline.Running
 	if s.RequestID == "" { // a rejoin is part of no switch, and takes hours
 		span = l.timeline.Begin(timelineStep(s), s.String())

@@ -26,7 +26,7 @@ func (h *hostParts) watchLogSearch(ctx context.Context, a *Agent) {
 	var advanced cluster.Instant
 	extended := false
 	clock.Every(ctx, a.settings.PollInterval(), func() {
-		r, facts := h.executor.Situation()
+		r, facts := h.executor.ClusterState()
 		before := logs
 		logs = hoststat.BinaryLogs{}
 		if r.Primary == self && hasWaitingReceiver(self, facts) {

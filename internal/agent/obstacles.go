@@ -32,7 +32,7 @@ type clearing struct {
 func newClearing(h *hostParts, a *Agent) *clearing {
 	return &clearing{
 		needed: func() bool {
-			r, peers := h.executor.Situation()
+			r, peers := h.executor.ClusterState()
 			return awaitedHere(a.Config.Node, r, peers[a.Config.Node])
 		},
 		limit: func() time.Duration { return a.inForce().config.Timing.Obstacle },

@@ -69,7 +69,7 @@ func (h *hostParts) monitorProgress(ctx context.Context, a *Agent) {
 
 // needsSamples reports whether the server is late. A promotion counts as a wait for its candidate.
 func (h *hostParts) needsSamples(a *Agent) bool {
-	r, facts := h.executor.Situation()
+	r, facts := h.executor.ClusterState()
 	if r.Phase == cluster.PhasePromoting && r.Primary == a.Config.Node && facts[r.Primary].ServingEpoch != r.Epoch {
 		h.progress.promotion.begin()
 	} else {
@@ -125,7 +125,7 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 
 		took := s.At.Sub(began)
 		if e := progress.PromotionEvidence(); e.At == s.At && m.promotion.hasLasted(hang) {
-			h.executor.Progressed(fmt.Sprintf("%s, after %s", e.What, took.Round(100*time.Millisecond)))
+			h.executor.ReportProgress(fmt.Sprintf("%s, after %s", e.What, took.Round(100*time.Millisecond)))
 		}
 		for _, e := range []detect.ProgressEvidence{progress.ServerEvidence(), progress.FenceEvidence()} {
 			if e.At == s.At && took >= hang/2 && !logged[e.What] {

@@ -58,7 +58,7 @@ func TestWhatIsShownOfTheLease(t *testing.T) {
 	if !s.Open {
 		t.Errorf("meanwhile: %+v", s)
 	}
-	k.GateShut()
+	k.OnGateClosed()
 	if w.Serving().Open {
 		t.Error("the gate is shown as open after it was shut")
 	}

@@ -163,7 +163,7 @@ func (k *keeper) await(ctx context.Context, epoch cluster.Epoch, until cluster.I
 		held := k.held()
 		switch {
 		case !held.IsValid(epoch, clock.Now()):
-			return executor.ErrLeaseOver
+			return executor.ErrLeaseExpired
 		case held.Until >= until:
 			return nil
 		case !clock.Waited(ctx, k.keeps.RetryInterval()/4):
@@ -180,7 +180,7 @@ func (k *keeper) prolong(ctx context.Context, record cluster.Revision, until clu
 	for {
 		r := k.next()
 		if r.Epoch == 0 {
-			return executor.ErrLeaseOver
+			return executor.ErrLeaseExpired
 		}
 		call, cancel := context.WithTimeout(ctx, k.keeps.Settings.StoreTimeout)
 		r.Record, r.RewriteRecord = record, nil // it has just been written anew
@@ -206,7 +206,7 @@ func (k *keeper) handOver(ctx context.Context, epoch cluster.Epoch, until cluste
 	k.mu.Lock()
 	defer k.unlock()
 	if !k.keeps.ExtendTo(epoch, until, clock.Now()) {
-		return executor.ErrLeaseOver
+		return executor.ErrLeaseExpired
 	}
 	if !k.keeps.GateOpen {
 		return nil

@@ -106,7 +106,7 @@ func TestWhatAnOldPrimaryCouldNotWriteIsForgotten(t *testing.T) {
 		a.Config.Detection.Normal = time.Second
 		a.current.Store(&inForce{config: a.Config, settings: l.Settings})
 		h := &hostParts{process: &serverProcess{}, executor: &stepRunner{
-			Host: &executor.Host{Situation: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
+			Host: &executor.Host{ClusterState: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
 				return l.Cache.Record, nil
 			}}}}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)

@@ -64,7 +64,7 @@ func (h *hostParts) watchStrains(ctx context.Context, a *Agent) {
 // serves reports whether this node is the primary. While there is no record,
 // because all only observe, it is the one whose server takes writes.
 func (h *hostParts) serves(self cluster.NodeName) bool {
-	r, peers := h.executor.Situation()
+	r, peers := h.executor.ClusterState()
 	if own := peers[self].Server; h.observes && r.Primary == "" {
 		return own.State == cluster.ServerUp && !own.ReadOnly
 	}

@@ -22,7 +22,7 @@ func (h *hostParts) watchFitness(ctx context.Context, a *Agent) {
 	var asked cluster.Instant
 	for next := range clock.Rounds(ctx, nil) {
 		next.Reset(clock.UntilTick(time.Second))
-		_, peers := h.executor.Situation()
+		_, peers := h.executor.ClusterState()
 		now, server := clock.Now(), peers[c.Node].Server
 		if server.State != cluster.ServerUp || server.Incarnation == start && now.Sub(asked) < fitnessEvery {
 			continue

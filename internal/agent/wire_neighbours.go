@@ -166,7 +166,7 @@ func (h *hostParts) watchAddresses(ctx context.Context, a *Agent) {
 // lostAddress puts right at once, and tells, that somebody removed an address from the
 // primary. The kernel takes one away, too, from a host whose lease has run out.
 func (h *hostParts) lostAddress(ctx context.Context, a *Agent, address string, due bool) {
-	addresses := h.executor.LookAtAddresses(ctx)
+	addresses := h.executor.ObserveVIPs(ctx)
 	a.post(func(l *loop) {
 		l.UpdateAddresses(addresses.Bound, addresses.Muted)
 		if due {

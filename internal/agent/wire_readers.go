@@ -40,7 +40,7 @@ func (h *hostParts) openReaders(a *Agent) error {
 		Set: h.readersSet, Log: a.Log,
 		Held: func() lease.Lease { return h.keeper.held() },
 		Members: func() vip.Members {
-			_, facts := h.executor.Situation()
+			_, facts := h.executor.ClusterState()
 			return cluster.NodesByMAC(facts)
 		},
 		Ask: func(ctx context.Context, of cluster.NodeName, q readers.AddressRequest) (answer readers.AddressResponse, err error) {

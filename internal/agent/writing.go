@@ -30,7 +30,7 @@ func (h *hostParts) proveWriting(ctx context.Context, a *Agent) {
 	for next := range clock.Rounds(ctx, nil) {
 		now := a.inForce()
 		next.Reset(now.config.Detection.Normal)
-		r, _ := h.executor.Situation()
+		r, _ := h.executor.ClusterState()
 		serves := r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhasePromoting
 		if r.Primary != a.Config.Node || !serves || !h.process.Alive() {
 			own, business, commits = detect.WriteTracker{}, detect.WriteTracker{}, commitProgress{}

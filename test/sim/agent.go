@@ -169,7 +169,7 @@ func (a *agent) look() {
 	}
 	turn := a.lanes.Schedule(look.Plan.Steps, now)
 	for _, lane := range turn.Cancel {
-		a.running[lane].err = executor.ErrNotWanted
+		a.running[lane].err = executor.ErrStepCancelled
 	}
 	for _, s := range turn.Start {
 		a.begin(s)

@@ -33,7 +33,7 @@ func (a *agent) backFill(ctx context.Context, s reconcile.Step) (node.StepResult
 			return node.StepResult{}, err
 		}
 		if more {
-			a.execute.Progressed("back-fill " + own.position())
+			a.execute.ReportProgress("back-fill " + own.position())
 			asleep(ctx, w.between(100*time.Microsecond, w.draw.apply))
 		}
 	}

@@ -97,7 +97,7 @@ func (l leaseHand) Until(epoch cluster.Epoch) (cluster.Instant, bool) {
 
 func (l leaseHand) OpenGate(_ context.Context, epoch cluster.Epoch) error {
 	if _, valid := l.Until(epoch); !valid {
-		return executor.ErrLeaseOver
+		return executor.ErrLeaseExpired
 	}
 	l.a.h.extend(l.a.keeper.GateDeadline())
 	l.a.keeper.GateOpen = true
@@ -105,7 +105,7 @@ func (l leaseHand) OpenGate(_ context.Context, epoch cluster.Epoch) error {
 	return nil
 }
 
-func (l leaseHand) GateShut() { l.a.keeper.GateOpen = false }
+func (l leaseHand) OnGateClosed() { l.a.keeper.GateOpen = false }
 
 func (l leaseHand) Latch(epoch cluster.Epoch) { l.a.keeper.Revoke(epoch) }
 
@@ -123,9 +123,9 @@ func (sockets) Unread(context.Context) (int, error) { return 0, nil }
 // already may do more.
 type newcomers struct{}
 
-func (newcomers) Wait(context.Context) error                             { return nil }
-func (newcomers) Speechless(context.Context, time.Duration) (int, error) { return 0, nil }
-func (newcomers) GoOn(context.Context) (int, error)                      { return 0, nil }
+func (newcomers) Pause(context.Context) error                                    { return nil }
+func (newcomers) CountAwaitingLogin(context.Context, time.Duration) (int, error) { return 0, nil }
+func (newcomers) Resume(context.Context) (int, error)                            { return 0, nil }
 
 // virtual is the cluster's address on a host.
 type virtual struct{ a *agent }

@@ -125,7 +125,7 @@ func (s *server) beginApplying() time.Duration {
 		}
 		if r := a.n.Cache.Record; r.Phase == cluster.PhasePromoting && (r.Primary == s.h.name || r.Source == s.h.name) &&
 			!s.set().Contains(r.Required) {
-			a.deliver(func() { a.execute.Progressed(fmt.Sprintf("%d rows so far", s.backlog().Current.Rows)) })
+			a.deliver(func() { a.execute.ReportProgress(fmt.Sprintf("%d rows so far", s.backlog().Current.Rows)) })
 		}
 	}
 	w.after(progressPeriod, report)

@@ -119,12 +119,12 @@ func (t hostTime) Sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-func (t hostTime) Within(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+func (t hostTime) WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	s := &span{parent: ctx, h: t.a.h, until: t.Now().Add(d)}
 	return s, func() { s.err = context.Canceled }
 }
 
-func (t hostTime) Beside(do func()) (wait func()) {
+func (t hostTime) Go(do func()) (wait func()) {
 	w, over := t.a.w, false
 	var waiting func()
 	t.a.routine(func() {

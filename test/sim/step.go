@@ -17,25 +17,25 @@ import (
 func (a *agent) executor() *executor.Host {
 	return &executor.Host{
 		Self: a.h.name, Settings: func() cluster.Settings { return a.n.Settings }, Log: slog.New(slog.DiscardHandler),
-		Time: hostTime{a}, Part: func(timeline.Step) func(error) { return func(error) {} },
-		Gate: firewall{a}, Lease: leaseHand{a}, Sockets: sockets{a}, Newcomers: newcomers{}, Addresses: virtual{a},
+		Time: hostTime{a}, BeginSpan: func(timeline.Step) func(error) { return func(error) {} },
+		Gate: firewall{a}, Lease: leaseHand{a}, Sockets: sockets{a}, PendingConns: newcomers{}, Addresses: virtual{a},
 		Process: process{a}, Database: database{a}, OpenReplica: a.openCandidate,
-		Observe:   a.observed,
-		Hung:      func() bool { return a.n.Server.State == cluster.ServerHung },
-		Silent:    func() bool { return a.failing != 0 },
-		Situation: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return a.n.Cache.Record, a.peers },
-		Source:    func(n cluster.NodeName) db.Source { return db.Source{Node: n} },
-		Fenced: func(e cluster.Epoch) {
+		Observe:       a.observed,
+		Hung:          func() bool { return a.n.Server.State == cluster.ServerHung },
+		WriteTimedOut: func() bool { return a.failing != 0 },
+		ClusterState:  func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return a.n.Cache.Record, a.peers },
+		Source:        func(n cluster.NodeName) db.Source { return db.Source{Node: n} },
+		OnFenced: func(e cluster.Epoch) {
 			a.w.checkSaid(a.h, node.StepResult{FencedEpoch: e})
 			a.n.MarkFenced(e)
 			a.observeNow()
 			a.after(0, a.look)
 		},
-		Progressed: func(how string) {
+		ReportProgress: func(how string) {
 			a.n.Progress = how
 			a.after(0, a.look)
 		},
-		InUse: &lock{w: a.w}, Opening: &lock{w: a.w},
+		SessionUseMu: &lock{w: a.w}, SessionOpenMu: &lock{w: a.w},
 	}
 }
 

@@ -37,7 +37,7 @@ func answers(gives func(context.Context, cluster.NodeName, Question, io.Writer) 
 // candidate is the agent of db2, whose server is to be primary.
 func candidate(server db.Server, asks func(context.Context, cluster.NodeName, Question) (io.ReadCloser, error),
 	budget, lease time.Duration) *Taker {
-	host := &executor.Host{Database: server, InUse: new(sync.Mutex), Opening: new(sync.Mutex)}
+	host := &executor.Host{Database: server, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex)}
 	return &Taker{Ask: asks, InSession: host.InSession, Progressed: func(string) {}, Log: slog.New(slog.DiscardHandler),
 		Settings: func() cluster.Settings {
 			return cluster.Settings{BackFill: budget, Lease: lease, RenewInterval: 10 * time.Millisecond, Durability: cluster.Async}

@@ -33,7 +33,7 @@ type Newcomers struct {
 }
 
 // Wait has everybody wait who connects from now on.
-func (n *Newcomers) Wait(ctx context.Context) error {
+func (n *Newcomers) Pause(ctx context.Context) error {
 	gate := n.Gate()
 	if gate == nil || len(n.At) == 0 {
 		return nil
@@ -57,13 +57,13 @@ func (n *Newcomers) Wait(ctx context.Context) error {
 }
 
 // Speechless counts who has just connected and not said anything yet.
-func (n *Newcomers) Speechless(ctx context.Context, younger time.Duration) (int, error) {
+func (n *Newcomers) CountAwaitingLogin(ctx context.Context, younger time.Duration) (int, error) {
 	return fence.Speechless(ctx, n.Scope, younger)
 }
 
 // GoOn sends those who wait to whoever has the addresses now, this host or another one, and
 // returns how many they were.
-func (n *Newcomers) GoOn(ctx context.Context) (int, error) {
+func (n *Newcomers) Resume(ctx context.Context) (int, error) {
 	calls := n.take()
 	if calls == nil {
 		return 0, nil

@@ -191,7 +191,7 @@ func TestARewindTakesTransactionsBackFromWhereverItWasInterrupted(t *testing.T) 
 			far()
 
 			// The session that it goes on with is of the server's earlier life.
-			h := &executor.Host{Database: d.driver, InUse: new(sync.Mutex), Opening: new(sync.Mutex)}
+			h := &executor.Host{Database: d.driver, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex)}
 			if err := h.InSession(within(t), func(db.Session) error { return nil }); err != nil {
 				t.Fatal(err)
 			}

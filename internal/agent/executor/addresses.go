@@ -9,30 +9,30 @@ import (
 	"github.com/baton-db/baton/internal/core/node"
 )
 
-// probe looks whether somebody else has the addresses.
-func (h *Host) probe(ctx context.Context) (node.StepResult, error) {
+// probeVIPs checks whether another host has the VIPs.
+func (h *Host) probeVIPs(ctx context.Context) (node.StepResult, error) {
 	err := h.Addresses.Probe(ctx)
 	if ctx.Err() != nil {
-		return node.StepResult{}, fmt.Errorf("probe for an owner of the addresses: %w", ctx.Err()) // that is no answer
+		return node.StepResult{}, fmt.Errorf("probe for another owner of the VIPs: %w", ctx.Err()) // a cancelled probe has no result
 	}
 	if err != nil {
-		h.Log.Warn("probe for an owner of the addresses", "err", err)
+		h.Log.Warn("failed to probe for another owner of the VIPs", "err", err)
 	}
 	return node.StepResult{Done: true}, nil
 }
 
-// bind takes the addresses. The lease is looked at once more just before.
-func (h *Host) bind(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
+// bindVIPs binds the VIPs on this host. It checks the lease once more immediately before.
+func (h *Host) bindVIPs(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
 	until, valid := h.Lease.Until(epoch)
 	if !valid {
-		return node.StepResult{}, ErrLeaseOver
+		return node.StepResult{}, ErrLeaseExpired
 	}
 
-	_, peers := h.Situation()
+	_, peers := h.ClusterState()
 	err := h.Addresses.Bind(ctx, until, cluster.NodesByMAC(peers))
-	addresses := h.LookAtAddresses(ctx)
+	addresses := h.ObserveVIPs(ctx)
 	r := node.StepResult{Addresses: &addresses}
-	if ctx.Err() == nil { // called off, it says nothing of them
+	if ctx.Err() == nil { // a cancelled bind says nothing about the VIPs
 		var why string
 		if err != nil {
 			why = err.Error()
@@ -40,61 +40,63 @@ func (h *Host) bind(ctx context.Context, epoch cluster.Epoch) (node.StepResult, 
 		r.BindError = &why
 	}
 	if err != nil {
-		return r, fmt.Errorf("bind the addresses: %w", err)
+		return r, fmt.Errorf("bind the VIPs: %w", err)
 	}
 	return r, nil
 }
 
-// mute has the addresses answer nobody any more, while connections that are there go on.
-func (h *Host) mute(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
+// muteVIPs stops the host from answering address resolution for the VIPs. Existing connections
+// continue.
+func (h *Host) muteVIPs(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
 	if err := h.Addresses.Mute(ctx); err != nil {
-		return node.StepResult{}, fmt.Errorf("mute the addresses: %w", err)
+		return node.StepResult{}, fmt.Errorf("mute the VIPs: %w", err)
 	}
-	addresses := h.LookAtAddresses(ctx)
+	addresses := h.ObserveVIPs(ctx)
 	return node.StepResult{Addresses: &addresses, ARPMutedEpoch: epoch}, nil
 }
 
-// release lets the addresses go once another node has them.
-func (h *Host) release(ctx context.Context) (node.StepResult, error) {
-	record, _ := h.Situation()
+// releaseVIPs removes the VIPs from this host once another node has them.
+func (h *Host) releaseVIPs(ctx context.Context) (node.StepResult, error) {
+	record, _ := h.ClusterState()
 
-	// The resets must leave before the address goes.
-	n, resetting := h.Sockets.DestroyClients(ctx)
-	if resetting != nil {
-		h.Log.Warn("reset the remaining clients", "err", resetting)
+	// The resets must be sent before the VIPs are removed.
+	n, resetErr := h.Sockets.DestroyClients(ctx)
+	if resetErr != nil {
+		h.Log.Warn("failed to reset the remaining client connections", "err", resetErr)
 	}
-	h.Log.Info("addresses released", "clients_reset", n)
+	h.Log.Info("releasing the VIPs", "clients_reset", n)
 
 	if err := h.Addresses.Drop(ctx); err != nil {
-		return node.StepResult{}, fmt.Errorf("drop the addresses: %w", err)
+		return node.StepResult{}, fmt.Errorf("remove the VIPs: %w", err)
 	}
-	h.welcome(ctx) // to the new primary
+	h.resumeNewConns(ctx) // they continue on the new primary
 	if err := h.Addresses.Unmute(ctx); err != nil {
-		return node.StepResult{}, fmt.Errorf("unmute the addresses: %w", err)
+		return node.StepResult{}, fmt.Errorf("unmute the VIPs: %w", err)
 	}
 
-	addresses := h.LookAtAddresses(ctx)
+	addresses := h.ObserveVIPs(ctx)
 	r := node.StepResult{Addresses: &addresses}
-	if resetting == nil {
+	if resetErr == nil {
 		r.ClientsReset = record.Epoch
 	}
 	return r, nil
 }
 
-// verify looks which addresses are here: the node compares that with what it should have.
-func (h *Host) verify(ctx context.Context) (node.StepResult, error) {
+// verifyVIPs reads which VIPs are bound on this host. The node compares the result with the
+// expected ones.
+func (h *Host) verifyVIPs(ctx context.Context) (node.StepResult, error) {
 	bound, muted, err := h.Addresses.Observe(ctx)
 	if err != nil {
-		return node.StepResult{}, fmt.Errorf("look at the addresses: %w", err)
+		return node.StepResult{}, fmt.Errorf("read the bound VIPs: %w", err)
 	}
 	return node.StepResult{Addresses: &node.AddressState{Bound: bound, Muted: muted}}, nil
 }
 
-// LookAtAddresses reads from the kernel which addresses are bound here.
-func (h *Host) LookAtAddresses(ctx context.Context) node.AddressState {
+// ObserveVIPs reads from the kernel which VIPs are bound on this host.
+func (h *Host) ObserveVIPs(ctx context.Context) node.AddressState {
 	bound, muted, err := h.Addresses.Observe(ctx)
 	if err != nil && !errors.Is(err, context.Canceled) {
-		h.Log.Warn("look at the addresses", "err", err)
+		h.Log.Warn("failed to read the bound VIPs", "err", err)
 	}
 	return node.AddressState{Bound: bound, Muted: muted}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// unhurried are settings whose bound no test reaches.
-func unhurried() cluster.Settings { return cluster.Settings{MaxBlock: time.Minute} }
+// settingsWithLongMaxBlock returns settings whose timing.max_block no test reaches.
+func settingsWithLongMaxBlock() cluster.Settings { return cluster.Settings{MaxBlock: time.Minute} }
 
 type fixedReplica struct {
 	executed string
@@ -26,42 +26,42 @@ func (r fixedReplica) Executed(context.Context) (gtid.Set, error) {
 
 func (fixedReplica) Close() {}
 
-func TestLastWord_ReturnsPositionOnlyOnceApplied(t *testing.T) {
+func TestStopWrites_ReturnsPositionOnlyOnceApplied(t *testing.T) {
 	for name, tt := range map[string]struct {
 		replica      fixedReplica
-		held         bool // by an earlier agent
+		held         bool // a previous agent held the gate
 		leaseOver    bool
 		want         error
 		afterObserve string
 	}{
-		"applied":                      {replica: fixedReplica{executed: "0-1-10"}},
-		"behind":                       {replica: fixedReplica{executed: "0-1-9"}, want: errTooSlow, afterObserve: ", writable, go on, newcomers go on, observe"},
-		"no answer":                    {replica: fixedReplica{err: errors.New("no answer")}, want: errTooSlow, afterObserve: ", writable, go on, newcomers go on, observe"},
-		"probe account refused":        {replica: fixedReplica{err: ErrPositionDenied}},
-		"position may be published":    {replica: fixedReplica{executed: "0-1-9"}, held: true},
-		"behind and the lease is over": {replica: fixedReplica{executed: "0-1-9"}, leaseOver: true, want: ErrLeaseOver},
+		"applied":                          {replica: fixedReplica{executed: "0-1-10"}},
+		"behind":                           {replica: fixedReplica{executed: "0-1-9"}, want: errTooSlow, afterObserve: ", writable, resume, resume new connections, observe"},
+		"no answer":                        {replica: fixedReplica{err: errors.New("no answer")}, want: errTooSlow, afterObserve: ", writable, resume, resume new connections, observe"},
+		"probe account refused":            {replica: fixedReplica{err: ErrPositionDenied}},
+		"position may be published":        {replica: fixedReplica{executed: "0-1-9"}, held: true},
+		"behind and the lease has expired": {replica: fixedReplica{executed: "0-1-9"}, leaseOver: true, want: ErrLeaseExpired},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &stage{}
+			s := &fakeHost{}
 			h := s.host()
-			gate := &stageGate{stage: s, mode: reconcile.GateOpenLeased}
+			gate := &fakeGate{fakeHost: s, mode: reconcile.GateOpenLeased}
 			if tt.held {
 				gate.mode = reconcile.GateHeld
 			}
-			h.Gate, h.Lease = gate, &slowSkip{over: tt.leaseOver}
+			h.Gate, h.Lease = gate, &expiringLeaseSession{expired: tt.leaseOver}
 			h.Settings = func() cluster.Settings { return cluster.Settings{MaxBlock: 100 * time.Millisecond} }
 			h.OpenReplica = func(cluster.NodeName) Replica { return tt.replica }
 			undoable, err := h.isServing(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
-			s.asked = nil
+			s.calls = nil
 			h.Observe = func(context.Context) (cluster.ServerFact, error) {
-				return cluster.ServerFact{ReadOnly: true, Executed: gtid.MustParse("0-1-10")}, s.ask("observe")
+				return cluster.ServerFact{ReadOnly: true, Executed: gtid.MustParse("0-1-10")}, s.record("observe")
 			}
 
-			_, err = h.lastWord(t.Context(), &lastSession{stage: s}, attempt{candidate: h.newFollower("db2", false), undoable: undoable})
-			if _, got, _ := strings.Cut(strings.Join(s.asked, ", "), "observe"); got != tt.afterObserve || !errors.Is(err, tt.want) {
+			_, err = h.stopWrites(t.Context(), &drainSession{fakeHost: s}, stopWritesAttempt{candidate: h.newCandidateTracker("db2", false), undoable: undoable})
+			if _, got, _ := strings.Cut(strings.Join(s.calls, ", "), "observe"); got != tt.afterObserve || !errors.Is(err, tt.want) {
 				t.Errorf("after the final reading: %q, %v; want %q, %v", got, err, tt.afterObserve, tt.want)
 			}
 		})

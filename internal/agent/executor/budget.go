@@ -15,30 +15,30 @@ var errTooSlow = errors.New("the switch did not fit into timing.max_block")
 // the cause is a lock which can stay for any time.
 var errLockHeld = errors.New("a session holds a lock, for example from LOCK TABLES")
 
-// budget divides the time for which a switchover may block clients.
-type budget struct {
+// blockBudget divides the time for which a switchover may block clients.
+type blockBudget struct {
 	round  time.Duration // the longest catch-up round after which clients are blocked
-	logins time.Duration // for logins under way, while new connections wait
+	logins time.Duration // for logins in progress, while new connections wait
 	// attempt is for everything on the old primary, until the candidate has applied the final
 	// position. The rest is for the promotion or, if the attempt is undone, for the clients' TCP
 	// retransmission, which Linux sends after about 200 and 400 ms.
 	attempt time.Duration
 }
 
-func budgetOf(s cluster.Settings) budget {
+func blockBudgetOf(s cluster.Settings) blockBudget {
 	limit := s.BlockLimit()
-	return budget{round: catchup.RoundLimit(s), logins: min(limit*3/10, loginsTake), attempt: limit / 2}
+	return blockBudget{round: catchup.RoundLimit(s), logins: min(limit*3/10, maxLoginDuration), attempt: limit / 2}
 }
 
-// deadline is the end of one attempt to stop the writes.
-type deadline struct {
-	time  Time
-	end   cluster.Instant
-	least time.Duration
+// attemptDeadline is the deadline of one attempt to stop the writes.
+type attemptDeadline struct {
+	time       Time
+	end        cluster.Instant
+	minTimeout time.Duration
 }
 
-func (d deadline) isOver() bool { return d.time.Now() >= d.end }
+func (d attemptDeadline) isExpired() bool { return d.time.Now() >= d.end }
 
-// left returns the timeout of the next call. It has a minimum, so that an attempt whose calls
-// return at once does not fail because the agent itself was delayed.
-func (d deadline) left() time.Duration { return max(d.end.Sub(d.time.Now()), d.least) }
+// remaining returns the timeout for the next call. It has a minimum, so that an attempt with fast
+// calls does not fail only because the agent itself was delayed.
+func (d attemptDeadline) remaining() time.Duration { return max(d.end.Sub(d.time.Now()), d.minTimeout) }

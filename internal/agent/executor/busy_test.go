@@ -11,15 +11,15 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// progressUntil is a server that makes progress until only so many of its errors are left.
-type progressUntil struct {
+// fakeProgress reports progress until the server has fewer than left errors remaining.
+type fakeProgress struct {
 	server *failingServer
 	left   int
 }
 
-func (progressUntil) Watch() func()     { return func() {} }
-func (p progressUntil) IsBusy() bool    { return len(p.server.errs) >= p.left }
-func (p progressUntil) IsStalled() bool { return !p.IsBusy() }
+func (fakeProgress) Watch() func()     { return func() {} }
+func (p fakeProgress) IsBusy() bool    { return len(p.server.errs) >= p.left }
+func (p fakeProgress) IsStalled() bool { return !p.IsBusy() }
 
 type gateThatCannotCut struct{ Gate }
 
@@ -42,10 +42,10 @@ func TestFence_WaitsForBusyServer(t *testing.T) {
 		"the server is idle":                {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &stage{alive: true, runs: true}
+			s := &fakeHost{alive: true, running: true}
 			h, server := s.host(), &failingServer{stage: s, errs: tt.errs}
-			h.Database, h.Progress = server, progressUntil{server, tt.stallsAt}
-			h.Silent = func() bool { return tt.silent }
+			h.Database, h.Progress = server, fakeProgress{server, tt.stallsAt}
+			h.WriteTimedOut = func() bool { return tt.silent }
 			h.Settings = func() cluster.Settings { return cluster.Settings{Nodes: []cluster.Node{{Name: "db1"}, {Name: "w1"}}} }
 			if tt.noGate {
 				h.Gate = gateThatCannotCut{h.Gate}
@@ -54,7 +54,7 @@ func TestFence_WaitsForBusyServer(t *testing.T) {
 			if err != nil || done.FencedEpoch != 5 {
 				t.Fatalf("fenced %d: %v", done.FencedEpoch, err)
 			}
-			got := outcome{slices.Equal(done.Gate.Cut, []cluster.NodeName{"w1"}), slices.Contains(s.asked, "kill the server")}
+			got := outcome{slices.Equal(done.Gate.Cut, []cluster.NodeName{"w1"}), slices.Contains(s.calls, "kill the server")}
 			if got != tt.want {
 				t.Errorf("got %+v, want %+v", got, tt.want)
 			}

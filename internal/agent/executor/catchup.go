@@ -14,17 +14,19 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// ErrPositionDenied means that a server answers, but does not let this node read its position.
+// ErrPositionDenied means that a server responds, but does not allow this node to read its
+// position.
 var ErrPositionDenied = errors.New("the server does not let this node read its position")
 
-// Replica reads another node's server directly. Its fact is too old to measure fractions of a second.
+// Replica reads another node's server directly, because that node's fact is too old to measure
+// fractions of a second.
 type Replica interface {
 	// Executed returns recently applied transactions. It may omit old ones, which the node's fact has.
 	Executed(ctx context.Context) (gtid.Set, error)
 	Close()
 }
 
-// CommitDelay slows the clients of this host's server down. The agent restores the server's own
+// CommitDelay throttles the clients of this host's server. The agent restores the server's own
 // setting once no switchover needs the delay (node.Node.MaySlowWriters).
 type CommitDelay interface {
 	Current() time.Duration
@@ -32,23 +34,23 @@ type CommitDelay interface {
 	Set(ctx context.Context, d time.Duration) error
 }
 
-// slowPoll is the time between two readings of a candidate that is far behind.
-const slowPoll = 20 * time.Millisecond
+// slowPollInterval is the time between two readings of a candidate that is far behind.
+const slowPollInterval = 20 * time.Millisecond
 
-// follower is the candidate of a switchover as the primary sees it.
-type follower struct {
+// candidateTracker tracks, on the primary, how far the candidate of a switchover has caught up.
+type candidateTracker struct {
 	h       *Host
 	replica Replica
 	tracker catchup.Tracker
 
 	executed   gtid.Set // at the last reading
-	unreadable bool     // its server denies the reading: the switchover goes on without a bound
+	unreadable bool     // the candidate denies the reading, so the switchover has no time bound
 	// readErr and delayErr are the last failures, for the operator.
 	readErr, delayErr error
 }
 
-func (h *Host) newFollower(n cluster.NodeName, slowWriters bool) *follower {
-	f := &follower{h: h, replica: h.OpenReplica(n),
+func (h *Host) newCandidateTracker(n cluster.NodeName, slowWriters bool) *candidateTracker {
+	f := &candidateTracker{h: h, replica: h.OpenReplica(n),
 		tracker: catchup.Tracker{Candidate: n, Settings: h.Settings(), SlowWriters: slowWriters, Began: h.Time.Now()}}
 	if slowWriters {
 		f.tracker.CommitDelay = h.CommitDelay.Current()
@@ -59,7 +61,7 @@ func (h *Host) newFollower(n cluster.NodeName, slowWriters bool) *follower {
 // catchUp performs the step that precedes a handoff. It waits for the candidate and for long
 // statements, each of which the candidate then has to apply.
 func (h *Host) catchUp(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
-	f := h.newFollower(s.Node, s.On)
+	f := h.newCandidateTracker(s.Node, s.On)
 	defer f.replica.Close()
 	for {
 		refusal, err := f.awaitShortRound(ctx, true)
@@ -78,7 +80,7 @@ func (h *Host) catchUp(ctx context.Context, s reconcile.Step) (node.StepResult, 
 
 // awaitStatementsWithinLimit waits until no long statement runs, or refuses after timing.catch_up.
 // It holds no session meanwhile, because the primary's other steps go on.
-func (f *follower) awaitStatementsWithinLimit(ctx context.Context) (waited bool, refusal string, err error) {
+func (f *candidateTracker) awaitStatementsWithinLimit(ctx context.Context) (waited bool, refusal string, err error) {
 	h, limit := f.h, f.tracker.Settings.CatchUpLimit()
 	for ; ; waited = true {
 		var running string
@@ -96,7 +98,7 @@ func (f *follower) awaitStatementsWithinLimit(ctx context.Context) (waited bool,
 			return waited, fmt.Sprintf("the wait for long statements on %s did not end within %s (timing.catch_up): %s. "+
 				"Retry when the statement has ended, end it with KILL QUERY, or raise timing.catch_up", h.Self, limit, running), nil
 		}
-		h.Progressed(running)
+		h.ReportProgress(running)
 		f.tracker.Restart()
 		if h.Time.Sleep(ctx, db.TransactionsApart); ctx.Err() != nil {
 			return waited, "", ctx.Err()
@@ -108,10 +110,10 @@ func (f *follower) awaitStatementsWithinLimit(ctx context.Context) (waited bool,
 // the candidate has applied it. It returns after a round that took a small part of the time for
 // which clients may be blocked, because the final round will take about as long. With mayRefuse
 // it also returns, with the reason, once the candidate is known not to catch up.
-func (f *follower) awaitShortRound(ctx context.Context, mayRefuse bool) (refusal string, err error) {
+func (f *candidateTracker) awaitShortRound(ctx context.Context, mayRefuse bool) (refusal string, err error) {
 	h, settings := f.h, f.tracker.Settings
-	short := budgetOf(settings).round
-	f.read(ctx, settings.GracePeriod()) // connects, which must not count as part of a round
+	short := blockBudgetOf(settings).round
+	f.readCandidate(ctx, settings.GracePeriod()) // connects, which must not count as part of a round
 	var primary, target gtid.Set
 	var began cluster.Instant
 	for inRound := false; !f.unreadable; {
@@ -131,12 +133,12 @@ func (f *follower) awaitShortRound(ctx context.Context, mayRefuse bool) (refusal
 			primary, _ = f.readPrimary(ctx, primary)
 			f.sample(ctx, primary)
 			if why := f.tracker.RefusalReason(); why != "" && mayRefuse && ctx.Err() == nil {
-				return why + f.failures(), nil
+				return why + f.errorSuffix(), nil
 			}
 		}
-		pause := lookApart
+		pause := fastPollInterval
 		if inRound && elapsed > short || f.readErr != nil {
-			pause = slowPoll
+			pause = slowPollInterval
 		}
 		if h.Time.Sleep(ctx, pause); ctx.Err() != nil {
 			return "", ctx.Err()
@@ -146,7 +148,7 @@ func (f *follower) awaitShortRound(ctx context.Context, mayRefuse bool) (refusal
 }
 
 // readPrimary returns this server's position, or last if it cannot be read.
-func (f *follower) readPrimary(ctx context.Context, last gtid.Set) (position gtid.Set, ok bool) {
+func (f *candidateTracker) readPrimary(ctx context.Context, last gtid.Set) (position gtid.Set, ok bool) {
 	server, err := f.h.Observe(ctx)
 	if err != nil {
 		f.readErr = fmt.Errorf("read the position of %s: %w", f.h.Self, err)
@@ -156,16 +158,16 @@ func (f *follower) readPrimary(ctx context.Context, last gtid.Set) (position gti
 }
 
 // hasApplied reports whether the candidate has applied target. It reads the server if necessary.
-func (f *follower) hasApplied(ctx context.Context, target gtid.Set, timeout time.Duration) bool {
+func (f *candidateTracker) hasApplied(ctx context.Context, target gtid.Set, timeout time.Duration) bool {
 	if !f.executed.Contains(target) {
-		f.read(ctx, timeout)
+		f.readCandidate(ctx, timeout)
 	}
 	return f.executed.Contains(target)
 }
 
-func (f *follower) read(ctx context.Context, timeout time.Duration) {
+func (f *candidateTracker) readCandidate(ctx context.Context, timeout time.Duration) {
 	name := f.tracker.Candidate
-	call, cancel := f.h.Time.Within(ctx, timeout)
+	call, cancel := f.h.Time.WithTimeout(ctx, timeout)
 	defer cancel()
 	executed, err := f.replica.Executed(call)
 	if f.readErr = nil; err != nil {
@@ -175,26 +177,26 @@ func (f *follower) read(ctx context.Context, timeout time.Duration) {
 		f.h.Log.WarnContext(ctx, "cannot measure the candidate's lag: timing.max_block does not apply to this switchover",
 			"err", f.readErr)
 	}
-	_, facts := f.h.Situation()
+	_, facts := f.h.ClusterState()
 	f.executed = f.executed.Union(executed).Union(facts[name].Server.Executed)
 }
 
 // sample updates the tracker, the commit delay and the progress.
-func (f *follower) sample(ctx context.Context, primary gtid.Set) {
-	_, facts := f.h.Situation()
+func (f *candidateTracker) sample(ctx context.Context, primary gtid.Set) {
+	_, facts := f.h.ClusterState()
 	f.tracker.Add(catchup.Sample{At: f.h.Time.Now(), Primary: primary, Candidate: f.executed,
 		Working: facts[f.tracker.Candidate].Server.Replica.Backlog.Current.IsProgressing()})
 	f.delayCommits(ctx, f.tracker.CommitDelay)
-	f.h.Progressed(f.tracker.DescribeProgress() + f.failures())
+	f.h.ReportProgress(f.tracker.DescribeProgress() + f.errorSuffix())
 }
 
-func (f *follower) delayCommits(ctx context.Context, d time.Duration) {
+func (f *candidateTracker) delayCommits(ctx context.Context, d time.Duration) {
 	if f.tracker.SlowWriters && f.h.CommitDelay.Current() != d {
 		f.delayErr = f.h.CommitDelay.Set(ctx, d)
 	}
 }
 
-func (f *follower) failures() (text string) {
+func (f *candidateTracker) errorSuffix() (text string) {
 	for _, err := range []error{f.readErr, f.delayErr} {
 		if err != nil {
 			text += fmt.Sprintf(" (failed to %v)", err)
@@ -203,18 +205,18 @@ func (f *follower) failures() (text string) {
 	return text
 }
 
-// shortenDelay returns just before a delayed group commits, with a short delay for the next one.
-// Otherwise read-only would wait for a whole delay with all clients blocked. Ending the delay
-// instead would let a burst of writes in.
-func (f *follower) shortenDelay(ctx context.Context) {
-	clock, delay, short := f.h.Time, f.tracker.CommitDelay, budgetOf(f.tracker.Settings).round/2
+// shortenDelay returns just before a delayed group commits, and sets a short delay for the next
+// group. Otherwise read_only would wait for a whole delay while all clients are blocked. Removing
+// the delay instead would allow a burst of writes.
+func (f *candidateTracker) shortenDelay(ctx context.Context) {
+	clock, delay, short := f.h.Time, f.tracker.CommitDelay, blockBudgetOf(f.tracker.Settings).round/2
 	if delay <= short {
 		return
 	}
 	end := clock.Now().Add(delay)
 	before, _ := f.readPrimary(ctx, gtid.Set{})
 	for now := before; now.Equal(before) && clock.Now() < end && ctx.Err() == nil; now, _ = f.readPrimary(ctx, before) {
-		clock.Sleep(ctx, slowPoll/2)
+		clock.Sleep(ctx, slowPollInterval/2)
 	}
 
 	end = clock.Now().Add(delay - short) // a group has just committed
@@ -223,14 +225,15 @@ func (f *follower) shortenDelay(ctx context.Context) {
 	clock.Sleep(ctx, max(end.Sub(clock.Now()), 0))
 }
 
-// awaitFinal waits, while clients are blocked, until the candidate has applied the final position.
-func (f *follower) awaitFinal(ctx context.Context, final gtid.Set, d deadline) error {
-	for !f.hasApplied(ctx, final, d.left()) && !f.unreadable {
-		if d.isOver() {
+// awaitFinalPosition waits, while clients are blocked, until the candidate has applied the final
+// position.
+func (f *candidateTracker) awaitFinalPosition(ctx context.Context, final gtid.Set, d attemptDeadline) error {
+	for !f.hasApplied(ctx, final, d.remaining()) && !f.unreadable {
+		if d.isExpired() {
 			return fmt.Errorf("%w: %s had %d transactions still to apply%s", errTooSlow, f.tracker.Candidate,
-				final.CountAhead(f.executed), f.failures())
+				final.CountAhead(f.executed), f.errorSuffix())
 		}
-		if f.h.Time.Sleep(ctx, lookApart/2); ctx.Err() != nil {
+		if f.h.Time.Sleep(ctx, fastPollInterval/2); ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}

@@ -15,28 +15,29 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// drain ends this server's part as primary. While clients go on writing, it waits for long
-// transactions and for the candidate. Then it stops all writing and reads the final position.
+// drain ends this server's role as primary in a switchover. While clients keep writing, it waits
+// for long transactions and for the candidate. Then it stops all writes and reads the final
+// position.
 func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	var none node.StepResult
 	if err := h.awaitTransactions(ctx, session); err != nil {
 		return none, err
 	}
-	record, _ := h.Situation()
-	candidate := h.newFollower(record.Candidate, s.On)
+	record, _ := h.ClusterState()
+	candidate := h.newCandidateTracker(record.Candidate, s.On)
 	defer candidate.replica.Close()
 	undoable, err := h.isServing(ctx)
 	if err != nil {
 		return none, err
 	}
 
-	a := attempt{epoch: s.Epoch, candidate: candidate, undoable: undoable, first: true}
+	a := stopWritesAttempt{epoch: s.Epoch, candidate: candidate, undoable: undoable, first: true}
 	var schedule retries
 	for {
-		if err := h.awaitShortSwitch(ctx, session, a); err != nil {
+		if err := h.awaitSwitchoverWindow(ctx, session, a); err != nil {
 			return none, err
 		}
-		final, err := h.lastWord(ctx, session, a)
+		final, err := h.stopWrites(ctx, session, a)
 		if err == nil {
 			return node.StepResult{FinalPosition: &cluster.Position{Epoch: s.Epoch, At: final}}, nil
 		}
@@ -44,23 +45,23 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 			return none, err
 		}
 
-		// Clients were blocked in vain. They write for much longer before the next attempt,
-		// until the handoff is rolled back.
+		// The attempt blocked clients without success. They now write for a much longer time before
+		// the next attempt. Attempts continue until the handoff is rolled back.
 		pause, again := schedule.next(err, h.Settings())
 		if a.first = false; errors.Is(err, db.ErrLockWait) {
-			err = fmt.Errorf("read-only does not come: %w", err)
+			err = fmt.Errorf("read_only is blocked by a lock: %w", err)
 		}
 		if !again {
 			h.Log.WarnContext(ctx, "clients write again, and the switchover makes no further attempt", "err", err)
-			h.Progressed(err.Error() + "; no further attempt is made")
+			h.ReportProgress(err.Error() + "; no further attempt is made")
 			candidate.delayCommits(ctx, 0)
 			for ctx.Err() == nil { // a step that returns is started again
-				h.Time.Sleep(ctx, betweenAttempts)
+				h.Time.Sleep(ctx, initialAttemptBackoff)
 			}
 			return none, ctx.Err()
 		}
-		h.Log.WarnContext(ctx, "clients write again until the next attempt of the switchover", "after", pause, "err", err)
-		h.Progressed(err.Error())
+		h.Log.WarnContext(ctx, "switchover attempt failed; writes resume until the next attempt", "after", pause, "err", err)
+		h.ReportProgress(err.Error())
 		candidate.delayCommits(ctx, candidate.tracker.CommitDelay)
 		if h.Time.Sleep(ctx, pause); ctx.Err() != nil {
 			return none, ctx.Err()
@@ -68,8 +69,9 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 	}
 }
 
-// betweenAttempts is how long clients write after the first attempt that failed. It doubles with each one.
-const betweenAttempts = time.Second
+// initialAttemptBackoff is how long clients write after the first failed attempt. It doubles after
+// each further failure.
+const initialAttemptBackoff = time.Second
 
 // retries schedules the attempts of one drain.
 type retries struct {
@@ -80,7 +82,7 @@ type retries struct {
 // next returns the pause after an attempt that failed with err. Only an attempt shows whether a
 // held lock is gone, and each one blocks clients, so such a lock gets a single retry.
 func (r *retries) next(err error, s cluster.Settings) (pause time.Duration, again bool) {
-	r.pause = max(2*r.pause, betweenAttempts)
+	r.pause = max(2*r.pause, initialAttemptBackoff)
 	if !errors.Is(err, errLockHeld) {
 		return r.pause, true
 	}
@@ -91,7 +93,7 @@ func (r *retries) next(err error, s cluster.Settings) (pause time.Duration, agai
 // isServing reports whether clients can write here. If so, no final position of this epoch has
 // been published, not even by an earlier agent.
 func (h *Host) isServing(ctx context.Context) (bool, error) {
-	gate, err := h.gateNow(ctx)
+	gate, err := h.readGateState(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -102,16 +104,17 @@ func (h *Host) isServing(ctx context.Context) (bool, error) {
 	return !server.ReadOnly && gate.Gate.Mode != reconcile.GateHeld, nil
 }
 
-// awaitShortSwitch returns when the candidate is close behind and no long statement runs. The
-// candidate begins a statement only after its commit here, so each one is followed by a catch-up.
-func (h *Host) awaitShortSwitch(ctx context.Context, session db.Session, a attempt) error {
+// awaitSwitchoverWindow returns when the candidate is close behind and no long statement is
+// running. The candidate starts a statement only after it has committed here, so each long
+// statement is followed by another catch-up.
+func (h *Host) awaitSwitchoverWindow(ctx context.Context, session db.Session, a stopWritesAttempt) error {
 	for {
 		if a.undoable { // otherwise clients are blocked already
 			if _, err := a.candidate.awaitShortRound(ctx, false); err != nil {
 				return err
 			}
 		}
-		waited, err := h.awaitStatements(ctx, session)
+		waited, err := h.awaitLongStatements(ctx, session)
 		if err != nil {
 			return err
 		}
@@ -122,16 +125,15 @@ func (h *Host) awaitShortSwitch(ctx context.Context, session db.Session, a attem
 	}
 }
 
-// awaitStatements returns once nothing is under way that would keep the server from
-// turning read-only for long. Clients go on writing meanwhile, until the handoff is
-// called off.
-func (h *Host) awaitStatements(ctx context.Context, session db.Session) (waited bool, err error) {
+// awaitLongStatements returns once no statement is running that would delay read_only for long, or
+// when the handoff is cancelled. Clients keep writing in the meantime.
+func (h *Host) awaitLongStatements(ctx context.Context, session db.Session) (waited bool, err error) {
 	for ; ; waited = true {
 		running, err := longStatement(ctx, session)
 		if err != nil || running == "" {
 			return waited, err
 		}
-		h.Progressed(running)
+		h.ReportProgress(running)
 		if h.Time.Sleep(ctx, db.TransactionsApart); ctx.Err() != nil {
 			return waited, ctx.Err()
 		}
@@ -142,31 +144,30 @@ func (h *Host) awaitStatements(ctx context.Context, session db.Session) (waited 
 func longStatement(ctx context.Context, session db.Session) (string, error) {
 	running, err := session.Statements(ctx)
 	if err != nil {
-		return "", fmt.Errorf("look for statements that take long: %w", err)
+		return "", fmt.Errorf("list long-running statements: %w", err)
 	}
-	i := slices.IndexFunc(running, takesLong)
+	i := slices.IndexFunc(running, isLongStatement)
 	if i < 0 {
 		return "", nil
 	}
 	s := running[i]
-	return fmt.Sprintf("%s of %s at %s has been running for %s", verb(s.Query), s.User, s.Host, s.Age), nil
+	return fmt.Sprintf("%s of %s at %s has been running for %s", statementVerb(s.Query), s.User, s.Host, s.Age), nil
 }
 
-// takesLong reports whether a server would have to wait for a statement before it turns
-// read-only, and for more than a moment: a change of a table, or a write that has been
-// running for a second.
-func takesLong(s db.Statement) bool {
-	switch verb(s.Query) {
+// isLongStatement reports whether a statement would delay read_only noticeably: a table change, or
+// a write that has been running for at least a second.
+func isLongStatement(s db.Statement) bool {
+	switch statementVerb(s.Query) {
 	case "ALTER", "OPTIMIZE", "REPAIR", "LOAD":
 		return true
 	case "INSERT", "UPDATE", "DELETE", "REPLACE", "CREATE", "DROP", "RENAME", "TRUNCATE", "ANALYZE", "COMMIT":
 		return s.Age >= time.Second
 	}
-	return false // a procedure, which may go on for ever, commits now and then
+	return false // a procedure may run indefinitely, but commits periodically
 }
 
-// verb is the first word of a statement.
-func verb(query string) string {
+// statementVerb returns the first keyword of a statement, in upper case.
+func statementVerb(query string) string {
 	for {
 		_, rest, commented := strings.Cut(query, "*/")
 		if !commented || !strings.HasPrefix(strings.TrimSpace(query), "/*") {
@@ -181,20 +182,20 @@ func verb(query string) string {
 	return strings.ToUpper(word[0])
 }
 
-// awaitTransactions returns once no transaction is open that a drain waits for,
-// or when the time for that is over.
+// awaitTransactions returns once no long write transaction is open, or when the drain timeout has
+// passed.
 func (h *Host) awaitTransactions(ctx context.Context, session db.Session) error {
-	var seen transactions
+	var seen openTransactionTracker
 	for deadline := h.Time.Now().Add(h.Settings().DrainTimeout); h.Time.Now() < deadline; {
 		open, err := session.OpenTransactions(ctx)
 		if err != nil {
-			return fmt.Errorf("look for open transactions: %w", err)
+			return fmt.Errorf("list open transactions: %w", err)
 		}
-		lasting := seen.lasting(open, h.Time.Now())
+		lasting := seen.longRunning(open, h.Time.Now())
 		if len(lasting) == 0 {
 			return nil
 		}
-		h.Progressed(fmt.Sprintf("%d open transactions, the first of %s at %s", len(lasting),
+		h.ReportProgress(fmt.Sprintf("%d open transactions, the first of %s at %s", len(lasting),
 			lasting[0].User, lasting[0].Host))
 		if h.Time.Sleep(ctx, db.TransactionsApart); ctx.Err() != nil {
 			return ctx.Err()
@@ -203,37 +204,36 @@ func (h *Host) awaitTransactions(ctx context.Context, session db.Session) error 
 	return nil
 }
 
-// brief is how long a transaction may be open before a drain waits for it.
-const brief = 200 * time.Millisecond
+// longTransactionThreshold is how long a transaction may be open before a drain waits for it.
+const longTransactionThreshold = 200 * time.Millisecond
 
-// transactions tells those that last from those that come and go. On a busy
-// server there is always one open: waiting for a moment without any would be
-// waiting for ever, and a short one that turning read-only fails is repeated at
-// once. What a drain spares are the long ones.
-type transactions struct {
-	first map[string]cluster.Instant // when each was first seen
-	begun bool
-	old   map[string]bool // open when the drain began: nobody knows since when
+// openTransactionTracker distinguishes long transactions from short ones. A busy server always has
+// an open transaction, so a drain cannot wait until there is none. It waits only for long
+// transactions, because a client can immediately retry a short one that read_only aborts.
+type openTransactionTracker struct {
+	firstSeen   map[string]cluster.Instant // by transaction ID
+	initialized bool
+	openAtStart map[string]bool // open when the drain began, so their age is unknown
 }
 
-// lasting returns the writing transactions among open that were open at the
-// first look, or have been for longer than brief.
-func (t *transactions) lasting(open []db.Transaction, now cluster.Instant) []db.Transaction {
-	if !t.begun {
-		t.begun, t.first, t.old = true, map[string]cluster.Instant{}, map[string]bool{}
+// longRunning returns the write transactions in open that were already open at the first call, or
+// have been open for longer than longTransactionThreshold.
+func (t *openTransactionTracker) longRunning(open []db.Transaction, now cluster.Instant) []db.Transaction {
+	if !t.initialized {
+		t.initialized, t.firstSeen, t.openAtStart = true, map[string]cluster.Instant{}, map[string]bool{}
 		for _, o := range open {
-			t.old[o.ID] = true
+			t.openAtStart[o.ID] = true
 		}
 	}
 
 	var lasting []db.Transaction
 	for _, o := range open {
-		first, known := t.first[o.ID]
+		first, known := t.firstSeen[o.ID]
 		if !known {
 			first = now
-			t.first[o.ID] = now
+			t.firstSeen[o.ID] = now
 		}
-		if o.Writes && (t.old[o.ID] || now.Sub(first) >= brief) {
+		if o.Writes && (t.openAtStart[o.ID] || now.Sub(first) >= longTransactionThreshold) {
 			lasting = append(lasting, o)
 		}
 	}

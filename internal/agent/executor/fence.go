@@ -11,67 +11,67 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// withdrawTime bounds one attempt to withdraw the addresses.
-const withdrawTime = time.Second
+// withdrawTimeout limits one attempt to withdraw the VIPs.
+const withdrawTimeout = time.Second
 
-// fence makes sure that no client can write here any more. The gate alone does it;
-// everything after that is for the clients' sake, and so that it stays so.
+// fence ensures that no client can write to this server any more. Closing the gate alone achieves
+// that. The remaining operations help clients to reconnect quickly and keep the server fenced.
 func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
-	h.Lease.Latch(epoch) // waits for an extension under way: none comes after this
-	closing := h.timed(timeline.StepCloseGate, func() error { return h.Gate.Close(ctx) })
-	if closing != nil && !errors.Is(closing, ErrNoGate) {
-		return node.StepResult{}, fmt.Errorf("close the gate: %w", closing)
+	h.Lease.Latch(epoch) // waits for a gate extension in progress and prevents further ones
+	closeErr := h.withSpan(timeline.StepCloseGate, func() error { return h.Gate.Close(ctx) })
+	if closeErr != nil && !errors.Is(closeErr, ErrNoGate) {
+		return node.StepResult{}, fmt.Errorf("close the gate: %w", closeErr)
 	}
-	if closing == nil && !h.Process.Alive() {
-		h.Fenced(epoch) // the others need not wait for what is done for the clients' sake
+	if closeErr == nil && !h.Process.Alive() {
+		h.OnFenced(epoch) // the other nodes need not wait for the client cleanup
 	}
 
-	// Resets reach the clients only while the address is still there.
-	resetting := h.timed(timeline.StepSockets, func() error {
+	// Resets reach the clients only while the VIP is still bound.
+	resetErr := h.withSpan(timeline.StepSockets, func() error {
 		n, err := h.Sockets.DestroyClients(ctx)
 		h.Log.Info("client sockets destroyed", "count", n, "epoch", epoch)
 		return err
 	})
 
-	var withdrawal error
-	wait := h.Time.Beside(func() { withdrawal = h.withdraw(ctx) })
-	silenced := h.timed(timeline.StepReadOnly, func() error { return h.silenceServer(ctx) })
+	var withdrawErr error
+	wait := h.Time.Go(func() { withdrawErr = h.withdrawVIPs(ctx) })
+	readOnlyErr := h.withSpan(timeline.StepReadOnly, func() error { return h.setReadOnlyOrKill(ctx) })
 	wait()
-	if silenced != nil {
-		return node.StepResult{}, errors.Join(silenced, withdrawal)
+	if readOnlyErr != nil {
+		return node.StepResult{}, errors.Join(readOnlyErr, withdrawErr)
 	}
 
 	state, err := h.Gate.State(ctx)
 	if err != nil {
 		return node.StepResult{}, fmt.Errorf("read the gate back: %w", err)
 	}
-	addresses := h.LookAtAddresses(ctx)
-	if withdrawal == nil && len(addresses.Bound) > 0 && !addresses.Muted {
-		withdrawal = fmt.Errorf("%v are still announced although they were muted", addresses.Bound)
+	addresses := h.ObserveVIPs(ctx)
+	if withdrawErr == nil && len(addresses.Bound) > 0 && !addresses.Muted {
+		withdrawErr = fmt.Errorf("%v are still announced although they were muted", addresses.Bound)
 	}
 
-	// Clients cannot write here any more, and others may know; that an address
-	// is still announced is an error all the same, so that it is tried again.
+	// Clients can no longer write here, so the node reports that it is fenced. A VIP that is still
+	// announced is returned as an error anyway, so that the step is retried.
 	r := node.StepResult{Gate: &state, Addresses: &addresses, FencedEpoch: epoch}
-	if resetting == nil {
+	if resetErr == nil {
 		r.ClientsReset = epoch
 	}
-	return r, withdrawal
+	return r, withdrawErr
 }
 
-// withdraw stops announcing the addresses. Muted they would still refuse who
-// connects; where that cannot be had they are dropped.
-func (h *Host) withdraw(ctx context.Context) error {
-	ctx, cancel := h.Time.Within(ctx, withdrawTime)
+// withdrawVIPs stops announcing the VIPs. It prefers to mute them, because a muted VIP still
+// rejects new connections. If muting fails, it removes them.
+func (h *Host) withdrawVIPs(ctx context.Context) error {
+	ctx, cancel := h.Time.WithTimeout(ctx, withdrawTimeout)
 	defer cancel()
 
 	err := h.Addresses.Mute(ctx)
 	if err == nil {
 		return nil
 	}
-	h.Log.Warn("mute the addresses; they are dropped instead", "err", err)
-	if dropping := h.Addresses.Drop(ctx); dropping != nil {
-		return errors.Join(fmt.Errorf("mute the addresses: %w", err), fmt.Errorf("drop the addresses: %w", dropping))
+	h.Log.Warn("failed to mute the VIPs; removing them instead", "err", err)
+	if dropErr := h.Addresses.Drop(ctx); dropErr != nil {
+		return errors.Join(fmt.Errorf("mute the VIPs: %w", err), fmt.Errorf("remove the VIPs: %w", dropErr))
 	}
 	return nil
 }

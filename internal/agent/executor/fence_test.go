@@ -13,133 +13,132 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// TestAFenceWaitsForNoStatementBehindAWriteThatHangs: turning read-only would wait
-// for the commits that hang on a dead disk. (There is no server to talk to here:
-// whoever tried would panic.)
-func TestAFenceWaitsForNoStatementBehindAWriteThatHangs(t *testing.T) {
-	s := &stage{fails: map[string]bool{}, alive: true, runs: true}
+// Enabling read_only would wait for the commits that hang on a failed disk. The test provides no
+// database, so any SQL would panic.
+func TestFence_SkipsSQLIfWritesHang(t *testing.T) {
+	s := &fakeHost{fails: map[string]bool{}, alive: true, running: true}
 	h := s.host()
-	h.Silent = func() bool { return true }
+	h.WriteTimedOut = func() bool { return true }
 	done, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if done.FencedEpoch != 5 || !slices.Contains(s.asked, "kill the server") {
-		t.Errorf("fenced %d after %v", done.FencedEpoch, s.asked)
+	if done.FencedEpoch != 5 || !slices.Contains(s.calls, "kill the server") {
+		t.Errorf("fenced %d after %v", done.FencedEpoch, s.calls)
 	}
 }
 
-// givesUp is a server to which a session is only ever about to be opened when the loop
-// gives the step up, or when the agent ends.
-type givesUp struct {
+// cancellingServer cancels the step while a session is being opened, as the main loop or a stopping
+// agent would.
+type cancellingServer struct {
 	db.Server
-	end func()
+	cancel func()
 }
 
-func (g givesUp) Session(ctx context.Context) (db.Session, error) {
-	g.end()
+func (g cancellingServer) Session(ctx context.Context) (db.Session, error) {
+	g.cancel()
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
 
-// TestAFenceThatIsGivenUpKillsNobody: the loop has seen that nobody can write here, while
-// the fence was still about to see to it. When the agent ends nobody has seen that.
-func TestAFenceThatIsGivenUpKillsNobody(t *testing.T) {
+// The main loop cancels a fence once it has seen that no client can write, so the server is not
+// killed. A stopping agent has no such evidence, so the server is killed.
+func TestFence_CancelledByLoopDoesNotKill(t *testing.T) {
 	for name, tt := range map[string]struct {
 		why    error
 		killed bool
 	}{
-		"given up":          {ErrNotWanted, false},
-		"the agent is over": {nil, true},
+		"cancelled by the loop": {ErrStepCancelled, false},
+		"the agent stops":       {nil, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &stage{fails: map[string]bool{}, alive: true, runs: true}
+			s := &fakeHost{fails: map[string]bool{}, alive: true, running: true}
 			h := s.host()
 			ctx, cancel := context.WithCancelCause(t.Context())
-			h.Database = givesUp{end: func() { cancel(tt.why) }}
+			h.Database = cancellingServer{cancel: func() { cancel(tt.why) }}
 			_, err := h.Perform(ctx, reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
-			if killed := slices.Contains(s.asked, "kill the server"); killed != tt.killed || !killed && err == nil {
-				t.Errorf("killed: %t after %v, and it says %v", killed, s.asked, err)
+			if killed := slices.Contains(s.calls, "kill the server"); killed != tt.killed || !killed && err == nil {
+				t.Errorf("killed: %t after %v, error: %v", killed, s.calls, err)
 			}
 		})
 	}
 }
 
-// TestFence holds what a fence does, and what comes of it, against what is refused.
+// TestFence checks the operations and the result of a fence when individual operations fail.
 func TestFence(t *testing.T) {
 	for name, tt := range map[string]struct {
 		refused []string
-		asked   string
+		calls   string
 		fenced  cluster.Epoch
-		again   bool // it counts as failed, so that it is tried again, less and less often
+		wantErr bool // the step fails, so it is retried with backoff
 	}{
-		"all goes well": {nil, "close the gate, reset the clients, mute, kill the server", 5, false},
-		"an address that cannot be muted is dropped": {[]string{"mute"},
+		"all operations succeed": {nil, "close the gate, reset the clients, mute, kill the server", 5, false},
+		"a VIP that cannot be muted is removed": {[]string{"mute"},
 			"close the gate, reset the clients, mute, drop, kill the server", 5, false},
-		"one that cannot be dropped either holds up nothing else": {[]string{"mute", "drop"},
+		"a VIP that cannot be removed does not block the rest": {[]string{"mute", "drop"},
 			"close the gate, reset the clients, mute, drop, kill the server", 5, true},
-		"a gate that does not close: nothing can be said": {[]string{"close the gate"}, "close the gate", 0, true},
-		"clients that cannot be reset are no reason to stop": {[]string{"reset the clients"},
+		"the gate does not close: not fenced": {[]string{"close the gate"}, "close the gate", 0, true},
+		"a failed client reset does not stop the fence": {[]string{"reset the clients"},
 			"close the gate, reset the clients, mute, kill the server", 5, false},
-		"a server that cannot be silenced is not fenced": {[]string{"kill the server"},
+		"a server that cannot be killed is not fenced": {[]string{"kill the server"},
 			"close the gate, reset the clients, mute, kill the server", 0, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &stage{fails: map[string]bool{}, bound: []string{"10.0.0.9"}, alive: true}
+			s := &fakeHost{fails: map[string]bool{}, bound: []string{"10.0.0.9"}, alive: true}
 			for _, r := range tt.refused {
 				s.fails[r] = true
 			}
 			done, err := s.host().Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
 
-			// The addresses and the server are seen to beside each other.
-			i := slices.Index(s.asked, "kill the server")
+			// The VIPs and the server are handled concurrently, so normalize the order.
+			i := slices.Index(s.calls, "kill the server")
 			if i >= 0 {
-				s.asked = append(slices.Delete(s.asked, i, i+1), "kill the server")
+				s.calls = append(slices.Delete(s.calls, i, i+1), "kill the server")
 			}
-			if got := strings.Join(s.asked, ", "); got != tt.asked {
-				t.Errorf("asked %q, want %q", got, tt.asked)
+			if got := strings.Join(s.calls, ", "); got != tt.calls {
+				t.Errorf("got calls %q, want %q", got, tt.calls)
 			}
-			if done.FencedEpoch != tt.fenced || (err != nil) != tt.again {
-				t.Errorf("fenced %d, error %v; want %d and an error: %t", done.FencedEpoch, err, tt.fenced, tt.again)
+			if done.FencedEpoch != tt.fenced || (err != nil) != tt.wantErr {
+				t.Errorf("fenced %d, error %v; want %d and an error: %t", done.FencedEpoch, err, tt.fenced, tt.wantErr)
 			}
 		})
 	}
 }
 
-// TestADeadServersFenceKeepsNobodyWaiting: behind the closed gate nobody can write.
-func TestADeadServersFenceKeepsNobodyWaiting(t *testing.T) {
-	s := &stage{fails: map[string]bool{}}
+// With a dead server behind a closed gate no client can write, so the other nodes need not wait for
+// the rest of the fence.
+func TestFence_DeadServerIsReportedFencedEarly(t *testing.T) {
+	s := &fakeHost{fails: map[string]bool{}}
 	if _, err := s.host().Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5}); err != nil {
 		t.Fatal(err)
 	}
-	if got := strings.Join(s.asked, ", "); got != "close the gate, tell the others, reset the clients, mute" {
-		t.Errorf("it did: %s", got)
+	if got := strings.Join(s.calls, ", "); got != "close the gate, report fenced, reset the clients, mute" {
+		t.Errorf("got calls: %s", got)
 	}
 }
 
-// TestAFencesMuteThatDoesNothingIsAnError: it would be repeated without a pause.
-func TestAFencesMuteThatDoesNothingIsAnError(t *testing.T) {
-	s := &stage{bound: []string{"10.0.0.9"}}
+// Without an error, the step would be repeated without backoff.
+func TestFence_IneffectiveMuteIsAnError(t *testing.T) {
+	s := &fakeHost{bound: []string{"10.0.0.9"}}
 	h := s.host()
-	h.Addresses = deafAddresses{stageAddresses{s}}
+	h.Addresses = unmutableVIPs{fakeVIPs{s}}
 	if done, err := h.fence(t.Context(), 5); err == nil || done.FencedEpoch != 5 {
 		t.Errorf("got %v; the address is still announced", err)
 	}
 }
 
-type deafAddresses struct{ stageAddresses }
+type unmutableVIPs struct{ fakeVIPs }
 
-func (deafAddresses) Mute(context.Context) error { return nil }
+func (unmutableVIPs) Mute(context.Context) error { return nil }
 
-// firstTerm is a server on which Baton's schema is missing, and whose first
-// commit nobody acknowledges.
-type firstTerm struct {
+// firstEpochServer is a fake server without Baton's schema, whose first commit is not acknowledged.
+type firstEpochServer struct {
 	db.Server
-	waits chan struct{} // closed once the schema's creation waits
+	waits chan struct{} // closed once EnsureSchema is waiting
 	acked chan struct{}
 }
 
-func (f *firstTerm) WriteMarker(context.Context, cluster.Epoch, cluster.NodeName) error {
+func (f *firstEpochServer) WriteMarker(context.Context, cluster.Epoch, cluster.NodeName) error {
 	select {
 	case <-f.acked:
 		return nil
@@ -148,23 +147,24 @@ func (f *firstTerm) WriteMarker(context.Context, cluster.Epoch, cluster.NodeName
 	}
 }
 
-func (f *firstTerm) EnsureSchema(context.Context) error {
+func (f *firstEpochServer) EnsureSchema(context.Context) error {
 	close(f.waits)
 	<-f.acked
 	return nil
 }
 
-func (f *firstTerm) Session(context.Context) (db.Session, error) { return obedient{}, nil }
+func (f *firstEpochServer) Session(context.Context) (db.Session, error) {
+	return acceptingSession{}, nil
+}
 
-type obedient struct{ db.Session }
+type acceptingSession struct{ db.Session }
 
-func (obedient) SetReadOnly(context.Context, bool, time.Duration) error { return nil }
+func (acceptingSession) SetReadOnly(context.Context, bool, time.Duration) error { return nil }
 
-// TestTheServerCanBeToldThingsWhileTheSchemaWaits: it waits for an acknowledgement,
-// which may never come.
-func TestTheServerCanBeToldThingsWhileTheSchemaWaits(t *testing.T) {
-	f := &firstTerm{waits: make(chan struct{}), acked: make(chan struct{})}
-	h := (&stage{}).host()
+// Creating the schema waits for an acknowledgement, which may never arrive.
+func TestWriteMarker_DoesNotBlockOtherSteps(t *testing.T) {
+	f := &firstEpochServer{waits: make(chan struct{}), acked: make(chan struct{})}
+	h := (&fakeHost{}).host()
 	h.Database = f
 	marked := make(chan error, 1)
 	go func() {
@@ -172,18 +172,18 @@ func TestTheServerCanBeToldThingsWhileTheSchemaWaits(t *testing.T) {
 		marked <- err
 	}()
 	<-f.waits
-	told := make(chan error, 1)
+	stepDone := make(chan error, 1)
 	go func() {
 		_, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepSetReadOnly})
-		told <- err
+		stepDone <- err
 	}()
 	select {
-	case err := <-told:
+	case err := <-stepDone:
 		if err != nil {
 			t.Error(err)
 		}
 	case <-time.After(10 * time.Second):
-		t.Error("nothing can be said to the server while its schema waits")
+		t.Error("other steps are blocked while the schema creation waits")
 	}
 
 	close(f.acked)
@@ -192,34 +192,34 @@ func TestTheServerCanBeToldThingsWhileTheSchemaWaits(t *testing.T) {
 	}
 }
 
-// TestWhoLetsTheAddressesGoResetsItsClientsFirst: afterwards no reset would leave. That
-// they have theirs is said only if it is so, for the next primary relies on it.
-func TestWhoLetsTheAddressesGoResetsItsClientsFirst(t *testing.T) {
+// Resets cannot be sent after the VIPs are removed. The step reports the clients as reset only if
+// that succeeded, because the next primary relies on it.
+func TestVIPRemoval_ResetsClientsFirst(t *testing.T) {
 	for name, tt := range map[string]struct {
 		step    reconcile.StepKind
 		refused string
-		asked   string
+		calls   string
 		reset   cluster.Epoch
 	}{
-		"a release": {reconcile.StepReleaseAddresses, "", "reset the clients, drop, newcomers go on", 7},
-		"a release without the kernel's help": {reconcile.StepReleaseAddresses, "reset the clients",
-			"reset the clients, drop, newcomers go on", 0},
+		"a release": {reconcile.StepReleaseAddresses, "", "reset the clients, drop, resume new connections", 7},
+		"a release whose client reset fails": {reconcile.StepReleaseAddresses, "reset the clients",
+			"reset the clients, drop, resume new connections", 0},
 		"a release that fails": {reconcile.StepReleaseAddresses, "drop", "reset the clients, drop", 0},
 		"a fence": {reconcile.StepFence, "",
-			"close the gate, tell the others, reset the clients, mute", 5},
-		"a fence without the kernel's help": {reconcile.StepFence, "reset the clients",
-			"close the gate, tell the others, reset the clients, mute", 0},
+			"close the gate, report fenced, reset the clients, mute", 5},
+		"a fence whose client reset fails": {reconcile.StepFence, "reset the clients",
+			"close the gate, report fenced, reset the clients, mute", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &stage{fails: map[string]bool{tt.refused: true}, bound: []string{"10.0.0.9"}}
+			s := &fakeHost{fails: map[string]bool{tt.refused: true}, bound: []string{"10.0.0.9"}}
 			h := s.host()
 			done, err := h.Perform(t.Context(), reconcile.Step{StepKind: tt.step, Epoch: 5})
 			if (err != nil) != (tt.refused == "drop") {
-				t.Errorf("it ended with %v", err)
+				t.Errorf("unexpected result: %v", err)
 			}
-			if asked := strings.Join(s.asked, ", "); asked != tt.asked || done.ClientsReset != tt.reset {
-				t.Errorf("asked for %s, and the clients of epoch %d are reset; want %s, and %d", asked,
-					done.ClientsReset, tt.asked, tt.reset)
+			if asked := strings.Join(s.calls, ", "); asked != tt.calls || done.ClientsReset != tt.reset {
+				t.Errorf("got calls %s and clients reset in epoch %d; want %s and %d", asked,
+					done.ClientsReset, tt.calls, tt.reset)
 			}
 		})
 	}

@@ -12,31 +12,32 @@ import (
 )
 
 const (
-	// fenceSQL is how long one attempt to make the server read-only may take, in addition to lockWait.
-	fenceSQL = 250 * time.Millisecond
-	// lockWait is how long read_only may wait for locks: it blocks behind a commit that
-	// waits for its acknowledgement, and blocks all other sessions meanwhile.
-	lockWait = time.Second
+	// fenceSQLTimeout is how long one attempt to make the server read-only may take, in addition to
+	// lockWaitTimeout.
+	fenceSQLTimeout = 250 * time.Millisecond
+	// lockWaitTimeout is how long read_only may wait for locks. It blocks behind a commit that
+	// waits for its acknowledgement, and blocks all other sessions in the meantime.
+	lockWaitTimeout = time.Second
 )
 
-// silenceServer makes the server read-only. If SQL cannot do that, it kills the server, but only
-// for a reason that killReason accepts. Otherwise it fails, and the fence is retried behind the
-// closed gate.
-func (h *Host) silenceServer(ctx context.Context) error {
+// setReadOnlyOrKill makes the server read-only. If SQL cannot do that, it kills the server, but
+// only for a reason that killReason accepts. Otherwise it fails, and the fence is retried behind
+// the closed gate.
+func (h *Host) setReadOnlyOrKill(ctx context.Context) error {
 	if !h.Process.Alive() {
 		return nil
 	}
 
 	// SQL would block behind the commits that hang. It is tried only if the server may not be killed.
-	stuck := h.Hung() || h.Silent() && h.Process.MayKill()
+	stuck := h.Hung() || h.WriteTimedOut() && h.Process.MayKill()
 	failure := errors.New("no statement was sent")
 	if !h.Process.Stopped() && (!stuck || h.Progress != nil && h.Progress.IsBusy()) {
 		if failure = h.awaitReadOnly(ctx); failure == nil {
 			return h.observeAfterFence(ctx)
 		}
-		// The loop cancels a fence when it has seen that no client can write here.
-		if errors.Is(context.Cause(ctx), ErrNotWanted) && !h.Hung() {
-			return fmt.Errorf("make the server read-only: %w", ErrNotWanted)
+		// The main loop cancels a fence once it has seen that no client can write here.
+		if errors.Is(context.Cause(ctx), ErrStepCancelled) && !h.Hung() {
+			return fmt.Errorf("make the server read-only: %w", ErrStepCancelled)
 		}
 		if errors.Is(failure, errStillBusy) {
 			return fmt.Errorf("make the server read-only: %w", failure)
@@ -48,10 +49,10 @@ func (h *Host) silenceServer(ctx context.Context) error {
 	case reason == "":
 		return fmt.Errorf("make the server read-only: %w", failure)
 	case !h.Process.MayKill():
-		return fmt.Errorf("the server does not turn read-only (%w), and the configuration forbids to kill it (server.kill_hung)", failure)
+		return fmt.Errorf("failed to make the server read-only (%w), and the configuration forbids killing it (server.kill_hung)", failure)
 	}
 	h.Log.Warn("the server cannot be fenced with SQL", "reason", reason, "err", failure)
-	return h.timed(timeline.StepKillServer, h.Process.Kill)
+	return h.withSpan(timeline.StepKillServer, h.Process.Kill)
 }
 
 // killReason returns the evidence that justifies killing a server which SQL did not make
@@ -61,14 +62,14 @@ func (h *Host) killReason() string {
 	case h.Process.Stopped():
 		return "its process is stopped"
 	case h.Hung():
-		return "it has answered no query for timing.hang"
-	case h.Silent():
+		return "it has not responded to any query for timing.hang"
+	case h.WriteTimedOut():
 		return "its commits do not complete"
 	}
 
 	// Clients on other nodes, such as a proxy, pass the gate and may still be routed to a
 	// former primary. Nothing routes writes to a replica of the current primary.
-	record, facts := h.Situation()
+	record, facts := h.ClusterState()
 	server := facts[h.Self].Server
 	isReplica := server.Replica.Source != "" &&
 		(server.Replica.Source == record.Primary || record.Primary != h.Self && record.Previous != h.Self)
@@ -78,13 +79,14 @@ func (h *Host) killReason() string {
 	return "it is still writable and is no longer the primary"
 }
 
-// errStillBusy says that a fence was cancelled while it waited for a server that had not stalled.
+// errStillBusy means that a fence was cancelled while it waited for a server that was still making
+// progress.
 var errStillBusy = errors.New("the server is still busy")
 
-// awaitReadOnly makes the server read-only with SQL. Where a failure would get it killed, it keeps
-// trying while read_only is blocked by work that makes progress, such as a rollback or a large
-// commit. Meanwhile the gate also shuts out the other nodes' hosts, and the pending read_only
-// blocks local writers. Without a gate it does not wait.
+// awaitReadOnly makes the server read-only with SQL. If a failure would get the server killed, it
+// keeps trying while read_only is blocked by work that makes progress, such as a rollback or a
+// large commit. In the meantime the gate also blocks the other nodes' hosts, and the pending
+// read_only blocks local writers. Without a gate it does not wait.
 func (h *Host) awaitReadOnly(ctx context.Context) error {
 	if h.Progress == nil {
 		return h.forceReadOnly(ctx)
@@ -92,14 +94,14 @@ func (h *Host) awaitReadOnly(ctx context.Context) error {
 	defer h.Progress.Watch()()
 	err := h.forceReadOnly(ctx)
 	mayWait := func() bool {
-		blocked := errors.Is(err, db.ErrLockWait) || errors.Is(err, errNoAnswer)
+		blocked := errors.Is(err, db.ErrLockWait) || errors.Is(err, errNoResponse)
 		return blocked && !h.Process.Stopped() && h.killReason() != "" && !h.Progress.IsStalled()
 	}
-	if !mayWait() || errors.Is(context.Cause(ctx), ErrNotWanted) || ctx.Err() != nil && !h.Progress.IsBusy() {
+	if !mayWait() || errors.Is(context.Cause(ctx), ErrStepCancelled) || ctx.Err() != nil && !h.Progress.IsBusy() {
 		return err
 	}
 	if cutErr := h.Gate.Cut(context.WithoutCancel(ctx), h.otherNodes()...); cutErr != nil {
-		return errors.Join(err, fmt.Errorf("shut the other nodes out: %w", cutErr))
+		return errors.Join(err, fmt.Errorf("block the other nodes: %w", cutErr))
 	}
 	h.Log.Warn("the server is not read-only yet; the fence waits while it makes progress", "err", err)
 	for mayWait() {
@@ -109,7 +111,7 @@ func (h *Host) awaitReadOnly(ctx context.Context) error {
 		if !h.Process.Alive() {
 			break
 		}
-		err = h.silence(ctx, true)
+		err = h.setReadOnly(ctx, true)
 	}
 	return err
 }
@@ -126,28 +128,28 @@ func (h *Host) otherNodes() (names []cluster.NodeName) {
 // forceReadOnly makes the server read-only with SQL. It tries a second time if the session broke,
 // or if read_only waited for a lock; in that case it ends the client sessions first.
 func (h *Host) forceReadOnly(ctx context.Context) error {
-	err := h.silence(ctx, false)
+	err := h.setReadOnly(ctx, false)
 	locked := errors.Is(err, db.ErrLockWait)
-	broken := errors.Is(err, db.ErrSessionBroken) && !errors.Is(err, errNoAnswer)
+	broken := errors.Is(err, db.ErrSessionBroken) && !errors.Is(err, errNoResponse)
 	if ctx.Err() != nil || !locked && !broken {
 		return err
 	}
 	h.Log.Warn("read_only failed during a fence; retrying", "err", err)
-	return h.silence(ctx, locked)
+	return h.setReadOnly(ctx, locked)
 }
 
-var errNoAnswer = errors.New("the server did not answer in time")
+var errNoResponse = errors.New("the server did not respond in time")
 
-// silence makes one attempt, over a new session: opening it ends the previous one, whose last
-// statement may be the one that makes the server writable. Commits that wait for an
-// acknowledgement are ended only now, when the gate is closed and their sockets are gone, so
-// that no client receives an OK for them.
-func (h *Host) silence(ctx context.Context, endClients bool) (err error) {
-	ctx, cancel := h.Time.Within(ctx, fenceSQL+lockWait)
+// setReadOnly makes one attempt in a new session. Opening that session ends the previous one, whose
+// last statement might otherwise make the server writable. Commits that wait for an acknowledgement
+// are ended only now, when the gate is closed and their sockets are destroyed, so that no client
+// receives an OK for them.
+func (h *Host) setReadOnly(ctx context.Context, endClients bool) (err error) {
+	ctx, cancel := h.Time.WithTimeout(ctx, fenceSQLTimeout+lockWaitTimeout)
 	defer cancel()
 	defer func() {
 		if err != nil && ctx.Err() != nil {
-			err = fmt.Errorf("%w: %w", errNoAnswer, err)
+			err = fmt.Errorf("%w: %w", errNoResponse, err)
 		}
 	}()
 
@@ -160,7 +162,7 @@ func (h *Host) silence(ctx context.Context, endClients bool) (err error) {
 	if n, err := session.ReleaseWaiters(ctx); err != nil {
 		return fmt.Errorf("release the sessions that wait for an acknowledgement: %w", err)
 	} else if n > 0 {
-		h.Log.Info("sessions ended that waited for an acknowledgement", "count", n)
+		h.Log.Info("killed sessions that waited for an acknowledgement", "count", n)
 	}
 	if endClients {
 		n, err := session.EndClients(ctx)
@@ -169,19 +171,19 @@ func (h *Host) silence(ctx context.Context, endClients bool) (err error) {
 		}
 		h.Log.Warn("client sessions ended: one of them held a lock that blocked read_only", "count", n)
 	}
-	if err := session.SetReadOnly(ctx, true, lockWait); err != nil {
-		return fmt.Errorf("turn read-only: %w", err)
+	if err := session.SetReadOnly(ctx, true, lockWaitTimeout); err != nil {
+		return fmt.Errorf("enable read_only: %w", err)
 	}
 
 	if _, err := session.DisableEvents(ctx); err != nil {
-		h.Log.Warn("disable the scheduled events", "err", err)
+		h.Log.Warn("failed to disable the scheduled events", "err", err)
 	}
 	return nil
 }
 
 // observeAfterFence reads the server back, so that the node's next decision sees it read-only.
 func (h *Host) observeAfterFence(ctx context.Context) error {
-	ctx, cancel := h.Time.Within(ctx, fenceSQL+lockWait)
+	ctx, cancel := h.Time.WithTimeout(ctx, fenceSQLTimeout+lockWaitTimeout)
 	defer cancel()
 	_, err := h.Observe(ctx)
 	return err

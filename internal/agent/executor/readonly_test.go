@@ -12,10 +12,10 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// failingServer answers each SetReadOnly with the next error, and with nil after the last one.
+// failingServer returns the next error from each SetReadOnly call, and nil after the last one.
 type failingServer struct {
 	db.Server
-	stage *stage
+	stage *fakeHost
 	errs  []error
 }
 
@@ -34,7 +34,7 @@ func (*failingSession) ReleaseWaiters(context.Context) (int, error)     { return
 func (*failingSession) DisableEvents(context.Context) ([]string, error) { return nil, nil }
 
 func (s *failingSession) EndClients(context.Context) (int, error) {
-	return 1, s.server.stage.ask("end the sessions")
+	return 1, s.server.stage.record("end the sessions")
 }
 
 func (s *failingSession) SetReadOnly(context.Context, bool, time.Duration) (err error) {
@@ -68,15 +68,15 @@ func TestFence_KillsOnlyWithEvidence(t *testing.T) {
 		"former candidate stays writable":        {justPromoted, []error{unknown}, outcome{fenced: true, killed: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &stage{alive: true, runs: true}
+			s := &fakeHost{alive: true, running: true}
 			h := s.host()
 			h.Database = &failingServer{stage: s, errs: tt.errs}
-			h.Situation = func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
+			h.ClusterState = func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
 				return cluster.Record{Epoch: 6, Primary: "db2", Previous: "db1"},
 					map[cluster.NodeName]cluster.Fact{"db1": {Server: tt.server}}
 			}
 			done, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepFence, Epoch: 5})
-			got := outcome{done.FencedEpoch == 5, slices.Contains(s.asked, "end the sessions"), slices.Contains(s.asked, "kill the server")}
+			got := outcome{done.FencedEpoch == 5, slices.Contains(s.calls, "end the sessions"), slices.Contains(s.calls, "kill the server")}
 			if got != tt.want || (err == nil) != tt.want.fenced {
 				t.Errorf("got %+v and error %v, want %+v", got, err, tt.want)
 			}
@@ -86,7 +86,7 @@ func TestFence_KillsOnlyWithEvidence(t *testing.T) {
 
 // A step that a fence has cancelled returns after the fence has opened its own session.
 func TestInSession_CancelledStepKeepsTheFenceSession(t *testing.T) {
-	h := (&stage{}).host()
+	h := (&fakeHost{}).host()
 	h.Database = &failingServer{}
 	ctx, cancel := context.WithCancel(t.Context())
 	var fenceSession db.Session

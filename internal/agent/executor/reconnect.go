@@ -10,9 +10,9 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// reconnect gives the channel the current TLS options and credentials. Changing them can
-// discard the relay log, so everything received is applied first. A delayed replica keeps
-// its delay and receives again what the source is known to have.
+// reconnect applies the current TLS options and credentials to the channel. That can discard the
+// relay log, so everything received is applied first. A delayed replica keeps its delay and fetches
+// again what the source is known to have.
 func (h *Host) reconnect(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	if err := h.awaitIdleApplier(ctx); err != nil {
 		return node.StepResult{}, err
@@ -21,36 +21,37 @@ func (h *Host) reconnect(ctx context.Context, session db.Session, s reconcile.St
 	if err != nil {
 		return node.StepResult{}, err
 	}
-	if _, peers := h.Situation(); peers[h.Self].Server.Replica.Delay == 0 {
+	if _, peers := h.ClusterState(); peers[h.Self].Server.Replica.Delay == 0 {
 		if err := session.WaitApplied(ctx, held.Received, nil); err != nil {
 			return node.StepResult{}, err
 		}
 	}
-	return h.follow(ctx, session, s)
+	return h.replicateFrom(ctx, session, s)
 }
 
-// How long the applier of a connected replica may need to catch up before a repair, and how
-// often it is polled meanwhile.
+// applierCatchUpTimeout is how long the applier of a connected replica may take to catch up before
+// a channel repair. It is polled every applierPollInterval.
 const (
-	applierCatchUp = 500 * time.Millisecond
-	applierPoll    = 20 * time.Millisecond
+	applierCatchUpTimeout = 500 * time.Millisecond
+	applierPollInterval   = 20 * time.Millisecond
 )
 
 var errApplierBusy = errors.New("the channel is not repaired yet: the applier is busy, and the replica would receive nothing until it has caught up")
 
-// awaitIdleApplier fails unless a connected replica soon applies what it has received by now.
-// A single long statement or a backup lock would otherwise stop its acknowledgements.
+// awaitIdleApplier fails unless a connected replica soon applies what it has received so far.
+// Without this check, one long statement or a backup lock would stop the replica's acknowledgements
+// during the repair.
 func (h *Host) awaitIdleApplier(ctx context.Context) error {
 	server, err := h.Observe(ctx)
 	if err != nil || !server.Replica.Receiver || server.Replica.Delay > 0 {
 		return err
 	}
-	received, deadline := server.Replica.Received, h.Time.Now().Add(applierCatchUp)
+	received, deadline := server.Replica.Received, h.Time.Now().Add(applierCatchUpTimeout)
 	for !server.Executed.Contains(received) {
 		if h.Time.Now() >= deadline {
 			return errApplierBusy
 		}
-		h.Time.Sleep(ctx, applierPoll)
+		h.Time.Sleep(ctx, applierPollInterval)
 		if server, err = h.Observe(ctx); err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ func TestReconnect_BusyApplierKeepsReceiving(t *testing.T) {
 		t.Fatal(err)
 	}
 	server.Executed, server.Replica.Received, server.Replica.Receiver = executed, received, true
-	h := (&stage{}).host()
+	h := (&fakeHost{}).host()
 	h.Database = &failingServer{}
 	h.Observe = func(context.Context) (cluster.ServerFact, error) { return server, nil }
 	if _, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepReconnect, Node: "db2"}); !errors.Is(err, errApplierBusy) {

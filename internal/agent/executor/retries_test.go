@@ -22,10 +22,10 @@ func TestRetries_HeldLockIsRetriedOnce(t *testing.T) {
 			want: []time.Duration{sec, 2 * sec, 4 * sec}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &stage{fails: map[string]bool{"read-only": true}}
+			s := &fakeHost{fails: map[string]bool{"read-only": true}}
 			h := s.host()
-			h.Gate, h.Settings = &stageGate{stage: s, mode: reconcile.GateOpenLeased}, unhurried
-			_, err := h.lastWord(t.Context(), &lastSession{stage: s, running: tt.running}, attempt{undoable: true})
+			h.Gate, h.Settings = &fakeGate{fakeHost: s, mode: reconcile.GateOpenLeased}, settingsWithLongMaxBlock
+			_, err := h.stopWrites(t.Context(), &drainSession{fakeHost: s, running: tt.running}, stopWritesAttempt{undoable: true})
 			if !errors.Is(err, db.ErrLockWait) {
 				t.Fatalf("the attempt ends with %v, want a lock wait", err)
 			}

@@ -15,14 +15,15 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// onServer carries out a step on the database server and reads the server anew. Where clients
-// wait, and what the step has changed is known, that is said instead.
-func (h *Host) onServer(ctx context.Context, s reconcile.Step) (r node.StepResult, err error) {
+// performOnServer executes a step on the database server and then reads the server again. If
+// clients are waiting and the step's effect is known, it reports that effect instead, to save the
+// reading.
+func (h *Host) performOnServer(ctx context.Context, s reconcile.Step) (r node.StepResult, err error) {
 	err = h.InSession(ctx, func(session db.Session) (err error) {
-		r, err = h.inSession(ctx, session, s)
+		r, err = h.performInSession(ctx, session, s)
 		return err
 	})
-	if err != nil || s.StepKind == reconcile.StepPromise || s.StepKind == reconcile.StepRotateBinlog { // read already, or the same
+	if err != nil || s.StepKind == reconcile.StepPromise || s.StepKind == reconcile.StepRotateBinlog { // the server was already read, or its fact is unchanged
 		return r, err
 	}
 	if node.HasKnownEffect(s.StepKind) {
@@ -35,7 +36,7 @@ func (h *Host) onServer(ctx context.Context, s reconcile.Step) (r node.StepResul
 	return r, nil
 }
 
-func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
+func (h *Host) performInSession(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	var none node.StepResult
 	switch s.StepKind {
 	case reconcile.StepPromise:
@@ -44,14 +45,14 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 		_, err := session.StopReceiver(ctx)
 		return none, err
 	case reconcile.StepReplicate:
-		return h.follow(ctx, session, s)
+		return h.replicateFrom(ctx, session, s)
 	case reconcile.StepReconnect:
 		return h.reconnect(ctx, session, s)
 	case reconcile.StepApply:
 		return none, h.apply(ctx, session, s)
 
 	case reconcile.StepRotateBinlog:
-		h.beginLog(ctx, session)
+		h.rotateBinlog(ctx, session)
 		return node.StepResult{Done: true}, nil
 	case reconcile.StepPromote:
 		return h.promote(ctx, session, s)
@@ -60,11 +61,11 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 	case reconcile.StepSetWritable:
 		return none, h.setWritable(ctx, session, s)
 	case reconcile.StepEnableEvents:
-		return h.carryEvents(ctx, session)
+		return h.restoreScheduledEvents(ctx, session)
 	case reconcile.StepDrain:
 		return h.drain(ctx, session, s)
 	case reconcile.StepSetReadOnly:
-		return none, session.SetReadOnly(ctx, true, lockWait)
+		return none, session.SetReadOnly(ctx, true, lockWaitTimeout)
 
 	case reconcile.StepSetServerID:
 		return none, h.setServerID(ctx, session)
@@ -72,7 +73,7 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 		return none, alignPosition(ctx, session)
 
 	case reconcile.StepSemiSyncSource:
-		return none, h.commitsWait(ctx, session, s.On, s.Extra)
+		return none, h.setSourceSemiSync(ctx, session, s.On, s.Extra)
 	case reconcile.StepSemiSyncReplica:
 		return none, session.ReplicaSemiSync(ctx, s.On)
 	case reconcile.StepResendAck:
@@ -82,26 +83,27 @@ func (h *Host) inSession(ctx context.Context, session db.Session, s reconcile.St
 		return node.StepResult{Done: true}, nil
 	}
 
-	return none, fmt.Errorf("nobody knows how to do %q", s.StepKind)
+	return none, fmt.Errorf("unknown step kind %q", s.StepKind)
 }
 
-// promise blocks the path to every other server first, for stopping a receiver that is
-// connected to a frozen one takes seconds; then it stops receiving; then it gives the
-// word, with the position read after the stop.
+// promise creates this node's promise for an election. It first blocks the traffic to all other
+// servers, because stopping a receiver that is connected to a frozen source takes seconds. It then
+// stops the receiver, and returns the promise with the position read after the stop.
 func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Epoch) (node.StepResult, error) {
 	var none node.StepResult
 	others := h.Settings().DataNodesExcept(h.Self)
-	err := h.timed(timeline.StepBlock, func() error { return h.Gate.Block(ctx, others...) })
+	err := h.withSpan(timeline.StepBlock, func() error { return h.Gate.Block(ctx, others...) })
 	if err != nil && !errors.Is(err, ErrNoGate) {
 		return none, fmt.Errorf("block the path to the old source: %w", err)
 	}
 
 	p := cluster.Promise{Epoch: epoch}
-	_, peers := h.Situation()
-	life := peers[h.Self].Server.Incarnation // as it was read last: if that is an old one, this is done again
-	// A default channel from outside the cluster is the operator's, and acknowledged nothing of ours.
+	_, peers := h.ClusterState()
+	incarnation := peers[h.Self].Server.Incarnation // from the last reading; if that is outdated, the step is retried
+	// A default channel from outside the cluster belongs to the operator, and has acknowledged none
+	// of this cluster's transactions.
 	outside, keep := peers[h.Self].Server.OutsideDefaultChannel()
-	err = h.timed(timeline.StepStopReceiver, func() error {
+	err = h.withSpan(timeline.StepStopReceiver, func() error {
 		if keep {
 			return nil
 		}
@@ -125,11 +127,11 @@ func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Ep
 	case server.Replica.Started || server.Replica.Receiver:
 		return none, errors.New("the receiver is running again")
 	}
-	if p.Incarnation = server.Incarnation; p.Incarnation != life {
+	if p.Incarnation = server.Incarnation; p.Incarnation != incarnation {
 		return none, errors.New("the server restarted meanwhile")
 	}
 
-	r, err := h.gateNow(ctx)
+	r, err := h.readGateState(ctx)
 	if err != nil {
 		return none, err
 	}
@@ -137,7 +139,7 @@ func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Ep
 	return r, nil
 }
 
-func (h *Host) follow(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
+func (h *Host) replicateFrom(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	if err := h.Gate.Unblock(ctx, s.Node); err != nil && !errors.Is(err, ErrNoGate) {
 		return node.StepResult{}, fmt.Errorf("open the path to %s: %w", s.Node, err)
 	}
@@ -145,34 +147,35 @@ func (h *Host) follow(ctx context.Context, session db.Session, s reconcile.Step)
 	source := h.Source(s.Node)
 	source.SemiSync = s.On
 	source.Lagging = s.RelayLog != ""
-	if _, peers := h.Situation(); peers[h.Self].Server.Replica.Delay > 0 || s.RelayLog == reconcile.DiscardRelayLog {
+	if _, peers := h.ClusterState(); peers[h.Self].Server.Replica.Delay > 0 || s.RelayLog == reconcile.DiscardRelayLog {
 		// The relay log is the only copy of what the source has purged and this server has not applied.
-		theirs := peers[s.Node].Server
-		source.Has = theirs.Executed.Subtract(theirs.Purged.Subtract(peers[h.Self].Server.Executed))
+		sourceFact := peers[s.Node].Server
+		source.Has = sourceFact.Executed.Subtract(sourceFact.Purged.Subtract(peers[h.Self].Server.Executed))
 	}
 	if err := session.Follow(ctx, source); err != nil {
-		return node.StepResult{}, err // which says whom it was to follow
+		return node.StepResult{}, err // the error already names the source
 	}
-	return h.gateNow(ctx)
+	return h.readGateState(ctx)
 }
 
-// apply applies what was received. Where a person had a server elected that alone has
-// something, that may have taken the numbers of it.
+// apply waits until the received transactions are applied. If the operator forced the election of a
+// server with errant transactions, those may have used the same GTID sequence numbers; the received
+// transactions are then applied out of order.
 func (h *Host) apply(ctx context.Context, session db.Session, s reconcile.Step) error {
-	progress := func(applied gtid.Set) { h.Progressed("applied " + applied.String()) }
+	progress := func(applied gtid.Set) { h.ReportProgress("applied " + applied.String()) }
 	err := session.WaitApplied(ctx, s.Position, progress)
 
 	var stopped *db.ApplierError
 	if undoing, can := session.(db.Undoing); can && s.On && errors.As(err, &stopped) {
-		h.Log.Warn("what was received is applied whatever its numbers are", "err", err)
+		h.Log.Warn("applying the received transactions regardless of GTID sequence order", "err", err)
 		return undoing.ApplyUnordered(ctx, s.Position, progress)
 	}
 	return err
 }
 
-// promote cuts the server off from its source and, if commits are to wait, makes it a
-// source that waits. It stays read-only, and set up as a replica: to stop a receiver and to
-// forget its source takes some 20 ms, and clients need not wait for that.
+// promote blocks the server's traffic to its source and, if commits must wait for acknowledgements,
+// enables semi-sync. The server stays read-only and configured as a replica: stopping the receiver
+// and resetting the source takes about 20 ms, and clients need not wait for that.
 func (h *Host) promote(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	var none node.StepResult
 	if s.Node != "" {
@@ -180,29 +183,30 @@ func (h *Host) promote(ctx context.Context, session db.Session, s reconcile.Step
 			return none, fmt.Errorf("block the path to %s: %w", s.Node, err)
 		}
 	}
-	if record, _ := h.Situation(); !record.Planned { // otherwise it has been done
-		h.beginLog(ctx, session)
+	if record, _ := h.ClusterState(); !record.Planned { // a switchover has already rotated the log
+		h.rotateBinlog(ctx, session)
 	}
 	if err := session.SourceSemiSync(ctx, s.On, h.Settings().Acks); err != nil {
 		return none, fmt.Errorf("make commits wait for acknowledgements: %w", err)
 	}
 
-	r, err := h.gateNow(ctx)
+	r, err := h.readGateState(ctx)
 	r.Done = err == nil
 	return r, err
 }
 
-// beginLog spares the first replica that follows the search in a long log: clients wait for it.
-func (h *Host) beginLog(ctx context.Context, session db.Session) {
+// rotateBinlog starts a new binary log file, so that the first replica to connect does not have to
+// search a long file while clients wait for it.
+func (h *Host) rotateBinlog(ctx context.Context, session db.Session) {
 	if err := session.BeginLog(ctx); err != nil {
-		h.Log.WarnContext(ctx, "begin a new binary log: replicas may take longer to follow", "err", err)
+		h.Log.WarnContext(ctx, "failed to rotate the binary log: replicas may take longer to connect", "err", err)
 	}
 }
 
-// detach makes the server nobody's replica.
+// detach removes the server's replication source.
 func (h *Host) detach(ctx context.Context, session db.Session) error {
 	if err := session.Detach(ctx); err != nil {
-		return fmt.Errorf("forget the source: %w", err)
+		return fmt.Errorf("reset the replication source: %w", err)
 	}
 	if err := session.ReplicaSemiSync(ctx, false); err != nil {
 		return fmt.Errorf("stop acknowledging: %w", err)
@@ -210,47 +214,48 @@ func (h *Host) detach(ctx context.Context, session db.Session) error {
 	return nil
 }
 
-// setWritable looks at the lease before and after each statement: any of them may take long.
+// setWritable makes the server writable. It checks the lease before and after each statement,
+// because any of them may take long.
 func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.Step) error {
 	if _, valid := h.Lease.Until(s.Epoch); !valid {
-		return ErrLeaseOver
+		return ErrLeaseExpired
 	}
 
 	if s.On {
 		unmarked, err := session.SkipNumbers(ctx, s.Epoch, h.Self)
 		if err != nil {
-			return fmt.Errorf("give no number twice: %w", err)
+			return fmt.Errorf("skip GTID sequence numbers: %w", err)
 		}
 		if unmarked != "" {
-			h.Log.WarnContext(ctx, "numbers are left out without the marker of the epoch: should this server die before it has written that, a person may have to decide the election",
+			h.Log.WarnContext(ctx, "skipped GTID sequence numbers without writing the epoch's marker: if this server crashes before it writes the marker, an operator may have to decide the election",
 				"epoch", s.Epoch, "err", unmarked)
 		}
 		if _, valid := h.Lease.Until(s.Epoch); !valid {
-			return ErrLeaseOver
+			return ErrLeaseExpired
 		}
 	}
 
 	if err := session.SetReadOnly(ctx, false, 0); err != nil {
-		return fmt.Errorf("take writes: %w", err)
+		return fmt.Errorf("disable read_only: %w", err)
 	}
 	if _, valid := h.Lease.Until(s.Epoch); !valid {
-		return errors.Join(ErrLeaseOver, session.SetReadOnly(ctx, true, lockWait))
+		return errors.Join(ErrLeaseExpired, session.SetReadOnly(ctx, true, lockWaitTimeout))
 	}
 	return nil
 }
 
-// commitsWait has commits wait for acknowledgements, or not. Turned off, it answers all
-// that wait: on a server whose epoch is over they belong to somebody who came past the
-// gate, and nobody else has what he wrote. A proxy on another node's host gets there, and
-// read_only does not bind everybody: who has come that way is sent away first.
-func (h *Host) commitsWait(ctx context.Context, session db.Session, on bool, extra int) error {
-	if record, _ := h.Situation(); !on && record.Primary != h.Self {
+// setSourceSemiSync sets whether commits wait for acknowledgements. Disabling it returns success
+// for all waiting commits. On a former primary, those commits come from clients that bypassed the
+// gate, and no other server has them. A proxy on another node's host can bypass the gate, and
+// read_only does not apply to all accounts, so such sessions are killed first.
+func (h *Host) setSourceSemiSync(ctx context.Context, session db.Session, on bool, extra int) error {
+	if record, _ := h.ClusterState(); !on && record.Primary != h.Self {
 		n, err := session.ReleaseWaiters(ctx)
 		if err != nil {
 			return fmt.Errorf("release the sessions that wait for an acknowledgement: %w", err)
 		}
 		if n > 0 {
-			h.Log.WarnContext(ctx, "sessions ended that wrote past the gate after the role had moved", "count", n)
+			h.Log.WarnContext(ctx, "killed sessions that bypassed the gate and wrote to the former primary", "count", n)
 		}
 		if _, err := session.EndRemote(ctx); err != nil {
 			return fmt.Errorf("end the sessions of other hosts: %w", err)
@@ -259,21 +264,21 @@ func (h *Host) commitsWait(ctx context.Context, session db.Session, on bool, ext
 	return session.SourceSemiSync(ctx, on, h.Settings().Acks+extra)
 }
 
-// markerWait bounds one attempt to write the marker: another follows.
-const markerWait = time.Minute
+// markerTimeout limits one attempt to write the marker. The step is retried afterwards.
+const markerTimeout = time.Minute
 
-// writeMarker writes the first transaction of an epoch. It returns when that is
-// acknowledged, which may take until a replica comes. The server must be able to be told
-// other things meanwhile, so this has no part in the session.
+// writeMarker writes the first transaction of an epoch. It returns when that transaction is
+// acknowledged, which may take until a replica connects. It does not use the server lane's session,
+// so that other steps can run in the meantime.
 func (h *Host) writeMarker(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
-	ctx, cancel := h.Time.Within(ctx, markerWait)
+	ctx, cancel := h.Time.WithTimeout(ctx, markerTimeout)
 	defer cancel()
 
 	err := h.Database.WriteMarker(ctx, epoch, h.Self)
 	if err != nil && ctx.Err() == nil {
-		// The first epoch of a cluster finds no schema yet.
+		// In a cluster's first epoch, the schema does not exist yet.
 		if err = h.Database.EnsureSchema(ctx); err != nil {
-			err = fmt.Errorf("make baton's schema: %w", err)
+			err = fmt.Errorf("create Baton's schema: %w", err)
 		} else {
 			err = h.Database.WriteMarker(ctx, epoch, h.Self)
 		}
@@ -284,14 +289,15 @@ func (h *Host) writeMarker(ctx context.Context, epoch cluster.Epoch) (node.StepR
 	return node.StepResult{MarkerAckedEpoch: epoch}, nil
 }
 
-// carryEvents enables on the new primary what was enabled on the old one.
-func (h *Host) carryEvents(ctx context.Context, session db.Session) (node.StepResult, error) {
+// restoreScheduledEvents enables on the new primary the scheduled events that were enabled on the
+// old one.
+func (h *Host) restoreScheduledEvents(ctx context.Context, session db.Session) (node.StepResult, error) {
 	enabled, unknown, err := session.EnableEvents(ctx)
 	if err != nil {
 		return node.StepResult{}, fmt.Errorf("enable the scheduled events: %w", err)
 	}
 	if len(enabled) > 0 {
-		h.Log.Info("scheduled events carried over", "events", enabled)
+		h.Log.Info("enabled the previous primary's scheduled events", "events", enabled)
 	}
 	names := strings.Join(unknown, ", ")
 	return node.StepResult{Done: true, UnknownEvents: &names}, nil

@@ -8,11 +8,11 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// InSession does something in the session of the server lane, alone. One that broke is
-// not used again.
+// InSession calls do with exclusive use of the server lane's session. A broken session is not
+// reused.
 func (h *Host) InSession(ctx context.Context, do func(db.Session) error) error {
-	h.InUse.Lock()
-	defer h.InUse.Unlock()
+	h.SessionUseMu.Lock()
+	defer h.SessionUseMu.Unlock()
 
 	session, err := h.openSession(ctx)
 	if err != nil {
@@ -25,11 +25,11 @@ func (h *Host) InSession(ctx context.Context, do func(db.Session) error) error {
 	return err
 }
 
-// openSession returns the session of the server lane, opening it if need be. A
-// new one first kills those that an agent before this one left behind.
+// openSession returns the server lane's session, and opens it if necessary. A new session first
+// kills the sessions that a previous agent left behind.
 func (h *Host) openSession(ctx context.Context) (db.Session, error) {
-	h.Opening.Lock()
-	defer h.Opening.Unlock()
+	h.SessionOpenMu.Lock()
+	defer h.SessionOpenMu.Unlock()
 	if err := ctx.Err(); err != nil {
 		return nil, err // a cancelled step would break the session of the fence that cancelled it
 	}
@@ -45,10 +45,10 @@ func (h *Host) openSession(ctx context.Context) (db.Session, error) {
 	return session, nil
 }
 
-// CloseSession ends the session, so that the next step has a new one.
+// CloseSession closes the session, so that the next step opens a new one.
 func (h *Host) CloseSession() {
-	h.Opening.Lock()
-	defer h.Opening.Unlock()
+	h.SessionOpenMu.Lock()
+	defer h.SessionOpenMu.Unlock()
 	if h.session != nil {
 		_ = h.session.Close()
 		h.session = nil
@@ -57,8 +57,8 @@ func (h *Host) CloseSession() {
 
 // closeIfCurrent closes a session, unless a fence has already replaced it with its own.
 func (h *Host) closeIfCurrent(session db.Session) {
-	h.Opening.Lock()
-	defer h.Opening.Unlock()
+	h.SessionOpenMu.Lock()
+	defer h.SessionOpenMu.Unlock()
 	if h.session == session {
 		_ = session.Close()
 		h.session = nil

@@ -8,22 +8,22 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// RealTime is the time of this machine.
+// RealTime implements Time with this machine's clock and goroutines.
 type RealTime struct{}
 
-// Now is what the host's monotonic clock shows.
+// Now returns the time of the host's monotonic clock.
 func (RealTime) Now() cluster.Instant { return clock.Now() }
 
 // Sleep returns after d, or when ctx ends.
 func (RealTime) Sleep(ctx context.Context, d time.Duration) { clock.Waited(ctx, d) }
 
-// Within ends a context after d.
-func (RealTime) Within(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+// WithTimeout returns a context that is cancelled after d.
+func (RealTime) WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, d)
 }
 
-// Beside does something in a goroutine of its own.
-func (RealTime) Beside(do func()) (wait func()) {
+// Go runs do in a new goroutine. wait blocks until do has returned.
+func (RealTime) Go(do func()) (wait func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

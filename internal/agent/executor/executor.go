@@ -1,0 +1,210 @@
+// Package executor executes the steps of a failover or switchover on a host. It defines the
+// operations of each step and their order.
+//
+// It makes no decisions; package reconcile does. Package agent runs it on a real host, and package
+// sim runs it on a simulated host, where it is interrupted between any two operations. Two rules
+// must always hold: everything that a step reports as done (node.StepResult) was read back
+// afterwards, and it must be safe to stop after any operation or to repeat it.
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// Errors that explain why a step did not complete.
+var (
+	ErrLeaseExpired = errors.New("the lease has expired")
+	// ErrStepCancelled is the cause of a step's cancelled context when the step is no longer
+	// needed.
+	ErrStepCancelled = errors.New("the step is no longer needed")
+)
+
+// Host executes steps on one host. Steps of different lanes may run concurrently.
+type Host struct {
+	Self     cluster.NodeName
+	Settings func() cluster.Settings // returns the active settings
+	Log      *slog.Logger
+	Time     Time
+	// BeginSpan starts a timeline span for one operation of a step, and returns the function that
+	// ends it.
+	BeginSpan func(timeline.Step) (end func(error))
+
+	Gate         Gate
+	Lease        Lease
+	Sockets      Sockets
+	PendingConns PendingConns
+	Addresses    Addresses
+	Process      Process
+	Database     Database
+
+	// OpenReplica prepares to read the candidate of a switchover, and CommitDelay throttles writers
+	// so that it can catch up.
+	OpenReplica func(cluster.NodeName) Replica
+	CommitDelay CommitDelay
+
+	// Observe reads the server and reports the result to the node. Steps call it last, so that the
+	// next decision is based on the current state.
+	Observe func(ctx context.Context) (cluster.ServerFact, error)
+	// Hung reports whether the server was last found to be hung. WriteTimedOut reports whether the
+	// last write probe got no response.
+	Hung, WriteTimedOut func() bool
+	// Progress distinguishes a busy server from a hung one. If nil, no server counts as busy.
+	Progress Progress
+	// ClusterState returns the latest record that the node has acted on, and the facts of all
+	// nodes.
+	ClusterState func() (cluster.Record, map[cluster.NodeName]cluster.Fact)
+	// Source returns the settings for replicating from another node's server. ReplicationUser is
+	// the account that replicas use on this server.
+	Source          func(cluster.NodeName) db.Source
+	ReplicationUser string
+
+	// OnFenced notifies the node that clients can no longer write here, while the rest of the fence
+	// continues. ReportProgress reports the progress of a long step.
+	OnFenced       func(cluster.Epoch)
+	ReportProgress func(string)
+
+	// SessionUseMu is held while the session is used, except by a fence. SessionOpenMu is held
+	// while a session is opened or closed. They are interfaces because package sim provides its own
+	// locks.
+	SessionUseMu, SessionOpenMu sync.Locker
+	session                     db.Session // used by the server lane; nil if none is open
+}
+
+// Perform executes one step. A step that fails or is cancelled may already have changed the gate,
+// so the gate is read back, and the next plan can undo unwanted changes.
+func (h *Host) Perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+	r, err := h.perform(ctx, s)
+	if err != nil && r.Gate == nil {
+		if state, readErr := h.Gate.State(context.WithoutCancel(ctx)); readErr == nil {
+			r.Gate = &state
+		}
+	}
+	return r, err
+}
+
+func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+	switch s.StepKind {
+	case reconcile.StepGateClose:
+		h.Lease.OnGateClosed()
+		return h.withGateState(ctx, h.Gate.Close(ctx))
+
+	case reconcile.StepGateReadOnly:
+		h.Lease.OnGateClosed()
+		return h.withGateState(ctx, h.admitReaders(ctx))
+
+	case reconcile.StepGateLease:
+		err := h.Lease.OpenGate(ctx, s.Epoch)
+		if err == nil {
+			err = h.Gate.Resume(ctx) // release clients held by a rolled-back switchover
+			h.resumeNewConns(ctx)
+		}
+		return h.withGateState(ctx, err)
+
+	case reconcile.StepCutReplica:
+		return h.cutReplicas(ctx, s.Nodes)
+	case reconcile.StepUncutReplica:
+		return h.withGateState(ctx, h.Gate.Uncut(ctx, s.Nodes...))
+	case reconcile.StepUnblockPaths:
+		return h.withGateState(ctx, h.Gate.Unblock(ctx))
+	case reconcile.StepFence:
+		return h.fence(ctx, s.Epoch)
+
+	case reconcile.StepProbeAddresses:
+		return h.probeVIPs(ctx)
+	case reconcile.StepBindAddresses:
+		return h.bindVIPs(ctx, s.Epoch)
+	case reconcile.StepMuteARP:
+		return h.muteVIPs(ctx, s.Epoch)
+	case reconcile.StepReleaseAddresses:
+		return h.releaseVIPs(ctx)
+	case reconcile.StepVerifyEndpoints:
+		return h.verifyVIPs(ctx)
+
+	case reconcile.StepWriteMarker:
+		return h.writeMarker(ctx, s.Epoch)
+	case reconcile.StepCatchUp:
+		return h.catchUp(ctx, s)
+	}
+
+	return h.performOnServer(ctx, s)
+}
+
+// withSpan runs one operation of a step and records it in the timeline.
+func (h *Host) withSpan(step timeline.Step, do func() error) error {
+	end := h.BeginSpan(step)
+	err := do()
+	end(err)
+	return err
+}
+
+// admitReaders opens the gate without a time limit.
+func (h *Host) admitReaders(ctx context.Context) error {
+	if err := h.ResetBlockedClients(ctx); err != nil {
+		return err
+	}
+	return h.Gate.OpenReadOnly(ctx)
+}
+
+// ResetBlockedClients resets the connections that a closed or held gate is blocking. Call it before
+// the gate opens: otherwise their pending requests would reach the server, and read_only does not
+// apply to all accounts.
+func (h *Host) ResetBlockedClients(ctx context.Context) error {
+	state, err := h.Gate.State(ctx)
+	if err != nil {
+		return fmt.Errorf("read the gate's state: %w", err)
+	}
+	if state.Mode == reconcile.GateHeld || state.Mode == reconcile.GateClosed {
+		if _, err := h.Sockets.DestroyClients(ctx); err != nil {
+			h.Log.Warn("failed to reset old client connections", "err", err)
+		}
+	}
+	return nil
+}
+
+// withGateState reads the gate back after a step that changed it, and returns that state with the
+// step's error.
+func (h *Host) withGateState(ctx context.Context, err error) (node.StepResult, error) {
+	state, readErr := h.Gate.State(ctx)
+	if readErr != nil {
+		return node.StepResult{}, errors.Join(err, fmt.Errorf("read the gate back: %w", readErr))
+	}
+	return node.StepResult{Gate: &state}, err
+}
+
+// readGateState reads the gate back after a step that used it. A host without a gate is not an
+// error.
+func (h *Host) readGateState(ctx context.Context) (node.StepResult, error) {
+	state, err := h.Gate.State(ctx)
+	if err != nil && !errors.Is(err, ErrNoGate) {
+		return node.StepResult{}, fmt.Errorf("read the gate back: %w", err)
+	}
+	return node.StepResult{Gate: &state}, nil
+}
+
+// cutReplicas stops the nodes from replicating from this server and then reads its position. Those
+// nodes cannot have acknowledged anything after that position.
+func (h *Host) cutReplicas(ctx context.Context, nodes []cluster.NodeName) (node.StepResult, error) {
+	if err := h.Gate.Cut(ctx, nodes...); err != nil {
+		return node.StepResult{}, fmt.Errorf("cut the replication of %v: %w", nodes, err)
+	}
+	state, err := h.Gate.State(ctx)
+	if err != nil {
+		return node.StepResult{}, fmt.Errorf("read the gate back: %w", err)
+	}
+
+	server, err := h.Observe(ctx)
+	if err != nil {
+		return node.StepResult{}, fmt.Errorf("read the position after the cut: %w", err)
+	}
+	return node.StepResult{Gate: &state, CutPosition: &server.Executed}, nil
+}

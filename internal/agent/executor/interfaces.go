@@ -1,0 +1,122 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/db"
+)
+
+// The interfaces below are what steps need from a host. Package agent implements them with the
+// firewall, VIP and database packages, and package sim with simulated hosts.
+
+// ErrNoGate means that this host has no nftables, so only read_only and socket destruction block
+// clients.
+var ErrNoGate = errors.New("no nftables on this host")
+
+// Gate is the firewall in front of the database port.
+type Gate interface {
+	State(ctx context.Context) (node.GateState, error)
+	Close(ctx context.Context) error
+	OpenReadOnly(ctx context.Context) error
+	// Hold makes clients wait during a switchover without refusing them. If answers is true, the
+	// server's responses still pass. Resume lets clients continue. Both have no effect unless the
+	// gate is open for a lease.
+	Hold(ctx context.Context, answers bool) error
+	Resume(ctx context.Context) error
+	Cut(ctx context.Context, nodes ...cluster.NodeName) error
+	Uncut(ctx context.Context, nodes ...cluster.NodeName) error
+	// Block blocks this host's traffic to other nodes' servers. Unblock allows it again for the
+	// given nodes, or for all if none is given.
+	Block(ctx context.Context, nodes ...cluster.NodeName) error
+	Unblock(ctx context.Context, nodes ...cluster.NodeName) error
+}
+
+// Lease provides this node's lease and opens the gate for its duration.
+type Lease interface {
+	// Until returns when the lease of an epoch expires. valid is false if it has expired or is not
+	// held.
+	Until(epoch cluster.Epoch) (until cluster.Instant, valid bool)
+	// OpenGate opens the gate for the remaining time of the lease. From then on, every renewal
+	// extends the gate.
+	OpenGate(ctx context.Context, epoch cluster.Epoch) error
+	// OnGateClosed records that the gate is no longer open for the lease, so renewals stop
+	// extending it.
+	OnGateClosed()
+	// Latch permanently gives up this epoch and all earlier ones. When it returns, no gate
+	// extension is in progress, and none will follow.
+	Latch(epoch cluster.Epoch)
+}
+
+// Sockets destroys client connections to the database port.
+type Sockets interface {
+	DestroyClients(ctx context.Context) (int, error)
+	// Unread counts the client connections with data that the server has not read.
+	Unread(ctx context.Context) (int, error)
+}
+
+// PendingConns controls the clients that connect to the VIPs during a switchover.
+type PendingConns interface {
+	// Pause makes all new connections wait, for a few seconds at most.
+	Pause(ctx context.Context) error
+	// CountAwaitingLogin counts the connections younger than the given age on which the client has
+	// sent nothing yet.
+	CountAwaitingLogin(ctx context.Context, younger time.Duration) (int, error)
+	// Resume forwards the paused connections to the host that has the VIPs now, and returns their
+	// number.
+	Resume(ctx context.Context) (int, error)
+}
+
+// Addresses are the cluster's VIPs on this host.
+type Addresses interface {
+	Probe(ctx context.Context) error
+	// Bind binds and announces the VIPs. members holds the MAC addresses of the cluster's nodes: if
+	// one of them still has a VIP, that does not prevent the bind.
+	Bind(ctx context.Context, until cluster.Instant, members map[string]cluster.NodeName) error
+	Mute(ctx context.Context) error
+	Unmute(ctx context.Context) error
+	Drop(ctx context.Context) error
+	Observe(ctx context.Context) (bound []string, muted bool, err error)
+}
+
+// Process is the database server's process on this host.
+type Process interface {
+	Alive() bool
+	Stopped() bool // frozen by a signal
+	MayKill() bool
+	Kill() error
+}
+
+// Progress provides the evidence that a server is still working although read_only has not
+// completed.
+type Progress interface {
+	// Watch starts sampling the server, until stop is called.
+	Watch() (stop func())
+	// IsBusy reports whether the server has made progress within the hang timeout.
+	IsBusy() bool
+	// IsStalled reports whether the server has been watched for the hang timeout without making
+	// progress.
+	IsStalled() bool
+}
+
+// Database is the database server on this host, as db.Server describes it.
+type Database interface {
+	Session(ctx context.Context) (db.Session, error)
+	WriteMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error
+	EnsureSchema(ctx context.Context) error
+}
+
+// Time provides the clock and concurrency for steps. It is an interface because package sim uses
+// virtual time and a single goroutine.
+type Time interface {
+	Now() cluster.Instant
+	// Sleep returns after d, or when ctx ends.
+	Sleep(ctx context.Context, d time.Duration)
+	// WithTimeout returns a context that is cancelled after d.
+	WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc)
+	// Go runs do concurrently with the caller. wait blocks until do has returned.
+	Go(do func()) (wait func())
+}

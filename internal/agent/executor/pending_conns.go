@@ -1,0 +1,53 @@
+package executor
+
+import (
+	"context"
+	"time"
+
+	"github.com/baton-db/baton/internal/db"
+)
+
+// maxLoginDuration is how long a client that has just connected may take to log in. After
+// loginQuietPeriod without a login, all clients are assumed to have finished, including their
+// drivers' initial queries.
+const (
+	maxLoginDuration = 500 * time.Millisecond
+	loginQuietPeriod = 20 * time.Millisecond
+)
+
+// awaitLogins pauses new connections and gives logins in progress time to finish, because an
+// interrupted connect is an error for the client. Established clients keep writing in the meantime.
+// pending is true if logins were still in progress after limit.
+func (h *Host) awaitLogins(ctx context.Context, session db.Session, limit time.Duration) (pending bool, err error) {
+	if err := h.PendingConns.Pause(ctx); err != nil {
+		return false, err
+	}
+	begun := h.Time.Now()
+	for now, busy := begun, begun; now.Sub(busy) < loginQuietPeriod && now.Sub(begun) < limit; now = h.Time.Now() {
+		silent, err := h.PendingConns.CountAwaitingLogin(ctx, maxLoginDuration)
+		if err != nil {
+			return false, err
+		}
+		logins, err := session.Connecting(ctx)
+		if err != nil {
+			return false, err
+		}
+		if pending = silent+logins > 0; pending {
+			busy = h.Time.Now()
+		}
+		if h.Time.Sleep(ctx, fastPollInterval); ctx.Err() != nil {
+			return false, ctx.Err()
+		}
+	}
+	return pending, nil
+}
+
+// resumeNewConns resumes the connections that awaitLogins paused.
+func (h *Host) resumeNewConns(ctx context.Context) {
+	n, err := h.PendingConns.Resume(context.WithoutCancel(ctx))
+	if err != nil {
+		h.Log.Warn("failed to resume the paused connections: the clients will retry after a second", "err", err)
+	} else if n > 0 {
+		h.Log.Info("resumed the paused connections", "connections", n)
+	}
+}

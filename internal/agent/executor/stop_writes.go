@@ -1,0 +1,192 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// stopWritesAttempt is one attempt to stop the writes within timing.max_block.
+type stopWritesAttempt struct {
+	epoch     cluster.Epoch
+	candidate *candidateTracker
+	// undoable means that no final position of this epoch has been published, so this server may
+	// accept writes again without a change of the record.
+	undoable bool
+	first    bool
+}
+
+// stopWrites stops all writes, regardless of account privileges, and returns the final position
+// (docs/dev/safety.md, rule 8). No client is notified of a commit that the position lacks, because
+// no response leaves this host when it is read. Nothing is committed afterwards, because no request
+// arrives and none is in flight.
+//
+// It returns the position only once the candidate has applied it. If that takes too long, writes
+// resume on this server, and the error is errTooSlow or db.ErrLockWait.
+func (h *Host) stopWrites(ctx context.Context, session db.Session, a stopWritesAttempt) (final gtid.Set, err error) {
+	before, err := h.Gate.State(ctx)
+	if err != nil && !errors.Is(err, ErrNoGate) {
+		return final, fmt.Errorf("read the gate's state: %w", err)
+	}
+	budget := blockBudgetOf(h.Settings())
+	limit := attemptDeadline{time: h.Time, end: h.Time.Now().Add(budget.attempt), minTimeout: budget.round}
+	if pending, err := h.awaitLogins(ctx, session, budget.logins); err != nil {
+		h.Log.Warn("failed to pause new connections; some may be reset", "err", err)
+	} else if pending && a.first && a.undoable { // later attempts do not wait for a login that hangs
+		h.resumeNewConns(ctx)
+		return final, fmt.Errorf("%w: clients were still logging in", errTooSlow)
+	}
+
+	// Scheduled events run inside the server, where the gate cannot block them. The next primary
+	// enables them again.
+	if _, err := session.DisableEvents(ctx); err != nil {
+		h.Log.Warn("failed to disable the scheduled events", "err", err)
+	}
+	held := h.Time.Now()
+	end := h.BeginSpan(timeline.StepHoldGate)
+	defer func() { end(err) }()
+	if err := h.holdGate(ctx, true); err != nil {
+		h.resumeNewConns(ctx)
+		return final, err
+	}
+	idle := h.awaitInFlight(ctx, session)
+	err = h.withSpan(timeline.StepReadOnly, func() error { return session.SetReadOnly(ctx, true, limit.remaining()) })
+	if err != nil {
+		if idle && a.undoable && errors.Is(err, db.ErrLockWait) {
+			err = fmt.Errorf("%w: %w", errLockHeld, err)
+		}
+		// Clients resume, unless a previous agent had already held them: in that case the other
+		// nodes may know a final position.
+		if before.Mode == reconcile.GateOpenLeased {
+			err = errors.Join(err, h.Gate.Resume(ctx))
+			h.resumeNewConns(ctx)
+		}
+		return final, fmt.Errorf("enable read_only: %w", err)
+	}
+
+	if err := h.holdGate(ctx, false); err != nil {
+		return final, err
+	}
+	if final, err = h.readFinalPosition(ctx, session, a, limit); err != nil {
+		if a.undoable && errors.Is(err, errTooSlow) {
+			return final, h.resumeWrites(ctx, session, a.epoch, err)
+		}
+		return final, err
+	}
+	h.Log.InfoContext(ctx, "clients are held until the new primary serves; the position is final", "since",
+		h.Time.Now().Sub(held), "position", final)
+	return final, nil
+}
+
+// readFinalPosition reads the position of a server that is read-only behind a held gate.
+func (h *Host) readFinalPosition(ctx context.Context, session db.Session, a stopWritesAttempt, limit attemptDeadline) (final gtid.Set, err error) {
+	timeout := limit.remaining()
+	if !a.undoable {
+		timeout = time.Second
+	}
+	if err := h.interruptStatements(ctx, session, timeout); err != nil {
+		return final, err
+	}
+	server, err := h.Observe(ctx)
+	if err != nil {
+		return final, fmt.Errorf("read the final position: %w", err)
+	}
+	if !server.ReadOnly {
+		return final, errors.New("the server is still writable although enabling read_only succeeded")
+	}
+	if a.undoable {
+		if err := a.candidate.awaitFinalPosition(ctx, server.Executed, limit); err != nil {
+			return final, err
+		}
+	}
+	return server.Executed, nil
+}
+
+// resumeWrites undoes an attempt and returns its cause, or else why it could not be undone. The
+// server becomes writable before the gate lets requests in, so that no client sees read_only.
+func (h *Host) resumeWrites(ctx context.Context, session db.Session, epoch cluster.Epoch, cause error) error {
+	if err := h.setWritable(ctx, session, reconcile.Step{Epoch: epoch}); err != nil {
+		return fmt.Errorf("undo the attempt: %w", err)
+	}
+	if err := h.Gate.Resume(ctx); err != nil && !errors.Is(err, ErrNoGate) {
+		return fmt.Errorf("undo the attempt: %w", err)
+	}
+	h.resumeNewConns(ctx)
+	_, _ = h.Observe(ctx) // only updates the fact sooner
+	return cause
+}
+
+func (h *Host) holdGate(ctx context.Context, allowResponses bool) error {
+	if err := h.Gate.Hold(ctx, allowResponses); err != nil && !errors.Is(err, ErrNoGate) {
+		return fmt.Errorf("hold the clients at the gate: %w", err)
+	}
+	return nil
+}
+
+// inFlightGracePeriod is how long running statements may finish after new requests are blocked.
+// fastPollInterval is the polling interval while clients may be waiting.
+const (
+	inFlightGracePeriod = 50 * time.Millisecond
+	fastPollInterval    = 2 * time.Millisecond
+)
+
+// awaitInFlight gives the clients' last statements a moment to be answered: who has no
+// answer does not know what has become of his write. It reports whether all were answered.
+func (h *Host) awaitInFlight(ctx context.Context, session db.Session) (answered bool) {
+	for end := h.Time.Now().Add(inFlightGracePeriod); h.Time.Now() < end; {
+		running, unread, err := h.inFlight(ctx, session)
+		running = slices.DeleteFunc(running, func(s db.Statement) bool {
+			return s.Age >= time.Second
+		}) // do not wait for long-running reports
+		if err != nil || unread == 0 && len(running) == 0 {
+			return err == nil
+		}
+		h.Time.Sleep(ctx, fastPollInterval)
+	}
+	return false
+}
+
+// interruptStatements interrupts the clients' remaining statements. read_only has already waited
+// for writes, so these are reads, or belong to accounts that may write despite read_only.
+func (h *Host) interruptStatements(ctx context.Context, session db.Session, timeout time.Duration) error {
+	for end := h.Time.Now().Add(timeout); ; {
+		running, unread, err := h.inFlight(ctx, session)
+		if err != nil {
+			return err
+		}
+		if unread == 0 && len(running) == 0 {
+			return nil
+		}
+		if h.Time.Now() >= end {
+			return fmt.Errorf("%w: client statements are still running", errTooSlow)
+		}
+		for _, s := range running {
+			if err := session.Interrupt(ctx, s.Thread); err != nil {
+				return fmt.Errorf("interrupt a statement of %s: %w", s.User, err)
+			}
+		}
+		h.Time.Sleep(ctx, fastPollInterval)
+	}
+}
+
+// inFlight returns the running statements of network clients, and the number of connections with
+// requests that the server has not read.
+func (h *Host) inFlight(ctx context.Context, session db.Session) ([]db.Statement, int, error) {
+	unread, err := h.Sockets.Unread(ctx) // check first: a request that is read meanwhile shows as running
+	if err != nil {
+		h.Log.Warn("failed to count the requests that the server has not read", "err", err)
+	}
+	running, err := session.Statements(ctx)
+	if err != nil {
+		return nil, 0, fmt.Errorf("list the running statements: %w", err)
+	}
+	return slices.DeleteFunc(running, func(s db.Statement) bool { return s.Local || s.User == h.ReplicationUser }), unread, nil
+}
