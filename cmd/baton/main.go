@@ -53,14 +53,14 @@ func run(ctx context.Context, c *config.Config) error {
 		Ready: func() {
 			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // no systemd: nothing to tell
 		},
-		Lacks:     lacks(c),
-		Accounts:  nodesAccounts(c),
-		Successor: successor(c.File),
-		DieAt:     os.Getenv("BATON_DIE_AT"),                  // the end-to-end tests set it
-		Wall:      clock.Wall(os.Getenv("BATON_CLOCK_AHEAD")), // likewise
-		Reload:    reload, Reloaded: func(c *config.Config) { level.Set(c.Log.Slog()) },
+		CheckPrerequisites: lacks(c),
+		UpdateAccounts:     nodesAccounts(c),
+		Successor:          successor(c.File),
+		FailpointFile:      os.Getenv("BATON_DIE_AT"),                  // the end-to-end tests set it
+		Wall:               clock.Wall(os.Getenv("BATON_CLOCK_AHEAD")), // likewise
+		Reload:             reload, Reloaded: func(c *config.Config) { level.Set(c.Log.Slog()) },
 	})
-	if errors.Is(err, agent.ErrDismissed) {
+	if errors.Is(err, agent.ErrNodeRemoved) {
 		return cli.Usage("%w", err) // systemd would start it again for ever
 	}
 	return err

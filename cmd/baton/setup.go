@@ -48,7 +48,7 @@ func certify(dir string, n config.Node) (generate.Pair, error) {
 }
 
 // nodesAccounts has the server's accounts follow the nodes, as its administrator does.
-func nodesAccounts(c *config.Config) agent.Accounts {
+func nodesAccounts(c *config.Config) agent.AccountUpdater {
 	return func(ctx context.Context, gone []netip.Addr) error {
 		return setup.Accounts(ctx, options(cli.SetupOptions{Config: c.File}, func(string) {}), gone)
 	}

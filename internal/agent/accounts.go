@@ -14,50 +14,50 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Accounts gives this host's server the accounts with which all nodes connect, as its
-// administrator, and removes those of addresses that are no node's any more.
-type Accounts func(ctx context.Context, gone []netip.Addr) error
+// AccountUpdater creates the accounts that all nodes use on this host's server, and drops the
+// accounts of addresses that no longer belong to a node. It connects as the server's administrator.
+type AccountUpdater func(ctx context.Context, gone []netip.Addr) error
 
-// accountsAgain is the pause before the server is asked again that could not be.
-const accountsAgain = 10 * time.Second
+// accountRetryInterval is the delay before a failed account update is retried.
+const accountRetryInterval = 10 * time.Second
 
-// keepAccounts has the server's accounts follow the nodes: each connects from its own address.
-// The first time `baton setup` has made them.
-func (a *Agent) keepAccounts(ctx context.Context) {
+// syncAccounts updates the server's accounts when the list of nodes has changed, because each node
+// connects from its own address. The initial accounts are created by `baton setup`.
+func (a *Agent) syncAccounts(ctx context.Context) {
 	c := a.Config
-	if a.Accounts == nil || c.Witness() || c.Mode == cluster.ModeObserve {
+	if a.UpdateAccounts == nil || c.Witness() || c.Mode == cluster.ModeObserve {
 		return
 	}
-	var now []netip.Addr
+	var current []netip.Addr
 	for _, n := range c.Nodes {
-		now = append(now, n.Address)
+		current = append(current, n.Address)
 	}
-	slices.SortFunc(now, netip.Addr.Compare)
+	slices.SortFunc(current, netip.Addr.Compare)
 
 	file := filepath.Join(c.StateDir(), "accounts.json")
-	var had []netip.Addr
-	err := atomicfile.Load(file, &had)
+	var previous []netip.Addr
+	err := atomicfile.Load(file, &previous)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = atomicfile.Save(file, now)
-		had = now
+		err = atomicfile.Save(file, current)
+		previous = current
 	}
 	if err != nil {
-		a.Log.Warn("remember from where the nodes connect to the server", "err", err)
+		a.Log.Warn("failed to load or save the node addresses of the database accounts", "err", err)
 		return
 	}
 
-	gone := slices.DeleteFunc(slices.Clone(had), func(at netip.Addr) bool { return slices.Contains(now, at) })
-	for !slices.Equal(had, now) {
-		if err = a.Accounts(ctx, gone); err == nil {
-			err = atomicfile.Save(file, now)
-			had = now
+	removed := slices.DeleteFunc(slices.Clone(previous), func(at netip.Addr) bool { return slices.Contains(current, at) })
+	for !slices.Equal(previous, current) {
+		if err = a.UpdateAccounts(ctx, removed); err == nil {
+			err = atomicfile.Save(file, current)
+			previous = current
 		}
 		if err == nil {
-			a.Log.Info("the server's accounts are those of the nodes", "gone", gone)
+			a.Log.Info("updated the database accounts to match the nodes", "gone", removed)
 			return
 		}
-		a.Log.Warn("the server's accounts are not those of the nodes: run `baton setup` on this host, or see why its administrator is not let in; it is tried again", "err", err)
-		if !clock.Waited(ctx, accountsAgain) {
+		a.Log.Warn("failed to update the database accounts, will retry: run `baton setup` on this host, or check why the server's administrator cannot log in", "err", err)
+		if !clock.Waited(ctx, accountRetryInterval) {
 			return
 		}
 	}

@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// applierWatchAfter is how long an applier must have been in one transaction before it is sampled.
+	// applierWatchAfter is how long an applier must stay in one transaction before it is sampled.
 	applierWatchAfter = 400 * time.Millisecond
-	// applierInterval is the time between two samples, unless timing.promote_stall needs them sooner.
+	// applierInterval is the sampling interval, unless timing.promote_stall requires a shorter one.
 	applierInterval = 500 * time.Millisecond
-	// applierSamples is how often the applier is sampled at least within timing.promote_stall.
+	// applierSamples is the minimum number of samples within timing.promote_stall.
 	applierSamples = 5
-	// relayScanSlice is how long the relay log is read between two samples.
+	// relayScanSlice is the time limit for scanning the relay log between two samples.
 	relayScanSlice = 100 * time.Millisecond
 )
 
@@ -34,13 +34,14 @@ type applierWatch struct {
 
 	mu      sync.Mutex
 	server  cluster.ServerFact // the latest reading
-	since   cluster.Instant    // when the applier was first seen in this transaction; 0: it has no work
-	isLong  bool               // it has been in it for long enough to be sampled
+	since   cluster.Instant    // when this transaction was first seen; 0 if the applier is idle
+	isLong  bool               // the transaction has run long enough to be sampled
 	current cluster.LongTransaction
 }
 
-// annotate takes in a reading and adds what is known about the applier's transaction. If a
-// promotion or a commit waits for the server, a transaction that is still being received counts, too.
+// annotate records a server reading and adds the known state of the applier's current transaction
+// to it. If a promotion or a commit is waiting for this server, a transaction that is still being
+// received also counts.
 func (w *applierWatch) annotate(s *cluster.ServerFact, r cluster.Record, now cluster.Instant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -89,8 +90,9 @@ func isApplierAwaited(self cluster.NodeName, r cluster.Record, s cluster.ServerF
 	return r.Phase == cluster.PhasePromoting && (r.Primary == self || r.Source == self) && !s.Executed.Contains(r.Required)
 }
 
-// reportApplierProgress describes the work within long transactions, which changes no GTID position.
-func (h *hostParts) reportApplierProgress(ctx context.Context, a *Agent) {
+// reportApplierProgress reports the applier's progress within long transactions, during which the
+// GTID position does not change.
+func (h *hostComponents) reportApplierProgress(ctx context.Context, a *Agent) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -103,10 +105,10 @@ func (h *hostParts) reportApplierProgress(ctx context.Context, a *Agent) {
 
 // sampleTransaction samples the applier until its position changes. During a promotion it also
 // reports progress: without that the candidate would count as stalled.
-func (h *hostParts) sampleTransaction(ctx context.Context, a *Agent) {
+func (h *hostComponents) sampleTransaction(ctx context.Context, a *Agent) {
 	_, since := h.applier.latest()
 	if since == 0 {
-		return // the wake-up was for the transaction before
+		return // the wake-up was for the previous transaction
 	}
 	tracker := transactionTracker{since: since}
 	var reader transactionReader
@@ -117,28 +119,29 @@ func (h *hostParts) sampleTransaction(ctx context.Context, a *Agent) {
 		if latest != since || !h.process.Alive() {
 			return
 		}
-		interval := min(a.inForce().settings.PromoteStallTimeout/applierSamples, applierInterval)
+		interval := min(a.activeConfig().settings.PromoteStallTimeout/applierSamples, applierInterval)
 		if !started { // clients may be waiting for a short transaction: do not compete with it
 			started = true
 			next.Reset(interval / 5)
 			continue
 		}
 		if sample.at == 0 {
-			next.Reset(interval / 2) // work shows only in the second sample
+			next.Reset(interval / 2) // progress is visible only from the second sample
 		} else {
 			next.Reset(interval)
 		}
 
-		// If the server does not answer in time, the threads of the last sample still show their work.
+		// If the server does not respond in time, the threads from the last sample are still used
+		// to measure progress.
 		call, cancel := context.WithTimeout(ctx, 2*interval)
 		if work, err := h.database.ApplierWork(call); err == nil {
 			sample.ApplierWork = work
 		} else {
-			a.Log.Debug("read the applier's progress", "err", err)
+			a.Log.Debug("failed to read the applier's progress", "err", err)
 		}
 		cancel()
 		if err := reader.read(ctx, sample.RelayLogDir, server); err != nil {
-			a.Log.Debug("measure the applier's transaction", "err", err)
+			a.Log.Debug("failed to measure the applier's transaction", "err", err)
 		}
 		sample.usage, sample.at = hoststat.ReadThreadUsage(h.process.pid(), sample.Threads), clock.Now()
 
@@ -150,14 +153,14 @@ func (h *hostParts) sampleTransaction(ctx context.Context, a *Agent) {
 	}
 }
 
-// relayLog returns the path of the relay log file that the applier is in.
-func (h *hostParts) relayLog(ctx context.Context) (string, error) {
+// relayLog returns the path of the relay log file that the applier is reading.
+func (h *hostComponents) relayLog(ctx context.Context) (string, error) {
 	server, _ := h.applier.latest()
 	work, err := h.database.ApplierWork(ctx)
 	return filepath.Join(work.RelayLogDir, filepath.Base(server.Replica.Backlog.RelayPosition.File)), err
 }
 
-// transactionReader reads the applier's transaction from the relay log, a slice at a time.
+// transactionReader reads the applier's current transaction from the relay log incrementally.
 type transactionReader struct {
 	scanner     *relaylog.Scanner
 	transaction relaylog.Transaction

@@ -71,10 +71,10 @@ func TestApplierWatch_SamplesOnlyLongTransactions(t *testing.T) {
 	}
 }
 
-func TestAwaitedHere_IncludesTheSourceOfAFetch(t *testing.T) {
+func TestIsClusterWaitingForNode_IncludesFetchSource(t *testing.T) {
 	r := cluster.Record{Phase: cluster.PhasePromoting, Primary: "db2", Source: "db3", Required: gtid.MustParse("0-1-9")}
 	for executed, want := range map[string]bool{"0-1-8": true, "0-1-9": false} {
-		if got := awaitedHere("db3", r, cluster.Fact{Server: cluster.ServerFact{Executed: gtid.MustParse(executed)}}); got != want {
+		if got := isClusterWaitingForNode("db3", r, cluster.Fact{Server: cluster.ServerFact{Executed: gtid.MustParse(executed)}}); got != want {
 			t.Errorf("at %s: got %t", executed, got)
 		}
 	}

@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	// An applier works if, within applierWorkWindow, its threads use this much CPU time or disk I/O.
-	// A thread that waits for a lock uses less.
+	// An applier counts as working if its threads use at least this much CPU time or disk I/O
+	// within applierWorkWindow. A thread that waits for a lock uses less.
 	applierMinimumCPU = 25 * time.Millisecond
 	applierMinimumIO  = 256 << 10
 	applierWorkWindow = 2 * time.Second
 	// ddlMinimumWrites is how much the whole server must write within that window to count as progress of DDL.
 	ddlMinimumWrites = 1 << 20
 
-	// rowRateSamples is over how many samples the row rate is measured.
+	// rowRateSamples is the number of samples over which the row rate is measured.
 	rowRateSamples = 20
-	// applierTablesShown is how many tables are named.
+	// applierTablesShown is the maximum number of table names that are reported.
 	applierTablesShown = 3
 )
 
@@ -35,14 +35,15 @@ type applierSample struct {
 
 // transactionTracker derives the state of one long transaction from successive samples.
 type transactionTracker struct {
-	since    cluster.Instant // when the applier was first seen in it
-	samples  []applierSample // the latest, oldest first
+	since    cluster.Instant // when the transaction was first seen
+	samples  []applierSample // recent samples, oldest first
 	workedAt cluster.Instant
 	state    cluster.ApplierState
 }
 
-// add takes in a sample and what the relay log says, and reports whether the applier has done work
-// since it last reported any. The description is zero until the state is known.
+// add records a sample and the transaction as read from the relay log. It reports whether the
+// applier has made progress since the last reported progress. The returned description is zero
+// until the state is known.
 func (t *transactionTracker) add(s applierSample, logged relaylog.Transaction) (current cluster.LongTransaction, progressed bool) {
 	if len(t.samples) == 0 {
 		t.samples, t.workedAt = append(t.samples, s), s.at
@@ -52,7 +53,7 @@ func (t *transactionTracker) add(s applierSample, logged relaylog.Transaction) (
 	last := t.samples[len(t.samples)-1]
 	progressed = s.Rows != last.Rows || t.usedResources(s, logged)
 	switch {
-	case progressed && logged.RebuildsTable: // its rows are those of the data dictionary
+	case progressed && logged.RebuildsTable: // the changed rows belong to the data dictionary
 		t.state = cluster.ApplierStatement
 	case s.Rows < last.Rows && s.Rows > 0:
 		t.state = cluster.ApplierRollback
@@ -74,7 +75,7 @@ func (t *transactionTracker) add(s applierSample, logged relaylog.Transaction) (
 		return current, false
 	}
 
-	current = cluster.LongTransaction{State: t.state, Seconds: s.at.Sub(t.since).Seconds(), Tables: tablesShown(logged.Tables, s.Tables),
+	current = cluster.LongTransaction{State: t.state, Seconds: s.at.Sub(t.since).Seconds(), Tables: tablesForDisplay(logged.Tables, s.Tables),
 		Bytes: logged.Bytes, Rows: s.Rows, TotalRows: logged.Rows, SourceSeconds: float64(logged.SourceSeconds)}
 	if first := t.samples[0]; logged.RebuildsTable {
 		current.Rows = 0
@@ -84,7 +85,8 @@ func (t *transactionTracker) add(s applierSample, logged relaylog.Transaction) (
 	return current, progressed
 }
 
-// usedResources reports work that changes no row count: DDL, a table scan, a commit.
+// usedResources reports whether the applier did work that changes no row count, such as DDL, a
+// table scan or a commit.
 func (t *transactionTracker) usedResources(s applierSample, logged relaylog.Transaction) bool {
 	base := t.samples[len(t.samples)-1]
 	if i := slices.IndexFunc(t.samples, func(o applierSample) bool { return o.at >= t.workedAt && s.at.Sub(o.at) <= applierWorkWindow }); i >= 0 {
@@ -96,9 +98,9 @@ func (t *transactionTracker) usedResources(s applierSample, logged relaylog.Tran
 	return cpu >= applierMinimumCPU || io >= applierMinimumIO || flushes
 }
 
-// tablesShown returns the tables from the relay log or, failing that, some that are in use. Names
-// with control characters are quoted.
-func tablesShown(logged, inUse []string) []string {
+// tablesForDisplay returns the tables named in the relay log or, if there are none, some of the
+// tables in use. Names with control characters are quoted.
+func tablesForDisplay(logged, inUse []string) []string {
 	tables := slices.Clone(logged)
 	if len(tables) == 0 {
 		tables = slices.Sorted(slices.Values(inUse))

@@ -15,9 +15,9 @@ import (
 type candidateReader struct{ *probe.PositionReader }
 
 func (a *Agent) openCandidate(n cluster.NodeName) executor.Replica {
-	now := a.inForce()
+	now := a.activeConfig()
 	server := now.config.ServerOf(n)
-	target := a.targetOf(now.config, n, uint16(server.Port), now.passwords.Probe.Reveal())
+	target := a.probeTarget(now.config, n, uint16(server.Port), now.passwords.Probe.Reveal())
 	return candidateReader{probe.NewPositionReader(target, server.Flavor)}
 }
 

@@ -8,10 +8,11 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// watchCertificates tells people in time of certificates that expire, until ctx ends.
+// watchCertificates raises a condition before a certificate expires. It runs until ctx is
+// cancelled.
 func (a *Agent) watchCertificates(ctx context.Context) {
 	clock.Every(ctx, time.Minute, func() {
 		end := a.Config.CertificatesEnd(a.Wall())
-		a.post(func(l *loop) { l.Conditions.Set(cluster.CertificateExpiring, end) })
+		a.postEvent(func(l *loop) { l.Conditions.Set(cluster.CertificateExpiring, end) })
 	})
 }

@@ -26,8 +26,8 @@ import (
 // channelState is what the agent stores about its server's replication channel.
 type channelState struct {
 	channel.TLSState
-	// Password is a digest of the password that Baton last gave the channel, which the
-	// server does not show. Empty: unknown.
+	// Password is a digest of the password that Baton last set on the channel, because the server
+	// does not show it. It is empty if unknown.
 	Password string `json:"password,omitempty"`
 	// Names maps the host names in the servers' certificates to their nodes.
 	Names map[string]cluster.NodeName `json:"names,omitempty"`
@@ -42,9 +42,9 @@ func passwordDigest(password string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// tlsRetry is how long TLS options that have failed are not tried again, unless the
-// configuration is reloaded or a server's TLS support changes. A try interrupts replication.
-const tlsRetry = 10 * time.Minute
+// tlsRetryInterval is the delay before TLS options that failed are tried again, unless the
+// configuration is reloaded or a server's TLS support changes. Each attempt interrupts replication.
+const tlsRetryInterval = 10 * time.Minute
 
 // channelManager provides the connection settings of this server's replication channel, and
 // reports when the channel differs from them. Package channel decides on the TLS options.
@@ -53,17 +53,17 @@ type channelManager struct {
 	server db.Connectivity
 	facts  func() map[cluster.NodeName]cluster.Fact
 
-	saving sync.Mutex // guards saved and the file
+	saveMu sync.Mutex // guards saved and the file
 	saved  channelState
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	state    channelState
 	observed cluster.ServerFact
-	own      certificateCheck
+	ownCert  certificateCheck
 	failed   map[cluster.ChannelTLS]tlsFailure
 	accepted db.Source // the settings with which the source last accepted a login
-	// configured is when the channel was last given settings.
-	configured cluster.Instant
+	// configuredAt is when the channel's settings were last changed.
+	configuredAt cluster.Instant
 }
 
 type tlsFailure struct {
@@ -73,19 +73,19 @@ type tlsFailure struct {
 
 func newChannelManager(a *Agent) (*channelManager, error) {
 	m := &channelManager{agent: a, facts: a.facts, failed: map[cluster.ChannelTLS]tlsFailure{}}
-	if err := atomicfile.Load(m.file(), &m.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read the state of the replication channel: %w; remove %s, and it is observed again", err, m.file())
+	if err := atomicfile.Load(m.stateFile(), &m.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read the state of the replication channel: %w; delete %s so that the agent rebuilds it", err, m.stateFile())
 	}
 	m.saved = m.state
 	return m, nil
 }
 
-// facts returns the newest facts of all nodes; none before this node has joined the store.
+// facts returns the latest facts of all nodes, or nil before this node has joined the store.
 func (a *Agent) facts() map[cluster.NodeName]cluster.Fact {
 	if a.host == nil {
 		return nil
 	}
-	s := a.host.situation.Load()
+	s := a.host.clusterState.Load()
 	if s == nil {
 		return nil
 	}
@@ -93,22 +93,23 @@ func (a *Agent) facts() map[cluster.NodeName]cluster.Fact {
 	return facts
 }
 
-func (m *channelManager) file() string {
+func (m *channelManager) stateFile() string {
 	return filepath.Join(m.agent.Config.StateDir(), "channel.json")
 }
 
-// save writes the state if it has changed. A failure must not hold up a failover.
+// save writes the state if it has changed. Errors are only logged, because they must not delay a
+// failover.
 func (m *channelManager) save() {
-	m.saving.Lock()
-	defer m.saving.Unlock()
+	m.saveMu.Lock()
+	defer m.saveMu.Unlock()
 	m.mu.Lock()
 	state := m.state
 	m.mu.Unlock()
 	if state.equal(m.saved) {
 		return
 	}
-	if err := atomicfile.Save(m.file(), state); err != nil {
-		m.agent.Log.Debug("save the state of the replication channel", "err", err)
+	if err := atomicfile.Save(m.stateFile(), state); err != nil {
+		m.agent.Log.Debug("failed to save the state of the replication channel", "err", err)
 		return
 	}
 	m.saved = state
@@ -137,26 +138,26 @@ func (m *channelManager) learnNames(facts map[cluster.NodeName]cluster.Fact) {
 	}
 }
 
-// nodeNamed returns the node whose server's certificate has this host name.
-func (m *channelManager) nodeNamed(host string) (cluster.NodeName, bool) {
+// nodeByHostName returns the node whose server certificate has this host name.
+func (m *channelManager) nodeByHostName(host string) (cluster.NodeName, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n, known := m.state.Names[host]
 	return n, known
 }
 
-// source returns the settings for a connection to a node's server, and records that the
-// channel is about to get them.
+// source returns the settings for replicating from a node's server, and records that they are about
+// to be applied to the channel.
 func (m *channelManager) source(n cluster.NodeName) db.Source {
 	facts := m.facts()
 	m.mu.Lock()
 	m.learnNames(facts)
-	s := m.wanted(n, facts)
-	isTrial := s.TLS != m.minimum(facts).BaselineTLS && s.TLS != m.state.Trial
+	s := m.desiredSource(n, facts)
+	isTrial := s.TLS != m.minimumTLS(facts).BaselineTLS && s.TLS != m.state.Trial
 	if isTrial {
 		m.state.Trial = s.TLS
 	}
-	m.state.Password, m.accepted, m.configured = passwordDigest(s.Account.Password), db.Source{}, clock.Now()
+	m.state.Password, m.accepted, m.configuredAt = passwordDigest(s.Account.Password), db.Source{}, clock.Now()
 	m.mu.Unlock()
 	if isTrial {
 		m.save()
@@ -164,27 +165,27 @@ func (m *channelManager) source(n cluster.NodeName) db.Source {
 	return s
 }
 
-// wanted returns the settings that the channel should have with n as its source.
-func (m *channelManager) wanted(n cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) db.Source {
+// desiredSource returns the settings that the channel should have with n as its source.
+func (m *channelManager) desiredSource(n cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) db.Source {
 	c := m.agent.Config
 	supports := []cluster.TLSSupport{facts[n].Server.Connection.Support}
-	if !m.observed.Replica.Denied { // otherwise the source may require what another server lacks
+	if !m.observed.Replica.Denied { // if access is denied, only the source's TLS support counts
 		for _, node := range c.Nodes {
 			support := facts[node.Name].Server.Connection.Support
 			if support == cluster.TLSUnknown && m.observed.Replica.Receiver {
-				support = cluster.TLSNone // a working channel is upgraded for good, so every server must be checked first
+				support = cluster.TLSNone // an upgrade is permanent, so check every server first
 			}
 			if node.Role == cluster.DataRole && !node.Never {
 				supports = append(supports, support)
 			}
 		}
 	}
-	at := sourcesOf(c)[n]
+	at := otherServerAddrs(c)[n]
 	s := db.Source{Node: n, Host: at.Addr().String(), Port: int(at.Port()), Heartbeat: m.agent.settings.PollInterval(),
-		Account: db.Account{User: c.ServerOf(c.Node).Replication.User, Password: m.agent.inForce().passwords.Replication.Reveal()},
-		TLS: channel.ChooseTLS(m.minimum(facts).BaselineTLS, m.policy(), channel.WeakestSupport(supports), func(t cluster.ChannelTLS) bool {
+		Account: db.Account{User: c.ServerOf(c.Node).Replication.User, Password: m.agent.activeConfig().passwords.Replication.Reveal()},
+		TLS: channel.ChooseTLS(m.minimumTLS(facts).BaselineTLS, m.policy(), channel.WeakestSupport(supports), func(t cluster.ChannelTLS) bool {
 			f, has := m.failed[t]
-			return has && clock.Now().Sub(f.at) < tlsRetry
+			return has && clock.Now().Sub(f.at) < tlsRetryInterval
 		})}
 	if s.TLS.Verify {
 		s.Name = facts[n].Server.Connection.CertHostname
@@ -192,29 +193,30 @@ func (m *channelManager) wanted(n cluster.NodeName, facts map[cluster.NodeName]c
 	return s
 }
 
-// minimum returns the TLS that the channel must keep: what it was found with or, if this
-// server has no channel and never had an encrypted one, what the other nodes use.
-func (m *channelManager) minimum(facts map[cluster.NodeName]cluster.Fact) cluster.ConnectionFact {
+// minimumTLS returns the TLS options below which the channel must not fall. These are the options
+// that the channel had when Baton found it. If this server has no channel and never had an
+// encrypted one, they are the options of the other nodes.
+func (m *channelManager) minimumTLS(facts map[cluster.NodeName]cluster.Fact) cluster.ConnectionFact {
 	found := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted}
 	if found.BaselineTLS.Enabled || m.observed.Replica.Source != "" {
 		return found
 	}
-	found = channel.StrictestPeer(m.peers(facts))
-	found.BaselineTLS = localFiles(found.BaselineTLS, m.own.files)
+	found = channel.StrictestPeer(m.peerConnections(facts))
+	found.BaselineTLS = withLocalFiles(found.BaselineTLS, m.ownCert.files)
 	return found
 }
 
-func (m *channelManager) peers(facts map[cluster.NodeName]cluster.Fact) (all []cluster.ConnectionFact) {
+func (m *channelManager) peerConnections(facts map[cluster.NodeName]cluster.Fact) (all []cluster.ConnectionFact) {
 	for _, n := range m.agent.settings.DataNodesExcept(m.agent.Config.Node) {
 		all = append(all, facts[n].Server.Connection)
 	}
 	return all
 }
 
-// localFiles replaces the files of another node's channel that this host lacks by those of
-// its own server. A CA without a replacement stays: the channel fails instead of skipping
-// the verification.
-func localFiles(t, own cluster.ChannelTLS) cluster.ChannelTLS {
+// withLocalFiles adapts another node's TLS options to this host: files that are missing here are
+// replaced by those of the local server. A missing CA without a replacement is kept, so that the
+// channel fails instead of skipping verification.
+func withLocalFiles(t, own cluster.ChannelTLS) cluster.ChannelTLS {
 	isMissing := func(path string) bool {
 		if !filepath.IsAbs(path) {
 			return false
@@ -231,7 +233,7 @@ func localFiles(t, own cluster.ChannelTLS) cluster.ChannelTLS {
 	return t
 }
 
-// observe takes in an observation of the server and returns the state of its channel.
+// observe records an observation of the server and returns the state of its channel.
 func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 	facts := m.facts()
 	m.mu.Lock()
@@ -246,8 +248,8 @@ func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 		m.failed[r.TLS] = tlsFailure{clock.Now(), r.Error}
 	}
 
-	f := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted, NeedsTLS: m.minimum(facts).Encrypted,
-		Support: m.own.support, CertHostname: m.own.name}
+	f := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted, NeedsTLS: m.minimumTLS(facts).Encrypted,
+		Support: m.ownCert.support, CertHostname: m.ownCert.name}
 	if want, drifted := m.drift(facts); drifted {
 		f.Drifted = sameLogin(want, m.accepted)
 	}
@@ -255,20 +257,20 @@ func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 	return f
 }
 
-// deniedAgain is the pause before a channel that the source still refuses gets the same
-// settings again.
-const deniedAgain = 5 * time.Second
+// deniedRetryInterval is the delay before the same settings are applied again to a channel that the
+// source still rejects.
+const deniedRetryInterval = 5 * time.Second
 
-// drift returns the wanted settings, and whether the running channel differs from them.
+// drift returns the desired settings, and whether the running channel differs from them.
 func (m *channelManager) drift(facts map[cluster.NodeName]cluster.Fact) (want db.Source, drifted bool) {
 	r := m.observed.Replica
 	if r.Source == "" || !r.Started {
 		return want, false
 	}
-	want = m.wanted(r.Source, facts)
+	want = m.desiredSource(r.Source, facts)
 	return want, r.TLS != want.TLS || r.User != want.Account.User || r.TLSFailed && r.Host != want.ServerName() ||
 		m.state.Password != "" && m.state.Password != passwordDigest(want.Account.Password) ||
-		r.Denied && clock.Now().Sub(m.configured) >= deniedAgain
+		r.Denied && clock.Now().Sub(m.configuredAt) >= deniedRetryInterval
 }
 
 func sameLogin(a, b db.Source) bool {
@@ -280,15 +282,15 @@ func sameLogin(a, b db.Source) bool {
 func (m *channelManager) problems(facts map[cluster.NodeName]cluster.Fact) (problem, unfit string) {
 	var all []string
 	policy, r := m.policy(), m.observed.Replica
-	if m.own.err != nil {
+	if m.ownCert.err != nil {
 		wouldFail := func(f cluster.ConnectionFact) bool {
-			return f.Encrypted && (m.own.support == cluster.TLSNone || f.BaselineTLS.Verify && f.BaselineTLS.CA == m.own.ca)
+			return f.Encrypted && (m.ownCert.support == cluster.TLSNone || f.BaselineTLS.Verify && f.BaselineTLS.CA == m.ownCert.ca)
 		}
-		if slices.ContainsFunc(append(m.peers(facts), m.minimum(facts)), wouldFail) && !m.agent.Config.Self().Never {
-			unfit = "encrypted channels could not replicate from it: " + m.own.err.Error()
+		if slices.ContainsFunc(append(m.peerConnections(facts), m.minimumTLS(facts)), wouldFail) && !m.agent.Config.Self().Never {
+			unfit = "encrypted channels could not replicate from it: " + m.ownCert.err.Error()
 		}
 		if policy.TLS || unfit != "" {
-			all = append(all, m.own.err.Error())
+			all = append(all, m.ownCert.err.Error())
 		}
 	}
 

@@ -14,35 +14,35 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// Intervals and deadline of the checks behind channelManager.
+// Intervals and timeouts of the channelManager's checks.
 const (
-	channelTick      = 200 * time.Millisecond
-	certificateEvery = 10 * time.Second // a server can load another certificate without a restart
-	loginRetryMost   = time.Minute
-	channelCall      = 3 * time.Second
+	channelPollInterval      = 200 * time.Millisecond
+	certificateCheckInterval = 10 * time.Second // a server can load another certificate without a restart
+	maxLoginRetryDelay       = time.Minute
+	channelCallTimeout       = 3 * time.Second
 )
 
 // certificateCheck is the result of checking this server's own certificate.
 type certificateCheck struct {
 	support cluster.TLSSupport
-	err     error  // why the support is less than usable
-	ca      string // the file that it was verified with
+	err     error  // why TLS is not usable
+	ca      string // the CA file used for verification
 	name    string
 	files   cluster.ChannelTLS
 }
 
-// watchCertificate checks this server's certificate until ctx ends: periodically, and as
-// soon as the server has restarted or another CA applies.
+// watchCertificate checks this server's certificate periodically, and immediately after a server
+// restart or a change of the CA. It runs until ctx is cancelled.
 func (m *channelManager) watchCertificate(ctx context.Context) {
 	var checked string
 	var due cluster.Instant
-	clock.Every(ctx, channelTick, func() {
+	clock.Every(ctx, channelPollInterval, func() {
 		facts := m.facts()
 		m.mu.Lock()
 		start, ca := m.observed.Incarnation, m.policy().CA
-		for _, f := range []cluster.ConnectionFact{m.minimum(facts), channel.StrictestPeer(m.peers(facts))} {
+		for _, f := range []cluster.ConnectionFact{m.minimumTLS(facts), channel.StrictestPeer(m.peerConnections(facts))} {
 			if f.BaselineTLS.Verify {
-				ca = cmp.Or(ca, localFiles(f.BaselineTLS, m.own.files).CA)
+				ca = cmp.Or(ca, withLocalFiles(f.BaselineTLS, m.ownCert.files).CA)
 			}
 		}
 		m.mu.Unlock()
@@ -50,20 +50,20 @@ func (m *channelManager) watchCertificate(ctx context.Context) {
 			return
 		}
 
-		checked, due = start+ca, clock.Now().Add(certificateEvery)
+		checked, due = start+ca, clock.Now().Add(certificateCheckInterval)
 		result, err := m.checkCertificate(ctx, ca)
 		if err != nil {
-			m.agent.Log.Debug("check the server's certificate", "err", err)
+			m.agent.Log.Debug("failed to check the server's certificate", "err", err)
 			return
 		}
 		m.mu.Lock()
-		m.own = result
+		m.ownCert = result
 		m.mu.Unlock()
 	})
 }
 
 func (m *channelManager) checkCertificate(ctx context.Context, ca string) (certificateCheck, error) {
-	ctx, cancel := context.WithTimeout(ctx, channelCall)
+	ctx, cancel := context.WithTimeout(ctx, channelCallTimeout)
 	defer cancel()
 	chain, err := m.server.Certificates(ctx)
 	if err != nil {
@@ -85,28 +85,29 @@ func (m *channelManager) checkCertificate(ctx context.Context, ca string) (certi
 	return c, nil
 }
 
-// watchDrift logs in to the source with the wanted settings whenever the channel differs
-// from them, until ctx ends. Only a login that succeeds leads to a repair: during a password
-// rotation the source may still have the old password, which the channel must keep.
+// watchDrift tries to log in to the source with the desired settings whenever the channel differs
+// from them. The channel is repaired only after a successful login: during a password rotation the
+// source may still have the old password, which the channel must keep. It runs until ctx is
+// cancelled.
 func (m *channelManager) watchDrift(ctx context.Context) {
 	var tried db.Source
-	var circumstances, refusal string
+	var fingerprint, refusal string
 	var due cluster.Instant
 	var pause time.Duration
 	report := func(why string) {
 		if why != refusal {
 			refusal = why
-			m.agent.post(func(l *loop) { l.isRefused("trying the replication account", why) })
+			m.agent.postEvent(func(l *loop) { l.setAccountError("logging in with the replication account", why) })
 		}
 	}
-	clock.Every(ctx, channelTick, func() {
+	clock.Every(ctx, channelPollInterval, func() {
 		if m.save(); m.agent.Config.Mode == cluster.ModeObserve {
 			return
 		}
 		facts, now := m.facts(), clock.Now()
 		m.mu.Lock()
-		if current := m.circumstances(facts); current != circumstances {
-			circumstances, due, pause = current, 0, 0
+		if current := m.retryFingerprint(facts); current != fingerprint {
+			fingerprint, due, pause = current, 0, 0
 			clear(m.failed)
 		}
 		want, drifted := m.drift(facts)
@@ -125,9 +126,9 @@ func (m *channelManager) watchDrift(ctx context.Context) {
 			return
 		}
 
-		tried, pause = want, min(max(time.Second, 2*pause), loginRetryMost)
+		tried, pause = want, min(max(time.Second, 2*pause), maxLoginRetryDelay)
 		if !r.Receiver {
-			pause = time.Second // as often as the server itself tries
+			pause = time.Second // the server's own retry interval
 		}
 		due = now.Add(pause)
 		report(m.tryLogin(ctx, want))
@@ -135,20 +136,21 @@ func (m *channelManager) watchDrift(ctx context.Context) {
 	m.save()
 }
 
-// circumstances changes whenever a login or TLS options that failed deserve another try.
-func (m *channelManager) circumstances(facts map[cluster.NodeName]cluster.Fact) string {
+// retryFingerprint returns a string that changes whenever a failed login or failed TLS options
+// should be tried again.
+func (m *channelManager) retryFingerprint(facts map[cluster.NodeName]cluster.Fact) string {
 	r := m.observed.Replica
-	text := fmt.Sprintf("%p %s %t", m.agent.inForce(), facts[r.Source].Agent, r.Denied)
-	for _, f := range m.peers(facts) {
+	text := fmt.Sprintf("%p %s %t", m.agent.activeConfig(), facts[r.Source].Agent, r.Denied)
+	for _, f := range m.peerConnections(facts) {
 		text += " " + string(f.Support) + f.CertHostname
 	}
 	return text
 }
 
-// tryLogin records the result of a login to the source, and returns the reason if the source
-// refuses the account.
+// tryLogin tries to log in to the source and records the result. It returns the reason if the
+// source rejects the account.
 func (m *channelManager) tryLogin(ctx context.Context, want db.Source) (refusal string) {
-	ctx, cancel := context.WithTimeout(ctx, channelCall)
+	ctx, cancel := context.WithTimeout(ctx, channelCallTimeout)
 	defer cancel()
 	err := m.server.TrySource(ctx, want)
 	m.mu.Lock()
@@ -159,7 +161,7 @@ func (m *channelManager) tryLogin(ctx context.Context, want db.Source) (refusal 
 		m.accepted = want
 	case dbtls.IsError(err):
 		if r := m.observed.Replica; r.Denied && r.TLS == want.TLS {
-			m.accepted = want // the server completes a handshake that this program does not
+			m.accepted = want // the server can complete a handshake that the agent cannot
 		} else {
 			m.failed[want.TLS] = tlsFailure{clock.Now(), err.Error()}
 		}

@@ -10,32 +10,32 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// saveEvery is how often a node's part of the timeline is written, if it has grown.
-const saveEvery = 500 * time.Millisecond
+// historySaveInterval is how often new events of this node's timeline are saved.
+const historySaveInterval = 500 * time.Millisecond
 
-// history keeps this node's part of the timeline in the store.
-type history struct {
+// historyWriter saves this node's part of the timeline in the store.
+type historyWriter struct {
 	recorder *timeline.Recorder
 	read     func(context.Context) ([]timeline.NodePart, error)
 	write    func(context.Context, timeline.NodePart) error
 	log      *slog.Logger
 
-	mu    sync.Mutex
-	known bool // what an earlier run of this agent has written was read: else it would be overwritten
+	mu      sync.Mutex
+	resumed bool // the previous run's parts were read, so saving will not overwrite them
 }
 
-// run saves it as it grows, until ctx ends.
-func (h *history) run(ctx context.Context) {
-	for clock.Waited(ctx, clock.UntilTick(saveEvery)) {
+// run saves new timeline events periodically until ctx is cancelled.
+func (h *historyWriter) run(ctx context.Context) {
+	for clock.Waited(ctx, clock.UntilTick(historySaveInterval)) {
 		h.save(ctx)
 	}
 }
 
-// save writes what has not been written yet. What fails is tried again by the next one.
-func (h *history) save(ctx context.Context) {
+// save writes the unsaved parts of the timeline. Failed writes are retried by the next call.
+func (h *historyWriter) save(ctx context.Context) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.known && !h.resume(ctx) {
+	if !h.resumed && !h.resume(ctx) {
 		return
 	}
 
@@ -44,25 +44,26 @@ func (h *history) save(ctx context.Context) {
 		err := h.write(call, p)
 		cancel()
 		if err != nil {
-			h.log.Debug("save the timeline", "epoch", p.Epoch, "err", err)
+			h.log.Debug("failed to save the timeline", "epoch", p.Epoch, "err", err)
 			return
 		}
 		h.recorder.Saved(p)
 	}
 }
 
-// resume goes on from what an earlier run of this agent has written.
-func (h *history) resume(ctx context.Context) bool {
+// resume loads the timeline parts that a previous run of this agent saved, and reports whether it
+// succeeded.
+func (h *historyWriter) resume(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	parts, err := h.read(ctx)
 	if err != nil {
-		h.log.Debug("read the timeline", "err", err)
+		h.log.Debug("failed to read the timeline", "err", err)
 		return false
 	}
 	for _, p := range parts {
 		h.recorder.Resume(p)
 	}
-	h.known = true
+	h.resumed = true
 	return true
 }

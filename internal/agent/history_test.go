@@ -10,9 +10,9 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// TestHistoryIsWrittenOnceItIsKnownWhatWasWrittenBefore: else the part of an earlier run
-// would be overwritten.
-func TestHistoryIsWrittenOnceItIsKnownWhatWasWrittenBefore(t *testing.T) {
+// The writer must read the stored timeline first, or it would overwrite the part saved by a
+// previous run.
+func TestHistoryWriter_ReadsPreviousRunBeforeWriting(t *testing.T) {
 	var now cluster.Instant
 	recorder := func() *timeline.Recorder {
 		return timeline.NewRecorder(timeline.Options{Node: "db1", Clock: "boot", Now: func() cluster.Instant { now++; return now }})
@@ -29,7 +29,7 @@ func TestHistoryIsWrittenOnceItIsKnownWhatWasWrittenBefore(t *testing.T) {
 
 	var written []timeline.NodePart
 	fails := errors.New("no majority")
-	h := &history{recorder: recorder(), log: slog.New(slog.DiscardHandler),
+	h := &historyWriter{recorder: recorder(), log: slog.New(slog.DiscardHandler),
 		read: func(context.Context) ([]timeline.NodePart, error) { return earlier, fails },
 		write: func(_ context.Context, p timeline.NodePart) error {
 			written = append(written, p)
@@ -38,7 +38,7 @@ func TestHistoryIsWrittenOnceItIsKnownWhatWasWrittenBefore(t *testing.T) {
 	h.recorder.Saw(switching, 10)
 	h.recorder.Begin(timeline.StepFence, "").End(timeline.OK, "")
 	if h.save(t.Context()); len(written) > 0 {
-		t.Fatalf("written although nobody knows what is there: %+v", written)
+		t.Fatalf("wrote before reading the stored timeline: %+v", written)
 	}
 
 	fails = nil
@@ -47,6 +47,6 @@ func TestHistoryIsWrittenOnceItIsKnownWhatWasWrittenBefore(t *testing.T) {
 		t.Fatalf("written: %+v", written)
 	}
 	if h.save(t.Context()); len(written) > 1 {
-		t.Error("what is written is written again")
+		t.Error("a saved part was written again")
 	}
 }

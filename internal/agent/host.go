@@ -31,112 +31,112 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// hostParts are the parts of an agent that touch its host.
-type hostParts struct {
-	witness  bool
-	observes bool // mode observe: nothing of the host is changed
-	lock     *os.File
-	applier  applierWatch
+// hostComponents are the components of an agent that access its host.
+type hostComponents struct {
+	witness     bool
+	observeOnly bool // observe mode: the host is never changed
+	lock        *os.File
+	applier     applierWatch
 
-	gate     Gate
-	fenceMu  sync.Mutex
-	fence    *fence.Gate // nil without nftables, and before the gate is needed
-	vip      Addresses
-	set      *vip.Set // nil without virtual addresses
-	database db.Server
-	// end ends the agent for a reason.
-	end context.CancelCauseFunc
-	// emptiness is nil on a witness.
-	emptiness *emptiness
-	process   *serverProcess
-	observer  *observer
-	channel   *channelManager
-	executor  *stepRunner
-	keeper    *keeper // of the loop
-	cloner    *reclone.Cloner
-	situation atomic.Pointer[situation] // of the loop; nil until this node has joined the store
-	diverged  *errant.Data              // nil on a witness
-	endpoints *endpointmgr.Set          // none if this node only observes
-	heater    *preheat.Heater           // nil on a witness
-	clients   *clientconn.Ledger        // nil where no ledger is kept
-	takeover  *clientconn.Takeover      // nil on a node that only observes, too
+	gate       Gate
+	fenceMu    sync.Mutex
+	fence      *fence.Gate // nil without nftables, and before the gate is needed
+	vip        Addresses
+	writerVIPs *vip.Set // nil without VIPs
+	database   db.Server
+	// stopAgent stops the agent with the given cause.
+	stopAgent context.CancelCauseFunc
+	// emptyCheck is nil on a witness.
+	emptyCheck   *emptyServerCheck
+	process      *serverProcess
+	observer     *serverObserver
+	channel      *channelManager
+	executor     *stepRunner
+	renewer      *leaseRenewer // owned by the main loop
+	cloner       *reclone.Cloner
+	clusterState atomic.Pointer[clusterState] // owned by the main loop; nil until the store is joined
+	errantData   *errant.Data                 // nil on a witness
+	endpoints    *endpointmgr.Set             // empty in observe mode
+	preheater    *preheat.Heater              // nil on a witness
+	clients      *clientconn.Ledger           // nil if client connections are not tracked
+	takeover     *clientconn.Takeover         // nil in that case, and in observe mode
 
-	outside *vip.Asker // nil without virtual addresses
+	linkProber *vip.Asker // nil without VIPs
 
-	readers    *readervip.Holder // nil on a witness, on a node that only observes, and where there are none
-	readersSet *vip.Set
+	readers    *readervip.Holder // nil on a witness, in observe mode, and without reader VIPs
+	readerVIPs *vip.Set
 
 	commitDelay *commitDelay // nil on a witness
 
-	managedBefore bool // an earlier agent on this host has seen a record
+	managedBefore bool // a previous agent on this host has seen a record
 
-	logs     *binlogfetch.Keeper
-	probes   *clientconn.Probes // nil on a witness
-	realtime realtime.Granted
+	binlogSender *binlogfetch.Keeper
+	probes       *clientconn.Probes // nil on a witness
+	realtime     realtime.Granted
 
-	progress     progressMonitor
-	queue        hoststat.Queue
-	disk         atomic.Pointer[detect.Disk] // of the server's data, as it was seen last
-	writeTook    atomic.Int64                // how long the last write that was made took, in nanoseconds; 0: there was none in this term
-	readsLog     atomic.Bool                 // see cluster.ServerFact.ScanningBinlog
-	writesSilent atomic.Bool                 // the last write of the primary did not come back
+	progress          progressMonitor
+	cpuQueue          hoststat.Queue
+	disk              atomic.Pointer[detect.Disk] // latest state of the data directory's disk
+	lastWriteDuration atomic.Int64                // in nanoseconds; 0 if no write probe succeeded in this epoch
+	readsLog          atomic.Bool                 // see cluster.ServerFact.ScanningBinlog
+	writeTimedOut     atomic.Bool                 // the primary's last write probe got no response
 }
 
-// openHost opens what the agent needs of its host. Only the gate changes
-// something, and only on a host that Baton has managed before or manages now.
-func openHost(ctx context.Context, a *Agent) (h *hostParts, err error) {
+// openHost opens the host resources that the agent needs. Only the gate changes the host, and only
+// if Baton manages the host or has managed it before.
+func openHost(ctx context.Context, a *Agent) (h *hostComponents, err error) {
 	c := a.Config
-	h = &hostParts{witness: c.Self().Role == cluster.WitnessRole, observes: c.Mode == cluster.ModeObserve,
-		gate: noGate{}, vip: noAddresses{}}
+	h = &hostComponents{witness: c.Self().Role == cluster.WitnessRole, observeOnly: c.Mode == cluster.ModeObserve,
+		gate: noGate{}, vip: noVIPs{}}
 	if h.lock, err = lockHost(c); err != nil {
 		return nil, err
 	}
-	if c.Realtime && !h.observes {
+	if c.Realtime && !h.observeOnly {
 		h.realtime = realtime.Enable()
 		if err := errors.Join(h.realtime.Scheduling, h.realtime.Memory); err != nil {
-			a.Log.Warn("not everything of real-time was granted", "err", err)
+			a.Log.Warn("failed to enable some real-time features", "err", err)
 		}
 	}
 
-	h.endpoints, err = endpointmgr.Open(endpointmgr.Options{Config: c, Passwords: a.inForce().passwords, Timeline: a.recorder,
+	h.endpoints, err = endpointmgr.Open(endpointmgr.Options{Config: c, Passwords: a.activeConfig().passwords, Timeline: a.recorder,
 		Log: a.Log, Wall: a.Wall, ServerTLS: a.serverTLS,
-		Report: func(leads []cluster.EndpointStatus) { a.post(func(l *loop) { l.EndpointStatuses = leads }) }})
+		Report: func(leads []cluster.EndpointStatus) { a.postEvent(func(l *loop) { l.EndpointStatuses = leads }) }})
 	if err != nil {
 		return nil, err
 	}
-	h.openOutside(a)
+	h.openLinkProber(a)
 	if h.witness {
 		return h, nil
 	}
 	if err := h.openServer(a); err != nil {
 		return nil, err
 	}
-	h.executor.Sockets = socketsOf{scopeOf(c)}
-	h.executor.PendingConns = &clientconn.Newcomers{Scope: scopeOf(c), At: serviceAddresses(c), Gate: h.firewall}
-	if h.observes {
+	h.executor.Sockets = clientSockets{fenceScope(c)}
+	h.executor.PendingConns = &clientconn.Newcomers{Scope: fenceScope(c), At: serviceAddresses(c), Gate: h.firewall}
+	if h.observeOnly {
 		var wanted []netip.Addr
 		for _, addr := range c.Addresses {
 			wanted = append(wanted, addr.Address)
 		}
-		h.vip = lookedAtAddresses{wanted: wanted}
+		h.vip = observedVIPs{wanted: wanted}
 		return h, nil
 	}
 
 	if err := h.openGate(ctx, a); err != nil {
 		return nil, err
 	}
-	h.executor.Gate = h.gate // one whom the store refuses leaves before it is joined to the loop
-	if err := h.openAddresses(a); err != nil {
+	h.executor.Gate = h.gate // for close, if the agent fails to join the store
+	if err := h.openVIPs(a); err != nil {
 		return nil, err
 	}
-	return h, h.openReaders(a)
+	return h, h.openReaderVIPs(a)
 }
 
-// lockHost makes sure that one agent of a cluster runs on a host at a time.
+// lockHost ensures that only one agent per cluster runs on a host.
 func lockHost(c *config.Config) (*os.File, error) {
 	for _, dir := range []string{c.RunDir, c.StateDir()} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return nil, fmt.Errorf("make the agent's directory: %w", err)
+			return nil, fmt.Errorf("create the agent's directory: %w", err)
 		}
 	}
 	path := filepath.Join(c.RunDir, c.Cluster+".lock")
@@ -151,57 +151,57 @@ func lockHost(c *config.Config) (*os.File, error) {
 	return f, nil
 }
 
-// join ties the host's parts to the loop.
-func (h *hostParts) join(a *Agent, l *loop) {
+// attachToLoop connects the host components to the main loop.
+func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
 	l.Realtime = a.Config.Realtime && h.realtime.Scheduling == nil
-	l.endpoints, l.ways, l.places = h.endpoints, endpointsOf(a.Config), placesOf(a.Config)
-	h.situation.Store(&l.situation)
+	l.endpoints, l.endpointSettings, l.addresses = h.endpoints, endpointSettingsOf(a.Config), configuredAddresses(a.Config)
+	h.clusterState.Store(&l.clusterState)
 	if h.witness {
-		h.joinOutside(a, l)
+		h.attachVIPChecks(a, l)
 		return
 	}
-	h.executor.Gate, h.executor.Addresses, h.executor.Lease = h.gate, h.vip, l.keeper
-	h.executor.ClusterState, h.keeper = l.situation.get, l.keeper
-	_, l.Host.NoFirewall = h.gate.(*weakGate)
-	l.Host.UnfinishedRewind = h.diverged.Unfinished()
+	h.executor.Gate, h.executor.Addresses, h.executor.Lease = h.gate, h.vip, l.renewer
+	h.executor.ClusterState, h.renewer = l.clusterState.get, l.renewer
+	_, l.Host.NoFirewall = h.gate.(*fallbackGate)
+	l.Host.UnfinishedRewind = h.errantData.Unfinished()
 	l.lanes.perform = h.executor.perform
-	l.diverged = h.diverged
-	l.kick, l.heater, l.delay = h.observer.kick, h.heater, h.commitDelay
-	if l.clients = h.clients; h.clients != nil && !h.observes {
+	l.errantData = h.errantData
+	l.observeNow, l.preheater, l.commitDelay = h.observer.observeNow, h.preheater, h.commitDelay
+	if l.clients = h.clients; h.clients != nil && !h.observeOnly {
 		h.takeover = clientconn.NewTakeover(h.clients, func(epoch cluster.Epoch) bool {
-			_, held := l.keeper.Until(epoch)
+			_, held := l.renewer.Until(epoch)
 			return held
-		}, func() bool { return a.inForce().config.Conns.Tickle }, a.recorder)
+		}, func() bool { return a.activeConfig().config.Conns.Tickle }, a.recorder)
 		l.takeover = h.takeover
 	}
 
 	l.Host.UnfinishedReclone = h.cloner.Resume()
 	l.Host.Startable = len(a.Config.ServerOf(a.Config.Node).Start) > 0
-	if h.set != nil {
-		l.hasMACs(h.set.MACs())
+	if h.writerVIPs != nil {
+		l.addMACs(h.writerVIPs.MACs())
 	}
-	h.joinOutside(a, l)
-	h.joinReaders(l)
+	h.attachVIPChecks(a, l)
+	h.attachReaderVIPs(l)
 }
 
-// spawn starts what runs beside the loop.
-func (h *hostParts) spawn(ctx context.Context, a *Agent) {
+// startWorkers starts the goroutines of the host components.
+func (h *hostComponents) startWorkers(ctx context.Context, a *Agent) {
 	h.endpoints.Run(ctx, a.spawn)
-	h.spawnOutside(ctx, a)
+	h.startVIPChecks(ctx, a)
 	if h.witness {
 		return
 	}
-	h.spawnReaders(ctx, a)
+	h.startReaderVIPs(ctx, a)
 	a.spawn(func() { h.process.run(ctx) })
 	a.spawn(func() { h.observer.run(ctx) })
 	a.spawn(func() { h.channel.watchCertificate(ctx) })
 	a.spawn(func() { h.channel.watchDrift(ctx) })
-	a.spawn(func() { h.lookAround(ctx, a) })
-	a.spawn(func() { h.diverged.Run(ctx, h.observes) })
+	a.spawn(func() { h.pollKernelState(ctx, a) })
+	a.spawn(func() { h.errantData.Run(ctx, h.observeOnly) })
 	a.spawn(func() { h.executor.history.Run(ctx) })
 	a.spawn(func() { h.monitorProgress(ctx, a) })
-	if h.heater != nil {
-		a.spawn(func() { h.heater.Run(ctx) })
+	if h.preheater != nil {
+		a.spawn(func() { h.preheater.Run(ctx) })
 	}
 	if h.clients != nil {
 		a.spawn(func() { h.clients.Run(ctx) })
@@ -210,61 +210,61 @@ func (h *hostParts) spawn(ctx context.Context, a *Agent) {
 		a.spawn(func() { h.takeover.Run(ctx) })
 	}
 	a.spawn(func() { h.commitDelay.run(ctx) }) // in mode observe, it only restores what an earlier agent changed
-	if !h.observes {                           // the probe writes
-		a.spawn(func() { h.proveWriting(ctx, a) })
+	if !h.observeOnly {                        // these workers change the server
+		a.spawn(func() { h.runWriteProbes(ctx, a) })
 		a.spawn(func() { h.unblockNodes(ctx, a) })
 		a.spawn(func() { h.watchForeignReplicas(ctx, a) })
 		a.spawn(func() { h.watchLogSearch(ctx, a) })
-		a.spawn(func() { newClearing(h, a).run(ctx) })
+		a.spawn(func() { newBlockerKiller(h, a).run(ctx) })
 		a.spawn(func() {
-			netcheck.Run(ctx, netcheck.TrackerOptions{Config: func() *config.Config { return a.inForce().config }, Log: a.Log,
-				Report: func(v cluster.HealthResult) { a.post(func(l *loop) { l.Network = v }) }})
+			netcheck.Run(ctx, netcheck.TrackerOptions{Config: func() *config.Config { return a.activeConfig().config }, Log: a.Log,
+				Report: func(v cluster.HealthResult) { a.postEvent(func(l *loop) { l.Network = v }) }})
 		})
 	}
 
 	a.spawn(func() { h.reportApplierProgress(ctx, a) })
 	a.spawn(func() { h.watchDisk(ctx, a) })
 	a.spawn(func() { h.watchFitness(ctx, a) })
-	a.spawn(func() { h.watchStrains(ctx, a) })
+	a.spawn(func() { h.runResourceChecks(ctx, a) })
 	a.spawn(func() { h.probes.Run(ctx) })
-	if h.set != nil {
+	if h.writerVIPs != nil {
 		a.spawn(func() {
-			if err := h.set.Run(ctx); err != nil && ctx.Err() == nil {
-				a.Log.Error("announce and watch the addresses", "err", err)
+			if err := h.writerVIPs.Run(ctx); err != nil && ctx.Err() == nil {
+				a.Log.Error("failed to announce and watch the VIPs", "err", err)
 			}
 		})
-		a.spawn(func() { h.watchAddresses(ctx, a) })
+		a.spawn(func() { h.watchVIPConflicts(ctx, a) })
 	}
 
 	a.spawn(func() { h.watchGate(ctx, a) })
 }
 
-// close removes what Baton put on the host: a clean stop leaves nothing but a
-// gate that is still needed.
-func (h *hostParts) close(ctx context.Context) error {
+// close removes what Baton added to the host. After a clean stop, only a gate that is still needed
+// remains.
+func (h *hostComponents) close(ctx context.Context) error {
 	var errs []error
 	f := h.firewall()
-	opens := f != nil && h.harmless(ctx)
-	if opens && h.executor != nil {
-		errs = append(errs, h.executor.ResetBlockedClients(ctx)) // the resets must leave before the address goes
+	removeGate := f != nil && h.isSafeWithoutGate(ctx)
+	if removeGate && h.executor != nil {
+		errs = append(errs, h.executor.ResetBlockedClients(ctx)) // send the resets before the VIP is removed
 	}
-	if h.set != nil {
-		errs = append(errs, h.set.Drop(ctx), h.set.Close())
+	if h.writerVIPs != nil {
+		errs = append(errs, h.writerVIPs.Drop(ctx), h.writerVIPs.Close())
 	}
-	if h.outside != nil {
-		errs = append(errs, h.outside.Close())
+	if h.linkProber != nil {
+		errs = append(errs, h.linkProber.Close())
 	}
-	if h.readersSet != nil {
-		errs = append(errs, h.readersSet.Drop(ctx), h.readersSet.Close())
+	if h.readerVIPs != nil {
+		errs = append(errs, h.readerVIPs.Drop(ctx), h.readerVIPs.Close())
 	}
-	if opens {
+	if removeGate {
 		if h.executor != nil {
-			errs = append(errs, h.executor.ResetBlockedClients(ctx)) // who has come since
+			errs = append(errs, h.executor.ResetBlockedClients(ctx)) // clients that connected in the meantime
 		}
 		errs = append(errs, f.Remove(ctx))
 	} else if f != nil {
-		// Whoever stops this agent must not open the port to a writable server:
-		// the gate stays, and its timers run.
+		// Stopping the agent must not expose a writable server, so the gate stays in place and its
+		// timers keep running.
 		f.Leave()
 	}
 
@@ -278,7 +278,7 @@ func (h *hostParts) close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// bootID identifies the present boot of this host.
+// bootID identifies the current boot of this host.
 func bootID() string {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {

@@ -12,14 +12,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// openGate takes the gate in hand, closed unless a lease still runs in it.
-func (h *hostParts) openGate(ctx context.Context, a *Agent) error {
+// openGate takes control of the gate. The gate is closed unless it still holds a valid lease.
+func (h *hostComponents) openGate(ctx context.Context, a *Agent) error {
 	present, err := fence.Present(ctx, a.Config.Cluster)
 	if err == nil && !present {
-		// A gate that is installed later has no fallback, so the kernel is asked now.
-		err = fence.Check(ctx, fence.GateConfig{Cluster: a.Config.Cluster, Scope: scopeOf(a.Config)})
+		// A gate that is installed later has no fallback, so check kernel support now.
+		err = fence.Check(ctx, fence.GateConfig{Cluster: a.Config.Cluster, Scope: fenceScope(a.Config)})
 	}
-	if err == nil && !present && a.memory.Epoch == 0 {
+	if err == nil && !present && a.state.Epoch == 0 {
 		h.gate = &lazyGate{open: func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
 			return h.openFence(ctx, a, initial, until)
 		}}
@@ -32,8 +32,8 @@ func (h *hostParts) openGate(ctx context.Context, a *Agent) error {
 	}
 	switch {
 	case errors.Is(err, fence.ErrUnavailable):
-		a.Log.Error("THIS HOST HAS NO GATE: only read_only and the destruction of sockets hold clients back, and only while this agent lives", "err", err)
-		h.gate = &weakGate{}
+		a.Log.Error("THIS HOST HAS NO GATE: only read_only and socket destruction block clients, and only while this agent is running", "err", err)
+		h.gate = &fallbackGate{}
 		return nil
 	case err != nil:
 		return err
@@ -43,10 +43,10 @@ func (h *hostParts) openGate(ctx context.Context, a *Agent) error {
 	return nil
 }
 
-// openFence takes the cluster's firewall table in hand, or installs it.
-func (h *hostParts) openFence(ctx context.Context, a *Agent, initial fence.Mode, until cluster.Instant) (Gate, error) {
+// openFence adopts the cluster's existing firewall table, or installs it.
+func (h *hostComponents) openFence(ctx context.Context, a *Agent, initial fence.Mode, until cluster.Instant) (Gate, error) {
 	c := a.Config
-	g, err := fence.Open(ctx, fence.GateConfig{Cluster: c.Cluster, Scope: scopeOf(c), Initial: initial, Until: until},
+	g, err := fence.Open(ctx, fence.GateConfig{Cluster: c.Cluster, Scope: fenceScope(c), Initial: initial, Until: until},
 		a.Log)
 	if err != nil {
 		return nil, err
@@ -54,22 +54,22 @@ func (h *hostParts) openFence(ctx context.Context, a *Agent, initial fence.Mode,
 	h.fenceMu.Lock()
 	h.fence = g
 	h.fenceMu.Unlock()
-	return gateOf{Gate: g, sources: sourcesOf(c)}, nil
+	return firewallGate{Gate: g, sources: otherServerAddrs(c)}, nil
 }
 
-// firewall is the table that has been taken in hand; nil if there is none.
-func (h *hostParts) firewall() *fence.Gate {
+// firewall returns the firewall table that this agent controls, or nil if there is none.
+func (h *hostComponents) firewall() *fence.Gate {
 	h.fenceMu.Lock()
 	defer h.fenceMu.Unlock()
 	return h.fence
 }
 
-func (h *hostParts) openAddresses(a *Agent) error {
-	cfg, err := addressesOf(a.Config)
+func (h *hostComponents) openVIPs(a *Agent) error {
+	cfg, err := writerVIPConfig(a.Config)
 	if err != nil {
 		return err
 	}
-	sweep(cfg, a.Log)
+	removeStaleVIPs(cfg, a.Log)
 	if len(cfg.Addresses) == 0 {
 		return nil
 	}
@@ -77,41 +77,42 @@ func (h *hostParts) openAddresses(a *Agent) error {
 	if err != nil {
 		return err
 	}
-	h.set = set
-	h.vip = &vipOf{Set: set, log: a.Log, blame: func(why cluster.Reason, detail string) {
-		a.post(func(l *loop) { l.blame(why, "bind", detail) })
+	h.writerVIPs = set
+	h.vip = &vipAdapter{Set: set, log: a.Log, setCondition: func(why cluster.Reason, detail string) {
+		a.postEvent(func(l *loop) { l.setConditionDetail(why, "bind", detail) })
 	}}
 	return nil
 }
 
-// extend hands the lease to the kernel: the gate's timeout and the addresses'.
-func (h *hostParts) extend(ctx context.Context, until cluster.Instant) error {
+// extendKernelLease passes the lease's expiry time to the kernel, as the timeout of the gate and of
+// the VIPs.
+func (h *hostComponents) extendKernelLease(ctx context.Context, until cluster.Instant) error {
 	if err := h.gate.OpenUntil(ctx, until); err != nil {
 		return err
 	}
 	if err := h.vip.Extend(ctx, until); err != nil && !errors.Is(err, vip.ErrNotBound) {
-		return fmt.Errorf("extend the addresses: %w", err)
+		return fmt.Errorf("extend the VIP lifetime: %w", err)
 	}
 	return nil
 }
 
-// lookAround reads from the kernel, once a second and at the start, what the
-// gate and the addresses are, whatever this process believes of them.
-func (h *hostParts) lookAround(ctx context.Context, a *Agent) {
+// pollKernelState reads the actual state of the gate and the VIPs from the kernel, at startup and
+// then once per second.
+func (h *hostComponents) pollKernelState(ctx context.Context, a *Agent) {
 	clock.Every(ctx, time.Second, func() {
 		if gate, err := h.gate.State(ctx); err == nil {
-			a.post(func(l *loop) { l.sawGate(gate) })
+			a.postEvent(func(l *loop) { l.onGateState(gate) })
 		}
 		if bound, muted, err := h.vip.Observe(ctx); err == nil {
-			a.post(func(l *loop) { l.UpdateAddresses(bound, muted) })
+			a.postEvent(func(l *loop) { l.UpdateAddresses(bound, muted) })
 		}
 	})
 }
 
-// watchGate tells when somebody else changed the firewall's table of ours.
-func (h *hostParts) watchGate(ctx context.Context, a *Agent) {
-	look := time.NewTimer(0)
-	defer look.Stop()
+// watchGate raises a condition when another program changes Baton's firewall table.
+func (h *hostComponents) watchGate(ctx context.Context, a *Agent) {
+	poll := time.NewTimer(0)
+	defer poll.Stop()
 	var tampered <-chan fence.Tampering
 	for {
 		if f := h.firewall(); f != nil {
@@ -120,10 +121,10 @@ func (h *hostParts) watchGate(ctx context.Context, a *Agent) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-look.C:
-			look.Reset(clock.UntilTick(time.Second))
+		case <-poll.C:
+			poll.Reset(clock.UntilTick(time.Second))
 		case t := <-tampered:
-			a.post(func(l *loop) { l.Conditions.Set(cluster.GateFlushed, fmt.Sprintf("%+v", t)) })
+			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.GateFlushed, fmt.Sprintf("%+v", t)) })
 		}
 	}
 }

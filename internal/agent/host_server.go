@@ -25,16 +25,16 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-func (h *hostParts) openServer(a *Agent) error {
+func (h *hostComponents) openServer(a *Agent) error {
 	c := a.Config
 	own := c.ServerOf(c.Node)
-	passwords := a.inForce().passwords
+	passwords := a.activeConfig().passwords
 	driver, err := drivers.Of(own.Flavor)
 	if err != nil {
 		return fmt.Errorf("server.flavor: %w", err)
 	}
 	nodes := map[netip.AddrPort]cluster.NodeName{}
-	for n, at := range sourcesOf(c) {
+	for n, at := range otherServerAddrs(c) {
 		nodes[at] = n
 	}
 	if h.channel, err = newChannelManager(a); err != nil {
@@ -43,14 +43,14 @@ func (h *hostParts) openServer(a *Agent) error {
 	server, err := driver.Open(db.Config{
 		Socket: own.Socket, ExtraPort: own.ExtraPort, TLS: a.serverTLS(c.Node),
 		Passwords: func() (agent, writer string) {
-			now := a.inForce().passwords
+			now := a.activeConfig().passwords
 			return now.Agent.Reveal(), now.Writer.Reveal()
 		},
 		Agent:  db.Account{User: own.User, Password: passwords.Agent.Reveal()},
 		Writer: db.Account{User: own.Writer.User, Password: passwords.Writer.Reveal()},
-		Acks:   c.Durability.Acks, // read at start alone, as all that nodes must have the same
+		Acks:   c.Durability.Acks, // read only at startup, like all settings that must match on all nodes
 		NodeOf: func(host string, port int) (cluster.NodeName, bool) {
-			if n, named := h.channel.nodeNamed(host); named {
+			if n, named := h.channel.nodeByHostName(host); named {
 				return n, port == c.ServerOf(n).Port
 			}
 			addr, err := netip.ParseAddr(host)
@@ -62,112 +62,118 @@ func (h *hostParts) openServer(a *Agent) error {
 		return err
 	}
 	h.database, h.channel.server = server, server
-	h.process = &serverProcess{socket: own.Socket, ports: scopeOf(c).Ports, configuredDir: own.DataDir,
-		start:   func() []string { return a.inForce().config.ServerOf(c.Node).Start },
-		stop:    func() []string { return a.inForce().config.ServerOf(c.Node).Stop },
-		mayKill: func() bool { return a.inForce().config.ServerOf(c.Node).KillHung },
-		every:   func() time.Duration { return lookEvery(a.settings, h.serves(c.Node)) }, log: a.Log,
-		noticed: func(k proc.Kind) { a.post(func(l *loop) { l.sawProcess(k) }) }, appeared: func() { h.observer.kick() }}
+	h.process = &serverProcess{socket: own.Socket, ports: fenceScope(c).Ports, configuredDir: own.DataDir,
+		start:        func() []string { return a.activeConfig().config.ServerOf(c.Node).Start },
+		stop:         func() []string { return a.activeConfig().config.ServerOf(c.Node).Stop },
+		mayKill:      func() bool { return a.activeConfig().config.ServerOf(c.Node).KillHung },
+		pollInterval: func() time.Duration { return processPollInterval(a.settings, h.isPrimary(c.Node)) }, log: a.Log,
+		onEvent: func(k proc.Kind) { a.postEvent(func(l *loop) { l.onProcessEvent(k) }) }, onFound: func() { h.observer.observeNow() }}
 
 	h.applier.self, h.applier.wake = c.Node, make(chan struct{}, 1)
-	h.observer = &observer{read: h.read, process: h.process, pid: h.process.pid, every: a.settings.PollInterval(), progress: &h.progress,
-		hang: func() time.Duration { return h.hangs(a.inForce().settings) }, log: a.Log,
-		report: func(s cluster.ServerFact, began cluster.Instant) { a.post(func(l *loop) { l.observed(s, began) }) },
-		kicks:  make(chan struct{}, 1), turn: make(chan struct{}, 1),
-		judge: node.ServerMonitor{ReceiveTimeout: node.ReceiveTimeoutFor(a.settings)}}
+	h.observer = &serverObserver{read: h.readServer, process: h.process, pid: h.process.pid, interval: a.settings.PollInterval(), progress: &h.progress,
+		hangTimeout: func() time.Duration { return h.hangTimeout(a.activeConfig().settings) }, log: a.Log,
+		report: func(s cluster.ServerFact, began cluster.Instant) {
+			a.postEvent(func(l *loop) { l.onServerFact(s, began) })
+		},
+		wake: make(chan struct{}, 1), readSlot: make(chan struct{}, 1),
+		monitor: node.ServerMonitor{ReceiveTimeout: node.ReceiveTimeoutFor(a.settings)}}
 
 	h.commitDelay = openCommitDelay(server, c.StateDir(), a.Log)
 	h.executor = &stepRunner{
-		timeline: a.recorder, process: h.process, starts: h.process.start,
-		rejoined: func(p string) { a.post(func(l *loop) { l.RejoinProgress = p }) },
+		timeline: a.recorder, process: h.process, startCommand: h.process.start,
+		onRejoinProgress: func(p string) { a.postEvent(func(l *loop) { l.RejoinProgress = p }) },
 	}
 	h.executor.Host = &executor.Host{
-		Self: c.Node, Settings: func() cluster.Settings { return a.inForce().settings }, Log: a.Log,
+		Self: c.Node, Settings: func() cluster.Settings { return a.activeConfig().settings }, Log: a.Log,
 		Time: executor.RealTime{}, BeginSpan: a.recorder.Timed, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		Database: server, Process: h.process, OpenReplica: a.openCandidate, CommitDelay: h.commitDelay,
-		Observe: h.observer.observe, Hung: h.observer.hung, WriteTimedOut: h.writesSilent.Load,
-		Progress:        fenceProgress{&h.progress, h.observer.hang},
+		Observe: h.observer.observe, Hung: h.observer.hung, WriteTimedOut: h.writeTimedOut.Load,
+		Progress:        fenceProgress{&h.progress, h.observer.hangTimeout},
 		ReplicationUser: own.Replication.User,
 		Source:          h.channel.source,
 		OnFenced: func(e cluster.Epoch) {
-			a.post(func(l *loop) {
+			a.postEvent(func(l *loop) {
 				l.MarkFenced(e)
-				l.kick()
+				l.observeNow()
 			})
 		},
-		ReportProgress: func(p string) { a.post(func(l *loop) { l.Progress = p }) },
+		ReportProgress: func(p string) { a.postEvent(func(l *loop) { l.Progress = p }) },
 	}
 
 	h.openCloner(a, own)
 	h.openPreheater(a)
-	h.emptiness = &emptiness{log: a.Log,
-		fillable: func() bool { s := a.inForce().config.ServerOf(c.Node); return len(s.Start) > 0 && len(s.Stop) > 0 },
-		ask:      func(ctx context.Context) (bool, error) { return server.Empty(ctx, own.Replication.User) }}
-	h.clients = openClients(a, c)
-	h.probes = clientconn.NewProbes(scopeOf(c), func() bool { return h.serves(c.Node) })
-	h.diverged, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
+	h.emptyCheck = &emptyServerCheck{log: a.Log,
+		canReclone: func() bool { s := a.activeConfig().config.ServerOf(c.Node); return len(s.Start) > 0 && len(s.Stop) > 0 },
+		query:      func(ctx context.Context) (bool, error) { return server.Empty(ctx, own.Replication.User) }}
+	h.clients = openClientLedger(a, c)
+	h.probes = clientconn.NewProbes(fenceScope(c), func() bool { return h.isPrimary(c.Node) })
+	h.errantData, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
 		Program: own.Binlog, LostDir: c.LostDir(), StateDir: c.StateDir(), Database: server, Link: h.cloner.Link, Log: a.Log,
-		LogLimit: func() int64 { return int64(a.inForce().config.Rejoin.KeepLog) },
+		LogLimit: func() int64 { return int64(a.activeConfig().config.Rejoin.KeepLog) },
 		Patience: 30*time.Second + 20*a.settings.PollInterval(),
-		Found:    func(errant gtid.Set, lost cluster.ErrantSummary) { a.post(func(l *loop) { l.foundLost(errant, lost) }) },
-		Dropped:  func(detail string) { a.post(func(l *loop) { l.Conditions.Set(cluster.RecoveryDropped, detail) }) }})
+		Found: func(errant gtid.Set, lost cluster.ErrantSummary) {
+			a.postEvent(func(l *loop) { l.onAuditResult(errant, lost) })
+		},
+		Dropped: func(detail string) { a.postEvent(func(l *loop) { l.Conditions.Set(cluster.RecoveryDropped, detail) }) }})
 	if err != nil {
 		return err
 	}
-	h.executor.diverged = h.diverged
-	h.executor.history = errant.OpenHistoryWatch(c.StateDir(), h.diverged.Unfinished() != "", a.Log)
-	h.managedBefore = a.memory.Epoch != 0
-	h.logs = &binlogfetch.Keeper{Flavor: own.Flavor, LastLog: h.diverged.LastLog,
+	h.executor.errantData = h.errantData
+	h.executor.history = errant.OpenHistoryWatch(c.StateDir(), h.errantData.Unfinished() != "", a.Log)
+	h.managedBefore = a.state.Epoch != 0
+	h.binlogSender = &binlogfetch.Keeper{Flavor: own.Flavor, LastLog: h.errantData.LastLog,
 		Process: h.process, Record: h.record, Log: a.Log}
-	h.executor.logs = h.logs
-	h.executor.taker = &binlogfetch.Taker{Settings: h.executor.Settings, Observe: h.executor.Observe,
+	h.executor.binlogSender = h.binlogSender
+	h.executor.binlogReceiver = &binlogfetch.Taker{Settings: h.executor.Settings, Observe: h.executor.Observe,
 		InSession: h.executor.InSession, Progressed: h.executor.ReportProgress, Encrypts: h.channel.wasEncrypted, Log: a.Log,
 		Ask: func(ctx context.Context, of cluster.NodeName, q binlogfetch.Question) (io.ReadCloser, error) {
-			return a.stream(ctx, of, binlogfetch.Path, q)
+			return a.openPeerStream(ctx, of, binlogfetch.Path, q)
 		}}
 
 	return nil
 }
 
-// openPreheater prepares for keeping this server's memory like the primary's.
-func (h *hostParts) openPreheater(a *Agent) {
+// openPreheater sets up the component that keeps this server's buffer pool similar to the
+// primary's.
+func (h *hostComponents) openPreheater(a *Agent) {
 	server, can := h.database.(preheat.Server)
-	if !can || h.observes {
+	if !can || h.observeOnly {
 		return
 	}
-	h.heater = &preheat.Heater{Self: a.Config.Node, Server: server, Log: a.Log,
-		Config: func() config.Preheat { return a.inForce().config.Preheat },
-		Say:    func(p string) { a.post(func(l *loop) { l.PreheatResult = p }) },
+	h.preheater = &preheat.Heater{Self: a.Config.Node, Server: server, Log: a.Log,
+		Config: func() config.Preheat { return a.activeConfig().config.Preheat },
+		Say:    func(p string) { a.postEvent(func(l *loop) { l.PreheatResult = p }) },
 		Ask: func(ctx context.Context, n cluster.NodeName) (io.ReadCloser, error) {
-			return a.stream(ctx, n, preheat.Path, nil)
+			return a.openPeerStream(ctx, n, preheat.Path, nil)
 		}}
 }
 
-// read observes the server and fills in what the look itself cannot tell.
-func (h *hostParts) read(ctx context.Context) (cluster.ServerFact, string, error) {
+// readServer observes the server and adds the state that the server itself cannot report.
+func (h *hostComponents) readServer(ctx context.Context) (cluster.ServerFact, string, error) {
 	r := h.record()
-	o, err := h.executor.history.Observe(ctx, h.database.Observe, r, !h.observes && (h.managedBefore || r.Epoch != 0))
+	o, err := h.executor.history.Observe(ctx, h.database.Observe, r, !h.observeOnly && (h.managedBefore || r.Epoch != 0))
 	if o.Problem != "" && o.Server.Replica.Error == "" {
 		o.Server.Replica.Error = o.Problem
 	}
 	if err == nil {
 		o.Server.Connection = h.channel.observe(o.Server)
 		o.Server.ScanningBinlog = h.readsLog.Load()
-		h.logs.Saw(o.Server)
+		h.binlogSender.Saw(o.Server)
 		h.applier.annotate(&o.Server, r, clock.Now())
-		o.Server.Empty = h.emptiness.of(ctx, o.Server)
+		o.Server.Empty = h.emptyCheck.isEmpty(ctx, o.Server)
 	}
-	if no, refused := errors.AsType[*flavor.Error](err); refused && !h.observes {
-		// At the start of a host the agent was there first. Taken for one that hangs, the
-		// server would be killed.
-		h.end(no)
+	if no, refused := errors.AsType[*flavor.Error](err); refused && !h.observeOnly {
+		// The server is not supported. After a host boot, the agent starts before the server, so it
+		// finds that out only now. The agent exits, because it would otherwise treat the server as
+		// hung and kill it.
+		h.stopAgent(no)
 	}
 	return o.Server, o.Tick, err
 }
 
-// harmless reports that the server cannot take writes without the gate: it was
-// read back as read-only just now, or there is no process.
-func (h *hostParts) harmless(ctx context.Context) bool {
+// isSafeWithoutGate reports whether the server cannot accept writes even without the gate: it is
+// read-only right now, or it has no process.
+func (h *hostComponents) isSafeWithoutGate(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	o, err := h.database.Observe(ctx)

@@ -12,22 +12,22 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// oldServer is not supported.
-type oldServer struct{ db.Server }
+// unsupportedServer is a fake server with a version that Baton does not support.
+type unsupportedServer struct{ db.Server }
 
-func (oldServer) Observe(context.Context) (db.Observation, error) {
+func (unsupportedServer) Observe(context.Context) (db.Observation, error) {
 	return db.Observation{}, fmt.Errorf("observe the server: %w", flavor.CheckSupported(map[string]string{"version": "5.7.44"}))
 }
 
-func TestAnAgentEndsBesideAServerThatIsNotSupported(t *testing.T) {
+func TestUnsupportedServer_StopsActiveAgent(t *testing.T) {
 	for observes, ends := range map[bool]bool{false: true, true: false} {
 		ctx, end := context.WithCancelCause(t.Context())
-		h := &hostParts{database: oldServer{}, observes: observes, end: end,
+		h := &hostComponents{database: unsupportedServer{}, observeOnly: observes, stopAgent: end,
 			executor: &stepRunner{history: errant.OpenHistoryWatch(t.TempDir(), false, slog.New(slog.DiscardHandler))}}
-		_, _, _ = h.read(ctx)
+		_, _, _ = h.readServer(ctx)
 		_, refused := errors.AsType[*flavor.Error](context.Cause(ctx))
 		if refused != ends {
-			t.Errorf("in mode observe %v: the agent ends: %v, want %v", observes, refused, ends)
+			t.Errorf("observe mode %v: agent stopped = %v, want %v", observes, refused, ends)
 		}
 	}
 }

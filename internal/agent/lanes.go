@@ -13,30 +13,28 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// finished is the end of one step, as the loop learns of it.
-type finished struct {
-	step reconcile.Step
-	seen node.StepResult
-	err  error
+// stepResult is the outcome of one step, as reported to the main loop.
+type stepResult struct {
+	step   reconcile.Step
+	result node.StepResult
+	err    error
 }
 
-// lanes performs the steps that node.Lanes lets run. Only the loop calls its
-// methods.
-type lanes struct {
+// laneRunner executes the steps that node.Lanes schedules. Only the main loop calls its methods.
+type laneRunner struct {
 	node.Lanes
 	perform  func(ctx context.Context, s reconcile.Step) (node.StepResult, error)
-	results  chan finished
+	results  chan stepResult
 	timeline *timeline.Recorder
 	log      *slog.Logger
 
 	cancels map[reconcile.Lane]context.CancelFunc
-	all     sync.WaitGroup
+	running sync.WaitGroup
 }
 
-// want has the wanted steps run, and those that are not wanted any more end. It
-// returns when to ask again because of a step that has to wait; 0 if there is
-// none.
-func (l *lanes) want(ctx context.Context, steps []reconcile.Step, now cluster.Instant) (wake cluster.Instant) {
+// setDesiredSteps starts the desired steps and cancels those that are no longer needed. It returns
+// when to call it again for a step that has to wait, or 0 if there is no such step.
+func (l *laneRunner) setDesiredSteps(ctx context.Context, steps []reconcile.Step, now cluster.Instant) (wake cluster.Instant) {
 	turn := l.Schedule(steps, now)
 	for _, lane := range turn.Cancel {
 		l.cancels[lane]()
@@ -47,17 +45,17 @@ func (l *lanes) want(ctx context.Context, steps []reconcile.Step, now cluster.In
 	return turn.WakeAt
 }
 
-func (l *lanes) start(ctx context.Context, s reconcile.Step) {
+func (l *laneRunner) start(ctx context.Context, s reconcile.Step) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	l.cancels[s.Lane] = func() { cancel(executor.ErrStepCancelled) }
 	var span *timeline.Running
-	if s.RequestID == "" { // a rejoin is part of no switch, and takes hours
+	if s.RequestID == "" { // a rejoin is not part of a failover or switchover, and can take hours
 		span = l.timeline.Begin(timelineStep(s), s.String())
 	}
-	l.log.Debug("step begins", "step", s.String(), "epoch", s.Epoch)
-	l.all.Add(1)
+	l.log.Debug("step started", "step", s.String(), "epoch", s.Epoch)
+	l.running.Add(1)
 	go func() {
-		defer l.all.Done()
+		defer l.running.Done()
 		begun := clock.Now()
 		seen, err := l.perform(ctx, s)
 		abandoned := ctx.Err() != nil
@@ -68,15 +66,17 @@ func (l *lanes) start(ctx context.Context, s reconcile.Step) {
 			span.End(timeline.OK, "")
 			l.log.Info("step done", "step", s.String(), "epoch", s.Epoch, "took", took)
 		case abandoned:
-			span.End(timeline.OK, "ended early: not wanted any more")
+			span.End(timeline.OK, "cancelled: no longer needed")
 		default:
 			span.End(timeline.Failed, err.Error())
-			l.log.Warn("step failed, will be tried again", "step", s.String(), "epoch", s.Epoch, "took", took, "err", err)
+			l.log.Warn("step failed, will retry", "step", s.String(), "epoch", s.Epoch, "took", took, "err", err)
 		}
 
-		l.results <- finished{step: s, seen: seen, err: err}
+		l.results <- stepResult{step: s, result: seen, err: err}
 	}()
 }
 
 // finish frees the lane of a step that ended.
-func (l *lanes) finish(f finished, now cluster.Instant) { l.MarkFinished(f.step, f.err != nil, now) }
+func (l *laneRunner) finish(f stepResult, now cluster.Instant) {
+	l.MarkFinished(f.step, f.err != nil, now)
+}

@@ -10,26 +10,26 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-// loginsPath is where a node asks another one who is connected to its server.
+// loginsPath is the peer path that lists the clients connected to a node's server.
 const loginsPath = "logins"
 
 // Logins implements api.Agent.
 func (a *Agent) Logins(ctx context.Context) []convergence.NodeLogins {
-	servers := slices.DeleteFunc(slices.Clone(a.inForce().config.Nodes),
+	servers := slices.DeleteFunc(slices.Clone(a.activeConfig().config.Nodes),
 		func(n config.Node) bool { return n.Role != cluster.DataRole })
-	return ofEach(ctx, a, servers, loginsPath, a.logins, func(n cluster.NodeName, err error) convergence.NodeLogins {
+	return queryAllAgents(ctx, a, servers, loginsPath, a.localLogins, func(n cluster.NodeName, err error) convergence.NodeLogins {
 		return convergence.NodeLogins{Node: n, ReadError: err.Error()}
 	})
 }
 
-func (a *Agent) answerLogins(link *peer.Link) {
+func (a *Agent) registerLoginsHandler(link *peer.Link) {
 	if !a.Config.Witness() {
-		answerEach(link, loginsPath, a.logins)
+		registerQueryHandler(link, loginsPath, a.localLogins)
 	}
 }
 
-// logins asks this host's server.
-func (a *Agent) logins(ctx context.Context) convergence.NodeLogins {
+// localLogins lists the clients connected to this host's server.
+func (a *Agent) localLogins(ctx context.Context) convergence.NodeLogins {
 	all, err := a.host.database.Logins(ctx)
 	if err != nil {
 		return convergence.NodeLogins{Node: a.Config.Node, ReadError: err.Error()}

@@ -24,226 +24,224 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-// loop is where core and the edges meet: it observes, decides, swaps and has
-// steps carried out. One goroutine owns it; it never waits for the store, the
-// server or the kernel. Everything that takes time runs elsewhere and comes
-// back as an event.
+// loop is the agent's main loop. It collects observations, calls the decision core, swaps the
+// record and starts steps. One goroutine owns it, and it never waits for the store, the server or
+// the kernel. All slow work runs in other goroutines, which send their results back as events.
 type loop struct {
-	node.Node // what this node has seen and done, and what follows from it
+	node.Node // this node's observations and the decisions based on them
 	log       *slog.Logger
 	wall      func() time.Time
 
-	hearing  *hearing
-	keeper   *keeper
-	voter    *voter
-	lanes    *lanes
-	timeline *timeline.Recorder
-	swapper  *swapper
-	facts    *publisher[cluster.Fact]
-	views    *publisher[cluster.View]
-	kick     func() // observe the server again, now
-	inquire  func(node.ExpiryQuery)
-	tell     func(*node.Heartbeat)
-	askStore func()
+	storeLiveness    *storeLiveness
+	renewer          *leaseRenewer
+	voter            *leaseVoter
+	lanes            *laneRunner
+	timeline         *timeline.Recorder
+	swapper          *recordSwapper
+	facts            *publisher[cluster.Fact]
+	views            *publisher[cluster.View]
+	observeNow       func() // triggers an immediate observation of the server
+	queryLeaseExpiry func(node.ExpiryQuery)
+	setHeartbeat     func(*node.Heartbeat)
+	pollStore        func()
 
-	memory   memory
-	remember func(memory) error
-	diverged *errant.Data // nil on a witness
-	heater   *preheat.Heater
-	delay    *commitDelay         // nil on a witness
-	clients  *clientconn.Ledger   // nil where no ledger is kept
-	takeover *clientconn.Takeover // nil where nobody is told anything
+	state       persistentState
+	saveState   func(persistentState) error
+	errantData  *errant.Data // nil on a witness
+	preheater   *preheat.Heater
+	commitDelay *commitDelay         // nil on a witness
+	clients     *clientconn.Ledger   // nil if client connections are not tracked
+	takeover    *clientconn.Takeover // nil if a failed primary's clients are not reset
 
-	unread    map[cluster.NodeName]string // how server.business.read fails on others
-	observers *netcheck.Observers         // nil where nobody is asked to look at this node's addresses
-	blamed    map[cluster.Reason]map[string]string
-	passed    int    // how often something has passed that is shown for a while
-	left      func() // called once this node has no role any more while leaving
+	readProbeErrors  map[cluster.NodeName]string // errors of server.business.read on other nodes
+	observers        *netcheck.Observers         // nil if other nodes do not check this node's VIPs
+	conditionSources map[cluster.Reason]map[string]string
+	transientSeq     int    // counts the transient conditions shown so far
+	onResigned       func() // called once a stopping node is no longer the primary
 
-	hooks      *hooks.Set
-	notices    *notify.Teller // nil if nobody is told
-	endpoints  *endpointmgr.Set
-	ways       []api.EndpointSetting // all that are configured, for people
-	places     api.Places            // likewise
-	word       *word                 // nil where there is no link to the other agents
-	suspected  *timeline.Running     // a sign that the primary has failed
-	answered   *lastAnswers          // of other servers
-	storeLooks api.Store
-	lastSwitch *api.LastSwitch
-	lastRead   cluster.Instant // when that was read
-	live       *api.Live
-	window     *window           // nil where nobody looks in
-	names      *endpointmgr.Zone // nil if this node answers for no zone
-	readers    *readervip.Holder // nil if there are none, and where none are taken
-	situation  situation
-	explained  explained
-	saidWhy    cluster.Reason
-	refused    map[string]string       // by what was to be done
-	said       map[cluster.Reason]bool // conditions
+	hooks            *hooks.Set
+	notifier         *notify.Teller // nil if no notifications are configured
+	endpoints        *endpointmgr.Set
+	endpointSettings []api.EndpointSetting // all configured endpoints, for display
+	addresses        api.Places            // host addresses and VIPs, for display
+	announcer        *primaryAnnouncer     // nil without a link to the other agents
+	suspicionSpan    *timeline.Running     // open while the primary is suspected to have failed
+	lastResponses    *lastResponses        // of the other nodes' servers
+	storeStatus      api.Store
+	lastSwitch       *api.LastSwitch
+	lastSwitchReadAt cluster.Instant // when lastSwitch was read
+	live             *api.Live
+	statusCache      *statusCache      // may be nil
+	dnsZone          *endpointmgr.Zone // nil if this node serves no DNS zone
+	readers          *readervip.Holder // nil if this node binds no reader VIPs
+	clusterState     clusterState
+	observeMode      observeModeState
+	loggedReason     cluster.Reason
+	accountErrors    map[string]string       // keyed by the rejected operation
+	loggedConditions map[cluster.Reason]bool // conditions that have been logged as raised
 }
 
-// event is something that the loop has to take in.
+// event is a state update that runs in the main loop's goroutine.
 type event func(*loop)
 
-// run takes in events until ctx ends.
+// run processes events until ctx is cancelled.
 func (l *loop) run(ctx context.Context, events <-chan event) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			l.lanes.all.Wait()
+			l.lanes.running.Wait()
 			return
 		case e := <-events:
 			e(l)
 		case f := <-l.lanes.results:
-			l.finished(f)
-		case <-l.keeper.changed:
+			l.onStepResult(f)
+		case <-l.renewer.changed:
 		case <-timer.C:
 		}
-		l.drain(events)
-		wake := l.step(ctx)
+		l.drainEvents(events)
+		wake := l.tick(ctx)
 		timer.Reset(wake)
 	}
 }
 
-// drain takes in what has arrived meanwhile, so that one look serves for all.
-func (l *loop) drain(events <-chan event) {
+// drainEvents processes the queued events, so that one tick handles all of them.
+func (l *loop) drainEvents(events <-chan event) {
 	for range 100 {
 		select {
 		case e := <-events:
 			e(l)
 		case f := <-l.lanes.results:
-			l.finished(f)
+			l.onStepResult(f)
 		default:
 			return
 		}
 	}
 }
 
-func (l *loop) finished(f finished) {
+func (l *loop) onStepResult(f stepResult) {
 	l.lanes.finish(f, clock.Now())
 	if f.err != nil {
 		l.RecordStepFailure(f.step)
 	}
-	l.ApplyResult(f.step, f.seen)
-	if f.step.StepKind == reconcile.StepFence && f.seen.FencedEpoch != 0 {
-		l.kick()
+	l.ApplyResult(f.step, f.result)
+	if f.step.StepKind == reconcile.StepFence && f.result.FencedEpoch != 0 {
+		l.observeNow()
 	}
 }
 
-// step looks once: what is so, what should be, what is to be done.
-func (l *loop) step(ctx context.Context) time.Duration {
+// tick runs one iteration: it evaluates the current state, starts the resulting actions, and
+// returns the delay until the next iteration.
+func (l *loop) tick(ctx context.Context) time.Duration {
 	now := clock.Now()
-	l.suspect()
-	l.sayReads()
-	look := l.Tick(l.senses(now))
-	if look.Fact != nil {
-		l.facts.put(*look.Fact)
+	l.recordMissedRenewals()
+	l.reportReadProbeErrors()
+	result := l.Tick(l.tickInput(now))
+	if result.Fact != nil {
+		l.facts.put(*result.Fact)
 	}
-	if look.View != nil {
-		l.views.put(*look.View)
+	if result.View != nil {
+		l.views.put(*result.View)
 	}
-	l.sayWhy()
-	l.sayConditions()
-	wake := look.WakeAt
-	l.hearing.listen(node.StorePollInterval(l.Cache.Record, l.Settings))
-	l.tell(&look.Heartbeat)
-	if look.ExpiryQuery != nil {
-		l.inquire(*look.ExpiryQuery)
+	l.logOutcomeReason()
+	l.logConditionChanges()
+	wake := result.WakeAt
+	l.storeLiveness.setPollInterval(node.StorePollInterval(l.Cache.Record, l.Settings))
+	l.setHeartbeat(&result.Heartbeat)
+	if result.ExpiryQuery != nil {
+		l.queryLeaseExpiry(*result.ExpiryQuery)
 	}
-	if look.PollStore {
-		l.askStore()
+	if result.PollStore {
+		l.pollStore()
 	}
-	l.situation.set(l.Cache.Record, look.Input.Peers) // before any step begins that it has asked for
-	if l.delay != nil {
-		l.delay.allow(l.MaySlowWriters(look.World.StoreUnavailable))
+	l.clusterState.set(l.Cache.Record, result.Input.Peers) // set before any step for this record starts
+	if l.commitDelay != nil {
+		l.commitDelay.allow(l.MaySlowWriters(result.World.StoreUnavailable))
 	}
 	if l.Mode == cluster.ModeActive {
-		l.hooks.Ask(look.World, now)
-		l.swapper.try(ctx, look.Outcome, look.World)
-		l.keeper.want(look.Plan.Lease, &l.Cache)
-		if at := l.lanes.want(ctx, look.Plan.Steps, now); at != 0 {
+		l.hooks.Ask(result.World, now)
+		l.swapper.try(ctx, result.Outcome, result.World)
+		l.renewer.setDesiredEpoch(result.Plan.Lease, &l.Cache)
+		if at := l.lanes.setDesiredSteps(ctx, result.Plan.Steps, now); at != 0 {
 			wake = min(wake, at)
 		}
 	}
 
 	if l.takeover != nil {
-		l.takeover.Tend(look.Input)
+		l.takeover.Tend(result.Input)
 	}
 	if l.observers != nil {
-		l.observers.Tend(look.Input)
+		l.observers.Tend(result.Input)
 	}
-	if l.word != nil {
-		l.word.tend(ctx, look.Input) // before what this node leads, which is work
+	if l.announcer != nil {
+		l.announcer.update(ctx, result.Input) // before updating the local endpoints, which takes time
 	}
-	l.endpoints.Lead(look.Input, look.World)
-	l.MarkRecordApplied(l.lanes.AllRunningWanted(look.Plan.Steps))
-	l.explain(look.World, look.Input, now)
-	l.tendDiverged()
-	l.show(look.Input, look.World)
-	l.NoteStoreContact(look.Input, look.World, l.hearing.quiet(now))
-	if l.names != nil {
-		l.names.Look(&l.Node, look.Input)
+	l.endpoints.Lead(result.Input, result.World)
+	l.MarkRecordApplied(l.lanes.AllRunningWanted(result.Plan.Steps))
+	l.updateObserveModePlan(result.World, result.Input, now)
+	l.updateErrantState()
+	l.publishStatus(result.Input, result.World)
+	l.NoteStoreContact(result.Input, result.World, l.storeLiveness.sinceLastResponse(now))
+	if l.dnsZone != nil {
+		l.dnsZone.Look(&l.Node, result.Input)
 	}
 	if l.readers != nil {
-		l.readers.Look(&l.Node, look.Input)
+		l.readers.Look(&l.Node, result.Input)
 	}
-	l.live.Publish(l.snapshot(look.World, look.Input.Own, now))
-	if l.notices != nil {
-		l.notices.Look(look.World, look.Input.Own, look.Outcome, now, l.wall(), l.outage())
+	l.live.Publish(l.snapshot(result.World, result.Input.Own, now))
+	if l.notifier != nil {
+		l.notifier.Look(result.World, result.Input.Own, result.Outcome, now, l.wall(), l.lastOutage())
 	}
 	if l.ShuttingDown && l.Cache.Record.Primary != l.Self && !l.lanes.HasRunningSteps() {
-		l.left()
+		l.onResigned()
 	}
 	return max(wake.Sub(clock.Now()), time.Millisecond)
 }
 
-// senses are what a look at now rests on besides what the loop has taken in.
-func (l *loop) senses(now cluster.Instant) node.TickInput {
-	held := l.keeper.held()
-	silent, back := l.hearing.state(now)
-	return node.TickInput{Now: now, WallTime: l.wall(), Lease: held, RenewalsExtendGate: l.keeper.extends(), Vote: l.voter.now(),
-		StoreUnavailable: silent, StoreRespondedAt: now.Add(-l.hearing.quiet(now)), StoreRecoveredAt: back, Running: l.lanes.RunningSteps()}
+// tickInput returns the inputs of a tick that do not arrive as events.
+func (l *loop) tickInput(now cluster.Instant) node.TickInput {
+	held := l.renewer.heldLease()
+	silent, back := l.storeLiveness.state(now)
+	return node.TickInput{Now: now, WallTime: l.wall(), Lease: held, RenewalsExtendGate: l.renewer.isExtendingGate(), Vote: l.voter.currentVote(),
+		StoreUnavailable: silent, StoreRespondedAt: now.Add(-l.storeLiveness.sinceLastResponse(now)), StoreRecoveredAt: back, Running: l.lanes.RunningSteps()}
 }
 
-// sayWhy logs the reason of a decision, or for leaving things alone, when it
-// changes.
-func (l *loop) sayWhy() {
-	if l.Outcome.Next != nil || l.Outcome.Why == l.saidWhy {
+// logOutcomeReason logs why the record is left unchanged, whenever that reason changes.
+func (l *loop) logOutcomeReason() {
+	if l.Outcome.Next != nil || l.Outcome.Why == l.loggedReason {
 		return
 	}
-	l.saidWhy = l.Outcome.Why
+	l.loggedReason = l.Outcome.Why
 	if l.Outcome.Why != cluster.NoReason {
-		l.log.Log(context.Background(), loudness(l.Outcome.Why), "nothing is decided now", "why", l.Outcome.Why, "detail",
+		l.log.Log(context.Background(), logLevel(l.Outcome.Why), "no action taken", "why", l.Outcome.Why, "detail",
 			l.Outcome.Detail, "phase", l.Cache.Record.Phase, "epoch", l.Cache.Record.Epoch)
 	}
 }
 
-// sayConditions logs what has come to be out of order here, and what is right
-// again.
-func (l *loop) sayConditions() {
-	if l.said == nil {
-		l.said = map[cluster.Reason]bool{}
+// logConditionChanges logs the conditions that were raised or cleared on this node.
+func (l *loop) logConditionChanges() {
+	if l.loggedConditions == nil {
+		l.loggedConditions = map[cluster.Reason]bool{}
 	}
 	for reason, c := range l.Conditions {
-		if !l.said[reason] {
-			l.said[reason] = true
-			l.log.Log(context.Background(), loudness(reason), "out of order", "what", reason, "detail", c.Detail)
+		if !l.loggedConditions[reason] {
+			l.loggedConditions[reason] = true
+			l.log.Log(context.Background(), logLevel(reason), "condition raised", "what", reason, "detail", c.Detail)
 		}
 	}
-	for reason := range l.said {
+	for reason := range l.loggedConditions {
 		if _, is := l.Conditions[reason]; !is {
-			delete(l.said, reason)
-			l.log.Info("in order again", "what", reason)
+			delete(l.loggedConditions, reason)
+			l.log.Info("condition cleared", "what", reason)
 		}
 	}
 }
 
-// loudness is the level at which a reason for doing nothing is logged. What is
-// awaited in every switch stays quiet, however grave it would be if it lasted.
-func loudness(why cluster.Reason) slog.Level {
-	if waits(why) {
+// logLevel returns the level at which a reason is logged. Waits that occur in every failover or
+// switchover are logged at info level, even if they would be serious if they lasted.
+func logLevel(why cluster.Reason) slog.Level {
+	if isWaitReason(why) {
 		return slog.LevelInfo
 	}
 	switch row, _ := reasons.Explain(why); row.Severity {
@@ -253,60 +251,60 @@ func loudness(why cluster.Reason) slog.Level {
 	return slog.LevelInfo
 }
 
-// sawRecord takes in a record from the watch or from the own swap.
-func (l *loop) sawRecord(r cluster.Record, rev cluster.Revision) {
-	before, said := l.Cache.Record, l.Cache.StoreRollback
+// onRecord handles a record from the store's watch or from this node's own swap.
+func (l *loop) onRecord(r cluster.Record, rev cluster.Revision) {
+	before, wentBack := l.Cache.Record, l.Cache.StoreRollback
 	if r.Epoch >= l.Cache.NewestEpoch {
-		l.voter.saw(r, l.Cache.Lease)
+		l.voter.update(r, l.Cache.Lease)
 	}
 	switch l.ReceiveRecord(r, rev, clock.Now()) {
 	case node.RecordUnchanged:
 		return
 	case node.RecordStale:
-		if l.Cache.StoreRollback != said {
-			l.log.Error("the store has gone back: its record is not believed", "epoch", r.Epoch, "seen", l.Cache.NewestEpoch)
+		if l.Cache.StoreRollback != wentBack {
+			l.log.Error("ignoring the store's record: it is older than one that this node has seen", "epoch", r.Epoch, "seen", l.Cache.NewestEpoch)
 		}
 		return
 	}
 
 	if r.Primary != before.Primary {
-		l.proved(before.Primary, r.Reason)
+		l.recordPrimaryFailure(before.Primary, r.Reason)
 	}
 	l.timeline.Saw(r, rev)
 	l.log.Info("record", "epoch", r.Epoch, "phase", r.Phase, "primary", r.Primary, "reason", r.Reason, "by", r.By, "acks",
 		r.CurrentAckQuorum().Members, "detail", r.Detail)
-	if r.Epoch > l.memory.Epoch {
-		l.memory.Epoch = r.Epoch
-		if err := l.remember(l.memory); err != nil {
-			l.log.Error("keep in mind", "err", err)
+	if r.Epoch > l.state.Epoch {
+		l.state.Epoch = r.Epoch
+		if err := l.saveState(l.state); err != nil {
+			l.log.Error("failed to save the agent's state", "err", err)
 		}
 	}
 
-	if l.heater != nil {
-		l.heater.Saw(r)
+	if l.preheater != nil {
+		l.preheater.Saw(r)
 	}
 	l.hooks.Saw(before, r)
 	if l.clients != nil {
 		l.clients.Saw(r)
 	}
-	l.kick()
+	l.observeNow()
 }
 
-// observed takes in what the server looks like now.
-func (l *loop) observed(s cluster.ServerFact, began cluster.Instant) {
+// onServerFact handles a new observation of the local server.
+func (l *loop) onServerFact(s cluster.ServerFact, began cluster.Instant) {
 	if s.Incarnation != l.Server.Incarnation && l.Server.Incarnation != "" && s.Incarnation != "" {
 		l.log.Warn("the server has restarted", "was", l.Server.Incarnation, "is", s.Incarnation)
 	}
 	if s.State != cluster.ServerStopped {
 		l.Host.StoppedBy = ""
 	}
-	l.isRefused("looking at this server", s.LoginError)
+	l.setAccountError("observing this server", s.LoginError)
 	l.UpdateServer(s, began)
 }
 
-// sawProcess takes in what became of the server's process, before any reading
-// could notice it.
-func (l *loop) sawProcess(k proc.Kind) {
+// onProcessEvent handles a state change of the server's process, which is known before any query
+// could detect it.
+func (l *loop) onProcessEvent(k proc.Kind) {
 	switch k {
 	case shuttingDown:
 		l.MarkServerGone(cluster.ServerExiting, true)
@@ -318,27 +316,27 @@ func (l *loop) sawProcess(k proc.Kind) {
 		return
 	}
 	l.timeline.Note(timeline.StepDetect, timeline.OK, "the server's process is "+string(k))
-	l.kick()
+	l.observeNow()
 }
 
-// situation is the newest record and facts that the loop acted on, for steps.
-type situation struct {
+// clusterState holds the latest record and facts that the main loop acted on, for use by steps.
+type clusterState struct {
 	mu     sync.Mutex
 	record cluster.Record
 	peers  map[cluster.NodeName]cluster.Fact
 }
 
-func (s *situation) set(r cluster.Record, peers map[cluster.NodeName]cluster.Fact) {
+func (s *clusterState) set(r cluster.Record, peers map[cluster.NodeName]cluster.Fact) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.record, s.peers = r, peers
 }
 
-func (s *situation) get() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
+func (s *clusterState) get() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.record, s.peers
 }
 
-// sawGate takes in the gate as it was read from the kernel.
-func (l *loop) sawGate(s node.GateState) { l.UpdateGate(s.Mode, s.Cut, s.Blocked) }
+// onGateState handles the state of the gate as read from the kernel.
+func (l *loop) onGateState(s node.GateState) { l.UpdateGate(s.Mode, s.Cut, s.Blocked) }

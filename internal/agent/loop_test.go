@@ -13,43 +13,43 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// TestAStepSeesTheRecordThatAskedForIt: db1 has just handed the role over, and its commits are to wait
-// no more. By the record before, it would take itself for the primary, and answer those that wait.
-func TestAStepSeesTheRecordThatAskedForIt(t *testing.T) {
-	l := reviewed()
-	l.Mode, l.live, l.kick = cluster.ModeActive, &api.Live{}, func() {}
+// db1 has just handed over the primary role and must disable semi-sync. If the step saw the
+// previous record, db1 would act as the primary and return success for the waiting commits.
+func TestTick_StepSeesRecordThatScheduledIt(t *testing.T) {
+	l := newPrimaryLoop()
+	l.Mode, l.live, l.observeNow = cluster.ModeActive, &api.Live{}, func() {}
 	l.timeline = timeline.NewRecorder(timeline.Options{Node: l.Self, Clock: "c", Now: clock.Now})
 	l.facts, l.views = &publisher[cluster.Fact]{}, &publisher[cluster.View]{}
-	l.swapper, l.tell, l.inquire = &swapper{busy: true}, func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
-	l.situation.set(l.Cache.Record, nil)
+	l.swapper, l.setHeartbeat, l.queryLeaseExpiry = &recordSwapper{busy: true}, func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
+	l.clusterState.set(l.Cache.Record, nil)
 
 	seen := make(chan cluster.Record, 1)
-	l.lanes = &lanes{timeline: l.timeline, log: l.log, results: make(chan finished, 16),
+	l.lanes = &laneRunner{timeline: l.timeline, log: l.log, results: make(chan stepResult, 16),
 		cancels: map[reconcile.Lane]context.CancelFunc{},
 		perform: func(_ context.Context, s reconcile.Step) (node.StepResult, error) {
 			if s.StepKind == reconcile.StepSemiSyncSource {
-				r, _ := l.situation.get()
+				r, _ := l.clusterState.get()
 				seen <- r
 			}
 			return node.StepResult{}, nil
 		}}
 
-	// The loop has something to remember, and the disk is slower than the steps.
-	l.memory.Errant = gtid.MustParse("0-1-9")
-	l.remember = func(memory) error { l.lanes.all.Wait(); return nil }
+	// The loop has state to save, and the disk is slower than the steps.
+	l.state.Errant = gtid.MustParse("0-1-9")
+	l.saveState = func(persistentState) error { l.lanes.running.Wait(); return nil }
 
 	l.Cache.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2",
 		Previous: "db1", Planned: true}
 	l.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true, SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}, clock.Now())
-	l.step(t.Context())
-	l.lanes.all.Wait()
+	l.tick(t.Context())
+	l.lanes.running.Wait()
 
 	select {
 	case r := <-seen:
 		if r.Epoch != 6 || r.Primary != "db2" {
-			t.Errorf("the step went by epoch %d, of %s", r.Epoch, r.Primary)
+			t.Errorf("the step saw epoch %d with primary %s", r.Epoch, r.Primary)
 		}
 	default:
-		t.Fatalf("commits wait on: %+v", l.Plan)
+		t.Fatalf("semi-sync was not disabled: %+v", l.Plan)
 	}
 }

@@ -25,98 +25,97 @@ import (
 	commands "github.com/baton-db/baton/internal/platform/runcmd"
 )
 
-// lookForServer is how often the server's process is looked for while there is
-// none.
-const lookForServer = 100 * time.Millisecond
+// processSearchInterval is how often the agent looks for the server's process while there is none.
+const processSearchInterval = 100 * time.Millisecond
 
-// lookEvery is how often a process is looked at that runs. Its end is told by
-// the kernel; only that a large one is on its way there, or was stopped, is
-// noticed by looking. That costs processor time for ever and gains at most one
-// interval, so it follows the lease: 5 ms of 750 ms, 13 ms of 2 s, 66 ms of 10 s.
-// No failover waits for that of a replica.
-func lookEvery(s cluster.Settings, primary bool) time.Duration {
+// processPollInterval returns how often a running server process is polled. The kernel reports its
+// exit, so polling only detects that it is stopped, or that a large process has started to exit.
+// Polling costs CPU time permanently and saves at most one interval, so the interval is
+// proportional to the lease: 5 ms for 750 ms, 13 ms for 2 s, 66 ms for 10 s. A replica is polled
+// less often, because no failover waits for that.
+func processPollInterval(s cluster.Settings, primary bool) time.Duration {
 	if !primary {
 		return s.PollInterval()
 	}
 	return max(s.GracePeriod()/150, 5*time.Millisecond)
 }
 
-// serverProcess finds the server's process by its socket, again after every
-// restart, and notices at once when it dies.
+// serverProcess finds the server's process through its socket, also after every restart, and
+// immediately detects when it exits.
 type serverProcess struct {
 	socket        string
 	configuredDir string          // server.data_dir; may be empty
-	ports         []uint16        // at which it takes its clients' connections
-	start         func() []string // the command; empty: none
+	ports         []uint16        // the server's client ports
+	start         func() []string // the start command; may be empty
 	stop          func() []string
 	mayKill       func() bool
-	every         func() time.Duration // between two looks at the process
+	pollInterval  func() time.Duration // interval between two polls of the process
 	log           *slog.Logger
-	noticed       func(proc.Kind) // something happened to the process
-	appeared      func()          // a new process listens
+	onEvent       func(proc.Kind) // called when the process changes state
+	onFound       func()          // called when a new process listens
 
-	mu      sync.Mutex
-	looked  bool    // somebody has looked for it once
-	id      proc.ID // zero: none is known
-	cwd     string  // of the process that was found last: servers work in the directory of their data
-	alive   bool
-	exiting bool // it ends, and is there still
-	ordered bool // its end began as a shutdown
-	stopped bool
-	// unclear says that there is a server, and that it is not known which process it is:
-	// it takes no connections, or runs in another pid namespace.
-	unclear bool
+	mu            sync.Mutex
+	searched      bool    // find has run at least once
+	id            proc.ID // zero if unknown
+	cwd           string  // of the last process found; this is the server's data directory
+	alive         bool
+	exiting       bool // the process is exiting but still exists
+	cleanShutdown bool // the exit began as a requested shutdown
+	stopped       bool
+	// unidentified means that a server exists but its process is unknown, because it accepts no
+	// connections or runs in another PID namespace.
+	unidentified bool
 }
 
 func (p *serverProcess) run(ctx context.Context) {
-	clock.Every(ctx, lookForServer, func() {
+	clock.Every(ctx, processSearchInterval, func() {
 		if id, ok := p.find(ctx); ok {
-			p.appeared()
+			p.onFound()
 			p.watch(ctx, id)
 		}
 	})
 }
 
-// find asks who listens on the socket.
+// find identifies the process that listens on the socket.
 func (p *serverProcess) find(ctx context.Context) (proc.ID, bool) {
 	call, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	id, err := proc.BySocket(call, p.socket)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.looked = true
-	p.unclear = err != nil && !slices.ContainsFunc(
+	p.searched = true
+	p.unidentified = err != nil && !slices.ContainsFunc(
 		[]error{syscall.ENOENT, syscall.ECONNREFUSED, proc.ErrGone, context.Canceled},
 		func(none error) bool { return errors.Is(err, none) })
 	if err != nil {
 		return proc.ID{}, false
 	}
-	p.id, p.alive, p.exiting, p.ordered, p.stopped = id, true, false, false, false
+	p.id, p.alive, p.exiting, p.cleanShutdown, p.stopped = id, true, false, false, false
 	if dir, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", id.PID)); err == nil {
 		p.cwd = dir
 	}
 	return id, true
 }
 
-// watch follows one process until it is gone.
+// watch monitors one process until it has exited.
 func (p *serverProcess) watch(ctx context.Context, id proc.ID) {
-	events, err := proc.Watch(ctx, id, p.every)
+	events, err := proc.Watch(ctx, id, p.pollInterval)
 	if err != nil && !errors.Is(err, proc.ErrGone) {
-		p.log.Warn("watch the server's process; it counts as running, and the watch is retried", "pid", id.PID, "err", err)
+		p.log.Warn("failed to watch the server's process, will retry; it counts as running meanwhile", "pid", id.PID, "err", err)
 	}
 	for err != nil && !errors.Is(err, proc.ErrGone) {
-		if !clock.Waited(ctx, lookForServer) {
+		if !clock.Waited(ctx, processSearchInterval) {
 			return
 		}
-		events, err = proc.Watch(ctx, id, p.every)
+		events, err = proc.Watch(ctx, id, p.pollInterval)
 	}
 	if err != nil {
-		p.set(proc.Gone)
-		p.noticed(proc.Gone)
+		p.setState(proc.Gone)
+		p.onEvent(proc.Gone)
 		return
 	}
 
-	p.log.Info("the server's process is watched", "pid", id.PID)
+	p.log.Info("watching the server's process", "pid", id.PID)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	shutDown := make(chan struct{})
@@ -133,33 +132,34 @@ func (p *serverProcess) watch(ctx context.Context, id proc.ID) {
 			shutDown, kind = nil, shuttingDown
 		}
 
-		p.log.Info("the server's process", "pid", id.PID, "is", kind)
-		p.set(kind)
-		p.noticed(kind)
+		p.log.Info("the server's process changed state", "pid", id.PID, "is", kind)
+		p.setState(kind)
+		p.onEvent(kind)
 		if kind == proc.Gone {
 			return
 		}
 	}
 }
 
-// shuttingDown is a server that was told to end: it takes no connections any more, ends
-// those that it has, and never comes back. Its process may be there for minutes, until
-// all pages are written.
+// shuttingDown is the state of a server after a shutdown request: it accepts no new connections,
+// closes the existing ones, and does not resume. Its process may exist for minutes, until all pages
+// are flushed.
 const shuttingDown proc.Kind = "shutting down"
 
-// awaitShutdown closes begun once the server has begun to shut down. It removes its unix
-// socket then, which somebody who cleans up may do as well; so its ports are looked at.
+// awaitShutdown closes begun once the server has started to shut down. The server removes its unix
+// socket at that point. A cleanup job could also remove the socket, so the TCP ports are checked as
+// well.
 func (p *serverProcess) awaitShutdown(ctx context.Context, begun chan<- struct{}) {
 	if err := proc.AwaitRemoval(ctx, p.socket); err != nil {
 		if ctx.Err() == nil {
-			p.log.Warn("a shutdown of the server will be noticed only once its process ends", "err", err)
+			p.log.Warn("failed to watch the server's socket: a shutdown will be detected only when the process exits", "err", err)
 		}
 		return
 	}
 
-	tick := time.NewTicker(lookClosed)
+	tick := time.NewTicker(portPollInterval)
 	defer tick.Stop()
-	late := time.NewTimer(closesWithin)
+	late := time.NewTimer(portCloseTimeout)
 	defer late.Stop()
 	for {
 		listens, err := fence.Listens(ctx, p.ports)
@@ -171,7 +171,7 @@ func (p *serverProcess) awaitShutdown(ctx context.Context, begun chan<- struct{}
 		case <-ctx.Done():
 			return
 		case <-late.C:
-			p.log.Warn("the server's unix socket is gone, and the server runs: somebody has removed the file. Nobody can log in over it until the server is restarted", "socket", p.socket, "err", err)
+			p.log.Warn("the server is running, but its unix socket file was deleted: logins through the socket fail until the server is restarted", "socket", p.socket, "err", err)
 			return
 		case <-tick.C:
 		}
@@ -180,16 +180,16 @@ func (p *serverProcess) awaitShutdown(ctx context.Context, begun chan<- struct{}
 
 // A server closes its ports and removes its socket at the same time.
 const (
-	lookClosed   = 5 * time.Millisecond
-	closesWithin = time.Second
+	portPollInterval = 5 * time.Millisecond
+	portCloseTimeout = time.Second
 )
 
-func (p *serverProcess) set(k proc.Kind) {
+func (p *serverProcess) setState(k proc.Kind) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch k {
 	case shuttingDown:
-		p.alive, p.exiting, p.ordered, p.stopped = false, true, true, false
+		p.alive, p.exiting, p.cleanShutdown, p.stopped = false, true, true, false
 	case proc.Exiting, proc.Gone:
 		p.alive, p.exiting, p.stopped = false, k == proc.Exiting, false
 	case proc.Stopped:
@@ -199,19 +199,19 @@ func (p *serverProcess) set(k proc.Kind) {
 	}
 }
 
-// Alive implements Process. A process that is exiting executes no statement any more and
-// does not count; neither does one that is shut down, whose clients are being
-// disconnected, and whose commits nobody acknowledges any more once this host is fenced.
+// Alive implements Process. An exiting process is not alive, because it executes no more
+// statements. Neither is a server that is shutting down: its clients are being disconnected, and no
+// replica acknowledges its commits once this host is fenced.
 func (p *serverProcess) Alive() bool {
 	p.mu.Lock()
-	looked := p.looked
+	looked := p.searched
 	p.mu.Unlock()
 	if !looked {
-		p.find(context.Background()) // bounded; an agent that has just started knows nothing yet
+		p.find(context.Background()) // has a timeout; a new agent does not know the process yet
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.alive || p.unclear
+	return p.alive || p.unidentified
 }
 
 // Gone reports that no process of the server is left that could still write.
@@ -224,11 +224,11 @@ func (p *serverProcess) Gone() bool {
 	return !p.exiting
 }
 
-// Ending implements Process.
-func (p *serverProcess) Ending() (ending, ordered bool) {
+// ExitState implements Process.
+func (p *serverProcess) ExitState() (ending, ordered bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.exiting, p.ordered
+	return p.exiting, p.cleanShutdown
 }
 
 // Stopped implements Process.
@@ -238,14 +238,14 @@ func (p *serverProcess) Stopped() bool {
 	return p.alive && p.stopped
 }
 
-// dataDir is where the server that was found last keeps its data; empty if none was.
+// dataDir returns the data directory of the last server found, or "" if none was found.
 func (p *serverProcess) dataDir() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.cwd
 }
 
-// pid is the number of the process; 0 if none is known.
+// pid returns the process ID, or 0 if it is unknown.
 func (p *serverProcess) pid() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -255,80 +255,79 @@ func (p *serverProcess) pid() int {
 // MayKill implements Process.
 func (p *serverProcess) MayKill() bool { return p.mayKill() }
 
-// Kill implements Process. It returns once the signal is on its way: nothing the process
-// had yet to do is done after that, so it counts as exiting from then on. The kernel shows
-// that only once the process has had a processor, and an agent that fenced it again and
-// again until then would keep it from one.
+// Kill implements Process. It returns once the signal is sent. The process does no more work after
+// that, so it counts as exiting immediately. The kernel shows that state only once the process has
+// been scheduled, and an agent that repeated the fence until then would keep it from getting a CPU.
 func (p *serverProcess) Kill() error {
 	p.mu.Lock()
-	id, known, unclear := p.id, p.alive, p.unclear
+	id, known, unclear := p.id, p.alive, p.unidentified
 	p.mu.Unlock()
 	if unclear && !known {
-		return fmt.Errorf("kill the server: it is not known which process listens on %s", p.socket)
+		return fmt.Errorf("kill the server: the process that listens on %s is unknown", p.socket)
 	}
 
-	p.log.Warn("the server is killed", "pid", id.PID)
+	p.log.Warn("killing the server", "pid", id.PID)
 	if err := proc.Signal(id, unix.SIGKILL); err != nil && !errors.Is(err, proc.ErrGone) {
 		return err
 	}
 
 	p.mu.Lock()
-	news := p.alive && p.id == id // otherwise the watch was faster
-	if news {
-		p.alive, p.exiting, p.stopped, p.unclear = false, true, false, false
+	changed := p.alive && p.id == id // otherwise the watch has already reported the exit
+	if changed {
+		p.alive, p.exiting, p.stopped, p.unidentified = false, true, false, false
 	}
 	p.mu.Unlock()
-	if news {
-		p.noticed(proc.Exiting)
+	if changed {
+		p.onEvent(proc.Exiting)
 	}
 	return nil
 }
 
-// How long a start and a stop may take without progress. Crash recovery and the flushing at a
-// shutdown grow with the data.
+// These timeouts limit how long a start or stop may take without progress. The duration of crash
+// recovery, and of flushing at shutdown, grows with the data.
 const (
-	startServer = 2 * time.Minute
-	stopServer  = 10 * time.Minute
+	serverStartTimeout = 2 * time.Minute
+	serverStopTimeout  = 10 * time.Minute
 )
 
-// Stop has the server end in good order, and returns once it has.
+// Stop shuts the server down cleanly and waits until it has exited.
 func (p *serverProcess) Stop(ctx context.Context) error {
-	ctx, cancel := clock.WithIdleTimeout(ctx, stopServer, p.offlineIO)
+	ctx, cancel := clock.WithIdleTimeout(ctx, serverStopTimeout, p.offlineIO)
 	defer cancel()
-	if err := p.command(ctx, "stop", p.stop()); err != nil {
+	if err := p.runCommand(ctx, "stop", p.stop()); err != nil {
 		return err
 	}
 	for {
 		if _, listens := p.find(ctx); !listens && p.Gone() {
 			return nil
 		}
-		if !clock.Waited(ctx, lookForServer) {
-			return errors.New("the server runs still, although the command that stops it (server.stop) has ended")
+		if !clock.Waited(ctx, processSearchInterval) {
+			return errors.New("the server is still running, although the stop command (server.stop) has finished")
 		}
 	}
 }
 
 // Start implements Process.
 func (p *serverProcess) Start(ctx context.Context) error {
-	ctx, cancel := clock.WithIdleTimeout(ctx, startServer, p.offlineIO)
+	ctx, cancel := clock.WithIdleTimeout(ctx, serverStartTimeout, p.offlineIO)
 	defer cancel()
-	if err := p.command(ctx, "start", p.start()); err != nil {
+	if err := p.runCommand(ctx, "start", p.start()); err != nil {
 		return err
 	}
 	p.awaitRecovery(ctx)
 	return nil
 }
 
-// command starts or stops the server.
-func (p *serverProcess) command(ctx context.Context, what string, command []string) error {
+// runCommand runs the command that starts or stops the server.
+func (p *serverProcess) runCommand(ctx context.Context, what string, command []string) error {
 	if len(command) == 0 {
-		return fmt.Errorf("the configuration does not say how to %s the server (server.%s)", what, what)
+		return fmt.Errorf("no command is configured to %s the server (server.%s)", what, what)
 	}
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.WaitDelay = time.Second
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
-	err := realtime.Start(cmd) // at normal priority: the server must not inherit ours
+	err := realtime.Start(cmd) // at normal priority: the server must not inherit the agent's
 	if err == nil {
 		err = cmd.Wait()
 	}

@@ -8,8 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// offlineIO counts the I/O of a server that takes no connections: it recovers or shuts down.
-// That of a running server is no progress of a start or stop.
+// offlineIO returns the I/O counter of a server that accepts no connections because it is
+// recovering or shutting down. It returns 0 for a running server, whose I/O is not progress of a
+// start or stop.
 func (p *serverProcess) offlineIO() uint64 {
 	if p.Alive() {
 		return 0
@@ -24,7 +25,7 @@ func (p *serverProcess) awaitRecovery(ctx context.Context) {
 		if _, listens := p.find(ctx); listens {
 			return
 		}
-		if _, runs := hoststat.ServerIO(p.expectedDataDir()); !runs || !clock.Waited(ctx, 5*lookForServer) {
+		if _, runs := hoststat.ServerIO(p.expectedDataDir()); !runs || !clock.Waited(ctx, 5*processSearchInterval) {
 			return
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-// killable is a process that was found as the server's and that nobody watches, with what
-// the agent's loop is told of it.
-func killable(t *testing.T) (*serverProcess, *exec.Cmd, *[]proc.Kind) {
+// startKillableProcess starts a process that stands in for the server and is not watched. It also
+// returns the events that the main loop would receive.
+func startKillableProcess(t *testing.T) (*serverProcess, *exec.Cmd, *[]proc.Kind) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sleep", "600")
 	if err := cmd.Start(); err != nil {
@@ -23,46 +23,47 @@ func killable(t *testing.T) (*serverProcess, *exec.Cmd, *[]proc.Kind) {
 		t.Fatal(err)
 	}
 
-	var told []proc.Kind
-	return &serverProcess{looked: true, id: id, alive: true, log: slog.New(slog.DiscardHandler),
-		noticed: func(k proc.Kind) { told = append(told, k) }}, cmd, &told
+	var events []proc.Kind
+	return &serverProcess{searched: true, id: id, alive: true, log: slog.New(slog.DiscardHandler),
+		onEvent: func(k proc.Kind) { events = append(events, k) }}, cmd, &events
 }
 
-// TestAKilledServerIsExitingAtOnce: were it alive until the kernel shows otherwise, it would
-// be fenced again and again meanwhile, at real-time priority.
-func TestAKilledServerIsExitingAtOnce(t *testing.T) {
-	p, cmd, told := killable(t)
+// If a killed server counted as alive until the kernel reports its exit, the agent would repeat the
+// fence at real-time priority in the meantime.
+func TestKill_ServerCountsAsExitingImmediately(t *testing.T) {
+	p, cmd, events := startKillableProcess(t)
 	if err := p.Kill(); err != nil {
 		t.Fatal(err)
 	}
 
-	if p.Alive() || !slices.Equal(*told, []proc.Kind{proc.Exiting}) {
-		t.Errorf("alive: %t, and the loop was told %v", p.Alive(), *told)
+	if p.Alive() || !slices.Equal(*events, []proc.Kind{proc.Exiting}) {
+		t.Errorf("alive: %t, events: %v", p.Alive(), *events)
 	}
 	if p.Gone() {
-		t.Error("it counts as gone before the kernel has said so: its data could be touched")
+		t.Error("the process counts as gone before the kernel reported its exit: its data could be modified")
 	}
 	if err := cmd.Wait(); err == nil || err.Error() != "signal: killed" {
-		t.Errorf("it ended with %v", err)
+		t.Errorf("the process exited with %v", err)
 	}
 }
 
-func TestAServerThatIsGoneStaysSoWhenItIsKilled(t *testing.T) {
-	p, _, told := killable(t)
-	p.set(proc.Gone)
+func TestKill_ExitedServerStaysGone(t *testing.T) {
+	p, _, events := startKillableProcess(t)
+	p.setState(proc.Gone)
 
-	if err := p.Kill(); err != nil || !p.Gone() || len(*told) > 0 {
-		t.Errorf("it says %v; gone: %t, and the loop was told %v", err, p.Gone(), *told)
+	if err := p.Kill(); err != nil || !p.Gone() || len(*events) > 0 {
+		t.Errorf("error: %v; gone: %t, events: %v", err, p.Gone(), *events)
 	}
 }
 
-// TestAnUnknownServerIsNotCalledKilled: one has followed the known one, and takes no connections.
-func TestAnUnknownServerIsNotCalledKilled(t *testing.T) {
-	p, _, _ := killable(t)
-	p.set(proc.Gone)
-	p.unclear = true
+// A new server has replaced the known one and accepts no connections, so its process cannot be
+// identified.
+func TestKill_FailsIfProcessIsUnknown(t *testing.T) {
+	p, _, _ := startKillableProcess(t)
+	p.setState(proc.Gone)
+	p.unidentified = true
 
 	if err := p.Kill(); err == nil || !p.Alive() {
-		t.Errorf("it says %v; alive: %t", err, p.Alive())
+		t.Errorf("error: %v; alive: %t", err, p.Alive())
 	}
 }

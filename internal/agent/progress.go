@@ -16,14 +16,15 @@ import (
 )
 
 const (
-	// progressSamples is how often a late server is sampled within timing.hang.
+	// progressSamples is the number of samples taken of a slow server within timing.hang.
 	progressSamples = 6
-	// activityLimit bounds one reading of the server's activity. It is long, because each abandoned
-	// query leaves a session behind in a server that is blocked.
-	activityLimit = time.Minute
+	// activityQueryTimeout limits one query of the server's activity. It is long, because each
+	// abandoned query leaves a session behind in a blocked server.
+	activityQueryTimeout = time.Minute
 )
 
-// pendingWait records since when the agent has waited for the server. The zero value does not wait.
+// pendingWait records when the agent started to wait for the server. The zero value means that it
+// is not waiting.
 type pendingWait struct{ since atomic.Int64 }
 
 // begin starts the wait, unless it has started already.
@@ -36,8 +37,8 @@ func (w *pendingWait) hasLasted(d time.Duration) bool {
 	return since != 0 && clock.Now().Sub(since) >= d
 }
 
-// progressMonitor holds the evidence that a late server is busy, not hung. The server is sampled
-// only while a wait lasts, so one that answers in time costs nothing.
+// progressMonitor holds the evidence that a slow server is busy, not hung. The server is sampled
+// only while the agent waits for it, so a server that responds in time causes no overhead.
 type progressMonitor struct {
 	write, business, status, fence, promotion pendingWait
 
@@ -45,7 +46,7 @@ type progressMonitor struct {
 	latest    atomic.Pointer[detect.ProgressTracker]
 }
 
-func (m *progressMonitor) seen() detect.ProgressTracker {
+func (m *progressMonitor) lastProgress() detect.ProgressTracker {
 	if p := m.latest.Load(); p != nil {
 		return *p
 	}
@@ -57,30 +58,31 @@ func (m *progressMonitor) isLate(d time.Duration) bool {
 		m.fence.hasLasted(0)
 }
 
-// monitorProgress samples the server whenever it is late.
-func (h *hostParts) monitorProgress(ctx context.Context, a *Agent) {
+// monitorProgress samples the server whenever its responses are late.
+func (h *hostComponents) monitorProgress(ctx context.Context, a *Agent) {
 	for next := range clock.Rounds(ctx, nil) {
 		if h.needsSamples(a) {
 			h.sampleWhileLate(ctx, a)
 		}
-		next.Reset(clock.UntilTick(a.inForce().settings.HangTimeout / progressSamples))
+		next.Reset(clock.UntilTick(a.activeConfig().settings.HangTimeout / progressSamples))
 	}
 }
 
-// needsSamples reports whether the server is late. A promotion counts as a wait for its candidate.
-func (h *hostParts) needsSamples(a *Agent) bool {
+// needsSamples reports whether the server's responses are late. A promotion counts as a wait for
+// its candidate.
+func (h *hostComponents) needsSamples(a *Agent) bool {
 	r, facts := h.executor.ClusterState()
 	if r.Phase == cluster.PhasePromoting && r.Primary == a.Config.Node && facts[r.Primary].ServingEpoch != r.Epoch {
 		h.progress.promotion.begin()
 	} else {
 		h.progress.promotion.end()
 	}
-	return h.progress.isLate(a.inForce().settings.HangTimeout/progressSamples/2) && h.process.Alive()
+	return h.progress.isLate(a.activeConfig().settings.HangTimeout/progressSamples/2) && h.process.Alive()
 }
 
-func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
+func (h *hostComponents) sampleWhileLate(ctx context.Context, a *Agent) {
 	m, pid, dir := &h.progress, h.process.pid(), h.process.dataDir()
-	hang := a.inForce().settings.HangTimeout
+	hang := a.activeConfig().settings.HangTimeout
 	period, began := hang/progressSamples, clock.Now()
 
 	var reader activityReader
@@ -93,7 +95,7 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 	running.Go(func() {
 		for next := range clock.Rounds(ctx, nil) {
 			next.Reset(period)
-			call, cancel := context.WithTimeout(ctx, activityLimit)
+			call, cancel := context.WithTimeout(ctx, activityQueryTimeout)
 			queued.begin()
 			h.database.ReadProbe(call)
 			queued.end()
@@ -117,7 +119,7 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 		s := detect.ActivitySample{At: clock.Now(), Threads: threads, InnoDBSample: engine,
 			LogWritten: logs.WrittenSince(before), LogSent: m.awaitsAck.Load() && logs.ReadSince(before)}
 		if queued.hasLasted(period * 3 / 2) {
-			answered, _ := fence.Answered(ctx, scopeOf(a.Config), s.At.Sub(began)+hang, period)
+			answered, _ := fence.Answered(ctx, fenceScope(a.Config), s.At.Sub(began)+hang, period)
 			s.ServesOthers = answered > 0
 		}
 		progress = progress.Observe(s, hang)
@@ -130,7 +132,7 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 		for _, e := range []detect.ProgressEvidence{progress.ServerEvidence(), progress.FenceEvidence()} {
 			if e.At == s.At && took >= hang/2 && !logged[e.What] {
 				logged[e.What] = true
-				a.Log.Info("the server is busy and makes progress", "doing", e.What)
+				a.Log.Info("the server is busy but making progress", "doing", e.What)
 			}
 		}
 		if !clock.Waited(ctx, period) {
@@ -139,8 +141,8 @@ func (h *hostParts) sampleWhileLate(ctx context.Context, a *Agent) {
 	}
 }
 
-// activityReader queries the server's activity apart from the samples of the kernel, since a busy
-// server may not answer.
+// activityReader queries the server's activity in its own goroutine, separately from the kernel
+// samples, because a busy server may not respond.
 type activityReader struct {
 	mu       sync.Mutex
 	activity db.Activity
@@ -149,7 +151,7 @@ type activityReader struct {
 
 func (r *activityReader) run(ctx context.Context, server db.Server, period time.Duration) {
 	for {
-		call, cancel := context.WithTimeout(ctx, activityLimit)
+		call, cancel := context.WithTimeout(ctx, activityQueryTimeout)
 		activity, err := server.Activity(call)
 		cancel()
 		if err == nil {
@@ -192,7 +194,7 @@ func (p fenceProgress) Watch() (stop func()) {
 }
 
 func (p fenceProgress) IsBusy() bool {
-	return p.monitor.seen().FenceEvidence().IsYoungerThan(clock.Now(), p.hang())
+	return p.monitor.lastProgress().FenceEvidence().IsYoungerThan(clock.Now(), p.hang())
 }
 
 func (p fenceProgress) IsStalled() bool { return p.monitor.fence.hasLasted(p.hang()) && !p.IsBusy() }

@@ -9,12 +9,12 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// publisher writes the newest version of one value to the store, one write at
-// a time, and again until it succeeds.
+// publisher writes the latest version of one value to the store. It sends one write at a time and
+// retries until it succeeds.
 type publisher[T any] struct {
-	write func(ctx context.Context, v T) (cluster.Revision, error)
-	wrote func(v T, rev cluster.Revision) // called after each success
-	call  time.Duration                   // deadline of one write
+	write     func(ctx context.Context, v T) (cluster.Revision, error)
+	onWritten func(v T, rev cluster.Revision) // called after each success
+	timeout   time.Duration                   // of one write
 
 	mu   sync.Mutex
 	next *T
@@ -23,10 +23,10 @@ type publisher[T any] struct {
 
 func newPublisher[T any](call time.Duration, write func(context.Context, T) (cluster.Revision, error),
 	wrote func(T, cluster.Revision)) *publisher[T] {
-	return &publisher[T]{write: write, wrote: wrote, call: call, wake: make(chan struct{}, 1)}
+	return &publisher[T]{write: write, onWritten: wrote, timeout: call, wake: make(chan struct{}, 1)}
 }
 
-// put has v written as soon as a write under way is over.
+// put schedules v to be written as soon as any write in progress has finished.
 func (p *publisher[T]) put(v T) {
 	p.mu.Lock()
 	p.next = &v
@@ -35,7 +35,7 @@ func (p *publisher[T]) put(v T) {
 }
 
 func (p *publisher[T]) run(ctx context.Context) {
-	for again := range clock.Rounds(ctx, p.wake) {
+	for retry := range clock.Rounds(ctx, p.wake) {
 		p.mu.Lock()
 		v := p.next
 		p.next = nil
@@ -43,11 +43,11 @@ func (p *publisher[T]) run(ctx context.Context) {
 		if v == nil {
 			continue
 		}
-		call, cancel := context.WithTimeout(ctx, p.call)
+		call, cancel := context.WithTimeout(ctx, p.timeout)
 		rev, err := p.write(call, *v)
 		cancel()
 		if err == nil {
-			p.wrote(*v, rev)
+			p.onWritten(*v, rev)
 			continue
 		}
 		p.mu.Lock()
@@ -55,6 +55,6 @@ func (p *publisher[T]) run(ctx context.Context) {
 			p.next = v
 		}
 		p.mu.Unlock()
-		again.Reset(p.call / 4)
+		retry.Reset(p.timeout / 4)
 	}
 }

@@ -16,25 +16,25 @@ import (
 	"github.com/baton-db/baton/internal/db/datadir"
 )
 
-// openCloner prepares for giving and getting copies of data.
-func (h *hostParts) openCloner(a *Agent, own config.Server) {
+// openCloner sets up the component that sends and receives copies of the data.
+func (h *hostComponents) openCloner(a *Agent, own config.Server) {
 	h.cloner = &reclone.Cloner{
 		Self: a.Config.Node, StateDir: a.Config.StateDir(), Database: h.database, Log: a.Log,
 		Login: func() datadir.Login {
-			return datadir.Login{Socket: own.Socket, User: own.User, Password: a.inForce().passwords.Agent.Reveal()}
+			return datadir.Login{Socket: own.Socket, User: own.User, Password: a.activeConfig().passwords.Agent.Reveal()}
 		},
-		Server: func() config.Server { return a.inForce().config.ServerOf(a.Config.Node) },
-		Rate:   func() int64 { return int64(a.inForce().config.Rejoin.Rate) },
+		Server: func() config.Server { return a.activeConfig().config.ServerOf(a.Config.Node) },
+		Rate:   func() int64 { return int64(a.activeConfig().config.Rejoin.Rate) },
 		Link:   func() *peer.Link { return a.link }, Source: h.executor.Source, Record: h.record,
-		Start: h.process.Start, Stop: h.process.Stop, Say: h.executor.rejoined,
-		Unfinished: func(why string) { a.post(func(l *loop) { l.Host.UnfinishedReclone = why }) },
+		Start: h.process.Start, Stop: h.process.Stop, Say: h.executor.onRejoinProgress,
+		Unfinished: func(why string) { a.postEvent(func(l *loop) { l.Host.UnfinishedReclone = why }) },
 	}
 	h.executor.cloner = h.cloner
 }
 
-// record is the newest that the loop has acted on.
-func (h *hostParts) record() cluster.Record {
-	s := h.situation.Load()
+// record returns the latest record that the main loop has acted on.
+func (h *hostComponents) record() cluster.Record {
+	s := h.clusterState.Load()
 	if s == nil {
 		return cluster.Record{}
 	}
@@ -48,44 +48,44 @@ func (a *Agent) LookRejoin(ctx context.Context, p decide.RejoinPlan) (api.Rejoin
 	return api.RejoinLook(look), err
 }
 
-// rejoin carries out this host's part of a rejoin, once: whether it is done or
-// has failed, it is over, and the others learn of it. A failure is told to the
-// person who asked, who decides whether to try again.
+// rejoin executes this host's part of a rejoin, once. Both success and failure end the rejoin and
+// are published to the other nodes. A failure is reported to the operator who requested the rejoin,
+// who decides whether to retry.
 func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	var detail string
 	var err error
-	e.rejoining("%s begins", s.StepKind)
+	e.reportRejoinProgress("%s started", s.StepKind)
 	e.history.Pause()
 	switch s.StepKind {
 	case reconcile.StepAcceptHistory:
 		detail = "its data was not changed"
 	case reconcile.StepReclone:
-		e.CloseSession() // of a server that is about to be another one
+		e.CloseSession() // the server is about to be restarted with other data
 		detail, err = e.cloner.Run(ctx, s)
 	case reconcile.StepRewind:
-		detail, err = e.diverged.Rewind(ctx, e.InSession)
+		detail, err = e.errantData.Rewind(ctx, e.InSession)
 	}
 
-	rewinding := e.diverged.Unfinished()
+	rewinding := e.errantData.Unfinished()
 	if rewinding == "" {
 		e.history.Resume(err == nil)
 	}
-	goesOn := node.StepResult{Rejoin: &node.RejoinState{UnfinishedRewind: rewinding}}
+	unfinished := node.StepResult{Rejoin: &node.RejoinState{UnfinishedRewind: rewinding}}
 	if ctx.Err() != nil {
-		// Nobody wants it any more, or the record asks for something else first.
-		return goesOn, errors.Join(ctx.Err(), err)
+		// The rejoin was cancelled, or the record requires another step first.
+		return unfinished, errors.Join(ctx.Err(), err)
 	}
 	var final errant.Refusal
 	if err != nil && s.StepKind == reconcile.StepRewind && rewinding != "" && !errors.As(err, &final) {
-		return goesOn, err // half done, and nothing speaks against the rest: the server was away, say
+		return unfinished, err // partly done and can be resumed, for example after a server outage
 	}
 
-	_, _ = e.Observe(ctx) // what it is now; a server that does not run is no news
-	over := &cluster.RejoinResult{ID: s.RequestID, Detail: detail}
+	_, _ = e.Observe(ctx) // refresh the fact; a stopped server is not an error here
+	outcome := &cluster.RejoinResult{ID: s.RequestID, Detail: detail}
 	if err != nil {
-		over.Failed = err.Error()
+		outcome.Failed = err.Error()
 		e.Log.Error("the rejoin failed", "step", s.String(), "request", s.RequestID, "err", err)
 	}
 	undone := s.StepKind != reconcile.StepReclone && err == nil
-	return node.StepResult{Rejoin: &node.RejoinState{Finished: over, UnfinishedRewind: rewinding, Undone: undone}}, nil
+	return node.StepResult{Rejoin: &node.RejoinState{Finished: outcome, UnfinishedRewind: rewinding, Undone: undone}}, nil
 }

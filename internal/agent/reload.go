@@ -8,29 +8,29 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// inForce is what this agent runs with now. Options.Config is what it was started
-// with, and still true of everything that cannot change at run time.
-type inForce struct {
+// activeConfig is the configuration that the agent currently runs with. Options.Config is the
+// configuration at startup, and remains valid for everything that cannot change at run time.
+type activeConfig struct {
 	config    *config.Config
 	passwords config.Passwords
 	settings  cluster.Settings
 }
 
-func (a *Agent) inForce() *inForce { return a.current.Load() }
+func (a *Agent) activeConfig() *activeConfig { return a.active.Load() }
 
-// force takes a configuration over. Nobody waits for it: whoever needs a value
-// asks for it when he needs it.
-func (a *Agent) force(c *config.Config) error {
+// activateConfig makes c the active configuration. No component is notified, because each one reads
+// a value when it needs it.
+func (a *Agent) activateConfig(c *config.Config) error {
 	passwords, findings := c.Passwords()
 	if err := findings.Err(); err != nil {
 		return err
 	}
-	a.current.Store(&inForce{config: c, passwords: passwords, settings: c.Settings()})
+	a.active.Store(&activeConfig{config: c, passwords: passwords, settings: c.Settings()})
 	return nil
 }
 
-// awaitReload reads the configuration anew whenever it is told to.
-func (a *Agent) awaitReload(ctx context.Context) {
+// handleReloadSignals reloads the configuration on every signal from Options.Reload.
+func (a *Agent) handleReloadSignals(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -38,16 +38,16 @@ func (a *Agent) awaitReload(ctx context.Context) {
 		case <-a.Reload:
 		}
 		if err := a.reload(); err != nil {
-			a.Log.Error("the configuration was NOT taken over; the agent runs on as before", "err", err)
+			a.Log.Error("failed to reload the configuration; the agent keeps the previous one", "err", err)
 		}
 	}
 }
 
-// reload takes over what can change at run time and names the rest. A file with
-// an error in it changes nothing.
+// reload applies the settings that can change at run time, and logs the changes that it cannot
+// apply. If the file contains an error, nothing is changed.
 func (a *Agent) reload() error {
-	a.reloading.Lock()
-	defer a.reloading.Unlock()
+	a.reloadMu.Lock()
+	defer a.reloadMu.Unlock()
 	wanted, found := config.Load(a.Config.File)
 	if err := found.Err(); err != nil {
 		return err
@@ -55,41 +55,41 @@ func (a *Agent) reload() error {
 	if wanted == nil {
 		return errors.New("there is no configuration")
 	}
-	next, taken, refused := config.Reload(a.inForce().config, wanted)
+	next, applied, refused := config.Reload(a.activeConfig().config, wanted)
 	watchers, err := newWatchers(a, next)
 	if err == nil {
-		err = a.force(next)
+		err = a.activateConfig(next)
 	}
 	if err != nil {
 		return err
 	}
-	for _, c := range taken {
+	for _, c := range applied {
 		a.Log.Info("configuration changed", "line", c.Line, "change", c.String())
 	}
 	for _, c := range refused {
 		a.Log.Warn("configuration NOT changed", "line", c.Line, "change", c.String())
 	}
-	a.Log.Info("configuration read anew", "file", a.Config.File, "changed", len(taken), "refused", len(refused))
+	a.Log.Info("configuration reloaded", "file", a.Config.File, "changed", len(applied), "refused", len(refused))
 	if a.Reloaded != nil {
 		a.Reloaded(next)
 	}
 
-	// Passwords are read anew even if no key changed: the files may have.
+	// Passwords are reloaded even if no key changed, because their files may have changed.
 	select {
-	case <-a.rewatch: // nobody has taken the ones before yet
+	case <-a.watcherUpdates: // discard an update that has not been received yet
 	default:
 	}
-	a.rewatch <- watchers
-	akin := next.Akin(next.Before)
-	a.post(func(l *loop) {
+	a.watcherUpdates <- watchers
+	compatible := next.Akin(next.Before)
+	a.postEvent(func(l *loop) {
 		l.Settings, l.Sites, l.ConfigHash, l.RulesHash = next.Settings(), next.Sites, next.Hash(), next.Rules()
-		l.SettingsVersion, l.CompatibleRules = next.Shared.Version, akin
+		l.SettingsVersion, l.CompatibleRules = next.Shared.Version, compatible
 		l.Host.Startable = len(next.ServerOf(next.Node).Start) > 0
 	})
 	return nil
 }
 
-// watchNodes looks at the other nodes, with new eyes after every reload.
+// watchNodes runs the watchers of the other nodes, and replaces them after every reload.
 func (a *Agent) watchNodes(ctx context.Context) {
 	all := a.watchers
 	for ctx.Err() == nil {
@@ -97,11 +97,11 @@ func (a *Agent) watchNodes(ctx context.Context) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			watchAll(watching, all)
+			runWatchers(watching, all)
 		}()
 		select {
 		case <-ctx.Done():
-		case all = <-a.rewatch:
+		case all = <-a.watcherUpdates:
 		}
 		stop()
 		<-done

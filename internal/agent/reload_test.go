@@ -29,12 +29,12 @@ server:
   probe: {password_file: secret}
 `
 
-// TestReload holds what SIGHUP does against a sentence about the new file.
+// TestReload checks the effect of SIGHUP for several changes to the configuration file.
 func TestReload(t *testing.T) {
 	for name, tt := range map[string]struct {
-		old, new string // in the file
+		old, new string // text to replace in the file
 		check    func(cluster.Settings) bool
-		log      []string // what is said of it
+		log      []string // expected log output
 		err      string
 	}{
 		"a preference changes": {"address: 10.77.0.12}", "address: 10.77.0.12, prefer: 7}",
@@ -42,13 +42,13 @@ func TestReload(t *testing.T) {
 			[]string{"nodes[db2].prefer: 0 becomes 7", "line=8"}, ""},
 		"a limit changes": {"cluster: shop", "cluster: shop\ntiming: {hang: 2s}",
 			func(s cluster.Settings) bool { return s.HangTimeout == 2*time.Second }, []string{"timing.hang: 1s becomes 2s"}, ""},
-		"what cannot change at run time is named, the rest is taken over": {"cluster: shop",
+		"a key that needs a restart is logged, and the rest is applied": {"cluster: shop",
 			"cluster: shop\ntiming: {hang: 2s, lease: 900ms}",
 			func(s cluster.Settings) bool {
 				return s.HangTimeout == 2*time.Second && s.Lease == 750*time.Millisecond
 			},
 			[]string{"timing.hang: 1s becomes 2s", "NOT changed",
-				"timing.lease: 750ms becomes 900ms: it is not changed at run time: restart the agent"}, ""},
+				"timing.lease: 750ms becomes 900ms: this key cannot be reloaded: restart the agent"}, ""},
 		"a misspelt key changes nothing": {"cluster: shop", "cluster: shop\ntiming: {hang: 2s, lese: 1s}",
 			func(s cluster.Settings) bool { return s.HangTimeout == time.Second }, nil, "lese"},
 		"a missing password changes nothing": {"probe: {password_file: secret}",
@@ -74,8 +74,8 @@ func TestReload(t *testing.T) {
 			var reloaded *config.Config
 			a := &Agent{Options: Options{Config: c, Log: slog.New(slog.NewTextHandler(&log, nil)),
 				Reloaded: func(c *config.Config) { reloaded = c }},
-				settings: c.Settings(), events: make(chan event, 16), rewatch: make(chan []*watcher, 1)}
-			if err := a.force(c); err != nil {
+				settings: c.Settings(), events: make(chan event, 16), watcherUpdates: make(chan []*nodeWatcher, 1)}
+			if err := a.activateConfig(c); err != nil {
 				t.Fatal(err)
 			}
 			write(file, strings.Replace(reloadFile, tt.old, tt.new, 1))
@@ -85,8 +85,8 @@ func TestReload(t *testing.T) {
 				if err == nil || !strings.Contains(err.Error(), tt.err) {
 					t.Errorf("error %v, want one about %q", err, tt.err)
 				}
-				if a.inForce().config != c || len(a.events) != 0 || len(a.rewatch) != 0 || reloaded != nil {
-					t.Error("something was taken over all the same")
+				if a.activeConfig().config != c || len(a.events) != 0 || len(a.watcherUpdates) != 0 || reloaded != nil {
+					t.Error("a change was applied despite the error")
 				}
 				return
 			}
@@ -95,16 +95,16 @@ func TestReload(t *testing.T) {
 			}
 			for _, w := range tt.log {
 				if !strings.Contains(log.String(), w) {
-					t.Errorf("the log does not say %q:\n%s", w, &log)
+					t.Errorf("the log does not contain %q:\n%s", w, &log)
 				}
 			}
 			l := &loop{Node: node.Node{Settings: c.Settings()}}
 			(<-a.events)(l)
-			if !tt.check(a.inForce().settings) || !tt.check(l.Settings) {
-				t.Errorf("in force is %+v, and the loop has %+v", a.inForce().settings, l.Settings)
+			if !tt.check(a.activeConfig().settings) || !tt.check(l.Settings) {
+				t.Errorf("the active settings are %+v, and the loop has %+v", a.activeConfig().settings, l.Settings)
 			}
-			if len(<-a.rewatch) != 1 || reloaded != a.inForce().config {
-				t.Error("the other node is not watched anew, or nobody was told")
+			if len(<-a.watcherUpdates) != 1 || reloaded != a.activeConfig().config {
+				t.Error("the watchers were not replaced, or Reloaded was not called")
 			}
 		})
 	}

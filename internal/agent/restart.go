@@ -14,122 +14,123 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// bridgeLasts is how long a primary's lease lasts, at least, when its agent is replaced.
-// The next agent renews within half a second on a quiet host; a busy one gets time. For so
-// long nobody takes over if the host dies just then.
-const bridgeLasts = 5 * time.Second
+// restartLeaseDuration is the minimum duration of a primary's lease while its agent is replaced. On
+// an idle host the next agent renews within half a second; the rest is a margin for busy hosts. If
+// the host fails at that moment, the failover waits this long.
+const restartLeaseDuration = 5 * time.Second
 
-// Successor is the program that an agent is replaced by in place.
+// Successor is the program that replaces an agent in place.
 type Successor interface {
-	// Check says why it could not run with the configuration as it is now.
+	// Check returns an error if the program could not run with the current configuration.
 	Check(ctx context.Context) error
 	// Exec replaces this process. It returns only if that fails.
 	Exec() error
 }
 
-// PrepareRestart gets this agent ready to be replaced in place, as after an
-// upgrade, and returns what does it. Nothing is taken down: the gate, the
-// addresses and the role stay as after a kill, and the next agent takes them up.
-// It refuses in the midst of a switch, or if the next agent could not start.
+// PrepareRestart prepares this agent to be replaced in place, for example after an upgrade, and
+// returns the function that replaces it. The gate, the VIPs and the role stay as they would after a
+// kill, and the next agent adopts them. PrepareRestart fails during a failover or switchover, or if
+// the next agent could not start.
 func (a *Agent) PrepareRestart(ctx context.Context) (func() error, error) {
 	if a.Successor == nil {
-		return nil, errors.New("this agent does not know its own program")
+		return nil, errors.New("this agent does not know the path of its own executable")
 	}
 	if err := a.Successor.Check(ctx); err != nil {
 		return nil, &api.Error{Status: http.StatusConflict,
-			Message: fmt.Sprintf("the program as it is now would not start: %v", err), Mend: "mend that; this agent runs on"}
+			Message: fmt.Sprintf("the installed program would not start: %v", err), Mend: "fix that first; the current agent keeps running"}
 	}
-	if _, err := a.sharedStore(); err != nil {
+	if _, err := a.joinedStore(); err != nil {
 		return nil, err
 	}
-	if err := a.mayRestart(ctx); err != nil {
+	if err := a.checkRestartAllowed(ctx); err != nil {
 		return nil, err
 	}
 	if m := a.store.member; m != nil {
 		if err := m.StepDown(ctx); err != nil {
-			return nil, fmt.Errorf("hand over the lead of the store: %w", err)
+			return nil, fmt.Errorf("transfer the store leadership: %w", err)
 		}
 	}
 
-	err := a.bridge(ctx)
+	err := a.extendLeaseForRestart(ctx)
 	if errors.Is(err, store.ErrLost) {
 		return nil, &api.Error{Status: http.StatusConflict, Message: "the cluster's record has just changed",
-			Mend: "ask again in a moment"}
+			Mend: "try again in a moment"}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("prolong the lease for the restart: %w", err)
+		return nil, fmt.Errorf("extend the lease for the restart: %w", err)
 	}
 	a.history.save(ctx)
-	a.Log.Info("agent is replaced in place", "incarnation", a.id)
+	a.Log.Info("restarting the agent in place", "incarnation", a.incarnation)
 	return a.Successor.Exec, nil
 }
 
-// mayRestart says why this agent must not be replaced just now.
-func (a *Agent) mayRestart(ctx context.Context) error {
-	refusal, err := askLoop(ctx, a, (*loop).mayRestart)
+// checkRestartAllowed returns an error if this agent must not be replaced now.
+func (a *Agent) checkRestartAllowed(ctx context.Context) error {
+	refusal, err := queryLoop(ctx, a, (*loop).checkRestartAllowed)
 	return errors.Join(err, refusal)
 }
 
-// askLoop returns what the loop answers.
-func askLoop[T any](ctx context.Context, a *Agent, question func(*loop) T) (answer T, err error) {
-	said := make(chan T, 1)
+// queryLoop runs a function in the main loop and returns its result.
+func queryLoop[T any](ctx context.Context, a *Agent, query func(*loop) T) (result T, err error) {
+	reply := make(chan T, 1)
 	select {
-	case a.events <- func(l *loop) { said <- question(l) }:
+	case a.events <- func(l *loop) { reply <- query(l) }:
 	case <-ctx.Done():
-		return answer, ctx.Err()
+		return result, ctx.Err()
 	}
 	select {
-	case answer = <-said:
-		return answer, nil
+	case result = <-reply:
+		return result, nil
 	case <-ctx.Done():
-		return answer, ctx.Err()
+		return result, ctx.Err()
 	}
 }
 
-func (l *loop) mayRestart() error {
+func (l *loop) checkRestartAllowed() error {
 	r := l.Cache.Record
 	refuse := func(what, mend string) error {
 		return &api.Error{Status: http.StatusConflict, Message: what, Mend: mend}
 	}
-	switch silent, _ := l.hearing.state(clock.Now()); {
+	switch silent, _ := l.storeLiveness.state(clock.Now()); {
 	case silent:
-		return refuse("the store does not answer this node", "bring it back first")
+		return refuse("this node cannot reach the store", "restore the store first")
 	case l.Cache.RecordRev != 0 && r.Phase != cluster.PhaseSteady:
-		return refuse(fmt.Sprintf("a switch is going on: %s, epoch %d", r.Phase, r.Epoch), "ask again when it is over")
+		return refuse(fmt.Sprintf("a failover or switchover is in progress: %s, epoch %d", r.Phase, r.Epoch), "try again when it has finished")
 	case l.lanes.HasRunningSteps():
-		return refuse("this host is in the middle of a step", "ask again in a moment")
+		return refuse("this host is executing a step", "try again in a moment")
 	case r.Primary == l.Self && l.endpoints.Sessions():
-		return refuse("this is the primary, and its BGP sessions end with this process: routers would have no way here for seconds", "hand the role over first: baton switchover")
+		return refuse("this is the primary, and its BGP sessions end with this process: routers would have no route to it for several seconds", "move the primary role first: baton switchover")
 	}
 	return nil
 }
 
-// bridge prolongs the lease, if this node has it, until the next agent surely renews it.
+// extendLeaseForRestart extends the lease, if this node holds it, until the next agent is certain
+// to have renewed it.
 //
-// The others must wait for as long, also if a renewal that says less is still under way to
-// the store and arrives last. So from now on every renewal says it, and the record is
-// written anew as it is: the store accepts no renewal from before that any more. Only then
-// the kernel is told. docs/dev/safety.md, 6.
-func (a *Agent) bridge(ctx context.Context) error {
-	k := a.loop.keeper
-	held := k.held()
+// The other nodes must wait equally long, even if a renewal with a shorter duration is still in
+// flight and reaches the store last. Therefore every renewal from now on carries the longer
+// duration, and the record is rewritten unchanged, so that the store rejects earlier renewals. Only
+// then is the lease extended in the kernel. See docs/dev/safety.md, rule 6.
+func (a *Agent) extendLeaseForRestart(ctx context.Context) error {
+	k := a.loop.renewer
+	held := k.heldLease()
 	now := clock.Now()
 	if !held.IsValid(held.Epoch, now) {
 		return nil
 	}
-	if !k.goesOn(now) {
-		return nil // it has just handed the role over, and lets its lease run out
+	if !k.isRenewing(now) {
+		return nil // the node has just handed over the role and lets its lease expire
 	}
-	until := now.Add(max(a.settings.ForStoreLease().Lease, bridgeLasts))
-	if k.cover(until) {
-		return k.await(ctx, held.Epoch, until) // they wait for as long as they were asked for
+	until := now.Add(max(a.settings.ForStoreLease().Lease, restartLeaseDuration))
+	if k.requestLeaseUntil(until) {
+		return k.awaitLeaseUntil(ctx, held.Epoch, until) // voters wait for the duration that was requested
 	}
 
 	type version struct {
 		record cluster.Record
 		rev    cluster.Revision
 	}
-	was, err := askLoop(ctx, a, func(l *loop) version { return version{l.Cache.Record, l.Cache.RecordRev} })
+	was, err := queryLoop(ctx, a, func(l *loop) version { return version{l.Cache.Record, l.Cache.RecordRev} })
 	if err != nil {
 		return err
 	}
@@ -137,79 +138,80 @@ func (a *Agent) bridge(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.post(func(l *loop) { l.sawRecord(was.record, rev) })
-	return k.prolong(ctx, rev, until)
+	a.postEvent(func(l *loop) { l.onRecord(was.record, rev) })
+	return k.extendInStore(ctx, rev, until)
 }
 
-// goesOn reports that the lease is still being renewed, whoever keeps it.
-func (k *keeper) goesOn(now cluster.Instant) bool {
+// isRenewing reports whether the lease is still being renewed, through the store or the voters.
+func (k *leaseRenewer) isRenewing(now cluster.Instant) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.keeps.IsRenewing(now)
+	return k.holder.IsRenewing(now)
 }
 
-// cover has whoever is asked from now on wait until then. It reports whether voters keep the lease.
-func (k *keeper) cover(until cluster.Instant) bool {
+// requestLeaseUntil makes all further renewals request a lease that lasts until the given instant.
+// It reports whether the voters, rather than the store, grant the lease.
+func (k *leaseRenewer) requestLeaseUntil(until cluster.Instant) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.keeps.CoverUntil(until)
-	signal(k.kick)
-	return k.keeps.UsesVoters()
+	k.holder.CoverUntil(until)
+	signal(k.renewNow)
+	return k.holder.UsesVoters()
 }
 
-// await waits until the lease lasts until then.
-func (k *keeper) await(ctx context.Context, epoch cluster.Epoch, until cluster.Instant) error {
+// awaitLeaseUntil waits until the held lease lasts until the given instant.
+func (k *leaseRenewer) awaitLeaseUntil(ctx context.Context, epoch cluster.Epoch, until cluster.Instant) error {
 	for {
-		held := k.held()
+		held := k.heldLease()
 		switch {
 		case !held.IsValid(epoch, clock.Now()):
 			return executor.ErrLeaseExpired
 		case held.Until >= until:
 			return nil
-		case !clock.Waited(ctx, k.keeps.RetryInterval()/4):
+		case !clock.Waited(ctx, k.holder.RetryInterval()/4):
 			return ctx.Err()
 		}
 	}
 }
 
-// prolong renews the lease under that revision of the record, and has it and the kernel's
-// copies of it last until then.
-func (k *keeper) prolong(ctx context.Context, record cluster.Revision, until cluster.Instant) error {
-	again := time.NewTicker(k.keeps.RetryInterval())
-	defer again.Stop()
+// extendInStore renews the lease under the given revision of the record, and extends it and the
+// kernel's copies until the given instant.
+func (k *leaseRenewer) extendInStore(ctx context.Context, record cluster.Revision, until cluster.Instant) error {
+	retry := time.NewTicker(k.holder.RetryInterval())
+	defer retry.Stop()
 	for {
-		r := k.next()
+		r := k.nextRenewal()
 		if r.Epoch == 0 {
 			return executor.ErrLeaseExpired
 		}
-		call, cancel := context.WithTimeout(ctx, k.keeps.Settings.StoreTimeout)
-		r.Record, r.RewriteRecord = record, nil // it has just been written anew
+		call, cancel := context.WithTimeout(ctx, k.holder.Settings.StoreTimeout)
+		r.Record, r.RewriteRecord = record, nil // the record has just been rewritten
 		_, err := k.renew(call, r)
 		cancel()
 		switch {
 		case err == nil:
-			return k.handOver(ctx, r.Epoch, until)
+			return k.applyExtendedLease(ctx, r.Epoch, until)
 		case errors.Is(err, store.ErrLost):
-			return err // somebody has changed the record: a switch, perhaps
+			return err // the record has changed, possibly for a failover or switchover
 		}
 
 		select {
 		case <-ctx.Done():
 			return err
-		case <-again.C:
+		case <-retry.C:
 		}
 	}
 }
 
-// handOver gives the kernel the prolonged lease.
-func (k *keeper) handOver(ctx context.Context, epoch cluster.Epoch, until cluster.Instant) error {
+// applyExtendedLease records the extended lease and passes it to the kernel.
+func (k *leaseRenewer) applyExtendedLease(ctx context.Context, epoch cluster.Epoch, until cluster.Instant) error {
 	k.mu.Lock()
-	defer k.unlock()
-	if !k.keeps.ExtendTo(epoch, until, clock.Now()) {
+	defer k.publishAndUnlock()
+	if !k.holder.ExtendTo(epoch, until, clock.Now()) {
 		return executor.ErrLeaseExpired
 	}
-	if !k.keeps.GateOpen {
+	if !k.holder.GateOpen {
 		return nil
 	}
-	return k.extend(ctx, k.keeps.GateDeadline())
+	return k.extend(ctx, k.holder.GateDeadline())
 }

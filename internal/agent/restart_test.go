@@ -18,8 +18,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// withEndpoint are the endpoints of db1, which has one.
-func withEndpoint(t *testing.T, block string) *endpointmgr.Set {
+// openTestEndpoint returns the endpoint set of db1, with one endpoint configured by block.
+func openTestEndpoint(t *testing.T, block string) *endpointmgr.Set {
 	t.Helper()
 	cfg, found := config.Parse("baton.yaml", fmt.Appendf(nil, `node: db1
 cluster: shop
@@ -42,36 +42,36 @@ endpoints: [{name: road, %s}]
 	return s
 }
 
-func TestWhichAgentMayBeReplacedInPlace(t *testing.T) {
+func TestCheckRestartAllowed(t *testing.T) {
 	none := &endpointmgr.Set{}
-	proxy := withEndpoint(t, "haproxy: {sockets: [/nowhere/haproxy.sock], backend: db, server: primary}")
-	bgp := withEndpoint(t, "bgp: {as: 65001, neighbors: [{address: 10.77.0.1, as: 65000}]}")
+	proxy := openTestEndpoint(t, "haproxy: {sockets: [/nowhere/haproxy.sock], backend: db, server: primary}")
+	bgp := openTestEndpoint(t, "bgp: {as: 65001, neighbors: [{address: 10.77.0.1, as: 65000}]}")
 	for name, tt := range map[string]struct {
-		record cluster.Record
-		lease  time.Duration
-		leads  *endpointmgr.Set
-		want   string // empty: it may
+		record    cluster.Record
+		lease     time.Duration
+		endpoints *endpointmgr.Set
+		want      string // empty if the restart is allowed
 	}{
-		"the primary's": {cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"}, 3 * time.Second,
+		"primary with a proxy endpoint": {cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"}, 3 * time.Second,
 			proxy, ""},
-		"one that leads no endpoints": {cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"}, 3 * time.Second,
+		"primary without endpoints": {cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"}, 3 * time.Second,
 			none, ""},
-		"a primary's with a short lease": {cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"},
+		"primary with a short lease": {cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"},
 			750 * time.Millisecond, none, ""},
-		"a primary's that announces by BGP": {cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"}, 3 * time.Second,
+		"primary that announces over BGP": {cluster.Record{Phase: cluster.PhaseSteady, Primary: "db1"}, 3 * time.Second,
 			bgp, "its BGP sessions end with this process"},
-		"a replica's that stands by for BGP": {cluster.Record{Phase: cluster.PhaseSteady, Primary: "db2"}, time.Second, bgp,
+		"replica on BGP standby": {cluster.Record{Phase: cluster.PhaseSteady, Primary: "db2"}, time.Second, bgp,
 			""},
-		"during a switch": {cluster.Record{Phase: cluster.PhaseElecting}, 3 * time.Second,
-			none, "a switch is going on"},
+		"during a failover": {cluster.Record{Phase: cluster.PhaseElecting}, 3 * time.Second,
+			none, "a failover or switchover is in progress"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := &loop{Node: node.Node{Self: "db1", Settings: cluster.Settings{Lease: tt.lease, RenewInterval: time.Minute},
-				Cache: node.NewClusterCache()}, hearing: &hearing{}, lanes: &lanes{}, endpoints: tt.leads}
-			l.hearing.h.PollInterval = time.Minute
-			l.hearing.heard(clock.Now())
+				Cache: node.NewClusterCache()}, storeLiveness: &storeLiveness{}, lanes: &laneRunner{}, endpoints: tt.endpoints}
+			l.storeLiveness.tracker.PollInterval = time.Minute
+			l.storeLiveness.recordResponse(clock.Now())
 			l.Cache.Record, l.Cache.RecordRev = tt.record, 1
-			err := l.mayRestart()
+			err := l.checkRestartAllowed()
 			if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
@@ -80,33 +80,33 @@ func TestWhichAgentMayBeReplacedInPlace(t *testing.T) {
 }
 
 // The next agent may take longer to start than a short lease lasts.
-func TestALeaseThatTheNodesKeepIsProlongedForARestart(t *testing.T) {
-	s := cluster.Settings{Lease: bridgeLasts * 3 / 4, RenewInterval: 100 * time.Millisecond, StoreTimeout: time.Second, HeartbeatInterval: time.Second}
+func TestRestart_ExtendsQuorumLease(t *testing.T) {
+	s := cluster.Settings{Lease: restartLeaseDuration * 3 / 4, RenewInterval: 100 * time.Millisecond, StoreTimeout: time.Second, HeartbeatInterval: time.Second}
 	var rev atomic.Int64
-	k := &keeper{keeps: node.LeaseHolder{Settings: s, Self: "db1"}, log: slog.New(slog.DiscardHandler),
+	k := &leaseRenewer{holder: node.LeaseHolder{Settings: s, Self: "db1"}, log: slog.New(slog.DiscardHandler),
 		renew: func(context.Context, node.Renewal) (cluster.Revision, error) {
 			return cluster.Revision(rev.Add(1)), nil
 		},
-		ask: func(_ cluster.NodeName, _ lease.VoteRequest, answered func(lease.VoteResponse)) {
+		requestVote: func(_ cluster.NodeName, _ lease.VoteRequest, answered func(lease.VoteResponse)) {
 			answered(lease.VoteResponse{Granted: true})
 		},
-		blind: func(cluster.Instant) time.Duration { return 0 }, onTick: func(cluster.Instant) {}, late: func(string) {},
-		kick: make(chan struct{}, 1), again: make(chan struct{}, 1)}
-	a := &Agent{settings: s, loop: &loop{keeper: k}}
-	t.Cleanup(a.parts.Wait)
+		storeDowntime: func(cluster.Instant) time.Duration { return 0 }, onRenewed: func(cluster.Instant) {}, onLateRenewal: func(string) {},
+		renewNow: make(chan struct{}, 1), requestVotesNow: make(chan struct{}, 1)}
+	a := &Agent{settings: s, loop: &loop{renewer: k}}
+	t.Cleanup(a.goroutines.Wait)
 	a.spawn(func() { k.run(t.Context()) })
-	a.spawn(func() { k.asks(t.Context()) })
+	a.spawn(func() { k.renewByQuorum(t.Context()) })
 
-	k.want(1, &node.ClusterCache{Record: cluster.Record{Voters: []cluster.NodeName{"db1", "db2", "db3"}}, RecordRev: 1})
-	for !k.held().IsValid(1, clock.Now()) {
+	k.setDesiredEpoch(1, &node.ClusterCache{Record: cluster.Record{Voters: []cluster.NodeName{"db1", "db2", "db3"}}, RecordRev: 1})
+	for !k.heldLease().IsValid(1, clock.Now()) {
 		time.Sleep(time.Millisecond)
 	}
 
 	began := clock.Now()
-	if err := a.bridge(t.Context()); err != nil {
+	if err := a.extendLeaseForRestart(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if lasts := k.held().Until.Sub(began); lasts < bridgeLasts {
-		t.Errorf("it lasts for %s, want %s", lasts, bridgeLasts)
+	if lasts := k.heldLease().Until.Sub(began); lasts < restartLeaseDuration {
+		t.Errorf("the lease lasts %s, want %s", lasts, restartLeaseDuration)
 	}
 }

@@ -29,8 +29,9 @@ func (a *Agent) serverAddresses() (all []netip.Addr) {
 	return all
 }
 
-// tlsMode requires TLS once the server's own agent has confirmed that it works. Whether to
-// accept less thus depends on an authenticated fact, never on what the connection offers.
+// tlsMode returns the TLS mode for connections to a server. TLS is required once the server's own
+// agent has confirmed that it works. A downgrade therefore depends on an authenticated fact, never
+// on what the connection offers.
 func tlsMode(configured, lacksCA bool, self, server cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) dbtls.Mode {
 	if !configured {
 		for _, f := range facts {

@@ -17,7 +17,7 @@ func TestTLSMode(t *testing.T) {
 		own, server         cluster.ConnectionFact
 		want                dbtls.Mode
 	}{
-		"no key":            {false, false, usable, usable, dbtls.OnDemand},
+		"not configured":    {false, false, usable, usable, dbtls.OnDemand},
 		"adopted TLS":       {false, false, cluster.ConnectionFact{Encrypted: true}, usable, dbtls.Preferred},
 		"configured":        {true, false, usable, usable, dbtls.Required},
 		"witness":           {true, false, cluster.ConnectionFact{}, usable, dbtls.Required},
@@ -34,7 +34,7 @@ func TestTLSMode(t *testing.T) {
 	}
 }
 
-func TestLocalFiles_ReplacesWhatThisHostLacks(t *testing.T) {
+func TestWithLocalFiles_ReplacesMissingFiles(t *testing.T) {
 	dir := t.TempDir()
 	here, gone := filepath.Join(dir, "here"), filepath.Join(dir, "gone")
 	if err := os.WriteFile(here, nil, 0o600); err != nil {
@@ -46,7 +46,7 @@ func TestLocalFiles_ReplacesWhatThisHostLacks(t *testing.T) {
 		{{CA: gone, Cert: here, Key: gone}, own, own},
 		{{Verify: true, CA: gone}, {}, {Verify: true, CA: gone}},
 	} {
-		if got := localFiles(tt[0], tt[1]); got != tt[2] {
+		if got := withLocalFiles(tt[0], tt[1]); got != tt[2] {
 			t.Errorf("%+v: got %+v, want %+v", tt[0], got, tt[2])
 		}
 	}

@@ -22,46 +22,48 @@ import (
 )
 
 const (
-	// settingsKind is that of the notes with the versions of the cluster's settings.
+	// settingsKind is the kind of the store notes that hold the versions of the cluster settings.
 	settingsKind = "settings"
-	// keptVersions is how many of them the cluster remembers.
-	keptVersions = 50
-	// settingsPath is where another node is asked what it thinks of new ones.
+	// maxSettingsVersions is the number of versions that the store keeps.
+	maxSettingsVersions = 50
+	// settingsPath is the peer path on which a node validates new settings.
 	settingsPath = "settings"
-	// judgeFor is how long a node may take to judge them: it asks its server, too.
-	judgeFor = 15 * time.Second
+	// settingsValidationTimeout is how long a node may take to validate new settings, which
+	// includes querying its server.
+	settingsValidationTimeout = 15 * time.Second
 )
 
-// versionName has the notes sorted by version.
+// versionName returns the note name of a version, zero-padded so that notes sort by version.
 func versionName(version int) string { return fmt.Sprintf("%08d", version) }
 
-// verdict is what a node thinks of new settings.
-type verdict struct {
-	Version int      `json:"version"` // that it runs with now
+// settingsVerdict is the result of validating new settings on one node.
+type settingsVerdict struct {
+	Version int      `json:"version"` // the version that the node runs now
 	Changes []string `json:"changes,omitempty"`
-	Restart []string `json:"restart,omitempty"` // those for which its agent is replaced
-	Moves   string   `json:"moves,omitempty"`   // why the role has to move for that
+	Restart []string `json:"restart,omitempty"` // changed keys that require an agent restart
+	Moves   string   `json:"moves,omitempty"`   // why the restart requires a switchover
 	Refused []string `json:"refused,omitempty"`
 	// Redirects are the changed keys that decide where this node sends a secret.
 	Redirects []string `json:"redirects,omitempty"`
 }
 
-// answerSettings registers what the other agents may ask of new settings.
-func (a *Agent) answerSettings(link *peer.Link) {
-	link.Handle(settingsPath, peer.JSON(func(ctx context.Context, _ cluster.NodeName, s config.Shared) (verdict, error) {
-		return a.judgeSettings(ctx, s), nil
+// registerSettingsHandler registers the peer handler that validates new settings.
+func (a *Agent) registerSettingsHandler(link *peer.Link) {
+	link.Handle(settingsPath, peer.JSON(func(ctx context.Context, _ cluster.NodeName, s config.Shared) (settingsVerdict, error) {
+		return a.validateSettings(ctx, s), nil
 	}))
 }
 
-// judgeSettings says what new settings would do here. Nothing is changed.
-func (a *Agent) judgeSettings(ctx context.Context, s config.Shared) verdict {
-	ctx, cancel := context.WithTimeout(ctx, judgeFor)
+// validateSettings returns the effect that new settings would have on this node. It changes
+// nothing.
+func (a *Agent) validateSettings(ctx context.Context, s config.Shared) settingsVerdict {
+	ctx, cancel := context.WithTimeout(ctx, settingsValidationTimeout)
 	defer cancel()
-	now := a.inForce().config
-	v := verdict{Version: now.Shared.Version}
+	now := a.activeConfig().config
+	v := settingsVerdict{Version: now.Shared.Version}
 	next, changes, found := now.Become(s)
 	if next != nil {
-		// A restart looks at the host, too, and an agent that does not come back is no use.
+		// A restart also runs the host checks, and the agent must be able to start again.
 		found = append(found, preflight.CheckStart(ctx, next)...)
 		v.Redirects = now.RedirectedSecrets(next)
 	}
@@ -77,22 +79,22 @@ func (a *Agent) judgeSettings(ctx context.Context, s config.Shared) verdict {
 	}
 	if len(v.Restart) > 0 {
 		if a.Successor == nil {
-			v.Refused = append(v.Refused, "this agent does not know its own program, and cannot be replaced in place")
+			v.Refused = append(v.Refused, "this agent does not know the path of its own executable, and cannot restart in place")
 		}
-		stays, err := askLoop(ctx, a, (*loop).endsSessions)
+		endsSessions, err := queryLoop(ctx, a, (*loop).restartEndsBGPSessions)
 		if err != nil {
 			v.Refused = append(v.Refused, err.Error())
 		}
-		if stays {
+		if endsSessions {
 			v.Moves = "it is the primary, and its BGP sessions end when its agent is replaced"
 		}
 	}
 	return v
 }
 
-// versions are all that the store keeps, the newest first. One that this build cannot read is an
-// error if it is the newest.
-func (s *shared) versions(ctx context.Context) (all []config.Shared, at cluster.Revision, err error) {
+// settingsVersions returns all stored versions of the settings, newest first. It returns an error
+// if this build cannot decode the newest one, and skips older ones that it cannot decode.
+func (s *storeClient) settingsVersions(ctx context.Context) (all []config.Shared, at cluster.Revision, err error) {
 	notes, at, err := s.NotesAt(ctx, settingsKind)
 	if err != nil {
 		return nil, 0, err
@@ -109,51 +111,51 @@ func (s *shared) versions(ctx context.Context) (all []config.Shared, at cluster.
 	return all, at, nil
 }
 
-func newest(all []config.Shared) config.Shared {
+func latestSettings(all []config.Shared) config.Shared {
 	if len(all) == 0 {
 		return config.Shared{}
 	}
 	return all[0]
 }
 
-// sharedSettings reads the versions for a person.
-func (a *Agent) sharedSettings(ctx context.Context) ([]config.Shared, error) {
-	s, err := a.sharedStore()
+// readSettingsVersions reads the versions of the settings for an API request.
+func (a *Agent) readSettingsVersions(ctx context.Context) ([]config.Shared, error) {
+	s, err := a.joinedStore()
 	if err != nil {
-		return nil, unavailable(err)
+		return nil, errStoreUnavailable(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, peopleWait)
+	ctx, cancel := context.WithTimeout(ctx, apiStoreTimeout)
 	defer cancel()
-	all, _, err := s.versions(ctx)
+	all, _, err := s.settingsVersions(ctx)
 	if err != nil {
-		return nil, unavailable(err)
+		return nil, errStoreUnavailable(err)
 	}
 	return all, nil
 }
 
-func versionOf(s config.Shared) api.SettingsVersion {
+func settingsVersionToAPI(s config.Shared) api.SettingsVersion {
 	return api.SettingsVersion{Version: s.Version, By: s.By, Why: s.Why, At: s.At, Changes: s.Changes, Text: s.Text}
 }
 
 // SettingsText implements api.Shares.
 func (a *Agent) SettingsText(ctx context.Context) (api.SettingsVersion, error) {
-	all, err := a.sharedSettings(ctx)
+	all, err := a.readSettingsVersions(ctx)
 	if err != nil {
 		return api.SettingsVersion{}, err
 	}
-	now := newest(all)
+	now := latestSettings(all)
 	if now.Text == "" {
-		now.Text, err = a.inForce().config.SharedText()
+		now.Text, err = a.activeConfig().config.SharedText()
 	}
-	return versionOf(now), err
+	return settingsVersionToAPI(now), err
 }
 
 // SettingsVersions implements api.Shares.
 func (a *Agent) SettingsVersions(ctx context.Context) ([]api.SettingsVersion, error) {
-	all, err := a.sharedSettings(ctx)
+	all, err := a.readSettingsVersions(ctx)
 	versions := make([]api.SettingsVersion, 0, len(all))
 	for _, s := range all {
-		versions = append(versions, versionOf(s))
+		versions = append(versions, settingsVersionToAPI(s))
 	}
 	return versions, err
 }
@@ -175,35 +177,36 @@ func (a *Agent) ChangeSettings(ctx context.Context, by string, q api.SettingsAsk
 		case q.Text != "":
 			return q.Text, nil
 		}
-		var wrong []error
+		var errs []error
 		for _, key := range slices.Sorted(maps.Keys(q.Set)) {
 			next, err := config.SetShared(text, key, q.Set[key])
 			if err != nil {
-				wrong = append(wrong, err)
+				errs = append(errs, err)
 				continue
 			}
 			text = next
 		}
-		return text, errors.Join(wrong...)
+		return text, errors.Join(errs...)
 	})
 }
 
-// proposeSettings has every node judge what edit makes of the settings in force, and makes it
-// the newest version if none refuses. edit gets their text and all versions, the newest first.
+// proposeSettings applies edit to the current settings, has every node validate the result, and
+// stores it as a new version if no node rejects it. edit receives the current text and all
+// versions, newest first.
 func (a *Agent) proposeSettings(ctx context.Context, by string, q api.SettingsAsk, mayRedirect bool,
 	edit func(text string, all []config.Shared) (string, error)) (api.SettingsPlan, error) {
 	none := api.SettingsPlan{}
-	all, err := a.sharedSettings(ctx)
+	all, err := a.readSettingsVersions(ctx)
 	if err != nil {
 		return none, err
 	}
-	now := newest(all)
+	now := latestSettings(all)
 	if q.Base != nil && *q.Base != now.Version {
-		return none, overtaken(now)
+		return none, errSettingsConflict(now)
 	}
 	text := now.Text
 	if text == "" {
-		if text, err = a.inForce().config.SharedText(); err != nil {
+		if text, err = a.activeConfig().config.SharedText(); err != nil {
 			return none, err
 		}
 	}
@@ -212,20 +215,20 @@ func (a *Agent) proposeSettings(ctx context.Context, by string, q api.SettingsAs
 		return none, &api.Error{Status: http.StatusBadRequest, Message: err.Error()}
 	}
 
-	verdicts, err := a.judgeEverywhere(ctx, next, q.Without)
+	verdicts, err := a.validateOnAllNodes(ctx, next, q.Without)
 	if err != nil {
 		return none, err
 	}
-	if err := refusal(verdicts, now.Version); err != nil {
+	if err := checkVerdicts(verdicts, now.Version); err != nil {
 		return none, err
 	}
 	if err := refuseRedirects(verdicts); err != nil && !mayRedirect {
 		return none, err
 	}
-	plan := planOf(a.settings.Nodes, verdicts)
+	plan := settingsPlanOf(a.settings.Nodes, verdicts)
 	plan.Version = now.Version
 	if next.Text == text || next.Text == now.Text {
-		return plan, nil // nothing is to be changed
+		return plan, nil // the settings are unchanged
 	}
 	plan.Version++
 	if q.DryRun {
@@ -233,18 +236,18 @@ func (a *Agent) proposeSettings(ctx context.Context, by string, q api.SettingsAs
 	}
 	for n, v := range verdicts {
 		if v.Moves != "" && !q.HandOver {
-			return none, &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf("nothing is changed: %s: %s", n, v.Moves),
-				Mend: "let the role move for it (--hand-over), or move it yourself before: baton switchover"}
+			return none, &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf("nothing was changed: %s: %s", n, v.Moves),
+				Mend: "allow a switchover with --hand-over, or run one first: baton switchover"}
 		}
 	}
 	next.Version, next.Changes = plan.Version, verdicts[a.Config.Node].Changes
 	return plan, a.addSettings(ctx, next)
 }
 
-// refusal lists what nodes have against new settings; nil if nobody has anything. All of them
-// must run with the newest version there is, so that never more than two are in force.
-func refusal(verdicts map[cluster.NodeName]verdict, newest int) error {
-	var reasons, against, lagging []string // reasons in the order of the nodes
+// checkVerdicts returns an error that lists the nodes' objections to new settings, or nil if there
+// are none. All nodes must run the latest version, so that at most two versions are ever active.
+func checkVerdicts(verdicts map[cluster.NodeName]settingsVerdict, newest int) error {
+	var reasons, against, lagging []string // reasons are in node order
 	by := map[string][]cluster.NodeName{}
 	for _, n := range slices.Sorted(maps.Keys(verdicts)) {
 		v := verdicts[n]
@@ -262,17 +265,17 @@ func refusal(verdicts map[cluster.NodeName]verdict, newest int) error {
 	}
 	switch {
 	case len(against) > 0:
-		return &api.Error{Status: http.StatusConflict, Message: "nothing is changed:\n  " + strings.Join(against, "\n  ")}
+		return &api.Error{Status: http.StatusConflict, Message: "nothing was changed:\n  " + strings.Join(against, "\n  ")}
 	case len(lagging) > 0:
 		return &api.Error{Status: http.StatusConflict,
-			Message: fmt.Sprintf("nothing is changed: version %d is not in force everywhere yet: %s", newest, strings.Join(lagging, ", ")),
-			Mend:    "ask again in a moment; `baton status` says what keeps a node from it"}
+			Message: fmt.Sprintf("nothing was changed: version %d is not active on all nodes yet: %s", newest, strings.Join(lagging, ", ")),
+			Mend:    "try again in a moment; `baton status` shows why a node has not applied it"}
 	}
 	return nil
 }
 
 // refuseRedirects returns an error if any node would send a secret to a new destination.
-func refuseRedirects(verdicts map[cluster.NodeName]verdict) error {
+func refuseRedirects(verdicts map[cluster.NodeName]settingsVerdict) error {
 	var keys []string
 	for _, v := range verdicts {
 		keys = append(keys, v.Redirects...)
@@ -282,12 +285,13 @@ func refuseRedirects(verdicts map[cluster.NodeName]verdict) error {
 	}
 	slices.Sort(keys)
 	return &api.Error{Status: http.StatusForbidden,
-		Message: "nothing is changed: these keys decide where a secret is sent: " + strings.Join(slices.Compact(keys), ", "),
+		Message: "nothing was changed: these keys decide where a secret is sent: " + strings.Join(slices.Compact(keys), ", "),
 		Mend:    "make this change as root on a node, without --server"}
 }
 
-// planOf says what settings change on each node. Who was not asked is away.
-func planOf(nodes []cluster.Node, verdicts map[cluster.NodeName]verdict) api.SettingsPlan {
+// settingsPlanOf returns the effect of new settings on each node. A node without a verdict is
+// marked as away.
+func settingsPlanOf(nodes []cluster.Node, verdicts map[cluster.NodeName]settingsVerdict) api.SettingsPlan {
 	plan := api.SettingsPlan{Nodes: []api.SettingsEffect{}}
 	for _, n := range nodes {
 		v, asked := verdicts[n.Name]
@@ -297,91 +301,91 @@ func planOf(nodes []cluster.Node, verdicts map[cluster.NodeName]verdict) api.Set
 	return plan
 }
 
-// overtaken refuses who has changed a version that is not the newest any more.
-func overtaken(by config.Shared) error {
+// errSettingsConflict returns the error for a change that is based on an outdated version.
+func errSettingsConflict(by config.Shared) error {
 	who := cmp.Or(by.By, "somebody")
 	if by.Why != "" {
 		who += " (" + by.Why + ")"
 	}
 	return &api.Error{Status: http.StatusPreconditionFailed, Message: fmt.Sprintf(
-		"nothing is changed: version %d of the settings was made meanwhile by %s", by.Version, who),
-		Mend: "look at it with `baton config history`, and make your change in it"}
+		"nothing was changed: version %d of the settings was created meanwhile by %s", by.Version, who),
+		Mend: "review it with `baton config history`, and apply your change to that version"}
 }
 
-// addSettings writes a new version, which all nodes take over then.
+// addSettings stores a new version, which all nodes then apply.
 func (a *Agent) addSettings(ctx context.Context, next config.Shared) error {
 	b, err := next.Encode()
 	if err != nil {
 		return err
 	}
-	s, err := a.sharedStore()
+	s, err := a.joinedStore()
 	if err != nil {
-		return unavailable(err)
+		return errStoreUnavailable(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, peopleWait)
+	ctx, cancel := context.WithTimeout(ctx, apiStoreTimeout)
 	defer cancel()
-	err = s.AddNote(ctx, settingsKind, versionName(next.Version), b, keptVersions)
+	err = s.AddNote(ctx, settingsKind, versionName(next.Version), b, maxSettingsVersions)
 	switch {
 	case errors.Is(err, store.ErrLost):
-		all, _, _ := s.versions(ctx) // who it was is for people
-		return overtaken(config.Shared{Version: next.Version, By: newest(all).By, Why: newest(all).Why})
+		all, _, _ := s.settingsVersions(ctx) // only to name the author in the error
+		return errSettingsConflict(config.Shared{Version: next.Version, By: latestSettings(all).By, Why: latestSettings(all).Why})
 	case err != nil:
-		return unavailable(err)
+		return errStoreUnavailable(err)
 	}
-	a.Log.Info("new settings of the cluster", "version", next.Version, "by", next.By, "why", next.Why, "changes", next.Changes)
+	a.Log.Info("stored new cluster settings", "version", next.Version, "by", next.By, "why", next.Why, "changes", next.Changes)
 	return nil
 }
 
-// judgeEverywhere asks all nodes at the same time but those that may be away. Whoever does not
-// answer refuses.
-func (a *Agent) judgeEverywhere(ctx context.Context, s config.Shared, without []cluster.NodeName) (
-	map[cluster.NodeName]verdict, error) {
+// validateOnAllNodes has all nodes, except those in without, validate the settings concurrently. A
+// node that does not respond counts as rejecting them.
+func (a *Agent) validateOnAllNodes(ctx context.Context, s config.Shared, without []cluster.NodeName) (
+	map[cluster.NodeName]settingsVerdict, error) {
 	for _, n := range without {
 		if _, known := a.settings.Node(n); !known || n == a.Config.Node {
-			return nil, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is no other node of this cluster", n),
-				Mend: "name a node that is away"}
+			return nil, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is not another node of this cluster", n),
+				Mend: "name a node that is down"}
 		}
 	}
 	if a.link == nil {
 		return nil, &api.Error{Status: http.StatusConflict,
-			Message: "the agents cannot ask each other: there are no certificates of this cluster",
-			Mend:    "add tls: to the files, or change every file as before"}
+			Message: "the agents cannot contact each other: this cluster has no certificates",
+			Mend:    "add tls: to the configuration files, or edit the file on every node"}
 	}
 
 	var mu sync.Mutex
-	var asking sync.WaitGroup
-	all := map[cluster.NodeName]verdict{}
+	var wg sync.WaitGroup
+	all := map[cluster.NodeName]settingsVerdict{}
 	for _, n := range a.settings.Nodes {
 		if slices.Contains(without, n.Name) {
 			continue
 		}
-		asking.Go(func() {
-			v := a.judgedBy(ctx, n.Name, s)
+		wg.Go(func() {
+			v := a.validateOnNode(ctx, n.Name, s)
 			mu.Lock()
 			defer mu.Unlock()
 			all[n.Name] = v
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return all, nil
 }
 
-func (a *Agent) judgedBy(ctx context.Context, n cluster.NodeName, s config.Shared) verdict {
+func (a *Agent) validateOnNode(ctx context.Context, n cluster.NodeName, s config.Shared) settingsVerdict {
 	if n == a.Config.Node {
-		return a.judgeSettings(ctx, s)
+		return a.validateSettings(ctx, s)
 	}
-	ctx, cancel := context.WithTimeout(ctx, judgeFor+time.Second)
+	ctx, cancel := context.WithTimeout(ctx, settingsValidationTimeout+time.Second)
 	defer cancel()
-	var v verdict
+	var v settingsVerdict
 	err := a.link.Call(ctx, n, settingsPath, s, &v)
 	var refused peer.Refusal
 	switch {
 	case errors.Is(err, peer.ErrNotKnown):
-		v.Refused = []string{"its agent is of a version that does not know settings of the cluster: upgrade it"}
+		v.Refused = []string{"its agent is of a version that does not support cluster settings: upgrade it"}
 	case errors.As(err, &refused):
 		v.Refused = []string{refused.Why}
 	case err != nil:
-		v.Refused = []string{fmt.Sprintf("it does not answer (%v); if it is down, go on without it: --without %s", err, n)}
+		v.Refused = []string{fmt.Sprintf("it does not respond (%v); if it is down, continue without it: --without %s", err, n)}
 	}
 	return v
 }

@@ -12,24 +12,24 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// snapshot is what this node knows, for people.
-// own is its fact as it is now, which a store that is silent may not have taken.
+// snapshot returns this node's view of the cluster for the API. own is the node's current fact,
+// which an unreachable store may not have received.
 func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) api.Snapshot {
 	forecast := l.ForecastWorld(w, own, now)
 	s := api.Snapshot{
 		Node: l.Self, Agent: l.Agent, Build: l.Build, Mode: l.Mode, Wall: l.wall(), Settings: l.Settings,
 		Record: l.Cache.Record, Rev: l.Cache.RecordRev,
 		Lease: api.Aged[cluster.Lease]{Value: cluster.Lease{Epoch: l.Cache.Lease.Epoch, Holder: l.Cache.Lease.Holder,
-			Agent: l.Cache.Lease.Agent}, Age: now.Sub(l.voter.now().LastContact(l.Cache.Lease))},
+			Agent: l.Cache.Lease.Agent}, Age: now.Sub(l.voter.currentVote().LastContact(l.Cache.Lease))},
 		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{}, Views: map[cluster.NodeName]api.Aged[cluster.View]{},
 		Verdict: api.Verdict{Reason: l.Outcome.Why, Detail: l.Outcome.Detail},
-		Preview: l.preview(w, now), LastSwitch: l.lastSwitch, Would: l.explained.would,
+		Preview: l.preview(w, now), LastSwitch: l.lastSwitch, Would: l.observeMode.plan,
 		World: &forecast, WorldAt: now,
 	}
 
-	s.Store = l.storeLooks
+	s.Store = l.storeStatus
 	s.Store.Silent = w.StoreUnavailable
-	s.Places, s.Endpoints, s.Calls = l.places, l.ways, l.endpoints.Calls()
+	s.Places, s.Endpoints, s.Calls = l.addresses, l.endpointSettings, l.endpoints.Calls()
 	for n, seen := range l.Cache.Facts {
 		s.Facts[n] = api.Aged[cluster.Fact]{Value: seen.Value, Age: now.Sub(seen.At)}
 	}
@@ -44,7 +44,7 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 	for _, q := range l.Cache.SortedRequests() {
 		s.Requests = append(s.Requests, q.Value)
 	}
-	if l.Outcome.Next == nil && waits(l.Outcome.Why) {
+	if l.Outcome.Next == nil && isWaitReason(l.Outcome.Why) {
 		s.Waiting = append(s.Waiting, api.Waiting{For: l.Outcome.Why, Node: l.Cache.Record.Primary, Detail: l.Outcome.Detail})
 	}
 	if c := s.Facts[l.Cache.Record.Primary].Value.CatchUp; c != nil {
@@ -61,8 +61,8 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 	return s
 }
 
-// endpointsOf are the endpoints besides virtual addresses that Baton leads, on whichever node.
-func endpointsOf(c *config.Config) (all []api.EndpointSetting) {
+// endpointSettingsOf returns the endpoints other than VIPs that Baton manages on any node.
+func endpointSettingsOf(c *config.Config) (all []api.EndpointSetting) {
 	if c.Mode == cluster.ModeObserve {
 		return nil
 	}
@@ -72,8 +72,8 @@ func endpointsOf(c *config.Config) (all []api.EndpointSetting) {
 	return all
 }
 
-// placesOf are the addresses of the hosts, and the virtual ones.
-func placesOf(c *config.Config) api.Places {
+// configuredAddresses returns the hosts' addresses and the VIPs.
+func configuredAddresses(c *config.Config) api.Places {
 	p := api.Places{Hosts: map[cluster.NodeName]netip.Addr{}}
 	for _, n := range c.Nodes {
 		p.Hosts[n.Name] = n.Address
@@ -87,8 +87,8 @@ func placesOf(c *config.Config) api.Places {
 	return p
 }
 
-// waits reports whether a reason says that something is awaited.
-func waits(why cluster.Reason) bool {
+// isWaitReason reports whether a reason means that the cluster is waiting for something.
+func isWaitReason(why cluster.Reason) bool {
 	switch why {
 	case cluster.AwaitingFence, cluster.AwaitingPromises, cluster.AwaitingCatchUp,
 		cluster.AwaitingDrain, cluster.AwaitingMarker,
@@ -98,9 +98,9 @@ func waits(why cluster.Reason) bool {
 	return false
 }
 
-// withoutLaggards marks those who would be refused although they are only less
-// preferred: they are too far behind for a planned switch.
-func withoutLaggards(plan api.Plan, w decide.World) api.Plan {
+// excludeLaggingCandidates marks alternative candidates as not possible if they are too far behind
+// for a switchover.
+func excludeLaggingCandidates(plan api.Plan, w decide.World) api.Plan {
 	for i, a := range plan.Passed {
 		if why := w.DescribeExcessiveLag(a.Node); a.Possible && why != "" {
 			plan.Passed[i].Possible, plan.Passed[i].Detail = false, why
@@ -124,7 +124,7 @@ func (l *loop) preview(w decide.World, now cluster.Instant) *api.Preview {
 		plan.Refused = out.Detail
 	default:
 		choice, _ := decide.PreviewSwitchover(w, "", now)
-		plan = withoutLaggards(api.PlanOf(choice), w)
+		plan = excludeLaggingCandidates(api.PlanOf(choice), w)
 	}
 	plan.Waits = []api.Waiting{
 		{For: cluster.AwaitingDrain, Node: l.Cache.Record.Primary,

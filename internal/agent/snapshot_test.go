@@ -11,9 +11,9 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// TestADryRunKnowsWhoIsTooFarBehind: named with --to such a node would be refused, so
-// it is not shown as one that could be named.
-func TestADryRunKnowsWhoIsTooFarBehind(t *testing.T) {
+// A switchover with --to would be refused for a node that is too far behind, so the dry run does
+// not show that node as possible.
+func TestPreview_ExcludesLaggingCandidates(t *testing.T) {
 	server := func(received string) decide.Observed[cluster.Fact] {
 		var f cluster.Fact
 		f.Server.Executed, f.Server.Replica.Received = gtid.MustParse("0-1-100"), gtid.MustParse(received)
@@ -26,14 +26,14 @@ func TestADryRunKnowsWhoIsTooFarBehind(t *testing.T) {
 			"db3": server("0-1-90100"), "db4": server("0-1-200")},
 	}
 
-	plan := withoutLaggards(api.Plan{Candidate: "db2", Passed: []api.Alternative{
+	plan := excludeLaggingCandidates(api.Plan{Candidate: "db2", Passed: []api.Alternative{
 		{Node: "db3", Reason: cluster.RejectedLargerBacklog, Possible: true},
 		{Node: "db4", Reason: cluster.RejectedLargerBacklog, Detail: "a little", Possible: true},
 	}}, w)
 	if a := plan.Passed[0]; a.Possible || !strings.Contains(a.Detail, "90000 transactions still to apply") {
-		t.Errorf("a laggard: %+v", a)
+		t.Errorf("node that is far behind: %+v", a)
 	}
 	if a := plan.Passed[1]; !a.Possible || a.Detail != "a little" {
-		t.Errorf("one that is a little behind: %+v", a)
+		t.Errorf("node that is slightly behind: %+v", a)
 	}
 }

@@ -12,42 +12,42 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// memory is what an agent keeps over its own restarts.
-type memory struct {
-	// Epoch is the newest one it has seen: it refuses a record of an older one,
-	// which a store restored from a backup might hold.
+// persistentState is the state that an agent keeps across restarts.
+type persistentState struct {
+	// Epoch is the latest epoch that the agent has seen. The agent rejects a record of an older
+	// epoch, which a store restored from a backup might hold.
 	Epoch cluster.Epoch `json:"epoch"`
-	// Term is the newest one in which this node was primary.
+	// Term describes the latest epoch in which this node was the primary.
 	Term errant.Term `json:"reign,omitzero"`
-	// Errant is what this server was found to have alone.
+	// Errant holds the errant transactions that were found on this server.
 	Errant gtid.Set `json:"errant,omitzero"`
-	// HasErrant says that Errant is valid even if empty. Earlier versions did not store it.
+	// HasErrant means that Errant is valid even if empty. Earlier versions did not store Errant.
 	HasErrant bool `json:"has_errant,omitempty"`
-	// OutsideSource is node.Node.OutsideSource.
+	// OutsideSource is the persisted value of node.Node.OutsideSource.
 	OutsideSource string `json:"outside_source,omitempty"`
 }
 
-const memoryFile = "agent.json"
+const stateFileName = "agent.json"
 
-// remember reads what the last agent on this host kept; nothing if there was
-// none.
-func remember(dir string) (memory, error) {
-	var m memory
-	err := atomicfile.Load(filepath.Join(dir, memoryFile), &m)
+// loadState reads the state saved by the previous agent on this host. It returns the zero value if
+// there is none.
+func loadState(dir string) (persistentState, error) {
+	var m persistentState
+	err := atomicfile.Load(filepath.Join(dir, stateFileName), &m)
 	if errors.Is(err, fs.ErrNotExist) {
 		return m, nil
 	}
 	if err != nil {
-		return memory{}, fmt.Errorf("read what this agent remembers: %w", err)
+		return persistentState{}, fmt.Errorf("load the agent's state: %w", err)
 	}
 	return m, nil
 }
 
-// keep writes m so that it is whole after a crash at any moment.
-func (m memory) keep(dir string) error {
+// save writes m atomically, so that the file is complete after a crash at any moment.
+func (m persistentState) save(dir string) error {
 	m.HasErrant = true
-	if err := atomicfile.Save(filepath.Join(dir, memoryFile), m); err != nil {
-		return fmt.Errorf("remember epoch %d: %w", m.Epoch, err)
+	if err := atomicfile.Save(filepath.Join(dir, stateFileName), m); err != nil {
+		return fmt.Errorf("save the agent's state for epoch %d: %w", m.Epoch, err)
 	}
 	return nil
 }

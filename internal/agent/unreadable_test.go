@@ -21,11 +21,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// TestWhatCannotBeReadIsShownAndNotActedUpon: a value that is damaged, or of a
-// version to come, takes the place of no good one. The agent keeps what it had,
-// shows a person which key it is and why, and neither swaps the record nor fences
-// for it, however it came: by the watch, or with everything else at its start.
-func TestWhatCannotBeReadIsShownAndNotActedUpon(t *testing.T) {
+// A value that is corrupt or from a future version never replaces a valid one. The agent keeps the
+// previous value and shows the key and the error to the operator. It neither swaps the record nor
+// fences because of it, whether the value came from the watch or from the snapshot at startup.
+func TestUnreadableValue_IsReportedAndIgnored(t *testing.T) {
 	good := map[string]any{
 		"record": cluster.Record{SchemaVersion: 1, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 			Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1}}},
@@ -36,18 +35,18 @@ func TestWhatCannotBeReadIsShownAndNotActedUpon(t *testing.T) {
 			Server: cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true}},
 		"views/db3": cluster.View{Schema: 1, Observer: "db3",
 			Nodes: map[cluster.NodeName]cluster.NodeView{"db1": {Server: cluster.HealthResult{State: cluster.HealthUp}}}},
-		"requests/r": cluster.Request{SchemaVersion: 1, ID: "r", Kind: "resting", By: "ann"}, // of a kind that is refused
+		"requests/r": cluster.Request{SchemaVersion: 1, ID: "r", Kind: "resting", By: "ann"}, // an unknown kind, which is refused
 	}
 
 	bad := map[string]func(whole []byte) []byte{
-		"nothing":               func([]byte) []byte { return nil },
-		"half of it":            func(b []byte) []byte { return b[:len(b)/2] },
-		"no text at all":        func([]byte) []byte { return []byte("\x00\xff\xfe") },
-		"another kind of value": func([]byte) []byte { return []byte(`["schema", 1]`) },
-		"one of a version to come": func(b []byte) []byte {
+		"nothing":           func([]byte) []byte { return nil },
+		"a truncated value": func(b []byte) []byte { return b[:len(b)/2] },
+		"binary data":       func([]byte) []byte { return []byte("\x00\xff\xfe") },
+		"another JSON type": func([]byte) []byte { return []byte(`["schema", 1]`) },
+		"a future schema version": func(b []byte) []byte {
 			return []byte(strings.Replace(string(b), `"schema":1`, `"schema":999`, 1))
 		},
-		"one of no version": func(b []byte) []byte {
+		"schema version 0": func(b []byte) []byte {
 			return []byte(strings.Replace(string(b), `"schema":1`, `"schema":0`, 1))
 		},
 	}
@@ -59,54 +58,54 @@ func TestWhatCannotBeReadIsShownAndNotActedUpon(t *testing.T) {
 		}
 		for what, damage := range bad {
 			t.Run(key+" holds "+what, func(t *testing.T) {
-				l, kept := seeing(t, good)
-				l.sawBatch(store.Batch{Changes: []store.Change{
-					{Key: key, Kind: kindOf(key), Name: nameOf(key), Rev: 99, Err: unreadable(t, key, damage(whole))}}}, clock.Now())
+				l, kept := newHealthyReplicaLoop(t, good)
+				l.onWatchBatch(store.Batch{Changes: []store.Change{
+					{Key: key, Kind: keyKind(key), Name: keyName(key), Rev: 99, Err: mustFailDecoding(t, key, damage(whole))}}}, clock.Now())
 				now := clock.Now()
 				look := l.Tick(node.TickInput{Now: now, WallTime: time.Now()})
 				if look.Outcome.Next != nil {
 					t.Errorf("the record would become %+v: %s", look.Outcome.Next, look.Outcome.Detail)
 				}
 				if look.Plan.Has("fence") || look.Plan.Has("promote") {
-					t.Errorf("it would act: %+v", look.Plan)
+					t.Errorf("the node would act: %+v", look.Plan)
 				}
-				if now := holds(l); !slices.Equal(now, kept) {
-					t.Errorf("it holds %v, it held %v", now, kept)
+				if now := cachedState(l); !slices.Equal(now, kept) {
+					t.Errorf("the cached state is %v, was %v", now, kept)
 				}
 				shown := l.snapshot(look.World, look.Input.Own, now).Waiting
 				if !slices.ContainsFunc(shown, func(w api.Waiting) bool {
 					return w.For == cluster.NewerSchema &&
 						strings.HasPrefix(w.Detail, key+": ")
 				}) {
-					t.Errorf("a person is shown %+v", shown)
+					t.Errorf("the status shows %+v", shown)
 				}
 			})
 		}
 	}
 
-	// Every change of one place of a good record that makes it unreadable.
+	// Try every single change that makes a valid record unreadable.
 	whole, err := json.Marshal(good["record"])
 	if err != nil {
 		t.Fatal(err)
 	}
 	for what, odd := range clustertest.Corruptions(whole) {
 		if _, err := cluster.DecodeRecord(odd); err != nil {
-			l, kept := seeing(t, good)
-			l.sawBatch(store.Batch{Changes: []store.Change{{Key: "record", Kind: store.KindRecord, Rev: 99, Err: err}}},
+			l, kept := newHealthyReplicaLoop(t, good)
+			l.onWatchBatch(store.Batch{Changes: []store.Change{{Key: "record", Kind: store.KindRecord, Rev: 99, Err: err}}},
 				clock.Now())
 			if out := l.Tick(node.TickInput{Now: clock.Now(), WallTime: time.Now()}).Outcome; out.Next != nil ||
-				!slices.Equal(holds(l), kept) {
+				!slices.Equal(cachedState(l), kept) {
 				t.Errorf("%s: %+v", what, out)
 			}
 		}
 	}
 }
 
-// seeing is db2 in a healthy cluster, and what it holds.
-func seeing(t *testing.T, good map[string]any) (*loop, []string) {
+// newHealthyReplicaLoop returns the main loop of db2 in a healthy cluster, and its cached state.
+func newHealthyReplicaLoop(t *testing.T, good map[string]any) (*loop, []string) {
 	t.Helper()
-	l := &loop{log: slog.New(slog.DiscardHandler), wall: time.Now, hearing: &hearing{}, voter: &voter{}, kick: func() {},
-		remember: func(memory) error { return nil }, endpoints: &endpointmgr.Set{}, hooks: &hooks.Set{},
+	l := &loop{log: slog.New(slog.DiscardHandler), wall: time.Now, storeLiveness: &storeLiveness{}, voter: &leaseVoter{}, observeNow: func() {},
+		saveState: func(persistentState) error { return nil }, endpoints: &endpointmgr.Set{}, hooks: &hooks.Set{},
 		timeline: timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "c", Now: clock.Now}),
 		Node: node.Node{Self: "db2", Agent: "b", ConfigHash: "c", Mode: cluster.ModeActive, Cache: node.NewClusterCache(),
 			Conditions: node.Conditions{}, Settings: cluster.Settings{
@@ -118,18 +117,18 @@ func seeing(t *testing.T, good map[string]any) (*loop, []string) {
 	l.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: true, BinLog: true, LogUpdates: true,
 		Replica: cluster.ReplicaFact{Source: "db1", Started: true, Receiver: true, SemiSync: true}}, clock.Now())
 	now := clock.Now()
-	l.sawRecord(good["record"].(cluster.Record), 50)
-	l.sawLease(good["lease"].(cluster.Lease), 90, now)
+	l.onRecord(good["record"].(cluster.Record), 50)
+	l.onLease(good["lease"].(cluster.Lease), 90, now)
 	for _, n := range []string{"db1", "db3"} {
 		l.Cache.UpdateFact(cluster.NodeName(n), good["facts/"+n].(cluster.Fact), 80, now)
 	}
 	l.Cache.UpdateView("db3", good["views/db3"].(cluster.View), 81, now)
 	l.Cache.UpdateRequest(good["requests/r"].(cluster.Request), 82, now)
-	return l, holds(l)
+	return l, cachedState(l)
 }
 
-// holds is what a node knows of the others, in words.
-func holds(l *loop) []string {
+// cachedState returns a node's cached cluster state as strings, for comparison.
+func cachedState(l *loop) []string {
 	b := l.Cache
 	all := []string{string(b.Record.Primary), string(b.Record.Phase), string(b.Lease.Holder)}
 	for _, n := range slices.Sorted(maps.Keys(b.Facts)) {
@@ -141,11 +140,12 @@ func holds(l *loop) []string {
 	return append(all, slices.Sorted(maps.Keys(b.Requests))...)
 }
 
-// unreadable is why the store's own reading of a value fails; it must.
-func unreadable(t *testing.T, key string, b []byte) error {
+// mustFailDecoding returns the error from decoding a store value, and fails the test if decoding
+// succeeds.
+func mustFailDecoding(t *testing.T, key string, b []byte) error {
 	t.Helper()
 	var err error
-	switch kindOf(key) {
+	switch keyKind(key) {
 	case store.KindRecord:
 		_, err = cluster.DecodeRecord(b)
 	case store.KindLease:
@@ -158,18 +158,18 @@ func unreadable(t *testing.T, key string, b []byte) error {
 		_, err = cluster.DecodeRequest(b)
 	}
 	if err == nil {
-		t.Fatalf("%s holding %q is read", key, b)
+		t.Fatalf("%s with value %q was decoded without error", key, b)
 	}
 	return err
 }
 
-func kindOf(key string) store.Kind {
+func keyKind(key string) store.Kind {
 	kind, _, _ := strings.Cut(key, "/")
 	return map[string]store.Kind{"record": store.KindRecord, "lease": store.KindLease, "facts": store.KindFact,
 		"views": store.KindView, "requests": store.KindRequest}[kind]
 }
 
-func nameOf(key string) string {
+func keyName(key string) string {
 	_, name, _ := strings.Cut(key, "/")
 	return name
 }

@@ -1,0 +1,255 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/public"
+	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// listenAPI opens the unix socket of the administration API.
+func (a *Agent) listenAPI() (net.Listener, error) { return api.Listen(a.Config.Socket()) }
+
+// serveAPI serves the API on the socket until ctx is cancelled.
+func (a *Agent) serveAPI(ctx context.Context, l net.Listener) {
+	if err := a.apiServer.Serve(ctx, l); err != nil && ctx.Err() == nil {
+		a.Log.Error("failed to serve the API", "err", err)
+	}
+}
+
+// newAPIServer returns this agent's API server, which handles requests from both the socket and the
+// network.
+func (a *Agent) newAPIServer() *api.Server {
+	return api.NewServer(api.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
+		Live: a.live, Agent: a, Rejoins: a, Shares: a, Notes: storeNotes{a}, Now: a.Wall, Log: a.Log})
+}
+
+// storeNotes implements auth.SharedNotes on the store. It fails until this node has joined the
+// store.
+type storeNotes struct{ *Agent }
+
+// withStore runs a store operation with the timeout for API requests.
+func (n storeNotes) withStore(ctx context.Context, do func(context.Context, *storeClient) error) error {
+	s, err := n.joinedStore()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, apiStoreTimeout)
+	defer cancel()
+	return do(ctx, s)
+}
+
+// SharedNotes returns all notes of one kind.
+func (n storeNotes) Notes(ctx context.Context, kind string) (all map[string][]byte, err error) {
+	err = n.withStore(ctx, func(ctx context.Context, s *storeClient) error {
+		all, err = s.Notes(ctx, kind)
+		return err
+	})
+	return all, err
+}
+
+// PutNote writes a note.
+func (n storeNotes) PutNote(ctx context.Context, kind, name string, value []byte, keep int) error {
+	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.PutNote(ctx, kind, name, value, keep) })
+}
+
+// ClaimNote deletes a note. Only the first caller succeeds.
+func (n storeNotes) TakeNote(ctx context.Context, kind, name string) error {
+	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.TakeNote(ctx, kind, name) })
+}
+
+// DeleteNote deletes a note.
+func (n storeNotes) DeleteNote(ctx context.Context, kind, name string) error {
+	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.DeleteNote(ctx, kind, name) })
+}
+
+// apiStoreTimeout is how long an API request waits for the store to respond.
+const apiStoreTimeout = 3 * time.Second
+
+// Submit writes a request into the store. It implements api.Agent.
+func (a *Agent) Submit(ctx context.Context, q cluster.Request) error {
+	if a.Config.Mode == cluster.ModeObserve {
+		return errors.New("this node runs in mode observe and does not submit requests: use another node")
+	}
+	s, err := a.joinedStore()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, apiStoreTimeout)
+	defer cancel()
+	_, err = s.PutRequest(ctx, q)
+	return err
+}
+
+// Refuse implements api.Agent.
+func (a *Agent) Refuse(ctx context.Context, q cluster.Request) error {
+	s, err := a.joinedStore()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, apiStoreTimeout)
+	defer cancel()
+	if _, err = s.AnswerRequest(ctx, q); errors.Is(err, store.ErrLost) {
+		return &api.Error{Status: http.StatusConflict, Message: "request " + q.ID + " is no longer pending", Mend: "see `baton status`"}
+	}
+	return err
+}
+
+// joinedStore returns the store, or an error if this node has not joined it yet.
+func (a *Agent) joinedStore() (*storeClient, error) {
+	a.storeMu.Lock()
+	defer a.storeMu.Unlock()
+	if a.store == nil {
+		return nil, errors.New("this node has not joined the store yet: on the first start, it waits for the agents of all nodes")
+	}
+	return a.store, nil
+}
+
+// Parts implements api.Agent.
+func (a *Agent) Parts(ctx context.Context) ([]timeline.NodePart, error) {
+	s, err := a.joinedStore()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, apiStoreTimeout)
+	defer cancel()
+	return s.Parts(ctx)
+}
+
+// Forget removes a refused request that has been read.
+func (a *Agent) Forget(ctx context.Context, id string) error {
+	s, err := a.joinedStore()
+	if err != nil {
+		return err
+	}
+	return s.DeleteRequest(ctx, id)
+}
+
+// Nodes may add to the history for historyUpdateWindow after a failover or switchover. At other
+// times the history is read every historyRefreshInterval.
+const (
+	historyUpdateWindow    = 30 * time.Second
+	historyRefreshInterval = time.Minute
+)
+
+// externalStorePollInterval is how often the status of an external store's members is polled. It is
+// long, because thousands of agents may share that store.
+const externalStorePollInterval = 15 * time.Second
+
+// pollStoreStatus periodically reads the store's status, such as its leader, and the last failover
+// or switchover. The latter requires reading the whole history, so it is read often only while
+// nodes may still add to it.
+func (a *Agent) pollStoreStatus(ctx context.Context) {
+	var epoch cluster.Epoch
+	var updatesUntil, read, polledAt cluster.Instant
+	var looks api.Store
+	var members cluster.StoreFact
+	clock.Every(ctx, 2*time.Second, func() {
+		call, cancel := context.WithTimeout(ctx, time.Second)
+		if a.store.member != nil || looks.Members == 0 || clock.Now().Sub(polledAt) >= externalStorePollInterval {
+			looks, members = a.store.readStatus(call, a.Config.Nodes)
+			polledAt = clock.Now()
+		}
+		looks, members := looks, members // copies for the main loop, which reads them later
+		if a.store.member != nil {
+			if _, err := a.store.member.AdmitLearners(call); err != nil {
+				a.Log.Debug("a new store member is not a voter yet", "err", err)
+			}
+		}
+		cancel()
+		r, _ := a.loop.clusterState.get()
+		now := clock.Now()
+		if r.Epoch != epoch || r.Phase != cluster.PhaseSteady {
+			epoch, updatesUntil = r.Epoch, now.Add(historyUpdateWindow)
+		}
+		var last *api.LastSwitch
+		if now <= updatesUntil || now.Sub(read) >= historyRefreshInterval {
+			last, read = a.readLastSwitch(ctx), now
+		}
+		a.postEvent(func(l *loop) {
+			l.storeStatus, l.Node.Store = looks, members
+			l.Conditions.Set(cluster.StoreDegraded, storeDegradedDetail(looks))
+			l.Conditions.Set(cluster.StoreSlow, a.store.slowDisk())
+			if last != nil {
+				l.lastSwitch, l.lastSwitchReadAt = last, now
+			}
+			r := l.Cache.Record
+			if byNodes := len(r.Voters) > 0; r.Phase == cluster.PhaseSteady && looks.Leader == l.Self && byNodes == (r.Primary == l.Self) {
+				go a.store.transferLeadership(ctx, preferredStoreLeaders(r, l.Self, l.Settings))
+			}
+		})
+	})
+}
+
+// timelineCompleteAfter is the time after a failover or switchover by which all nodes have saved
+// their parts of the timeline. They save twice per second.
+const timelineCompleteAfter = time.Second
+
+// lastOutage returns how long writes were unavailable in the failover or switchover that started
+// the current epoch. It returns nil until the history is complete.
+func (l *loop) lastOutage() *time.Duration {
+	if s := l.lastSwitch; s != nil && s.Epoch == l.Cache.Record.Epoch && l.Cache.Record.Phase == cluster.PhaseSteady &&
+		l.lastSwitchReadAt.Sub(l.Cache.PhaseStartedAt) > timelineCompleteAfter {
+		took := s.Took.D()
+		return &took
+	}
+	return nil
+}
+
+// storeDegradedDetail describes how many store members are healthy. It returns "" if all are, or if
+// the status is unknown; this node's renewals then show any problem.
+func storeDegradedDetail(status api.Store) string {
+	if status.Members == 0 || status.Healthy >= status.Members {
+		return ""
+	}
+	return strings.TrimSpace(fmt.Sprintf("%d of %d members of the store are healthy %s",
+		status.Healthy, status.Members, status.Detail))
+}
+
+// lateRenewalDisplayTime is how long a late renewal is shown as a condition.
+const lateRenewalDisplayTime = time.Minute
+
+// reportLateRenewal raises a condition for a late renewal, and clears it after
+// lateRenewalDisplayTime without another one.
+func (a *Agent) reportLateRenewal(detail string) {
+	seq := a.lateRenewals.Add(1)
+	a.postEvent(func(l *loop) { l.Conditions.Set(cluster.RenewalLate, detail) })
+	time.AfterFunc(lateRenewalDisplayTime, func() {
+		if a.lateRenewals.Load() == seq {
+			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.RenewalLate, "") })
+		}
+	})
+}
+
+// readLastSwitch returns the latest failover or switchover in the history, or nil if there is none.
+func (a *Agent) readLastSwitch(ctx context.Context) *api.LastSwitch {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	parts, err := a.store.Parts(ctx)
+	if err != nil {
+		return nil
+	}
+	switches := timeline.Switches(parts)
+	if len(switches) == 0 {
+		return nil
+	}
+	all := make([]api.LastSwitch, 0, len(switches))
+	for _, s := range switches {
+		all = append(all, api.LastOf(s))
+	}
+	slices.SortStableFunc(all, func(x, y api.LastSwitch) int { return cmp.Compare(y.Epoch, x.Epoch) })
+	a.statusCache.switches.Store(&all)
+	return &all[0]
+}

@@ -1,0 +1,67 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+const (
+	// logReadProgressWindow is how long one advance of a dump thread counts as progress.
+	logReadProgressWindow = time.Second
+	// logSearchNetTimeout is a receiver's network timeout while its source searches the binary log.
+	logSearchNetTimeout = time.Minute
+)
+
+// watchLogSearch handles the period in which a primary reads its binary log up to a reconnected
+// replica's position and sends nothing. The primary reports its progress, so that the replica stays
+// in the ack set. The replica extends its network timeout, because a timeout would restart the
+// search.
+func (h *hostComponents) watchLogSearch(ctx context.Context, a *Agent) {
+	self := a.Config.Node
+	var logs hoststat.BinaryLogs
+	var advanced cluster.Instant
+	extended := false
+	clock.Every(ctx, a.settings.PollInterval(), func() {
+		r, facts := h.executor.ClusterState()
+		before := logs
+		logs = hoststat.BinaryLogs{}
+		if r.Primary == self && hasWaitingReceiver(self, facts) {
+			logs = hoststat.ReadBinaryLogs(h.process.pid(), h.process.dataDir())
+		}
+		if logs.BacklogReadSince(before) {
+			advanced = clock.Now()
+		}
+		h.readsLog.Store(advanced != 0 && clock.Now().Sub(advanced) < logReadProgressWindow)
+
+		own := facts[self].Server.Replica
+		extend := own.Source == r.Primary && own.Started && facts[r.Primary].Server.ScanningBinlog && (extended || !own.Receiving)
+		if server, can := h.database.(db.SilenceSetter); can && extend != extended {
+			var netTimeout time.Duration // 0 selects the default
+			if extend {
+				netTimeout = logSearchNetTimeout
+			}
+			call, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			if err := server.SetSilence(call, netTimeout); err != nil {
+				a.Log.Debug("failed to set the receiver's network timeout", "err", err)
+				return
+			}
+			extended = extend
+		}
+	})
+}
+
+// hasWaitingReceiver reports that a replica is connected to source and receives nothing.
+func hasWaitingReceiver(source cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) bool {
+	for _, f := range facts {
+		if rep := f.Server.Replica; f.Server.State == cluster.ServerUp && rep.Source == source && rep.Receiver && !rep.Receiving {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,35 @@
+package agent
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/detect"
+)
+
+// commitProgress detects commits that wait for an acknowledgement in a hung server. The zero value
+// is ready to use.
+type commitProgress struct {
+	blockedSince cluster.Instant
+}
+
+// observe records the result of a write probe. hung means that the server neither responds to the
+// agent's status query nor makes progress.
+func (p *commitProgress) observe(w detect.WriteAttempt, hung bool) {
+	switch {
+	case w.Outcome != detect.WriteAwaitsAck || !hung:
+		p.blockedSince = 0
+	case p.blockedSince == 0:
+		p.blockedSince = w.EndedAt
+	}
+}
+
+// blocked returns a description if commits in a hung server have made no progress for limit, or ""
+// otherwise. The agent cannot release such commits, because it cannot read the server's position.
+func (p *commitProgress) blocked(now cluster.Instant, limit time.Duration) string {
+	if p.blockedSince == 0 || now.Sub(p.blockedSince) < limit {
+		return ""
+	}
+	return fmt.Sprintf("commits wait, and the binary log has been neither written nor read for %s", limit)
+}

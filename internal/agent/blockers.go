@@ -1,0 +1,95 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// blockerPollInterval is how often the server of the next primary is checked for blocking sessions.
+const blockerPollInterval = 200 * time.Millisecond
+
+// blockerKiller kills the sessions that prevent this host's server from accepting writes while the
+// cluster waits for it. Examples are a backup's lock, a report, or a client that hangs in a
+// transaction. Such sessions are acceptable on a replica, but must not leave the cluster without a
+// primary.
+type blockerKiller struct {
+	needed       func() bool
+	limit        func() time.Duration // 0 disables killing
+	findBlockers func(ctx context.Context, all bool) (db.Obstacles, error)
+	killSession  func(ctx context.Context, thread uint64) error
+	note         func(timeline.Step, timeline.Outcome, string)
+	log          *slog.Logger
+	blockedSince cluster.Instant // first of consecutive polls that found a blocker; 0 if the last found none
+	killedSome   bool            // sessions were killed, but the server is still blocked
+}
+
+func newBlockerKiller(h *hostComponents, a *Agent) *blockerKiller {
+	return &blockerKiller{
+		needed: func() bool {
+			r, peers := h.executor.ClusterState()
+			return isClusterWaitingForNode(a.Config.Node, r, peers[a.Config.Node])
+		},
+		limit:        func() time.Duration { return a.activeConfig().config.Timing.Obstacle },
+		findBlockers: h.database.Obstacles, killSession: h.database.End, note: a.recorder.Note, log: a.Log,
+	}
+}
+
+// isClusterWaitingForNode reports whether the cluster has no writer and is waiting for this server:
+// to start its epoch, to apply what the candidate fetches from it, or to promise.
+func isClusterWaitingForNode(self cluster.NodeName, r cluster.Record, own cluster.Fact) bool {
+	switch r.Phase {
+	case cluster.PhasePromoting:
+		return r.Primary == self && own.MarkerAckedEpoch != r.Epoch || isApplierAwaited(self, r, own.Server)
+	case cluster.PhaseElecting:
+		return own.Promise == nil || own.Promise.Epoch != r.Epoch
+	}
+	return false
+}
+
+func (c *blockerKiller) run(ctx context.Context) {
+	clock.Every(ctx, blockerPollInterval, func() {
+		if limit := c.limit(); limit > 0 && c.needed() {
+			c.poll(ctx, clock.Now(), limit)
+		} else {
+			c.blockedSince, c.killedSome = 0, false
+		}
+	})
+}
+
+// poll checks once for blocking sessions, and kills them if the server has been blocked for limit.
+func (c *blockerKiller) poll(ctx context.Context, now cluster.Instant, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	found, err := c.findBlockers(ctx, c.killedSome)
+	switch {
+	case err != nil:
+		c.log.Debug("failed to look for blocking sessions", "err", err)
+		return
+	case found.Waits == "":
+		c.blockedSince, c.killedSome = 0, false
+		return
+	case c.blockedSince == 0:
+		c.blockedSince = now
+	}
+
+	if now.Sub(c.blockedSince) < limit {
+		return
+	}
+	for _, client := range found.Clients {
+		if err := c.killSession(ctx, client.Thread); err != nil {
+			c.log.Warn("failed to kill a session that blocks this server's promotion", "session", client.String(), "err", err)
+			continue
+		}
+		c.log.Warn("killed a session that blocked this server's promotion", "session", client.String(),
+			"waited", found.Waits, "limit", limit)
+		c.note(timeline.StepObstacle, timeline.OK, "ended "+client.String()+": "+found.Waits)
+	}
+
+	c.killedSome = true
+}

@@ -1,0 +1,87 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+func TestBlockerKiller_KillsAndReportsAfterTimeout(t *testing.T) {
+	backup, reader := db.Client{Thread: 7, User: "backup", Host: "localhost"},
+		db.Client{Thread: 8, User: "app", Host: "10.0.0.9:1"}
+	sessions := []db.Client{backup, reader}
+	var killed []uint64
+	var reported []string
+	c := &blockerKiller{
+		log: slog.New(slog.DiscardHandler),
+		findBlockers: func(_ context.Context, all bool) (db.Obstacles, error) {
+			switch {
+			case len(sessions) == 0:
+				return db.Obstacles{}, nil
+			case all:
+				return db.Obstacles{Waits: "a lock", Clients: sessions}, nil
+			}
+			return db.Obstacles{Waits: "a lock", Clients: []db.Client{backup}}, nil
+		},
+		killSession: func(_ context.Context, thread uint64) error {
+			killed = append(killed, thread)
+			return nil
+		},
+		note: func(_ timeline.Step, _ timeline.Outcome, detail string) { reported = append(reported, detail) },
+	}
+
+	at := func(ms int) cluster.Instant { return cluster.Instant(time.Second + time.Duration(ms)*time.Millisecond) }
+	const limit = time.Second
+	c.poll(t.Context(), at(0), limit)
+	c.poll(t.Context(), at(900), limit)
+	if len(killed) != 0 {
+		t.Fatalf("%v were killed before the timeout", killed)
+	}
+	c.poll(t.Context(), at(1000), limit)
+	if !slices.Equal(killed, []uint64{7}) || len(reported) != 1 || reported[0] != "ended "+backup.String()+": a lock" {
+		t.Fatalf("killed %v, reported %q", killed, reported)
+	}
+	sessions = []db.Client{reader}
+	c.poll(t.Context(), at(1200), limit)
+	if !slices.Equal(killed, []uint64{7, 8}) {
+		t.Errorf("want the remaining session killed too: killed %v", killed)
+	}
+	sessions = nil
+	c.poll(t.Context(), at(1400), limit)
+	sessions = []db.Client{reader}
+	c.poll(t.Context(), at(1600), limit)
+	if len(killed) != 2 {
+		t.Errorf("a new blocker must get the full timeout: killed %v", killed)
+	}
+}
+
+func TestIsClusterWaitingForNode(t *testing.T) {
+	for name, tt := range map[string]struct {
+		r    cluster.Record
+		own  cluster.Fact
+		want bool
+	}{
+		"this node is being promoted": {cluster.Record{Epoch: 5, Phase: cluster.PhasePromoting, Primary: "db1"},
+			cluster.Fact{MarkerAckedEpoch: 4}, true},
+		"this node has written its marker": {cluster.Record{Epoch: 5, Phase: cluster.PhasePromoting, Primary: "db1"},
+			cluster.Fact{MarkerAckedEpoch: 5}, false},
+		"another node is being promoted": {cluster.Record{Epoch: 5, Phase: cluster.PhasePromoting, Primary: "db2"},
+			cluster.Fact{}, false},
+		"the election needs this node's promise": {cluster.Record{Epoch: 5, Phase: cluster.PhaseElecting},
+			cluster.Fact{Promise: &cluster.Promise{Epoch: 4}}, true},
+		"this node has promised": {cluster.Record{Epoch: 5, Phase: cluster.PhaseElecting},
+			cluster.Fact{Promise: &cluster.Promise{Epoch: 5}}, false},
+		"a backup locks the serving primary": {cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
+			cluster.Fact{MarkerAckedEpoch: 4}, false},
+	} {
+		if got := isClusterWaitingForNode("db1", tt.r, tt.own); got != tt.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}

@@ -1,0 +1,68 @@
+package agent
+
+import (
+	"context"
+	"io"
+	"net/netip"
+	"time"
+
+	"github.com/baton-db/baton/internal/agent/clientconn"
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// openClientLedger creates the ledger of client connections, or returns nil if no connections are
+// tracked.
+func openClientLedger(a *Agent, c *config.Config) *clientconn.Ledger {
+	services := serviceAddresses(c)
+	if len(services) == 0 || c.Conns.Limit == 0 {
+		return nil
+	}
+	o := clientconn.Options{Self: c.Node, Services: services, Limit: c.Conns.Limit, Log: a.Log,
+		Every: func() time.Duration { return a.activeConfig().config.Conns.Every },
+		Raise: func(why cluster.Reason, detail string) { a.postEvent(func(l *loop) { l.Conditions.Set(why, detail) }) }}
+	if c.HasLink() {
+		o.Stream = func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error) {
+			return a.link.Stream(ctx, from, clientconn.Path, nil)
+		}
+	}
+	return clientconn.NewLedger(o)
+}
+
+// serviceAddresses returns the addresses and ports that move with the primary role. Clients of a
+// node's own address cannot be reset after a failover, because that address is lost with its host.
+func serviceAddresses(c *config.Config) []netip.AddrPort {
+	var all []netip.AddrPort
+	for _, a := range c.Addresses {
+		for _, port := range fenceScope(c).Ports {
+			all = append(all, netip.AddrPortFrom(a.Address, port))
+		}
+	}
+	return all
+}
+
+// Ledger implements api.Agent.
+func (a *Agent) Ledger(context.Context) (api.Ledger, error) {
+	l := api.Ledger{Connections: []api.Connection{}}
+	k := a.host.clients
+	if k == nil {
+		l.Why = "this node tracks no connections: it is a witness, the cluster has no VIP (addresses), " +
+			"or connections.limit is 0"
+		return l, nil
+	}
+
+	known, now := k.Known(), clock.Now()
+	l.Limit, l.Beyond, l.Why = k.Limit, known.Beyond, known.Why
+	if known.At == 0 {
+		return l, nil
+	}
+	l.Node, l.Age = known.Of, timeline.Millis(now.Sub(known.At))
+	for _, e := range known.Entries {
+		l.Connections = append(l.Connections, api.Connection{Client: e.Remote.String(), Address: e.Local.String(),
+			Known: timeline.Millis(now.Sub(e.Since))})
+	}
+	return l, nil
+}

@@ -1,0 +1,16 @@
+package agent
+
+import (
+	"testing"
+
+	"github.com/baton-db/baton/internal/api"
+)
+
+func TestLedger_ExplainsWhyItIsDisabled(t *testing.T) {
+	a := &Agent{host: &hostComponents{}}
+	l, err := a.Ledger(t.Context())
+	if err != nil || l.Why == "" || l.Connections == nil || l.Node != "" {
+		t.Errorf("got %+v and %v, want a reason why there is no ledger", l, err)
+	}
+	var _ api.Agent = a
+}

@@ -1,0 +1,34 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// emptyServerCheck determines whether this host's server has no user data yet. Once the server has
+// data, it is not queried again until it restarts, because the data may have been replaced then.
+type emptyServerCheck struct {
+	canReclone func() bool // whether this host can copy another server's data
+	query      func(context.Context) (bool, error)
+	log        *slog.Logger
+
+	nonEmptyStart string // incarnation of the server that was found to have data
+}
+
+// isEmpty reports whether the server has no user data. It must not be called concurrently.
+func (e *emptyServerCheck) isEmpty(ctx context.Context, s cluster.ServerFact) bool {
+	if s.Marker != 0 || e.nonEmptyStart == s.Incarnation || !e.canReclone() {
+		return false
+	}
+	empty, err := e.query(ctx)
+	if err != nil {
+		e.log.Debug("failed to check whether the server is empty", "err", err)
+		return false
+	}
+	if !empty {
+		e.nonEmptyStart = s.Incarnation
+	}
+	return empty
+}

@@ -1,0 +1,73 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/core/reconcile"
+)
+
+// failpoints kill this agent with SIGKILL at a named point: before or after a step ("before
+// promote", "after promote"), or before or after a swap of the record ("before swap promoting",
+// "after swap promoting"). The file names the point and is used once. Tests use failpoints to check
+// that an agent can crash at any step of a failover or switchover. Without a file, as in
+// production, they do nothing.
+type failpoints struct {
+	file string
+	log  *slog.Logger
+}
+
+// trigger kills this process if the file names this point.
+func (i failpoints) trigger(point string) {
+	if i.file == "" {
+		return
+	}
+	wanted, err := os.ReadFile(i.file)
+	if err != nil || string(bytes.TrimSpace(wanted)) != point {
+		return
+	}
+	if err := os.Remove(i.file); err != nil {
+		return // otherwise the failpoint would trigger after every restart
+	}
+	i.log.Warn("test failpoint reached: killing this agent", "point", point)
+	_ = unix.Kill(os.Getpid(), unix.SIGKILL)
+	select {} // wait for the signal to take effect
+}
+
+// wrapStep adds a failpoint before and after every step.
+func (i failpoints) wrapStep(perform func(context.Context, reconcile.Step) (node.StepResult, error)) func(context.Context,
+	reconcile.Step) (node.StepResult, error) {
+	if i.file == "" {
+		return perform
+	}
+	return func(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+		i.trigger("before " + string(s.StepKind))
+		seen, err := perform(ctx, s)
+		if err == nil {
+			i.trigger("after " + string(s.StepKind))
+		}
+		return seen, err
+	}
+}
+
+// wrapSwap adds a failpoint before and after every swap.
+func (i failpoints) wrapSwap(swap func(context.Context, swapRequest) (cluster.Revision, error)) func(context.Context,
+	swapRequest) (cluster.Revision, error) {
+	if i.file == "" {
+		return swap
+	}
+	return func(ctx context.Context, s swapRequest) (cluster.Revision, error) {
+		i.trigger("before swap " + string(s.next.Phase))
+		rev, err := swap(ctx, s)
+		if err == nil {
+			i.trigger("after swap " + string(s.next.Phase))
+		}
+		return rev, err
+	}
+}

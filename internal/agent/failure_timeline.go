@@ -1,0 +1,83 @@
+package agent
+
+import (
+	"context"
+	"sync"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// lastResponses holds the time at which each other server last responded to this node.
+type lastResponses struct {
+	mu sync.Mutex
+	at map[cluster.NodeName]cluster.Instant
+}
+
+func (a *lastResponses) set(n cluster.NodeName, at cluster.Instant) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.at == nil {
+		a.at = map[cluster.NodeName]cluster.Instant{}
+	}
+	a.at[n] = at
+}
+
+func (a *lastResponses) get(n cluster.NodeName) cluster.Instant {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.at[n]
+}
+
+// recordMissedRenewals notes in the timeline that the primary's renewals are missing. The event
+// starts at the last renewal, because a lost host cannot report when its clients began to wait.
+func (l *loop) recordMissedRenewals() {
+	r, lease := l.Cache.Record, l.Cache.Lease
+	seen := l.voter.currentVote().LastContact(lease)
+	late := clock.Now().Sub(seen) > l.Settings.RenewInterval+2*l.Settings.StoreTimeout
+	if len(r.Voters) > 0 && !late {
+		l.clearSuspicion()
+	}
+	if r.Primary == "" || r.Primary == l.Self || l.suspicionSpan != nil || lease.Holder != r.Primary ||
+		r.Phase == cluster.PhasePromoting && lease.Epoch != r.Epoch {
+		return // no renewals are expected, or they are already noted as missing
+	}
+	if late {
+		l.suspicionSpan = l.timeline.Since(timeline.StepDetect, seen, string(r.Primary)+" does not renew its lease")
+	}
+}
+
+// clearSuspicion ends the timeline event for the primary's missing renewals.
+func (l *loop) clearSuspicion() {
+	l.suspicionSpan.End(timeline.Cleared, "the lease was renewed")
+	l.suspicionSpan = nil
+}
+
+// recordPrimaryFailure notes in the timeline that the primary is being replaced because the other
+// nodes cannot reach it. The server's last response is noted too: a server keeps serving without
+// its agent while the gate is open, and an agent may keep renewing without the clients' network.
+func (l *loop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Reason) {
+	missed, unreachable := l.suspicionSpan != nil, why == cluster.PrimaryUnreachable || why == cluster.NetworkLost
+	if primary == l.Self || !missed && !unreachable {
+		return
+	}
+	if at := l.lastResponses.get(primary); at != 0 && (!missed || at > l.voter.currentVote().LastContact(l.Cache.Lease)) {
+		l.timeline.Since(timeline.StepDetect, at, "the server of "+string(primary)+" had answered until then").End(
+			timeline.OK, "")
+	}
+	l.suspicionSpan.End(timeline.OK, "")
+	l.suspicionSpan = nil
+}
+
+// renewLease writes the lease and records the time. The timeline uses that time to align this
+// node's clock with the others if this node is later partitioned. The renewal does not wait for the
+// timeline.
+func (a *Agent) renewLease(ctx context.Context, r node.Renewal) (cluster.Revision, error) {
+	rev, err := a.store.writeLease(ctx, r)
+	if err == nil {
+		go a.recorder.Beacon(rev, true)
+	}
+	return rev, err
+}

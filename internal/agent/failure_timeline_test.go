@@ -1,0 +1,145 @@
+package agent
+
+import (
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// newRecorderInSwitch returns a recorder that has seen a promotion begin, so that it records the
+// events that follow.
+func newRecorderInSwitch(epoch cluster.Epoch) *timeline.Recorder {
+	r := timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "boot", Now: clock.Now})
+	r.Saw(cluster.Record{Epoch: epoch, Phase: cluster.PhasePromoting}, 1)
+	return r
+}
+
+func TestFailureTimeline_StartsAtLastResponse(t *testing.T) {
+	renewed := clock.Now().Add(-3 * time.Second)
+	for name, tt := range map[string]struct {
+		answered cluster.Instant
+		why      cluster.Reason
+		want     []cluster.Instant
+	}{
+		"the primary's host is lost": {renewed.Add(-100 * time.Millisecond),
+			cluster.LeaseExpired, []cluster.Instant{renewed}},
+		"the agent fails before the server": {renewed.Add(time.Second), cluster.LeaseExpired,
+			[]cluster.Instant{renewed, renewed.Add(time.Second)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newPrimaryLoop()
+			l.Self, l.timeline, l.lastResponses = "db2", newRecorderInSwitch(5), &lastResponses{}
+			l.Cache.Lease.Holder, l.Cache.Lease.SeenAt = "db1", renewed
+			l.lastResponses.set("db1", tt.answered)
+			l.recordMissedRenewals()
+			l.recordPrimaryFailure("db1", tt.why)
+			p, _ := l.timeline.Part(5)
+			var since []cluster.Instant
+			for _, e := range p.Events {
+				if e.Step == timeline.StepDetect && e.Outcome == timeline.OK {
+					since = append(since, e.At)
+				}
+			}
+
+			if diff := cmp.Diff(tt.want, since); diff != "" {
+				t.Errorf("(-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestWriteStall_IsRecordedInTimeline(t *testing.T) {
+	ms := func(n int) cluster.Instant {
+		return cluster.Instant(time.Hour).Add(time.Duration(n) * time.Millisecond)
+	}
+	write := func(asked, ended int, how detect.WriteOutcome) detect.WriteAttempt {
+		return detect.WriteAttempt{StartedAt: ms(asked), EndedAt: ms(ended), Outcome: how}
+	}
+	for name, tt := range map[string]struct {
+		writes []detect.WriteAttempt
+		want   []cluster.Instant // start times of the stalls
+		lasts  bool
+	}{
+		"all writes complete": {[]detect.WriteAttempt{write(0, 5, detect.WriteDone),
+			write(250, 255, detect.WriteDone)}, nil, false},
+		"commits wait for a replica": {[]detect.WriteAttempt{write(0, 5, detect.WriteDone),
+			write(250, 950, detect.WriteAwaitsAck), write(1000, 1700, detect.WriteAwaitsAck)}, []cluster.Instant{ms(5)}, true},
+		"commits wait and then complete": {[]detect.WriteAttempt{write(0, 5, detect.WriteDone),
+			write(250, 950, detect.WriteAwaitsAck), write(1000, 1100, detect.WriteDone)}, []cluster.Instant{ms(5)}, false},
+		"one write is slow": {[]detect.WriteAttempt{write(0, 5, detect.WriteDone),
+			write(250, 850, detect.WriteDone)}, []cluster.Instant{ms(250)}, false},
+		"no write has completed in this epoch yet": {[]detect.WriteAttempt{write(0, 700, detect.WriteAwaitsAck),
+			write(750, 760, detect.WriteDone)}, nil, false},
+		"a backup holds a lock": {[]detect.WriteAttempt{write(0, 5, detect.WriteDone),
+			write(250, 950, detect.WriteLocked)}, nil, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := writeStallTracker{timeline: newRecorderInSwitch(5)}
+			for _, w := range tt.writes {
+				s.observe(w, 250*time.Millisecond)
+			}
+			p, _ := s.timeline.Part(5)
+			var since []cluster.Instant
+			for _, e := range p.Events {
+				since = append(since, e.At)
+			}
+			if diff := cmp.Diff(tt.want, since); diff != "" || s.isStalled() != tt.lasts {
+				t.Errorf("stalled: %t; (-want +got):\n%s", s.isStalled(), diff)
+			}
+		})
+	}
+}
+
+// The nodes save their parts of the timeline twice per second, so a history that was read earlier
+// may be incomplete.
+func TestLastOutage_WaitsForCompleteTimeline(t *testing.T) {
+	l := newPrimaryLoop()
+	steady := clock.Now()
+	l.Cache.PhaseStartedAt = steady
+	l.lastSwitch = &api.LastSwitch{Epoch: 5, Took: timeline.Millis(time.Second)}
+	for after, known := range map[time.Duration]bool{-time.Minute: false, 500 * time.Millisecond: false,
+		1500 * time.Millisecond: true} {
+		if l.lastSwitchReadAt = steady.Add(after); (l.lastOutage() != nil) != known {
+			t.Errorf("history read %s after the switch: outage known = %t", after, !known)
+		}
+	}
+	l.Cache.Record.Epoch = 6
+	if l.lastOutage() != nil {
+		t.Error("the previous epoch's outage is reported for this epoch")
+	}
+}
+
+func TestReadProbeError_IsReportedByOneNode(t *testing.T) {
+	for self, want := range map[cluster.NodeName]string{"db1": "db3: denied", "db2": "db1: denied", "db3": ""} {
+		l := newPrimaryLoop()
+		l.Self = self
+		for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
+			if n == self {
+				continue
+			}
+			state := cluster.HealthUp
+			if n == "db2" {
+				state = cluster.HealthDown // a server that is down has its own condition
+			}
+			l.onProbeVerdict(n, detect.ServerProbe, cluster.HealthResult{State: state})
+			l.onReadProbeResult(n, "denied")
+		}
+
+		l.reportReadProbeErrors()
+		if got := l.Conditions[cluster.BusinessReadFailing].Detail; got != want {
+			t.Errorf("%s reports %q, want %q", self, got, want)
+		}
+		l.onReadProbeResult("db1", "")
+		l.onReadProbeResult("db3", "")
+		if l.reportReadProbeErrors(); len(l.Conditions) > 0 {
+			t.Errorf("%s still reports %v", self, l.Conditions)
+		}
+	}
+}

@@ -1,0 +1,83 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/baton-db/baton/internal/agent/executor"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// fallbackGate replaces the gate on a host without nftables. It blocks no traffic and only
+// remembers the requested mode, so that steps run in the same order. Clients are blocked by
+// read_only and socket destruction instead, and only while this agent is running.
+type fallbackGate struct {
+	mu    sync.Mutex
+	mode  reconcile.GateMode
+	until cluster.Instant
+	cut   []cluster.NodeName
+}
+
+func (g *fallbackGate) State(context.Context) (node.GateState, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	mode := g.mode
+	if leased := mode == reconcile.GateOpenLeased || mode == reconcile.GateHeld; mode == "" ||
+		leased && clock.Now() >= g.until {
+		mode = reconcile.GateClosed
+	}
+	return node.GateState{Mode: mode, Cut: slices.Clone(g.cut)}, nil
+}
+
+func (g *fallbackGate) set(mode reconcile.GateMode, until cluster.Instant) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.mode, g.until = mode, until
+	return nil
+}
+
+func (g *fallbackGate) Close(context.Context) error { return g.set(reconcile.GateClosed, 0) }
+
+func (g *fallbackGate) OpenReadOnly(context.Context) error { return g.set(reconcile.GateOpenRead, 0) }
+
+func (g *fallbackGate) OpenUntil(_ context.Context, until cluster.Instant) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.until = until; g.mode != reconcile.GateHeld {
+		g.mode = reconcile.GateOpenLeased
+	}
+	return nil
+}
+
+// Hold does not block clients here; they get read_only errors instead.
+func (g *fallbackGate) Hold(context.Context, bool) error {
+	return g.transition(reconcile.GateOpenLeased, reconcile.GateHeld)
+}
+
+func (g *fallbackGate) Resume(context.Context) error {
+	return g.transition(reconcile.GateHeld, reconcile.GateOpenLeased)
+}
+
+// transition changes the mode to to, but only if the current mode is from.
+func (g *fallbackGate) transition(from, to reconcile.GateMode) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.mode == from {
+		g.mode = to
+	}
+	return nil
+}
+
+// Cut always fails: without a gate, a replica cannot be removed from the ack set while its server
+// is running.
+func (g *fallbackGate) Cut(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
+
+func (g *fallbackGate) Uncut(context.Context, ...cluster.NodeName) error { return nil }
+
+func (g *fallbackGate) Block(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
+
+func (g *fallbackGate) Unblock(context.Context, ...cluster.NodeName) error { return nil }

@@ -1,0 +1,139 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// foreignDropTime is how long the packets of a disconnected replica are dropped: longer than the
+// default replica_net_timeout, after which it gives up the connection.
+const foreignDropTime = 2 * time.Minute
+
+// foreignStream is a replication connection from a host that is not a node.
+type foreignStream struct {
+	thread uint64
+	remote netip.AddrPort
+}
+
+// watchForeignReplicas finds the addresses of replicas outside the cluster while one of them
+// acknowledges, and disconnects it if durability.disconnect_foreign_replicas is set.
+func (h *hostComponents) watchForeignReplicas(ctx context.Context, a *Agent) {
+	dropped := map[netip.AddrPort]time.Time{}
+	var shown string
+	for next := range clock.Rounds(ctx, nil) {
+		now := a.activeConfig()
+		next.Reset(clock.UntilTick(now.settings.PollInterval()))
+		_, peers := h.executor.ClusterState()
+		acks := peers[a.Config.Node].ForeignAcks
+
+		call, cancel := context.WithTimeout(ctx, now.settings.HangTimeout)
+		var streams []foreignStream
+		var err error
+		if acks.Count > 0 {
+			streams, err = h.foreignStreams(call, now.config)
+		}
+		if hosts := hostsOf(streams); err == nil && hosts != shown {
+			shown = hosts
+			a.postEvent(func(l *loop) { l.ForeignHosts = hosts })
+		}
+		// The server does not show which connections acknowledge, so they are disconnected only if
+		// all of them do.
+		if now.config.Durability.DisconnectForeignReplicas && len(streams) > 0 && len(streams) == acks.Count && a.isUnprotected(call) {
+			if err := h.disconnectReplicas(call, a, streams, dropped); err != nil {
+				a.Log.Error("failed to disconnect a foreign semi-synchronous replica", "err", err)
+				next.Reset(foreignDropTime / 4)
+			}
+		}
+		cancel()
+		if err != nil {
+			a.Log.Debug("failed to list the foreign replicas", "err", err)
+		}
+	}
+	if len(dropped) > 0 {
+		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_ = fence.DropConnections(call, a.Config.Cluster, 0, nil) // the rules expire even if this fails
+	}
+}
+
+// isUnprotected reports whether a foreign replica's acknowledgement alone can currently complete a
+// commit.
+func (a *Agent) isUnprotected(ctx context.Context) bool {
+	unprotected, err := queryLoop(ctx, a, func(l *loop) bool { return l.Foreign.Unprotected })
+	return err == nil && unprotected
+}
+
+// foreignStreams lists the replication connections from hosts that are not nodes.
+func (h *hostComponents) foreignStreams(ctx context.Context, c *config.Config) ([]foreignStream, error) {
+	here, err := h.database.ReplicasHere(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var streams []foreignStream
+	for _, s := range here.Streams {
+		remote, err := resolveClient(ctx, s.Peer)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.ContainsFunc(c.Nodes, func(n config.Node) bool { return n.Address == remote.Addr() }) {
+			streams = append(streams, foreignStream{s.Thread, remote})
+		}
+	}
+	return streams, nil
+}
+
+// resolveClient turns the host column of the process list, host:port without brackets, into an address.
+func resolveClient(ctx context.Context, client string) (netip.AddrPort, error) {
+	colon := strings.LastIndexByte(client, ':')
+	port, err := strconv.ParseUint(client[colon+1:], 10, 16)
+	if colon < 0 || err != nil {
+		return netip.AddrPort{}, fmt.Errorf("the replica at %q is not connected over TCP", client)
+	}
+	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", client[:colon])
+	if err != nil {
+		return netip.AddrPort{}, fmt.Errorf("resolve the replica at %q: %w", client, err)
+	}
+	return netip.AddrPortFrom(addrs[0].Unmap(), uint16(port)), nil
+}
+
+func hostsOf(streams []foreignStream) string {
+	var hosts []string
+	for _, s := range streams {
+		hosts = append(hosts, s.remote.Addr().String())
+	}
+	slices.Sort(hosts)
+	return strings.Join(slices.Compact(hosts), ", ")
+}
+
+// disconnectReplicas ends replication connections without notifying the replicas, because a replica
+// that sees its connection close reconnects immediately. Other connections from the same hosts are
+// not affected.
+func (h *hostComponents) disconnectReplicas(ctx context.Context, a *Agent, streams []foreignStream, dropped map[netip.AddrPort]time.Time) error {
+	now := time.Now()
+	maps.DeleteFunc(dropped, func(_ netip.AddrPort, until time.Time) bool { return until.Before(now) })
+	for _, s := range streams {
+		dropped[s.remote] = now.Add(foreignDropTime)
+	}
+	c := a.Config
+	err := fence.DropConnections(ctx, c.Cluster, uint16(c.ServerOf(c.Node).Port), dropped)
+	if err != nil {
+		return err
+	}
+	for _, s := range streams {
+		a.Log.Warn("disconnecting a foreign semi-synchronous replica", "replica", s.remote)
+		err = errors.Join(err, h.database.End(ctx, s.thread))
+	}
+	return err
+}

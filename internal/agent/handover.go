@@ -1,0 +1,135 @@
+package agent
+
+import (
+	"context"
+	"crypto/rand"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// reasonAgentStopping is the reason given for the switchover that a stopping agent requests.
+const reasonAgentStopping = "its agent is being stopped"
+
+// handOverPrimaryRole performs a switchover before this agent stops or is replaced. It submits the
+// same request as an operator would, so that no client is refused and no failure is counted. It
+// returns when the switchover is complete or not possible.
+func (a *Agent) handOverPrimaryRole(ctx context.Context, why string) {
+	if a.Config.Mode == cluster.ModeObserve || a.host.witness {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.handoverTimeout())
+	defer cancel()
+	for requestID := ""; ; {
+		s, err := queryLoop(ctx, a, func(l *loop) handoverState { return handoverStateOf(l, requestID, why) })
+		switch {
+		case err != nil:
+			a.Log.Warn("timed out handing over the primary role", "err", err)
+			a.withdrawRequest(ctx, requestID)
+			return
+		case s.done:
+			if s.refused != "" {
+				a.Log.Warn("no node can take over the primary role", "why", s.refused)
+			}
+			if s.refused != "" && requestID != "" {
+				_ = a.Forget(ctx, requestID) // on failure, the request only stays in the store
+			}
+			a.store.transferLeadership(ctx, s.storeLeaders) // transfer now, to avoid more leader changes when this member stops
+			return
+
+		case s.request != nil:
+			call, cancel := context.WithTimeout(ctx, a.settings.GracePeriod())
+			err := a.Submit(call, *s.request)
+			cancel()
+			if err != nil {
+				a.Log.Warn("failed to request a switchover", "err", err)
+				return
+			}
+			requestID = s.request.ID
+		}
+
+		clock.Waited(ctx, 10*time.Millisecond)
+	}
+}
+
+// withdrawRequest deletes a switchover request that is still waiting for its candidate. It works
+// even if ctx is cancelled.
+func (a *Agent) withdrawRequest(ctx context.Context, id string) {
+	if id == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.settings.GracePeriod())
+	defer cancel()
+	_ = a.Forget(ctx, id) // on failure, the request is refused in the next epoch
+}
+
+// handoverTimeout returns how long handOverPrimaryRole waits, based on the active configuration.
+func (a *Agent) handoverTimeout() time.Duration {
+	now := a.activeConfig()
+	return now.config.HookWait() + now.settings.HandoffTimeout + 2*now.settings.GracePeriod()
+}
+
+// handoverState is the progress of a stopping node in handing over the primary role.
+type handoverState struct {
+	request      *cluster.Request // the request to submit now
+	done         bool             // nothing is left to wait for
+	refused      string
+	storeLeaders []cluster.NodeName // candidates for store leader, if this node is the leader
+}
+
+func handoverStateOf(l *loop, requestID, why string) handoverState {
+	r := l.Cache.Record
+	silent, _ := l.storeLiveness.state(clock.Now())
+	switch {
+	case l.Cache.RecordRev == 0:
+		return handoverState{done: true}
+	case silent:
+		return handoverState{done: true, refused: "this node cannot reach the store"}
+	case r.Primary != l.Self:
+		if r.Previous != l.Self || !r.Planned {
+			return handoverState{done: true}
+		}
+		// The handover is complete once the clients are reset and this server replicates from the
+		// new primary.
+		clientsMoved := r.Phase == cluster.PhaseSteady && l.Host.BoundCount == 0 && l.Host.Gate != reconcile.GateHeld
+		return handoverState{done: clientsMoved && (requestID == "" || l.Server.Replica.Started), storeLeaders: preferredStoreLeaders(r, l.Self, l.Settings)}
+
+	case r.Phase != cluster.PhaseSteady:
+		return handoverState{}
+	case requestID == "":
+		return handoverState{request: &cluster.Request{
+			SchemaVersion: cluster.SchemaVersion, ID: "switchover-" + strings.ToLower(rand.Text()[:10]), Kind: cluster.RequestSwitchover,
+			By: string(l.Self), Why: why, Epoch: r.Epoch, At: l.wall().UTC().Format(time.RFC3339Nano),
+			SlowWriters: true, // the alternative is a failover, which blocks clients until the backlog is applied
+		}}
+	}
+
+	if q, exists := l.Cache.Requests[requestID]; exists {
+		return handoverState{done: q.Value.Refused != "", refused: q.Value.Refused}
+	}
+	return handoverState{done: r.Request == requestID, refused: r.Detail} // the switchover was rolled back
+}
+
+// resign gives up the primary role if this node has it, and waits for at most two leases until the
+// record shows that.
+func (a *Agent) resign(ctx context.Context) {
+	left := make(chan struct{})
+	var once sync.Once
+	a.postEvent(func(l *loop) {
+		l.ShuttingDown = true
+		l.onResigned = func() { once.Do(func() { close(left) }) }
+	})
+	limit := time.NewTimer(2*a.settings.GracePeriod() + time.Second)
+	defer limit.Stop()
+	select {
+	case <-left:
+		a.Log.Info("agent is stopping")
+	case <-limit.C:
+		a.Log.Warn("agent is stopping without handing over the primary role: no node could take it, or the store does not respond")
+	case <-ctx.Done():
+	}
+}

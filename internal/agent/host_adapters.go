@@ -1,0 +1,229 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"github.com/baton-db/baton/internal/agent/executor"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/fence"
+)
+
+// firewallGate adapts fence.Gate to the Gate interface, which uses node names instead of addresses.
+type firewallGate struct {
+	*fence.Gate
+	sources map[cluster.NodeName]netip.AddrPort // the other nodes' servers
+}
+
+func (g firewallGate) State(ctx context.Context) (node.GateState, error) {
+	s, err := g.Gate.State(ctx)
+	if err != nil {
+		return node.GateState{}, err
+	}
+	state := node.GateState{Mode: reconcile.GateMode(s.Mode), Cut: s.Cut}
+	if s.Mode == fence.Asking || s.Mode == fence.Held {
+		state.Mode = reconcile.GateHeld
+	}
+	for n, at := range g.sources {
+		if slices.Contains(s.Blocked, at) {
+			state.Blocked = append(state.Blocked, n)
+		}
+	}
+	slices.Sort(state.Blocked)
+	return state, nil
+}
+
+func (g firewallGate) Block(ctx context.Context, nodes ...cluster.NodeName) error {
+	return g.Gate.Block(ctx, g.serverAddrs(nodes)...)
+}
+
+func (g firewallGate) Unblock(ctx context.Context, nodes ...cluster.NodeName) error {
+	if len(nodes) == 0 {
+		for n := range g.sources {
+			nodes = append(nodes, n)
+		}
+	}
+	return g.Gate.Unblock(ctx, g.serverAddrs(nodes)...)
+}
+
+func (g firewallGate) serverAddrs(nodes []cluster.NodeName) []netip.AddrPort {
+	var all []netip.AddrPort
+	for _, n := range nodes {
+		if at, ok := g.sources[n]; ok {
+			all = append(all, at)
+		}
+	}
+	return all
+}
+
+// noGate is the placeholder for a host without a gate. Every operation that would change it returns
+// ErrNoGate.
+type noGate struct{}
+
+func (noGate) State(context.Context) (node.GateState, error) {
+	return node.GateState{Mode: reconcile.GateMissing}, nil
+}
+func (noGate) Close(context.Context) error                        { return executor.ErrNoGate }
+func (noGate) OpenReadOnly(context.Context) error                 { return executor.ErrNoGate }
+func (noGate) OpenUntil(context.Context, cluster.Instant) error   { return executor.ErrNoGate }
+func (noGate) Hold(context.Context, bool) error                   { return executor.ErrNoGate }
+func (noGate) Resume(context.Context) error                       { return executor.ErrNoGate }
+func (noGate) Cut(context.Context, ...cluster.NodeName) error     { return executor.ErrNoGate }
+func (noGate) Uncut(context.Context, ...cluster.NodeName) error   { return executor.ErrNoGate }
+func (noGate) Block(context.Context, ...cluster.NodeName) error   { return executor.ErrNoGate }
+func (noGate) Unblock(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
+
+// clientSockets destroys client connections, but not the connections between nodes.
+type clientSockets struct{ scope fence.Scope }
+
+func (s clientSockets) DestroyClients(ctx context.Context) (int, error) {
+	return fence.DestroyClientSockets(ctx, s.scope)
+}
+
+func (s clientSockets) Unread(ctx context.Context) (int, error) { return fence.Unread(ctx, s.scope) }
+
+// fenceScope returns the database ports and node addresses that define the traffic to be fenced.
+func fenceScope(c *config.Config) fence.Scope {
+	self := c.Self()
+	own := c.ServerOf(self.Name)
+	scope := fence.Scope{Ports: []uint16{uint16(own.Port)}, Own: []netip.Addr{self.Address},
+		Peers: map[cluster.NodeName][]netip.Addr{}}
+	if own.ExtraPort != 0 {
+		scope.Ports = append(scope.Ports, uint16(own.ExtraPort))
+	}
+	for _, n := range c.Nodes {
+		if n.Name != self.Name {
+			scope.Peers[n.Name] = []netip.Addr{n.Address}
+		}
+	}
+	return scope
+}
+
+// otherServerAddrs returns the addresses of the other data nodes' servers.
+func otherServerAddrs(c *config.Config) map[cluster.NodeName]netip.AddrPort {
+	all := c.ServerAddresses()
+	delete(all, c.Node)
+	return all
+}
+
+// writerVIPConfig returns the configuration of the VIPs that point to the primary.
+func writerVIPConfig(c *config.Config) (vip.Config, error) {
+	return vipGroupConfig(c, "", c.Addresses)
+}
+
+// vipGroupConfig returns the configuration of one group of VIPs.
+func vipGroupConfig(c *config.Config, group string, addresses []config.Address) (vip.Config, error) {
+	cfg := vip.Config{Cluster: c.Cluster, Group: group}
+	for _, a := range addresses {
+		mac, err := vip.ParseMAC(a.MAC, c.Cluster, a.Address)
+		if err != nil {
+			return cfg, fmt.Errorf("VIP %s: %w", a.Address, err)
+		}
+		cfg.Addresses = append(cfg.Addresses, vip.Address{IP: a.Address, Interface: a.Interface, MAC: mac})
+	}
+	return cfg, nil
+}
+
+// removeStaleVIPs removes what a previous configuration of a VIP group left on the host.
+func removeStaleVIPs(cfg vip.Config, log *slog.Logger) {
+	if swept, err := vip.Sweep(cfg); err != nil {
+		log.Warn("failed to remove the VIPs of a previous configuration", "err", err)
+	} else if len(swept) > 0 {
+		log.Info("removed the VIPs of a previous configuration", "removed", swept)
+	}
+}
+
+// vipAdapter adapts vip.Set to the Addresses interface. It keeps the findings of Probe for the
+// following Bind.
+type vipAdapter struct {
+	*vip.Set
+	setCondition func(cluster.Reason, string)
+	log          *slog.Logger
+
+	mu     sync.Mutex
+	probed vip.Findings
+}
+
+func (v *vipAdapter) Probe(ctx context.Context) error {
+	found, err := v.Set.Probe(ctx)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.probed = found
+	return err
+}
+
+func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members map[string]cluster.NodeName) error {
+	v.mu.Lock()
+	probed := v.probed
+	v.probed = nil
+	v.mu.Unlock()
+	report, err := v.Set.Bind(ctx, vip.Claim{Until: until, Members: members, Probed: probed})
+	var foreign string
+	for _, a := range report {
+		v.log.Debug("bind an address", "address", a.Address, "outcome", a.Outcome, "probe", a.Probe, "add", a.Add, "route",
+			a.Route, "announce", a.Announce, "err", a.Err)
+		switch a.Reason {
+		case cluster.AddressDuplicate:
+			// This is expected while the old node's kernel still holds the VIP: it is muted there,
+			// or about to expire. Announcements continue. If the VIP has its own MAC address, all
+			// nodes respond alike, so no node can be named.
+			v.log.Warn("a former primary still responds for a VIP", "address", a.Address.String(), "node",
+				a.Node, "mac", a.Owner.String())
+		case cluster.AddressForeign:
+			foreign = a.Address.String() + " is used by " + a.Owner.String() + ", which is not a node of this cluster"
+		}
+	}
+
+	v.setCondition(cluster.AddressForeign, foreign)
+	return err
+}
+
+func (v *vipAdapter) Observe(ctx context.Context) ([]string, bool, error) {
+	o, err := v.Set.Observe(ctx)
+	return o.Bound(), o.Muted, err
+}
+
+// observedVIPs implements Addresses in observe mode. It reports the VIPs that any program has bound
+// on this host, and binds none itself.
+type observedVIPs struct {
+	noVIPs
+	wanted []netip.Addr
+}
+
+func (l observedVIPs) Observe(context.Context) (bound []string, muted bool, err error) {
+	have, err := net.InterfaceAddrs()
+	if err != nil {
+		return nil, false, fmt.Errorf("list the addresses of this host: %w", err)
+	}
+	for _, a := range l.wanted {
+		if slices.ContainsFunc(have, func(h net.Addr) bool {
+			n, err := netip.ParsePrefix(h.String())
+			return err == nil && n.Addr().Unmap() == a
+		}) {
+			bound = append(bound, a.String())
+		}
+	}
+	return bound, false, nil
+}
+
+// noVIPs implements Addresses for a cluster without VIPs.
+type noVIPs struct{}
+
+func (noVIPs) Probe(context.Context) error { return nil }
+func (noVIPs) Bind(context.Context, cluster.Instant, map[string]cluster.NodeName) error {
+	return nil
+}
+func (noVIPs) Extend(context.Context, cluster.Instant) error   { return nil }
+func (noVIPs) Mute(context.Context) error                      { return nil }
+func (noVIPs) Unmute(context.Context) error                    { return nil }
+func (noVIPs) Drop(context.Context) error                      { return nil }
+func (noVIPs) Observe(context.Context) ([]string, bool, error) { return nil, false, nil }

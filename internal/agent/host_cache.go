@@ -1,0 +1,51 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// minFlushInterval is the shortest time between two flushes of the host cache. A flush also
+// unblocks hosts outside the cluster.
+const minFlushInterval = 5 * time.Second
+
+// unblockNodes flushes the server's host cache when another node reports that this server
+// blocks it, until ctx ends. Each fact causes at most one flush, so that the last fact of a
+// dead node does not switch max_connect_errors off.
+func (h *hostComponents) unblockNodes(ctx context.Context, a *Agent) {
+	type version struct {
+		agent string
+		seq   uint64
+	}
+	self, handled := a.Config.Node, map[cluster.NodeName]version{}
+	for next := range clock.Rounds(ctx, nil) {
+		next.Reset(clock.UntilTick(channelPollInterval))
+		record, facts := h.executor.ClusterState()
+		if record.Paused != nil || record.MaintenanceOf(self) != nil {
+			continue
+		}
+		var blocked []cluster.NodeName
+		for n, f := range facts {
+			if v := (version{f.Agent, f.Seq}); slices.Contains(f.BlockedBy, self) && handled[n] != v {
+				handled[n], blocked = v, append(blocked, n)
+			}
+		}
+		if len(blocked) == 0 {
+			continue
+		}
+
+		call, cancel := context.WithTimeout(ctx, channelCallTimeout)
+		err := h.database.FlushHostCache(call)
+		cancel()
+		if err != nil {
+			a.Log.Error("the server blocks other nodes, and its host cache could not be flushed", "nodes", blocked, "err", err)
+		} else {
+			a.Log.Warn("the server blocked other nodes: host cache flushed", "nodes", blocked)
+		}
+		next.Reset(minFlushInterval)
+	}
+}

@@ -1,0 +1,105 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/monitor/hostnet"
+)
+
+// hostInfoPath is the peer path that returns a node's host and network settings.
+const hostInfoPath = "surroundings"
+
+// fanOutTimeout is how long an API request waits for the slowest agent.
+const fanOutTimeout = 2 * time.Second
+
+// InspectClientPath implements api.Agent. All agents inspect their hosts concurrently.
+func (a *Agent) Surroundings(ctx context.Context) api.Surroundings {
+	c := a.activeConfig().config
+	s := api.Surroundings{Limits: c.Limits(), Deadline: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&
+		c.Conns.Limit > 0 && c.HasLink()}
+	s.Hosts = queryAllAgents(ctx, a, c.Nodes, hostInfoPath, a.localHostInfo, func(n cluster.NodeName, err error) convergence.Host {
+		return convergence.Host{Node: n, ReadError: err.Error()}
+	})
+	return s
+}
+
+// queryAllAgents sends a request to all given nodes concurrently, and calls local for this node.
+// For a node that does not respond in time, the result comes from onError.
+func queryAllAgents[T any](ctx context.Context, a *Agent, nodes []config.Node, path string, local func(context.Context) T,
+	onError func(cluster.NodeName, error) T) []T {
+	ctx, cancel := context.WithTimeout(ctx, fanOutTimeout)
+	defer cancel()
+	results := make([]T, len(nodes))
+	var wg sync.WaitGroup
+	for i, n := range nodes {
+		wg.Go(func() {
+			if n.Name == a.Config.Node {
+				results[i] = local(ctx)
+				return
+			}
+			err := errors.New("there is no direct link to the other agents (tls)")
+			if a.link != nil {
+				err = a.link.Call(ctx, n.Name, path, struct{}{}, &results[i])
+			}
+			if err != nil {
+				results[i] = onError(n.Name, err)
+			}
+		})
+	}
+
+	wg.Wait()
+	return results
+}
+
+func (a *Agent) registerHostInfoHandler(link *peer.Link) {
+	registerQueryHandler(link, hostInfoPath, a.localHostInfo)
+}
+
+// registerQueryHandler registers the peer handler for a request sent by queryAllAgents.
+func registerQueryHandler[T any](link *peer.Link, path string, local func(context.Context) T) {
+	link.Handle(path, peer.JSON(func(ctx context.Context, _ cluster.NodeName, _ struct{}) (T, error) {
+		ctx, cancel := context.WithTimeout(ctx, fanOutTimeout*3/4) // leave time to send the response
+		defer cancel()
+		return local(ctx), nil
+	}))
+}
+
+// localHostInfo inspects this host.
+func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
+	c := a.Config
+	var addresses []hostnet.Binding
+	for _, addr := range c.Addresses {
+		b := hostnet.Binding{Address: addr.Address}
+		if !c.Witness() {
+			b.Interface = addr.Interface
+		}
+		addresses = append(addresses, b)
+	}
+
+	h := hostnet.Look(c.Self().Address, addresses)
+	h.Node = c.Node
+	h.EndpointLatency = a.host.endpoints.Calls()
+	if c.Witness() {
+		return h
+	}
+	if limits, err := a.host.database.Limits(ctx); err != nil {
+		h.Missing = append(h.Missing, err.Error())
+	} else {
+		h.ServerLimits = &limits
+	}
+
+	if connected, err := a.host.probes.Clients(ctx); err != nil {
+		h.Missing = append(h.Missing, err.Error())
+	} else {
+		h.ClientConnections = &connected
+	}
+	return h
+}

@@ -1,0 +1,259 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/public"
+	"github.com/baton-db/baton/internal/api/web"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// statusCache holds the agent's public status, which can be read without blocking the agent. It
+// implements public.Source.
+type statusCache struct {
+	live         *api.Live
+	lateRenewals *atomic.Int64
+	renewer      atomic.Pointer[leaseRenewer] // nil until the main loop is created
+	observation  atomic.Pointer[public.Observation]
+	switches     atomic.Pointer[[]api.LastSwitch]
+}
+
+func (w *statusCache) Serving() public.Serving {
+	if k := w.renewer.Load(); k != nil {
+		if s := k.published.Load(); s != nil {
+			return *s
+		}
+	}
+	return public.Serving{}
+}
+
+func (w *statusCache) Look() *public.Observation { return w.observation.Load() }
+
+func (w *statusCache) Snapshot() (api.Snapshot, bool) { return w.live.Snapshot() }
+
+func (w *statusCache) LateRenewals() int64 { return w.lateRenewals.Load() }
+
+func (w *statusCache) Switches() []api.LastSwitch {
+	if s := w.switches.Load(); s != nil {
+		return *s
+	}
+	return nil
+}
+
+// unhealthyReason returns why this node is unhealthy, or "" if it is healthy.
+func unhealthyReason(in reconcile.Input, w decide.World) string {
+	self, _ := in.Settings.Node(in.Self)
+	switch {
+	case w.StoreUnavailable:
+		return "this node cannot reach the store"
+	case w.DecodeError != "":
+		return "a value in the store cannot be read: " + w.DecodeError
+	case self.Role == cluster.DataRole && in.Own.Server.State != cluster.ServerUp:
+		return "the server is " + cmp.Or(string(in.Own.Server.State), "in an unknown state")
+	}
+	return ""
+}
+
+// publishStatus publishes the result of a tick for the HTTP health checks.
+func (l *loop) publishStatus(in reconcile.Input, w decide.World) {
+	if l.statusCache == nil {
+		return
+	}
+	observation := &public.Observation{At: in.Now, Stale: max(2*l.Settings.GracePeriod(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
+		NotPrimary: reconcile.WhyNotWritable(in), NotReplica: reconcile.WhyNotHealthyReplica(in), Unwell: unhealthyReason(in, w)}
+	if lag, known := l.ReadLag(l.Self, in.Own.Server.Executed, in.Now); known {
+		observation.AppliedAt, observation.Interval = in.Now.Add(-lag), l.Settings.PollInterval()
+	}
+	l.statusCache.observation.Store(observation)
+}
+
+// serveDNS serves the DNS zone until ctx is cancelled.
+func (a *Agent) serveDNS(ctx context.Context, again time.Duration) {
+	if a.dnsZone == nil {
+		return
+	}
+	var telling sync.WaitGroup
+	telling.Go(func() { a.dnsZone.Tell(ctx) })
+	a.serveWithRetry(ctx, a.Config.DNSListen(), again, cluster.DNSNotListening, a.dnsZone.Serve)
+	telling.Wait()
+}
+
+// listenRetryInterval is the delay before listening on an address is retried.
+const listenRetryInterval = 5 * time.Second
+
+// listenErrors holds the current error of each listen address.
+type listenErrors struct {
+	mu        sync.Mutex
+	byAddress map[string]string
+}
+
+// update sets or clears the error of one address, and returns all current errors for the status.
+func (p *listenErrors) update(address, wrong string) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.byAddress == nil {
+		p.byAddress = map[string]string{}
+	}
+	delete(p.byAddress, address)
+	if wrong != "" {
+		p.byAddress[address] = wrong
+	}
+	var all []string
+	for _, a := range slices.Sorted(maps.Keys(p.byAddress)) {
+		all = append(all, p.byAddress[a])
+	}
+	return strings.Join(all, "; ")
+}
+
+// serveHTTP serves HTTP on every address in http.listen until ctx is cancelled.
+func (a *Agent) serveHTTP(ctx context.Context, again time.Duration) {
+	h := web.Handler(web.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
+		API: a.apiServer, Door: a.newAuthenticator(), Now: a.Wall, Log: a.Log, Stay: public.Stay, Provider: oidcProvider(a.Config.HTTP.Login)})
+	a.serveWithRetry(ctx, a.Config.HTTP.Listen, again, cluster.HTTPNotListening,
+		func(ctx context.Context, address string, listening func()) error {
+			return a.serveHTTPOn(ctx, address, h, listening)
+		})
+}
+
+// newAuthenticator returns the authenticator for requests from the network.
+func (a *Agent) newAuthenticator() *auth.Door {
+	h := a.Config.HTTP
+	return &auth.Door{Book: a.apiServer.Book, Now: a.Wall, Cookie: "baton-" + a.Config.Cluster,
+		Certificates: config.Roles(h.Certificates), NamedOnly: h.TLS.CA == "", Proxies: h.Trusted()}
+}
+
+// oidcProvider returns the identity provider for user logins, or nil if none is configured.
+func oidcProvider(l config.Login) *web.Provider {
+	if l.Issuer == "" {
+		return nil
+	}
+	return &web.Provider{Issuer: l.Issuer, ClientID: l.ClientID, SecretFile: l.SecretFile, URL: l.URL, Claim: l.Claim,
+		Roles: config.Roles(l.Roles)}
+}
+
+// serveWithRetry serves on the addresses until ctx is cancelled. If an address fails, it raises a
+// condition and retries; the cluster keeps running without that address.
+func (a *Agent) serveWithRetry(ctx context.Context, addresses []string, retryInterval time.Duration, reason cluster.Reason,
+	serve func(ctx context.Context, address string, listening func()) error) {
+	var all sync.WaitGroup
+	defer all.Wait()
+	var failures listenErrors
+	report := func(wrong string) {
+		a.postEvent(func(l *loop) { l.Conditions.Set(reason, wrong) })
+	}
+	for _, address := range addresses {
+		all.Go(func() {
+			for ctx.Err() == nil {
+				err := serve(ctx, address, func() { report(failures.update(address, "")) })
+				if ctx.Err() != nil {
+					return
+				}
+				report(failures.update(address, err.Error()))
+				clock.Waited(ctx, retryInterval)
+			}
+		})
+	}
+}
+
+// serveHTTPOn serves HTTP on one address until an error occurs or ctx is cancelled.
+func (a *Agent) serveHTTPOn(ctx context.Context, address string, h http.Handler, listening func()) error {
+	secure, plain, err := httpTLSConfig(a.Config)
+	if err != nil {
+		return fmt.Errorf("serve HTTP on %s: %w", address, err)
+	}
+	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
+	if err != nil {
+		return fmt.Errorf("serve HTTP: %w", err)
+	}
+	a.Log.Info("serving HTTP", "address", l.Addr().String(), "tls", secure != nil, "plain", plain)
+	listening()
+	return public.Serve(ctx, l, secure, plain, h, a.Log)
+}
+
+// httpTLSConfig returns the TLS configuration from http.tls. If http.tls is not set, TLS clients
+// get the agent's own certificate, and plain is true: clients without TLS are served as well.
+func httpTLSConfig(c *config.Config) (secure *tls.Config, plain bool, err error) {
+	files := c.HTTP.TLS
+	if plain = files.Cert == ""; plain {
+		files = c.TLS
+	}
+	if files.Cert == "" {
+		return nil, true, nil
+	}
+	if secure, err = loadServerTLS(files); err == nil && plain && secure.ClientAuth != tls.NoClientCert {
+		secure.ClientAuth = tls.VerifyClientCertIfGiven // users are not required to have certificates
+	}
+	return secure, plain, err
+}
+
+func loadServerTLS(files config.TLS) (*tls.Config, error) {
+	c := &reloadingCertificate{files: files}
+	if _, err := c.get(nil); err != nil {
+		return nil, err
+	}
+	secure := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetCertificate: c.get}
+	if files.CA == "" {
+		return secure, nil
+	}
+	pem, err := os.ReadFile(files.CA)
+	if err != nil {
+		return nil, fmt.Errorf("read the client CA: %w", err)
+	}
+	secure.ClientCAs, secure.ClientAuth = x509.NewCertPool(), tls.RequireAndVerifyClientCert
+	if !secure.ClientCAs.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("read the client CA: %s contains no certificate", files.CA)
+	}
+	return secure, nil
+}
+
+// reloadingCertificate is a certificate that is reloaded when its file changes, as short-lived
+// certificates require.
+type reloadingCertificate struct {
+	files config.TLS
+
+	mu      sync.Mutex
+	cert    *tls.Certificate
+	modTime time.Time // modification time of the file
+}
+
+// get returns the certificate. If the file cannot be loaded, it returns the previous certificate.
+func (c *reloadingCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	info, err := os.Stat(c.files.Cert)
+	if err == nil && c.cert != nil && info.ModTime().Equal(c.modTime) {
+		return c.cert, nil
+	}
+	var pair tls.Certificate
+	if err == nil {
+		pair, err = tls.LoadX509KeyPair(c.files.Cert, c.files.Key)
+	}
+	switch {
+	case err == nil:
+		c.cert, c.modTime = &pair, info.ModTime()
+	case c.cert == nil:
+		return nil, fmt.Errorf("load the certificate: %w", err)
+	}
+	return c.cert, nil
+}
+
+var _ public.Source = (*statusCache)(nil)

@@ -1,0 +1,24 @@
+package agent
+
+import (
+	"context"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// inheritErrant copies the errant transactions from the previous agent's last fact, if that agent's
+// version did not persist them. Otherwise the node would not be held, and could be elected, until
+// it is compared with the primary again.
+func (a *Agent) inheritErrant(ctx context.Context) {
+	if a.state.Epoch == 0 || a.state.HasErrant || !a.state.Errant.IsZero() || a.Config.Mode != cluster.ModeActive {
+		return
+	}
+	call, cancel := context.WithTimeout(ctx, 2*a.settings.StoreTimeout)
+	defer cancel()
+	snapshot, err := a.store.Snapshot(call)
+	if err != nil {
+		a.Log.Warn("failed to read the previous agent's errant transactions", "err", err)
+		return
+	}
+	a.loop.Divergence.Errant = snapshot.Facts[a.Config.Node].Value.Errant
+}

@@ -1,0 +1,52 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/platform/realtime"
+)
+
+// stoppedOnPurpose returns the evidence that an operator or a package upgrade stopped the server
+// that the start command starts. It returns "" if the server crashed or the cause is unknown.
+//
+// Only systemd knows the cause: after `systemctl stop` or SHUTDOWN the unit is inactive, and after
+// a crash or kill it is failed. Starting a server that was stopped on purpose could use files that
+// an operator is working on. If systemd does not respond, that is an error, not a crash.
+func stoppedOnPurpose(ctx context.Context, start []string) (string, error) {
+	i := slices.Index(start, "start")
+	if len(start) == 0 || !strings.HasSuffix(start[0], "systemctl") || i < 0 || i+1 >= len(start) {
+		return "", nil
+	}
+	unit := start[i+1]
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	var out strings.Builder
+	cmd := exec.CommandContext(ctx, start[0], "show",
+		"--property=ActiveState,Result,InactiveEnterTimestampMonotonic", unit)
+	cmd.Stdout = &out
+	err := realtime.Start(cmd)
+	if err == nil {
+		err = cmd.Wait()
+	}
+	if err != nil {
+		return "", fmt.Errorf("ask systemd whether an operator stopped %s: %w", unit, err)
+	}
+	return parseUnitState(unit, out.String()), nil
+}
+
+func parseUnitState(unit, output string) string {
+	lines := strings.Fields(output)
+	ended := slices.Contains(lines, "ActiveState=inactive") || slices.Contains(lines, "ActiveState=deactivating")
+	if slices.Contains(lines, "InactiveEnterTimestampMonotonic=0") {
+		return "" // the unit has not run since this host booted
+	}
+	if !ended || !slices.Contains(lines, "Result=success") {
+		return ""
+	}
+	return fmt.Sprintf("its unit %s was stopped cleanly, so Baton does not start it. To start it: systemctl start %s", unit, unit)
+}

@@ -1,0 +1,33 @@
+package agent
+
+import (
+	"context"
+
+	"github.com/baton-db/baton/internal/agent/executor"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// The interfaces below are what the agent needs from its host. They are implemented by adapters for
+// the firewall, VIP and process packages.
+
+// Gate is the firewall in front of the database port.
+type Gate interface {
+	executor.Gate
+	// OpenUntil opens the gate to clients until the given instant of this host's clock.
+	OpenUntil(ctx context.Context, until cluster.Instant) error
+}
+
+// Addresses are the cluster's VIPs on this host.
+type Addresses interface {
+	executor.Addresses
+	Extend(ctx context.Context, until cluster.Instant) error
+}
+
+// Process is the database server's process on this host.
+type Process interface {
+	executor.Process
+	// ExitState reports whether a process that is no longer alive still exists, and whether its
+	// exit began as a requested shutdown.
+	ExitState() (ending, ordered bool)
+	Start(ctx context.Context) error
+}

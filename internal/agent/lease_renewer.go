@@ -1,0 +1,238 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/baton-db/baton/internal/agent/executor"
+	"github.com/baton-db/baton/internal/api/public"
+	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/lease"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// leaseRenewer acquires and renews the lease, and passes its remaining time to the kernel.
+//
+// It runs independently of the main loop, so that the loop cannot delay a renewal. Its lock is held
+// while the gate is extended. Latch waits for that lock, so a late renewal cannot reopen a gate
+// that has just been fenced.
+type leaseRenewer struct {
+	renew         func(ctx context.Context, r node.Renewal) (cluster.Revision, error)
+	extend        func(ctx context.Context, until cluster.Instant) error // updates the kernel's copies of the lease
+	requestVote   func(n cluster.NodeName, q lease.VoteRequest, answered func(lease.VoteResponse))
+	storeDowntime func(now cluster.Instant) time.Duration // how long the store has not responded
+	log           *slog.Logger
+
+	changed         chan struct{} // wakes the main loop: the lease was acquired, lost or refused
+	renewNow        chan struct{}
+	requestVotesNow chan struct{} // triggers an immediate request to the voters
+	releasedLease   atomic.Pointer[cluster.ReleasedLease]
+
+	mu            sync.Mutex
+	holder        node.LeaseHolder
+	onRenewed     func(now cluster.Instant) // the store accepted a renewal, so it is alive
+	onLateRenewal func(detail string)       // a renewal was late
+	published     atomic.Pointer[public.Serving]
+}
+
+// publishAndUnlock publishes the state of the lease and the gate for readers that must not wait for
+// the lock, and then releases the lock. Use it after any change to either.
+func (k *leaseRenewer) publishAndUnlock() {
+	k.published.Store(&public.Serving{Epoch: k.holder.Current.Epoch, Until: k.holder.Current.Until, Open: k.holder.GateOpen,
+		Lowest: k.holder.MinRemaining(clock.Now())})
+	k.mu.Unlock()
+}
+
+// setDesiredEpoch sets the epoch whose lease this node should hold, together with the latest state
+// read from the store.
+func (k *leaseRenewer) setDesiredEpoch(epoch cluster.Epoch, b *node.ClusterCache) {
+	k.releasedLease.Store(b.Record.Released)
+	k.mu.Lock()
+	k.holder.Initial = b.Initial
+	k.holder.ObserveKey(b.Lease)
+	changed := k.holder.SetDesired(epoch, b.RecordRev, b.Record.Voters)
+	k.mu.Unlock()
+	if changed {
+		signal(k.renewNow)
+	}
+}
+
+// Latch permanently gives up this epoch and all earlier ones. It waits for a gate extension in
+// progress.
+func (k *leaseRenewer) Latch(epoch cluster.Epoch) {
+	k.mu.Lock()
+	defer k.publishAndUnlock()
+	k.holder.Revoke(epoch)
+}
+
+// OpenGate opens the gate for the remaining time of the epoch's lease. From then on, every renewal
+// extends the gate.
+func (k *leaseRenewer) OpenGate(ctx context.Context, epoch cluster.Epoch) error {
+	k.mu.Lock()
+	defer k.publishAndUnlock()
+	if !k.holder.Current.IsValid(epoch, clock.Now()) {
+		return executor.ErrLeaseExpired
+	}
+	if err := k.extend(ctx, k.holder.GateDeadline()); err != nil {
+		return err
+	}
+	k.holder.GateOpen = true
+	return nil
+}
+
+// OnGateClosed records that the gate is no longer open for the lease, so renewals stop extending
+// it.
+func (k *leaseRenewer) OnGateClosed() {
+	k.mu.Lock()
+	defer k.publishAndUnlock()
+	k.holder.GateOpen = false
+}
+
+// isExtendingGate reports whether renewals extend the gate.
+func (k *leaseRenewer) isExtendingGate() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.holder.GateOpen
+}
+
+// heldLease returns the current or most recently held lease.
+func (k *leaseRenewer) heldLease() lease.Lease {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.holder.Current
+}
+
+// Until returns when the lease of an epoch expires, and whether it is held now.
+func (k *leaseRenewer) Until(epoch cluster.Epoch) (cluster.Instant, bool) {
+	held := k.heldLease()
+	return held.Until, held.IsValid(epoch, clock.Now())
+}
+
+// run renews the lease in the store until ctx is cancelled. A renewal that hangs does not delay the
+// next one, and a renewal without a response is retried soon.
+func (k *leaseRenewer) run(ctx context.Context) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	next := time.NewTimer(0)
+	defer next.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-next.C:
+			if wait := k.timeUntilRenewal(); wait > 0 {
+				next.Reset(wait)
+				continue
+			}
+		case <-k.renewNow:
+		}
+
+		r := k.nextRenewal()
+		if r.Epoch == 0 {
+			next.Reset(max(k.timeUntilRenewal(), k.holder.RetryInterval()))
+			continue
+		}
+		next.Reset(k.holder.RetryInterval())
+		calls.Add(1)
+		go func() {
+			defer calls.Done()
+			k.renewOnce(ctx, r)
+		}()
+	}
+}
+
+// timeUntilRenewal returns how long the next renewal can wait.
+func (k *leaseRenewer) timeUntilRenewal() time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.holder.TimeToNextWrite(clock.Now())
+}
+
+func (k *leaseRenewer) nextRenewal() node.Renewal {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.holder.NextRenewal(clock.Now())
+}
+
+// renewOnce sends one renewal. The lease time that it grants is counted from before the request was
+// sent.
+func (k *leaseRenewer) renewOnce(ctx context.Context, r node.Renewal) {
+	sent := clock.Now()
+	call, cancel := context.WithTimeout(ctx, k.holder.Settings.StoreTimeout)
+	rev, err := k.renew(call, r)
+	cancel()
+	if err != nil {
+		k.log.Debug("failed to renew the lease", "epoch", r.Epoch, "seq", r.Lease.Seq, "err", err)
+		signal(k.changed)
+		return
+	}
+
+	k.mu.Lock()
+	defer k.publishAndUnlock()
+	now := clock.Now()
+	k.onRenewed(now)
+	k.applyRenewResult(ctx, r.Epoch, k.holder.RecordRenewal(r.Epoch, sent, now, rev))
+	signal(k.requestVotesNow)
+}
+
+// applyRenewResult performs the actions that follow from a response to a renewal. The caller must
+// hold the lock.
+func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch, kept node.RenewResult) {
+	if kept.LateInterval > 0 {
+		k.log.Warn("lease renewal was late", "epoch", epoch, "after", kept.LateInterval, "lease", kept.LeaseLength)
+		go k.onLateRenewal(fmt.Sprintf("%s after the previous renewal, with a lease of %s",
+			kept.LateInterval.Round(time.Millisecond), kept.LeaseLength))
+	}
+
+	if kept.ExtendGate {
+		if err := k.extend(ctx, k.holder.GateDeadline()); err != nil {
+			k.log.Error("failed to pass the lease to the kernel", "epoch", epoch, "err", err)
+		}
+	}
+
+	if kept.Changed {
+		signal(k.changed)
+	}
+	if kept.RenewNow {
+		signal(k.renewNow)
+	}
+}
+
+// prepareVoterChange prepares a change of the lease's voters. If the new voters have not granted
+// the lease yet, it returns false and triggers an immediate request to them.
+func (k *leaseRenewer) prepareVoterChange(to []cluster.NodeName, record cluster.Revision) (value cluster.Lease, ok bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	value, ok = k.holder.PrepareChange(to, record, clock.Now())
+	if !ok {
+		signal(k.requestVotesNow)
+	}
+	return value, ok
+}
+
+// finishVoterChange records the result of the swap that changes the voters.
+func (k *leaseRenewer) finishVoterChange(ctx context.Context, epoch cluster.Epoch, rev cluster.Revision, sent cluster.Instant, err error) {
+	k.mu.Lock()
+	defer k.publishAndUnlock()
+	switch {
+	case err == nil:
+		k.applyRenewResult(ctx, epoch, k.holder.CommitChange(rev, sent, clock.Now()))
+	case errors.Is(err, store.ErrLost), errors.Is(err, store.ErrNoSpace):
+		k.holder.RecordChangeRefused()
+	}
+}
+
+// signal wakes a receiver without blocking. Several pending signals are merged into one.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,237 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/lease"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// leaseVoter is this node's vote on the lease. It has its own lock and never waits for the disk,
+// the store or the main loop, because the age of the lease when a host fails affects the length of
+// every outage.
+type leaseVoter struct {
+	settings         cluster.Settings
+	started          cluster.Instant
+	isStoreReachable func(now cluster.Instant) bool // whether the store responds to this node
+	onHeartbeat      func(from cluster.NodeName, b node.Heartbeat)
+
+	mu          sync.Mutex
+	initialized bool
+	vote        lease.Voter
+	key         lease.Observation
+}
+
+// update records the store's current record and lease key. It must be called before any decision
+// uses them.
+func (v *leaseVoter) update(r cluster.Record, key lease.Observation) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.key = key
+	if v.initialized {
+		v.vote = v.vote.ObserveStore(r, key)
+	}
+}
+
+// initialize is like update, for the first values that an agent reads from the store.
+func (v *leaseVoter) initialize(r cluster.Record, key lease.Observation) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if !v.initialized {
+		v.initialized, v.key, v.vote = true, key, lease.NewVoter(v.started, r, key, v.settings)
+	}
+}
+
+func (v *leaseVoter) currentVote() lease.Voter {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.vote
+}
+
+func (v *leaseVoter) handleRequest(q lease.VoteRequest) (answer lease.VoteResponse) {
+	now := clock.Now()
+	hears := v.isStoreReachable(now)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.vote, answer = v.vote.HandleRequest(q, now, hears, v.settings)
+	return answer
+}
+
+// isLeaseExpired reports whether the lease with the given token has expired from this node's point
+// of view.
+func (v *leaseVoter) isLeaseExpired(token cluster.Revision) bool {
+	now := clock.Now()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.key.Rev == token && now >= v.vote.ExpiryOf(v.key, v.settings)
+}
+
+// peerMessage is a message that agents send to each other directly.
+type peerMessage struct {
+	Beat    *node.Heartbeat    `json:"beat,omitempty"`
+	Ask     *lease.VoteRequest `json:"ask,omitempty"`
+	Inquiry *node.ExpiryQuery  `json:"inquiry,omitempty"`
+}
+
+type peerReply struct {
+	Answer *lease.VoteResponse `json:"answer,omitempty"`
+	Over   bool                `json:"over,omitempty"`
+}
+
+// handleMessage returns the reply to a message from another agent.
+func (v *leaseVoter) handleMessage(from cluster.NodeName, text []byte) []byte {
+	var m peerMessage
+	var r peerReply
+	switch err := json.Unmarshal(text, &m); {
+	case err != nil:
+		r.Answer = &lease.VoteResponse{Why: "failed to decode the request: " + err.Error()}
+	case m.Ask != nil && m.Ask.Holder != from:
+		r.Answer = &lease.VoteResponse{Why: "a node may request the lease only for itself"}
+	case m.Ask != nil:
+		answer := v.handleRequest(*m.Ask)
+		r.Answer = &answer
+	case m.Inquiry != nil:
+		r.Over = v.isLeaseExpired(m.Inquiry.Token)
+	case m.Beat != nil:
+		v.onHeartbeat(from, *m.Beat)
+	}
+	b, _ := json.Marshal(r) // cannot fail for these types
+	return b
+}
+
+// peerConns holds the connections to the other voters. It is empty if there is no peer link.
+type peerConns struct {
+	self  *leaseVoter
+	name  cluster.NodeName
+	conns map[cluster.NodeName]*peer.Line
+	log   *slog.Logger
+}
+
+// newPeerConns creates the connections to all other nodes. up is called whenever a connection is
+// established.
+func (a *Agent) newPeerConns(ctx context.Context, link *peer.Link, up func()) *peerConns {
+	s := a.settings
+	l := &peerConns{self: a.voter, name: a.Config.Node, conns: map[cluster.NodeName]*peer.Line{}, log: a.Log}
+	if link == nil {
+		return l
+	}
+	for _, n := range a.Config.Nodes {
+		if n.Name != a.Config.Node {
+			l.conns[n.Name] = link.Line(ctx, peer.LineOptions{To: n.Name, Patience: s.Lease / 5, Every: s.Lease / 32, Up: up})
+		}
+	}
+	return l
+}
+
+// requestVote requests the lease from one voter, which may be this node.
+func (l *peerConns) requestVote(n cluster.NodeName, q lease.VoteRequest, onResponse func(lease.VoteResponse)) {
+	if n == l.name {
+		onResponse(l.self.handleRequest(q))
+		return
+	}
+	l.send(n, peerMessage{Ask: &q}, func(r peerReply) {
+		if r.Answer != nil {
+			onResponse(*r.Answer)
+		}
+	})
+}
+
+func (l *peerConns) send(n cluster.NodeName, m peerMessage, onReply func(peerReply)) {
+	line := l.conns[n]
+	if line == nil {
+		return
+	}
+	text, err := json.Marshal(m)
+	if err != nil {
+		return // cannot happen for these types
+	}
+	line.Say(text, func(b []byte) {
+		var r peerReply
+		if err := json.Unmarshal(b, &r); err != nil {
+			l.log.Warn("failed to decode another agent's response", "from", n, "err", err)
+			return
+		}
+		onReply(r)
+	})
+}
+
+// queryLeaseExpiry asks all other nodes whether a lease has also expired for them.
+func (a *Agent) queryLeaseExpiry(q node.ExpiryQuery) {
+	for n := range a.peerConns.conns {
+		a.peerConns.send(n, peerMessage{Inquiry: &q}, func(r peerReply) {
+			if r.Over {
+				now := clock.Now()
+				a.tryPostEvent(func(l *loop) { l.RecordLeaseExpiry(n, q.Token, now) })
+			}
+		})
+	}
+}
+
+// sendHeartbeats periodically sends a heartbeat to the other agents. Their responses show which
+// nodes are reachable. A new cluster starts only once all nodes have responded, so heartbeats are
+// more frequent until then.
+func (a *Agent) sendHeartbeats(ctx context.Context) {
+	var answered sync.Map
+	begun := clock.Now()
+	for next := range clock.Rounds(ctx, nil) {
+		missing := len(a.peerConns.conns)
+		answered.Range(func(any, any) bool { missing--; return true })
+		next.Reset(a.settings.HeartbeatInterval)
+		if missing > 0 && clock.Now().Sub(begun) < 30*a.settings.HeartbeatInterval {
+			next.Reset(a.settings.HeartbeatInterval / 10)
+		}
+		beat := a.heartbeat.Load()
+		if beat != nil {
+			beat = new(beat.SentAt(clock.Now()))
+		}
+		for n := range a.peerConns.conns {
+			a.peerConns.send(n, peerMessage{Beat: beat}, func(peerReply) {
+				now := clock.Now()
+				answered.Store(n, true)
+				a.tryPostEvent(func(l *loop) { l.RecordPeerResponse(n, now) })
+			})
+		}
+	}
+}
+
+// renewByQuorum repeatedly requests the lease from the voters, for as long as they are the ones
+// that grant it. It runs until ctx is cancelled.
+func (k *leaseRenewer) renewByQuorum(ctx context.Context) {
+	for next := range clock.Rounds(ctx, k.requestVotesNow) {
+		k.mu.Lock()
+		now := clock.Now()
+		q, voters := k.holder.NextVoteRequest(now, k.storeDowntime(now))
+		wait := k.holder.VoteRequestInterval(now)
+		if len(voters) == 0 {
+			wait = k.holder.Settings.HeartbeatInterval // requestVotesNow wakes this loop earlier if needed
+		}
+		k.mu.Unlock()
+		next.Reset(max(wait, time.Millisecond))
+		q.Released = k.releasedLease.Load()
+		for _, n := range voters {
+			k.requestVote(n, q, func(a lease.VoteResponse) { k.onVote(ctx, n, q, now, a) })
+		}
+	}
+}
+
+// onVote handles a voter's response to the request that was sent at sent.
+func (k *leaseRenewer) onVote(ctx context.Context, voter cluster.NodeName, q lease.VoteRequest, sent cluster.Instant, a lease.VoteResponse) {
+	k.mu.Lock()
+	defer k.publishAndUnlock()
+	k.applyRenewResult(ctx, q.Epoch, k.holder.RecordVote(voter, q, sent, clock.Now(), a))
+}
+
+// storeDowntime returns how long the store has not responded to this node, or 0 if it responds.
+func (a *Agent) storeDowntime(now cluster.Instant) time.Duration {
+	if silent, _ := a.storeLiveness.state(now); !silent {
+		return 0
+	}
+	return a.storeLiveness.sinceLastResponse(now)
+}

@@ -1,0 +1,82 @@
+package agent
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+)
+
+const linkKeyFile = "link.pem"
+
+// leaseLink returns the peer link for lease requests and heartbeats, or nil if there is none.
+func (a *Agent) leaseLink(ctx context.Context) *peer.Link {
+	if a.link != nil {
+		return a.link
+	}
+
+	// A configuration without certificates does not require the peer port, so the agent also runs
+	// without it.
+	link, err := a.listenWithLinkKey(ctx)
+	if err != nil {
+		a.Log.Warn("no direct link to the other agents: the store keeps the lease", "err", err)
+		return nil
+	}
+	a.spawn(func() { a.servePeers(ctx, link) })
+	return link
+}
+
+// listenWithLinkKey opens the peer link of a cluster without certificates. Each agent publishes its
+// key's fingerprint in its fact. An attacker who can forge a fact can also write the record, but
+// cannot read the databases, so neither data nor passwords are sent over this link.
+func (a *Agent) listenWithLinkKey(ctx context.Context) (*peer.Link, error) {
+	c := a.Config
+	if s := c.ServerOf(c.Node); c.PeerLink.Port == s.Port || c.PeerLink.Port == s.ExtraPort {
+		return nil, errors.New("peer.port is also a port of the database server")
+	}
+	key, err := loadOrCreateLinkKey(c.StateDir(), c.Node, a.Wall())
+	if err != nil {
+		return nil, err
+	}
+
+	known := func(n string) string {
+		_, facts := a.loop.clusterState.get()
+		return facts[cluster.NodeName(n)].LinkKey
+	}
+	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c), Log: a.Log, Unsigned: true,
+		Server: key.Server(known), Client: func(n cluster.NodeName) *tls.Config { return key.Client(string(n), known) }})
+	if err != nil {
+		return nil, err
+	}
+	link.Talk(a.voter.handleMessage)
+	a.loop.LinkKey = key.Fingerprint()
+	return link, nil
+}
+
+// loadOrCreateLinkKey returns the previous agent's key, so that the other nodes recognize this
+// agent immediately. An unusable key is replaced by a new one, because nothing else depends on it.
+func loadOrCreateLinkKey(dir string, node cluster.NodeName, now time.Time) (pki.Unsigned, error) {
+	file := filepath.Join(dir, linkKeyFile)
+	if text, err := os.ReadFile(file); err == nil {
+		if key, err := pki.ParseUnsigned(text, string(node)); err == nil {
+			return key, nil
+		}
+	}
+
+	text, err := pki.NewUnsigned(string(node), now)
+	if err != nil {
+		return pki.Unsigned{}, err
+	}
+	if err := atomicfile.Write(file, text, 0o600); err != nil {
+		return pki.Unsigned{}, fmt.Errorf("save this node's key: %w", err)
+	}
+	return pki.ParseUnsigned(text, string(node))
+}

@@ -1,0 +1,139 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/agent/errant"
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db/binlog/txreport"
+)
+
+// updateErrantState starts the handling of this server's errant transactions. It also persists
+// them, together with what must be known about this node's epoch as primary after that epoch ends.
+// After a power loss there may be no primary to compare with, but there may be an election in which
+// this server must not take part.
+func (l *loop) updateErrantState() {
+	m := l.state
+	if l.Mode == cluster.ModeActive {
+		m.Errant = l.Divergence.Errant
+	}
+	m.OutsideSource = l.OutsideSource
+	if l.errantData != nil {
+		m.Term = l.errantData.Look(&l.Node, m.Term)
+	}
+	if m.Errant.Equal(l.state.Errant) && m.Term.Equal(l.state.Term) && m.OutsideSource == l.state.OutsideSource {
+		return
+	}
+
+	l.state = m
+	if err := l.saveState(m); err != nil {
+		l.log.Error("failed to save the agent's state", "err", err)
+	}
+}
+
+// onAuditResult handles the result of an audit of errant transactions.
+func (l *loop) onAuditResult(errant gtid.Set, lost cluster.ErrantSummary) {
+	if errant.Equal(l.Divergence.Errant) {
+		l.ErrantReport, l.AuditedErrant = lost, errant
+	}
+}
+
+// Lost implements api.Agent.
+func (a *Agent) Lost(context.Context) ([]api.Lost, error) {
+	found, err := errant.Audits(a.Config.LostDir())
+	if err != nil {
+		return nil, err
+	}
+	all := []api.Lost{}
+	for _, one := range found {
+		all = append(all, auditToAPI(one))
+	}
+	return all, nil
+}
+
+// auditToAPI converts an audit to its API representation.
+func auditToAPI(a errant.Audit) api.Lost {
+	s := a.Summary
+	one := api.Lost{
+		Name: filepath.Base(a.Dir), Directory: a.Dir, At: s.At, Node: s.Node, Primary: s.Primary,
+		Epoch: s.Epoch, GTIDs: s.Errant.String(),
+		Headline: s.Headline(), Transactions: s.Transactions, Rows: s.Rows, Statements: s.Statements,
+		Acknowledged: string(s.Acknowledged()), AckWhy: s.AckWhy, Findings: s.Findings, InTheWay: s.Undo.InTheWay,
+	}
+
+	if now, err := a.Compared(); err == nil {
+		one.Since = &api.LostSince{At: now.At, Primary: now.Primary, Unchanged: now.Unchanged,
+			Same: now.Same, Changed: now.Changed,
+			NotCompared: now.NotCompared, Text: now.String()}
+	}
+
+	for _, t := range s.Tables {
+		one.Tables = append(one.Tables, api.LostRows(t))
+	}
+	return one
+}
+
+// LostCheck implements api.Agent.
+func (a *Agent) LostCheck(ctx context.Context, name string) (api.Lost, error) {
+	found, err := errant.Audits(a.Config.LostDir())
+	if err != nil {
+		return api.Lost{}, err
+	}
+	i := slices.IndexFunc(found, func(a errant.Audit) bool { return filepath.Base(a.Dir) == name })
+	if i < 0 {
+		return api.Lost{}, errAuditNotFound(name)
+	}
+	if _, err := a.joinedStore(); err != nil || a.host.errantData == nil {
+		return api.Lost{}, &api.Error{Status: http.StatusServiceUnavailable,
+			Message: "this node does not know the primary yet", Mend: "try again in a moment"}
+	}
+	record, _ := a.loop.clusterState.get()
+	if record.Primary == "" {
+		return api.Lost{}, &api.Error{Status: http.StatusConflict, Message: "there is no primary to compare the rows with",
+			Mend: "try again when the cluster has a primary (baton status)"}
+	}
+	if _, err := a.host.errantData.Compare(ctx, record.Primary, found[i]); err != nil {
+		return api.Lost{}, err
+	}
+	return auditToAPI(found[i]), nil
+}
+
+func errAuditNotFound(name string) error {
+	return &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node has no audit %s", name),
+		Mend: "`baton lost` lists this node's audits; every node keeps its own"}
+}
+
+// LostFile implements api.Agent.
+func (a *Agent) LostFile(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
+	file := txreport.ReportFile
+	if transactions {
+		file = txreport.TransactionsFile
+	}
+	if name != filepath.Base(name) || strings.HasPrefix(name, ".") {
+		return nil, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is not a valid audit name", name),
+			Mend: "`baton lost` lists the audits"}
+	}
+	dir := filepath.Join(a.Config.LostDir(), name)
+	f, err := os.Open(filepath.Join(dir, file))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errAuditNotFound(name)
+	}
+	if err != nil || transactions {
+		return f, err
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(f, strings.NewReader(errant.Audit{Dir: dir}.Comparison())), f}, nil
+}

@@ -1,0 +1,184 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/monitor/probe"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// nodeWatcher probes one other data node. Each layer (host, port, server, user query) has its own
+// interval, which is shorter after a failure. The verdicts are sent to the main loop.
+type nodeWatcher struct {
+	node    cluster.NodeName
+	prober  *probe.Prober
+	limits  detect.Limits
+	timeout func(detect.ProbeKind) time.Duration // timeout of one probe
+	report  func(cluster.NodeName, detect.ProbeKind, cluster.HealthResult)
+	// onReadResult receives the error of the user-defined read statement, or "" on success.
+	onReadResult  func(of cluster.NodeName, wrong string)
+	lastResponses *lastResponses
+	responding    atomic.Bool // the server responded to the last probe
+	// onRefused receives the reason why a responding server rejects the probe account, or "" if it
+	// accepts it.
+	onRefused func(why string)
+	// onBlocked receives whether the server blocks this host.
+	onBlocked func(bool)
+	log       *slog.Logger
+}
+
+// newWatchers returns a watcher for every other data node.
+func newWatchers(a *Agent, c *config.Config) ([]*nodeWatcher, error) {
+	passwords, findings := c.Passwords()
+	if err := findings.Err(); err != nil {
+		return nil, err
+	}
+	t := c.Detection.Timeout
+	timeout := func(l detect.ProbeKind) time.Duration {
+		return map[detect.ProbeKind]time.Duration{detect.HostProbe: t.Host, detect.PortProbe: t.Port, detect.ServerProbe: t.Server,
+			detect.BusinessProbe: t.Business}[l]
+	}
+	var all []*nodeWatcher
+	for n, at := range otherServerAddrs(c) {
+		p, err := probe.New(a.probeTarget(c, n, at.Port(), passwords.Probe.Reveal()))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, &nodeWatcher{node: n, prober: p, limits: c.Limits(), timeout: timeout, lastResponses: &a.lastResponses, log: a.Log,
+			report: func(n cluster.NodeName, layer detect.ProbeKind, v cluster.HealthResult) {
+				a.postEvent(func(l *loop) { l.onProbeVerdict(n, layer, v) })
+			},
+			onReadResult: func(n cluster.NodeName, wrong string) { a.postEvent(func(l *loop) { l.onReadProbeResult(n, wrong) }) },
+			onBlocked:    func(is bool) { a.postEvent(func(l *loop) { l.SetProbeBlocked(n, is) }) },
+			onRefused: func(why string) {
+				a.postEvent(func(l *loop) { l.setAccountError("probing the server of "+string(n), why) })
+			}})
+	}
+	return all, nil
+}
+
+func (a *Agent) probeTarget(c *config.Config, n cluster.NodeName, port uint16, password string) probe.Target {
+	node, _ := c.NodeNamed(n)
+	server := c.ServerOf(n)
+	t := c.Detection.Timeout
+	return probe.Target{
+		Node: n, Address: node.Address, Port: port, User: server.Probe.User, Password: password,
+		Business: server.Business.Read, TLS: a.serverTLS(n),
+		HostTimeout: t.Host, PortTimeout: t.Port, ServerTimeout: t.Server, BusinessTimeout: t.Business,
+	}
+}
+
+// runWatchers runs the watchers until ctx is cancelled.
+func runWatchers(ctx context.Context, all []*nodeWatcher) {
+	var running sync.WaitGroup
+	for _, w := range all {
+		running.Go(func() { w.run(ctx) })
+	}
+	running.Wait()
+}
+
+// run probes all layers until ctx ends.
+func (w *nodeWatcher) run(ctx context.Context) {
+	var layers sync.WaitGroup
+	for _, layer := range w.prober.Layers() {
+		layers.Go(func() { w.watch(ctx, layer) })
+	}
+	for clock.Waited(ctx, time.Minute) {
+		if w.responding.Load() {
+			w.prober.ResetConnectErrors(ctx)
+		}
+	}
+	layers.Wait()
+	w.prober.Close()
+}
+
+func (w *nodeWatcher) watch(ctx context.Context, layer detect.ProbeKind) {
+	track := detect.NewHealthTracker(layer, w.limits)
+	var reported cluster.HealthResult
+	var readError string
+	var refused string
+	var blocked bool
+	for next := range clock.Rounds(ctx, nil) {
+		sent := clock.Now()
+		track = track.ProbeStarted(sent, w.timeout(layer))
+		answer := w.prober.Ask(ctx, layer)
+		now := clock.Now()
+		if layer == detect.BusinessProbe && answer.Detail != readError && ctx.Err() == nil {
+			readError = answer.Detail
+			w.onReadResult(w.node, readError)
+		}
+		if evidence, ok := answer.Evidence(); ok {
+			track = track.Observe(now, evidence)
+			if layer == detect.ServerProbe && answer.Class == probe.Answered {
+				w.lastResponses.set(w.node, now)
+			}
+		} else {
+			track = track.Tick(now)
+		}
+
+		if layer == detect.ServerProbe {
+			w.responding.Store(answer.Class == probe.Answered)
+			if is := answer.Class == probe.Blocked; is != blocked {
+				blocked = is
+				w.onBlocked(is)
+			}
+		}
+		if why := probeRefusal(layer, answer); why != refused && answer.Alive() {
+			refused = why
+			w.onRefused(why)
+		}
+		if v := track.Evaluate(now); v.State != reported.State || v.Evidence != reported.Evidence {
+			w.log.Info("probe state of a node changed", "of", w.node, "layer", layer, "state", v.State, "evidence", v.Evidence)
+			reported = v
+			w.report(w.node, layer, v)
+		}
+
+		wait := track.NextInterval()
+		if wait == w.limits.Normal && answer.Alive() { // failures are counted at full intervals
+			wait = clock.UntilTick(wait)
+		}
+		next.Reset(wait)
+	}
+
+	if readError != "" {
+		w.onReadResult(w.node, "") // the next watcher may run a different statement
+	}
+	if refused != "" {
+		w.onRefused("")
+	}
+	if blocked {
+		w.onBlocked(false)
+	}
+}
+
+// probeRefusal returns why the server rejected the probe account, or "". Errors of the user-defined
+// statement do not count.
+func probeRefusal(layer detect.ProbeKind, r probe.Result) string {
+	if layer == detect.ServerProbe && r.Class == probe.Denied {
+		return r.Detail
+	}
+	return ""
+}
+
+// onProbeVerdict records a watcher's verdict in this node's view, which is then published.
+func (l *loop) onProbeVerdict(n cluster.NodeName, layer detect.ProbeKind, v cluster.HealthResult) {
+	l.UpdateView(n, func(view *cluster.NodeView) {
+		switch layer {
+		case detect.HostProbe:
+			view.Host = v
+		case detect.PortProbe:
+			view.Port = v
+		case detect.ServerProbe:
+			view.Server = v
+		case detect.BusinessProbe:
+			view.Business = v
+		}
+	})
+}

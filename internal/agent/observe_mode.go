@@ -1,0 +1,172 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// observeModeState holds what a node in observe mode would do if it were active.
+type observeModeState struct {
+	plan                 *api.Would
+	missingPrerequisites []string // problems that would prevent an active agent from starting
+	lastLogged           string
+}
+
+// updateObserveModePlan computes what the cluster would do now if all nodes were active. The result
+// is only shown to operators and never acted on.
+func (l *loop) updateObserveModePlan(w decide.World, in reconcile.Input, now cluster.Instant) {
+	if l.Mode != cluster.ModeObserve {
+		return
+	}
+	e := decide.Explain(w, now)
+	l.observeMode.plan = observeModePlanOf(e)
+	l.PlannedSteps, l.MissingPrerequisites = dryRunSteps(e, in, now), l.activeModeBlockers()
+	plan := l.observeMode.plan
+	fingerprint := fmt.Sprint(plan.Changes, plan.Reason, planFingerprint(plan.Failover), planFingerprint(plan.IfLost),
+		plan.Begin != nil && plan.Begin.Primary != "")
+	if fingerprint == l.observeMode.lastLogged {
+		return
+	}
+	l.observeMode.lastLogged = fingerprint
+	args := []any{"changes", plan.Changes, "why", plan.Reason, "detail", plan.Detail, "primary", plan.Primary}
+	if b := plan.Begin; b != nil {
+		args = append(args, "begin", b.Reason, "begin_detail", b.Detail)
+	}
+	if p := plan.Failover; p != nil {
+		args = append(args, "failover_to", p.Candidate, "by", p.By, "refused", p.Refused, "passed", p.Passed)
+	}
+	if p := plan.IfLost; p != nil {
+		args = append(args, "if_lost_to", p.Candidate, "by", p.By, "refused", p.Refused, "passed", p.Passed)
+	}
+	l.log.Log(context.Background(), logLevel(plan.Reason), "observe mode: this is what an active cluster would do", args...)
+}
+
+func planFingerprint(p *api.Plan) string {
+	if p == nil {
+		return ""
+	}
+	return fmt.Sprint(p.Candidate, p.By, p.Refused != "")
+}
+
+func observeModePlanOf(e decide.Explanation) *api.Would {
+	r := e.World.Record
+	w := &api.Would{
+		Supposed: e.RecordInferred, Primary: r.Primary, Followers: r.CurrentAckQuorum().Members,
+		Changes: e.Current.Next != nil && e.World.RecordRev != 0, Reason: e.Current.Why, Detail: e.Current.Detail,
+		Failover: electionPlanOf(e.Election), IfLost: electionPlanOf(e.IfPrimaryLost),
+	}
+
+	if w.IfLost != nil { // omit the lost primary, which is obviously no candidate
+		w.IfLost.Passed = slices.DeleteFunc(w.IfLost.Passed, func(a api.Alternative) bool { return a.Node == r.Primary })
+	}
+	if f := e.Bootstrap; f != nil {
+		w.Begin = &api.Begin{Reason: f.Why, Detail: f.Detail}
+		if f.Next != nil {
+			w.Begin.Primary, w.Begin.Elects = f.Next.Primary, f.Next.Primary == ""
+		}
+	}
+
+	if src := e.World.Facts[r.Primary].Value.Server.SemiSyncSource; e.World.Settings.Durability == cluster.Lossless &&
+		r.Primary != "" && !(src.Enabled && src.Active) {
+		w.Lossy = fmt.Sprintf("commits on %s do not wait for an acknowledgement: transactions that are not yet replicated would be lost (mode: active enables semi-synchronous replication)", r.Primary)
+	}
+	return w
+}
+
+// electionPlanOf returns the expected result of an election, or nil if there is no election.
+func electionPlanOf(o *decide.Outcome) *api.Plan {
+	if o == nil {
+		return nil
+	}
+	var p api.Plan
+	if o.Choice != nil {
+		p = api.PlanOf(*o.Choice)
+	}
+	if o.Next == nil {
+		p.Candidate, p.Refused = "", fmt.Sprintf("%s: %s", o.Why, o.Detail)
+	}
+	return &p
+}
+
+// dryRunSteps lists the steps that this host would execute in the failover that would start now or,
+// without a failover, when Baton takes the host over.
+func dryRunSteps(e decide.Explanation, in reconcile.Input, now cluster.Instant) []string {
+	w := e.World
+	in.Own.Mode, in.Peers, in.PhaseStartedAt = cluster.ModeActive, map[cluster.NodeName]cluster.Fact{}, now.Add(-time.Hour)
+	in.Rev = max(w.RecordRev, 1)
+	for n, seen := range w.Facts {
+		in.Peers[n] = seen.Value
+	}
+	at := func(r cluster.Record) (steps []reconcile.Step) {
+		in.Record, in.Own.Epoch = r, r.Epoch
+		steps, in = reconcile.DryRun(in)
+		return steps
+	}
+
+	var steps []reconcile.Step
+	switch {
+	case e.Election != nil:
+		if w.Record.Primary != in.Self {
+			at(w.Record) // first apply the current record, as an active agent would have
+		}
+		electing := *e.Current.Next
+		electing.Phase = cluster.PhaseElecting
+		steps = at(electing)
+		if e.Election.Next != nil {
+			steps = append(steps, at(*e.Election.Next)...)
+		}
+	case e.Bootstrap != nil && e.Bootstrap.Next != nil:
+		steps = at(*e.Bootstrap.Next)
+	case w.RecordRev != 0 && !e.RecordInferred:
+		steps = at(w.Record)
+	}
+
+	words := make([]string, len(steps))
+	for i, s := range steps {
+		words[i] = s.Description()
+	}
+	return slices.Compact(words)
+}
+
+// activeModeBlockers returns the problems that prevent mode: active on this host.
+func (l *loop) activeModeBlockers() []string {
+	all := slices.Clone(l.observeMode.missingPrerequisites)
+	if same := (decide.World{Settings: l.Settings, Facts: l.Cache.Facts}).DescribeDuplicateServerID(l.Self); same != "" {
+		all = append(all, same)
+	}
+	return all
+}
+
+// prerequisiteCheckInterval is how often an agent in observe mode checks its host and server for
+// problems that prevent active mode.
+const prerequisiteCheckInterval = 30 * time.Second
+
+// watchPrerequisites periodically checks what would prevent an active agent from starting here. It
+// also reports a gate left by a previous agent: that gate still filters clients, because an agent
+// in observe mode does not change it.
+func (a *Agent) watchPrerequisites(ctx context.Context) {
+	clock.Every(ctx, prerequisiteCheckInterval, func() {
+		var missing []string
+		if a.CheckPrerequisites != nil {
+			missing = a.CheckPrerequisites(ctx)
+		}
+		leftoverGate := ""
+		if present, err := fence.Present(ctx, a.Config.Cluster); err == nil && present {
+			leftoverGate = fmt.Sprintf("the firewall table %s of a previous agent is still on this host and may block clients: remove it with `nft delete table inet %s`",
+				fence.TableName(a.Config.Cluster), fence.TableName(a.Config.Cluster))
+		}
+		a.postEvent(func(l *loop) {
+			l.observeMode.missingPrerequisites = missing
+			l.Conditions.Set(cluster.ObserveOnly, leftoverGate)
+		})
+	})
+}

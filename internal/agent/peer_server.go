@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net/netip"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// listenPeers opens the port for the other agents and registers its handlers. Without cluster
+// certificates it returns nil, and only leaseLink is available.
+func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
+	c := a.Config
+	if !c.HasLink() {
+		return nil, nil
+	}
+	self := c.Self()
+	id, err := pki.Load(pki.Files(c.TLS), string(c.Node), []netip.Addr{self.Address}, a.Wall())
+	if err != nil {
+		return nil, err
+	}
+	a.identity = id
+	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c), Server: id.Server(), Log: a.Log,
+		Guests: id.Guests(), Expected: a.hasPendingJoins,
+		Client: func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) }})
+	if err != nil {
+		return nil, err
+	}
+	a.registerPeerHandlers(link)
+	return link, nil
+}
+
+// peerAddresses returns the address on which each node's agent listens for the other agents.
+func peerAddresses(c *config.Config) map[cluster.NodeName]netip.AddrPort {
+	nodes := map[cluster.NodeName]netip.AddrPort{}
+	for _, n := range c.Nodes {
+		nodes[n.Name] = c.Link(n)
+	}
+	return nodes
+}
+
+// registerPeerHandlers registers all handlers that other agents may call.
+func (a *Agent) registerPeerHandlers(link *peer.Link) {
+	link.Talk(a.voter.handleMessage)
+	a.host.registerVIPHandlers(a, link)
+	a.registerHostInfoHandler(link)
+	a.registerLoginsHandler(link)
+	a.registerAnnouncementHandler(link)
+	a.registerSettingsHandler(link)
+	a.registerJoinHandlers(link)
+	a.registerRemovalHandlers(link)
+	if a.host.cloner != nil {
+		a.host.cloner.Answer(link)
+		a.host.errantData.Answer(link)
+		a.host.binlogSender.RelayLog = a.host.relayLog
+		a.host.binlogSender.Answer(link)
+	}
+
+	if a.host.preheater != nil {
+		a.host.preheater.Answer(link)
+	}
+	if a.host.clients != nil {
+		a.host.clients.Answer(link)
+	}
+	a.host.registerReaderVIPHandler(link)
+}
+
+// openPeerStream sends a request to another agent and returns the response as a stream of any size.
+func (a *Agent) openPeerStream(ctx context.Context, n cluster.NodeName, path string, request any) (io.ReadCloser, error) {
+	if a.link == nil {
+		return nil, errors.New("there is no direct link to the other agents (tls)")
+	}
+	return a.link.Stream(ctx, n, path, request)
+}
+
+// servePeers serves the other agents until ctx is cancelled.
+func (a *Agent) servePeers(ctx context.Context, link *peer.Link) {
+	if link == nil {
+		return
+	}
+	if err := link.Serve(ctx); err != nil && ctx.Err() == nil {
+		a.Log.Error("failed to serve the other agents", "err", err)
+	}
+}

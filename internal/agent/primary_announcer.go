@@ -1,0 +1,89 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/core/reconcile"
+)
+
+// announcementPath is the peer path on which a new primary announces that its gate is open to
+// clients.
+const announcementPath = "word"
+
+// primaryAnnouncement is the message that a new primary sends. It is also sent before the gate
+// opens, to establish the connection, so that the real announcement does not wait for a handshake.
+type primaryAnnouncement struct {
+	Epoch cluster.Epoch `json:"epoch"`
+	Open  bool          `json:"open"`
+}
+
+// primaryAnnouncer notifies the other nodes directly as soon as this node starts to point endpoints
+// to itself. They would learn the same from its fact, but this way they update their local
+// endpoints, such as a proxy's file on a witness, sooner. Each node is notified once; a node that
+// misses the message learns it from the store.
+type primaryAnnouncer struct {
+	self    cluster.NodeName
+	peers   []cluster.NodeName
+	send    func(ctx context.Context, n cluster.NodeName, s primaryAnnouncement) error
+	timeout time.Duration // of one call
+	log     *slog.Logger
+
+	last primaryAnnouncement // accessed only by the main loop
+}
+
+// newPrimaryAnnouncer returns nil if there is no peer link.
+func newPrimaryAnnouncer(a *Agent) *primaryAnnouncer {
+	if a.link == nil {
+		return nil
+	}
+	w := &primaryAnnouncer{self: a.Config.Node, timeout: a.settings.StoreTimeout, log: a.Log,
+		send: func(ctx context.Context, n cluster.NodeName, s primaryAnnouncement) error {
+			var none struct{}
+			return a.link.Call(ctx, n, announcementPath, s, &none)
+		}}
+	for _, n := range a.Config.Nodes {
+		if n.Name != w.self {
+			w.peers = append(w.peers, n.Name)
+		}
+	}
+	return w
+}
+
+// update sends an announcement if one is due. The main loop calls it on every tick, and it never
+// blocks.
+func (w *primaryAnnouncer) update(ctx context.Context, in reconcile.Input) {
+	r := in.Record
+	if r.Primary != w.self || r.Phase != cluster.PhasePromoting {
+		return
+	}
+	now := primaryAnnouncement{Epoch: r.Epoch, Open: reconcile.IsEndpointTarget(in)}
+	if now == w.last || w.last.Epoch == now.Epoch && w.last.Open {
+		return
+	}
+	w.last = now
+	for _, n := range w.peers {
+		go func() {
+			ctx, cancel := context.WithTimeout(ctx, w.timeout)
+			defer cancel()
+			if err := w.send(ctx, n, now); err != nil {
+				w.log.Debug("failed to announce the gate's state to another node", "to", n, "epoch",
+					now.Epoch, "open", now.Open, "err", err)
+			}
+		}()
+	}
+}
+
+// registerAnnouncementHandler registers the peer handler for a new primary's announcements.
+func (a *Agent) registerAnnouncementHandler(link *peer.Link) {
+	link.Handle(announcementPath, peer.JSON(func(_ context.Context, from cluster.NodeName, s primaryAnnouncement) (struct{}, error) {
+		if s.Open {
+			a.postEvent(func(l *loop) { l.Cache.SetAnnouncement(decide.PrimaryAnnouncement{Primary: from, Epoch: s.Epoch}) })
+		}
+		return struct{}{}, nil
+	}))
+}

@@ -1,0 +1,101 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+
+	"github.com/baton-db/baton/internal/agent/readervip"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/lease"
+	"github.com/baton-db/baton/internal/core/readers"
+	"github.com/baton-db/baton/internal/endpoint/vip"
+)
+
+// readersPath is the peer path on which nodes request reader VIPs from the primary's agent.
+const readersPath = "readers"
+
+// readersGroup is the name of the group of reader VIPs on the host.
+const readersGroup = "readers"
+
+// openReaderVIPs sets up the management of reader VIPs on this host.
+func (h *hostComponents) openReaderVIPs(a *Agent) error {
+	c := a.Config
+	cfg, err := vipGroupConfig(c, readersGroup, c.Readers.Addresses)
+	if err != nil {
+		return err
+	}
+	removeStaleVIPs(cfg, a.Log)
+	if len(cfg.Addresses) == 0 {
+		return nil
+	}
+	if h.readerVIPs, err = vip.New(cfg, a.Log); err != nil {
+		return err
+	}
+	o := readervip.Options{Self: c.Node, Agent: a.incarnation, Ports: fenceScope(c).Ports, MaxLag: c.Readers.MaxLag,
+		OrPrimary: c.Readers.NoReplica == config.ToPrimary, Hold: c.ReadersHold(), Settings: a.settings,
+		Set: h.readerVIPs, Log: a.Log,
+		Held: func() lease.Lease { return h.renewer.heldLease() },
+		Members: func() vip.Members {
+			_, facts := h.executor.ClusterState()
+			return cluster.NodesByMAC(facts)
+		},
+		Ask: func(ctx context.Context, of cluster.NodeName, q readers.AddressRequest) (answer readers.AddressResponse, err error) {
+			if a.link == nil {
+				return answer, errors.New("there is no direct link to the other agents (tls)")
+			}
+			err = a.link.Call(ctx, of, readersPath, q, &answer)
+			return answer, err
+		},
+		Say: func(s readervip.Said) {
+			a.postEvent(func(l *loop) {
+				l.Readers = s.Have
+				l.setConditionDetail(cluster.AddressForeign, "readers", s.Foreign)
+				l.Conditions.Set(cluster.ReaderAddressUnbound, s.Nowhere)
+			})
+		}}
+
+	for _, address := range c.Readers.Addresses {
+		o.Addresses = append(o.Addresses, address.Address)
+	}
+	slices.SortFunc(o.Addresses, netip.Addr.Compare)
+	h.readers = readervip.New(o)
+	return nil
+}
+
+// registerReaderVIPHandler registers the peer handler that assigns reader VIPs.
+func (h *hostComponents) registerReaderVIPHandler(link *peer.Link) {
+	if h.readers == nil {
+		return
+	}
+	answer := func(_ context.Context, from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
+		return h.readers.Answer(from, q)
+	}
+	link.Handle(readersPath, peer.JSON(answer))
+}
+
+// attachReaderVIPs connects the reader VIP holder to the main loop.
+func (h *hostComponents) attachReaderVIPs(l *loop) {
+	if h.readers == nil {
+		return
+	}
+	l.readers = h.readers
+	l.addMACs(h.readerVIPs.MACs())
+}
+
+// startReaderVIPs starts the goroutines that manage the reader VIPs.
+func (h *hostComponents) startReaderVIPs(ctx context.Context, a *Agent) {
+	if h.readers == nil {
+		return
+	}
+	a.spawn(func() { h.readers.Run(ctx) })
+	a.spawn(func() { h.readers.Watch(ctx, h.readerVIPs.Events()) })
+	a.spawn(func() {
+		if err := h.readerVIPs.Run(ctx); err != nil && ctx.Err() == nil {
+			a.Log.Error("failed to announce and watch the reader VIPs", "err", err)
+		}
+	})
+}

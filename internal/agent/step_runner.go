@@ -1,0 +1,88 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/baton-db/baton/internal/agent/binlogfetch"
+	"github.com/baton-db/baton/internal/agent/errant"
+	"github.com/baton-db/baton/internal/agent/executor"
+	"github.com/baton-db/baton/internal/agent/reclone"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// stepRunner executes this host's steps in the goroutines of the lanes. It passes failover and
+// switchover steps to package executor, and itself handles the steps that affect a server's whole
+// data set or involve other agents.
+type stepRunner struct {
+	*executor.Host
+	timeline     *timeline.Recorder
+	process      Process
+	startCommand func() []string // the command that starts the server
+
+	onRejoinProgress func(string) // reports rejoin progress to the main loop
+	cloner           *reclone.Cloner
+	errantData       *errant.Data
+	history          *errant.HistoryWatch
+	binlogSender     *binlogfetch.Keeper
+	binlogReceiver   *binlogfetch.Taker
+}
+
+// perform executes one step.
+func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+	switch s.StepKind {
+	case reconcile.StepStartServer:
+		if why, err := stoppedOnPurpose(ctx, e.startCommand()); why != "" || err != nil {
+			return node.StepResult{StoppedBy: why}, err
+		}
+		return node.StepResult{}, e.binlogSender.Starting(func() error {
+			e.errantData.KeepLog(ctx) // crash recovery may drop transactions that no other node has
+			return e.process.Start(ctx)
+		})
+
+	case reconcile.StepBackfill:
+		f, err := e.binlogReceiver.Take(ctx, s)
+		if err != nil {
+			return node.StepResult{}, err
+		}
+		e.timeline.BackFilled(f)
+		return node.StepResult{Done: true}, nil
+	case reconcile.StepFetchRelayLog:
+		record, _ := e.ClusterState()
+		if err := e.binlogReceiver.TakeRelayLog(ctx, s, record.Required); err != nil {
+			return node.StepResult{}, err
+		}
+		_, err := e.Observe(ctx)
+		return node.StepResult{Done: err == nil}, err
+	case reconcile.StepReclone, reconcile.StepRewind, reconcile.StepAcceptHistory:
+		return e.rejoin(ctx, s)
+	}
+	return e.Perform(ctx, s)
+}
+
+// reportRejoinProgress reports the progress of a rejoin to the main loop, which publishes it.
+func (e *stepRunner) reportRejoinProgress(format string, args ...any) {
+	e.onRejoinProgress(fmt.Sprintf(format, args...))
+}
+
+// timelineStep returns the name of a step in the timeline.
+func timelineStep(s reconcile.Step) timeline.Step {
+	switch s.StepKind {
+	case reconcile.StepGateLease:
+		return timeline.StepOpenGate
+	case reconcile.StepBindAddresses:
+		return timeline.StepAddress
+	case reconcile.StepFetchRelayLog:
+		return timeline.StepFetch
+	case reconcile.StepSetReadOnly:
+		return timeline.StepReadOnly
+	case reconcile.StepApply:
+		if !s.Position.IsZero() && s.Node != "" {
+			return timeline.StepFetch
+		}
+		return timeline.StepApply
+	}
+	return timeline.Step(s.StepKind)
+}

@@ -1,0 +1,272 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/coord/store/embed"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// storeClient is the agent's connection to the store.
+type storeClient struct {
+	*store.Store
+	member      *embed.Member // nil for an external store
+	etcd        *store.Etcd
+	liveness    *storeLiveness
+	log         *slog.Logger
+	callTimeout time.Duration
+
+	wakePoller chan struct{} // triggers an immediate liveness poll
+	forcePoll  atomic.Bool
+
+	mu        sync.Mutex
+	lastError string // for display
+}
+
+// openStore starts this node's member of the embedded store, or connects to an external store.
+func openStore(ctx context.Context, a *Agent) (*storeClient, error) {
+	c := a.Config
+	s := &storeClient{wakePoller: make(chan struct{}, 1), liveness: a.storeLiveness, log: a.Log, callTimeout: a.settings.StoreTimeout}
+	if c.Store.External() {
+		if err := s.dial(c, a.activeConfig().passwords.Store.Reveal()); err != nil {
+			return nil, err
+		}
+	} else {
+		peers := map[cluster.NodeName]netip.AddrPort{}
+		for _, n := range c.Nodes {
+			peers[n.Name] = c.Peer(n)
+		}
+		m, err := embed.Start(ctx, embed.Options{
+			Cluster: c.Cluster, Self: c.Node, Peers: peers, DataDir: c.StoreDir(), RunDir: c.RunDir,
+			CA: c.TLS.CA, Cert: c.TLS.Cert, Key: c.TLS.Key, Heartbeat: c.Store.Heartbeat, Election: c.Store.Election, Log: a.Log,
+		})
+		if err != nil {
+			return nil, err
+		}
+		s.member, s.etcd = m, m.Backend()
+	}
+
+	s.Store = store.New(s.etcd, c.Cluster, store.Options{})
+	return s, nil
+}
+
+// dial connects to an external store.
+func (s *storeClient) dial(c *config.Config, password string) error {
+	o := store.DialOptions{Endpoints: c.Store.Endpoints, User: c.Store.User, Password: password,
+		Silence: c.Timing.Pace / 2}
+	if t := c.Store.TLS; t != (config.TLS{}) {
+		var err error
+		if o.TLS, err = pki.Files(t).Client(); err != nil {
+			return fmt.Errorf("external store: %w", err)
+		}
+	}
+	var err error
+	if s.etcd, err = store.Dial(o); err != nil {
+		return err
+	}
+	return nil
+}
+
+// forwardChanges sends all changes in the store to the main loop.
+func (s *storeClient) forwardChanges(ctx context.Context, post func(event)) {
+	for b := range s.Watch(ctx, 0) {
+		if b.Err != nil {
+			s.recordError(b.Err)
+		}
+		now := clock.Now()
+		post(func(l *loop) { l.onWatchBatch(b, now) })
+	}
+}
+
+// pollLease reads the lease key whenever the store has sent nothing for one renewal interval. A
+// response proves that the store is alive. Without a response, missing updates from the store prove
+// nothing.
+func (s *storeClient) pollLease(ctx context.Context, post func(event)) {
+	for next := range clock.Rounds(ctx, s.wakePoller) {
+		every := s.liveness.pollInterval()
+		next.Reset(clock.UntilTick(every / 2))
+		if !s.forcePoll.Swap(false) && s.liveness.sinceLastResponse(clock.Now()) < every {
+			continue
+		}
+		call, cancel := context.WithTimeout(ctx, s.callTimeout)
+		seen, err := s.ReadLease(call)
+		cancel()
+		if err != nil && ctx.Err() == nil {
+			s.recordError(err)
+			s.liveness.recordFailure()
+			post(func(*loop) {})
+			continue
+		}
+
+		now := clock.Now()
+		s.liveness.recordResponse(now)
+		post(func(l *loop) {
+			if seen.Rev != 0 && seen.Err == nil {
+				l.onLease(seen.Value, seen.Rev, now)
+			}
+		})
+	}
+}
+
+// pollNow triggers an immediate poll of the store.
+func (s *storeClient) pollNow() {
+	s.forcePoll.Store(true)
+	signal(s.wakePoller)
+}
+
+// watchMember stops the agent when this node's store member has stopped, for example because the
+// disk is full or the member was removed.
+func (s *storeClient) watchMember(ctx context.Context, fail context.CancelCauseFunc) {
+	if s.member == nil {
+		return
+	}
+	select {
+	case <-ctx.Done():
+	case <-s.member.Done():
+		fail(fmt.Errorf("this node's member of the store has stopped: %w", s.member.Err()))
+	}
+}
+
+func (s *storeClient) recordError(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastError = err.Error()
+}
+
+// readStatus returns the store's status, for display and for this node's fact.
+func (s *storeClient) readStatus(ctx context.Context, nodes []config.Node) (api.Store, cluster.StoreFact) {
+	status, err := s.etcd.Status(ctx)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil {
+		return api.Store{Detail: err.Error()}, cluster.StoreFact{}
+	}
+	looks := api.Store{Members: len(status.Members), Healthy: status.Healthy()}
+	if s.member != nil {
+		looks.Leader = cluster.NodeName(status.Leader)
+	}
+	for _, a := range status.Alarms {
+		looks.Detail = strings.TrimSpace(looks.Detail + " " + a.Member + " raises " + a.Kind)
+	}
+	return looks, storeFactOf(status, nodes)
+}
+
+// slowDisk describes how slow the disk of this node's store member is, or returns "" if it is not
+// slow.
+func (s *storeClient) slowDisk() string {
+	if s.member == nil {
+		return ""
+	}
+	return s.member.SlowDisk()
+}
+
+func (s *storeClient) swap(ctx context.Context, w swapRequest) (cluster.Revision, error) {
+	if w.newLease != nil {
+		return s.SwapKeepers(ctx, w.prev, *w.leaseRev, w.next, *w.newLease)
+	}
+	return s.SwapRecord(ctx, w.prev, w.leaseRev, w.next, w.done...)
+}
+
+// writeLease renews the lease in the store or, if voters grant the renewals, acquires it.
+func (s *storeClient) writeLease(ctx context.Context, r node.Renewal) (cluster.Revision, error) {
+	if r.RewriteRecord != nil {
+		return s.SwapKeepers(ctx, r.Record, *r.Key, *r.RewriteRecord, r.Lease)
+	}
+	if r.Key != nil {
+		return s.TakeLease(ctx, r.Record, *r.Key, r.Lease)
+	}
+	return s.RenewLease(ctx, r.Record, r.Lease)
+}
+
+func (s *storeClient) refuseRequest(ctx context.Context, q cluster.Request) error {
+	_, err := s.AnswerRequest(ctx, q)
+	return err
+}
+
+func (s *storeClient) putHistory(ctx context.Context, p timeline.NodePart) error {
+	b, err := timeline.Encode(p)
+	if err != nil {
+		return err
+	}
+	return s.PutHistory(ctx, p.Epoch, p.Node, b)
+}
+
+// Parts reads the timeline parts of all nodes for all retained epochs.
+func (s *storeClient) Parts(ctx context.Context) ([]timeline.NodePart, error) {
+	stored, err := s.History(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var parts []timeline.NodePart
+	for _, h := range stored {
+		p, err := timeline.Decode(h.Value)
+		if err != nil {
+			s.log.Warn("failed to decode a part of the history", "epoch", h.Epoch, "of", h.Node, "err", err)
+			continue
+		}
+		parts = append(parts, p)
+	}
+	return parts, nil
+}
+
+// preferredStoreLeaders returns the nodes that should lead the store instead of self, best first.
+// If the store grants the lease, that is the primary, so that the loss of another node never
+// disturbs renewals. If the voters grant it, that is any node but the primary, so that the loss of
+// the primary causes no election in the store. Witnesses come first, because their disks are
+// otherwise idle.
+func preferredStoreLeaders(r cluster.Record, self cluster.NodeName, s cluster.Settings) (names []cluster.NodeName) {
+	if len(r.Voters) == 0 {
+		return []cluster.NodeName{r.Primary}
+	}
+	for _, role := range []cluster.Role{cluster.WitnessRole, cluster.DataRole} {
+		for _, n := range s.Nodes {
+			if n.Role == role && n.Name != r.Primary && n.Name != self {
+				names = append(names, n.Name)
+			}
+		}
+	}
+	return names
+}
+
+// transferLeadership transfers the store's leadership to the first of the given nodes whose member
+// responds.
+func (s *storeClient) transferLeadership(ctx context.Context, to []cluster.NodeName) {
+	for _, n := range to {
+		if s.member == nil || !s.member.IsLeader() {
+			return
+		}
+		// A member that does not respond cannot take over, and the store would accept no writes
+		// until the transfer fails.
+		err := s.member.Answers(ctx, n)
+		if err == nil {
+			err = s.member.MoveLeader(ctx, n)
+		}
+		if err == nil {
+			return
+		}
+		s.log.Debug("failed to transfer the store leadership", "err", err)
+	}
+}
+
+func (s *storeClient) close(ctx context.Context) error {
+	err := s.etcd.Close()
+	if s.member != nil {
+		err = errors.Join(err, s.member.Close(ctx))
+	}
+	return err
+}

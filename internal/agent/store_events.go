@@ -1,0 +1,120 @@
+package agent
+
+import (
+	"maps"
+
+	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
+)
+
+// onWatchBatch handles a batch that the store's watch delivered at now.
+func (l *loop) onWatchBatch(b store.Batch, now cluster.Instant) {
+	if b.Err != nil {
+		l.log.Debug("the store watch was interrupted", "err", b.Err)
+		return
+	}
+	l.storeLiveness.recordResponse(now)
+	if b.Snapshot != nil {
+		l.onStoreSnapshot(*b.Snapshot, now)
+	}
+	for _, c := range b.Changes {
+		l.onStoreChange(c, now)
+	}
+}
+
+// onStoreSnapshot loads a full snapshot of the store, and drops cached values that no longer exist.
+func (l *loop) onStoreSnapshot(s store.Snapshot, now cluster.Instant) {
+	l.Cache.DecodeErrors, l.Cache.StoreRollback = map[string]error{}, ""
+	for key, err := range s.Unreadable() {
+		l.onUnreadableValue(key, err, s.Lease.Rev, now)
+	}
+	if s.Record.Rev != 0 && s.Record.Err == nil {
+		l.onRecord(s.Record.Value, s.Record.Rev)
+	}
+	if s.Lease.Rev != 0 && s.Lease.Err == nil {
+		l.onLease(s.Lease.Value, s.Lease.Rev, now)
+	}
+	if s.Record.Err == nil && s.Lease.Err == nil {
+		l.voter.initialize(l.Cache.Record, l.Cache.Lease)
+	}
+	for n, e := range s.Facts {
+		if e.Err == nil {
+			l.Cache.UpdateFact(n, e.Value, e.Rev, now)
+		}
+	}
+
+	for n, e := range s.Views {
+		if e.Err == nil {
+			l.Cache.UpdateView(n, e.Value, e.Rev, now)
+		}
+	}
+
+	for _, e := range s.Requests {
+		if e.Err == nil {
+			l.Cache.UpdateRequest(e.Value, e.Rev, now)
+		}
+	}
+
+	maps.DeleteFunc(l.Cache.Facts, func(n cluster.NodeName,
+		_ decide.Observed[cluster.Fact]) bool {
+		return s.Facts[n].Rev == 0
+	})
+	maps.DeleteFunc(l.Cache.Views, func(n cluster.NodeName,
+		_ decide.Observed[cluster.View]) bool {
+		return s.Views[n].Rev == 0
+	})
+	maps.DeleteFunc(l.Cache.Requests, func(id string, _ decide.Observed[cluster.Request]) bool {
+		return s.Requests[id].Rev == 0
+	})
+}
+
+// onUnreadableValue records a value that this version cannot decode. The node keeps the previous
+// value and bases no decision on the unreadable one.
+func (l *loop) onUnreadableValue(key string, err error, rev cluster.Revision, now cluster.Instant) {
+	if _, known := l.Cache.DecodeErrors[key]; !known {
+		l.log.Error("failed to decode a value from the store", "key", key, "err", err)
+	}
+	l.Cache.SetDecodeError(key, err, rev, now)
+}
+
+func (l *loop) onStoreChange(c store.Change, now cluster.Instant) {
+	if c.Err != nil {
+		l.onUnreadableValue(c.Key, c.Err, c.Rev, now)
+		return
+	}
+	delete(l.Cache.DecodeErrors, c.Key)
+	name := cluster.NodeName(c.Name)
+	switch {
+	case c.Kind == store.KindRecord && c.Deleted:
+		l.log.Error("the record was deleted from the store; this node keeps using the last one that it saw",
+			"epoch", l.Cache.Record.Epoch)
+	case c.Kind == store.KindFact && c.Deleted:
+		delete(l.Cache.Facts, name)
+	case c.Kind == store.KindView && c.Deleted:
+		delete(l.Cache.Views, name)
+	case c.Kind == store.KindRequest && c.Deleted:
+		delete(l.Cache.Requests, c.Name)
+	case c.Deleted:
+	case c.Kind == store.KindRecord:
+		l.onRecord(c.Record, c.Rev)
+	case c.Kind == store.KindLease:
+		l.onLease(c.Lease, c.Rev, now)
+	case c.Kind == store.KindFact:
+		l.timeline.Beacon(c.Rev, false)
+		l.Cache.UpdateFact(name, c.Fact, c.Rev, now)
+	case c.Kind == store.KindView:
+		l.Cache.UpdateView(name, c.View, c.Rev, now)
+	case c.Kind == store.KindRequest:
+		l.Cache.UpdateRequest(c.Request, c.Rev, now)
+	}
+}
+
+// onLease handles a new revision of the lease key.
+func (l *loop) onLease(lease cluster.Lease, rev cluster.Revision, now cluster.Instant) {
+	if l.Cache.UpdateLease(lease, rev, now) {
+		l.voter.update(l.Cache.Record, l.Cache.Lease)
+		l.timeline.Beacon(rev, false)
+		l.clearSuspicion()
+	}
+}

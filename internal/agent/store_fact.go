@@ -1,0 +1,59 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// storeFactOf returns what the readiness verdict needs to know about the store's members.
+func storeFactOf(status store.Status, nodes []config.Node) cluster.StoreFact {
+	var f cluster.StoreFact
+	for _, m := range status.Members {
+		if m.Learner {
+			continue
+		}
+		host := memberHost(m, nodes)
+		f.Members = append(f.Members, host)
+		// A member behind a load balancer cannot be queried directly, which does not mean that it
+		// is down.
+		if m.Err != nil && !errors.Is(m.Err, store.ErrNotAnEndpoint) {
+			f.Unreachable = append(f.Unreachable, host)
+		}
+	}
+	var alarms []string
+	for _, a := range status.Alarms {
+		alarms = append(alarms, a.Member+" raises "+a.Kind)
+	}
+	f.Alarm = strings.Join(alarms, ", ")
+	return f
+}
+
+// memberHost returns the node on whose host a member runs, or else the member's own name. A member
+// of an external store is lost with a node's host if it has that node's name or address.
+func memberHost(m store.Member, nodes []config.Node) cluster.NodeName {
+	if slices.ContainsFunc(nodes, func(n config.Node) bool { return string(n.Name) == m.Name }) {
+		return cluster.NodeName(m.Name)
+	}
+	for _, peer := range m.PeerURLs {
+		u, err := url.Parse(peer)
+		if err != nil {
+			continue
+		}
+		for _, n := range nodes {
+			if u.Hostname() == n.Address.String() || u.Hostname() == string(n.Name) {
+				return n.Name
+			}
+		}
+	}
+	if m.Name == "" {
+		return cluster.NodeName(fmt.Sprintf("%x", m.ID))
+	}
+	return cluster.NodeName(m.Name)
+}

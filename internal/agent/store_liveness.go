@@ -1,0 +1,59 @@
+package agent
+
+import (
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+)
+
+// storeLiveness tracks whether the store responds. It is safe for concurrent use.
+type storeLiveness struct {
+	mu      sync.Mutex
+	tracker node.StoreLiveness
+}
+
+// setPollInterval sets how often the store is polled.
+func (h *storeLiveness) setPollInterval(every time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.tracker.PollInterval = every
+}
+
+// pollInterval returns how often the store is polled.
+func (h *storeLiveness) pollInterval() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.tracker.PollInterval
+}
+
+func (h *storeLiveness) recordResponse(now cluster.Instant) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.tracker.RecordResponse(now)
+}
+
+func (h *storeLiveness) recordFailure() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.tracker.RecordFailure()
+}
+
+func (h *storeLiveness) state(now cluster.Instant) (silent bool, back cluster.Instant) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.tracker.State(now)
+}
+
+func (h *storeLiveness) overdue(now cluster.Instant) time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.tracker.Overdue(now)
+}
+
+func (h *storeLiveness) sinceLastResponse(now cluster.Instant) time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.tracker.SinceLastResponse(now)
+}

@@ -1,0 +1,46 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// Intervals and timeout of the checks for store problems that develop slowly.
+const (
+	storeUsageCheckInterval = 5 * time.Minute
+	storeCompareInterval    = 10 * time.Minute
+	storeMaintenanceTimeout = 10 * time.Second
+)
+
+// maintainStore keeps an external etcd from filling up, or compares the data of the embedded
+// store's members. Every node runs it, so that it continues when any node is down.
+func (a *Agent) maintainStore(ctx context.Context) {
+	reason, every := cluster.StoreNearlyFull, storeUsageCheckInterval
+	var check func(context.Context) (string, error)
+	if m := a.store.member; m != nil {
+		reason, every, check = cluster.StoreInconsistent, storeCompareInterval, m.Differ
+	} else {
+		upkeep := store.NewUpkeep(a.store.etcd)
+		check = func(ctx context.Context) (string, error) { return upkeep.Look(ctx, time.Now()) }
+	}
+
+	clock.Every(ctx, every, func() {
+		call, cancel := context.WithTimeout(ctx, storeMaintenanceTimeout)
+		problem, err := check(call)
+		cancel()
+		if err != nil && ctx.Err() == nil {
+			a.Log.Warn("store maintenance failed, will retry", "err", err)
+		} else {
+			a.postEvent(func(l *loop) {
+				if reason == cluster.StoreNearlyFull && l.Cache.Record.Primary != l.Self {
+					problem = "" // all nodes see the same problem, so only the primary reports it
+				}
+				l.Conditions.Set(reason, problem)
+			})
+		}
+	})
+}

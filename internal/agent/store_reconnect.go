@@ -1,0 +1,174 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/netip"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// storeReconnector restores this node's connections to one other store member as soon as the
+// network between them recovers. TCP retransmits after 200, 600 and 1400 ms, so an outage of 250 ms
+// would block the store for 600 ms, and the lease could expire although everything works again.
+//
+// While the store does not respond, storeReconnector repeatedly tries to connect to the member.
+// Once that succeeds, it resets the old, stalled connections, and the store opens new ones. It only
+// touches the store's connections.
+type storeReconnector struct {
+	node            cluster.NodeName
+	dial            func(ctx context.Context) error
+	reset           func(ctx context.Context, silent time.Duration) (int, error)
+	unresponsiveFor func() time.Duration // how long a store response is overdue, plus one tick
+	threshold       time.Duration        // dialing starts once the store is unresponsive for this long
+	dialInterval    time.Duration        // time between two attempts
+	dialTimeout     time.Duration        // timeout of one attempt
+	slowDownAfter   time.Duration        // after an outage this long, attempts become less frequent
+	log             *slog.Logger
+}
+
+// maxReconnectBackoff is the longest delay between two checks when the member is reachable but the
+// store still does not respond.
+const maxReconnectBackoff = time.Second
+
+// run monitors the connection to the member until ctx is cancelled.
+func (p *storeReconnector) run(ctx context.Context) {
+	timer := time.NewTimer(p.threshold)
+	defer timer.Stop()
+	backoff := p.dialTimeout
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+		wait := p.threshold - p.unresponsiveFor()
+		if wait > 0 {
+			backoff = p.dialTimeout
+		} else {
+			p.probeUntilReachable(ctx)
+			wait, backoff = backoff, min(2*backoff, maxReconnectBackoff)
+		}
+		timer.Reset(max(wait, p.dialInterval))
+	}
+}
+
+// probeUntilReachable dials the member until an attempt succeeds or the store responds again.
+func (p *storeReconnector) probeUntilReachable(ctx context.Context) {
+	var all sync.WaitGroup
+	defer all.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan error)
+	next := time.NewTimer(0)
+	defer next.Stop()
+	pending, failed := 0, false // attempts without a result; whether any attempt failed
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-next.C:
+			quiet := p.unresponsiveFor()
+			if quiet < p.threshold {
+				return
+			}
+			next.Reset(p.dialInterval)
+			if quiet > p.slowDownAfter {
+				next.Reset(p.dialTimeout)
+			}
+			pending++
+			all.Go(func() { p.dialOnce(ctx, results) })
+
+		case err := <-results:
+			pending--
+			if err != nil {
+				failed = true
+				continue
+			}
+			// Earlier attempts that still have no result were lost.
+			p.resetStalledConns(ctx, failed || pending > 1)
+			return
+		}
+	}
+}
+
+func (p *storeReconnector) dialOnce(ctx context.Context, results chan<- error) {
+	call, cancel := context.WithTimeout(ctx, p.dialTimeout)
+	defer cancel()
+	err := p.dial(call)
+	select {
+	case results <- err:
+	case <-ctx.Done():
+	}
+}
+
+// resetStalledConns resets connections that are stalled although the member is reachable. If the
+// network was down, it also resets connections that are only waiting for the peer to retransmit.
+func (p *storeReconnector) resetStalledConns(ctx context.Context, wasDown bool) {
+	silent := time.Duration(0)
+	if wasDown {
+		silent = p.threshold
+	}
+	n, err := p.reset(ctx, silent)
+	if err != nil {
+		p.log.Debug("failed to reset the store's connections", "with", p.node, "err", err)
+	}
+	if n > 0 {
+		p.log.Info("the network to a store member has recovered: reopening its connections", "with", p.node,
+			"connections", n, "quiet", p.unresponsiveFor())
+	}
+}
+
+// storeReconnectors returns a reconnector for each other member of the embedded store, or nil for
+// an external store.
+func (a *Agent) storeReconnectors() []*storeReconnector {
+	if a.store.member == nil {
+		return nil
+	}
+	s, self := a.settings, a.Config.Peer(a.Config.Self())
+	var all []*storeReconnector
+	for _, n := range a.Config.Nodes {
+		if n.Name == a.Config.Node {
+			continue
+		}
+		at := a.Config.Peer(n)
+		all = append(all, &storeReconnector{
+			node: n.Name, log: a.Log, dial: func(ctx context.Context) error { return canConnect(ctx, at) },
+			reset: func(ctx context.Context, silent time.Duration) (int, error) {
+				return fence.ResetSilent(ctx, at.Addr(), distinctPorts(self.Port(), at.Port()), silent)
+			},
+			unresponsiveFor: func() time.Duration { return a.storeLiveness.overdue(clock.Now()) + s.PollInterval() },
+			threshold:       s.PollInterval() + s.StoreTimeout/4, dialInterval: max(s.StoreTimeout/4, 10*time.Millisecond), dialTimeout: s.StoreTimeout, slowDownAfter: 2 * s.GracePeriod(),
+		})
+	}
+	return all
+}
+
+// distinctPorts returns the two ports without duplicates.
+func distinctPorts(x, y uint16) []uint16 {
+	if x == y {
+		return []uint16{x}
+	}
+	return []uint16{x, y}
+}
+
+// canConnect returns nil if the address is reachable over TCP. A refused connection also proves
+// that the network works.
+func canConnect(ctx context.Context, at netip.AddrPort) error {
+	var d net.Dialer
+	conn, err := d.DialContext(ctx, "tcp", at.String())
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return nil
+	case err != nil:
+		return err
+	}
+	return conn.Close()
+}

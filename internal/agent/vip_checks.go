@@ -1,0 +1,218 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/agent/netcheck"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/monitor/probe"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// Peer paths for requests about the VIPs.
+const (
+	vipCheckPath = "look"  // the primary asks another node to check its VIPs
+	strayVIPPath = "stray" // another node reports that it removed a stray VIP
+)
+
+// writerIPs returns the VIPs that point to the primary.
+func (a *Agent) writerIPs() []netip.Addr {
+	var ips []netip.Addr
+	for _, v := range a.Config.Addresses {
+		ips = append(ips, v.Address)
+	}
+	return ips
+}
+
+// openLinkProber opens the prober with which this host checks VIPs on other hosts. Witnesses check
+// them too. A host without the required privileges keeps working without a prober.
+func (h *hostComponents) openLinkProber(a *Agent) {
+	if len(a.Config.Addresses) == 0 {
+		return
+	}
+	asker, err := vip.NewAsker(vip.Config{Cluster: a.Config.Cluster}, a.Log)
+	if err != nil {
+		a.Log.Warn("this host cannot check the VIPs of other nodes", "err", err)
+		return
+	}
+	h.linkProber = asker
+}
+
+// registerVIPHandlers registers the peer handlers for requests about the VIPs.
+func (h *hostComponents) registerVIPHandlers(a *Agent, link *peer.Link) {
+	check := func(ctx context.Context, from cluster.NodeName, q netcheck.Question) (netcheck.Seen, error) {
+		if h.linkProber == nil {
+			err := errors.New("it cannot check the VIPs: it has no addresses configured, or may not open raw sockets")
+			return netcheck.Seen{}, err
+		}
+		asker, _ := a.Config.NodeNamed(from)
+		return netcheck.Look(ctx, h.linkProber, q, a.writerIPs(), asker.Address, a.vipProbeTarget(from)), nil
+	}
+
+	link.Handle(vipCheckPath, peer.JSON(check))
+	link.Handle(strayVIPPath, peer.JSON(func(ctx context.Context, from cluster.NodeName, _ struct{}) (struct{}, error) {
+		if h.writerVIPs == nil {
+			return struct{}{}, nil
+		}
+		a.Log.Warn("another node removed a stray VIP: announcing the VIPs again", "node", from)
+		return struct{}{}, h.writerVIPs.Reannounce()
+	}))
+}
+
+// vipProbeTarget returns the login settings for another node's server, or nil if that node has no
+// server.
+func (a *Agent) vipProbeTarget(n cluster.NodeName) *probe.Target {
+	now := a.activeConfig()
+	at, known := otherServerAddrs(now.config)[n]
+	if !known {
+		return nil
+	}
+	t := a.probeTarget(now.config, n, at.Port(), now.passwords.Probe.Reveal())
+	t.TLS.Addresses = a.serverAddresses() // a VIP may point to any of the servers
+	return &t
+}
+
+// netcheckNode returns this node's description for package netcheck.
+func (a *Agent) netcheckNode(l *loop) netcheck.Node {
+	return netcheck.Node{Self: a.Config.Node, Situation: l.clusterState.get, Held: l.renewer.heldLease}
+}
+
+// addMACs records MAC addresses of this host, by which the other nodes recognize it.
+func (l *loop) addMACs(macs []string, err error) {
+	if err != nil {
+		l.log.Warn("failed to read the MAC addresses", "err", err)
+	}
+	for _, mac := range macs {
+		if !slices.Contains(l.MACs, mac) {
+			l.MACs = append(l.MACs, mac)
+		}
+	}
+}
+
+// attachVIPChecks connects the main loop to the component that asks other nodes to check the VIPs.
+func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
+	if h.linkProber != nil && len(l.MACs) == 0 {
+		l.addMACs(h.linkProber.MACs(a.writerIPs()))
+	}
+	if h.writerVIPs == nil || a.link == nil || h.observeOnly {
+		return
+	}
+
+	o := netcheck.Options{Node: a.netcheckNode(l), IPs: a.writerIPs(), Own: a.Config.Self().Address,
+		Homes: h.writerVIPs.Homes, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
+		Ask: func(ctx context.Context, of cluster.NodeName, q netcheck.Question) (answer netcheck.Seen, err error) {
+			err = a.link.Call(ctx, of, vipCheckPath, q, &answer)
+			return answer, err
+		},
+		Hear: func(ips []netip.Addr, tokens []string) (netcheck.Ear, error) { return h.writerVIPs.Hear(ips, tokens) },
+		Say: func(all map[cluster.Reason]string) {
+			a.postEvent(func(l *loop) {
+				l.setConditionDetail(cluster.AddressUnverified, "others", all[cluster.AddressUnverified])
+				l.setConditionDetail(cluster.AddressDuplicate, "others", all[cluster.AddressDuplicate])
+				l.setConditionDetail(cluster.AddressForeign, "others", all[cluster.AddressForeign])
+			})
+		}}
+	for _, n := range a.Config.Nodes {
+		if n.Name != a.Config.Node {
+			o.Others = append(o.Others, n.Name)
+		}
+	}
+	l.observers = netcheck.New(o)
+}
+
+// startVIPChecks starts the goroutines that check the VIPs.
+func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
+	if h.linkProber == nil || h.observeOnly {
+		return
+	}
+	s := &netcheck.Strays{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: a.writerIPs(),
+		Fenced: h.writerVIPs != nil, Log: a.Log,
+		Removed: func(ctx context.Context, primary cluster.NodeName) {
+			if a.link == nil {
+				return // the primary announces them every few seconds anyway
+			}
+			call, cancel := context.WithTimeout(ctx, netcheck.Wait)
+			defer cancel()
+			if err := a.link.Call(call, primary, strayVIPPath, struct{}{}, &struct{}{}); err != nil {
+				a.Log.DebugContext(ctx, "failed to ask the primary to announce the VIPs again", "by", primary, "err", err)
+			}
+		},
+		Say: func(detail string) {
+			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.AddressOnWrongHost, detail) })
+		}}
+
+	a.spawn(func() { s.Run(ctx) })
+	if o := a.loop.observers; o != nil {
+		a.spawn(func() { o.Run(ctx) })
+	}
+}
+
+// watchVIPConflicts reacts when another host claims this host's VIPs, or another program removes
+// them.
+func (h *hostComponents) watchVIPConflicts(ctx context.Context, a *Agent) {
+	c := &netcheck.Claims{Node: a.netcheckNode(a.loop), Addresses: h.writerVIPs,
+		Reset: h.executor.Sockets.DestroyClients, Log: a.Log,
+		Lost: func(ctx context.Context, address string, due bool) { h.onVIPLost(ctx, a, address, due) },
+		Say: func(why cluster.Reason, detail string) {
+			a.postEvent(func(l *loop) { l.setConditionDetail(why, "claim", detail) })
+		}}
+	c.Run(ctx)
+}
+
+// onVIPLost triggers an immediate repair when a VIP disappears from this host, and reports it if
+// the VIP should still be bound. The kernel also removes a VIP when the lease expires.
+func (h *hostComponents) onVIPLost(ctx context.Context, a *Agent, address string, expected bool) {
+	addresses := h.executor.ObserveVIPs(ctx)
+	a.postEvent(func(l *loop) {
+		l.UpdateAddresses(addresses.Bound, addresses.Muted)
+		if expected {
+			detail := address + " was removed from this host by something other than Baton: it is bound again"
+			l.timeline.Note(timeline.StepLostAddress, timeline.Failed, detail)
+			l.raiseTransientCondition(a, cluster.AddressLost, detail)
+		}
+	})
+}
+
+// raiseTransientCondition shows a problem that is already fixed for a limited time.
+func (l *loop) raiseTransientCondition(a *Agent, reason cluster.Reason, detail string) {
+	l.Conditions.Set(reason, detail)
+	l.transientSeq++
+	seq := l.transientSeq
+	time.AfterFunc(netcheck.Shown, func() {
+		a.postEvent(func(l *loop) {
+			if l.transientSeq == seq {
+				l.Conditions.Set(reason, "")
+			}
+		})
+	})
+}
+
+// setConditionDetail sets one source's part of a condition that several sources can raise. An empty
+// detail clears that part.
+func (l *loop) setConditionDetail(reason cluster.Reason, source, detail string) {
+	if l.conditionSources == nil {
+		l.conditionSources = map[cluster.Reason]map[string]string{}
+	}
+	details := l.conditionSources[reason]
+	if details == nil {
+		details = map[string]string{}
+		l.conditionSources[reason] = details
+	}
+	details[source] = detail
+	if detail == "" {
+		delete(details, source)
+	}
+	var all []string
+	for _, who := range slices.Sorted(maps.Keys(details)) {
+		all = append(all, details[who])
+	}
+	l.Conditions.Set(reason, strings.Join(all, "; "))
+}

@@ -1,0 +1,271 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// eventRecordInterval is how often the primary records which scheduled events are enabled.
+const eventRecordInterval = 10 * time.Second
+
+// runWriteProbes periodically checks that a write completes on the primary, because no other check
+// detects a full or stuck disk. A commit that waits for an acknowledgement or a lock counts as a
+// response. The user-defined write statement, if configured, must also succeed.
+func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
+	var own, business detect.WriteTracker
+	stalls := writeStallTracker{timeline: a.recorder}
+	var recorded cluster.Instant
+	var commits commitProgress
+	for next := range clock.Rounds(ctx, nil) {
+		now := a.activeConfig()
+		next.Reset(now.config.Detection.Normal)
+		r, _ := h.executor.ClusterState()
+		serves := r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhasePromoting
+		if r.Primary != a.Config.Node || !serves || !h.process.Alive() {
+			own, business, commits = detect.WriteTracker{}, detect.WriteTracker{}, commitProgress{}
+			stalls.reset()
+			h.progress.write.end()
+			h.progress.awaitsAck.Store(false)
+			h.writeTimedOut.Store(false)
+			h.lastWriteDuration.Store(0)
+			a.postEvent(func(l *loop) { l.onWriteProbeResult(writeProbeResult{}) })
+			continue
+		}
+
+		if at := clock.Now(); at.Sub(recorded) > eventRecordInterval {
+			h.recordEvents(ctx, a)
+			recorded = at
+		}
+		// Each probe is limited to the hang timeout, so that the host is inspected for a cause
+		// after each one.
+		hang := now.settings.HangTimeout
+		timeout := min(hang, own.NextTimeout(clock.Now(), h.hangTimeout(now.settings)))
+		starved := h.watchCPUStarvation(ctx, timeout)
+		h.progress.write.begin()
+		wrote, answer := h.probeWrite(ctx, timeout, h.database.WriteProbe, classifyOwnWrite)
+		if starved() {
+			hang = h.hangTimeout(now.settings)
+		}
+		if wrote.Outcome != detect.WriteTimedOut && wrote.Outcome != detect.WriteAwaitsAck {
+			h.progress.write.end()
+		}
+		h.progress.awaitsAck.Store(wrote.Outcome == detect.WriteAwaitsAck)
+		commits.observe(wrote, h.observer.hung())
+		own = own.Observe(wrote).WithProgress(h.progress.lastProgress().CommitEvidence().At)
+		stalls.observe(wrote, hang/2)
+		if wrote.Outcome == detect.WriteDone {
+			h.lastWriteDuration.Store(int64(max(wrote.EndedAt.Sub(wrote.StartedAt), 1)))
+		}
+		p := writeProbeResult{refused: answer.Refused, blocked: commits.blocked(clock.Now(), hang)}
+		p.why, p.stuck = own.FailureReason(hang)
+		if locked := own.LockedFor(clock.Now()); locked >= hang {
+			p.locked = "the write probe has been blocked by a lock for " + locked.Round(time.Second).String()
+		}
+		if statement := now.config.ServerOf(a.Config.Node).Business.Write; statement == "" {
+			business = detect.WriteTracker{}
+		} else {
+			business = h.probeBusinessWrite(ctx, business, statement, now.config.Detection.Timeout.Business)
+			if why, stuck := business.FailureReason(h.hangTimeout(now.settings)); business.HasSucceeded && p.stuck == "" && why != cluster.NoReason {
+				p.why, p.stuck = why, "server.business.write: "+stuck
+			}
+			if words, failing := business.LastFailure(); failing && !business.HasSucceeded {
+				p.businessError = words
+			}
+			p.businessError = cmp.Or(p.businessError, business.LastRefusal())
+		}
+
+		if answer.Verdict == db.NoSchema && r.Phase == cluster.PhaseSteady {
+			p.refused = h.recreateSchema(ctx, a, r.Epoch)
+		}
+		h.writeTimedOut.Store(own.LastTimedOut())
+		if _, failing := own.LastFailure(); failing || stalls.isStalled() {
+			next.Reset(now.config.Detection.Critical)
+		}
+		a.postEvent(func(l *loop) { l.onWriteProbeResult(p) })
+	}
+}
+
+// probeBusinessWrite runs the user-defined write statement. If it gets no response while the server
+// makes progress, Baton's own write probe decides whether all commits are queued or only this
+// statement is stuck.
+func (h *hostComponents) probeBusinessWrite(ctx context.Context, writes detect.WriteTracker, statement string, limit time.Duration) detect.WriteTracker {
+	h.progress.business.begin()
+	defer h.progress.business.end()
+	probe := func(ctx context.Context) db.Answer { return h.database.BusinessProbe(ctx, statement) }
+	result, _ := h.probeWrite(ctx, limit, probe, classifyBusinessWrite)
+	writes = writes.Observe(result)
+	if result.Outcome != detect.WriteTimedOut {
+		return writes
+	}
+	if h.progress.lastProgress().CommitEvidence().At < result.StartedAt {
+		return writes
+	}
+	if own, _ := h.probeWrite(ctx, limit/5, h.database.WriteProbe, classifyOwnWrite); own.Outcome != detect.WriteDone {
+		return writes.WithProgress(h.progress.lastProgress().CommitEvidence().At)
+	}
+	result, _ = h.probeWrite(ctx, limit/5, probe, classifyBusinessWrite) // the queue may have cleared only just now
+	return writes.Observe(result)
+}
+
+// watchCPUStarvation checks whether the server is running or waiting for a CPU, starting when half
+// of the probe's timeout has passed. If it is neither, a longer timeout would not help.
+func (h *hostComponents) watchCPUStarvation(ctx context.Context, within time.Duration) (starved func() bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	var seen atomic.Bool
+	late := time.AfterFunc(within/2, func() {
+		for !seen.Load() && clock.Waited(ctx, within/12) {
+			seen.Store(hoststat.WantsProcessor(h.process.pid()))
+		}
+	})
+	return func() bool {
+		late.Stop()
+		cancel()
+		return seen.Load()
+	}
+}
+
+// hangTimeout returns how long the server may be unresponsive before it counts as hung. The timeout
+// is longer if the server may only be waiting for a CPU.
+func (h *hostComponents) hangTimeout(s cluster.Settings) time.Duration {
+	if h.cpuQueue.Long() {
+		return max(s.HangTimeout, 2*s.GracePeriod())
+	}
+	return s.HangTimeout
+}
+
+// recreateSchema recreates Baton's schema after it was dropped, with the marker of this epoch.
+// Without the marker, this server's data would look older than any copy that still has one. It
+// returns the reason for a failure, or "".
+func (h *hostComponents) recreateSchema(ctx context.Context, a *Agent, epoch cluster.Epoch) string {
+	ctx, cancel := context.WithTimeout(ctx, a.activeConfig().settings.HangTimeout)
+	defer cancel()
+	err := h.database.EnsureSchema(ctx)
+	if err == nil {
+		err = h.database.WriteMarker(ctx, epoch, a.Config.Node)
+	}
+	if err != nil {
+		return fmt.Sprintf("the schema %s is missing on the primary and could not be recreated: %v", db.Schema, err)
+	}
+	a.Log.Warn("Baton's schema or its tables had been dropped and were recreated", "schema", db.Schema, "epoch", epoch)
+	return ""
+}
+
+// probeWrite runs one write probe, and inspects the host if the write did not complete.
+func (h *hostComponents) probeWrite(ctx context.Context, timeout time.Duration, probe func(context.Context) db.Answer,
+	classify func(db.Verdict) detect.WriteOutcome) (detect.WriteAttempt, db.Answer) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	w := detect.WriteAttempt{StartedAt: clock.Now()}
+	answer := probe(ctx)
+	w.EndedAt, w.Outcome = clock.Now(), classify(answer.Verdict)
+	w.Message = strings.TrimSpace(string(answer.Verdict) + " " + answer.Detail)
+	if answer.Verdict == db.NoAnswer && answer.Detail != "" {
+		w.Message = answer.Detail // the detail already includes the verdict
+	}
+	if w.Outcome != detect.WriteDone && w.Outcome != detect.WriteExpectedError && w.Outcome != detect.WriteAwaitsAck {
+		if d := h.disk.Load(); d != nil {
+			w.Disk = *d
+		}
+		w.BlockedThreads = hoststat.WaitingThreads(h.process.pid())
+	}
+	return w, answer
+}
+
+// classifyOwnWrite converts the verdict of Baton's own write probe to a detect.WriteOutcome.
+func classifyOwnWrite(v db.Verdict) detect.WriteOutcome {
+	switch v {
+	case db.Done:
+		return detect.WriteDone
+	case db.AckWait:
+		return detect.WriteAwaitsAck
+	case db.ReadOnly, db.NoSchema, db.Killed:
+		return detect.WriteExpectedError
+	case db.LockWait:
+		return detect.WriteLocked
+	case db.TooManyConnections:
+		return detect.WriteNoConnection
+	case db.Denied, db.Misfit:
+		return detect.WriteRefused
+	case db.DiskFull:
+		return detect.WriteDiskFull
+	case db.DiskReadOnly:
+		return detect.WriteDiskReadOnly
+	case db.NoAnswer:
+		return detect.WriteTimedOut
+	}
+	return detect.WriteFailed
+}
+
+// classifyBusinessWrite is like classifyOwnWrite, for the user-defined statement. A missing table
+// counts as a refusal: nothing was written, and the table is missing on the replicas too.
+func classifyBusinessWrite(v db.Verdict) detect.WriteOutcome {
+	if v == db.NoSchema {
+		return detect.WriteRefused
+	}
+	return classifyOwnWrite(v)
+}
+
+// writeProbeResult summarizes the results of the write probes.
+type writeProbeResult struct {
+	why           cluster.Reason // cluster.NoReason if writes complete
+	stuck         string         // describes why writes do not complete
+	businessError string         // error of a user statement that never succeeded in this epoch
+	blocked       string         // describes commits that are blocked in a hung server
+	locked        string         // describes how long a lock has blocked the probe
+
+	refused string // why the server rejects Baton's own write
+}
+
+// onWriteProbeResult records how writes fail on the primary. A user-defined statement that has
+// never succeeded in this epoch only raises a condition. It is no reason for a failover, because it
+// would also fail on the next primary.
+func (l *loop) onWriteProbeResult(p writeProbeResult) {
+	l.WriteError, l.WriteErrorReason, l.CommitsBlocked = p.stuck, p.why, p.blocked
+	l.Conditions.Set(cluster.BusinessWriteFailing, p.businessError)
+	l.Conditions.Set(cluster.WritesLocked, p.locked)
+	l.setAccountError("writing", p.refused)
+}
+
+// watchDisk polls the disk of the server's data directory. It runs in its own goroutine, because
+// even this check can hang on a network file system.
+func (h *hostComponents) watchDisk(ctx context.Context, a *Agent) {
+	var unfit string
+	for next := range clock.Rounds(ctx, nil) {
+		next.Reset(clock.UntilTick(a.activeConfig().config.Detection.Normal))
+		dir := cmp.Or(h.process.dataDir(), a.activeConfig().config.ServerOf(a.Config.Node).DataDir)
+		if dir == "" {
+			continue // no server has been seen yet
+		}
+		d, err := hoststat.Disk(dir)
+		if err != nil {
+			a.Log.Debug("failed to check the data directory's disk", "err", err)
+			continue
+		}
+		h.disk.Store(&d)
+		if why := d.StartProblem(); why != unfit {
+			a.Log.Info("the state of the data directory's disk changed", "dir", dir, "unfit", why, "free", d.Free)
+			unfit = why
+			a.postEvent(func(l *loop) { l.Host.DiskUnfit = why })
+		}
+	}
+}
+
+// recordEvents records which scheduled events are enabled, so that the next primary can enable
+// them.
+func (h *hostComponents) recordEvents(ctx context.Context, a *Agent) {
+	call, cancel := context.WithTimeout(ctx, a.activeConfig().settings.HangTimeout)
+	defer cancel()
+	if _, err := h.database.RecordEvents(call); err != nil {
+		a.Log.Debug("failed to record the scheduled events", "err", err)
+	}
+}
