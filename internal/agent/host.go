@@ -70,7 +70,7 @@ type hostComponents struct {
 
 	managedBefore bool // a previous agent on this host has seen a record
 
-	binlogSender *binlogfetch.Keeper
+	binlogSender *binlogfetch.Sender
 	probes       *clientconn.Probes // nil on a witness
 	realtime     realtime.Granted
 

@@ -121,12 +121,12 @@ func (h *hostComponents) openServer(a *Agent) error {
 	h.executor.errantData = h.errantData
 	h.executor.history = errant.OpenHistoryWatch(c.StateDir(), h.errantData.Unfinished() != "", a.Log)
 	h.managedBefore = a.state.Epoch != 0
-	h.binlogSender = &binlogfetch.Keeper{Flavor: own.Flavor, LastLog: h.errantData.LastLog,
+	h.binlogSender = &binlogfetch.Sender{Flavor: own.Flavor, LastLog: h.errantData.LastLog,
 		Process: h.process, Record: h.record, Log: a.Log}
 	h.executor.binlogSender = h.binlogSender
-	h.executor.binlogReceiver = &binlogfetch.Taker{Settings: h.executor.Settings, Observe: h.executor.Observe,
-		InSession: h.executor.InSession, Progressed: h.executor.ReportProgress, Encrypts: h.channel.wasEncrypted, Log: a.Log,
-		Ask: func(ctx context.Context, of cluster.NodeName, q binlogfetch.Question) (io.ReadCloser, error) {
+	h.executor.binlogReceiver = &binlogfetch.Receiver{Settings: h.executor.Settings, Observe: h.executor.Observe,
+		InSession: h.executor.InSession, ReportProgress: h.executor.ReportProgress, UsesTLS: h.channel.wasEncrypted, Log: a.Log,
+		OpenStream: func(ctx context.Context, of cluster.NodeName, q binlogfetch.Request) (io.ReadCloser, error) {
 			return a.openPeerStream(ctx, of, binlogfetch.Path, q)
 		}}
 
@@ -158,7 +158,7 @@ func (h *hostComponents) readServer(ctx context.Context) (cluster.ServerFact, st
 	if err == nil {
 		o.Server.Connection = h.channel.observe(o.Server)
 		o.Server.ScanningBinlog = h.readsLog.Load()
-		h.binlogSender.Saw(o.Server)
+		h.binlogSender.ObserveServer(o.Server)
 		h.applier.annotate(&o.Server, r, clock.Now())
 		o.Server.Empty = h.emptyCheck.isEmpty(ctx, o.Server)
 	}

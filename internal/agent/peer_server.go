@@ -59,7 +59,7 @@ func (a *Agent) registerPeerHandlers(link *peer.Link) {
 		a.host.cloner.Answer(link)
 		a.host.errantData.Answer(link)
 		a.host.binlogSender.RelayLog = a.host.relayLog
-		a.host.binlogSender.Answer(link)
+		a.host.binlogSender.RegisterHandlers(link)
 	}
 
 	if a.host.preheater != nil {

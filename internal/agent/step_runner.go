@@ -26,8 +26,8 @@ type stepRunner struct {
 	cloner           *reclone.Cloner
 	errantData       *errant.Data
 	history          *errant.HistoryWatch
-	binlogSender     *binlogfetch.Keeper
-	binlogReceiver   *binlogfetch.Taker
+	binlogSender     *binlogfetch.Sender
+	binlogReceiver   *binlogfetch.Receiver
 }
 
 // perform executes one step.
@@ -37,13 +37,13 @@ func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepRe
 		if why, err := stoppedOnPurpose(ctx, e.startCommand()); why != "" || err != nil {
 			return node.StepResult{StoppedBy: why}, err
 		}
-		return node.StepResult{}, e.binlogSender.Starting(func() error {
+		return node.StepResult{}, e.binlogSender.GuardStart(func() error {
 			e.errantData.KeepLog(ctx) // crash recovery may drop transactions that no other node has
 			return e.process.Start(ctx)
 		})
 
 	case reconcile.StepBackfill:
-		f, err := e.binlogReceiver.Take(ctx, s)
+		f, err := e.binlogReceiver.BackFill(ctx, s)
 		if err != nil {
 			return node.StepResult{}, err
 		}
@@ -51,7 +51,7 @@ func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepRe
 		return node.StepResult{Done: true}, nil
 	case reconcile.StepFetchRelayLog:
 		record, _ := e.ClusterState()
-		if err := e.binlogReceiver.TakeRelayLog(ctx, s, record.Required); err != nil {
+		if err := e.binlogReceiver.FetchRelayLog(ctx, s, record.Required); err != nil {
 			return node.StepResult{}, err
 		}
 		_, err := e.Observe(ctx)

@@ -14,9 +14,9 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 )
 
-// giveRelayLog writes the transactions in this server's relay log that the candidate lacks. As a
-// source, the server could send them only after it has applied its whole backlog.
-func (k *Keeper) giveRelayLog(ctx context.Context, from cluster.NodeName, q Question, w io.Writer) error {
+// sendRelayLog writes the transactions in this server's relay log that the candidate lacks. As a
+// replication source, the server could send them only after applying its whole backlog.
+func (k *Sender) sendRelayLog(ctx context.Context, from cluster.NodeName, q Request, w io.Writer) error {
 	if k.Record().Epoch > q.Epoch {
 		return fmt.Errorf("the promotion of %s at epoch %d has ended", from, q.Epoch)
 	}
@@ -31,11 +31,11 @@ func (k *Keeper) giveRelayLog(ctx context.Context, from cluster.NodeName, q Ques
 	return backfill.Log{Flavor: k.Flavor, Files: files, Relay: true}.Send(ctx, q.Have, w)
 }
 
-// TakeRelayLog has this host's server replicate what it lacks of required from the relay log of
-// s.Node. After a failure the candidate replicates from that node's server instead, so only the
-// cancellation of the step is returned as an error.
-func (t *Taker) TakeRelayLog(ctx context.Context, s reconcile.Step, required gtid.Set) error {
-	fetched, err := t.fetchRelayLog(ctx, s, required)
+// StepFetchRelayLog makes this host's server replicate the missing part of required from the relay
+// log of s.Node. After a failure the candidate replicates from that node's server instead, so only
+// the cancellation of the step is returned as an error.
+func (t *Receiver) FetchRelayLog(ctx context.Context, s reconcile.Step, required gtid.Set) error {
+	fetched, err := t.replayRelayLog(ctx, s, required)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -47,8 +47,9 @@ func (t *Taker) TakeRelayLog(ctx context.Context, s reconcile.Step, required gti
 	return nil
 }
 
-func (t *Taker) fetchRelayLog(ctx context.Context, s reconcile.Step, required gtid.Set) (fetched gtid.Set, err error) {
-	// The stream must continue exactly what the server has, so nothing else may arrive any more.
+func (t *Receiver) replayRelayLog(ctx context.Context, s reconcile.Step, required gtid.Set) (fetched gtid.Set, err error) {
+	// The stream must continue exactly from the server's position, so stop receiving anything else
+	// first.
 	err = t.InSession(ctx, func(session db.Session) error {
 		held, err := session.StopReceiver(ctx)
 		if err != nil {
@@ -61,9 +62,9 @@ func (t *Taker) fetchRelayLog(ctx context.Context, s reconcile.Step, required gt
 	}
 	own, err := t.Observe(ctx)
 	if err != nil {
-		return fetched, fmt.Errorf("read the own position: %w", err)
+		return fetched, fmt.Errorf("read this server's position: %w", err)
 	}
-	stream, err := t.askTail(ctx, s.Node, Question{Epoch: s.Epoch, Have: own.Executed, Relay: true})
+	stream, err := t.requestTail(ctx, s.Node, Request{Epoch: s.Epoch, Have: own.Executed, Relay: true})
 	if err != nil {
 		return fetched, err
 	}

@@ -1,0 +1,238 @@
+package binlogfetch
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/binlog/backfill"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// Timeouts of a back-fill in addition to durability.back_fill.
+const (
+	backFillIdleTimeout = time.Second     // longest pause of the sender, unless the lease is longer
+	stopReceiverTimeout = 5 * time.Second // for stopping the receiver afterwards
+)
+
+// Receiver makes this host's server replicate transactions from the log of another node's server.
+type Receiver struct {
+	Settings       func() cluster.Settings
+	Observe        func(context.Context) (cluster.ServerFact, error)
+	InSession      func(context.Context, func(db.Session) error) error
+	OpenStream     func(ctx context.Context, of cluster.NodeName, q Request) (io.ReadCloser, error)
+	ReportProgress func(string)
+	UsesTLS        func() bool // whether the server's channel uses TLS; nil means no
+	Log            *slog.Logger
+}
+
+// BackFill copies the available transactions from the crashed primary's binary log. It fails only
+// if the step is cancelled. Any other problem is reported in the result, and the promotion
+// continues.
+func (t *Receiver) BackFill(ctx context.Context, s reconcile.Step) (timeline.BackFill, error) {
+	f, err := t.runBackFill(ctx, s)
+	if ctx.Err() != nil {
+		return f, ctx.Err()
+	}
+	if err != nil {
+		f.Reason, f.Detail = cluster.BackFillIncomplete, err.Error()
+		if errors.Is(err, backfill.ErrDiverged) {
+			f.Reason = cluster.BackFillDiverged
+		}
+	}
+
+	if f.Reason == cluster.BackFilled {
+		t.Log.Info("back-fill", "what", f.String())
+	} else {
+		t.Log.Warn("back-fill", "what", f.String())
+	}
+	return f, nil
+}
+
+// runBackFill performs the back-fill, and returns an error if it is incomplete.
+func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.BackFill, error) {
+	f := timeline.BackFill{From: s.Node, Reason: cluster.BackFilled}
+	if s.SkipReason != "" {
+		return f, errors.New(s.SkipReason)
+	}
+	budget := t.Settings().BackFill
+	limited, cancel := context.WithTimeoutCause(ctx, budget,
+		fmt.Errorf("the time limit has expired (durability.back_fill, %s)", budget))
+	defer cancel()
+	n := 0
+
+	// The back-fill has its own time limit. Report progress regularly, so that the candidate is not
+	// considered stalled during one long transaction.
+	defer clock.Repeat(limited, t.Settings().PollInterval(), func() {
+		n++
+		t.ReportProgress(fmt.Sprintf("back-fill from %s, %d", s.Node, n))
+	})()
+	own, err := t.Observe(limited)
+	if err != nil {
+		return f, causeOr(limited, fmt.Errorf("read this server's position: %w", err))
+	}
+	stream, err := t.requestTail(limited, s.Node, Request{Epoch: s.Epoch, Have: own.Executed, Limit: budget})
+	if err != nil {
+		return f, causeOr(limited, err)
+	}
+	defer stream.Close()
+	in, err := backfill.Receive(stream)
+	if err != nil {
+		return f, causeOr(limited, err)
+	}
+	tail := in.Tail
+	f.Known = true
+	if tail.Transactions > 0 {
+		var held gtid.Set
+		held, err = t.replay(ctx, limited, in, own.Flavor)
+		left := tail.Set.Subtract(own.Executed.Union(held))
+		brought := tail.Set.Subtract(left)
+		f.Brought, f.GTIDs = brought.Count(), brought.String()
+		f.Left, f.LeftGTID = left.Count(), left.String()
+		if left.IsZero() {
+			err = nil // all transactions arrived despite the error
+		}
+	}
+
+	if f.Detail = ""; tail.Torn != "" {
+		f.Detail = tail.Torn + ", which was never committed"
+	}
+	return f, err
+}
+
+// causeOr returns the cause of ctx's cancellation if there is one, and err otherwise.
+func causeOr(ctx context.Context, err error) error {
+	if cause := context.Cause(ctx); cause != nil {
+		return cause
+	}
+	return err
+}
+
+// replay makes the local server replicate the incoming stream. It returns the transactions that the
+// server holds afterwards.
+func (t *Receiver) replay(ctx, limited context.Context, in *backfill.Incoming, flavor string) (held gtid.Set, err error) {
+	encryption, err := t.tlsConfig()
+	if err != nil {
+		return held, err
+	}
+	source, err := backfill.NewSource(in, flavor, t.Log)
+	if err != nil {
+		return held, err
+	}
+	source.TLS = encryption
+	limited, cancel := context.WithCancelCause(limited)
+	served := make(chan struct{})
+	go func() {
+		defer close(served)
+		if err := source.Serve(limited); err != nil {
+			cancel(err)
+		}
+	}()
+	defer func() { cancel(nil); <-served }()
+
+	err = t.InSession(limited, func(session db.Session) error {
+		from := db.Source{Node: "the binary log of a crashed server", Host: source.Addr().IP.String(), Port: source.Addr().Port,
+			Account: db.Account{User: source.User, Password: source.Password}, Silence: t.Settings().BackFill + time.Minute}
+		from.TLS.Enabled = encryption != nil
+		if err := session.Follow(limited, from); err != nil {
+			return err
+		}
+		return session.WaitApplied(limited, in.Tail.Set, source.Applied)
+	})
+	if err != nil {
+		err = causeOr(limited, err)
+		t.awaitDelivered(ctx, limited, source.Given())
+	}
+	stopCtx, done := context.WithTimeout(ctx, stopReceiverTimeout)
+	defer done()
+	stopErr := t.InSession(stopCtx, func(session db.Session) error {
+		now, err := session.StopReceiver(stopCtx)
+		held = now.Executed.Union(now.Received)
+		return err
+	})
+	return held, errors.Join(err, stopErr)
+}
+
+// tlsConfig returns a certificate for one back-fill, or nil if the channel does not use TLS. The
+// server does not verify it, because the source is a loopback port that this agent holds.
+func (t *Receiver) tlsConfig() (*tls.Config, error) {
+	if t.UsesTLS == nil || !t.UsesTLS() {
+		return nil, nil
+	}
+	own, err := pki.NewAuthority("back-fill", time.Now())
+	if err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair(own.Pair().Cert, own.Pair().Key)
+	if err != nil {
+		return nil, fmt.Errorf("load the certificate for the back-fill: %w", err)
+	}
+	return &tls.Config{Certificates: []tls.Certificate{pair}}, nil
+}
+
+// awaitDelivered waits for the complete transactions that were sent before the stream broke,
+// because the receiver may not have read them yet. It does not wait beyond the back-fill's time
+// limit.
+func (t *Receiver) awaitDelivered(ctx, limited context.Context, given gtid.Set) {
+	end, _ := limited.Deadline()
+	ctx, cancel := context.WithDeadline(ctx, end)
+	defer cancel()
+	ctx, done := context.WithTimeout(ctx, backFillIdleTimeout)
+	defer done()
+	if ctx.Err() != nil || given.IsZero() {
+		return
+	}
+	_ = t.InSession(ctx, func(session db.Session) error { return session.WaitApplied(ctx, given, nil) })
+}
+
+// requestTail requests the missing end of the log from another node's agent. The stream is closed
+// if no data arrives for a while.
+func (t *Receiver) requestTail(ctx context.Context, of cluster.NodeName, q Request) (io.ReadCloser, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	idleTimeout := max(backFillIdleTimeout, t.Settings().GracePeriod())
+	timer := time.AfterFunc(idleTimeout, func() { cancel(fmt.Errorf("the agent of %s does not respond", of)) })
+	stream, err := t.OpenStream(ctx, of, q)
+	if err != nil {
+		timer.Stop()
+		err = causeOr(ctx, err)
+		cancel(nil)
+		return nil, err
+	}
+	return &idleTimeoutReader{ReadCloser: stream, ctx: ctx, timer: timer, timeout: idleTimeout, cancel: cancel}, nil
+}
+
+// idleTimeoutReader cancels a stream whose sender is idle for too long. The time between two Read
+// calls does not count.
+type idleTimeoutReader struct {
+	io.ReadCloser
+	ctx     context.Context
+	timer   *time.Timer
+	timeout time.Duration
+	cancel  context.CancelCauseFunc
+}
+
+func (i *idleTimeoutReader) Read(b []byte) (int, error) {
+	i.timer.Reset(i.timeout)
+	n, err := i.ReadCloser.Read(b)
+	i.timer.Stop()
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = causeOr(i.ctx, err)
+	}
+	return n, err
+}
+
+func (i *idleTimeoutReader) Close() error {
+	i.timer.Stop()
+	i.cancel(nil)
+	return i.ReadCloser.Close()
+}

@@ -1,0 +1,149 @@
+// Package binlogfetch copies the transactions that a new primary lacks from the binary log of the
+// crashed primary, or from a lagging replica's relay log. One agent sends the log, and the other
+// makes its own server replicate it.
+package binlogfetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db/binlog/backfill"
+	"github.com/baton-db/baton/internal/db/binlog/txreport"
+)
+
+// Sender sends the binary log of this host's crashed server to the agent of the next primary. The
+// server is not started in the meantime, because crash recovery may truncate the log.
+type Sender struct {
+	Flavor  string
+	LastLog func() (string, error) // path of one binary log file; a crashed server cannot be queried
+	// RelayLog returns the path of one file of the running server's relay log.
+	RelayLog func(context.Context) (string, error)
+	Process  Process
+	Record   func() cluster.Record
+	Log      *slog.Logger
+
+	readMu sync.Mutex // held while the log is read, and while the server is started
+
+	mu       sync.Mutex
+	executed gtid.Set // the server's position at the last reading
+}
+
+// Process is the database server's process.
+type Process interface {
+	Alive() bool
+	Gone() bool // no process has the server's files open
+}
+
+// Path is the peer path on which an agent requests transactions from another node's log.
+const Path = "backfill"
+
+// Request asks for the transactions that the candidate lacks.
+type Request struct {
+	Epoch cluster.Epoch `json:"epoch"` // the epoch in which the requester is promoted
+	Have  gtid.Set      `json:"have,omitzero"`
+	Limit time.Duration `json:"limit"` // the requester stops reading after this time
+	// Relay requests the relay log of a running replica instead. An agent of an earlier version
+	// ignores this field, and refuses because its server is running.
+	Relay bool `json:"relay,omitempty"`
+}
+
+// ObserveServer records a reading of the server.
+func (k *Sender) ObserveServer(s cluster.ServerFact) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.executed = s.Executed
+}
+
+// binaryLog returns the binary log files as they are on disk.
+func (k *Sender) binaryLog() (backfill.Log, error) {
+	last, err := k.LastLog()
+	if err != nil {
+		return backfill.Log{}, fmt.Errorf("find the binary log of the crashed server: %w", err)
+	}
+	files, err := txreport.LogsBeside(last)
+	if err != nil {
+		return backfill.Log{}, err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return backfill.Log{Flavor: k.Flavor, Files: files, Had: k.executed}, nil
+}
+
+// GuardStart calls start to start the server, unless its binary log is being read.
+func (k *Sender) GuardStart(start func() error) error {
+	if !k.readMu.TryLock() {
+		return errors.New("the server is not started yet: its binary log is being read for the new primary")
+	}
+	defer k.readMu.Unlock()
+	return start()
+}
+
+// Timing of the wait for the server's process to exit.
+const (
+	processExitTimeout      = 300 * time.Millisecond // how long a killed server may still appear to be alive
+	processExitPollInterval = 5 * time.Millisecond
+)
+
+// sendLog writes the transactions in the log that the requester lacks.
+func (k *Sender) sendLog(ctx context.Context, from cluster.NodeName, q Request, w io.Writer) error {
+	if q.Relay {
+		return k.sendRelayLog(ctx, from, q, w)
+	}
+	ctx, cancel := context.WithTimeout(ctx, q.Limit)
+	defer cancel()
+	if r := k.Record(); r.Epoch > q.Epoch || r.Epoch == q.Epoch && r.Primary != from {
+		return fmt.Errorf("the promotion at epoch %d no longer applies to %s", q.Epoch, from)
+	}
+	if !k.readMu.TryLock() {
+		return errors.New("the server is starting, or its log is being read for another node")
+	}
+	defer k.readMu.Unlock()
+	if err := k.awaitProcessExit(ctx); err != nil {
+		return err
+	}
+	log, err := k.binaryLog()
+	if err != nil {
+		return err
+	}
+	k.Log.Info("reading the binary log of the crashed server", "for", from, "have", q.Have.String(), "files", len(log.Files))
+	if err := log.Send(ctx, q.Have, w); err != nil {
+		return err
+	}
+	if !k.Process.Gone() {
+		return errors.New("the server was started meanwhile")
+	}
+	return nil
+}
+
+// awaitProcessExit returns once no process has the log open.
+func (k *Sender) awaitProcessExit(ctx context.Context) error {
+	poll := time.NewTicker(processExitPollInterval)
+	defer poll.Stop()
+	timeout := time.NewTimer(processExitTimeout)
+	defer timeout.Stop()
+	for !k.Process.Gone() {
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("wait for the server's process to exit: %w", ctx.Err())
+		case <-timeout.C:
+			if k.Process.Alive() {
+				return errors.New("its server is still running")
+			}
+		case <-poll.C:
+		}
+	}
+	return nil
+}
+
+// RegisterHandlers registers the peer handler for back-fill requests.
+func (k *Sender) RegisterHandlers(link *peer.Link) {
+	link.HandleStream(Path, peer.Ask(k.sendLog))
+}
