@@ -22,8 +22,8 @@ func openClientLedger(a *Agent, c *config.Config) *clientconn.Ledger {
 		return nil
 	}
 	o := clientconn.Options{Self: c.Node, Services: services, Limit: c.Conns.Limit, Log: a.Log,
-		Every: func() time.Duration { return a.activeConfig().config.Conns.Every },
-		Raise: func(why cluster.Reason, detail string) { a.postEvent(func(l *loop) { l.Conditions.Set(why, detail) }) }}
+		ScanInterval: func() time.Duration { return a.activeConfig().config.Conns.Every },
+		SetCondition: func(why cluster.Reason, detail string) { a.postEvent(func(l *loop) { l.Conditions.Set(why, detail) }) }}
 	if c.HasLink() {
 		o.Stream = func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error) {
 			return a.link.Stream(ctx, from, clientconn.Path, nil)
@@ -54,7 +54,7 @@ func (a *Agent) Ledger(context.Context) (api.Ledger, error) {
 		return l, nil
 	}
 
-	known, now := k.Known(), clock.Now()
+	known, now := k.Snapshot(), clock.Now()
 	l.Limit, l.Beyond, l.Why = k.Limit, known.Beyond, known.Why
 	if known.At == 0 {
 		return l, nil

@@ -71,7 +71,7 @@ type hostComponents struct {
 	managedBefore bool // a previous agent on this host has seen a record
 
 	binlogSender *binlogfetch.Sender
-	probes       *clientconn.Probes // nil on a witness
+	probes       *clientconn.KeepaliveMonitor // nil on a witness
 	realtime     realtime.Granted
 
 	progress          progressMonitor
@@ -112,7 +112,7 @@ func openHost(ctx context.Context, a *Agent) (h *hostComponents, err error) {
 		return nil, err
 	}
 	h.executor.Sockets = clientSockets{fenceScope(c)}
-	h.executor.PendingConns = &clientconn.Newcomers{Scope: fenceScope(c), At: serviceAddresses(c), Gate: h.firewall}
+	h.executor.PendingConns = &clientconn.PendingConns{Scope: fenceScope(c), At: serviceAddresses(c), Gate: h.firewall}
 	if h.observeOnly {
 		var wanted []netip.Addr
 		for _, addr := range c.Addresses {

@@ -81,7 +81,7 @@ addresses: [{address: 192.0.2.9, interface: lo}]
 
 	remote := agentOf("db1", &hostComponents{witness: true, endpoints: &endpointmgr.Set{}})
 	local := agentOf("db2", &hostComponents{database: frozenServer{},
-		probes: clientconn.NewProbes(fence.Scope{Ports: []uint16{3306}}, nil), endpoints: newCalledEndpoints(t)})
+		probes: clientconn.NewKeepaliveMonitor(fence.Scope{Ports: []uint16{3306}}, nil), endpoints: newCalledEndpoints(t)})
 	local.link = newLinkedPeer(t, remote.registerHostInfoHandler)
 	got := local.Surroundings(t.Context())
 

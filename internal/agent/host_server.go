@@ -106,7 +106,7 @@ func (h *hostComponents) openServer(a *Agent) error {
 		canReclone: func() bool { s := a.activeConfig().config.ServerOf(c.Node); return len(s.Start) > 0 && len(s.Stop) > 0 },
 		query:      func(ctx context.Context) (bool, error) { return server.Empty(ctx, own.Replication.User) }}
 	h.clients = openClientLedger(a, c)
-	h.probes = clientconn.NewProbes(fenceScope(c), func() bool { return h.isPrimary(c.Node) })
+	h.probes = clientconn.NewKeepaliveMonitor(fenceScope(c), func() bool { return h.isPrimary(c.Node) })
 	h.errantData, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
 		Program: own.Binlog, LostDir: c.LostDir(), StateDir: c.StateDir(), Database: server, Link: h.cloner.Link, Log: a.Log,
 		LogLimit: func() int64 { return int64(a.activeConfig().config.Rejoin.KeepLog) },

@@ -169,7 +169,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 	}
 
 	if l.takeover != nil {
-		l.takeover.Tend(result.Input)
+		l.takeover.Update(result.Input)
 	}
 	if l.observers != nil {
 		l.observers.Tend(result.Input)
@@ -285,7 +285,7 @@ func (l *loop) onRecord(r cluster.Record, rev cluster.Revision) {
 	}
 	l.hooks.Saw(before, r)
 	if l.clients != nil {
-		l.clients.Saw(r)
+		l.clients.OnRecord(r)
 	}
 	l.observeNow()
 }

@@ -66,7 +66,7 @@ func (a *Agent) registerPeerHandlers(link *peer.Link) {
 		a.host.preheater.Answer(link)
 	}
 	if a.host.clients != nil {
-		a.host.clients.Answer(link)
+		a.host.clients.RegisterHandlers(link)
 	}
 	a.host.registerReaderVIPHandler(link)
 }

@@ -41,7 +41,7 @@ func newStubStepRunner() *stepRunner {
 		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealTime{}, BeginSpan: recorder.Timed,
 		SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		Gate: &fallbackGate{}, Lease: &leaseRenewer{holder: node.LeaseHolder{Self: "db1"}}, Sockets: stubSockets{},
-		PendingConns: &clientconn.Newcomers{Gate: func() *fence.Gate { return nil }},
+		PendingConns: &clientconn.PendingConns{Gate: func() *fence.Gate { return nil }},
 		Addresses:    noVIPs{}, Process: stubProcess{},
 		Settings: func() cluster.Settings { return cluster.Settings{} }, Hung: no, WriteTimedOut: no,
 		OnFenced: func(cluster.Epoch) {}, ReportProgress: func(string) {},

@@ -1,9 +1,10 @@
-// Package clientconn answers who is connected to the primary, and leads them over to the next one.
+// Package clientconn tracks the primary's client connections and helps clients move to the next
+// primary.
 //
-// It keeps the ledger of their connections (Ledger), tells those of a dead host that theirs are
-// over (Takeover), has those wait who connect during a planned switch (Newcomers), and listens
-// for their keepalives (Probes). The rule that must not be broken: no decision rests on any of
-// it, and a client is told something only by a host that may speak for the addresses.
+// Ledger records the connections. Takeover resets the connections of a failed host. PendingConns
+// pauses new connections during a switchover. KeepaliveMonitor observes the clients' TCP
+// keepalives. Two rules must always hold: no cluster decision depends on this package, and only the
+// host that owns the VIPs sends anything to clients.
 package clientconn
 
 import (
@@ -25,96 +26,95 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Path is where a node asks the primary for its ledger, and is then told of
-// every change.
+// Path is the peer path on which a node requests the primary's ledger and then receives every
+// change.
 const Path = "connections"
 
 const (
-	// ledgerShare is how much of a processor looking at the connections may take.
-	// Where a look takes longer, the next one comes later.
-	ledgerShare = 0.008
-	// ledgerRetry is the pause after a first failure, and ledgerRetryMost after many.
-	ledgerRetry     = time.Second
-	ledgerRetryMost = 30 * time.Second
-	// ledgerSilence is for how long a primary may say nothing: it looks at least that
-	// often.
-	ledgerSilence = 30 * time.Second
+	// maxScanCPUShare is the share of one CPU that scanning the connections may use. If a scan
+	// takes longer, the next one is delayed.
+	maxScanCPUShare = 0.008
+	// minRetryDelay is the delay after the first failure, and maxRetryDelay the delay after many.
+	minRetryDelay = time.Second
+	maxRetryDelay = 30 * time.Second
+	// streamIdleTimeout is how long the primary may send nothing. It scans more often than that.
+	streamIdleTimeout = 30 * time.Second
 )
 
-// lister lists connections of this host's sockets.
-type lister interface {
+// connLister lists this host's TCP connections.
+type connLister interface {
 	Each(ctx context.Context, stage fence.Stage, f func(fence.Socket)) error
 	Close()
 }
 
-// Options are what a ledger is kept of, and how.
+// Options configures a Ledger.
 type Options struct {
-	Self     cluster.NodeName
-	Services []netip.AddrPort // where clients connect to
-	Limit    int
-	Every    func() time.Duration // how often this host is looked at
-	// Stream asks another node for its ledger, by Path; nil: there is no link.
-	Stream func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error)
-	Raise  func(cluster.Reason, string)
-	Log    *slog.Logger
+	Self         cluster.NodeName
+	Services     []netip.AddrPort // the addresses that clients connect to
+	Limit        int
+	ScanInterval func() time.Duration // how often this host's connections are scanned
+	// Stream requests another node's ledger at Path. It is nil if there is no peer link.
+	Stream       func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error)
+	SetCondition func(cluster.Reason, string)
+	Log          *slog.Logger
 }
 
-// Ledger keeps the ledger of the clients' connections (package ledger): the primary
-// looks at its sockets, the other data nodes keep a copy of what it saw. When one of
-// those takes over, it tells the clients (Takeover).
+// Ledger tracks the clients' connections (see package conntable). The primary scans its sockets,
+// and the other data nodes keep a copy of the result. When one of them takes over, it uses the copy
+// to reset the clients (see Takeover).
 type Ledger struct {
 	Options
-	open func() (lister, error)
+	open func() (connLister, error)
 
-	mu      sync.Mutex
-	leads   cluster.NodeName // who has clients now, as far as this node knows
-	turned  chan struct{}    // closed when that changes
-	feed    *conntable.Feed  // of this node, while it leads
-	copy    *conntable.Copy  // of another one, the last that led
-	of      cluster.NodeName // whose copy it is
-	trouble string           // why the copy is not kept up
+	mu             sync.Mutex
+	primary        cluster.NodeName // the node that serves clients, as far as this node knows
+	primaryChanged chan struct{}    // closed when primary changes
+	feed           *conntable.Feed  // this node's own connections, while it is the primary
+	copy           *conntable.Copy  // the connections of the last other primary
+	copiedFrom     cluster.NodeName // the node that copy came from
+	staleReason    string           // why the copy is not up to date
 }
 
-// NewLedger returns a ledger that knows nobody yet.
+// NewLedger returns an empty ledger.
 func NewLedger(o Options) *Ledger {
-	return &Ledger{Options: o, turned: make(chan struct{}), open: func() (lister, error) {
+	return &Ledger{Options: o, primaryChanged: make(chan struct{}), open: func() (connLister, error) {
 		list, err := fence.OpenConnections(o.Services)
 		if err != nil {
-			return nil, err // and no lister that holds a nil
+			return nil, err // avoid an interface that holds a nil pointer
 		}
 		return list, nil
 	}}
 }
 
-// Saw takes in a record. Between two terms nobody leads, and what is known of the
-// last one stays: a candidate that fails must not have replaced it with nothing.
-func (k *Ledger) Saw(r cluster.Record) {
+// OnRecord handles a new record. Between two epochs no node serves clients, and the last primary's
+// connections are kept: a candidate that fails must not replace them with an empty list.
+func (k *Ledger) OnRecord(r cluster.Record) {
 	var leads cluster.NodeName
 	if r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhaseHandoff {
 		leads = r.Primary
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if leads != k.leads {
-		k.leads = leads
-		close(k.turned)
-		k.turned = make(chan struct{})
+	if leads != k.primary {
+		k.primary = leads
+		close(k.primaryChanged)
+		k.primaryChanged = make(chan struct{})
 	}
 }
 
-// Run keeps the ledger until ctx ends.
+// Run maintains the ledger until ctx is cancelled.
 func (k *Ledger) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		k.mu.Lock()
-		leads, turned := k.leads, k.turned
+		leads, turned := k.primary, k.primaryChanged
 		k.mu.Unlock()
 		term, end := context.WithCancel(ctx)
 		var work sync.WaitGroup
 		switch {
 		case leads == k.Self:
-			work.Go(func() { k.look(term) })
+			work.Go(func() { k.runScans(term) })
 		case leads != "" && k.Stream != nil:
-			work.Go(func() { k.follow(term, leads) })
+			work.Go(func() { k.replicate(term, leads) })
 		}
 
 		select {
@@ -126,8 +126,8 @@ func (k *Ledger) Run(ctx context.Context) {
 	}
 }
 
-// look looks at this host's connections again and again until ctx ends.
-func (k *Ledger) look(ctx context.Context) {
+// runScans scans this host's connections periodically until ctx is cancelled.
+func (k *Ledger) runScans(ctx context.Context) {
 	feed := conntable.NewFeed(k.Limit)
 	k.setFeed(feed)
 	full := ""
@@ -135,18 +135,18 @@ func (k *Ledger) look(ctx context.Context) {
 		k.setFeed(nil)
 		feed.Close()
 		if full != "" {
-			k.Raise(cluster.LedgerFull, "")
+			k.SetCondition(cluster.LedgerFull, "")
 		}
 	}()
 
-	var list lister
+	var list connLister
 	defer func() {
 		if list != nil {
 			list.Close()
 		}
 	}()
 
-	again := clock.Backoff{First: ledgerRetry, Longest: ledgerRetryMost}
+	backoff := clock.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
 	for wait := time.Duration(0); clock.Waited(ctx, wait); {
 		var err error
 		if list == nil {
@@ -154,32 +154,32 @@ func (k *Ledger) look(ctx context.Context) {
 		}
 		var took time.Duration
 		if err == nil {
-			took, err = k.lookOnce(ctx, feed, list)
+			took, err = k.scanOnce(ctx, feed, list)
 		}
 		if err != nil && ctx.Err() == nil {
-			wait = again.Pause()
-			k.Log.Warn("look at the clients' connections", "err", err, "again_in", wait)
+			wait = backoff.Pause()
+			k.Log.Warn("failed to list the clients' connections", "err", err, "again_in", wait)
 			continue
 		}
 
-		again.Reset()
-		wait = k.nextLook(took)
-		if now := k.fullness(feed.Beyond()); now != full {
+		backoff.Reset()
+		wait = k.nextScanDelay(took)
+		if now := k.overflowDetail(feed.Beyond()); now != full {
 			full = now
-			k.Raise(cluster.LedgerFull, full)
+			k.SetCondition(cluster.LedgerFull, full)
 		}
 	}
 }
 
-// nextLook is how long to wait after a look that took so much of a processor.
-func (k *Ledger) nextLook(took time.Duration) time.Duration {
-	fair := time.Duration(float64(took) / ledgerShare)
-	return max(k.Every(), min(fair, ledgerSilence/3))
+// nextScanDelay returns how long to wait after a scan that used the given CPU time.
+func (k *Ledger) nextScanDelay(took time.Duration) time.Duration {
+	fair := time.Duration(float64(took) / maxScanCPUShare)
+	return max(k.ScanInterval(), min(fair, streamIdleTimeout/3))
 }
 
-// lookOnce looks once and says how much of a processor it took.
-func (k *Ledger) lookOnce(ctx context.Context, feed *conntable.Feed, list lister) (time.Duration, error) {
-	runtime.LockOSThread() // whose time is measured
+// scanOnce scans the connections once and returns the CPU time that it used.
+func (k *Ledger) scanOnce(ctx context.Context, feed *conntable.Feed, list connLister) (time.Duration, error) {
+	runtime.LockOSThread() // the CPU time is measured per thread
 	defer runtime.UnlockOSThread()
 	before := threadTime()
 	err := feed.Look(clock.Now(), func(saw func(conntable.Connection)) error {
@@ -191,8 +191,8 @@ func (k *Ledger) lookOnce(ctx context.Context, feed *conntable.Feed, list lister
 	return threadTime() - before, nil
 }
 
-// fullness says that the ledger has no room for some connections, or nothing.
-func (k *Ledger) fullness(beyond int) string {
+// overflowDetail describes that connections exceed the ledger's limit, or returns "" if none do.
+func (k *Ledger) overflowDetail(beyond int) string {
 	if beyond == 0 {
 		return ""
 	}
@@ -200,11 +200,11 @@ func (k *Ledger) fullness(beyond int) string {
 		k.Limit)
 }
 
-// threadTime is the processor time that the calling thread has taken.
+// threadTime returns the CPU time that the calling thread has used.
 func threadTime() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts); err != nil {
-		return 0 // then a look costs nothing, and the configured time is kept
+		return 0 // a scan then counts as free, so the configured interval applies
 	}
 	return time.Duration(ts.Nano())
 }
@@ -215,44 +215,45 @@ func (k *Ledger) setFeed(f *conntable.Feed) {
 	k.feed = f
 }
 
-// Answer has this node tell the others, while it leads.
-func (k *Ledger) Answer(link *peer.Link) {
+// RegisterHandlers registers the peer handler that streams the ledger while this node is the
+// primary.
+func (k *Ledger) RegisterHandlers(link *peer.Link) {
 	link.HandleStream(Path, func(ctx context.Context, _ cluster.NodeName, _ []byte, w io.Writer) error {
-		return k.tell(ctx, w)
+		return k.streamChanges(ctx, w)
 	})
 }
 
-// tell writes the whole ledger, then every change of it, until this node does not
-// lead any more. It says nothing if it does not lead.
-func (k *Ledger) tell(ctx context.Context, w io.Writer) error {
+// streamChanges writes the whole ledger and then every change, until this node is no longer the
+// primary. It writes nothing if this node is not the primary.
+func (k *Ledger) streamChanges(ctx context.Context, w io.Writer) error {
 	k.mu.Lock()
 	feed := k.feed
 	k.mu.Unlock()
 	if feed == nil {
 		return nil
 	}
-	var look uint64
+	var cursor uint64
 	var wire []byte
 	for {
-		frames, newest, news, open := feed.After(look, clock.Now())
+		frames, newest, changed, open := feed.After(cursor, clock.Now())
 		for _, f := range frames {
 			wire = f.Append(wire[:0])
 			if _, err := w.Write(wire); err != nil {
-				return fmt.Errorf("tell of the connections: %w", err)
+				return fmt.Errorf("send the connection ledger: %w", err)
 			}
 		}
 
 		if f, can := w.(interface{ Flush() error }); can {
 			if err := f.Flush(); err != nil {
-				return fmt.Errorf("tell of the connections: %w", err)
+				return fmt.Errorf("send the connection ledger: %w", err)
 			}
 		}
 
-		if look = newest; !open {
+		if cursor = newest; !open {
 			return nil
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-ctx.Done():
 			return nil
 		}

@@ -14,43 +14,43 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Takeover tells the clients of the host that had the addresses before this one that
-// their connections are over (package tickle), if that host cannot have told them
-// itself. The loop only says when; it waits for nothing here.
+// Takeover resets the client connections of the host that had the VIPs before this one (see package
+// tickle), if that host could not reset them itself. The main loop only triggers it and never waits
+// for it.
 type Takeover struct {
 	ledger   *Ledger
-	enabled  func() bool // connections.tickle
-	may      func(cluster.Epoch) bool
+	enabled  func() bool // the value of connections.tickle
+	ownsVIPs func(cluster.Epoch) bool
 	timeline *timeline.Recorder
 
-	epoch cluster.Epoch   // of the term that has been seen to
-	since cluster.Instant // when this host began to speak for the addresses
-	begin chan takenOver
+	epoch    cluster.Epoch   // the last epoch that was handled
+	since    cluster.Instant // when this host started to serve the VIPs
+	requests chan resetRequest
 }
 
-// takenOver are the clients of the host before, to be told by the primary of a term.
-type takenOver struct {
+// resetRequest holds the previous host's connections, which the primary of an epoch must reset.
+type resetRequest struct {
 	epoch cluster.Epoch
-	Known
+	Snapshot
 }
 
-// NewTakeover returns one that tells those in a ledger. May says whether this node still speaks
-// for the addresses in a term, and enabled whether anybody is to be told anything.
-func NewTakeover(k *Ledger, may func(cluster.Epoch) bool, enabled func() bool, recorder *timeline.Recorder) *Takeover {
-	return &Takeover{ledger: k, may: may, enabled: enabled, timeline: recorder, begin: make(chan takenOver, 1)}
+// NewTakeover returns a Takeover for the connections in a ledger. ownsVIPs reports whether this
+// node still owns the VIPs in an epoch, and enabled whether resets are configured.
+func NewTakeover(k *Ledger, ownsVIPs func(cluster.Epoch) bool, enabled func() bool, recorder *timeline.Recorder) *Takeover {
+	return &Takeover{ledger: k, ownsVIPs: ownsVIPs, enabled: enabled, timeline: recorder, requests: make(chan resetRequest, 1)}
 }
 
-// owing says what is to be done for the clients of the host before.
-type owing int
+// resetDecision is whether the previous host's connections must be reset.
+type resetDecision int
 
 const (
-	owesNothing owing = iota // and will not
-	owesLater                // not yet
-	owesNow
+	resetNotNeeded resetDecision = iota // neither now nor later
+	resetLater                          // not decided yet
+	resetNow
 )
 
-// Tend is called with every look of the loop.
-func (t *Takeover) Tend(in reconcile.Input) {
+// Update starts a reset if one is due. The main loop calls it on every tick.
+func (t *Takeover) Update(in reconcile.Input) {
 	epoch := in.Record.Epoch
 	if !reconcile.IsServingVIPs(in) {
 		t.since = 0
@@ -59,91 +59,93 @@ func (t *Takeover) Tend(in reconcile.Input) {
 	if t.since == 0 {
 		t.since = in.Now
 	}
-	if t.epoch == epoch || len(t.begin) > 0 {
+	if t.epoch == epoch || len(t.requests) > 0 {
 		return
 	}
-	owes := owed(in, t.ledger.copyOf(), t.since)
-	if owes == owesLater {
+	decision := decideReset(in, t.ledger.copySource(), t.since)
+	if decision == resetLater {
 		return
 	}
 	t.epoch = epoch
-	if i := t.ledger.takeOut(); owes == owesNow && t.enabled() && len(i.Entries) > 0 {
-		t.begin <- takenOver{epoch: epoch, Known: i} // only this sends: there is room
+	if i := t.ledger.takeCopy(); decision == resetNow && t.enabled() && len(i.Entries) > 0 {
+		t.requests <- resetRequest{epoch: epoch, Snapshot: i} // never blocks: this is the only sender
 	}
 }
 
-// owed: a host resets its clients when it fences itself, and one that hands over does
-// it when it lets the addresses go, unless it dies before or its kernel cannot.
-func owed(in reconcile.Input, of cluster.NodeName, since cluster.Instant) owing {
+// decideReset decides whether this node must reset the connections of the given host. A host resets
+// its own clients when it fences itself, or when it releases the VIPs in a switchover, unless it
+// fails first or its kernel cannot do it.
+func decideReset(in reconcile.Input, of cluster.NodeName, since cluster.Instant) resetDecision {
 	r := in.Record
 	f, known := in.Peers[of]
 	if known && f.Network.State != "" && f.Network.State != cluster.HealthUp {
-		known = false // whatever it did, its clients have not heard of it
+		known = false // its network is down, so its resets did not reach the clients
 	}
 	switch {
 	case of == "" || of == in.Self:
-		return owesNothing
+		return resetNotNeeded
 	case r.Planned && of == r.Previous:
 		if known && f.ClientsReset >= r.Epoch {
-			return owesNothing
+			return resetNotNeeded
 		}
 		if in.Now.Sub(since) < 2*in.Settings.GracePeriod() {
-			return owesLater
+			return resetLater
 		}
 	case known && f.ClientsReset > 0 && f.ClientsReset+1 >= r.Epoch:
-		return owesNothing
+		return resetNotNeeded
 	}
-	return owesNow
+	return resetNow
 }
 
-// Afterwards it is done again, for those who had not learned yet where the addresses
-// are, or lost a packet: a client answers no more than two of them in a second.
-func tickleAgain() []time.Duration { return []time.Duration{time.Second, 4 * time.Second} }
+// tickleRepeatDelays returns the delays after which the reset is repeated, for clients that had not
+// learned the VIPs' new location yet or lost a packet. A client responds to at most two such
+// packets per second.
+func tickleRepeatDelays() []time.Duration { return []time.Duration{time.Second, 4 * time.Second} }
 
-// Run does what Tend asks for until ctx ends.
+// Run performs the resets that Update requests, until ctx is cancelled.
 func (t *Takeover) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case o := <-t.begin:
-			t.tell(ctx, o)
+		case o := <-t.requests:
+			t.resetClients(ctx, o)
 		}
 	}
 }
 
-// tell tells all clients of the host before.
-func (t *Takeover) tell(ctx context.Context, o takenOver) {
+// resetClients resets all connections of the previous host.
+func (t *Takeover) resetClients(ctx context.Context, o resetRequest) {
 	span := t.timeline.Begin(timeline.StepTickle, "")
 	log := t.ledger.Log.With("of", o.Of, "epoch", o.epoch, "connections", len(o.Entries))
-	did, err := t.once(ctx, o)
-	detail := fmt.Sprintf("%d connections that %s had %s before: %s",
-		len(o.Entries), o.Of, clock.Now().Sub(o.At).Round(10*time.Millisecond), did)
+	summary, err := t.tickleOnce(ctx, o)
+	detail := fmt.Sprintf("%d connections that %s had %s ago: %s",
+		len(o.Entries), o.Of, clock.Now().Sub(o.At).Round(10*time.Millisecond), summary)
 	if err != nil {
 		span.End(timeline.Failed, fmt.Sprintf("%s: %v", detail, err))
-		log.Warn("tell the clients of the host before that their connections are over", "did", did, "err", err)
+		log.Warn("failed to reset the previous primary's client connections", "did", summary, "err", err)
 	} else {
 		span.End(timeline.OK, detail)
-		log.Info("the clients of the host before were told that their connections are over", "did", did)
+		log.Info("reset the previous primary's client connections", "did", summary)
 	}
 
-	for _, pause := range tickleAgain() {
+	for _, pause := range tickleRepeatDelays() {
 		if !clock.Waited(ctx, pause) {
 			return
 		}
-		if did, err = t.once(ctx, o); err != nil {
-			log.Warn("tell them again", "did", did, "err", err)
+		if summary, err = t.tickleOnce(ctx, o); err != nil {
+			log.Warn("failed to repeat the connection resets", "did", summary, "err", err)
 			return
 		}
 	}
 }
 
-// once tells each once. Connections that this host has itself are left alone: those
-// are clients that have come back, some of them from the same port.
-func (t *Takeover) once(ctx context.Context, o takenOver) (did string, err error) {
-	here, err := t.here(ctx)
+// tickleOnce sends one tickle packet per connection. It skips connections that exist on this host:
+// those clients have reconnected, some of them from the same port.
+func (t *Takeover) tickleOnce(ctx context.Context, o resetRequest) (summary string, err error) {
+	here, err := t.localConnections(ctx)
 	if err != nil {
-		return "nobody was told", err
+		return "none notified", err
 	}
 	var gone []tickle.Connection
 	for _, e := range o.Entries {
@@ -152,19 +154,19 @@ func (t *Takeover) once(ctx context.Context, o takenOver) (did string, err error
 		}
 	}
 
-	sent, err := tickle.Send(ctx, gone, tickle.Options{May: func() bool { return t.may(o.epoch) }})
-	did = fmt.Sprintf("%d told", sent.Connections)
+	sent, err := tickle.Send(ctx, gone, tickle.Options{May: func() bool { return t.ownsVIPs(o.epoch) }})
+	summary = fmt.Sprintf("%d notified", sent.Connections)
 	if n := len(o.Entries) - len(gone); n > 0 {
-		did += fmt.Sprintf(", %d are with this host by now", n)
+		summary += fmt.Sprintf(", %d already reconnected", n)
 	}
 	if sent.Failed > 0 {
-		did += fmt.Sprintf(", %d could not be (%v)", sent.Failed, sent.Why)
+		summary += fmt.Sprintf(", %d failed (%v)", sent.Failed, sent.Why)
 	}
-	return did, err
+	return summary, err
 }
 
-// here are the connections that this host has at the addresses.
-func (t *Takeover) here(ctx context.Context) (map[conntable.Connection]bool, error) {
+// localConnections returns this host's connections on the VIPs.
+func (t *Takeover) localConnections(ctx context.Context) (map[conntable.Connection]bool, error) {
 	list, err := t.ledger.open()
 	if err != nil {
 		return nil, err

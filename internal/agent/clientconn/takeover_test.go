@@ -20,8 +20,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// tookOver is what db2 rests on when it has taken over from db1 at epoch 6.
-func tookOver(now cluster.Instant) reconcile.Input {
+// inputAfterTakeover returns the input of db2 after it has taken over from db1 in epoch 6.
+func inputAfterTakeover(now cluster.Instant) reconcile.Input {
 	return reconcile.Input{
 		Self: "db2", Now: now, Settings: cluster.Settings{Lease: 2 * time.Second},
 		Record: cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2", Previous: "db1"},
@@ -31,7 +31,7 @@ func tookOver(now cluster.Instant) reconcile.Input {
 	}
 }
 
-func TestWhoHasToTellTheClients(t *testing.T) {
+func TestDecideReset(t *testing.T) {
 	type change = func(*reconcile.Input)
 	planned := func(in *reconcile.Input) { in.Record.Planned = true }
 	fact := func(f cluster.Fact) change {
@@ -41,43 +41,43 @@ func TestWhoHasToTellTheClients(t *testing.T) {
 		of      cluster.NodeName
 		changes []change
 		after   time.Duration
-		want    owing
+		want    resetDecision
 	}{
-		"the host before has died": {"db1", nil, 0, owesNow},
-		"nothing is known of it": {"db1",
-			[]change{func(in *reconcile.Input) { in.Peers = nil }}, 0, owesNow},
-		"it has reset them": {"db1",
-			[]change{fact(cluster.Fact{ClientsReset: 5})}, 0, owesNothing},
-		"it has reset them in this epoch": {"db1",
-			[]change{fact(cluster.Fact{ClientsReset: 6})}, 0, owesNothing},
-		"it has, in a term long ago": {"db1",
-			[]change{fact(cluster.Fact{ClientsReset: 4})}, 0, owesNow},
-		"it has, but the clients' network does not reach it": {"db1",
-			[]change{fact(cluster.Fact{ClientsReset: 5, Network: cluster.HealthResult{State: cluster.HealthDown}})}, 0, owesNow},
-		"it has, and the clients' network is well": {"db1",
-			[]change{fact(cluster.Fact{ClientsReset: 5, Network: cluster.HealthResult{State: cluster.HealthUp}})}, 0, owesNothing},
-		"it is fenced, and could not reset them": {"db1", []change{fact(cluster.Fact{FencedEpoch: 5})}, 0, owesNow},
-		"it never had to reset any": {"db1",
-			[]change{func(in *reconcile.Input) { in.Record.Epoch = 1 }, fact(cluster.Fact{})}, 0, owesNow},
-		"a ledger of nobody": {"", nil, 0, owesNothing},
-		"its own":            {"db2", nil, 0, owesNothing},
-		"a planned switch, and it still has the addresses": {"db1",
-			[]change{planned, fact(cluster.Fact{Epoch: 6, ClientsReset: 5})}, time.Second, owesLater},
-		"a planned switch, and it has let them go": {"db1",
-			[]change{planned, fact(cluster.Fact{Epoch: 6, ClientsReset: 6})}, time.Second, owesNothing},
-		"a planned switch, and nothing is known of it": {"db1",
-			[]change{planned, func(in *reconcile.Input) { in.Peers = nil }}, time.Second, owesLater},
-		"a planned switch in which it died": {"db1",
-			[]change{planned, fact(cluster.Fact{Epoch: 5})}, 4 * time.Second, owesNow},
-		"a planned switch after one that a third died before": {"db3", []change{planned}, 0, owesNow},
+		"the previous host has failed": {"db1", nil, 0, resetNow},
+		"the previous host has no fact": {"db1",
+			[]change{func(in *reconcile.Input) { in.Peers = nil }}, 0, resetNow},
+		"the previous host reset its clients": {"db1",
+			[]change{fact(cluster.Fact{ClientsReset: 5})}, 0, resetNotNeeded},
+		"it reset its clients in this epoch": {"db1",
+			[]change{fact(cluster.Fact{ClientsReset: 6})}, 0, resetNotNeeded},
+		"it reset its clients in a much older epoch": {"db1",
+			[]change{fact(cluster.Fact{ClientsReset: 4})}, 0, resetNow},
+		"it reset its clients while their network was down": {"db1",
+			[]change{fact(cluster.Fact{ClientsReset: 5, Network: cluster.HealthResult{State: cluster.HealthDown}})}, 0, resetNow},
+		"it reset its clients while their network was up": {"db1",
+			[]change{fact(cluster.Fact{ClientsReset: 5, Network: cluster.HealthResult{State: cluster.HealthUp}})}, 0, resetNotNeeded},
+		"it is fenced but could not reset its clients": {"db1", []change{fact(cluster.Fact{FencedEpoch: 5})}, 0, resetNow},
+		"it has never reset any clients": {"db1",
+			[]change{func(in *reconcile.Input) { in.Record.Epoch = 1 }, fact(cluster.Fact{})}, 0, resetNow},
+		"no ledger copy":         {"", nil, 0, resetNotNeeded},
+		"this node's own ledger": {"db2", nil, 0, resetNotNeeded},
+		"switchover, the old primary still has the VIPs": {"db1",
+			[]change{planned, fact(cluster.Fact{Epoch: 6, ClientsReset: 5})}, time.Second, resetLater},
+		"switchover, the old primary has released the VIPs": {"db1",
+			[]change{planned, fact(cluster.Fact{Epoch: 6, ClientsReset: 6})}, time.Second, resetNotNeeded},
+		"switchover, the old primary has no fact": {"db1",
+			[]change{planned, func(in *reconcile.Input) { in.Peers = nil }}, time.Second, resetLater},
+		"switchover, the old primary failed midway": {"db1",
+			[]change{planned, fact(cluster.Fact{Epoch: 5})}, 4 * time.Second, resetNow},
+		"switchover, the copy is from a third node that failed earlier": {"db3", []change{planned}, 0, resetNow},
 	} {
 		t.Run(name, func(t *testing.T) {
-			in := tookOver(100 * ms)
+			in := inputAfterTakeover(100 * ms)
 			in.Now = in.Now.Add(tt.after)
 			for _, c := range tt.changes {
 				c(&in)
 			}
-			if got := owed(in, tt.of, 100*ms); got != tt.want {
+			if got := decideReset(in, tt.of, 100*ms); got != tt.want {
 				t.Errorf("%d, want %d", got, tt.want)
 			}
 		})
@@ -86,23 +86,23 @@ func TestWhoHasToTellTheClients(t *testing.T) {
 
 const ms = cluster.Instant(time.Millisecond)
 
-// knows has a node know one connection of db1.
-func knows(k *Ledger, c conntable.Connection) {
+// setLedgerCopy gives a ledger a copy with one connection of db1.
+func setLedgerCopy(k *Ledger, c conntable.Connection) {
 	copied := conntable.NewCopy(10)
 	copied.Apply(conntable.Frame{Whole: true, Added: []conntable.Aged{{Connection: c}}}, clock.Now())
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.copy, k.of = copied, "db1"
+	k.copy, k.copiedFrom = copied, "db1"
 }
 
-func TestTheClientsOfATermAreToldOnce(t *testing.T) {
+func TestTakeover_ResetsOncePerEpoch(t *testing.T) {
 	enabled := true
 	k := &Ledger{Options: Options{Self: "db2"}}
 	to := NewTakeover(k, nil, func() bool { return enabled }, nil)
-	begun := func(in reconcile.Input) bool {
-		to.Tend(in)
+	startsReset := func(in reconcile.Input) bool {
+		to.Update(in)
 		select {
-		case o := <-to.begin:
+		case o := <-to.requests:
 			return o.epoch == in.Record.Epoch && o.Of == "db1" && len(o.Entries) == 1
 		default:
 			return false
@@ -110,13 +110,13 @@ func TestTheClientsOfATermAreToldOnce(t *testing.T) {
 	}
 
 	c := conntable.Connection(clientAt(1))
-	if in := tookOver(100 * ms); begun(in) {
-		t.Error("it begins and knows nobody")
+	if in := inputAfterTakeover(100 * ms); startsReset(in) {
+		t.Error("a reset started without known connections")
 	}
-	knows(k, c)
-	in := tookOver(200 * ms)
-	if begun(in) {
-		t.Error("it begins in a term that has been seen to")
+	setLedgerCopy(k, c)
+	in := inputAfterTakeover(200 * ms)
+	if startsReset(in) {
+		t.Error("a reset started in an epoch that was already handled")
 	}
 	next := func() {
 		in.Record.Epoch++
@@ -124,28 +124,28 @@ func TestTheClientsOfATermAreToldOnce(t *testing.T) {
 	}
 	next()
 	in.Host.Muted = true
-	if begun(in) {
-		t.Error("it begins before it speaks for the addresses")
+	if startsReset(in) {
+		t.Error("a reset started before this node serves the VIPs")
 	}
 	in.Host.Muted = false
-	if !begun(in) {
-		t.Error("it does not begin")
+	if !startsReset(in) {
+		t.Error("no reset started")
 	}
-	if begun(in) {
-		t.Error("it begins again")
+	if startsReset(in) {
+		t.Error("the reset started twice")
 	}
-	if next(); begun(in) {
-		t.Error("it tells those again in its next term")
+	if next(); startsReset(in) {
+		t.Error("the same connections were reset again in the next epoch")
 	}
-	knows(k, c)
+	setLedgerCopy(k, c)
 	enabled = false
-	if next(); begun(in) {
-		t.Error("it begins although connections.tickle is false")
+	if next(); startsReset(in) {
+		t.Error("a reset started although connections.tickle is false")
 	}
 }
 
-// On one host: a client that is back, and one that is not.
-func TestWhoIsBackIsLeftAlone(t *testing.T) {
+// The test runs on one host, with one client that has reconnected and one that has not.
+func TestTakeover_SkipsReconnectedClients(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("NOT TESTED: needs root, for raw sockets")
 	}
@@ -175,33 +175,33 @@ func TestWhoIsBackIsLeftAlone(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	to := NewTakeover(k, func(epoch cluster.Epoch) bool {
-		cancel() // once is enough
+		cancel() // skip the repetitions
 		return may && epoch == 6
 	}, nil, recorder)
-	told := takenOver{epoch: 6, Known: Known{Of: "db1",
+	request := resetRequest{epoch: 6, Snapshot: Snapshot{Of: "db1",
 		State: conntable.State{At: clock.Now(), Entries: []conntable.Entry{{Connection: back}, {Connection: gone}}}}}
 
-	to.tell(ctx, told)
-	did, err := to.once(t.Context(), told)
-	if want := "1 told, 1 are with this host by now"; err != nil || did != want {
-		t.Errorf("%q and %v, want %q", did, err, want)
+	to.resetClients(ctx, request)
+	summary, err := to.tickleOnce(t.Context(), request)
+	if want := "1 notified, 1 already reconnected"; err != nil || summary != want {
+		t.Errorf("%q and %v, want %q", summary, err, want)
 	}
 	if _, err := io.WriteString(server, "x"); err != nil {
 		t.Error(err)
 	}
 	if _, err := io.ReadFull(client, make([]byte, 1)); err != nil {
-		t.Errorf("who was back: %v", err)
+		t.Errorf("reconnected client: %v", err)
 	}
 	may = false
-	if did, err := to.once(t.Context(), told); err == nil {
-		t.Errorf("%q without the right to", did)
+	if summary, err := to.tickleOnce(t.Context(), request); err == nil {
+		t.Errorf("got %q without owning the VIPs, want an error", summary)
 	}
 	part, _ := recorder.Part(6)
 	if !slices.ContainsFunc(part.Events, func(e timeline.Event) bool {
 		return e.Step == timeline.StepTickle && e.Outcome == timeline.OK &&
 			strings.HasPrefix(e.Detail, "2 connections that db1 had ") &&
-			strings.HasSuffix(e.Detail, " before: 1 told, 1 are with this host by now")
+			strings.HasSuffix(e.Detail, " ago: 1 notified, 1 already reconnected")
 	}) {
-		t.Errorf("the timeline does not tell of it: %+v", part.Events)
+		t.Errorf("the timeline lacks the reset: %+v", part.Events)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/fence"
 )
 
-func TestClientsAreListenedToWhileThisNodeServes(t *testing.T) {
+func TestKeepaliveMonitor_PollsOnlyWhilePrimary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var serves atomic.Bool
 		var segments atomic.Uint32
@@ -28,35 +28,35 @@ func TestClientsAreListenedToWhileThisNodeServes(t *testing.T) {
 				SinceAckIn: 500 + uint32(time.Since(began).Milliseconds())}}, nil
 		}
 
-		p := Probes{serves: serves.Load, list: list,
+		p := KeepaliveMonitor{isPrimary: serves.Load, list: list,
 			now: func() cluster.Instant { return cluster.Instant(0).Add(time.Since(began) + time.Hour) }}
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { p.Run(ctx); close(done) }()
 		synctest.Wait()
-		if h := p.heard(); h != nil {
-			t.Errorf("after one look: %+v", h)
+		if h := p.keepaliveStats(); h != nil {
+			t.Errorf("after one poll: %+v", h)
 		}
 		segments.Add(1)
-		time.Sleep(probesEvery)
+		time.Sleep(keepalivePollInterval)
 		synctest.Wait()
-		want := &convergence.KeepaliveStats{PeriodMillis: probesEvery.Milliseconds(), Idle: 1, Probed: 1}
-		if diff := cmp.Diff(want, p.heard()); diff != "" {
+		want := &convergence.KeepaliveStats{PeriodMillis: keepalivePollInterval.Milliseconds(), Idle: 1, Probed: 1}
+		if diff := cmp.Diff(want, p.keepaliveStats()); diff != "" {
 			t.Error(diff)
 		}
 		serves.Store(false)
-		time.Sleep(probesEvery)
+		time.Sleep(keepalivePollInterval)
 		synctest.Wait()
-		if h := p.heard(); h != nil {
-			t.Errorf("it does not serve any more: %+v", h)
+		if h := p.keepaliveStats(); h != nil {
+			t.Errorf("statistics remain after losing the primary role: %+v", h)
 		}
 		stop()
 		<-done
 	})
 }
 
-func TestTheTimersOfConnections(t *testing.T) {
-	got := clientsOf([]fence.Watch{{Timer: fence.Keepalive, Expires: 7000}, {Timer: fence.Keepalive, Expires: 9000},
+func TestSummarizeTimers(t *testing.T) {
+	got := summarizeTimers([]fence.Watch{{Timer: fence.Keepalive, Expires: 7000}, {Timer: fence.Keepalive, Expires: 9000},
 		{Timer: fence.Retransmission, Expires: 99999}, {Timer: fence.NoTimer}})
 	if diff := cmp.Diff(convergence.ClientConnections{Connections: 4, WithKeepalive: 2, WithOtherTimer: 1, WithoutTimer: 1, Longest: 9000}, got); diff != "" {
 		t.Error(diff)

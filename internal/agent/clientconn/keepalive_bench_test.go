@@ -17,10 +17,10 @@ import (
 	labnet "github.com/baton-db/baton/test/lab/network"
 )
 
-// BenchmarkClientProbes is what it costs the primary to see which clients have keepalive:
-// processor time of a look, the kernel's part included, what share of a processor that
-// is, and the memory that stays.
-func BenchmarkClientProbes(b *testing.B) {
+// BenchmarkKeepaliveMonitor measures the primary's cost of detecting client keepalives: the CPU
+// time of one poll including the kernel's part, the resulting share of a CPU, and the retained
+// memory.
+func BenchmarkKeepaliveMonitor(b *testing.B) {
 	if os.Geteuid() != 0 {
 		b.Skip("NOT MEASURED: needs root, for network namespaces")
 	}
@@ -33,12 +33,12 @@ func BenchmarkClientProbes(b *testing.B) {
 				}
 			})
 
-			mustNot(b, l.Build(b.Context()))
+			requireNoError(b, l.Build(b.Context()))
 			for _, h := range []labnet.Host{{Name: "db1", Number: 11}, {Name: "near", Number: 21}} {
-				mustNot(b, l.AddHost(b.Context(), h))
+				requireNoError(b, l.AddHost(b.Context(), h))
 			}
 			connectMany(b, l, n)
-			p := &Probes{now: clock.Now, serves: func() bool { return true }}
+			p := &KeepaliveMonitor{now: clock.Now, isPrimary: func() bool { return true }}
 			seen := 0
 			p.list = func(ctx context.Context) ([]fence.Watch, error) {
 				all, err := fence.Watches(ctx, fence.Scope{Ports: []uint16{probedPort}})
@@ -47,14 +47,14 @@ func BenchmarkClientProbes(b *testing.B) {
 			}
 
 			before := heapInUse()
-			mustNot(b, l.Do("db1", func() error { // on a thread of its own
+			requireNoError(b, l.Do("db1", func() error { // runs on its own thread
 				begun := threadTime()
 				for b.Loop() {
-					p.look(b.Context())
+					p.poll(b.Context())
 				}
 				look := (threadTime() - begun) / time.Duration(b.N)
 				b.ReportMetric(float64(look.Microseconds())/1000, "cpu-ms/look")
-				b.ReportMetric(100*look.Seconds()/probesEvery.Seconds(), "%-of-a-core")
+				b.ReportMetric(100*look.Seconds()/keepalivePollInterval.Seconds(), "%-of-a-core")
 				return nil
 			}))
 
@@ -68,12 +68,12 @@ func BenchmarkClientProbes(b *testing.B) {
 
 const probedPort = 3306
 
-// connectMany has a host's clients connect to the other host, and stay. Nobody takes their
-// connections there, which are no less real to the kernel: both ends of so many would not
-// fit into this process.
+// connectMany opens n connections from one host to the other and keeps them open. The listener does
+// not accept them, because this process could not hold both ends of so many; the kernel still
+// treats them as established.
 func connectMany(b *testing.B, l labnet.Network, n int) {
 	b.Helper()
-	mustNot(b, l.Do("db1", func() error {
+	requireNoError(b, l.Do("db1", func() error {
 		if err := os.WriteFile("/proc/sys/net/core/somaxconn", fmt.Appendln(nil, n+1), 0o600); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func connectMany(b *testing.B, l labnet.Network, n int) {
 	}))
 
 	address := netip.AddrPortFrom(netip.MustParseAddr("10.77.0.11"), probedPort).String()
-	mustNot(b, l.Do("near", func() error {
+	requireNoError(b, l.Do("near", func() error {
 		for range n {
 			c, err := net.Dial("tcp", address)
 			if err != nil {
@@ -101,7 +101,7 @@ func connectMany(b *testing.B, l labnet.Network, n int) {
 	}))
 }
 
-func mustNot(b *testing.B, err error) {
+func requireNoError(b *testing.B, err error) {
 	b.Helper()
 	if err != nil {
 		b.Fatal(err)

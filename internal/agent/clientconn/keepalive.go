@@ -1,0 +1,94 @@
+package clientconn
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// KeepaliveMonitor detects which clients send TCP keepalive probes to the primary's server. The
+// results are only shown to operators.
+type KeepaliveMonitor struct {
+	isPrimary func() bool
+	list      func(context.Context) ([]fence.Watch, error)
+	now       func() cluster.Instant
+
+	mu     sync.Mutex
+	probes convergence.KeepaliveDetector
+}
+
+// NewKeepaliveMonitor returns a monitor for this host's database ports. isPrimary reports whether
+// this node is the primary.
+func NewKeepaliveMonitor(scope fence.Scope, isPrimary func() bool) *KeepaliveMonitor {
+	return &KeepaliveMonitor{isPrimary: isPrimary, now: clock.Now, list: func(ctx context.Context) ([]fence.Watch, error) {
+		return fence.Watches(ctx, scope)
+	}}
+}
+
+// keepalivePollInterval is how often the connections' counters are read. With ten thousand
+// connections, one poll costs 25 ms of CPU time (BenchmarkKeepaliveMonitor).
+const keepalivePollInterval = 30 * time.Second
+
+// Run polls the connections while this node is the primary, until ctx is cancelled.
+func (p *KeepaliveMonitor) Run(ctx context.Context) {
+	clock.Every(ctx, keepalivePollInterval, func() { p.poll(ctx) })
+}
+
+func (p *KeepaliveMonitor) poll(ctx context.Context) {
+	var counted []convergence.ConnCounters
+	serves, now := p.isPrimary(), p.now()
+	if serves {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		watches, err := p.list(ctx)
+		if err != nil {
+			return // baton doctor reports this error on request
+		}
+		for _, w := range watches {
+			if w.Told {
+				counted = append(counted, convergence.ConnCounters{Client: w.Remote, SegmentsIn: w.SegmentsIn, DataIn: w.DataIn,
+					DataOut: w.DataOut, AckAge: time.Duration(w.SinceAckIn) * time.Millisecond})
+			}
+		}
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !serves {
+		p.probes = convergence.KeepaliveDetector{}
+		return
+	}
+	p.probes.Observe(now, counted)
+}
+
+func (p *KeepaliveMonitor) keepaliveStats() *convergence.KeepaliveStats {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.probes.Stats()
+}
+
+// Clients counts the connections by their active TCP timer, and adds the observed keepalive
+// statistics.
+func (p *KeepaliveMonitor) Clients(ctx context.Context) (convergence.ClientConnections, error) {
+	watches, err := p.list(ctx)
+	if err != nil {
+		return convergence.ClientConnections{}, err
+	}
+	all := summarizeTimers(watches)
+	all.ClientProbes = p.keepaliveStats()
+	return all, nil
+}
+
+func summarizeTimers(watches []fence.Watch) convergence.ClientConnections {
+	all := make([]convergence.ConnTimer, len(watches))
+	for i, w := range watches {
+		all[i] = convergence.ConnTimer{KeepaliveRunning: w.Timer == fence.Keepalive,
+			OtherTimerRunning: w.Timer != fence.Keepalive && w.Timer != fence.NoTimer, Expires: w.Expires}
+	}
+	return convergence.SummarizeTimers(all)
+}

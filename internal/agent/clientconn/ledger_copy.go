@@ -1,0 +1,161 @@
+package clientconn
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/fence/conntable"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// replicate maintains a copy of the primary's ledger until ctx is cancelled.
+func (k *Ledger) replicate(ctx context.Context, primary cluster.NodeName) {
+	lastReceived := time.Now()
+	defer k.setStale("")
+	backoff := clock.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
+	for {
+		received, err := k.copyFrom(ctx, primary)
+		if ctx.Err() != nil {
+			return
+		}
+		if received {
+			backoff.Reset()
+			lastReceived = time.Now()
+		}
+		wait := backoff.Pause()
+		k.Log.Debug("failed to update the copy of the connection ledger",
+			"of", primary, "err", err, "again_in", wait)
+		if age := time.Since(lastReceived); age >= streamIdleTimeout {
+			k.setStale(fmt.Sprintf("no update of the connections of %s for %s: %v", primary, age.Round(time.Second), err))
+		}
+		if !clock.Waited(ctx, wait) {
+			return
+		}
+	}
+}
+
+var (
+	errNotPrimary = errors.New("the node is not serving as primary yet")
+	errStreamIdle = errors.New("the stream was idle for too long")
+)
+
+// copyFrom copies the primary's ledger until the stream ends. received reports whether a complete
+// copy arrived.
+func (k *Ledger) copyFrom(ctx context.Context, primary cluster.NodeName) (received bool, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	idleTimer := time.AfterFunc(streamIdleTimeout, func() { cancel(errStreamIdle) })
+	defer idleTimer.Stop()
+	withCause := func(err error) error {
+		if errors.Is(context.Cause(ctx), errStreamIdle) {
+			return errStreamIdle
+		}
+		return err
+	}
+
+	stream, err := k.Stream(ctx, primary)
+	if err != nil {
+		return false, withCause(err)
+	}
+	defer stream.Close()
+	fresh := conntable.NewCopy(k.Limit)
+	for in := bufio.NewReader(stream); ; {
+		frame, err := conntable.ReadFrame(in)
+		if errors.Is(err, io.EOF) {
+			err = errNotPrimary
+		}
+		if err != nil {
+			return received, withCause(err)
+		}
+		idleTimer.Reset(streamIdleTimeout)
+		k.applyFrame(fresh, primary, frame)
+		if !frame.More && !received {
+			received = true
+			k.setStale("")
+		}
+	}
+}
+
+// applyFrame applies one frame to the new copy. The copy is used only once it is complete.
+func (k *Ledger) applyFrame(fresh *conntable.Copy, primary cluster.NodeName, f conntable.Frame) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if fresh.Apply(f, clock.Now()); !f.More {
+		k.copy, k.copiedFrom = fresh, primary
+	}
+}
+
+// setStale reports why the copy is not up to date. An empty reason clears the condition.
+func (k *Ledger) setStale(why string) {
+	k.mu.Lock()
+	was := k.staleReason
+	k.staleReason = why
+	k.mu.Unlock()
+	if why != was {
+		k.SetCondition(cluster.LedgerStale, why)
+	}
+}
+
+// copySource returns the node whose ledger is copied here, or "" if there is no copy.
+func (k *Ledger) copySource() cluster.NodeName {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.copiedFrom
+}
+
+// takeCopy returns the copy and removes it from the ledger.
+func (k *Ledger) takeCopy() Snapshot {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.copy == nil {
+		return Snapshot{}
+	}
+	i := Snapshot{Of: k.copiedFrom, State: k.copy.State()}
+	k.copy, k.copiedFrom = nil, ""
+	return i
+}
+
+// Snapshot is the current content of a ledger: this node's own while it is the primary, and
+// otherwise the copy from the last primary.
+type Snapshot struct {
+	conntable.State
+	Of  cluster.NodeName
+	Why string // why the snapshot is incomplete
+}
+
+// Snapshot returns the connections that are currently known.
+func (k *Ledger) Snapshot() Snapshot {
+	k.mu.Lock()
+	leads, feed := k.primary, k.feed
+	known := Snapshot{Of: k.copiedFrom, Why: k.staleReason}
+	if feed == nil && k.copy != nil {
+		known.State = k.copy.State()
+	}
+	k.mu.Unlock()
+	if feed != nil {
+		known = Snapshot{Of: k.Self, State: feed.State()}
+	}
+
+	switch {
+	case known.Why != "":
+	case leads == "":
+		known.Why = "no primary is serving clients"
+	case leads != k.Self && k.Stream == nil:
+		known.Why = "there is no direct link to the other agents (tls)"
+	case known.At == 0:
+		known.Why = "no connections have been listed yet"
+	case leads != known.Of:
+		known.Why = "the ledger of " + string(leads) + " has not arrived yet"
+	}
+	slices.SortFunc(known.Entries, func(a, b conntable.Entry) int {
+		return cmp.Or(a.Remote.Compare(b.Remote), a.Local.Compare(b.Local))
+	})
+	return known
+}
