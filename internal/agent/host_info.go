@@ -86,7 +86,7 @@ func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
 
 	h := hostnet.Look(c.Self().Address, addresses)
 	h.Node = c.Node
-	h.EndpointLatency = a.host.endpoints.Calls()
+	h.EndpointLatency = a.host.endpoints.CallStats()
 	if c.Witness() {
 		return h
 	}

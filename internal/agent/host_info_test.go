@@ -38,11 +38,11 @@ func newCalledEndpoints(t *testing.T) *endpointmgr.Set {
 	t.Cleanup(func() { stop(); running.Wait() })
 	s.Run(ctx, running.Go)
 	now := clock.Now()
-	s.Lead(reconcile.Input{Self: "db1", Record: cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
+	s.SetTargets(reconcile.Input{Self: "db1", Record: cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
 		Now:   now,
 		Lease: lease.Lease{Epoch: 5, Until: now.Add(time.Hour)}, Host: reconcile.Host{Gate: reconcile.GateOpenLeased}},
 		decide.World{})
-	endpointtest.Until(t, "the endpoint is called", func() bool { return len(s.Calls()) > 0 })
+	endpointtest.Until(t, "the endpoint is called", func() bool { return len(s.CallStats()) > 0 })
 	return s
 }
 

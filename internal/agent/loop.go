@@ -177,14 +177,14 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 	if l.announcer != nil {
 		l.announcer.update(ctx, result.Input) // before updating the local endpoints, which takes time
 	}
-	l.endpoints.Lead(result.Input, result.World)
+	l.endpoints.SetTargets(result.Input, result.World)
 	l.MarkRecordApplied(l.lanes.AllRunningWanted(result.Plan.Steps))
 	l.updateObserveModePlan(result.World, result.Input, now)
 	l.updateErrantState()
 	l.publishStatus(result.Input, result.World)
 	l.NoteStoreContact(result.Input, result.World, l.storeLiveness.sinceLastResponse(now))
 	if l.dnsZone != nil {
-		l.dnsZone.Look(&l.Node, result.Input)
+		l.dnsZone.UpdateRecords(&l.Node, result.Input)
 	}
 	if l.readers != nil {
 		l.readers.Look(&l.Node, result.Input)

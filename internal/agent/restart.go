@@ -98,7 +98,7 @@ func (l *loop) checkRestartAllowed() error {
 		return refuse(fmt.Sprintf("a failover or switchover is in progress: %s, epoch %d", r.Phase, r.Epoch), "try again when it has finished")
 	case l.lanes.HasRunningSteps():
 		return refuse("this host is executing a step", "try again in a moment")
-	case r.Primary == l.Self && l.endpoints.Sessions():
+	case r.Primary == l.Self && l.endpoints.HasSessions():
 		return refuse("this is the primary, and its BGP sessions end with this process: routers would have no route to it for several seconds", "move the primary role first: baton switchover")
 	}
 	return nil

@@ -284,5 +284,5 @@ func (l *loop) isTurnToRestart(next config.Shared, since, now cluster.Instant) b
 // restartEndsBGPSessions reports whether restarting this agent now would end the BGP sessions that
 // route clients to the primary.
 func (l *loop) restartEndsBGPSessions() bool {
-	return l.Cache.Record.Primary == l.Self && l.endpoints.Sessions()
+	return l.Cache.Record.Primary == l.Self && l.endpoints.HasSessions()
 }

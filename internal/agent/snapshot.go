@@ -29,7 +29,7 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 
 	s.Store = l.storeStatus
 	s.Store.Silent = w.StoreUnavailable
-	s.Places, s.Endpoints, s.Calls = l.addresses, l.endpointSettings, l.endpoints.Calls()
+	s.Places, s.Endpoints, s.Calls = l.addresses, l.endpointSettings, l.endpoints.CallStats()
 	for n, seen := range l.Cache.Facts {
 		s.Facts[n] = api.Aged[cluster.Fact]{Value: seen.Value, Age: now.Sub(seen.At)}
 	}

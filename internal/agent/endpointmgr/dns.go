@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/dns/rfc2136"
 )
 
-func openDNSName(o opening) (endpoint.Endpoint, error) {
+func openDNSName(o openParams) (endpoint.Endpoint, error) {
 	d := o.DNS
 	return rfc2136.Open(o.Name, rfc2136.Options{Name: d.Name, Zone: d.Zone, TTL: d.TTL, SwitchTTL: d.SwitchTTL,
 		SwitchFor: d.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeOf, Wall: o.wall,
@@ -17,13 +17,13 @@ func openDNSName(o opening) (endpoint.Endpoint, error) {
 		Servers: config.DNSServers(d.Servers), Resolvers: config.DNSServers(d.Resolvers)})
 }
 
-func openRoute53(o opening) (endpoint.Endpoint, error) {
-	a, err := o.access(o.Route53.KeysFile, o.Route53.URL, cloud.OnEC2)
+func openRoute53(o openParams) (endpoint.Endpoint, error) {
+	a, err := o.cloudAccess(o.Route53.KeysFile, o.Route53.URL, cloud.OnEC2)
 	aws := cloud.AWS{Access: a, Region: route53Region(a.URL)}
 	return o.cloudName(o.Route53, &cloud.Route53{AWS: aws, Zone: o.Route53.Zone}, err)
 }
 
-// route53Region is for where requests to an address of Route 53 are signed; empty: as usual.
+// route53Region returns the signing region for a Route 53 URL, or "" for the default region.
 func route53Region(url string) string {
 	switch at := strings.TrimSuffix(url, "/"); {
 	case strings.HasSuffix(at, ".amazonaws.com.cn"):
@@ -34,26 +34,27 @@ func route53Region(url string) string {
 	return ""
 }
 
-func openCloudflare(o opening) (endpoint.Endpoint, error) {
+func openCloudflare(o openParams) (endpoint.Endpoint, error) {
 	a := cloud.Access{URL: o.Cloudflare.URL, Keys: cloud.Keys{Token: o.secret.Reveal()}, Wall: o.wall}
 	zone := &cloud.CloudflareZone{Cloudflare: cloud.Cloudflare{Access: a}, Zone: o.Cloudflare.Zone}
 	return o.cloudName(o.Cloudflare, zone, nil)
 }
 
-func openAliDNS(o opening) (endpoint.Endpoint, error) {
-	a, err := o.access(o.AliDNS.KeysFile, o.AliDNS.URL, cloud.OnECS)
-	return o.cloudName(o.AliDNS, &cloud.AliDNS{Aliyun: cloud.Aliyun{Access: a}, Zone: inLower(o.AliDNS.Zone)}, err)
+func openAliDNS(o openParams) (endpoint.Endpoint, error) {
+	a, err := o.cloudAccess(o.AliDNS.KeysFile, o.AliDNS.URL, cloud.OnECS)
+	return o.cloudName(o.AliDNS, &cloud.AliDNS{Aliyun: cloud.Aliyun{Access: a}, Zone: normalizeZone(o.AliDNS.Zone)}, err)
 }
 
-func openDNSPod(o opening) (endpoint.Endpoint, error) {
-	a, err := o.access(o.DNSPod.KeysFile, o.DNSPod.URL, cloud.OnCVM)
-	return o.cloudName(o.DNSPod, &cloud.DNSPod{Tencent: cloud.Tencent{Access: a}, Zone: inLower(o.DNSPod.Zone)}, err)
+func openDNSPod(o openParams) (endpoint.Endpoint, error) {
+	a, err := o.cloudAccess(o.DNSPod.KeysFile, o.DNSPod.URL, cloud.OnCVM)
+	return o.cloudName(o.DNSPod, &cloud.DNSPod{Tencent: cloud.Tencent{Access: a}, Zone: normalizeZone(o.DNSPod.Zone)}, err)
 }
 
-func inLower(zone string) string { return strings.ToLower(strings.TrimSuffix(zone, ".")) }
+func normalizeZone(zone string) string { return strings.ToLower(strings.TrimSuffix(zone, ".")) }
 
-// cloudName is the endpoint of a name, unless its keys could not be read.
-func (o opening) cloudName(n config.CloudName, zone cloud.Zone, err error) (endpoint.Endpoint, error) {
+// cloudName returns the endpoint for a name in a cloud DNS zone, or err if its keys could not be
+// read.
+func (o openParams) cloudName(n config.CloudName, zone cloud.Zone, err error) (endpoint.Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}

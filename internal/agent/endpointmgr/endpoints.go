@@ -25,44 +25,45 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// retry is the pause after a first attempt at an endpoint.
-const retry = 100 * time.Millisecond
+// initialRetryDelay is the delay after the first failed attempt to update an endpoint.
+const initialRetryDelay = 100 * time.Millisecond
 
-// Options say whose endpoints are led, and who hears of it.
+// Options configures a Set.
 type Options struct {
 	Config    *config.Config
 	Passwords config.Passwords
 	Timeline  *timeline.Recorder
 	Log       *slog.Logger
 	Wall      func() time.Time
-	// ServerTLS returns the policy for connections to a node's server; nil: plain text.
+	// ServerTLS returns the TLS policy for connections to a node's server. If nil, connections are
+	// not encrypted.
 	ServerTLS func(cluster.NodeName) *dbtls.Client
-	// Report is told where all of them lead whenever one has something new to say, one
-	// call after the other.
+	// Report receives the status of all endpoints whenever one of them changes. Calls are never
+	// concurrent.
 	Report func([]cluster.EndpointStatus)
 }
 
-// A Set is the endpoints that this node leads. Central ones it leads to itself for as long
-// as it is primary; what this host has for itself it leads to the record's primary, whoever
-// that is. Each goes by itself, and no switch waits for it. The zero Set has none.
+// Set holds the endpoints that this node manages. It points shared endpoints to this node while it
+// is the primary, and host-local endpoints to whichever node is the primary. Each endpoint is
+// updated independently, and no failover or switchover waits for it. The zero Set is empty.
 type Set struct {
-	o   Options
-	all []*led // by name
-	at  map[cluster.NodeName]netip.AddrPort
+	opts    Options
+	all     []*managedEndpoint // sorted by name
+	servers map[cluster.NodeName]netip.AddrPort
 
-	mu sync.Mutex // of what the endpoints have said
+	mu sync.Mutex // guards the endpoints' reported states
 }
 
-// Open makes the endpoints; an agent that only observes has none. It starts nothing and
-// asks nobody.
+// Open creates the configured endpoints; in observe mode there are none. It starts no goroutines
+// and sends no requests.
 func Open(o Options) (*Set, error) {
-	s := &Set{o: o, at: o.Config.ServerAddresses()}
+	s := &Set{opts: o, servers: o.Config.ServerAddresses()}
 	for i, e := range o.Config.Endpoints {
 		if o.Config.Mode == cluster.ModeObserve || !o.Config.LeadsEndpoint(i) {
 			continue
 		}
 		kind := o.Config.KindOf(i)
-		opened, err := kinds()[kind](opening{config: o.Config, Endpoint: e, secret: o.Passwords.Endpoints[i],
+		opened, err := openers()[kind](openParams{config: o.Config, Endpoint: e, secret: o.Passwords.Endpoints[i],
 			neighbors: o.Passwords.Neighbors[i], log: o.Log, wall: o.Wall, serverTLS: o.ServerTLS})
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("endpoints[%d] (%s): %w", i, e.Name, err), s.Close())
@@ -72,17 +73,17 @@ func Open(o Options) (*Set, error) {
 	return s, nil
 }
 
-func (s *Set) add(e config.Endpoint, kind endpoint.Kind, own bool, opened endpoint.Endpoint) *led {
-	one := &led{own: own}
-	one.Reconciler = &endpoint.Reconciler{Name: e.Name, Kind: kind, Endpoint: opened, Log: s.o.Log,
-		Timing: endpoint.Timing{Call: e.Timeout, Check: e.Check, Retry: retry}, Took: one.calls.took,
-		Report: func(now endpoint.State) { s.saw(one, now) }}
+func (s *Set) add(e config.Endpoint, kind endpoint.Kind, hostLocal bool, opened endpoint.Endpoint) *managedEndpoint {
+	one := &managedEndpoint{hostLocal: hostLocal}
+	one.Reconciler = &endpoint.Reconciler{Name: e.Name, Kind: kind, Endpoint: opened, Log: s.opts.Log,
+		Timing: endpoint.Timing{Call: e.Timeout, Check: e.Check, Retry: initialRetryDelay}, Took: one.callLatencies.record,
+		Report: func(now endpoint.State) { s.onStateChange(one, now) }}
 	s.all = append(s.all, one)
-	slices.SortFunc(s.all, func(a, b *led) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(s.all, func(a, b *managedEndpoint) int { return cmp.Compare(a.Name, b.Name) })
 	return one
 }
 
-// Run starts all of them. They end with ctx.
+// Run starts the goroutines of all endpoints. They stop when ctx is cancelled.
 func (s *Set) Run(ctx context.Context, spawn func(func())) {
 	for _, e := range s.all {
 		if runner, ok := e.Endpoint.(endpoint.Runner); ok {
@@ -92,7 +93,7 @@ func (s *Set) Run(ctx context.Context, spawn func(func())) {
 	}
 }
 
-// Close gives up what was opened, once all have ended.
+// Close releases the endpoints' resources. Call it after all their goroutines have stopped.
 func (s *Set) Close() error {
 	var errs []error
 	for _, e := range s.all {
@@ -103,38 +104,38 @@ func (s *Set) Close() error {
 	return errors.Join(errs...)
 }
 
-// Sessions reports whether any of them keeps sessions that end with this process.
-func (s *Set) Sessions() bool {
-	return slices.ContainsFunc(s.all, func(e *led) bool {
+// HasSessions reports whether any endpoint keeps sessions, such as BGP, that end with this process.
+func (s *Set) HasSessions() bool {
+	return slices.ContainsFunc(s.all, func(e *managedEndpoint) bool {
 		_, runs := e.Endpoint.(endpoint.Runner)
 		return runs
 	})
 }
 
-// Lead says what is wanted of the endpoints. Central ones lead here from the moment in
-// which clients can pass the gate, and when the lease is over this node touches them no
-// more. This host's own lead where the record says. Who leaves changes none.
-func (s *Set) Lead(in reconcile.Input, w decide.World) {
-	var here, there endpoint.Target
+// SetTargets sets the desired target of every endpoint. Shared endpoints point to this node as soon
+// as clients can pass its gate; once its lease has expired, this node no longer changes them.
+// Host-local endpoints point to the record's primary. A stopping agent changes no endpoints.
+func (s *Set) SetTargets(in reconcile.Input, w decide.World) {
+	var sharedTarget, localTarget endpoint.Target
 	if reconcile.IsEndpointTarget(in) && !in.ShuttingDown {
-		here = s.target(in.Self, in.Record)
+		sharedTarget = s.target(in.Self, in.Record)
 	}
 	if !in.ShuttingDown {
-		there = s.target(decide.LocalEndpointTarget(w), in.Record)
+		localTarget = s.target(decide.LocalEndpointTarget(w), in.Record)
 	}
 
 	for _, e := range s.all {
-		if e.own {
-			e.Lead(there)
+		if e.hostLocal {
+			e.Lead(localTarget)
 		} else {
-			e.Lead(here)
+			e.Lead(sharedTarget)
 		}
 	}
 }
 
-// target is a node as endpoints want it.
+// target returns the endpoint target for a node.
 func (s *Set) target(n cluster.NodeName, r cluster.Record) endpoint.Target {
-	at, ok := s.at[n]
+	at, ok := s.servers[n]
 	if !ok {
 		return endpoint.Target{}
 	}
@@ -142,27 +143,27 @@ func (s *Set) target(n cluster.NodeName, r cluster.Record) endpoint.Target {
 		Port: int(at.Port()), Planned: r.Planned}
 }
 
-// saw takes in how an endpoint stands.
-func (s *Set) saw(e *led, now endpoint.State) {
+// onStateChange records an endpoint's new state and reports the status of all endpoints.
+func (s *Set) onStateChange(e *managedEndpoint, now endpoint.State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e.history.tell(s.o.Timeline, e.state, now)
+	e.history.record(s.opts.Timeline, e.state, now)
 	e.state = now
 
 	var leads []cluster.EndpointStatus
 	for _, e := range s.all {
 		if e.state.Want.Node != "" || e.state.Problem != nil {
-			leads = append(leads, e.shown(s.o.Config.Node))
+			leads = append(leads, e.status(s.opts.Config.Node))
 		}
 	}
-	s.o.Report(leads)
+	s.opts.Report(leads)
 }
 
-// Calls is how long the calls of each endpoint took since this agent started.
-func (s *Set) Calls() []convergence.EndpointLatency {
+// CallStats returns the latency of each endpoint's calls since this agent started.
+func (s *Set) CallStats() []convergence.EndpointLatency {
 	var all []convergence.EndpointLatency
 	for _, e := range s.all {
-		if c, called := e.calls.all(); called {
+		if c, called := e.callLatencies.stats(); called {
 			c.Endpoint, c.Kind = e.Name, string(e.Kind)
 			all = append(all, c)
 		}

@@ -16,17 +16,17 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// kinds say how each kind of endpoint that this build has is opened, by the name of its
-// block in the configuration.
-func kinds() map[string]func(opening) (endpoint.Endpoint, error) {
-	return map[string]func(opening) (endpoint.Endpoint, error){
-		// Stores and configuration centres, and whatever else takes a request.
+// openers returns the constructor for each supported kind of endpoint, keyed by the name of its
+// configuration block.
+func openers() map[string]func(openParams) (endpoint.Endpoint, error) {
+	return map[string]func(openParams) (endpoint.Endpoint, error){
+		// Key-value stores, configuration services and webhooks.
 		"consul":    openConsul,
 		"etcd":      openEtcdKey,
 		"webhook":   openWebhook,
 		"zookeeper": openZooKeeper,
 
-		// Addresses that a vendor leads to one of its hosts.
+		// Cloud addresses that the provider routes to an instance.
 		"aliyun_eip":       openAliyunEIP,
 		"aliyun_havip":     openAliyunHAVIP,
 		"aws_eip":          openElasticIP,
@@ -34,46 +34,46 @@ func kinds() map[string]func(opening) (endpoint.Endpoint, error) {
 		"aws_secondary_ip": openSecondaryIP,
 		"tencent_havip":    openTencentHAVIP,
 
-		// Names in DNS, on one's own servers and at vendors.
+		// DNS names, on self-hosted servers and at DNS providers.
 		"alidns":     openAliDNS,
 		"cloudflare": openCloudflare,
 		"dns":        openDNSName,
 		"dnspod":     openDNSPod,
 		"route53":    openRoute53,
 
-		// Programs through which clients connect, and the file of any other.
+		// Proxies, and a generated file for any other program.
 		"haproxy":     openHAProxy,
 		"mysqlrouter": openMySQLRouter,
 		"nginx":       openNginx,
 		"proxysql":    openProxySQL,
 		"template":    openTemplate,
 
-		// Ways to addresses that routers, or the clients' hosts, know.
+		// Routes to the VIPs, on routers or on the clients' hosts.
 		"bgp":   openBGP,
 		"frr":   openFRR,
 		"route": openRoutes,
 	}
 }
 
-// opening is what an endpoint is made from.
-type opening struct {
+// openParams holds everything that is needed to create an endpoint.
+type openParams struct {
 	config.Endpoint
 	config *config.Config
-	secret config.Secret // what its block's password file holds
-	// neighbors are the passwords of the block's neighbours.
+	secret config.Secret // the content of the block's password file
+	// neighbors holds the passwords of the block's BGP neighbours.
 	neighbors []config.Secret
 	log       *slog.Logger
 	wall      func() time.Time
 	serverTLS func(cluster.NodeName) *dbtls.Client
 }
 
-// note is the file in which the endpoint keeps what it has to know after a restart.
-func (o opening) note() string {
+// stateFile returns the file in which the endpoint keeps its state across restarts.
+func (o openParams) stateFile() string {
 	return filepath.Join(o.config.StateDir(), "endpoints", o.Name+".json")
 }
 
-// nodeOf is whose server has an address.
-func (o opening) nodeOf(a netip.Addr) (cluster.NodeName, bool) {
+// nodeOf returns the data node that has the given address.
+func (o openParams) nodeOf(a netip.Addr) (cluster.NodeName, bool) {
 	for _, n := range o.config.Nodes {
 		if n.Role == cluster.DataRole && n.Address == a {
 			return n.Name, true
@@ -82,8 +82,8 @@ func (o opening) nodeOf(a netip.Addr) (cluster.NodeName, bool) {
 	return "", false
 }
 
-// servers are the servers of all data nodes, for templates.
-func (o opening) servers() []tmpl.Server {
+// servers returns the servers of all data nodes, for templates.
+func (o openParams) servers() []tmpl.Server {
 	var all []tmpl.Server
 	for _, n := range o.config.Nodes {
 		if n.Role == cluster.DataRole {
@@ -93,11 +93,11 @@ func (o opening) servers() []tmpl.Server {
 	return all
 }
 
-// isHere reports whether this host has an address.
-func isHere(a netip.Addr) (bool, error) {
+// isLocalAddress reports whether this host has the given address.
+func isLocalAddress(a netip.Addr) (bool, error) {
 	have, err := net.InterfaceAddrs()
 	if err != nil {
-		return false, fmt.Errorf("look whether %s is on this host: %w", a, err)
+		return false, fmt.Errorf("check whether %s is on this host: %w", a, err)
 	}
 	return slices.ContainsFunc(have, func(h net.Addr) bool {
 		p, err := netip.ParsePrefix(h.String())

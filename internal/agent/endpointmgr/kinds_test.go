@@ -10,15 +10,16 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-func TestEveryKindOfEndpointThatCanBeConfiguredCanBeOpened(t *testing.T) {
-	configured, opened := slices.Sorted(slices.Values(config.EndpointKinds())), slices.Sorted(maps.Keys(kinds()))
+func TestOpeners_CoverAllConfigKinds(t *testing.T) {
+	configured, opened := slices.Sorted(slices.Values(config.EndpointKinds())), slices.Sorted(maps.Keys(openers()))
 	if !slices.Equal(configured, opened) {
-		t.Errorf("the configuration knows %v, and what can be opened is %v", configured, opened)
+		t.Errorf("the configuration has the kinds %v, but the openers are %v", configured, opened)
 	}
 }
 
-// What is wrong with a file of keys is said when the endpoint is opened, without it.
-func TestTheKeysOfACloudAreReadFromTheirFileOrOfTheInstance(t *testing.T) {
+// An invalid keys file is reported when the endpoint is opened, and the error does not contain the
+// keys.
+func TestCloudKeys_FromFileOrInstanceRole(t *testing.T) {
 	named := config.CloudName{Name: "db.shop.test", Zone: "shop.test"}
 	held := config.CloudAddress{ID: "eip-1", To: []string{"db1=i-1"}, Region: "cn-hangzhou"}
 	e := config.Endpoint{Name: "app", Route53: named, AliDNS: named, DNSPod: named, AWSElasticIP: held, AliyunEIP: held,
@@ -27,9 +28,9 @@ func TestTheKeysOfACloudAreReadFromTheirFileOrOfTheInstance(t *testing.T) {
 		AWSRoute:       config.CloudRoute{Destination: "10.99.0.1/32"}}
 	for _, kind := range []string{"route53", "alidns", "dnspod", "aws_eip", "aws_secondary_ip", "aws_route", "aliyun_eip",
 		"aliyun_havip", "tencent_havip"} {
-		o := opening{Endpoint: e, config: &config.Config{}}
-		if _, err := kinds()[kind](o); err != nil {
-			t.Errorf("%s by the instance's role: %v", kind, err)
+		o := openParams{Endpoint: e, config: &config.Config{}}
+		if _, err := openers()[kind](o); err != nil {
+			t.Errorf("%s with the instance's role: %v", kind, err)
 		}
 		for _, file := range []*string{&o.Route53.KeysFile, &o.AliDNS.KeysFile, &o.DNSPod.KeysFile, &o.AWSElasticIP.KeysFile,
 			&o.AWSSecondaryIP.KeysFile, &o.AWSRoute.KeysFile,
@@ -38,17 +39,17 @@ func TestTheKeysOfACloudAreReadFromTheirFileOrOfTheInstance(t *testing.T) {
 		}
 
 		o.secret = config.NewSecret("AK:s3cr3t")
-		if _, err := kinds()[kind](o); err != nil {
-			t.Errorf("%s by a file: %v", kind, err)
+		if _, err := openers()[kind](o); err != nil {
+			t.Errorf("%s with a keys file: %v", kind, err)
 		}
 		o.secret = config.NewSecret("s3cr3t")
-		if _, err := kinds()[kind](o); err == nil || strings.Contains(err.Error(), "s3cr3t") {
-			t.Errorf("%s by a file without an ID: %v", kind, err)
+		if _, err := openers()[kind](o); err == nil || strings.Contains(err.Error(), "s3cr3t") {
+			t.Errorf("%s with a keys file without an ID: %v", kind, err)
 		}
 	}
 }
 
-func TestRoute53IsSignedForWhereItsAddressIs(t *testing.T) {
+func TestRoute53Region_DependsOnURL(t *testing.T) {
 	for url, want := range map[string]string{
 		"":                                       "",
 		"https://route53.amazonaws.com":          "",

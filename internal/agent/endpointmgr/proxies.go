@@ -16,17 +16,17 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-func openHAProxy(o opening) (endpoint.Endpoint, error) {
+func openHAProxy(o openParams) (endpoint.Endpoint, error) {
 	h := o.HAProxy
 	return haproxy.Open(o.Name, haproxy.Options{Sockets: h.Sockets, Backend: h.Backend, Server: h.Server,
 		Servers: h.ServerNames(), Shutdown: h.Shutdown, Nodes: o.config.ServerAddresses()}), nil
 }
 
-func openMySQLRouter(o opening) (endpoint.Endpoint, error) {
+func openMySQLRouter(o openParams) (endpoint.Endpoint, error) {
 	m := o.MySQLRouter
 	listen, err := netip.ParseAddrPort(m.Listen)
 	if err != nil {
-		return nil, fmt.Errorf("where MySQL Router listens: %w", err)
+		return nil, fmt.Errorf("parse MySQL Router's listen address: %w", err)
 	}
 
 	servers := map[cluster.NodeName]*dbtls.Client{}
@@ -40,17 +40,17 @@ func openMySQLRouter(o opening) (endpoint.Endpoint, error) {
 	}
 	return mysqlrouter.Open(o.Name, mysqlrouter.Options{File: m.File, Section: m.Routing, Listen: listen,
 		PIDFile: m.PIDFile, Restart: m.RestartCommand(), User: m.User, Password: o.secret.Reveal(), Limit: o.Timeout,
-		Note: o.note(), Cluster: o.config.Cluster, Servers: o.servers(), TLS: servers, RouterTLS: router})
+		Note: o.stateFile(), Cluster: o.config.Cluster, Servers: o.servers(), TLS: servers, RouterTLS: router})
 }
 
-func openNginx(o opening) (endpoint.Endpoint, error) {
+func openNginx(o openParams) (endpoint.Endpoint, error) {
 	n := o.Nginx
 	return nginx.Open(o.Name, nginx.Options{File: n.File, Upstream: n.Upstream, Port: n.Port, PIDFile: n.PIDFile,
-		Check: n.CheckCommand(), Reload: n.Reload, Through: n.Through, Wall: o.wall, Limit: o.Timeout, Note: o.note(),
+		Check: n.CheckCommand(), Reload: n.Reload, Through: n.Through, Wall: o.wall, Limit: o.Timeout, Note: o.stateFile(),
 		Cluster: o.config.Cluster, Servers: o.servers()})
 }
 
-func openProxySQL(o opening) (endpoint.Endpoint, error) {
+func openProxySQL(o openParams) (endpoint.Endpoint, error) {
 	p := o.ProxySQL
 	named, hosts := p.HostNames(), map[cluster.NodeName]proxysql.Host{}
 	for n, at := range o.config.ServerAddresses() {
@@ -73,7 +73,7 @@ func openProxySQL(o opening) (endpoint.Endpoint, error) {
 	return proxysql.Open(o.Name, options), nil
 }
 
-func openTemplate(o opening) (endpoint.Endpoint, error) {
+func openTemplate(o openParams) (endpoint.Endpoint, error) {
 	t := o.Template
 	text, err := os.ReadFile(t.Source)
 	if err != nil {
@@ -86,5 +86,5 @@ func openTemplate(o opening) (endpoint.Endpoint, error) {
 
 	return template.Open(o.Name, template.Options{File: t.File, Text: string(text),
 		Mode: t.Permissions(), UID: uid, GID: gid,
-		Check: t.Check, Reload: t.Reload, Limit: o.Timeout, Note: o.note(), Cluster: o.config.Cluster, Servers: o.servers()})
+		Check: t.Check, Reload: t.Reload, Limit: o.Timeout, Note: o.stateFile(), Cluster: o.config.Cluster, Servers: o.servers()})
 }

@@ -12,8 +12,9 @@ import (
 	"testing"
 )
 
-// recipe is the YAML of a chapter of the documentation, with another host in it.
-func recipe(t *testing.T, chapter, host, at string) string {
+// loadDocRecipe returns the YAML example from a section of the documentation, with its host
+// replaced.
+func loadDocRecipe(t *testing.T, chapter, host, at string) string {
 	t.Helper()
 	page, err := os.ReadFile("../../../docs/endpoints/configuration-centres.md")
 	if err != nil {
@@ -28,16 +29,16 @@ func recipe(t *testing.T, chapter, host, at string) string {
 	return strings.ReplaceAll(text, host, at)
 }
 
-// TestRecipesOfTheDocumentationLeadThere: with servers that answer as those of the vendors.
-func TestRecipesOfTheDocumentationLeadThere(t *testing.T) {
-	nacos := answering(t, (&nacos{}).ServeHTTP)
-	apollo := answering(t, (&apollo{users: []string{"apollo", "baton"}}).ServeHTTP)
-	d := lead(t, map[string]string{"nacos.password": "n&cos", "apollo.token": "t0ken"},
-		recipe(t, "Nacos", "https://nacos.example.com:8848", nacos)+recipe(t, "Apollo",
+// The documented recipes run against fake servers that behave like the vendors' products.
+func TestDocRecipes_PointToPrimary(t *testing.T) {
+	nacos := startHTTPServer(t, (&fakeNacos{}).ServeHTTP)
+	apollo := startHTTPServer(t, (&fakeApollo{users: []string{"apollo", "baton"}}).ServeHTTP)
+	d := startAsPrimary(t, map[string]string{"nacos.password": "n&cos", "apollo.token": "t0ken"},
+		loadDocRecipe(t, "Nacos", "https://nacos.example.com:8848", nacos)+loadDocRecipe(t, "Apollo",
 			"https://apollo-portal.example.com", apollo))
-	d.until(t, func() string {
+	d.waitUntil(t, func() string {
 		for _, name := range []string{"nacos", "apollo"} {
-			if got := d.status(name); got != name+" leads to db1" {
+			if got := d.status(name); got != name+" points to db1" {
 				return got
 			}
 		}
@@ -45,14 +46,14 @@ func TestRecipesOfTheDocumentationLeadThere(t *testing.T) {
 	})
 }
 
-// nacos is alibaba/nacos 2.3 with nacos.core.auth.enabled: a token is over after five hours,
-// a name and a password always do.
-type nacos struct {
+// fakeNacos imitates alibaba/nacos 2.3 with nacos.core.auth.enabled. A token expires after five
+// hours, whereas a user name and password always work.
+type fakeNacos struct {
 	mu      sync.Mutex
 	content string
 }
 
-func (n *nacos) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (n *fakeNacos) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	body, _ := io.ReadAll(r.Body)
@@ -76,15 +77,16 @@ func (n *nacos) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// apollo is the open API of apolloconfig/apollo's Portal: who operates has to be its user.
-type apollo struct {
+// fakeApollo imitates the open API of the apolloconfig/apollo Portal, which requires the operator
+// to be one of its users.
+type fakeApollo struct {
 	users []string
 
 	mu             sync.Mutex
 	item, released string
 }
 
-func (a *apollo) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (a *fakeApollo) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	const space = "/openapi/v1/envs/PROD/apps/shop/clusters/default/namespaces/application/"

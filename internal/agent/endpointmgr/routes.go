@@ -9,11 +9,11 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/routing/route"
 )
 
-func openBGP(o opening) (endpoint.Endpoint, error) {
+func openBGP(o openParams) (endpoint.Endpoint, error) {
 	b := o.BGP
 	communities, large := b.Tagged()
 	options := bgp.Options{AS: uint32(b.AS), RouterID: o.config.RouterIDOf(b), Listen: b.Listen,
-		Addresses: o.config.RoutedAddresses(), Here: isHere, NextHops: b.Hops(), Communities: communities,
+		Addresses: o.config.RoutedAddresses(), Here: isLocalAddress, NextHops: b.Hops(), Communities: communities,
 		LocalPref: uint32(b.LocalPref), Self: o.config.Node}
 	for _, l := range large {
 		options.LargeCommunities = append(options.LargeCommunities, l)
@@ -34,13 +34,13 @@ func openBGP(o opening) (endpoint.Endpoint, error) {
 	return bgp.Open(o.Name, bgp.New(options, o.log)), nil
 }
 
-func openFRR(o opening) (endpoint.Endpoint, error) {
+func openFRR(o openParams) (endpoint.Endpoint, error) {
 	f := o.FRR
-	return frr.Open(o.Name, frr.Options{Vtysh: f.Command(), Addresses: o.config.RoutedAddresses(), Here: isHere,
+	return frr.Open(o.Name, frr.Options{Vtysh: f.Command(), Addresses: o.config.RoutedAddresses(), Here: isLocalAddress,
 		RouteMap: f.RouteMap, Neighbors: f.Routers(), Self: o.config.Node, Limit: o.Timeout}), nil
 }
 
-func openRoutes(o opening) (endpoint.Endpoint, error) {
+func openRoutes(o openParams) (endpoint.Endpoint, error) {
 	r := route.Options{Owner: o.config.Cluster + "/" + o.Name, Addresses: o.config.RoutedAddresses(),
 		Ways: map[cluster.NodeName][]route.Way{}}
 	for _, n := range o.config.Nodes {

@@ -11,65 +11,65 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/cloud"
 )
 
-func openElasticIP(o opening) (endpoint.Endpoint, error) {
+func openElasticIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AWSElasticIP
-	aws, err := o.aws(e.KeysFile, e.URL, e.Region)
+	aws, err := o.awsClient(e.KeysFile, e.URL, e.Region)
 	return o.cloudAddress(&cloud.ElasticIP{AWS: aws, Allocation: e.ID, Private: config.CloudPrivate(e.To)}, e.To, err)
 }
 
-func openSecondaryIP(o opening) (endpoint.Endpoint, error) {
+func openSecondaryIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AWSSecondaryIP
-	aws, err := o.aws(e.KeysFile, e.URL, e.Region)
+	aws, err := o.awsClient(e.KeysFile, e.URL, e.Region)
 	nodes := slices.Sorted(maps.Values(config.CloudNodes(e.To)))
 	return o.cloudAddress(&cloud.SecondaryIP{AWS: aws, Address: e.Address, Nodes: nodes}, e.To, err)
 }
 
-func openAWSRoute(o opening) (endpoint.Endpoint, error) {
+func openAWSRoute(o openParams) (endpoint.Endpoint, error) {
 	e := o.AWSRoute
 	to, err := netip.ParsePrefix(e.Destination)
 	if err != nil {
 		return nil, fmt.Errorf("destination %q: %w", e.Destination, err)
 	}
-	aws, err := o.aws(e.KeysFile, e.URL, e.Region)
+	aws, err := o.awsClient(e.KeysFile, e.URL, e.Region)
 	return o.cloudAddress(&cloud.Route{AWS: aws, Destination: to, Tables: e.Tables}, e.To, err)
 }
 
-func openAliyunEIP(o opening) (endpoint.Endpoint, error) {
+func openAliyunEIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AliyunEIP
-	a, err := o.access(e.KeysFile, e.URL, cloud.OnECS)
+	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.OnECS)
 	aliyun := cloud.Aliyun{Access: a, Region: e.Region}
 	address := &cloud.AliyunEIP{Aliyun: aliyun, Allocation: e.ID, Private: config.CloudPrivate(e.To)}
 	return o.cloudAddress(address, e.To, err)
 }
 
-func openAliyunHAVIP(o opening) (endpoint.Endpoint, error) {
+func openAliyunHAVIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AliyunHAVIP
-	a, err := o.access(e.KeysFile, e.URL, cloud.OnECS)
+	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.OnECS)
 	return o.cloudAddress(&cloud.AliyunHAVIP{Aliyun: cloud.Aliyun{Access: a, Region: e.Region}, ID: e.ID}, e.To, err)
 }
 
-func openTencentHAVIP(o opening) (endpoint.Endpoint, error) {
+func openTencentHAVIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.TencentHAVIP
-	a, err := o.access(e.KeysFile, e.URL, cloud.OnCVM)
+	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.OnCVM)
 	return o.cloudAddress(&cloud.TencentHAVIP{Tencent: cloud.Tencent{Access: a, Region: e.Region}, ID: e.ID}, e.To, err)
 }
 
-// cloudAddress is the endpoint of an address, unless its keys could not be read.
-func (o opening) cloudAddress(a cloud.Address, to []string, err error) (endpoint.Endpoint, error) {
+// cloudAddress returns the endpoint for a cloud address, or err if its keys could not be read.
+func (o openParams) cloudAddress(a cloud.Address, to []string, err error) (endpoint.Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
 	return cloud.OpenAddress(o.Name, a, config.CloudNodes(to)), nil
 }
 
-func (o opening) aws(keysFile, url, region string) (cloud.AWS, error) {
-	a, err := o.access(keysFile, url, cloud.OnEC2)
+func (o openParams) awsClient(keysFile, url, region string) (cloud.AWS, error) {
+	a, err := o.cloudAccess(keysFile, url, cloud.OnEC2)
 	return cloud.AWS{Access: a, Region: region}, err
 }
 
-// access is how a vendor is reached: with the keys of the file, or with those of the
-// instance's role if there is none.
-func (o opening) access(keysFile, url string, instance func() *cloud.Instance) (cloud.Access, error) {
+// cloudAccess returns the URL and credentials for a cloud API. It uses the keys from the file or,
+// without a file, those of the instance's role.
+func (o openParams) cloudAccess(keysFile, url string, instance func() *cloud.Instance) (cloud.Access, error) {
 	a := cloud.Access{URL: url, Wall: o.wall}
 	if keysFile == "" {
 		role := instance()

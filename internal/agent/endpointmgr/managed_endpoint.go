@@ -10,21 +10,21 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// led is an endpoint that this node leads.
-type led struct {
+// managedEndpoint is an endpoint that this node manages.
+type managedEndpoint struct {
 	*endpoint.Reconciler
-	own     bool // this host has it for itself
-	state   endpoint.State
-	history history
-	calls   calls
+	hostLocal     bool // the endpoint serves only this host
+	state         endpoint.State
+	history       endpointTimeline
+	callLatencies callLatencies
 }
 
-// shown is where it leads, as other nodes and people see it.
-func (e *led) shown(self cluster.NodeName) cluster.EndpointStatus {
+// status returns the endpoint's status for other nodes and operators.
+func (e *managedEndpoint) status(self cluster.NodeName) cluster.EndpointStatus {
 	s := e.state
 	lead := cluster.EndpointStatus{Endpoint: s.Name, Kind: string(s.Kind), Wanted: s.Want.Node, To: s.Got.Node, Settled: s.Settled,
 		Unverifiable: s.Told, TargetUnknown: s.Want.Node != "" && !s.Looked && !s.Told, ObservationStale: s.Blind, RepairCount: s.Repaired}
-	if s.Want.Node == "" || e.own {
+	if s.Want.Node == "" || e.hostLocal {
 		lead.On = self
 	}
 	if s.Problem != nil {
@@ -33,25 +33,26 @@ func (e *led) shown(self cluster.NodeName) cluster.EndpointStatus {
 	return lead
 }
 
-// calls keeps how long the calls of an endpoint took. Its own goroutine adds to them, and
-// whoever asks reads them.
-type calls struct {
+// callLatencies records the latency of an endpoint's calls. The endpoint's goroutine writes it, and
+// any goroutine may read it.
+type callLatencies struct {
 	mu           sync.Mutex
 	set, observe convergence.LatencyHistogram
 }
 
-func (c *calls) took(call endpoint.Call, took time.Duration, err error) {
+func (c *callLatencies) record(call endpoint.Call, took time.Duration, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	times := &c.observe
 	if call == endpoint.Setting {
 		times = &c.set
 	}
-	// What cannot be asked, or leads to somebody else, has answered.
+	// An endpoint that cannot be observed, or that points to a foreign target, does not count as a
+	// failed call.
 	times.Observe(took, err != nil && !errors.Is(err, endpoint.ErrUnseen) && !errors.Is(err, endpoint.ErrForeign))
 }
 
-func (c *calls) all() (_ convergence.EndpointLatency, called bool) {
+func (c *callLatencies) stats() (_ convergence.EndpointLatency, called bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := convergence.EndpointLatency{Set: c.set.Distribution(), Observe: c.observe.Distribution()}

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/httpclient"
 )
 
-func openConsul(o opening) (endpoint.Endpoint, error) {
+func openConsul(o openParams) (endpoint.Endpoint, error) {
 	c := o.Consul
 	tls, err := pki.Files(c.TLS).Client()
 	if err != nil {
@@ -21,7 +21,7 @@ func openConsul(o opening) (endpoint.Endpoint, error) {
 		Datacenter: c.Datacenter, Client: httpclient.Client{TLS: tls}, Cluster: o.config.Cluster}), nil
 }
 
-func openEtcdKey(o opening) (endpoint.Endpoint, error) {
+func openEtcdKey(o openParams) (endpoint.Endpoint, error) {
 	e := o.Etcd
 	tls, err := pki.Files(e.TLS).Client()
 	if err != nil {
@@ -32,7 +32,7 @@ func openEtcdKey(o opening) (endpoint.Endpoint, error) {
 		TLS: tls, Cluster: o.config.Cluster, Calls: o.Timeout}), nil
 }
 
-func openWebhook(o opening) (endpoint.Endpoint, error) {
+func openWebhook(o openParams) (endpoint.Endpoint, error) {
 	w := o.Webhook
 	tls, err := pki.Files(w.TLS).Client()
 	if err != nil {
@@ -49,7 +49,7 @@ func openWebhook(o opening) (endpoint.Endpoint, error) {
 		Client: httpclient.Client{TLS: tls}, Now: o.wall})
 }
 
-func openZooKeeper(o opening) (endpoint.Endpoint, error) {
+func openZooKeeper(o openParams) (endpoint.Endpoint, error) {
 	z := o.ZooKeeper
 	options := zookeeper.Options{Servers: z.Servers, Node: z.Node, User: z.User, Password: o.secret.Reveal(),
 		Cluster: o.config.Cluster}

@@ -12,14 +12,14 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/dns/server"
 )
 
-// A Zone is the cluster's zone, for which this node answers.
+// Zone is the cluster's built-in DNS zone, which this node serves.
 type Zone struct {
 	*server.Server
-	maxLag    time.Duration
-	orPrimary bool // readers are led to the primary where no replica is well
+	maxLag            time.Duration
+	fallbackToPrimary bool // route readers to the primary if no replica is healthy
 }
 
-// OpenZone makes the zone; nil if there is none. It answers nobody yet.
+// OpenZone creates the zone, or returns nil if none is configured. It does not start serving.
 func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 	d := c.DNS
 	if d.Zone == "" {
@@ -37,7 +37,7 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 	}
 
 	o := server.Options{Zone: z, Log: log, Secondaries: config.DNSServers(d.Secondaries)}
-	// Secondaries know this node by the address at which they ask it.
+	// Secondaries identify this node by the address at which they query it.
 	for _, listen := range c.DNSListen() {
 		if at, err := netip.ParseAddrPort(listen); err == nil && !o.From.IsValid() {
 			if o.From = at.Addr(); o.From.IsUnspecified() {
@@ -45,11 +45,11 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 			}
 		}
 	}
-	return &Zone{Server: server.New(o), maxLag: d.MaxLag, orPrimary: d.NoReplica == config.ToPrimary}
+	return &Zone{Server: server.New(o), maxLag: d.MaxLag, fallbackToPrimary: d.NoReplica == config.ToPrimary}
 }
 
-// Look tells the server what this look came to.
-func (z *Zone) Look(n *node.Node, in reconcile.Input) {
+// UpdateRecords passes the current primary and the healthy replicas to the DNS server.
+func (z *Zone) UpdateRecords(n *node.Node, in reconcile.Input) {
 	if in.Rev == 0 {
 		return
 	}
@@ -62,7 +62,7 @@ func (z *Zone) Look(n *node.Node, in reconcile.Input) {
 			now.Replicas = append(now.Replicas, name)
 		}
 	}
-	if len(now.Replicas) == 0 && z.orPrimary && now.Primary != "" {
+	if len(now.Replicas) == 0 && z.fallbackToPrimary && now.Primary != "" {
 		now.Replicas = []cluster.NodeName{now.Primary}
 	}
 	z.Know(now.After(z.Known(), newest))

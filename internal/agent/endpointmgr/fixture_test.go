@@ -23,20 +23,21 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// rig is db1, which has just become primary at epoch 5, as far as endpoints need it.
-type rig struct {
+// fixture is the node db1, which has just become the primary in epoch 5, with the state that
+// endpoints need.
+type fixture struct {
 	node.Node
 	*Set
 	timeline *timeline.Recorder
 	log      *endpointtest.Log
 
-	mu    sync.Mutex
-	leads []cluster.EndpointStatus
-	news  chan struct{}
+	mu       sync.Mutex
+	statuses []cluster.EndpointStatus
+	changed  chan struct{}
 }
 
-func newRig() *rig {
-	r := &rig{log: &endpointtest.Log{}, news: make(chan struct{}, 1),
+func newFixture() *fixture {
+	r := &fixture{log: &endpointtest.Log{}, changed: make(chan struct{}, 1),
 		timeline: timeline.NewRecorder(timeline.Options{Node: "db1", Now: clock.Now}),
 		Node:     node.Node{Self: "db1", Cache: node.NewClusterCache(), Conditions: node.Conditions{}}}
 	r.Settings.Nodes = []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}
@@ -46,39 +47,40 @@ func newRig() *rig {
 	return r
 }
 
-// options are for endpoints that report to this node.
-func (r *rig) options(c *config.Config) Options {
+// options returns Options for endpoints that report to this fixture.
+func (r *fixture) options(c *config.Config) Options {
 	log := slog.New(slog.NewTextHandler(r.log, nil))
-	return Options{Config: c, Timeline: r.timeline, Log: log, Wall: time.Now, Report: r.heard}
+	return Options{Config: c, Timeline: r.timeline, Log: log, Wall: time.Now, Report: r.onReport}
 }
 
-func (r *rig) heard(leads []cluster.EndpointStatus) {
+func (r *fixture) onReport(leads []cluster.EndpointStatus) {
 	r.mu.Lock()
-	r.leads = leads
+	r.statuses = leads
 	r.mu.Unlock()
 	select {
-	case r.news <- struct{}{}:
+	case r.changed <- struct{}{}:
 	default:
 	}
 }
 
-// shown is where the endpoints lead, as this node says it.
-func (r *rig) shown() []cluster.EndpointStatus {
+// reported returns the endpoint statuses that this node last reported.
+func (r *fixture) reported() []cluster.EndpointStatus {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.leads
+	return r.statuses
 }
 
-// lead has real endpoints of a configuration lead to this host, until the test ends.
-func lead(t *testing.T, files map[string]string, endpoints string) *rig {
+// startAsPrimary runs real endpoints from a configuration and points them to this host, until the
+// test ends.
+func startAsPrimary(t *testing.T, files map[string]string, endpoints string) *fixture {
 	t.Helper()
-	r := standBy(t, files, endpoints)
-	r.lead()
+	r := startOnStandby(t, files, endpoints)
+	r.becomePrimary()
 	return r
 }
 
-// standBy has the endpoints ready, and nothing wanted of them yet.
-func standBy(t *testing.T, files map[string]string, endpoints string) *rig {
+// startOnStandby runs the endpoints without setting a target.
+func startOnStandby(t *testing.T, files map[string]string, endpoints string) *fixture {
 	t.Helper()
 	dir := t.TempDir()
 	write := func(name, text string) {
@@ -102,7 +104,7 @@ endpoints:
 		t.Fatal(err)
 	}
 
-	r := newRig()
+	r := newFixture()
 	o := r.options(cfg)
 	if o.Passwords, found = cfg.Passwords(); found.Err() != nil {
 		t.Fatal(found.Err())
@@ -115,8 +117,8 @@ endpoints:
 	return r
 }
 
-// run has the endpoints go until the test ends.
-func (r *rig) run(t *testing.T) {
+// run runs the endpoints until the test ends.
+func (r *fixture) run(t *testing.T) {
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	r.Run(ctx, running.Go)
@@ -129,9 +131,8 @@ func (r *rig) run(t *testing.T) {
 	})
 }
 
-// looks is what this node makes of what it has seen, while it has the lease and lets
-// clients in.
-func (r *rig) looks() (reconcile.Input, node.TickInput) {
+// servingInput returns this node's input while it holds the lease and its gate is open.
+func (r *fixture) servingInput() (reconcile.Input, node.TickInput) {
 	now := clock.Now()
 	s := node.TickInput{Now: now, WallTime: time.Now(), Lease: lease.Lease{Epoch: 5, Until: now.Add(time.Hour)}, StoreRecoveredAt: now}
 	in := r.ReconcileInput(s)
@@ -139,30 +140,30 @@ func (r *rig) looks() (reconcile.Input, node.TickInput) {
 	return in, s
 }
 
-// lead has this node serve, so that the endpoints are led here.
-func (r *rig) lead() {
+// becomePrimary makes this node serve, so that the endpoints are pointed to it.
+func (r *fixture) becomePrimary() {
 	r.Cache.UpdateFact("db1", cluster.Fact{Node: "db1", ServingEpoch: 5}, 60, clock.Now())
-	in, s := r.looks()
-	r.Lead(in, r.DecisionInput(s))
+	in, s := r.servingInput()
+	r.SetTargets(in, r.DecisionInput(s))
 }
 
-// until waits until it is so.
-func (r *rig) until(t *testing.T, so func() string) {
+// waitUntil waits until problem returns "", and fails the test after a timeout.
+func (r *fixture) waitUntil(t *testing.T, problem func() string) {
 	t.Helper()
 	limit := time.NewTimer(30 * time.Second)
 	defer limit.Stop()
-	for so() != "" {
+	for problem() != "" {
 		select {
-		case <-r.news:
+		case <-r.changed:
 		case <-limit.C:
-			t.Fatalf("%s; the log:\n%s", so(), r.log)
+			t.Fatalf("%s; the log:\n%s", problem(), r.log)
 		}
 	}
 }
 
-// status is what people are shown of an endpoint.
-func (r *rig) status(name string) string {
-	for _, l := range r.shown() {
+// status returns an endpoint's status as shown to operators.
+func (r *fixture) status(name string) string {
+	for _, l := range r.reported() {
 		if l.Endpoint == name {
 			return l.String()
 		}
@@ -170,31 +171,31 @@ func (r *rig) status(name string) string {
 	return "nothing"
 }
 
-// condition is what the node says is wrong with its endpoints once its term is steady.
-func (r *rig) condition() string {
-	r.EndpointStatuses, r.Cache.Record.Phase = r.shown(), cluster.PhaseSteady
+// condition returns the node's endpoint condition as it would be in the steady phase.
+func (r *fixture) condition() string {
+	r.EndpointStatuses, r.Cache.Record.Phase = r.reported(), cluster.PhaseSteady
 	r.UpdateConditions(cluster.Fact{Node: "db1", ServingEpoch: 5})
 	r.Cache.Record.Phase = cluster.PhasePromoting
 	return r.Conditions[cluster.EndpointWrong].Detail
 }
 
-// history is what the timeline has of how an endpoint was led here.
-func (r *rig) history(name string) string { return r.told(timeline.Endpoint(name)) }
+// endpointEvents returns the timeline events for pointing an endpoint to this node.
+func (r *fixture) endpointEvents(name string) string { return r.stepEvents(timeline.Endpoint(name)) }
 
-// told is what the timeline has of a step.
-func (r *rig) told(step timeline.Step) string {
+// stepEvents returns the timeline events of a step.
+func (r *fixture) stepEvents(step timeline.Step) string {
 	part, _ := r.timeline.Part(5)
-	var said []string
+	var lines []string
 	for _, e := range part.Events {
 		if e.Step == step {
-			said = append(said, string(e.Outcome)+": "+e.Detail)
+			lines = append(lines, string(e.Outcome)+": "+e.Detail)
 		}
 	}
-	return strings.Join(said, "\n")
+	return strings.Join(lines, "\n")
 }
 
-// answering is a server of a vendor or of one's own. It says what it was asked for.
-func answering(t *testing.T, answer http.HandlerFunc) string {
+// startHTTPServer starts a test HTTP server with the given handler and returns its URL.
+func startHTTPServer(t *testing.T, answer http.HandlerFunc) string {
 	t.Helper()
 	s := httptest.NewServer(answer)
 	t.Cleanup(func() { s.CloseClientConnections(); s.Close() })

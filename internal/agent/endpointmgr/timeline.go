@@ -1,0 +1,99 @@
+package endpointmgr
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/endpoint"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// maxTimelineNotes limits how many distinct problems, and how many status changes, of one endpoint
+// are added to the timeline per epoch. The log contains all of them.
+const maxTimelineNotes = 3
+
+// endpointTimeline tracks what the timeline shows for an endpoint since its target last changed.
+type endpointTimeline struct {
+	span        *timeline.Running // open until the endpoint points to its target
+	problems    map[timeline.Step][]string
+	lastStatus  string // the endpoint's own status, as last recorded
+	statusNotes int    // status changes recorded after the initial one
+}
+
+// record adds an endpoint's state change to the timeline.
+func (h *endpointTimeline) record(t *timeline.Recorder, before, now endpoint.State) {
+	switch {
+	case now.Want.Epoch != before.Want.Epoch || now.Want.Node != before.Want.Node:
+		h.beginTarget(t, before, now)
+	case (now.Settled || now.Told) && h.span != nil:
+		h.span.End(timeline.OK, successDetail(before, now))
+		h.span, h.lastStatus = nil, now.Tells
+	}
+	h.recordProblem(t, now)
+	h.recordStatusChange(t, before, now)
+}
+
+// beginTarget starts the timeline for a new target, or for no target.
+func (h *endpointTimeline) beginTarget(t *timeline.Recorder, before, now endpoint.State) {
+	if h.span != nil {
+		why := "cancelled: the target changed"
+		if before.Problem != nil {
+			why = before.Problem.Error()
+		}
+		h.span.End(timeline.Failed, why)
+	}
+
+	*h = endpointTimeline{problems: map[timeline.Step][]string{}}
+	if now.Want.Node != "" {
+		h.span = t.Begin(timeline.Endpoint(now.Name), string(now.Kind))
+	}
+}
+
+// successDetail describes how an endpoint came to point to its target.
+func successDetail(before, now endpoint.State) string {
+	var parts []string
+	if n := before.Attempts + 1; n > 1 {
+		parts = append(parts, fmt.Sprintf("%d attempts", n))
+	}
+	if now.Told {
+		parts = append(parts, "update sent, cannot be verified")
+	} else {
+		parts = append(parts, "points to "+now.Want.String())
+	}
+	if now.Tells != "" {
+		parts = append(parts, now.Tells)
+	}
+	return strings.Join(parts, ", ")
+}
+
+// recordProblem records why an endpoint does not point to its target while the update is retried,
+// because the final result may come much later. It also records problems of an endpoint that points
+// to its target, such as one of two routers refusing the session.
+func (h *endpointTimeline) recordProblem(t *timeline.Recorder, now endpoint.State) {
+	if now.Want.Node == "" || now.Problem == nil {
+		return
+	}
+
+	step := timeline.Endpoint(now.Name)
+	if now.Settled {
+		step = timeline.SeenBy(now.Name)
+	}
+	problem, recorded := now.Problem.Error(), h.problems[step]
+	if len(recorded) >= maxTimelineNotes || slices.Contains(recorded, problem) {
+		return
+	}
+	t.Note(step, timeline.Failed, problem)
+	h.problems[step] = append(recorded, problem)
+}
+
+// recordStatusChange records a status that an endpoint reports after it reached its target, if that
+// differs from the last recorded status.
+func (h *endpointTimeline) recordStatusChange(t *timeline.Recorder, before, now endpoint.State) {
+	if !now.Settled || !before.Settled || now.Want.Epoch != before.Want.Epoch ||
+		now.Tells == "" || now.Tells == h.lastStatus || h.statusNotes >= maxTimelineNotes {
+		return
+	}
+	t.Note(timeline.SeenBy(now.Name), timeline.OK, now.Tells)
+	h.lastStatus, h.statusNotes = now.Tells, h.statusNotes+1
+}
