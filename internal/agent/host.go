@@ -55,7 +55,7 @@ type hostComponents struct {
 	renewer      *leaseRenewer // owned by the main loop
 	cloner       *reclone.Cloner
 	clusterState atomic.Pointer[clusterState] // owned by the main loop; nil until the store is joined
-	errantData   *errant.Data                 // nil on a witness
+	errantData   *errant.Manager              // nil on a witness
 	endpoints    *endpointmgr.Set             // empty in observe mode
 	preheater    *preheat.Heater              // nil on a witness
 	clients      *clientconn.Ledger           // nil if client connections are not tracked
@@ -163,7 +163,7 @@ func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
 	h.executor.Gate, h.executor.Addresses, h.executor.Lease = h.gate, h.vip, l.renewer
 	h.executor.ClusterState, h.renewer = l.clusterState.get, l.renewer
 	_, l.Host.NoFirewall = h.gate.(*fallbackGate)
-	l.Host.UnfinishedRewind = h.errantData.Unfinished()
+	l.Host.UnfinishedRewind = h.errantData.UnfinishedRewind()
 	l.lanes.perform = h.executor.perform
 	l.errantData = h.errantData
 	l.observeNow, l.preheater, l.commitDelay = h.observer.observeNow, h.preheater, h.commitDelay

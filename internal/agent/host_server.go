@@ -109,17 +109,17 @@ func (h *hostComponents) openServer(a *Agent) error {
 	h.probes = clientconn.NewKeepaliveMonitor(fenceScope(c), func() bool { return h.isPrimary(c.Node) })
 	h.errantData, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
 		Program: own.Binlog, LostDir: c.LostDir(), StateDir: c.StateDir(), Database: server, Link: h.cloner.Link, Log: a.Log,
-		LogLimit: func() int64 { return int64(a.activeConfig().config.Rejoin.KeepLog) },
-		Patience: 30*time.Second + 20*a.settings.PollInterval(),
-		Found: func(errant gtid.Set, lost cluster.ErrantSummary) {
+		LogLimit:         func() int64 { return int64(a.activeConfig().config.Rejoin.KeepLog) },
+		AuditWaitTimeout: 30*time.Second + 20*a.settings.PollInterval(),
+		OnAudit: func(errant gtid.Set, lost cluster.ErrantSummary) {
 			a.postEvent(func(l *loop) { l.onAuditResult(errant, lost) })
 		},
-		Dropped: func(detail string) { a.postEvent(func(l *loop) { l.Conditions.Set(cluster.RecoveryDropped, detail) }) }})
+		OnDropped: func(detail string) { a.postEvent(func(l *loop) { l.Conditions.Set(cluster.RecoveryDropped, detail) }) }})
 	if err != nil {
 		return err
 	}
 	h.executor.errantData = h.errantData
-	h.executor.history = errant.OpenHistoryWatch(c.StateDir(), h.errantData.Unfinished() != "", a.Log)
+	h.executor.history = errant.OpenHistoryWatch(c.StateDir(), h.errantData.UnfinishedRewind() != "", a.Log)
 	h.managedBefore = a.state.Epoch != 0
 	h.binlogSender = &binlogfetch.Sender{Flavor: own.Flavor, LastLog: h.errantData.LastLog,
 		Process: h.process, Record: h.record, Log: a.Log}

@@ -47,7 +47,7 @@ type loop struct {
 
 	state       persistentState
 	saveState   func(persistentState) error
-	errantData  *errant.Data // nil on a witness
+	errantData  *errant.Manager // nil on a witness
 	preheater   *preheat.Heater
 	commitDelay *commitDelay         // nil on a witness
 	clients     *clientconn.Ledger   // nil if client connections are not tracked

@@ -30,7 +30,7 @@ func (l *loop) updateErrantState() {
 	}
 	m.OutsideSource = l.OutsideSource
 	if l.errantData != nil {
-		m.Term = l.errantData.Look(&l.Node, m.Term)
+		m.Term = l.errantData.Update(&l.Node, m.Term)
 	}
 	if m.Errant.Equal(l.state.Errant) && m.Term.Equal(l.state.Term) && m.OutsideSource == l.state.OutsideSource {
 		return
@@ -51,7 +51,7 @@ func (l *loop) onAuditResult(errant gtid.Set, lost cluster.ErrantSummary) {
 
 // Lost implements api.Agent.
 func (a *Agent) Lost(context.Context) ([]api.Lost, error) {
-	found, err := errant.Audits(a.Config.LostDir())
+	found, err := errant.ListAudits(a.Config.LostDir())
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func auditToAPI(a errant.Audit) api.Lost {
 		Acknowledged: string(s.Acknowledged()), AckWhy: s.AckWhy, Findings: s.Findings, InTheWay: s.Undo.InTheWay,
 	}
 
-	if now, err := a.Compared(); err == nil {
+	if now, err := a.LastComparison(); err == nil {
 		one.Since = &api.LostSince{At: now.At, Primary: now.Primary, Unchanged: now.Unchanged,
 			Same: now.Same, Changed: now.Changed,
 			NotCompared: now.NotCompared, Text: now.String()}
@@ -86,7 +86,7 @@ func auditToAPI(a errant.Audit) api.Lost {
 
 // LostCheck implements api.Agent.
 func (a *Agent) LostCheck(ctx context.Context, name string) (api.Lost, error) {
-	found, err := errant.Audits(a.Config.LostDir())
+	found, err := errant.ListAudits(a.Config.LostDir())
 	if err != nil {
 		return api.Lost{}, err
 	}
@@ -135,5 +135,5 @@ func (a *Agent) LostFile(_ context.Context, name string, transactions bool) (io.
 	return struct {
 		io.Reader
 		io.Closer
-	}{io.MultiReader(f, strings.NewReader(errant.Audit{Dir: dir}.Comparison())), f}, nil
+	}{io.MultiReader(f, strings.NewReader(errant.Audit{Dir: dir}.ComparisonText())), f}, nil
 }

@@ -66,7 +66,7 @@ func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepRes
 		detail, err = e.errantData.Rewind(ctx, e.InSession)
 	}
 
-	rewinding := e.errantData.Unfinished()
+	rewinding := e.errantData.UnfinishedRewind()
 	if rewinding == "" {
 		e.history.Resume(err == nil)
 	}
@@ -75,7 +75,7 @@ func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepRes
 		// The rejoin was cancelled, or the record requires another step first.
 		return unfinished, errors.Join(ctx.Err(), err)
 	}
-	var final errant.Refusal
+	var final errant.RefusalError
 	if err != nil && s.StepKind == reconcile.StepRewind && rewinding != "" && !errors.As(err, &final) {
 		return unfinished, err // partly done and can be resumed, for example after a server outage
 	}

@@ -18,7 +18,7 @@ type persistentState struct {
 	// epoch, which a store restored from a backup might hold.
 	Epoch cluster.Epoch `json:"epoch"`
 	// Term describes the latest epoch in which this node was the primary.
-	Term errant.Term `json:"reign,omitzero"`
+	Term errant.PrimaryEpoch `json:"reign,omitzero"`
 	// Errant holds the errant transactions that were found on this server.
 	Errant gtid.Set `json:"errant,omitzero"`
 	// HasErrant means that Errant is valid even if empty. Earlier versions did not store Errant.

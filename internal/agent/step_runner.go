@@ -24,7 +24,7 @@ type stepRunner struct {
 
 	onRejoinProgress func(string) // reports rejoin progress to the main loop
 	cloner           *reclone.Cloner
-	errantData       *errant.Data
+	errantData       *errant.Manager
 	history          *errant.HistoryWatch
 	binlogSender     *binlogfetch.Sender
 	binlogReceiver   *binlogfetch.Receiver
@@ -38,7 +38,7 @@ func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepRe
 			return node.StepResult{StoppedBy: why}, err
 		}
 		return node.StepResult{}, e.binlogSender.GuardStart(func() error {
-			e.errantData.KeepLog(ctx) // crash recovery may drop transactions that no other node has
+			e.errantData.SaveCrashLog(ctx) // crash recovery may drop transactions that no other node has
 			return e.process.Start(ctx)
 		})
 

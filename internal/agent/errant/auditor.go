@@ -25,35 +25,35 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// auditor writes down what the transactions did that only this server has. It
-// runs beside everything else, at the lowest priority, and once for each set of
-// them; its answer for people comes back as an event.
+// auditor writes a report of what this server's errant transactions changed. It runs in the
+// background at the lowest priority, once for each set of errant transactions, and sends the result
+// to the main loop.
 type auditor struct {
 	Options
-	// rowsAt asks the agent of another node how rows are there.
-	rowsAt func(context.Context, cluster.NodeName, asked) (rowStates, error)
+	// rowsAt requests the state of rows from another node's agent.
+	rowsAt func(context.Context, cluster.NodeName, rowsRequest) (rowsResponse, error)
 
-	wake chan struct{}
-	mu   sync.Mutex
-	want seen
+	wake   chan struct{}
+	mu     sync.Mutex
+	target nodeState
 }
 
-// Audit is what is known of a set of errant transactions.
+// Audit is the report on one set of errant transactions.
 type Audit struct {
-	Dir     string // in which it is written down
+	Dir     string // the directory of the report
 	Summary txreport.Summary
 
 	errant      gtid.Set
 	err         error
-	foreignAcks bool   // see Term.ForeignAcks
-	since       *Since // how the rows are on the primary; nil: not known yet
+	foreignAcks bool           // see Term.ForeignAcks
+	since       *RowComparison // comparison with the primary's rows; nil if not done yet
 }
 
-// told is that for the others.
-func (a Audit) told() cluster.ErrantSummary {
+// toLost returns the summary of the audit that is published in this node's fact.
+func (a Audit) toLost() cluster.ErrantSummary {
 	if a.err != nil {
 		why := a.err.Error()
-		return cluster.ErrantSummary{What: "not known yet: " + why, UndoObstacle: "they could not be looked at: " + why}
+		return cluster.ErrantSummary{What: "not known yet: " + why, UndoObstacle: "the transactions could not be analyzed: " + why}
 	}
 	what := a.Summary.Headline()
 	if a.since != nil {
@@ -67,57 +67,56 @@ func (a Audit) told() cluster.ErrantSummary {
 	}
 }
 
-// look has the transactions looked at, if they have not been. It never waits.
-func (a *auditor) look(s seen) {
+// update triggers an audit if the errant transactions have changed. It never blocks.
+func (a *auditor) update(s nodeState) {
 	a.mu.Lock()
-	same := a.want.errant.Equal(s.errant)
-	a.want = s
+	same := a.target.errant.Equal(s.errant)
+	a.target = s
 	a.mu.Unlock()
 	if !same {
 		signal(a.wake)
 	}
 }
 
-// auditAgain is when an audit that failed is tried again.
-const auditAgain = 30 * time.Second
+// auditRetryInterval is the delay before a failed audit is retried.
+const auditRetryInterval = 30 * time.Second
 
 func (a *auditor) run(ctx context.Context) {
-	for again := range clock.Rounds(ctx, a.wake) {
+	for retry := range clock.Rounds(ctx, a.wake) {
 		a.mu.Lock()
-		now := a.want
+		now := a.target
 		a.mu.Unlock()
 		if now.errant.IsZero() {
 			continue
 		}
 
 		found := a.audit(ctx, now)
-		found.foreignAcks = now.term.ForeignAcks
+		found.foreignAcks = now.primaryEpoch.ForeignAcks
 		if ctx.Err() != nil {
 			return
 		}
-		a.Found(found.errant, found.told())
+		a.OnAudit(found.errant, found.toLost())
 		if found.err == nil {
-			s, err := found.Compared()
+			s, err := found.LastComparison()
 			if errors.Is(err, fs.ErrNotExist) {
 				s, err = a.Compare(ctx, now.record.Primary, found)
 			}
 			if found.err = err; err == nil {
 				found.since = &s
-				a.Found(found.errant, found.told())
+				a.OnAudit(found.errant, found.toLost())
 			}
 		}
 		if found.err != nil && ctx.Err() == nil {
-			a.Log.Warn("look at the transactions that only this server has", "err", found.err)
-			again.Reset(auditAgain)
+			a.Log.Warn("failed to audit the errant transactions", "err", found.err)
+			retry.Reset(auditRetryInterval)
 		}
 	}
 }
 
-// audit returns what an earlier audit of the same transactions found, or makes
-// one.
-func (a *auditor) audit(ctx context.Context, now seen) Audit {
+// audit returns an existing audit of the same transactions, or creates one.
+func (a *auditor) audit(ctx context.Context, now nodeState) Audit {
 	found := Audit{errant: now.errant}
-	earlier, err := a.earlier(now.errant)
+	earlier, err := a.findAudit(now.errant)
 	if err != nil {
 		found.err = err
 		return found
@@ -126,23 +125,23 @@ func (a *auditor) audit(ctx context.Context, now seen) Audit {
 		return *earlier
 	}
 
-	found.Dir = freeDir(a.LostDir, now.record.Epoch)
+	found.Dir = nextAuditDir(a.LostDir, now.record.Epoch)
 	begun := time.Now()
-	job, err := a.job(ctx, now)
+	job, err := a.newJob(ctx, now)
 	if err == nil {
 		found.Summary, err = txreport.Run(ctx, job, found.Dir)
 	}
 	if found.err = err; err == nil {
-		a.Log.Warn("this server alone has transactions; they are written down", "gtids", now.errant.String(),
+		a.Log.Warn("this server has errant transactions; a report was written", "gtids", now.errant.String(),
 			"what", found.Summary.Headline(), "acknowledged", found.Summary.Acknowledged(),
 			"rewind", found.Summary.Undo.InTheWay, "directory", found.Dir, "took", time.Since(begun))
 	}
 	return found
 }
 
-// earlier is the audit of those transactions that there is; nil if there is none.
-func (a *auditor) earlier(errant gtid.Set) (*Audit, error) {
-	all, err := Audits(a.LostDir)
+// findAudit returns the existing audit of these transactions, or nil if there is none.
+func (a *auditor) findAudit(errant gtid.Set) (*Audit, error) {
+	all, err := ListAudits(a.LostDir)
 	for _, e := range all {
 		if e.Summary.Errant.Equal(errant) && e.Summary.Node == a.Node && !e.Summary.Dropped {
 			return &e, nil
@@ -151,8 +150,8 @@ func (a *auditor) earlier(errant gtid.Set) (*Audit, error) {
 	return nil, err
 }
 
-// Audits are those of a directory, the newest first.
-func Audits(dir string) ([]Audit, error) {
+// ListAudits returns the audits in a directory, newest first.
+func ListAudits(dir string) ([]Audit, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -167,7 +166,7 @@ func Audits(dir string) ([]Audit, error) {
 		}
 		l := Audit{Dir: filepath.Join(dir, e.Name())}
 		if atomicfile.Load(filepath.Join(l.Dir, txreport.SummaryFile), &l.Summary) != nil {
-			continue // somebody else's directory
+			continue // not an audit directory
 		}
 		l.errant = l.Summary.Errant
 		all = append(all, l)
@@ -180,26 +179,26 @@ func Audits(dir string) ([]Audit, error) {
 	return all, nil
 }
 
-// listing bounds the questions to the server before an audit.
-const listing = 10 * time.Second
+// metadataQueryTimeout limits each query for binary log names or table definitions.
+const metadataQueryTimeout = 10 * time.Second
 
-func (a *auditor) job(ctx context.Context, now seen) (txreport.Job, error) {
-	call, cancel := context.WithTimeout(ctx, listing)
+func (a *auditor) newJob(ctx context.Context, now nodeState) (txreport.Job, error) {
+	call, cancel := context.WithTimeout(ctx, metadataQueryTimeout)
 	defer cancel()
 	files, err := a.Database.BinaryLogs(call)
 	if err != nil {
 		return txreport.Job{}, err
 	}
-	acks, why := now.acknowledged()
+	acks, why := now.ackClassifier()
 	return txreport.Job{
 		Program: a.Program, Flavor: a.Flavor, Files: files, Want: now.errant,
 		Cluster: a.Cluster, Node: a.Node, Primary: now.record.Primary, Epoch: now.record.Epoch, At: time.Now(),
-		Acknowledged: acks, AckWhy: why, Table: a.table, Start: startQuietly, UndoLimit: mostRewound, Notes: now.term.note(),
+		Acknowledged: acks, AckWhy: why, Table: a.describeTable, Start: startLowPriority, UndoLimit: maxRewindRows, Notes: now.primaryEpoch.auditNotes(),
 	}, nil
 }
 
-func (a *auditor) table(ctx context.Context, database, table string) (txreport.Table, error) {
-	ctx, cancel := context.WithTimeout(ctx, listing)
+func (a *auditor) describeTable(ctx context.Context, database, table string) (txreport.Table, error) {
+	ctx, cancel := context.WithTimeout(ctx, metadataQueryTimeout)
 	defer cancel()
 	t, err := a.Database.DescribeTable(ctx, database, table)
 	if err != nil {
@@ -215,19 +214,19 @@ func (a *auditor) table(ctx context.Context, database, table string) (txreport.T
 	return now, nil
 }
 
-// acknowledged tells what clients may have been told. A commit of a term whose
-// commits waited was answered only after an acknowledgement that counted, and an
-// election that nobody forced finds all of those: what it did not find was
-// answered to nobody (docs/dev/safety.md, 15 to 19).
-func (s seen) acknowledged() (of func(gtid.Set) txreport.Acknowledged, why string) {
+// ackClassifier returns a function that determines whether a client may have seen a transaction
+// succeed, and the explanation. If commits waited during an epoch, a client got a response only
+// after a valid acknowledgement, and an unforced election finds all such transactions. So no client
+// saw a transaction succeed that the election did not find (docs/dev/safety.md, rules 15 to 19).
+func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.Acknowledged, why string) {
 	maybe := func(gtid.Set) txreport.Acknowledged { return txreport.MaybeAnswered }
-	t, forced := s.term, s.record.ForcedEpoch
+	t, forced := s.primaryEpoch, s.record.ForcedEpoch
 	switch {
 	case !s.lossless:
-		return maybe, "durability.mode is async: commits are answered at once"
+		return maybe, "durability.mode is async: commits return without waiting for a replica"
 	case t.Epoch == 0:
-		return maybe, "this node does not remember having been primary: it may have been written here by hand"
-	case !t.Waited:
+		return maybe, "this node has no record of having been the primary: the transactions may have been written here manually"
+	case !t.CommitsWaited:
 		return maybe, fmt.Sprintf("commits of epoch %d did not all wait for an acknowledgement", t.Epoch)
 	case t.ForeignAcks:
 		return maybe, fmt.Sprintf("in epoch %d a replica outside the cluster acknowledged commits, "+
@@ -237,31 +236,31 @@ func (s seen) acknowledged() (of func(gtid.Set) txreport.Acknowledged, why strin
 			"so acknowledged transactions may be missing", forced)
 	}
 
-	of = func(one gtid.Set) txreport.Acknowledged {
-		// What another server wrote, of whose term nothing is remembered, or of
-		// MySQL: only if no election was ever forced.
+	classify = func(one gtid.Set) txreport.Acknowledged {
+		// For another server's transactions, whose epoch is not recorded here, and for MySQL, the
+		// result is certain only if no election was ever forced.
 		known := one.OfServer(s.server.ID).Equal(one) || forced == 0
-		if known && t.Ended.Contains(one) {
+		if known && t.FinalPosition.Contains(one) {
 			return txreport.NotAcknowledged
 		}
 		return txreport.MaybeAnswered
 	}
-	return of, fmt.Sprintf("no, of what this server had when its term (epoch %d) was over: commits waited for a replica, "+
-		"and no election since was forced; possibly, of what was written here later, or by another server", t.Epoch)
+	return classify, fmt.Sprintf("no, for transactions that this server had when its epoch %d ended: commits waited for a replica, "+
+		"and no later election was forced; possibly, for transactions written here later or by another server", t.Epoch)
 }
 
-// startQuietly starts a program that has time: at the lowest priority.
-func startQuietly(cmd *exec.Cmd) error {
+// startLowPriority starts a program at the lowest CPU priority.
+func startLowPriority(cmd *exec.Cmd) error {
 	if err := realtime.Start(cmd); err != nil {
 		return err
 	}
-	_ = unix.Setpriority(unix.PRIO_PROCESS, cmd.Process.Pid, 19) // as it is, then
+	_ = unix.Setpriority(unix.PRIO_PROCESS, cmd.Process.Pid, 19) // on failure, the program keeps its normal priority
 	return nil
 }
 
-// freeDir is the directory of an epoch's audit; a second one of the same epoch
-// has a number.
-func freeDir(dir string, epoch cluster.Epoch) string {
+// nextAuditDir returns an unused directory for an epoch's audit. Further audits of the same epoch
+// get a numeric suffix.
+func nextAuditDir(dir string, epoch cluster.Epoch) string {
 	name := strconv.FormatUint(uint64(epoch), 10)
 	for i := 2; ; i++ {
 		path := filepath.Join(dir, name)

@@ -12,40 +12,39 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 )
 
-// TestWhatClientsMayHaveBeenTold: a transaction counts as not acknowledged only
-// if everything speaks for it.
-func TestWhatClientsMayHaveBeenTold(t *testing.T) {
-	sure := seen{lossless: true, server: cluster.ServerFact{ID: 1},
-		term: Term{Epoch: 5, Waited: true, Ended: gtid.MustParse("0-1-110")}}
-	with := func(change func(*seen)) seen {
+// A transaction counts as unacknowledged only if all the evidence supports that.
+func TestAckClassifier(t *testing.T) {
+	sure := nodeState{lossless: true, server: cluster.ServerFact{ID: 1},
+		primaryEpoch: PrimaryEpoch{Epoch: 5, CommitsWaited: true, FinalPosition: gtid.MustParse("0-1-110")}}
+	with := func(change func(*nodeState)) nodeState {
 		d := sure
 		change(&d)
 		return d
 	}
 
 	for name, tt := range map[string]struct {
-		of          seen
+		of          nodeState
 		transaction string
 		want        txreport.Acknowledged
 	}{
-		"written in its term, whose commits waited": {sure, "0-1-105", txreport.NotAcknowledged},
-		"written after its term, by hand":           {sure, "0-1-111", txreport.MaybeAnswered},
-		"commits wait for nobody": {with(func(s *seen) { s.lossless = false }),
+		"written in its epoch, while commits waited": {sure, "0-1-105", txreport.NotAcknowledged},
+		"written manually after its epoch":           {sure, "0-1-111", txreport.MaybeAnswered},
+		"asynchronous mode": {with(func(s *nodeState) { s.lossless = false }),
 			"0-1-105", txreport.MaybeAnswered},
-		"semi-synchronous replication was off for a while": {with(func(s *seen) { s.term.Waited = false }),
+		"semi-synchronous replication was off for a while": {with(func(s *nodeState) { s.primaryEpoch.CommitsWaited = false }),
 			"0-1-105", txreport.MaybeAnswered},
-		"it does not remember a term": {with(func(s *seen) { s.term = Term{} }),
+		"no epoch as primary is recorded": {with(func(s *nodeState) { s.primaryEpoch = PrimaryEpoch{} }),
 			"0-1-105", txreport.MaybeAnswered},
-		"an election since was forced": {with(func(s *seen) { s.record.ForcedEpoch = 6 }),
+		"a later election was forced": {with(func(s *nodeState) { s.record.ForcedEpoch = 6 }),
 			"0-1-105", txreport.MaybeAnswered},
-		"one before was forced": {with(func(s *seen) { s.record.ForcedEpoch = 4 }),
+		"an earlier election was forced": {with(func(s *nodeState) { s.record.ForcedEpoch = 4 }),
 			"0-1-105", txreport.NotAcknowledged},
-		"another server's, and an election was forced before": {
-			with(func(s *seen) { s.record.ForcedEpoch = 4; s.term.Ended = gtid.MustParse("0-2-110") }),
+		"written by another server, and an earlier election was forced": {
+			with(func(s *nodeState) { s.record.ForcedEpoch = 4; s.primaryEpoch.FinalPosition = gtid.MustParse("0-2-110") }),
 			"0-2-105", txreport.MaybeAnswered},
-		"another server's, and no election was ever forced": {
-			with(func(s *seen) { s.term.Ended = gtid.MustParse("0-2-110") }), "0-2-105", txreport.NotAcknowledged},
-		"it is not known yet what the server had when it ended": {with(func(s *seen) { s.term.Ended = gtid.Set{} }),
+		"written by another server, and no election was ever forced": {
+			with(func(s *nodeState) { s.primaryEpoch.FinalPosition = gtid.MustParse("0-2-110") }), "0-2-105", txreport.NotAcknowledged},
+		"the final position is not known yet": {with(func(s *nodeState) { s.primaryEpoch.FinalPosition = gtid.Set{} }),
 			"0-1-105", txreport.MaybeAnswered},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -53,7 +52,7 @@ func TestWhatClientsMayHaveBeenTold(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			acks, why := tt.of.acknowledged()
+			acks, why := tt.of.ackClassifier()
 			if got := acks(one); got != tt.want || why == "" {
 				t.Errorf("%s (%s), want %s", got, why, tt.want)
 			}
@@ -61,9 +60,9 @@ func TestWhatClientsMayHaveBeenTold(t *testing.T) {
 	}
 }
 
-// TestATermIsRemembered: with what the server had at its end.
-func TestATermIsRemembered(t *testing.T) {
-	var kept Term
+// The epoch is recorded together with the server's position at its end.
+func TestPrimaryEpoch_TracksWaitsAndFinalPosition(t *testing.T) {
+	var kept PrimaryEpoch
 	n := &node.Node{Self: "db1", Mode: cluster.ModeActive, Cache: node.NewClusterCache(), Conditions: node.Conditions{},
 		Settings: cluster.Settings{Durability: cluster.Lossless}}
 	n.Cache.RecordRev = 1
@@ -76,7 +75,7 @@ func TestATermIsRemembered(t *testing.T) {
 	at := func(seq string, readOnly bool) cluster.ServerFact {
 		return cluster.ServerFact{State: cluster.ServerUp, ReadOnly: readOnly, Executed: gtid.MustParse("0-1-" + seq)}
 	}
-	want := func(what string, want Term) {
+	want := func(what string, want PrimaryEpoch) {
 		t.Helper()
 		if !kept.Equal(want) {
 			t.Errorf("%s: %+v, want %+v", what, kept, want)
@@ -84,31 +83,31 @@ func TestATermIsRemembered(t *testing.T) {
 	}
 
 	see("db2", 4, at("90", true))
-	want("it was never primary", Term{})
+	want("the node was never the primary", PrimaryEpoch{})
 	see("db1", 5, at("100", false))
-	want("its term began", Term{Epoch: 5, Waited: true})
+	want("its epoch has begun", PrimaryEpoch{Epoch: 5, CommitsWaited: true})
 	see("", 6, at("105", false))
-	want("it is over, and the server not known to be read-only", Term{Epoch: 5, Waited: true})
+	want("the epoch has ended, but the server is not read-only yet", PrimaryEpoch{Epoch: 5, CommitsWaited: true})
 	see("", 6, cluster.ServerFact{State: cluster.ServerStopped, Executed: gtid.MustParse("0-1-105")})
-	want("the server is down", Term{Epoch: 5, Waited: true})
+	want("the server is down", PrimaryEpoch{Epoch: 5, CommitsWaited: true})
 	see("db2", 6, at("110", true))
 	see("db2", 6, at("111", true))
-	want("what it had when it was read-only, and no more", Term{Epoch: 5, Waited: true, Ended: gtid.MustParse("0-1-110")})
+	want("the final position is the first read-only one", PrimaryEpoch{Epoch: 5, CommitsWaited: true, FinalPosition: gtid.MustParse("0-1-110")})
 	n.Conditions.Set(cluster.SemiSyncOff, "it is off")
 	see("db1", 7, at("120", false))
 	n.Conditions.Set(cluster.SemiSyncOff, "")
 	see("db1", 7, at("120", false))
 	see("db1", 8, at("121", false))
-	want("commits did not wait in a term that went straight on", Term{Epoch: 8})
+	want("commits did not wait in the directly preceding epoch", PrimaryEpoch{Epoch: 8})
 	see("db2", 9, at("122", true))
 	see("db1", 10, at("123", false))
-	want("a new term after another node's", Term{Epoch: 10, Waited: true})
+	want("a new epoch after another node's", PrimaryEpoch{Epoch: 10, CommitsWaited: true})
 }
 
-func TestASecondAuditOfAnEpochHasItsOwnDirectory(t *testing.T) {
+func TestNextAuditDir_NumbersRepeatedAudits(t *testing.T) {
 	dir := t.TempDir()
 	for _, want := range []string{"7", "7.2", "7.3"} {
-		got := freeDir(dir, 7)
+		got := nextAuditDir(dir, 7)
 		if !strings.HasSuffix(got, "/"+want) {
 			t.Fatalf("%s, want %s", got, want)
 		}
@@ -118,18 +117,18 @@ func TestASecondAuditOfAnEpochHasItsOwnDirectory(t *testing.T) {
 	}
 }
 
-func TestRowsAreComparedSomeAtATime(t *testing.T) {
+func TestRowComparison_UsesBatches(t *testing.T) {
 	var rows []txreport.Touched
 	for i := range 120 {
 		rows = append(rows, txreport.Touched{Table: "app.t", Key: fmt.Sprint(i), Was: "x"})
 	}
-	rows[7].Was = strings.Repeat("x", mostAsked)
-	questions := 0
-	s := Since{Primary: "db2"}
-	err := s.ask(t.Context(), rows, func(_ context.Context, n cluster.NodeName, q asked) (a rowStates, err error) {
-		questions++
-		if n != "db2" || len(q.Rows) > rowsPerAsk {
-			t.Errorf("%s is asked for %d rows", n, len(q.Rows))
+	rows[7].Was = strings.Repeat("x", maxRowRequestBytes)
+	requests := 0
+	s := RowComparison{Primary: "db2"}
+	err := s.compareInBatches(t.Context(), rows, func(_ context.Context, n cluster.NodeName, q rowsRequest) (a rowsResponse, err error) {
+		requests++
+		if n != "db2" || len(q.Rows) > rowsPerRequest {
+			t.Errorf("%s got a request for %d rows", n, len(q.Rows))
 		}
 		for _, r := range q.Rows {
 			state := map[string]txreport.RowState{"0": txreport.Other, "1": txreport.AsAfter, "2": txreport.Both}[r.Key]
@@ -140,16 +139,16 @@ func TestRowsAreComparedSomeAtATime(t *testing.T) {
 		}
 		return a, nil
 	})
-	if err != nil || questions != 3 || s.Unchanged != 117 || s.Same != 1 || s.Changed != 1 ||
+	if err != nil || requests != 3 || s.Unchanged != 117 || s.Same != 1 || s.Changed != 1 ||
 		s.NotCompared != 1 || len(s.Conflicts) != 1 {
-		t.Errorf("%d questions, %+v, %v", questions, s, err)
+		t.Errorf("%d requests, %+v, %v", requests, s, err)
 	}
 	if got := s.String(); got != "1 of 120 rows have been changed on db2 since" {
 		t.Error(got)
 	}
-	silent := func(context.Context, cluster.NodeName, asked) (a rowStates, err error) { return a, nil }
-	err = s.ask(t.Context(), rows, silent)
+	silent := func(context.Context, cluster.NodeName, rowsRequest) (a rowsResponse, err error) { return a, nil }
+	err = s.compareInBatches(t.Context(), rows, silent)
 	if err == nil {
-		t.Error("an answer without states is no answer")
+		t.Error("a response without row states was accepted")
 	}
 }

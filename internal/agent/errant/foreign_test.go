@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 )
 
-func TestTerm_ForeignAcksOutliveAgentRestart(t *testing.T) {
+func TestPrimaryEpoch_ForeignAcksSurviveAgentRestart(t *testing.T) {
 	primary := func() *node.Node {
 		n := &node.Node{Self: "db1", Mode: cluster.ModeActive, Cache: node.NewClusterCache(), Settings: cluster.Settings{Durability: cluster.Lossless},
 			Server: cluster.ServerFact{State: cluster.ServerUp, ID: 1, Incarnation: "s", Executed: gtid.MustParse("0-1-110")}}
@@ -19,7 +19,7 @@ func TestTerm_ForeignAcksOutliveAgentRestart(t *testing.T) {
 	kept := func(string) bool { return true }
 	exposed := primary()
 	exposed.Foreign.Acks.Uncompensated = true
-	stored := Term{}.next(exposed, kept)
+	stored := PrimaryEpoch{}.next(exposed, kept)
 
 	for verified, want := range map[bool]txreport.Acknowledged{false: txreport.MaybeAnswered, true: txreport.NotAcknowledged} {
 		n := primary()
@@ -27,7 +27,7 @@ func TestTerm_ForeignAcksOutliveAgentRestart(t *testing.T) {
 		term := stored.next(n, kept)
 		n.ReceiveRecord(cluster.Record{Epoch: 6, Primary: "db2"}, 2, 2)
 		n.Server.ReadOnly = true
-		of, why := see(n, term.next(n, kept)).acknowledged()
+		of, why := nodeStateOf(n, term.next(n, kept)).ackClassifier()
 		if got := of(gtid.MustParse("0-1-105")); got != want {
 			t.Errorf("the ack set caught up: %t; acknowledged: %v (%s), want %v", verified, got, why, want)
 		}

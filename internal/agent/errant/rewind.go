@@ -19,59 +19,57 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// rewinder takes back the transactions that only this server has.
+// rewinder undoes this server's errant transactions.
 //
-// It may be interrupted anywhere and goes on from there, for how far it came can
-// be read off the server:
+// A rewind can be interrupted at any point and resumes from there, because the server shows its
+// progress:
+//   - The log has the transactions, and the rows have their new values: nothing is done yet.
+//   - The log has the transactions, and the rows have their old values: the rows are restored, but
+//     the log is not reset.
+//   - The log is empty: it was just reset.
+//   - The log has the GTID state from before the transactions: the rewind is complete.
 //
-//	the log has them, and the rows are as they left them    nothing is done yet
-//	the log has them, and the rows are as they found them   undone; the log is left
-//	the log is empty                                        it was just removed
-//	the log's state is that of before them                  done
-//
-// The rows change in one transaction, which commits only after every one of them
-// was read back and is as it was; so there is nothing in between. Whatever else is
-// found somebody else has done: nothing is changed then, and that is said. From
-// before the first change to after the last a file says what is under way, and as
-// long as it is there the node is held, whatever its GTIDs look like meanwhile.
+// The rows are changed in one transaction, which commits only after every row was read back with
+// its old value, so there is no partial state. Any other state was caused outside Baton: the rewind
+// then changes nothing and reports it. A file marks the rewind from before its first change until
+// after its last. While that file exists the node is held, regardless of its GTIDs.
 type rewinder struct {
 	Options
 	auditor *auditor
 }
 
-// intent is a rewind under way.
-type intent struct {
+// rewindIntent is the persisted state of a rewind in progress.
+type rewindIntent struct {
 	Errant gtid.Set `json:"errant"`
-	State  gtid.Set `json:"state"` // what the binary log had before them
-	Audit  string   `json:"audit"` // the directory in which they are written down
-	// Undone says that the rows are as before, on the disk. Only then is the log
-	// removed, which alone could tell.
-	Undone bool   `json:"undone,omitempty"`
-	Did    string `json:"did,omitempty"` // in words
-	// Data is the file by which the server's data is known again, and Is which file
-	// that was: on other data no rewind was begun.
-	Data string `json:"data"`
-	Is   string `json:"is"`
+	State  gtid.Set `json:"state"` // the binary log's GTID state before the errant transactions
+	Audit  string   `json:"audit"` // the directory of their audit
+	// Undone means that the restored rows are on disk. The log is reset only after that, because it
+	// is the only record of the changes.
+	Undone  bool   `json:"undone,omitempty"`
+	Summary string `json:"did,omitempty"` // for display
+	// DataFile is a file that identifies the server's data, and Is is its identity when the rewind
+	// started. The rewind does not apply to other data.
+	DataFile string `json:"data"`
+	Is       string `json:"is"`
 }
 
 const intentFile = "rewind.json"
 
-// mostRewound bounds the rows of a rewind, which are held in memory: whoever lost
-// more is better off with new data.
-const mostRewound = 100_000
+// maxRewindRows limits the rows of a rewind, because they are held in memory. A server with more
+// errant rows should be recloned.
+const maxRewindRows = 100_000
 
-// Refusal is why the transactions cannot be taken back. Trying again would
-// come to the same.
-type Refusal string
+// RefusalError explains why the transactions cannot be rewound. A retry would have the same result.
+type RefusalError string
 
-func (r Refusal) Error() string { return string(r) }
+func (r RefusalError) Error() string { return string(r) }
 
-func cannot(format string, args ...any) error { return Refusal(fmt.Sprintf(format, args...)) }
+func refusef(format string, args ...any) error { return RefusalError(fmt.Sprintf(format, args...)) }
 
-// Unfinished says that a rewind is under way, or was when its agent died; empty
-// if none is.
-func (r *rewinder) Unfinished() string {
-	in, begun, err := r.intended()
+// UnfinishedRewind describes a rewind that is in progress or was interrupted by an agent crash. It
+// returns "" if there is none.
+func (r *rewinder) UnfinishedRewind() string {
+	in, begun, err := r.loadIntent()
 	switch {
 	case err != nil:
 		return err.Error()
@@ -81,45 +79,45 @@ func (r *rewinder) Unfinished() string {
 	return ""
 }
 
-// rewindTries is how often a rewind goes on over a new session: the one that is
-// held may be of an earlier life of the server.
-const rewindTries = 3
+// maxRewindAttempts is how many sessions a rewind tries, because the cached session may belong to
+// an earlier incarnation of the server.
+const maxRewindAttempts = 3
 
-// InSession does something in a session with the server, which nobody else uses then.
+// InSession calls do with exclusive use of a server session.
 type InSession func(ctx context.Context, do func(db.Session) error) error
 
-// Rewind takes back what only this server has, and says what it did.
-func (r *rewinder) Rewind(ctx context.Context, in InSession) (did string, err error) {
-	for range rewindTries {
+// Rewind undoes this server's errant transactions and returns a summary.
+func (r *rewinder) Rewind(ctx context.Context, in InSession) (summary string, err error) {
+	for range maxRewindAttempts {
 		err = in(ctx, func(session db.Session) (err error) {
-			did, err = r.run(ctx, session)
+			summary, err = r.run(ctx, session)
 			return err
 		})
 		if !errors.Is(err, db.ErrSessionBroken) || ctx.Err() != nil {
 			break
 		}
 	}
-	return did, err
+	return summary, err
 }
 
-// run takes the transactions back, or goes on doing so, and says what it did.
-// The server is read-only and receives nothing.
-func (r *rewinder) run(ctx context.Context, session db.Session) (did string, err error) {
+// run starts or resumes a rewind and returns a summary. The server must be read-only and must not
+// be receiving from a source.
+func (r *rewinder) run(ctx context.Context, session db.Session) (summary string, err error) {
 	undoing, ok := session.(db.Undoing)
 	if !ok {
-		return "", cannot("MySQL has no way to undo transactions")
+		return "", refusef("rewind is not supported on MySQL")
 	}
-	in, begun, err := r.intended()
+	in, begun, err := r.loadIntent()
 	if err == nil && !begun {
-		in, err = r.intend(ctx)
+		in, err = r.planRewind(ctx)
 	}
-	if errors.Is(err, errNothingLeft) {
-		return "there was nothing left to take back", ctx.Err()
+	if errors.Is(err, errNothingToRewind) {
+		return "there was nothing left to rewind", ctx.Err()
 	}
 	if err != nil {
 		return "", err
 	}
-	if err := r.quiet(ctx, session); err != nil {
+	if err := r.ensureNoWrites(ctx, session); err != nil {
 		return "", err
 	}
 	text, err := undoing.LoggedState(ctx)
@@ -129,45 +127,45 @@ func (r *rewinder) run(ctx context.Context, session db.Session) (did string, err
 	logged, err := gtid.Parse(text)
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("read what the binary log has: %w", err)
+		return "", fmt.Errorf("parse the binary log's GTID state: %w", err)
 	case in.Undone && (logged.Equal(in.State) || logged.IsZero()):
-		did = in.Did
+		summary = in.Summary
 	case logged.HasSameLastGTIDs(in.State.Union(in.Errant)):
-		if did, err = r.undo(ctx, undoing, in); err != nil {
+		if summary, err = r.undoRows(ctx, undoing, in); err != nil {
 			return "", err
 		}
-		in.Did = did
+		in.Summary = summary
 	default:
-		return "", cannot("the binary log of this server has %s, and should have %s and %s: "+
-			"somebody has written here since. Give it new data (reclone)", logged, in.State, in.Errant)
+		return "", refusef("the binary log of this server has %s, and should have %s and %s: "+
+			"the server has been written to since the audit. Give it new data (reclone)", logged, in.State, in.Errant)
 	}
 
-	if err := r.beginAnew(ctx, session, undoing, in); err != nil {
+	if err := r.resetBinaryLog(ctx, session, undoing, in); err != nil {
 		return "", err
 	}
 	if err := os.Remove(filepath.Join(r.StateDir, intentFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("end the rewind: %w", err)
+		return "", fmt.Errorf("delete the rewind's state file: %w", err)
 	}
-	r.Log.Warn("transactions taken back", "gtids", in.Errant.String(), "what", did, "written_down", in.Audit)
-	return did, nil
+	r.Log.Warn("rewound the errant transactions", "gtids", in.Errant.String(), "what", summary, "written_down", in.Audit)
+	return summary, nil
 }
 
-// quiet makes sure that nothing else changes rows here.
-func (r *rewinder) quiet(ctx context.Context, session db.Session) error {
+// ensureNoWrites checks that nothing else can change rows on this server.
+func (r *rewinder) ensureNoWrites(ctx context.Context, session db.Session) error {
 	o, err := r.Database.Observe(ctx)
 	switch {
 	case err != nil:
-		return fmt.Errorf("see that the server is read-only: %w", err)
+		return fmt.Errorf("check that the server is read-only: %w", err)
 	case !o.Server.ReadOnly:
 		return errors.New("the server is not read-only")
 	case o.Server.Replica.Started || o.Server.Replica.Receiver:
-		return errors.New("the server receives from a source")
+		return errors.New("the server is still receiving from a source")
 	case !o.Server.Replica.Applier:
 		return nil
 	}
 
-	// What was received has the numbers of what is to be taken back, most often: the
-	// applier stops there, and goes on once that is gone.
+	// The received transactions usually have the same GTID sequence numbers as the errant ones. The
+	// applier stops at that conflict, and continues after the rewind.
 	err = session.WaitApplied(ctx, o.Server.Replica.Received, nil)
 	var stopped *db.ApplierError
 	if errors.As(err, &stopped) {
@@ -176,21 +174,20 @@ func (r *rewinder) quiet(ctx context.Context, session db.Session) error {
 	return err
 }
 
-// errNothingLeft says that there is nothing to take back.
-var errNothingLeft = errors.New("this server has nothing that the primary lacks")
+// errNothingToRewind means that the server has no errant transactions.
+var errNothingToRewind = errors.New("this server has nothing that the primary lacks")
 
-// writtenDown is what only this server has, with its audit. An agent that has just
-// started does not know it before it has compared this server with the primary for a
-// while, and the rewind that it was asked for waits for that.
-func (r *rewinder) writtenDown(ctx context.Context) (errant gtid.Set, found *Audit, err error) {
-	ctx, cancel := context.WithTimeout(ctx, r.Patience)
+// awaitAudit waits for this server's errant transactions and their audit. A newly started agent
+// knows them only after it has compared the server with the primary for a while.
+func (r *rewinder) awaitAudit(ctx context.Context) (errant gtid.Set, found *Audit, err error) {
+	ctx, cancel := context.WithTimeout(ctx, r.AuditWaitTimeout)
 	defer cancel()
 	for {
 		r.auditor.mu.Lock()
-		errant = r.auditor.want.errant
+		errant = r.auditor.target.errant
 		r.auditor.mu.Unlock()
 		if !errant.IsZero() {
-			if found, err = r.auditor.earlier(errant); err != nil || found != nil {
+			if found, err = r.auditor.findAudit(errant); err != nil || found != nil {
 				return errant, found, err
 			}
 		}
@@ -200,100 +197,100 @@ func (r *rewinder) writtenDown(ctx context.Context) (errant gtid.Set, found *Aud
 	}
 }
 
-// intend works out what a rewind has to do. The transactions must have been
-// written down, and nothing be in the way.
-func (r *rewinder) intend(ctx context.Context) (intent, error) {
-	errant, found, err := r.writtenDown(ctx)
+// planRewind determines what a rewind must do. The transactions must have an audit, and that audit
+// must allow a rewind.
+func (r *rewinder) planRewind(ctx context.Context) (rewindIntent, error) {
+	errant, found, err := r.awaitAudit(ctx)
 	switch {
 	case err != nil:
-		return intent{}, err
+		return rewindIntent{}, err
 	case errant.IsZero():
-		return intent{}, errNothingLeft
+		return rewindIntent{}, errNothingToRewind
 	case found == nil:
-		return intent{}, fmt.Errorf("the transactions %s are not written down yet", errant)
+		return rewindIntent{}, fmt.Errorf("the transactions %s have not been audited yet", errant)
 	case found.Summary.Undo.InTheWay != "":
-		return intent{}, cannot("%s. Give this server new data (reclone)", found.Summary.Undo.InTheWay)
+		return rewindIntent{}, refusef("%s. Give this server new data (reclone)", found.Summary.Undo.InTheWay)
 	}
 
-	in := intent{Errant: errant, State: found.Summary.Undo.State, Audit: found.Dir}
+	in := rewindIntent{Errant: errant, State: found.Summary.Undo.State, Audit: found.Dir}
 	id, err := r.Database.Identify(ctx)
 	if err != nil {
-		return intent{}, err
+		return rewindIntent{}, err
 	}
-	in.Data = filepath.Join(id.DataDir, systemTablespace)
-	if in.Is, err = fileIs(in.Data); err != nil {
-		return intent{}, fmt.Errorf("find the server's data: %w", err)
+	in.DataFile = filepath.Join(id.DataDir, systemTablespace)
+	if in.Is, err = fileIdentity(in.DataFile); err != nil {
+		return rewindIntent{}, fmt.Errorf("find the server's data: %w", err)
 	}
 	return in, nil
 }
 
-// undo changes the rows back, unless that has been done.
-func (r *rewinder) undo(ctx context.Context, undoing db.Undoing, in intent) (did string, err error) {
-	found, err := r.auditor.earlier(in.Errant)
+// undoRows restores the rows' old values, unless that has already been done.
+func (r *rewinder) undoRows(ctx context.Context, undoing db.Undoing, in rewindIntent) (summary string, err error) {
+	found, err := r.auditor.findAudit(in.Errant)
 	if err == nil && found == nil {
-		err = cannot("the audit of %s is gone from %s", in.Errant, in.Audit)
+		err = refusef("the audit of %s is missing from %s", in.Errant, in.Audit)
 	}
 	if err != nil {
 		return "", err
 	}
-	job, err := r.auditor.job(ctx, seen{errant: in.Errant})
+	job, err := r.auditor.newJob(ctx, nodeState{errant: in.Errant})
 	if err != nil {
 		return "", err
 	}
 	rows, inTheWay, err := job.RowsToUndo(ctx)
-	switch { // the audit may be of an earlier version, which saw less in the way
+	switch { // the audit may be from an earlier version that had fewer checks
 	case inTheWay != "":
-		return "", cannot("%s. Give this server new data (reclone)", inTheWay)
+		return "", refusef("%s. Give this server new data (reclone)", inTheWay)
 	case err != nil:
 		return "", err
 	}
 
 	ask := func(query string) ([]map[string]string, error) { return undoing.Ask(ctx, query) }
-	left, err := states(rows, ask)
+	counts, err := countRowStates(rows, ask)
 	if err != nil {
 		return "", err
 	}
-	did = fmt.Sprintf("%s taken back, %d rows as they were before", found.Summary.Headline(), len(rows))
+	summary = fmt.Sprintf("%s rewound, %d rows restored", found.Summary.Headline(), len(rows))
 	switch {
-	case left.other != nil:
-		return "", cannot("a row of %s, changed by %s, is neither as the transactions left it nor as they found it: "+
-			"something changed it that is not in the binary log. Give this server new data (reclone)",
-			left.other.Table, strings.Join(left.other.GTIDs, ", ")) // its key is for the report only
-	case left.after == 0:
-		return did, nil
-	case left.before > 0:
-		return "", cannot("of the rows, %d are as the transactions left them and %d as they found them: "+
-			"something changed them that is not in the binary log. Give this server new data (reclone)", left.after, left.before)
+	case counts.other != nil:
+		return "", refusef("a row of %s, changed by %s, has neither its old nor its new values: "+
+			"it was changed outside the binary log. Give this server new data (reclone)",
+			counts.other.Table, strings.Join(counts.other.GTIDs, ", ")) // the row's key appears only in the report
+	case counts.after == 0:
+		return summary, nil
+	case counts.before > 0:
+		return "", refusef("%d rows have their new values and %d have their old values: "+
+			"they were changed outside the binary log. Give this server new data (reclone)", counts.after, counts.before)
 	}
 
-	if err := r.keep(in); err != nil {
+	if err := r.saveIntent(in); err != nil {
 		return "", err
 	}
 	inverse := func(do func(string) error) error { return job.Inverse(ctx, found.Summary.Undo, do) }
 	err = undoing.Undo(ctx, inverse, func(ask db.Ask) error {
-		left, err := states(rows, ask)
-		if err == nil && (left.after > 0 || left.other != nil) {
-			err = errors.New("undone, not all rows would be as they were before")
+		counts, err := countRowStates(rows, ask)
+		if err == nil && (counts.after > 0 || counts.other != nil) {
+			err = errors.New("the rewind would not restore all rows to their old values")
 		}
 		return err
 	})
 	if err != nil && !errors.Is(err, db.ErrSessionBroken) && ctx.Err() == nil {
-		return "", cannot("%v. Nothing was changed; give this server new data (reclone)", err)
+		return "", refusef("%v. Nothing was changed; give this server new data (reclone)", err)
 	}
-	return did, err
+	return summary, err
 }
 
-// tally counts how rows are.
-type tally struct {
+// rowCounts counts the rows that have their old values (before) and their new values (after).
+type rowCounts struct {
 	before, after int
-	other         *txreport.Touched // one that is neither
+	other         *txreport.Touched // a row that has neither, if any
 }
 
-func states(rows []txreport.Touched, ask func(string) ([]map[string]string, error)) (t tally, err error) {
+func countRowStates(rows []txreport.Touched, ask func(string) ([]map[string]string, error)) (t rowCounts, err error) {
 	for i, row := range rows {
 		state, err := row.State(ask)
 		if err != nil {
-			return tally{}, err
+			return rowCounts{}, err
 		}
 		switch state {
 		case txreport.AsBefore:
@@ -307,9 +304,9 @@ func states(rows []txreport.Touched, ask func(string) ([]map[string]string, erro
 	return t, nil
 }
 
-// beginAnew keeps the binary logs, and has the server begin new ones from where
-// it was before the transactions.
-func (r *rewinder) beginAnew(ctx context.Context, session db.Session, undoing db.Undoing, in intent) error {
+// resetBinaryLog saves the binary logs, and makes the server start new ones with the GTID state
+// from before the errant transactions.
+func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoing db.Undoing, in rewindIntent) error {
 	files, err := r.Database.BinaryLogs(ctx)
 	if err != nil {
 		return err
@@ -318,15 +315,15 @@ func (r *rewinder) beginAnew(ctx context.Context, session db.Session, undoing db
 		return err
 	}
 	in.Undone = true
-	if err := r.keep(in); err != nil {
+	if err := r.saveIntent(in); err != nil {
 		return err
 	}
 	if err := txreport.Keep(files, filepath.Join(in.Audit, txreport.EvidenceDir)); err != nil {
 		return err
 	}
-	var waiting *db.UnappliedError // which is applied next
+	var waiting *db.UnappliedError // the unapplied transactions are applied afterwards
 	if err := session.Detach(ctx); err != nil && !errors.As(err, &waiting) {
-		return fmt.Errorf("forget the source: %w", err)
+		return fmt.Errorf("reset the replication source: %w", err)
 	}
 	if err := undoing.Reseed(ctx, in.State.String(), in.Errant); err != nil {
 		return err
@@ -336,35 +333,35 @@ func (r *rewinder) beginAnew(ctx context.Context, session db.Session, undoing db
 		return err
 	}
 	if logged, err := gtid.Parse(text); err != nil || !logged.Equal(in.State) {
-		return fmt.Errorf("the binary log was begun anew and has %q, not %s", text, in.State)
+		return fmt.Errorf("the binary log has %q after its reset, want %s", text, in.State)
 	}
 	return nil
 }
 
-// intended reads what is under way. Of data that has been replaced since, nothing
-// is.
-func (r *rewinder) intended() (in intent, begun bool, err error) {
+// loadIntent reads the state of a rewind in progress. It discards that state if the server's data
+// has been replaced since.
+func (r *rewinder) loadIntent() (in rewindIntent, begun bool, err error) {
 	err = atomicfile.Load(filepath.Join(r.StateDir, intentFile), &in)
 	if errors.Is(err, fs.ErrNotExist) {
-		return intent{}, false, nil
+		return rewindIntent{}, false, nil
 	}
 	if err != nil {
-		return intent{}, false, fmt.Errorf("read which rewind is under way: %w", err)
+		return rewindIntent{}, false, fmt.Errorf("read the state of the rewind in progress: %w", err)
 	}
-	if is, err := fileIs(in.Data); in.Data != "" && (err != nil || is != in.Is) {
-		r.Log.Warn("a rewind was begun on data that has been replaced since: it is forgotten",
-			"gtids", in.Errant.String(), "data", in.Data)
-		return intent{}, false, os.Remove(filepath.Join(r.StateDir, intentFile))
+	if is, err := fileIdentity(in.DataFile); in.DataFile != "" && (err != nil || is != in.Is) {
+		r.Log.Warn("discarding an unfinished rewind: the server's data has been replaced since it started",
+			"gtids", in.Errant.String(), "data", in.DataFile)
+		return rewindIntent{}, false, os.Remove(filepath.Join(r.StateDir, intentFile))
 	}
 	return in, true, nil
 }
 
-// systemTablespace is a file that a server's data has all its life.
+// systemTablespace is a file that exists for the whole lifetime of a data directory.
 const systemTablespace = "ibdata1"
 
-// fileIs identifies a file beyond its name: by its number, which may be used
-// again, and by when it was made, where the file system knows that.
-func fileIs(path string) (string, error) {
+// fileIdentity identifies a file independently of its name: by its inode number, which may be
+// reused, and by its creation time if the file system records it.
+func fileIdentity(path string) (string, error) {
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
 		return "", err
@@ -372,10 +369,10 @@ func fileIs(path string) (string, error) {
 	return fmt.Sprintf("%d made %d.%09d", st.Ino, st.Btime.Sec, st.Btime.Nsec), nil
 }
 
-// keep notes what is under way, so that it is known after a crash.
-func (r *rewinder) keep(in intent) error {
+// saveIntent persists the state of the rewind, so that it can resume after a crash.
+func (r *rewinder) saveIntent(in rewindIntent) error {
 	if err := atomicfile.Save(filepath.Join(r.StateDir, intentFile), in); err != nil {
-		return fmt.Errorf("note the rewind of %s: %w", in.Errant, err)
+		return fmt.Errorf("save the state of the rewind of %s: %w", in.Errant, err)
 	}
 	return nil
 }

@@ -7,13 +7,13 @@ import (
 )
 
 func TestAudit_ReportsTheRowLimitOfARewind(t *testing.T) {
-	d := newServer(t)
-	d.fresh(t, fmt.Sprintf("INSERT INTO app.t (id) SELECT seq + 10 FROM app.seq_0_to_%d", mostRewound))
-	found, err := d.r.auditor.earlier(d.errant)
+	d := newDivergedServer(t)
+	d.resetAndDiverge(t, fmt.Sprintf("INSERT INTO app.t (id) SELECT seq + 10 FROM app.seq_0_to_%d", maxRewindRows))
+	found, err := d.r.auditor.findAudit(d.errant)
 	if err != nil || found == nil {
 		t.Fatalf("audit: %v, %v", found, err)
 	}
-	forecast := found.told()
+	forecast := found.toLost()
 	if forecast.Undoable || !strings.Contains(forecast.UndoObstacle, "more than 100000") {
 		t.Fatalf("the audit reports %+v, want the row limit", forecast)
 	}

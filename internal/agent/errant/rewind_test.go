@@ -20,19 +20,19 @@ import (
 	"github.com/baton-db/baton/internal/db/mariadb"
 )
 
-// server is a real server with transactions that nobody else has, spoken to by
-// the account that Baton asks for.
-type server struct {
+// divergedServer is a real server with errant transactions, accessed through an account with
+// Baton's minimum privileges.
+type divergedServer struct {
 	*dbtest.Server
 	t      *testing.T
 	driver db.Server
 	r      *rewinder
 
-	rows, state string // as they were before
+	rows, state string // from before the errant transactions
 	errant      gtid.Set
 }
 
-func newServer(t *testing.T, args ...string) *server {
+func newDivergedServer(t *testing.T, args ...string) *divergedServer {
 	t.Helper()
 	s := dbtest.Start(t, dbtest.Options{ID: 3, Args: args})
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
@@ -44,54 +44,55 @@ func newServer(t *testing.T, args ...string) *server {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { driver.Close() })
-	return &server{Server: s, t: t, driver: driver}
+	return &divergedServer{Server: s, t: t, driver: driver}
 }
 
-// fresh has the server write some rows, and then some that nobody else has.
-func (d *server) fresh(t *testing.T, statements ...string) {
+// resetAndDiverge recreates the test tables with some rows, and then executes the statements as
+// errant transactions.
+func (d *divergedServer) resetAndDiverge(t *testing.T, statements ...string) {
 	t.Helper()
 	d.t = t
 	d.Exec(t, "CREATE OR REPLACE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY, v VARCHAR(50), f FLOAT) ENGINE=InnoDB", "CREATE TABLE app.keyless (v INT) ENGINE=InnoDB",
 		"CREATE TABLE app.old (id INT PRIMARY KEY) ENGINE=MyISAM",
 		"INSERT INTO app.t VALUES (1, 'one', 1.1), (2, 'two', 3.1415927), (3, 'three', NULL)")
-	d.rows, d.state = d.sums(), d.logged()
+	d.rows, d.state = d.tableContents(), d.gtidState()
 	d.diverge(t, statements...)
 }
 
-// diverge has the server do what nobody else has, and writes that down.
-func (d *server) diverge(t *testing.T, statements ...string) {
+// diverge executes the statements as errant transactions and audits them.
+func (d *divergedServer) diverge(t *testing.T, statements ...string) {
 	t.Helper()
-	d.t, d.state = t, d.logged()
+	d.t, d.state = t, d.gtidState()
 	d.Exec(t, statements...)
-	d.errant = gtid.MustParse(d.logged()).Subtract(gtid.MustParse(d.state))
+	d.errant = gtid.MustParse(d.gtidState()).Subtract(gtid.MustParse(d.state))
 	log := slog.New(slog.DiscardHandler)
 	dir := t.TempDir()
 	o := Options{Cluster: "shop", Node: "db3", LostDir: filepath.Join(dir, "lost"), StateDir: dir, Flavor: txreport.MariaDB,
-		Program: d.Program("mariadb-binlog"), Database: d.driver, Patience: time.Minute, Log: log}
+		Program: d.Program("mariadb-binlog"), Database: d.driver, AuditWaitTimeout: time.Minute, Log: log}
 	a := &auditor{Options: o, wake: make(chan struct{}, 1)}
 	d.r = &rewinder{o, a}
-	now := seen{errant: d.errant, record: cluster.Record{Epoch: 7, Primary: "db1"}}
-	a.look(now)
-	if found := a.audit(within(t), now); found.err != nil {
+	now := nodeState{errant: d.errant, record: cluster.Record{Epoch: 7, Primary: "db1"}}
+	a.update(now)
+	if found := a.audit(testContext(t), now); found.err != nil {
 		t.Fatal(found.err)
 	}
 }
 
-func within(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func (d *server) logged() string { return d.Value(d.t, "SELECT @@global.gtid_binlog_state") }
+func (d *divergedServer) gtidState() string { return d.Value(d.t, "SELECT @@global.gtid_binlog_state") }
 
-func (d *server) sums() string {
+func (d *divergedServer) tableContents() string {
 	return d.Value(d.t, "SELECT CONCAT((SELECT GROUP_CONCAT(id, COALESCE(HEX(v), '-'), COALESCE(CAST(f AS DOUBLE), '-') ORDER BY id) FROM app.t), '|', (SELECT COUNT(*) FROM app.keyless), '|', (SELECT COUNT(*) FROM app.old))")
 }
 
-func (d *server) session() db.Session {
+func (d *divergedServer) session() db.Session {
 	d.t.Helper()
-	s, err := d.driver.Session(within(d.t))
+	s, err := d.driver.Session(testContext(d.t))
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -99,87 +100,87 @@ func (d *server) session() db.Session {
 	return s
 }
 
-func (d *server) rewind() (string, error) { return d.r.run(within(d.t), d.session()) }
+func (d *divergedServer) rewind() (string, error) { return d.r.run(testContext(d.t), d.session()) }
 
-// isBack: the server is where it was before the transactions, and its logs are
-// kept.
-func (d *server) isBack() {
+// assertRewound checks that the server has its state from before the errant transactions, and that
+// its logs were saved.
+func (d *divergedServer) assertRewound() {
 	d.t.Helper()
-	if got := d.sums(); got != d.rows {
+	if got := d.tableContents(); got != d.rows {
 		d.t.Errorf("the rows are %s, they were %s", got, d.rows)
 	}
-	if got := d.logged(); !gtid.MustParse(got).Equal(gtid.MustParse(d.state)) {
-		d.t.Errorf("logged is %s, it was %s", got, d.state)
+	if got := d.gtidState(); !gtid.MustParse(got).Equal(gtid.MustParse(d.state)) {
+		d.t.Errorf("the GTID state is %s, was %s", got, d.state)
 	}
-	if why := d.r.Unfinished(); why != "" {
+	if why := d.r.UnfinishedRewind(); why != "" {
 		d.t.Error(why)
 	}
 	if got := d.Value(d.t, "SELECT @@global.gtid_slave_pos = @@global.gtid_binlog_pos"); got != "1" {
-		d.t.Errorf("it would ask its source for what comes after %s", d.Value(d.t, "SELECT @@global.gtid_slave_pos"))
+		d.t.Errorf("the server would replicate from position %s", d.Value(d.t, "SELECT @@global.gtid_slave_pos"))
 	}
 	kept, err := filepath.Glob(filepath.Join(d.r.auditor.LostDir, "7", txreport.EvidenceDir, "bin.0*"))
 	if err != nil || len(kept) == 0 {
-		d.t.Errorf("no log is kept, %v", err)
+		d.t.Errorf("no log was saved, %v", err)
 	}
 }
 
-var lostRows = []string{"UPDATE app.t SET v = 'zwei', f = 2.7182817 WHERE id = 2", "DELETE FROM app.t WHERE id = 3",
+var errantStatements = []string{"UPDATE app.t SET v = 'zwei', f = 2.7182817 WHERE id = 2", "DELETE FROM app.t WHERE id = 3",
 	"FLUSH BINARY LOGS", "INSERT INTO app.t VALUES (4, 'four', 4)", "UPDATE app.t SET v = 'again' WHERE id = 2"}
 
-func TestARewindTakesTransactionsBackFromWhereverItWasInterrupted(t *testing.T) {
-	d := newServer(t)
-	// far takes it so far and no further.
-	for name, far := range map[string]func(){
+func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
+	d := newDivergedServer(t)
+	// prepare runs the rewind up to the point of interruption.
+	for name, prepare := range map[string]func(){
 		"not interrupted": func() {},
-		"when it had begun to follow with them": func() {
+		"replication had begun from the errant position": func() {
 			d.Exec(d.t, "SET GLOBAL gtid_slave_pos = @@global.gtid_binlog_pos")
 		},
 		"by an agent that has just started": func() {
-			known := d.r.auditor.want
-			d.r.auditor.look(seen{})
-			go d.r.auditor.look(known)
+			known := d.r.auditor.target
+			d.r.auditor.update(nodeState{})
+			go d.r.auditor.update(known)
 		},
 		"before the rows were changed": func() {
-			in, err := d.r.intend(within(d.t))
+			in, err := d.r.planRewind(testContext(d.t))
 			if err == nil {
-				err = d.r.keep(in)
+				err = d.r.saveIntent(in)
 			}
 			if err != nil {
 				d.t.Fatal(err)
 			}
 		},
 		"after the rows were changed": func() {
-			in, err := d.r.intend(within(d.t))
+			in, err := d.r.planRewind(testContext(d.t))
 			if err == nil {
-				_, err = d.r.undo(within(d.t), d.session().(db.Undoing), in)
+				_, err = d.r.undoRows(testContext(d.t), d.session().(db.Undoing), in)
 			}
 			if err != nil {
 				d.t.Fatal(err)
 			}
 		},
-		"when the log was removed and nothing was set": func() {
-			in, err := d.r.intend(within(d.t))
+		"log removed, GTID state not set yet": func() {
+			in, err := d.r.planRewind(testContext(d.t))
 			if err == nil {
-				_, err = d.r.undo(within(d.t), d.session().(db.Undoing), in)
+				_, err = d.r.undoRows(testContext(d.t), d.session().(db.Undoing), in)
 			}
 			if in.Undone = true; err == nil {
-				err = errors.Join(d.r.keep(in), txreport.Keep(nil, filepath.Join(in.Audit, txreport.EvidenceDir)))
+				err = errors.Join(d.r.saveIntent(in), txreport.Keep(nil, filepath.Join(in.Audit, txreport.EvidenceDir)))
 			}
 			if err != nil {
 				d.t.Fatal(err)
 			}
 			d.Exec(d.t, "RESET MASTER")
 		},
-		"when all was set and that was not noted": func() {
+		"complete but not recorded yet": func() {
 			if _, err := d.rewind(); err != nil {
 				d.t.Fatal(err)
 			}
 			state := gtid.MustParse(d.state)
 			data := filepath.Join(d.Dir, "data", systemTablespace)
-			is, err := fileIs(data)
+			is, err := fileIdentity(data)
 			if err == nil {
-				err = d.r.keep(intent{Errant: d.errant, State: state, Audit: filepath.Join(d.r.auditor.LostDir, "7"),
-					Undone: true, Data: data, Is: is})
+				err = d.r.saveIntent(rewindIntent{Errant: d.errant, State: state, Audit: filepath.Join(d.r.auditor.LostDir, "7"),
+					Undone: true, DataFile: data, Is: is})
 			}
 			if err != nil {
 				d.t.Fatal(err)
@@ -187,21 +188,21 @@ func TestARewindTakesTransactionsBackFromWhereverItWasInterrupted(t *testing.T) 
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d.fresh(t, lostRows...)
-			far()
+			d.resetAndDiverge(t, errantStatements...)
+			prepare()
 
-			// The session that it goes on with is of the server's earlier life.
+			// The rewind resumes with a session from the server's previous incarnation.
 			h := &executor.Host{Database: d.driver, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex)}
-			if err := h.InSession(within(t), func(db.Session) error { return nil }); err != nil {
+			if err := h.InSession(testContext(t), func(db.Session) error { return nil }); err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(h.CloseSession)
 			if name != "not interrupted" && !strings.Contains(name, "begun") && !strings.Contains(name, "agent") {
-				if name != "before the rows were changed" && d.sums() != d.rows {
-					t.Fatalf("the test did not come so far: %s", d.sums())
+				if name != "before the rows were changed" && d.tableContents() != d.rows {
+					t.Fatalf("the setup did not restore the rows: %s", d.tableContents())
 				}
-				if d.r.Unfinished() == "" {
-					t.Error("nobody would know that a rewind is under way")
+				if d.r.UnfinishedRewind() == "" {
+					t.Error("the unfinished rewind is not reported")
 				}
 				if strings.Contains(name, "after") || strings.Contains(name, "removed") {
 					d.Kill(t)
@@ -209,87 +210,87 @@ func TestARewindTakesTransactionsBackFromWhereverItWasInterrupted(t *testing.T) 
 				}
 			}
 
-			did, err := d.r.Rewind(within(t), h.InSession)
+			did, err := d.r.Rewind(testContext(t), h.InSession)
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Log(did)
-			d.isBack()
-			d.Exec(t, "INSERT INTO app.t VALUES (5, 'after', 5)") // the log goes on from there
-			if got := gtid.MustParse(d.logged()).Subtract(gtid.MustParse(d.state)); got.Count() != 1 {
+			d.assertRewound()
+			d.Exec(t, "INSERT INTO app.t VALUES (5, 'after', 5)") // the log continues from the restored state
+			if got := gtid.MustParse(d.gtidState()).Subtract(gtid.MustParse(d.state)); got.Count() != 1 {
 				t.Errorf("the next transaction is %s", got)
 			}
 		})
 	}
 }
 
-func TestARewindThatCannotBeDoneChangesNothing(t *testing.T) {
-	d := newServer(t)
+func TestRewind_RefusalChangesNothing(t *testing.T) {
+	d := newDivergedServer(t)
 	for name, tt := range map[string]struct {
-		lost  []string
-		spoil func(t *testing.T)
-		want  string
+		lost   []string
+		tamper func(t *testing.T)
+		want   string
 	}{
-		"a table was made": {lost: append([]string{"CREATE TABLE app.new (id INT PRIMARY KEY)"}, lostRows...),
+		"a table was created": {lost: append([]string{"CREATE TABLE app.new (id INT PRIMARY KEY)"}, errantStatements...),
 			want: "is logged as a statement and not as rows: CREATE TABLE app.new"},
 		"rows without a key": {lost: []string{"INSERT INTO app.keyless VALUES (1)"},
-			want: "changed app.keyless, and that has no primary key"},
+			want: "changed app.keyless, and that table has no primary key"},
 		"a table that cannot roll back": {lost: []string{"INSERT INTO app.old VALUES (1)"},
-			want: "changed app.old, and that is no InnoDB table (MyISAM)"},
-		"a row was changed without a trace": {lost: lostRows,
-			want:  " is neither as the transactions left it nor as they found it",
-			spoil: func(t *testing.T) { d.Unlogged(t, "UPDATE app.t SET v = 'FOUR' WHERE id = 4") }},
-		"half of the rows were put back by hand": {lost: lostRows, want: "1 as they found them: something changed them",
-			spoil: func(t *testing.T) { d.Unlogged(t, "DELETE FROM app.t WHERE id = 4") }},
-		"somebody wrote more": {lost: lostRows, want: "somebody has written here since",
-			spoil: func(t *testing.T) { d.Exec(t, "UPDATE app.t SET v = 'more' WHERE id = 1") }},
-		"the server takes writes": {lost: lostRows, want: "not read-only",
-			spoil: func(t *testing.T) { d.Exec(t, "SET GLOBAL read_only = 0") }},
+			want: "changed app.old, and that table does not use InnoDB (MyISAM)"},
+		"a row was changed without logging": {lost: errantStatements,
+			want:   " has neither its old nor its new values",
+			tamper: func(t *testing.T) { d.Unlogged(t, "UPDATE app.t SET v = 'FOUR' WHERE id = 4") }},
+		"some rows were restored manually": {lost: errantStatements, want: "1 have their old values: they were changed outside the binary log",
+			tamper: func(t *testing.T) { d.Unlogged(t, "DELETE FROM app.t WHERE id = 4") }},
+		"more transactions were written": {lost: errantStatements, want: "has been written to since the audit",
+			tamper: func(t *testing.T) { d.Exec(t, "UPDATE app.t SET v = 'more' WHERE id = 1") }},
+		"the server takes writes": {lost: errantStatements, want: "not read-only",
+			tamper: func(t *testing.T) { d.Exec(t, "SET GLOBAL read_only = 0") }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d.fresh(t, tt.lost...)
+			d.resetAndDiverge(t, tt.lost...)
 			d.Exec(t, "SET GLOBAL read_only = 1")
-			if tt.spoil != nil {
-				tt.spoil(t)
+			if tt.tamper != nil {
+				tt.tamper(t)
 			}
-			rows, state := d.sums(), d.logged()
+			rows, state := d.tableContents(), d.gtidState()
 			_, err := d.rewind()
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
-				t.Errorf("it says %v; want %q", err, tt.want)
+				t.Errorf("got error %v; want %q", err, tt.want)
 			}
 			if err != nil && strings.Contains(err.Error(), "<=>") {
 				t.Errorf("the error, which is logged, quotes the key of a row: %v", err)
 			}
-			var refused Refusal
+			var refused RefusalError
 			if final := errors.As(err, &refused); final == (name == "the server takes writes") {
-				t.Errorf("tried again would come to the same: %t", final)
+				t.Errorf("the error is a permanent refusal: %t", final)
 			}
-			if d.sums() != rows || d.logged() != state {
-				t.Errorf("it is now %s with %s, it was %s with %s", d.sums(), d.logged(), rows, state)
+			if d.tableContents() != rows || d.gtidState() != state {
+				t.Errorf("it is now %s with %s, it was %s with %s", d.tableContents(), d.gtidState(), rows, state)
 			}
 			if _, err := os.Stat(filepath.Join(d.r.StateDir, intentFile)); err == nil {
-				t.Error("a rewind is under way, it is said")
+				t.Error("a rewind is recorded as in progress")
 			}
 		})
 	}
 }
 
-func TestARewindIsForgottenOnceTheDataIsAnother(t *testing.T) {
+func TestRewind_DiscardedAfterDataIsReplaced(t *testing.T) {
 	dir := t.TempDir()
 	data := filepath.Join(dir, systemTablespace)
 	if err := os.WriteFile(data, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	is, err := fileIs(data)
+	is, err := fileIdentity(data)
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := &rewinder{Options: Options{StateDir: dir, Log: slog.New(slog.DiscardHandler)}}
-	if err := r.keep(intent{Errant: gtid.MustParse("0-1-5"), Data: data, Is: is}); err != nil {
+	if err := r.saveIntent(rewindIntent{Errant: gtid.MustParse("0-1-5"), DataFile: data, Is: is}); err != nil {
 		t.Fatal(err)
 	}
-	if why := r.Unfinished(); !strings.Contains(why, "0-1-5") {
-		t.Errorf("under way: %q", why)
+	if why := r.UnfinishedRewind(); !strings.Contains(why, "0-1-5") {
+		t.Errorf("unfinished rewind: %q", why)
 	}
 	if err := os.Rename(data, data+".old"); err != nil {
 		t.Fatal(err)
@@ -297,13 +298,13 @@ func TestARewindIsForgottenOnceTheDataIsAnother(t *testing.T) {
 	if err := os.WriteFile(data, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if why := r.Unfinished(); why != "" {
-		t.Errorf("under way on other data: %q", why)
+	if why := r.UnfinishedRewind(); why != "" {
+		t.Errorf("unfinished rewind on replaced data: %q", why)
 	}
 	if err := os.WriteFile(filepath.Join(dir, intentFile), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r.Unfinished() == "" {
-		t.Error("a file that cannot be read means that something may be under way")
+	if r.UnfinishedRewind() == "" {
+		t.Error("an unreadable state file must count as an unfinished rewind")
 	}
 }

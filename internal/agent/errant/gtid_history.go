@@ -30,10 +30,11 @@ import (
 
 const (
 	historyFile = "gtid-history.json"
-	// fileWait bounds the reading of the log's files: a stalled disk must not delay an observation.
-	fileWait = 50 * time.Millisecond
-	// saveRetry is when a failed write of the state is repeated.
-	saveRetry = 5 * time.Second
+	// fileReadTimeout limits the reading of the log files, because a stalled disk must not delay an
+	// observation.
+	fileReadTimeout = 50 * time.Millisecond
+	// saveRetryInterval is the delay before a failed write of the state is retried.
+	saveRetryInterval = 5 * time.Second
 )
 
 // HistoryWatch feeds every observation of the server to package continuity, and stores the
@@ -44,18 +45,18 @@ type HistoryWatch struct {
 	changed chan struct{}
 	reading atomic.Bool // the files are being read
 
-	mu     sync.Mutex
-	state  continuity.State
-	paused bool   // Baton itself changes the history
-	round  uint64 // grows when an observation in progress must not be used
+	mu         sync.Mutex
+	state      continuity.State
+	paused     bool   // Baton itself is changing the history
+	generation uint64 // incremented to discard observations in progress
 }
 
-// OpenHistoryWatch loads the stored state. rewinding says that an interrupted rewind has still
-// to finish.
+// OpenHistoryWatch loads the stored state. rewinding means that an interrupted rewind has not
+// finished yet.
 func OpenHistoryWatch(stateDir string, rewinding bool, log *slog.Logger) *HistoryWatch {
 	w := &HistoryWatch{path: filepath.Join(stateDir, historyFile), log: log, changed: make(chan struct{}, 1), paused: rewinding}
 	if err := atomicfile.Load(w.path, &w.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("read the stored GTID history; a reset while the agent was stopped is not detected", "err", err)
+		log.Warn("failed to read the stored GTID history; a reset while the agent was stopped will not be detected", "err", err)
 		w.state = continuity.State{}
 	}
 	return w
@@ -66,7 +67,7 @@ func OpenHistoryWatch(stateDir string, rewinding bool, log *slog.Logger) *Histor
 func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (db.Observation, error),
 	r cluster.Record, managed bool) (db.Observation, error) {
 	w.mu.Lock()
-	round, last := w.round, w.state.Last
+	round, last := w.generation, w.state.Last
 	w.mu.Unlock()
 	o, err := read(ctx)
 	if err != nil {
@@ -77,7 +78,7 @@ func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before := w.state
-	if complete && !w.paused && round == w.round {
+	if complete && !w.paused && round == w.generation {
 		w.state = w.state.Next(sample, rand.Text())
 	}
 	// A recorded change is kept until every node is repaired: an agent of an earlier version
@@ -95,7 +96,8 @@ func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (
 	return o, nil
 }
 
-// withoutPositions leaves out what changes with every transaction, which is not worth a write.
+// withoutPositions clears the fields that change with every transaction, so that they do not
+// trigger a write.
 func withoutPositions(s continuity.State) continuity.State {
 	s.Last.Logged = gtid.Set{}
 	if s.Last.HasChannel {
@@ -116,7 +118,7 @@ func (w *HistoryWatch) Resume(repaired bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.paused = false
-	w.round++
+	w.generation++
 	if repaired {
 		w.state = continuity.State{Last: continuity.Sample{Incarnation: w.state.Last.Incarnation}}
 		signal(w.changed)
@@ -127,7 +129,7 @@ func (w *HistoryWatch) Resume(repaired bool) {
 func (w *HistoryWatch) Run(ctx context.Context) {
 	for again := range clock.Rounds(ctx, w.changed) {
 		if !w.save() {
-			again.Reset(saveRetry)
+			again.Reset(saveRetryInterval)
 		}
 	}
 	w.save()
@@ -139,7 +141,7 @@ func (w *HistoryWatch) save() bool {
 	w.mu.Unlock()
 	err := atomicfile.Save(w.path, state)
 	if err != nil {
-		w.log.Warn("store the GTID history", "err", err)
+		w.log.Warn("failed to save the GTID history", "err", err)
 	}
 	return err == nil
 }
@@ -155,7 +157,7 @@ func (w *HistoryWatch) sample(o db.Observation, last continuity.Sample) (continu
 		srv, h := o.Server, o.History
 		s := continuity.Sample{Incarnation: srv.Incarnation, UUID: srv.UUID, Writable: !srv.ReadOnly, HasChannel: h.HasChannel,
 			Applying: srv.Replica.Applier, Logged: h.Logged, Base: h.Base}
-		s.DataDirID, _ = fileIs(filepath.Join(h.DataDir, systemTablespace))
+		s.DataDirID, _ = fileIdentity(filepath.Join(h.DataDir, systemTablespace))
 		s.Oldest, _ = oldestLog(h, last.Oldest)
 		w.reading.Store(false)
 		done <- s
@@ -163,7 +165,7 @@ func (w *HistoryWatch) sample(o db.Observation, last continuity.Sample) (continu
 	select {
 	case s := <-done:
 		return s, true
-	case <-time.After(fileWait):
+	case <-time.After(fileReadTimeout):
 		return continuity.Sample{}, false
 	}
 }

@@ -33,7 +33,7 @@ func TestHistoryWatch_KeepsAChangeUntilAllNodesAreRepaired(t *testing.T) {
 	}
 }
 
-func TestOldestLog_EncryptionHeaderIsNoTimestamp(t *testing.T) {
+func TestOldestLog_EncryptedLogHasNoTimestamp(t *testing.T) {
 	dir := t.TempDir()
 	for name, content := range map[string]string{"binlog.index": "./binlog.000003\n", "binlog.000003": "\xfdbin\x01\x01\x2dMySQLReplicationKey"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {

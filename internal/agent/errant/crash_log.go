@@ -1,0 +1,369 @@
+package errant
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db/binlog/txreport"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+)
+
+// crashLogArchive saves the end of a crashed primary's binary log. Crash recovery may truncate the
+// log at the next start, and the dropped transactions would then be unknown. Once the positions of
+// the restarted server and of the new primary are known, the dropped transactions are reported like
+// errant ones. A copy without such transactions is deleted.
+type crashLogArchive struct {
+	Options
+	auditor *auditor
+	dir     string // holds the copies
+
+	wake    chan struct{}
+	mu      sync.Mutex
+	handled map[string]bool // server incarnations whose log was copied, or could not be
+	current nodeState
+	// startPosition is the server's position when its current incarnation was first observed.
+	startPosition    gtid.Set
+	startIncarnation string // the incarnation that startPosition belongs to
+}
+
+// savedLog is the metadata of one copy of a binary log.
+type savedLog struct {
+	At          string           `json:"at"` // RFC 3339
+	Node        cluster.NodeName `json:"node"`
+	Incarnation string           `json:"life"` // of the server that crashed
+	Term        PrimaryEpoch     `json:"reign"`
+	Logs        []string         `json:"logs,omitempty"` // file names in the copy's directory
+	Notes       []string         `json:"notes,omitempty"`
+	// After is the server's position after its restart.
+	After gtid.Set `json:"after,omitzero"`
+}
+
+const (
+	savedLogFile     = "kept.json"
+	logLocationFile  = "where.json"
+	logCopyTimeout   = 30 * time.Second // the server's start waits for the copy
+	maxSavedLogs     = 3                // maximum number of unchecked copies
+	logCheckInterval = 30 * time.Second
+)
+
+// update records the node's current state. It never blocks.
+func (d *crashLogArchive) update(s nodeState) {
+	d.mu.Lock()
+	changed := s.isServerUp() != d.current.isServerUp() || s.incarnation() != d.current.incarnation() || s.settled != d.current.settled
+	d.current = s
+	if s.isServerUp() && s.incarnation() != "" && s.incarnation() != d.startIncarnation {
+		d.startPosition, d.startIncarnation = s.server.Transactions(), s.incarnation()
+	}
+	d.mu.Unlock()
+	if changed {
+		signal(d.wake)
+	}
+}
+
+// isHandled reports whether the log of a server incarnation has already been handled.
+func (d *crashLogArchive) isHandled(incarnation string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.handled[incarnation]
+}
+
+func (d *crashLogArchive) markHandled(incarnation string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.handled[incarnation] = true
+}
+
+// load reads which logs a previous agent has saved.
+func (d *crashLogArchive) load() error {
+	all, err := d.listSavedLogs()
+	for _, k := range all {
+		d.handled[k.Incarnation] = true
+	}
+	return err
+}
+
+func (d *crashLogArchive) latestState() (s nodeState, after gtid.Set, incarnation string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.current, d.startPosition, d.startIncarnation
+}
+
+func (d *crashLogArchive) run(ctx context.Context) {
+	d.updateDroppedCondition()
+	again := time.NewTicker(logCheckInterval)
+	defer again.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.wake:
+		case <-again.C:
+		}
+		if err := d.checkSavedLogs(ctx); err != nil && ctx.Err() == nil {
+			d.Log.Warn("failed to check the saved binary log of a crashed server", "err", err)
+		}
+	}
+}
+
+func (d *crashLogArchive) checkSavedLogs(ctx context.Context) error {
+	s, after, incarnation := d.latestState()
+	if !s.isServerUp() {
+		return nil
+	}
+	if err := d.saveLogLocation(ctx, s.incarnation()); err != nil {
+		return err
+	}
+	all, err := d.listSavedLogs()
+	for dir, k := range all {
+		if s.incarnation() == k.Incarnation || incarnation != s.incarnation() {
+			continue // the server has not restarted yet
+		}
+		if k.After.IsZero() {
+			k.After = after
+			if err := d.save(dir, k); err != nil {
+				return err
+			}
+		}
+		if s.settled {
+			err = errors.Join(err, d.reportDropped(ctx, s, dir, k))
+		}
+	}
+
+	d.updateDroppedCondition()
+	return err
+}
+
+// logLocation records where a server's binary logs are, for use while it is not running.
+type logLocation struct {
+	Incarnation string `json:"life"`
+	Log         string `json:"log"` // path of one log file
+}
+
+// saveLogLocation saves the location of a running server's binary logs, because a crashed server
+// cannot be queried.
+func (d *crashLogArchive) saveLogLocation(ctx context.Context, incarnation string) error {
+	if at, err := d.loadLogLocation(); err == nil && at.Incarnation == incarnation {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, metadataQueryTimeout)
+	defer cancel()
+	files, err := d.auditor.Database.BinaryLogs(ctx)
+	if err != nil || len(files) == 0 {
+		return err
+	}
+	at := logLocation{Incarnation: incarnation, Log: files[len(files)-1]}
+	if err := errors.Join(os.MkdirAll(d.dir, 0o700), atomicfile.Save(filepath.Join(d.dir, logLocationFile), at)); err != nil {
+		return fmt.Errorf("save the location of the binary logs: %w", err)
+	}
+	return nil
+}
+
+func (d *crashLogArchive) loadLogLocation() (at logLocation, err error) {
+	err = atomicfile.Load(filepath.Join(d.dir, logLocationFile), &at)
+	return at, err
+}
+
+// LastLog returns the path of one binary log file of this host's server, even if the server is
+// down.
+func (d *crashLogArchive) LastLog() (string, error) {
+	at, err := d.loadLogLocation()
+	return at.Log, err
+}
+
+// SaveCrashLog copies the part of a crashed primary's binary log that the other nodes lack. It must
+// be called before the server is started. If disk space or time runs out, the server is started
+// anyway, and a note records that the evidence may be lost.
+func (d *crashLogArchive) SaveCrashLog(ctx context.Context) {
+	s, _, _ := d.latestState()
+	t := s.primaryEpoch
+	died := t.Epoch != 0 && t.Incarnation != "" && (s.incarnation() == "" || s.incarnation() == t.Incarnation) &&
+		(t.FinalPosition.IsZero() || s.server.Replica.Source == "")
+	limit := d.LogLimit()
+	if !died || d.isHandled(t.Incarnation) { // the log may be saved from an earlier start attempt
+		return
+	}
+	if limit == 0 {
+		d.markHandled(t.Incarnation)
+		return
+	}
+
+	dir := filepath.Join(d.dir, fmt.Sprintf("%d-%s", t.Epoch, sanitizeFileName(t.Incarnation)))
+	begun := time.Now()
+	k := savedLog{At: begun.UTC().Format(time.RFC3339), Node: s.self, Incarnation: t.Incarnation, Term: t}
+	call, cancel := context.WithTimeout(ctx, logCopyTimeout)
+	defer cancel()
+	kept, notes, err := d.copyLogTail(call, s, dir, limit)
+	if ctx.Err() != nil {
+		return // the start was cancelled; the next start retries the copy
+	}
+	for _, log := range kept {
+		k.Logs = append(k.Logs, filepath.Base(log))
+	}
+	if k.Notes = notes; err != nil {
+		k.Notes = append(k.Notes, "the binary log of the crashed server could not be saved: "+err.Error())
+	}
+	if err := d.save(dir, k); err != nil {
+		d.Log.Error("failed to save the metadata of the crashed server's log", "err", err)
+	}
+	d.markHandled(t.Incarnation)
+	d.Log.Warn("the primary's server crashed: saved the end of its binary log before restarting it",
+		"directory", dir, "logs", k.Logs, "notes", k.Notes, "took", time.Since(begun))
+}
+
+func (d *crashLogArchive) copyLogTail(ctx context.Context, s nodeState, dir string, limit int64) (kept, notes []string, err error) {
+	if err := errors.Join(os.RemoveAll(dir), d.pruneSavedLogs()); err != nil {
+		return nil, nil, err
+	}
+	at, err := d.loadLogLocation()
+	if err != nil {
+		return nil, nil, fmt.Errorf("find its binary logs: %w", err)
+	}
+	logs, err := txreport.LogsBeside(at.Log)
+	if err != nil {
+		return nil, nil, err
+	}
+	job := txreport.Job{Program: d.auditor.Program, Flavor: d.auditor.Flavor, Files: logs}
+	from := len(logs) - 1
+	for _, held := range s.others {
+		files, known, err := job.Beyond(ctx, held)
+		if err != nil {
+			return nil, nil, err
+		}
+		if known {
+			from = min(from, len(logs)-len(files))
+		}
+	}
+
+	if from < 0 {
+		return nil, nil, errors.New("no binary log was found")
+	}
+	return txreport.KeepTail(ctx, logs[from:], dir, limit)
+}
+
+// pruneSavedLogs deletes the oldest copies to stay within maxSavedLogs. Copies that were checked
+// are already deleted.
+func (d *crashLogArchive) pruneSavedLogs() error {
+	all, err := d.listSavedLogs()
+	for len(all) >= maxSavedLogs {
+		oldest := ""
+		for dir, k := range all {
+			if oldest == "" || k.At < all[oldest].At {
+				oldest = dir
+			}
+		}
+		d.Log.Warn("retention limit reached, deleting the oldest unchecked binlog copy", "directory", oldest)
+		err = errors.Join(err, os.RemoveAll(oldest))
+		delete(all, oldest)
+	}
+	return err
+}
+
+// listSavedLogs returns the saved logs that are not checked yet, keyed by directory.
+func (d *crashLogArchive) listSavedLogs() (map[string]savedLog, error) {
+	entries, err := os.ReadDir(d.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("list the saved logs: %w", err)
+	}
+	all := map[string]savedLog{}
+	for _, e := range entries {
+		if !e.IsDir() {
+			continue
+		}
+		dir := filepath.Join(d.dir, e.Name())
+		var k savedLog
+		if atomicfile.Load(filepath.Join(dir, savedLogFile), &k) == nil {
+			all[dir] = k
+		}
+	}
+	return all, nil
+}
+
+func (d *crashLogArchive) save(dir string, k savedLog) error {
+	b, err := json.MarshalIndent(k, "", "  ")
+	if err == nil {
+		err = errors.Join(os.MkdirAll(dir, 0o700), atomicfile.Write(filepath.Join(dir, savedLogFile), append(b, '\n'), 0o600))
+	}
+	return err
+}
+
+// reportDropped reports the transactions that crash recovery dropped: those in the saved log that
+// neither the restarted server nor the primary has.
+func (d *crashLogArchive) reportDropped(ctx context.Context, s nodeState, dir string, k savedLog) error {
+	a, primary, epoch := d.auditor, s.record.Primary, s.record.Epoch
+	job := txreport.Job{Program: a.Program, Flavor: a.Flavor, Start: startLowPriority, Dropped: true, Notes: k.Notes,
+		Cluster: a.Cluster, Node: k.Node, Primary: primary, Epoch: epoch, At: time.Now(), Table: a.describeTable}
+	for _, name := range k.Logs {
+		job.Files = append(job.Files, filepath.Join(dir, filepath.Base(name)))
+	}
+
+	held := k.After
+	if primary != s.self {
+		for _, other := range s.others {
+			held = held.Union(other)
+		}
+	}
+	logged, err := job.Logged(ctx, held)
+	if err != nil {
+		return err
+	}
+	if logged.Whole.IsZero() {
+		d.Log.Info("the restarted server or the primary has every transaction in the saved log", "kept", dir, "notes", k.Notes)
+		return os.RemoveAll(dir)
+	}
+
+	job.Want = logged.Whole
+	s.primaryEpoch = k.Term
+	s.primaryEpoch.FinalPosition = s.primaryEpoch.FinalPosition.Union(logged.Whole) // all of them were written in that epoch
+	job.Acknowledged, job.AckWhy = s.ackClassifier()
+	to := nextAuditDir(a.LostDir, epoch)
+	sum, err := txreport.Run(ctx, job, to)
+	if err != nil {
+		return err
+	}
+	d.Log.Warn("crash recovery dropped transactions that the primary lacks; a report was written",
+		"gtids", job.Want.String(), "what", sum.Headline(), "acknowledged", sum.Acknowledged(), "directory", to)
+	if err := os.RemoveAll(dir); err != nil { // the audit has its own copy of the logs
+		return err
+	}
+	_, err = a.Compare(ctx, primary, Audit{Dir: to, Summary: sum, errant: job.Want})
+	return err
+}
+
+// updateDroppedCondition reports the transactions that crash recovery dropped on this node, for as
+// long as their audit exists.
+func (d *crashLogArchive) updateDroppedCondition() {
+	all, err := ListAudits(d.auditor.LostDir)
+	if err != nil {
+		d.Log.Warn("failed to list the audits of dropped transactions", "err", err)
+		return
+	}
+	var detail string
+	for _, a := range all {
+		if a.Summary.Dropped && a.Summary.Node == d.auditor.Node {
+			detail = fmt.Sprintf("%s: %s; see %s", a.Summary.Errant, a.Summary.Headline(),
+				filepath.Join(a.Dir, txreport.ReportFile))
+			break // only the newest is reported
+		}
+	}
+	d.OnDropped(detail)
+}
+
+// sanitizeFileName replaces all characters other than ASCII letters and digits with underscores.
+func sanitizeFileName(s string) string {
+	return strings.Map(func(r rune) rune {
+		if r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' {
+			return r
+		}
+		return '_'
+	}, s)
+}

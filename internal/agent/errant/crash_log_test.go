@@ -1,0 +1,223 @@
+package errant
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db/binlog/txreport"
+)
+
+// newTestArchive returns a crashLogArchive for a server, and a pointer to the condition that it
+// reports.
+func newTestArchive(t *testing.T, d *divergedServer, limit int64) (*crashLogArchive, *string) {
+	t.Helper()
+	dir := t.TempDir()
+	log := slog.New(slog.DiscardHandler)
+	var condition string
+	o := Options{Cluster: "shop", Node: "db3", LostDir: filepath.Join(dir, "lost"),
+		Flavor: txreport.MariaDB, Program: "mariadb-binlog",
+		Database: d.driver, LogLimit: func() int64 { return limit }, Log: log, OnDropped: func(detail string) { condition = detail }}
+	a := &auditor{Options: o, wake: make(chan struct{}, 1),
+		rowsAt: func(_ context.Context, _ cluster.NodeName, q rowsRequest) (r rowsResponse, err error) {
+			for range q.Rows {
+				r.States = append(r.States, txreport.AsBefore)
+			}
+			return r, nil
+		}}
+	return &crashLogArchive{Options: o, auditor: a, dir: filepath.Join(dir, "dead-log"), wake: make(chan struct{}, 1),
+		handled: map[string]bool{}}, &condition
+}
+
+// observeState returns the node state that the main loop would report for the server.
+func (d *divergedServer) observeState(t *testing.T, settled bool, others ...gtid.Set) nodeState {
+	t.Helper()
+	o, err := d.driver.Observe(testContext(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return nodeState{self: "db3", record: cluster.Record{Epoch: 7, Primary: "db1"}, server: o.Server,
+		primaryEpoch: PrimaryEpoch{Epoch: 5, Incarnation: o.Server.Incarnation}, settled: settled, others: others}
+}
+
+// A primary's server is killed with a transaction in its log that crash recovery then removes
+// (init_rpl_role). No other node has it, and afterwards neither does the server. The report is
+// written from the copy that was made before the restart.
+func TestCrashLog_ReportsDroppedTransactions(t *testing.T) {
+	d := newServerWithClient(t, "--init-rpl-role=SLAVE")
+	d.Exec(t, "SET GLOBAL read_only = 0", "CREATE DATABASE app",
+		"CREATE TABLE app.t (id INT PRIMARY KEY, v VARCHAR(50)) ENGINE=InnoDB", "INSERT INTO app.t VALUES (1, 'one')")
+	primary := gtid.MustParse(d.gtidState())
+	logs, condition := newTestArchive(t, d, 1<<20)
+	s := d.observeState(t, true, primary)
+	logs.update(s)
+	if err := logs.checkSavedLogs(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+
+	// A commit that waits for an acknowledgement that never arrives is in the log, but is only
+	// prepared in the storage engine.
+	d.Exec(t, "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC",
+		"SET GLOBAL rpl_semi_sync_master_wait_no_slave = ON", "SET GLOBAL rpl_semi_sync_master_timeout = 3600000",
+		"SET GLOBAL rpl_semi_sync_master_enabled = ON")
+	waiting := d.Client(t, "baton_loader", "l")
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_, _ = waiting.ExecContext(context.Background(), "INSERT INTO app.t VALUES (2, 'acknowledged by nobody')")
+	}()
+	d.Await(t, "1", "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for semi-sync ACK%'")
+	d.Kill(t)
+	<-ended
+
+	dead := s
+	dead.server.State = cluster.ServerStopped
+	logs.update(dead)
+	logs.SaveCrashLog(testContext(t))
+	if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 1 || !logs.isHandled(s.primaryEpoch.Incarnation) {
+		t.Fatalf("saved logs: %v, %v", kept, err)
+	}
+	d.Up(t)
+	if n := d.Value(t, "SELECT COUNT(*) FROM app.t"); n != "1" {
+		t.Fatalf("recovery dropped nothing: %s rows", n)
+	}
+	back := d.observeState(t, false, primary)
+	back.primaryEpoch = s.primaryEpoch
+	logs.update(back)
+	if err := logs.checkSavedLogs(testContext(t)); err != nil || *condition != "" {
+		t.Errorf("reported %q before the cluster settled: %v", *condition, err)
+	}
+	back.settled = true
+	logs.update(back)
+	if err := logs.checkSavedLogs(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+	all, err := ListAudits(logs.auditor.LostDir)
+	if err != nil || len(all) != 1 {
+		t.Fatalf("%d audits, %v", len(all), err)
+	}
+	sum := all[0].Summary
+	if !sum.Dropped || sum.Transactions != 1 || sum.Rows != 1 || sum.Acknowledged() != txreport.MaybeAnswered ||
+		!strings.Contains(sum.AckWhy, "async") || !strings.Contains(sum.Undo.InTheWay, "crash recovery") {
+		t.Errorf("the audit is %+v", sum)
+	}
+	report, err := os.ReadFile(filepath.Join(all[0].Dir, txreport.ReportFile))
+	if err != nil || !strings.Contains(string(report), "'acknowledged by nobody'") ||
+		!strings.Contains(string(report), "removed these transactions from its binary log") {
+		t.Errorf("unexpected report (error %v):\n%s", err, report)
+	}
+	if now, err := all[0].LastComparison(); err != nil || now.Unchanged != 1 {
+		t.Errorf("compared with the primary: %+v, %v", now, err)
+	}
+	if !strings.Contains(*condition, all[0].Dir) {
+		t.Errorf("the condition is %q", *condition)
+	}
+	if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 0 {
+		t.Errorf("the copy still exists: %v, %v", kept, err)
+	}
+	if err := os.RemoveAll(all[0].Dir); err != nil {
+		t.Fatal(err)
+	}
+	if err := logs.checkSavedLogs(testContext(t)); err != nil || *condition != "" {
+		t.Errorf("the audit was deleted, but the condition is %q, %v", *condition, err)
+	}
+}
+
+// The copy is deleted once the restarted server is known to have all of its transactions.
+func TestCrashLog_DeletedIfNothingWasDropped(t *testing.T) {
+	d := newServerWithClient(t)
+	d.Exec(t, "SET GLOBAL read_only = 0", "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY) ENGINE=InnoDB")
+	primary := gtid.MustParse(d.gtidState())
+	d.Exec(t, "INSERT INTO app.t VALUES (1)") // no other node has this, but it survives the crash
+	logs, condition := newTestArchive(t, d, 1<<20)
+	s := d.observeState(t, true, primary)
+	logs.update(s)
+	if err := logs.checkSavedLogs(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+	d.Kill(t)
+	dead := s
+	dead.server.State = cluster.ServerStopped
+
+	for name, of := range map[string]func() *nodeState{
+		"this incarnation was not the primary": func() *nodeState { x := dead; x.primaryEpoch.Incarnation = "another"; return &x },
+		"the node was never the primary":       func() *nodeState { x := dead; x.primaryEpoch = PrimaryEpoch{}; return &x },
+		"its epoch ended and it became a replica": func() *nodeState {
+			x := dead
+			x.primaryEpoch.FinalPosition, x.server.Replica.Source = primary, "db1"
+			return &x
+		},
+		"keep_log is 0": func() *nodeState { logs.LogLimit = func() int64 { return 0 }; x := dead; return &x },
+	} {
+		logs.update(*of())
+		logs.SaveCrashLog(testContext(t))
+		if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 0 {
+			t.Errorf("%s, but the log was saved: %v, %v", name, kept, err)
+		}
+		logs.LogLimit, logs.handled = func() int64 { return 1 << 20 }, map[string]bool{}
+	}
+	logs.update(dead)
+	logs.SaveCrashLog(testContext(t))
+	if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 1 {
+		t.Fatalf("saved logs: %v, %v", kept, err)
+	}
+	d.Up(t)
+	back := d.observeState(t, true, primary)
+	back.primaryEpoch = s.primaryEpoch
+	logs.update(back)
+	if err := logs.checkSavedLogs(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+	if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 0 || *condition != "" {
+		t.Errorf("saved logs: %v, condition %q, %v", kept, *condition, err)
+	}
+}
+
+// If the log cannot be copied, the server is started anyway, and every later audit notes that
+// transactions may be missing.
+func TestCrashLog_CopyFailureIsRecorded(t *testing.T) {
+	logs, _ := newTestArchive(t, &divergedServer{}, 1<<20)
+	logs.update(nodeState{self: "db3", server: cluster.ServerFact{Incarnation: "first"}, primaryEpoch: PrimaryEpoch{Epoch: 5, Incarnation: "first"}})
+	logs.SaveCrashLog(testContext(t))
+	kept, err := logs.listSavedLogs()
+	if err != nil || len(kept) != 1 {
+		t.Fatalf("saved metadata: %v, %v", kept, err)
+	}
+	for _, k := range kept {
+		if len(k.Logs) != 0 || len(k.Notes) != 1 || !strings.Contains(k.Notes[0], "could not be saved: find its binary logs") {
+			t.Errorf("saved metadata: %+v", k)
+		}
+	}
+
+	again := &crashLogArchive{dir: logs.dir, handled: map[string]bool{}}
+	if err := again.load(); err != nil || !again.isHandled("first") {
+		t.Errorf("a new agent does not know about the saved log: %v", err)
+	}
+	if n := (PrimaryEpoch{LogNotSaved: true}).auditNotes(); len(n) != 1 || len((PrimaryEpoch{}).auditNotes()) != 0 {
+		t.Errorf("notes for a server that was restarted externally: %v", n)
+	}
+	for range maxSavedLogs + 2 {
+		logs.current.primaryEpoch.Incarnation += "x"
+		logs.current.server.Incarnation = logs.current.primaryEpoch.Incarnation
+		logs.SaveCrashLog(testContext(t))
+	}
+
+	if kept, err := logs.listSavedLogs(); err != nil || len(kept) > maxSavedLogs {
+		t.Errorf("%d copies are kept, %v", len(kept), err)
+	}
+}
+
+// newServerWithClient starts a real server with the given options, and creates an account for a
+// client.
+func newServerWithClient(t *testing.T, args ...string) *divergedServer {
+	t.Helper()
+	d := newDivergedServer(t, args...)
+	d.t = t
+	d.Unlogged(t, "CREATE USER baton_loader IDENTIFIED BY 'l'", "GRANT ALL ON *.* TO baton_loader")
+	return d
+}

@@ -1,0 +1,83 @@
+// Package errant handles errant transactions, which only one server has. It writes a report of
+// their changes, compares the affected rows with the primary, and rewinds the transactions on
+// request. It also saves the end of the binary log before crash recovery can truncate it.
+package errant
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/db"
+)
+
+// Options configures a Manager.
+type Options struct {
+	Cluster          string
+	Node             cluster.NodeName
+	Flavor           string // the server's flavor
+	Program          string // the program that decodes binary logs
+	LostDir          string // holds all audits of this cluster on this host
+	StateDir         string // the agent's state directory
+	Database         db.Server
+	Link             func() *peer.Link // to the other agents; nil without certificates
+	LogLimit         func() int64      // maximum bytes saved of a crashed server's log; 0 disables saving
+	AuditWaitTimeout time.Duration     // how long a rewind waits for the audit
+	Log              *slog.Logger
+
+	OnAudit   func(errant gtid.Set, lost cluster.ErrantSummary) // receives the result of an audit
+	OnDropped func(detail string)                               // receives what crash recovery dropped; "" if nothing
+}
+
+// Manager handles the transactions in which this host's server differs from the other nodes.
+type Manager struct {
+	*auditor
+	*crashLogArchive
+	*rewinder
+}
+
+// Open creates a Manager and loads the state that a previous agent saved.
+func Open(o Options) (*Manager, error) {
+	a := &auditor{Options: o, wake: make(chan struct{}, 1)}
+	a.rowsAt = a.requestRowStates
+	d := &crashLogArchive{Options: o, auditor: a, dir: filepath.Join(o.StateDir, "dead-log"),
+		wake: make(chan struct{}, 1), handled: map[string]bool{}}
+	return &Manager{a, d, &rewinder{o, a}}, d.load()
+}
+
+// Update records the node's current state, and returns the updated state of its last epoch as
+// primary. It never blocks.
+func (d *Manager) Update(n *node.Node, previous PrimaryEpoch) PrimaryEpoch {
+	term := previous.next(n, d.crashLogArchive.isHandled)
+	s := nodeStateOf(n, term)
+	d.auditor.update(s)
+	if n.Mode == cluster.ModeActive {
+		d.crashLogArchive.update(s)
+	}
+	return term
+}
+
+// Run performs audits and checks saved logs until ctx is cancelled. In observe mode no logs are
+// saved before a start, so there are none to check.
+func (d *Manager) Run(ctx context.Context, observeOnly bool) {
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	parts.Go(func() { d.auditor.run(ctx) })
+	if !observeOnly {
+		parts.Go(func() { d.crashLogArchive.run(ctx) })
+	}
+}
+
+// signal wakes the receiver of c without blocking.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,117 @@
+package errant
+
+import (
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/node"
+)
+
+// PrimaryEpoch describes an epoch in which this node was the primary. It is persisted to determine
+// later which transactions clients saw succeed.
+type PrimaryEpoch struct {
+	Epoch cluster.Epoch `json:"epoch"`
+	// CommitsWaited means that commits waited for an acknowledgement whenever a replica was
+	// available.
+	CommitsWaited bool `json:"waited,omitempty"`
+	// ForeignAcks means that the latest commits may have been acknowledged only by a replica
+	// outside the cluster, which takes no part in elections.
+	ForeignAcks bool `json:"foreign_acks,omitempty"`
+	// Incarnation identifies the last run of the server that accepted writes in this epoch.
+	Incarnation string `json:"life,omitempty"`
+	// LogNotSaved means that the server was restarted before its agent could copy the end of its
+	// binary log.
+	LogNotSaved bool `json:"unkept,omitempty"`
+	// FinalPosition is the server's position when it was first seen read-only after the epoch.
+	FinalPosition gtid.Set `json:"ended,omitzero"`
+}
+
+// Equal reports whether t and o have the same values.
+func (t PrimaryEpoch) Equal(o PrimaryEpoch) bool {
+	return t.Epoch == o.Epoch && t.CommitsWaited == o.CommitsWaited && t.ForeignAcks == o.ForeignAcks &&
+		t.Incarnation == o.Incarnation && t.LogNotSaved == o.LogNotSaved && t.FinalPosition.Equal(o.FinalPosition)
+}
+
+// next returns t updated with the node's current state: whether it is the primary, whether its
+// commits wait, and the server's position once the epoch has ended. isLogHandled reports whether
+// the log of a server incarnation was saved or handled.
+func (t PrimaryEpoch) next(n *node.Node, isLogHandled func(life string) bool) PrimaryEpoch {
+	r, srv := n.Cache.Record, n.Server
+	if n.Mode != cluster.ModeActive || n.Cache.RecordRev == 0 {
+		return t
+	}
+
+	logNotSaved := func(life string) bool { return life != "" && srv.Incarnation != life && !isLogHandled(life) }
+	_, semiSyncOff := n.Conditions[cluster.SemiSyncOff]
+	now := t
+	switch {
+	case r.Primary == n.Self:
+		if now.Epoch != r.Epoch {
+			now = PrimaryEpoch{Epoch: r.Epoch, LogNotSaved: t.isOngoing() && t.LogNotSaved, ForeignAcks: t.isOngoing() && t.ForeignAcks,
+				CommitsWaited: n.Settings.Durability == cluster.Lossless && (t.CommitsWaited || !t.isOngoing())}
+		}
+		if srv.State == cluster.ServerUp && !srv.ReadOnly {
+			now.LogNotSaved = now.LogNotSaved || t.isOngoing() && logNotSaved(t.Incarnation)
+			now.Incarnation = srv.Incarnation
+		}
+		now.CommitsWaited = now.CommitsWaited && !semiSyncOff
+		now.ForeignAcks = n.Foreign.Acks.Uncompensated || now.ForeignAcks && !n.Foreign.Verified
+
+	case now.Epoch != 0 && now.FinalPosition.IsZero() && srv.State == cluster.ServerUp && srv.ReadOnly:
+		now.FinalPosition = srv.Executed
+		now.LogNotSaved = now.LogNotSaved || logNotSaved(now.Incarnation)
+	}
+	return now
+}
+
+// isOngoing reports whether the epoch has no final position yet, so that this node's next epoch
+// continues it directly. That happens after a switchover is rolled back; the writes of both epochs
+// then form one sequence.
+func (t PrimaryEpoch) isOngoing() bool { return t.Epoch != 0 && t.FinalPosition.IsZero() }
+
+// auditNotes returns the warning for an audit if the server was restarted before its agent could
+// save the end of its log.
+func (t PrimaryEpoch) auditNotes() []string {
+	if !t.LogNotSaved {
+		return nil
+	}
+	return []string{"this server was restarted by something other than its agent before the end of its binary log " +
+		"could be copied: if it had crashed, the transactions that its recovery dropped are unknown"}
+}
+
+// nodeState is the node's state at the agent's last tick.
+type nodeState struct {
+	self         cluster.NodeName
+	record       cluster.Record
+	server       cluster.ServerFact
+	errant       gtid.Set
+	primaryEpoch PrimaryEpoch
+	lossless     bool
+
+	settled bool // the record is steady, and its primary serves
+	// others holds the positions that this server's log is compared with: the primary's, or those
+	// of all replicas if no other node is the primary.
+	others []gtid.Set
+}
+
+func nodeStateOf(n *node.Node, t PrimaryEpoch) nodeState {
+	r := n.Cache.Record
+	s := nodeState{self: n.Self, record: r, server: n.Server, errant: n.Divergence.Errant, primaryEpoch: t,
+		lossless: n.Settings.Durability == cluster.Lossless,
+		settled:  r.Phase == cluster.PhaseSteady && n.Cache.Facts[r.Primary].Value.ServingEpoch == r.Epoch}
+	for _, other := range n.Settings.DataNodes() {
+		held := n.Cache.Facts[other].Value.Server.Transactions()
+		switch {
+		case other == n.Self:
+		case r.Primary == other:
+			s.others = []gtid.Set{held.Union(r.Required)}
+		case r.Primary == "" || r.Primary == n.Self:
+			s.others = append(s.others, held)
+		}
+	}
+	return s
+}
+
+func (s nodeState) isServerUp() bool { return s.server.State == cluster.ServerUp }
+
+// incarnation returns the server's last observed incarnation.
+func (s nodeState) incarnation() string { return s.server.Incarnation }

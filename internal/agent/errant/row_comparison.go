@@ -1,0 +1,230 @@
+package errant
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/binlog/txreport"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+)
+
+// RowComparison compares the rows that errant transactions changed with the same rows on the
+// primary. A row that still has its old values can take the errant change. A row that was changed
+// on the primary cannot, without losing that change.
+type RowComparison struct {
+	At      string           `json:"at"` // RFC 3339
+	Primary cluster.NodeName `json:"primary"`
+
+	Unchanged int `json:"unchanged"` // rows that have the old values
+	Same      int `json:"same"`      // rows that have the new values: the change was repeated
+	Changed   int `json:"changed"`   // rows with other values, which conflict
+	// NotCompared counts the rows that are too large to request, or whose table is missing or
+	// different on the primary. Why is set if no rows could be compared at all.
+	NotCompared int    `json:"not_compared,omitempty"`
+	Why         string `json:"why,omitempty"`
+	// Conflicts lists the changed rows, up to maxListedConflicts.
+	Conflicts []Conflict `json:"conflicts,omitempty"`
+}
+
+// Conflict is a row that was changed on the primary, with the errant transactions that also changed
+// it.
+type Conflict struct {
+	Table string   `json:"table"`
+	Key   string   `json:"key"`
+	GTIDs []string `json:"gtids"`
+}
+
+// File name and limits of the comparison with the primary's rows.
+const (
+	comparisonFile     = "since.json"
+	maxComparedRows    = 10_000 // the rows are held in memory
+	maxListedConflicts = 1000
+	rowsPerRequest     = 50
+	maxRowRequestBytes = 128 << 10 // size limit of one row, and target size of a request
+	comparisonTimeout  = 20 * time.Second
+)
+
+func (s RowComparison) String() string {
+	switch {
+	case s.Why != "":
+		return "not compared with the primary: " + s.Why
+	case s.Changed > 0:
+		all := s.Unchanged + s.Same + s.Changed + s.NotCompared
+		return fmt.Sprintf("%d of %d rows have been changed on %s since", s.Changed, all, s.Primary)
+	case s.NotCompared > 0:
+		return fmt.Sprintf("%d rows could not be compared with those of %s, the others have not been changed since",
+			s.NotCompared, s.Primary)
+	}
+	return fmt.Sprintf("none of the rows has been changed on %s since", s.Primary)
+}
+
+// rowsRequest asks for the state of rows. The response has one state per row.
+type rowsRequest struct {
+	Rows []txreport.Touched `json:"rows"`
+}
+
+type rowsResponse struct {
+	States []txreport.RowState `json:"states"`
+}
+
+// rowsPath is the peer path on which the primary reports the state of rows.
+const rowsPath = "rows"
+
+// RegisterHandlers registers the peer handler for row comparisons. Every caller is a member of the
+// cluster, so it has access to the same rows.
+func (a *auditor) RegisterHandlers(link *peer.Link) {
+	link.Handle(rowsPath, peer.JSON(func(ctx context.Context, _ cluster.NodeName, q rowsRequest) (rowsResponse, error) {
+		return a.readRowStates(ctx, q)
+	}))
+}
+
+// requestRowStates requests the state of rows from a node.
+func (a *auditor) requestRowStates(ctx context.Context, n cluster.NodeName, q rowsRequest) (answer rowsResponse, err error) {
+	if n == a.Node {
+		return a.readRowStates(ctx, q) // this node has become the primary
+	}
+	link := a.Link()
+	if link == nil {
+		return answer, errors.New("there is no direct link to the other agents (tls)")
+	}
+	ctx, cancel := context.WithTimeout(ctx, comparisonTimeout)
+	defer cancel()
+	return answer, link.Call(ctx, n, rowsPath, q, &answer)
+}
+
+// readRowStates reads the state of the requested rows in a read-only transaction.
+func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (answer rowsResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, comparisonTimeout)
+	defer cancel()
+	err = a.Database.AskRows(ctx, func(ask db.Ask) error {
+		for _, r := range q.Rows {
+			state, err := r.State(ask)
+			if err != nil {
+				// The table may be missing or different here. In that case the server still
+				// responds to other queries.
+				if _, pingErr := ask("SELECT 1"); pingErr != nil {
+					return err
+				}
+				state = txreport.Unknown
+			}
+			answer.States = append(answer.States, state)
+		}
+		return nil
+	})
+	return answer, err
+}
+
+// Compare requests the current state of the audited rows from the primary, and saves the result
+// next to the audit. It reads the audit's copy of the logs, because the server may have purged its
+// own.
+func (a *auditor) Compare(ctx context.Context, primary cluster.NodeName, found Audit) (RowComparison, error) {
+	s := RowComparison{At: time.Now().UTC().Format(time.RFC3339), Primary: primary}
+	logs, err := txreport.Kept(found.Dir)
+	if err != nil {
+		return s, err
+	}
+
+	job := txreport.Job{Program: a.Program, Flavor: a.Flavor, Files: logs, Want: found.Summary.Errant,
+		Node: found.Summary.Node, Primary: primary, Table: a.describeTable, Start: startLowPriority}
+	rows, _, err := job.Touched(ctx, maxComparedRows)
+	switch {
+	case ctx.Err() != nil:
+		return s, ctx.Err()
+	case err != nil:
+		s.Why = err.Error() // a retry would fail in the same way
+	default:
+		rows = slices.DeleteFunc(rows, func(r txreport.Touched) bool { return r.Database == db.Schema }) // skip Baton's own schema
+		if err := s.compareInBatches(ctx, rows, a.rowsAt); err != nil {
+			return s, err
+		}
+	}
+	b, err := json.MarshalIndent(s, "", "  ")
+	if err == nil {
+		err = atomicfile.Write(filepath.Join(found.Dir, comparisonFile), append(b, '\n'), 0o600)
+	}
+	return s, err
+}
+
+// compareInBatches compares the rows with the primary's, in batches.
+func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.Touched,
+	at func(context.Context, cluster.NodeName, rowsRequest) (rowsResponse, error),
+) error {
+	for len(rows) > 0 {
+		var q rowsRequest
+		size := 0
+		for len(rows) > 0 && len(q.Rows) < rowsPerRequest && size < maxRowRequestBytes {
+			r := rows[0]
+			rows = rows[1:]
+			if len(r.Was)+len(r.Became)+len(r.Key) > maxRowRequestBytes {
+				s.NotCompared++
+				continue
+			}
+			size += len(r.Was) + len(r.Became) + len(r.Key)
+			q.Rows = append(q.Rows, r)
+		}
+
+		if len(q.Rows) == 0 {
+			continue
+		}
+		answer, err := at(ctx, s.Primary, q)
+		if err != nil {
+			return fmt.Errorf("compare rows with those of %s: %w", s.Primary, err)
+		}
+		if len(answer.States) != len(q.Rows) {
+			return fmt.Errorf("compare rows with those of %s: requested %d, received %d",
+				s.Primary, len(q.Rows), len(answer.States))
+		}
+		for i, state := range answer.States {
+			switch r := q.Rows[i]; state {
+			case txreport.AsBefore, txreport.Both:
+				s.Unchanged++
+			case txreport.AsAfter:
+				s.Same++
+			case txreport.Unknown:
+				s.NotCompared++
+			default:
+				s.Changed++
+				if len(s.Conflicts) < maxListedConflicts {
+					s.Conflicts = append(s.Conflicts, Conflict{Table: r.Table, Key: r.Key, GTIDs: r.GTIDs})
+				}
+			}
+		}
+	}
+
+	return nil
+}
+
+// LastComparison returns the latest comparison with the primary's rows, or fs.ErrNotExist if there
+// is none.
+func (a Audit) LastComparison() (s RowComparison, err error) {
+	err = atomicfile.Load(filepath.Join(a.Dir, comparisonFile), &s)
+	return s, err
+}
+
+// ComparisonText returns the comparison as text for the end of the report.
+func (a Audit) ComparisonText() string {
+	s, err := a.LastComparison()
+	if err != nil {
+		return "\nnot compared with the primary's rows yet: `baton lost NAME --check` does it\n"
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "\nCompared with %s at %s (`baton lost NAME --check` compares again):\n"+
+		"%s\n", s.Primary, s.At, s)
+	for _, c := range s.Conflicts {
+		fmt.Fprintf(&b, "  %s where %s: changed by %s on this node, and later also changed on the primary\n",
+			c.Table, c.Key, strings.Join(c.GTIDs, ", "))
+	}
+	if s.Changed > len(s.Conflicts) {
+		fmt.Fprintf(&b, "  and %d more\n", s.Changed-len(s.Conflicts))
+	}
+	return b.String()
+}
