@@ -210,9 +210,9 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	a.host.attachToLoop(a, l)
 	l.announcer = newPrimaryAnnouncer(a)
 	l.hooks = hooks.New(hooks.Options{Config: c, Timeline: a.recorder, Log: a.Log,
-		Answer: func(request, why string) { a.postEvent(func(l *loop) { l.SetHookResult(request, why) }) },
-		Failed: func(which string) { a.postEvent(func(l *loop) { l.Conditions.Set(cluster.HookFailed, which) }) }})
-	l.Hooks.Configured = l.hooks.Delays()
+		OnVerdict:         func(request, why string) { a.postEvent(func(l *loop) { l.SetHookResult(request, why) }) },
+		OnFailuresChanged: func(which string) { a.postEvent(func(l *loop) { l.Conditions.Set(cluster.HookFailed, which) }) }})
+	l.Hooks.Configured = l.hooks.HasBlockingHooks()
 	l.notifier = a.notifier
 	points := failpoints{file: a.FailpointFile, log: a.Log}
 	l.lanes.perform, l.swapper.swap = points.wrapStep(l.lanes.perform), points.wrapSwap(l.swapper.swap)

@@ -160,7 +160,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 		l.commitDelay.allow(l.MaySlowWriters(result.World.StoreUnavailable))
 	}
 	if l.Mode == cluster.ModeActive {
-		l.hooks.Ask(result.World, now)
+		l.hooks.StartPreSwitchover(result.World, now)
 		l.swapper.try(ctx, result.Outcome, result.World)
 		l.renewer.setDesiredEpoch(result.Plan.Lease, &l.Cache)
 		if at := l.lanes.setDesiredSteps(ctx, result.Plan.Steps, now); at != 0 {
@@ -283,7 +283,7 @@ func (l *loop) onRecord(r cluster.Record, rev cluster.Revision) {
 	if l.preheater != nil {
 		l.preheater.Saw(r)
 	}
-	l.hooks.Saw(before, r)
+	l.hooks.OnRecord(before, r)
 	if l.clients != nil {
 		l.clients.OnRecord(r)
 	}

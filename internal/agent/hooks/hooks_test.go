@@ -22,18 +22,18 @@ import (
 	"github.com/baton-db/baton/internal/platform/runcmd"
 )
 
-// hooked are hooks on a node, their log, and what they say to the loop.
-type hooked struct {
+// hookFixture holds a node's hooks, their log, and what they report to the main loop.
+type hookFixture struct {
 	*Set
-	log  bytes.Buffer
-	told chan [2]string
-	// failed is what status says; nil: nothing was said yet.
+	log      bytes.Buffer
+	verdicts chan [2]string
+	// failed is the last reported failure text, or nil if nothing was reported yet.
 	failed atomic.Pointer[string]
 }
 
-// history is what the timeline has of a hook.
-func (h *hooked) history(name string) string {
-	part, _ := h.o.Timeline.Part(6)
+// timelineEvents returns a hook's events in the timeline.
+func (h *hookFixture) timelineEvents(name string) string {
+	part, _ := h.opts.Timeline.Part(6)
 	var said []string
 	for _, e := range part.Events {
 		if e.Step == timeline.Step("hook "+name) {
@@ -43,24 +43,24 @@ func (h *hooked) history(name string) string {
 	return strings.Join(said, "\n")
 }
 
-func hooksOn(node cluster.NodeName, all ...config.Hook) *hooked {
+func newHookFixture(node cluster.NodeName, all ...config.Hook) *hookFixture {
 	for i := range all {
 		if all[i].Limit == 0 {
 			all[i].Limit = time.Minute
 		}
 	}
-	h := &hooked{told: make(chan [2]string, 8)}
+	h := &hookFixture{verdicts: make(chan [2]string, 8)}
 	h.Set = New(Options{Config: &config.Config{Node: node, Cluster: "shop", Mode: cluster.ModeActive, Hooks: all},
-		Log:      slog.New(slog.NewTextHandler(&h.log, nil)),
-		Timeline: timeline.NewRecorder(timeline.Options{Node: node, Now: clock.Now}),
-		Answer:   func(request, why string) { h.told <- [2]string{request, why} },
-		Failed:   func(which string) { h.failed.Store(&which) }})
-	h.o.Timeline.Saw(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db1"}, 60)
+		Log:               slog.New(slog.NewTextHandler(&h.log, nil)),
+		Timeline:          timeline.NewRecorder(timeline.Options{Node: node, Now: clock.Now}),
+		OnVerdict:         func(request, why string) { h.verdicts <- [2]string{request, why} },
+		OnFailuresChanged: func(which string) { h.failed.Store(&which) }})
+	h.opts.Timeline.Saw(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db1"}, 60)
 	return h
 }
 
-// queuedNow are the moments that wait, in words.
-func (h *hooked) queuedNow() []string {
+// drainQueues empties the queues and returns their events as strings.
+func (h *hookFixture) drainQueues() []string {
 	var all []string
 	for _, one := range h.all {
 		for len(one.queue) > 0 {
@@ -76,7 +76,7 @@ func (h *hooked) queuedNow() []string {
 	return all
 }
 
-func (h *hooked) begin(t *testing.T) {
+func (h *hookFixture) start(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	h.Run(ctx, running.Go)
@@ -85,7 +85,7 @@ func (h *hooked) begin(t *testing.T) {
 
 func everyPhase() []string { return []string{"steady", "handoff", "fencing", "electing", "promoting"} }
 
-func TestHooksRunAtThePhasesOfASwitch(t *testing.T) {
+func TestHooks_QueuedAtPhaseChanges(t *testing.T) {
 	planned := []cluster.Record{
 		{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
 		{Epoch: 6, Phase: cluster.PhaseHandoff, Primary: "db1", Candidate: "db2"},
@@ -112,40 +112,40 @@ func TestHooksRunAtThePhasesOfASwitch(t *testing.T) {
 		hooks   []config.Hook
 		want    []string
 	}{
-		"planned, on every node": {"db3", planned, []config.Hook{all}, []string{
+		"switchover, on every node": {"db3", planned, []config.Hook{all}, []string{
 			"all after steady db1>db2 planned", "all before handoff db1>db2 planned",
 			"all after handoff db1>db2 planned", "all before promoting db1>db2 planned",
 			"all after promoting db1>db2 planned", "all before steady db1>db2 planned",
 		}},
-		"forced, on every node": {"db3", forced, []config.Hook{all}, []string{
+		"failover, on every node": {"db3", forced, []config.Hook{all}, []string{
 			"all after steady db1> failover", "all before electing db1> failover",
 			"all after electing db1>db2 failover", "all before promoting db1>db2 failover",
 			"all after promoting db1>db2 failover", "all before steady db1>db2 failover",
 		}},
-		"on the old one": {"db1", forced, []config.Hook{old, fresh},
+		"on the old primary": {"db1", forced, []config.Hook{old, fresh},
 			[]string{"old after steady db1> failover"}},
-		"on the new one": {"db2", forced, []config.Hook{old, fresh},
+		"on the new primary": {"db2", forced, []config.Hook{old, fresh},
 			[]string{"new before steady db1>db2 failover"}},
-		"what is waited for has run before":       {"db1", planned, []config.Hook{waits}, nil},
-		"an agent that starts has seen no change": {"db1", planned[4:], []config.Hook{all}, nil},
+		"a blocking hook is not run again at the handoff": {"db1", planned, []config.Hook{waits}, nil},
+		"a starting agent runs no hooks":                  {"db1", planned[4:], []config.Hook{all}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := hooksOn(tt.node, tt.hooks...)
+			h := newHookFixture(tt.node, tt.hooks...)
 			before := cluster.Record{}
 			for _, r := range tt.records {
-				h.Saw(before, r)
+				h.OnRecord(before, r)
 				before = r
 			}
-			if diff := cmp.Diff(tt.want, h.queuedNow()); diff != "" {
+			if diff := cmp.Diff(tt.want, h.drainQueues()); diff != "" {
 				t.Error(diff)
 			}
 		})
 	}
 }
 
-func TestAHookIsToldWhatHappensAndCannotStopTheNext(t *testing.T) {
+func TestHooks_ReceiveEventAndRunIndependently(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
-	h := hooksOn("db1",
+	h := newHookFixture("db1",
 		config.Hook{Name: "hangs", On: config.OnEvery, Before: []string{"electing"}, Limit: 30 * time.Millisecond,
 			Command: []string{"sh", "-c", "echo hunter2; exec sleep 1000"}},
 		config.Hook{Name: "tells", On: config.OnEvery, Before: []string{"electing"},
@@ -155,14 +155,14 @@ func TestAHookIsToldWhatHappensAndCannotStopTheNext(t *testing.T) {
 	ended := make(chan error, 3)
 	for i := range h.all {
 		one := h.all[i]
-		m := h.moment(one, "before", cluster.PhaseElecting,
+		m := h.newEvent(one, "before", cluster.PhaseElecting,
 			cluster.Record{Epoch: 6, Phase: cluster.PhaseElecting, Previous: "db1",
 				Reason: cluster.LeaseExpired, Detail: "gone"}, false)
 		m.done = func(err error) { ended <- err }
-		h.queue(one, m)
+		h.enqueue(one, m)
 	}
 
-	h.begin(t)
+	h.start(t)
 	for range 3 {
 		<-ended
 	}
@@ -170,60 +170,60 @@ func TestAHookIsToldWhatHappensAndCannotStopTheNext(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var got moment
+	var got hookEvent
 	if err := json.Unmarshal(text, &got); err != nil {
 		t.Fatal(err)
 	}
-	want := moment{Cluster: "shop", Node: "db1", Hook: "tells", When: "before", Phase: cluster.PhaseElecting, Epoch: 6,
+	want := hookEvent{Cluster: "shop", Node: "db1", Hook: "tells", When: "before", Phase: cluster.PhaseElecting, Epoch: 6,
 		From: "db1", Cause: cluster.LeaseExpired, Detail: "gone"}
-	if diff := cmp.Diff(want, got, cmp.AllowUnexported(moment{}),
+	if diff := cmp.Diff(want, got, cmp.AllowUnexported(hookEvent{}),
 		cmp.FilterPath(func(p cmp.Path) bool { return p.String() == "done" }, cmp.Ignore())); diff != "" {
 		t.Error(diff)
 	}
 }
 
-func TestWhatAHookDidIsInLogStatusAndTimelineWithoutPasswords(t *testing.T) {
+func TestHookResult_IsReportedWithoutSecrets(t *testing.T) {
 	for name, tt := range map[string]struct {
 		command []string
 		limit   time.Duration
 		want    []string
 	}{
 		"well": {[]string{"sh", "-c", "echo done with hunter2"}, time.Minute,
-			[]string{`msg="a hook has run"`, `printed="done with (secret)"`, "hook=x", "phase=steady"}},
+			[]string{"msg=\"a hook succeeded\"", `printed="done with (secret)"`, "hook=x", "phase=steady"}},
 		"it fails": {[]string{"sh", "-c", "echo hunter2 is wrong >&2; exit 4"}, time.Minute,
-			[]string{`msg="a hook failed"`, "exit status 4: it says: (secret) is wrong"}},
+			[]string{`msg="a hook failed"`, "exit status 4: output: (secret) is wrong"}},
 		"it hangs": {[]string{"sleep", "1000"}, 20 * time.Millisecond,
-			[]string{"it did not end in time and was killed (limit 20ms)"}},
+			[]string{"the command timed out and was killed (limit 20ms)"}},
 		"it is missing": {[]string{"/no/such/hook"}, time.Minute,
 			[]string{"run /no/such/hook", "no such file or directory"}},
-		"it is no program": {[]string{"/etc/passwd"}, time.Minute, []string{"run /etc/passwd", "permission denied"}},
+		"it is not executable": {[]string{"/etc/passwd"}, time.Minute, []string{"run /etc/passwd", "permission denied"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := hooksOn("db1", config.Hook{Name: "x", Command: tt.command, Limit: tt.limit})
-			h.perform(runcmd.WithSecrets(t.Context(), func() []string { return []string{"hunter2"} }), h.all[0], moment{When: "before", Phase: cluster.PhaseSteady, Epoch: 6})
+			h := newHookFixture("db1", config.Hook{Name: "x", Command: tt.command, Limit: tt.limit})
+			h.runHook(runcmd.WithSecrets(t.Context(), func() []string { return []string{"hunter2"} }), h.all[0], hookEvent{When: "before", Phase: cluster.PhaseSteady, Epoch: 6})
 			for _, want := range tt.want {
 				if !strings.Contains(h.log.String(), want) {
-					t.Errorf("the log does not say %s:\n%s", want, h.log.String())
+					t.Errorf("the log does not contain %s:\n%s", want, h.log.String())
 				}
 			}
 
-			status, history := *h.failed.Load(), h.history("x")
+			status, history := *h.failed.Load(), h.timelineEvents("x")
 			if name == "well" {
 				if status != "" || history != "ok: before steady" {
-					t.Errorf("status says %q, the timeline %q", status, history)
+					t.Errorf("the status is %q, the timeline %q", status, history)
 				}
 			} else {
 				why := tt.want[len(tt.want)-1]
 				if !strings.HasPrefix(status, "x, before steady of epoch 6: ") || !strings.Contains(status, why) {
-					t.Errorf("status says %q, want that it says %q", status, why)
+					t.Errorf("the status is %q, want it to contain %q", status, why)
 				}
 				if !strings.HasPrefix(history, "failed: before steady: ") || !strings.Contains(history, why) {
-					t.Errorf("the timeline has %q, want that it says %q", history, why)
+					t.Errorf("the timeline has %q, want it to contain %q", history, why)
 				}
-				h.perform(t.Context(), hook{Hook: config.Hook{Name: "x", Command: []string{"true"}, Limit: time.Minute}},
-					moment{When: "after", Phase: cluster.PhaseSteady, Epoch: 6})
+				h.runHook(t.Context(), hook{Hook: config.Hook{Name: "x", Command: []string{"true"}, Limit: time.Minute}},
+					hookEvent{When: "after", Phase: cluster.PhaseSteady, Epoch: 6})
 				if status := *h.failed.Load(); status != "" {
-					t.Errorf("once it has ended well, status says %q", status)
+					t.Errorf("after a successful run, the status is %q", status)
 				}
 			}
 
@@ -234,7 +234,7 @@ func TestWhatAHookDidIsInLogStatusAndTimelineWithoutPasswords(t *testing.T) {
 	}
 }
 
-func TestAPlannedSwitchHearsWhatItsHooksSay(t *testing.T) {
+func TestSwitchoverHooks_ReportVeto(t *testing.T) {
 	hook := func(name, script string, veto bool) config.Hook {
 		return config.Hook{Name: name, Command: []string{"sh", "-c", script}, On: config.OnOld,
 			Before: []string{"handoff"}, Wait: true, Veto: veto}
@@ -243,32 +243,32 @@ func TestAPlannedSwitchHearsWhatItsHooksSay(t *testing.T) {
 		hooks []config.Hook
 		why   string
 	}{
-		"all are for it":                {[]config.Hook{hook("a", "true", true), hook("b", "true", false)}, ""},
-		"one that may not refuse fails": {[]config.Hook{hook("a", "true", true), hook("b", "false", false)}, ""},
-		"one refuses, and says why": {[]config.Hook{hook("a", "echo a batch runs; exit 1", true),
-			hook("b", "true", false)}, "the hook a is against it: run sh: exit status 1: it says: a batch runs"},
-		"one is told where the role goes": {[]config.Hook{
+		"all hooks succeed":         {[]config.Hook{hook("a", "true", true), hook("b", "true", false)}, ""},
+		"a hook without veto fails": {[]config.Hook{hook("a", "true", true), hook("b", "false", false)}, ""},
+		"a hook vetoes with a reason": {[]config.Hook{hook("a", "echo a batch runs; exit 1", true),
+			hook("b", "true", false)}, "the hook a is against it: run sh: exit status 1: output: a batch runs"},
+		"a hook receives the old and new primary": {[]config.Hook{
 			hook("a", `test "$BATON_FROM$BATON_TO$BATON_EPOCH" = db1db26`, true)}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := hooksOn("db1", append(tt.hooks, config.Hook{Name: "other", On: config.OnEvery, Before: []string{"handoff"},
+			h := newHookFixture("db1", append(tt.hooks, config.Hook{Name: "other", On: config.OnEvery, Before: []string{"handoff"},
 				Command: []string{"false"}})...)
-			h.begin(t)
-			h.ask("r1", cluster.Record{Epoch: 6, Phase: cluster.PhaseHandoff, Primary: "db1", Candidate: "db2"})
-			if got := <-h.told; got != [2]string{"r1", tt.why} {
+			h.start(t)
+			h.startBlockingHooks("r1", cluster.Record{Epoch: 6, Phase: cluster.PhaseHandoff, Primary: "db1", Candidate: "db2"})
+			if got := <-h.verdicts; got != [2]string{"r1", tt.why} {
 				t.Errorf("got %q, want %q", got, tt.why)
 			}
 		})
 	}
 }
 
-func TestRunsOfAHookThatHangsDoNotPileUp(t *testing.T) {
-	h := hooksOn("db1", config.Hook{Name: "x", On: config.OnEvery, Before: []string{"electing"}})
+func TestHookQueue_IsBounded(t *testing.T) {
+	h := newHookFixture("db1", config.Hook{Name: "x", On: config.OnEvery, Before: []string{"electing"}})
 	for epoch := range cluster.Epoch(100) {
-		h.Saw(cluster.Record{Epoch: epoch + 1, Phase: cluster.PhaseSteady},
+		h.OnRecord(cluster.Record{Epoch: epoch + 1, Phase: cluster.PhaseSteady},
 			cluster.Record{Epoch: epoch + 2, Phase: cluster.PhaseElecting})
 	}
-	if n := len(h.all[0].queue); n != queued || !strings.Contains(h.log.String(), "a hook is left out") {
-		t.Errorf("%d wait; the log:\n%s", n, h.log.String())
+	if n := len(h.all[0].queue); n != maxQueuedRuns || !strings.Contains(h.log.String(), "skipping a hook") {
+		t.Errorf("%d runs are queued; the log:\n%s", n, h.log.String())
 	}
 }

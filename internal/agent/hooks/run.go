@@ -12,16 +12,16 @@ import (
 	"github.com/baton-db/baton/internal/platform/runcmd"
 )
 
-// moment is what a hook is told, as JSON on its standard input.
-type moment struct {
+// hookEvent is the input of a hook, passed as JSON on its standard input.
+type hookEvent struct {
 	Cluster string           `json:"cluster"`
-	Node    cluster.NodeName `json:"node"` // where it runs
+	Node    cluster.NodeName `json:"node"` // the node on which the hook runs
 	Hook    string           `json:"hook"`
-	When    string           `json:"when"` // before or after
+	When    string           `json:"when"` // "before" or "after"
 	Phase   cluster.Phase    `json:"phase"`
 	Epoch   cluster.Epoch    `json:"epoch"`
-	From    cluster.NodeName `json:"from,omitempty"` // who has or had the role
-	To      cluster.NodeName `json:"to,omitempty"`   // who gets it; missing as long as nobody knows
+	From    cluster.NodeName `json:"from,omitempty"` // the current or former primary
+	To      cluster.NodeName `json:"to,omitempty"`   // the next primary; omitted while unknown
 	Planned bool             `json:"planned"`
 	Cause   cluster.Reason   `json:"cause"`
 	Detail  string           `json:"detail,omitempty"`
@@ -29,8 +29,8 @@ type moment struct {
 	done func(error)
 }
 
-func (s *Set) moment(h hook, when string, phase cluster.Phase, r cluster.Record, planned bool) moment {
-	m := moment{Cluster: s.o.Config.Cluster, Node: s.o.Config.Node, Hook: h.Name, When: when, Phase: phase,
+func (s *Set) newEvent(h hook, when string, phase cluster.Phase, r cluster.Record, planned bool) hookEvent {
+	m := hookEvent{Cluster: s.opts.Config.Cluster, Node: s.opts.Config.Node, Hook: h.Name, When: when, Phase: phase,
 		Epoch: r.Epoch, Planned: planned, Cause: r.Reason, Detail: r.Detail}
 	switch r.Phase {
 	case cluster.PhaseHandoff:
@@ -43,8 +43,8 @@ func (s *Set) moment(h hook, when string, phase cluster.Phase, r cluster.Record,
 	return m
 }
 
-// environment is the same for scripts that read no JSON.
-func (m moment) environment() []string {
+// environment returns the event as environment variables, for scripts that do not parse JSON.
+func (m hookEvent) environment() []string {
 	return []string{
 		"BATON_CLUSTER=" + m.Cluster, "BATON_NODE=" + string(m.Node), "BATON_HOOK=" + m.Hook,
 		"BATON_WHEN=" + m.When, "BATON_PHASE=" + string(m.Phase), fmt.Sprintf("BATON_EPOCH=%d", m.Epoch),
@@ -52,30 +52,30 @@ func (m moment) environment() []string {
 	}
 }
 
-// perform runs a hook once.
-func (s *Set) perform(ctx context.Context, h hook, m moment) {
+// runHook runs a hook once.
+func (s *Set) runHook(ctx context.Context, h hook, m hookEvent) {
 	input, err := json.Marshal(m)
 	if err != nil {
-		s.o.Log.Error("a hook", "hook", h.Name, "err", err)
+		s.opts.Log.Error("failed to encode a hook's input", "hook", h.Name, "err", err)
 		return
 	}
 
 	what := m.When + " " + string(m.Phase)
-	span, began := s.o.Timeline.Begin(timeline.Hook(h.Name), what), clock.Now()
+	span, began := s.opts.Timeline.Begin(timeline.Hook(h.Name), what), clock.Now()
 	printed, err := runcmd.Command{Args: h.Command, Env: m.environment(), Input: append(input, '\n'),
 		Limit: h.Limit}.Run(ctx)
-	log := s.o.Log.With("hook", h.Name, "when", m.When, "phase", m.Phase, "epoch", m.Epoch,
+	log := s.opts.Log.With("hook", h.Name, "when", m.When, "phase", m.Phase, "epoch", m.Epoch,
 		"took", clock.Now().Sub(began).Round(time.Millisecond))
 	if err != nil {
 		log.Warn("a hook failed", "err", err)
 		span.End(timeline.Failed, what+": "+err.Error())
 	} else {
-		log.Info("a hook has run", "printed", printed)
+		log.Info("a hook succeeded", "printed", printed)
 		span.End(timeline.OK, what)
 	}
 
 	if ctx.Err() == nil {
-		s.ended(h.Name, m, err)
+		s.recordResult(h.Name, m, err)
 	}
 	if m.done != nil {
 		m.done(err)
