@@ -54,7 +54,7 @@ type loop struct {
 	takeover    *clientconn.Takeover // nil if a failed primary's clients are not reset
 
 	readProbeErrors  map[cluster.NodeName]string // errors of server.business.read on other nodes
-	observers        *netcheck.Observers         // nil if other nodes do not check this node's VIPs
+	observers        *netcheck.VIPVerifier       // nil if other nodes do not check this node's VIPs
 	conditionSources map[cluster.Reason]map[string]string
 	transientSeq     int    // counts the transient conditions shown so far
 	onResigned       func() // called once a stopping node is no longer the primary
@@ -172,7 +172,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 		l.takeover.Update(result.Input)
 	}
 	if l.observers != nil {
-		l.observers.Tend(result.Input)
+		l.observers.Update(result.Input)
 	}
 	if l.announcer != nil {
 		l.announcer.update(ctx, result.Input) // before updating the local endpoints, which takes time

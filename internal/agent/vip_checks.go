@@ -48,13 +48,13 @@ func (h *hostComponents) openLinkProber(a *Agent) {
 
 // registerVIPHandlers registers the peer handlers for requests about the VIPs.
 func (h *hostComponents) registerVIPHandlers(a *Agent, link *peer.Link) {
-	check := func(ctx context.Context, from cluster.NodeName, q netcheck.Question) (netcheck.Seen, error) {
+	check := func(ctx context.Context, from cluster.NodeName, q netcheck.CheckRequest) (netcheck.CheckResponse, error) {
 		if h.linkProber == nil {
 			err := errors.New("it cannot check the VIPs: it has no addresses configured, or may not open raw sockets")
-			return netcheck.Seen{}, err
+			return netcheck.CheckResponse{}, err
 		}
 		asker, _ := a.Config.NodeNamed(from)
-		return netcheck.Look(ctx, h.linkProber, q, a.writerIPs(), asker.Address, a.vipProbeTarget(from)), nil
+		return netcheck.CheckVIPs(ctx, h.linkProber, q, a.writerIPs(), asker.Address, a.vipProbeTarget(from)), nil
 	}
 
 	link.Handle(vipCheckPath, peer.JSON(check))
@@ -82,7 +82,7 @@ func (a *Agent) vipProbeTarget(n cluster.NodeName) *probe.Target {
 
 // netcheckNode returns this node's description for package netcheck.
 func (a *Agent) netcheckNode(l *loop) netcheck.Node {
-	return netcheck.Node{Self: a.Config.Node, Situation: l.clusterState.get, Held: l.renewer.heldLease}
+	return netcheck.Node{Self: a.Config.Node, ClusterState: l.clusterState.get, HeldLease: l.renewer.heldLease}
 }
 
 // addMACs records MAC addresses of this host, by which the other nodes recognize it.
@@ -108,12 +108,14 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 
 	o := netcheck.Options{Node: a.netcheckNode(l), IPs: a.writerIPs(), Own: a.Config.Self().Address,
 		Homes: h.writerVIPs.Homes, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
-		Ask: func(ctx context.Context, of cluster.NodeName, q netcheck.Question) (answer netcheck.Seen, err error) {
+		RequestCheck: func(ctx context.Context, of cluster.NodeName, q netcheck.CheckRequest) (answer netcheck.CheckResponse, err error) {
 			err = a.link.Call(ctx, of, vipCheckPath, q, &answer)
 			return answer, err
 		},
-		Hear: func(ips []netip.Addr, tokens []string) (netcheck.Ear, error) { return h.writerVIPs.Hear(ips, tokens) },
-		Say: func(all map[cluster.Reason]string) {
+		ListenForEchoes: func(ips []netip.Addr, tokens []string) (netcheck.EchoListener, error) {
+			return h.writerVIPs.Hear(ips, tokens)
+		},
+		SetConditions: func(all map[cluster.Reason]string) {
 			a.postEvent(func(l *loop) {
 				l.setConditionDetail(cluster.AddressUnverified, "others", all[cluster.AddressUnverified])
 				l.setConditionDetail(cluster.AddressDuplicate, "others", all[cluster.AddressDuplicate])
@@ -133,19 +135,19 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 	if h.linkProber == nil || h.observeOnly {
 		return
 	}
-	s := &netcheck.Strays{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: a.writerIPs(),
-		Fenced: h.writerVIPs != nil, Log: a.Log,
-		Removed: func(ctx context.Context, primary cluster.NodeName) {
+	s := &netcheck.StrayRemover{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: a.writerIPs(),
+		HasFence: h.writerVIPs != nil, Log: a.Log,
+		NotifyPrimary: func(ctx context.Context, primary cluster.NodeName) {
 			if a.link == nil {
 				return // the primary announces them every few seconds anyway
 			}
-			call, cancel := context.WithTimeout(ctx, netcheck.Wait)
+			call, cancel := context.WithTimeout(ctx, netcheck.RequestTimeout)
 			defer cancel()
 			if err := a.link.Call(call, primary, strayVIPPath, struct{}{}, &struct{}{}); err != nil {
 				a.Log.DebugContext(ctx, "failed to ask the primary to announce the VIPs again", "by", primary, "err", err)
 			}
 		},
-		Say: func(detail string) {
+		SetCondition: func(detail string) {
 			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.AddressOnWrongHost, detail) })
 		}}
 
@@ -158,10 +160,10 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 // watchVIPConflicts reacts when another host claims this host's VIPs, or another program removes
 // them.
 func (h *hostComponents) watchVIPConflicts(ctx context.Context, a *Agent) {
-	c := &netcheck.Claims{Node: a.netcheckNode(a.loop), Addresses: h.writerVIPs,
-		Reset: h.executor.Sockets.DestroyClients, Log: a.Log,
-		Lost: func(ctx context.Context, address string, due bool) { h.onVIPLost(ctx, a, address, due) },
-		Say: func(why cluster.Reason, detail string) {
+	c := &netcheck.ConflictHandler{Node: a.netcheckNode(a.loop), Addresses: h.writerVIPs,
+		ResetClients: h.executor.Sockets.DestroyClients, Log: a.Log,
+		OnLost: func(ctx context.Context, address string, due bool) { h.onVIPLost(ctx, a, address, due) },
+		SetCondition: func(why cluster.Reason, detail string) {
 			a.postEvent(func(l *loop) { l.setConditionDetail(why, "claim", detail) })
 		}}
 	c.Run(ctx)
@@ -186,7 +188,7 @@ func (l *loop) raiseTransientCondition(a *Agent, reason cluster.Reason, detail s
 	l.Conditions.Set(reason, detail)
 	l.transientSeq++
 	seq := l.transientSeq
-	time.AfterFunc(netcheck.Shown, func() {
+	time.AfterFunc(netcheck.ConditionDisplayTime, func() {
 		a.postEvent(func(l *loop) {
 			if l.transientSeq == seq {
 				l.Conditions.Set(reason, "")

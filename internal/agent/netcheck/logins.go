@@ -11,23 +11,23 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Login is whom a node found that logged in over a virtual address, as clients do.
-type Login struct {
-	IP     netip.Addr    `json:"ip"`
-	Server uint32        `json:"server_id,omitempty"` // 0: it does not say
-	After  time.Duration `json:"after_ns,omitempty"`
-	Wrong  string        `json:"wrong,omitempty"` // why it is not known
-	// Refuses says that a server answered, and did not let the account in.
-	Refuses bool `json:"refuses,omitempty"`
+// LoginResult is the result of logging in through a VIP, as a client would.
+type LoginResult struct {
+	IP      netip.Addr    `json:"ip"`
+	Server  uint32        `json:"server_id,omitempty"` // 0 if unknown
+	After   time.Duration `json:"after_ns,omitempty"`
+	Failure string        `json:"wrong,omitempty"` // why the server could not be identified
+	// Denied means that a server responded but rejected the account.
+	Denied bool `json:"refuses,omitempty"`
 }
 
-// loginWait is less than what the primary waits for all that it asked.
-const loginWait = time.Second
+// loginTimeout is shorter than the time for which the primary waits for the whole response.
+const loginTimeout = time.Second
 
-// logIn logs in over addresses that lead to a server.
-func logIn(ctx context.Context, ips []netip.Addr, server probe.Target) []Login {
-	server.ServerTimeout = min(server.ServerTimeout, loginWait)
-	all := make([]Login, len(ips))
+// tryLogins logs in through each of the addresses concurrently.
+func tryLogins(ctx context.Context, ips []netip.Addr, server probe.Target) []LoginResult {
+	server.ServerTimeout = min(server.ServerTimeout, loginTimeout)
+	all := make([]LoginResult, len(ips))
 	var each sync.WaitGroup
 	for i, ip := range ips {
 		each.Go(func() {
@@ -35,25 +35,26 @@ func logIn(ctx context.Context, ips []netip.Addr, server probe.Target) []Login {
 			t.Address = ip
 			began := clock.Now()
 			id, r := probe.Who(ctx, t)
-			all[i] = Login{IP: ip, Server: id, After: clock.Now().Sub(began),
-				Wrong: r.Detail, Refuses: r.Class == probe.Denied || r.Class == probe.Blocked}
+			all[i] = LoginResult{IP: ip, Server: id, After: clock.Now().Sub(began),
+				Failure: r.Detail, Denied: r.Class == probe.Denied || r.Class == probe.Blocked}
 		})
 	}
 	each.Wait()
 	return all
 }
 
-// found is a login in words, and whether it came to the primary as far as is known.
-func (m mine) found(l Login) (text string, right bool) {
+// describeLogin returns a login result as text, and whether the login reached the primary as far as
+// is known.
+func (m localView) describeLogin(l LoginResult) (text string, ok bool) {
 	switch n := m.servers[l.Server]; {
-	case l.Refuses:
-		return fmt.Sprintf("a server answers a login over %s, and refuses it: %s", l.IP, l.Wrong), true
-	case l.Wrong != "":
-		return fmt.Sprintf("a login over %s fails: %s", l.IP, l.Wrong), false
+	case l.Denied:
+		return fmt.Sprintf("a server responds to a login through %s, but rejects it: %s", l.IP, l.Failure), true
+	case l.Failure != "":
+		return fmt.Sprintf("a login through %s fails: %s", l.IP, l.Failure), false
 	case n == "":
-		return fmt.Sprintf("a login over %s finds a server with the id %d, which none of ours has",
+		return fmt.Sprintf("a login through %s reaches a server with ID %d, which is not in this cluster",
 			l.IP, l.Server), false
 	default:
-		return fmt.Sprintf("a login over %s finds %s, %s", l.IP, n, inMillis(l.After)), n == m.self
+		return fmt.Sprintf("a login through %s reaches %s, %s", l.IP, n, formatMillis(l.After)), n == m.self
 	}
 }

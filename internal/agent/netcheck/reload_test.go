@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// gatewayFunc is a gateway that always answers, after it has called the function.
+// gatewayFunc is a fake gateway that calls the function and then always responds.
 type gatewayFunc func(context.Context)
 
 func (gatewayFunc) Carrier(string) (bool, error) { return true, nil }

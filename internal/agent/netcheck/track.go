@@ -16,41 +16,40 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// tracking judges one interface of the clients' network by what looks at it
-// found. It is lost only after it has been bad for the limit without a break and
-// for as many looks as the configuration asks for: a blip moves nothing. One that
-// is back is suspect for the limit before it is up: where the gateway itself was
-// away, one node sees its return before another does, and must not count as better
-// off meanwhile.
-type tracking struct {
-	since cluster.Instant // of the first look of a row that found the same
-	bad   int             // looks in a row
-	good  int
-	lost  bool
-	back  bool // it was lost, and is not believed to be well yet
+// linkState evaluates one interface of the client network from successive checks. The link counts
+// as lost only after it has failed continuously for the time limit and for the configured number of
+// checks, so a brief outage causes no failover. After recovery it stays suspect for the same time
+// limit: if the gateway itself was down, one node sees it return before another, and must not count
+// as healthier in the meantime.
+type linkState struct {
+	since      cluster.Instant // start of the current run of equal results
+	bad        int             // consecutive failed checks
+	good       int
+	lost       bool
+	recovering bool // the link was lost and is not trusted yet
 }
 
-// state is how the network counts now.
-func (t *tracking) state() cluster.HealthState {
+// state returns the current state of the link.
+func (t *linkState) state() cluster.HealthState {
 	switch {
 	case t.lost:
 		return cluster.HealthDown
-	case t.bad > 0 || t.back:
+	case t.bad > 0 || t.recovering:
 		return cluster.HealthSuspect
 	}
 	return cluster.HealthUp
 }
 
-// looked takes in one look, which began then.
-func (t *tracking) looked(well bool, began, now cluster.Instant, limit time.Duration, failures, recover int) {
-	if well {
+// observe records the result of one check that started at began.
+func (t *linkState) observe(healthy bool, began, now cluster.Instant, limit time.Duration, failures, recover int) {
+	if healthy {
 		if t.good == 0 {
 			t.since = began
 		}
 		t.bad, t.good = 0, t.good+1
 		if t.good >= recover {
 			t.lost = false
-			t.back = t.back && now.Sub(t.since) < limit
+			t.recovering = t.recovering && now.Sub(t.since) < limit
 		}
 		return
 	}
@@ -60,28 +59,28 @@ func (t *tracking) looked(well bool, began, now cluster.Instant, limit time.Dura
 	}
 	t.bad, t.good = t.bad+1, 0
 	if t.bad >= failures && now.Sub(t.since) >= limit {
-		t.lost, t.back = true, true
+		t.lost, t.recovering = true, true
 	}
 }
 
-// TrackerOptions say what is tracked, and who hears of it.
+// TrackerOptions configures the tracking of client networks.
 type TrackerOptions struct {
-	Config func() *config.Config // that is in force now; which networks there are does not change
+	Config func() *config.Config // returns the active configuration; the list of networks never changes
 	Log    *slog.Logger
-	// Report is told how they count, all in one, whenever that changes.
+	// Report receives the combined state of all networks whenever it changes.
 	Report func(cluster.HealthResult)
 }
 
-// Run watches the clients' networks that the configuration names, each by itself, so that
-// a gateway that does not answer holds up none, until ctx ends.
+// Run tracks the configured client networks until ctx is cancelled. Each network has its own
+// goroutine, so that an unresponsive gateway does not delay the others.
 func Run(ctx context.Context, o TrackerOptions) {
 	c := o.Config()
 	if len(c.Detection.Track) == 0 {
 		return
 	}
-	asker, err := vip.NewAsker(vip.Config{AskWait: time.Hour}, o.Log) // each look has its own deadline
+	asker, err := vip.NewAsker(vip.Config{AskWait: time.Hour}, o.Log) // each check has its own deadline
 	if err != nil {
-		o.Log.Error("the clients' networks are not tracked", "err", err)
+		o.Log.Error("cannot track the client networks", "err", err)
 		return
 	}
 
@@ -94,19 +93,19 @@ func Run(ctx context.Context, o TrackerOptions) {
 				mu.Lock()
 				defer mu.Unlock()
 				seen[i] = v
-				o.Report(worst(seen))
+				o.Report(worstState(seen))
 			})
 		})
 	}
 	trackers.Wait()
 
 	if err := asker.Close(); err != nil {
-		o.Log.Debug("close what tracks the clients' networks", "err", err)
+		o.Log.Debug("failed to close the network prober", "err", err)
 	}
 }
 
-// worst is all tracked networks in one: as bad as the worst, which is named.
-func worst(all []cluster.HealthResult) cluster.HealthResult {
+// worstState combines the states of all tracked networks into the worst one, with its evidence.
+func worstState(all []cluster.HealthResult) cluster.HealthResult {
 	for _, s := range []cluster.HealthState{cluster.HealthDown, cluster.HealthSuspect, cluster.HealthUp} {
 		var evidence []string
 		found := false
@@ -132,29 +131,29 @@ type linkProber interface {
 	Ask(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error)
 }
 
-// track looks at one network until ctx ends, quicker after a bad look, and says how it
-// counts whenever that changes.
-func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.Track, say func(cluster.HealthResult)) {
-	var track tracking
-	var said cluster.HealthResult
+// track checks one network until ctx is cancelled, more often after a failure, and reports every
+// change of its state.
+func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.Track, report func(cluster.HealthResult)) {
+	var track linkState
+	var reported cluster.HealthResult
 	for next := range clock.Rounds(ctx, nil) {
 		c := o.Config()
 		d, settings := c.Detection, c.Settings()
 		began := clock.Now()
-		look, cancel := context.WithTimeout(ctx, d.Timeout.Host)
-		wrong := lookAt(look, asker, t)
+		checkCtx, cancel := context.WithTimeout(ctx, d.Timeout.Host)
+		problem := checkLink(checkCtx, asker, t)
 		cancel()
 		if ctx.Err() != nil {
 			return
 		}
 
-		// By the time one is sure, every node has looked: of a gateway that fails
-		// all of them, none is to believe that it alone is cut off.
+		// The limit is long enough for every node to have checked. If a gateway fails for all
+		// nodes, no node may conclude that it alone is cut off.
 		limit := max(settings.GracePeriod(), d.Normal+d.Timeout.Host+settings.PollInterval())
-		track.looked(wrong == "", began, clock.Now(), limit, d.Failures, d.Recover)
-		v := cluster.HealthResult{State: track.state(), Evidence: wrong}
-		if wrong == "" && v.State != cluster.HealthUp {
-			v.Evidence = said.Evidence // good again, and not for long enough to be believed
+		track.observe(problem == "", began, clock.Now(), limit, d.Failures, d.Recover)
+		v := cluster.HealthResult{State: track.state(), Evidence: problem}
+		if problem == "" && v.State != cluster.HealthUp {
+			v.Evidence = reported.Evidence // healthy again, but not for long enough to be trusted
 		}
 		every := d.Normal
 		if v.State != cluster.HealthUp {
@@ -162,16 +161,16 @@ func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.Tr
 		}
 		next.Reset(every)
 
-		if v.State != said.State || v.Evidence != said.Evidence {
-			o.Log.Info("a tracked network", "interface", t.Interface, "state", v.State, "evidence", v.Evidence)
-			said = v
-			say(v)
+		if v.State != reported.State || v.Evidence != reported.Evidence {
+			o.Log.Info("the state of a tracked network changed", "interface", t.Interface, "state", v.State, "evidence", v.Evidence)
+			reported = v
+			report(v)
 		}
 	}
 }
 
-// lookAt returns what is wrong with a network, or nothing.
-func lookAt(ctx context.Context, asker linkProber, t config.Track) string {
+// checkLink returns the problem with a network, or "" if there is none.
+func checkLink(ctx context.Context, asker linkProber, t config.Track) string {
 	carrier, err := asker.Carrier(t.Interface)
 	switch {
 	case err != nil:
@@ -182,7 +181,7 @@ func lookAt(ctx context.Context, asker linkProber, t config.Track) string {
 		return ""
 	}
 	if _, err := asker.Ask(ctx, t.Interface, t.Gateway); err != nil {
-		return fmt.Sprintf("the gateway %s behind %s does not answer", t.Gateway, t.Interface)
+		return fmt.Sprintf("the gateway %s behind %s does not respond", t.Gateway, t.Interface)
 	}
 	return ""
 }

@@ -169,7 +169,7 @@ func TestAHostBehindARouterSeesWhetherItsEchoesArrive(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
-		if !ear.Came(ctx, token, own) {
+		if !ear.Received(ctx, token, own) {
 			t.Error("the echo to an address that does not move has not come")
 		}
 		gone, cancel := context.WithCancel(t.Context())
@@ -179,10 +179,10 @@ func TestAHostBehindARouterSeesWhetherItsEchoesArrive(t *testing.T) {
 			if strings.HasPrefix(token, "elsewhere") {
 				wait = gone
 			}
-			came[ip] = ear.Came(wait, token, ip)
+			came[ip] = ear.Received(wait, token, ip)
 		}
 
-		if ear.Came(gone, "another", vip4) {
+		if ear.Received(gone, "another", vip4) {
 			t.Error("an echo of nobody's came")
 		}
 		return came, routed
@@ -252,7 +252,7 @@ func TestWhatSomebodyAddedByHandIsRemoved(t *testing.T) {
 	l.db2.ip(t, "addr add "+vip4.String()+"/24 dev eth0", "addr add "+vip4.String()+"/32 dev lo",
 		"addr add "+vip6.String()+"/128 dev lo")
 	a := l.db2.asker(t)
-	strays, err := a.Strays([]netip.Addr{vip4, vip6})
+	strays, err := a.StrayRemover([]netip.Addr{vip4, vip6})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -292,7 +292,7 @@ func TestNoAddressIsRemovedThatOthersGoWith(t *testing.T) {
 	l.db2.ip(t, "addr del 10.78.0.12/24 dev eth0", "addr add "+vip4.String()+"/24 dev eth0",
 		"addr add 10.78.0.12/24 dev eth0")
 	a := l.db2.asker(t)
-	strays, err := a.Strays([]netip.Addr{vip4})
+	strays, err := a.StrayRemover([]netip.Addr{vip4})
 	if err != nil || len(strays) != 1 {
 		t.Fatalf("found %v, %v", strays, err)
 	}

@@ -224,7 +224,7 @@ func (e *Ear) hear(conn net.PacketConn, v6 bool, tokens []string) {
 
 // Came reports whether an echo with that token came that was sent to that address, and
 // waits for it until ctx ends.
-func (e *Ear) Came(ctx context.Context, token string, ip netip.Addr) bool {
+func (e *Ear) Received(ctx context.Context, token string, ip netip.Addr) bool {
 	for {
 		e.mu.Lock()
 		came, news := e.heard[token+" "+ip.String()], e.news

@@ -23,7 +23,7 @@ type Stray struct {
 }
 
 // Strays returns where this host has some addresses, by whoever.
-func (a *Asker) Strays(ips []netip.Addr) ([]Stray, error) {
+func (a *Asker) StrayRemover(ips []netip.Addr) ([]Stray, error) {
 	k := a.set.kernel
 	all, err := k.addresses()
 	if err != nil {
@@ -61,7 +61,7 @@ func (a *Asker) Remove(s Stray) error {
 	err := a.set.kernel.delete(s.Prefix, s.index)
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
 		// The kernel does not know one of a point-to-point link without its other end.
-		left, lerr := a.Strays([]netip.Addr{s.Prefix.Addr()})
+		left, lerr := a.StrayRemover([]netip.Addr{s.Prefix.Addr()})
 		if lerr != nil || slices.ContainsFunc(left,
 			func(l Stray) bool { return l.index == s.index && l.Prefix == s.Prefix }) {
 			return errors.Join(fmt.Errorf("remove %s: the kernel does not; if it was added with a peer, remove it by hand (ip addr del … peer …)", s.Presence), lerr)

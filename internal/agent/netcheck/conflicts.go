@@ -1,0 +1,126 @@
+package netcheck
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/lease"
+	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// vipClaim is another host's claim to a VIP that this host has.
+type vipClaim struct {
+	address string // the VIP
+	mac     net.HardwareAddr
+	node    cluster.NodeName // the claimant; empty if it is not a node or is unknown
+	// virtualMAC means that the claim uses the MAC address that moves with the VIP. All nodes share
+	// that address, so the claimant is unknown.
+	virtualMAC bool
+}
+
+// reason returns the condition that the claim raises.
+func (c vipClaim) reason() cluster.Reason {
+	if c.node == "" && !c.virtualMAC {
+		return cluster.AddressForeign
+	}
+	return cluster.AddressDuplicate
+}
+
+func (c vipClaim) String() string {
+	if c.virtualMAC {
+		return fmt.Sprintf("%s is also claimed by another host, with the VIP's virtual MAC address (%s)",
+			c.address, c.mac)
+	}
+	if c.node == "" {
+		return fmt.Sprintf("%s is also claimed by %s, which is not a node of this cluster", c.address, c.mac)
+	}
+	return fmt.Sprintf("%s is also claimed by %s (%s)", c.address, c.node, c.mac)
+}
+
+// ownsVIPs reports whether self is the legitimate owner of the VIPs: the primary that holds the
+// lease of the latest epoch. If two hosts have a VIP, the owner keeps it and the other removes it.
+func ownsVIPs(self cluster.NodeName, r cluster.Record, held lease.Lease, now cluster.Instant) bool {
+	return r.Primary == self && held.IsValid(r.Epoch, now)
+}
+
+// ConflictHandler reacts to external changes to this host's VIPs. If two hosts have a VIP, the
+// legitimate owner announces it again and reports the other host. The other host resets its clients
+// and removes the VIP.
+type ConflictHandler struct {
+	Node
+	Addresses interface {
+		Events() <-chan vip.Event
+		Reannounce() error
+		Drop(context.Context) error
+	}
+	ResetClients func(context.Context) (int, error) // resets the client connections
+	// OnLost is called when a VIP was removed from this host. due means that this host should still
+	// have it.
+	OnLost func(ctx context.Context, address string, due bool)
+	// SetCondition is called with the description of a claim, and with "" once the claim has ended.
+	SetCondition func(cluster.Reason, string)
+	Log          *slog.Logger
+}
+
+// Run handles VIP events until ctx is cancelled.
+func (c *ConflictHandler) Run(ctx context.Context) {
+	expiry := time.NewTimer(clock.UntilTick(time.Second))
+	defer expiry.Stop()
+	last := map[cluster.Reason]cluster.Instant{}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case e := <-c.Addresses.Events():
+			c.Log.Warn("unexpected VIP event", "event", e.Kind, "address", e.Address.String(), "mac", e.MAC)
+			switch e.Kind {
+			case vip.AddressLost:
+				record, _ := c.ClusterState()
+				c.OnLost(ctx, e.Address.String(), ownsVIPs(c.Self, record, c.HeldLease(), clock.Now()))
+			case vip.DuplicateSeen:
+				if other, ours := c.handleClaim(ctx, e); ours {
+					last[other.reason()] = clock.Now()
+					c.SetCondition(other.reason(), other.String())
+				}
+			}
+
+		case <-expiry.C:
+			expiry.Reset(clock.UntilTick(time.Second))
+			for reason, at := range last {
+				if clock.Now().Sub(at) >= vip.ClaimLasts {
+					delete(last, reason)
+					c.SetCondition(reason, "")
+				}
+			}
+		}
+	}
+}
+
+// handleClaim responds to a claim, and reports whether this host is the legitimate owner.
+func (c *ConflictHandler) handleClaim(ctx context.Context, e vip.Event) (other vipClaim, isOwner bool) {
+	record, facts := c.ClusterState()
+	mac := e.MAC.String()
+	other = vipClaim{address: e.Address.String(), mac: e.MAC, node: cluster.NodesByMAC(facts)[mac],
+		virtualMAC: e.Address.MAC.String() == mac}
+	if ownsVIPs(c.Self, record, c.HeldLease(), clock.Now()) {
+		if err := c.Addresses.Reannounce(); err != nil {
+			c.Log.Warn("failed to announce the VIPs again", "err", err)
+		}
+		return other, true
+	}
+
+	c.Log.Warn("another host has a VIP for which this host holds no lease: removing it here",
+		"address", other.address, "by", mac, "node", other.node)
+	if _, err := c.ResetClients(ctx); err != nil { // send the resets before the VIP is removed
+		c.Log.Warn("failed to reset the clients of a duplicate VIP", "err", err)
+	}
+	if err := c.Addresses.Drop(ctx); err != nil {
+		c.Log.Error("failed to remove a duplicate VIP", "err", err)
+	}
+	return other, false
+}

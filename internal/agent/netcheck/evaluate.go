@@ -1,0 +1,250 @@
+package netcheck
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// nodeReport is one other node's observation of this node's VIPs.
+type nodeReport struct {
+	CheckResponse
+	node        cluster.NodeName
+	echoArrived map[netip.Addr]bool // the addresses, including this node's own, that its echoes reached
+	err         error               // set if the node did not respond
+}
+
+// localView is what the primary itself knows about its VIPs and the other nodes.
+type localView struct {
+	self  cluster.NodeName
+	own   netip.Addr
+	homes map[netip.Addr]vip.Home
+	// owners maps MAC addresses to nodes, and servers maps server IDs to nodes.
+	owners  map[string]cluster.NodeName
+	servers map[uint32]cluster.NodeName
+}
+
+// vipProblems holds the problems that other nodes observe with the VIPs.
+type vipProblems struct {
+	byReason    map[cluster.Reason][]finding
+	affectedIPs []netip.Addr // VIPs that some nodes do not find here, or also find elsewhere
+}
+
+// finding is one problem, with the nodes that observe it.
+type finding struct {
+	text   string
+	seenBy []string
+}
+
+func (r finding) String() string {
+	if len(r.seenBy) == 0 {
+		return r.text
+	}
+	return fmt.Sprintf("%s (seen from %s)", r.text, strings.Join(r.seenBy, ", "))
+}
+
+// add records a problem observed by the given node. by is empty if a node reports a problem about
+// itself.
+func (m *vipProblems) add(ip netip.Addr, why cluster.Reason, by cluster.NodeName, format string, args ...any) {
+	if !slices.Contains(m.affectedIPs, ip) {
+		m.affectedIPs = append(m.affectedIPs, ip)
+	}
+	if m.byReason == nil {
+		m.byReason = map[cluster.Reason][]finding{}
+	}
+	text := fmt.Sprintf(format, args...)
+	i := slices.IndexFunc(m.byReason[why], func(r finding) bool { return r.text == text })
+	if i < 0 {
+		i = len(m.byReason[why])
+		m.byReason[why] = append(m.byReason[why], finding{text: text})
+	}
+	if r := &m.byReason[why][i]; by != "" && !slices.Contains(r.seenBy, string(by)) {
+		r.seenBy = append(r.seenBy, string(by))
+	}
+}
+
+// evaluate returns the problems in the other nodes' reports. A node that did not respond, or is in
+// another network, contributes none.
+func (m localView) evaluate(reports []nodeReport) (found vipProblems) {
+	for _, l := range reports {
+		for _, s := range l.Lookups {
+			m.evaluateLookup(l, s, &found)
+		}
+	}
+	return found
+}
+
+func (m localView) evaluateLookup(l nodeReport, s vip.Lookup, found *vipProblems) {
+	by := l.node
+	if len(s.Here) > 0 {
+		found.add(s.IP, cluster.AddressDuplicate, "", "%s also has %s", by, strings.Join(s.Here, " and "))
+	}
+	home, here := m.homes[s.IP]
+	if r := s.Routed; r != nil && home.Here && !l.echoArrived[s.IP] {
+		switch {
+		case r.Answered:
+			found.add(s.IP, cluster.AddressUnverified, by, "packets to %s via %s are answered by a host other than %s",
+				s.IP, r.Via, m.self)
+		case l.echoArrived[m.own] && m.own.Is6() == s.IP.Is6(): // otherwise all echoes may be filtered
+			found.add(s.IP, cluster.AddressUnverified, by, "packets to %s via %s do not reach %s",
+				s.IP, r.Via, m.self)
+		}
+	}
+
+	if !here || home.MAC == "" || s.Interface == "" || s.Wrong != "" {
+		return
+	}
+	here = false
+	for _, a := range s.Answers {
+		switch node := m.owners[a.MAC]; {
+		case a.MAC == home.MAC:
+			here = true
+		case slices.Contains(home.Other, a.MAC): // another interface of the same host
+		case node == "":
+			found.add(s.IP, cluster.AddressForeign, by, "%s also answers for %s: it is not a node of this cluster", a.MAC, s.IP)
+		default:
+			found.add(s.IP, cluster.AddressDuplicate, by, "%s (%s) also answers for %s", node, a.MAC, s.IP)
+		}
+	}
+
+	switch {
+	case len(s.Here) > 0: // a host that has the VIP itself does not see the primary's reply
+	case !here && len(s.Answers) == 0:
+		found.add(s.IP, cluster.AddressUnverified, by, "no host answers for %s", s.IP)
+	case !here:
+		found.add(s.IP, cluster.AddressUnverified, by, "%s does not answer for %s", m.self, s.IP)
+	}
+
+	if s.Cached != "" && s.Cached != home.MAC && !slices.Contains(home.Other, s.Cached) {
+		how := "packets for %s still go to %s"
+		if s.Fixed {
+			how = "a permanent neighbour entry sends packets for %s to %s"
+		}
+		found.add(s.IP, cluster.AddressUnverified, by, how, s.IP, m.describeMAC(s.Cached))
+	}
+}
+
+// describeMAC returns a MAC address with the name of its node, if known.
+func (m localView) describeMAC(mac string) string {
+	if n := m.owners[mac]; n != "" {
+		return fmt.Sprintf("%s (%s)", mac, n)
+	}
+	return mac
+}
+
+// persistentProblems returns the problems that were found in two consecutive checks. A single
+// finding may be transient: an announcement may be in flight, and the previous primary releases a
+// VIP shortly after the new one binds it.
+func persistentProblems(before, now vipProblems) map[cluster.Reason]string {
+	all := map[cluster.Reason]string{}
+	for why, what := range now.byReason {
+		if len(before.byReason[why]) > 0 {
+			all[why] = joinFindings(what)
+		}
+	}
+	return all
+}
+
+func joinFindings(all []finding) string {
+	var text []string
+	for _, r := range all {
+		text = append(text, r.String())
+	}
+	return strings.Join(text, "; ")
+}
+
+// String returns all problems as text for the log.
+func (m vipProblems) String() string {
+	var all []finding
+	for _, why := range slices.Sorted(maps.Keys(m.byReason)) {
+		all = append(all, m.byReason[why]...)
+	}
+	return joinFindings(all)
+}
+
+// timelineResult returns the outcome and text of one node's report for the timeline.
+func (m localView) timelineResult(l nodeReport) (timeline.Outcome, string) {
+	if l.err != nil {
+		return timeline.Failed, l.err.Error()
+	}
+	var found vipProblems
+	var all []string
+	for _, s := range l.Lookups {
+		m.evaluateLookup(l, s, &found)
+		all = append(all, m.describe(l, s))
+	}
+	elsewhere := false
+	for _, in := range l.Logins {
+		text, right := m.describeLogin(in)
+		all = append(all, text)
+		elsewhere = elsewhere || !right
+	}
+
+	if len(found.byReason) > 0 || elsewhere {
+		return timeline.Failed, strings.Join(all, "; ")
+	}
+	return timeline.OK, strings.Join(all, "; ")
+}
+
+// describe returns one lookup as text.
+func (m localView) describe(l nodeReport, s vip.Lookup) string {
+	var text string
+	switch {
+	case s.Wrong != "":
+		return fmt.Sprintf("%s: check failed: %s", s.IP, s.Wrong)
+	case len(s.Here) > 0:
+		text = fmt.Sprintf("it has %s itself", strings.Join(s.Here, " and "))
+	case s.Routed != nil:
+		return m.describeRouted(l, s.IP, *s.Routed)
+	case s.Interface == "":
+		return fmt.Sprintf("%s is not in any of its networks", s.IP)
+	case len(s.Answers) == 0:
+		text = fmt.Sprintf("no host answers for %s", s.IP)
+	default:
+		text = s.IP.String() + " answers with "
+		for i, a := range s.Answers {
+			if i > 0 {
+				text += " and with "
+			}
+			who := a.MAC
+			if a.MAC != m.homes[s.IP].MAC {
+				who = m.describeMAC(a.MAC)
+			}
+			text += fmt.Sprintf("%s, %s", who, formatMillis(a.After))
+		}
+	}
+
+	home := m.homes[s.IP]
+	if home.MAC != "" && s.Cached != "" && s.Cached != home.MAC && !slices.Contains(home.Other, s.Cached) {
+		text += fmt.Sprintf(" (its kernel had %s)", m.describeMAC(s.Cached))
+	}
+	return text
+}
+
+// describeRouted returns the result of an echo request as text.
+func (m localView) describeRouted(l nodeReport, ip netip.Addr, r vip.Routed) string {
+	switch {
+	case l.echoArrived[ip] && r.Answered:
+		return fmt.Sprintf("an echo to %s via %s reaches %s, %s", ip, r.Via, m.self, formatMillis(r.After))
+	case l.echoArrived[ip]:
+		return fmt.Sprintf("an echo to %s via %s reaches %s, but no reply comes back", ip, r.Via, m.self)
+	case r.Answered:
+		return fmt.Sprintf("an echo to %s via %s is answered by a host other than %s", ip, r.Via, m.self)
+	case l.echoArrived[m.own]:
+		return fmt.Sprintf("an echo to %s via %s does not reach %s, but one to %s does", ip, r.Via, m.self, m.own)
+	}
+	return fmt.Sprintf("no echo reaches %s, neither at %s via %s nor at %s", m.self, ip, r.Via, m.own)
+}
+
+// formatMillis formats a response time in milliseconds with three significant digits, because most
+// are below 0.1 ms.
+func formatMillis(d time.Duration) string {
+	return fmt.Sprintf("%.3g ms", float64(d.Microseconds())/1000)
+}

@@ -1,0 +1,61 @@
+// Package netcheck checks this host's client networks and VIPs.
+//
+// VIPVerifier asks the other nodes where they see the VIPs. ConflictHandler responds to other hosts
+// that claim a VIP. StrayRemover removes a VIP that an operator added to the wrong host. No
+// failover or switchover waits for these checks, and no decision depends on them: they repeat
+// announcements and notify the operator.
+//
+// The tracker checks that each tracked interface has a carrier and that its gateway responds.
+package netcheck
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/lease"
+	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/monitor/probe"
+)
+
+// Node provides this node's name and its knowledge of the cluster.
+type Node struct {
+	Self cluster.NodeName
+	// ClusterState returns the latest record that the node has acted on, and the facts of all
+	// nodes.
+	ClusterState func() (cluster.Record, map[cluster.NodeName]cluster.Fact)
+	HeldLease    func() lease.Lease
+}
+
+// CheckRequest is a primary's request to another node to check the VIPs. If Login is set, that node
+// also logs in through them to identify the server.
+type CheckRequest struct {
+	vip.Question
+	Login bool `json:"login,omitempty"`
+}
+
+// CheckResponse is the response to a CheckRequest.
+type CheckResponse struct {
+	Lookups []vip.Lookup  `json:"sights"`
+	Logins  []LoginResult `json:"logins,omitempty"`
+}
+
+// CheckVIPs handles a primary's CheckRequest. requester is the primary's own address. server holds
+// the login settings for its server, or is nil if it has none.
+func CheckVIPs(ctx context.Context, host *vip.Asker, q CheckRequest, vips []netip.Addr, requester netip.Addr,
+	server *probe.Target) (s CheckResponse) {
+	q.IPs = slices.DeleteFunc(q.IPs, func(ip netip.Addr) bool { return !slices.Contains(vips, ip) })
+	if q.Control != requester {
+		q.Control = netip.Addr{} // send packets only to the VIPs and the requester
+	}
+
+	var all sync.WaitGroup
+	if q.Login && server != nil {
+		all.Go(func() { s.Logins = tryLogins(ctx, q.IPs, *server) })
+	}
+	s.Lookups = host.Look(ctx, q.Question)
+	all.Wait()
+	return s
+}

@@ -1,0 +1,126 @@
+package netcheck
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// strayCheckInterval is how often a host checks for VIPs that it should not have.
+const strayCheckInterval = time.Second
+
+// ConditionDisplayTime is how long a condition stays visible after a stray VIP was removed, or
+// after a VIP was taken from the primary.
+const ConditionDisplayTime = time.Minute
+
+// StrayRemover removes the VIPs from a host that is not the primary. A manually added VIP is not
+// tied to a lease and would stay forever. VIPs that Baton bound are removed by the fence, or expire
+// with the lease.
+type StrayRemover struct {
+	Node
+	Host interface {
+		StrayRemover(ips []netip.Addr) ([]vip.Stray, error)
+		Remove(vip.Stray) error
+	}
+	IPs []netip.Addr
+	// HasFence means that the fence removes the VIPs that Baton bound on this host.
+	HasFence      bool
+	NotifyPrimary func(context.Context, cluster.NodeName) // called after a removal
+	SetCondition  func(string)
+	Log           *slog.Logger
+
+	removedAt   map[string]cluster.Instant // when each stray VIP was last removed
+	lastFailure string                     // the last logged removal failure
+}
+
+// mustReleaseVIPs reports whether a host must not have the VIPs: another node is the steady
+// primary, and this host holds no lease. While Baton is paused, an operator may move the VIPs
+// manually.
+func mustReleaseVIPs(self cluster.NodeName, r cluster.Record, leased bool) bool {
+	return r.Phase == cluster.PhaseSteady && r.Primary != "" && r.Primary != self && !leased && r.Paused == nil
+}
+
+// otherPrimary returns the current primary and its epoch. The last result is false if this host may
+// have the VIPs.
+func (s *StrayRemover) otherPrimary() (primary cluster.NodeName, epoch cluster.Epoch, is bool) {
+	record, _ := s.ClusterState()
+	held := s.HeldLease()
+	return record.Primary, record.Epoch, mustReleaseVIPs(s.Self, record, held.IsValid(held.Epoch, clock.Now()))
+}
+
+// Run checks for stray VIPs until ctx is cancelled.
+func (s *StrayRemover) Run(ctx context.Context) {
+	for s.check(ctx, clock.Now()); clock.Waited(ctx, clock.UntilTick(strayCheckInterval)); s.check(ctx, clock.Now()) {
+	}
+}
+
+// check removes stray VIPs once and updates the condition.
+func (s *StrayRemover) check(ctx context.Context, now cluster.Instant) {
+	var failures, removed []string
+	primary, epoch, is := s.otherPrimary()
+	if is {
+		var err error
+		if failures, removed, err = s.remove(); err != nil {
+			s.Log.WarnContext(ctx, "failed to check for stray VIPs", "err", err)
+			return
+		}
+	}
+
+	why := strings.Join(failures, "; ")
+	if why != "" && why != s.lastFailure {
+		s.Log.ErrorContext(ctx, "failed to remove a stray VIP",
+			"primary", primary, "epoch", epoch, "err", why)
+	}
+	s.lastFailure = why
+
+	maps.DeleteFunc(s.removedAt, func(_ string, at cluster.Instant) bool { return now.Sub(at) >= ConditionDisplayTime })
+	if len(removed) > 0 {
+		s.Log.WarnContext(ctx, "removed stray VIPs that were added to this host manually",
+			"removed", removed, "primary", primary, "epoch", epoch)
+		s.NotifyPrimary(ctx, primary)
+	}
+
+	var text []string
+	if why != "" {
+		text = append(text, fmt.Sprintf("%s is the primary since epoch %d, and this host cannot remove a VIP: %s",
+			primary, epoch, why))
+	}
+	for _, what := range removed {
+		if s.removedAt == nil {
+			s.removedAt = map[string]cluster.Instant{}
+		}
+		what = fmt.Sprintf("%s was on this host although %s is the primary since epoch %d: removed", what, primary, epoch)
+		s.removedAt[what] = now
+	}
+	s.SetCondition(strings.Join(append(text, slices.Sorted(maps.Keys(s.removedAt))...), "; "))
+}
+
+func (s *StrayRemover) remove() (failures, removed []string, err error) {
+	all, err := s.Host.StrayRemover(s.IPs)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, one := range all {
+		if one.Marked && s.HasFence {
+			continue
+		}
+		if _, _, is := s.otherPrimary(); !is {
+			return failures, removed, nil // this node was promoted in the meantime
+		}
+		if err := s.Host.Remove(one); err != nil {
+			failures = append(failures, err.Error())
+		} else {
+			removed = append(removed, one.String())
+		}
+	}
+	return failures, removed, nil
+}

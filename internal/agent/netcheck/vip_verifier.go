@@ -1,0 +1,241 @@
+package netcheck
+
+import (
+	"context"
+	"crypto/rand"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// Bounds of the interval between two checks by the other nodes. The interval starts at the minimum,
+// is reset when a problem appears or clears, and grows to the maximum.
+const (
+	minCheckInterval = time.Second
+	maxCheckInterval = 15 * time.Second
+)
+
+// RequestTimeout is how long to wait for another node's response.
+const RequestTimeout = 3 * time.Second
+
+// Options configures a VIPVerifier.
+type Options struct {
+	Node
+	Others       []cluster.NodeName
+	IPs          []netip.Addr
+	Own          netip.Addr // this node's fixed address
+	RequestCheck func(ctx context.Context, of cluster.NodeName, q CheckRequest) (CheckResponse, error)
+	Homes        func() (map[netip.Addr]vip.Home, error)
+	// ListenForEchoes starts listening for echo requests that reach the given addresses with the
+	// given tokens.
+	ListenForEchoes func(ips []netip.Addr, tokens []string) (EchoListener, error)
+	Announce        func([]netip.Addr) error
+	// SetConditions receives the persistent problems. An empty map means that there are none.
+	SetConditions func(map[cluster.Reason]string)
+	Timeline      *timeline.Recorder
+	Log           *slog.Logger
+}
+
+// EchoListener detects the echo requests that reach this host.
+type EchoListener interface {
+	Received(ctx context.Context, token string, ip netip.Addr) bool
+	Close()
+}
+
+// VIPVerifier has the other nodes check this node's VIPs for as long as this node serves clients.
+type VIPVerifier struct {
+	Options
+	last   servingEpoch // accessed only by the main loop
+	epochs chan servingEpoch
+}
+
+// New returns an idle VIPVerifier.
+func New(o Options) *VIPVerifier { return &VIPVerifier{Options: o, epochs: make(chan servingEpoch, 1)} }
+
+// servingEpoch is an epoch in which this node serves clients.
+type servingEpoch struct {
+	epoch cluster.Epoch // 0 if this node does not serve
+	// previous is the previous primary. It is down or about to release the VIPs, so the first check
+	// skips it.
+	previous cluster.NodeName
+}
+
+// Update starts or stops the checks. The main loop calls it on every tick, and it never blocks.
+func (o *VIPVerifier) Update(in reconcile.Input) {
+	var now servingEpoch
+	if reconcile.IsServingVIPs(in) && in.Record.Phase != cluster.PhaseHandoff { // in a handoff, the next primary will be checked instead
+		now = servingEpoch{in.Record.Epoch, in.Record.Previous}
+	}
+	if now == o.last {
+		return
+	}
+
+	o.last = now
+	select {
+	case <-o.epochs: // discard an update that has not been received yet
+	default:
+	}
+	o.epochs <- now // never blocks: this is the only sender
+}
+
+// Run performs the checks that Update requests, until ctx is cancelled.
+func (o *VIPVerifier) Run(ctx context.Context) {
+	var watching sync.WaitGroup
+	stop := context.CancelFunc(func() {})
+	for {
+		select {
+		case <-ctx.Done():
+			watching.Wait()
+			stop()
+			return
+		case now := <-o.epochs:
+			stop()
+			watching.Wait()
+			if now.epoch != 0 {
+				var watch context.Context
+				watch, stop = context.WithCancel(ctx)
+				watching.Go(func() { o.watch(watch, now) })
+			}
+		}
+	}
+}
+
+// watch has the other nodes check the VIPs repeatedly until ctx is cancelled. The first check, and
+// the results after repeated announcements, are added to the timeline. The previous primary's
+// results are added only if it is the only other node.
+func (o *VIPVerifier) watch(ctx context.Context, t servingEpoch) {
+	defer o.SetConditions(nil)
+	var before vipProblems
+	backoff := clock.Backoff{First: minCheckInterval, Longest: maxCheckInterval}
+	for n := 0; ; n++ {
+		nodes := o.Others
+		if n == 0 {
+			nodes = slices.DeleteFunc(slices.Clone(nodes), func(n cluster.NodeName) bool { return n == t.previous })
+		}
+		onTimeline := n == 0 || n <= 3 && len(before.byReason) > 0
+		own, reports := o.collectReports(ctx, nodes, func(of cluster.NodeName) bool {
+			return onTimeline && of != t.previous || n == 1 && len(o.Others) == 1
+		})
+		if ctx.Err() != nil {
+			return
+		}
+
+		now := own.evaluate(reports)
+		o.reannounce(ctx, before, now)
+		o.SetConditions(persistentProblems(before, now))
+
+		if (len(now.byReason) > 0) != (len(before.byReason) > 0) {
+			backoff.Reset()
+		}
+		before = now
+		if !clock.Waited(ctx, backoff.Pause()) {
+			return
+		}
+	}
+}
+
+// reannounce announces the VIPs again that some nodes do not find on this host.
+func (o *VIPVerifier) reannounce(ctx context.Context, before, now vipProblems) {
+	if len(now.affectedIPs) == 0 {
+		if len(before.affectedIPs) > 0 {
+			o.Log.InfoContext(ctx, "the other nodes see the VIPs on this host again")
+		}
+		return
+	}
+
+	level := slog.LevelWarn
+	if now.String() == before.String() {
+		level = slog.LevelDebug // already logged
+	}
+	o.Log.Log(ctx, level, "other nodes do not see the VIPs as expected: announcing them again",
+		"amiss", now.String())
+	if err := o.Announce(now.affectedIPs); err != nil {
+		o.Log.WarnContext(ctx, "failed to announce the VIPs again", "err", err)
+	}
+}
+
+// collectReports requests a check from all given nodes concurrently.
+func (o *VIPVerifier) collectReports(ctx context.Context, nodes []cluster.NodeName,
+	onTimeline func(cluster.NodeName) bool) (localView, []nodeReport) {
+	_, facts := o.ClusterState()
+	own := localView{self: o.Self, own: o.Own, owners: cluster.NodesByMAC(facts), servers: nodesByServerID(facts)}
+	var err error
+	if own.homes, err = o.Homes(); err != nil {
+		o.Log.WarnContext(ctx, "failed to find the interfaces of the VIPs", "err", err)
+		return own, nil
+	}
+
+	tokens := make([]string, len(nodes))
+	for i := range tokens {
+		tokens[i] = rand.Text()
+	}
+	listener, err := o.ListenForEchoes(append(slices.Clone(o.IPs), o.Own), tokens)
+	if err != nil {
+		o.Log.DebugContext(ctx, "cannot listen for echoes; skipping the echo check", "err", err)
+		tokens, listener = make([]string, len(nodes)), nil
+	} else {
+		defer listener.Close()
+	}
+
+	var all sync.WaitGroup
+	reports := make([]nodeReport, len(nodes))
+	for i, n := range nodes {
+		all.Go(func() {
+			var span *timeline.Running
+			if onTimeline(n) {
+				span = o.Timeline.Begin(timeline.SeenFrom(n), "")
+			}
+			call, cancel := context.WithTimeout(ctx, RequestTimeout)
+			defer cancel()
+			l := &reports[i]
+			l.node = n
+			q := vip.Question{IPs: o.IPs, Token: tokens[i], Control: o.Own}
+			l.CheckResponse, l.err = o.RequestCheck(call, n, CheckRequest{q, onTimeline(n)})
+			l.echoArrived = o.receivedEchoes(ctx, l.Lookups, listener, tokens[i])
+			span.End(own.timelineResult(*l))
+		})
+	}
+	all.Wait()
+	return own, reports
+}
+
+// nodesByServerID maps server IDs to nodes. It skips nodes that have not read their ID yet.
+func nodesByServerID(facts map[cluster.NodeName]cluster.Fact) map[uint32]cluster.NodeName {
+	all := map[uint32]cluster.NodeName{}
+	for n, f := range facts {
+		if f.Server.ID != 0 {
+			all[f.Server.ID] = n
+		}
+	}
+	return all
+}
+
+// echoWaitTimeout is how long to wait for an echo request whose reply the sender has already
+// received. The request reached this host earlier, but may not have been read yet.
+const echoWaitTimeout = 300 * time.Millisecond
+
+// receivedEchoes returns the addresses that one node's echo requests reached, or nil if it sent
+// none.
+func (o *VIPVerifier) receivedEchoes(ctx context.Context, lookups []vip.Lookup, listener EchoListener, token string) map[netip.Addr]bool {
+	var came map[netip.Addr]bool
+	wait, cancel := context.WithTimeout(ctx, echoWaitTimeout)
+	defer cancel()
+	for _, s := range lookups {
+		if s.Routed == nil || listener == nil {
+			continue
+		}
+		if came == nil {
+			came = map[netip.Addr]bool{o.Own: listener.Received(wait, token, o.Own)}
+		}
+		came[s.IP] = listener.Received(wait, token, s.IP)
+	}
+	return came
+}
