@@ -87,7 +87,7 @@ type Agent struct {
 	link           *peer.Link    // to the other agents; nil without certificates
 	identity       *pki.Identity // this node's TLS identity on link
 	pendingJoins   pendingJoins
-	notifier       *notify.Teller // nil if no notifications are configured
+	notifier       *notify.Notifier // nil if no notifications are configured
 	watchers       []*nodeWatcher
 	watcherUpdates chan []*nodeWatcher
 	active         atomic.Pointer[activeConfig]

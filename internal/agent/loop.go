@@ -60,7 +60,7 @@ type loop struct {
 	onResigned       func() // called once a stopping node is no longer the primary
 
 	hooks            *hooks.Set
-	notifier         *notify.Teller // nil if no notifications are configured
+	notifier         *notify.Notifier // nil if no notifications are configured
 	endpoints        *endpointmgr.Set
 	endpointSettings []api.EndpointSetting // all configured endpoints, for display
 	addresses        api.Places            // host addresses and VIPs, for display
@@ -191,7 +191,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 	}
 	l.live.Publish(l.snapshot(result.World, result.Input.Own, now))
 	if l.notifier != nil {
-		l.notifier.Look(result.World, result.Input.Own, result.Outcome, now, l.wall(), l.lastOutage())
+		l.notifier.Update(result.World, result.Input.Own, result.Outcome, now, l.wall(), l.lastOutage())
 	}
 	if l.ShuttingDown && l.Cache.Record.Primary != l.Self && !l.lanes.HasRunningSteps() {
 		l.onResigned()

@@ -16,33 +16,33 @@ import (
 	"github.com/baton-db/baton/internal/platform/httpclient"
 )
 
-// Hook is a receiver that is told by one HTTP request: a chat's robot, or anything.
-type Hook struct {
+// Webhook sends notifications by HTTP request, to a chat bot or a generic webhook.
+type Webhook struct {
 	Kind   string // webhook, slack, dingtalk, feishu, wecom
-	URL    string // of a chat: with the token that makes it secret
-	Secret string // of the signature; empty: none
+	URL    string // for a chat, it includes a secret token
+	Secret string // signing secret; empty disables signing
 	Client httpclient.Client
 	Now    func() time.Time
 }
 
-// Hooks are the kinds of receivers that a Hook can be.
-func Hooks() []string { return []string{"webhook", "slack", "dingtalk", "feishu", "wecom"} }
+// WebhookKinds returns the supported values of Webhook.Kind.
+func WebhookKinds() []string { return []string{"webhook", "slack", "dingtalk", "feishu", "wecom"} }
 
 // Send implements Sender.
-func (h Hook) Send(ctx context.Context, all ...Notice) error {
-	said, _ := gathered(all, limits[h.Kind].bytes)
+func (h Webhook) Send(ctx context.Context, all ...Notice) error {
+	content, _ := batchText(all, chatLimits[h.Kind].maxBytes)
 	target, header, body := h.URL, http.Header{"Content-Type": {"application/json; charset=utf-8"}}, any(nil)
 	seconds := strconv.FormatInt(h.Now().Unix(), 10)
 	switch h.Kind {
 	case "slack":
-		body = map[string]string{"text": slackEscapes.Replace(said)}
+		body = map[string]string{"text": slackEscapes.Replace(content)}
 	case "dingtalk", "wecom":
-		body = map[string]any{"msgtype": "text", "text": map[string]string{"content": said}}
+		body = map[string]any{"msgtype": "text", "text": map[string]string{"content": content}}
 		if h.Secret != "" && h.Kind == "dingtalk" {
 			target = DingTalkURL(target, h.Secret, h.Now())
 		}
 	case "feishu":
-		message := map[string]any{"msg_type": "text", "content": map[string]string{"text": said}}
+		message := map[string]any{"msg_type": "text", "content": map[string]string{"text": content}}
 		if h.Secret != "" {
 			message["timestamp"], message["sign"] = seconds, FeishuSign(h.Secret, seconds)
 		}
@@ -60,18 +60,19 @@ func (h Hook) Send(ctx context.Context, all ...Notice) error {
 		header.Set(httpclient.HeaderSignature, httpclient.Signature(h.Secret, seconds, text))
 	}
 	answer, err := h.Client.Do(ctx, httpclient.Request{Method: http.MethodPost, URL: target, Header: header,
-		Body: text, Hidden: h.hidden()})
+		Body: text, Hidden: h.secrets()})
 	if err != nil {
 		return err
 	}
-	return h.judge(answer)
+	return h.checkResponse(answer)
 }
 
-// slackEscapes are the three that Slack wants ("Formatting text for app surfaces").
+// slackEscapes escapes the three characters that Slack requires ("Formatting text for app
+// surfaces").
 var slackEscapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-// hidden are the secret and whatever of the URL makes it one.
-func (h Hook) hidden() []string {
+// secrets returns the signing secret and the secret parts of the URL, for redaction.
+func (h Webhook) secrets() []string {
 	hidden := []string{h.Secret}
 	if u, err := url.Parse(h.URL); err == nil && h.Kind != "webhook" {
 		hidden = append(hidden, u.RawQuery)
@@ -79,7 +80,7 @@ func (h Hook) hidden() []string {
 			hidden = append(hidden, values...)
 		}
 		for _, part := range strings.Split(u.Path, "/") {
-			if len(part) > 8 { // a token, not a word of the path
+			if len(part) > 8 { // a long path segment is probably a token
 				hidden = append(hidden, part)
 			}
 		}
@@ -87,31 +88,32 @@ func (h Hook) hidden() []string {
 	return hidden
 }
 
-// judge reads what robots answer with status 200.
-func (h Hook) judge(answer []byte) error {
-	var said struct {
+// checkResponse returns the error that a chat bot reports in a response with status 200.
+func (h Webhook) checkResponse(body []byte) error {
+	var response struct {
 		Errcode, Code int
 		Errmsg, Msg   string
 	}
 	if h.Kind != "dingtalk" && h.Kind != "feishu" && h.Kind != "wecom" {
 		return nil
 	}
-	if err := json.Unmarshal(answer, &said); err != nil {
-		return fmt.Errorf("%s answers %q, which is none of its answers", h.Kind, httpclient.Excerpt(answer, h.hidden()))
+	if err := json.Unmarshal(body, &response); err != nil {
+		return fmt.Errorf("unexpected response from %s: %q", h.Kind, httpclient.Excerpt(body, h.secrets()))
 	}
-	code := said.Errcode + said.Code
+	code := response.Errcode + response.Code
 	if code == 0 {
 		return nil
 	}
-	err := fmt.Errorf("%s refuses: %s (%d)", h.Kind, httpclient.Excerpt([]byte(said.Errmsg+said.Msg), h.hidden()), code)
-	if code == limits[h.Kind].tooMany {
-		return &tooManyError{err}
+	err := fmt.Errorf("%s rejected the message: %s (%d)", h.Kind, httpclient.Excerpt([]byte(response.Errmsg+response.Msg), h.secrets()), code)
+	if code == chatLimits[h.Kind].rateLimitCode {
+		return &rateLimitError{err}
 	}
 	return &RefusedError{err}
 }
 
-// DingTalkURL adds the signature of a custom robot ("加签"): of the time in ms, a
-// line feed and the secret, by HMAC-SHA256 under the secret, in base64.
+// DingTalkURL adds the signature of a DingTalk custom robot ("加签") to its URL. The signature is
+// the base64-encoded HMAC-SHA256 of the time in milliseconds, a line feed and the secret, with the
+// secret as the key.
 func DingTalkURL(robot, secret string, now time.Time) string {
 	at := strconv.FormatInt(now.UnixMilli(), 10)
 	mac := hmac.New(sha256.New, []byte(secret))
@@ -124,8 +126,9 @@ func DingTalkURL(robot, secret string, now time.Time) string {
 		url.QueryEscape(base64.StdEncoding.EncodeToString(mac.Sum(nil)))
 }
 
-// FeishuSign is the signature of a custom bot ("签名校验"): HMAC-SHA256 of nothing
-// under the time in seconds, a line feed and the secret, in base64.
+// FeishuSign returns the signature of a Feishu custom bot ("签名校验"). It is the
+// base64-encoded HMAC-SHA256 of an empty message. The key is the time in seconds, a line feed and
+// the secret.
 func FeishuSign(secret, seconds string) string {
 	mac := hmac.New(sha256.New, []byte(seconds+"\n"+secret))
 	return base64.StdEncoding.EncodeToString(mac.Sum(nil))

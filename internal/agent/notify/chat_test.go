@@ -19,19 +19,19 @@ const (
 	secret = "this is secret"
 )
 
-func noon() time.Time { return time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC) } // 1795168800
+func fixedTime() time.Time { return time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC) } // 1795168800
 
-func sample() Notice {
+func sampleNotice() Notice {
 	return Notice{ID: "shop/db2/server-down/x/raised", Kind: Raised, Severity: Critical, Cluster: "shop",
 		Node: "db2", Reason: "server-down",
-		Sign: "The server <db2> does not answer & more.", By: "db1", At: "2026-11-20T10:00:00Z"}
+		Explanation: "The server <db2> does not answer & more.", By: "db1", At: "2026-11-20T10:00:00Z"}
 }
 
 // The expected signatures were made by the vendors' own sample programs (Python), with
 // this time and these secrets.
-func TestSignaturesAreWhatTheVendorsDocument(t *testing.T) {
+func TestSignatures_MatchVendorSamples(t *testing.T) {
 	const ding = "https://oapi.dingtalk.com/robot/send?access_token=x&timestamp=1795168800000&sign=Zh%2Bgc9B8zTjiMwwdcvC61PGQMs6hGzeFZ1ZeBv44PKk%3D"
-	if got := DingTalkURL("https://oapi.dingtalk.com/robot/send?access_token=x", secret, noon()); got != ding {
+	if got := DingTalkURL("https://oapi.dingtalk.com/robot/send?access_token=x", secret, fixedTime()); got != ding {
 		t.Errorf("DingTalk: %s", got)
 	}
 	if got := FeishuSign("demo", "1795168800"); got != "LoPqqZTT2Oexvp1uylJ7LtldU/8yhHzvkx4h+EQnYds=" {
@@ -39,8 +39,9 @@ func TestSignaturesAreWhatTheVendorsDocument(t *testing.T) {
 	}
 }
 
-// robot is a server that looks at what it gets and answers.
-func robot(t *testing.T, kind string, answer func(r *http.Request, body string) (int, string)) Hook {
+// startChatServer starts a fake chat service with the given handler, and returns a Webhook that
+// sends to it.
+func startChatServer(t *testing.T, kind string, answer func(r *http.Request, body string) (int, string)) Webhook {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -52,15 +53,15 @@ func robot(t *testing.T, kind string, answer func(r *http.Request, body string) 
 		fmt.Fprint(w, text)
 	}))
 	t.Cleanup(s.Close)
-	return Hook{Kind: kind, URL: s.URL + "/robot/" + token + "?access_token=" + token, Now: noon}
+	return Webhook{Kind: kind, URL: s.URL + "/robot/" + token + "?access_token=" + token, Now: fixedTime}
 }
 
-func TestEachChatGetsWhatItUnderstands(t *testing.T) {
-	text, err := json.Marshal(sample().Text())
+func TestWebhook_RequestFormatPerKind(t *testing.T) {
+	text, err := json.Marshal(sampleNotice().Text())
 	if err != nil {
 		t.Fatal(err)
 	}
-	slack := strings.NewReplacer("<", "&lt;", ">", "&gt;", "&", "&amp;").Replace(sample().Text())
+	slack := strings.NewReplacer("<", "&lt;", ">", "&gt;", "&", "&amp;").Replace(sampleNotice().Text())
 	for name, tt := range map[string]struct {
 		kind, secret string
 		answer       string
@@ -87,63 +88,63 @@ func TestEachChatGetsWhatItUnderstands(t *testing.T) {
 		}},
 		"webhook, signed": {"webhook", secret, "", func(r *http.Request, body string) bool {
 			var n Notice
-			return json.Unmarshal([]byte(body), &n) == nil && n == sample() &&
+			return json.Unmarshal([]byte(body), &n) == nil && n == sampleNotice() &&
 				r.Header.Get("X-Baton-Timestamp") == "1795168800" &&
 				r.Header.Get("X-Baton-Signature") == httpclient.Signature(secret, "1795168800", []byte(body))
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := robot(t, tt.kind, func(r *http.Request, body string) (int, string) {
+			h := startChatServer(t, tt.kind, func(r *http.Request, body string) (int, string) {
 				if !tt.want(r, body) {
-					t.Errorf("it gets %s %s %s", r.URL, r.Header, body)
+					t.Errorf("unexpected request %s %s %s", r.URL, r.Header, body)
 				}
 				return http.StatusOK, tt.answer
 			})
 			h.Secret = tt.secret
-			if err := h.Send(t.Context(), sample()); err != nil {
+			if err := h.Send(t.Context(), sampleNotice()); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 }
 
-func TestWhatAChatRefusesIsSaidWithoutItsToken(t *testing.T) {
+func TestWebhook_ErrorsRedactSecrets(t *testing.T) {
 	for name, tt := range map[string]struct {
-		kind   string
-		status int
-		answer string
-		says   string
+		kind    string
+		status  int
+		answer  string
+		wantErr string
 	}{
 		"dingtalk wants another signature": {"dingtalk", 200, `{"errcode":310000,"errmsg":"sign not match ` + token + `"}`,
-			"dingtalk refuses: sign not match (secret) (310000)"},
+			"dingtalk rejected the message: sign not match (secret) (310000)"},
 		"feishu wants another signature": {"feishu", 200,
-			`{"code":19021,"msg":"sign match fail or timestamp is not within one hour"}`, "feishu refuses: sign match fail"},
+			`{"code":19021,"msg":"sign match fail or timestamp is not within one hour"}`, "feishu rejected the message: sign match fail"},
 		"wecom knows no such robot": {"wecom", 200, `{"errcode":93000,"errmsg":"invalid webhook url"}`,
-			"wecom refuses: invalid webhook url (93000)"},
+			"wecom rejected the message: invalid webhook url (93000)"},
 		"slack has no such hook": {"slack", 404, "no_service " + secret,
-			"answers 404 Not Found: no_service (secret)"},
-		"something else answers": {"wecom", 200, "<html>log in, " + token,
-			`wecom answers "<html>log in, (secret)", which is none of its answers`},
-		"it is throttled": {"webhook", 429, "", "answers 429 Too Many Requests"},
+			"returned 404 Not Found: no_service (secret)"},
+		"another service responds": {"wecom", 200, "<html>log in, " + token,
+			"unexpected response from wecom: \"<html>log in, (secret)\""},
+		"it is throttled": {"webhook", 429, "", "returned 429 Too Many Requests"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := robot(t, tt.kind, func(*http.Request, string) (int, string) { return tt.status, tt.answer })
+			h := startChatServer(t, tt.kind, func(*http.Request, string) (int, string) { return tt.status, tt.answer })
 			h.Secret = secret
-			err := h.Send(t.Context(), sample())
-			if err == nil || !strings.Contains(err.Error(), tt.says) || strings.Contains(err.Error(), token) ||
+			err := h.Send(t.Context(), sampleNotice())
+			if err == nil || !strings.Contains(err.Error(), tt.wantErr) || strings.Contains(err.Error(), token) ||
 				strings.Contains(err.Error(), secret) {
-				t.Errorf("got %v, want that it says %q", err, tt.says)
+				t.Errorf("got %v, want it to contain %q", err, tt.wantErr)
 			}
 		})
 	}
 }
 
-// TestWhatIsTooLongForAChatIsShortened: of what was seen, for that may be a command's output.
-func TestWhatIsTooLongForAChatIsShortened(t *testing.T) {
-	n := sample()
+// The detail is the part that is truncated, because it may be a command's output.
+func TestWebhook_TruncatesLongDetail(t *testing.T) {
+	n := sampleNotice()
 	n.Detail, n.Advice = strings.Repeat("größer ", 700), "start it"
 	for kind, most := range map[string]int{"wecom": 2048, "dingtalk": 16_000, "feishu": 16_000} {
-		h := robot(t, kind, func(_ *http.Request, body string) (int, string) {
+		h := startChatServer(t, kind, func(_ *http.Request, body string) (int, string) {
 			var m struct {
 				Text, Content struct{ Content, Text string }
 			}
@@ -157,7 +158,7 @@ func TestWhatIsTooLongForAChatIsShortened(t *testing.T) {
 			if kind == "wecom" && (len(text) < most-10 || !strings.Contains(text, "…\n")) {
 				t.Errorf("%d bytes: %s", len(text), text)
 			}
-			for _, want := range []string{n.Title(), n.Sign, "To do: start it", "Told by db1"} {
+			for _, want := range []string{n.Title(), n.Explanation, "To do: start it", "Sent by db1"} {
 				if !strings.Contains(text, want) || !utf8.ValidString(text) {
 					t.Errorf("%s: %q is missing in %s", kind, want, text)
 				}

@@ -6,40 +6,41 @@ import (
 	"unicode/utf8"
 )
 
-// limit is what a chat's robot takes.
-type limit struct {
-	bytes   int // of a message
-	minute  int // messages
-	tooMany int // its code for more than that
+// chatLimit holds the limits of a chat service's bot API.
+type chatLimit struct {
+	maxBytes      int // per message
+	perMinute     int // messages per minute
+	rateLimitCode int // the error code for exceeding perMinute
 }
 
-// limits are the vendors' documented ones, or less where the whole request counts. Who sends
-// DingTalk more than that is not listened to for ten minutes.
-var limits = map[string]limit{
-	"slack":    {bytes: 30_000, minute: 60},
-	"dingtalk": {bytes: 16_000, minute: 20, tooMany: 130101},
-	"feishu":   {bytes: 16_000, minute: 100, tooMany: 11232},
-	"wecom":    {bytes: 2048, minute: 20, tooMany: 45009},
+// chatLimits are the vendors' documented limits, reduced where the limit applies to the whole
+// request. DingTalk blocks a sender for ten minutes if it exceeds the rate.
+var chatLimits = map[string]chatLimit{
+	"slack":    {maxBytes: 30_000, perMinute: 60},
+	"dingtalk": {maxBytes: 16_000, perMinute: 20, rateLimitCode: 130101},
+	"feishu":   {maxBytes: 16_000, perMinute: 100, rateLimitCode: 11232},
+	"wecom":    {maxBytes: 2048, perMinute: 20, rateLimitCode: 45009},
 }
 
 // PerMinute implements Sender.
-func (h Hook) PerMinute() int { return limits[h.Kind].minute }
+func (h Webhook) PerMinute() int { return chatLimits[h.Kind].perMinute }
 
-// Gather implements Sender. A webhook gets one notice at a time.
-func (h Hook) Gather(all []Notice) int {
-	if limits[h.Kind].bytes == 0 {
+// BatchSize implements Sender. A generic webhook gets one notice per request.
+func (h Webhook) BatchSize(all []Notice) int {
+	if chatLimits[h.Kind].maxBytes == 0 {
 		return 1
 	}
-	_, n := gathered(all, limits[h.Kind].bytes)
+	_, n := batchText(all, chatLimits[h.Kind].maxBytes)
 	return n
 }
 
-// gathered is the text of as many notices as fit; the first is shortened if it has to be.
-func gathered(all []Notice, most int) (text string, n int) {
-	text = all[0].within(most)
+// batchText returns the text of as many notices as fit into maxBytes, and their number. The first
+// notice is truncated if necessary.
+func batchText(all []Notice, maxBytes int) (text string, n int) {
+	text = all[0].truncatedText(maxBytes)
 	for n = 1; n < len(all); n++ {
 		more := text + "\n\n" + all[n].Text()
-		if len(more) > most {
+		if len(more) > maxBytes {
 			break
 		}
 		text = more
@@ -47,32 +48,32 @@ func gathered(all []Notice, most int) (text string, n int) {
 	return text, n
 }
 
-// within is the text of a notice in that many bytes; 0: any number. What was seen is
-// shortened first: it may hold all that a command has said.
-func (n Notice) within(most int) string {
+// truncatedText returns the notice's text in at most maxBytes bytes; 0 means no limit. The detail
+// is truncated first, because it may contain a command's whole output.
+func (n Notice) truncatedText(maxBytes int) string {
 	text := n.Text()
-	if most == 0 || len(text) <= most {
+	if maxBytes == 0 || len(text) <= maxBytes {
 		return text
 	}
-	n.Detail = shortened(n.Detail, len(n.Detail)-(len(text)-most))
-	return shortened(n.Text(), most)
+	n.Detail = truncate(n.Detail, len(n.Detail)-(len(text)-maxBytes))
+	return truncate(n.Text(), maxBytes)
 }
 
-// shortened is the beginning of a text, in so many bytes.
-func shortened(text string, most int) string {
+// truncate shortens text to at most maxBytes bytes, ending with an ellipsis.
+func truncate(text string, maxBytes int) string {
 	const more = "…"
-	if len(text) <= most {
+	if len(text) <= maxBytes {
 		return text
 	}
-	end := max(most-len(more), 0)
+	end := max(maxBytes-len(more), 0)
 	for end > 0 && !utf8.RuneStart(text[end]) {
 		end--
 	}
 	return strings.TrimSpace(text[:end]) + more
 }
 
-// tooManyError says that a robot wants no more for now.
-type tooManyError struct{ error }
+// rateLimitError means that a chat service's rate limit was exceeded.
+type rateLimitError struct{ error }
 
-// RetryAfter is how long it is left alone.
-func (*tooManyError) RetryAfter() time.Duration { return longest }
+// RetryAfter returns how long to wait before the next attempt.
+func (*rateLimitError) RetryAfter() time.Duration { return maxRetryDelay }

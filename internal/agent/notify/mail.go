@@ -19,27 +19,27 @@ import (
 	"time"
 )
 
-// How a mail server is reached.
+// Connection security modes for a mail server.
 const (
-	StartTLS = "starttls" // a plain connection that becomes TLS before anything is said (RFC 3207)
+	StartTLS = "starttls" // a plain connection that is upgraded to TLS (RFC 3207)
 	Implicit = "implicit" // TLS from the first byte (RFC 8314)
 	Plain    = "none"     // for a server on this host
 )
 
-// Mail is a receiver that is told by mail.
+// Mail sends notifications by email.
 type Mail struct {
-	OneByOne
+	Unbatched
 	Server   string // host:port
 	From     string
 	To       []string
-	User     string // empty: no login
+	User     string // empty disables authentication
 	Password string
 	Security string
-	TLS      *tls.Config // nil: the authorities that the host trusts
+	TLS      *tls.Config // nil uses the host's trusted CAs
 	Now      func() time.Time
 }
 
-// Send implements Sender. It is done once the server has taken the mail over.
+// Send implements Sender. It returns once the server has accepted the mail.
 func (m Mail) Send(ctx context.Context, all ...Notice) error {
 	host, _, err := net.SplitHostPort(m.Server)
 	if err != nil {
@@ -56,11 +56,11 @@ func (m Mail) Send(ctx context.Context, all ...Notice) error {
 	if m.Password != "" {
 		text = strings.ReplaceAll(text, m.Password, "(secret)")
 	}
-	said := fmt.Errorf("mail by %s: %s", m.Server, text)
-	if refused(err) {
-		return &RefusedError{said}
+	redacted := fmt.Errorf("send mail via %s: %s", m.Server, text)
+	if isMessageRejected(err) {
+		return &RefusedError{redacted}
 	}
-	return said
+	return redacted
 }
 
 func (m Mail) deliver(ctx context.Context, host string, n Notice) error {
@@ -74,20 +74,20 @@ func (m Mail) deliver(ctx context.Context, host string, n Notice) error {
 	defer stop()
 	conn := raw
 	if m.Security == Implicit {
-		conn = tls.Client(raw, m.config(host))
+		conn = tls.Client(raw, m.tlsConfig(host))
 	}
 	c, err := smtp.NewClient(conn, host)
 	if err != nil {
 		return err
 	}
-	if err := c.Hello(m.greeting(raw.LocalAddr())); err != nil {
+	if err := c.Hello(m.heloName(raw.LocalAddr())); err != nil {
 		return err
 	}
 	if m.Security == StartTLS {
 		if ok, _ := c.Extension("STARTTLS"); !ok {
-			return errors.New("it offers no STARTTLS")
+			return errors.New("the server does not offer STARTTLS")
 		}
-		if err := c.StartTLS(m.config(host)); err != nil {
+		if err := c.StartTLS(m.tlsConfig(host)); err != nil {
 			return err
 		}
 	}
@@ -115,17 +115,17 @@ func (m Mail) deliver(ctx context.Context, host string, n Notice) error {
 		return err
 	}
 	if err := w.Close(); err != nil {
-		if said := (*textproto.Error)(nil); errors.As(err, &said) && said.Code >= 500 {
+		if smtpErr := (*textproto.Error)(nil); errors.As(err, &smtpErr) && smtpErr.Code >= 500 {
 			return &RefusedError{err}
 		}
 		return err
 	}
 
-	_ = c.Quit() // it has the mail already
+	_ = c.Quit() // the server has already accepted the mail
 	return nil
 }
 
-func (m Mail) config(host string) *tls.Config {
+func (m Mail) tlsConfig(host string) *tls.Config {
 	if m.TLS == nil {
 		return &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
 	}
@@ -136,8 +136,8 @@ func (m Mail) config(host string) *tls.Config {
 	return c
 }
 
-// message is the mail (RFC 5322). The same event has the same Message-ID, so that a
-// mail that was sent twice, because the first answer was lost, is seen once.
+// message builds the email (RFC 5322). The same event always has the same Message-ID, so a mail
+// that is resent after a lost response is shown only once.
 func (m Mail) message(n Notice) []byte {
 	var b bytes.Buffer
 	id := sha256.Sum256([]byte(n.ID))
@@ -150,25 +150,25 @@ func (m Mail) message(n Notice) []byte {
 	header("Subject", mime.QEncoding.Encode("utf-8", n.Title()))
 	header("Date", m.Now().Format(time.RFC1123Z))
 	header("Message-ID", "<"+hex.EncodeToString(id[:16])+"@"+domain+">")
-	header("Auto-Submitted", "auto-generated") // nobody's holiday answers it (RFC 3834)
+	header("Auto-Submitted", "auto-generated") // suppresses automatic replies (RFC 3834)
 	header("MIME-Version", "1.0")
 	header("Content-Type", "text/plain; charset=utf-8")
 	header("Content-Transfer-Encoding", "quoted-printable")
 	b.WriteString("\r\n")
 	w := quotedprintable.NewWriter(&b)
-	_, _ = w.Write([]byte(strings.ReplaceAll(n.Text(), "\n", "\r\n") + "\r\n")) // into a Buffer, which takes everything
+	_, _ = w.Write([]byte(strings.ReplaceAll(n.Text(), "\n", "\r\n") + "\r\n")) // writing to a Buffer cannot fail
 	_ = w.Close()
 	return b.Bytes()
 }
 
-// greeting is what this host calls itself to a mail server: many turn away whoever says
-// "localhost" or a name without a domain, and some look it up. Without a whole name it is
-// the sender's domain.
-func (m Mail) greeting(at net.Addr) string {
-	if name, err := os.Hostname(); err == nil && wholeName(name) {
+// heloName returns the name that this host sends in its EHLO command. Many servers reject
+// "localhost" or a name without a domain, and some look the name up. If the host has no fully
+// qualified name, the sender's domain is used.
+func (m Mail) heloName(at net.Addr) string {
+	if name, err := os.Hostname(); err == nil && isFQDN(name) {
 		return name
 	}
-	if _, domain, _ := strings.Cut(m.From, "@"); wholeName(domain) {
+	if _, domain, _ := strings.Cut(m.From, "@"); isFQDN(domain) {
 		return domain
 	}
 	if a, ok := at.(*net.TCPAddr); ok && a.IP.To4() != nil {
@@ -177,38 +177,38 @@ func (m Mail) greeting(at net.Addr) string {
 	return "localhost"
 }
 
-// wholeName reports whether a name has a domain and only what names are made of.
-func wholeName(name string) bool {
-	odd := func(r rune) bool {
+// isFQDN reports whether a name has a domain and contains only valid host name characters.
+func isFQDN(name string) bool {
+	isInvalid := func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '.')
 	}
-	return strings.Contains(strings.Trim(name, "."), ".") && !strings.ContainsFunc(name, odd) &&
+	return strings.Contains(strings.Trim(name, "."), ".") && !strings.ContainsFunc(name, isInvalid) &&
 		!strings.HasSuffix(name, ".localdomain")
 }
 
-// auth is the way to log in that a server offers: PLAIN, or LOGIN where that is not among them.
+// auth selects the authentication mechanism: PLAIN, or LOGIN if the server offers only that.
 func (m Mail) auth(c *smtp.Client, host string) smtp.Auth {
-	_, ways := c.Extension("AUTH")
-	offers := strings.Fields(strings.ToUpper(ways))
+	_, mechanisms := c.Extension("AUTH")
+	offers := strings.Fields(strings.ToUpper(mechanisms))
 	if !slices.Contains(offers, "PLAIN") && slices.Contains(offers, "LOGIN") {
-		return &login{m.User, m.Password}
+		return &loginAuth{m.User, m.Password}
 	}
 	return smtp.PlainAuth("", m.User, m.Password, host)
 }
 
-// login is the mechanism LOGIN, which no RFC describes: the server asks for the name, then
-// for the password.
-type login struct{ user, password string }
+// loginAuth implements the LOGIN mechanism, which has no RFC: the server asks for the user name and
+// then for the password.
+type loginAuth struct{ user, password string }
 
-func (l *login) Start(server *smtp.ServerInfo) (string, []byte, error) {
+func (l *loginAuth) Start(server *smtp.ServerInfo) (string, []byte, error) {
 	if !server.TLS && !slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, server.Name) {
 		return "", nil, errors.New("unencrypted connection")
 	}
 	return "LOGIN", nil, nil
 }
 
-func (l *login) Next(asks []byte, more bool) ([]byte, error) {
-	switch text := strings.ToLower(string(asks)); {
+func (l *loginAuth) Next(challenge []byte, more bool) ([]byte, error) {
+	switch text := strings.ToLower(string(challenge)); {
 	case !more:
 		return nil, nil
 	case strings.HasPrefix(text, "user"):
@@ -216,5 +216,5 @@ func (l *login) Next(asks []byte, more bool) ([]byte, error) {
 	case strings.HasPrefix(text, "pass"):
 		return []byte(l.password), nil
 	}
-	return nil, fmt.Errorf("it asks %q, where it should want a name or a password", asks)
+	return nil, fmt.Errorf("unexpected LOGIN challenge %q, want a prompt for the user name or password", challenge)
 }

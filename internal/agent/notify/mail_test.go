@@ -24,9 +24,9 @@ import (
 	"time"
 )
 
-// postOffice is a real exim on an address of its own in 127.0.0.0/8, which keeps in
-// its queue what it takes.
-type postOffice struct {
+// eximServer is a real exim on its own address in 127.0.0.0/8. It keeps accepted mails in its
+// queue.
+type eximServer struct {
 	dir, host string
 	tls       *tls.Config
 }
@@ -36,27 +36,27 @@ const (
 	implicitPort = "4465"
 )
 
-// ways to log in, as exim has them.
+// Exim configurations of the authentication mechanisms.
 const (
-	byPlain = "plain:\n  driver = plaintext\n  public_name = PLAIN\n" +
+	plainAuthConfig = "plain:\n  driver = plaintext\n  public_name = PLAIN\n" +
 		"  server_condition = ${if and{{eq{$auth2}{baton}}{eq{$auth3}{hunter2}}}}\n  server_set_id = $auth2"
-	byLogin = "login:\n  driver = plaintext\n  public_name = LOGIN\n  server_prompts = User Name : Password\n" +
+	loginAuthConfig = "login:\n  driver = plaintext\n  public_name = LOGIN\n  server_prompts = User Name : Password\n" +
 		"  server_condition = ${if and{{eq{$auth1}{baton}}{eq{$auth2}{hunter2}}}}\n  server_set_id = $auth1"
 )
 
-func openPostOffice(t *testing.T, login string) *postOffice {
+func startExim(t *testing.T, login string) *eximServer {
 	t.Helper()
 	exim, err := exec.LookPath("exim4")
 	if err != nil || os.Getuid() != 0 {
-		t.Skip("NOT TESTED: there is no exim4 here (package exim4-daemon-light), or this is not root")
+		t.Skip("NOT TESTED: requires exim4 (package exim4-daemon-light) and root")
 	}
-	dir, err := os.MkdirTemp("", "baton-exim-") // its own user has to get in
+	dir, err := os.MkdirTemp("", "baton-exim-") // exim's own user needs access
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	p := &postOffice{dir: dir, host: fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(255), 1+rand.IntN(254))}
-	p.certify(t)
+	p := &eximServer{dir: dir, host: fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(255), 1+rand.IntN(254))}
+	p.writeCertificate(t)
 	p.write(t, "conf", p.conf(login))
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
@@ -85,12 +85,12 @@ func openPostOffice(t *testing.T, login string) *postOffice {
 	dead := make(chan struct{})
 	go func() { _ = run.Wait(); close(dead) }()
 	t.Cleanup(func() { _ = syscall.Kill(-run.Process.Pid, syscall.SIGKILL); <-dead })
-	p.await(t, dead)
+	p.awaitReady(t, dead)
 	return p
 }
 
-// certify takes the certificate of httptest, which is one of example.com.
-func (p *postOffice) certify(t *testing.T) {
+// writeCertificate installs httptest's certificate, which is issued for example.com.
+func (p *eximServer) writeCertificate(t *testing.T) {
 	t.Helper()
 	s := httptest.NewTLSServer(nil)
 	defer s.Close()
@@ -106,14 +106,14 @@ func (p *postOffice) certify(t *testing.T) {
 	p.tls = &tls.Config{RootCAs: roots, ServerName: "example.com", MinVersion: tls.VersionTLS12}
 }
 
-func (p *postOffice) write(t *testing.T, name, text string) {
+func (p *eximServer) write(t *testing.T, name, text string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(p.dir, name), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (p *postOffice) conf(login string) string {
+func (p *eximServer) conf(login string) string {
 	return strings.NewReplacer("DIR", p.dir, "HOST", p.host, "PORT", mailPort, "TLS", implicitPort, "MECHANISM", login).Replace(`primary_hostname = mail.example.com
 spool_directory = DIR/spool
 log_file_path = DIR/%slog
@@ -146,8 +146,8 @@ MECHANISM
 `)
 }
 
-// await returns once the server greets.
-func (p *postOffice) await(t *testing.T, dead <-chan struct{}) {
+// awaitReady returns once the server sends its greeting.
+func (p *eximServer) awaitReady(t *testing.T, dead <-chan struct{}) {
 	t.Helper()
 	again := time.NewTicker(20 * time.Millisecond)
 	defer again.Stop()
@@ -170,22 +170,22 @@ func (p *postOffice) await(t *testing.T, dead <-chan struct{}) {
 		}
 
 		said, _ := os.ReadFile(filepath.Join(p.dir, "said"))
-		t.Fatalf("exim does not get ready: %v: %s", err, said)
+		t.Fatalf("exim did not become ready: %v: %s", err, said)
 	}
 }
 
-func (p *postOffice) mail(change ...func(*Mail)) Mail {
+func (p *eximServer) newMail(change ...func(*Mail)) Mail {
 	m := Mail{Server: net.JoinHostPort(p.host, mailPort), From: "baton@example.com",
 		To:   []string{"dba@example.com", "oncall@example.com"},
-		User: "baton", Password: "hunter2", Security: StartTLS, TLS: p.tls, Now: noon}
+		User: "baton", Password: "hunter2", Security: StartTLS, TLS: p.tls, Now: fixedTime}
 	for _, c := range change {
 		c(&m)
 	}
 	return m
 }
 
-// queued are the mails that it holds.
-func (p *postOffice) queued(t *testing.T) []string {
+// queuedMails returns the body files of the mails in exim's queue.
+func (p *eximServer) queuedMails(t *testing.T) []string {
 	t.Helper()
 	bodies, err := filepath.Glob(filepath.Join(p.dir, "spool", "input", "*-D"))
 	if err != nil {
@@ -194,96 +194,96 @@ func (p *postOffice) queued(t *testing.T) []string {
 	return bodies
 }
 
-func TestAMailIsTakenOverByARealServer(t *testing.T) {
-	p := openPostOffice(t, byPlain)
-	n := sample()
+func TestMail_DeliversToRealServer(t *testing.T) {
+	p := startExim(t, plainAuthConfig)
+	n := sampleNotice()
 	n.Detail = "Größe: 16 MiB\r\nBcc: somebody@example.com\n.\nstill the body"
-	for i, m := range []Mail{p.mail(), p.mail(func(m *Mail) {
+	for i, m := range []Mail{p.newMail(), p.newMail(func(m *Mail) {
 		m.Security, m.Server = Implicit, net.JoinHostPort(p.host, implicitPort)
 	})} {
 		if err := m.Send(t.Context(), n); err != nil {
 			log, _ := os.ReadFile(filepath.Join(p.dir, "mainlog"))
 			t.Fatalf("%s: %v\n%s", m.Security, err, log)
 		}
-		if got := p.queued(t); len(got) != i+1 {
-			t.Errorf("%s: it holds %v", m.Security, got)
+		if got := p.queuedMails(t); len(got) != i+1 {
+			t.Errorf("%s: the queue has %v", m.Security, got)
 		}
 	}
 
-	body, err := os.ReadFile(p.queued(t)[0])
+	body, err := os.ReadFile(p.queuedMails(t)[0])
 	if err != nil || !strings.Contains(string(body), "Gr=C3=B6=C3=9Fe: 16 MiB") ||
 		!strings.Contains(string(body), "still the body") {
 		t.Errorf("the body: %s, %v", body, err)
 	}
-	envelope, err := os.ReadFile(strings.TrimSuffix(p.queued(t)[0], "-D") + "-H")
+	envelope, err := os.ReadFile(strings.TrimSuffix(p.queuedMails(t)[0], "-D") + "-H")
 	if err != nil || !strings.Contains(string(envelope), "2\ndba@example.com\noncall@example.com\n") {
-		t.Errorf("it goes to: %s, %v", envelope, err)
+		t.Errorf("the envelope: %s, %v", envelope, err)
 	}
 }
 
-// TestAServerThatOffersOnlyLOGINIsLoggedInAt, as Exchange Online does.
-func TestAServerThatOffersOnlyLOGINIsLoggedInAt(t *testing.T) {
-	p := openPostOffice(t, byLogin)
-	if err := p.mail().Send(t.Context(), sample()); err != nil {
+// Some servers, such as Exchange Online, offer only the LOGIN mechanism.
+func TestMail_SupportsLOGINAuth(t *testing.T) {
+	p := startExim(t, loginAuthConfig)
+	if err := p.newMail().Send(t.Context(), sampleNotice()); err != nil {
 		t.Error(err)
 	}
-	if err := p.mail(func(m *Mail) { m.Password = "wr0ng" }).Send(t.Context(), sample()); err == nil ||
+	if err := p.newMail(func(m *Mail) { m.Password = "wr0ng" }).Send(t.Context(), sampleNotice()); err == nil ||
 		!strings.Contains(err.Error(), "log in as baton: 535") {
 		t.Errorf("a wrong password: %v", err)
 	}
-	if got := p.queued(t); len(got) != 1 {
-		t.Errorf("it holds %v", got)
+	if got := p.queuedMails(t); len(got) != 1 {
+		t.Errorf("the queue has %v", got)
 	}
 }
 
-func TestWhatAMailServerRefusesIsSaid(t *testing.T) {
-	p := openPostOffice(t, byPlain)
+func TestMail_ReportsServerErrors(t *testing.T) {
+	p := startExim(t, plainAuthConfig)
 	for name, tt := range map[string]struct {
-		change func(*Mail)
-		says   string
+		change  func(*Mail)
+		wantErr string
 	}{
 		"a wrong password": {func(m *Mail) { m.Password = "wr0ng" },
 			`log in as baton: 535 "Incorrect authentication data"`},
 		"no login": {func(m *Mail) { m.User = "" }, `to dba@example.com: 550 "log in first"`},
 		"an unknown recipient": {func(m *Mail) { m.To = []string{"nobody@example.com"} },
 			`to nobody@example.com: 550 "no such user here"`},
-		"a stranger's certificate": {func(m *Mail) { m.TLS = nil }, "certificate"},
-		"no TLS where it begins": {func(m *Mail) { m.Security, m.Server = Implicit, net.JoinHostPort(p.host, mailPort) },
+		"an untrusted certificate": {func(m *Mail) { m.TLS = nil }, "certificate"},
+		"implicit TLS on a plain port": {func(m *Mail) { m.Security, m.Server = Implicit, net.JoinHostPort(p.host, mailPort) },
 			"tls: first record does not look like a TLS handshake"},
-		"a password in the open": {func(m *Mail) { m.Security = Plain }, "log in as baton: unencrypted connection"},
+		"a password without TLS": {func(m *Mail) { m.Security = Plain }, "log in as baton: unencrypted connection"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := p.mail(tt.change).Send(t.Context(), sample())
-			if err == nil || !strings.Contains(err.Error(), tt.says) || strings.Contains(err.Error(), "hunter2") ||
+			err := p.newMail(tt.change).Send(t.Context(), sampleNotice())
+			if err == nil || !strings.Contains(err.Error(), tt.wantErr) || strings.Contains(err.Error(), "hunter2") ||
 				strings.Contains(err.Error(), "wr0ng") {
-				t.Errorf("got %v, want that it says %q", err, tt.says)
+				t.Errorf("got %v, want it to contain %q", err, tt.wantErr)
 			}
 		})
 	}
 
-	if got := p.queued(t); len(got) != 0 {
-		t.Errorf("it holds %v", got)
+	if got := p.queuedMails(t); len(got) != 0 {
+		t.Errorf("the queue has %v", got)
 	}
 }
 
-func TestAMailServerThatHangsCostsTheTimeOfTheAttempt(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts, nobody greets
+func TestMail_TimesOutOnHangingServer(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections, but no greeting is sent
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
-	m := Mail{Server: l.Addr().String(), From: "a@b", To: []string{"c@d"}, Now: noon}
-	if err := m.Send(ctx, sample()); err == nil || !strings.Contains(err.Error(), context.DeadlineExceeded.Error()) {
+	m := Mail{Server: l.Addr().String(), From: "a@b", To: []string{"c@d"}, Now: fixedTime}
+	if err := m.Send(ctx, sampleNotice()); err == nil || !strings.Contains(err.Error(), context.DeadlineExceeded.Error()) {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestAMessageCanBeReadByAnybody(t *testing.T) {
-	n := sample()
+func TestMail_HeadersAreValidAndEscaped(t *testing.T) {
+	n := sampleNotice()
 	n.Reason = "größer\r\nBcc: somebody@example.com"
-	text := Mail{From: "baton@example.com", To: []string{"dba@example.com"}, Now: noon}.message(n)
+	text := Mail{From: "baton@example.com", To: []string{"dba@example.com"}, Now: fixedTime}.message(n)
 	m, err := mail.ReadMessage(strings.NewReader(string(text)))
 	if err != nil {
 		t.Fatal(err)

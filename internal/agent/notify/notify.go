@@ -16,56 +16,56 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Kind says what a notice is about.
+// Kind is the type of event that a notice reports.
 type Kind string
 
-// The kinds.
+// Kinds of notices.
 const (
-	Raised       Kind = "raised"        // something is out of order
-	Resolved     Kind = "resolved"      // it is in order again
+	Raised       Kind = "raised"        // a problem has appeared
+	Resolved     Kind = "resolved"      // the problem has ended
 	SwitchBegun  Kind = "switch-begun"  // the primary is being replaced
-	SwitchDone   Kind = "switch-done"   // a new one serves
-	SwitchFailed Kind = "switch-failed" // a planned switch went back
-	Test         Kind = "test"          // somebody tries whether this arrives
+	SwitchDone   Kind = "switch-done"   // a new primary serves
+	SwitchFailed Kind = "switch-failed" // a switchover was rolled back
+	Test         Kind = "test"          // a test notification
 )
 
-// Severity says how soon a person should look.
+// Severity indicates how urgently an operator should react.
 type Severity string
 
-// The severities, least first.
+// Severities, from lowest to highest.
 const (
 	Note     Severity = "notice"
 	Warning  Severity = "warning"
 	Critical Severity = "critical"
 )
 
-// atLeast reports whether s is as grave as least. An empty severity is Note.
+// atLeast reports whether s is at least as severe as least. An empty severity counts as Note.
 func (s Severity) atLeast(least Severity) bool {
-	grave := map[Severity]int{Warning: 1, Critical: 2}
-	return grave[s] >= grave[least]
+	rank := map[Severity]int{Warning: 1, Critical: 2}
+	return rank[s] >= rank[least]
 }
 
-// Notice is one thing that people are told.
+// Notice is one notification.
 type Notice struct {
-	// ID is the same for the same event, whoever tells it.
-	ID       string           `json:"id"`
-	Kind     Kind             `json:"kind"`
-	Severity Severity         `json:"severity"`
-	Cluster  string           `json:"cluster"`
-	Node     cluster.NodeName `json:"node,omitempty"` // where it is; empty: the whole cluster
-	Reason   cluster.Reason   `json:"reason,omitempty"`
-	Sign     string           `json:"sign,omitempty"`   // what the reason means
-	Detail   string           `json:"detail,omitempty"` // what was seen
-	Advice   string           `json:"advice,omitempty"` // what is left to do
-	Epoch    cluster.Epoch    `json:"epoch,omitempty"`
-	From     cluster.NodeName `json:"from,omitempty"`
-	To       cluster.NodeName `json:"to,omitempty"`
-	TookMS   int64            `json:"took_ms,omitempty"`
-	By       cluster.NodeName `json:"by"` // the node that tells it
-	At       string           `json:"at"` // its wall clock, RFC 3339
+	// ID is the same for the same event, regardless of which node sends it.
+	ID          string           `json:"id"`
+	Kind        Kind             `json:"kind"`
+	Severity    Severity         `json:"severity"`
+	Cluster     string           `json:"cluster"`
+	Node        cluster.NodeName `json:"node,omitempty"` // the affected node; empty for the whole cluster
+	Reason      cluster.Reason   `json:"reason,omitempty"`
+	Explanation string           `json:"sign,omitempty"`   // what the reason means
+	Detail      string           `json:"detail,omitempty"` // what was observed
+	Advice      string           `json:"advice,omitempty"` // what the operator should do
+	Epoch       cluster.Epoch    `json:"epoch,omitempty"`
+	From        cluster.NodeName `json:"from,omitempty"`
+	To          cluster.NodeName `json:"to,omitempty"`
+	TookMS      int64            `json:"took_ms,omitempty"`
+	By          cluster.NodeName `json:"by"` // the node that sends the notice
+	At          string           `json:"at"` // that node's wall clock, RFC 3339
 }
 
-// Title is a notice on one line.
+// Title returns a one-line summary of the notice.
 func (n Notice) Title() string {
 	place := n.Cluster
 	if n.Node != "" {
@@ -75,7 +75,7 @@ func (n Notice) Title() string {
 	case Raised:
 		return fmt.Sprintf("[%s] %s: %s", strings.ToUpper(string(n.Severity)), place, n.Reason)
 	case Resolved:
-		return fmt.Sprintf("[OK] %s: %s is over", place, n.Reason)
+		return fmt.Sprintf("[OK] %s: %s is resolved", place, n.Reason)
 	case SwitchBegun:
 		return fmt.Sprintf("[SWITCH] %s: %s is being replaced as primary (epoch %d)", place, cmp.Or(n.From, "nobody"), n.Epoch)
 	case SwitchDone:
@@ -84,10 +84,10 @@ func (n Notice) Title() string {
 	case SwitchFailed:
 		return fmt.Sprintf("[SWITCH FAILED] %s: %s is still primary (epoch %d)", place, n.To, n.Epoch)
 	}
-	return fmt.Sprintf("[TEST] %s: this is how Baton tells", place)
+	return fmt.Sprintf("[TEST] %s: test notification from Baton", place)
 }
 
-// Text is a notice with all that a person needs.
+// Text returns the full text of the notice.
 func (n Notice) Text() string {
 	lines := []string{n.Title()}
 	add := func(what, text string) {
@@ -96,33 +96,33 @@ func (n Notice) Text() string {
 		}
 	}
 
-	add("", n.Sign)
-	add("Seen: ", n.Detail)
+	add("", n.Explanation)
+	add("Observed: ", n.Detail)
 	if n.Kind != Raised && n.Kind != Resolved {
 		add("Reason: ", string(n.Reason))
 	}
 	if n.Kind != Resolved {
 		add("To do: ", n.Advice)
 	}
-	add("Told by ", fmt.Sprintf("%s at %s", n.By, n.At))
+	add("Sent by ", fmt.Sprintf("%s at %s", n.By, n.At))
 	return strings.Join(lines, "\n")
 }
 
-// A Sender tells one receiver. It makes one attempt.
+// Sender delivers notices to one receiver. It does not retry.
 type Sender interface {
-	// Send tells some notices in one message.
+	// Send delivers the notices in one message.
 	Send(ctx context.Context, all ...Notice) error
-	// Gather is how many of these, from the first on, go into one message: one at least.
-	Gather(all []Notice) int
-	// PerMinute is how many messages the receiver takes; 0: any number.
+	// BatchSize returns how many of the first notices fit into one message. It is at least 1.
+	BatchSize(all []Notice) int
+	// PerMinute returns the receiver's limit of messages per minute, or 0 if there is none.
 	PerMinute() int
 }
 
-// OneByOne is a Sender's part that tells each notice by itself, and any number of them.
-type OneByOne struct{}
+// Unbatched can be embedded in a Sender that sends one notice per message and has no rate limit.
+type Unbatched struct{}
 
-// Gather implements Sender.
-func (OneByOne) Gather([]Notice) int { return 1 }
+// BatchSize implements Sender.
+func (Unbatched) BatchSize([]Notice) int { return 1 }
 
 // PerMinute implements Sender.
-func (OneByOne) PerMinute() int { return 0 }
+func (Unbatched) PerMinute() int { return 0 }

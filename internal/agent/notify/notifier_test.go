@@ -17,8 +17,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// chatted is a file that names one webhook, and what that gets.
-func chatted(t *testing.T) (*config.Config, <-chan string) {
+// newWebhookConfig returns a configuration with one webhook, and a channel with the requests that
+// the webhook receives.
+func newWebhookConfig(t *testing.T) (*config.Config, <-chan string) {
 	t.Helper()
 	got := make(chan string, 16)
 	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -50,14 +51,14 @@ notify: {targets: [{name: hook, kind: webhook, url_file: url}]}
 	return cfg, got
 }
 
-func TestATestReachesWhoIsTold(t *testing.T) {
-	cfg, got := chatted(t)
+func TestSendTest_ReachesSelectedTargets(t *testing.T) {
+	cfg, got := newWebhookConfig(t)
 	for only, want := range map[string]int{"": 1, "hook": 1, "other": 0} {
-		told, err := SendTest(t.Context(), cfg, only)
-		if err != nil || len(told) != want {
-			t.Fatalf("%q: %v, %v", only, told, err)
+		results, err := SendTest(t.Context(), cfg, only)
+		if err != nil || len(results) != want {
+			t.Fatalf("%q: %v, %v", only, results, err)
 		}
-		for _, one := range told {
+		for _, one := range results {
 			if one.Err != nil || !strings.Contains(<-got, `"kind":"test"`) {
 				t.Errorf("%q: %v", only, one)
 			}
@@ -66,13 +67,13 @@ func TestATestReachesWhoIsTold(t *testing.T) {
 
 	cfg.Notify.Targets[0].URLFile += ".missing"
 	if _, err := SendTest(t.Context(), cfg, ""); err == nil || !strings.Contains(err.Error(), "no such file") {
-		t.Errorf("without its file: %v", err)
+		t.Errorf("without the URL file: %v", err)
 	}
 }
 
-// What a node sees reaches the box: a condition here, one of another node, one of
-// a node that somebody works on, one that is nothing to do, and what is held.
-func TestPeopleAreToldWhatIsOutOfOrder(t *testing.T) {
+// This node's condition, another node's condition and the reason for inaction are notified.
+// Conditions of a node in maintenance, and those that need no action, are not.
+func TestNotifier_ReportsActionableConditions(t *testing.T) {
 	now := clock.Now()
 	w := decide.World{Self: "db1", Facts: map[cluster.NodeName]decide.Observed[cluster.Fact]{}}
 	w.Record = cluster.Record{Primary: "db1", Maintenance: []cluster.Maintenance{{Node: "db3"}}}
@@ -82,17 +83,17 @@ func TestPeopleAreToldWhatIsOutOfOrder(t *testing.T) {
 			{Reason: cluster.ReplicaBroken, Detail: "on " + string(n)},
 			{Reason: cluster.ObserveOnly, Detail: "it only watches"}}}}
 	}
-	var told []string
-	teller := &Teller{box: NewBox(slog.New(slog.DiscardHandler)),
-		watch: Watch{Cluster: "shop", Self: "db1", Explain: func(r cluster.Reason) Meaning {
-			told = append(told, string(r))
-			return meaningOf(r)
+	var results []string
+	notifier := &Notifier{dispatcher: NewDispatcher(slog.New(slog.DiscardHandler)),
+		detector: EventDetector{Cluster: "shop", Self: "db1", Explain: func(r cluster.Reason) ReasonInfo {
+			results = append(results, string(r))
+			return explainReason(r)
 		}}}
 
 	own := cluster.Fact{Node: "db1", Conditions: []cluster.Condition{{Reason: cluster.ServerDown, Detail: "here"}}}
 	out := decide.Outcome{Why: cluster.NoEligibleCandidate, Detail: "nobody is left"}
-	teller.Look(w, own, out, now, time.Now(), nil)
-	if got, want := strings.Join(told, " "), "nobody-to-promote server-down replication-broken"; got != want {
-		t.Errorf("told: %s, want %s", got, want)
+	notifier.Update(w, own, out, now, time.Now(), nil)
+	if got, want := strings.Join(results, " "), "nobody-to-promote server-down replication-broken"; got != want {
+		t.Errorf("notified: %s, want %s", got, want)
 	}
 }

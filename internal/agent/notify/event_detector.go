@@ -1,0 +1,271 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// View is one node's knowledge of the cluster at one moment.
+type View struct {
+	Now  cluster.Instant
+	Wall time.Time
+	// NotifyingNode is the node that sends the cluster's notifications. Alive reports whether a
+	// node has sent a recent heartbeat. If StoreUnreachable is set, this node reports its own
+	// problems, even if it is not the notifying node.
+	NotifyingNode    cluster.NodeName
+	Alive            func(cluster.NodeName) bool
+	StoreUnreachable bool
+
+	Record cluster.Record
+	// Outage is how long writes were unavailable in the failover or switchover that led to the
+	// record. It is nil until the history has that figure.
+	Outage     *time.Duration
+	Conditions map[cluster.NodeName][]cluster.Condition
+	// Held is the reason why the cluster takes no action despite a problem. It is empty if there is
+	// none.
+	Held       cluster.Reason
+	HeldDetail string
+}
+
+// ReasonInfo explains a reason code to the operator.
+type ReasonInfo struct {
+	Severity            Severity
+	Explanation, Advice string
+}
+
+// EventDetector derives notices from successive views. Every node runs one, but only one node sends
+// notifications. If that node fails, its successor sends the notices that may have been missed. An
+// EventDetector has no clock of its own and is not safe for concurrent use.
+type EventDetector struct {
+	Cluster string
+	Self    cluster.NodeName
+	// Hold is how long a problem must last, or stay resolved, before it is notified. This
+	// suppresses problems that appear only during a failover or switchover.
+	Hold    time.Duration
+	Explain func(cluster.Reason) ReasonInfo
+
+	initialized    bool // the first View has been seen
+	issues         map[issue]*issueState
+	record         cluster.Record
+	activeSwitch   *primaryChange
+	finishedSwitch *finishedChange
+	standby        []standbyNotice
+}
+
+// issue identifies one problem. An empty node means a problem of the whole cluster.
+type issue struct {
+	node   cluster.NodeName
+	reason cluster.Reason
+}
+
+type issueState struct {
+	detail          string
+	since           string
+	firstSeen       cluster.Instant // when the problem was first seen
+	clearedAt       cluster.Instant // when it disappeared; 0 while it is present
+	notified        bool
+	notifiedLocally bool // sent by this node while the store was unreachable
+}
+
+// primaryChange is a failover or switchover in progress.
+type primaryChange struct {
+	from    cluster.NodeName
+	epoch   cluster.Epoch
+	planned bool
+	at      cluster.Instant
+}
+
+// finishedChange is a completed failover or switchover that is not notified yet, because the
+// duration of its outage is still expected from the history.
+type finishedChange struct {
+	primaryChange
+	kind   Kind
+	record cluster.Record
+	took   time.Duration // as observed by this node
+	since  cluster.Instant
+}
+
+// outageWaitTimeout is how long to wait for the history to provide the outage.
+const outageWaitTimeout = 10 * time.Second
+
+// standbyNotice is a notice that another node was responsible for sending.
+type standbyNotice struct {
+	Notice
+	by cluster.NodeName
+	at cluster.Instant
+}
+
+// standbyRetention is how long a notice that another node should have sent is kept.
+const standbyRetention = 30 * time.Second
+
+// knownIssueAge is the age from which a problem that predates this agent is assumed to be notified
+// already.
+const knownIssueAge = time.Minute
+
+// Update returns the notices that this node must send now.
+func (w *EventDetector) Update(v View) []Notice {
+	if w.issues == nil {
+		w.issues = map[issue]*issueState{}
+	}
+	var toSend []Notice
+	emit := func(n Notice, own bool) {
+		n.Cluster, n.By, n.At = w.Cluster, w.Self, v.Wall.UTC().Format(time.RFC3339)
+		if own || v.NotifyingNode == w.Self && !v.StoreUnreachable {
+			toSend = append(toSend, n)
+			return
+		}
+		w.standby = append(w.standby, standbyNotice{n, v.NotifyingNode, v.Now})
+	}
+
+	w.notifySwitchEnd(v, emit)
+	w.detectPrimaryChange(v, emit)
+	w.detectIssues(v, emit)
+	w.initialized = true
+	return append(w.orphanedNotifications(v), toSend...)
+}
+
+// orphanedNotifications returns the notices whose responsible node has failed since.
+func (w *EventDetector) orphanedNotifications(v View) []Notice {
+	var toSend []Notice
+	w.standby = slices.DeleteFunc(w.standby, func(k standbyNotice) bool {
+		if v.NotifyingNode == w.Self && !v.StoreUnreachable && (k.by == "" || k.by != w.Self && !v.Alive(k.by)) {
+			toSend = append(toSend, k.Notice)
+			return true
+		}
+		return v.Now.Sub(k.at) > standbyRetention
+	})
+	return toSend
+}
+
+// detectPrimaryChange emits notices for changes of the record.
+func (w *EventDetector) detectPrimaryChange(v View, emit func(Notice, bool)) {
+	before, now := w.record, v.Record
+	if now.Epoch == 0 || before.Epoch == now.Epoch && before.Phase == now.Phase {
+		return
+	}
+	w.record = now
+	if now.Phase != cluster.PhaseSteady {
+		if w.activeSwitch == nil {
+			w.activeSwitch = &primaryChange{from: cmp.Or(before.Primary, now.Previous, now.Primary), epoch: now.Epoch,
+				planned: now.Phase == cluster.PhaseHandoff, at: v.Now}
+			if w.initialized && before.Epoch != 0 {
+				emit(w.switchNotice(SwitchBegun, *w.activeSwitch, now, 0), false)
+			}
+		}
+		return
+	}
+
+	r := w.activeSwitch
+	w.activeSwitch = nil
+	if !w.initialized || r == nil || r.from == "" {
+		return // the state at this agent's start, or the cluster's first epoch
+	}
+	kind := SwitchDone
+	if r.planned && now.Primary == r.from {
+		kind = SwitchFailed
+	}
+	w.finishedSwitch = &finishedChange{*r, kind, now, v.Now.Sub(r.at), v.Now}
+}
+
+// notifySwitchEnd emits the notice for a finished failover or switchover. It does so once the
+// outage is known, the wait for it has timed out, or the next epoch begins.
+func (w *EventDetector) notifySwitchEnd(v View, emit func(Notice, bool)) {
+	e := w.finishedSwitch
+	if e == nil {
+		return
+	}
+	same := v.Record.Epoch == e.record.Epoch
+	switch {
+	case same && v.Outage != nil:
+		e.took = *v.Outage
+	case same && v.Now.Sub(e.since) < outageWaitTimeout:
+		return
+	}
+	w.finishedSwitch = nil
+	emit(w.switchNotice(e.kind, e.primaryChange, e.record, e.took), false)
+}
+
+func (w *EventDetector) switchNotice(kind Kind, was primaryChange, r cluster.Record, took time.Duration) Notice {
+	meaning := w.Explain(r.Reason)
+	n := Notice{ID: fmt.Sprintf("%s/%d/%s", w.Cluster, was.epoch, kind), Kind: kind, Severity: Note, Reason: r.Reason,
+		Explanation: meaning.Explanation, Detail: r.Detail,
+		Epoch: r.Epoch, From: was.from, To: r.Primary, TookMS: took.Milliseconds()}
+	switch {
+	case kind == SwitchBegun && !was.planned:
+		n.Severity, n.To = Critical, ""
+	case kind == SwitchBegun:
+		n.To = r.Candidate
+	case kind == SwitchFailed, !was.planned:
+		n.Severity = Warning // after a failover, the operator has a failure to investigate
+	}
+
+	if kind == SwitchDone && !was.planned {
+		n.Advice = meaning.Advice
+	}
+	return n
+}
+
+// detectIssues emits notices for problems that have appeared or were resolved.
+func (w *EventDetector) detectIssues(v View, emit func(Notice, bool)) {
+	present := w.currentIssues(v)
+	for i, c := range present {
+		s := w.issues[i]
+		if s == nil {
+			s = &issueState{since: c.Since, firstSeen: v.Now}
+			began, err := time.Parse(time.RFC3339, c.Since)
+			s.notified = !w.initialized && err == nil && v.Wall.Sub(began) > knownIssueAge
+			w.issues[i] = s
+		}
+		s.detail, s.clearedAt = c.Detail, 0
+	}
+
+	for _, i := range slices.SortedFunc(maps.Keys(w.issues), func(a, b issue) int {
+		return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.reason, b.reason))
+	}) {
+		s := w.issues[i]
+		if _, is := present[i]; !is && s.clearedAt == 0 {
+			s.clearedAt = v.Now
+		}
+		switch {
+		case s.clearedAt != 0 && !s.notified: // it ended before it was notified
+			delete(w.issues, i)
+		case s.clearedAt == 0 && !s.notified && v.Now.Sub(s.firstSeen) >= w.Hold:
+			s.notified, s.notifiedLocally = true, v.StoreUnreachable && i.node == w.Self
+			emit(w.issueNotice(Raised, i, s), s.notifiedLocally)
+		case s.clearedAt != 0 && v.Now.Sub(s.clearedAt) >= w.Hold:
+			delete(w.issues, i)
+			emit(w.issueNotice(Resolved, i, s), s.notifiedLocally)
+		}
+	}
+}
+
+// currentIssues returns all problems that this node currently knows of. If the store is
+// unreachable, the reason for inaction is attributed to this node.
+func (w *EventDetector) currentIssues(v View) map[issue]cluster.Condition {
+	all := map[issue]cluster.Condition{}
+	for node, conditions := range v.Conditions {
+		for _, c := range conditions {
+			all[issue{node, c.Reason}] = c
+		}
+	}
+	if v.Held != "" {
+		held := issue{"", v.Held}
+		if v.StoreUnreachable {
+			held.node = w.Self
+		}
+		all[held] = cluster.Condition{Reason: v.Held, Detail: v.HeldDetail}
+	}
+	return all
+}
+
+func (w *EventDetector) issueNotice(kind Kind, i issue, s *issueState) Notice {
+	meaning := w.Explain(i.reason)
+	return Notice{ID: fmt.Sprintf("%s/%s/%s/%s/%s", w.Cluster, i.node, i.reason, s.since, kind), Kind: kind,
+		Severity: meaning.Severity, Node: i.node,
+		Reason: i.reason, Explanation: meaning.Explanation, Detail: s.detail, Advice: meaning.Advice}
+}

@@ -1,0 +1,137 @@
+package notify
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/monitor/reasons"
+	"github.com/baton-db/baton/internal/platform/httpclient"
+)
+
+// Notifier turns this node's view of the cluster into notifications. Its caller never waits for
+// their delivery.
+type Notifier struct {
+	detector   EventDetector
+	dispatcher *Dispatcher
+}
+
+// New returns a Notifier, or nil if no notification targets are configured.
+func New(c *config.Config, secrets []config.NotifySecrets, wall func() time.Time, log *slog.Logger) (*Notifier, error) {
+	if len(c.Notify.Targets) == 0 {
+		return nil, nil
+	}
+	receivers, err := buildReceivers(c, secrets, wall)
+	if err != nil {
+		return nil, err
+	}
+	return &Notifier{dispatcher: NewDispatcher(log, receivers...),
+		detector: EventDetector{Cluster: c.Cluster, Self: c.Node, Hold: c.Notify.Hold, Explain: explainReason}}, nil
+}
+
+// Run delivers the queued notifications until ctx is cancelled.
+func (t *Notifier) Run(ctx context.Context) { t.dispatcher.Run(ctx) }
+
+func explainReason(r cluster.Reason) ReasonInfo {
+	row, _ := reasons.Explain(r)
+	return ReasonInfo{Severity: Severity(row.Severity), Explanation: row.Sign, Advice: row.You}
+}
+
+// Update queues notifications for what has changed. own is this node's latest fact, even if it is
+// not published yet. outage is the write outage of the last failover or switchover, or nil until
+// the history has it.
+func (t *Notifier) Update(w decide.World, own cluster.Fact, out decide.Outcome, now cluster.Instant, wall time.Time,
+	outage *time.Duration) {
+	v := View{Now: now, Wall: wall, Outage: outage, NotifyingNode: decide.NotifyingNode(w, now), StoreUnreachable: w.StoreUnavailable,
+		Record: w.Record, Alive: func(n cluster.NodeName) bool { return decide.HasRecentFact(w, n, now) },
+		Conditions: map[cluster.NodeName][]cluster.Condition{w.Self: actionableConditions(own)}}
+	for node, f := range w.Facts {
+		if node != w.Self {
+			v.Conditions[node] = actionableConditions(f.Value)
+		}
+	}
+	for node := range v.Conditions {
+		if w.Record.MaintenanceOf(node) != nil {
+			delete(v.Conditions, node) // a node in maintenance raises no alerts
+		}
+	}
+
+	row, _ := reasons.Explain(out.Why)
+	if out.Next == nil && (row.Severity == reasons.Warning || row.Severity == reasons.Critical) {
+		v.Held, v.HeldDetail = out.Why, out.Detail
+	}
+	for _, one := range t.detector.Update(v) {
+		t.dispatcher.Enqueue(one)
+	}
+}
+
+// actionableConditions returns the conditions of a node that need the operator's attention.
+func actionableConditions(f cluster.Fact) []cluster.Condition {
+	return slices.DeleteFunc(slices.Clone(f.Conditions), func(c cluster.Condition) bool {
+		row, _ := reasons.Explain(c.Reason)
+		return row.Severity == reasons.Normal
+	})
+}
+
+// buildReceivers creates the receivers from the configuration.
+func buildReceivers(c *config.Config, secrets []config.NotifySecrets, now func() time.Time) ([]Receiver, error) {
+	var all []Receiver
+	for i, t := range c.Notify.Targets {
+		tls, err := pki.Files(t.TLS).Client()
+		if err != nil {
+			return nil, fmt.Errorf("notify.targets[%d] (%s): %w", i, t.Name, err)
+		}
+
+		r := Receiver{Name: t.Name, MinSeverity: Severity(t.Least)}
+		if slices.Contains(WebhookKinds(), t.Kind) {
+			address := t.URL
+			if t.URLFile != "" {
+				address = secrets[i].URL.Reveal()
+			}
+			r.Sender = Webhook{Kind: t.Kind, URL: address, Secret: secrets[i].Secret.Reveal(),
+				Client: httpclient.Client{TLS: tls}, Now: now}
+		} else {
+			r.Sender = Mail{Server: t.Server, From: t.From, To: t.To, User: t.User,
+				Password: secrets[i].Password.Reveal(), Security: t.Security, TLS: tls, Now: now}
+		}
+		all = append(all, r)
+	}
+	return all, nil
+}
+
+// TestResult is the result of sending a test notification to one target.
+type TestResult struct {
+	Name, Kind string
+	Err        error
+}
+
+// SendTest immediately sends a test notification from this host to one target, or to all if only is
+// empty.
+func SendTest(ctx context.Context, c *config.Config, only string) ([]TestResult, error) {
+	secrets, found := c.NotifySecrets()
+	if err := found.Err(); err != nil {
+		return nil, err
+	}
+	receivers, err := buildReceivers(c, secrets, time.Now)
+	if err != nil {
+		return nil, err
+	}
+
+	var all []TestResult
+	for i, r := range receivers {
+		if only != "" && r.Name != only {
+			continue
+		}
+		n := Notice{ID: fmt.Sprintf("%s/test/%d", c.Cluster, time.Now().UnixNano()), Kind: Test,
+			Severity: Note, Cluster: c.Cluster, By: c.Node, At: time.Now().UTC().Format(time.RFC3339),
+			Detail: "this is a test of the notification settings"}
+		all = append(all, TestResult{r.Name, c.Notify.Targets[i].Kind, SendOnce(ctx, r.Sender, n)})
+	}
+	return all, nil
+}

@@ -1,0 +1,163 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+)
+
+// receiverQueue is one receiver's queue. A message that the receiver rejects is retried after the
+// others have been delivered, so that it does not block them.
+type receiverQueue struct {
+	Receiver
+	log *slog.Logger
+
+	mu    sync.Mutex
+	queue []queuedNotice
+	wake  chan struct{}
+	sent  []time.Time // send times within the last minute
+}
+
+type queuedNotice struct {
+	Notice
+	at         time.Time
+	rejections int // how often the receiver rejected it
+}
+
+func (l *receiverQueue) put(n Notice) (dropped string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.queue) == maxQueueLength {
+		dropped = l.queue[0].Title()
+		l.queue = l.queue[1:]
+	}
+	l.queue = append(l.queue, queuedNotice{Notice: n, at: time.Now()})
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+	return dropped
+}
+
+// nextBatch returns the notices for the next message. They stay in the queue until they are
+// delivered.
+func (l *receiverQueue) nextBatch() []Notice {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	select {
+	case <-l.wake:
+	default:
+	}
+	if len(l.queue) == 0 {
+		return nil
+	}
+
+	least := slices.MinFunc(l.queue, func(a, b queuedNotice) int { return a.rejections - b.rejections }).rejections
+	var all []Notice
+	for _, q := range l.queue {
+		if q.rejections == least {
+			all = append(all, q.Notice)
+		}
+	}
+	if least > 0 { // a rejected notice may be accepted on its own
+		return all[:1]
+	}
+	return all[:l.Sender.BatchSize(all)]
+}
+
+// run delivers the queued notices until ctx is cancelled.
+func (l *receiverQueue) run(ctx context.Context) {
+	pause := minRetryDelay
+	for ctx.Err() == nil {
+		batch := l.nextBatch()
+		if len(batch) == 0 {
+			l.wait(ctx, maxNoticeAge, true)
+			continue
+		}
+		if early := l.rateLimitDelay(); early > 0 {
+			l.wait(ctx, early, false) // notices that arrive meanwhile join the same message
+			continue
+		}
+
+		err := l.sendBatch(ctx, batch)
+		if err == nil {
+			pause = minRetryDelay
+			continue
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		wait := pause
+		var throttled interface{ RetryAfter() time.Duration }
+		if errors.As(err, &throttled) {
+			wait = max(wait, min(throttled.RetryAfter(), maxRetryDelay))
+		}
+		l.wait(ctx, wait, isMessageRejected(err))
+		pause = min(2*pause, maxRetryDelay)
+	}
+}
+
+// wait returns after the pause or, if wakeOnEnqueue is set, when a new notice arrives.
+func (l *receiverQueue) wait(ctx context.Context, pause time.Duration, wakeOnEnqueue bool) {
+	news := l.wake
+	if !wakeOnEnqueue {
+		news = nil
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(pause):
+	case <-news:
+	}
+}
+
+// sendBatch makes one delivery attempt, and removes the delivered and the expired notices from the
+// queue.
+func (l *receiverQueue) sendBatch(ctx context.Context, batch []Notice) error {
+	l.sent = append(l.sent, time.Now())
+	err := SendOnce(ctx, l.Sender, batch...)
+	if ctx.Err() != nil && err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queue = slices.DeleteFunc(l.queue, func(q queuedNotice) bool {
+		log, tried := l.log.With("receiver", l.Name, "notice", q.Title()), slices.Contains(batch, q.Notice)
+		switch {
+		case tried && err == nil:
+			log.Info("told")
+			return true
+		case err != nil && time.Since(q.at) > maxNoticeAge:
+			log.Error("failed to send a notification; giving up", "err", err)
+			return true
+		case tried:
+			log.Warn("failed to send a notification, will retry", "err", err)
+		}
+		return false
+	})
+	if isMessageRejected(err) {
+		for i, q := range l.queue {
+			if slices.Contains(batch, q.Notice) {
+				l.queue[i].rejections++
+			}
+		}
+	}
+
+	return err
+}
+
+// rateLimitDelay returns how long the next message must wait to stay within the receiver's rate
+// limit. Half of the limit per minute is sent immediately, and the rest is spread evenly.
+func (l *receiverQueue) rateLimitDelay() time.Duration {
+	half := l.Sender.PerMinute() / 2
+	if half == 0 {
+		return 0
+	}
+	l.sent = slices.DeleteFunc(l.sent, func(at time.Time) bool { return time.Since(at) >= time.Minute })
+	if len(l.sent) < half {
+		return 0
+	}
+	return time.Until(l.sent[len(l.sent)-1].Add(time.Minute / time.Duration(half)))
+}
