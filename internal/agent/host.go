@@ -57,7 +57,7 @@ type hostComponents struct {
 	clusterState atomic.Pointer[clusterState] // owned by the main loop; nil until the store is joined
 	errantData   *errant.Manager              // nil on a witness
 	endpoints    *endpointmgr.Set             // empty in observe mode
-	preheater    *preheat.Heater              // nil on a witness
+	preheater    *preheat.Preheater           // nil on a witness
 	clients      *clientconn.Ledger           // nil if client connections are not tracked
 	takeover     *clientconn.Takeover         // nil in that case, and in observe mode
 

@@ -140,10 +140,10 @@ func (h *hostComponents) openPreheater(a *Agent) {
 	if !can || h.observeOnly {
 		return
 	}
-	h.preheater = &preheat.Heater{Self: a.Config.Node, Server: server, Log: a.Log,
-		Config: func() config.Preheat { return a.activeConfig().config.Preheat },
-		Say:    func(p string) { a.postEvent(func(l *loop) { l.PreheatResult = p }) },
-		Ask: func(ctx context.Context, n cluster.NodeName) (io.ReadCloser, error) {
+	h.preheater = &preheat.Preheater{Self: a.Config.Node, Server: server, Log: a.Log,
+		Config:       func() config.Preheat { return a.activeConfig().config.Preheat },
+		ReportStatus: func(p string) { a.postEvent(func(l *loop) { l.PreheatResult = p }) },
+		RequestPages: func(ctx context.Context, n cluster.NodeName) (io.ReadCloser, error) {
 			return a.openPeerStream(ctx, n, preheat.Path, nil)
 		}}
 }

@@ -48,7 +48,7 @@ type loop struct {
 	state       persistentState
 	saveState   func(persistentState) error
 	errantData  *errant.Manager // nil on a witness
-	preheater   *preheat.Heater
+	preheater   *preheat.Preheater
 	commitDelay *commitDelay         // nil on a witness
 	clients     *clientconn.Ledger   // nil if client connections are not tracked
 	takeover    *clientconn.Takeover // nil if a failed primary's clients are not reset
@@ -281,7 +281,7 @@ func (l *loop) onRecord(r cluster.Record, rev cluster.Revision) {
 	}
 
 	if l.preheater != nil {
-		l.preheater.Saw(r)
+		l.preheater.OnRecord(r)
 	}
 	l.hooks.OnRecord(before, r)
 	if l.clients != nil {

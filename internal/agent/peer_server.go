@@ -63,7 +63,7 @@ func (a *Agent) registerPeerHandlers(link *peer.Link) {
 	}
 
 	if a.host.preheater != nil {
-		a.host.preheater.Answer(link)
+		a.host.preheater.RegisterHandlers(link)
 	}
 	if a.host.clients != nil {
 		a.host.clients.RegisterHandlers(link)

@@ -11,20 +11,19 @@ import (
 	"strings"
 )
 
-// mostPages bounds a list of pages: 256 GiB of a buffer pool.
-const mostPages = 16 << 20
+// maxPages limits a list of pages to the equivalent of a 256 GiB buffer pool.
+const maxPages = 16 << 20
 
-// pages are pages of tables by the name of their tablespace. Each server has
-// numbers of its own for the tablespaces; the pages in one are numbered alike where
-// the data files are copies of each other.
-type pages map[string][]uint32
+// pageSet holds page numbers, keyed by tablespace name. Tablespace IDs differ between servers, but
+// page numbers are the same if the data files are copies of each other.
+type pageSet map[string][]uint32
 
-var errManyPages = fmt.Errorf("more than %d pages are listed", mostPages)
+var errTooManyPages = fmt.Errorf("more than %d pages are listed", maxPages)
 
-// listedPages reads a server's own list: "tablespace,page" in each line. Only pages
-// of tables count, for what else there is, every server has for itself.
-func listedPages(r io.Reader, names map[uint32]string) (pages, error) {
-	p := pages{}
+// parsePoolDump reads a server's buffer pool dump, which has one "tablespace,page" per line. It
+// keeps only the pages of tables, because all other pages are specific to each server.
+func parsePoolDump(r io.Reader, names map[uint32]string) (pageSet, error) {
+	p := pageSet{}
 	lines := bufio.NewScanner(r)
 	for n := 0; lines.Scan(); n++ {
 		space, page, ok := strings.Cut(lines.Text(), ",")
@@ -32,9 +31,9 @@ func listedPages(r io.Reader, names map[uint32]string) (pages, error) {
 		in, perr := strconv.ParseUint(page, 10, 32)
 		switch {
 		case !ok, err != nil, perr != nil:
-			return nil, fmt.Errorf("line %d of the server's list of pages is %q", n+1, lines.Text())
-		case n >= mostPages:
-			return nil, errManyPages
+			return nil, fmt.Errorf("invalid line %d in the server's buffer pool dump: %q", n+1, lines.Text())
+		case n >= maxPages:
+			return nil, errTooManyPages
 		}
 		if name := names[uint32(number)]; strings.Contains(name, "/") {
 			p[name] = append(p[name], uint32(in))
@@ -43,9 +42,9 @@ func listedPages(r io.Reader, names map[uint32]string) (pages, error) {
 	return p, lines.Err()
 }
 
-// send writes pages for another node: a line with "=" and the name of a tablespace,
-// then a line for each page of it.
-func (p pages) send(w io.Writer) error {
+// encode writes the pages for another node: a line with "=" and the tablespace name, followed by
+// one line per page.
+func (p pageSet) encode(w io.Writer) error {
 	out := bufio.NewWriter(w)
 	for _, name := range slices.Sorted(maps.Keys(p)) {
 		fmt.Fprintf(out, "=%s\n", name)
@@ -53,12 +52,12 @@ func (p pages) send(w io.Writer) error {
 			fmt.Fprintln(out, page)
 		}
 	}
-	return out.Flush() // the first error of all
+	return out.Flush() // returns the first error of any write
 }
 
-// receivedPages reads what send wrote.
-func receivedPages(r io.Reader) (pages, error) {
-	p, name, n := pages{}, "", 0
+// decodePages reads the format that encode writes.
+func decodePages(r io.Reader) (pageSet, error) {
+	p, name, n := pageSet{}, "", 0
 	for lines := bufio.NewReader(r); ; {
 		line, err := lines.ReadString('\n')
 		if errors.Is(err, io.EOF) && line == "" {
@@ -74,18 +73,18 @@ func receivedPages(r io.Reader) (pages, error) {
 		}
 		page, err := strconv.ParseUint(line, 10, 32)
 		if n++; err != nil || name == "" {
-			return nil, fmt.Errorf("%q is no page", line)
+			return nil, fmt.Errorf("invalid page number %q", line)
 		}
-		if n > mostPages {
-			return nil, errManyPages
+		if n > maxPages {
+			return nil, errTooManyPages
 		}
 		p[name] = append(p[name], uint32(page))
 	}
 }
 
-// list writes pages as the own server reads them, by its own numbers. Tablespaces
-// that it does not have are left out.
-func (p pages) list(w io.Writer, names map[uint32]string) (n int, err error) {
+// writePoolDump writes the pages in the format of a buffer pool dump, with the local server's
+// tablespace IDs. Tablespaces that the server does not have are skipped.
+func (p pageSet) writePoolDump(w io.Writer, names map[uint32]string) (n int, err error) {
 	out := bufio.NewWriter(w)
 	for _, space := range slices.Sorted(maps.Keys(names)) {
 		for _, page := range p[names[space]] {

@@ -1,5 +1,5 @@
-// Package preheat answers what a replica's server reads in advance: the pages that the
-// primary uses, so that it has them in memory when it is promoted.
+// Package preheat warms a replica's buffer pool with the pages that the primary uses, so that they
+// are in memory when the replica is promoted.
 package preheat
 
 import (
@@ -20,7 +20,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Server is one whose buffer pool can be listed and read.
+// Server is a database server whose buffer pool can be dumped and loaded.
 type Server interface {
 	DumpPool(ctx context.Context, percent int) (file string, err error)
 	PoolFile(ctx context.Context) (string, error)
@@ -28,55 +28,55 @@ type Server interface {
 	LoadPool(ctx context.Context) error
 }
 
-// A Heater has this node's server, as a replica, read the pages that the primary uses. It
-// only does so while nothing goes on: from the moment on at which this node sees a switch
-// begin, the server reads for nobody but its clients.
-type Heater struct {
+// Preheater makes this node's replica load the pages that the primary uses. It runs only in the
+// steady phase: as soon as a failover or switchover starts, loading stops, so that the server's I/O
+// serves only its clients.
+type Preheater struct {
 	Self   cluster.NodeName
 	Server Server
 	Config func() config.Preheat
-	// Ask asks the primary's agent at Path for its list.
-	Ask func(ctx context.Context, n cluster.NodeName) (io.ReadCloser, error)
-	Say func(string) // what came of it, for people
-	Log *slog.Logger
+	// RequestPages requests the list of pages from the primary's agent at Path.
+	RequestPages func(ctx context.Context, n cluster.NodeName) (io.ReadCloser, error)
+	ReportStatus func(string) // receives the result, for display
+	Log          *slog.Logger
 
-	mu      sync.Mutex
-	record  cluster.Record
-	stop    context.CancelCauseFunc // ends a load that is under way; nil: there is none
-	dumped  pages                   // by this server, as the primary
-	dumpAt  cluster.Instant
-	dumping sync.Mutex
+	mu     sync.Mutex
+	record cluster.Record
+	stop   context.CancelCauseFunc // cancels the load in progress; nil if there is none
+	dumped pageSet                 // this server's last dump as primary
+	dumpAt cluster.Instant
+	dumpMu sync.Mutex
 }
 
-var errSwitchBegins = errors.New("a switch begins")
+var errSwitchStarted = errors.New("a failover or switchover has started")
 
-// dumpLimit is how long a primary may take to list its pages.
-const dumpLimit = 10 * time.Second
+// dumpTimeout is how long a primary may take to dump its buffer pool.
+const dumpTimeout = 10 * time.Second
 
-// Path is where a replica asks the primary for the pages that it uses.
+// Path is the peer path on which a replica requests the primary's pages.
 const Path = "pages"
 
-// Saw takes in the record, and ends a load that does not fit it any more.
-func (p *Heater) Saw(r cluster.Record) {
+// OnRecord handles a new record, and cancels a load that should no longer run.
+func (p *Preheater) OnRecord(r cluster.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.record = r
-	if p.stop != nil && !p.wanted(r) {
-		p.stop(errSwitchBegins)
+	if p.stop != nil && !p.shouldPreheat(r) {
+		p.stop(errSwitchStarted)
 	}
 }
 
-// wanted reports whether this node is a replica in a steady term.
-func (p *Heater) wanted(r cluster.Record) bool {
+// shouldPreheat reports whether this node is a replica in the steady phase that is not rejoining.
+func (p *Preheater) shouldPreheat(r cluster.Record) bool {
 	return r.Phase == cluster.PhaseSteady && r.Primary != "" && r.Primary != p.Self && r.RejoinOf(p.Self) == nil
 }
 
-// off is how often it is looked whether preheating has been switched on.
-const off = 10 * time.Second
+// disabledPollInterval is how often to check whether preheating has been enabled.
+const disabledPollInterval = 10 * time.Second
 
-// Run preheats again and again until ctx ends.
-func (p *Heater) Run(ctx context.Context) {
-	next := time.NewTimer(off)
+// Run preheats periodically until ctx is cancelled.
+func (p *Preheater) Run(ctx context.Context) {
+	next := time.NewTimer(disabledPollInterval)
 	defer next.Stop()
 	for {
 		select {
@@ -86,23 +86,23 @@ func (p *Heater) Run(ctx context.Context) {
 		}
 		every := p.Config().Every
 		if every == 0 {
-			next.Reset(off)
+			next.Reset(disabledPollInterval)
 			continue
 		}
 		next.Reset(every)
-		p.once(ctx, every)
+		p.preheatOnce(ctx, every)
 	}
 }
 
-// once preheats if this is the time for it. It takes no longer than limit.
-func (p *Heater) once(ctx context.Context, limit time.Duration) {
+// preheatOnce preheats if the record allows it, for at most limit.
+func (p *Preheater) preheatOnce(ctx context.Context, limit time.Duration) {
 	ctx, done := context.WithTimeout(ctx, limit)
 	defer done()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 
 	p.mu.Lock()
-	from, wanted := p.record.Primary, p.wanted(p.record)
+	from, wanted := p.record.Primary, p.shouldPreheat(p.record)
 	if wanted {
 		p.stop = stop
 	}
@@ -117,29 +117,29 @@ func (p *Heater) once(ctx context.Context, limit time.Duration) {
 	}()
 
 	begun := clock.Now()
-	n, err := p.heat(ctx, from)
+	n, err := p.loadPrimaryPages(ctx, from)
 	took := clock.Now().Sub(begun).Round(time.Millisecond)
 
 	switch {
-	case errors.Is(context.Cause(ctx), errSwitchBegins):
-		p.Say("stopped, for a switch began")
-		p.Log.Info("preheating was stopped: a switch begins", "after", took)
+	case errors.Is(context.Cause(ctx), errSwitchStarted):
+		p.ReportStatus("stopped by a failover or switchover")
+		p.Log.Info("preheating stopped: a failover or switchover has started", "after", took)
 	case err != nil:
-		p.Say(err.Error())
-		p.Log.Warn("preheat with what the primary uses", "primary", from, "err", err)
+		p.ReportStatus(err.Error())
+		p.Log.Warn("failed to preheat the buffer pool", "primary", from, "err", err)
 	default:
-		p.Say(fmt.Sprintf("%d pages that %s uses", n, from))
+		p.ReportStatus(fmt.Sprintf("%d pages that %s uses", n, from))
 		p.Log.Debug("preheated", "primary", from, "pages", n, "took", took)
 	}
 }
 
-func (p *Heater) heat(ctx context.Context, from cluster.NodeName) (int, error) {
-	answer, err := p.Ask(ctx, from)
+func (p *Preheater) loadPrimaryPages(ctx context.Context, from cluster.NodeName) (int, error) {
+	answer, err := p.RequestPages(ctx, from)
 	if err != nil {
 		return 0, err
 	}
 	defer answer.Close()
-	used, err := receivedPages(answer)
+	used, err := decodePages(answer)
 	if err != nil {
 		return 0, fmt.Errorf("read which pages %s uses: %w", from, err)
 	}
@@ -152,26 +152,26 @@ func (p *Heater) heat(ctx context.Context, from cluster.NodeName) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	n, err := writeList(file, used, names)
+	n, err := writeDumpFile(file, used, names)
 	if err != nil || n == 0 {
 		return n, err
 	}
 	return n, p.Server.LoadPool(ctx)
 }
 
-// writeList puts a list of pages where the server reads it, as a file of the one
-// who owns the directory.
-func writeList(file string, used pages, names map[uint32]string) (n int, err error) {
+// writeDumpFile writes the list of pages to the file that the server loads. The file gets the same
+// owner as its directory.
+func writeDumpFile(file string, used pageSet, names map[uint32]string) (n int, err error) {
 	dir, err := os.Stat(filepath.Dir(file))
 	if err != nil {
-		return 0, fmt.Errorf("list the pages to be read: %w", err)
+		return 0, fmt.Errorf("write the buffer pool dump: %w", err)
 	}
 	fresh := file + ".baton"
 	f, err := os.OpenFile(fresh, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o640)
 	if err != nil {
-		return 0, fmt.Errorf("list the pages to be read: %w", err)
+		return 0, fmt.Errorf("write the buffer pool dump: %w", err)
 	}
-	n, err = used.list(f, names)
+	n, err = used.writePoolDump(f, names)
 	if owner, ok := dir.Sys().(*syscall.Stat_t); ok && err == nil {
 		err = f.Chown(int(owner.Uid), int(owner.Gid))
 	}
@@ -179,27 +179,27 @@ func writeList(file string, used pages, names map[uint32]string) (n int, err err
 		err = os.Rename(fresh, file)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("list the pages to be read: %w", errors.Join(err, os.Remove(fresh)))
+		return 0, fmt.Errorf("write the buffer pool dump: %w", errors.Join(err, os.Remove(fresh)))
 	}
 	return n, nil
 }
 
-// Answer has this node, as the primary, tell which pages it uses.
-func (p *Heater) Answer(link *peer.Link) {
+// RegisterHandlers registers the peer handler with which the primary lists its pages.
+func (p *Preheater) RegisterHandlers(link *peer.Link) {
 	link.HandleStream(Path, func(ctx context.Context, _ cluster.NodeName, _ []byte, w io.Writer) error {
-		used, err := p.used(ctx)
+		used, err := p.hotPages(ctx)
 		if err != nil {
 			return err
 		}
-		return used.send(w)
+		return used.encode(w)
 	})
 }
 
-// used lists the pages that this server has used last. Several replicas that ask
-// shortly after each other get the same list.
-func (p *Heater) used(ctx context.Context) (pages, error) {
-	p.dumping.Lock()
-	defer p.dumping.Unlock()
+// hotPages returns the pages that this server used most recently. The result is cached, so replicas
+// that ask at about the same time get the same list.
+func (p *Preheater) hotPages(ctx context.Context) (pageSet, error) {
+	p.dumpMu.Lock()
+	defer p.dumpMu.Unlock()
 
 	c := p.Config()
 	p.mu.Lock()
@@ -208,14 +208,14 @@ func (p *Heater) used(ctx context.Context) (pages, error) {
 
 	switch {
 	case c.Every == 0:
-		return nil, errors.New("preheat.every is not set here")
+		return nil, errors.New("preheat.every is not set on this node")
 	case r.Phase != cluster.PhaseSteady || r.Primary != p.Self:
-		return nil, errors.New("this is not the primary of a steady term")
+		return nil, errors.New("this node is not the primary, or the cluster is not steady")
 	case known != nil && age < c.Every/2:
 		return known, nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, dumpLimit)
+	ctx, cancel := context.WithTimeout(ctx, dumpTimeout)
 	defer cancel()
 	file, err := p.Server.DumpPool(ctx, c.Percent)
 	if err != nil {
@@ -230,7 +230,7 @@ func (p *Heater) used(ctx context.Context) (pages, error) {
 		return nil, fmt.Errorf("read the list of pages: %w", err)
 	}
 	defer f.Close()
-	used, err := listedPages(f, names)
+	used, err := parsePoolDump(f, names)
 	if err != nil {
 		return nil, err
 	}
