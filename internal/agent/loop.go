@@ -187,7 +187,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 		l.dnsZone.UpdateRecords(&l.Node, result.Input)
 	}
 	if l.readers != nil {
-		l.readers.Look(&l.Node, result.Input)
+		l.readers.Update(&l.Node, result.Input)
 	}
 	l.live.Publish(l.snapshot(result.World, result.Input.Own, now))
 	if l.notifier != nil {

@@ -36,25 +36,25 @@ func (h *hostComponents) openReaderVIPs(a *Agent) error {
 		return err
 	}
 	o := readervip.Options{Self: c.Node, Agent: a.incarnation, Ports: fenceScope(c).Ports, MaxLag: c.Readers.MaxLag,
-		OrPrimary: c.Readers.NoReplica == config.ToPrimary, Hold: c.ReadersHold(), Settings: a.settings,
+		FallbackToPrimary: c.Readers.NoReplica == config.ToPrimary, Hold: c.ReadersHold(), Settings: a.settings,
 		Set: h.readerVIPs, Log: a.Log,
-		Held: func() lease.Lease { return h.renewer.heldLease() },
+		HeldLease: func() lease.Lease { return h.renewer.heldLease() },
 		Members: func() vip.Members {
 			_, facts := h.executor.ClusterState()
 			return cluster.NodesByMAC(facts)
 		},
-		Ask: func(ctx context.Context, of cluster.NodeName, q readers.AddressRequest) (answer readers.AddressResponse, err error) {
+		RequestAssignment: func(ctx context.Context, of cluster.NodeName, q readers.AddressRequest) (answer readers.AddressResponse, err error) {
 			if a.link == nil {
 				return answer, errors.New("there is no direct link to the other agents (tls)")
 			}
 			err = a.link.Call(ctx, of, readersPath, q, &answer)
 			return answer, err
 		},
-		Say: func(s readervip.Said) {
+		ReportStatus: func(s readervip.Status) {
 			a.postEvent(func(l *loop) {
-				l.Readers = s.Have
+				l.Readers = s.Bound
 				l.setConditionDetail(cluster.AddressForeign, "readers", s.Foreign)
-				l.Conditions.Set(cluster.ReaderAddressUnbound, s.Nowhere)
+				l.Conditions.Set(cluster.ReaderAddressUnbound, s.Unbound)
 			})
 		}}
 
@@ -72,7 +72,7 @@ func (h *hostComponents) registerReaderVIPHandler(link *peer.Link) {
 		return
 	}
 	answer := func(_ context.Context, from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
-		return h.readers.Answer(from, q)
+		return h.readers.HandleRequest(from, q)
 	}
 	link.Handle(readersPath, peer.JSON(answer))
 }

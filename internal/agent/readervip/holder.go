@@ -1,9 +1,10 @@
-// Package readervip answers which of the addresses for readers this host has now, and, on the
-// primary, who is given which.
+// Package readervip manages the reader VIPs on this host and, on the primary, assigns them to
+// nodes.
 //
-// The rule that must not be broken: an address is on one host at a time. Who is not given it
-// again gives it up, and if it cannot, its kernel does; only then another one is given it.
-// Neither the store nor any decision knows of it, and no switch waits for it.
+// One rule must always hold: a VIP is on only one host at a time. A node whose assignment is not
+// renewed removes the VIP, or else its kernel does; only then is the VIP assigned to another node.
+// The store and the decision core do not know about reader VIPs, and no failover or switchover
+// waits for them.
 package readervip
 
 import (
@@ -30,12 +31,13 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// kernelLate is for how long the kernel may have an address after its time: a lifetime is
-// whole seconds, rounded up, and the kernel looks for those that are over once a second at
-// the most (check_lifetime in net/ipv4/devinet.c; measured: 0.8 s beside another one).
-const kernelLate = 2300 * time.Millisecond
+// kernelExpiryDelay is how long the kernel may keep an address after it should have expired.
+// Lifetimes are rounded up to whole seconds, and the kernel checks for expired addresses at most
+// once per second (check_lifetime in net/ipv4/devinet.c; 0.8 s was measured with a second address
+// present).
+const kernelExpiryDelay = 2300 * time.Millisecond
 
-// Set is what is done with the addresses on this host.
+// Set binds, removes and observes the reader VIPs on this host.
 type Set interface {
 	Bind(context.Context, vip.Claim) (vip.BindReport, error)
 	DropSome(context.Context, ...netip.Addr) error
@@ -43,188 +45,188 @@ type Set interface {
 	Reannounce() error
 }
 
-// Options are what a holder holds, and how it knows and tells.
+// Options configures a Holder.
 type Options struct {
-	Self      cluster.NodeName
-	Agent     string // its incarnation
-	Addresses []netip.Addr
-	Ports     []uint16 // of the database, whose connections are reset when an address goes
-	MaxLag    time.Duration
-	OrPrimary bool          // where no replica is well
-	Hold      time.Duration // for how long an answer counts
-	Settings  cluster.Settings
+	Self              cluster.NodeName
+	Agent             string // this agent's incarnation
+	Addresses         []netip.Addr
+	Ports             []uint16 // database ports whose connections are reset when a VIP is removed
+	MaxLag            time.Duration
+	FallbackToPrimary bool          // use the primary if no replica is healthy
+	Hold              time.Duration // how long an assignment is valid
+	Settings          cluster.Settings
 
-	Set     Set
-	Ask     func(context.Context, cluster.NodeName, readers.AddressRequest) (readers.AddressResponse, error)
-	Held    func() lease.Lease
-	Members func() vip.Members
-	Say     func(Said)
-	Log     *slog.Logger
+	Set               Set
+	RequestAssignment func(context.Context, cluster.NodeName, readers.AddressRequest) (readers.AddressResponse, error)
+	HeldLease         func() lease.Lease
+	Members           func() vip.Members
+	ReportStatus      func(Status)
+	Log               *slog.Logger
 }
 
-// Holder has on this host the addresses for readers that the primary's agent gives it. It asks
-// for them again and again; each answer counts for a while from before the question, and the
-// kernel ends what is not given again. On the primary it gives them, by a book that it fills
-// from those questions (package core/readers), to the replicas that the loop finds to be well.
+// Holder binds on this host the reader VIPs that the primary's agent assigns to it. It renews the
+// assignment periodically. Each assignment is valid for a limited time from before the request, and
+// the kernel removes a VIP that is not renewed. On the primary, Holder also assigns the VIPs to the
+// healthy replicas, based on those requests (see package core/readers).
 type Holder struct {
 	Options
-	every time.Duration
-	reset func(context.Context, []netip.AddrPort) (int, error)
-	now   func() cluster.Instant
-	kick  chan struct{} // this node must give up what it has, or has to say so
+	interval time.Duration
+	reset    func(context.Context, []netip.AddrPort) (int, error)
+	now      func() cluster.Instant
+	wake     chan struct{} // triggers an immediate release or request
 
-	mu      sync.Mutex
-	look    outlook
-	book    readers.Assignments
-	want    map[netip.Addr]cluster.NodeName
-	without map[netip.Addr]cluster.Instant // since when an address is on no host
-	claimed map[string]cluster.Instant     // by strangers, and when that was heard last
-	// until is the end of what was given to this node, as long as no primary was told that
-	// it does not have it.
-	until map[netip.Addr]cluster.Instant
-	// hangUp ends the question that is under way; nil: none is.
-	hangUp context.CancelFunc
+	mu            sync.Mutex
+	view          clusterView
+	assignments   readers.Assignments
+	desired       map[netip.Addr]cluster.NodeName
+	unboundSince  map[netip.Addr]cluster.Instant // since when each VIP has been on no host
+	foreignClaims map[string]cluster.Instant     // claims by foreign hosts, and when each was last seen
+	// assignedUntil holds the expiry time of each VIP assigned to this node. An entry is deleted
+	// once this node reports to a primary that it does not have the VIP.
+	assignedUntil map[netip.Addr]cluster.Instant
+	// cancelRequest cancels the request in progress. It is nil if there is none.
+	cancelRequest context.CancelFunc
 
-	// Of the one goroutine that turns.
-	seq    uint64
-	failed []netip.Addr
-	said   Said
+	// The fields below are accessed only by the goroutine of Run.
+	seq        uint64
+	failed     []netip.Addr
+	lastStatus Status
 }
 
-// New returns a holder that has nothing yet.
+// New returns a Holder without any VIPs.
 func New(o Options) *Holder {
-	lasts := lease.SafeWait(max(o.Hold, o.Settings.Lease), o.Settings) + kernelLate
-	return &Holder{Options: o, every: o.Hold / 8, reset: fence.ResetAt, now: clock.Now, kick: make(chan struct{}, 1),
-		book:    readers.Assignments{GrantDuration: lasts, Nodes: o.Settings.DataNodes(), Self: o.Self},
-		claimed: map[string]cluster.Instant{}, until: map[netip.Addr]cluster.Instant{}}
+	lasts := lease.SafeWait(max(o.Hold, o.Settings.Lease), o.Settings) + kernelExpiryDelay
+	return &Holder{Options: o, interval: o.Hold / 8, reset: fence.ResetAt, now: clock.Now, wake: make(chan struct{}, 1),
+		assignments:   readers.Assignments{GrantDuration: lasts, Nodes: o.Settings.DataNodes(), Self: o.Self},
+		foreignClaims: map[string]cluster.Instant{}, assignedUntil: map[netip.Addr]cluster.Instant{}}
 }
 
-// Said is what people are told: what this host has, which stranger uses an address,
-// and, on the primary, which address is on no host.
-type Said struct {
-	Have             []string
-	Foreign, Nowhere string
+// Status is shown to operators: the VIPs bound on this host, a foreign host that uses a VIP and, on
+// the primary, the VIPs that are on no host.
+type Status struct {
+	Bound            []string
+	Foreign, Unbound string
 }
 
-// outlook is what one look of the node came to.
-type outlook struct {
+// clusterView is the cluster's state at one tick of the main loop.
+type clusterView struct {
 	at      cluster.Instant
 	epoch   cluster.Epoch
 	primary cluster.NodeName
-	// gives says that this node is the primary, serves, and so gives the addresses.
-	gives bool
-	// able says that readers may be led here.
-	able bool
-	well []readers.Candidate
+	// isAssigner means that this node is the serving primary, and therefore assigns the VIPs.
+	isAssigner bool
+	// canServeReads means that readers may be routed to this node.
+	canServeReads bool
+	healthy       []readers.Candidate
 }
 
-// asksOtherwise reports whether what was asked at a look before is of no use any more.
-func (k outlook) asksOtherwise(before outlook) bool {
-	return k.epoch != before.epoch || k.primary != before.primary || k.able != before.able
+// invalidatesRequest reports whether a request that was based on the previous view is now obsolete.
+func (k clusterView) invalidatesRequest(before clusterView) bool {
+	return k.epoch != before.epoch || k.primary != before.primary || k.canServeReads != before.canServeReads
 }
 
-// Look takes in what the node knows now.
-func (r *Holder) Look(n *node.Node, in reconcile.Input) {
-	look := outlook{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, gives: reconcile.WhyNotWritable(in) == ""}
+// Update records the node's current view of the cluster.
+func (r *Holder) Update(n *node.Node, in reconcile.Input) {
+	look := clusterView{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, isAssigner: reconcile.WhyNotWritable(in) == ""}
 	for _, name := range in.Settings.DataNodes() {
 		if behind, ok := n.CanServeReads(name, in, r.MaxLag); ok && name != look.primary {
-			look.well = append(look.well, readers.Candidate{Name: name, Lag: behind, CaughtUp: behind <= r.MaxLag/2})
-			look.able = look.able || name == in.Self
+			look.healthy = append(look.healthy, readers.Candidate{Name: name, Lag: behind, CaughtUp: behind <= r.MaxLag/2})
+			look.canServeReads = look.canServeReads || name == in.Self
 		}
 	}
-	look.able = look.able || look.gives && r.OrPrimary
-	r.tend(look)
+	look.canServeReads = look.canServeReads || look.isAssigner && r.FallbackToPrimary
+	r.setView(look)
 }
 
-func (r *Holder) tend(look outlook) {
+func (r *Holder) setView(look clusterView) {
 	r.mu.Lock()
-	before := r.look
-	r.look = look
-	if look.gives && (!before.gives || before.epoch != look.epoch) {
+	before := r.view
+	r.view = look
+	if look.isAssigner && (!before.isAssigner || before.epoch != look.epoch) {
 		var own []netip.Addr
-		for ip, until := range r.until {
+		for ip, until := range r.assignedUntil {
 			if until > look.at {
 				own = append(own, ip)
 			}
 		}
-		r.book.Reset(look.at, own...)
-		r.want, r.without = nil, map[netip.Addr]cluster.Instant{}
+		r.assignments.Reset(look.at, own...)
+		r.desired, r.unboundSince = nil, map[netip.Addr]cluster.Instant{}
 	}
-	hangUp := r.hangUp
+	hangUp := r.cancelRequest
 	r.mu.Unlock()
 
-	if hangUp != nil && look.asksOtherwise(before) {
-		hangUp() // it may be a dead host that was asked, and what is here has to be given up now
+	if hangUp != nil && look.invalidatesRequest(before) {
+		hangUp() // the request may be to a failed host, and VIPs may need releasing now
 	}
-	if before.able && !look.able || before.gives != look.gives {
+	if before.canServeReads && !look.canServeReads || before.isAssigner != look.isAssigner {
 		select {
-		case r.kick <- struct{}{}:
+		case r.wake <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// Run asks, and does what the answers say, until ctx ends.
+// Run requests and applies assignments until ctx is cancelled.
 func (r *Holder) Run(ctx context.Context) {
-	for next := range clock.Rounds(ctx, r.kick) {
-		// What it has given up, another one can have once that is said.
-		for gaveUp := r.turn(ctx); gaveUp && ctx.Err() == nil; {
-			gaveUp = r.turn(ctx)
+	for next := range clock.Rounds(ctx, r.wake) {
+		// Report a released VIP immediately, so that it can be assigned to another node.
+		for released := r.syncOnce(ctx); released && ctx.Err() == nil; {
+			released = r.syncOnce(ctx)
 		}
-		next.Reset(r.every)
+		next.Reset(r.interval)
 	}
 }
 
-// turn asks once, and reports whether an address was given up then.
-func (r *Holder) turn(ctx context.Context) (gaveUp bool) {
+// syncOnce requests and applies one assignment, and reports whether it released a VIP.
+func (r *Holder) syncOnce(ctx context.Context) (released bool) {
 	r.mu.Lock()
-	look := r.look
+	look := r.view
 	r.mu.Unlock()
 	if look.at == 0 {
-		return false // the loop has not looked yet, and an agent before this one may have had some
+		return false // no view yet; keep any VIPs of a previous agent for now
 	}
 
-	has, err := r.here(ctx)
+	has, err := r.presentVIPs(ctx)
 	if err != nil {
-		// Who does not ask is given nothing, and what it has ends.
-		r.Log.WarnContext(ctx, "look at the addresses for readers", "err", err)
+		// Without a request the assignment is not renewed, so the VIPs expire.
+		r.Log.WarnContext(ctx, "failed to read the reader VIPs", "err", err)
 		return false
 	}
-	if !look.able && len(has) > 0 {
-		r.Log.InfoContext(ctx, "readers are not led here any more", "addresses", has)
-		has = r.giveUp(ctx, has)
+	if !look.canServeReads && len(has) > 0 {
+		r.Log.InfoContext(ctx, "this node can no longer serve readers: releasing its reader VIPs", "addresses", has)
+		has = r.release(ctx, has)
 	}
 
 	r.seq++
-	asked := r.now()
-	answer, err := r.petition(ctx, look, readers.AddressRequest{Epoch: look.epoch, Agent: r.Agent, Seq: r.seq,
-		Bound: has, Failed: r.failed, Unable: !look.able})
+	sentAt := r.now()
+	answer, err := r.sendRequest(ctx, look, readers.AddressRequest{Epoch: look.epoch, Agent: r.Agent, Seq: r.seq,
+		Bound: has, Failed: r.failed, Unable: !look.canServeReads})
 	foreign := ""
 	switch {
 	case err != nil:
-		r.Log.DebugContext(ctx, "ask for addresses for readers", "of", look.primary, "err", err)
+		r.Log.DebugContext(ctx, "failed to request reader VIPs", "of", look.primary, "err", err)
 	default:
 		r.failed = nil
-		if !look.able {
+		if !look.canServeReads {
 			break
 		}
 		surplus := slices.DeleteFunc(slices.Clone(has), func(ip netip.Addr) bool {
 			return slices.Contains(answer.Addresses, ip)
 		})
-		gaveUp = len(surplus) > len(r.giveUp(ctx, surplus))
-		foreign = r.take(ctx, answer.Addresses, asked.Add(r.Hold))
+		released = len(surplus) > len(r.release(ctx, surplus))
+		foreign = r.bind(ctx, answer.Addresses, sentAt.Add(r.Hold))
 	}
-	r.tell(ctx, look, foreign)
-	return gaveUp
+	r.publishStatus(ctx, look, foreign)
+	return released
 }
 
-// petition asks the primary, which may be this node.
-func (r *Holder) petition(ctx context.Context, look outlook, q readers.AddressRequest) (readers.AddressResponse, error) {
+// sendRequest requests an assignment from the primary, which may be this node.
+func (r *Holder) sendRequest(ctx context.Context, look clusterView, q readers.AddressRequest) (readers.AddressResponse, error) {
 	if look.primary == r.Self {
-		return r.Answer(r.Self, q)
+		return r.HandleRequest(r.Self, q)
 	}
 	r.mu.Lock()
-	maps.DeleteFunc(r.until, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Bound, ip) })
+	maps.DeleteFunc(r.assignedUntil, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Bound, ip) })
 	r.mu.Unlock()
 	if look.primary == "" {
 		return readers.AddressResponse{}, errors.New("there is no primary")
@@ -232,48 +234,49 @@ func (r *Holder) petition(ctx context.Context, look outlook, q readers.AddressRe
 	ctx, cancel := context.WithTimeout(ctx, r.Hold/2)
 	defer cancel()
 	r.mu.Lock()
-	if r.look.asksOtherwise(look) {
+	if r.view.invalidatesRequest(look) {
 		r.mu.Unlock()
-		return readers.AddressResponse{}, errors.New("it is not to be asked any more")
+		return readers.AddressResponse{}, errors.New("the request is obsolete: the cluster's state has changed")
 	}
-	r.hangUp = cancel
+	r.cancelRequest = cancel
 	r.mu.Unlock()
-	answer, err := r.Ask(ctx, look.primary, q)
+	answer, err := r.RequestAssignment(ctx, look.primary, q)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.hangUp = nil
+	r.cancelRequest = nil
 	return answer, err
 }
 
-// Answer is what the primary says to a node that asks, itself included.
-func (r *Holder) Answer(from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
+// HandleRequest returns the primary's assignment for a requesting node, which may be the primary
+// itself.
+func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.now()
-	if !r.look.gives || q.Epoch != r.look.epoch || now.Sub(r.look.at) > r.Hold || !r.Held().IsValid(r.look.epoch, now) {
+	if !r.view.isAssigner || q.Epoch != r.view.epoch || now.Sub(r.view.at) > r.Hold || !r.HeldLease().IsValid(r.view.epoch, now) {
 		return readers.AddressResponse{}, fmt.Errorf("%s does not serve as primary of epoch %d", r.Self, q.Epoch)
 	}
-	if !r.book.RecordRequest(from, q, now) {
-		return readers.AddressResponse{}, fmt.Errorf("a newer question of %s was answered already", from)
+	if !r.assignments.RecordRequest(from, q, now) {
+		return readers.AddressResponse{}, fmt.Errorf("a newer request from %s was already handled", from)
 	}
 	if from == r.Self {
-		// From now on others may be given what this node says it does not have: should
-		// it begin anew soon, it must not take that for its own.
-		maps.DeleteFunc(r.until, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Bound, ip) })
+		// The VIPs that this node reports as absent may now be assigned to other nodes. If it
+		// starts a new epoch soon, it must not treat them as its own.
+		maps.DeleteFunc(r.assignedUntil, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Bound, ip) })
 	}
 
-	well := slices.DeleteFunc(slices.Clone(r.look.well), func(n readers.Candidate) bool { return !r.book.IsAvailable(n.Name, now) })
-	var otherwise cluster.NodeName
-	if r.OrPrimary {
-		otherwise = r.Self
+	healthy := slices.DeleteFunc(slices.Clone(r.view.healthy), func(n readers.Candidate) bool { return !r.assignments.IsAvailable(n.Name, now) })
+	var fallback cluster.NodeName
+	if r.FallbackToPrimary {
+		fallback = r.Self
 	}
-	barred := func(n cluster.NodeName, ip netip.Addr) bool { return r.book.IsBarred(n, ip, now) }
-	r.want = readers.Assign(r.Addresses, well, otherwise, r.book.Holders(now), barred)
-	return r.book.Grant(from, r.want, now), nil
+	barred := func(n cluster.NodeName, ip netip.Addr) bool { return r.assignments.IsBarred(n, ip, now) }
+	r.desired = readers.Assign(r.Addresses, healthy, fallback, r.assignments.Holders(now), barred)
+	return r.assignments.Grant(from, r.desired, now), nil
 }
 
-// here are the addresses that this host has, by what its kernel says.
-func (r *Holder) here(ctx context.Context) (ips []netip.Addr, err error) {
+// presentVIPs returns the reader VIPs that the kernel reports on this host.
+func (r *Holder) presentVIPs(ctx context.Context) (ips []netip.Addr, err error) {
 	o, err := r.Set.Observe(ctx)
 	if err != nil {
 		return nil, err
@@ -286,8 +289,9 @@ func (r *Holder) here(ctx context.Context) (ips []netip.Addr, err error) {
 	return ips, nil
 }
 
-// giveUp resets the clients of addresses and drops those. It returns what it could not drop.
-func (r *Holder) giveUp(ctx context.Context, ips []netip.Addr) (left []netip.Addr) {
+// release resets the clients of the given VIPs and removes the VIPs. It returns those that it could
+// not remove.
+func (r *Holder) release(ctx context.Context, ips []netip.Addr) (left []netip.Addr) {
 	if len(ips) == 0 {
 		return nil
 	}
@@ -298,40 +302,40 @@ func (r *Holder) giveUp(ctx context.Context, ips []netip.Addr) (left []netip.Add
 		}
 	}
 
-	// The resets must leave before the address goes.
+	// The resets must be sent before the VIP is removed.
 	if n, err := r.reset(ctx, at); err != nil {
-		r.Log.WarnContext(ctx, "reset readers before their address goes", "err", err)
+		r.Log.WarnContext(ctx, "failed to reset readers before removing their VIP", "err", err)
 	} else if n > 0 {
-		r.Log.InfoContext(ctx, "readers reset before their address goes", "count", n)
+		r.Log.InfoContext(ctx, "reset readers before removing their VIP", "count", n)
 	}
 
 	if err := r.Set.DropSome(context.WithoutCancel(ctx), ips...); err != nil {
-		r.Log.WarnContext(ctx, "give up addresses for readers", "err", err)
+		r.Log.WarnContext(ctx, "failed to remove reader VIPs", "err", err)
 		return ips
 	}
 	return nil
 }
 
-// take binds what was given, and says which stranger has one of them.
-func (r *Holder) take(ctx context.Context, ips []netip.Addr, until cluster.Instant) (foreign string) {
+// bind binds the assigned VIPs. It returns a description if a foreign host uses one of them.
+func (r *Holder) bind(ctx context.Context, ips []netip.Addr, until cluster.Instant) (foreign string) {
 	if len(ips) == 0 {
 		return ""
 	}
 	r.mu.Lock()
 	for _, ip := range ips {
-		r.until[ip] = until
+		r.assignedUntil[ip] = until
 	}
 	r.mu.Unlock()
 	report, err := r.Set.Bind(ctx, vip.Claim{Until: until, Of: ips, Members: r.Members()})
 	if err != nil && ctx.Err() == nil {
-		r.Log.WarnContext(ctx, "take addresses for readers", "err", err)
+		r.Log.WarnContext(ctx, "failed to bind reader VIPs", "err", err)
 	}
 	for _, a := range report {
 		switch a.Outcome {
 		case vip.Bound:
-			r.Log.InfoContext(ctx, "readers are led here", "address", a.IP, "interface", a.Interface)
+			r.Log.InfoContext(ctx, "bound a reader VIP", "address", a.IP, "interface", a.Interface)
 		case vip.Foreign:
-			foreign = a.Address.String() + " is used by " + a.Owner.String() + ", which is no node of this cluster"
+			foreign = a.Address.String() + " is used by " + a.Owner.String() + ", which is not a node of this cluster"
 			r.failed = append(r.failed, a.IP)
 		case vip.Failed:
 			r.failed = append(r.failed, a.IP)
@@ -340,59 +344,58 @@ func (r *Holder) take(ctx context.Context, ips []netip.Addr, until cluster.Insta
 	return foreign
 }
 
-// tell says what this host has, which stranger uses an address, and, on the primary,
-// which is nowhere.
-func (r *Holder) tell(ctx context.Context, look outlook, foreign string) {
+// publishStatus reports the Status if it has changed.
+func (r *Holder) publishStatus(ctx context.Context, look clusterView, foreign string) {
 	o, err := r.Set.Observe(ctx)
 	if err != nil {
-		return // said already
+		return // syncOnce logs this error
 	}
 	now := r.now()
-	said := Said{o.Bound(), cmp.Or(foreign, r.claim(now)), r.nowhere(look, now)}
-	if !reflect.DeepEqual(said, r.said) {
-		r.said = said
-		r.Say(said)
+	status := Status{o.Bound(), cmp.Or(foreign, r.recentForeignClaims(now)), r.unboundDetail(look, now)}
+	if !reflect.DeepEqual(status, r.lastStatus) {
+		r.lastStatus = status
+		r.ReportStatus(status)
 	}
 }
 
-// claim is what a stranger was heard to claim not long ago.
-func (r *Holder) claim(now cluster.Instant) string {
+// recentForeignClaims describes the recent claims of foreign hosts to the VIPs.
+func (r *Holder) recentForeignClaims(now cluster.Instant) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.claimed, func(_ string, at cluster.Instant) bool { return now.Sub(at) >= vip.ClaimLasts })
-	return strings.Join(slices.Sorted(maps.Keys(r.claimed)), "; ")
+	maps.DeleteFunc(r.foreignClaims, func(_ string, at cluster.Instant) bool { return now.Sub(at) >= vip.ClaimLasts })
+	return strings.Join(slices.Sorted(maps.Keys(r.foreignClaims)), "; ")
 }
 
-// nowhere says which addresses have been on no host for longer than it takes to move one.
-func (r *Holder) nowhere(look outlook, now cluster.Instant) string {
-	if !look.gives {
+// unboundDetail describes the VIPs that have been on no host for longer than a move takes.
+func (r *Holder) unboundDetail(look clusterView, now cluster.Instant) string {
+	if !look.isAssigner {
 		return ""
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	holders := r.book.Holders(now)
+	holders := r.assignments.Holders(now)
 	var all []string
 	for _, ip := range r.Addresses {
 		if holders[ip] != "" {
-			delete(r.without, ip)
+			delete(r.unboundSince, ip)
 			continue
 		}
-		since, is := r.without[ip]
+		since, is := r.unboundSince[ip]
 		if !is {
-			r.without[ip] = now
+			r.unboundSince[ip] = now
 		}
-		switch to := r.want[ip]; {
-		case !is || now.Sub(since) <= r.book.GrantDuration:
+		switch to := r.desired[ip]; {
+		case !is || now.Sub(since) <= r.assignments.GrantDuration:
 		case to == "":
-			all = append(all, fmt.Sprintf("%s is on no host: no replica is well and at most %s behind", ip, r.MaxLag))
+			all = append(all, fmt.Sprintf("%s is on no host: no replica is healthy and at most %s behind", ip, r.MaxLag))
 		default:
-			all = append(all, fmt.Sprintf("%s is on no host: %s is to have it, and does not take it", ip, to))
+			all = append(all, fmt.Sprintf("%s is on no host: it is assigned to %s, which does not bind it", ip, to))
 		}
 	}
 	return strings.Join(all, "; ")
 }
 
-// Watch answers other hosts that claim the addresses.
+// Watch responds to other hosts that claim the reader VIPs.
 func (r *Holder) Watch(ctx context.Context, events <-chan vip.Event) {
 	for {
 		select {
@@ -400,19 +403,19 @@ func (r *Holder) Watch(ctx context.Context, events <-chan vip.Event) {
 			return
 		case e := <-events:
 			if e.Kind != vip.DuplicateSeen {
-				r.Log.WarnContext(ctx, "address for readers", "event", e.Kind, "address", e.Address.String())
+				r.Log.WarnContext(ctx, "unexpected reader VIP event", "event", e.Kind, "address", e.Address.String())
 				continue
 			}
 			node := r.Members()[e.MAC.String()]
-			r.Log.WarnContext(ctx, "another host claims an address for readers",
+			r.Log.WarnContext(ctx, "another host claims a reader VIP",
 				"address", e.Address.String(), "mac", e.MAC.String(), "node", node)
 			if err := r.Set.Reannounce(); err != nil {
-				r.Log.WarnContext(ctx, "announce the addresses for readers again", "err", err)
+				r.Log.WarnContext(ctx, "failed to announce the reader VIPs again", "err", err)
 			}
 			if node == "" && e.MAC.String() != e.Address.MAC.String() {
 				r.mu.Lock()
-				what := e.Address.String() + " is claimed by " + e.MAC.String() + " too, which is no node of this cluster"
-				r.claimed[what] = r.now()
+				what := e.Address.String() + " is also claimed by " + e.MAC.String() + ", which is not a node of this cluster"
+				r.foreignClaims[what] = r.now()
 				r.mu.Unlock()
 			}
 		}
