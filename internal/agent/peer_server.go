@@ -56,7 +56,7 @@ func (a *Agent) registerPeerHandlers(link *peer.Link) {
 	a.registerJoinHandlers(link)
 	a.registerRemovalHandlers(link)
 	if a.host.cloner != nil {
-		a.host.cloner.Answer(link)
+		a.host.cloner.RegisterHandlers(link)
 		a.host.errantData.RegisterHandlers(link)
 		a.host.binlogSender.RelayLog = a.host.relayLog
 		a.host.binlogSender.RegisterHandlers(link)

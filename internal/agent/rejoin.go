@@ -26,8 +26,8 @@ func (h *hostComponents) openCloner(a *Agent, own config.Server) {
 		Server: func() config.Server { return a.activeConfig().config.ServerOf(a.Config.Node) },
 		Rate:   func() int64 { return int64(a.activeConfig().config.Rejoin.Rate) },
 		Link:   func() *peer.Link { return a.link }, Source: h.executor.Source, Record: h.record,
-		Start: h.process.Start, Stop: h.process.Stop, Say: h.executor.onRejoinProgress,
-		Unfinished: func(why string) { a.postEvent(func(l *loop) { l.Host.UnfinishedReclone = why }) },
+		Start: h.process.Start, Stop: h.process.Stop, ReportProgress: h.executor.onRejoinProgress,
+		SetUnfinished: func(why string) { a.postEvent(func(l *loop) { l.Host.UnfinishedReclone = why }) },
 	}
 	h.executor.cloner = h.cloner
 }
@@ -44,7 +44,7 @@ func (h *hostComponents) record() cluster.Record {
 
 // LookRejoin implements api.Rejoins.
 func (a *Agent) LookRejoin(ctx context.Context, p decide.RejoinPlan) (api.RejoinLook, error) {
-	look, err := reclone.LookAt(ctx, a.host.cloner, a.link, p.Node, p.Donor)
+	look, err := reclone.CheckHosts(ctx, a.host.cloner, a.link, p.Node, p.Donor)
 	return api.RejoinLook(look), err
 }
 

@@ -14,20 +14,20 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// Answer registers what the other agents may ask of this one for a reclone.
-func (c *Cloner) Answer(link *peer.Link) {
-	link.Handle(askClone, peer.JSON(func(ctx context.Context, _ cluster.NodeName, q lookAsked) (hostLook, error) {
-		return c.look(ctx, q), nil
+// RegisterHandlers registers the peer handlers for reclones.
+func (c *Cloner) RegisterHandlers(link *peer.Link) {
+	link.Handle(checkPath, peer.JSON(func(ctx context.Context, _ cluster.NodeName, q checkRequest) (hostCheck, error) {
+		return c.checkHost(ctx, q), nil
 	}))
-	link.Handle(askState, peer.JSON(func(ctx context.Context, from cluster.NodeName, q asking) (dataOf, error) {
-		if err := c.mayGive(from, q); err != nil {
-			return dataOf{}, err
+	link.Handle(statePath, peer.JSON(func(ctx context.Context, from cluster.NodeName, q rejoinRef) (donorData, error) {
+		if err := c.authorizeCopy(from, q); err != nil {
+			return donorData{}, err
 		}
-		return c.state(ctx)
+		return c.describeData(ctx)
 	}))
 
-	link.HandleStream(askStream, peer.Ask(func(ctx context.Context, from cluster.NodeName, q asking, w io.Writer) error {
-		if err := c.mayGive(from, q); err != nil {
+	link.HandleStream(copyPath, peer.Ask(func(ctx context.Context, from cluster.NodeName, q rejoinRef, w io.Writer) error {
+		if err := c.authorizeCopy(from, q); err != nil {
 			return err
 		}
 		tool, err := datadir.FindTool(realtime.Start)
@@ -38,30 +38,31 @@ func (c *Cloner) Answer(link *peer.Link) {
 	}))
 }
 
-// mayGive: this server's data goes to nobody but whom the record says.
-func (c *Cloner) mayGive(to cluster.NodeName, q asking) error {
+// authorizeCopy returns an error unless the record names this node as the donor for that node and
+// request.
+func (c *Cloner) authorizeCopy(to cluster.NodeName, q rejoinRef) error {
 	if j := c.Record().RejoinOf(to); j == nil || j.ID != q.ID || j.Donor != c.Self {
-		return fmt.Errorf("the record does not say that %s is to get the data of %s", to, c.Self)
+		return fmt.Errorf("the record does not allow %s to copy the data of %s", to, c.Self)
 	}
 	return nil
 }
 
-// logging is a server that tells the state of its binary log.
-type logging interface {
+// gtidStateReader is a server that can report the GTID state of its binary log.
+type gtidStateReader interface {
 	LoggedState(ctx context.Context) (string, error)
 }
 
-// state says what there is to copy. The log's state is read on a connection of
-// its own.
-func (c *Cloner) state(ctx context.Context) (s dataOf, err error) {
-	place, err := c.place(ctx)
+// describeData returns the size and GTID state of this server's data. The GTID state is read on a
+// separate connection.
+func (c *Cloner) describeData(ctx context.Context) (s donorData, err error) {
+	place, err := c.dataDir(ctx)
 	if err != nil {
 		return s, err
 	}
-	if s, err = measure(place); err != nil {
+	if s, err = measureData(place); err != nil {
 		return s, err
 	}
-	if server, can := c.Database.(logging); can {
+	if server, can := c.Database.(gtidStateReader); can {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		s.Logged, err = server.LoggedState(ctx)
@@ -69,88 +70,88 @@ func (c *Cloner) state(ctx context.Context) (s dataOf, err error) {
 	return s, err
 }
 
-// lookAsked says in which part a host of a reclone is looked at.
-type lookAsked struct {
-	Gives bool `json:"gives"`
+// checkRequest asks a host to check its role in a reclone: donor or recipient.
+type checkRequest struct {
+	IsDonor bool `json:"gives"`
 }
 
-// hostLook is what a host of a reclone looks like.
-type hostLook struct {
+// hostCheck is the result of checking one host for a reclone.
+type hostCheck struct {
 	Dir       string   `json:"dir,omitempty"`
 	Bytes     int64    `json:"bytes"`
 	Redo      int64    `json:"redo,omitempty"`
 	Free      int64    `json:"free"`
 	OldPrefix string   `json:"old_prefix,omitempty"`
-	Lacks     []string `json:"lacks,omitempty"`
+	Problems  []string `json:"lacks,omitempty"`
 }
 
-// look says what this host has and lacks for its part in a reclone.
-func (c *Cloner) look(ctx context.Context, q lookAsked) hostLook {
-	var h hostLook
-	place, err := c.place(ctx)
+// checkHost checks whether this host is ready for its role in a reclone.
+func (c *Cloner) checkHost(ctx context.Context, q checkRequest) hostCheck {
+	var h hostCheck
+	place, err := c.dataDir(ctx)
 	if err == nil {
 		h.Dir = string(place)
 		var l datadir.Info
-		if q.Gives {
-			var d dataOf
-			if d, err = measure(place); err == nil {
+		if q.IsDonor {
+			var d donorData
+			if d, err = measureData(place); err == nil {
 				h.Bytes, h.Redo = d.Bytes, d.Redo
-				err = c.tools(ctx, place, true)
+				err = c.checkTools(ctx, place, true)
 			}
-		} else if l, err = c.fit(ctx, place); err == nil {
+		} else if l, err = c.checkRecipient(ctx, place); err == nil {
 			h.Bytes, h.Free, h.OldPrefix = l.Bytes, l.Free, place.OldPrefix()
 		}
 	}
 	if err != nil {
-		h.Lacks = append(h.Lacks, err.Error())
+		h.Problems = append(h.Problems, err.Error())
 	}
 	return h
 }
 
-// Look is what the hosts of a reclone have and lack.
-type Look struct {
-	DataDir   string // of the node, which is replaced
-	Bytes     int64  // the donor's data, about
-	Free      int64  // on the file system of DataDir
-	Old       int64  // what is in DataDir now; 0: nothing
-	OldPrefix string // the path where that is kept, without the time at its end
-	Lacks     []string
+// CheckResult is the result of checking the recipient and the donor of a reclone.
+type CheckResult struct {
+	DataDir    string // the recipient's data directory, which is replaced
+	DonorBytes int64  // approximate size of the donor's data
+	FreeBytes  int64  // free bytes on the file system of DataDir
+	OldBytes   int64  // bytes currently in DataDir
+	OldPrefix  string // where the old data is kept, without the timestamp suffix
+	Problems   []string
 }
 
-// LookAt looks at both hosts, and changes nothing. Own is this host's, nil on a witness,
-// and link leads to the other agents, if there are certificates.
-func LookAt(ctx context.Context, own *Cloner, link *peer.Link, node, donor cluster.NodeName) (Look, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookAtHosts)
+// CheckHosts checks the recipient and the donor, and changes nothing. own is this host's Cloner, or
+// nil on a witness. link is nil if the cluster has no certificates.
+func CheckHosts(ctx context.Context, own *Cloner, link *peer.Link, node, donor cluster.NodeName) (CheckResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, hostCheckTimeout)
 	defer cancel()
-	var look Look
-	at := func(n cluster.NodeName, q lookAsked) (h hostLook, err error) {
+	var look CheckResult
+	at := func(n cluster.NodeName, q checkRequest) (h hostCheck, err error) {
 		switch {
 		case own != nil && n == own.Self:
-			h = own.look(ctx, q)
+			h = own.checkHost(ctx, q)
 		case link == nil:
-			err = errors.New("there is no direct link between the agents, over which data is copied: write tls")
+			err = errors.New("there is no direct link between the agents to copy data over: configure tls")
 		default:
-			err = link.Call(ctx, n, askClone, q, &h)
+			err = link.Call(ctx, n, checkPath, q, &h)
 		}
-		for _, l := range h.Lacks {
-			look.Lacks = append(look.Lacks, fmt.Sprintf("on %s: %s", n, l))
+		for _, l := range h.Problems {
+			look.Problems = append(look.Problems, fmt.Sprintf("on %s: %s", n, l))
 		}
 		return h, err
 	}
 
-	gets, err := at(node, lookAsked{})
+	recipientCheck, err := at(node, checkRequest{})
 	if err != nil {
-		return Look{}, err
+		return CheckResult{}, err
 	}
-	gives, err := at(donor, lookAsked{Gives: true})
+	donorCheck, err := at(donor, checkRequest{IsDonor: true})
 	if err != nil {
-		return Look{}, err
+		return CheckResult{}, err
 	}
 
-	look.DataDir, look.Old, look.Free, look.Bytes = gets.Dir, gets.Bytes, gets.Free, gives.Bytes
-	look.OldPrefix = gets.OldPrefix
-	if err := (dataOf{Bytes: gives.Bytes, Redo: gives.Redo}).checkSpace(gets.Dir, gets.Free); err != nil && len(look.Lacks) == 0 {
-		look.Lacks = []string{fmt.Sprintf("on %s: %v", node, err)}
+	look.DataDir, look.OldBytes, look.FreeBytes, look.DonorBytes = recipientCheck.Dir, recipientCheck.Bytes, recipientCheck.Free, donorCheck.Bytes
+	look.OldPrefix = recipientCheck.OldPrefix
+	if err := (donorData{Bytes: donorCheck.Bytes, Redo: donorCheck.Redo}).checkSpace(recipientCheck.Dir, recipientCheck.Free); err != nil && len(look.Problems) == 0 {
+		look.Problems = []string{fmt.Sprintf("on %s: %v", node, err)}
 	}
 	return look, nil
 }

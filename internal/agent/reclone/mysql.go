@@ -15,60 +15,60 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// cloneFrom has this host's own MySQL server fetch a copy of another one's data,
-// into a directory beside its own, which stays as it is.
-func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.Place, look datadir.Info) error {
-	donor, err := c.donor(ctx, s, place, look)
+// cloneFrom makes a local MySQL server clone the donor's data into a directory next to the current
+// data, which stays unchanged.
+func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.Place, info datadir.Info) error {
+	donor, err := c.queryDonor(ctx, s, place, info)
 	if err != nil {
 		return err
 	}
-	if err := place.Begin(look, false); err != nil {
+	if err := place.Begin(info, false); err != nil {
 		return err
 	}
-	server, end, err := c.cloning(ctx, place, look)
+	server, end, err := c.openCloneServer(ctx, place, info)
 	if err != nil {
 		return err
 	}
-	stop := clock.Repeat(ctx, sayAgain, func() {
-		n, _ := datadir.CopyBytes(place.Copy()) // for people; it may not be there yet
-		c.Say(cluster.CopyProgress{Copied: n, Total: donor.Bytes, Donor: s.Node}.String())
+	stop := clock.Repeat(ctx, progressInterval, func() {
+		n, _ := datadir.CopyBytes(place.Copy()) // only for display; the directory may not exist yet
+		c.ReportProgress(cluster.CopyProgress{Copied: n, Total: donor.Bytes, Donor: s.Node}.String())
 	})
-	err = untilStalled(ctx, place.Activity, func(ctx context.Context) error {
+	err = runWithStallTimeout(ctx, place.Activity, func(ctx context.Context) error {
 		return server.CloneFrom(ctx, c.Source(s.Node), place.Copy(), c.Rate())
 	})
 	stop()
 	if err = errors.Join(err, end()); err != nil {
 		return err
 	}
-	return place.Keep("mysqld-auto.cnf") // what was set on this server to last
+	return place.Keep("mysqld-auto.cnf") // keeps this server's SET PERSIST settings
 }
 
-// cloning is the server that fetches the copy: this host's own, or, where that
-// cannot, one made for the purpose.
-func (c *Cloner) cloning(ctx context.Context, place datadir.Place, look datadir.Info) (server db.Cloning,
+// openCloneServer returns the server that fetches the copy: this host's own server or, if that
+// cannot do it, a temporary one.
+func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Place, info datadir.Info) (server db.Cloning,
 	end func() error, err error) {
 	own, can := c.Database.(db.Cloning)
 	if !can {
-		return nil, nil, errors.New("this server cannot clone")
+		return nil, nil, errors.New("this server does not support cloning")
 	}
 	if c.canFetch(ctx, place) {
 		return own, func() error { return nil }, nil
 	}
-	c.Say("initialises a server that fetches the copy")
-	seed, err := place.Seed(ctx, look, c.program(), realtime.Start)
+	c.ReportProgress("initializing a temporary server to fetch the copy")
+	seed, err := place.Seed(ctx, info, c.serverProgram(), realtime.Start)
 	if err != nil {
 		return nil, nil, err
 	}
-	reached, err := openSeed(place.SeedSocket())
+	seedServer, err := openSeed(place.SeedSocket())
 	if err != nil {
 		return nil, nil, errors.Join(err, seed.End())
 	}
-	end = func() error { return errors.Join(reached.Close(), seed.End()) }
-	up, cancel := context.WithTimeout(ctx, serverUp)
+	end = func() error { return errors.Join(seedServer.Close(), seed.End()) }
+	up, cancel := context.WithTimeout(ctx, serverReadyTimeout)
 	defer cancel()
-	clones, can := reached.(db.Cloning)
+	clones, can := seedServer.(db.Cloning)
 	if !can {
-		return nil, nil, errors.Join(errors.New("a server that was made for it cannot clone"), end())
+		return nil, nil, errors.Join(errors.New("the temporary server does not support cloning"), end())
 	}
 	if err := seed.Ready(up, clones.ServesClones); err != nil {
 		return nil, nil, errors.Join(err, end())
@@ -76,8 +76,9 @@ func (c *Cloner) cloning(ctx context.Context, place datadir.Place, look datadir.
 	return clones, end, nil
 }
 
-// canFetch reports whether this host's own server can fetch the copy. It has to run, and it
-// refuses to clone into its own data directory, where the copy of a mount point goes.
+// canFetch reports whether this host's own server can fetch the copy. It must be running, and the
+// data directory must not be a mount point: the copy would then go inside it, and MySQL refuses to
+// clone into its own data directory.
 func (c *Cloner) canFetch(ctx context.Context, place datadir.Place) bool {
 	if place.IsMountPoint() {
 		return false
@@ -88,8 +89,7 @@ func (c *Cloner) canFetch(ctx context.Context, place datadir.Place) bool {
 	return err == nil
 }
 
-// openSeed reaches a server that was made to fetch a copy: it knows nobody but
-// root.
+// openSeed connects to the temporary server that fetches a copy. Its only account is root.
 func openSeed(socket string) (db.Server, error) {
 	driver, err := drivers.Of(config.MySQL)
 	if err != nil {
@@ -99,8 +99,8 @@ func openSeed(socket string) (db.Server, error) {
 		NodeOf: func(string, int) (cluster.NodeName, bool) { return "", false }})
 }
 
-// program is that of a server of MySQL.
-func (c *Cloner) program() []string {
+// serverProgram returns the command that runs a MySQL server.
+func (c *Cloner) serverProgram() []string {
 	if program := c.Server().Program; len(program) > 0 {
 		return program
 	}

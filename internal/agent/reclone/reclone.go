@@ -1,6 +1,6 @@
-// Package reclone replaces the data of a host's server by a copy of another one's, and
-// gives copies of its own. A copy is whole before the old data is touched, and an agent
-// that starts finds out how far the one before it had come.
+// Package reclone replaces the data of a host's server with a copy of another server's data, and
+// serves such copies as a donor. The copy is complete before the old data is touched, and a
+// restarted agent resumes where the previous one stopped.
 package reclone
 
 import (
@@ -22,72 +22,72 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// Cloner replaces the data of this host's server by a copy of another one's, and
-// gives copies of its own.
+// Cloner replaces the data of this host's server with a copy from a donor, and acts as the donor
+// for other nodes.
 type Cloner struct {
 	Self     cluster.NodeName
-	Server   func() config.Server // as it is configured now
-	Login    func() datadir.Login // with the password that is in force now
-	StateDir string               // of the agent
+	Server   func() config.Server // returns the current server configuration
+	Login    func() datadir.Login // returns the login with the current password
+	StateDir string               // the agent's state directory
 	Database db.Server
 	Link     func() *peer.Link // nil without certificates
 	Source   func(cluster.NodeName) db.Source
-	Record   func() cluster.Record // the newest that the loop has acted on
-	Rate     func() int64          // bytes a second that a copy may take; 0: no limit
+	Record   func() cluster.Record // the latest record that the main loop has acted on
+	Rate     func() int64          // rate limit of a copy in bytes per second; 0 means none
 	Start    func(context.Context) error
 	Stop     func(context.Context) error
 	Log      *slog.Logger
 
-	Say        func(string) // how far it has come
-	Unfinished func(string) // the server's data is not whole yet, and why; empty: it is
+	ReportProgress func(string)
+	SetUnfinished  func(string) // reports why the server's data is incomplete; "" if it is complete
 }
 
 func (c *Cloner) journal() datadir.Journal {
 	return datadir.Journal(filepath.Join(c.StateDir, "reclone.json"))
 }
 
-// The questions between the agents of a reclone.
+// Peer paths for the requests of a reclone.
 const (
-	askClone  = "reclone/look"
-	askState  = "reclone/state"
-	askStream = "reclone/copy"
+	checkPath = "reclone/look"
+	statePath = "reclone/state"
+	copyPath  = "reclone/copy"
 )
 
 const (
-	serverUp    = 5 * time.Minute // how long a server may take to answer after its start and crash recovery
-	lookAtHosts = 10 * time.Second
-	sayAgain    = 2 * time.Second // how far a copy has come
+	serverReadyTimeout = 5 * time.Minute // how long a server may take to respond after its start and crash recovery
+	hostCheckTimeout   = 10 * time.Second
+	progressInterval   = 2 * time.Second // between two progress reports of a copy
 )
 
-// place is the server's data directory: where a running server says it is, or
-// else where the configuration does.
-func (c *Cloner) place(ctx context.Context) (datadir.Place, error) {
+// dataDir returns the server's data directory, as reported by the running server or else from the
+// configuration.
+func (c *Cloner) dataDir(ctx context.Context) (datadir.Place, error) {
 	configured := strings.TrimRight(c.Server().DataDir, "/")
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	id, err := c.Database.Identify(ctx)
-	is := strings.TrimRight(id.DataDir, "/")
+	actual := strings.TrimRight(id.DataDir, "/")
 	switch {
-	case err == nil && configured != "" && datadir.Resolve(is) != datadir.Resolve(configured):
-		return "", fmt.Errorf("the server says that its data is in %s, the configuration says %s (server.datadir): mend the one that is wrong", is, configured)
-	case err == nil && is != "":
-		return datadir.Resolve(is), nil
+	case err == nil && configured != "" && datadir.Resolve(actual) != datadir.Resolve(configured):
+		return "", fmt.Errorf("the server reports its data directory as %s, but the configuration has %s (server.datadir): correct the wrong one", actual, configured)
+	case err == nil && actual != "":
+		return datadir.Resolve(actual), nil
 	case configured == "":
-		return "", errors.New("the server does not run, and the configuration does not say where its data is: write server.datadir")
+		return "", errors.New("the server is not running, and its data directory is not configured: set server.datadir")
 	}
 	return datadir.Resolve(configured), nil
 }
 
-// Run is this host's part of a reclone: get a whole copy beside the data, and
-// only then exchange the two. An attempt that got that far before the agent was
-// restarted is taken up where it was.
+// Run performs a reclone of this host: it fetches a complete copy next to the data, and only then
+// exchanges the two. If the exchange happened before the agent was restarted, Run resumes from
+// there.
 func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err error) {
 	at, err := c.journal().Load()
 	if err != nil {
 		return "", err
 	}
 	if at.IsUnmounted() {
-		return "", errors.New(whyUnmounted(at))
+		return "", errors.New(unmountedReason(at))
 	}
 	if at.ID != "" && at.Dir.IsHalfMoved() {
 		if err := c.Stop(ctx); err != nil {
@@ -98,18 +98,18 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 		}
 	}
 	if !at.Placed() || at.ID != s.RequestID {
-		if at, err = c.copy(ctx, s, at); err != nil {
+		if at, err = c.fetchCopy(ctx, s, at); err != nil {
 			return "", err
 		}
 	}
 
-	// What follows cannot be left half-way: nobody calls it off.
+	// The remaining steps must not be interrupted, so they ignore cancellation.
 	ctx = context.WithoutCancel(ctx)
-	if err := c.putInPlace(ctx, at); err != nil {
+	if err := c.installCopy(ctx, at); err != nil {
 		return "", err
 	}
-	if err := c.wake(ctx, at); err != nil {
-		if undoErr := c.undo(ctx, at); undoErr != nil {
+	if err := c.startWithCopy(ctx, at); err != nil {
+		if undoErr := c.restoreOldData(ctx, at); undoErr != nil {
 			return "", errors.Join(err, undoErr)
 		}
 		return "", fmt.Errorf("the copy did not start, and the old data was restored: %w", err)
@@ -117,13 +117,13 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 	if err := errors.Join(at.Dir.Unmark(), c.journal().Clear()); err != nil {
 		return "", err
 	}
-	c.Unfinished("")
-	return c.tidy(at), nil
+	c.SetUnfinished("")
+	return c.cleanUp(at), nil
 }
 
-// Resume finds out, as the agent starts, what became of the reclone that the one
-// before it was at. It completes an exchange inside a mount point, and removes a copy that
-// never got into place.
+// Resume checks at agent startup whether the previous agent left a reclone unfinished, and returns
+// the reason to hold the node if so. It completes an exchange inside a mount point, and removes a
+// copy that was never installed.
 func (c *Cloner) Resume() (unfinished string) {
 	at, err := c.journal().Load()
 	if err == nil && at.ID != "" {
@@ -133,40 +133,40 @@ func (c *Cloner) Resume() (unfinished string) {
 	case err != nil:
 		return err.Error()
 	case at.IsUnmounted():
-		return whyUnmounted(at)
+		return unmountedReason(at)
 	case at.HasUnfinishedData():
-		return c.whyUnfinished(at)
+		return c.unfinishedReason(at)
 	case at.ID != "":
 		if err := errors.Join(at.Dir.Clear(), c.journal().Clear()); err != nil {
-			c.Log.Warn("remove what is left of a copy", "err", err)
+			c.Log.Warn("failed to remove an incomplete copy", "err", err)
 		}
 	}
 	return ""
 }
 
-func whyUnmounted(at datadir.State) string {
+func unmountedReason(at datadir.State) string {
 	return fmt.Sprintf("a reclone was interrupted, and %s is not mounted: mount it and restart the agent", at.Dir)
 }
 
-func (c *Cloner) whyUnfinished(at datadir.State) string {
+func (c *Cloner) unfinishedReason(at datadir.State) string {
 	return fmt.Sprintf("its data is a copy of %s's that is not finished: `baton rejoin %s --reclone` makes a new one",
 		at.Donor, c.Self)
 }
 
-// copy gets a whole copy of the donor's data beside the own. The journal knows of
-// it before there is anything of it.
-func (c *Cloner) copy(ctx context.Context, s reconcile.Step, before datadir.State) (at datadir.State, err error) {
-	place, err := c.place(ctx)
+// fetchCopy fetches a complete copy of the donor's data next to the current data. The journal
+// records the copy before any of it is written.
+func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir.State) (at datadir.State, err error) {
+	place, err := c.dataDir(ctx)
 	if err != nil {
 		return at, err
 	}
-	look, err := c.fit(ctx, place)
+	info, err := c.checkRecipient(ctx, place)
 	if err != nil {
 		return at, err
 	}
 	at = datadir.State{ID: s.RequestID, Dir: place, Donor: string(s.Node), Old: place.OldName(time.Now())}
 	if before.HasUnfinishedData() {
-		at.Old, at.Unfinished = before.Old, at.Old // what is in place now was never whole
+		at.Old, at.Unfinished = before.Old, at.Old // the current data is an unfinished copy
 	} else if err := c.journal().Save(at); err != nil {
 		return at, err
 	}
@@ -181,58 +181,58 @@ func (c *Cloner) copy(ctx context.Context, s reconcile.Step, before datadir.Stat
 	}()
 
 	if c.Server().Flavor == config.MySQL {
-		err = c.cloneFrom(ctx, s, place, look)
+		err = c.cloneFrom(ctx, s, place, info)
 	} else {
-		at.Logged, err = c.copyFrom(ctx, s, place, look)
+		at.Logged, err = c.copyFrom(ctx, s, place, info)
 	}
 	if err != nil {
 		return at, err
 	}
-	c.Say("has a copy of the data of " + string(s.Node) + " and puts it on disk")
-	if err := place.Seal(look, s.RequestID); err != nil {
+	c.ReportProgress("copied the data of " + string(s.Node) + ", syncing it to disk")
+	if err := place.Seal(info, s.RequestID); err != nil {
 		return at, err
 	}
 	if err := ctx.Err(); err != nil {
 		return at, err
 	}
 	if r := c.Record(); r.RejoinOf(c.Self) == nil || r.Rejoin.ID != s.RequestID || r.ReliesOn(c.Self) {
-		return at, errors.New("the record changed meanwhile: this server's data is to stay as it is")
+		return at, errors.New("the record changed during the copy: this server's data must not be replaced")
 	}
 	return at, nil
 }
 
-// fit says what of this host is in the way of getting other data.
-func (c *Cloner) fit(ctx context.Context, place datadir.Place) (datadir.Info, error) {
+// checkRecipient returns an error if this host cannot receive a copy.
+func (c *Cloner) checkRecipient(ctx context.Context, place datadir.Place) (datadir.Info, error) {
 	switch {
 	case len(c.Server().Start) == 0:
-		return datadir.Info{}, fmt.Errorf("the configuration of %s does not say how its server is started: write server.start, such as [systemctl, start, mariadb]", c.Self)
+		return datadir.Info{}, fmt.Errorf("the configuration of %s has no command to start its server: set server.start, such as [systemctl, start, mariadb]", c.Self)
 	case len(c.Server().Stop) == 0:
-		return datadir.Info{}, fmt.Errorf("the configuration of %s does not say how its server is stopped: write server.stop, such as [systemctl, stop, mariadb]", c.Self)
+		return datadir.Info{}, fmt.Errorf("the configuration of %s has no command to stop its server: set server.stop, such as [systemctl, stop, mariadb]", c.Self)
 	}
-	if err := c.tools(ctx, place, false); err != nil {
+	if err := c.checkTools(ctx, place, false); err != nil {
 		return datadir.Info{}, fmt.Errorf("on %s: %w", c.Self, err)
 	}
 	return place.Look()
 }
 
-// tools says what is missing that copies data: MariaDB has programs for it, MySQL
-// a plugin in the server. Where the server of MySQL cannot fetch the copy, one is made
-// for that; who gives one must run.
-func (c *Cloner) tools(ctx context.Context, place datadir.Place, gives bool) error {
+// checkTools returns an error if a tool for copying is missing: MariaDB uses external programs, and
+// MySQL a server plugin. A MySQL donor must be running. A MySQL recipient that cannot fetch the
+// copy itself needs the program for a temporary server.
+func (c *Cloner) checkTools(ctx context.Context, place datadir.Place, isDonor bool) error {
 	if c.Server().Flavor != config.MySQL {
 		_, err := datadir.FindTool(realtime.Start)
 		return err
 	}
 	server, can := c.Database.(db.Cloning)
 	if !can {
-		return errors.New("this server cannot clone")
+		return errors.New("this server does not support cloning")
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if _, err := c.Database.Identify(ctx); err != nil && gives {
-		return fmt.Errorf("MySQL gives a copy of its data only while it runs: %w", err)
-	} else if !gives && !c.canFetch(ctx, place) {
-		program := c.program()
+	if _, err := c.Database.Identify(ctx); err != nil && isDonor {
+		return fmt.Errorf("a MySQL donor must be running: %w", err)
+	} else if !isDonor && !c.canFetch(ctx, place) {
+		program := c.serverProgram()
 		if _, err := exec.LookPath(program[0]); err != nil {
 			return fmt.Errorf("the server is down or its data directory is a mount point, and the program %s that would be started to fetch the copy is not found: name it in server.program, such as [/usr/sbin/mysqld, --defaults-file=/etc/mysql/my.cnf]: %w", program[0], err)
 		}

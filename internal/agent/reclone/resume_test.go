@@ -10,9 +10,9 @@ import (
 )
 
 func TestResume_OpensJournalOfEarlierVersions(t *testing.T) {
-	r := newRecloned(t)
-	at := r.copied(t)
-	put(t, string(r.journal()), fmt.Sprintf(`{"id":"r1","dir":%q,"donor":"db2","old":"%s.before-reclone-19700101-000000.000","logged":"0-1-5"}`,
+	r := newRecloneFixture(t)
+	at := r.makeCopy(t)
+	writeFile(t, string(r.journal()), fmt.Sprintf(`{"id":"r1","dir":%q,"donor":"db2","old":"%s.before-reclone-19700101-000000.000","logged":"0-1-5"}`,
 		r.place, r.place))
 	if err := r.place.Put("r1", at.Old); err != nil {
 		t.Fatal(err)
@@ -20,13 +20,13 @@ func TestResume_OpensJournalOfEarlierVersions(t *testing.T) {
 	if why := r.Resume(); !strings.Contains(why, "not finished") {
 		t.Errorf("the node is not held: %q", why)
 	}
-	if detail, err := r.Run(t.Context(), step); err != nil || !strings.Contains(detail, at.Old) {
+	if detail, err := r.Run(t.Context(), recloneStep); err != nil || !strings.Contains(detail, at.Old) {
 		t.Errorf("Run: %q, %v", detail, err)
 	}
 }
 
 func TestResume_CompletesMoveInsideMountPoint(t *testing.T) {
-	r := newRecloned(t)
+	r := newRecloneFixture(t)
 	dir := string(r.place)
 	mount := func() {
 		if err := unix.Mount(dir, dir, "", unix.MS_BIND, ""); err != nil {
@@ -35,7 +35,7 @@ func TestResume_CompletesMoveInsideMountPoint(t *testing.T) {
 	}
 	mount()
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
-	at := r.copied(t)
+	at := r.makeCopy(t)
 	if err := r.journal().Save(at); err != nil {
 		t.Fatal(err)
 	}
@@ -54,15 +54,15 @@ func TestResume_CompletesMoveInsideMountPoint(t *testing.T) {
 	if why := r.Resume(); !strings.Contains(why, "not finished") || r.data(t) != "new" {
 		t.Fatalf("held: %q; the data is %s", why, r.data(t))
 	}
-	if detail, err := r.Run(t.Context(), step); err != nil || !strings.Contains(detail, at.Old) {
+	if detail, err := r.Run(t.Context(), recloneStep); err != nil || !strings.Contains(detail, at.Old) {
 		t.Errorf("Run: %q, %v", detail, err)
 	}
 }
 
 func TestResume_HoldsNodeUntilSecondCopyIsPlaced(t *testing.T) {
-	r := newRecloned(t)
-	first := r.copied(t)
-	if err := r.putInPlace(t.Context(), first); err != nil {
+	r := newRecloneFixture(t)
+	first := r.makeCopy(t)
+	if err := r.installCopy(t.Context(), first); err != nil {
 		t.Fatal(err)
 	}
 	second := first
@@ -75,15 +75,15 @@ func TestResume_HoldsNodeUntilSecondCopyIsPlaced(t *testing.T) {
 	}
 }
 
-func TestUndo_KeepsJournalWhenRestoreFails(t *testing.T) {
-	r := newRecloned(t)
-	at := r.copied(t)
-	if err := r.putInPlace(t.Context(), at); err != nil {
+func TestRestoreOldData_KeepsJournalOnFailure(t *testing.T) {
+	r := newRecloneFixture(t)
+	at := r.makeCopy(t)
+	if err := r.installCopy(t.Context(), at); err != nil {
 		t.Fatal(err)
 	}
 	at.Old = filepath.Dir(string(at.Dir)) // a directory cannot be exchanged with its parent
-	if err := r.undo(t.Context(), at); err == nil {
-		t.Fatal("undo succeeded")
+	if err := r.restoreOldData(t.Context(), at); err == nil {
+		t.Fatal("restoreOldData succeeded, want an error")
 	}
 	if r.Resume() == "" {
 		t.Error("the node is not held although its data is the unfinished copy")

@@ -8,13 +8,13 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// stallLimit is how long a step whose work grows with the data may make no progress.
-const stallLimit = 5 * time.Minute
+// stallTimeout is how long a step whose work grows with the data may make no progress.
+const stallTimeout = 5 * time.Minute
 
-// untilStalled runs step, and cancels it when activity, a number of bytes, has not grown for
-// stallLimit. A step that makes progress may take any time.
-func untilStalled(ctx context.Context, activity func() uint64, step func(context.Context) error) error {
-	watched, cancel := clock.WithIdleTimeout(ctx, stallLimit, activity)
+// runWithStallTimeout runs step, and cancels it when activity, a number of bytes, has not grown for
+// stallTimeout. A step that makes progress has no time limit.
+func runWithStallTimeout(ctx context.Context, activity func() uint64, step func(context.Context) error) error {
+	watched, cancel := clock.WithIdleTimeout(ctx, stallTimeout, activity)
 	defer cancel()
 	err := step(watched)
 	if err != nil && ctx.Err() == nil && watched.Err() != nil {

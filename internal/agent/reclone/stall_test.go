@@ -10,19 +10,19 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-func TestUntilStalled(t *testing.T) {
+func TestRunWithStallTimeout(t *testing.T) {
 	for name, tt := range map[string]struct {
 		bytesPerPoll uint64
 		stalls       bool
 	}{
-		"slow work takes any time":        {1 << 20, false},
+		"slow work has no time limit":     {1 << 20, false},
 		"log messages are not progress":   {10 << 10, true},
 		"a step without I/O is cancelled": {0, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var n uint64
-				err := untilStalled(t.Context(), func() uint64 { n += tt.bytesPerPoll; return n }, func(ctx context.Context) error {
+				err := runWithStallTimeout(t.Context(), func() uint64 { n += tt.bytesPerPoll; return n }, func(ctx context.Context) error {
 					clock.Waited(ctx, 10*time.Hour)
 					return ctx.Err()
 				})

@@ -13,43 +13,43 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// putInPlace stops the server and exchanges its data for the copy. The journal
-// says so first: whoever finds it, and the mark of the copy in place, knows that
-// the server has to be told its past.
-func (c *Cloner) putInPlace(ctx context.Context, at datadir.State) error {
-	c.Say("stops the server")
+// installCopy stops the server and exchanges its data for the copy. The journal is written first:
+// an agent that finds the journal and the copy's mark in the data directory knows that the server's
+// GTID state must still be set.
+func (c *Cloner) installCopy(ctx context.Context, at datadir.State) error {
+	c.ReportProgress("stopping the server")
 	if err := c.Stop(ctx); err != nil {
 		return errors.Join(err, at.Dir.Clear())
 	}
 	if err := c.journal().Save(at); err != nil {
 		return errors.Join(err, at.Dir.Clear(), c.Start(ctx))
 	}
-	c.Unfinished(c.whyUnfinished(at))
+	c.SetUnfinished(c.unfinishedReason(at))
 	if err := at.Dir.Put(at.ID, at.Displaced()); err != nil {
 		if at.HasUnfinishedData() {
 			return err // the journal keeps the node held until another attempt
 		}
-		c.Unfinished("")
+		c.SetUnfinished("")
 		return errors.Join(err, at.Dir.Clear(), c.journal().Clear(), c.Start(ctx)) // nothing was exchanged
 	}
 
 	if at.Unfinished != "" {
-		c.remove(at.Unfinished)
+		c.removeDir(at.Unfinished)
 	}
 	return nil
 }
 
-// wake starts the server with its new data and tells it what it holds.
-func (c *Cloner) wake(ctx context.Context, at datadir.State) error {
-	c.Say("starts the server with its new data")
+// startWithCopy starts the server with its new data and sets its GTID state.
+func (c *Cloner) startWithCopy(ctx context.Context, at datadir.State) error {
+	c.ReportProgress("starting the server with its new data")
 	if err := c.Start(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, serverUp)
+	ctx, cancel := context.WithTimeout(ctx, serverReadyTimeout)
 	defer cancel()
-	session, err := c.session(ctx)
+	session, err := c.awaitSession(ctx)
 	if err != nil {
-		return fmt.Errorf("the server does not take connections with its new data: %w", err)
+		return fmt.Errorf("the server does not accept connections with its new data: %w", err)
 	}
 	defer session.Close()
 	if err := session.SetReadOnly(ctx, true, time.Second); err != nil {
@@ -57,13 +57,13 @@ func (c *Cloner) wake(ctx context.Context, at datadir.State) error {
 	}
 	seeds, can := session.(db.Undoing)
 	if at.Logged == "" || !can {
-		return session.Detach(ctx) // a copy of MySQL knows what it holds, and whom its donor followed
+		return session.Detach(ctx) // a MySQL clone already has its GTID state, but also the donor's source
 	}
 	return seeds.Reseed(ctx, at.Logged, gtid.Set{})
 }
 
-// session opens a session as soon as the server takes connections.
-func (c *Cloner) session(ctx context.Context) (db.Session, error) {
+// awaitSession opens a session as soon as the server accepts connections.
+func (c *Cloner) awaitSession(ctx context.Context) (db.Session, error) {
 	for {
 		try, cancel := context.WithTimeout(ctx, 5*time.Second)
 		session, err := c.Database.Session(try)
@@ -74,12 +74,12 @@ func (c *Cloner) session(ctx context.Context) (db.Session, error) {
 	}
 }
 
-// undo puts the old data back after the new one turned out to be of no use.
-func (c *Cloner) undo(ctx context.Context, at datadir.State) error {
+// restoreOldData restores the old data after the server failed to start with the copy.
+func (c *Cloner) restoreOldData(ctx context.Context, at datadir.State) error {
 	if _, err := os.Stat(at.Old); err != nil {
-		return fmt.Errorf("put the old data back: %w", err)
+		return fmt.Errorf("restore the old data: %w", err)
 	}
-	c.Say("puts the old data back")
+	c.ReportProgress("restoring the old data")
 	if err := c.Stop(ctx); err != nil {
 		return err
 	}
@@ -89,31 +89,31 @@ func (c *Cloner) undo(ctx context.Context, at datadir.State) error {
 	if err := c.journal().Clear(); err != nil {
 		return err
 	}
-	c.Unfinished("")
+	c.SetUnfinished("")
 	if bytes, err := datadir.Bytes(string(at.Dir)); err != nil || bytes == 0 {
-		return err // there was none
+		return err // there was no old data
 	}
 	return c.Start(ctx)
 }
 
-// tidy removes what is not needed any more, and says what is left.
-func (c *Cloner) tidy(at datadir.State) string {
+// cleanUp deletes data that is no longer needed, and returns a description of the result.
+func (c *Cloner) cleanUp(at datadir.State) string {
 	detail := "its data is a copy of " + at.Donor + "'s"
 	size, err := datadir.Bytes(at.Old)
 	j := c.Record().RejoinOf(c.Self)
 	switch {
 	case err == nil && size == 0, j != nil && j.Drop:
-		c.remove(at.Old)
+		c.removeDir(at.Old)
 		if err := at.Dir.Clear(); err != nil {
-			c.Log.Warn("remove the work directory of a reclone", "err", err)
+			c.Log.Warn("failed to remove the work directory of a reclone", "err", err)
 		}
 		return detail
 	}
 	return detail + "; the old data is kept in " + at.Old
 }
 
-func (c *Cloner) remove(dir string) {
+func (c *Cloner) removeDir(dir string) {
 	if err := os.RemoveAll(dir); err != nil {
-		c.Log.Warn("remove data that is not needed any more", "dir", dir, "err", err)
+		c.Log.Warn("failed to remove data that is no longer needed", "dir", dir, "err", err)
 	}
 }
