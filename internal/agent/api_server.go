@@ -52,9 +52,9 @@ func (n storeNotes) withStore(ctx context.Context, do func(context.Context, *sto
 }
 
 // SharedNotes returns all notes of one kind.
-func (n storeNotes) Notes(ctx context.Context, kind string) (all map[string][]byte, err error) {
+func (n storeNotes) SharedNotes(ctx context.Context, kind string) (all map[string][]byte, err error) {
 	err = n.withStore(ctx, func(ctx context.Context, s *storeClient) error {
-		all, err = s.Notes(ctx, kind)
+		all, err = s.SharedNotes(ctx, kind)
 		return err
 	})
 	return all, err
@@ -66,8 +66,8 @@ func (n storeNotes) PutNote(ctx context.Context, kind, name string, value []byte
 }
 
 // ClaimNote deletes a note. Only the first caller succeeds.
-func (n storeNotes) TakeNote(ctx context.Context, kind, name string) error {
-	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.TakeNote(ctx, kind, name) })
+func (n storeNotes) ClaimNote(ctx context.Context, kind, name string) error {
+	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.ClaimNote(ctx, kind, name) })
 }
 
 // DeleteNote deletes a note.

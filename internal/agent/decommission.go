@@ -192,7 +192,7 @@ func (a *Agent) RemoveNode(ctx context.Context, n cluster.NodeName, how api.Remo
 		return state, errStoreUnavailable(err)
 	}
 	state.Waits = "notifying the other nodes"
-	return state, a.changeNodes(ctx, auth.Of(ctx).Name, string(n)+" is removed", []cluster.NodeName{n},
+	return state, a.changeNodes(ctx, auth.PrincipalFromContext(ctx).Name, string(n)+" is removed", []cluster.NodeName{n},
 		func(nodes []config.Node) []config.Node {
 			return slices.DeleteFunc(nodes, func(o config.Node) bool { return o.Name == n })
 		})
@@ -288,7 +288,7 @@ func (a *Agent) endMaintenance(ctx context.Context, snap api.Snapshot, n cluster
 
 func (a *Agent) submitMaintenance(ctx context.Context, kind cluster.RequestKind, n cluster.NodeName, why string) error {
 	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: string(kind) + "-" + strings.ToLower(rand.Text()[:10]), Kind: kind, Node: n,
-		By: auth.Of(ctx).Name, Why: why, At: a.Wall().UTC().Format(time.RFC3339Nano)}
+		By: auth.PrincipalFromContext(ctx).Name, Why: why, At: a.Wall().UTC().Format(time.RFC3339Nano)}
 	if err := a.Submit(ctx, q); err != nil {
 		return errStoreUnavailable(err)
 	}
@@ -318,7 +318,7 @@ func (a *Agent) sendRemovalRequest(ctx context.Context, n cluster.NodeName, path
 	var done bool
 	call, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	err := a.link.Call(call, n, path, auth.Of(ctx).Name, &done)
+	err := a.link.Call(call, n, path, auth.PrincipalFromContext(ctx).Name, &done)
 	var no peer.Refusal
 	switch {
 	case errors.As(err, &no):

@@ -135,10 +135,10 @@ func (a *Agent) serveHTTP(ctx context.Context, again time.Duration) {
 }
 
 // newAuthenticator returns the authenticator for requests from the network.
-func (a *Agent) newAuthenticator() *auth.Door {
+func (a *Agent) newAuthenticator() *auth.Authenticator {
 	h := a.Config.HTTP
-	return &auth.Door{Book: a.apiServer.Book, Now: a.Wall, Cookie: "baton-" + a.Config.Cluster,
-		Certificates: config.Roles(h.Certificates), NamedOnly: h.TLS.CA == "", Proxies: h.Trusted()}
+	return &auth.Authenticator{Tokens: a.apiServer.Book, Now: a.Wall, CookieName: "baton-" + a.Config.Cluster,
+		CertificateRoles: config.Roles(h.Certificates), NamedOnly: h.TLS.CA == "", TrustedProxies: h.Trusted()}
 }
 
 // oidcProvider returns the identity provider for user logins, or nil if none is configured.

@@ -55,7 +55,7 @@ func (a *Agent) hasPendingJoins(ctx context.Context) bool {
 
 // invitations returns the valid invitations, keyed by node.
 func (a *Agent) invitations(ctx context.Context) (map[cluster.NodeName]join.Invitation, error) {
-	all, err := storeNotes{a}.Notes(ctx, invitationsKind)
+	all, err := storeNotes{a}.SharedNotes(ctx, invitationsKind)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, request api.
 
 	secret := join.NewSecret()
 	i, err := join.New(secret, cluster.Node{Name: name, Role: n.Role, Site: n.Site, Preference: n.Prefer, NeverPromote: n.Never},
-		n.Address, own, auth.Of(ctx).Name, a.Wall(), ttl)
+		n.Address, own, auth.PrincipalFromContext(ctx).Name, a.Wall(), ttl)
 	if err != nil {
 		return result, err
 	}
@@ -331,8 +331,8 @@ func (a *Agent) admitNode(ctx context.Context, i join.Invitation) (join.Entry, e
 	}
 	if _, in := a.activeConfig().config.NodeNamed(n); !in {
 		e.Waits = "notifying the other nodes"
-		action := auth.Action{At: auth.Stamp(a.Wall()), ID: "join-" + string(n), Node: string(a.Config.Node),
-			Who: auth.Person{Name: cmp.Or(i.By, "somebody"), From: i.Address.String()}, What: "let " + string(n) + " in, by invitation"}
+		action := auth.Action{At: auth.FormatTimestamp(a.Wall()), ID: "join-" + string(n), Node: string(a.Config.Node),
+			Who: auth.Principal{Name: cmp.Or(i.By, "somebody"), From: i.Address.String()}, What: "let " + string(n) + " in, by invitation"}
 		err := a.changeNodes(ctx, i.By, string(n)+" joins", nil, func(nodes []config.Node) []config.Node {
 			return append(nodes, invitedNode(i))
 		})
@@ -345,7 +345,7 @@ func (a *Agent) admitNode(ctx context.Context, i join.Invitation) (join.Entry, e
 		if err != nil {
 			action.Result, action.Detail = string(api.Refused), err.Error()
 		}
-		if noted := auth.Note(ctx, storeNotes{a}, action); noted != nil {
+		if noted := auth.RecordAction(ctx, storeNotes{a}, action); noted != nil {
 			a.Log.Warn("failed to record an action in the audit log", "what", action.What, "err", noted)
 		}
 		return e, err

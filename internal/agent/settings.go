@@ -163,7 +163,7 @@ func (a *Agent) SettingsVersions(ctx context.Context) ([]api.SettingsVersion, er
 // ChangeSettings implements api.Shares.
 func (a *Agent) ChangeSettings(ctx context.Context, by string, q api.SettingsAsk) (api.SettingsPlan, error) {
 	// Root on a node can read the secret files anyway; an administrator on the network cannot.
-	mayRedirect := auth.Of(ctx).Means == auth.BySocket
+	mayRedirect := auth.PrincipalFromContext(ctx).Method == auth.MethodSocket
 	return a.proposeSettings(ctx, by, q, mayRedirect, func(text string, all []config.Shared) (string, error) {
 		switch {
 		case q.Back != nil && *q.Back == 0:

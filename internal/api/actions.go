@@ -20,7 +20,7 @@ const noteFor = time.Second
 // begin notes that somebody does something.
 func (s *Server) begin(r *http.Request, a auth.Action) auth.Action {
 	snap, _ := s.Live.Snapshot()
-	a.Who, a.Node, a.At = auth.Of(r.Context()), string(snap.Node), auth.Stamp(s.Now())
+	a.Who, a.Node, a.At = auth.PrincipalFromContext(r.Context()), string(snap.Node), auth.FormatTimestamp(s.Now())
 	a.ID = cmp.Or(a.ID, strings.ToLower(rand.Text()[:10]))
 	a.Epoch = cmp.Or(a.Epoch, uint64(snap.Record.Epoch))
 	s.byWhom(r).InfoContext(r.Context(), "asked for", "what", a.What, "detail", a.Detail, "why", a.Why, "id", a.ID)
@@ -48,7 +48,7 @@ func (s *Server) note(ctx context.Context, a auth.Action) {
 	// Whoever asked may be gone before it is written.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteFor)
 	defer cancel()
-	if err := auth.Note(ctx, s.Notes, a); err != nil {
+	if err := auth.RecordAction(ctx, s.Notes, a); err != nil {
 		s.Log.WarnContext(ctx, "the list of actions lacks one", "what", a.What, "who", a.Who.Name, "err", err)
 	}
 }
@@ -77,7 +77,7 @@ func (s *Server) conclude(ctx context.Context) {
 			a, known := s.open[e.Request.ID]
 			delete(s.open, e.Request.ID)
 			s.mu.Unlock()
-			if known && e.Request.Status == Refused && a.Who.Means != auth.BySocket {
+			if known && e.Request.Status == Refused && a.Who.Method != auth.MethodSocket {
 				s.forget(ctx, e.Request.ID) // who asked sees it in a page, or asks this agent
 			}
 			if known {
@@ -97,7 +97,7 @@ func (s *Server) actions(ctx context.Context) ([]auth.Action, error) {
 	if s.Notes == nil {
 		return []auth.Action{}, nil
 	}
-	return auth.Actions(ctx, s.Notes)
+	return auth.ListActions(ctx, s.Notes)
 }
 
 // wording is a request in words.
@@ -133,7 +133,7 @@ func needs(q cluster.Request) auth.Role {
 }
 
 func (s *Server) me(w http.ResponseWriter, r *http.Request) error {
-	return reply(w, http.StatusOK, auth.Of(r.Context()))
+	return reply(w, http.StatusOK, auth.PrincipalFromContext(r.Context()))
 }
 
 // Actions lists who did what, the newest first.
@@ -142,6 +142,6 @@ func (c *Client) Actions(ctx context.Context) ([]auth.Action, error) {
 }
 
 // Me is who this client is to the daemon.
-func (c *Client) Me(ctx context.Context) (auth.Person, error) {
-	return get[auth.Person](ctx, c, "/v1/me")
+func (c *Client) Me(ctx context.Context) (auth.Principal, error) {
+	return get[auth.Principal](ctx, c, "/v1/me")
 }

@@ -23,7 +23,7 @@ var publicFields = []string{
 // which every field of type string that is not in publicFields is withheld, so that a new
 // field is private by default. Named types, such as node names and reasons, are kept.
 func VisibleTo[T any](role auth.Role, document T) T {
-	if !role.May(auth.Viewer) {
+	if !role.Allows(auth.Viewer) {
 		withhold(reflect.ValueOf(&document).Elem())
 	}
 	return document

@@ -10,14 +10,14 @@ import (
 
 // As returns a client that asks this very server as somebody. What it may not do is refused
 // as it would be over the network.
-func (s *Server) As(p auth.Person) *Client {
+func (s *Server) As(p auth.Principal) *Client {
 	return &Client{where: "this agent", base: "http://baton", http: &http.Client{Transport: direct{s.inside, p}}}
 }
 
 // direct is a round trip without a network.
 type direct struct {
 	http.Handler // which believes what the context says of who asks
-	who          auth.Person
+	who          auth.Principal
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -26,7 +26,7 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.Body = http.NoBody
 	}
 	a := answered{head: http.Header{}, status: http.StatusOK}
-	d.ServeHTTP(&a, r.WithContext(auth.With(r.Context(), d.who)))
+	d.ServeHTTP(&a, r.WithContext(auth.WithPrincipal(r.Context(), d.who)))
 	return &http.Response{StatusCode: a.status, Status: http.StatusText(a.status), Header: a.head,
 		Body: io.NopCloser(&a.body), Request: r, ContentLength: int64(a.body.Len())}, nil
 }

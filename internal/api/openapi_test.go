@@ -81,7 +81,7 @@ var inPath = regexp.MustCompile(`\{(\w+)\}`)
 func (d describer) operation(r api.Route) object {
 	says := strings.ToUpper(r.Says[:1]) + r.Says[1:]
 	needs := "Needs the role " + string(r.Needs) + "."
-	if r.Needs == auth.Anybody {
+	if r.Needs == auth.Anonymous {
 		needs = "Anybody may ask."
 	}
 	o := object{"summary": says, "description": needs, "operationId": r.Method + strings.ReplaceAll(r.Path, "/", "-")}
@@ -109,7 +109,7 @@ func (d describer) operation(r api.Route) object {
 
 // throttle describes the route that package public serves without authentication.
 func (d describer) throttle(method string) object {
-	o := d.operation(api.Route{Method: method, Path: "/throttle", Needs: auth.Anybody,
+	o := d.operation(api.Route{Method: method, Path: "/throttle", Needs: auth.Anonymous,
 		Says:  "whether a batch job may continue, by the highest replication lag",
 		Query: []api.Parameter{{Name: "lag", Says: "the limit, such as 5s; default: 2s, or two beats if that is longer"}}})
 	responses := object{}

@@ -70,7 +70,7 @@ func (s *Server) planned(ctx context.Context) ([]Appointment, error) {
 	if s.Notes == nil {
 		return all, nil
 	}
-	notes, err := s.Notes.Notes(ctx, plannedKind)
+	notes, err := s.Notes.SharedNotes(ctx, plannedKind)
 	if err != nil {
 		return nil, silent(err)
 	}
@@ -130,7 +130,7 @@ func (s *Server) due(ctx context.Context, snap Snapshot) time.Duration {
 		if left := at.Sub(s.Now()); err == nil && left > 0 {
 			return left
 		}
-		if s.Notes.TakeNote(ctx, plannedKind, p.ID) != nil {
+		if s.Notes.ClaimNote(ctx, plannedKind, p.ID) != nil {
 			return plansFresh // another agent has it, or the next look tries again
 		}
 		s.keep(ctx, snap, p, s.Now().Sub(at))
@@ -141,7 +141,7 @@ func (s *Server) due(ctx context.Context, snap Snapshot) time.Duration {
 func (s *Server) keep(ctx context.Context, snap Snapshot, p Appointment, late time.Duration) {
 	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: p.ID, Kind: p.Kind, To: p.To, Node: p.Node, Why: p.Why, By: p.By,
 		SlowWriters: p.SlowWriters, Epoch: snap.Record.Epoch, At: s.Now().UTC().Format(time.RFC3339Nano)}
-	a := auth.Action{ID: p.ID, At: auth.Stamp(s.Now()), Who: auth.Person{Name: p.By}, Node: string(snap.Node),
+	a := auth.Action{ID: p.ID, At: auth.FormatTimestamp(s.Now()), Who: auth.Principal{Name: p.By}, Node: string(snap.Node),
 		What: wording(q) + ", as planned", Why: p.Why, Epoch: uint64(q.Epoch)}
 	err := fmt.Errorf("its time was %s ago, and no primary was there to ask for it", late.Round(time.Second))
 	if late <= tooLate {

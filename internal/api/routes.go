@@ -86,8 +86,8 @@ func (s *Server) Routes() []Route {
 		document("/v1/logins", viewer, "who is connected to each server, by its own list", s, (*Server).logins),
 		document("/v1/store/members", viewer, "the members of the store", s.Agent, Agent.StoreMembers),
 		document("/v1/actions", viewer, "who did what, the newest first", s, (*Server).actions),
-		file("/v1/openapi.json", auth.Anybody, "this description", description),
-		read[auth.Person]("/v1/me", auth.Anybody, "who asks, and what they may do", s.me),
+		file("/v1/openapi.json", auth.Anonymous, "this description", description),
+		read[auth.Principal]("/v1/me", auth.Anonymous, "who asks, and what they may do", s.me),
 
 		act[Ask, RequestState](http.MethodPost, "/v1/requests", operator,
 			"ask for a switchover, failover, pause, resume, maintenance, maintenance-end or rejoin", s.submit),
@@ -148,15 +148,15 @@ func description(w http.ResponseWriter, _ *http.Request) error {
 }
 
 // who finds out who asks.
-type who = func(*http.Request) (auth.Person, error)
+type who = func(*http.Request) (auth.Principal, error)
 
 // Handler returns the API for those who ask on this host's socket.
 func (s *Server) Handler() http.Handler {
-	mux := s.mux(func(r *http.Request) (auth.Person, error) { return onSocket(r), nil })
+	mux := s.mux(func(r *http.Request) (auth.Principal, error) { return onSocket(r), nil })
 	if s.Public != nil {
 		for _, path := range []string{"/primary", "/replica", "/throttle", "/health", "/metrics"} {
 			mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
-				s.Public.ServeHTTP(w, r.WithContext(auth.With(r.Context(), onSocket(r))))
+				s.Public.ServeHTTP(w, r.WithContext(auth.WithPrincipal(r.Context(), onSocket(r))))
 			})
 		}
 	}
@@ -187,7 +187,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, route Route, by w
 	if err := Allowed(p, route.Needs); err != nil {
 		return err
 	}
-	r = r.WithContext(auth.With(r.Context(), p))
+	r = r.WithContext(auth.WithPrincipal(r.Context(), p))
 	if route.Acts == "" {
 		return route.answer(w, r)
 	}
@@ -199,11 +199,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, route Route, by w
 }
 
 // Allowed refuses those who may not do what needs a role.
-func Allowed(p auth.Person, needed auth.Role) error {
+func Allowed(p auth.Principal, needed auth.Role) error {
 	switch {
-	case p.Role.May(needed):
+	case p.Role.Allows(needed):
 		return nil
-	case p.Role == auth.Anybody:
+	case p.Role == auth.Anonymous:
 		return &Error{Status: http.StatusUnauthorized, Message: "nobody knows who asks",
 			Mend: "send the header Authorization: Bearer TOKEN; `baton token add` makes one"}
 	}

@@ -29,7 +29,7 @@ type Options struct {
 	Rejoins Rejoins          // nil: a plan says nothing of the hosts
 	Shares  Shares           // nil: no settings are kept
 	Public  http.Handler     // what package public answers; nil: nothing
-	Notes   auth.Notes       // where the cluster keeps who may do what, and who did; nil: nowhere
+	Notes   auth.SharedNotes // where the cluster keeps who may do what, and who did; nil: nowhere
 	Now     func() time.Time // wall clock, for the time of a request
 	Log     *slog.Logger
 }
@@ -37,8 +37,8 @@ type Options struct {
 // Server answers the API.
 type Server struct {
 	Options
-	Book   *auth.Book   // of tokens
-	inside http.Handler // for As
+	Book   *auth.TokenStore // of tokens
+	inside http.Handler     // for As
 
 	mu   sync.Mutex
 	open map[string]auth.Action // by the request whose fate is open
@@ -46,8 +46,8 @@ type Server struct {
 
 // NewServer returns a server that does not listen yet.
 func NewServer(o Options) *Server {
-	s := &Server{Options: o, Book: auth.NewBook(o.Notes, o.Now)}
-	s.inside = s.mux(func(r *http.Request) (auth.Person, error) { return auth.Of(r.Context()), nil })
+	s := &Server{Options: o, Book: auth.NewTokenStore(o.Notes, o.Now)}
+	s.inside = s.mux(func(r *http.Request) (auth.Principal, error) { return auth.PrincipalFromContext(r.Context()), nil })
 	return s
 }
 
@@ -96,9 +96,9 @@ func Until(ctx context.Context, h *http.Server, l net.Listener, end func()) erro
 
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	var known *Error
-	var refusal *auth.Refusal
+	var refusal *auth.AccessError
 	if errors.As(err, &refusal) {
-		known = &Error{Status: refusal.Status, Message: refusal.Message, Mend: refusal.Mend}
+		known = &Error{Status: refusal.Status, Message: refusal.Message, Mend: refusal.Hint}
 	} else if !errors.As(err, &known) {
 		known = &Error{Status: http.StatusInternalServerError, Message: err.Error()}
 	}
@@ -210,7 +210,7 @@ func (s *Server) asked(w http.ResponseWriter, r *http.Request) (snap Snapshot, q
 	q = cluster.Request{
 		SchemaVersion: cluster.SchemaVersion, ID: fmt.Sprintf("%s-%s", ask.Kind, strings.ToLower(rand.Text()[:10])),
 		Kind: ask.Kind, To: ask.To, Node: ask.Node, Force: ask.Force, Method: ask.Method, Drop: ask.Drop, Why: ask.Why,
-		By: fmt.Sprintf("%s@%s", auth.Of(r.Context()).Name, snap.Node), Epoch: cmp.Or(ask.Epoch, snap.Record.Epoch),
+		By: fmt.Sprintf("%s@%s", auth.PrincipalFromContext(r.Context()).Name, snap.Node), Epoch: cmp.Or(ask.Epoch, snap.Record.Epoch),
 		At: s.Now().UTC().Format(time.RFC3339Nano), SlowWriters: ask.SlowWriters,
 	}
 	return snap, q, ask, nil

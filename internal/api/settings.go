@@ -113,7 +113,7 @@ func (s *Server) settings(ctx context.Context) (Settings, error) {
 	if err != nil {
 		return Settings{}, err
 	}
-	all := Settings{SettingsVersion: now.visibleTo(auth.Of(ctx).Role), Nodes: []SettingsNode{}}
+	all := Settings{SettingsVersion: now.visibleTo(auth.PrincipalFromContext(ctx).Role), Nodes: []SettingsNode{}}
 	for _, n := range snap.Settings.Nodes {
 		f, known := snap.Facts[n.Name]
 		all.Nodes = append(all.Nodes, SettingsNode{Node: n.Name, Version: f.Value.SettingsVersion,
@@ -130,7 +130,7 @@ func (s *Server) settingsVersions(ctx context.Context) ([]SettingsVersion, error
 	versions, err := shares.SettingsVersions(ctx)
 	versions = slices.Clone(versions)
 	for i, v := range versions {
-		versions[i] = v.visibleTo(auth.Of(ctx).Role)
+		versions[i] = v.visibleTo(auth.PrincipalFromContext(ctx).Role)
 	}
 	return versions, err
 }
@@ -138,7 +138,7 @@ func (s *Server) settingsVersions(ctx context.Context) ([]SettingsVersion, error
 // visibleTo redacts credentials that were written into the settings. An administrator gets the
 // exact text, in order to edit it.
 func (v SettingsVersion) visibleTo(role auth.Role) SettingsVersion {
-	if role.May(auth.Administrator) {
+	if role.Allows(auth.Administrator) {
 		return v
 	}
 	v.Text, v.Changes = redact.Credentials(v.Text), slices.Clone(v.Changes)
@@ -171,7 +171,7 @@ func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {
 			Mend: "send one of text, set and back"}
 	}
 	if q.DryRun {
-		plan, err := shares.ChangeSettings(r.Context(), auth.Of(r.Context()).Name, q)
+		plan, err := shares.ChangeSettings(r.Context(), auth.PrincipalFromContext(r.Context()).Name, q)
 		if err != nil {
 			return err
 		}
@@ -179,7 +179,7 @@ func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	a := s.begin(r, auth.Action{What: q.wording(), Why: q.Why})
-	plan, err := shares.ChangeSettings(r.Context(), auth.Of(r.Context()).Name, q)
+	plan, err := shares.ChangeSettings(r.Context(), auth.PrincipalFromContext(r.Context()).Name, q)
 	if err == nil && len(plan.Nodes) > 0 {
 		a.Detail = fmt.Sprintf("version %d: %s", plan.Version, strings.Join(plan.Nodes[0].Changes, "; "))
 	}

@@ -21,7 +21,7 @@ func TestWhoChangesTheSettingsAndWhatIsKeptOfIt(t *testing.T) {
 		}
 	}
 	q := api.SettingsAsk{Set: map[string]string{"timing.lease": "3s", "timing.hang": "4s"}, Why: "a new network"}
-	operator := c.Server.As(auth.Person{Name: "olga", Role: auth.Operator})
+	operator := c.Server.As(auth.Principal{Name: "olga", Role: auth.Operator})
 	if _, err := operator.ChangeSettings(t.Context(), q); err == nil || !strings.Contains(err.Error(), "needs the role administrator") {
 		t.Errorf("an operator changes them: %v", err)
 	}

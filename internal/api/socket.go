@@ -123,8 +123,8 @@ func peerOf(ctx context.Context) Peer {
 
 // byWhom is the log, with who asks.
 func (s *Server) byWhom(r *http.Request) *slog.Logger {
-	p, peer := auth.Of(r.Context()), peerOf(r.Context())
-	if p.Means != auth.BySocket {
+	p, peer := auth.PrincipalFromContext(r.Context()), peerOf(r.Context())
+	if p.Method != auth.MethodSocket {
 		return s.Log.With("who", p.Name, "role", p.Role, "from", p.From)
 	}
 	return s.Log.With("who", p.Name, "uid", peer.UID, "pid", peer.PID)
@@ -135,9 +135,9 @@ const forWhom = "Baton-For"
 
 // onSocket is who asks on this host's socket. Those who are not root, nor run the agent,
 // are let in by the socket's group: to look.
-func onSocket(r *http.Request) auth.Person {
+func onSocket(r *http.Request) auth.Principal {
 	peer := peerOf(r.Context())
-	p := auth.Person{Name: peer.User, Role: auth.Viewer, Means: auth.BySocket}
+	p := auth.Principal{Name: peer.User, Role: auth.Viewer, Method: auth.MethodSocket}
 	if peer.UID == 0 || peer.UID == os.Geteuid() {
 		p.Role = auth.Administrator
 		p.Name = cmp.Or(r.Header.Get(forWhom), p.Name)

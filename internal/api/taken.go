@@ -51,7 +51,7 @@ func (s *Server) take(w http.ResponseWriter, r *http.Request) error {
 		return &Error{Status: http.StatusConflict, Message: fmt.Sprintf("there is no %s on %q now", t.Reason, t.Node),
 			Mend: "see GET /v1/status"}
 	}
-	t.By, t.At = auth.Of(r.Context()).Name, s.Now().UTC().Format(time.RFC3339)
+	t.By, t.At = auth.PrincipalFromContext(r.Context()).Name, s.Now().UTC().Format(time.RFC3339)
 	value, err := json.Marshal(t)
 	if err == nil {
 		err = s.Notes.PutNote(r.Context(), takenKind, t.name(), value, mostTaken)
@@ -69,7 +69,7 @@ func (s *Server) TakenCare(ctx context.Context) ([]Taken, error) {
 	if s.Notes == nil || !ok {
 		return all, nil
 	}
-	notes, err := s.Notes.Notes(ctx, takenKind)
+	notes, err := s.Notes.SharedNotes(ctx, takenKind)
 	if err != nil {
 		return nil, silent(err)
 	}

@@ -37,7 +37,7 @@ type TokenInfo struct {
 }
 
 func (s *Server) infoOf(t auth.Token) TokenInfo {
-	return TokenInfo{Name: t.Name, Role: t.Role, By: t.By, Created: t.Created, Expires: t.Expires, Expired: t.Expired(s.Now())}
+	return TokenInfo{Name: t.Name, Role: t.Role, By: t.By, Created: t.Created, Expires: t.Expires, Expired: t.IsExpired(s.Now())}
 }
 
 func (s *Server) tokens(ctx context.Context) ([]TokenInfo, error) {
@@ -73,9 +73,9 @@ func (s *Server) addToken(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 
-	secret, t, err := s.Book.Add(r.Context(), asked.Name, asked.Role, auth.Of(r.Context()).Name, lasts)
+	secret, t, err := s.Book.Add(r.Context(), asked.Name, asked.Role, auth.PrincipalFromContext(r.Context()).Name, lasts)
 	switch {
-	case errors.Is(err, auth.ErrTaken):
+	case errors.Is(err, auth.ErrTokenExists):
 		return &Error{Status: http.StatusConflict, Message: err.Error(), Mend: "revoke it first, or take another name"}
 	case t.Name == "" && err != nil:
 		return &Error{Status: http.StatusBadRequest, Message: err.Error()}
@@ -87,7 +87,7 @@ func (s *Server) addToken(w http.ResponseWriter, r *http.Request) error {
 
 func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request) error {
 	switch err := s.Book.Revoke(r.Context(), r.PathValue("name")); {
-	case errors.Is(err, auth.ErrNoToken):
+	case errors.Is(err, auth.ErrTokenNotFound):
 		return &Error{Status: http.StatusNotFound, Message: err.Error(), Mend: "`baton token` lists those there are"}
 	case err != nil:
 		return silent(err)

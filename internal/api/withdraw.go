@@ -30,7 +30,7 @@ func (s *Server) withdraw(w http.ResponseWriter, r *http.Request) error {
 			id, state.Status), Mend: "see `baton status`"}
 	}
 	q := s.Live.submitted(id)
-	q.Refused = "withdrawn by " + auth.Of(r.Context()).Name
+	q.Refused = "withdrawn by " + auth.PrincipalFromContext(r.Context()).Name
 	if err := s.Agent.Refuse(r.Context(), q); err != nil {
 		if _, answered := errors.AsType[*Error](err); answered {
 			return err

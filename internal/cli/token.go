@@ -118,7 +118,7 @@ thousand.`,
 			w := NewTable(b)
 			fmt.Fprintln(w, "AT\tWHO\tFROM\tWHAT\tRESULT\tWHY")
 			for _, a := range all {
-				from := string(a.Who.Means) + " on " + a.Node
+				from := string(a.Who.Method) + " on " + a.Node
 				if a.Who.From != "" {
 					from = a.Who.From + " to " + a.Node
 				}

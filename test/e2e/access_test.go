@@ -125,8 +125,8 @@ func newToken(t *testing.T, l *lab.Lab, node, name string, role auth.Role) strin
 
 func rolesAreEnforced(t *testing.T, l *lab.Lab) {
 	db1, anonymous := agentURL(l, "https", "db1"), anonymousCaller(t, l)
-	callers := map[auth.Role]httpCaller{auth.Anybody: anonymous}
-	for _, role := range auth.Roles() {
+	callers := map[auth.Role]httpCaller{auth.Anonymous: anonymous}
+	for _, role := range auth.AssignableRoles() {
 		callers[role] = anonymous.with(newToken(t, l, "db1", string(role), role))
 	}
 	for _, route := range []struct {
@@ -134,7 +134,7 @@ func rolesAreEnforced(t *testing.T, l *lab.Lab) {
 		needs      auth.Role
 		allowed    int
 	}{
-		{"/cluster", "", auth.Anybody, http.StatusOK},
+		{"/cluster", "", auth.Anonymous, http.StatusOK},
 		{"/v1/status", "", auth.Viewer, http.StatusOK},
 		{"/v1/lost/1/report", "", auth.Operator, http.StatusNotFound},
 		// These requests are accepted, then refused for their epoch.
@@ -144,9 +144,9 @@ func rolesAreEnforced(t *testing.T, l *lab.Lab) {
 	} {
 		for role, c := range callers {
 			want := http.StatusForbidden
-			if role.May(route.needs) {
+			if role.Allows(route.needs) {
 				want = route.allowed
-			} else if role == auth.Anybody {
+			} else if role == auth.Anonymous {
 				want = http.StatusUnauthorized
 			}
 			c.expect(t, db1+route.path, route.body, want, "")

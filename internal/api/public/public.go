@@ -235,7 +235,7 @@ func (h *handler) readable(limit time.Duration) verdict {
 }
 
 func (h *handler) say(w http.ResponseWriter, r *http.Request, v verdict) {
-	if !auth.Of(r.Context()).Role.May(auth.Viewer) {
+	if !auth.PrincipalFromContext(r.Context()).Role.Allows(auth.Viewer) {
 		v.text, _, _ = strings.Cut(v.text, ": ") // a reason is "what: detail", and the detail is free text
 	}
 	if v.yes {
@@ -299,14 +299,14 @@ func (h *handler) document(w http.ResponseWriter, r *http.Request) {
 		if switches == nil {
 			switches = []api.LastSwitch{}
 		}
-		h.asJSON(w, r, api.VisibleTo(auth.Of(r.Context()).Role, switches))
+		h.asJSON(w, r, api.VisibleTo(auth.PrincipalFromContext(r.Context()).Role, switches))
 	default:
 		s, ok := h.source.Snapshot()
 		if !ok {
 			h.write(w, r, http.StatusServiceUnavailable, no(notYet))
 			return
 		}
-		h.asJSON(w, r, api.VisibleTo(auth.Of(r.Context()).Role, api.StatusOf(s)))
+		h.asJSON(w, r, api.VisibleTo(auth.PrincipalFromContext(r.Context()).Role, api.StatusOf(s)))
 	}
 }
 

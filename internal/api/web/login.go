@@ -14,7 +14,7 @@ func (s *site) login(w http.ResponseWriter, _ *http.Request, v *visit) error {
 
 // logIn takes a token and gives the browser a session, which ends with it.
 func (s *site) logIn(w http.ResponseWriter, r *http.Request, v *visit) error {
-	t, err := s.Door.Check(r, strings.TrimSpace(r.PostFormValue("token")))
+	t, err := s.Door.CheckToken(r, strings.TrimSpace(r.PostFormValue("token")))
 	if err != nil {
 		v.Said = errorOf(err)
 		return s.render(w, v.Said.Status, "login", v)
@@ -28,23 +28,23 @@ func (s *site) logIn(w http.ResponseWriter, r *http.Request, v *visit) error {
 
 // remember has the browser keep a session of somebody; of names the token that they used.
 func (s *site) remember(w http.ResponseWriter, r *http.Request, who string, role auth.Role, of string) error {
-	session, err := s.API.Book.LogIn(r.Context(), who, role, of)
+	session, err := s.API.Book.CreateSession(r.Context(), who, role, of)
 	if err != nil {
 		return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Mend: "try again, or on another node"}
 	}
 	// Without a path it is good for all pages beside this one, wherever a proxy has put them.
-	http.SetCookie(w, &http.Cookie{Name: s.Door.Cookie, Value: session, HttpOnly: true, Secure: true,
+	http.SetCookie(w, &http.Cookie{Name: s.Door.CookieName, Value: session, HttpOnly: true, Secure: true,
 		SameSite: http.SameSiteStrictMode})
 	return nil
 }
 
 func (s *site) logOut(w http.ResponseWriter, r *http.Request, _ *visit) error {
-	if c, err := r.Cookie(s.Door.Cookie); err == nil {
-		if err := s.API.Book.LogOut(r.Context(), c.Value); err != nil {
+	if c, err := r.Cookie(s.Door.CookieName); err == nil {
+		if err := s.API.Book.EndSession(r.Context(), c.Value); err != nil {
 			return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Mend: "try again"}
 		}
 	}
-	http.SetCookie(w, &http.Cookie{Name: s.Door.Cookie, MaxAge: -1, HttpOnly: true, Secure: true, SameSite: http.SameSiteStrictMode})
+	http.SetCookie(w, &http.Cookie{Name: s.Door.CookieName, MaxAge: -1, HttpOnly: true, Secure: true, SameSite: http.SameSiteStrictMode})
 	goTo(w, "./")
 	return nil
 }

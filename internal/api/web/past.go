@@ -147,7 +147,7 @@ func (s *site) actions(w http.ResponseWriter, r *http.Request, v *visit) error {
 	if view.Planned, err = v.client.Planned(r.Context()); err != nil {
 		return err
 	}
-	if v.Who.Role.May(auth.Administrator) {
+	if v.Who.Role.Allows(auth.Administrator) {
 		if view.Tokens, err = v.client.Tokens(r.Context()); err != nil {
 			return err
 		}

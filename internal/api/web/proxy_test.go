@@ -17,7 +17,9 @@ import (
 )
 
 // behindProxy has an agent believe what proxies on this host say.
-func behindProxy(o *Options) { o.Door.Proxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")} }
+func behindProxy(o *Options) {
+	o.Door.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
+}
 
 // belowAPath shows an agent's pages below /db/shop of another server, which does the encryption.
 func belowAPath(t *testing.T, agent string) *httptest.Server {

@@ -158,7 +158,7 @@ func (s *site) ssoBack(w http.ResponseWriter, r *http.Request, v *visit) error {
 	if err != nil {
 		return refused("%v", err)
 	}
-	if role == auth.Anybody {
+	if role == auth.Anonymous {
 		return refused("%s is in no group that may look at this cluster (http.login.roles)", who)
 	}
 	if err := s.remember(w, r, who, role, ""); err != nil {
@@ -174,29 +174,29 @@ func (s *site) ask(ctx context.Context, code, nonce, verifier string) (string, a
 	p := s.Provider
 	known, c, err := p.connect(ctx)
 	if err != nil {
-		return "", auth.Anybody, err
+		return "", auth.Anonymous, err
 	}
 	token, err := c.Exchange(ctx, code, oauth2.VerifierOption(verifier))
 	if err != nil {
-		return "", auth.Anybody, fmt.Errorf("the provider of logins does not know this login: %s",
+		return "", auth.Anonymous, fmt.Errorf("the provider of logins does not know this login: %s",
 			redact.Secrets(err.Error(), []string{c.ClientSecret})) // its answer may repeat the request
 	}
 	raw, _ := token.Extra("id_token").(string)
 	id, err := known.Verifier(&oidc.Config{ClientID: p.ClientID, Now: s.Now}).Verify(ctx, raw)
 	var old *oidc.TokenExpiredError
 	if errors.As(err, &old) {
-		return "", auth.Anybody, fmt.Errorf("the provider's word was good until %s, and this host's clock says %s: one of the two clocks is wrong",
+		return "", auth.Anonymous, fmt.Errorf("the provider's word was good until %s, and this host's clock says %s: one of the two clocks is wrong",
 			old.Expiry.UTC().Format(time.DateTime), s.Now().UTC().Format(time.DateTime))
 	}
 	if err != nil {
-		return "", auth.Anybody, fmt.Errorf("the provider's word cannot be believed: %w", err)
+		return "", auth.Anonymous, fmt.Errorf("the provider's word cannot be believed: %w", err)
 	}
 	if id.Nonce != nonce {
-		return "", auth.Anybody, errors.New("the provider's word is for another login")
+		return "", auth.Anonymous, errors.New("the provider's word is for another login")
 	}
 	said := claims{}
 	if err := id.Claims(&said); err != nil {
-		return "", auth.Anybody, fmt.Errorf("read the provider's word: %w", err)
+		return "", auth.Anonymous, fmt.Errorf("read the provider's word: %w", err)
 	}
 
 	// Many say in that word only who it is, and the rest to whoever asks for it.
@@ -240,9 +240,9 @@ func (p *Provider) role(groups any) auth.Role {
 			names = append(names, fmt.Sprint(g))
 		}
 	}
-	best := auth.Anybody
+	best := auth.Anonymous
 	for group, role := range p.Roles {
-		if slices.Contains(names, group) && role.May(best) {
+		if slices.Contains(names, group) && role.Allows(best) {
 			best = role
 		}
 	}

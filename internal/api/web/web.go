@@ -25,7 +25,7 @@ type Options struct {
 	// Public answers load balancers and Prometheus, as ever.
 	Public http.Handler
 	API    *api.Server
-	Door   *auth.Door
+	Door   *auth.Authenticator
 	Now    func() time.Time
 	Log    *slog.Logger
 	// Provider knows people by name; nil: they log in with tokens alone.
@@ -78,10 +78,10 @@ func Handler(o Options) http.Handler {
 	mux.HandleFunc("/", s.check)
 	mux.HandleFunc("/cluster", s.status)
 	mux.HandleFunc("/history", s.status)
-	mux.Handle("/v1/", o.API.Remote(o.Door.Who))
+	mux.Handle("/v1/", o.API.Remote(o.Door.Authenticate))
 	for pattern, page := range map[string]page{
-		"GET /{$}":         {s.cluster, auth.Anybody},
-		"GET /switches":    {s.switches, auth.Anybody},
+		"GET /{$}":         {s.cluster, auth.Anonymous},
+		"GET /switches":    {s.switches, auth.Anonymous},
 		"GET /switch":      {s.oneSwitch, auth.Viewer},
 		"GET /switch.svg":  {s.picture, auth.Viewer},
 		"GET /outage":      {s.outage, auth.Viewer},
@@ -93,14 +93,14 @@ func Handler(o Options) http.Handler {
 		"POST /do":         {s.do, auth.Operator},
 		"POST /take":       {s.take, auth.Operator},
 		"POST /cancel":     {s.cancel, auth.Operator},
-		"GET /login":       {s.login, auth.Anybody},
-		"POST /login":      {s.logIn, auth.Anybody},
-		"POST /logout":     {s.logOut, auth.Anybody},
+		"GET /login":       {s.login, auth.Anonymous},
+		"POST /login":      {s.logIn, auth.Anonymous},
+		"POST /logout":     {s.logOut, auth.Anonymous},
 	} {
 		mux.HandleFunc(pattern, s.show(page, s.turns))
 	}
-	mux.HandleFunc("GET /sso", s.show(page{s.sso, auth.Anybody}, s.errands))
-	mux.HandleFunc("GET /sso-back", s.show(page{s.ssoBack, auth.Anybody}, s.errands))
+	mux.HandleFunc("GET /sso", s.show(page{s.sso, auth.Anonymous}, s.errands))
+	mux.HandleFunc("GET /sso-back", s.show(page{s.ssoBack, auth.Anonymous}, s.errands))
 	mux.HandleFunc("GET /live", s.live)
 	mux.HandleFunc("GET /files/{name}", s.file)
 	return mux
@@ -109,8 +109,8 @@ func Handler(o Options) http.Handler {
 // status passes a status request on with the caller's role. It needs no login, so a caller whose
 // credentials are refused is served as anonymous.
 func (s *site) status(w http.ResponseWriter, r *http.Request) {
-	if who, err := s.Door.Who(r); err == nil {
-		r = r.WithContext(auth.With(r.Context(), who))
+	if who, err := s.Door.Authenticate(r); err == nil {
+		r = r.WithContext(auth.WithPrincipal(r.Context(), who))
 	}
 	s.Public.ServeHTTP(w, r)
 }
@@ -133,7 +133,7 @@ type page struct {
 
 // visit is one look at a page: who looks, in which language, and what they see.
 type visit struct {
-	Who      auth.Person
+	Who      auth.Principal
 	Language string
 	Secure   bool // logins can be sent without everybody reading along
 	Page     string
@@ -149,7 +149,7 @@ type visit struct {
 }
 
 // May is for templates: whether to offer what needs a role.
-func (v *visit) May(needed string) bool { return v.Who.Role.May(auth.Role(needed)) }
+func (v *visit) May(needed string) bool { return v.Who.Role.Allows(auth.Role(needed)) }
 
 // policy lets a page load nothing but what this agent serves, and run no text as a program.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; " +
@@ -186,8 +186,8 @@ func (s *site) show(p page, turns chan struct{}) http.HandlerFunc {
 }
 
 func (s *site) visit(r *http.Request) (*visit, error) {
-	who, err := s.Door.Who(r)
-	v := &visit{Who: who, Language: languageOf(r), Secure: s.Door.Secure(r), SSO: s.Provider != nil}
+	who, err := s.Door.Authenticate(r)
+	v := &visit{Who: who, Language: languageOf(r), Secure: s.Door.IsSecure(r), SSO: s.Provider != nil}
 	if snap, ok := s.API.Live.Snapshot(); ok {
 		v.Cluster, v.Node = snap.Settings.Cluster, string(snap.Node)
 	}
@@ -226,12 +226,12 @@ func (s *site) sorry(w http.ResponseWriter, r *http.Request, v *visit, err error
 
 func errorOf(err error) *api.Error {
 	var known *api.Error
-	var refusal *auth.Refusal
+	var refusal *auth.AccessError
 	switch {
 	case errors.As(err, &known):
 		return known
 	case errors.As(err, &refusal):
-		return &api.Error{Status: refusal.Status, Message: refusal.Message, Mend: refusal.Mend}
+		return &api.Error{Status: refusal.Status, Message: refusal.Message, Mend: refusal.Hint}
 	}
 	return &api.Error{Status: http.StatusInternalServerError, Message: err.Error()}
 }

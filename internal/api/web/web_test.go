@@ -26,7 +26,7 @@ func start(t *testing.T, snapshot api.Snapshot, set func(*Options)) (c *apitest.
 	t.Helper()
 	c = apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), snapshot)
 	o := Options{Public: http.NotFoundHandler(), API: c.Server, Now: time.Now, Log: slog.New(slog.DiscardHandler),
-		Door: &auth.Door{Book: c.Server.Book, Now: apitest.Wall, Cookie: "baton-shop"},
+		Door: &auth.Authenticator{Tokens: c.Server.Book, Now: apitest.Wall, CookieName: "baton-shop"},
 		Stay: func(*http.Request) bool { return true }}
 	if set != nil {
 		set(&o)
@@ -41,7 +41,7 @@ func serve(t *testing.T, snapshot api.Snapshot) (c *apitest.Cluster, at string, 
 	t.Helper()
 	c, at = start(t, snapshot, nil)
 	tokens = map[auth.Role]string{}
-	for _, role := range auth.Roles() {
+	for _, role := range auth.AssignableRoles() {
 		secret, _, err := c.Server.Book.Add(t.Context(), string(role), role, "root", 0)
 		if err != nil {
 			t.Fatal(err)
@@ -122,18 +122,18 @@ func TestTheFirstPageSaysHowTheClusterIs(t *testing.T) {
 func TestWhoSeesAndDoesWhat(t *testing.T) {
 	_, at, tokens := serve(t, apitest.Shop())
 	needs := map[string]auth.Role{
-		"/": auth.Anybody, "/switches": auth.Anybody, "/login": auth.Anybody, "/files/page.css": auth.Anybody,
+		"/": auth.Anonymous, "/switches": auth.Anonymous, "/login": auth.Anonymous, "/files/page.css": auth.Anonymous,
 		"/outage": auth.Viewer, "/lost": auth.Viewer, "/actions": auth.Viewer, "/settings": auth.Viewer, "/v1/status": auth.Viewer,
 		"/lost-report?name=6": auth.Operator, "/do?kind=switchover&to=db2": auth.Operator,
 		"/do?kind=maintenance&node=db2": auth.Operator, "/do?kind=failover": auth.Operator, "/do?kind=pause": auth.Operator,
 		"/v1/lost/6/report": auth.Operator, "/v1/tokens": auth.Administrator,
 	}
 	for path, needed := range needs {
-		for _, has := range append(auth.Roles(), auth.Anybody) {
+		for _, has := range append(auth.AssignableRoles(), auth.Anonymous) {
 			want := http.StatusOK
 			switch {
-			case has.May(needed):
-			case has == auth.Anybody:
+			case has.Allows(needed):
+			case has == auth.Anonymous:
 				want = http.StatusUnauthorized
 			default:
 				want = http.StatusForbidden

@@ -12,7 +12,7 @@ import (
 
 // Notes reads all notes of a kind, by name: documents that no decision rests on and that
 // this package does not understand. Watch does not report them.
-func (s *Store) Notes(ctx context.Context, kind string) (map[string][]byte, error) {
+func (s *Store) SharedNotes(ctx context.Context, kind string) (map[string][]byte, error) {
 	all, _, err := s.NotesAt(ctx, kind)
 	return all, err
 }
@@ -86,7 +86,7 @@ func (s *Store) putNote(ctx context.Context, guards []Guard, kind, name string, 
 }
 
 // TakeNote deletes a note for whoever is the first to do so. ErrLost: somebody else was.
-func (s *Store) TakeNote(ctx context.Context, kind, name string) error {
+func (s *Store) ClaimNote(ctx context.Context, kind, name string) error {
 	key := s.key(notesDir, kind, "/", name)
 	there, err := s.backend.Get(ctx, key)
 	if err == nil && there.Rev == 0 {

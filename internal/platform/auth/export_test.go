@@ -1,9 +1,9 @@
 package auth
 
-// What tests of the limits need to know.
+// Limits exported for tests.
 const (
-	Fresh       = fresh
-	KeptActions = keptActions
-	MostTries   = mostTries
-	TriesFor    = triesFor
+	TokenCacheTTL     = tokenCacheTTL
+	MaxAuditEntries   = maxAuditEntries
+	MaxFailedAttempts = maxFailedAttempts
+	FailureWindow     = failureWindow
 )

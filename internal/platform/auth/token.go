@@ -11,56 +11,59 @@ import (
 	"time"
 )
 
-// schema is the version of what this package stores.
-const schema = 1
+// schemaVersion is the version of the documents that this package stores.
+const schemaVersion = 1
 
-// marker begins every token, so that people and scanners of source code know one.
-const marker = "baton_"
+// tokenPrefix starts every token, so that users and secret scanners can recognize one.
+const tokenPrefix = "baton_"
 
-// Token is what the cluster keeps of a token: not the token itself.
+// Token is the stored form of an API token or a browser session. It contains the hash of the
+// secret, not the secret itself.
 type Token struct {
 	Schema  int    `json:"schema"`
 	Name    string `json:"name"`
 	Role    Role   `json:"role"`
-	Hash    string `json:"hash"` // SHA-256 of the token
+	Hash    string `json:"hash"` // SHA-256 of the secret
 	By      string `json:"by"`
 	Created string `json:"created"`           // RFC 3339
-	Expires string `json:"expires,omitempty"` // empty: never
-	// Session is who logged in with a browser, and Of the token that they used for it:
-	// the session ends with that.
+	Expires string `json:"expires,omitempty"` // empty if the token never expires
+	// Session is the name of the user, if this is a browser session. Of is the name of the token
+	// that the user logged in with; the session ends with that token.
 	Session string `json:"session,omitempty"`
 	Of      string `json:"of,omitempty"`
 }
 
-var goodName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
+var tokenNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
 
-// NewToken makes a token, and what is kept of it. lasts 0: for ever.
-func NewToken(name string, role Role, by string, now time.Time, lasts time.Duration) (secret string, t Token, err error) {
-	if !goodName.MatchString(name) {
-		return "", t, fmt.Errorf("%q is no name of a token: use up to 64 letters, digits, dots, dashes, _ and @", name)
+// NewToken generates a secret and the Token to store for it. If lifetime is 0, the token never
+// expires.
+func NewToken(name string, role Role, by string, now time.Time, lifetime time.Duration) (secret string, t Token, err error) {
+	if !tokenNamePattern.MatchString(name) {
+		return "", t, fmt.Errorf("%q is not a valid token name: use up to 64 letters, digits, dots, dashes, _ and @", name)
 	}
 	if role, err = ParseRole(string(role)); err != nil {
 		return "", t, err
 	}
-	if lasts < 0 {
-		return "", t, fmt.Errorf("a token cannot last for %s: give a time that is to come", lasts)
+	if lifetime < 0 {
+		return "", t, fmt.Errorf("invalid token lifetime %s: use a positive duration", lifetime)
 	}
 
-	secret = marker + strings.ToLower(rand.Text())
-	t = Token{Schema: schema, Name: name, Role: role, Hash: hashOf(secret), By: by, Created: now.UTC().Format(time.RFC3339)}
-	if lasts > 0 {
-		t.Expires = now.Add(lasts).UTC().Format(time.RFC3339)
+	secret = tokenPrefix + strings.ToLower(rand.Text())
+	t = Token{Schema: schemaVersion, Name: name, Role: role, Hash: hashSecret(secret), By: by, Created: now.UTC().Format(time.RFC3339)}
+	if lifetime > 0 {
+		t.Expires = now.Add(lifetime).UTC().Format(time.RFC3339)
 	}
 	return secret, t, nil
 }
 
-func hashOf(secret string) string {
-	sum := sha256.Sum256([]byte(secret)) // it has 130 random bits: nobody can try them all
+func hashSecret(secret string) string {
+	sum := sha256.Sum256([]byte(secret)) // 130 random bits make a brute-force search infeasible
 	return hex.EncodeToString(sum[:])
 }
 
-// Expired reports whether the token has run out. One whose time cannot be read has.
-func (t Token) Expired(now time.Time) bool {
+// IsExpired reports whether the token has expired. A token with an invalid expiry time counts as
+// expired.
+func (t Token) IsExpired(now time.Time) bool {
 	if t.Expires == "" {
 		return false
 	}
@@ -73,8 +76,8 @@ func decodeToken(b []byte) (Token, error) {
 	if err := json.Unmarshal(b, &t); err != nil {
 		return t, fmt.Errorf("read a token: %w", err)
 	}
-	if t.Schema != schema {
-		return t, fmt.Errorf("read the token %s: its schema is %d, this version knows %d", t.Name, t.Schema, schema)
+	if t.Schema != schemaVersion {
+		return t, fmt.Errorf("read the token %s: its schema is %d, but this version supports only %d", t.Name, t.Schema, schemaVersion)
 	}
 	return t, nil
 }

@@ -25,12 +25,12 @@ func notes(t *testing.T, r *Rig) {
 	must(s.DeleteNote(ctx, "actions", "c"))
 	must(s.DeleteNote(ctx, "actions", "nobody's"))
 	must(s.PutNote(ctx, "planned", "x", []byte("once"), 0))
-	must(s.TakeNote(ctx, "planned", "x"))
-	if err := r.store(t, 1, store.Options{}).TakeNote(ctx, "planned", "x"); !errors.Is(err, store.ErrLost) {
+	must(s.ClaimNote(ctx, "planned", "x"))
+	if err := r.store(t, 1, store.Options{}).ClaimNote(ctx, "planned", "x"); !errors.Is(err, store.ErrLost) {
 		t.Errorf("a note that was taken is taken again: %v", err)
 	}
 
-	got, err := r.store(t, 1, store.Options{}).Notes(ctx, "actions")
+	got, err := r.store(t, 1, store.Options{}).SharedNotes(ctx, "actions")
 	must(err)
 	want := map[string][]byte{"b": []byte("of b"), "d": []byte("of d")}
 	if diff := cmp.Diff(want, got); diff != "" {

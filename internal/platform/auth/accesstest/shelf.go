@@ -37,7 +37,7 @@ func (s *Shelf) Reads() int {
 }
 
 // Notes implements auth.Notes.
-func (s *Shelf) Notes(_ context.Context, kind string) (map[string][]byte, error) {
+func (s *Shelf) SharedNotes(_ context.Context, kind string) (map[string][]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reads++
@@ -68,7 +68,7 @@ func (s *Shelf) PutNote(_ context.Context, kind, name string, value []byte, keep
 }
 
 // TakeNote implements auth.Notes.
-func (s *Shelf) TakeNote(_ context.Context, kind, name string) error {
+func (s *Shelf) ClaimNote(_ context.Context, kind, name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, there := s.notes[kind][name]; s.silent || !there {

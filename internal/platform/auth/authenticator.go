@@ -1,0 +1,201 @@
+package auth
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+)
+
+// AccessError is the reason why a request was denied, with a hint for the client.
+type AccessError struct {
+	Status  int // HTTP status code
+	Message string
+	Hint    string
+}
+
+func (r *AccessError) Error() string { return r.Message + ": " + r.Hint }
+
+// Authenticator identifies the client of an HTTP request.
+type Authenticator struct {
+	Tokens *TokenStore
+	Now    func() time.Time
+	// CookieName is the name of the session cookie.
+	CookieName string
+	// CertificateRoles maps a name in a client certificate to a role. A verified certificate that
+	// is not listed gets the Viewer role.
+	CertificateRoles map[string]Role
+	// NamedOnly treats a certificate that is not in CertificateRoles as anonymous. It is meant for
+	// the cluster's own CA, which has also signed the certificates of removed nodes.
+	NamedOnly bool
+	// TrustedProxies are the networks of the proxies whose X-Forwarded headers are trusted.
+	TrustedProxies []netip.Prefix
+
+	failures    failureLimiter
+	crossOrigin http.CrossOriginProtection
+}
+
+// Authenticate returns the principal that sent the request. A returned error is always an
+// *AccessError.
+func (d *Authenticator) Authenticate(r *http.Request) (Principal, error) {
+	from, secure := d.clientOrigin(r)
+	if err := d.checkRateLimit(from); err != nil {
+		return Principal{}, err
+	}
+	secret, given := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+	if given {
+		return d.authenticateToken(r, strings.TrimSpace(secret), from, secure)
+	}
+	if other := r.Header.Get("Authorization"); other != "" && r.Header.Get("X-Forwarded-For") == "" {
+		return Principal{}, &AccessError{Status: http.StatusUnauthorized, Message: "unsupported authorization scheme",
+			Hint: "send the header Authorization: Bearer TOKEN"}
+	}
+
+	// A browser sends cookies and client certificates automatically, so they do not prove which
+	// page sent the request.
+	if err := d.crossOrigin.Check(r); err != nil {
+		return Principal{}, &AccessError{Status: http.StatusForbidden, Message: "the request was sent by a page of another site",
+			Hint: "use this cluster's own web UI"}
+	}
+	if cookie, err := r.Cookie(d.CookieName); err == nil && secure {
+		t, err := d.Tokens.Lookup(r.Context(), cookie.Value)
+		if err == nil && t.Session != "" {
+			return Principal{Name: t.Session, Role: t.Role, Method: MethodLogin, From: from}, nil
+		}
+	}
+	if name, role, ok := d.certificateIdentity(r); ok {
+		return Principal{Name: name, Role: role, Method: MethodCertificate, From: from}, nil
+	}
+	return Principal{From: from}, nil
+}
+
+// checkRateLimit rejects an address that has sent too many invalid tokens.
+func (d *Authenticator) checkRateLimit(from string) error {
+	wait := d.failures.retryAfter(from, d.Now())
+	if wait == 0 {
+		return nil
+	}
+	return &AccessError{Status: http.StatusTooManyRequests, Message: "too many invalid tokens from this address",
+		Hint: fmt.Sprintf("wait for %s", wait.Round(time.Second))}
+}
+
+// errUnencrypted rejects authentication over an unencrypted connection, which would expose the
+// secret on the network.
+var errUnencrypted = &AccessError{Status: http.StatusForbidden, Message: "this connection is not encrypted, so authentication is not allowed",
+	Hint: "use https: set http.tls, or list the proxy that terminates TLS in http.proxies"}
+
+func (d *Authenticator) authenticateToken(r *http.Request, secret, from string, secure bool) (Principal, error) {
+	if !secure {
+		refusal := *errUnencrypted
+		refusal.Hint += "; revoke the token that was sent"
+		return Principal{}, &refusal
+	}
+	t, err := d.CheckToken(r, secret)
+	if err != nil {
+		return Principal{}, err
+	}
+	return Principal{Name: t.Name, Role: t.Role, Method: MethodToken, From: from}, nil
+}
+
+// CheckToken validates a token that a client presents, and counts failures for the rate limit.
+func (d *Authenticator) CheckToken(r *http.Request, secret string) (Token, error) {
+	from, secure := d.clientOrigin(r)
+	if !secure {
+		return Token{}, errUnencrypted
+	}
+	if err := d.checkRateLimit(from); err != nil {
+		return Token{}, err
+	}
+	t, err := d.Tokens.Lookup(r.Context(), secret)
+	if err == nil && t.Session != "" {
+		err = ErrUnknownToken // a browser session cannot be used as an API token
+	}
+	if err == nil {
+		return t, nil
+	}
+	d.failures.recordFailure(from, d.Now())
+	hint := "create a token with `baton token add`"
+	if !errors.Is(err, ErrUnknownToken) && !errors.Is(err, ErrTokenExpired) {
+		hint = "try again"
+	}
+	return Token{}, &AccessError{Status: http.StatusUnauthorized, Message: err.Error(), Hint: hint}
+}
+
+// IsSecure reports whether the request is protected against eavesdropping, by TLS or because it
+// comes from this host.
+func (d *Authenticator) IsSecure(r *http.Request) bool {
+	_, secure := d.clientOrigin(r)
+	return secure
+}
+
+// clientOrigin returns the client's address and whether its connection is protected against
+// eavesdropping. It follows X-Forwarded-For only through trusted proxies, because any other hop
+// could have forged the header.
+func (d *Authenticator) clientOrigin(r *http.Request) (from string, secure bool) {
+	host, _, err := net.SplitHostPort(r.RemoteAddr)
+	if err != nil {
+		host = r.RemoteAddr
+	}
+	at, _ := netip.ParseAddr(host)
+	at = at.Unmap().WithZone("")
+	secure = r.TLS != nil || at.IsLoopback() && r.Header.Get("X-Forwarded-For") == ""
+	if !d.isTrustedProxy(at) {
+		return clientKey(at), secure
+	}
+
+	secure = r.Header.Get("X-Forwarded-Proto") == "https"
+	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
+	for _, hop := range slices.Backward(hops) {
+		before, err := netip.ParseAddr(strings.TrimSpace(hop))
+		if err != nil {
+			break
+		}
+		if at = before.Unmap(); !d.isTrustedProxy(at) {
+			break
+		}
+	}
+	return clientKey(at), secure
+}
+
+func (d *Authenticator) isTrustedProxy(a netip.Addr) bool {
+	return slices.ContainsFunc(d.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(a) })
+}
+
+// clientKey returns the string under which a client address is counted. For IPv6 it is the /64
+// network, because one client usually controls the whole network.
+func clientKey(a netip.Addr) string {
+	if a.Is6() && !a.IsLoopback() {
+		if p, err := a.Prefix(64); err == nil {
+			return p.String()
+		}
+	}
+	return a.String()
+}
+
+// certificateIdentity returns the name and role for a verified client certificate, and whether the
+// certificate authenticates the client.
+func (d *Authenticator) certificateIdentity(r *http.Request) (string, Role, bool) {
+	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
+		return "", Anonymous, false
+	}
+	shown := r.TLS.PeerCertificates[0]
+	names := append([]string{shown.Subject.CommonName}, shown.DNSNames...)
+	names = append(names, shown.EmailAddresses...)
+	for _, name := range names {
+		if role, ok := d.CertificateRoles[name]; ok && name != "" {
+			return name, role, true
+		}
+	}
+	return shown.Subject.CommonName, Viewer, !d.NamedOnly
+}
+
+// IsLoopback reports whether a host name or address is this host's loopback interface, where
+// plain text does not cross a network.
+func IsLoopback(host string) bool {
+	a, err := netip.ParseAddr(host)
+	return strings.EqualFold(host, "localhost") || err == nil && a.Unmap().IsLoopback()
+}

@@ -1,0 +1,239 @@
+package auth
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// SharedNotes gives access to notes, which are cluster-wide documents that no failover decision
+// depends on.
+type SharedNotes interface {
+	// SharedNotes returns all notes of a kind, keyed by name.
+	SharedNotes(ctx context.Context, kind string) (map[string][]byte, error)
+	// PutNote writes a note and deletes the notes whose names sort first, so that at most keep
+	// remain. If keep is 0, no note is deleted.
+	PutNote(ctx context.Context, kind, name string, value []byte, keep int) error
+	// ClaimNote deletes a note. Of several concurrent callers, only the first succeeds.
+	ClaimNote(ctx context.Context, kind, name string) error
+	// DeleteNote deletes a note. It succeeds if the note does not exist.
+	DeleteNote(ctx context.Context, kind, name string) error
+}
+
+// The kinds of notes.
+const (
+	tokensKind  = "tokens"
+	actionsKind = "actions"
+)
+
+const (
+	// tokenCacheTTL is how long tokens are cached. A revoked token remains valid on other nodes for
+	// up to this long.
+	tokenCacheTTL = 5 * time.Second
+	// minRefreshInterval is the minimum time between store reads that unknown tokens trigger.
+	minRefreshInterval = 200 * time.Millisecond
+	// storeReadTimeout limits a read from the store. If the store does not respond, the cached
+	// tokens are used.
+	storeReadTimeout = time.Second
+
+	maxTokens = 1000
+	// sessionLifetime is how long a browser session is valid.
+	sessionLifetime = 12 * time.Hour
+)
+
+// Errors that callers can distinguish.
+var (
+	ErrUnknownToken  = errors.New("unknown token: it was revoked or belongs to another cluster")
+	ErrTokenExpired  = errors.New("this token has expired")
+	ErrTokenNotFound = errors.New("there is no such token")
+	ErrTokenExists   = errors.New("a token with that name already exists")
+	ErrTooManyTokens = fmt.Errorf("the limit of %d tokens is reached: revoke some", maxTokens)
+)
+
+// TokenStore manages and caches the cluster's API tokens and browser sessions.
+type TokenStore struct {
+	notes SharedNotes
+	now   func() time.Time
+
+	mu            sync.Mutex
+	tokens        map[string]Token // keyed by hash
+	refreshedAt   time.Time        // time of the last read attempt
+	refreshFailed bool             // the last read attempt failed
+}
+
+// NewTokenStore returns a TokenStore that reads the tokens from n on demand.
+func NewTokenStore(n SharedNotes, now func() time.Time) *TokenStore {
+	return &TokenStore{notes: n, now: now}
+}
+
+// Lookup returns the valid token that matches secret.
+func (b *TokenStore) Lookup(ctx context.Context, secret string) (Token, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	hash, now := hashSecret(secret), b.now()
+	t, known := b.tokens[hash]
+	age := now.Sub(b.refreshedAt)
+	// A caller that waits for an unresponsive store blocks all other callers, so such reads are
+	// kept rare.
+	if age >= tokenCacheTTL || age < 0 || !known && !b.refreshFailed && age >= minRefreshInterval {
+		b.refresh(ctx)
+		t, known = b.tokens[hash]
+	}
+	if !known {
+		return Token{}, ErrUnknownToken
+	}
+	return b.validate(t, now)
+}
+
+// validate rejects an expired token. It also rejects a session whose parent token is no longer
+// valid, and limits the session's role to that of the parent token.
+func (b *TokenStore) validate(t Token, now time.Time) (Token, error) {
+	if t.IsExpired(now) {
+		return Token{}, ErrTokenExpired
+	}
+	if t.Of == "" {
+		return t, nil
+	}
+	for _, from := range b.tokens {
+		if from.Name == t.Of && from.Session == "" && !from.IsExpired(now) {
+			if !from.Role.Allows(t.Role) {
+				t.Role = from.Role
+			}
+			return t, nil
+		}
+	}
+	return Token{}, ErrUnknownToken
+}
+
+// refresh reloads the tokens from the store. If the read fails, the cache is kept.
+func (b *TokenStore) refresh(ctx context.Context) {
+	all, err := b.list(ctx)
+	b.refreshedAt, b.refreshFailed = b.now(), err != nil
+	if err != nil {
+		return
+	}
+	b.tokens = make(map[string]Token, len(all))
+	for _, t := range all {
+		b.tokens[t.Hash] = t
+	}
+}
+
+func (b *TokenStore) list(ctx context.Context) ([]Token, error) {
+	ctx, cancel := context.WithTimeout(ctx, storeReadTimeout)
+	defer cancel()
+	notes, err := b.notes.SharedNotes(ctx, tokensKind)
+	if err != nil {
+		return nil, fmt.Errorf("read the tokens: %w", err)
+	}
+	var all []Token
+	for _, name := range slices.Sorted(maps.Keys(notes)) {
+		// A token with a newer schema grants no access on this node.
+		if t, err := decodeToken(notes[name]); err == nil && t.Name == name {
+			all = append(all, t)
+		}
+	}
+	return all, nil
+}
+
+// Tokens lists all tokens, excluding browser sessions.
+func (b *TokenStore) Tokens(ctx context.Context) ([]Token, error) {
+	all, err := b.list(ctx)
+	return slices.DeleteFunc(all, func(t Token) bool { return t.Session != "" }), err
+}
+
+// Add creates a token and returns its secret, which cannot be retrieved later.
+func (b *TokenStore) Add(ctx context.Context, name string, role Role, by string, lifetime time.Duration) (string, Token, error) {
+	secret, t, err := NewToken(name, role, by, b.now(), lifetime)
+	if err != nil {
+		return "", t, err
+	}
+	return secret, t, b.put(ctx, t)
+}
+
+// put writes a new token and deletes the expired ones.
+func (b *TokenStore) put(ctx context.Context, t Token) error {
+	all, err := b.list(ctx)
+	if err != nil {
+		return err
+	}
+	active := 0
+	for _, old := range all {
+		switch {
+		case old.IsExpired(b.now()):
+			if err := b.notes.DeleteNote(ctx, tokensKind, old.Name); err != nil {
+				return fmt.Errorf("delete the expired token %s: %w", old.Name, err)
+			}
+		case old.Name == t.Name:
+			return fmt.Errorf("%w: %s", ErrTokenExists, t.Name)
+		default:
+			active++
+		}
+	}
+	if active >= maxTokens {
+		return ErrTooManyTokens
+	}
+
+	value, err := json.Marshal(t)
+	if err != nil {
+		return fmt.Errorf("write the token %s: %w", t.Name, err)
+	}
+	if err := b.notes.PutNote(ctx, tokensKind, t.Name, value, 0); err != nil {
+		return fmt.Errorf("write the token %s: %w", t.Name, err)
+	}
+	b.invalidateCache()
+	return nil
+}
+
+// Revoke deletes a token and the sessions that were created with it.
+func (b *TokenStore) Revoke(ctx context.Context, name string) error {
+	all, err := b.list(ctx)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(all, func(t Token) bool { return t.Name == name }) {
+		return fmt.Errorf("%w: %q", ErrTokenNotFound, name)
+	}
+	for _, t := range all {
+		if t.Name != name && t.Of != name {
+			continue
+		}
+		if err := b.notes.DeleteNote(ctx, tokensKind, t.Name); err != nil {
+			return fmt.Errorf("revoke the token %s: %w", t.Name, err)
+		}
+	}
+	b.invalidateCache()
+	return nil
+}
+
+// invalidateCache makes the next lookup read the store.
+func (b *TokenStore) invalidateCache() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.refreshedAt = time.Time{}
+}
+
+// CreateSession starts a browser session for a user who has authenticated with a token or through
+// an identity provider. It returns the secret for the session cookie.
+func (b *TokenStore) CreateSession(ctx context.Context, who string, role Role, of string) (string, error) {
+	secret, t, err := NewToken("session", role, cmp.Or(of, who), b.now(), sessionLifetime)
+	if err != nil {
+		return "", err
+	}
+	t.Name, t.Session, t.Of = "session-"+t.Hash[:16], who, of
+	return secret, b.put(ctx, t)
+}
+
+// EndSession ends a browser session.
+func (b *TokenStore) EndSession(ctx context.Context, secret string) error {
+	t, err := b.Lookup(ctx, secret)
+	if err != nil || t.Session == "" {
+		return nil // there is no such session
+	}
+	return b.Revoke(ctx, t.Name)
+}
