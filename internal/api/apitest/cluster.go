@@ -43,7 +43,7 @@ type Cluster struct {
 	Live   *api.Live
 	Socket string
 	Server *api.Server
-	Notes  accesstest.Shelf
+	Notes  accesstest.MemoryNotes
 
 	later atomic.Int64 // how much further its clock is than Wall
 

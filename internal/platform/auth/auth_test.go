@@ -19,8 +19,8 @@ type fakeClock struct{ at time.Time }
 func (c *fakeClock) now() time.Time          { return c.at }
 func (c *fakeClock) advance(d time.Duration) { c.at = c.at.Add(d) }
 func newClock() *fakeClock                   { return &fakeClock{time.Date(2026, 3, 1, 3, 10, 0, 0, time.UTC)} }
-func newTokenStore() (*auth.TokenStore, *accesstest.Shelf, *fakeClock) {
-	s, c := &accesstest.Shelf{}, newClock()
+func newTokenStore() (*auth.TokenStore, *accesstest.MemoryNotes, *fakeClock) {
+	s, c := &accesstest.MemoryNotes{}, newClock()
 	return auth.NewTokenStore(s, c.now), s, c
 }
 func mustAdd(t *testing.T, b *auth.TokenStore, name string, role auth.Role, lasts time.Duration) string {
@@ -100,17 +100,17 @@ func TestToken_UsesCacheWhileStoreIsUnavailable(t *testing.T) {
 	if _, err := b.Lookup(t.Context(), secret); err != nil {
 		t.Fatal(err)
 	}
-	s.Silence(true)
+	s.SetUnavailable(true)
 	c.advance(time.Hour)
 	if _, err := b.Lookup(t.Context(), secret); err != nil {
 		t.Errorf("lookup while the store is unavailable: %v", err)
 	}
-	reads := s.Reads()
+	reads := s.ReadCount()
 	for range 50 {
 		_, _ = b.Lookup(t.Context(), "wrong")
 	}
-	if s.Reads() > reads+1 {
-		t.Errorf("50 unknown tokens caused %d store reads", s.Reads()-reads)
+	if s.ReadCount() > reads+1 {
+		t.Errorf("50 unknown tokens caused %d store reads", s.ReadCount()-reads)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestAddToken_RejectsInvalidInput(t *testing.T) {
 }
 
 func TestAuditLog_ListsNewestFirstAndPrunes(t *testing.T) {
-	s, c := &accesstest.Shelf{}, newClock()
+	s, c := &accesstest.MemoryNotes{}, newClock()
 	for range auth.MaxAuditEntries + 5 {
 		c.advance(time.Second)
 		if err := auth.RecordAction(t.Context(), s, auth.Action{At: auth.FormatTimestamp(c.at), ID: "switchover-x", What: "switchover"}); err != nil {
