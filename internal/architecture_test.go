@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// TestArchitectureNamesWhatThereIs resolves every symbol of the table "Where is
-// X decided?": a page that names what was renamed long ago is worse than none.
-func TestArchitectureNamesWhatThereIs(t *testing.T) {
+// TestArchitectureDoc_SymbolsExist checks that every symbol in the table "Where is X decided?"
+// exists, so that renames do not leave the page misleading.
+func TestArchitectureDoc_SymbolsExist(t *testing.T) {
 	page, err := os.ReadFile("../ARCHITECTURE.md")
 	if err != nil {
 		t.Fatal(err)
@@ -22,18 +22,18 @@ func TestArchitectureNamesWhatThereIs(t *testing.T) {
 	table, _, _ = strings.Cut(table, "\n## ")
 	symbols := regexp.MustCompile("`(internal/[a-z/]+)\\.([A-Za-z]+)`").FindAllStringSubmatch(table, -1)
 	if !found || len(symbols) < 20 {
-		t.Fatalf("the table is gone, or names only %d symbols", len(symbols))
+		t.Fatalf("the table is missing or has only %d symbols", len(symbols))
 	}
 	for _, s := range symbols {
-		if !declares(t, filepath.Join("..", s[1]), s[2]) {
-			t.Errorf("%s declares no %s", s[1], s[2])
+		if !packageDeclares(t, filepath.Join("..", s[1]), s[2]) {
+			t.Errorf("%s does not declare %s", s[1], s[2])
 		}
 	}
 }
 
-// declares reports whether a package has a function, method or type of that
-// name.
-func declares(t *testing.T, dir, name string) bool {
+// packageDeclares reports whether the package in dir declares a function, method or type with the
+// given name.
+func packageDeclares(t *testing.T, dir, name string) bool {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	if err != nil {

@@ -12,17 +12,17 @@ import (
 	"github.com/baton-db/baton/test/lab/labcli"
 )
 
-// TestThePagesTypeWhatTheCommandLineTakes holds every command line of baton in the pages,
-// in blocks of code and in sentences, against the commands, flags and arguments there are.
-func TestThePagesTypeWhatTheCommandLineTakes(t *testing.T) {
+// TestDocs_BatonCommandsAreValid checks every baton command line in the documentation, in code
+// blocks and inline, against the existing commands, flags and arguments.
+func TestDocs_BatonCommandsAreValid(t *testing.T) {
 	checked := 0
-	for _, page := range pages(t) {
-		for _, command := range commandsOf(read(t, page)) {
+	for _, page := range docPages(t) {
+		for _, command := range extractCommands(readFile(t, page)) {
 			if filepath.Base(command.words[0]) != "baton" {
 				continue
 			}
 			checked++
-			if err := understood(command); err != nil {
+			if err := validateCommand(command); err != nil {
 				t.Errorf("%s: %s: %v", page, strings.Join(command.words, " "), err)
 			}
 		}
@@ -32,12 +32,12 @@ func TestThePagesTypeWhatTheCommandLineTakes(t *testing.T) {
 	}
 }
 
-// TestThePagesMakeWhatCanBeMade does the same for make and go test, which measure and try
-// what the pages tell of.
-func TestThePagesMakeWhatCanBeMade(t *testing.T) {
-	targets, checked := read(t, "../Makefile"), 0
-	for _, page := range pages(t) {
-		for _, command := range commandsOf(read(t, page)) {
+// TestDocs_MakeAndGoTestCommandsExist checks that the make targets, packages and tests in the
+// documentation's commands exist.
+func TestDocs_MakeAndGoTestCommandsExist(t *testing.T) {
+	targets, checked := readFile(t, "../Makefile"), 0
+	for _, page := range docPages(t) {
+		for _, command := range extractCommands(readFile(t, page)) {
 			switch words := command.words; {
 			case words[0] == "make" && len(words) > 1:
 				checked++
@@ -56,29 +56,30 @@ func TestThePagesMakeWhatCanBeMade(t *testing.T) {
 	}
 }
 
-func TestACommandLineThatIsWrongIsFound(t *testing.T) {
+func TestValidateCommand_DetectsInvalidCommands(t *testing.T) {
 	for _, line := range []string{
 		"baton switch --to db2", "baton switchover --node db2", "baton rejoin db1 db2", "baton maintenance db3",
 		"baton lab bench --runs often", "baton status db1",
 	} {
 		for _, page := range []string{"Type `" + line + "`.", "```sh\n" + line + "\n```",
 			"    true && " + line + " | jq .   # now"} {
-			found := commandsOf(page)
-			if !slices.ContainsFunc(found, func(c command) bool { return c.words[0] == "baton" && understood(c) != nil }) {
-				t.Errorf("nobody would notice in %q: %+v", page, found)
+			found := extractCommands(page)
+			if !slices.ContainsFunc(found, func(c docCommand) bool { return c.words[0] == "baton" && validateCommand(c) != nil }) {
+				t.Errorf("the invalid command in %q was not detected: %+v", page, found)
 			}
 		}
 	}
 }
 
-// A command is what a page has people type, or only the name of it in a sentence.
-type command struct {
-	words []string
-	typed bool
+// docCommand is a command from the documentation: a full command line in a code block, or an inline
+// mention.
+type docCommand struct {
+	words       []string
+	inCodeBlock bool
 }
 
-// understood parses a command line as the program does, up to where it would act.
-func understood(c command) error {
+// validateCommand parses a command line as the program does, without running it.
+func validateCommand(c docCommand) error {
 	program, words := cli.Commands(), c.words[1:]
 	if len(words) > 0 && words[0] == "lab" {
 		program, words = labcli.Commands(), words[1:]
@@ -93,14 +94,14 @@ func understood(c command) error {
 		return err
 	}
 	args := cmd.Flags().Args()
-	if !c.typed && len(args) == 0 { // "`baton rejoin` is refused": nobody is to type just that
+	if !c.inCodeBlock && len(args) == 0 { // an inline mention such as `baton rejoin` may omit the arguments
 		return nil
 	}
 	return cmd.ValidateArgs(args)
 }
 
-// checkGoTest looks for the package of a command line and for the tests or benchmarks that
-// it runs.
+// checkGoTest checks that the package of a go test command exists, and the tests or benchmarks that
+// it selects.
 func checkGoTest(t *testing.T, page string, args []string) {
 	t.Helper()
 	var dir string
@@ -111,8 +112,8 @@ func checkGoTest(t *testing.T, page string, args []string) {
 		if i == 0 || !slices.Contains([]string{"-run", "-bench"}, args[i-1]) || a == "^$" || a == "." || a == "XXX" {
 			continue
 		}
-		if !testMatches(t, args, a) {
-			t.Errorf("%s: go test %s: nothing there is called %s", page, strings.Join(args, " "), a)
+		if !hasMatchingTest(t, args, a) {
+			t.Errorf("%s: go test %s: no test or benchmark matches %s", page, strings.Join(args, " "), a)
 		}
 	}
 
@@ -121,13 +122,13 @@ func checkGoTest(t *testing.T, page string, args []string) {
 	}
 }
 
-func testMatches(t *testing.T, args []string, pattern string) bool {
+func hasMatchingTest(t *testing.T, args []string, pattern string) bool {
 	t.Helper()
 	name := regexp.MustCompile(`(?m)^func \w*(?:` + strings.Trim(pattern, "^$") + `)`)
 	for _, a := range args {
 		files, _ := filepath.Glob(filepath.Join("..", a, "*_test.go"))
 		if strings.HasPrefix(a, "./") && slices.ContainsFunc(files,
-			func(f string) bool { return name.MatchString(read(t, f)) }) {
+			func(f string) bool { return name.MatchString(readFile(t, f)) }) {
 			return true
 		}
 	}
@@ -135,14 +136,13 @@ func testMatches(t *testing.T, args []string, pattern string) bool {
 }
 
 var (
-	codeSpan  = regexp.MustCompile("`([^`]+)`")
-	shellWord = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|[^\s'";|&<>])+|[;|&<>]+`)
-	variable  = regexp.MustCompile(`^[A-Z_]+=`)
+	codeSpan      = regexp.MustCompile("`([^`]+)`")
+	shellWord     = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|[^\s'";|&<>])+|[;|&<>]+`)
+	envAssignment = regexp.MustCompile(`^[A-Z_]+=`)
 )
 
-// commandsOf returns the words of each simple command in a page: of every line of its
-// blocks of code, and of what is set as code within its sentences.
-func commandsOf(page string) (found []command) {
+// extractCommands returns the simple commands in a page's code blocks and inline code spans.
+func extractCommands(page string) (found []docCommand) {
 	var sentences strings.Builder
 	fenced := false
 	for line := range strings.Lines(strings.ReplaceAll(page, "\\\n", " ")) {
@@ -150,25 +150,25 @@ func commandsOf(page string) (found []command) {
 		case strings.HasPrefix(strings.TrimSpace(line), "```"):
 			fenced = !fenced
 		case fenced, strings.HasPrefix(line, "    "):
-			found = append(found, simpleCommands(codeComment.ReplaceAllString(strings.TrimSpace(line), ""), true)...)
+			found = append(found, splitShellLine(codeComment.ReplaceAllString(strings.TrimSpace(line), ""), true)...)
 		default:
 			sentences.WriteString(line)
 		}
 	}
 
 	for _, span := range codeSpan.FindAllStringSubmatch(sentences.String(), -1) {
-		found = append(found, simpleCommands(span[1], false)...)
+		found = append(found, splitShellLine(span[1], false)...)
 	}
 	return found
 }
 
-// simpleCommands takes a line apart at what joins commands. Quotes go, and so do the
-// variables before a command.
-func simpleCommands(line string, typed bool) (found []command) {
+// splitShellLine splits a line into simple commands at shell operators. It removes quotes and
+// leading variable assignments.
+func splitShellLine(line string, inCodeBlock bool) (found []docCommand) {
 	var words []string
 	end := func() {
 		if len(words) > 0 {
-			found = append(found, command{words, typed})
+			found = append(found, docCommand{words, inCodeBlock})
 		}
 		words = nil
 	}
@@ -177,7 +177,7 @@ func simpleCommands(line string, typed bool) (found []command) {
 		switch {
 		case strings.ContainsAny(w[:1], ";|&<>"):
 			end()
-		case len(words) > 0 || !variable.MatchString(w):
+		case len(words) > 0 || !envAssignment.MatchString(w):
 			words = append(words, strings.NewReplacer("'", "", `"`, "").Replace(w))
 		}
 	}

@@ -22,29 +22,29 @@ import (
 
 const configPackage = module + "internal/config"
 
-// A key has no effect merely because it is checked, printed or converted. These packages and
-// functions do only that, so their reads do not count.
+// A key that is only validated, printed or converted has no effect. These packages and functions do
+// nothing else, so their reads do not count.
 var (
 	validatingPackages  = regexp.MustCompile(`/internal/(config/.*|ops/(preflight|importer.*|join))$`)
 	validatingFunctions = regexp.MustCompile(`\.(loader|check)\)|\.(Load|Parse|Become|Reload|RedirectedSecrets|Check(Files|Start)?$)`)
 )
 
-func validates(f *types.Func) bool {
+func isValidationOnly(f *types.Func) bool {
 	// Functions that return keys build the table, with its defaults and checks.
 	return validatingFunctions.MatchString(f.FullName()) || strings.HasSuffix(f.Signature().Results().String(), "config.Key)")
 }
 
 var exemptKeys = []string{
-	// Their documented effect is a check of the server.
+	// The documented effect of these keys is a check of the server.
 	"server.version", "nodes.server.version",
 	// Config.Passwords reads them by reflection.
 	"endpoints.consul.token_file", "endpoints.dns.secret_file", "endpoints.etcd.password_file", "endpoints.mysqlrouter.password_file",
 	"endpoints.proxysql.password_file", "endpoints.webhook.secret_file", "endpoints.zookeeper.password_file",
 }
 
-// TestEveryConfigurationKeyIsRead fails for a key that no code outside package config reads,
-// directly or through the functions of config that it uses.
-func TestEveryConfigurationKeyIsRead(t *testing.T) {
+// TestConfigKeys_AllAreRead fails for a key that no code outside package config reads, either
+// directly or through a function of config.
+func TestConfigKeys_AllAreRead(t *testing.T) {
 	uses := newUseGraph(t)
 	for _, p := range listPackages(t) {
 		uses.exports[p.ImportPath] = p.Export
@@ -73,7 +73,7 @@ func TestEveryConfigurationKeyIsRead(t *testing.T) {
 	}
 }
 
-func TestUnreadKeysAreFound(t *testing.T) {
+func TestUseGraph_FindsUnreadKeys(t *testing.T) {
 	uses := newUseGraph(t)
 	uses.add(configPackage, map[string]any{"config.go": strings.ReplaceAll(`package config
 		type Config struct {
@@ -136,8 +136,8 @@ type useGraph struct {
 	fset     *token.FileSet
 	exports  map[string]string // files with export data, by import path
 	compiled types.Importer
-	config   *types.Package            // checked from source
-	reads    map[string][]types.Object // by the id of a function; "" is outside config
+	config   *types.Package            // type-checked from source
+	reads    map[string][]types.Object // by function ID; "" stands for code outside config
 }
 
 func newUseGraph(t *testing.T) *useGraph {
@@ -182,7 +182,7 @@ func (g *useGraph) add(path string, sources map[string]any) {
 		for _, decl := range file.Decls {
 			if path != configPackage {
 				g.reads[""] = append(g.reads[""], readsOf(decl, info)...)
-			} else if f, ok := decl.(*ast.FuncDecl); ok && !validates(info.Defs[f.Name].(*types.Func)) {
+			} else if f, ok := decl.(*ast.FuncDecl); ok && !isValidationOnly(info.Defs[f.Name].(*types.Func)) {
 				g.reads[g.id(info.Defs[f.Name])] = readsOf(f, info)
 			}
 		}

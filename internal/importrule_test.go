@@ -29,10 +29,10 @@ var (
 	lowerLayers = slices.Concat(base, adapters, []string{"config"})
 )
 
-// rules lists what the packages in a folder may import from this module, in addition to that
+// importRules lists what the packages in a folder may import from this module, in addition to that
 // folder. Folders are relative to internal, except client, cmd, packaging and test. The longest
-// matching folder applies, and * makes each subfolder a folder of its own.
-var rules = map[string][]string{
+// matching folder applies, and * treats each subfolder as a separate folder.
+var importRules = map[string][]string{
 	"core":     nil,
 	"platform": {"core"},
 
@@ -72,9 +72,9 @@ var rules = map[string][]string{
 func checkImport(file, imported string) error {
 	from, to := path.Dir(strings.TrimPrefix(file, "internal/")), strings.TrimPrefix(imported, "internal/")
 	for folder := from; folder != "."; folder = path.Dir(folder) {
-		permitted, found := rules[folder]
+		permitted, found := importRules[folder]
 		if !found {
-			permitted, found = rules[path.Dir(folder)+"/*"]
+			permitted, found = importRules[path.Dir(folder)+"/*"]
 		}
 		if !found {
 			continue
@@ -90,7 +90,7 @@ func checkImport(file, imported string) error {
 
 func TestImportRule(t *testing.T) {
 	seen := 0
-	eachFile(t, func(name string, fset *token.FileSet, file *ast.File) {
+	forEachGoFile(t, func(name string, fset *token.FileSet, file *ast.File) {
 		seen++
 		if strings.HasSuffix(name, "_test.go") {
 			return
@@ -109,13 +109,13 @@ func TestImportRule(t *testing.T) {
 	})
 
 	if seen < 10 {
-		t.Errorf("only %d files were found: is the test looking at the right place?", seen)
+		t.Errorf("only %d files were found: is the root directory correct?", seen)
 	}
 }
 
-func TestEveryPackageSaysWhatItIsFor(t *testing.T) {
+func TestPackages_HaveDocComments(t *testing.T) {
 	documented := map[string]bool{}
-	eachFile(t, func(name string, _ *token.FileSet, file *ast.File) {
+	forEachGoFile(t, func(name string, _ *token.FileSet, file *ast.File) {
 		if strings.HasSuffix(name, "_test.go") {
 			return
 		}
@@ -133,8 +133,9 @@ func TestEveryPackageSaysWhatItIsFor(t *testing.T) {
 	}
 }
 
-// eachFile parses the Go files of the module that are code.
-func eachFile(t *testing.T, visit func(name string, fset *token.FileSet, file *ast.File)) {
+// forEachGoFile parses the module's Go files, except those in testdata, vendor and hidden
+// directories.
+func forEachGoFile(t *testing.T, visit func(name string, fset *token.FileSet, file *ast.File)) {
 	t.Helper()
 	err := filepath.WalkDir("..", func(name string, d fs.DirEntry, err error) error {
 		switch {
@@ -164,7 +165,7 @@ func eachFile(t *testing.T, visit func(name string, fset *token.FileSet, file *a
 	}
 }
 
-func TestTheRuleItself(t *testing.T) {
+func TestCheckImport(t *testing.T) {
 	for _, tt := range []struct {
 		file, imported string
 		ok             bool

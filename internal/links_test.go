@@ -14,13 +14,12 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-// TestLinksLeadToWhatThereIs follows every link from one page of ours to another, to its
-// heading too: pages are split and headings reworded by people who do not know who links
-// there.
-func TestLinksLeadToWhatThereIs(t *testing.T) {
+// TestDocs_LinksResolve checks every link between documentation pages, including its anchor.
+// Authors who split a page or reword a heading cannot see which pages link to it.
+func TestDocs_LinksResolve(t *testing.T) {
 	followed := 0
-	for _, page := range pages(t) {
-		for _, link := range regexp.MustCompile(`\]\(([^)\s]*)\)`).FindAllStringSubmatch(prose(t, page), -1) {
+	for _, page := range docPages(t) {
+		for _, link := range regexp.MustCompile(`\]\(([^)\s]*)\)`).FindAllStringSubmatch(readWithoutCodeBlocks(t, page), -1) {
 			if strings.Contains(link[1], "://") {
 				continue
 			}
@@ -31,10 +30,10 @@ func TestLinksLeadToWhatThereIs(t *testing.T) {
 				target = page
 			}
 			if _, err := os.Stat(target); err != nil {
-				t.Errorf("%s: %s leads nowhere", page, link[1])
+				t.Errorf("%s: the link %s is broken", page, link[1])
 				continue
 			}
-			if heading != "" && !slices.Contains(anchors(t, target), heading) {
+			if heading != "" && !slices.Contains(headingAnchors(t, target), heading) {
 				t.Errorf("%s: %s: there is no such heading", page, link[1])
 			}
 		}
@@ -45,9 +44,9 @@ func TestLinksLeadToWhatThereIs(t *testing.T) {
 	}
 }
 
-// TestEveryKindOfEndpointIsInTheTable keeps the first page about endpoints complete.
-func TestEveryKindOfEndpointIsInTheTable(t *testing.T) {
-	table := prose(t, "../docs/clients.md")
+// TestDocs_ListAllEndpointKinds checks that docs/clients.md mentions every kind of endpoint.
+func TestDocs_ListAllEndpointKinds(t *testing.T) {
+	table := readWithoutCodeBlocks(t, "../docs/clients.md")
 	for _, kind := range config.EndpointKinds() {
 		if !strings.Contains(table, "`"+kind+"`") {
 			t.Errorf("docs/clients.md has no row for %s", kind)
@@ -55,9 +54,9 @@ func TestEveryKindOfEndpointIsInTheTable(t *testing.T) {
 	}
 }
 
-// TestKeysThatThePagesNameExist is for sentences that send their reader to the
-// configuration: `timing.handoff`, `durability.mode: async`.
-func TestKeysThatThePagesNameExist(t *testing.T) {
+// TestDocs_ConfigKeysExist checks the configuration keys that the documentation mentions, such as
+// `timing.handoff` or `durability.mode: async`.
+func TestDocs_ConfigKeysExist(t *testing.T) {
 	known, blocks := map[string]bool{}, map[string]bool{}
 	for _, key := range config.Keys() {
 		path := strings.ReplaceAll(key.Path, "[]", "")
@@ -71,8 +70,8 @@ func TestKeysThatThePagesNameExist(t *testing.T) {
 	}
 
 	named, found := regexp.MustCompile("`([a-z_]+)((?:\\.[a-z_]+)+)(?::[^`]*)?`"), 0
-	for _, page := range pages(t) {
-		for _, m := range named.FindAllStringSubmatch(prose(t, page), -1) {
+	for _, page := range docPages(t) {
+		for _, m := range named.FindAllStringSubmatch(readWithoutCodeBlocks(t, page), -1) {
 			if !blocks[m[1]] {
 				continue
 			}
@@ -88,9 +87,9 @@ func TestKeysThatThePagesNameExist(t *testing.T) {
 	}
 }
 
-// TestPagesThatTheCodeNamesExist is for messages and comments that send their reader to a
-// page.
-func TestPagesThatTheCodeNamesExist(t *testing.T) {
+// TestCode_ReferencedDocPagesExist checks the documentation pages that messages and comments refer
+// to.
+func TestCode_ReferencedDocPagesExist(t *testing.T) {
 	named := regexp.MustCompile(`docs/[a-z0-9/-]+\.md`)
 	for _, root := range []string{"../internal", "../test", "../cmd", "../docs/examples", "../scripts"} {
 		err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
@@ -103,7 +102,7 @@ func TestPagesThatTheCodeNamesExist(t *testing.T) {
 			}
 			for _, page := range named.FindAllString(string(text), -1) {
 				if _, err := os.Stat("../" + page); err != nil {
-					t.Errorf("%s names %s, which is not there", path, page)
+					t.Errorf("%s refers to %s, which does not exist", path, page)
 				}
 			}
 			return nil
@@ -114,8 +113,8 @@ func TestPagesThatTheCodeNamesExist(t *testing.T) {
 	}
 }
 
-// pages are all pages for people in this repository.
-func pages(t *testing.T) []string {
+// docPages returns the paths of all Markdown documentation pages in the repository.
+func docPages(t *testing.T) []string {
 	t.Helper()
 	found, err := filepath.Glob("../*.md")
 	if err != nil {
@@ -133,17 +132,17 @@ func pages(t *testing.T) []string {
 	return found
 }
 
-// prose is a page without its blocks of code, in which # and ] mean something else.
-func prose(t *testing.T, page string) string {
+// readWithoutCodeBlocks returns a page without its code blocks, in which # and ] are not Markdown
+// syntax.
+func readWithoutCodeBlocks(t *testing.T, page string) string {
 	t.Helper()
-	return regexp.MustCompile("(?ms)^ *```.*?^ *```").ReplaceAllString(read(t, page), "")
+	return regexp.MustCompile("(?ms)^ *```.*?^ *```").ReplaceAllString(readFile(t, page), "")
 }
 
-// anchors are the names under which a page's headings can be linked to, as GitHub makes
-// them, in the order of the headings.
-func anchors(t *testing.T, page string) (found []string) {
+// headingAnchors returns the anchors that GitHub generates for a page's headings, in order.
+func headingAnchors(t *testing.T, page string) (found []string) {
 	t.Helper()
-	for _, heading := range regexp.MustCompile(`(?m)^#+ +(.*)$`).FindAllStringSubmatch(prose(t, page), -1) {
+	for _, heading := range regexp.MustCompile(`(?m)^#+ +(.*)$`).FindAllStringSubmatch(readWithoutCodeBlocks(t, page), -1) {
 		name := strings.Map(func(r rune) rune {
 			switch {
 			case r == ' ':
@@ -153,11 +152,11 @@ func anchors(t *testing.T, page string) (found []string) {
 			}
 			return -1
 		}, heading[1])
-		again := name
-		for i := 1; slices.Contains(found, again); i++ {
-			again = fmt.Sprintf("%s-%d", name, i)
+		unique := name
+		for i := 1; slices.Contains(found, unique); i++ {
+			unique = fmt.Sprintf("%s-%d", name, i)
 		}
-		found = append(found, again)
+		found = append(found, unique)
 	}
 	return found
 }

@@ -22,8 +22,8 @@ type goMod struct {
 	Replace, Exclude []any
 }
 
-// goAlone runs the go command in a module without the workspace, as its users do.
-func goAlone(t *testing.T, dir string, args ...string) []byte {
+// runGoWithoutWorkspace runs the go command in a module with GOWORK=off, as the module's users do.
+func runGoWithoutWorkspace(t *testing.T, dir string, args ...string) []byte {
 	t.Helper()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(t.Context(), "go", args...)
@@ -37,8 +37,8 @@ func goAlone(t *testing.T, dir string, args ...string) []byte {
 
 func readGoMod(t *testing.T, dir string) (m goMod) {
 	t.Helper()
-	read(t, dir+"/go.mod") // so that the test cache notices a change
-	if err := json.Unmarshal(goAlone(t, dir, "mod", "edit", "-json"), &m); err != nil {
+	readFile(t, dir+"/go.mod") // so that the test cache notices a change
+	if err := json.Unmarshal(runGoWithoutWorkspace(t, dir, "mod", "edit", "-json"), &m); err != nil {
 		t.Fatal(err)
 	}
 	if len(m.Replace) > 0 || len(m.Exclude) > 0 {
@@ -55,11 +55,11 @@ func TestRootModule_IsInstallable(t *testing.T) {
 			t.Errorf("go.mod requires %s: move the code that needs it to test/client", r.Path)
 		}
 	}
-	goAlone(t, "..", "list", "-deps", "-test", "./...")
+	runGoWithoutWorkspace(t, "..", "list", "-deps", "-test", "./...")
 }
 
-// TestClientModule_RequiresOnlyDriver: whatever client/go.mod requires takes part in the version
-// selection of every application.
+// TestClientModule_RequiresOnlyDriver keeps client/go.mod minimal, because its requirements affect
+// the version selection of every application that uses it.
 func TestClientModule_RequiresOnlyDriver(t *testing.T) {
 	m := readGoMod(t, "../client")
 	if m.Module.Path != module+"client" {
@@ -68,15 +68,15 @@ func TestClientModule_RequiresOnlyDriver(t *testing.T) {
 	if !regexp.MustCompile(`^1\.\d+$`).MatchString(m.Go) || m.Toolchain != "" {
 		t.Errorf("client/go.mod has go %q and toolchain %q: name a release without a patch number, and no toolchain", m.Go, m.Toolchain)
 	}
-	if want := "Go " + m.Go + " or later"; !strings.Contains(read(t, "../docs/clients.md"), want) {
+	if want := "Go " + m.Go + " or later"; !strings.Contains(readFile(t, "../docs/clients.md"), want) {
 		t.Errorf("docs/clients.md does not say %q", want)
 	}
 
 	// This fails if a dependency needs a newer Go than the go line, or if go.mod is incomplete.
-	modules := strings.Fields(string(goAlone(t, "../client", "list", "-m", "-f", "{{if not .Main}}{{.Path}}{{end}}", "all")))
-	want := []string{"filippo.io/edwards25519", "github.com/go-sql-driver/mysql", "golang.org/x/sys"} // the first is the driver's
+	modules := strings.Fields(string(runGoWithoutWorkspace(t, "../client", "list", "-m", "-f", "{{if not .Main}}{{.Path}}{{end}}", "all")))
+	want := []string{"filippo.io/edwards25519", "github.com/go-sql-driver/mysql", "golang.org/x/sys"} // the first is a dependency of the driver
 	if !slices.Equal(modules, want) {
 		t.Errorf("client depends on %q, want %q", modules, want)
 	}
-	goAlone(t, "../client", "list", "-deps", "-test", "./...")
+	runGoWithoutWorkspace(t, "../client", "list", "-deps", "-test", "./...")
 }

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// TestSafetyNamesWhatThereIs resolves every symbol, test and mutant of the table of
-// invariants: an invariant that nothing checks any more is only a wish.
-func TestSafetyNamesWhatThereIs(t *testing.T) {
+// TestSafetyDoc_ReferencesExist checks that every symbol, test and mutant in the table of
+// invariants exists, so that no invariant loses its check unnoticed.
+func TestSafetyDoc_ReferencesExist(t *testing.T) {
 	page, err := os.ReadFile("../docs/dev/safety.md")
 	if err != nil {
 		t.Fatal(err)
@@ -20,9 +20,9 @@ func TestSafetyNamesWhatThereIs(t *testing.T) {
 	table, _, _ = strings.Cut(table, "\n## ")
 	rows := regexp.MustCompile(`(?m)^\| I[0-9]+ \|.*$`).FindAllString(table, -1)
 	if !found || len(rows) < 15 {
-		t.Fatalf("the table is gone, or has only %d rows", len(rows))
+		t.Fatalf("the table is missing or has only %d rows", len(rows))
 	}
-	tests, mutants := testsOf(t), read(t, "../test/sim/mutants/mutants.go")
+	tests, mutants := allTestNames(t), readFile(t, "../test/sim/mutants/mutants.go")
 	for _, row := range rows {
 		number := strings.TrimSpace(strings.Split(row, "|")[1])
 		symbols := regexp.MustCompile("`(internal/[a-z/]+)\\.([A-Za-z]+)`").FindAllStringSubmatch(row, -1)
@@ -31,8 +31,8 @@ func TestSafetyNamesWhatThereIs(t *testing.T) {
 			t.Errorf("%s names no code or no test", number)
 		}
 		for _, s := range symbols {
-			if !declares(t, filepath.Join("..", s[1]), s[2]) {
-				t.Errorf("%s: %s declares no %s", number, s[1], s[2])
+			if !packageDeclares(t, filepath.Join("..", s[1]), s[2]) {
+				t.Errorf("%s: %s does not declare %s", number, s[1], s[2])
 			}
 		}
 
@@ -50,8 +50,8 @@ func TestSafetyNamesWhatThereIs(t *testing.T) {
 	}
 }
 
-// testsOf are the names of all tests and fuzz tests.
-func testsOf(t *testing.T) map[string]bool {
+// allTestNames returns the names of all tests and fuzz tests in the repository.
+func allTestNames(t *testing.T) map[string]bool {
 	t.Helper()
 	names := map[string]bool{}
 	declared := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)[A-Za-z0-9_]+)\(`)
@@ -62,7 +62,7 @@ func testsOf(t *testing.T) map[string]bool {
 		if err != nil || !strings.HasSuffix(path, "_test.go") {
 			return err
 		}
-		for _, m := range declared.FindAllStringSubmatch(read(t, path), -1) {
+		for _, m := range declared.FindAllStringSubmatch(readFile(t, path), -1) {
 			names[m[1]] = true
 		}
 		return nil
@@ -73,7 +73,7 @@ func testsOf(t *testing.T) map[string]bool {
 	return names
 }
 
-func read(t *testing.T, path string) string {
+func readFile(t *testing.T, path string) string {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -82,15 +82,15 @@ func read(t *testing.T, path string) string {
 	return string(b)
 }
 
-// Every destructive action names its evidence and a test that exists.
+// Every destructive action in docs/dev/safety.md must name a test that exists.
 func TestDestructiveActions_NameExistingTests(t *testing.T) {
-	_, section, _ := strings.Cut(read(t, "../docs/dev/safety.md"), "\n## Destructive actions")
+	_, section, _ := strings.Cut(readFile(t, "../docs/dev/safety.md"), "\n## Destructive actions")
 	section, _, _ = strings.Cut(section, "\n## ")
 	rows := regexp.MustCompile(`(?m)^\| ([A-Z`+"`"+`].*) \| .+ \| (.*) \|$`).FindAllStringSubmatch(section, -1)
 	if len(rows) < 20 {
 		t.Fatalf("the list has only %d rows", len(rows))
 	}
-	tests := testsOf(t)
+	tests := allTestNames(t)
 	for _, row := range rows {
 		for name := range strings.SplitSeq(row[2], ", ") {
 			if !tests[strings.Trim(name, "`")] {

@@ -10,19 +10,18 @@ import (
 	"testing"
 )
 
-// TestTranslationsSayWhatTheEnglishPagesSay compares each page in Chinese with its English
-// one in what needs no translation: commands, headings and links. Whoever changes one of the
-// two is told to change the other.
-func TestTranslationsSayWhatTheEnglishPagesSay(t *testing.T) {
+// TestTranslations_MatchEnglishStructure compares the commands, heading levels and links of each
+// Chinese page with the English page. It fails if only one of the two was changed.
+func TestTranslations_MatchEnglishStructure(t *testing.T) {
 	compared := 0
-	for _, page := range pages(t) {
+	for _, page := range docPages(t) {
 		if !strings.HasSuffix(page, ".zh.md") {
 			continue
 		}
 		compared++
-		english := original(page)
-		for _, d := range differences(outlineOf(t, english, read(t, english)), outlineOf(t, page, read(t, page))) {
-			t.Errorf("%s is not as %s: %s", page, english, d)
+		english := englishPage(page)
+		for _, d := range compareOutlines(parseOutline(t, english, readFile(t, english)), parseOutline(t, page, readFile(t, page))) {
+			t.Errorf("%s differs from %s: %s", page, english, d)
 		}
 	}
 	if compared < 3 {
@@ -30,56 +29,56 @@ func TestTranslationsSayWhatTheEnglishPagesSay(t *testing.T) {
 	}
 }
 
-func TestATranslationThatLacksSomethingIsFound(t *testing.T) {
+func TestCompareOutlines_DetectsDifferences(t *testing.T) {
 	const page = "../docs/install.md"
-	text := read(t, page)
-	whole := outlineOf(t, page, text)
+	text := readFile(t, page)
+	whole := parseOutline(t, page, text)
 	for name, change := range map[string][2]string{
-		"another command":          {"baton status --wait", "baton status"},
-		"a command less":           {"baton setup db3\n", ""},
-		"a heading less":           {"\n## Upgrade\n", "\n"},
-		"a heading of less weight": {"\n## Upgrade\n", "\n### Upgrade\n"},
-		"another page":             {"(clients.md)", "(guarantees.md)"},
-		"another heading of it":    {"(operate.md#add-and-remove-nodes)", "(operate.md#backups)"},
+		"a changed command":         {"baton status --wait", "baton status"},
+		"a missing command":         {"baton setup db3\n", ""},
+		"a missing heading":         {"\n## Upgrade\n", "\n"},
+		"a different heading level": {"\n## Upgrade\n", "\n### Upgrade\n"},
+		"a different link target":   {"(clients.md)", "(guarantees.md)"},
+		"a different link anchor":   {"(operate.md#add-and-remove-nodes)", "(operate.md#backups)"},
 	} {
 		changed := strings.Replace(text, change[0], change[1], 1)
 		if changed == text {
-			t.Errorf("%s: the page has no %q to try it with", name, change[0])
+			t.Errorf("%s: the page does not contain %q", name, change[0])
 		}
-		if len(differences(whole, outlineOf(t, page, changed))) == 0 {
-			t.Errorf("%s: nobody would notice", name)
+		if len(compareOutlines(whole, parseOutline(t, page, changed))) == 0 {
+			t.Errorf("%s: the difference was not detected", name)
 		}
 	}
 
-	if d := differences(whole, outlineOf(t, page, strings.ReplaceAll(text, "# on db1\n", "# 在 db1 上\n"))); len(d) > 0 {
-		t.Errorf("a comment may be translated, and is told of: %s", d)
+	if d := compareOutlines(whole, parseOutline(t, page, strings.ReplaceAll(text, "# on db1\n", "# 在 db1 上\n"))); len(d) > 0 {
+		t.Errorf("a translated code comment was reported as a difference: %s", d)
 	}
 }
 
-// section is a part of a page, from one heading to the next, without its words.
+// section is the structure of a page from one heading to the next, without the prose.
 type section struct {
 	heading  string
 	level    int
-	commands []string // lines of its blocks of code, without comments
-	links    []string // sorted, as a sentence may have them in another order
+	commands []string // lines of the code blocks, without comments
+	links    []string // sorted, because a translation may reorder them
 }
 
-// differences says in which sections two pages are not the same.
-func differences(a, b []section) (found []string) {
+// compareOutlines describes the differences between the sections of two pages.
+func compareOutlines(a, b []section) (found []string) {
 	if len(a) != len(b) {
-		found = append(found, fmt.Sprintf("%d headings, and not %d", len(b), len(a)))
+		found = append(found, fmt.Sprintf("%d headings, want %d", len(b), len(a)))
 	}
 	for i := range min(len(a), len(b)) {
 		where := fmt.Sprintf("%q (%q)", b[i].heading, a[i].heading)
 		if a[i].level != b[i].level {
-			found = append(found, fmt.Sprintf("%s is a heading of level %d, and not %d", where, b[i].level, a[i].level))
+			found = append(found, fmt.Sprintf("%s is a heading of level %d, want %d", where, b[i].level, a[i].level))
 		}
 		if !slices.Equal(a[i].commands, b[i].commands) {
-			found = append(found, fmt.Sprintf("%s has the commands\n%s\nand not\n%s", where, strings.Join(b[i].commands, "\n"),
+			found = append(found, fmt.Sprintf("%s has the commands\n%s\nwant\n%s", where, strings.Join(b[i].commands, "\n"),
 				strings.Join(a[i].commands, "\n")))
 		}
 		if !slices.Equal(a[i].links, b[i].links) {
-			found = append(found, fmt.Sprintf("%s has the links %q, and not %q", where, b[i].links, a[i].links))
+			found = append(found, fmt.Sprintf("%s has the links %q, want %q", where, b[i].links, a[i].links))
 		}
 	}
 	return found
@@ -91,8 +90,9 @@ var (
 	codeComment = regexp.MustCompile(`(^|\s+)#.*$`)
 )
 
-// outlineOf splits a page into its sections. Code is between fences, or four spaces in.
-func outlineOf(t *testing.T, page, text string) []section {
+// parseOutline splits a page into sections. It treats fenced blocks and lines indented by four
+// spaces as code.
+func parseOutline(t *testing.T, page, text string) []section {
 	t.Helper()
 	all := []section{{}}
 	fenced := false
@@ -111,7 +111,7 @@ func outlineOf(t *testing.T, page, text string) []section {
 			all = append(all, section{heading: heading[2], level: len(heading[1])})
 		default:
 			for _, link := range linkTarget.FindAllStringSubmatch(line, -1) {
-				now.links = append(now.links, meant(t, page, link[1]))
+				now.links = append(now.links, normalizeLink(t, page, link[1]))
 			}
 		}
 	}
@@ -122,9 +122,9 @@ func outlineOf(t *testing.T, page, text string) []section {
 	return all
 }
 
-// meant is what a link leads to, the same in every language: the English page, and the
-// number of the heading in it.
-func meant(t *testing.T, page, link string) string {
+// normalizeLink returns a link's target in a form that is the same in every language: the English
+// page and the index of the heading.
+func normalizeLink(t *testing.T, page, link string) string {
 	t.Helper()
 	if strings.Contains(link, "://") {
 		return link
@@ -137,14 +137,14 @@ func meant(t *testing.T, page, link string) string {
 	if translated := strings.TrimSuffix(target, ".md") + ".zh.md"; strings.HasSuffix(page, ".zh.md") &&
 		translated != page {
 		if _, err := os.Stat(translated); err == nil {
-			t.Errorf("%s: %s is there in Chinese, too: %s", page, link, filepath.Base(translated))
+			t.Errorf("%s: the link %s should point to the Chinese page %s", page, link, filepath.Base(translated))
 		}
 	}
 
 	if heading == "" {
-		return original(target)
+		return englishPage(target)
 	}
-	return fmt.Sprintf("%s, heading %d", original(target), slices.Index(anchors(t, target), heading))
+	return fmt.Sprintf("%s, heading %d", englishPage(target), slices.Index(headingAnchors(t, target), heading))
 }
 
-func original(page string) string { return strings.Replace(page, ".zh.md", ".md", 1) }
+func englishPage(page string) string { return strings.Replace(page, ".zh.md", ".md", 1) }
