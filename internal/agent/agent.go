@@ -69,7 +69,7 @@ type Agent struct {
 	incarnation   string // identifies this run of the agent
 	settings      cluster.Settings
 	events        chan event
-	live          *api.Live
+	live          *api.LiveState
 	apiServer     *api.Server
 	recorder      *timeline.Recorder
 	storeLiveness *storeLiveness
@@ -122,7 +122,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
-	a = &Agent{Options: o, incarnation: newIncarnation(), settings: c.Settings(), events: make(chan event, 1024), live: &api.Live{},
+	a = &Agent{Options: o, incarnation: newIncarnation(), settings: c.Settings(), events: make(chan event, 1024), live: &api.LiveState{},
 		storeLiveness: &storeLiveness{tracker: node.StoreLiveness{PollInterval: c.Settings().PollInterval(), CallTimeout: c.Settings().StoreTimeout}}, watcherUpdates: make(chan []*nodeWatcher, 1)}
 	a.statusCache.live, a.statusCache.lateRenewals = a.live, &a.lateRenewals
 	a.Log = o.Log.With("node", string(c.Node), "cluster", c.Cluster)

@@ -33,7 +33,7 @@ func (a *Agent) serveAPI(ctx context.Context, l net.Listener) {
 // network.
 func (a *Agent) newAPIServer() *api.Server {
 	return api.NewServer(api.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
-		Live: a.live, Agent: a, Rejoins: a, Shares: a, Notes: storeNotes{a}, Now: a.Wall, Log: a.Log})
+		Live: a.live, Agent: a, Rejoins: a, SharedSettings: a, Notes: storeNotes{a}, Now: a.Wall, Log: a.Log})
 }
 
 // storeNotes implements auth.SharedNotes on the store. It fails until this node has joined the
@@ -102,7 +102,7 @@ func (a *Agent) Refuse(ctx context.Context, q cluster.Request) error {
 	ctx, cancel := context.WithTimeout(ctx, apiStoreTimeout)
 	defer cancel()
 	if _, err = s.AnswerRequest(ctx, q); errors.Is(err, store.ErrLost) {
-		return &api.Error{Status: http.StatusConflict, Message: "request " + q.ID + " is no longer pending", Mend: "see `baton status`"}
+		return &api.Error{Status: http.StatusConflict, Message: "request " + q.ID + " is no longer pending", Hint: "see `baton status`"}
 	}
 	return err
 }
@@ -117,8 +117,8 @@ func (a *Agent) joinedStore() (*storeClient, error) {
 	return a.store, nil
 }
 
-// Parts implements api.Agent.
-func (a *Agent) Parts(ctx context.Context) ([]timeline.NodePart, error) {
+// TimelineParts implements api.Agent.
+func (a *Agent) TimelineParts(ctx context.Context) ([]timeline.NodePart, error) {
 	s, err := a.joinedStore()
 	if err != nil {
 		return nil, err
@@ -128,8 +128,8 @@ func (a *Agent) Parts(ctx context.Context) ([]timeline.NodePart, error) {
 	return s.Parts(ctx)
 }
 
-// Forget removes a refused request that has been read.
-func (a *Agent) Forget(ctx context.Context, id string) error {
+// DeleteRequest removes a refused request that has been read.
+func (a *Agent) DeleteRequest(ctx context.Context, id string) error {
 	s, err := a.joinedStore()
 	if err != nil {
 		return err
@@ -154,7 +154,7 @@ const externalStorePollInterval = 15 * time.Second
 func (a *Agent) pollStoreStatus(ctx context.Context) {
 	var epoch cluster.Epoch
 	var updatesUntil, read, polledAt cluster.Instant
-	var looks api.Store
+	var looks api.StoreStatus
 	var members cluster.StoreFact
 	clock.Every(ctx, 2*time.Second, func() {
 		call, cancel := context.WithTimeout(ctx, time.Second)
@@ -174,7 +174,7 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 		if r.Epoch != epoch || r.Phase != cluster.PhaseSteady {
 			epoch, updatesUntil = r.Epoch, now.Add(historyUpdateWindow)
 		}
-		var last *api.LastSwitch
+		var last *api.SwitchSummary
 		if now <= updatesUntil || now.Sub(read) >= historyRefreshInterval {
 			last, read = a.readLastSwitch(ctx), now
 		}
@@ -210,7 +210,7 @@ func (l *loop) lastOutage() *time.Duration {
 
 // storeDegradedDetail describes how many store members are healthy. It returns "" if all are, or if
 // the status is unknown; this node's renewals then show any problem.
-func storeDegradedDetail(status api.Store) string {
+func storeDegradedDetail(status api.StoreStatus) string {
 	if status.Members == 0 || status.Healthy >= status.Members {
 		return ""
 	}
@@ -234,7 +234,7 @@ func (a *Agent) reportLateRenewal(detail string) {
 }
 
 // readLastSwitch returns the latest failover or switchover in the history, or nil if there is none.
-func (a *Agent) readLastSwitch(ctx context.Context) *api.LastSwitch {
+func (a *Agent) readLastSwitch(ctx context.Context) *api.SwitchSummary {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	parts, err := a.store.Parts(ctx)
@@ -245,11 +245,11 @@ func (a *Agent) readLastSwitch(ctx context.Context) *api.LastSwitch {
 	if len(switches) == 0 {
 		return nil
 	}
-	all := make([]api.LastSwitch, 0, len(switches))
+	all := make([]api.SwitchSummary, 0, len(switches))
 	for _, s := range switches {
-		all = append(all, api.LastOf(s))
+		all = append(all, api.SummarizeSwitch(s))
 	}
-	slices.SortStableFunc(all, func(x, y api.LastSwitch) int { return cmp.Compare(y.Epoch, x.Epoch) })
+	slices.SortStableFunc(all, func(x, y api.SwitchSummary) int { return cmp.Compare(y.Epoch, x.Epoch) })
 	a.statusCache.switches.Store(&all)
 	return &all[0]
 }

@@ -44,25 +44,25 @@ func serviceAddresses(c *config.Config) []netip.AddrPort {
 	return all
 }
 
-// Ledger implements api.Agent.
-func (a *Agent) Ledger(context.Context) (api.Ledger, error) {
-	l := api.Ledger{Connections: []api.Connection{}}
+// ConnectionTable implements api.Agent.
+func (a *Agent) ConnectionTable(context.Context) (api.ConnectionTable, error) {
+	l := api.ConnectionTable{Connections: []api.Connection{}}
 	k := a.host.clients
 	if k == nil {
-		l.Why = "this node tracks no connections: it is a witness, the cluster has no VIP (addresses), " +
+		l.StaleReason = "this node tracks no connections: it is a witness, the cluster has no VIP (addresses), " +
 			"or connections.limit is 0"
 		return l, nil
 	}
 
 	known, now := k.Snapshot(), clock.Now()
-	l.Limit, l.Beyond, l.Why = k.Limit, known.Beyond, known.Why
+	l.Limit, l.Untracked, l.StaleReason = k.Limit, known.Beyond, known.Why
 	if known.At == 0 {
 		return l, nil
 	}
 	l.Node, l.Age = known.Of, timeline.Millis(now.Sub(known.At))
 	for _, e := range known.Entries {
 		l.Connections = append(l.Connections, api.Connection{Client: e.Remote.String(), Address: e.Local.String(),
-			Known: timeline.Millis(now.Sub(e.Since))})
+			Age: timeline.Millis(now.Sub(e.Since))})
 	}
 	return l, nil
 }

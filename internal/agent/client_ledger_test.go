@@ -8,8 +8,8 @@ import (
 
 func TestLedger_ExplainsWhyItIsDisabled(t *testing.T) {
 	a := &Agent{host: &hostComponents{}}
-	l, err := a.Ledger(t.Context())
-	if err != nil || l.Why == "" || l.Connections == nil || l.Node != "" {
+	l, err := a.ConnectionTable(t.Context())
+	if err != nil || l.StaleReason == "" || l.Connections == nil || l.Node != "" {
 		t.Errorf("got %+v and %v, want a reason why there is no ledger", l, err)
 	}
 	var _ api.Agent = a

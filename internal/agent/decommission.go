@@ -146,8 +146,8 @@ const removalExitDelay = 100 * time.Millisecond
 
 // RemoveNode implements api.Agent. Steps that are already complete are skipped, so an interrupted
 // caller can simply call it again.
-func (a *Agent) RemoveNode(ctx context.Context, n cluster.NodeName, how api.Removal) (api.LeavingNode, error) {
-	state := api.LeavingNode{Node: n}
+func (a *Agent) RemoveNode(ctx context.Context, n cluster.NodeName, how api.RemoveNodeOptions) (api.RemovalStatus, error) {
+	state := api.RemovalStatus{Node: n}
 	s, err := a.joinedStore()
 	if err != nil {
 		return state, errStoreUnavailable(err)
@@ -163,7 +163,7 @@ func (a *Agent) RemoveNode(ctx context.Context, n cluster.NodeName, how api.Remo
 		return state, errStoreUnavailable(errors.New("the agent has only just started and has not read the store yet"))
 	}
 	plan := decide.PlanRemoval(*snap.World, n, a.storeVoters(ctx, s, n), snap.WorldAt)
-	state.Means, state.Against = plan.Means, plan.Objections
+	state.Consequences, state.Objections = plan.Means, plan.Objections
 	switch {
 	case plan.Refused != "":
 		return state, newAPIError(http.StatusConflict, "", "%s", plan.Refused)
@@ -173,12 +173,12 @@ func (a *Agent) RemoveNode(ctx context.Context, n cluster.NodeName, how api.Remo
 		return state, newAPIError(http.StatusConflict, "fix that first, or override it with --force", "%s", plan.Objections[0])
 	}
 
-	if state.Waits = a.pendingSettingsRollout(ctx); state.Waits != "" {
+	if state.WaitingFor = a.pendingSettingsRollout(ctx); state.WaitingFor != "" {
 		return state, nil
 	}
 	for _, step := range []func(context.Context, api.Snapshot, cluster.NodeName, bool) (string, error){
 		a.stopNodeReplication, awaitAckSetExit, a.stopRemovedAgent, a.endMaintenance} {
-		if state.Waits, err = step(ctx, snap, n, how.Force); state.Waits != "" || err != nil {
+		if state.WaitingFor, err = step(ctx, snap, n, how.Force); state.WaitingFor != "" || err != nil {
 			return state, err
 		}
 	}
@@ -191,7 +191,7 @@ func (a *Agent) RemoveNode(ctx context.Context, n cluster.NodeName, how api.Remo
 	if err := errors.Join(s.ForgetNode(ctx, n), s.DeleteNote(ctx, invitationsKind, string(n))); err != nil {
 		return state, errStoreUnavailable(err)
 	}
-	state.Waits = "notifying the other nodes"
+	state.WaitingFor = "notifying the other nodes"
 	return state, a.changeNodes(ctx, auth.PrincipalFromContext(ctx).Name, string(n)+" is removed", []cluster.NodeName{n},
 		func(nodes []config.Node) []config.Node {
 			return slices.DeleteFunc(nodes, func(o config.Node) bool { return o.Name == n })
@@ -200,13 +200,13 @@ func (a *Agent) RemoveNode(ctx context.Context, n cluster.NodeName, how api.Remo
 
 // removeUnlistedNode handles the removal of a node that is not in the configuration, because it was
 // already removed or has not joined yet.
-func (a *Agent) removeUnlistedNode(ctx context.Context, s *storeClient, state api.LeavingNode, how api.Removal) (api.LeavingNode, error) {
+func (a *Agent) removeUnlistedNode(ctx context.Context, s *storeClient, state api.RemovalStatus, how api.RemoveNodeOptions) (api.RemovalStatus, error) {
 	open, err := a.invitations(ctx)
 	if err != nil {
 		return state, errStoreUnavailable(err)
 	}
 	if _, invited := open[state.Node]; invited {
-		state.Means = []string{"its invitation is revoked: it has not joined yet"}
+		state.Consequences = []string{"its invitation is revoked: it has not joined yet"}
 		if how.DryRun {
 			return state, nil
 		}
@@ -216,7 +216,7 @@ func (a *Agent) removeUnlistedNode(ctx context.Context, s *storeClient, state ap
 		state.Removed = true
 		return state, nil
 	}
-	if state.Waits = a.pendingSettingsRollout(ctx); state.Waits != "" {
+	if state.WaitingFor = a.pendingSettingsRollout(ctx); state.WaitingFor != "" {
 		return state, nil
 	}
 	state.Removed = true

@@ -103,7 +103,7 @@ func TestLastOutage_WaitsForCompleteTimeline(t *testing.T) {
 	l := newPrimaryLoop()
 	steady := clock.Now()
 	l.Cache.PhaseStartedAt = steady
-	l.lastSwitch = &api.LastSwitch{Epoch: 5, Took: timeline.Millis(time.Second)}
+	l.lastSwitch = &api.SwitchSummary{Epoch: 5, Took: timeline.Millis(time.Second)}
 	for after, known := range map[time.Duration]bool{-time.Minute: false, 500 * time.Millisecond: false,
 		1500 * time.Millisecond: true} {
 		if l.lastSwitchReadAt = steady.Add(after); (l.lastOutage() != nil) != known {

@@ -36,7 +36,7 @@ func (a *Agent) handOverPrimaryRole(ctx context.Context, why string) {
 				a.Log.Warn("no node can take over the primary role", "why", s.refused)
 			}
 			if s.refused != "" && requestID != "" {
-				_ = a.Forget(ctx, requestID) // on failure, the request only stays in the store
+				_ = a.DeleteRequest(ctx, requestID) // on failure, the request only stays in the store
 			}
 			a.store.transferLeadership(ctx, s.storeLeaders) // transfer now, to avoid more leader changes when this member stops
 			return
@@ -64,7 +64,7 @@ func (a *Agent) withdrawRequest(ctx context.Context, id string) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.settings.GracePeriod())
 	defer cancel()
-	_ = a.Forget(ctx, id) // on failure, the request is refused in the next epoch
+	_ = a.DeleteRequest(ctx, id) // on failure, the request is refused in the next epoch
 }
 
 // handoverTimeout returns how long handOverPrimaryRole waits, based on the active configuration.

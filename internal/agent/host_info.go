@@ -21,9 +21,9 @@ const hostInfoPath = "surroundings"
 const fanOutTimeout = 2 * time.Second
 
 // InspectClientPath implements api.Agent. All agents inspect their hosts concurrently.
-func (a *Agent) Surroundings(ctx context.Context) api.Surroundings {
+func (a *Agent) InspectClientPath(ctx context.Context) api.ClientPath {
 	c := a.activeConfig().config
-	s := api.Surroundings{Limits: c.Limits(), Deadline: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&
+	s := api.ClientPath{Limits: c.Limits(), ConnectTimeout: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&
 		c.Conns.Limit > 0 && c.HasLink()}
 	s.Hosts = queryAllAgents(ctx, a, c.Nodes, hostInfoPath, a.localHostInfo, func(n cluster.NodeName, err error) convergence.Host {
 		return convergence.Host{Node: n, ReadError: err.Error()}

@@ -83,14 +83,14 @@ addresses: [{address: 192.0.2.9, interface: lo}]
 	local := agentOf("db2", &hostComponents{database: frozenServer{},
 		probes: clientconn.NewKeepaliveMonitor(fence.Scope{Ports: []uint16{3306}}, nil), endpoints: newCalledEndpoints(t)})
 	local.link = newLinkedPeer(t, remote.registerHostInfoHandler)
-	got := local.Surroundings(t.Context())
+	got := local.InspectClientPath(t.Context())
 
 	// The request times out after two seconds, which may be too short on a loaded machine, so
 	// retry.
 	for limit := time.Now().Add(time.Minute); len(got.Hosts) == 4 && got.Hosts[0].ReadError != "" && time.Now().Before(limit); {
-		got = local.Surroundings(t.Context())
+		got = local.InspectClientPath(t.Context())
 	}
-	if len(got.Hosts) != 4 || got.Limits.Normal == 0 || got.Deadline == 0 {
+	if len(got.Hosts) != 4 || got.Limits.Normal == 0 || got.ConnectTimeout == 0 {
 		t.Fatalf("got %+v", got)
 	}
 	db1, db2, db3 := got.Hosts[0], got.Hosts[1], got.Hosts[2]
@@ -110,7 +110,7 @@ addresses: [{address: 192.0.2.9, interface: lo}]
 	}
 
 	local.link = nil
-	if alone := local.Surroundings(t.Context()); alone.Hosts[0].ReadError != "there is no direct link to the other agents (tls)" || alone.Hosts[1].ReadError != "" {
+	if alone := local.InspectClientPath(t.Context()); alone.Hosts[0].ReadError != "there is no direct link to the other agents (tls)" || alone.Hosts[1].ReadError != "" {
 		t.Errorf("without a link: %+v", alone.Hosts)
 	}
 }

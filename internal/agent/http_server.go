@@ -30,11 +30,11 @@ import (
 // statusCache holds the agent's public status, which can be read without blocking the agent. It
 // implements public.Source.
 type statusCache struct {
-	live         *api.Live
+	live         *api.LiveState
 	lateRenewals *atomic.Int64
 	renewer      atomic.Pointer[leaseRenewer] // nil until the main loop is created
 	observation  atomic.Pointer[public.Observation]
-	switches     atomic.Pointer[[]api.LastSwitch]
+	switches     atomic.Pointer[[]api.SwitchSummary]
 }
 
 func (w *statusCache) Serving() public.Serving {
@@ -52,7 +52,7 @@ func (w *statusCache) Snapshot() (api.Snapshot, bool) { return w.live.Snapshot()
 
 func (w *statusCache) LateRenewals() int64 { return w.lateRenewals.Load() }
 
-func (w *statusCache) Switches() []api.LastSwitch {
+func (w *statusCache) Switches() []api.SwitchSummary {
 	if s := w.switches.Load(); s != nil {
 		return *s
 	}
@@ -137,7 +137,7 @@ func (a *Agent) serveHTTP(ctx context.Context, again time.Duration) {
 // newAuthenticator returns the authenticator for requests from the network.
 func (a *Agent) newAuthenticator() *auth.Authenticator {
 	h := a.Config.HTTP
-	return &auth.Authenticator{Tokens: a.apiServer.Book, Now: a.Wall, CookieName: "baton-" + a.Config.Cluster,
+	return &auth.Authenticator{Tokens: a.apiServer.Tokens, Now: a.Wall, CookieName: "baton-" + a.Config.Cluster,
 		CertificateRoles: config.Roles(h.Certificates), NamedOnly: h.TLS.CA == "", TrustedProxies: h.Trusted()}
 }
 

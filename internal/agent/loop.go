@@ -62,15 +62,15 @@ type loop struct {
 	hooks            *hooks.Set
 	notifier         *notify.Notifier // nil if no notifications are configured
 	endpoints        *endpointmgr.Set
-	endpointSettings []api.EndpointSetting // all configured endpoints, for display
-	addresses        api.Places            // host addresses and VIPs, for display
-	announcer        *primaryAnnouncer     // nil without a link to the other agents
-	suspicionSpan    *timeline.Running     // open while the primary is suspected to have failed
-	lastResponses    *lastResponses        // of the other nodes' servers
-	storeStatus      api.Store
-	lastSwitch       *api.LastSwitch
+	endpointSettings []api.EndpointSetting   // all configured endpoints, for display
+	addresses        api.ConfiguredAddresses // host addresses and VIPs, for display
+	announcer        *primaryAnnouncer       // nil without a link to the other agents
+	suspicionSpan    *timeline.Running       // open while the primary is suspected to have failed
+	lastResponses    *lastResponses          // of the other nodes' servers
+	storeStatus      api.StoreStatus
+	lastSwitch       *api.SwitchSummary
 	lastSwitchReadAt cluster.Instant // when lastSwitch was read
-	live             *api.Live
+	live             *api.LiveState
 	statusCache      *statusCache      // may be nil
 	dnsZone          *endpointmgr.Zone // nil if this node serves no DNS zone
 	readers          *readervip.Holder // nil if this node binds no reader VIPs

@@ -17,7 +17,7 @@ import (
 // previous record, db1 would act as the primary and return success for the waiting commits.
 func TestTick_StepSeesRecordThatScheduledIt(t *testing.T) {
 	l := newPrimaryLoop()
-	l.Mode, l.live, l.observeNow = cluster.ModeActive, &api.Live{}, func() {}
+	l.Mode, l.live, l.observeNow = cluster.ModeActive, &api.LiveState{}, func() {}
 	l.timeline = timeline.NewRecorder(timeline.Options{Node: l.Self, Clock: "c", Now: clock.Now})
 	l.facts, l.views = &publisher[cluster.Fact]{}, &publisher[cluster.View]{}
 	l.swapper, l.setHeartbeat, l.queryLeaseExpiry = &recordSwapper{busy: true}, func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}

@@ -49,13 +49,13 @@ func (l *loop) onAuditResult(errant gtid.Set, lost cluster.ErrantSummary) {
 	}
 }
 
-// Lost implements api.Agent.
-func (a *Agent) Lost(context.Context) ([]api.Lost, error) {
+// LostReports implements api.Agent.
+func (a *Agent) LostReports(context.Context) ([]api.LostReport, error) {
 	found, err := errant.ListAudits(a.Config.LostDir())
 	if err != nil {
 		return nil, err
 	}
-	all := []api.Lost{}
+	all := []api.LostReport{}
 	for _, one := range found {
 		all = append(all, auditToAPI(one))
 	}
@@ -63,66 +63,66 @@ func (a *Agent) Lost(context.Context) ([]api.Lost, error) {
 }
 
 // auditToAPI converts an audit to its API representation.
-func auditToAPI(a errant.Audit) api.Lost {
+func auditToAPI(a errant.Audit) api.LostReport {
 	s := a.Summary
-	one := api.Lost{
+	one := api.LostReport{
 		Name: filepath.Base(a.Dir), Directory: a.Dir, At: s.At, Node: s.Node, Primary: s.Primary,
 		Epoch: s.Epoch, GTIDs: s.Errant.String(),
 		Headline: s.Headline(), Transactions: s.Transactions, Rows: s.Rows, Statements: s.Statements,
-		Acknowledged: string(s.Acknowledged()), AckWhy: s.AckWhy, Findings: s.Findings, InTheWay: s.Undo.InTheWay,
+		Acknowledged: string(s.Acknowledged()), AckWhy: s.AckWhy, Findings: s.Findings, RewindBlocker: s.Undo.InTheWay,
 	}
 
 	if now, err := a.LastComparison(); err == nil {
-		one.Since = &api.LostSince{At: now.At, Primary: now.Primary, Unchanged: now.Unchanged,
+		one.Comparison = &api.RowComparison{At: now.At, Primary: now.Primary, Unchanged: now.Unchanged,
 			Same: now.Same, Changed: now.Changed,
 			NotCompared: now.NotCompared, Text: now.String()}
 	}
 
 	for _, t := range s.Tables {
-		one.Tables = append(one.Tables, api.LostRows(t))
+		one.Tables = append(one.Tables, api.TableChanges(t))
 	}
 	return one
 }
 
-// LostCheck implements api.Agent.
-func (a *Agent) LostCheck(ctx context.Context, name string) (api.Lost, error) {
+// CheckLostReport implements api.Agent.
+func (a *Agent) CheckLostReport(ctx context.Context, name string) (api.LostReport, error) {
 	found, err := errant.ListAudits(a.Config.LostDir())
 	if err != nil {
-		return api.Lost{}, err
+		return api.LostReport{}, err
 	}
 	i := slices.IndexFunc(found, func(a errant.Audit) bool { return filepath.Base(a.Dir) == name })
 	if i < 0 {
-		return api.Lost{}, errAuditNotFound(name)
+		return api.LostReport{}, errAuditNotFound(name)
 	}
 	if _, err := a.joinedStore(); err != nil || a.host.errantData == nil {
-		return api.Lost{}, &api.Error{Status: http.StatusServiceUnavailable,
-			Message: "this node does not know the primary yet", Mend: "try again in a moment"}
+		return api.LostReport{}, &api.Error{Status: http.StatusServiceUnavailable,
+			Message: "this node does not know the primary yet", Hint: "try again in a moment"}
 	}
 	record, _ := a.loop.clusterState.get()
 	if record.Primary == "" {
-		return api.Lost{}, &api.Error{Status: http.StatusConflict, Message: "there is no primary to compare the rows with",
-			Mend: "try again when the cluster has a primary (baton status)"}
+		return api.LostReport{}, &api.Error{Status: http.StatusConflict, Message: "there is no primary to compare the rows with",
+			Hint: "try again when the cluster has a primary (baton status)"}
 	}
 	if _, err := a.host.errantData.Compare(ctx, record.Primary, found[i]); err != nil {
-		return api.Lost{}, err
+		return api.LostReport{}, err
 	}
 	return auditToAPI(found[i]), nil
 }
 
 func errAuditNotFound(name string) error {
 	return &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node has no audit %s", name),
-		Mend: "`baton lost` lists this node's audits; every node keeps its own"}
+		Hint: "`baton lost` lists this node's audits; every node keeps its own"}
 }
 
-// LostFile implements api.Agent.
-func (a *Agent) LostFile(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
+// OpenLostReport implements api.Agent.
+func (a *Agent) OpenLostReport(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
 	file := txreport.ReportFile
 	if transactions {
 		file = txreport.TransactionsFile
 	}
 	if name != filepath.Base(name) || strings.HasPrefix(name, ".") {
 		return nil, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is not a valid audit name", name),
-			Mend: "`baton lost` lists the audits"}
+			Hint: "`baton lost` lists the audits"}
 	}
 	dir := filepath.Join(a.Config.LostDir(), name)
 	f, err := os.Open(filepath.Join(dir, file))

@@ -17,7 +17,7 @@ func (a *Agent) changeNodes(ctx context.Context, by, why string, removed []clust
 	slices.Sort(skipped)
 	nodes := change(slices.Clone(a.activeConfig().config.Nodes))
 	const mayRedirect = true // a new node has a certificate from the cluster's CA
-	_, err := a.proposeSettings(ctx, by, api.SettingsAsk{Why: why, Without: slices.Compact(skipped)}, mayRedirect,
+	_, err := a.proposeSettings(ctx, by, api.SettingsChangeRequest{Why: why, Without: slices.Compact(skipped)}, mayRedirect,
 		func(text string, _ []config.Shared) (string, error) { return config.SetSharedNodes(text, nodes) })
 	return err
 }

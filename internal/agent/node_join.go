@@ -83,7 +83,7 @@ func (a *Agent) hasJoined(n cluster.NodeName) bool {
 }
 
 func newAPIError(status int, hint, format string, args ...any) error {
-	return &api.Error{Status: status, Message: fmt.Sprintf(format, args...), Mend: hint}
+	return &api.Error{Status: status, Message: fmt.Sprintf(format, args...), Hint: hint}
 }
 
 // Nodes implements api.Agent.
@@ -114,9 +114,9 @@ func (a *Agent) Nodes(ctx context.Context) ([]api.NodeInfo, error) {
 }
 
 // AddNode implements api.Agent.
-func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, request api.NewNode, ttl time.Duration) (
-	api.InvitedNode, error) {
-	result := api.InvitedNode{Node: name}
+func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, request api.AddNodeRequest, ttl time.Duration) (
+	api.NodeInvitation, error) {
+	result := api.NodeInvitation{Node: name}
 	c := a.activeConfig().config
 	addr, err := netip.ParseAddr(strings.TrimSpace(request.Address))
 	n := config.Node{Name: name, Role: cmp.Or(request.Role, cluster.DataRole), Address: addr.Unmap(), Site: request.Site,
@@ -248,8 +248,8 @@ func checkNewHostPort(ctx context.Context, at netip.AddrPort) string {
 // unresponsiveNodes returns the other nodes that have sent no recent heartbeat.
 func (a *Agent) unresponsiveNodes() (names []cluster.NodeName) {
 	snap, _ := a.live.Snapshot()
-	for _, row := range api.StatusOf(snap).Nodes {
-		if row.Part == api.IsSilent && row.Name != a.Config.Node {
+	for _, row := range api.NewStatus(snap).Nodes {
+		if row.Part == api.RoleUnreachable && row.Name != a.Config.Node {
 			names = append(names, row.Name)
 		}
 	}
@@ -394,8 +394,8 @@ func (a *Agent) pendingSettingsRollout(ctx context.Context) string {
 	if latestSettings(all).Version != a.activeConfig().config.Shared.Version {
 		others = append(others, a.Config.Node)
 	}
-	for _, row := range api.StatusOf(snap).Nodes {
-		if row.Differs && row.Part != api.IsSilent {
+	for _, row := range api.NewStatus(snap).Nodes {
+		if row.ConfigDiffers && row.Part != api.RoleUnreachable {
 			others = append(others, row.Name)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 // observeModeState holds what a node in observe mode would do if it were active.
 type observeModeState struct {
-	plan                 *api.Would
+	plan                 *api.ObserveModePlan
 	missingPrerequisites []string // problems that would prevent an active agent from starting
 	lastLogged           string
 }
@@ -32,64 +32,64 @@ func (l *loop) updateObserveModePlan(w decide.World, in reconcile.Input, now clu
 	l.PlannedSteps, l.MissingPrerequisites = dryRunSteps(e, in, now), l.activeModeBlockers()
 	plan := l.observeMode.plan
 	fingerprint := fmt.Sprint(plan.Changes, plan.Reason, planFingerprint(plan.Failover), planFingerprint(plan.IfLost),
-		plan.Begin != nil && plan.Begin.Primary != "")
+		plan.Bootstrap != nil && plan.Bootstrap.Primary != "")
 	if fingerprint == l.observeMode.lastLogged {
 		return
 	}
 	l.observeMode.lastLogged = fingerprint
 	args := []any{"changes", plan.Changes, "why", plan.Reason, "detail", plan.Detail, "primary", plan.Primary}
-	if b := plan.Begin; b != nil {
+	if b := plan.Bootstrap; b != nil {
 		args = append(args, "begin", b.Reason, "begin_detail", b.Detail)
 	}
 	if p := plan.Failover; p != nil {
-		args = append(args, "failover_to", p.Candidate, "by", p.By, "refused", p.Refused, "passed", p.Passed)
+		args = append(args, "failover_to", p.Candidate, "by", p.DecidedBy, "refused", p.Refused, "passed", p.Rejected)
 	}
 	if p := plan.IfLost; p != nil {
-		args = append(args, "if_lost_to", p.Candidate, "by", p.By, "refused", p.Refused, "passed", p.Passed)
+		args = append(args, "if_lost_to", p.Candidate, "by", p.DecidedBy, "refused", p.Refused, "passed", p.Rejected)
 	}
 	l.log.Log(context.Background(), logLevel(plan.Reason), "observe mode: this is what an active cluster would do", args...)
 }
 
-func planFingerprint(p *api.Plan) string {
+func planFingerprint(p *api.SwitchPlan) string {
 	if p == nil {
 		return ""
 	}
-	return fmt.Sprint(p.Candidate, p.By, p.Refused != "")
+	return fmt.Sprint(p.Candidate, p.DecidedBy, p.Refused != "")
 }
 
-func observeModePlanOf(e decide.Explanation) *api.Would {
+func observeModePlanOf(e decide.Explanation) *api.ObserveModePlan {
 	r := e.World.Record
-	w := &api.Would{
-		Supposed: e.RecordInferred, Primary: r.Primary, Followers: r.CurrentAckQuorum().Members,
+	w := &api.ObserveModePlan{
+		Inferred: e.RecordInferred, Primary: r.Primary, Replicas: r.CurrentAckQuorum().Members,
 		Changes: e.Current.Next != nil && e.World.RecordRev != 0, Reason: e.Current.Why, Detail: e.Current.Detail,
 		Failover: electionPlanOf(e.Election), IfLost: electionPlanOf(e.IfPrimaryLost),
 	}
 
 	if w.IfLost != nil { // omit the lost primary, which is obviously no candidate
-		w.IfLost.Passed = slices.DeleteFunc(w.IfLost.Passed, func(a api.Alternative) bool { return a.Node == r.Primary })
+		w.IfLost.Rejected = slices.DeleteFunc(w.IfLost.Rejected, func(a api.RejectedCandidate) bool { return a.Node == r.Primary })
 	}
 	if f := e.Bootstrap; f != nil {
-		w.Begin = &api.Begin{Reason: f.Why, Detail: f.Detail}
+		w.Bootstrap = &api.BootstrapPlan{Reason: f.Why, Detail: f.Detail}
 		if f.Next != nil {
-			w.Begin.Primary, w.Begin.Elects = f.Next.Primary, f.Next.Primary == ""
+			w.Bootstrap.Primary, w.Bootstrap.NeedsElection = f.Next.Primary, f.Next.Primary == ""
 		}
 	}
 
 	if src := e.World.Facts[r.Primary].Value.Server.SemiSyncSource; e.World.Settings.Durability == cluster.Lossless &&
 		r.Primary != "" && !(src.Enabled && src.Active) {
-		w.Lossy = fmt.Sprintf("commits on %s do not wait for an acknowledgement: transactions that are not yet replicated would be lost (mode: active enables semi-synchronous replication)", r.Primary)
+		w.DataLossRisk = fmt.Sprintf("commits on %s do not wait for an acknowledgement: transactions that are not yet replicated would be lost (mode: active enables semi-synchronous replication)", r.Primary)
 	}
 	return w
 }
 
 // electionPlanOf returns the expected result of an election, or nil if there is no election.
-func electionPlanOf(o *decide.Outcome) *api.Plan {
+func electionPlanOf(o *decide.Outcome) *api.SwitchPlan {
 	if o == nil {
 		return nil
 	}
-	var p api.Plan
+	var p api.SwitchPlan
 	if o.Choice != nil {
-		p = api.PlanOf(*o.Choice)
+		p = api.NewSwitchPlan(*o.Choice)
 	}
 	if o.Next == nil {
 		p.Candidate, p.Refused = "", fmt.Sprintf("%s: %s", o.Why, o.Detail)

@@ -42,10 +42,10 @@ func (h *hostComponents) record() cluster.Record {
 	return r
 }
 
-// LookRejoin implements api.Rejoins.
-func (a *Agent) LookRejoin(ctx context.Context, p decide.RejoinPlan) (api.RejoinLook, error) {
+// InspectRejoin implements api.RejoinInspector.
+func (a *Agent) InspectRejoin(ctx context.Context, p decide.RejoinPlan) (api.RejoinInspection, error) {
 	look, err := reclone.CheckHosts(ctx, a.host.cloner, a.link, p.Node, p.Donor)
-	return api.RejoinLook(look), err
+	return api.RejoinInspection(look), err
 }
 
 // rejoin executes this host's part of a rejoin, once. Both success and failure end the rejoin and

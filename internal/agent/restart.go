@@ -37,7 +37,7 @@ func (a *Agent) PrepareRestart(ctx context.Context) (func() error, error) {
 	}
 	if err := a.Successor.Check(ctx); err != nil {
 		return nil, &api.Error{Status: http.StatusConflict,
-			Message: fmt.Sprintf("the installed program would not start: %v", err), Mend: "fix that first; the current agent keeps running"}
+			Message: fmt.Sprintf("the installed program would not start: %v", err), Hint: "fix that first; the current agent keeps running"}
 	}
 	if _, err := a.joinedStore(); err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (a *Agent) PrepareRestart(ctx context.Context) (func() error, error) {
 	err := a.extendLeaseForRestart(ctx)
 	if errors.Is(err, store.ErrLost) {
 		return nil, &api.Error{Status: http.StatusConflict, Message: "the cluster's record has just changed",
-			Mend: "try again in a moment"}
+			Hint: "try again in a moment"}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("extend the lease for the restart: %w", err)
@@ -89,7 +89,7 @@ func queryLoop[T any](ctx context.Context, a *Agent, query func(*loop) T) (resul
 func (l *loop) checkRestartAllowed() error {
 	r := l.Cache.Record
 	refuse := func(what, mend string) error {
-		return &api.Error{Status: http.StatusConflict, Message: what, Mend: mend}
+		return &api.Error{Status: http.StatusConflict, Message: what, Hint: mend}
 	}
 	switch silent, _ := l.storeLiveness.state(clock.Now()); {
 	case silent:

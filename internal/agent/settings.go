@@ -137,8 +137,8 @@ func settingsVersionToAPI(s config.Shared) api.SettingsVersion {
 	return api.SettingsVersion{Version: s.Version, By: s.By, Why: s.Why, At: s.At, Changes: s.Changes, Text: s.Text}
 }
 
-// SettingsText implements api.Shares.
-func (a *Agent) SettingsText(ctx context.Context) (api.SettingsVersion, error) {
+// CurrentSettings implements api.SettingsManager.
+func (a *Agent) CurrentSettings(ctx context.Context) (api.SettingsVersion, error) {
 	all, err := a.readSettingsVersions(ctx)
 	if err != nil {
 		return api.SettingsVersion{}, err
@@ -150,7 +150,7 @@ func (a *Agent) SettingsText(ctx context.Context) (api.SettingsVersion, error) {
 	return settingsVersionToAPI(now), err
 }
 
-// SettingsVersions implements api.Shares.
+// SettingsVersions implements api.SettingsManager.
 func (a *Agent) SettingsVersions(ctx context.Context) ([]api.SettingsVersion, error) {
 	all, err := a.readSettingsVersions(ctx)
 	versions := make([]api.SettingsVersion, 0, len(all))
@@ -160,18 +160,18 @@ func (a *Agent) SettingsVersions(ctx context.Context) ([]api.SettingsVersion, er
 	return versions, err
 }
 
-// ChangeSettings implements api.Shares.
-func (a *Agent) ChangeSettings(ctx context.Context, by string, q api.SettingsAsk) (api.SettingsPlan, error) {
+// ChangeSettings implements api.SettingsManager.
+func (a *Agent) ChangeSettings(ctx context.Context, by string, q api.SettingsChangeRequest) (api.SettingsPlan, error) {
 	// Root on a node can read the secret files anyway; an administrator on the network cannot.
 	mayRedirect := auth.PrincipalFromContext(ctx).Method == auth.MethodSocket
 	return a.proposeSettings(ctx, by, q, mayRedirect, func(text string, all []config.Shared) (string, error) {
 		switch {
-		case q.Back != nil && *q.Back == 0:
+		case q.RollbackTo != nil && *q.RollbackTo == 0:
 			return "", nil
-		case q.Back != nil:
-			i := slices.IndexFunc(all, func(s config.Shared) bool { return s.Version == *q.Back })
+		case q.RollbackTo != nil:
+			i := slices.IndexFunc(all, func(s config.Shared) bool { return s.Version == *q.RollbackTo })
 			if i < 0 {
-				return "", fmt.Errorf("there is no version %d of the settings: `baton config history` lists them", *q.Back)
+				return "", fmt.Errorf("there is no version %d of the settings: `baton config history` lists them", *q.RollbackTo)
 			}
 			return all[i].Text, nil
 		case q.Text != "":
@@ -193,7 +193,7 @@ func (a *Agent) ChangeSettings(ctx context.Context, by string, q api.SettingsAsk
 // proposeSettings applies edit to the current settings, has every node validate the result, and
 // stores it as a new version if no node rejects it. edit receives the current text and all
 // versions, newest first.
-func (a *Agent) proposeSettings(ctx context.Context, by string, q api.SettingsAsk, mayRedirect bool,
+func (a *Agent) proposeSettings(ctx context.Context, by string, q api.SettingsChangeRequest, mayRedirect bool,
 	edit func(text string, all []config.Shared) (string, error)) (api.SettingsPlan, error) {
 	none := api.SettingsPlan{}
 	all, err := a.readSettingsVersions(ctx)
@@ -237,7 +237,7 @@ func (a *Agent) proposeSettings(ctx context.Context, by string, q api.SettingsAs
 	for n, v := range verdicts {
 		if v.Moves != "" && !q.HandOver {
 			return none, &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf("nothing was changed: %s: %s", n, v.Moves),
-				Mend: "allow a switchover with --hand-over, or run one first: baton switchover"}
+				Hint: "allow a switchover with --hand-over, or run one first: baton switchover"}
 		}
 	}
 	next.Version, next.Changes = plan.Version, verdicts[a.Config.Node].Changes
@@ -261,7 +261,7 @@ func checkVerdicts(verdicts map[cluster.NodeName]settingsVerdict, newest int) er
 		}
 	}
 	for _, why := range reasons {
-		against = append(against, api.Names(by[why])+": "+why)
+		against = append(against, api.JoinNames(by[why])+": "+why)
 	}
 	switch {
 	case len(against) > 0:
@@ -269,7 +269,7 @@ func checkVerdicts(verdicts map[cluster.NodeName]settingsVerdict, newest int) er
 	case len(lagging) > 0:
 		return &api.Error{Status: http.StatusConflict,
 			Message: fmt.Sprintf("nothing was changed: version %d is not active on all nodes yet: %s", newest, strings.Join(lagging, ", ")),
-			Mend:    "try again in a moment; `baton status` shows why a node has not applied it"}
+			Hint:    "try again in a moment; `baton status` shows why a node has not applied it"}
 	}
 	return nil
 }
@@ -286,7 +286,7 @@ func refuseRedirects(verdicts map[cluster.NodeName]settingsVerdict) error {
 	slices.Sort(keys)
 	return &api.Error{Status: http.StatusForbidden,
 		Message: "nothing was changed: these keys decide where a secret is sent: " + strings.Join(slices.Compact(keys), ", "),
-		Mend:    "make this change as root on a node, without --server"}
+		Hint:    "make this change as root on a node, without --server"}
 }
 
 // settingsPlanOf returns the effect of new settings on each node. A node without a verdict is
@@ -296,7 +296,7 @@ func settingsPlanOf(nodes []cluster.Node, verdicts map[cluster.NodeName]settings
 	for _, n := range nodes {
 		v, asked := verdicts[n.Name]
 		plan.Nodes = append(plan.Nodes, api.SettingsEffect{Node: n.Name, Changes: append([]string{}, v.Changes...),
-			Restart: v.Restart, Moves: v.Moves, Away: !asked})
+			Restart: v.Restart, SwitchoverReason: v.Moves, Skipped: !asked})
 	}
 	return plan
 }
@@ -309,7 +309,7 @@ func errSettingsConflict(by config.Shared) error {
 	}
 	return &api.Error{Status: http.StatusPreconditionFailed, Message: fmt.Sprintf(
 		"nothing was changed: version %d of the settings was created meanwhile by %s", by.Version, who),
-		Mend: "review it with `baton config history`, and apply your change to that version"}
+		Hint: "review it with `baton config history`, and apply your change to that version"}
 }
 
 // addSettings stores a new version, which all nodes then apply.
@@ -343,13 +343,13 @@ func (a *Agent) validateOnAllNodes(ctx context.Context, s config.Shared, without
 	for _, n := range without {
 		if _, known := a.settings.Node(n); !known || n == a.Config.Node {
 			return nil, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is not another node of this cluster", n),
-				Mend: "name a node that is down"}
+				Hint: "name a node that is down"}
 		}
 	}
 	if a.link == nil {
 		return nil, &api.Error{Status: http.StatusConflict,
 			Message: "the agents cannot contact each other: this cluster has no certificates",
-			Mend:    "add tls: to the configuration files, or edit the file on every node"}
+			Hint:    "add tls: to the configuration files, or edit the file on every node"}
 	}
 
 	var mu sync.Mutex

@@ -23,13 +23,13 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 			Agent: l.Cache.Lease.Agent}, Age: now.Sub(l.voter.currentVote().LastContact(l.Cache.Lease))},
 		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{}, Views: map[cluster.NodeName]api.Aged[cluster.View]{},
 		Verdict: api.Verdict{Reason: l.Outcome.Why, Detail: l.Outcome.Detail},
-		Preview: l.preview(w, now), LastSwitch: l.lastSwitch, Would: l.observeMode.plan,
+		Preview: l.preview(w, now), LastSwitch: l.lastSwitch, ObservePlan: l.observeMode.plan,
 		World: &forecast, WorldAt: now,
 	}
 
 	s.Store = l.storeStatus
-	s.Store.Silent = w.StoreUnavailable
-	s.Places, s.Endpoints, s.Calls = l.addresses, l.endpointSettings, l.endpoints.CallStats()
+	s.Store.Unreachable = w.StoreUnavailable
+	s.Addresses, s.Endpoints, s.EndpointCalls = l.addresses, l.endpointSettings, l.endpoints.CallStats()
 	for n, seen := range l.Cache.Facts {
 		s.Facts[n] = api.Aged[cluster.Fact]{Value: seen.Value, Age: now.Sub(seen.At)}
 	}
@@ -45,17 +45,17 @@ func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) a
 		s.Requests = append(s.Requests, q.Value)
 	}
 	if l.Outcome.Next == nil && isWaitReason(l.Outcome.Why) {
-		s.Waiting = append(s.Waiting, api.Waiting{For: l.Outcome.Why, Node: l.Cache.Record.Primary, Detail: l.Outcome.Detail})
+		s.Waiting = append(s.Waiting, api.WaitCondition{For: l.Outcome.Why, Node: l.Cache.Record.Primary, Detail: l.Outcome.Detail})
 	}
 	if c := s.Facts[l.Cache.Record.Primary].Value.CatchUp; c != nil {
-		s.Waiting = append(s.Waiting, api.Waiting{For: cluster.AwaitingDrain, Node: l.Cache.Record.Primary,
+		s.Waiting = append(s.Waiting, api.WaitCondition{For: cluster.AwaitingDrain, Node: l.Cache.Record.Primary,
 			Detail: "before the switchover, " + c.Detail})
 	}
 	if l.Plan.WaitReason != "" {
-		s.Waiting = append(s.Waiting, api.Waiting{Node: l.Self, Detail: l.Plan.WaitReason})
+		s.Waiting = append(s.Waiting, api.WaitCondition{Node: l.Self, Detail: l.Plan.WaitReason})
 	}
 	for _, key := range slices.Sorted(maps.Keys(l.Cache.DecodeErrors)) {
-		s.Waiting = append(s.Waiting, api.Waiting{For: cluster.NewerSchema,
+		s.Waiting = append(s.Waiting, api.WaitCondition{For: cluster.NewerSchema,
 			Detail: fmt.Sprintf("%s: %s", key, l.Cache.DecodeErrors[key])})
 	}
 	return s
@@ -67,14 +67,14 @@ func endpointSettingsOf(c *config.Config) (all []api.EndpointSetting) {
 		return nil
 	}
 	for i, e := range c.Endpoints {
-		all = append(all, api.EndpointSetting{Name: e.Name, Kind: c.KindOf(i), Cached: c.KeptFor(i)})
+		all = append(all, api.EndpointSetting{Name: e.Name, Kind: c.KindOf(i), CacheTTL: c.KeptFor(i)})
 	}
 	return all
 }
 
 // configuredAddresses returns the hosts' addresses and the VIPs.
-func configuredAddresses(c *config.Config) api.Places {
-	p := api.Places{Hosts: map[cluster.NodeName]netip.Addr{}}
+func configuredAddresses(c *config.Config) api.ConfiguredAddresses {
+	p := api.ConfiguredAddresses{Hosts: map[cluster.NodeName]netip.Addr{}}
 	for _, n := range c.Nodes {
 		p.Hosts[n.Name] = n.Address
 	}
@@ -100,23 +100,23 @@ func isWaitReason(why cluster.Reason) bool {
 
 // excludeLaggingCandidates marks alternative candidates as not possible if they are too far behind
 // for a switchover.
-func excludeLaggingCandidates(plan api.Plan, w decide.World) api.Plan {
-	for i, a := range plan.Passed {
-		if why := w.DescribeExcessiveLag(a.Node); a.Possible && why != "" {
-			plan.Passed[i].Possible, plan.Passed[i].Detail = false, why
+func excludeLaggingCandidates(plan api.SwitchPlan, w decide.World) api.SwitchPlan {
+	for i, a := range plan.Rejected {
+		if why := w.DescribeExcessiveLag(a.Node); a.Eligible && why != "" {
+			plan.Rejected[i].Eligible, plan.Rejected[i].Detail = false, why
 		}
 	}
 	return plan
 }
 
 // preview returns what a switchover requested now would do. Package api adds the failover plans.
-func (l *loop) preview(w decide.World, now cluster.Instant) *api.Preview {
+func (l *loop) preview(w decide.World, now cluster.Instant) *api.SwitchPreview {
 	if l.Cache.RecordRev == 0 {
 		return nil
 	}
 	w.Requests = []decide.Observed[cluster.Request]{
 		{Value: cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: "preview", Kind: cluster.RequestSwitchover, By: string(l.Self)}}}
-	var plan api.Plan
+	var plan api.SwitchPlan
 	switch out := decide.Next(w, now); {
 	case len(out.Refused) > 0:
 		plan.Refused = out.Refused[0].Refused
@@ -124,14 +124,14 @@ func (l *loop) preview(w decide.World, now cluster.Instant) *api.Preview {
 		plan.Refused = out.Detail
 	default:
 		choice, _ := decide.PreviewSwitchover(w, "", now)
-		plan = excludeLaggingCandidates(api.PlanOf(choice), w)
+		plan = excludeLaggingCandidates(api.NewSwitchPlan(choice), w)
 	}
-	plan.Waits = []api.Waiting{
+	plan.Waits = []api.WaitCondition{
 		{For: cluster.AwaitingDrain, Node: l.Cache.Record.Primary,
 			Detail: fmt.Sprintf("open transactions, for at most %s", l.Settings.DrainTimeout)},
 		{For: cluster.AwaitingCatchUp, Node: plan.Candidate, Detail: fmt.Sprintf(
 			"its backlog, for at most %s while clients write; they are then blocked for at most %s",
 			l.Settings.CatchUpLimit(), l.Settings.BlockLimit())},
 	}
-	return &api.Preview{Switchover: plan}
+	return &api.SwitchPreview{Switchover: plan}
 }

@@ -26,14 +26,14 @@ func TestPreview_ExcludesLaggingCandidates(t *testing.T) {
 			"db3": server("0-1-90100"), "db4": server("0-1-200")},
 	}
 
-	plan := excludeLaggingCandidates(api.Plan{Candidate: "db2", Passed: []api.Alternative{
-		{Node: "db3", Reason: cluster.RejectedLargerBacklog, Possible: true},
-		{Node: "db4", Reason: cluster.RejectedLargerBacklog, Detail: "a little", Possible: true},
+	plan := excludeLaggingCandidates(api.SwitchPlan{Candidate: "db2", Rejected: []api.RejectedCandidate{
+		{Node: "db3", Reason: cluster.RejectedLargerBacklog, Eligible: true},
+		{Node: "db4", Reason: cluster.RejectedLargerBacklog, Detail: "a little", Eligible: true},
 	}}, w)
-	if a := plan.Passed[0]; a.Possible || !strings.Contains(a.Detail, "90000 transactions still to apply") {
+	if a := plan.Rejected[0]; a.Eligible || !strings.Contains(a.Detail, "90000 transactions still to apply") {
 		t.Errorf("node that is far behind: %+v", a)
 	}
-	if a := plan.Passed[1]; !a.Possible || a.Detail != "a little" {
+	if a := plan.Rejected[1]; !a.Eligible || a.Detail != "a little" {
 		t.Errorf("node that is slightly behind: %+v", a)
 	}
 }

@@ -149,14 +149,14 @@ func (s *storeClient) recordError(err error) {
 }
 
 // readStatus returns the store's status, for display and for this node's fact.
-func (s *storeClient) readStatus(ctx context.Context, nodes []config.Node) (api.Store, cluster.StoreFact) {
+func (s *storeClient) readStatus(ctx context.Context, nodes []config.Node) (api.StoreStatus, cluster.StoreFact) {
 	status, err := s.etcd.Status(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
-		return api.Store{Detail: err.Error()}, cluster.StoreFact{}
+		return api.StoreStatus{Detail: err.Error()}, cluster.StoreFact{}
 	}
-	looks := api.Store{Members: len(status.Members), Healthy: status.Healthy()}
+	looks := api.StoreStatus{Members: len(status.Members), Healthy: status.Healthy()}
 	if s.member != nil {
 		looks.Leader = cluster.NodeName(status.Leader)
 	}

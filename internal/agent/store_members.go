@@ -102,7 +102,7 @@ func (a *Agent) AdmitMember(ctx context.Context, n cluster.NodeName, id string) 
 	number, err := strconv.ParseUint(id, 16, 64)
 	if err != nil {
 		return api.StoreMember{}, &api.Error{Status: http.StatusBadRequest,
-			Message: fmt.Sprintf("%q is not a valid member ID", id), Mend: "use the ID that was returned when the member was invited"}
+			Message: fmt.Sprintf("%q is not a valid member ID", id), Hint: "use the ID that was returned when the member was invited"}
 	}
 	err = m.Admit(ctx, n, number)
 	switch {
@@ -135,7 +135,7 @@ func (a *Agent) ownMember() (*embed.Member, error) {
 		return nil, errStoreUnavailable(err)
 	case s.member == nil:
 		return nil, &api.Error{Status: http.StatusConflict, Message: "the store is an external etcd (store.endpoints)",
-			Mend: "replace its member there: etcdctl member remove, member add"}
+			Hint: "replace its member there: etcdctl member remove, member add"}
 	}
 	return s.member, nil
 }
@@ -150,7 +150,7 @@ func (a *Agent) memberError(err error) error {
 			names = append(names, string(n.Name))
 		}
 		return &api.Error{Status: http.StatusBadRequest, Message: err.Error(),
-			Mend: "use one of " + strings.Join(names, ", ")}
+			Hint: "use one of " + strings.Join(names, ", ")}
 	case errors.Is(err, embed.ErrRunning), errors.Is(err, embed.ErrNotInvited):
 		return &api.Error{Status: http.StatusConflict, Message: err.Error()}
 	}
@@ -159,5 +159,5 @@ func (a *Agent) memberError(err error) error {
 
 func errStoreUnavailable(err error) error {
 	return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(),
-		Mend: "a majority of the store's members must be up for this: see `baton store member list`"}
+		Hint: "a majority of the store's members must be up for this: see `baton store member list`"}
 }

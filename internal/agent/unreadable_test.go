@@ -73,7 +73,7 @@ func TestUnreadableValue_IsReportedAndIgnored(t *testing.T) {
 					t.Errorf("the cached state is %v, was %v", now, kept)
 				}
 				shown := l.snapshot(look.World, look.Input.Own, now).Waiting
-				if !slices.ContainsFunc(shown, func(w api.Waiting) bool {
+				if !slices.ContainsFunc(shown, func(w api.WaitCondition) bool {
 					return w.For == cluster.NewerSchema &&
 						strings.HasPrefix(w.Detail, key+": ")
 				}) {

@@ -24,13 +24,14 @@ var publicFields = []string{
 // field is private by default. Named types, such as node names and reasons, are kept.
 func VisibleTo[T any](role auth.Role, document T) T {
 	if !role.Allows(auth.Viewer) {
-		withhold(reflect.ValueOf(&document).Elem())
+		redactFreeText(reflect.ValueOf(&document).Elem())
 	}
 	return document
 }
 
-// withhold changes v in place. It first copies whatever v refers to, which others still read.
-func withhold(v reflect.Value) {
+// redactFreeText replaces the free text in v in place. It first copies the data that v points to,
+// because other goroutines still read that data.
+func redactFreeText(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.String:
 		if v.Type() == reflect.TypeFor[string]() && v.Len() > 0 {
@@ -40,39 +41,39 @@ func withhold(v reflect.Value) {
 		for i := range v.NumField() {
 			field := v.Type().Field(i)
 			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-			if field.IsExported() && !(isText(field.Type) && slices.Contains(publicFields, name)) {
-				withhold(v.Field(i))
+			if field.IsExported() && !(isStringOrStrings(field.Type) && slices.Contains(publicFields, name)) {
+				redactFreeText(v.Field(i))
 			}
 		}
 	case reflect.Pointer:
 		if !v.IsNil() {
-			v.Set(withheldCopy(v.Elem()).Addr())
+			v.Set(redactedCopy(v.Elem()).Addr())
 		}
 	case reflect.Slice:
 		if v.Len() > 0 {
 			v.Set(reflect.AppendSlice(reflect.Zero(v.Type()), v))
 		}
 		for i := range v.Len() {
-			withhold(v.Index(i))
+			redactFreeText(v.Index(i))
 		}
 	case reflect.Map:
 		if !v.IsNil() {
 			copied := reflect.MakeMap(v.Type())
 			for key, value := range v.Seq2() {
-				copied.SetMapIndex(key, withheldCopy(value))
+				copied.SetMapIndex(key, redactedCopy(value))
 			}
 			v.Set(copied)
 		}
 	}
 }
 
-func withheldCopy(v reflect.Value) reflect.Value {
+func redactedCopy(v reflect.Value) reflect.Value {
 	copied := reflect.New(v.Type()).Elem()
 	copied.Set(v)
-	withhold(copied)
+	redactFreeText(copied)
 	return copied
 }
 
-func isText(t reflect.Type) bool {
+func isStringOrStrings(t reflect.Type) bool {
 	return t == reflect.TypeFor[string]() || t == reflect.TypeFor[[]string]()
 }

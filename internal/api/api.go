@@ -1,38 +1,39 @@
-// Package api answers what a cluster is doing and takes what people ask of it,
-// over HTTP on a unix socket of every node.
+// Package api implements the HTTP API that reports the cluster's state and accepts operator
+// requests. Every node serves it on a unix socket.
 //
-// It decides nothing: a request is written into the store, where Decide finds
-// it, and everything shown comes from a Snapshot that the agent made. Only the
-// store's own members are asked and changed directly, for nobody decides on
-// them. The rule that must not be broken: nothing read here can stop or slow the
-// agent. The agent publishes and goes on; readers wait for themselves.
+// The package makes no decisions. It writes requests to the store, where the decision core finds
+// them, and serves all state from a Snapshot that the agent publishes. Only the store's own
+// membership is read and changed directly, because the decision core does not manage it.
 //
-//	GET  /v1/status
-//	GET  /v1/explain                 why it is so, and what would become of it
-//	GET  /v1/budget                  what an outage would be made of
-//	GET  /v1/inventory               hosts and endpoints, for lists of what there is
-//	GET  /v1/facts
-//	GET  /v1/history                 list of switches
-//	GET  /v1/history/{epoch}         one switch, by any epoch of it
-//	POST /v1/requests                → 202 with the request's id
-//	GET  /v1/requests/{id}?wait=10s  state; with wait, once it is final
-//	POST /v1/rejoin/plan             what a rejoin would do; nothing is asked for
-//	GET  /v1/events                  server-sent events
-//	GET  /primary, /replica, /throttle, /health, /metrics   as over the network (package public)
-//	GET  /v1/lost                     audits of transactions that only this host's server had
-//	GET  /v1/lost/{name}/report       one of them, for people
-//	GET  /v1/lost/{name}/transactions the same as JSON
-//	POST /v1/lost/{name}/check        its rows compared with the primary's as they are now
-//	GET  /v1/connections              the clients' connections, as this node knows them
-//	GET  /v1/logins                   who is connected to each server, by its own list
-//	GET  /v1/store/members
-//	POST /v1/store/members/{node}/replace             → 202 with the new member, which is invited
-//	POST /v1/store/members/{node}/admit?id=…&wait=10s → its vote, once it has copied everything
-//	GET  /v1/nodes
-//	POST /v1/nodes/{node}             lets a new node in
-//	DELETE /v1/nodes/{node}           takes the next steps of its removal
+// Invariant: no API reader can block or slow down the agent. The agent publishes a snapshot and
+// continues; only the readers wait.
 //
-// Errors are an Error document with a status code that fits.
+//	GET /v1/status                  cluster status
+//	GET /v1/explain                 reasons for the current state, and a failover forecast
+//	GET /v1/budget                  estimated outage time, by phase
+//	GET /v1/inventory               hosts and endpoints, for inventory systems
+//	GET /v1/facts                   raw contents of the store
+//	GET /v1/history                 list of failovers and switchovers
+//	GET /v1/history/{epoch}         one of them, by any of its epochs
+//	POST /v1/requests               returns 202 with the request ID
+//	GET /v1/requests/{id}?wait=10s  request state; with wait, blocks until it is final
+//	POST /v1/rejoin/plan            dry run of a rejoin
+//	GET /v1/events                  server-sent events
+//	GET /primary, /replica, /throttle, /health, /metrics  see package public
+//	GET /v1/lost                    reports of transactions that only this host's server had
+//	GET /v1/lost/{name}/report      one report as text
+//	GET /v1/lost/{name}/transactions  the same report as JSON
+//	POST /v1/lost/{name}/check      compares its rows with the primary's current rows
+//	GET /v1/connections             client connections known to this node
+//	GET /v1/logins                  clients of each server, from its process list
+//	GET /v1/store/members           store members
+//	POST /v1/store/members/{node}/replace  returns 202 with the new, invited member
+//	POST /v1/store/members/{node}/admit?id=…&wait=10s  makes it a voter once it has caught up
+//	GET /v1/nodes                   nodes and invitations
+//	POST /v1/nodes/{node}           invites a new node
+//	DELETE /v1/nodes/{node}         performs the next steps of a node's removal
+//
+// A failed request returns an Error document with a matching status code.
 package api
 
 import (
@@ -47,119 +48,119 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// Agent is what the server asks of the node's agent. What a person can do wrong is answered
-// with an *Error.
+// Agent is the part of the node's agent that the server calls. Its methods report operator mistakes
+// as an *Error.
 type Agent interface {
-	// Submit writes a request into the store. It returns once every node can
-	// find it there, not once it is carried out.
+	// Submit writes a request to the store. It returns when the request is visible to every node,
+	// not when it has been executed.
 	Submit(ctx context.Context, q cluster.Request) error
 	// Refuse stores the refusal in q. It fails if the request has left the store.
 	Refuse(ctx context.Context, q cluster.Request) error
-	// Forget deletes a refused request, once the one who asked has read why.
-	Forget(ctx context.Context, id string) error
+	// DeleteRequest deletes a refused request after the requester has read the reason.
+	DeleteRequest(ctx context.Context, id string) error
 
-	// Parts returns all parts of the timeline that the store has, in any order.
-	Parts(ctx context.Context) ([]timeline.NodePart, error)
+	// TimelineParts returns all timeline parts in the store, in any order.
+	TimelineParts(ctx context.Context) ([]timeline.NodePart, error)
 
 	// StoreMembers lists the members of the store, by node.
 	StoreMembers(ctx context.Context) ([]StoreMember, error)
-	// InviteMember removes a node's old member for good and adds a new one, which
-	// has no vote yet. Called again, it returns the same new one.
+	// InviteMember permanently removes a node's old store member and adds a new, non-voting one. A
+	// repeated call returns the same new member.
 	InviteMember(ctx context.Context, n cluster.NodeName) (StoreMember, error)
-	// AdmitMember gives a new member its vote as soon as it has copied everything.
-	// When ctx ends before, it returns the member as it is, and no error.
+	// AdmitMember promotes a new store member to a voter as soon as it has caught up. If ctx ends
+	// first, it returns the member's current state and no error.
 	AdmitMember(ctx context.Context, n cluster.NodeName, id string) (StoreMember, error)
 
-	// Nodes lists the nodes, and those that may join.
+	// Nodes lists the cluster's nodes and the invited nodes.
 	Nodes(ctx context.Context) ([]NodeInfo, error)
-	// AddNode looks whether a node may join, and invites it for so long.
-	AddNode(ctx context.Context, name cluster.NodeName, n NewNode, lasts time.Duration) (InvitedNode, error)
-	// RemoveNode does what can be done now so that nobody counts on a node any more. It is
-	// called again until the node is removed.
-	RemoveNode(ctx context.Context, name cluster.NodeName, how Removal) (LeavingNode, error)
+	// AddNode checks whether a node may join, and creates an invitation that is valid for the given
+	// duration.
+	AddNode(ctx context.Context, name cluster.NodeName, n AddNodeRequest, lasts time.Duration) (NodeInvitation, error)
+	// RemoveNode performs the removal steps that are possible now, so that the cluster stops
+	// depending on the node. The caller repeats the call until the node is removed.
+	RemoveNode(ctx context.Context, name cluster.NodeName, how RemoveNodeOptions) (RemovalStatus, error)
 
-	// PrepareRestart gets the agent ready, and returns what replaces it and comes
-	// back only if that fails.
+	// PrepareRestart prepares the agent for an in-place restart. The returned function replaces the
+	// process and returns only on failure.
 	PrepareRestart(ctx context.Context) (replace func() error, err error)
 
-	// Lost lists the audits on this host of transactions that only its server had, the
-	// newest first.
-	Lost(ctx context.Context) ([]Lost, error)
-	// LostFile opens an audit's report, or all its transactions as JSON.
-	LostFile(ctx context.Context, name string, transactions bool) (io.ReadCloser, error)
-	// LostCheck compares the rows of an audit with the primary's as they are now.
-	LostCheck(ctx context.Context, name string) (Lost, error)
+	// LostReports lists this host's reports of transactions that only its server had, newest first.
+	LostReports(ctx context.Context) ([]LostReport, error)
+	// OpenLostReport opens the text of a report, or all its transactions as JSON.
+	OpenLostReport(ctx context.Context, name string, transactions bool) (io.ReadCloser, error)
+	// CheckLostReport compares the rows of a report with the primary's current rows.
+	CheckLostReport(ctx context.Context, name string) (LostReport, error)
 
-	// Ledger returns the ledger of the clients' connections as this node knows it, in the
-	// order of the clients.
-	Ledger(ctx context.Context) (Ledger, error)
+	// ConnectionTable returns the client connections known to this node, sorted by client.
+	ConnectionTable(ctx context.Context) (ConnectionTable, error)
 
-	// Surroundings has all agents read their hosts. It waits for none of them longer
-	// than a person would, and says of whom nothing came.
-	Surroundings(ctx context.Context) Surroundings
+	// InspectClientPath makes all agents inspect their hosts. It uses a timeout that is short
+	// enough for interactive use, and reports the agents that did not respond.
+	InspectClientPath(ctx context.Context) ClientPath
 
-	// Logins has all agents ask their servers who is connected, as patiently.
+	// Logins makes all agents list the clients of their servers, with the same timeout as
+	// InspectClientPath.
 	Logins(ctx context.Context) []convergence.NodeLogins
 }
 
-// Aged is a shared value and how long ago this node saw it change.
+// Aged is a shared value with the time since this node last saw it change.
 type Aged[T any] struct {
 	Value T
 	Age   time.Duration
 }
 
-// Snapshot is what one node's agent knows at one moment. The agent makes it
-// and changes nothing in it afterwards.
+// Snapshot is the state known to one agent at one moment. The agent does not modify a snapshot
+// after publishing it.
 type Snapshot struct {
 	Node     cluster.NodeName
-	Agent    string // this incarnation of it
+	Agent    string // incarnation ID of the agent
 	Build    string
 	Mode     cluster.Mode
-	Wall     time.Time // for people
+	Wall     time.Time // wall clock time, for display
 	Settings cluster.Settings
 
 	Record cluster.Record
 	Rev    cluster.Revision // 0: the cluster has no record yet
-	// Lease is the lease key as this node last saw it. A lease with no holder
-	// was never seen.
+	// Lease is the lease key as this node last saw it. An empty holder means that this node has
+	// never seen a lease.
 	Lease Aged[cluster.Lease]
 
 	Facts    map[cluster.NodeName]Aged[cluster.Fact]
 	Views    map[cluster.NodeName]Aged[cluster.View]
 	Requests []cluster.Request
-	Store    Store
+	Store    StoreStatus
 
-	// Verdict is why Decide, on this node, leaves things as they are.
+	// Verdict is the reason why the decision core on this node takes no action.
 	Verdict Verdict
-	// Waiting is what has to come in before the present phase can end.
-	Waiting []Waiting
-	// Preview is what a switch asked for now would do.
-	Preview *Preview
+	// Waiting lists the conditions that must be met before the current phase can end.
+	Waiting []WaitCondition
+	// Preview describes what a switchover or failover would do if it were requested now.
+	Preview *SwitchPreview
 	// LastSwitch is the newest entry of the history.
-	LastSwitch *LastSwitch
-	// Would is, in mode observe, what would be done.
-	Would *Would
+	LastSwitch *SwitchSummary
+	// ObservePlan describes, in observe mode, what active agents would do.
+	ObservePlan *ObserveModePlan
 
-	Places Places // those that are configured
-	// Endpoints are the endpoints that are configured besides virtual addresses.
+	Addresses ConfiguredAddresses // configured host addresses and VIPs
+	// Endpoints are the configured endpoints other than VIPs.
 	Endpoints []EndpointSetting
-	// Calls is how long the calls of those that this node leads took since its agent
+	// EndpointCalls has the call latencies of the endpoints that this node manages, since the agent
 	// started.
-	Calls []convergence.EndpointLatency
+	EndpointCalls []convergence.EndpointLatency
 
-	// World is what the newest decision rested on, at WorldAt by this node's own
-	// clock; nil if nothing can be thought through.
+	// World is the input of the latest decision, taken at WorldAt on this node's clock. It is nil
+	// if no decision can be evaluated.
 	World   *decide.World
 	WorldAt cluster.Instant
 }
 
-// Store says how the store looks from this node.
-type Store struct {
-	Silent  bool             `json:"silent"`           // no majority of it answers this node
-	Detail  string           `json:"detail,omitempty"` // the last error
-	Leader  cluster.NodeName `json:"leader,omitempty"` // embedded only
-	Members int              `json:"members,omitempty"`
-	Healthy int              `json:"healthy,omitempty"`
+// StoreStatus is the state of the store as seen from this node.
+type StoreStatus struct {
+	Unreachable bool             `json:"silent"`           // this node cannot reach a quorum of the store
+	Detail      string           `json:"detail,omitempty"` // the last error
+	Leader      cluster.NodeName `json:"leader,omitempty"` // set only for the embedded store
+	Members     int              `json:"members,omitempty"`
+	Healthy     int              `json:"healthy,omitempty"`
 }
 
 // Verdict is a reason with its evidence.
@@ -168,62 +169,63 @@ type Verdict struct {
 	Detail string         `json:"detail,omitempty"`
 }
 
-// Waiting is one thing that is being waited for.
-type Waiting struct {
+// WaitCondition is one condition that the cluster is waiting for.
+type WaitCondition struct {
 	For    cluster.Reason   `json:"for"`
-	Node   cluster.NodeName `json:"node,omitempty"` // of whom
+	Node   cluster.NodeName `json:"node,omitempty"` // the node that must meet the condition
 	Detail string           `json:"detail,omitempty"`
 }
 
-// Preview is what a switch would do if it were asked for now.
-type Preview struct {
-	Switchover Plan `json:"switchover"`
-	Failover   Plan `json:"failover"`
-	// ForcedFailover is the plan of a failover with force.
-	ForcedFailover *Plan `json:"forced_failover,omitempty"`
+// SwitchPreview describes what a switchover or failover would do if it were requested now.
+type SwitchPreview struct {
+	Switchover SwitchPlan `json:"switchover"`
+	Failover   SwitchPlan `json:"failover"`
+	// ForcedFailover is the plan of a forced failover.
+	ForcedFailover *SwitchPlan `json:"forced_failover,omitempty"`
 }
 
-// Plan is one kind of switch, thought through and not begun.
-type Plan struct {
-	// Refused is why it would be turned down; empty if it would begin.
+// SwitchPlan is the result of a dry run of a switchover or failover.
+type SwitchPlan struct {
+	// Refused is the reason why the request would be refused. It is empty if the switch would
+	// start.
 	Refused string `json:"refused,omitempty"`
-	// Candidate is who would be promoted if nobody is named, and By the
-	// comparison that decides.
+	// Candidate is the node that would be promoted if the request names none. DecidedBy is the
+	// criterion that selected it.
 	Candidate cluster.NodeName `json:"candidate,omitempty"`
-	By        cluster.Reason   `json:"by,omitempty"`
-	// Blocked is why a failover would begin and promote no other node.
+	DecidedBy cluster.Reason   `json:"by,omitempty"`
+	// Blocked is the reason why a failover would start but not promote another node.
 	Blocked *Verdict `json:"blocked,omitempty"`
 	// MayLoseWrites is true if the candidate of a failover could lack acknowledged writes.
 	MayLoseWrites bool `json:"may_lose_writes,omitempty"`
-	// Passed are all the other data nodes.
-	Passed []Alternative `json:"passed,omitempty"`
-	// Waits is what would be waited for, in order.
-	Waits []Waiting `json:"waits,omitempty"`
+	// Rejected lists all other data nodes.
+	Rejected []RejectedCandidate `json:"passed,omitempty"`
+	// Waits lists the conditions that the switch would wait for, in order.
+	Waits []WaitCondition `json:"waits,omitempty"`
 }
 
-// Alternative is a node that would be passed over.
-type Alternative struct {
+// RejectedCandidate is a data node that would not be selected for promotion.
+type RejectedCandidate struct {
 	Node   cluster.NodeName `json:"node"`
 	Reason cluster.Reason   `json:"reason"`
 	Detail string           `json:"detail,omitempty"`
-	// Possible says that it is only less preferred: named with --to, it would
-	// be promoted.
-	Possible bool `json:"possible,omitempty"`
+	// Eligible is true if the node is only less preferred, so that it would be promoted if named
+	// with --to.
+	Eligible bool `json:"possible,omitempty"`
 }
 
-// PlanOf makes the plan of a choice.
-func PlanOf(c candidate.Choice) Plan {
-	plan := Plan{Candidate: c.Winner, By: c.DecidedBy}
+// NewSwitchPlan converts a candidate choice to a SwitchPlan.
+func NewSwitchPlan(c candidate.Choice) SwitchPlan {
+	plan := SwitchPlan{Candidate: c.Winner, DecidedBy: c.DecidedBy}
 	for _, p := range c.Rejected {
-		plan.Passed = append(plan.Passed, Alternative{Node: p.Node, Reason: p.Reason, Detail: p.Detail,
-			Possible: possible(p.Reason)})
+		plan.Rejected = append(plan.Rejected, RejectedCandidate{Node: p.Node, Reason: p.Reason, Detail: p.Detail,
+			Eligible: isEligibleByName(p.Reason)})
 	}
 	return plan
 }
 
-// possible reports whether a node passed over for that reason could be asked
-// for by name.
-func possible(why cluster.Reason) bool {
+// isEligibleByName reports whether a node that was rejected for the given reason can still be
+// promoted if the operator names it.
+func isEligibleByName(why cluster.Reason) bool {
 	switch why {
 	case cluster.RejectedFartherSite, cluster.RejectedLessPreferred, cluster.RejectedLargerBacklog, cluster.RejectedByNameOrder,
 		cluster.RejectedFailedBefore, cluster.RejectedNetworkLost,
@@ -233,8 +235,8 @@ func possible(why cluster.Reason) bool {
 	return false
 }
 
-// LastSwitch is the newest switch in one line.
-type LastSwitch struct {
+// SwitchSummary is a one-line summary of a failover or switchover.
+type SwitchSummary struct {
 	Epoch  cluster.Epoch    `json:"epoch"`
 	Kind   timeline.Kind    `json:"kind"`
 	From   cluster.NodeName `json:"from,omitempty"`
@@ -242,73 +244,74 @@ type LastSwitch struct {
 	Reason cluster.Reason   `json:"reason"`
 	At     string           `json:"at,omitempty"` // RFC 3339
 	Took   timeline.Millis  `json:"took_ms"`
-	// Ongoing is true while no new primary takes writes. WritesStoppedAt (RFC 3339) is set then,
-	// and in the status Took is the outage so far.
+	// Ongoing is true until a new primary accepts writes. While it is true, WritesStoppedAt (RFC
+	// 3339) is set, and Took in the status is the outage so far.
 	Ongoing         bool   `json:"ongoing,omitempty"`
 	WritesStoppedAt string `json:"writes_stopped_at,omitempty"`
 }
 
-// LastOf makes the line of a switch.
-func LastOf(s timeline.Switch) LastSwitch {
-	last := LastSwitch{Epoch: s.Epoch, Kind: s.Kind, From: s.From, To: s.To, Reason: s.Reason, At: s.At, Took: s.Took}
+// SummarizeSwitch returns the summary of a failover or switchover.
+func SummarizeSwitch(s timeline.Switch) SwitchSummary {
+	last := SwitchSummary{Epoch: s.Epoch, Kind: s.Kind, From: s.From, To: s.To, Reason: s.Reason, At: s.At, Took: s.Took}
 	if began, err := time.Parse(time.RFC3339, s.At); err == nil && !s.Ended && s.Stopped != nil && s.Writing == nil {
 		last.Ongoing, last.WritesStoppedAt = true, began.Add(s.Stopped.D()).UTC().Format(time.RFC3339Nano)
 	}
 	return last
 }
 
-// RequestStatus says how far a request has come.
+// RequestStatus is the processing state of a request.
 type RequestStatus string
 
 // The states of a request. Done, Failed and Refused are final.
 const (
-	Pending  RequestStatus = "pending"  // in the store, nobody has dealt with it yet
-	Accepted RequestStatus = "accepted" // the record has changed because of it
+	Pending  RequestStatus = "pending"  // in the store, not processed yet
+	Accepted RequestStatus = "accepted" // the request has changed the record
 	Done     RequestStatus = "done"
-	Failed   RequestStatus = "failed"  // accepted, and did not come to be
-	Refused  RequestStatus = "refused" // turned down; nothing has changed
-	Waits    RequestStatus = "planned" // it waits for its time, see GET /v1/planned
+	Failed   RequestStatus = "failed"  // accepted, but did not succeed
+	Refused  RequestStatus = "refused" // rejected; nothing has changed
+	Waits    RequestStatus = "planned" // scheduled for later, see GET /v1/planned
 )
 
-// Final reports whether the state will change no more.
-func (s RequestStatus) Final() bool { return s == Done || s == Failed || s == Refused }
+// IsFinal reports whether the status can no longer change.
+func (s RequestStatus) IsFinal() bool { return s == Done || s == Failed || s == Refused }
 
-// RequestState is what has become of a request.
+// RequestState is the progress or result of a request.
 type RequestState struct {
 	ID     string              `json:"id"`
 	Kind   cluster.RequestKind `json:"kind,omitempty"`
 	Status RequestStatus       `json:"status"`
-	// Epoch is that of the newest record which the request led to.
+	// Epoch is the epoch of the newest record that resulted from the request.
 	Epoch   cluster.Epoch    `json:"epoch,omitempty"`
 	Phase   cluster.Phase    `json:"phase,omitempty"`
 	Primary cluster.NodeName `json:"primary,omitempty"`
 	Reason  cluster.Reason   `json:"reason,omitempty"`
-	Detail  string           `json:"detail,omitempty"` // refused or failed: why; pending: what it waits for
+	Detail  string           `json:"detail,omitempty"` // the reason if refused or failed; the wait condition if pending
 }
 
-// Ask is the body of POST /v1/requests.
-type Ask struct {
+// OperationRequest is the body of POST /v1/requests.
+type OperationRequest struct {
 	Kind  cluster.RequestKind `json:"kind"`
 	To    cluster.NodeName    `json:"to,omitempty"`
 	Node  cluster.NodeName    `json:"node,omitempty"`
 	Force bool                `json:"force,omitempty"`
 	Why   string              `json:"why,omitempty"`
-	// Method and Drop are of a rejoin: how, and whether the old data goes. To is
-	// then whose data is copied.
+	// Method and Drop apply to a rejoin. Method selects how the node rejoins, and Drop deletes its
+	// old data. In a rejoin, To names the donor.
 	Method cluster.RejoinMethod `json:"method,omitempty"`
 	Drop   bool                 `json:"drop,omitempty"`
 	// SlowWriters lets a switchover delay commits on the primary until its candidate has caught up.
 	SlowWriters bool `json:"slow_writers,omitempty"`
-	// Epoch is the one that the person was looking at; zero means the present one.
+	// Epoch is the epoch that the operator saw when making the request. Zero means the current
+	// epoch.
 	Epoch cluster.Epoch `json:"epoch,omitempty"`
-	// At is when it is to be asked for, RFC 3339; empty: now. Of a failover and a rejoin it
-	// cannot be said.
+	// At is the time (RFC 3339) at which to submit the request. Empty means now. Failovers and
+	// rejoins cannot be scheduled.
 	At string `json:"at,omitempty"`
 }
 
-// Event is one thing that has just become so.
+// Event reports one change of the cluster's state.
 type Event struct {
-	Seq  uint64    `json:"seq"` // grows by one with each event of one agent
+	Seq  uint64    `json:"seq"` // increases by one with each event of an agent
 	Kind EventKind `json:"kind"`
 	At   string    `json:"at"` // wall clock of this node, RFC 3339
 
@@ -320,7 +323,7 @@ type Event struct {
 	Request   *RequestState         `json:"request,omitempty"`
 }
 
-// EventKind says what an event is about.
+// EventKind is the type of an event.
 type EventKind string
 
 // The kinds of events.
@@ -328,20 +331,20 @@ const (
 	RecordChanged  EventKind = "record"
 	ConditionBegan EventKind = "condition"
 	ConditionEnded EventKind = "condition-ended"
-	VerdictChanged EventKind = "verdict" // why nothing is done has changed
+	VerdictChanged EventKind = "verdict" // the reason for taking no action has changed
 	RequestChanged EventKind = "request"
 )
 
-// Error is what the API answers instead of what was asked for.
+// Error is the response body of a failed API request.
 type Error struct {
 	Status  int    `json:"status"` // HTTP status code
 	Message string `json:"message"`
-	Mend    string `json:"mend,omitempty"` // what would be right
+	Hint    string `json:"mend,omitempty"` // how to fix the problem
 }
 
 func (e *Error) Error() string {
-	if e.Mend == "" {
+	if e.Hint == "" {
 		return e.Message
 	}
-	return e.Message + ": " + e.Mend
+	return e.Message + ": " + e.Hint
 }

@@ -7,13 +7,14 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// Applying is the apply work that a promotion waits for. Values that are not known are left out.
-type Applying struct {
-	// Node is the new primary, or the replica from which it fetches.
+// ApplyProgress describes the relay log that must be applied before a promotion can finish. Unknown
+// values are omitted.
+type ApplyProgress struct {
+	// Node is the new primary, or the replica from which the new primary fetches transactions.
 	Node         cluster.NodeName `json:"node"`
 	Transactions uint64           `json:"transactions"`
-	Bytes        uint64           `json:"bytes,omitempty"` // of its relay log
-	// TransactionsPerSecond is its recent rate.
+	Bytes        uint64           `json:"bytes,omitempty"` // size of the unapplied relay log
+	// TransactionsPerSecond is the recent apply rate.
 	TransactionsPerSecond float64 `json:"transactions_per_second,omitempty"`
 	// State and the following fields describe a transaction that takes longer than about a second.
 	State         cluster.ApplierState `json:"state,omitempty"`
@@ -21,12 +22,12 @@ type Applying struct {
 	Rows          uint64               `json:"rows,omitempty"`
 	TotalRows     uint64               `json:"total_rows,omitempty"`
 	RowsPerSecond float64              `json:"rows_per_second,omitempty"`
-	// Estimate is the time left.
+	// Estimate is the estimated remaining time.
 	Estimate *timeline.Millis `json:"estimate_ms,omitempty"`
 }
 
-// applyingOf returns nil unless a promotion waits for an applier.
-func applyingOf(s Snapshot) *Applying {
+// newApplyProgress returns nil unless a promotion is waiting for an applier.
+func newApplyProgress(s Snapshot) *ApplyProgress {
 	if s.World == nil {
 		return nil
 	}
@@ -36,7 +37,7 @@ func applyingOf(s Snapshot) *Applying {
 	}
 	tenths := func(rate float64) float64 { return math.Round(10*rate) / 10 }
 	t := w.Backlog.Current
-	a := &Applying{Node: w.Node, Transactions: w.Transactions, Bytes: w.Backlog.Bytes, TransactionsPerSecond: tenths(w.Backlog.TransactionRate),
+	a := &ApplyProgress{Node: w.Node, Transactions: w.Transactions, Bytes: w.Backlog.Bytes, TransactionsPerSecond: tenths(w.Backlog.TransactionRate),
 		State: t.State, Tables: t.Tables, Rows: t.Rows, TotalRows: t.TotalRows, RowsPerSecond: tenths(t.RowRate)}
 	if w.HasEstimate {
 		a.Estimate = new(timeline.Millis(w.Estimate))

@@ -8,36 +8,38 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// Ledger is which clients are connected to the primary, as one node knows it.
-type Ledger struct {
-	// Node is the one on which they were seen; empty: this node knows of none.
+// ConnectionTable lists the client connections to the primary that one node knows.
+type ConnectionTable struct {
+	// Node is the node on which the connections were observed. It is empty if this node has no such
+	// data.
 	Node cluster.NodeName `json:"node,omitempty"`
-	// Age is how long ago they were seen.
-	Age    timeline.Millis `json:"age_ms"`
-	Limit  int             `json:"limit"`            // how many are kept in mind
-	Beyond int             `json:"beyond,omitempty"` // how many are not, because there are more
-	// Why says why it is not what the primary has now; empty: it is.
-	Why         string       `json:"why,omitempty"`
+	// Age is the time since the connections were observed.
+	Age       timeline.Millis `json:"age_ms"`
+	Limit     int             `json:"limit"`            // maximum number of tracked connections
+	Untracked int             `json:"beyond,omitempty"` // number of connections above the limit
+	// StaleReason explains why the table does not show the primary's current connections. It is
+	// empty if the table is current.
+	StaleReason string       `json:"why,omitempty"`
 	Connections []Connection `json:"connections"`
 }
 
-// Connection is one of a client's.
+// Connection is one client connection.
 type Connection struct {
 	Client  string          `json:"client"`   // address and port
-	Address string          `json:"address"`  // that it has connected to
-	Known   timeline.Millis `json:"known_ms"` // for how long it has been known
+	Address string          `json:"address"`  // the address that the client connected to
+	Age     timeline.Millis `json:"known_ms"` // time since the connection was first seen
 }
 
-// Ledger returns which clients are connected, as the daemon's node knows it.
-func (c *Client) Ledger(ctx context.Context) (Ledger, error) {
-	return get[Ledger](ctx, c, "/v1/connections")
+// ConnectionTable returns the client connections known to the agent's node.
+func (c *Client) ConnectionTable(ctx context.Context) (ConnectionTable, error) {
+	return get[ConnectionTable](ctx, c, "/v1/connections")
 }
 
-func (s *Server) logins(ctx context.Context) ([]convergence.NodeLogins, error) {
+func (s *Server) listLogins(ctx context.Context) ([]convergence.NodeLogins, error) {
 	return s.Agent.Logins(ctx), nil
 }
 
-// Logins returns who is connected to the servers of all data nodes.
+// Logins returns the clients that are connected to the server of each data node.
 func (c *Client) Logins(ctx context.Context) ([]convergence.NodeLogins, error) {
 	return get[[]convergence.NodeLogins](ctx, c, "/v1/logins")
 }

@@ -14,26 +14,26 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-func TestAnExplanationGoesUnchangedToTheClient(t *testing.T) {
+func TestExplain_RoundTripsThroughClient(t *testing.T) {
 	for name, s := range map[string]api.Snapshot{"healthy": apitest.Shop(), "broken": apitest.Broken(),
 		"lagging": apitest.Lagging()} {
 		t.Run(name, func(t *testing.T) {
-			_, client := start(t, s)
+			_, client := startServer(t, s)
 			got, err := client.Explain(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
 			near := cmp.Comparer(func(a, b timeline.Millis) bool {
 				return (a - b).D().Abs() < time.Millisecond
-			}) // written with three decimals
-			if diff := cmp.Diff(api.ExplanationOf(s, nil), got, cmpopts.EquateEmpty(), near); diff != "" {
-				t.Errorf("on the way to the client it changed (-sent +got):\n%s", diff)
+			}) // the JSON encoding keeps three decimals
+			if diff := cmp.Diff(api.NewExplanation(s, nil), got, cmpopts.EquateEmpty(), near); diff != "" {
+				t.Errorf("the explanation changed in transit (-sent +got):\n%s", diff)
 			}
 		})
 	}
 }
 
-func TestWhatIsAtRisk(t *testing.T) {
+func TestExplain_Risks(t *testing.T) {
 	with := func(edit func(*api.Snapshot)) api.Snapshot {
 		s := apitest.Shop()
 		edit(&s)
@@ -42,7 +42,7 @@ func TestWhatIsAtRisk(t *testing.T) {
 		return s
 	}
 
-	silent := func(s *api.Snapshot, n cluster.NodeName) {
+	makeUnreachable := func(s *api.Snapshot, n cluster.NodeName) {
 		f := s.Facts[n]
 		f.Age = time.Minute
 		s.Facts[n] = f
@@ -50,44 +50,44 @@ func TestWhatIsAtRisk(t *testing.T) {
 
 	for name, tt := range map[string]struct {
 		in   api.Snapshot
-		want []string // what the risks say, one after another
+		want []string // expected substrings of the risks, in order
 	}{
-		"all is well, but both replicas are needed": {apitest.Shop(), []string{
-			"no write that a client saw acknowledged", "if any of db2, db3, w1 were lost as well"}},
+		"healthy, but both replicas are needed": {apitest.Shop(), []string{
+			"no acknowledged write", "if any of db2, db3, w1 were lost as well"}},
 		"only one replica acknowledges": {
 			with(func(s *api.Snapshot) {
-				silent(s, "db3")
+				makeUnreachable(s, "db3")
 				s.Record.Quorums = []cluster.AckQuorum{{Epoch: 7, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1}}
 			}),
-			[]string{"no write that a client saw acknowledged", "if db2 were lost as well"}},
-		"nobody acknowledges": {
+			[]string{"no acknowledged write", "if db2 were lost as well"}},
+		"empty ack set": {
 			with(func(s *api.Snapshot) {
 				s.Record.Quorums = []cluster.AckQuorum{{Epoch: 7, Primary: "db1", K: 1}}
 				f := s.Facts["db1"]
 				f.Value.Server.Executed = apitest.Lagging().Facts["db1"].Value.Server.Executed
 				s.Facts["db1"] = f
 			}),
-			[]string{"nobody could write until db1 or the missing nodes are back; `baton failover --force` would promote db2"}},
-		"nobody acknowledges and no replica lives": {
+			[]string{"writes would be unavailable until db1 or the missing nodes are back; `baton failover --force` would promote db2"}},
+		"empty ack set and all replicas down": {
 			with(func(s *api.Snapshot) {
 				s.Record.Quorums = []cluster.AckQuorum{{Epoch: 7, Primary: "db1", K: 1}}
-				silent(s, "db2")
-				silent(s, "db3")
+				makeUnreachable(s, "db2")
+				makeUnreachable(s, "db3")
 			}),
-			[]string{"nobody could write until db1 or another node with the data is back"}},
+			[]string{"writes would be unavailable until db1 or another node with the data is back"}},
 		"the store would lose its quorum": {apitest.OneHostDown(), []string{
 			"the store would lose its quorum: 1 of its 3 members would remain"}},
 		"paused": {
 			with(func(s *api.Snapshot) {
 				s.Record.Paused = &cluster.Pause{By: "ann@db2"}
 			}),
-			[]string{"no write that a client saw", "left to a person: paused", "if any of db2, db3"}},
-		"asynchronous": {apitest.Lagging(), []string{"up to 9 transactions that clients saw acknowledged would be lost",
-			"if only its server died, db2 would first fetch from its binary log what it lacks, for 5s",
+			[]string{"no acknowledged write", "would need an operator: paused", "if any of db2, db3"}},
+		"asynchronous": {apitest.Lagging(), []string{"up to 9 acknowledged transactions would be lost",
+			"if only its server crashed, db2 would first fetch the missing transactions from its binary log, for at most 5s",
 			"if any of db2, db3, w1 were lost as well"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := api.ExplanationOf(tt.in, nil).IfGone.Risks
+			got := api.NewExplanation(tt.in, nil).Forecast.Risks
 			if len(got) != len(tt.want) {
 				t.Fatalf("got  %q\nwant %q", got, tt.want)
 			}
@@ -100,7 +100,7 @@ func TestWhatIsAtRisk(t *testing.T) {
 	}
 }
 
-func TestHowLongASwitchTakes(t *testing.T) {
+func TestExplain_DurationEstimate(t *testing.T) {
 	at := timeline.Millis(60 * time.Millisecond)
 	past := []timeline.Switch{
 		{Kind: timeline.Failover, Ended: true, Serving: &at, Took: timeline.Millis(time.Second), Changes: []timeline.Change{
@@ -109,32 +109,32 @@ func TestHowLongASwitchTakes(t *testing.T) {
 	}
 
 	lagging := apitest.Lagging()
-	x := api.ExplanationOf(lagging, past)
+	x := api.NewExplanation(lagging, past)
 	lease := 777500 * time.Microsecond // 750 ms, 1 % of drift, 20 ms of margin
 	apply := time.Duration(591) * time.Second / 300
-	if got := x.IfGone.Took; got.Lease.D() != lease || got.ToApply != 591 || got.Total == nil ||
+	if got := x.Forecast.Took; got.Lease.D() != lease || got.Backlog != 591 || got.Total == nil ||
 		(got.Total.D()-lease-40*time.Millisecond-apply).Abs() > time.Millisecond {
-		t.Errorf("a failover takes %+v", got)
+		t.Errorf("wrong failover estimate: %+v", got)
 	}
 	blocked := lagging.Facts["db2"]
 	blocked.Value.Server.Replica.Backlog.Current.State = cluster.ApplierBlocked
 	lagging.Facts["db2"] = blocked
-	if got := api.ExplanationOf(lagging, past).IfGone.Took; got.Apply != nil || got.Total != nil {
-		t.Errorf("the applier is blocked, and it takes %+v", got)
+	if got := api.NewExplanation(lagging, past).Forecast.Took; got.Apply != nil || got.Total != nil {
+		t.Errorf("got the estimate %+v, want no total while the applier is blocked", got)
 	}
-	if got := api.ExplanationOf(apitest.Shop(), nil).IfGone.Took; got.Total != nil || got.History.Runs != 0 {
-		t.Errorf("there is no history, and it takes %+v", got)
+	if got := api.NewExplanation(apitest.Shop(), nil).Forecast.Took; got.Total != nil || got.History.Runs != 0 {
+		t.Errorf("got the estimate %+v, want no total without a history", got)
 	}
-	if got := api.ExplanationOf(apitest.Shop(), past).SwitchoverTook; got == nil || got.Lease != 0 || got.Total == nil ||
+	if got := api.NewExplanation(apitest.Shop(), past).SwitchoverEstimate; got == nil || got.Lease != 0 || got.Total == nil ||
 		got.Total.D() != 60*time.Millisecond {
-		t.Errorf("a switchover takes %+v", got)
+		t.Errorf("wrong switchover estimate: %+v", got)
 	}
 }
 
-// What is out of order on a node that somebody works on is told to nobody, and is
-// told if it is so still once the work is done.
-func TestMaintenanceIsNoAlarm(t *testing.T) {
-	live := &api.Live{}
+// A condition on a node in maintenance produces no event. The event is produced if the condition
+// persists after the maintenance.
+func TestEvents_MaintenanceSuppressesConditions(t *testing.T) {
+	live := &api.LiveState{}
 	live.Publish(apitest.Shop())
 	s := apitest.Shop()
 	s.Rev++
@@ -142,8 +142,8 @@ func TestMaintenanceIsNoAlarm(t *testing.T) {
 	f := s.Facts["db3"]
 	f.Value.Conditions = []cluster.Condition{{Reason: cluster.ServerDown}}
 	s.Facts["db3"] = f
-	told := func() (all []cluster.NodeName) {
-		events, _ := live.Since(0)
+	reported := func() (all []cluster.NodeName) {
+		events, _ := live.EventsSince(0)
 		for _, e := range events {
 			if e.Kind == api.ConditionBegan {
 				all = append(all, e.Node)
@@ -153,13 +153,13 @@ func TestMaintenanceIsNoAlarm(t *testing.T) {
 	}
 
 	live.Publish(s)
-	if got := told(); len(got) > 0 {
-		t.Errorf("told of %v", got)
+	if got := reported(); len(got) > 0 {
+		t.Errorf("conditions were reported during maintenance for %v", got)
 	}
 	s.Rev++
 	s.Record = s.Record.WithoutMaintenance("db3")
 	live.Publish(s)
-	if got := told(); len(got) != 1 || got[0] != "db3" {
-		t.Errorf("the work is done and the server is still down: told of %v", got)
+	if got := reported(); len(got) != 1 || got[0] != "db3" {
+		t.Errorf("after the maintenance, conditions were reported for %v, want db3", got)
 	}
 }

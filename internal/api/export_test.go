@@ -2,8 +2,8 @@ package api
 
 import "context"
 
-// KeepNow asks for everything that was planned and whose time has come.
-func (s *Server) KeepNow(ctx context.Context) {
+// SubmitDueRequests submits all scheduled requests that are due.
+func (s *Server) SubmitDueRequests(ctx context.Context) {
 	snap, _ := s.Live.Snapshot()
-	s.due(ctx, snap)
+	s.submitDue(ctx, snap)
 }

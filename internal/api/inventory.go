@@ -8,17 +8,17 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Item is one host of a cluster, or one endpoint by which clients come to it: what GET
-// /v1/inventory answers is a list of them. All of it is text, and every item has every
-// field, so that it fits into one table. Fields are only ever added, at the end.
+// Item is one host or endpoint in the response of GET /v1/inventory. All fields are strings and
+// every item has every field, so that the items fit in one table. New fields are only added at the
+// end.
 type Item struct {
 	Cluster string `json:"cluster"`
 	Item    string `json:"item"` // host or endpoint
 	Name    string `json:"name"`
-	Kind    string `json:"kind"`    // data or witness; address, or the endpoint's kind
-	Role    string `json:"role"`    // what a host is now (Part); whom an endpoint is for: writers or readers
-	Address string `json:"address"` // of a host, or a virtual one
-	Leads   string `json:"leads_to"`
+	Kind    string `json:"kind"`    // data or witness for a host; address or the endpoint's kind
+	Role    string `json:"role"`    // a host's RuntimeRole; writers or readers for an endpoint
+	Address string `json:"address"` // host address or VIP
+	Target  string `json:"leads_to"`
 	Site    string `json:"site"`
 
 	Server        string `json:"server"` // mariadb or mysql
@@ -26,59 +26,59 @@ type Item struct {
 	BatonVersion  string `json:"baton_version"`
 }
 
-// What an Item can be, and whom an endpoint is for.
+// Values of Item.Item, and of Item.Role for endpoints.
 const (
-	aHost      = "host"
-	anEndpoint = "endpoint"
-	forWriters = "writers"
-	forReaders = "readers"
+	itemHost     = "host"
+	itemEndpoint = "endpoint"
+	roleWriters  = "writers"
+	roleReaders  = "readers"
 )
 
-// Places are the addresses in a node's configuration.
-type Places struct {
+// ConfiguredAddresses are the host addresses and VIPs in a node's configuration.
+type ConfiguredAddresses struct {
 	Hosts            map[cluster.NodeName]netip.Addr
-	Writers, Readers []netip.Addr // virtual ones
+	Writers, Readers []netip.Addr // VIPs
 }
 
-// InventoryOf lists the hosts, then the endpoints. What is configured is always there; what
-// is only seen is empty while nobody sees it.
-func InventoryOf(s Snapshot) []Item {
-	st, all := StatusOf(s), []Item{}
+// BuildInventory lists the hosts and then the endpoints. Configured values are always present.
+// Observed values are empty while no node reports them.
+func BuildInventory(s Snapshot) []Item {
+	st, all := NewStatus(s), []Item{}
 	for _, r := range st.Nodes {
-		all = append(all, Item{Cluster: st.Cluster, Item: aHost, Name: string(r.Name), Kind: string(r.Role),
-			Role: string(r.Part), Address: written(s.Places.Hosts[r.Name]), Site: r.Site,
+		all = append(all, Item{Cluster: st.Cluster, Item: itemHost, Name: string(r.Name), Kind: string(r.Role),
+			Role: string(r.Part), Address: formatAddr(s.Addresses.Hosts[r.Name]), Site: r.Site,
 			Server: r.Flavor, ServerVersion: r.ServerVersion, BatonVersion: r.Build})
 	}
 
 	holders := map[string]string{}
 	for _, r := range st.Nodes {
 		for _, a := range slices.Concat(r.Addresses, r.Readers) {
-			if r.Part != IsSilent {
+			if r.Part != RoleUnreachable {
 				holders[a] = string(r.Name)
 			}
 		}
 	}
-	virtual := func(addresses []netip.Addr, whom string) {
+	addVIPs := func(addresses []netip.Addr, role string) {
 		for _, a := range addresses {
-			all = append(all, Item{Cluster: st.Cluster, Item: anEndpoint, Name: written(a), Kind: "address", Role: whom,
-				Address: written(a), Leads: holders[written(a)]})
+			all = append(all, Item{Cluster: st.Cluster, Item: itemEndpoint, Name: formatAddr(a), Kind: "address", Role: role,
+				Address: formatAddr(a), Target: holders[formatAddr(a)]})
 		}
 	}
-	virtual(s.Places.Writers, forWriters)
-	virtual(s.Places.Readers, forReaders)
+	addVIPs(s.Addresses.Writers, roleWriters)
+	addVIPs(s.Addresses.Readers, roleReaders)
 
-	leads := map[string]cluster.NodeName{}
+	targets := map[string]cluster.NodeName{}
 	for _, l := range st.Endpoints {
-		leads[l.Endpoint] = l.To
+		targets[l.Endpoint] = l.To
 	}
 	for _, e := range s.Endpoints {
-		all = append(all, Item{Cluster: st.Cluster, Item: anEndpoint, Name: e.Name, Kind: e.Kind, Role: forWriters,
-			Leads: string(leads[e.Name])})
+		all = append(all, Item{Cluster: st.Cluster, Item: itemEndpoint, Name: e.Name, Kind: e.Kind, Role: roleWriters,
+			Target: string(targets[e.Name])})
 	}
 	return all
 }
 
-func written(a netip.Addr) string {
+func formatAddr(a netip.Addr) string {
 	if !a.IsValid() {
 		return ""
 	}
@@ -90,7 +90,7 @@ func (s *Server) inventory(context.Context) ([]Item, error) {
 	if err != nil {
 		return nil, err
 	}
-	return InventoryOf(snap), nil
+	return BuildInventory(snap), nil
 }
 
 // Inventory returns the hosts and endpoints of the cluster.

@@ -11,18 +11,19 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// TestTheInventoryHasWhatIsConfigured, also while nobody is primary and nothing leads anywhere.
-func TestTheInventoryHasWhatIsConfigured(t *testing.T) {
+// TestInventory_ListsConfiguredItems checks that configured hosts and endpoints are listed even
+// when there is no primary and the endpoints have no target.
+func TestInventory_ListsConfiguredItems(t *testing.T) {
 	for name, tt := range map[string]struct {
-		of                            api.Snapshot
-		role, writers, readers, leads string // of db1; where the endpoints lead
+		of                             api.Snapshot
+		role, writers, readers, target string // the role of db1, and the targets of the endpoints
 	}{
 		"steady":      {apitest.Shop(), "primary", "db1", "db2", "db1"},
 		"an election": {apitest.Broken(), "silent", "", "db2", ""},
 	} {
 		s := tt.of
-		s.Places = apitest.Shop().Places
-		s.Places.Readers = []netip.Addr{netip.MustParseAddr("10.77.0.60")}
+		s.Addresses = apitest.Shop().Addresses
+		s.Addresses.Readers = []netip.Addr{netip.MustParseAddr("10.77.0.60")}
 		s.Endpoints = []api.EndpointSetting{{Name: "pool", Kind: "haproxy"}}
 		for n, change := range map[cluster.NodeName]func(*cluster.Fact){
 			"db1": func(f *cluster.Fact) {
@@ -36,18 +37,18 @@ func TestTheInventoryHasWhatIsConfigured(t *testing.T) {
 			s.Facts[n] = seen
 		}
 
-		all := api.InventoryOf(s)
+		all := api.BuildInventory(s)
 		got := append([]api.Item{all[0]}, all[4:]...)
 		want := []api.Item{
 			{Cluster: "shop", Item: "host", Name: "db1", Kind: "data", Role: tt.role, Address: "10.77.0.11", Site: "a",
 				Server: "mariadb", ServerVersion: "10.11.6", BatonVersion: "1.2.0"},
 			{Cluster: "shop", Item: "endpoint", Name: "10.77.0.50", Kind: "address", Role: "writers", Address: "10.77.0.50",
-				Leads: tt.writers},
+				Target: tt.writers},
 			{Cluster: "shop", Item: "endpoint", Name: "fd77::50", Kind: "address", Role: "writers", Address: "fd77::50",
-				Leads: tt.writers},
+				Target: tt.writers},
 			{Cluster: "shop", Item: "endpoint", Name: "10.77.0.60", Kind: "address", Role: "readers", Address: "10.77.0.60",
-				Leads: tt.readers},
-			{Cluster: "shop", Item: "endpoint", Name: "pool", Kind: "haproxy", Role: "writers", Leads: tt.leads},
+				Target: tt.readers},
+			{Cluster: "shop", Item: "endpoint", Name: "pool", Kind: "haproxy", Role: "writers", Target: tt.target},
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s:\n%s", name, diff)

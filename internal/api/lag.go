@@ -30,14 +30,14 @@ func FormatLag(lag time.Duration, atLeast bool) string {
 	return lag.Round(unit).String()
 }
 
-func (r *Row) setLag(lag cluster.Lag) {
+func (r *NodeStatus) setLag(lag cluster.Lag) {
 	if lag.Known {
 		r.Behind, r.Lag, r.LagAtLeast = &lag.Transactions, new(timeline.Millis(lag.Time)), lag.LowerBound
 	}
 }
 
-// LagText is the node's lag in time; empty if it is unknown.
-func (r Row) LagText() string {
+// LagText returns the node's replication lag as text, or "" if it is unknown.
+func (r NodeStatus) LagText() string {
 	if r.Lag == nil {
 		return ""
 	}
@@ -45,6 +45,6 @@ func (r Row) LagText() string {
 }
 
 // CanLag reports whether the node is a data node other than the primary, so that a missing lag means unknown.
-func (r Row) CanLag() bool {
-	return r.Role == cluster.DataRole && r.Part != IsPrimary && r.Part != IsPromoting
+func (r NodeStatus) CanLag() bool {
+	return r.Role == cluster.DataRole && r.Part != RolePrimary && r.Part != RolePromoting
 }

@@ -12,46 +12,45 @@ import (
 )
 
 const (
-	keptEvents   = 512
-	keptRequests = 128
+	maxEvents          = 512
+	maxTrackedRequests = 128
 )
 
-// Live holds the newest snapshot, the latest events, and what has become of
-// requests. The agent calls Publish after every change; everything else is for
-// readers. The zero value is ready.
-type Live struct {
-	mu       sync.Mutex
-	have     bool
-	now      Snapshot
-	events   []Event
-	seq      uint64
-	more     chan struct{} // closed at the next event; nil while nobody waits
-	requests map[string]*tracked
-	order    []string // ids in order of arrival
+// LiveState holds the newest snapshot, the latest events and the state of requests. The agent calls
+// Publish after every change; the other methods are for readers. The zero value is ready to use.
+type LiveState struct {
+	mu          sync.Mutex
+	hasSnapshot bool
+	current     Snapshot
+	events      []Event
+	seq         uint64
+	notify      chan struct{} // closed at the next event; nil while no reader waits
+	requests    map[string]*trackedRequest
+	order       []string // ids in order of arrival
 }
 
-// tracked is a request with what is needed to tell its fate.
-type tracked struct {
+// trackedRequest is a request's state plus the data needed to determine its result.
+type trackedRequest struct {
 	RequestState
-	ask     cluster.Request
-	seen    bool             // it was in the store, as far as this node knows
-	seenRev cluster.Revision // of the record when it last was
+	request cluster.Request
+	seen    bool             // this node has seen the request in the store
+	seenRev cluster.Revision // record revision when the request was last seen
 }
 
 // Publish makes s the newest snapshot. It never waits for a reader.
-func (l *Live) Publish(s Snapshot) {
+func (l *LiveState) Publish(s Snapshot) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before, had := l.now, l.have
-	l.now, l.have = s, true
+	before, had := l.current, l.hasSnapshot
+	l.current, l.hasSnapshot = s, true
 	var events []Event
 	if had {
 		events = changesBetween(before, s)
 	}
-	l.add(s.Wall, append(events, l.follow(s)...))
+	l.appendEvents(s.Wall, append(events, l.updateRequests(s)...))
 }
 
-func (l *Live) add(at time.Time, events []Event) {
+func (l *LiveState) appendEvents(at time.Time, events []Event) {
 	if len(events) == 0 {
 		return
 	}
@@ -60,39 +59,39 @@ func (l *Live) add(at time.Time, events []Event) {
 		e.Seq, e.At = l.seq, at.UTC().Format(time.RFC3339Nano)
 		l.events = append(l.events, e)
 	}
-	if n := len(l.events) - keptEvents; n > 0 {
+	if n := len(l.events) - maxEvents; n > 0 {
 		l.events = slices.Delete(l.events, 0, n)
 	}
-	if l.more != nil {
-		close(l.more)
-		l.more = nil
+	if l.notify != nil {
+		close(l.notify)
+		l.notify = nil
 	}
 }
 
-// Snapshot returns the newest snapshot; false before there is any.
-func (l *Live) Snapshot() (Snapshot, bool) {
+// Snapshot returns the newest snapshot, or false if none has been published.
+func (l *LiveState) Snapshot() (Snapshot, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.now, l.have
+	return l.current, l.hasSnapshot
 }
 
-// Since returns the events after that one and a channel that is closed when
-// there are more. A number that this agent never gave out (it restarted) means
-// from the beginning; events that were dropped meanwhile show as a gap in Seq.
-func (l *Live) Since(after uint64) ([]Event, <-chan struct{}) {
+// EventsSince returns the events after the given sequence number, and a channel that is closed when
+// more events arrive. A number that this agent has not issued (because it restarted) returns all
+// events. Dropped events appear as a gap in Seq.
+func (l *LiveState) EventsSince(after uint64) ([]Event, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if after > l.seq {
 		after = 0
 	}
 	i, _ := slices.BinarySearchFunc(l.events, after+1, func(e Event, seq uint64) int { return cmp.Compare(e.Seq, seq) })
-	if l.more == nil {
-		l.more = make(chan struct{})
+	if l.notify == nil {
+		l.notify = make(chan struct{})
 	}
-	return slices.Clone(l.events[i:]), l.more
+	return slices.Clone(l.events[i:]), l.notify
 }
 
-// changesBetween returns what is worth telling of the step from a to b.
+// changesBetween returns the events for the changes from snapshot a to snapshot b.
 func changesBetween(a, b Snapshot) []Event {
 	var events []Event
 	if b.Rev != a.Rev {
@@ -102,24 +101,25 @@ func changesBetween(a, b Snapshot) []Event {
 		events = append(events, Event{Kind: VerdictChanged, Verdict: new(b.Verdict)})
 	}
 	for _, n := range slices.Sorted(maps.Keys(b.Facts)) {
-		was, is := conditionsOf(a, n), conditionsOf(b, n)
-		events = append(events, conditions(ConditionBegan, n, is, was)...)
-		events = append(events, conditions(ConditionEnded, n, was, is)...)
+		was, is := reportableConditions(a, n), reportableConditions(b, n)
+		events = append(events, conditionEvents(ConditionBegan, n, is, was)...)
+		events = append(events, conditionEvents(ConditionEnded, n, was, is)...)
 	}
 	return events
 }
 
-// conditionsOf are those that somebody should be told of: of a node that is in
-// maintenance none. One that is out of order still when that is over begins then.
-func conditionsOf(s Snapshot, n cluster.NodeName) []cluster.Condition {
+// reportableConditions returns the conditions of a node that should be reported. A node in
+// maintenance has none. A condition that persists after the maintenance is reported as beginning at
+// that time.
+func reportableConditions(s Snapshot, n cluster.NodeName) []cluster.Condition {
 	if s.Record.MaintenanceOf(n) != nil {
 		return nil
 	}
 	return s.Facts[n].Value.Conditions
 }
 
-// conditions returns an event for each of some that is not among others.
-func conditions(kind EventKind, n cluster.NodeName, some, others []cluster.Condition) []Event {
+// conditionEvents returns an event for each condition that is in some but not in others.
+func conditionEvents(kind EventKind, n cluster.NodeName, some, others []cluster.Condition) []Event {
 	var events []Event
 	for _, c := range some {
 		if !slices.ContainsFunc(others, func(o cluster.Condition) bool { return o.Reason == c.Reason }) {

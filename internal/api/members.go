@@ -11,43 +11,43 @@ import (
 
 // StoreMember is a member of the store.
 type StoreMember struct {
-	Node   cluster.NodeName `json:"node"` // of an external store: the member's own name
-	ID     string           `json:"id"`   // etcd's number, in hexadecimal
+	Node   cluster.NodeName `json:"node"` // for an external store, the etcd member name
+	ID     string           `json:"id"`   // etcd member ID, in hexadecimal
 	State  MemberState      `json:"state"`
 	Leader bool             `json:"leader,omitempty"`
-	Error  string           `json:"error,omitempty"` // why it does not answer; empty: it does
-	// Directory is where the node that answers keeps its own member's data; set
-	// with a new member, which needs that of its node to be empty.
+	Error  string           `json:"error,omitempty"` // why the member does not respond; empty if it does
+	// Directory is the member data directory of the responding node. It is set for a new member,
+	// whose own node must have an empty data directory.
 	Directory string `json:"directory,omitempty"`
 }
 
-// MemberState says how far a member takes part.
+// MemberState is the membership state of a store member.
 type MemberState string
 
 // The states of a member.
 const (
-	MemberInvited MemberState = "invited" // added, and never started
-	MemberLearner MemberState = "learner" // it copies, and has no vote yet
+	MemberInvited MemberState = "invited" // added but never started
+	MemberLearner MemberState = "learner" // catching up, cannot vote yet
 	MemberVoter   MemberState = "voter"
 )
 
-// inviteLimit bounds the change of members: etcd refuses it for the first 5 s
-// after a member has come or gone, and for ever without a majority.
-const inviteLimit = 15 * time.Second
+// inviteTimeout limits a membership change. etcd refuses the change for 5 s after a member has
+// joined or left, and indefinitely without a quorum.
+const inviteTimeout = 15 * time.Second
 
 func (s *Server) replaceMember(w http.ResponseWriter, r *http.Request) error {
-	ctx, cancel := context.WithTimeout(r.Context(), inviteLimit)
+	ctx, cancel := context.WithTimeout(r.Context(), inviteTimeout)
 	defer cancel()
 	m, err := s.Agent.InviteMember(ctx, cluster.NodeName(r.PathValue("node")))
 	if err != nil {
 		return err
 	}
-	s.byWhom(r).InfoContext(ctx, "member of the store to be replaced", "of", m.Node, "member", m.ID)
-	return reply(w, http.StatusAccepted, m)
+	s.callerLogger(r).InfoContext(ctx, "replacing a store member", "of", m.Node, "member", m.ID)
+	return writeJSON(w, http.StatusAccepted, m)
 }
 
 func (s *Server) admitMember(w http.ResponseWriter, r *http.Request) error {
-	wait, err := patienceOf(r)
+	wait, err := parseWait(r)
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (s *Server) admitMember(w http.ResponseWriter, r *http.Request) error {
 	if m.State != MemberVoter {
 		status = http.StatusAccepted
 	}
-	return reply(w, status, m)
+	return writeJSON(w, status, m)
 }
 
 // StoreMembers lists the members of the store.
@@ -69,14 +69,14 @@ func (c *Client) StoreMembers(ctx context.Context) ([]StoreMember, error) {
 	return get[[]StoreMember](ctx, c, "/v1/store/members")
 }
 
-// ReplaceMember removes a node's member of the store for good, and returns the
-// new one that is invited in its place.
+// ReplaceMember permanently removes a node's store member and returns the new member that is
+// invited in its place.
 func (c *Client) ReplaceMember(ctx context.Context, n cluster.NodeName) (StoreMember, error) {
 	return post[StoreMember](ctx, c, "/v1/store/members/"+url.PathEscape(string(n))+"/replace", nil)
 }
 
-// AwaitMember returns a new member once it has its vote, or with ctx's error as
-// it was last seen.
+// AwaitMember waits until a new member is a voter. If ctx ends first, it returns the member's last
+// known state and the error.
 func (c *Client) AwaitMember(ctx context.Context, m StoreMember) (StoreMember, error) {
 	q := url.Values{"id": {m.ID}, "wait": {maxWait.String()}}
 	path := "/v1/store/members/" + url.PathEscape(string(m.Node)) + "/admit?" + q.Encode()

@@ -13,59 +13,60 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// NewNode is the body of POST /v1/nodes/{node}: a node that is to be let into the cluster.
-type NewNode struct {
+// AddNodeRequest is the body of POST /v1/nodes/{node}. It describes a node to add to the cluster.
+type AddNodeRequest struct {
 	Address string       `json:"address"`
 	Role    cluster.Role `json:"role,omitempty"` // empty: data
 	Site    string       `json:"site,omitempty"`
 	Prefer  int          `json:"prefer,omitempty"`
 	Never   bool         `json:"never,omitempty"`
-	// Cert and Key are what the cluster's authority has made for it, both PEM.
+	// Cert and Key are the node's certificate and key in PEM format, issued by the cluster's CA.
 	Cert string `json:"cert"`
 	Key  string `json:"key"`
-	// Lasts is for how long the invitation is good, such as 24h.
-	Lasts string `json:"lasts,omitempty"`
-	// File wants everything that the new host needs in the answer.
+	// ValidFor is the lifetime of the invitation, such as 24h.
+	ValidFor string `json:"lasts,omitempty"`
+	// File requests that the response includes everything that the new host needs.
 	File bool `json:"file,omitempty"`
-	// DryRun only looks whether it may be added, and needs no certificate.
+	// DryRun only checks whether the node may be added. It needs no certificate.
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// InvitedNode is a node that may join. Nobody can see its invitation again.
-type InvitedNode struct {
+// NodeInvitation is the response to an AddNodeRequest. The invitation cannot be retrieved again
+// later.
+type NodeInvitation struct {
 	Node cluster.NodeName `json:"node"`
-	// Invitation is what `baton join` takes on the new host.
+	// Invitation is the argument for `baton join` on the new host.
 	Invitation string `json:"invitation,omitempty"`
 	Expires    string `json:"expires,omitempty"`
-	// Notes are what a person should know, and what is left to them.
+	// Notes are information and remaining tasks for the operator.
 	Notes []string `json:"notes,omitempty"`
-	// File is what `baton join FILE` takes, where it was asked for.
+	// File is the content for `baton join FILE`. It is set only if it was requested.
 	File json.RawMessage `json:"file,omitempty"`
 }
 
-// LeavingNode is how far the removal of a node has come.
-type LeavingNode struct {
+// RemovalStatus is the progress of a node's removal.
+type RemovalStatus struct {
 	Node cluster.NodeName `json:"node"`
-	// Removed is set once nobody counts on it any more.
+	// Removed is true once the cluster no longer depends on the node.
 	Removed bool `json:"removed"`
-	// Waits is what has to happen before it goes on, in words.
-	Waits string `json:"waits,omitempty"`
-	// Means is what the cluster is like without it, and what stands against it unless a
-	// person insists.
-	Means   []string `json:"means,omitempty"`
-	Against []string `json:"against,omitempty"`
-	// Notes are what is left to a person.
+	// WaitingFor describes what must happen before the removal continues.
+	WaitingFor string `json:"waits,omitempty"`
+	// Consequences describes the cluster without the node. Objections lists the reasons that block
+	// the removal unless it is forced.
+	Consequences []string `json:"means,omitempty"`
+	Objections   []string `json:"against,omitempty"`
+	// Notes are the remaining tasks for the operator.
 	Notes []string `json:"notes,omitempty"`
 }
 
-// NodeInfo is a node of the cluster, or one that may join it.
+// NodeInfo describes a cluster node or an invited node.
 type NodeInfo struct {
 	Name    cluster.NodeName `json:"name"`
 	Role    cluster.Role     `json:"role"`
 	Address string           `json:"address"`
 	Site    string           `json:"site,omitempty"`
 	State   NodeState        `json:"state"`
-	Expires string           `json:"expires,omitempty"` // of its invitation
+	Expires string           `json:"expires,omitempty"` // expiry time of the invitation
 }
 
 // NodeState says whether a node belongs to the cluster.
@@ -74,91 +75,93 @@ type NodeState string
 // The states of a node.
 const (
 	NodeInvited NodeState = "invited" // its host has not run `baton join` yet
-	NodeJoining NodeState = "joining" // it has begun to
+	NodeJoining NodeState = "joining" // `baton join` has started
 	NodeMember  NodeState = "member"
 )
 
-// Removal is how a node is to be removed.
-type Removal struct {
-	Force  bool // although something stands against it
+// RemoveNodeOptions are the options for removing a node.
+type RemoveNodeOptions struct {
+	Force  bool // remove the node despite objections
 	DryRun bool
 }
 
-// maxNewNode is how long the body with a certificate may be.
-const maxNewNode = maxBody
+// maxAddNodeBody is the maximum size of an AddNodeRequest, including its certificate.
+const maxAddNodeBody = maxBody
 
 func (s *Server) addNode(w http.ResponseWriter, r *http.Request) error {
-	var asked NewNode
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxNewNode))
+	var req AddNodeRequest
+	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAddNodeBody))
 	d.DisallowUnknownFields()
-	if err := d.Decode(&asked); err != nil {
+	if err := d.Decode(&req); err != nil {
 		return &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("read the request's body: %v", err),
-			Mend: `send for example {"address": "10.0.0.14", "dry_run": true}`}
+			Hint: `send for example {"address": "10.0.0.14", "dry_run": true}`}
 	}
-	lasts := 24 * time.Hour
-	if asked.Lasts != "" {
+	validFor := 24 * time.Hour
+	if req.ValidFor != "" {
 		var err error
-		if lasts, err = time.ParseDuration(asked.Lasts); err != nil || lasts <= 0 {
-			return &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is no length of time", asked.Lasts),
-				Mend: "write it as 24h, or leave it out"}
+		if validFor, err = time.ParseDuration(req.ValidFor); err != nil || validFor <= 0 {
+			return &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("invalid duration %q", req.ValidFor),
+				Hint: "use a value such as 24h, or omit it"}
 		}
 	}
 	n := cluster.NodeName(r.PathValue("node"))
-	add := func() (InvitedNode, error) { return s.Agent.AddNode(r.Context(), n, asked, lasts) }
-	return noted(s, w, r, "invite the node "+string(n)+" at "+asked.Address, !asked.DryRun, add)
+	add := func() (NodeInvitation, error) { return s.Agent.AddNode(r.Context(), n, req, validFor) }
+	return runAudited(s, w, r, "invite the node "+string(n)+" at "+req.Address, !req.DryRun, add)
 }
 
-// noted answers with what came of something, and has it among the actions if it is one.
-func noted[T any](s *Server, w http.ResponseWriter, r *http.Request, what string, acts bool, do func() (T, error)) error {
+// runAudited runs do and responds with its result. If audit is true, it also records the action in
+// the audit log.
+func runAudited[T any](s *Server, w http.ResponseWriter, r *http.Request, what string, audit bool, do func() (T, error)) error {
 	var a auth.Action
-	if acts {
-		a = s.begin(r, auth.Action{What: what})
+	if audit {
+		a = s.beginAction(r, auth.Action{What: what})
 	}
 	done, err := do()
-	if acts {
-		s.end(r.Context(), a, err)
+	if audit {
+		s.endAction(r.Context(), a, err)
 	}
 	if err != nil {
 		return err
 	}
-	return reply(w, http.StatusOK, done)
+	return writeJSON(w, http.StatusOK, done)
 }
 
-// removeNode is called again and again until the node is removed. Only the first time is an
-// action of a person.
+// removeNode handles one step of a node's removal. The client repeats the call until the node is
+// removed, so only the first call goes to the audit log.
 func (s *Server) removeNode(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
-	var yes [3]bool
+	var flags [3]bool
 	for i, name := range []string{"force", "dry_run", "again"} {
 		var err error
 		if text := q.Get(name); text != "" {
-			yes[i], err = strconv.ParseBool(text)
+			flags[i], err = strconv.ParseBool(text)
 		}
 		if err != nil {
 			return &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%s=%s is neither true nor false", name, q.Get(name))}
 		}
 	}
-	n, how := cluster.NodeName(r.PathValue("node")), Removal{Force: yes[0], DryRun: yes[1]}
+	n, how := cluster.NodeName(r.PathValue("node")), RemoveNodeOptions{Force: flags[0], DryRun: flags[1]}
 	what := "remove the node " + string(n)
 	if how.Force {
-		what += " by force"
+		what += " with force"
 	}
-	return noted(s, w, r, what, !how.DryRun && !yes[2], func() (LeavingNode, error) { return s.Agent.RemoveNode(r.Context(), n, how) })
+	return runAudited(s, w, r, what, !how.DryRun && !flags[2], func() (RemovalStatus, error) { return s.Agent.RemoveNode(r.Context(), n, how) })
 }
 
-// Nodes lists the nodes, and those that may join.
+// Nodes lists the cluster's nodes and the invited nodes.
 func (c *Client) Nodes(ctx context.Context) ([]NodeInfo, error) {
 	return get[[]NodeInfo](ctx, c, "/v1/nodes")
 }
 
-// AddNode has a node let in.
-func (c *Client) AddNode(ctx context.Context, name cluster.NodeName, n NewNode) (InvitedNode, error) {
-	return post[InvitedNode](ctx, c, "/v1/nodes/"+url.PathEscape(string(name)), n)
+// AddNode invites a new node to the cluster.
+func (c *Client) AddNode(ctx context.Context, name cluster.NodeName, n AddNodeRequest) (NodeInvitation, error) {
+	return post[NodeInvitation](ctx, c, "/v1/nodes/"+url.PathEscape(string(name)), n)
 }
 
-// RemoveNode takes the next steps of a removal. again says that it was begun already.
-func (c *Client) RemoveNode(ctx context.Context, name cluster.NodeName, how Removal, again bool) (LeavingNode, error) {
+// RemoveNode performs the next steps of a node's removal. again is true if the removal has already
+// started.
+func (c *Client) RemoveNode(ctx context.Context, name cluster.NodeName, how RemoveNodeOptions, again bool) (RemovalStatus, error) {
 	q := url.Values{"force": {strconv.FormatBool(how.Force)}, "dry_run": {strconv.FormatBool(how.DryRun)},
 		"again": {strconv.FormatBool(again)}}
-	return answer[LeavingNode](ctx, c, http.MethodDelete, "/v1/nodes/"+url.PathEscape(string(name))+"?"+q.Encode(), nil)
+	return requestJSON[RemovalStatus](ctx, c, http.MethodDelete, "/v1/nodes/"+url.PathEscape(string(name))+"?"+q.Encode(), nil)
 }

@@ -28,14 +28,14 @@ var update = flag.Bool("update", false, "write openapi.json")
 
 type object = map[string]any
 
-// describer makes the schemas of Go types, with what their comments say.
-type describer struct {
+// schemaGenerator generates OpenAPI schemas from Go types, using their comments as descriptions.
+type schemaGenerator struct {
 	schemas object
-	says    map[string]string // by package.Type.Field
+	docs    map[string]string // comments by package.Type.Field
 }
 
-func TestTheDescriptionIsOfWhatIsAnswered(t *testing.T) {
-	d := describer{schemas: object{}, says: comments(t, "../platform/auth", "../api", "../core/candidate", "../core/cluster",
+func TestOpenAPI_MatchesRoutes(t *testing.T) {
+	d := schemaGenerator{schemas: object{}, docs: parseDocComments(t, "../platform/auth", "../api", "../core/candidate", "../core/cluster",
 		"../core/decide", "../core/convergence", "../monitor/reasons", "../monitor/timeline")}
 	paths := object{}
 	for _, route := range (&api.Server{}).Routes() {
@@ -46,17 +46,17 @@ func TestTheDescriptionIsOfWhatIsAnswered(t *testing.T) {
 		}
 		methods[strings.ToLower(route.Method)] = d.operation(route)
 	}
-	paths["/throttle"] = object{"get": d.throttle("GET"), "head": d.throttle("HEAD")}
+	paths["/throttle"] = object{"get": d.throttleOperation("GET"), "head": d.throttleOperation("HEAD")}
 	d.schema(reflect.TypeFor[api.Error]())
 	text, err := json.MarshalIndent(object{
 		"openapi": "3.1.0",
 		"info": object{"title": "Baton", "version": "1", "license": object{"name": "Apache-2.0", "identifier": "Apache-2.0"},
-			"description": "What a Baton agent answers and does, on the addresses of http.listen and on its unix socket."},
+			"description": "The API that a Baton agent serves on the addresses in http.listen and on its unix socket."},
 		"servers":  []object{{"url": "/"}},
 		"security": []object{{"token": []string{}}},
 		"paths":    paths,
 		"components": object{"schemas": d.schemas, "securitySchemes": object{
-			"token": object{"type": "http", "scheme": "bearer", "description": "made by `baton token add`"}}},
+			"token": object{"type": "http", "scheme": "bearer", "description": "a token created by `baton token add`"}}},
 	}, "", " ")
 	if err != nil {
 		t.Fatal(err)
@@ -67,58 +67,59 @@ func TestTheDescriptionIsOfWhatIsAnswered(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	there, err := os.ReadFile("openapi.json")
+	existing, err := os.ReadFile("openapi.json")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(string(there), string(text)); diff != "" {
+	if diff := cmp.Diff(string(existing), string(text)); diff != "" {
 		t.Errorf("openapi.json is out of date (run the test with -update):\n%s", diff)
 	}
 }
 
-var inPath = regexp.MustCompile(`\{(\w+)\}`)
+var pathParamPattern = regexp.MustCompile(`\{(\w+)\}`)
 
-func (d describer) operation(r api.Route) object {
-	says := strings.ToUpper(r.Says[:1]) + r.Says[1:]
-	needs := "Needs the role " + string(r.Needs) + "."
-	if r.Needs == auth.Anonymous {
-		needs = "Anybody may ask."
+func (d schemaGenerator) operation(r api.Route) object {
+	summary := strings.ToUpper(r.Summary[:1]) + r.Summary[1:]
+	needs := "Needs the role " + string(r.MinRole) + "."
+	if r.MinRole == auth.Anonymous {
+		needs = "Needs no authentication."
 	}
-	o := object{"summary": says, "description": needs, "operationId": r.Method + strings.ReplaceAll(r.Path, "/", "-")}
+	o := object{"summary": summary, "description": needs, "operationId": r.Method + strings.ReplaceAll(r.Path, "/", "-")}
 	var parameters []object
-	for _, name := range inPath.FindAllStringSubmatch(r.Path, -1) {
+	for _, name := range pathParamPattern.FindAllStringSubmatch(r.Path, -1) {
 		parameters = append(parameters, object{"name": name[1], "in": "path", "required": true, "schema": object{"type": "string"}})
 	}
 	for _, p := range r.Query {
-		parameters = append(parameters, object{"name": p.Name, "in": "query", "description": p.Says, "schema": object{"type": "string"}})
+		parameters = append(parameters, object{"name": p.Name, "in": "query", "description": p.Description, "schema": object{"type": "string"}})
 	}
 	if parameters != nil {
 		o["parameters"] = parameters
 	}
-	if r.Takes != nil {
-		o["requestBody"] = object{"required": true, "content": object{"application/json": object{"schema": d.schema(r.Takes)}}}
+	if r.RequestType != nil {
+		o["requestBody"] = object{"required": true, "content": object{"application/json": object{"schema": d.schema(r.RequestType)}}}
 	}
-	good := object{"description": "what was asked for"}
-	if r.Gives != nil {
-		good["content"] = object{"application/json": object{"schema": d.schema(r.Gives)}}
+	good := object{"description": "the request succeeded"}
+	if r.ResponseType != nil {
+		good["content"] = object{"application/json": object{"schema": d.schema(r.ResponseType)}}
 	}
-	o["responses"] = object{"2XX": good, "default": object{"description": "why not, and what would be right",
+	o["responses"] = object{"2XX": good, "default": object{"description": "the error and how to fix it",
 		"content": object{"application/json": object{"schema": object{"$ref": "#/components/schemas/api.Error"}}}}}
 	return o
 }
 
-// throttle describes the route that package public serves without authentication.
-func (d describer) throttle(method string) object {
-	o := d.operation(api.Route{Method: method, Path: "/throttle", Needs: auth.Anonymous,
-		Says:  "whether a batch job may continue, by the highest replication lag",
-		Query: []api.Parameter{{Name: "lag", Says: "the limit, such as 5s; default: 2s, or two beats if that is longer"}}})
+// throttleOperation describes the /throttle route, which package public serves without
+// authentication.
+func (d schemaGenerator) throttleOperation(method string) object {
+	o := d.operation(api.Route{Method: method, Path: "/throttle", MinRole: auth.Anonymous,
+		Summary: "check whether a batch job may continue, based on the highest replication lag",
+		Query:   []api.Parameter{{Name: "lag", Description: "the lag limit, such as 5s; default: 2s, or two heartbeat intervals if that is longer"}}})
 	responses := object{}
-	for code, says := range map[string]string{"200": "continue", "400": "invalid parameter",
+	for code, description := range map[string]string{"200": "continue", "400": "invalid parameter",
 		"429": "pause: the lag is above the limit or unknown, or no primary is serving"} {
-		response := object{"description": says}
+		response := object{"description": description}
 		if method == "GET" {
 			response["content"] = object{"text/plain": object{"schema": object{"type": "string"}},
-				"application/json": object{"schema": d.schema(reflect.TypeFor[api.CheckAnswer]())}}
+				"application/json": object{"schema": d.schema(reflect.TypeFor[api.CheckResult]())}}
 		}
 		responses[code] = response
 	}
@@ -126,7 +127,7 @@ func (d describer) throttle(method string) object {
 	return o
 }
 
-func (d describer) schema(t reflect.Type) object {
+func (d schemaGenerator) schema(t reflect.Type) object {
 	text := reflect.TypeFor[encoding.TextMarshaler]()
 	switch {
 	case t == reflect.TypeFor[timeline.Millis]():
@@ -149,14 +150,14 @@ func (d describer) schema(t reflect.Type) object {
 	case reflect.Map:
 		return object{"type": []string{"object", "null"}, "additionalProperties": d.schema(t.Elem())}
 	case reflect.Struct:
-		return d.structure(t)
+		return d.structSchema(t)
 	case reflect.Interface:
 		return object{}
 	}
 	return object{"type": "integer"}
 }
 
-func (d describer) structure(t reflect.Type) object {
+func (d schemaGenerator) structSchema(t reflect.Type) object {
 	if t.Name() == "" {
 		return object{"type": "object"}
 	}
@@ -166,49 +167,49 @@ func (d describer) structure(t reflect.Type) object {
 		return ref
 	}
 	fields := object{}
-	d.schemas[name] = nil // one that holds itself ends here
-	var always []string
+	d.schemas[name] = nil // stops the recursion for self-referencing types
+	var required []string
 	for _, f := range reflect.VisibleFields(t) {
 		tag, rest, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if f.Anonymous && tag == "" || !f.IsExported() || tag == "-" || len(f.Index) > 1 && shadowed(t, f, tag) {
+		if f.Anonymous && tag == "" || !f.IsExported() || tag == "-" || len(f.Index) > 1 && isShadowed(t, f, tag) {
 			continue
 		}
 		if tag == "" {
 			tag = f.Name
 		}
 		s := d.schema(f.Type)
-		if says := d.says[t.String()+"."+f.Name]; says != "" {
+		if doc := d.docs[t.String()+"."+f.Name]; doc != "" {
 			if _, is := s["$ref"]; !is {
-				s["description"] = says
+				s["description"] = doc
 			}
 		}
 		fields[tag] = s
 		if !strings.Contains(rest, "omit") {
-			always = append(always, tag)
+			required = append(required, tag)
 		}
 	}
 	made := object{"type": "object", "properties": fields}
-	if says := d.says[t.String()]; says != "" {
-		made["description"] = says
+	if doc := d.docs[t.String()]; doc != "" {
+		made["description"] = doc
 	}
-	if slices.Sort(always); always != nil {
-		made["required"] = slices.Compact(always)
+	if slices.Sort(required); required != nil {
+		made["required"] = slices.Compact(required)
 	}
 	d.schemas[name] = made
 	return ref
 }
 
-// shadowed reports whether a field further out has the same name in JSON.
-func shadowed(t reflect.Type, f reflect.StructField, tag string) bool {
+// isShadowed reports whether a less deeply embedded field has the same JSON name.
+func isShadowed(t reflect.Type, f reflect.StructField, tag string) bool {
 	return slices.ContainsFunc(reflect.VisibleFields(t), func(o reflect.StructField) bool {
 		name, _, _ := strings.Cut(o.Tag.Get("json"), ",")
 		return name == tag && len(o.Index) < len(f.Index)
 	})
 }
 
-// comments reads what stands beside types and fields.
-func comments(t *testing.T, dirs ...string) map[string]string {
-	says := map[string]string{}
+// parseDocComments returns the comments of the types and fields in the given directories.
+func parseDocComments(t *testing.T, dirs ...string) map[string]string {
+	docs := map[string]string{}
 	tidy := func(docs ...*ast.CommentGroup) string {
 		for _, doc := range docs {
 			if text := strings.Join(strings.Fields(doc.Text()), " "); text != "" {
@@ -235,11 +236,11 @@ func comments(t *testing.T, dirs ...string) map[string]string {
 				for _, spec := range g.Specs {
 					of := spec.(*ast.TypeSpec)
 					named := file.Name.Name + "." + of.Name.Name
-					says[named] = tidy(of.Doc, g.Doc)
+					docs[named] = tidy(of.Doc, g.Doc)
 					if s, ok := of.Type.(*ast.StructType); ok {
 						for _, f := range s.Fields.List {
 							for _, n := range f.Names {
-								says[named+"."+n.Name] = tidy(f.Doc, f.Comment)
+								docs[named+"."+n.Name] = tidy(f.Doc, f.Comment)
 							}
 						}
 					}
@@ -247,11 +248,11 @@ func comments(t *testing.T, dirs ...string) map[string]string {
 			}
 		}
 	}
-	return says
+	return docs
 }
 
-// TestEveryAnswerHasTheFieldsThatAreDescribed asks a cluster everything that can be read.
-func TestEveryAnswerHasTheFieldsThatAreDescribed(t *testing.T) {
+// TestOpenAPI_DescribesStatusFields compares the fields of a real status response with its schema.
+func TestOpenAPI_DescribesStatusFields(t *testing.T) {
 	var doc struct {
 		Paths      map[string]map[string]json.RawMessage
 		Components struct{ Schemas map[string]object }
@@ -263,7 +264,7 @@ func TestEveryAnswerHasTheFieldsThatAreDescribed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, client := start(t, apitest.Shop())
+	_, client := startServer(t, apitest.Shop())
 	st, err := client.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -279,12 +280,12 @@ func TestEveryAnswerHasTheFieldsThatAreDescribed(t *testing.T) {
 	described := doc.Components.Schemas["api.Status"]["properties"].(object)
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if described[name] == nil {
-			t.Errorf("the status has %s, which is not described", name)
+			t.Errorf("the status has the field %s, which is not in the schema", name)
 		}
 	}
 	for _, name := range doc.Components.Schemas["api.Status"]["required"].([]any) {
-		if _, there := fields[name.(string)]; !there {
-			t.Errorf("the status lacks %s, which is always there", name)
+		if _, existing := fields[name.(string)]; !existing {
+			t.Errorf("the status lacks the required field %s", name)
 		}
 	}
 }

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// headerRecorder answers every request itself and keeps the Authorization headers.
+// headerRecorder is a fake transport that responds to every request and records the Authorization
+// headers.
 type headerRecorder struct{ sent []string }
 
 func (h *headerRecorder) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -20,7 +21,7 @@ func TestRemoteClient_SendsNoTokenInPlainText(t *testing.T) {
 		"https://db1.invalid:7482": true, "http://127.0.0.1:7482": true, "http://localhost:7482": true, "http://[::1]:7482": true,
 		"http://db1.invalid:7482": false, "HTTP://192.0.2.1:7482": false, "http://127.0.0.1.invalid": false,
 	} {
-		c, err := NewRemote(address, "token", nil)
+		c, err := NewRemoteClient(address, "token", nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,60 +10,61 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// readinessOf returns the verdict that every document shows; nil if the snapshot has no world.
-func readinessOf(s Snapshot) *cluster.Readiness {
+// assessReadiness returns the failover readiness that all documents show, or nil if the snapshot
+// has no World.
+func assessReadiness(s Snapshot) *cluster.Readiness {
 	if s.World == nil {
 		return nil
 	}
 	return new(decide.AssessReadiness(*s.World, s.WorldAt))
 }
 
-// previewOf adds the failover plans to the agent's preview. They take several elections, so they
-// are computed for the reader and not in the agent's loop.
-func previewOf(s Snapshot) *Preview {
+// buildPreview adds the failover plans to the agent's preview. They require several simulated
+// elections, so they are computed for each reader and not in the agent's main loop.
+func buildPreview(s Snapshot) *SwitchPreview {
 	if s.Preview == nil || s.World == nil {
 		return s.Preview
 	}
-	return &Preview{Switchover: s.Preview.Switchover, Failover: failoverPlan(s, false),
+	return &SwitchPreview{Switchover: s.Preview.Switchover, Failover: failoverPlan(s, false),
 		ForcedFailover: new(failoverPlan(s, true))}
 }
 
-func failoverPlan(s Snapshot, force bool) Plan {
+func failoverPlan(s Snapshot, force bool) SwitchPlan {
 	preview := func(to cluster.NodeName) decide.FailoverPreview {
 		return decide.PreviewFailover(*s.World, to, force, s.WorldAt)
 	}
 	p, primary := preview(""), s.Record.Primary
 	if p.Refused != "" {
-		return Plan{Refused: p.Refused}
+		return SwitchPlan{Refused: p.Refused}
 	}
 
-	plan := PlanOf(p.Choice)
+	plan := NewSwitchPlan(p.Choice)
 	plan.MayLoseWrites = p.MayLoseWrites
-	plan.Passed = slices.DeleteFunc(plan.Passed, func(a Alternative) bool { return a.Node == primary })
-	for i, a := range plan.Passed {
-		plan.Passed[i].Possible = preview(a.Node).Choice.Winner == a.Node
+	plan.Rejected = slices.DeleteFunc(plan.Rejected, func(a RejectedCandidate) bool { return a.Node == primary })
+	for i, a := range plan.Rejected {
+		plan.Rejected[i].Eligible = preview(a.Node).Choice.Winner == a.Node
 	}
 	switch {
 	case p.Choice.Winner == "":
-		plan.By, plan.Blocked = "", &Verdict{Reason: p.Blocked.Reason, Detail: p.Blocked.Detail}
+		plan.DecidedBy, plan.Blocked = "", &Verdict{Reason: p.Blocked.Reason, Detail: p.Blocked.Detail}
 	case p.Choice.Winner == primary:
-		plan.Candidate, plan.By = "", ""
+		plan.Candidate, plan.DecidedBy = "", ""
 		plan.Blocked = &Verdict{Reason: cluster.NoEligibleCandidate, Detail: fmt.Sprintf("%s would be elected again", primary)}
 	}
 
 	if primary != "" {
-		plan.Waits = append(plan.Waits, Waiting{For: cluster.AwaitingFence, Node: primary,
-			Detail: fmt.Sprintf("it says that it is fenced, or its lease of %s runs out", s.Settings.Lease)})
+		plan.Waits = append(plan.Waits, WaitCondition{For: cluster.AwaitingFence, Node: primary,
+			Detail: fmt.Sprintf("until it reports that it is fenced, or its lease of %s expires", s.Settings.Lease)})
 	}
 	if members := s.Record.CurrentAckQuorum().Members; !force && len(members) > 0 {
-		plan.Waits = append(plan.Waits, Waiting{For: cluster.AwaitingPromises, Detail: "of " + Names(members)})
+		plan.Waits = append(plan.Waits, WaitCondition{For: cluster.AwaitingPromises, Detail: "of " + JoinNames(members)})
 	}
 	return plan
 }
 
-// lastSwitchOf returns the newest switch. The history of a blocked one ends at its last event,
-// so its outage is counted up to the time of the snapshot.
-func lastSwitchOf(s Snapshot) *LastSwitch {
+// lastSwitchSummary returns the newest switch. The history of a blocked switch ends at its last
+// event, so the outage is extended to the time of the snapshot.
+func lastSwitchSummary(s Snapshot) *SwitchSummary {
 	if s.LastSwitch == nil || !s.LastSwitch.Ongoing {
 		return s.LastSwitch
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestExplanation_NoPromotionWithoutQuorum(t *testing.T) {
-	if g := api.ExplanationOf(apitest.OneHostDown(), nil).IfGone; g.Promoted != "" || g.Forced != "" || g.Stuck == nil {
+	if g := api.NewExplanation(apitest.OneHostDown(), nil).Forecast; g.Promoted != "" || g.PromotedIfForced != "" || g.Blocked == nil {
 		t.Errorf("with one of three hosts down, the forecast is %+v", g)
 	}
 }
@@ -29,14 +29,14 @@ func TestReadiness_DocumentsAgree(t *testing.T) {
 		"no store contact": {apitest.CutOff(), cluster.FailoverNotPossible},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, x := api.StatusOf(tt.in).Readiness, api.ExplanationOf(tt.in, nil)
+			r, x := api.NewStatus(tt.in).Readiness, api.NewExplanation(tt.in, nil)
 			if r.State != tt.want {
 				t.Errorf("the status says %+v, want %s", r, tt.want)
 			}
 			if diff := cmp.Diff(r, x.Readiness); diff != "" {
 				t.Errorf("(-status +explanation):\n%s", diff)
 			}
-			if g := x.IfGone; g.Promoted != r.Winner || (g.Stuck != nil) != (r.State == cluster.FailoverNotPossible) {
+			if g := x.Forecast; g.Promoted != r.Winner || (g.Blocked != nil) != (r.State == cluster.FailoverNotPossible) {
 				t.Errorf("%+v contradicts %+v", g, r)
 			}
 		})
@@ -45,15 +45,15 @@ func TestReadiness_DocumentsAgree(t *testing.T) {
 
 func TestStatus_OutageOfBlockedElectionKeepsGrowing(t *testing.T) {
 	s := apitest.Broken()
-	s.LastSwitch = new(api.LastOf(timeline.Switch{Epoch: 8, Kind: timeline.Failover, From: "db1",
+	s.LastSwitch = new(api.SummarizeSwitch(timeline.Switch{Epoch: 8, Kind: timeline.Failover, From: "db1",
 		At:      s.Wall.Add(-26 * time.Second).UTC().Format(time.RFC3339Nano),
 		Stopped: new(timeline.Millis(-time.Second)), Took: timeline.Millis(1130 * time.Millisecond)}))
-	if got := api.StatusOf(s).LastSwitch; !got.Ongoing || got.Took.D() != 27*time.Second {
+	if got := api.NewStatus(s).LastSwitch; !got.Ongoing || got.Took.D() != 27*time.Second {
 		t.Errorf("after 27 s without a primary: %+v", got)
 	}
 
 	s.Record = apitest.Shop().Record
-	if got := api.StatusOf(s).LastSwitch; got.Ongoing || got.Took != s.LastSwitch.Took {
+	if got := api.NewStatus(s).LastSwitch; got.Ongoing || got.Took != s.LastSwitch.Took {
 		t.Errorf("with a primary that serves: %+v", got)
 	}
 }

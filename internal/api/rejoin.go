@@ -8,31 +8,31 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// Rejoins looks at the hosts that a rejoin would touch.
-type Rejoins interface {
-	// LookRejoin says what the hosts of a plan have and lack. It changes nothing.
-	LookRejoin(ctx context.Context, p decide.RejoinPlan) (RejoinLook, error)
+// RejoinInspector inspects the hosts that a rejoin would affect.
+type RejoinInspector interface {
+	// InspectRejoin checks the prerequisites on the hosts of a plan. It changes nothing.
+	InspectRejoin(ctx context.Context, p decide.RejoinPlan) (RejoinInspection, error)
 }
 
-// RejoinLook is what the hosts of a reclone look like.
-type RejoinLook struct {
-	DataDir string `json:"data_dir,omitempty"` // of the node, which is replaced
-	Bytes   int64  `json:"bytes,omitempty"`    // the donor's data, about
-	Free    int64  `json:"free,omitempty"`     // on the file system of DataDir
-	Old     int64  `json:"old,omitempty"`      // what is in DataDir now; 0: nothing
-	// OldPrefix is the path where the old data would be kept, without the time at its end.
+// RejoinInspection is the result of inspecting the hosts of a reclone.
+type RejoinInspection struct {
+	DataDir    string `json:"data_dir,omitempty"` // the data directory that is replaced
+	DonorBytes int64  `json:"bytes,omitempty"`    // approximate size of the donor's data
+	FreeBytes  int64  `json:"free,omitempty"`     // free space on the file system of DataDir
+	OldBytes   int64  `json:"old,omitempty"`      // current size of DataDir; 0 if it is empty
+	// OldPrefix is the path where the old data would be kept, without the timestamp suffix.
 	OldPrefix string `json:"old_prefix,omitempty"`
-	// Lacks is what is in the way, each with what to do.
-	Lacks []string `json:"lacks,omitempty"`
+	// Problems lists what prevents the reclone, each with a remedy.
+	Problems []string `json:"lacks,omitempty"`
 }
 
-// RejoinPlan is what a rejoin would do.
+// RejoinPlan describes what a rejoin would do.
 type RejoinPlan struct {
 	decide.RejoinPlan
-	Look *RejoinLook `json:"look,omitempty"`
+	Inspection *RejoinInspection `json:"look,omitempty"`
 }
 
-// RejoinStatus is a rejoin under way.
+// RejoinStatus describes a rejoin in progress.
 type RejoinStatus struct {
 	cluster.Rejoin
 	Progress string `json:"progress,omitempty"`
@@ -51,38 +51,38 @@ func rejoinStatus(s Snapshot) *RejoinStatus {
 	return &RejoinStatus{Rejoin: *j, Progress: fact.RejoinProgress, CopiedBytes: copying.Copied, TotalBytes: copying.Total}
 }
 
-// planRejoin thinks a rejoin through and looks at the hosts. What is in their way
-// would refuse it.
+// planRejoin performs a dry run of a rejoin and inspects the hosts. A problem on a host marks the
+// plan as refused.
 func (s *Server) planRejoin(w http.ResponseWriter, r *http.Request) error {
-	snap, q, _, err := s.asked(w, r)
+	snap, q, _, err := s.parseRequest(w, r)
 	if err != nil {
 		return err
 	}
 	if q.Kind != cluster.RequestRejoin {
-		return &Error{Status: http.StatusBadRequest, Message: "this is no rejoin", Mend: "ask for kind rejoin"}
+		return &Error{Status: http.StatusBadRequest, Message: "the request is not a rejoin", Hint: "set kind to rejoin"}
 	}
 	if snap.World == nil {
 		return &Error{Status: http.StatusServiceUnavailable,
-			Message: "this node cannot think it through now: there is no record, or the store is silent",
-			Mend:    "see `baton status`"}
+			Message: "this node cannot plan a rejoin now: the cluster has no record, or the store is unreachable",
+			Hint:    "see `baton status`"}
 	}
 
 	p := RejoinPlan{RejoinPlan: decide.PlanRejoin(*snap.World, q, snap.WorldAt)}
 	if p.Refused == "" && p.Method == cluster.RejoinReclone && s.Rejoins != nil {
-		look, err := s.Rejoins.LookRejoin(r.Context(), p.RejoinPlan)
+		inspection, err := s.Rejoins.InspectRejoin(r.Context(), p.RejoinPlan)
 		if err != nil {
 			return &Error{Status: http.StatusServiceUnavailable, Message: err.Error(),
-				Mend: "see that the agents of both nodes run and reach each other (peer.port)"}
+				Hint: "check that the agents of both nodes are running and can reach each other (peer.port)"}
 		}
-		if p.Look = &look; len(look.Lacks) > 0 {
-			p.Refused = look.Lacks[0]
+		if p.Inspection = &inspection; len(inspection.Problems) > 0 {
+			p.Refused = inspection.Problems[0]
 		}
 	}
-	return reply(w, http.StatusOK, p)
+	return writeJSON(w, http.StatusOK, p)
 }
 
-// rejoin is the state of a request to rejoin after a snapshot.
-func (t *tracked) rejoin(st RequestState, s Snapshot) RequestState {
+// nextRejoinState returns the state of a rejoin request after the snapshot s.
+func (t *trackedRequest) nextRejoinState(st RequestState, s Snapshot) RequestState {
 	r := s.Record
 	st.Epoch, st.Phase, st.Primary = r.Epoch, r.Phase, r.Primary
 	switch done := r.Rejoined; {
@@ -91,12 +91,12 @@ func (t *tracked) rejoin(st RequestState, s Snapshot) RequestState {
 	case done != nil && done.ID == t.ID && done.Failed != "":
 		st.Status, st.Reason, st.Detail = Failed, cluster.RejoinFailed, done.Failed
 	case done != nil && done.ID == t.ID && done.Method == cluster.RejoinHold,
-		t.ask.Method == cluster.RejoinHold && t.seen && s.Rev != t.seenRev:
-		st.Status, st.Detail = Done, string(t.ask.Node)+" is left as it is"
+		t.request.Method == cluster.RejoinHold && t.seen && s.Rev != t.seenRev:
+		st.Status, st.Detail = Done, string(t.request.Node)+" is left as it is"
 	case done != nil && done.ID == t.ID:
-		st.Status, st.Detail = Done, string(done.Node)+" follows again; "+done.Detail
+		st.Status, st.Detail = Done, string(done.Node)+" is replicating again; "+done.Detail
 	case st.Status == Accepted:
-		st.Status, st.Detail = Failed, "it is not under way any more, and nobody knows what came of it: see `baton status`"
+		st.Status, st.Detail = Failed, "the rejoin is no longer running and its result is unknown: see `baton status`"
 	}
 	return st
 }

@@ -6,31 +6,32 @@ import (
 	"time"
 )
 
-// prepareLimit bounds what goes before a replacement.
-const prepareLimit = 20 * time.Second
+// prepareRestartTimeout limits the preparation for an in-place restart.
+const prepareRestartTimeout = 20 * time.Second
 
-// restart answers before the agent is replaced: its answer would be lost.
+// restart sends the response before it replaces the agent process, because the response would be
+// lost afterwards.
 func (s *Server) restart(w http.ResponseWriter, r *http.Request) error {
-	ctx, cancel := context.WithTimeout(r.Context(), prepareLimit)
+	ctx, cancel := context.WithTimeout(r.Context(), prepareRestartTimeout)
 	defer cancel()
 	replace, err := s.Agent.PrepareRestart(ctx)
 	if err != nil {
 		return err
 	}
-	s.byWhom(r).InfoContext(ctx, "agent to be replaced in place")
-	if err := reply(w, http.StatusAccepted, struct{}{}); err != nil {
+	s.callerLogger(r).InfoContext(ctx, "restarting the agent in place")
+	if err := writeJSON(w, http.StatusAccepted, struct{}{}); err != nil {
 		return err
 	}
 	if err := http.NewResponseController(w).Flush(); err != nil {
-		s.Log.WarnContext(ctx, "answer before the replacement", "err", err)
+		s.Log.WarnContext(ctx, "failed to send the response before the restart", "err", err)
 	}
 	if err := replace(); err != nil {
-		s.Log.ErrorContext(ctx, "the agent could not be replaced, and runs on", "err", err)
+		s.Log.ErrorContext(ctx, "failed to restart the agent in place, the old process keeps running", "err", err)
 	}
 	return nil
 }
 
-// Restart has the agent replaced in place. It returns before that is done.
+// Restart requests an in-place restart of the agent. It returns before the restart is complete.
 func (c *Client) Restart(ctx context.Context) error {
 	_, err := post[struct{}](ctx, c, "/v1/agent/restart", nil)
 	return err

@@ -14,204 +14,207 @@ import (
 
 type handler = func(http.ResponseWriter, *http.Request) error
 
-// Route is one thing that can be asked.
+// Route describes one operation of the API.
 type Route struct {
 	Method, Path string
-	// Needs is the least role for it; a request may need more (see needs).
-	Needs auth.Role
-	Says  string       // what it answers or does, in a line
-	Query []Parameter  // what may stand behind the question mark
-	Takes reflect.Type // the body, as JSON; nil: none
-	Gives reflect.Type // the answer, as JSON; nil: a text or a stream
-	// Acts is what the list of actions calls it; empty: it changes nothing, or is a request,
-	// which stands there by itself.
-	Acts string
+	// MinRole is the minimum role for the route. An individual request may need more; see
+	// requiredRole.
+	MinRole      auth.Role
+	Summary      string       // one-line description
+	Query        []Parameter  // accepted query parameters
+	RequestType  reflect.Type // type of the JSON body; nil if there is none
+	ResponseType reflect.Type // type of the JSON response; nil for text or a stream
+	// AuditName is the route's name in the audit log. It is empty if the route changes nothing or
+	// if its handler writes its own entry.
+	AuditName string
 
-	answer handler
+	handle handler
 }
 
-// Parameter is a part of the query.
-type Parameter struct{ Name, Says string }
+// Parameter describes a query parameter.
+type Parameter struct{ Name, Description string }
 
-var wait = Parameter{"wait", "answer not before it is final, or this time is over, such as 10s"}
+var waitParameter = Parameter{"wait", "wait until the state is final, for at most this duration, such as 10s"}
 
-// document is a route that answers with what a part of the agent says.
-func document[P, T any](path string, needs auth.Role, says string, of P, ask func(P, context.Context) (T, error)) Route {
-	return Route{Method: http.MethodGet, Path: path, Needs: needs, Says: says, Gives: reflect.TypeFor[T](),
-		answer: func(w http.ResponseWriter, r *http.Request) error {
-			v, err := ask(of, r.Context())
+// documentRoute returns a GET route that responds with the result of calling fetch on source.
+func documentRoute[P, T any](path string, minRole auth.Role, summary string, source P, fetch func(P, context.Context) (T, error)) Route {
+	return Route{Method: http.MethodGet, Path: path, MinRole: minRole, Summary: summary, ResponseType: reflect.TypeFor[T](),
+		handle: func(w http.ResponseWriter, r *http.Request) error {
+			v, err := fetch(source, r.Context())
 			if err != nil {
 				return err
 			}
-			return reply(w, http.StatusOK, v)
+			return writeJSON(w, http.StatusOK, v)
 		}}
 }
 
-func read[T any](path string, needs auth.Role, says string, answer handler, query ...Parameter) Route {
-	return Route{Method: http.MethodGet, Path: path, Needs: needs, Says: says, Gives: reflect.TypeFor[T](),
-		answer: answer, Query: query}
+func jsonRoute[T any](path string, minRole auth.Role, summary string, answer handler, query ...Parameter) Route {
+	return Route{Method: http.MethodGet, Path: path, MinRole: minRole, Summary: summary, ResponseType: reflect.TypeFor[T](),
+		handle: answer, Query: query}
 }
 
-func file(path string, needs auth.Role, says string, answer handler, query ...Parameter) Route {
-	return Route{Method: http.MethodGet, Path: path, Needs: needs, Says: says, answer: answer, Query: query}
+func rawRoute(path string, minRole auth.Role, summary string, answer handler, query ...Parameter) Route {
+	return Route{Method: http.MethodGet, Path: path, MinRole: minRole, Summary: summary, handle: answer, Query: query}
 }
 
-func act[In, Out any](method, path string, needs auth.Role, says string, answer handler, query ...Parameter) Route {
+func actionRoute[In, Out any](method, path string, minRole auth.Role, summary string, answer handler, query ...Parameter) Route {
 	takes := reflect.TypeFor[In]()
 	if takes == reflect.TypeFor[struct{}]() {
 		takes = nil
 	}
-	return Route{Method: method, Path: path, Needs: needs, Says: says, Takes: takes,
-		Gives: reflect.TypeFor[Out](), answer: answer, Query: query}
+	return Route{Method: method, Path: path, MinRole: minRole, Summary: summary, RequestType: takes,
+		ResponseType: reflect.TypeFor[Out](), handle: answer, Query: query}
 }
 
-// as has the list of actions name it.
-func (r Route) as(acts string) Route { r.Acts = acts; return r }
+// auditedAs returns the route with the given name for the audit log.
+func (r Route) auditedAs(name string) Route { r.AuditName = name; return r }
 
-// Routes are all questions that the API answers.
+// Routes returns all routes of the API.
 func (s *Server) Routes() []Route {
 	const viewer, operator, administrator = auth.Viewer, auth.Operator, auth.Administrator
 	type none = struct{}
 	return []Route{
-		document("/v1/status", viewer, "the cluster as this node sees it", s, (*Server).status),
-		document("/v1/explain", viewer, "why it is so, and what would become of it", s, (*Server).explain),
-		document("/v1/budget", viewer, "what an outage would be made of", s, (*Server).budget),
-		document("/v1/inventory", viewer, "the hosts and the endpoints, as one flat list", s, (*Server).inventory),
-		document("/v1/facts", viewer, "what the store holds", s, (*Server).facts),
-		document("/v1/history", viewer, "all switches, the oldest first", s, (*Server).switches),
-		read[timeline.Switch]("/v1/history/{epoch}", viewer, "one switch, by any epoch of it", s.oneSwitch),
-		file("/v1/events", viewer, "what happens from now on, as server-sent events", s.events,
-			Parameter{"after", "the number of the last event that is known"}),
-		document("/v1/connections", viewer, "the clients' connections, as this node knows them", s.Agent, Agent.Ledger),
-		document("/v1/logins", viewer, "who is connected to each server, by its own list", s, (*Server).logins),
-		document("/v1/store/members", viewer, "the members of the store", s.Agent, Agent.StoreMembers),
-		document("/v1/actions", viewer, "who did what, the newest first", s, (*Server).actions),
-		file("/v1/openapi.json", auth.Anonymous, "this description", description),
-		read[auth.Principal]("/v1/me", auth.Anonymous, "who asks, and what they may do", s.me),
+		documentRoute("/v1/status", viewer, "get the cluster status as seen by this node", s, (*Server).status),
+		documentRoute("/v1/explain", viewer, "get the reasons for the current state, and a failover forecast", s, (*Server).explain),
+		documentRoute("/v1/budget", viewer, "get the estimated outage time, by cause and phase", s, (*Server).estimateOutage),
+		documentRoute("/v1/inventory", viewer, "list the hosts and endpoints as one flat list", s, (*Server).inventory),
+		documentRoute("/v1/facts", viewer, "get the raw contents of the store", s, (*Server).facts),
+		documentRoute("/v1/history", viewer, "list all failovers and switchovers, oldest first", s, (*Server).listSwitches),
+		jsonRoute[timeline.Switch]("/v1/history/{epoch}", viewer, "get one failover or switchover by any of its epochs", s.handleSwitch),
+		rawRoute("/v1/events", viewer, "stream new events as server-sent events", s.streamEvents,
+			Parameter{"after", "the ID of the last event that the client has received"}),
+		documentRoute("/v1/connections", viewer, "list the client connections known to this node", s.Agent, Agent.ConnectionTable),
+		documentRoute("/v1/logins", viewer, "list the clients of each server, from its process list", s, (*Server).listLogins),
+		documentRoute("/v1/store/members", viewer, "list the store members", s.Agent, Agent.StoreMembers),
+		documentRoute("/v1/actions", viewer, "get the audit log, newest entry first", s, (*Server).listActions),
+		rawRoute("/v1/openapi.json", auth.Anonymous, "get this API description", serveOpenAPI),
+		jsonRoute[auth.Principal]("/v1/me", auth.Anonymous, "get the caller's identity and role", s.handleMe),
 
-		act[Ask, RequestState](http.MethodPost, "/v1/requests", operator,
-			"ask for a switchover, failover, pause, resume, maintenance, maintenance-end or rejoin", s.submit),
-		document("/v1/planned", viewer, "what waits for its time", s, (*Server).planned),
-		act[none, none](http.MethodDelete, "/v1/planned/{name}", operator, "forget something that is planned",
-			s.cancelPlanned).as("cancel"),
-		read[RequestState]("/v1/requests/{id}", viewer, "what has become of a request", s.request, wait),
-		act[none, RequestState](http.MethodDelete, "/v1/requests/{id}", operator, "withdraw a switchover that has not begun",
-			s.withdraw).as("withdraw"),
-		act[Ask, RejoinPlan](http.MethodPost, "/v1/rejoin/plan", viewer,
-			"what a rejoin would do; nothing is asked for", s.planRejoin),
+		actionRoute[OperationRequest, RequestState](http.MethodPost, "/v1/requests", operator,
+			"request a switchover, failover, pause, resume, maintenance, maintenance-end or rejoin", s.submit),
+		documentRoute("/v1/planned", viewer, "list the scheduled operations", s, (*Server).listScheduled),
+		actionRoute[none, none](http.MethodDelete, "/v1/planned/{name}", operator, "cancel a scheduled operation",
+			s.cancelScheduled).auditedAs("cancel"),
+		jsonRoute[RequestState]("/v1/requests/{id}", viewer, "get the state of a request", s.handleRequestState, waitParameter),
+		actionRoute[none, RequestState](http.MethodDelete, "/v1/requests/{id}", operator, "withdraw a switchover that has not started",
+			s.withdraw).auditedAs("withdraw"),
+		actionRoute[OperationRequest, RejoinPlan](http.MethodPost, "/v1/rejoin/plan", viewer,
+			"get the plan of a rejoin without starting it", s.planRejoin),
 
-		document("/v1/taken", viewer, "what is out of order and looked after by somebody", s, (*Server).TakenCare),
-		act[Taken, Taken](http.MethodPost, "/v1/taken", operator,
-			"say that one looks after something that is out of order", s.take).as("look after something"),
+		documentRoute("/v1/taken", viewer, "list the acknowledged conditions", s, (*Server).Acknowledgements),
+		actionRoute[Acknowledgement, Acknowledgement](http.MethodPost, "/v1/taken", operator,
+			"acknowledge a condition", s.acknowledge).auditedAs("acknowledge a condition"),
 
-		document("/v1/lost", viewer, "audits of transactions that only this host's server had", s.Agent, Agent.Lost),
-		file("/v1/lost/{name}/report", operator, "one of them, as a text", s.lostReport),
-		file("/v1/lost/{name}/transactions", operator, "the same with every row, as JSON", s.lostTransactions),
-		act[none, Lost](http.MethodPost, "/v1/lost/{name}/check", operator,
-			"compare its rows with the primary's as they are now", s.lostCheck),
+		documentRoute("/v1/lost", viewer, "list the reports of transactions that only this host's server had", s.Agent, Agent.LostReports),
+		rawRoute("/v1/lost/{name}/report", operator, "get a report of lost transactions as text", s.handleLostReport),
+		rawRoute("/v1/lost/{name}/transactions", operator, "get the lost transactions with all rows as JSON", s.handleLostTransactions),
+		actionRoute[none, LostReport](http.MethodPost, "/v1/lost/{name}/check", operator,
+			"compare the rows of a report with the primary's current rows", s.handleLostCheck),
 
-		act[none, StoreMember](http.MethodPost, "/v1/store/members/{node}/replace", administrator,
-			"remove a node's member of the store for good, and invite a new one", s.replaceMember).as("replace the member of the store of"),
-		act[none, StoreMember](http.MethodPost, "/v1/store/members/{node}/admit", administrator,
-			"give the new member its vote, once it has copied everything", s.admitMember,
-			Parameter{"id", "the number of the member"}, wait),
-		document("/v1/nodes", viewer, "the nodes, and those that may join", s.Agent, Agent.Nodes),
-		act[NewNode, InvitedNode](http.MethodPost, "/v1/nodes/{node}", administrator,
-			"let a new node into the cluster; only this answer has its invitation", s.addNode),
-		act[none, LeavingNode](http.MethodDelete, "/v1/nodes/{node}", administrator,
-			"take the next steps of a node's removal, until it is removed", s.removeNode,
-			Parameter{"force", "although something stands against it"},
-			Parameter{"dry_run", "only say what it would mean"},
-			Parameter{"again", "it was begun already"}),
-		act[none, none](http.MethodPost, "/v1/agent/restart", administrator,
-			"replace this node's agent in place", s.restart).as("restart the agent"),
+		actionRoute[none, StoreMember](http.MethodPost, "/v1/store/members/{node}/replace", administrator,
+			"permanently remove a node's store member and invite a new one", s.replaceMember).auditedAs("replace the store member of"),
+		actionRoute[none, StoreMember](http.MethodPost, "/v1/store/members/{node}/admit", administrator,
+			"promote a new store member to a voter once it has caught up", s.admitMember,
+			Parameter{"id", "the member ID"}, waitParameter),
+		documentRoute("/v1/nodes", viewer, "list the cluster's nodes and the invited nodes", s.Agent, Agent.Nodes),
+		actionRoute[AddNodeRequest, NodeInvitation](http.MethodPost, "/v1/nodes/{node}", administrator,
+			"invite a new node; only this response contains the invitation", s.addNode),
+		actionRoute[none, RemovalStatus](http.MethodDelete, "/v1/nodes/{node}", administrator,
+			"perform the next steps of a node's removal; repeat until it is removed", s.removeNode,
+			Parameter{"force", "remove the node despite objections"},
+			Parameter{"dry_run", "only report the consequences"},
+			Parameter{"again", "the removal has already started"}),
+		actionRoute[none, none](http.MethodPost, "/v1/agent/restart", administrator,
+			"restart this node's agent in place", s.restart).auditedAs("restart the agent"),
 
-		document("/v1/settings", viewer, "the settings that the cluster keeps, and which node runs with them", s, (*Server).settings),
-		document("/v1/settings/versions", viewer, "all versions of them, the newest first", s, (*Server).settingsVersions),
-		act[SettingsAsk, SettingsPlan](http.MethodPost, "/v1/settings", administrator,
-			"change them on all nodes at once, or say what that would do", s.changeSettings),
+		documentRoute("/v1/settings", viewer, "get the shared settings and the version that each node uses", s, (*Server).settings),
+		documentRoute("/v1/settings/versions", viewer, "list all versions of the shared settings, newest first", s, (*Server).settingsVersions),
+		actionRoute[SettingsChangeRequest, SettingsPlan](http.MethodPost, "/v1/settings", administrator,
+			"change the shared settings on all nodes, or perform a dry run", s.changeSettings),
 
-		document("/v1/tokens", administrator, "the tokens that there are", s, (*Server).tokens),
-		act[NewToken, GivenToken](http.MethodPost, "/v1/tokens", administrator,
-			"make a token; only this answer has it", s.addToken).as("make a token"),
-		act[none, none](http.MethodDelete, "/v1/tokens/{name}", administrator, "revoke a token", s.revokeToken).as("revoke the token"),
+		documentRoute("/v1/tokens", administrator, "list the API tokens", s, (*Server).listTokens),
+		actionRoute[CreateTokenRequest, IssuedToken](http.MethodPost, "/v1/tokens", administrator,
+			"create an API token; only this response contains the secret", s.addToken).auditedAs("create a token"),
+		actionRoute[none, none](http.MethodDelete, "/v1/tokens/{name}", administrator, "revoke a token", s.revokeToken).auditedAs("revoke the token"),
 	}
 }
 
 //go:embed openapi.json
 var openapi []byte
 
-func description(w http.ResponseWriter, _ *http.Request) error {
+func serveOpenAPI(w http.ResponseWriter, _ *http.Request) error {
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(openapi) // whoever asked has hung up: nobody to tell
+	_, _ = w.Write(openapi) // an error means that the client disconnected
 	return nil
 }
 
-// who finds out who asks.
-type who = func(*http.Request) (auth.Principal, error)
+// authenticateFunc returns the principal that sent a request.
+type authenticateFunc = func(*http.Request) (auth.Principal, error)
 
-// Handler returns the API for those who ask on this host's socket.
+// Handler returns the API handler for this host's unix socket.
 func (s *Server) Handler() http.Handler {
-	mux := s.mux(func(r *http.Request) (auth.Principal, error) { return onSocket(r), nil })
+	mux := s.newMux(func(r *http.Request) (auth.Principal, error) { return socketPrincipal(r), nil })
 	if s.Public != nil {
 		for _, path := range []string{"/primary", "/replica", "/throttle", "/health", "/metrics"} {
 			mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
-				s.Public.ServeHTTP(w, r.WithContext(auth.WithPrincipal(r.Context(), onSocket(r))))
+				s.Public.ServeHTTP(w, r.WithContext(auth.WithPrincipal(r.Context(), socketPrincipal(r))))
 			})
 		}
 	}
 	return mux
 }
 
-// Remote returns the API for those who ask over the network.
-func (s *Server) Remote(by who) http.Handler { return s.mux(by) }
+// RemoteHandler returns the API handler for requests from the network.
+func (s *Server) RemoteHandler(authenticate authenticateFunc) http.Handler {
+	return s.newMux(authenticate)
+}
 
-func (s *Server) mux(by who) *http.ServeMux {
+func (s *Server) newMux(authenticate authenticateFunc) *http.ServeMux {
 	mux := http.NewServeMux()
 	for _, route := range s.Routes() {
 		mux.HandleFunc(route.Method+" "+route.Path, func(w http.ResponseWriter, r *http.Request) {
-			if err := s.serve(w, r, route, by); err != nil {
-				s.fail(w, r, err)
+			if err := s.serveRoute(w, r, route, authenticate); err != nil {
+				s.writeError(w, r, err)
 			}
 		})
 	}
-	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { s.fail(w, r, notFound(r)) })
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { s.writeError(w, r, notFound(r)) })
 	return mux
 }
 
-func (s *Server) serve(w http.ResponseWriter, r *http.Request, route Route, by who) error {
-	p, err := by(r)
+func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, route Route, authenticate authenticateFunc) error {
+	p, err := authenticate(r)
 	if err != nil {
 		return err
 	}
-	if err := Allowed(p, route.Needs); err != nil {
+	if err := Authorize(p, route.MinRole); err != nil {
 		return err
 	}
 	r = r.WithContext(auth.WithPrincipal(r.Context(), p))
-	if route.Acts == "" {
-		return route.answer(w, r)
+	if route.AuditName == "" {
+		return route.handle(w, r)
 	}
 
-	a := s.begin(r, auth.Action{What: strings.TrimSpace(route.Acts + " " + r.PathValue("node") + r.PathValue("name"))})
-	err = route.answer(w, r)
-	s.end(r.Context(), a, err)
+	a := s.beginAction(r, auth.Action{What: strings.TrimSpace(route.AuditName + " " + r.PathValue("node") + r.PathValue("name"))})
+	err = route.handle(w, r)
+	s.endAction(r.Context(), a, err)
 	return err
 }
 
-// Allowed refuses those who may not do what needs a role.
-func Allowed(p auth.Principal, needed auth.Role) error {
+// Authorize returns an error unless the principal has at least the required role.
+func Authorize(p auth.Principal, needed auth.Role) error {
 	switch {
 	case p.Role.Allows(needed):
 		return nil
 	case p.Role == auth.Anonymous:
-		return &Error{Status: http.StatusUnauthorized, Message: "nobody knows who asks",
-			Mend: "send the header Authorization: Bearer TOKEN; `baton token add` makes one"}
+		return &Error{Status: http.StatusUnauthorized, Message: "authentication is required",
+			Hint: "send the header Authorization: Bearer TOKEN; create a token with `baton token add`"}
 	}
-	return &Error{Status: http.StatusForbidden, Message: fmt.Sprintf("%s is %s, and this needs the role %s", p.Name, p.Role, needed),
-		Mend: "ask somebody who has it"}
+	return &Error{Status: http.StatusForbidden, Message: fmt.Sprintf("%s has the role %s, but this operation needs the role %s", p.Name, p.Role, needed),
+		Hint: "ask a user who has that role"}
 }
 
 func notFound(r *http.Request) error {
 	return &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("there is no %s %s", r.Method, r.URL.Path),
-		Mend: "see GET /v1/status, /v1/explain, /v1/budget, /v1/inventory, /v1/facts, /v1/history, /v1/events, /v1/lost, /v1/connections, /v1/store/members and POST /v1/requests"}
+		Hint: "see GET /v1/status, /v1/explain, /v1/budget, /v1/inventory, /v1/facts, /v1/history, /v1/events, /v1/lost, /v1/connections, /v1/store/members and POST /v1/requests"}
 }

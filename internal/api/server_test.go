@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// start serves a cluster and returns it with a client.
-func start(t *testing.T, s api.Snapshot) (*apitest.Cluster, *api.Client) {
+// startServer serves a fake cluster and returns it with a client.
+func startServer(t *testing.T, s api.Snapshot) (*apitest.Cluster, *api.Client) {
 	t.Helper()
 	c := apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), s)
 	client := api.NewClient(c.Socket)
@@ -32,26 +32,26 @@ func start(t *testing.T, s api.Snapshot) (*apitest.Cluster, *api.Client) {
 	return c, client
 }
 
-func TestStatusIsWhatTheAgentKnows(t *testing.T) {
+func TestStatus_RoundTripsThroughClient(t *testing.T) {
 	for name, s := range map[string]api.Snapshot{"healthy": apitest.Shop(), "broken": apitest.Broken()} {
 		t.Run(name, func(t *testing.T) {
-			_, client := start(t, s)
+			_, client := startServer(t, s)
 			got, err := client.Status(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff(api.StatusOf(s), got, cmpopts.EquateEmpty(),
+			if diff := cmp.Diff(api.NewStatus(s), got, cmpopts.EquateEmpty(),
 				cmpopts.IgnoreUnexported(cluster.Record{})); diff != "" {
-				t.Errorf("on the way to the client it changed (-sent +got):\n%s", diff)
+				t.Errorf("the status changed in transit (-sent +got):\n%s", diff)
 			}
 		})
 	}
 }
 
-func TestWhatANodeIs(t *testing.T) {
-	parts := func(s api.Snapshot) map[cluster.NodeName]api.Part {
-		got := map[cluster.NodeName]api.Part{}
-		for _, r := range api.StatusOf(s).Nodes {
+func TestStatus_RuntimeRoles(t *testing.T) {
+	parts := func(s api.Snapshot) map[cluster.NodeName]api.RuntimeRole {
+		got := map[cluster.NodeName]api.RuntimeRole{}
+		for _, r := range api.NewStatus(s).Nodes {
 			got[r.Name] = r.Part
 		}
 		return got
@@ -63,19 +63,19 @@ func TestWhatANodeIs(t *testing.T) {
 	handoff.Record.Phase, handoff.Record.Candidate = cluster.PhaseHandoff, "db3"
 	for name, tt := range map[string]struct {
 		in   api.Snapshot
-		want map[cluster.NodeName]api.Part
+		want map[cluster.NodeName]api.RuntimeRole
 	}{
-		"all is well": {apitest.Shop(),
-			map[cluster.NodeName]api.Part{"db1": api.IsPrimary, "db2": api.IsReplica,
-				"db3": api.IsReplica, "w1": api.IsWitness}},
-		"named primary, not serving yet": {promoting,
-			map[cluster.NodeName]api.Part{"db1": api.IsAlone, "db2": api.IsPromoting,
-				"db3": api.IsReplica, "w1": api.IsWitness}},
-		"a planned switch": {handoff,
-			map[cluster.NodeName]api.Part{"db1": api.IsPrimary, "db2": api.IsReplica,
-				"db3": api.IsCandidate, "w1": api.IsWitness}},
+		"healthy cluster": {apitest.Shop(),
+			map[cluster.NodeName]api.RuntimeRole{"db1": api.RolePrimary, "db2": api.RoleReplica,
+				"db3": api.RoleReplica, "w1": api.RoleWitness}},
+		"elected primary, not serving yet": {promoting,
+			map[cluster.NodeName]api.RuntimeRole{"db1": api.RoleStandalone, "db2": api.RolePromoting,
+				"db3": api.RoleReplica, "w1": api.RoleWitness}},
+		"a switchover": {handoff,
+			map[cluster.NodeName]api.RuntimeRole{"db1": api.RolePrimary, "db2": api.RoleReplica,
+				"db3": api.RoleCandidate, "w1": api.RoleWitness}},
 		"an election": {apitest.Broken(),
-			map[cluster.NodeName]api.Part{"db1": api.IsSilent, "db2": api.IsReplica, "db3": api.IsHeld, "w1": api.IsSilent}},
+			map[cluster.NodeName]api.RuntimeRole{"db1": api.RoleUnreachable, "db2": api.RoleReplica, "db3": api.RoleHeld, "w1": api.RoleUnreachable}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(tt.want, parts(tt.in)); diff != "" {
@@ -88,9 +88,9 @@ func TestWhatANodeIs(t *testing.T) {
 func TestStatus_ShowsOnlyMeasuredLag(t *testing.T) {
 	s := apitest.Shop()
 	s.World.Lags = map[cluster.NodeName]cluster.Lag{"db3": {Known: true}}
-	for _, r := range api.StatusOf(s).Nodes {
+	for _, r := range api.NewStatus(s).Nodes {
 		if r.Name == "db3" && (r.Behind == nil || *r.Behind != 0 || r.LagText() != "0s") {
-			t.Errorf("db3 had everything when it was read, and is shown %v behind", r.Behind)
+			t.Errorf("db3 has no lag, but is shown %v transactions behind", r.Behind)
 		}
 		if r.Name == "db2" && (r.Behind != nil || r.Lag != nil) {
 			t.Error("the lag of db2 is unknown, and a figure is shown")
@@ -98,26 +98,26 @@ func TestStatus_ShowsOnlyMeasuredLag(t *testing.T) {
 	}
 }
 
-func TestBehindIsCountedFromSets(t *testing.T) {
-	for _, r := range api.StatusOf(apitest.Shop()).Nodes {
+func TestStatus_CountsMissingTransactions(t *testing.T) {
+	for _, r := range api.NewStatus(apitest.Shop()).Nodes {
 		switch r.Name {
 		case "db1", "w1":
 			if r.Behind != nil {
-				t.Errorf("%s is behind nobody, told %d", r.Name, *r.Behind)
+				t.Errorf("%s cannot lag, but is shown %d transactions behind", r.Name, *r.Behind)
 			}
 		case "db2":
 			if r.Behind == nil || *r.Behind != 0 {
-				t.Errorf("db2 has everything, told %v", r.Behind)
+				t.Errorf("db2: behind = %v, want 0", r.Behind)
 			}
 		case "db3":
 			if r.Behind == nil || *r.Behind != 9 {
-				t.Errorf("db3 lacks 9 transactions, told %v", r.Behind)
+				t.Errorf("db3: behind = %v, want 9", r.Behind)
 			}
 		}
 	}
 }
 
-func TestTheEndpointsAreThePrimarysAndEveryHostsOwn(t *testing.T) {
+func TestStatus_ListsPrimaryAndLocalEndpoints(t *testing.T) {
 	s := apitest.Shop()
 	lead := func(n cluster.NodeName, leads ...cluster.EndpointStatus) {
 		f := s.Facts[n]
@@ -129,39 +129,39 @@ func TestTheEndpointsAreThePrimarysAndEveryHostsOwn(t *testing.T) {
 		return cluster.EndpointStatus{On: on, Endpoint: "proxy", Wanted: "db1"}
 	}
 	lead("db1", proxy("db1"), app)
-	lead("db2", cluster.EndpointStatus{Endpoint: "app", Wanted: "db2"}, proxy("db2")) // not the primary any more
+	lead("db2", cluster.EndpointStatus{Endpoint: "app", Wanted: "db2"}, proxy("db2")) // db2 is no longer the primary
 	s.Record.Primary = "db1"
 	want := []cluster.EndpointStatus{app, proxy("db1"), proxy("db2")}
-	if diff := cmp.Diff(want, api.StatusOf(s).Endpoints); diff != "" {
+	if diff := cmp.Diff(want, api.NewStatus(s).Endpoints); diff != "" {
 		t.Error(diff)
 	}
 }
 
-func TestWhatBecomesOfARequest(t *testing.T) {
+func TestRequest_FinalStates(t *testing.T) {
 	for name, tt := range map[string]struct {
 		behaviour apitest.Behaviour
-		ask       api.Ask
+		ask       api.OperationRequest
 		want      api.RequestState
 	}{
-		"a switchover is done": {apitest.Obeys, api.Ask{Kind: cluster.RequestSwitchover, To: "db3"},
+		"a switchover is done": {apitest.Obeys, api.OperationRequest{Kind: cluster.RequestSwitchover, To: "db3"},
 			api.RequestState{Kind: cluster.RequestSwitchover, Status: api.Done, Epoch: 9,
 				Phase: cluster.PhaseSteady, Primary: "db3"}},
-		"a switchover is rolled back": {apitest.RollsBack, api.Ask{Kind: cluster.RequestSwitchover},
+		"a switchover is rolled back": {apitest.RollsBack, api.OperationRequest{Kind: cluster.RequestSwitchover},
 			api.RequestState{Kind: cluster.RequestSwitchover, Status: api.Failed, Epoch: 9,
 				Phase: cluster.PhaseSteady, Primary: "db1",
 				Reason: cluster.HandoffTimedOut, Detail: "rolled back, db1 is primary: 2 transactions were still open after 5s"}},
-		"a switchover is refused": {apitest.Refuses, api.Ask{Kind: cluster.RequestSwitchover},
+		"a switchover is refused": {apitest.Refuses, api.OperationRequest{Kind: cluster.RequestSwitchover},
 			api.RequestState{Kind: cluster.RequestSwitchover, Status: api.Refused, Reason: cluster.RequestRefused,
 				Detail: "a switch is going on already (electing at epoch 8): wait for it to end"}},
-		"a pause is done": {apitest.Obeys, api.Ask{Kind: cluster.RequestPause, Why: "upgrade"},
+		"a pause is done": {apitest.Obeys, api.OperationRequest{Kind: cluster.RequestPause, Why: "upgrade"},
 			api.RequestState{Kind: cluster.RequestPause, Status: api.Done, Epoch: 7,
 				Phase: cluster.PhaseSteady, Primary: "db1"}},
-		"a resume of what is not paused is done": {apitest.Obeys, api.Ask{Kind: cluster.RequestResume},
+		"a resume without a pause is done": {apitest.Obeys, api.OperationRequest{Kind: cluster.RequestResume},
 			api.RequestState{Kind: cluster.RequestResume, Status: api.Done, Epoch: 7,
 				Phase: cluster.PhaseSteady, Primary: "db1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, client := start(t, apitest.Shop())
+			c, client := startServer(t, apitest.Shop())
 			c.Behave(tt.behaviour)
 			first, err := client.Submit(t.Context(), tt.ask)
 			if err != nil {
@@ -175,9 +175,9 @@ func TestWhatBecomesOfARequest(t *testing.T) {
 			if diff := cmp.Diff(tt.want, got); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
-			asked := c.Asked()
-			if len(asked) != 1 || asked[0].Epoch != 7 || !strings.HasSuffix(asked[0].By, "@db1") {
-				t.Errorf("the store got %+v", asked)
+			submitted := c.Asked()
+			if len(submitted) != 1 || submitted[0].Epoch != 7 || !strings.HasSuffix(submitted[0].By, "@db1") {
+				t.Errorf("the store got %+v", submitted)
 			}
 			if read := c.Forgotten(); (tt.behaviour == apitest.Refuses) != (len(read) > 0) {
 				t.Errorf("deleted from the store after reading: %v", read)
@@ -186,10 +186,10 @@ func TestWhatBecomesOfARequest(t *testing.T) {
 	}
 }
 
-func TestARequestThatNobodyDealsWithStaysPending(t *testing.T) {
-	c, client := start(t, apitest.Shop())
+func TestRequest_StaysPendingUntilProcessed(t *testing.T) {
+	c, client := startServer(t, apitest.Shop())
 	c.Behave(apitest.Ignores)
-	first, err := client.Submit(t.Context(), api.Ask{Kind: cluster.RequestSwitchover})
+	first, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,58 +198,58 @@ func TestARequestThatNobodyDealsWithStaysPending(t *testing.T) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	s := c.Snapshot()
-	s.Rev++ // somebody left the ack set: no answer to the request
+	s.Rev++ // an unrelated record change, such as an ack set update
 	c.Set(s)
 	if got, err := client.Request(t.Context(), first.ID, 0); err != nil || got.Status != api.Pending {
 		t.Errorf("after another change: got %+v, %v", got, err)
 	}
-	s.Rev, s.Requests = s.Rev+1, nil // it went, and the record is about something else
+	s.Rev, s.Requests = s.Rev+1, nil // the request is gone, and the record has another cause
 	c.Set(s)
 	if got, err := client.Await(t.Context(), first.ID); err != nil || got.Status != api.Failed {
-		t.Errorf("overtaken: got %+v, %v", got, err)
+		t.Errorf("superseded request: got %+v, %v", got, err)
 	}
 }
 
-func TestARequestOutlivesTheDaemon(t *testing.T) {
+func TestRequest_SurvivesAgentRestart(t *testing.T) {
 	s := apitest.Shop()
 	s.Record.Request = "switchover-of-before"
-	_, client := start(t, s)
+	_, client := startServer(t, s)
 	got, err := client.Request(t.Context(), "switchover-of-before", 0)
 	if err != nil || got.Status != api.Done || got.Primary != "db1" {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
 
-func TestBadInputIsRefusedBeforeTheStoreSeesIt(t *testing.T) {
-	c, client := start(t, apitest.Shop())
+func TestSubmit_RejectsInvalidInput(t *testing.T) {
+	c, client := startServer(t, apitest.Shop())
 	for name, tt := range map[string]struct {
-		ask  api.Ask
+		ask  api.OperationRequest
 		want string
 	}{
-		"no kind":               {api.Ask{}, `no request of kind ""`},
-		"an unknown kind":       {api.Ask{Kind: "explode"}, `no request of kind "explode"`},
-		"a node that is not":    {api.Ask{Kind: cluster.RequestSwitchover, To: "db9"}, "use one of db1, db2, db3"},
-		"a witness":             {api.Ask{Kind: cluster.RequestSwitchover, To: "w1"}, "no data node"},
-		"a forced switchover":   {api.Ask{Kind: cluster.RequestSwitchover, Force: true}, "cannot be forced"},
-		"a pause with a target": {api.Ask{Kind: cluster.RequestPause, To: "db1"}, "has no \"to\""},
-		"a rejoin of nobody":    {api.Ask{Kind: cluster.RequestRejoin}, "name one of"},
+		"no kind":                 {api.OperationRequest{}, "unknown request kind \"\""},
+		"an unknown kind":         {api.OperationRequest{Kind: "explode"}, "unknown request kind \"explode\""},
+		"an unknown node":         {api.OperationRequest{Kind: cluster.RequestSwitchover, To: "db9"}, "use one of db1, db2, db3"},
+		"a witness":               {api.OperationRequest{Kind: cluster.RequestSwitchover, To: "w1"}, "not a data node"},
+		"a forced switchover":     {api.OperationRequest{Kind: cluster.RequestSwitchover, Force: true}, "cannot be forced"},
+		"a pause with a target":   {api.OperationRequest{Kind: cluster.RequestPause, To: "db1"}, "does not accept \"to\""},
+		"a rejoin without a node": {api.OperationRequest{Kind: cluster.RequestRejoin}, "name one of"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := client.Submit(t.Context(), tt.ask)
-			var said *api.Error
-			if !errors.As(err, &said) || said.Status != http.StatusBadRequest || !strings.Contains(err.Error(), tt.want) {
+			var apiErr *api.Error
+			if !errors.As(err, &apiErr) || apiErr.Status != http.StatusBadRequest || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v, want 400 with %q", err, tt.want)
 			}
 		})
 	}
 
-	if asked := c.Asked(); len(asked) != 0 {
-		t.Errorf("the store got %+v", asked)
+	if submitted := c.Asked(); len(submitted) != 0 {
+		t.Errorf("the store got %+v", submitted)
 	}
 }
 
-// raw speaks HTTP on the socket without the client.
-func raw(t *testing.T, socket, method, path, body string) (int, string) {
+// rawRequest sends an HTTP request on the socket without using api.Client.
+func rawRequest(t *testing.T, socket, method, path, body string) (int, string) {
 	t.Helper()
 	tr := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
@@ -271,63 +271,63 @@ func raw(t *testing.T, socket, method, path, body string) (int, string) {
 	return resp.StatusCode, b.String()
 }
 
-func TestRawRequests(t *testing.T) {
-	c, _ := start(t, apitest.Shop())
+func TestServer_RawHTTPRequests(t *testing.T) {
+	c, _ := startServer(t, apitest.Shop())
 	for name, tt := range map[string]struct {
 		method, path, body string
 		status             int
 		says               string
 	}{
 		"a body that is not JSON": {"POST", "/v1/requests", "{", 400, "read the request's body"},
-		"a field that is not":     {"POST", "/v1/requests", `{"kind":"pause","wat":1}`, 400, "wat"},
+		"an unknown field":        {"POST", "/v1/requests", `{"kind":"pause","wat":1}`, 400, "wat"},
 		"two requests at once": {"POST", "/v1/requests", `{"kind":"pause"}{"kind":"pause"}`,
 			400, "one request at a time"},
-		"a body without end": {"POST", "/v1/requests", `{"why":"` + strings.Repeat("x", 1<<20),
+		"an oversized body": {"POST", "/v1/requests", `{"why":"` + strings.Repeat("x", 1<<20),
 			400, "read the request's body"},
-		"a path that is not":          {"GET", "/v2/status", "", 404, "there is no GET /v2/status"},
-		"an epoch that is none":       {"GET", "/v1/history/seven", "", 400, "not an epoch"},
+		"an unknown path":             {"GET", "/v2/status", "", 404, "there is no GET /v2/status"},
+		"an invalid epoch":            {"GET", "/v1/history/seven", "", 400, "not an epoch"},
 		"an epoch without a switch":   {"GET", "/v1/history/4", "", 404, "no switch is recorded"},
-		"a request nobody knows":      {"GET", "/v1/requests/x", "", 404, "knows of no request"},
-		"a wait that is no duration":  {"GET", "/v1/requests/x?wait=long", "", 400, "not a duration"},
-		"events after what is no id":  {"GET", "/v1/events?after=x", "", 400, "not the number of an event"},
+		"an unknown request ID":       {"GET", "/v1/requests/x", "", 404, "is unknown to this node"},
+		"an invalid wait duration":    {"GET", "/v1/requests/x?wait=long", "", 400, "not a duration"},
+		"an invalid event ID":         {"GET", "/v1/events?after=x", "", 400, "not an event ID"},
 		"an empty history is a list":  {"GET", "/v1/history", "", 200, "[]"},
-		"facts as they are":           {"GET", "/v1/facts", "", 200, `"record_rev": 101`},
-		"deleting what is to be read": {"DELETE", "/v1/status", "", 404, "there is no DELETE"},
+		"raw facts":                   {"GET", "/v1/facts", "", 200, `"record_rev": 101`},
+		"DELETE on a read-only route": {"DELETE", "/v1/status", "", 404, "there is no DELETE"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			status, text := raw(t, c.Socket, tt.method, tt.path, tt.body)
+			status, text := rawRequest(t, c.Socket, tt.method, tt.path, tt.body)
 			if status != tt.status || !strings.Contains(text, tt.says) {
-				t.Errorf("got %d, want %d saying %q:\n%s", status, tt.status, tt.says, text)
+				t.Errorf("got %d, want %d with %q:\n%s", status, tt.status, tt.says, text)
 			}
 		})
 	}
 }
 
-func TestBeforeTheAgentKnowsAnything(t *testing.T) {
+func TestStatus_UnavailableBeforeFirstSnapshot(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	apitest.Start(t, socket)
 	client := api.NewClient(socket)
 	defer client.Close()
 	_, err := client.Status(t.Context())
-	var said *api.Error
-	if !errors.As(err, &said) || said.Status != http.StatusServiceUnavailable {
+	var apiErr *api.Error
+	if !errors.As(err, &apiErr) || apiErr.Status != http.StatusServiceUnavailable {
 		t.Errorf("got %v, want 503", err)
 	}
 }
 
-func TestStoreThatCannotBeWritten(t *testing.T) {
-	c, client := start(t, apitest.Shop())
+func TestSubmit_FailsWhenStoreIsUnavailable(t *testing.T) {
+	c, client := startServer(t, apitest.Shop())
 	c.Behave(apitest.StoreGone)
-	_, err := client.Submit(t.Context(), api.Ask{Kind: cluster.RequestPause})
-	var said *api.Error
-	if !errors.As(err, &said) || said.Status != http.StatusServiceUnavailable ||
+	_, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestPause})
+	var apiErr *api.Error
+	if !errors.As(err, &apiErr) || apiErr.Status != http.StatusServiceUnavailable ||
 		!strings.Contains(err.Error(), "no majority") {
 		t.Errorf("got %v, want 503 with the cause", err)
 	}
 }
 
-func TestHistoryIsMergedFromParts(t *testing.T) {
-	c, client := start(t, apitest.Shop())
+func TestHistory_MergesNodeParts(t *testing.T) {
+	c, client := startServer(t, apitest.Shop())
 	now := cluster.Instant(1000)
 	r := timeline.NewRecorder(timeline.Options{Node: "db1", Clock: "x",
 		Now: func() cluster.Instant { now += 1_000_000; return now }})
@@ -345,15 +345,15 @@ func TestHistoryIsMergedFromParts(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(all[0], one); diff != "" {
-		t.Errorf("alone it is told otherwise:\n%s", diff)
+		t.Errorf("the single switch differs from the list entry:\n%s", diff)
 	}
 }
 
-func TestEventsFromNowOn(t *testing.T) {
-	c, client := start(t, apitest.Shop())
+func TestEvents_StreamsOnlyNewEvents(t *testing.T) {
+	c, client := startServer(t, apitest.Shop())
 	s := c.Snapshot()
 	s.Rev++
-	c.Set(s) // before: not in the stream
+	c.Set(s) // this change precedes the stream and must not appear
 	stream, err := client.Events(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -382,11 +382,11 @@ func TestEventsFromNowOn(t *testing.T) {
 		}
 
 		if e.Seq == 0 || e.At == "" {
-			t.Errorf("an event without number or time: %+v", e)
+			t.Errorf("event without sequence number or time: %+v", e)
 		}
 		if len(got) == 7 {
 			healed := apitest.Shop()
-			healed.Rev = apitest.Broken().Rev // the same record, as far as anyone knows
+			healed.Rev = apitest.Broken().Rev // same revision, so no record event
 			healed.Verdict = apitest.Broken().Verdict
 			healed.Facts["db2"] = apitest.Shop().Facts["db2"]
 			c.Set(healed)
@@ -406,28 +406,28 @@ func TestEventsFromNowOn(t *testing.T) {
 	}
 }
 
-func TestEventsAreReplayed(t *testing.T) {
-	var l api.Live
+func TestEvents_ReplayFromSequenceNumber(t *testing.T) {
+	var l api.LiveState
 	s := apitest.Shop()
 	l.Publish(s)
 	for range 700 {
 		s.Rev++
 		l.Publish(s)
 	}
-	all, _ := l.Since(0)
+	all, _ := l.EventsSince(0)
 	if len(all) == 0 || len(all) > 512 || all[len(all)-1].Seq != 700 {
 		t.Fatalf("%d events are kept, the last is %d", len(all), all[len(all)-1].Seq)
 	}
-	if some, _ := l.Since(698); len(some) != 2 || some[0].Seq != 699 {
+	if some, _ := l.EventsSince(698); len(some) != 2 || some[0].Seq != 699 {
 		t.Errorf("after 698: %+v", some)
 	}
-	if again, _ := l.Since(9999); len(again) != len(all) {
+	if again, _ := l.EventsSince(9999); len(again) != len(all) {
 		t.Errorf("a reader from before a restart gets %d events, not all", len(again))
 	}
-	_, more := l.Since(700)
+	_, more := l.EventsSince(700)
 	select {
 	case <-more:
-		t.Fatal("told of more before there was any")
+		t.Fatal("the channel was closed before a new event")
 	default:
 	}
 
@@ -436,7 +436,7 @@ func TestEventsAreReplayed(t *testing.T) {
 	<-more
 }
 
-func TestTheSocketIsForTheOwnerAlone(t *testing.T) {
+func TestListen_SocketIsPrivateAndExclusive(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	l, err := api.Listen(path)
 	if err != nil {
@@ -446,8 +446,8 @@ func TestTheSocketIsForTheOwnerAlone(t *testing.T) {
 	if err != nil || st.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v", st.Mode(), err)
 	}
-	if _, err := api.Listen(path); !errors.Is(err, api.ErrServed) {
-		t.Errorf("a second daemon took the socket of the first: %v", err)
+	if _, err := api.Listen(path); !errors.Is(err, api.ErrSocketInUse) {
+		t.Errorf("a second agent took over the socket of the first: %v", err)
 	}
 	left, _ := filepath.Glob(filepath.Join(filepath.Dir(path), ".new*"))
 	if len(left) != 0 {
@@ -461,7 +461,7 @@ func TestTheSocketIsForTheOwnerAlone(t *testing.T) {
 	}
 }
 
-func TestASocketThatADeadProcessLeftIsReplaced(t *testing.T) {
+func TestListen_ReplacesStaleSocket(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	dead, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
@@ -478,7 +478,7 @@ func TestASocketThatADeadProcessLeftIsReplaced(t *testing.T) {
 	defer l.Close()
 }
 
-func TestAFileInPlaceOfTheSocketIsLeftAlone(t *testing.T) {
+func TestListen_KeepsRegularFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	if err := os.WriteFile(path, []byte("precious"), 0o600); err != nil {
 		t.Fatal(err)
@@ -492,7 +492,7 @@ func TestAFileInPlaceOfTheSocketIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestNobodyAnswers(t *testing.T) {
+func TestClient_UnreachableAgent(t *testing.T) {
 	client := api.NewClient(filepath.Join(t.TempDir(), "s"))
 	defer client.Close()
 	if _, err := client.Status(t.Context()); !errors.Is(err, api.ErrUnreachable) {
@@ -501,6 +501,6 @@ func TestNobodyAnswers(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := client.Status(ctx); !errors.Is(err, context.Canceled) || errors.Is(err, api.ErrUnreachable) {
-		t.Errorf("given up by the caller, told as %v", err)
+		t.Errorf("canceled call returned %v, want context.Canceled only", err)
 	}
 }

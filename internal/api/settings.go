@@ -14,94 +14,95 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// Shares keeps the settings that all nodes of the cluster have in common.
-type Shares interface {
-	// SettingsText is the newest version, or, before there is a first one, what this node's
-	// file says of the cluster.
-	SettingsText(ctx context.Context) (SettingsVersion, error)
-	// SettingsVersions lists all that are kept, the newest first.
+// SettingsManager manages the settings that all nodes of the cluster share.
+type SettingsManager interface {
+	// CurrentSettings returns the newest version. Before the first version exists, it returns the
+	// cluster-wide settings from this node's file.
+	CurrentSettings(ctx context.Context) (SettingsVersion, error)
+	// SettingsVersions lists all stored versions, newest first.
 	SettingsVersions(ctx context.Context) ([]SettingsVersion, error)
-	// ChangeSettings has every node judge new settings, and makes them the newest version if
-	// none refuses and it is no dry run.
-	ChangeSettings(ctx context.Context, by string, q SettingsAsk) (SettingsPlan, error)
+	// ChangeSettings makes every node validate the new settings. It stores them as the newest
+	// version unless a node rejects them or the request is a dry run.
+	ChangeSettings(ctx context.Context, by string, q SettingsChangeRequest) (SettingsPlan, error)
 }
 
-// SettingsVersion is one version of the settings that the cluster keeps.
+// SettingsVersion is one version of the shared settings.
 type SettingsVersion struct {
-	Version int    `json:"version"` // 0: there is none yet, and the nodes' files say all
+	Version int    `json:"version"` // 0: no version yet, only the nodes' files apply
 	By      string `json:"by,omitempty"`
 	Why     string `json:"why,omitempty"`
 	At      string `json:"at,omitempty"` // RFC 3339
-	// Changes are what was changed, a key each.
+	// Changes has one entry for each changed key.
 	Changes []string `json:"changes,omitempty"`
-	// Text is the YAML; empty: the nodes' files say all.
+	// Text is the settings in YAML. If it is empty, only the nodes' files apply.
 	Text string `json:"text,omitempty"`
 }
 
-// Settings are those that the cluster keeps, and how far they are in force.
+// Settings has the current shared settings and the version that each node uses.
 type Settings struct {
 	SettingsVersion
 	Nodes []SettingsNode `json:"nodes"`
 }
 
-// SettingsNode says which version a node runs with.
+// SettingsNode is the settings version that one node uses.
 type SettingsNode struct {
-	Node    cluster.NodeName `json:"node"`
-	Version int              `json:"version"`
-	Silent  bool             `json:"silent,omitempty"` // nothing was heard of it lately
+	Node        cluster.NodeName `json:"node"`
+	Version     int              `json:"version"`
+	Unreachable bool             `json:"silent,omitempty"` // the node has not reported recently
 }
 
-// SettingsAsk is the body of POST /v1/settings. One of Text, Set and Back says what is wanted.
-type SettingsAsk struct {
-	// Base is the version that the person has changed; if it is not the newest any more, nothing
-	// is done. Left out: whatever is the newest.
+// SettingsChangeRequest is the body of POST /v1/settings. Exactly one of Text, Set and RollbackTo
+// must be set.
+type SettingsChangeRequest struct {
+	// Base is the version that the operator edited. If it is no longer the newest version, nothing
+	// is changed. If omitted, the change applies to the newest version.
 	Base *int `json:"base,omitempty"`
-	// Text is the whole new text.
+	// Text is the complete new YAML text.
 	Text string `json:"text,omitempty"`
-	// Set are single keys with their values; an empty one removes the key.
+	// Set maps individual keys to new values. An empty value removes the key.
 	Set map[string]string `json:"set,omitempty"`
-	// Back is the version whose text is to be in force again; 0: that of the nodes' files.
-	Back   *int   `json:"back,omitempty"`
-	Why    string `json:"why,omitempty"`
-	DryRun bool   `json:"dry_run,omitempty"`
-	// Without are nodes that may be away. They take the settings over when they come back.
+	// RollbackTo is the version to restore. Zero restores the settings in the nodes' files.
+	RollbackTo *int   `json:"back,omitempty"`
+	Why        string `json:"why,omitempty"`
+	DryRun     bool   `json:"dry_run,omitempty"`
+	// Without lists nodes that may be offline. They apply the settings when they return.
 	Without []cluster.NodeName `json:"without,omitempty"`
-	// HandOver has the primary hand its role over, if its agent cannot be replaced in place.
+	// HandOver allows a switchover if the primary's agent cannot be restarted in place.
 	HandOver bool `json:"hand_over,omitempty"`
 }
 
-// SettingsPlan is what new settings change, or would.
+// SettingsPlan describes the effect of a settings change or of its dry run.
 type SettingsPlan struct {
-	// Version is the new one; in a dry run, the one that it would be; the old one if nothing
+	// Version is the new version number, also in a dry run. It is the old number if nothing
 	// changes.
 	Version int              `json:"version"`
 	Nodes   []SettingsEffect `json:"nodes"`
 }
 
-// SettingsEffect is what they change on one node.
+// SettingsEffect is the effect of a settings change on one node.
 type SettingsEffect struct {
 	Node    cluster.NodeName `json:"node"`
 	Changes []string         `json:"changes"`
-	// Restart are those for which the node's agent is replaced in place.
+	// Restart lists the changed keys that require an in-place restart of the node's agent.
 	Restart []string `json:"restart,omitempty"`
-	// Moves says why the role has to move for it.
-	Moves string `json:"moves,omitempty"`
-	// Away says that the node was left out.
-	Away bool `json:"away,omitempty"`
+	// SwitchoverReason explains why the change requires a switchover.
+	SwitchoverReason string `json:"moves,omitempty"`
+	// Skipped is true if the node was excluded from the change.
+	Skipped bool `json:"away,omitempty"`
 }
 
-// maxSettings is how long a question with settings in it may be, in bytes.
-const maxSettings = 256 << 10
+// maxSettingsBody is the maximum size in bytes of a request that contains settings.
+const maxSettingsBody = 256 << 10
 
-func (s *Server) shares() (Shares, error) {
-	if s.Shares == nil {
-		return nil, &Error{Status: http.StatusNotFound, Message: "this agent keeps no settings of the cluster"}
+func (s *Server) settingsManager() (SettingsManager, error) {
+	if s.SharedSettings == nil {
+		return nil, &Error{Status: http.StatusNotFound, Message: "this agent does not manage shared settings"}
 	}
-	return s.Shares, nil
+	return s.SharedSettings, nil
 }
 
 func (s *Server) settings(ctx context.Context) (Settings, error) {
-	shares, err := s.shares()
+	shares, err := s.settingsManager()
 	if err != nil {
 		return Settings{}, err
 	}
@@ -109,7 +110,7 @@ func (s *Server) settings(ctx context.Context) (Settings, error) {
 	if err != nil {
 		return Settings{}, err
 	}
-	now, err := shares.SettingsText(ctx)
+	now, err := shares.CurrentSettings(ctx)
 	if err != nil {
 		return Settings{}, err
 	}
@@ -117,13 +118,13 @@ func (s *Server) settings(ctx context.Context) (Settings, error) {
 	for _, n := range snap.Settings.Nodes {
 		f, known := snap.Facts[n.Name]
 		all.Nodes = append(all.Nodes, SettingsNode{Node: n.Name, Version: f.Value.SettingsVersion,
-			Silent: !known || f.Age > 3*snap.Settings.HeartbeatInterval})
+			Unreachable: !known || f.Age > 3*snap.Settings.HeartbeatInterval})
 	}
 	return all, nil
 }
 
 func (s *Server) settingsVersions(ctx context.Context) ([]SettingsVersion, error) {
-	shares, err := s.shares()
+	shares, err := s.settingsManager()
 	if err != nil {
 		return nil, err
 	}
@@ -149,51 +150,51 @@ func (v SettingsVersion) visibleTo(role auth.Role) SettingsVersion {
 }
 
 func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {
-	shares, err := s.shares()
+	shares, err := s.settingsManager()
 	if err != nil {
 		return err
 	}
-	var q SettingsAsk
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxSettings))
+	var q SettingsChangeRequest
+	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxSettingsBody))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&q); err != nil {
 		return &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("read the request's body: %v", err),
-			Mend: `send for example {"set": {"timing.lease": "3s"}, "why": "a new network"}`}
+			Hint: `send for example {"set": {"timing.lease": "3s"}, "why": "a new network"}`}
 	}
 	wanted := 0
-	for _, said := range []bool{q.Text != "", len(q.Set) > 0, q.Back != nil} {
-		if said {
+	for _, isSet := range []bool{q.Text != "", len(q.Set) > 0, q.RollbackTo != nil} {
+		if isSet {
 			wanted++
 		}
 	}
 	if wanted != 1 {
-		return &Error{Status: http.StatusBadRequest, Message: "it must be said once what is wanted",
-			Mend: "send one of text, set and back"}
+		return &Error{Status: http.StatusBadRequest, Message: "the request must specify exactly one kind of change",
+			Hint: "send one of text, set and back"}
 	}
 	if q.DryRun {
 		plan, err := shares.ChangeSettings(r.Context(), auth.PrincipalFromContext(r.Context()).Name, q)
 		if err != nil {
 			return err
 		}
-		return reply(w, http.StatusOK, plan)
+		return writeJSON(w, http.StatusOK, plan)
 	}
 
-	a := s.begin(r, auth.Action{What: q.wording(), Why: q.Why})
+	a := s.beginAction(r, auth.Action{What: q.describe(), Why: q.Why})
 	plan, err := shares.ChangeSettings(r.Context(), auth.PrincipalFromContext(r.Context()).Name, q)
 	if err == nil && len(plan.Nodes) > 0 {
 		a.Detail = fmt.Sprintf("version %d: %s", plan.Version, strings.Join(plan.Nodes[0].Changes, "; "))
 	}
-	s.end(r.Context(), a, err)
+	s.endAction(r.Context(), a, err)
 	if err != nil {
 		return err
 	}
-	return reply(w, http.StatusAccepted, plan)
+	return writeJSON(w, http.StatusAccepted, plan)
 }
 
-// wording is what is asked for in words.
-func (q SettingsAsk) wording() string {
-	if q.Back != nil {
-		return fmt.Sprintf("put the settings of version %d back", *q.Back)
+// describe returns a short description of the change for the audit log.
+func (q SettingsChangeRequest) describe() string {
+	if q.RollbackTo != nil {
+		return fmt.Sprintf("roll the settings back to version %d", *q.RollbackTo)
 	}
 	var keys []string
 	for key := range q.Set {
@@ -203,17 +204,18 @@ func (q SettingsAsk) wording() string {
 	return "change " + cmp.Or(strings.Join(keys, ", "), "the settings")
 }
 
-// Settings returns those that the cluster keeps.
+// Settings returns the cluster's shared settings.
 func (c *Client) Settings(ctx context.Context) (Settings, error) {
 	return get[Settings](ctx, c, "/v1/settings")
 }
 
-// SettingsVersions lists all versions that are kept, the newest first.
+// SettingsVersions lists all stored versions of the shared settings, newest first.
 func (c *Client) SettingsVersions(ctx context.Context) ([]SettingsVersion, error) {
 	return get[[]SettingsVersion](ctx, c, "/v1/settings/versions")
 }
 
-// ChangeSettings asks for other settings. It returns once every node has agreed to them.
-func (c *Client) ChangeSettings(ctx context.Context, q SettingsAsk) (SettingsPlan, error) {
+// ChangeSettings requests a change of the shared settings. It returns after every node has accepted
+// the change.
+func (c *Client) ChangeSettings(ctx context.Context, q SettingsChangeRequest) (SettingsPlan, error) {
 	return post[SettingsPlan](ctx, c, "/v1/settings", q)
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestSettled(t *testing.T) {
-	shop := api.StatusOf(apitest.Shop())
+func TestStatus_IsSettled(t *testing.T) {
+	shop := api.NewStatus(apitest.Shop())
 	with := func(change func(*api.Status)) api.Status {
 		s := shop
-		s.Nodes = append([]api.Row(nil), shop.Nodes...)
+		s.Nodes = append([]api.NodeStatus(nil), shop.Nodes...)
 		change(&s)
 		return s
 	}
@@ -21,22 +21,22 @@ func TestSettled(t *testing.T) {
 		status api.Status
 		want   bool
 	}{
-		"all is well":                      {shop, true},
-		"an election":                      {api.StatusOf(apitest.Broken()), false},
-		"a server that follows nobody":     {with(func(s *api.Status) { s.Nodes[1].Part = api.IsAlone }), false},
-		"a replica that hears nothing":     {with(func(s *api.Status) { s.Nodes[1].Receiving = false }), false},
-		"a copy of data is under way":      {with(func(s *api.Status) { s.Rejoin = &api.RejoinStatus{} }), false},
-		"a member of the store is missing": {with(func(s *api.Status) { s.Store.Members, s.Store.Healthy = 3, 2 }), false},
-		"the store does not answer":        {with(func(s *api.Status) { s.Store.Silent = true }), false},
-		"all only observe": {with(func(s *api.Status) {
-			s.Known, s.Phase, s.Mode, s.Nodes[0].Part = false, "", cluster.ModeObserve, api.IsAlone
+		"healthy cluster":                       {shop, true},
+		"an election":                           {api.NewStatus(apitest.Broken()), false},
+		"a server without a replication source": {with(func(s *api.Status) { s.Nodes[1].Part = api.RoleStandalone }), false},
+		"a replica that is not receiving":       {with(func(s *api.Status) { s.Nodes[1].Receiving = false }), false},
+		"a rejoin in progress":                  {with(func(s *api.Status) { s.Rejoin = &api.RejoinStatus{} }), false},
+		"a member of the store is missing":      {with(func(s *api.Status) { s.Store.Members, s.Store.Healthy = 3, 2 }), false},
+		"the store is unreachable":              {with(func(s *api.Status) { s.Store.Unreachable = true }), false},
+		"observe mode": {with(func(s *api.Status) {
+			s.HasRecord, s.Phase, s.Mode, s.Nodes[0].Part = false, "", cluster.ModeObserve, api.RoleStandalone
 		}), true},
-		"one of them is not heard of": {with(func(s *api.Status) {
-			s.Known, s.Phase, s.Mode, s.Nodes[0].Part = false, "", cluster.ModeObserve, api.IsSilent
+		"observe mode with an unreachable agent": {with(func(s *api.Status) {
+			s.HasRecord, s.Phase, s.Mode, s.Nodes[0].Part = false, "", cluster.ModeObserve, api.RoleUnreachable
 		}), false},
-		"nobody has decided anything yet": {with(func(s *api.Status) { s.Known, s.Phase = false, "" }), false},
+		"no record yet": {with(func(s *api.Status) { s.HasRecord, s.Phase = false, "" }), false},
 	} {
-		if got := tt.status.Settled(); got != tt.want {
+		if got := tt.status.IsSettled(); got != tt.want {
 			t.Errorf("%s: settled %v, want %v", name, got, tt.want)
 		}
 	}

@@ -20,22 +20,22 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// ErrServed says that somebody already serves on a socket.
-var ErrServed = errors.New("another baton answers there already")
+// ErrSocketInUse means that another process is already listening on the socket.
+var ErrSocketInUse = errors.New("another baton agent is already listening on this socket")
 
-// Listen opens a unix socket that only the owner may use, and the group that may look. What a
-// dead process left at path is replaced; a socket that somebody serves is not.
+// Listen opens a unix socket that only its owner and the viewer group may use. It replaces a socket
+// left by a dead process, but not one that is in use.
 func Listen(path string) (net.Listener, error) {
 	if conn, err := net.DialTimeout("unix", path, time.Second); err == nil {
 		_ = conn.Close()
-		return nil, fmt.Errorf("listen on %s: %w", path, ErrServed)
+		return nil, fmt.Errorf("listen on %s: %w", path, ErrSocketInUse)
 	}
 	if old, err := os.Lstat(path); err == nil && old.Mode().Type() != os.ModeSocket {
-		return nil, fmt.Errorf("listen on %s: there is something that is no socket; move it away", path)
+		return nil, fmt.Errorf("listen on %s: the path exists and is not a socket; move it away", path)
 	}
 
-	// Between bind and chmod the socket has the mode that the umask gives, so
-	// it is made where nobody else can look and moved into place afterwards.
+	// Between bind and chmod the socket's mode depends on the umask. It is therefore created in a
+	// private directory and then moved into place.
 	dir, err := os.MkdirTemp(filepath.Dir(path), ".new")
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", path, err)
@@ -47,34 +47,34 @@ func Listen(path string) (net.Listener, error) {
 		return nil, fmt.Errorf("listen on %s: %w", path, err)
 	}
 	l.SetUnlinkOnClose(false)
-	if err := errors.Join(os.Chmod(hidden, 0o600), letIn(hidden, filepath.Dir(path)), os.Rename(hidden, path)); err != nil {
+	if err := errors.Join(os.Chmod(hidden, 0o600), grantGroupAccess(hidden, filepath.Dir(path)), os.Rename(hidden, path)); err != nil {
 		_ = l.Close()
 		return nil, fmt.Errorf("listen on %s: %w", path, err)
 	}
-	ours, err := os.Lstat(path)
+	info, err := os.Lstat(path)
 	if err != nil {
 		_ = l.Close()
 		return nil, fmt.Errorf("listen on %s: %w", path, err)
 	}
-	return &socket{Listener: l, path: path, ours: ours}, nil
+	return &socketListener{Listener: l, path: path, fileInfo: info}, nil
 }
 
-// lookers is the group whose members may look at the cluster without being root.
-const lookers = "baton"
+// viewerGroup is the Unix group whose members have read-only access without being root.
+const viewerGroup = "baton"
 
-// letIn opens the socket to that group, if there is one, and the directory that it will be
-// in, if that is root's alone.
-func letIn(socket, dir string) error {
-	g, err := user.LookupGroup(lookers)
+// grantGroupAccess gives the viewer group access to the socket, if the group exists. It also gives
+// the group access to the socket's final directory if only root can enter that directory.
+func grantGroupAccess(socket, dir string) error {
+	g, err := user.LookupGroup(viewerGroup)
 	if err != nil || os.Geteuid() != 0 {
-		return nil // nobody has made it
+		return nil // the group does not exist, or the agent is not root
 	}
 	id, err := strconv.Atoi(g.Gid)
 	if err != nil {
-		return fmt.Errorf("read the number of the group %s: %w", lookers, err)
+		return fmt.Errorf("parse the ID of the group %s: %w", viewerGroup, err)
 	}
 	if os.Chown(socket, -1, id) != nil {
-		return nil // units of earlier versions let no agent give files away: only root may look then
+		return nil // older systemd units forbid chown; only root has access then
 	}
 	if err := os.Chmod(socket, 0o660); err != nil {
 		return err
@@ -85,25 +85,26 @@ func letIn(socket, dir string) error {
 	return errors.Join(os.Chown(dir, -1, id), os.Chmod(dir, 0o750))
 }
 
-// socket removes its path when it closes, unless somebody else's is there now.
-type socket struct {
+// socketListener removes its socket file on Close, unless another process has replaced the file.
+type socketListener struct {
 	net.Listener
-	path string
-	ours os.FileInfo
+	path     string
+	fileInfo os.FileInfo
 }
 
-func (s *socket) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }
+func (s *socketListener) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }
 
-func (s *socket) Close() error {
-	if now, err := os.Lstat(s.path); err == nil && os.SameFile(now, s.ours) {
-		_ = os.Remove(s.path) // a leftover is replaced at the next start
+func (s *socketListener) Close() error {
+	if now, err := os.Lstat(s.path); err == nil && os.SameFile(now, s.fileInfo) {
+		_ = os.Remove(s.path) // the next start replaces a leftover file
 	}
 	return s.Listener.Close()
 }
 
-// Peer is who is at the other end of a connection, as the kernel says.
-type Peer struct {
-	User string // name, or uid:N where there is none; "unknown" without credentials
+// PeerCredentials identifies the process at the other end of a unix socket, as reported by the
+// kernel.
+type PeerCredentials struct {
+	User string // user name, or uid:N if it has none; "unknown" without credentials
 	UID  int
 	PID  int
 }
@@ -111,43 +112,43 @@ type Peer struct {
 type peerKey struct{}
 
 func withPeer(ctx context.Context, conn net.Conn) context.Context {
-	return context.WithValue(ctx, peerKey{}, peerOn(conn))
+	return context.WithValue(ctx, peerKey{}, readPeerCredentials(conn))
 }
 
-func peerOf(ctx context.Context) Peer {
-	if p, ok := ctx.Value(peerKey{}).(Peer); ok {
+func peerFromContext(ctx context.Context) PeerCredentials {
+	if p, ok := ctx.Value(peerKey{}).(PeerCredentials); ok {
 		return p
 	}
-	return Peer{User: "unknown", UID: -1}
+	return PeerCredentials{User: "unknown", UID: -1}
 }
 
-// byWhom is the log, with who asks.
-func (s *Server) byWhom(r *http.Request) *slog.Logger {
-	p, peer := auth.PrincipalFromContext(r.Context()), peerOf(r.Context())
+// callerLogger returns a logger that includes the caller's identity.
+func (s *Server) callerLogger(r *http.Request) *slog.Logger {
+	p, peer := auth.PrincipalFromContext(r.Context()), peerFromContext(r.Context())
 	if p.Method != auth.MethodSocket {
 		return s.Log.With("who", p.Name, "role", p.Role, "from", p.From)
 	}
 	return s.Log.With("who", p.Name, "uid", peer.UID, "pid", peer.PID)
 }
 
-// forWhom is the header in which root says who became root to ask.
-const forWhom = "Baton-For"
+// sudoUserHeader is the header in which a root client names the user who ran sudo.
+const sudoUserHeader = "Baton-For"
 
-// onSocket is who asks on this host's socket. Those who are not root, nor run the agent,
-// are let in by the socket's group: to look.
-func onSocket(r *http.Request) auth.Principal {
-	peer := peerOf(r.Context())
+// socketPrincipal returns the caller on this host's unix socket. Root and the agent's own user are
+// administrators. All other callers got access through the socket's group and are viewers.
+func socketPrincipal(r *http.Request) auth.Principal {
+	peer := peerFromContext(r.Context())
 	p := auth.Principal{Name: peer.User, Role: auth.Viewer, Method: auth.MethodSocket}
 	if peer.UID == 0 || peer.UID == os.Geteuid() {
 		p.Role = auth.Administrator
-		p.Name = cmp.Or(r.Header.Get(forWhom), p.Name)
+		p.Name = cmp.Or(r.Header.Get(sudoUserHeader), p.Name)
 	}
 	return p
 }
 
-// peerOn asks the kernel who connected (SO_PEERCRED, unix(7)).
-func peerOn(conn net.Conn) Peer {
-	unknown := Peer{User: "unknown", UID: -1}
+// readPeerCredentials gets the peer's credentials from the kernel (SO_PEERCRED, unix(7)).
+func readPeerCredentials(conn net.Conn) PeerCredentials {
+	unknown := PeerCredentials{User: "unknown", UID: -1}
 	sc, ok := conn.(syscall.Conn)
 	if !ok {
 		return unknown
@@ -165,7 +166,7 @@ func peerOn(conn net.Conn) Peer {
 	if err != nil || credErr != nil {
 		return unknown
 	}
-	p := Peer{User: "uid:" + strconv.Itoa(int(cred.Uid)), UID: int(cred.Uid), PID: int(cred.Pid)}
+	p := PeerCredentials{User: "uid:" + strconv.Itoa(int(cred.Uid)), UID: int(cred.Uid), PID: int(cred.Pid)}
 	if u, err := user.LookupId(strconv.Itoa(p.UID)); err == nil {
 		p.User = u.Username
 	}

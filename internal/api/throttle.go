@@ -10,24 +10,24 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// DefaultThrottleLag is the throttle check's limit if the caller names none. Lag is sampled once
-// per beat, so a lower limit would react to single samples.
+// DefaultThrottleLag returns the throttle check's limit for callers that give none. Lag is sampled
+// once per heartbeat, so a lower limit would react to single samples.
 func DefaultThrottleLag(s cluster.Settings) time.Duration {
 	return max(2*time.Second, 2*s.HeartbeatInterval)
 }
 
 // CheckThrottle reports whether a batch job may continue: a primary serves, and no relevant replica
 // lags by more than limit. The reason has no free text, so anonymous callers may see it.
-func CheckThrottle(s Snapshot, limit time.Duration) CheckAnswer {
+func CheckThrottle(s Snapshot, limit time.Duration) CheckResult {
 	r := s.Record
 	primary := s.Facts[r.Primary]
 	switch {
 	case r.Primary != "" && r.Phase != cluster.PhaseSteady:
-		return CheckAnswer{Reason: fmt.Sprintf("the primary is changing (phase %s)", r.Phase)}
+		return CheckResult{Reason: fmt.Sprintf("the primary is changing (phase %s)", r.Phase)}
 	case r.Primary == "" || primary.Value.ServingEpoch != r.Epoch:
-		return CheckAnswer{Reason: "no primary is serving"}
-	case primary.Age > silentAfter(s.Settings) || leaseStatus(s).Overdue:
-		return CheckAnswer{Reason: fmt.Sprintf("this node has no current data from the primary %s", r.Primary)}
+		return CheckResult{Reason: "no primary is serving"}
+	case primary.Age > agentTimeout(s.Settings) || leaseStatus(s).Overdue:
+		return CheckResult{Reason: fmt.Sprintf("this node has no current data from the primary %s", r.Primary)}
 	}
 
 	var counted []cluster.NodeName
@@ -42,7 +42,7 @@ func CheckThrottle(s Snapshot, limit time.Duration) CheckAnswer {
 		}
 	}
 
-	answer := CheckAnswer{OK: !anyFailed, Reason: "no replica counts"}
+	answer := CheckResult{OK: !anyFailed, Reason: "no replica is included in the check"}
 	if len(counted) > 0 {
 		answer = checkWorstLag(s, counted, limit)
 	}
@@ -53,26 +53,26 @@ func CheckThrottle(s Snapshot, limit time.Duration) CheckAnswer {
 }
 
 // checkWorstLag compares the highest lag of some replicas with limit.
-func checkWorstLag(s Snapshot, replicas []cluster.NodeName, limit time.Duration) CheckAnswer {
+func checkWorstLag(s Snapshot, replicas []cluster.NodeName, limit time.Duration) CheckResult {
 	worst := slices.MaxFunc(replicas, func(a, b cluster.NodeName) int { return cmp.Compare(s.lagOf(a).Time, s.lagOf(b).Time) })
 	lag := s.lagOf(worst)
 	if lag.Time > limit {
-		return CheckAnswer{Reason: fmt.Sprintf("the lag of %s is %s (%d transactions), above the limit of %s",
+		return CheckResult{Reason: fmt.Sprintf("the lag of %s is %s (%d transactions), above the limit of %s",
 			worst, FormatLag(lag.Time, lag.LowerBound), lag.Transactions, limit)}
 	}
 	if i := slices.IndexFunc(replicas, func(n cluster.NodeName) bool { return !s.lagOf(n).IsExact() }); i >= 0 {
-		return CheckAnswer{Reason: fmt.Sprintf("the lag of %s is unknown", replicas[i])}
+		return CheckResult{Reason: fmt.Sprintf("the lag of %s is unknown", replicas[i])}
 	}
-	return CheckAnswer{OK: true, Reason: fmt.Sprintf("the highest lag is %s (%s), within the limit of %s",
+	return CheckResult{OK: true, Reason: fmt.Sprintf("the highest lag is %s (%s), within the limit of %s",
 		FormatLag(lag.Time, false), worst, limit)}
 }
 
-// throttleExclusion says why a replica's lag does not count; empty if it does. failed
-// distinguishes a fault from the operator's choice.
+// throttleExclusion returns why a replica's lag is ignored, or "" if it is not. failed is true if
+// the cause is a fault and not the operator's choice.
 func throttleExclusion(s Snapshot, n cluster.NodeName) (why string, failed bool) {
 	seen, known := s.Facts[n]
 	f := seen.Value
-	silent := !known || seen.Age > silentAfter(s.Settings)
+	unreachable := !known || seen.Age > agentTimeout(s.Settings)
 	switch {
 	case s.Record.MaintenanceOf(n) != nil:
 		return "maintenance", false
@@ -82,8 +82,8 @@ func throttleExclusion(s Snapshot, n cluster.NodeName) (why string, failed bool)
 		return "rejoining", true
 	case f.HoldReason != "":
 		return "held", true
-	case silent && isSeenDown(s, n),
-		!silent && (f.Server.State == cluster.ServerStopped || f.Server.State == cluster.ServerExiting):
+	case unreachable && isSeenDown(s, n),
+		!unreachable && (f.Server.State == cluster.ServerStopped || f.Server.State == cluster.ServerExiting):
 		return "down", true
 	}
 	return "", false
@@ -92,7 +92,7 @@ func throttleExclusion(s Snapshot, n cluster.NodeName) (why string, failed bool)
 // isSeenDown reports whether a running agent finds the server of n down, and none reaches it.
 func isSeenDown(s Snapshot, n cluster.NodeName) (down bool) {
 	for _, view := range s.Views {
-		if view.Age > silentAfter(s.Settings) {
+		if view.Age > agentTimeout(s.Settings) {
 			continue
 		}
 		switch view.Value.Nodes[n].Server.State {

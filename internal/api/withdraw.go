@@ -23,11 +23,11 @@ func (s *Server) withdraw(w http.ResponseWriter, r *http.Request) error {
 	id := r.PathValue("id")
 	switch state, known := s.Live.Request(id); {
 	case !known:
-		return &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node knows of no request %q", id),
-			Mend: "use the id that POST /v1/requests returned"}
+		return &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("request %q is unknown to this node", id),
+			Hint: "use the id that POST /v1/requests returned"}
 	case state.Kind != cluster.RequestSwitchover || state.Status != Pending:
 		return &Error{Status: http.StatusConflict, Message: fmt.Sprintf("request %s is %s: only a pending switchover can be withdrawn",
-			id, state.Status), Mend: "see `baton status`"}
+			id, state.Status), Hint: "see `baton status`"}
 	}
 	q := s.Live.submitted(id)
 	q.Refused = "withdrawn by " + auth.PrincipalFromContext(r.Context()).Name
@@ -35,12 +35,12 @@ func (s *Server) withdraw(w http.ResponseWriter, r *http.Request) error {
 		if _, answered := errors.AsType[*Error](err); answered {
 			return err
 		}
-		return silent(err)
+		return storeUnavailableError(err)
 	}
 	if err := s.confirmWithdrawal(r.Context(), id); err != nil {
 		return err
 	}
-	return reply(w, http.StatusOK, s.Live.withdrawn(q))
+	return writeJSON(w, http.StatusOK, s.Live.markWithdrawn(q))
 }
 
 // confirmWithdrawal waits for a snapshot in which the request is not pending and the primary has
@@ -52,7 +52,7 @@ func (s *Server) confirmWithdrawal(ctx context.Context, id string) error {
 		snap, _ := s.Live.Snapshot()
 		if snap.Record.Request == id {
 			return &Error{Status: http.StatusConflict, Message: fmt.Sprintf("the handoff of request %s has begun", id),
-				Mend: "see `baton status`"}
+				Hint: "see `baton status`"}
 		}
 		pending := slices.ContainsFunc(snap.Requests, func(q cluster.Request) bool { return q.ID == id && q.Refused == "" })
 		if c := snap.Facts[snap.Record.Primary].Value.CatchUp; !pending && (c == nil || c.Request != id) {
@@ -60,31 +60,31 @@ func (s *Server) confirmWithdrawal(ctx context.Context, id string) error {
 		}
 	}
 	return &Error{Status: http.StatusServiceUnavailable,
-		Message: fmt.Sprintf("the primary has not confirmed the withdrawal of request %s", id), Mend: "see `baton status`"}
+		Message: fmt.Sprintf("the primary has not confirmed the withdrawal of request %s", id), Hint: "see `baton status`"}
 }
 
 // submitted returns a request as it was submitted.
-func (l *Live) submitted(id string) cluster.Request {
+func (l *LiveState) submitted(id string) cluster.Request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.track(cluster.Request{ID: id}).ask
+	return l.track(cluster.Request{ID: id}).request
 }
 
-// withdrawn returns the state of a withdrawn request. It ends one whose refusal was read and
+// markWithdrawn returns the state of a withdrawn request. It ends one whose refusal was read and
 // deleted on another node before this node saw it.
-func (l *Live) withdrawn(q cluster.Request) RequestState {
+func (l *LiveState) markWithdrawn(q cluster.Request) RequestState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t := l.track(q)
 	if t.Status == Pending {
 		t.Status, t.Reason, t.Detail = Refused, cluster.RequestRefused, q.Refused
 		state := t.RequestState
-		l.add(l.now.Wall, []Event{{Kind: RequestChanged, Request: &state}})
+		l.appendEvents(l.current.Wall, []Event{{Kind: RequestChanged, Request: &state}})
 	}
 	return t.RequestState
 }
 
-// Withdraw takes back a switchover that has not begun. Its status is Refused if that succeeded.
+// Withdraw cancels a switchover that has not started. On success the returned status is Refused.
 func (c *Client) Withdraw(ctx context.Context, id string) (RequestState, error) {
-	return answer[RequestState](ctx, c, http.MethodDelete, "/v1/requests/"+url.PathEscape(id), nil)
+	return requestJSON[RequestState](ctx, c, http.MethodDelete, "/v1/requests/"+url.PathEscape(id), nil)
 }

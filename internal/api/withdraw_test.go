@@ -11,9 +11,9 @@ import (
 
 func TestWithdraw(t *testing.T) {
 	submit := func(t *testing.T) (*apitest.Cluster, *api.Client, string) {
-		c, client := start(t, apitest.Shop())
+		c, client := startServer(t, apitest.Shop())
 		c.Behave(apitest.Ignores)
-		state, err := client.Submit(t.Context(), api.Ask{Kind: cluster.RequestSwitchover})
+		state, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -22,7 +22,7 @@ func TestWithdraw(t *testing.T) {
 
 	t.Run("other nodes see the refusal", func(t *testing.T) {
 		c, client, id := submit(t)
-		var other api.Live
+		var other api.LiveState
 		other.Publish(c.Snapshot())
 		if state, err := client.Withdraw(t.Context(), id); err != nil || state.Status != api.Refused {
 			t.Fatalf("got %+v, %v; want a refusal", state, err)

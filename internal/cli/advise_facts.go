@@ -56,7 +56,7 @@ func (e *Env) clientFacts(ctx context.Context) (known, error) {
 	if len(k.facts.Ways) == 0 {
 		k.facts.Ways = waysOf(st)
 	}
-	b, err := daemon.Budget(ctx)
+	b, err := daemon.OutageEstimate(ctx)
 	if err != nil {
 		k.missing = fmt.Sprintf("the servers were not asked: %v", err)
 	}
@@ -65,7 +65,7 @@ func (e *Env) clientFacts(ctx context.Context) (known, error) {
 }
 
 // shortestWait is the wait_timeout that clients meet on one server or another.
-func shortestWait(b api.Budget) (least time.Duration) {
+func shortestWait(b api.OutageEstimate) (least time.Duration) {
 	for _, h := range b.Hosts {
 		if h.ServerLimits == nil || h.ServerLimits.Wait == nil {
 			continue

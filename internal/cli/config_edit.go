@@ -25,7 +25,7 @@ import (
 
 // proposal is what all commands take that change the cluster's settings.
 type proposal struct {
-	api.SettingsAsk
+	api.SettingsChangeRequest
 	without []string
 	timeout time.Duration
 }
@@ -44,7 +44,7 @@ func (e *Env) propose(ctx context.Context, c *api.Client, p proposal) error {
 	for _, n := range p.without {
 		p.Without = append(p.Without, cluster.NodeName(n))
 	}
-	plan, err := c.ChangeSettings(ctx, p.SettingsAsk)
+	plan, err := c.ChangeSettings(ctx, p.SettingsChangeRequest)
 	var told *api.Error
 	if errors.As(err, &told) && p.Text == "" {
 		told.Message = lineOfNew.ReplaceAllString(told.Message, "") // of a text that the person does not see
@@ -75,7 +75,7 @@ func (e *Env) propose(ctx context.Context, c *api.Client, p proposal) error {
 
 // printSettings writes what settings change: once, and of a node what is different there.
 func printSettings(b *strings.Builder, plan api.SettingsPlan, becomes string) {
-	asked := slices.DeleteFunc(slices.Clone(plan.Nodes), func(n api.SettingsEffect) bool { return n.Away })
+	asked := slices.DeleteFunc(slices.Clone(plan.Nodes), func(n api.SettingsEffect) bool { return n.Skipped })
 	if !slices.ContainsFunc(asked, func(n api.SettingsEffect) bool { return len(n.Changes) > 0 }) {
 		fmt.Fprintf(b, "nothing changes: version %d is as you want it\n", plan.Version)
 		return
@@ -99,11 +99,11 @@ func printSettings(b *strings.Builder, plan api.SettingsPlan, becomes string) {
 		if len(n.Restart) > 0 {
 			restart = append(restart, string(n.Node))
 		}
-		if n.Away {
+		if n.Skipped {
 			away = append(away, string(n.Node))
 		}
-		if n.Moves != "" {
-			moves = fmt.Sprintf("%s hands its role over before, which needs --hand-over: %s", n.Node, n.Moves)
+		if n.SwitchoverReason != "" {
+			moves = fmt.Sprintf("%s hands its role over before, which needs --hand-over: %s", n.Node, n.SwitchoverReason)
 		}
 	}
 	if len(restart) == 0 {
@@ -137,7 +137,7 @@ func (e *Env) awaitSettings(ctx context.Context, c *api.Client, plan api.Setting
 			var left []string
 			for _, n := range now.Nodes {
 				i := slices.IndexFunc(plan.Nodes, func(p api.SettingsEffect) bool { return p.Node == n.Node })
-				if n.Version < plan.Version && (i < 0 || !plan.Nodes[i].Away) {
+				if n.Version < plan.Version && (i < 0 || !plan.Nodes[i].Skipped) {
 					left = append(left, string(n.Node))
 				}
 			}
@@ -209,7 +209,7 @@ version before the newest. Version 0 is what the nodes' own files say.`,
 			if back < 0 {
 				return fail(exitRefused, "there is nothing to undo: the nodes' files say all")
 			}
-			p.Back, p.Base, p.Why = &back, &now.Version, cmp.Or(p.Why, fmt.Sprintf("back to version %d", back))
+			p.RollbackTo, p.Base, p.Why = &back, &now.Version, cmp.Or(p.Why, fmt.Sprintf("back to version %d", back))
 			return e.propose(ctx, c, p)
 		}),
 	}

@@ -51,7 +51,7 @@ func TestAMistakeOpensTheEditorAgain(t *testing.T) {
 		!strings.HasSuffix(string(again), "# of the shop\ntiming:\n  lease: wrong\n") {
 		t.Errorf("the editor opened again with %v\n%s", err, again)
 	}
-	now, err := c.SettingsText(t.Context())
+	now, err := c.CurrentSettings(t.Context())
 	if err != nil || now.Version != 1 || now.Text != "# of the shop\ntiming:\n  lease: 4s\n" {
 		t.Errorf("the settings are %+v, %v", now, err)
 	}

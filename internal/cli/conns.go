@@ -23,16 +23,16 @@ the agent of its node has been running. A connection younger than the ledger's a
 may be missing.`,
 		Example: "  baton conns\n  baton conns -o json | jq '.connections | length'",
 		Args:    NoArgs,
-		RunE:    show(e, (*api.Client).Ledger, printLedger),
+		RunE:    show(e, (*api.Client).ConnectionTable, printLedger),
 	}
 }
 
-func printLedger(b *strings.Builder, l api.Ledger) {
+func printLedger(b *strings.Builder, l api.ConnectionTable) {
 	if len(l.Connections) > 0 {
 		w := NewTable(b)
 		fmt.Fprintln(w, "CLIENT\tADDRESS\tNODE\tKNOWN FOR")
 		for _, c := range l.Connections {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", Printable(c.Client), Printable(c.Address), l.Node, c.Known.D().Round(time.Second))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", Printable(c.Client), Printable(c.Address), l.Node, c.Age.D().Round(time.Second))
 		}
 		w.Flush()
 		fmt.Fprintln(b)
@@ -45,10 +45,10 @@ func printLedger(b *strings.Builder, l api.Ledger) {
 			l.Age.D().Round(100*time.Millisecond))
 	}
 
-	if l.Beyond > 0 {
-		fmt.Fprintf(b, "%d more are left out: connections.limit is %d\n", l.Beyond, l.Limit)
+	if l.Untracked > 0 {
+		fmt.Fprintf(b, "%d more are left out: connections.limit is %d\n", l.Untracked, l.Limit)
 	}
-	if l.Why != "" {
-		fmt.Fprintln(b, "not kept up: "+Printable(l.Why))
+	if l.StaleReason != "" {
+		fmt.Fprintln(b, "not kept up: "+Printable(l.StaleReason))
 	}
 }

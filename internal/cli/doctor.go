@@ -35,32 +35,32 @@ nothing else. What switches, routers and other systems usually do is no measurem
 shown only with --all, with its source. Nothing is changed.`,
 		Example: "  baton doctor\n  baton doctor --all\n  baton doctor -o json | jq '.advice[0]'",
 		Args:    NoArgs,
-		RunE:    show(e, (*api.Client).Budget, func(b *strings.Builder, x api.Budget) { e.printBudget(b, x, all) }),
+		RunE:    show(e, (*api.Client).OutageEstimate, func(b *strings.Builder, x api.OutageEstimate) { e.printBudget(b, x, all) }),
 	}
 
 	cmd.Flags().BoolVar(&all, "all", false, "also the settings that are well, and what is known of systems that cannot be asked")
 	return cmd
 }
 
-func (e *Env) printBudget(b *strings.Builder, x api.Budget, all bool) {
+func (e *Env) printBudget(b *strings.Builder, x api.OutageEstimate, all bool) {
 	fmt.Fprintf(b, "%s, epoch %d (seen from %s)\n",
 		e.paint(bold, fmt.Sprintf("%s: what an outage would be made of", Printable(x.Cluster))), x.Epoch, x.Node)
 	if len(x.Advice) > 0 && x.Advice[0].Saves > 0 {
 		fmt.Fprintf(b, "What would shorten it most: %s\n", adviceText(x.Advice[0]))
 	}
-	if len(x.Ways) == 0 {
+	if len(x.Scenarios) == 0 {
 		point(b, "", "nobody can be promoted now: see `baton explain`")
 	}
-	for _, w := range x.Ways {
+	for _, w := range x.Scenarios {
 		e.way(b, w)
 	}
 	e.endpoints(b, x.Endpoints)
-	e.afterwards(b, x.Afterwards)
+	e.afterwards(b, x.ClientDelays)
 	e.surroundings(b, x, all)
-	if len(x.Last) > 0 {
+	if len(x.RecentSwitches) > 0 {
 		e.title(b, "The last switches")
 		t := NewTable(b)
-		for _, l := range x.Last {
+		for _, l := range x.RecentSwitches {
 			fmt.Fprintf(t, "  epoch %d\t%s\t%s\t%s\n", l.Epoch, l.Kind, timeline.Duration(l.Took.D()), l.Reason)
 		}
 		t.Flush()
@@ -80,30 +80,30 @@ func adviceText(a api.Advice) string {
 		return Printable(a.Text)
 	}
 	text := "up to " + config.Short(a.Saves.D().Round(time.Millisecond))
-	if a.Of != "" {
-		text += " (" + a.Of + ")"
+	if a.AppliesTo != "" {
+		text += " (" + a.AppliesTo + ")"
 	}
 	return text + ": " + Printable(a.Text)
 }
 
 // way shows one way, and how it went the last time.
-func (e *Env) way(b *strings.Builder, w api.Way) {
+func (e *Env) way(b *strings.Builder, w api.OutageScenario) {
 	e.title(b, fmt.Sprintf("If %s: %s", withPrimary(w.Name), total(w)))
 	t := NewTable(b)
 	if w.Last != nil {
 		fmt.Fprintln(t, "  \texpected\tlast time")
 	}
-	for _, p := range w.Parts {
+	for _, p := range w.Phases {
 		then := ""
 		if w.Last != nil {
-			then = orUnknown(w.Last.Of(p.Name).Took) + "\t"
+			then = orUnknown(w.Last.PhaseByName(p.Name).Took) + "\t"
 		}
-		fmt.Fprintf(t, "  %s\t%s\t%s%s\n", p.Name, orUnknown(p.Takes), then, Printable(fromText(p)))
+		fmt.Fprintf(t, "  %s\t%s\t%s%s\n", p.Name, orUnknown(p.Duration), then, Printable(fromText(p)))
 	}
 
 	t.Flush()
-	if w.Real.Runs > 0 {
-		fmt.Fprintf(b, "  it took %s, %s\n", timeline.Duration(w.Real.Median.D()), realText(w.Real))
+	if w.Measured.Runs > 0 {
+		fmt.Fprintf(b, "  it took %s, %s\n", timeline.Duration(w.Measured.Median.D()), realText(w.Measured))
 	}
 	if w.Last != nil {
 		fmt.Fprintf(b, "  last time, epoch %d: %s\n", w.Last.Epoch, lastText(*w.Last))
@@ -111,42 +111,42 @@ func (e *Env) way(b *strings.Builder, w api.Way) {
 }
 
 // lastText says how far off it would have been.
-func lastText(l api.LastTime) string {
+func lastText(l api.LastOutage) string {
 	text := timeline.Duration(l.Took.D())
-	switch compared := slices.ContainsFunc(l.Parts, func(t api.Then) bool { _, ok := t.Off(); return ok }); {
+	switch compared := slices.ContainsFunc(l.Phases, func(t api.PhaseComparison) bool { _, ok := t.Deviation(); return ok }); {
 	case !compared:
 		return text + ", the first of its kind: nothing had been foreseen"
-	case l.Furthest == "":
+	case l.LargestDeviation == "":
 		return text + ", as foreseen"
 	}
-	then := l.Of(l.Furthest)
-	off, _ := then.Off()
+	then := l.PhaseByName(l.LargestDeviation)
+	off, _ := then.Deviation()
 	way := "longer"
 	if off < 0 {
 		way, off = "shorter", -off
 	}
-	return fmt.Sprintf("%s; furthest off: %s, foreseen %s, %s %s", text, l.Furthest, timeline.Duration(then.Foreseen.D()),
+	return fmt.Sprintf("%s; furthest off: %s, foreseen %s, %s %s", text, l.LargestDeviation, timeline.Duration(then.Estimated.D()),
 		timeline.Duration(off.D()), way)
 }
 
 // afterwards shows who waits longer. Times of minutes and hours are shown as such.
-func (e *Env) afterwards(b *strings.Builder, all []api.Stretch) {
+func (e *Env) afterwards(b *strings.Builder, all []api.OutagePhase) {
 	if len(all) == 0 {
 		return
 	}
 	e.title(b, "Who waits on top of that, from when the gate opens")
 	t := NewTable(b)
 	for _, p := range all {
-		takes := orUnknown(p.Takes)
-		if p.Takes != nil && p.Takes.D() >= 10*time.Second {
-			takes = config.Short(p.Takes.D().Round(time.Second))
+		takes := orUnknown(p.Duration)
+		if p.Duration != nil && p.Duration.D() >= 10*time.Second {
+			takes = config.Short(p.Duration.D().Round(time.Second))
 		}
 		fmt.Fprintf(t, "  %s\t%s\t%s\n", p.Name, takes, Printable(fromText(p)))
 	}
 	t.Flush()
 }
 
-func (e *Env) endpoints(b *strings.Builder, endpoints []api.Endpoint) {
+func (e *Env) endpoints(b *strings.Builder, endpoints []api.EndpointDelay) {
 	if len(endpoints) == 0 {
 		return
 	}
@@ -154,11 +154,11 @@ func (e *Env) endpoints(b *strings.Builder, endpoints []api.Endpoint) {
 	t := NewTable(b)
 	for _, r := range endpoints {
 		led := "not known: the history has none"
-		if r.Led.Runs > 0 {
-			led = fmt.Sprintf("%s (%s)", timeline.Duration(r.Led.Median.D()), realText(r.Led))
+		if r.UpdateTime.Runs > 0 {
+			led = fmt.Sprintf("%s (%s)", timeline.Duration(r.UpdateTime.Median.D()), realText(r.UpdateTime))
 		}
-		if r.Cached != nil {
-			led += fmt.Sprintf(", and up to %s until nobody goes by the old answer any more", config.Short(r.Cached.D().Round(time.Millisecond)))
+		if r.CacheTTL != nil {
+			led += fmt.Sprintf(", and up to %s until nobody goes by the old answer any more", config.Short(r.CacheTTL.D().Round(time.Millisecond)))
 		}
 		if r.Calls != nil {
 			led += "; " + callsText(*r.Calls)
@@ -189,18 +189,18 @@ func callsText(c convergence.EndpointLatency) string {
 
 // withPrimary makes a condition of a way's name.
 func withPrimary(name string) string {
-	if name == api.Planned {
+	if name == api.ScenarioSwitchover {
 		return "the role is handed over"
 	}
 	return name
 }
 
-func total(w api.Way) string {
+func total(w api.OutageScenario) string {
 	if w.Total == nil {
 		var known time.Duration
-		for _, p := range w.Parts {
-			if p.Takes != nil {
-				known += p.Takes.D()
+		for _, p := range w.Phases {
+			if p.Duration != nil {
+				known += p.Duration.D()
 			}
 		}
 		if known == 0 {
@@ -218,11 +218,11 @@ func orUnknown(m *timeline.Millis) string {
 	return timeline.Duration(m.D())
 }
 
-func fromText(p api.Stretch) string {
+func fromText(p api.OutagePhase) string {
 	if p.Worst != nil {
-		return fmt.Sprintf("%s (worst %s)", p.From, timeline.Duration(p.Worst.D()))
+		return fmt.Sprintf("%s (worst %s)", p.Source, timeline.Duration(p.Worst.D()))
 	}
-	return p.From
+	return p.Source
 }
 
 func realText(t timeline.Typical) string {

@@ -11,7 +11,7 @@ import (
 
 // surroundings shows what was read of the hosts: what is worth a change, and with all
 // everything.
-func (e *Env) surroundings(b *strings.Builder, x api.Budget, all bool) {
+func (e *Env) surroundings(b *strings.Builder, x api.OutageEstimate, all bool) {
 	if len(x.Hosts) == 0 {
 		return
 	}
@@ -42,7 +42,7 @@ func (e *Env) surroundings(b *strings.Builder, x api.Budget, all bool) {
 		return
 	}
 	e.title(b, "What is known of others, by their documentation; nothing of it is measured")
-	for _, k := range x.Usual {
+	for _, k := range x.TypicalBehavior {
 		fmt.Fprintf(b, "  %s: %s: %s\n", k.System, k.Subject, k.Duration)
 		point(b, "advice", k.Advice)
 		point(b, "source", k.Source)

@@ -37,7 +37,7 @@ func (e *Env) printExplanation(b *strings.Builder, x api.Explanation) {
 	fmt.Fprintf(b, "%s, epoch %d (seen from %s)\n",
 		e.paint(bold, fmt.Sprintf("%s: %s", Printable(x.Cluster), x.Headline)), x.Epoch, x.Node)
 	e.whyNothing(b, x)
-	if x.IfGone != nil {
+	if x.Forecast != nil {
 		e.ifGone(b, x)
 	} else if x.Readiness != nil {
 		e.title(b, "Failover readiness")
@@ -85,28 +85,28 @@ func (e *Env) whyNothing(b *strings.Builder, x api.Explanation) {
 }
 
 func (e *Env) ifGone(b *strings.Builder, x api.Explanation) {
-	g := x.IfGone
+	g := x.Forecast
 	e.title(b, fmt.Sprintf("If the host of %s were gone now", x.Primary))
 	point(b, "failover", readinessLines(x.Readiness)...)
 	switch {
-	case g.Stuck != nil:
+	case g.Blocked != nil:
 		point(b, "promoted", "nobody")
 	case g.Held != nil:
-		point(b, "promoted", fmt.Sprintf("%s (%s), but not while this lasts: %s", g.Promoted, g.By, g.Held.Reason))
+		point(b, "promoted", fmt.Sprintf("%s (%s), but not while this lasts: %s", g.Promoted, g.DecidedBy, g.Held.Reason))
 	default:
-		point(b, "promoted", fmt.Sprintf("%s (%s)", g.Promoted, g.By))
+		point(b, "promoted", fmt.Sprintf("%s (%s)", g.Promoted, g.DecidedBy))
 	}
 
-	if g.Stuck != nil && x.Readiness == nil { // an agent of an earlier version
-		point(b, "because", timeline.Because(g.Stuck.Reason, g.Stuck.Detail))
+	if g.Blocked != nil && x.Readiness == nil { // an agent of an earlier version
+		point(b, "because", timeline.Because(g.Blocked.Reason, g.Blocked.Detail))
 	}
-	passedOver(b, g.Passed, "")
-	if g.Stuck == nil && g.Held == nil {
+	passedOver(b, g.Rejected, "")
+	if g.Blocked == nil && g.Held == nil {
 		point(b, "takes", tookText(g.Took, "failover"))
 	}
 	point(b, "at risk", g.Risks...)
-	if g.Lost != "" {
-		point(b, "lost", g.Lost)
+	if g.LostGTIDs != "" {
+		point(b, "lost", g.LostGTIDs)
 	}
 }
 
@@ -121,23 +121,23 @@ func (e *Env) ifSwitched(b *strings.Builder, x api.Explanation) {
 		point(b, "promoted", "nobody")
 		return
 	}
-	point(b, "promoted", fmt.Sprintf("%s (%s)", p.Candidate, p.By))
-	passedOver(b, p.Passed, " (possible with --to)")
+	point(b, "promoted", fmt.Sprintf("%s (%s)", p.Candidate, p.DecidedBy))
+	passedOver(b, p.Rejected, " (possible with --to)")
 	var waits []string
 	for _, w := range p.Waits {
 		waits = append(waits, waitText(w))
 	}
 	point(b, "waits for", waits...)
-	if x.SwitchoverTook != nil {
-		point(b, "takes", tookText(*x.SwitchoverTook, "switchover"))
+	if x.SwitchoverEstimate != nil {
+		point(b, "takes", tookText(*x.SwitchoverEstimate, "switchover"))
 	}
 }
 
-func passedOver(b *strings.Builder, passed []api.Alternative, ifPossible string) {
+func passedOver(b *strings.Builder, passed []api.RejectedCandidate, ifPossible string) {
 	var all []string
 	for _, a := range passed {
 		text := fmt.Sprintf("%s: %s", a.Node, timeline.Because(a.Reason, a.Detail))
-		if a.Possible {
+		if a.Eligible {
 			text += ifPossible
 		}
 		all = append(all, text)
@@ -146,7 +146,7 @@ func passedOver(b *strings.Builder, passed []api.Alternative, ifPossible string)
 }
 
 // tookText says what the time of a switch is made of.
-func tookText(t api.Took, kind cluster.RequestKind) string {
+func tookText(t api.DurationEstimate, kind cluster.RequestKind) string {
 	var parts []string
 	if t.Lease > 0 {
 		parts = append(parts, fmt.Sprintf("at most %s until its lease has surely run out", timeline.Duration(t.Lease.D())))
@@ -163,12 +163,12 @@ func tookText(t api.Took, kind cluster.RequestKind) string {
 	}
 
 	switch {
-	case t.ToApply == 0:
+	case t.Backlog == 0:
 	case t.Apply == nil:
-		parts = append(parts, fmt.Sprintf("and %d transactions to apply, at a pace that is not known", t.ToApply))
+		parts = append(parts, fmt.Sprintf("and %d transactions to apply, at a pace that is not known", t.Backlog))
 	default:
 		parts = append(parts, fmt.Sprintf("and about %s for %d transactions to apply, at its pace of late",
-			timeline.Duration(t.Apply.D().Round(time.Millisecond)), t.ToApply))
+			timeline.Duration(t.Apply.D().Round(time.Millisecond)), t.Backlog))
 	}
 
 	text := strings.Join(parts, ", ")

@@ -129,8 +129,8 @@ func (e *Env) joined(ctx context.Context, c *api.Client, n cluster.NodeName, rep
 	if err != nil {
 		return "the agent begins", nil
 	}
-	i := slices.IndexFunc(st.Nodes, func(r api.Row) bool { return r.Name == n })
-	if i < 0 || !st.Known {
+	i := slices.IndexFunc(st.Nodes, func(r api.NodeStatus) bool { return r.Name == n })
+	if i < 0 || !st.HasRecord {
 		return "the agent takes part in the store", nil
 	}
 	members, err := c.StoreMembers(ctx)
@@ -151,8 +151,8 @@ func (e *Env) joined(ctx context.Context, c *api.Client, n cluster.NodeName, rep
 		*replace = false
 		e.progress.set(rejoinStep(st))
 		return getsData + OrDash(st.Rejoin.Progress), nil
-	case *replace && row.Part != api.IsSilent && row.Server == cluster.ServerUp:
-		ask := api.Ask{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinReclone, Why: "baton join --replace-data"}
+	case *replace && row.Part != api.RoleUnreachable && row.Server == cluster.ServerUp:
+		ask := api.OperationRequest{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinReclone, Why: "baton join --replace-data"}
 		if plan, err := c.PlanRejoin(ctx, ask); err != nil || plan.Refused != "" {
 			return "the server's data cannot be replaced yet: " + OrDash(plan.Refused), nil
 		}
@@ -166,7 +166,7 @@ func (e *Env) joined(ctx context.Context, c *api.Client, n cluster.NodeName, rep
 		return "", fail(exitFailed, "%s is in the cluster, and does not follow: %s (docs/recover.md)", n, Printable(row.Held))
 	case row.ReplError != "":
 		return "replication does not work yet: " + row.ReplError, nil
-	case row.Part != api.IsReplica || !row.Receiving || row.Behind == nil:
+	case row.Part != api.RoleReplica || !row.Receiving || row.Behind == nil:
 		return "the server begins to follow " + OrDash(string(st.Primary)), nil
 	case *row.Behind > caughtUp:
 		return "the server catches up", nil

@@ -38,16 +38,16 @@ after the transactions are found; --check judges it anew, as it is now.`,
 		},
 		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
 			if check {
-				one, err := c.LostCheck(ctx, args[0])
+				one, err := c.CheckLostReport(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				return e.answer(one, func(b *strings.Builder) { printLost(b, []api.Lost{one}) })
+				return e.answer(one, func(b *strings.Builder) { printLost(b, []api.LostReport{one}) })
 			}
 			if len(args) == 1 {
-				return c.LostFile(ctx, args[0], e.JSON(), e.Out)
+				return c.DownloadLostReport(ctx, args[0], e.JSON(), e.Out)
 			}
-			all, err := c.Lost(ctx)
+			all, err := c.LostReport(ctx)
 			if err != nil {
 				return err
 			}
@@ -59,7 +59,7 @@ after the transactions are found; --check judges it anew, as it is now.`,
 	return cmd
 }
 
-func printLost(b *strings.Builder, all []api.Lost) {
+func printLost(b *strings.Builder, all []api.LostReport) {
 	if len(all) == 0 {
 		fmt.Fprintln(b, "nothing: this host's server never had transactions that its primary lacked")
 		return
@@ -68,12 +68,12 @@ func printLost(b *strings.Builder, all []api.Lost) {
 	fmt.Fprintln(w, "NAME\tFOUND\tLACKED BY\tWHAT\tACKNOWLEDGED\tCHANGED SINCE\tREWIND\tDIRECTORY")
 	for _, l := range all {
 		rewind := "possible"
-		if l.InTheWay != "" {
-			rewind = "no: " + l.InTheWay
+		if l.RewindBlocker != "" {
+			rewind = "no: " + l.RewindBlocker
 		}
 		changed := "?"
-		if l.Since != nil {
-			changed = fmt.Sprintf("%d rows (at %s)", l.Since.Changed, timeline.Moment(l.Since.At))
+		if l.Comparison != nil {
+			changed = fmt.Sprintf("%d rows (at %s)", l.Comparison.Changed, timeline.Moment(l.Comparison.At))
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, timeline.Moment(l.At), OrDash(string(l.Primary)),
 			l.Headline, l.Acknowledged, changed, Printable(rewind), Printable(l.Directory))

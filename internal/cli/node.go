@@ -114,8 +114,8 @@ func (e *Env) addNode(ctx context.Context, c *api.Client, arg string, n newNode)
 	if _, err := os.Lstat(n.file); n.file != "" && !errors.Is(err, fs.ErrNotExist) {
 		return Usage("--file: %s is there already: choose another name", n.file)
 	}
-	asked := api.NewNode{Address: node.Address.String(), Role: node.Role, Site: node.Site, Prefer: node.Prefer,
-		Never: node.Never, Lasts: lasts.String(), DryRun: true}
+	asked := api.AddNodeRequest{Address: node.Address.String(), Role: node.Role, Site: node.Site, Prefer: node.Prefer,
+		Never: node.Never, ValidFor: lasts.String(), DryRun: true}
 	looked, err := c.AddNode(ctx, node.Name, asked)
 	if err != nil {
 		return err
@@ -207,7 +207,7 @@ func authorityOf(clusterName, given string) (string, error) {
 }
 
 func newNodeRemoveCommand(e *Env) *cobra.Command {
-	var how api.Removal
+	var how api.RemoveNodeOptions
 	var yes bool
 	var timeout time.Duration
 	cmd := &cobra.Command{
@@ -234,7 +234,7 @@ An invitation that nobody has used is withdrawn.`,
 	return cmd
 }
 
-func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName, how api.Removal, yes bool,
+func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName, how api.RemoveNodeOptions, yes bool,
 	timeout time.Duration) error {
 	known, err := c.Nodes(ctx)
 	if err != nil {
@@ -251,17 +251,17 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 	if address == "" {
 		return Usage("%q is no node of this cluster; there are %s", n, strings.Join(names, ", "))
 	}
-	plan, err := c.RemoveNode(ctx, n, api.Removal{Force: how.Force, DryRun: true}, false)
+	plan, err := c.RemoveNode(ctx, n, api.RemoveNodeOptions{Force: how.Force, DryRun: true}, false)
 	if err != nil {
 		return err
 	}
 	if how.DryRun {
 		return e.answer(plan, func(b *strings.Builder) {
 			fmt.Fprintf(b, "Without %s:\n", n)
-			printNotes(b, append(plan.Means, plan.Against...))
+			printNotes(b, append(plan.Consequences, plan.Objections...))
 		})
 	}
-	question := fmt.Sprintf("Remove %s (%s) for good? Then %s.", n, address, strings.Join(append(plan.Means, plan.Against...), "; "))
+	question := fmt.Sprintf("Remove %s (%s) for good? Then %s.", n, address, strings.Join(append(plan.Consequences, plan.Objections...), "; "))
 	if err := e.confirm(yes, question); err != nil {
 		return err
 	}
@@ -285,7 +285,7 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 				fmt.Fprintf(b, "%s is no node of this cluster any more. On %s, what is left of Baton goes with:\n\n  apt-get purge baton\n\nIts server stays as it is, read-only.\n", n, address)
 			})
 		case err == nil:
-			tell(state.Waits)
+			tell(state.WaitingFor)
 		case refused && told.Status < 500 && !again, refused && told.Status < 500 && told.Status != 409:
 			return err
 		default:

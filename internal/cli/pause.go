@@ -45,7 +45,7 @@ func (e *Env) simple(kind cluster.RequestKind, why *string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: string(kind), Args: NoArgs,
 		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, _ []string) error {
-			return e.ask(ctx, c, api.Ask{Kind: kind, Why: *why}, p)
+			return e.ask(ctx, c, api.OperationRequest{Kind: kind, Why: *why}, p)
 		}),
 	}
 	p.register(cmd, "wait until it is so", time.Minute)
@@ -75,7 +75,7 @@ The primary cannot be in maintenance: hand its role over first.`,
 			if args[1] == "off" {
 				kind = cluster.RequestMaintenanceEnd
 			}
-			return e.ask(ctx, c, api.Ask{Kind: kind, Node: cluster.NodeName(args[0]), Why: why}, p)
+			return e.ask(ctx, c, api.OperationRequest{Kind: kind, Node: cluster.NodeName(args[0]), Why: why}, p)
 		}),
 	}
 

@@ -40,7 +40,7 @@ func newPlannedCommand(e *Env) *cobra.Command {
 		Example: "  baton planned cancel switchover-7c3kd0x2ab",
 		Args:    takes(1, 1, "%s takes the ID of what is planned, got %d arguments"),
 		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
-			if err := c.CancelPlanned(ctx, args[0]); err != nil {
+			if err := c.CancelScheduled(ctx, args[0]); err != nil {
 				return err
 			}
 			return e.answer(struct{}{}, func(b *strings.Builder) { fmt.Fprintf(b, "%s is not planned any more\n", Printable(args[0])) })
@@ -49,7 +49,7 @@ func newPlannedCommand(e *Env) *cobra.Command {
 	cmd.Long = `Lists what was asked for with --at. The agent of the primary does it when the time has come;
 if there is no primary then, and for five minutes after, it is not done.`
 	cmd.Example = "  baton switchover --to db2 --at 03:10\n  baton planned"
-	cmd.RunE = show(e, (*api.Client).Planned, func(b *strings.Builder, all []api.Appointment) {
+	cmd.RunE = show(e, (*api.Client).ScheduledRequests, func(b *strings.Builder, all []api.ScheduledRequest) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "AT\tWHAT\tBY\tWHY\tID")
 		for _, p := range all {

@@ -89,7 +89,7 @@ func TestLongCommands_Exist(t *testing.T) {
 }
 
 func TestSwitchStep_ShowsWhatThePhaseWaitsFor(t *testing.T) {
-	st := api.Status{Phase: cluster.PhasePromoting, Waiting: []api.Waiting{{For: "awaiting-catch-up", Node: "db2", Detail: "7 left"}}}
+	st := api.Status{Phase: cluster.PhasePromoting, Waiting: []api.WaitCondition{{For: "awaiting-catch-up", Node: "db2", Detail: "7 left"}}}
 	if got, want := switchStep(st).text, "promoting: db2, awaiting-catch-up: 7 left"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

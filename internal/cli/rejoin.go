@@ -86,8 +86,8 @@ If the command is interrupted, run it again.`,
 	return cmd
 }
 
-func (f rejoinFlags) ask() (api.Ask, error) {
-	a := api.Ask{Kind: cluster.RequestRejoin, To: cluster.NodeName(f.from),
+func (f rejoinFlags) ask() (api.OperationRequest, error) {
+	a := api.OperationRequest{Kind: cluster.RequestRejoin, To: cluster.NodeName(f.from),
 		Force: f.force, Drop: f.drop, Why: f.why}
 	n := 0
 	for m, is := range map[cluster.RejoinMethod]bool{cluster.RejoinRewind: f.rewind,
@@ -113,7 +113,7 @@ func (f rejoinFlags) ask() (api.Ask, error) {
 	return a, nil
 }
 
-func (e *Env) rejoin(ctx context.Context, c *api.Client, a api.Ask, f rejoinFlags) error {
+func (e *Env) rejoin(ctx context.Context, c *api.Client, a api.OperationRequest, f rejoinFlags) error {
 	if a.Method != cluster.RejoinHold || f.dryRun {
 		p, err := c.PlanRejoin(ctx, a)
 		if err != nil {
@@ -164,8 +164,8 @@ func rejoinText(p api.RejoinPlan, drop bool) string {
 	say := func(format string, args ...any) { fmt.Fprintln(&b, Printable(fmt.Sprintf(format, args...))) }
 	if p.Refused != "" {
 		say("rejoin of %s: would be refused: %s", p.Node, p.Refused)
-		if p.Look != nil {
-			for _, l := range p.Look.Lacks {
+		if p.Inspection != nil {
+			for _, l := range p.Inspection.Problems {
 				say("  in the way: %s", l)
 			}
 		}
@@ -182,9 +182,9 @@ func rejoinText(p api.RejoinPlan, drop bool) string {
 		say("  what only its server has would be undone, then it would follow")
 	case cluster.RejoinReclone:
 		say("rejoin of %s: reclone from %s (%s)", p.Node, p.Donor, p.DonorWhy)
-		if l := p.Look; l != nil {
-			say("  about %s would be copied into %s, where %s are free", size(l.Bytes),
-				cmp.Or(l.DataDir, "its data directory"), size(l.Free))
+		if l := p.Inspection; l != nil {
+			say("  about %s would be copied into %s, where %s are free", size(l.DonorBytes),
+				cmp.Or(l.DataDir, "its data directory"), size(l.FreeBytes))
 			say("  its server would be stopped, its data replaced (%s), its server started", oldText(*l, drop))
 		}
 	}
@@ -195,14 +195,14 @@ func rejoinText(p api.RejoinPlan, drop bool) string {
 	return b.String()
 }
 
-func oldText(l api.RejoinLook, drop bool) string {
+func oldText(l api.RejoinInspection, drop bool) string {
 	switch {
-	case l.Old == 0:
+	case l.OldBytes == 0:
 		return "there is none"
 	case drop:
-		return fmt.Sprintf("%s would be deleted", size(l.Old))
+		return fmt.Sprintf("%s would be deleted", size(l.OldBytes))
 	}
-	return fmt.Sprintf("%s would be kept as %s…", size(l.Old), cmp.Or(l.OldPrefix, l.DataDir+".before-reclone-"))
+	return fmt.Sprintf("%s would be kept as %s…", size(l.OldBytes), cmp.Or(l.OldPrefix, l.DataDir+".before-reclone-"))
 }
 
 // size is a number of bytes for people.

@@ -11,7 +11,7 @@ import (
 
 // rejoinAll repairs, one after the other, every node that replication cannot bring up to date.
 // A node whose rejoin would be refused does not keep the others from being repaired.
-func (e *Env) rejoinAll(ctx context.Context, c *api.Client, a api.Ask, f rejoinFlags) error {
+func (e *Env) rejoinAll(ctx context.Context, c *api.Client, a api.OperationRequest, f rejoinFlags) error {
 	plans, err := planAll(ctx, c, a)
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func (e *Env) rejoinAll(ctx context.Context, c *api.Client, a api.Ask, f rejoinF
 }
 
 // planAll returns the plans of the nodes that cannot replicate without a repair.
-func planAll(ctx context.Context, c *api.Client, a api.Ask) ([]api.RejoinPlan, error) {
+func planAll(ctx context.Context, c *api.Client, a api.OperationRequest) ([]api.RejoinPlan, error) {
 	st, err := c.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -74,10 +74,10 @@ func planAll(ctx context.Context, c *api.Client, a api.Ask) ([]api.RejoinPlan, e
 	return plans, nil
 }
 
-func (e *Env) rejoinEach(ctx context.Context, c *api.Client, a api.Ask, nodes []cluster.NodeName, f rejoinFlags) error {
-	question := fmt.Sprintf("Replace all data of %s, one node at a time?", api.Names(nodes))
+func (e *Env) rejoinEach(ctx context.Context, c *api.Client, a api.OperationRequest, nodes []cluster.NodeName, f rejoinFlags) error {
+	question := fmt.Sprintf("Replace all data of %s, one node at a time?", api.JoinNames(nodes))
 	if f.asIs {
-		question = fmt.Sprintf("Let %s replicate without comparing the data?", api.Names(nodes))
+		question = fmt.Sprintf("Let %s replicate without comparing the data?", api.JoinNames(nodes))
 	} else {
 		a.Method = cluster.RejoinReclone
 	}

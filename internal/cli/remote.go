@@ -47,7 +47,7 @@ func (r *remote) client() (*api.Client, error) {
 			return nil, fail(exitUsage, "%s holds no certificate: name the file of the authority, such as /etc/baton/tls/ca.crt", r.ca)
 		}
 	}
-	c, err := api.NewRemote(r.server, token, trusted)
+	c, err := api.NewRemoteClient(r.server, token, trusted)
 	if err != nil {
 		return nil, fail(exitUsage, "%w", fmt.Errorf("--server: %w", err))
 	}

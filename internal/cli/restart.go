@@ -66,7 +66,7 @@ func (e *Env) restart(ctx context.Context, c *api.Client) error {
 		if err != nil && errors.As(err, &told) && told.Status < 500 {
 			return err
 		}
-		if err != nil || now.Agent == before.Agent || now.Known != before.Known || now.Store.Silent {
+		if err != nil || now.Agent == before.Agent || now.HasRecord != before.HasRecord || now.Store.Unreachable {
 			continue
 		}
 		if e.JSON() {

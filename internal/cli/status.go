@@ -55,7 +55,7 @@ func statusWithin(ctx context.Context, c *api.Client, patience time.Duration) (s
 	for begun := time.Now(); ; {
 		st, err = c.Status(ctx)
 		switch {
-		case patience == 0, err == nil && st.Settled():
+		case patience == 0, err == nil && st.IsSettled():
 			return st, nil, err
 		case time.Since(begun) > patience:
 			return st, fail(exitTimeout, "not all is in order after %s", patience), err
@@ -80,7 +80,7 @@ func (e *Env) printStatus(b *strings.Builder, st api.Status) {
 
 func (e *Env) head(b *strings.Builder, st api.Status) {
 	head := fmt.Sprintf("%s: %s", Printable(st.Cluster), st.Headline())
-	if st.Known {
+	if st.HasRecord {
 		head += fmt.Sprintf(", epoch %d", st.Epoch)
 	}
 	fmt.Fprint(b, e.paint(bold, head))
@@ -88,7 +88,7 @@ func (e *Env) head(b *strings.Builder, st api.Status) {
 		fmt.Fprintf(b, " for %s", age)
 	}
 	fmt.Fprintf(b, " (seen from %s)\n", st.Node)
-	if st.Store.Silent && st.Known {
+	if st.Store.Unreachable && st.HasRecord {
 		fmt.Fprintln(b, e.paint(yellow, "  this is what was so when the store last answered this node; it does not answer now"))
 	}
 	line := func(name, text string) {
@@ -128,18 +128,18 @@ func (e *Env) head(b *strings.Builder, st api.Status) {
 	if j := st.Rejoined; j != nil && j.Failed != "" {
 		line("rejoin", e.paint(red, Printable(fmt.Sprintf("the %s of %s failed: %s", j.Method, j.Node, j.Failed))))
 	}
-	if len(st.LeftAlone) > 0 {
+	if len(st.HeldNodes) > 0 {
 		why := "as a person wants it"
-		if j := st.Rejoined; j != nil && j.Failed != "" && slices.Contains(st.LeftAlone, j.Node) {
+		if j := st.Rejoined; j != nil && j.Failed != "" && slices.Contains(st.HeldNodes, j.Node) {
 			why = "until a person says how it comes back: baton rejoin"
 		}
-		line("held", fmt.Sprintf("%s, %s", api.Names(st.LeftAlone), why))
+		line("held", fmt.Sprintf("%s, %s", api.JoinNames(st.HeldNodes), why))
 	}
 
 	if st.Mode == cluster.ModeObserve {
 		line("mode", e.paint(yellow, "observe: nothing is done, only explained"))
 	}
-	if w := st.Would; w != nil {
+	if w := st.ObservePlan; w != nil {
 		for _, said := range wouldText(*w) {
 			line(said.about, said.text)
 		}
@@ -148,7 +148,7 @@ func (e *Env) head(b *strings.Builder, st api.Status) {
 	for _, waiting := range st.Waiting {
 		line("waits for", waitText(waiting))
 	}
-	if st.Verdict != nil && (st.Known || st.Would == nil) { // Would says the same, and more
+	if st.Verdict != nil && (st.HasRecord || st.ObservePlan == nil) { // Would says the same, and more
 		line("no action", timeline.Because(st.Verdict.Reason, st.Verdict.Detail))
 	}
 	for _, q := range st.Requests {
@@ -159,7 +159,7 @@ func (e *Env) head(b *strings.Builder, st api.Status) {
 	}
 }
 
-func switchText(l api.LastSwitch) string {
+func switchText(l api.SwitchSummary) string {
 	if l.Ongoing {
 		return fmt.Sprintf("%s from %s since %s, %s without writes so far (%s); baton history %d", l.Kind, l.From,
 			timeline.Moment(l.At), timeline.Duration(l.Took.D()), l.Reason, l.Epoch)
@@ -184,23 +184,23 @@ func leaseText(st api.Status) string {
 
 func acksText(st api.Status) string {
 	switch a := st.Acks; {
-	case !st.Known:
+	case !st.HasRecord:
 		return ""
 	case a.K == 0:
 		return "asynchronous: a failover may lose the newest transactions"
 	case len(a.Members) == 0:
 		return fmt.Sprintf("%s, but nobody acknowledges: only %s's data may be elected", a.Durability, st.Primary)
 	default:
-		return fmt.Sprintf("%s, acknowledged by %d of %s", a.Durability, a.K, api.Names(a.Members))
+		return fmt.Sprintf("%s, acknowledged by %d of %s", a.Durability, a.K, api.JoinNames(a.Members))
 	}
 }
 
-func storeText(s api.Store) string {
+func storeText(s api.StoreStatus) string {
 	text := ""
 	if s.Members > 0 {
 		text = fmt.Sprintf("%d of %d members, leader %s", s.Healthy, s.Members, OrDash(string(s.Leader)))
 	}
-	if s.Silent {
+	if s.Unreachable {
 		text = strings.TrimSuffix("no majority answers; "+text, "; ")
 	}
 	if s.Detail != "" {
@@ -209,7 +209,7 @@ func storeText(s api.Store) string {
 	return text
 }
 
-func waitText(w api.Waiting) string {
+func waitText(w api.WaitCondition) string {
 	text := timeline.Because(w.For, w.Detail)
 	if w.Node != "" {
 		return string(w.Node) + ", " + text
@@ -236,7 +236,7 @@ func nodeTable(b *strings.Builder, st api.Status) {
 	for _, r := range st.Nodes {
 		columns := []string{serverText(r), followsText(r), lagColumns(r), ackText(st, r),
 			OrDash(r.Gate), OrDash(addressesText(r))}
-		if r.Part == api.IsSilent { // what it said last may be long past
+		if r.Part == api.RoleUnreachable { // what it said last may be long past
 			columns = []string{"?", "?", "?", "?", ackText(st, r), "?", "?"}
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, r.Part, OrDash(r.Site), strings.Join(columns, "\t"), agentText(r))
@@ -278,7 +278,7 @@ func endpointTable(b *strings.Builder, st api.Status) {
 }
 
 // addressesText lists a node's virtual addresses, first those for writers.
-func addressesText(r api.Row) string {
+func addressesText(r api.NodeStatus) string {
 	all := slices.Clone(r.Addresses)
 	for _, ip := range r.Readers {
 		all = append(all, ip+" (readers)")
@@ -286,7 +286,7 @@ func addressesText(r api.Row) string {
 	return strings.Join(all, " ")
 }
 
-func serverText(r api.Row) string {
+func serverText(r api.NodeStatus) string {
 	switch {
 	case r.Role == cluster.WitnessRole:
 		return "none"
@@ -300,7 +300,7 @@ func serverText(r api.Row) string {
 	return "up, writable"
 }
 
-func followsText(r api.Row) string {
+func followsText(r api.NodeStatus) string {
 	switch {
 	case r.Follows == "":
 		return "-"
@@ -313,7 +313,7 @@ func followsText(r api.Row) string {
 }
 
 // lagColumns returns the columns BEHIND and LAG.
-func lagColumns(r api.Row) string {
+func lagColumns(r api.NodeStatus) string {
 	switch {
 	case r.Behind != nil: // an agent of an earlier version reports no time
 		return fmt.Sprintf("%d\t%s", *r.Behind, cmp.Or(r.LagText(), "?"))
@@ -323,7 +323,7 @@ func lagColumns(r api.Row) string {
 	return "-\t-"
 }
 
-func ackText(st api.Status, r api.Row) string {
+func ackText(st api.Status, r api.NodeStatus) string {
 	switch {
 	case r.Acks:
 		return "yes"
@@ -333,7 +333,7 @@ func ackText(st api.Status, r api.Row) string {
 	return "-"
 }
 
-func agentText(r api.Row) string {
+func agentText(r api.NodeStatus) string {
 	if r.AgentAgeMS == nil {
 		return "never seen"
 	}
@@ -353,24 +353,24 @@ func (e *Env) attention(b *strings.Builder, st api.Status) {
 			}
 		}
 
-		if r.Part == api.IsSilent {
+		if r.Part == api.RoleUnreachable {
 			say("", "its agent is not to be heard of")
 		}
 		if r.Mode == cluster.ModeObserve && slices.ContainsFunc(st.Nodes,
-			func(o api.Row) bool { return o.Mode == cluster.ModeActive && o.Part != api.IsSilent }) {
+			func(o api.NodeStatus) bool { return o.Mode == cluster.ModeActive && o.Part != api.RoleUnreachable }) {
 			say("", "its agent only observes (mode: observe): it is never promoted, and its acknowledgement is not counted on")
 		}
-		for _, lack := range r.Lacks {
+		for _, lack := range r.MissingPrerequisites {
 			say("in the way of mode: active: ", lack)
 		}
 		say("held, does not follow: ", r.Held)
 		say("has transactions that the primary lacks: ", r.Errant)
 		say("that is ", r.Lost)
 		say("replication: ", r.ReplError)
-		if r.Differs {
+		if r.ConfigDiffers {
 			say("runs with other settings than ", string(st.Node))
 		}
-		say("its server does not answer ", api.Names(r.Unreachable))
+		say("its server does not answer ", api.JoinNames(r.Unreachable))
 		for _, c := range r.Conditions {
 			say("", timeline.Because(c.Reason, c.Detail))
 		}

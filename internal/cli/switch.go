@@ -73,7 +73,7 @@ func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command, force 
 		if err := sure(st); err != nil {
 			return err
 		}
-		return e.ask(ctx, c, api.Ask{Kind: kind, To: cluster.NodeName(to), Force: *force, Why: why, Epoch: st.Epoch, At: due,
+		return e.ask(ctx, c, api.OperationRequest{Kind: kind, To: cluster.NodeName(to), Force: *force, Why: why, Epoch: st.Epoch, At: due,
 			SlowWriters: slowWriters}, p)
 	})
 	timeout := time.Minute
@@ -102,7 +102,7 @@ func failoverQuestion(st api.Status, force bool) string {
 }
 
 // ask submits a request and, if wanted, waits for what becomes of it.
-func (e *Env) ask(ctx context.Context, c *api.Client, a api.Ask, p patience) error {
+func (e *Env) ask(ctx context.Context, c *api.Client, a api.OperationRequest, p patience) error {
 	state, err := c.Submit(ctx, a)
 	if err != nil {
 		return err
@@ -184,7 +184,7 @@ type planned struct {
 	Asked    cluster.NodeName    `json:"asked_for,omitempty"`
 	Promoted cluster.NodeName    `json:"promoted,omitempty"` // empty: nobody
 	Refused  string              `json:"refused,omitempty"`
-	Plan     api.Plan            `json:"plan"`
+	Plan     api.SwitchPlan      `json:"plan"`
 	Force    bool                `json:"force,omitempty"`
 	// Readiness is the verdict on an automatic failover, as in `baton status`.
 	Readiness *cluster.Readiness `json:"readiness,omitempty"`
@@ -217,7 +217,7 @@ func (e *Env) dryRun(st api.Status, kind cluster.RequestKind, to cluster.NodeNam
 }
 
 // promoted is who would become primary, or why nobody would.
-func promoted(plan api.Plan, st api.Status, to cluster.NodeName) (cluster.NodeName, string) {
+func promoted(plan api.SwitchPlan, st api.Status, to cluster.NodeName) (cluster.NodeName, string) {
 	switch {
 	case plan.Refused != "":
 		return "", plan.Refused
@@ -233,15 +233,15 @@ func promoted(plan api.Plan, st api.Status, to cluster.NodeName) (cluster.NodeNa
 		return "", fmt.Sprintf("%s is the primary already", to)
 	}
 
-	for _, a := range plan.Passed {
-		if a.Node == to && a.Possible {
+	for _, a := range plan.Rejected {
+		if a.Node == to && a.Eligible {
 			return to, ""
 		}
 		if a.Node == to {
 			return "", fmt.Sprintf("%s cannot be promoted, %s", to, timeline.Because(a.Reason, a.Detail))
 		}
 	}
-	if plan.Blocked != nil && slices.ContainsFunc(st.Nodes, func(r api.Row) bool { return r.Name == to && r.Role == cluster.DataRole }) {
+	if plan.Blocked != nil && slices.ContainsFunc(st.Nodes, func(r api.NodeStatus) bool { return r.Name == to && r.Role == cluster.DataRole }) {
 		return promoted(plan, st, "") // the election would not come to compare the nodes
 	}
 	return "", fmt.Sprintf("%q is no data node of cluster %s", to, st.Cluster)
@@ -255,25 +255,25 @@ func printPlan(b *strings.Builder, p planned) {
 		fmt.Fprintf(b, "promote %s instead of %s\n", p.Promoted, OrDash(string(p.Primary)))
 	}
 
-	if p.Plan.By != "" && p.Promoted == p.Plan.Candidate && p.Promoted != "" {
-		fmt.Fprintf(b, "  decided by %s\n", p.Plan.By)
+	if p.Plan.DecidedBy != "" && p.Promoted == p.Plan.Candidate && p.Promoted != "" {
+		fmt.Fprintf(b, "  decided by %s\n", p.Plan.DecidedBy)
 	}
 	if p.Plan.MayLoseWrites && p.Promoted != "" {
 		fmt.Fprintln(b, "  acknowledged writes could be lost")
 	}
-	if len(p.Plan.Passed) > 0 {
+	if len(p.Plan.Rejected) > 0 {
 		fmt.Fprintln(b)
 		w := NewTable(b)
 		fmt.Fprintln(w, "PASSED OVER\tWHY\tWITH --to")
 		if p.Promoted != "" && p.Promoted != p.Plan.Candidate {
 			fmt.Fprintf(w, "%s\tnot asked for\tyes\n", p.Plan.Candidate)
 		}
-		for _, a := range p.Plan.Passed {
+		for _, a := range p.Plan.Rejected {
 			if a.Node == p.Promoted {
 				continue
 			}
 			possible := "no"
-			if a.Possible {
+			if a.Eligible {
 				possible = "yes"
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\n", a.Node, timeline.Because(a.Reason, a.Detail), possible)

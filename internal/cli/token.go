@@ -59,9 +59,9 @@ func (e *Env) addToken() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			asked := api.NewToken{Name: args[0], Role: auth.Role(role)}
+			asked := api.CreateTokenRequest{Name: args[0], Role: auth.Role(role)}
 			if d > 0 {
-				asked.Lasts = d.String()
+				asked.ValidFor = d.String()
 			}
 			t, err := c.AddToken(ctx, asked)
 			if err != nil {

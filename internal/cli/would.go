@@ -13,24 +13,24 @@ import (
 type said struct{ about, text string }
 
 // wouldText says what would be done, and why, and what would not.
-func wouldText(w api.Would) []said {
+func wouldText(w api.ObserveModePlan) []said {
 	var lines []said
 	say := func(about, format string, args ...any) {
 		lines = append(lines, said{about, Printable(fmt.Sprintf(format, args...))})
 	}
-	if w.Supposed {
+	if w.Inferred {
 		followers := "nobody"
-		if len(w.Followers) > 0 {
-			followers = api.Names(w.Followers)
+		if len(w.Replicas) > 0 {
+			followers = api.JoinNames(w.Replicas)
 		}
 		say("seen", "%s as primary, followed by %s", w.Primary, followers)
 	}
 
-	if b := w.Begin; b != nil {
+	if b := w.Bootstrap; b != nil {
 		switch {
 		case b.Primary != "":
 			say("would", "take the cluster over with %s as primary: %s", b.Primary, timeline.Because(b.Reason, b.Detail))
-		case b.Elects:
+		case b.NeedsElection:
 			say("would", "take the cluster over and elect a primary: %s", timeline.Because(b.Reason, b.Detail))
 		default:
 			say("would not", "take the cluster over: %s", timeline.Because(b.Reason, b.Detail))
@@ -53,24 +53,24 @@ func wouldText(w api.Would) []said {
 		say("if lost", "were %s lost now, it would %s", w.Primary, promotes("fail over", *p))
 		lines = append(lines, passed(*p)...)
 	}
-	if w.Lossy != "" && (w.Failover != nil || w.IfLost != nil) {
-		say("but", "%s", w.Lossy)
+	if w.DataLossRisk != "" && (w.Failover != nil || w.IfLost != nil) {
+		say("but", "%s", w.DataLossRisk)
 	}
 	return lines
 }
 
 // promotes says who would take over.
-func promotes(verb string, p api.Plan) string {
+func promotes(verb string, p api.SwitchPlan) string {
 	if p.Refused != "" {
 		return fmt.Sprintf("begin to %s and promote nobody yet (%s)", verb, p.Refused)
 	}
-	return fmt.Sprintf("%s to %s (%s)", verb, p.Candidate, p.By)
+	return fmt.Sprintf("%s to %s (%s)", verb, p.Candidate, p.DecidedBy)
 }
 
 // passed says why the others would not.
-func passed(p api.Plan) []said {
+func passed(p api.SwitchPlan) []said {
 	var lines []said
-	for _, a := range p.Passed {
+	for _, a := range p.Rejected {
 		lines = append(lines, said{"not to", Printable(fmt.Sprintf("%s: %s", a.Node, timeline.Because(a.Reason, a.Detail)))})
 	}
 	return lines
@@ -80,10 +80,10 @@ func passed(p api.Plan) []said {
 func (e *Env) wouldDo(b *strings.Builder, st api.Status) {
 	var lines []string
 	for _, r := range st.Nodes {
-		if r.Part == api.IsSilent {
+		if r.Part == api.RoleUnreachable {
 			continue
 		}
-		for i, step := range r.Would {
+		for i, step := range r.PlannedSteps {
 			lines = append(lines, fmt.Sprintf("  %s: %d. %s", r.Name, i+1, Printable(step)))
 		}
 	}

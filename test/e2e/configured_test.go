@@ -191,7 +191,7 @@ func noSecretOrRowLeaks(t *testing.T, l *lab.Lab) {
 	anonymous.expect(t, agent+"/cluster", "", http.StatusOK, `"replication_error": "`+api.Withheld)
 	viewer.expect(t, agent+"/cluster", "", http.StatusOK, freeTextMarker)
 	for _, route := range new(api.Server).Routes() {
-		if route.Method == http.MethodGet && route.Gives != nil && !strings.Contains(route.Path, "{") {
+		if route.Method == http.MethodGet && route.ResponseType != nil && !strings.Contains(route.Path, "{") {
 			_, text := viewer.fetch(t, agent+route.Path, "")
 			search("viewer's "+route.Path, text, private...)
 		}

@@ -56,11 +56,11 @@ func TestTheDoctorReadsEveryHost(t *testing.T) {
 	}
 }
 
-func doctorOf(ctx context.Context, t *testing.T, l *lab.Lab, at string) api.Budget {
+func doctorOf(ctx context.Context, t *testing.T, l *lab.Lab, at string) api.OutageEstimate {
 	t.Helper()
 	c := api.NewClient(l.ControlSocket(at))
 	defer c.Close()
-	b, err := c.Budget(ctx)
+	b, err := c.OutageEstimate(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

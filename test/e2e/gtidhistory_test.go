@@ -105,10 +105,10 @@ func (h historyLab) heal() {
 }
 
 // waitRow waits until the status on one node shows a row of another as wanted.
-func (h historyLab) waitRow(at, node, what string, wanted func(api.Row) bool) {
+func (h historyLab) waitRow(at, node, what string, wanted func(api.NodeStatus) bool) {
 	h.t.Helper()
 	h.must(waitStatus(inTime(h.t), h.Lab, node+" "+what, []string{at}, func(st api.Status) error {
-		i := slices.IndexFunc(st.Nodes, func(r api.Row) bool { return string(r.Name) == node })
+		i := slices.IndexFunc(st.Nodes, func(r api.NodeStatus) bool { return string(r.Name) == node })
 		if i < 0 || !wanted(st.Nodes[i]) {
 			return fmt.Errorf("the nodes are %+v", st.Nodes)
 		}
@@ -118,7 +118,7 @@ func (h historyLab) waitRow(at, node, what string, wanted func(api.Row) bool) {
 
 func (h historyLab) waitDetail(node string, reason cluster.Reason, text string) {
 	h.t.Helper()
-	h.waitRow(node, node, fmt.Sprintf("reports %s with %q", reason, text), func(r api.Row) bool {
+	h.waitRow(node, node, fmt.Sprintf("reports %s with %q", reason, text), func(r api.NodeStatus) bool {
 		return slices.ContainsFunc(r.Conditions, func(c cluster.Condition) bool {
 			return c.Reason == reason && strings.Contains(c.Detail, text)
 		})
@@ -202,7 +202,7 @@ func (h historyLab) errantHoldAfterUpgrade() {
 			h.t.Errorf("upgrade %t: the new agent has forgotten the hold", upgrade)
 		}
 	}
-	h.waitRow(h.primary, h.b, "has its audit", func(r api.Row) bool { return strings.Contains(r.Lost, "1 row") })
+	h.waitRow(h.primary, h.b, "has its audit", func(r api.NodeStatus) bool { return strings.Contains(r.Lost, "1 row") })
 	baton(h.t, h.Lab, h.primary, "rejoin", h.b, "--rewind", "--yes")
 }
 

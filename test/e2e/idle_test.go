@@ -68,13 +68,13 @@ func knowTheClients(t *testing.T, l *lab.Lab, primary string, count int) {
 	if err := waitStatus(ctx, l, "the replicas know the clients", []string{primary}, func(api.Status) error {
 		for _, n := range replicas(l, primary) {
 			c := api.NewClient(l.ControlSocket(n))
-			known, err := c.Ledger(ctx)
+			known, err := c.ConnectionTable(ctx)
 			c.Close()
 			if err != nil {
 				return err
 			}
 			if string(known.Node) != primary || len(known.Connections) < count {
-				return fmt.Errorf("%s knows %d of %q (%s)", n, len(known.Connections), known.Node, known.Why)
+				return fmt.Errorf("%s knows %d of %q (%s)", n, len(known.Connections), known.Node, known.StaleReason)
 			}
 		}
 		return nil

@@ -50,7 +50,7 @@ func awaitLag(t *testing.T, l *lab.Lab, nodes []string, replica string, transact
 	t.Helper()
 	reports := map[string]string{}
 	noError(t, waitStatus(inTime(t), l, "the lag of "+replica+" is reported", nodes, func(st api.Status) error {
-		row := st.Nodes[slices.IndexFunc(st.Nodes, func(r api.Row) bool { return string(r.Name) == replica })]
+		row := st.Nodes[slices.IndexFunc(st.Nodes, func(r api.NodeStatus) bool { return string(r.Name) == replica })]
 		if row.Lag == nil || row.LagAtLeast {
 			return fmt.Errorf("the lag is unknown: %q", row.LagText())
 		}

@@ -35,10 +35,10 @@ func TestLostTransactionsAreWrittenDownAndTakenBack(t *testing.T) {
 			"INSERT INTO app.kept VALUES (4, 'new')")
 	})
 	lost := written(t, l, old, 3)
-	if lost.Transactions < 3 || lost.Acknowledged != "possibly" || len(lost.Findings) != 0 || lost.InTheWay != "" {
+	if lost.Transactions < 3 || lost.Acknowledged != "possibly" || len(lost.Findings) != 0 || lost.RewindBlocker != "" {
 		t.Errorf("%+v", lost)
 	}
-	if now := lost.Since; now == nil || now.Changed != 1 || now.Unchanged != 2 || string(now.Primary) != primary {
+	if now := lost.Comparison; now == nil || now.Changed != 1 || now.Unchanged != 2 || string(now.Primary) != primary {
 		t.Errorf("one row was changed on %s since: %+v", primary, now)
 	}
 	judgedAnew(t, l, old, primary, lost)
@@ -71,15 +71,15 @@ func TestLostTransactionsAreWrittenDownAndTakenBack(t *testing.T) {
 
 // judgedAnew: somebody changes another of the rows on the primary, and a person
 // who asks again is told so.
-func judgedAnew(t *testing.T, l *lab.Lab, old, primary string, lost api.Lost) {
+func judgedAnew(t *testing.T, l *lab.Lab, old, primary string, lost api.LostReport) {
 	t.Helper()
 	if err := l.Servers.Do(inTime(t), primary, "UPDATE app.kept SET v = 'drei' WHERE id = 3"); err != nil {
 		t.Fatal(err)
 	}
-	var now api.Lost
+	var now api.LostReport
 	if err := json.Unmarshal([]byte(baton(t, l, old, "lost", lost.Name, "--check", "-o", "json")), &now); err != nil ||
-		now.Since == nil || now.Since.Changed != 2 || now.Since.Unchanged != 1 {
-		t.Errorf("judged anew: %+v, %v", now.Since, err)
+		now.Comparison == nil || now.Comparison.Changed != 2 || now.Comparison.Unchanged != 1 {
+		t.Errorf("judged anew: %+v, %v", now.Comparison, err)
 	}
 	if err := l.Servers.Do(inTime(t), primary, "UPDATE app.kept SET v = 'three' WHERE id = 3"); err != nil {
 		t.Fatal(err)
@@ -107,14 +107,14 @@ func TestWhatNoClientWasToldOfIsTakenBackByItself(t *testing.T) {
 			t.Fatal(err)
 		}
 		same(t, l, "app.kept", rows)
-		var all []api.Lost
+		var all []api.LostReport
 		if err := json.Unmarshal([]byte(baton(t, l, old, "lost", "-o", "json")), &all); err != nil {
 			t.Fatal(err)
 		}
 		for _, lost := range all {
 			// A server that had to be killed takes them back itself when it starts.
-			dropped := strings.Contains(lost.InTheWay, "crash recovery has taken them back")
-			if lost.Acknowledged != "no" || !dropped && (lost.InTheWay != "" || len(lost.Findings) > 0) {
+			dropped := strings.Contains(lost.RewindBlocker, "crash recovery has taken them back")
+			if lost.Acknowledged != "no" || !dropped && (lost.RewindBlocker != "" || len(lost.Findings) > 0) {
 				t.Errorf("%+v", lost)
 			}
 		}
@@ -237,7 +237,7 @@ func diverge(t *testing.T, l *lab.Lab, write func(old, primary string) error) (o
 
 // written waits until a node's transactions on so many rows are written down. What was
 // committed just now may not be among those of a first look.
-func written(t *testing.T, l *lab.Lab, node string, rows int) (lost api.Lost) {
+func written(t *testing.T, l *lab.Lab, node string, rows int) (lost api.LostReport) {
 	t.Helper()
 	err := waitStatus(inTime(t), l, fmt.Sprintf("its transactions on %d rows are written down", rows),
 		l.DataNodes(), func(st api.Status) error {
@@ -245,14 +245,14 @@ func written(t *testing.T, l *lab.Lab, node string, rows int) (lost api.Lost) {
 				if string(r.Name) != node || !strings.Contains(r.Lost, " since)") {
 					continue
 				}
-				var all []api.Lost
+				var all []api.LostReport
 				if err := json.Unmarshal([]byte(baton(t, l, node, "lost", "-o", "json")), &all); err != nil || len(all) == 0 {
 					return fmt.Errorf("%d audits, %w", len(all), err)
 				}
 				if lost = all[0]; lost.Rows < rows {
 					return fmt.Errorf("on %d rows: %s", lost.Rows, lost.GTIDs)
 				}
-				if lost.Since == nil || !strings.HasPrefix(r.Lost, lost.Headline) { // of the one before
+				if lost.Comparison == nil || !strings.HasPrefix(r.Lost, lost.Headline) { // of the one before
 					return fmt.Errorf("%s is written down, %q is said", lost.Headline, r.Lost)
 				}
 				return nil

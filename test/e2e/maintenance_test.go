@@ -36,7 +36,7 @@ func TestANodeInMaintenanceIsPassedOver(t *testing.T) {
 		if st.Preview == nil {
 			return errors.New("it has not thought about a switch yet")
 		}
-		for _, p := range st.Preview.Switchover.Passed {
+		for _, p := range st.Preview.Switchover.Rejected {
 			if p.Node == cluster.NodeName(worked) && p.Reason == cluster.RejectedMaintenance {
 				return fmt.Errorf("%s is passed over: %s", worked, p.Detail)
 			}

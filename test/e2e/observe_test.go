@@ -17,24 +17,24 @@ import (
 // wellObserved is what an observing node says of a cluster in which db1 is
 // primary and well. Something is in the way of those that lack.
 func wellObserved(st api.Status, lack ...cluster.NodeName) error {
-	w := st.Would
+	w := st.ObservePlan
 	switch {
-	case st.Known:
+	case st.HasRecord:
 		return fmt.Errorf("there is a record, of epoch %d", st.Epoch)
-	case w == nil || !w.Supposed || w.Primary != "db1" || !slices.Equal(w.Followers, []cluster.NodeName{"db2", "db3"}):
+	case w == nil || !w.Inferred || w.Primary != "db1" || !slices.Equal(w.Replicas, []cluster.NodeName{"db2", "db3"}):
 		return fmt.Errorf("it sees %+v", w)
 	case w.Changes || w.Failover != nil:
 		return fmt.Errorf("it would change something: %s %s", w.Reason, w.Detail)
-	case w.Begin == nil || w.Begin.Primary != "db1":
-		return fmt.Errorf("it would begin like this: %+v", w.Begin)
-	case w.IfLost == nil || w.IfLost.Candidate == "" || w.Lossy == "":
-		return fmt.Errorf("if db1 were lost: %+v (%s)", w.IfLost, w.Lossy)
+	case w.Bootstrap == nil || w.Bootstrap.Primary != "db1":
+		return fmt.Errorf("it would begin like this: %+v", w.Bootstrap)
+	case w.IfLost == nil || w.IfLost.Candidate == "" || w.DataLossRisk == "":
+		return fmt.Errorf("if db1 were lost: %+v (%s)", w.IfLost, w.DataLossRisk)
 	}
 
 	for _, r := range st.Nodes {
-		if len(r.Would) == 0 || slices.Contains(lack, r.Name) != slices.ContainsFunc(r.Lacks,
+		if len(r.PlannedSteps) == 0 || slices.Contains(lack, r.Name) != slices.ContainsFunc(r.MissingPrerequisites,
 			func(l string) bool { return strings.Contains(l, "privilege") }) {
-			return fmt.Errorf("%s would do %v, in its way is %v", r.Name, r.Would, r.Lacks)
+			return fmt.Errorf("%s would do %v, in its way is %v", r.Name, r.PlannedSteps, r.MissingPrerequisites)
 		}
 	}
 	return nil
@@ -102,14 +102,14 @@ func TestObservingDoesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = waitStatus(ctx, l, "all would fail over", l.Nodes(), func(st api.Status) error {
-		w := st.Would
+		w := st.ObservePlan
 		if w == nil || !w.Changes || w.Reason != cluster.PrimaryResigned || w.Failover == nil ||
 			!slices.Contains([]cluster.NodeName{"db2", "db3"}, w.Failover.Candidate) {
 			return fmt.Errorf("it would %+v", w)
 		}
 		for _, r := range st.Nodes {
-			if r.Name == w.Failover.Candidate && !slices.Contains(r.Would, "read_only off") {
-				return fmt.Errorf("%s is to be promoted, and would %q", r.Name, r.Would)
+			if r.Name == w.Failover.Candidate && !slices.Contains(r.PlannedSteps, "read_only off") {
+				return fmt.Errorf("%s is to be promoted, and would %q", r.Name, r.PlannedSteps)
 			}
 		}
 		return nil
@@ -122,7 +122,7 @@ func TestObservingDoesNothing(t *testing.T) {
 		t.Errorf("%v have been made writable", w)
 	}
 	for _, n := range l.Nodes() {
-		if st, err := l.Agents.Status(ctx, n); err != nil || st.Known {
+		if st, err := l.Agents.Status(ctx, n); err != nil || st.HasRecord {
 			t.Errorf("%s knows a record of epoch %d (%v)", n, st.Epoch, err)
 		}
 	}
@@ -248,10 +248,10 @@ func anObserverAmongActiveNodes(t *testing.T, l *lab.Lab) {
 			return fmt.Errorf("the ack set is %v", st.Acks.Members)
 		case p == nil || p.Switchover.Candidate != "db3":
 			return fmt.Errorf("a switchover would lead to %+v", p)
-		case !slices.ContainsFunc(p.Switchover.Passed, func(a api.Alternative) bool {
-			return a.Node == "db2" && a.Reason == cluster.RejectedObserveOnly && !a.Possible
+		case !slices.ContainsFunc(p.Switchover.Rejected, func(a api.RejectedCandidate) bool {
+			return a.Node == "db2" && a.Reason == cluster.RejectedObserveOnly && !a.Eligible
 		}):
-			return fmt.Errorf("it is not said that db2 only observes: %+v", p.Switchover.Passed)
+			return fmt.Errorf("it is not said that db2 only observes: %+v", p.Switchover.Rejected)
 		}
 		return nil
 	})

@@ -65,8 +65,8 @@ func TestOneChangeForAllNodes(t *testing.T) {
 		t.Helper()
 		err := waitStatus(inTime(t), l, "all nodes run with the same settings", l.Nodes(), func(st api.Status) error {
 			for _, n := range st.Nodes {
-				if n.Differs || len(n.Conditions) > 0 {
-					return fmt.Errorf("%s differs: %t, %v", n.Name, n.Differs, n.Conditions)
+				if n.ConfigDiffers || len(n.Conditions) > 0 {
+					return fmt.Errorf("%s differs: %t, %v", n.Name, n.ConfigDiffers, n.Conditions)
 				}
 			}
 			return nil

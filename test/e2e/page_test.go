@@ -27,7 +27,7 @@ func TestThePageInARealBrowser(t *testing.T) {
 	l := up(t, lab.Options{})
 	c := api.NewClient(l.ControlSocket("db1"))
 	defer c.Close()
-	token, err := c.AddToken(t.Context(), api.NewToken{Name: "tester", Role: auth.Administrator})
+	token, err := c.AddToken(t.Context(), api.CreateTokenRequest{Name: "tester", Role: auth.Administrator})
 	if err != nil {
 		t.Fatal(err)
 	}

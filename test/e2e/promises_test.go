@@ -84,7 +84,7 @@ func noFailoverWhileConfigsDiffer(t *testing.T, l *lab.Lab) {
 	restartAgent()
 	noError(t, waitStatus(ctx, l, odd+" differs", []string{other}, func(st api.Status) error {
 		for _, n := range st.Nodes {
-			if string(n.Name) == odd && n.Differs {
+			if string(n.Name) == odd && n.ConfigDiffers {
 				return nil
 			}
 		}
@@ -215,7 +215,7 @@ func droppedTransactionsCanBeReplayed(t *testing.T, l *lab.Lab) {
 	_, err := waitCondition(ctx, l, old, cluster.RecoveryDropped, true)
 	noError(t, err)
 
-	var reports []api.Lost
+	var reports []api.LostReport
 	noError(t, json.Unmarshal([]byte(baton(t, l, old, "lost", "-o", "json")), &reports))
 	if len(reports) != 1 {
 		t.Fatalf("got %d reports, want 1", len(reports))

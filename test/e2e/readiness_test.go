@@ -224,9 +224,9 @@ func commandsShow(t *testing.T, l *lab.Lab, node string, r cluster.Readiness) er
 	if err := json.Unmarshal([]byte(out), &x); err != nil {
 		return err
 	}
-	g := x.IfGone
+	g := x.Forecast
 	if !cmp.Equal(x.Readiness, &r) || g == nil || r.Winner != "" && g.Promoted != r.Winner ||
-		r.Winner == "" && g.Stuck == nil && g.Held == nil {
+		r.Winner == "" && g.Blocked == nil && g.Held == nil {
 		return fmt.Errorf("the explanation contradicts %+v:\n%s", r, out)
 	}
 	return nil

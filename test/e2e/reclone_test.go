@@ -45,7 +45,7 @@ func TestLoad_Reclone(t *testing.T) {
 			for _, mb := range sizes {
 				fillDocuments(t, l, filled, mb)
 				filled = mb
-				announced := planReclone(t, l, node, donor).Bytes
+				announced := planReclone(t, l, node, donor).DonorBytes
 				donorPeak, nodePeak := watchPeakMemory(t, l, donor), watchPeakMemory(t, l, node)
 				began := time.Now()
 				baton(t, l, primary, "rejoin", node, "--reclone", "--from", donor, "--drop-old", "--yes")
@@ -79,11 +79,11 @@ func TestReclone_MountPointAndSymlink(t *testing.T) {
 			fillDocuments(t, l, 0, mb)
 
 			look := planReclone(t, l, mounted, linked)
-			if look.Bytes < mb<<20 || look.Free > 1<<30 || look.OldPrefix != mountPoint+"/baton_reclone/.before-reclone-" {
+			if look.DonorBytes < mb<<20 || look.FreeBytes > 1<<30 || look.OldPrefix != mountPoint+"/baton_reclone/.before-reclone-" {
 				t.Errorf("want the donor's size, and the free space of the node's disk: %+v", look)
 			}
 			// The copy lasts long enough for a rate to be shown.
-			limit := fmt.Sprintf("rejoin:\n    rate: %dMiB/s\n", look.Bytes>>20/7)
+			limit := fmt.Sprintf("rejoin:\n    rate: %dMiB/s\n", look.DonorBytes>>20/7)
 			noError(t, l.Agents.Reconfigure(func(text string) string { return text + limit }))
 			stdout, screen := batonOnTerminal(t, l, primary, "rejoin", mounted, "--reclone", "--from", linked, "--yes")
 			bar := regexp.MustCompile(`copying \w+ to \w+ \[#+-+\] \d+% of [\d.]+ MiB, [\d.]+ .iB/s, \w+ left`).FindString(screen)
@@ -100,7 +100,7 @@ func TestReclone_MountPointAndSymlink(t *testing.T) {
 			}
 
 			// The old data inside the donor's directory is neither counted nor copied.
-			announced := planReclone(t, l, linked, mounted).Bytes
+			announced := planReclone(t, l, linked, mounted).DonorBytes
 			stdout = baton(t, l, primary, "rejoin", linked, "--reclone", "--from", mounted, "--yes")
 			requireDocuments(t, l, linked, mb)
 			requireOldData(t, stdout, linkedDir+".before-reclone-")
@@ -160,12 +160,12 @@ func requireDocuments(t *testing.T, l *lab.Lab, node string, mb int) {
 	waitSteady(t, l)
 }
 
-func planReclone(t *testing.T, l *lab.Lab, node, donor string) api.RejoinLook {
+func planReclone(t *testing.T, l *lab.Lab, node, donor string) api.RejoinInspection {
 	t.Helper()
 	var plan api.RejoinPlan
 	out := baton(t, l, donor, "rejoin", node, "--reclone", "--from", donor, "--dry-run", "-o", "json")
 	noError(t, json.Unmarshal([]byte(out), &plan))
-	return *plan.Look
+	return *plan.Inspection
 }
 
 // requireTablespaceSize checks that the announced size is that of the copy's tablespaces, within a fifth.

@@ -50,13 +50,13 @@ func getsNewData(t *testing.T, flavor string) {
 	errant(t, l, node)
 	// The two transactions may have been noticed one after the other.
 	err := waitStatus(ctx, l, "a new table with a row is written down", []string{node}, func(api.Status) error {
-		var all []api.Lost
+		var all []api.LostReport
 		if err := json.Unmarshal([]byte(baton(t, l, node, "lost", "-o", "json")), &all); err != nil {
 			return err
 		}
 		for _, found := range all {
-			if found.Statements == 1 && found.Rows == 1 && found.InTheWay != "" && found.Acknowledged == "possibly" &&
-				found.Since != nil && found.Since.NotCompared == 1 {
+			if found.Statements == 1 && found.Rows == 1 && found.RewindBlocker != "" && found.Acknowledged == "possibly" &&
+				found.Comparison != nil && found.Comparison.NotCompared == 1 {
 				return nil
 			}
 		}
@@ -323,7 +323,7 @@ func TestADivergedPrimaryIsRecloned(t *testing.T) {
 					"INSERT INTO app.kept VALUES (4, 'lost')")
 			})
 			if found := written(t, l, old, 2); found.Transactions < 2 || found.Rows != 2 || len(found.Findings) != 0 ||
-				found.Since == nil || found.Since.Unchanged != 2 {
+				found.Comparison == nil || found.Comparison.Unchanged != 2 {
 				t.Errorf("written down is %+v", found)
 			}
 			waitHeld(t, l, old)

@@ -35,8 +35,8 @@ func TestWhatTheEngineDidItselfIsNotCalledUndone(t *testing.T) {
 		return l.Servers.Do(inTime(t), old, "DELETE FROM app.customers WHERE id = 1")
 	})
 	const why = "what that did to app.orders (ON DELETE CASCADE) is in no binary log"
-	if lost := written(t, l, old, 1); !strings.Contains(lost.InTheWay, why) {
-		t.Errorf("in the way of undoing it is %q", lost.InTheWay)
+	if lost := written(t, l, old, 1); !strings.Contains(lost.RewindBlocker, why) {
+		t.Errorf("in the way of undoing it is %q", lost.RewindBlocker)
 	}
 	refused(t, l, primary, why, "rejoin", old, "--rewind", "--yes")
 	baton(t, l, primary, "rejoin", old, "--reclone", "--yes")

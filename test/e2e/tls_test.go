@@ -333,7 +333,7 @@ func waitChannel(t *testing.T, l *lab.Lab, node string, want channelOptions) {
 func waitDetail(t *testing.T, l *lab.Lab, node string, reason cluster.Reason, text string) {
 	t.Helper()
 	noError(t, waitStatus(withinMinute(t), l, fmt.Sprintf("%s has %s with %q", node, reason, text), []string{node}, func(st api.Status) error {
-		row := st.Nodes[slices.IndexFunc(st.Nodes, func(r api.Row) bool { return string(r.Name) == node })]
+		row := st.Nodes[slices.IndexFunc(st.Nodes, func(r api.NodeStatus) bool { return string(r.Name) == node })]
 		if !slices.ContainsFunc(row.Conditions, func(c cluster.Condition) bool {
 			return c.Reason == reason && strings.Contains(c.Detail, text)
 		}) {

@@ -156,7 +156,7 @@ func checksumReplicas(t *testing.T, l *lab.Lab) (differing []string) {
 	}
 	waitSteady(t, l)
 	noError(t, waitStatus(inTime(t), l, "no node has errant transactions", l.DataNodes(), func(st api.Status) error {
-		if slices.ContainsFunc(st.Nodes, func(r api.Row) bool { return r.Errant != "" || r.Held != "" }) {
+		if slices.ContainsFunc(st.Nodes, func(r api.NodeStatus) bool { return r.Errant != "" || r.Held != "" }) {
 			return fmt.Errorf("the nodes are %+v", st.Nodes)
 		}
 		return nil

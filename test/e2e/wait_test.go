@@ -81,7 +81,7 @@ func waitChoice(ctx context.Context, l *lab.Lab, asked, want string) error {
 		case st.Preview == nil:
 			return errors.New("it has not thought about a switch yet")
 		case string(st.Preview.Switchover.Candidate) != want:
-			return fmt.Errorf("it would go to %s (%s)", st.Preview.Switchover.Candidate, st.Preview.Switchover.By)
+			return fmt.Errorf("it would go to %s (%s)", st.Preview.Switchover.Candidate, st.Preview.Switchover.DecidedBy)
 		}
 		return nil
 	})

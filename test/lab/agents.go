@@ -131,11 +131,11 @@ func (a *Agents) newest(ctx context.Context) (api.Status, error) {
 		st, err := a.Status(ctx, n)
 		if err != nil {
 			silent = append(silent, err)
-		} else if !newest.Known || st.Epoch > newest.Epoch {
+		} else if !newest.HasRecord || st.Epoch > newest.Epoch {
 			newest = st
 		}
 	}
-	if !newest.Known {
+	if !newest.HasRecord {
 		return newest, errors.Join(append(silent, errors.New("no agent knows a record"))...)
 	}
 	return newest, nil
@@ -226,8 +226,8 @@ func (a *Agents) observed(ctx context.Context) error {
 		switch {
 		case err != nil:
 			return err
-		case st.Would == nil || st.Would.Primary == "":
-			return fmt.Errorf("%s does not know yet what would be done: %+v", n, st.Would)
+		case st.ObservePlan == nil || st.ObservePlan.Primary == "":
+			return fmt.Errorf("%s does not know yet what would be done: %+v", n, st.ObservePlan)
 		case st.Online != len(a.Nodes()):
 			return fmt.Errorf("%s hears of %d of %d agents", n, st.Online, len(a.Nodes()))
 		}

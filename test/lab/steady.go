@@ -70,7 +70,7 @@ func Agreed(ctx context.Context, nodes []string,
 // settled reports what one node's status still waits for.
 func settled(st api.Status, nodes []string) error {
 	switch {
-	case !st.Known:
+	case !st.HasRecord:
 		return errors.New("there is no record yet")
 	case st.Phase != cluster.PhaseSteady:
 		return fmt.Errorf("the phase is %s (%s %s)", st.Phase, st.Reason, st.Detail)
@@ -78,12 +78,12 @@ func settled(st api.Status, nodes []string) error {
 		return fmt.Errorf("%d of %d agents are heard of", st.Online, len(nodes))
 	case st.Acks.Durability == cluster.Lossless && len(st.Acks.Members) != acknowledging(st):
 		return fmt.Errorf("the ack set is %v", st.Acks.Members)
-	case st.Store.Silent || st.Store.Healthy != st.Store.Members:
+	case st.Store.Unreachable || st.Store.Healthy != st.Store.Members:
 		return fmt.Errorf("of the store's %d members, %d are well: %s", st.Store.Members, st.Store.Healthy, st.Store.Detail)
 	}
 
 	for _, r := range st.Nodes {
-		if !slices.Contains([]api.Part{api.IsPrimary, api.IsReplica, api.IsWitness}, r.Part) {
+		if !slices.Contains([]api.RuntimeRole{api.RolePrimary, api.RoleReplica, api.RoleWitness}, r.Part) {
 			return fmt.Errorf("%s is %s %s", r.Name, r.Part, r.Held)
 		}
 	}

@@ -38,7 +38,7 @@ func (c *Cluster) InviteMember(_ context.Context, n cluster.NodeName) (api.Store
 			Message: fmt.Sprintf("replace the store's member %s: it is running: stop it first", n)}
 	case n != lostMember:
 		return api.StoreMember{}, &api.Error{Status: http.StatusBadRequest, Message: "the configuration has no such node",
-			Mend: "use one of db1, db2, w1"}
+			Hint: "use one of db1, db2, w1"}
 	}
 	return api.StoreMember{Node: n, ID: "d4", State: api.MemberInvited, Directory: "/var/lib/baton/shop/store"}, nil
 }
@@ -56,40 +56,40 @@ func (c *Cluster) AdmitMember(ctx context.Context, n cluster.NodeName, id string
 }
 
 // Lost is the one audit that there is.
-func (c *Cluster) Lost(context.Context) ([]api.Lost, error) {
-	return []api.Lost{{
+func (c *Cluster) LostReports(context.Context) ([]api.LostReport, error) {
+	return []api.LostReport{{
 		Name: "6", Directory: "/var/lib/baton/lost/shop/6", At: "2026-03-01T12:00:00Z", Node: "db3",
 		Primary: "db1", Epoch: 6, GTIDs: "0-3-17",
 		Headline: "1 transaction, 2 rows in 1 table", Transactions: 1, Rows: 2,
-		Tables: []api.LostRows{{Table: "shop.orders", Inserted: 1, Updated: 1}},
-		Since: &api.LostSince{At: "2026-03-01T12:00:01Z", Primary: "db1", Unchanged: 1, Changed: 1,
+		Tables: []api.TableChanges{{Table: "shop.orders", Inserted: 1, Updated: 1}},
+		Comparison: &api.RowComparison{At: "2026-03-01T12:00:01Z", Primary: "db1", Unchanged: 1, Changed: 1,
 			Text: "1 of 2 rows have been changed on db1 since"},
 		Acknowledged: "possibly", AckWhy: "durability.mode is async: commits are answered at once",
 	}}, nil
 }
 
 // LostCheck finds both rows changed.
-func (c *Cluster) LostCheck(ctx context.Context, name string) (api.Lost, error) {
+func (c *Cluster) CheckLostReport(ctx context.Context, name string) (api.LostReport, error) {
 	if name != "6" {
-		return api.Lost{}, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node has no audit %s", name),
-			Mend: "`baton lost` lists those it has"}
+		return api.LostReport{}, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node has no audit %s", name),
+			Hint: "`baton lost` lists those it has"}
 	}
-	all, err := c.Lost(ctx)
+	all, err := c.LostReports(ctx)
 	if err != nil {
-		return api.Lost{}, err
+		return api.LostReport{}, err
 	}
 	one := all[0]
-	one.Since = &api.LostSince{At: "2026-03-01T13:00:00Z", Primary: "db1", Changed: 2,
+	one.Comparison = &api.RowComparison{At: "2026-03-01T13:00:00Z", Primary: "db1", Changed: 2,
 		Text: "2 of 2 rows have been changed on db1 since"}
 	return one, nil
 }
 
 // LostFile is a line of it.
-func (c *Cluster) LostFile(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
+func (c *Cluster) OpenLostReport(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
 	switch {
 	case name != "6":
 		return nil, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node has no audit %s", name),
-			Mend: "`baton lost` lists those it has"}
+			Hint: "`baton lost` lists those it has"}
 	case transactions:
 		return io.NopCloser(strings.NewReader("{\"transactions\":[]}\n")), nil
 	}
@@ -97,15 +97,15 @@ func (c *Cluster) LostFile(_ context.Context, name string, transactions bool) (i
 }
 
 // Ledger has two clients; of a broken cluster it is old, and not complete.
-func (c *Cluster) Ledger(context.Context) (api.Ledger, error) {
+func (c *Cluster) ConnectionTable(context.Context) (api.ConnectionTable, error) {
 	snap := c.Snapshot()
-	l := api.Ledger{Node: "db1", Age: timeline.Millis(400 * time.Millisecond), Limit: 50_000,
+	l := api.ConnectionTable{Node: "db1", Age: timeline.Millis(400 * time.Millisecond), Limit: 50_000,
 		Connections: []api.Connection{
-			{Client: "10.77.0.21:40000", Address: "10.77.0.50:3306", Known: timeline.Millis(90 * time.Minute)},
-			{Client: "[fd77::21]:40001", Address: "[fd77::50]:3306", Known: timeline.Millis(3 * time.Second)},
+			{Client: "10.77.0.21:40000", Address: "10.77.0.50:3306", Age: timeline.Millis(90 * time.Minute)},
+			{Client: "[fd77::21]:40001", Address: "[fd77::50]:3306", Age: timeline.Millis(3 * time.Second)},
 		}}
 	if snap.Record.Primary == "" {
-		l.Age, l.Beyond, l.Why = timeline.Millis(2*time.Minute), 7, "nobody leads the clients now"
+		l.Age, l.Untracked, l.StaleReason = timeline.Millis(2*time.Minute), 7, "nobody leads the clients now"
 	}
 	return l, nil
 }

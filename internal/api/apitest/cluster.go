@@ -40,7 +40,7 @@ const (
 
 // Cluster is a canned cluster behind a real server.
 type Cluster struct {
-	Live   *api.Live
+	Live   *api.LiveState
 	Socket string
 	Server *api.Server
 	Notes  accesstest.MemoryNotes
@@ -65,7 +65,7 @@ func Start(t interface {
 	Fatal(...any)
 }, socket string, s ...api.Snapshot,
 ) *Cluster {
-	c := &Cluster{Live: &api.Live{}, Socket: socket, behaviour: Obeys}
+	c := &Cluster{Live: &api.LiveState{}, Socket: socket, behaviour: Obeys}
 	for _, snapshot := range s {
 		c.Set(snapshot)
 	}
@@ -74,7 +74,7 @@ func Start(t interface {
 		t.Fatal(err)
 	}
 	c.Server = api.NewServer(api.Options{Public: public.Handler("shop", window{c}, func() cluster.Instant { return 0 },
-		slog.New(slog.DiscardHandler)), Live: c.Live, Agent: c, Shares: c, Notes: &c.Notes,
+		slog.New(slog.DiscardHandler)), Live: c.Live, Agent: c, SharedSettings: c, Notes: &c.Notes,
 		Now: func() time.Time { return Wall().Add(time.Duration(c.later.Load())) }, Log: slog.New(slog.DiscardHandler)})
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -123,7 +123,7 @@ type window struct{ c *Cluster }
 
 func (w window) Serving() public.Serving        { return public.Serving{Until: 1, Open: true} }
 func (w window) Snapshot() (api.Snapshot, bool) { return w.c.Live.Snapshot() }
-func (w window) Switches() []api.LastSwitch     { return nil }
+func (w window) Switches() []api.SwitchSummary  { return nil }
 func (w window) LateRenewals() int64            { return 0 }
 
 func (w window) Look() *public.Observation {
@@ -150,7 +150,7 @@ func (c *Cluster) Forgotten() []string {
 }
 
 // Parts is the History of the server.
-func (c *Cluster) Parts(context.Context) ([]timeline.NodePart, error) {
+func (c *Cluster) TimelineParts(context.Context) ([]timeline.NodePart, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.parts, nil
@@ -170,7 +170,7 @@ func (c *Cluster) Refuse(_ context.Context, q cluster.Request) error {
 }
 
 // Forget deletes a refused request.
-func (c *Cluster) Forget(_ context.Context, id string) error {
+func (c *Cluster) DeleteRequest(_ context.Context, id string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.forgotten = append(c.forgotten, id)
@@ -184,7 +184,7 @@ func (c *Cluster) PrepareRestart(context.Context) (func() error, error) {
 	defer c.mu.Unlock()
 	if c.behaviour == Refuses {
 		return nil, &api.Error{Status: http.StatusConflict, Message: "a switch is going on: fencing, epoch 8",
-			Mend: "ask again when it is over"}
+			Hint: "ask again when it is over"}
 	}
 	return func() error {
 		c.mu.Lock()

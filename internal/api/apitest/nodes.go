@@ -21,11 +21,11 @@ func (c *Cluster) Nodes(context.Context) ([]api.NodeInfo, error) {
 }
 
 // AddNode invites whoever is no node yet.
-func (c *Cluster) AddNode(_ context.Context, name cluster.NodeName, n api.NewNode, lasts time.Duration) (api.InvitedNode, error) {
+func (c *Cluster) AddNode(_ context.Context, name cluster.NodeName, n api.AddNodeRequest, lasts time.Duration) (api.NodeInvitation, error) {
 	if _, is := c.Snapshot().Settings.Node(name); is {
-		return api.InvitedNode{}, &api.Error{Status: http.StatusConflict, Message: string(name) + " is a node of this cluster already"}
+		return api.NodeInvitation{}, &api.Error{Status: http.StatusConflict, Message: string(name) + " is a node of this cluster already"}
 	}
-	made := api.InvitedNode{Node: name, Notes: []string{"of 4 nodes, 1 may fail at the same time"}}
+	made := api.NodeInvitation{Node: name, Notes: []string{"of 4 nodes, 1 may fail at the same time"}}
 	if n.DryRun {
 		return made, nil
 	}
@@ -40,24 +40,24 @@ func (c *Cluster) AddNode(_ context.Context, name cluster.NodeName, n api.NewNod
 }
 
 // RemoveNode removes the lost node and the invitation, in two steps.
-func (c *Cluster) RemoveNode(_ context.Context, n cluster.NodeName, how api.Removal) (api.LeavingNode, error) {
-	state := api.LeavingNode{Node: n, Means: []string{"of 3 nodes, 1 may fail at the same time"}}
+func (c *Cluster) RemoveNode(_ context.Context, n cluster.NodeName, how api.RemoveNodeOptions) (api.RemovalStatus, error) {
+	state := api.RemovalStatus{Node: n, Consequences: []string{"of 3 nodes, 1 may fail at the same time"}}
 	switch {
 	case n == "db1":
 		return state, &api.Error{Status: http.StatusConflict, Message: "db1 is the primary: hand the role over first (baton switchover)"}
 	case n == "db2":
-		state.Against = []string{"nobody else could take over from db1 now"}
+		state.Objections = []string{"nobody else could take over from db1 now"}
 	}
 	switch {
 	case how.DryRun:
 		return state, nil
-	case len(state.Against) > 0 && !how.Force:
-		return state, &api.Error{Status: http.StatusConflict, Message: state.Against[0], Mend: "insist with --force"}
+	case len(state.Objections) > 0 && !how.Force:
+		return state, &api.Error{Status: http.StatusConflict, Message: state.Objections[0], Hint: "insist with --force"}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.leaving != n {
-		c.leaving, state.Waits = n, "its agent ends"
+		c.leaving, state.WaitingFor = n, "its agent ends"
 		return state, nil
 	}
 	state.Removed = true

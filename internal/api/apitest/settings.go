@@ -15,7 +15,7 @@ import (
 const firstText = "# of the shop\ntiming:\n  lease: 2s\n"
 
 // SettingsText is the newest of the settings that were asked for.
-func (c *Cluster) SettingsText(context.Context) (api.SettingsVersion, error) {
+func (c *Cluster) CurrentSettings(context.Context) (api.SettingsVersion, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.settings) == 0 {
@@ -33,8 +33,8 @@ func (c *Cluster) SettingsVersions(context.Context) ([]api.SettingsVersion, erro
 
 // ChangeSettings takes over what is asked for, unless its text has the word wrong in it. Of
 // single keys it understands none but appends them as they are.
-func (c *Cluster) ChangeSettings(ctx context.Context, by string, q api.SettingsAsk) (api.SettingsPlan, error) {
-	now, err := c.SettingsText(ctx)
+func (c *Cluster) ChangeSettings(ctx context.Context, by string, q api.SettingsChangeRequest) (api.SettingsPlan, error) {
+	now, err := c.CurrentSettings(ctx)
 	if err != nil {
 		return api.SettingsPlan{}, err
 	}
@@ -59,7 +59,7 @@ func (c *Cluster) ChangeSettings(ctx context.Context, by string, q api.SettingsA
 	s.Facts = maps.Clone(s.Facts)
 	for _, n := range s.Settings.Nodes {
 		e := api.SettingsEffect{Node: n.Name, Changes: []string{"timing.lease: 2s becomes 3s"}, Restart: []string{"timing.lease"}}
-		if e.Away = slices.Contains(q.Without, n.Name); e.Away {
+		if e.Skipped = slices.Contains(q.Without, n.Name); e.Skipped {
 			e.Changes, e.Restart = []string{}, nil
 		}
 		plan.Nodes = append(plan.Nodes, e)

@@ -45,22 +45,22 @@ func Shop() api.Snapshot {
 			Age: 90 * time.Millisecond},
 		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{},
 		Views: map[cluster.NodeName]api.Aged[cluster.View]{},
-		Store: api.Store{Leader: "db1", Members: 4, Healthy: 4},
-		Preview: &api.Preview{
-			Switchover: api.Plan{
-				Candidate: "db2", By: cluster.RejectedFartherSite,
-				Passed: []api.Alternative{{Node: "db3", Reason: cluster.RejectedFartherSite, Detail: "b, not a", Possible: true}},
-				Waits:  []api.Waiting{{For: cluster.AwaitingDrain, Node: "db1", Detail: "3 transactions are open, at most 5s"}},
+		Store: api.StoreStatus{Leader: "db1", Members: 4, Healthy: 4},
+		Preview: &api.SwitchPreview{
+			Switchover: api.SwitchPlan{
+				Candidate: "db2", DecidedBy: cluster.RejectedFartherSite,
+				Rejected: []api.RejectedCandidate{{Node: "db3", Reason: cluster.RejectedFartherSite, Detail: "b, not a", Eligible: true}},
+				Waits:    []api.WaitCondition{{For: cluster.AwaitingDrain, Node: "db1", Detail: "3 transactions are open, at most 5s"}},
 			},
 		},
-		Places: api.Places{
+		Addresses: api.ConfiguredAddresses{
 			Hosts: map[cluster.NodeName]netip.Addr{
 				"db1": netip.MustParseAddr("10.77.0.11"), "db2": netip.MustParseAddr("10.77.0.12"),
 				"db3": netip.MustParseAddr("10.77.0.13"), "w1": netip.MustParseAddr("10.77.0.20"),
 			},
 			Writers: []netip.Addr{netip.MustParseAddr("10.77.0.50"), netip.MustParseAddr("fd77::50")},
 		},
-		LastSwitch: &api.LastSwitch{
+		LastSwitch: &api.SwitchSummary{
 			Epoch: 7, Kind: timeline.Failover, From: "db2", To: "db1", Reason: cluster.PrimaryResigned,
 			At: "2026-03-01T02:58:07Z", Took: timeline.Millis(140 * time.Millisecond),
 		},
@@ -79,7 +79,7 @@ func Shop() api.Snapshot {
 // CutOff is the same cluster as a node sees it that does not reach the store.
 func CutOff() api.Snapshot {
 	s := Shop()
-	s.Store = api.Store{Silent: true, Detail: "no majority of the store answers this node"}
+	s.Store = api.StoreStatus{Unreachable: true, Detail: "no majority of the store answers this node"}
 	return Imagined(s)
 }
 
@@ -90,8 +90,8 @@ func OneHostDown() api.Snapshot {
 	delete(s.Facts, "w1")
 	s.Facts["db3"] = aged(s.Facts["db3"].Value, time.Minute)
 	s.Record.Quorums = []cluster.AckQuorum{{Epoch: 7, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1}}
-	s.Store = api.Store{Leader: "db1", Members: 3, Healthy: 2}
-	s.Preview = &api.Preview{Switchover: api.Plan{Candidate: "db2", By: cluster.OnlyCandidate}}
+	s.Store = api.StoreStatus{Leader: "db1", Members: 3, Healthy: 2}
+	s.Preview = &api.SwitchPreview{Switchover: api.SwitchPlan{Candidate: "db2", DecidedBy: cluster.OnlyCandidate}}
 	return Imagined(s)
 }
 
@@ -119,7 +119,7 @@ func Imagined(s api.Snapshot) api.Snapshot {
 	s.WorldAt = cluster.Instant(time.Hour)
 	w := decide.World{
 		Self: s.Node, ConfigHash: "c0ffee", Settings: s.Settings, Record: s.Record, RecordRev: s.Rev, WallTime: Wall().Unix(),
-		StoreUnavailable: s.Store.Silent,
+		StoreUnavailable: s.Store.Unreachable,
 		Lease: lease.Observation{Rev: 1, Holder: s.Lease.Value.Holder, Epoch: s.Lease.Value.Epoch,
 			SeenAt: s.WorldAt.Add(-s.Lease.Age)},
 		Facts: map[cluster.NodeName]decide.Observed[cluster.Fact]{}, Views: map[cluster.NodeName]decide.Observed[cluster.View]{},
@@ -145,14 +145,14 @@ func Broken() api.Snapshot {
 	r.Reason, r.Detail = cluster.LeaseExpired, "db1 has not renewed for 780ms"
 	r.Paused = &cluster.Pause{By: "ann@db2", Why: "kernel upgrade\x1b[2J", At: "2026-03-01T03:00:00Z"}
 	s.Lease.Age = 2 * time.Second
-	s.Store = api.Store{Leader: "w1", Members: 4, Healthy: 3, Detail: "db1: connection refused"}
-	s.Waiting = []api.Waiting{{For: cluster.AwaitingPromises, Node: "db3", Detail: "its server is stopped"}}
+	s.Store = api.StoreStatus{Leader: "w1", Members: 4, Healthy: 3, Detail: "db1: connection refused"}
+	s.Waiting = []api.WaitCondition{{For: cluster.AwaitingPromises, Node: "db3", Detail: "its server is stopped"}}
 	s.Verdict = api.Verdict{Reason: cluster.AwaitingPromises,
 		Detail: "needed are the promises of 2 of db2, db3, or of db1 itself"}
 	s.Requests = []cluster.Request{{SchemaVersion: 1, ID: "switchover-x", Kind: cluster.RequestSwitchover, To: "db2",
 		By: "ann@db2", Refused: "a switch is going on already"}}
-	s.Preview = &api.Preview{
-		Switchover: api.Plan{Refused: "a switch is going on already (electing at epoch 8): wait for it to end"},
+	s.Preview = &api.SwitchPreview{
+		Switchover: api.SwitchPlan{Refused: "a switch is going on already (electing at epoch 8): wait for it to end"},
 	}
 	s.Facts["db1"] = aged(s.Facts["db1"].Value, 9*time.Second)
 
@@ -181,15 +181,15 @@ func Observed() api.Snapshot {
 	s.Mode, s.Rev, s.Record, s.Lease, s.Preview, s.LastSwitch = cluster.ModeObserve, 0, cluster.Record{},
 		api.Aged[cluster.Lease]{}, nil, nil
 	s.Verdict = api.Verdict{Reason: cluster.AwaitingNodes, Detail: "not heard of, or without an answering server: db1"}
-	s.Would = &api.Would{
-		Supposed: true, Primary: "db1", Followers: []cluster.NodeName{"db2", "db3"},
-		Begin:   &api.Begin{Reason: cluster.AwaitingNodes, Detail: s.Verdict.Detail},
-		Changes: true, Reason: cluster.PrimaryResigned,
+	s.ObservePlan = &api.ObserveModePlan{
+		Inferred: true, Primary: "db1", Replicas: []cluster.NodeName{"db2", "db3"},
+		Bootstrap: &api.BootstrapPlan{Reason: cluster.AwaitingNodes, Detail: s.Verdict.Detail},
+		Changes:   true, Reason: cluster.PrimaryResigned,
 		Detail: "the server of db1 is stopped, and its agent would give the role up at once",
-		Failover: &api.Plan{Candidate: "db2", By: cluster.RejectedFartherSite, Passed: []api.Alternative{
+		Failover: &api.SwitchPlan{Candidate: "db2", DecidedBy: cluster.RejectedFartherSite, Rejected: []api.RejectedCandidate{
 			{Node: "db1", Reason: cluster.RejectedNoPromise, Detail: "it has not promised"},
 			{Node: "db3", Reason: cluster.RejectedFartherSite, Detail: "b, not a"}}},
-		Lossy: "commits on db1 wait for no acknowledgement",
+		DataLossRisk: "commits on db1 wait for no acknowledgement",
 	}
 
 	for n, f := range s.Facts {
@@ -211,10 +211,10 @@ func Observed() api.Snapshot {
 // Watched is the same cluster in good order.
 func Watched() api.Snapshot {
 	s := Observed()
-	s.Would.Begin = &api.Begin{Primary: "db1", Reason: cluster.Bootstrapped,
+	s.ObservePlan.Bootstrap = &api.BootstrapPlan{Primary: "db1", Reason: cluster.Bootstrapped,
 		Detail: "db1 is writable and the others replicate from it"}
-	s.Would.Changes, s.Would.Reason, s.Would.Detail = false, cluster.NoReason, ""
-	s.Would.Failover, s.Would.IfLost = nil, s.Would.Failover
+	s.ObservePlan.Changes, s.ObservePlan.Reason, s.ObservePlan.Detail = false, cluster.NoReason, ""
+	s.ObservePlan.Failover, s.ObservePlan.IfLost = nil, s.ObservePlan.Failover
 	f := s.Facts["db1"]
 	f.Value.Server.State = cluster.ServerUp
 	s.Facts["db1"] = f

@@ -12,7 +12,7 @@ import (
 
 // Surroundings implements api.Agent: hosts as Linux has them, of which one is deaf,
 // one is behind a router and one cannot be asked.
-func (c *Cluster) Surroundings(context.Context) api.Surroundings {
+func (c *Cluster) InspectClientPath(context.Context) api.ClientPath {
 	v := func(n int64) *int64 { return &n }
 	settings := func(deaf int64) convergence.Sysctls {
 		return convergence.Sysctls{"arp_announce": 2, "arp_ignore": 0, "drop_gratuitous_arp": deaf, "rp_filter": 0,
@@ -35,10 +35,10 @@ func (c *Cluster) Surroundings(context.Context) api.Surroundings {
 		Missing: []string{"read the load: permission denied"}}
 	w1 := convergence.Host{Node: "w1", Paths: []convergence.AddressPath{
 		{Address: address, Interface: "eth0", Gateway: netip.MustParseAddr("10.78.0.1"), Sysctls: settings(0)}}, TCP: tcp}
-	return api.Surroundings{
+	return api.ClientPath{
 		Hosts: []convergence.Host{db1, db2, {Node: "db3", ReadError: "ask db3 for surroundings: no answer"}, w1},
 		Limits: detect.Limits{Normal: 250 * time.Millisecond, Suspect: 100 * time.Millisecond,
 			Critical: 50 * time.Millisecond, Failures: 3},
-		Deadline: 200 * time.Millisecond, Tickle: true,
+		ConnectTimeout: 200 * time.Millisecond, Tickle: true,
 	}
 }

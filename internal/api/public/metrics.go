@@ -138,14 +138,14 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	c.ofThisNode(say)
 	if s, ok := c.source.Snapshot(); ok {
 		ofCluster(say, s)
-		for _, of := range s.Calls {
+		for _, of := range s.EndpointCalls {
 			for call, d := range map[string]convergence.Distribution{"set": of.Set, "observe": of.Observe} {
 				ofCalls(say, of, call, d)
 				out <- prometheus.MustNewConstSummary(c.known["baton_endpoint_call_seconds"].desc, uint64(d.Count),
 					seconds(d.Sum), quantiles(d), of.Endpoint, of.Kind, call)
 			}
 		}
-		st := api.StatusOf(s)
+		st := api.NewStatus(s)
 		ofStatus(say, st)
 		if st.Readiness != nil {
 			ofReadiness(say, *st.Readiness)
@@ -188,7 +188,7 @@ func (c *collector) ofThisNode(say say) {
 func ofCluster(say say, s api.Snapshot) {
 	say("baton_build_info", 1, s.Build, string(s.Node), string(s.Mode))
 	say("baton_lease_length_seconds", s.Settings.Lease.Seconds())
-	say("baton_store_silent", bit(s.Store.Silent))
+	say("baton_store_silent", bit(s.Store.Unreachable))
 	if s.Store.Members > 0 {
 		say("baton_store_members", float64(s.Store.Members))
 		say("baton_store_members_healthy", float64(s.Store.Healthy))
@@ -252,7 +252,7 @@ func ofReadiness(say say, r cluster.Readiness) {
 	}
 }
 
-func ofNode(say say, st api.Status, row api.Row) {
+func ofNode(say say, st api.Status, row api.NodeStatus) {
 	node := string(row.Name)
 	say("baton_node_maintenance", bit(slices.ContainsFunc(st.Maintenance,
 		func(m cluster.Maintenance) bool { return m.Node == row.Name })), node)

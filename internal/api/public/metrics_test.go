@@ -17,8 +17,8 @@ import (
 // measured gives a node a cluster in which there is something to say of everything.
 func measured(n *node) *node {
 	shop := apitest.Shop()
-	shop.LastSwitch = &api.LastSwitch{Kind: "failover", At: "2026-03-01T03:00:00Z", Took: 1500 * 1000 * 1000}
-	shop.Calls = []convergence.EndpointLatency{{Endpoint: "dns", Kind: "dns",
+	shop.LastSwitch = &api.SwitchSummary{Kind: "failover", At: "2026-03-01T03:00:00Z", Took: 1500 * 1000 * 1000}
+	shop.EndpointCalls = []convergence.EndpointLatency{{Endpoint: "dns", Kind: "dns",
 		Set: convergence.Distribution{Count: 4, Failed: 1, Median: 21_000, Worst: 640_000, Sum: 700_000}}}
 	db1 := shop.Facts["db1"]
 	db1.Value.EndpointStatuses = []cluster.EndpointStatus{{Endpoint: "dns", Kind: "dns", Wanted: "db1", To: "db1", Settled: true, RepairCount: 2}}

@@ -71,7 +71,7 @@ type Source interface {
 	Look() *Observation // nil before the first one
 	Snapshot() (api.Snapshot, bool)
 	// Switches are those of the past, newest first, as they were read last.
-	Switches() []api.LastSwitch
+	Switches() []api.SwitchSummary
 	// LateRenewals counts the renewals of the lease that came late.
 	LateRenewals() int64
 }
@@ -297,7 +297,7 @@ func (h *handler) document(w http.ResponseWriter, r *http.Request) {
 	case "/history":
 		switches := h.source.Switches()
 		if switches == nil {
-			switches = []api.LastSwitch{}
+			switches = []api.SwitchSummary{}
 		}
 		h.asJSON(w, r, api.VisibleTo(auth.PrincipalFromContext(r.Context()).Role, switches))
 	default:
@@ -306,7 +306,7 @@ func (h *handler) document(w http.ResponseWriter, r *http.Request) {
 			h.write(w, r, http.StatusServiceUnavailable, no(notYet))
 			return
 		}
-		h.asJSON(w, r, api.VisibleTo(auth.PrincipalFromContext(r.Context()).Role, api.StatusOf(s)))
+		h.asJSON(w, r, api.VisibleTo(auth.PrincipalFromContext(r.Context()).Role, api.NewStatus(s)))
 	}
 }
 

@@ -33,14 +33,14 @@ type node struct {
 	serving  public.Serving
 	look     *public.Observation
 	snapshot *api.Snapshot
-	switches []api.LastSwitch
+	switches []api.SwitchSummary
 	now      cluster.Instant
 }
 
-func (n *node) Serving() public.Serving    { return n.serving }
-func (n *node) Look() *public.Observation  { return n.look }
-func (n *node) Switches() []api.LastSwitch { return n.switches }
-func (n *node) LateRenewals() int64        { return 3 }
+func (n *node) Serving() public.Serving       { return n.serving }
+func (n *node) Look() *public.Observation     { return n.look }
+func (n *node) Switches() []api.SwitchSummary { return n.switches }
+func (n *node) LateRenewals() int64           { return 3 }
 
 func (n *node) Snapshot() (api.Snapshot, bool) {
 	if n.snapshot == nil {
@@ -168,7 +168,7 @@ func TestTheDocuments(t *testing.T) {
 	}
 
 	shop := apitest.Shop()
-	n.snapshot, n.switches = &shop, []api.LastSwitch{{Epoch: 7, Kind: "failover", To: "db1"}}
+	n.snapshot, n.switches = &shop, []api.SwitchSummary{{Epoch: 7, Kind: "failover", To: "db1"}}
 	for path, want := range map[string]string{"/cluster": `"cluster": "shop"`, "/history": `"kind": "failover"`} {
 		if got := ask(n.handler(), "GET", path); got.Code != 200 || !strings.Contains(got.Body.String(), want) {
 			t.Errorf("%s: %d without %s:\n%s", path, got.Code, want, got.Body)

@@ -46,7 +46,7 @@ func Serve(ctx context.Context, l net.Listener, secure *tls.Config, plain bool, 
 		BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: withGuest,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
-	return api.Until(ctx, server, l, func() { _ = server.Close() }) // nobody who only asks loses anything by it
+	return api.ServeUntilDone(ctx, server, l, func() { _ = server.Close() }) // nobody who only asks loses anything by it
 }
 
 type guestKey struct{}

@@ -15,7 +15,7 @@ func (h *handler) throttle(w http.ResponseWriter, r *http.Request) {
 	}
 
 	_, stale := h.lately()
-	answer := api.CheckAnswer{Reason: stale}
+	answer := api.CheckResult{Reason: stale}
 	switch s, ok := h.source.Snapshot(); {
 	case !ok:
 		answer.Reason = notYet

@@ -21,10 +21,10 @@ type question struct {
 	Epoch  cluster.Epoch // that the person looks at
 	Status api.Status
 
-	Plan    *api.Plan       // of a switch
-	Takes   *api.Took       // of a planned one
-	Rejoin  *api.RejoinPlan // of a rejoin
-	Refused string          // why nothing would come of it
+	Plan    *api.SwitchPlan       // of a switch
+	Takes   *api.DurationEstimate // of a planned one
+	Rejoin  *api.RejoinPlan       // of a rejoin
+	Refused string                // why nothing would come of it
 	Others  []cluster.NodeName
 }
 
@@ -67,15 +67,15 @@ func (q *question) foresee(e api.Explanation) {
 	if q.Kind == cluster.RequestFailover {
 		plan = q.Status.Preview.Failover
 	} else {
-		q.Takes = e.SwitchoverTook
+		q.Takes = e.SwitchoverEstimate
 	}
 	q.Plan, q.Refused = &plan, plan.Refused
 	if plan.Candidate != "" {
 		q.Others = append(q.Others, plan.Candidate)
 	}
-	for _, other := range plan.Passed {
+	for _, other := range plan.Rejected {
 		switch {
-		case other.Possible:
+		case other.Eligible:
 			q.Others = append(q.Others, other.Node)
 		case other.Node == q.To:
 			q.Refused = fmt.Sprintf("%s: %s %s", other.Node, other.Reason, other.Detail)
@@ -87,14 +87,14 @@ func (q *question) foresee(e api.Explanation) {
 }
 
 // askOf reads what is asked for, of an address or of a form.
-func askOf(r *http.Request) (api.Ask, error) {
-	ask := api.Ask{Kind: cluster.RequestKind(r.FormValue("kind")), To: cluster.NodeName(r.FormValue("to")),
+func askOf(r *http.Request) (api.OperationRequest, error) {
+	ask := api.OperationRequest{Kind: cluster.RequestKind(r.FormValue("kind")), To: cluster.NodeName(r.FormValue("to")),
 		Node: cluster.NodeName(r.FormValue("node")), Force: r.FormValue("force") != "", Why: r.FormValue("why"),
 		SlowWriters: r.FormValue("slow_writers") != ""}
 	if text := r.FormValue("at"); text != "" {
 		at, err := time.ParseInLocation("2006-01-02T15:04", text, time.Local)
 		if err != nil {
-			return ask, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is no time", text), Mend: "write it as 2026-03-01T03:10"}
+			return ask, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is no time", text), Hint: "write it as 2026-03-01T03:10"}
 		}
 		ask.At = at.Format(time.RFC3339)
 	}
@@ -102,7 +102,7 @@ func askOf(r *http.Request) (api.Ask, error) {
 		cluster.RequestMaintenance, cluster.RequestMaintenanceEnd, cluster.RequestRejoin}
 	if !slices.Contains(kinds, ask.Kind) {
 		return ask, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("there is nothing called %q to do", ask.Kind),
-			Mend: "use the buttons of the first page"}
+			Hint: "use the buttons of the first page"}
 	}
 	return ask, nil
 }
@@ -116,12 +116,12 @@ func (s *site) do(w http.ResponseWriter, r *http.Request, v *visit) error {
 	epoch, err := strconv.ParseUint(r.FormValue("epoch"), 10, 64)
 	if err != nil {
 		return &api.Error{Status: http.StatusBadRequest, Message: "this form does not say which state it was made for",
-			Mend: "go back to the first page, and choose again"}
+			Hint: "go back to the first page, and choose again"}
 	}
 	ask.Epoch = cluster.Epoch(epoch)
 	if now, ok := s.API.Live.Snapshot(); ok && now.Record.Epoch != ask.Epoch {
 		return &api.Error{Status: http.StatusConflict, Message: "the cluster has changed since this page was made: nothing was done",
-			Mend: "look at the first page, and choose again"}
+			Hint: "look at the first page, and choose again"}
 	}
 	state, err := v.client.Submit(r.Context(), ask)
 	if err != nil {
@@ -139,7 +139,7 @@ func (s *site) do(w http.ResponseWriter, r *http.Request, v *visit) error {
 func (s *site) take(w http.ResponseWriter, r *http.Request, v *visit) error {
 	reason := cluster.Reason(r.PostFormValue("reason")) // this reads the form
 	for _, n := range r.PostForm["node"] {
-		if _, err := v.client.Take(r.Context(), api.Taken{Reason: reason, Node: cluster.NodeName(n)}); err != nil {
+		if _, err := v.client.Acknowledge(r.Context(), api.Acknowledgement{Reason: reason, Node: cluster.NodeName(n)}); err != nil {
 			return err
 		}
 	}

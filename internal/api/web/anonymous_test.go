@@ -17,7 +17,7 @@ import (
 type fixedSource struct{ snapshot api.Snapshot }
 
 func (fixedSource) Serving() public.Serving          { return public.Serving{} }
-func (fixedSource) Switches() []api.LastSwitch       { return nil }
+func (fixedSource) Switches() []api.SwitchSummary    { return nil }
 func (fixedSource) LateRenewals() int64              { return 0 }
 func (s fixedSource) Snapshot() (api.Snapshot, bool) { return s.snapshot, true }
 func (fixedSource) Look() *public.Observation {
@@ -37,7 +37,7 @@ func TestAnonymousCallers_SeeNoFreeText(t *testing.T) {
 	c, at := start(t, s, func(o *Options) {
 		o.Public = public.Handler("shop", fixedSource{s}, func() cluster.Instant { return 0 }, slog.New(slog.DiscardHandler))
 	})
-	viewer, _, err := c.Server.Book.Add(t.Context(), "viewer", auth.Viewer, "root", 0)
+	viewer, _, err := c.Server.Tokens.Add(t.Context(), "viewer", auth.Viewer, "root", 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,10 +19,10 @@ import (
 type state struct {
 	api.Status
 	Tone    string // of the headline: well, busy, bad
-	Gone    *api.IfGone
-	Primary []api.Row // one, or none
-	Others  []api.Row // the other data nodes
-	Watch   []api.Row // witnesses
+	Gone    *api.FailoverForecast
+	Primary []api.NodeStatus // one, or none
+	Others  []api.NodeStatus // the other data nodes
+	Watch   []api.NodeStatus // witnesses
 	Wrong   []trouble
 	Steps   []Step
 	Asked   *api.RequestState
@@ -38,13 +38,13 @@ type trouble struct {
 	reasons.Row
 	Nodes  []cluster.NodeName
 	Detail string
-	Takes  []api.Taken // who looks after it, by node
+	Takes  []api.Acknowledgement // who looks after it, by node
 }
 
 // Free are the nodes on which nobody does.
 func (t trouble) Free() []cluster.NodeName {
 	return slices.DeleteFunc(slices.Clone(t.Nodes), func(n cluster.NodeName) bool {
-		return slices.ContainsFunc(t.Takes, func(x api.Taken) bool { return x.Node == n })
+		return slices.ContainsFunc(t.Takes, func(x api.Acknowledgement) bool { return x.Node == n })
 	})
 }
 
@@ -52,7 +52,7 @@ func (t trouble) Free() []cluster.NodeName {
 type past struct {
 	mu       sync.Mutex
 	switches []timeline.Switch
-	taken    []api.Taken
+	taken    []api.Acknowledgement
 	read     time.Time
 	of       cluster.Epoch
 	reading  bool
@@ -85,7 +85,7 @@ func (s *site) history() []timeline.Switch {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		defer cancel()
 		all, err := s.API.History(ctx)
-		taken, _ := s.API.TakenCare(ctx) // without it the page says less
+		taken, _ := s.API.Acknowledgements(ctx) // without it the page says less
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.reading, p.read, p.of, p.taken = false, s.Now(), newest, taken
@@ -110,8 +110,8 @@ func (s *site) look(role auth.Role) state {
 	if !ok {
 		return state{Tone: "busy"}
 	}
-	e := api.ExplanationOf(snap, s.history())
-	v := state{Status: api.VisibleTo(role, api.StatusOf(snap)), Gone: api.VisibleTo(role, e.IfGone), Steps: s.film.shown()}
+	e := api.NewExplanation(snap, s.history())
+	v := state{Status: api.VisibleTo(role, api.NewStatus(snap)), Gone: api.VisibleTo(role, e.Forecast), Steps: s.film.shown()}
 	v.Wrong = s.looked(troubles(v.Nodes), role)
 	for _, r := range v.Nodes {
 		switch {
@@ -124,10 +124,10 @@ func (s *site) look(role auth.Role) state {
 		}
 	}
 
-	switch serves := len(v.Primary) == 1 && v.Primary[0].Part == api.IsPrimary; {
-	case v.Phase == cluster.PhaseSteady && serves && !v.Store.Silent:
+	switch serves := len(v.Primary) == 1 && v.Primary[0].Part == api.RolePrimary; {
+	case v.Phase == cluster.PhaseSteady && serves && !v.Store.Unreachable:
 		v.Tone = "well"
-	case v.Phase == cluster.PhaseSteady && v.Known:
+	case v.Phase == cluster.PhaseSteady && v.HasRecord:
 		v.Tone = "bad"
 	default:
 		v.Tone = "busy"
@@ -151,7 +151,7 @@ func (s *site) looked(all []trouble, role auth.Role) []trouble {
 }
 
 // troubles lists what is out of order, the worst first.
-func troubles(nodes []api.Row) []trouble {
+func troubles(nodes []api.NodeStatus) []trouble {
 	var all []trouble
 	for _, n := range nodes {
 		for _, c := range n.Conditions {

@@ -28,7 +28,7 @@ type Step struct {
 
 // film notes how a switch goes on, for as long as somebody looks.
 type film struct {
-	live *api.Live
+	live *api.LiveState
 	now  func() time.Time
 
 	mu      sync.Mutex
@@ -45,7 +45,7 @@ type film struct {
 	past    past
 }
 
-func newFilm(live *api.Live, now func() time.Time) *film {
+func newFilm(live *api.LiveState, now func() time.Time) *film {
 	return &film{live: live, now: now, moved: make(chan struct{})}
 }
 
@@ -75,7 +75,7 @@ func (f *film) enter() (leave func()) {
 
 // run looks at the cluster whenever something happens, often during a switch.
 func (f *film) run(ctx context.Context) {
-	_, more := f.live.Since(0)
+	_, more := f.live.EventsSince(0)
 	for {
 		going := f.take()
 		pause := calmly
@@ -88,7 +88,7 @@ func (f *film) run(ctx context.Context) {
 			timer.Stop()
 			return
 		case <-more:
-			_, more = f.live.Since(0)
+			_, more = f.live.EventsSince(0)
 		case <-timer.C:
 		}
 		timer.Stop()
@@ -101,14 +101,14 @@ func (f *film) take() (going bool) {
 	if !ok {
 		return false
 	}
-	now := api.StatusOf(snap)
+	now := api.NewStatus(snap)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	going = now.Known && now.Phase != cluster.PhaseSteady
+	going = now.HasRecord && now.Phase != cluster.PhaseSteady
 	if going && f.before.Phase == cluster.PhaseSteady || f.began.IsZero() && going {
 		f.began, f.steps = f.now(), nil
 	}
-	if !f.began.IsZero() && f.before.Known {
+	if !f.began.IsZero() && f.before.HasRecord {
 		at := f.now().Sub(f.began)
 		for _, step := range changes(f.before, now) {
 			if len(f.steps) < mostSteps {
@@ -164,7 +164,7 @@ func changes(a, b api.Status) []Step {
 		all = append(all, Step{Text: phases[b.Phase], Of: string(phaseOf(b))})
 	}
 	for _, now := range b.Nodes {
-		i := slices.IndexFunc(a.Nodes, func(r api.Row) bool { return r.Name == now.Name })
+		i := slices.IndexFunc(a.Nodes, func(r api.NodeStatus) bool { return r.Name == now.Name })
 		if i < 0 {
 			continue
 		}
@@ -174,8 +174,8 @@ func changes(a, b api.Status) []Step {
 			}
 		}
 		was := a.Nodes[i]
-		say(was.Part != api.IsSilent && now.Part == api.IsSilent, "its agent has fallen silent", "")
-		say(was.Part == api.IsSilent && now.Part != api.IsSilent, "its agent is back", "")
+		say(was.Part != api.RoleUnreachable && now.Part == api.RoleUnreachable, "its agent has fallen silent", "")
+		say(was.Part == api.RoleUnreachable && now.Part != api.RoleUnreachable, "its agent is back", "")
 		say(was.Server != now.Server, "its server is %s", string(now.Server))
 		say(was.Gate != now.Gate, "its gate for clients: %s", gateText(now.Gate))
 		say(!was.ReadOnly && now.ReadOnly, "its server takes no writes", "")

@@ -87,7 +87,7 @@ func (s *site) live(w http.ResponseWriter, r *http.Request) {
 	protect(w)
 	v, err := s.visit(r)
 	if err == nil && !s.Stay(r) {
-		err = &api.Error{Status: http.StatusServiceUnavailable, Message: "too many pages are open", Mend: "close some"}
+		err = &api.Error{Status: http.StatusServiceUnavailable, Message: "too many pages are open", Hint: "close some"}
 	}
 	if err != nil {
 		said := errorOf(err)

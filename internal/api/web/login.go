@@ -28,9 +28,9 @@ func (s *site) logIn(w http.ResponseWriter, r *http.Request, v *visit) error {
 
 // remember has the browser keep a session of somebody; of names the token that they used.
 func (s *site) remember(w http.ResponseWriter, r *http.Request, who string, role auth.Role, of string) error {
-	session, err := s.API.Book.CreateSession(r.Context(), who, role, of)
+	session, err := s.API.Tokens.CreateSession(r.Context(), who, role, of)
 	if err != nil {
-		return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Mend: "try again, or on another node"}
+		return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "try again, or on another node"}
 	}
 	// Without a path it is good for all pages beside this one, wherever a proxy has put them.
 	http.SetCookie(w, &http.Cookie{Name: s.Door.CookieName, Value: session, HttpOnly: true, Secure: true,
@@ -40,8 +40,8 @@ func (s *site) remember(w http.ResponseWriter, r *http.Request, who string, role
 
 func (s *site) logOut(w http.ResponseWriter, r *http.Request, _ *visit) error {
 	if c, err := r.Cookie(s.Door.CookieName); err == nil {
-		if err := s.API.Book.EndSession(r.Context(), c.Value); err != nil {
-			return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Mend: "try again"}
+		if err := s.API.Tokens.EndSession(r.Context(), c.Value); err != nil {
+			return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "try again"}
 		}
 	}
 	http.SetCookie(w, &http.Cookie{Name: s.Door.CookieName, MaxAge: -1, HttpOnly: true, Secure: true, SameSite: http.SameSiteStrictMode})

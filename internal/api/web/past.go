@@ -32,7 +32,7 @@ func (s *site) find(r *http.Request, v *visit) (timeline.Switch, error) {
 	epoch, err := strconv.ParseUint(r.FormValue("epoch"), 10, 64)
 	if err != nil {
 		return timeline.Switch{}, &api.Error{Status: http.StatusBadRequest,
-			Message: fmt.Sprintf("%q is not an epoch", r.FormValue("epoch")), Mend: "choose a switch from the list"}
+			Message: fmt.Sprintf("%q is not an epoch", r.FormValue("epoch")), Hint: "choose a switch from the list"}
 	}
 	return v.client.Switch(r.Context(), cluster.Epoch(epoch))
 }
@@ -75,7 +75,7 @@ func (s *site) picture(w http.ResponseWriter, r *http.Request, v *visit) error {
 
 // outage is what an outage would be made of, and what would shorten it.
 func (s *site) outage(w http.ResponseWriter, r *http.Request, v *visit) error {
-	budget, err := v.client.Budget(r.Context())
+	budget, err := v.client.OutageEstimate(r.Context())
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (s *site) outage(w http.ResponseWriter, r *http.Request, v *visit) error {
 
 // lost lists the transactions that only this host's server had.
 func (s *site) lost(w http.ResponseWriter, r *http.Request, v *visit) error {
-	all, err := v.client.Lost(r.Context())
+	all, err := v.client.LostReport(r.Context())
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (s *site) lost(w http.ResponseWriter, r *http.Request, v *visit) error {
 // lostReport shows one of them with its rows.
 func (s *site) lostReport(w http.ResponseWriter, r *http.Request, v *visit) error {
 	var b bytes.Buffer
-	if err := v.client.LostFile(r.Context(), r.FormValue("name"), false, &b); err != nil {
+	if err := v.client.DownloadLostReport(r.Context(), r.FormValue("name"), false, &b); err != nil {
 		return err
 	}
 	v.View = b.String()
@@ -107,12 +107,12 @@ func (s *site) lostReport(w http.ResponseWriter, r *http.Request, v *visit) erro
 type deeds struct {
 	Actions []auth.Action
 	Tokens  []api.TokenInfo
-	Planned []api.Appointment
+	Planned []api.ScheduledRequest
 }
 
 // cancel forgets something that is planned.
 func (s *site) cancel(w http.ResponseWriter, r *http.Request, v *visit) error {
-	if err := v.client.CancelPlanned(r.Context(), r.PostFormValue("id")); err != nil {
+	if err := v.client.CancelScheduled(r.Context(), r.PostFormValue("id")); err != nil {
 		return err
 	}
 	goTo(w, "actions")
@@ -144,7 +144,7 @@ func (s *site) actions(w http.ResponseWriter, r *http.Request, v *visit) error {
 	if view.Actions, err = v.client.Actions(r.Context()); err != nil {
 		return err
 	}
-	if view.Planned, err = v.client.Planned(r.Context()); err != nil {
+	if view.Planned, err = v.client.ScheduledRequests(r.Context()); err != nil {
 		return err
 	}
 	if v.Who.Role.Allows(auth.Administrator) {

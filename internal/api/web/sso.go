@@ -52,7 +52,7 @@ func (p *Provider) connect(ctx context.Context) (*oidc.Provider, oauth2.Config, 
 		known, err := oidc.NewProvider(ctx, p.Issuer)
 		if err != nil {
 			return nil, oauth2.Config{}, &api.Error{Status: http.StatusBadGateway,
-				Message: fmt.Sprintf("the provider of logins does not answer: %v", err), Mend: "log in with a token, or see http.login.issuer"}
+				Message: fmt.Sprintf("the provider of logins does not answer: %v", err), Hint: "log in with a token, or see http.login.issuer"}
 		}
 		p.known = known
 	}
@@ -83,7 +83,7 @@ func scopes(p *oidc.Provider) []string {
 // sso sends a browser to the provider.
 func (s *site) sso(w http.ResponseWriter, r *http.Request, v *visit) error {
 	if s.Provider == nil {
-		return &api.Error{Status: http.StatusNotFound, Message: "no provider of logins is configured", Mend: "log in with a token"}
+		return &api.Error{Status: http.StatusNotFound, Message: "no provider of logins is configured", Hint: "log in with a token"}
 	}
 	// The provider sends everybody back to one address, and only there the browser shows the
 	// cookie that it got there. A proxy may hide which address that is, so this is done once.
@@ -93,7 +93,7 @@ func (s *site) sso(w http.ResponseWriter, r *http.Request, v *visit) error {
 	}
 	if !v.Secure {
 		return &api.Error{Status: http.StatusForbidden, Message: "this connection is not encrypted, so nobody can log in here",
-			Mend: "give http.login.url an address with https"}
+			Hint: "give http.login.url an address with https"}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), providerFor)
 	defer cancel()
@@ -134,7 +134,7 @@ func (c claims) name() string {
 // ssoBack takes in somebody whom the provider sends back.
 func (s *site) ssoBack(w http.ResponseWriter, r *http.Request, v *visit) error {
 	refused := func(format string, args ...any) error {
-		return &api.Error{Status: http.StatusForbidden, Message: fmt.Sprintf(format, args...), Mend: "log in once more"}
+		return &api.Error{Status: http.StatusForbidden, Message: fmt.Sprintf(format, args...), Hint: "log in once more"}
 	}
 	if s.Provider == nil {
 		return refused("no provider of logins is configured")

@@ -65,7 +65,7 @@ func turn(r *http.Request, turns chan struct{}) (done func(), err error) {
 	case <-r.Context().Done():
 	case <-time.After(turnWait):
 	}
-	return func() {}, &api.Error{Status: http.StatusServiceUnavailable, Message: "too many ask at once", Mend: "try again"}
+	return func() {}, &api.Error{Status: http.StatusServiceUnavailable, Message: "too many ask at once", Hint: "try again"}
 }
 
 // Handler answers everything that is asked over the network: checks, the API, and pages.
@@ -78,7 +78,7 @@ func Handler(o Options) http.Handler {
 	mux.HandleFunc("/", s.check)
 	mux.HandleFunc("/cluster", s.status)
 	mux.HandleFunc("/history", s.status)
-	mux.Handle("/v1/", o.API.Remote(o.Door.Authenticate))
+	mux.Handle("/v1/", o.API.RemoteHandler(o.Door.Authenticate))
 	for pattern, page := range map[string]page{
 		"GET /{$}":         {s.cluster, auth.Anonymous},
 		"GET /switches":    {s.switches, auth.Anonymous},
@@ -169,7 +169,7 @@ func (s *site) show(p page, turns chan struct{}) http.HandlerFunc {
 		v, err := s.visit(r)
 		if err == nil {
 			defer v.client.Close()
-			err = api.Allowed(v.Who, p.needs)
+			err = api.Authorize(v.Who, p.needs)
 		}
 		if err == nil {
 			var done func()
@@ -231,7 +231,7 @@ func errorOf(err error) *api.Error {
 	case errors.As(err, &known):
 		return known
 	case errors.As(err, &refusal):
-		return &api.Error{Status: refusal.Status, Message: refusal.Message, Mend: refusal.Hint}
+		return &api.Error{Status: refusal.Status, Message: refusal.Message, Hint: refusal.Hint}
 	}
 	return &api.Error{Status: http.StatusInternalServerError, Message: err.Error()}
 }

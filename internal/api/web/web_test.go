@@ -26,7 +26,7 @@ func start(t *testing.T, snapshot api.Snapshot, set func(*Options)) (c *apitest.
 	t.Helper()
 	c = apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), snapshot)
 	o := Options{Public: http.NotFoundHandler(), API: c.Server, Now: time.Now, Log: slog.New(slog.DiscardHandler),
-		Door: &auth.Authenticator{Tokens: c.Server.Book, Now: apitest.Wall, CookieName: "baton-shop"},
+		Door: &auth.Authenticator{Tokens: c.Server.Tokens, Now: apitest.Wall, CookieName: "baton-shop"},
 		Stay: func(*http.Request) bool { return true }}
 	if set != nil {
 		set(&o)
@@ -42,7 +42,7 @@ func serve(t *testing.T, snapshot api.Snapshot) (c *apitest.Cluster, at string, 
 	c, at = start(t, snapshot, nil)
 	tokens = map[auth.Role]string{}
 	for _, role := range auth.AssignableRoles() {
-		secret, _, err := c.Server.Book.Add(t.Context(), string(role), role, "root", 0)
+		secret, _, err := c.Server.Tokens.Add(t.Context(), string(role), role, "root", 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -187,7 +187,7 @@ func TestTheSettingsOfTheClusterAreShown(t *testing.T) {
 	if !strings.Contains(text, "The nodes&#39; files say all.") || !strings.Contains(text, "lease: 2s") {
 		t.Errorf("before the first version:\n%s", text)
 	}
-	if _, err := c.ChangeSettings(t.Context(), "olga", api.SettingsAsk{Text: "timing: {lease: 3s}\n", Why: "<b>new"}); err != nil {
+	if _, err := c.ChangeSettings(t.Context(), "olga", api.SettingsChangeRequest{Text: "timing: {lease: 3s}\n", Why: "<b>new"}); err != nil {
 		t.Fatal(err)
 	}
 	_, text = get(t, at+"/settings", tokens[auth.Viewer])
@@ -312,8 +312,8 @@ func TestEveryTextHasItsChinese(t *testing.T) {
 	for _, text := range gates {
 		texts[text] = true
 	}
-	for _, part := range []api.Part{api.IsPrimary, api.IsPromoting, api.IsCandidate, api.IsReplica, api.IsHeld, api.IsAlone,
-		api.IsWitness, api.IsSilent} {
+	for _, part := range []api.RuntimeRole{api.RolePrimary, api.RolePromoting, api.RoleCandidate, api.RoleReplica, api.RoleHeld, api.RoleStandalone,
+		api.RoleWitness, api.RoleUnreachable} {
 		texts[string(part)] = true
 	}
 	for _, text := range slices.Sorted(maps.Keys(texts)) {
@@ -327,7 +327,7 @@ func TestEveryTextHasItsChinese(t *testing.T) {
 }
 
 func TestASwitchIsSeenStepByStep(t *testing.T) {
-	before, after := api.StatusOf(apitest.Shop()), api.StatusOf(apitest.Shop())
+	before, after := api.NewStatus(apitest.Shop()), api.NewStatus(apitest.Shop())
 	after.Phase, after.Candidate = cluster.PhaseHandoff, "db2"
 	for i := range after.Nodes {
 		if after.Nodes[i].Name == "db1" {

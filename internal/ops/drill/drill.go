@@ -161,7 +161,7 @@ func (d *drill) recovered(ctx context.Context, broken time.Time) error {
 		switch {
 		case err != nil:
 			left = "the daemon of this host does not answer: " + err.Error()
-		case !st.Settled():
+		case !st.IsSettled():
 			left = "the cluster is not as before (" + unsettled(st) + "): see `baton status`"
 		}
 		for _, p := range d.probes {
@@ -191,8 +191,8 @@ func (d *drill) recovered(ctx context.Context, broken time.Time) error {
 func unsettled(st api.Status) string {
 	text := st.Headline()
 	for _, n := range st.Nodes {
-		follows := n.Part == api.IsReplica && n.Receiving
-		if !follows && n.Part != api.IsPrimary && n.Part != api.IsWitness {
+		follows := n.Part == api.RoleReplica && n.Receiving
+		if !follows && n.Part != api.RolePrimary && n.Part != api.RoleWitness {
 			text += fmt.Sprintf(", %s is %s", n.Name, n.Part)
 		}
 	}
@@ -222,7 +222,7 @@ func (d *drill) conclude(broken time.Time) {
 			r.Switches = append(r.Switches, s)
 		}
 	}
-	budget, noBudget := d.Daemon.Budget(ctx)
+	budget, noBudget := d.Daemon.OutageEstimate(ctx)
 	if err := errors.Join(err, noBudget); err != nil {
 		r.Problems = append(r.Problems, "not all is known of what Baton did: "+err.Error())
 	}
@@ -245,7 +245,7 @@ func wrong(format string, args ...any) error {
 }
 
 func refused(mend, format string, args ...any) error {
-	return &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf(format, args...), Mend: mend}
+	return &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf(format, args...), Hint: mend}
 }
 
 // primaryHere reports whether this host has the role.

@@ -29,15 +29,15 @@ type Fault struct {
 // Faults are all of them, the default first.
 func Faults() []Fault {
 	return []Fault{
-		{Name: "switchover", Help: "hand the role over as planned", Way: api.Planned, Breaks: true,
+		{Name: "switchover", Help: "hand the role over as planned", Way: api.ScenarioSwitchover, Breaks: true,
 			doing: "the role of %s is handed over"},
-		{Name: "kill-server", Help: "kill the primary's server, as a crash does", Way: api.ServerDies, Breaks: true,
+		{Name: "kill-server", Help: "kill the primary's server, as a crash does", Way: api.ScenarioServerCrash, Breaks: true,
 			Here: true, Starts: true, doing: "the server of %s is killed", kind: kill},
-		{Name: "hang-server", Help: "stop the primary's server in its tracks (SIGSTOP) for --for", Way: api.ServerHangs,
+		{Name: "hang-server", Help: "stop the primary's server in its tracks (SIGSTOP) for --for", Way: api.ScenarioServerHang,
 			Breaks: true, Here: true, Starts: true, doing: "the server of %s hangs", kind: hang},
-		{Name: "hang-agent", Help: "stop the primary's agent in its tracks for --for", Way: api.HostGone, Breaks: true,
+		{Name: "hang-agent", Help: "stop the primary's agent in its tracks for --for", Way: api.ScenarioHostLost, Breaks: true,
 			Here: true, Apart: true, doing: "the agent of %s hangs", kind: hangAgent},
-		{Name: "cut-network", Help: "have the primary's host lose every packet for --for", Way: api.HostGone, Breaks: true,
+		{Name: "cut-network", Help: "have the primary's host lose every packet for --for", Way: api.ScenarioHostLost, Breaks: true,
 			Here: true, Apart: true, doing: "the host of %s is cut off from the network", kind: cut},
 		{Name: "none", Help: "only watch for --for, while you break something yourself",
 			doing: "nothing is broken; what happens to %s is watched"},
@@ -56,7 +56,7 @@ func faultOf(name string) (Fault, error) {
 }
 
 // lasts reports whether it takes as long as the person says.
-func (f Fault) lasts() bool { return f.kind != kill && f.Way != api.Planned }
+func (f Fault) lasts() bool { return f.kind != kill && f.Way != api.ScenarioSwitchover }
 
 func (f Fault) did(primary cluster.NodeName) string { return fmt.Sprintf(f.doing, primary) }
 
@@ -70,7 +70,7 @@ func (f Fault) does(primary cluster.NodeName, long time.Duration) string {
 // hit does it, and returns when it is mended.
 func (f Fault) hit(ctx context.Context, d *drill) error {
 	switch {
-	case f.Way == api.Planned:
+	case f.Way == api.ScenarioSwitchover:
 		return d.switchOver(ctx)
 	case f.kind == "":
 		return wait(ctx, d.Lasts)
@@ -85,7 +85,7 @@ func (f Fault) hit(ctx context.Context, d *drill) error {
 func (d *drill) switchOver(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recovery)
 	defer cancel()
-	state, err := d.Daemon.Submit(ctx, api.Ask{Kind: cluster.RequestSwitchover, Why: "baton drill", Epoch: d.before.Epoch})
+	state, err := d.Daemon.Submit(ctx, api.OperationRequest{Kind: cluster.RequestSwitchover, Why: "baton drill", Epoch: d.before.Epoch})
 	if err == nil {
 		state, err = d.await(ctx, state.ID)
 	}

@@ -29,7 +29,7 @@ func (d *drill) guard(ctx context.Context) (expected string, err error) {
 	switch {
 	case st.Cluster != c.Cluster:
 		return "", refused("see --config and --socket", "the daemon that answers is of cluster %s", st.Cluster)
-	case st.Primary == "" || !st.Settled():
+	case st.Primary == "" || !st.IsSettled():
 		return "", refused("see `baton status`", "cluster %s is not in order (%s)", st.Cluster, st.Headline())
 	case st.Paused != nil:
 		return "", refused("run `baton resume` first", "cluster %s is paused, and would replace nobody", st.Cluster)
@@ -47,20 +47,20 @@ func (d *drill) outlook(ctx context.Context) (expected string, err error) {
 	if err != nil {
 		return "", err
 	}
-	switch gone := x.IfGone; {
+	switch gone := x.Forecast; {
 	case !d.fault.Breaks:
-	case d.fault.Way == api.Planned:
+	case d.fault.Way == api.ScenarioSwitchover:
 		if x.Switchover == nil || x.Switchover.Refused != "" || x.Switchover.Candidate == "" {
 			return "", refused("see `baton explain`", "nobody could take the role over")
 		}
-	case gone == nil || gone.Stuck != nil:
+	case gone == nil || gone.Blocked != nil:
 		return "", refused("see `baton explain`", "nobody would be promoted")
 	case gone.Held != nil:
 		return "", refused("see `baton explain`", "Baton would not replace the primary now (%s)",
 			timeline.Because(gone.Held.Reason, gone.Held.Detail))
 	}
 
-	budget, err := d.Daemon.Budget(ctx)
+	budget, err := d.Daemon.OutageEstimate(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -68,17 +68,17 @@ func (d *drill) outlook(ctx context.Context) (expected string, err error) {
 }
 
 // expectation is how long an outage of one kind would be.
-func expectation(b api.Budget, way string) string {
-	for _, w := range b.Ways {
+func expectation(b api.OutageEstimate, way string) string {
+	for _, w := range b.Scenarios {
 		switch {
 		case w.Name != way:
 		case w.Total != nil:
 			return "about " + timeline.Duration(w.Total.D())
 		default:
 			var known timeline.Millis
-			for _, p := range w.Parts {
-				if p.Takes != nil {
-					known += *p.Takes
+			for _, p := range w.Phases {
+				if p.Duration != nil {
+					known += *p.Duration
 				}
 			}
 			if known > 0 {

@@ -83,7 +83,7 @@ func (r *Report) Failed() bool {
 const mostAdvice = 3
 
 // advice is what to set differently, the application's side first.
-func advice(r *Report, b api.Budget) (all []string) {
+func advice(r *Report, b api.OutageEstimate) (all []string) {
 	missing := 0
 	var slowest timeline.Millis
 	for _, c := range r.Clients {
@@ -114,7 +114,7 @@ func advice(r *Report, b api.Budget) (all []string) {
 	}
 	for i, a := range b.Advice {
 		if i < mostAdvice {
-			all = append(all, cmp.Or(a.Text, a.Of))
+			all = append(all, cmp.Or(a.Text, a.AppliesTo))
 		}
 	}
 	return append(all, "What your application's driver and pool should be set to: `baton advise client`.",

@@ -56,8 +56,8 @@ func TestAnOutageIsDrawnWhereItWas(t *testing.T) {
 }
 
 func TestTheReportNamesTheNodeThatWaitsForAPerson(t *testing.T) {
-	got := unsettled(api.Status{Known: true, Phase: cluster.PhaseSteady, Primary: "db1", Nodes: []api.Row{
-		{Name: "db1", Part: api.IsPrimary}, {Name: "db2", Part: api.IsHeld}, {Name: "db3", Part: api.IsReplica, Receiving: true}}})
+	got := unsettled(api.Status{HasRecord: true, Phase: cluster.PhaseSteady, Primary: "db1", Nodes: []api.NodeStatus{
+		{Name: "db1", Part: api.RolePrimary}, {Name: "db2", Part: api.RoleHeld}, {Name: "db3", Part: api.RoleReplica, Receiving: true}}})
 	if got != "steady, primary db1, db2 is held" {
 		t.Errorf("got %s", got)
 	}
@@ -65,7 +65,7 @@ func TestTheReportNamesTheNodeThatWaitsForAPerson(t *testing.T) {
 
 func TestTheReportSaysWhoIsMissing(t *testing.T) {
 	r := sample()
-	r.Advice = advice(r, api.Budget{Advice: []api.Advice{{Text: "timing.lease is long"}}})
+	r.Advice = advice(r, api.OutageEstimate{Advice: []api.Advice{{Text: "timing.lease is long"}}})
 	text := r.Text(timeline.Text{})
 	for _, want := range []string{"db2 took over", "out for 910 ms", "within 1.20 s", "old@web2", "not yet", "7 × refused",
 		"have not come back", "timing.lease is long", "failover: db1 to db2"} {

@@ -17,7 +17,7 @@ func TestWithdraw_AfterInterrupt(t *testing.T) {
 	c.Behave(apitest.Ignores)
 	d := &drill{Options: Options{Daemon: api.NewClient(c.Socket)}}
 	defer d.Daemon.Close()
-	state, err := d.Daemon.Submit(t.Context(), api.Ask{Kind: cluster.RequestSwitchover})
+	state, err := d.Daemon.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
 	if err != nil {
 		t.Fatal(err)
 	}

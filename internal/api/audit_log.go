@@ -1,0 +1,149 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// auditWriteTimeout limits the time to write an audit log entry to the store. An unavailable store
+// does not block the action, because this node's log also records it.
+const auditWriteTimeout = time.Second
+
+// beginAction records the start of an action in the audit log.
+func (s *Server) beginAction(r *http.Request, a auth.Action) auth.Action {
+	snap, _ := s.Live.Snapshot()
+	a.Who, a.Node, a.At = auth.PrincipalFromContext(r.Context()), string(snap.Node), auth.FormatTimestamp(s.Now())
+	a.ID = cmp.Or(a.ID, strings.ToLower(rand.Text()[:10]))
+	a.Epoch = cmp.Or(a.Epoch, uint64(snap.Record.Epoch))
+	s.callerLogger(r).InfoContext(r.Context(), "action requested", "what", a.What, "detail", a.Detail, "why", a.Why, "id", a.ID)
+	s.recordAction(r.Context(), a)
+	return a
+}
+
+// endAction records the result of an action in the audit log.
+func (s *Server) endAction(ctx context.Context, a auth.Action, err error) {
+	a.Result = string(Done)
+	var apiErr *Error
+	if err != nil {
+		a.Result, a.Detail = string(Failed), err.Error()
+	}
+	if errors.As(err, &apiErr) && apiErr.Status < http.StatusInternalServerError {
+		a.Result = string(Refused)
+	}
+	s.recordAction(ctx, a)
+}
+
+func (s *Server) recordAction(ctx context.Context, a auth.Action) {
+	if s.Notes == nil {
+		return
+	}
+	// The caller may disconnect before the entry is written.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditWriteTimeout)
+	defer cancel()
+	if err := auth.RecordAction(ctx, s.Notes, a); err != nil {
+		s.Log.WarnContext(ctx, "failed to write an action to the audit log", "what", a.What, "who", a.Who.Name, "err", err)
+	}
+}
+
+// trackAction remembers the audit log entry of a request that has not finished yet.
+func (s *Server) trackAction(id string, a auth.Action) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pendingActions == nil {
+		s.pendingActions = map[string]auth.Action{}
+	}
+	s.pendingActions[id] = a
+}
+
+// recordRequestResults writes the results of finished requests to the audit log until ctx is
+// canceled.
+func (s *Server) recordRequestResults(ctx context.Context) {
+	var seen uint64
+	for {
+		events, more := s.Live.EventsSince(seen)
+		for _, e := range events {
+			seen = e.Seq
+			if e.Request == nil || !e.Request.Status.IsFinal() {
+				continue
+			}
+			s.mu.Lock()
+			a, known := s.pendingActions[e.Request.ID]
+			delete(s.pendingActions, e.Request.ID)
+			s.mu.Unlock()
+			if known && e.Request.Status == Refused && a.Who.Method != auth.MethodSocket {
+				s.deleteRefused(ctx, e.Request.ID) // a remote caller gets the result from this agent
+			}
+			if known {
+				a.Result, a.Detail = string(e.Request.Status), e.Request.Detail
+				s.recordAction(ctx, a)
+			}
+		}
+		select {
+		case <-more:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Server) listActions(ctx context.Context) ([]auth.Action, error) {
+	if s.Notes == nil {
+		return []auth.Action{}, nil
+	}
+	return auth.ListActions(ctx, s.Notes)
+}
+
+// describeRequest returns a short description of a request for the audit log.
+func describeRequest(q cluster.Request) string {
+	words := []string{string(q.Kind)}
+	if q.Node != "" {
+		words = append(words, "of", string(q.Node))
+	}
+	if q.To != "" {
+		words = append(words, "to", string(q.To))
+	}
+	if q.Method != "" {
+		words = append(words, "by", string(q.Method))
+	}
+	if q.Force {
+		words = append(words, "with force")
+	}
+	if q.SlowWriters {
+		words = append(words, "with slowed writers")
+	}
+	if q.Drop {
+		words = append(words, "and drop the old data")
+	}
+	return strings.Join(words, " ")
+}
+
+// requiredRole returns the role that a request requires. Requests that can lose data require an
+// administrator.
+func requiredRole(q cluster.Request) auth.Role {
+	if q.Force || q.Drop {
+		return auth.Administrator
+	}
+	return auth.Operator
+}
+
+func (s *Server) handleMe(w http.ResponseWriter, r *http.Request) error {
+	return writeJSON(w, http.StatusOK, auth.PrincipalFromContext(r.Context()))
+}
+
+// Actions returns the audit log, newest entry first.
+func (c *Client) Actions(ctx context.Context) ([]auth.Action, error) {
+	return get[[]auth.Action](ctx, c, "/v1/actions")
+}
+
+// CurrentPrincipal returns the identity as which the agent authenticates this client.
+func (c *Client) CurrentPrincipal(ctx context.Context) (auth.Principal, error) {
+	return get[auth.Principal](ctx, c, "/v1/me")
+}

@@ -1,0 +1,211 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// ClientPath describes the hosts and network settings between the clients and the servers.
+type ClientPath struct {
+	Hosts []convergence.Host
+	// Limits are the probe limits for declaring a server down. ConnectTimeout is the timeout of one
+	// probe.
+	Limits         detect.Limits
+	ConnectTimeout time.Duration
+	// Tickle is true if the clients of a lost host are notified that their connections are dead.
+	Tickle bool
+}
+
+// host returns the inspection result for a node's host, if there is one.
+func (s ClientPath) host(n cluster.NodeName) (convergence.Host, bool) {
+	for _, h := range s.Hosts {
+		if h.Node == n && h.ReadError == "" {
+			return h, true
+		}
+	}
+	return convergence.Host{}, false
+}
+
+// firstAckDelay returns the time from when a new primary started to serve until its first
+// transaction was acknowledged. In a lossless cluster no commit completes before that.
+func firstAckDelay(s timeline.Switch) (timeline.Millis, bool) {
+	if !s.Ended || s.Serving == nil || s.Kind != timeline.Failover && s.Kind != timeline.Switchover {
+		return 0, false
+	}
+	for _, m := range s.Milestones {
+		if m.Name == timeline.Marked {
+			return max(m.At-*s.Serving, 0), true
+		}
+	}
+	return 0, false
+}
+
+// clientDelays returns the delays that some clients see after the new primary has started to serve.
+func clientDelays(s Snapshot, clientPath ClientPath, b OutageEstimate, past []timeline.Switch) (all []OutagePhase) {
+	if s.Settings.Durability == cluster.Lossless {
+		all = append(all, phaseFromHistory("first commit: wait for a replica's acknowledgement", firstAckDelay,
+			past, "switches that measured it"))
+	}
+	neighbours := summarizeNeighbours(clientPath.Hosts)
+	if len(neighbours.hosts) > 0 {
+		all = append(all, neighbours.phases(past)...)
+	}
+	return append(all, idleClientPhases(clientPath, b, past)...)
+}
+
+// neighbourSummary describes the nodes' hosts that resolve the cluster's VIPs directly by ARP or
+// NDP, as clients in the same network do.
+type neighbourSummary struct {
+	hosts, ignoringAnnouncements []string
+	minStale, maxStale           time.Duration // how long such a host keeps a stale neighbour entry
+	unknown                      bool          // the stale time of at least one host is unknown
+}
+
+func summarizeNeighbours(hosts []convergence.Host) (n neighbourSummary) {
+	for _, h := range hosts {
+		isNeighbour, ignores := false, false
+		for _, p := range h.Paths {
+			if !p.IsNeighbour() {
+				continue
+			}
+			isNeighbour = true
+			heeds, known := convergence.AcceptsAnnouncements(p.Sysctls, p.Address.Is6())
+			ignores = ignores || known && !heeds || p.Entry == "permanent"
+			least, most, known := convergence.StaleEntryDuration(p.Sysctls)
+			if n.unknown = n.unknown || !known; !known {
+				continue
+			}
+			if n.maxStale = max(n.maxStale, most); n.minStale == 0 || least < n.minStale {
+				n.minStale = least
+			}
+		}
+
+		if isNeighbour {
+			n.hosts = append(n.hosts, string(h.Node))
+		}
+		if ignores {
+			n.ignoringAnnouncements = append(n.ignoringAnnouncements, string(h.Node))
+		}
+	}
+	return n
+}
+
+func (n neighbourSummary) phases(past []timeline.Switch) []OutagePhase {
+	updated := phaseFromHistory("neighbours that accept the announcement", timeline.Seen, past, "switch observed by another node")
+	updated.Source += fmt.Sprintf(", as seen from other nodes; the neighbours are %s", strings.Join(n.hosts, ", "))
+	if len(n.ignoringAnnouncements) > 0 {
+		updated.Source += fmt.Sprintf(", of which %s would ignore it: see the settings below", strings.Join(n.ignoringAnnouncements, ", "))
+	}
+	notUpdated := OutagePhase{Name: "neighbours that ignore the announcement", Source: "their settings cannot be read"}
+	if n.maxStale > 0 {
+		notUpdated.Duration = new(timeline.Millis(n.maxStale))
+		notUpdated.Source = fmt.Sprintf("at most, and at least %s: from the settings of %s, which apply to any Linux client configured the same way",
+			n.minStale.Round(time.Second), strings.Join(n.hosts, ", "))
+	}
+	return []OutagePhase{updated, notUpdated}
+}
+
+// idleClientPhases returns the delays of clients whose connection was idle when the primary's host
+// was lost.
+func idleClientPhases(clientPath ClientPath, b OutageEstimate, past []timeline.Switch) []OutagePhase {
+	h, known := clientPath.host(b.Primary)
+	if !known || len(h.Paths) == 0 {
+		return nil
+	}
+	phase := OutagePhase{Name: "idle connections to a lost host"}
+	switch measured := phaseFromHistory(phase.Name, tickleDuration, past, ""); {
+	case !clientPath.Tickle:
+		phase.Source = "connections.tickle is off: the client waits for its own keepalive or its next statement"
+	case measured.Duration == nil:
+		phase.Source = "clients are notified (connections.tickle); the history has no such switch"
+	default:
+		phase = measured
+		phase.Source += ": until all clients are notified"
+	}
+
+	all := []OutagePhase{phase}
+	if c := h.ClientConnections; c != nil {
+		all = append(all, clientKeepalivePhases(c)...)
+	}
+	return append(all, serverKeepalivePhases(h)...)
+}
+
+func tickleDuration(s timeline.Switch) (timeline.Millis, bool) {
+	for _, sp := range s.Spans {
+		if sp.Step == timeline.StepTickle && sp.Node == s.To && sp.Outcome == timeline.OK {
+			return sp.Took, true
+		}
+	}
+	return 0, false
+}
+
+// clientKeepalivePhases reports the keepalive probes that were observed from clients. A server
+// cannot see a client's keepalive settings in any other way.
+func clientKeepalivePhases(c *convergence.ClientConnections) []OutagePhase {
+	p := OutagePhase{Name: "clients missed by the tickle: wait for their own keepalive"}
+	switch h := c.ClientProbes; {
+	case c.Connections == 0:
+		p.Source = "no client is connected now"
+	case h == nil || h.Idle == 0:
+		p.Source = "not known: no connection was idle while the agent observed them"
+	case h.Probed == 0:
+		p.Source = fmt.Sprintf("no keepalive probe on any of %d idle connections in %s: keepalive is off or has a longer interval", h.Idle,
+			formatMillis(h.PeriodMillis))
+	default:
+		p.Source = fmt.Sprintf("%d of %d idle connections sent keepalive probes in %s", h.Probed, h.Idle, formatMillis(h.PeriodMillis))
+		if h.IntervalMillis > 0 {
+			p.Duration = new(timeline.Millis(time.Duration(h.IntervalMillis) * time.Millisecond))
+			p.Source += ", at most at this interval; on the others keepalive is off or has a longer interval"
+		}
+	}
+	return []OutagePhase{p}
+}
+
+// serverKeepalivePhases reports how long a server takes to detect a dead client.
+func serverKeepalivePhases(h convergence.Host) []OutagePhase {
+	c := h.ClientConnections
+	if c == nil || c.Connections == 0 {
+		return nil
+	}
+	p := OutagePhase{Name: "server side: detect a dead client"}
+	ends, known := convergence.KeepaliveTimeout(h.TCP)
+	switch {
+	case c.WithKeepalive == 0 && c.WithoutTimer > 0:
+		p.Source = fmt.Sprintf("never: none of %d connections has a keepalive timer", c.Connections)
+		if wait := serverWaitTimeout(h); wait > 0 {
+			p.Duration, p.Source = new(timeline.Millis(wait)), p.Source+"; wait_timeout closes them"
+		}
+	case c.WithKeepalive == 0:
+		p.Source = "not known: all connections are busy"
+	default:
+		if s := h.ServerLimits; s != nil && s.Keepalive != nil && *s.Keepalive > 0 {
+			ends += time.Duration(*s.Keepalive-h.TCP["tcp_keepalive_time"]) * time.Second
+		}
+		if known {
+			p.Duration = new(timeline.Millis(ends))
+		}
+		p.Source = fmt.Sprintf("keepalive is active on %d of %d connections (the longest timer has %s left), %d have no timer; a dead client's sessions and locks remain that long", c.WithKeepalive, c.Connections, formatMillis(c.Longest), c.WithoutTimer)
+	}
+	return []OutagePhase{p}
+}
+
+func serverWaitTimeout(h convergence.Host) time.Duration {
+	if h.ServerLimits == nil || h.ServerLimits.Wait == nil {
+		return 0
+	}
+	return time.Duration(*h.ServerLimits.Wait) * time.Second
+}
+
+func formatMillis(ms int64) string {
+	d := time.Duration(ms) * time.Millisecond
+	if d >= 10*time.Second {
+		d = d.Round(time.Second)
+	}
+	return d.String()
+}

@@ -1,0 +1,39 @@
+package api
+
+import "github.com/baton-db/baton/internal/core/cluster"
+
+// ObserveModePlan describes what the agents would do if they were all active. A node in observe
+// mode reports the plan and executes nothing.
+type ObserveModePlan struct {
+	// Inferred is true if there is no record and the topology was inferred from the servers:
+	// Primary accepts writes and Replicas replicate from it.
+	Inferred bool               `json:"supposed,omitempty"`
+	Primary  cluster.NodeName   `json:"primary,omitempty"`
+	Replicas []cluster.NodeName `json:"followers,omitempty"`
+	// Bootstrap describes how active agents would create the first record. It is nil if a record
+	// exists.
+	Bootstrap *BootstrapPlan `json:"begin,omitempty"`
+	// Changes is true if the record would be changed now. Reason and Detail explain the change, or
+	// why there would be none despite a problem.
+	Changes bool           `json:"changes"`
+	Reason  cluster.Reason `json:"reason,omitempty"`
+	Detail  string         `json:"detail,omitempty"`
+	// Failover is the expected result of the election that would start now. It is nil if no
+	// election would start.
+	Failover *SwitchPlan `json:"failover,omitempty"`
+	// IfLost is the expected result of an election if the primary were lost now.
+	IfLost *SwitchPlan `json:"if_lost,omitempty"`
+	// DataLossRisk explains why such a failover could currently lose acknowledged writes. It is
+	// empty if it could not.
+	DataLossRisk string `json:"lossy,omitempty"`
+}
+
+// BootstrapPlan describes how active agents would take over the servers.
+type BootstrapPlan struct {
+	// Primary is the existing primary that would be adopted. It is empty if there is none.
+	Primary cluster.NodeName `json:"primary,omitempty"`
+	// NeedsElection is true if no server accepts writes, so that a primary would be elected.
+	NeedsElection bool           `json:"elects,omitempty"`
+	Reason        cluster.Reason `json:"reason"`
+	Detail        string         `json:"detail,omitempty"`
+}

@@ -1,0 +1,325 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// OutageEstimateSchema is the version of the OutageEstimate document; see StatusSchema.
+const OutageEstimateSchema = 1
+
+// OutageEstimate is the response of GET /v1/budget. It breaks down the expected outage time for
+// each cause, and suggests how to reduce it.
+type OutageEstimate struct {
+	Schema  int              `json:"schema"`
+	Cluster string           `json:"cluster"`
+	Node    cluster.NodeName `json:"node"` // the node that produced this document
+	At      string           `json:"at"`   // wall clock, RFC 3339
+	Epoch   cluster.Epoch    `json:"epoch"`
+	Primary cluster.NodeName `json:"primary,omitempty"`
+
+	Scenarios []OutageScenario `json:"ways"`
+	// Endpoints are the endpoints other than VIPs. They are updated in parallel with the switch,
+	// and their delay adds to the outage of the clients that use them.
+	Endpoints []EndpointDelay `json:"roads,omitempty"`
+	// ClientDelays are additional delays that some clients see after the new primary has started to
+	// serve.
+	ClientDelays []OutagePhase `json:"afterwards,omitempty"`
+	// RecentSwitches are the latest completed switches, newest first.
+	RecentSwitches []SwitchSummary `json:"last,omitempty"`
+	// Hosts has the settings that were read from each node's host, and Notes their effect on a
+	// switch. TypicalBehavior describes devices and systems that cannot be inspected.
+	Hosts           []convergence.Host              `json:"hosts,omitempty"`
+	Notes           []convergence.Note              `json:"notes,omitempty"`
+	TypicalBehavior []convergence.DocumentedTimeout `json:"usual,omitempty"`
+	// Advice lists ways to shorten an outage, largest saving first.
+	Advice []Advice `json:"advice,omitempty"`
+}
+
+// OutageScenario is one cause of an outage, with the phases of that outage.
+type OutageScenario struct {
+	Name   string        `json:"name"`
+	Phases []OutagePhase `json:"parts"`
+	// Total is the sum of the phases. It is nil if the duration of any phase is unknown.
+	Total *timeline.Millis `json:"total_ms,omitempty"`
+	// Measured is the actual duration of such outages in the recorded history.
+	Measured timeline.Typical `json:"real"`
+	// Last compares the latest such outage with the estimate that applied before it.
+	Last *LastOutage `json:"last,omitempty"`
+}
+
+// Scenario names that other packages look up. ScenarioSwitchover is the only one that an operator
+// requests.
+const (
+	ScenarioSwitchover  = "a planned switch"
+	ScenarioHostLost    = "the host is gone, or cut off"
+	ScenarioServerCrash = "the server dies, and its agent does not"
+	ScenarioServerHang  = "the server hangs"
+)
+
+// OutagePhase is one phase of an outage.
+type OutagePhase struct {
+	Name string `json:"name"`
+	// Duration is the typical or maximum duration, or nil if it is unknown. Worst is the longest
+	// recorded duration; it is set if the estimate comes from the history.
+	Duration *timeline.Millis `json:"takes_ms,omitempty"`
+	Worst    *timeline.Millis `json:"worst_ms,omitempty"`
+	Source   string           `json:"from"` // where the estimate comes from
+
+	// measure returns the duration of this phase in a recorded switch. It is nil if the history
+	// does not show the phase separately.
+	measure durationFunc
+	// fromHistory is true if Duration comes from the history and not from a setting.
+	fromHistory bool
+}
+
+// durationFunc returns the duration of a phase in a recorded switch, and whether the switch had
+// that phase.
+type durationFunc = func(timeline.Switch) (timeline.Millis, bool)
+
+// EndpointDelay describes the delay that an endpoint other than a VIP adds for its clients.
+type EndpointDelay struct {
+	Name       string           `json:"name"`
+	Kind       string           `json:"kind"`
+	UpdateTime timeline.Typical `json:"led"` // time it took to point the endpoint to a new primary
+	CacheTTL   *timeline.Millis `json:"cached_ms,omitempty"`
+	// Calls has the endpoint's call latencies since the managing agent started. It is nil if no
+	// agent has called the endpoint.
+	Calls *convergence.EndpointLatency `json:"calls,omitempty"`
+}
+
+// Advice is one suggestion to shorten an outage.
+type Advice struct {
+	Saves     timeline.Millis `json:"saves_ms"`     // maximum saving; 0 if unknown
+	AppliesTo string          `json:"of,omitempty"` // the scenario or the clients that would benefit
+	Text      string          `json:"text"`
+}
+
+// EndpointSetting is the configuration of an endpoint.
+type EndpointSetting struct {
+	Name string
+	Kind string
+	// CacheTTL is how long clients may cache the endpoint's previous target. Zero means no caching.
+	CacheTTL time.Duration
+}
+
+// maxRecentSwitches is the number of recent switches that are shown with the estimate.
+const maxRecentSwitches = 5
+
+// EstimateOutage builds the OutageEstimate from a snapshot and the cluster's history.
+func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) OutageEstimate {
+	x := NewExplanation(s, past)
+	b := OutageEstimate{Schema: OutageEstimateSchema, Cluster: x.Cluster, Node: x.Node, At: x.At, Epoch: x.Epoch, Primary: x.Primary,
+		Hosts: clientPath.Hosts, TypicalBehavior: convergence.DocumentedTimeouts()}
+	if g := x.Forecast; g != nil && g.Blocked == nil {
+		b.Scenarios = failoverScenarios(s.Settings, clientPath, g.Took, past)
+	}
+	if t := x.SwitchoverEstimate; t != nil {
+		b.Scenarios = append(b.Scenarios, switchoverScenario(*t, past))
+	}
+	for _, r := range s.Endpoints {
+		delay := EndpointDelay{Name: r.Name, Kind: r.Kind, Calls: endpointCallStats(clientPath.Hosts, r.Name), UpdateTime: timeline.TypicalOf(past,
+			timeline.Leading(timeline.Step("endpoint "+r.Name)))}
+		if r.CacheTTL > 0 {
+			delay.CacheTTL = new(timeline.Millis(r.CacheTTL))
+		}
+		b.Endpoints = append(b.Endpoints, delay)
+	}
+
+	for _, old := range slices.Backward(past) {
+		if old.Ended && old.Kind != timeline.Bootstrap && len(b.RecentSwitches) < maxRecentSwitches {
+			b.RecentSwitches = append(b.RecentSwitches, SummarizeSwitch(old))
+		}
+	}
+
+	for _, h := range b.Hosts {
+		b.Notes = append(b.Notes, convergence.ExplainSettings(h)...)
+	}
+	b.ClientDelays = clientDelays(s, clientPath, b, past)
+	b.Advice = buildAdvice(s, clientPath, b, past)
+	return b
+}
+
+// endpointCallStats returns an endpoint's call statistics from the agent that made the most calls.
+func endpointCallStats(hosts []convergence.Host, endpoint string) *convergence.EndpointLatency {
+	var most *convergence.EndpointLatency
+	for _, h := range hosts {
+		for _, c := range h.EndpointLatency {
+			if c.Endpoint == endpoint && (most == nil || c.Set.Count+c.Observe.Count > most.Set.Count+most.Observe.Count) {
+				most = &c
+			}
+		}
+	}
+	return most
+}
+
+// failoverScenarios returns one scenario for each way in which a primary can fail. They differ in
+// the time until the old primary is known to have stopped; the later phases are the same.
+func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEstimate, past []timeline.Switch) []OutageScenario {
+	gone := []cluster.Reason{cluster.LeaseExpired}
+	died := []cluster.Reason{cluster.PrimaryResigned}
+	hung := []cluster.Reason{cluster.PrimaryHung, cluster.PrimaryCannotWrite, cluster.PrimaryDiskFull,
+		cluster.PrimaryDiskReadOnly, cluster.PrimaryDiskStuck}
+
+	lease := OutagePhase{Name: "wait for the lease to expire", Duration: &t.Lease,
+		Source:  fmt.Sprintf("at most: timing.lease %s, renewed every %s", set.Lease, set.RenewInterval),
+		measure: timeline.Stopping(gone...)}
+	noticed := phaseFromHistory("detect the crash and block clients",
+		timeline.Stopping(died...), past, "such failures")
+	hangTimeout := timeline.Millis(set.HangTimeout)
+	hangs := OutagePhase{Name: "detect the hang", Duration: &hangTimeout, Source: "timing.hang",
+		measure: capDuration(hangTimeout, timeline.Stopping(hung...))}
+	fenced := phaseFromHistory("block clients", subtractDuration(hangTimeout, timeline.Stopping(hung...)), past, "such failures")
+
+	rest := phasesAfterFencing(t, past)
+	ways := []OutageScenario{
+		newScenario(ScenarioHostLost, timeline.Whole(gone...), past, append([]OutagePhase{lease}, rest...)),
+		newScenario(ScenarioServerCrash, timeline.Whole(died...), past, append([]OutagePhase{noticed}, rest...)),
+		newScenario(ScenarioServerHang, timeline.Whole(hung...), past, append([]OutagePhase{hangs, fenced}, rest...)),
+	}
+	if clientPath.Limits.Normal == 0 {
+		return ways
+	}
+	unreachable := []cluster.Reason{cluster.PrimaryUnreachable}
+	probed := probeDetectionPhase(set, clientPath)
+	gateClosed := phaseFromHistory("block clients",
+		subtractDuration(*probed.Duration, timeline.Stopping(unreachable...)), past, "such failures")
+	probed.measure = capDuration(*probed.Duration, timeline.Stopping(unreachable...))
+	return append(ways, newScenario("the server is unreachable, but its agent is running", timeline.Whole(unreachable...), past,
+		append([]OutagePhase{probed, gateClosed}, rest...)))
+}
+
+// probeDetectionPhase returns the maximum time that the other nodes need to confirm that a server
+// is unreachable. It follows from detect.Limits, with each probe failing at the connect timeout.
+// The failure is not confirmed while a replica has recently received data from the server.
+func probeDetectionPhase(set cluster.Settings, clientPath ClientPath) OutagePhase {
+	probes := maxProbeTime(clientPath.Limits, clientPath.ConnectTimeout)
+	l := clientPath.Limits
+	return OutagePhase{Name: "confirm the failure by probes", Duration: new(timeline.Millis(max(probes, node.ReceiveTimeoutFor(set)))),
+		Source: fmt.Sprintf("at most: detection.normal %s, suspect %s, critical %s, %d failures of %s each", l.Normal,
+			l.Suspect, l.Critical, l.Failures, clientPath.ConnectTimeout)}
+}
+
+func maxProbeTime(l detect.Limits, deadline time.Duration) time.Duration {
+	return l.Normal + l.Suspect + time.Duration(max(l.Failures-2, 0))*l.Critical + time.Duration(l.Failures)*deadline
+}
+
+// subtractDuration returns a durationFunc that subtracts the time that an earlier phase already
+// covers. capDuration returns the complementary part.
+func subtractDuration(known timeline.Millis, took durationFunc) durationFunc {
+	return func(s timeline.Switch) (timeline.Millis, bool) {
+		t, ok := took(s)
+		return max(t-known, 0), ok
+	}
+}
+
+func capDuration(most timeline.Millis, took durationFunc) durationFunc {
+	return func(s timeline.Switch) (timeline.Millis, bool) {
+		t, ok := took(s)
+		return min(t, most), ok
+	}
+}
+
+// phasesAfterFencing returns the phases of a failover after the old primary is known to have
+// stopped.
+func phasesAfterFencing(t DurationEstimate, past []timeline.Switch) []OutagePhase {
+	return []OutagePhase{
+		phaseFromHistory("election", timeline.Reaching(timeline.Failover, timeline.Promised, timeline.Chosen), past, "failovers"),
+		backlogPhase(t, timeline.Failover),
+		sharedPhase("promotion", past, timeline.Promoted, timeline.LeaseHeld),
+		sharedPhase("gate and addresses", past, timeline.GateOpen, timeline.Addressed),
+	}
+}
+
+// sharedPhase returns a phase that failovers and switchovers have in common. If the history has no
+// failover with this phase, the estimate comes from switchovers.
+func sharedPhase(name string, past []timeline.Switch, milestones ...string) OutagePhase {
+	failed := timeline.Reaching(timeline.Failover, milestones...)
+	if p := phaseFromHistory(name, failed, past, "failovers"); p.Duration != nil {
+		return p
+	}
+	p := phaseFromHistory(name, timeline.Reaching(timeline.Switchover, milestones...), past, "switches")
+	p.measure = failed
+	return p
+}
+
+// switchoverScenario returns the phases of a switchover. Clients can write until the old primary is
+// drained.
+func switchoverScenario(t DurationEstimate, past []timeline.Switch) OutageScenario {
+	reaching := func(name string, milestones ...string) OutagePhase {
+		return phaseFromHistory(name, timeline.Reaching(timeline.Switchover, milestones...), past, "switchovers")
+	}
+	return newScenario(ScenarioSwitchover, timeline.WholeSwitchover, past, []OutagePhase{
+		reaching("drain (clients can write until the old primary refuses writes)", timeline.Drained),
+		reaching("choose the new primary", timeline.Applied, timeline.Chosen),
+		backlogPhase(t, ""),
+		reaching("promotion", timeline.Promoted, timeline.LeaseHeld),
+		reaching("gate and addresses", timeline.GateOpen, timeline.Addressed),
+	})
+}
+
+// backlogPhaseName names the phase whose duration depends on the replica's current apply backlog.
+const backlogPhaseName = "apply the relay log"
+
+// backlogPhase returns the phase in which the candidate applies its backlog. It is measured only in
+// switches of the given kind; an empty kind means that it is not measured.
+func backlogPhase(t DurationEstimate, kind timeline.Kind) OutagePhase {
+	p := OutagePhase{Name: backlogPhaseName, Duration: t.Apply}
+	if kind != "" {
+		p.measure = timeline.Reaching(kind, timeline.Applied)
+	}
+	switch {
+	case t.Backlog == 0:
+		p.Source = "no backlog now"
+	case t.Apply == nil:
+		p.Source = fmt.Sprintf("%d transactions, at an unknown apply rate", t.Backlog)
+	default:
+		p.Source = fmt.Sprintf("%d transactions, at the recent apply rate", t.Backlog)
+	}
+	return p
+}
+
+// phaseFromHistory returns a phase whose duration is estimated from the history.
+func phaseFromHistory(name string, took durationFunc, past []timeline.Switch, of string) OutagePhase {
+	t := timeline.TypicalOf(past, took)
+	if t.Runs == 0 {
+		return OutagePhase{Name: name, Source: "the history has no " + of, measure: took, fromHistory: true}
+	}
+	return OutagePhase{Name: name, Duration: &t.Median, Worst: &t.Worst,
+		Source: fmt.Sprintf("median of %d in the history", t.Runs), measure: took, fromHistory: true}
+}
+
+func newScenario(name string, whole durationFunc, past []timeline.Switch, parts []OutagePhase) OutageScenario {
+	w := OutageScenario{Name: name, Phases: parts, Measured: timeline.TypicalOf(past, whole), Last: findLastOutage(whole, past, parts)}
+	var total timeline.Millis
+	for _, p := range w.Phases {
+		if p.Duration == nil {
+			return w
+		}
+		total += *p.Duration
+	}
+	w.Total = &total
+	return w
+}
+
+func (s *Server) estimateOutage(ctx context.Context) (OutageEstimate, error) {
+	snap, past, err := s.snapshotAndHistory(ctx)
+	var clientPath ClientPath
+	if err == nil {
+		clientPath = s.Agent.InspectClientPath(ctx)
+	}
+	return EstimateOutage(snap, past, clientPath), err
+}
+
+// OutageEstimate returns the expected outage time, broken down by cause and phase.
+func (c *Client) OutageEstimate(ctx context.Context) (OutageEstimate, error) {
+	return get[OutageEstimate](ctx, c, "/v1/budget")
+}
