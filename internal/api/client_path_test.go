@@ -26,7 +26,7 @@ func TestEstimateOutage_ComparesLastOutage(t *testing.T) {
 	}
 
 	past[0].Epoch = 8
-	b := api.EstimateOutage(apitest.Shop(), past, api.ClientPath{})
+	b := api.EstimateOutage(apitest.HealthyCluster(), past, api.ClientPath{})
 	w := findScenario(t, b, "the server dies, and its agent does not")
 	l := w.Last
 	if l == nil || l.Epoch != 9 || l.LargestDeviation != "gate and addresses" {
@@ -105,7 +105,7 @@ func TestEstimateOutage_ClientDelays(t *testing.T) {
 			map[string]string{"clients missed by the tickle: wait for their own keepalive": "1m0s 4 of 4 idle connections sent keepalive probes in 10m0s"}, "1m0s idle clients"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := api.EstimateOutage(apitest.Shop(), nil, tt.clientPath)
+			b := api.EstimateOutage(apitest.HealthyCluster(), nil, tt.clientPath)
 			got := map[string]string{}
 			for _, p := range b.ClientDelays {
 				takes := "?"
@@ -140,7 +140,7 @@ func withClients(h convergence.Host, c convergence.ClientConnections) convergenc
 // TestEstimateOutage_AdviceSortedBySaving checks the saving of each advice and that the largest
 // saving comes first.
 func TestEstimateOutage_AdviceSortedBySaving(t *testing.T) {
-	s := apitest.Shop()
+	s := apitest.HealthyCluster()
 	s.Settings.Lease, s.Settings.HangTimeout = 2*time.Second, 3*time.Second
 	s.Endpoints = []api.EndpointSetting{{Name: "dns", Kind: "dns", CacheTTL: 20 * time.Second}}
 	wait := int64(150_000)

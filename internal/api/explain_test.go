@@ -15,8 +15,8 @@ import (
 )
 
 func TestExplain_RoundTripsThroughClient(t *testing.T) {
-	for name, s := range map[string]api.Snapshot{"healthy": apitest.Shop(), "broken": apitest.Broken(),
-		"lagging": apitest.Lagging()} {
+	for name, s := range map[string]api.Snapshot{"healthy": apitest.HealthyCluster(), "broken": apitest.BrokenCluster(),
+		"lagging": apitest.LaggingCluster()} {
 		t.Run(name, func(t *testing.T) {
 			_, client := startServer(t, s)
 			got, err := client.Explain(t.Context())
@@ -35,9 +35,9 @@ func TestExplain_RoundTripsThroughClient(t *testing.T) {
 
 func TestExplain_Risks(t *testing.T) {
 	with := func(edit func(*api.Snapshot)) api.Snapshot {
-		s := apitest.Shop()
+		s := apitest.HealthyCluster()
 		edit(&s)
-		s = apitest.Imagined(s)
+		s = apitest.WithWorld(s)
 		s.World.ExternalStore = true // its quorum does not depend on the nodes
 		return s
 	}
@@ -52,7 +52,7 @@ func TestExplain_Risks(t *testing.T) {
 		in   api.Snapshot
 		want []string // expected substrings of the risks, in order
 	}{
-		"healthy, but both replicas are needed": {apitest.Shop(), []string{
+		"healthy, but both replicas are needed": {apitest.HealthyCluster(), []string{
 			"no acknowledged write", "if any of db2, db3, w1 were lost as well"}},
 		"only one replica acknowledges": {
 			with(func(s *api.Snapshot) {
@@ -64,7 +64,7 @@ func TestExplain_Risks(t *testing.T) {
 			with(func(s *api.Snapshot) {
 				s.Record.Quorums = []cluster.AckQuorum{{Epoch: 7, Primary: "db1", K: 1}}
 				f := s.Facts["db1"]
-				f.Value.Server.Executed = apitest.Lagging().Facts["db1"].Value.Server.Executed
+				f.Value.Server.Executed = apitest.LaggingCluster().Facts["db1"].Value.Server.Executed
 				s.Facts["db1"] = f
 			}),
 			[]string{"writes would be unavailable until db1 or the missing nodes are back; `baton failover --force` would promote db2"}},
@@ -82,7 +82,7 @@ func TestExplain_Risks(t *testing.T) {
 				s.Record.Paused = &cluster.Pause{By: "ann@db2"}
 			}),
 			[]string{"no acknowledged write", "would need an operator: paused", "if any of db2, db3"}},
-		"asynchronous": {apitest.Lagging(), []string{"up to 9 acknowledged transactions would be lost",
+		"asynchronous": {apitest.LaggingCluster(), []string{"up to 9 acknowledged transactions would be lost",
 			"if only its server crashed, db2 would first fetch the missing transactions from its binary log, for at most 5s",
 			"if any of db2, db3, w1 were lost as well"}},
 	} {
@@ -108,7 +108,7 @@ func TestExplain_DurationEstimate(t *testing.T) {
 		{Kind: timeline.Switchover, Ended: true, Serving: &at, Took: timeline.Millis(20 * time.Millisecond)},
 	}
 
-	lagging := apitest.Lagging()
+	lagging := apitest.LaggingCluster()
 	x := api.NewExplanation(lagging, past)
 	lease := 777500 * time.Microsecond // 750 ms, 1 % of drift, 20 ms of margin
 	apply := time.Duration(591) * time.Second / 300
@@ -122,10 +122,10 @@ func TestExplain_DurationEstimate(t *testing.T) {
 	if got := api.NewExplanation(lagging, past).Forecast.Took; got.Apply != nil || got.Total != nil {
 		t.Errorf("got the estimate %+v, want no total while the applier is blocked", got)
 	}
-	if got := api.NewExplanation(apitest.Shop(), nil).Forecast.Took; got.Total != nil || got.History.Runs != 0 {
+	if got := api.NewExplanation(apitest.HealthyCluster(), nil).Forecast.Took; got.Total != nil || got.History.Runs != 0 {
 		t.Errorf("got the estimate %+v, want no total without a history", got)
 	}
-	if got := api.NewExplanation(apitest.Shop(), past).SwitchoverEstimate; got == nil || got.Lease != 0 || got.Total == nil ||
+	if got := api.NewExplanation(apitest.HealthyCluster(), past).SwitchoverEstimate; got == nil || got.Lease != 0 || got.Total == nil ||
 		got.Total.D() != 60*time.Millisecond {
 		t.Errorf("wrong switchover estimate: %+v", got)
 	}
@@ -135,8 +135,8 @@ func TestExplain_DurationEstimate(t *testing.T) {
 // persists after the maintenance.
 func TestEvents_MaintenanceSuppressesConditions(t *testing.T) {
 	live := &api.LiveState{}
-	live.Publish(apitest.Shop())
-	s := apitest.Shop()
+	live.Publish(apitest.HealthyCluster())
+	s := apitest.HealthyCluster()
 	s.Rev++
 	s.Record = s.Record.WithMaintenance(cluster.Maintenance{Node: "db3", By: "ann"})
 	f := s.Facts["db3"]

@@ -18,11 +18,11 @@ func TestInventory_ListsConfiguredItems(t *testing.T) {
 		of                             api.Snapshot
 		role, writers, readers, target string // the role of db1, and the targets of the endpoints
 	}{
-		"steady":      {apitest.Shop(), "primary", "db1", "db2", "db1"},
-		"an election": {apitest.Broken(), "silent", "", "db2", ""},
+		"steady":      {apitest.HealthyCluster(), "primary", "db1", "db2", "db1"},
+		"an election": {apitest.BrokenCluster(), "silent", "", "db2", ""},
 	} {
 		s := tt.of
-		s.Addresses = apitest.Shop().Addresses
+		s.Addresses = apitest.HealthyCluster().Addresses
 		s.Addresses.Readers = []netip.Addr{netip.MustParseAddr("10.77.0.60")}
 		s.Endpoints = []api.EndpointSetting{{Name: "pool", Kind: "haproxy"}}
 		for n, change := range map[cluster.NodeName]func(*cluster.Fact){

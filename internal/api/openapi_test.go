@@ -264,7 +264,7 @@ func TestOpenAPI_DescribesStatusFields(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, client := startServer(t, apitest.Shop())
+	_, client := startServer(t, apitest.HealthyCluster())
 	st, err := client.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)

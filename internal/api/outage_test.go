@@ -63,7 +63,7 @@ func TestEstimateOutage_SumsKnownPhases(t *testing.T) {
 			timeline.Chosen, 10, timeline.GateOpen, 40),
 	}
 
-	s := apitest.Shop()
+	s := apitest.HealthyCluster()
 	s.Endpoints = []api.EndpointSetting{{Name: "dns", Kind: "dns", CacheTTL: time.Minute}}
 	b := api.EstimateOutage(s, past, api.ClientPath{})
 	for name, want := range map[string]timeline.Millis{
@@ -102,7 +102,7 @@ func TestEstimateOutage_SumsKnownPhases(t *testing.T) {
 // TestEstimateOutage_LeavesUnknownPhasesEmpty checks that a phase without a setting or history has
 // no duration, and that the total is then unknown too.
 func TestEstimateOutage_LeavesUnknownPhasesEmpty(t *testing.T) {
-	s := apitest.Shop()
+	s := apitest.HealthyCluster()
 	s.Settings.Lease, s.Settings.HangTimeout = 2*time.Second, 3*time.Second
 	b := api.EstimateOutage(s, nil, api.ClientPath{})
 	for _, w := range b.Scenarios {

@@ -23,10 +23,10 @@ func TestReadiness_DocumentsAgree(t *testing.T) {
 		in   api.Snapshot
 		want cluster.ReadinessState
 	}{
-		"healthy":          {apitest.Shop(), cluster.FailoverReady},
-		"asynchronous":     {apitest.Lagging(), cluster.FailoverAtRisk},
+		"healthy":          {apitest.HealthyCluster(), cluster.FailoverReady},
+		"asynchronous":     {apitest.LaggingCluster(), cluster.FailoverAtRisk},
 		"one host down":    {apitest.OneHostDown(), cluster.FailoverNotPossible},
-		"no store contact": {apitest.CutOff(), cluster.FailoverNotPossible},
+		"no store contact": {apitest.StoreUnreachable(), cluster.FailoverNotPossible},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, x := api.NewStatus(tt.in).Readiness, api.NewExplanation(tt.in, nil)
@@ -44,7 +44,7 @@ func TestReadiness_DocumentsAgree(t *testing.T) {
 }
 
 func TestStatus_OutageOfBlockedElectionKeepsGrowing(t *testing.T) {
-	s := apitest.Broken()
+	s := apitest.BrokenCluster()
 	s.LastSwitch = new(api.SummarizeSwitch(timeline.Switch{Epoch: 8, Kind: timeline.Failover, From: "db1",
 		At:      s.Wall.Add(-26 * time.Second).UTC().Format(time.RFC3339Nano),
 		Stopped: new(timeline.Millis(-time.Second)), Took: timeline.Millis(1130 * time.Millisecond)}))
@@ -52,7 +52,7 @@ func TestStatus_OutageOfBlockedElectionKeepsGrowing(t *testing.T) {
 		t.Errorf("after 27 s without a primary: %+v", got)
 	}
 
-	s.Record = apitest.Shop().Record
+	s.Record = apitest.HealthyCluster().Record
 	if got := api.NewStatus(s).LastSwitch; got.Ongoing || got.Took != s.LastSwitch.Took {
 		t.Errorf("with a primary that serves: %+v", got)
 	}

@@ -10,10 +10,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func timeAfter(after time.Duration) string { return apitest.Wall().Add(after).Format(time.RFC3339) }
+func timeAfter(after time.Duration) string { return apitest.WallTime().Add(after).Format(time.RFC3339) }
 
 func TestSchedule_SubmitsRequestWhenDue(t *testing.T) {
-	c, client := startServer(t, apitest.Shop())
+	c, client := startServer(t, apitest.HealthyCluster())
 	plan := func(after time.Duration) api.RequestState {
 		t.Helper()
 		state, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover, To: "db2", Why: "patch", At: timeAfter(after)})
@@ -30,32 +30,32 @@ func TestSchedule_SubmitsRequestWhenDue(t *testing.T) {
 	if err != nil || len(all) != 1 || all[0].ID != soon.ID || all[0].To != "db2" || all[0].At != timeAfter(time.Hour) {
 		t.Fatalf("scheduled requests: %+v, %v", all, err)
 	}
-	if len(c.Asked()) != 0 {
-		t.Fatalf("submitted before it was due: %+v", c.Asked())
+	if len(c.SubmittedRequests()) != 0 {
+		t.Fatalf("submitted before it was due: %+v", c.SubmittedRequests())
 	}
 
-	c.Pass(time.Hour)
+	c.AdvanceClock(time.Hour)
 	c.Server.SubmitDueRequests(t.Context())
-	submitted := c.Asked()
-	if len(submitted) != 1 || submitted[0].ID != soon.ID || submitted[0].To != "db2" || submitted[0].Why != "patch" || submitted[0].Epoch != apitest.Shop().Record.Epoch {
+	submitted := c.SubmittedRequests()
+	if len(submitted) != 1 || submitted[0].ID != soon.ID || submitted[0].To != "db2" || submitted[0].Why != "patch" || submitted[0].Epoch != apitest.HealthyCluster().Record.Epoch {
 		t.Errorf("submitted requests: %+v", submitted)
 	}
-	c.Pass(time.Hour)
+	c.AdvanceClock(time.Hour)
 	c.Server.SubmitDueRequests(t.Context())
-	if len(c.Asked()) != 1 {
-		t.Errorf("a request was submitted twice or after it was cancelled: %+v", c.Asked())
+	if len(c.SubmittedRequests()) != 1 {
+		t.Errorf("a request was submitted twice or after it was cancelled: %+v", c.SubmittedRequests())
 	}
 }
 
 func TestSchedule_DropsOverdueRequest(t *testing.T) {
-	c, client := startServer(t, apitest.Shop())
+	c, client := startServer(t, apitest.HealthyCluster())
 	if _, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover, At: timeAfter(time.Minute)}); err != nil {
 		t.Fatal(err)
 	}
-	c.Pass(time.Hour)
+	c.AdvanceClock(time.Hour)
 	c.Server.SubmitDueRequests(t.Context())
-	if len(c.Asked()) != 0 {
-		t.Errorf("submitted one hour late: %+v", c.Asked())
+	if len(c.SubmittedRequests()) != 0 {
+		t.Errorf("submitted one hour late: %+v", c.SubmittedRequests())
 	}
 	all, err := client.Actions(t.Context())
 	if err != nil || len(all) != 2 || all[0].Result != string(api.Failed) || !strings.Contains(all[0].Detail, "59m0s ago") {
@@ -64,7 +64,7 @@ func TestSchedule_DropsOverdueRequest(t *testing.T) {
 }
 
 func TestSchedule_RejectsInvalidRequests(t *testing.T) {
-	_, client := startServer(t, apitest.Shop())
+	_, client := startServer(t, apitest.HealthyCluster())
 	for want, ask := range map[string]api.OperationRequest{
 		"invalid time":                 {Kind: cluster.RequestSwitchover, At: "tomorrow"},
 		"is in the past":               {Kind: cluster.RequestSwitchover, At: timeAfter(-time.Second)},

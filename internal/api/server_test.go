@@ -33,7 +33,7 @@ func startServer(t *testing.T, s api.Snapshot) (*apitest.Cluster, *api.Client) {
 }
 
 func TestStatus_RoundTripsThroughClient(t *testing.T) {
-	for name, s := range map[string]api.Snapshot{"healthy": apitest.Shop(), "broken": apitest.Broken()} {
+	for name, s := range map[string]api.Snapshot{"healthy": apitest.HealthyCluster(), "broken": apitest.BrokenCluster()} {
 		t.Run(name, func(t *testing.T) {
 			_, client := startServer(t, s)
 			got, err := client.Status(t.Context())
@@ -57,15 +57,15 @@ func TestStatus_RuntimeRoles(t *testing.T) {
 		return got
 	}
 
-	promoting := apitest.Shop()
+	promoting := apitest.HealthyCluster()
 	promoting.Record.Epoch, promoting.Record.Phase, promoting.Record.Primary = 8, cluster.PhasePromoting, "db2"
-	handoff := apitest.Shop()
+	handoff := apitest.HealthyCluster()
 	handoff.Record.Phase, handoff.Record.Candidate = cluster.PhaseHandoff, "db3"
 	for name, tt := range map[string]struct {
 		in   api.Snapshot
 		want map[cluster.NodeName]api.RuntimeRole
 	}{
-		"healthy cluster": {apitest.Shop(),
+		"healthy cluster": {apitest.HealthyCluster(),
 			map[cluster.NodeName]api.RuntimeRole{"db1": api.RolePrimary, "db2": api.RoleReplica,
 				"db3": api.RoleReplica, "w1": api.RoleWitness}},
 		"elected primary, not serving yet": {promoting,
@@ -74,7 +74,7 @@ func TestStatus_RuntimeRoles(t *testing.T) {
 		"a switchover": {handoff,
 			map[cluster.NodeName]api.RuntimeRole{"db1": api.RolePrimary, "db2": api.RoleReplica,
 				"db3": api.RoleCandidate, "w1": api.RoleWitness}},
-		"an election": {apitest.Broken(),
+		"an election": {apitest.BrokenCluster(),
 			map[cluster.NodeName]api.RuntimeRole{"db1": api.RoleUnreachable, "db2": api.RoleReplica, "db3": api.RoleHeld, "w1": api.RoleUnreachable}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -86,7 +86,7 @@ func TestStatus_RuntimeRoles(t *testing.T) {
 }
 
 func TestStatus_ShowsOnlyMeasuredLag(t *testing.T) {
-	s := apitest.Shop()
+	s := apitest.HealthyCluster()
 	s.World.Lags = map[cluster.NodeName]cluster.Lag{"db3": {Known: true}}
 	for _, r := range api.NewStatus(s).Nodes {
 		if r.Name == "db3" && (r.Behind == nil || *r.Behind != 0 || r.LagText() != "0s") {
@@ -99,7 +99,7 @@ func TestStatus_ShowsOnlyMeasuredLag(t *testing.T) {
 }
 
 func TestStatus_CountsMissingTransactions(t *testing.T) {
-	for _, r := range api.NewStatus(apitest.Shop()).Nodes {
+	for _, r := range api.NewStatus(apitest.HealthyCluster()).Nodes {
 		switch r.Name {
 		case "db1", "w1":
 			if r.Behind != nil {
@@ -118,7 +118,7 @@ func TestStatus_CountsMissingTransactions(t *testing.T) {
 }
 
 func TestStatus_ListsPrimaryAndLocalEndpoints(t *testing.T) {
-	s := apitest.Shop()
+	s := apitest.HealthyCluster()
 	lead := func(n cluster.NodeName, leads ...cluster.EndpointStatus) {
 		f := s.Facts[n]
 		f.Value.EndpointStatuses = leads
@@ -143,7 +143,7 @@ func TestRequest_FinalStates(t *testing.T) {
 		ask       api.OperationRequest
 		want      api.RequestState
 	}{
-		"a switchover is done": {apitest.Obeys, api.OperationRequest{Kind: cluster.RequestSwitchover, To: "db3"},
+		"a switchover is done": {apitest.Succeeds, api.OperationRequest{Kind: cluster.RequestSwitchover, To: "db3"},
 			api.RequestState{Kind: cluster.RequestSwitchover, Status: api.Done, Epoch: 9,
 				Phase: cluster.PhaseSteady, Primary: "db3"}},
 		"a switchover is rolled back": {apitest.RollsBack, api.OperationRequest{Kind: cluster.RequestSwitchover},
@@ -153,16 +153,16 @@ func TestRequest_FinalStates(t *testing.T) {
 		"a switchover is refused": {apitest.Refuses, api.OperationRequest{Kind: cluster.RequestSwitchover},
 			api.RequestState{Kind: cluster.RequestSwitchover, Status: api.Refused, Reason: cluster.RequestRefused,
 				Detail: "a switch is going on already (electing at epoch 8): wait for it to end"}},
-		"a pause is done": {apitest.Obeys, api.OperationRequest{Kind: cluster.RequestPause, Why: "upgrade"},
+		"a pause is done": {apitest.Succeeds, api.OperationRequest{Kind: cluster.RequestPause, Why: "upgrade"},
 			api.RequestState{Kind: cluster.RequestPause, Status: api.Done, Epoch: 7,
 				Phase: cluster.PhaseSteady, Primary: "db1"}},
-		"a resume without a pause is done": {apitest.Obeys, api.OperationRequest{Kind: cluster.RequestResume},
+		"a resume without a pause is done": {apitest.Succeeds, api.OperationRequest{Kind: cluster.RequestResume},
 			api.RequestState{Kind: cluster.RequestResume, Status: api.Done, Epoch: 7,
 				Phase: cluster.PhaseSteady, Primary: "db1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, client := startServer(t, apitest.Shop())
-			c.Behave(tt.behaviour)
+			c, client := startServer(t, apitest.HealthyCluster())
+			c.SetBehaviour(tt.behaviour)
 			first, err := client.Submit(t.Context(), tt.ask)
 			if err != nil {
 				t.Fatal(err)
@@ -175,11 +175,11 @@ func TestRequest_FinalStates(t *testing.T) {
 			if diff := cmp.Diff(tt.want, got); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
-			submitted := c.Asked()
+			submitted := c.SubmittedRequests()
 			if len(submitted) != 1 || submitted[0].Epoch != 7 || !strings.HasSuffix(submitted[0].By, "@db1") {
 				t.Errorf("the store got %+v", submitted)
 			}
-			if read := c.Forgotten(); (tt.behaviour == apitest.Refuses) != (len(read) > 0) {
+			if read := c.DeletedRequests(); (tt.behaviour == apitest.Refuses) != (len(read) > 0) {
 				t.Errorf("deleted from the store after reading: %v", read)
 			}
 		})
@@ -187,8 +187,8 @@ func TestRequest_FinalStates(t *testing.T) {
 }
 
 func TestRequest_StaysPendingUntilProcessed(t *testing.T) {
-	c, client := startServer(t, apitest.Shop())
-	c.Behave(apitest.Ignores)
+	c, client := startServer(t, apitest.HealthyCluster())
+	c.SetBehaviour(apitest.Ignores)
 	first, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
 	if err != nil {
 		t.Fatal(err)
@@ -199,19 +199,19 @@ func TestRequest_StaysPendingUntilProcessed(t *testing.T) {
 	}
 	s := c.Snapshot()
 	s.Rev++ // an unrelated record change, such as an ack set update
-	c.Set(s)
+	c.SetSnapshot(s)
 	if got, err := client.Request(t.Context(), first.ID, 0); err != nil || got.Status != api.Pending {
 		t.Errorf("after another change: got %+v, %v", got, err)
 	}
 	s.Rev, s.Requests = s.Rev+1, nil // the request is gone, and the record has another cause
-	c.Set(s)
+	c.SetSnapshot(s)
 	if got, err := client.Await(t.Context(), first.ID); err != nil || got.Status != api.Failed {
 		t.Errorf("superseded request: got %+v, %v", got, err)
 	}
 }
 
 func TestRequest_SurvivesAgentRestart(t *testing.T) {
-	s := apitest.Shop()
+	s := apitest.HealthyCluster()
 	s.Record.Request = "switchover-of-before"
 	_, client := startServer(t, s)
 	got, err := client.Request(t.Context(), "switchover-of-before", 0)
@@ -221,7 +221,7 @@ func TestRequest_SurvivesAgentRestart(t *testing.T) {
 }
 
 func TestSubmit_RejectsInvalidInput(t *testing.T) {
-	c, client := startServer(t, apitest.Shop())
+	c, client := startServer(t, apitest.HealthyCluster())
 	for name, tt := range map[string]struct {
 		ask  api.OperationRequest
 		want string
@@ -243,7 +243,7 @@ func TestSubmit_RejectsInvalidInput(t *testing.T) {
 		})
 	}
 
-	if submitted := c.Asked(); len(submitted) != 0 {
+	if submitted := c.SubmittedRequests(); len(submitted) != 0 {
 		t.Errorf("the store got %+v", submitted)
 	}
 }
@@ -272,7 +272,7 @@ func rawRequest(t *testing.T, socket, method, path, body string) (int, string) {
 }
 
 func TestServer_RawHTTPRequests(t *testing.T) {
-	c, _ := startServer(t, apitest.Shop())
+	c, _ := startServer(t, apitest.HealthyCluster())
 	for name, tt := range map[string]struct {
 		method, path, body string
 		status             int
@@ -316,8 +316,8 @@ func TestStatus_UnavailableBeforeFirstSnapshot(t *testing.T) {
 }
 
 func TestSubmit_FailsWhenStoreIsUnavailable(t *testing.T) {
-	c, client := startServer(t, apitest.Shop())
-	c.Behave(apitest.StoreGone)
+	c, client := startServer(t, apitest.HealthyCluster())
+	c.SetBehaviour(apitest.StoreUnavailable)
 	_, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestPause})
 	var apiErr *api.Error
 	if !errors.As(err, &apiErr) || apiErr.Status != http.StatusServiceUnavailable ||
@@ -327,7 +327,7 @@ func TestSubmit_FailsWhenStoreIsUnavailable(t *testing.T) {
 }
 
 func TestHistory_MergesNodeParts(t *testing.T) {
-	c, client := startServer(t, apitest.Shop())
+	c, client := startServer(t, apitest.HealthyCluster())
 	now := cluster.Instant(1000)
 	r := timeline.NewRecorder(timeline.Options{Node: "db1", Clock: "x",
 		Now: func() cluster.Instant { now += 1_000_000; return now }})
@@ -335,7 +335,7 @@ func TestHistory_MergesNodeParts(t *testing.T) {
 		"", "")
 	r.Swapped(cluster.Record{Epoch: 8, Phase: cluster.PhaseSteady, Primary: "db2", Previous: "db1",
 		Reason: cluster.LeaseExpired}, 201, "", "")
-	c.Remember(r.Unsaved())
+	c.SetHistory(r.Unsaved())
 	all, err := client.History(t.Context())
 	if err != nil || len(all) != 1 || all[0].To != "db2" {
 		t.Fatalf("got %+v, %v", all, err)
@@ -350,10 +350,10 @@ func TestHistory_MergesNodeParts(t *testing.T) {
 }
 
 func TestEvents_StreamsOnlyNewEvents(t *testing.T) {
-	c, client := startServer(t, apitest.Shop())
+	c, client := startServer(t, apitest.HealthyCluster())
 	s := c.Snapshot()
 	s.Rev++
-	c.Set(s) // this change precedes the stream and must not appear
+	c.SetSnapshot(s) // this change precedes the stream and must not appear
 	stream, err := client.Events(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -362,8 +362,8 @@ func TestEvents_StreamsOnlyNewEvents(t *testing.T) {
 	s.Rev++
 	s.Record.Epoch, s.Record.Phase, s.Record.Primary = 8, cluster.PhaseFencing, ""
 	s.Verdict = api.Verdict{Reason: cluster.AwaitingFence}
-	c.Set(s)
-	c.Set(apitest.Broken())
+	c.SetSnapshot(s)
+	c.SetSnapshot(apitest.BrokenCluster())
 	var got []string
 	for len(got) < 8 {
 		e, err := stream.Next()
@@ -385,11 +385,11 @@ func TestEvents_StreamsOnlyNewEvents(t *testing.T) {
 			t.Errorf("event without sequence number or time: %+v", e)
 		}
 		if len(got) == 7 {
-			healed := apitest.Shop()
-			healed.Rev = apitest.Broken().Rev // same revision, so no record event
-			healed.Verdict = apitest.Broken().Verdict
-			healed.Facts["db2"] = apitest.Shop().Facts["db2"]
-			c.Set(healed)
+			healed := apitest.HealthyCluster()
+			healed.Rev = apitest.BrokenCluster().Rev // same revision, so no record event
+			healed.Verdict = apitest.BrokenCluster().Verdict
+			healed.Facts["db2"] = apitest.HealthyCluster().Facts["db2"]
+			c.SetSnapshot(healed)
 		}
 	}
 
@@ -408,7 +408,7 @@ func TestEvents_StreamsOnlyNewEvents(t *testing.T) {
 
 func TestEvents_ReplayFromSequenceNumber(t *testing.T) {
 	var l api.LiveState
-	s := apitest.Shop()
+	s := apitest.HealthyCluster()
 	l.Publish(s)
 	for range 700 {
 		s.Rev++

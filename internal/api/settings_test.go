@@ -10,7 +10,7 @@ import (
 )
 
 func TestChangeSettings_RequiresAdminAndIsAudited(t *testing.T) {
-	c, client := startServer(t, apitest.Shop())
+	c, client := startServer(t, apitest.HealthyCluster())
 	version := 1
 	for want, q := range map[string]api.SettingsChangeRequest{
 		"send one of text, set and back":  {},

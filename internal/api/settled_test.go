@@ -9,7 +9,7 @@ import (
 )
 
 func TestStatus_IsSettled(t *testing.T) {
-	shop := api.NewStatus(apitest.Shop())
+	shop := api.NewStatus(apitest.HealthyCluster())
 	with := func(change func(*api.Status)) api.Status {
 		s := shop
 		s.Nodes = append([]api.NodeStatus(nil), shop.Nodes...)
@@ -22,7 +22,7 @@ func TestStatus_IsSettled(t *testing.T) {
 		want   bool
 	}{
 		"healthy cluster":                       {shop, true},
-		"an election":                           {api.NewStatus(apitest.Broken()), false},
+		"an election":                           {api.NewStatus(apitest.BrokenCluster()), false},
 		"a server without a replication source": {with(func(s *api.Status) { s.Nodes[1].Part = api.RoleStandalone }), false},
 		"a replica that is not receiving":       {with(func(s *api.Status) { s.Nodes[1].Receiving = false }), false},
 		"a rejoin in progress":                  {with(func(s *api.Status) { s.Rejoin = &api.RejoinStatus{} }), false},

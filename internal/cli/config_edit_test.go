@@ -29,7 +29,7 @@ func TestAFindingNamesTheLineThatThePersonSees(t *testing.T) {
 
 func TestAMistakeOpensTheEditorAgain(t *testing.T) {
 	dir := t.TempDir()
-	c := apitest.Start(t, filepath.Join(dir, "s"), apitest.Shop())
+	c := apitest.Start(t, filepath.Join(dir, "s"), apitest.HealthyCluster())
 	editor := filepath.Join(dir, "editor")
 	script := "#!/bin/sh\nif grep -q wrong \"$1\"; then cp \"$1\" " + dir + "/again; sed -i 's/lease: wrong/lease: 4s/' \"$1\"\n" +
 		"else sed -i 's/lease: 2s/lease: wrong/' \"$1\"; fi\n"

@@ -27,10 +27,10 @@ type vrrpHost struct {
 	said      bytes.Buffer
 }
 
-func (h *vrrpHost) leads() { h.answers.Show(public.Observation{}) }
+func (h *vrrpHost) leads() { h.answers.SetObservation(public.Observation{}) }
 
 func (h *vrrpHost) follows() {
-	h.answers.Show(public.Observation{NotPrimary: "the other one is primary"})
+	h.answers.SetObservation(public.Observation{NotPrimary: "the other one is primary"})
 }
 
 // has reports whether the address is there.
@@ -104,7 +104,7 @@ server: {password_file: a, replication: {password_file: r}, probe: {password_fil
 		if c == nil {
 			t.Fatal(found)
 		}
-		h.answers = apitest.Start(t, c.Socket(), apitest.Shop())
+		h.answers = apitest.Start(t, c.Socket(), apitest.HealthyCluster())
 		h.follows()
 		text, err := c.Keepalived(config.Keepalived{
 			Addresses: []netip.Prefix{netip.MustParsePrefix("10.77.0.60/24"), netip.MustParsePrefix("fd77::60/64")},

@@ -97,8 +97,8 @@ func TestScripts(t *testing.T) {
 		RequireExplicitExec: true,
 		Setup: func(env *testscript.Env) error {
 			socket := filepath.Join(env.WorkDir, "s")
-			c := apitest.Start(cleaner{env, t}, socket, apitest.Shop())
-			c.Remember(history())
+			c := apitest.Start(cleaner{env, t}, socket, apitest.HealthyCluster())
+			c.SetHistory(history())
 			env.Setenv("SOCKET", socket)
 			env.Values["cluster"] = c
 			return nil
@@ -108,25 +108,25 @@ func TestScripts(t *testing.T) {
 				c := ts.Value("cluster").(*apitest.Cluster)
 				switch args[0] {
 				case "healthy":
-					c.Set(apitest.Shop())
+					c.SetSnapshot(apitest.HealthyCluster())
 				case "broken":
-					c.Set(apitest.Broken())
+					c.SetSnapshot(apitest.BrokenCluster())
 				case "observed":
-					c.Set(apitest.Observed())
+					c.SetSnapshot(apitest.ObserveModePrimaryDown())
 				case "watched":
-					c.Set(apitest.Watched())
+					c.SetSnapshot(apitest.ObserveModeHealthy())
 				case "cutoff":
-					c.Set(apitest.CutOff())
+					c.SetSnapshot(apitest.StoreUnreachable())
 				case "one-host-down":
-					c.Set(apitest.OneHostDown())
+					c.SetSnapshot(apitest.OneHostDown())
 				case "leads":
-					c.Show(public.Observation{Node: "db1", NotReplica: "this node is primary"})
+					c.SetObservation(public.Observation{Node: "db1", NotReplica: "this node is primary"})
 				case "follows":
-					c.Show(public.Observation{Node: "db1", NotPrimary: "db2 is primary", AppliedAt: -cluster.Instant(3 * time.Second)})
+					c.SetObservation(public.Observation{Node: "db1", NotPrimary: "db2 is primary", AppliedAt: -cluster.Instant(3 * time.Second)})
 				case "lagging":
-					c.Set(apitest.Lagging())
+					c.SetSnapshot(apitest.LaggingCluster())
 				default:
-					c.Behave(apitest.Behaviour(args[0]))
+					c.SetBehaviour(apitest.Behaviour(args[0]))
 				}
 			},
 			"code":        exitsWith,

@@ -51,10 +51,10 @@ func (r *running) line() string {
 
 func TestWatchWritesALinePerChange(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
-	c := apitest.Start(t, socket, apitest.Shop())
+	c := apitest.Start(t, socket, apitest.HealthyCluster())
 	w := begin(t, &Env{}, "status", "--watch", "--socket", socket)
 	got := []string{w.line()} // from here on the stream is open
-	c.Set(apitest.Broken())
+	c.SetSnapshot(apitest.BrokenCluster())
 	for range 5 {
 		got = append(got, w.line())
 	}
@@ -78,7 +78,7 @@ func TestWatchWritesALinePerChange(t *testing.T) {
 
 func TestWatchRedrawsATerminal(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
-	c := apitest.Start(t, socket, apitest.Shop())
+	c := apitest.Start(t, socket, apitest.HealthyCluster())
 	w := begin(t, &Env{Screen: true, utf8: true}, "status", "--watch", "--socket", socket)
 	until := func(text string) string {
 		for {
@@ -91,7 +91,7 @@ func TestWatchRedrawsATerminal(t *testing.T) {
 	if line := until("primary db1"); !strings.Contains(line, "\x1b[2J") {
 		t.Errorf("the screen is not cleared before it is drawn: %q", line)
 	}
-	c.Set(apitest.Broken())
+	c.SetSnapshot(apitest.BrokenCluster())
 	until("electing, no primary")
 	if line := until("replication-broken"); !strings.HasPrefix(line, "\x1b[31m") {
 		t.Errorf("what is broken is not red: %q", line)
@@ -119,15 +119,15 @@ func TestAPersonIsAsked(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			socket := filepath.Join(t.TempDir(), "s")
-			c := apitest.Start(t, socket, apitest.Shop())
+			c := apitest.Start(t, socket, apitest.HealthyCluster())
 			var out, said bytes.Buffer
 			e := &Env{asks: true, in: strings.NewReader(tt.answer), Out: &out, Err: &said, width: func() int { return 0 }}
 			code := run(t.Context(), newRoot(e), append([]string{"failover", "--socket", socket}, tt.args...), e)
-			if code != tt.code || len(c.Asked()) != tt.asked || !strings.Contains(said.String(), tt.says) {
-				t.Errorf("ended with %d, asked the cluster %d times, said %q", code, len(c.Asked()), said.String())
+			if code != tt.code || len(c.SubmittedRequests()) != tt.asked || !strings.Contains(said.String(), tt.says) {
+				t.Errorf("ended with %d, asked the cluster %d times, said %q", code, len(c.SubmittedRequests()), said.String())
 			}
-			if tt.asked == 1 && c.Asked()[0].Kind != cluster.RequestFailover {
-				t.Errorf("asked for a %s", c.Asked()[0].Kind)
+			if tt.asked == 1 && c.SubmittedRequests()[0].Kind != cluster.RequestFailover {
+				t.Errorf("asked for a %s", c.SubmittedRequests()[0].Kind)
 			}
 		})
 	}

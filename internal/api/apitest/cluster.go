@@ -1,9 +1,8 @@
-// Package apitest answers what a daemon would say about a cluster that a test
-// describes: a real server on a real unix socket, with a canned cluster behind
-// it.
+// Package apitest provides a fake agent for tests: a real API server on a real unix socket, backed
+// by a cluster state that the test defines.
 //
-// It runs no agent and no store. The rule: it satisfies the API's own
-// interfaces and nothing else, so that what passes here passes with the agent.
+// It runs no agent and no store. It implements only the API's own interfaces, so that code that
+// works against it also works against the real agent.
 package apitest
 
 import (
@@ -23,59 +22,59 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth/accesstest"
 )
 
-// Wall is the time that a canned cluster's clock shows.
-func Wall() time.Time { return time.Date(2026, 3, 1, 3, 10, 0, 0, time.UTC) }
+// WallTime returns the initial time on the fake cluster's clock.
+func WallTime() time.Time { return time.Date(2026, 3, 1, 3, 10, 0, 0, time.UTC) }
 
-// Behaviour is what becomes of a request for a switch.
+// Behaviour selects how the fake cluster handles requests.
 type Behaviour string
 
 // The behaviours.
 const (
-	Obeys     Behaviour = "obeys"
-	Refuses   Behaviour = "refuses"
-	RollsBack Behaviour = "rolls-back"
-	Ignores   Behaviour = "ignores"    // the request stays where it is
-	StoreGone Behaviour = "store-gone" // it cannot even be written
+	Succeeds         Behaviour = "obeys"
+	Refuses          Behaviour = "refuses"
+	RollsBack        Behaviour = "rolls-back"
+	Ignores          Behaviour = "ignores"    // the request stays pending
+	StoreUnavailable Behaviour = "store-gone" // the request cannot be written to the store
 )
 
-// Cluster is a canned cluster behind a real server.
+// Cluster is a fake cluster behind a real API server.
 type Cluster struct {
 	Live   *api.LiveState
 	Socket string
 	Server *api.Server
 	Notes  accesstest.MemoryNotes
 
-	later atomic.Int64 // how much further its clock is than Wall
+	clockOffset atomic.Int64 // how far the clock is ahead of WallTime
 
-	mu        sync.Mutex
-	look      *public.Observation
-	snapshot  api.Snapshot
-	parts     []timeline.NodePart
-	behaviour Behaviour
-	forgotten []string
-	asked     []cluster.Request
-	leaving   cluster.NodeName
-	settings  []api.SettingsVersion // the newest first
+	mu          sync.Mutex
+	observation *public.Observation
+	snapshot    api.Snapshot
+	parts       []timeline.NodePart
+	behaviour   Behaviour
+	deleted     []string
+	submitted   []cluster.Request
+	leaving     cluster.NodeName
+	settings    []api.SettingsVersion // newest first
 }
 
-// Start serves a snapshot on a socket until the test ends. Without a snapshot
-// the agent has not looked at anything yet.
+// Start serves a snapshot on a socket until the test ends. Without a snapshot, it simulates an
+// agent that has just started.
 func Start(t interface {
 	Cleanup(func())
 	Fatal(...any)
 }, socket string, s ...api.Snapshot,
 ) *Cluster {
-	c := &Cluster{Live: &api.LiveState{}, Socket: socket, behaviour: Obeys}
+	c := &Cluster{Live: &api.LiveState{}, Socket: socket, behaviour: Succeeds}
 	for _, snapshot := range s {
-		c.Set(snapshot)
+		c.SetSnapshot(snapshot)
 	}
 	l, err := api.Listen(socket)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Server = api.NewServer(api.Options{Public: public.Handler("shop", window{c}, func() cluster.Instant { return 0 },
+	c.Server = api.NewServer(api.Options{Public: public.Handler("shop", publicSource{c}, func() cluster.Instant { return 0 },
 		slog.New(slog.DiscardHandler)), Live: c.Live, Agent: c, SharedSettings: c, Notes: &c.Notes,
-		Now: func() time.Time { return Wall().Add(time.Duration(c.later.Load())) }, Log: slog.New(slog.DiscardHandler)})
+		Now: func() time.Time { return WallTime().Add(time.Duration(c.clockOffset.Load())) }, Log: slog.New(slog.DiscardHandler)})
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- c.Server.Serve(ctx, l) }()
@@ -88,13 +87,13 @@ func Start(t interface {
 	return c
 }
 
-// Pass lets time pass on the cluster's clock.
-func (c *Cluster) Pass(d time.Duration) { c.later.Add(int64(d)) }
+// AdvanceClock moves the cluster's clock forward by d.
+func (c *Cluster) AdvanceClock(d time.Duration) { c.clockOffset.Add(int64(d)) }
 
-// Set makes s what the cluster looks like from now on.
-func (c *Cluster) Set(s api.Snapshot) { c.locked(func() { c.publish(s) }) }
+// SetSnapshot publishes s as the cluster's current state.
+func (c *Cluster) SetSnapshot(s api.Snapshot) { c.withLock(func() { c.publish(s) }) }
 
-func (c *Cluster) locked(do func()) {
+func (c *Cluster) withLock(do func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	do()
@@ -105,51 +104,54 @@ func (c *Cluster) publish(s api.Snapshot) {
 	c.Live.Publish(s)
 }
 
-// Snapshot returns what the cluster looks like.
+// Snapshot returns the cluster's current state.
 func (c *Cluster) Snapshot() api.Snapshot {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.snapshot
 }
 
-// Behave says what becomes of requests from now on.
-func (c *Cluster) Behave(b Behaviour) { c.locked(func() { c.behaviour = b }) }
+// SetBehaviour sets how the cluster handles future requests.
+func (c *Cluster) SetBehaviour(b Behaviour) { c.withLock(func() { c.behaviour = b }) }
 
-// Show makes look what the agent answers checks with; it holds the lease.
-func (c *Cluster) Show(look public.Observation) { c.locked(func() { c.look = &look }) }
+// SetObservation sets the observation that the health checks use. The fake agent always holds the
+// lease.
+func (c *Cluster) SetObservation(look public.Observation) {
+	c.withLock(func() { c.observation = &look })
+}
 
-// window is a cluster as those see it who may not wait. Its clock stands at 0.
-type window struct{ c *Cluster }
+// publicSource implements public.Source for a fake cluster. Its clock is fixed at 0.
+type publicSource struct{ c *Cluster }
 
-func (w window) Serving() public.Serving        { return public.Serving{Until: 1, Open: true} }
-func (w window) Snapshot() (api.Snapshot, bool) { return w.c.Live.Snapshot() }
-func (w window) Switches() []api.SwitchSummary  { return nil }
-func (w window) LateRenewals() int64            { return 0 }
+func (w publicSource) Serving() public.Serving        { return public.Serving{Until: 1, Open: true} }
+func (w publicSource) Snapshot() (api.Snapshot, bool) { return w.c.Live.Snapshot() }
+func (w publicSource) Switches() []api.SwitchSummary  { return nil }
+func (w publicSource) LateRenewals() int64            { return 0 }
 
-func (w window) Look() *public.Observation {
+func (w publicSource) Look() *public.Observation {
 	w.c.mu.Lock()
 	defer w.c.mu.Unlock()
-	return w.c.look
+	return w.c.observation
 }
 
-// Remember makes parts the cluster's history.
-func (c *Cluster) Remember(parts []timeline.NodePart) { c.locked(func() { c.parts = parts }) }
+// SetHistory sets the timeline parts that form the cluster's history.
+func (c *Cluster) SetHistory(parts []timeline.NodePart) { c.withLock(func() { c.parts = parts }) }
 
-// Asked returns the requests that were submitted.
-func (c *Cluster) Asked() []cluster.Request {
+// SubmittedRequests returns the requests that were submitted.
+func (c *Cluster) SubmittedRequests() []cluster.Request {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return append([]cluster.Request(nil), c.asked...)
+	return append([]cluster.Request(nil), c.submitted...)
 }
 
-// Forgotten returns the requests that were deleted after they had been read.
-func (c *Cluster) Forgotten() []string {
+// DeletedRequests returns the IDs of the requests that were deleted after being read.
+func (c *Cluster) DeletedRequests() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return append([]string(nil), c.forgotten...)
+	return append([]string(nil), c.deleted...)
 }
 
-// Parts is the History of the server.
+// TimelineParts returns the parts that were passed to SetHistory.
 func (c *Cluster) TimelineParts(context.Context) ([]timeline.NodePart, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -162,23 +164,22 @@ func (c *Cluster) Refuse(_ context.Context, q cluster.Request) error {
 	defer c.mu.Unlock()
 	s := c.snapshot
 	s.Requests = []cluster.Request{q}
-	if c.behaviour == Obeys {
+	if c.behaviour == Succeeds {
 		s.Requests, s.Record.Request, s.Record.Phase = nil, q.ID, cluster.PhaseHandoff
 	}
 	c.publish(s)
 	return nil
 }
 
-// Forget deletes a refused request.
+// DeleteRequest records the deletion of a refused request.
 func (c *Cluster) DeleteRequest(_ context.Context, id string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.forgotten = append(c.forgotten, id)
+	c.deleted = append(c.deleted, id)
 	return nil
 }
 
-// PrepareRestart lets the agent be replaced by one of another build, unless the
-// cluster refuses.
+// PrepareRestart simulates a restart into a newer build, unless the behaviour is Refuses.
 func (c *Cluster) PrepareRestart(context.Context) (func() error, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -196,14 +197,15 @@ func (c *Cluster) PrepareRestart(context.Context) (func() error, error) {
 	}, nil
 }
 
-// Submit does with a request what a cluster would do, one record after the other.
+// Submit simulates the processing of a request by publishing the records that a real cluster would
+// write.
 func (c *Cluster) Submit(_ context.Context, q cluster.Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.behaviour == StoreGone {
+	if c.behaviour == StoreUnavailable {
 		return fmt.Errorf("no majority of the store answers")
 	}
-	c.asked = append(c.asked, q)
+	c.submitted = append(c.submitted, q)
 	s := c.snapshot
 	s.Requests = []cluster.Request{q}
 	c.publish(s)
@@ -229,15 +231,16 @@ func (c *Cluster) Submit(_ context.Context, q cluster.Request) error {
 	case cluster.RequestMaintenanceEnd:
 		s.Record = s.Record.WithoutMaintenance(q.Node)
 	default:
-		s = c.change(s, q)
+		s = c.simulateSwitchover(s, q)
 	}
 
 	c.publish(s)
 	return nil
 }
 
-// change goes through the phases of a planned switch, up to the last.
-func (c *Cluster) change(s api.Snapshot, q cluster.Request) api.Snapshot {
+// simulateSwitchover publishes the phases of a switchover and returns the final snapshot without
+// publishing it.
+func (c *Cluster) simulateSwitchover(s api.Snapshot, q cluster.Request) api.Snapshot {
 	to, from := cmp.Or(q.To, s.Preview.Switchover.Candidate), s.Record.Primary
 	s.Record.Epoch++
 	s.Record.Phase, s.Record.Candidate = cluster.PhaseHandoff, to

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Nodes are those of the status; db9 is invited.
+// Nodes returns the nodes of the snapshot plus the invited node db9.
 func (c *Cluster) Nodes(context.Context) ([]api.NodeInfo, error) {
 	all := []api.NodeInfo{}
 	for _, n := range c.Snapshot().Settings.Nodes {
@@ -20,7 +20,7 @@ func (c *Cluster) Nodes(context.Context) ([]api.NodeInfo, error) {
 		Expires: "2026-03-02T12:00:00Z"}), nil
 }
 
-// AddNode invites whoever is no node yet.
+// AddNode invites any node that is not a cluster member yet.
 func (c *Cluster) AddNode(_ context.Context, name cluster.NodeName, n api.AddNodeRequest, lasts time.Duration) (api.NodeInvitation, error) {
 	if _, is := c.Snapshot().Settings.Node(name); is {
 		return api.NodeInvitation{}, &api.Error{Status: http.StatusConflict, Message: string(name) + " is a node of this cluster already"}
@@ -39,7 +39,7 @@ func (c *Cluster) AddNode(_ context.Context, name cluster.NodeName, n api.AddNod
 	return made, nil
 }
 
-// RemoveNode removes the lost node and the invitation, in two steps.
+// RemoveNode removes a node in two calls. It refuses to remove db1, and requires force for db2.
 func (c *Cluster) RemoveNode(_ context.Context, n cluster.NodeName, how api.RemoveNodeOptions) (api.RemovalStatus, error) {
 	state := api.RemovalStatus{Node: n, Consequences: []string{"of 3 nodes, 1 may fail at the same time"}}
 	switch {

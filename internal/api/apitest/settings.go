@@ -11,28 +11,28 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// firstText is what the files of the canned cluster say of it.
-const firstText = "# of the shop\ntiming:\n  lease: 2s\n"
+// initialSettings are the cluster-wide settings in the fake cluster's configuration files.
+const initialSettings = "# of the shop\ntiming:\n  lease: 2s\n"
 
-// SettingsText is the newest of the settings that were asked for.
+// CurrentSettings returns the newest version of the settings.
 func (c *Cluster) CurrentSettings(context.Context) (api.SettingsVersion, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.settings) == 0 {
-		return api.SettingsVersion{Text: firstText}, nil
+		return api.SettingsVersion{Text: initialSettings}, nil
 	}
 	return c.settings[0], nil
 }
 
-// SettingsVersions are all of them.
+// SettingsVersions returns all versions of the settings, newest first.
 func (c *Cluster) SettingsVersions(context.Context) ([]api.SettingsVersion, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return append([]api.SettingsVersion{}, c.settings...), nil
 }
 
-// ChangeSettings takes over what is asked for, unless its text has the word wrong in it. Of
-// single keys it understands none but appends them as they are.
+// ChangeSettings accepts a change unless its text contains the word "wrong". It appends individual
+// keys to the text without parsing them.
 func (c *Cluster) ChangeSettings(ctx context.Context, by string, q api.SettingsChangeRequest) (api.SettingsPlan, error) {
 	now, err := c.CurrentSettings(ctx)
 	if err != nil {

@@ -58,7 +58,7 @@ func BenchmarkPrimary(b *testing.B) {
 }
 
 func BenchmarkMetrics(b *testing.B) {
-	n, shop := primary(), apitest.Shop()
+	n, shop := primary(), apitest.HealthyCluster()
 	n.snapshot = &shop
 	h, r := n.handler(), httptest.NewRequest("GET", "/metrics", nil)
 	w := &void{head: http.Header{}}

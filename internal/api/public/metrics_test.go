@@ -16,7 +16,7 @@ import (
 
 // measured gives a node a cluster in which there is something to say of everything.
 func measured(n *node) *node {
-	shop := apitest.Shop()
+	shop := apitest.HealthyCluster()
 	shop.LastSwitch = &api.SwitchSummary{Kind: "failover", At: "2026-03-01T03:00:00Z", Took: 1500 * 1000 * 1000}
 	shop.EndpointCalls = []convergence.EndpointLatency{{Endpoint: "dns", Kind: "dns",
 		Set: convergence.Distribution{Count: 4, Failed: 1, Median: 21_000, Worst: 640_000, Sum: 700_000}}}
@@ -27,7 +27,7 @@ func measured(n *node) *node {
 	db2 := shop.Facts["db2"]
 	db2.Value.Server.Filters = []string{"replicate_ignore_db = logs"}
 	shop.Facts["db2"], shop.Facts["db3"] = db2, db2
-	n.snapshot = new(apitest.Imagined(shop))
+	n.snapshot = new(apitest.WithWorld(shop))
 	return n
 }
 

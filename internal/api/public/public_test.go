@@ -167,7 +167,7 @@ func TestTheDocuments(t *testing.T) {
 		}
 	}
 
-	shop := apitest.Shop()
+	shop := apitest.HealthyCluster()
 	n.snapshot, n.switches = &shop, []api.SwitchSummary{{Epoch: 7, Kind: "failover", To: "db1"}}
 	for path, want := range map[string]string{"/cluster": `"cluster": "shop"`, "/history": `"kind": "failover"`} {
 		if got := ask(n.handler(), "GET", path); got.Code != 200 || !strings.Contains(got.Body.String(), want) {
@@ -257,7 +257,7 @@ func TestWhoIsSlowIsSentAway(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n, shop := primary(), apitest.Shop()
+				n, shop := primary(), apitest.HealthyCluster()
 				n.snapshot = &shop
 				ctx, stop := context.WithCancel(t.Context())
 				doors, ended := newHall(), make(chan error, 1)

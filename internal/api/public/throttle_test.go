@@ -87,7 +87,7 @@ func TestThrottle(t *testing.T) {
 		"an unknown argument": {nil, "?max=5s", 400, `there is no "max"; ask /throttle?lag=10s`},
 	} {
 		n := replica()
-		n.snapshot = new(apitest.Shop())
+		n.snapshot = new(apitest.HealthyCluster())
 		for _, c := range tt.changes {
 			c(n)
 		}

@@ -25,7 +25,7 @@ func (fixedSource) Look() *public.Observation {
 }
 
 func TestAnonymousCallers_SeeNoFreeText(t *testing.T) {
-	s := apitest.Shop()
+	s := apitest.HealthyCluster()
 	s.Facts = maps.Clone(s.Facts)
 	f := s.Facts["db2"]
 	f.Value.Server.Replica.Error, f.Value.HoldReason, f.Value.MissingPrerequisites = "PRIVATE", "PRIVATE", []string{"PRIVATE"}

@@ -37,7 +37,7 @@ func TestLoginsInARealBrowser(t *testing.T) {
 
 	p := &Provider{Issuer: "http://" + freeAddress(t), ClientID: "baton", SecretFile: secret, Claim: "groups",
 		Roles: map[string]auth.Role{"dba": auth.Operator, "staff": auth.Viewer}}
-	shop, agent := start(t, apitest.Shop(), func(o *Options) {
+	shop, agent := start(t, apitest.HealthyCluster(), func(o *Options) {
 		behindProxy(o)
 		o.Provider = p
 	})
@@ -45,7 +45,7 @@ func TestLoginsInARealBrowser(t *testing.T) {
 	p.URL = proxy.URL + "/db/shop/"
 	tomorrow := http.NewServeMux()
 	tomorrow.Handle("/", proxy.Config.Handler)
-	tomorrow.HandleFunc("/tomorrow", func(http.ResponseWriter, *http.Request) { shop.Pass(24 * time.Hour) })
+	tomorrow.HandleFunc("/tomorrow", func(http.ResponseWriter, *http.Request) { shop.AdvanceClock(24 * time.Hour) })
 	proxy.Config.Handler = tomorrow
 
 	out, err := exec.CommandContext(t.Context(), "node", script, proxy.URL+"/db/shop", p.Issuer, "s3cret", proxy.URL+"/tomorrow").CombinedOutput()

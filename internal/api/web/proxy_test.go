@@ -40,7 +40,7 @@ func belowAPath(t *testing.T, agent string) *httptest.Server {
 
 // TestThePageWorksBelowAPathOfAProxy goes through a login there, as a browser does.
 func TestThePageWorksBelowAPathOfAProxy(t *testing.T) {
-	shop, agent := start(t, apitest.Shop(), behindProxy)
+	shop, agent := start(t, apitest.HealthyCluster(), behindProxy)
 	token, _, err := shop.Server.Tokens.Add(t.Context(), "alice", auth.Operator, "root", 0)
 	if err != nil {
 		t.Fatal(err)

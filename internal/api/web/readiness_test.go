@@ -15,11 +15,11 @@ func TestBanner_ShowsReadiness(t *testing.T) {
 		want     []string
 		promises bool
 	}{
-		"healthy": {apitest.Shop(), []string{"banner well", "Failover: ready.", "db2 would take over"}, true},
-		"asynchronous": {apitest.Lagging(),
+		"healthy": {apitest.HealthyCluster(), []string{"banner well", "Failover: ready.", "db2 would take over"}, true},
+		"asynchronous": {apitest.LaggingCluster(),
 			[]string{"banner busy", "Failover: at risk.", "Acknowledged writes could be lost."}, false},
 		"one host down":    {apitest.OneHostDown(), []string{"banner bad", "Failover: not possible.", "no-store-quorum"}, false},
-		"no store contact": {apitest.CutOff(), []string{"Failover: not possible.", "store-silent"}, false},
+		"no store contact": {apitest.StoreUnreachable(), []string{"Failover: not possible.", "store-silent"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, at, tokens := serve(t, tt.snapshot)

@@ -218,7 +218,7 @@ func withProvider(t *testing.T, c *company, roles map[string]auth.Role, set ...f
 		t.Fatal(err)
 	}
 	p := &Provider{Issuer: c.URL, ClientID: "baton", SecretFile: secret, Claim: "groups", Roles: roles}
-	_, at := start(t, apitest.Shop(), func(o *Options) {
+	_, at := start(t, apitest.HealthyCluster(), func(o *Options) {
 		o.Provider = p
 		for _, f := range set {
 			f(o)

@@ -26,7 +26,7 @@ func start(t *testing.T, snapshot api.Snapshot, set func(*Options)) (c *apitest.
 	t.Helper()
 	c = apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), snapshot)
 	o := Options{Public: http.NotFoundHandler(), API: c.Server, Now: time.Now, Log: slog.New(slog.DiscardHandler),
-		Door: &auth.Authenticator{Tokens: c.Server.Tokens, Now: apitest.Wall, CookieName: "baton-shop"},
+		Door: &auth.Authenticator{Tokens: c.Server.Tokens, Now: apitest.WallTime, CookieName: "baton-shop"},
 		Stay: func(*http.Request) bool { return true }}
 	if set != nil {
 		set(&o)
@@ -97,9 +97,9 @@ func TestTheFirstPageSaysHowTheClusterIs(t *testing.T) {
 		language string
 		want     []string
 	}{
-		"all is well": {apitest.Shop(), "en", []string{"db1 takes the clients&#39; writes", "db2", "w1"}},
-		"in Chinese":  {apitest.Shop(), "zh-CN,zh;q=0.9", []string{"db1 正在接受客户端写入", `lang="zh"`}},
-		"an election": {apitest.Broken(), "en", []string{"There is no primary"}},
+		"all is well": {apitest.HealthyCluster(), "en", []string{"db1 takes the clients&#39; writes", "db2", "w1"}},
+		"in Chinese":  {apitest.HealthyCluster(), "zh-CN,zh;q=0.9", []string{"db1 正在接受客户端写入", `lang="zh"`}},
+		"an election": {apitest.BrokenCluster(), "en", []string{"There is no primary"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, at, _ := serve(t, tt.snapshot)
@@ -120,7 +120,7 @@ func TestTheFirstPageSaysHowTheClusterIs(t *testing.T) {
 }
 
 func TestWhoSeesAndDoesWhat(t *testing.T) {
-	_, at, tokens := serve(t, apitest.Shop())
+	_, at, tokens := serve(t, apitest.HealthyCluster())
 	needs := map[string]auth.Role{
 		"/": auth.Anonymous, "/switches": auth.Anonymous, "/login": auth.Anonymous, "/files/page.css": auth.Anonymous,
 		"/outage": auth.Viewer, "/lost": auth.Viewer, "/actions": auth.Viewer, "/settings": auth.Viewer, "/v1/status": auth.Viewer,
@@ -146,7 +146,7 @@ func TestWhoSeesAndDoesWhat(t *testing.T) {
 }
 
 func TestASwitchIsAskedForWithWhatThePersonSaw(t *testing.T) {
-	c, at, tokens := serve(t, apitest.Shop())
+	c, at, tokens := serve(t, apitest.HealthyCluster())
 	epoch := regexp.MustCompile(`name="epoch" value="(\d+)"`)
 	_, form := get(t, at+"/do?kind=switchover&to=db2", tokens[auth.Operator])
 	seen := epoch.FindStringSubmatch(form)
@@ -154,17 +154,17 @@ func TestASwitchIsAskedForWithWhatThePersonSaw(t *testing.T) {
 		t.Fatalf("the form does not say what would happen:\n%s", form)
 	}
 	values := url.Values{"kind": {"switchover"}, "to": {"db2"}, "epoch": {seen[1]}, "why": {"<b>disk</b>"}}
-	if status, text := post(t, at+"/do", tokens[auth.Viewer], values); status != http.StatusForbidden || len(c.Asked()) > 0 {
+	if status, text := post(t, at+"/do", tokens[auth.Viewer], values); status != http.StatusForbidden || len(c.SubmittedRequests()) > 0 {
 		t.Errorf("a viewer's switch: %d, %s", status, text)
 	}
-	if status, text := post(t, at+"/do", "", values); status != http.StatusUnauthorized || len(c.Asked()) > 0 {
+	if status, text := post(t, at+"/do", "", values); status != http.StatusUnauthorized || len(c.SubmittedRequests()) > 0 {
 		t.Errorf("nobody's switch: %d, %s", status, text)
 	}
 	status, to := post(t, at+"/do", tokens[auth.Operator], values)
 	if status != http.StatusSeeOther || !strings.HasPrefix(to, "./?asked=switchover-") {
 		t.Fatalf("the switch: %d, %s", status, to)
 	}
-	asked := c.Asked()
+	asked := c.SubmittedRequests()
 	if len(asked) != 1 || asked[0].To != "db2" || asked[0].By != "operator@db1" || asked[0].Why != "<b>disk</b>" {
 		t.Errorf("asked for: %+v", asked)
 	}
@@ -172,7 +172,7 @@ func TestASwitchIsAskedForWithWhatThePersonSaw(t *testing.T) {
 		t.Errorf("what came of it is not said:\n%s", text)
 	}
 
-	if status, text := post(t, at+"/do", tokens[auth.Operator], values); status != http.StatusConflict || len(c.Asked()) != 1 {
+	if status, text := post(t, at+"/do", tokens[auth.Operator], values); status != http.StatusConflict || len(c.SubmittedRequests()) != 1 {
 		t.Errorf("from a page that is outdated: %d, %s", status, text)
 	}
 	_, text := get(t, at+"/actions", tokens[auth.Viewer])
@@ -182,7 +182,7 @@ func TestASwitchIsAskedForWithWhatThePersonSaw(t *testing.T) {
 }
 
 func TestTheSettingsOfTheClusterAreShown(t *testing.T) {
-	c, at, tokens := serve(t, apitest.Shop())
+	c, at, tokens := serve(t, apitest.HealthyCluster())
 	_, text := get(t, at+"/settings", tokens[auth.Viewer])
 	if !strings.Contains(text, "The nodes&#39; files say all.") || !strings.Contains(text, "lease: 2s") {
 		t.Errorf("before the first version:\n%s", text)
@@ -199,7 +199,7 @@ func TestTheSettingsOfTheClusterAreShown(t *testing.T) {
 }
 
 func TestSomebodyLooksAfterWhatIsOutOfOrder(t *testing.T) {
-	broken := apitest.Broken()
+	broken := apitest.BrokenCluster()
 	f := broken.Facts["db2"]
 	f.Value.Conditions = []cluster.Condition{{Reason: cluster.NotRealtime, Detail: "<i>"}}
 	broken.Facts["db2"] = f
@@ -221,10 +221,10 @@ func TestSomebodyLooksAfterWhatIsOutOfOrder(t *testing.T) {
 }
 
 func TestASwitchIsPlannedAndCancelled(t *testing.T) {
-	c, at, tokens := serve(t, apitest.Shop())
-	night := apitest.Wall().Add(24 * time.Hour).Local().Format("2006-01-02T15:04")
+	c, at, tokens := serve(t, apitest.HealthyCluster())
+	night := apitest.WallTime().Add(24 * time.Hour).Local().Format("2006-01-02T15:04")
 	values := url.Values{"kind": {"switchover"}, "to": {"db2"}, "epoch": {"7"}, "at": {night}}
-	if status, to := post(t, at+"/do", tokens[auth.Operator], values); status != http.StatusSeeOther || to != "actions" || len(c.Asked()) > 0 {
+	if status, to := post(t, at+"/do", tokens[auth.Operator], values); status != http.StatusSeeOther || to != "actions" || len(c.SubmittedRequests()) > 0 {
 		t.Fatalf("%d, %s", status, to)
 	}
 	_, text := get(t, at+"/actions", tokens[auth.Operator])
@@ -241,7 +241,7 @@ func TestASwitchIsPlannedAndCancelled(t *testing.T) {
 }
 
 func TestLoginAndLogout(t *testing.T) {
-	_, at, tokens := serve(t, apitest.Shop())
+	_, at, tokens := serve(t, apitest.HealthyCluster())
 	if status, text := post(t, at+"/login", "", url.Values{"token": {"baton_wrong"}}); status != http.StatusUnauthorized ||
 		!strings.Contains(text, "not known") {
 		t.Errorf("a wrong token: %d\n%s", status, text)
@@ -279,7 +279,7 @@ func TestLoginAndLogout(t *testing.T) {
 }
 
 func TestWhatIsNoQuestionIsRefused(t *testing.T) {
-	_, at, tokens := serve(t, apitest.Shop())
+	_, at, tokens := serve(t, apitest.HealthyCluster())
 	for path, want := range map[string]int{
 		"/do?kind=explode": http.StatusBadRequest, "/switch?epoch=x": http.StatusBadRequest, "/switch?epoch=999": http.StatusNotFound,
 		"/lost-report?name=nobody": http.StatusNotFound,
@@ -327,7 +327,7 @@ func TestEveryTextHasItsChinese(t *testing.T) {
 }
 
 func TestASwitchIsSeenStepByStep(t *testing.T) {
-	before, after := api.NewStatus(apitest.Shop()), api.NewStatus(apitest.Shop())
+	before, after := api.NewStatus(apitest.HealthyCluster()), api.NewStatus(apitest.HealthyCluster())
 	after.Phase, after.Candidate = cluster.PhaseHandoff, "db2"
 	for i := range after.Nodes {
 		if after.Nodes[i].Name == "db1" {

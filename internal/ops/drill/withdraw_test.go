@@ -13,8 +13,8 @@ import (
 )
 
 func TestWithdraw_AfterInterrupt(t *testing.T) {
-	c := apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), apitest.Shop())
-	c.Behave(apitest.Ignores)
+	c := apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), apitest.HealthyCluster())
+	c.SetBehaviour(apitest.Ignores)
 	d := &drill{Options: Options{Daemon: api.NewClient(c.Socket)}}
 	defer d.Daemon.Close()
 	state, err := d.Daemon.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})

@@ -13,19 +13,20 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// set reads a GTID set that a test wrote.
-func set(text string) gtid.Set {
+// mustParseGTIDs parses a GTID set and panics if it is invalid.
+func mustParseGTIDs(text string) gtid.Set {
 	s, err := gtid.Parse(text)
 	if err != nil {
-		panic(fmt.Sprintf("a test's GTID set %q: %v", text, err))
+		panic(fmt.Sprintf("invalid GTID set %q in a test: %v", text, err))
 	}
 	return s
 }
 
-// Shop is a healthy cluster: three data nodes and a witness, db1 primary.
-func Shop() api.Snapshot {
+// HealthyCluster returns a snapshot of the cluster "shop": three data nodes and a witness, with db1
+// as primary.
+func HealthyCluster() api.Snapshot {
 	s := api.Snapshot{
-		Node: "db1", Build: "v0.1.0", Mode: cluster.ModeActive, Wall: Wall(),
+		Node: "db1", Build: "v0.1.0", Mode: cluster.ModeActive, Wall: WallTime(),
 		Settings: cluster.Settings{
 			Cluster: "shop", Lease: 750 * time.Millisecond, RenewInterval: 94 * time.Millisecond, HangTimeout: time.Second, Drift: 0.01,
 			Margin: 20 * time.Millisecond, HeartbeatInterval: time.Second, AckLeaveTimeout: 1500 * time.Millisecond, HandoffTimeout: 4 * time.Second,
@@ -66,59 +67,59 @@ func Shop() api.Snapshot {
 		},
 	}
 
-	primary := fact("db1", "up", "0-1-4711")
+	primary := newFact("db1", "up", "0-1-4711")
 	primary.ServingEpoch, primary.Gate, primary.Addresses = 7, "clients", []string{"10.77.0.50", "fd77::50"}
-	s.Facts["db1"] = aged(primary, 40*time.Millisecond)
-	s.Facts["db2"] = aged(replica("db2", "0-1-4711"), 900*time.Millisecond)
-	s.Facts["db3"] = aged(replica("db3", "0-1-4702"), 350*time.Millisecond)
-	s.Facts["w1"] = aged(cluster.Fact{Schema: 1, Node: "w1", Agent: "a", Mode: cluster.ModeActive, ConfigHash: "c0ffee"},
+	s.Facts["db1"] = agedFact(primary, 40*time.Millisecond)
+	s.Facts["db2"] = agedFact(replicaFact("db2", "0-1-4711"), 900*time.Millisecond)
+	s.Facts["db3"] = agedFact(replicaFact("db3", "0-1-4702"), 350*time.Millisecond)
+	s.Facts["w1"] = agedFact(cluster.Fact{Schema: 1, Node: "w1", Agent: "a", Mode: cluster.ModeActive, ConfigHash: "c0ffee"},
 		600*time.Millisecond)
-	return Imagined(s)
+	return WithWorld(s)
 }
 
-// CutOff is the same cluster as a node sees it that does not reach the store.
-func CutOff() api.Snapshot {
-	s := Shop()
+// StoreUnreachable returns HealthyCluster as seen by a node that cannot reach the store.
+func StoreUnreachable() api.Snapshot {
+	s := HealthyCluster()
 	s.Store = api.StoreStatus{Unreachable: true, Detail: "no majority of the store answers this node"}
-	return Imagined(s)
+	return WithWorld(s)
 }
 
-// OneHostDown is a cluster of three data nodes in which db3 is down and has left the ack set.
+// OneHostDown returns a cluster of three data nodes in which db3 is down and has left the ack set.
 func OneHostDown() api.Snapshot {
-	s := Shop()
+	s := HealthyCluster()
 	s.Settings.Nodes = s.Settings.Nodes[:3]
 	delete(s.Facts, "w1")
-	s.Facts["db3"] = aged(s.Facts["db3"].Value, time.Minute)
+	s.Facts["db3"] = agedFact(s.Facts["db3"].Value, time.Minute)
 	s.Record.Quorums = []cluster.AckQuorum{{Epoch: 7, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1}}
 	s.Store = api.StoreStatus{Leader: "db1", Members: 3, Healthy: 2}
 	s.Preview = &api.SwitchPreview{Switchover: api.SwitchPlan{Candidate: "db2", DecidedBy: cluster.OnlyCandidate}}
-	return Imagined(s)
+	return WithWorld(s)
 }
 
-// Lagging is the same cluster, asynchronous: nobody waits for its replicas, which
-// have a lot to apply, and one of them is only watched.
-func Lagging() api.Snapshot {
-	s := Shop()
+// LaggingCluster returns an asynchronous variant of HealthyCluster. Commits do not wait for
+// replicas, db2 has a large apply backlog, and db3 is in observe mode.
+func LaggingCluster() api.Snapshot {
+	s := HealthyCluster()
 	s.Settings.Durability, s.Settings.BackFill = cluster.Async, 5*time.Second
 	s.Record.Quorums = []cluster.AckQuorum{{Epoch: 7, Primary: "db1"}}
 	for n, executed := range map[cluster.NodeName]string{"db2": "0-1-4111", "db3": "0-1-4702"} {
-		f := replica(n, executed)
-		f.Server.Replica.Received = set("0-1-4702")
+		f := replicaFact(n, executed)
+		f.Server.Replica.Received = mustParseGTIDs("0-1-4702")
 		if n == "db3" {
 			f.Mode = cluster.ModeObserve
 		} else {
 			f.Server.Replica.Backlog.TransactionRate = 300
 		}
-		s.Facts[n] = aged(f, 100*time.Millisecond)
+		s.Facts[n] = agedFact(f, 100*time.Millisecond)
 	}
-	return Imagined(s)
+	return WithWorld(s)
 }
 
-// Imagined gives a snapshot the world that it would have been made of.
-func Imagined(s api.Snapshot) api.Snapshot {
+// WithWorld returns the snapshot with a decide.World that matches its other fields.
+func WithWorld(s api.Snapshot) api.Snapshot {
 	s.WorldAt = cluster.Instant(time.Hour)
 	w := decide.World{
-		Self: s.Node, ConfigHash: "c0ffee", Settings: s.Settings, Record: s.Record, RecordRev: s.Rev, WallTime: Wall().Unix(),
+		Self: s.Node, ConfigHash: "c0ffee", Settings: s.Settings, Record: s.Record, RecordRev: s.Rev, WallTime: WallTime().Unix(),
 		StoreUnavailable: s.Store.Unreachable,
 		Lease: lease.Observation{Rev: 1, Holder: s.Lease.Value.Holder, Epoch: s.Lease.Value.Epoch,
 			SeenAt: s.WorldAt.Add(-s.Lease.Age)},
@@ -130,15 +131,14 @@ func Imagined(s api.Snapshot) api.Snapshot {
 	for n, v := range s.Views {
 		w.Views[n] = decide.Observed[cluster.View]{Value: v.Value, Rev: 1, At: s.WorldAt.Add(-v.Age)}
 	}
-	w.Lags = lags(s)
+	w.Lags = computeLags(s)
 	s.World = &w
 	return s
 }
 
-// Broken is the same cluster in the middle of an election, with nearly
-// everything out of order that can be.
-func Broken() api.Snapshot {
-	s := Shop()
+// BrokenCluster returns a snapshot during an election, with almost every kind of problem present.
+func BrokenCluster() api.Snapshot {
+	s := HealthyCluster()
 	s.Rev++
 	r := &s.Record
 	r.Epoch, r.Phase, r.Primary, r.Previous, r.Since = 8, cluster.PhaseElecting, "", "db1", "2026-03-01T03:09:58Z"
@@ -154,30 +154,30 @@ func Broken() api.Snapshot {
 	s.Preview = &api.SwitchPreview{
 		Switchover: api.SwitchPlan{Refused: "a switch is going on already (electing at epoch 8): wait for it to end"},
 	}
-	s.Facts["db1"] = aged(s.Facts["db1"].Value, 9*time.Second)
+	s.Facts["db1"] = agedFact(s.Facts["db1"].Value, 9*time.Second)
 
-	db2 := replica("db2", "0-1-4711")
+	db2 := replicaFact("db2", "0-1-4711")
 	db2.Server.Replica = cluster.ReplicaFact{Source: "db1", Error: "error 1236: could not find\nthe GTID position"}
 	db2.Conditions = []cluster.Condition{{Reason: cluster.ReplicaBroken, Detail: "error 1236"},
 		{Reason: cluster.NotRealtime}}
 	db2.ConfigHash = "other"
-	s.Facts["db2"] = aged(db2, 200*time.Millisecond)
+	s.Facts["db2"] = agedFact(db2, 200*time.Millisecond)
 
-	db3 := fact("db3", cluster.ServerStopped, "")
-	db3.HoldReason, db3.Errant = "errant transactions wait for a person", set("0-3-17")
-	s.Facts["db3"] = aged(db3, 100*time.Millisecond)
+	db3 := newFact("db3", cluster.ServerStopped, "")
+	db3.HoldReason, db3.Errant = "errant transactions wait for a person", mustParseGTIDs("0-3-17")
+	s.Facts["db3"] = agedFact(db3, 100*time.Millisecond)
 	s.Views["w1"] = api.Aged[cluster.View]{Value: cluster.View{Schema: 1, Observer: "w1",
 		Nodes: map[cluster.NodeName]cluster.NodeView{
 			"db1": {Server: cluster.HealthResult{State: cluster.HealthDown, Evidence: "i/o timeout"}},
 		}}, Age: time.Second}
 	delete(s.Facts, "w1")
-	return Imagined(s)
+	return WithWorld(s)
 }
 
-// Observed is the same cluster before anybody manages it: every agent observes,
-// and the server of db1 has just died.
-func Observed() api.Snapshot {
-	s := Shop()
+// ObserveModePrimaryDown returns a cluster that Baton does not manage yet. All agents are in
+// observe mode, and the server of db1 has just crashed.
+func ObserveModePrimaryDown() api.Snapshot {
+	s := HealthyCluster()
 	s.Mode, s.Rev, s.Record, s.Lease, s.Preview, s.LastSwitch = cluster.ModeObserve, 0, cluster.Record{},
 		api.Aged[cluster.Lease]{}, nil, nil
 	s.Verdict = api.Verdict{Reason: cluster.AwaitingNodes, Detail: "not heard of, or without an answering server: db1"}
@@ -205,12 +205,12 @@ func Observed() api.Snapshot {
 		s.Facts[n] = f
 	}
 
-	return Imagined(s)
+	return WithWorld(s)
 }
 
-// Watched is the same cluster in good order.
-func Watched() api.Snapshot {
-	s := Observed()
+// ObserveModeHealthy returns a healthy cluster in which all agents are in observe mode.
+func ObserveModeHealthy() api.Snapshot {
+	s := ObserveModePrimaryDown()
 	s.ObservePlan.Bootstrap = &api.BootstrapPlan{Primary: "db1", Reason: cluster.Bootstrapped,
 		Detail: "db1 is writable and the others replicate from it"}
 	s.ObservePlan.Changes, s.ObservePlan.Reason, s.ObservePlan.Detail = false, cluster.NoReason, ""
@@ -218,11 +218,12 @@ func Watched() api.Snapshot {
 	f := s.Facts["db1"]
 	f.Value.Server.State = cluster.ServerUp
 	s.Facts["db1"] = f
-	return Imagined(s)
+	return WithWorld(s)
 }
 
-// lags are those of a cluster that commits ten transactions a second.
-func lags(s api.Snapshot) map[cluster.NodeName]cluster.Lag {
+// computeLags returns the replicas' lags, assuming that the primary commits ten transactions per
+// second.
+func computeLags(s api.Snapshot) map[cluster.NodeName]cluster.Lag {
 	all := map[cluster.NodeName]cluster.Lag{}
 	due := s.Facts[s.Record.Primary].Value.Server.Executed
 	for _, n := range s.Settings.DataNodesExcept(s.Record.Primary) {
@@ -234,22 +235,22 @@ func lags(s api.Snapshot) map[cluster.NodeName]cluster.Lag {
 	return all
 }
 
-func aged(f cluster.Fact, age time.Duration) api.Aged[cluster.Fact] {
+func agedFact(f cluster.Fact, age time.Duration) api.Aged[cluster.Fact] {
 	return api.Aged[cluster.Fact]{Value: f, Age: age}
 }
 
-func fact(n cluster.NodeName, state cluster.ServerState, executed string) cluster.Fact {
+func newFact(n cluster.NodeName, state cluster.ServerState, executed string) cluster.Fact {
 	f := cluster.Fact{Schema: 1, Node: n, Agent: "a", Seq: 12, Mode: cluster.ModeActive, ConfigHash: "c0ffee",
 		Build: "v0.1.0", Epoch: 7, RecordRev: 101}
 	f.Server = cluster.ServerFact{State: state, Flavor: "mariadb", Version: "10.11.6", BinLog: true, LogUpdates: true}
 	if executed != "" {
-		f.Server.Executed = set(executed)
+		f.Server.Executed = mustParseGTIDs(executed)
 	}
 	return f
 }
 
-func replica(n cluster.NodeName, executed string) cluster.Fact {
-	f := fact(n, cluster.ServerUp, executed)
+func replicaFact(n cluster.NodeName, executed string) cluster.Fact {
+	f := newFact(n, cluster.ServerUp, executed)
 	f.Server.ReadOnly, f.Gate = true, "readers"
 	f.Server.Replica = cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true, Receiving: true, SemiSync: true}
 	return f

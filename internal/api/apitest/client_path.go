@@ -10,12 +10,12 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 )
 
-// Surroundings implements api.Agent: hosts as Linux has them, of which one is deaf,
-// one is behind a router and one cannot be asked.
+// InspectClientPath implements api.Agent. It returns hosts with the Linux defaults: one ignores
+// gratuitous ARP, one is behind a router, and one does not respond.
 func (c *Cluster) InspectClientPath(context.Context) api.ClientPath {
 	v := func(n int64) *int64 { return &n }
-	settings := func(deaf int64) convergence.Sysctls {
-		return convergence.Sysctls{"arp_announce": 2, "arp_ignore": 0, "drop_gratuitous_arp": deaf, "rp_filter": 0,
+	settings := func(dropGratuitousARP int64) convergence.Sysctls {
+		return convergence.Sysctls{"arp_announce": 2, "arp_ignore": 0, "drop_gratuitous_arp": dropGratuitousARP, "rp_filter": 0,
 			"base_reachable_time_ms": 30000, "delay_first_probe_time": 5, "ucast_solicit": 3, "retrans_time_ms": 1000}
 	}
 	address := netip.MustParseAddr("10.77.0.50")

@@ -13,10 +13,10 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// lostMember is the one whose node does not answer any more.
+// lostMember is the store member whose node no longer responds.
 const lostMember = "w1"
 
-// StoreMembers is the list of a store of which one member is lost.
+// StoreMembers returns three members, one of which is unreachable.
 func (c *Cluster) StoreMembers(context.Context) ([]api.StoreMember, error) {
 	return []api.StoreMember{
 		{Node: "db1", ID: "a1", State: api.MemberVoter, Leader: true},
@@ -25,12 +25,12 @@ func (c *Cluster) StoreMembers(context.Context) ([]api.StoreMember, error) {
 	}, nil
 }
 
-// InviteMember replaces the lost member only.
+// InviteMember succeeds only for the unreachable member.
 func (c *Cluster) InviteMember(_ context.Context, n cluster.NodeName) (api.StoreMember, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.behaviour == StoreGone:
+	case c.behaviour == StoreUnavailable:
 		return api.StoreMember{}, &api.Error{Status: http.StatusServiceUnavailable,
 			Message: "no majority of the store answers"}
 	case n == "db1" || n == "db2":
@@ -43,10 +43,11 @@ func (c *Cluster) InviteMember(_ context.Context, n cluster.NodeName) (api.Store
 	return api.StoreMember{Node: n, ID: "d4", State: api.MemberInvited, Directory: "/var/lib/baton/shop/store"}, nil
 }
 
-// AdmitMember gives the new member its vote, unless the node is never started.
+// AdmitMember promotes the new member to a voter. With any behaviour other than Succeeds, it
+// simulates a node that never starts.
 func (c *Cluster) AdmitMember(ctx context.Context, n cluster.NodeName, id string) (api.StoreMember, error) {
 	c.mu.Lock()
-	obeys := c.behaviour == Obeys
+	obeys := c.behaviour == Succeeds
 	c.mu.Unlock()
 	if obeys {
 		return api.StoreMember{Node: n, ID: id, State: api.MemberVoter}, nil
@@ -55,7 +56,7 @@ func (c *Cluster) AdmitMember(ctx context.Context, n cluster.NodeName, id string
 	return api.StoreMember{Node: n, ID: id, State: api.MemberInvited}, nil
 }
 
-// Lost is the one audit that there is.
+// LostReports returns one fixed report.
 func (c *Cluster) LostReports(context.Context) ([]api.LostReport, error) {
 	return []api.LostReport{{
 		Name: "6", Directory: "/var/lib/baton/lost/shop/6", At: "2026-03-01T12:00:00Z", Node: "db3",
@@ -68,7 +69,7 @@ func (c *Cluster) LostReports(context.Context) ([]api.LostReport, error) {
 	}}, nil
 }
 
-// LostCheck finds both rows changed.
+// CheckLostReport reports that both rows have changed on the primary.
 func (c *Cluster) CheckLostReport(ctx context.Context, name string) (api.LostReport, error) {
 	if name != "6" {
 		return api.LostReport{}, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node has no audit %s", name),
@@ -84,7 +85,7 @@ func (c *Cluster) CheckLostReport(ctx context.Context, name string) (api.LostRep
 	return one, nil
 }
 
-// LostFile is a line of it.
+// OpenLostReport returns a one-line report.
 func (c *Cluster) OpenLostReport(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
 	switch {
 	case name != "6":
@@ -96,7 +97,8 @@ func (c *Cluster) OpenLostReport(_ context.Context, name string, transactions bo
 	return io.NopCloser(strings.NewReader("Transactions that db3 has and the primary db1 lacks\n")), nil
 }
 
-// Ledger has two clients; of a broken cluster it is old, and not complete.
+// ConnectionTable returns two connections. If the cluster has no primary, the table is stale and
+// incomplete.
 func (c *Cluster) ConnectionTable(context.Context) (api.ConnectionTable, error) {
 	snap := c.Snapshot()
 	l := api.ConnectionTable{Node: "db1", Age: timeline.Millis(400 * time.Millisecond), Limit: 50_000,
