@@ -37,16 +37,16 @@ type statusCache struct {
 	switches     atomic.Pointer[[]api.SwitchSummary]
 }
 
-func (w *statusCache) Serving() public.Serving {
+func (w *statusCache) LeaseState() public.LeaseState {
 	if k := w.renewer.Load(); k != nil {
 		if s := k.published.Load(); s != nil {
 			return *s
 		}
 	}
-	return public.Serving{}
+	return public.LeaseState{}
 }
 
-func (w *statusCache) Look() *public.Observation { return w.observation.Load() }
+func (w *statusCache) LastObservation() *public.Observation { return w.observation.Load() }
 
 func (w *statusCache) Snapshot() (api.Snapshot, bool) { return w.live.Snapshot() }
 
@@ -78,8 +78,8 @@ func (l *loop) publishStatus(in reconcile.Input, w decide.World) {
 	if l.statusCache == nil {
 		return
 	}
-	observation := &public.Observation{At: in.Now, Stale: max(2*l.Settings.GracePeriod(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
-		NotPrimary: reconcile.WhyNotWritable(in), NotReplica: reconcile.WhyNotHealthyReplica(in), Unwell: unhealthyReason(in, w)}
+	observation := &public.Observation{At: in.Now, MaxAge: max(2*l.Settings.GracePeriod(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
+		NotPrimary: reconcile.WhyNotWritable(in), NotReplica: reconcile.WhyNotHealthyReplica(in), Unhealthy: unhealthyReason(in, w)}
 	if lag, known := l.ReadLag(l.Self, in.Own.Server.Executed, in.Now); known {
 		observation.AppliedAt, observation.Interval = in.Now.Add(-lag), l.Settings.PollInterval()
 	}
@@ -127,7 +127,7 @@ func (p *listenErrors) update(address, wrong string) string {
 // serveHTTP serves HTTP on every address in http.listen until ctx is cancelled.
 func (a *Agent) serveHTTP(ctx context.Context, again time.Duration) {
 	h := web.Handler(web.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
-		API: a.apiServer, Door: a.newAuthenticator(), Now: a.Wall, Log: a.Log, Stay: public.Stay, Provider: oidcProvider(a.Config.HTTP.Login)})
+		API: a.apiServer, Door: a.newAuthenticator(), Now: a.Wall, Log: a.Log, Stay: public.MarkLongLived, Provider: oidcProvider(a.Config.HTTP.Login)})
 	a.serveWithRetry(ctx, a.Config.HTTP.Listen, again, cluster.HTTPNotListening,
 		func(ctx context.Context, address string, listening func()) error {
 			return a.serveHTTPOn(ctx, address, h, listening)

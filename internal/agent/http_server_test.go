@@ -38,32 +38,32 @@ func TestStatusCache_ShowsLeaseWithoutLocking(t *testing.T) {
 	k.changed, k.renewNow = make(chan struct{}, 1), make(chan struct{}, 1)
 	k.renew = func(context.Context, node.Renewal) (cluster.Revision, error) { return 60, nil }
 	w := &statusCache{}
-	if w.Serving() != (public.Serving{}) {
+	if w.LeaseState() != (public.LeaseState{}) {
 		t.Error("a lease is shown before the renewer exists")
 	}
 	w.renewer.Store(k)
 	k.setDesiredEpoch(5, &node.ClusterCache{RecordRev: 51})
 	before := clock.Now()
 	k.renewOnce(t.Context(), k.nextRenewal())
-	s := w.Serving()
-	if s.Epoch != 5 || s.Open || s.Until < before.Add(time.Second) {
+	s := w.LeaseState()
+	if s.Epoch != 5 || s.GateOpen || s.Until < before.Add(time.Second) {
 		t.Errorf("after a renewal: %+v", s)
 	}
-	if err := k.OpenGate(t.Context(), 5); err != nil || !w.Serving().Open {
-		t.Errorf("after opening: %+v, %v", w.Serving(), err)
+	if err := k.OpenGate(t.Context(), 5); err != nil || !w.LeaseState().GateOpen {
+		t.Errorf("after opening: %+v, %v", w.LeaseState(), err)
 	}
 	k.mu.Lock() // while the gate is being extended, for instance
-	s = w.Serving()
+	s = w.LeaseState()
 	k.mu.Unlock()
-	if !s.Open {
+	if !s.GateOpen {
 		t.Errorf("while the lock is held: %+v", s)
 	}
 	k.OnGateClosed()
-	if w.Serving().Open {
+	if w.LeaseState().GateOpen {
 		t.Error("the gate is shown as open after it was closed")
 	}
 	k.Latch(5)
-	if s := w.Serving(); s.Until != 0 || s.Open {
+	if s := w.LeaseState(); s.Until != 0 || s.GateOpen {
 		t.Errorf("after the fence: %+v", s)
 	}
 }
@@ -77,7 +77,7 @@ func startHTTPAgent(t *testing.T, http config.HTTP) (conditions <-chan string) {
 		events: make(chan event, 64), live: &api.LiveState{}}
 	a.statusCache.live, a.statusCache.lateRenewals = a.live, &a.lateRenewals
 	a.apiServer = a.newAPIServer()
-	a.statusCache.observation.Store(&public.Observation{At: clock.Now(), Stale: time.Hour, Node: "db2",
+	a.statusCache.observation.Store(&public.Observation{At: clock.Now(), MaxAge: time.Hour, Node: "db2",
 		NotPrimary: "the primary is db1, this is db2"})
 	ctx, stop := context.WithCancel(t.Context())
 	done, details := make(chan struct{}), make(chan string, 1) // the second channel keeps only the latest value

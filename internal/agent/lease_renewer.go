@@ -39,14 +39,14 @@ type leaseRenewer struct {
 	holder        node.LeaseHolder
 	onRenewed     func(now cluster.Instant) // the store accepted a renewal, so it is alive
 	onLateRenewal func(detail string)       // a renewal was late
-	published     atomic.Pointer[public.Serving]
+	published     atomic.Pointer[public.LeaseState]
 }
 
 // publishAndUnlock publishes the state of the lease and the gate for readers that must not wait for
 // the lock, and then releases the lock. Use it after any change to either.
 func (k *leaseRenewer) publishAndUnlock() {
-	k.published.Store(&public.Serving{Epoch: k.holder.Current.Epoch, Until: k.holder.Current.Until, Open: k.holder.GateOpen,
-		Lowest: k.holder.MinRemaining(clock.Now())})
+	k.published.Store(&public.LeaseState{Epoch: k.holder.Current.Epoch, Until: k.holder.Current.Until, GateOpen: k.holder.GateOpen,
+		LowestRemaining: k.holder.MinRemaining(clock.Now())})
 	k.mu.Unlock()
 }
 

@@ -123,12 +123,14 @@ func (c *Cluster) SetObservation(look public.Observation) {
 // publicSource implements public.Source for a fake cluster. Its clock is fixed at 0.
 type publicSource struct{ c *Cluster }
 
-func (w publicSource) Serving() public.Serving        { return public.Serving{Until: 1, Open: true} }
+func (w publicSource) LeaseState() public.LeaseState {
+	return public.LeaseState{Until: 1, GateOpen: true}
+}
 func (w publicSource) Snapshot() (api.Snapshot, bool) { return w.c.Live.Snapshot() }
 func (w publicSource) Switches() []api.SwitchSummary  { return nil }
 func (w publicSource) LateRenewals() int64            { return 0 }
 
-func (w publicSource) Look() *public.Observation {
+func (w publicSource) LastObservation() *public.Observation {
 	w.c.mu.Lock()
 	defer w.c.mu.Unlock()
 	return w.c.observation

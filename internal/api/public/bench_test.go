@@ -14,12 +14,12 @@ import (
 	"github.com/baton-db/baton/internal/api/public"
 )
 
-// BenchmarkPrimary is what one check costs this agent: the answer alone, and with all
-// of the server around it, on connections that stay and on one for each check.
+// BenchmarkPrimary measures the cost of one health check: the handler alone, and the whole server
+// with a persistent connection and with a new connection per check.
 func BenchmarkPrimary(b *testing.B) {
 	b.Run("answer", func(b *testing.B) {
-		h, r := primary().handler(), httptest.NewRequest("GET", "/primary", nil)
-		w := &void{head: http.Header{}}
+		h, r := primaryNode().handler(), httptest.NewRequest("GET", "/primary", nil)
+		w := &discardWriter{head: http.Header{}}
 		b.ReportAllocs()
 		for b.Loop() {
 			h.ServeHTTP(w, r)
@@ -27,55 +27,55 @@ func BenchmarkPrimary(b *testing.B) {
 	})
 
 	b.Run("no", func(b *testing.B) {
-		h, r := replica().handler(), httptest.NewRequest("GET", "/primary", nil)
-		w := &void{head: http.Header{}}
+		h, r := replicaNode().handler(), httptest.NewRequest("GET", "/primary", nil)
+		w := &discardWriter{head: http.Header{}}
 		b.ReportAllocs()
 		for b.Loop() {
 			h.ServeHTTP(w, r)
 		}
 	})
 
-	b.Run("connection kept", func(b *testing.B) {
-		at := serve(b, primary())
+	b.Run("persistent connection", func(b *testing.B) {
+		at := startServer(b, primaryNode())
 		c := dial(b, at)
 		defer c.Close()
 		in := bufio.NewReader(c)
 		b.ReportAllocs()
 		for b.Loop() {
-			check(b, c, in, "GET /primary HTTP/1.1\r\nHost: db1\r\n\r\n")
+			sendCheck(b, c, in, "GET /primary HTTP/1.1\r\nHost: db1\r\n\r\n")
 		}
 	})
 
-	b.Run("as HAProxy asks", func(b *testing.B) {
-		at := serve(b, primary())
+	b.Run("new connection per check", func(b *testing.B) {
+		at := startServer(b, primaryNode())
 		b.ReportAllocs()
 		for b.Loop() {
 			c := dial(b, at)
-			check(b, c, bufio.NewReader(c), "OPTIONS /primary HTTP/1.0\r\n\r\n")
+			sendCheck(b, c, bufio.NewReader(c), "OPTIONS /primary HTTP/1.0\r\n\r\n")
 			_ = c.Close()
 		}
 	})
 }
 
 func BenchmarkMetrics(b *testing.B) {
-	n, shop := primary(), apitest.HealthyCluster()
+	n, shop := primaryNode(), apitest.HealthyCluster()
 	n.snapshot = &shop
 	h, r := n.handler(), httptest.NewRequest("GET", "/metrics", nil)
-	w := &void{head: http.Header{}}
+	w := &discardWriter{head: http.Header{}}
 	b.ReportAllocs()
 	for b.Loop() {
 		h.ServeHTTP(w, r)
 	}
 }
 
-// void takes an answer.
-type void struct{ head http.Header }
+// discardWriter is an http.ResponseWriter that discards the response.
+type discardWriter struct{ head http.Header }
 
-func (v *void) Header() http.Header         { return v.head }
-func (v *void) Write(b []byte) (int, error) { return len(b), nil }
-func (v *void) WriteHeader(int)             {}
+func (v *discardWriter) Header() http.Header         { return v.head }
+func (v *discardWriter) Write(b []byte) (int, error) { return len(b), nil }
+func (v *discardWriter) WriteHeader(int)             {}
 
-func serve(b *testing.B, n *node) (at string) {
+func startServer(b *testing.B, n *fakeNode) (at string) {
 	b.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -102,14 +102,14 @@ func dial(b *testing.B, at string) net.Conn {
 	return c
 }
 
-func check(b *testing.B, c io.Writer, in *bufio.Reader, question string) {
+func sendCheck(b *testing.B, c io.Writer, in *bufio.Reader, request string) {
 	b.Helper()
-	if _, err := io.WriteString(c, question); err != nil {
+	if _, err := io.WriteString(c, request); err != nil {
 		b.Fatal(err)
 	}
 	r, err := http.ReadResponse(in, nil)
 	if err != nil || r.StatusCode != 200 {
-		b.Fatalf("answered %v, %v", r, err)
+		b.Fatalf("got response %v, %v", r, err)
 	}
 	_, _ = io.Copy(io.Discard, r.Body)
 }

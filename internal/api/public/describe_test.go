@@ -7,13 +7,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Describe lists the metrics, as Markdown.
-func Describe() string {
+// MetricsMarkdown returns a Markdown table of all metrics.
+func MetricsMarkdown() string {
 	var b strings.Builder
 	b.WriteString("| metric | type | labels | meaning |\n|---|---|---|---|\n")
-	for _, m := range catalogue() {
+	for _, m := range metricCatalogue() {
 		kind := map[prometheus.ValueType]string{prometheus.GaugeValue: "gauge", prometheus.CounterValue: "counter",
-			summary: "summary"}[m.kind]
+			summaryType: "summary"}[m.kind]
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", m.name, kind, strings.Join(m.labels, ", "), m.help)
 	}
 	return b.String()

@@ -16,21 +16,22 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/proxy/haproxy/haproxytest"
 )
 
-// host is one on which an agent answers checks, and a server says its name.
-type host struct {
-	checks, server int // ports
-	answers        atomic.Pointer[http.Handler]
+// fakeHost serves an agent's health checks on one port, and a fake database that returns its name
+// on another.
+type fakeHost struct {
+	checkPort, serverPort int
+	handler               atomic.Pointer[http.Handler]
 }
 
-func (h *host) is(n *node) {
+func (h *fakeHost) setNode(n *fakeNode) {
 	answer := n.handler()
-	h.answers.Store(&answer)
+	h.handler.Store(&answer)
 }
 
-func newHost(t *testing.T, name string, n *node) *host {
+func newFakeHost(t *testing.T, name string, n *fakeNode) *fakeHost {
 	t.Helper()
-	h := &host{}
-	h.is(n)
+	h := &fakeHost{}
+	h.setNode(n)
 	checks, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +40,7 @@ func newHost(t *testing.T, name string, n *node) *host {
 	ended := make(chan error, 1)
 	go func() {
 		ended <- public.Serve(ctx, checks, nil, true, http.HandlerFunc(
-			func(w http.ResponseWriter, r *http.Request) { (*h.answers.Load()).ServeHTTP(w, r) }), slog.New(slog.DiscardHandler))
+			func(w http.ResponseWriter, r *http.Request) { (*h.handler.Load()).ServeHTTP(w, r) }), slog.New(slog.DiscardHandler))
 	}()
 	server, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -67,30 +68,31 @@ func newHost(t *testing.T, name string, n *node) *host {
 		<-served
 	})
 
-	h.checks, h.server = checks.Addr().(*net.TCPAddr).Port, server.Addr().(*net.TCPAddr).Port
+	h.checkPort, h.serverPort = checks.Addr().(*net.TCPAddr).Port, server.Addr().(*net.TCPAddr).Port
 	return h
 }
 
-// TestHAProxyFindsThePrimaryAndTheReplicasByItself: with the checks of docs/endpoints/proxies.md.
-func TestHAProxyFindsThePrimaryAndTheReplicasByItself(t *testing.T) {
-	db1, db2 := newHost(t, "db1", primary()), newHost(t, "db2", replica())
+// TestHAProxy_RoutesByHealthChecks runs HAProxy with the health checks from
+// docs/endpoints/proxies.md.
+func TestHAProxy_RoutesByHealthChecks(t *testing.T) {
+	db1, db2 := newFakeHost(t, "db1", primaryNode()), newFakeHost(t, "db2", replicaNode())
 	section := func(name, check string) string {
 		text := fmt.Sprintf("listen %s\n    bind unix@DIR/%s\n    option httpchk %s\n    default-server check inter 20ms fall 2 rise 1 on-marked-down shutdown-sessions\n", name, name, check)
-		for i, h := range []*host{db1, db2} {
-			text += fmt.Sprintf("    server db%d 127.0.0.1:%d port %d\n", i+1, h.server, h.checks)
+		for i, h := range []*fakeHost{db1, db2} {
+			text += fmt.Sprintf("    server db%d 127.0.0.1:%d port %d\n", i+1, h.serverPort, h.checkPort)
 		}
 		return text
 	}
 	h := haproxytest.Start(t, "admin", section("write", "OPTIONS /primary")+section("read", "OPTIONS /replica?lag=3s")+
 		section("get", "GET /primary"))
-	leads := func(name string) string {
+	routedTo := func(name string) string {
 		c, err := net.Dial("unix", h.Dir+"/"+name)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
 		_ = c.SetDeadline(time.Now().Add(time.Minute))
-		who, _ := io.ReadAll(c) // nobody: the connection ends at once
+		who, _ := io.ReadAll(c) // without a backend, the connection closes at once
 		return string(who)
 	}
 	await := func(name, want string) {
@@ -98,8 +100,8 @@ func TestHAProxyFindsThePrimaryAndTheReplicasByItself(t *testing.T) {
 		again := time.NewTicker(5 * time.Millisecond)
 		defer again.Stop()
 		steady := 0
-		for limit := time.After(time.Minute); steady < 4; { // with two servers up it would be the other one's turn
-			got := leads(name)
+		for limit := time.After(time.Minute); steady < 4; { // repeat, because round robin would reveal a second backend
+			got := routedTo(name)
 			if got == want {
 				steady++
 			} else {
@@ -108,7 +110,7 @@ func TestHAProxyFindsThePrimaryAndTheReplicasByItself(t *testing.T) {
 			select {
 			case <-again.C:
 			case <-limit:
-				t.Fatalf("%s leads to %q, want %q:\n%s", name, got, want, h.Ask(t, "show servers state"))
+				t.Fatalf("%s routes to %q, want %q:\n%s", name, got, want, h.Ask(t, "show servers state"))
 			}
 		}
 	}
@@ -116,19 +118,19 @@ func TestHAProxyFindsThePrimaryAndTheReplicasByItself(t *testing.T) {
 	await("get", "db1")
 	await("read", "db2")
 
-	over := primary()
-	over.now = over.serving.Until // the lease ends, and nothing else happens
-	db1.is(over)
+	expired := primaryNode()
+	expired.now = expired.serving.Until // the lease expires and nothing else changes
+	db1.setNode(expired)
 	await("write", "")
 	await("get", "")
-	db2.is(primary())
+	db2.setNode(primaryNode())
 	await("write", "db2")
 	await("read", "")
-	db1.is(replica())
+	db1.setNode(replicaNode())
 	await("read", "db1")
-	late := replica()
-	late.now = late.look.AppliedAt.Add(3*time.Second + 1)
-	db1.is(late)
+	late := replicaNode()
+	late.now = late.observation.AppliedAt.Add(3*time.Second + 1)
+	db1.setNode(late)
 	await("read", "")
 	if state := h.Ask(t, "show servers state read"); !strings.Contains(state, " db1 ") {
 		t.Error(state)

@@ -14,8 +14,8 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-// measured gives a node a cluster in which there is something to say of everything.
-func measured(n *node) *node {
+// withAllMetrics gives a node a snapshot in which every metric has a value.
+func withAllMetrics(n *fakeNode) *fakeNode {
 	shop := apitest.HealthyCluster()
 	shop.LastSwitch = &api.SwitchSummary{Kind: "failover", At: "2026-03-01T03:00:00Z", Took: 1500 * 1000 * 1000}
 	shop.EndpointCalls = []convergence.EndpointLatency{{Endpoint: "dns", Kind: "dns",
@@ -31,19 +31,19 @@ func measured(n *node) *node {
 	return n
 }
 
-// series are the numbers that a node serves, by name and labels. The label cluster is left
-// out, which every one of them has to have.
-func series(t *testing.T, n *node) map[string]string {
+// scrapeSeries returns a node's metric values by name and labels. It checks that every series has
+// the label cluster, and omits that label from the keys.
+func scrapeSeries(t *testing.T, n *fakeNode) map[string]string {
 	t.Helper()
 	found, ofShop := map[string]string{}, regexp.MustCompile(`(,?)cluster="shop"(,?)`)
-	for line := range strings.Lines(ask(n.handler(), "GET", "/metrics").Body.String()) {
+	for line := range strings.Lines(doRequest(n.handler(), "GET", "/metrics").Body.String()) {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
 		cut := strings.LastIndex(line, " ")
 		name, value := line[:cut], strings.TrimSpace(line[cut:])
 		if !ofShop.MatchString(name) {
-			t.Errorf("%s does not say of which cluster it is", name)
+			t.Errorf("%s has no cluster label", name)
 		}
 		name = ofShop.ReplaceAllStringFunc(name, func(label string) string {
 			if strings.HasPrefix(label, ",") && strings.HasSuffix(label, ",") {
@@ -56,8 +56,8 @@ func series(t *testing.T, n *node) map[string]string {
 	return found
 }
 
-func TestTheMetrics(t *testing.T) {
-	got := series(t, measured(primary()))
+func TestMetrics_Values(t *testing.T) {
+	got := scrapeSeries(t, withAllMetrics(primaryNode()))
 	for name, value := range map[string]string{
 		"baton_primary": "1", "baton_lease_remaining_seconds": "1", "baton_lease_late_renewals_total": "3",
 		"baton_loop_age_seconds":              "1",
@@ -84,84 +84,84 @@ func TestTheMetrics(t *testing.T) {
 		}
 	}
 
-	if got := series(t, replica()); got["baton_replica_lag_seconds"] != "3" || got["baton_primary"] != "0" {
-		t.Errorf("of a replica: %v", got)
+	if got := scrapeSeries(t, replicaNode()); got["baton_replica_lag_seconds"] != "3" || got["baton_primary"] != "0" {
+		t.Errorf("metrics of a replica: %v", got)
 	}
 }
 
-// TestDashboardsGoOnWorking: series.txt has what people's dashboards and alerts may ask for.
-// A line is added with a new metric and never goes: a metric with a better name is served
-// under its old one, too.
-func TestDashboardsGoOnWorking(t *testing.T) {
+// TestMetrics_KeepReleasedSeries checks that all series in series.txt are still exported, because
+// users' dashboards and alerts may use them. Add a line for each new metric and never remove one: a
+// renamed metric is also exported under its old name.
+func TestMetrics_KeepReleasedSeries(t *testing.T) {
 	names, err := os.ReadFile("testdata/series.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	of := []map[string]string{series(t, measured(primary())), series(t, measured(replica()))}
+	of := []map[string]string{scrapeSeries(t, withAllMetrics(primaryNode())), scrapeSeries(t, withAllMetrics(replicaNode()))}
 	for name := range strings.Lines(string(names)) {
 		name = strings.TrimSpace(name)
 		if of[0][name] == "" && of[1][name] == "" {
-			t.Errorf("%s is served no more", name)
+			t.Errorf("%s is no longer exported", name)
 		}
 	}
 
-	page := ask(measured(primary()).handler(), "GET", "/metrics").Body.String()
+	page := doRequest(withAllMetrics(primaryNode()).handler(), "GET", "/metrics").Body.String()
 	for old, now := range map[string]string{
 		"baton_endpoint_repaired":            "baton_endpoint_repairs_total",
 		"baton_endpoint_calls_seconds_total": "baton_endpoint_call_seconds_sum",
 	} {
 		if help := "# HELP " + old + " Old name of " + now + ".\n"; !strings.Contains(page, help) {
-			t.Errorf("nobody is told the new name of %s:\n%s", old, page)
+			t.Errorf("the help of %s does not give the new name:\n%s", old, page)
 		}
 	}
 }
 
-// TestTheMetricsFollowTheConventions, as the linter of Prometheus has them.
-func TestTheMetricsFollowTheConventions(t *testing.T) {
-	for name, n := range map[string]*node{"primary": measured(primary()), "replica": measured(replica())} {
-		if out := promtool(t, ask(n.handler(), "GET", "/metrics").Body, "check", "metrics"); out != "" {
-			t.Errorf("of a %s: %s", name, out)
+// TestMetrics_PassPromtoolLint checks the metrics with the Prometheus linter.
+func TestMetrics_PassPromtoolLint(t *testing.T) {
+	for name, n := range map[string]*fakeNode{"primary": withAllMetrics(primaryNode()), "replica": withAllMetrics(replicaNode())} {
+		if out := runPromtool(t, doRequest(n.handler(), "GET", "/metrics").Body, "check", "metrics"); out != "" {
+			t.Errorf("metrics of a %s: %s", name, out)
 		}
 	}
 }
 
-// The files for people's Prometheus and Grafana.
+// The example files for Prometheus and Grafana.
 const (
-	alerts    = "../../../docs/examples/prometheus/alerts.yaml"
-	dashboard = "../../../docs/examples/prometheus/dashboard.json"
+	alertsFile    = "../../../docs/examples/prometheus/alerts.yaml"
+	dashboardFile = "../../../docs/examples/prometheus/dashboard.json"
 )
 
-func TestTheAlerts(t *testing.T) {
-	t.Log(promtool(t, nil, "check", "rules", alerts))
-	t.Log(promtool(t, nil, "test", "rules", "testdata/alerts.yaml"))
+func TestAlertRules_PassPromtool(t *testing.T) {
+	t.Log(runPromtool(t, nil, "check", "rules", alertsFile))
+	t.Log(runPromtool(t, nil, "test", "rules", "testdata/alerts.yaml"))
 }
 
-func TestAlertsAndDashboardAskForWhatThereIs(t *testing.T) {
-	served := ask(measured(primary()).handler(), "GET", "/metrics").Body.String() +
-		ask(measured(replica()).handler(), "GET", "/metrics").Body.String()
-	for _, file := range []string{alerts, dashboard} {
+func TestAlertsAndDashboard_UseExistingMetrics(t *testing.T) {
+	served := doRequest(withAllMetrics(primaryNode()).handler(), "GET", "/metrics").Body.String() +
+		doRequest(withAllMetrics(replicaNode()).handler(), "GET", "/metrics").Body.String()
+	for _, file := range []string{alertsFile, dashboardFile} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		asked := regexp.MustCompile(`\bbaton_[a-z_]+`).FindAllString(string(text), -1)
-		if len(asked) < 10 {
-			t.Errorf("%s asks for %v only", file, asked)
+		used := regexp.MustCompile(`\bbaton_[a-z_]+`).FindAllString(string(text), -1)
+		if len(used) < 10 {
+			t.Errorf("%s uses only %v", file, used)
 		}
-		for _, name := range asked {
+		for _, name := range used {
 			if !strings.Contains(served, "\n"+name+"{") || strings.Contains(served, name+" Old name") {
-				t.Errorf("%s asks for %s, which is not served, or is an old name", file, name)
+				t.Errorf("%s uses %s, which is not exported or is an old name", file, name)
 			}
 		}
 	}
 }
 
-// promtool is what the tool of Prometheus says. It has to be content.
-func promtool(t *testing.T, in io.Reader, args ...string) string {
+// runPromtool runs promtool and returns its output. The test fails if promtool fails.
+func runPromtool(t *testing.T, in io.Reader, args ...string) string {
 	t.Helper()
 	program, err := exec.LookPath("promtool")
 	if err != nil {
-		t.Skip("SKIPPED: there is no promtool here (Debian: apt-get install prometheus)")
+		t.Skip("SKIPPED: promtool is not installed (Debian: apt-get install prometheus)")
 	}
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Stdin = in

@@ -1,22 +1,21 @@
-// Package public answers what load balancers, keepalived and Prometheus ask of one
-// node: may clients be led here, and how is the cluster?
+// Package public implements the health checks, status documents and metrics that load balancers,
+// keepalived and Prometheus request from a node.
 //
-// It changes nothing, writes nowhere and asks nobody: not the store, not the server,
-// not the agent's loop. The rule that must not be broken: /primary says yes only at a
-// moment in which this node holds the lease by its own clock and its gate is open,
-// whatever else of the agent stands still.
+// It changes nothing and does not call the store, the server or the agent's main loop. Invariant:
+// /primary succeeds only while this node holds the lease according to its own clock and its gate is
+// open, even if the rest of the agent is stalled.
 //
-//	GET /primary          200 if clients that write may be led here, 503 if not
-//	GET /replica?lag=10s  200 if this server follows the primary, and is no further behind
-//	GET /throttle?lag=2s  200 if batch jobs may continue, 429 if a replica lags
-//	GET /health           200 if this node's agent and its server are well
-//	GET /cluster          the status of the cluster, as JSON
-//	GET /history          the switches of the past, as JSON
-//	GET /metrics          for Prometheus
+//	GET /primary           200 if writers may be routed here, otherwise 503
+//	GET /replica?lag=10s   200 if this server replicates from the primary within the lag limit
+//	GET /throttle?lag=2s   200 if batch jobs may continue, 429 if a replica lags
+//	GET /health            200 if this node's agent and server are healthy
+//	GET /cluster           cluster status as JSON
+//	GET /history           past failovers and switchovers as JSON
+//	GET /metrics           Prometheus metrics
 //
-// HEAD and OPTIONS get the same status without a body. The first four answer in one
-// line of text, or in JSON to those who accept only that. Anonymous callers get no free
-// text (api.VisibleTo).
+// HEAD and OPTIONS return the same status without a body. The first four routes respond with one
+// line of text, or with JSON if the client accepts only JSON. Anonymous callers get no free text
+// (api.VisibleTo).
 package public
 
 import (
@@ -35,230 +34,233 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// Serving is what the part of the agent knows that renews the lease. It is never
-// older than the newest renewal.
-type Serving struct {
-	Epoch cluster.Epoch
-	Until cluster.Instant // the lease's end; 0: none is held
-	Open  bool            // the gate is open for as long as it lasts
-	// Lowest is the least that was left of it at a renewal lately; 0: not known.
-	Lowest time.Duration
+// LeaseState is the state of the lease as known to the lease renewer. It always reflects the latest
+// renewal.
+type LeaseState struct {
+	Epoch    cluster.Epoch
+	Until    cluster.Instant // expiry time of the lease; 0 if none is held
+	GateOpen bool            // the gate is open until the lease expires
+	// LowestRemaining is the lowest remaining lease time at a recent renewal, or 0 if unknown.
+	LowestRemaining time.Duration
 }
 
-// Observation is what the agent's loop made of its newest look at this host.
+// Observation is the result of the main loop's latest check of this host.
 type Observation struct {
-	At    cluster.Instant
-	Stale time.Duration // after which it says nothing of the present any more
-	Node  cluster.NodeName
-	Epoch cluster.Epoch
-	// NotPrimary and NotReplica say why clients are not to be led here for writing, or
-	// for reading; each is empty if they may. Unwell says what is wrong with this node.
-	NotPrimary, NotReplica, Unwell string
-	// AppliedAt is At less this server's lag (node.ReadLag); 0 if that is unknown.
+	At     cluster.Instant
+	MaxAge time.Duration // age after which the observation is stale
+	Node   cluster.NodeName
+	Epoch  cluster.Epoch
+	// NotPrimary and NotReplica explain why writers or readers must not be routed here. Each is
+	// empty if they may be. Unhealthy describes what is wrong with this node.
+	NotPrimary, NotReplica, Unhealthy string
+	// AppliedAt is At minus this server's lag (node.ReadLag), or 0 if the lag is unknown.
 	AppliedAt cluster.Instant
 	// Interval is the longest regular time until the next observation.
 	Interval time.Duration
 }
 
-// lag is this server's lag at now. It grows while the next observation is overdue.
+// lag returns this server's lag at the time now. It grows while the next observation is overdue.
 func (o *Observation) lag(now cluster.Instant) time.Duration {
 	return max(o.At, now.Add(-o.Interval)).Sub(o.AppliedAt)
 }
 
-// Source is where answers come from. None of its methods may wait for anything.
+// Source provides the data for the responses. Its methods must not block.
 type Source interface {
-	Serving() Serving
-	Look() *Observation // nil before the first one
+	LeaseState() LeaseState
+	LastObservation() *Observation // nil before the first observation
 	Snapshot() (api.Snapshot, bool)
-	// Switches are those of the past, newest first, as they were read last.
+	// Switches returns the cached list of past switches, newest first.
 	Switches() []api.SwitchSummary
-	// LateRenewals counts the renewals of the lease that came late.
+	// LateRenewals returns the number of late lease renewals.
 	LateRenewals() int64
 }
 
-// Handler answers from source, of a cluster of that name. now is this host's clock.
+// Handler returns the HTTP handler for the named cluster, with data from source. now is this host's
+// clock.
 func Handler(name string, source Source, now func() cluster.Instant, log *slog.Logger) http.Handler {
 	h := &handler{
-		source: source, now: now, heavy: make(chan struct{}, 2), text: []string{"text/plain; charset=utf-8"},
-		json:  []string{"application/json"},
-		fresh: []string{"no-store"}, methods: []string{"GET, HEAD, OPTIONS"},
+		source: source, now: now, documentSlots: make(chan struct{}, 2), text: []string{"text/plain; charset=utf-8"},
+		json:    []string{"application/json"},
+		noStore: []string{"no-store"}, methods: []string{"GET, HEAD, OPTIONS"},
 	}
 	h.metrics = metricsHandler(name, source, now, log)
 	return h
 }
 
 type handler struct {
-	source  Source
-	now     func() cluster.Instant
-	metrics http.Handler
-	heavy   chan struct{} // held by those who get a document; few at a time
+	source        Source
+	now           func() cluster.Instant
+	metrics       http.Handler
+	documentSlots chan struct{} // semaphore that limits concurrent document requests
 
-	// Values of headers, made once.
-	text, json, fresh, methods []string
+	// Header values, allocated once.
+	text, json, noStore, methods []string
 }
 
-// verdict is yes, or no because of something.
-type verdict struct {
-	yes  bool
+// checkResult is the result of a health check, with the reason.
+type checkResult struct {
+	ok   bool
 	text string
 }
 
-func no(why string) verdict { return verdict{text: why} }
+func failedCheck(why string) checkResult { return checkResult{text: why} }
 
 // ServeHTTP implements http.Handler.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	head := w.Header()
-	head["Cache-Control"] = h.fresh
+	head["Cache-Control"] = h.noStore
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
 	case http.MethodOptions:
 		head["Allow"] = h.methods
 	default:
 		head["Allow"] = h.methods
-		h.write(w, r, http.StatusMethodNotAllowed, verdict{text: "nothing can be changed here"})
+		h.write(w, r, http.StatusMethodNotAllowed, checkResult{text: "method not allowed: this endpoint is read-only"})
 		return
 	}
 
 	switch r.URL.Path {
 	case "/primary":
-		h.say(w, r, h.primary())
+		h.writeCheck(w, r, h.checkPrimary())
 	case "/replica":
-		h.replica(w, r)
+		h.serveReplica(w, r)
 	case "/throttle":
-		h.throttle(w, r)
+		h.serveThrottle(w, r)
 	case "/health":
-		h.say(w, r, h.health())
+		h.writeCheck(w, r, h.checkHealth())
 	case "/cluster", "/history", "/metrics":
-		h.document(w, r)
+		h.serveDocument(w, r)
 	default:
-		h.write(w, r, http.StatusNotFound, verdict{
-			text: "there are /primary, /replica?lag=10s, /throttle, /health, /cluster, /history and /metrics"})
+		h.write(w, r, http.StatusNotFound, checkResult{
+			text: "not found; use /primary, /replica?lag=10s, /throttle, /health, /cluster, /history or /metrics"})
 	}
 }
 
-// primary is about this moment: what the loop saw may only say no.
-func (h *handler) primary() verdict {
-	look := h.source.Look()
-	if look == nil {
-		return no(notYet)
+// checkPrimary evaluates the lease at the current time. The main loop's observation can only make
+// the check fail.
+func (h *handler) checkPrimary() checkResult {
+	obs := h.source.LastObservation()
+	if obs == nil {
+		return failedCheck(agentStartingMessage)
 	}
-	s, now := h.source.Serving(), h.now()
+	s, now := h.source.LeaseState(), h.now()
 	switch {
-	case look.NotPrimary != "":
-		return no(look.NotPrimary)
-	case !s.Open:
-		return no("the gate is not open for clients that write")
-	case now >= s.Until || s.Epoch != look.Epoch:
-		return no("the lease has run out")
+	case obs.NotPrimary != "":
+		return failedCheck(obs.NotPrimary)
+	case !s.GateOpen:
+		return failedCheck("the gate is not open for clients that write")
+	case now >= s.Until || s.Epoch != obs.Epoch:
+		return failedCheck("the lease has expired")
 	}
-	return verdict{true, string(look.Node) + " is primary"}
+	return checkResult{true, string(obs.Node) + " is primary"}
 }
 
-func (h *handler) health() verdict {
-	look, why := h.lately()
+func (h *handler) checkHealth() checkResult {
+	obs, why := h.freshObservation()
 	switch {
 	case why != "":
-		return no(why)
-	case look.Unwell != "":
-		return no(look.Unwell)
+		return failedCheck(why)
+	case obs.Unhealthy != "":
+		return failedCheck(obs.Unhealthy)
 	}
-	return verdict{true, "well"}
+	return checkResult{true, "well"}
 }
 
-// notYet is what an agent says that has only begun.
-const notYet = "this agent has not looked around yet"
+// agentStartingMessage is the reason given before the agent's first observation.
+const agentStartingMessage = "this agent has not checked its host yet"
 
-// lately is what the loop saw last, or why that says nothing any more.
-func (h *handler) lately() (look *Observation, why string) {
-	if look = h.source.Look(); look == nil {
-		return nil, notYet
+// freshObservation returns the main loop's latest observation, or the reason why there is no
+// current one.
+func (h *handler) freshObservation() (obs *Observation, why string) {
+	if obs = h.source.LastObservation(); obs == nil {
+		return nil, agentStartingMessage
 	}
-	if age := h.now().Sub(look.At); age > look.Stale {
-		return nil, fmt.Sprintf("this agent has not looked at its host for %s", age.Round(time.Millisecond))
+	if age := h.now().Sub(obs.At); age > obs.MaxAge {
+		return nil, fmt.Sprintf("this agent has not checked its host for %s", age.Round(time.Millisecond))
 	}
-	return look, ""
+	return obs, ""
 }
 
-// replica judges with the limit on the lag that was asked for, if any.
-func (h *handler) replica(w http.ResponseWriter, r *http.Request) {
-	limit, err := lagOf(r.URL)
+// serveReplica serves /replica, with the lag limit from the query if there is one.
+func (h *handler) serveReplica(w http.ResponseWriter, r *http.Request) {
+	limit, err := parseLagLimit(r.URL)
 	if err != nil {
-		h.write(w, r, http.StatusBadRequest, no(err.Error()))
+		h.write(w, r, http.StatusBadRequest, failedCheck(err.Error()))
 		return
 	}
-	h.say(w, r, h.readable(limit))
+	h.writeCheck(w, r, h.checkReplica(limit))
 }
 
-// noLimit is where nobody asks for one.
+// noLimit means that the request has no lag limit.
 const noLimit = -1
 
-func lagOf(u *url.URL) (time.Duration, error) {
+func parseLagLimit(u *url.URL) (time.Duration, error) {
 	if u.RawQuery == "" {
 		return noLimit, nil
 	}
 	values, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
-		return 0, fmt.Errorf("this query cannot be read: %w", err)
+		return 0, fmt.Errorf("invalid query: %w", err)
 	}
 	for name := range values {
 		if name != "lag" {
-			return 0, fmt.Errorf("there is no %s; ask %s?lag=10s", strconv.Quote(name), u.Path)
+			return 0, fmt.Errorf("unknown parameter %s; use %s?lag=10s", strconv.Quote(name), u.Path)
 		}
 	}
-	if n := len(values["lag"]); n > 1 && u.Path == "/throttle" { // /replica has always taken the first
+	if n := len(values["lag"]); n > 1 && u.Path == "/throttle" { // /replica uses the first value, for compatibility
 		return 0, fmt.Errorf("lag is given %d times; give it once", n)
 	}
 
 	limit, err := time.ParseDuration(values.Get("lag"))
 	if err != nil || limit <= 0 {
-		return 0, fmt.Errorf("lag=%s is no length of time; write it as lag=10s or lag=500ms", values.Get("lag"))
+		return 0, fmt.Errorf("lag=%s is not a valid duration; write it as lag=10s or lag=500ms", values.Get("lag"))
 	}
 	return limit, nil
 }
 
-func (h *handler) readable(limit time.Duration) verdict {
-	look, why := h.lately()
+func (h *handler) checkReplica(limit time.Duration) checkResult {
+	obs, why := h.freshObservation()
 	switch {
 	case why != "":
-		return no(why)
-	case look.NotReplica != "":
-		return no(look.NotReplica)
+		return failedCheck(why)
+	case obs.NotReplica != "":
+		return failedCheck(obs.NotReplica)
 	case limit == noLimit:
-		return verdict{true, string(look.Node) + " is a replica"}
-	case look.AppliedAt == 0:
-		return no("how far this server is behind is not known")
+		return checkResult{true, string(obs.Node) + " is a replica"}
+	case obs.AppliedAt == 0:
+		return failedCheck("the replication lag of this server is unknown")
 	}
-	if lag := look.lag(h.now()); lag > limit {
-		return no(fmt.Sprintf("up to %s behind the primary, more than %s", lag.Round(time.Millisecond), limit))
+	if lag := obs.lag(h.now()); lag > limit {
+		return failedCheck(fmt.Sprintf("up to %s behind the primary, more than %s", lag.Round(time.Millisecond), limit))
 	}
-	return verdict{true, string(look.Node) + " is a replica"}
+	return checkResult{true, string(obs.Node) + " is a replica"}
 }
 
-func (h *handler) say(w http.ResponseWriter, r *http.Request, v verdict) {
+func (h *handler) writeCheck(w http.ResponseWriter, r *http.Request, v checkResult) {
 	if !auth.PrincipalFromContext(r.Context()).Role.Allows(auth.Viewer) {
 		v.text, _, _ = strings.Cut(v.text, ": ") // a reason is "what: detail", and the detail is free text
 	}
-	if v.yes {
+	if v.ok {
 		h.write(w, r, http.StatusOK, v)
 	} else {
 		h.write(w, r, http.StatusServiceUnavailable, v)
 	}
 }
 
-// write answers in one line.
-func (h *handler) write(w http.ResponseWriter, r *http.Request, status int, v verdict) {
+// write sends a check result as one line of text or JSON.
+func (h *handler) write(w http.ResponseWriter, r *http.Request, status int, v checkResult) {
 	var body []byte
 	if accept := r.Header["Accept"]; len(accept) == 1 && accept[0] == "application/json" {
 		w.Header()["Content-Type"] = h.json
 		body, _ = json.Marshal(struct { // booleans and strings always encode
 			OK     bool   `json:"ok"`
 			Reason string `json:"reason"`
-		}{v.yes, v.text})
+		}{v.ok, v.text})
 	} else {
 		w.Header()["Content-Type"] = h.text
 		body = make([]byte, 0, len("no: ")+len(v.text)+1)
 		if status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests {
-			body = append(body, "no: "...) // some checks look at the text alone
+			body = append(body, "no: "...) // some health checkers read only the body
 		}
 		body = append(body, v.text...)
 	}
@@ -266,28 +268,28 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, status int, v ve
 	body = append(body, '\n')
 	w.WriteHeader(status)
 	if r.Method == http.MethodGet {
-		_, _ = w.Write(body) // whoever asked has hung up: nobody to tell
+		_, _ = w.Write(body) // an error means that the client disconnected
 	}
 }
 
-// turnWait is how long somebody waits for his turn to get a document.
-const turnWait = 2 * time.Second
+// documentSlotTimeout is how long a document request waits for a free slot.
+const documentSlotTimeout = 2 * time.Second
 
-// document answers with one that takes some work. Only few are made at a time: those
-// who ask for many of them wait for each other, and not the checks for them.
-func (h *handler) document(w http.ResponseWriter, r *http.Request) {
+// serveDocument serves the expensive routes. It builds only a few documents at a time, so that many
+// such requests delay each other but not the health checks.
+func (h *handler) serveDocument(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodOptions {
 		w.WriteHeader(http.StatusOK)
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), turnWait)
+	ctx, cancel := context.WithTimeout(r.Context(), documentSlotTimeout)
 	defer cancel()
 	select {
-	case h.heavy <- struct{}{}:
-		defer func() { <-h.heavy }()
+	case h.documentSlots <- struct{}{}:
+		defer func() { <-h.documentSlots }()
 	case <-ctx.Done():
 		w.Header().Set("Retry-After", "1")
-		h.write(w, r, http.StatusServiceUnavailable, no("too many ask at once"))
+		h.write(w, r, http.StatusServiceUnavailable, failedCheck("too many concurrent requests"))
 		return
 	}
 
@@ -299,26 +301,26 @@ func (h *handler) document(w http.ResponseWriter, r *http.Request) {
 		if switches == nil {
 			switches = []api.SwitchSummary{}
 		}
-		h.asJSON(w, r, api.VisibleTo(auth.PrincipalFromContext(r.Context()).Role, switches))
+		h.writeJSON(w, r, api.VisibleTo(auth.PrincipalFromContext(r.Context()).Role, switches))
 	default:
 		s, ok := h.source.Snapshot()
 		if !ok {
-			h.write(w, r, http.StatusServiceUnavailable, no(notYet))
+			h.write(w, r, http.StatusServiceUnavailable, failedCheck(agentStartingMessage))
 			return
 		}
-		h.asJSON(w, r, api.VisibleTo(auth.PrincipalFromContext(r.Context()).Role, api.NewStatus(s)))
+		h.writeJSON(w, r, api.VisibleTo(auth.PrincipalFromContext(r.Context()).Role, api.NewStatus(s)))
 	}
 }
 
-func (h *handler) asJSON(w http.ResponseWriter, r *http.Request, v any) {
+func (h *handler) writeJSON(w http.ResponseWriter, r *http.Request, v any) {
 	body, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
-		h.write(w, r, http.StatusInternalServerError, no(fmt.Sprintf("encode %T: %v", v, err)))
+		h.write(w, r, http.StatusInternalServerError, failedCheck(fmt.Sprintf("encode %T: %v", v, err)))
 		return
 	}
 	w.Header()["Content-Type"] = h.json
 	w.WriteHeader(http.StatusOK)
 	if r.Method == http.MethodGet {
-		_, _ = w.Write(append(body, '\n')) // whoever asked has hung up: nobody to tell
+		_, _ = w.Write(append(body, '\n')) // an error means that the client disconnected
 	}
 }

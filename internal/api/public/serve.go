@@ -13,83 +13,83 @@ import (
 	"github.com/baton-db/baton/internal/api"
 )
 
-// How much whoever asks may hold: of time, of memory, of connections.
+// Limits on the time, memory and connections that clients can use.
 const (
-	headerTime = 2 * time.Second
-	readTime   = 5 * time.Second
-	writeTime  = 10 * time.Second
-	idleTime   = 30 * time.Second
-	headerSize = 12 << 10 // with the cookies of other pages on that host; net/http adds 4 kB
+	headerTimeout  = 2 * time.Second
+	readTimeout    = 5 * time.Second
+	writeTimeout   = 10 * time.Second
+	idleTimeout    = 30 * time.Second
+	maxHeaderBytes = 12 << 10 // includes cookies of other sites on the host; net/http adds 4 kB
 
-	guests       = 256 // connections at a time
-	residents    = 256 // beside them, that stay for as long as somebody looks at a page
-	guestsOfHost = 64  // from one address
+	maxConns          = 256 // concurrent connections
+	maxLongLivedConns = 256 // additional connections for open web UI pages
+	maxConnsPerAddr   = 64  // concurrent connections from one address
 )
 
-// Serve answers on l until ctx ends. With secure it speaks TLS, and with plain as well it
-// answers also those who do not. Only HTTP/1 is spoken: nobody who checks needs more, and a
-// connection of it holds little.
-func Serve(ctx context.Context, l net.Listener, secure *tls.Config, plain bool, h http.Handler, log *slog.Logger) error {
-	l = &crowd{Listener: l, from: map[netip.Addr]int{}, most: guests, mostFrom: guestsOfHost}
+// Serve serves HTTP on l until ctx is canceled. If tlsConfig is set, it serves TLS; if plain is
+// also set, it accepts unencrypted connections on the same port. It supports only HTTP/1, which is
+// enough for health checks and uses little memory per connection.
+func Serve(ctx context.Context, l net.Listener, tlsConfig *tls.Config, plain bool, h http.Handler, log *slog.Logger) error {
+	l = &limitListener{Listener: l, perAddr: map[netip.Addr]int{}, maxTotal: maxConns, maxPerAddr: maxConnsPerAddr}
 	switch {
-	case secure != nil && plain:
-		l = newEither(l, secure)
-	case secure != nil:
-		l = tls.NewListener(l, secure)
+	case tlsConfig != nil && plain:
+		l = newMuxListener(l, tlsConfig)
+	case tlsConfig != nil:
+		l = tls.NewListener(l, tlsConfig)
 	}
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	server := &http.Server{
 		Handler: h, Protocols: &protocols, DisableGeneralOptionsHandler: true,
-		ReadHeaderTimeout: headerTime, ReadTimeout: readTime, WriteTimeout: writeTime,
-		IdleTimeout: idleTime, MaxHeaderBytes: headerSize,
-		BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: withGuest,
+		ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout,
+		IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: withConn,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
-	return api.ServeUntilDone(ctx, server, l, func() { _ = server.Close() }) // nobody who only asks loses anything by it
+	return api.ServeUntilDone(ctx, server, l, func() { _ = server.Close() }) // disconnecting read-only clients loses no data
 }
 
-type guestKey struct{}
+type connKey struct{}
 
-func withGuest(ctx context.Context, conn net.Conn) context.Context {
+func withConn(ctx context.Context, conn net.Conn) context.Context {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}
-	if heard, ok := conn.(*begun); ok {
-		conn = heard.Conn
+	if peeked, ok := conn.(*peekedConn); ok {
+		conn = peeked.Conn
 	}
-	return context.WithValue(ctx, guestKey{}, conn)
+	return context.WithValue(ctx, connKey{}, conn)
 }
 
-// Stay asks for a request's connection to be one of those that stay open for long. They
-// take no room from those that only ask. False: there are too many.
-func Stay(r *http.Request) bool {
-	g, ok := r.Context().Value(guestKey{}).(*guest)
-	return ok && g.crowd.settle(g)
+// MarkLongLived moves a request's connection to the separate quota for long-lived connections, so
+// that it does not take capacity from short requests. It returns false if that quota is full.
+func MarkLongLived(r *http.Request) bool {
+	g, ok := r.Context().Value(connKey{}).(*limitedConn)
+	return ok && g.listener.markLongLived(g)
 }
 
-// crowd is a listener that lets in only so many at a time, in all and from one
-// address: the others are sent away at once.
-type crowd struct {
+// limitListener limits the number of concurrent connections, in total and per address. It closes
+// excess connections immediately.
+type limitListener struct {
 	net.Listener
-	most, mostFrom int
+	maxTotal, maxPerAddr int
 
-	mu   sync.Mutex
-	all  int
-	from map[netip.Addr]int
-	stay int // of those that are in neither number any more
+	mu        sync.Mutex
+	total     int
+	perAddr   map[netip.Addr]int
+	longLived int // long-lived connections, not counted in total or perAddr
 }
 
 // Accept implements net.Listener.
-func (c *crowd) Accept() (net.Conn, error) {
+func (c *limitListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := c.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
 		from := addressOf(conn.RemoteAddr())
-		if c.enter(from) {
-			return &guest{Conn: conn, crowd: c, from: from}, nil
+		if c.acquire(from) {
+			return &limitedConn{Conn: conn, listener: c, from: from}, nil
 		}
 		_ = conn.Close()
 	}
@@ -102,71 +102,72 @@ func addressOf(a net.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-func (c *crowd) enter(from netip.Addr) bool {
+func (c *limitListener) acquire(from netip.Addr) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.all >= c.most || c.from[from] >= c.mostFrom {
+	if c.total >= c.maxTotal || c.perAddr[from] >= c.maxPerAddr {
 		return false
 	}
-	c.all++
-	c.from[from]++
+	c.total++
+	c.perAddr[from]++
 	return true
 }
 
-// gone takes one out of the numbers. The caller holds the lock.
-func (c *crowd) gone(from netip.Addr) {
-	c.all--
-	if c.from[from]--; c.from[from] == 0 {
-		delete(c.from, from)
+// decrement removes one connection from the total and per-address counts. The caller must hold the
+// lock.
+func (c *limitListener) decrement(from netip.Addr) {
+	c.total--
+	if c.perAddr[from]--; c.perAddr[from] == 0 {
+		delete(c.perAddr, from)
 	}
 }
 
-func (c *crowd) settle(g *guest) bool {
+func (c *limitListener) markLongLived(g *limitedConn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if g.place == stays {
+	if g.class == connLongLived {
 		return true
 	}
-	if g.place != asks || c.stay >= residents {
+	if g.class != connRegular || c.longLived >= maxLongLivedConns {
 		return false
 	}
-	c.gone(g.from)
-	c.stay++
-	g.place = stays
+	c.decrement(g.from)
+	c.longLived++
+	g.class = connLongLived
 	return true
 }
 
-func (c *crowd) leave(g *guest) {
+func (c *limitListener) release(g *limitedConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch g.place {
-	case asks:
-		c.gone(g.from)
-	case stays:
-		c.stay--
+	switch g.class {
+	case connRegular:
+		c.decrement(g.from)
+	case connLongLived:
+		c.longLived--
 	}
-	g.place = left
+	g.class = connClosed
 }
 
-// place is in which number a connection counts.
-type place int
+// connClass is the quota in which a connection is counted.
+type connClass int
 
 const (
-	asks place = iota
-	stays
-	left
+	connRegular connClass = iota
+	connLongLived
+	connClosed
 )
 
-// guest is a connection that has been let in.
-type guest struct {
+// limitedConn is a connection that a limitListener has accepted.
+type limitedConn struct {
 	net.Conn
-	crowd *crowd
-	from  netip.Addr
-	place place // the crowd's lock guards it
+	listener *limitListener
+	from     netip.Addr
+	class    connClass // guarded by the listener's lock
 }
 
 // Close implements net.Conn.
-func (g *guest) Close() error {
-	g.crowd.leave(g)
+func (g *limitedConn) Close() error {
+	g.listener.release(g)
 	return g.Conn.Close()
 }

@@ -6,30 +6,30 @@ import (
 	"github.com/baton-db/baton/internal/api"
 )
 
-// throttle answers 200 if a batch job may continue, and 429 if it should pause.
-func (h *handler) throttle(w http.ResponseWriter, r *http.Request) {
-	limit, err := lagOf(r.URL)
+// serveThrottle responds with 200 if a batch job may continue, and with 429 if it should pause.
+func (h *handler) serveThrottle(w http.ResponseWriter, r *http.Request) {
+	limit, err := parseLagLimit(r.URL)
 	if err != nil {
-		h.write(w, r, http.StatusBadRequest, no(err.Error()))
+		h.write(w, r, http.StatusBadRequest, failedCheck(err.Error()))
 		return
 	}
 
-	_, stale := h.lately()
-	answer := api.CheckResult{Reason: stale}
+	_, stale := h.freshObservation()
+	result := api.CheckResult{Reason: stale}
 	switch s, ok := h.source.Snapshot(); {
 	case !ok:
-		answer.Reason = notYet
+		result.Reason = agentStartingMessage
 	case stale == "":
 		if limit == noLimit {
 			limit = api.DefaultThrottleLag(s.Settings)
 		}
-		answer = api.CheckThrottle(s, limit)
+		result = api.CheckThrottle(s, limit)
 	}
 
 	status := http.StatusOK
-	if !answer.OK {
+	if !result.OK {
 		status = http.StatusTooManyRequests
 		w.Header().Set("Retry-After", "1")
 	}
-	h.write(w, r, status, verdict{answer.OK, answer.Reason})
+	h.write(w, r, status, checkResult{result.OK, result.Reason})
 }

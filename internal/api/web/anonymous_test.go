@@ -16,12 +16,12 @@ import (
 // fixedSource is a public.Source with one snapshot and a broken replica.
 type fixedSource struct{ snapshot api.Snapshot }
 
-func (fixedSource) Serving() public.Serving          { return public.Serving{} }
+func (fixedSource) LeaseState() public.LeaseState    { return public.LeaseState{} }
 func (fixedSource) Switches() []api.SwitchSummary    { return nil }
 func (fixedSource) LateRenewals() int64              { return 0 }
 func (s fixedSource) Snapshot() (api.Snapshot, bool) { return s.snapshot, true }
-func (fixedSource) Look() *public.Observation {
-	return &public.Observation{NotReplica: "replication has stopped: PRIVATE", Unwell: "the store cannot be read: PRIVATE"}
+func (fixedSource) LastObservation() *public.Observation {
+	return &public.Observation{NotReplica: "replication has stopped: PRIVATE", Unhealthy: "the store cannot be read: PRIVATE"}
 }
 
 func TestAnonymousCallers_SeeNoFreeText(t *testing.T) {
