@@ -127,7 +127,7 @@ func (p *listenErrors) update(address, wrong string) string {
 // serveHTTP serves HTTP on every address in http.listen until ctx is cancelled.
 func (a *Agent) serveHTTP(ctx context.Context, again time.Duration) {
 	h := web.Handler(web.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
-		API: a.apiServer, Door: a.newAuthenticator(), Now: a.Wall, Log: a.Log, Stay: public.MarkLongLived, Provider: oidcProvider(a.Config.HTTP.Login)})
+		API: a.apiServer, Authenticator: a.newAuthenticator(), Now: a.Wall, Log: a.Log, MarkLongLived: public.MarkLongLived, Provider: oidcProvider(a.Config.HTTP.Login)})
 	a.serveWithRetry(ctx, a.Config.HTTP.Listen, again, cluster.HTTPNotListening,
 		func(ctx context.Context, address string, listening func()) error {
 			return a.serveHTTPOn(ctx, address, h, listening)
@@ -142,11 +142,11 @@ func (a *Agent) newAuthenticator() *auth.Authenticator {
 }
 
 // oidcProvider returns the identity provider for user logins, or nil if none is configured.
-func oidcProvider(l config.Login) *web.Provider {
+func oidcProvider(l config.Login) *web.OIDCProvider {
 	if l.Issuer == "" {
 		return nil
 	}
-	return &web.Provider{Issuer: l.Issuer, ClientID: l.ClientID, SecretFile: l.SecretFile, URL: l.URL, Claim: l.Claim,
+	return &web.OIDCProvider{Issuer: l.Issuer, ClientID: l.ClientID, SecretFile: l.SecretFile, URL: l.URL, Claim: l.Claim,
 		Roles: config.Roles(l.Roles)}
 }
 

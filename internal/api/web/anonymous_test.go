@@ -34,7 +34,7 @@ func TestAnonymousCallers_SeeNoFreeText(t *testing.T) {
 	s.Facts["db2"] = f
 	s.Record.Paused = &cluster.Pause{By: "alice", Why: "PRIVATE"}
 	s.Verdict = api.Verdict{Reason: cluster.ClusterPaused, Detail: "PRIVATE"}
-	c, at := start(t, s, func(o *Options) {
+	c, at := startSite(t, s, func(o *Options) {
 		o.Public = public.Handler("shop", fixedSource{s}, func() cluster.Instant { return 0 }, slog.New(slog.DiscardHandler))
 	})
 	viewer, _, err := c.Server.Tokens.Add(t.Context(), "viewer", auth.Viewer, "root", 0)

@@ -13,20 +13,21 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// browserVar is where `make page` has put what a real browser needs.
-const browserVar = "BATON_BROWSER"
+// browserEnvVar names the directory in which `make page` installs the browser test's dependencies.
+const browserEnvVar = "BATON_BROWSER"
 
-// TestLoginsInARealBrowser goes to a provider of logins that others wrote, and back.
-func TestLoginsInARealBrowser(t *testing.T) {
-	programs := os.Getenv(browserVar)
+// TestSSO_RealBrowserAndProvider logs in with a real browser through a third-party identity
+// provider.
+func TestSSO_RealBrowserAndProvider(t *testing.T) {
+	programs := os.Getenv(browserEnvVar)
 	if programs == "" {
-		t.Skip("make page tries this")
+		t.Skip("run `make page` for this test")
 	}
 	text, err := os.ReadFile("browser/login.mjs")
 	if err != nil {
 		t.Fatal(err)
 	}
-	script := filepath.Join(programs, "login.mjs") // Node looks for packages beside it
+	script := filepath.Join(programs, "login.mjs") // Node.js resolves packages relative to the script
 	if err := os.WriteFile(script, text, 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -35,13 +36,13 @@ func TestLoginsInARealBrowser(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	p := &Provider{Issuer: "http://" + freeAddress(t), ClientID: "baton", SecretFile: secret, Claim: "groups",
+	p := &OIDCProvider{Issuer: "http://" + freeAddress(t), ClientID: "baton", SecretFile: secret, Claim: "groups",
 		Roles: map[string]auth.Role{"dba": auth.Operator, "staff": auth.Viewer}}
-	shop, agent := start(t, apitest.HealthyCluster(), func(o *Options) {
-		behindProxy(o)
+	shop, agent := startSite(t, apitest.HealthyCluster(), func(o *Options) {
+		trustLocalProxy(o)
 		o.Provider = p
 	})
-	proxy := belowAPath(t, agent)
+	proxy := startPrefixProxy(t, agent)
 	p.URL = proxy.URL + "/db/shop/"
 	tomorrow := http.NewServeMux()
 	tomorrow.Handle("/", proxy.Config.Handler)
@@ -55,7 +56,7 @@ func TestLoginsInARealBrowser(t *testing.T) {
 	}
 }
 
-// freeAddress is one on this host where nobody listens.
+// freeAddress returns an unused loopback address and port.
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -1,16 +1,16 @@
 package web
 
-// chinese are the texts of the pages. The key is the English one, as the templates have it.
-var chinese = map[string]string{
-	// What tells the languages apart.
+// chineseTexts maps the English texts in the templates to their Chinese translations.
+var chineseTexts = map[string]string{
+	// Language selection.
 	"en": "zh", "zh": "en", "中文": "English",
 
-	// The frame.
+	// Page layout.
 	"To the content": "跳到正文", "Pages": "页面", "Cluster": "集群", "Switches": "切换记录", "Outages": "中断时间",
 	"Lost transactions": "丢失的事务", "Who did what": "操作记录", "Log in": "登录", "Log out": "退出", "Log in with your account": "使用您的账号登录", "as %s sees it": "由 %s 观察",
 	"That did not work": "操作没有成功", "To the cluster": "返回集群",
 
-	// The headline.
+	// Status banner.
 	"This page has lost touch with the agent. It shows what was so, and tries again.": "页面与 agent 失去联系：下面是之前的状态，正在重试。",
 	"This cluster has not begun yet":                           "集群尚未建立",
 	"%s takes the clients' writes":                             "%s 正在接受客户端写入",
@@ -33,7 +33,7 @@ var chinese = map[string]string{
 	"Acknowledged writes could be lost.":                    "已确认的写入可能丢失。",
 	"No other node would be promoted":                       "没有其他节点会被提升",
 
-	// What goes on.
+	// Operations in progress.
 	"%s comes back": "%s 正在重新加入", "waits for": "等待", "Nothing else is done now": "目前不做其他操作",
 	"The switch, step by step": "切换过程", "its agent has fallen silent": "agent 没有响应", "its agent is back": "agent 恢复响应",
 	"its server is %s": "数据库：%s", "its gate for clients: %s": "对客户端的闸门：%s", "its server takes no writes": "数据库停止接受写入",
@@ -42,7 +42,7 @@ var chinese = map[string]string{
 	"the old primary is kept from its clients, or its lease runs out": "隔离旧主库，或等待其租约到期",
 	"the replicas say what they have":                                 "各副本报告自己拥有的数据",
 
-	// The nodes.
+	// Nodes.
 	"The cluster": "集群", "There is no primary.": "目前没有主库。", "server": "数据库", "read-only": "只读", "writable": "可写",
 	"follows": "复制自", "broken": "复制中断", "behind": "落后", "unknown": "未知", "%d transactions": "%d 个事务", "acknowledges": "确认提交", "yes": "是", "no": "否",
 	"gate": "闸门", "lease": "租约", "overdue": "已逾期", "is being renewed": "正在续期", "address": "地址", "readers": "读地址",
@@ -51,11 +51,11 @@ var chinese = map[string]string{
 	"there is none": "没有", "closed": "关闭", "open for reading": "对读开放", "open for writing": "对写入开放",
 	"lets nobody pass, and refuses nobody": "让客户端等待",
 
-	// Where clients are led, and what is wrong.
+	// Endpoints and conditions.
 	"Where clients are led": "客户端被引导到哪里", "endpoint": "入口", "kind": "类型", "leads to": "指向", "because": "原因", "wanted": "应为",
 	"What is out of order": "异常情况", "To do": "需要做的", "Nothing.": "没有。", "%s looks after it": "%s 正在处理", "I look after it": "由我处理",
 
-	// What can be done.
+	// Operator actions.
 	"Move the write role": "移交主库角色", "Pause": "暂停", "End the pause": "结束暂停", "Take the role by force": "强制接管",
 	"Drag it onto the server that is to take over": "拖到要接管的服务器上", "Make primary": "设为主库", "Maintenance": "维护",
 	"End the maintenance": "结束维护", "Bring it back": "重新加入",
@@ -74,7 +74,7 @@ var chinese = map[string]string{
 	"What is planned": "计划中的操作", "Cancel it": "取消计划",
 	"Yes, do it": "确认执行", "No": "取消",
 
-	// The past.
+	// History and reports.
 	"when": "时间", "what": "内容", "from": "从", "to": "到", "without writes": "无法写入", "There has been none.": "还没有。",
 	"For %s nobody could write.":     "有 %s 无法写入。",
 	"The time before it was %s:":     "上一次是 %s：",
@@ -86,7 +86,7 @@ var chinese = map[string]string{
 	"Was a client told that they are committed?": "客户端是否收到过提交成功的应答？", "possibly": "可能", "They cannot be undone": "无法撤销",
 	"Every row": "每一行", "There are none.": "没有。",
 
-	// Who may do what.
+	// Audit log, tokens and settings.
 	"who": "谁", "why": "原因", "result": "结果", "Nobody has done anything yet.": "还没有任何操作。", "Tokens": "令牌", "name": "名称", "may": "权限",
 	"made by": "创建者", "until": "有效期至", "revoked": "直到撤销", "Token": "令牌", "viewer": "查看", "operator": "操作员", "administrator": "管理员",
 	"Settings": "设置", "Settings of the cluster": "集群的设置", "Version %d": "版本 %d", "The nodes' files say all.": "全部以各节点的配置文件为准。",

@@ -15,67 +15,69 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// state is what the first page shows.
-type state struct {
+// clusterView is the data of the cluster page.
+type clusterView struct {
 	api.Status
-	Tone    string // of the headline: well, busy, bad
-	Gone    *api.FailoverForecast
-	Primary []api.NodeStatus // one, or none
-	Others  []api.NodeStatus // the other data nodes
-	Watch   []api.NodeStatus // witnesses
-	Wrong   []trouble
-	Steps   []Step
-	Asked   *api.RequestState
+	Tone      string // style of the banner: well, busy or bad
+	Forecast  *api.FailoverForecast
+	Primary   []api.NodeStatus // zero or one element
+	Others    []api.NodeStatus // the other data nodes
+	Witnesses []api.NodeStatus
+	Alerts    []alertGroup
+	Steps     []ProgressStep
+	Request   *api.RequestState
 }
 
-// IsMaintained reports whether somebody works on a node.
-func (s state) IsMaintained(n cluster.NodeName) bool {
+// IsMaintained reports whether a node is in maintenance mode.
+func (s clusterView) IsMaintained(n cluster.NodeName) bool {
 	return slices.ContainsFunc(s.Maintenance, func(m cluster.Maintenance) bool { return m.Node == n })
 }
 
-// trouble is one thing that is out of order, on all nodes that say so.
-type trouble struct {
+// alertGroup is one condition with all the nodes that report it.
+type alertGroup struct {
 	reasons.Row
-	Nodes  []cluster.NodeName
-	Detail string
-	Takes  []api.Acknowledgement // who looks after it, by node
+	Nodes            []cluster.NodeName
+	Detail           string
+	Acknowledgements []api.Acknowledgement // one for each node on which the condition is acknowledged
 }
 
-// Free are the nodes on which nobody does.
-func (t trouble) Free() []cluster.NodeName {
+// UnacknowledgedNodes returns the nodes on which no operator has acknowledged the condition.
+func (t alertGroup) UnacknowledgedNodes() []cluster.NodeName {
 	return slices.DeleteFunc(slices.Clone(t.Nodes), func(n cluster.NodeName) bool {
-		return slices.ContainsFunc(t.Takes, func(x api.Acknowledgement) bool { return x.Node == n })
+		return slices.ContainsFunc(t.Acknowledgements, func(x api.Acknowledgement) bool { return x.Node == n })
 	})
 }
 
-// past keeps the history, which is read from the store, beside those who look.
-type past struct {
-	mu       sync.Mutex
-	switches []timeline.Switch
-	taken    []api.Acknowledgement
-	read     time.Time
-	of       cluster.Epoch
-	reading  bool
+// historyCache caches the history and the acknowledgements, so that page requests do not wait for
+// the store.
+type historyCache struct {
+	mu               sync.Mutex
+	switches         []timeline.Switch
+	acknowledgements []api.Acknowledgement
+	readAt           time.Time
+	epoch            cluster.Epoch
+	reading          bool
 }
 
 const (
-	historyFresh = 30 * time.Second
-	// firstLook is how long the first page waits for the history. It says less without.
-	firstLook = 150 * time.Millisecond
+	historyTTL = 30 * time.Second
+	// initialHistoryWait is how long a page waits for the first read of the history. After that it
+	// is rendered without the history.
+	initialHistoryWait = 150 * time.Millisecond
 )
 
-// history returns the switches as they were read last, and has them read anew if that is
-// long ago, or another has been since.
-func (s *site) history() []timeline.Switch {
-	p := &s.film.past
+// cachedHistory returns the cached switches. It starts a background refresh if the cache is old or
+// a new switch has happened.
+func (s *site) cachedHistory() []timeline.Switch {
+	p := &s.progress.history
 	var newest cluster.Epoch
 	if snap, ok := s.API.Live.Snapshot(); ok && snap.LastSwitch != nil {
 		newest = snap.LastSwitch.Epoch
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	age := s.Now().Sub(p.read)
-	if p.reading || age >= 0 && age < historyFresh && p.of == newest {
+	age := s.Now().Sub(p.readAt)
+	if p.reading || age >= 0 && age < historyTTL && p.epoch == newest {
 		return p.switches
 	}
 	p.reading = true
@@ -85,38 +87,39 @@ func (s *site) history() []timeline.Switch {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		defer cancel()
 		all, err := s.API.History(ctx)
-		taken, _ := s.API.Acknowledgements(ctx) // without it the page says less
+		taken, _ := s.API.Acknowledgements(ctx) // on error the page shows no acknowledgements
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.reading, p.read, p.of, p.taken = false, s.Now(), newest, taken
+		p.reading, p.readAt, p.epoch, p.acknowledgements = false, s.Now(), newest, taken
 		if err == nil {
 			p.switches = all
 		}
 	}()
-	if p.read.IsZero() {
+	if p.readAt.IsZero() {
 		p.mu.Unlock()
 		select {
 		case <-ready:
-		case <-time.After(firstLook):
+		case <-time.After(initialHistoryWait):
 		}
 		p.mu.Lock()
 	}
 	return p.switches
 }
 
-// look makes what the first page shows of the newest snapshot to a role.
-func (s *site) look(role auth.Role) state {
+// buildClusterView builds the cluster page's data from the newest snapshot, as visible to the given
+// role.
+func (s *site) buildClusterView(role auth.Role) clusterView {
 	snap, ok := s.API.Live.Snapshot()
 	if !ok {
-		return state{Tone: "busy"}
+		return clusterView{Tone: "busy"}
 	}
-	e := api.NewExplanation(snap, s.history())
-	v := state{Status: api.VisibleTo(role, api.NewStatus(snap)), Gone: api.VisibleTo(role, e.Forecast), Steps: s.film.shown()}
-	v.Wrong = s.looked(troubles(v.Nodes), role)
+	e := api.NewExplanation(snap, s.cachedHistory())
+	v := clusterView{Status: api.VisibleTo(role, api.NewStatus(snap)), Forecast: api.VisibleTo(role, e.Forecast), Steps: s.progress.recentSteps()}
+	v.Alerts = s.addAcknowledgements(groupAlerts(v.Nodes), role)
 	for _, r := range v.Nodes {
 		switch {
 		case r.Role == cluster.WitnessRole:
-			v.Watch = append(v.Watch, r)
+			v.Witnesses = append(v.Witnesses, r)
 		case r.Name == v.Status.Primary:
 			v.Primary = append(v.Primary, r)
 		default:
@@ -135,54 +138,54 @@ func (s *site) look(role auth.Role) state {
 	return v
 }
 
-// looked adds who looks after what.
-func (s *site) looked(all []trouble, role auth.Role) []trouble {
-	p := &s.film.past
+// addAcknowledgements adds the matching acknowledgements to each alert.
+func (s *site) addAcknowledgements(all []alertGroup, role auth.Role) []alertGroup {
+	p := &s.progress.history
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, t := range all {
-		for _, x := range p.taken {
+		for _, x := range p.acknowledgements {
 			if x.Reason == t.Reason && slices.Contains(t.Nodes, x.Node) {
-				all[i].Takes = append(all[i].Takes, api.VisibleTo(role, x))
+				all[i].Acknowledgements = append(all[i].Acknowledgements, api.VisibleTo(role, x))
 			}
 		}
 	}
 	return all
 }
 
-// troubles lists what is out of order, the worst first.
-func troubles(nodes []api.NodeStatus) []trouble {
-	var all []trouble
+// groupAlerts groups the nodes' conditions by reason and detail, most severe first.
+func groupAlerts(nodes []api.NodeStatus) []alertGroup {
+	var all []alertGroup
 	for _, n := range nodes {
 		for _, c := range n.Conditions {
-			i := slices.IndexFunc(all, func(t trouble) bool { return t.Reason == c.Reason && t.Detail == c.Detail })
+			i := slices.IndexFunc(all, func(t alertGroup) bool { return t.Reason == c.Reason && t.Detail == c.Detail })
 			if i >= 0 {
 				all[i].Nodes = append(all[i].Nodes, n.Name)
 				continue
 			}
 			row, _ := reasons.Explain(c.Reason)
-			all = append(all, trouble{Row: row, Nodes: []cluster.NodeName{n.Name}, Detail: c.Detail})
+			all = append(all, alertGroup{Row: row, Nodes: []cluster.NodeName{n.Name}, Detail: c.Detail})
 		}
 	}
 	order := []reasons.Severity{reasons.Critical, reasons.Warning, reasons.Notice, reasons.Normal}
-	slices.SortStableFunc(all, func(a, b trouble) int {
+	slices.SortStableFunc(all, func(a, b alertGroup) int {
 		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
 	})
 	return all
 }
 
-// cluster is the first page.
-func (s *site) cluster(w http.ResponseWriter, r *http.Request, v *visit) error {
-	view := s.look(v.Who.Role)
+// showCluster renders the cluster page, which is the home page.
+func (s *site) showCluster(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+	view := s.buildClusterView(v.Who.Role)
 	if state, ok := s.API.Live.Request(r.FormValue("asked")); ok {
-		view.Asked = api.VisibleTo(v.Who.Role, &state)
+		view.Request = api.VisibleTo(v.Who.Role, &state)
 	}
 	v.View = view
 	return s.render(w, http.StatusOK, "cluster", v)
 }
 
-// phases are the steps of a switch in words.
-var phases = map[cluster.Phase]string{
+// phaseTexts describes each phase of a switch.
+var phaseTexts = map[cluster.Phase]string{
 	cluster.PhaseSteady:    "%s takes the clients' writes",
 	cluster.PhaseHandoff:   "the role is handed over to %s",
 	cluster.PhaseFencing:   "the old primary is kept from its clients, or its lease runs out",

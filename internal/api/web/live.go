@@ -14,124 +14,125 @@ import (
 )
 
 const (
-	// While a switch goes on it is looked at that often, else less.
-	quickly = 50 * time.Millisecond
-	calmly  = time.Second
-	// unheard is for how long a browser may take to read what it is sent.
-	unheard = 10 * time.Second
+	// Poll intervals during a switch and at other times.
+	switchPollInterval = 50 * time.Millisecond
+	idlePollInterval   = time.Second
+	// streamWriteTimeout is how long a browser may take to read an update.
+	streamWriteTimeout = 10 * time.Second
 )
 
-// parts are the sections of the first page that change while somebody looks.
-var parts = []string{"banner", "going", "nodes", "endpoints", "wrong"}
+// liveSections are the sections of the cluster page that are updated while it is open.
+var liveSections = []string{"banner", "going", "nodes", "endpoints", "wrong"}
 
-// drawn is what was made of one state, for all who look with the same eyes.
-type drawn struct {
-	look  uint64 // of the film
-	parts map[string]string
+// renderedSections is the HTML of one cluster state, shared by all viewers with the same viewerKey.
+type renderedSections struct {
+	generation uint64 // the switchProgress generation that was rendered
+	sections   map[string]string
 }
 
-// eyes are what a section depends on besides the cluster.
-type eyes struct {
+// viewerKey has the properties of a viewer that affect the rendered HTML.
+type viewerKey struct {
 	language string
 	role     auth.Role
 }
 
-// gallery keeps the newest drawing, so that two hundred open pages cost little more than one.
-type gallery struct {
+// renderCache keeps the newest HTML for each viewerKey, so that two hundred open pages cost little
+// more than one.
+type renderCache struct {
 	mu  sync.Mutex
-	all map[eyes]drawn
+	all map[viewerKey]renderedSections
 }
 
-func (s *site) draw(v *visit) (map[string]string, error) {
-	look := s.film.looked()
-	s.film.gallery.mu.Lock()
-	defer s.film.gallery.mu.Unlock()
-	who := eyes{v.Language, v.Who.Role}
-	if d, ok := s.film.gallery.all[who]; ok && d.look == look {
-		return d.parts, nil
+func (s *site) renderSections(v *pageContext) (map[string]string, error) {
+	generation := s.progress.generation()
+	s.progress.renders.mu.Lock()
+	defer s.progress.renders.mu.Unlock()
+	key := viewerKey{v.Language, v.Who.Role}
+	if d, ok := s.progress.renders.all[key]; ok && d.generation == generation {
+		return d.sections, nil
 	}
 
-	v.View = s.look(v.Who.Role)
-	made := map[string]string{}
-	for _, name := range parts {
+	v.View = s.buildClusterView(v.Who.Role)
+	sections := map[string]string{}
+	for _, name := range liveSections {
 		var b bytes.Buffer
-		if err := s.pages[v.Language].ExecuteTemplate(&b, "part-"+name, v); err != nil {
-			return nil, fmt.Errorf("draw %s: %w", name, err)
+		if err := s.templates[v.Language].ExecuteTemplate(&b, "part-"+name, v); err != nil {
+			return nil, fmt.Errorf("render section %s: %w", name, err)
 		}
-		made[name] = b.String()
+		sections[name] = b.String()
 	}
-	if s.film.gallery.all == nil {
-		s.film.gallery.all = map[eyes]drawn{}
+	if s.progress.renders.all == nil {
+		s.progress.renders.all = map[viewerKey]renderedSections{}
 	}
-	s.film.gallery.all[who] = drawn{look, made}
-	return made, nil
+	s.progress.renders.all[key] = renderedSections{generation, sections}
+	return sections, nil
 }
 
-// withAsked adds what has become of the request that this very person waits for.
-func (s *site) withAsked(made map[string]string, v *visit, id string) (map[string]string, error) {
+// withRequestState adds the state of the request that this viewer is waiting for.
+func (s *site) withRequestState(sections map[string]string, v *pageContext, id string) (map[string]string, error) {
 	state, ok := s.API.Live.Request(id)
 	if !ok {
-		return made, nil
+		return sections, nil
 	}
 	var b bytes.Buffer
-	if err := s.pages[v.Language].ExecuteTemplate(&b, "part-asked", api.VisibleTo(v.Who.Role, state)); err != nil {
-		return nil, fmt.Errorf("draw what was asked for: %w", err)
+	if err := s.templates[v.Language].ExecuteTemplate(&b, "part-asked", api.VisibleTo(v.Who.Role, state)); err != nil {
+		return nil, fmt.Errorf("render the request state: %w", err)
 	}
-	made = maps.Clone(made) // the others have no part in it
-	made["asked"] = b.String()
-	return made, nil
+	sections = maps.Clone(sections) // the cached map is shared with other viewers
+	sections["asked"] = b.String()
+	return sections, nil
 }
 
-// live sends the sections of the first page whenever they change, as server-sent events.
-func (s *site) live(w http.ResponseWriter, r *http.Request) {
-	protect(w)
-	v, err := s.visit(r)
-	if err == nil && !s.Stay(r) {
-		err = &api.Error{Status: http.StatusServiceUnavailable, Message: "too many pages are open", Hint: "close some"}
+// streamSections sends the sections of the cluster page as server-sent events whenever they change.
+func (s *site) streamSections(w http.ResponseWriter, r *http.Request) {
+	setSecurityHeaders(w)
+	v, err := s.pageContext(r)
+	if err == nil && !s.MarkLongLived(r) {
+		err = &api.Error{Status: http.StatusServiceUnavailable, Message: "too many pages are open", Hint: "close some pages"}
 	}
 	if err != nil {
-		said := errorOf(err)
-		http.Error(w, said.Error(), said.Status)
+		apiErr := toAPIError(err)
+		http.Error(w, apiErr.Error(), apiErr.Status)
 		return
 	}
 	defer v.client.Close()
-	leave := s.film.enter()
+	leave := s.progress.addViewer()
 	defer leave()
 
 	w.Header().Set("Content-Type", "text/event-stream")
-	w.Header().Set("X-Accel-Buffering", "no") // nginx would keep it back otherwise
+	w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx buffers the stream
 	out := http.NewResponseController(w)
 	_ = out.SetReadDeadline(time.Time{}) // there is nothing more to read
 	sent := map[string]string{}
-	asked := r.FormValue("asked")
+	requestID := r.FormValue("asked")
 	for {
-		made, err := s.draw(v)
+		sections, err := s.renderSections(v)
 		if err != nil {
-			s.Log.ErrorContext(r.Context(), "live page", "err", err)
+			s.Log.ErrorContext(r.Context(), "failed to render a live page update", "err", err)
 			return
 		}
-		if made, err = s.withAsked(made, v, asked); err != nil {
-			s.Log.ErrorContext(r.Context(), "live page", "err", err)
+		if sections, err = s.withRequestState(sections, v, requestID); err != nil {
+			s.Log.ErrorContext(r.Context(), "failed to render a live page update", "err", err)
 			return
 		}
 		var b bytes.Buffer
-		for _, name := range append([]string{"asked"}, parts...) {
-			if sent[name] == made[name] {
+		for _, name := range append([]string{"asked"}, liveSections...) {
+			if sent[name] == sections[name] {
 				continue
 			}
-			text, _ := json.Marshal(made[name]) // strings always encode
+			text, _ := json.Marshal(sections[name]) // strings always encode
 			fmt.Fprintf(&b, "event: %s\ndata: %s\n\n", name, text)
 		}
 		if b.Len() == 0 {
 			b.WriteString(": still here\n\n")
 		}
-		sent = made
+		sent = sections
 
-		_ = out.SetWriteDeadline(time.Now().Add(unheard))
+		_ = out.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
 		if _, err := w.Write(b.Bytes()); err != nil || out.Flush() != nil {
-			return // nobody looks any more
+			return // the browser disconnected
 		}
-		if !s.film.wait(r.Context()) {
+		if !s.progress.wait(r.Context()) {
 			return
 		}
 	}

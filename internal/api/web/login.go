@@ -8,43 +8,45 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-func (s *site) login(w http.ResponseWriter, _ *http.Request, v *visit) error {
+func (s *site) showLogin(w http.ResponseWriter, _ *http.Request, v *pageContext) error {
 	return s.render(w, http.StatusOK, "login", v)
 }
 
-// logIn takes a token and gives the browser a session, which ends with it.
-func (s *site) logIn(w http.ResponseWriter, r *http.Request, v *visit) error {
-	t, err := s.Door.CheckToken(r, strings.TrimSpace(r.PostFormValue("token")))
+// submitLogin validates a token and gives the browser a session, which ends when the token does.
+func (s *site) submitLogin(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+	t, err := s.Authenticator.CheckToken(r, strings.TrimSpace(r.PostFormValue("token")))
 	if err != nil {
-		v.Said = errorOf(err)
-		return s.render(w, v.Said.Status, "login", v)
+		v.Error = toAPIError(err)
+		return s.render(w, v.Error.Status, "login", v)
 	}
-	if err := s.remember(w, r, t.Name, t.Role, t.Name); err != nil {
+	if err := s.startSession(w, r, t.Name, t.Role, t.Name); err != nil {
 		return err
 	}
-	goTo(w, "./")
+	redirectRelative(w, "./")
 	return nil
 }
 
-// remember has the browser keep a session of somebody; of names the token that they used.
-func (s *site) remember(w http.ResponseWriter, r *http.Request, who string, role auth.Role, of string) error {
-	session, err := s.API.Tokens.CreateSession(r.Context(), who, role, of)
+// startSession creates a session and sets its cookie. tokenName is the token that the user logged
+// in with, if any.
+func (s *site) startSession(w http.ResponseWriter, r *http.Request, who string, role auth.Role, tokenName string) error {
+	session, err := s.API.Tokens.CreateSession(r.Context(), who, role, tokenName)
 	if err != nil {
-		return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "try again, or on another node"}
+		return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "try again, or use another node"}
 	}
-	// Without a path it is good for all pages beside this one, wherever a proxy has put them.
-	http.SetCookie(w, &http.Cookie{Name: s.Door.CookieName, Value: session, HttpOnly: true, Secure: true,
+	// A cookie without a path applies to all sibling pages, under any path prefix of a reverse
+	// proxy.
+	http.SetCookie(w, &http.Cookie{Name: s.Authenticator.CookieName, Value: session, HttpOnly: true, Secure: true,
 		SameSite: http.SameSiteStrictMode})
 	return nil
 }
 
-func (s *site) logOut(w http.ResponseWriter, r *http.Request, _ *visit) error {
-	if c, err := r.Cookie(s.Door.CookieName); err == nil {
+func (s *site) logOut(w http.ResponseWriter, r *http.Request, _ *pageContext) error {
+	if c, err := r.Cookie(s.Authenticator.CookieName); err == nil {
 		if err := s.API.Tokens.EndSession(r.Context(), c.Value); err != nil {
 			return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "try again"}
 		}
 	}
-	http.SetCookie(w, &http.Cookie{Name: s.Door.CookieName, MaxAge: -1, HttpOnly: true, Secure: true, SameSite: http.SameSiteStrictMode})
-	goTo(w, "./")
+	http.SetCookie(w, &http.Cookie{Name: s.Authenticator.CookieName, MaxAge: -1, HttpOnly: true, Secure: true, SameSite: http.SameSiteStrictMode})
+	redirectRelative(w, "./")
 	return nil
 }

@@ -16,13 +16,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// behindProxy has an agent believe what proxies on this host say.
-func behindProxy(o *Options) {
-	o.Door.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
+// trustLocalProxy makes the agent trust the forwarding headers of proxies on this host.
+func trustLocalProxy(o *Options) {
+	o.Authenticator.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
 }
 
-// belowAPath shows an agent's pages below /db/shop of another server, which does the encryption.
-func belowAPath(t *testing.T, agent string) *httptest.Server {
+// startPrefixProxy starts a reverse proxy that terminates TLS and serves the agent's pages under
+// /db/shop.
+func startPrefixProxy(t *testing.T, agent string) *httptest.Server {
 	t.Helper()
 	to, err := url.Parse(agent)
 	if err != nil {
@@ -32,20 +33,20 @@ func belowAPath(t *testing.T, agent string) *httptest.Server {
 		r.SetURL(to)
 		r.SetXForwarded()
 	}}))
-	proxy.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0) // browsers do not like its certificate
+	proxy.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0) // browsers reject the test certificate
 	proxy.StartTLS()
 	t.Cleanup(proxy.Close)
 	return proxy
 }
 
-// TestThePageWorksBelowAPathOfAProxy goes through a login there, as a browser does.
-func TestThePageWorksBelowAPathOfAProxy(t *testing.T) {
-	shop, agent := start(t, apitest.HealthyCluster(), behindProxy)
+// TestLogin_WorksUnderProxyPathPrefix logs in through a reverse proxy, as a browser does.
+func TestLogin_WorksUnderProxyPathPrefix(t *testing.T) {
+	shop, agent := startSite(t, apitest.HealthyCluster(), trustLocalProxy)
 	token, _, err := shop.Server.Tokens.Add(t.Context(), "alice", auth.Operator, "root", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	proxy := belowAPath(t, agent)
+	proxy := startPrefixProxy(t, agent)
 
 	browser := proxy.Client()
 	browser.Jar, _ = cookiejar.New(nil)
@@ -63,7 +64,7 @@ func TestThePageWorksBelowAPathOfAProxy(t *testing.T) {
 	}
 	for path, sent := range map[string]int{"/db/shop/do": 1, "/db/other/": 0, "/": 0} {
 		if got := len(browser.Jar.Cookies(resp.Request.URL.ResolveReference(&url.URL{Path: path}))); got != sent {
-			t.Errorf("%d sessions are sent to %s", got, path)
+			t.Errorf("%d session cookies are sent to %s", got, path)
 		}
 	}
 	for _, link := range []string{`="/`, `="http`} {

@@ -22,7 +22,7 @@ func TestBanner_ShowsReadiness(t *testing.T) {
 		"no store contact": {apitest.StoreUnreachable(), []string{"Failover: not possible.", "store-silent"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, at, tokens := serve(t, tt.snapshot)
+			_, at, tokens := startWithTokens(t, tt.snapshot)
 			for _, token := range []string{"", tokens[auth.Viewer]} {
 				_, page := get(t, at+"/", token)
 				for _, want := range tt.want {

@@ -21,55 +21,59 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// Provider is who knows the people of a company (OpenID Connect), and what they may do here.
-type Provider struct {
+// OIDCProvider configures single sign-on through OpenID Connect and maps the users' groups to
+// roles.
+type OIDCProvider struct {
 	Issuer, ClientID, SecretFile string
-	// URL is this page's own address as browsers know it, which the provider sends them
-	// back to.
+	// URL is the web UI's external address, to which the provider redirects browsers after a login.
 	URL string
-	// Claim is what lists somebody's groups, and Roles what each may do; "*" is everybody.
+	// Claim names the claim that lists a user's groups. Roles maps each group to a role; "*"
+	// matches all users.
 	Claim string
 	Roles map[string]auth.Role
 
-	mu    sync.Mutex
-	known *oidc.Provider
+	mu         sync.Mutex
+	discovered *oidc.Provider
 }
 
 const (
-	// errand is the cookie of somebody who is on the way to the provider and back.
-	errand = "baton-errand"
-	// errandFor is how long that may take.
-	errandFor = 10 * time.Minute
-	// providerFor is how long the provider may take for one answer.
-	providerFor = 5 * time.Second
+	// loginStateCookie names the cookie that holds the state of a login in progress.
+	loginStateCookie = "baton-errand"
+	// loginTimeout is how long a login at the provider may take.
+	loginTimeout = 10 * time.Minute
+	// providerTimeout is the timeout for one request to the provider.
+	providerTimeout = 5 * time.Second
 )
 
-// connect asks the provider what it can do, once.
-func (p *Provider) connect(ctx context.Context) (*oidc.Provider, oauth2.Config, error) {
+// discover returns the provider and the OAuth 2 configuration. It fetches the provider's metadata
+// only once.
+func (p *OIDCProvider) discover(ctx context.Context) (*oidc.Provider, oauth2.Config, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.known == nil {
-		known, err := oidc.NewProvider(ctx, p.Issuer)
+	if p.discovered == nil {
+		provider, err := oidc.NewProvider(ctx, p.Issuer)
 		if err != nil {
 			return nil, oauth2.Config{}, &api.Error{Status: http.StatusBadGateway,
-				Message: fmt.Sprintf("the provider of logins does not answer: %v", err), Hint: "log in with a token, or see http.login.issuer"}
+				Message: fmt.Sprintf("the identity provider does not respond: %v", err), Hint: "log in with a token, or check http.login.issuer"}
 		}
-		p.known = known
+		p.discovered = provider
 	}
 	secret, err := os.ReadFile(p.SecretFile)
 	if err != nil {
 		return nil, oauth2.Config{}, fmt.Errorf("read http.login.secret_file: %w", err)
 	}
-	return p.known, oauth2.Config{ClientID: p.ClientID, ClientSecret: strings.TrimSpace(string(secret)), Endpoint: p.known.Endpoint(),
-		RedirectURL: p.page("sso-back"), Scopes: scopes(p.known)}, nil
+	return p.discovered, oauth2.Config{ClientID: p.ClientID, ClientSecret: strings.TrimSpace(string(secret)), Endpoint: p.discovered.Endpoint(),
+		RedirectURL: p.pageURL("sso-back"), Scopes: loginScopes(p.discovered)}, nil
 }
 
-// page is the address of one of this site's pages, as browsers know it.
-func (p *Provider) page(name string) string { return strings.TrimSuffix(p.URL, "/") + "/" + name }
+// pageURL returns the external URL of a page of the web UI.
+func (p *OIDCProvider) pageURL(name string) string {
+	return strings.TrimSuffix(p.URL, "/") + "/" + name
+}
 
-// scopes are what somebody is asked to tell of themselves. Many providers refuse a login that
-// asks for groups if they have no such scope: they tell of groups without it.
-func scopes(p *oidc.Provider) []string {
+// loginScopes returns the scopes to request. It omits scopes that the provider does not support,
+// because many providers reject an unknown groups scope but send the groups anyway.
+func loginScopes(p *oidc.Provider) []string {
 	wanted := []string{oidc.ScopeOpenID, "profile", "email", "groups"}
 	var has struct {
 		Scopes []string `json:"scopes_supported"`
@@ -80,47 +84,49 @@ func scopes(p *oidc.Provider) []string {
 	return slices.DeleteFunc(wanted, func(s string) bool { return s != oidc.ScopeOpenID && !slices.Contains(has.Scopes, s) })
 }
 
-// sso sends a browser to the provider.
-func (s *site) sso(w http.ResponseWriter, r *http.Request, v *visit) error {
+// startSSO redirects the browser to the identity provider.
+func (s *site) startSSO(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	if s.Provider == nil {
-		return &api.Error{Status: http.StatusNotFound, Message: "no provider of logins is configured", Hint: "log in with a token"}
+		return &api.Error{Status: http.StatusNotFound, Message: "no identity provider is configured", Hint: "log in with a token"}
 	}
-	// The provider sends everybody back to one address, and only there the browser shows the
-	// cookie that it got there. A proxy may hide which address that is, so this is done once.
-	if (!v.Secure || !s.Provider.at(r.Host)) && r.FormValue("moved") == "" {
-		goTo(w, s.Provider.page("sso?moved=yes"))
+	// The provider redirects to one fixed address, and the browser sends the state cookie only to
+	// the host that set it, so the login must start there. A proxy may hide the real address, so
+	// redirect at most once.
+	if (!v.Secure || !s.Provider.isOwnHost(r.Host)) && r.FormValue("moved") == "" {
+		redirectRelative(w, s.Provider.pageURL("sso?moved=yes"))
 		return nil
 	}
 	if !v.Secure {
-		return &api.Error{Status: http.StatusForbidden, Message: "this connection is not encrypted, so nobody can log in here",
-			Hint: "give http.login.url an address with https"}
+		return &api.Error{Status: http.StatusForbidden, Message: "login is not allowed because this connection is not encrypted",
+			Hint: "set http.login.url to an https address"}
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), providerFor)
+	ctx, cancel := context.WithTimeout(r.Context(), providerTimeout)
 	defer cancel()
-	_, c, err := s.Provider.connect(ctx)
+	_, c, err := s.Provider.discover(ctx)
 	if err != nil {
 		return err
 	}
 	state, nonce, verifier := rand.Text(), rand.Text(), oauth2.GenerateVerifier()
-	// It has to come along when the provider sends the browser back, so it is not strict.
-	http.SetCookie(w, &http.Cookie{Name: errand, Value: strings.Join([]string{state, nonce, verifier}, "."), HttpOnly: true,
-		Secure: true, SameSite: http.SameSiteLaxMode, MaxAge: int(errandFor.Seconds())})
-	goTo(w, c.AuthCodeURL(state, oidc.Nonce(nonce), oauth2.S256ChallengeOption(verifier)))
+	// The browser must send the cookie on the redirect from the provider, so SameSite cannot be
+	// Strict.
+	http.SetCookie(w, &http.Cookie{Name: loginStateCookie, Value: strings.Join([]string{state, nonce, verifier}, "."), HttpOnly: true,
+		Secure: true, SameSite: http.SameSiteLaxMode, MaxAge: int(loginTimeout.Seconds())})
+	redirectRelative(w, c.AuthCodeURL(state, oidc.Nonce(nonce), oauth2.S256ChallengeOption(verifier)))
 	return nil
 }
 
-// at reports whether that is the host of the page's own address.
-func (p *Provider) at(host string) bool {
+// isOwnHost reports whether host is the host of the web UI's external URL.
+func (p *OIDCProvider) isOwnHost(host string) bool {
 	own, err := url.Parse(p.URL)
 	return err == nil && strings.EqualFold(own.Host, host)
 }
 
-// claims are what the provider says of somebody.
+// claims are the provider's claims about a user.
 type claims map[string]any
 
-// name is how the list of actions calls them.
-func (c claims) name() string {
-	// Some providers write the truth as a text.
+// userName returns the user's name for the audit log.
+func (c claims) userName() string {
+	// Some providers send this boolean as a string.
 	if mail, _ := c["email"].(string); mail != "" && fmt.Sprint(c["email_verified"]) == "true" {
 		return mail
 	}
@@ -131,106 +137,107 @@ func (c claims) name() string {
 	return subject
 }
 
-// ssoBack takes in somebody whom the provider sends back.
-func (s *site) ssoBack(w http.ResponseWriter, r *http.Request, v *visit) error {
+// handleSSOCallback completes the login of a user whom the provider has redirected back.
+func (s *site) handleSSOCallback(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	refused := func(format string, args ...any) error {
-		return &api.Error{Status: http.StatusForbidden, Message: fmt.Sprintf(format, args...), Hint: "log in once more"}
+		return &api.Error{Status: http.StatusForbidden, Message: fmt.Sprintf(format, args...), Hint: "log in again"}
 	}
 	if s.Provider == nil {
-		return refused("no provider of logins is configured")
+		return refused("no identity provider is configured")
 	}
-	cookie, err := r.Cookie(errand)
+	cookie, err := r.Cookie(loginStateCookie)
 	if err != nil {
-		return refused("this browser did not ask for a login, or more than %s ago", errandFor)
+		return refused("this browser did not start a login, or started it more than %s ago", loginTimeout)
 	}
-	http.SetCookie(w, &http.Cookie{Name: errand, MaxAge: -1, HttpOnly: true, Secure: true})
-	kept := strings.Split(cookie.Value, ".")
-	if len(kept) != 3 || r.FormValue("state") != kept[0] {
-		return refused("this answer belongs to another login")
+	http.SetCookie(w, &http.Cookie{Name: loginStateCookie, MaxAge: -1, HttpOnly: true, Secure: true})
+	saved := strings.Split(cookie.Value, ".")
+	if len(saved) != 3 || r.FormValue("state") != saved[0] {
+		return refused("this response belongs to another login")
 	}
 	if why := r.FormValue("error"); why != "" {
-		return refused("the provider of logins refused: %s %s", why, r.FormValue("error_description"))
+		return refused("the identity provider refused the login: %s %s", why, r.FormValue("error_description"))
 	}
 
-	ctx, cancel := context.WithTimeout(r.Context(), 2*providerFor)
+	ctx, cancel := context.WithTimeout(r.Context(), 2*providerTimeout)
 	defer cancel()
-	who, role, err := s.ask(ctx, r.FormValue("code"), kept[1], kept[2])
+	who, role, err := s.exchangeCode(ctx, r.FormValue("code"), saved[1], saved[2])
 	if err != nil {
 		return refused("%v", err)
 	}
 	if role == auth.Anonymous {
-		return refused("%s is in no group that may look at this cluster (http.login.roles)", who)
+		return refused("%s is not in any group with access to this cluster (http.login.roles)", who)
 	}
-	if err := s.remember(w, r, who, role, ""); err != nil {
+	if err := s.startSession(w, r, who, role, ""); err != nil {
 		return err
 	}
-	// The browser keeps the new cookie back while another site's link is being followed, so
-	// the next page is asked for by this one.
+	// The browser does not send the new SameSite=Strict cookie during a cross-site navigation, so
+	// an intermediate page loads the next one.
 	return s.render(w, http.StatusOK, "welcome", v)
 }
 
-// ask changes the code for who it is, and what they may do.
-func (s *site) ask(ctx context.Context, code, nonce, verifier string) (string, auth.Role, error) {
+// exchangeCode exchanges the authorization code for the user's name and role.
+func (s *site) exchangeCode(ctx context.Context, code, nonce, verifier string) (string, auth.Role, error) {
 	p := s.Provider
-	known, c, err := p.connect(ctx)
+	provider, c, err := p.discover(ctx)
 	if err != nil {
 		return "", auth.Anonymous, err
 	}
 	token, err := c.Exchange(ctx, code, oauth2.VerifierOption(verifier))
 	if err != nil {
-		return "", auth.Anonymous, fmt.Errorf("the provider of logins does not know this login: %s",
-			redact.Secrets(err.Error(), []string{c.ClientSecret})) // its answer may repeat the request
+		return "", auth.Anonymous, fmt.Errorf("the identity provider rejected the authorization code: %s",
+			redact.Secrets(err.Error(), []string{c.ClientSecret})) // the provider's error may echo the request
 	}
 	raw, _ := token.Extra("id_token").(string)
-	id, err := known.Verifier(&oidc.Config{ClientID: p.ClientID, Now: s.Now}).Verify(ctx, raw)
-	var old *oidc.TokenExpiredError
-	if errors.As(err, &old) {
-		return "", auth.Anonymous, fmt.Errorf("the provider's word was good until %s, and this host's clock says %s: one of the two clocks is wrong",
-			old.Expiry.UTC().Format(time.DateTime), s.Now().UTC().Format(time.DateTime))
+	id, err := provider.Verifier(&oidc.Config{ClientID: p.ClientID, Now: s.Now}).Verify(ctx, raw)
+	var expired *oidc.TokenExpiredError
+	if errors.As(err, &expired) {
+		return "", auth.Anonymous, fmt.Errorf("the ID token expired at %s, but this host's clock shows %s: one of the two clocks is wrong",
+			expired.Expiry.UTC().Format(time.DateTime), s.Now().UTC().Format(time.DateTime))
 	}
 	if err != nil {
-		return "", auth.Anonymous, fmt.Errorf("the provider's word cannot be believed: %w", err)
+		return "", auth.Anonymous, fmt.Errorf("failed to verify the ID token: %w", err)
 	}
 	if id.Nonce != nonce {
-		return "", auth.Anonymous, errors.New("the provider's word is for another login")
+		return "", auth.Anonymous, errors.New("the ID token belongs to another login")
 	}
-	said := claims{}
-	if err := id.Claims(&said); err != nil {
-		return "", auth.Anonymous, fmt.Errorf("read the provider's word: %w", err)
+	userClaims := claims{}
+	if err := id.Claims(&userClaims); err != nil {
+		return "", auth.Anonymous, fmt.Errorf("read the claims of the ID token: %w", err)
 	}
 
-	// Many say in that word only who it is, and the rest to whoever asks for it.
-	if (said[p.Claim] == nil || said["email"] == nil) && known.UserInfoEndpoint() != "" {
-		if err := more(ctx, known, token, said); err != nil {
-			s.Log.WarnContext(ctx, "the provider of logins tells no more of somebody", "who", said.name(), "err", err)
+	// Many providers put only the identity in the ID token and serve the other claims at the
+	// UserInfo endpoint.
+	if (userClaims[p.Claim] == nil || userClaims["email"] == nil) && provider.UserInfoEndpoint() != "" {
+		if err := mergeUserInfo(ctx, provider, token, userClaims); err != nil {
+			s.Log.WarnContext(ctx, "failed to get the user info from the identity provider", "who", userClaims.userName(), "err", err)
 		}
 	}
-	return said.name(), p.role(said[p.Claim]), nil
+	return userClaims.userName(), p.roleForGroups(userClaims[p.Claim]), nil
 }
 
-// more adds what the provider tells of the same person besides.
-func more(ctx context.Context, known *oidc.Provider, token *oauth2.Token, said claims) error {
-	info, err := known.UserInfo(ctx, oauth2.StaticTokenSource(token))
+// mergeUserInfo adds missing claims from the provider's UserInfo endpoint.
+func mergeUserInfo(ctx context.Context, provider *oidc.Provider, token *oauth2.Token, userClaims claims) error {
+	info, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(token))
 	if err != nil {
-		return fmt.Errorf("ask for it: %w", err)
+		return fmt.Errorf("request the user info: %w", err)
 	}
-	if info.Subject != said["sub"] {
-		return fmt.Errorf("it is about %q", info.Subject)
+	if info.Subject != userClaims["sub"] {
+		return fmt.Errorf("the user info belongs to another subject, %q", info.Subject)
 	}
-	besides := claims{}
-	if err := info.Claims(&besides); err != nil {
-		return fmt.Errorf("read it: %w", err)
+	extra := claims{}
+	if err := info.Claims(&extra); err != nil {
+		return fmt.Errorf("decode the user info: %w", err)
 	}
-	for name, value := range besides {
-		if said[name] == nil {
-			said[name] = value
+	for name, value := range extra {
+		if userClaims[name] == nil {
+			userClaims[name] = value
 		}
 	}
 	return nil
 }
 
-// role is the best one that somebody's groups give.
-func (p *Provider) role(groups any) auth.Role {
+// roleForGroups returns the highest role that any of the user's groups grants.
+func (p *OIDCProvider) roleForGroups(groups any) auth.Role {
 	names := []string{"*"}
 	switch groups := groups.(type) {
 	case string:

@@ -23,75 +23,76 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// company is a provider of logins that has one person, and checks what a provider checks.
-type company struct {
+// fakeProvider is an OpenID Connect provider with one user. It validates requests as a real
+// provider does.
+type fakeProvider struct {
 	*httptest.Server
 	t      *testing.T
 	key    *rsa.PrivateKey
 	groups any
-	// besides is what it tells only those who ask for more.
-	besides map[string]any
-	scopes  []string   // empty: it does not say which it has
-	asked   url.Values // the newest login
+	// userInfo has the claims that only the UserInfo endpoint returns.
+	userInfo        map[string]any
+	scopes          []string   // if empty, the provider does not list its scopes
+	lastAuthRequest url.Values // query of the latest authorization request
 }
 
-func newCompany(t *testing.T) *company {
+func newFakeProvider(t *testing.T) *fakeProvider {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &company{t: t, key: key}
+	c := &fakeProvider{t: t, key: key}
 	mux := http.NewServeMux()
-	answer := func(w http.ResponseWriter, v any) {
+	writeJSON := func(w http.ResponseWriter, v any) {
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(v)
 	}
 	mux.HandleFunc("/.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, map[string]any{"issuer": c.URL, "authorization_endpoint": c.URL + "/auth", "token_endpoint": c.URL + "/token",
+		writeJSON(w, map[string]any{"issuer": c.URL, "authorization_endpoint": c.URL + "/auth", "token_endpoint": c.URL + "/token",
 			"jwks_uri": c.URL + "/keys", "userinfo_endpoint": c.URL + "/me", "scopes_supported": c.scopes,
 			"id_token_signing_alg_values_supported": []string{"RS256"}})
 	})
 	mux.HandleFunc("/me", func(w http.ResponseWriter, r *http.Request) {
-		if c.besides == nil || r.Header.Get("Authorization") != "Bearer x" {
+		if c.userInfo == nil || r.Header.Get("Authorization") != "Bearer x" {
 			w.WriteHeader(http.StatusForbidden)
 			return
 		}
-		answer(w, c.besides)
+		writeJSON(w, c.userInfo)
 	})
 	mux.HandleFunc("/keys", func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: key.Public(), KeyID: "1", Algorithm: "RS256", Use: "sig"}}})
+		writeJSON(w, jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: key.Public(), KeyID: "1", Algorithm: "RS256", Use: "sig"}}})
 	})
 	mux.HandleFunc("/auth", func(w http.ResponseWriter, r *http.Request) {
-		c.asked = r.URL.Query()
-		http.Redirect(w, r, c.asked.Get("redirect_uri")+"?code=42&state="+url.QueryEscape(c.asked.Get("state")), http.StatusFound)
+		c.lastAuthRequest = r.URL.Query()
+		http.Redirect(w, r, c.lastAuthRequest.Get("redirect_uri")+"?code=42&state="+url.QueryEscape(c.lastAuthRequest.Get("state")), http.StatusFound)
 	})
 	mux.HandleFunc("/token", func(w http.ResponseWriter, r *http.Request) {
 		sum := sha256.Sum256([]byte(r.FormValue("code_verifier")))
 		id, secret, _ := r.BasicAuth()
 		if r.FormValue("code") != "42" || id != "baton" || secret != "s3cret" ||
-			base64.RawURLEncoding.EncodeToString(sum[:]) != c.asked.Get("code_challenge") {
+			base64.RawURLEncoding.EncodeToString(sum[:]) != c.lastAuthRequest.Get("code_challenge") {
 			w.WriteHeader(http.StatusBadRequest)
-			answer(w, map[string]string{"error": "invalid_grant"})
+			writeJSON(w, map[string]string{"error": "invalid_grant"})
 			return
 		}
-		answer(w, map[string]any{"access_token": "x", "token_type": "Bearer", "id_token": c.sign(c.asked.Get("nonce"))})
+		writeJSON(w, map[string]any{"access_token": "x", "token_type": "Bearer", "id_token": c.signIDToken(c.lastAuthRequest.Get("nonce"))})
 	})
 	c.Server = httptest.NewServer(mux)
 	t.Cleanup(c.Close)
 	return c
 }
 
-func (c *company) sign(nonce string) string {
+func (c *fakeProvider) signIDToken(nonce string) string {
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.RS256, Key: jose.JSONWebKey{Key: c.key, KeyID: "1"}}, nil)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	word, err := json.Marshal(map[string]any{"iss": c.URL, "sub": "7", "aud": "baton", "exp": time.Now().Add(time.Hour).Unix(),
+	payload, err := json.Marshal(map[string]any{"iss": c.URL, "sub": "7", "aud": "baton", "exp": time.Now().Add(time.Hour).Unix(),
 		"iat": time.Now().Unix(), "nonce": nonce, "email": "alice@example.com", "email_verified": true, "groups": c.groups})
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	signed, err := signer.Sign(word)
+	signed, err := signer.Sign(payload)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -102,54 +103,54 @@ func (c *company) sign(nonce string) string {
 	return text
 }
 
-func TestSomebodyLogsInWithTheCompanysAccount(t *testing.T) {
+func TestSSO_MapsGroupsToRoles(t *testing.T) {
 	for name, tt := range map[string]struct {
-		groups  any
-		besides map[string]any
-		want    string // on the page that they end on
+		groups   any
+		userInfo map[string]any
+		want     string // expected text on the final page
 	}{
-		"of a group that may":     {[]string{"staff", "dba"}, nil, "alice@example.com <small>operator"},
-		"everybody else may look": {nil, nil, "alice@example.com <small>viewer"},
-		"groups that one has to ask for": {nil, map[string]any{"sub": "7", "groups": []string{"dba"}},
+		"member of the operator group": {[]string{"staff", "dba"}, nil, "alice@example.com <small>operator"},
+		"other users are viewers":      {nil, nil, "alice@example.com <small>viewer"},
+		"groups from the UserInfo endpoint": {nil, map[string]any{"sub": "7", "groups": []string{"dba"}},
 			"alice@example.com <small>operator"},
-		"somebody else's groups": {nil, map[string]any{"sub": "8", "groups": []string{"dba"}}, "alice@example.com <small>viewer"},
+		"user info of another subject": {nil, map[string]any{"sub": "8", "groups": []string{"dba"}}, "alice@example.com <small>viewer"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCompany(t)
-			c.groups, c.besides = tt.groups, tt.besides
-			at := withProvider(t, c, map[string]auth.Role{"dba": auth.Operator, "*": auth.Viewer})
+			c := newFakeProvider(t)
+			c.groups, c.userInfo = tt.groups, tt.userInfo
+			at := startWithProvider(t, c, map[string]auth.Role{"dba": auth.Operator, "*": auth.Viewer})
 			jar, _ := cookiejar.New(nil)
-			browser := http.Client{Jar: jar, Transport: secureCookies{}}
-			if text := read(t, &browser, at+"/sso"); !strings.Contains(text, `content="0;url=./"`) {
+			browser := http.Client{Jar: jar, Transport: stripSecureTransport{}}
+			if text := readPage(t, &browser, at+"/sso"); !strings.Contains(text, `content="0;url=./"`) {
 				t.Fatalf("the login ends on:\n%s", text)
 			}
-			if text := read(t, &browser, at+"/"); !strings.Contains(text, tt.want) {
+			if text := readPage(t, &browser, at+"/"); !strings.Contains(text, tt.want) {
 				t.Errorf("the page lacks %q:\n%s", tt.want, text)
 			}
 		})
 	}
 }
 
-func TestNobodyIsAskedForWhatTheProviderDoesNotHave(t *testing.T) {
+func TestSSO_RequestsOnlySupportedScopes(t *testing.T) {
 	for want, has := range map[string][]string{
 		"openid profile email groups": nil,
 		"openid email":                {"openid", "email", "offline_access"},
 	} {
-		c := newCompany(t)
+		c := newFakeProvider(t)
 		c.scopes = has
-		at := withProvider(t, c, nil)
+		at := startWithProvider(t, c, nil)
 		jar, _ := cookiejar.New(nil)
-		read(t, &http.Client{Jar: jar, Transport: secureCookies{}}, at+"/sso")
-		if got := c.asked.Get("scope"); got != want {
-			t.Errorf("of a provider that has %q, %q is asked", has, got)
+		readPage(t, &http.Client{Jar: jar, Transport: stripSecureTransport{}}, at+"/sso")
+		if got := c.lastAuthRequest.Get("scope"); got != want {
+			t.Errorf("the provider supports %q, but the login requested %q", has, got)
 		}
 	}
 }
 
-// TestALoginBeginsWhereTheProviderSendsPeopleBack: a browser shows its cookies to the host
-// alone that gave them.
-func TestALoginBeginsWhereTheProviderSendsPeopleBack(t *testing.T) {
-	at := withProvider(t, newCompany(t), nil)
+// TestSSO_RedirectsToConfiguredURLFirst checks that a login starts at the configured URL, because a
+// browser sends a cookie only to the host that set it.
+func TestSSO_RedirectsToConfiguredURLFirst(t *testing.T) {
+	at := startWithProvider(t, newFakeProvider(t), nil)
 	byName := strings.Replace(at, "127.0.0.1", "localhost", 1)
 	if status, to := get(t, byName+"/sso", ""); status != http.StatusSeeOther || to != at+"/sso?moved=yes" {
 		t.Errorf("%d, %s", status, to)
@@ -159,66 +160,66 @@ func TestALoginBeginsWhereTheProviderSendsPeopleBack(t *testing.T) {
 	}
 }
 
-func TestClocksThatDifferAreNamed(t *testing.T) {
-	c := newCompany(t)
-	at := withProvider(t, c, nil, func(o *Options) { o.Now = func() time.Time { return time.Now().Add(2 * time.Hour) } })
+func TestSSO_ReportsClockSkew(t *testing.T) {
+	c := newFakeProvider(t)
+	at := startWithProvider(t, c, nil, func(o *Options) { o.Now = func() time.Time { return time.Now().Add(2 * time.Hour) } })
 	jar, _ := cookiejar.New(nil)
-	if text := read(t, &http.Client{Jar: jar, Transport: secureCookies{}}, at+"/sso"); !strings.Contains(text, "one of the two clocks is wrong") {
+	if text := readPage(t, &http.Client{Jar: jar, Transport: stripSecureTransport{}}, at+"/sso"); !strings.Contains(text, "one of the two clocks is wrong") {
 		t.Error(text)
 	}
 }
 
-func TestAProviderThatHangsKeepsNobodyFromThePages(t *testing.T) {
-	c := newCompany(t)
+func TestSSO_HungProviderDoesNotBlockPages(t *testing.T) {
+	c := newFakeProvider(t)
 	over := make(chan struct{})
 	c.Config.Handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-over })
-	at := withProvider(t, c, nil)
+	at := startWithProvider(t, c, nil)
 	ended := make(chan int)
-	for range mostTurns + 1 {
+	for range maxConcurrentPages + 1 {
 		go func() {
 			status, _ := get(t, at+"/sso", "")
 			ended <- status
 		}()
 	}
-	if status := <-ended; status != http.StatusServiceUnavailable { // so all others wait for the provider
-		t.Errorf("one more than may wait: %d", status)
+	if status := <-ended; status != http.StatusServiceUnavailable { // all other requests are now waiting for the provider
+		t.Errorf("request above the concurrency limit: status %d", status)
 	}
 	if status, text := get(t, at+"/", ""); status != http.StatusOK {
-		t.Errorf("meanwhile the cluster's page: %d\n%s", status, text)
+		t.Errorf("cluster page while the provider hangs: %d\n%s", status, text)
 	}
 	close(over)
-	for range mostTurns {
+	for range maxConcurrentPages {
 		<-ended
 	}
 }
 
-func TestALoginThatIsNotGoodIsRefused(t *testing.T) {
-	c := newCompany(t)
-	at := withProvider(t, c, map[string]auth.Role{"dba": auth.Operator})
+func TestSSO_RejectsInvalidLogins(t *testing.T) {
+	c := newFakeProvider(t)
+	at := startWithProvider(t, c, map[string]auth.Role{"dba": auth.Operator})
 	jar, _ := cookiejar.New(nil)
-	browser := http.Client{Jar: jar, Transport: secureCookies{}}
-	if text := read(t, &browser, at+"/sso"); !strings.Contains(text, "in no group that may look") {
-		t.Errorf("somebody of no group:\n%s", text)
+	browser := http.Client{Jar: jar, Transport: stripSecureTransport{}}
+	if text := readPage(t, &browser, at+"/sso"); !strings.Contains(text, "not in any group with access") {
+		t.Errorf("user without a group:\n%s", text)
 	}
-	if text := read(t, &browser, at+"/sso-back?code=42&state=x"); !strings.Contains(text, "did not ask for a login") {
-		t.Errorf("a link that somebody sent:\n%s", text)
+	if text := readPage(t, &browser, at+"/sso-back?code=42&state=x"); !strings.Contains(text, "did not start a login") {
+		t.Errorf("callback without a started login:\n%s", text)
 	}
 	c.Close()
-	at = withProvider(t, c, nil)
-	if text := read(t, &browser, at+"/sso"); !strings.Contains(text, "does not answer") || !strings.Contains(text, "log in with a token") {
+	at = startWithProvider(t, c, nil)
+	if text := readPage(t, &browser, at+"/sso"); !strings.Contains(text, "does not respond") || !strings.Contains(text, "log in with a token") {
 		t.Errorf("a provider that is down:\n%s", text)
 	}
 }
 
-// withProvider shows a cluster whose people log in there.
-func withProvider(t *testing.T, c *company, roles map[string]auth.Role, set ...func(*Options)) string {
+// startWithProvider serves the web UI with single sign-on through the given provider.
+func startWithProvider(t *testing.T, c *fakeProvider, roles map[string]auth.Role, set ...func(*Options)) string {
 	t.Helper()
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("s3cret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p := &Provider{Issuer: c.URL, ClientID: "baton", SecretFile: secret, Claim: "groups", Roles: roles}
-	_, at := start(t, apitest.HealthyCluster(), func(o *Options) {
+	p := &OIDCProvider{Issuer: c.URL, ClientID: "baton", SecretFile: secret, Claim: "groups", Roles: roles}
+	_, at := startSite(t, apitest.HealthyCluster(), func(o *Options) {
 		o.Provider = p
 		for _, f := range set {
 			f(o)
@@ -228,10 +229,11 @@ func withProvider(t *testing.T, c *company, roles map[string]auth.Role, set ...f
 	return at
 }
 
-// secureCookies sends them to this host without TLS, as browsers do.
-type secureCookies struct{}
+// stripSecureTransport removes the Secure attribute from cookies, so that the client sends them to
+// localhost without TLS, as browsers do.
+type stripSecureTransport struct{}
 
-func (secureCookies) RoundTrip(r *http.Request) (*http.Response, error) {
+func (stripSecureTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := http.DefaultTransport.RoundTrip(r)
 	if err == nil {
 		for i, c := range resp.Header["Set-Cookie"] {
@@ -241,7 +243,7 @@ func (secureCookies) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-func read(t *testing.T, c *http.Client, address string) string {
+func readPage(t *testing.T, c *http.Client, address string) string {
 	t.Helper()
 	resp, err := c.Get(address)
 	if err != nil {

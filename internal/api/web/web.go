@@ -1,8 +1,8 @@
-// Package web shows the cluster in a browser, and lets people steer it there.
+// Package web implements the web UI for viewing and operating the cluster.
 //
-// Every page is made on the server; a script of a few lines swaps in what has changed. The
-// rule that must not be broken: it asks the same API as everybody else, as the person who
-// looks, so that nobody can do here what they could not do there.
+// All pages are rendered on the server, and a small script replaces the sections that change.
+// Invariant: the UI calls the regular API as the logged-in user, so it allows nothing that the API
+// would refuse.
 package web
 
 import (
@@ -20,174 +20,176 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// Options are what the page needs. All fields are.
+// Options configures the web UI. All fields are required unless their comment says otherwise.
 type Options struct {
-	// Public answers load balancers and Prometheus, as ever.
-	Public http.Handler
-	API    *api.Server
-	Door   *auth.Authenticator
-	Now    func() time.Time
-	Log    *slog.Logger
-	// Provider knows people by name; nil: they log in with tokens alone.
-	Provider *Provider
-	// Stay asks whether one more connection may stay open for as long as somebody looks.
-	Stay func(*http.Request) bool
+	// Public serves the health checks and metrics.
+	Public        http.Handler
+	API           *api.Server
+	Authenticator *auth.Authenticator
+	Now           func() time.Time
+	Log           *slog.Logger
+	// Provider enables single sign-on. If nil, users can log in only with tokens.
+	Provider *OIDCProvider
+	// MarkLongLived reports whether the request's connection may stay open for live updates.
+	MarkLongLived func(*http.Request) bool
 }
 
 //go:embed pages/*.html
-var pages embed.FS
+var pageFS embed.FS
 
 //go:embed files/page.css files/page.js files/icon.svg
-var files embed.FS
+var staticFS embed.FS
 
 // site is the handler of all pages.
 type site struct {
 	Options
-	pages map[string]*template.Template // by language
-	film  *film
-	turns chan struct{} // held by those for whom a page is made
-	// errands are held by those for whom the provider of logins is asked: it may hang, and
-	// the pages are needed all the same.
-	errands chan struct{}
+	templates   map[string]*template.Template // by language
+	progress    *switchProgress
+	renderSlots chan struct{} // semaphore that limits concurrent page rendering
+	// ssoSlots is a separate semaphore for requests that call the identity provider, so that a hung
+	// provider does not block the other pages.
+	ssoSlots chan struct{}
 }
 
 const (
-	// mostTurns is for how many pages are made at a time: an agent has more to do.
-	mostTurns = 4
-	turnWait  = 2 * time.Second
+	// maxConcurrentPages limits concurrent page rendering, so that the UI does not slow down the
+	// agent.
+	maxConcurrentPages = 4
+	slotTimeout        = 2 * time.Second
 )
 
-// turn waits until a page may be made.
-func turn(r *http.Request, turns chan struct{}) (done func(), err error) {
+// acquireSlot waits for a free slot and returns a function that releases it.
+func acquireSlot(r *http.Request, slots chan struct{}) (done func(), err error) {
 	select {
-	case turns <- struct{}{}:
-		return func() { <-turns }, nil
+	case slots <- struct{}{}:
+		return func() { <-slots }, nil
 	case <-r.Context().Done():
-	case <-time.After(turnWait):
+	case <-time.After(slotTimeout):
 	}
-	return func() {}, &api.Error{Status: http.StatusServiceUnavailable, Message: "too many ask at once", Hint: "try again"}
+	return func() {}, &api.Error{Status: http.StatusServiceUnavailable, Message: "too many concurrent requests", Hint: "try again"}
 }
 
-// Handler answers everything that is asked over the network: checks, the API, and pages.
+// Handler returns the handler for all network requests: health checks, the API and the web UI.
 func Handler(o Options) http.Handler {
-	s := &site{Options: o, pages: templates(), turns: make(chan struct{}, mostTurns),
-		errands: make(chan struct{}, mostTurns)}
-	s.film = newFilm(o.API.Live, o.Now)
+	s := &site{Options: o, templates: parseTemplates(), renderSlots: make(chan struct{}, maxConcurrentPages),
+		ssoSlots: make(chan struct{}, maxConcurrentPages)}
+	s.progress = newSwitchProgress(o.API.Live, o.Now)
 
 	mux := http.NewServeMux()
-	mux.HandleFunc("/", s.check)
-	mux.HandleFunc("/cluster", s.status)
-	mux.HandleFunc("/history", s.status)
-	mux.Handle("/v1/", o.API.RemoteHandler(o.Door.Authenticate))
-	for pattern, page := range map[string]page{
-		"GET /{$}":         {s.cluster, auth.Anonymous},
-		"GET /switches":    {s.switches, auth.Anonymous},
-		"GET /switch":      {s.oneSwitch, auth.Viewer},
-		"GET /switch.svg":  {s.picture, auth.Viewer},
-		"GET /outage":      {s.outage, auth.Viewer},
-		"GET /lost":        {s.lost, auth.Viewer},
-		"GET /lost-report": {s.lostReport, auth.Operator},
-		"GET /actions":     {s.actions, auth.Viewer},
-		"GET /settings":    {s.settings, auth.Viewer},
-		"GET /do":          {s.plan, auth.Operator},
-		"POST /do":         {s.do, auth.Operator},
-		"POST /take":       {s.take, auth.Operator},
-		"POST /cancel":     {s.cancel, auth.Operator},
-		"GET /login":       {s.login, auth.Anonymous},
-		"POST /login":      {s.logIn, auth.Anonymous},
+	mux.HandleFunc("/", s.serveHealthCheck)
+	mux.HandleFunc("/cluster", s.serveStatus)
+	mux.HandleFunc("/history", s.serveStatus)
+	mux.Handle("/v1/", o.API.RemoteHandler(o.Authenticator.Authenticate))
+	for pattern, page := range map[string]pageHandler{
+		"GET /{$}":         {s.showCluster, auth.Anonymous},
+		"GET /switches":    {s.showSwitches, auth.Anonymous},
+		"GET /switch":      {s.showSwitch, auth.Viewer},
+		"GET /switch.svg":  {s.serveSwitchSVG, auth.Viewer},
+		"GET /outage":      {s.showOutageEstimate, auth.Viewer},
+		"GET /lost":        {s.showLostReports, auth.Viewer},
+		"GET /lost-report": {s.showLostReport, auth.Operator},
+		"GET /actions":     {s.showAuditLog, auth.Viewer},
+		"GET /settings":    {s.showSettings, auth.Viewer},
+		"GET /do":          {s.showConfirmation, auth.Operator},
+		"POST /do":         {s.submitOperation, auth.Operator},
+		"POST /take":       {s.acknowledge, auth.Operator},
+		"POST /cancel":     {s.cancelScheduled, auth.Operator},
+		"GET /login":       {s.showLogin, auth.Anonymous},
+		"POST /login":      {s.submitLogin, auth.Anonymous},
 		"POST /logout":     {s.logOut, auth.Anonymous},
 	} {
-		mux.HandleFunc(pattern, s.show(page, s.turns))
+		mux.HandleFunc(pattern, s.wrapPage(page, s.renderSlots))
 	}
-	mux.HandleFunc("GET /sso", s.show(page{s.sso, auth.Anonymous}, s.errands))
-	mux.HandleFunc("GET /sso-back", s.show(page{s.ssoBack, auth.Anonymous}, s.errands))
-	mux.HandleFunc("GET /live", s.live)
-	mux.HandleFunc("GET /files/{name}", s.file)
+	mux.HandleFunc("GET /sso", s.wrapPage(pageHandler{s.startSSO, auth.Anonymous}, s.ssoSlots))
+	mux.HandleFunc("GET /sso-back", s.wrapPage(pageHandler{s.handleSSOCallback, auth.Anonymous}, s.ssoSlots))
+	mux.HandleFunc("GET /live", s.streamSections)
+	mux.HandleFunc("GET /files/{name}", s.serveStatic)
 	return mux
 }
 
-// status passes a status request on with the caller's role. It needs no login, so a caller whose
-// credentials are refused is served as anonymous.
-func (s *site) status(w http.ResponseWriter, r *http.Request) {
-	if who, err := s.Door.Authenticate(r); err == nil {
+// serveStatus passes a status request to the public handler with the caller's role. It needs no
+// login, so a caller with invalid credentials is served as anonymous.
+func (s *site) serveStatus(w http.ResponseWriter, r *http.Request) {
+	if who, err := s.Authenticator.Authenticate(r); err == nil {
 		r = r.WithContext(auth.WithPrincipal(r.Context(), who))
 	}
 	s.Public.ServeHTTP(w, r)
 }
 
-// check serves the health checks. Those of a load balancer, which sends no token, do not
+// serveHealthCheck serves the health checks. Checks from a load balancer carry no token and do not
 // depend on authentication.
-func (s *site) check(w http.ResponseWriter, r *http.Request) {
+func (s *site) serveHealthCheck(w http.ResponseWriter, r *http.Request) {
 	if strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ") {
-		s.status(w, r)
+		s.serveStatus(w, r)
 		return
 	}
 	s.Public.ServeHTTP(w, r)
 }
 
-// page answers one address.
-type page struct {
-	answer func(http.ResponseWriter, *http.Request, *visit) error
-	needs  auth.Role
+// pageHandler is the handler of one page, with the minimum role that it requires.
+type pageHandler struct {
+	handle  func(http.ResponseWriter, *http.Request, *pageContext) error
+	minRole auth.Role
 }
 
-// visit is one look at a page: who looks, in which language, and what they see.
-type visit struct {
+// pageContext is the template data for one page request: the user, the language and the content.
+type pageContext struct {
 	Who      auth.Principal
 	Language string
-	Secure   bool // logins can be sent without everybody reading along
+	Secure   bool // the connection is secure enough for a login
 	Page     string
 	Cluster  string
 	Node     string
 
-	// Of single pages.
-	View any
-	Said *api.Error // what went wrong
-	SSO  bool       // there is a provider of logins
+	// Fields that only some pages use.
+	View  any
+	Error *api.Error // the error to show
+	SSO   bool       // single sign-on is configured
 
 	client *api.Client
 }
 
-// May is for templates: whether to offer what needs a role.
-func (v *visit) May(needed string) bool { return v.Who.Role.Allows(auth.Role(needed)) }
+// May reports whether the user has at least the given role. Templates use it to decide which
+// controls to show.
+func (v *pageContext) May(needed string) bool { return v.Who.Role.Allows(auth.Role(needed)) }
 
-// policy lets a page load nothing but what this agent serves, and run no text as a program.
-const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; " +
+// contentSecurityPolicy allows only resources served by this agent, and no inline scripts.
+const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
 
-func protect(w http.ResponseWriter) {
+func setSecurityHeaders(w http.ResponseWriter) {
 	h := w.Header()
-	h.Set("Content-Security-Policy", policy)
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
 }
 
-func (s *site) show(p page, turns chan struct{}) http.HandlerFunc {
+func (s *site) wrapPage(p pageHandler, slots chan struct{}) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		protect(w)
-		v, err := s.visit(r)
+		setSecurityHeaders(w)
+		v, err := s.pageContext(r)
 		if err == nil {
 			defer v.client.Close()
-			err = api.Authorize(v.Who, p.needs)
+			err = api.Authorize(v.Who, p.minRole)
 		}
 		if err == nil {
 			var done func()
-			done, err = turn(r, turns)
+			done, err = acquireSlot(r, slots)
 			defer done()
 		}
 		if err == nil {
-			err = p.answer(w, r, v)
+			err = p.handle(w, r, v)
 		}
 		if err != nil {
-			s.sorry(w, r, v, err)
+			s.renderError(w, r, v, err)
 		}
 	}
 }
 
-func (s *site) visit(r *http.Request) (*visit, error) {
-	who, err := s.Door.Authenticate(r)
-	v := &visit{Who: who, Language: languageOf(r), Secure: s.Door.IsSecure(r), SSO: s.Provider != nil}
+func (s *site) pageContext(r *http.Request) (*pageContext, error) {
+	who, err := s.Authenticator.Authenticate(r)
+	v := &pageContext{Who: who, Language: requestLanguage(r), Secure: s.Authenticator.IsSecure(r), SSO: s.Provider != nil}
 	if snap, ok := s.API.Live.Snapshot(); ok {
 		v.Cluster, v.Node = snap.Settings.Cluster, string(snap.Node)
 	}
@@ -195,50 +197,52 @@ func (s *site) visit(r *http.Request) (*visit, error) {
 	return v, err
 }
 
-// render writes a page. It is made whole first, so that a mistake leaves no half of one.
-func (s *site) render(w http.ResponseWriter, status int, name string, v *visit) error {
+// render writes a page. It renders into a buffer first, so that a template error does not produce a
+// partial page.
+func (s *site) render(w http.ResponseWriter, status int, name string, v *pageContext) error {
 	v.Page = name
 	var b bytes.Buffer
-	if err := s.pages[v.Language].ExecuteTemplate(&b, name+".html", v); err != nil {
-		return fmt.Errorf("make the page %s: %w", name, err)
+	if err := s.templates[v.Language].ExecuteTemplate(&b, name+".html", v); err != nil {
+		return fmt.Errorf("render the page %s: %w", name, err)
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Language", v.Language)
 	w.WriteHeader(status)
-	_, _ = w.Write(b.Bytes()) // whoever asked has hung up: nobody to tell
+	_, _ = w.Write(b.Bytes()) // an error means that the client disconnected
 	return nil
 }
 
-// sorry says what went wrong, and what would be right.
-func (s *site) sorry(w http.ResponseWriter, r *http.Request, v *visit, err error) {
-	v.Said = errorOf(err)
-	if v.Said.Status >= http.StatusInternalServerError {
+// renderError shows an error and its hint. It shows the login page if the user is not
+// authenticated.
+func (s *site) renderError(w http.ResponseWriter, r *http.Request, v *pageContext, err error) {
+	v.Error = toAPIError(err)
+	if v.Error.Status >= http.StatusInternalServerError {
 		s.Log.WarnContext(r.Context(), "page", "path", r.URL.Path, "err", err)
 	}
 	name := "sorry"
-	if v.Said.Status == http.StatusUnauthorized && r.Method == http.MethodGet {
+	if v.Error.Status == http.StatusUnauthorized && r.Method == http.MethodGet {
 		name = "login"
 	}
-	if err := s.render(w, v.Said.Status, name, v); err != nil {
-		http.Error(w, v.Said.Error(), v.Said.Status)
+	if err := s.render(w, v.Error.Status, name, v); err != nil {
+		http.Error(w, v.Error.Error(), v.Error.Status)
 	}
 }
 
-func errorOf(err error) *api.Error {
-	var known *api.Error
+func toAPIError(err error) *api.Error {
+	var apiErr *api.Error
 	var refusal *auth.AccessError
 	switch {
-	case errors.As(err, &known):
-		return known
+	case errors.As(err, &apiErr):
+		return apiErr
 	case errors.As(err, &refusal):
 		return &api.Error{Status: refusal.Status, Message: refusal.Message, Hint: refusal.Hint}
 	}
 	return &api.Error{Status: http.StatusInternalServerError, Message: err.Error()}
 }
 
-// file serves the style sheet, the script and the icon.
-func (s *site) file(w http.ResponseWriter, r *http.Request) {
-	protect(w)
+// serveStatic serves the style sheet, the script and the icon.
+func (s *site) serveStatic(w http.ResponseWriter, r *http.Request) {
+	setSecurityHeaders(w)
 	w.Header().Set("Cache-Control", "max-age=3600")
-	http.ServeFileFS(w, r, files, "files/"+r.PathValue("name"))
+	http.ServeFileFS(w, r, staticFS, "files/"+r.PathValue("name"))
 }

@@ -21,13 +21,13 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// start shows a cluster on this host, as an agent does but for what set changes.
-func start(t *testing.T, snapshot api.Snapshot, set func(*Options)) (c *apitest.Cluster, at string) {
+// startSite serves the web UI of a fake cluster on localhost. set may change the default options.
+func startSite(t *testing.T, snapshot api.Snapshot, set func(*Options)) (c *apitest.Cluster, at string) {
 	t.Helper()
 	c = apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), snapshot)
 	o := Options{Public: http.NotFoundHandler(), API: c.Server, Now: time.Now, Log: slog.New(slog.DiscardHandler),
-		Door: &auth.Authenticator{Tokens: c.Server.Tokens, Now: apitest.WallTime, CookieName: "baton-shop"},
-		Stay: func(*http.Request) bool { return true }}
+		Authenticator: &auth.Authenticator{Tokens: c.Server.Tokens, Now: apitest.WallTime, CookieName: "baton-shop"},
+		MarkLongLived: func(*http.Request) bool { return true }}
 	if set != nil {
 		set(&o)
 	}
@@ -36,10 +36,10 @@ func start(t *testing.T, snapshot api.Snapshot, set func(*Options)) (c *apitest.
 	return c, server.URL
 }
 
-// serve makes a token of every role, too.
-func serve(t *testing.T, snapshot api.Snapshot) (c *apitest.Cluster, at string, tokens map[auth.Role]string) {
+// startWithTokens is like startSite, and also creates a token for every role.
+func startWithTokens(t *testing.T, snapshot api.Snapshot) (c *apitest.Cluster, at string, tokens map[auth.Role]string) {
 	t.Helper()
-	c, at = start(t, snapshot, nil)
+	c, at = startSite(t, snapshot, nil)
 	tokens = map[auth.Role]string{}
 	for _, role := range auth.AssignableRoles() {
 		secret, _, err := c.Server.Tokens.Add(t.Context(), string(role), role, "root", 0)
@@ -51,7 +51,7 @@ func serve(t *testing.T, snapshot api.Snapshot) (c *apitest.Cluster, at string, 
 	return c, at, tokens
 }
 
-// get asks for a page as somebody and returns its status and text.
+// get requests a page with the given token and returns its status and body.
 func get(t *testing.T, address, token string, headers ...string) (int, string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil)
@@ -91,18 +91,18 @@ func send(t *testing.T, r *http.Request, token string, headers ...string) (int, 
 	return resp.StatusCode, string(text) + resp.Header.Get("Location")
 }
 
-func TestTheFirstPageSaysHowTheClusterIs(t *testing.T) {
+func TestClusterPage_ShowsStatus(t *testing.T) {
 	for name, tt := range map[string]struct {
 		snapshot api.Snapshot
 		language string
 		want     []string
 	}{
-		"all is well": {apitest.HealthyCluster(), "en", []string{"db1 takes the clients&#39; writes", "db2", "w1"}},
-		"in Chinese":  {apitest.HealthyCluster(), "zh-CN,zh;q=0.9", []string{"db1 正在接受客户端写入", `lang="zh"`}},
-		"an election": {apitest.BrokenCluster(), "en", []string{"There is no primary"}},
+		"healthy cluster": {apitest.HealthyCluster(), "en", []string{"db1 takes the clients&#39; writes", "db2", "w1"}},
+		"in Chinese":      {apitest.HealthyCluster(), "zh-CN,zh;q=0.9", []string{"db1 正在接受客户端写入", `lang="zh"`}},
+		"an election":     {apitest.BrokenCluster(), "en", []string{"There is no primary"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, at, _ := serve(t, tt.snapshot)
+			_, at, _ := startWithTokens(t, tt.snapshot)
 			status, text := get(t, at+"/", "", "Accept-Language", tt.language)
 			if status != http.StatusOK {
 				t.Errorf("status %d", status)
@@ -113,14 +113,14 @@ func TestTheFirstPageSaysHowTheClusterIs(t *testing.T) {
 				}
 			}
 			if strings.Contains(text, "kind=switchover") {
-				t.Error("somebody who has not logged in is offered a switch")
+				t.Error("an anonymous user is offered a switchover")
 			}
 		})
 	}
 }
 
-func TestWhoSeesAndDoesWhat(t *testing.T) {
-	_, at, tokens := serve(t, apitest.HealthyCluster())
+func TestPages_EnforceRoles(t *testing.T) {
+	_, at, tokens := startWithTokens(t, apitest.HealthyCluster())
 	needs := map[string]auth.Role{
 		"/": auth.Anonymous, "/switches": auth.Anonymous, "/login": auth.Anonymous, "/files/page.css": auth.Anonymous,
 		"/outage": auth.Viewer, "/lost": auth.Viewer, "/actions": auth.Viewer, "/settings": auth.Viewer, "/v1/status": auth.Viewer,
@@ -145,8 +145,8 @@ func TestWhoSeesAndDoesWhat(t *testing.T) {
 	}
 }
 
-func TestASwitchIsAskedForWithWhatThePersonSaw(t *testing.T) {
-	c, at, tokens := serve(t, apitest.HealthyCluster())
+func TestSwitchoverForm_SubmitsDisplayedEpoch(t *testing.T) {
+	c, at, tokens := startWithTokens(t, apitest.HealthyCluster())
 	epoch := regexp.MustCompile(`name="epoch" value="(\d+)"`)
 	_, form := get(t, at+"/do?kind=switchover&to=db2", tokens[auth.Operator])
 	seen := epoch.FindStringSubmatch(form)
@@ -155,34 +155,34 @@ func TestASwitchIsAskedForWithWhatThePersonSaw(t *testing.T) {
 	}
 	values := url.Values{"kind": {"switchover"}, "to": {"db2"}, "epoch": {seen[1]}, "why": {"<b>disk</b>"}}
 	if status, text := post(t, at+"/do", tokens[auth.Viewer], values); status != http.StatusForbidden || len(c.SubmittedRequests()) > 0 {
-		t.Errorf("a viewer's switch: %d, %s", status, text)
+		t.Errorf("switchover by a viewer: %d, %s", status, text)
 	}
 	if status, text := post(t, at+"/do", "", values); status != http.StatusUnauthorized || len(c.SubmittedRequests()) > 0 {
-		t.Errorf("nobody's switch: %d, %s", status, text)
+		t.Errorf("switchover by an anonymous user: %d, %s", status, text)
 	}
 	status, to := post(t, at+"/do", tokens[auth.Operator], values)
 	if status != http.StatusSeeOther || !strings.HasPrefix(to, "./?asked=switchover-") {
-		t.Fatalf("the switch: %d, %s", status, to)
+		t.Fatalf("switchover by an operator: %d, %s", status, to)
 	}
-	asked := c.SubmittedRequests()
-	if len(asked) != 1 || asked[0].To != "db2" || asked[0].By != "operator@db1" || asked[0].Why != "<b>disk</b>" {
-		t.Errorf("asked for: %+v", asked)
+	submitted := c.SubmittedRequests()
+	if len(submitted) != 1 || submitted[0].To != "db2" || submitted[0].By != "operator@db1" || submitted[0].Why != "<b>disk</b>" {
+		t.Errorf("submitted requests: %+v", submitted)
 	}
 	if _, text := get(t, at+strings.TrimPrefix(to, "."), tokens[auth.Operator]); !strings.Contains(text, "Move the write role: done") {
-		t.Errorf("what came of it is not said:\n%s", text)
+		t.Errorf("the page does not show the result:\n%s", text)
 	}
 
 	if status, text := post(t, at+"/do", tokens[auth.Operator], values); status != http.StatusConflict || len(c.SubmittedRequests()) != 1 {
-		t.Errorf("from a page that is outdated: %d, %s", status, text)
+		t.Errorf("submit from an outdated page: %d, %s", status, text)
 	}
 	_, text := get(t, at+"/actions", tokens[auth.Viewer])
 	if !strings.Contains(text, "switchover to db2") || !strings.Contains(text, "&lt;b&gt;disk") || strings.Contains(text, "<b>disk") {
-		t.Errorf("the list of actions:\n%s", text)
+		t.Errorf("audit log:\n%s", text)
 	}
 }
 
-func TestTheSettingsOfTheClusterAreShown(t *testing.T) {
-	c, at, tokens := serve(t, apitest.HealthyCluster())
+func TestSettingsPage_ShowsVersions(t *testing.T) {
+	c, at, tokens := startWithTokens(t, apitest.HealthyCluster())
 	_, text := get(t, at+"/settings", tokens[auth.Viewer])
 	if !strings.Contains(text, "The nodes&#39; files say all.") || !strings.Contains(text, "lease: 2s") {
 		t.Errorf("before the first version:\n%s", text)
@@ -198,30 +198,30 @@ func TestTheSettingsOfTheClusterAreShown(t *testing.T) {
 	}
 }
 
-func TestSomebodyLooksAfterWhatIsOutOfOrder(t *testing.T) {
+func TestClusterPage_AcknowledgesCondition(t *testing.T) {
 	broken := apitest.BrokenCluster()
 	f := broken.Facts["db2"]
 	f.Value.Conditions = []cluster.Condition{{Reason: cluster.NotRealtime, Detail: "<i>"}}
 	broken.Facts["db2"] = f
-	_, at, tokens := serve(t, broken)
+	_, at, tokens := startWithTokens(t, broken)
 	if _, text := get(t, at+"/", tokens[auth.Operator]); !strings.Contains(text, "I look after it") || strings.Contains(text, "<i>") {
-		t.Fatalf("nobody can say so:\n%s", text)
+		t.Fatalf("the acknowledge button is missing, or the detail is not escaped:\n%s", text)
 	}
 	form := url.Values{"reason": {string(cluster.NotRealtime)}, "node": {"db2"}}
 	if status, text := post(t, at+"/take", tokens[auth.Operator], form); status != http.StatusSeeOther {
 		t.Fatalf("%d, %s", status, text)
 	}
 	if _, text := get(t, at+"/", ""); !strings.Contains(text, "operator looks after it") {
-		t.Errorf("nobody is told:\n%s", text)
+		t.Errorf("the page does not show the acknowledgement:\n%s", text)
 	}
 	form.Set("reason", "nothing")
 	if status, _ := post(t, at+"/take", tokens[auth.Operator], form); status != http.StatusConflict {
-		t.Errorf("what is not out of order: %d", status)
+		t.Errorf("acknowledge an inactive condition: status %d", status)
 	}
 }
 
-func TestASwitchIsPlannedAndCancelled(t *testing.T) {
-	c, at, tokens := serve(t, apitest.HealthyCluster())
+func TestSwitchoverForm_ScheduleAndCancel(t *testing.T) {
+	c, at, tokens := startWithTokens(t, apitest.HealthyCluster())
 	night := apitest.WallTime().Add(24 * time.Hour).Local().Format("2006-01-02T15:04")
 	values := url.Values{"kind": {"switchover"}, "to": {"db2"}, "epoch": {"7"}, "at": {night}}
 	if status, to := post(t, at+"/do", tokens[auth.Operator], values); status != http.StatusSeeOther || to != "actions" || len(c.SubmittedRequests()) > 0 {
@@ -230,18 +230,18 @@ func TestASwitchIsPlannedAndCancelled(t *testing.T) {
 	_, text := get(t, at+"/actions", tokens[auth.Operator])
 	id := regexp.MustCompile(`name="id" value="([^"]+)"`).FindStringSubmatch(text)
 	if id == nil {
-		t.Fatalf("nothing is planned:\n%s", text)
+		t.Fatalf("the page shows no scheduled operation:\n%s", text)
 	}
 	if status, text := post(t, at+"/cancel", tokens[auth.Operator], url.Values{"id": {id[1]}}); status != http.StatusSeeOther {
-		t.Errorf("cancelled: %d, %s", status, text)
+		t.Errorf("cancel: %d, %s", status, text)
 	}
 	if _, text := get(t, at+"/actions", tokens[auth.Operator]); strings.Contains(text, "What is planned") {
-		t.Error("it is still planned")
+		t.Error("the operation is still scheduled")
 	}
 }
 
 func TestLoginAndLogout(t *testing.T) {
-	_, at, tokens := serve(t, apitest.HealthyCluster())
+	_, at, tokens := startWithTokens(t, apitest.HealthyCluster())
 	if status, text := post(t, at+"/login", "", url.Values{"token": {"baton_wrong"}}); status != http.StatusUnauthorized ||
 		!strings.Contains(text, "not known") {
 		t.Errorf("a wrong token: %d\n%s", status, text)
@@ -268,7 +268,7 @@ func TestLoginAndLogout(t *testing.T) {
 	}
 	foreign := append(slices.Clone(known), "Sec-Fetch-Site", "cross-site")
 	if status, _ := post(t, at+"/do", "", url.Values{"kind": {"pause"}, "epoch": {"7"}}, foreign...); status != http.StatusForbidden {
-		t.Errorf("another site's form: %d", status)
+		t.Errorf("cross-site form: status %d", status)
 	}
 	if status, _ := post(t, at+"/logout", "", nil, known...); status != http.StatusSeeOther {
 		t.Errorf("logout: %d", status)
@@ -278,8 +278,8 @@ func TestLoginAndLogout(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoQuestionIsRefused(t *testing.T) {
-	_, at, tokens := serve(t, apitest.HealthyCluster())
+func TestPages_RejectInvalidParameters(t *testing.T) {
+	_, at, tokens := startWithTokens(t, apitest.HealthyCluster())
 	for path, want := range map[string]int{
 		"/do?kind=explode": http.StatusBadRequest, "/switch?epoch=x": http.StatusBadRequest, "/switch?epoch=999": http.StatusNotFound,
 		"/lost-report?name=nobody": http.StatusNotFound,
@@ -290,7 +290,7 @@ func TestWhatIsNoQuestionIsRefused(t *testing.T) {
 	}
 }
 
-func TestEveryTextHasItsChinese(t *testing.T) {
+func TestTranslations_CoverAllTexts(t *testing.T) {
 	texts := map[string]bool{}
 	names, err := filepath.Glob("pages/*.html")
 	if err != nil || len(names) < 5 {
@@ -305,11 +305,11 @@ func TestEveryTextHasItsChinese(t *testing.T) {
 			texts[m[1]] = true
 		}
 	}
-	delete(texts, "%s") // of a value's own name
-	for _, text := range phases {
+	delete(texts, "%s") // a placeholder that passes a value through
+	for _, text := range phaseTexts {
 		texts[text] = true
 	}
-	for _, text := range gates {
+	for _, text := range gateTexts {
 		texts[text] = true
 	}
 	for _, part := range []api.RuntimeRole{api.RolePrimary, api.RolePromoting, api.RoleCandidate, api.RoleReplica, api.RoleHeld, api.RoleStandalone,
@@ -317,16 +317,16 @@ func TestEveryTextHasItsChinese(t *testing.T) {
 		texts[string(part)] = true
 	}
 	for _, text := range slices.Sorted(maps.Keys(texts)) {
-		if chinese[text] == "" {
-			t.Errorf("%q has no Chinese", text)
+		if chineseTexts[text] == "" {
+			t.Errorf("%q has no Chinese translation", text)
 		}
-		if strings.Count(text, "%") != strings.Count(chinese[text], "%") {
-			t.Errorf("%q and %q take different values", text, chinese[text])
+		if strings.Count(text, "%") != strings.Count(chineseTexts[text], "%") {
+			t.Errorf("%q and %q have different format verbs", text, chineseTexts[text])
 		}
 	}
 }
 
-func TestASwitchIsSeenStepByStep(t *testing.T) {
+func TestStepsBetween_Handoff(t *testing.T) {
 	before, after := api.NewStatus(apitest.HealthyCluster()), api.NewStatus(apitest.HealthyCluster())
 	after.Phase, after.Candidate = cluster.PhaseHandoff, "db2"
 	for i := range after.Nodes {
@@ -334,8 +334,8 @@ func TestASwitchIsSeenStepByStep(t *testing.T) {
 			after.Nodes[i].ReadOnly = true
 		}
 	}
-	got := changes(before, after)
-	want := []Step{{Text: "the role is handed over to %s", Of: "db2"}, {Node: "db1", Text: "its server takes no writes"}}
+	got := stepsBetween(before, after)
+	want := []ProgressStep{{Text: "the role is handed over to %s", Arg: "db2"}, {Node: "db1", Text: "its server takes no writes"}}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -13,22 +13,22 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// switches lists those of the past, the newest first.
-func (s *site) switches(w http.ResponseWriter, _ *http.Request, v *visit) error {
-	all := slices.Clone(s.history())
+// showSwitches lists the past switches, newest first.
+func (s *site) showSwitches(w http.ResponseWriter, _ *http.Request, v *pageContext) error {
+	all := slices.Clone(s.cachedHistory())
 	slices.Reverse(all)
 	v.View = all
 	return s.render(w, http.StatusOK, "switches", v)
 }
 
-// compared is a switch beside the one of its kind before it.
-type compared struct {
+// switchView is a switch together with the previous switch of the same kind, for comparison.
+type switchView struct {
 	timeline.Switch
 	Before *timeline.Switch
 	Text   string
 }
 
-func (s *site) find(r *http.Request, v *visit) (timeline.Switch, error) {
+func (s *site) findSwitch(r *http.Request, v *pageContext) (timeline.Switch, error) {
 	epoch, err := strconv.ParseUint(r.FormValue("epoch"), 10, 64)
 	if err != nil {
 		return timeline.Switch{}, &api.Error{Status: http.StatusBadRequest,
@@ -37,13 +37,13 @@ func (s *site) find(r *http.Request, v *visit) (timeline.Switch, error) {
 	return v.client.Switch(r.Context(), cluster.Epoch(epoch))
 }
 
-func (s *site) oneSwitch(w http.ResponseWriter, r *http.Request, v *visit) error {
-	one, err := s.find(r, v)
+func (s *site) showSwitch(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+	one, err := s.findSwitch(r, v)
 	if err != nil {
 		return err
 	}
-	view := compared{Switch: one}
-	for _, before := range slices.Backward(s.history()) {
+	view := switchView{Switch: one}
+	for _, before := range slices.Backward(s.cachedHistory()) {
 		if before.Epoch < one.First && before.Kind == one.Kind {
 			view.Before = &before
 			break
@@ -51,30 +51,30 @@ func (s *site) oneSwitch(w http.ResponseWriter, r *http.Request, v *visit) error
 	}
 	var b bytes.Buffer
 	if err := (timeline.Text{Unicode: true, Width: 100}).Waterfall(&b, one); err != nil {
-		return fmt.Errorf("write the switch: %w", err)
+		return fmt.Errorf("render the switch as text: %w", err)
 	}
 	view.Text, v.View = b.String(), view
 	return s.render(w, http.StatusOK, "switch", v)
 }
 
-// picture draws a switch. Its colours are in the picture itself, which runs no program.
-func (s *site) picture(w http.ResponseWriter, r *http.Request, v *visit) error {
-	one, err := s.find(r, v)
+// serveSwitchSVG draws the timeline of a switch. The image has inline styles and no scripts.
+func (s *site) serveSwitchSVG(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+	one, err := s.findSwitch(r, v)
 	if err != nil {
 		return err
 	}
 	var b bytes.Buffer
 	if err := timeline.SVG(&b, one); err != nil {
-		return fmt.Errorf("draw the switch: %w", err)
+		return fmt.Errorf("render the switch as SVG: %w", err)
 	}
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'")
 	w.Header().Set("Content-Type", "image/svg+xml")
-	_, _ = w.Write(b.Bytes()) // whoever asked has hung up: nobody to tell
+	_, _ = w.Write(b.Bytes()) // an error means that the client disconnected
 	return nil
 }
 
-// outage is what an outage would be made of, and what would shorten it.
-func (s *site) outage(w http.ResponseWriter, r *http.Request, v *visit) error {
+// showOutageEstimate shows the estimated outage time and how to reduce it.
+func (s *site) showOutageEstimate(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	budget, err := v.client.OutageEstimate(r.Context())
 	if err != nil {
 		return err
@@ -83,8 +83,8 @@ func (s *site) outage(w http.ResponseWriter, r *http.Request, v *visit) error {
 	return s.render(w, http.StatusOK, "outage", v)
 }
 
-// lost lists the transactions that only this host's server had.
-func (s *site) lost(w http.ResponseWriter, r *http.Request, v *visit) error {
+// showLostReports lists the reports of transactions that only this host's server had.
+func (s *site) showLostReports(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	all, err := v.client.LostReport(r.Context())
 	if err != nil {
 		return err
@@ -93,8 +93,8 @@ func (s *site) lost(w http.ResponseWriter, r *http.Request, v *visit) error {
 	return s.render(w, http.StatusOK, "lost", v)
 }
 
-// lostReport shows one of them with its rows.
-func (s *site) lostReport(w http.ResponseWriter, r *http.Request, v *visit) error {
+// showLostReport shows one report of lost transactions with its rows.
+func (s *site) showLostReport(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	var b bytes.Buffer
 	if err := v.client.DownloadLostReport(r.Context(), r.FormValue("name"), false, &b); err != nil {
 		return err
@@ -103,30 +103,30 @@ func (s *site) lostReport(w http.ResponseWriter, r *http.Request, v *visit) erro
 	return s.render(w, http.StatusOK, "report", v)
 }
 
-// deeds is who did what, and who may.
-type deeds struct {
+// auditView is the data of the audit log page: actions, tokens and scheduled requests.
+type auditView struct {
 	Actions []auth.Action
 	Tokens  []api.TokenInfo
 	Planned []api.ScheduledRequest
 }
 
-// cancel forgets something that is planned.
-func (s *site) cancel(w http.ResponseWriter, r *http.Request, v *visit) error {
+// cancelScheduled cancels a scheduled request.
+func (s *site) cancelScheduled(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	if err := v.client.CancelScheduled(r.Context(), r.PostFormValue("id")); err != nil {
 		return err
 	}
-	goTo(w, "actions")
+	redirectRelative(w, "actions")
 	return nil
 }
 
-// shared are the settings that the cluster keeps, with all versions of them.
-type shared struct {
+// settingsView is the data of the settings page: the shared settings and all their versions.
+type settingsView struct {
 	api.Settings
 	Versions []api.SettingsVersion
 }
 
-func (s *site) settings(w http.ResponseWriter, r *http.Request, v *visit) error {
-	var view shared
+func (s *site) showSettings(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+	var view settingsView
 	var err error
 	if view.Settings, err = v.client.Settings(r.Context()); err != nil {
 		return err
@@ -138,8 +138,8 @@ func (s *site) settings(w http.ResponseWriter, r *http.Request, v *visit) error 
 	return s.render(w, http.StatusOK, "settings", v)
 }
 
-func (s *site) actions(w http.ResponseWriter, r *http.Request, v *visit) error {
-	var view deeds
+func (s *site) showAuditLog(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+	var view auditView
 	var err error
 	if view.Actions, err = v.client.Actions(r.Context()); err != nil {
 		return err
