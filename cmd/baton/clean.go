@@ -10,28 +10,28 @@ import (
 )
 
 // clean takes away what a dead agent left.
-func clean(ctx context.Context, c cli.Cleaning) (cli.Cleaned, error) {
+func clean(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
 	agents, err := cleanup.Agents()
 	if err != nil {
-		return cli.Cleaned{}, err
+		return cli.CleanResult{}, err
 	}
 	if len(agents) > 0 {
-		return cli.Cleaned{}, cli.StillRuns(agents[0])
+		return cli.CleanResult{}, cli.AgentRunningError(agents[0])
 	}
 
-	report, err := cleanup.Clean(ctx, cleanup.Options{DryRun: c.DryRun, Open: c.Open,
+	report, err := cleanup.Clean(ctx, cleanup.Options{DryRun: c.DryRun, Open: c.ForceOpen,
 		ReadOnly: func(ctx context.Context) (bool, error) {
 			if c.Config == nil {
 				return false, errors.New("without a configuration it cannot be asked")
 			}
 			return preflight.ReadOnly(ctx, c.Config)
 		}})
-	done := cli.Cleaned{DryRun: report.DryRun, Removed: []cli.Left{}, Kept: []cli.Left{}, ReadOnly: report.ReadOnly}
+	done := cli.CleanResult{DryRun: report.DryRun, Removed: []cli.Leftover{}, Kept: []cli.Leftover{}, ReadOnly: report.ReadOnly}
 	for _, t := range report.Removed {
-		done.Removed = append(done.Removed, cli.Left(t))
+		done.Removed = append(done.Removed, cli.Leftover(t))
 	}
 	for _, t := range report.Kept {
-		done.Kept = append(done.Kept, cli.Left(t))
+		done.Kept = append(done.Kept, cli.Leftover(t))
 	}
 	return done, err
 }

@@ -36,8 +36,8 @@ func main() {
 		os.Exit(drill.Mend(os.Stdin, os.Stdout))
 	}
 	os.Exit(cli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, cli.Wiring{
-		Run: run, Check: preflight.Check, CheckStart: checkStart, Issue: issue, AccountsSQL: accountsSQL,
-		Notify: tryNotify, Clean: clean, Setup: setUp, Join: join, Certify: certify, Drill: runDrill,
+		Run: run, Check: preflight.Check, CheckStart: checkStart, IssueCertificates: issue, AccountsSQL: accountsSQL,
+		Notify: tryNotify, Clean: clean, Setup: setUp, Join: join, IssueNodeCertificate: certify, Drill: runDrill,
 		StopsServer: setup.StopsServer,
 	}))
 }
@@ -61,16 +61,16 @@ func run(ctx context.Context, c *config.Config) error {
 		Reload:             reload, Reloaded: func(c *config.Config) { level.Set(c.Log.Slog()) },
 	})
 	if errors.Is(err, agent.ErrNodeRemoved) {
-		return cli.Usage("%w", err) // systemd would start it again for ever
+		return cli.UsageErrorf("%w", err) // systemd would start it again for ever
 	}
 	return err
 }
 
-func tryNotify(ctx context.Context, c *config.Config, only string) ([]cli.Told, error) {
+func tryNotify(ctx context.Context, c *config.Config, only string) ([]cli.NotifyResult, error) {
 	tried, err := notify.SendTest(ctx, c, only)
-	var all []cli.Told
+	var all []cli.NotifyResult
 	for _, t := range tried {
-		told := cli.Told{Name: t.Name, Kind: t.Kind}
+		told := cli.NotifyResult{Name: t.Name, Kind: t.Kind}
 		if t.Err != nil {
 			told.Error = t.Err.Error()
 		}

@@ -19,18 +19,18 @@ func options(o cli.SetupOptions, say func(string)) setup.Options {
 		DryRun: o.DryRun, Say: say}
 }
 
-func done(r setup.Result) cli.SetUp {
-	return cli.SetUp{Cluster: r.Cluster, Node: string(r.Node), Steps: r.Steps}
+func done(r setup.Result) cli.SetupResult {
+	return cli.SetupResult{Cluster: r.Cluster, Node: string(r.Node), Steps: r.Steps}
 }
 
 // setUp makes this host a node of a cluster.
-func setUp(ctx context.Context, o cli.SetupOptions, say func(string)) (cli.SetUp, config.Findings, error) {
+func setUp(ctx context.Context, o cli.SetupOptions, say func(string)) (cli.SetupResult, config.Findings, error) {
 	r, found, err := setup.Run(ctx, options(o, say))
 	return done(r), found, err
 }
 
 // join has this host let into a cluster that runs.
-func join(ctx context.Context, o cli.JoinOptions, say func(string)) (cli.SetUp, config.Findings, error) {
+func join(ctx context.Context, o cli.JoinOptions, say func(string)) (cli.SetupResult, config.Findings, error) {
 	r, found, err := setup.Join(ctx, setup.JoinOptions{Options: options(o.SetupOptions, say), Invitation: o.Invitation,
 		KeepData: o.KeepData, ReplaceData: o.ReplaceData, Patience: 5 * time.Minute})
 	return done(r), found, err

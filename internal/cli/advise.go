@@ -13,14 +13,14 @@ import (
 )
 
 func newAdviseCommand(e *Env) *cobra.Command {
-	return group("advise", "Say how programs should be set that use this cluster", newAdviseClientCommand(e))
+	return newGroupCommand("advise", "Recommend settings for applications that use this cluster", newAdviseClientCommand(e))
 }
 
 func newAdviseClientCommand(e *Env) *cobra.Command {
 	var kind string
 	var longest time.Duration
 	cmd := &cobra.Command{
-		Use: "client", Short: "Print the settings that a client's driver and pool need for this cluster",
+		Use: "client", Short: "Print the recommended driver and pool settings for a client",
 		Long: `Prints the settings with which a kind of client comes through a switch of this
 cluster, each with its reason, what not to set, and the same ready to be pasted.
 Without --for it lists the kinds.
@@ -32,23 +32,23 @@ is enough; what is then not known is said. Nothing is changed.`,
 		Args:    NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if kind == "" {
-				return e.clientKinds()
+				return e.listClientKinds()
 			}
 			if longest <= 0 && cmd.Flags().Changed("longest") {
-				return Usage("--longest %s: give the time that your longest statement takes, such as 30s or 5m", longest)
+				return UsageErrorf("--longest %s: specify the duration of your longest statement, such as 30s or 5m", longest)
 			}
 			return e.adviseClient(cmd.Context(), kind, longest)
 		},
 	}
 
 	cmd.Flags().StringVar(&kind, "for", "", "the `kind` of client, such as hikari, php or go")
-	cmd.Flags().DurationVar(&longest, "longest", 0, "the `time` that your longest statement takes (default: 1m)")
+	cmd.Flags().DurationVar(&longest, "longest", 0, "the `duration` of your longest statement (default: 1m)")
 	return cmd
 }
 
-func (e *Env) clientKinds() error {
+func (e *Env) listClientKinds() error {
 	kinds := advise.Kinds()
-	return e.answer(kinds, func(b *strings.Builder) {
+	return e.printResult(kinds, func(b *strings.Builder) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "KIND\tCLIENT\tALSO")
 		for _, k := range kinds {
@@ -58,24 +58,24 @@ func (e *Env) clientKinds() error {
 	})
 }
 
-// clientAdvice is the document of `baton advise client`.
+// clientAdvice is the JSON output of `baton advise client`.
 type clientAdvice struct {
 	Cluster string `json:"cluster"`
-	// From is the agent or the file that the facts come from, and Missing why there are no
-	// more.
+	// From names the agent or the file that provided the facts. Missing explains why some facts are
+	// unavailable.
 	From    string `json:"from"`
 	Missing string `json:"missing,omitempty"`
 	advise.Advice
-	Ways    []advise.Way `json:"ways"`
-	Readers []advise.Way `json:"readers,omitempty"`
-	Proxies []string     `json:"proxies,omitempty"`
+	PrimaryAddresses []advise.Way `json:"ways"`
+	Readers          []advise.Way `json:"readers,omitempty"`
+	Proxies          []string     `json:"proxies,omitempty"`
 }
 
 func (e *Env) adviseClient(ctx context.Context, kind string, longest time.Duration) error {
 	if _, err := advise.For(kind, advise.Facts{}); err != nil {
-		return Usage("%w", err)
+		return UsageErrorf("%w", err)
 	}
-	known, err := e.clientFacts(ctx)
+	known, err := e.gatherClientFacts(ctx)
 	if err != nil {
 		return err
 	}
@@ -86,28 +86,28 @@ func (e *Env) adviseClient(ctx context.Context, kind string, longest time.Durati
 		return err
 	}
 	d := clientAdvice{Cluster: known.cluster, From: known.from, Missing: known.missing, Advice: a,
-		Ways: append([]advise.Way{}, known.facts.Ways...), Readers: known.facts.Readers, Proxies: known.facts.Proxies}
-	return e.answer(d, func(b *strings.Builder) { e.printAdvice(b, d) })
+		PrimaryAddresses: append([]advise.Way{}, known.facts.Ways...), Readers: known.facts.Readers, Proxies: known.facts.Proxies}
+	return e.printResult(d, func(b *strings.Builder) { e.printAdvice(b, d) })
 }
 
 func (e *Env) printAdvice(b *strings.Builder, d clientAdvice) {
-	fmt.Fprintf(b, "%s (as known from %s)\n", e.paint(bold, fmt.Sprintf("%s: settings for %s", Printable(d.Cluster), d.Title)), Printable(d.From))
+	fmt.Fprintf(b, "%s (source: %s)\n", e.colorize(bold, fmt.Sprintf("%s: settings for %s", Printable(d.Cluster), d.Title)), Printable(d.From))
 	w := NewTable(b)
-	for _, way := range d.Ways {
-		fmt.Fprintf(w, "  leads to the primary\t%s\t%s\n", Printable(way.HostPort()), way.What)
+	for _, way := range d.PrimaryAddresses {
+		fmt.Fprintf(w, "  points to the primary\t%s\t%s\n", Printable(way.HostPort()), way.What)
 	}
 	for _, way := range d.Readers {
-		fmt.Fprintf(w, "  leads to a replica\t%s\t%s\n", Printable(way.HostPort()), way.What)
+		fmt.Fprintf(w, "  points to a replica\t%s\t%s\n", Printable(way.HostPort()), way.What)
 	}
 	for _, name := range d.Proxies {
-		fmt.Fprintf(w, "  leads to the primary\t%s\tat the address where it listens for clients\n", Printable(name))
+		fmt.Fprintf(w, "  points to the primary\t%s\tat the address where it listens for clients\n", Printable(name))
 	}
 	w.Flush()
 	if d.Missing != "" {
-		fmt.Fprintf(b, "  %s\n", e.paint(yellow, Printable(d.Missing)))
+		fmt.Fprintf(b, "  %s\n", e.colorize(yellow, Printable(d.Missing)))
 	}
 	for _, a := range d.Assumed {
-		fmt.Fprintf(b, "  %s\n", e.paint(yellow, a))
+		fmt.Fprintf(b, "  %s\n", e.colorize(yellow, a))
 	}
 
 	for _, place := range advise.Places() {
@@ -115,7 +115,7 @@ func (e *Env) printAdvice(b *strings.Builder, d clientAdvice) {
 		if len(all) == 0 {
 			continue
 		}
-		e.title(b, place.Title)
+		e.printTitle(b, place.Title)
 		w := NewTable(b)
 		for _, s := range all {
 			fmt.Fprintf(w, "  %s\t%s\t%s\n", s.Key, s.Value, s.Reason)
@@ -123,17 +123,17 @@ func (e *Env) printAdvice(b *strings.Builder, d clientAdvice) {
 		w.Flush()
 	}
 
-	e.title(b, "Do not set")
+	e.printTitle(b, "Do not set")
 	for _, a := range d.Avoid {
 		fmt.Fprintf(b, "  %s: %s\n", a.What, a.Reason)
 	}
-	e.title(b, "Connect again")
-	fmt.Fprintf(b, "  after %d ms, then after twice as long each time up to %d ms, each shortened by chance by up to a half, for %s\n",
+	e.printTitle(b, "Reconnect with backoff")
+	fmt.Fprintf(b, "  after %d ms, doubling each time up to %d ms, with a random reduction of up to 50%%, for %s\n",
 		d.Retry.FirstMS, d.Retry.MostMS, config.Short(time.Duration(d.Retry.ForMS)*time.Millisecond))
 	for _, a := range d.Answers {
-		e.title(b, a.Question)
+		e.printTitle(b, a.Question)
 		fmt.Fprintf(b, "  %s\n", a.Answer)
 	}
-	e.title(b, "To be pasted ("+d.Language+")")
+	e.printTitle(b, "Ready to paste ("+d.Language+")")
 	fmt.Fprintf(b, "\n%s", d.Snippet)
 }

@@ -14,58 +14,57 @@ import (
 	"github.com/baton-db/baton/internal/ops/advise"
 )
 
-// known is what could be learned of a cluster for its clients.
-type known struct {
+// clusterFacts has the facts about a cluster that the client advice is based on.
+type clusterFacts struct {
 	cluster string
-	from    string // an agent, or the configuration
-	missing string // why the agent tells nothing
+	from    string // the agent's node or the configuration file
+	missing string // why the agent provided no facts
 	facts   advise.Facts
 }
 
-// clientFacts asks the agent of this host, and reads the configuration. One of them is
-// enough.
-func (e *Env) clientFacts(ctx context.Context) (known, error) {
+// gatherClientFacts queries this host's agent and reads the configuration. Either source is enough.
+func (e *Env) gatherClientFacts(ctx context.Context) (clusterFacts, error) {
 	c, found := config.Load(e.config)
 	if c == nil && e.socket == "" && e.remote.server == "" {
-		return known{}, Usage("%w", found.Err())
+		return clusterFacts{}, UsageErrorf("%w", found.Err())
 	}
 
-	k := known{}
+	k := clusterFacts{}
 	if c != nil {
-		k = known{cluster: c.Cluster, from: e.config, facts: factsIn(c)}
+		k = clusterFacts{cluster: c.Cluster, from: e.config, facts: factsFromConfig(c)}
 	}
-	daemon, err := e.daemon()
+	client, err := e.agentClient()
 	if err != nil {
-		return known{}, err
+		return clusterFacts{}, err
 	}
-	defer daemon.Close()
-	st, err := daemon.Status(ctx)
+	defer client.Close()
+	st, err := client.Status(ctx)
 	if err != nil {
-		if c == nil || interrupted(ctx) {
-			return known{}, err
+		if c == nil || isInterrupted(ctx) {
+			return clusterFacts{}, err
 		}
-		k.missing = fmt.Sprintf("the servers were not asked: %v", err)
+		k.missing = fmt.Sprintf("the servers were not queried: %v", err)
 		return k, nil
 	}
 
-	if st.Cluster != k.cluster { // the file is about another one
+	if st.Cluster != k.cluster { // the file describes another cluster
 		k.facts = advise.Facts{}
 	}
 	k.cluster, k.from = st.Cluster, string(st.Node)
 	k.facts.Lease = time.Duration(st.Lease.LengthMS) * time.Millisecond
 	if len(k.facts.Ways) == 0 {
-		k.facts.Ways = waysOf(st)
+		k.facts.Ways = primaryVIPs(st)
 	}
-	b, err := daemon.OutageEstimate(ctx)
+	b, err := client.OutageEstimate(ctx)
 	if err != nil {
-		k.missing = fmt.Sprintf("the servers were not asked: %v", err)
+		k.missing = fmt.Sprintf("the servers were not queried: %v", err)
 	}
-	k.facts.WaitTimeout = shortestWait(b)
+	k.facts.WaitTimeout = minWaitTimeout(b)
 	return k, nil
 }
 
-// shortestWait is the wait_timeout that clients meet on one server or another.
-func shortestWait(b api.OutageEstimate) (least time.Duration) {
+// minWaitTimeout returns the shortest wait_timeout of any server.
+func minWaitTimeout(b api.OutageEstimate) (least time.Duration) {
 	for _, h := range b.Hosts {
 		if h.ServerLimits == nil || h.ServerLimits.Wait == nil {
 			continue
@@ -77,42 +76,42 @@ func shortestWait(b api.OutageEstimate) (least time.Duration) {
 	return least
 }
 
-// waysOf are the addresses that the primary has now.
-func waysOf(st api.Status) (all []advise.Way) {
+// primaryVIPs returns the VIPs that the primary currently has.
+func primaryVIPs(st api.Status) (all []advise.Way) {
 	for _, n := range st.Nodes {
 		if n.Name != st.Primary {
 			continue
 		}
 		for _, a := range n.Addresses {
-			all = append(all, advise.Way{Host: a, Port: 3306, What: "a virtual address; the port is taken for granted"})
+			all = append(all, advise.Way{Host: a, Port: 3306, What: "a VIP; the default port is assumed"})
 		}
 	}
 	return all
 }
 
-// factsIn are those that a configuration tells by itself.
-func factsIn(c *config.Config) advise.Facts {
+// factsFromConfig returns the facts that follow from the configuration alone.
+func factsFromConfig(c *config.Config) advise.Facts {
 	port := c.Server.Port
 	f := advise.Facts{Lease: c.Timing.Lease}
 	for _, a := range c.Addresses {
-		f.Ways = append(f.Ways, advise.Way{Host: a.Address.String(), Port: port, What: "a virtual address"})
+		f.Ways = append(f.Ways, advise.Way{Host: a.Address.String(), Port: port, What: "a VIP"})
 	}
 	for _, a := range c.Readers.Addresses {
-		f.Readers = append(f.Readers, advise.Way{Host: a.Address.String(), Port: port, What: "a virtual address"})
+		f.Readers = append(f.Readers, advise.Way{Host: a.Address.String(), Port: port, What: "a VIP"})
 	}
 	for i := range c.Endpoints {
 		addEndpoint(&f, c, i)
 	}
 
 	if d := c.DNS; d.Zone != "" {
-		name := advise.Way{Port: port, Name: true, Kept: d.TTL, What: "a name that the agents answer for"}
+		name := advise.Way{Port: port, Name: true, Kept: d.TTL, What: "a DNS name served by the agents"}
 		name.Host = d.Primary + "." + d.Zone
 		f.Ways = append(f.Ways, name)
 		name.Host = d.Replicas + "." + d.Zone
 		f.Readers = append(f.Readers, name)
 	}
 	if len(c.HTTP.Listen) > 0 && c.HTTP.TLS.Cert == "" {
-		at, _ := netip.ParseAddrPort(c.HTTP.Listen[0]) // it was checked when the file was read
+		at, _ := netip.ParseAddrPort(c.HTTP.Listen[0]) // validated when the file was loaded
 		f.AgentPort = int(at.Port())
 		for _, n := range c.Nodes {
 			if n.Role == cluster.DataRole {
@@ -123,18 +122,18 @@ func factsIn(c *config.Config) advise.Facts {
 	return f
 }
 
-// addEndpoint adds what clients connect through. Of most proxies and cloud addresses the
-// configuration knows where they are set, and not where clients find them.
+// addEndpoint adds the address that clients use for an endpoint. For most proxies and cloud
+// addresses, the configuration has only the management address and not the client address.
 func addEndpoint(f *advise.Facts, c *config.Config, i int) {
 	endpoint, port := c.Endpoints[i], c.Server.Port
 	name := cmp.Or(endpoint.DNS.Name, endpoint.Route53.Name, endpoint.Cloudflare.Name, endpoint.AliDNS.Name,
 		endpoint.DNSPod.Name)
 	switch kind := c.KindOf(i); {
 	case name != "":
-		f.Ways = append(f.Ways, advise.Way{Host: name, Port: port, Name: true, Kept: c.KeptFor(i), What: "a name in DNS"})
+		f.Ways = append(f.Ways, advise.Way{Host: name, Port: port, Name: true, Kept: c.KeptFor(i), What: "a DNS name"})
 	case endpoint.AWSSecondaryIP.Address.IsValid():
 		f.Ways = append(f.Ways, advise.Way{Host: endpoint.AWSSecondaryIP.Address.String(), Port: port,
-			What: "an address of the cloud"})
+			What: "a cloud IP address"})
 	case endpoint.MySQLRouter.Listen != "":
 		at, _ := netip.ParseAddrPort(endpoint.MySQLRouter.Listen)
 		f.Ways = append(f.Ways, advise.Way{Host: at.Addr().String(), Port: int(at.Port()),

@@ -13,14 +13,14 @@ import (
 )
 
 func newCheckCommand(e *Env) *cobra.Command {
-	cmd := group("check", "Ask whether clients may be led to this host, for keepalived and scripts",
-		newQuestion(e, "primary", "May clients that write be led here?", `Yes only while this node holds the lease and its gate is open: the vrrp_script of
+	cmd := newGroupCommand("check", "Run a health check on this host, for keepalived and scripts",
+		newHealthCheckCommand(e, "primary", "Check whether writers may be routed to this host", `Yes only while this node holds the lease and its gate is open: the vrrp_script of
 keepalived that makes Baton decide who has the address. See also
 `+"`baton config keepalived`"+`.`, "  baton check primary\n  baton check primary --socket /run/baton/shop.sock --timeout 500ms",
 			func() string { return "/primary" }),
 		newCheckReplicaCommand(e), newCheckThrottleCommand(e),
-		newQuestion(e, "health", "Are this node's agent and server well?",
-			"Yes if the agent runs, the store answers it, and the server is up.", "  baton check health",
+		newHealthCheckCommand(e, "health", "Check whether this node's agent and server are healthy",
+			"Succeeds if the agent is running, the store is reachable, and the server is up.", "  baton check health",
 			func() string { return "/health" }))
 
 	cmd.Long = `Asks the daemon of this host, which answers from memory, and ends with code 0 if the
@@ -34,20 +34,20 @@ These are the questions that every node answers over HTTP (docs/monitoring.md). 
 
 func newCheckReplicaCommand(e *Env) *cobra.Command {
 	var lag time.Duration
-	cmd := newQuestion(e, "replica", "May clients that read be led here?", `Yes if this server follows the primary and nothing is wrong with it, with --lag only
+	cmd := newHealthCheckCommand(e, "replica", "Check whether readers may be routed to this host", `Yes if this server follows the primary and nothing is wrong with it, with --lag only
 if it is no further behind.`, "  baton check replica\n  baton check replica --lag 10s", func() string {
 		return withLagLimit("/replica", lag)
 	})
-	cmd.Flags().DurationVar(&lag, "lag", 0, "how far it may be behind (default: no limit)")
+	cmd.Flags().DurationVar(&lag, "lag", 0, "maximum replication lag (default: no limit)")
 	return cmd
 }
 
 func newCheckThrottleCommand(e *Env) *cobra.Command {
 	var lag time.Duration
-	cmd := newQuestion(e, "throttle", "May a batch job continue?", `Yes if a primary is serving and no replica lags by more than the limit. Delayed replicas,
+	cmd := newHealthCheckCommand(e, "throttle", "Check whether a batch job may continue", `Yes if a primary is serving and no replica lags by more than the limit. Delayed replicas,
 nodes in maintenance and failed nodes are ignored (docs/load.md).`,
 		"  until baton check throttle --lag 5s; do sleep 1; done", func() string { return withLagLimit("/throttle", lag) })
-	cmd.Flags().DurationVar(&lag, "lag", 0, "the limit (default: 2s, or two beats if that is longer)")
+	cmd.Flags().DurationVar(&lag, "lag", 0, "maximum replication lag (default: 2s, or two heartbeat intervals if that is longer)")
 	return cmd
 }
 
@@ -58,26 +58,26 @@ func withLagLimit(path string, lag time.Duration) string {
 	return path + "?" + url.Values{"lag": {lag.String()}}.Encode()
 }
 
-// newQuestion is a command that asks one thing.
-func newQuestion(e *Env, use, short, long, example string, path func() string) *cobra.Command {
+// newHealthCheckCommand returns a command that runs one health check.
+func newHealthCheckCommand(e *Env, use, short, long, example string, path func() string) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use: use, Short: short, Long: long, Example: example, Args: NoArgs,
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			said, err := c.Check(ctx, path())
+			result, err := c.Check(ctx, path())
 			if err != nil {
 				return err
 			}
-			err = e.answer(said, func(b *strings.Builder) { fmt.Fprintln(b, Printable(said.Reason)) })
-			if err == nil && !said.OK {
-				err = fail(exitFailed, "no: %s", Printable(said.Reason))
+			err = e.printResult(result, func(b *strings.Builder) { fmt.Fprintln(b, Printable(result.Reason)) })
+			if err == nil && !result.OK {
+				err = exitErrorf(exitFailed, "no: %s", Printable(result.Reason))
 			}
 			return err
 		}),
 	}
 
-	cmd.Flags().DurationVar(&timeout, "timeout", time.Second, "how long to wait for the daemon")
+	cmd.Flags().DurationVar(&timeout, "timeout", time.Second, "how long to wait for the agent")
 	return cmd
 }

@@ -9,32 +9,32 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-// Cleaning is what Wiring.Clean is told.
-type Cleaning struct {
-	Config *config.Config // nil if it cannot be read
-	DryRun bool
-	Open   bool // the way to a server that may take writes, too
+// CleanOptions are the options for Wiring.Clean.
+type CleanOptions struct {
+	Config    *config.Config // nil if it cannot be read
+	DryRun    bool
+	ForceOpen bool // remove the firewall table even if the server may be writable
 }
 
-// Cleaned is what came of it.
-type Cleaned struct {
-	DryRun   bool   `json:"dry_run,omitempty"`
-	Removed  []Left `json:"removed"`
-	Kept     []Left `json:"kept"`
-	ReadOnly bool   `json:"read_only,omitempty"` // the server, which can be reached now
+// CleanResult is the result of `baton clean`.
+type CleanResult struct {
+	DryRun   bool       `json:"dry_run,omitempty"`
+	Removed  []Leftover `json:"removed"`
+	Kept     []Leftover `json:"kept"`
+	ReadOnly bool       `json:"read_only,omitempty"` // the server is reachable again and is read-only
 }
 
-// Left is something that an agent left on this host.
-type Left struct {
+// Leftover is a network object that an agent left on this host.
+type Leftover struct {
 	Kind string `json:"kind"`
 	Name string `json:"name"`
-	Why  string `json:"why,omitempty"` // it is kept
+	Why  string `json:"why,omitempty"` // why it was kept
 }
 
 func newCleanCommand(e *Env) *cobra.Command {
-	var c Cleaning
+	var c CleanOptions
 	cmd := &cobra.Command{
-		Use: "clean", Short: "Remove what a dead daemon left on this host",
+		Use: "clean", Short: "Remove the network state that a dead agent left on this host",
 		Long: `Removes what Baton put on this host's network and a daemon that is gone left there:
 firewall tables, virtual addresses and their interfaces, routes and nexthop objects. It
 knows them by Baton's marks, needs no configuration, and touches nothing of others. A
@@ -49,32 +49,33 @@ It never changes the database server, its data, or files.`,
 		Example: "  baton clean --dry-run\n  systemctl stop baton && baton clean",
 		Args:    NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c.Config, _ = config.Load(e.config) // it only helps to ask the server
-			done, err := e.wiring.Clean(cmd.Context(), c)
+			c.Config, _ = config.Load(e.config) // optional; only needed to query the server
+			result, err := e.wiring.Clean(cmd.Context(), c)
 			if err != nil {
 				return err
 			}
-			if err := e.answer(done, func(b *strings.Builder) { printCleaned(b, done) }); err != nil {
+			if err := e.printResult(result, func(b *strings.Builder) { printCleanResult(b, result) }); err != nil {
 				return err
 			}
-			if len(done.Kept) > 0 {
-				return fail(exitFailed, "%d of %d things stay on this host", len(done.Kept), len(done.Kept)+len(done.Removed))
+			if len(result.Kept) > 0 {
+				return exitErrorf(exitFailed, "%d of %d items remain on this host", len(result.Kept), len(result.Kept)+len(result.Removed))
 			}
 			return nil
 		},
 	}
 
-	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "only say what would be removed")
-	cmd.Flags().BoolVar(&c.Open, "open", false, "open the way to the server even if it may take writes")
+	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "only show what would be removed")
+	cmd.Flags().BoolVar(&c.ForceOpen, "open", false, "remove the firewall table even if the server may accept writes")
 	return cmd
 }
 
-// StillRuns says that a daemon runs on the host that is to be cleaned.
-func StillRuns(pid int) error {
-	return fail(exitRefused, "a daemon runs on this host (process %d), and what is here is in use: stop it first, with systemctl stop baton", pid)
+// AgentRunningError returns the error for a host that cannot be cleaned because an agent is
+// running.
+func AgentRunningError(pid int) error {
+	return exitErrorf(exitRefused, "an agent is running on this host (process %d) and still uses the network state: stop it first with systemctl stop baton", pid)
 }
 
-func printCleaned(b *strings.Builder, c Cleaned) {
+func printCleanResult(b *strings.Builder, c CleanResult) {
 	verb := "removed"
 	if c.DryRun {
 		verb = "would remove"
@@ -86,9 +87,9 @@ func printCleaned(b *strings.Builder, c Cleaned) {
 		fmt.Fprintf(b, "kept %s %s: %s\n", l.Kind, Printable(l.Name), Printable(l.Why))
 	}
 	if len(c.Removed)+len(c.Kept) == 0 {
-		fmt.Fprintln(b, "nothing of Baton's is on this host's network")
+		fmt.Fprintln(b, "no network state of Baton was found on this host")
 	}
 	if c.ReadOnly {
-		fmt.Fprintln(b, "The database server is read-only, and stays so. If it is to take writes again, without anybody who acknowledges them: switch semi-synchronous replication off at it, then SET GLOBAL read_only = 0")
+		fmt.Fprintln(b, "The database server is read-only and stays read-only. To accept writes without a replica that acknowledges them, disable semi-synchronous replication on the server, then run SET GLOBAL read_only = 0")
 	}
 }

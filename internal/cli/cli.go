@@ -1,10 +1,9 @@
-// Package cli answers what a person types: it turns command lines into calls
-// of the daemon's API and of the configuration, and answers into tables.
+// Package cli implements the baton command line. It translates commands into calls to the agent's
+// API or the configuration package, and formats the results.
 //
-// It never touches a database, a host's network or the store by itself; what
-// changes a cluster goes through the daemon as a request. The rule that must
-// not be broken: every command has a -o json whose form is kept, and ends with
-// one of the exit codes in exit.go.
+// It never accesses a database, the host's network or the store directly; changes to a cluster go
+// through the agent as requests. Invariant: every command supports -o json with a stable format and
+// exits with one of the codes in exit.go.
 package cli
 
 import (
@@ -24,33 +23,33 @@ import (
 	"golang.org/x/term"
 )
 
-// Main runs a command line of baton and returns the exit code.
+// Main runs a baton command line and returns the exit code.
 func Main(args []string, stdin, stdout, stderr *os.File, w Wiring) int {
 	commands := func(e *Env) *cobra.Command {
 		e.wiring = w
-		return newRoot(e)
+		return newRootCommand(e)
 	}
-	return Run(commands, labFirst(args), stdin, stdout, stderr)
+	return Run(commands, rewriteLabArgs(args), stdin, stdout, stderr)
 }
 
-// Run runs a command line of a program that has these commands, and returns the exit code.
+// Run runs a command line against the given command tree and returns the exit code.
 func Run(commands func(*Env) *cobra.Command, args []string, stdin, stdout, stderr *os.File) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	e := &Env{
 		in: stdin, Out: stdout, Err: stderr,
-		asks:     term.IsTerminal(int(stdin.Fd())) && term.IsTerminal(int(stderr.Fd())),
-		Screen:   term.IsTerminal(int(stdout.Fd())) && os.Getenv("TERM") != "dumb",
-		noColor:  os.Getenv("NO_COLOR") != "",
-		utf8:     utf8Locale(os.Getenv),
-		width:    func() int { return columnsOf(stdout) },
-		barWidth: func() int { return barWidthOf(stderr) },
+		interactive: term.IsTerminal(int(stdin.Fd())) && term.IsTerminal(int(stderr.Fd())),
+		IsTerminal:  term.IsTerminal(int(stdout.Fd())) && os.Getenv("TERM") != "dumb",
+		noColor:     os.Getenv("NO_COLOR") != "",
+		utf8:        isUTF8Locale(os.Getenv),
+		width:       func() int { return terminalWidth(stdout) },
+		barWidth:    func() int { return progressBarWidth(stderr) },
 	}
-	return run(ctx, commands(e), args, e)
+	return execute(ctx, commands(e), args, e)
 }
 
-// columnsOf returns the width of a terminal; 0 if it is not known.
-func columnsOf(f *os.File) int {
+// terminalWidth returns the width of a terminal, or 0 if it is unknown.
+func terminalWidth(f *os.File) int {
 	width, _, err := term.GetSize(int(f.Fd()))
 	if err != nil {
 		return 0
@@ -58,30 +57,30 @@ func columnsOf(f *os.File) int {
 	return width
 }
 
-// Env is the world around one command line.
+// Env holds the streams, terminal properties and global flags for one command invocation.
 type Env struct {
-	in       io.Reader
-	Out, Err io.Writer
-	asks     bool       // a person can be asked
-	Screen   bool       // Out is a terminal
-	noColor  bool       // https://no-color.org
-	utf8     bool       // the terminal shows more than ASCII
-	width    func() int // columns; 0: not known
-	barWidth func() int // columns of Err; 0: it cannot show a progress bar
-	progress *progress  // nil unless the command shows its progress
-	wiring   Wiring
+	in          io.Reader
+	Out, Err    io.Writer
+	interactive bool       // the user can be prompted
+	IsTerminal  bool       // Out is a terminal
+	noColor     bool       // https://no-color.org
+	utf8        bool       // the terminal supports UTF-8
+	width       func() int // columns of Out; 0 if unknown
+	barWidth    func() int // columns of Err; 0 if it cannot show a progress bar
+	progress    *progress  // nil unless the command shows its progress
+	wiring      Wiring
 
-	// What every command takes.
+	// Global flags.
 	output string // table or json
 	config string
 	socket string
-	remote remote
+	remote remoteFlags
 
-	started bool // the command line was understood
+	started bool // the command line was parsed successfully
 }
 
-func utf8Locale(getenv func(string) string) bool {
-	for _, name := range []string{"LC_ALL", "LC_CTYPE", "LANG"} { // the first that is set counts (locale(7))
+func isUTF8Locale(getenv func(string) string) bool {
+	for _, name := range []string{"LC_ALL", "LC_CTYPE", "LANG"} { // the first variable that is set applies (locale(7))
 		if v := getenv(name); v != "" {
 			v = strings.ToLower(v)
 			return strings.Contains(v, "utf-8") || strings.Contains(v, "utf8")
@@ -90,16 +89,16 @@ func utf8Locale(getenv func(string) string) bool {
 	return false
 }
 
-func run(ctx context.Context, root *cobra.Command, args []string, e *Env) int {
+func execute(ctx context.Context, root *cobra.Command, args []string, e *Env) int {
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	return e.finish(err)
 }
 
-func newRoot(e *Env) *cobra.Command {
+func newRootCommand(e *Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "baton",
-		Short: "Moves the write role of a MySQL or MariaDB cluster, and leads clients there",
+		Short: "Automatic failover and client routing for MySQL and MariaDB",
 		Long: `Baton keeps one primary in a cluster of MySQL or MariaDB servers, replaces it
 within a second when it dies, and moves the addresses that clients connect to.
 
@@ -126,11 +125,11 @@ network; commands that act on this host, such as setup and clean, refuse that fl
 	return root
 }
 
-// Prepare gives a program's first command, which has all others already, what is the same
-// in every program: flags, and how mistakes are answered.
+// Prepare adds the global flags and the common error handling to a root command. All subcommands
+// must have been added before.
 func (e *Env) Prepare(root *cobra.Command) {
 	root.Version = Version()
-	root.SetVersionTemplate(thisBuild().String() + "\n")
+	root.SetVersionTemplate(currentBuild().String() + "\n")
 	root.SilenceUsage, root.SilenceErrors, root.SuggestionsMinimumDistance = true, true, 2
 	root.Args = NoArgs
 	root.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
@@ -142,22 +141,23 @@ func (e *Env) Prepare(root *cobra.Command) {
 	flags := root.PersistentFlags()
 	flags.StringVarP(&e.output, "output", "o", "table", "output format: table or json")
 	flags.StringVar(&e.config, "config", "/etc/baton/baton.yaml", "configuration `file`")
-	flags.StringVar(&e.socket, "socket", "", "unix `socket` of the daemon (default: where the configuration puts it)")
+	flags.StringVar(&e.socket, "socket", "", "unix `socket` of the agent (default: from the configuration)")
 	e.remote.register(flags)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(cmd, err) })
-	e.watchStart(root)
+	e.wrapCommands(root)
 }
 
-// alsoFormat is the annotation of a command that has one more output format.
-const alsoFormat = "format"
+// extraFormatAnnotation is the annotation key of a command that supports an additional output
+// format.
+const extraFormatAnnotation = "format"
 
-// watchStart makes every command check what all of them take, and note that
-// the line was understood: what goes wrong from then on is no usage error.
-func (e *Env) watchStart(cmd *cobra.Command) {
+// wrapCommands makes cmd and its subcommands validate the global flags and record that parsing
+// succeeded. Later errors are not usage errors.
+func (e *Env) wrapCommands(cmd *cobra.Command) {
 	if inner := cmd.RunE; inner != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
-			if !slices.Contains(append(strings.Fields(cmd.Annotations[alsoFormat]), "table", "json"), e.output) {
-				return Usage("-o %s is no output format; use %s or json", e.output, cmp.Or(cmd.Annotations[alsoFormat], "table"))
+			if !slices.Contains(append(strings.Fields(cmd.Annotations[extraFormatAnnotation]), "table", "json"), e.output) {
+				return UsageErrorf("-o %s is not a valid output format; use %s or json", e.output, cmp.Or(cmd.Annotations[extraFormatAnnotation], "table"))
 			}
 			if err := e.resolveTarget(cmd); err != nil {
 				return err
@@ -168,83 +168,83 @@ func (e *Env) watchStart(cmd *cobra.Command) {
 		}
 	}
 	for _, sub := range cmd.Commands() {
-		e.watchStart(sub)
+		e.wrapCommands(sub)
 	}
 }
 
-// group is a command that only has others.
-func group(use, short string, commands ...*cobra.Command) *cobra.Command {
+// newGroupCommand returns a command that only groups subcommands.
+func newGroupCommand(use, short string, commands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Args: NoArgs, SuggestionsMinimumDistance: 2,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(commands...)
 	return cmd
 }
 
-// takes wants so many arguments. The message gets the command's path and how many there are.
-func takes(least, most int, format string) cobra.PositionalArgs {
+// argsBetween returns a validator for the number of arguments. format receives the command's path
+// and the actual number.
+func argsBetween(least, most int, format string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || len(args) > most {
-			return Usage(format, cmd.CommandPath(), len(args))
+			return UsageErrorf(format, cmd.CommandPath(), len(args))
 		}
 		return nil
 	}
 }
 
-// NoArgs refuses arguments, and guesses which command was meant.
+// NoArgs rejects all arguments and suggests a similar subcommand if there is one.
 func NoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	if cmd.HasSubCommands() {
-		mend := "see `" + cmd.CommandPath() + " --help`"
+		hint := "see `" + cmd.CommandPath() + " --help`"
 		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-			mend = "did you mean " + strings.Join(near, " or ") + "?"
+			hint = "did you mean " + strings.Join(near, " or ") + "?"
 		}
-		return Usage("%s has no command %q; %s", cmd.CommandPath(), args[0], mend)
+		return UsageErrorf("%s has no command %q; %s", cmd.CommandPath(), args[0], hint)
 	}
-	return Usage("%s takes no argument, got %q; see `%s --help`", cmd.CommandPath(), args[0], cmd.CommandPath())
+	return UsageErrorf("%s takes no argument, got %q; see `%s --help`", cmd.CommandPath(), args[0], cmd.CommandPath())
 }
 
 func usageError(cmd *cobra.Command, err error) error {
-	return Usage("%w; see `%s --help`", err, cmd.CommandPath())
+	return UsageErrorf("%w; see `%s --help`", err, cmd.CommandPath())
 }
 
-// interrupted reports whether a person pressed Ctrl-C or something asked the
-// process to end.
-func interrupted(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }
+// isInterrupted reports whether the process received Ctrl-C or a termination signal.
+func isInterrupted(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }
 
-// Commands are all commands of this program, for whoever writes about them.
-func Commands() *cobra.Command { return newRoot(&Env{Out: io.Discard, Err: io.Discard}) }
+// Commands returns the command tree, for generating and checking documentation.
+func Commands() *cobra.Command { return newRootCommand(&Env{Out: io.Discard, Err: io.Discard}) }
 
-// Wiring is what commands need of packages that this one may not see: a
-// command line that cannot reach a database cannot harm one. cmd/baton hands all of it over.
+// Wiring has the functions that commands need from packages that cli may not import. The import
+// rule ensures that the command line itself cannot harm a database. cmd/baton sets all fields.
 type Wiring struct {
-	// Run runs this host's daemon until ctx ends.
+	// Run runs this host's agent until ctx is canceled.
 	Run func(ctx context.Context, c *config.Config) error
-	// Check looks at the host and at the servers that a configuration names,
-	// and changes nothing. It includes Config.CheckFiles.
+	// Check validates a configuration against this host and the database servers, without changing
+	// anything. It includes Config.CheckFiles.
 	Check func(context.Context, *config.Config) config.Findings
-	// CheckStart is the part of Check that keeps a daemon from starting on this
-	// host. A server that is down does not.
+	// CheckStart runs the part of Check whose errors prevent the agent from starting. A server that
+	// is down is not such an error.
 	CheckStart func(context.Context, *config.Config) config.Findings
-	// Issue makes a cluster's own certificate authority and its certificates.
-	Issue func(cluster string, nodes []config.Node) (generate.Certificates, error)
-	// AccountsSQL returns the statements that make Baton's accounts on the
-	// primary, each with the least privileges that do.
+	// IssueCertificates creates a cluster's CA and the nodes' certificates.
+	IssueCertificates func(cluster string, nodes []config.Node) (generate.Certificates, error)
+	// AccountsSQL returns the statements that create Baton's accounts on the primary, with the
+	// minimum privileges.
 	AccountsSQL func(generate.Accounts) (string, error)
-	// Setup makes this host a node of a cluster.
-	Setup Setup
+	// Setup configures this host as a node of a cluster.
+	Setup SetupFunc
 	// StopsServer reports whether the systemd unit with that main process runs this node's server.
 	StopsServer func(ctx context.Context, c *config.Config, mainPID int) (bool, error)
-	// Join has this host let into a cluster that runs.
-	Join Join
-	// Certify makes the certificate of a new node with the authority in a directory.
-	Certify func(dir string, n config.Node) (generate.Pair, error)
-	// Notify tells a test to a target of notify.targets, or to all.
-	Notify func(ctx context.Context, c *config.Config, only string) ([]Told, error)
-	// Drill breaks something on purpose, and reports what that did to an application.
-	Drill Drill
-	// Clean removes what a dead daemon left on this host. Where one runs it fails with
-	// what StillRuns returns.
-	Clean func(context.Context, Cleaning) (Cleaned, error)
+	// Join adds this host to a running cluster.
+	Join JoinFunc
+	// IssueNodeCertificate issues a certificate for a new node with the CA in dir.
+	IssueNodeCertificate func(dir string, n config.Node) (generate.Pair, error)
+	// Notify sends a test notification to one target in notify.targets, or to all of them.
+	Notify func(ctx context.Context, c *config.Config, only string) ([]NotifyResult, error)
+	// Drill injects a fault and reports its effect on an application.
+	Drill DrillFunc
+	// Clean removes the network state that a dead agent left on this host. If an agent is running,
+	// it returns the error from AgentRunningError.
+	Clean func(context.Context, CleanOptions) (CleanResult, error)
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func newConfigCommand(e *Env) *cobra.Command {
-	return group("config", "Check and show the configuration, and change what belongs to the cluster",
+	return newGroupCommand("config", "Check and show the configuration, and change the shared settings",
 		newConfigCheckCommand(e), newConfigShowCommand(e), newConfigEditCommand(e), newConfigSetCommand(e),
 		newConfigHistoryCommand(e), newConfigUndoCommand(e), newConfigKeepalivedCommand(e))
 }
@@ -23,7 +23,7 @@ func newConfigCommand(e *Env) *cobra.Command {
 func newConfigCheckCommand(e *Env) *cobra.Command {
 	var fileOnly bool
 	cmd := &cobra.Command{
-		Use: "check", Short: "Say everything that is wrong with the configuration, and its mend",
+		Use: "check", Short: "Report all problems in the configuration and how to fix them",
 		Long: `Reads the configuration, looks at what it names on this host and at the database
 servers, and reports all findings at once, each with its line or the statement
 that shows it, and what would be right. Nothing is changed. Warnings do not keep
@@ -34,7 +34,7 @@ a daemon from starting; with errors the command ends with code 2.`,
 			return e.checkConfig(cmd.Context(), fileOnly)
 		},
 	}
-	cmd.Flags().BoolVar(&fileOnly, "file-only", false, "judge the file alone: it is for another host")
+	cmd.Flags().BoolVar(&fileOnly, "file-only", false, "validate only the file, for example one for another host")
 	return cmd
 }
 
@@ -43,26 +43,25 @@ func (e *Env) checkConfig(ctx context.Context, fileOnly bool) error {
 	if c != nil && !fileOnly {
 		found = append(found, e.wiring.Check(ctx, c)...)
 	}
-	return e.report(found.Strict())
+	return e.reportFindings(found.Strict())
 }
 
-// report shows the findings, and ends the command with code 2 if any of them is
-// an error.
-func (e *Env) report(found config.Findings) error {
+// reportFindings prints the findings. If any of them is an error, the command exits with code 2.
+func (e *Env) reportFindings(found config.Findings) error {
 	if found == nil {
-		found = config.Findings{} // an empty list, and not null
+		found = config.Findings{} // encode an empty list, not null
 	}
-	err := e.answer(found, func(b *strings.Builder) {
+	err := e.printResult(found, func(b *strings.Builder) {
 		e.printFindings(b, found)
 		if len(found) == 0 {
-			fmt.Fprintf(b, "%s: nothing is wrong\n", e.config)
+			fmt.Fprintf(b, "%s: no problems found\n", e.config)
 		}
 	})
 	if err != nil {
 		return err
 	}
-	if bad := len(found.Errors()); bad > 0 {
-		return Usage("%s: %s", e.config, count(bad, "error"))
+	if errorCount := len(found.Errors()); errorCount > 0 {
+		return UsageErrorf("%s: %s", e.config, pluralize(errorCount, "error"))
 	}
 	return nil
 }
@@ -70,13 +69,13 @@ func (e *Env) report(found config.Findings) error {
 func newConfigShowCommand(e *Env) *cobra.Command {
 	var yaml bool
 	cmd := &cobra.Command{
-		Use: "show", Short: "Show every key with its value, and where that comes from",
+		Use: "show", Short: "Show every key with its value and source",
 		Long: `Shows the configuration in force, with every default filled in. Passwords are in
 files, of which only the names are shown.`,
 		Example: "  baton config show\n  baton config show --yaml\n  baton config show -o json",
 		Args:    NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			c, err := e.load()
+			c, err := e.loadConfig()
 			if err != nil {
 				return err
 			}
@@ -88,9 +87,9 @@ files, of which only the names are shown.`,
 				if err != nil {
 					return err
 				}
-				return e.say(string(b))
+				return e.printText(string(b))
 			}
-			return e.answer(c.Rows(), func(b *strings.Builder) {
+			return e.printResult(c.Rows(), func(b *strings.Builder) {
 				w := NewTable(b)
 				fmt.Fprintln(w, "KEY\tVALUE\tFROM")
 				for _, r := range c.Rows() {
@@ -101,7 +100,7 @@ files, of which only the names are shown.`,
 		},
 	}
 
-	cmd.Flags().BoolVar(&yaml, "yaml", false, "as a file that could be used instead")
+	cmd.Flags().BoolVar(&yaml, "yaml", false, "print a complete configuration file")
 	return cmd
 }
 
@@ -111,20 +110,20 @@ func (e *Env) printFindings(w io.Writer, found config.Findings) {
 		if f.Severity == config.Warning {
 			color = yellow
 		}
-		fmt.Fprintln(w, e.paint(color, Printable(f.String())))
+		fmt.Fprintln(w, e.colorize(color, Printable(f.String())))
 	}
 }
 
-// load reads the configuration.
-func (e *Env) load() (*config.Config, error) {
+// loadConfig reads the configuration file.
+func (e *Env) loadConfig() (*config.Config, error) {
 	c, found := config.Load(e.config)
 	if c == nil {
-		return nil, Usage("%w", found.Err())
+		return nil, UsageErrorf("%w", found.Err())
 	}
 	return c, nil
 }
 
-func count(n int, what string) string {
+func pluralize(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}
@@ -135,7 +134,7 @@ func newConfigKeepalivedCommand(e *Env) *cobra.Command {
 	var addresses []string
 	k := config.Keepalived{}
 	cmd := &cobra.Command{
-		Use: "keepalived", Short: "Write a keepalived.conf with which Baton decides who has the address",
+		Use: "keepalived", Short: "Generate a keepalived.conf in which Baton decides which node has the VIP",
 		Long: `For a site that must keep VRRP: keepalived moves the address, and asks the daemon of
 its host (` + "`baton check primary`" + `) whether it may have it. The address must not be one
 of addresses:, which Baton binds itself. Write it on every data node with that node's
@@ -143,14 +142,14 @@ own configuration.`,
 		Example: "  baton config keepalived --address 10.77.0.60/24 --interface eth0 --router-id 60 > /etc/keepalived/keepalived.conf",
 		Args:    NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			c, err := e.load()
+			c, err := e.loadConfig()
 			if err != nil {
 				return err
 			}
 			for _, text := range addresses {
 				a, err := netip.ParsePrefix(text)
 				if err != nil {
-					return Usage("--address %s: write it with its prefix length, such as 10.77.0.60/24", text)
+					return UsageErrorf("--address %s: write it with its prefix length, such as 10.77.0.60/24", text)
 				}
 				k.Addresses = append(k.Addresses, a)
 			}
@@ -165,16 +164,16 @@ own configuration.`,
 
 			text, err := c.Keepalived(k)
 			if err != nil {
-				return Usage("%w", err)
+				return UsageErrorf("%w", err)
 			}
-			return e.say(text)
+			return e.printText(text)
 		},
 	}
 
 	cmd.Flags().StringArrayVar(&addresses, "address", nil, "`address` with its prefix length; may be given several times")
-	cmd.Flags().StringVar(&k.Interface, "interface", "", "the `interface` that has it")
-	cmd.Flags().IntVar(&k.RouterID, "router-id", 0, "VRRP's virtual router `id`, 1 to 255, one of its own in the network")
-	cmd.Flags().DurationVar(&k.Advert, "advert", 100*time.Millisecond, "`time` between two advertisements")
-	cmd.Flags().StringVar(&k.Program, "program", "", "`path` of baton on that host (default: of this one)")
+	cmd.Flags().StringVar(&k.Interface, "interface", "", "the network `interface` for the address")
+	cmd.Flags().IntVar(&k.RouterID, "router-id", 0, "VRRP virtual router `id`, 1 to 255, unique in the network")
+	cmd.Flags().DurationVar(&k.Advert, "advert", 100*time.Millisecond, "`interval` between advertisements")
+	cmd.Flags().StringVar(&k.Program, "program", "", "`path` of baton on that host (default: the path of this executable)")
 	return cmd
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/baton-db/baton/internal/api/apitest"
 )
 
-func TestAFindingNamesTheLineThatThePersonSees(t *testing.T) {
-	got := remarks(3, "nothing is changed:\n  db2: new settings:1: timing.leese: there is no such key")
+func TestEditorNotes_AdjustLineNumbers(t *testing.T) {
+	got := editorNotes(3, "nothing is changed:\n  db2: new settings:1: timing.leese: there is no such key")
 	const want = `#: nothing is changed:
 #:   db2: line 5: timing.leese: there is no such key
 #: 
@@ -22,12 +22,12 @@ func TestAFindingNamesTheLineThatThePersonSees(t *testing.T) {
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	if left := withoutRemarks(got + "# mine\nleese: 1\n"); left != "# mine\nleese: 1\n" {
-		t.Errorf("left is %q", left)
+	if left := stripEditorNotes(got + "# mine\nleese: 1\n"); left != "# mine\nleese: 1\n" {
+		t.Errorf("text without the notes is %q", left)
 	}
 }
 
-func TestAMistakeOpensTheEditorAgain(t *testing.T) {
+func TestEditSettings_ReopensEditorAfterError(t *testing.T) {
 	dir := t.TempDir()
 	c := apitest.Start(t, filepath.Join(dir, "s"), apitest.HealthyCluster())
 	editor := filepath.Join(dir, "editor")
@@ -40,10 +40,10 @@ func TestAMistakeOpensTheEditorAgain(t *testing.T) {
 	t.Setenv("TMPDIR", dir)
 
 	var out bytes.Buffer
-	e := &Env{asks: true, in: strings.NewReader(""), Out: &out, Err: &out}
+	e := &Env{interactive: true, in: strings.NewReader(""), Out: &out, Err: &out}
 	client := api.NewClient(c.Socket)
 	defer client.Close()
-	if err := e.editSettings(t.Context(), client, proposal{timeout: time.Minute}); err != nil {
+	if err := e.editSettings(t.Context(), client, settingsChange{timeout: time.Minute}); err != nil {
 		t.Fatal(err)
 	}
 	again, err := os.ReadFile(filepath.Join(dir, "again"))

@@ -12,7 +12,7 @@ import (
 
 func newConnsCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "conns", Short: "Show which clients are connected to the primary, as this node knows it",
+		Use: "conns", Short: "List the client connections to the primary that this node knows",
 		Long: `Lists the ledger of the clients' connections with the virtual addresses. The
 primary's agent looks at them about once a second and tells the other data nodes.
 If the primary's host dies, the one that takes over from it has every client in its
@@ -23,11 +23,11 @@ the agent of its node has been running. A connection younger than the ledger's a
 may be missing.`,
 		Example: "  baton conns\n  baton conns -o json | jq '.connections | length'",
 		Args:    NoArgs,
-		RunE:    show(e, (*api.Client).ConnectionTable, printLedger),
+		RunE:    showDocument(e, (*api.Client).ConnectionTable, printConnectionTable),
 	}
 }
 
-func printLedger(b *strings.Builder, l api.ConnectionTable) {
+func printConnectionTable(b *strings.Builder, l api.ConnectionTable) {
 	if len(l.Connections) > 0 {
 		w := NewTable(b)
 		fmt.Fprintln(w, "CLIENT\tADDRESS\tNODE\tKNOWN FOR")
@@ -39,16 +39,16 @@ func printLedger(b *strings.Builder, l api.ConnectionTable) {
 	}
 
 	if l.Node == "" {
-		fmt.Fprintln(b, "no connections are known here")
+		fmt.Fprintln(b, "this node knows no client connections")
 	} else {
 		fmt.Fprintf(b, "%d connections on %s, as of %s ago\n", len(l.Connections), l.Node,
 			l.Age.D().Round(100*time.Millisecond))
 	}
 
 	if l.Untracked > 0 {
-		fmt.Fprintf(b, "%d more are left out: connections.limit is %d\n", l.Untracked, l.Limit)
+		fmt.Fprintf(b, "%d more are not tracked: connections.limit is %d\n", l.Untracked, l.Limit)
 	}
 	if l.StaleReason != "" {
-		fmt.Fprintln(b, "not kept up: "+Printable(l.StaleReason))
+		fmt.Fprintln(b, "not up to date: "+Printable(l.StaleReason))
 	}
 }

@@ -17,7 +17,7 @@ import (
 func newDoctorCommand(e *Env) *cobra.Command {
 	all := false
 	cmd := &cobra.Command{
-		Use: "doctor", Short: "Say what an outage would be made of, and what would shorten it",
+		Use: "doctor", Short: "Estimate the outage time for each kind of failure and suggest how to reduce it",
 		Long: `Adds up, for every way in which clients can come to be without a primary, how long
 each part of it takes: from the settings in force, from what the replicas have to apply
 at this moment, and from the switches in the history. Beside it stands how long that
@@ -35,30 +35,30 @@ nothing else. What switches, routers and other systems usually do is no measurem
 shown only with --all, with its source. Nothing is changed.`,
 		Example: "  baton doctor\n  baton doctor --all\n  baton doctor -o json | jq '.advice[0]'",
 		Args:    NoArgs,
-		RunE:    show(e, (*api.Client).OutageEstimate, func(b *strings.Builder, x api.OutageEstimate) { e.printBudget(b, x, all) }),
+		RunE:    showDocument(e, (*api.Client).OutageEstimate, func(b *strings.Builder, x api.OutageEstimate) { e.printOutageEstimate(b, x, all) }),
 	}
 
-	cmd.Flags().BoolVar(&all, "all", false, "also the settings that are well, and what is known of systems that cannot be asked")
+	cmd.Flags().BoolVar(&all, "all", false, "also show settings that need no change, and the typical behavior of systems that cannot be inspected")
 	return cmd
 }
 
-func (e *Env) printBudget(b *strings.Builder, x api.OutageEstimate, all bool) {
+func (e *Env) printOutageEstimate(b *strings.Builder, x api.OutageEstimate, all bool) {
 	fmt.Fprintf(b, "%s, epoch %d (seen from %s)\n",
-		e.paint(bold, fmt.Sprintf("%s: what an outage would be made of", Printable(x.Cluster))), x.Epoch, x.Node)
+		e.colorize(bold, fmt.Sprintf("%s: estimated outage time", Printable(x.Cluster))), x.Epoch, x.Node)
 	if len(x.Advice) > 0 && x.Advice[0].Saves > 0 {
-		fmt.Fprintf(b, "What would shorten it most: %s\n", adviceText(x.Advice[0]))
+		fmt.Fprintf(b, "Largest possible saving: %s\n", adviceText(x.Advice[0]))
 	}
 	if len(x.Scenarios) == 0 {
-		point(b, "", "nobody can be promoted now: see `baton explain`")
+		printItem(b, "", "no node can be promoted now: see `baton explain`")
 	}
 	for _, w := range x.Scenarios {
-		e.way(b, w)
+		e.printScenario(b, w)
 	}
-	e.endpoints(b, x.Endpoints)
-	e.afterwards(b, x.ClientDelays)
-	e.surroundings(b, x, all)
+	e.printEndpointDelays(b, x.Endpoints)
+	e.printClientDelays(b, x.ClientDelays)
+	e.printClientPath(b, x, all)
 	if len(x.RecentSwitches) > 0 {
-		e.title(b, "The last switches")
+		e.printTitle(b, "Recent switches")
 		t := NewTable(b)
 		for _, l := range x.RecentSwitches {
 			fmt.Fprintf(t, "  epoch %d\t%s\t%s\t%s\n", l.Epoch, l.Kind, timeline.Duration(l.Took.D()), l.Reason)
@@ -66,12 +66,12 @@ func (e *Env) printBudget(b *strings.Builder, x api.OutageEstimate, all bool) {
 		t.Flush()
 	}
 
-	e.title(b, "What would shorten it most")
+	e.printTitle(b, "How to reduce the outage time")
 	for i, a := range x.Advice {
 		fmt.Fprintf(b, "  %d. %s\n", i+1, adviceText(a))
 	}
 	if len(x.Advice) == 0 {
-		fmt.Fprintln(b, "  nothing that Baton knows of")
+		fmt.Fprintln(b, "  no suggestions")
 	}
 }
 
@@ -86,9 +86,9 @@ func adviceText(a api.Advice) string {
 	return text + ": " + Printable(a.Text)
 }
 
-// way shows one way, and how it went the last time.
-func (e *Env) way(b *strings.Builder, w api.OutageScenario) {
-	e.title(b, fmt.Sprintf("If %s: %s", withPrimary(w.Name), total(w)))
+// printScenario prints the phases of one scenario and compares them with its last occurrence.
+func (e *Env) printScenario(b *strings.Builder, w api.OutageScenario) {
+	e.printTitle(b, fmt.Sprintf("If %s: %s", scenarioCondition(w.Name), scenarioTotalText(w)))
 	t := NewTable(b)
 	if w.Last != nil {
 		fmt.Fprintln(t, "  \texpected\tlast time")
@@ -96,81 +96,82 @@ func (e *Env) way(b *strings.Builder, w api.OutageScenario) {
 	for _, p := range w.Phases {
 		then := ""
 		if w.Last != nil {
-			then = orUnknown(w.Last.PhaseByName(p.Name).Took) + "\t"
+			then = durationOrUnknown(w.Last.PhaseByName(p.Name).Took) + "\t"
 		}
-		fmt.Fprintf(t, "  %s\t%s\t%s%s\n", p.Name, orUnknown(p.Duration), then, Printable(fromText(p)))
+		fmt.Fprintf(t, "  %s\t%s\t%s%s\n", p.Name, durationOrUnknown(p.Duration), then, Printable(phaseSourceText(p)))
 	}
 
 	t.Flush()
 	if w.Measured.Runs > 0 {
-		fmt.Fprintf(b, "  it took %s, %s\n", timeline.Duration(w.Measured.Median.D()), realText(w.Measured))
+		fmt.Fprintf(b, "  measured %s, %s\n", timeline.Duration(w.Measured.Median.D()), measuredText(w.Measured))
 	}
 	if w.Last != nil {
-		fmt.Fprintf(b, "  last time, epoch %d: %s\n", w.Last.Epoch, lastText(*w.Last))
+		fmt.Fprintf(b, "  last time, epoch %d: %s\n", w.Last.Epoch, lastOutageText(*w.Last))
 	}
 }
 
-// lastText says how far off it would have been.
-func lastText(l api.LastOutage) string {
+// lastOutageText describes how much the last outage differed from its estimate.
+func lastOutageText(l api.LastOutage) string {
 	text := timeline.Duration(l.Took.D())
 	switch compared := slices.ContainsFunc(l.Phases, func(t api.PhaseComparison) bool { _, ok := t.Deviation(); return ok }); {
 	case !compared:
-		return text + ", the first of its kind: nothing had been foreseen"
+		return text + ", the first of its kind, so there was no estimate"
 	case l.LargestDeviation == "":
-		return text + ", as foreseen"
+		return text + ", as estimated"
 	}
 	then := l.PhaseByName(l.LargestDeviation)
 	off, _ := then.Deviation()
-	way := "longer"
+	direction := "longer"
 	if off < 0 {
-		way, off = "shorter", -off
+		direction, off = "shorter", -off
 	}
-	return fmt.Sprintf("%s; furthest off: %s, foreseen %s, %s %s", text, l.LargestDeviation, timeline.Duration(then.Estimated.D()),
-		timeline.Duration(off.D()), way)
+	return fmt.Sprintf("%s; largest deviation: %s, estimated %s, %s %s", text, l.LargestDeviation, timeline.Duration(then.Estimated.D()),
+		timeline.Duration(off.D()), direction)
 }
 
-// afterwards shows who waits longer. Times of minutes and hours are shown as such.
-func (e *Env) afterwards(b *strings.Builder, all []api.OutagePhase) {
+// printClientDelays prints the additional delays of some clients. Long delays are rounded to
+// seconds.
+func (e *Env) printClientDelays(b *strings.Builder, all []api.OutagePhase) {
 	if len(all) == 0 {
 		return
 	}
-	e.title(b, "Who waits on top of that, from when the gate opens")
+	e.printTitle(b, "Additional client delays after the gate opens")
 	t := NewTable(b)
 	for _, p := range all {
-		takes := orUnknown(p.Duration)
+		takes := durationOrUnknown(p.Duration)
 		if p.Duration != nil && p.Duration.D() >= 10*time.Second {
 			takes = config.Short(p.Duration.D().Round(time.Second))
 		}
-		fmt.Fprintf(t, "  %s\t%s\t%s\n", p.Name, takes, Printable(fromText(p)))
+		fmt.Fprintf(t, "  %s\t%s\t%s\n", p.Name, takes, Printable(phaseSourceText(p)))
 	}
 	t.Flush()
 }
 
-func (e *Env) endpoints(b *strings.Builder, endpoints []api.EndpointDelay) {
+func (e *Env) printEndpointDelays(b *strings.Builder, endpoints []api.EndpointDelay) {
 	if len(endpoints) == 0 {
 		return
 	}
-	e.title(b, "Clients that go by an endpoint wait longer, from when the gate opens")
+	e.printTitle(b, "Endpoint delays after the gate opens")
 	t := NewTable(b)
 	for _, r := range endpoints {
-		led := "not known: the history has none"
+		delay := "not known: no update in the history"
 		if r.UpdateTime.Runs > 0 {
-			led = fmt.Sprintf("%s (%s)", timeline.Duration(r.UpdateTime.Median.D()), realText(r.UpdateTime))
+			delay = fmt.Sprintf("%s (%s)", timeline.Duration(r.UpdateTime.Median.D()), measuredText(r.UpdateTime))
 		}
 		if r.CacheTTL != nil {
-			led += fmt.Sprintf(", and up to %s until nobody goes by the old answer any more", config.Short(r.CacheTTL.D().Round(time.Millisecond)))
+			delay += fmt.Sprintf(", plus up to %s until cached answers expire", config.Short(r.CacheTTL.D().Round(time.Millisecond)))
 		}
 		if r.Calls != nil {
-			led += "; " + callsText(*r.Calls)
+			delay += "; " + endpointCallsText(*r.Calls)
 		}
-		fmt.Fprintf(t, "  %s\t%s\t%s\n", Printable(r.Name), r.Kind, led)
+		fmt.Fprintf(t, "  %s\t%s\t%s\n", Printable(r.Name), r.Kind, delay)
 	}
 
 	t.Flush()
 }
 
-// callsText is what an agent measured since it started.
-func callsText(c convergence.EndpointLatency) string {
+// endpointCallsText formats the call latencies that an agent has measured since it started.
+func endpointCallsText(c convergence.EndpointLatency) string {
 	one := func(what string, d convergence.Distribution) string {
 		if d.Count == 0 {
 			return ""
@@ -182,20 +183,20 @@ func callsText(c convergence.EndpointLatency) string {
 		}
 		return text + ")"
 	}
-	parts := slices.DeleteFunc([]string{one("a change takes", c.Set), one("a look", c.Observe)},
+	parts := slices.DeleteFunc([]string{one("an update takes", c.Set), one("a check", c.Observe)},
 		func(s string) bool { return s == "" })
 	return "since the agent started, " + strings.Join(parts, ", ")
 }
 
-// withPrimary makes a condition of a way's name.
-func withPrimary(name string) string {
+// scenarioCondition returns a scenario's name as a clause that can follow "If".
+func scenarioCondition(name string) string {
 	if name == api.ScenarioSwitchover {
-		return "the role is handed over"
+		return "a switchover is requested"
 	}
 	return name
 }
 
-func total(w api.OutageScenario) string {
+func scenarioTotalText(w api.OutageScenario) string {
 	if w.Total == nil {
 		var known time.Duration
 		for _, p := range w.Phases {
@@ -206,28 +207,28 @@ func total(w api.OutageScenario) string {
 		if known == 0 {
 			return "not known"
 		}
-		return fmt.Sprintf("at least %s, for not all is known", timeline.Duration(known))
+		return fmt.Sprintf("at least %s; some phases are unknown", timeline.Duration(known))
 	}
 	return "about " + timeline.Duration(w.Total.D())
 }
 
-func orUnknown(m *timeline.Millis) string {
+func durationOrUnknown(m *timeline.Millis) string {
 	if m == nil {
 		return "?"
 	}
 	return timeline.Duration(m.D())
 }
 
-func fromText(p api.OutagePhase) string {
+func phaseSourceText(p api.OutagePhase) string {
 	if p.Worst != nil {
 		return fmt.Sprintf("%s (worst %s)", p.Source, timeline.Duration(p.Worst.D()))
 	}
 	return p.Source
 }
 
-func realText(t timeline.Typical) string {
+func measuredText(t timeline.Typical) string {
 	if t.Runs == 1 {
-		return "the one time in the history"
+		return "the only occurrence in the history"
 	}
 	return fmt.Sprintf("the median of %d in the history, worst %s", t.Runs, timeline.Duration(t.Worst.D()))
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-// surroundings shows what was read of the hosts: what is worth a change, and with all
-// everything.
-func (e *Env) surroundings(b *strings.Builder, x api.OutageEstimate, all bool) {
+// printClientPath prints the host settings that should be changed. If all is true, it prints all
+// inspected settings.
+func (e *Env) printClientPath(b *strings.Builder, x api.OutageEstimate, all bool) {
 	if len(x.Hosts) == 0 {
 		return
 	}
-	e.hosts(b, x.Hosts)
+	e.printHosts(b, x.Hosts)
 	var shown []convergence.Note
 	for _, n := range x.Notes {
 		if all || n.Recommendation != "" {
@@ -23,35 +23,35 @@ func (e *Env) surroundings(b *strings.Builder, x api.OutageEstimate, all bool) {
 		}
 	}
 
-	title := "Settings worth a change"
+	title := "Settings that should be changed"
 	if all {
-		title = "Settings, and what they mean for a switch"
+		title = "Settings and their effect on a switch"
 	}
 	if len(shown) > 0 {
-		e.title(b, title)
+		e.printTitle(b, title)
 	}
-	for _, g := range alikeNotes(shown) {
+	for _, g := range groupNotes(shown) {
 		fmt.Fprintf(b, "  %s = %s on %s\n", g.Setting, g.Value, strings.Join(g.nodes, ", "))
-		point(b, "", g.Effect)
+		printItem(b, "", g.Effect)
 		if g.Recommendation != "" {
-			point(b, "mend", g.Recommendation)
+			printItem(b, "mend", g.Recommendation)
 		}
 	}
 
 	if !all {
 		return
 	}
-	e.title(b, "What is known of others, by their documentation; nothing of it is measured")
+	e.printTitle(b, "Typical behavior of other systems, from their documentation (not measured)")
 	for _, k := range x.TypicalBehavior {
 		fmt.Fprintf(b, "  %s: %s: %s\n", k.System, k.Subject, k.Duration)
-		point(b, "advice", k.Advice)
-		point(b, "source", k.Source)
+		printItem(b, "advice", k.Advice)
+		printItem(b, "source", k.Source)
 	}
 }
 
-// hosts shows how each stands to the addresses, and of which nothing is known.
-func (e *Env) hosts(b *strings.Builder, hosts []convergence.Host) {
-	e.title(b, "The hosts, as their agents have just read them")
+// printHosts prints how each host reaches the VIPs, and which hosts could not be inspected.
+func (e *Env) printHosts(b *strings.Builder, hosts []convergence.Host) {
+	e.printTitle(b, "Hosts, as just inspected by their agents")
 	t := NewTable(b)
 	for _, h := range hosts {
 		if h.ReadError != "" {
@@ -64,7 +64,7 @@ func (e *Env) hosts(b *strings.Builder, hosts []convergence.Host) {
 			name = ""
 		}
 		if len(h.Paths) == 0 {
-			fmt.Fprintf(t, "  %s\tread; the cluster has no virtual address\n", name)
+			fmt.Fprintf(t, "  %s\tinspected; the cluster has no VIP\n", name)
 		}
 		for _, m := range h.Missing {
 			fmt.Fprintf(t, "  \tnot read: %s\n", Printable(m))
@@ -83,29 +83,29 @@ func pathText(p convergence.AddressPath) string {
 	case p.IsLocal:
 		return fmt.Sprintf("%s is here, on %s", p.Address, p.Interface)
 	case p.Gateway.IsValid():
-		return fmt.Sprintf("%s is behind the router %s on %s: whose neighbour table counts",
+		return fmt.Sprintf("%s is behind the router %s on %s, so that router's neighbour table applies",
 			p.Address, p.Gateway, p.Interface)
 	case p.Entry == "":
-		return fmt.Sprintf("%s is a neighbour on %s, unknown so far: it is asked for when it is used", p.Address, p.Interface)
+		return fmt.Sprintf("%s is a neighbour on %s with no cache entry yet; it is resolved on first use", p.Address, p.Interface)
 	}
 	return fmt.Sprintf("%s is a neighbour on %s, %s (%s)", p.Address, p.Interface, p.MAC, p.Entry)
 }
 
-// noteOfNodes is the same note of several nodes.
-type noteOfNodes struct {
+// noteGroup is a note that applies to several nodes.
+type noteGroup struct {
 	convergence.Note
 	nodes []string
 }
 
-// alikeNotes puts those together that say the same, in the order of the first.
-func alikeNotes(notes []convergence.Note) (all []noteOfNodes) {
+// groupNotes groups identical notes, in order of first appearance.
+func groupNotes(notes []convergence.Note) (all []noteGroup) {
 	for _, n := range notes {
-		i := slices.IndexFunc(all, func(g noteOfNodes) bool {
+		i := slices.IndexFunc(all, func(g noteGroup) bool {
 			return g.Setting == n.Setting && g.Value == n.Value && g.Effect == n.Effect && g.Recommendation == n.Recommendation
 		})
 		if i < 0 {
 			i = len(all)
-			all = append(all, noteOfNodes{Note: n})
+			all = append(all, noteGroup{Note: n})
 		}
 		all[i].nodes = append(all[i].nodes, string(n.Node))
 	}

@@ -14,13 +14,13 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// DrillOptions are the words of `baton drill`.
+// DrillOptions are the options of `baton drill`.
 type DrillOptions struct {
-	Config  *config.Config
-	Daemon  *api.Client
-	Cluster string
-	Fault   string
-	Lasts   time.Duration
+	Config        *config.Config
+	Agent         *api.Client
+	Cluster       string
+	Fault         string
+	FaultDuration time.Duration
 
 	Address  string
 	User     string
@@ -29,27 +29,28 @@ type DrillOptions struct {
 	Write    string
 	Health   string
 
-	// Sure is asked before anything happens, with what will. An error calls it off.
-	Sure func(what string) error
-	Say  func(string)
+	// Confirm is called with a description of the drill before it starts. An error cancels the
+	// drill.
+	Confirm  func(what string) error
+	Progress func(string)
 }
 
-// DrillReport is what a drill tells. As JSON it is the document that -o json shows.
+// DrillReport is the result of a drill. Its JSON encoding is the output of -o json.
 type DrillReport interface {
 	Text(timeline.Text) string
 	HTML() ([]byte, error)
-	Failed() bool // something is not as before
+	Failed() bool // the state from before the drill was not restored
 }
 
-// Drill does a drill. If something was broken there is a report, whatever the error is.
-type Drill func(context.Context, DrillOptions) (DrillReport, error)
+// DrillFunc runs a drill. Once a fault has been injected, it returns a report even with an error.
+type DrillFunc func(context.Context, DrillOptions) (DrillReport, error)
 
 func newDrillCommand(e *Env) *cobra.Command {
 	var o DrillOptions
 	var passwordFile, report string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "drill", Short: "Try on a staging cluster what an outage does to your application",
+		Use: "drill", Short: "Test on a staging cluster how an outage affects your application",
 		Long: `Breaks one thing, watches your application meanwhile, mends it, and reports what was out
 for how long, which clients came back when, and what to set differently.
 
@@ -72,30 +73,30 @@ order. Whatever happens to this command, a process of its own mends what was bro
   baton drill --cluster shop --connect db.example:3306 --user shop --fault kill-server --report drill.html
   baton drill --cluster shop --health https://shop.example/health --yes -o json`,
 		Args: NoArgs,
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, _ []string) (err error) {
-			o.Daemon = c
-			if o.Config, err = e.load(); err != nil {
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) (err error) {
+			o.Agent = c
+			if o.Config, err = e.loadConfig(); err != nil {
 				return err
 			}
 			if o.Password, err = drillPassword(passwordFile); err != nil {
-				return Usage("%w", err)
+				return UsageErrorf("%w", err)
 			}
-			return e.drill(ctx, o, report, yes)
+			return e.runDrill(ctx, o, report, yes)
 		}),
 	}
 
 	flags := cmd.Flags()
-	flags.StringVar(&o.Cluster, "cluster", "", "`name` of the cluster that you mean")
-	flags.StringVar(&o.Fault, "fault", "switchover", "what happens")
-	flags.DurationVar(&o.Lasts, "for", 20*time.Second, "how long something hangs or is cut off; at most 10m")
+	flags.StringVar(&o.Cluster, "cluster", "", "`name` of the cluster, as a safety check")
+	flags.StringVar(&o.Fault, "fault", "switchover", "the fault to inject")
+	flags.DurationVar(&o.FaultDuration, "for", 20*time.Second, "how long a hang or network cut lasts; at most 10m")
 	flags.StringVar(&o.Address, "connect", "", "`host:port` that your application connects to")
-	flags.StringVar(&o.User, "user", "", "`account` of your application")
-	flags.StringVar(&passwordFile, "password-file", "", "`file` with its password, mode 0600 (default: $MYSQL_PWD)")
+	flags.StringVar(&o.User, "user", "", "database `account` of your application")
+	flags.StringVar(&passwordFile, "password-file", "", "`file` with the account's password, mode 0600 (default: $MYSQL_PWD)")
 	flags.StringVar(&o.CA, "ca", "", "require TLS at --connect, with a certificate for that host from the CA in this `file`")
-	flags.StringVar(&o.Write, "write", "", "`statement` to run there, instead of asking whether the server takes writes")
-	flags.StringVar(&o.Health, "health", "", "`URL` of your application that says whether it is well")
-	flags.StringVar(&report, "report", "", "write the report as a web page into `file`, too")
-	flags.BoolVarP(&yes, "yes", "y", false, "do not ask")
+	flags.StringVar(&o.Write, "write", "", "write `statement` to run at --connect, instead of checking whether the server is writable")
+	flags.StringVar(&o.Health, "health", "", "health check `URL` of your application")
+	flags.StringVar(&report, "report", "", "also write the report as HTML to `file`")
+	flags.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -106,32 +107,32 @@ func drillPassword(file string) (config.Secret, error) {
 	return config.PasswordFrom(file)
 }
 
-// mostBroken is how long something may be broken on purpose.
-const mostBroken = 10 * time.Minute
+// maxFaultDuration is the longest time for which a drill may keep a fault active.
+const maxFaultDuration = 10 * time.Minute
 
-func (e *Env) drill(ctx context.Context, o DrillOptions, report string, yes bool) error {
+func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes bool) error {
 	switch {
 	case o.Cluster == "":
-		return Usage("say which cluster you mean: --cluster %s", o.Config.Cluster)
+		return UsageErrorf("specify the cluster's name: --cluster %s", o.Config.Cluster)
 	case o.Address == "" && o.Health == "":
-		return Usage("say how your application gets to the database (--connect), or whether it is well (--health)")
+		return UsageErrorf("specify your application's database address (--connect) or its health check URL (--health)")
 	case o.Address != "" && o.User == "":
-		return Usage("say as whom your application connects: --user")
-	case o.Lasts < time.Second || o.Lasts > mostBroken:
-		return Usage("--for %s: it takes from 1s to %s", o.Lasts, config.Short(mostBroken))
+		return UsageErrorf("specify your application's database account with --user")
+	case o.FaultDuration < time.Second || o.FaultDuration > maxFaultDuration:
+		return UsageErrorf("--for %s: the duration must be between 1s and %s", o.FaultDuration, config.Short(maxFaultDuration))
 	}
 
 	if o.Address == "" && (o.User != "" || o.Write != "") {
 		e.warn("--user and --write have no effect without --connect")
 	}
 
-	page, err := openPage(report)
+	page, err := openReportFile(report)
 	if err != nil {
-		return Usage("%w", err)
+		return UsageErrorf("%w", err)
 	}
 	defer page.close()
-	o.Say = func(line string) { fmt.Fprintln(e.Err, Printable(line)) }
-	o.Sure = func(what string) error {
+	o.Progress = func(line string) { fmt.Fprintln(e.Err, Printable(line)) }
+	o.Confirm = func(what string) error {
 		fmt.Fprint(e.Err, what)
 		return e.confirm(yes, "Begin?")
 	}
@@ -144,27 +145,27 @@ func (e *Env) drill(ctx context.Context, o DrillOptions, report string, yes bool
 	if e.JSON() {
 		err = errors.Join(err, e.PrintJSON(r))
 	} else {
-		err = errors.Join(err, e.say(r.Text(e.text())))
+		err = errors.Join(err, e.printText(r.Text(e.timelineStyle())))
 	}
 	if err == nil && r.Failed() {
-		err = fail(exitFailed, "not everything is as before; see the report, and `baton status`")
+		err = exitErrorf(exitFailed, "the state from before the drill was not fully restored; see the report and `baton status`")
 	}
 	return err
 }
 
-// drillPage is the file of a report. It is opened before anything is broken, for it would be
-// too late afterwards to find out that it cannot be written.
-type drillPage struct{ file *os.File }
+// reportFile is the file for the HTML report. It is opened before the fault is injected, so that a
+// path that cannot be written is detected in time.
+type reportFile struct{ file *os.File }
 
-func openPage(name string) (drillPage, error) {
+func openReportFile(name string) (reportFile, error) {
 	if name == "" {
-		return drillPage{}, nil
+		return reportFile{}, nil
 	}
 	file, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY, 0o644)
-	return drillPage{file}, err
+	return reportFile{file}, err
 }
 
-func (p drillPage) write(r DrillReport) error {
+func (p reportFile) write(r DrillReport) error {
 	if p.file == nil {
 		return nil
 	}
@@ -178,8 +179,9 @@ func (p drillPage) write(r DrillReport) error {
 	return err
 }
 
-// close leaves an older report as it was, and no empty one.
-func (p drillPage) close() {
+// close closes the file. If no report was written, it keeps an older report and removes an empty
+// file.
+func (p reportFile) close() {
 	if p.file == nil {
 		return
 	}

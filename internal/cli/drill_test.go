@@ -14,7 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/ops/drill"
 )
 
-// testDrill is the real one: what it may break here is only a canned cluster.
+// testDrill runs the real drill code, which can only affect the fake cluster here.
 func testDrill(ctx context.Context, o DrillOptions) (DrillReport, error) {
 	r, err := drill.Run(ctx, drill.Options(o))
 	if r == nil {
@@ -23,9 +23,10 @@ func testDrill(ctx context.Context, o DrillOptions) (DrillReport, error) {
 	return r, err
 }
 
-// application gives a script what an application may have: $WELL and $SICK are its health
-// page, $STRICT is a server that knows nobody, $NOBODY an address where nobody listens.
-func application(ts *testscript.TestScript, _ bool, _ []string) {
+// startFakeApplication sets up test fixtures for a script. $WELL and $SICK are a passing and a
+// failing health check URL, $STRICT is a database server that denies every login, and $NOBODY is an
+// address without a listener.
+func startFakeApplication(ts *testscript.TestScript, _ bool, _ []string) {
 	for name, status := range map[string]int{"WELL": http.StatusOK, "SICK": http.StatusInternalServerError} {
 		page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
 		ts.Defer(page.Close)
@@ -35,21 +36,21 @@ func application(ts *testscript.TestScript, _ bool, _ []string) {
 	strict, err := net.Listen("tcp", "127.0.0.1:0")
 	ts.Check(err)
 	ts.Defer(func() { _ = strict.Close() })
-	go refuseAll(strict)
+	go denyAllLogins(strict)
 	ts.Setenv("STRICT", strict.Addr().String())
 
-	// A socket that is bound and does not listen keeps others from its port.
-	nobody, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	// A bound socket that does not listen reserves the port.
+	unusedSocket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	ts.Check(err)
-	ts.Defer(func() { _ = syscall.Close(nobody) })
-	ts.Check(syscall.Bind(nobody, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
-	at, err := syscall.Getsockname(nobody)
+	ts.Defer(func() { _ = syscall.Close(unusedSocket) })
+	ts.Check(syscall.Bind(unusedSocket, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
+	at, err := syscall.Getsockname(unusedSocket)
 	ts.Check(err)
 	ts.Setenv("NOBODY", fmt.Sprintf("127.0.0.1:%d", at.(*syscall.SockaddrInet4).Port))
 }
 
-// refuseAll greets as a server of MySQL does, and lets nobody in.
-func refuseAll(l net.Listener) {
+// denyAllLogins sends a MySQL handshake on each connection and then denies the login.
+func denyAllLogins(l net.Listener) {
 	packet := func(number byte, text string) []byte {
 		return append([]byte{byte(len(text)), 0, 0, number}, text...)
 	}

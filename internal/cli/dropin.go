@@ -22,13 +22,13 @@ func (e *Env) onlyForOwnServer(cmd *cobra.Command) *cobra.Command {
 		if err != nil || cmd.Flag("why").Value.String() != dropInReason {
 			return run(cmd, args)
 		}
-		c, err := e.load()
+		c, err := e.loadConfig()
 		if err != nil {
 			return err
 		}
 		switch own, err := e.wiring.StopsServer(cmd.Context(), c, mainPID); {
 		case err != nil:
-			return fail(exitFailed, "no switchover: it is not known whether this unit runs the server of cluster %s: %w", c.Cluster, err)
+			return exitErrorf(exitFailed, "no switchover: cannot determine whether this unit runs the server of cluster %s: %w", c.Cluster, err)
 		case !own:
 			fmt.Fprintf(e.Err, "no switchover: this unit does not run the server of cluster %s\n", c.Cluster)
 			return nil

@@ -13,7 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/api"
 )
 
-// exitCode is what a command ends with. Scripts rely on the numbers.
+// exitCode is the exit status of a command. Scripts rely on the values.
 type exitCode int
 
 const (
@@ -23,26 +23,26 @@ const (
 	exitRefused     exitCode = 3
 	exitUnreachable exitCode = 4
 	exitTimeout     exitCode = 5
-	exitInterrupted exitCode = 130 // as shells have it: 128 + SIGINT
+	exitInterrupted exitCode = 130 // shell convention: 128 + SIGINT
 )
 
-// exitCodes is the one place that says what they mean.
+// exitCodes documents the exit codes for `baton help exit-codes`.
 var exitCodes = [...]struct {
 	code exitCode
 	text string
 }{
-	{exitOK, "done; for a switch: the wanted node is primary"},
-	{exitFailed, "begun and failed, or a planned switch was rolled back; of `baton check`: no"},
-	{exitUsage, "wrong command line, configuration or name; nothing was asked of the cluster"},
-	{exitRefused, "the cluster turned the request down; nothing was changed"},
-	{exitUnreachable, "the daemon of this host does not answer"},
-	{exitTimeout, "not finished within --timeout; it may go on, see `baton status`"},
-	{exitInterrupted, "interrupted; what was asked for may go on, see `baton status`"},
+	{exitOK, "success; for a switch: the requested node is primary"},
+	{exitFailed, "the operation failed or a switchover was rolled back; for `baton check`: the check failed"},
+	{exitUsage, "invalid command line, configuration or name; no request was sent to the cluster"},
+	{exitRefused, "the cluster refused the request; nothing was changed"},
+	{exitUnreachable, "the agent on this host does not respond"},
+	{exitTimeout, "not finished within --timeout; the operation may continue, see `baton status`"},
+	{exitInterrupted, "interrupted; the operation may continue, see `baton status`"},
 }
 
 func newExitCodesTopic(*Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "exit-codes", Short: "What the exit codes mean"}
-	// A topic, not a command: `baton help exit-codes` shows it.
+	cmd := &cobra.Command{Use: "exit-codes", Short: "Meaning of the exit codes"}
+	// This is a help topic and not a command: `baton help exit-codes` shows it.
 	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
 		w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 8, 2, ' ', 0)
 		fmt.Fprintln(w, "CODE\tMEANING")
@@ -54,26 +54,26 @@ func newExitCodesTopic(*Env) *cobra.Command {
 	return cmd
 }
 
-// failure is an error with the exit code that it leads to.
-type failure struct {
+// exitError is an error with an exit code.
+type exitError struct {
 	code exitCode
 	err  error
 }
 
-func (f *failure) Error() string { return f.err.Error() }
-func (f *failure) Unwrap() error { return f.err }
+func (f *exitError) Error() string { return f.err.Error() }
+func (f *exitError) Unwrap() error { return f.err }
 
-func fail(code exitCode, format string, args ...any) error {
-	return &failure{code, fmt.Errorf(format, args...)}
+func exitErrorf(code exitCode, format string, args ...any) error {
+	return &exitError{code, fmt.Errorf(format, args...)}
 }
 
-// Usage is the error of a command line that is wrong.
-func Usage(format string, args ...any) error { return fail(exitUsage, format, args...) }
+// UsageErrorf returns an error for an invalid command line, with exit code 2.
+func UsageErrorf(format string, args ...any) error { return exitErrorf(exitUsage, format, args...) }
 
-// codeOf is the exit code of an error from any depth.
-func (e *Env) codeOf(err error) exitCode {
-	var f *failure
-	var said *api.Error
+// exitCodeOf returns the exit code for an error, which may be wrapped.
+func (e *Env) exitCodeOf(err error) exitCode {
+	var f *exitError
+	var apiErr *api.Error
 	switch {
 	case err == nil:
 		return exitOK
@@ -85,15 +85,15 @@ func (e *Env) codeOf(err error) exitCode {
 		return exitTimeout
 	case errors.Is(err, context.Canceled):
 		return exitInterrupted
-	case errors.As(err, &said):
-		return codeOfStatus(said.Status)
+	case errors.As(err, &apiErr):
+		return exitCodeForStatus(apiErr.Status)
 	case !e.started:
-		return exitUsage // the command line itself was not understood
+		return exitUsage // the command line could not be parsed
 	}
 	return exitFailed
 }
 
-func codeOfStatus(status int) exitCode {
+func exitCodeForStatus(status int) exitCode {
 	switch status {
 	case http.StatusBadRequest, http.StatusNotFound, http.StatusMethodNotAllowed:
 		return exitUsage
@@ -103,9 +103,9 @@ func codeOfStatus(status int) exitCode {
 	return exitFailed
 }
 
-// finish shows an error and returns the exit code.
+// finish prints an error, if there is one, and returns the exit code.
 func (e *Env) finish(err error) int {
-	code := e.codeOf(err)
+	code := e.exitCodeOf(err)
 	switch {
 	case err == nil:
 	case e.output == "json":

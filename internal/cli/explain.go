@@ -14,7 +14,7 @@ import (
 
 func newExplainCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "explain", Short: "Say why nothing is done, and what a failover now would do, take and put at risk",
+		Use: "explain", Short: "Explain the current state, and forecast a failover's result, duration and risks",
 		Long: `Answers three questions, as the daemon of this host sees the cluster:
 
   why there is no failover now, what that rests on, and what would hold one back;
@@ -29,145 +29,147 @@ primary would have to apply first. While all is well nodes tell their positions
 once in timing.beat, so these may be that old. Nothing is changed.`,
 		Example: "  baton explain\n  baton explain -o json | jq .readiness",
 		Args:    NoArgs,
-		RunE:    show(e, (*api.Client).Explain, e.printExplanation),
+		RunE:    showDocument(e, (*api.Client).Explain, e.printExplanation),
 	}
 }
 
 func (e *Env) printExplanation(b *strings.Builder, x api.Explanation) {
 	fmt.Fprintf(b, "%s, epoch %d (seen from %s)\n",
-		e.paint(bold, fmt.Sprintf("%s: %s", Printable(x.Cluster), x.Headline)), x.Epoch, x.Node)
-	e.whyNothing(b, x)
+		e.colorize(bold, fmt.Sprintf("%s: %s", Printable(x.Cluster), x.Headline)), x.Epoch, x.Node)
+	e.printVerdict(b, x)
 	if x.Forecast != nil {
-		e.ifGone(b, x)
+		e.printFailoverForecast(b, x)
 	} else if x.Readiness != nil {
-		e.title(b, "Failover readiness")
-		point(b, "failover", readinessLines(x.Readiness)...)
+		e.printTitle(b, "Failover readiness")
+		printItem(b, "failover", readinessLines(x.Readiness)...)
 	}
 	if x.Switchover != nil {
-		e.ifSwitched(b, x)
+		e.printSwitchoverForecast(b, x)
 	}
 }
 
-func (e *Env) title(b *strings.Builder, text string) { fmt.Fprintf(b, "\n%s\n", e.paint(bold, text)) }
+func (e *Env) printTitle(b *strings.Builder, text string) {
+	fmt.Fprintf(b, "\n%s\n", e.colorize(bold, text))
+}
 
-// point writes one thing under its name. Later lines of the same thing have none.
-func point(b *strings.Builder, name string, lines ...string) {
+// printItem prints a labeled item. Only its first line has the label.
+func printItem(b *strings.Builder, name string, lines ...string) {
 	for _, l := range lines {
 		fmt.Fprintf(b, "  %-9s %s\n", name, Printable(l))
 		name = ""
 	}
 }
 
-func (e *Env) whyNothing(b *strings.Builder, x api.Explanation) {
+func (e *Env) printVerdict(b *strings.Builder, x api.Explanation) {
 	title := "Why there is no failover now"
 	if x.Primary == "" {
 		title = "Why there is no primary now"
 	}
-	e.title(b, title)
+	e.printTitle(b, title)
 	if v := x.Verdict; v.Reason != "" {
-		point(b, "because", timeline.Because(v.Reason, v.Detail))
+		printItem(b, "because", timeline.Because(v.Reason, v.Detail))
 	} else if x.Primary != "" {
-		point(b, "because", "nothing is wrong with "+string(x.Primary))
+		printItem(b, "because", "nothing is wrong with "+string(x.Primary))
 	}
 
-	point(b, "seen", x.Evidence...)
+	printItem(b, "seen", x.Evidence...)
 	for _, w := range x.Waiting {
 		if w.Detail != x.Verdict.Detail {
-			point(b, "waits for", waitText(w))
+			printItem(b, "waits for", waitText(w))
 		}
 	}
 
 	if x.Verdict.Reason != "" {
-		point(b, "meaning", x.Meaning.Sign)
-		point(b, "baton", x.Meaning.Baton)
-		point(b, "you", x.Meaning.You)
+		printItem(b, "meaning", x.Meaning.Sign)
+		printItem(b, "baton", x.Meaning.Baton)
+		printItem(b, "you", x.Meaning.You)
 	}
 }
 
-func (e *Env) ifGone(b *strings.Builder, x api.Explanation) {
+func (e *Env) printFailoverForecast(b *strings.Builder, x api.Explanation) {
 	g := x.Forecast
-	e.title(b, fmt.Sprintf("If the host of %s were gone now", x.Primary))
-	point(b, "failover", readinessLines(x.Readiness)...)
+	e.printTitle(b, fmt.Sprintf("If the host of %s were lost now", x.Primary))
+	printItem(b, "failover", readinessLines(x.Readiness)...)
 	switch {
 	case g.Blocked != nil:
-		point(b, "promoted", "nobody")
+		printItem(b, "promoted", "nobody")
 	case g.Held != nil:
-		point(b, "promoted", fmt.Sprintf("%s (%s), but not while this lasts: %s", g.Promoted, g.DecidedBy, g.Held.Reason))
+		printItem(b, "promoted", fmt.Sprintf("%s (%s), but only after this condition ends: %s", g.Promoted, g.DecidedBy, g.Held.Reason))
 	default:
-		point(b, "promoted", fmt.Sprintf("%s (%s)", g.Promoted, g.DecidedBy))
+		printItem(b, "promoted", fmt.Sprintf("%s (%s)", g.Promoted, g.DecidedBy))
 	}
 
 	if g.Blocked != nil && x.Readiness == nil { // an agent of an earlier version
-		point(b, "because", timeline.Because(g.Blocked.Reason, g.Blocked.Detail))
+		printItem(b, "because", timeline.Because(g.Blocked.Reason, g.Blocked.Detail))
 	}
-	passedOver(b, g.Rejected, "")
+	printRejected(b, g.Rejected, "")
 	if g.Blocked == nil && g.Held == nil {
-		point(b, "takes", tookText(g.Took, "failover"))
+		printItem(b, "takes", estimateText(g.Took, "failover"))
 	}
-	point(b, "at risk", g.Risks...)
+	printItem(b, "at risk", g.Risks...)
 	if g.LostGTIDs != "" {
-		point(b, "lost", g.LostGTIDs)
+		printItem(b, "lost", g.LostGTIDs)
 	}
 }
 
-func (e *Env) ifSwitched(b *strings.Builder, x api.Explanation) {
-	e.title(b, "If a planned switch were asked for now")
+func (e *Env) printSwitchoverForecast(b *strings.Builder, x api.Explanation) {
+	e.printTitle(b, "If a switchover were requested now")
 	p := x.Switchover
 	if p.Refused != "" {
-		point(b, "refused", p.Refused)
+		printItem(b, "refused", p.Refused)
 		return
 	}
 	if p.Candidate == "" {
-		point(b, "promoted", "nobody")
+		printItem(b, "promoted", "nobody")
 		return
 	}
-	point(b, "promoted", fmt.Sprintf("%s (%s)", p.Candidate, p.DecidedBy))
-	passedOver(b, p.Rejected, " (possible with --to)")
+	printItem(b, "promoted", fmt.Sprintf("%s (%s)", p.Candidate, p.DecidedBy))
+	printRejected(b, p.Rejected, " (possible with --to)")
 	var waits []string
 	for _, w := range p.Waits {
 		waits = append(waits, waitText(w))
 	}
-	point(b, "waits for", waits...)
+	printItem(b, "waits for", waits...)
 	if x.SwitchoverEstimate != nil {
-		point(b, "takes", tookText(*x.SwitchoverEstimate, "switchover"))
+		printItem(b, "takes", estimateText(*x.SwitchoverEstimate, "switchover"))
 	}
 }
 
-func passedOver(b *strings.Builder, passed []api.RejectedCandidate, ifPossible string) {
+func printRejected(b *strings.Builder, passed []api.RejectedCandidate, eligibleSuffix string) {
 	var all []string
 	for _, a := range passed {
 		text := fmt.Sprintf("%s: %s", a.Node, timeline.Because(a.Reason, a.Detail))
 		if a.Eligible {
-			text += ifPossible
+			text += eligibleSuffix
 		}
 		all = append(all, text)
 	}
-	point(b, "not", all...)
+	printItem(b, "not", all...)
 }
 
-// tookText says what the time of a switch is made of.
-func tookText(t api.DurationEstimate, kind cluster.RequestKind) string {
+// estimateText describes the parts of a switch's estimated duration.
+func estimateText(t api.DurationEstimate, kind cluster.RequestKind) string {
 	var parts []string
 	if t.Lease > 0 {
-		parts = append(parts, fmt.Sprintf("at most %s until its lease has surely run out", timeline.Duration(t.Lease.D())))
+		parts = append(parts, fmt.Sprintf("at most %s until the lease expires", timeline.Duration(t.Lease.D())))
 	}
 	if h := t.History; h.Runs == 0 {
-		parts = append(parts, fmt.Sprintf("how long the switch itself takes is not known: the history has no %s", kind))
+		parts = append(parts, fmt.Sprintf("the duration of the switch itself is unknown: the history has no %s", kind))
 	} else {
 		then := ""
 		if t.Lease > 0 {
 			then = "then "
 		}
-		parts = append(parts, fmt.Sprintf("%s%s, the median of the history's %s (worst %s)", then,
-			timeline.Duration(h.Median.D()), count(h.Runs, string(kind)), timeline.Duration(h.Worst.D())))
+		parts = append(parts, fmt.Sprintf("%s%s, the median of %s in the history (worst %s)", then,
+			timeline.Duration(h.Median.D()), pluralize(h.Runs, string(kind)), timeline.Duration(h.Worst.D())))
 	}
 
 	switch {
 	case t.Backlog == 0:
 	case t.Apply == nil:
-		parts = append(parts, fmt.Sprintf("and %d transactions to apply, at a pace that is not known", t.Backlog))
+		parts = append(parts, fmt.Sprintf("and %d transactions to apply, at an unknown rate", t.Backlog))
 	default:
-		parts = append(parts, fmt.Sprintf("and about %s for %d transactions to apply, at its pace of late",
+		parts = append(parts, fmt.Sprintf("and about %s to apply %d transactions at the recent rate",
 			timeline.Duration(t.Apply.D().Round(time.Millisecond)), t.Backlog))
 	}
 

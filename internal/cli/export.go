@@ -18,8 +18,8 @@ come to the cluster. With -o json it is an array of objects with the same fields
 of them text. What is not known now is empty. New fields come at the end.`,
 		Example:     "  baton export >shop.csv\n  baton export -o json",
 		Args:        NoArgs,
-		Annotations: map[string]string{alsoFormat: "csv"},
-		RunE:        show(e, (*api.Client).Inventory, printInventory),
+		Annotations: map[string]string{extraFormatAnnotation: "csv"},
+		RunE:        showDocument(e, (*api.Client).Inventory, printInventory),
 	}
 }
 
@@ -29,7 +29,7 @@ func printInventory(b *strings.Builder, items []api.Item) {
 	for i := range line {
 		line[i] = form.Field(i).Tag.Get("json")
 	}
-	_ = w.Write(line) // a Builder takes everything
+	_ = w.Write(line) // writing to a strings.Builder cannot fail
 	for _, item := range items {
 		for i := range line {
 			line[i] = reflect.ValueOf(item).Field(i).String()

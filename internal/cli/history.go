@@ -19,7 +19,7 @@ func newHistoryCommand(e *Env) *cobra.Command {
 	var svg string
 	cmd := &cobra.Command{
 		Use:   "history [EPOCH|last]",
-		Short: "List past switches, or show where the time of one went",
+		Short: "List past failovers and switchovers, or show the timeline of one",
 		Long: `Without an argument, lists all recorded switches, newest first. With an epoch,
 shows that switch step by step from all nodes: where the time went, why each
 other node was passed over, and how the record changed.`,
@@ -30,19 +30,19 @@ other node was passed over, and how the record changed.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) > 1:
-				return Usage("history shows one switch at a time, got %d arguments", len(args))
+				return UsageErrorf("history shows one switch at a time, got %d arguments", len(args))
 			case len(args) == 0 && svg != "":
-				return Usage("--svg draws one switch: say which, as in `baton history last --svg %s`", svg)
+				return UsageErrorf("--svg draws one switch: specify which, as in `baton history last --svg %s`", svg)
 			}
 			return nil
 		},
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
 			if len(args) == 0 {
 				all, err := c.History(ctx)
 				if err != nil {
 					return err
 				}
-				return e.answer(all, func(b *strings.Builder) { _ = e.text().List(b, all) }) // a Builder takes everything
+				return e.printResult(all, func(b *strings.Builder) { _ = e.timelineStyle().List(b, all) }) // writing to a strings.Builder cannot fail
 			}
 			s, err := pickSwitch(ctx, c, args[0])
 			if err != nil {
@@ -52,7 +52,7 @@ other node was passed over, and how the record changed.`,
 		}),
 	}
 
-	cmd.Flags().StringVar(&svg, "svg", "", "draw the switch into `file` (- for standard output)")
+	cmd.Flags().StringVar(&svg, "svg", "", "write the timeline as SVG to `file` (- for standard output)")
 	return cmd
 }
 
@@ -63,18 +63,18 @@ func pickSwitch(ctx context.Context, c *api.Client, arg string) (timeline.Switch
 			return timeline.Switch{}, err
 		}
 		if len(all) == 0 {
-			return timeline.Switch{}, fail(exitFailed, "no switch has been recorded yet")
+			return timeline.Switch{}, exitErrorf(exitFailed, "no switch has been recorded yet")
 		}
 		return all[len(all)-1], nil
 	}
-	first, last, two := strings.Cut(arg, "-") // a planned switch takes two, and is listed as 6-7
+	first, last, two := strings.Cut(arg, "-") // a switchover uses two epochs and is listed as 6-7
 	if !two {
 		last = first
 	}
-	_, wrong := strconv.ParseUint(first, 10, 64)
+	_, firstErr := strconv.ParseUint(first, 10, 64)
 	epoch, err := strconv.ParseUint(last, 10, 64)
-	if wrong != nil || err != nil {
-		return timeline.Switch{}, Usage("%q is not an epoch; use a number as `baton history` lists them, or last", arg)
+	if firstErr != nil || err != nil {
+		return timeline.Switch{}, UsageErrorf("%q is not an epoch; use a number from `baton history`, or last", arg)
 	}
 	return c.Switch(ctx, cluster.Epoch(epoch))
 }
@@ -89,9 +89,9 @@ func (e *Env) showSwitch(s timeline.Switch, svg string) error {
 			return err
 		}
 		if err := os.WriteFile(svg, b.Bytes(), 0o644); err != nil {
-			return fmt.Errorf("draw the switch: %w", err)
+			return fmt.Errorf("write the SVG file: %w", err)
 		}
 		return nil
 	}
-	return e.answer(s, func(b *strings.Builder) { _ = e.text().Waterfall(b, s) }) // likewise
+	return e.printResult(s, func(b *strings.Builder) { _ = e.timelineStyle().Waterfall(b, s) }) // writing to a strings.Builder cannot fail
 }

@@ -18,11 +18,11 @@ import (
 )
 
 func newImportCommand(e *Env) *cobra.Command {
-	var n newCluster
+	var n initFlags
 	var from, out string
 	cmd := &cobra.Command{
 		Use:   "import FILE...",
-		Short: "Make a configuration of that of orchestrator, MHA, keepalived, replication-manager or mysync",
+		Short: "Convert a configuration of orchestrator, MHA, keepalived, replication-manager or mysync",
 		Long: `Reads the files of another failover manager and writes what they say as Baton's
 configuration, with mode: observe. Of every setting it tells what became of it, and
 why Baton has no equal. Give all files of one cluster: app1.cnf with
@@ -39,7 +39,7 @@ only their owner may read; otherwise nowhere. docs/migration.md tells how to go 
     --data db1=10.77.0.11 --data db2=10.77.0.12 --witness w1=10.77.0.20`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return Usage("%s needs the files of the other tool, such as /etc/orchestrator.conf.json", cmd.CommandPath())
+				return UsageErrorf("%s needs the files of the other tool, such as /etc/orchestrator.conf.json", cmd.CommandPath())
 			}
 			return nil
 		},
@@ -49,36 +49,37 @@ only their owner may read; otherwise nowhere. docs/migration.md tells how to go 
 				return err
 			}
 			o.Unit = n.unit
-			made, err := importer.Read(importer.Options{Known: o, UnitOf: unitOf, From: from, Files: args})
+			result, err := importer.Read(importer.Options{Known: o, UnitOf: defaultServerUnit, From: from, Files: args})
 			if err != nil {
-				return Usage("%w", err)
+				return UsageErrorf("%w", err)
 			}
-			return e.imported(made, out)
+			return e.printImport(result, out)
 		},
 	}
 
-	cmd.Flags().StringVar(&from, "from", "", "`tool` that the files are of (default: by their contents): "+
+	cmd.Flags().StringVar(&from, "from", "", "the `tool` that the files belong to (default: detected from their contents): "+
 		strings.Join(importer.Tools(), ", "))
 	cmd.Flags().StringVar(&out, "out", "", "`file` to write (default: standard output)")
 	cmd.Flags().StringVar(&n.profile, "profile", string(config.Balanced), "fast, balanced or wan")
-	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeObserve), "active, or observe to watch and do nothing")
+	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeObserve), "active, or observe to monitor without acting")
 	cmd.Flags().StringVar(&n.flavor, "flavor", "", "`flavor` of the servers: mariadb or mysql")
 	n.register(cmd)
 	return cmd
 }
 
-// imported shows what became of the old files. The configuration is on standard output, or in
-// the file out; the list is then there, and else beside it on standard error.
-func (e *Env) imported(made importer.Import, out string) error {
+// printImport outputs the converted configuration and the import report. If out is set, the
+// configuration goes to that file and the report to standard output. Otherwise they go to standard
+// output and standard error.
+func (e *Env) printImport(result importer.Import, out string) error {
 	var files []string
 	if out != "" {
 		var err error
-		if files, err = writeImport(made, out); err != nil {
+		if files, err = writeImport(result, out); err != nil {
 			return err
 		}
 	}
 
-	missing := made.Missing
+	missing := result.Missing
 	if missing == nil {
 		missing = config.Findings{}
 	}
@@ -89,20 +90,20 @@ func (e *Env) imported(made importer.Import, out string) error {
 			Configuration string             `json:"configuration,omitempty"`
 			Settings      []importer.Setting `json:"settings"`
 			Missing       config.Findings    `json:"missing"`
-		}{Files: files, Settings: made.Settings, Missing: missing}
+		}{Files: files, Settings: result.Settings, Missing: missing}
 		if out == "" {
-			document.Configuration = string(made.Text)
+			document.Configuration = string(result.Text)
 		}
 		if err := e.PrintJSON(document); err != nil {
 			return err
 		}
 	case out == "":
-		if err := e.say(string(made.Text)); err != nil {
+		if err := e.printText(string(result.Text)); err != nil {
 			return err
 		}
-		fmt.Fprint(e.Err, "\n"+fates(made.Settings))
+		fmt.Fprint(e.Err, "\n"+importReport(result.Settings))
 	default:
-		if err := e.say(fates(made.Settings) + "\nWrote " + strings.Join(files, ", ") + ".\n"); err != nil {
+		if err := e.printText(importReport(result.Settings) + "\nWrote " + strings.Join(files, ", ") + ".\n"); err != nil {
 			return err
 		}
 	}
@@ -114,19 +115,20 @@ func (e *Env) imported(made importer.Import, out string) error {
 		fmt.Fprintln(e.Err)
 		e.printFindings(e.Err, missing)
 	}
-	return Usage("the configuration is not complete: %s", count(len(missing), "error"))
+	return UsageErrorf("the configuration is not complete: %s", pluralize(len(missing), "error"))
 }
 
-// fates lists the old settings, those first that somebody has to think about.
-func fates(settings []importer.Setting) string {
+// importReport lists the old settings by outcome, starting with those that need the operator's
+// attention.
+func importReport(settings []importer.Setting) string {
 	var b strings.Builder
 	for _, group := range []struct {
 		fate  importer.Fate
 		title string
 	}{
-		{importer.Unknown, "Not known to baton import"},
-		{importer.NoEqual, "Without an equal, or for you to decide"},
-		{importer.Taken, "Taken over"},
+		{importer.Unknown, "Not recognized by baton import"},
+		{importer.NoEqual, "No equivalent, or your decision is needed"},
+		{importer.Taken, "Converted"},
 		{importer.ByItself, "Not needed"},
 	} {
 		title := "\n" + group.title + ":\n"
@@ -153,34 +155,34 @@ func fates(settings []importer.Setting) string {
 	return strings.TrimPrefix(b.String(), "\n")
 }
 
-// writeImport writes the configuration and the passwords beside it. Scripts may have passwords
-// among their arguments, so that all of it is for its owner alone. It overwrites nothing.
-func writeImport(made importer.Import, out string) (files []string, err error) {
-	contents := map[string]string{out: string(made.Text)}
+// writeImport writes the configuration and its password files. Only the owner can read them,
+// because script arguments may contain passwords. It never overwrites a file.
+func writeImport(result importer.Import, out string) (files []string, err error) {
+	contents := map[string]string{out: string(result.Text)}
 	files = []string{out}
-	for _, name := range slices.Sorted(maps.Keys(made.Secrets)) {
+	for _, name := range slices.Sorted(maps.Keys(result.Secrets)) {
 		path := filepath.Join(filepath.Dir(out), name)
-		contents[path] = made.Secrets[name].Reveal() + "\n"
+		contents[path] = result.Secrets[name].Reveal() + "\n"
 		files = append(files, path)
 	}
 
-	var taken []error
+	var conflicts []error
 	for _, path := range files {
 		if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-			taken = append(taken, Usage("%s is there already and would be overwritten: choose another --out, or move it away", path))
+			conflicts = append(conflicts, UsageErrorf("%s already exists: choose another --out, or move the file away", path))
 		}
 	}
-	if err := errors.Join(taken...); err != nil {
+	if err := errors.Join(conflicts...); err != nil {
 		return nil, err
 	}
 	for _, path := range files {
 		f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
-			return nil, fail(exitFailed, "write %s: %w", path, errors.Unwrap(err))
+			return nil, exitErrorf(exitFailed, "write %s: %w", path, errors.Unwrap(err))
 		}
 		_, err = f.WriteString(contents[path])
 		if err := errors.Join(err, f.Close()); err != nil {
-			return nil, fail(exitFailed, "write %s: %w", path, err)
+			return nil, exitErrorf(exitFailed, "write %s: %w", path, err)
 		}
 	}
 	return files, nil

@@ -19,18 +19,18 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// newCluster are the flags of init.
-type newCluster struct {
+// initFlags are the flags of `baton init`.
+type initFlags struct {
 	cluster, profile, flavor, mode, socket, unit, dir string
 	data, witnesses, addresses                        []string
 	from                                              string
 }
 
 func newInitCommand(e *Env) *cobra.Command {
-	var n newCluster
+	var n initFlags
 	cmd := &cobra.Command{
 		Use:   "init",
-		Short: "Make the configuration, the certificates and the SQL of a new cluster",
+		Short: "Generate the configuration, certificates and SQL for a new cluster",
 		Long: `Makes a directory with, for every node, what belongs into its /etc/baton: the
 configuration, passwords, and a certificate of the cluster's own authority; the
 option file that its database server needs; and beside them the SQL for the database
@@ -49,14 +49,14 @@ The key of the authority (ca/ca.key) is needed again only to add a node
     --data db2=10.0.0.2@paris --data db3=10.0.1.1@lyon
   baton init --from shop.yaml`,
 		Args: NoArgs,
-		RunE: func(*cobra.Command, []string) error { return e.init(n) },
+		RunE: func(*cobra.Command, []string) error { return e.initCluster(n) },
 	}
 
 	cmd.Flags().StringVar(&n.profile, "profile", string(config.Balanced), "fast, balanced or wan")
-	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeActive), "active, or observe to watch and do nothing")
+	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeActive), "active, or observe to monitor without acting")
 	cmd.Flags().StringVar(&n.flavor, "flavor", config.MariaDB, "`flavor` of the servers")
-	cmd.Flags().StringVar(&n.dir, "dir", "", "`directory` to make (default: ./baton-<cluster>)")
-	cmd.Flags().StringVar(&n.from, "from", "", "`file` with the configuration, which says all but --dir")
+	cmd.Flags().StringVar(&n.dir, "dir", "", "`directory` to create (default: ./baton-<cluster>)")
+	cmd.Flags().StringVar(&n.from, "from", "", "existing configuration `file`; it replaces all other flags except --dir")
 	n.register(cmd)
 	for _, other := range []string{"cluster", "data", "witness", "address", "profile", "mode", "flavor", "server-socket",
 		"server-unit"} {
@@ -65,20 +65,20 @@ The key of the authority (ca/ca.key) is needed again only to add a node
 	return cmd
 }
 
-// register adds the flags that say what a cluster consists of.
-func (n *newCluster) register(cmd *cobra.Command) {
+// register adds the flags that describe the cluster.
+func (n *initFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&n.cluster, "cluster", "", "`name` of the cluster")
-	cmd.Flags().StringArrayVar(&n.data, "data", nil, "a node with a database server, as `NAME=ADDRESS[@SITE]`; repeat it")
-	cmd.Flags().StringArrayVar(&n.witnesses, "witness", nil, "a node without one, as `NAME=ADDRESS[@SITE]`")
-	cmd.Flags().StringArrayVar(&n.addresses, "address", nil, "a virtual address for the clients, as `ADDRESS@INTERFACE`")
+	cmd.Flags().StringArrayVar(&n.data, "data", nil, "a node with a database server, as `NAME=ADDRESS[@SITE]`; can be repeated")
+	cmd.Flags().StringArrayVar(&n.witnesses, "witness", nil, "a node without a database server, as `NAME=ADDRESS[@SITE]`")
+	cmd.Flags().StringArrayVar(&n.addresses, "address", nil, "a virtual IP (VIP) for the clients, as `ADDRESS@INTERFACE`")
 	cmd.Flags().StringVar(&n.socket, "server-socket", "",
-		"unix `socket` of the servers (default: where the distributions put it)")
+		"unix `socket` of the servers (default: the distribution's path)")
 	cmd.Flags().StringVar(&n.unit, "server-unit", "",
-		"systemd `unit` of the servers (default: mariadb; of MySQL mysql, or mysqld where this host is of the Red Hat family)")
+		"systemd `unit` of the servers (default: mariadb; for MySQL mysql, or mysqld if this host is a Red Hat system)")
 }
 
-// unitOf is what the distributions call a server.
-func unitOf(flavor string) string {
+// defaultServerUnit returns the distribution's systemd unit name for a server flavor.
+func defaultServerUnit(flavor string) string {
 	if flavor != config.MySQL {
 		return "mariadb"
 	}
@@ -88,16 +88,16 @@ func unitOf(flavor string) string {
 	return "mysql"
 }
 
-// options reads the flags. What is wrong is reported all at once.
-func (n newCluster) options() (generate.Options, error) {
+// options converts the flags to generator options. It reports all invalid flags together.
+func (n initFlags) options() (generate.Options, error) {
 	o := generate.Options{
 		Dir: cmp.Or(n.dir, "baton-"+n.cluster), Cluster: n.cluster,
 		Profile: config.Profile(n.profile), Mode: cluster.Mode(n.mode), Flavor: n.flavor, Socket: n.socket,
-		Unit: cmp.Or(n.unit, unitOf(n.flavor)),
+		Unit: cmp.Or(n.unit, defaultServerUnit(n.flavor)),
 	}
 
-	var wrong []error
-	refuse := func(format string, args ...any) { wrong = append(wrong, Usage(format, args...)) }
+	var errs []error
+	refuse := func(format string, args ...any) { errs = append(errs, UsageErrorf(format, args...)) }
 	add := func(role cluster.Role, flag string, texts []string) {
 		for _, text := range texts {
 			name, rest, ok := strings.Cut(text, "=")
@@ -108,7 +108,7 @@ func (n newCluster) options() (generate.Options, error) {
 			}
 			ip, err := netip.ParseAddr(address)
 			if err != nil {
-				refuse("--%s %s: %q is no IP address; write one, such as %s=10.77.0.11", flag, text, address, name)
+				refuse("--%s %s: %q is not an IP address; use a value such as %s=10.77.0.11", flag, text, address, name)
 				continue
 			}
 			o.Nodes = append(o.Nodes, config.Node{Name: cluster.NodeName(name), Role: role, Address: ip, Site: site})
@@ -128,20 +128,21 @@ func (n newCluster) options() (generate.Options, error) {
 		}
 		ip, err := netip.ParseAddr(address)
 		if err != nil {
-			refuse("--address %s: %q is no IP address; write one, such as 10.77.0.50@%s", text, address, device)
+			refuse("--address %s: %q is not an IP address; use a value such as 10.77.0.50@%s", text, address, device)
 			continue
 		}
 		o.Addresses = append(o.Addresses, config.Address{Address: ip, Interface: device})
 	}
 
-	return o, errors.Join(wrong...)
+	return o, errors.Join(errs...)
 }
 
-// ready reads a configuration that is there already, and the passwords beside it.
-func (n newCluster) ready() (generate.Options, error) {
+// optionsFromFile builds generator options from an existing configuration and the password files
+// next to it.
+func (n initFlags) optionsFromFile() (generate.Options, error) {
 	c, found := config.Load(n.from)
 	if c == nil {
-		return generate.Options{}, Usage("%w", found.Err())
+		return generate.Options{}, UsageErrorf("%w", found.Err())
 	}
 	text, err := os.ReadFile(n.from)
 	if err != nil {
@@ -164,7 +165,7 @@ func (n newCluster) ready() (generate.Options, error) {
 		secret, err := config.PasswordFrom(file)
 		switch {
 		case err != nil:
-			return generate.Options{}, Usage("%w", err)
+			return generate.Options{}, UsageErrorf("%w", err)
 		case name == filepath.Base(c.Server.Replication.PasswordFile):
 			o.Ready.Replication.Password = secret.Reveal()
 		case name == "agent.password":
@@ -180,30 +181,30 @@ func (n newCluster) ready() (generate.Options, error) {
 	return o, nil
 }
 
-func (e *Env) init(n newCluster) error {
+func (e *Env) initCluster(n initFlags) error {
 	o, err := n.options()
 	if n.from != "" {
-		o, err = n.ready()
+		o, err = n.optionsFromFile()
 	} else if n.cluster == "" {
-		err = errors.Join(Usage("--cluster is missing: give the cluster a name, such as --cluster shop"), err)
+		err = errors.Join(UsageErrorf("--cluster is missing: give the cluster a name, such as --cluster shop"), err)
 	}
 	if err != nil {
 		return err
 	}
-	o.Issue, o.SQL = e.wiring.Issue, e.wiring.AccountsSQL
+	o.Issue, o.SQL = e.wiring.IssueCertificates, e.wiring.AccountsSQL
 	made, found := generate.Init(o)
-	var wrong []error
+	var errs []error
 	for _, f := range found.Errors() {
-		wrong = append(wrong, Usage("%s", f))
+		errs = append(errs, UsageErrorf("%s", f))
 	}
-	if err := errors.Join(wrong...); err != nil {
+	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 	e.printFindings(e.Err, found)
-	return e.afterInit(o.Cluster, made)
+	return e.printInitResult(o.Cluster, made)
 }
 
-func (e *Env) afterInit(name string, made generate.Bundle) error {
+func (e *Env) printInitResult(name string, made generate.Bundle) error {
 	if e.JSON() {
 		return e.PrintJSON(struct {
 			Cluster string   `json:"cluster"`
@@ -212,9 +213,9 @@ func (e *Env) afterInit(name string, made generate.Bundle) error {
 			Next    []string `json:"next"`
 		}{name, made.Dir, made.Files, made.Next})
 	}
-	text := fmt.Sprintf("Made %s. What is next:\n\n", made.Dir)
+	text := fmt.Sprintf("Created %s. Next steps:\n\n", made.Dir)
 	for i, step := range made.Next {
 		text += fmt.Sprintf("  %d. %s\n", i+1, step)
 	}
-	return e.say(text)
+	return e.printText(text)
 }

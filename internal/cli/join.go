@@ -15,21 +15,21 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// JoinOptions are the words of `baton join`.
+// JoinOptions are the options of `baton join`.
 type JoinOptions struct {
 	SetupOptions
 	Invitation            string
 	KeepData, ReplaceData bool
 }
 
-// Join does what `baton join` says, until the agent of this host runs.
-type Join func(ctx context.Context, o JoinOptions, say func(string)) (SetUp, config.Findings, error)
+// JoinFunc performs `baton join` up to the point where this host's agent is running.
+type JoinFunc func(ctx context.Context, o JoinOptions, report func(string)) (SetupResult, config.Findings, error)
 
 func newJoinCommand(e *Env) *cobra.Command {
 	var o JoinOptions
-	var p patience
+	var p waitFlags
 	cmd := &cobra.Command{
-		Use: "join INVITATION|FILE", Short: "Have this host let into a cluster that runs",
+		Use: "join INVITATION|FILE", Short: "Add this host to a running cluster",
 		Long: `Makes this host the node that it was invited as, with what ` + "`baton node add`" + ` has printed or
 written on another node. It gets the configuration, the certificate and the passwords from
 the cluster, sets the database server up as ` + "`baton setup`" + ` does, has the cluster let it in,
@@ -43,103 +43,103 @@ Interrupted, it is run again and goes on where it was.`,
 		Example: "  baton join k3f…@10.0.0.11,10.0.0.12\n  baton join db4.join --dry-run",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return Usage("%s takes what `baton node add` has printed on a node of the cluster", cmd.CommandPath())
+				return UsageErrorf("%s takes the invitation that `baton node add` printed on a node of the cluster", cmd.CommandPath())
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.Invitation, o.Config = strings.Join(args, ""), e.config // a terminal may have broken it into lines
-			return e.join(cmd.Context(), o, p)
+			o.Invitation, o.Config = strings.Join(args, ""), e.config // a terminal may have wrapped the invitation
+			return e.joinCluster(cmd.Context(), o, p)
 		},
 	}
 
 	flags := cmd.Flags()
 	flags.BoolVar(&o.KeepData, "keep-data", false, "the server's data is a copy of the cluster's, such as a backup")
-	flags.BoolVar(&o.ReplaceData, "replace-data", false, "put a copy of the cluster's data in the place of the server's")
-	flags.BoolVar(&o.Restart, "restart-server", false, "restart a server that has data, if a setting needs it")
-	flags.BoolVar(&o.DryRun, "dry-run", false, "change nothing, and tell what would be done")
-	flags.StringVar(&o.Client, "client", "", "`program` that asks the server (default: mariadb or mysql)")
+	flags.BoolVar(&o.ReplaceData, "replace-data", false, "replace the server's data with a copy of the cluster's data")
+	flags.BoolVar(&o.Restart, "restart-server", false, "restart a server that has data, if a setting requires it")
+	flags.BoolVar(&o.DryRun, "dry-run", false, "show what would be done, without changing anything")
+	flags.StringVar(&o.Client, "client", "", "database client `program` (default: mariadb or mysql)")
 	flags.StringVar(&o.Defaults, "defaults-file", "",
-		"option `file` with the server's administrator (default: where the program looks)")
-	p.register(cmd, "wait until the node follows; --wait=false ends once its agent runs", 24*time.Hour)
+		"option `file` with the administrator's credentials (default: the client's own default)")
+	p.register(cmd, "wait until the node replicates; --wait=false returns once its agent is running", 24*time.Hour)
 	cmd.MarkFlagsMutuallyExclusive("keep-data", "replace-data")
 	return cmd
 }
 
-func (e *Env) join(ctx context.Context, o JoinOptions, p patience) error {
-	done, err := e.changeHost(func(say func(string)) (SetUp, config.Findings, error) { return e.wiring.Join(ctx, o, say) })
+func (e *Env) joinCluster(ctx context.Context, o JoinOptions, p waitFlags) error {
+	result, err := e.changeHost(func(report func(string)) (SetupResult, config.Findings, error) { return e.wiring.Join(ctx, o, report) })
 	if err != nil {
 		return err
 	}
 	if o.DryRun || !p.wait {
-		return e.answer(done, func(b *strings.Builder) {
+		return e.printResult(result, func(b *strings.Builder) {
 			if o.DryRun {
-				fmt.Fprintf(b, "Nothing was changed. This is what would make this host %s of cluster %s.\n", done.Node, done.Cluster)
+				fmt.Fprintf(b, "Nothing was changed. These steps would make this host %s of cluster %s.\n", result.Node, result.Cluster)
 				return
 			}
-			fmt.Fprintf(b, "The agent of %s runs. Once it follows, `baton status` says so.\n", done.Node)
+			fmt.Fprintf(b, "The agent of %s is running. `baton status` shows when the node replicates.\n", result.Node)
 		})
 	}
 
-	c, err := e.daemon()
+	c, err := e.agentClient()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	waiting, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	if err := e.awaitJoined(waiting, c, cluster.NodeName(done.Node), o.ReplaceData, e.sayStep); err != nil {
+	if err := e.awaitJoined(waiting, c, cluster.NodeName(result.Node), o.ReplaceData, e.printStep); err != nil {
 		if errors.Is(waiting.Err(), context.DeadlineExceeded) && ctx.Err() == nil {
-			return fail(exitTimeout, "%s does not follow yet: %w; see `baton status`", done.Node, err)
+			return exitErrorf(exitTimeout, "%s is not replicating yet: %w; see `baton status`", result.Node, err)
 		}
 		return err
 	}
-	return e.answer(done, func(b *strings.Builder) {
-		fmt.Fprintf(b, "%s is a node of cluster %s.\n", done.Node, done.Cluster)
+	return e.printResult(result, func(b *strings.Builder) {
+		fmt.Fprintf(b, "%s is a node of cluster %s.\n", result.Node, result.Cluster)
 	})
 }
 
-// awaitJoined waits until the node has everything, and tells what it waits for.
-func (e *Env) awaitJoined(ctx context.Context, c *api.Client, n cluster.NodeName, replace bool, say func(string)) error {
-	said := ""
+// awaitJoined waits until the node has fully joined, and reports each step that it waits for.
+func (e *Env) awaitJoined(ctx context.Context, c *api.Client, n cluster.NodeName, replace bool, report func(string)) error {
+	lastReason := ""
 	for {
-		waits, err := e.joined(ctx, c, n, &replace)
-		if err != nil || waits == "" {
+		reason, err := e.joinWaitReason(ctx, c, n, &replace)
+		if err != nil || reason == "" {
 			return err
 		}
-		if waits != said {
-			said = waits
-			if !strings.HasPrefix(waits, getsData) { // that step has a bar
-				e.progress.set(step{text: waits})
+		if reason != lastReason {
+			lastReason = reason
+			if !strings.HasPrefix(reason, reclonePrefix) { // a reclone has its own progress bar
+				e.progress.set(step{text: reason})
 			}
-			say(Printable(waits))
+			report(Printable(reason))
 		}
 		select {
 		case <-ctx.Done():
-			return errors.New(said)
-		case <-time.After(lookAgain * 10):
+			return errors.New(lastReason)
+		case <-time.After(pollInterval * 10):
 		}
 	}
 }
 
-// joined says what a new node still waits for; nothing if it has all. What its server has is
-// replaced once, if that is wanted.
-func (e *Env) joined(ctx context.Context, c *api.Client, n cluster.NodeName, replace *bool) (string, error) {
+// joinWaitReason returns what a new node is still waiting for, or "" if it has fully joined. If
+// *replace is set, it requests a reclone once.
+func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeName, replace *bool) (string, error) {
 	st, err := c.Status(ctx)
 	if err != nil {
-		return "the agent begins", nil
+		return "the agent is starting", nil
 	}
 	i := slices.IndexFunc(st.Nodes, func(r api.NodeStatus) bool { return r.Name == n })
 	if i < 0 || !st.HasRecord {
-		return "the agent takes part in the store", nil
+		return "the agent is joining the store", nil
 	}
 	members, err := c.StoreMembers(ctx)
 	if err != nil {
-		return "the agent takes part in the store", nil
+		return "the agent is joining the store", nil
 	}
 	for _, m := range members {
 		if m.Node == n && m.State != api.MemberVoter {
-			return "the agent copies the store, and gets its vote after that", nil
+			return "the store member is catching up and becomes a voter afterwards", nil
 		}
 	}
 
@@ -150,32 +150,33 @@ func (e *Env) joined(ctx context.Context, c *api.Client, n cluster.NodeName, rep
 	case st.Rejoin != nil && st.Rejoin.Node == n:
 		*replace = false
 		e.progress.set(rejoinStep(st))
-		return getsData + OrDash(st.Rejoin.Progress), nil
+		return reclonePrefix + OrDash(st.Rejoin.Progress), nil
 	case *replace && row.Part != api.RoleUnreachable && row.Server == cluster.ServerUp:
-		ask := api.OperationRequest{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinReclone, Why: "baton join --replace-data"}
-		if plan, err := c.PlanRejoin(ctx, ask); err != nil || plan.Refused != "" {
+		op := api.OperationRequest{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinReclone, Why: "baton join --replace-data"}
+		if plan, err := c.PlanRejoin(ctx, op); err != nil || plan.Refused != "" {
 			return "the server's data cannot be replaced yet: " + OrDash(plan.Refused), nil
 		}
-		_, err := c.Submit(ctx, ask)
+		_, err := c.Submit(ctx, op)
 		*replace = err != nil
-		return "the server's data is to be replaced", nil
+		return "a reclone of the server was requested", nil
 	case st.Rejoined != nil && st.Rejoined.Node == n && st.Rejoined.Failed != "":
-		return "", fail(exitFailed, "%s has not got the cluster's data: %s. Mend that, then run `baton rejoin %s --reclone`", n,
+		return "", exitErrorf(exitFailed, "%s did not receive the cluster's data: %s. Fix the cause, then run `baton rejoin %s --reclone`", n,
 			Printable(st.Rejoined.Failed), n)
 	case row.Held != "":
-		return "", fail(exitFailed, "%s is in the cluster, and does not follow: %s (docs/recover.md)", n, Printable(row.Held))
+		return "", exitErrorf(exitFailed, "%s has joined the cluster but is not replicating: %s (docs/recover.md)", n, Printable(row.Held))
 	case row.ReplError != "":
 		return "replication does not work yet: " + row.ReplError, nil
 	case row.Part != api.RoleReplica || !row.Receiving || row.Behind == nil:
-		return "the server begins to follow " + OrDash(string(st.Primary)), nil
-	case *row.Behind > caughtUp:
-		return "the server catches up", nil
+		return "the server is starting to replicate from " + OrDash(string(st.Primary)), nil
+	case *row.Behind > maxCaughtUpLag:
+		return "the server is catching up", nil
 	}
 	return "", nil
 }
 
-// getsData begins the lines about a reclone.
-const getsData = "the server gets the cluster's data: "
+// reclonePrefix starts the progress lines of a reclone.
+const reclonePrefix = "the server is receiving the cluster's data: "
 
-// caughtUp is how many transactions a replica may lack to be one that follows.
-const caughtUp = 100
+// maxCaughtUpLag is the number of transactions that a new replica may be behind and still count as
+// caught up.
+const maxCaughtUpLag = 100

@@ -17,24 +17,24 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-// vrrpHost is a network namespace with an agent's answers and a keepalived.
+// vrrpHost is a network namespace with a fake agent and a real keepalived.
 type vrrpHost struct {
-	t         *testing.T
-	name      string // of the namespace
-	dir       string
-	answers   *apitest.Cluster
-	keepalive *exec.Cmd
-	said      bytes.Buffer
+	t          *testing.T
+	name       string // name of the namespace
+	dir        string
+	agent      *apitest.Cluster
+	keepalived *exec.Cmd
+	output     bytes.Buffer
 }
 
-func (h *vrrpHost) leads() { h.answers.SetObservation(public.Observation{}) }
+func (h *vrrpHost) becomePrimary() { h.agent.SetObservation(public.Observation{}) }
 
-func (h *vrrpHost) follows() {
-	h.answers.SetObservation(public.Observation{NotPrimary: "the other one is primary"})
+func (h *vrrpHost) becomeReplica() {
+	h.agent.SetObservation(public.Observation{NotPrimary: "the other one is primary"})
 }
 
-// has reports whether the address is there.
-func (h *vrrpHost) has(address string) bool {
+// hasAddress reports whether the address is configured on the host's interface.
+func (h *vrrpHost) hasAddress(address string) bool {
 	h.t.Helper()
 	out, err := exec.Command("ip", "-n", h.name, "-o", "addr", "show", "dev", "eth0").CombinedOutput()
 	if err != nil {
@@ -43,15 +43,16 @@ func (h *vrrpHost) has(address string) bool {
 	return strings.Contains(string(out), " "+address+"/")
 }
 
-func sh(t *testing.T, args ...string) {
+func mustRun(t *testing.T, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v: %s", strings.Join(args, " "), err, out)
 	}
 }
 
-// vrrpHosts are two, joined by a wire, with what `baton config keepalived` makes.
-func vrrpHosts(t *testing.T) [2]*vrrpHost {
+// newVRRPHosts creates two hosts connected by a veth pair, each running keepalived with the output
+// of `baton config keepalived`.
+func newVRRPHosts(t *testing.T) [2]*vrrpHost {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("NOT TESTED: needs root, for network namespaces")
@@ -65,14 +66,14 @@ func vrrpHosts(t *testing.T) [2]*vrrpHost {
 		t.Fatal(err)
 	}
 
-	// keepalived runs no script from where others could write.
+	// keepalived refuses to run a script from a directory that other users can write to.
 	base, err := os.MkdirTemp("/run", "baton-vrrp-")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(base) })
-	program := filepath.Join(base, "baton") // this test is the command, too: see TestMain
-	sh(t, "cp", self, program)
+	program := filepath.Join(base, "baton") // the test binary also acts as baton; see TestMain
+	mustRun(t, "cp", self, program)
 	var hosts [2]*vrrpHost
 	for i := range hosts {
 		h := &vrrpHost{t: t, name: fmt.Sprintf("cli-%d-%d", os.Getpid(), i+1), dir: filepath.Join(base, fmt.Sprint(i+1))}
@@ -86,11 +87,11 @@ func vrrpHosts(t *testing.T) [2]*vrrpHost {
 		hosts[i] = h
 	}
 
-	sh(t, "ip", "-n", hosts[0].name, "link", "add", "eth0", "type", "veth", "peer", "name", "eth0", "netns", hosts[1].name)
+	mustRun(t, "ip", "-n", hosts[0].name, "link", "add", "eth0", "type", "veth", "peer", "name", "eth0", "netns", hosts[1].name)
 	for i, h := range hosts {
-		sh(t, "ip", "-n", h.name, "addr", "add", fmt.Sprintf("10.77.0.%d/24", 11+i), "dev", "eth0")
-		sh(t, "ip", "-n", h.name, "link", "set", "lo", "up")
-		sh(t, "ip", "-n", h.name, "link", "set", "eth0", "up")
+		mustRun(t, "ip", "-n", h.name, "addr", "add", fmt.Sprintf("10.77.0.%d/24", 11+i), "dev", "eth0")
+		mustRun(t, "ip", "-n", h.name, "link", "set", "lo", "up")
+		mustRun(t, "ip", "-n", h.name, "link", "set", "eth0", "up")
 	}
 
 	for i, h := range hosts {
@@ -104,8 +105,8 @@ server: {password_file: a, replication: {password_file: r}, probe: {password_fil
 		if c == nil {
 			t.Fatal(found)
 		}
-		h.answers = apitest.Start(t, c.Socket(), apitest.HealthyCluster())
-		h.follows()
+		h.agent = apitest.Start(t, c.Socket(), apitest.HealthyCluster())
+		h.becomeReplica()
 		text, err := c.Keepalived(config.Keepalived{
 			Addresses: []netip.Prefix{netip.MustParsePrefix("10.77.0.60/24"), netip.MustParsePrefix("fd77::60/64")},
 			Interface: "eth0", RouterID: 60, Advert: 100 * time.Millisecond, Program: program})
@@ -116,7 +117,7 @@ server: {password_file: a, replication: {password_file: r}, probe: {password_fil
 		if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		sh(t, "ip", "netns", "exec", h.name, keepalived, "-t", "-f", conf)
+		mustRun(t, "ip", "netns", "exec", h.name, keepalived, "-t", "-f", conf)
 		h.start(keepalived, conf)
 	}
 
@@ -125,59 +126,59 @@ server: {password_file: a, replication: {password_file: r}, probe: {password_fil
 
 func (h *vrrpHost) start(keepalived, conf string) {
 	h.t.Helper()
-	h.keepalive = exec.Command("ip", "netns", "exec", h.name, keepalived, "--dont-fork",
+	h.keepalived = exec.Command("ip", "netns", "exec", h.name, keepalived, "--dont-fork",
 		"--log-console", "--vrrp", "--use-file="+conf,
 		"--pid="+filepath.Join(h.dir, "keepalived.pid"), "--vrrp_pid="+filepath.Join(h.dir, "vrrp.pid"))
-	h.keepalive.Stdout, h.keepalive.Stderr = &h.said, &h.said
+	h.keepalived.Stdout, h.keepalived.Stderr = &h.output, &h.output
 
-	// The script is this program; under the race detector it would sleep for as long as
-	// it may take.
-	h.keepalive.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0")
-	h.keepalive.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
-	if err := h.keepalive.Start(); err != nil {
+	// The check script is this test binary. Under the race detector it would otherwise sleep at
+	// exit until keepalived's timeout.
+	h.keepalived.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0")
+	h.keepalived.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+	if err := h.keepalived.Start(); err != nil {
 		h.t.Fatal(err)
 	}
 	dead := make(chan struct{})
-	go func() { _ = h.keepalive.Wait(); close(dead) }()
+	go func() { _ = h.keepalived.Wait(); close(dead) }()
 	h.t.Cleanup(func() {
-		_ = h.keepalive.Process.Signal(syscall.SIGTERM)
+		_ = h.keepalived.Process.Signal(syscall.SIGTERM)
 		select {
 		case <-dead:
 		case <-time.After(10 * time.Second):
 		}
-		_ = syscall.Kill(-h.keepalive.Process.Pid, syscall.SIGKILL)
+		_ = syscall.Kill(-h.keepalived.Process.Pid, syscall.SIGKILL)
 		<-dead
 	})
 }
 
-func TestTheAddressOfKeepalivedFollowsTheRole(t *testing.T) {
-	hosts := vrrpHosts(t)
+func TestKeepalived_MovesVIPWithPrimary(t *testing.T) {
+	hosts := newVRRPHosts(t)
 	db1, db2 := hosts[0], hosts[1]
-	await := func(what string, so func() bool) {
+	await := func(what string, cond func() bool) {
 		t.Helper()
 		again := time.NewTicker(20 * time.Millisecond)
 		defer again.Stop()
-		for limit := time.After(time.Minute); !so(); {
+		for limit := time.After(time.Minute); !cond(); {
 			select {
 			case <-again.C:
 			case <-limit:
-				t.Fatalf("it never came to be that %s", what)
+				t.Fatalf("timed out waiting until %s", what)
 			}
 		}
 	}
 
 	only := func(has, hasNot *vrrpHost) func() bool {
 		return func() bool {
-			return has.has("10.77.0.60") && has.has("fd77::60") && !hasNot.has("10.77.0.60") && !hasNot.has("fd77::60")
+			return has.hasAddress("10.77.0.60") && has.hasAddress("fd77::60") && !hasNot.hasAddress("10.77.0.60") && !hasNot.hasAddress("fd77::60")
 		}
 	}
 
-	db1.leads()
+	db1.becomePrimary()
 	await("the primary has both addresses", only(db1, db2))
-	db1.follows()
-	db2.leads()
+	db1.becomeReplica()
+	db2.becomePrimary()
 	await("the new primary has them", only(db2, db1))
-	db2.follows()
-	await("nobody has them while nobody is primary",
-		func() bool { return !db1.has("10.77.0.60") && !db2.has("10.77.0.60") })
+	db2.becomeReplica()
+	await("no host has them while there is no primary",
+		func() bool { return !db1.hasAddress("10.77.0.60") && !db2.hasAddress("10.77.0.60") })
 }

@@ -11,20 +11,22 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// labProgram has the commands of `baton lab`: hosts that run a database need none of them.
+// labProgram is the executable that implements `baton lab`. It is separate because database hosts
+// do not need it.
 const labProgram = "baton-lab"
 
-// AboutLab says in one line what `baton lab` is for.
-const AboutLab = "Build a cluster on this machine, break it, and see what clients live through"
+// LabSummary is the one-line description of `baton lab`.
+const LabSummary = "Build a test cluster on this machine, inject faults, and observe the clients"
 
 func newLabCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "lab", Short: AboutLab,
+		Use: "lab", Short: LabSummary,
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			program, err := findLab()
+			program, err := findLabBinary()
 			if err != nil {
-				// Whether the error is to be JSON stands among flags that only the lab knows.
+				// Parse the known flags only to find out whether the error should be printed as
+				// JSON.
 				cmd.DisableFlagParsing, cmd.FParseErrWhitelist.UnknownFlags = false, true
 				_ = cmd.ParseFlags(args)
 				return err
@@ -35,25 +37,25 @@ func newLabCommand() *cobra.Command {
 	}
 }
 
-// findLab prefers what was built or installed together with this program.
-func findLab() (string, error) {
+// findLabBinary returns the path of baton-lab. It prefers the one in this executable's directory.
+func findLabBinary() (string, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return "", fmt.Errorf("find this program's own file: %w", err)
+		return "", fmt.Errorf("find this executable: %w", err)
 	}
 	if beside, err := exec.LookPath(filepath.Join(filepath.Dir(self), labProgram)); err == nil {
 		return beside, nil
 	}
 	inPath, err := exec.LookPath(labProgram)
 	if err != nil {
-		return "", fmt.Errorf("there is no %s beside %s or on the PATH: install the package %[1]s", labProgram, self)
+		return "", fmt.Errorf("%s was not found next to %s or in PATH: install the package %[1]s", labProgram, self)
 	}
 	return inPath, nil
 }
 
-// labFirst has the lab answer what is asked about its commands: `baton help lab up` becomes
-// `baton lab help up`, and likewise what shells ask to complete a line.
-func labFirst(args []string) []string {
+// rewriteLabArgs forwards help and shell completion requests for lab commands to baton-lab: `baton
+// help lab up` becomes `baton lab help up`.
+func rewriteLabArgs(args []string) []string {
 	about := []string{"help", cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd}
 	if len(args) == 0 || !slices.Contains(about, args[0]) {
 		return args

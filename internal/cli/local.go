@@ -18,12 +18,13 @@ func isLocal(cmd *cobra.Command) bool {
 }
 
 // resolveTarget decides whether a command addresses this host or a remote agent. A flag that
-// contradicts the command is an error; BATON_SERVER is only a default, and gives way.
+// contradicts the command is an error. BATON_SERVER is only a default and is ignored in such a
+// case.
 func (e *Env) resolveTarget(cmd *cobra.Command) error {
 	flags := cmd.Root().PersistentFlags()
 	explicit := flags.Changed("server")
 	if e.socket != "" && isLocal(cmd) && !slices.Contains([]string{"drill", "join"}, cmd.Name()) { // these two use the local agent
-		e.warn("--socket has no effect: `%s` does not ask an agent", cmd.CommandPath())
+		e.warn("--socket has no effect: `%s` does not contact an agent", cmd.CommandPath())
 	}
 	switch {
 	case e.remote.server == "":
@@ -33,12 +34,12 @@ func (e *Env) resolveTarget(cmd *cobra.Command) error {
 			}
 		}
 	case isLocal(cmd) && explicit:
-		return Usage("`%s` acts on this host only and does not take --server; run it on that host", cmd.CommandPath())
+		return UsageErrorf("`%s` acts on this host only and does not take --server; run it on that host", cmd.CommandPath())
 	case isLocal(cmd):
 		e.warn("BATON_SERVER is ignored: `%s` acts on this host", cmd.CommandPath())
 		e.remote.server = ""
 	case e.socket != "" && explicit:
-		return Usage("--server and --socket name different agents; give one of them")
+		return UsageErrorf("--server and --socket name different agents; give one of them")
 	case e.socket != "":
 		e.remote.server = ""
 	}

@@ -14,7 +14,7 @@ import (
 func newLostCommand(e *Env) *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
-		Use: "lost [NAME]", Short: "Show the transactions that this host's server had and its primary lacked",
+		Use: "lost [NAME]", Short: "Show transactions that this host's server had but its primary did not",
 		Long: `When a server comes back with transactions that the primary lacks, its agent
 writes down what they did before anything else happens to them. Without an
 argument, lists what there is on this host. With a name, shows that report; with
@@ -29,20 +29,20 @@ after the transactions are found; --check judges it anew, as it is now.`,
 		Example: "  baton lost\n  baton lost 7\n  baton lost 7 --check\n  baton lost 7 -o json | jq '.transactions[].gtid'",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return Usage("lost shows one at a time, got %d names", len(args))
+				return UsageErrorf("lost shows one report at a time, got %d names", len(args))
 			}
 			if check && len(args) == 0 {
-				return Usage("--check takes the name of one; `baton lost` lists them")
+				return UsageErrorf("--check needs the name of a report; `baton lost` lists them")
 			}
 			return nil
 		},
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
 			if check {
 				one, err := c.CheckLostReport(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				return e.answer(one, func(b *strings.Builder) { printLost(b, []api.LostReport{one}) })
+				return e.printResult(one, func(b *strings.Builder) { printLostReports(b, []api.LostReport{one}) })
 			}
 			if len(args) == 1 {
 				return c.DownloadLostReport(ctx, args[0], e.JSON(), e.Out)
@@ -51,17 +51,17 @@ after the transactions are found; --check judges it anew, as it is now.`,
 			if err != nil {
 				return err
 			}
-			return e.answer(all, func(b *strings.Builder) { printLost(b, all) })
+			return e.printResult(all, func(b *strings.Builder) { printLostReports(b, all) })
 		}),
 	}
 
-	cmd.Flags().BoolVar(&check, "check", false, "compare its rows with the primary's as they are now")
+	cmd.Flags().BoolVar(&check, "check", false, "compare the report's rows with the primary's current rows")
 	return cmd
 }
 
-func printLost(b *strings.Builder, all []api.LostReport) {
+func printLostReports(b *strings.Builder, all []api.LostReport) {
 	if len(all) == 0 {
-		fmt.Fprintln(b, "nothing: this host's server never had transactions that its primary lacked")
+		fmt.Fprintln(b, "no reports: this host's server never had transactions that its primary lacked")
 		return
 	}
 	w := NewTable(b)

@@ -21,10 +21,10 @@ import (
 )
 
 func newNodeCommand(e *Env) *cobra.Command {
-	cmd := group("node", "Add nodes to the cluster, and remove them", newNodeAddCommand(e), newNodeRemoveCommand(e))
+	cmd := newGroupCommand("node", "Add, list and remove cluster nodes", newNodeAddCommand(e), newNodeRemoveCommand(e))
 	cmd.Long = `Lists the nodes of the cluster, and those that are invited and have not joined yet.`
 	cmd.Example = "  baton node\n  baton node add db4=10.0.0.14\n  baton node remove db4"
-	cmd.RunE = show(e, (*api.Client).Nodes, func(b *strings.Builder, all []api.NodeInfo) {
+	cmd.RunE = showDocument(e, (*api.Client).Nodes, func(b *strings.Builder, all []api.NodeInfo) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "NODE\tROLE\tADDRESS\tSITE\tSTATE")
 		for _, n := range all {
@@ -34,20 +34,20 @@ func newNodeCommand(e *Env) *cobra.Command {
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", n.Name, n.Role, n.Address, OrDash(n.Site), state)
 		}
-		w.Flush() // into a Builder, which takes everything
+		w.Flush() // writing to a strings.Builder cannot fail
 	})
 	return cmd
 }
 
-// newNode are the flags of node add.
-type newNode struct {
+// nodeAddFlags are the flags of `baton node add`.
+type nodeAddFlags struct {
 	role, site, authority, lasts, file string
 	prefer                             int
 	never, dryRun                      bool
 }
 
 func newNodeAddCommand(e *Env) *cobra.Command {
-	var n newNode
+	var n nodeAddFlags
 	cmd := &cobra.Command{
 		Use: "add NAME=ADDRESS", Short: "Invite a new node into the cluster",
 		Long: `Looks whether the node can be one of this cluster, makes its certificate, and prints one
@@ -65,65 +65,65 @@ With --file everything that the host needs is written into a file for ` + "`bato
 		Example: `  baton node add db4=10.0.0.14
   baton node add w2=10.0.2.9 --role witness --site b
   baton node add db4=10.0.0.14 --authority /media/key/baton-shop/ca`,
-		Args: takes(1, 1, "%s takes one node as NAME=ADDRESS, such as db4=10.0.0.14; got %d arguments"),
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error { return e.addNode(ctx, c, args[0], n) }),
+		Args: argsBetween(1, 1, "%s takes one node as NAME=ADDRESS, such as db4=10.0.0.14; got %d arguments"),
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error { return e.addNode(ctx, c, args[0], n) }),
 	}
 
 	flags := cmd.Flags()
 	flags.StringVar(&n.role, "role", string(cluster.DataRole), "data, or witness for a node without a server")
-	flags.StringVar(&n.site, "site", "", "`site` that it is in")
+	flags.StringVar(&n.site, "site", "", "the node's `site`")
 	flags.IntVar(&n.prefer, "prefer", 0, "higher `number`s are preferred as primary")
-	flags.BoolVar(&n.never, "never", false, "never make it the primary")
+	flags.BoolVar(&n.never, "never", false, "never promote the node")
 	flags.StringVar(&n.authority, "authority", "", "`directory` with ca.crt and ca.key of the cluster")
-	flags.StringVar(&n.lasts, "lasts", "24h", "for how `long` the invitation is good, such as 2h or 7d")
-	flags.StringVar(&n.file, "file", "", "write a `file` for the new host")
-	flags.BoolVar(&n.dryRun, "dry-run", false, "only look whether it may be added, and what to know")
+	flags.StringVar(&n.lasts, "lasts", "24h", "`duration` for which the invitation is valid, such as 2h or 7d")
+	flags.StringVar(&n.file, "file", "", "write everything that the new host needs to `file`")
+	flags.BoolVar(&n.dryRun, "dry-run", false, "only check whether the node can be added")
 	return cmd
 }
 
-// parse reads NAME=ADDRESS[@SITE], as `baton init` has it.
-func (n newNode) parse(arg string) (config.Node, error) {
+// parse parses NAME=ADDRESS[@SITE], the same format as in `baton init`.
+func (n nodeAddFlags) parse(arg string) (config.Node, error) {
 	name, rest, ok := strings.Cut(arg, "=")
 	address, site, _ := strings.Cut(rest, "@")
 	if !ok || name == "" || address == "" {
-		return config.Node{}, Usage("%q: write NAME=ADDRESS, such as db4=10.0.0.14", arg)
+		return config.Node{}, UsageErrorf("%q: write NAME=ADDRESS, such as db4=10.0.0.14", arg)
 	}
 	if site != "" && n.site != "" && site != n.site {
-		return config.Node{}, Usage("%s is to be in site %s, and in site %s by --site", name, site, n.site)
+		return config.Node{}, UsageErrorf("conflicting sites for %s: %s in the argument and %s in --site", name, site, n.site)
 	}
 	ip, err := netip.ParseAddr(address)
 	if err != nil {
-		return config.Node{}, Usage("%q is no IP address; write one, such as %s=10.0.0.14", address, name)
+		return config.Node{}, UsageErrorf("%q is not an IP address; use a value such as %s=10.0.0.14", address, name)
 	}
 	if n.role != string(cluster.DataRole) && n.role != string(cluster.WitnessRole) {
-		return config.Node{}, Usage("--role %s: use data or witness", n.role)
+		return config.Node{}, UsageErrorf("--role %s: use data or witness", n.role)
 	}
 	return config.Node{Name: cluster.NodeName(name), Role: cluster.Role(n.role), Address: ip.Unmap(), Site: cmp.Or(n.site, site),
 		Prefer: n.prefer, Never: n.never}, nil
 }
 
-func (e *Env) addNode(ctx context.Context, c *api.Client, arg string, n newNode) error {
+func (e *Env) addNode(ctx context.Context, c *api.Client, arg string, n nodeAddFlags) error {
 	node, err := n.parse(arg)
 	if err != nil {
 		return err
 	}
-	lasts, err := days(n.lasts)
+	lasts, err := parseDurationWithDays(n.lasts)
 	if err != nil {
-		return Usage("--lasts: %w", err)
+		return UsageErrorf("--lasts: %w", err)
 	}
 	if _, err := os.Lstat(n.file); n.file != "" && !errors.Is(err, fs.ErrNotExist) {
-		return Usage("--file: %s is there already: choose another name", n.file)
+		return UsageErrorf("--file: %s already exists: choose another name", n.file)
 	}
-	asked := api.AddNodeRequest{Address: node.Address.String(), Role: node.Role, Site: node.Site, Prefer: node.Prefer,
+	req := api.AddNodeRequest{Address: node.Address.String(), Role: node.Role, Site: node.Site, Prefer: node.Prefer,
 		Never: node.Never, ValidFor: lasts.String(), DryRun: true}
-	looked, err := c.AddNode(ctx, node.Name, asked)
+	dryRun, err := c.AddNode(ctx, node.Name, req)
 	if err != nil {
 		return err
 	}
 	if n.dryRun {
-		return e.answer(looked, func(b *strings.Builder) {
-			fmt.Fprintf(b, "%s may be added. To know:\n", node.Name)
-			printNotes(b, looked.Notes)
+		return e.printResult(dryRun, func(b *strings.Builder) {
+			fmt.Fprintf(b, "%s can be added. Notes:\n", node.Name)
+			printNotes(b, dryRun.Notes)
 		})
 	}
 
@@ -131,37 +131,37 @@ func (e *Env) addNode(ctx context.Context, c *api.Client, arg string, n newNode)
 	if err != nil {
 		return err
 	}
-	dir, err := authorityOf(st.Cluster, n.authority)
+	dir, err := findCADirectory(st.Cluster, n.authority)
 	if err != nil {
 		return err
 	}
-	pair, err := e.wiring.Certify(dir, node)
+	pair, err := e.wiring.IssueNodeCertificate(dir, node)
 	if err != nil {
-		return Usage("--authority: %w", err)
+		return UsageErrorf("--authority: %w", err)
 	}
-	asked.Cert, asked.Key, asked.File, asked.DryRun = string(pair.Cert), string(pair.Key), n.file != "", false
-	made, err := c.AddNode(ctx, node.Name, asked)
+	req.Cert, req.Key, req.File, req.DryRun = string(pair.Cert), string(pair.Key), n.file != "", false
+	invitation, err := c.AddNode(ctx, node.Name, req)
 	if err != nil {
 		return err
 	}
-	takes := made.Invitation
+	joinArg := invitation.Invitation
 	if n.file != "" {
-		takes = filepath.Base(n.file)
-		if err := writeSecret(n.file, made.File); err != nil {
+		joinArg = filepath.Base(n.file)
+		if err := writePrivateFile(n.file, invitation.File); err != nil {
 			return err
 		}
-		made.File = nil
+		invitation.File = nil
 	}
 
-	return e.answer(made, func(b *strings.Builder) {
-		fmt.Fprintf(b, "%s may join %s until %s. ", node.Name, st.Cluster, timeline.Moment(made.Expires))
+	return e.printResult(invitation, func(b *strings.Builder) {
+		fmt.Fprintf(b, "%s may join %s until %s. ", node.Name, st.Cluster, timeline.Moment(invitation.Expires))
 		if n.file != "" {
 			fmt.Fprintf(b, "Copy %s to %s, and run there as root:\n\n", n.file, node.Address)
 		} else {
 			fmt.Fprintf(b, "Run on %s, as root:\n\n", node.Address)
 		}
-		fmt.Fprintf(b, "  baton join %s\n\nIt needs the packages that the other nodes have. To know:\n", takes)
-		printNotes(b, made.Notes)
+		fmt.Fprintf(b, "  baton join %s\n\nThe host needs the same packages as the other nodes. Notes:\n", joinArg)
+		printNotes(b, invitation.Notes)
 	})
 }
 
@@ -171,39 +171,39 @@ func printNotes(b *strings.Builder, notes []string) {
 	}
 }
 
-// writeSecret makes a new file for its owner alone.
-func writeSecret(file string, content []byte) error {
+// writePrivateFile creates a new file that only its owner can read.
+func writePrivateFile(file string, content []byte) error {
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return Usage("--file: %w", err)
+		return UsageErrorf("--file: %w", err)
 	}
 	_, err = f.Write(append(content, '\n'))
 	return errors.Join(err, f.Close())
 }
 
-// authorityOf finds the directory with the key of the cluster's authority.
-func authorityOf(clusterName, given string) (string, error) {
+// findCADirectory returns the directory that contains the cluster's CA key.
+func findCADirectory(clusterName, given string) (string, error) {
 	has := func(dir string) bool {
 		_, err := os.Stat(filepath.Join(dir, "ca.key"))
 		return err == nil
 	}
 	if given != "" {
 		if info, err := os.Stat(given); err == nil && !info.IsDir() {
-			given = filepath.Dir(given) // ca.key itself was named
+			given = filepath.Dir(given) // the path names ca.key itself
 		}
 		if below := filepath.Join(given, "ca"); !has(given) && has(below) {
 			return below, nil
 		}
 		return given, nil
 	}
-	made := filepath.Join("baton-"+clusterName, "ca")
-	if has(made) {
-		return made, nil
+	defaultDir := filepath.Join("baton-"+clusterName, "ca")
+	if has(defaultDir) {
+		return defaultDir, nil
 	}
-	if home, err := os.UserHomeDir(); err == nil && has(filepath.Join(home, made)) {
-		return filepath.Join(home, made), nil
+	if home, err := os.UserHomeDir(); err == nil && has(filepath.Join(home, defaultDir)) {
+		return filepath.Join(home, defaultDir), nil
 	}
-	return "", Usage("the key of the cluster's authority is not here: name the directory ca/ that `baton init` made, with --authority. (It was to be put away; without it a new node gets no certificate)")
+	return "", UsageErrorf("the cluster's CA key was not found: pass the ca/ directory created by `baton init` with --authority (it should be stored away from the nodes, and a new node's certificate requires it)")
 }
 
 func newNodeRemoveCommand(e *Env) *cobra.Command {
@@ -211,7 +211,7 @@ func newNodeRemoveCommand(e *Env) *cobra.Command {
 	var yes bool
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: "remove NODE", Short: "Remove a node from the cluster for good",
+		Use: "remove NODE", Short: "Permanently remove a node from the cluster",
 		Long: `Takes a node out of everything that counts on it: those who acknowledge writes, the store,
 the endpoints, and the settings of the other nodes, without an edit in their files. From
 then on its certificate is refused. Its agent ends, if its host lives; the server stays as it
@@ -222,15 +222,15 @@ nobody to take over, needs --force. Interrupted, it is run again and goes on whe
 
 An invitation that nobody has used is withdrawn.`,
 		Example: "  baton node remove db4 --dry-run\n  baton node remove db4",
-		Args:    takes(1, 1, "%s takes the name of one node, got %d arguments; `baton node` lists them"),
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
+		Args:    argsBetween(1, 1, "%s takes the name of one node, got %d arguments; `baton node` lists them"),
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
 			return e.removeNode(ctx, c, cluster.NodeName(args[0]), how, yes, timeout)
 		}),
 	}
-	cmd.Flags().BoolVar(&how.Force, "force", false, "although something stands against it")
-	cmd.Flags().BoolVar(&how.DryRun, "dry-run", false, "only say what it would mean")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "how long to wait until it is done")
+	cmd.Flags().BoolVar(&how.Force, "force", false, "remove the node despite objections")
+	cmd.Flags().BoolVar(&how.DryRun, "dry-run", false, "only show the consequences")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "how long to wait for the removal")
 	return cmd
 }
 
@@ -249,52 +249,52 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 		}
 	}
 	if address == "" {
-		return Usage("%q is no node of this cluster; there are %s", n, strings.Join(names, ", "))
+		return UsageErrorf("%q is not a node of this cluster; the nodes are %s", n, strings.Join(names, ", "))
 	}
 	plan, err := c.RemoveNode(ctx, n, api.RemoveNodeOptions{Force: how.Force, DryRun: true}, false)
 	if err != nil {
 		return err
 	}
 	if how.DryRun {
-		return e.answer(plan, func(b *strings.Builder) {
+		return e.printResult(plan, func(b *strings.Builder) {
 			fmt.Fprintf(b, "Without %s:\n", n)
 			printNotes(b, append(plan.Consequences, plan.Objections...))
 		})
 	}
-	question := fmt.Sprintf("Remove %s (%s) for good? Then %s.", n, address, strings.Join(append(plan.Consequences, plan.Objections...), "; "))
+	question := fmt.Sprintf("Permanently remove %s (%s)? Consequences: %s.", n, address, strings.Join(append(plan.Consequences, plan.Objections...), "; "))
 	if err := e.confirm(yes, question); err != nil {
 		return err
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	said := ""
-	tell := func(text string) {
-		if text != said && text != "" && !e.JSON() {
+	lastStep := ""
+	report := func(text string) {
+		if text != lastStep && text != "" && !e.JSON() {
 			fmt.Fprintln(e.Err, "  "+Printable(text))
 		}
-		said = text
+		lastStep = text
 		e.progress.set(step{text: text})
 	}
 	for again := false; ; again = true {
 		state, err := c.RemoveNode(ctx, n, how, again)
-		told, refused := errors.AsType[*api.Error](err)
+		apiErr, refused := errors.AsType[*api.Error](err)
 		switch {
 		case err == nil && state.Removed:
-			return e.answer(state, func(b *strings.Builder) {
-				fmt.Fprintf(b, "%s is no node of this cluster any more. On %s, what is left of Baton goes with:\n\n  apt-get purge baton\n\nIts server stays as it is, read-only.\n", n, address)
+			return e.printResult(state, func(b *strings.Builder) {
+				fmt.Fprintf(b, "%s was removed from the cluster. On %s, uninstall Baton with:\n\n  apt-get purge baton\n\nThe database server is unchanged and read-only.\n", n, address)
 			})
 		case err == nil:
-			tell(state.WaitingFor)
-		case refused && told.Status < 500 && !again, refused && told.Status < 500 && told.Status != 409:
+			report(state.WaitingFor)
+		case refused && apiErr.Status < 500 && !again, refused && apiErr.Status < 500 && apiErr.Status != 409:
 			return err
 		default:
-			tell(err.Error()) // its agent is replaced in place, perhaps
+			report(err.Error()) // the agent may be restarting in place
 		}
 		select {
 		case <-ctx.Done():
-			return fail(exitTimeout, "%s is not removed yet (%s): run this again, it goes on where it was", n, Printable(said))
-		case <-time.After(lookAgain * 4):
+			return exitErrorf(exitTimeout, "%s is not removed yet (%s): run the command again to continue", n, Printable(lastStep))
+		case <-time.After(pollInterval * 4):
 		}
 	}
 }

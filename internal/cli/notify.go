@@ -9,29 +9,29 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Told is what came of telling one target of notify.targets.
-type Told struct {
+// NotifyResult is the result of sending a test notification to one target.
+type NotifyResult struct {
 	Name  string `json:"name"`
 	Kind  string `json:"kind"`
 	Error string `json:"error,omitempty"`
 }
 
 func newNotifyCommand(e *Env) *cobra.Command {
-	return group("notify", "Try whether people are told", &cobra.Command{
-		Use: "test [target]", Short: "Send a test message to one target of notify.targets, or to all",
+	return newGroupCommand("notify", "Test notifications", &cobra.Command{
+		Use: "test [target]", Short: "Send a test notification to one target in notify.targets, or to all",
 		Long: `Sends one message to each target, from this host and at once, as the daemon would, and
 says what came of it. No daemon need run. Try it on every host: any of them may be the
 one that tells. A target that could not be told ends the command with code 1.`,
 		Example: "  baton notify test\n  baton notify test dba-chat",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.tryNotify(cmd.Context(), strings.Join(args, ""))
+			return e.sendTestNotification(cmd.Context(), strings.Join(args, ""))
 		},
 	})
 }
 
-func (e *Env) tryNotify(ctx context.Context, only string) error {
-	c, err := e.load()
+func (e *Env) sendTestNotification(ctx context.Context, only string) error {
+	c, err := e.loadConfig()
 	if err != nil {
 		return err
 	}
@@ -40,30 +40,30 @@ func (e *Env) tryNotify(ctx context.Context, only string) error {
 		names = append(names, t.Name)
 	}
 	if len(names) == 0 {
-		return Usage("%s has no notify.targets: nobody is told", e.config)
+		return UsageErrorf("%s has no notify.targets, so no notifications are sent", e.config)
 	}
-	told, err := e.wiring.Notify(ctx, c, only)
+	results, err := e.wiring.Notify(ctx, c, only)
 	if err != nil {
-		return Usage("%w", err)
+		return UsageErrorf("%w", err)
 	}
-	if len(told) == 0 {
-		return Usage("there is no target %q; there are %s", only, strings.Join(names, ", "))
+	if len(results) == 0 {
+		return UsageErrorf("unknown target %q; the targets are %s", only, strings.Join(names, ", "))
 	}
-	return e.printTold(told)
+	return e.printNotifyResults(results)
 }
 
-func (e *Env) printTold(told []Told) error {
+func (e *Env) printNotifyResults(results []NotifyResult) error {
 	failed := 0
-	for _, t := range told {
+	for _, t := range results {
 		if t.Error != "" {
 			failed++
 		}
 	}
 
-	err := e.answer(told, func(b *strings.Builder) {
+	err := e.printResult(results, func(b *strings.Builder) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "TARGET\tKIND\tRESULT")
-		for _, t := range told {
+		for _, t := range results {
 			fmt.Fprintf(w, "%s\t%s\t%s\n", t.Name, t.Kind, cmp.Or(Printable(t.Error), "told"))
 		}
 		w.Flush()
@@ -72,7 +72,7 @@ func (e *Env) printTold(told []Told) error {
 		return err
 	}
 	if failed > 0 {
-		return fail(exitFailed, "%s could not be told", count(failed, "target"))
+		return exitErrorf(exitFailed, "%s could not be notified", pluralize(failed, "target"))
 	}
 	return nil
 }

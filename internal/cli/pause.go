@@ -12,51 +12,51 @@ import (
 
 func newPauseCommand(e *Env) *cobra.Command {
 	var why string
-	cmd := e.simple(cluster.RequestPause, &why)
-	cmd.Short = "Stop all automatic changes, for maintenance"
+	cmd := e.newRequestCommand(cluster.RequestPause, &why)
+	cmd.Short = "Pause automatic failover and all other automatic changes"
 	cmd.Long = `Asks the cluster to do nothing by itself until resume. The primary keeps its
 lease and serves on. What a person asks for is still done.`
 	cmd.Example = "  baton pause --why 'kernel upgrade on db1'\n  baton resume"
-	cmd.Flags().StringVar(&why, "why", "", "`text` that status shows to everybody")
+	cmd.Flags().StringVar(&why, "why", "", "reason `text` to show in the status")
 	return cmd
 }
 
 func newResumeCommand(e *Env) *cobra.Command {
-	cmd := e.simple(cluster.RequestResume, new(string))
-	cmd.Short = "End a pause"
+	cmd := e.newRequestCommand(cluster.RequestResume, new(string))
+	cmd.Short = "Resume automatic failover after a pause"
 	cmd.Example = "  baton resume"
 	return cmd
 }
 
-// patience is for how long a command waits until what it asked for is so.
-type patience struct {
+// waitFlags control whether and how long a command waits for its request to finish.
+type waitFlags struct {
 	wait    bool
 	timeout time.Duration
 }
 
-func (p *patience) register(cmd *cobra.Command, wait string, timeout time.Duration) {
+func (p *waitFlags) register(cmd *cobra.Command, wait string, timeout time.Duration) {
 	cmd.Flags().BoolVar(&p.wait, "wait", true, wait)
 	cmd.Flags().DurationVar(&p.timeout, "timeout", timeout, "how long to wait")
 }
 
-// simple is a command that is nothing but its request.
-func (e *Env) simple(kind cluster.RequestKind, why *string) *cobra.Command {
-	var p patience
+// newRequestCommand returns a command that only submits a request of the given kind.
+func (e *Env) newRequestCommand(kind cluster.RequestKind, why *string) *cobra.Command {
+	var p waitFlags
 	cmd := &cobra.Command{
 		Use: string(kind), Args: NoArgs,
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, _ []string) error {
-			return e.ask(ctx, c, api.OperationRequest{Kind: kind, Why: *why}, p)
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
+			return e.submitRequest(ctx, c, api.OperationRequest{Kind: kind, Why: *why}, p)
 		}),
 	}
-	p.register(cmd, "wait until it is so", time.Minute)
+	p.register(cmd, "wait until the request is done", time.Minute)
 	return cmd
 }
 
 func newMaintenanceCommand(e *Env) *cobra.Command {
 	var why string
-	var p patience
+	var p waitFlags
 	cmd := &cobra.Command{
-		Use: "maintenance NODE on|off", Short: "Say that somebody works on one node, or is done",
+		Use: "maintenance NODE on|off", Short: "Turn maintenance mode on or off for a node",
 		Long: `A node in maintenance is not promoted, however much it is needed. Its server is
 not started and its replication not set going by Baton, and what is out of order
 there is no alarm. Clients are kept from writing there as ever, its promise still
@@ -66,20 +66,20 @@ The primary cannot be in maintenance: hand its role over first.`,
 		Example: "  baton maintenance db3 on --why 'new disk'\n  baton maintenance db3 off",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 || args[1] != "on" && args[1] != "off" {
-				return Usage("%s takes a node and on or off; see `%s --help`", cmd.CommandPath(), cmd.CommandPath())
+				return UsageErrorf("%s takes a node and on or off; see `%s --help`", cmd.CommandPath(), cmd.CommandPath())
 			}
 			return nil
 		},
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
 			kind := cluster.RequestMaintenance
 			if args[1] == "off" {
 				kind = cluster.RequestMaintenanceEnd
 			}
-			return e.ask(ctx, c, api.OperationRequest{Kind: kind, Node: cluster.NodeName(args[0]), Why: why}, p)
+			return e.submitRequest(ctx, c, api.OperationRequest{Kind: kind, Node: cluster.NodeName(args[0]), Why: why}, p)
 		}),
 	}
 
-	cmd.Flags().StringVar(&why, "why", "", "`text` that status shows to everybody")
-	p.register(cmd, "wait until it is so", time.Minute)
+	cmd.Flags().StringVar(&why, "why", "", "reason `text` to show in the status")
+	p.register(cmd, "wait until the request is done", time.Minute)
 	return cmd
 }

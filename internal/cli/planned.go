@@ -12,19 +12,20 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// dueAt reads a time of this host's clock. One without a day is the next of its kind.
-func dueAt(text string, now time.Time) (string, error) {
+// parseScheduleTime parses a time in this host's time zone and returns it as RFC 3339. A time
+// without a date means its next occurrence.
+func parseScheduleTime(text string, now time.Time) (string, error) {
 	if text == "" {
 		return "", nil
 	}
-	for _, form := range []string{time.RFC3339, "2006-01-02 15:04", "2006-01-02T15:04", "2006-01-02 15:04:05"} {
-		if at, err := time.ParseInLocation(form, text, now.Location()); err == nil {
+	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04", "2006-01-02T15:04", "2006-01-02 15:04:05"} {
+		if at, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
 			return at.Format(time.RFC3339), nil
 		}
 	}
 	clock, err := time.ParseInLocation("15:04", text, now.Location())
 	if err != nil {
-		return "", Usage("--at: %q is no time; write it as 03:10 or \"2026-03-01 03:10\"", text)
+		return "", UsageErrorf("--at: invalid time %q; use a value such as 03:10 or \"2026-03-01 03:10\"", text)
 	}
 	at := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), 0, 0, now.Location())
 	if !at.After(now) {
@@ -34,29 +35,29 @@ func dueAt(text string, now time.Time) (string, error) {
 }
 
 func newPlannedCommand(e *Env) *cobra.Command {
-	cmd := group("planned", "Show what waits for its time", &cobra.Command{
-		Use: "cancel ID", Short: "Forget something that is planned",
-		Long:    "Forgets something that is planned.",
+	cmd := newGroupCommand("planned", "List scheduled operations", &cobra.Command{
+		Use: "cancel ID", Short: "Cancel a scheduled operation",
+		Long:    "Cancels a scheduled operation.",
 		Example: "  baton planned cancel switchover-7c3kd0x2ab",
-		Args:    takes(1, 1, "%s takes the ID of what is planned, got %d arguments"),
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
+		Args:    argsBetween(1, 1, "%s takes the ID of a scheduled operation, got %d arguments"),
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
 			if err := c.CancelScheduled(ctx, args[0]); err != nil {
 				return err
 			}
-			return e.answer(struct{}{}, func(b *strings.Builder) { fmt.Fprintf(b, "%s is not planned any more\n", Printable(args[0])) })
+			return e.printResult(struct{}{}, func(b *strings.Builder) { fmt.Fprintf(b, "%s is cancelled\n", Printable(args[0])) })
 		}),
 	})
 	cmd.Long = `Lists what was asked for with --at. The agent of the primary does it when the time has come;
 if there is no primary then, and for five minutes after, it is not done.`
 	cmd.Example = "  baton switchover --to db2 --at 03:10\n  baton planned"
-	cmd.RunE = show(e, (*api.Client).ScheduledRequests, func(b *strings.Builder, all []api.ScheduledRequest) {
+	cmd.RunE = showDocument(e, (*api.Client).ScheduledRequests, func(b *strings.Builder, all []api.ScheduledRequest) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "AT\tWHAT\tBY\tWHY\tID")
 		for _, p := range all {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", timeline.Moment(p.At),
 				strings.TrimSpace(fmt.Sprintf("%s %s%s", p.Kind, p.Node, p.To)), OrDash(p.By), OrDash(p.Why), p.ID)
 		}
-		w.Flush() // into a Builder, which takes everything
+		w.Flush() // writing to a strings.Builder cannot fail
 	})
 	return cmd
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestATimeWithoutADayIsTheNextOne(t *testing.T) {
+func TestParseScheduleTime_UsesNextOccurrence(t *testing.T) {
 	now := time.Date(2026, 3, 1, 3, 10, 30, 0, time.FixedZone("", 3600))
 	for text, want := range map[string]string{
 		"":                          "",
@@ -14,11 +14,11 @@ func TestATimeWithoutADayIsTheNextOne(t *testing.T) {
 		"2026-04-01 00:00":          "2026-04-01T00:00:00+01:00",
 		"2026-04-01T00:00:00+02:00": "2026-04-01T00:00:00+02:00",
 	} {
-		if got, err := dueAt(text, now); got != want || err != nil {
+		if got, err := parseScheduleTime(text, now); got != want || err != nil {
 			t.Errorf("%q is %s, %v; want %s", text, got, err, want)
 		}
 	}
-	if _, err := dueAt("3 o'clock", now); err == nil {
-		t.Error("3 o'clock is taken")
+	if _, err := parseScheduleTime("3 o'clock", now); err == nil {
+		t.Error("the invalid time 3 o'clock was accepted")
 	}
 }

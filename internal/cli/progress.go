@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	redrawEvery = 250 * time.Millisecond
-	barAfter    = time.Second // a faster command shows nothing
+	progressRedrawInterval = 250 * time.Millisecond
+	progressBarDelay       = time.Second // a faster command shows no progress
 	// Without a terminal, the pause between lines grows with the elapsed time within these limits.
 	minLinePause, maxLinePause = 5 * time.Second, time.Minute
 	rateWindow                 = 30 * time.Second
@@ -43,7 +43,7 @@ type sample struct {
 type progress struct {
 	out   io.Writer
 	width func() int // 0: plain lines
-	name  string     // the text of a step that has none
+	name  string     // default text for a step without its own
 
 	mu       sync.Mutex
 	step     step
@@ -54,18 +54,18 @@ type progress struct {
 	midLine  bool      // the command's own output has not ended its line, as at a prompt
 }
 
-// barWidthOf returns the columns of a terminal that this process may redraw; otherwise 0.
-func barWidthOf(f *os.File) int {
+// progressBarWidth returns the width of a terminal that this process may redraw, and 0 otherwise.
+func progressBarWidth(f *os.File) int {
 	if !term.IsTerminal(int(f.Fd())) || os.Getenv("TERM") == "dumb" {
 		return 0
 	}
 	if foreground, err := unix.IoctlGetUint32(int(f.Fd()), unix.TIOCGPGRP); err == nil && int(foreground) != unix.Getpgrp() {
 		return 0 // a background job
 	}
-	return cmp.Or(columnsOf(f), 80)
+	return cmp.Or(terminalWidth(f), 80)
 }
 
-// restart counts the elapsed time from now, at the beginning of a line.
+// restart resets the elapsed time and assumes that the cursor is at the start of a line.
 func (p *progress) restart() {
 	if p == nil {
 		return
@@ -102,7 +102,7 @@ func (p *progress) draw() {
 	elapsed, width := time.Since(p.began), p.width()
 	switch {
 	case p.midLine:
-	case width > 0 && elapsed >= barAfter:
+	case width > 0 && elapsed >= progressBarDelay:
 		fmt.Fprint(p.out, eraseLine+wrapOff+p.line(width-1)+wrapOn)
 		p.drawn = true
 	case width == 0 && time.Since(p.lastLine) >= min(max(elapsed/4, minLinePause), maxLinePause):
@@ -111,16 +111,16 @@ func (p *progress) draw() {
 	}
 }
 
-// line formats the step for so many columns. With 0 it has any length, and no bar.
+// line formats the current step for the given width. Width 0 means unlimited length and no bar.
 func (p *progress) line(width int) string {
 	s := p.step
 	text, figures := Printable(cmp.Or(s.text, p.name)), fmt.Sprintf(" (%s)", time.Since(p.began).Truncate(time.Second))
 	if s.total > 0 {
 		// The total is an estimate, so the step is not complete until the next one begins.
 		percent := min(100*s.done/s.total, 99)
-		figures = fmt.Sprintf(" %d%% of %s", percent, size(s.total))
+		figures = fmt.Sprintf(" %d%% of %s", percent, formatBytes(s.total))
 		if rate := p.rate(); rate > 0 {
-			figures += fmt.Sprintf(", %s/s", size(rate))
+			figures += fmt.Sprintf(", %s/s", formatBytes(rate))
 			if s.done < s.total {
 				figures += fmt.Sprintf(", %s left", time.Duration((s.total-s.done+rate-1)/rate)*time.Second)
 			}
@@ -153,13 +153,13 @@ func (p *progress) erase() {
 	}
 }
 
-// aboveProgress passes a command's own output through, after erasing the progress line.
-type aboveProgress struct {
+// progressAwareWriter erases the progress line before it passes a command's own output through.
+type progressAwareWriter struct {
 	progress *progress
 	to       io.Writer
 }
 
-func (w aboveProgress) Write(b []byte) (int, error) {
+func (w progressAwareWriter) Write(b []byte) (int, error) {
 	p := w.progress
 	p.mu.Lock()
 	defer p.mu.Unlock()

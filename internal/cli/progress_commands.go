@@ -21,8 +21,8 @@ type longCommand struct {
 	stepOf func(api.Status) step // nil: the cluster's status does not show the step
 }
 
-// longCommands lists them by path. Commands that stream their output or give the terminal to
-// another program are not among them.
+// longCommands lists the long-running commands by path. It excludes commands that stream their
+// output or hand the terminal to another program.
 var longCommands = map[string]longCommand{
 	"baton rejoin":               {"waiting for the rejoin", rejoinStep},
 	"baton switchover":           {"waiting for the switchover", switchStep},
@@ -54,8 +54,8 @@ var longCommands = map[string]longCommand{
 	"baton lab scenario":         {text: "running the scenario"},
 }
 
-// statusEvery is how often a waiting command reads the cluster's status.
-const statusEvery = 500 * time.Millisecond
+// statusPollInterval is how often a waiting command reads the cluster's status.
+const statusPollInterval = 500 * time.Millisecond
 
 // showProgress displays the progress of a long command on standard error until stop is called.
 // With JSON output, standard error is reserved for the error.
@@ -70,8 +70,8 @@ func (e *Env) showProgress(cmd *cobra.Command) (stop func()) {
 		p.width = func() int { return 0 }
 	}
 	p.restart()
-	e.progress, e.Out, e.Err = p, aboveProgress{p, out}, aboveProgress{p, errOut}
-	stopDrawing := clock.Repeat(cmd.Context(), redrawEvery, p.draw)
+	e.progress, e.Out, e.Err = p, progressAwareWriter{p, out}, progressAwareWriter{p, errOut}
+	stopDrawing := clock.Repeat(cmd.Context(), progressRedrawInterval, p.draw)
 	return func() {
 		stopDrawing()
 		p.erase()
@@ -88,7 +88,7 @@ func (e *Env) followStatus(cmd *cobra.Command, c *api.Client) (stop func()) {
 	ctx, cancel := context.WithCancel(cmd.Context())
 	var polling sync.WaitGroup
 	polling.Go(func() {
-		for clock.Waited(ctx, statusEvery) {
+		for clock.Waited(ctx, statusPollInterval) {
 			if st, err := c.Status(ctx); err == nil { // the command itself reports an agent that is down
 				p.set(cmp.Or(stepOf(st), pendingStep(ctx, c, st)))
 			}

@@ -14,8 +14,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// runLong runs body as `baton rejoin` in virtual time. width is that of the terminal; 0: there is none.
-func runLong(t *testing.T, width int, format string, body func(*Env)) (stdout, stderr string) {
+// runLongCommand runs body as `baton rejoin` in virtual time. width is the terminal width; 0 means
+// no terminal.
+func runLongCommand(t *testing.T, width int, format string, body func(*Env)) (stdout, stderr string) {
 	t.Helper()
 	var out, errOut strings.Builder
 	synctest.Test(t, func(t *testing.T) {
@@ -23,7 +24,7 @@ func runLong(t *testing.T, width int, format string, body func(*Env)) (stdout, s
 		root := &cobra.Command{Use: "baton"}
 		root.AddCommand(&cobra.Command{Use: "rejoin", RunE: func(*cobra.Command, []string) error { body(e); return nil }})
 		e.Prepare(root)
-		if code := run(t.Context(), root, []string{"rejoin", "-o", format}, e); code != 0 {
+		if code := execute(t.Context(), root, []string{"rejoin", "-o", format}, e); code != 0 {
 			t.Errorf("exit code %d", code)
 		}
 	})
@@ -40,7 +41,7 @@ func copyFor20Seconds(e *Env) {
 }
 
 func TestProgress_BarOnTerminal(t *testing.T) {
-	stdout, stderr := runLong(t, 100, "table", copyFor20Seconds)
+	stdout, stderr := runLongCommand(t, 100, "table", copyFor20Seconds)
 	want := "copying db2 to db3 [##########----------] 50% of 200.0 MiB, 10.0 MiB/s, 11s left"
 	if stdout != "done\n" || !strings.Contains(stderr, want) || !strings.HasSuffix(stderr, eraseLine) || strings.Contains(stderr, "\n") {
 		t.Errorf("stdout %q, stderr %q", stdout, stderr)
@@ -48,7 +49,7 @@ func TestProgress_BarOnTerminal(t *testing.T) {
 }
 
 func TestProgress_FitsNarrowTerminal(t *testing.T) {
-	_, stderr := runLong(t, 50, "table", copyFor20Seconds)
+	_, stderr := runLongCommand(t, 50, "table", copyFor20Seconds)
 	for line := range strings.SplitSeq(strings.NewReplacer(wrapOff, "", wrapOn, "").Replace(stderr), eraseLine) {
 		if len(line) >= 50 {
 			t.Fatalf("%q is too long", line)
@@ -57,7 +58,7 @@ func TestProgress_FitsNarrowTerminal(t *testing.T) {
 }
 
 func TestProgress_PlainLinesWithoutTerminal(t *testing.T) {
-	_, stderr := runLong(t, 0, "table", func(*Env) { time.Sleep(11 * time.Second) })
+	_, stderr := runLongCommand(t, 0, "table", func(*Env) { time.Sleep(11 * time.Second) })
 	if want := "waiting for the rejoin (5s)\nwaiting for the rejoin (10s)\n"; stderr != want {
 		t.Errorf("stderr is %q, want %q", stderr, want)
 	}
@@ -69,17 +70,17 @@ func TestProgress_ShowsNothing(t *testing.T) {
 		body   func(*Env)
 	}{
 		"with JSON":         {"json", copyFor20Seconds},
-		"in a fast command": {"table", func(*Env) { time.Sleep(barAfter / 2) }},
+		"in a fast command": {"table", func(*Env) { time.Sleep(progressBarDelay / 2) }},
 		"at a prompt":       {"table", func(e *Env) { fmt.Fprint(e.Out, "Begin? "); time.Sleep(time.Minute) }},
 	} {
-		if _, stderr := runLong(t, 80, tt.format, tt.body); stderr != "" {
+		if _, stderr := runLongCommand(t, 80, tt.format, tt.body); stderr != "" {
 			t.Errorf("%s: stderr is %q", name, stderr)
 		}
 	}
 }
 
 func TestLongCommands_Exist(t *testing.T) {
-	root := newRoot(&Env{Out: io.Discard, Err: io.Discard})
+	root := newRootCommand(&Env{Out: io.Discard, Err: io.Discard})
 	for path := range longCommands {
 		cmd, _, err := root.Find(strings.Fields(path)[1:])
 		if !strings.HasPrefix(path, "baton lab ") && (err != nil || cmd.CommandPath() != path) {
@@ -88,7 +89,7 @@ func TestLongCommands_Exist(t *testing.T) {
 	}
 }
 
-func TestSwitchStep_ShowsWhatThePhaseWaitsFor(t *testing.T) {
+func TestSwitchStep_ShowsWaitCondition(t *testing.T) {
 	st := api.Status{Phase: cluster.PhasePromoting, Waiting: []api.WaitCondition{{For: "awaiting-catch-up", Node: "db2", Detail: "7 left"}}}
 	if got, want := switchStep(st).text, "promoting: db2, awaiting-catch-up: 7 left"; got != want {
 		t.Errorf("got %q, want %q", got, want)

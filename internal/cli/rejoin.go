@@ -13,21 +13,21 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// rejoinFlags are what a person may say of a rejoin.
+// rejoinFlags are the flags of `baton rejoin`.
 type rejoinFlags struct {
 	rewind, reclone, hold bool
 	asIs, all             bool
 	from                  string
 	drop, force, yes      bool
 	dryRun                bool
-	patience
+	waitFlags
 	why string
 }
 
 func newRejoinCommand(e *Env) *cobra.Command {
 	var f rejoinFlags
 	cmd := &cobra.Command{
-		Use: "rejoin {NODE | --all}", Short: "Give a node back to the cluster that cannot simply follow",
+		Use: "rejoin {NODE | --all}", Short: "Repair a node that cannot resume replication by itself",
 		Long: `Brings a node back whose server has transactions that the primary does not have,
 or whose data is lost, or that is new:
 
@@ -53,40 +53,40 @@ If the command is interrupted, run it again.`,
   baton rejoin --all --dry-run`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if f.all {
-				return takes(0, 0, "%[1]s takes one node or --all, not both")(cmd, args)
+				return argsBetween(0, 0, "%[1]s takes one node or --all, not both")(cmd, args)
 			}
-			return takes(1, 1, "%[1]s takes one node; see `%[1]s --help`")(cmd, args)
+			return argsBetween(1, 1, "%[1]s takes one node; see `%[1]s --help`")(cmd, args)
 		},
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
-			ask, err := f.ask()
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
+			op, err := f.toRequest()
 			if err != nil {
 				return err
 			}
 			if f.all {
-				return e.rejoinAll(ctx, c, ask, f)
+				return e.rejoinAll(ctx, c, op, f)
 			}
-			ask.Node = cluster.NodeName(args[0])
-			return e.rejoin(ctx, c, ask, f)
+			op.Node = cluster.NodeName(args[0])
+			return e.rejoin(ctx, c, op, f)
 		}),
 	}
 
 	flags := cmd.Flags()
-	flags.BoolVar(&f.rewind, "rewind", false, "undo what only this server has")
-	flags.BoolVar(&f.reclone, "reclone", false, "copy another server's data in place of its own")
-	flags.BoolVar(&f.hold, "hold", false, "leave it as it is")
-	flags.BoolVar(&f.asIs, "as-is", false, "follow from its present position after a changed GTID history")
+	flags.BoolVar(&f.rewind, "rewind", false, "undo the transactions that only this server has")
+	flags.BoolVar(&f.reclone, "reclone", false, "replace the server's data with a copy from another server")
+	flags.BoolVar(&f.hold, "hold", false, "leave the node unchanged and cancel a running rejoin")
+	flags.BoolVar(&f.asIs, "as-is", false, "replicate from the current position after a changed GTID history")
 	flags.BoolVar(&f.all, "all", false, "reclone every node that replication cannot bring up to date")
-	flags.StringVar(&f.from, "from", "", "reclone: the `node` whose data it gets (default: the best one)")
-	flags.BoolVar(&f.drop, "drop-old", false, "reclone: remove the old data once the copy is in its place")
-	flags.BoolVar(&f.force, "force", false, "although nobody else acknowledges meanwhile")
+	flags.StringVar(&f.from, "from", "", "reclone: the donor `node` (default: the best one)")
+	flags.BoolVar(&f.drop, "drop-old", false, "reclone: delete the old data after the copy has replaced it")
+	flags.BoolVar(&f.force, "force", false, "proceed even if no other replica acknowledges commits in the meantime")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
-	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 	f.register(cmd, "wait until it is done; --wait=false returns the request's id", 24*time.Hour)
-	flags.StringVar(&f.why, "why", "", "`text` for the log")
+	flags.StringVar(&f.why, "why", "", "reason `text` for the audit log")
 	return cmd
 }
 
-func (f rejoinFlags) ask() (api.OperationRequest, error) {
+func (f rejoinFlags) toRequest() (api.OperationRequest, error) {
 	a := api.OperationRequest{Kind: cluster.RequestRejoin, To: cluster.NodeName(f.from),
 		Force: f.force, Drop: f.drop, Why: f.why}
 	n := 0
@@ -100,13 +100,13 @@ func (f rejoinFlags) ask() (api.OperationRequest, error) {
 
 	switch {
 	case n > 1:
-		return a, Usage("one of --rewind, --reclone and --hold at a time")
+		return a, UsageErrorf("use only one of --rewind, --reclone and --hold")
 	case f.asIs && n > 0:
-		return a, Usage("--as-is cannot be combined with --rewind, --reclone or --hold")
+		return a, UsageErrorf("--as-is cannot be combined with --rewind, --reclone or --hold")
 	case f.all && (f.rewind || f.hold || !f.wait):
-		return a, Usage("--all reclones one node after the other and waits for each: leave out --rewind, --hold and --wait=false")
+		return a, UsageErrorf("--all reclones one node at a time and waits for each: omit --rewind, --hold and --wait=false")
 	case (f.from != "" || f.drop) && !f.reclone:
-		return a, Usage("--from and --drop-old are for --reclone")
+		return a, UsageErrorf("--from and --drop-old require --reclone")
 	case f.asIs:
 		a.Method = cluster.RejoinAsIs
 	}
@@ -124,49 +124,49 @@ func (e *Env) rejoin(ctx context.Context, c *api.Client, a api.OperationRequest,
 				return err
 			}
 		} else if f.dryRun || p.Refused == "" && !e.JSON() {
-			if err := e.say(rejoinText(p, f.drop)); err != nil {
+			if err := e.printText(rejoinPlanText(p, f.drop)); err != nil {
 				return err
 			}
 		}
 
 		switch {
 		case p.Refused != "":
-			return fail(exitRefused, "the cluster would refuse the rejoin: %s", Printable(p.Refused))
+			return exitErrorf(exitRefused, "the cluster would refuse the rejoin: %s", Printable(p.Refused))
 		case f.dryRun:
 			return nil
 		}
 
-		a.Method = p.Method // what was shown is what is asked for
+		a.Method = p.Method // request exactly the method that was shown
 		if !f.yes {
-			a.To = p.Donor // unasked, whoever is fit by then may give its data
+			a.To = p.Donor // with --yes, the cluster picks the donor when the rejoin starts
 		}
-		if err := e.confirm(f.yes || p.Method == cluster.RejoinHold, rejoinQuestion(p)); err != nil {
+		if err := e.confirm(f.yes || p.Method == cluster.RejoinHold, rejoinPrompt(p)); err != nil {
 			return err
 		}
 	}
 
-	return e.ask(ctx, c, a, f.patience)
+	return e.submitRequest(ctx, c, a, f.waitFlags)
 }
 
-func rejoinQuestion(p api.RejoinPlan) string {
+func rejoinPrompt(p api.RejoinPlan) string {
 	switch p.Method {
 	case cluster.RejoinRewind:
-		return fmt.Sprintf("Undo on %s what only its server has", p.Node) + "?"
+		return fmt.Sprintf("Undo the transactions that only %s has", p.Node) + "?"
 	case cluster.RejoinAsIs:
 		return fmt.Sprintf("Let %s replicate without comparing the data?", p.Node)
 	}
-	return fmt.Sprintf("Replace all data of %s by a copy of %s's?", p.Node, p.Donor)
+	return fmt.Sprintf("Replace all data of %s with a copy from %s?", p.Node, p.Donor)
 }
 
-// rejoinText says what would be done.
-func rejoinText(p api.RejoinPlan, drop bool) string {
+// rejoinPlanText describes what a rejoin would do.
+func rejoinPlanText(p api.RejoinPlan, drop bool) string {
 	var b strings.Builder
-	say := func(format string, args ...any) { fmt.Fprintln(&b, Printable(fmt.Sprintf(format, args...))) }
+	printLine := func(format string, args ...any) { fmt.Fprintln(&b, Printable(fmt.Sprintf(format, args...))) }
 	if p.Refused != "" {
-		say("rejoin of %s: would be refused: %s", p.Node, p.Refused)
+		printLine("rejoin of %s: would be refused: %s", p.Node, p.Refused)
 		if p.Inspection != nil {
 			for _, l := range p.Inspection.Problems {
-				say("  in the way: %s", l)
+				printLine("  blocked by: %s", l)
 			}
 		}
 		return b.String()
@@ -174,39 +174,39 @@ func rejoinText(p api.RejoinPlan, drop bool) string {
 
 	switch p.Method {
 	case cluster.RejoinHold:
-		say("rejoin of %s: it would be left as it is", p.Node)
+		printLine("rejoin of %s: it would be left as it is", p.Node)
 	case cluster.RejoinAsIs:
-		say("rejoin of %s: it would follow from its present position", p.Node)
+		printLine("rejoin of %s: it would replicate from its current position", p.Node)
 	case cluster.RejoinRewind:
-		say("rejoin of %s: rewind", p.Node)
-		say("  what only its server has would be undone, then it would follow")
+		printLine("rejoin of %s: rewind", p.Node)
+		printLine("  the transactions that only its server has would be undone, then it would resume replication")
 	case cluster.RejoinReclone:
-		say("rejoin of %s: reclone from %s (%s)", p.Node, p.Donor, p.DonorWhy)
+		printLine("rejoin of %s: reclone from %s (%s)", p.Node, p.Donor, p.DonorWhy)
 		if l := p.Inspection; l != nil {
-			say("  about %s would be copied into %s, where %s are free", size(l.DonorBytes),
-				cmp.Or(l.DataDir, "its data directory"), size(l.FreeBytes))
-			say("  its server would be stopped, its data replaced (%s), its server started", oldText(*l, drop))
+			printLine("  about %s would be copied into %s, where %s are free", formatBytes(l.DonorBytes),
+				cmp.Or(l.DataDir, "its data directory"), formatBytes(l.FreeBytes))
+			printLine("  its server would be stopped, its data replaced (%s), its server started", oldDataText(*l, drop))
 		}
 	}
 
 	for _, w := range p.Warnings {
-		say("  note: %s", w)
+		printLine("  note: %s", w)
 	}
 	return b.String()
 }
 
-func oldText(l api.RejoinInspection, drop bool) string {
+func oldDataText(l api.RejoinInspection, drop bool) string {
 	switch {
 	case l.OldBytes == 0:
-		return "there is none"
+		return "there is no old data"
 	case drop:
-		return fmt.Sprintf("%s would be deleted", size(l.OldBytes))
+		return fmt.Sprintf("%s would be deleted", formatBytes(l.OldBytes))
 	}
-	return fmt.Sprintf("%s would be kept as %s…", size(l.OldBytes), cmp.Or(l.OldPrefix, l.DataDir+".before-reclone-"))
+	return fmt.Sprintf("%s would be kept as %s…", formatBytes(l.OldBytes), cmp.Or(l.OldPrefix, l.DataDir+".before-reclone-"))
 }
 
-// size is a number of bytes for people.
-func size(n int64) string {
+// formatBytes formats a number of bytes with a binary unit.
+func formatBytes(n int64) string {
 	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
 	v, i := float64(n), 0
 	for v >= 1024 && i < len(units)-1 {

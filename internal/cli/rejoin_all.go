@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// rejoinAll repairs, one after the other, every node that replication cannot bring up to date.
-// A node whose rejoin would be refused does not keep the others from being repaired.
+// rejoinAll repairs, one at a time, every node that replication cannot bring up to date. If the
+// rejoin of one node would be refused, the others are still repaired.
 func (e *Env) rejoinAll(ctx context.Context, c *api.Client, a api.OperationRequest, f rejoinFlags) error {
 	plans, err := planAll(ctx, c, a)
 	if err != nil {
@@ -20,7 +20,7 @@ func (e *Env) rejoinAll(ctx context.Context, c *api.Client, a api.OperationReque
 	var possible []cluster.NodeName
 	var refused []string
 	for _, p := range plans {
-		fmt.Fprintf(&text, "%s: %s\n%s", p.Node, Printable(p.Cause), rejoinText(p, f.drop))
+		fmt.Fprintf(&text, "%s: %s\n%s", p.Node, Printable(p.Cause), rejoinPlanText(p, f.drop))
 		if p.Refused == "" {
 			possible = append(possible, p.Node)
 		} else {
@@ -32,7 +32,7 @@ func (e *Env) rejoinAll(ctx context.Context, c *api.Client, a api.OperationReque
 	}
 	switch {
 	case !e.JSON():
-		err = e.say(text.String())
+		err = e.printText(text.String())
 	case f.dryRun:
 		err = e.PrintJSON(plans)
 	}
@@ -46,7 +46,7 @@ func (e *Env) rejoinAll(ctx context.Context, c *api.Client, a api.OperationReque
 		}
 	}
 	if len(refused) > 0 {
-		return fail(exitRefused, "the cluster would refuse the rejoin of %s", strings.Join(refused, "; of "))
+		return exitErrorf(exitRefused, "the cluster would refuse the rejoin of %s", strings.Join(refused, "; of "))
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func (e *Env) rejoinEach(ctx context.Context, c *api.Client, a api.OperationRequ
 		return err
 	}
 	for _, a.Node = range nodes {
-		if err := e.ask(ctx, c, a, f.patience); err != nil {
+		if err := e.submitRequest(ctx, c, a, f.waitFlags); err != nil {
 			return fmt.Errorf("%s: %w", a.Node, err)
 		}
 	}

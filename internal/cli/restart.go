@@ -11,13 +11,14 @@ import (
 	"github.com/baton-db/baton/internal/api"
 )
 
-// lookAgain is how often a restart is looked after.
-const lookAgain = 50 * time.Millisecond
+// pollInterval is how often a command checks whether a restart has finished. Slower operations use
+// multiples of it.
+const pollInterval = 50 * time.Millisecond
 
 func newRestartCommand(e *Env) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: "restart", Short: "Replace this node's daemon in place, as after an upgrade",
+		Use: "restart", Short: "Restart this node's agent in place, for example after an upgrade",
 		Long: `Starts the program anew in the same process, from the file that it was started
 from, and with the configuration as it is now; returns when the new one takes part
 again. Nothing on the host is taken down and no role moves: a primary's lease is
@@ -33,18 +34,18 @@ the process: hand its role over first.
 0.1 s.)`,
 		Example: "  apt-get install baton && baton restart     # on one node after the other",
 		Args:    NoArgs,
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			return e.restart(ctx, c)
+			return e.restartAgent(ctx, c)
 		}),
 	}
 
-	cmd.Flags().DurationVar(&timeout, "timeout", time.Minute, "how long to wait for the new daemon")
+	cmd.Flags().DurationVar(&timeout, "timeout", time.Minute, "how long to wait for the new agent")
 	return cmd
 }
 
-func (e *Env) restart(ctx context.Context, c *api.Client) error {
+func (e *Env) restartAgent(ctx context.Context, c *api.Client) error {
 	before, err := c.Status(ctx)
 	if err != nil {
 		return err
@@ -52,18 +53,18 @@ func (e *Env) restart(ctx context.Context, c *api.Client) error {
 	if err := c.Restart(ctx); err != nil {
 		return err
 	}
-	tick := time.NewTicker(lookAgain)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			return fail(exitFailed, "the new daemon of %s has not joined the cluster in time: look at its log", before.Node)
+			return exitErrorf(exitFailed, "the new agent of %s did not join the cluster in time: check its log", before.Node)
 		case <-tick.C:
 		}
 
 		now, err := c.Status(ctx)
-		var told *api.Error
-		if err != nil && errors.As(err, &told) && told.Status < 500 {
+		var apiErr *api.Error
+		if err != nil && errors.As(err, &apiErr) && apiErr.Status < 500 {
 			return err
 		}
 		if err != nil || now.Agent == before.Agent || now.HasRecord != before.HasRecord || now.Store.Unreachable {
@@ -72,7 +73,7 @@ func (e *Env) restart(ctx context.Context, c *api.Client) error {
 		if e.JSON() {
 			return e.PrintJSON(map[string]string{"node": string(now.Node), "build": now.Build, "agent": now.Agent})
 		}
-		return e.say(fmt.Sprintf("%s runs %s now; the primary is %s\n", now.Node, OrDash(now.Build),
+		return e.printText(fmt.Sprintf("%s runs %s now; the primary is %s\n", now.Node, OrDash(now.Build),
 			OrDash(string(now.Primary))))
 	}
 }

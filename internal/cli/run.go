@@ -10,20 +10,21 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-// startAgain is how long a daemon that this host keeps from starting leaves its service
-// manager alone: an interface may come up, or somebody may mend the server's options.
-const startAgain = 3 * time.Second
+// startRetryDelay is how long the agent waits before it exits after a failed host check, to slow
+// down restarts by the service manager. In the meantime an interface may come up, or the operator
+// may fix the server's options.
+const startRetryDelay = 3 * time.Second
 
-func pause(ctx context.Context, long time.Duration) {
+func sleepContext(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
-	case <-time.After(long):
+	case <-time.After(d):
 	}
 }
 
 func newRunCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "run", Short: "Run this host's daemon",
+		Use: "run", Short: "Run the agent on this host",
 		Long: `Runs the daemon of this host: it watches the cluster, takes part in every
 decision, and carries out what its host has to do. It runs as root. Without root it needs
 the capabilities NET_ADMIN, NET_RAW, SYS_NICE, IPC_LOCK, KILL, SYS_PTRACE, DAC_OVERRIDE
@@ -48,16 +49,16 @@ that Baton put on the host is removed.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, found := config.Load(e.config)
 			if len(found.Errors()) > 0 {
-				return e.report(found)
+				return e.reportFindings(found)
 			}
 			found = append(found, e.wiring.CheckStart(cmd.Context(), c)...)
-			if bad := len(found.Errors()); bad > 0 {
-				err := e.report(found)
+			if errorCount := len(found.Errors()); errorCount > 0 {
+				err := e.reportFindings(found)
 				if os.Getenv("NOTIFY_SOCKET") == "" {
 					return err
 				}
-				pause(cmd.Context(), startAgain)
-				return fail(exitFailed, "%s of this host or its server; the service manager tries again", count(bad, "error"))
+				sleepContext(cmd.Context(), startRetryDelay)
+				return exitErrorf(exitFailed, "%s on this host or its server; the service manager will retry", pluralize(errorCount, "error"))
 			}
 			return e.wiring.Run(cmd.Context(), c)
 		},

@@ -21,8 +21,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// Whoever starts this program with a command is answered by the command, whatever
-	// name he starts it by: keepalived resolves links, and must not run tests.
+	// If the first argument is a command, act as baton regardless of the executable's name.
+	// keepalived resolves symbolic links and must not run the tests.
 	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") {
 		os.Exit(Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, testWiring()))
 	}
@@ -31,11 +31,11 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// testWiring stands in for what cmd/baton brings: certificates that say whose
-// they are, SQL that names the accounts, and a host that is as the
-// configuration's log level says: error is a host that no daemon may run on.
+// testWiring returns fakes for the functions of cmd/baton: certificates that contain their owner's
+// name, SQL that names the accounts, and a host check that fails if the configured log level is
+// error.
 func testWiring() Wiring {
-	look := func(_ context.Context, c *config.Config) config.Findings {
+	check := func(_ context.Context, c *config.Config) config.Findings {
 		found := config.Findings{{Key: "host", What: "looked at for " + string(c.Node),
 			Mend: "nothing to mend", Severity: config.Warning}}
 		if c.Log.Level == "error" {
@@ -45,8 +45,8 @@ func testWiring() Wiring {
 	}
 
 	return Wiring{
-		Issue: issue,
-		Certify: func(_ string, n config.Node) (generate.Pair, error) {
+		IssueCertificates: issueFakeCertificates,
+		IssueNodeCertificate: func(_ string, n config.Node) (generate.Pair, error) {
 			return generate.Pair{Cert: []byte("certificate of " + n.Name), Key: []byte("key of " + n.Name)}, nil
 		},
 		AccountsSQL: func(a generate.Accounts) (string, error) {
@@ -56,12 +56,12 @@ func testWiring() Wiring {
 			}
 			return b.String(), nil
 		},
-		Check: look, CheckStart: look, Drill: testDrill,
-		Notify: func(_ context.Context, c *config.Config, only string) ([]Told, error) {
-			var all []Told
+		Check: check, CheckStart: check, Drill: testDrill,
+		Notify: func(_ context.Context, c *config.Config, only string) ([]NotifyResult, error) {
+			var all []NotifyResult
 			for _, t := range c.Notify.Targets {
 				if only == "" || only == t.Name {
-					all = append(all, Told{Name: t.Name, Kind: t.Kind, Error: t.From}) // a text that only a mail has
+					all = append(all, NotifyResult{Name: t.Name, Kind: t.Kind, Error: t.From}) // only mail targets have From, so only they fail
 				}
 			}
 			return all, nil
@@ -73,7 +73,7 @@ func testWiring() Wiring {
 	}
 }
 
-func issue(name string, nodes []config.Node) (generate.Certificates, error) {
+func issueFakeCertificates(name string, nodes []config.Node) (generate.Certificates, error) {
 	c := generate.Certificates{
 		CA: []byte("authority of " + name + "\n"), CAKey: []byte("key of " + name + "\n"),
 		Nodes: map[cluster.NodeName]generate.Pair{},
@@ -85,11 +85,12 @@ func issue(name string, nodes []config.Node) (generate.Certificates, error) {
 	return c, nil
 }
 
-// Every script has a healthy cluster shop behind $SOCKET, and may say
+// TestScripts runs the scripts in testdata/script. Each has a healthy fake cluster named shop at
+// $SOCKET and can use these commands:
 //
 //	cluster healthy|broken|lagging|one-host-down|observed|watched|leads|follows|obeys|refuses|rolls-back|ignores|store-gone
-//	code N command…    the command ends with exactly that code
-//	application        see there
+//	code N command…  expect the command to exit with code N
+//	application      see startFakeApplication
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
@@ -97,8 +98,8 @@ func TestScripts(t *testing.T) {
 		RequireExplicitExec: true,
 		Setup: func(env *testscript.Env) error {
 			socket := filepath.Join(env.WorkDir, "s")
-			c := apitest.Start(cleaner{env, t}, socket, apitest.HealthyCluster())
-			c.SetHistory(history())
+			c := apitest.Start(scriptCleanup{env, t}, socket, apitest.HealthyCluster())
+			c.SetHistory(failoverHistory())
 			env.Setenv("SOCKET", socket)
 			env.Values["cluster"] = c
 			return nil
@@ -129,24 +130,23 @@ func TestScripts(t *testing.T) {
 					c.SetBehaviour(apitest.Behaviour(args[0]))
 				}
 			},
-			"code":        exitsWith,
-			"application": application,
+			"code":        expectExitCode,
+			"application": startFakeApplication,
 		},
 	})
 }
 
-// cleaner lets apitest end with a script instead of with the whole test.
-type cleaner struct {
+// scriptCleanup makes apitest clean up at the end of a script instead of the whole test.
+type scriptCleanup struct {
 	*testscript.Env
 	t *testing.T
 }
 
-func (c cleaner) Cleanup(f func())  { c.Defer(f) }
-func (c cleaner) Fatal(args ...any) { c.t.Fatal(args...) }
+func (c scriptCleanup) Cleanup(f func())  { c.Defer(f) }
+func (c scriptCleanup) Fatal(args ...any) { c.t.Fatal(args...) }
 
-// exitsWith runs a command and wants an exact exit code, which testscript's
-// own exec cannot tell apart from any other failure.
-func exitsWith(ts *testscript.TestScript, _ bool, args []string) {
+// expectExitCode runs a command and checks its exact exit code, which testscript's exec cannot do.
+func expectExitCode(ts *testscript.TestScript, _ bool, args []string) {
 	if len(args) < 2 {
 		ts.Fatalf("usage: code N command…")
 	}
@@ -159,14 +159,14 @@ func exitsWith(ts *testscript.TestScript, _ bool, args []string) {
 		got = strconv.Itoa(exit.ExitCode())
 	}
 	if got != args[0] {
-		ts.Fatalf("%v ended with %s, want %s", args[1:], got, args[0])
+		ts.Fatalf("%v exited with %s, want %s", args[1:], got, args[0])
 	}
 }
 
-// history is that of a failover at epoch 7, from two nodes.
-func history() []timeline.NodePart {
+// failoverHistory returns the timeline of a failover at epoch 7, as recorded by two nodes.
+func failoverHistory() []timeline.NodePart {
 	clocks := map[cluster.NodeName]cluster.Instant{"db1": 5_000_000_000, "db2": 77_000_000_000}
-	var now cluster.Instant // milliseconds of the story
+	var now cluster.Instant // simulated time in milliseconds
 	nodes := map[cluster.NodeName]*timeline.Recorder{}
 	for n, offset := range clocks {
 		nodes[n] = timeline.NewRecorder(timeline.Options{Node: n, Clock: string(n),

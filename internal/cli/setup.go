@@ -10,15 +10,15 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-// SetupOptions are the words of `baton setup`.
+// SetupOptions are the options of `baton setup`.
 type SetupOptions struct {
 	From, Config     string
 	Client, Defaults string
 	Restart, DryRun  bool
 }
 
-// SetUp is what `baton setup` did, or would do.
-type SetUp struct {
+// SetupResult describes what `baton setup` did or, in a dry run, would do.
+type SetupResult struct {
 	Cluster string   `json:"cluster"`
 	Node    string   `json:"node"`
 	Steps   []string `json:"steps"`
@@ -28,7 +28,7 @@ func newSetupCommand(e *Env) *cobra.Command {
 	var o SetupOptions
 	cmd := &cobra.Command{
 		Use:   "setup [DIRECTORY]",
-		Short: "Make this host a node of a cluster",
+		Short: "Set up this host as a node of a cluster",
 		Long: `Makes this host what ` + "`baton init`" + ` has foreseen for it. DIRECTORY is that of its node,
 or that of the whole cluster, of which this host's own node is taken. Without it the
 files are in /etc/baton already.
@@ -42,61 +42,62 @@ Everything that stands in the way is reported before anything is changed, and wh
 done already is not done again. The server is asked as its administrator does it, with
 the program mariadb or mysql.`,
 		Example: "  baton setup baton-shop\n  baton setup db2 --dry-run",
-		Args:    takes(0, 1, "%s takes one directory, got %d"),
+		Args:    argsBetween(0, 1, "%s takes one directory, got %d"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				o.From = args[0]
 			}
 			o.Config = e.config
-			return e.setup(cmd.Context(), o)
+			return e.setUpHost(cmd.Context(), o)
 		},
 	}
 
-	cmd.Flags().BoolVar(&o.Restart, "restart-server", false, "restart a server that has data, if a setting needs it")
-	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "change nothing, and tell what would be done")
-	cmd.Flags().StringVar(&o.Client, "client", "", "`program` that asks the server (default: mariadb or mysql)")
+	cmd.Flags().BoolVar(&o.Restart, "restart-server", false, "restart a server that has data, if a setting requires it")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would be done, without changing anything")
+	cmd.Flags().StringVar(&o.Client, "client", "", "database client `program` (default: mariadb or mysql)")
 	cmd.Flags().StringVar(&o.Defaults, "defaults-file", "",
-		"option `file` with the server's administrator (default: where the program looks)")
+		"option `file` with the administrator's credentials (default: the client's own default)")
 	return cmd
 }
 
-func (e *Env) setup(ctx context.Context, o SetupOptions) error {
-	done, err := e.changeHost(func(say func(string)) (SetUp, config.Findings, error) { return e.wiring.Setup(ctx, o, say) })
+func (e *Env) setUpHost(ctx context.Context, o SetupOptions) error {
+	result, err := e.changeHost(func(report func(string)) (SetupResult, config.Findings, error) { return e.wiring.Setup(ctx, o, report) })
 	if err != nil {
 		return err
 	}
-	return e.answer(done, func(b *strings.Builder) {
-		text := "This host is %s of cluster %s. Once the agents of all nodes run, see `baton status`.\n"
+	return e.printResult(result, func(b *strings.Builder) {
+		text := "This host is %s of cluster %s. When the agents of all nodes are running, check `baton status`.\n"
 		if o.DryRun {
-			text = "Nothing was changed. This is what would make this host %s of cluster %s.\n"
+			text = "Nothing was changed. These steps would make this host %s of cluster %s.\n"
 		}
-		fmt.Fprintf(b, text, done.Node, done.Cluster)
+		fmt.Fprintf(b, text, result.Node, result.Cluster)
 	})
 }
 
-// Setup does what `baton setup` says.
-type Setup func(ctx context.Context, o SetupOptions, say func(string)) (SetUp, config.Findings, error)
+// SetupFunc performs `baton setup`.
+type SetupFunc func(ctx context.Context, o SetupOptions, report func(string)) (SetupResult, config.Findings, error)
 
-// changeHost makes this host a node, and tells each step. What stands in the way is reported
+// changeHost runs a setup or join function and prints each step. Blocking problems are reported
 // before anything is changed.
-func (e *Env) changeHost(change func(say func(step string)) (SetUp, config.Findings, error)) (SetUp, error) {
-	done, found, err := change(func(text string) {
+func (e *Env) changeHost(change func(report func(step string)) (SetupResult, config.Findings, error)) (SetupResult, error) {
+	result, found, err := change(func(text string) {
 		e.progress.set(step{text: text})
-		e.sayStep(text)
+		e.printStep(text)
 	})
-	if bad := len(found.Errors()); bad > 0 {
+	if errorCount := len(found.Errors()); errorCount > 0 {
 		e.printFindings(e.Out, found)
-		return done, Usage("nothing was changed: %s", count(bad, "error"))
+		return result, UsageErrorf("nothing was changed: %s", pluralize(errorCount, "error"))
 	}
 	if err != nil {
-		return done, fail(exitFailed, "%w", err)
+		return result, exitErrorf(exitFailed, "%w", err)
 	}
 	e.printFindings(e.Err, found)
-	return done, nil
+	return result, nil
 }
 
-// sayStep tells people what is being done; a program reads the result alone.
-func (e *Env) sayStep(step string) {
+// printStep prints the current step. With JSON output it prints nothing, because programs read only
+// the result.
+func (e *Env) printStep(step string) {
 	if !e.JSON() {
 		fmt.Fprintln(e.Out, "  "+step)
 	}

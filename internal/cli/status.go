@@ -19,7 +19,7 @@ func newStatusCommand(e *Env) *cobra.Command {
 	var watch bool
 	var wait time.Duration
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show who is primary, how every node is, and what is being waited for",
+		Use: "status", Short: "Show the primary, the state of every node, and what the cluster is waiting for",
 		Long: `Shows the cluster as the daemon of this host sees it. With --watch, a terminal
 is redrawn whenever something changes; elsewhere each change becomes a line.
 
@@ -28,68 +28,67 @@ follows it. If that takes longer than two minutes (--wait=10m: ten), it is shown
 is, and the exit code is 5.`,
 		Example: "  baton status\n  baton status --watch\n  baton status --wait\n  baton status -o json",
 		Args:    NoArgs,
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, _ []string) error {
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
 			if watch {
-				return e.watch(ctx, c)
+				return e.watchStatus(ctx, c)
 			}
-			st, late, err := statusWithin(ctx, c, wait)
+			st, timeoutErr, err := waitForSettledStatus(ctx, c, wait)
 			if err != nil {
 				return err
 			}
-			err = e.answer(st, func(b *strings.Builder) { e.printStatus(b, st) })
-			return cmp.Or(err, late)
+			err = e.printResult(st, func(b *strings.Builder) { e.printStatus(b, st) })
+			return cmp.Or(err, timeoutErr)
 		}),
 	}
 
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "go on, and show every change")
-	cmd.Flags().DurationVar(&wait, "wait", 0, "wait until all is in order, at most that `long`")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "keep running and show every change")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "wait up to this `duration` until the cluster is stable")
 	cmd.Flags().Lookup("wait").NoOptDefVal = "2m"
 	cmd.MarkFlagsMutuallyExclusive("watch", "wait")
 	return cmd
 }
 
-// statusWithin returns the status as soon as all is in order, or what it is at the end of
-// the time, with an error that says so.
-func statusWithin(ctx context.Context, c *api.Client, patience time.Duration) (st api.Status, late, err error) {
-	const again = 200 * time.Millisecond
+// waitForSettledStatus returns the status as soon as the cluster is stable. After the timeout it
+// returns the current status and a timeout error.
+func waitForSettledStatus(ctx context.Context, c *api.Client, timeout time.Duration) (st api.Status, timeoutErr, err error) {
+	const retryInterval = 200 * time.Millisecond
 	for begun := time.Now(); ; {
 		st, err = c.Status(ctx)
 		switch {
-		case patience == 0, err == nil && st.IsSettled():
+		case timeout == 0, err == nil && st.IsSettled():
 			return st, nil, err
-		case time.Since(begun) > patience:
-			return st, fail(exitTimeout, "not all is in order after %s", patience), err
+		case time.Since(begun) > timeout:
+			return st, exitErrorf(exitTimeout, "the cluster is not stable after %s", timeout), err
 		}
 		select {
 		case <-ctx.Done():
 			return st, nil, ctx.Err()
-		case <-time.After(again): // an agent that has just started does not answer yet
+		case <-time.After(retryInterval): // an agent that has just started does not respond yet
 		}
 	}
 }
 
-// printStatus writes the status for people: the cluster, the nodes, and what
-// is out of order.
+// printStatus prints the cluster summary, the nodes and their problems as text.
 func (e *Env) printStatus(b *strings.Builder, st api.Status) {
-	e.head(b, st)
-	nodeTable(b, st)
-	endpointTable(b, st)
-	e.wouldDo(b, st)
-	e.attention(b, st)
+	e.printSummary(b, st)
+	printNodeTable(b, st)
+	printEndpointTable(b, st)
+	e.printPlannedSteps(b, st)
+	e.printProblems(b, st)
 }
 
-func (e *Env) head(b *strings.Builder, st api.Status) {
+func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 	head := fmt.Sprintf("%s: %s", Printable(st.Cluster), st.Headline())
 	if st.HasRecord {
 		head += fmt.Sprintf(", epoch %d", st.Epoch)
 	}
-	fmt.Fprint(b, e.paint(bold, head))
-	if age, ok := since(st.Since, st.At); ok {
+	fmt.Fprint(b, e.colorize(bold, head))
+	if age, ok := elapsedBetween(st.Since, st.At); ok {
 		fmt.Fprintf(b, " for %s", age)
 	}
 	fmt.Fprintf(b, " (seen from %s)\n", st.Node)
 	if st.Store.Unreachable && st.HasRecord {
-		fmt.Fprintln(b, e.paint(yellow, "  this is what was so when the store last answered this node; it does not answer now"))
+		fmt.Fprintln(b, e.colorize(yellow, "  the store is unreachable from this node; this is the last known state"))
 	}
 	line := func(name, text string) {
 		if text != "" {
@@ -104,51 +103,51 @@ func (e *Env) head(b *strings.Builder, st api.Status) {
 	label := "failover"
 	for _, text := range readinessLines(st.Readiness) {
 		if st.Readiness.State != cluster.FailoverReady {
-			text = e.paint(yellow, text)
+			text = e.colorize(yellow, text)
 		}
 		line(label, text)
 		label = ""
 	}
 	if p := st.Paused; p != nil {
-		line("paused", e.paint(yellow, Printable(fmt.Sprintf("by %s at %s: %s", p.By, timeline.Moment(p.At),
+		line("paused", e.colorize(yellow, Printable(fmt.Sprintf("by %s at %s: %s", p.By, timeline.Moment(p.At),
 			cmp.Or(p.Why, "no reason given")))))
 	}
 	for _, m := range st.Maintenance {
-		line("maintained", e.paint(yellow, Printable(
+		line("maintained", e.colorize(yellow, Printable(
 			fmt.Sprintf("%s, by %s at %s: %s", m.Node, m.By, timeline.Moment(m.At), cmp.Or(m.Why, "no reason given")))))
 	}
 	if j := st.Rejoin; j != nil {
 		text := j.Rejoin.String()
-		if j.At != "" { // nobody asked for one that began by itself
+		if j.At != "" { // an automatic rejoin has no request time
 			text += " at " + timeline.Moment(j.At)
 		}
-		line("rejoin", Printable(text+": "+cmp.Or(j.Progress, "not begun")))
+		line("rejoin", Printable(text+": "+cmp.Or(j.Progress, "not started")))
 	}
 
 	if j := st.Rejoined; j != nil && j.Failed != "" {
-		line("rejoin", e.paint(red, Printable(fmt.Sprintf("the %s of %s failed: %s", j.Method, j.Node, j.Failed))))
+		line("rejoin", e.colorize(red, Printable(fmt.Sprintf("the %s of %s failed: %s", j.Method, j.Node, j.Failed))))
 	}
 	if len(st.HeldNodes) > 0 {
-		why := "as a person wants it"
+		why := "at the operator's request"
 		if j := st.Rejoined; j != nil && j.Failed != "" && slices.Contains(st.HeldNodes, j.Node) {
-			why = "until a person says how it comes back: baton rejoin"
+			why = "until an operator chooses a repair: baton rejoin"
 		}
 		line("held", fmt.Sprintf("%s, %s", api.JoinNames(st.HeldNodes), why))
 	}
 
 	if st.Mode == cluster.ModeObserve {
-		line("mode", e.paint(yellow, "observe: nothing is done, only explained"))
+		line("mode", e.colorize(yellow, "observe: Baton only reports what it would do"))
 	}
 	if w := st.ObservePlan; w != nil {
-		for _, said := range wouldText(*w) {
-			line(said.about, said.text)
+		for _, item := range observePlanLines(*w) {
+			line(item.label, item.text)
 		}
 	}
 
 	for _, waiting := range st.Waiting {
 		line("waits for", waitText(waiting))
 	}
-	if st.Verdict != nil && (st.HasRecord || st.ObservePlan == nil) { // Would says the same, and more
+	if st.Verdict != nil && (st.HasRecord || st.ObservePlan == nil) { // the observe mode plan already includes the verdict
 		line("no action", timeline.Because(st.Verdict.Reason, st.Verdict.Detail))
 	}
 	for _, q := range st.Requests {
@@ -175,7 +174,7 @@ func leaseText(st api.Status) string {
 	if st.Lease.Holder == "" {
 		return ""
 	}
-	text := fmt.Sprintf("%s, renewed %d ms ago of %d", st.Lease.Holder, st.Lease.AgeMS, st.Lease.LengthMS)
+	text := fmt.Sprintf("%s, renewed %d ms ago, lasts %d ms", st.Lease.Holder, st.Lease.AgeMS, st.Lease.LengthMS)
 	if st.Lease.Overdue {
 		text += ", overdue"
 	}
@@ -189,7 +188,7 @@ func acksText(st api.Status) string {
 	case a.K == 0:
 		return "asynchronous: a failover may lose the newest transactions"
 	case len(a.Members) == 0:
-		return fmt.Sprintf("%s, but nobody acknowledges: only %s's data may be elected", a.Durability, st.Primary)
+		return fmt.Sprintf("%s, but no replica acknowledges: only %s's data may be elected", a.Durability, st.Primary)
 	default:
 		return fmt.Sprintf("%s, acknowledged by %d of %s", a.Durability, a.K, api.JoinNames(a.Members))
 	}
@@ -201,7 +200,7 @@ func storeText(s api.StoreStatus) string {
 		text = fmt.Sprintf("%d of %d members, leader %s", s.Healthy, s.Members, OrDash(string(s.Leader)))
 	}
 	if s.Unreachable {
-		text = strings.TrimSuffix("no majority answers; "+text, "; ")
+		text = strings.TrimSuffix("no quorum is reachable; "+text, "; ")
 	}
 	if s.Detail != "" {
 		text = strings.TrimPrefix(text+": "+Printable(s.Detail), ": ")
@@ -229,29 +228,29 @@ func requestText(q cluster.Request) string {
 	return Printable(text)
 }
 
-func nodeTable(b *strings.Builder, st api.Status) {
+func printNodeTable(b *strings.Builder, st api.Status) {
 	fmt.Fprintln(b)
 	w := NewTable(b)
 	fmt.Fprintln(w, "NODE\tPART\tSITE\tSERVER\tFOLLOWS\tBEHIND\tLAG\tACKS\tGATE\tADDRESSES\tAGENT")
 	for _, r := range st.Nodes {
-		columns := []string{serverText(r), followsText(r), lagColumns(r), ackText(st, r),
+		columns := []string{serverText(r), replicationSourceText(r), lagColumns(r), ackText(st, r),
 			OrDash(r.Gate), OrDash(addressesText(r))}
-		if r.Part == api.RoleUnreachable { // what it said last may be long past
+		if r.Part == api.RoleUnreachable { // its last report may be outdated
 			columns = []string{"?", "?", "?", "?", ackText(st, r), "?", "?"}
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, r.Part, OrDash(r.Site), strings.Join(columns, "\t"), agentText(r))
 	}
-	w.Flush() // into a Builder, which takes everything
+	w.Flush() // writing to a strings.Builder cannot fail
 }
 
-// endpointTable shows where clients are led beside the addresses of the nodes.
-func endpointTable(b *strings.Builder, st api.Status) {
+// printEndpointTable prints the targets of the endpoints other than VIPs.
+func printEndpointTable(b *strings.Builder, st api.Status) {
 	if len(st.Endpoints) == 0 {
 		return
 	}
 	fmt.Fprintln(b)
 	w := NewTable(b)
-	fmt.Fprintln(w, "ENDPOINT\tKIND\tLEADS TO\tWANTED\tREPAIRED\tBECAUSE")
+	fmt.Fprintln(w, "ENDPOINT\tKIND\tPOINTS TO\tWANTED\tREPAIRED\tBECAUSE")
 	for _, l := range st.Endpoints {
 		to := OrDash(string(l.To))
 		if !l.Settled && l.To == l.Wanted {
@@ -259,11 +258,11 @@ func endpointTable(b *strings.Builder, st api.Status) {
 		}
 		switch {
 		case l.Wanted == "":
-			to = "stands by, not ready"
+			to = "standby, not ready"
 		case l.TargetUnknown:
 			to = "not known"
 		case l.Unverifiable:
-			to = "told " + string(l.Wanted) + ", cannot be asked"
+			to = "set to " + string(l.Wanted) + ", not verifiable"
 		}
 
 		name := l.Endpoint
@@ -274,10 +273,10 @@ func endpointTable(b *strings.Builder, st api.Status) {
 			l.RepairCount, OrDash(Printable(l.Because)))
 	}
 
-	w.Flush() // into a Builder, which takes everything
+	w.Flush() // writing to a strings.Builder cannot fail
 }
 
-// addressesText lists a node's virtual addresses, first those for writers.
+// addressesText lists a node's VIPs, starting with those for writers.
 func addressesText(r api.NodeStatus) string {
 	all := slices.Clone(r.Addresses)
 	for _, ip := range r.Readers {
@@ -300,14 +299,14 @@ func serverText(r api.NodeStatus) string {
 	return "up, writable"
 }
 
-func followsText(r api.NodeStatus) string {
+func replicationSourceText(r api.NodeStatus) string {
 	switch {
 	case r.Follows == "":
 		return "-"
 	case r.ReplError != "":
 		return OrDash(r.Follows) + ", broken"
 	case !r.Receiving:
-		return OrDash(r.Follows) + ", silent"
+		return OrDash(r.Follows) + ", not receiving"
 	}
 	return OrDash(r.Follows)
 }
@@ -340,53 +339,53 @@ func agentText(r api.NodeStatus) string {
 	return timeline.Duration(time.Duration(*r.AgentAgeMS)*time.Millisecond) + " ago"
 }
 
-// attention lists what a person should know of, node by node.
-func (e *Env) attention(b *strings.Builder, st api.Status) {
+// printProblems lists each node's problems that need the operator's attention.
+func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 	var lines []string
 	for _, r := range st.Nodes {
 		if slices.ContainsFunc(st.Maintenance, func(m cluster.Maintenance) bool { return m.Node == r.Name }) {
-			continue // somebody works on it and knows
+			continue // problems are expected during maintenance
 		}
-		say := func(lead, text string) {
+		add := func(prefix, text string) {
 			if text != "" {
-				lines = append(lines, fmt.Sprintf("  %s: %s", r.Name, Printable(lead+text)))
+				lines = append(lines, fmt.Sprintf("  %s: %s", r.Name, Printable(prefix+text)))
 			}
 		}
 
 		if r.Part == api.RoleUnreachable {
-			say("", "its agent is not to be heard of")
+			add("", "its agent does not respond")
 		}
 		if r.Mode == cluster.ModeObserve && slices.ContainsFunc(st.Nodes,
 			func(o api.NodeStatus) bool { return o.Mode == cluster.ModeActive && o.Part != api.RoleUnreachable }) {
-			say("", "its agent only observes (mode: observe): it is never promoted, and its acknowledgement is not counted on")
+			add("", "its agent is in observe mode (mode: observe): the node is never promoted, and its acknowledgements do not count")
 		}
 		for _, lack := range r.MissingPrerequisites {
-			say("in the way of mode: active: ", lack)
+			add("blocks mode: active: ", lack)
 		}
-		say("held, does not follow: ", r.Held)
-		say("has transactions that the primary lacks: ", r.Errant)
-		say("that is ", r.Lost)
-		say("replication: ", r.ReplError)
+		add("held, not replicating: ", r.Held)
+		add("has transactions that the primary lacks: ", r.Errant)
+		add("that is ", r.Lost)
+		add("replication: ", r.ReplError)
 		if r.ConfigDiffers {
-			say("runs with other settings than ", string(st.Node))
+			add("its settings differ from those of ", string(st.Node))
 		}
-		say("its server does not answer ", api.JoinNames(r.Unreachable))
+		add("its server is unreachable from ", api.JoinNames(r.Unreachable))
 		for _, c := range r.Conditions {
-			say("", timeline.Because(c.Reason, c.Detail))
+			add("", timeline.Because(c.Reason, c.Detail))
 		}
 	}
 
 	if len(lines) == 0 {
 		return
 	}
-	fmt.Fprintf(b, "\n%s\n", e.paint(bold, "attention"))
+	fmt.Fprintf(b, "\n%s\n", e.colorize(bold, "attention"))
 	for _, l := range lines {
-		fmt.Fprintln(b, e.paint(red, l))
+		fmt.Fprintln(b, e.colorize(red, l))
 	}
 }
 
-// since is how long ago a wall-clock time was, for people.
-func since(from, to string) (time.Duration, bool) {
+// elapsedBetween returns the time between two RFC 3339 timestamps, rounded to seconds.
+func elapsedBetween(from, to string) (time.Duration, bool) {
 	a, errA := time.Parse(time.RFC3339, from)
 	b, errB := time.Parse(time.RFC3339, to)
 	if errA != nil || errB != nil || b.Before(a) {

@@ -14,16 +14,16 @@ import (
 )
 
 func newStoreCommand(e *Env) *cobra.Command {
-	return group("store", "Look at the store that the nodes share, and replace its members",
-		group("member", "The members of the store: one in each agent", newMemberListCommand(e), newMemberReplaceCommand(e)))
+	return newGroupCommand("store", "Inspect the cluster's store and replace its members",
+		newGroupCommand("member", "Manage the store members, one in each agent", newMemberListCommand(e), newMemberReplaceCommand(e)))
 }
 
 func newMemberListCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "Show every member of the store and whether it answers",
+		Use: "list", Short: "List the store members and whether they respond",
 		Example: "  baton store member list\n  baton store member list -o json",
 		Args:    NoArgs,
-		RunE:    show(e, (*api.Client).StoreMembers, printMembers),
+		RunE:    showDocument(e, (*api.Client).StoreMembers, printMembers),
 	}
 }
 
@@ -31,23 +31,23 @@ func printMembers(b *strings.Builder, all []api.StoreMember) {
 	w := NewTable(b)
 	fmt.Fprintln(w, "NODE\tMEMBER\tSTATE\tLEADS\tANSWERS")
 	for _, m := range all {
-		leads, answers := "", "yes"
+		isLeader, responds := "", "yes"
 		if m.Leader {
-			leads = "yes"
+			isLeader = "yes"
 		}
 		if m.Error != "" {
-			answers = "no: " + m.Error
+			responds = "no: " + m.Error
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", OrDash(string(m.Node)), m.ID, m.State, OrDash(leads), Printable(answers))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", OrDash(string(m.Node)), m.ID, m.State, OrDash(isLeader), Printable(responds))
 	}
 	w.Flush()
 }
 
 func newMemberReplaceCommand(e *Env) *cobra.Command {
 	var yes bool
-	var p patience
+	var p waitFlags
 	cmd := &cobra.Command{
-		Use: "replace NODE", Short: "Give the place of a member whose data is lost to a new one",
+		Use: "replace NODE", Short: "Replace a store member whose data is lost",
 		Long: `For a node whose store directory was lost, wiped or damaged, or whose host was
 made anew under the same name. Such a member must not start again as the one it
 was: it has forgotten what it voted for. Run this on another node. It
@@ -65,19 +65,19 @@ the primary do not notice.`,
 		Example: `  baton store member replace db3
   baton store member replace db3 --yes --timeout 10m
   baton store member replace db3 --yes --wait=false -o json`,
-		Args: takes(1, 1, "%[1]s takes the name of one node; `baton store member list` lists them"),
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
+		Args: argsBetween(1, 1, "%[1]s takes the name of one node; `baton store member list` lists them"),
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
 			return e.replaceMember(ctx, c, cluster.NodeName(args[0]), yes, p)
 		}),
 	}
 
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	p.register(cmd, "wait until the new member has its vote; --wait=false ends once it is invited", 2*time.Minute)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	p.register(cmd, "wait until the new member is a voter; --wait=false returns once it is invited", 2*time.Minute)
 	return cmd
 }
 
-func (e *Env) replaceMember(ctx context.Context, c *api.Client, n cluster.NodeName, yes bool, p patience) error {
-	if err := e.confirm(yes, fmt.Sprintf("Replace the store's member of %s? What is left of its data will never be let in again.", n)); err != nil {
+func (e *Env) replaceMember(ctx context.Context, c *api.Client, n cluster.NodeName, yes bool, p waitFlags) error {
+	if err := e.confirm(yes, fmt.Sprintf("Replace the store member of %s? Its old data can never be used again.", n)); err != nil {
 		return err
 	}
 	m, err := c.ReplaceMember(ctx, n)
@@ -86,23 +86,23 @@ func (e *Env) replaceMember(ctx context.Context, c *api.Client, n cluster.NodeNa
 	}
 	if p.wait {
 		if !e.JSON() {
-			fmt.Fprintf(e.Err, "%s is invited: baton must be started there now, with an empty store directory (here that is %s)\n", n, m.Directory)
+			fmt.Fprintf(e.Err, "%s is invited: start baton on that node now, with an empty store directory (on this node it is %s)\n", n, m.Directory)
 		}
 		waiting, cancel := context.WithTimeout(ctx, p.timeout)
 		defer cancel()
 		m, err = c.AwaitMember(waiting, m)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
-			return fail(exitTimeout, "%s is invited and has no vote yet after %s (%s): see that baton runs there, with an empty store directory, then run this again", n, p.timeout, m.State)
+			return exitErrorf(exitTimeout, "%s is invited but is not a voter after %s (%s): check that baton is running there with an empty store directory, then run this command again", n, p.timeout, m.State)
 		case err != nil:
-			return fmt.Errorf("%s is invited and has no vote yet; run this again: %w", n, err)
+			return fmt.Errorf("%s is invited but is not a voter yet; run this command again: %w", n, err)
 		}
 	}
 
-	return e.answer(m, func(b *strings.Builder) {
-		line := fmt.Sprintf("%s is invited: start baton there, with an empty store directory (here that is %s), then run this again without --wait=false", n, m.Directory)
+	return e.printResult(m, func(b *strings.Builder) {
+		line := fmt.Sprintf("%s is invited: start baton on that node with an empty store directory (on this node it is %s), then run this command again without --wait=false", n, m.Directory)
 		if m.State == api.MemberVoter {
-			line = fmt.Sprintf("%s has a new member of the store, with a vote", n)
+			line = fmt.Sprintf("%s has a new voting store member", n)
 		}
 		fmt.Fprintln(b, line)
 	})

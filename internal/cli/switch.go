@@ -17,7 +17,7 @@ import (
 
 func newSwitchoverCommand(e *Env) *cobra.Command {
 	return e.switchCommand(cluster.RequestSwitchover, &cobra.Command{
-		Short: "Move the write role as planned, with nothing lost and no connect refused",
+		Short: "Move the primary role to another node without losing writes or refusing connections",
 		Long: `Asks the cluster to hand the write role over. The candidate catches up and open
 transactions end while clients write. Then clients are blocked for at most
 timing.max_block, and the addresses move. If the candidate cannot keep up, the
@@ -35,7 +35,7 @@ attempt that meets a lock is undone after half of timing.max_block and repeated.
 func newFailoverCommand(e *Env) *cobra.Command {
 	var force, yes bool
 	cmd := e.switchCommand(cluster.RequestFailover, &cobra.Command{
-		Short: "Take the write role from the primary by force",
+		Short: "Fence the primary and promote another node",
 		Long: `Asks the cluster to fence the primary and elect another one, whether or not it
 still works. Use switchover while the primary is well.
 
@@ -45,53 +45,54 @@ An election waits for the promises that show every acknowledged transaction.
   baton failover --to db3 --yes
   baton failover --force --dry-run
   baton failover --force`,
-	}, &force, func(st api.Status) error { return e.confirm(yes, failoverQuestion(st, force)) })
-	cmd.Flags().BoolVar(&force, "force", false, "elect without the promises that are missing: acknowledged writes may be lost")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	}, &force, func(st api.Status) error { return e.confirm(yes, failoverPrompt(st, force)) })
+	cmd.Flags().BoolVar(&force, "force", false, "elect without the missing promises: acknowledged writes may be lost")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
-// switchCommand completes a command that asks for a switch, if sure agrees.
+// switchCommand adds the common flags and logic to the switchover or failover command. confirm runs
+// before the request is submitted and can cancel it.
 func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command, force *bool,
-	sure func(api.Status) error) *cobra.Command {
+	confirm func(api.Status) error) *cobra.Command {
 	var to, why, at string
 	var dryRun, slowWriters bool
-	var p patience
+	var p waitFlags
 	cmd.Use, cmd.Args = string(kind), NoArgs
-	cmd.RunE = e.withDaemon(func(ctx context.Context, c *api.Client, _ []string) error {
+	cmd.RunE = e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
 		st, err := c.Status(ctx)
 		if err != nil {
 			return err
 		}
 		if dryRun {
-			return e.dryRun(st, kind, cluster.NodeName(to), *force)
+			return e.printDryRun(st, kind, cluster.NodeName(to), *force)
 		}
-		due, err := dueAt(at, time.Now())
+		due, err := parseScheduleTime(at, time.Now())
 		if err != nil {
 			return err
 		}
-		if err := sure(st); err != nil {
+		if err := confirm(st); err != nil {
 			return err
 		}
-		return e.ask(ctx, c, api.OperationRequest{Kind: kind, To: cluster.NodeName(to), Force: *force, Why: why, Epoch: st.Epoch, At: due,
+		return e.submitRequest(ctx, c, api.OperationRequest{Kind: kind, To: cluster.NodeName(to), Force: *force, Why: why, Epoch: st.Epoch, At: due,
 			SlowWriters: slowWriters}, p)
 	})
 	timeout := time.Minute
 	if kind == cluster.RequestSwitchover {
 		timeout = 10 * time.Minute // longer than the default catch-up and handoff of every profile
 		cmd.Flags().BoolVar(&slowWriters, "slow-writers", false, "delay commits on the primary until the candidate has caught up")
-		cmd.Flags().StringVar(&at, "at", "", "do it then: `time` such as 03:10, or \"2026-03-01 03:10\", by this host's clock")
+		cmd.Flags().StringVar(&at, "at", "", "schedule the switchover for this local `time`, such as 03:10 or \"2026-03-01 03:10\"")
 	}
 
-	cmd.Flags().StringVar(&to, "to", "", "`node` that is to become primary (default: the best one)")
+	cmd.Flags().StringVar(&to, "to", "", "the `node` to promote (default: the best candidate)")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would happen")
 	p.register(cmd, "wait until it is done; --wait=false returns the request's id", timeout)
-	cmd.Flags().StringVar(&why, "why", "", "`text` for the log and the history")
+	cmd.Flags().StringVar(&why, "why", "", "reason `text` for the audit log and the history")
 	return cmd
 }
 
-func failoverQuestion(st api.Status, force bool) string {
-	question := fmt.Sprintf("Take the write role of cluster %s away from %s", st.Cluster, OrDash(string(st.Primary)))
+func failoverPrompt(st api.Status, force bool) string {
+	question := fmt.Sprintf("Fail over cluster %s from its primary %s", st.Cluster, OrDash(string(st.Primary)))
 	if st.Primary == "" {
 		question = fmt.Sprintf("Elect a primary for cluster %s", st.Cluster)
 	}
@@ -101,8 +102,8 @@ func failoverQuestion(st api.Status, force bool) string {
 	return question + "?"
 }
 
-// ask submits a request and, if wanted, waits for what becomes of it.
-func (e *Env) ask(ctx context.Context, c *api.Client, a api.OperationRequest, p patience) error {
+// submitRequest submits a request and, if p.wait is set, waits for its result.
+func (e *Env) submitRequest(ctx context.Context, c *api.Client, a api.OperationRequest, p waitFlags) error {
 	state, err := c.Submit(ctx, a)
 	if err != nil {
 		return err
@@ -111,10 +112,10 @@ func (e *Env) ask(ctx context.Context, c *api.Client, a api.OperationRequest, p 
 		waiting, cancel := context.WithTimeout(ctx, p.timeout)
 		defer cancel()
 		if state, err = c.Await(waiting, state.ID); err != nil {
-			if interrupted(ctx) && a.Kind == cluster.RequestSwitchover {
+			if isInterrupted(ctx) && a.Kind == cluster.RequestSwitchover {
 				e.withdraw(ctx, c, state.ID)
 			}
-			return unsettled(ctx, state, err, p.timeout)
+			return unknownOutcomeError(ctx, state, err, p.timeout)
 		}
 	}
 
@@ -123,29 +124,29 @@ func (e *Env) ask(ctx context.Context, c *api.Client, a api.OperationRequest, p 
 			return err
 		}
 	}
-	return e.settle(state, a.Kind)
+	return e.printRequestResult(state, a.Kind)
 }
 
-// unsettled says that a request is in, and that what became of it is not known.
-func unsettled(ctx context.Context, state api.RequestState, err error, timeout time.Duration) error {
+// unknownOutcomeError returns the error for a submitted request whose result is unknown.
+func unknownOutcomeError(ctx context.Context, state api.RequestState, err error, timeout time.Duration) error {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
-		return fail(exitTimeout, "request %s is %s after %s; it may go on, see `baton status`",
+		return exitErrorf(exitTimeout, "request %s is %s after %s; it may continue, see `baton status`",
 			state.ID, state.Status, timeout)
 	case errors.Is(err, api.ErrUnreachable):
-		return fmt.Errorf("request %s was %s when the daemon hung up; see `baton status` on any node: %w", state.ID,
+		return fmt.Errorf("request %s was %s when the connection to the agent was lost; see `baton status` on any node: %w", state.ID,
 			state.Status, err)
 	}
 	return fmt.Errorf("request %s was %s: %w", state.ID, state.Status, err)
 }
 
-// settle turns a request's state into a line or into an error.
-func (e *Env) settle(s api.RequestState, kind cluster.RequestKind) error {
+// printRequestResult prints a request's state, or returns an error if it was refused or failed.
+func (e *Env) printRequestResult(s api.RequestState, kind cluster.RequestKind) error {
 	switch s.Status {
 	case api.Refused:
-		return fail(exitRefused, "the cluster refused the %s: %s", kind, OrDash(s.Detail))
+		return exitErrorf(exitRefused, "the cluster refused the %s: %s", kind, OrDash(s.Detail))
 	case api.Failed:
-		return fail(exitFailed, "the %s failed: %s", kind, timeline.Because(s.Reason, s.Detail))
+		return exitErrorf(exitFailed, "the %s failed: %s", kind, timeline.Because(s.Reason, s.Detail))
 	}
 
 	if e.JSON() {
@@ -154,70 +155,70 @@ func (e *Env) settle(s api.RequestState, kind cluster.RequestKind) error {
 	var line string
 	switch {
 	case s.Status == api.Waits:
-		line = fmt.Sprintf("%s is planned %s; `baton planned cancel %s` forgets it", kind, s.Detail, s.ID)
+		line = fmt.Sprintf("%s is scheduled %s; cancel it with `baton planned cancel %s`", kind, s.Detail, s.ID)
 	case s.Status != api.Done:
 		line = fmt.Sprintf("%s is %s", s.ID, s.Status)
 	case kind == cluster.RequestPause:
-		line = "paused: nothing automatic happens until `baton resume`"
+		line = "paused: Baton takes no automatic action until `baton resume`"
 	case kind == cluster.RequestResume:
 		line = "resumed"
 	case kind == cluster.RequestMaintenance:
-		line = "in maintenance: it is not promoted and left alone until `baton maintenance NODE off`"
+		line = "in maintenance: the node is not promoted or repaired until `baton maintenance NODE off`"
 	case kind == cluster.RequestMaintenanceEnd:
-		line = "the maintenance is over"
+		line = "maintenance has ended"
 	case kind == cluster.RequestRejoin:
 		line = s.Detail
 	default:
-		line = fmt.Sprintf("%s is primary at epoch %d; `baton history %d` shows where the time went", s.Primary, s.Epoch,
+		line = fmt.Sprintf("%s is primary at epoch %d; `baton history %d` shows the timeline", s.Primary, s.Epoch,
 			s.Epoch)
 	}
 
-	return e.say(line + "\n")
+	return e.printText(line + "\n")
 }
 
-// planned is what a dry run answers.
-type planned struct {
-	Kind     cluster.RequestKind `json:"kind"`
-	Cluster  string              `json:"cluster"`
-	Epoch    cluster.Epoch       `json:"epoch"`
-	Primary  cluster.NodeName    `json:"primary,omitempty"`
-	Asked    cluster.NodeName    `json:"asked_for,omitempty"`
-	Promoted cluster.NodeName    `json:"promoted,omitempty"` // empty: nobody
-	Refused  string              `json:"refused,omitempty"`
-	Plan     api.SwitchPlan      `json:"plan"`
-	Force    bool                `json:"force,omitempty"`
+// dryRunResult is the JSON output of a dry run.
+type dryRunResult struct {
+	Kind      cluster.RequestKind `json:"kind"`
+	Cluster   string              `json:"cluster"`
+	Epoch     cluster.Epoch       `json:"epoch"`
+	Primary   cluster.NodeName    `json:"primary,omitempty"`
+	Requested cluster.NodeName    `json:"asked_for,omitempty"`
+	Promoted  cluster.NodeName    `json:"promoted,omitempty"` // empty if no node would be promoted
+	Refused   string              `json:"refused,omitempty"`
+	Plan      api.SwitchPlan      `json:"plan"`
+	Force     bool                `json:"force,omitempty"`
 	// Readiness is the verdict on an automatic failover, as in `baton status`.
 	Readiness *cluster.Readiness `json:"readiness,omitempty"`
 }
 
-// dryRun shows a plan. It ends as the switch itself would begin: refused, if
-// it would be.
-func (e *Env) dryRun(st api.Status, kind cluster.RequestKind, to cluster.NodeName, force bool) error {
+// printDryRun prints the plan of a switch. If the switch would be refused, it returns the same exit
+// code as the real request.
+func (e *Env) printDryRun(st api.Status, kind cluster.RequestKind, to cluster.NodeName, force bool) error {
 	if st.Preview == nil {
-		return fail(exitFailed, "the daemon on %s made no preview; see `baton status`", st.Node)
+		return exitErrorf(exitFailed, "the agent on %s returned no preview; see `baton status`", st.Node)
 	}
-	p := planned{Kind: kind, Cluster: st.Cluster, Epoch: st.Epoch, Primary: st.Primary,
-		Asked: to, Plan: st.Preview.Switchover, Force: force, Readiness: st.Readiness}
+	p := dryRunResult{Kind: kind, Cluster: st.Cluster, Epoch: st.Epoch, Primary: st.Primary,
+		Requested: to, Plan: st.Preview.Switchover, Force: force, Readiness: st.Readiness}
 	switch {
 	case force && st.Preview.ForcedFailover == nil:
-		return fail(exitFailed, "the agent on %s is too old to preview --force; upgrade it, or ask another node", st.Node)
+		return exitErrorf(exitFailed, "the agent on %s is too old to preview --force; upgrade it, or ask another node", st.Node)
 	case force:
 		p.Plan = *st.Preview.ForcedFailover
 	case kind == cluster.RequestFailover:
 		p.Plan = st.Preview.Failover
 	}
-	p.Promoted, p.Refused = promoted(p.Plan, st, to)
-	if err := e.answer(p, func(b *strings.Builder) { printPlan(b, p) }); err != nil {
+	p.Promoted, p.Refused = resolveCandidate(p.Plan, st, to)
+	if err := e.printResult(p, func(b *strings.Builder) { printSwitchPlan(b, p) }); err != nil {
 		return err
 	}
 	if p.Refused != "" {
-		return fail(exitRefused, "the cluster would refuse the %s: %s", kind, Printable(p.Refused))
+		return exitErrorf(exitRefused, "the cluster would refuse the %s: %s", kind, Printable(p.Refused))
 	}
 	return nil
 }
 
-// promoted is who would become primary, or why nobody would.
-func promoted(plan api.SwitchPlan, st api.Status, to cluster.NodeName) (cluster.NodeName, string) {
+// resolveCandidate returns the node that would become primary, or the reason why none would.
+func resolveCandidate(plan api.SwitchPlan, st api.Status, to cluster.NodeName) (cluster.NodeName, string) {
 	switch {
 	case plan.Refused != "":
 		return "", plan.Refused
@@ -230,7 +231,7 @@ func promoted(plan api.SwitchPlan, st api.Status, to cluster.NodeName) (cluster.
 		}
 		return plan.Candidate, ""
 	case to == st.Primary:
-		return "", fmt.Sprintf("%s is the primary already", to)
+		return "", fmt.Sprintf("%s is already the primary", to)
 	}
 
 	for _, a := range plan.Rejected {
@@ -242,12 +243,12 @@ func promoted(plan api.SwitchPlan, st api.Status, to cluster.NodeName) (cluster.
 		}
 	}
 	if plan.Blocked != nil && slices.ContainsFunc(st.Nodes, func(r api.NodeStatus) bool { return r.Name == to && r.Role == cluster.DataRole }) {
-		return promoted(plan, st, "") // the election would not come to compare the nodes
+		return resolveCandidate(plan, st, "") // the election would stop before it compares the nodes
 	}
-	return "", fmt.Sprintf("%q is no data node of cluster %s", to, st.Cluster)
+	return "", fmt.Sprintf("%q is not a data node of cluster %s", to, st.Cluster)
 }
 
-func printPlan(b *strings.Builder, p planned) {
+func printSwitchPlan(b *strings.Builder, p dryRunResult) {
 	fmt.Fprintf(b, "%s: %s at epoch %d would ", p.Cluster, p.Kind, p.Epoch)
 	if p.Refused != "" {
 		fmt.Fprintln(b, "be refused")
@@ -264,9 +265,9 @@ func printPlan(b *strings.Builder, p planned) {
 	if len(p.Plan.Rejected) > 0 {
 		fmt.Fprintln(b)
 		w := NewTable(b)
-		fmt.Fprintln(w, "PASSED OVER\tWHY\tWITH --to")
+		fmt.Fprintln(w, "REJECTED\tWHY\tWITH --to")
 		if p.Promoted != "" && p.Promoted != p.Plan.Candidate {
-			fmt.Fprintf(w, "%s\tnot asked for\tyes\n", p.Plan.Candidate)
+			fmt.Fprintf(w, "%s\tnot requested\tyes\n", p.Plan.Candidate)
 		}
 		for _, a := range p.Plan.Rejected {
 			if a.Node == p.Promoted {

@@ -14,7 +14,7 @@ import (
 )
 
 func newTokenCommand(e *Env) *cobra.Command {
-	cmd := group("token", "Say who may look at the cluster over the network, and steer it", e.addToken(), e.revokeToken())
+	cmd := newGroupCommand("token", "Manage API tokens", e.newTokenAddCommand(), e.newTokenRevokeCommand())
 	cmd.Long = `Lists the tokens of the cluster. Whoever shows one may use the web page and the API on the
 addresses of http.listen, on every node, and so may this program with --server. Of a
 token the cluster keeps a hash alone.
@@ -26,57 +26,57 @@ token the cluster keeps a hash alone.
   baton token add alice --role operator
   baton token add ci --role viewer --lasts 90d
   baton token revoke ci`
-	cmd.RunE = show(e, (*api.Client).Tokens, func(b *strings.Builder, all []api.TokenInfo) {
+	cmd.RunE = showDocument(e, (*api.Client).Tokens, func(b *strings.Builder, all []api.TokenInfo) {
 		w := NewTable(b)
-		fmt.Fprintln(w, "NAME\tMAY\tMADE BY\tAT\tUNTIL")
+		fmt.Fprintln(w, "NAME\tROLE\tCREATED BY\tAT\tUNTIL")
 		for _, t := range all {
 			until := "revoked"
 			if t.Expires != "" {
 				until = timeline.Moment(t.Expires)
 			}
 			if t.Expired {
-				until += ", over"
+				until += ", expired"
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", t.Name, t.Role, OrDash(t.By), timeline.Moment(t.Created), until)
 		}
-		w.Flush() // into a Builder, which takes everything
+		w.Flush() // writing to a strings.Builder cannot fail
 	})
 	return cmd
 }
 
-func (e *Env) addToken() *cobra.Command {
+func (e *Env) newTokenAddCommand() *cobra.Command {
 	var role, lasts string
 	cmd := &cobra.Command{
-		Use: "add NAME", Short: "Make a token, and show it this once",
+		Use: "add NAME", Short: "Create a token and show its secret once",
 		Long:    `Makes a token and writes it to standard output. Nobody can see it again.`,
 		Example: "  baton token add alice --role operator\n  baton token add ci --role viewer --lasts 90d > ci.token",
-		Args:    takes(1, 1, "%s takes the name of its owner, got %d arguments"),
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
+		Args:    argsBetween(1, 1, "%s takes the name of its owner, got %d arguments"),
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
 			if _, err := auth.ParseRole(role); err != nil {
-				return Usage("--role: %w", err)
+				return UsageErrorf("--role: %w", err)
 			}
-			d, err := days(lasts)
+			d, err := parseDurationWithDays(lasts)
 			if err != nil {
 				return err
 			}
-			asked := api.CreateTokenRequest{Name: args[0], Role: auth.Role(role)}
+			req := api.CreateTokenRequest{Name: args[0], Role: auth.Role(role)}
 			if d > 0 {
-				asked.ValidFor = d.String()
+				req.ValidFor = d.String()
 			}
-			t, err := c.AddToken(ctx, asked)
+			t, err := c.AddToken(ctx, req)
 			if err != nil {
 				return err
 			}
-			return e.answer(t, func(b *strings.Builder) { fmt.Fprintln(b, t.Token) })
+			return e.printResult(t, func(b *strings.Builder) { fmt.Fprintln(b, t.Token) })
 		}),
 	}
-	cmd.Flags().StringVar(&role, "role", string(auth.Viewer), "what it is good for: viewer, operator or administrator")
-	cmd.Flags().StringVar(&lasts, "lasts", "", "for how `long`, such as 90d or 12h (default: until it is revoked)")
+	cmd.Flags().StringVar(&role, "role", string(auth.Viewer), "the token's role: viewer, operator or administrator")
+	cmd.Flags().StringVar(&lasts, "lasts", "", "`duration` for which the token is valid, such as 90d or 12h (default: until it is revoked)")
 	return cmd
 }
 
-// days reads a length of time that may be given in days.
-func days(text string) (time.Duration, error) {
+// parseDurationWithDays parses a positive duration and also accepts the unit d for days.
+func parseDurationWithDays(text string) (time.Duration, error) {
 	if text == "" {
 		return 0, nil
 	}
@@ -86,35 +86,35 @@ func days(text string) (time.Duration, error) {
 		d *= 24
 	}
 	if err != nil || d <= 0 {
-		return 0, Usage("--lasts: %q is no length of time; write it as 90d or 12h", text)
+		return 0, UsageErrorf("--lasts: invalid duration %q; use a value such as 90d or 12h", text)
 	}
 	return d, nil
 }
 
-func (e *Env) revokeToken() *cobra.Command {
+func (e *Env) newTokenRevokeCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke NAME", Short: "End a token, and every login that was made with it",
+		Use: "revoke NAME", Short: "Revoke a token and end all sessions that use it",
 		Long:    `Ends a token at once on the node that is asked, and within five seconds on the others.`,
 		Example: "  baton token revoke ci",
-		Args:    takes(1, 1, "%s takes the name of a token, got %d arguments"),
-		RunE: e.withDaemon(func(ctx context.Context, c *api.Client, args []string) error {
+		Args:    argsBetween(1, 1, "%s takes the name of a token, got %d arguments"),
+		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
 			if err := c.RevokeToken(ctx, args[0]); err != nil {
 				return err
 			}
-			return e.answer(struct{}{}, func(b *strings.Builder) { fmt.Fprintf(b, "%s is revoked\n", Printable(args[0])) })
+			return e.printResult(struct{}{}, func(b *strings.Builder) { fmt.Fprintf(b, "%s is revoked\n", Printable(args[0])) })
 		}),
 	}
 }
 
 func newActionsCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "actions", Short: "Show who asked for what, from where, and what came of it",
+		Use: "actions", Short: "Show the audit log: who requested what, from where, and the result",
 		Long: `Lists what people and programs did with this cluster, the newest first: on any node, by
 command line, web page or API, and what they were refused. The cluster keeps the last
 thousand.`,
 		Example: "  baton actions\n  baton actions -o json | jq '.[0]'",
 		Args:    NoArgs,
-		RunE: show(e, (*api.Client).Actions, func(b *strings.Builder, all []auth.Action) {
+		RunE: showDocument(e, (*api.Client).Actions, func(b *strings.Builder, all []auth.Action) {
 			w := NewTable(b)
 			fmt.Fprintln(w, "AT\tWHO\tFROM\tWHAT\tRESULT\tWHY")
 			for _, a := range all {
@@ -125,7 +125,7 @@ thousand.`,
 				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", timeline.Moment(a.At), OrDash(a.Who.Name), Printable(from),
 					Printable(a.What), OrDash(strings.TrimSpace(a.Result+" "+a.Detail)), OrDash(a.Why))
 			}
-			w.Flush() // into a Builder, which takes everything
+			w.Flush() // writing to a strings.Builder cannot fail
 		}),
 	}
 }

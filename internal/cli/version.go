@@ -14,31 +14,31 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-// build says which build this is.
-type build struct {
+// buildInfo identifies this build.
+type buildInfo struct {
 	Version  string `json:"version"`
 	Commit   string `json:"commit,omitempty"`
 	Modified bool   `json:"modified,omitempty"` // built from a tree with uncommitted changes
-	Time     string `json:"time,omitempty"`     // of the commit
+	Time     string `json:"time,omitempty"`     // commit time
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
-	// Store is the version of the store that is built in: a daemon asks the program that is
-	// to replace it.
+	// Store is the version of the embedded store. An agent reads it from the new executable before
+	// an in-place restart.
 	Store string `json:"store"`
 }
 
-// What scripts/version.sh has the linker write here. A program that was built without it,
-// as by `go install`, knows its version from the Go command.
+// scripts/version.sh sets these variables through the linker. A build without it, such as `go
+// install`, takes its version from the Go build information.
 var version, commit, committed, modified string
 
-// Version names this build in one word, for logs and facts.
-func Version() string { return thisBuild().Version }
+// Version returns this build's version as one word, for logs and facts.
+func Version() string { return currentBuild().Version }
 
-func thisBuild() build {
-	b := build{Version: "unknown", Go: runtime.Version(),
+func currentBuild() buildInfo {
+	b := buildInfo{Version: "unknown", Go: runtime.Version(),
 		Platform: runtime.GOOS + "/" + runtime.GOARCH, Store: store.Release()}
-	if said, ok := debug.ReadBuildInfo(); ok {
-		b.readInfo(said)
+	if info, ok := debug.ReadBuildInfo(); ok {
+		b.readInfo(info)
 	}
 	if version == "" {
 		return b
@@ -51,14 +51,14 @@ func thisBuild() build {
 	return b
 }
 
-// pseudoVersion is how the Go command names a commit that is no release:
+// pseudoVersion matches the version that the Go command gives to an untagged commit, such as
 // v0.0.0-20261122025823-cf39f9a400d2.
 var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})(\+|$)`)
 
-func (b *build) readInfo(said *debug.BuildInfo) {
-	b.Version = said.Main.Version
+func (b *buildInfo) readInfo(info *debug.BuildInfo) {
+	b.Version = info.Main.Version
 
-	// From a module's address there is nothing but the version.
+	// A build from a module path has no VCS information, only the version.
 	if parts := pseudoVersion.FindStringSubmatch(b.Version); parts != nil {
 		b.Commit = parts[2]
 		if at, err := time.Parse("20060102150405", parts[1]); err == nil {
@@ -66,7 +66,7 @@ func (b *build) readInfo(said *debug.BuildInfo) {
 		}
 	}
 
-	for _, s := range said.Settings {
+	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":
 			b.Commit = s.Value
@@ -78,8 +78,8 @@ func (b *build) readInfo(said *debug.BuildInfo) {
 	}
 }
 
-// String is the build in one line.
-func (b build) String() string {
+// String returns the build information as one line.
+func (b buildInfo) String() string {
 	line := "baton " + b.Version
 	if b.Commit != "" {
 		line += " (" + b.Commit[:min(12, len(b.Commit))]
@@ -93,11 +93,11 @@ func (b build) String() string {
 
 func newVersionCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Say which build this is", Args: NoArgs,
+		Use: "version", Short: "Show the version of this build", Args: NoArgs,
 		Example: "  baton version\n  baton version -o json",
 		RunE: func(*cobra.Command, []string) error {
-			b := thisBuild()
-			return e.answer(b, func(text *strings.Builder) { fmt.Fprintln(text, b) })
+			b := currentBuild()
+			return e.printResult(b, func(text *strings.Builder) { fmt.Fprintln(text, b) })
 		},
 	}
 }

@@ -12,20 +12,20 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// redraw is how often a watched screen is drawn although nothing happened:
-// ages and positions move on without an event.
-const redraw = time.Second
+// watchRedrawInterval is how often the screen is redrawn without an event, because ages and
+// positions change without events.
+const watchRedrawInterval = time.Second
 
-// watch shows the cluster until a person has seen enough.
-func (e *Env) watch(ctx context.Context, c *api.Client) error {
+// watchStatus shows the cluster's changes until the user interrupts the command.
+func (e *Env) watchStatus(ctx context.Context, c *api.Client) error {
 	var err error
-	if e.Screen && !e.JSON() {
+	if e.IsTerminal && !e.JSON() {
 		err = e.watchScreen(ctx, c)
 	} else {
 		err = e.watchLines(ctx, c)
 	}
-	if interrupted(ctx) {
-		return nil // that is how one ends a watch
+	if isInterrupted(ctx) {
+		return nil // an interrupt is the normal way to end a watch
 	}
 	return err
 }
@@ -37,14 +37,14 @@ func (e *Env) watchLines(ctx context.Context, c *api.Client) error {
 		return err
 	}
 	defer stream.Close()
-	st, err := c.Status(ctx) // after the stream has begun: no change is missed between the two
+	st, err := c.Status(ctx) // read after the stream is open, so that no change is missed
 	if err != nil {
 		return err
 	}
 	if e.JSON() {
-		err = e.PrintLine(st)
+		err = e.PrintJSONLine(st)
 	} else {
-		err = e.say(fmt.Sprintf("%s %s: %s, epoch %d\n", timeline.Moment(st.At), st.Cluster, st.Headline(), st.Epoch))
+		err = e.printText(fmt.Sprintf("%s %s: %s, epoch %d\n", timeline.Moment(st.At), st.Cluster, st.Headline(), st.Epoch))
 	}
 
 	for err == nil {
@@ -53,9 +53,9 @@ func (e *Env) watchLines(ctx context.Context, c *api.Client) error {
 			return err
 		}
 		if e.JSON() {
-			err = e.PrintLine(event)
+			err = e.PrintJSONLine(event)
 		} else {
-			err = e.say(fmt.Sprintf("%s %s\n", timeline.Moment(event.At), eventText(event)))
+			err = e.printText(fmt.Sprintf("%s %s\n", timeline.Moment(event.At), eventText(event)))
 		}
 	}
 	return err
@@ -78,42 +78,42 @@ func eventText(ev api.Event) string {
 		return text + ", by " + OrDash(string(r.By)) + ", " + timeline.Because(r.Reason, r.Detail)
 
 	case ev.Condition != nil && ev.Kind == api.ConditionEnded:
-		return fmt.Sprintf("%s: over: %s", ev.Node, timeline.Because(ev.Condition.Reason, ""))
+		return fmt.Sprintf("%s: resolved: %s", ev.Node, timeline.Because(ev.Condition.Reason, ""))
 	case ev.Condition != nil:
 		return fmt.Sprintf("%s: %s", ev.Node, timeline.Because(ev.Condition.Reason, ev.Condition.Detail))
 	case ev.Verdict != nil && ev.Verdict.Reason == cluster.NoReason:
-		return "nothing is held back any more"
+		return "no action is blocked any more"
 	case ev.Verdict != nil:
 		return "no action: " + timeline.Because(ev.Verdict.Reason, ev.Verdict.Detail)
 	case ev.Request != nil:
 		return fmt.Sprintf("request %s %s%s", ev.Request.ID, ev.Request.Status,
-			lead(": ", timeline.Because(ev.Request.Reason, ev.Request.Detail)))
+			prefixIfNotEmpty(": ", timeline.Because(ev.Request.Reason, ev.Request.Detail)))
 	}
 
 	return string(ev.Kind)
 }
 
-func lead(by, text string) string {
+func prefixIfNotEmpty(prefix, text string) string {
 	if text == "" {
 		return ""
 	}
-	return by + text
+	return prefix + text
 }
 
-// watchScreen redraws a terminal. A daemon that restarts is waited for.
+// watchScreen redraws the status on a terminal. It keeps running while the agent restarts.
 func (e *Env) watchScreen(ctx context.Context, c *api.Client) error {
 	changed := make(chan struct{}, 1)
 	ctx, stop := context.WithCancel(ctx)
 	listening := make(chan struct{})
 	defer func() { stop(); <-listening }()
-	tick := time.NewTicker(redraw)
+	tick := time.NewTicker(watchRedrawInterval)
 	defer tick.Stop()
 	go func() {
 		defer close(listening)
-		e.listen(ctx, c, changed)
+		e.forwardEvents(ctx, c, changed)
 	}()
 	for {
-		if err := e.draw(ctx, c); err != nil {
+		if err := e.drawStatus(ctx, c); err != nil {
 			return err
 		}
 		select {
@@ -125,11 +125,11 @@ func (e *Env) watchScreen(ctx context.Context, c *api.Client) error {
 	}
 }
 
-// listen says on changed that something happened, and reconnects at the pace
-// of the ticker when the daemon goes away.
-func (e *Env) listen(ctx context.Context, c *api.Client, changed chan<- struct{}) {
-	again := time.NewTicker(redraw)
-	defer again.Stop()
+// forwardEvents signals changed for every event. If the agent disconnects, it reconnects once per
+// watchRedrawInterval.
+func (e *Env) forwardEvents(ctx context.Context, c *api.Client, changed chan<- struct{}) {
+	retry := time.NewTicker(watchRedrawInterval)
+	defer retry.Stop()
 	for {
 		if stream, err := c.Events(ctx); err == nil {
 			for {
@@ -138,21 +138,21 @@ func (e *Env) listen(ctx context.Context, c *api.Client, changed chan<- struct{}
 				}
 				select {
 				case changed <- struct{}{}:
-				default: // it is about to be drawn anyway
+				default: // a redraw is already pending
 				}
 			}
 			stream.Close()
 		}
 
 		select {
-		case <-again.C:
+		case <-retry.C:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (e *Env) draw(ctx context.Context, c *api.Client) error {
+func (e *Env) drawStatus(ctx context.Context, c *api.Client) error {
 	var b strings.Builder
 	b.WriteString("\x1b[H\x1b[2J") // home, erase (ECMA-48)
 	st, err := c.Status(ctx)
@@ -160,11 +160,11 @@ func (e *Env) draw(ctx context.Context, c *api.Client) error {
 	case ctx.Err() != nil:
 		return nil
 	case errors.Is(err, api.ErrUnreachable):
-		fmt.Fprintln(&b, e.paint(red, Printable(err.Error())))
+		fmt.Fprintln(&b, e.colorize(red, Printable(err.Error())))
 	case err != nil:
 		return err
 	default:
 		e.printStatus(&b, st)
 	}
-	return e.say(b.String())
+	return e.printText(b.String())
 }

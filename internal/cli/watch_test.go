@@ -15,15 +15,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// running is a command that goes on, with its output read line by line.
-type running struct {
+// runningCommand is a long-running command whose output is read line by line.
+type runningCommand struct {
 	t     *testing.T
 	out   *bufio.Scanner
 	stop  func()
 	ended chan int
 }
 
-func begin(t *testing.T, e *Env, args ...string) *running {
+func startCommand(t *testing.T, e *Env, args ...string) *runningCommand {
 	t.Helper()
 	r, w := io.Pipe()
 	ctx, stop := context.WithCancel(t.Context())
@@ -31,9 +31,9 @@ func begin(t *testing.T, e *Env, args ...string) *running {
 	if e.width == nil {
 		e.width = func() int { return 100 }
 	}
-	b := &running{t: t, out: bufio.NewScanner(r), stop: stop, ended: make(chan int, 1)}
+	b := &runningCommand{t: t, out: bufio.NewScanner(r), stop: stop, ended: make(chan int, 1)}
 	go func() {
-		code := run(ctx, newRoot(e), args, e)
+		code := execute(ctx, newRootCommand(e), args, e)
 		w.Close()
 		b.ended <- code
 	}()
@@ -41,7 +41,7 @@ func begin(t *testing.T, e *Env, args ...string) *running {
 	return b
 }
 
-func (r *running) line() string {
+func (r *runningCommand) nextLine() string {
 	r.t.Helper()
 	if !r.out.Scan() {
 		r.t.Fatalf("the output has ended: %v", r.out.Err())
@@ -49,14 +49,14 @@ func (r *running) line() string {
 	return r.out.Text()
 }
 
-func TestWatchWritesALinePerChange(t *testing.T) {
+func TestWatch_PrintsOneLinePerChange(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	c := apitest.Start(t, socket, apitest.HealthyCluster())
-	w := begin(t, &Env{}, "status", "--watch", "--socket", socket)
-	got := []string{w.line()} // from here on the stream is open
+	w := startCommand(t, &Env{}, "status", "--watch", "--socket", socket)
+	got := []string{w.nextLine()} // the event stream is open after the first line
 	c.SetSnapshot(apitest.BrokenCluster())
 	for range 5 {
-		got = append(got, w.line())
+		got = append(got, w.nextLine())
 	}
 	want := []string{
 		"2026-03-01T03:10:00Z shop: steady, primary db1, epoch 7",
@@ -72,17 +72,17 @@ func TestWatchWritesALinePerChange(t *testing.T) {
 	}
 	w.stop()
 	if code := <-w.ended; code != 0 {
-		t.Errorf("a watch that a person ends ended with %d", code)
+		t.Errorf("an interrupted watch exited with %d, want 0", code)
 	}
 }
 
-func TestWatchRedrawsATerminal(t *testing.T) {
+func TestWatch_RedrawsTerminal(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	c := apitest.Start(t, socket, apitest.HealthyCluster())
-	w := begin(t, &Env{Screen: true, utf8: true}, "status", "--watch", "--socket", socket)
+	w := startCommand(t, &Env{IsTerminal: true, utf8: true}, "status", "--watch", "--socket", socket)
 	until := func(text string) string {
 		for {
-			if line := w.line(); strings.Contains(line, text) {
+			if line := w.nextLine(); strings.Contains(line, text) {
 				return line
 			}
 		}
@@ -94,17 +94,17 @@ func TestWatchRedrawsATerminal(t *testing.T) {
 	c.SetSnapshot(apitest.BrokenCluster())
 	until("electing, no primary")
 	if line := until("replication-broken"); !strings.HasPrefix(line, "\x1b[31m") {
-		t.Errorf("what is broken is not red: %q", line)
+		t.Errorf("the problem is not shown in red: %q", line)
 	}
 	w.stop()
-	for w.out.Scan() { // a drawing may be under way
+	for w.out.Scan() { // drain a redraw in progress
 	}
 	if code := <-w.ended; code != 0 {
-		t.Errorf("a watch that a person ends ended with %d", code)
+		t.Errorf("an interrupted watch exited with %d, want 0", code)
 	}
 }
 
-func TestAPersonIsAsked(t *testing.T) {
+func TestFailover_AsksForConfirmation(t *testing.T) {
 	for name, tt := range map[string]struct {
 		answer string
 		args   []string
@@ -112,40 +112,40 @@ func TestAPersonIsAsked(t *testing.T) {
 		asked  int
 		says   string
 	}{
-		"yes":               {"y\n", nil, 0, 1, "Take the write role of cluster shop away from db1? [y/N] "},
-		"no":                {"n\n", nil, 1, 0, "not confirmed; nothing was asked of the cluster"},
-		"nothing":           {"", nil, 1, 0, "not confirmed"},
-		"the risk is named": {"y\n", []string{"--force"}, 0, 1, "although acknowledged writes may be lost? [y/N] "},
+		"yes":                       {"y\n", nil, 0, 1, "Fail over cluster shop from its primary db1? [y/N] "},
+		"no":                        {"n\n", nil, 1, 0, "not confirmed; no request was sent to the cluster"},
+		"nothing":                   {"", nil, 1, 0, "not confirmed"},
+		"--force mentions the risk": {"y\n", []string{"--force"}, 0, 1, "although acknowledged writes may be lost? [y/N] "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			socket := filepath.Join(t.TempDir(), "s")
 			c := apitest.Start(t, socket, apitest.HealthyCluster())
-			var out, said bytes.Buffer
-			e := &Env{asks: true, in: strings.NewReader(tt.answer), Out: &out, Err: &said, width: func() int { return 0 }}
-			code := run(t.Context(), newRoot(e), append([]string{"failover", "--socket", socket}, tt.args...), e)
-			if code != tt.code || len(c.SubmittedRequests()) != tt.asked || !strings.Contains(said.String(), tt.says) {
-				t.Errorf("ended with %d, asked the cluster %d times, said %q", code, len(c.SubmittedRequests()), said.String())
+			var out, stderr bytes.Buffer
+			e := &Env{interactive: true, in: strings.NewReader(tt.answer), Out: &out, Err: &stderr, width: func() int { return 0 }}
+			code := execute(t.Context(), newRootCommand(e), append([]string{"failover", "--socket", socket}, tt.args...), e)
+			if code != tt.code || len(c.SubmittedRequests()) != tt.asked || !strings.Contains(stderr.String(), tt.says) {
+				t.Errorf("exit code %d, %d requests submitted, stderr %q", code, len(c.SubmittedRequests()), stderr.String())
 			}
 			if tt.asked == 1 && c.SubmittedRequests()[0].Kind != cluster.RequestFailover {
-				t.Errorf("asked for a %s", c.SubmittedRequests()[0].Kind)
+				t.Errorf("submitted a %s, want a failover", c.SubmittedRequests()[0].Kind)
 			}
 		})
 	}
 }
 
-func TestLocale(t *testing.T) {
+func TestIsUTF8Locale(t *testing.T) {
 	for name, tt := range map[string]struct {
 		vars map[string]string
 		want bool
 	}{
-		"none":                     {nil, false},
-		"utf-8":                    {map[string]string{"LANG": "de_DE.UTF-8"}, true},
-		"C":                        {map[string]string{"LANG": "C"}, false},
-		"LC_ALL comes before LANG": {map[string]string{"LANG": "de_DE.UTF-8", "LC_ALL": "C"}, false},
-		"C.utf8":                   {map[string]string{"LC_ALL": "C.utf8"}, true},
+		"none":                  {nil, false},
+		"utf-8":                 {map[string]string{"LANG": "de_DE.UTF-8"}, true},
+		"C":                     {map[string]string{"LANG": "C"}, false},
+		"LC_ALL overrides LANG": {map[string]string{"LANG": "de_DE.UTF-8", "LC_ALL": "C"}, false},
+		"C.utf8":                {map[string]string{"LC_ALL": "C.utf8"}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := utf8Locale(func(k string) string { return tt.vars[k] }); got != tt.want {
+			if got := isUTF8Locale(func(k string) string { return tt.vars[k] }); got != tt.want {
 				t.Errorf("got %v", got)
 			}
 		})

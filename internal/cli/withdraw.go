@@ -11,8 +11,8 @@ import (
 // withdrawTimeout is how long an interrupted command waits for the agent.
 const withdrawTimeout = 3 * time.Second
 
-// withdraw takes back a switchover whose command was interrupted, so that it does not go on
-// delaying commits, or move the primary minutes later.
+// withdraw cancels a switchover whose command was interrupted, so that it does not continue to
+// delay commits or move the primary minutes later.
 func (e *Env) withdraw(ctx context.Context, c *api.Client, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 	defer cancel()
@@ -20,5 +20,5 @@ func (e *Env) withdraw(ctx context.Context, c *api.Client, id string) {
 		fmt.Fprintf(e.Err, "request %s is withdrawn\n", id)
 		return
 	}
-	fmt.Fprintf(e.Err, "request %s could not be withdrawn and may go on; see `baton status`\n", id)
+	fmt.Fprintf(e.Err, "request %s could not be withdrawn and may continue; see `baton status`\n", id)
 }

@@ -83,15 +83,15 @@ the member of the store in it included, in several spans of --seconds.` + worklo
 			}
 			switch {
 			case runs < 1:
-				return cli.Usage("--runs %d: use one or more", runs)
+				return cli.UsageErrorf("--runs %d: use one or more", runs)
 			case clients.Pace <= 0:
-				return cli.Usage("--pace %s: use more than 0", clients.Pace)
+				return cli.UsageErrorf("--pace %s: use more than 0", clients.Pace)
 			case idle.seconds < 1:
-				return cli.Usage("--seconds %d: use one or more", idle.seconds)
+				return cli.UsageErrorf("--seconds %d: use one or more", idle.seconds)
 			case look < time.Millisecond:
-				return cli.Usage("--look %s: use 1ms or more", look)
+				return cli.UsageErrorf("--look %s: use 1ms or more", look)
 			case idle.on && cmd.Flags().Changed("fault"):
-				return cli.Usage("--idle breaks nothing: use it without --fault")
+				return cli.UsageErrorf("--idle breaks nothing: use it without --fault")
 			case idle.on:
 				return benchIdle(e, cmd.Context(), *o, runs, idle)
 			}
@@ -100,7 +100,7 @@ the member of the store in it included, in several spans of --seconds.` + worklo
 			for _, name := range faults {
 				f, err := lab.FaultByName(name)
 				if err != nil {
-					return cli.Usage("%w", err)
+					return cli.UsageErrorf("%w", err)
 				}
 				wanted = append(wanted, f)
 			}
@@ -151,7 +151,7 @@ func bench(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fault, r
 
 	if e.JSON() {
 		for _, r := range results {
-			if err := e.PrintLine(r); err != nil {
+			if err := e.PrintJSONLine(r); err != nil {
 				return err
 			}
 		}

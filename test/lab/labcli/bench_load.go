@@ -80,7 +80,7 @@ func (w *workloadOptions) check(cmd *cobra.Command, o lab.Options) error {
 			"the measure %s needs two replicas: use --servers 3 or more, or leave it out of --measure", lab.MeasureOutage)
 	}
 	if len(problems) > 0 {
-		return cli.Usage("%s", strings.Join(problems, "; "))
+		return cli.UsageErrorf("%s", strings.Join(problems, "; "))
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func benchWorkload(e *cli.Env, ctx context.Context, o lab.Options, bench lab.Loa
 		return err
 	})
 	if errors.Is(failed, lab.ErrOptions) {
-		return cli.Usage("%w", failed)
+		return cli.UsageErrorf("%w", failed)
 	}
 	return errors.Join(printLoadResults(e, results), failed)
 }
@@ -105,7 +105,7 @@ func benchWorkload(e *cli.Env, ctx context.Context, o lab.Options, bench lab.Loa
 func printLoadResults(e *cli.Env, results []lab.LoadResult) error {
 	if e.JSON() || len(results) == 0 {
 		for _, r := range results {
-			if err := e.PrintLine(r); err != nil {
+			if err := e.PrintJSONLine(r); err != nil {
 				return err
 			}
 		}

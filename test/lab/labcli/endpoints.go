@@ -109,7 +109,7 @@ func newRestartCommand(o *lab.Options) *cobra.Command {
 					return l.Endpoints.Restart(ctx, r)
 				}
 			}
-			return cli.Usage("this lab has no endpoint %q", args[0])
+			return cli.UsageErrorf("this lab has no endpoint %q", args[0])
 		})}
 }
 
@@ -140,7 +140,7 @@ func benchEndpoints(e *cli.Env, ctx context.Context, o lab.Options, faults []lab
 
 func printEndpointsResult(e *cli.Env, r lab.EndpointsResult) error {
 	if e.JSON() {
-		return e.PrintLine(r)
+		return e.PrintJSONLine(r)
 	}
 	w := cli.NewTable(e.Out)
 	fmt.Fprintf(w, "ENDPOINT\tAFTER\tRUNS\tSETTLED MIN\tMEDIAN\tMAX\tOWN MEDIAN\tSEEN MIN\tMEDIAN\tMAX\n")

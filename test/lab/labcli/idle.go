@@ -31,7 +31,7 @@ func benchIdle(e *cli.Env, ctx context.Context, o lab.Options, runs int, idle id
 func printBurdens(e *cli.Env, burdens []lab.Burden) error {
 	if e.JSON() {
 		for _, b := range burdens {
-			if err := e.PrintLine(b); err != nil {
+			if err := e.PrintJSONLine(b); err != nil {
 				return err
 			}
 		}

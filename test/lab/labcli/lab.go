@@ -35,7 +35,7 @@ func Commands() *cobra.Command { return newRoot(&cli.Env{Out: io.Discard, Err: i
 func newRoot(e *cli.Env) *cobra.Command {
 	var o lab.Options
 	root := &cobra.Command{
-		Use: "baton-lab", Short: cli.AboutLab,
+		Use: "baton-lab", Short: cli.LabSummary,
 		Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "baton lab"}, // as people call it
 		Long: `Builds hosts from network namespaces, with a real MariaDB or MySQL server and
 a real baton on each, drives real clients, and breaks things by name. Nothing leads
@@ -66,7 +66,7 @@ func onLab(o *lab.Options, do func(context.Context, *lab.Lab, []string) error) f
 	return func(cmd *cobra.Command, args []string) error {
 		l, err := lab.Open(*o)
 		if err != nil {
-			return cli.Usage("%w", err)
+			return cli.UsageErrorf("%w", err)
 		}
 		return do(cmd.Context(), l, args)
 	}
@@ -149,7 +149,7 @@ func newUpCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := lab.Up(cmd.Context(), *o, progress(e))
 			if errors.Is(err, lab.ErrOptions) {
-				return cli.Usage("%w", err)
+				return cli.UsageErrorf("%w", err)
 			}
 			if err != nil {
 				return err
@@ -265,14 +265,14 @@ func newFaultCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 		Example: "  baton lab fault crash\n  baton lab fault partition db2\n  baton lab heal",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 1 || len(args) > 2 {
-				return cli.Usage("name a fault and, if you like, the node that it is to hit; `baton lab fault --help` lists the faults")
+				return cli.UsageErrorf("name a fault and, if you like, the node that it is to hit; `baton lab fault --help` lists the faults")
 			}
 			return nil
 		},
 		RunE: onLab(o, func(ctx context.Context, l *lab.Lab, args []string) error {
 			f, err := lab.FaultByName(args[0])
 			if err != nil {
-				return cli.Usage("%w", err)
+				return cli.UsageErrorf("%w", err)
 			}
 			target := ""
 			if len(args) == 2 {
@@ -282,7 +282,7 @@ func newFaultCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 			}
 
 			if err := l.Faults.Fits(f, target); err != nil {
-				return cli.Usage("%w", err)
+				return cli.UsageErrorf("%w", err)
 			}
 			if err := l.Faults.Inject(ctx, f, target); err != nil {
 				return err
@@ -366,9 +366,9 @@ overlapping time.`,
 		Args:    cli.NoArgs,
 		RunE: onLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
 			if load.Workers < 1 || load.Pace <= 0 || length <= 0 {
-				return cli.Usage("--workers, --pace and --for must be more than nothing")
+				return cli.UsageErrorf("--workers, --pace and --for must be more than nothing")
 			}
-			if e.Screen && !e.JSON() {
+			if e.IsTerminal && !e.JSON() {
 				fmt.Fprintf(e.Err, "writing to %s; Ctrl-C ends it and shows what came of it\n", l.Addresses()[0])
 			}
 			// A person may switch there and back: a term of a second is one.

@@ -16,7 +16,7 @@ func labMode(text string) (cluster.Mode, error) {
 	case cluster.ModeActive, cluster.ModeObserve:
 		return m, nil
 	}
-	return "", cli.Usage("mode %q: use %s or %s", text, cluster.ModeActive, cluster.ModeObserve)
+	return "", cli.UsageErrorf("mode %q: use %s or %s", text, cluster.ModeActive, cluster.ModeObserve)
 }
 
 func newModeCommand(e *cli.Env, o *lab.Options) *cobra.Command {
@@ -31,7 +31,7 @@ func newModeCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 			}
 			l, err := lab.Open(*o)
 			if err != nil {
-				return cli.Usage("%w", err)
+				return cli.UsageErrorf("%w", err)
 			}
 			nodes := args[1:]
 			if len(nodes) == 0 {

@@ -19,22 +19,22 @@ func newScenarioCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 		Example: "  baton lab scenario test/scenario/scripts/host-death-seen-late.scenario",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return cli.Usage("name the file of one scenario")
+				return cli.UsageErrorf("name the file of one scenario")
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			b, err := os.ReadFile(args[0])
 			if err != nil {
-				return cli.Usage("read the scenario: %w", err)
+				return cli.UsageErrorf("read the scenario: %w", err)
 			}
 			s, err := scenario.Parse(string(config.PlainText(b)))
 			if err != nil {
-				return cli.Usage("%s: %w", args[0], err)
+				return cli.UsageErrorf("%s: %w", args[0], err)
 			}
 			l, err := lab.Open(*o)
 			if err != nil {
-				return cli.Usage("%w", err)
+				return cli.UsageErrorf("%w", err)
 			}
 			fmt.Fprintf(progress(e), "%s\n", s.Complaint)
 			return l.Scenario(cmd.Context(), s, func(format string,

@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+)
+
+// agentClient returns a client for the agent that the flags or the configuration select.
+func (e *Env) agentClient() (*api.Client, error) {
+	if e.remote.server != "" {
+		return e.remote.client()
+	}
+	if e.socket != "" {
+		return api.NewClient(e.socket), nil
+	}
+	if socket, ok := findSingleSocket(e.config); ok {
+		return api.NewClient(socket), nil
+	}
+	c, found := config.Load(e.config)
+	if err := found.Err(); err != nil {
+		return nil, exitErrorf(exitUsage, "find the agent's socket: %w; or specify it with --socket", err)
+	}
+	return api.NewClient(c.Socket()), nil
+}
+
+// defaultRunDir is the directory of the agents' sockets unless run_dir is set.
+const defaultRunDir = "/run/baton"
+
+// findSingleSocket returns the only agent socket on this host, for users who may not read the
+// configuration. It returns false for other users, and if there is not exactly one socket.
+func findSingleSocket(config string) (string, bool) {
+	f, err := os.Open(config)
+	if err == nil {
+		_ = f.Close() // the file was only opened for reading
+	}
+	if !errors.Is(err, fs.ErrPermission) {
+		return "", false
+	}
+	all, _ := filepath.Glob(filepath.Join(defaultRunDir, "*.sock")) // the pattern is valid
+	return strings.Join(all, ""), len(all) == 1
+}
+
+type runFunc = func(cmd *cobra.Command, args []string) error
+
+// withAgent returns a RunE function that calls f with a client for the agent.
+func (e *Env) withAgent(f func(ctx context.Context, c *api.Client, args []string) error) runFunc {
+	return func(cmd *cobra.Command, args []string) error {
+		c, err := e.agentClient()
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		defer e.followStatus(cmd, c)()
+		return f(cmd.Context(), c, args)
+	}
+}
+
+// showDocument returns a RunE function that fetches a document from the agent and prints it.
+func showDocument[T any](e *Env, fetch func(*api.Client, context.Context) (T, error),
+	print func(*strings.Builder, T)) runFunc {
+	return e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
+		document, err := fetch(c, ctx)
+		if err != nil {
+			return err
+		}
+		return e.printResult(document, func(b *strings.Builder) { print(b, document) })
+	})
+}
+
+// confirm asks the user for confirmation unless yes is set. Without a terminal it returns a usage
+// error.
+func (e *Env) confirm(yes bool, question string) error {
+	switch {
+	case yes:
+		return nil
+	case !e.interactive:
+		return UsageErrorf("cannot ask %q without a terminal: add --yes, or run the command on a terminal", question)
+	}
+	fmt.Fprintf(e.Err, "%s [y/N] ", question)
+	var answer string
+	// An empty answer or the end of input means no.
+	_, _ = fmt.Fscanln(e.in, &answer)
+	e.progress.restart()
+	if answer != "y" && answer != "Y" && answer != "yes" {
+		return exitErrorf(exitFailed, "not confirmed; no request was sent to the cluster")
+	}
+	return nil
+}

@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// labeledLine is one line of the observe mode plan, with its label.
+type labeledLine struct{ label, text string }
+
+// observePlanLines describes what active agents would and would not do, and why.
+func observePlanLines(w api.ObserveModePlan) []labeledLine {
+	var lines []labeledLine
+	add := func(about, format string, args ...any) {
+		lines = append(lines, labeledLine{about, Printable(fmt.Sprintf(format, args...))})
+	}
+	if w.Inferred {
+		replicas := "nobody"
+		if len(w.Replicas) > 0 {
+			replicas = api.JoinNames(w.Replicas)
+		}
+		add("seen", "%s as primary, replicated by %s", w.Primary, replicas)
+	}
+
+	if b := w.Bootstrap; b != nil {
+		switch {
+		case b.Primary != "":
+			add("would", "take over the cluster with %s as primary: %s", b.Primary, timeline.Because(b.Reason, b.Detail))
+		case b.NeedsElection:
+			add("would", "take over the cluster and elect a primary: %s", timeline.Because(b.Reason, b.Detail))
+		default:
+			add("would not", "take over the cluster: %s", timeline.Because(b.Reason, b.Detail))
+		}
+	}
+
+	switch {
+	case w.Failover != nil:
+		add("would", "%s: %s", promotionText("fail over", *w.Failover), timeline.Because(w.Reason, w.Detail))
+		lines = append(lines, rejectedLines(*w.Failover)...)
+	case w.Changes:
+		add("would", "change the record: %s", timeline.Because(w.Reason, w.Detail))
+	case w.Reason != cluster.NoReason && w.Primary != "":
+		add("would not", "fail over: %s", timeline.Because(w.Reason, w.Detail))
+	case w.Primary != "":
+		add("would not", "change the primary: it is healthy")
+	}
+
+	if p := w.IfLost; p != nil {
+		add("if lost", "if %s were lost now, it would %s", w.Primary, promotionText("fail over", *p))
+		lines = append(lines, rejectedLines(*p)...)
+	}
+	if w.DataLossRisk != "" && (w.Failover != nil || w.IfLost != nil) {
+		add("but", "%s", w.DataLossRisk)
+	}
+	return lines
+}
+
+// promotionText describes which node would take over.
+func promotionText(verb string, p api.SwitchPlan) string {
+	if p.Refused != "" {
+		return fmt.Sprintf("begin to %s but promote no node yet (%s)", verb, p.Refused)
+	}
+	return fmt.Sprintf("%s to %s (%s)", verb, p.Candidate, p.DecidedBy)
+}
+
+// rejectedLines explains why each other node would not be promoted.
+func rejectedLines(p api.SwitchPlan) []labeledLine {
+	var lines []labeledLine
+	for _, a := range p.Rejected {
+		lines = append(lines, labeledLine{"not to", Printable(fmt.Sprintf("%s: %s", a.Node, timeline.Because(a.Reason, a.Detail)))})
+	}
+	return lines
+}
+
+// printPlannedSteps lists, for each node, the steps that its agent would take in active mode.
+func (e *Env) printPlannedSteps(b *strings.Builder, st api.Status) {
+	var lines []string
+	for _, r := range st.Nodes {
+		if r.Part == api.RoleUnreachable {
+			continue
+		}
+		for i, step := range r.PlannedSteps {
+			lines = append(lines, fmt.Sprintf("  %s: %d. %s", r.Name, i+1, Printable(step)))
+		}
+	}
+	if len(lines) > 0 {
+		fmt.Fprintf(b, "\n%s\n%s\n", e.colorize(bold, "steps that would run in active mode"), strings.Join(lines, "\n"))
+	}
+}
