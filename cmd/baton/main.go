@@ -45,7 +45,7 @@ func main() {
 // run runs the daemon, and tells systemd when it watches and when it stops.
 func run(ctx context.Context, c *config.Config) error {
 	level := new(slog.LevelVar)
-	level.Set(c.Log.Slog())
+	level.Set(c.Log.SlogLevel())
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, unix.SIGHUP)
 	defer signal.Stop(reload)
@@ -58,7 +58,7 @@ func run(ctx context.Context, c *config.Config) error {
 		Successor:          successor(c.File),
 		FailpointFile:      os.Getenv("BATON_DIE_AT"),                  // the end-to-end tests set it
 		Wall:               clock.Wall(os.Getenv("BATON_CLOCK_AHEAD")), // likewise
-		Reload:             reload, Reloaded: func(c *config.Config) { level.Set(c.Log.Slog()) },
+		Reload:             reload, Reloaded: func(c *config.Config) { level.Set(c.Log.SlogLevel()) },
 	})
 	if errors.Is(err, agent.ErrNodeRemoved) {
 		return cli.UsageErrorf("%w", err) // systemd would start it again for ever
@@ -105,7 +105,7 @@ func handler(l config.Log, level slog.Leveler) slog.Handler {
 func checkStart(ctx context.Context, c *config.Config) config.Findings {
 	found := preflight.CheckStart(ctx, c)
 	if len(found.Errors()) == 0 {
-		log := slog.New(handler(c.Log, c.Log.Slog()))
+		log := slog.New(handler(c.Log, c.Log.SlogLevel()))
 		_, ofFile := config.Load(c.File)
 		for _, f := range append(ofFile, found...) {
 			log.WarnContext(ctx, "config check", "finding", f.String())

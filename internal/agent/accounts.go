@@ -25,7 +25,7 @@ const accountRetryInterval = 10 * time.Second
 // connects from its own address. The initial accounts are created by `baton setup`.
 func (a *Agent) syncAccounts(ctx context.Context) {
 	c := a.Config
-	if a.UpdateAccounts == nil || c.Witness() || c.Mode == cluster.ModeObserve {
+	if a.UpdateAccounts == nil || c.IsWitness() || c.Mode == cluster.ModeObserve {
 		return
 	}
 	var current []netip.Addr

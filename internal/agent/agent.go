@@ -170,7 +170,7 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	c := a.Config
 	l := &loop{
 		Node: node.Node{Self: c.Node, Agent: a.incarnation, Mode: c.Mode, Build: a.Build, Settings: a.settings,
-			Sites: c.Sites, ConfigHash: c.Hash(), RulesHash: c.Rules(), CompatibleRules: c.Akin(c.Before), SettingsVersion: c.Shared.Version,
+			Sites: c.Sites, ConfigHash: c.Hash(), RulesHash: c.RulesHash(), CompatibleRules: c.CompatibleRuleHashes(c.Before), SettingsVersion: c.Shared.Version,
 			Cache: node.NewClusterCache(), Conditions: node.Conditions{}, WantRealtime: c.Realtime},
 		log: a.Log, wall: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, live: a.live,
 		observeNow: func() {}, state: m, saveState: func(m persistentState) error { return m.save(c.StateDir()) },
@@ -250,7 +250,7 @@ func (a *Agent) onSwapResult(s swapRequest, rev cluster.Revision, err error) {
 // run runs all components until ctx is cancelled. It then shuts down in order: it hands over the
 // primary role, stops the goroutines, closes the store and cleans up the host.
 func (a *Agent) run(ctx context.Context) error {
-	ctx = runcmd.WithSecrets(ctx, func() []string { return a.activeConfig().passwords.Hidden() })
+	ctx = runcmd.WithSecrets(ctx, func() []string { return a.activeConfig().passwords.ValuesToRedact() })
 	work, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	a.spawn(func() { a.serveAPI(work, a.listener) })

@@ -12,7 +12,7 @@ import (
 // cancelled.
 func (a *Agent) watchCertificates(ctx context.Context) {
 	clock.Every(ctx, time.Minute, func() {
-		end := a.Config.CertificatesEnd(a.Wall())
+		end := a.Config.CertificateExpiryWarning(a.Wall())
 		a.postEvent(func(l *loop) { l.Conditions.Set(cluster.CertificateExpiring, end) })
 	})
 }

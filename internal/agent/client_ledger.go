@@ -24,7 +24,7 @@ func openClientLedger(a *Agent, c *config.Config) *clientconn.Ledger {
 	o := clientconn.Options{Self: c.Node, Services: services, Limit: c.Conns.Limit, Log: a.Log,
 		ScanInterval: func() time.Duration { return a.activeConfig().config.Conns.Every },
 		SetCondition: func(why cluster.Reason, detail string) { a.postEvent(func(l *loop) { l.Conditions.Set(why, detail) }) }}
-	if c.HasLink() {
+	if c.HasPeerTLS() {
 		o.Stream = func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error) {
 			return a.link.Stream(ctx, from, clientconn.Path, nil)
 		}

@@ -109,7 +109,7 @@ const resetStoreConnsPath = "let-go"
 // other member waits until the data that it wrote to that member is sent or times out. That takes
 // ten seconds if the host has just died, and a primary on the waiting host would lose its lease.
 func (a *Agent) resetStoreConns(ctx context.Context, n cluster.NodeName) (int, error) {
-	node, known := a.Config.NodeNamed(n)
+	node, known := a.Config.NodeByName(n)
 	if !known || n == a.Config.Node || a.Config.Store.External() {
 		return 0, nil
 	}
@@ -152,7 +152,7 @@ func (a *Agent) RemoveNode(ctx context.Context, n cluster.NodeName, how api.Remo
 	if err != nil {
 		return state, errStoreUnavailable(err)
 	}
-	if _, in := a.activeConfig().config.NodeNamed(n); !in {
+	if _, in := a.activeConfig().config.NodeByName(n); !in {
 		return a.removeUnlistedNode(ctx, s, state, how)
 	}
 	if n == a.Config.Node {

@@ -70,7 +70,7 @@ func (a *Agent) withdrawRequest(ctx context.Context, id string) {
 // handoverTimeout returns how long handOverPrimaryRole waits, based on the active configuration.
 func (a *Agent) handoverTimeout() time.Duration {
 	now := a.activeConfig()
-	return now.config.HookWait() + now.settings.HandoffTimeout + 2*now.settings.GracePeriod()
+	return now.config.MaxHookWait() + now.settings.HandoffTimeout + 2*now.settings.GracePeriod()
 }
 
 // handoverState is the progress of a stopping node in handing over the primary role.

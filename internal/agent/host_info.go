@@ -23,8 +23,8 @@ const fanOutTimeout = 2 * time.Second
 // InspectClientPath implements api.Agent. All agents inspect their hosts concurrently.
 func (a *Agent) InspectClientPath(ctx context.Context) api.ClientPath {
 	c := a.activeConfig().config
-	s := api.ClientPath{Limits: c.Limits(), ConnectTimeout: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&
-		c.Conns.Limit > 0 && c.HasLink()}
+	s := api.ClientPath{Limits: c.DetectionLimits(), ConnectTimeout: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&
+		c.Conns.Limit > 0 && c.HasPeerTLS()}
 	s.Hosts = queryAllAgents(ctx, a, c.Nodes, hostInfoPath, a.localHostInfo, func(n cluster.NodeName, err error) convergence.Host {
 		return convergence.Host{Node: n, ReadError: err.Error()}
 	})
@@ -78,7 +78,7 @@ func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
 	var addresses []hostnet.Binding
 	for _, addr := range c.Addresses {
 		b := hostnet.Binding{Address: addr.Address}
-		if !c.Witness() {
+		if !c.IsWitness() {
 			b.Interface = addr.Interface
 		}
 		addresses = append(addresses, b)
@@ -87,7 +87,7 @@ func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
 	h := hostnet.Look(c.Self().Address, addresses)
 	h.Node = c.Node
 	h.EndpointLatency = a.host.endpoints.CallStats()
-	if c.Witness() {
+	if c.IsWitness() {
 		return h
 	}
 	if limits, err := a.host.database.Limits(ctx); err != nil {

@@ -93,7 +93,7 @@ func (a *Agent) serveDNS(ctx context.Context, again time.Duration) {
 	}
 	var telling sync.WaitGroup
 	telling.Go(func() { a.dnsZone.Tell(ctx) })
-	a.serveWithRetry(ctx, a.Config.DNSListen(), again, cluster.DNSNotListening, a.dnsZone.Serve)
+	a.serveWithRetry(ctx, a.Config.DNSListenAddresses(), again, cluster.DNSNotListening, a.dnsZone.Serve)
 	telling.Wait()
 }
 
@@ -138,7 +138,7 @@ func (a *Agent) serveHTTP(ctx context.Context, again time.Duration) {
 func (a *Agent) newAuthenticator() *auth.Authenticator {
 	h := a.Config.HTTP
 	return &auth.Authenticator{Tokens: a.apiServer.Tokens, Now: a.Wall, CookieName: "baton-" + a.Config.Cluster,
-		CertificateRoles: config.Roles(h.Certificates), NamedOnly: h.TLS.CA == "", TrustedProxies: h.Trusted()}
+		CertificateRoles: config.Roles(h.Certificates), NamedOnly: h.TLS.CA == "", TrustedProxies: h.TrustedProxies()}
 }
 
 // oidcProvider returns the identity provider for user logins, or nil if none is configured.

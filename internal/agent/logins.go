@@ -23,7 +23,7 @@ func (a *Agent) Logins(ctx context.Context) []convergence.NodeLogins {
 }
 
 func (a *Agent) registerLoginsHandler(link *peer.Link) {
-	if !a.Config.Witness() {
+	if !a.Config.IsWitness() {
 		registerQueryHandler(link, loginsPath, a.localLogins)
 	}
 }

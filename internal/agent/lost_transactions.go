@@ -51,7 +51,7 @@ func (l *loop) onAuditResult(errant gtid.Set, lost cluster.ErrantSummary) {
 
 // LostReports implements api.Agent.
 func (a *Agent) LostReports(context.Context) ([]api.LostReport, error) {
-	found, err := errant.ListAudits(a.Config.LostDir())
+	found, err := errant.ListAudits(a.Config.LostTransactionsDir())
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func auditToAPI(a errant.Audit) api.LostReport {
 
 // CheckLostReport implements api.Agent.
 func (a *Agent) CheckLostReport(ctx context.Context, name string) (api.LostReport, error) {
-	found, err := errant.ListAudits(a.Config.LostDir())
+	found, err := errant.ListAudits(a.Config.LostTransactionsDir())
 	if err != nil {
 		return api.LostReport{}, err
 	}
@@ -124,7 +124,7 @@ func (a *Agent) OpenLostReport(_ context.Context, name string, transactions bool
 		return nil, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is not a valid audit name", name),
 			Hint: "`baton lost` lists the audits"}
 	}
-	dir := filepath.Join(a.Config.LostDir(), name)
+	dir := filepath.Join(a.Config.LostTransactionsDir(), name)
 	f, err := os.Open(filepath.Join(dir, file))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errAuditNotFound(name)

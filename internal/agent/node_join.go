@@ -121,7 +121,7 @@ func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, request api.
 	addr, err := netip.ParseAddr(strings.TrimSpace(request.Address))
 	n := config.Node{Name: name, Role: cmp.Or(request.Role, cluster.DataRole), Address: addr.Unmap(), Site: request.Site,
 		Prefer: request.Prefer, Never: request.Never}
-	switch there, is := c.NodeNamed(name); {
+	switch there, is := c.NodeByName(name); {
 	case a.link == nil:
 		return result, newAPIError(http.StatusConflict, "add tls: to the configuration files of all nodes", "the agents have no certificates, which are required to add a node")
 	case is:
@@ -188,10 +188,10 @@ func (a *Agent) putInvitation(ctx context.Context, i join.Invitation) error {
 // joinAddresses returns the agents that can admit a node, this one first. For a data node, the
 // other agents must be data nodes, because they have the database passwords.
 func (a *Agent) joinAddresses(c *config.Config, role cluster.Role) []netip.AddrPort {
-	all := []netip.AddrPort{c.Link(c.Self())}
+	all := []netip.AddrPort{c.PeerLinkAddress(c.Self())}
 	for _, n := range c.Nodes {
 		if n.Name != c.Node && (role == cluster.WitnessRole || n.Role == cluster.DataRole) && len(all) < 5 {
-			all = append(all, c.Link(n))
+			all = append(all, c.PeerLinkAddress(n))
 		}
 	}
 	return all
@@ -212,12 +212,12 @@ func (a *Agent) joinWarnings(ctx context.Context, c *config.Config, n config.Nod
 	all := []string{decide.DescribeFaultTolerance(s)}
 	_, now := config.Load(c.File)
 	for _, f := range found {
-		known := slices.ContainsFunc(now, func(o config.Finding) bool { return o.What == f.What })
-		if !known && !strings.Contains(f.What, "voters survive") { // decide.DescribeFaultTolerance already covers this
-			all = append(all, f.What+": "+f.Mend)
+		known := slices.ContainsFunc(now, func(o config.Finding) bool { return o.Problem == f.Problem })
+		if !known && !strings.Contains(f.Problem, "voters survive") { // decide.DescribeFaultTolerance already covers this
+			all = append(all, f.Problem+": "+f.Remedy)
 		}
 	}
-	if why := checkNewHostPort(ctx, c.Link(n)); why != "" {
+	if why := checkNewHostPort(ctx, c.PeerLinkAddress(n)); why != "" {
 		all = append(all, why)
 	}
 	if away := a.unresponsiveNodes(); len(away) > 0 {
@@ -329,7 +329,7 @@ func (a *Agent) admitNode(ctx context.Context, i join.Invitation) (join.Entry, e
 	if e.Waits = a.pendingSettingsRollout(ctx); e.Waits != "" {
 		return e, nil
 	}
-	if _, in := a.activeConfig().config.NodeNamed(n); !in {
+	if _, in := a.activeConfig().config.NodeByName(n); !in {
 		e.Waits = "notifying the other nodes"
 		action := auth.Action{At: auth.FormatTimestamp(a.Wall()), ID: "join-" + string(n), Node: string(a.Config.Node),
 			Who: auth.Principal{Name: cmp.Or(i.By, "somebody"), From: i.Address.String()}, What: "let " + string(n) + " in, by invitation"}

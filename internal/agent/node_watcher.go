@@ -51,7 +51,7 @@ func newWatchers(a *Agent, c *config.Config) ([]*nodeWatcher, error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, &nodeWatcher{node: n, prober: p, limits: c.Limits(), timeout: timeout, lastResponses: &a.lastResponses, log: a.Log,
+		all = append(all, &nodeWatcher{node: n, prober: p, limits: c.DetectionLimits(), timeout: timeout, lastResponses: &a.lastResponses, log: a.Log,
 			report: func(n cluster.NodeName, layer detect.ProbeKind, v cluster.HealthResult) {
 				a.postEvent(func(l *loop) { l.onProbeVerdict(n, layer, v) })
 			},
@@ -65,7 +65,7 @@ func newWatchers(a *Agent, c *config.Config) ([]*nodeWatcher, error) {
 }
 
 func (a *Agent) probeTarget(c *config.Config, n cluster.NodeName, port uint16, password string) probe.Target {
-	node, _ := c.NodeNamed(n)
+	node, _ := c.NodeByName(n)
 	server := c.ServerOf(n)
 	t := c.Detection.Timeout
 	return probe.Target{

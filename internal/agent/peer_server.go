@@ -17,7 +17,7 @@ import (
 // certificates it returns nil, and only leaseLink is available.
 func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 	c := a.Config
-	if !c.HasLink() {
+	if !c.HasPeerTLS() {
 		return nil, nil
 	}
 	self := c.Self()
@@ -40,7 +40,7 @@ func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 func peerAddresses(c *config.Config) map[cluster.NodeName]netip.AddrPort {
 	nodes := map[cluster.NodeName]netip.AddrPort{}
 	for _, n := range c.Nodes {
-		nodes[n.Name] = c.Link(n)
+		nodes[n.Name] = c.PeerLinkAddress(n)
 	}
 	return nodes
 }

@@ -36,7 +36,7 @@ func (h *hostComponents) openReaderVIPs(a *Agent) error {
 		return err
 	}
 	o := readervip.Options{Self: c.Node, Agent: a.incarnation, Ports: fenceScope(c).Ports, MaxLag: c.Readers.MaxLag,
-		FallbackToPrimary: c.Readers.NoReplica == config.ToPrimary, Hold: c.ReadersHold(), Settings: a.settings,
+		FallbackToPrimary: c.Readers.NoReplica == config.FallbackPrimary, Hold: c.ReaderVIPHoldTime(), Settings: a.settings,
 		Set: h.readerVIPs, Log: a.Log,
 		HeldLease: func() lease.Lease { return h.renewer.heldLease() },
 		Members: func() vip.Members {

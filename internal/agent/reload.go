@@ -80,9 +80,9 @@ func (a *Agent) reload() error {
 	default:
 	}
 	a.watcherUpdates <- watchers
-	compatible := next.Akin(next.Before)
+	compatible := next.CompatibleRuleHashes(next.Before)
 	a.postEvent(func(l *loop) {
-		l.Settings, l.Sites, l.ConfigHash, l.RulesHash = next.Settings(), next.Sites, next.Hash(), next.Rules()
+		l.Settings, l.Sites, l.ConfigHash, l.RulesHash = next.Settings(), next.Sites, next.Hash(), next.RulesHash()
 		l.SettingsVersion, l.CompatibleRules = next.Shared.Version, compatible
 		l.Host.Startable = len(next.ServerOf(next.Node).Start) > 0
 	})

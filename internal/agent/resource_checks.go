@@ -144,7 +144,7 @@ func (s *resourceChecker) measureDiskLatency(observe func(detect.Threshold, floa
 	case err == nil && s.diskAt != 0 && s.diskDir == dir:
 		took := disk.PerRequest(s.disk, now.Sub(s.diskAt))
 		observe(h.Threshold("disk_latency"), roundToTenth(float64(took)/float64(time.Millisecond)))
-	case errors.Is(err, hoststat.ErrNoDisk) && h.DiskLatency.Action != config.FailOver:
+	case errors.Is(err, hoststat.ErrNoDisk) && h.DiskLatency.Action != config.ActionFailover:
 	case err != nil:
 		s.unknown["disk_latency"] = err.Error()
 	}

@@ -49,8 +49,8 @@ func TestResourceChecks_RaiseAndClearBreaches(t *testing.T) {
 	s := &resourceChecker{host: h, self: "db1", gauges: map[string]detect.Gauge{},
 		diskTime: func(string) (hoststat.DiskTime, error) { return hoststat.DiskTime{}, nil }}
 	settings := config.Health{
-		Connections: config.Gauged{Above: 95}, Locks: config.Gauged{Above: 50}, Latency: config.Gauged{Above: 1000},
-		Disk:       config.Gauged{Above: 90},
+		Connections: config.ResourceCheck{Above: 95}, Locks: config.ResourceCheck{Above: 50}, Latency: config.ResourceCheck{Above: 1000},
+		Disk:       config.ResourceCheck{Above: 90},
 		Prometheus: []config.Query{{Name: "load", URL: prometheus.URL, Query: `load{node="$node"}`, Above: "5"}},
 	}
 
@@ -100,7 +100,7 @@ func TestResourceChecks_DiskLatency(t *testing.T) {
 	h.disk.Store(&detect.Disk{Dir: "/d", Free: 50, Size: 100})
 	s := &resourceChecker{host: h, gauges: map[string]detect.Gauge{},
 		diskTime: func(string) (hoststat.DiskTime, error) { return now, fails }}
-	settings := config.Health{DiskLatency: config.Gauged{Above: 500}}
+	settings := config.Health{DiskLatency: config.ResourceCheck{Above: 500}}
 	find := func(what, want, unknown string) {
 		t.Helper()
 		got := ""
@@ -120,7 +120,7 @@ func TestResourceChecks_DiskLatency(t *testing.T) {
 	find("ten more took 100 ms each", "", "")
 	fails = hoststat.ErrNoDisk
 	find("no disk statistics, default action", "", "")
-	settings.DiskLatency.Action = config.FailOver
+	settings.DiskLatency.Action = config.ActionFailover
 	find("no disk statistics, failover action", "", "disk_latency: the directory is not on a local disk")
 	fails, now = nil, hoststat.DiskTime{Requests: 30, Took: time.Hour}
 	find("earlier counters are discarded after an error", "", "")
@@ -133,7 +133,7 @@ func TestResourceChecks_ConnectionErrorRate(t *testing.T) {
 	s := &resourceChecker{host: &hostComponents{database: server}, gauges: map[string]detect.Gauge{}}
 	find := func(what string, want bool) {
 		t.Helper()
-		found := s.measure(t.Context(), config.Health{Errors: config.Gauged{Above: 10}}, true)
+		found := s.measure(t.Context(), config.Health{Errors: config.ResourceCheck{Above: 10}}, true)
 		if got := len(found) == 1 && found[0].Check == "errors"; got != want || len(found) > 1 {
 			t.Errorf("%s: found %v", what, found)
 		}

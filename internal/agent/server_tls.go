@@ -11,7 +11,7 @@ import (
 // serverTLS returns the TLS policy of the agent's own TCP connections to a node's server.
 func (a *Agent) serverTLS(n cluster.NodeName) *dbtls.Client {
 	c := a.Config
-	node, _ := c.NodeNamed(n)
+	node, _ := c.NodeByName(n)
 	r := c.ServerOf(c.Node).Replication
 	return &dbtls.Client{CA: r.CA, Addresses: []netip.Addr{node.Address}, Mode: func() dbtls.Mode {
 		_, err := os.Stat(r.CA)

@@ -61,7 +61,7 @@ func (a *Agent) validateSettings(ctx context.Context, s config.Shared) settingsV
 	defer cancel()
 	now := a.activeConfig().config
 	v := settingsVerdict{Version: now.Shared.Version}
-	next, changes, found := now.Become(s)
+	next, changes, found := now.PreviewShared(s)
 	if next != nil {
 		// A restart also runs the host checks, and the agent must be able to start again.
 		found = append(found, preflight.CheckStart(ctx, next)...)
@@ -71,10 +71,10 @@ func (a *Agent) validateSettings(ctx context.Context, s config.Shared) settingsV
 		v.Refused = append(v.Refused, f.String())
 	}
 	for _, c := range changes {
-		if c.Why != "" {
+		if c.Reason != "" {
 			v.Restart = append(v.Restart, c.Key)
 		}
-		c.Why = ""
+		c.Reason = ""
 		v.Changes = append(v.Changes, c.String())
 	}
 	if len(v.Restart) > 0 {
@@ -134,7 +134,7 @@ func (a *Agent) readSettingsVersions(ctx context.Context) ([]config.Shared, erro
 }
 
 func settingsVersionToAPI(s config.Shared) api.SettingsVersion {
-	return api.SettingsVersion{Version: s.Version, By: s.By, Why: s.Why, At: s.At, Changes: s.Changes, Text: s.Text}
+	return api.SettingsVersion{Version: s.Version, By: s.Author, Why: s.Reason, At: s.At, Changes: s.Changes, Text: s.Text}
 }
 
 // CurrentSettings implements api.SettingsManager.
@@ -210,7 +210,7 @@ func (a *Agent) proposeSettings(ctx context.Context, by string, q api.SettingsCh
 			return none, err
 		}
 	}
-	next := config.Shared{By: by, Why: q.Why, At: a.Wall().UTC().Format(time.RFC3339), Without: q.Without, HandOver: q.HandOver}
+	next := config.Shared{Author: by, Reason: q.Why, At: a.Wall().UTC().Format(time.RFC3339), SkippedNodes: q.Without, HandOver: q.HandOver}
 	if next.Text, err = edit(text, all); err != nil {
 		return none, &api.Error{Status: http.StatusBadRequest, Message: err.Error()}
 	}
@@ -303,9 +303,9 @@ func settingsPlanOf(nodes []cluster.Node, verdicts map[cluster.NodeName]settings
 
 // errSettingsConflict returns the error for a change that is based on an outdated version.
 func errSettingsConflict(by config.Shared) error {
-	who := cmp.Or(by.By, "somebody")
-	if by.Why != "" {
-		who += " (" + by.Why + ")"
+	who := cmp.Or(by.Author, "somebody")
+	if by.Reason != "" {
+		who += " (" + by.Reason + ")"
 	}
 	return &api.Error{Status: http.StatusPreconditionFailed, Message: fmt.Sprintf(
 		"nothing was changed: version %d of the settings was created meanwhile by %s", by.Version, who),
@@ -328,11 +328,11 @@ func (a *Agent) addSettings(ctx context.Context, next config.Shared) error {
 	switch {
 	case errors.Is(err, store.ErrLost):
 		all, _, _ := s.settingsVersions(ctx) // only to name the author in the error
-		return errSettingsConflict(config.Shared{Version: next.Version, By: latestSettings(all).By, Why: latestSettings(all).Why})
+		return errSettingsConflict(config.Shared{Version: next.Version, Author: latestSettings(all).Author, Reason: latestSettings(all).Reason})
 	case err != nil:
 		return errStoreUnavailable(err)
 	}
-	a.Log.Info("stored new cluster settings", "version", next.Version, "by", next.By, "why", next.Why, "changes", next.Changes)
+	a.Log.Info("stored new cluster settings", "version", next.Version, "by", next.Author, "why", next.Reason, "changes", next.Changes)
 	return nil
 }
 

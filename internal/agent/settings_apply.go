@@ -41,7 +41,7 @@ func (a *Agent) applyMissedSettings(ctx context.Context) {
 	if err != nil || next.Version <= now.Shared.Version {
 		return
 	}
-	wanted, changes, found := now.Become(next)
+	wanted, changes, found := now.PreviewShared(next)
 	if wanted != nil {
 		found = append(found, preflight.CheckStart(ctx, wanted)...)
 	}
@@ -60,7 +60,7 @@ func (a *Agent) applyMissedSettings(ctx context.Context) {
 }
 
 func needsRestart(changes []config.Change) bool {
-	return slices.ContainsFunc(changes, func(c config.Change) bool { return c.Why != "" })
+	return slices.ContainsFunc(changes, func(c config.Change) bool { return c.Reason != "" })
 }
 
 // runSettingsUpdates applies every new version of the settings until ctx is cancelled.
@@ -130,7 +130,7 @@ func (a *Agent) applySettings(ctx context.Context, next config.Shared, since clu
 		a.reportSettingsBehind(fmt.Sprintf("version %d is not active on this node: %v", next.Version, err))
 		return settingsRetryInterval
 	}
-	wanted, changes, found := now.Become(next)
+	wanted, changes, found := now.PreviewShared(next)
 	if wanted == nil {
 		return failed(found.Err())
 	}
@@ -142,7 +142,7 @@ func (a *Agent) applySettings(ctx context.Context, next config.Shared, since clu
 		return 0
 	}
 
-	compatible := now.Akin(now.Before, wanted)
+	compatible := now.CompatibleRuleHashes(now.Before, wanted)
 	turn, err := queryLoop(ctx, a, func(l *loop) bool {
 		l.CompatibleRules = compatible
 		return l.isTurnToRestart(next, since, clock.Now())
@@ -228,13 +228,13 @@ func (a *Agent) restoreSettingsInStore(ctx context.Context, own config.Shared) t
 // saveAndActivateSettings saves a version on this node's disk and then calls activate. If activate
 // fails, the previous version is saved again.
 func (a *Agent) saveAndActivateSettings(next config.Shared, activate func() error) error {
-	file := a.Config.KeptFile()
+	file := a.Config.StoredSettingsFile()
 	now := a.activeConfig().config
-	before := config.Kept{Shared: now.Shared}
+	before := config.StoredSettings{Shared: now.Shared}
 	if now.Before != nil {
-		before.Before = &now.Before.Shared
+		before.Previous = &now.Before.Shared
 	}
-	err := atomicfile.Save(file, config.Kept{Shared: next, Before: &now.Shared})
+	err := atomicfile.Save(file, config.StoredSettings{Shared: next, Previous: &now.Shared})
 	if err != nil {
 		return fmt.Errorf("save the settings in %s: %w", filepath.Dir(file), err)
 	}
@@ -267,7 +267,7 @@ func (l *loop) isTurnToRestart(next config.Shared, since, now cluster.Instant) b
 	}
 	timeout := restartTurnTimeout
 	for _, n := range l.Settings.Nodes {
-		if n.Name == l.Self || strings.Compare(sortKey(n.Name), sortKey(l.Self)) > 0 || slices.Contains(next.Without, n.Name) {
+		if n.Name == l.Self || strings.Compare(sortKey(n.Name), sortKey(l.Self)) > 0 || slices.Contains(next.SkippedNodes, n.Name) {
 			continue
 		}
 		seen, known := l.Cache.Facts[n.Name]

@@ -42,7 +42,7 @@ func TestIsTurnToRestart_OneAtATimePrimaryLast(t *testing.T) {
 			{Name: "w0", Role: cluster.WitnessRole}, {Name: "w1", Role: cluster.WitnessRole}}}}}
 		tt.facts["w0"] = runs(6, 0) // excluded from the change, although it is running
 		l.Cache.Record.Primary, l.Cache.Facts = "db1", tt.facts
-		if got := l.isTurnToRestart(config.Shared{Version: 7, Without: []cluster.NodeName{"w0"}}, since, since.Add(tt.after)); got != tt.turn {
+		if got := l.isTurnToRestart(config.Shared{Version: 7, SkippedNodes: []cluster.NodeName{"w0"}}, since, since.Add(tt.after)); got != tt.turn {
 			t.Errorf("%s: %t", name, got)
 		}
 	}

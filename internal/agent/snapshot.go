@@ -67,7 +67,7 @@ func endpointSettingsOf(c *config.Config) (all []api.EndpointSetting) {
 		return nil
 	}
 	for i, e := range c.Endpoints {
-		all = append(all, api.EndpointSetting{Name: e.Name, Kind: c.KindOf(i), CacheTTL: c.KeptFor(i)})
+		all = append(all, api.EndpointSetting{Name: e.Name, Kind: c.EndpointKindOf(i), CacheTTL: c.EndpointTTL(i)})
 	}
 	return all
 }

@@ -49,7 +49,7 @@ func openStore(ctx context.Context, a *Agent) (*storeClient, error) {
 	} else {
 		peers := map[cluster.NodeName]netip.AddrPort{}
 		for _, n := range c.Nodes {
-			peers[n.Name] = c.Peer(n)
+			peers[n.Name] = c.StorePeerAddress(n)
 		}
 		m, err := embed.Start(ctx, embed.Options{
 			Cluster: c.Cluster, Self: c.Node, Peers: peers, DataDir: c.StoreDir(), RunDir: c.RunDir,

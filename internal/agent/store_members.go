@@ -53,7 +53,7 @@ func (a *Agent) nodeOfMember(m store.Member) cluster.NodeName {
 		return cluster.NodeName(m.Name)
 	}
 	for _, n := range a.Config.Nodes {
-		if slices.Contains(m.PeerURLs, "https://"+a.Config.Peer(n).String()) {
+		if slices.Contains(m.PeerURLs, "https://"+a.Config.StorePeerAddress(n).String()) {
 			return n.Name
 		}
 	}

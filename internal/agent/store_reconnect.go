@@ -132,13 +132,13 @@ func (a *Agent) storeReconnectors() []*storeReconnector {
 	if a.store.member == nil {
 		return nil
 	}
-	s, self := a.settings, a.Config.Peer(a.Config.Self())
+	s, self := a.settings, a.Config.StorePeerAddress(a.Config.Self())
 	var all []*storeReconnector
 	for _, n := range a.Config.Nodes {
 		if n.Name == a.Config.Node {
 			continue
 		}
-		at := a.Config.Peer(n)
+		at := a.Config.StorePeerAddress(n)
 		all = append(all, &storeReconnector{
 			node: n.Name, log: a.Log, dial: func(ctx context.Context) error { return canConnect(ctx, at) },
 			reset: func(ctx context.Context, silent time.Duration) (int, error) {

@@ -53,7 +53,7 @@ func (h *hostComponents) registerVIPHandlers(a *Agent, link *peer.Link) {
 			err := errors.New("it cannot check the VIPs: it has no addresses configured, or may not open raw sockets")
 			return netcheck.CheckResponse{}, err
 		}
-		asker, _ := a.Config.NodeNamed(from)
+		asker, _ := a.Config.NodeByName(from)
 		return netcheck.CheckVIPs(ctx, h.linkProber, q, a.writerIPs(), asker.Address, a.vipProbeTarget(from)), nil
 	}
 

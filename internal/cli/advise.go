@@ -129,7 +129,7 @@ func (e *Env) printAdvice(b *strings.Builder, d clientAdvice) {
 	}
 	e.printTitle(b, "Reconnect with backoff")
 	fmt.Fprintf(b, "  after %d ms, doubling each time up to %d ms, with a random reduction of up to 50%%, for %s\n",
-		d.Retry.FirstMS, d.Retry.MostMS, config.Short(time.Duration(d.Retry.ForMS)*time.Millisecond))
+		d.Retry.FirstMS, d.Retry.MostMS, config.FormatDuration(time.Duration(d.Retry.ForMS)*time.Millisecond))
 	for _, a := range d.Answers {
 		e.printTitle(b, a.Question)
 		fmt.Fprintf(b, "  %s\n", a.Answer)

@@ -128,9 +128,9 @@ func addEndpoint(f *advise.Facts, c *config.Config, i int) {
 	endpoint, port := c.Endpoints[i], c.Server.Port
 	name := cmp.Or(endpoint.DNS.Name, endpoint.Route53.Name, endpoint.Cloudflare.Name, endpoint.AliDNS.Name,
 		endpoint.DNSPod.Name)
-	switch kind := c.KindOf(i); {
+	switch kind := c.EndpointKindOf(i); {
 	case name != "":
-		f.Ways = append(f.Ways, advise.Way{Host: name, Port: port, Name: true, Kept: c.KeptFor(i), What: "a DNS name"})
+		f.Ways = append(f.Ways, advise.Way{Host: name, Port: port, Name: true, Kept: c.EndpointTTL(i), What: "a DNS name"})
 	case endpoint.AWSSecondaryIP.Address.IsValid():
 		f.Ways = append(f.Ways, advise.Way{Host: endpoint.AWSSecondaryIP.Address.String(), Port: port,
 			What: "a cloud IP address"})

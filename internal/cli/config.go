@@ -132,7 +132,7 @@ func pluralize(n int, what string) string {
 
 func newConfigKeepalivedCommand(e *Env) *cobra.Command {
 	var addresses []string
-	k := config.Keepalived{}
+	k := config.KeepalivedOptions{}
 	cmd := &cobra.Command{
 		Use: "keepalived", Short: "Generate a keepalived.conf in which Baton decides which node has the VIP",
 		Long: `For a site that must keep VRRP: keepalived moves the address, and asks the daemon of
@@ -162,7 +162,7 @@ own configuration.`,
 				k.Program = program
 			}
 
-			text, err := c.Keepalived(k)
+			text, err := c.KeepalivedConfig(k)
 			if err != nil {
 				return UsageErrorf("%w", err)
 			}
@@ -173,7 +173,7 @@ own configuration.`,
 	cmd.Flags().StringArrayVar(&addresses, "address", nil, "`address` with its prefix length; may be given several times")
 	cmd.Flags().StringVar(&k.Interface, "interface", "", "the network `interface` for the address")
 	cmd.Flags().IntVar(&k.RouterID, "router-id", 0, "VRRP virtual router `id`, 1 to 255, unique in the network")
-	cmd.Flags().DurationVar(&k.Advert, "advert", 100*time.Millisecond, "`interval` between advertisements")
+	cmd.Flags().DurationVar(&k.AdvertInterval, "advert", 100*time.Millisecond, "`interval` between advertisements")
 	cmd.Flags().StringVar(&k.Program, "program", "", "`path` of baton on that host (default: the path of this executable)")
 	return cmd
 }

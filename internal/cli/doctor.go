@@ -79,7 +79,7 @@ func adviceText(a api.Advice) string {
 	if a.Saves == 0 {
 		return Printable(a.Text)
 	}
-	text := "up to " + config.Short(a.Saves.D().Round(time.Millisecond))
+	text := "up to " + config.FormatDuration(a.Saves.D().Round(time.Millisecond))
 	if a.AppliesTo != "" {
 		text += " (" + a.AppliesTo + ")"
 	}
@@ -140,7 +140,7 @@ func (e *Env) printClientDelays(b *strings.Builder, all []api.OutagePhase) {
 	for _, p := range all {
 		takes := durationOrUnknown(p.Duration)
 		if p.Duration != nil && p.Duration.D() >= 10*time.Second {
-			takes = config.Short(p.Duration.D().Round(time.Second))
+			takes = config.FormatDuration(p.Duration.D().Round(time.Second))
 		}
 		fmt.Fprintf(t, "  %s\t%s\t%s\n", p.Name, takes, Printable(phaseSourceText(p)))
 	}
@@ -159,7 +159,7 @@ func (e *Env) printEndpointDelays(b *strings.Builder, endpoints []api.EndpointDe
 			delay = fmt.Sprintf("%s (%s)", timeline.Duration(r.UpdateTime.Median.D()), measuredText(r.UpdateTime))
 		}
 		if r.CacheTTL != nil {
-			delay += fmt.Sprintf(", plus up to %s until cached answers expire", config.Short(r.CacheTTL.D().Round(time.Millisecond)))
+			delay += fmt.Sprintf(", plus up to %s until cached answers expire", config.FormatDuration(r.CacheTTL.D().Round(time.Millisecond)))
 		}
 		if r.Calls != nil {
 			delay += "; " + endpointCallsText(*r.Calls)

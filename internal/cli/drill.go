@@ -104,7 +104,7 @@ func drillPassword(file string) (config.Secret, error) {
 	if file == "" {
 		return config.NewSecret(os.Getenv("MYSQL_PWD")), nil
 	}
-	return config.PasswordFrom(file)
+	return config.ReadPasswordFile(file)
 }
 
 // maxFaultDuration is the longest time for which a drill may keep a fault active.
@@ -119,7 +119,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 	case o.Address != "" && o.User == "":
 		return UsageErrorf("specify your application's database account with --user")
 	case o.FaultDuration < time.Second || o.FaultDuration > maxFaultDuration:
-		return UsageErrorf("--for %s: the duration must be between 1s and %s", o.FaultDuration, config.Short(maxFaultDuration))
+		return UsageErrorf("--for %s: the duration must be between 1s and %s", o.FaultDuration, config.FormatDuration(maxFaultDuration))
 	}
 
 	if o.Address == "" && (o.User != "" || o.Write != "") {

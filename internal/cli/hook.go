@@ -79,7 +79,7 @@ The script gets --command=…, --orig_master_host=…, --new_master_host=… and
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.runLegacyHook(cmd.Context(), hosts, func(event legacyhook.Event) ([]legacyhook.Call, error) {
 				if passwordFile != "" {
-					password, err := config.PasswordFrom(passwordFile)
+					password, err := config.ReadPasswordFile(passwordFile)
 					if err != nil {
 						return nil, err
 					}
@@ -202,7 +202,7 @@ func (e *Env) readHookEvent(hosts []string) (legacyhook.Event, error) {
 	hostNames := map[string]string{}
 	for _, text := range hosts {
 		node, host, _ := strings.Cut(text, "=")
-		if _, ok := c.NodeNamed(cluster.NodeName(node)); !ok || !hostPattern.MatchString(host) {
+		if _, ok := c.NodeByName(cluster.NodeName(node)); !ok || !hostPattern.MatchString(host) {
 			return legacyhook.Event{}, UsageErrorf("--hosts %s: use NODE=HOST with a node from the configuration", text)
 		}
 		hostNames[node] = host
@@ -218,7 +218,7 @@ func (e *Env) readHookEvent(hosts []string) (legacyhook.Event, error) {
 		event.Servers = append(event.Servers, s)
 	}
 	for _, name := range []cluster.NodeName{event.From, event.To} {
-		if _, ok := c.NodeNamed(name); name != "" && !ok {
+		if _, ok := c.NodeByName(name); name != "" && !ok {
 			return legacyhook.Event{}, UsageErrorf("%s is not a node in the configuration", name)
 		}
 	}

@@ -149,7 +149,7 @@ func (n initFlags) optionsFromFile() (generate.Options, error) {
 		return generate.Options{}, err
 	}
 	o := generate.Options{Dir: cmp.Or(n.dir, "baton-"+c.Cluster), Cluster: c.Cluster, Nodes: c.Nodes, Flavor: c.Server.Flavor,
-		Ready: generate.Ready{Text: config.PlainText(text), Secrets: map[string][]byte{},
+		Ready: generate.Ready{Text: config.DecodeText(text), Secrets: map[string][]byte{},
 			Agent: generate.Account{User: c.Server.User}, Replication: generate.Account{User: c.Server.Replication.User},
 			Probe: generate.Account{User: c.Server.Probe.User}, Writer: generate.Account{User: c.Server.Writer.User}}}
 	if file := c.Server.Writer.PasswordFile; file != "" && file != c.Server.Probe.PasswordFile {
@@ -162,7 +162,7 @@ func (n initFlags) optionsFromFile() (generate.Options, error) {
 		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		secret, err := config.PasswordFrom(file)
+		secret, err := config.ReadPasswordFile(file)
 		switch {
 		case err != nil:
 			return generate.Options{}, UsageErrorf("%w", err)

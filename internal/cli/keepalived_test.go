@@ -107,9 +107,9 @@ server: {password_file: a, replication: {password_file: r}, probe: {password_fil
 		}
 		h.agent = apitest.Start(t, c.Socket(), apitest.HealthyCluster())
 		h.becomeReplica()
-		text, err := c.Keepalived(config.Keepalived{
+		text, err := c.KeepalivedConfig(config.KeepalivedOptions{
 			Addresses: []netip.Prefix{netip.MustParsePrefix("10.77.0.60/24"), netip.MustParsePrefix("fd77::60/64")},
-			Interface: "eth0", RouterID: 60, Advert: 100 * time.Millisecond, Program: program})
+			Interface: "eth0", RouterID: 60, AdvertInterval: 100 * time.Millisecond, Program: program})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -36,10 +36,10 @@ func TestMain(m *testing.M) {
 // error.
 func testWiring() Wiring {
 	check := func(_ context.Context, c *config.Config) config.Findings {
-		found := config.Findings{{Key: "host", What: "looked at for " + string(c.Node),
-			Mend: "nothing to mend", Severity: config.Warning}}
+		found := config.Findings{{Key: "host", Problem: "looked at for " + string(c.Node),
+			Remedy: "nothing to mend", Severity: config.Warning}}
 		if c.Log.Level == "error" {
-			found = append(found, config.Finding{Key: "host", What: "it burns", Mend: "put it out", Severity: config.Error})
+			found = append(found, config.Finding{Key: "host", Problem: "it burns", Remedy: "put it out", Severity: config.Error})
 		}
 		return found
 	}

@@ -14,42 +14,45 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// Host looks at this host and changes nothing.
-type Host func(context.Context) (HostSeen, error)
+// HostInspector collects information about the local host. It changes nothing.
+type HostInspector func(context.Context) (HostInfo, error)
 
-// HostSeen is what this host has.
-type HostSeen struct {
+// HostInfo describes the network interfaces, kernel features and clocks of the local host.
+type HostInfo struct {
 	Now        time.Time
 	Interfaces []Interface
-	// Misfits are further keys of the file that do not fit this host.
-	Misfits []Misfit
-	// NoGate says why nftables cannot hold the gate here; empty if it can.
-	NoGate string
-	// IncompleteGate says what the kernel's nftables lacks, if it could close a gate but not open one.
-	IncompleteGate string
-	// NoDestroy says why the kernel cannot end clients' connections; empty if it can.
-	NoDestroy string
-	// SocketUnits are the units for which systemd holds the server's port or socket.
+	// Mismatches lists further configuration keys whose values do not match this host.
+	Mismatches []HostMismatch
+	// GateError explains why nftables cannot implement the gate on this host. It is empty if the
+	// gate works.
+	GateError string
+	// MissingGateFeature names the nftables feature that the kernel lacks if it can close the gate
+	// but cannot open it.
+	MissingGateFeature string
+	// SocketDestroyError explains why the kernel cannot close client connections. It is empty if
+	// the kernel can.
+	SocketDestroyError string
+	// SocketUnits lists the systemd socket units that listen on the server's port or unix socket.
 	SocketUnits []string
-	// Flushers are what would flush the gate: units or files of the host's own
-	// firewall that begin with "flush ruleset".
-	Flushers []string
-	// NoReclone says why this host could take no part in a reclone that
-	// server.stop prepares it for.
-	NoReclone []string
-	// NoRealtime says why the agent may not run under real-time priority or
-	// lock its memory; empty if it may.
-	NoRealtime string
-	// Stalled is for how long the host did not let a program go on, at the longest while it was
-	// looked at; 0 if the lease is so long that it does not matter.
-	Stalled time.Duration
-	// ClockSource is the kernel's, from /sys/devices/system/clocksource; empty
-	// if unknown.
+	// RulesetFlushers lists the units and files of the host's own firewall that begin with "flush
+	// ruleset". Reloading them would remove the gate.
+	RulesetFlushers []string
+	// RecloneProblems explains why this host cannot take part in a reclone although server.stop is
+	// configured.
+	RecloneProblems []string
+	// RealtimeError explains why the agent is not permitted to use real-time priority or lock its
+	// memory. It is empty if both are permitted.
+	RealtimeError string
+	// MeasureLongestStall is the longest scheduling delay measured during the inspection. It is 0
+	// if the lease is so long that stalls do not matter.
+	LongestStall time.Duration
+	// ClockSource is the kernel's clock source, read from /sys/devices/system/clocksource. It is
+	// empty if unknown.
 	ClockSource string
-	// ClockSynchronised says whether the wall clock is (adjtimex(2)), ClockUnread why
-	// that could not be found out.
+	// ClockSynchronised reports whether the wall clock is synchronised, according to adjtimex(2).
+	// ClockStatusError explains why that status could not be read.
 	ClockSynchronised bool
-	ClockUnread       string
+	ClockStatusError  string
 }
 
 // Interface is one network interface.
@@ -59,150 +62,155 @@ type Interface struct {
 	Networks []netip.Prefix // its addresses with their prefix length
 }
 
-// Misfit is a key of the file that does not fit a host.
-type Misfit struct{ Key, What, Mend string }
+// HostMismatch describes a configuration key whose value does not match the host.
+type HostMismatch struct{ Key, Problem, Remedy string }
 
-// ErrServerSilent says that a server does not answer now, which tells nothing
-// of how it is set up: after the start of a host it may come later than the
-// agent. An answer that turns us away is another error.
-var ErrServerSilent = errors.New("the server cannot be asked now")
+// ErrServerUnreachable reports that a server does not respond at the moment. This does not indicate
+// a misconfiguration: after a reboot, the server may start later than the agent. A server that
+// rejects the login causes a different error.
+var ErrServerUnreachable = errors.New("the server does not respond")
 
-// ErrServerTLS reports that a server answers and does not offer the configured TLS.
-var ErrServerTLS = errors.New("TLS fails")
+// ErrServerTLS reports that a server responds but does not offer the configured TLS.
+var ErrServerTLS = errors.New("TLS connection failed")
 
-// ServerLooker looks at the database server of a node, from here, and changes
-// nothing.
-type ServerLooker func(context.Context, Node) (ServerSeen, error)
+// ServerInspector collects information about the database server of a node, connecting from the
+// local host. It changes nothing.
+type ServerInspector func(context.Context, Node) (ServerInfo, error)
 
-// ServerSeen is what a server says of itself. Of another node's server, which
-// is asked with the account of probes, the fields below Local may be unknown.
-type ServerSeen struct {
+// ServerInfo holds the settings that a database server reports. A remote server is queried with the
+// probe account, so the fields after Local may be unknown for it.
+type ServerInfo struct {
 	Flavor  string // "mariadb" or "mysql"
 	Version string
-	// Unsupported is why Baton cannot manage it. Nothing else is known of it then.
+	// Unsupported explains why Baton cannot manage the server. If it is set, all other fields are
+	// unknown.
 	Unsupported *flavor.Error
 	ID          uint32 // server_id
 
 	BinLog     bool
-	LogUpdates bool // logs what it replicates
+	LogUpdates bool // writes replicated transactions to its binlog
 
-	// Privileges are what is wrong with the accounts, as far as it is known.
-	Privileges []Privilege
+	// Privileges lists the known privilege problems of Baton's accounts.
+	Privileges []PrivilegeProblem
 
-	// Settings are further variables, as the server writes them. It has no others of
-	// those that package doctor asks for.
+	// Settings holds further server variables, in the server's own notation. A variable that
+	// package preflight queries is absent if the server does not have it.
 	Settings map[string]string
-	// Filters are what it leaves out of its binary log or of what it applies, each as an
-	// option file says it. Of another node's MySQL they are unknown.
+	// Filters lists the server's binlog and replication filters in option file syntax. They are
+	// unknown for a remote MySQL server.
 	Filters []string
 
-	// Local says that the fields below are known: it is this host's server.
+	// Local is true for the server on this host. Only then are the following fields known.
 	Local bool
 
 	Port      int
-	ExtraPort int // 0: none
-	// NoExtra says why the agent could not use the extra port that the file names.
-	NoExtra string
-	// NoTLS says why it does not offer the TLS that the configuration asks for.
-	NoTLS string
-	// Delay is by how many seconds it applies later than it could.
-	Delay     int
-	RowFormat string // of the binary log: ROW, MIXED or STATEMENT
+	ExtraPort int // 0 if there is no extra port
+	// ExtraPortError explains why the agent could not use the configured extra port.
+	ExtraPortError string
+	// TLSError explains why the server does not offer the TLS that the configuration requires.
+	TLSError string
+	// Delay is the configured replication delay in seconds.
+	Delay        int
+	BinlogFormat string // ROW, MIXED or STATEMENT
 	// StrictGTID is MariaDB's gtid_strict_mode.
 	StrictGTID bool
-	// SemiSync says that both sides of semi-synchronous replication are there.
+	// SemiSync is true if the server supports semi-synchronous replication both as source and as
+	// replica.
 	SemiSync bool
-	// LosesOnPower names settings under which a power loss loses transactions
-	// that the server has acknowledged, such as sync_binlog=0.
-	LosesOnPower []string
-	// HalfSynced: MariaDB's innodb_flush_log_at_trx_commit is 1.
-	HalfSynced bool
-	// NoGTID: MySQL's gtid_mode or enforce_gtid_consistency is not ON.
-	NoGTID bool
-	// NoHeartbeat: MySQL's performance_schema is off.
-	NoHeartbeat bool
-	// NoClone: MySQL without the clone plugin.
-	NoClone bool
-	// DropsUnapplied: MySQL's relay_log_recovery is on.
-	DropsUnapplied bool
-	// Keyless are its tables without a primary key or a unique key on NOT NULL columns, and
-	// KeysUnchecked is why they could not be listed. Neither is read when an agent starts.
-	Keyless       []TableSize
-	KeysUnchecked string
+	// NonDurableSettings lists the settings, such as sync_binlog=0, with which a power loss can
+	// lose transactions that the server has acknowledged.
+	NonDurableSettings []string
+	// CommitNotSynced is true if MariaDB's innodb_flush_log_at_trx_commit is 1, so the final commit
+	// record is not synced.
+	CommitNotSynced bool
+	// GTIDDisabled is true if MySQL's gtid_mode or enforce_gtid_consistency is not ON.
+	GTIDDisabled bool
+	// PerfSchemaDisabled is true if MySQL's performance_schema is off.
+	PerfSchemaDisabled bool
+	// ClonePluginMissing is true for a MySQL server without the clone plugin.
+	ClonePluginMissing bool
+	// RelayLogRecovery is true if MySQL's relay_log_recovery is on, which discards unapplied relay
+	// logs at startup.
+	RelayLogRecovery bool
+	// KeylessTables lists the tables without a primary key or a unique key on NOT NULL columns.
+	// KeylessTablesError explains why they could not be listed. Neither is filled in when an agent
+	// starts.
+	KeylessTables      []TableSize
+	KeylessTablesError string
 
-	Restart Restart
+	Startup StartupOptions
 }
 
-// Restart is how a server would come up if somebody started it again, from its
-// option files.
-type Restart struct {
-	Known           bool
-	Why             string // how it was found out, or why it could not be
-	ReadOnly        bool   // it would come up read-only
-	HoldReplication bool   // it would not start replication by itself
-	InitRole        string // MariaDB: its role in semi-synchronous replication while it recovers from a crash
-	OwnAgain        bool   // MySQL: it would take back from others what it wrote itself and has lost
+// StartupOptions describes how a server would behave after a restart, according to its option
+// files.
+type StartupOptions struct {
+	Known                 bool
+	Detail                string // how the options were read, or why that failed
+	ReadOnly              bool   // the server would start read-only
+	SkipReplicaStart      bool   // the server would not start replication automatically
+	InitRole              string // MariaDB: its semi-synchronous role during crash recovery
+	ReplicateSameServerID bool   // MySQL: it would replicate its own lost transactions back
 }
 
-// Privilege is one privilege that an account lacks, or must not have.
-type Privilege struct {
-	Account string // as the server names it
+// PrivilegeProblem describes a privilege that an account lacks, or has but must not have.
+type PrivilegeProblem struct {
+	Account string // in the server's notation
 	Name    string
 	Excess  bool
-	Mend    string // the statement that mends it
+	Remedy  string // the SQL statement that fixes the problem
 }
 
-// Check judges a configuration together with the host and the servers, and
-// returns everything that is wrong at once. Nothing is changed anywhere. A
-// server that cannot be asked is a finding, too.
-func Check(ctx context.Context, cfg *Config, host Host, servers ServerLooker) Findings {
-	c := &check{cfg: cfg}
-	c.host(ctx, host)
-	c.servers(ctx, servers)
-	return c.found.sorted()
+// Check validates a configuration against the local host and all database servers, and returns all
+// findings at once. It changes nothing. An unreachable server is also reported as a finding.
+func Check(ctx context.Context, cfg *Config, host HostInspector, servers ServerInspector) Findings {
+	c := &checker{cfg: cfg}
+	c.checkHost(ctx, host)
+	c.checkServers(ctx, servers)
+	return c.findings.sorted()
 }
 
-// CheckStart is Check as an agent needs it before it touches anything: this
-// host and its own server. What may pass without anybody's doing does not keep
-// it from starting: a server that does not answer yet, an interface that is
-// down. In mode observe nothing that is found in the server does, as the agent
-// is there to show it.
-func CheckStart(ctx context.Context, cfg *Config, host Host, own ServerLooker) Findings {
-	c := &check{cfg: cfg, starting: true}
-	c.host(ctx, host)
-	before := len(c.found)
-	c.ownServerNow(ctx, own)
+// CheckStart is the variant of Check that an agent runs before it changes anything. It covers only
+// the local host and the local server. Conditions that may clear by themselves, such as a server
+// that does not respond yet or an interface that is down, do not prevent the start. In observe
+// mode, no server finding prevents the start, because the agent's job is then to report such
+// problems.
+func CheckStart(ctx context.Context, cfg *Config, host HostInspector, own ServerInspector) Findings {
+	c := &checker{cfg: cfg, starting: true}
+	c.checkHost(ctx, host)
+	before := len(c.findings)
+	c.checkLocalServerAtStart(ctx, own)
 	if cfg.Mode == cluster.ModeObserve {
-		c.found[before:].asWarnings()
+		c.findings[before:].asWarnings()
 	}
-	return c.found.sorted()
+	return c.findings.sorted()
 }
 
-// ownServerNow judges this host's server, which may be silent.
-func (c *check) ownServerNow(ctx context.Context, own ServerLooker) {
+// checkLocalServerAtStart validates the local server. A server that does not respond yet causes
+// only a warning.
+func (c *checker) checkLocalServerAtStart(ctx context.Context, own ServerInspector) {
 	n, i := c.cfg.Self(), slices.IndexFunc(c.cfg.Nodes, func(n Node) bool { return n.Name == c.cfg.Node })
 	if n.Role != cluster.DataRole {
 		return
 	}
 	seen, err := own(ctx, n)
 	switch {
-	case errors.Is(err, ErrServerSilent):
-		c.add(Warning, "server of "+string(n.Name), "it cannot be asked yet, so it was not checked: "+err.Error(), "",
-			"run `baton config check` once it is up")
+	case errors.Is(err, ErrServerUnreachable):
+		c.report(Warning, "server of "+string(n.Name), "it does not respond yet, so it was not checked: "+err.Error(), "",
+			"run `baton config check` after it has started")
 	case err != nil:
-		c.silent(n, err)
+		c.reportUnreachable(n, err)
 	default:
-		c.server(i, n, seen)
+		c.checkServer(i, n, seen)
 	}
 }
 
-// host looks at this host and judges what it has.
-func (c *check) host(ctx context.Context, host Host) {
+// checkHost inspects the local host and validates the configuration against it.
+func (c *checker) checkHost(ctx context.Context, host HostInspector) {
 	seen, err := host(ctx)
 	if err != nil {
-		c.add(Error, "", "look at this host: "+err.Error(), "", "run it as root")
+		c.report(Error, "", "failed to inspect this host: "+err.Error(), "", "run it as root")
 		if len(seen.Interfaces) == 0 {
-			c.found = append(c.found, c.cfg.CheckFiles(time.Now())...)
+			c.findings = append(c.findings, c.cfg.CheckFiles(time.Now())...)
 			return
 		}
 	}
@@ -214,100 +222,102 @@ func (c *check) host(ctx context.Context, host Host) {
 		}
 	}
 
-	c.found = append(c.found, c.cfg.CheckFiles(seen.Now)...)
-	c.ownAddress(seen)
-	c.tracked(seen)
-	c.clocks(seen)
-	if !c.cfg.Witness() {
-		c.virtualAddresses(seen)
-		c.misfits(seen)
-		c.gate(seen)
-		c.serverSockets(seen)
+	c.findings = append(c.findings, c.cfg.CheckFiles(seen.Now)...)
+	c.checkNodeAddress(seen)
+	c.checkTrackedInterfaces(seen)
+	c.checkClocksAndScheduling(seen)
+	if !c.cfg.IsWitness() {
+		c.checkVIPs(seen)
+		c.reportMismatches(seen)
+		c.checkGate(seen)
+		c.checkSocketActivation(seen)
 	}
 }
 
-// misfits adds what nothing was said of yet.
-func (c *check) misfits(seen HostSeen) {
-	said := slices.Clone(c.found)
-	for _, m := range seen.Misfits {
-		if !slices.ContainsFunc(said, func(f Finding) bool {
-			return f.Key == m.Key || parent(m.Key) != "" && strings.HasPrefix(f.Key, parent(m.Key)+".")
+// reportMismatches adds a finding for each mismatch whose key has no finding yet.
+func (c *checker) reportMismatches(seen HostInfo) {
+	reported := slices.Clone(c.findings)
+	for _, m := range seen.Mismatches {
+		if !slices.ContainsFunc(reported, func(f Finding) bool {
+			return f.Key == m.Key || parentPath(m.Key) != "" && strings.HasPrefix(f.Key, parentPath(m.Key)+".")
 		}) {
-			c.once(m.Key, m.What, m.Mend)
+			c.reportActiveModeConflict(m.Key, m.Problem, m.Remedy)
 		}
 	}
 }
 
-// check is one run of Check.
-type check struct {
+// checker holds the state of one run of Check.
+type checker struct {
 	cfg      *Config
-	found    Findings
-	starting bool // an agent asks
+	findings Findings
+	starting bool // true if called from CheckStart
 }
 
-// at notes a finding about a key of the file.
-func (c *check) at(s Severity, key, what, mend string) {
-	f := c.cfg.finding(key, what, mend)
+// reportAtKey records a finding about a configuration key.
+func (c *checker) reportAtKey(s Severity, key, problem, remedy string) {
+	f := c.cfg.newFinding(key, problem, remedy)
 	f.Severity = s
-	c.found = append(c.found, f)
+	c.findings = append(c.findings, f)
 }
 
-// add notes a finding about a host or server, with the statement that shows it.
-func (c *check) add(s Severity, about, what, shown, mend string) {
-	c.found = append(c.found, Finding{Key: about, What: what, Shown: shown, Mend: mend, Severity: s})
+// report records a finding about a host or server, with the statement or command that shows the
+// problem.
+func (c *checker) report(s Severity, about, problem, shown, remedy string) {
+	c.findings = append(c.findings, Finding{Key: about, Problem: problem, Evidence: shown, Remedy: remedy, Severity: s})
 }
 
-// servers looks at every data node's server.
-func (c *check) servers(ctx context.Context, looker ServerLooker) {
+// checkServers inspects and validates the server of every data node.
+func (c *checker) checkServers(ctx context.Context, inspect ServerInspector) {
 	ids := make(map[uint32]cluster.NodeName)
 	silent := make(map[cluster.NodeName]error)
 	for i, n := range c.cfg.Nodes {
 		if n.Role != cluster.DataRole {
 			continue
 		}
-		seen, err := looker(ctx, n)
+		seen, err := inspect(ctx, n)
 		if err != nil {
 			silent[n.Name] = err
 			continue
 		}
 		if seen.Unsupported != nil {
-			c.server(i, n, seen)
+			c.checkServer(i, n, seen)
 			continue
 		}
 		if other, twice := ids[seen.ID]; twice && seen.ID != 0 {
-			c.add(Error, "server of "+string(n.Name), "it has the same server_id as that of "+string(other)+
-				", so neither replicates from the other",
-				shown(seen, "server_id"), "give every server its own server_id in its option file and restart it")
+			c.report(Error, "server of "+string(n.Name), "it has the same server_id as the server of "+string(other)+
+				", so they cannot replicate from each other",
+				selectVariableSQL(seen, "server_id"), "set a unique server_id in the option file of each server and restart it")
 		} else {
 			ids[seen.ID] = n.Name
 		}
 
-		c.server(i, n, seen)
+		c.checkServer(i, n, seen)
 	}
 
 	for _, n := range c.cfg.Nodes {
 		if err := silent[n.Name]; err != nil {
-			c.silent(n, err, slices.Sorted(maps.Keys(ids))...)
+			c.reportUnreachable(n, err, slices.Sorted(maps.Keys(ids))...)
 		}
 	}
 }
 
-// silent: the own server must answer, another one may be down. ids are the server_ids that
-// others have.
-func (c *check) silent(n Node, err error, ids ...uint32) {
+// reportUnreachable records a server that could not be queried: as an error for the local server,
+// and as a warning for a remote one, which may be down. ids are the server_id values of the other
+// servers.
+func (c *checker) reportUnreachable(n Node, err error, ids ...uint32) {
 	about := "server of " + string(n.Name)
 	if errors.Is(err, ErrServerTLS) {
-		c.lacksTLS(n, err.Error())
+		c.reportMissingTLS(n, err.Error())
 		return
 	}
 	if n.Name == c.cfg.Node {
-		c.add(Error, about, "it cannot be asked: "+err.Error(), "",
-			"start it, and see that the account of server.user exists (accounts.sql of `baton init`)")
+		c.report(Error, about, "cannot query it: "+err.Error(), "",
+			"start it, and make sure that the account in server.user exists (see accounts.sql from `baton init`)")
 		return
 	}
-	mend := "run `baton config check` on " + string(n.Name) + " too"
-	if len(ids) > 0 { // as they come, all servers have the same
-		mend += ", and see that its server_id is not " + orList(strings.Fields(strings.Trim(fmt.Sprint(ids), "[]")))
+	remedy := "run `baton config check` on " + string(n.Name) + " too"
+	if len(ids) > 0 { // freshly installed servers all have the same server_id
+		remedy += ", and make sure that its server_id is not " + joinWithOr(strings.Fields(strings.Trim(fmt.Sprint(ids), "[]")))
 	}
-	c.add(Warning, about, "it cannot be asked from here, so it was not checked: "+err.Error(), "", mend)
+	c.report(Warning, about, "cannot query it from this host, so it was not checked: "+err.Error(), "", remedy)
 }

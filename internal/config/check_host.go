@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// ownAddress: this host is the node that the file says.
-func (c *check) ownAddress(seen HostSeen) {
+// checkNodeAddress verifies that this host has the address of the node that the file is for.
+func (c *checker) checkNodeAddress(seen HostInfo) {
 	for i, n := range c.cfg.Nodes {
 		if n.Name != c.cfg.Node || n.Address.IsLoopback() {
 			continue
@@ -21,7 +21,7 @@ func (c *check) ownAddress(seen HostSeen) {
 		for _, in := range seen.Interfaces {
 			for _, p := range in.Networks {
 				here = here || p.Addr() == n.Address
-				if global(p.Addr()) {
+				if isGlobalAddress(p.Addr()) {
 					all = append(all, p.Addr().String())
 				}
 			}
@@ -30,51 +30,51 @@ func (c *check) ownAddress(seen HostSeen) {
 		if here {
 			continue
 		}
-		mend := "mend node: or the address"
+		remedy := "correct the key node: or the address"
 		for _, other := range c.cfg.Nodes {
 			if slices.Contains(all, other.Address.String()) {
-				mend = "is this " + string(other.Name) + "? Then write node: " + string(other.Name)
+				remedy = "if this host is " + string(other.Name) + ", set node: " + string(other.Name)
 			}
 		}
 
-		c.at(Error, at("nodes", i, "address"), fmt.Sprintf("%s is no address of this host, which has %s",
-			n.Address, listed(all)), mend)
+		c.reportAtKey(Error, entryPath("nodes", i, "address"), fmt.Sprintf("%s is not an address of this host, which has %s",
+			n.Address, joinOrNone(all)), remedy)
 	}
 }
 
-// virtualAddresses: each lies in a network of its interface, and nobody else
-// has configured it here.
-func (c *check) virtualAddresses(seen HostSeen) {
-	c.virtual(seen, "addresses", c.cfg.Addresses)
-	c.virtual(seen, "readers.addresses", c.cfg.Readers.Addresses)
+// checkVIPs verifies that each VIP is in a network of its interface and is not already configured
+// on this host outside Baton.
+func (c *checker) checkVIPs(seen HostInfo) {
+	c.checkVIPList(seen, "addresses", c.cfg.Addresses)
+	c.checkVIPList(seen, "readers.addresses", c.cfg.Readers.Addresses)
 }
 
-func (c *check) virtual(seen HostSeen, list string, all []Address) {
+func (c *checker) checkVIPList(seen HostInfo, list string, all []Address) {
 	for i, a := range all {
-		key := at(list, i, "address")
-		in, ok := find(seen.Interfaces, a.Interface)
+		key := entryPath(list, i, "address")
+		in, ok := findInterface(seen.Interfaces, a.Interface)
 		if !ok {
-			c.at(Error, at(list, i, "interface"), fmt.Sprintf("this host has no interface %s", a.Interface),
-				"use "+interfacesFor(seen, a.Address))
+			c.reportAtKey(Error, entryPath(list, i, "interface"), fmt.Sprintf("this host has no interface %s", a.Interface),
+				"use "+suggestInterface(seen, a.Address))
 			continue
 		}
 
 		if !in.Up {
-			c.at(Error, at(list, i, "interface"), fmt.Sprintf("%s is down", a.Interface), "ip link set "+a.Interface+" up")
+			c.reportAtKey(Error, entryPath(list, i, "interface"), fmt.Sprintf("%s is down", a.Interface), "ip link set "+a.Interface+" up")
 		}
-		if a.Interface == onLoopback {
+		if a.Interface == loopbackInterface {
 			for _, other := range seen.Interfaces {
-				if covers(other, a.Address) {
-					c.at(Error, key, fmt.Sprintf("%s is in a network of %s, where neighbours ask for it and nobody tells them that it moves", a.Address, other.Name), "use an address outside of the hosts' networks, or interface: "+other.Name)
+				if isInInterfaceNetwork(other, a.Address) {
+					c.reportAtKey(Error, key, fmt.Sprintf("%s is in a network of %s, where neighbours resolve it directly and are not notified when it moves", a.Address, other.Name), "use an address outside the hosts' networks, or set interface: "+other.Name)
 				}
 			}
-		} else if !covers(in, a.Address) {
-			mend := "use an address of one of these networks"
-			if there := interfacesFor(seen, a.Address); !strings.HasPrefix(there, "one of") {
-				mend = "use interface: " + there
+		} else if !isInInterfaceNetwork(in, a.Address) {
+			remedy := "use an address in one of these networks"
+			if there := suggestInterface(seen, a.Address); !strings.HasPrefix(there, "one of") {
+				remedy = "use interface: " + there
 			}
-			c.at(Error, key, fmt.Sprintf("%s is outside of every network of %s, which are %s", a.Address,
-				a.Interface, networks(in)), mend)
+			c.reportAtKey(Error, key, fmt.Sprintf("%s is not in any network of %s (%s)", a.Address,
+				a.Interface, formatNetworks(in)), remedy)
 		}
 
 		for _, other := range seen.Interfaces {
@@ -82,24 +82,24 @@ func (c *check) virtual(seen HostSeen, list string, all []Address) {
 				if p.Addr() != a.Address || p.IsSingleIP() {
 					continue
 				}
-				c.once(key, fmt.Sprintf("somebody else has configured %s on %s here", p, other.Name),
-					"remove it from this host's network configuration, or stop what moves it: Baton binds it, and on one host only")
+				c.reportActiveModeConflict(key, fmt.Sprintf("%s is already configured on %s outside Baton", p, other.Name),
+					"remove it from this host's network configuration, or stop the program that moves it: Baton must bind it, on only one host")
 			}
 		}
 	}
 }
 
-// once notes what is in the way once Baton binds addresses. While it only observes, clients
-// may need them where they are.
-func (c *check) once(key, what, mend string) {
+// reportActiveModeConflict records a problem that prevents Baton from binding addresses. In observe
+// mode it is only a warning, because clients may still need the addresses where they are.
+func (c *checker) reportActiveModeConflict(key, problem, remedy string) {
 	if c.cfg.Mode == cluster.ModeObserve {
-		c.at(Warning, key, what, "before mode: active, "+mend)
+		c.reportAtKey(Warning, key, problem, "before you set mode: active, "+remedy)
 		return
 	}
-	c.at(Error, key, what, mend)
+	c.reportAtKey(Error, key, problem, remedy)
 }
 
-func find(all []Interface, name string) (Interface, bool) {
+func findInterface(all []Interface, name string) (Interface, bool) {
 	i := slices.IndexFunc(all, func(in Interface) bool { return in.Name == name })
 	if i < 0 {
 		return Interface{}, false
@@ -107,121 +107,125 @@ func find(all []Interface, name string) (Interface, bool) {
 	return all[i], true
 }
 
-// covers reports whether a lies in a network that the interface has an address
-// of its own in.
-func covers(in Interface, a netip.Addr) bool {
+// isInInterfaceNetwork reports whether a is in a network in which the interface has another
+// address.
+func isInInterfaceNetwork(in Interface, a netip.Addr) bool {
 	return slices.ContainsFunc(in.Networks, func(p netip.Prefix) bool {
 		return p.Addr() != a && !p.IsSingleIP() && p.Contains(a)
 	})
 }
 
-// interfacesFor names the interface whose network a lies in, or all of them.
-func interfacesFor(seen HostSeen, a netip.Addr) string {
+// suggestInterface returns the name of the interface whose network contains a. If there is no such
+// interface, it lists all interfaces except lo.
+func suggestInterface(seen HostInfo, a netip.Addr) string {
 	var all []string
 	for _, in := range seen.Interfaces {
-		if covers(in, a) {
+		if isInInterfaceNetwork(in, a) {
 			return in.Name
 		}
 		if in.Name != "lo" {
 			all = append(all, in.Name)
 		}
 	}
-	return "one of " + listed(all)
+	return "one of " + joinOrNone(all)
 }
 
-func global(a netip.Addr) bool { return !a.IsLoopback() && !a.IsLinkLocalUnicast() }
+func isGlobalAddress(a netip.Addr) bool { return !a.IsLoopback() && !a.IsLinkLocalUnicast() }
 
-func networks(in Interface) string {
+func formatNetworks(in Interface) string {
 	var all []string
 	for _, p := range in.Networks {
-		if global(p.Addr()) && !p.IsSingleIP() {
+		if isGlobalAddress(p.Addr()) && !p.IsSingleIP() {
 			all = append(all, p.Masked().String())
 		}
 	}
-	return listed(all)
+	return joinOrNone(all)
 }
 
-func listed(words []string) string {
+func joinOrNone(words []string) string {
 	if len(words) == 0 {
 		return "none"
 	}
 	return strings.Join(words, ", ")
 }
 
-// tracked: what is to be watched is there.
-func (c *check) tracked(seen HostSeen) {
+// checkTrackedInterfaces verifies that the interfaces in detection.track exist and that their
+// gateways are directly connected.
+func (c *checker) checkTrackedInterfaces(seen HostInfo) {
 	if c.cfg.Self().Role != cluster.DataRole {
 		return
 	}
 	for i, t := range c.cfg.Detection.Track {
-		in, ok := find(seen.Interfaces, t.Interface)
+		in, ok := findInterface(seen.Interfaces, t.Interface)
 		switch {
 		case !ok:
-			c.at(Error, at("detection.track", i, "interface"), fmt.Sprintf("this host has no interface %s", t.Interface),
-				"use one that `ip link` shows, or remove the entry")
-		case t.Gateway.IsValid() && !covers(in, t.Gateway):
-			c.at(Error, at("detection.track", i, "gateway"),
-				fmt.Sprintf("%s is outside of every network of %s, which are %s", t.Gateway, t.Interface, networks(in)),
-				"give a gateway that is directly connected there")
+			c.reportAtKey(Error, entryPath("detection.track", i, "interface"), fmt.Sprintf("this host has no interface %s", t.Interface),
+				"use an interface that `ip link` shows, or remove the entry")
+		case t.Gateway.IsValid() && !isInInterfaceNetwork(in, t.Gateway):
+			c.reportAtKey(Error, entryPath("detection.track", i, "gateway"),
+				fmt.Sprintf("%s is not in any network of %s (%s)", t.Gateway, t.Interface, formatNetworks(in)),
+				"specify a gateway that is directly connected to this interface")
 		}
 	}
 }
 
-// gate: the guarantee is weaker without it.
-func (c *check) gate(seen HostSeen) {
-	if seen.IncompleteGate != "" {
-		c.once("gate", seen.IncompleteGate+", so no server could become writable on this host",
+// checkGate verifies that the kernel supports the gate. Without the gate, the split-brain
+// protection is weaker.
+func (c *checker) checkGate(seen HostInfo) {
+	if seen.MissingGateFeature != "" {
+		c.reportActiveModeConflict("gate", seen.MissingGateFeature+", so no server could become writable on this host",
 			"use Linux 5.4 or later; the kernels of RHEL 8 and other 4.x kernels are not supported")
 		return
 	}
-	if seen.NoGate != "" {
-		c.add(Warning, "gate", "there is no gate on this host: "+seen.NoGate, "",
+	if seen.GateError != "" {
+		c.report(Warning, "gate", "the gate (firewall fencing) is not available on this host: "+seen.GateError, "",
 			"use a kernel with nf_tables and run the agent as root; "+
-				"until then an agent that is killed or frozen does not close the port, and only read_only and the acknowledgements hold clients back")
+				"until then, the port stays open if the agent is killed or frozen, and only read_only and semi-synchronous acknowledgements stop clients from writing")
 		return
 	}
-	if seen.NoDestroy != "" {
-		c.add(Warning, "gate", "the kernel cannot end clients' connections: "+seen.NoDestroy,
+	if seen.SocketDestroyError != "" {
+		c.report(Warning, "gate", "the kernel cannot close client connections: "+seen.SocketDestroyError,
 			"grep INET_DIAG_DESTROY /boot/config-$(uname -r)", "use a kernel with CONFIG_INET_DIAG_DESTROY=y; "+
-				"until then clients of a server that is no primary any more hang until they give up, and a failover is late")
+				"until then, clients of a former primary hang until they time out, which delays their failover")
 	}
-	for _, f := range seen.Flushers {
-		c.add(Warning, "gate", f+" removes every firewall table when it is reloaded, Baton's included; the agent puts it back, but not in the same instant", "flush ruleset",
-			"in it, replace \"flush ruleset\" by: table inet filter {}; flush table inet filter (or whatever your own tables are)")
+	for _, f := range seen.RulesetFlushers {
+		c.report(Warning, "gate", f+" removes all firewall tables when it is reloaded, including Baton's; the agent restores its table, but only after a short delay", "flush ruleset",
+			"in that file, replace \"flush ruleset\" with: table inet filter {}; flush table inet filter (use the names of your own tables)")
 	}
 }
 
-// serverSockets: nobody but the server listens for it.
-func (c *check) serverSockets(seen HostSeen) {
+// checkSocketActivation warns if systemd listens on the server's port or socket on behalf of the
+// server.
+func (c *checker) checkSocketActivation(seen HostInfo) {
 	for _, unit := range seen.SocketUnits {
-		c.add(Warning, "server of "+string(c.cfg.Node),
-			"systemd holds its port ("+unit+"): whoever connects starts a server that was stopped for new data, and its death is seen late", "systemctl is-active "+unit,
+		c.report(Warning, "server of "+string(c.cfg.Node),
+			"systemd listens on its port ("+unit+"): any connection starts a server that was stopped for a reclone, and a crash is detected late", "systemctl is-active "+unit,
 			"systemctl disable --now "+unit+", and restart the server")
 	}
 }
 
-// steadyClocks are sources of the kernel's clock that keep their speed.
-var steadyClocks = []string{"tsc", "kvm-clock", "hyperv_clocksource_tsc_page", "xen",
+// stableClockSources lists the kernel clock sources that run at a constant rate.
+var stableClockSources = []string{"tsc", "kvm-clock", "hyperv_clocksource_tsc_page", "xen",
 	"arch_sys_counter", "acpi_pm", "hpet"}
 
-func (c *check) clocks(seen HostSeen) {
-	if seen.ClockSource != "" && !slices.Contains(steadyClocks, seen.ClockSource) {
-		c.add(Warning, "clock", fmt.Sprintf("the kernel's clock runs from %s, whose speed may differ by more than timing.drift", seen.ClockSource),
-			"cat /sys/devices/system/clocksource/clocksource0/current_clocksource", "choose a better one, or raise timing.drift")
+func (c *checker) checkClocksAndScheduling(seen HostInfo) {
+	if seen.ClockSource != "" && !slices.Contains(stableClockSources, seen.ClockSource) {
+		c.report(Warning, "clock", fmt.Sprintf("the kernel's clock source is %s, whose rate may drift by more than timing.drift", seen.ClockSource),
+			"cat /sys/devices/system/clocksource/clocksource0/current_clocksource", "choose a more stable clock source, or increase timing.drift")
 	}
-	if !seen.ClockSynchronised && seen.ClockUnread == "" {
-		c.add(Warning, "clock", "this host's wall clock is not synchronised; no decision uses it, but times in the history will not match those of other nodes", "", "run chrony or another NTP client")
+	if !seen.ClockSynchronised && seen.ClockStatusError == "" {
+		c.report(Warning, "clock", "this host's wall clock is not synchronised; no decision depends on it, but timestamps in the history will not match those of other nodes", "", "run chrony or another NTP client")
 	}
-	for _, why := range seen.NoReclone {
-		c.add(Warning, "reclone", "this host cannot take part in `baton rejoin --reclone`: "+why, "",
-			"do that, or remove server.stop")
+	for _, why := range seen.RecloneProblems {
+		c.report(Warning, "reclone", "this host cannot take part in `baton rejoin --reclone`: "+why, "",
+			"fix the cause, or remove server.stop")
 	}
-	if c.cfg.Realtime && seen.NoRealtime != "" {
-		c.add(Warning, "realtime", "the agent may not run under real-time priority here: "+seen.NoRealtime, "",
-			"let the unit have LimitRTPRIO=50, LimitMEMLOCK=infinity and CAP_SYS_NICE, or set realtime: false and a longer lease")
+	if c.cfg.Realtime && seen.RealtimeError != "" {
+		c.report(Warning, "realtime", "the agent is not permitted to use real-time priority on this host: "+seen.RealtimeError, "",
+			"give the systemd unit LimitRTPRIO=50, LimitMEMLOCK=infinity and CAP_SYS_NICE, or set realtime: false and a longer lease")
 	}
-	if lease := c.cfg.Timing.Lease; seen.Stalled > lease/8 {
-		c.add(Error, "timing.lease", fmt.Sprintf("this host has just let a program stand still for %s, and a primary that stands still for most of %s is replaced",
-			Short(seen.Stalled.Round(time.Millisecond)), Short(lease)), "", "use profile: fast, or give the host more processor time")
+	if lease := c.cfg.Timing.Lease; seen.LongestStall > lease/8 {
+		c.report(Error, "timing.lease", fmt.Sprintf("this host stalled a process for %s during the check, and a primary that stalls for most of %s is replaced",
+			FormatDuration(seen.LongestStall.Round(time.Millisecond)), FormatDuration(lease)), "", "use profile: fast, or give the host more CPU time")
 	}
 }

@@ -1,12 +1,11 @@
-// Package config answers what a person wrote in baton.yaml, and whether it can
-// be so.
+// Package config loads and validates baton.yaml.
 //
-// It reads files and changes nothing: neither on the host nor in a server.
-// Secrets are read by Passwords alone and never become part of a Config. The
-// rule that must not be broken: whatever is wrong is reported all at once, each
-// with its line and with what to write instead, and a Config that Parse returns
-// has no error left in it. Every key stands in one table (table*.go), from
-// which the loader, `baton config show` and docs/reference/configuration.md work.
+// It only reads files: it changes neither the host nor a server. Secrets are read only by Passwords
+// and never become part of a Config.
+//
+// Invariant: all problems are reported at once, each with its line and a remedy, and a Config
+// returned by Parse contains no errors. Every key is defined in one table (table*.go), which the
+// loader, `baton config show` and docs/reference/configuration.md all use.
 package config
 
 import (
@@ -22,12 +21,12 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// Config is one configuration file with every default filled in. Paths in one
-// that Load returns are absolute. Treat it as read-only.
+// Config is a configuration file with all defaults filled in. If Load returned it, its paths are
+// absolute. Treat it as read-only.
 type Config struct {
-	File   string  // as it was given to Load
-	Shared Shared  // the cluster's settings that are laid over it
-	Before *Config // with those that were in force here before; nil if there were none
+	File   string  // the path that was passed to Load
+	Shared Shared  // the cluster settings merged into the file
+	Before *Config // the configuration with the previous cluster settings, or nil
 
 	Node       cluster.NodeName `key:"node"`
 	Cluster    string           `key:"cluster"`
@@ -60,23 +59,24 @@ type Config struct {
 	DNS        DNS              `key:"dns"`
 	Log        Log              `key:"log"`
 
-	dir string // from which relative paths count
-	// lines of what the file says, by path; below zero, of what the cluster's settings say.
+	dir string // base directory for relative paths
+	// lines maps the path of each key that is set to its line number. Negative numbers refer to
+	// lines of the cluster settings.
 	lines map[string]int
 }
 
-// Profile is a set of defaults for a kind of network.
+// Profile is a set of default values for one type of network.
 type Profile string
 
-// The profiles.
+// The supported profiles.
 const (
-	Tight    Profile = "short"    // one quiet LAN, hosts with time to spare: out for less than half a second
-	Fast     Profile = "fast"     // one quiet LAN: out for about a second
-	Balanced Profile = "balanced" // one LAN
-	WAN      Profile = "wan"      // nodes in several sites
+	ShortProfile Profile = "short"    // a quiet LAN and spare CPU: outage under half a second
+	Fast         Profile = "fast"     // a quiet LAN: outage of about one second
+	Balanced     Profile = "balanced" // one LAN
+	WAN          Profile = "wan"      // nodes in several sites
 )
 
-// Node is one member as the file describes it.
+// Node is the configuration of one cluster member.
 type Node struct {
 	Name    cluster.NodeName `key:"name"`
 	Role    cluster.Role     `key:"role"`
@@ -84,46 +84,46 @@ type Node struct {
 	Site    string           `key:"site"`
 	Prefer  int              `key:"prefer"`
 	Never   bool             `key:"never"`
-	// Server is the cluster's server: block with this node's own keys laid
-	// over it; nil if it has none. Use Config.ServerOf.
+	// Server is the common server block merged with this node's overrides, or nil if the node has
+	// no overrides. Use Config.ServerOf to read it.
 	Server *Server `key:"server"`
 }
 
-// Store is where the record is kept: in members inside the agents, or in an
-// etcd that runs already. Of an external one the first three are zero.
+// Store configures where the record is stored: in etcd members embedded in the agents, or in an
+// existing external etcd cluster. For an external store, the first three fields are zero.
 type Store struct {
 	PeerPort  int           `key:"peer_port"`
 	Heartbeat time.Duration `key:"heartbeat"`
 	Election  time.Duration `key:"election"`
 	Endpoints []string      `key:"endpoints"`
-	TLS       TLS           `key:"tls"` // of the external store
+	TLS       TLS           `key:"tls"` // for the external store
 	User      string        `key:"user"`
-	// PasswordFile holds that user's.
+	// PasswordFile is the file that contains the password of User.
 	PasswordFile string `key:"password_file"`
 }
 
-// External reports whether the store is an etcd that is run by somebody else.
+// External reports whether the store is an etcd cluster that Baton does not run itself.
 func (s Store) External() bool { return len(s.Endpoints) > 0 }
 
-// PeerLink is how the agents reach each other directly.
+// PeerLink configures the direct connections between agents.
 type PeerLink struct {
 	Port int `key:"port"`
 }
 
-// TLS names three files in PEM form.
+// TLS holds the paths of a CA certificate, a certificate and a private key in PEM format.
 type TLS struct {
 	CA   string `key:"ca"`
 	Cert string `key:"cert"`
 	Key  string `key:"key"`
 }
 
-// The flavors of servers.
+// The supported server flavors.
 const (
 	MariaDB = flavor.MariaDB
 	MySQL   = flavor.MySQL
 )
 
-// Server is a database server as the agent beside it, and the others, reach it.
+// Server configures how the local agent and the other nodes access a database server.
 type Server struct {
 	Flavor       string      `key:"flavor"`
 	Version      string      `key:"version"`
@@ -150,7 +150,7 @@ type Account struct {
 	PasswordFile string `key:"password_file"`
 }
 
-// Replication is how replicas connect.
+// Replication configures how replicas connect to their source.
 type Replication struct {
 	User         string `key:"user"`
 	PasswordFile string `key:"password_file"`
@@ -158,28 +158,28 @@ type Replication struct {
 	CA           string `key:"ca"`
 }
 
-// Business are the user's own statements, by which a server is judged.
+// Business holds user-defined SQL statements that serve as health checks of a server.
 type Business struct {
 	Read  string `key:"read"`
 	Write string `key:"write"`
 }
 
-// Address is a virtual address that leads clients to the primary, or readers to a replica.
+// Address is a virtual IP (VIP) that routes clients to the primary, or readers to a replica.
 type Address struct {
 	Address   netip.Addr `key:"address"`
 	Interface string     `key:"interface"`
-	MAC       string     `key:"mac"` // empty, AutoMAC, or as it is written
+	MAC       string     `key:"mac"` // empty, AutoMAC, or a literal MAC address
 }
 
-// AutoMAC has Baton derive a link-layer address from the cluster's name and the address.
+// AutoMAC makes Baton derive the MAC address from the cluster name and the VIP.
 const AutoMAC = "auto"
 
-// Durability says when a commit is answered.
+// Durability configures when a commit is confirmed to the client.
 type Durability struct {
 	Mode  cluster.Durability        `key:"mode"`
 	Acks  int                       `key:"acks"`
 	Alone cluster.EmptyAckSetPolicy `key:"alone"`
-	// AcrossSites wants a commit to be at another site, too.
+	// AcrossSites requires a replica in another site to acknowledge each commit.
 	AcrossSites bool `key:"across_sites"`
 	// DisconnectForeignReplicas lets the primary disconnect semi-synchronous replicas outside the cluster.
 	DisconnectForeignReplicas bool `key:"disconnect_foreign_replicas"`
@@ -187,7 +187,7 @@ type Durability struct {
 	BackFill time.Duration `key:"back_fill"`
 }
 
-// Timing are the numbers of the protocol.
+// Timing holds the durations and limits of the failover protocol.
 type Timing struct {
 	Lease        time.Duration `key:"lease"`
 	Renew        time.Duration `key:"renew"`
@@ -207,39 +207,39 @@ type Timing struct {
 	PromiseWait  time.Duration `key:"promise_wait"`
 }
 
-// Detection says how often and how patiently nodes look at each other.
+// Detection configures the intervals, thresholds and timeouts of the probes between nodes.
 type Detection struct {
 	Normal   time.Duration `key:"normal"`
 	Suspect  time.Duration `key:"suspect"`
 	Critical time.Duration `key:"critical"`
 	Failures int           `key:"failures"`
 	Recover  int           `key:"recover"`
-	Timeout  Timeouts      `key:"timeout"`
+	Timeout  ProbeTimeouts `key:"timeout"`
 	Track    []Track       `key:"track"`
 }
 
-// Timeouts are the deadlines of one probe, by layer.
-type Timeouts struct {
+// ProbeTimeouts holds the timeout of each type of probe.
+type ProbeTimeouts struct {
 	Host     time.Duration `key:"host"`
 	Port     time.Duration `key:"port"`
 	Server   time.Duration `key:"server"`
 	Business time.Duration `key:"business"`
 }
 
-// Track is a network of the clients: a primary that loses it hands over.
+// Track is a client network that Baton monitors. A primary that loses it hands over its role.
 type Track struct {
 	Interface string     `key:"interface"`
 	Gateway   netip.Addr `key:"gateway"`
 }
 
-// Automation bounds what happens without a person.
+// Automation limits the frequency of automatic failovers.
 type Automation struct {
 	CoolDown   time.Duration `key:"cool_down"`
 	MaxPerHour int           `key:"max_per_hour"`
 }
 
-// Rejoin says how a node comes back whose server has transactions that the
-// primary does not have.
+// Rejoin configures how a node rejoins the cluster if its server has transactions that the primary
+// does not have.
 type Rejoin struct {
 	Acknowledged   cluster.RejoinMethod `key:"acknowledged"`
 	Unacknowledged cluster.RejoinMethod `key:"unacknowledged"`
@@ -247,14 +247,14 @@ type Rejoin struct {
 	KeepLog        Bytes                `key:"keep_log"`
 }
 
-// Log says what is logged and how.
+// Log configures the log level and format.
 type Log struct {
 	Level  string `key:"level"`
 	Format string `key:"format"`
 }
 
-// Slog returns the level for package slog.
-func (l Log) Slog() slog.Level {
+// SlogLevel returns the configured level as a slog.Level.
+func (l Log) SlogLevel() slog.Level {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(l.Level)); err != nil {
 		return slog.LevelInfo
@@ -264,12 +264,12 @@ func (l Log) Slog() slog.Level {
 
 // Self returns the node that this file is for.
 func (c *Config) Self() Node {
-	n, _ := c.NodeNamed(c.Node)
+	n, _ := c.NodeByName(c.Node)
 	return n
 }
 
-// NodeNamed returns the node of that name.
-func (c *Config) NodeNamed(name cluster.NodeName) (Node, bool) {
+// NodeByName returns the node with the given name.
+func (c *Config) NodeByName(name cluster.NodeName) (Node, bool) {
 	i := slices.IndexFunc(c.Nodes, func(n Node) bool { return n.Name == name })
 	if i < 0 {
 		return Node{}, false
@@ -277,38 +277,40 @@ func (c *Config) NodeNamed(name cluster.NodeName) (Node, bool) {
 	return c.Nodes[i], true
 }
 
-// nodeNames are those of all nodes, or of those with a part.
-func (c *Config) nodeNames(parts ...cluster.Role) (names []string) {
+// nodeNames returns the names of the nodes with one of the given roles, or of all nodes if no role
+// is given.
+func (c *Config) nodeNames(roles ...cluster.Role) (names []string) {
 	for _, n := range c.Nodes {
-		if len(parts) == 0 || slices.Contains(parts, n.Role) {
+		if len(roles) == 0 || slices.Contains(roles, n.Role) {
 			names = append(names, string(n.Name))
 		}
 	}
 	return names
 }
 
-// ServerOf returns the server of a node: the common block with the node's own
-// keys laid over it. A witness has none; for it the result is the common block.
+// ServerOf returns the server configuration of a node: the common block merged with the node's
+// overrides. For a witness, which has no server, it returns the common block.
 func (c *Config) ServerOf(name cluster.NodeName) Server {
-	if n, ok := c.NodeNamed(name); ok && n.Server != nil {
+	if n, ok := c.NodeByName(name); ok && n.Server != nil {
 		return *n.Server
 	}
 	return c.Server
 }
 
-// Socket is the unix socket on which the agent is administered.
+// Socket returns the path of the agent's administration socket.
 func (c *Config) Socket() string { return filepath.Join(c.RunDir, c.Cluster+".sock") }
 
-// StoreDir is where an embedded member of the store keeps its data.
+// StoreDir returns the data directory of the embedded store member.
 func (c *Config) StoreDir() string { return filepath.Join(c.DataDir, c.Cluster, "store") }
 
-// StateDir is where the agent keeps what it must remember over a restart.
+// StateDir returns the directory for the state that the agent keeps across restarts.
 func (c *Config) StateDir() string { return filepath.Join(c.DataDir, c.Cluster, "state") }
 
-// LostDir is where transactions are written down that only this node's server has.
-func (c *Config) LostDir() string { return filepath.Join(c.DataDir, "lost", c.Cluster) }
+// LostTransactionsDir returns the directory for reports of transactions that only this node's
+// server has.
+func (c *Config) LostTransactionsDir() string { return filepath.Join(c.DataDir, "lost", c.Cluster) }
 
-// ServerAddresses are the addresses of all data nodes' servers, this one's too.
+// ServerAddresses returns the server addresses of all data nodes, including this one.
 func (c *Config) ServerAddresses() map[cluster.NodeName]netip.AddrPort {
 	all := map[cluster.NodeName]netip.AddrPort{}
 	for _, n := range c.Nodes {
@@ -319,24 +321,24 @@ func (c *Config) ServerAddresses() map[cluster.NodeName]netip.AddrPort {
 	return all
 }
 
-// Peer is the address of a node's embedded member of the store.
-func (c *Config) Peer(n Node) netip.AddrPort {
+// StorePeerAddress returns the address of a node's embedded store member.
+func (c *Config) StorePeerAddress(n Node) netip.AddrPort {
 	return netip.AddrPortFrom(n.Address, uint16(c.Store.PeerPort))
 }
 
-// Link is the address on which a node's agent answers the other agents.
-func (c *Config) Link(n Node) netip.AddrPort {
+// PeerLinkAddress returns the address on which a node's agent listens for the other agents.
+func (c *Config) PeerLinkAddress(n Node) netip.AddrPort {
 	return netip.AddrPortFrom(n.Address, uint16(c.PeerLink.Port))
 }
 
-// HasLink reports whether the agents can speak of more than the lease directly: they need
-// the cluster's own certificates for it, which an external store does without.
-func (c *Config) HasLink() bool {
-	_, said := c.lines["tls"]
-	return said || !c.Store.External()
+// HasPeerTLS reports whether the agents can use the peer link for more than the lease. That
+// requires the cluster's own certificates, which are optional with an external store.
+func (c *Config) HasPeerTLS() bool {
+	_, isSet := c.lines["tls"]
+	return isSet || !c.Store.External()
 }
 
-// Settings returns what the protocol runs with.
+// Settings returns the settings that the failover protocol uses.
 func (c *Config) Settings() cluster.Settings {
 	s := cluster.Settings{
 		Cluster: c.Cluster,
@@ -346,7 +348,7 @@ func (c *Config) Settings() cluster.Settings {
 		PromoteStallTimeout: c.Timing.PromoteStall, AckLeaveTimeout: c.Timing.AckLeave, PromiseWait: c.Timing.PromiseWait,
 		Durability: c.Durability.Mode, Acks: c.Durability.Acks, OnEmptyAckSet: c.Durability.Alone,
 		AcrossSites: c.Durability.AcrossSites, BackFill: c.Durability.BackFill,
-		FailOverOn: c.Health.failOverOn(),
+		FailOverOn: c.Health.failoverCheckNames(),
 		CoolDown:   c.Automation.CoolDown, MaxPerHour: c.Automation.MaxPerHour,
 		Rejoin: cluster.RejoinPolicy{Acknowledged: c.Rejoin.Acknowledged, Unacknowledged: c.Rejoin.Unacknowledged},
 	}
@@ -358,43 +360,45 @@ func (c *Config) Settings() cluster.Settings {
 	return s
 }
 
-// Limits returns the numbers that probes of servers are judged by.
-func (c *Config) Limits() detect.Limits {
+// DetectionLimits returns the intervals and thresholds for evaluating server probes.
+func (c *Config) DetectionLimits() detect.Limits {
 	d := c.Detection
 	return detect.Limits{Normal: d.Normal, Suspect: d.Suspect, Critical: d.Critical, Failures: d.Failures,
 		RecoverAfter: d.Recover, HangTimeout: c.Timing.Hang}
 }
 
-// where is the line of path, or of the nearest block around it that the file
-// has; 0 if there is none.
-func (c *Config) where(path string) int {
+// lineOf returns the line of path, or of the nearest enclosing block that the file contains. It
+// returns 0 if there is no such line.
+func (c *Config) lineOf(path string) int {
 	for path != "" {
 		if line, ok := c.lines[path]; ok {
 			return line
 		}
-		path = parent(path)
+		path = parentPath(path)
 	}
 	return 0
 }
 
-// place is where a line stands.
-func (c *Config) place(line int) (file string, at int) {
+// resolveLine converts a value of Config.lines into a source name (the file or the cluster
+// settings) and a positive line number.
+func (c *Config) resolveLine(line int) (file string, at int) {
 	if line < 0 {
 		return c.Shared.String(), -line
 	}
 	return c.File, line
 }
 
-// onLine is a line in words, for a message about another one.
-func (c *Config) onLine(line int) string {
+// describeLine formats a value of Config.lines for use in a message, such as "line 12".
+func (c *Config) describeLine(line int) string {
 	if line < 0 {
 		return fmt.Sprintf("line %d of the %s", -line, c.Shared)
 	}
 	return fmt.Sprintf("line %d", line)
 }
 
-// parent of "nodes[1].server.port" is "nodes[1].server", and so on up to "".
-func parent(path string) string {
+// parentPath returns the enclosing path: "nodes[1].server" for "nodes[1].server.port", and "" for a
+// top-level key.
+func parentPath(path string) string {
 	for i := len(path) - 1; i >= 0; i-- {
 		if path[i] == '.' || path[i] == '[' {
 			return path[:i]
@@ -403,7 +407,7 @@ func parent(path string) string {
 	return ""
 }
 
-func at(list string, i int, key string) string {
+func entryPath(list string, i int, key string) string {
 	if key == "" {
 		return fmt.Sprintf("%s[%d]", list, i)
 	}

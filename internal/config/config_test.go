@@ -17,16 +17,16 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-var update = flag.Bool("update", false, "write docs/reference/configuration.md and the golden files anew")
+var update = flag.Bool("update", false, "regenerate docs/reference/configuration.md and the golden files")
 
-const document = "../../docs/reference/configuration.md"
+const referenceDocPath = "../../docs/reference/configuration.md"
 
-func TestDocumentationSaysWhatTheTableSays(t *testing.T) {
-	golden(t, document, Document())
+func TestDocumentation_MatchesKeyTable(t *testing.T) {
+	compareGolden(t, referenceDocPath, ReferenceMarkdown())
 }
 
-// golden compares a text with a file, or writes it.
-func golden(t *testing.T, file, got string) {
+// compareGolden compares got with a golden file. With -update, it first rewrites the file.
+func compareGolden(t *testing.T, file, got string) {
 	t.Helper()
 	if *update {
 		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
@@ -42,17 +42,17 @@ func golden(t *testing.T, file, got string) {
 	}
 }
 
-// The table and the shape of Config are two descriptions of one file.
-func TestEveryKeyIsAFieldAndEveryFieldAKey(t *testing.T) {
+// The key table and the fields of Config must describe the same file.
+func TestKeys_MatchConfigFields(t *testing.T) {
 	var fields []string
 	var walk func(typ reflect.Type, path string)
 	walk = func(typ reflect.Type, path string) {
-		for _, tag := range tags(typ) {
-			f := fieldNamed(typ, tag)
-			full := join(path, tag)
+		for _, tag := range keyTags(typ) {
+			f := fieldTypeByKey(typ, tag)
+			full := joinPath(path, tag)
 			switch {
 			case f.Kind() == reflect.Pointer:
-				fields = append(fields, full) // the rows of server: hold for it
+				fields = append(fields, full) // the keys of server: apply to it
 			case isBlock(f):
 				walk(f, full)
 			case f.Kind() == reflect.Slice && isBlock(f.Elem()):
@@ -76,20 +76,20 @@ func TestEveryKeyIsAFieldAndEveryFieldAKey(t *testing.T) {
 	}
 }
 
-func fieldNamed(t reflect.Type, tag string) reflect.Type {
-	v, _ := fieldOf(reflect.New(t).Elem(), tag)
+func fieldTypeByKey(t reflect.Type, tag string) reflect.Type {
+	v, _ := fieldByKey(reflect.New(t).Elem(), tag)
 	return v.Type()
 }
 
-func TestEveryDefaultIsWithinItsBounds(t *testing.T) {
+func TestKeys_DefaultsAreInRange(t *testing.T) {
 	for _, k := range Keys() {
 		if k.Doc == "" || !strings.HasSuffix(k.Doc, ".") {
-			t.Errorf("%s is not documented in a sentence", k.Path)
+			t.Errorf("the description of %s is not a complete sentence", k.Path)
 		}
 		if (k.Kind == Duration || k.Kind == Integer || k.Kind == Ratio || k.Kind == Size || k.Kind == Rate) && k.Min == "" {
 			t.Errorf("%s has no bounds", k.Path)
 		}
-		if k.Rule != "" && k.Balanced != "" {
+		if k.DefaultRule != "" && k.Balanced != "" {
 			t.Errorf("%s has both a default and a rule", k.Path)
 		}
 		for _, p := range []Profile{Fast, Balanced, WAN} {
@@ -116,29 +116,29 @@ func kindType(k Kind) reflect.Type {
 		return reflect.TypeFor[int]()
 	case Ratio:
 		return reflect.TypeFor[float64]()
-	case YesNo:
+	case Boolean:
 		return reflect.TypeFor[bool]()
 	}
 	return reflect.TypeFor[string]()
 }
 
-func TestProfilesGiveSettingsThatAgreeWithEachOther(t *testing.T) {
+func TestProfiles_HaveConsistentDefaults(t *testing.T) {
 	for _, p := range []Profile{Fast, Balanced, WAN} {
-		cfg, found := Parse("baton.yaml", fmt.Appendf(nil, smallest, p))
+		cfg, found := Parse("baton.yaml", fmt.Appendf(nil, minimalConfig, p))
 		if len(found) > 0 {
 			t.Fatalf("%s: %s", p, found)
 		}
-		if err := cfg.Limits().Validate(); err != nil {
+		if err := cfg.DetectionLimits().Validate(); err != nil {
 			t.Errorf("%s: %v", p, err)
 		}
 		if cfg.Detection.Normal*4 > cfg.Timing.Hang && p == Fast {
-			t.Errorf("%s: probes %s apart find a hang of %s late", p, cfg.Detection.Normal, cfg.Timing.Hang)
+			t.Errorf("%s: a probe interval of %s is too long to detect a hang within %s", p, cfg.Detection.Normal, cfg.Timing.Hang)
 		}
 	}
 }
 
-func TestSettingsAreWhatTheFileSays(t *testing.T) {
-	cfg := mustParse(t, fmt.Sprintf(smallest, Fast)+`
+func TestSettings_MatchFile(t *testing.T) {
+	cfg := mustParse(t, fmt.Sprintf(minimalConfig, Fast)+`
 durability: {mode: lossless, acks: 1, alone: wait}
 timing: {hang: 2s}
 automation: {cool_down: 3m, max_per_hour: 2}
@@ -165,7 +165,7 @@ automation: {cool_down: 3m, max_per_hour: 2}
 	}
 }
 
-func TestExamplesAreAcceptedWithoutAWarning(t *testing.T) {
+func TestExamples_LoadWithoutWarnings(t *testing.T) {
 	files, err := filepath.Glob("../../docs/examples/*.yaml")
 	if err != nil || len(files) < 5 {
 		t.Fatalf("found %d examples (%v)", len(files), err)
@@ -176,12 +176,12 @@ func TestExamplesAreAcceptedWithoutAWarning(t *testing.T) {
 			t.Errorf("%s", found)
 		}
 		if cfg != nil && cfg.Self().Name == "" {
-			t.Errorf("%s: node %q is none of nodes", file, cfg.Node)
+			t.Errorf("%s: node %q is not in the node list", file, cfg.Node)
 		}
 	}
 }
 
-func TestANodesOwnServerKeysLieOverTheCommonOnes(t *testing.T) {
+func TestServerOf_AppliesNodeOverrides(t *testing.T) {
 	cfg := mustParse(t, `node: db2
 cluster: shop
 nodes:
@@ -215,8 +215,8 @@ server:
 	}
 }
 
-func TestRelativePathsCountFromTheFile(t *testing.T) {
-	cfg, found := Parse("/srv/baton/baton.yaml", fmt.Appendf(nil, smallest, Balanced))
+func TestParse_ResolvesRelativePaths(t *testing.T) {
+	cfg, found := Parse("/srv/baton/baton.yaml", fmt.Appendf(nil, minimalConfig, Balanced))
 	if err := found.Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -228,7 +228,7 @@ func TestRelativePathsCountFromTheFile(t *testing.T) {
 	}
 }
 
-func TestWhatIsShownIsReadBackAsTheSame(t *testing.T) {
+func TestYAML_RoundTrip(t *testing.T) {
 	files, err := filepath.Glob("../../docs/examples/*.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -254,8 +254,8 @@ func TestWhatIsShownIsReadBackAsTheSame(t *testing.T) {
 	}
 }
 
-func TestRowsSayWhereAValueComesFrom(t *testing.T) {
-	cfg := mustParse(t, fmt.Sprintf(smallest, Fast)+"timing:\n  hang: 2s\n")
+func TestRows_ReportValueSource(t *testing.T) {
+	cfg := mustParse(t, fmt.Sprintf(minimalConfig, Fast)+"timing:\n  hang: 2s\n")
 	got := map[string]string{}
 	for _, r := range cfg.Rows() {
 		got[r.Key] = r.Value + " from " + r.Source
@@ -283,8 +283,8 @@ func mustParse(t *testing.T, text string) *Config {
 	return cfg
 }
 
-func TestWhatIsFailedOverOn(t *testing.T) {
-	cfg := mustParse(t, fmt.Sprintf(smallest, Fast)+`
+func TestHealth_FailoverChecksAndThresholds(t *testing.T) {
+	cfg := mustParse(t, fmt.Sprintf(minimalConfig, Fast)+`
 health:
   locks: {above: 10, for: 2s, action: failover}
   prometheus:
@@ -305,23 +305,23 @@ health:
 	}
 }
 
-func TestSizesAreReadAsTheyAreWritten(t *testing.T) {
+func TestParseSize_RoundTrip(t *testing.T) {
 	for text, want := range map[string]int64{"0": 0, "0KiB": 0, "1B": 1, "1KiB": 1 << 10, "1536KiB": 3 << 19,
 		"256MiB": 1 << 28, "2GiB": 2 << 30, "1TiB": 1 << 40} {
 		if n, err := parseSize(text); err != nil || n != want {
-			t.Errorf("%s is %d, %v", text, n, err)
+			t.Errorf("parseSize(%s) = %d, %v", text, n, err)
 		}
 		if n, err := parseSize(Bytes(want).String()); err != nil || n != want {
-			t.Errorf("%s is written %s, which is %d, %v", text, Bytes(want), n, err)
+			t.Errorf("%s is formatted as %s, which parses to %d, %v", text, Bytes(want), n, err)
 		}
 		if n, err := parseSpeed(Speed(want).String()); err != nil || n != want {
-			t.Errorf("%s a second is written %s, which is %d, %v", text, Speed(want), n, err)
+			t.Errorf("%s per second is formatted as %s, which parses to %d, %v", text, Speed(want), n, err)
 		}
 	}
 
 	for _, text := range []string{"", "KiB", "-1KiB", "1.5GiB", "1 GiB", "1GB", "1gib", "1GiB/s", "8388608TiB"} {
 		if n, err := parseSize(text); err == nil {
-			t.Errorf("%q is %d", text, n)
+			t.Errorf("parseSize(%q) = %d, want an error", text, n)
 		}
 	}
 }

@@ -2,7 +2,7 @@ package config
 
 import "time"
 
-// Connections is what is known of the clients' connections, and for what.
+// Connections configures the tracking of client connections and how it is used after a failover.
 type Connections struct {
 	Limit  int           `key:"limit"`
 	Every  time.Duration `key:"every"`
@@ -11,11 +11,11 @@ type Connections struct {
 
 func connectionKeys() []Key {
 	return []Key{
-		key("connections.limit", Integer).byDefault("50000").between("0", "1000000").of("connections").
-			doc("How many clients' connections with the virtual addresses are kept in mind, on the primary and, told by its agent, on the other data nodes. Beyond that the newest are left out, and `ledger-full` says so. Each takes 150 to 220 bytes. 0: none are."),
-		key("connections.every", Duration).byDefault("1s").between("100ms", "10s").reload().
-			doc("How often the primary looks which there are. With very many connections it looks less often, so that it takes less than 1 % of a processor."),
-		key("connections.tickle", YesNo).byDefault("true").reload().
-			doc("When this node takes over from a host that died, it has every idle client of that host get a reset now, instead of at its next statement or never. See docs/clients.md."),
+		newKey("connections.limit", Integer).withDefault("50000").withRange("0", "1000000").withUnitName("connections").
+			withDoc("The maximum number of client connections to the VIPs that are tracked. The primary tracks them, and its agent sends them to the other data nodes. Above the limit, the newest connections are not tracked and `ledger-full` is reported. Each connection uses 150 to 220 bytes. 0 disables tracking."),
+		newKey("connections.every", Duration).withDefault("1s").withRange("100ms", "10s").reloadable().
+			withDoc("How often the primary lists its client connections. With very many connections it lists them less often, to stay below 1 % of one CPU."),
+		newKey("connections.tickle", Boolean).withDefault("true").reloadable().
+			withDoc("When this node takes over from a failed host, it immediately triggers a TCP reset for each idle client of that host. Otherwise such a client notices the failure at its next statement, or never. See docs/clients.md."),
 	}
 }

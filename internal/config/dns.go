@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// DNS is the zone that every node answers for.
+// DNS configures the DNS zone that every node serves.
 type DNS struct {
 	Zone        string        `key:"zone"`
 	Listen      []string      `key:"listen"`
@@ -23,41 +23,42 @@ type DNS struct {
 	Secondaries []string      `key:"secondaries"`
 }
 
-// What the replicas' name leads to while no replica is well.
+// The values of no_replica, which selects where readers are routed while no replica is healthy.
 const (
-	ToPrimary = "primary"
-	ToNobody  = "nobody"
+	FallbackPrimary = "primary"
+	FallbackNone    = "nobody"
 )
 
 func dnsKeys() []Key {
 	return []Key{
-		key("dns.zone", Text).like("shop.db.example.org").fits(isDNSName, "is no name in DNS", "").
-			doc("A DNS zone that every node answers for by itself, from what it knows of the cluster: delegate it to the nodes, or have your resolvers ask them for it. Empty: none. Write all of this block alike on every node, but for listen."),
-		key("dns.listen", Words).like(`["10.77.0.11:53"]`).
-			fits(isAddressWithPort, "is no address with a port",
-				`write it like 10.77.0.11:53, "[fd77::11]:53", or 0.0.0.0:53 for all of this host's`).
-			doc("Addresses with ports on which this node answers, by UDP and TCP. Empty: its own address, port 53."),
-		key("dns.primary", Text).byDefault("primary").
-			doc("The name in the zone that points to the primary. Below it, _mysql._tcp has the port (SRV)."),
-		key("dns.replicas", Text).byDefault("replicas").
-			doc("The name in the zone that points to the replicas that are well."),
-		key("dns.max_lag", Duration).byDefault("10s").between("1s", "24h").
-			doc("A replica that is further behind than that is not among them. It is no finer than timing.beat."),
-		choice("dns.no_replica", "place to lead readers to", ToPrimary, ToNobody).byDefault(ToPrimary).
-			doc("Where the replicas' name points while no replica is well."),
-		key("dns.ttl", Duration).byDefault("1s").between("0s", "1h").checked(wholeSeconds).
-			doc("For how long resolvers may keep what they were told."),
-		key("dns.stale", Duration).byDefault("1m").between("1s", "24h").
-			doc("For how long this node answers from what it knew when it last heard the store. After that it fails (SERVFAIL), and resolvers ask another node."),
-		key("dns.name_servers", Words).like("[ns1.example.org]").fits(isDNSName, "is no name in DNS", "").
-			doc("The names of the zone's name servers, as the zone above delegates it. Empty: the nodes, by their names in the zone."),
-		key("dns.secondaries", Words).like("[10.0.0.53]").checked(dnsServerOnly).
-			doc("Name servers that may transfer the zone (AXFR), by address, with a port if it is not 53. They are told of every change (NOTIFY)."),
+		newKey("dns.zone", Text).withExample("shop.db.example.org").withFormat(isDNSName, "is not a valid DNS name", "").
+			withDoc("A DNS zone that every node serves from its own view of the cluster. Delegate the zone to the nodes, or configure your resolvers to forward it to them. Empty disables the DNS server. Except for listen, this block must be identical on every node."),
+		newKey("dns.listen", StringList).withExample(`["10.77.0.11:53"]`).
+			withFormat(isAddressWithPort, "is not an IP address with a port",
+				"use a value such as 10.77.0.11:53, \"[fd77::11]:53\", or 0.0.0.0:53 for all addresses of this host").
+			withDoc("The addresses and ports on which this node serves DNS over UDP and TCP. If empty, the node's own address with port 53."),
+		newKey("dns.primary", Text).withDefault("primary").
+			withDoc("The name in the zone that points to the primary. The SRV record _mysql._tcp below it provides the port."),
+		newKey("dns.replicas", Text).withDefault("replicas").
+			withDoc("The name in the zone that points to the healthy replicas."),
+		newKey("dns.max_lag", Duration).withDefault("10s").withRange("1s", "24h").
+			withDoc("A replica with more replication lag than this is left out of the DNS response. The resolution is limited by timing.beat."),
+		newChoiceKey("dns.no_replica", "fallback for readers", FallbackPrimary, FallbackNone).withDefault(FallbackPrimary).
+			withDoc("Where the replicas' name points while no replica is healthy."),
+		newKey("dns.ttl", Duration).withDefault("1s").withRange("0s", "1h").withValidator(validateWholeSeconds).
+			withDoc("How long resolvers may cache a response."),
+		newKey("dns.stale", Duration).withDefault("1m").withRange("1s", "24h").
+			withDoc("How long this node keeps serving its last known state after it loses contact with the store. After that it returns SERVFAIL, and resolvers query another node."),
+		newKey("dns.name_servers", StringList).withExample("[ns1.example.org]").withFormat(isDNSName, "is not a valid DNS name", "").
+			withDoc("The names of the zone's name servers, as delegated by the parent zone. If empty, the nodes' own names in the zone."),
+		newKey("dns.secondaries", StringList).withExample("[10.0.0.53]").withValidator(validateDNSServer).
+			withDoc("The addresses of the name servers that may transfer the zone (AXFR), with a port if it is not 53. They are notified of every change (NOTIFY)."),
 	}
 }
 
-// DNSListen are the addresses on which this node answers DNS; none if it does not.
-func (c *Config) DNSListen() []string {
+// DNSListenAddresses returns the addresses on which this node serves DNS, or nil if no zone is
+// configured.
+func (c *Config) DNSListenAddresses() []string {
 	switch {
 	case c.DNS.Zone == "":
 		return nil
@@ -67,40 +68,40 @@ func (c *Config) DNSListen() []string {
 	return c.DNS.Listen
 }
 
-func (l *loader) judgeDNS() {
+func (l *loader) validateDNS() {
 	d := l.cfg.DNS
 	if d.Zone == "" {
 		for _, key := range []string{"listen", "name_servers", "secondaries"} {
-			if path := "dns." + key; l.said(path) {
-				l.report(path, "there is no zone to answer for", "add dns.zone, or remove it")
+			if path := "dns." + key; l.isSet(path) {
+				l.reportError(path, "no DNS zone is configured", "add dns.zone, or remove this key")
 			}
 		}
 		return
 	}
 
-	l.judgeDNSLabel("dns.primary", d.Primary)
-	l.judgeDNSLabel("dns.replicas", d.Replicas)
+	l.validateDNSLabel("dns.primary", d.Primary)
+	l.validateDNSLabel("dns.replicas", d.Replicas)
 	if strings.EqualFold(d.Primary, d.Replicas) {
-		l.report("dns.replicas", fmt.Sprintf("%s is the primary's name", d.Replicas), "use another one")
+		l.reportError("dns.replicas", fmt.Sprintf("%s is already the name of the primary", d.Replicas), "use another name")
 	}
 	seen := map[string]int{}
 	for i, address := range l.cfg.HTTP.Listen {
-		seen[address] = l.cfg.where(at("http.listen", i, ""))
+		seen[address] = l.cfg.lineOf(entryPath("http.listen", i, ""))
 	}
 	for i, address := range d.Listen {
-		path := at("dns.listen", i, "")
-		l.once(seen, path, address, "name every address once")
-		l.judgePort(path, address)
+		path := entryPath("dns.listen", i, "")
+		l.requireUnique(seen, path, address, "list each address only once")
+		l.validatePortConflict(path, address)
 	}
 }
 
-// judgeDNSLabel: one label, which no node has.
-func (l *loader) judgeDNSLabel(path, label string) {
-	if _, ok := dnsName(label); !ok || strings.Contains(label, ".") || strings.HasPrefix(label, "_") {
-		l.report(path, fmt.Sprintf("%q is no name in the zone", label), "write one word, such as db")
+// validateDNSLabel verifies that label is a single DNS label and is not the name of a node.
+func (l *loader) validateDNSLabel(path, label string) {
+	if _, ok := normalizeDNSName(label); !ok || strings.Contains(label, ".") || strings.HasPrefix(label, "_") {
+		l.reportError(path, fmt.Sprintf("%q is not a valid DNS label", label), "use a single word, such as db")
 		return
 	}
-	if _, is := l.cfg.NodeNamed(cluster.NodeName(strings.ToLower(label))); is {
-		l.report(path, fmt.Sprintf("%s is a node, and has that name in the zone", label), "use another one")
+	if _, is := l.cfg.NodeByName(cluster.NodeName(strings.ToLower(label))); is {
+		l.reportError(path, fmt.Sprintf("%s is already the name of a node in the zone", label), "use another name")
 	}
 }

@@ -6,32 +6,33 @@ import (
 	"strings"
 )
 
-// Document writes the table of keys as Markdown, for docs/reference/configuration.md.
-func Document() string {
+// ReferenceMarkdown returns the key reference as Markdown, for docs/reference/configuration.md.
+func ReferenceMarkdown() string {
 	var b strings.Builder
-	b.WriteString(documentHead)
-	for _, part := range chapters() {
-		general := slices.DeleteFunc(slices.Clone(part.keys), func(k Key) bool { return kindOf(k) != "" })
-		fmt.Fprintf(&b, "\n### %s\n\n%s", part.title, rows(general, ""))
+	b.WriteString(referenceHeader)
+	for _, part := range keySections() {
+		general := slices.DeleteFunc(slices.Clone(part.keys), func(k Key) bool { return endpointKindOfKey(k) != "" })
+		fmt.Fprintf(&b, "\n### %s\n\n%s", part.title, keyTableMarkdown(general, ""))
 		if len(general) < len(part.keys) {
 			b.WriteString("\nEach kind of endpoint has keys of its own. They are in the page that describes it: see [clients.md](../clients.md#all-ways).\n")
 		}
 	}
-	b.WriteString(documentTail())
+	b.WriteString(referenceFooter())
 	return b.String()
 }
 
-// EndpointKeys writes as Markdown the keys of some kinds of endpoints, for the page that
+// EndpointKeysMarkdown returns the keys of the given endpoint kinds as Markdown, for the page that
 // describes them.
-func EndpointKeys(kinds ...string) string {
-	return rows(slices.DeleteFunc(centralKeys(), func(k Key) bool { return !slices.Contains(kinds, kindOf(k)) }),
+func EndpointKeysMarkdown(kinds ...string) string {
+	return keyTableMarkdown(slices.DeleteFunc(endpointListKeys(), func(k Key) bool { return !slices.Contains(kinds, endpointKindOfKey(k)) }),
 		endpointsPrefix)
 }
 
 const endpointsPrefix = "endpoints[]."
 
-// kindOf is the kind of endpoint that a key belongs to; empty if it is of no single one.
-func kindOf(k Key) string {
+// endpointKindOfKey returns the endpoint kind that a key belongs to, or "" if the key is not
+// specific to one kind.
+func endpointKindOfKey(k Key) string {
 	path, is := strings.CutPrefix(k.Path, endpointsPrefix)
 	kind, _, deeper := strings.Cut(path, ".")
 	if !is || !deeper {
@@ -40,34 +41,36 @@ func kindOf(k Key) string {
 	return kind
 }
 
-// rows is a table with a row for each key, whose name is written without prefix.
-func rows(keys []Key, prefix string) string {
+// keyTableMarkdown returns a Markdown table with one row per key. It removes prefix from the key
+// paths.
+func keyTableMarkdown(keys []Key, prefix string) string {
 	var b strings.Builder
 	b.WriteString("| key | what | type | default | bounds | same | HUP |\n|---|---|---|---|---|---|---|\n")
 	for _, k := range keys {
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s | %s |\n", strings.TrimPrefix(k.Path, prefix), cell(k.prose()),
-			cell(k.written()), cell(k.defaultProse()), k.bounds(), mark(k.Same), mark(k.Reload))
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s | %s |\n", strings.TrimPrefix(k.Path, prefix), escapeTableCell(k.docWithExample()),
+			escapeTableCell(k.typeDescription()), escapeTableCell(k.defaultDescription()), k.rangeDescription(), yesOrEmpty(k.SameOnAllNodes), yesOrEmpty(k.Reloadable))
 	}
 	return b.String()
 }
 
-func cell(s string) string { return strings.ReplaceAll(s, "|", `\|`) }
+func escapeTableCell(s string) string { return strings.ReplaceAll(s, "|", `\|`) }
 
-func mark(yes bool) string {
+func yesOrEmpty(yes bool) string {
 	if yes {
 		return "yes"
 	}
 	return ""
 }
 
-// profileTable writes what every key that depends on the profile comes to.
+// profileTable returns a Markdown table with the effective value of every key that depends on the
+// profile.
 func profileTable() string {
 	var b strings.Builder
 	b.WriteString("| key | short | fast | balanced | wan | rule |\n|---|---|---|---|---|---|\n")
 	var columns []map[string]string
-	for _, p := range []Profile{Tight, Fast, Balanced, WAN} {
+	for _, p := range []Profile{ShortProfile, Fast, Balanced, WAN} {
 		column := make(map[string]string)
-		cfg, _ := Parse("baton.yaml", fmt.Appendf(nil, smallest, p))
+		cfg, _ := Parse("baton.yaml", fmt.Appendf(nil, minimalConfig, p))
 		for _, r := range cfg.Rows() {
 			column[r.Key] = r.Value
 		}
@@ -79,14 +82,13 @@ func profileTable() string {
 		if s == f && f == m && m == w {
 			continue
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s |\n", k.Path, s, f, m, w, k.Rule)
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s |\n", k.Path, s, f, m, w, k.DefaultRule)
 	}
 	return b.String()
 }
 
-// smallest is the shortest configuration that is accepted, with a place for
-// the profile.
-const smallest = `profile: %s
+// minimalConfig is the shortest valid configuration, with a placeholder for the profile.
+const minimalConfig = `profile: %s
 node: db1
 cluster: shop
 nodes:
@@ -98,7 +100,7 @@ server:
   probe: {password_file: probe.password}
 `
 
-const documentHead = `# Configuration
+const referenceHeader = `# Configuration
 
 <!-- Written by a test from the table of keys in internal/config. Do not edit:
      change the table, then run go test ./internal/config -run Documentation -update -->
@@ -143,7 +145,7 @@ server:
 ## Every key
 `
 
-func documentTail() string {
+func referenceFooter() string {
 	return `
 ## What the profiles come to
 

@@ -13,14 +13,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Become judges new settings of the cluster on this host, as a start with them would, and says
-// what they change here. next is what it would run with; nil if that is impossible.
-func (c *Config) Become(s Shared) (next *Config, changes []Change, found Findings) {
+// PreviewShared validates new cluster settings on this host, as a start with them would, and
+// returns the changes that they cause here. next is the resulting configuration, or nil if the
+// settings are invalid.
+func (c *Config) PreviewShared(s Shared) (next *Config, changes []Change, found Findings) {
 	next, found = LoadWith(c.File, s)
 	if next == nil {
 		return nil, nil, found
 	}
-	// The file may have changed since the agent was started: that is no part of it.
+	// Reload the file, so that edits made since the agent started are not counted as changes.
 	now, _ := LoadWith(c.File, c.Shared)
 	if now == nil {
 		now = c
@@ -29,59 +30,60 @@ func (c *Config) Become(s Shared) (next *Config, changes []Change, found Finding
 	return next, append(changes, refused...), found
 }
 
-// SharedText is the cluster's part of the configuration, for people to edit: what is in force,
-// or, where the cluster keeps no settings yet, what this node's file says.
+// SharedText returns the cluster-wide part of the configuration for an operator to edit. This is
+// the active cluster settings or, if the cluster has no settings yet, the corresponding part of
+// this node's file.
 func (c *Config) SharedText() (string, error) {
 	if strings.TrimSpace(c.Shared.Text) != "" {
 		return c.Shared.Text, nil
 	}
-	l, root, err := c.inFile()
+	l, root, err := c.parseOwnFile()
 	if err != nil {
 		return "", err
 	}
-	part := l.table.clusters(root, "")
+	part := l.table.onlyClusterKeys(root, "")
 	if part == nil {
-		return "", errors.New("the file says nothing that belongs to the cluster")
+		return "", errors.New("the file contains no cluster-wide settings")
 	}
-	return textOf(part)
+	return encodeYAML(part)
 }
 
-// inFile is what this node's file itself says, without the cluster's settings.
-func (c *Config) inFile() (*loader, *yaml.Node, error) {
+// parseOwnFile parses this node's file without merging the cluster settings.
+func (c *Config) parseOwnFile() (*loader, *yaml.Node, error) {
 	content, dir, bad := readFile(c.File)
 	if bad != nil {
 		return nil, nil, bad.Err()
 	}
 	l := load(c.File, dir, nil, Shared{})
-	l.found = nil
-	root := l.document(content)
+	l.findings = nil
+	root := l.parseDocument(content)
 	if root == nil {
-		return nil, nil, l.found.Err()
+		return nil, nil, l.findings.Err()
 	}
 	return l, root, nil
 }
 
-func textOf(n *yaml.Node) (string, error) {
+func encodeYAML(n *yaml.Node) (string, error) {
 	var b bytes.Buffer
 	e := yaml.NewEncoder(&b)
 	e.SetIndent(2)
 	if err := errors.Join(e.Encode(n), e.Close()); err != nil {
-		return "", fmt.Errorf("write the cluster's settings as YAML: %w", err)
+		return "", fmt.Errorf("encode the cluster settings as YAML: %w", err)
 	}
 	return b.String(), nil
 }
 
-// step is one part of a key's name: timing, or nodes[db2].
-var step = regexp.MustCompile(`^([a-z0-9_]+)(?:\[([^\]]+)\])?(?:\.|$)`)
+// keySegmentPattern matches one segment of a key path, such as timing or nodes[db2].
+var keySegmentPattern = regexp.MustCompile(`^([a-z0-9_]+)(?:\[([^\]]+)\])?(?:\.|$)`)
 
-// SetShared changes one key in the text of the cluster's settings and leaves the rest as it was
-// written, with its comments. Entries of lists are named: nodes[db2].prefer. Without a value
-// the key is removed, and has its default.
+// SetShared changes one key in the text of the cluster settings and preserves the rest, including
+// comments. List entries are selected by name, as in nodes[db2].prefer. An empty value removes the
+// key, which restores its default.
 func SetShared(text, key, value string) (string, error) {
 	refuse := func(why string) error { return fmt.Errorf("%s: %s", key, why) }
 	var doc yaml.Node
 	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
-		return "", fmt.Errorf("read the cluster's settings: %w", err)
+		return "", fmt.Errorf("parse the cluster settings: %w", err)
 	}
 	root := &yaml.Node{Kind: yaml.MappingNode}
 	if len(doc.Content) > 0 {
@@ -89,51 +91,51 @@ func SetShared(text, key, value string) (string, error) {
 	}
 	var to yaml.Node
 	if err := yaml.Unmarshal([]byte(value), &to); err != nil {
-		return "", refuse(fmt.Sprintf("%q is no value: quote what has special characters in it", value))
+		return "", refuse(fmt.Sprintf("%q is not a valid YAML value: quote values that contain special characters", value))
 	}
 
 	at := root
 	for rest := key; ; {
-		m := step.FindStringSubmatch(rest)
+		m := keySegmentPattern.FindStringSubmatch(rest)
 		if m == nil {
-			return "", refuse("this is no name of a key: write it as `baton config show` does, such as timing.lease or nodes[db2].prefer")
+			return "", refuse("not a valid key: use the form that `baton config show` prints, such as timing.lease or nodes[db2].prefer")
 		}
 		rest = rest[len(m[0]):]
 		if m[2] == "" && rest == "" {
-			putKey(at, m[1], &to)
+			setMappingKey(at, m[1], &to)
 			break
 		}
-		next, _ := lookUp(at, m[1])
+		next, _ := lookupMappingKey(at, m[1])
 		if next == nil || isNull(next) {
 			next = &yaml.Node{Kind: yaml.MappingNode}
-			putKey(at, m[1], &yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{next}})
+			setMappingKey(at, m[1], &yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{next}})
 		}
-		if at = resolve(next); m[2] != "" {
-			if at = entryNamed(at, m[2]); at == nil {
+		if at = resolveAlias(next); m[2] != "" {
+			if at = findEntryByID(at, m[2]); at == nil {
 				return "", refuse(fmt.Sprintf("%s has no entry %s: add it with `baton config edit`", m[1], m[2]))
 			}
 			if rest == "" {
-				return "", refuse("name a key of it, such as " + key + ".prefer")
+				return "", refuse("specify a key of the entry, such as " + key + ".prefer")
 			}
 		}
 		if at.Kind != yaml.MappingNode {
-			return "", refuse(m[1] + " is a list: name the entry, such as nodes[db2].prefer")
+			return "", refuse(m[1] + " is a list: specify the entry, such as nodes[db2].prefer")
 		}
 	}
-	return textOf(root)
+	return encodeYAML(root)
 }
 
-func entryNamed(list *yaml.Node, id string) *yaml.Node {
+func findEntryByID(list *yaml.Node, id string) *yaml.Node {
 	for _, e := range list.Content {
-		if e = resolve(e); entryID(e) == id {
+		if e = resolveAlias(e); entryID(e) == id {
 			return e
 		}
 	}
 	return nil
 }
 
-// putKey gives a key of a mapping another value; one that is empty removes it.
-func putKey(mapping *yaml.Node, key string, doc *yaml.Node) {
+// setMappingKey sets the value of a key in a YAML mapping. An empty value removes the key.
+func setMappingKey(mapping *yaml.Node, key string, doc *yaml.Node) {
 	var value *yaml.Node
 	if len(doc.Content) > 0 && !isNull(doc.Content[0]) {
 		value = doc.Content[0]
@@ -155,52 +157,52 @@ func putKey(mapping *yaml.Node, key string, doc *yaml.Node) {
 	}
 }
 
-// SetSharedNodes puts other nodes into the text of the cluster's settings. What it says of one
-// that stays is kept as it is written.
+// SetSharedNodes replaces the node list in the text of the cluster settings. The entries of nodes
+// that remain are preserved unchanged.
 func SetSharedNodes(text string, nodes []Node) (string, error) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
-		return "", fmt.Errorf("read the cluster's settings: %w", err)
+		return "", fmt.Errorf("parse the cluster settings: %w", err)
 	}
 	if len(doc.Content) == 0 {
-		return "", errors.New("the cluster's settings are empty")
+		return "", errors.New("the cluster settings are empty")
 	}
 	root := doc.Content[0]
-	old, _ := lookUp(root, "nodes")
+	old, _ := lookupMappingKey(root, "nodes")
 	list := &yaml.Node{Kind: yaml.SequenceNode}
 	for _, n := range nodes {
 		var entry *yaml.Node
 		if old != nil {
-			entry = entryNamed(resolve(old), string(n.Name))
+			entry = findEntryByID(resolveAlias(old), string(n.Name))
 		}
 		if entry == nil {
-			entry = entryOfNode(n)
+			entry = nodeToYAML(n)
 		}
 		list.Content = append(list.Content, entry)
 	}
-	putKey(root, "nodes", &yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{list}})
-	return textOf(root)
+	setMappingKey(root, "nodes", &yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{list}})
+	return encodeYAML(root)
 }
 
-// entryOfNode writes a node as people do, on one line and without defaults.
-func entryOfNode(n Node) *yaml.Node {
+// nodeToYAML formats a node as an operator would write it: on one line and without default values.
+func nodeToYAML(n Node) *yaml.Node {
 	entry := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle}
-	say := func(key string, value *yaml.Node) {
-		entry.Content = append(entry.Content, quoted(key), value)
+	addKey := func(key string, value *yaml.Node) {
+		entry.Content = append(entry.Content, stringNode(key), value)
 	}
-	say("name", quoted(string(n.Name)))
+	addKey("name", stringNode(string(n.Name)))
 	if n.Role == cluster.WitnessRole {
-		say("role", quoted(string(n.Role)))
+		addKey("role", stringNode(string(n.Role)))
 	}
-	say("address", quoted(n.Address.String()))
+	addKey("address", stringNode(n.Address.String()))
 	if n.Site != "" {
-		say("site", quoted(n.Site))
+		addKey("site", stringNode(n.Site))
 	}
 	if n.Prefer != 0 {
-		say("prefer", &yaml.Node{Kind: yaml.ScalarNode, Value: fmt.Sprint(n.Prefer)})
+		addKey("prefer", &yaml.Node{Kind: yaml.ScalarNode, Value: fmt.Sprint(n.Prefer)})
 	}
 	if n.Never {
-		say("never", &yaml.Node{Kind: yaml.ScalarNode, Value: "true"})
+		addKey("never", &yaml.Node{Kind: yaml.ScalarNode, Value: "true"})
 	}
 	return entry
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// BGP is a speaker inside the agent of every data node, which announces the addresses on
-// loopback to the host's routers.
+// BGP configures the BGP speaker in the agent of every data node. It announces the VIPs on the
+// loopback interface to the host's routers.
 type BGP struct {
 	AS          int         `key:"as"`
 	RouterID    netip.Addr  `key:"router_id"`
@@ -21,7 +21,7 @@ type BGP struct {
 	Neighbors   []BGPRouter `key:"neighbors"`
 }
 
-// BGPRouter is one of the host's routers.
+// BGPRouter configures one BGP neighbor of the host.
 type BGPRouter struct {
 	Address       netip.Addr    `key:"address"`
 	AS            int           `key:"as"`
@@ -38,76 +38,78 @@ type BGPRouter struct {
 func bgpKeys() []Key {
 	const block, router = "endpoints[].bgp", "endpoints[].bgp.neighbors[]"
 	return []Key{
-		key(block+".as", Integer).between("0", "4294967295").same().like("65001").
-			required("give the AS number of the data nodes, such as 65001").
-			doc("A BGP speaker inside the agent announces the addresses on lo, as /32 and /128, to the routers of neighbors:, for as long as this host has them: the AS number of the data nodes. The metric (MED) of an announcement is 4000000000 less the epoch, so that routers take the newer one of two."),
-		key(block+".router_id", IP).like("10.77.0.11").
-			doc("The speaker's identifier, written as an IPv4 address, another one on every node. Empty: the node's own address, if that is one."),
-		key(block+".listen", Integer).byDefault("0").between("0", "65535").same().
-			doc("A port on which the routers may connect, such as 179. 0: none; the speaker connects to them."),
-		key(block+".next_hops", Words).like("[\"fd77::11\"]").
-			fits(isAddress, "is no address", "write this host's address, such as 10.77.0.11").
-			doc("Where the routers send what is for the addresses, at most one of each family. Empty: to this host's own address in the session, which has to be of the family of the announced one."),
-		key(block+".communities", Words).same().like("[\"65001:50\", \"65001:1:2\"]").
-			fits(isCommunity, "is no community", "write it as 65001:50, or as 65001:1:2 if it is a large one").
-			doc("Communities, and large ones, of the announcements. A host that is about to lose an address adds 65535:0 (graceful shutdown) by itself."),
-		key(block+".local_pref", Integer).byDefault("0").between("0", "4294967295").same().
-			doc("The preference that neighbours of the same AS are told. 0: 100, as usual."),
-		key(block+".neighbors", Block).same().
-			doc("The routers. One that has been told is enough to lead clients; each that has no session, or whose BFD is down, is reported."),
-		key(router+".address", IP).required("give the address of the router").same().like("10.77.0.1").
-			once("name every router once").
-			doc("The router's address."),
-		key(router+".as", Integer).required("give the AS number of the router").between("1",
-			"4294967295").same().like("65000").
-			doc("Its AS number."),
-		key(router+".port", Integer).byDefault("179").between("1", "65535").same().doc("The port at which it listens."),
-		key(router+".local_address", IP).like("10.77.0.11").
-			doc("This host's address in the session. Empty: the one with which it reaches the router."),
-		key(router+".password_file", File).
-			doc("The file that holds the password of the session (TCP MD5, RFC 2385). Empty: none."),
-		key(router+".hops", Integer).byDefault("0").between("0", "254").same().
-			doc("The most other routers that may be between this host and that one."),
-		key(router+".ttl_security", YesNo).byDefault("false").same().
-			doc("Both ends refuse what comes from further away than hops: (GTSM, RFC 5082). The router has to have it, too."),
-		key(router+".hold_time", Duration).byDefault("9s").between("3s", "18h").same().
-			doc("Whole seconds. A session over which nothing has come for so long is over; three keepalives are sent in that time. The lower one of both ends counts. It is the backstop where there is no BFD."),
-		key(router+".bfd", Duration).byDefault("0s").between("0s", "10s").same().like("50ms").
-			doc("How often BFD packets are sent and expected (RFC 5880, single hop); the slower one of both ends counts. 0s: no BFD. No other BFD, such as FRR's bfdd, may run on the host then."),
-		key(router+".bfd_multiplier", Integer).byDefault("3").between("1", "255").same().
-			doc("How many of them in a row may be missing."),
+		newKey(block+".as", Integer).withRange("0", "4294967295").sameOnAllNodes().withExample("65001").
+			required("specify the AS number of the data nodes, such as 65001").
+			withDoc("The AS number of the data nodes. A BGP speaker in the agent announces the VIPs on lo, as /32 and /128, to the routers in neighbors: while this host holds them. The metric (MED) of an announcement is 4000000000 minus the epoch, so that routers prefer the newer of two announcements."),
+		newKey(block+".router_id", IP).withExample("10.77.0.11").
+			withDoc("The BGP router ID, in the form of an IPv4 address. It must be different on every node. If empty, the node's own address is used, provided that it is IPv4."),
+		newKey(block+".listen", Integer).withDefault("0").withRange("0", "65535").sameOnAllNodes().
+			withDoc("The port on which the speaker accepts connections from routers, such as 179. With 0, it does not listen and only connects to them."),
+		newKey(block+".next_hops", StringList).withExample("[\"fd77::11\"]").
+			withFormat(isAddress, "is not an IP address", "use an address of this host, such as 10.77.0.11").
+			withDoc("The next hops of the announced routes, at most one for each address family. If empty, this host's address in the BGP session is used, which must be of the same family as the VIP."),
+		newKey(block+".communities", StringList).sameOnAllNodes().withExample("[\"65001:50\", \"65001:1:2\"]").
+			withFormat(isCommunity, "is not a valid BGP community", "use a value such as 65001:50, or 65001:1:2 for a large community").
+			withDoc("The standard and large communities attached to the announcements. A host that is about to release a VIP automatically adds 65535:0 (graceful shutdown)."),
+		newKey(block+".local_pref", Integer).withDefault("0").withRange("0", "4294967295").sameOnAllNodes().
+			withDoc("The local preference sent to neighbours in the same AS. 0 means the usual default of 100."),
+		newKey(block+".neighbors", BlockList).sameOnAllNodes().
+			withDoc("The routers to announce to. Clients can be routed as soon as one of them has the announcement. Each router without a session, or whose BFD session is down, is reported."),
+		newKey(router+".address", IP).required("specify the address of the router").sameOnAllNodes().withExample("10.77.0.1").
+			unique("list each router only once").
+			withDoc("The router's address."),
+		newKey(router+".as", Integer).required("specify the AS number of the router").withRange("1",
+			"4294967295").sameOnAllNodes().withExample("65000").
+			withDoc("The router's AS number."),
+		newKey(router+".port", Integer).withDefault("179").withRange("1", "65535").sameOnAllNodes().withDoc("The port on which the router listens."),
+		newKey(router+".local_address", IP).withExample("10.77.0.11").
+			withDoc("This host's address in the BGP session. If empty, the source address of the route to the router."),
+		newKey(router+".password_file", File).
+			withDoc("The file that contains the session password (TCP MD5, RFC 2385). If empty, no password is used."),
+		newKey(router+".hops", Integer).withDefault("0").withRange("0", "254").sameOnAllNodes().
+			withDoc("The maximum number of other routers between this host and the neighbour."),
+		newKey(router+".ttl_security", Boolean).withDefault("false").sameOnAllNodes().
+			withDoc("Both ends reject packets that have travelled further than hops: allows (GTSM, RFC 5082). The router must enable it too."),
+		newKey(router+".hold_time", Duration).withDefault("9s").withRange("3s", "18h").sameOnAllNodes().
+			withDoc("The BGP hold time, in whole seconds. The session ends if nothing is received for this long; three keepalives are sent in that time. The lower value of the two ends applies. Without BFD, it is the only failure detection."),
+		newKey(router+".bfd", Duration).withDefault("0s").withRange("0s", "10s").sameOnAllNodes().withExample("50ms").
+			withDoc("The interval at which BFD packets are sent and expected (RFC 5880, single hop). The longer interval of the two ends applies. 0s disables BFD. If it is enabled, no other BFD daemon, such as FRR's bfdd, may run on the host."),
+		newKey(router+".bfd_multiplier", Integer).withDefault("3").withRange("1", "255").sameOnAllNodes().
+			withDoc("The number of consecutive BFD packets that may be missed."),
 	}
 }
 
-// RouterIDOf is this node's.
-func (c *Config) RouterIDOf(b BGP) netip.Addr {
+// EffectiveRouterID returns this node's BGP router ID: the configured one, or else the node's
+// address.
+func (c *Config) EffectiveRouterID(b BGP) netip.Addr {
 	if b.RouterID.IsValid() {
 		return b.RouterID
 	}
-	if own, ok := c.NodeNamed(c.Node); ok {
+	if own, ok := c.NodeByName(c.Node); ok {
 		return own.Address
 	}
 	return netip.Addr{}
 }
 
-// Hops are the next hops.
-func (b BGP) Hops() []netip.Addr { return parsed(b.NextHops, hostAddress) }
+// NextHopAddresses returns the parsed next hops.
+func (b BGP) NextHopAddresses() []netip.Addr { return parseAll(b.NextHops, parseAddress) }
 
-// Tagged are the communities, usual and large ones.
-func (b BGP) Tagged() (usual []uint32, large [][3]uint32) {
+// ParsedCommunities returns the configured standard and large communities as numbers.
+func (b BGP) ParsedCommunities() (standard []uint32, large [][3]uint32) {
 	for _, text := range b.Communities {
-		switch n, _ := community(text); len(n) {
+		switch n, _ := parseCommunity(text); len(n) {
 		case 2:
-			usual = append(usual, n[0]<<16|n[1])
+			standard = append(standard, n[0]<<16|n[1])
 		case 3:
 			large = append(large, [3]uint32(n))
 		}
 	}
-	return usual, large
+	return standard, large
 }
 
-// community takes one apart: two numbers of 16 bits, or three of 32.
-func community(text string) ([]uint32, bool) {
+// parseCommunity parses a BGP community: two 16-bit numbers, or three 32-bit numbers for a large
+// community.
+func parseCommunity(text string) ([]uint32, bool) {
 	parts := strings.Split(text, ":")
 	bits := 16
 	if len(parts) == 3 {
@@ -124,76 +126,76 @@ func community(text string) ([]uint32, bool) {
 	return all, len(all) == 2 || len(all) == 3
 }
 
-func isCommunity(text string) bool { _, ok := community(text); return ok }
+func isCommunity(text string) bool { _, ok := parseCommunity(text); return ok }
 
 func sameFamily(a netip.Addr) func(netip.Addr) bool {
 	return func(b netip.Addr) bool { return a.Is4() == b.Is4() }
 }
 
-func (l *loader) judgeBGP(block string, endpoint Endpoint) {
+func (l *loader) validateBGP(block string, endpoint Endpoint) {
 	b := endpoint.BGP
-	l.judgeRouted(block, "announces")
+	l.requireLoopbackVIP(block, "announces")
 	for i := range l.cfg.Endpoints {
-		if other := at("endpoints", i, "bgp"); l.said(other) {
+		if other := entryPath("endpoints", i, "bgp"); l.isSet(other) {
 			if other != block {
-				l.report(block, "a host has one BGP speaker, and "+other+" is it", "add its neighbours there")
+				l.reportError(block, "a host can have only one BGP speaker, and "+other+" already defines it", "add the neighbours there")
 			}
 			break
 		}
 	}
 
-	if id := l.cfg.RouterIDOf(b); !id.Is4() || id.IsUnspecified() {
-		l.report(block+".router_id", fmt.Sprintf("%s is no router ID", id),
-			"write one like an IPv4 address, another one on every node")
+	if id := l.cfg.EffectiveRouterID(b); !id.Is4() || id.IsUnspecified() {
+		l.reportError(block+".router_id", fmt.Sprintf("%s is not a valid router ID", id),
+			"use the form of an IPv4 address, with a different value on every node")
 	}
-	taken := map[bool]bool{} // families, by whether they are IPv4
+	taken := map[bool]bool{} // address families in use; the key is true for IPv4
 	for i, text := range b.NextHops {
 		a, err := netip.ParseAddr(text)
 		if err == nil && taken[a.Is4()] {
-			l.report(at(block+".next_hops", i, ""), text+" is the second of its family", "write one of each family at most")
+			l.reportError(entryPath(block+".next_hops", i, ""), text+" is the second next hop of its address family", "specify at most one for each family")
 		}
 		taken[a.Is4()] = taken[a.Is4()] || err == nil
 	}
 
-	l.judgeRouters(block, b)
+	l.validateBGPNeighbors(block, b)
 	for _, a := range l.cfg.RoutedAddresses() {
-		if len(b.Neighbors) > 0 && !slices.ContainsFunc(b.Hops(), sameFamily(a)) &&
+		if len(b.Neighbors) > 0 && !slices.ContainsFunc(b.NextHopAddresses(), sameFamily(a)) &&
 			!slices.ContainsFunc(b.Neighbors, func(n BGPRouter) bool { return sameFamily(a)(n.Address) }) {
-			l.report(block+".neighbors", fmt.Sprintf("nobody can be told of %s", a),
-				"add a neighbour with an address of that family, or this host's to next_hops:")
+			l.reportError(block+".neighbors", fmt.Sprintf("%s cannot be announced to any neighbour", a),
+				"add a neighbour with an address of that family, or add such an address of this host to next_hops:")
 		}
 	}
 }
 
-func (l *loader) judgeRouters(block string, b BGP) {
+func (l *loader) validateBGPNeighbors(block string, b BGP) {
 	if len(b.Neighbors) == 0 {
-		l.report(block+".neighbors", "is missing", "name the routers: {address: 10.77.0.1, as: 65000}")
+		l.reportError(block+".neighbors", "is missing", "list the routers, such as {address: 10.77.0.1, as: 65000}")
 	}
-	inside := false
+	hasInternalNeighbor := false
 	for i, n := range b.Neighbors {
-		path := at(block+".neighbors", i, "")
+		path := entryPath(block+".neighbors", i, "")
 		if n.Address.IsLinkLocalUnicast() {
-			l.report(path+".address", n.Address.String()+" is link-local", "use another address of the router's")
+			l.reportError(path+".address", n.Address.String()+" is link-local", "use another address of the router")
 		}
 		if n.LocalAddress.IsValid() && n.LocalAddress.Is4() != n.Address.Is4() {
-			l.report(path+".local_address", fmt.Sprintf("%s and %s are of two families", n.LocalAddress, n.Address),
-				"use addresses of one")
+			l.reportError(path+".local_address", fmt.Sprintf("%s and %s belong to different address families", n.LocalAddress, n.Address),
+				"use addresses of the same family")
 		}
-		inside = inside || n.AS == b.AS
+		hasInternalNeighbor = hasInternalNeighbor || n.AS == b.AS
 		if n.HoldTime%time.Second != 0 {
-			l.report(path+".hold_time", fmt.Sprintf("%s are no whole seconds", n.HoldTime), "write whole seconds")
+			l.reportError(path+".hold_time", fmt.Sprintf("%s is not a whole number of seconds", n.HoldTime), "use whole seconds")
 		}
 		if n.BFD > 0 && n.Hops > 0 {
-			l.report(path+".bfd", "BFD goes over a single hop, and hops: allows more", "remove one of them")
+			l.reportError(path+".bfd", "BFD supports only a single hop, but hops: allows more", "remove one of them")
 		}
 		if n.BFD > 0 && n.BFD < 10*time.Millisecond {
-			l.report(path+".bfd", fmt.Sprintf("%s is shorter than any host is punctual", n.BFD),
-				"write 10ms or more; 50ms where the agent runs under real-time priority")
+			l.reportError(path+".bfd", fmt.Sprintf("%s is too short for a host to send packets reliably", n.BFD),
+				"use at least 10ms; 50ms is recommended if the agent runs with real-time priority")
 		}
 	}
 
-	if b.LocalPref > 0 && len(b.Neighbors) > 0 && !inside {
-		l.report(block+".local_pref", "is told to neighbours of the same AS only, and there is none",
-			"remove it; routers of another AS go by communities and the metric")
+	if b.LocalPref > 0 && len(b.Neighbors) > 0 && !hasInternalNeighbor {
+		l.reportError(block+".local_pref", "is sent only to neighbours in the same AS, and no such neighbour is configured",
+			"remove it; routers in another AS use the communities and the metric")
 	}
 }

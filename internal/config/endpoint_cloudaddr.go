@@ -10,7 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// CloudAddress is an address at a cloud vendor that has an ID of its own.
+// CloudAddress configures a cloud provider's address that is identified by a resource ID, such as
+// an Elastic IP.
 type CloudAddress struct {
 	ID       string   `key:"id"`
 	To       []string `key:"to"`
@@ -19,7 +20,7 @@ type CloudAddress struct {
 	URL      string   `key:"url"`
 }
 
-// CloudSecondaryIP is a secondary private address.
+// CloudSecondaryIP configures a secondary private IP address at a cloud provider.
 type CloudSecondaryIP struct {
 	Address  netip.Addr `key:"address"`
 	To       []string   `key:"to"`
@@ -28,7 +29,7 @@ type CloudSecondaryIP struct {
 	URL      string     `key:"url"`
 }
 
-// CloudRoute is an entry of route tables.
+// CloudRoute configures an entry in a cloud provider's route tables.
 type CloudRoute struct {
 	Destination string   `key:"destination"`
 	Tables      []string `key:"tables"`
@@ -38,123 +39,125 @@ type CloudRoute struct {
 	URL         string   `key:"url"`
 }
 
-// cloudAddress is one kind of such addresses.
-type cloudAddress struct {
-	kind string
-	own  func(block string) []Key // beside those that all have
-	// to is what the nodes are called there, as in an example, and what begins such IDs.
-	to, region, url string
-	begins          []string
-	more            string   // about to
-	private         []string // what IDs begin with that may have a private address behind them
-	permissions     string
-	role            string
+// cloudAddressKind describes one kind of cloud address endpoint.
+type cloudAddressKind struct {
+	kind         string
+	specificKeys func(block string) []Key // the keys in addition to the common ones
+	// exampleTarget is an example of a node's resource ID. targetPrefixes lists the valid prefixes
+	// of such IDs.
+	exampleTarget, region, url string
+	targetPrefixes             []string
+	targetDoc                  string   // extra documentation for the key "to"
+	privateIPPrefixes          []string // prefixes of the IDs that may be followed by a private IP
+	permissions                string
+	role                       string
 }
 
-// ownID is the key of a kind that has an ID of its own.
-func ownID(doc, begin, example string) func(string) []Key {
+// resourceIDKey returns a function that defines the id key, for kinds that are identified by a
+// resource ID.
+func resourceIDKey(doc, prefix, example string) func(string) []Key {
 	return func(block string) []Key {
-		return []Key{key(block+".id", Text).same().like(example).needed().
-			fits(idOf(begin), "is no ID that begins with "+begin, "").doc(doc)}
+		return []Key{newKey(block+".id", Text).sameOnAllNodes().withExample(example).requiredWithExample().
+			withFormat(idWithPrefix(prefix), "is not an ID that starts with "+prefix, "").withDoc(doc)}
 	}
 }
 
-func idOf(begin string) func(string) bool {
-	return func(text string) bool { return idShape.MatchString(text) && strings.HasPrefix(text, begin) }
+func idWithPrefix(prefix string) func(string) bool {
+	return func(text string) bool { return cloudIDPattern.MatchString(text) && strings.HasPrefix(text, prefix) }
 }
 
 var (
-	idShape     = regexp.MustCompile(`^[a-z]+-[0-9a-z]+$`)
-	regionShape = regexp.MustCompile(`^[a-z]{2,}(-[a-z0-9]+)+$`)
+	cloudIDPattern = regexp.MustCompile(`^[a-z]+-[0-9a-z]+$`)
+	regionPattern  = regexp.MustCompile(`^[a-z]{2,}(-[a-z0-9]+)+$`)
 )
 
-func cloudAddresses() []cloudAddress {
-	return []cloudAddress{
-		{kind: "aws_eip", to: "i-0123456789abcdef0", begins: []string{"i-", "eni-"}, region: "eu-central-1",
-			url:         "https://ec2.eu-central-1.amazonaws.com",
-			private:     []string{"i-", "eni-"},
-			more:        " The host's own Elastic IP address goes when this one comes, unless a secondary private address is named for it: i-0123456789abcdef0/10.77.0.21.",
-			own:         ownID("An Elastic IP address of AWS: its allocation.", "eipalloc-", "eipalloc-0123456789abcdef0"),
-			permissions: "`ec2:DescribeAddresses` and `ec2:AssociateAddress`", role: "instance's role"},
-		{kind: "aws_secondary_ip", to: "eni-0123456789abcdef0", begins: []string{"eni-"}, region: "eu-central-1",
+func cloudAddressKinds() []cloudAddressKind {
+	return []cloudAddressKind{
+		{kind: "aws_eip", exampleTarget: "i-0123456789abcdef0", targetPrefixes: []string{"i-", "eni-"}, region: "eu-central-1",
+			url:               "https://ec2.eu-central-1.amazonaws.com",
+			privateIPPrefixes: []string{"i-", "eni-"},
+			targetDoc:         " This address replaces the host's own Elastic IP address, unless you specify a secondary private address for it: i-0123456789abcdef0/10.77.0.21.",
+			specificKeys:      resourceIDKey("The allocation ID of an AWS Elastic IP address.", "eipalloc-", "eipalloc-0123456789abcdef0"),
+			permissions:       "`ec2:DescribeAddresses` and `ec2:AssociateAddress`", role: "instance's IAM role"},
+		{kind: "aws_secondary_ip", exampleTarget: "eni-0123456789abcdef0", targetPrefixes: []string{"eni-"}, region: "eu-central-1",
 			url: "https://ec2.eu-central-1.amazonaws.com",
-			own: func(block string) []Key {
-				return []Key{key(block+".address", IP).same().like("10.77.0.100").needed().checked(onlyIPv4).doc(
-					"A secondary private IPv4 address of AWS, within one subnet. Have the hosts' interfaces take it, too: in `addresses:`.")}
+			specificKeys: func(block string) []Key {
+				return []Key{newKey(block+".address", IP).sameOnAllNodes().withExample("10.77.0.100").requiredWithExample().withValidator(validateIPv4).withDoc(
+					"An AWS secondary private IPv4 address, which can move within one subnet. Also list it in `addresses:`, so that the host's interface binds it.")}
 			},
-			permissions: "`ec2:DescribeNetworkInterfaces` and `ec2:AssignPrivateIpAddresses`", role: "instance's role"},
-		{kind: "aws_route", to: "eni-0123456789abcdef0", begins: []string{"eni-", "i-"}, region: "eu-central-1",
+			permissions: "`ec2:DescribeNetworkInterfaces` and `ec2:AssignPrivateIpAddresses`", role: "instance's IAM role"},
+		{kind: "aws_route", exampleTarget: "eni-0123456789abcdef0", targetPrefixes: []string{"eni-", "i-"}, region: "eu-central-1",
 			url: "https://ec2.eu-central-1.amazonaws.com",
-			own: func(block string) []Key {
+			specificKeys: func(block string) []Key {
 				return []Key{
-					key(block+".destination", Text).same().like("10.99.0.1/32").needed().checked(destination).doc(
-						"A route of AWS: its destination, outside of the VPC's own ranges so that it can cross subnets. Have the hosts take the address, too: in `addresses:`."),
-					key(block+".tables", Words).same().like("[rtb-0123456789abcdef0]").once("name every table once").
-						required("write the route tables, such as [rtb-0123456789abcdef0]").
-						fits(idOf("rtb-"), "is no ID of a route table", "").doc(
-						"The route tables that have it. One in which it is missing gets it."),
+					newKey(block+".destination", Text).sameOnAllNodes().withExample("10.99.0.1/32").requiredWithExample().withValidator(validateRouteDestination).withDoc(
+						"The destination of an AWS route. Choose one outside the VPC's own ranges, so that it can move between subnets. Also list the address in `addresses:`, so that the host binds it."),
+					newKey(block+".tables", StringList).sameOnAllNodes().withExample("[rtb-0123456789abcdef0]").unique("list each route table only once").
+						required("specify the route tables, such as [rtb-0123456789abcdef0]").
+						withFormat(idWithPrefix("rtb-"), "is not a route table ID", "").withDoc(
+						"The route tables that contain the route. It is created in tables where it is missing."),
 				}
 			},
-			permissions: "`ec2:DescribeRouteTables`, `ec2:ReplaceRoute` and `ec2:CreateRoute`", role: "instance's role"},
-		{kind: "aliyun_eip", to: "i-bp67acfmxazb4ph0aaaa", begins: []string{"i-", "eni-"}, region: "cn-hangzhou",
-			url:         "https://vpc.cn-hangzhou.aliyuncs.com",
-			private:     []string{"eni-"},
-			more:        " An interface is a secondary one, and has the private address behind it that the EIP points to: eni-bp14v2sdd3v8htln/10.77.0.21.",
-			own:         ownID("An elastic IP address (EIP) of Alibaba Cloud. It is taken from one instance before it is given to the next, which takes seconds.", "eip-", "eip-2zeerraiwb7uj6i0d0fo3"),
-			permissions: "`vpc:DescribeEipAddresses`, `vpc:AssociateEipAddress` and `vpc:UnassociateEipAddress`",
-			role:        "instance's RAM role"},
-		{kind: "aliyun_havip", to: "i-bp67acfmxazb4ph0aaaa", begins: []string{"i-", "eni-"}, region: "cn-hangzhou",
-			url:         "https://vpc.cn-hangzhou.aliyuncs.com",
-			own:         ownID("A HAVIP of Alibaba Cloud, to be associated with the primary's instance alone. Have the hosts' interfaces take its address, too: in `addresses:`.", "havip-", "havip-2zeo05qre24nhrqpy0abc"),
-			permissions: "`vpc:DescribeHaVips`, `vpc:AssociateHaVip` and `vpc:UnassociateHaVip`", role: "instance's RAM role"},
-		{kind: "tencent_havip", to: "ins-11112222", begins: []string{"ins-", "eni-"}, region: "ap-guangzhou",
-			url:         "https://vpc.tencentcloudapi.com",
-			own:         ownID("A HAVIP of Tencent Cloud, which goes to the host that announces it by ARP: it has to be one of `addresses:`. The primary's instance is put among those that may have it, and it is looked who has it.", "havip-", "havip-kjqwe4ba"),
-			permissions: "`vpc:DescribeHaVips` and `vpc:AssociateHaVipInstance`", role: "instance's CAM role"},
+			permissions: "`ec2:DescribeRouteTables`, `ec2:ReplaceRoute` and `ec2:CreateRoute`", role: "instance's IAM role"},
+		{kind: "aliyun_eip", exampleTarget: "i-bp67acfmxazb4ph0aaaa", targetPrefixes: []string{"i-", "eni-"}, region: "cn-hangzhou",
+			url:               "https://vpc.cn-hangzhou.aliyuncs.com",
+			privateIPPrefixes: []string{"eni-"},
+			targetDoc:         " A network interface must be a secondary one, followed by the private address that the EIP maps to: eni-bp14v2sdd3v8htln/10.77.0.21.",
+			specificKeys:      resourceIDKey("The ID of an Alibaba Cloud elastic IP address (EIP). It must be unassociated from one instance before it is associated with the next, which takes several seconds.", "eip-", "eip-2zeerraiwb7uj6i0d0fo3"),
+			permissions:       "`vpc:DescribeEipAddresses`, `vpc:AssociateEipAddress` and `vpc:UnassociateEipAddress`",
+			role:              "instance's RAM role"},
+		{kind: "aliyun_havip", exampleTarget: "i-bp67acfmxazb4ph0aaaa", targetPrefixes: []string{"i-", "eni-"}, region: "cn-hangzhou",
+			url:          "https://vpc.cn-hangzhou.aliyuncs.com",
+			specificKeys: resourceIDKey("The ID of an Alibaba Cloud HAVIP, which Baton associates only with the primary's instance. Also list its address in `addresses:`, so that the host's interface binds it.", "havip-", "havip-2zeo05qre24nhrqpy0abc"),
+			permissions:  "`vpc:DescribeHaVips`, `vpc:AssociateHaVip` and `vpc:UnassociateHaVip`", role: "instance's RAM role"},
+		{kind: "tencent_havip", exampleTarget: "ins-11112222", targetPrefixes: []string{"ins-", "eni-"}, region: "ap-guangzhou",
+			url:          "https://vpc.tencentcloudapi.com",
+			specificKeys: resourceIDKey("The ID of a Tencent Cloud HAVIP. It moves to the host that announces it by ARP, so its address must be listed in `addresses:`. Baton adds the primary's instance to the instances that may hold it, and checks which instance holds it.", "havip-", "havip-kjqwe4ba"),
+			permissions:  "`vpc:DescribeHaVips` and `vpc:AssociateHaVipInstance`", role: "instance's CAM role"},
 	}
 }
 
-func (v cloudAddress) block() endpointBlock {
-	return endpointBlock{kind: v.kind, hosts: byPrimary, keys: v.keys, secret: "keys_file",
-		judge: func(l *loader, block string, e Endpoint) {
-			l.judgeCloudNodes(block+".to", e.value(v.kind, "to").Interface().([]string), v)
-			l.judgeCloudURL(block, e.value(v.kind, "url").String())
+func (v cloudAddressKind) endpointKind() endpointKindSpec {
+	return endpointKindSpec{kind: v.kind, managedBy: managedByPrimary, keys: v.keys, secretKey: "keys_file",
+		validate: func(l *loader, block string, e Endpoint) {
+			l.validateCloudTargets(block+".to", e.fieldValue(v.kind, "to").Interface().([]string), v)
+			l.validateCloudURL(block, e.fieldValue(v.kind, "url").String())
 		}}
 }
 
-func (v cloudAddress) keys() []Key {
+func (v cloudAddressKind) keys() []Key {
 	block := "endpoints[]." + v.kind
-	return append(v.own(block),
-		key(block+".to", Words).same().like("[db1="+v.to+"]").
-			doc("What the data nodes are there, each one once: NODE=ID, of "+orList(v.begins)+"…."+v.more),
-		key(block+".region", Text).same().like(v.region).needed().fits(regionShape.MatchString, "is no region", "").
-			doc("The region."),
-		key(block+".keys_file", File).same().
-			doc("The file with the keys on one line, as ID:SECRET. They need "+v.permissions+
-				". Empty: those of the "+v.role+"."),
-		cloudURL(block, v.url))
+	return append(v.specificKeys(block),
+		newKey(block+".to", StringList).sameOnAllNodes().withExample("[db1="+v.exampleTarget+"]").
+			withDoc("The cloud resource of each data node, listed once each as NODE=ID. The ID starts with "+joinWithOr(v.targetPrefixes)+"…."+v.targetDoc),
+		newKey(block+".region", Text).sameOnAllNodes().withExample(v.region).requiredWithExample().withFormat(regionPattern.MatchString, "is not a valid region", "").
+			withDoc("The cloud region."),
+		newKey(block+".keys_file", File).sameOnAllNodes().
+			withDoc("The file that contains the access keys on one line, as ID:SECRET. The keys need "+v.permissions+
+				". If empty, Baton uses the credentials of the "+v.role+"."),
+		cloudURLKey(block, v.url))
 }
 
-func onlyIPv4(text string) (what, mend string) {
+func validateIPv4(text string) (problem, remedy string) {
 	if a, _ := netip.ParseAddr(text); !a.Is4() {
-		return text + " is not IPv4, and AWS moves no other", "use aws_route for IPv6"
+		return text + " is not an IPv4 address, and AWS can move only IPv4 secondary addresses", "use aws_route for IPv6"
 	}
 	return "", ""
 }
 
-func destination(text string) (what, mend string) {
+func validateRouteDestination(text string) (problem, remedy string) {
 	p, err := netip.ParsePrefix(text)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("%q is no destination of a route", text), "write it as 10.99.0.1/32"
+		return fmt.Sprintf("%q is not a valid route destination", text), "use a value such as 10.99.0.1/32"
 	case p != p.Masked():
-		return text + " has bits beyond its length", "write " + p.Masked().String()
+		return text + " has bits set beyond its prefix length", "use " + p.Masked().String()
 	}
 	return "", ""
 }
 
-// CloudNodes is what the nodes are at a vendor, by their names, as `to` says it.
-func CloudNodes(to []string) map[cluster.NodeName]string {
+// CloudIDsByNode parses the entries of the key `to` and returns the cloud resource ID of each node.
+func CloudIDsByNode(to []string) map[cluster.NodeName]string {
 	ids := map[cluster.NodeName]string{}
 	for _, pair := range to {
 		if node, id, ok := strings.Cut(pair, "="); ok {
@@ -165,8 +168,9 @@ func CloudNodes(to []string) map[cluster.NodeName]string {
 	return ids
 }
 
-// CloudPrivate are the private addresses that stand behind IDs in `to`, by those IDs.
-func CloudPrivate(to []string) map[string]string {
+// CloudPrivateIPsByID parses the entries of the key `to` and returns the private IP address that
+// follows each resource ID, if any.
+func CloudPrivateIPsByID(to []string) map[string]string {
 	addresses := map[string]string{}
 	for _, pair := range to {
 		_, id, _ := strings.Cut(pair, "=")
@@ -177,43 +181,45 @@ func CloudPrivate(to []string) map[string]string {
 	return addresses
 }
 
-// bare is an ID without the private address behind it, where one may be there.
-func (v cloudAddress) bare(id string) string {
+// stripPrivateIP removes the private IP suffix from a resource ID, if this kind allows such a
+// suffix.
+func (v cloudAddressKind) stripPrivateIP(id string) string {
 	bare, address, ok := strings.Cut(id, "/")
 	if a, err := netip.ParseAddr(address); ok &&
-		slices.Contains(v.private, strings.SplitAfter(bare, "-")[0]) && err == nil && a.Is4() {
+		slices.Contains(v.privateIPPrefixes, strings.SplitAfter(bare, "-")[0]) && err == nil && a.Is4() {
 		return bare
 	}
 	return id
 }
 
-// judgeCloudNodes is about what the nodes are at a vendor.
-func (l *loader) judgeCloudNodes(path string, to []string, v cloudAddress) {
+// validateCloudTargets verifies that the key `to` assigns one valid and unique resource ID to each
+// data node.
+func (l *loader) validateCloudTargets(path string, to []string, v cloudAddressKind) {
 	seenNode, seenID := map[string]int{}, map[string]int{}
 	for i, pair := range to {
 		node, id, ok := strings.Cut(pair, "=")
-		node, id, path := strings.TrimSpace(node), strings.TrimSpace(id), at(path, i, "")
-		is := slices.ContainsFunc(v.begins, func(begin string) bool { return idOf(begin)(v.bare(id)) })
-		n, known := l.cfg.NodeNamed(cluster.NodeName(node))
+		node, id, path := strings.TrimSpace(node), strings.TrimSpace(id), entryPath(path, i, "")
+		validID := slices.ContainsFunc(v.targetPrefixes, func(prefix string) bool { return idWithPrefix(prefix)(v.stripPrivateIP(id)) })
+		n, known := l.cfg.NodeByName(cluster.NodeName(node))
 		switch {
 		case !ok:
-			l.report(path, fmt.Sprintf("%q does not say of which node it is", pair), "write it as db1="+v.to)
+			l.reportError(path, fmt.Sprintf("%q does not specify a node", pair), "use a value such as db1="+v.exampleTarget)
 			continue
 		case !known:
-			l.report(path, fmt.Sprintf("%q is none of nodes:", node), "use "+orList(l.cfg.dataNodes()))
+			l.reportError(path, fmt.Sprintf("%q is not listed in nodes:", node), "use "+joinWithOr(l.cfg.dataNodeNames()))
 		case n.Role != cluster.DataRole:
-			l.report(path, node+" has no server", "remove it")
-		case !is:
-			l.report(path, fmt.Sprintf("%q is no ID of %s…", id, orList(v.begins)), "write it as "+node+"="+v.to)
+			l.reportError(path, node+" has no database server", "remove it")
+		case !validID:
+			l.reportError(path, fmt.Sprintf("%q is not an ID that starts with %s", id, joinWithOr(v.targetPrefixes)), "use a value such as "+node+"="+v.exampleTarget)
 		}
 
-		l.once(seenNode, path, node, "name every node once")
-		l.once(seenID, path, id, "two nodes are not the same there")
+		l.requireUnique(seenNode, path, node, "list each node only once")
+		l.requireUnique(seenID, path, id, "two nodes cannot have the same ID")
 	}
 
-	for _, node := range l.cfg.dataNodes() {
-		if _, said := seenNode[node]; !said {
-			l.report(path, node+" is missing: nothing could lead there if it were primary", "add "+node+"="+v.to)
+	for _, node := range l.cfg.dataNodeNames() {
+		if _, listed := seenNode[node]; !listed {
+			l.reportError(path, node+" is missing, so the address could not point to it if it became primary", "add "+node+"="+v.exampleTarget)
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// CloudName is a name in a zone that a cloud vendor serves.
+// CloudName configures a DNS name in a zone hosted by a cloud provider.
 type CloudName struct {
 	Name      string        `key:"name"`
 	Zone      string        `key:"zone"`
@@ -18,88 +18,90 @@ type CloudName struct {
 	Resolvers []string      `key:"resolvers"`
 }
 
-// cloudName is one vendor of such zones.
-type cloudName struct {
+// cloudDNSProvider describes one cloud provider that hosts DNS zones.
+type cloudDNSProvider struct {
 	kind, doc string
-	// zone is what zones are called there, as in an example, and what shape that has;
-	// nil: it is the zone's name in DNS, in which the name is.
-	zone, zoneDoc         string
-	shape                 *regexp.Regexp
-	keysDoc               string
-	role                  bool   // without a file there are the keys of the instance's role
-	url                   string // the vendor's own
-	ttl, switchTTL, least string
+	// zone is an example zone identifier, and zonePattern is its syntax. If zonePattern is nil, the
+	// identifier is the DNS name of the zone, which must contain the record's name.
+	zone, zoneDoc          string
+	zonePattern            *regexp.Regexp
+	keysDoc                string
+	supportsInstanceRole   bool   // without a keys file, the instance role is used
+	url                    string // the provider's default API URL
+	ttl, switchTTL, minTTL string
 }
 
 var (
-	hostedZoneShape     = regexp.MustCompile(`^Z[A-Z0-9]{5,31}$`)
-	cloudflareZoneShape = regexp.MustCompile(`^[0-9a-f]{32}$`)
+	hostedZonePattern     = regexp.MustCompile(`^Z[A-Z0-9]{5,31}$`)
+	cloudflareZonePattern = regexp.MustCompile(`^[0-9a-f]{32}$`)
 )
 
-func cloudNames() []cloudName {
-	const file = "The file with the keys on one line, as ID:SECRET. They need "
-	return []cloudName{
-		{kind: "route53", doc: "A name in a hosted zone of AWS Route 53", zone: "Z0123456789ABCDEFGHIJ",
-			zoneDoc: "The ID of the hosted zone.", shape: hostedZoneShape,
-			keysDoc: file + "`route53:ListResourceRecordSets` and `route53:ChangeResourceRecordSets` of that zone. Empty: those of the instance's role.", role: true,
-			url: "https://route53.amazonaws.com", ttl: "10s", switchTTL: "5s", least: "0s"},
-		{kind: "cloudflare", doc: "A name in a zone of Cloudflare's, never proxied", zone: "023e105f4ecef8ad9ca31a8372d0c353",
-			zoneDoc: "The ID of the zone.", shape: cloudflareZoneShape,
-			keysDoc: "The file with an API token on one line, which needs `DNS:Edit` of that zone.",
-			url:     "https://api.cloudflare.com", ttl: "60s", switchTTL: "60s", least: "30s"},
-		{kind: "alidns", doc: "A name in a zone of Alibaba Cloud DNS", zone: "shop.example.org",
-			zoneDoc: "The domain that the name is in.",
-			keysDoc: file + "`alidns:DescribeSubDomainRecords`, `alidns:AddDomainRecord`, `alidns:UpdateDomainRecord` and `alidns:DeleteDomainRecord`. Empty: those of the instance's RAM role.", role: true,
-			url: "https://alidns.aliyuncs.com", ttl: "60s", switchTTL: "60s", least: "1s"},
-		{kind: "dnspod", doc: "A name in a zone of Tencent Cloud's DNSPod", zone: "shop.example.org",
-			zoneDoc: "The domain that the name is in.",
-			keysDoc: file + "`dnspod:DescribeRecordList`, `dnspod:DescribeRecord`, `dnspod:CreateRecord`, `dnspod:ModifyRecord` and `dnspod:DeleteRecord`. Empty: those of the instance's CAM role.", role: true,
-			url: "https://dnspod.tencentcloudapi.com", ttl: "60s", switchTTL: "60s", least: "1s"},
+func cloudDNSProviders() []cloudDNSProvider {
+	const file = "The file that contains the access keys on one line, as ID:SECRET. The keys need "
+	return []cloudDNSProvider{
+		{kind: "route53", doc: "A name in an AWS Route 53 hosted zone", zone: "Z0123456789ABCDEFGHIJ",
+			zoneDoc: "The ID of the hosted zone.", zonePattern: hostedZonePattern,
+			keysDoc: file + "`route53:ListResourceRecordSets` and `route53:ChangeResourceRecordSets` for that zone. If empty, Baton uses the credentials of the instance's IAM role.", supportsInstanceRole: true,
+			url: "https://route53.amazonaws.com", ttl: "10s", switchTTL: "5s", minTTL: "0s"},
+		{kind: "cloudflare", doc: "A name in a Cloudflare zone, never proxied", zone: "023e105f4ecef8ad9ca31a8372d0c353",
+			zoneDoc: "The ID of the zone.", zonePattern: cloudflareZonePattern,
+			keysDoc: "The file that contains an API token on one line. The token needs `DNS:Edit` for that zone.",
+			url:     "https://api.cloudflare.com", ttl: "60s", switchTTL: "60s", minTTL: "30s"},
+		{kind: "alidns", doc: "A name in an Alibaba Cloud DNS zone", zone: "shop.example.org",
+			zoneDoc: "The domain that contains the name.",
+			keysDoc: file + "`alidns:DescribeSubDomainRecords`, `alidns:AddDomainRecord`, `alidns:UpdateDomainRecord` and `alidns:DeleteDomainRecord`. If empty, Baton uses the credentials of the instance's RAM role.", supportsInstanceRole: true,
+			url: "https://alidns.aliyuncs.com", ttl: "60s", switchTTL: "60s", minTTL: "1s"},
+		{kind: "dnspod", doc: "A name in a Tencent Cloud DNSPod zone", zone: "shop.example.org",
+			zoneDoc: "The domain that contains the name.",
+			keysDoc: file + "`dnspod:DescribeRecordList`, `dnspod:DescribeRecord`, `dnspod:CreateRecord`, `dnspod:ModifyRecord` and `dnspod:DeleteRecord`. If empty, Baton uses the credentials of the instance's CAM role.", supportsInstanceRole: true,
+			url: "https://dnspod.tencentcloudapi.com", ttl: "60s", switchTTL: "60s", minTTL: "1s"},
 	}
 }
 
-func (v cloudName) of(e Endpoint) CloudName { return e.value(v.kind).Interface().(CloudName) }
+func (v cloudDNSProvider) configOf(e Endpoint) CloudName {
+	return e.fieldValue(v.kind).Interface().(CloudName)
+}
 
-func (v cloudName) block() endpointBlock {
-	return endpointBlock{kind: v.kind, hosts: byPrimary, keys: v.keys, secret: "keys_file",
-		judge: func(l *loader, block string, e Endpoint) {
-			n := v.of(e)
-			if v.shape == nil {
-				l.judgeInZone(block, n.Name, n.Zone)
+func (v cloudDNSProvider) endpointKind() endpointKindSpec {
+	return endpointKindSpec{kind: v.kind, managedBy: managedByPrimary, keys: v.keys, secretKey: "keys_file",
+		validate: func(l *loader, block string, e Endpoint) {
+			n := v.configOf(e)
+			if v.zonePattern == nil {
+				l.validateNameInZone(block, n.Name, n.Zone)
 			}
-			l.judgeTTLs(block, n.TTL, n.SwitchTTL)
-			l.judgeCloudURL(block, n.URL)
+			l.validateTTLs(block, n.TTL, n.SwitchTTL)
+			l.validateCloudURL(block, n.URL)
 		}}
 }
 
-func (v cloudName) keys() []Key {
+func (v cloudDNSProvider) keys() []Key {
 	block := "endpoints[]." + v.kind
-	zone, keys := key(block+".zone", Text).same().like(v.zone).needed().doc(v.zoneDoc), key(block+".keys_file", File).same()
-	if v.shape == nil {
-		zone = zone.fits(isDNSName, "is no name in DNS", "")
+	zone, keys := newKey(block+".zone", Text).sameOnAllNodes().withExample(v.zone).requiredWithExample().withDoc(v.zoneDoc), newKey(block+".keys_file", File).sameOnAllNodes()
+	if v.zonePattern == nil {
+		zone = zone.withFormat(isDNSName, "is not a valid DNS name", "")
 	} else {
-		zone = zone.fits(v.shape.MatchString, "is no ID of a zone", "")
+		zone = zone.withFormat(v.zonePattern.MatchString, "is not a valid zone ID", "")
 	}
 
-	if !v.role {
-		keys = keys.required("write the token into a file that only root may read, and name that file here")
+	if !v.supportsInstanceRole {
+		keys = keys.required("store the token in a file that only root can read, and specify that file here")
 	}
 	return append([]Key{
-		key(block+".name", Text).same().like("db.shop.example.org").needed().fits(isDNSName, "is no name in DNS", "").
-			doc(v.doc + ": the whole name, of which Baton sets the A or AAAA record to the primary's address. Beside it, in a TXT record at _baton.NAME, it writes the term."),
-		zone, keys.doc(v.keysDoc), cloudURL(block, v.url),
-	}, ttlKeys(block, v.ttl, v.switchTTL, v.least,
-		"The record's time to live in the long run. What the vendor's plan does not allow is refused by it, and said.")...)
+		newKey(block+".name", Text).sameOnAllNodes().withExample("db.shop.example.org").requiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
+			withDoc(v.doc + ". Specify the fully qualified name. Baton sets its A or AAAA record to the primary's address, and writes the epoch to a TXT record at _baton.NAME."),
+		zone, keys.withDoc(v.keysDoc), cloudURLKey(block, v.url),
+	}, ttlKeys(block, v.ttl, v.switchTTL, v.minTTL,
+		"The normal TTL of the record. If your plan does not allow the value, the provider rejects it and Baton reports the error.")...)
 }
 
-// cloudURL is the key for another address of a vendor's API.
-func cloudURL(block, own string) Key {
-	return key(block+".url", Text).same().like(own).checked(urlOf("an API", own)).
-		doc("Where the API is, if not at the vendor's own address, as in a private network or a region apart.")
+// cloudURLKey defines the key that overrides the URL of a cloud provider's API.
+func cloudURLKey(block, own string) Key {
+	return newKey(block+".url", Text).sameOnAllNodes().withExample(own).withValidator(urlValidator("the API", own)).
+		withDoc("The URL of the API, if it differs from the provider's default, for example in a private network or an isolated region.")
 }
 
-func (l *loader) judgeCloudURL(block, url string) {
+func (l *loader) validateCloudURL(block, url string) {
 	if strings.HasPrefix(url, "http://") {
-		l.warn(block+".url", "what is asked there is not encrypted", "write https://")
+		l.warn(block+".url", "requests to this URL are not encrypted", "use https://")
 	}
 }

@@ -2,7 +2,7 @@ package config
 
 import "strings"
 
-// ConsulKey is a key in a Consul.
+// ConsulKey configures a Consul KV key that publishes the primary.
 type ConsulKey struct {
 	URLs       []string `key:"urls"`
 	Key        string   `key:"key"`
@@ -13,22 +13,22 @@ type ConsulKey struct {
 
 func consulKeys() []Key {
 	return append([]Key{
-		key("endpoints[].consul.urls", Words).same().like("[http://127.0.0.1:8500]").
-			required("write where Consul's HTTP API is, such as [http://127.0.0.1:8500]").checked(urlOf("a Consul", "http://127.0.0.1:8500")).
-			doc("A key in a Consul: where its HTTP API is, tried one after the other. The value is that of etcd. It is written by check-and-set, and refuses an older epoch."),
-		key("endpoints[].consul.key", Text).same().like("services/shop/primary").
-			required("write the key, such as services/shop/primary").checked(withoutSlash).
-			doc("The key, without a slash in front."),
-		key("endpoints[].consul.token_file", File).same().
-			doc("The file that holds the token, which needs key:read and key:write of that key; empty: none."),
-		key("endpoints[].consul.datacenter", Text).same().like("dc1").
-			doc("The datacenter whose key it is; empty: that of the server asked."),
+		newKey("endpoints[].consul.urls", StringList).sameOnAllNodes().withExample("[http://127.0.0.1:8500]").
+			required("specify the URLs of Consul's HTTP API, such as [http://127.0.0.1:8500]").withValidator(urlValidator("a Consul agent", "http://127.0.0.1:8500")).
+			withDoc("The URLs of Consul's HTTP API, tried in order. Baton publishes the primary in a Consul key, with the same value as for etcd. It writes with check-and-set and never overwrites a newer epoch."),
+		newKey("endpoints[].consul.key", Text).sameOnAllNodes().withExample("services/shop/primary").
+			required("specify the key, such as services/shop/primary").withValidator(validateConsulKey).
+			withDoc("The Consul key, without a leading slash."),
+		newKey("endpoints[].consul.token_file", File).sameOnAllNodes().
+			withDoc("The file that contains the ACL token, which needs key:read and key:write for that key. If empty, no token is sent."),
+		newKey("endpoints[].consul.datacenter", Text).sameOnAllNodes().withExample("dc1").
+			withDoc("The datacenter of the key. If empty, the datacenter of the Consul server that receives the request."),
 	}, tlsKeys("endpoints[].consul")...)
 }
 
-func withoutSlash(key string) (what, mend string) {
+func validateConsulKey(key string) (problem, remedy string) {
 	if strings.HasPrefix(key, "/") {
-		return "Consul's keys do not begin with a slash", "write " + strings.TrimLeft(key, "/")
+		return "Consul keys must not start with a slash", "use " + strings.TrimLeft(key, "/")
 	}
 	return "", ""
 }

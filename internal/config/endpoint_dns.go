@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// DNSName is a name in a zone that takes dynamic updates.
+// DNSName configures a name in a DNS zone that accepts dynamic updates.
 type DNSName struct {
 	Name       string        `key:"name"`
 	Zone       string        `key:"zone"`
@@ -24,71 +24,74 @@ type DNSName struct {
 
 func dnsNameKeys() []Key {
 	return append([]Key{
-		key("endpoints[].dns.name", Text).same().like("db.shop.example.org").
-			needed().fits(isDNSName, "is no name in DNS", "").
-			doc("A name in a DNS zone that takes dynamic updates (RFC 2136): the whole name, of which Baton sets the A or AAAA record to the primary's address. Beside it, in a TXT record at _baton.NAME, it writes the term; the update refuses an older one."),
-		key("endpoints[].dns.zone", Text).same().like("shop.example.org").
-			needed().fits(isDNSName, "is no name in DNS", "").
-			doc("The zone that the name is in."),
-		key("endpoints[].dns.servers", Words).same().like("[10.0.0.53]").
-			required("write the addresses of the zone's primary servers, such as [10.0.0.53]").checked(dnsServerOnly).
-			doc("The zone's primary servers, by address, with a port if it is not 53. They are reached by TCP and tried one after the other; the first that carries it out is enough."),
-		key("endpoints[].dns.key", Text).same().like("baton").needed().fits(isDNSName, "is no name in DNS", "").
-			doc("The name of the TSIG key that may update both names and query the zone."),
-		choice("endpoints[].dns.algorithm", "algorithm of TSIG", "hmac-sha256", "hmac-sha512", "hmac-sha384", "hmac-sha224",
-			"hmac-sha1").byDefault("hmac-sha256").same().
-			doc("That key's algorithm."),
-		key("endpoints[].dns.secret_file", File).same().
-			required("write the key's secret into a file that only root may read, and name that file here").
-			doc("The file that holds that key's secret, in base64 as key files have it, on one line."),
+		newKey("endpoints[].dns.name", Text).sameOnAllNodes().withExample("db.shop.example.org").
+			requiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
+			withDoc("A fully qualified name in a DNS zone that accepts dynamic updates (RFC 2136). Baton sets its A or AAAA record to the primary's address, and writes the epoch to a TXT record at _baton.NAME. An update never overwrites a newer epoch."),
+		newKey("endpoints[].dns.zone", Text).sameOnAllNodes().withExample("shop.example.org").
+			requiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
+			withDoc("The zone that contains the name."),
+		newKey("endpoints[].dns.servers", StringList).sameOnAllNodes().withExample("[10.0.0.53]").
+			required("specify the addresses of the zone's primary servers, such as [10.0.0.53]").withValidator(validateDNSServer).
+			withDoc("The addresses of the zone's primary servers, with a port if it is not 53. Baton tries them in order over TCP until one accepts the update."),
+		newKey("endpoints[].dns.key", Text).sameOnAllNodes().withExample("baton").requiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
+			withDoc("The name of the TSIG key that may update both names and query the zone."),
+		newChoiceKey("endpoints[].dns.algorithm", "TSIG algorithm", "hmac-sha256", "hmac-sha512", "hmac-sha384", "hmac-sha224",
+			"hmac-sha1").withDefault("hmac-sha256").sameOnAllNodes().
+			withDoc("The algorithm of the TSIG key."),
+		newKey("endpoints[].dns.secret_file", File).sameOnAllNodes().
+			required("store the key's secret in a file that only root can read, and specify that file here").
+			withDoc("The file that contains the secret of the TSIG key on one line, in base64 as in a key file."),
 	}, ttlKeys("endpoints[].dns", "10s", "2s", "0s",
-		"The record's time to live in the long run: for so long resolvers may lead clients to the old primary.")...)
+		"The normal TTL of the record. After a failover, resolvers may route clients to the old primary for this long.")...)
 }
 
-// ttlKeys are those of every name that Baton leads to the primary.
-func ttlKeys(block, ttl, switchTTL, least, ttlDoc string) []Key {
+// ttlKeys returns the keys that all DNS name endpoints have in common.
+func ttlKeys(block, ttl, switchTTL, minTTL, ttlDoc string) []Key {
 	return []Key{
-		key(block+".ttl", Duration).byDefault(ttl).between(least, "24h").same().checked(wholeSeconds).doc(ttlDoc),
-		key(block+".switch_ttl", Duration).byDefault(switchTTL).between(least, "24h").same().checked(wholeSeconds).
-			doc("The one that a new primary writes, so that clients soon follow if there is another switch."),
-		key(block+".switch_for", Duration).byDefault("10m").between("0s", "24h").same().
-			doc("For how long after a switch the record has switch_ttl."),
-		key(block+".resolvers", Words).same().like("[10.0.0.2]").checked(dnsServerOnly).
-			doc("Resolvers that clients ask, by address, with a port if it is not 53. Once they should have forgotten the old address, status says which of them has not."),
+		newKey(block+".ttl", Duration).withDefault(ttl).withRange(minTTL, "24h").sameOnAllNodes().withValidator(validateWholeSeconds).withDoc(ttlDoc),
+		newKey(block+".switch_ttl", Duration).withDefault(switchTTL).withRange(minTTL, "24h").sameOnAllNodes().withValidator(validateWholeSeconds).
+			withDoc("The TTL that a new primary writes, so that clients move quickly if the primary changes again."),
+		newKey(block+".switch_for", Duration).withDefault("10m").withRange("0s", "24h").sameOnAllNodes().
+			withDoc("How long the record keeps switch_ttl after a failover or switchover."),
+		newKey(block+".resolvers", StringList).sameOnAllNodes().withExample("[10.0.0.2]").withValidator(validateDNSServer).
+			withDoc("The addresses of the resolvers that clients use, with a port if it is not 53. After the TTL has expired, the status reports any resolver that still returns the old address."),
 	}
 }
 
-func wholeSeconds(text string) (what, mend string) {
+func validateWholeSeconds(text string) (problem, remedy string) {
 	if d, _ := time.ParseDuration(text); d%time.Second != 0 {
-		return fmt.Sprintf("%s is no whole number of seconds, as DNS has them", text),
-			"write " + Short(d.Truncate(time.Second)+time.Second)
+		return fmt.Sprintf("%s is not a whole number of seconds, which DNS requires", text),
+			"use " + FormatDuration(d.Truncate(time.Second)+time.Second)
 	}
 	return "", ""
 }
 
-// dnsShape is a name of labels with letters, digits, dashes and underscores.
-var dnsShape = regexp.MustCompile(`^([a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?\.)+$`)
+// dnsNamePattern matches a DNS name whose labels consist of letters, digits, dashes and
+// underscores.
+var dnsNamePattern = regexp.MustCompile(`^([a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?\.)+$`)
 
-// longestDNSName leaves room for what stands in front of it: RFC 1035 has 255 octets.
-const longestDNSName = 240
+// maxDNSNameLength is less than the 255 octets of RFC 1035, to leave room for the labels that Baton
+// prepends.
+const maxDNSNameLength = 240
 
-// dnsName is a name as it is compared, and whether it is one.
-func dnsName(text string) (name string, ok bool) {
+// normalizeDNSName returns the name in lower case with a trailing dot, and reports whether it is
+// valid.
+func normalizeDNSName(text string) (name string, ok bool) {
 	name = strings.ToLower(strings.TrimSuffix(text, ".")) + "."
-	return name, len(name) <= longestDNSName && dnsShape.MatchString(name)
+	return name, len(name) <= maxDNSNameLength && dnsNamePattern.MatchString(name)
 }
 
-// dnsServerOnly: a name is no server.
-var dnsServerOnly = shaped(func(text string) bool { _, ok := dnsServer(text); return ok }, "is no address of a server",
-	"write it as 10.0.0.53 or 10.0.0.53:5353; a name would have to be looked up first")
+// validateDNSServer accepts an IP address with an optional port, but not a host name.
+var validateDNSServer = formatValidator(func(text string) bool { _, ok := parseDNSServer(text); return ok }, "is not a valid server address",
+	"use an IP address such as 10.0.0.53 or 10.0.0.53:5353; host names are not accepted because they need a DNS lookup")
 
-func isDNSName(text string) bool { _, ok := dnsName(text); return ok }
+func isDNSName(text string) bool { _, ok := normalizeDNSName(text); return ok }
 
-// DNSServers are the servers of a list that was found right.
-func DNSServers(written []string) []netip.AddrPort { return parsed(written, dnsServer) }
+// ParseDNSServers parses a validated list of DNS server addresses.
+func ParseDNSServers(written []string) []netip.AddrPort { return parseAll(written, parseDNSServer) }
 
-// parsed are the words of which something can be made.
-func parsed[T any](words []string, parse func(string) (T, bool)) (all []T) {
+// parseAll parses each word and skips the invalid ones.
+func parseAll[T any](words []string, parse func(string) (T, bool)) (all []T) {
 	for _, w := range words {
 		if v, ok := parse(w); ok {
 			all = append(all, v)
@@ -97,13 +100,13 @@ func parsed[T any](words []string, parse func(string) (T, bool)) (all []T) {
 	return all
 }
 
-func hostAddress(text string) (netip.Addr, bool) {
+func parseAddress(text string) (netip.Addr, bool) {
 	a, err := netip.ParseAddr(text)
 	return a, err == nil
 }
 
-// dnsServer is a server as it is written: an address, with a port if it is not 53.
-func dnsServer(text string) (netip.AddrPort, bool) {
+// parseDNSServer parses an IP address with an optional port. The default port is 53.
+func parseDNSServer(text string) (netip.AddrPort, bool) {
 	if a, err := netip.ParseAddr(text); err == nil {
 		return netip.AddrPortFrom(a, 53), true
 	}
@@ -111,30 +114,30 @@ func dnsServer(text string) (netip.AddrPort, bool) {
 	return a, err == nil && a.Port() != 0
 }
 
-func (l *loader) judgeDNSName(block string, e Endpoint) {
-	l.judgeInZone(block, e.DNS.Name, e.DNS.Zone)
-	l.judgeTTLs(block, e.DNS.TTL, e.DNS.SwitchTTL)
+func (l *loader) validateDNSEndpoint(block string, e Endpoint) {
+	l.validateNameInZone(block, e.DNS.Name, e.DNS.Zone)
+	l.validateTTLs(block, e.DNS.TTL, e.DNS.SwitchTTL)
 }
 
-// judgeInZone reports a name that is not in its zone.
-func (l *loader) judgeInZone(block, name, zone string) {
-	name, named := dnsName(name)
-	zone, ok := dnsName(zone)
+// validateNameInZone reports a name that is not in its zone.
+func (l *loader) validateNameInZone(block, name, zone string) {
+	name, named := normalizeDNSName(name)
+	zone, ok := normalizeDNSName(zone)
 	if named && ok && name != zone && !strings.HasSuffix(name, "."+zone) {
 		zone = strings.TrimSuffix(zone, ".")
-		l.report(block+".name", fmt.Sprintf("%s is not in the zone %s", strings.TrimSuffix(name, "."), zone),
-			"write the whole name, such as db."+zone)
+		l.reportError(block+".name", fmt.Sprintf("%s is not in the zone %s", strings.TrimSuffix(name, "."), zone),
+			"use the fully qualified name, such as db."+zone)
 	}
 }
 
-// judgeTTLs is about the times to live of a name.
-func (l *loader) judgeTTLs(block string, ttl, switchTTL time.Duration) {
+// validateTTLs rejects a switch_ttl that is longer than ttl, and warns about a long ttl.
+func (l *loader) validateTTLs(block string, ttl, switchTTL time.Duration) {
 	if switchTTL > ttl {
-		l.report(block+".switch_ttl", fmt.Sprintf("%s is longer than ttl, %s", Short(switchTTL), Short(ttl)),
-			"write at most that")
+		l.reportError(block+".switch_ttl", fmt.Sprintf("%s is longer than ttl (%s)", FormatDuration(switchTTL), FormatDuration(ttl)),
+			"use at most the value of ttl")
 	}
 	if ttl > time.Minute {
-		l.warn(block+".ttl", fmt.Sprintf("for %s after a failover, resolvers lead clients to the old primary",
-			Short(ttl)), "write 10s")
+		l.warn(block+".ttl", fmt.Sprintf("resolvers may route clients to the old primary for %s after a failover",
+			FormatDuration(ttl)), "use 10s")
 	}
 }

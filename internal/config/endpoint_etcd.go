@@ -1,6 +1,6 @@
 package config
 
-// EtcdKey is a key in an etcd that belongs to somebody else.
+// EtcdKey configures a key in the user's own etcd cluster that publishes the primary.
 type EtcdKey struct {
 	Endpoints    []string `key:"endpoints"`
 	Key          string   `key:"key"`
@@ -9,29 +9,29 @@ type EtcdKey struct {
 	TLS          TLS      `key:"tls"`
 }
 
-func etcdKeyKeys() []Key {
+func etcdEndpointKeys() []Key {
 	return append([]Key{
-		key("endpoints[].etcd.endpoints", Words).same().like("[https://10.0.0.1:2379]").
-			required("write the URLs of the etcd, such as [https://10.0.0.1:2379]").checked(urlOf("an etcd", "https://10.0.0.1:2379")).
-			doc("A key in an etcd of your own: its client URLs. The value is JSON: `{\"cluster\": …, \"epoch\": …, \"node\": …, \"address\": …, \"port\": …}`. It is written in one transaction that refuses an older epoch."),
-		key("endpoints[].etcd.key", Text).same().like("/services/shop/primary").
-			required("write the key, such as /services/shop/primary").
-			doc("The key."),
-		key("endpoints[].etcd.user", Text).same().like("baton").doc("Name for its authentication; empty: none."),
-		key("endpoints[].etcd.password_file", File).same().doc("The file that holds that user's password."),
+		newKey("endpoints[].etcd.endpoints", StringList).sameOnAllNodes().withExample("[https://10.0.0.1:2379]").
+			required("specify the etcd client URLs, such as [https://10.0.0.1:2379]").withValidator(urlValidator("an etcd server", "https://10.0.0.1:2379")).
+			withDoc("The client URLs of your own etcd cluster, in which Baton publishes the primary. The value is JSON: `{\"cluster\": …, \"epoch\": …, \"node\": …, \"address\": …, \"port\": …}`. It is written in one transaction that never overwrites a newer epoch."),
+		newKey("endpoints[].etcd.key", Text).sameOnAllNodes().withExample("/services/shop/primary").
+			required("specify the key, such as /services/shop/primary").
+			withDoc("The etcd key."),
+		newKey("endpoints[].etcd.user", Text).sameOnAllNodes().withExample("baton").withDoc("The user name for etcd authentication. If empty, Baton does not authenticate."),
+		newKey("endpoints[].etcd.password_file", File).sameOnAllNodes().withDoc("The file that contains the user's password."),
 	}, tlsKeys("endpoints[].etcd")...)
 }
 
-// tlsKeys are those with which a server of somebody else's is reached over TLS.
+// tlsKeys returns the keys that configure TLS connections to an external server.
 func tlsKeys(block string) []Key {
 	return []Key{
-		key(block+".tls.ca", File).doc("The authority that signed its certificates."),
-		key(block+".tls.cert", File).doc("A client certificate for it."),
-		key(block+".tls.key", File).doc("The key of that certificate."),
+		newKey(block+".tls.ca", File).withDoc("The certificate of the CA that signed the server's certificates."),
+		newKey(block+".tls.cert", File).withDoc("The client certificate to present to the server."),
+		newKey(block+".tls.key", File).withDoc("The private key of the client certificate."),
 	}
 }
 
-func (l *loader) judgeEtcdKey(block string, endpoint Endpoint) {
+func (l *loader) validateEtcdEndpoint(block string, endpoint Endpoint) {
 	e := endpoint.Etcd
-	l.judgeLogin(block, e.User, e.PasswordFile)
+	l.validateLogin(block, e.User, e.PasswordFile)
 }

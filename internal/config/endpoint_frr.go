@@ -5,74 +5,74 @@ import (
 	"regexp"
 )
 
-// FRR is what an FRR on every data node's host announces to its routers.
+// FRR configures the announcements that FRRouting on each data node sends to its routers.
 type FRR struct {
 	Vtysh     []string `key:"vtysh"`
 	RouteMap  string   `key:"route_map"`
 	Neighbors []string `key:"neighbors"`
 }
 
-// routeMapShape is one word of FRR's configuration.
-var routeMapShape = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.:-]{0,79}$`)
+// routeMapPattern matches a valid route-map name in FRR's configuration.
+var routeMapPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.:-]{0,79}$`)
 
-// onLoopback names the interface of addresses that routers lead to.
-const onLoopback = "lo"
+// loopbackInterface is the interface for VIPs that clients reach through routing.
+const loopbackInterface = "lo"
 
 func frrKeys() []Key {
 	return []Key{
-		key("endpoints[].frr.vtysh", Words).same().like("[vtysh, -N, shop]").command().
-			doc("An FRR that runs on every data node's host and announces the addresses on lo by BGP: the command that speaks with it. Empty: vtysh. Baton adds a `network` statement for each address where there is none; FRR announces it while the address is on the host, and no longer. Sessions, passwords, timers and BFD are FRR's own."),
-		key("endpoints[].frr.route_map", Text).same().like("SERVICE").
-			fits(routeMapShape.MatchString, "is no name of a route-map", "write it as FRR's configuration has it").
-			doc("A route-map of FRR's that gives the announcements their communities, MED or local preference. Empty: none."),
-		key("endpoints[].frr.neighbors", Words).same().like("[10.77.0.1, 10.77.0.2]").
-			fits(isAddress, "is no address of a router", "write it as `show bgp summary` has it, such as 10.77.0.1").
-			doc("The routers that have to be told, by address. One that has been told is enough to lead clients; each that has no session, or whose BFD is down, is reported. Empty: one of FRR's neighbours is enough, and nothing is said of the others."),
+		newKey("endpoints[].frr.vtysh", StringList).sameOnAllNodes().withExample("[vtysh, -N, shop]").asCommand().
+			withDoc("The command that controls FRR. If empty, vtysh. FRR runs on every data node and announces the VIPs on lo by BGP. Baton adds a `network` statement for each VIP that has none, and FRR announces the VIP only while the host holds it. Configure sessions, passwords, timers and BFD in FRR itself."),
+		newKey("endpoints[].frr.route_map", Text).sameOnAllNodes().withExample("SERVICE").
+			withFormat(routeMapPattern.MatchString, "is not a valid route-map name", "use the name from FRR's configuration").
+			withDoc("An FRR route-map that sets the communities, MED or local preference of the announcements. If empty, no route-map is used."),
+		newKey("endpoints[].frr.neighbors", StringList).sameOnAllNodes().withExample("[10.77.0.1, 10.77.0.2]").
+			withFormat(isAddress, "is not a valid router address", "use the address that `show bgp summary` prints, such as 10.77.0.1").
+			withDoc("The addresses of the routers that must receive the announcement. Clients can be routed as soon as one of them has it. Each router without a session, or whose BFD session is down, is reported. If empty, any one of FRR's neighbours is enough, and the others are not reported."),
 	}
 }
 
-// RoutedAddresses are the virtual addresses on loopback.
+// RoutedAddresses returns the VIPs on the loopback interface.
 func (c *Config) RoutedAddresses() []netip.Addr {
 	var all []netip.Addr
 	for _, a := range c.Addresses {
-		if a.Interface == onLoopback {
+		if a.Interface == loopbackInterface {
 			all = append(all, a.Address)
 		}
 	}
 	return all
 }
 
-// Routers are the addresses of the neighbours.
-func (f FRR) Routers() []netip.Addr { return parsed(f.Neighbors, hostAddress) }
+// NeighborAddresses returns the parsed addresses of the BGP neighbors.
+func (f FRR) NeighborAddresses() []netip.Addr { return parseAll(f.Neighbors, parseAddress) }
 
-// Command is the one that speaks with FRR.
-func (f FRR) Command() []string { return orElse(f.Vtysh, "vtysh") }
+// Command returns the command that controls FRR.
+func (f FRR) Command() []string { return commandOrDefault(f.Vtysh, "vtysh") }
 
-// orElse are the words of a command, or the usual ones if there are none.
-func orElse(words []string, usual ...string) []string {
+// commandOrDefault returns words, or the default command if words is empty.
+func commandOrDefault(words []string, defaults ...string) []string {
 	if len(words) > 0 {
 		return words
 	}
-	return usual
+	return defaults
 }
 
-// checkFRR judges whether this host can speak with its FRR.
+// checkFRR verifies that the command that controls FRR exists on this host.
 func (c *Config) checkFRR() Findings {
 	var found Findings
 	for i, e := range c.Endpoints {
-		if c.KindOf(i) == "frr" && c.LeadsEndpoint(i) {
-			found = append(found, c.checkCommand(at("endpoints", i, "frr.vtysh"), e.FRR.Command())...)
+		if c.EndpointKindOf(i) == "frr" && c.ManagesEndpoint(i) {
+			found = append(found, c.checkCommand(entryPath("endpoints", i, "frr.vtysh"), e.FRR.Command())...)
 		}
 	}
 	return found
 }
 
-// judgeRouted: there is something to announce, or to lead to.
-func (l *loader) judgeRouted(block, does string) {
+// requireLoopbackVIP reports a routing endpoint if no VIP is configured on the loopback interface.
+func (l *loader) requireLoopbackVIP(block, verb string) {
 	if len(l.cfg.RoutedAddresses()) == 0 {
-		l.report(block, does+" the addresses on lo, and there is none",
+		l.reportError(block, verb+" the VIPs on lo, but no such VIP is configured",
 			"add one to addresses:, such as {address: 10.99.0.50, interface: lo}")
 	}
 }
 
-func (l *loader) judgeFRR(block string, _ Endpoint) { l.judgeRouted(block, "announces") }
+func (l *loader) validateFRR(block string, _ Endpoint) { l.requireLoopbackVIP(block, "announces") }

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// HAProxy is a backend of a HAProxy, or of several.
+// HAProxy configures a backend in one or more HAProxy instances.
 type HAProxy struct {
 	Sockets  []string `key:"sockets"`
 	Backend  string   `key:"backend"`
@@ -20,63 +20,64 @@ type HAProxy struct {
 
 func haproxyKeys() []Key {
 	return []Key{
-		key("endpoints[].haproxy.sockets", Words).same().like("[/run/haproxy/admin.sock]").
-			required("write where the runtime API is, such as [/run/haproxy/admin.sock]").once("name every HAProxy once").
-			fits(isSocket, "is neither a path nor an address with a port", "write it like /run/haproxy/admin.sock or 10.77.0.60:9999").
-			doc("A backend of HAProxy, changed at once over the runtime API: where that is, the path of a `stats socket … level admin`, or an address with a port. Several are set at the same time, and all must be right. Whoever reaches such a port may do anything with HAProxy: bind it to loopback or to a network of your own.",
-				"With nodes: it is that of each of these hosts, which its own agent sets; without, the primary's agent sets it."),
-		key("endpoints[].haproxy.backend", Text).same().like("mysql-write").
-			required("write the name of the backend, such as mysql-write").
-			fits(haproxyName.MatchString, "is no name of a backend", haproxyMend).
-			doc("The backend, or listen section."),
-		key("endpoints[].haproxy.server", Text).same().like("current").
-			fits(haproxyName.MatchString, "is no name of a server", haproxyMend).
-			doc("Its one server, whose address is changed. Empty: it has a server for each data node, of which one is ready and the others are in maintenance."),
-		key("endpoints[].haproxy.servers", Words).same().like("[db1=mysql1, db2=mysql2]").
-			doc("The names of those servers, where they are not the nodes'."),
-		key("endpoints[].haproxy.shutdown_sessions", YesNo).byDefault("true").same().
-			doc("End the sessions to a server that clients shall leave. Those to a dead host would hang otherwise."),
+		newKey("endpoints[].haproxy.sockets", StringList).sameOnAllNodes().withExample("[/run/haproxy/admin.sock]").
+			required("specify the socket of the runtime API, such as [/run/haproxy/admin.sock]").unique("list each HAProxy only once").
+			withFormat(isSocket, "is neither a path nor an address with a port", "use a value such as /run/haproxy/admin.sock or 10.77.0.60:9999").
+			withDoc("The sockets of HAProxy's runtime API, through which Baton changes a backend immediately. Each is the path of a `stats socket … level admin`, or an address with a port. All instances are updated in parallel, and all must succeed. Any client that reaches such a port has full control of HAProxy, so bind it to loopback or to a private network.",
+				"If nodes: is set, the agent on each of those hosts updates its local HAProxy. Otherwise the primary's agent updates all instances."),
+		newKey("endpoints[].haproxy.backend", Text).sameOnAllNodes().withExample("mysql-write").
+			required("specify the name of the backend, such as mysql-write").
+			withFormat(haproxyNamePattern.MatchString, "is not a valid backend name", haproxyNameRemedy).
+			withDoc("The name of the backend or listen section."),
+		newKey("endpoints[].haproxy.server", Text).sameOnAllNodes().withExample("current").
+			withFormat(haproxyNamePattern.MatchString, "is not a valid server name", haproxyNameRemedy).
+			withDoc("The backend's only server, whose address Baton changes. If empty, the backend has one server for each data node: one is ready and the others are in maintenance."),
+		newKey("endpoints[].haproxy.servers", StringList).sameOnAllNodes().withExample("[db1=mysql1, db2=mysql2]").
+			withDoc("The HAProxy server name of each data node, if it differs from the node name."),
+		newKey("endpoints[].haproxy.shutdown_sessions", Boolean).withDefault("true").sameOnAllNodes().
+			withDoc("Close the sessions to a server that clients must leave. Otherwise, sessions to a failed host would hang."),
 	}
 }
 
-var haproxyName = regexp.MustCompile(`^[A-Za-z0-9_.:-]+$`)
+var haproxyNamePattern = regexp.MustCompile(`^[A-Za-z0-9_.:-]+$`)
 
-const haproxyMend = "write it as HAProxy's configuration has it"
+const haproxyNameRemedy = "use the name from HAProxy's configuration"
 
 func isSocket(text string) bool { return strings.HasPrefix(text, "/") || isAddressWithPort(text) }
 
-func (l *loader) judgeHAProxy(block string, endpoint Endpoint) {
+func (l *loader) validateHAProxy(block string, endpoint Endpoint) {
 	e := endpoint.HAProxy
 	if e.Server != "" && len(e.Servers) > 0 {
-		l.report(block+".servers", "the backend's one server is named already",
-			"give server for one whose address is changed, or servers for one of each node")
+		l.reportError(block+".servers", "cannot be used together with server",
+			"use server for a single server whose address changes, or servers for one server per node")
 		return
 	}
-	l.judgeByNode(block+".servers", e.Servers, "server", "db1=mysql1",
-		shaped(haproxyName.MatchString, "is no name of a server", haproxyMend))
+	l.validateNodePairs(block+".servers", e.Servers, "server", "db1=mysql1",
+		formatValidator(haproxyNamePattern.MatchString, "is not a valid server name", haproxyNameRemedy))
 }
 
-// judgeByNode: words such as db1=mysql1 name something of data nodes, each once.
-func (l *loader) judgeByNode(block string, words []string, what, like string, judge wrong) {
+// validateNodePairs validates NODE=NAME entries such as db1=mysql1. Each node must be a data node,
+// and nodes and names must be unique.
+func (l *loader) validateNodePairs(block string, words []string, noun, example string, validateName valueValidator) {
 	names, nodes := map[string]int{}, map[string]int{}
 	for i, s := range words {
-		path := at(block, i, "")
+		path := entryPath(block, i, "")
 		node, name, ok := strings.Cut(s, "=")
 		if !ok || name == "" {
-			l.report(path, fmt.Sprintf("%q does not say which node has which %s", s, what), "write it as "+like)
+			l.reportError(path, fmt.Sprintf("%q does not specify both a node and a %s", s, noun), "use a value such as "+example)
 			continue
 		}
-		l.check(path, name, judge)
-		l.once(names, path, name, fmt.Sprintf("give every node a %s of its own", what))
-		l.once(nodes, path, node, "name every node once")
-		if n, ok := l.cfg.NodeNamed(cluster.NodeName(node)); !ok || n.Role != cluster.DataRole {
-			l.report(path, fmt.Sprintf("%q is no data node", node), "use "+orList(l.cfg.dataNodes()))
+		l.applyValidator(path, name, validateName)
+		l.requireUnique(names, path, name, fmt.Sprintf("use a different %s for each node", noun))
+		l.requireUnique(nodes, path, node, "list each node only once")
+		if n, ok := l.cfg.NodeByName(cluster.NodeName(node)); !ok || n.Role != cluster.DataRole {
+			l.reportError(path, fmt.Sprintf("%q is not a data node", node), "use "+joinWithOr(l.cfg.dataNodeNames()))
 		}
 	}
 }
 
-// byNode takes such words apart.
-func byNode(words []string) map[cluster.NodeName]string {
+// parseNodePairs parses NODE=NAME entries into a map.
+func parseNodePairs(words []string) map[cluster.NodeName]string {
 	names := map[cluster.NodeName]string{}
 	for _, s := range words {
 		node, name, _ := strings.Cut(s, "=")
@@ -85,12 +86,12 @@ func byNode(words []string) map[cluster.NodeName]string {
 	return names
 }
 
-// dataNodes are the names of the nodes that have a server.
-func (c *Config) dataNodes() []string {
+// dataNodeNames returns the sorted names of the nodes that have a database server.
+func (c *Config) dataNodeNames() []string {
 	return slices.Sorted(slices.Values(c.nodeNames(cluster.DataRole)))
 }
 
-// ServerNames are the names of the servers by node, where they are not the nodes'.
+// ServerNames returns the HAProxy server name of each node for which one is configured.
 func (h HAProxy) ServerNames() map[cluster.NodeName]string {
-	return byNode(h.Servers)
+	return parseNodePairs(h.Servers)
 }

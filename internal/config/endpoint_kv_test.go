@@ -11,75 +11,75 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Each case is one endpoint in a good file, on line 12.
-func TestWhatIsWrongWithAKeyInAConfigStore(t *testing.T) {
+// Each case adds one endpoint to a valid file, on line 12.
+func TestValidate_KVWebhookAndTemplateEndpoints(t *testing.T) {
 	const here = "baton.yaml:12: endpoints[0]."
 	for name, tt := range map[string]struct {
 		block string
 		want  []string
 	}{
-		"a whole Consul":    {"consul: {urls: ['http://127.0.0.1:8500'], key: services/shop, token_file: t}", nil},
-		"a whole ZooKeeper": {"zookeeper: {servers: ['10.0.0.1:2181'], node: /services/shop, user: baton, password_file: p, encrypted: true, tls: {ca: ca.crt}}", nil},
-		"a Consul without anything": {"consul: {datacenter: dc1}", []string{
-			here + "consul.urls: is missing; write where Consul's HTTP API is, such as [http://127.0.0.1:8500]",
-			here + "consul.key: is missing; write the key, such as services/shop/primary",
+		"valid Consul":    {"consul: {urls: ['http://127.0.0.1:8500'], key: services/shop, token_file: t}", nil},
+		"valid ZooKeeper": {"zookeeper: {servers: ['10.0.0.1:2181'], node: /services/shop, user: baton, password_file: p, encrypted: true, tls: {ca: ca.crt}}", nil},
+		"Consul without required keys": {"consul: {datacenter: dc1}", []string{
+			here + "consul.urls: is missing; specify the URLs of Consul's HTTP API, such as [http://127.0.0.1:8500]",
+			here + "consul.key: is missing; specify the key, such as services/shop/primary",
 		}},
-		"a Consul's odd parts": {"consul: {urls: ['127.0.0.1:8500', 'http://me:hunter2@10.0.0.1:8500'], key: /services/shop, tls: {cert: c}}", []string{
-			here + `consul.urls[0]: "127.0.0.1:8500" is no URL of a Consul; write it as http://127.0.0.1:8500`,
-			here + "consul.urls[1]: a password in a URL would be shown to everybody; write it without, as http://127.0.0.1:8500; secrets are in files",
-			here + "consul.key: Consul's keys do not begin with a slash; write services/shop",
-			here + "consul.tls: a certificate and its key belong together; give both tls.cert and tls.key, or neither",
+		"Consul with invalid values": {"consul: {urls: ['127.0.0.1:8500', 'http://me:hunter2@10.0.0.1:8500'], key: /services/shop, tls: {cert: c}}", []string{
+			here + "consul.urls[0]: \"127.0.0.1:8500\" is not a valid URL of a Consul agent; use a value such as http://127.0.0.1:8500",
+			here + "consul.urls[1]: a password in the URL would be visible to all users; use a URL without credentials, such as http://127.0.0.1:8500, and store secrets in files",
+			here + "consul.key: Consul keys must not start with a slash; use services/shop",
+			here + "consul.tls: a certificate and its key must be set together; set both tls.cert and tls.key, or neither",
 		}},
-		"a ZooKeeper without anything": {"zookeeper: {encrypted: false}", []string{
-			here + "zookeeper.servers: is missing; write its servers, such as [10.0.0.1:2181]",
-			here + "zookeeper.node: is missing; write the path, such as /services/shop/primary",
+		"ZooKeeper without required keys": {"zookeeper: {encrypted: false}", []string{
+			here + "zookeeper.servers: is missing; specify the ZooKeeper servers, such as [10.0.0.1:2181]",
+			here + "zookeeper.node: is missing; specify the path, such as /services/shop/primary",
 		}},
-		"a ZooKeeper's odd parts": {"zookeeper: {servers: ['10.0.0.1'], node: services/, user: baton, tls: {key: k}}",
+		"ZooKeeper with invalid values": {"zookeeper: {servers: ['10.0.0.1'], node: services/, user: baton, tls: {key: k}}",
 			[]string{
-				here + `zookeeper.servers[0]: "10.0.0.1" is no server of a ZooKeeper; write it as 10.0.0.1:2181`,
-				here + `zookeeper.node: "services/" is no path of a node; write it as /services/shop/primary`,
-				here + "zookeeper.user: a user and a password belong together; give both user and password_file, or neither",
-				here + "zookeeper.tls: nothing is encrypted; add encrypted: true, or remove tls",
-				here + "zookeeper.tls: a certificate and its key belong together; give both tls.cert and tls.key, or neither",
+				here + "zookeeper.servers[0]: \"10.0.0.1\" is not a valid ZooKeeper server address; use a value such as 10.0.0.1:2181",
+				here + "zookeeper.node: \"services/\" is not a valid znode path; use a value such as /services/shop/primary",
+				here + "zookeeper.user: a user and a password must be set together; set both user and password_file, or neither",
+				here + "zookeeper.tls: encryption is not enabled; add encrypted: true, or remove tls",
+				here + "zookeeper.tls: a certificate and its key must be set together; set both tls.cert and tls.key, or neither",
 			}},
-		"a whole webhook": {`webhook: {url: 'https://c/x?c={{urlquery .Cluster}}', headers: ['A: {{secret}}'], secret_file: s, then: [{url: 'https://c/publish', method: PUT}], observe: {url: 'https://c/x', match: 'p=(\\S+)'}}`, nil},
-		"a webhook without anything": {"webhook: {sign: false}", []string{
-			here + "webhook.url: is missing; write where it is told, such as https://config.example.com/shop",
+		"valid webhook": {`webhook: {url: 'https://c/x?c={{urlquery .Cluster}}', headers: ['A: {{secret}}'], secret_file: s, then: [{url: 'https://c/publish', method: PUT}], observe: {url: 'https://c/x', match: 'p=(\\S+)'}}`, nil},
+		"webhook without required keys": {"webhook: {sign: false}", []string{
+			here + "webhook.url: is missing; specify the URL of the request, such as https://config.example.com/shop",
 		}},
-		"a webhook's odd parts": {`webhook: {url: 'ftp://c/x', method: PUSH, body: '{{.Prymary}}', expect: '(', headers: [application/json], then: [{url: 'https://{{.Cluster}}/x'}], observe: {json: data, match: 'p'}}`, []string{
-			here + `webhook.url: "ftp://c/x" is no URL of a server; write it as https://config.example.com/path`,
-			here + `webhook.method: "PUSH" is no method; use POST, PUT, PATCH, GET or DELETE`,
-			here + `webhook.body: is no template: 1:2: executing "template" at <.Prymary>: can't evaluate field Prymary in type render.Data; mend it; docs/endpoints/configuration-centres.md says what templates know`,
-			here + "webhook.expect: is no regular expression: missing closing ): `(`; mend it; the syntax is that of RE2",
-			here + `webhook.headers[0]: "application/json" is no header; write it as 'Name: value', in quotes`,
-			here + "webhook.then[0].url: its host is a template; write the host itself: a request goes to one host and no other",
-			here + "webhook.observe.url: is missing; write what is asked, or remove observe",
-			here + "webhook.observe: has both json and match; keep one of them",
-			here + `webhook.observe.json: "data" is no JSON pointer; write it as /data/value`,
-			here + "webhook.observe.match: p has 0 groups; put the part that names the primary, and nothing else, in parentheses",
+		"webhook with invalid values": {`webhook: {url: 'ftp://c/x', method: PUSH, body: '{{.Prymary}}', expect: '(', headers: [application/json], then: [{url: 'https://{{.Cluster}}/x'}], observe: {json: data, match: 'p'}}`, []string{
+			here + "webhook.url: \"ftp://c/x\" is not a valid URL of a server; use a value such as https://config.example.com/path",
+			here + "webhook.method: \"PUSH\" is not a valid method; use POST, PUT, PATCH, GET or DELETE",
+			here + "webhook.body: is not a valid template: 1:2: executing \"template\" at <.Prymary>: can't evaluate field Prymary in type tmpl.Data; correct it; see docs/endpoints/configuration-centres.md for the available fields",
+			here + "webhook.expect: is not a valid regular expression: missing closing ): `(`; correct it, using RE2 syntax",
+			here + "webhook.headers[0]: \"application/json\" is not a valid header; use the form 'Name: value', in quotes",
+			here + "webhook.then[0].url: the host of the URL must not be a template; use a literal host, so that requests always go to the same host",
+			here + "webhook.observe.url: is missing; specify the URL to query, or remove observe",
+			here + "webhook.observe: has both json and match; keep only one of them",
+			here + "webhook.observe.json: \"data\" is not a valid JSON pointer; use a value such as /data/value",
+			here + "webhook.observe.match: p has 0 groups; put only the part that identifies the primary in parentheses",
 		}},
-		"a whole template": {"template: {file: /etc/x, source: x.tmpl, mode: 0600, owner: 'www-data:www-data', check: [x, -t], reload: [systemctl, reload, x]}, nodes: [db1, w1]", nil},
-		"a template without anything": {"template: {mode: 0644}", []string{
-			here + "template.file: is missing; name the file that is rendered, such as /etc/haproxy/primary.cfg",
-			here + "template.source: is missing; name the template, such as /etc/baton/primary.cfg.tmpl",
+		"valid template": {"template: {file: /etc/x, source: x.tmpl, mode: 0600, owner: 'www-data:www-data', check: [x, -t], reload: [systemctl, reload, x]}, nodes: [db1, w1]", nil},
+		"template without required keys": {"template: {mode: 0644}", []string{
+			here + "template.file: is missing; specify the file to render, such as /etc/haproxy/primary.cfg",
+			here + "template.source: is missing; specify the template, such as /etc/baton/primary.cfg.tmpl",
 		}},
-		"a template's odd parts": {"template: {file: /etc/x, source: /etc/x, mode: rw-r--r--, check: ['x -t'], reload: ['systemctl reload x']}", []string{
-			here + "template.source: is the file that is rendered; give the template a place of its own",
-			here + `template.mode: "rw-r--r--" are no permissions; write them in octal, such as 0644`,
-			here + `template.check: "x -t" is one word with spaces in it, and no shell takes it apart; write [x, -t]`,
-			here + `template.reload: "systemctl reload x" is one word with spaces in it, and no shell takes it apart; write [systemctl, reload, x]`,
+		"template with invalid values": {"template: {file: /etc/x, source: /etc/x, mode: rw-r--r--, check: ['x -t'], reload: ['systemctl reload x']}", []string{
+			here + "template.source: is the same as the output file; store the template in a separate file",
+			here + "template.mode: \"rw-r--r--\" is not a valid file mode; use octal notation, such as 0644",
+			here + "template.check: \"x -t\" is a single argument with spaces, and no shell is used to split it; use [x, -t]",
+			here + "template.reload: \"systemctl reload x\" is a single argument with spaces, and no shell is used to split it; use [systemctl, reload, x]",
 		}},
 		"a webhook with a password in its URL": {"webhook: {url: 'https://me:hunter2@c/x'}", []string{
-			here + "webhook.url: a password in a URL would be shown to everybody; write it without, as https://config.example.com/path; secrets are in files",
+			here + "webhook.url: a password in the URL would be visible to all users; use a URL without credentials, such as https://config.example.com/path, and store secrets in files",
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			wantFindings(t, good+"endpoints:\n  - {name: app, "+tt.block+"}\n", tt.want...)
+			wantFindings(t, validConfig+"endpoints:\n  - {name: app, "+tt.block+"}\n", tt.want...)
 		})
 	}
 }
 
-func TestTheExamplesInTheManualAreAccepted(t *testing.T) {
+func TestDocs_EndpointExamplesAreValid(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/endpoints/*.md")
 	if err != nil {
 		t.Fatal(err)
@@ -97,14 +97,14 @@ func TestTheExamplesInTheManualAreAccepted(t *testing.T) {
 	seen := 0
 	for _, part := range strings.Split(guide, "```yaml\n")[1:] {
 		example, _, _ := strings.Cut(part, "```")
-		if strings.HasPrefix(example, "scrape_configs:") { // Prometheus's own
+		if strings.HasPrefix(example, "scrape_configs:") { // a Prometheus configuration
 			continue
 		}
 		if strings.HasPrefix(example, "  - name:") {
 			example = "endpoints:\n" + example
 		}
 		seen++
-		wantFindings(t, good+example)
+		wantFindings(t, validConfig+example)
 	}
 
 	if seen < 20 {
@@ -112,9 +112,9 @@ func TestTheExamplesInTheManualAreAccepted(t *testing.T) {
 	}
 }
 
-// TestEveryKindOfEndpointHasItsKeysInOnePage: between <!-- keys: KIND ... --> and
-// <!-- end -->. Run it with -update after a change of a key.
-func TestEveryKindOfEndpointHasItsKeysInOnePage(t *testing.T) {
+// TestDocs_EachEndpointKindIsInOnePage checks the key tables between <!-- keys: KIND ... --> and
+// <!-- end -->. Run it with -update after changing a key.
+func TestDocs_EachEndpointKindIsInOnePage(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/endpoints/*.md")
 	if err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestEveryKindOfEndpointHasItsKeysInOnePage(t *testing.T) {
 			m := place.FindStringSubmatch(old)
 			kinds := strings.Fields(m[2])
 			found = append(found, kinds...)
-			return m[1] + EndpointKeys(kinds...) + m[3]
+			return m[1] + EndpointKeysMarkdown(kinds...) + m[3]
 		})
 
 		switch {
@@ -147,11 +147,11 @@ func TestEveryKindOfEndpointHasItsKeysInOnePage(t *testing.T) {
 
 	slices.Sort(found)
 	if diff := cmp.Diff(slices.Sorted(slices.Values(EndpointKinds())), found); diff != "" {
-		t.Errorf("kinds of endpoints (-), and those whose keys are in a page (+):\n%s", diff)
+		t.Errorf("endpoint kinds (-) differ from the documented kinds (+):\n%s", diff)
 	}
 }
 
-func TestWhatATemplateNamesIsLookedForOnThisHost(t *testing.T) {
+func TestCheckTemplates_ReportsMissingResources(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"good.tmpl": "{{.Primary.HostPort}}", "bad.tmpl": "{{.Primary"} {
 		if err := os.WriteFile(dir+"/"+name, []byte(text), 0o600); err != nil {
@@ -159,27 +159,23 @@ func TestWhatATemplateNamesIsLookedForOnThisHost(t *testing.T) {
 		}
 	}
 
-	cfg := mustParse(t, good+`endpoints:
+	cfg := mustParse(t, validConfig+`endpoints:
   - {name: a, template: {file: /x/a, source: `+dir+`/good.tmpl, owner: root, check: ["true"], reload: [sh, -c, x]}}
   - {name: b, template: {file: /x/b, source: `+dir+`/bad.tmpl, owner: "root:no-such-group", check: [no-such-check], reload: [no-such-reload]}}
   - {name: c, template: {file: /x/c, source: `+dir+`/none.tmpl}}
   - {name: d, template: {file: /x/d, source: `+dir+`/none.tmpl}, nodes: [db2]}
 `)
 
-	const want = `baton.yaml:13: endpoints[1].template.source: DIR/bad.tmpl is no template: 1: unclosed action; mend it; docs/endpoints/configuration-centres.md says what templates know
-baton.yaml:13: endpoints[1].template.owner: group: unknown group no-such-group; name a user and a group that this host has
-baton.yaml:13: endpoints[1].template.check: there is no command no-such-check; install it, or give its path
-baton.yaml:13: endpoints[1].template.reload: there is no command no-such-reload; install it, or give its path
-baton.yaml:14: endpoints[2].template.source: read DIR/none.tmpl: no such file or directory; write the template there`
+	const want = "baton.yaml:13: endpoints[1].template.source: DIR/bad.tmpl is not a valid template: 1: unclosed action; correct it; see docs/endpoints/configuration-centres.md for the available fields\nbaton.yaml:13: endpoints[1].template.owner: group: unknown group no-such-group; specify a user and a group that exist on this host\nbaton.yaml:13: endpoints[1].template.check: command not found: no-such-check; install it, or specify its full path\nbaton.yaml:13: endpoints[1].template.reload: command not found: no-such-reload; install it, or specify its full path\nbaton.yaml:14: endpoints[2].template.source: read DIR/none.tmpl: no such file or directory; create the template at that path"
 
 	if got := strings.ReplaceAll(cfg.checkTemplates().String(), dir, "DIR"); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }
 
-func TestAHostWithoutFRRCannotAnnounce(t *testing.T) {
-	const text = good + "addresses: [{address: 10.99.0.50, interface: lo}]\nendpoints: [{name: bgp, frr: {vtysh: [no-such-vtysh]}}]\n"
-	const want = "baton.yaml:12: endpoints[0].frr.vtysh: there is no command no-such-vtysh; install it, or give its path"
+func TestCheckFRR_ReportsMissingVtysh(t *testing.T) {
+	const text = validConfig + "addresses: [{address: 10.99.0.50, interface: lo}]\nendpoints: [{name: bgp, frr: {vtysh: [no-such-vtysh]}}]\n"
+	const want = "baton.yaml:12: endpoints[0].frr.vtysh: command not found: no-such-vtysh; install it, or specify its full path"
 	if got := mustParse(t, text).checkFRR().String(); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// MySQLRouter is a routing section of the MySQL Router of each host.
+// MySQLRouter configures a routing section of the MySQL Router on each host.
 type MySQLRouter struct {
 	File         string   `key:"file"`
 	Routing      string   `key:"routing"`
@@ -21,46 +21,46 @@ type MySQLRouter struct {
 
 func mysqlRouterKeys() []Key {
 	return []Key{
-		key("endpoints[].mysqlrouter.file", File).same().like("/etc/mysqlrouter/shop.conf").
-			required("name the file with which the router is started, such as /etc/mysqlrouter/shop.conf").
-			doc("A section of the MySQL Router of every host of nodes:, without metadata cache: the file with its destinations, with which the router is started beside its own configuration (--extra-config). It is replaced in one step, and the router restarted, as it reads destinations at no other time; a file with which it does not come up is taken back."),
-		key("endpoints[].mysqlrouter.routing", Text).same().like("shop_primary").
-			required("write the section's key, such as shop_primary for [routing:shop_primary]").
-			fits(routingName.MatchString, "is no key of a section", "write what stands after routing: , of letters, digits and _").
-			doc("The section's key: shop_primary is [routing:shop_primary]. Everything but its destinations and its routing_strategy stands in the router's own configuration."),
-		key("endpoints[].mysqlrouter.listen", Text).same().like("127.0.0.1:6446").
-			required("write where clients reach the section, such as 127.0.0.1:6446").
-			fits(isAddressWithPort, "is no address with a port", "write it like 127.0.0.1:6446").
-			doc("Where clients of this host reach that section: address and port."),
-		key("endpoints[].mysqlrouter.pid_file", File).byDefault("/run/mysqlrouter/mysqlrouter.pid").same().
-			doc("The file with the number of the router's process (pid_file in its [DEFAULT])."),
-		key("endpoints[].mysqlrouter.restart", Words).same().like("[systemctl, restart, mysqlrouter@shop]").command().
-			doc("The command that restarts it. No shell. Empty: systemctl restart mysqlrouter."),
-		key("endpoints[].mysqlrouter.user", Text).same().like("baton_router").
-			doc("An account of the database servers, which needs no privileges: with it Baton asks through the router, and at the primary, who answers. Empty: nobody is asked, and only the router's process is looked at."),
-		key("endpoints[].mysqlrouter.password_file", File).same().doc("The file that holds that account's password."),
+		newKey("endpoints[].mysqlrouter.file", File).sameOnAllNodes().withExample("/etc/mysqlrouter/shop.conf").
+			required("specify the extra configuration file that the router is started with, such as /etc/mysqlrouter/shop.conf").
+			withDoc("The file with the destinations of a routing section (without metadata cache) of the MySQL Router on each host in nodes:. Start the router with this file as --extra-config. Baton replaces the file atomically and restarts the router, because it reads destinations only at startup. If the router fails to start, the previous file is restored."),
+		newKey("endpoints[].mysqlrouter.routing", Text).sameOnAllNodes().withExample("shop_primary").
+			required("specify the section key, such as shop_primary for [routing:shop_primary]").
+			withFormat(routingKeyPattern.MatchString, "is not a valid section key", "use the part after routing:, which consists of letters, digits and _").
+			withDoc("The section key: shop_primary for [routing:shop_primary]. All options except destinations and routing_strategy belong in the router's main configuration."),
+		newKey("endpoints[].mysqlrouter.listen", Text).sameOnAllNodes().withExample("127.0.0.1:6446").
+			required("specify the address on which the section listens, such as 127.0.0.1:6446").
+			withFormat(isAddressWithPort, "is not an IP address with a port", "use a value such as 127.0.0.1:6446").
+			withDoc("The address and port at which clients on this host reach the section."),
+		newKey("endpoints[].mysqlrouter.pid_file", File).withDefault("/run/mysqlrouter/mysqlrouter.pid").sameOnAllNodes().
+			withDoc("The router's PID file (pid_file in its [DEFAULT] section)."),
+		newKey("endpoints[].mysqlrouter.restart", StringList).sameOnAllNodes().withExample("[systemctl, restart, mysqlrouter@shop]").asCommand().
+			withDoc("The command that restarts the router. It runs without a shell. If empty, systemctl restart mysqlrouter."),
+		newKey("endpoints[].mysqlrouter.user", Text).sameOnAllNodes().withExample("baton_router").
+			withDoc("A database account, which needs no privileges. Baton logs in with it through the router and directly at the primary, to verify that both reach the same server. If empty, Baton checks only the router's process."),
+		newKey("endpoints[].mysqlrouter.password_file", File).sameOnAllNodes().withDoc("The file that contains the account's password."),
 	}
 }
 
-var routingName = regexp.MustCompile(`^[A-Za-z0-9_]+$`)
+var routingKeyPattern = regexp.MustCompile(`^[A-Za-z0-9_]+$`)
 
-func (l *loader) judgeMySQLRouter(block string, endpoint Endpoint) {
+func (l *loader) validateMySQLRouter(block string, endpoint Endpoint) {
 	m := endpoint.MySQLRouter
 	if base := filepath.Base(m.File); strings.TrimSuffix(base, filepath.Ext(base)) == "mysqlrouter" {
-		l.report(block+".file", "is MySQL Router's own configuration, and would be replaced",
-			"give a file that it is started with beside that (--extra-config), such as /etc/mysqlrouter/shop.conf")
+		l.reportError(block+".file", "is MySQL Router's main configuration file and would be overwritten",
+			"specify a separate file that is passed with --extra-config, such as /etc/mysqlrouter/shop.conf")
 	}
-	if limit := endpoint.Timeout; limit > 0 && limit < routerRestarts {
-		l.warn(block, fmt.Sprintf("a restart that takes longer than %s is taken back, again and again", Short(limit)),
-			"give the endpoint a timeout such as 10s")
+	if limit := endpoint.Timeout; limit > 0 && limit < routerRestartTime {
+		l.warn(block, fmt.Sprintf("a restart that takes longer than %s is rolled back and retried indefinitely", FormatDuration(limit)),
+			"set a longer timeout for the endpoint, such as 10s")
 	}
-	l.judgeLogin(block, m.User, m.PasswordFile)
+	l.validateLogin(block, m.User, m.PasswordFile)
 }
 
-// routerRestarts is what a restart of MySQL Router may take on a host with much to do.
-const routerRestarts = 5 * time.Second
+// routerRestartTime is how long a restart of MySQL Router may take on a busy host.
+const routerRestartTime = 5 * time.Second
 
-// RestartCommand restarts the router.
+// RestartCommand returns the command that restarts the router.
 func (m MySQLRouter) RestartCommand() []string {
-	return orElse(m.Restart, "systemctl", "restart", "mysqlrouter")
+	return commandOrDefault(m.Restart, "systemctl", "restart", "mysqlrouter")
 }

@@ -7,7 +7,7 @@ import (
 	"regexp"
 )
 
-// Nginx is an upstream of the nginx of each host.
+// Nginx configures an upstream of the nginx on each host.
 type Nginx struct {
 	File     string   `key:"file"`
 	Upstream string   `key:"upstream"`
@@ -20,56 +20,56 @@ type Nginx struct {
 
 func nginxKeys() []Key {
 	return []Key{
-		key("endpoints[].nginx.file", File).same().like("/etc/nginx/baton/shop.conf").
-			required("name the file that nginx includes, such as /etc/nginx/baton/shop.conf").
-			doc("An upstream in the nginx of every host of nodes:, be it in a stream or an http block: the file that holds it, which nginx's configuration includes there. It is replaced in one step and loaded; what nginx refuses is taken back."),
-		key("endpoints[].nginx.upstream", Text).same().like("shop_primary").
-			required("name the upstream, such as shop_primary").
-			fits(nginxName.MatchString, "is no name of an upstream", "use letters, digits, _, . and -").
-			doc("The upstream's name, for proxy_pass."),
-		key("endpoints[].nginx.port", Integer).byDefault("0").between("0", "65535").of("TCP port").same().
-			doc("The port on the primary's host that nginx connects to. 0: that of the database server."),
-		key("endpoints[].nginx.pid_file", File).byDefault("/run/nginx.pid").same().
-			doc("The file with the number of nginx's process, which is told to load (SIGHUP), and whose workers are looked at."),
-		key("endpoints[].nginx.check", Words).same().like("[/usr/local/nginx/sbin/nginx, -t, -q]").command().
-			doc("The command that says whether nginx would take its configuration. No shell. Empty: nginx -t -q."),
-		key("endpoints[].nginx.reload", Words).same().like("[systemctl, reload, nginx]").command().
-			doc("A command that has it loaded, in place of the signal."),
-		key("endpoints[].nginx.through", Text).same().like("127.0.0.1:3306").
-			fits(isPathOrPort, "is neither an address with a port nor a path",
-				"write where nginx listens for that upstream, such as 127.0.0.1:3306").
-			doc("Where this nginx takes clients of that upstream: an address with a port, or the path of a socket. After every switch Baton connects there once and waits for a database server's greeting, which the timeline shows. The server counts that as one aborted connection. Empty: the file and nginx's workers are looked at, and nobody connects."),
+		newKey("endpoints[].nginx.file", File).sameOnAllNodes().withExample("/etc/nginx/baton/shop.conf").
+			required("specify the file that nginx includes, such as /etc/nginx/baton/shop.conf").
+			withDoc("The file that defines an upstream for the nginx on each host in nodes:. Include it in a stream or http block. Baton replaces the file atomically and reloads nginx. If nginx rejects the file, the previous one is restored."),
+		newKey("endpoints[].nginx.upstream", Text).sameOnAllNodes().withExample("shop_primary").
+			required("specify the upstream name, such as shop_primary").
+			withFormat(upstreamNamePattern.MatchString, "is not a valid upstream name", "use letters, digits, _, . and -").
+			withDoc("The upstream's name, for proxy_pass."),
+		newKey("endpoints[].nginx.port", Integer).withDefault("0").withRange("0", "65535").withUnitName("TCP port").sameOnAllNodes().
+			withDoc("The port on the primary's host that nginx connects to. 0 means the port of the database server."),
+		newKey("endpoints[].nginx.pid_file", File).withDefault("/run/nginx.pid").sameOnAllNodes().
+			withDoc("The PID file of nginx. Baton sends SIGHUP to that process to reload it, and monitors its workers."),
+		newKey("endpoints[].nginx.check", StringList).sameOnAllNodes().withExample("[/usr/local/nginx/sbin/nginx, -t, -q]").asCommand().
+			withDoc("The command that tests the nginx configuration. It runs without a shell. If empty, nginx -t -q."),
+		newKey("endpoints[].nginx.reload", StringList).sameOnAllNodes().withExample("[systemctl, reload, nginx]").asCommand().
+			withDoc("A command that reloads nginx, used instead of the signal."),
+		newKey("endpoints[].nginx.through", Text).sameOnAllNodes().withExample("127.0.0.1:3306").
+			withFormat(isPathOrPort, "is neither an address with a port nor a path",
+				"specify where nginx listens for that upstream, such as 127.0.0.1:3306").
+			withDoc("Where nginx accepts clients for that upstream: an address with a port, or the path of a socket. After each failover or switchover, Baton connects there once and waits for the greeting of a database server; the timeline shows the result. The server counts this as one aborted connection. If empty, Baton checks only the file and the nginx workers."),
 	}
 }
 
-var nginxName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+var upstreamNamePattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 
 func isPathOrPort(text string) bool {
 	_, err := netip.ParseAddrPort(text)
 	return err == nil || filepath.IsAbs(text)
 }
 
-func (l *loader) judgeNginx(block string, endpoint Endpoint) {
+func (l *loader) validateNginx(block string, endpoint Endpoint) {
 	n := endpoint.Nginx
 	if filepath.Base(n.File) == "nginx.conf" {
-		l.report(block+".file", "is nginx's own configuration, and would be replaced",
-			"give a file that it includes, such as /etc/nginx/baton/shop.conf")
+		l.reportError(block+".file", "is the main nginx configuration file and would be overwritten",
+			"specify a file that it includes, such as /etc/nginx/baton/shop.conf")
 	}
 	if isPathOrPort(n.Through) && n.Port != 0 {
-		l.report(block+".through", fmt.Sprintf("a database server's greeting is waited for there, and the upstream leads to port %d", n.Port), "leave out one of through and port")
+		l.reportError(block+".through", fmt.Sprintf("expects the greeting of a database server, but the upstream points to port %d", n.Port), "remove either through or port")
 	}
 }
 
-// checkProxies judges what the nginx or the MySQL Router of this node names on this host.
-// None of it keeps an agent from starting: the cluster runs without that proxy.
+// checkProxies verifies the commands and directories that this node's nginx and MySQL Router
+// endpoints need. It returns only warnings, because the cluster can run without these proxies.
 func (c *Config) checkProxies() Findings {
 	var found Findings
 	for i, e := range c.Endpoints {
-		if !c.LeadsEndpoint(i) {
+		if !c.ManagesEndpoint(i) {
 			continue
 		}
-		kind, file := c.KindOf(i), ""
-		block := at("endpoints", i, kind)
+		kind, file := c.EndpointKindOf(i), ""
+		block := entryPath("endpoints", i, kind)
 		switch kind {
 		case "nginx":
 			file = e.Nginx.File
@@ -87,5 +87,5 @@ func (c *Config) checkProxies() Findings {
 	return found.asWarnings()
 }
 
-// CheckCommand says whether nginx would take its configuration.
-func (n Nginx) CheckCommand() []string { return orElse(n.Check, "nginx", "-t", "-q") }
+// CheckCommand returns the command that tests the nginx configuration.
+func (n Nginx) CheckCommand() []string { return commandOrDefault(n.Check, "nginx", "-t", "-q") }

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// ProxySQL is a pair of hostgroups in a ProxySQL, or in several.
+// ProxySQL configures a writer and a reader hostgroup in one or more ProxySQL instances.
 type ProxySQL struct {
 	Admins       []string `key:"admins"`
 	User         string   `key:"user"`
@@ -24,58 +24,58 @@ type ProxySQL struct {
 
 func proxysqlKeys() []Key {
 	return append([]Key{
-		key("endpoints[].proxysql.admins", Words).same().like("['10.77.0.60:6032', '10.77.0.61:6032']").
-			required("write where the admin interface is, such as ['10.77.0.60:6032']").once("name every ProxySQL once").
-			fits(isAddressWithPort, "is no address with a port", "write it like 10.77.0.60:6032").
-			doc("Hostgroups of ProxySQL, changed at once over its admin interface: the addresses and ports of that. Several are set at the same time, and all must be right.",
-				"With nodes: it is that of each of these hosts, such as 127.0.0.1:6032, which its own agent sets; without, the primary's agent sets it."),
-		key("endpoints[].proxysql.user", Text).same().like("baton").
-			doc("A user of admin-admin_credentials. ProxySQL lets the one named admin in from its own host only."),
-		key("endpoints[].proxysql.password_file", File).same().doc("The file that holds that user's password."),
-		key("endpoints[].proxysql.writer_hostgroup", Integer).byDefault("0").between("0",
-			"2147483647").of("hostgroup").same().
-			doc("The hostgroup in which the primary alone is ONLINE. It is Baton's: whatever else is in it becomes OFFLINE_HARD."),
-		key("endpoints[].proxysql.reader_hostgroup", Integer).byDefault("0").between("0",
-			"2147483647").of("hostgroup").same().
-			doc("The hostgroup of the replicas, to which data nodes are added that are missing. 0: Baton touches none."),
-		key("endpoints[].proxysql.primary_reads", YesNo).byDefault("true").same().
-			doc("Leave the primary among the readers if it is there. false: it is OFFLINE_HARD there for as long as it is primary."),
-		key("endpoints[].proxysql.servers", Words).same().like("[db1=mysql1.example.org, db2=mysql2.example.org]").
-			doc("The nodes' hostnames in mysql_servers, where they are not their addresses."),
-		key("endpoints[].proxysql.save_to_disk", YesNo).byDefault("true").same().
-			doc("Save what was changed (SAVE MYSQL SERVERS TO DISK), so that a ProxySQL that is restarted does not begin with an old primary."),
-		key("endpoints[].proxysql.encrypted", YesNo).byDefault("false").same().
-			doc("Whether the admin interface is spoken with over TLS, which it offers while mysql-have_ssl is true. Its certificate has to have its address in it, signed by tls.ca."),
-		key("endpoints[].proxysql.any_name", YesNo).byDefault("false").same().
-			doc("Take every certificate that tls.ca signed, whatever name it has: the one that ProxySQL makes itself (proxysql-ca.pem is its authority) has none."),
+		newKey("endpoints[].proxysql.admins", StringList).sameOnAllNodes().withExample("['10.77.0.60:6032', '10.77.0.61:6032']").
+			required("specify the address of the admin interface, such as ['10.77.0.60:6032']").unique("list each ProxySQL only once").
+			withFormat(isAddressWithPort, "is not an IP address with a port", "use a value such as 10.77.0.60:6032").
+			withDoc("The addresses and ports of ProxySQL's admin interface, through which Baton changes the hostgroups immediately. All instances are updated in parallel, and all must succeed.",
+				"If nodes: is set, the agent on each of those hosts updates its local ProxySQL, for example at 127.0.0.1:6032. Otherwise the primary's agent updates all instances."),
+		newKey("endpoints[].proxysql.user", Text).sameOnAllNodes().withExample("baton").
+			withDoc("A user from admin-admin_credentials. ProxySQL accepts the user named admin only from its own host."),
+		newKey("endpoints[].proxysql.password_file", File).sameOnAllNodes().withDoc("The file that contains the user's password."),
+		newKey("endpoints[].proxysql.writer_hostgroup", Integer).withDefault("0").withRange("0",
+			"2147483647").withUnitName("hostgroup").sameOnAllNodes().
+			withDoc("The hostgroup in which only the primary is ONLINE. Baton owns this hostgroup and sets all other servers in it to OFFLINE_HARD."),
+		newKey("endpoints[].proxysql.reader_hostgroup", Integer).withDefault("0").withRange("0",
+			"2147483647").withUnitName("hostgroup").sameOnAllNodes().
+			withDoc("The hostgroup of the replicas. Baton adds missing data nodes to it. With 0, Baton manages no reader hostgroup."),
+		newKey("endpoints[].proxysql.primary_reads", Boolean).withDefault("true").sameOnAllNodes().
+			withDoc("Keep the primary in the reader hostgroup if it is listed there. If false, it is OFFLINE_HARD there while it is primary."),
+		newKey("endpoints[].proxysql.servers", StringList).sameOnAllNodes().withExample("[db1=mysql1.example.org, db2=mysql2.example.org]").
+			withDoc("The hostname of each node in mysql_servers, if it differs from the node's address."),
+		newKey("endpoints[].proxysql.save_to_disk", Boolean).withDefault("true").sameOnAllNodes().
+			withDoc("Save changes with SAVE MYSQL SERVERS TO DISK, so that a restarted ProxySQL does not route to an old primary."),
+		newKey("endpoints[].proxysql.encrypted", Boolean).withDefault("false").sameOnAllNodes().
+			withDoc("Connect to the admin interface over TLS, which ProxySQL offers if mysql-have_ssl is true. Its certificate must contain its address and be signed by tls.ca."),
+		newKey("endpoints[].proxysql.any_name", Boolean).withDefault("false").sameOnAllNodes().
+			withDoc("Accept any certificate signed by tls.ca, without verifying the host name. The certificate that ProxySQL generates itself (signed by proxysql-ca.pem) contains no host name."),
 	}, tlsKeys("endpoints[].proxysql")...)
 }
 
-var hostname = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
+var hostnamePattern = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
 
-func (l *loader) judgeProxySQL(block string, endpoint Endpoint) {
+func (l *loader) validateProxySQL(block string, endpoint Endpoint) {
 	p := endpoint.ProxySQL
 	if p.User == "" || p.PasswordFile == "" {
-		l.report(block+".user", "ProxySQL lets nobody in without a user and a password", "give both user and password_file")
+		l.reportError(block+".user", "ProxySQL requires a user and a password", "set both user and password_file")
 	}
 	if !p.Encrypted && (p.TLS != (TLS{}) || p.AnyName) {
-		l.report(block+".tls", "nothing is encrypted", "add encrypted: true, or remove tls and any_name")
+		l.reportError(block+".tls", "encryption is not enabled", "add encrypted: true, or remove tls and any_name")
 	}
 	if p.AnyName && p.TLS.CA == "" {
-		l.report(block+".any_name", "would take a certificate from everybody whom some authority knows",
-			"give tls.ca, such as a copy of ProxySQL's proxysql-ca.pem")
+		l.reportError(block+".any_name", "would accept any certificate signed by any CA that this host trusts",
+			"set tls.ca, for example to a copy of ProxySQL's proxysql-ca.pem")
 	}
 	if p.Readers != 0 && p.Readers == p.Writers {
-		l.report(block+".reader_hostgroup", fmt.Sprintf("%d is the writers' hostgroup", p.Readers),
-			"give the hostgroup of the replicas, or leave it out")
+		l.reportError(block+".reader_hostgroup", fmt.Sprintf("%d is already the writer hostgroup", p.Readers),
+			"specify the hostgroup of the replicas, or remove the key")
 	}
-	l.judgeByNode(block+".servers", p.Servers, "hostname", "db1=mysql1.example.org",
-		shaped(isHostname, "is no hostname", "write it as mysql_servers has it"))
+	l.validateNodePairs(block+".servers", p.Servers, "hostname", "db1=mysql1.example.org",
+		formatValidator(isHostname, "is not a valid hostname", "use the value from mysql_servers"))
 }
 
-func isHostname(text string) bool { return isAddress(text) || hostname.MatchString(text) }
+func isHostname(text string) bool { return isAddress(text) || hostnamePattern.MatchString(text) }
 
-// HostNames are the hostnames of the nodes' servers, where they are not addresses.
+// HostNames returns the hostname in mysql_servers of each node for which one is configured.
 func (p ProxySQL) HostNames() map[cluster.NodeName]string {
-	return byNode(p.Servers)
+	return parseNodePairs(p.Servers)
 }

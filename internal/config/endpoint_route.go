@@ -8,13 +8,13 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Routes are those of witnesses' hosts to the addresses on lo.
+// Routes configures the kernel routes on witness hosts to the VIPs on lo.
 type Routes struct {
-	Ways []Way `key:"ways"`
+	Ways []RoutePath `key:"ways"`
 }
 
-// Way is one way to a data node.
-type Way struct {
+// RoutePath is one network path to a data node.
+type RoutePath struct {
 	Node    cluster.NodeName `key:"node"`
 	Gateway netip.Addr       `key:"gateway"`
 	Metric  int              `key:"metric"`
@@ -23,63 +23,64 @@ type Way struct {
 
 func routeKeys() []Key {
 	return []Key{
-		key("endpoints[].route.ways", Block).same().
-			doc("Routes to the addresses on lo, on the hosts of the witnesses that nodes: names, which are routers, or clients: each points to the primary of the record. Without ways to a node, its own address is the gateway, for addresses of the same family."),
-		key("endpoints[].route.ways[].node", Text).required("name the data node that it leads to").same().like("db1").
-			doc("The data node that it goes to."),
-		key("endpoints[].route.ways[].gateway", IP).required(
-			"give the address of that node in a network of the router's").same().like("10.77.0.11").
-			doc("Its address in a network that the witness's host is in."),
-		key("endpoints[].route.ways[].metric", Integer).byDefault("100").between("1", "1000000").same().
-			doc("Ways with the lowest metric are taken; others (floating static routes) once the interfaces of those are down."),
-		key("endpoints[].route.ways[].weight", Integer).byDefault("1").between("1", "256").same().
-			doc("This way's share of the connections among those to the same node with the same metric (ECMP)."),
+		newKey("endpoints[].route.ways", BlockList).sameOnAllNodes().
+			withDoc("The paths for routes to the VIPs on lo. Baton installs the routes on the witness hosts listed in nodes:, which act as routers or clients, and points them to the current primary. If a node has no path here, its own address is the gateway for VIPs of the same address family."),
+		newKey("endpoints[].route.ways[].node", Text).required("specify the data node that this path reaches").sameOnAllNodes().withExample("db1").
+			withDoc("The data node that this path reaches."),
+		newKey("endpoints[].route.ways[].gateway", IP).required(
+			"specify the node's address in a network that the router is connected to").sameOnAllNodes().withExample("10.77.0.11").
+			withDoc("The node's address in a network that the witness host is connected to."),
+		newKey("endpoints[].route.ways[].metric", Integer).withDefault("100").withRange("1", "1000000").sameOnAllNodes().
+			withDoc("The paths with the lowest metric are used. The others are floating static routes, used when the interfaces of the preferred paths are down."),
+		newKey("endpoints[].route.ways[].weight", Integer).withDefault("1").withRange("1", "256").sameOnAllNodes().
+			withDoc("This path's share of the connections among the paths to the same node with the same metric (ECMP)."),
 	}
 }
 
-// WaysTo are the ways to a data node: those of the file, or its own address.
-func (c *Config) WaysTo(n Node, r Routes) []Way {
-	var all []Way
+// RoutePathsTo returns the configured paths to a data node. If there are none, it returns one path
+// through the node's own address.
+func (c *Config) RoutePathsTo(n Node, r Routes) []RoutePath {
+	var all []RoutePath
 	for _, w := range r.Ways {
 		if w.Node == n.Name {
 			all = append(all, w)
 		}
 	}
 	if len(all) == 0 {
-		all = []Way{{Node: n.Name, Gateway: n.Address, Metric: 100, Weight: 1}}
+		all = []RoutePath{{Node: n.Name, Gateway: n.Address, Metric: 100, Weight: 1}}
 	}
 	return all
 }
 
-func (l *loader) judgeRoutes(block string, e Endpoint) {
+func (l *loader) validateRoutes(block string, e Endpoint) {
 	c := l.cfg
-	l.judgeRouted(block, "leads to")
+	l.requireLoopbackVIP(block, "routes to")
 	witness := len(e.Nodes) > 0
 	for _, name := range e.Nodes {
-		n, ok := c.NodeNamed(cluster.NodeName(name))
+		n, ok := c.NodeByName(cluster.NodeName(name))
 		witness = witness && (!ok || n.Role == cluster.WitnessRole)
 	}
 	if !witness {
-		l.report(block, "is for hosts that have no database",
-			"name the witnesses whose hosts get the routes, such as nodes: [w1]")
+		l.reportError(block, "is only for hosts without a database server",
+			"list the witnesses whose hosts get the routes, such as nodes: [w1]")
 	}
 	seen := map[string]int{}
 	for i, w := range e.Route.Ways {
-		path := at(block+".ways", i, "")
-		if n, ok := c.NodeNamed(w.Node); w.Node != "" && (!ok || n.Role != cluster.DataRole) {
-			l.report(at(block+".ways", i, "node"), fmt.Sprintf("%q is no data node", w.Node), "name the one that it leads to")
+		path := entryPath(block+".ways", i, "")
+		if n, ok := c.NodeByName(w.Node); w.Node != "" && (!ok || n.Role != cluster.DataRole) {
+			l.reportError(entryPath(block+".ways", i, "node"), fmt.Sprintf("%q is not a data node", w.Node), "specify the data node that this path reaches")
 		}
 		if w.Gateway.IsValid() {
-			l.once(seen, path, fmt.Sprintf("%s via %s, metric %d,", w.Node, w.Gateway, w.Metric), "write every way once")
+			l.requireUnique(seen, path, fmt.Sprintf("%s via %s with metric %d", w.Node, w.Gateway, w.Metric), "list each path only once")
 		}
 	}
 
 	for _, n := range c.Nodes {
 		for _, a := range c.RoutedAddresses() {
 			if n.Role == cluster.DataRole &&
-				!slices.ContainsFunc(c.WaysTo(n, e.Route), func(w Way) bool { return sameFamily(a)(w.Gateway) }) {
-				l.report(block+".ways", fmt.Sprintf("there is no way to %s for %s", n.Name, a),
-					"add one: {node: "+string(n.Name)+", gateway: …}, an address of the same family")
+				!slices.ContainsFunc(c.RoutePathsTo(n, e.Route), func(w RoutePath) bool { return sameFamily(a)(w.Gateway) }) {
+				l.reportError(block+".ways", fmt.Sprintf("there is no path to %s for %s", n.Name, a),
+					"add one: {node: "+string(n.Name)+", gateway: …}, with a gateway of the same address family")
 			}
 		}
 	}

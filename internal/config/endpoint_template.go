@@ -11,7 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// TemplateFile is a file on a host that names the primary.
+// TemplateFile configures a local file that is rendered from a template and contains the current
+// primary.
 type TemplateFile struct {
 	File   string   `key:"file"`
 	Source string   `key:"source"`
@@ -21,23 +22,24 @@ type TemplateFile struct {
 	Reload []string `key:"reload"`
 }
 
-func mode(text string) (fs.FileMode, bool) {
+func parseFileMode(text string) (fs.FileMode, bool) {
 	n, err := strconv.ParseUint(text, 8, 32)
 	return fs.FileMode(n), err == nil && n <= 0o777
 }
 
-func isMode(text string) bool { _, ok := mode(text); return ok }
+func isFileMode(text string) bool { _, ok := parseFileMode(text); return ok }
 
-// Permissions are the file's; 0644 if there are none, or none that make sense.
+// Permissions returns the configured file mode, or 0644 if it is missing or invalid.
 func (t TemplateFile) Permissions() fs.FileMode {
-	if m, ok := mode(t.Mode); ok {
+	if m, ok := parseFileMode(t.Mode); ok {
 		return m
 	}
 	return 0o644
 }
 
-// Owners are the numbers of the file's user and group, -1 for those that are not said.
-func (t TemplateFile) Owners() (uid, gid int, err error) {
+// OwnerIDs returns the UID and GID of the configured owner, with -1 for each that is not
+// configured.
+func (t TemplateFile) OwnerIDs() (uid, gid int, err error) {
 	uid, gid = -1, -1
 	name, group, _ := strings.Cut(t.Owner, ":")
 	if name != "" {
@@ -46,7 +48,7 @@ func (t TemplateFile) Owners() (uid, gid int, err error) {
 			return -1, -1, err
 		}
 		if uid, err = strconv.Atoi(u.Uid); err != nil {
-			return -1, -1, fmt.Errorf("the number of user %s: %w", name, err)
+			return -1, -1, fmt.Errorf("parse the UID of user %s: %w", name, err)
 		}
 	}
 
@@ -56,7 +58,7 @@ func (t TemplateFile) Owners() (uid, gid int, err error) {
 			return -1, -1, err
 		}
 		if gid, err = strconv.Atoi(g.Gid); err != nil {
-			return -1, -1, fmt.Errorf("the number of group %s: %w", group, err)
+			return -1, -1, fmt.Errorf("parse the GID of group %s: %w", group, err)
 		}
 	}
 	return uid, gid, nil
@@ -64,48 +66,49 @@ func (t TemplateFile) Owners() (uid, gid int, err error) {
 
 func templateKeys() []Key {
 	return []Key{
-		key("endpoints[].template.file", File).like("/etc/haproxy/primary.cfg").
-			required("name the file that is rendered, such as /etc/haproxy/primary.cfg").
-			doc("A file that every host of nodes: has for itself: it is rendered from source, replaced in one step, checked, and reloaded."),
-		key("endpoints[].template.source", File).like("/etc/baton/primary.cfg.tmpl").
-			required("name the template, such as /etc/baton/primary.cfg.tmpl").
-			doc("The template, as that of a webhook's body; it is read when the agent starts."),
-		key("endpoints[].template.mode", Text).byDefault("0644").
-			fits(isMode, "are no permissions", "write them in octal, such as 0644").
-			doc("The file's permissions, in octal."),
-		key("endpoints[].template.owner", Text).like("haproxy:haproxy").
-			doc("The file's owner, a user, or a user and a group. Empty: that of the agent."),
-		key("endpoints[].template.check", Words).like("[haproxy, -c, -f, /etc/haproxy]").command().
-			doc("A command that is run once the file is in place. If it fails, what was there before comes back. No shell; the environment names BATON_FILE, BATON_PRIMARY, BATON_EPOCH, BATON_CLUSTER."),
-		key("endpoints[].template.reload", Words).like("[systemctl, reload, haproxy]").command().
-			doc("A command that is run after the check. If it fails, what was there before comes back and is reloaded. Each command has timeout to end; then it is killed."),
+		newKey("endpoints[].template.file", File).withExample("/etc/haproxy/primary.cfg").
+			required("specify the file to render, such as /etc/haproxy/primary.cfg").
+			withDoc("A local file on each host in nodes:. Baton renders it from source, replaces it atomically, and then runs check and reload."),
+		newKey("endpoints[].template.source", File).withExample("/etc/baton/primary.cfg.tmpl").
+			required("specify the template, such as /etc/baton/primary.cfg.tmpl").
+			withDoc("The template file, with the same syntax as a webhook body. It is read when the agent starts."),
+		newKey("endpoints[].template.mode", Text).withDefault("0644").
+			withFormat(isFileMode, "is not a valid file mode", "use octal notation, such as 0644").
+			withDoc("The file's permissions, in octal."),
+		newKey("endpoints[].template.owner", Text).withExample("haproxy:haproxy").
+			withDoc("The file's owner, as user or user:group. If empty, the user that the agent runs as."),
+		newKey("endpoints[].template.check", StringList).withExample("[haproxy, -c, -f, /etc/haproxy]").asCommand().
+			withDoc("A command that runs after the file is replaced. If it fails, the previous file is restored. It runs without a shell, with BATON_FILE, BATON_PRIMARY, BATON_EPOCH and BATON_CLUSTER in the environment."),
+		newKey("endpoints[].template.reload", StringList).withExample("[systemctl, reload, haproxy]").asCommand().
+			withDoc("A command that runs after the check. If it fails, the previous file is restored and reloaded. Each command is killed if it exceeds the endpoint's timeout."),
 	}
 }
 
-func (l *loader) judgeTemplateFile(block string, endpoint Endpoint) {
+func (l *loader) validateTemplateFile(block string, endpoint Endpoint) {
 	if t := endpoint.Template; t.File != "" && t.File == t.Source {
-		l.report(block+".source", "is the file that is rendered", "give the template a place of its own")
+		l.reportError(block+".source", "is the same as the output file", "store the template in a separate file")
 	}
 }
 
-// checkTemplates judges what the templates of this node name on this host.
+// checkTemplates verifies the template files, owners and commands that this node's template
+// endpoints need.
 func (c *Config) checkTemplates() Findings {
 	var found Findings
 	for i, e := range c.Endpoints {
-		if c.KindOf(i) != "template" || !c.LeadsEndpoint(i) {
+		if c.EndpointKindOf(i) != "template" || !c.ManagesEndpoint(i) {
 			continue
 		}
-		t, block := e.Template, at("endpoints", i, "template")
+		t, block := e.Template, entryPath("endpoints", i, "template")
 		if text, err := os.ReadFile(t.Source); err != nil {
-			found = append(found, c.finding(block+".source",
-				fmt.Sprintf("read %s: %s", t.Source, cause(err)), "write the template there"))
+			found = append(found, c.newFinding(block+".source",
+				fmt.Sprintf("read %s: %s", t.Source, errorCause(err)), "create the template at that path"))
 		} else if _, err := tmpl.Parse(string(text), ""); err != nil {
-			found = append(found, c.finding(block+".source", fmt.Sprintf("%s is no template: %s", t.Source, err),
-				"mend it; docs/endpoints/configuration-centres.md says what templates know"))
+			found = append(found, c.newFinding(block+".source", fmt.Sprintf("%s is not a valid template: %s", t.Source, err),
+				"correct it; see docs/endpoints/configuration-centres.md for the available fields"))
 		}
 
-		if _, _, err := t.Owners(); err != nil {
-			found = append(found, c.finding(block+".owner", err.Error(), "name a user and a group that this host has"))
+		if _, _, err := t.OwnerIDs(); err != nil {
+			found = append(found, c.newFinding(block+".owner", err.Error(), "specify a user and a group that exist on this host"))
 		}
 		found = append(found, c.checkCommand(block+".check", t.Check)...)
 		found = append(found, c.checkCommand(block+".reload", t.Reload)...)

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Webhook is something that is told by HTTP requests who is primary.
+// Webhook configures HTTP requests that publish the current primary to an external service.
 type Webhook struct {
 	URL        string           `key:"url"`
 	Method     string           `key:"method"`
@@ -16,11 +16,11 @@ type Webhook struct {
 	SecretFile string           `key:"secret_file"`
 	Sign       bool             `key:"sign"`
 	Then       []WebhookRequest `key:"then"`
-	Observe    WebhookLook      `key:"observe"`
+	Observe    WebhookObserve   `key:"observe"`
 	TLS        TLS              `key:"tls"`
 }
 
-// WebhookRequest is one request of several.
+// WebhookRequest is an additional request that follows the first one.
 type WebhookRequest struct {
 	URL    string `key:"url"`
 	Method string `key:"method"`
@@ -28,82 +28,82 @@ type WebhookRequest struct {
 	Expect string `key:"expect"`
 }
 
-// WebhookLook says where it is asked who is primary there.
-type WebhookLook struct {
+// WebhookObserve configures the request that reads back which primary the external service has.
+type WebhookObserve struct {
 	URL   string `key:"url"`
 	JSON  string `key:"json"`
 	Match string `key:"match"`
 }
 
 func webhookKeys() []Key {
-	keys := append(requestKeys("endpoints[].webhook.",
-		"Anything that takes HTTP requests: where it is told who is primary. A template, as body is."),
-		key("endpoints[].webhook.headers", Words).same().like(
-			"['Content-Type: application/json', 'Authorization: Bearer {{secret}}']").checked(headerLine).
-			doc("Headers of every request; their values are templates."),
-		key("endpoints[].webhook.secret_file", File).same().
-			doc("The file that holds the secret of signatures, and what `{{secret}}` stands for."),
-		key("endpoints[].webhook.sign", YesNo).byDefault("true").same().
-			doc("Whether requests carry X-Baton-Timestamp and X-Baton-Signature, HMAC-SHA256 of the time, a dot and the body. Without a secret they do not."),
-		key("endpoints[].webhook.then", Block).same().
-			doc("Further requests, each after the success of the one before: what publishes what was written."),
+	keys := append(webhookRequestKeys("endpoints[].webhook.",
+		"The URL of an HTTP service to which Baton sends the current primary. Like body, it is a template."),
+		newKey("endpoints[].webhook.headers", StringList).sameOnAllNodes().withExample(
+			"['Content-Type: application/json', 'Authorization: Bearer {{secret}}']").withValidator(validateHeader).
+			withDoc("The headers of every request. Their values are templates."),
+		newKey("endpoints[].webhook.secret_file", File).sameOnAllNodes().
+			withDoc("The file that contains the secret for signatures. Templates can use it as `{{secret}}`."),
+		newKey("endpoints[].webhook.sign", Boolean).withDefault("true").sameOnAllNodes().
+			withDoc("Add the headers X-Baton-Timestamp and X-Baton-Signature, an HMAC-SHA256 of the timestamp, a dot and the body. Without a secret, requests are not signed."),
+		newKey("endpoints[].webhook.then", BlockList).sameOnAllNodes().
+			withDoc("Additional requests, each sent after the previous one has succeeded, for example to publish the value that was written."),
 	)
 
-	keys = append(keys, requestKeys("endpoints[].webhook.then[].", "Where it goes.")...)
+	keys = append(keys, webhookRequestKeys("endpoints[].webhook.then[].", "The URL of the request.")...)
 	keys = append(keys,
-		key("endpoints[].webhook.observe.url", Text).same().like(
-			"https://nacos.example.com/nacos/v2/cs/config?dataId=shop-primary&group=DB").checked(templateURL).
-			doc("What is asked (GET) who is primary there: a node's name, its address with or without the port, or Baton's value. 404 is nobody. Without it nobody can see where it leads: it is told again every check, and status says so."),
-		key("endpoints[].webhook.observe.json", Text).same().like("/data").
-			fits(isPointer, "is no JSON pointer", "write it as /data/value").
-			doc("Where in its answer that stands: a JSON pointer (RFC 6901)."),
-		key("endpoints[].webhook.observe.match", Text).same().like(`'primary=(\S+)'`).checked(oneGroup).
-			doc("Or a regular expression with one group. Without either the whole answer is it."),
+		newKey("endpoints[].webhook.observe.url", Text).sameOnAllNodes().withExample(
+			"https://nacos.example.com/nacos/v2/cs/config?dataId=shop-primary&group=DB").withValidator(validateTemplateURL).
+			withDoc("The URL from which Baton reads (GET) the primary that the service currently has: a node name, an address with or without a port, or Baton's own value. Status 404 means no primary. Without this key, Baton cannot verify the endpoint: it resends the request at every check interval, and the status reports this."),
+		newKey("endpoints[].webhook.observe.json", Text).sameOnAllNodes().withExample("/data").
+			withFormat(isJSONPointer, "is not a valid JSON pointer", "use a value such as /data/value").
+			withDoc("A JSON pointer (RFC 6901) to the primary in the response."),
+		newKey("endpoints[].webhook.observe.match", Text).sameOnAllNodes().withExample(`'primary=(\S+)'`).withValidator(validateSingleGroupRegexp).
+			withDoc("A regular expression with one group that extracts the primary, as an alternative to json. If neither is set, the whole response is used."),
 	)
 	return append(keys, tlsKeys("endpoints[].webhook")...)
 }
 
-func requestKeys(path, what string) []Key {
+func webhookRequestKeys(path, urlDoc string) []Key {
 	return []Key{
-		key(path+"url", Text).same().like("https://nacos.example.com/nacos/v2/cs/config").doc(what).
-			required("write where it is told, such as https://config.example.com/shop").checked(templateURL),
-		choice(path+"method", "method", "POST", "PUT", "PATCH", "GET", "DELETE").byDefault("POST").same().
-			doc("Its method."),
-		key(path+"body", Text).byDefault("{{.Value}}").same().like(
-			"'dataId=shop-primary&group=DB&content={{urlquery .Value}}'").checked(template).
-			doc("Its body, a template of Go's text/template with .Cluster, .Epoch, .Planned, .Primary and .Replicas (each with .Node, .Address, .Port and .HostPort), .Value, and the functions json, urlquery and secret."),
-		key(path+"expect", Text).same().like(`'"code":\s*0'`).checked(expression).
-			doc("A regular expression that the answer has to match, for what refuses with status 200. Empty: any 2xx will do."),
+		newKey(path+"url", Text).sameOnAllNodes().withExample("https://nacos.example.com/nacos/v2/cs/config").withDoc(urlDoc).
+			required("specify the URL of the request, such as https://config.example.com/shop").withValidator(validateTemplateURL),
+		newChoiceKey(path+"method", "method", "POST", "PUT", "PATCH", "GET", "DELETE").withDefault("POST").sameOnAllNodes().
+			withDoc("The HTTP method of the request."),
+		newKey(path+"body", Text).withDefault("{{.Value}}").sameOnAllNodes().withExample(
+			"'dataId=shop-primary&group=DB&content={{urlquery .Value}}'").withValidator(validateTemplate).
+			withDoc("The request body, as a Go text/template. It can use .Cluster, .Epoch, .Planned, .Primary and .Replicas (each with .Node, .Address, .Port and .HostPort), .Value, and the functions json, urlquery and secret."),
+		newKey(path+"expect", Text).sameOnAllNodes().withExample(`'"code":\s*0'`).withValidator(validateRegexp).
+			withDoc("A regular expression that the response must match, for services that report errors with status 200. If empty, any 2xx status is a success."),
 	}
 }
 
-func headerLine(text string) (what, mend string) {
+func validateHeader(text string) (what, remedy string) {
 	name, value, ok := strings.Cut(text, ":")
 	if !ok || name == "" || strings.ContainsAny(name, " \t") {
-		return fmt.Sprintf("%q is no header", text), "write it as 'Name: value', in quotes"
+		return fmt.Sprintf("%q is not a valid header", text), "use the form 'Name: value', in quotes"
 	}
-	return template(value)
+	return validateTemplate(value)
 }
 
-func isPointer(text string) bool { return strings.HasPrefix(text, "/") }
+func isJSONPointer(text string) bool { return strings.HasPrefix(text, "/") }
 
-func oneGroup(text string) (what, mend string) {
-	if what, mend = expression(text); what != "" {
-		return what, mend
+func validateSingleGroupRegexp(text string) (what, remedy string) {
+	if what, remedy = validateRegexp(text); what != "" {
+		return what, remedy
 	}
 	if n := regexp.MustCompile(text).NumSubexp(); n != 1 {
 		return fmt.Sprintf("%s has %d groups", text, n),
-			"put the part that names the primary, and nothing else, in parentheses"
+			"put only the part that identifies the primary in parentheses"
 	}
 	return "", ""
 }
 
-func (l *loader) judgeWebhook(block string, endpoint Endpoint) {
+func (l *loader) validateWebhook(block string, endpoint Endpoint) {
 	o := endpoint.Webhook.Observe
 	if o.URL == "" && (o.JSON != "" || o.Match != "") {
-		l.report(block+".observe.url", "is missing", "write what is asked, or remove observe")
+		l.reportError(block+".observe.url", "is missing", "specify the URL to query, or remove observe")
 	}
 	if o.JSON != "" && o.Match != "" {
-		l.report(block+".observe", "has both json and match", "keep one of them")
+		l.reportError(block+".observe", "has both json and match", "keep only one of them")
 	}
 }

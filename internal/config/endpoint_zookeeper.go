@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// ZooKeeperNode is a node in a ZooKeeper.
+// ZooKeeperNode configures a ZooKeeper znode that publishes the primary.
 type ZooKeeperNode struct {
 	Servers      []string `key:"servers"`
 	Node         string   `key:"node"`
@@ -17,28 +17,28 @@ type ZooKeeperNode struct {
 
 func zooKeeperKeys() []Key {
 	return append([]Key{
-		key("endpoints[].zookeeper.servers", Words).same().like("[10.0.0.1:2181, 10.0.0.2:2181]").
-			required("write its servers, such as [10.0.0.1:2181]").fits(isServer, "is no server of a ZooKeeper", "write it as 10.0.0.1:2181").
-			doc("A node in a ZooKeeper: its servers with the ports for clients, tried one after the other. The value is that of etcd. It is written under the version that was read, and refuses an older epoch."),
-		key("endpoints[].zookeeper.node", Text).same().like("/services/shop/primary").
-			required("write the path, such as /services/shop/primary").fits(isNodePath, "is no path of a node", "").
-			doc("The node's path. Where it is missing it is made, with those above it."),
-		key("endpoints[].zookeeper.user", Text).same().like("baton").
-			doc("Name for its scheme digest; empty: none. A node that is made then belongs to that user, and everybody may read it."),
-		key("endpoints[].zookeeper.password_file", File).same().doc("The file that holds that user's password."),
-		key("endpoints[].zookeeper.encrypted", YesNo).byDefault("false").same().
-			doc("Whether its servers are reached over TLS."),
+		newKey("endpoints[].zookeeper.servers", StringList).sameOnAllNodes().withExample("[10.0.0.1:2181, 10.0.0.2:2181]").
+			required("specify the ZooKeeper servers, such as [10.0.0.1:2181]").withFormat(isHostPort, "is not a valid ZooKeeper server address", "use a value such as 10.0.0.1:2181").
+			withDoc("The ZooKeeper servers with their client ports, tried in order. Baton publishes the primary in a znode, with the same value as for etcd. The write is conditional on the version that was read, and never overwrites a newer epoch."),
+		newKey("endpoints[].zookeeper.node", Text).sameOnAllNodes().withExample("/services/shop/primary").
+			required("specify the path, such as /services/shop/primary").withFormat(isZnodePath, "is not a valid znode path", "").
+			withDoc("The path of the znode. If it does not exist, it is created together with its parents."),
+		newKey("endpoints[].zookeeper.user", Text).sameOnAllNodes().withExample("baton").
+			withDoc("The user name for digest authentication. If empty, Baton does not authenticate. If set, a newly created znode belongs to this user and is world-readable."),
+		newKey("endpoints[].zookeeper.password_file", File).sameOnAllNodes().withDoc("The file that contains the user's password."),
+		newKey("endpoints[].zookeeper.encrypted", Boolean).withDefault("false").sameOnAllNodes().
+			withDoc("Connect to the ZooKeeper servers over TLS."),
 	}, tlsKeys("endpoints[].zookeeper")...)
 }
 
-func isNodePath(text string) bool {
+func isZnodePath(text string) bool {
 	return strings.HasPrefix(text, "/") && path.Clean(text) == text && text != "/"
 }
 
-func (l *loader) judgeZooKeeper(block string, endpoint Endpoint) {
+func (l *loader) validateZooKeeper(block string, endpoint Endpoint) {
 	e := endpoint.ZooKeeper
-	l.judgeLogin(block, e.User, e.PasswordFile)
+	l.validateLogin(block, e.User, e.PasswordFile)
 	if e.TLS != (TLS{}) && !e.Encrypted {
-		l.report(block+".tls", "nothing is encrypted", "add encrypted: true, or remove tls")
+		l.reportError(block+".tls", "encryption is not enabled", "add encrypted: true, or remove tls")
 	}
 }

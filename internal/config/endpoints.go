@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Endpoint is one more thing that clients connect through, beside the virtual
-// addresses: whichever node is primary keeps it leading to itself. Exactly one of
-// its blocks is written, and is its kind.
+// Endpoint configures a way for clients to find the primary, in addition to the VIPs. The current
+// primary keeps the endpoint pointing to itself. Exactly one of the blocks must be set, and it
+// determines the kind of the endpoint.
 type Endpoint struct {
 	Name    string        `key:"name"`
 	Timeout time.Duration `key:"timeout"`
@@ -46,70 +46,71 @@ type Endpoint struct {
 	Route          Routes           `key:"route"`
 }
 
-// endpointBlock is one kind of endpoint: adding a kind is adding a file with its
-// struct, its keys and what is wrong with it, and a line in endpointBlocks.
-type endpointBlock struct {
-	kind   string // the block's key
-	hosts  hosts
-	keys   func() []Key
-	judge  func(l *loader, path string, e Endpoint) // of what keys have to do with each other; nil: nothing
-	secret string                                   // the key that names the file of its password; empty: none
+// endpointKindSpec describes one kind of endpoint. To add a kind, add a file with its struct, keys
+// and validation, and a line in endpointKindSpecs.
+type endpointKindSpec struct {
+	kind      string // the key of the configuration block
+	managedBy endpointManager
+	keys      func() []Key
+	validate  func(l *loader, path string, e Endpoint) // validates combinations of keys; may be nil
+	secretKey string                                   // the key of the password file; may be empty
 }
 
-// hosts says whose agents lead an endpoint of a kind.
-type hosts int
+// endpointManager selects which agents update an endpoint of a given kind.
+type endpointManager int
 
 const (
-	// byPrimary is one thing that is reached from everywhere, such as a key in a
-	// store: whoever is primary leads it to himself.
-	byPrimary hosts = iota
-	// byEach is a thing that every host has for itself, such as a proxy's file: the
-	// agents of nodes:, all if there are none, lead it to the record's primary.
-	byEach
-	// byEither is byEach if nodes: names any, and byPrimary if not.
-	byEither
+	// managedByPrimary is for a shared resource that every node can reach, such as a key in a
+	// store. The primary's agent points it to its own node.
+	managedByPrimary endpointManager = iota
+	// managedByEachNode is for a resource that is local to each host, such as a proxy's file. The
+	// agents listed in nodes:, or all agents if the list is empty, point it to the primary in the
+	// record.
+	managedByEachNode
+	// managedByEachNodeIfListed means managedByEachNode if nodes: is not empty, and
+	// managedByPrimary otherwise.
+	managedByEachNodeIfListed
 )
 
-// endpointBlocks are the blocks of which an endpoint has one, in the order of the
-// documentation.
-func endpointBlocks() []endpointBlock {
-	blocks := []endpointBlock{
-		{"etcd", byPrimary, etcdKeyKeys, (*loader).judgeEtcdKey, "password_file"},
-		{"consul", byPrimary, consulKeys, nil, "token_file"},
-		{"zookeeper", byPrimary, zooKeeperKeys, (*loader).judgeZooKeeper, "password_file"},
-		{"webhook", byPrimary, webhookKeys, (*loader).judgeWebhook, "secret_file"},
-		{"dns", byPrimary, dnsNameKeys, (*loader).judgeDNSName, "secret_file"},
-		{"frr", byPrimary, frrKeys, (*loader).judgeFRR, ""},
-		{"bgp", byPrimary, bgpKeys, (*loader).judgeBGP, ""},
-		{"route", byEach, routeKeys, (*loader).judgeRoutes, ""},
-		{"template", byEach, templateKeys, (*loader).judgeTemplateFile, ""},
-		{"haproxy", byEither, haproxyKeys, (*loader).judgeHAProxy, ""},
-		{"proxysql", byEither, proxysqlKeys, (*loader).judgeProxySQL, "password_file"},
-		{"nginx", byEach, nginxKeys, (*loader).judgeNginx, ""},
-		{"mysqlrouter", byEach, mysqlRouterKeys, (*loader).judgeMySQLRouter, "password_file"},
+// endpointKindSpecs returns all kinds of endpoints, in the order of the documentation.
+func endpointKindSpecs() []endpointKindSpec {
+	blocks := []endpointKindSpec{
+		{"etcd", managedByPrimary, etcdEndpointKeys, (*loader).validateEtcdEndpoint, "password_file"},
+		{"consul", managedByPrimary, consulKeys, nil, "token_file"},
+		{"zookeeper", managedByPrimary, zooKeeperKeys, (*loader).validateZooKeeper, "password_file"},
+		{"webhook", managedByPrimary, webhookKeys, (*loader).validateWebhook, "secret_file"},
+		{"dns", managedByPrimary, dnsNameKeys, (*loader).validateDNSEndpoint, "secret_file"},
+		{"frr", managedByPrimary, frrKeys, (*loader).validateFRR, ""},
+		{"bgp", managedByPrimary, bgpKeys, (*loader).validateBGP, ""},
+		{"route", managedByEachNode, routeKeys, (*loader).validateRoutes, ""},
+		{"template", managedByEachNode, templateKeys, (*loader).validateTemplateFile, ""},
+		{"haproxy", managedByEachNodeIfListed, haproxyKeys, (*loader).validateHAProxy, ""},
+		{"proxysql", managedByEachNodeIfListed, proxysqlKeys, (*loader).validateProxySQL, "password_file"},
+		{"nginx", managedByEachNode, nginxKeys, (*loader).validateNginx, ""},
+		{"mysqlrouter", managedByEachNode, mysqlRouterKeys, (*loader).validateMySQLRouter, "password_file"},
 	}
 
-	for _, v := range cloudNames() {
-		blocks = append(blocks, v.block())
+	for _, v := range cloudDNSProviders() {
+		blocks = append(blocks, v.endpointKind())
 	}
-	for _, v := range cloudAddresses() {
-		blocks = append(blocks, v.block())
+	for _, v := range cloudAddressKinds() {
+		blocks = append(blocks, v.endpointKind())
 	}
 	return blocks
 }
 
-// value is what stands at a place in an endpoint, such as dns, ttl.
-func (e Endpoint) value(keys ...string) reflect.Value {
+// fieldValue returns the field of the endpoint at the given key path, such as "dns", "ttl".
+func (e Endpoint) fieldValue(keys ...string) reflect.Value {
 	v := reflect.ValueOf(e)
 	for _, k := range keys {
-		v, _ = fieldOf(v, k)
+		v, _ = fieldByKey(v, k)
 	}
 	return v
 }
 
-// KeptFor is for how long clients may go on with what the i-th endpoint said before.
-func (c *Config) KeptFor(i int) time.Duration {
-	switch block := c.Endpoints[i].value(c.KindOf(i)).Interface().(type) {
+// EndpointTTL returns how long clients may cache the previous value of the i-th endpoint.
+func (c *Config) EndpointTTL(i int) time.Duration {
+	switch block := c.Endpoints[i].fieldValue(c.EndpointKindOf(i)).Interface().(type) {
 	case DNSName:
 		return block.TTL
 	case CloudName:
@@ -118,108 +119,109 @@ func (c *Config) KeptFor(i int) time.Duration {
 	return 0
 }
 
-// EndpointKinds names every kind of endpoint that a configuration can have.
+// EndpointKinds returns the names of all supported kinds of endpoints.
 func EndpointKinds() []string {
 	var kinds []string
-	for _, b := range endpointBlocks() {
+	for _, b := range endpointKindSpecs() {
 		kinds = append(kinds, b.kind)
 	}
 	return kinds
 }
 
-// blockOf is the block of the i-th endpoint, the first if there are several.
-func (c *Config) blockOf(i int) (endpointBlock, bool) {
-	for _, b := range endpointBlocks() {
-		if _, said := c.lines[at("endpoints", i, b.kind)]; said {
+// endpointKindSpecOf returns the kind specification of the i-th endpoint. If the endpoint sets
+// several blocks, it uses the first.
+func (c *Config) endpointKindSpecOf(i int) (endpointKindSpec, bool) {
+	for _, b := range endpointKindSpecs() {
+		if _, isSet := c.lines[entryPath("endpoints", i, b.kind)]; isSet {
 			return b, true
 		}
 	}
-	return endpointBlock{}, false
+	return endpointKindSpec{}, false
 }
 
-// KindOf says which of its blocks the i-th endpoint has; empty if none.
-func (c *Config) KindOf(i int) string {
-	b, _ := c.blockOf(i)
+// EndpointKindOf returns the kind of the i-th endpoint, or "" if it sets no block.
+func (c *Config) EndpointKindOf(i int) string {
+	b, _ := c.endpointKindSpecOf(i)
 	return b.kind
 }
 
-// EachHasItsOwn reports whether the i-th endpoint is a thing that hosts have each for
-// themselves, so that their agents lead it, and not the primary's alone.
-func (c *Config) EachHasItsOwn(i int) bool {
-	b, _ := c.blockOf(i)
-	return b.hosts == byEach || b.hosts == byEither && len(c.Endpoints[i].Nodes) > 0
+// IsPerNodeEndpoint reports whether the i-th endpoint is local to each host, so that each host's
+// agent updates it and not only the primary's.
+func (c *Config) IsPerNodeEndpoint(i int) bool {
+	b, _ := c.endpointKindSpecOf(i)
+	return b.managedBy == managedByEachNode || b.managedBy == managedByEachNodeIfListed && len(c.Endpoints[i].Nodes) > 0
 }
 
-// LeadsEndpoint reports whether this node's agent leads the i-th endpoint, now or
-// whenever it is primary.
-func (c *Config) LeadsEndpoint(i int) bool {
-	if !c.EachHasItsOwn(i) {
-		return !c.Witness()
+// ManagesEndpoint reports whether this node's agent updates the i-th endpoint, either always or
+// while the node is primary.
+func (c *Config) ManagesEndpoint(i int) bool {
+	if !c.IsPerNodeEndpoint(i) {
+		return !c.IsWitness()
 	}
 	on := c.Endpoints[i].Nodes
 	return len(on) == 0 || slices.Contains(on, string(c.Node))
 }
 
-func centralKeys() []Key {
+func endpointListKeys() []Key {
 	keys := []Key{
-		key("endpoints", Block).same().
-			doc("What clients connect through beside virtual addresses: names, load balancers, values that applications watch. Whichever node is primary keeps each of them leading to itself, all at the same time, and goes on looking. No switch waits for them."),
-		key("endpoints[].name", Text).required("give the endpoint a name").same().like("app-config").
-			names("an", "endpoint").
-			doc("Its name in `baton status`, the log and the timeline, unique in the cluster."),
-		key("endpoints[].timeout", Duration).byDefault("2s").between("10ms", "5m").same().
-			doc("Deadline of one call. After one that failed comes the next, with pauses from 100 ms up to check."),
-		key("endpoints[].check", Duration).byDefault("10s").between("100ms", "1h").same().
-			doc("How often it is looked whether it still points to the primary. What somebody else has changed is put right."),
-		key("endpoints[].nodes", Words).same().like("[w1]").
-			doc("Of what every host has for itself, such as a proxy's file: the nodes whose agents keep it. Each of them points it to the primary of the record, whoever that is; a witness does, too. Empty: all nodes."),
+		newKey("endpoints", BlockList).sameOnAllNodes().
+			withDoc("The ways in which clients find the primary, in addition to VIPs: DNS names, load balancers, and values that applications watch. The primary points all of them to itself in parallel and keeps monitoring them. Failovers and switchovers do not wait for them."),
+		newKey("endpoints[].name", Text).required("give the endpoint a name").sameOnAllNodes().withExample("app-config").
+			asEntryName("an", "endpoint").
+			withDoc("The endpoint's name in `baton status`, the log and the timeline. It must be unique in the cluster."),
+		newKey("endpoints[].timeout", Duration).withDefault("2s").withRange("10ms", "5m").sameOnAllNodes().
+			withDoc("The timeout of one call. A failed call is retried with a backoff from 100 ms up to the check interval."),
+		newKey("endpoints[].check", Duration).withDefault("10s").withRange("100ms", "1h").sameOnAllNodes().
+			withDoc("How often Baton verifies that the endpoint still points to the primary. Changes made outside Baton are reverted."),
+		newKey("endpoints[].nodes", StringList).sameOnAllNodes().withExample("[w1]").
+			withDoc("For endpoints that are local to each host, such as a proxy's file: the nodes whose agents manage it. Each of them, including a witness, points it to the current primary. If empty, all nodes."),
 	}
 
-	for _, b := range endpointBlocks() {
+	for _, b := range endpointKindSpecs() {
 		keys = append(keys, b.keys()...)
 	}
 	return keys
 }
 
-func (l *loader) judgeEndpoints() {
+func (l *loader) validateEndpoints() {
 	for i, e := range l.cfg.Endpoints {
-		l.judgeEndpointNodes(i, e)
+		l.validateEndpointNodes(i, e)
 		var kinds []string
-		for _, b := range endpointBlocks() {
-			path := at("endpoints", i, b.kind)
-			if !l.said(path) {
+		for _, b := range endpointKindSpecs() {
+			path := entryPath("endpoints", i, b.kind)
+			if !l.isSet(path) {
 				continue
 			}
 			kinds = append(kinds, b.kind)
-			if b.judge != nil {
-				b.judge(l, path, e)
+			if b.validate != nil {
+				b.validate(l, path, e)
 			}
-			if tls := e.value(b.kind, "tls"); tls.IsValid() {
-				l.judgeTLS(path, tls.Interface().(TLS))
+			if tls := e.fieldValue(b.kind, "tls"); tls.IsValid() {
+				l.validateTLSPair(path, tls.Interface().(TLS))
 			}
 		}
 
 		switch len(kinds) {
 		case 0:
-			l.report(at("endpoints", i, ""), "does not say what it is", "add a block "+orList(EndpointKinds()))
+			l.reportError(entryPath("endpoints", i, ""), "does not specify its kind", "add one of the blocks "+joinWithOr(EndpointKinds()))
 		case 1:
 		default:
-			l.report(at("endpoints", i, kinds[1]), "an endpoint is one thing, and there is "+kinds[0]+" already",
-				"make it an endpoint of its own")
+			l.reportError(entryPath("endpoints", i, kinds[1]), "an endpoint can have only one kind, and it already has "+kinds[0]+" set",
+				"move this block to a separate endpoint")
 		}
 	}
 }
 
-// judgeEndpointNodes: who leads what a host has for itself.
-func (l *loader) judgeEndpointNodes(i int, e Endpoint) {
-	if b, ok := l.cfg.blockOf(i); ok && b.hosts == byPrimary && len(e.Nodes) > 0 {
-		l.report(at("endpoints", i, "nodes"), fmt.Sprintf("%s is led by whoever is primary", b.kind),
-			"remove it: no host has it for itself")
+// validateEndpointNodes validates the list of nodes that manage a per-node endpoint.
+func (l *loader) validateEndpointNodes(i int, e Endpoint) {
+	if b, ok := l.cfg.endpointKindSpecOf(i); ok && b.managedBy == managedByPrimary && len(e.Nodes) > 0 {
+		l.reportError(entryPath("endpoints", i, "nodes"), fmt.Sprintf("%s is always managed by the primary", b.kind),
+			"remove this key: it applies only to per-node endpoints")
 		return
 	}
 	for j, name := range e.Nodes {
-		if _, ok := l.cfg.NodeNamed(cluster.NodeName(name)); !ok {
-			l.oneOf(at(at("endpoints", i, "nodes"), j, ""), name, "is none of nodes:", l.cfg.nodeNames())
+		if _, ok := l.cfg.NodeByName(cluster.NodeName(name)); !ok {
+			l.reportUnknownValue(entryPath(entryPath("endpoints", i, "nodes"), j, ""), name, "is not listed in nodes:", l.cfg.nodeNames())
 		}
 	}
 }

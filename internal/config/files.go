@@ -17,9 +17,9 @@ import (
 	"time"
 )
 
-// CheckFiles judges everything that the configuration names on this host:
-// password files, certificates, commands and directories. An agent calls it
-// before it starts; it changes nothing. now is for the certificates' dates.
+// CheckFiles validates everything on this host that the configuration references: password files,
+// certificates, commands and directories. An agent calls it before it starts. It changes nothing.
+// now is used to check the validity period of certificates.
 func (c *Config) CheckFiles(now time.Time) Findings {
 	_, passwords := c.Passwords()
 	found := slices.Concat(passwords, c.checkSocketUser(), c.checkCertificates(now), c.checkPublicTLS(now),
@@ -28,59 +28,59 @@ func (c *Config) CheckFiles(now time.Time) Findings {
 		sorted()
 }
 
-// checkSocketUser: without a password the server admits nobody but the system
-// user of the account's name.
+// checkSocketUser warns if the agent's account has no password and differs from the current system
+// user. Without a password, the server accepts only the system user with the account's name.
 func (c *Config) checkSocketUser() Findings {
-	block, s := c.ownBlock()
-	if c.Witness() || s.PasswordFile != "" {
+	block, s := c.localServerBlock()
+	if c.IsWitness() || s.PasswordFile != "" {
 		return nil
 	}
 	self, err := user.Current()
 	if err != nil || self.Username == s.User {
 		return nil
 	}
-	f := c.finding(block+".user", fmt.Sprintf("%s has no password, and the server lets in nobody without one but the system user %s; this runs as %s", s.User, s.User, self.Username),
-		"add "+block+".password_file, or write user: "+self.Username)
+	f := c.newFinding(block+".user", fmt.Sprintf("%s has no password, so the server accepts only the system user %s, but this process runs as %s", s.User, s.User, self.Username),
+		"add "+block+".password_file, or set user: "+self.Username)
 	f.Severity = Warning
 	return Findings{f}
 }
 
-// checkDirectory: there is a directory, or room to make one.
+// checkDirectory verifies that dir is a directory, or that its nearest existing parent is one.
 func (c *Config) checkDirectory(path, dir string) Findings {
 	info, err := os.Stat(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return c.checkDirectory(path, filepath.Dir(dir))
 	case err != nil:
-		return Findings{c.finding(path, fmt.Sprintf("look at %s: %s", dir, cause(err)), "give a directory that can be written to")}
+		return Findings{c.newFinding(path, fmt.Sprintf("stat %s: %s", dir, errorCause(err)), "specify a writable directory")}
 	case !info.IsDir():
-		return Findings{c.finding(path, dir+" is no directory", "give another path")}
+		return Findings{c.newFinding(path, dir+" is not a directory", "specify another path")}
 	}
 	return nil
 }
 
-// checkCommands: what is to be started is there.
+// checkCommands verifies that the programs in server.start and server.stop exist.
 func (c *Config) checkCommands() Findings {
-	if c.Witness() {
+	if c.IsWitness() {
 		return nil
 	}
-	block, s := c.ownBlock()
+	block, s := c.localServerBlock()
 	return append(c.checkCommand(block+".start", s.Start), c.checkCommand(block+".stop", s.Stop)...)
 }
 
-// checkCommand: the program that its first word names is there.
+// checkCommand verifies that the program named by the first word of a command exists.
 func (c *Config) checkCommand(path string, words []string) Findings {
 	if len(words) == 0 {
 		return nil
 	}
 	if _, err := exec.LookPath(words[0]); err != nil {
-		return Findings{c.finding(path, fmt.Sprintf("there is no command %s", words[0]), "install it, or give its path")}
+		return Findings{c.newFinding(path, fmt.Sprintf("command not found: %s", words[0]), "install it, or specify its full path")}
 	}
 	return nil
 }
 
-// expiresSoon is how long before its end a certificate is warned of.
-const expiresSoon = 60 * 24 * time.Hour
+// certExpiryWarning is how long before a certificate expires that Baton starts to warn.
+const certExpiryWarning = 60 * 24 * time.Hour
 
 func (c *Config) checkCertificates(now time.Time) Findings {
 	var found Findings
@@ -88,21 +88,21 @@ func (c *Config) checkCertificates(now time.Time) Findings {
 		if c.Store.TLS != (TLS{}) {
 			found = append(found, c.checkTLS("store.tls", c.Store.TLS, nil, now)...)
 		}
-		if _, said := c.lines["tls"]; !said {
-			return found // nothing uses the cluster's own certificates
+		if _, isSet := c.lines["tls"]; !isSet {
+			return found // the cluster's own certificates are not used
 		}
 	}
 	self := c.Self()
 	return append(found, c.checkTLS("tls", c.TLS, &self, now)...)
 }
 
-// checkTLS judges an authority, a certificate and its key. The certificate of a
-// node must carry its name and address, and be good for both ends of a
-// connection; its key is for nobody but the owner.
+// checkTLS validates a CA, a certificate and its key. A node certificate must contain the node's
+// name and address and be valid for both client and server use. Its key must be accessible only to
+// the owner.
 func (c *Config) checkTLS(block string, t TLS, node *Node, now time.Time) Findings {
 	var found Findings
-	report := func(key, what, mend string) { found = append(found, c.finding(block+"."+key, what, mend)) }
-	const remake = "make it with `baton init`, or give the right path"
+	report := func(key, problem, remedy string) { found = append(found, c.newFinding(block+"."+key, problem, remedy)) }
+	const remake = "create it with `baton init`, or correct the path"
 	roots := x509.NewCertPool()
 	if t.CA != "" {
 		authorities, err := readCertificates(t.CA)
@@ -112,8 +112,8 @@ func (c *Config) checkTLS(block string, t TLS, node *Node, now time.Time) Findin
 		}
 		for _, a := range authorities {
 			if !a.IsCA {
-				report("ca", fmt.Sprintf("%s holds the certificate of %s, which is no authority", t.CA, a.Subject.CommonName),
-					"give the file with the authority's certificate")
+				report("ca", fmt.Sprintf("%s contains the certificate of %s, which is not a CA", t.CA, a.Subject.CommonName),
+					"specify the file with the CA certificate")
 				roots = nil
 				break
 			}
@@ -124,12 +124,12 @@ func (c *Config) checkTLS(block string, t TLS, node *Node, now time.Time) Findin
 	if t.Cert == "" {
 		return found
 	}
-	open := os.FileMode(0o007)
+	forbiddenBits := os.FileMode(0o007)
 	if node != nil {
-		open = 0o077
+		forbiddenBits = 0o077
 	}
-	if what, mend := checkKeyFile(t.Key, open); what != "" {
-		report("key", what, mend)
+	if problem, remedy := checkKeyFile(t.Key, forbiddenBits); problem != "" {
+		report("key", problem, remedy)
 		if _, err := readCertificates(t.Cert); err != nil {
 			report("cert", err.Error(), remake)
 		}
@@ -138,11 +138,11 @@ func (c *Config) checkTLS(block string, t TLS, node *Node, now time.Time) Findin
 
 	pair, err := tls.LoadX509KeyPair(t.Cert, t.Key)
 	if err != nil {
-		report("cert", fmt.Sprintf("%s and %s are no pair: %s", t.Cert, t.Key, cause(err)), remake)
+		report("cert", fmt.Sprintf("%s and %s are not a valid key pair: %s", t.Cert, t.Key, errorCause(err)), remake)
 		return found
 	}
-	for _, f := range judgeCertificate(pair.Leaf, t, roots, node, now) {
-		g := c.finding(block+".cert", f.What, f.Mend)
+	for _, f := range validateCertificate(pair.Leaf, t, roots, node, now) {
+		g := c.newFinding(block+".cert", f.Problem, f.Remedy)
 		g.Severity = f.Severity
 		found = append(found, g)
 	}
@@ -150,22 +150,22 @@ func (c *Config) checkTLS(block string, t TLS, node *Node, now time.Time) Findin
 	return found
 }
 
-func day(t time.Time) string { return t.UTC().Format(time.DateOnly) }
+func formatDate(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
-// ends says when a certificate expires, if that is soon or over.
-func ends(file string, leaf *x509.Certificate, now time.Time) (what string, over bool) {
+// describeExpiry returns a message if a certificate has expired or expires soon, and "" otherwise.
+func describeExpiry(file string, leaf *x509.Certificate, now time.Time) (problem string, expired bool) {
 	switch {
 	case now.After(leaf.NotAfter):
-		return fmt.Sprintf("%s expired on %s", file, day(leaf.NotAfter)), true
-	case now.Add(expiresSoon).After(leaf.NotAfter):
-		return fmt.Sprintf("%s expires on %s", file, day(leaf.NotAfter)), false
+		return fmt.Sprintf("%s expired on %s", file, formatDate(leaf.NotAfter)), true
+	case now.Add(certExpiryWarning).After(leaf.NotAfter):
+		return fmt.Sprintf("%s expires on %s", file, formatDate(leaf.NotAfter)), false
 	}
 	return "", false
 }
 
-// CertificatesEnd says which certificates that the nodes speak with each other by, or with
-// the store, expire soon or have; nothing if none. What cannot be read is judged elsewhere.
-func (c *Config) CertificatesEnd(now time.Time) string {
+// CertificateExpiryWarning lists the certificates for peer and store connections that have expired
+// or expire soon. It returns "" if there are none. Unreadable certificates are reported elsewhere.
+func (c *Config) CertificateExpiryWarning(now time.Time) string {
 	var all []string
 	for _, file := range []string{c.TLS.CA, c.TLS.Cert, c.Store.TLS.CA, c.Store.TLS.Cert} {
 		if file == "" {
@@ -173,36 +173,36 @@ func (c *Config) CertificatesEnd(now time.Time) string {
 		}
 		certificates, _ := readCertificates(file)
 		for _, one := range certificates {
-			if what, _ := ends(file, one, now); what != "" {
-				all = append(all, what)
+			if problem, _ := describeExpiry(file, one, now); problem != "" {
+				all = append(all, problem)
 			}
 		}
 	}
 	slices.Sort(all)
-	all = slices.Compact(all) // both may be the same file
+	all = slices.Compact(all) // the cluster and the store may use the same file
 	return strings.Join(all, "; ")
 }
 
-func judgeCertificate(leaf *x509.Certificate, t TLS, roots *x509.CertPool, node *Node, now time.Time) Findings {
+func validateCertificate(leaf *x509.Certificate, t TLS, roots *x509.CertPool, node *Node, now time.Time) Findings {
 	var found Findings
-	add := func(s Severity, what, mend string) {
-		found = append(found, Finding{What: what, Mend: mend, Severity: s})
+	add := func(s Severity, problem, remedy string) {
+		found = append(found, Finding{Problem: problem, Remedy: remedy, Severity: s})
 	}
 	if now.Before(leaf.NotBefore) {
-		add(Error, fmt.Sprintf("%s is valid from %s, and here it is %s", t.Cert, day(leaf.NotBefore), day(now)),
-			"set this host's clock")
-	} else if what, over := ends(t.Cert, leaf, now); over {
-		add(Error, what, "make a new one")
-	} else if what != "" {
-		add(Warning, what, "make a new one before that")
+		add(Error, fmt.Sprintf("%s is not valid before %s, but the date on this host is %s", t.Cert, formatDate(leaf.NotBefore), formatDate(now)),
+			"correct this host's clock")
+	} else if problem, expired := describeExpiry(t.Cert, leaf, now); expired {
+		add(Error, problem, "issue a new certificate")
+	} else if problem != "" {
+		add(Warning, problem, "issue a new certificate before that date")
 	}
 
 	if t.CA != "" && roots != nil {
-		at := leaf.NotBefore.Add(leaf.NotAfter.Sub(leaf.NotBefore) / 2) // its dates are judged above
+		at := leaf.NotBefore.Add(leaf.NotAfter.Sub(leaf.NotBefore) / 2) // the validity period was checked above
 		if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: at,
 			KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
 			add(Error, fmt.Sprintf("%s is not signed by %s: %s", t.Cert, t.CA, err),
-				"use the authority that made it, or have it made anew")
+				"use the CA that issued it, or have it reissued")
 		}
 	}
 
@@ -211,47 +211,48 @@ func judgeCertificate(leaf *x509.Certificate, t TLS, roots *x509.CertPool, node 
 	}
 	if name := string(node.Name); leaf.Subject.CommonName != name || !slices.Contains(leaf.DNSNames, name) {
 		add(Error, fmt.Sprintf("%s is the certificate of %q, not of %s", t.Cert, leaf.Subject.CommonName, name),
-			"give this node its own")
+			"use the certificate that was issued for this node")
 	} else if err := leaf.VerifyHostname(node.Address.String()); err != nil {
-		add(Error, fmt.Sprintf("%s does not name this node's address %s", t.Cert, node.Address),
-			"make a new one after a change of address")
+		add(Error, fmt.Sprintf("%s does not contain this node's address %s", t.Cert, node.Address),
+			"issue a new certificate after changing the address")
 	}
 
-	for usage, does := range map[x509.ExtKeyUsage]string{x509.ExtKeyUsageServerAuth: "accept",
+	for usage, verb := range map[x509.ExtKeyUsage]string{x509.ExtKeyUsageServerAuth: "accept",
 		x509.ExtKeyUsageClientAuth: "open"} {
 		if !slices.Contains(leaf.ExtKeyUsage, usage) && !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageAny) {
-			add(Error, fmt.Sprintf("%s may not %s connections", t.Cert, does),
-				"make one for both ends: extended key usage serverAuth and clientAuth")
+			add(Error, fmt.Sprintf("%s lacks the key usage needed to %s connections", t.Cert, verb),
+				"issue a certificate with the extended key usages serverAuth and clientAuth")
 		}
 	}
 
-	slices.SortFunc(found, func(a, b Finding) int { return strings.Compare(a.What, b.What) })
+	slices.SortFunc(found, func(a, b Finding) int { return strings.Compare(a.Problem, b.Problem) })
 	return found
 }
 
-// checkKeyFile: it can be read, and not by those whom the open bits of its mode
-// would let in.
-func checkKeyFile(file string, open os.FileMode) (what, mend string) {
+// checkKeyFile verifies that a key file is readable and that its mode has none of the forbidden
+// permission bits.
+func checkKeyFile(file string, forbiddenBits os.FileMode) (problem, remedy string) {
 	f, err := os.Open(file)
 	if err != nil {
-		return fmt.Sprintf("read %s: %s", file, cause(err)), "make it with `baton init`, or give the right path"
+		return fmt.Sprintf("read %s: %s", file, errorCause(err)), "create it with `baton init`, or correct the path"
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	switch {
 	case err != nil:
-		return fmt.Sprintf("look at %s: %s", file, cause(err)), "give a file that can be read"
-	case info.Mode().Perm()&open != 0:
-		return fmt.Sprintf("others on this host may open %s (mode %04o)", file, info.Mode().Perm()), "chmod 0600 " + file
+		return fmt.Sprintf("stat %s: %s", file, errorCause(err)), "specify a readable file"
+	case info.Mode().Perm()&forbiddenBits != 0:
+		return fmt.Sprintf("other users on this host can access %s (mode %04o)", file, info.Mode().Perm()), "chmod 0600 " + file
 	}
 	return "", ""
 }
 
-// readCertificates reads every certificate in a PEM file; there must be one.
+// readCertificates reads all certificates in a PEM file. It fails if the file contains no
+// certificate.
 func readCertificates(file string) ([]*x509.Certificate, error) {
 	content, err := os.ReadFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %s", file, cause(err))
+		return nil, fmt.Errorf("read %s: %s", file, errorCause(err))
 	}
 	var all []*x509.Certificate
 	for {
@@ -270,7 +271,7 @@ func readCertificates(file string) ([]*x509.Certificate, error) {
 	}
 
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%s holds no certificate in PEM form", file)
+		return nil, fmt.Errorf("%s contains no PEM certificate", file)
 	}
 	return all, nil
 }

@@ -8,32 +8,32 @@ import (
 	"strings"
 )
 
-// Severity says whether a finding keeps an agent from starting.
+// Severity indicates whether a finding prevents an agent from starting.
 type Severity string
 
-// The severities.
+// The severities of findings.
 const (
-	Error   Severity = "error"   // refused
-	Warning Severity = "warning" // works, but not as well as a person may think
+	Error   Severity = "error"   // the configuration is rejected
+	Warning Severity = "warning" // it works, but worse than the operator may expect
 )
 
-// Finding is one thing that is wrong, and what to do about it.
+// Finding describes one configuration problem and its remedy.
 type Finding struct {
 	File     string   `json:"file,omitempty"`
-	Line     int      `json:"line,omitempty"`  // 0: of no line in particular
-	Key      string   `json:"key,omitempty"`   // path of the key, or whose server it is about
-	What     string   `json:"what"`            // what is wrong
-	Shown    string   `json:"shown,omitempty"` // the statement that shows it
-	Mend     string   `json:"mend,omitempty"`  // what to write or do instead
+	Line     int      `json:"line,omitempty"`  // 0 if no specific line applies
+	Key      string   `json:"key,omitempty"`   // the key path, or the affected server
+	Problem  string   `json:"what"`            // description of the problem
+	Evidence string   `json:"shown,omitempty"` // the statement or command that shows the problem
+	Remedy   string   `json:"mend,omitempty"`  // how to fix the problem
 	Severity Severity `json:"severity"`
-	// FailsCheck marks a warning that is an error for `config check`: a mistake with which
-	// earlier releases started, so that it must not stop an upgraded agent.
+	// FailsCheck marks a warning that `config check` reports as an error. It is used for mistakes
+	// that earlier releases accepted, which must not stop an upgraded agent.
 	FailsCheck bool `json:"-"`
 }
 
-// String is the finding on one line:
+// String formats the finding on one line:
 //
-//	baton.yaml:12: nodes[1].role: "withness" is no role; use data or witness
+//	baton.yaml:12: nodes[1].role: "withness" is not a valid role; use data or witness
 func (f Finding) String() string {
 	var b strings.Builder
 	if f.File != "" {
@@ -50,26 +50,26 @@ func (f Finding) String() string {
 	if f.Key != "" {
 		b.WriteString(f.Key + ": ")
 	}
-	b.WriteString(f.What)
-	if f.Shown != "" {
-		fmt.Fprintf(&b, " (%s)", f.Shown)
+	b.WriteString(f.Problem)
+	if f.Evidence != "" {
+		fmt.Fprintf(&b, " (%s)", f.Evidence)
 	}
-	if f.Mend != "" {
-		b.WriteString("; " + f.Mend)
+	if f.Remedy != "" {
+		b.WriteString("; " + f.Remedy)
 	}
 	return b.String()
 }
 
-// Findings are all that one look found.
+// Findings is the list of problems found by one validation.
 type Findings []Finding
 
-// Errors returns the findings that keep an agent from starting.
-func (fs Findings) Errors() Findings { return fs.of(Error) }
+// Errors returns the findings that prevent an agent from starting.
+func (fs Findings) Errors() Findings { return fs.withSeverity(Error) }
 
-// Warnings returns the findings that do not.
-func (fs Findings) Warnings() Findings { return fs.of(Warning) }
+// Warnings returns the findings that do not prevent an agent from starting.
+func (fs Findings) Warnings() Findings { return fs.withSeverity(Warning) }
 
-func (fs Findings) of(s Severity) Findings {
+func (fs Findings) withSeverity(s Severity) Findings {
 	var some Findings
 	for _, f := range fs {
 		if f.Severity == s {
@@ -90,7 +90,7 @@ func (fs Findings) Strict() Findings {
 	return strict
 }
 
-// asWarnings has none of them keep an agent from starting.
+// asWarnings downgrades all findings to warnings, in place.
 func (fs Findings) asWarnings() Findings {
 	for i := range fs {
 		fs[i].Severity = Warning
@@ -98,7 +98,7 @@ func (fs Findings) asWarnings() Findings {
 	return fs
 }
 
-// Err returns one error that lists all errors, a line each; nil without any.
+// Err returns one error that lists all errors, one per line, or nil if there are no errors.
 func (fs Findings) Err() error {
 	bad := fs.Errors()
 	if len(bad) == 0 {
@@ -107,7 +107,7 @@ func (fs Findings) Err() error {
 	return errors.New(bad.String())
 }
 
-// String lists the findings, a line each.
+// String lists the findings, one per line.
 func (fs Findings) String() string {
 	lines := make([]string, len(fs))
 	for i, f := range fs {
@@ -116,7 +116,7 @@ func (fs Findings) String() string {
 	return strings.Join(lines, "\n")
 }
 
-// sorted puts the findings into the order of the file.
+// sorted sorts the findings in place by file and line, and returns them.
 func (fs Findings) sorted() Findings {
 	slices.SortStableFunc(fs, func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line))

@@ -8,30 +8,29 @@ import (
 	"strings"
 )
 
-// Hash identifies everything that must be the same on every node, in 16
-// hexadecimal digits: the protocol's settings, the order of sites, the virtual
-// addresses and where the nodes are. The order of nodes and of virtual
-// addresses, and how a value came about, make no difference.
+// Hash returns a 16-digit hexadecimal hash of all settings that must be the same on every node: the
+// protocol settings, the order of sites, the VIPs and the node addresses. The order of nodes and
+// VIPs does not affect it, and neither does whether a value is explicit or a default.
 //
-// Nodes are upgraded one after the other, and hold back automatic decisions while
-// their hashes differ. So nodes of all versions have to agree on the hash of a file
-// that all of them can read: see Key.Later.
+// Nodes are upgraded one at a time, and they suspend automatic decisions while their hashes differ.
+// All versions must therefore compute the same hash for a file that they can all read. See
+// Key.AddedLater.
 func (c *Config) Hash() string { return c.hashOf(c.values()) }
 
-// Rules identifies those settings on which elections and the lease rest. Only nodes that
-// differ in these must not decide together.
-func (c *Config) Rules() string {
-	return c.hashOf(slices.DeleteFunc(c.values(), func(x value) bool {
+// RulesHash returns a hash of the settings that elections and the lease depend on. Only a
+// difference in these settings prevents nodes from making decisions together.
+func (c *Config) RulesHash() string {
+	return c.hashOf(slices.DeleteFunc(c.values(), func(x configValue) bool {
 		block, _, _ := strings.Cut(strings.ReplaceAll(x.key.Path, "[]", ""), ".")
 		return !slices.Contains([]string{"cluster", "nodes", "sites", "timing", "durability"}, block)
 	}))
 }
 
-func (c *Config) hashOf(values []value) string {
+func (c *Config) hashOf(values []configValue) string {
 	var lines []string
 	for _, x := range values {
-		if x.key.Same && !(x.key.Later && c.isDefault(x)) {
-			lines = append(lines, x.named+"="+write(x.v)+"\n")
+		if x.key.SameOnAllNodes && !(x.key.AddedLater && c.isDefault(x)) {
+			lines = append(lines, x.namedPath+"="+formatValue(x.v)+"\n")
 		}
 	}
 	slices.Sort(lines)
@@ -39,15 +38,15 @@ func (c *Config) hashOf(values []value) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// isDefault reports whether a value is what it would be if the file did not say it.
-func (c *Config) isDefault(x value) bool {
+// isDefault reports whether a value equals the default of its key.
+func (c *Config) isDefault(x configValue) bool {
 	text := x.key.Default(c.Profile)
-	if x.key.from != nil {
-		text = x.key.from(c)
+	if x.key.deriveDefault != nil {
+		text = x.key.deriveDefault(c)
 	}
 	v := reflect.New(x.v.Type()).Elem()
 	if text != "" {
 		x.key.assign(v, text)
 	}
-	return write(v) == write(x.v)
+	return formatValue(v) == formatValue(x.v)
 }

@@ -10,9 +10,10 @@ import (
 	"time"
 )
 
-// testdata/hash/sums is what the first version that compared settings makes of the files
-// beside it. Nodes of that version and of this one run side by side during an upgrade.
-func TestNodesOfTheFirstVersionAgreeOnTheHash(t *testing.T) {
+// testdata/hash/sums holds the hashes that the first release with settings comparison computes for
+// the files in that directory. Nodes of that release and of this one run together during an
+// upgrade.
+func TestHash_CompatibleWithFirstRelease(t *testing.T) {
 	sums, err := os.ReadFile("testdata/hash/sums")
 	if err != nil {
 		t.Fatal(err)
@@ -28,36 +29,36 @@ func TestNodesOfTheFirstVersionAgreeOnTheHash(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := cfg.Hash(); got != want {
-			t.Errorf("%s has hash %s, and %s on a node that is not upgraded yet: a new key that must be the same needs later()",
+			t.Errorf("%s has hash %s, but %s on a node that is not upgraded yet: a new key with sameOnAllNodes() needs addedLater()",
 				name, got, want)
 		}
 	}
 }
 
-func TestANewKeyAtItsDefaultChangesNoHash(t *testing.T) {
-	cfg := mustParse(t, strings.Replace(smallest, "%s", "fast", 1))
+func TestHash_IgnoresNewKeyAtDefault(t *testing.T) {
+	cfg := mustParse(t, strings.Replace(minimalConfig, "%s", "fast", 1))
 	with := func(k Key, x any) string {
 		k.Path = "timing.new"
 		return cfg.hashOf(append(slices.Clone(cfg.values()),
-			value{path: k.Path, named: k.Path, key: k, v: reflect.ValueOf(x)}))
+			configValue{path: k.Path, namedPath: k.Path, key: k, v: reflect.ValueOf(x)}))
 	}
 
 	for name, tt := range map[string]struct {
-		key            Key
-		normal, unlike any
+		key                      Key
+		defaultValue, otherValue any
 	}{
-		"no default":  {key("", Text), "", "x"},
-		"one default": {key("", YesNo).byDefault("true"), true, false},
-		"by profile":  {key("", Duration).byProfile("1m", "2m", "3m").between("1s", "1h"), time.Minute, 2 * time.Minute},
-		"from another key": {key("", Duration).follows("2 × lease", share(2, 1)).between("1ms", "1h"),
+		"no default":  {newKey("", Text), "", "x"},
+		"one default": {newKey("", Boolean).withDefault("true"), true, false},
+		"by profile":  {newKey("", Duration).withProfileDefaults("1m", "2m", "3m").withRange("1s", "1h"), time.Minute, 2 * time.Minute},
+		"from another key": {newKey("", Duration).withDerivedDefault("2 × lease", fractionOfLease(2, 1)).withRange("1ms", "1h"),
 			1500 * time.Millisecond, time.Second},
-		"a list": {key("", Words), []string(nil), []string{"x"}},
+		"a list": {newKey("", StringList), []string(nil), []string{"x"}},
 	} {
-		if with(tt.key.same().later(), tt.normal) != cfg.Hash() {
-			t.Errorf("%s: at its default it changes the hash", name)
+		if with(tt.key.sameOnAllNodes().addedLater(), tt.defaultValue) != cfg.Hash() {
+			t.Errorf("%s: the default value changes the hash", name)
 		}
-		if with(tt.key.same().later(), tt.unlike) == cfg.Hash() {
-			t.Errorf("%s: with another value the hash is the same", name)
+		if with(tt.key.sameOnAllNodes().addedLater(), tt.otherValue) == cfg.Hash() {
+			t.Errorf("%s: a non-default value does not change the hash", name)
 		}
 	}
 }

@@ -10,17 +10,18 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// HTTP is where load balancers and Prometheus may ask a node.
+// HTTP configures the listener on which a node serves load balancers and Prometheus.
 type HTTP struct {
 	Listen []string `key:"listen"`
-	TLS    TLS      `key:"tls"` // CA: of clients
-	// Proxies are those that speak for others, Certificates who may do what with one.
+	TLS    TLS      `key:"tls"` // its CA verifies client certificates
+	// Proxies lists the trusted reverse proxies. Certificates assigns roles to client certificate
+	// names.
 	Proxies      []string `key:"proxies"`
 	Certificates []string `key:"certificates"`
 	Login        Login    `key:"login"`
 }
 
-// Login is a provider of logins, by OpenID Connect.
+// Login configures an OpenID Connect identity provider.
 type Login struct {
 	Issuer     string   `key:"issuer"`
 	ClientID   string   `key:"client_id"`
@@ -30,19 +31,19 @@ type Login struct {
 	Roles      []string `key:"roles"`
 }
 
-// Trusted are the addresses of the proxies.
-func (h HTTP) Trusted() []netip.Prefix {
+// TrustedProxies returns the networks of the trusted reverse proxies.
+func (h HTTP) TrustedProxies() []netip.Prefix {
 	var all []netip.Prefix
 	for _, text := range h.Proxies {
-		if p, ok := network(text); ok {
+		if p, ok := parseNetwork(text); ok {
 			all = append(all, p)
 		}
 	}
 	return all
 }
 
-// network reads an address, or a network of them.
-func network(text string) (netip.Prefix, bool) {
+// parseNetwork parses a CIDR prefix or a single IP address.
+func parseNetwork(text string) (netip.Prefix, bool) {
 	if p, err := netip.ParsePrefix(text); err == nil {
 		return p.Masked(), true
 	}
@@ -50,7 +51,7 @@ func network(text string) (netip.Prefix, bool) {
 	return netip.PrefixFrom(a, a.BitLen()), err == nil
 }
 
-// Roles reads who has which role: names in certificates, or groups.
+// Roles parses NAME=ROLE entries, where NAME is a name in a certificate or a group.
 func Roles(list []string) map[string]auth.Role {
 	all := map[string]auth.Role{}
 	for _, text := range list {
@@ -60,96 +61,97 @@ func Roles(list []string) map[string]auth.Role {
 	return all
 }
 
-// nameWithRole judges one entry of such a list.
-func nameWithRole(text string) (what, mend string) {
-	const like = "write it like dba=operator"
+// validateRoleAssignment validates one NAME=ROLE entry.
+func validateRoleAssignment(text string) (problem, remedy string) {
+	const formatHint = "use a value such as dba=operator"
 	name, role, ok := strings.Cut(text, "=")
 	if !ok || name == "" {
-		return fmt.Sprintf("%q is no name with a role", text), like
+		return fmt.Sprintf("%q does not have the form NAME=ROLE", text), formatHint
 	}
 	if _, err := auth.ParseRole(role); err != nil {
-		return err.Error(), like
+		return err.Error(), formatHint
 	}
 	return "", ""
 }
 
 func httpKeys() []Key {
 	return []Key{
-		key("http.listen", Words).like(`["10.77.0.11:7482"]`).once("name every address once").
-			fits(isAddressWithPort, "is no address with a port",
-				`write it like 10.77.0.11:7482, "[fd77::11]:7482", or 0.0.0.0:7482 for all of this host's`).
-			doc("Addresses with ports on which this node answers load balancers and Prometheus: /primary, /replica, /throttle, /health, /cluster, /history, /metrics. A browser finds the cluster's page there, and programs the API below /v1. Empty: none; everything is on the unix socket, too.",
-				"Whoever reaches it can read the status of the cluster: use an address of your own network, or ask for certificates. Nothing else is told, and nothing changed, without a token or a certificate, and those need TLS."),
-		key("http.tls.cert", File).doc("The certificate shown there; then only TLS is spoken. Empty: plain HTTP, and on the same port TLS with the agents' own certificate (tls.cert). It is read anew when the file changes."),
-		key("http.tls.key", File).doc("The key of that certificate."),
-		key("http.tls.ca", File).doc("The authority of clients: only those with a certificate of it are answered. Empty: everybody is."),
-		key("http.certificates", Words).like(`["ci.example.com=operator"]`).checked(nameWithRole).
-			doc("What those may do who show a certificate, by a name in it: viewer, operator or administrator. Others with a certificate of http.tls.ca are viewers. Without http.tls the certificates of the cluster's own authority count, but only those named here."),
-		key("http.login.issuer", Text).like("https://id.example.com/realms/shop").checked(urlOf("a provider of logins", "https://id.example.com")).
-			doc("Who knows your people, by OpenID Connect: they log in to the page there. Empty: with tokens alone."),
-		key("http.login.client_id", Text).like("baton").doc("As what the page is registered there."),
-		key("http.login.secret_file", File).doc("The file with the secret of that registration."),
-		key("http.login.url", Text).like("https://db1.example.com:7482").checked(urlOf("this page", "https://db1.example.com:7482")).
-			doc("This page's own address in a browser. The provider sends people back to /sso-back below it."),
-		key("http.login.claim", Text).byDefault("groups").doc("Which claim lists somebody's groups, in the ID token or in what the provider tells besides (UserInfo)."),
-		key("http.login.roles", Words).like(`["dba=administrator", "*=viewer"]`).checked(nameWithRole).
-			doc("What each group may do: viewer, operator or administrator; * is everybody who can log in there."),
-		key("http.proxies", Words).like(`["10.0.0.5", "10.1.0.0/24"]`).
-			fits(func(text string) bool { _, ok := network(text); return ok }, "is no address or network", "write it like 10.0.0.5 or 10.1.0.0/24").
-			doc("Reverse proxies before this listener: what they say of a client's address and of its encryption (X-Forwarded-For, X-Forwarded-Proto) is believed."),
+		newKey("http.listen", StringList).withExample(`["10.77.0.11:7482"]`).unique("list each address only once").
+			withFormat(isAddressWithPort, "is not an IP address with a port",
+				"use a value such as 10.77.0.11:7482, \"[fd77::11]:7482\", or 0.0.0.0:7482 for all addresses of this host").
+			withDoc("Addresses with ports on which this node answers load balancers and Prometheus: /primary, /replica, /throttle, /health, /cluster, /history, /metrics. A browser finds the cluster's page there, and programs the API below /v1. Empty: none; everything is on the unix socket, too.",
+				"Any client that reaches the listener can read the cluster status, so use a private address or require client certificates. All other data, and all changes, require a token or a certificate, and these require TLS."),
+		newKey("http.tls.cert", File).withDoc("The server certificate of the listener. If set, only TLS is accepted. If empty, the port accepts both plain HTTP and TLS with the agent's own certificate (tls.cert). The file is reloaded when it changes."),
+		newKey("http.tls.key", File).withDoc("The private key of the server certificate."),
+		newKey("http.tls.ca", File).withDoc("The CA for client certificates. If set, only clients with a certificate from this CA are served. If empty, all clients are served."),
+		newKey("http.certificates", StringList).withExample(`["ci.example.com=operator"]`).withValidator(validateRoleAssignment).
+			withDoc("The role for each name in a client certificate: viewer, operator or administrator. Other clients with a certificate from http.tls.ca are viewers. Without http.tls, certificates from the cluster's own CA are accepted, but only those listed here."),
+		newKey("http.login.issuer", Text).withExample("https://id.example.com/realms/shop").withValidator(urlValidator("an OpenID Connect provider", "https://id.example.com")).
+			withDoc("The issuer URL of the OpenID Connect provider through which users log in to the web UI. If empty, users log in only with tokens."),
+		newKey("http.login.client_id", Text).withExample("baton").withDoc("The client ID under which the web UI is registered at the provider."),
+		newKey("http.login.secret_file", File).withDoc("The file that contains the client secret."),
+		newKey("http.login.url", Text).withExample("https://db1.example.com:7482").withValidator(urlValidator("the web UI", "https://db1.example.com:7482")).
+			withDoc("The URL of the web UI as browsers see it. The provider redirects users to /sso-back under this URL."),
+		newKey("http.login.claim", Text).withDefault("groups").withDoc("The claim that lists a user's groups, in the ID token or in the UserInfo response."),
+		newKey("http.login.roles", StringList).withExample(`["dba=administrator", "*=viewer"]`).withValidator(validateRoleAssignment).
+			withDoc("The role of each group: viewer, operator or administrator. * matches every user who can log in at the provider."),
+		newKey("http.proxies", StringList).withExample(`["10.0.0.5", "10.1.0.0/24"]`).
+			withFormat(func(text string) bool { _, ok := parseNetwork(text); return ok }, "is not an IP address or network", "use a value such as 10.0.0.5 or 10.1.0.0/24").
+			withDoc("The reverse proxies in front of this listener. Baton trusts their X-Forwarded-For and X-Forwarded-Proto headers."),
 	}
 }
 
-func (l *loader) judgeHTTP() {
+func (l *loader) validateHTTP() {
 	h := l.cfg.HTTP
 	for i, address := range h.Listen {
-		l.judgePort(at("http.listen", i, ""), address)
+		l.validatePortConflict(entryPath("http.listen", i, ""), address)
 	}
 	if login := h.Login; login.Issuer != "" {
 		for name, value := range map[string]string{"client_id": login.ClientID, "secret_file": login.SecretFile, "url": login.URL,
 			"roles": strings.Join(login.Roles, "")} {
 			if value == "" {
-				l.report("http.login."+name, "is missing", "a provider of logins needs client_id, secret_file, url and roles")
+				l.reportError("http.login."+name, "is missing", "OpenID Connect login requires client_id, secret_file, url and roles")
 			}
 		}
 	}
 	if len(h.Certificates) > 0 && h.TLS.CA == "" && (h.TLS.Cert != "" || l.cfg.TLS.Cert == "") {
 		l.failCheck("http.certificates", "has no effect: clients are not asked for a certificate",
-			"set http.tls.ca to the authority of the clients, or remove http.certificates")
+			"set http.tls.ca to the CA of the client certificates, or remove http.certificates")
 	}
 	switch t := h.TLS; {
 	case (t.Cert == "") != (t.Key == ""):
-		l.report("http.tls", "a certificate and its key belong together",
-			"give both http.tls.cert and http.tls.key, or neither")
+		l.reportError("http.tls", "a certificate and its key must be set together",
+			"set both http.tls.cert and http.tls.key, or neither")
 	case t.CA != "" && t.Cert == "":
-		l.report("http.tls.ca", "clients can show a certificate only where this node has one",
-			"give http.tls.cert and http.tls.key, too")
+		l.reportError("http.tls.ca", "client certificates require a server certificate",
+			"also set http.tls.cert and http.tls.key")
 	case t.Cert != "" && len(h.Listen) == 0:
-		l.report("http.tls", "there is nothing to encrypt", "add http.listen, or remove http.tls")
+		l.reportError("http.tls", "has no effect without a listener", "add http.listen, or remove http.tls")
 	}
 }
 
-// judgePort: who else of ours listens there.
-func (l *loader) judgePort(path, address string) {
+// validatePortConflict reports a listen address whose port is already used by the store, the peer
+// link or the database server.
+func (l *loader) validatePortConflict(path, address string) {
 	c := l.cfg
 	on, _ := netip.ParseAddrPort(address)
 	port := on.Port()
-	taken := func(by int, key, who string) {
+	taken := func(by int, key, owner string) {
 		if port != 0 && int(port) == by {
-			l.report(path, fmt.Sprintf("%s uses port %d", who, port), "choose another port, or change "+key)
+			l.reportError(path, fmt.Sprintf("%s uses port %d", owner, port), "choose another port, or change "+key)
 		}
 	}
 	if !c.Store.External() {
 		taken(c.Store.PeerPort, "store.peer_port", "the embedded store")
 	}
-	taken(c.PeerLink.Port, "peer.port", "the link between the agents")
-	if n, ok := c.NodeNamed(c.Node); ok && n.Role == cluster.DataRole {
-		taken(c.ServerOf(c.Node).Port, "server.port", "the server")
+	taken(c.PeerLink.Port, "peer.port", "the peer link")
+	if n, ok := c.NodeByName(c.Node); ok && n.Role == cluster.DataRole {
+		taken(c.ServerOf(c.Node).Port, "server.port", "the database server")
 	}
 }
 
-// checkPublicTLS judges the files of http.tls. None of them keeps an agent from
-// starting: the cluster runs without that listener.
+// checkPublicTLS validates the files in http.tls. It returns only warnings, because the cluster can
+// run without that listener.
 func (c *Config) checkPublicTLS(now time.Time) Findings {
 	t := c.HTTP.TLS
 	found := c.checkTLS("http.tls", TLS{Cert: t.Cert, Key: t.Key}, nil, now)

@@ -10,39 +10,40 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Keepalived is what a person says of the keepalived that is to have an address in
-// place of Baton.
-type Keepalived struct {
-	Addresses []netip.Prefix
-	Interface string
-	RouterID  int
-	Advert    time.Duration // between two advertisements
-	Program   string        // of Baton
+// KeepalivedOptions holds the operator's settings for a keepalived instance that manages a VIP
+// instead of Baton.
+type KeepalivedOptions struct {
+	Addresses      []netip.Prefix
+	Interface      string
+	RouterID       int
+	AdvertInterval time.Duration // the VRRP advertisement interval
+	Program        string        // the path of the baton binary
 }
 
-// Keepalived writes the configuration of this node's keepalived, with which Baton
-// decides who has the addresses, and keepalived moves them.
-func (c *Config) Keepalived(k Keepalived) (string, error) {
+// KeepalivedConfig generates the keepalived configuration for this node. With it, Baton decides
+// which node holds the VIPs, and keepalived moves them.
+func (c *Config) KeepalivedConfig(k KeepalivedOptions) (string, error) {
 	switch {
-	case c.Witness():
-		return "", fmt.Errorf("%s is a witness, and has no server that an address could lead to", c.Node)
+	case c.IsWitness():
+		return "", fmt.Errorf("%s is a witness and has no database server for a VIP to point to", c.Node)
 	case len(k.Addresses) == 0:
-		return "", fmt.Errorf("there is no address: name it with its prefix length, such as 10.77.0.60/24")
+		return "", fmt.Errorf("no address is specified: give one with its prefix length, such as 10.77.0.60/24")
 	case k.Interface == "":
-		return "", fmt.Errorf("there is no interface")
+		return "", fmt.Errorf("no interface is specified")
 	case k.RouterID < 1 || k.RouterID > 255:
-		return "", fmt.Errorf("%d is no virtual router id: it is 1 to 255, and one of its own in its network", k.RouterID)
-	case k.Advert < 10*time.Millisecond || k.Advert > 40*time.Second:
-		return "", fmt.Errorf("advertisements every %s: VRRP knows 10ms to 40s", k.Advert)
+		return "", fmt.Errorf("%d is not a valid virtual router ID: use a number from 1 to 255 that is unique in the network", k.RouterID)
+	case k.AdvertInterval < 10*time.Millisecond || k.AdvertInterval > 40*time.Second:
+		return "", fmt.Errorf("invalid advertisement interval %s: VRRP supports 10ms to 40s", k.AdvertInterval)
 	}
 
 	for _, a := range k.Addresses {
 		if slices.ContainsFunc(c.Addresses, func(own Address) bool { return own.Address == a.Addr() }) {
-			return "", fmt.Errorf("%s stands in addresses:, so Baton binds it itself: two that move one address would fight; remove it there", a.Addr())
+			return "", fmt.Errorf("%s is listed in addresses:, so both Baton and keepalived would move it; remove it from addresses:", a.Addr())
 		}
 	}
 
-	// An instance speaks one family. Addresses of the other one go with it unasked.
+	// A VRRP instance uses one address family. Addresses of the other family move with it but are
+	// not advertised.
 	family, peers := c.Self().Address, c.keepalivedPeers()
 	var main, excluded []string
 	for _, a := range k.Addresses {
@@ -54,23 +55,23 @@ func (c *Config) Keepalived(k Keepalived) (string, error) {
 		}
 	}
 
-	if len(main) == 0 { // nodes are known by the other family only: the group's own multicast will do
+	if len(main) == 0 { // no VIP is of the nodes' address family: use VRRP multicast
 		main, excluded, peers = excluded, nil, nil
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, keepalivedHead, c.Node, c.Cluster, k.Program, c.Socket(), c.Cluster, k.Interface,
-		k.RouterID, k.Advert.Seconds())
+	fmt.Fprintf(&b, keepalivedHeader, c.Node, c.Cluster, k.Program, c.Socket(), c.Cluster, k.Interface,
+		k.RouterID, k.AdvertInterval.Seconds())
 	if len(peers) > 0 {
 		fmt.Fprintf(&b, "    unicast_src_ip %s\n", family)
 	}
-	block(&b, "unicast_peer", peers)
-	block(&b, "virtual_ipaddress", main)
-	block(&b, "virtual_ipaddress_excluded", excluded)
+	writeKeepalivedBlock(&b, "unicast_peer", peers)
+	writeKeepalivedBlock(&b, "virtual_ipaddress", main)
+	writeKeepalivedBlock(&b, "virtual_ipaddress_excluded", excluded)
 	b.WriteString("    track_script {\n        baton_primary\n    }\n}\n")
 	return b.String(), nil
 }
 
-const keepalivedHead = `# keepalived on %s, for cluster %s: Baton decides who has the address and keeps
+const keepalivedHeader = `# keepalived on %s, for cluster %s: Baton decides who has the address and keeps
 # everybody else's clients out; keepalived moves it. Made by "baton config keepalived".
 global_defs {
     script_user root
@@ -95,7 +96,7 @@ vrrp_instance baton_%s {
     advert_int %g
 `
 
-// keepalivedPeers are the other nodes that may have the address.
+// keepalivedPeers returns the addresses of the other nodes that can hold the VIP.
 func (c *Config) keepalivedPeers() []string {
 	var peers []string
 	for _, n := range c.Nodes {
@@ -106,8 +107,9 @@ func (c *Config) keepalivedPeers() []string {
 	return peers
 }
 
-// block writes one that has lines in it.
-func block(b *strings.Builder, name string, lines []string) {
+// writeKeepalivedBlock writes a named block with the given lines. It writes nothing if there are no
+// lines.
+func writeKeepalivedBlock(b *strings.Builder, name string, lines []string) {
 	if len(lines) > 0 {
 		fmt.Fprintf(b, "    %s {\n        %s\n    }\n", name, strings.Join(lines, "\n        "))
 	}

@@ -6,64 +6,65 @@ import (
 	"strings"
 )
 
-// Kind says how a value is written.
+// Kind is the type of a configuration value.
 type Kind string
 
-// The kinds of values.
+// The types of configuration values.
 const (
-	Text     Kind = "text"
-	File     Kind = "path"
-	Choice   Kind = "choice"
-	Integer  Kind = "number"
-	Ratio    Kind = "ratio"
-	Duration Kind = "duration"
-	Size     Kind = "size"
-	Rate     Kind = "size per second"
-	YesNo    Kind = "true or false"
-	IP       Kind = "IP address"
-	Words    Kind = "list"
-	Block    Kind = "list of blocks"
-	Override Kind = "block"
+	Text       Kind = "text"
+	File       Kind = "path"
+	Choice     Kind = "choice"
+	Integer    Kind = "number"
+	Ratio      Kind = "ratio"
+	Duration   Kind = "duration"
+	Size       Kind = "size"
+	Rate       Kind = "size per second"
+	Boolean    Kind = "true or false"
+	IP         Kind = "IP address"
+	StringList Kind = "list"
+	BlockList  Kind = "list of blocks"
+	Override   Kind = "block"
 )
 
-// Key is one row of the table of everything that baton.yaml may say.
+// Key defines one key of baton.yaml: its type, range, default and documentation.
 type Key struct {
 	Path    string // "timing.lease", "nodes[].role"
 	Kind    Kind
-	Unit    string   // of the number, in words; durations carry theirs
-	Noun    string   // what a choice is called in messages
-	Choices []string // of a choice
-	Min     string   // least value, as it would be written; empty: none
-	Max     string   // greatest value
-	// Fast, Balanced and WAN are the defaults by profile, as they would be
-	// written; all empty if the key has none. Short is that of the profile that is
-	// otherwise like fast; empty: the same.
+	Unit    string   // the unit of a number; empty for durations
+	Noun    string   // what messages call a value of kind Choice
+	Choices []string // the allowed values of kind Choice
+	Min     string   // the minimum in file syntax; empty if unbounded
+	Max     string   // the maximum in file syntax
+	// Fast, Balanced and WAN are the defaults of each profile, in file syntax. They are all empty
+	// if the key has no default. Short is the default of the short profile. If it is empty, Fast
+	// applies.
 	Short, Fast, Balanced, WAN string
-	// Rule says how the default follows from other keys, if it does.
-	Rule string
-	// Required is what to write if the key is missing; empty if it may be.
+	// DefaultRule describes how the default is derived from other keys. It is empty if the default
+	// is not derived.
+	DefaultRule string
+	// Required is the remedy to report if the key is missing. It is empty for optional keys.
 	Required string
-	// Same says that nodes which differ hold back automatic decisions.
-	Same bool
-	// Later says that the first version whose nodes compared their settings did not
-	// know the key. Whatever is at its default has no part in the hash then.
-	Later bool
-	// Reload says that SIGHUP changes it at run time.
-	Reload  bool
-	Doc     string
-	Example string
+	// SameOnAllNodes means that nodes with different values suspend automatic decisions.
+	SameOnAllNodes bool
+	// AddedLater marks a key that did not exist in the first release that compared settings between
+	// nodes. Such a key is excluded from the hash while it has its default value.
+	AddedLater bool
+	// Reloadable means that SIGHUP applies a new value without a restart.
+	Reloadable bool
+	Doc        string
+	Example    string
 
-	from      func(*Config) string // computes the default of Rule
-	wrong     wrong                // judges a value, or each word of a list
-	twice     string               // what to write if a value stands twice; empty: it may
-	shellless bool                 // the words are a command's
+	deriveDefault   func(*Config) string // computes the default that DefaultRule describes
+	validator       valueValidator       // validates the value, or each element of a list
+	duplicateRemedy string               // the remedy for a duplicate value; empty if duplicates are allowed
+	isCommand       bool                 // the list is a command and its arguments
 }
 
-// Default returns the default under a profile as it would be written; empty if
-// there is none, or if it follows from other keys.
+// Default returns the key's default in a profile, in file syntax. It returns "" if there is no
+// default or if the default is derived from other keys.
 func (k Key) Default(p Profile) string {
 	switch p {
-	case Tight:
+	case ShortProfile:
 		return cmp.Or(k.Short, k.Fast)
 	case Fast:
 		return k.Fast
@@ -73,102 +74,102 @@ func (k Key) Default(p Profile) string {
 	return k.Balanced
 }
 
-// Name is the last part of the path.
+// Name returns the last segment of the key's path.
 func (k Key) Name() string {
 	return k.Path[strings.LastIndexByte(k.Path, '.')+1:]
 }
 
-func key(path string, kind Kind) Key { return Key{Path: path, Kind: kind} }
+func newKey(path string, kind Kind) Key { return Key{Path: path, Kind: kind} }
 
-func choice(path, noun string, choices ...string) Key {
+func newChoiceKey(path, noun string, choices ...string) Key {
 	return Key{Path: path, Kind: Choice, Noun: noun, Choices: choices}
 }
 
-func (k Key) byDefault(v string) Key { return k.byProfile(v, v, v) }
+func (k Key) withDefault(v string) Key { return k.withProfileDefaults(v, v, v) }
 
-func (k Key) byProfile(fast, balanced, wan string) Key {
+func (k Key) withProfileDefaults(fast, balanced, wan string) Key {
 	k.Fast, k.Balanced, k.WAN = fast, balanced, wan
 	return k
 }
 
-func (k Key) inShort(v string) Key { k.Short = v; return k }
+func (k Key) withShortDefault(v string) Key { k.Short = v; return k }
 
-func (k Key) follows(rule string, from func(*Config) string) Key {
-	k.Rule, k.from = rule, from
+func (k Key) withDerivedDefault(rule string, from func(*Config) string) Key {
+	k.DefaultRule, k.deriveDefault = rule, from
 	return k
 }
 
-func (k Key) between(least, most string) Key { k.Min, k.Max = least, most; return k }
-func (k Key) of(unit string) Key             { k.Unit = unit; return k }
-func (k Key) same() Key                      { k.Same = true; return k }
-func (k Key) later() Key                     { k.Later = true; return k }
-func (k Key) reload() Key                    { k.Reload = true; return k }
-func (k Key) required(mend string) Key       { k.Required = mend; return k }
-func (k Key) like(example string) Key        { k.Example = example; return k }
-func (k Key) doc(lines ...string) Key        { k.Doc = strings.Join(lines, " "); return k }
+func (k Key) withRange(least, most string) Key { k.Min, k.Max = least, most; return k }
+func (k Key) withUnitName(unit string) Key     { k.Unit = unit; return k }
+func (k Key) sameOnAllNodes() Key              { k.SameOnAllNodes = true; return k }
+func (k Key) addedLater() Key                  { k.AddedLater = true; return k }
+func (k Key) reloadable() Key                  { k.Reloadable = true; return k }
+func (k Key) required(remedy string) Key       { k.Required = remedy; return k }
+func (k Key) withExample(example string) Key   { k.Example = example; return k }
+func (k Key) withDoc(lines ...string) Key      { k.Doc = strings.Join(lines, " "); return k }
 
-// chapter is a part of the table of keys.
-type chapter struct {
+// keySection is a group of keys under one heading of the documentation.
+type keySection struct {
 	title string
 	keys  []Key
 }
 
-func chapters() []chapter {
-	return []chapter{
+func keySections() []keySection {
+	return []keySection{
 		{"The node and the cluster", identityKeys()},
 		{"Nodes and sites", nodeKeys()},
 		{"Store and certificates", storeKeys()},
 		{"Server", serverKeys()},
-		{"Virtual addresses", endpointKeys()},
+		{"Virtual addresses", vipKeys()},
 		{"Virtual addresses for readers", readerKeys()},
-		{"Other endpoints", centralKeys()},
-		{"Clients' connections", connectionKeys()},
+		{"Other endpoints", endpointListKeys()},
+		{"Client connections", connectionKeys()},
 		{"Hooks", hookKeys()},
 		{"Notifications", notifyKeys()},
 		{"Durability", durabilityKeys()},
 		{"Timing", timingKeys()},
 		{"Detection", detectionKeys()},
-		{"Layer 4: health", healthKeys()},
+		{"Resource health checks", healthKeys()},
 		{"Preheating of replicas", preheatKeys()},
 		{"Automation, priority, log", otherKeys()},
-		{"Questions over HTTP", httpKeys()},
-		{"A zone of its own", dnsKeys()},
+		{"HTTP listener", httpKeys()},
+		{"Built-in DNS server", dnsKeys()},
 	}
 }
 
-// Keys returns the whole table, in the order of the documentation.
+// Keys returns the definitions of all keys, in the order of the documentation.
 func Keys() []Key {
 	var all []Key
-	for _, c := range chapters() {
+	for _, c := range keySections() {
 		all = append(all, c.keys...)
 	}
 	return all
 }
 
-var indexes = regexp.MustCompile(`\[[^\]]*\]`)
+var listIndexPattern = regexp.MustCompile(`\[[^\]]*\]`)
 
-// pattern turns the path of a value into that of its row in the table: a
-// node's own server block has the keys of the common one.
-func pattern(path string) string {
-	p := indexes.ReplaceAllString(path, "[]")
+// keyPattern converts the path of a value into the path of its key definition. It removes list
+// indexes, and maps a node's server overrides to the keys of the common server block.
+func keyPattern(path string) string {
+	p := listIndexPattern.ReplaceAllString(path, "[]")
 	if own, ok := strings.CutPrefix(p, "nodes[].server."); ok {
 		return "server." + own
 	}
 	return p
 }
 
-// table is Keys by path.
-type table map[string]Key
+// keyTable maps key paths to their definitions.
+type keyTable map[string]Key
 
-func newTable() table {
-	t := make(table)
+func newKeyTable() keyTable {
+	t := make(keyTable)
 	for _, k := range Keys() {
 		t[k.Path] = k
 	}
 	return t
 }
 
-func (t table) row(path string) (Key, bool) {
-	k, ok := t[pattern(path)]
+func (t keyTable) lookup(path string) (Key, bool) {
+	k, ok := t[keyPattern(path)]
 	return k, ok
 }

@@ -17,35 +17,35 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// maxFile is how long a configuration file may be, in bytes.
-const maxFile = 1 << 20
+// maxFileSize is the maximum size of a configuration file, in bytes.
+const maxFileSize = 1 << 20
 
-// Load reads one file, lays the settings over it that this node keeps of its cluster, and
-// judges the whole. The Config is nil if any finding is an error; warnings may come with it.
+// Load reads a file, merges the cluster settings that this node has stored, and validates the
+// result. The Config is nil if any finding is an error. A valid Config may come with warnings.
 func Load(path string) (*Config, Findings) {
 	content, dir, bad := readFile(path)
 	if bad != nil {
 		return nil, bad
 	}
 	file := load(path, dir, content, Shared{})
-	kept, err := file.cfg.kept()
+	kept, err := file.cfg.readStoredSettings()
 	if err != nil {
-		file.found = append(file.found, Finding{File: path, What: err.Error(), Severity: Warning,
-			Mend: "look as root; an agent reads them anew from the store"})
+		file.findings = append(file.findings, Finding{File: path, Problem: err.Error(), Severity: Warning,
+			Remedy: "run this as root; an agent reloads the settings from the store"})
 	}
 	if kept.Version == 0 {
 		return file.result()
 	}
 
 	whole := load(path, dir, content, kept.Shared)
-	whole.found = append(whole.found, whole.cfg.overruled(file.cfg)...).sorted()
-	if kept.Before != nil {
-		whole.cfg.Before = load(path, dir, content, *kept.Before).cfg
+	whole.findings = append(whole.findings, whole.cfg.warnOverriddenKeys(file.cfg)...).sorted()
+	if kept.Previous != nil {
+		whole.cfg.Before = load(path, dir, content, *kept.Previous).cfg
 	}
 	return whole.result()
 }
 
-// LoadWith is Load with other settings of the cluster than those that this node keeps.
+// LoadWith is like Load, but uses the given cluster settings instead of the stored ones.
 func LoadWith(path string, s Shared) (*Config, Findings) {
 	content, dir, bad := readFile(path)
 	if bad != nil {
@@ -55,265 +55,270 @@ func LoadWith(path string, s Shared) (*Config, Findings) {
 }
 
 func readFile(path string) (content []byte, dir string, bad Findings) {
-	no := func(what, mend string) ([]byte, string, Findings) {
-		return nil, "", Findings{{File: path, What: what, Mend: mend, Severity: Error}}
+	fail := func(problem, remedy string) ([]byte, string, Findings) {
+		return nil, "", Findings{{File: path, Problem: problem, Remedy: remedy, Severity: Error}}
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return no(cause(err), "give the file with --config, or make one with `baton init`")
+		return fail(errorCause(err), "specify the file with --config, or create one with `baton init`")
 	}
 	defer f.Close()
-	if content, err = io.ReadAll(io.LimitReader(f, maxFile+1)); err != nil {
-		return no("read it: "+cause(err), "give the path of a file that can be read")
+	if content, err = io.ReadAll(io.LimitReader(f, maxFileSize+1)); err != nil {
+		return fail("cannot read the file: "+errorCause(err), "specify the path of a readable file")
 	}
 	if dir, err = filepath.Abs(filepath.Dir(path)); err != nil {
-		return no("find its directory: "+err.Error(), "give an absolute path")
+		return fail("cannot determine the directory of the file: "+err.Error(), "specify an absolute path")
 	}
 	return content, dir, nil
 }
 
-// cause is an error without the path, which stands beside it already.
-func cause(err error) string {
+// errorCause returns the text of err without the file path, for messages that already contain the
+// path.
+func errorCause(err error) string {
 	if p := (*os.PathError)(nil); errors.As(err, &p) {
 		return p.Err.Error()
 	}
 	return err.Error()
 }
 
-// Parse judges the content of a file. Paths in it count from the directory of
-// file, which is not looked at.
+// Parse parses and validates the content of a configuration file. Relative paths are resolved
+// against the directory of file. The file itself is not read.
 func Parse(file string, content []byte) (*Config, Findings) {
 	return load(file, filepath.Dir(file), content, Shared{}).result()
 }
 
-// load reads a file with the cluster's settings laid over it.
+// load parses a file, merges the cluster settings into it and validates the result.
 func load(file, dir string, content []byte, s Shared) *loader {
-	l := &loader{file: file, cfg: &Config{File: file, Shared: s, dir: dir, lines: map[string]int{}}, table: newTable(),
-		bad: map[string]bool{}, empty: map[string]bool{}}
-	if root := l.document(content); root != nil {
-		if over := l.shared(s); over != nil {
-			root = l.table.layOver(root, over, "")
+	l := &loader{file: file, cfg: &Config{File: file, Shared: s, dir: dir, lines: map[string]int{}}, table: newKeyTable(),
+		invalid: map[string]bool{}, empty: map[string]bool{}}
+	if root := l.parseDocument(content); root != nil {
+		if over := l.parseShared(s); over != nil {
+			root = l.table.mergeShared(root, over, "")
 		}
-		l.mapping(root, reflect.ValueOf(l.cfg).Elem(), "")
-		l.defaults()
-		l.ownServers()
-		l.judge()
+		l.decodeMapping(root, reflect.ValueOf(l.cfg).Elem(), "")
+		l.applyDefaults()
+		l.applyServerOverrides()
+		l.validate()
 	}
 
-	l.found.sorted()
+	l.findings.sorted()
 	if l.cfg.Store.External() {
 		l.cfg.Store.PeerPort, l.cfg.Store.Heartbeat, l.cfg.Store.Election = 0, 0, 0
 	}
 	return l
 }
 
-// result is the Config, if there is no error in it.
+// result returns the Config and the findings. The Config is nil if there are errors.
 func (l *loader) result() (*Config, Findings) {
-	if len(l.found.Errors()) > 0 {
-		return nil, l.found
+	if len(l.findings.Errors()) > 0 {
+		return nil, l.findings
 	}
-	return l.cfg, l.found
+	return l.cfg, l.findings
 }
 
-// loader is one file on its way to a Config.
+// loader holds the state for parsing and validating one configuration file.
 type loader struct {
-	file  string
-	cfg   *Config
-	table table
-	found Findings
-	// bad are the paths that could not be read. They hold their default, so
-	// that the rest can be judged, and nothing more is said about them.
-	bad map[string]bool
-	// empty are the keys without a value: they have their default.
-	empty map[string]bool
-	own   []ownServer
+	file     string
+	cfg      *Config
+	table    keyTable
+	findings Findings
+	// invalid holds the paths whose values could not be parsed. They keep their defaults so that
+	// the rest can be validated, and no further findings are reported for them.
+	invalid map[string]bool
+	// empty holds the keys that are present without a value. They get their defaults.
+	empty           map[string]bool
+	serverOverrides []serverOverride
 }
 
-// report notes an error at a path.
-func (l *loader) report(path, what, mend string) { l.note(Error, path, what, mend) }
+// reportError records an error for the key at path.
+func (l *loader) reportError(path, problem, remedy string) {
+	l.addFinding(Error, path, problem, remedy)
+}
 
-// warn notes something at a path that a person may not have meant.
-func (l *loader) warn(path, what, mend string) { l.note(Warning, path, what, mend) }
+// warn records a warning about a value that the operator may not have intended.
+func (l *loader) warn(path, problem, remedy string) { l.addFinding(Warning, path, problem, remedy) }
 
-// failCheck notes a mistake that fails `config check` and does not keep an agent from starting.
-func (l *loader) failCheck(path, what, mend string) {
-	before := len(l.found)
-	if l.warn(path, what, mend); len(l.found) > before {
-		l.found[before].FailsCheck = true
+// failCheck records a mistake that fails `config check` but does not prevent an agent from
+// starting.
+func (l *loader) failCheck(path, problem, remedy string) {
+	before := len(l.findings)
+	if l.warn(path, problem, remedy); len(l.findings) > before {
+		l.findings[before].FailsCheck = true
 	}
 }
 
-func (l *loader) note(s Severity, path, what, mend string) {
-	for p := path; p != ""; p = parent(p) {
-		if l.bad[p] {
+func (l *loader) addFinding(s Severity, path, problem, remedy string) {
+	for p := path; p != ""; p = parentPath(p) {
+		if l.invalid[p] {
 			return
 		}
 	}
-	file, line := l.cfg.place(l.cfg.where(path))
-	l.found = append(l.found, Finding{File: file, Line: line, Key: path, What: redact.Credentials(what),
-		Mend: redact.Credentials(mend), Severity: s})
+	file, line := l.cfg.resolveLine(l.cfg.lineOf(path))
+	l.findings = append(l.findings, Finding{File: file, Line: line, Key: path, Problem: redact.Credentials(problem),
+		Remedy: redact.Credentials(remedy), Severity: s})
 }
 
-// atLine notes an error at a line of which no value is known.
-func (l *loader) atLine(line int, key, what, mend string) {
+// reportAtLine records an error by line number, for problems that have no parsed value.
+func (l *loader) reportAtLine(line int, key, problem, remedy string) {
 	file := l.file
 	if line < 0 {
-		file, line = l.cfg.place(line)
+		file, line = l.cfg.resolveLine(line)
 	}
-	l.found = append(l.found, Finding{File: file, Line: line, Key: key, What: what, Mend: mend, Severity: Error})
+	l.findings = append(l.findings, Finding{File: file, Line: line, Key: key, Problem: problem, Remedy: remedy, Severity: Error})
 }
 
-// unreadable notes a value that is left at its default.
-func (l *loader) unreadable(path, what, mend string) {
-	l.report(path, what, mend)
-	l.bad[path] = true
+// reportInvalid records an error for a value that cannot be parsed. The key keeps its default.
+func (l *loader) reportInvalid(path, problem, remedy string) {
+	l.reportError(path, problem, remedy)
+	l.invalid[path] = true
 }
 
-var yamlLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
+var yamlErrorPrefix = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
 
-// document returns the top-level mapping of the file.
-func (l *loader) document(content []byte) *yaml.Node {
-	whole := func(line int, what, mend string) *yaml.Node {
-		l.atLine(line, "", what, mend)
+// parseDocument parses the YAML content and returns its top-level mapping, or nil after recording
+// an error.
+func (l *loader) parseDocument(content []byte) *yaml.Node {
+	whole := func(line int, problem, remedy string) *yaml.Node {
+		l.reportAtLine(line, "", problem, remedy)
 		return nil
 	}
-	if len(content) > maxFile {
-		return whole(0, fmt.Sprintf("the file is longer than %d bytes", maxFile), "give the path of a baton.yaml")
+	if len(content) > maxFileSize {
+		return whole(0, fmt.Sprintf("the file is larger than %d bytes", maxFileSize), "specify the path of a baton.yaml")
 	}
-	content = PlainText(content)
-	if line := firstNotUTF8(content); line > 0 {
-		return whole(line, "it is not written in UTF-8",
-			"have your editor save the file as UTF-8, or write this line without letters of your language")
+	content = DecodeText(content)
+	if line := firstInvalidUTF8Line(content); line > 0 {
+		return whole(line, "the file is not valid UTF-8",
+			"save the file as UTF-8, or use only ASCII characters in this line")
 	}
 	dec := yaml.NewDecoder(bytes.NewReader(content))
 	var doc, more yaml.Node
 	switch err := dec.Decode(&doc); {
 	case errors.Is(err, io.EOF):
-		return whole(0, "the file is empty", "make one with `baton init`")
+		return whole(0, "the file is empty", "create one with `baton init`")
 	case err != nil:
-		line := 1 // of which the decoder says nothing
-		if m := yamlLine.FindStringSubmatch(err.Error()); m != nil && m[1] != "" {
+		line := 1 // the decoder omits the line number for line 1
+		if m := yamlErrorPrefix.FindStringSubmatch(err.Error()); m != nil && m[1] != "" {
 			line, _ = strconv.Atoi(m[1])
 		}
-		if at, what, mend := unseen(content, line); at > 0 {
-			return whole(at, what, mend)
+		if at, problem, remedy := findHiddenSyntaxError(content, line); at > 0 {
+			return whole(at, problem, remedy)
 		}
-		return whole(line, "this is no YAML: "+yamlLine.ReplaceAllString(err.Error(), ""),
-			"mend this line or the one before it; indent with spaces")
+		return whole(line, "invalid YAML: "+yamlErrorPrefix.ReplaceAllString(err.Error(), ""),
+			"correct this line or the previous one; indent with spaces")
 	case dec.Decode(&more) == nil:
-		return whole(more.Line, "a second document begins here", "write one file per cluster")
+		return whole(more.Line, "a second YAML document starts here", "use one file per cluster")
 	}
 
-	root := resolve(&doc)
+	root := resolveAlias(&doc)
 	if root.Kind == yaml.DocumentNode && len(root.Content) > 0 {
-		root = resolve(root.Content[0])
+		root = resolveAlias(root.Content[0])
 	}
 	if root.Kind != yaml.MappingNode {
-		if at, what, mend := unseen(content, root.Line); at > 0 {
-			return whole(at, what, mend)
+		if at, problem, remedy := findHiddenSyntaxError(content, root.Line); at > 0 {
+			return whole(at, problem, remedy)
 		}
-		return whole(root.Line, "the file holds no keys", "make one with `baton init`")
+		return whole(root.Line, "the file contains no keys", "create one with `baton init`")
 	}
 
 	return root
 }
 
-// resolve follows an alias to what it stands for.
-func resolve(n *yaml.Node) *yaml.Node {
+// resolveAlias returns the node that a YAML alias refers to, or n itself if it is not an alias.
+func resolveAlias(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode && n.Alias != nil {
 		return n.Alias
 	}
 	return n
 }
 
-// mapping reads the keys of n into the struct v, which stands at path.
-func (l *loader) mapping(n *yaml.Node, v reflect.Value, path string) {
+// decodeMapping decodes the YAML mapping n into the struct v, whose key path is path.
+func (l *loader) decodeMapping(n *yaml.Node, v reflect.Value, path string) {
 	seen := make(map[string]int)
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		name, value := n.Content[i], n.Content[i+1]
-		full := join(path, name.Value)
+		full := joinPath(path, name.Value)
 		if line, twice := seen[name.Value]; twice {
-			l.atLine(name.Line, full, fmt.Sprintf("stands here for a second time, after line %d", line), "keep one of them")
+			l.reportAtLine(name.Line, full, fmt.Sprintf("duplicate key, first set on line %d", line), "keep only one of them")
 			continue
 		}
 		seen[name.Value] = name.Line
-		field, ok := fieldOf(v, name.Value)
+		field, ok := fieldByKey(v, name.Value)
 		if !ok || name.Kind != yaml.ScalarNode {
-			l.atLine(name.Line, full, "there is no such key", l.meant(path, name.Value, v.Type()))
+			l.reportAtLine(name.Line, full, "unknown key", l.suggestKey(path, name.Value, v.Type()))
 			continue
 		}
 		l.cfg.lines[full] = name.Line
-		if value = resolve(value); isNull(value) {
+		if value = resolveAlias(value); isNull(value) {
 			l.empty[full] = true
 			continue
 		}
-		l.value(value, field, full)
+		l.decodeValue(value, field, full)
 	}
 }
 
 func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" }
 
-// value reads one value into v. A key without a value has its default.
-func (l *loader) value(n *yaml.Node, v reflect.Value, path string) {
+// decodeValue decodes one YAML value into v.
+func (l *loader) decodeValue(n *yaml.Node, v reflect.Value, path string) {
 	switch {
 	case v.Type() == reflect.TypeFor[*Server]():
-		// Read last, over the common block.
+		// Server overrides are decoded last, on top of the common server block.
 		if n.Kind != yaml.MappingNode {
-			l.unreadable(path, "holds no keys", "write it like server: {port: 3307}")
+			l.reportInvalid(path, "must be a mapping", "use a value such as server: {port: 3307}")
 			return
 		}
-		l.own = append(l.own, ownServer{node: n, into: v, path: path})
+		l.serverOverrides = append(l.serverOverrides, serverOverride{node: n, into: v, path: path})
 
 	case isBlock(v.Type()):
 		if n.Kind != yaml.MappingNode {
-			l.unreadable(path, "holds no keys", "it is a block of keys: "+names(v.Type(), ", "))
+			l.reportInvalid(path, "must be a mapping", "its valid keys are: "+joinKeyTags(v.Type(), ", "))
 			return
 		}
-		l.mapping(n, v, path)
+		l.decodeMapping(n, v, path)
 
 	case v.Kind() == reflect.Slice && isBlock(v.Type().Elem()):
-		l.blocks(n, v, path)
+		l.decodeBlockList(n, v, path)
 	case v.Kind() == reflect.Slice:
-		l.words(n, v, path)
+		l.decodeStringList(n, v, path)
 	default:
-		l.scalar(n, v, path)
+		l.decodeScalar(n, v, path)
 	}
 }
 
-// blocks reads a list of mappings.
-func (l *loader) blocks(n *yaml.Node, v reflect.Value, path string) {
+// decodeBlockList decodes a list of mappings.
+func (l *loader) decodeBlockList(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.SequenceNode {
-		l.unreadable(path, "is no list", "begin each entry with a dash: - {"+names(v.Type().Elem(), ": …, ")+": …}")
+		l.reportInvalid(path, "must be a list", "start each entry with a dash: - {"+joinKeyTags(v.Type().Elem(), ": …, ")+": …}")
 		return
 	}
 	v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
 	for i, item := range n.Content {
-		entry := at(path, i, "")
+		entry := entryPath(path, i, "")
 		l.cfg.lines[entry] = item.Line
-		if item = resolve(item); item.Kind != yaml.MappingNode {
-			l.unreadable(entry, "holds no keys", "write it like {"+names(v.Type().Elem(), ": …, ")+": …}")
+		if item = resolveAlias(item); item.Kind != yaml.MappingNode {
+			l.reportInvalid(entry, "must be a mapping", "use the form {"+joinKeyTags(v.Type().Elem(), ": …, ")+": …}")
 			continue
 		}
-		l.mapping(item, v.Index(i), entry)
+		l.decodeMapping(item, v.Index(i), entry)
 	}
 }
 
-// words reads a list of texts.
-func (l *loader) words(n *yaml.Node, v reflect.Value, path string) {
+// decodeStringList decodes a list of strings.
+func (l *loader) decodeStringList(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.SequenceNode {
-		mend := "write it as a list"
+		remedy := "use list syntax"
 		if n.Kind == yaml.ScalarNode {
-			mend += ": [" + strings.Join(strings.Fields(n.Value), ", ") + "]"
+			remedy += ": [" + strings.Join(strings.Fields(n.Value), ", ") + "]"
 		}
-		l.unreadable(path, "is no list", mend)
+		l.reportInvalid(path, "must be a list", remedy)
 		return
 	}
 
 	list := make([]string, 0, len(n.Content))
 	for i, item := range n.Content {
-		l.cfg.lines[at(path, i, "")] = item.Line
-		if item = resolve(item); item.Kind != yaml.ScalarNode || isNull(item) {
-			l.unreadable(at(path, i, ""), "is no word", "write plain words, separated by commas")
+		l.cfg.lines[entryPath(path, i, "")] = item.Line
+		if item = resolveAlias(item); item.Kind != yaml.ScalarNode || isNull(item) {
+			l.reportInvalid(entryPath(path, i, ""), "must be a string", "use plain strings, separated by commas")
 			continue
 		}
 		list = append(list, item.Value)
@@ -322,39 +327,39 @@ func (l *loader) words(n *yaml.Node, v reflect.Value, path string) {
 	v.Set(reflect.ValueOf(list))
 }
 
-// scalar reads one plain value.
-func (l *loader) scalar(n *yaml.Node, v reflect.Value, path string) {
-	k, _ := l.table.row(path)
+// decodeScalar decodes one scalar value.
+func (l *loader) decodeScalar(n *yaml.Node, v reflect.Value, path string) {
+	k, _ := l.table.lookup(path)
 	if n.Kind != yaml.ScalarNode {
-		l.unreadable(path, "is no single value", "write it like "+k.Name()+": "+k.sample())
+		l.reportInvalid(path, "must be a single value", "use a value such as "+k.Name()+": "+k.exampleValue())
 		return
 	}
-	if what, mend := k.assign(v, n.Value); what != "" {
-		l.unreadable(path, what, mend)
+	if problem, remedy := k.assign(v, n.Value); problem != "" {
+		l.reportInvalid(path, problem, remedy)
 	}
 }
 
-// ownServer is a node's own server block, kept until the common one is known.
-type ownServer struct {
+// serverOverride is a node's own server block. It is kept until the common block has been decoded.
+type serverOverride struct {
 	node *yaml.Node
 	into reflect.Value
 	path string
 }
 
-// ownServers lays the nodes' own server blocks over the common one.
-func (l *loader) ownServers() {
-	for _, o := range l.own {
+// applyServerOverrides merges each node's own server block into a copy of the common block.
+func (l *loader) applyServerOverrides() {
+	for _, o := range l.serverOverrides {
 		own := *l.cfg
 		block := reflect.ValueOf(&own.Server).Elem()
-		l.mapping(o.node, block, o.path)
-		// What follows from other keys of the block follows from its own.
-		each(block, "server", func(path string, v reflect.Value) {
+		l.decodeMapping(o.node, block, o.path)
+		// Recompute the derived defaults from this node's values.
+		walkValues(block, "server", func(path string, v reflect.Value) {
 			k := l.table[path]
-			if k.from != nil && !l.said(path) && !l.said(o.path+strings.TrimPrefix(path, "server")) {
-				k.assign(v, k.from(&own))
+			if k.deriveDefault != nil && !l.isSet(path) && !l.isSet(o.path+strings.TrimPrefix(path, "server")) {
+				k.assign(v, k.deriveDefault(&own))
 			}
 		})
-		l.absolute(block, "server")
+		l.resolvePaths(block, "server")
 		o.into.Set(reflect.ValueOf(&own.Server))
 	}
 }

@@ -5,47 +5,48 @@ import (
 	"strings"
 )
 
-// Manual writes the table of keys as Markdown that becomes a page of man(1): section 5,
-// baton.yaml.
-func Manual() string {
+// ManPage returns the key reference as Markdown, from which the man page baton.yaml(5) is
+// generated.
+func ManPage() string {
 	var b strings.Builder
-	b.WriteString(manualHead)
-	for _, c := range chapters() {
+	b.WriteString(manPageHeader)
+	for _, c := range keySections() {
 		fmt.Fprintf(&b, "\n# %s\n", strings.ToUpper(c.title))
 		for _, k := range c.keys {
-			fmt.Fprintf(&b, "\n**%s** (%s)\n:   %s\n", k.Path, strings.ReplaceAll(k.written(), "`", ""), k.sentences())
+			fmt.Fprintf(&b, "\n**%s** (%s)\n:   %s\n", k.Path, strings.ReplaceAll(k.typeDescription(), "`", ""), k.fullDescription())
 		}
 	}
-	b.WriteString(manualTail)
+	b.WriteString(manPageFooter)
 	return b.String()
 }
 
-// sentences is all that the table says of a key.
-func (k Key) sentences() string {
-	all := []string{k.prose()}
-	if said := k.defaultProse(); said != "" {
-		all = append(all, "Default: "+said+".")
+// fullDescription returns the complete documentation of a key: its meaning, example, default, range
+// and flags.
+func (k Key) fullDescription() string {
+	all := []string{k.docWithExample()}
+	if text := k.defaultDescription(); text != "" {
+		all = append(all, "Default: "+text+".")
 	}
-	if said := k.bounds(); said != "" {
-		all = append(all, "From "+said+".")
+	if text := k.rangeDescription(); text != "" {
+		all = append(all, "Range: "+text+".")
 	}
-	if k.Same {
-		all = append(all, "The same on all nodes.")
+	if k.SameOnAllNodes {
+		all = append(all, "Must be the same on all nodes.")
 	}
-	if k.Reload {
-		all = append(all, "Taken over on SIGHUP.")
+	if k.Reloadable {
+		all = append(all, "Reloaded on SIGHUP.")
 	}
 	return strings.Join(all, " ")
 }
 
-func (k Key) prose() string {
+func (k Key) docWithExample() string {
 	if k.Example == "" {
 		return k.Doc
 	}
 	return k.Doc + " Example: `" + k.Example + "`."
 }
 
-func (k Key) written() string {
+func (k Key) typeDescription() string {
 	switch {
 	case k.Kind == Choice:
 		return "`" + strings.Join(k.Choices, "`, `") + "`"
@@ -55,19 +56,19 @@ func (k Key) written() string {
 	return string(k.Kind)
 }
 
-func (k Key) bounds() string {
+func (k Key) rangeDescription() string {
 	if k.Min == "" {
 		return ""
 	}
 	return k.Min + " to " + k.Max
 }
 
-func (k Key) defaultProse() string {
+func (k Key) defaultDescription() string {
 	switch {
 	case k.Required != "":
 		return "required"
-	case k.Rule != "":
-		return k.Rule
+	case k.DefaultRule != "":
+		return k.DefaultRule
 	case k.Balanced == "":
 		return ""
 	case k.Fast == k.Balanced && k.Balanced == k.WAN:
@@ -78,7 +79,7 @@ func (k Key) defaultProse() string {
 	return fmt.Sprintf("fast `%s`, balanced `%s`, wan `%s`", k.Fast, k.Balanced, k.WAN)
 }
 
-const manualHead = `# NAME
+const manPageHeader = `# NAME
 
 baton.yaml - configuration of Baton's agent
 
@@ -91,7 +92,7 @@ it. Names of files are relative to the file's own directory.
 A path such as *nodes[].address* is the key *address* of every entry of the list *nodes*.
 `
 
-const manualTail = `
+const manPageFooter = `
 # FILES
 
 */etc/baton/baton.yaml*, */usr/share/doc/baton/examples*

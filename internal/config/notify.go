@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// Notify is who is told what is out of order and when the primary changes.
+// Notify configures the notifications about problems and about changes of the primary.
 type Notify struct {
 	Hold    time.Duration  `key:"hold"`
 	Targets []NotifyTarget `key:"targets"`
 }
 
-// NotifyTarget is one who is told.
+// NotifyTarget is one recipient of notifications.
 type NotifyTarget struct {
 	Name         string   `key:"name"`
 	Kind         string   `key:"kind"`
@@ -31,113 +31,113 @@ type NotifyTarget struct {
 	TLS          TLS      `key:"tls"`
 }
 
-// mailKind is the one kind that is no HTTP request.
+// mailKind is the only kind of target that does not use HTTP.
 const mailKind = "mail"
 
-// NotifySecrets are what one target's files hold.
+// NotifySecrets holds the contents of the secret files of one notification target.
 type NotifySecrets struct{ URL, Secret, Password Secret }
 
 func notifyKeys() []Key {
 	return append([]Key{
-		key("notify.hold", Duration).byDefault("5s").between("0s", "10m").
-			doc("How long something has to be out of order, or in order again, before that is told: what comes and goes within a switch is not. Switches are told at once."),
-		key("notify.targets", Block).
-			doc("Who is told when something is out of order on a node or in the cluster, when it is in order again, and when a switch begins and ends (docs/monitoring.md). One node tells; nothing waits for it."),
-		key("notify.targets[].name", Text).required("give the target a name").like("dba-chat").names("a", "target").
-			doc("Its name in the log and for `baton notify test`."),
-		choice("notify.targets[].kind", "kind of target", "webhook", "slack", "dingtalk", "feishu", "wecom",
-			mailKind).required("write webhook, slack, dingtalk, feishu, wecom or mail").
-			doc("What it is: a webhook that gets JSON, the robot of a chat, or mail."),
-		choice("notify.targets[].least", "severity", "notice", "warning", "critical").byDefault("notice").
-			doc("What is less grave is not told there. A failover's begin is critical, its end a warning; a planned switch is a notice."),
-		key("notify.targets[].url", Text).like("https://alerts.example.com/baton").
-			doc("Where a webhook is. For a chat, whose address is a secret, use url_file."),
-		key("notify.targets[].url_file", File).like("/etc/baton/dingtalk.url").
-			doc("The file that holds the address, on one line, as the chat gives it."),
-		key("notify.targets[].secret_file", File).
-			doc("The file that holds the secret of the signature: of dingtalk (加签), feishu (签名校验) or a webhook (X-Baton-Signature). The others have none."),
-		key("notify.targets[].server", Text).like("smtp.example.com:587").doc("The mail server, with its port."),
-		choice("notify.targets[].security", "way to a mail server", "starttls", "implicit", "none").byDefault("starttls").
-			doc("starttls (mostly port 587 or 25), implicit TLS (mostly 465), or none, for a server on this host."),
-		key("notify.targets[].from", Text).like("baton@example.com").doc("The sender's address."),
-		key("notify.targets[].to", Words).like("[dba@example.com]").doc("Who gets the mail."),
-		key("notify.targets[].user", Text).like("baton").doc("Name for the mail server; empty: no login."),
-		key("notify.targets[].password_file", File).doc("The file that holds that user's password."),
+		newKey("notify.hold", Duration).withDefault("5s").withRange("0s", "10m").
+			withDoc("How long a problem must persist, or stay resolved, before a notification is sent. This suppresses conditions that appear and clear during a failover or switchover. Failovers and switchovers themselves are reported immediately."),
+		newKey("notify.targets", BlockList).
+			withDoc("The recipients of notifications. They are notified when a problem appears or clears on a node or in the cluster, and when a failover or switchover starts and ends (docs/monitoring.md). One node sends the notifications, and no operation waits for them."),
+		newKey("notify.targets[].name", Text).required("give the target a name").withExample("dba-chat").asEntryName("a", "target").
+			withDoc("The target's name in the log and for `baton notify test`."),
+		newChoiceKey("notify.targets[].kind", "target kind", "webhook", "slack", "dingtalk", "feishu", "wecom",
+			mailKind).required("use webhook, slack, dingtalk, feishu, wecom or mail").
+			withDoc("The kind of target: a webhook that receives JSON, a chat bot, or email."),
+		newChoiceKey("notify.targets[].least", "severity", "notice", "warning", "critical").withDefault("notice").
+			withDoc("The minimum severity that is sent to this target. The start of a failover is critical and its end is a warning. A switchover is a notice."),
+		newKey("notify.targets[].url", Text).withExample("https://alerts.example.com/baton").
+			withDoc("The URL of a webhook. For a chat bot, whose URL is a secret, use url_file."),
+		newKey("notify.targets[].url_file", File).withExample("/etc/baton/dingtalk.url").
+			withDoc("The file that contains the URL on one line, as provided by the chat service."),
+		newKey("notify.targets[].secret_file", File).
+			withDoc("The file that contains the signing secret for dingtalk (加签), feishu (签名校验) or a webhook (X-Baton-Signature). The other kinds do not use one."),
+		newKey("notify.targets[].server", Text).withExample("smtp.example.com:587").withDoc("The mail server, with its port."),
+		newChoiceKey("notify.targets[].security", "mail security mode", "starttls", "implicit", "none").withDefault("starttls").
+			withDoc("The encryption of the SMTP connection: starttls (usually port 587 or 25), implicit TLS (usually port 465), or none for a server on this host."),
+		newKey("notify.targets[].from", Text).withExample("baton@example.com").withDoc("The sender's address."),
+		newKey("notify.targets[].to", StringList).withExample("[dba@example.com]").withDoc("The email addresses of the recipients."),
+		newKey("notify.targets[].user", Text).withExample("baton").withDoc("The user name for the mail server. If empty, Baton does not authenticate."),
+		newKey("notify.targets[].password_file", File).withDoc("The file that contains the user's password."),
 	}, tlsKeys("notify.targets[]")...)
 }
 
-func (l *loader) judgeNotify() {
+func (l *loader) validateNotify() {
 	for i, t := range l.cfg.Notify.Targets {
-		block := at("notify.targets", i, "")
+		block := entryPath("notify.targets", i, "")
 		switch t.Kind {
 		case "":
 		case mailKind:
-			l.judgeMail(block, t)
+			l.validateMailTarget(block, t)
 		default:
-			l.judgeHook(block, t)
+			l.validateHTTPTarget(block, t)
 		}
-		l.judgeTLS(block, t.TLS)
+		l.validateTLSPair(block, t.TLS)
 	}
 }
 
-func (l *loader) judgeHook(block string, t NotifyTarget) {
-	l.without(block, "a "+t.Kind+" is no mail", []string{"server", "security", "from", "to", "user", "password_file"})
+func (l *loader) validateHTTPTarget(block string, t NotifyTarget) {
+	l.rejectKeys(block, "applies only to mail targets, and this is a "+t.Kind+" target", []string{"server", "security", "from", "to", "user", "password_file"})
 	switch {
 	case t.URL == "" && t.URLFile == "":
-		l.report(block+".url_file", "is missing", "write the address into a file that only root may read, and name it")
+		l.reportError(block+".url_file", "is missing", "store the URL in a file that only root can read, and specify that file here")
 	case t.URL != "" && t.URLFile != "":
-		l.report(block+".url", "there is url_file, too", "keep one of them")
+		l.reportError(block+".url", "cannot be used together with url_file", "keep only one of them")
 	case t.URL != "" && t.Kind != "webhook":
-		l.report(block+".url", fmt.Sprintf("whoever knows the address of a %s robot can write there", t.Kind),
-			"write it into a file that only root may read, and name that in url_file")
+		l.reportError(block+".url", fmt.Sprintf("the URL of a %s bot is a secret, because it allows posting to the chat", t.Kind),
+			"store it in a file that only root can read, and specify that file in url_file")
 	case t.URL != "":
-		l.check(block+".url", t.URL, urlOf("a webhook", "https://alerts.example.com/baton"))
+		l.applyValidator(block+".url", t.URL, urlValidator("a webhook", "https://alerts.example.com/baton"))
 	}
 	if t.SecretFile != "" && (t.Kind == "slack" || t.Kind == "wecom") {
-		l.report(block+".secret_file", t.Kind+" knows no signature", "remove it: its address is the secret")
+		l.reportError(block+".secret_file", t.Kind+" does not support signatures", "remove this key: the URL itself is the secret")
 	}
 }
 
-func isMailbox(text string) bool {
+func isEmailAddress(text string) bool {
 	a, err := mail.ParseAddress(text)
 	return err == nil && a.Name == ""
 }
 
-func (l *loader) judgeMail(block string, t NotifyTarget) {
-	l.without(block, "mail has no URL", []string{"url", "url_file", "secret_file"})
-	if !isServer(t.Server) {
-		l.report(block+".server", fmt.Sprintf("%q is no mail server", t.Server),
-			"write it with its port, as smtp.example.com:587")
+func (l *loader) validateMailTarget(block string, t NotifyTarget) {
+	l.rejectKeys(block, "does not apply to mail targets", []string{"url", "url_file", "secret_file"})
+	if !isHostPort(t.Server) {
+		l.reportError(block+".server", fmt.Sprintf("%q is not a valid mail server address", t.Server),
+			"include the port, such as smtp.example.com:587")
 	}
-	if !isMailbox(t.From) {
-		l.report(block+".from", fmt.Sprintf("%q is no address of a mail", t.From), "write it as baton@example.com")
+	if !isEmailAddress(t.From) {
+		l.reportError(block+".from", fmt.Sprintf("%q is not a valid email address", t.From), "use a value such as baton@example.com")
 	}
 	if len(t.To) == 0 {
-		l.report(block+".to", "is missing", "write who gets the mail, such as [dba@example.com]")
+		l.reportError(block+".to", "is missing", "specify the recipients, such as [dba@example.com]")
 	}
 	for i, to := range t.To {
-		if !isMailbox(to) {
-			l.report(at(block+".to", i, ""), fmt.Sprintf("%q is no address of a mail", to), "write it as dba@example.com")
+		if !isEmailAddress(to) {
+			l.reportError(entryPath(block+".to", i, ""), fmt.Sprintf("%q is not a valid email address", to), "use a value such as dba@example.com")
 		}
 	}
 
-	l.judgeLogin(block, t.User, t.PasswordFile)
+	l.validateLogin(block, t.User, t.PasswordFile)
 	host, _, _ := net.SplitHostPort(t.Server)
 	if local := host == "localhost" || strings.HasPrefix(host, "127.") || host == "::1"; t.Security == "none" && !local {
 		if t.User != "" {
-			l.report(block+".security", "a password would go over the network as it is", "write security: starttls or implicit")
+			l.reportError(block+".security", "the password would be sent over the network in plain text", "set security: starttls or implicit")
 		} else {
-			l.warn(block+".security", "what goes to "+host+" can be read on the way",
-				"write security: starttls or implicit, or use a server on this host")
+			l.warn(block+".security", "mail sent to "+host+" can be read in transit",
+				"set security: starttls or implicit, or use a server on this host")
 		}
 	}
 }
 
-// without reports keys that have no meaning here.
-func (l *loader) without(block, why string, keys []string) {
+// rejectKeys reports an error for each of the given keys that is set in block.
+func (l *loader) rejectKeys(block, why string, keys []string) {
 	for _, k := range keys {
-		if l.said(block + "." + k) {
-			l.report(block+"."+k, why, "remove it")
+		if l.isSet(block + "." + k) {
+			l.reportError(block+"."+k, why, "remove it")
 		}
 	}
 }

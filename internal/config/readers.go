@@ -4,7 +4,7 @@ import (
 	"time"
 )
 
-// Readers are the virtual addresses that lead clients to replicas.
+// Readers configures the VIPs that route clients to replicas.
 type Readers struct {
 	Addresses []Address     `key:"addresses"`
 	MaxLag    time.Duration `key:"max_lag"`
@@ -13,38 +13,38 @@ type Readers struct {
 
 func readerKeys() []Key {
 	return []Key{
-		key("readers.addresses", Block).same().
-			doc("Virtual addresses that lead clients to replicas, each to one that is well and not too far behind. Several are spread over the replicas."),
-		key("readers.addresses[].address", IP).required("give the virtual address").same().like("10.77.0.60").
-			doc("The address, as in addresses."),
-		key("readers.addresses[].interface", Text).required(
-			"name the interface that binds it, such as interface: eth0").same().like("eth0").
-			doc("The interface that binds it."),
-		key("readers.addresses[].mac", Text).same().like("auto").
-			doc("A link-layer address that moves with it, as in addresses."),
-		key("readers.max_lag", Duration).byDefault("10s").between("1s", "24h").same().
-			doc("A replica that is further behind than that gives its addresses up to another one. It is no finer than timing.beat."),
-		choice("readers.no_replica", "place to lead readers to", ToPrimary, ToNobody).byDefault(ToPrimary).same().
-			doc("Where the addresses are while no replica is well."),
+		newKey("readers.addresses", BlockList).sameOnAllNodes().
+			withDoc("The VIPs that route clients to replicas. Each is assigned to a healthy replica with acceptable lag. Several VIPs are distributed across the replicas."),
+		newKey("readers.addresses[].address", IP).required("specify the VIP").sameOnAllNodes().withExample("10.77.0.60").
+			withDoc("The VIP, in the same form as in addresses."),
+		newKey("readers.addresses[].interface", Text).required(
+			"specify the interface that binds the VIP, such as interface: eth0").sameOnAllNodes().withExample("eth0").
+			withDoc("The interface that binds the VIP."),
+		newKey("readers.addresses[].mac", Text).sameOnAllNodes().withExample("auto").
+			withDoc("A MAC address that moves with the VIP, as in addresses."),
+		newKey("readers.max_lag", Duration).withDefault("10s").withRange("1s", "24h").sameOnAllNodes().
+			withDoc("A replica with more replication lag than this releases its VIPs to another replica. The resolution is limited by timing.beat."),
+		newChoiceKey("readers.no_replica", "fallback for readers", FallbackPrimary, FallbackNone).withDefault(FallbackPrimary).sameOnAllNodes().
+			withDoc("Where the reader VIPs are bound while no replica is healthy."),
 	}
 }
 
-// ReadersHold is for how long a replica keeps its addresses for readers without a word
-// from the primary: three leases, so that they stay while a failover goes on.
-func (c *Config) ReadersHold() time.Duration { return max(3*c.Timing.Lease, 3*time.Second) }
+// ReaderVIPHoldTime returns how long a replica keeps its reader VIPs without a message from the
+// primary. It is three leases and at least 3 s, so that the VIPs stay in place during a failover.
+func (c *Config) ReaderVIPHoldTime() time.Duration { return max(3*c.Timing.Lease, 3*time.Second) }
 
-// judgeReaders: they are addresses like those of the primary, and no node's and not the
-// primary's either.
-func (l *loader) judgeReaders(seen, macs map[string]int) {
+// validateReaders validates the reader VIPs like the primary's VIPs. They must differ from the node
+// addresses and from the primary's VIPs.
+func (l *loader) validateReaders(seen, macs map[string]int) {
 	r := l.cfg.Readers
-	l.judgeVirtual("readers.addresses", r.Addresses, seen, macs)
+	l.validateVIPs("readers.addresses", r.Addresses, seen, macs)
 	for i, a := range r.Addresses {
-		if a.Interface == onLoopback {
-			l.report(at("readers.addresses", i, "interface"), "no endpoint announces addresses for readers to routers",
-				"name an interface of the clients' network")
+		if a.Interface == loopbackInterface {
+			l.reportError(entryPath("readers.addresses", i, "interface"), "reader VIPs cannot be on lo, because no endpoint announces them to routers",
+				"specify an interface of the client network")
 		}
 	}
-	if len(r.Addresses) > 0 && !l.cfg.HasLink() {
-		l.report("readers.addresses", "the primary's agent tells the others which of them has an address, and there are no certificates for that", "add tls: with the files that `baton init` made")
+	if len(r.Addresses) > 0 && !l.cfg.HasPeerTLS() {
+		l.reportError("readers.addresses", "the primary assigns reader VIPs over the peer link, which requires certificates", "add tls: with the files that `baton init` created")
 	}
 }

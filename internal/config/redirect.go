@@ -13,8 +13,8 @@ var destinationKeys = []string{
 	"webhook.body", "webhook.headers", "webhook.then[].body", "zookeeper.encrypted", "zookeeper.servers",
 }
 
-// RedirectedSecrets returns the keys by which next would make this node send a secret to a
-// destination that neither c nor the host's own file names.
+// RedirectedSecrets returns the keys through which next would make this node send a secret to a
+// destination that is neither in c nor in the host's own file.
 func (c *Config) RedirectedSecrets(next *Config) []string {
 	known := []map[string]string{c.secretDestinations()}
 	if file, _ := LoadWith(c.File, Shared{}); file != nil {
@@ -34,19 +34,19 @@ func (c *Config) RedirectedSecrets(next *Config) []string {
 // lists are identified by name.
 func (c *Config) secretDestinations() map[string]string {
 	all := map[string]string{}
-	for _, n := range c.Nodes { // they receive the probe and replication passwords
+	for _, n := range c.Nodes { // all nodes receive the probe and replication passwords
 		all[fmt.Sprintf("nodes[%s].address", n.Name)] = n.Address.String()
 	}
 	values := c.values()
 	for i, e := range c.Endpoints {
 		// Without a keys_file, a cloud endpoint sends the credentials of the instance.
-		if b, _ := c.blockOf(i); b.secret == "" || b.secret != "keys_file" && e.value(b.kind, b.secret).IsZero() {
+		if b, _ := c.endpointKindSpecOf(i); b.secretKey == "" || b.secretKey != "keys_file" && e.fieldValue(b.kind, b.secretKey).IsZero() {
 			continue
 		}
 		for _, x := range values {
-			rest, own := strings.CutPrefix(x.path, at("endpoints", i, "")+".")
-			if own && (x.key.Name() == "url" || slices.Contains(destinationKeys, pattern(rest))) {
-				all[fmt.Sprintf("endpoints[%s].%s", e.Name, rest)] = write(x.v)
+			rest, own := strings.CutPrefix(x.path, entryPath("endpoints", i, "")+".")
+			if own && (x.key.Name() == "url" || slices.Contains(destinationKeys, keyPattern(rest))) {
+				all[fmt.Sprintf("endpoints[%s].%s", e.Name, rest)] = formatValue(x.v)
 			}
 		}
 	}

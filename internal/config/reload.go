@@ -8,48 +8,48 @@ import (
 
 // Change is one key that differs between two configurations.
 type Change struct {
-	Key    string `json:"key"` // nodes[db2].prefer
-	Old    string `json:"old"`
-	New    string `json:"new"`
-	Line   int    `json:"line,omitempty"` // in the new file; 0: the cluster's settings say it, or nobody
-	Reload bool   `json:"reload"`         // can change while the agent runs
-	// Why says why the change was not taken over.
-	Why string `json:"why,omitempty"`
+	Key        string `json:"key"` // nodes[db2].prefer
+	Old        string `json:"old"`
+	New        string `json:"new"`
+	Line       int    `json:"line,omitempty"` // line in the new file; 0 if the key is not set there
+	Reloadable bool   `json:"reload"`         // the key can change without a restart
+	// Reason explains why the change was not applied.
+	Reason string `json:"why,omitempty"`
 }
 
-// String is the change in one line: timing.hang: 3s becomes 2s
+// String formats the change on one line, such as "timing.hang: 3s becomes 2s".
 func (c Change) String() string {
-	s := fmt.Sprintf("%s: %s becomes %s", c.Key, orNothing(c.Old), orNothing(c.New))
-	if c.Why != "" {
-		s += ": " + c.Why
+	s := fmt.Sprintf("%s: %s becomes %s", c.Key, valueOrNothing(c.Old), valueOrNothing(c.New))
+	if c.Reason != "" {
+		s += ": " + c.Reason
 	}
 	return s
 }
 
-func orNothing(s string) string {
+func valueOrNothing(s string) string {
 	if s == "" || s == "[]" {
 		return "nothing"
 	}
 	return s
 }
 
-// Diff returns what changed from old to new, in the order of the new file's
-// keys; keys that only old has come last.
+// Diff returns the changes from old to new, in the order of the new file's keys. Keys that exist
+// only in old come last.
 func Diff(old, new *Config) []Change {
-	before := make(map[string]value)
+	before := make(map[string]configValue)
 	for _, x := range old.values() {
-		before[x.named] = x
+		before[x.namedPath] = x
 	}
 	var changes []Change
 	for _, x := range new.values() {
-		was, had := before[x.named]
-		delete(before, x.named)
-		if had && write(was.v) == write(x.v) {
+		was, had := before[x.namedPath]
+		delete(before, x.namedPath)
+		if had && formatValue(was.v) == formatValue(x.v) {
 			continue
 		}
-		c := Change{Key: x.named, New: x.shown(), Line: max(0, new.where(x.path)), Reload: had && x.key.Reload}
+		c := Change{Key: x.namedPath, New: x.redactedText(), Line: max(0, new.lineOf(x.path)), Reloadable: had && x.key.Reloadable}
 		if had {
-			c.Old = was.shown()
+			c.Old = was.redactedText()
 		} else if c.New == "" || c.New == "[]" {
 			continue
 		}
@@ -57,66 +57,66 @@ func Diff(old, new *Config) []Change {
 	}
 
 	for _, x := range old.values() {
-		if _, gone := before[x.named]; gone && write(x.v) != "" && write(x.v) != "[]" {
-			changes = append(changes, Change{Key: x.named, Old: x.shown()})
+		if _, gone := before[x.namedPath]; gone && formatValue(x.v) != "" && formatValue(x.v) != "[]" {
+			changes = append(changes, Change{Key: x.namedPath, Old: x.redactedText()})
 		}
 	}
 	return changes
 }
 
-// Reload returns what an agent that runs with old runs with after SIGHUP: old
-// with every change of new that is possible at run time. taken are those;
-// refused are the others, each with the reason. Neither old nor new is changed.
-func Reload(old, new *Config) (next *Config, taken, refused []Change) {
+// Reload returns the configuration that an agent running with old uses after SIGHUP: old with every
+// change from new that can be applied at run time. It also returns the applied changes, and the
+// refused ones with their reasons. It modifies neither old nor new.
+func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 	if old.Profile != new.Profile || old.Node != new.Node {
-		return old, nil, refuse(Diff(old, new), "the profile and the node's name are not changed at run time, nor anything with them: restart the agent")
+		return old, nil, markRefused(Diff(old, new), "the profile and the node name cannot be reloaded, so no change was applied: restart the agent")
 	}
 	next = old.clone()
 	next.Shared, next.Before = new.Shared, new.Before
-	wanted := make(map[string]value)
+	wanted := make(map[string]configValue)
 	for _, x := range new.values() {
-		wanted[x.named] = x
+		wanted[x.namedPath] = x
 	}
-	next.lines = next.linesIn(new, wanted)
+	next.lines = next.remapLines(new, wanted)
 	for _, x := range next.values() {
-		w, ok := wanted[x.named]
-		_, said := new.lines[w.path]
-		if ok && x.key.Reload && (said || x.key.Rule == "") {
+		w, ok := wanted[x.namedPath]
+		_, isSet := new.lines[w.path]
+		if ok && x.key.Reloadable && (isSet || x.key.DefaultRule == "") {
 			x.v.Set(w.v)
 		}
 	}
 
-	// What follows from other keys follows from those that are in force.
+	// Recompute the derived defaults from the values that are now active.
 	for _, x := range next.values() {
-		w, ok := wanted[x.named]
-		if _, said := new.lines[w.path]; ok && !said && x.key.from != nil && x.key.Reload {
-			x.key.assign(x.v, x.key.from(next))
+		w, ok := wanted[x.namedPath]
+		if _, isSet := new.lines[w.path]; ok && !isSet && x.key.deriveDefault != nil && x.key.Reloadable {
+			x.key.assign(x.v, x.key.deriveDefault(next))
 		}
 	}
 
-	l := &loader{file: new.File, cfg: next, table: newTable()}
-	if l.judge(); len(l.found.Errors()) > 0 {
-		return old, nil, refuse(Diff(old, new), "together with what cannot change at run time it is impossible: "+
-			l.found.Errors()[0].String())
+	l := &loader{file: new.File, cfg: next, table: newKeyTable()}
+	if l.validate(); len(l.findings.Errors()) > 0 {
+		return old, nil, markRefused(Diff(old, new), "conflicts with settings that cannot be reloaded: "+
+			l.findings.Errors()[0].String())
 	}
-	taken = Diff(old, next)
-	for i, c := range taken {
-		taken[i].Line = max(0, new.where(wanted[c.Key].path))
+	applied = Diff(old, next)
+	for i, c := range applied {
+		applied[i].Line = max(0, new.lineOf(wanted[c.Key].path))
 	}
-	refused = slices.DeleteFunc(Diff(next, new), func(c Change) bool { return c.Reload })
-	return next, taken, refuse(refused, "it is not changed at run time: restart the agent")
+	refused = slices.DeleteFunc(Diff(next, new), func(c Change) bool { return c.Reloadable })
+	return next, applied, markRefused(refused, "this key cannot be reloaded: restart the agent")
 }
 
-func refuse(changes []Change, why string) []Change {
+func markRefused(changes []Change, why string) []Change {
 	for i := range changes {
-		changes[i].Why = why
+		changes[i].Reason = why
 	}
 	return changes
 }
 
-// linesIn says where the new file has what c has: lists may be in another
-// order there.
-func (c *Config) linesIn(new *Config, wanted map[string]value) map[string]int {
+// remapLines returns the line in the new file of each value of c. List entries may be in a
+// different order there.
+func (c *Config) remapLines(new *Config, wanted map[string]configValue) map[string]int {
 	lines := make(map[string]int)
 	for path, line := range new.lines {
 		if !strings.Contains(path, "[") {
@@ -125,20 +125,20 @@ func (c *Config) linesIn(new *Config, wanted map[string]value) map[string]int {
 	}
 
 	for path, line := range c.lines {
-		if strings.HasPrefix(path, "endpoints[") { // they stay as they are, and their blocks say what they are
+		if strings.HasPrefix(path, "endpoints[") { // endpoints are not reloaded, and their kinds are read from these entries
 			lines[path] = line
 		}
 	}
 
 	for _, x := range c.values() {
-		if line, ok := new.lines[wanted[x.named].path]; ok {
+		if line, ok := new.lines[wanted[x.namedPath].path]; ok {
 			lines[x.path] = line
 		}
 	}
 	return lines
 }
 
-// clone copies everything that Reload writes to.
+// clone returns a copy of c that shares none of the data that Reload modifies.
 func (c *Config) clone() *Config {
 	d := *c
 	d.Nodes = slices.Clone(c.Nodes)

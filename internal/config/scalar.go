@@ -12,31 +12,31 @@ import (
 	"time"
 )
 
-// assign sets v to what text says. If it cannot, it returns what is wrong and
-// what to write instead; v is then as before.
-func (k Key) assign(v reflect.Value, text string) (what, mend string) {
+// assign parses text and stores the result in v. On failure it leaves v unchanged and returns the
+// problem and a remedy.
+func (k Key) assign(v reflect.Value, text string) (problem, remedy string) {
 	switch k.Kind {
 	case Duration, Size, Rate, Integer, Ratio:
 		return k.assignNumber(v, text)
-	case YesNo:
-		return k.assignYesNo(v, text)
+	case Boolean:
+		return k.assignBoolean(v, text)
 	case IP:
 		return k.assignIP(v, text)
 	case Choice:
 		if !slices.Contains(k.Choices, text) {
-			return fmt.Sprintf("%q is no %s", text, k.Noun), "use " + orList(k.Choices)
+			return fmt.Sprintf("%q is not a valid %s", text, k.Noun), "use " + joinWithOr(k.Choices)
 		}
 	}
 
 	if strings.ContainsAny(text, "\x00\n\r") {
-		return "the text has more than one line", "write it on one line"
+		return "the value has more than one line", "write it on one line"
 	}
 	v.SetString(text)
 	return "", ""
 }
 
-// number is a value of a kind that has bounds.
-func (k Key) number(text string) (float64, error) {
+// parseNumber parses a value of a numeric kind, such as a duration or a size.
+func (k Key) parseNumber(text string) (float64, error) {
 	switch k.Kind {
 	case Duration:
 		d, err := time.ParseDuration(text)
@@ -54,13 +54,13 @@ func (k Key) number(text string) (float64, error) {
 	return strconv.ParseFloat(text, 64)
 }
 
-func (k Key) assignNumber(v reflect.Value, text string) (what, mend string) {
-	n, err := k.number(text)
+func (k Key) assignNumber(v reflect.Value, text string) (problem, remedy string) {
+	n, err := k.parseNumber(text)
 	if err != nil || math.IsNaN(n) {
-		return k.noNumber(text)
+		return k.explainInvalidNumber(text)
 	}
-	if what, mend = k.outside(text); what != "" {
-		return what, mend
+	if problem, remedy = k.checkRange(text); problem != "" {
+		return problem, remedy
 	}
 	if v.CanFloat() {
 		v.SetFloat(n)
@@ -70,17 +70,18 @@ func (k Key) assignNumber(v reflect.Value, text string) (what, mend string) {
 	return "", ""
 }
 
-// noNumber says what is wrong with a text that is no value of the kind.
-func (k Key) noNumber(text string) (what, mend string) {
+// explainInvalidNumber returns the problem and a remedy for a text that is not a valid value of the
+// key's numeric kind.
+func (k Key) explainInvalidNumber(text string) (problem, remedy string) {
 	n, err := strconv.ParseFloat(text, 64)
 	switch k.Kind {
 	case Duration:
-		what, mend = fmt.Sprintf("%q is no duration", text), "write a number with its unit, ms, s, m or h, such as "+k.sample()
-		if squeezed := spelledOut(text); squeezed != "" {
-			mend = "write " + squeezed
+		problem, remedy = fmt.Sprintf("%q is not a valid duration", text), "use a number with a unit (ms, s, m or h), such as "+k.exampleValue()
+		if abbreviated := abbreviateDuration(text); abbreviated != "" {
+			remedy = "use " + abbreviated
 		}
 		if err == nil {
-			what, mend = text+" needs a unit", "write "+k.withUnit(text, n)
+			problem, remedy = text+" needs a unit", "use "+k.suggestUnit(text, n)
 		}
 
 	case Size, Rate:
@@ -88,32 +89,32 @@ func (k Key) noNumber(text string) (what, mend string) {
 		if k.Kind == Rate {
 			noun, per = "speed", perSecond
 		}
-		return fmt.Sprintf("%q is no %s", text, noun),
-			fmt.Sprintf("write a whole number with its unit, KiB%[1]s, MiB%[1]s or GiB%[1]s, such as %s", per, k.sample())
+		return fmt.Sprintf("%q is not a valid %s", text, noun),
+			fmt.Sprintf("use a whole number with a unit (KiB%[1]s, MiB%[1]s or GiB%[1]s), such as %s", per, k.exampleValue())
 
 	case Integer:
-		return fmt.Sprintf("%q is no whole number", text), "write one, such as " + k.sample()
+		return fmt.Sprintf("%q is not an integer", text), "use an integer such as " + k.exampleValue()
 	case Ratio:
-		what, mend = fmt.Sprintf("%q is no ratio", text), "write one, such as "+k.sample()
+		problem, remedy = fmt.Sprintf("%q is not a valid ratio", text), "use a decimal number such as "+k.exampleValue()
 		if p, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64); err == nil {
-			mend = "write " + strconv.FormatFloat(p/100, 'g', 6, 64)
+			remedy = "use " + strconv.FormatFloat(p/100, 'g', 6, 64)
 		}
 	}
-	return what, mend
+	return problem, remedy
 }
 
-// withUnit guesses which unit was forgotten: the one under which the value is
-// in bounds.
-func (k Key) withUnit(text string, n float64) string {
+// suggestUnit suggests a unit for a duration that has none. It chooses the units with which the
+// value is in range.
+func (k Key) suggestUnit(text string, n float64) string {
 	var fit []string
 	for _, unit := range []string{"ms", "s"} {
-		what, _ := k.outside(text + unit)
-		if _, err := k.number(text + unit); err == nil && n >= 0 && what == "" {
+		problem, _ := k.checkRange(text + unit)
+		if _, err := k.parseNumber(text + unit); err == nil && n >= 0 && problem == "" {
 			fit = append(fit, text+unit)
 		}
 	}
 	if len(fit) == 0 {
-		return "a number with its unit, such as " + k.sample()
+		return "a number with a unit, such as " + k.exampleValue()
 	}
 	if len(fit) == 2 && n >= 50 {
 		fit = fit[:1]
@@ -121,8 +122,9 @@ func (k Key) withUnit(text string, n float64) string {
 	return strings.Join(fit, " or ")
 }
 
-// spelledOut turns "2 sec" into "2s", or returns "".
-func spelledOut(text string) string {
+// abbreviateDuration converts a duration such as "2 sec" into "2s". It returns "" if it does not
+// recognize the text.
+func abbreviateDuration(text string) string {
 	number := strings.TrimRight(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ ")
 	unit := strings.ToLower(strings.TrimSpace(text[len(number):]))
 	short := map[string]string{
@@ -136,9 +138,9 @@ func spelledOut(text string) string {
 	return number + short
 }
 
-// assignYesNo takes every way in which YAML 1.1 writes a truth value but single letters.
-func (k Key) assignYesNo(v reflect.Value, text string) (what, mend string) {
-	mend = "write true or false"
+// assignBoolean accepts every YAML 1.1 spelling of a boolean, except the single letters.
+func (k Key) assignBoolean(v reflect.Value, text string) (problem, remedy string) {
+	remedy = "use true or false"
 	switch strings.ToLower(text) {
 	case "true", "yes", "on":
 		v.SetBool(true)
@@ -147,51 +149,51 @@ func (k Key) assignYesNo(v reflect.Value, text string) (what, mend string) {
 		v.SetBool(false)
 		return "", ""
 	case "y", "1":
-		mend = "write true"
+		remedy = "use true"
 	case "n", "0":
-		mend = "write false"
+		remedy = "use false"
 	}
-	return fmt.Sprintf("%q is neither true nor false", text), mend
+	return fmt.Sprintf("%q is neither true nor false", text), remedy
 }
 
-func (k Key) assignIP(v reflect.Value, text string) (what, mend string) {
+func (k Key) assignIP(v reflect.Value, text string) (problem, remedy string) {
 	a, err := netip.ParseAddr(text)
 	if err == nil {
 		if a.Zone() != "" {
-			return fmt.Sprintf("%q names an interface", text), "write the address without it: " + a.WithZone("").String()
+			return fmt.Sprintf("%q includes an interface (zone)", text), "use only the address: " + a.WithZone("").String()
 		}
 		v.Set(reflect.ValueOf(a.Unmap()))
 		return "", ""
 	}
 	if p, err := netip.ParsePrefix(text); err == nil {
-		return fmt.Sprintf("%q has a prefix length", text), "write the address alone: " + p.Addr().String()
+		return fmt.Sprintf("%q has a prefix length", text), "use only the address: " + p.Addr().String()
 	}
 	if p, err := netip.ParseAddrPort(text); err == nil {
-		return fmt.Sprintf("%q has a port", text), "write the address alone: " + p.Addr().String()
+		return fmt.Sprintf("%q has a port", text), "use only the address: " + p.Addr().String()
 	}
-	return fmt.Sprintf("%q is no IP address", text), "write a number such as 10.77.0.11 or \"fd77::11\", no name"
+	return fmt.Sprintf("%q is not an IP address", text), "use an address such as 10.77.0.11 or \"fd77::11\", not a host name"
 }
 
-// outside judges a value by the bounds of its key.
-func (k Key) outside(text string) (what, mend string) {
-	n, _ := k.number(text)
-	if least, err := k.number(k.Min); err == nil && n < least {
-		return text + " is too little", fmt.Sprintf("write %s to %s", k.Min, k.Max)
+// checkRange verifies that a value is between the minimum and the maximum of its key.
+func (k Key) checkRange(text string) (problem, remedy string) {
+	n, _ := k.parseNumber(text)
+	if least, err := k.parseNumber(k.Min); err == nil && n < least {
+		return text + " is too small", fmt.Sprintf("use a value from %s to %s", k.Min, k.Max)
 	}
-	if most, err := k.number(k.Max); err == nil && n > most {
-		return text + " is too much", fmt.Sprintf("write %s to %s", k.Min, k.Max)
+	if most, err := k.parseNumber(k.Max); err == nil && n > most {
+		return text + " is too large", fmt.Sprintf("use a value from %s to %s", k.Min, k.Max)
 	}
 	return "", ""
 }
 
-// allowsZero reports whether the zero value can be written.
+// allowsZero reports whether zero is within the key's range.
 func (k Key) allowsZero() bool {
-	least, err := k.number(k.Min)
+	least, err := k.parseNumber(k.Min)
 	return err != nil || least <= 0
 }
 
-// sample is a value as it could be written.
-func (k Key) sample() string {
+// exampleValue returns a valid example value in file syntax.
+func (k Key) exampleValue() string {
 	switch {
 	case k.Example != "":
 		return k.Example
@@ -202,15 +204,15 @@ func (k Key) sample() string {
 	case len(k.Choices) > 0:
 		return k.Choices[0]
 	}
-	return map[Kind]string{Duration: "2s", Size: "256MiB", Rate: "50MiB/s", Integer: "1", YesNo: "true", IP: "10.77.0.11",
+	return map[Kind]string{Duration: "2s", Size: "256MiB", Rate: "50MiB/s", Integer: "1", Boolean: "true", IP: "10.77.0.11",
 		File: "/etc/baton/file"}[k.Kind]
 }
 
-// write is the value as it would be written in the file.
-func write(v reflect.Value) string {
+// formatValue formats a value in file syntax.
+func formatValue(v reflect.Value) string {
 	switch x := v.Interface().(type) {
 	case time.Duration:
-		return Short(x)
+		return FormatDuration(x)
 	case netip.Addr:
 		if !x.IsValid() {
 			return ""
@@ -224,8 +226,8 @@ func write(v reflect.Value) string {
 	return fmt.Sprint(v.Interface())
 }
 
-// Short is a duration without the parts that are zero: 1m, not 1m0s.
-func Short(d time.Duration) string {
+// FormatDuration formats a duration without trailing zero units: 1m instead of 1m0s.
+func FormatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
 		s = strings.TrimSuffix(s, "0s")
@@ -236,16 +238,17 @@ func Short(d time.Duration) string {
 	return s
 }
 
-// absolute makes the paths in a block count from the directory of the file.
-func (l *loader) absolute(v reflect.Value, path string) {
-	each(v, path, func(path string, v reflect.Value) {
-		if k, _ := l.table.row(path); k.Kind == File && v.String() != "" && !filepath.IsAbs(v.String()) {
+// resolvePaths resolves the relative file paths in a block against the directory of the
+// configuration file.
+func (l *loader) resolvePaths(v reflect.Value, path string) {
+	walkValues(v, path, func(path string, v reflect.Value) {
+		if k, _ := l.table.lookup(path); k.Kind == File && v.String() != "" && !filepath.IsAbs(v.String()) {
 			v.SetString(filepath.Join(l.cfg.dir, v.String()))
 		}
 	})
 }
 
-func orList(words []string) string {
+func joinWithOr(words []string) string {
 	if len(words) < 2 {
 		return strings.Join(words, "")
 	}

@@ -13,18 +13,18 @@ import (
 	"syscall"
 )
 
-// Secret is a password. However it is printed, logged or encoded, it does not
-// show; only Reveal does. The text is behind a pointer because package fmt does
-// not ask the methods of a value in an unexported field.
+// Secret is a password that is hidden when it is printed, logged or encoded. Only Reveal returns
+// it. The text is stored behind a pointer because package fmt does not call the methods of a value
+// in an unexported field.
 type Secret struct{ text *string }
 
-const hidden = "(secret)"
+const secretPlaceholder = "(secret)"
 
-// NewSecret hides a text.
+// NewSecret wraps text in a Secret.
 func NewSecret(text string) Secret { return Secret{&text} }
 
-// Reveal returns the text, for the server alone; that of the zero Secret is
-// empty.
+// Reveal returns the plain text, which must be used only to authenticate. It returns "" for the
+// zero Secret.
 func (s Secret) Reveal() string {
 	if s.text == nil {
 		return ""
@@ -32,41 +32,41 @@ func (s Secret) Reveal() string {
 	return *s.text
 }
 
-// Format writes a placeholder, whatever the verb.
-func (s Secret) Format(f fmt.State, _ rune) { io.WriteString(f, hidden) }
+// Format writes a placeholder for every format verb.
+func (s Secret) Format(f fmt.State, _ rune) { io.WriteString(f, secretPlaceholder) }
 
 // String returns a placeholder.
-func (s Secret) String() string { return hidden }
+func (s Secret) String() string { return secretPlaceholder }
 
 // MarshalText returns a placeholder.
-func (s Secret) MarshalText() ([]byte, error) { return []byte(hidden), nil }
+func (s Secret) MarshalText() ([]byte, error) { return []byte(secretPlaceholder), nil }
 
 // LogValue returns a placeholder.
-func (s Secret) LogValue() slog.Value { return slog.StringValue(hidden) }
+func (s Secret) LogValue() slog.Value { return slog.StringValue(secretPlaceholder) }
 
-// Passwords are those that this node needs. A witness has that for probes
-// only; an empty one means that the account has none.
+// Passwords holds the passwords that this node needs. Of the database passwords, a witness has only
+// the probe password. An empty password means that the account has no password.
 type Passwords struct {
 	Agent       Secret
 	Replication Secret
 	Probe       Secret
 	Writer      Secret
-	Endpoints   []Secret   // of Config.Endpoints, in that order
-	Neighbors   [][]Secret // of each endpoint's, in that order
+	Endpoints   []Secret   // in the order of Config.Endpoints
+	Neighbors   [][]Secret // the BGP neighbor passwords of each endpoint
 	Notify      []NotifySecrets
-	Store       Secret            // of an external one
-	Login       Secret            // the client secret of OpenID Connect; zero if it cannot be read
-	Prometheus  map[string]Secret // by the name of the check
+	Store       Secret            // for an external store
+	Login       Secret            // the OpenID Connect client secret; zero if unreadable
+	Prometheus  map[string]Secret // by check name
 }
 
-// Hidden are all of them, for what must not show them.
-func (p Passwords) Hidden() []string {
+// ValuesToRedact returns all secrets in plain text, so that the caller can remove them from output.
+func (p Passwords) ValuesToRedact() []string {
 	var all []string
 	secrets := append([]Secret{p.Agent, p.Replication, p.Probe, p.Writer, p.Store, p.Login}, p.Endpoints...)
 	secrets = slices.AppendSeq(secrets, maps.Values(p.Prometheus))
 	for _, s := range p.Endpoints {
-		if _, half, ok := strings.Cut(s.Reveal(), ":"); ok && keysShape.MatchString(s.Reveal()) {
-			secrets = append(secrets, NewSecret(strings.TrimSpace(half))) // of ID:SECRET
+		if _, half, ok := strings.Cut(s.Reveal(), ":"); ok && accessKeysPattern.MatchString(s.Reveal()) {
+			secrets = append(secrets, NewSecret(strings.TrimSpace(half))) // the SECRET part of ID:SECRET
 		}
 	}
 	for _, of := range p.Neighbors {
@@ -87,39 +87,39 @@ func (p Passwords) Hidden() []string {
 func (c *Config) Passwords() (Passwords, Findings) {
 	var p Passwords
 	var found Findings
-	block, s := c.ownBlock()
-	p.Probe = c.secret(&found, block+".probe.password_file", s.Probe.PasswordFile)
-	if !c.Witness() {
-		p.Agent = c.secret(&found, block+".password_file", s.PasswordFile)
+	block, s := c.localServerBlock()
+	p.Probe = c.readSecret(&found, block+".probe.password_file", s.Probe.PasswordFile)
+	if !c.IsWitness() {
+		p.Agent = c.readSecret(&found, block+".password_file", s.PasswordFile)
 		if s.Writer.PasswordFile == s.Probe.PasswordFile {
 			p.Writer = p.Probe
 		} else {
-			p.Writer = c.secret(&found, block+".writer.password_file", s.Writer.PasswordFile)
+			p.Writer = c.readSecret(&found, block+".writer.password_file", s.Writer.PasswordFile)
 		}
-		p.Replication = c.secret(&found, block+".replication.password_file", s.Replication.PasswordFile)
+		p.Replication = c.readSecret(&found, block+".replication.password_file", s.Replication.PasswordFile)
 	}
 
-	p.Store = c.secret(&found, "store.password_file", c.Store.PasswordFile)
+	p.Store = c.readSecret(&found, "store.password_file", c.Store.PasswordFile)
 	p.Endpoints, p.Neighbors = make([]Secret, len(c.Endpoints)), make([][]Secret, len(c.Endpoints))
 	for i, e := range c.Endpoints {
-		b, _ := c.blockOf(i)
-		if !c.LeadsEndpoint(i) {
+		b, _ := c.endpointKindSpecOf(i)
+		if !c.ManagesEndpoint(i) {
 			continue
 		}
-		path := at("endpoints", i, b.kind)
-		if b.secret != "" {
-			p.Endpoints[i] = c.secret(&found, path+"."+b.secret, e.value(b.kind, b.secret).String(), b.holds()...)
+		path := entryPath("endpoints", i, b.kind)
+		if b.secretKey != "" {
+			p.Endpoints[i] = c.readSecret(&found, path+"."+b.secretKey, e.fieldValue(b.kind, b.secretKey).String(), b.secretValidators()...)
 		}
 		for j, n := range e.BGP.Neighbors {
-			p.Neighbors[i] = append(p.Neighbors[i], c.secret(&found, at(path+".neighbors", j, "password_file"), n.PasswordFile,
-				forSession))
+			p.Neighbors[i] = append(p.Neighbors[i], c.readSecret(&found, entryPath(path+".neighbors", j, "password_file"), n.PasswordFile,
+				validateBGPPassword))
 		}
 	}
 
-	p.Login = c.secret(new(Findings), "http.login.secret_file", c.HTTP.Login.SecretFile) // the agent starts without it
+	p.Login = c.readSecret(new(Findings), "http.login.secret_file", c.HTTP.Login.SecretFile) // the agent can start without it
 	p.Prometheus = map[string]Secret{}
 	for i, q := range c.Health.Prometheus {
-		p.Prometheus[q.Name] = c.secret(&found, at("health.prometheus", i, "password_file"), q.PasswordFile)
+		p.Prometheus[q.Name] = c.readSecret(&found, entryPath("health.prometheus", i, "password_file"), q.PasswordFile)
 		if u, err := url.Parse(q.URL); err == nil && q.PasswordFile == "" {
 			password, _ := u.User.Password()
 			p.Prometheus[q.Name] = NewSecret(password)
@@ -131,134 +131,136 @@ func (c *Config) Passwords() (Passwords, Findings) {
 	return p, append(found, bad...).sorted()
 }
 
-// NotifySecrets reads the files of notify.targets, in that order.
+// NotifySecrets reads the secret files of each entry in notify.targets, in order.
 func (c *Config) NotifySecrets() (all []NotifySecrets, found Findings) {
 	for i, t := range c.Notify.Targets {
-		path := at("notify.targets", i, "")
+		path := entryPath("notify.targets", i, "")
 		all = append(all, NotifySecrets{
-			URL:      c.secret(&found, path+".url_file", t.URLFile, isURL),
-			Secret:   c.secret(&found, path+".secret_file", t.SecretFile),
-			Password: c.secret(&found, path+".password_file", t.PasswordFile),
+			URL:      c.readSecret(&found, path+".url_file", t.URLFile, validateURLSecret),
+			Secret:   c.readSecret(&found, path+".secret_file", t.SecretFile),
+			Password: c.readSecret(&found, path+".password_file", t.PasswordFile),
 		})
 	}
 	return all, found
 }
 
-// secret reads what a file holds that a key names; nothing if it names none. What is wrong
-// with the file, or with its content, is found.
-func (c *Config) secret(found *Findings, path, file string, content ...wrong) Secret {
+// readSecret reads the secret in file, which the key at path specifies. It returns the zero Secret
+// if file is empty. It appends problems with the file or its content to found.
+func (c *Config) readSecret(found *Findings, path, file string, content ...valueValidator) Secret {
 	if file == "" {
 		return Secret{}
 	}
-	text, what, mend := readPassword(file)
-	for _, judge := range content {
-		if what == "" {
-			if what, mend = judge(text); what != "" {
-				what = file + " " + what
+	text, problem, remedy := readPassword(file)
+	for _, validate := range content {
+		if problem == "" {
+			if problem, remedy = validate(text); problem != "" {
+				problem = file + " " + problem
 			}
 		}
 	}
-	if what != "" {
-		*found = append(*found, c.finding(path, what, mend))
+	if problem != "" {
+		*found = append(*found, c.newFinding(path, problem, remedy))
 	}
 	return NewSecret(text)
 }
 
-func isURL(text string) (what, mend string) {
+func validateURLSecret(text string) (problem, remedy string) {
 	if strings.HasPrefix(text, "https://") || strings.HasPrefix(text, "http://") {
 		return "", ""
 	}
-	return "holds no URL", "write the address there as the chat gives it, on one line"
+	return "does not contain a URL", "write the URL from the chat service into it, on one line"
 }
 
-// maxSessionPassword is the most that TCP MD5 takes.
-const maxSessionPassword = 80
+// maxBGPPasswordLength is the maximum password length of TCP MD5.
+const maxBGPPasswordLength = 80
 
-func forSession(text string) (what, mend string) {
-	if len(text) <= maxSessionPassword {
+func validateBGPPassword(text string) (problem, remedy string) {
+	if len(text) <= maxBGPPasswordLength {
 		return "", ""
 	}
-	return fmt.Sprintf("holds %d characters", len(text)),
-		fmt.Sprintf("use up to %d: TCP MD5 takes no more", maxSessionPassword)
+	return fmt.Sprintf("contains %d characters", len(text)),
+		fmt.Sprintf("use at most %d, which is the limit of TCP MD5", maxBGPPasswordLength)
 }
 
-var keysShape = regexp.MustCompile(`^\s*[^\s:]+\s*:\s*\S+\s*$`)
+var accessKeysPattern = regexp.MustCompile(`^\s*[^\s:]+\s*:\s*\S+\s*$`)
 
-// holds are the forms that a block's secret has to have: most vendors' keys have one.
-func (b endpointBlock) holds() []wrong {
-	if b.secret != "keys_file" || b.kind == "cloudflare" {
+// secretValidators returns the validators for the secret of this endpoint kind. The access keys of
+// most cloud providers must have the form ID:SECRET.
+func (b endpointKindSpec) secretValidators() []valueValidator {
+	if b.secretKey != "keys_file" || b.kind == "cloudflare" {
 		return nil
 	}
-	return []wrong{func(text string) (what, mend string) {
-		if keysShape.MatchString(text) {
+	return []valueValidator{func(text string) (problem, remedy string) {
+		if accessKeysPattern.MatchString(text) {
 			return "", ""
 		}
-		return "does not hold ID:SECRET on one line", "write the ID of the key there, a colon, and the secret"
+		return "does not contain ID:SECRET on one line", "write the key ID, a colon and the secret into it"
 	}}
 }
 
-// ownBlock is where the file describes this node's server, and the server.
-func (c *Config) ownBlock() (path string, s Server) {
+// localServerBlock returns the key path and the configuration of this node's server.
+func (c *Config) localServerBlock() (path string, s Server) {
 	for i, n := range c.Nodes {
 		if n.Name == c.Node && n.Server != nil {
-			return at("nodes", i, "server"), *n.Server
+			return entryPath("nodes", i, "server"), *n.Server
 		}
 	}
 	return "server", c.Server
 }
 
-// finding is an error at a key of the file. A key of a node's own block that
-// the file does not say is looked for in the common one.
-func (c *Config) finding(path, what, mend string) Finding {
-	if _, said := c.lines[path]; !said && pattern(path) != path {
-		if _, common := c.lines[pattern(path)]; common {
-			path = pattern(path)
+// newFinding returns an error finding for the key at path. If the key belongs to a node's server
+// block but is set only in the common block, the finding points to the common block.
+func (c *Config) newFinding(path, problem, remedy string) Finding {
+	if _, isSet := c.lines[path]; !isSet && keyPattern(path) != path {
+		if _, common := c.lines[keyPattern(path)]; common {
+			path = keyPattern(path)
 		}
 	}
-	file, line := c.place(c.where(path))
-	return Finding{File: file, Line: line, Key: path, What: what, Mend: mend, Severity: Error}
+	file, line := c.resolveLine(c.lineOf(path))
+	return Finding{File: file, Line: line, Key: path, Problem: problem, Remedy: remedy, Severity: Error}
 }
 
-// PasswordFrom reads a password that stands in a file, on one line.
-func PasswordFrom(file string) (Secret, error) {
-	text, what, mend := readPassword(file)
-	if what != "" {
-		return Secret{}, fmt.Errorf("%s; %s", what, mend)
+// ReadPasswordFile reads a password from a file that contains one line.
+func ReadPasswordFile(file string) (Secret, error) {
+	text, problem, remedy := readPassword(file)
+	if problem != "" {
+		return Secret{}, fmt.Errorf("%s; %s", problem, remedy)
 	}
 	return NewSecret(text), nil
 }
 
-// maxPassword is how long a password file may be, in bytes.
-const maxPassword = 4096
+// maxPasswordFileSize is the maximum size of a password file, in bytes.
+const maxPasswordFileSize = 4096
 
-// readPassword returns the one line of a file that not everybody may read.
-func readPassword(file string) (text, what, mend string) {
-	f, err := os.OpenFile(file, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a named pipe must not hang the agent
+// readPassword returns the single line of a password file. It rejects files that all users can
+// access.
+func readPassword(file string) (text, problem, remedy string) {
+	f, err := os.OpenFile(file, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a named pipe must not block the agent
 	if err != nil {
-		return "", fmt.Sprintf("read %s: %s", file, cause(err)), "write the password into it, on one line, with mode 0600"
+		return "", fmt.Sprintf("read %s: %s", file, errorCause(err)), "write the password into it, on one line, with mode 0600"
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	switch {
 	case err != nil:
-		return "", fmt.Sprintf("look at %s: %s", file, cause(err)), "give a file that can be read"
+		return "", fmt.Sprintf("stat %s: %s", file, errorCause(err)), "specify a readable file"
 	case !info.Mode().IsRegular():
-		return "", file + " is no regular file", "give a file that holds the password on one line"
+		return "", file + " is not a regular file", "specify a file that contains the password on one line"
 	case info.Mode().Perm()&0o007 != 0:
-		return "", fmt.Sprintf("everybody on this host may open %s (mode %04o)", file, info.Mode().Perm()),
+		return "", fmt.Sprintf("all users on this host can access %s (mode %04o)", file, info.Mode().Perm()),
 			"chmod 0600 " + file
 	}
 
-	content, err := io.ReadAll(io.LimitReader(f, maxPassword+1))
+	content, err := io.ReadAll(io.LimitReader(f, maxPasswordFileSize+1))
 	if err != nil {
-		return "", fmt.Sprintf("read %s: %s", file, cause(err)), "give a file that can be read"
+		return "", fmt.Sprintf("read %s: %s", file, errorCause(err)), "specify a readable file"
 	}
-	text = strings.TrimRight(string(PlainText(content)), "\r\n")
+	text = strings.TrimRight(string(DecodeText(content)), "\r\n")
 	switch {
 	case text == "":
 		return "", file + " is empty", "write the password into it, on one line"
-	case len(content) > maxPassword, strings.ContainsAny(text, "\r\n\x00"):
-		return "", file + " holds more than one line", "write the password into it, on one line"
+	case len(content) > maxPasswordFileSize, strings.ContainsAny(text, "\r\n\x00"):
+		return "", file + " contains more than one line", "write the password into it, on one line"
 	}
 
 	return text, "", ""

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestASecretDoesNotShow(t *testing.T) {
+func TestSecret_IsNeverPrinted(t *testing.T) {
 	s := NewSecret("hunter2")
 	inner := struct{ hidden Secret }{s}
 	var logged strings.Builder
@@ -29,30 +29,30 @@ func TestASecretDoesNotShow(t *testing.T) {
 	}
 	for _, text := range shown {
 		if strings.Contains(text, "hunter2") || strings.Contains(text, fmt.Sprintf("%x", "hunter2")) {
-			t.Errorf("it shows in %s", text)
+			t.Errorf("the secret is visible in %s", text)
 		}
 	}
 
 	if s.Reveal() != "hunter2" || (Secret{}).Reveal() != "" {
-		t.Error("it is not revealed")
+		t.Error("Reveal returned the wrong text")
 	}
 }
 
-// in returns a good configuration whose files are in a directory.
-func in(t *testing.T, node string) (*Config, string) {
+// configInTempDir returns a valid configuration whose password files are in a temporary directory.
+func configInTempDir(t *testing.T, node string) (*Config, string) {
 	t.Helper()
 	dir := t.TempDir()
-	cfg, found := Parse(filepath.Join(dir, "baton.yaml"), []byte(strings.Replace(good, "node: db1", "node: "+node, 1)))
+	cfg, found := Parse(filepath.Join(dir, "baton.yaml"), []byte(strings.Replace(validConfig, "node: db1", "node: "+node, 1)))
 	if err := found.Err(); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"agent", "repl", "probe"} {
-		put(t, filepath.Join(dir, name+".password"), name+" secret\n", 0o600)
+		writeTestFile(t, filepath.Join(dir, name+".password"), name+" secret\n", 0o600)
 	}
 	return cfg, dir
 }
 
-func put(t *testing.T, file, content string, mode os.FileMode) {
+func writeTestFile(t *testing.T, file, content string, mode os.FileMode) {
 	t.Helper()
 	if err := os.RemoveAll(file); err != nil {
 		t.Fatal(err)
@@ -65,8 +65,8 @@ func put(t *testing.T, file, content string, mode os.FileMode) {
 	}
 }
 
-func TestPasswordsAreReadFromTheirFiles(t *testing.T) {
-	cfg, _ := in(t, "db1")
+func TestPasswords_ReadsFiles(t *testing.T) {
+	cfg, _ := configInTempDir(t, "db1")
 	p, found := cfg.Passwords()
 	if err := found.Err(); err != nil {
 		t.Fatal(err)
@@ -77,8 +77,8 @@ func TestPasswordsAreReadFromTheirFiles(t *testing.T) {
 	}
 }
 
-func TestAWitnessNeedsThePasswordOfProbesOnly(t *testing.T) {
-	cfg, dir := in(t, "w1")
+func TestPasswords_WitnessNeedsOnlyProbe(t *testing.T) {
+	cfg, dir := configInTempDir(t, "w1")
 	for _, name := range []string{"agent", "repl"} {
 		if err := os.Remove(filepath.Join(dir, name+".password")); err != nil {
 			t.Fatal(err)
@@ -90,36 +90,36 @@ func TestAWitnessNeedsThePasswordOfProbesOnly(t *testing.T) {
 	}
 }
 
-func TestPasswordFilesThatAreRefused(t *testing.T) {
+func TestPasswords_RejectsInvalidFiles(t *testing.T) {
 	for name, tt := range map[string]struct {
 		make func(t *testing.T, file string)
 		want string
 	}{
-		"readable by everybody": {func(t *testing.T, f string) { put(t, f, "x\n", 0o644) },
-			"everybody on this host may open FILE (mode 0644); chmod 0600 FILE"},
-		"writable by everybody": {func(t *testing.T, f string) { put(t, f, "x\n", 0o602) },
-			"everybody on this host may open FILE (mode 0602); chmod 0600 FILE"},
+		"readable by everybody": {func(t *testing.T, f string) { writeTestFile(t, f, "x\n", 0o644) },
+			"all users on this host can access FILE (mode 0644); chmod 0600 FILE"},
+		"writable by everybody": {func(t *testing.T, f string) { writeTestFile(t, f, "x\n", 0o602) },
+			"all users on this host can access FILE (mode 0602); chmod 0600 FILE"},
 		"missing": {func(t *testing.T, f string) { mustRemove(t, f) },
 			"read FILE: no such file or directory; write the password into it, on one line, with mode 0600"},
-		"empty": {func(t *testing.T, f string) { put(t, f, "\n", 0o600) },
+		"empty": {func(t *testing.T, f string) { writeTestFile(t, f, "\n", 0o600) },
 			"FILE is empty; write the password into it, on one line"},
-		"two lines": {func(t *testing.T, f string) { put(t, f, "a\nb\n", 0o600) },
-			"FILE holds more than one line; write the password into it, on one line"},
+		"two lines": {func(t *testing.T, f string) { writeTestFile(t, f, "a\nb\n", 0o600) },
+			"FILE contains more than one line; write the password into it, on one line"},
 		"a directory": {func(t *testing.T, f string) {
 			mustRemove(t, f)
 			if err := os.Mkdir(f, 0o700); err != nil {
 				t.Fatal(err)
 			}
-		}, "FILE is no regular file; give a file that holds the password on one line"},
-		"a pipe that nobody writes to": {func(t *testing.T, f string) {
+		}, "FILE is not a regular file; specify a file that contains the password on one line"},
+		"named pipe without a writer": {func(t *testing.T, f string) {
 			mustRemove(t, f)
 			if err := syscall.Mkfifo(f, 0o600); err != nil {
 				t.Fatal(err)
 			}
-		}, "FILE is no regular file; give a file that holds the password on one line"},
+		}, "FILE is not a regular file; specify a file that contains the password on one line"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg, dir := in(t, "db1")
+			cfg, dir := configInTempDir(t, "db1")
 			file := filepath.Join(dir, "repl.password")
 			tt.make(t, file)
 			_, found := cfg.Passwords()

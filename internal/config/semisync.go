@@ -1,7 +1,7 @@
 package config
 
-// ReplaceOldSemiSync returns the remedy for a server with these variables if it has MySQL's old
-// semi-synchronous plugins, which exclude the ones that Baton uses.
+// ReplaceOldSemiSync reports whether the variables show MySQL's old semi-synchronous plugins, which
+// conflict with the ones that Baton uses. It also returns the instructions for replacing them.
 func ReplaceOldSemiSync(flavor string, variables map[string]string) (remedy string, needed bool) {
-	return replacePlugins, oldSemiSync(ServerSeen{Flavor: flavor, Settings: variables})
+	return replacePluginsRemedy, hasOldSemiSyncPlugins(ServerInfo{Flavor: flavor, Settings: variables})
 }

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// hostFile writes a file whose node keeps its state beside it.
-func hostFile(t *testing.T, text string) string {
+// writeHostConfig writes a configuration file whose data_dir is the directory of the file.
+func writeHostConfig(t *testing.T, text string) string {
 	t.Helper()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "baton.yaml")
@@ -21,8 +21,9 @@ func hostFile(t *testing.T, text string) string {
 	return file
 }
 
-// keep has the node of a file keep settings of its cluster.
-func keep(t *testing.T, file string, k Kept) {
+// storeSharedSettings writes the local copy of the cluster settings for the node that file
+// configures.
+func storeSharedSettings(t *testing.T, file string, k StoredSettings) {
 	t.Helper()
 	cfg, found := LoadWith(file, Shared{})
 	if cfg == nil {
@@ -30,10 +31,10 @@ func keep(t *testing.T, file string, k Kept) {
 	}
 	b, err := json.Marshal(k)
 	if err == nil {
-		err = os.MkdirAll(filepath.Dir(cfg.KeptFile()), 0o700)
+		err = os.MkdirAll(filepath.Dir(cfg.StoredSettingsFile()), 0o700)
 	}
 	if err == nil {
-		err = os.WriteFile(cfg.KeptFile(), b, 0o600)
+		err = os.WriteFile(cfg.StoredSettingsFile(), b, 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -49,9 +50,10 @@ func mustLoad(t *testing.T, file string) (*Config, Findings) {
 	return cfg, found
 }
 
-// What a cluster begins with is what its files say: that changes nothing on any node.
-func TestTheClustersPartOfAFileIsWhatTheFileSays(t *testing.T) {
-	files := map[string]string{"rich": rich, "led": led, "hooks": good + "hooks: [{name: tell, command: [/bin/true], before: [handoff]}]\n"}
+// The first cluster settings are taken from the files, so they must not change the configuration of
+// any node.
+func TestSharedText_AsSettingsChangesNothing(t *testing.T) {
+	files := map[string]string{"rich": configWithOptionalBlocks, "led": configWithEndpoints, "hooks": validConfig + "hooks: [{name: tell, command: [/bin/true], before: [handoff]}]\n"}
 	examples, _ := filepath.Glob("testdata/hash/*.yaml")
 	more, _ := filepath.Glob("../../docs/examples/*.yaml")
 	examples = append(examples, more...)
@@ -68,25 +70,25 @@ func TestTheClustersPartOfAFileIsWhatTheFileSays(t *testing.T) {
 
 	for name, text := range files {
 		text = strings.ReplaceAll(text, "\ndata_dir:", "\n# data_dir:")
-		file := hostFile(t, text)
+		file := writeHostConfig(t, text)
 		before, _ := mustLoad(t, file)
 		part, err := before.SharedText()
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		keep(t, file, Kept{Shared: Shared{Version: 1, Text: part}})
+		storeSharedSettings(t, file, StoredSettings{Shared: Shared{Version: 1, Text: part}})
 		after, found := mustLoad(t, file)
 		if d := Diff(before, after); len(d) > 0 || before.Hash() != after.Hash() {
-			t.Errorf("%s: as the cluster's settings\n%s\nthey change %v", name, part, d)
+			t.Errorf("%s: the cluster settings\n%s\nchange %v", name, part, d)
 		}
-		if strings.Contains(found.String(), "does not count") {
+		if strings.Contains(found.String(), "is ignored") {
 			t.Errorf("%s: %s", name, found)
 		}
 	}
 }
 
-func TestTheClustersSettingsCountBeforeTheFile(t *testing.T) {
-	file := hostFile(t, `node: db1
+func TestLoad_SharedSettingsOverrideFile(t *testing.T) {
+	file := writeHostConfig(t, `node: db1
 cluster: shop
 nodes:
   - {name: db1, address: 10.77.0.11, server: {port: 3307}}
@@ -96,7 +98,7 @@ timing: {lease: 2s, obstacle: 1s}
 detection: {failures: 5, recover: 7}
 server: {replication: {password_file: r}, probe: {password_file: p}}
 `)
-	keep(t, file, Kept{Shared: Shared{Version: 7, Text: `# ours
+	storeSharedSettings(t, file, StoredSettings{Shared: Shared{Version: 7, Text: `# ours
 nodes:
   - {name: w1, role: witness, address: 10.77.0.20}
   - {name: db2, address: 10.77.0.12}
@@ -104,7 +106,7 @@ nodes:
 timing:
   lease: 3s
 detection: {failures: 4}
-`}, Before: &Shared{Version: 6, Text: "nodes: [{name: w1, role: witness, address: 10.77.0.20}, " +
+`}, Previous: &Shared{Version: 6, Text: "nodes: [{name: w1, role: witness, address: 10.77.0.20}, " +
 		"{name: db2, address: 10.77.0.12}, {name: db1, address: 10.77.0.11}]\ntiming: {lease: 4s}\n"}})
 	cfg, found := mustLoad(t, file)
 
@@ -113,11 +115,11 @@ detection: {failures: 4}
 		got[r.Key] = r.Value + " from " + r.Source
 	}
 	for key, want := range map[string]string{
-		"timing.lease":           "3s from line 7 of the settings of the cluster, version 7",
+		"timing.lease":           "3s from line 7 of the cluster settings, version 7",
 		"timing.obstacle":        "1s from line 7", // may differ between nodes
-		"detection.failures":     "4 from line 8 of the settings of the cluster, version 7",
+		"detection.failures":     "4 from line 8 of the cluster settings, version 7",
 		"detection.recover":      "7 from line 8",
-		"nodes[db1].server.port": "3307 from line 4", // of this host, though the nodes are the cluster's
+		"nodes[db1].server.port": "3307 from line 4", // a host-only key, although the node list is shared
 		"nodes[db2].prefer":      "0 from default",
 	} {
 		if got[key] != want {
@@ -127,41 +129,42 @@ detection: {failures: 4}
 
 	var warned []string
 	for _, f := range found.Warnings() {
-		if strings.Contains(f.What, "does not count") {
+		if strings.Contains(f.Problem, "is ignored") {
 			warned = append(warned, f.String()[len(file):])
 		}
 	}
-	const mend = "; remove it here, or change it everywhere with `baton config edit`"
+	const remedy = "; remove it here, or change it for all nodes with `baton config edit`"
 	if want := []string{
-		":5: warning: nodes[db2].prefer: 5 does not count: it is 0 by the settings of the cluster, version 7" + mend,
-		":7: warning: timing.lease: 2s does not count: it is 3s by the settings of the cluster, version 7" + mend,
-		":8: warning: detection.failures: 5 does not count: it is 4 by the settings of the cluster, version 7" + mend,
+		":5: warning: nodes[db2].prefer: 5 is ignored: it is set to 0 by the cluster settings, version 7" + remedy,
+		":7: warning: timing.lease: 2s is ignored: it is set to 3s by the cluster settings, version 7" + remedy,
+		":8: warning: detection.failures: 5 is ignored: it is set to 4 by the cluster settings, version 7" + remedy,
 	}; !slices.Equal(warned, want) {
 		t.Errorf("warnings:\n%s\nwant:\n%s", strings.Join(warned, "\n"), strings.Join(want, "\n"))
 	}
 
-	// Only the timing has changed since version 6: both may decide together.
-	if cfg.Before == nil || !slices.Equal(cfg.Akin(cfg.Before), []string{cfg.Before.Rules()}) {
-		t.Errorf("nodes with version 6 are not akin")
+	// Only the timing has changed since version 6, so nodes with either version may decide
+	// together.
+	if cfg.Before == nil || !slices.Equal(cfg.CompatibleRuleHashes(cfg.Before), []string{cfg.Before.RulesHash()}) {
+		t.Errorf("version 6 is not reported as compatible")
 	}
 	other, found := LoadWith(file, Shared{Version: 8, Text: cfg.Shared.Text + "durability: {mode: async}\n"})
-	if other == nil || len(cfg.Akin(other)) != 0 {
-		t.Errorf("nodes of another durability are akin: %v", found)
+	if other == nil || len(cfg.CompatibleRuleHashes(other)) != 0 {
+		t.Errorf("a different durability mode is reported as compatible: %v", found)
 	}
 }
 
-func TestWhatDoesNotBelongToTheCluster(t *testing.T) {
-	file := hostFile(t, good)
+func TestLoadWith_RejectsInvalidSharedSettings(t *testing.T) {
+	file := writeHostConfig(t, validConfig)
 	for text, want := range map[string]string{
-		"node: db2":                                                  "new settings:1: node: belongs to each host, not to the cluster; remove it here, and write it in the host's own baton.yaml",
-		"hooks:\n  - name: x\n    command: [rm]":                     "new settings:3: hooks[].command: belongs to each host",
-		"nodes: [{name: db1, server: {port: 1}}]":                    "nodes[].server: belongs to each host",
-		"server: {port: 1}":                                          "server: belongs to each host",
-		"timing:\n  lease: 3":                                        "new settings:2: timing.lease: 3 needs a unit; write 3s",
-		"timing:\n  leese: 3s":                                       "new settings:2: timing.leese: there is no such key",
-		"timing: {lease: 3s}\ntiming: {lease: 4s}":                   "new settings:2: timing: stands here for a second time, after line 1",
-		"timing:\n\tlease: 3s":                                       "new settings:2: it is indented with a tab",
-		"endpoints: [{name: x, etcd: {password_file: /etc/shadow}}]": "endpoints[].etcd.password_file: belongs to each host",
+		"node: db2":                                                  "new settings:1: node: is a per-host setting and cannot be set for the cluster; remove it here, and set it in the host's own baton.yaml",
+		"hooks:\n  - name: x\n    command: [rm]":                     "new settings:3: hooks[].command: is a per-host setting",
+		"nodes: [{name: db1, server: {port: 1}}]":                    "nodes[].server: is a per-host setting",
+		"server: {port: 1}":                                          "server: is a per-host setting",
+		"timing:\n  lease: 3":                                        "new settings:2: timing.lease: 3 needs a unit; use 3s",
+		"timing:\n  leese: 3s":                                       "new settings:2: timing.leese: unknown key",
+		"timing: {lease: 3s}\ntiming: {lease: 4s}":                   "new settings:2: timing: duplicate key, first set on line 1",
+		"timing:\n\tlease: 3s":                                       "new settings:2: the line is indented with a tab",
+		"endpoints: [{name: x, etcd: {password_file: /etc/shadow}}]": "endpoints[].etcd.password_file: is a per-host setting",
 	} {
 		cfg, found := LoadWith(file, Shared{Text: text})
 		if cfg != nil || !strings.Contains(found.Err().Error(), want) {
@@ -170,7 +173,7 @@ func TestWhatDoesNotBelongToTheCluster(t *testing.T) {
 	}
 }
 
-func TestOneKeyIsSetAndTheRestStaysAsItIsWritten(t *testing.T) {
+func TestSetShared_PreservesOtherText(t *testing.T) {
 	const text = `# of the shop
 nodes:
   - {name: db1, address: 10.77.0.11} # in the cellar
@@ -193,11 +196,11 @@ timing:
 		}
 	}
 	for key, want := range map[string]string{
-		"":                  "no name of a key",
-		"Timing Lease":      "no name of a key",
-		"nodes.prefer":      "name the entry",
+		"":                  "not a valid key",
+		"Timing Lease":      "not a valid key",
+		"nodes.prefer":      "specify the entry",
 		"nodes[db9].prefer": "nodes has no entry db9",
-		"nodes[db1]":        "name a key of it",
+		"nodes[db1]":        "specify a key of the entry",
 	} {
 		if _, err := SetShared(text, key, "1"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", key, err, want)
@@ -205,14 +208,14 @@ timing:
 	}
 }
 
-func TestOtherNodesAreSet(t *testing.T) {
-	cfg := mustParse(t, good)
+func TestSetSharedNodes_ReplacesNodeList(t *testing.T) {
+	cfg := mustParse(t, validConfig)
 	const text = "nodes:\n  - {name: db1, address: 10.77.0.11} # in the cellar\n  - {name: gone, address: 10.77.0.99}\ntiming: {lease: 3s}\n"
 	got, err := SetSharedNodes(text, cfg.Nodes)
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, found := LoadWith(hostFile(t, good), Shared{Text: got})
+	next, found := LoadWith(writeHostConfig(t, validConfig), Shared{Text: got})
 	if next == nil || next.Timing.Lease != 3*time.Second || !strings.Contains(got, "in the cellar") || strings.Contains(got, "gone") {
 		t.Fatalf("%v\n%s", found, got)
 	}
@@ -223,8 +226,8 @@ func TestOtherNodesAreSet(t *testing.T) {
 	}
 }
 
-func TestWhatNewSettingsChangeOnAHost(t *testing.T) {
-	file := hostFile(t, good)
+func TestPreviewShared_ReportsChanges(t *testing.T) {
+	file := writeHostConfig(t, validConfig)
 	cfg, _ := mustLoad(t, file)
 	text, err := cfg.SharedText()
 	for key, value := range map[string]string{"timing.lease": "3s", "timing.hang": "5s"} {
@@ -235,18 +238,18 @@ func TestWhatNewSettingsChangeOnAHost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, changes, found := cfg.Become(Shared{Text: text})
+	next, changes, found := cfg.PreviewShared(Shared{Text: text})
 	if next == nil {
 		t.Fatal(found.Err())
 	}
 	reload := map[string]bool{}
 	for _, c := range changes {
-		reload[c.Key] = c.Why == ""
+		reload[c.Key] = c.Reason == ""
 	}
 	if now, there := reload["timing.hang"]; !there || !now {
-		t.Errorf("timing.hang can change at run time: %v", changes)
+		t.Errorf("timing.hang should be reloadable: %v", changes)
 	}
 	if now, there := reload["timing.lease"]; !there || now {
-		t.Errorf("timing.lease needs a restart: %v", changes)
+		t.Errorf("timing.lease should require a restart: %v", changes)
 	}
 }

@@ -12,87 +12,88 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// Row is one key with its value in force, for `baton config show`.
+// Row is one key with its effective value, as printed by `baton config show`.
 type Row struct {
 	Key    string `json:"key"`
 	Value  string `json:"value"`
-	Source string `json:"source"` // "line 12", "line 3 of the settings of the cluster, version 7", "profile fast", "lease / 4", "default"
+	Source string `json:"source"` // "line 12", "line 3 of the cluster settings, version 7", "profile fast", "lease / 4", "default"
 	Doc    string `json:"doc"`
 }
 
-// Rows returns every key with its value and where that comes from, in the
-// order of the documentation. Secrets are in files, whose names are shown.
+// Rows returns every key with its value and the source of that value, in the order of the
+// documentation. For secrets, it shows only the file names.
 func (c *Config) Rows() []Row {
 	var rows []Row
 	for _, x := range c.values() {
 		source := "default"
-		line, said := c.lines[x.path]
+		line, isSet := c.lines[x.path]
 		switch {
 		case x.v.IsZero() && !x.key.allowsZero():
-			continue // it does not apply
-		case said:
-			source = c.onLine(line)
-		case strings.HasPrefix(pattern(x.path), "server.") && strings.HasPrefix(x.path, "nodes["):
-			continue // as in the common block
-		case x.key.Rule != "":
-			source = x.key.Rule
+			continue // the key does not apply
+		case isSet:
+			source = c.describeLine(line)
+		case strings.HasPrefix(keyPattern(x.path), "server.") && strings.HasPrefix(x.path, "nodes["):
+			continue // inherited from the common block
+		case x.key.DefaultRule != "":
+			source = x.key.DefaultRule
 		case x.key.Fast != x.key.Balanced || x.key.Balanced != x.key.WAN:
 			source = "profile " + string(c.Profile)
 		}
-		rows = append(rows, Row{Key: x.named, Value: x.shown(), Source: source, Doc: x.key.Doc})
+		rows = append(rows, Row{Key: x.namedPath, Value: x.redactedText(), Source: source, Doc: x.key.Doc})
 	}
 	return rows
 }
 
-// value is one single value of a Config.
-type value struct {
-	path  string // nodes[1].role
-	named string // nodes[db2].role
-	key   Key
-	v     reflect.Value
+// configValue is one scalar or string list of a Config, with its path and key definition.
+type configValue struct {
+	path      string // nodes[1].role
+	namedPath string // nodes[db2].role
+	key       Key
+	v         reflect.Value
 }
 
-// shown is the value for output and logs: without credentials that were written into it.
-func (x value) shown() string { return redact.Credentials(write(x.v)) }
+// redactedText returns the value for output and logs, with inline credentials removed.
+func (x configValue) redactedText() string { return redact.Credentials(formatValue(x.v)) }
 
-// values are all single values, in the order of the file.
-func (c *Config) values() []value {
-	var all []value
-	t := newTable()
-	each(reflect.ValueOf(c).Elem(), "", func(path string, v reflect.Value) {
-		if k, ok := t.row(path); ok && c.applies(path) {
-			all = append(all, value{path: path, named: c.named(path), key: k, v: v})
+// values returns all scalars and string lists of the configuration, in field order.
+func (c *Config) values() []configValue {
+	var all []configValue
+	t := newKeyTable()
+	walkValues(reflect.ValueOf(c).Elem(), "", func(path string, v reflect.Value) {
+		if k, ok := t.lookup(path); ok && c.applies(path) {
+			all = append(all, configValue{path: path, namedPath: c.withEntryNames(path), key: k, v: v})
 		}
 	})
 	return all
 }
 
-// applies reports whether a key has a meaning here: of an endpoint, its own kind's do.
+// applies reports whether a key is relevant in this configuration. For an endpoint, only the keys
+// of its own kind are relevant.
 func (c *Config) applies(path string) bool {
 	if !strings.HasPrefix(path, "endpoints[") {
 		return true
 	}
 	for i := range c.Endpoints {
-		rest, its := strings.CutPrefix(path, at("endpoints", i, "")+".")
+		rest, inEndpoint := strings.CutPrefix(path, entryPath("endpoints", i, "")+".")
 		block, _, inside := strings.Cut(rest, ".")
-		if its && inside {
-			return block == c.KindOf(i)
+		if inEndpoint && inside {
+			return block == c.EndpointKindOf(i)
 		}
 	}
 	return true
 }
 
-// named writes a node's name in place of its place in the list, so that a
-// reordered list is no change.
-func (c *Config) named(path string) string {
+// withEntryNames replaces the list index in a path with the node name or the VIP, so that
+// reordering a list does not count as a change.
+func (c *Config) withEntryNames(path string) string {
 	for i, n := range c.Nodes {
-		if rest, ok := strings.CutPrefix(path, at("nodes", i, "")); ok {
+		if rest, ok := strings.CutPrefix(path, entryPath("nodes", i, "")); ok {
 			return "nodes[" + string(n.Name) + "]" + rest
 		}
 	}
 	for list, all := range map[string][]Address{"addresses": c.Addresses, "readers.addresses": c.Readers.Addresses} {
 		for i, a := range all {
-			if rest, ok := strings.CutPrefix(path, at(list, i, "")); ok {
+			if rest, ok := strings.CutPrefix(path, entryPath(list, i, "")); ok {
 				return list + "[" + a.Address.String() + "]" + rest
 			}
 		}
@@ -100,17 +101,17 @@ func (c *Config) named(path string) string {
 	return path
 }
 
-// YAML writes the configuration in force, every default included, in a form
-// that Parse reads. Credentials that were written into a value are replaced.
+// YAML returns the effective configuration, including all defaults, in a form that Parse accepts.
+// Inline credentials are redacted.
 func (c *Config) YAML() ([]byte, error) {
-	b, err := yaml.Marshal(c.tree())
+	b, err := yaml.Marshal(c.yamlTree())
 	if err != nil {
-		return nil, fmt.Errorf("write the configuration of %s as YAML: %w", c.Cluster, err)
+		return nil, fmt.Errorf("encode the configuration of %s as YAML: %w", c.Cluster, err)
 	}
 	return b, nil
 }
 
-// String is the configuration in force as YAML. There are no secrets in it.
+// String returns the effective configuration as YAML. It contains no secrets.
 func (c *Config) String() string {
 	b, err := c.YAML()
 	if err != nil {
@@ -119,31 +120,33 @@ func (c *Config) String() string {
 	return string(b)
 }
 
-// MarshalJSON writes the configuration in force with the keys of the file;
-// durations as text. There are no secrets in it.
+// MarshalJSON encodes the effective configuration with the keys of the file and with durations as
+// strings. It contains no secrets.
 func (c *Config) MarshalJSON() ([]byte, error) {
 	var plain map[string]any
-	if err := c.tree().Decode(&plain); err != nil {
-		return nil, fmt.Errorf("write the configuration of %s as JSON: %w", c.Cluster, err)
+	if err := c.yamlTree().Decode(&plain); err != nil {
+		return nil, fmt.Errorf("encode the configuration of %s as JSON: %w", c.Cluster, err)
 	}
 	return json.Marshal(plain)
 }
 
-// tree is the configuration as YAML, without what is empty and what does not apply.
-func (c *Config) tree() *yaml.Node {
+// yamlTree returns the configuration as a YAML tree, without empty values and keys that do not
+// apply.
+func (c *Config) yamlTree() *yaml.Node {
 	root := &yaml.Node{Kind: yaml.MappingNode}
 	blocks := map[string]*yaml.Node{"": root}
 	for _, x := range c.values() {
-		if leaf := x.node(); leaf != nil {
-			hang(blocks, x.path, leaf)
+		if leaf := x.yamlNode(); leaf != nil {
+			insertAtPath(blocks, x.path, leaf)
 		}
 	}
 	return root
 }
 
-// hang puts a node where its path says, and makes the blocks and lists on the way there.
-func hang(blocks map[string]*yaml.Node, path string, n *yaml.Node) {
-	above := parent(path)
+// insertAtPath inserts n into the YAML tree at path, and creates the missing parent mappings and
+// lists.
+func insertAtPath(blocks map[string]*yaml.Node, path string, n *yaml.Node) {
+	above := parentPath(path)
 	block := blocks[above]
 	if block == nil {
 		block = &yaml.Node{Kind: yaml.MappingNode}
@@ -151,40 +154,40 @@ func hang(blocks map[string]*yaml.Node, path string, n *yaml.Node) {
 			block.Kind = yaml.SequenceNode
 		}
 		blocks[above] = block
-		hang(blocks, above, block)
+		insertAtPath(blocks, above, block)
 	}
 	if block.Kind == yaml.MappingNode {
-		block.Content = append(block.Content, quoted(strings.TrimPrefix(path[len(above):], ".")))
+		block.Content = append(block.Content, stringNode(strings.TrimPrefix(path[len(above):], ".")))
 	}
 	block.Content = append(block.Content, n)
 }
 
-// node is the value as YAML; nil if it is empty.
-func (x value) node() *yaml.Node {
+// yamlNode returns the value as a YAML node, or nil if the value is empty.
+func (x configValue) yamlNode() *yaml.Node {
 	words, list := x.v.Interface().([]string)
-	text := x.shown()
+	text := x.redactedText()
 	switch {
 	case list && len(words) == 0, !list && text == "", x.v.IsZero() && !x.key.allowsZero():
 		return nil
 	case list:
 		all := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
 		for _, w := range words {
-			all.Content = append(all.Content, quoted(redact.Credentials(w)))
+			all.Content = append(all.Content, stringNode(redact.Credentials(w)))
 		}
 		return all
 	case x.v.Kind() == reflect.String || x.key.Kind == IP:
-		return quoted(text)
+		return stringNode(text)
 	}
 	return &yaml.Node{Kind: yaml.ScalarNode, Value: text}
 }
 
-// quoted is a text that is read back as text.
-func quoted(s string) *yaml.Node {
+// stringNode returns a YAML node that is always parsed back as a string.
+func stringNode(s string) *yaml.Node {
 	n := &yaml.Node{}
 	n.SetString(s)
 	n.Tag = "!!str"
 	return n
 }
 
-// Witness reports whether this node has no server.
-func (c *Config) Witness() bool { return c.Self().Role == cluster.WitnessRole }
+// RoleWitness reports whether this node is a witness, which has no database server.
+func (c *Config) IsWitness() bool { return c.Self().Role == cluster.WitnessRole }

@@ -7,28 +7,28 @@ import (
 	"strings"
 )
 
-// Bytes is a size. It is written with its unit: 256MiB.
+// Bytes is a size in bytes. It is written with a unit, such as 256MiB.
 type Bytes int64
 
-// Speed is a number of bytes in a second. It is written with its unit: 50MiB/s.
+// Speed is a rate in bytes per second. It is written with a unit, such as 50MiB/s.
 type Speed int64
 
 const perSecond = "/s"
 
-func (b Bytes) String() string { return sizeText(int64(b)) }
+func (b Bytes) String() string { return formatSize(int64(b)) }
 
 func (s Speed) String() string {
 	if s == 0 {
 		return "0"
 	}
-	return sizeText(int64(s)) + perSecond
+	return formatSize(int64(s)) + perSecond
 }
 
-// sizeUnits are the units of a size, the biggest first.
+// sizeUnits returns the size units, largest first.
 func sizeUnits() []string { return []string{"TiB", "GiB", "MiB", "KiB"} }
 
-// sizeText writes a size in the biggest unit of which it is a whole number.
-func sizeText(n int64) string {
+// formatSize formats a size in the largest unit that gives a whole number.
+func formatSize(n int64) string {
 	if n == 0 {
 		return "0"
 	}
@@ -40,7 +40,7 @@ func sizeText(n int64) string {
 	return fmt.Sprintf("%dB", n)
 }
 
-// parseSize reads a whole number and its unit; 0 needs none.
+// parseSize parses a whole number followed by a unit. The value 0 needs no unit.
 func parseSize(text string) (int64, error) {
 	if text == "0" {
 		return 0, nil
@@ -54,7 +54,7 @@ func parseSize(text string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(number, 10, 64)
 	if err != nil || n < 0 || n > math.MaxInt64/one {
-		return 0, fmt.Errorf("%q is no size", text)
+		return 0, fmt.Errorf("%q is not a valid size", text)
 	}
 	return n * one, nil
 }
@@ -65,7 +65,7 @@ func parseSpeed(text string) (int64, error) {
 	}
 	size, ok := strings.CutSuffix(text, perSecond)
 	if !ok {
-		return 0, fmt.Errorf("%q is no speed", text)
+		return 0, fmt.Errorf("%q is not a valid speed", text)
 	}
 	return parseSize(size)
 }

@@ -4,143 +4,143 @@ import "path/filepath"
 
 func identityKeys() []Key {
 	return []Key{
-		key("node", Text).required("write the name of the node that this file is for, one of nodes:").like("db1").
-			doc("The node that this file is for. It is the only key in which the files of a cluster differ."),
-		key("cluster", Text).required("give the cluster a name, such as cluster: shop").same().like("shop").
-			fits(nameShape.MatchString, "is no name for a cluster", nameMend).
-			doc("Name of the cluster: lower-case letters, digits and dashes, at most 32. It is part of the names of everything that Baton puts on a host."),
-		choice("profile", "profile", string(Tight), string(Fast), string(Balanced), string(WAN)).byDefault(string(Balanced)).same().
-			doc("The set of defaults: short for one quiet LAN and hosts with processor time to spare, fast for one quiet LAN, balanced for one LAN, wan for nodes in several sites.",
-				"It sets the lease, the timing of the embedded store, the probes and the hang limit; any of them can be set beside it."),
-		choice("mode", "mode", "active", "observe").byDefault("active").
-			doc("observe: watch, explain what would be done, and change nothing, as before taking over a running cluster. May differ between nodes: one that observes among active ones is never promoted, and its acknowledgement does not count."),
-		key("data_dir", File).byDefault("/var/lib/baton").
-			doc("Where this node keeps its state, and the data of its member of the embedded store. Put it on a disk that the database does not use."),
-		key("run_dir", File).byDefault("/run/baton").
-			doc("Where the unix socket for administration (`<cluster>.sock`) and the lock file are."),
+		newKey("node", Text).required("specify which entry of nodes: this file is for").withExample("db1").
+			withDoc("The name of the node that this file is for. It is the only key that differs between the files of a cluster."),
+		newKey("cluster", Text).required("give the cluster a name, such as cluster: shop").sameOnAllNodes().withExample("shop").
+			withFormat(namePattern.MatchString, "is not a valid cluster name", nameRemedy).
+			withDoc("The name of the cluster: at most 32 lower-case letters, digits and dashes. Baton includes it in the name of everything that it creates on a host."),
+		newChoiceKey("profile", "profile", string(ShortProfile), string(Fast), string(Balanced), string(WAN)).withDefault(string(Balanced)).sameOnAllNodes().
+			withDoc("The set of defaults: short for a quiet LAN and hosts with spare CPU time, fast for a quiet LAN, balanced for any LAN, wan for nodes in several sites.",
+				"The profile sets the lease, the timing of the embedded store, the probe intervals and the hang limit. You can override each of them."),
+		newChoiceKey("mode", "mode", "active", "observe").withDefault("active").
+			withDoc("In observe mode, the agent monitors the cluster and explains what it would do, but changes nothing. Use it before taking over a running cluster. The mode may differ between nodes: an observing node among active ones is never promoted, and its acknowledgements do not count."),
+		newKey("data_dir", File).withDefault("/var/lib/baton").
+			withDoc("The directory for this node's state and the data of its embedded store member. Put it on a disk that the database does not use."),
+		newKey("run_dir", File).withDefault("/run/baton").
+			withDoc("The directory for the administration socket (`<cluster>.sock`) and the lock file."),
 	}
 }
 
 func nodeKeys() []Key {
 	return []Key{
-		key("nodes", Block).required("list every node; three are the least, one of them may be a witness").same().
-			doc("The members of the cluster. Three are the least: a majority must be left when one is lost."),
-		key("nodes[].name", Text).required("give the node a name").same().like("db1").names("a", "node").
-			doc("Name of the node, unique in the cluster: lower-case letters, digits and dashes, at most 32."),
-		choice("nodes[].role", "role", "data", "witness").byDefault("data").same().
-			doc("data: has a database server. witness: has none, observes and votes."),
-		key("nodes[].address", IP).required("give the address that the other nodes reach it at").same().like("10.77.0.11").
-			once("give every node its own address").
-			doc("Its own fixed address, for replication, the embedded store and probes. Not a name: a failover must not wait for DNS."),
-		key("nodes[].site", Text).same().reload().like("a").
-			doc("Its data centre. After a failure the primary's own site is preferred, then the order of sites. Nodes without one are together in a site of their own. See also durability.across_sites."),
-		key("nodes[].prefer", Integer).byDefault("0").between("-1000", "1000").same().reload().
-			doc("Among equally good candidates of one site the highest becomes primary. No failover loses data for it."),
-		key("nodes[].never", YesNo).byDefault("false").same().reload().
-			doc("Never promote this node, whatever happens: for backup and reporting servers."),
-		key("nodes[].server", Override).doc("Keys of server: that differ on this node.").like("{port: 3307}"),
-		key("sites", Words).same().reload().like("[a, b, cloud]").once("name every site once").
-			doc("The sites in order of preference, nearest first. Needed only if nodes have a site."),
+		newKey("nodes", BlockList).required("list all nodes; at least three are required, and one of them may be a witness").sameOnAllNodes().
+			withDoc("The members of the cluster. At least three are required, so that a quorum remains when one is lost."),
+		newKey("nodes[].name", Text).required("give the node a name").sameOnAllNodes().withExample("db1").asEntryName("a", "node").
+			withDoc("The name of the node, unique in the cluster: at most 32 lower-case letters, digits and dashes."),
+		newChoiceKey("nodes[].role", "role", "data", "witness").withDefault("data").sameOnAllNodes().
+			withDoc("A data node has a database server. A witness has no server and only monitors and votes."),
+		newKey("nodes[].address", IP).required("specify the address at which the other nodes reach this node").sameOnAllNodes().withExample("10.77.0.11").
+			unique("use a different address for each node").
+			withDoc("The node's fixed IP address, used for replication, the embedded store and probes. Host names are not allowed, because a failover must not depend on DNS."),
+		newKey("nodes[].site", Text).sameOnAllNodes().reloadable().withExample("a").
+			withDoc("The node's data centre. A failover prefers the site of the old primary, and then follows the order in sites. Nodes without a site form one site together. See also durability.across_sites."),
+		newKey("nodes[].prefer", Integer).withDefault("0").withRange("-1000", "1000").sameOnAllNodes().reloadable().
+			withDoc("Among equally good candidates in one site, the node with the highest value becomes primary. A failover never loses data to satisfy this preference."),
+		newKey("nodes[].never", Boolean).withDefault("false").sameOnAllNodes().reloadable().
+			withDoc("Never promote this node under any circumstances. Use it for backup and reporting servers."),
+		newKey("nodes[].server", Override).withDoc("Overrides of the keys in server: for this node.").withExample("{port: 3307}"),
+		newKey("sites", StringList).sameOnAllNodes().reloadable().withExample("[a, b, cloud]").unique("list each site only once").
+			withDoc("The sites in order of preference, nearest first. Needed only if nodes have a site."),
 	}
 }
 
 func storeKeys() []Key {
 	return []Key{
-		key("store.peer_port", Integer).byDefault("7480").between("1", "65535").of("TCP port").
-			doc("Embedded store: the port on which the nodes' members talk to each other, with mutual TLS. Open it between the nodes."),
-		key("store.heartbeat", Duration).byProfile("20ms", "100ms", "100ms").between("5ms", "5s").
-			doc("Embedded store: how often its leader shows that it lives. At least the round trip between two nodes."),
-		key("store.election", Duration).byProfile("200ms", "500ms", "1s").between("50ms", "50s").
-			doc("Embedded store: how long its leader may be silent before the others elect one. At least five heartbeats."),
-		key("store.endpoints", Words).like("[https://10.0.0.1:2379, https://10.0.0.2:2379, https://10.0.0.3:2379]").
-			once("name every endpoint once").
-			doc("External store: the client URLs of an etcd cluster that runs already. Empty: every node runs a member of the embedded one.",
-				"By default etcd keeps every version of every key and is full within a week. If only Baton uses it, Baton compacts it; if others do, too, start its members with `--auto-compaction-mode=periodic --auto-compaction-retention=1h`."),
-		key("store.tls.ca", File).doc("External store: the authority that signed its certificates."),
-		key("store.tls.cert", File).doc("External store: this node's client certificate."),
-		key("store.tls.key", File).doc("External store: the key of that certificate."),
-		key("store.user", Text).like("baton").
-			doc("External store: the user to log in as, if etcd has authentication. Its role needs `readwrite` for the prefix /baton/. Empty: no login."),
-		key("store.password_file", File).doc("External store: the file with that user's password."),
-		key("peer.port", Integer).byDefault("7481").between("1", "65535").of("TCP port").same().
-			doc("The port on which the agents speak to each other directly, with mutual TLS: the primary asks the others for its lease, they tell each other that they live, and copies of servers go that way. Open it between all nodes: while it is shut, the store keeps the lease.",
-				"With an external store and no tls: it carries only the lease and the signs of life, and agents know each other by keys that they name in the store."),
-		key("tls.ca", File).follows("tls/ca.crt beside this file",
+		newKey("store.peer_port", Integer).withDefault("7480").withRange("1", "65535").withUnitName("TCP port").
+			withDoc("Embedded store: the port for traffic between its members, protected by mutual TLS. It must be open between the nodes."),
+		newKey("store.heartbeat", Duration).withProfileDefaults("20ms", "100ms", "100ms").withRange("5ms", "5s").
+			withDoc("Embedded store: the heartbeat interval of its leader. It must be at least the round-trip time between two nodes."),
+		newKey("store.election", Duration).withProfileDefaults("200ms", "500ms", "1s").withRange("50ms", "50s").
+			withDoc("Embedded store: the election timeout, after which the members replace a leader that does not respond. It must be at least five heartbeats."),
+		newKey("store.endpoints", StringList).withExample("[https://10.0.0.1:2379, https://10.0.0.2:2379, https://10.0.0.3:2379]").
+			unique("list each endpoint only once").
+			withDoc("External store: the client URLs of an existing etcd cluster. If empty, every node runs a member of the embedded store.",
+				"By default, etcd keeps every revision of every key and fills up within a week. If only Baton uses it, Baton compacts it. If other applications use it too, start its members with `--auto-compaction-mode=periodic --auto-compaction-retention=1h`."),
+		newKey("store.tls.ca", File).withDoc("External store: the CA that signed its certificates."),
+		newKey("store.tls.cert", File).withDoc("External store: this node's client certificate."),
+		newKey("store.tls.key", File).withDoc("External store: the private key of the client certificate."),
+		newKey("store.user", Text).withExample("baton").
+			withDoc("External store: the user name, if etcd requires authentication. The user's role needs `readwrite` for the prefix /baton/. If empty, Baton does not authenticate."),
+		newKey("store.password_file", File).withDoc("External store: the file that contains the user's password."),
+		newKey("peer.port", Integer).withDefault("7481").withRange("1", "65535").withUnitName("TCP port").sameOnAllNodes().
+			withDoc("The port for direct connections between agents, protected by mutual TLS. It carries lease renewals, heartbeats and the data of reclones. It must be open between all nodes; while it is blocked, the lease is renewed through the store.",
+				"With an external store and without tls:, it carries only lease renewals and heartbeats, and the agents authenticate each other with keys that they publish in the store."),
+		newKey("tls.ca", File).withDerivedDefault("tls/ca.crt next to this file",
 			func(c *Config) string { return filepath.Join(c.dir, "tls", "ca.crt") }).
-			doc("The cluster's own certificate authority, as `baton init` makes it."),
-		key("tls.cert", File).follows("tls/NODE.crt beside this file", func(c *Config) string {
+			withDoc("The certificate of the cluster's own CA, as created by `baton init`."),
+		newKey("tls.cert", File).withDerivedDefault("tls/NODE.crt next to this file", func(c *Config) string {
 			return filepath.Join(c.dir, "tls", string(c.Node)+".crt")
 		}).
-			doc("This node's certificate, for the embedded store and between agents."),
-		key("tls.key", File).follows("tls/NODE.key beside this file", func(c *Config) string {
+			withDoc("This node's certificate, used for the embedded store and for connections between agents."),
+		newKey("tls.key", File).withDerivedDefault("tls/NODE.key next to this file", func(c *Config) string {
 			return filepath.Join(c.dir, "tls", string(c.Node)+".key")
 		}).
-			doc("The key of that certificate. Only its owner may read it."),
+			withDoc("The private key of this node's certificate. It must be readable only by its owner."),
 	}
 }
 
-func endpointKeys() []Key {
+func vipKeys() []Key {
 	return []Key{
-		key("addresses", Block).same().
-			doc("Virtual addresses, which are always on the primary's host. IPv4 and IPv6, as many as wanted."),
-		key("addresses[].address", IP).required("give the virtual address").same().like("10.77.0.50").
-			doc("The address, without a prefix length: it is bound as /32 or /128. It must lie in a network of the interface, or, on lo, in none of this host's, and be configured nowhere else."),
-		key("addresses[].interface", Text).required(
-			"name the interface that binds it, such as interface: eth0").same().like("eth0").
-			doc("The interface that binds it on the primary. On lo it depends on no one interface: routers send packets for it to this host, because an endpoint tells them (bgp, frr) or sets their routes (route)."),
-		key("addresses[].mac", Text).same().like("auto").
-			doc("A MAC address that moves along, for neighbours that ignore announcements or have static entries: auto, or a locally administered one that nobody else has. The address is then on a macvlan of the interface. Empty: the interface's own, and neighbours are told."),
+		newKey("addresses", BlockList).sameOnAllNodes().
+			withDoc("The virtual IP addresses (VIPs), which are always bound on the primary's host. You can list any number of IPv4 and IPv6 addresses."),
+		newKey("addresses[].address", IP).required("specify the VIP").sameOnAllNodes().withExample("10.77.0.50").
+			withDoc("The VIP, without a prefix length: it is bound as /32 or /128. It must be in a network of the interface or, on lo, outside all networks of this host. It must not be configured anywhere else."),
+		newKey("addresses[].interface", Text).required(
+			"specify the interface that binds the VIP, such as interface: eth0").sameOnAllNodes().withExample("eth0").
+			withDoc("The interface that binds the VIP on the primary. With lo, the VIP does not depend on a single interface: routers forward its packets to this host because an endpoint announces it (bgp, frr) or sets their routes (route)."),
+		newKey("addresses[].mac", Text).sameOnAllNodes().withExample("auto").
+			withDoc("A MAC address that moves with the VIP, for neighbours that ignore ARP announcements or have static entries. Use auto, or a unique locally administered address. The VIP is then bound on a macvlan of the interface. If empty, the interface's own MAC address is used and announced to the neighbours."),
 	}
 }
 
 func durabilityKeys() []Key {
 	return []Key{
-		choice("durability.mode", "kind of durability", "lossless", "async").byDefault("lossless").same().
-			doc("lossless: a commit is answered once acks replicas have it, without falling back. async: a failover may lose the newest transactions."),
-		key("durability.acks", Integer).byDefault("1").between("1", "100").of("replicas").same().
-			doc("lossless: how many replicas must have a commit before it is answered. MariaDB knows no more than one."),
-		choice("durability.alone", "policy", "continue", "wait").byDefault("continue").same().
-			doc("lossless: what a primary does when nobody is left to acknowledge. continue: answer commits, raise an alarm, and elect only this primary's data.",
-				"wait: let commits wait until a replica is back."),
-		key("durability.across_sites", YesNo).byDefault("true").same().later().reload().
-			doc("lossless, with data nodes in several sites: a commit is answered only once a replica of another site has it, so that no acknowledged write is lost with a whole site. Each commit takes a round trip between two sites for it.",
-				"If nobody of another site acknowledges, commits wait for about timing.lease; then replicas of the primary's own site stand in, and the status says so (acks-of-one-site). false: any replica will do. That is faster, and after the loss of the primary's site nobody may take over, as its last writes may be gone."),
-		key("durability.disconnect_foreign_replicas", YesNo).byDefault("false").same().later().reload().
-			doc("lossless: disconnect a semi-synchronous replica that is not a node, whenever a commit could be answered on its acknowledgement alone (semi-sync-stranger). It stops receiving; other connections from its host are not affected.",
-				"It reconnects after its replica_net_timeout, and is disconnected again within about a second. Nothing is disconnected while an asynchronous replica from outside is connected too, because the server does not say which one acknowledges."),
-		key("durability.back_fill", Duration).byDefault("5s").between("0s", "10m").same().reload().
-			doc("async: for how long a new primary fetches, before it serves, what the binary log of the dead one holds and nobody has received. It asks the agent there, and only if that says that its server is dead. 0: not at all.",
-				"A failover takes so much longer at most, and what was fetched has to be applied. What is left is in the history as possibly lost. Encrypted logs, and those with tagged GTIDs (MySQL 8.3 and later), cannot be fetched."),
+		newChoiceKey("durability.mode", "durability mode", "lossless", "async").withDefault("lossless").sameOnAllNodes().
+			withDoc("lossless: a commit is confirmed only after acks replicas have received it, with no fallback to asynchronous replication. async: a failover may lose the latest transactions."),
+		newKey("durability.acks", Integer).withDefault("1").withRange("1", "100").withUnitName("replicas").sameOnAllNodes().
+			withDoc("In lossless mode: the number of replicas that must receive a commit before it is confirmed. MariaDB supports only one."),
+		newChoiceKey("durability.alone", "policy", "continue", "wait").withDefault("continue").sameOnAllNodes().
+			withDoc("In lossless mode: what the primary does when no replica is left to acknowledge. continue: confirm commits, raise an alert, and allow only a node with this primary's data to be elected.",
+				"wait: block commits until a replica is available again."),
+		newKey("durability.across_sites", Boolean).withDefault("true").sameOnAllNodes().addedLater().reloadable().
+			withDoc("In lossless mode with data nodes in several sites: confirm a commit only after a replica in another site has received it, so that the loss of a whole site loses no acknowledged write. This adds one round trip between sites to each commit.",
+				"If no replica in another site acknowledges, commits wait for about timing.lease. Then replicas in the primary's site acknowledge instead, and the status reports acks-of-one-site. If false, any replica may acknowledge. That is faster, but after the loss of the primary's site no node may take over, because the latest writes may be lost."),
+		newKey("durability.disconnect_foreign_replicas", Boolean).withDefault("false").sameOnAllNodes().addedLater().reloadable().
+			withDoc("In lossless mode: disconnect a semi-synchronous replica that is not a cluster node whenever its acknowledgement alone could confirm a commit (semi-sync-stranger). The replica stops receiving; other connections from its host are not affected.",
+				"The replica reconnects after its replica_net_timeout and is disconnected again within about a second. Nothing is disconnected while an asynchronous replica outside the cluster is also connected, because the server does not report which replica acknowledges."),
+		newKey("durability.back_fill", Duration).withDefault("5s").withRange("0s", "10m").sameOnAllNodes().reloadable().
+			withDoc("In async mode: how long a new primary may fetch unreplicated transactions from the failed primary's binary log before it accepts writes. It fetches them from the old primary's agent, and only if that agent reports that its server is down. 0 disables this.",
+				"This delays a failover by at most this time, plus the time to apply the fetched transactions. Transactions that were not fetched are recorded in the history as possibly lost. Encrypted logs and logs with tagged GTIDs (MySQL 8.3 and later) cannot be fetched."),
 	}
 }
 
 func otherKeys() []Key {
 	return []Key{
-		key("automation.cool_down", Duration).byProfile("1m", "1m", "5m").between("0s", "24h").same().reload().
-			doc("For so long after an automatic failover, a primary that serves, if badly, is not replaced again. One on which no client can write is replaced after 10 s, and one that has stopped serving at once."),
-		key("automation.max_per_hour", Integer).byDefault("3").between("0", "1000").of("failovers").same().reload().
-			doc("After so many automatic failovers in an hour a primary that serves, however badly, keeps the role; if clients cannot write, each further failover waits for 1 s to 30 s. 0: no limit."),
-		choice("rejoin.acknowledged", "way to rejoin", "hold", "rewind", "reclone").byDefault("hold").same().reload().
-			doc("A server has transactions that the primary lacks, and a client may have been told that one of them is committed. hold: it waits for a person (`baton rejoin`). If nobody else could take over, what somebody wrote on a replica is written down and undone all the same. rewind: they are undone. reclone: its data is replaced."),
-		choice("rejoin.unacknowledged", "way to rejoin", "hold", "rewind",
-			"reclone").follows("rewind; on MySQL, which cannot undo, hold", func(c *Config) string {
+		newKey("automation.cool_down", Duration).withProfileDefaults("1m", "1m", "5m").withRange("0s", "24h").sameOnAllNodes().reloadable().
+			withDoc("For this long after an automatic failover, a primary that still serves clients, even poorly, is not replaced again. A primary on which no client can write is replaced after 10 s, and one that has stopped serving is replaced immediately."),
+		newKey("automation.max_per_hour", Integer).withDefault("3").withRange("0", "1000").withUnitName("failovers").sameOnAllNodes().reloadable().
+			withDoc("After this many automatic failovers within an hour, a primary that still serves clients, even poorly, is not replaced. If clients cannot write, each further failover is delayed by 1 s to 30 s. 0 means no limit."),
+		newChoiceKey("rejoin.acknowledged", "rejoin method", "hold", "rewind", "reclone").withDefault("hold").sameOnAllNodes().reloadable().
+			withDoc("What to do with a server that has transactions that the primary lacks, if one of them may have been confirmed to a client. hold: wait for an operator (`baton rejoin`); if no other node could take over, writes made directly on a replica are still saved to a report and undone. rewind: undo the transactions. reclone: replace the server's data."),
+		newChoiceKey("rejoin.unacknowledged", "rejoin method", "hold", "rewind",
+			"reclone").withDerivedDefault("rewind; hold on MySQL, which does not support rewind", func(c *Config) string {
 			if c.Server.Flavor == MySQL {
 				return "hold"
 			}
 			return "rewind"
-		}).same().reload().
-			doc("The same where no client was ever told so."),
-		key("rejoin.rate", Rate).byDefault("0").between("0", "1TiB/s").reload().like("50MiB/s").
-			doc("The speed limit of a reclone, which spares the server whose data is copied, and its network. Each node has its own: what counts is that of the node that gives the data (MariaDB) or gets it (MySQL). 0: no limit."),
-		key("rejoin.keep_log", Size).byDefault("256MiB").between("0", "1TiB").reload().
-			doc("When a primary's server has died, its agent copies the end of its binary log before it starts the server, because crash recovery may drop transactions from it. So much is copied at most, below data_dir; the start waits for it. The copy is removed once it is known that nothing is missing. 0: none is made."),
-		key("realtime", YesNo).byDefault("true").
-			doc("Run under real-time priority (SCHED_RR) with locked memory, where permitted: a loaded host then does not delay renewals of the lease."),
-		key("drills", YesNo).byDefault("false").reload().
-			doc("`baton drill` may break this cluster on purpose: for one that is there to try things on."),
-		choice("log.level", "level", "debug", "info", "warn", "error").byDefault("info").reload().
-			doc("The least severe messages that are logged."),
-		choice("log.format", "format", "text", "json").byDefault("text").
-			doc("How log lines are written to standard error."),
+		}).sameOnAllNodes().reloadable().
+			withDoc("Like rejoin.acknowledged, but for transactions that were never confirmed to a client."),
+		newKey("rejoin.rate", Rate).withDefault("0").withRange("0", "1TiB/s").reloadable().withExample("50MiB/s").
+			withDoc("The rate limit of a reclone, which protects the donor server and its network. Each node has its own value: the donor's applies on MariaDB, and the recipient's on MySQL. 0 means no limit."),
+		newKey("rejoin.keep_log", Size).withDefault("256MiB").withRange("0", "1TiB").reloadable().
+			withDoc("After the primary's server has crashed, its agent copies the end of the binary log before restarting it, because crash recovery may remove transactions from the log. This is the maximum size of the copy, which is stored under data_dir and delays the start. The copy is deleted when it is known that nothing is missing. 0 disables the copy."),
+		newKey("realtime", Boolean).withDefault("true").
+			withDoc("Run with real-time priority (SCHED_RR) and locked memory where permitted, so that load on the host does not delay lease renewals."),
+		newKey("drills", Boolean).withDefault("false").reloadable().
+			withDoc("Allow `baton drill` to inject faults into this cluster. Enable it only on test clusters."),
+		newChoiceKey("log.level", "level", "debug", "info", "warn", "error").withDefault("info").reloadable().
+			withDoc("The minimum level of messages that are logged."),
+		newChoiceKey("log.format", "format", "text", "json").withDefault("text").
+			withDoc("The format of the log lines written to standard error."),
 	}
 }

@@ -10,34 +10,34 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 )
 
-// The actions of a check of layer 4.
+// The actions that a resource check can take when its limit is exceeded.
 const (
-	AlertOnly = "alert"
-	FailOver  = "failover"
+	ActionAlert    = "alert"
+	ActionFailover = "failover"
 )
 
-// Health is layer 4: how a server and its host are doing.
+// Health configures the resource checks of a server and its host.
 type Health struct {
 	Every       time.Duration `key:"every"`
-	Connections Gauged        `key:"connections"`
-	Locks       Gauged        `key:"locks"`
-	Latency     Gauged        `key:"latency"`
-	Errors      Gauged        `key:"errors"`
-	CPU         Gauged        `key:"cpu"`
-	Memory      Gauged        `key:"memory"`
-	Disk        Gauged        `key:"disk"`
-	DiskLatency Gauged        `key:"disk_latency"`
+	Connections ResourceCheck `key:"connections"`
+	Locks       ResourceCheck `key:"locks"`
+	Latency     ResourceCheck `key:"latency"`
+	Errors      ResourceCheck `key:"errors"`
+	CPU         ResourceCheck `key:"cpu"`
+	Memory      ResourceCheck `key:"memory"`
+	Disk        ResourceCheck `key:"disk"`
+	DiskLatency ResourceCheck `key:"disk_latency"`
 	Prometheus  []Query       `key:"prometheus"`
 }
 
-// Gauged is one thing that is measured, with its limit.
-type Gauged struct {
+// ResourceCheck configures the limit and the action of one built-in resource check.
+type ResourceCheck struct {
 	Above  int           `key:"above"`
 	For    time.Duration `key:"for"`
 	Action string        `key:"action"`
 }
 
-// Query is a check that a Prometheus server answers.
+// Query is a health check that evaluates a query on a Prometheus server.
 type Query struct {
 	Name   string        `key:"name"`
 	URL    string        `key:"url"`
@@ -61,90 +61,90 @@ func (q Query) URLWithLogin(password Secret) string {
 	return u.String()
 }
 
-// A checkRow is one of the checks that are always there.
-type checkRow struct {
-	name, unit, doc string
-	above, time     string // defaults
-	what            string // is measured, after the value
-	of              func(*Health) *Gauged
+// builtinCheck defines one of the built-in resource checks.
+type builtinCheck struct {
+	name, unit, doc               string
+	defaultLimit, defaultDuration string // defaults
+	valueSuffix                   string // the text that follows the measured value in messages
+	field                         func(*Health) *ResourceCheck
 }
 
-func checkRows() []checkRow {
-	return []checkRow{
+func builtinChecks() []builtinCheck {
+	return []builtinCheck{
 		{"connections", "percent of max_connections",
-			"Connections that are in use on the primary. When all are, new clients are refused.", "95", "30s",
-			" % of the connections are in use", func(h *Health) *Gauged { return &h.Connections }},
-		{"locks", "sessions", "Sessions of the primary that wait for a lock of metadata or of all tables: a pile-up behind a forgotten transaction, a change of a table, a backup.", "50", "30s",
-			" sessions wait for locks of tables", func(h *Health) *Gauged { return &h.Locks }},
-		{"latency", "milliseconds", "How long the agent's own small write takes on the primary, its acknowledgement included.", "1000", "1m",
-			" ms for a small write", func(h *Health) *Gauged { return &h.Latency }},
-		{"errors", "a minute", "Connections to the primary that were refused, that failed or broke.", "0", "1m",
-			" connections a minute fail", func(h *Health) *Gauged { return &h.Errors }},
-		{"cpu", "percent", "How busy the processors of a data node are, all together.", "95", "5m",
-			" % of the processors' time is used", func(h *Health) *Gauged { return &h.CPU }},
-		{"memory", "percent", "How much of a data node's memory is in use and could not be freed.", "95", "1m",
-			" % of the memory is in use", func(h *Health) *Gauged { return &h.Memory }},
-		{"disk", "percent", "How full the file system of the server's data is.", "90", "1m",
-			" % of the disk are used", func(h *Health) *Gauged { return &h.Disk }},
-		{"disk_latency", "milliseconds", "How long the disk of the server's data takes for a request, on average and with its time in the queue, as the kernel counts it.", "500", "1m",
-			" ms for a request to the disk", func(h *Health) *Gauged { return &h.DiskLatency }},
+			"The share of connections in use on the primary. When all are in use, new clients are refused.", "95", "30s",
+			" % of the connections are in use", func(h *Health) *ResourceCheck { return &h.Connections }},
+		{"locks", "sessions", "The number of sessions on the primary that wait for a metadata lock or a global lock, for example behind a forgotten transaction, a schema change or a backup.", "50", "30s",
+			" sessions are waiting for table locks", func(h *Health) *ResourceCheck { return &h.Locks }},
+		{"latency", "milliseconds", "The latency of the agent's own small write on the primary, including its acknowledgement.", "1000", "1m",
+			" ms for a small write", func(h *Health) *ResourceCheck { return &h.Latency }},
+		{"errors", "per minute", "The rate of connections to the primary that were refused, failed or were aborted.", "0", "1m",
+			" failed connections per minute", func(h *Health) *ResourceCheck { return &h.Errors }},
+		{"cpu", "percent", "The CPU utilization of a data node, over all cores.", "95", "5m",
+			" % of the CPU time is in use", func(h *Health) *ResourceCheck { return &h.CPU }},
+		{"memory", "percent", "The share of a data node's memory that is in use and cannot be reclaimed.", "95", "1m",
+			" % of the memory is in use", func(h *Health) *ResourceCheck { return &h.Memory }},
+		{"disk", "percent", "The usage of the file system that holds the server's data.", "90", "1m",
+			" % of the disk space is in use", func(h *Health) *ResourceCheck { return &h.Disk }},
+		{"disk_latency", "milliseconds", "The average latency of the disk that holds the server's data, including queue time, as reported by the kernel.", "500", "1m",
+			" ms per disk request", func(h *Health) *ResourceCheck { return &h.DiskLatency }},
 	}
 }
 
 func healthKeys() []Key {
-	keys := []Key{key("health.every", Duration).byProfile("1s", "5s", "5s").between("100ms", "10m").reload().
-		doc("Layer 4: time between two measurements. A check that passes its limit is reported, and causes a failover only if its action says so.")}
-	for _, r := range checkRows() {
+	keys := []Key{newKey("health.every", Duration).withProfileDefaults("1s", "5s", "5s").withRange("100ms", "10m").reloadable().
+		withDoc("The interval between two resource measurements. A check that exceeds its limit is reported, and causes a failover only if its action is failover.")}
+	for _, r := range builtinChecks() {
 		path := "health." + r.name
 		keys = append(keys,
-			key(path+".above", Integer).byDefault(r.above).between("0", "1000000").of(r.unit).reload().
-				doc(r.doc+" More than this is too much; 0: no limit. The condition ends at a tenth less."),
-			key(path+".for", Duration).byDefault(r.time).between("0s", "24h").reload().
-				doc("How long the limit must be passed, without a break."),
-			choice(path+".action", "action", AlertOnly, FailOver).byDefault(AlertOnly).same().reload().
-				doc("alert: tell people. failover: replace the primary, if a node that is within this limit can take over; automation.cool_down and max_per_hour apply."))
+			newKey(path+".above", Integer).withDefault(r.defaultLimit).withRange("0", "1000000").withUnitName(r.unit).reloadable().
+				withDoc(r.doc+" The check fails above this value and recovers at nine tenths of it. 0 means no limit."),
+			newKey(path+".for", Duration).withDefault(r.defaultDuration).withRange("0s", "24h").reloadable().
+				withDoc("How long the limit must be exceeded continuously."),
+			newChoiceKey(path+".action", "action", ActionAlert, ActionFailover).withDefault(ActionAlert).sameOnAllNodes().reloadable().
+				withDoc("alert: notify the operators. failover: replace the primary if a node within this limit can take over; automation.cool_down and max_per_hour apply."))
 	}
 
 	return append(keys,
-		key("health.prometheus", Block).
-			doc("Checks that a Prometheus server answers. The node's own name stands for $node in a query."),
-		key("health.prometheus[].name", Text).required("give the check a name").like("replication-lag").
-			doc("Name of the check, unlike those above."),
-		key("health.prometheus[].url", Text).required("write where Prometheus is").like("http://10.0.0.9:9090").
-			fits(isWeb, "is no address of a server", "").
-			doc("Where Prometheus is; /api/v1/query is added."),
-		key("health.prometheus[].user", Text).like("baton").doc("The user for basic authentication; empty: none."),
-		key("health.prometheus[].password_file", File).doc("The file that holds that user's password."),
-		key("health.prometheus[].query", Text).required("write the query").like(`node_load1{instance="$node:9100"}`).
-			doc("A query whose answer is a number, or a list of which the worst counts. An empty one says nothing."),
-		key("health.prometheus[].above", Text).like("8").fits(isLimit, "is no number that a limit could be", limitMend).
-			doc("The upper limit."),
-		key("health.prometheus[].below", Text).like("0.5").fits(isLimit, "is no number that a limit could be", limitMend).
-			doc("Or the lower limit. Write one of both."),
-		key("health.prometheus[].for", Duration).byDefault("1m").between("0s", "24h").doc("How long the limit must be passed, without a break."),
-		choice("health.prometheus[].action", "action", AlertOnly, FailOver).byDefault(AlertOnly).same().
-			doc("As above."),
+		newKey("health.prometheus", BlockList).
+			withDoc("Health checks that query a Prometheus server. In a query, $node is replaced with the node's name."),
+		newKey("health.prometheus[].name", Text).required("give the check a name").withExample("replication-lag").
+			withDoc("The name of the check. It must differ from the names of the built-in checks."),
+		newKey("health.prometheus[].url", Text).required("specify the URL of Prometheus").withExample("http://10.0.0.9:9090").
+			withFormat(isHTTPURL, "is not a valid HTTP URL", "").
+			withDoc("The base URL of Prometheus. Baton appends /api/v1/query."),
+		newKey("health.prometheus[].user", Text).withExample("baton").withDoc("The user name for basic authentication. If empty, Baton does not authenticate."),
+		newKey("health.prometheus[].password_file", File).withDoc("The file that contains the user's password."),
+		newKey("health.prometheus[].query", Text).required("specify the query").withExample(`node_load1{instance="$node:9100"}`).
+			withDoc("A query that returns a number, or a vector of which the worst value is used. An empty result is ignored."),
+		newKey("health.prometheus[].above", Text).withExample("8").withFormat(isValidLimit, "is not a valid limit", limitRemedy).
+			withDoc("The upper limit."),
+		newKey("health.prometheus[].below", Text).withExample("0.5").withFormat(isValidLimit, "is not a valid limit", limitRemedy).
+			withDoc("The lower limit. Set either above or below."),
+		newKey("health.prometheus[].for", Duration).withDefault("1m").withRange("0s", "24h").withDoc("How long the limit must be exceeded continuously."),
+		newChoiceKey("health.prometheus[].action", "action", ActionAlert, ActionFailover).withDefault(ActionAlert).sameOnAllNodes().
+			withDoc("alert or failover, as for the built-in checks."),
 	)
 }
 
-// Threshold returns what a check that is always there is judged by.
+// Threshold returns the threshold of the built-in check with the given name.
 func (h Health) Threshold(name string) detect.Threshold {
-	rows := checkRows()
-	r := rows[slices.IndexFunc(rows, func(r checkRow) bool { return r.name == name })]
-	c := r.of(&h)
-	return detect.Threshold{Name: name, Description: r.what, Limit: float64(c.Above), For: c.For}
+	rows := builtinChecks()
+	r := rows[slices.IndexFunc(rows, func(r builtinCheck) bool { return r.name == name })]
+	c := r.field(&h)
+	return detect.Threshold{Name: name, Description: r.valueSuffix, Limit: float64(c.Above), For: c.For}
 }
 
-// failOverOn names the checks upon which a primary is replaced.
-func (h Health) failOverOn() []string {
+// failoverCheckNames returns the sorted names of the checks whose action is failover.
+func (h Health) failoverCheckNames() []string {
 	var names []string
-	for _, r := range checkRows() {
-		if r.of(&h).Action == FailOver {
+	for _, r := range builtinChecks() {
+		if r.field(&h).Action == ActionFailover {
 			names = append(names, r.name)
 		}
 	}
 	for _, q := range h.Prometheus {
-		if q.Action == FailOver {
+		if q.Action == ActionFailover {
 			names = append(names, q.Name)
 		}
 	}
@@ -152,38 +152,38 @@ func (h Health) failOverOn() []string {
 	return names
 }
 
-// Threshold returns what a query is judged by.
+// Threshold returns the threshold that the query result is compared with.
 func (q Query) Threshold() detect.Threshold {
 	t := detect.Threshold{Name: q.Name, For: q.For}
 	text := q.Above
 	if q.Below != "" {
 		text, t.Below = q.Below, true
 	}
-	t.Limit, _ = strconv.ParseFloat(text, 64) // judged when the file was read
+	t.Limit, _ = strconv.ParseFloat(text, 64) // validated when the file was loaded
 	return t
 }
 
-func (l *loader) judgeHealth() {
+func (l *loader) validateHealth() {
 	taken := map[string]bool{}
-	for _, r := range checkRows() {
+	for _, r := range builtinChecks() {
 		taken[r.name] = true
 	}
 	for i, q := range l.cfg.Health.Prometheus {
 		if taken[q.Name] {
-			l.report(at("health.prometheus", i, "name"),
-				fmt.Sprintf("another check is called %s", q.Name), "give it another name")
+			l.reportError(entryPath("health.prometheus", i, "name"),
+				fmt.Sprintf("another check is already named %s", q.Name), "choose another name")
 		}
 		taken[q.Name] = true
-		l.judgeLogin(at("health.prometheus", i, ""), q.User, q.PasswordFile)
+		l.validateLogin(entryPath("health.prometheus", i, ""), q.User, q.PasswordFile)
 		if (q.Above == "") == (q.Below == "") {
-			l.report(at("health.prometheus", i, ""), fmt.Sprintf("%s has to have one limit", q.Name), "write above or below")
+			l.reportError(entryPath("health.prometheus", i, ""), fmt.Sprintf("check %s must have exactly one limit", q.Name), "set either above or below")
 		}
 	}
 }
 
-const limitMend = "write a number other than 0, such as 0.5"
+const limitRemedy = "use a non-zero number, such as 0.5"
 
-func isLimit(text string) bool {
+func isValidLimit(text string) bool {
 	n, err := strconv.ParseFloat(text, 64)
 	return err == nil && n != 0
 }

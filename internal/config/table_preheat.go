@@ -2,7 +2,7 @@ package config
 
 import "time"
 
-// Preheat is how replicas come to have in memory what the primary uses.
+// Preheat configures how replicas warm their buffer pools with the pages that the primary uses.
 type Preheat struct {
 	Every   time.Duration `key:"every"`
 	Percent int           `key:"percent"`
@@ -10,19 +10,19 @@ type Preheat struct {
 
 func preheatKeys() []Key {
 	return []Key{
-		key("preheat.every", Duration).byDefault("0s").between("0s", "24h").same().reload().
-			doc("A replica's server reads the pages that the primary's buffer pool holds this often, so that it has them in memory when it is promoted; at least 10s. 0s: never. Pages go by their numbers: it helps a replica whose data files came as a copy (mariadb-backup, clone) or that applies one transaction after the other; one that has filled its tables with several appliers at once keeps its rows in other pages. It costs reads from disk on the replica. The agent's account needs SUPER for it on MariaDB."),
-		key("preheat.percent", Integer).byDefault("25").between("1", "100").of("percent").same().reload().
-			doc("How much of the primary's buffer pool that is, those pages that were used last."),
+		newKey("preheat.every", Duration).withDefault("0s").withRange("0s", "24h").sameOnAllNodes().reloadable().
+			withDoc("How often a replica loads the pages that are in the primary's buffer pool, so that its cache is warm when it is promoted. The minimum is 10s, and 0s disables it. Pages are identified by number, so this helps a replica whose data files are a physical copy (mariadb-backup, clone) or that applies transactions serially. A replica that filled its tables with parallel appliers stores its rows in other pages. Preheating causes disk reads on the replica. On MariaDB, the agent's account needs SUPER for it."),
+		newKey("preheat.percent", Integer).withDefault("25").withRange("1", "100").withUnitName("percent").sameOnAllNodes().reloadable().
+			withDoc("The share of the primary's buffer pool to load, starting with the most recently used pages."),
 	}
 }
 
-// shortestPreheat is more than a second: a server tells its loads apart by the
-// second in which they ended.
-const shortestPreheat = 10 * time.Second
+// minPreheatInterval must be more than one second, because a server identifies a buffer pool load
+// only by the second in which it finished.
+const minPreheatInterval = 10 * time.Second
 
-func (l *loader) judgePreheat() {
+func (l *loader) validatePreheat() {
 	if p := l.cfg.Preheat; p.Every != 0 {
-		l.atLeast("preheat.every", p.Every, shortestPreheat, "so often that a server would do nothing else")
+		l.requireAtLeast("preheat.every", p.Every, minPreheatInterval, "so short that the server would be preheating all the time")
 	}
 }

@@ -2,54 +2,54 @@ package config
 
 func serverKeys() []Key {
 	return []Key{
-		choice("server.flavor", "flavor", MariaDB, MySQL).byDefault(MariaDB).
-			doc("What the server is. `baton config check` refuses one that is something else."),
-		key("server.version", Text).like("10.11").doc("The version it must have, or the beginning of one. Empty: any."),
-		key("server.port", Integer).byDefault("3306").between("1", "65535").of("TCP port").
-			doc("The port that clients connect to. Baton's firewall table controls all TCP connections to it, over loopback too."),
-		key("server.extra_port", Integer).byDefault("0").between("0", "65535").of("TCP port").
-			doc("The port on 127.0.0.1 on which the node's own agent gets in when all connections are used up: extra_port of MariaDB, admin_port of MySQL. Other nodes keep their connection to server.port open and never use this one, whose few slots the local agent needs. 0: there is none."),
-		key("server.socket", File).byDefault("/run/mysqld/mysqld.sock").
-			doc("The server's unix socket. The agent uses nothing else, as it works while the firewall is closed. The process that listens there is the server that is watched."),
-		key("server.user", Text).byDefault("baton").doc("The agent's own account, over the unix socket."),
-		key("server.password_file", File).like("agent.password").
-			doc("File with its password. Empty: unix_socket authentication (MySQL: auth_socket); server.user must then be the system user that the agent runs as, mostly root."),
-		key("server.replication.user", Text).byDefault("baton_repl").doc("The account that replicas connect with."),
-		key("server.replication.password_file", File).like("repl.password").reload().doc("File with its password."),
-		key("server.replication.tls", YesNo).byDefault("false").
-			doc("Encrypt all TCP connections to the servers: replication, clone, probes and checks. The servers must have certificates (ssl_cert, ssl_key). A channel that is already encrypted stays so without this key."),
-		key("server.replication.ca", File).like("/etc/mysql/ca.pem").
-			doc("The authority that must have signed the servers' certificates. Each must contain its node's address, or a name that resolves to it. The file is needed on every node, and the server's system user must be able to read it. Empty: any certificate is accepted."),
-		key("server.probe.user", Text).byDefault("baton_probe").
-			doc("The account with which other nodes ask whether the server answers."),
-		key("server.probe.password_file", File).like("probe.password").reload().
-			doc("File with its password. A witness needs this one only."),
-		key("server.writer.user", Text).follows("server.probe.user", func(c *Config) string { return c.Server.Probe.User }).
-			doc("The local account of the write probe and of the marker of each term. read_only must bind it: it must not have READ_ONLY ADMIN (MySQL: CONNECTION_ADMIN or SUPER)."),
-		key("server.writer.password_file", File).follows("server.probe.password_file",
+		newChoiceKey("server.flavor", "flavor", MariaDB, MySQL).withDefault(MariaDB).
+			withDoc("The type of database server. `baton config check` rejects a server of another type."),
+		newKey("server.version", Text).withExample("10.11").withDoc("The required server version, or a prefix of it. If empty, any version is accepted."),
+		newKey("server.port", Integer).withDefault("3306").withRange("1", "65535").withUnitName("TCP port").
+			withDoc("The port that clients connect to. Baton's firewall table controls all TCP connections to it, including those over loopback."),
+		newKey("server.extra_port", Integer).withDefault("0").withRange("0", "65535").withUnitName("TCP port").
+			withDoc("The port on 127.0.0.1 through which the local agent connects when all connections are in use: extra_port on MariaDB, admin_port on MySQL. Other nodes keep a connection to server.port open and never use this port, because the local agent needs its few slots. 0 means that there is no such port."),
+		newKey("server.socket", File).withDefault("/run/mysqld/mysqld.sock").
+			withDoc("The server's unix socket. The agent connects through it because it works while the firewall is closed. The process that listens on it is the server process that Baton monitors."),
+		newKey("server.user", Text).withDefault("baton").withDoc("The account with which the agent connects over the unix socket."),
+		newKey("server.password_file", File).withExample("agent.password").
+			withDoc("The file that contains the password of server.user. If empty, unix_socket authentication is used (auth_socket on MySQL), and server.user must be the system user that the agent runs as, usually root."),
+		newKey("server.replication.user", Text).withDefault("baton_repl").withDoc("The account that replicas connect with."),
+		newKey("server.replication.password_file", File).withExample("repl.password").reloadable().withDoc("The file that contains the password of the replication account."),
+		newKey("server.replication.tls", Boolean).withDefault("false").
+			withDoc("Encrypt all TCP connections to the servers: replication, clone, probes and checks. The servers must have certificates (ssl_cert, ssl_key). A replication channel that is already encrypted stays encrypted without this key."),
+		newKey("server.replication.ca", File).withExample("/etc/mysql/ca.pem").
+			withDoc("The CA that must have signed the servers' certificates. Each certificate must contain its node's address, or a name that resolves to it. The file is needed on every node, and the server's system user must be able to read it. If empty, any certificate is accepted."),
+		newKey("server.probe.user", Text).withDefault("baton_probe").
+			withDoc("The account with which other nodes check that the server responds."),
+		newKey("server.probe.password_file", File).withExample("probe.password").reloadable().
+			withDoc("The file that contains the password of the probe account. It is the only password that a witness needs."),
+		newKey("server.writer.user", Text).withDerivedDefault("server.probe.user", func(c *Config) string { return c.Server.Probe.User }).
+			withDoc("The local account that writes the write probe and the marker of each epoch. It must be subject to read_only, so it must not have READ_ONLY ADMIN (on MySQL: CONNECTION_ADMIN or SUPER)."),
+		newKey("server.writer.password_file", File).withDerivedDefault("server.probe.password_file",
 			func(c *Config) string { return c.Server.Probe.PasswordFile }).
-			doc("File with its password."),
-		key("server.start", Words).like("[systemctl, start, mariadb]").reload().command().
-			doc("Command that starts the server, as a list of words; no shell. Empty: Baton never starts it."),
-		key("server.binlog_program", Text).follows(
-			"mariadb-binlog, of MySQL mysqlbinlog, on the PATH", func(c *Config) string {
+			withDoc("The file that contains the password of the writer account."),
+		newKey("server.start", StringList).withExample("[systemctl, start, mariadb]").reloadable().asCommand().
+			withDoc("The command that starts the server, as a list of arguments. It runs without a shell. If empty, Baton never starts the server."),
+		newKey("server.binlog_program", Text).withDerivedDefault(
+			"mariadb-binlog (mysqlbinlog on MySQL), found on the PATH", func(c *Config) string {
 				if c.Server.Flavor == MySQL {
 					return "mysqlbinlog"
 				}
 				return "mariadb-binlog"
 			}).
-			doc("The program that decodes the server's binary logs, for the audit of transactions that only this server has. Use the server's own version."),
-		key("server.program", Words).like("[/usr/sbin/mysqld, --defaults-file=/etc/mysql/my.cnf]").reload().
-			doc("MySQL: the server's program, with what makes it read its option files. `baton rejoin --reclone` starts it where no server runs, on a new host or beside broken data, and where the data directory is a mount point: initialised in a directory of its own, it fetches the copy and is removed. Empty: mysqld on the PATH, which reads the usual option files."),
-		key("server.stop", Words).like("[systemctl, stop, mariadb]").reload().
-			doc("Command that stops the server and returns when it has ended, as a list of words; no shell. Used by `baton rejoin --reclone` alone, which replaces the server's data. Empty: this node cannot be recloned."),
-		key("server.datadir", File).like("/var/lib/mysql").
-			doc("The server's data directory, for `baton rejoin --reclone`. Empty: a running server is asked. A node whose server does not run yet needs it; the directory must be there, owned by the system user of the server, and may be empty."),
-		key("server.kill_hung", YesNo).byDefault("true").reload().
-			doc("Let a fence kill a server that does not respond, or a former primary that SQL cannot make read-only, unless it makes progress. Without it only the firewall keeps clients from such a server."),
-		key("server.business.read", Text).like("SELECT 1 FROM shop.orders LIMIT 1").reload().
-			doc("Your own statement that must succeed within detection.timeout.business on every data node, by the probe's account, which needs the privilege for it. If it fails, people are told (business-read-wrong). Empty: none."),
-		key("server.business.write", Text).like("REPLACE INTO shop.health VALUES (1, NOW())").reload().
-			doc("Your own statement that must succeed on the primary within detection.timeout.business, by the writer's account; it waits for no lock, is logged and replicated. Once it has succeeded in a term, its failing for timing.hang is a reason to fail over. Empty: Baton's own write probe alone."),
+			withDoc("The program that decodes the server's binary logs, to report the transactions that only this server has. Use the same version as the server."),
+		newKey("server.program", StringList).withExample("[/usr/sbin/mysqld, --defaults-file=/etc/mysql/my.cnf]").reloadable().
+			withDoc("MySQL only: the server binary, with the arguments that make it read its option files. `baton rejoin --reclone` starts it as a temporary instance if no server is running (on a new host, or with damaged data) or if the data directory is a mount point. That instance is initialised in its own directory, fetches the copy and is then removed. If empty, mysqld on the PATH with the default option files."),
+		newKey("server.stop", StringList).withExample("[systemctl, stop, mariadb]").reloadable().
+			withDoc("The command that stops the server and returns after it has exited, as a list of arguments. It runs without a shell. Only `baton rejoin --reclone` uses it, to replace the server's data. If empty, this node cannot be recloned."),
+		newKey("server.datadir", File).withExample("/var/lib/mysql").
+			withDoc("The server's data directory, used by `baton rejoin --reclone`. If empty, Baton queries the running server. It is required on a node whose server is not running yet. The directory must exist and belong to the server's system user, and it may be empty."),
+		newKey("server.kill_hung", Boolean).withDefault("true").reloadable().
+			withDoc("Allow fencing to kill a server that does not respond, or a former primary that cannot be made read-only through SQL, unless it is making progress. If false, only the firewall keeps clients away from such a server."),
+		newKey("server.business.read", Text).withExample("SELECT 1 FROM shop.orders LIMIT 1").reloadable().
+			withDoc("Your own SQL statement that must succeed on every data node within detection.timeout.business. It runs as the probe account, which needs the privileges for it. If it fails, operators are notified (business-read-wrong). If empty, no such check runs."),
+		newKey("server.business.write", Text).withExample("REPLACE INTO shop.health VALUES (1, NOW())").reloadable().
+			withDoc("Your own SQL statement that must succeed on the primary within detection.timeout.business. It runs as the writer account, does not wait for locks, and is logged and replicated. After it has succeeded once in an epoch, failing for timing.hang causes a failover. If empty, only Baton's own write probe runs."),
 	}
 }

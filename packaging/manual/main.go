@@ -73,7 +73,7 @@ func writeCommandPages(cmd *cobra.Command, dir string) error {
 
 func writeConfigurationPage(dir string) error {
 	const header = "% \"BATON.YAML\" \"5\" \"\" \"Baton\" \"Baton\"\n"
-	return writeCompressed(filepath.Join(dir, "baton.yaml.5.gz"), md2man.Render([]byte(header+config.Manual())))
+	return writeCompressed(filepath.Join(dir, "baton.yaml.5.gz"), md2man.Render([]byte(header+config.ManPage())))
 }
 
 func writeCompletions(root *cobra.Command, dir string) error {

@@ -14,13 +14,13 @@ import (
 func openElasticIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AWSElasticIP
 	aws, err := o.awsClient(e.KeysFile, e.URL, e.Region)
-	return o.cloudAddress(&cloud.ElasticIP{AWS: aws, Allocation: e.ID, Private: config.CloudPrivate(e.To)}, e.To, err)
+	return o.cloudAddress(&cloud.ElasticIP{AWS: aws, Allocation: e.ID, Private: config.CloudPrivateIPsByID(e.To)}, e.To, err)
 }
 
 func openSecondaryIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AWSSecondaryIP
 	aws, err := o.awsClient(e.KeysFile, e.URL, e.Region)
-	nodes := slices.Sorted(maps.Values(config.CloudNodes(e.To)))
+	nodes := slices.Sorted(maps.Values(config.CloudIDsByNode(e.To)))
 	return o.cloudAddress(&cloud.SecondaryIP{AWS: aws, Address: e.Address, Nodes: nodes}, e.To, err)
 }
 
@@ -38,7 +38,7 @@ func openAliyunEIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AliyunEIP
 	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.OnECS)
 	aliyun := cloud.Aliyun{Access: a, Region: e.Region}
-	address := &cloud.AliyunEIP{Aliyun: aliyun, Allocation: e.ID, Private: config.CloudPrivate(e.To)}
+	address := &cloud.AliyunEIP{Aliyun: aliyun, Allocation: e.ID, Private: config.CloudPrivateIPsByID(e.To)}
 	return o.cloudAddress(address, e.To, err)
 }
 
@@ -59,7 +59,7 @@ func (o openParams) cloudAddress(a cloud.Address, to []string, err error) (endpo
 	if err != nil {
 		return nil, err
 	}
-	return cloud.OpenAddress(o.Name, a, config.CloudNodes(to)), nil
+	return cloud.OpenAddress(o.Name, a, config.CloudIDsByNode(to)), nil
 }
 
 func (o openParams) awsClient(keysFile, url, region string) (cloud.AWS, error) {

@@ -14,7 +14,7 @@ func openDNSName(o openParams) (endpoint.Endpoint, error) {
 	return rfc2136.Open(o.Name, rfc2136.Options{Name: d.Name, Zone: d.Zone, TTL: d.TTL, SwitchTTL: d.SwitchTTL,
 		SwitchFor: d.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeOf, Wall: o.wall,
 		Key:     rfc2136.Key{Name: d.Key, Algorithm: d.Algorithm, Secret: o.secret.Reveal()},
-		Servers: config.DNSServers(d.Servers), Resolvers: config.DNSServers(d.Resolvers)})
+		Servers: config.ParseDNSServers(d.Servers), Resolvers: config.ParseDNSServers(d.Resolvers)})
 }
 
 func openRoute53(o openParams) (endpoint.Endpoint, error) {
@@ -59,5 +59,5 @@ func (o openParams) cloudName(n config.CloudName, zone cloud.Zone, err error) (e
 		return nil, err
 	}
 	return cloud.OpenName(o.Name, cloud.NameOptions{Name: n.Name, Zone: zone, TTL: n.TTL, SwitchTTL: n.SwitchTTL,
-		SwitchFor: n.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeOf, Resolvers: config.DNSServers(n.Resolvers)}), nil
+		SwitchFor: n.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeOf, Resolvers: config.ParseDNSServers(n.Resolvers)}), nil
 }

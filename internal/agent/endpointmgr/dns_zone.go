@@ -36,16 +36,16 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 		z.Nodes = append(z.Nodes, known)
 	}
 
-	o := server.Options{Zone: z, Log: log, Secondaries: config.DNSServers(d.Secondaries)}
+	o := server.Options{Zone: z, Log: log, Secondaries: config.ParseDNSServers(d.Secondaries)}
 	// Secondaries identify this node by the address at which they query it.
-	for _, listen := range c.DNSListen() {
+	for _, listen := range c.DNSListenAddresses() {
 		if at, err := netip.ParseAddrPort(listen); err == nil && !o.From.IsValid() {
 			if o.From = at.Addr(); o.From.IsUnspecified() {
 				o.From = c.Self().Address
 			}
 		}
 	}
-	return &Zone{Server: server.New(o), maxLag: d.MaxLag, fallbackToPrimary: d.NoReplica == config.ToPrimary}
+	return &Zone{Server: server.New(o), maxLag: d.MaxLag, fallbackToPrimary: d.NoReplica == config.FallbackPrimary}
 }
 
 // UpdateRecords passes the current primary and the healthy replicas to the DNS server.

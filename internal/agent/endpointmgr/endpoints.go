@@ -59,16 +59,16 @@ type Set struct {
 func Open(o Options) (*Set, error) {
 	s := &Set{opts: o, servers: o.Config.ServerAddresses()}
 	for i, e := range o.Config.Endpoints {
-		if o.Config.Mode == cluster.ModeObserve || !o.Config.LeadsEndpoint(i) {
+		if o.Config.Mode == cluster.ModeObserve || !o.Config.ManagesEndpoint(i) {
 			continue
 		}
-		kind := o.Config.KindOf(i)
+		kind := o.Config.EndpointKindOf(i)
 		opened, err := openers()[kind](openParams{config: o.Config, Endpoint: e, secret: o.Passwords.Endpoints[i],
 			neighbors: o.Passwords.Neighbors[i], log: o.Log, wall: o.Wall, serverTLS: o.ServerTLS})
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("endpoints[%d] (%s): %w", i, e.Name, err), s.Close())
 		}
-		s.add(e, endpoint.Kind(kind), o.Config.EachHasItsOwn(i), opened)
+		s.add(e, endpoint.Kind(kind), o.Config.IsPerNodeEndpoint(i), opened)
 	}
 	return s, nil
 }

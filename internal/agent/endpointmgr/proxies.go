@@ -79,7 +79,7 @@ func openTemplate(o openParams) (endpoint.Endpoint, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the template: %w", err)
 	}
-	uid, gid, err := t.Owners()
+	uid, gid, err := t.OwnerIDs()
 	if err != nil {
 		return nil, err
 	}

@@ -11,9 +11,9 @@ import (
 
 func openBGP(o openParams) (endpoint.Endpoint, error) {
 	b := o.BGP
-	communities, large := b.Tagged()
-	options := bgp.Options{AS: uint32(b.AS), RouterID: o.config.RouterIDOf(b), Listen: b.Listen,
-		Addresses: o.config.RoutedAddresses(), Here: isLocalAddress, NextHops: b.Hops(), Communities: communities,
+	communities, large := b.ParsedCommunities()
+	options := bgp.Options{AS: uint32(b.AS), RouterID: o.config.EffectiveRouterID(b), Listen: b.Listen,
+		Addresses: o.config.RoutedAddresses(), Here: isLocalAddress, NextHops: b.NextHopAddresses(), Communities: communities,
 		LocalPref: uint32(b.LocalPref), Self: o.config.Node}
 	for _, l := range large {
 		options.LargeCommunities = append(options.LargeCommunities, l)
@@ -37,7 +37,7 @@ func openBGP(o openParams) (endpoint.Endpoint, error) {
 func openFRR(o openParams) (endpoint.Endpoint, error) {
 	f := o.FRR
 	return frr.Open(o.Name, frr.Options{Vtysh: f.Command(), Addresses: o.config.RoutedAddresses(), Here: isLocalAddress,
-		RouteMap: f.RouteMap, Neighbors: f.Routers(), Self: o.config.Node, Limit: o.Timeout}), nil
+		RouteMap: f.RouteMap, Neighbors: f.NeighborAddresses(), Self: o.config.Node, Limit: o.Timeout}), nil
 }
 
 func openRoutes(o openParams) (endpoint.Endpoint, error) {
@@ -47,7 +47,7 @@ func openRoutes(o openParams) (endpoint.Endpoint, error) {
 		if n.Role != cluster.DataRole {
 			continue
 		}
-		for _, w := range o.config.WaysTo(n, o.Route) {
+		for _, w := range o.config.RoutePathsTo(n, o.Route) {
 			r.Ways[n.Name] = append(r.Ways[n.Name], route.Way{Gateway: w.Gateway, Metric: w.Metric, Weight: w.Weight})
 		}
 	}

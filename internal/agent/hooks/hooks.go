@@ -66,7 +66,7 @@ func New(o Options) *Set {
 
 // HasBlockingHooks reports whether switchovers wait for any hook.
 func (s *Set) HasBlockingHooks() bool {
-	return slices.ContainsFunc(s.all, func(h hook) bool { return h.Delays() })
+	return slices.ContainsFunc(s.all, func(h hook) bool { return h.BlocksSwitchover() })
 }
 
 // Run starts one goroutine per hook to execute its queued runs. The goroutines stop when ctx is
@@ -96,14 +96,14 @@ func (s *Set) OnRecord(before, now cluster.Record) {
 		if slices.Contains(h.After, string(before.Phase)) {
 			s.enqueue(h, s.newEvent(h, "after", before.Phase, now, planned))
 		}
-		if slices.Contains(h.Before, string(now.Phase)) && !h.Delays() {
+		if slices.Contains(h.Before, string(now.Phase)) && !h.BlocksSwitchover() {
 			s.enqueue(h, s.newEvent(h, "before", now.Phase, now, planned))
 		}
 	}
 }
 
 func (s *Set) enqueue(h hook, m hookEvent) {
-	if h.On == config.OnOld && m.From != m.Node || h.On == config.OnNew && m.To != m.Node {
+	if h.On == config.HookOnOldPrimary && m.From != m.Node || h.On == config.HookOnNewPrimary && m.To != m.Node {
 		return
 	}
 	select {
@@ -130,7 +130,7 @@ func (s *Set) StartPreSwitchover(w decide.World, now cluster.Instant) {
 
 // startBlockingHooks starts the hooks that must finish before the handoff to the next record.
 func (s *Set) startBlockingHooks(request string, next cluster.Record) {
-	all := slices.DeleteFunc(slices.Clone(s.all), func(h hook) bool { return !h.Delays() })
+	all := slices.DeleteFunc(slices.Clone(s.all), func(h hook) bool { return !h.BlocksSwitchover() })
 	var mu sync.Mutex
 	left, refused := len(all), []string(nil)
 

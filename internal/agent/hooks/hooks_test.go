@@ -102,10 +102,10 @@ func TestHooks_QueuedAtPhaseChanges(t *testing.T) {
 		{Epoch: 6, Phase: cluster.PhaseSteady, Primary: "db2", Previous: "db1"},
 	}
 
-	all := config.Hook{Name: "all", On: config.OnEvery, Before: everyPhase(), After: everyPhase()}
-	old := config.Hook{Name: "old", On: config.OnOld, After: []string{"steady"}}
-	fresh := config.Hook{Name: "new", On: config.OnNew, Before: []string{"steady", "electing"}}
-	waits := config.Hook{Name: "waits", On: config.OnOld, Before: []string{"handoff"}, Wait: true}
+	all := config.Hook{Name: "all", On: config.HookOnEveryNode, Before: everyPhase(), After: everyPhase()}
+	old := config.Hook{Name: "old", On: config.HookOnOldPrimary, After: []string{"steady"}}
+	fresh := config.Hook{Name: "new", On: config.HookOnNewPrimary, Before: []string{"steady", "electing"}}
+	waits := config.Hook{Name: "waits", On: config.HookOnOldPrimary, Before: []string{"handoff"}, Wait: true}
 	for name, tt := range map[string]struct {
 		node    cluster.NodeName
 		records []cluster.Record
@@ -146,11 +146,11 @@ func TestHooks_QueuedAtPhaseChanges(t *testing.T) {
 func TestHooks_ReceiveEventAndRunIndependently(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	h := newHookFixture("db1",
-		config.Hook{Name: "hangs", On: config.OnEvery, Before: []string{"electing"}, Limit: 30 * time.Millisecond,
+		config.Hook{Name: "hangs", On: config.HookOnEveryNode, Before: []string{"electing"}, Limit: 30 * time.Millisecond,
 			Command: []string{"sh", "-c", "echo hunter2; exec sleep 1000"}},
-		config.Hook{Name: "tells", On: config.OnEvery, Before: []string{"electing"},
+		config.Hook{Name: "tells", On: config.HookOnEveryNode, Before: []string{"electing"},
 			Command: []string{"sh", "-c", `cat > ` + out + `; echo "$BATON_PHASE $BATON_FROM hunter2"`}},
-		config.Hook{Name: "missing", On: config.OnEvery, Before: []string{"electing"}, Command: []string{"/no/such/hook"}})
+		config.Hook{Name: "missing", On: config.HookOnEveryNode, Before: []string{"electing"}, Command: []string{"/no/such/hook"}})
 
 	ended := make(chan error, 3)
 	for i := range h.all {
@@ -236,7 +236,7 @@ func TestHookResult_IsReportedWithoutSecrets(t *testing.T) {
 
 func TestSwitchoverHooks_ReportVeto(t *testing.T) {
 	hook := func(name, script string, veto bool) config.Hook {
-		return config.Hook{Name: name, Command: []string{"sh", "-c", script}, On: config.OnOld,
+		return config.Hook{Name: name, Command: []string{"sh", "-c", script}, On: config.HookOnOldPrimary,
 			Before: []string{"handoff"}, Wait: true, Veto: veto}
 	}
 	for name, tt := range map[string]struct {
@@ -251,7 +251,7 @@ func TestSwitchoverHooks_ReportVeto(t *testing.T) {
 			hook("a", `test "$BATON_FROM$BATON_TO$BATON_EPOCH" = db1db26`, true)}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHookFixture("db1", append(tt.hooks, config.Hook{Name: "other", On: config.OnEvery, Before: []string{"handoff"},
+			h := newHookFixture("db1", append(tt.hooks, config.Hook{Name: "other", On: config.HookOnEveryNode, Before: []string{"handoff"},
 				Command: []string{"false"}})...)
 			h.start(t)
 			h.startBlockingHooks("r1", cluster.Record{Epoch: 6, Phase: cluster.PhaseHandoff, Primary: "db1", Candidate: "db2"})
@@ -263,7 +263,7 @@ func TestSwitchoverHooks_ReportVeto(t *testing.T) {
 }
 
 func TestHookQueue_IsBounded(t *testing.T) {
-	h := newHookFixture("db1", config.Hook{Name: "x", On: config.OnEvery, Before: []string{"electing"}})
+	h := newHookFixture("db1", config.Hook{Name: "x", On: config.HookOnEveryNode, Before: []string{"electing"}})
 	for epoch := range cluster.Epoch(100) {
 		h.OnRecord(cluster.Record{Epoch: epoch + 1, Phase: cluster.PhaseSteady},
 			cluster.Record{Epoch: epoch + 2, Phase: cluster.PhaseElecting})

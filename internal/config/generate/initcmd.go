@@ -120,8 +120,8 @@ func Init(opts Options) (Bundle, config.Findings) {
 		return Bundle{}, found
 	}
 	if err := p.write(); err != nil {
-		return Bundle{}, append(found, config.Finding{What: err.Error(),
-			Mend: "choose another directory with --dir", Severity: config.Error})
+		return Bundle{}, append(found, config.Finding{Problem: err.Error(),
+			Remedy: "choose another directory with --dir", Severity: config.Error})
 	}
 	return p.bundle(), found
 }
@@ -130,7 +130,7 @@ func Init(opts Options) (Bundle, config.Findings) {
 func judge(opts Options) config.Findings {
 	var found config.Findings
 	add := func(what, mend string) {
-		found = append(found, config.Finding{Key: "init", What: what, Mend: mend, Severity: config.Error})
+		found = append(found, config.Finding{Key: "init", Problem: what, Remedy: mend, Severity: config.Error})
 	}
 	switch entries, err := os.ReadDir(opts.Dir); {
 	case opts.Dir == "":
@@ -202,8 +202,8 @@ func (p *plan) add(mode fs.FileMode, content []byte, path ...string) {
 // them. What is wrong is the same for every node and is said once.
 func (p *plan) configs(found *config.Findings) {
 	if len(p.opts.Nodes) == 0 {
-		*found = append(*found, config.Finding{Key: "nodes", What: "is missing",
-			Mend: "name every node with its address, such as --node db1=10.77.0.11; three are the least, one of them may be a witness", Severity: config.Error})
+		*found = append(*found, config.Finding{Key: "nodes", Problem: "is missing",
+			Remedy: "name every node with its address, such as --node db1=10.77.0.11; three are the least, one of them may be a witness", Severity: config.Error})
 		return
 	}
 	for i, n := range p.opts.Nodes {
@@ -223,7 +223,7 @@ func (p *plan) configs(found *config.Findings) {
 // secrets plans certificates, password files and the SQL.
 func (p *plan) secrets(found *config.Findings) {
 	fail := func(err error, mend string) {
-		*found = append(*found, config.Finding{Key: "init", What: err.Error(), Mend: mend, Severity: config.Error})
+		*found = append(*found, config.Finding{Key: "init", Problem: err.Error(), Remedy: mend, Severity: config.Error})
 	}
 	certs, err := p.opts.Issue(p.opts.Cluster, p.opts.Nodes)
 	if err != nil {

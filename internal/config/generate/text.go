@@ -182,8 +182,8 @@ func (w *writer) row(r config.Row) {
 	switch {
 	case said:
 		fmt.Fprintf(&w.b, "%s%s: %s\n", indent, name, text)
-	case k.Kind == config.File && k.Rule != "":
-		fmt.Fprintf(&w.b, "%s# %s: %s\n", indent, name, k.Rule)
+	case k.Kind == config.File && k.DefaultRule != "":
+		fmt.Fprintf(&w.b, "%s# %s: %s\n", indent, name, k.DefaultRule)
 	case k.Example != "" && (r.Value == "" || r.Value == "[]"):
 		fmt.Fprintf(&w.b, "%s# Example: %s: %s\n", indent, name, k.Example)
 	case r.Value == "":

@@ -33,7 +33,7 @@ func (d *draft) finish(files []string) Import {
 	_, found := config.Parse("", text)
 	for _, f := range found.Errors() {
 		f.Line = 0 // of a text that the person has not seen
-		if !strings.Contains(f.What, place) && !slices.ContainsFunc(missing, func(m config.Finding) bool { return m.Key == f.Key }) {
+		if !strings.Contains(f.Problem, place) && !slices.ContainsFunc(missing, func(m config.Finding) bool { return m.Key == f.Key }) {
 			missing = append(missing, f)
 		}
 	}
@@ -144,7 +144,7 @@ func (d *draft) withoutAddressScripts() {
 func (d *draft) missing() config.Findings {
 	var found config.Findings
 	add := func(key, what, mend string) {
-		found = append(found, config.Finding{Key: key, What: what, Mend: mend, Severity: config.Error})
+		found = append(found, config.Finding{Key: key, Problem: what, Remedy: mend, Severity: config.Error})
 	}
 	if d.clusterName() == "" {
 		add("cluster", "no file names the cluster", "give it a name, such as --cluster shop")

@@ -151,7 +151,7 @@ var fence = regexp.MustCompile("(?m)^```.*$")
 // plain is a text in UTF-8 with Unix's ends of lines. What is in another encoding is taken
 // for that of Western Windows: of these files, only comments are written in more than ASCII.
 func plain(content []byte) string {
-	content = config.PlainText(content)
+	content = config.DecodeText(content)
 	if !utf8.Valid(content) {
 		content, _ = charmap.Windows1252.NewDecoder().Bytes(content) // it has no invalid bytes
 	}

@@ -25,10 +25,10 @@ const (
 // certificate it is only looked whether the node can be.
 func Files(c *config.Config, n config.Node, own Pair) (b Bundle, found config.Findings) {
 	refuse := func(err error) (Bundle, config.Findings) {
-		return b, config.Findings{{What: err.Error(), Severity: config.Error}}
+		return b, config.Findings{{Problem: err.Error(), Severity: config.Error}}
 	}
 	others := slices.DeleteFunc(slices.Clone(c.Nodes), func(o config.Node) bool { return o.Name == n.Name })
-	text, err := c.WholeText(n, append(others, n))
+	text, err := c.TextForNode(n, append(others, n))
 	if err != nil {
 		return refuse(err)
 	}
@@ -38,7 +38,7 @@ func Files(c *config.Config, n config.Node, own Pair) (b Bundle, found config.Fi
 		return refuse(err)
 	}
 	dir := filepath.Dir(file)
-	if b.Files, err = beside(dir, c.Brought(), []string{file, c.TLS.Cert, c.TLS.Key}); err != nil {
+	if b.Files, err = beside(dir, c.FilesToCopy(), []string{file, c.TLS.Cert, c.TLS.Key}); err != nil {
 		return refuse(err)
 	}
 	mode := fs.FileMode(0o644)
@@ -58,8 +58,8 @@ func Files(c *config.Config, n config.Node, own Pair) (b Bundle, found config.Fi
 	}{{"tls.cert", next.TLS.Cert, 0o644, own.Cert}, {"tls.key", next.TLS.Key, 0o600, own.Key}} {
 		name, err := filepath.Rel(dir, f.path)
 		if err != nil || !filepath.IsLocal(name) {
-			found = append(found, config.Finding{Key: f.key, What: f.path + " is outside of " + dir,
-				Mend:     "a new node's certificate is put beside its configuration: write tls." + f.key + " as a path there",
+			found = append(found, config.Finding{Key: f.key, Problem: f.path + " is outside of " + dir,
+				Remedy:   "a new node's certificate is put beside its configuration: write tls." + f.key + " as a path there",
 				Severity: config.Error})
 			continue
 		}
@@ -69,10 +69,10 @@ func Files(c *config.Config, n config.Node, own Pair) (b Bundle, found config.Fi
 		}
 	}
 
-	for _, file := range next.Brought() {
+	for _, file := range next.FilesToCopy() {
 		name, err := filepath.Rel(dir, file)
 		inside := err == nil && filepath.IsLocal(name)
-		if own := next.Server; next.Witness() && file != own.Probe.PasswordFile &&
+		if own := next.Server; next.IsWitness() && file != own.Probe.PasswordFile &&
 			(file == own.PasswordFile || file == own.Replication.PasswordFile) {
 			b.Files = slices.DeleteFunc(b.Files, func(f File) bool { return f.Path == name })
 			continue // it connects to no server but to look at it
@@ -96,15 +96,15 @@ func tried(c *config.Config, dir string, text []byte) (*config.Config, config.Fi
 	if next == nil {
 		return nil, found
 	}
-	if next.Witness() {
+	if next.IsWitness() {
 		return next, found
 	}
 	// A witness has no passwords of the servers, and could not give them.
 	_, bad := next.Passwords()
 	for i := range bad {
 		bad[i].File, bad[i].Line = "", 0
-		if c.Witness() {
-			bad[i].Mend = "ask a node with a server: this one is a witness, and does not have its passwords"
+		if c.IsWitness() {
+			bad[i].Remedy = "ask a node with a server: this one is a witness, and does not have its passwords"
 		}
 	}
 	return next, append(found, bad...)
@@ -193,13 +193,13 @@ func ByHand(c *config.Config, n config.Node) []string {
 		add("%s must have the network interface %s, which takes the virtual addresses", n.Name, strings.Join(devices, ", "))
 	}
 	for i, e := range c.Endpoints {
-		switch kind := c.KindOf(i); kind {
+		switch kind := c.EndpointKindOf(i); kind {
 		case "bgp", "frr":
 			add("endpoint %s: the routers must take %s for a neighbour", e.Name, n.Address)
 		case "aws_eip", "aws_route", "aws_secondary_ip", "aliyun_eip", "aliyun_havip", "tencent_havip":
 			add("endpoint %s: the host of %s must be in the same network of the cloud, and its role or keys allow to move the address", e.Name, n.Name)
 		case "haproxy", "nginx", "mysqlrouter", "proxysql", "template":
-			if c.EachHasItsOwn(i) {
+			if c.IsPerNodeEndpoint(i) {
 				add("endpoint %s: install the same program on %s if clients connect there", e.Name, n.Name)
 			}
 		}

@@ -31,13 +31,13 @@ const (
 // servers of the cluster and with a store that somebody else runs.
 func Check(ctx context.Context, cfg *config.Config) config.Findings {
 	if file := forbidden(cfg); file != "" {
-		return config.Findings{{File: cfg.File, What: "you may not read " + file +
+		return config.Findings{{File: cfg.File, Problem: "you may not read " + file +
 			", so this host and its server cannot be judged as the agent will see them",
-			Mend: "run this as root: sudo baton config check", Severity: config.Error}}
+			Remedy: "run this as root: sudo baton config check", Severity: config.Error}}
 	}
 
 	servers := newServers(cfg, patience)
-	seen, failed := make([]config.ServerSeen, len(cfg.Nodes)), make([]error, len(cfg.Nodes))
+	seen, failed := make([]config.ServerInfo, len(cfg.Nodes)), make([]error, len(cfg.Nodes))
 	var asking sync.WaitGroup // all at once: the silence of one is waited for while the others speak
 	for i, n := range cfg.Nodes {
 		if n.Role == cluster.DataRole {
@@ -53,7 +53,7 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 	asking.Go(func() { store = checkStore(ctx, cfg) })
 	asking.Wait()
 	return append(config.Check(ctx, cfg, Host{Config: cfg, Watch: true}.LookAtHost,
-		func(_ context.Context, n config.Node) (config.ServerSeen, error) {
+		func(_ context.Context, n config.Node) (config.ServerInfo, error) {
 			i := slices.IndexFunc(cfg.Nodes, func(o config.Node) bool { return o.Name == n.Name })
 			return seen[i], failed[i]
 		}), store...)

@@ -38,38 +38,38 @@ const (
 )
 
 // LookAtHost is a config.Host.
-func (h Host) LookAtHost(ctx context.Context) (config.HostSeen, error) {
-	seen := config.HostSeen{Now: time.Now()}
+func (h Host) LookAtHost(ctx context.Context) (config.HostInfo, error) {
+	seen := config.HostInfo{Now: time.Now()}
 	var err error
 	if seen.Interfaces, err = interfaces(); err != nil {
-		return config.HostSeen{}, err
+		return config.HostInfo{}, err
 	}
 	seen.ClockSynchronised, err = synchronised()
-	seen.ClockUnread = oneLine(err) // sandboxes forbid it, and no decision needs it
+	seen.ClockStatusError = oneLine(err) // sandboxes forbid it, and no decision needs it
 	seen.ClockSource = h.clockSource()
 	if h.Config.Realtime {
 		g := realtime.Permitted()
-		seen.NoRealtime = oneLine(errors.Join(g.Scheduling, g.Memory))
+		seen.RealtimeError = oneLine(errors.Join(g.Scheduling, g.Memory))
 	}
 	if h.Watch && h.Config.Timing.Lease < shortLease {
-		seen.Stalled = realtime.LongestStall(watchStalls)
+		seen.LongestStall = realtime.LongestStall(watchStalls)
 	}
-	if h.Config.Witness() {
+	if h.Config.IsWitness() {
 		return seen, nil
 	}
 	gate := fence.GateConfig{Cluster: h.Config.Cluster, Scope: scopeOf(h.Config)}
 	switch err := fence.Check(ctx, gate); {
 	case errors.Is(err, fence.ErrIncomplete):
-		seen.IncompleteGate = oneLine(err)
+		seen.MissingGateFeature = oneLine(err)
 	case err != nil:
-		seen.NoGate = oneLine(err)
+		seen.GateError = oneLine(err)
 	default:
-		seen.NoDestroy = oneLine(fence.CheckDestroy(ctx))
+		seen.SocketDestroyError = oneLine(fence.CheckDestroy(ctx))
 	}
 	seen.SocketUnits = SocketUnits(ctx)
-	seen.Flushers = h.flushers()
-	seen.NoReclone = noReclone(h.Config.ServerOf(h.Config.Node))
-	seen.Misfits, err = misfits(h.Config)
+	seen.RulesetFlushers = h.flushers()
+	seen.RecloneProblems = noReclone(h.Config.ServerOf(h.Config.Node))
+	seen.Mismatches, err = misfits(h.Config)
 	return seen, err
 }
 
@@ -165,8 +165,8 @@ func scopeOf(c *config.Config) fence.Scope {
 }
 
 // misfits are the keys that those who will bind the addresses do not take.
-func misfits(c *config.Config) ([]config.Misfit, error) {
-	var all []config.Misfit
+func misfits(c *config.Config) ([]config.HostMismatch, error) {
+	var all []config.HostMismatch
 	for _, of := range []struct {
 		block, group string
 		addresses    []config.Address
@@ -188,7 +188,7 @@ func misfits(c *config.Config) ([]config.Misfit, error) {
 			if !ok {
 				return nil, fmt.Errorf("look at the virtual addresses: %w", err)
 			}
-			all = append(all, config.Misfit{Key: of.block + wrong.Key, What: wrong.What, Mend: wrong.Mend})
+			all = append(all, config.HostMismatch{Key: of.block + wrong.Key, Problem: wrong.What, Remedy: wrong.Mend})
 		}
 	}
 	return all, nil

@@ -135,8 +135,8 @@ func TestAddressesThatDoNotFitARealHost(t *testing.T) {
 		// No server is asked: that would be from this network namespace.
 		"check": func() config.Findings {
 			return config.Check(t.Context(), cfg, Host{Config: cfg}.LookAtHost,
-				func(context.Context, config.Node) (config.ServerSeen, error) {
-					return config.ServerSeen{}, errors.New("it was not asked")
+				func(context.Context, config.Node) (config.ServerInfo, error) {
+					return config.ServerInfo{}, errors.New("it was not asked")
 				})
 		},
 		"start": func() config.Findings { return CheckStart(t.Context(), cfg) },
@@ -179,11 +179,11 @@ func TestLookingAtAHostLeavesNothing(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if seen.NoGate != "" {
-			t.Logf("this host cannot have a gate: %s", seen.NoGate)
+		if seen.GateError != "" {
+			t.Logf("this host cannot have a gate: %s", seen.GateError)
 		}
-		if len(seen.Misfits) > 0 {
-			t.Errorf("misfits: %v", seen.Misfits)
+		if len(seen.Mismatches) > 0 {
+			t.Errorf("misfits: %v", seen.Mismatches)
 		}
 		for _, look := range [][]string{{"nft", "list", "ruleset"}, {"ip", "-4", "-o", "addr", "show", "dev", "eth0"}} {
 			out, err := exec.Command(look[0], look[1:]...).CombinedOutput()
@@ -205,7 +205,7 @@ func TestAWitnessNeedsNoGate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if seen.NoGate != "" || seen.Flushers != nil || seen.Misfits != nil {
+	if seen.GateError != "" || seen.RulesetFlushers != nil || seen.Mismatches != nil {
 		t.Errorf("a witness was asked for a gate or an address: %+v", seen)
 	}
 }

@@ -14,13 +14,13 @@ import (
 const userSchemas = "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 
 // lookAtKeys adds the tables of this host's server that have no usable key.
-func (s Servers) lookAtKeys(ctx context.Context, seen *config.ServerSeen) {
+func (s Servers) lookAtKeys(ctx context.Context, seen *config.ServerInfo) {
 	ctx, cancel := context.WithTimeout(ctx, s.patience)
 	defer cancel()
 	var err error
 	// A rejected login has a finding of its own.
-	if seen.Keyless, err = s.keylessTables(ctx, seen.Flavor); err != nil && sqlbase.Code(err) != erAccessDenied {
-		seen.KeysUnchecked = err.Error()
+	if seen.KeylessTables, err = s.keylessTables(ctx, seen.Flavor); err != nil && sqlbase.Code(err) != erAccessDenied {
+		seen.KeylessTablesError = err.Error()
 	}
 }
 

@@ -33,15 +33,15 @@ func TestCheck_NamesLargeTablesWithoutKey(t *testing.T) {
 			s.Unlogged(t, append(statements, "CREATE VIEW shop.viewed AS SELECT n FROM shop.indexed")...)
 
 			aboutKeys := func(found config.Findings) config.Findings {
-				return slices.DeleteFunc(found, func(f config.Finding) bool { return !strings.Contains(f.What, "primary key") })
+				return slices.DeleteFunc(found, func(f config.Finding) bool { return !strings.Contains(f.Problem, "primary key") })
 			}
 			found := aboutKeys(Check(t.Context(), cfg))
 			if len(found) != 1 || found[0].Severity != config.Warning {
 				t.Fatalf("got %v, want one warning", found)
 			}
 			for table, want := range map[string]bool{"it's": true, "indexed": true, "nullable": true, "keyed": false, "uniq": false, "small": false, "viewed": false} {
-				if strings.Contains(found[0].What, "shop."+table+" ") != want {
-					t.Errorf("%s: named is %t in %q", table, !want, found[0].What)
+				if strings.Contains(found[0].Problem, "shop."+table+" ") != want {
+					t.Errorf("%s: named is %t in %q", table, !want, found[0].Problem)
 				}
 			}
 			if found := aboutKeys(atStart(t, cfg)); len(found) != 0 {
@@ -49,7 +49,7 @@ func TestCheck_NamesLargeTablesWithoutKey(t *testing.T) {
 			}
 
 			s.Unlogged(t, "REVOKE SELECT ON *.* FROM 'baton'@'localhost'")
-			if found := aboutKeys(Check(t.Context(), cfg)); len(found) != 1 || !strings.Contains(found[0].What, "lacks SELECT") {
+			if found := aboutKeys(Check(t.Context(), cfg)); len(found) != 1 || !strings.Contains(found[0].Problem, "lacks SELECT") {
 				t.Errorf("without the privilege: got %v", found)
 			}
 		})

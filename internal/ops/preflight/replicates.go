@@ -13,7 +13,7 @@ import (
 
 // replicates adds what this host's server leaves out of its log and of what it applies,
 // and how late it applies the rest.
-func replicates(ctx context.Context, server config.Server, a db.Account, seen *config.ServerSeen) error {
+func replicates(ctx context.Context, server config.Server, a db.Account, seen *config.ServerInfo) error {
 	pool, err := open("unix", server.Socket, a, nil)
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func Unfit(ctx context.Context, c *config.Config, agent db.Account) (why string,
 		all = append(all, fmt.Sprintf("it leaves changes out (%s)", strings.Join(seen.Filters, ", ")))
 	}
 	bind := seen.Settings["bind_address"]
-	if deaf := c.Deaf(c.Self(), bind); len(deaf) > 0 {
+	if deaf := c.UnreachableAddresses(c.Self(), bind); len(deaf) > 0 {
 		all = append(all, fmt.Sprintf("it listens on %s alone, and not at %v (bind_address)", bind, deaf))
 	}
 	if strings.EqualFold(seen.Settings["skip_networking"], "ON") {

@@ -36,7 +36,7 @@ func newServers(cfg *config.Config, patience time.Duration) Servers {
 }
 
 // LookAtServer is a config.ServerLooker.
-func (s Servers) LookAtServer(ctx context.Context, n config.Node) (config.ServerSeen, error) {
+func (s Servers) LookAtServer(ctx context.Context, n config.Node) (config.ServerInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.patience)
 	defer cancel()
 	server := s.cfg.ServerOf(n.Name)
@@ -46,7 +46,7 @@ func (s Servers) LookAtServer(ctx context.Context, n config.Node) (config.Server
 		if dbtls.IsError(err) {
 			return seen, fmt.Errorf("%w: %w", config.ErrServerTLS, err)
 		}
-		if err == nil && seen.Unsupported == nil && !s.cfg.Witness() {
+		if err == nil && seen.Unsupported == nil && !s.cfg.IsWitness() {
 			seen.Privileges = s.replicationLogin(ctx, n, at)
 		}
 		return seen, err
@@ -54,7 +54,7 @@ func (s Servers) LookAtServer(ctx context.Context, n config.Node) (config.Server
 
 	agent := db.Account{User: server.User, Password: s.passwords.Agent.Reveal()}
 	seen, err := ask(ctx, "unix", server.Socket, agent)
-	if err != nil && !errors.Is(err, config.ErrServerSilent) {
+	if err != nil && !errors.Is(err, config.ErrServerUnreachable) {
 		return s.asAdministrator(ctx, server, err)
 	}
 	if err != nil || seen.Unsupported != nil || seen.Flavor != server.Flavor {
@@ -65,17 +65,17 @@ func (s Servers) LookAtServer(ctx context.Context, n config.Node) (config.Server
 
 // asAdministrator asks a server that turns the agent away for why, which is said once, and
 // for everything else, so that not only that is known.
-func (s Servers) asAdministrator(ctx context.Context, server config.Server, why error) (config.ServerSeen, error) {
+func (s Servers) asAdministrator(ctx context.Context, server config.Server, why error) (config.ServerInfo, error) {
 	root := db.Account{User: "root"} // by the socket, as `mysql` in the same shell
 	seen, err := ask(ctx, "unix", server.Socket, root)
 	if os.Geteuid() != 0 || err != nil {
-		return config.ServerSeen{}, why
+		return config.ServerInfo{}, why
 	}
 	if seen.Unsupported != nil || seen.Flavor != server.Flavor {
 		return seen, nil
 	}
 	seen, err = s.own(ctx, seen, server, root)
-	seen.Privileges = []config.Privilege{turnedAway(server.User, "localhost", server.PasswordFile, why)}
+	seen.Privileges = []config.PrivilegeProblem{turnedAway(server.User, "localhost", server.PasswordFile, why)}
 	return seen, err
 }
 
@@ -111,8 +111,8 @@ func ReadOnly(ctx context.Context, cfg *config.Config) (bool, error) {
 }
 
 // own asks this host's server what its driver knows.
-func (s Servers) own(ctx context.Context, seen config.ServerSeen, server config.Server,
-	agent db.Account) (config.ServerSeen, error) {
+func (s Servers) own(ctx context.Context, seen config.ServerInfo, server config.Server,
+	agent db.Account) (config.ServerInfo, error) {
 	driver, err := s.open(server, agent)
 	if err != nil {
 		return seen, err
@@ -124,33 +124,33 @@ func (s Servers) own(ctx context.Context, seen config.ServerSeen, server config.
 	}
 	seen.Local = true
 	seen.Version, seen.ID, seen.BinLog, seen.LogUpdates = id.Version, id.ID, id.BinLog, id.LogUpdates
-	seen.Port, seen.ExtraPort, seen.RowFormat, seen.StrictGTID, seen.SemiSync = id.Port, id.ExtraPort,
+	seen.Port, seen.ExtraPort, seen.BinlogFormat, seen.StrictGTID, seen.SemiSync = id.Port, id.ExtraPort,
 		id.RowFormat, id.StrictGTID, id.SemiSync
-	seen.LosesOnPower, seen.HalfSynced, seen.NoGTID, seen.NoHeartbeat, seen.DropsUnapplied = id.LosesOnPower,
+	seen.NonDurableSettings, seen.CommitNotSynced, seen.GTIDDisabled, seen.PerfSchemaDisabled, seen.RelayLogRecovery = id.LosesOnPower,
 		id.HalfSynced, id.NoGTID, id.NoHeartbeat, id.DropsUnapplied
-	seen.Restart = config.Restart(id.Restart)
+	seen.Startup = config.StartupOptions(id.Restart)
 	if err := replicates(ctx, server, agent, &seen); err != nil && sqlbase.Code(err) == 0 {
 		return seen, asSilence(err)
 	} // what the server refuses for want of a privilege is found below
-	seen.NoTLS = s.certificateProblem(ctx, driver)
+	seen.TLSError = s.certificateProblem(ctx, driver)
 	if server.ExtraPort != 0 && server.ExtraPort == seen.ExtraPort {
 		at := fmt.Sprintf("127.0.0.1:%d", server.ExtraPort) // as the agent's driver does
 		if _, err := askWith(ctx, "tcp", at, agent, &dbtls.Client{Mode: dbtls.Always(dbtls.Preferred)}); err != nil {
-			seen.NoExtra = err.Error()
+			seen.ExtraPortError = err.Error()
 		}
 	}
 
 	if clones, can := driver.(db.Cloning); can {
-		seen.NoClone = errors.Is(clones.ServesClones(ctx), db.ErrNoClone)
+		seen.ClonePluginMissing = errors.Is(clones.ServesClones(ctx), db.ErrNoClone)
 	}
 	found, err := driver.Accounts(ctx)
 	for _, f := range found {
-		seen.Privileges = append(seen.Privileges, config.Privilege{Account: f.Account, Name: f.Privilege,
-			Excess: f.Excess, Mend: f.Mend})
+		seen.Privileges = append(seen.Privileges, config.PrivilegeProblem{Account: f.Account, Name: f.Privilege,
+			Excess: f.Excess, Remedy: f.Mend})
 	}
 	switch err = asSilence(err); {
 	case err == nil:
-	case errors.Is(err, config.ErrServerSilent):
+	case errors.Is(err, config.ErrServerUnreachable):
 		return seen, err
 	default: // the agent was let in above, so it is the account of the write probe
 		seen.Privileges = append(seen.Privileges, turnedAway(server.Writer.User, "localhost",
@@ -161,7 +161,7 @@ func (s Servers) own(ctx context.Context, seen config.ServerSeen, server config.
 }
 
 // turnedAway is an account that the server does not let in.
-func turnedAway(user, host, passwordFile string, why error) config.Privilege {
+func turnedAway(user, host, passwordFile string, why error) config.PrivilegeProblem {
 	mend := "run accounts.sql of `baton init` on the primary"
 	if passwordFile != "" {
 		mend += ", or give the account the password in " + passwordFile
@@ -169,13 +169,13 @@ func turnedAway(user, host, passwordFile string, why error) config.Privilege {
 	if refused, is := errors.AsType[*db.RefusedError](why); is {
 		why = refused.Why // the rest is said here
 	}
-	return config.Privilege{Account: "'" + user + "'@'" + host + "'", Name: "to log in",
-		Mend: fmt.Sprintf("%s: %v", mend, why)}
+	return config.PrivilegeProblem{Account: "'" + user + "'@'" + host + "'", Name: "to log in",
+		Remedy: fmt.Sprintf("%s: %v", mend, why)}
 }
 
 // replication reports what keeps this host's server from replicating from the
 // one at address.
-func (s Servers) replication(ctx context.Context, address string, tls *dbtls.Client) []config.Privilege {
+func (s Servers) replication(ctx context.Context, address string, tls *dbtls.Client) []config.PrivilegeProblem {
 	account := s.cfg.ServerOf(s.cfg.Node).Replication
 	pool, err := openWith("tcp", address, db.Account{User: account.User, Password: s.passwords.Replication.Reveal()}, nil, tls)
 	if err != nil {
@@ -185,10 +185,10 @@ func (s Servers) replication(ctx context.Context, address string, tls *dbtls.Cli
 	var who string
 	err = pool.QueryRowContext(ctx, "SELECT CONCAT(QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)), '@', QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', -1)))").Scan(&who)
 	if err = asSilence(err); err != nil {
-		if errors.Is(err, config.ErrServerSilent) {
+		if errors.Is(err, config.ErrServerUnreachable) {
 			return nil // it has just answered; that will be said of it another time
 		}
-		return []config.Privilege{turnedAway(account.User, s.cfg.Self().Address.String(), account.PasswordFile, err)}
+		return []config.PrivilegeProblem{turnedAway(account.User, s.cfg.Self().Address.String(), account.PasswordFile, err)}
 	}
 
 	var may int
@@ -197,7 +197,7 @@ func (s Servers) replication(ctx context.Context, address string, tls *dbtls.Cli
 		return nil
 	}
 	const needs = "REPLICATION SLAVE"
-	return []config.Privilege{{Account: who, Name: needs, Mend: fmt.Sprintf("GRANT %s ON *.* TO %s", needs, who)}}
+	return []config.PrivilegeProblem{{Account: who, Name: needs, Remedy: fmt.Sprintf("GRANT %s ON *.* TO %s", needs, who)}}
 }
 
 // open prepares a connection, and connects to nothing yet. said, if it is not nil, hears
@@ -225,38 +225,38 @@ func openWith(network, address string, a db.Account, said *greeting, tls *dbtls.
 }
 
 // ask reads what every account may read of every server.
-func ask(ctx context.Context, network, address string, a db.Account) (config.ServerSeen, error) {
+func ask(ctx context.Context, network, address string, a db.Account) (config.ServerInfo, error) {
 	return askWith(ctx, network, address, a, nil)
 }
 
 // askWith is ask with a TLS policy.
-func askWith(ctx context.Context, network, address string, a db.Account, tls *dbtls.Client) (config.ServerSeen, error) {
+func askWith(ctx context.Context, network, address string, a db.Account, tls *dbtls.Client) (config.ServerInfo, error) {
 	var said greeting
 	pool, err := openWith(network, address, a, &said, tls)
 	if err != nil {
-		return config.ServerSeen{}, err
+		return config.ServerInfo{}, err
 	}
 	defer pool.Close()
 	v, err := variables(ctx, pool, flavor.IdentifyQuery)
 	if err != nil {
 		err = fmt.Errorf("ask the server at %s as %s: %w", address, a.User, asSilence(err))
 		if v = map[string]string{"version": said.version()}; v["version"] == "" {
-			return config.ServerSeen{}, err
+			return config.ServerInfo{}, err
 		}
 	}
 
 	if no, refused := errors.AsType[*flavor.Error](flavor.CheckSupported(v)); refused {
-		return config.ServerSeen{Flavor: flavor.FlavorOf(v), Version: v["version"], Unsupported: no}, nil
+		return config.ServerInfo{Flavor: flavor.FlavorOf(v), Version: v["version"], Unsupported: no}, nil
 	}
 	if err != nil {
-		return config.ServerSeen{}, err
+		return config.ServerInfo{}, err
 	}
 	v, err = variables(ctx, pool, settings)
 	if err != nil {
-		return config.ServerSeen{}, fmt.Errorf("ask the server at %s as %s: %w", address, a.User, asSilence(err))
+		return config.ServerInfo{}, fmt.Errorf("ask the server at %s as %s: %w", address, a.User, asSilence(err))
 	}
 	id, _ := strconv.ParseUint(v["server_id"], 10, 32) // no number: unknown, as 0 is
-	return config.ServerSeen{Flavor: flavor.FlavorOf(v), Version: v["version"],
+	return config.ServerInfo{Flavor: flavor.FlavorOf(v), Version: v["version"],
 		ID: uint32(id), BinLog: v["log_bin"] == "ON",
 		LogUpdates: v["log_slave_updates"] == "ON" ||
 			v["log_replica_updates"] == "ON", Settings: v, Filters: filtersIn("", v)}, nil
@@ -287,8 +287,8 @@ func query(ctx context.Context, pool *sql.DB, q string) ([]map[string]string, er
 // asSilence marks every error but a refusal: that tells of the server, the others
 // only that there was no answer.
 func asSilence(err error) error {
-	if err == nil || errors.Is(err, config.ErrServerSilent) || sqlbase.Verdict(err) == db.Denied {
+	if err == nil || errors.Is(err, config.ErrServerUnreachable) || sqlbase.Verdict(err) == db.Denied {
 		return err
 	}
-	return fmt.Errorf("%w: %w", config.ErrServerSilent, err)
+	return fmt.Errorf("%w: %w", config.ErrServerUnreachable, err)
 }

@@ -27,7 +27,7 @@ func checkStore(ctx context.Context, cfg *config.Config) config.Findings {
 	default:
 		return nil
 	}
-	return config.Findings{{File: cfg.File, Key: "store.endpoints", What: what, Mend: mend, Severity: config.Warning}}
+	return config.Findings{{File: cfg.File, Key: "store.endpoints", Problem: what, Remedy: mend, Severity: config.Warning}}
 }
 
 func fillsUp(ctx context.Context, cfg *config.Config) (string, error) {

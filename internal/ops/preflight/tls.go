@@ -39,7 +39,7 @@ func (s Servers) certificateProblem(ctx context.Context, driver db.Server) strin
 
 // replicationLogin reports what keeps this host's server from replicating from n. If the
 // login is refused, it tries again with a client certificate, which the account may require.
-func (s Servers) replicationLogin(ctx context.Context, n config.Node, address string) []config.Privilege {
+func (s Servers) replicationLogin(ctx context.Context, n config.Node, address string) []config.PrivilegeProblem {
 	tls := s.tls(n)
 	tls.CheckFirst = false // the login as the probe account has just verified the server
 	wrong := s.replication(ctx, address, tls)

@@ -30,7 +30,7 @@ func Accounts(ctx context.Context, o Options, gone []netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	a.hidden = passwords.Hidden()
+	a.hidden = passwords.ValuesToRedact()
 	p.admin = a
 	if p.found, err = a.identify(ctx); err != nil {
 		return err

@@ -45,8 +45,8 @@ func (p *plan) agent() (found config.Findings) {
 		}
 	}
 	if !p.cfg.Store.External() {
-		checkPort("store.peer_port", p.cfg.Peer(p.cfg.Self()))
-		checkPort("peer.port", p.cfg.Link(p.cfg.Self()))
+		checkPort("store.peer_port", p.cfg.StorePeerAddress(p.cfg.Self()))
+		checkPort("peer.port", p.cfg.PeerLinkAddress(p.cfg.Self()))
 	}
 	return found
 }

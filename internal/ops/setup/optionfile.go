@@ -66,22 +66,22 @@ func (p *plan) optionFile(own config.Server, wanted []generate.Option, about str
 	if len(lines) == 0 {
 		return found
 	}
-	f := config.Finding{Key: about, Severity: severity, What: "it would start without " + strings.Join(lines, ", "),
-		Mend: "write these options below [mysqld] in " + cmp.Or(start.Main, "its option file")}
+	f := config.Finding{Key: about, Severity: severity, Problem: "it would start without " + strings.Join(lines, ", "),
+		Remedy: "write these options below [mysqld] in " + cmp.Or(start.Main, "its option file")}
 	switch {
 	case start.ReadsFile:
-		f.What += ", because " + next.File + " is overridden"
-		f.Mend = "remove the other values from later option files, from its command line and from SET PERSIST"
+		f.Problem += ", because " + next.File + " is overridden"
+		f.Remedy = "remove the other values from later option files, from its command line and from SET PERSIST"
 	case unknown != nil:
-		f.Severity, f.What = config.Warning, "its option files cannot be examined, and it needs "+strings.Join(lines, ", ")
+		f.Severity, f.Problem = config.Warning, "its option files cannot be examined, and it needs "+strings.Join(lines, ", ")
 		if len(p.found.lacks(wanted)) > 0 {
 			f.Severity = config.Error
 		}
 	case unread != "" && start.Main != "":
-		f.What += ", because it does not read " + unread
-		f.Mend = fmt.Sprintf("add the line `!includedir %s` at the end of %s", unread, start.Main)
+		f.Problem += ", because it does not read " + unread
+		f.Remedy = fmt.Sprintf("add the line `!includedir %s` at the end of %s", unread, start.Main)
 	case p.unit != defaultUnit:
-		f.Mend = "write these options into the option group of this instance"
+		f.Remedy = "write these options into the option group of this instance"
 	}
 	return append(found, f)
 }

@@ -180,5 +180,5 @@ func (a *accountPlan) keysOf(g sqlbase.Grantee) (key, file string) {
 
 // report adds a finding about an account, once.
 func (a *accountPlan) report(s config.Severity, account, what, remedy string) {
-	a.found = distinct(append(a.found, config.Finding{Key: "account " + account, What: what, Mend: remedy, Severity: s}))
+	a.found = distinct(append(a.found, config.Finding{Key: "account " + account, Problem: what, Remedy: remedy, Severity: s}))
 }

@@ -34,7 +34,7 @@ func (p *plan) server(ctx context.Context) config.Findings {
 	if err != nil {
 		return config.Findings{refuse(about, err.Error(), "see there, or name the program with --client")}
 	}
-	a.hidden = passwords.Hidden()
+	a.hidden = passwords.ValuesToRedact()
 	s, err := a.identify(ctx)
 	if err != nil {
 		return config.Findings{unreachableServer(about, a, err)}

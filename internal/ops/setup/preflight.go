@@ -220,12 +220,12 @@ func (s server) unmetPasswordRules(password string) (unmet []string) {
 
 // afterSetup is the server as the agent will find it at its start, provided that the planned
 // steps succeed. What is still wrong with it is nothing that setup changes.
-func (s server) afterSetup(flavor string) config.ServerSeen {
+func (s server) afterSetup(flavor string) config.ServerInfo {
 	number := func(name string) int {
 		n, _ := strconv.Atoi(s.variables[name]) // a variable that it lacks is 0
 		return n
 	}
-	return config.ServerSeen{Flavor: flavor, Version: s.version, ID: 1, BinLog: true, LogUpdates: true, Settings: s.variables,
+	return config.ServerInfo{Flavor: flavor, Version: s.version, ID: 1, BinLog: true, LogUpdates: true, Settings: s.variables,
 		Local: true, Port: number("port"), ExtraPort: number("extra_port") + number("admin_port"), SemiSync: true,
-		NoHeartbeat: flavor == config.MySQL && !sqlbase.IsOn(s.variables["performance_schema"])}
+		PerfSchemaDisabled: flavor == config.MySQL && !sqlbase.IsOn(s.variables["performance_schema"])}
 }

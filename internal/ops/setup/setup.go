@@ -113,7 +113,7 @@ func (p *plan) look(ctx context.Context) config.Findings {
 	p.agentRuns = accepts(ctx, p.cfg.Socket())
 	found = append(found, p.files(ctx)...)
 	found = append(found, p.findUnit(ctx)...)
-	if own := p.cfg.ServerOf(p.cfg.Node); !p.cfg.Witness() {
+	if own := p.cfg.ServerOf(p.cfg.Node); !p.cfg.IsWitness() {
 		found = append(found, p.server(ctx)...)
 		found = append(found, p.checkServerUnit(ctx, own)...)
 		found = append(found, p.data()...)
@@ -125,9 +125,9 @@ func (p *plan) look(ctx context.Context) config.Findings {
 
 // checkStart returns what would keep the agent from starting after all steps.
 func (p *plan) checkStart(ctx context.Context) config.Findings {
-	predicted := func(context.Context, config.Node) (config.ServerSeen, error) {
+	predicted := func(context.Context, config.Node) (config.ServerInfo, error) {
 		if p.found.version == "" {
-			return config.ServerSeen{}, config.ErrServerSilent // the cause is reported already
+			return config.ServerInfo{}, config.ErrServerUnreachable // the cause is reported already
 		}
 		return p.found.afterSetup(p.cfg.ServerOf(p.cfg.Node).Flavor), nil
 	}
@@ -146,7 +146,7 @@ func distinct(all config.Findings) (found config.Findings) {
 
 // refuse is a finding that keeps everything from beginning.
 func refuse(about, what, mend string) config.Finding {
-	return config.Finding{Key: about, What: what, Mend: mend, Severity: config.Error}
+	return config.Finding{Key: about, Problem: what, Remedy: mend, Severity: config.Error}
 }
 
 // oneLine is the text of an error that may be several.

@@ -142,7 +142,7 @@ func runsOtherServer(main int, server proc.ID) bool {
 
 // StopsServer reports whether the unit with that main process runs the server of cfg's node.
 func StopsServer(ctx context.Context, cfg *config.Config, mainPID int) (bool, error) {
-	if cfg.Witness() {
+	if cfg.IsWitness() {
 		return false, nil
 	}
 	server, err := proc.BySocket(ctx, cfg.ServerOf(cfg.Node).Socket)

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// The shape of the file is the shape of Config: a field's tag is its key.
+// The file has the same structure as Config: the "key" tag of each field is its YAML key.
 
-func fieldOf(v reflect.Value, name string) (reflect.Value, bool) {
+func fieldByKey(v reflect.Value, name string) (reflect.Value, bool) {
 	t := v.Type()
 	for i := range t.NumField() {
 		if tag := t.Field(i).Tag.Get("key"); tag != "" && tag == name {
@@ -18,8 +18,8 @@ func fieldOf(v reflect.Value, name string) (reflect.Value, bool) {
 	return reflect.Value{}, false
 }
 
-// tags are the keys of a block, in order.
-func tags(t reflect.Type) []string {
+// keyTags returns the YAML keys of a struct type, in field order.
+func keyTags(t reflect.Type) []string {
 	var all []string
 	for i := range t.NumField() {
 		if tag := t.Field(i).Tag.Get("key"); tag != "" {
@@ -29,33 +29,33 @@ func tags(t reflect.Type) []string {
 	return all
 }
 
-func names(t reflect.Type, between string) string { return strings.Join(tags(t), between) }
+func joinKeyTags(t reflect.Type, separator string) string { return strings.Join(keyTags(t), separator) }
 
-// isBlock reports whether values of that type are written as keys.
+// isBlock reports whether values of type t are written as YAML mappings.
 func isBlock(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && t != reflect.TypeFor[netip.Addr]()
 }
 
-// each calls f with every single value of the block v, lists of words
-// included, in the order of the file. Paths have indexes.
-func each(v reflect.Value, path string, f func(path string, v reflect.Value)) {
+// walkValues calls f for every scalar and string list in the block v, in field order. The paths
+// include list indexes.
+func walkValues(v reflect.Value, path string, f func(path string, v reflect.Value)) {
 	t := v.Type()
 	for i := range t.NumField() {
 		tag := t.Field(i).Tag.Get("key")
 		if tag == "" {
 			continue
 		}
-		field, full := v.Field(i), join(path, tag)
+		field, full := v.Field(i), joinPath(path, tag)
 		switch {
 		case field.Kind() == reflect.Pointer:
 			if !field.IsNil() {
-				each(field.Elem(), full, f)
+				walkValues(field.Elem(), full, f)
 			}
 		case isBlock(field.Type()):
-			each(field, full, f)
+			walkValues(field, full, f)
 		case field.Kind() == reflect.Slice && isBlock(field.Type().Elem()):
 			for j := range field.Len() {
-				each(field.Index(j), at(full, j, ""), f)
+				walkValues(field.Index(j), entryPath(full, j, ""), f)
 			}
 		default:
 			f(full, field)
@@ -63,7 +63,7 @@ func each(v reflect.Value, path string, f func(path string, v reflect.Value)) {
 	}
 }
 
-func join(path, name string) string {
+func joinPath(path, name string) string {
 	if path == "" {
 		return name
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestWhereAServerListens(t *testing.T) {
+func TestListensAt(t *testing.T) {
 	for _, tt := range []struct {
 		bind, at string
 		want     bool
@@ -16,10 +16,10 @@ func TestWhereAServerListens(t *testing.T) {
 		{"127.0.0.1", "10.0.0.1", false}, {"localhost", "10.0.0.1", false}, {"localhost", "127.0.0.1", true},
 		{"127.0.0.1,10.0.0.1", "10.0.0.1", true}, {"127.0.0.1, 10.0.0.2/blue", "10.0.0.2", true},
 		{"127.0.0.1,10.0.0.2", "10.0.0.1", false},
-		{"db1.example.org", "10.0.0.1", true}, // a name is not looked up
+		{"db1.example.org", "10.0.0.1", true}, // host names are not resolved
 	} {
 		if got := listensAt(tt.bind, netip.MustParseAddr(tt.at)); got != tt.want {
-			t.Errorf("bind_address = %s: reached at %s: %v", tt.bind, tt.at, got)
+			t.Errorf("listensAt(%s, %s) = %v", tt.bind, tt.at, got)
 		}
 	}
 }

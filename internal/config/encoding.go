@@ -10,9 +10,9 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// PlainText is the content of a file that a person wrote, in UTF-8: editors of Windows
-// begin one with a byte-order mark, or write it in UTF-16.
-func PlainText(content []byte) []byte {
+// DecodeText converts the content of a hand-edited file to plain UTF-8. Windows editors may add a
+// byte-order mark or save the file in UTF-16.
+func DecodeText(content []byte) []byte {
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
 	if err != nil {
 		return content
@@ -20,8 +20,9 @@ func PlainText(content []byte) []byte {
 	return text
 }
 
-// firstNotUTF8 is the first line that is in another encoding; 0 if there is none.
-func firstNotUTF8(content []byte) int {
+// firstInvalidUTF8Line returns the number of the first line that is not valid UTF-8, or 0 if all
+// lines are valid.
+func firstInvalidUTF8Line(content []byte) int {
 	for i := 0; i < len(content); {
 		r, size := utf8.DecodeRune(content[i:])
 		if r == utf8.RuneError && size == 1 {
@@ -32,9 +33,10 @@ func firstNotUTF8(content []byte) int {
 	return 0
 }
 
-// unseen finds what a person does not see in a file that is no YAML, on the line that the
-// decoder names or next to it; 0 if there is nothing.
-func unseen(content []byte, near int) (line int, what, mend string) {
+// findHiddenSyntaxError looks for causes of a YAML error that are easy to overlook: tabs, Unicode
+// spaces and Markdown fences. It searches the line that the decoder reported and the adjacent
+// lines. It returns line 0 if it finds nothing.
+func findHiddenSyntaxError(content []byte, near int) (line int, problem, remedy string) {
 	for i, text := range strings.Split(string(content), "\n") {
 		if i+1 < near-1 || i+1 > near+1 {
 			continue
@@ -45,13 +47,13 @@ func unseen(content []byte, near int) (line int, what, mend string) {
 		switch at := strings.IndexFunc(code, looksLikeSpace); {
 		case strings.HasPrefix(code, "#"):
 		case strings.HasPrefix(code, "```"):
-			return i + 1, "this line belongs to the page that the file was copied from", "remove it"
+			return i + 1, "this line is a Markdown code fence that was copied with the example", "remove it"
 		case strings.Contains(indent, "\t") && code != "":
-			return i + 1, "it is indented with a tab", "indent with spaces"
+			return i + 1, "the line is indented with a tab", "indent with spaces"
 		case at >= 0:
 			r, _ := utf8.DecodeRuneInString(code[at:])
 			return i + 1, fmt.Sprintf("there is a character that only looks like a space (U+%04X) after %q", r, code[:at]),
-				"put a space in its place"
+				"replace it with a normal space"
 		}
 	}
 	return 0, "", ""

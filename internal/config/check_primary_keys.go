@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// largeTableRows is the size from which a table without a key is reported. Changing all rows of
-	// such a table costs a replica a time that grows with the square of its size.
+	// largeTableRows is the row count from which a table without a key is reported. The time that a
+	// replica needs to change all rows of such a table grows with the square of the row count.
 	largeTableRows = 1000
-	// keylessTablesShown is how many of them are named.
-	keylessTablesShown = 10
+	// maxKeylessTablesListed is the maximum number of tables that the warning lists.
+	maxKeylessTablesListed = 10
 )
 
 // TableSize is a table with the server's estimate of its rows.
@@ -22,13 +22,14 @@ type TableSize struct {
 	Rows         uint64
 }
 
-// keylessTables warns about large tables in which a replica cannot look rows up.
-func (c *check) keylessTables(about string, seen ServerSeen) {
-	if seen.KeysUnchecked != "" {
-		c.add(Warning, about, "its tables were not checked for primary keys: "+seen.KeysUnchecked, "",
-			"correct that and run `baton config check` again")
+// checkKeylessTables warns about large tables that have no key with which a replica can look up
+// rows.
+func (c *checker) checkKeylessTables(about string, seen ServerInfo) {
+	if seen.KeylessTablesError != "" {
+		c.report(Warning, about, "its tables were not checked for primary keys: "+seen.KeylessTablesError, "",
+			"fix the cause and run `baton config check` again")
 	}
-	large := slices.DeleteFunc(slices.Clone(seen.Keyless), func(t TableSize) bool { return t.Rows < largeTableRows })
+	large := slices.DeleteFunc(slices.Clone(seen.KeylessTables), func(t TableSize) bool { return t.Rows < largeTableRows })
 	if len(large) == 0 {
 		return
 	}
@@ -36,7 +37,7 @@ func (c *check) keylessTables(about string, seen ServerSeen) {
 		return cmp.Or(cmp.Compare(b.Rows, a.Rows), cmp.Compare(a.Schema, b.Schema), cmp.Compare(a.Name, b.Name))
 	})
 	var names []string
-	for _, t := range large[:min(len(large), keylessTablesShown)] {
+	for _, t := range large[:min(len(large), maxKeylessTablesListed)] {
 		name := t.Schema + "." + t.Name
 		if !strconv.CanBackquote(name) {
 			name = strconv.Quote(name)
@@ -47,7 +48,7 @@ func (c *check) keylessTables(about string, seen ServerSeen) {
 	if more := len(large) - len(names); more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
-	c.add(Warning, about, "it has large tables without a primary key: "+list+
+	c.report(Warning, about, "it has large tables without a primary key: "+list+
 		"; a replica scans such a table to apply an UPDATE or DELETE, and a failover waits for that", "",
 		"on the primary, add a primary key, or a unique key on NOT NULL columns, to each of them")
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Every file here starts an agent. want lists the findings of `config check`.
-func TestKeysWithoutEffectAndPlainText(t *testing.T) {
+// An agent can start with every file in this test. want lists the findings of `config check`.
+func TestValidateEncryption_UnusedTLSAndPlainText(t *testing.T) {
 	const login = "client_id: b, secret_file: s, url: 'https://db1:7482', roles: ['*=viewer']"
 	for text, want := range map[string]string{
 		"endpoints: [{name: e, consul: {urls: ['http://127.0.0.1:8500'], key: k}}]":                     "",
@@ -30,7 +30,7 @@ func TestKeysWithoutEffectAndPlainText(t *testing.T) {
 		"hooks: [{name: h, command: [h], before: [handoff], on: old, wait: true, limit: 2m}]":           "warning hooks[0].limit",
 		"health: {prometheus: [{name: p, url: 'https://u:pw@p', query: up, below: 1}]}":                 "warning health.prometheus[0].url",
 	} {
-		c, found := Parse("baton.yaml", []byte(good+text))
+		c, found := Parse("baton.yaml", []byte(validConfig+text))
 		var got []string
 		for _, f := range found.Strict() {
 			got = append(got, fmt.Sprint(f.Severity, " ", f.Key))
@@ -42,8 +42,8 @@ func TestKeysWithoutEffectAndPlainText(t *testing.T) {
 }
 
 func TestNotifyURLFile_TLSWithoutEffect(t *testing.T) {
-	file := hostFile(t, good+"notify: {targets: [{name: t, kind: slack, url_file: url, tls: {ca: ca}}]}\n")
-	put(t, filepath.Join(filepath.Dir(file), "url"), "http://chat/hunter2", 0o600)
+	file := writeHostConfig(t, validConfig+"notify: {targets: [{name: t, kind: slack, url_file: url, tls: {ca: ca}}]}\n")
+	writeTestFile(t, filepath.Join(filepath.Dir(file), "url"), "http://chat/hunter2", 0o600)
 	c, _ := mustLoad(t, file)
 	found := c.checkNotifyURLs()
 	if len(found.Errors()) != 0 || len(found.Strict().Errors()) != 1 || strings.Contains(found.String(), "hunter2") {
@@ -52,29 +52,29 @@ func TestNotifyURLFile_TLSWithoutEffect(t *testing.T) {
 }
 
 func TestInlineCredentials_AreNeverShown(t *testing.T) {
-	c := mustParse(t, good+`
+	c := mustParse(t, validConfig+`
 health: {prometheus: [{name: p, url: 'https://u:hunter2@p', query: up, below: 1}]}
 endpoints: [{name: e, webhook: {url: 'https://a/?token=hunter3', headers: ['Authorization: Bearer hunter4']}}]`)
-	_, invalid := Parse("baton.yaml", []byte(good+"health: {prometheus: [{name: p, url: 'ftp://u:hunter2@p', query: up, below: 1}]}"))
-	other := mustParse(t, good)
-	for _, shown := range []any{c.Rows(), c.String(), Diff(other, c), Diff(c, other), other.overruled(c), invalid} {
+	_, invalid := Parse("baton.yaml", []byte(validConfig+"health: {prometheus: [{name: p, url: 'ftp://u:hunter2@p', query: up, below: 1}]}"))
+	other := mustParse(t, validConfig)
+	for _, shown := range []any{c.Rows(), c.String(), Diff(other, c), Diff(c, other), other.warnOverriddenKeys(c), invalid} {
 		if text := fmt.Sprint(shown); strings.Contains(text, "hunter") {
 			t.Errorf("a credential is shown in %s", text)
 		}
 	}
-	if passwords, _ := c.Passwords(); !slices.Contains(passwords.Hidden(), "hunter2") {
-		t.Error("the password of Prometheus is not removed from the output of commands")
+	if passwords, _ := c.Passwords(); !slices.Contains(passwords.ValuesToRedact(), "hunter2") {
+		t.Error("the Prometheus password is not redacted from command output")
 	}
 }
 
-func TestHidden_IncludesSecretHalfOfKeys(t *testing.T) {
-	if got := (Passwords{Endpoints: []Secret{NewSecret("ID: hunter2")}}).Hidden(); !slices.Contains(got, "hunter2") {
+func TestValuesToRedact_IncludesSecretPartOfKeys(t *testing.T) {
+	if got := (Passwords{Endpoints: []Secret{NewSecret("ID: hunter2")}}).ValuesToRedact(); !slices.Contains(got, "hunter2") {
 		t.Errorf("got %q", got)
 	}
 }
 
 func TestRedirectedSecrets(t *testing.T) {
-	c, _ := mustLoad(t, hostFile(t, good+`endpoints:
+	c, _ := mustLoad(t, writeHostConfig(t, validConfig+`endpoints:
   - {name: hook, webhook: {url: 'https://a/', secret_file: s}}
   - {name: open, consul: {urls: ['https://a'], key: k}}
   - {name: sql, proxysql: {admins: ['10.0.0.1:6032'], user: u, password_file: p, encrypted: true}}
@@ -111,7 +111,7 @@ func TestRedirectedSecrets(t *testing.T) {
 
 func TestDestinationKeys_Exist(t *testing.T) {
 	for _, path := range destinationKeys {
-		if _, ok := newTable()["endpoints[]."+path]; !ok {
+		if _, ok := newKeyTable()["endpoints[]."+path]; !ok {
 			t.Errorf("there is no key %s", path)
 		}
 	}

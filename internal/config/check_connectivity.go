@@ -1,0 +1,119 @@
+package config
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// checkConnectivity verifies that replicas and clients can connect to the server.
+func (c *checker) checkConnectivity(about string, n Node, want Server, seen ServerInfo) {
+	bind, known := seen.Settings["bind_address"]
+	if strings.EqualFold(seen.Settings["skip_networking"], "ON") {
+		c.report(c.errorUnlessStarting(), about, "it does not listen on a TCP port, so no replica can replicate from it", "SELECT @@global.skip_networking",
+			"remove skip_networking from its option file and restart it")
+	} else if unreachable := c.cfg.UnreachableAddresses(n, bind); known && len(unreachable) > 0 {
+		all := "0.0.0.0"
+		if slices.ContainsFunc(unreachable, netip.Addr.Is6) {
+			all = "::"
+		}
+		c.report(c.errorUnlessStarting(), about, fmt.Sprintf("it listens only on %s, so replicas and clients cannot reach it at %s", bind,
+			formatAddresses(unreachable)), "SELECT @@global.bind_address",
+			"set bind_address = "+all+" in its option file and restart it")
+	}
+
+	if strings.EqualFold(seen.Settings["require_secure_transport"], "ON") && !want.Replication.TLS {
+		c.reportAtKey(c.errorUnlessStarting(), "server.replication.tls", "the server of "+string(n.Name)+
+			" refuses connections without TLS (require_secure_transport), so no replica can replicate from it",
+			"set this key to true on every node")
+	}
+	if seen.TLSError != "" {
+		c.reportMissingTLS(n, seen.TLSError)
+	}
+}
+
+// reportMissingTLS reports a server that cannot provide the encryption required by
+// server.replication.tls.
+func (c *checker) reportMissingTLS(n Node, why string) {
+	c.reportAtKey(c.errorUnlessStarting(), "server.replication.tls", fmt.Sprintf("replication from %s cannot be encrypted as configured: %s", n.Name, why),
+		fmt.Sprintf("give that server a certificate for %s (ssl_cert, ssl_key), signed by server.replication.ca if that is set", n.Address))
+}
+
+// UnreachableAddresses returns the addresses at which the server of n must be reachable but does
+// not listen with the given bind_address.
+func (c *Config) UnreachableAddresses(n Node, bind string) (unreachable []netip.Addr) {
+	wanted := []netip.Addr{n.Address}
+	for _, a := range append(slices.Clone(c.Addresses), c.Readers.Addresses...) {
+		wanted = append(wanted, a.Address)
+	}
+	for _, a := range wanted {
+		if !listensAt(bind, a) {
+			unreachable = append(unreachable, a)
+		}
+	}
+	return unreachable
+}
+
+// listensAt reports whether a server with the given bind_address listens at a. The value is a
+// comma-separated list of addresses or host names. In MySQL, each may be followed by a slash and a
+// network namespace.
+func listensAt(bind string, a netip.Addr) bool {
+	for one := range strings.SplitSeq(bind, ",") {
+		one, _, _ = strings.Cut(strings.TrimSpace(one), "/")
+		at, err := netip.ParseAddr(one)
+		switch {
+		case one == "localhost":
+			at = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+		case err != nil: // a wildcard or a host name
+			return true
+		}
+		if at == a || at == netip.IPv6Unspecified() || at == netip.IPv4Unspecified() && a.Is4() {
+			return true
+		}
+	}
+	return false
+}
+
+func formatAddresses(all []netip.Addr) string {
+	var words []string
+	for _, a := range all {
+		words = append(words, a.String())
+	}
+	return joinOrNone(words)
+}
+
+// extraPortRemedy returns the instructions for making the extra port listen on 127.0.0.1.
+func extraPortRemedy(seen ServerInfo) string {
+	if seen.Flavor == MySQL {
+		return "set admin_address = 127.0.0.1 in the server's option file and restart it"
+	}
+	return "make the server also listen on 127.0.0.1 (bind_address), and allow the account to log in from there"
+}
+
+func replicaStatusClause(flavor string) string {
+	if flavor == MySQL {
+		return "REPLICA STATUS"
+	}
+	return "ALL SLAVES STATUS"
+}
+
+// removeDelaySQL returns the statements that turn off delayed replication.
+func removeDelaySQL(flavor string) string {
+	if flavor == MySQL {
+		return "STOP REPLICA SQL_THREAD; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0; START REPLICA SQL_THREAD"
+	}
+	return "STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 0; START SLAVE"
+}
+
+// hasOldSemiSyncPlugins reports whether a MySQL server uses the semi-synchronous plugins from
+// before 8.0.26. They cannot be loaded together with the new ones.
+func hasOldSemiSyncPlugins(seen ServerInfo) bool {
+	_, source := seen.Settings["rpl_semi_sync_master_enabled"]
+	_, replica := seen.Settings["rpl_semi_sync_slave_enabled"]
+	return seen.Flavor == MySQL && (source || replica)
+}
+
+const replacePluginsRemedy = "UNINSTALL PLUGIN rpl_semi_sync_master; UNINSTALL PLUGIN rpl_semi_sync_slave; " +
+	"INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'; INSTALL PLUGIN rpl_semi_sync_replica SONAME 'semisync_replica.so'; " +
+	"then remove semisync_master.so, semisync_slave.so and all rpl_semi_sync_master and rpl_semi_sync_slave settings from its option file"

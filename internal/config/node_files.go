@@ -1,0 +1,46 @@
+package config
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// TextForNode returns the configuration file for a new node: this node's file merged with the
+// cluster settings, with the given node name and node list.
+func (c *Config) TextForNode(node Node, nodes []Node) (string, error) {
+	l, root, err := c.parseOwnFile()
+	if err != nil {
+		return "", err
+	}
+	if over := l.parseShared(c.Shared); over != nil {
+		root = l.table.mergeShared(root, over, "")
+	}
+	text, err := encodeYAML(root)
+	if err == nil {
+		text, err = SetShared(text, "node", string(node.Name))
+	}
+	if err == nil {
+		text, err = SetSharedNodes(text, nodes)
+	}
+	return text, err
+}
+
+// hostCreatedFileKeys lists the keys whose files Baton or another program creates on the host
+// itself.
+var hostCreatedFileKeys = []string{"data_dir", "run_dir", "server.socket", "server.datadir", "endpoints[].template.file",
+	"endpoints[].nginx.file", "endpoints[].mysqlrouter.file"}
+
+// FilesToCopy returns the full paths of the files that the configuration references and that must
+// be copied to the host.
+func (c *Config) FilesToCopy() []string {
+	var all []string
+	for _, x := range c.values() {
+		file := formatValue(x.v)
+		if x.key.Kind == File && file != "" && !slices.Contains(hostCreatedFileKeys, x.key.Path) && !strings.HasSuffix(x.key.Path, "pid_file") {
+			all = append(all, filepath.Clean(file))
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}

@@ -1,0 +1,84 @@
+package config
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+)
+
+// suggestKey returns the remedy for an unknown key in the block at path. It suggests a similar key
+// in that block, or a key with the same or a similar name elsewhere.
+func (l *loader) suggestKey(path, name string, block reflect.Type) string {
+	here := keyTags(block)
+	if near, ok := closestMatch(name, here); ok {
+		return "did you mean " + joinPath(path, near) + "?"
+	}
+	for _, k := range Keys() {
+		if k.Name() == name {
+			return "did you mean " + k.Path + "?"
+		}
+	}
+
+	if near, ok := closestMatch(name, allKeyNames()); ok {
+		for _, k := range Keys() {
+			if k.Name() == near {
+				return "did you mean " + k.Path + "?"
+			}
+		}
+	}
+
+	if path == "" {
+		return fmt.Sprintf("remove it; the valid keys are %s", strings.Join(here, ", "))
+	}
+	return fmt.Sprintf("remove it; the valid keys of %s are %s", path, strings.Join(here, ", "))
+}
+
+func allKeyNames() []string {
+	var all []string
+	for _, k := range Keys() {
+		all = append(all, k.Name())
+	}
+	return all
+}
+
+// closestMatch returns the word that is most similar to s, if any is similar enough: the edit
+// distance may be at most a third of the length of s, and at most three. No typo is tolerated in a
+// word of one or two letters, because it could mean anything.
+func closestMatch(s string, words []string) (string, bool) {
+	best, least := "", min(3, len(s)/3)+1
+	for _, w := range words {
+		if d := editDistance(strings.ToLower(s), w); d < least {
+			best, least = w, d
+		}
+	}
+	return best, best != ""
+}
+
+// editDistance returns the number of insertions, deletions, substitutions and swaps of adjacent
+// letters that turn a into b (optimal string alignment distance).
+func editDistance(a, b string) int {
+	if len(a) > 64 {
+		return len(a)
+	}
+	rows := make([][]int, len(a)+1)
+	for i := range rows {
+		rows[i] = make([]int, len(b)+1)
+		rows[i][0] = i
+	}
+	for j := range rows[0] {
+		rows[0][j] = j
+	}
+	for i := 1; i <= len(a); i++ {
+		for j := 1; j <= len(b); j++ {
+			change := 1
+			if a[i-1] == b[j-1] {
+				change = 0
+			}
+			rows[i][j] = min(rows[i-1][j]+1, rows[i][j-1]+1, rows[i-1][j-1]+change)
+			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
+				rows[i][j] = min(rows[i][j], rows[i-2][j-2]+1)
+			}
+		}
+	}
+	return rows[len(a)][len(b)]
+}

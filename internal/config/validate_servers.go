@@ -1,0 +1,209 @@
+package config
+
+import (
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// validateServers validates the common server block and the overrides of each node.
+func (l *loader) validateServers() {
+	l.validateServer("server", l.cfg.Server)
+	for i, n := range l.cfg.Nodes {
+		if n.Server == nil {
+			continue
+		}
+		own := entryPath("nodes", i, "server")
+		l.validateServer(own, *n.Server)
+		l.rejectPerNodeAccounts(own, *n.Server)
+		if n.Server.Flavor != l.cfg.Server.Flavor {
+			l.reportError(own+".flavor", fmt.Sprintf("%s cannot replicate with %s, which the other nodes use", n.Server.Flavor,
+				l.cfg.Server.Flavor), "use the same flavor on all nodes")
+		}
+	}
+}
+
+// rejectPerNodeAccounts rejects per-node overrides of the accounts that must exist on all servers.
+func (l *loader) rejectPerNodeAccounts(block string, s Server) {
+	common := l.cfg.Server
+	for _, k := range []struct{ key, own, common string }{
+		{"replication.user", s.Replication.User, common.Replication.User},
+		{"replication.password_file", s.Replication.PasswordFile, common.Replication.PasswordFile},
+		{"probe.user", s.Probe.User, common.Probe.User},
+		{"probe.password_file", s.Probe.PasswordFile, common.Probe.PasswordFile},
+	} {
+		if k.own != k.common {
+			l.failCheck(block+"."+k.key, "cannot differ between nodes: each node logs in to the other nodes' servers with this account",
+				"remove it, and set server."+k.key)
+		}
+	}
+}
+
+func (l *loader) validateServer(block string, s Server) {
+	// Keys that a node does not override were already validated with the common block.
+	setInBlock := func(keys ...string) bool {
+		if block == "server" {
+			return true
+		}
+		for _, k := range keys {
+			if l.isSet(block + "." + k) {
+				return true
+			}
+		}
+		return false
+	}
+
+	if !l.cfg.Store.External() && s.Port == l.cfg.Store.PeerPort && setInBlock("port") {
+		l.reportError(block+".port", fmt.Sprintf("the embedded store also uses port %d", s.Port), "change this port or store.peer_port")
+	}
+	if l.cfg.HasPeerTLS() && s.Port == l.cfg.PeerLink.Port && setInBlock("port") {
+		l.reportError(block+".port", fmt.Sprintf("the peer link also uses port %d", s.Port), "change this port or peer.port")
+	}
+	for _, a := range []struct{ key, user, file string }{
+		{"replication", s.Replication.User, s.Replication.PasswordFile},
+		{"probe", s.Probe.User, s.Probe.PasswordFile},
+	} {
+		if !setInBlock(a.key+".user", a.key+".password_file") {
+			continue
+		}
+		if a.user == "" {
+			l.reportError(block+"."+a.key+".user", "must not be empty", "specify the account, such as baton_"+a.key)
+		}
+		if a.file == "" {
+			l.reportError(block+"."+a.key+".password_file", fmt.Sprintf("%s connects over the network and needs a password", a.user),
+				"store it in a file that only root can read, and specify that file here")
+		}
+	}
+
+	if s.User == "" && setInBlock("user") {
+		l.reportError(block+".user", "must not be empty", "specify the account, such as baton")
+	}
+	if (s.User == s.Replication.User || s.User == s.Probe.User) && s.User != "" &&
+		setInBlock("user", "replication.user", "probe.user") {
+		l.warn(block+".user", fmt.Sprintf("%s has administrative privileges and is also used for connections from other hosts", s.User),
+			"use separate accounts for replication and for probes")
+	}
+
+	if s.Replication.CA != "" && !s.Replication.TLS && setInBlock("replication.ca", "replication.tls") {
+		l.reportError(block+".replication.ca", "applies only to encrypted replication, which is disabled", "add tls: true, or remove this key")
+	}
+	if s.Writer.User == s.User && s.User != "" && setInBlock("writer.user", "user") {
+		l.reportError(block+".writer.user", fmt.Sprintf("%s can write on a read-only server, which the write probe must not be able to do",
+			s.User), "use another account, such as the probe account")
+	}
+}
+
+func (l *loader) validateAddresses() {
+	seen, macs := map[string]int{}, map[string]int{}
+	l.validateVIPs("addresses", l.cfg.Addresses, seen, macs)
+	for i, a := range l.cfg.Addresses {
+		if a.Interface == loopbackInterface && !l.cfg.hasRoutingEndpoint() {
+			l.warn(entryPath("addresses", i, "interface"), "an address on lo is unreachable from other hosts unless it is announced to routers", "add a bgp, frr or route endpoint, or announce it yourself, but only while this host holds it")
+		}
+	}
+	l.validateReaders(seen, macs)
+	for i, t := range l.cfg.Detection.Track {
+		l.validateInterfaceName(entryPath("detection.track", i, "interface"), t.Interface)
+		if t.Interface == loopbackInterface {
+			l.reportError(entryPath("detection.track", i, "interface"), "lo never loses its carrier",
+				"specify the interface of the client network")
+		}
+	}
+}
+
+// validateVIPs validates each VIP in a list, and checks that it does not duplicate an earlier one.
+func (l *loader) validateVIPs(list string, all []Address, seen, macs map[string]int) {
+	for i, a := range all {
+		path := entryPath(list, i, "address")
+		if a.Address.IsValid() {
+			l.requireUnique(seen, path, a.Address.String(), "list each address only once")
+		}
+		if a.Address.IsUnspecified() || a.Address.IsMulticast() || a.Address.IsLoopback() || a.Address.IsLinkLocalUnicast() {
+			l.reportError(path, fmt.Sprintf("%s cannot be used as a VIP", a.Address),
+				"use a free address in the client network")
+		}
+		for _, n := range l.cfg.Nodes {
+			if n.Address == a.Address && a.Address.IsValid() {
+				l.reportError(path, fmt.Sprintf("%s is %s's own address", a.Address, n.Name),
+					"use a free address in the same network, because a VIP moves between hosts")
+			}
+		}
+
+		l.validateInterfaceName(entryPath(list, i, "interface"), a.Interface)
+		l.validateMAC(macs, entryPath(list, i, "mac"), a)
+	}
+}
+
+// hasRoutingEndpoint reports whether an endpoint makes the VIPs on the loopback interface reachable
+// through routing.
+func (c *Config) hasRoutingEndpoint() bool {
+	for i := range c.Endpoints {
+		if kind := c.EndpointKindOf(i); kind == "frr" || kind == "bgp" || kind == "route" {
+			return true
+		}
+	}
+	return false
+}
+
+// validateMAC validates the MAC address of a VIP. Because it moves between hosts, it must be a
+// locally administered unicast address, as indicated by the bits of its first byte (IEEE 802).
+func (l *loader) validateMAC(seen map[string]int, path string, a Address) {
+	if a.MAC == "" {
+		return
+	}
+	if a.Interface == loopbackInterface {
+		l.reportError(path, "lo has no MAC addresses", "remove this key: clients reach this VIP through routing")
+		return
+	}
+	if a.MAC == AutoMAC {
+		return
+	}
+	mac, err := net.ParseMAC(a.MAC)
+	switch {
+	case err != nil || len(mac) != 6:
+		l.reportError(path, fmt.Sprintf("%q is not a valid MAC address", a.MAC), "use auto, or an address such as 02:00:5e:10:00:01")
+	case mac[0]&0x01 != 0:
+		l.reportError(path, a.MAC+" is a multicast address", "use auto, or an address whose second digit is 2, 6, a or e")
+	case mac[0]&0x02 == 0:
+		l.reportError(path, a.MAC+" is reserved for a hardware vendor or for VRRP",
+			"use auto, or an address whose second digit is 2, 6, a or e")
+	default:
+		l.requireUnique(seen, path, mac.String(), "use a different MAC address for each VIP, or auto")
+	}
+}
+
+// validateInterfaceName validates the syntax of an interface name, which has at most 15 bytes
+// (IFNAMSIZ).
+func (l *loader) validateInterfaceName(path, name string) {
+	if len(name) > 15 || strings.ContainsAny(name, "/ \t:") {
+		l.reportError(path, fmt.Sprintf("%q is not a valid interface name", name), "use an interface that `ip link` shows")
+	}
+}
+
+func (l *loader) validateDurability() {
+	c, d := l.cfg, l.cfg.Durability
+	replicas := len(c.dataNodeNames()) - 1
+	if d.Mode == cluster.Async {
+		for _, key := range []string{"acks", "alone", "across_sites"} {
+			if path := "durability." + key; l.isSet(path) {
+				l.warn(path, "has no effect in async mode", "remove it, or use mode: lossless")
+			}
+		}
+		return
+	}
+
+	switch {
+	case d.Acks > 1 && c.Server.Flavor == MariaDB:
+		l.reportError("durability.acks", fmt.Sprintf("MariaDB can wait for only one replica, not %d", d.Acks), "set acks: 1")
+	case d.Acks > replicas && replicas > 0:
+		l.reportError("durability.acks", fmt.Sprintf("with %d data nodes, only %d replicas can acknowledge", replicas+1, replicas),
+			fmt.Sprintf("use at most %d", replicas))
+	}
+
+	if d.Alone == cluster.EmptyAckSetWait && replicas == 1 {
+		l.warn("durability.alone", "with only one replica, all commits block while that replica is unavailable",
+			"use continue, or add a data node")
+	}
+}
