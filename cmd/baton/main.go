@@ -122,13 +122,13 @@ func issue(clusterName string, nodes []config.Node) (generate.Certificates, erro
 		return generate.Certificates{}, err
 	}
 	made := generate.Certificates{CA: authority.Pair().Cert, CAKey: authority.Pair().Key,
-		Nodes: map[cluster.NodeName]generate.Pair{}}
+		Nodes: map[cluster.NodeName]generate.KeyPair{}}
 	for _, n := range nodes {
 		p, err := authority.Issue(string(n.Name), []netip.Addr{n.Address}, now)
 		if err != nil {
 			return generate.Certificates{}, err
 		}
-		made.Nodes[n.Name] = generate.Pair(p)
+		made.Nodes[n.Name] = generate.KeyPair(p)
 	}
 	return made, nil
 }

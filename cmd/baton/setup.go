@@ -37,14 +37,14 @@ func join(ctx context.Context, o cli.JoinOptions, say func(string)) (cli.SetupRe
 }
 
 // certify makes the certificate of a new node.
-func certify(dir string, n config.Node) (generate.Pair, error) {
+func certify(dir string, n config.Node) (generate.KeyPair, error) {
 	now := time.Now()
 	a, err := pki.ReadAuthority(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key"), now)
 	if err != nil {
-		return generate.Pair{}, err
+		return generate.KeyPair{}, err
 	}
 	p, err := a.Issue(string(n.Name), []netip.Addr{n.Address}, now)
-	return generate.Pair(p), err
+	return generate.KeyPair(p), err
 }
 
 // nodesAccounts has the server's accounts follow the nodes, as its administrator does.

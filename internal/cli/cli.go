@@ -239,7 +239,7 @@ type Wiring struct {
 	// Join adds this host to a running cluster.
 	Join JoinFunc
 	// IssueNodeCertificate issues a certificate for a new node with the CA in dir.
-	IssueNodeCertificate func(dir string, n config.Node) (generate.Pair, error)
+	IssueNodeCertificate func(dir string, n config.Node) (generate.KeyPair, error)
 	// Notify sends a test notification to one target in notify.targets, or to all of them.
 	Notify func(ctx context.Context, c *config.Config, only string) ([]NotifyResult, error)
 	// Drill injects a fault and reports its effect on an application.

@@ -149,11 +149,11 @@ func (n initFlags) optionsFromFile() (generate.Options, error) {
 		return generate.Options{}, err
 	}
 	o := generate.Options{Dir: cmp.Or(n.dir, "baton-"+c.Cluster), Cluster: c.Cluster, Nodes: c.Nodes, Flavor: c.Server.Flavor,
-		Ready: generate.Ready{Text: config.DecodeText(text), Secrets: map[string][]byte{},
+		Existing: generate.ExistingConfig{Text: config.DecodeText(text), Secrets: map[string][]byte{},
 			Agent: generate.Account{User: c.Server.User}, Replication: generate.Account{User: c.Server.Replication.User},
 			Probe: generate.Account{User: c.Server.Probe.User}, Writer: generate.Account{User: c.Server.Writer.User}}}
 	if file := c.Server.Writer.PasswordFile; file != "" && file != c.Server.Probe.PasswordFile {
-		o.Ready.WriterFile = filepath.Base(file)
+		o.Existing.WriterFile = filepath.Base(file)
 	}
 
 	for _, path := range regexp.MustCompile(`[\w./-]+\.password\b`).FindAllString(string(text), -1) {
@@ -167,15 +167,15 @@ func (n initFlags) optionsFromFile() (generate.Options, error) {
 		case err != nil:
 			return generate.Options{}, UsageErrorf("%w", err)
 		case name == filepath.Base(c.Server.Replication.PasswordFile):
-			o.Ready.Replication.Password = secret.Reveal()
+			o.Existing.Replication.Password = secret.Reveal()
 		case name == "agent.password":
-			o.Ready.Agent.Password = secret.Reveal()
+			o.Existing.Agent.Password = secret.Reveal()
 		case name == "probe.password":
-			o.Ready.Probe.Password = secret.Reveal()
-		case name == o.Ready.WriterFile:
-			o.Ready.Writer.Password = secret.Reveal()
+			o.Existing.Probe.Password = secret.Reveal()
+		case name == o.Existing.WriterFile:
+			o.Existing.Writer.Password = secret.Reveal()
 		default:
-			o.Ready.Secrets[name] = []byte(secret.Reveal() + "\n")
+			o.Existing.Secrets[name] = []byte(secret.Reveal() + "\n")
 		}
 	}
 	return o, nil
@@ -191,7 +191,7 @@ func (e *Env) initCluster(n initFlags) error {
 	if err != nil {
 		return err
 	}
-	o.Issue, o.SQL = e.wiring.IssueCertificates, e.wiring.AccountsSQL
+	o.IssueCertificates, o.SQL = e.wiring.IssueCertificates, e.wiring.AccountsSQL
 	made, found := generate.Init(o)
 	var errs []error
 	for _, f := range found.Errors() {
@@ -211,10 +211,10 @@ func (e *Env) printInitResult(name string, made generate.Bundle) error {
 			Dir     string   `json:"dir"`
 			Files   []string `json:"files"`
 			Next    []string `json:"next"`
-		}{name, made.Dir, made.Files, made.Next})
+		}{name, made.Dir, made.Files, made.NextSteps})
 	}
 	text := fmt.Sprintf("Created %s. Next steps:\n\n", made.Dir)
-	for i, step := range made.Next {
+	for i, step := range made.NextSteps {
 		text += fmt.Sprintf("  %d. %s\n", i+1, step)
 	}
 	return e.printText(text)

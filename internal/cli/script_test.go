@@ -46,8 +46,8 @@ func testWiring() Wiring {
 
 	return Wiring{
 		IssueCertificates: issueFakeCertificates,
-		IssueNodeCertificate: func(_ string, n config.Node) (generate.Pair, error) {
-			return generate.Pair{Cert: []byte("certificate of " + n.Name), Key: []byte("key of " + n.Name)}, nil
+		IssueNodeCertificate: func(_ string, n config.Node) (generate.KeyPair, error) {
+			return generate.KeyPair{Cert: []byte("certificate of " + n.Name), Key: []byte("key of " + n.Name)}, nil
 		},
 		AccountsSQL: func(a generate.Accounts) (string, error) {
 			var b strings.Builder
@@ -76,10 +76,10 @@ func testWiring() Wiring {
 func issueFakeCertificates(name string, nodes []config.Node) (generate.Certificates, error) {
 	c := generate.Certificates{
 		CA: []byte("authority of " + name + "\n"), CAKey: []byte("key of " + name + "\n"),
-		Nodes: map[cluster.NodeName]generate.Pair{},
+		Nodes: map[cluster.NodeName]generate.KeyPair{},
 	}
 	for _, n := range nodes {
-		c.Nodes[n.Name] = generate.Pair{Cert: fmt.Appendf(nil, "certificate of %s at %s\n", n.Name, n.Address),
+		c.Nodes[n.Name] = generate.KeyPair{Cert: fmt.Appendf(nil, "certificate of %s at %s\n", n.Name, n.Address),
 			Key: fmt.Appendf(nil, "key of %s\n", n.Name)}
 	}
 	return c, nil

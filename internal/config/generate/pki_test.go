@@ -15,9 +15,9 @@ import (
 	"github.com/baton-db/baton/internal/db/mariadb"
 )
 
-// The pieces that `baton init` is made of fit together: what it writes is
-// accepted by those who will read it, on every node.
-func TestABundleIsAcceptedByThoseWhoReadIt(t *testing.T) {
+// The components of `baton init` must work together: on every node, the configuration loader and
+// package pki accept the generated files.
+func TestInit_BundleLoadsWithRealCertificates(t *testing.T) {
 	now := time.Now()
 	dir := filepath.Join(t.TempDir(), "shop")
 	opts := generate.Options{
@@ -27,18 +27,18 @@ func TestABundleIsAcceptedByThoseWhoReadIt(t *testing.T) {
 			{Name: "db2", Address: netip.MustParseAddr("fd77::12")},
 			{Name: "w1", Address: netip.MustParseAddr("10.77.0.20"), Role: cluster.WitnessRole},
 		},
-		Issue: func(name string, nodes []config.Node) (generate.Certificates, error) {
+		IssueCertificates: func(name string, nodes []config.Node) (generate.Certificates, error) {
 			ca, err := pki.NewAuthority(name, now)
 			if err != nil {
 				return generate.Certificates{}, err
 			}
-			c := generate.Certificates{CA: ca.Pair().Cert, CAKey: ca.Pair().Key, Nodes: map[cluster.NodeName]generate.Pair{}}
+			c := generate.Certificates{CA: ca.Pair().Cert, CAKey: ca.Pair().Key, Nodes: map[cluster.NodeName]generate.KeyPair{}}
 			for _, n := range nodes {
 				p, err := ca.Issue(string(n.Name), []netip.Addr{n.Address}, now)
 				if err != nil {
 					return generate.Certificates{}, err
 				}
-				c.Nodes[n.Name] = generate.Pair(p)
+				c.Nodes[n.Name] = generate.KeyPair(p)
 			}
 			return c, nil
 		},

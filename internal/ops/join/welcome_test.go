@@ -30,17 +30,17 @@ func shop(t *testing.T) (dir string, ca *pki.Authority) {
 			node("w1", "10.0.0.13", cluster.WitnessRole)},
 		Addresses: []config.Address{{Address: netip.MustParseAddr("10.0.0.50"), Interface: "eth0"}},
 		SQL:       func(generate.Accounts) (string, error) { return "", nil },
-		Issue: func(name string, nodes []config.Node) (c generate.Certificates, err error) {
+		IssueCertificates: func(name string, nodes []config.Node) (c generate.Certificates, err error) {
 			if ca, err = pki.NewAuthority(name, time.Now()); err != nil {
 				return c, err
 			}
-			c = generate.Certificates{CA: ca.Pair().Cert, CAKey: ca.Pair().Key, Nodes: map[cluster.NodeName]generate.Pair{}}
+			c = generate.Certificates{CA: ca.Pair().Cert, CAKey: ca.Pair().Key, Nodes: map[cluster.NodeName]generate.KeyPair{}}
 			for _, n := range nodes {
 				p, err := ca.Issue(string(n.Name), []netip.Addr{n.Address}, time.Now())
 				if err != nil {
 					return c, err
 				}
-				c.Nodes[n.Name] = generate.Pair(p)
+				c.Nodes[n.Name] = generate.KeyPair(p)
 			}
 			return c, nil
 		}})

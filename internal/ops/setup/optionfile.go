@@ -59,7 +59,7 @@ func (p *plan) optionFile(own config.Server, wanted []generate.Option, about str
 	for _, o := range p.found.lacksAtStart(wanted, start, readOnlyVariable(own.Flavor)) {
 		lines = append(lines, o.Name+" = "+o.Value)
 		// What SET GLOBAL provides until the next restart is no reason to refuse a running cluster.
-		if o.Takes != generate.AtOnce || o.Install != "" || o.Name == "server_id" {
+		if o.TakesEffect != generate.Immediately || o.Install != "" || o.Name == "server_id" {
 			severity = config.Error
 		}
 	}
@@ -103,7 +103,7 @@ func (s server) lacksAtStart(wanted []generate.Option, start sqlbase.StartOption
 			ok = comesUp.ReadOnly
 		case o.Name == "skip_slave_start" || o.Name == "skip_replica_start":
 			ok = comesUp.HoldReplication
-		case o.Takes == generate.AtStart || s.has(o):
+		case o.TakesEffect == generate.StartupOnly || s.has(o):
 		case o.Install != "": // INSTALL PLUGIN lasts, and is used on a server with data
 			ok = !s.empty || slices.ContainsFunc(start.Args, func(a string) bool { return strings.Contains(a, o.Value) })
 		default:

@@ -113,9 +113,9 @@ func (p *plan) options(ctx context.Context, own config.Server, about string) (fo
 		switch {
 		case o.Install != "" && !p.found.empty:
 			live = append(live, o.Install)
-		case o.Takes == generate.AtRestart || o.Install != "":
+		case o.TakesEffect == generate.AfterRestart || o.Install != "":
 			restart = append(restart, o.Name)
-		case o.Takes == generate.AtOnce:
+		case o.TakesEffect == generate.Immediately:
 			live = append(live, "SET GLOBAL "+o.Name+" = "+o.Value)
 		}
 	}

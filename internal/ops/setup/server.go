@@ -108,7 +108,7 @@ func (s server) lines(options []generate.Option, ours string) (lines []generate.
 // only says how the server comes up is none of them.
 func (s server) lacks(options []generate.Option) (missing []generate.Option) {
 	for _, o := range options {
-		if o.Takes != generate.AtStart && !s.has(o) {
+		if o.TakesEffect != generate.StartupOnly && !s.has(o) {
 			missing = append(missing, o)
 		}
 	}
@@ -127,6 +127,6 @@ func (s server) has(o generate.Option) bool {
 	case o.Name == "slave_parallel_threads":
 		return now != "0"
 	}
-	return there && slices.ContainsFunc(append([]string{o.Value}, o.Enough...),
+	return there && slices.ContainsFunc(append([]string{o.Value}, o.Alternatives...),
 		func(v string) bool { return strings.EqualFold(v, now) })
 }

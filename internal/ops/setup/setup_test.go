@@ -43,7 +43,7 @@ func newHost(t *testing.T, change func(*generate.Options), args ...string) *host
 	h := &host{t: t, server: dbtest.Start(t, dbtest.Options{ID: 1, Flavor: flavor,
 		Args: append(args, "--bind-address=*")})}
 	o := generate.Options{Flavor: flavor, Dir: filepath.Join(dir, "shop"), Cluster: "shop", Socket: h.server.Socket,
-		Issue: issue, SQL: accounts, Unit: "mariadb"}
+		IssueCertificates: issue, SQL: accounts, Unit: "mariadb"}
 	for i, name := range []cluster.NodeName{"db1", "db2", "db3"} {
 		o.Nodes = append(o.Nodes, config.Node{Name: name, Address: netip.AddrFrom4([4]byte{127, 0, 0, byte(i + 1)})})
 	}
@@ -95,13 +95,13 @@ func issue(name string, nodes []config.Node) (generate.Certificates, error) {
 		return generate.Certificates{}, err
 	}
 	c := generate.Certificates{CA: authority.Pair().Cert, CAKey: authority.Pair().Key,
-		Nodes: map[cluster.NodeName]generate.Pair{}}
+		Nodes: map[cluster.NodeName]generate.KeyPair{}}
 	for _, n := range nodes {
 		p, err := authority.Issue(string(n.Name), []netip.Addr{n.Address}, time.Now())
 		if err != nil {
 			return c, err
 		}
-		c.Nodes[n.Name] = generate.Pair(p)
+		c.Nodes[n.Name] = generate.KeyPair(p)
 	}
 	return c, nil
 }

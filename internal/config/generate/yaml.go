@@ -14,57 +14,57 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Configuration returns the text of a node's baton.yaml: what was chosen, and
-// every other key with its default and what it means, commented out. The
-// findings are those of the loader.
+// Configuration returns the text of a node's baton.yaml. It contains the chosen values, and every
+// other key commented out with its default and description. The findings come from the loader.
 func Configuration(opts Options, node cluster.NodeName) ([]byte, config.Findings) {
-	chosen := chosenText(opts, node)
+	chosen := minimalConfigText(opts, node)
 	cfg, found := config.Parse("baton.yaml", []byte(chosen))
 	for i := range found {
-		found[i].File, found[i].Line = "", 0 // of a file that the person has not written
+		found[i].File, found[i].Line = "", 0 // the operator has not written this file
 	}
 	if cfg == nil {
 		return nil, found
 	}
-	w := newWriter(chosenKeys(opts, node))
-	fmt.Fprintf(&w.b, head, node, opts.Cluster)
-	lists := map[string]string{"nodes": nodesText(opts), "addresses": addressesText(opts)}
+	w := newConfigWriter(explicitValues(opts, node))
+	fmt.Fprintf(&w.b, configHeader, node, opts.Cluster)
+	lists := map[string]string{"nodes": formatNodes(opts), "addresses": formatVIPs(opts)}
 	for _, r := range cfg.Rows() {
 		list, _, isList := strings.Cut(r.Key, "[")
 		if isList {
-			w.list(list, lists[list])
+			w.writeList(list, lists[list])
 		} else {
-			w.row(r)
+			w.writeRow(r)
 		}
 	}
 
 	if len(opts.Addresses) == 0 {
-		w.list("addresses", addressesText(opts))
+		w.writeList("addresses", formatVIPs(opts))
 	}
 	return []byte(w.b.String()), found
 }
 
-const head = `# Node %s of cluster %s. The file is the same on every node but for node:.
+const configHeader = `# Node %s of cluster %s. The file is the same on every node but for node:.
 #
 # A key that is commented out without a space (#key:) shows its default. The keys of lists,
 # such as endpoints: and hooks:, are in docs/reference/configuration.md. After a change, run
 # baton config check.
 `
 
-// chosenText is the shortest file that says what was chosen.
-func chosenText(opts Options, node cluster.NodeName) string {
-	w := newWriter(chosenKeys(opts, node))
-	w.b.WriteString(nodesText(opts) + addressesText(opts))
+// minimalConfigText returns the shortest file that contains the chosen values.
+func minimalConfigText(opts Options, node cluster.NodeName) string {
+	w := newConfigWriter(explicitValues(opts, node))
+	w.b.WriteString(formatNodes(opts) + formatVIPs(opts))
 	for _, k := range config.Keys() {
-		if _, said := w.said[k.Path]; said {
-			w.row(config.Row{Key: k.Path})
+		if _, said := w.explicit[k.Path]; said {
+			w.writeRow(config.Row{Key: k.Path})
 		}
 	}
 	return w.b.String()
 }
 
-// chosenKeys are the single values that are written out, as they are written.
-func chosenKeys(opts Options, node cluster.NodeName) map[string]string {
+// explicitValues returns the scalar keys that the file sets explicitly, with their values in YAML
+// syntax.
+func explicitValues(opts Options, node cluster.NodeName) map[string]string {
 	keys := map[string]string{
 		"node": Quote(string(node)), "cluster": Quote(opts.Cluster),
 		"profile": Quote(string(cmp.Or(opts.Profile, config.Balanced))),
@@ -93,12 +93,12 @@ func chosenKeys(opts Options, node cluster.NodeName) map[string]string {
 	return keys
 }
 
-func nodesText(opts Options) string {
+func formatNodes(opts Options) string {
 	var b strings.Builder
 	b.WriteString("nodes:\n")
 	for _, n := range opts.Nodes {
 		fmt.Fprintf(&b, "  - {name: %s, role: %s, address: %s", Quote(string(n.Name)),
-			Quote(string(cmp.Or(n.Role, cluster.DataRole))), ip(n.Address))
+			Quote(string(cmp.Or(n.Role, cluster.DataRole))), formatIP(n.Address))
 		if n.Site != "" {
 			fmt.Fprintf(&b, ", site: %s", Quote(n.Site))
 		}
@@ -113,27 +113,27 @@ func nodesText(opts Options) string {
 	return b.String()
 }
 
-func addressesText(opts Options) string {
+func formatVIPs(opts Options) string {
 	var b strings.Builder
 	if len(opts.Addresses) == 0 {
 		return "# Example:\n# addresses:\n#   - {address: 10.77.0.50, interface: eth0}\n"
 	}
 	b.WriteString("addresses:\n")
 	for _, a := range opts.Addresses {
-		fmt.Fprintf(&b, "  - {address: %s, interface: %s}\n", ip(a.Address), Quote(a.Interface))
+		fmt.Fprintf(&b, "  - {address: %s, interface: %s}\n", formatIP(a.Address), Quote(a.Interface))
 	}
 	return b.String()
 }
 
-func ip(a netip.Addr) string {
+func formatIP(a netip.Addr) string {
 	if !a.IsValid() {
 		return `""`
 	}
 	return Quote(a.String())
 }
 
-// Quote writes a text so that YAML reads it as that text, in a list in braces
-// too.
+// Quote quotes a string if necessary, so that YAML parses it as that string, also inside a flow
+// collection.
 func Quote(s string) string {
 	b, err := yaml.Marshal(s)
 	text := strings.TrimSuffix(string(b), "\n")
@@ -143,42 +143,42 @@ func Quote(s string) string {
 	return text
 }
 
-// writer writes keys in the order of the rows, opening a block when the first
-// key in it comes.
-type writer struct {
-	b     strings.Builder
-	keys  map[string]config.Key
-	said  map[string]string
-	open  []string // blocks that are open
-	lists []string // lists that were written
+// configWriter writes keys in row order. It opens each block when it reaches the block's first key.
+type configWriter struct {
+	b            strings.Builder
+	keys         map[string]config.Key
+	explicit     map[string]string
+	openBlocks   []string // the path of the current block
+	writtenLists []string // the lists that are already written
 }
 
-func newWriter(said map[string]string) *writer {
-	w := &writer{said: said, keys: map[string]config.Key{}}
+func newConfigWriter(said map[string]string) *configWriter {
+	w := &configWriter{explicit: said, keys: map[string]config.Key{}}
 	for _, k := range config.Keys() {
 		w.keys[k.Path] = k
 	}
 	return w
 }
 
-// list writes a whole list of blocks once, when its first row comes.
-func (w *writer) list(name, text string) {
-	if slices.Contains(w.lists, name) {
+// writeDumpFile writes a whole block list when its first row is reached, and ignores later calls
+// for that list.
+func (w *configWriter) writeList(name, text string) {
+	if slices.Contains(w.writtenLists, name) {
 		return
 	}
-	w.lists = append(w.lists, name)
-	w.open = nil
-	w.b.WriteString("\n" + comment("", w.keys[name].Doc) + text)
+	w.writtenLists = append(w.writtenLists, name)
+	w.openBlocks = nil
+	w.b.WriteString("\n" + wrapComment("", w.keys[name].Doc) + text)
 }
 
-func (w *writer) row(r config.Row) {
+func (w *configWriter) writeRow(r config.Row) {
 	k := w.keys[r.Key]
 	parts := strings.Split(r.Key, ".")
-	w.enter(parts[:len(parts)-1])
+	w.enterBlocks(parts[:len(parts)-1])
 	indent := strings.Repeat("  ", len(parts)-1)
 	name := parts[len(parts)-1]
-	w.b.WriteString(comment(indent, k.Doc))
-	text, said := w.said[r.Key]
+	w.b.WriteString(wrapComment(indent, k.Doc))
+	text, said := w.explicit[r.Key]
 	switch {
 	case said:
 		fmt.Fprintf(&w.b, "%s%s: %s\n", indent, name, text)
@@ -193,11 +193,11 @@ func (w *writer) row(r config.Row) {
 	}
 }
 
-// enter opens the blocks on the way to a key. A block with nothing chosen in it
-// is commented out itself.
-func (w *writer) enter(blocks []string) {
+// enterBlocks writes the headers of the blocks that enclose a key. A block without explicit values
+// is commented out.
+func (w *configWriter) enterBlocks(blocks []string) {
 	common := 0
-	for common < len(blocks) && common < len(w.open) && blocks[common] == w.open[common] {
+	for common < len(blocks) && common < len(w.openBlocks) && blocks[common] == w.openBlocks[common] {
 		common++
 	}
 	if common == 0 {
@@ -206,7 +206,7 @@ func (w *writer) enter(blocks []string) {
 	for i := common; i < len(blocks); i++ {
 		mark := "#"
 		prefix := strings.Join(blocks[:i+1], ".") + "."
-		for path := range w.said {
+		for path := range w.explicit {
 			if strings.HasPrefix(path, prefix) {
 				mark = ""
 			}
@@ -214,11 +214,11 @@ func (w *writer) enter(blocks []string) {
 		fmt.Fprintf(&w.b, "%s%s%s:\n", strings.Repeat("  ", i), mark, blocks[i])
 	}
 
-	w.open = blocks
+	w.openBlocks = blocks
 }
 
-// comment wraps prose into comment lines.
-func comment(indent, text string) string {
+// wrapComment wraps text into YAML comment lines.
+func wrapComment(indent, text string) string {
 	const width = 96
 	var b strings.Builder
 	line := indent + "#"

@@ -18,32 +18,33 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func node(name, address string, role cluster.Role) config.Node {
+func newTestNode(name, address string, role cluster.Role) config.Node {
 	return config.Node{Name: cluster.NodeName(name), Address: netip.MustParseAddr(address), Role: role}
 }
 
-func options(dir string) Options {
+func testOptions(dir string) Options {
 	return Options{
 		Dir: dir, Cluster: "shop", Profile: config.Fast, Sites: []string{"a", "no"},
 		Nodes: []config.Node{
 			{Name: "db1", Address: netip.MustParseAddr("10.77.0.11"), Role: cluster.DataRole, Site: "a", Prefer: 10},
 			{Name: "db2", Address: netip.MustParseAddr("fd77::12"), Role: cluster.DataRole, Site: "no"},
 			{Name: "db3", Address: netip.MustParseAddr("10.77.0.13"), Role: cluster.DataRole, Site: "a", Never: true},
-			node("n", "fd77::", cluster.WitnessRole),
-			node("7", "10.77.0.21", cluster.WitnessRole),
+			newTestNode("n", "fd77::", cluster.WitnessRole),
+			newTestNode("7", "10.77.0.21", cluster.WitnessRole),
 		},
 		Addresses: []config.Address{{Address: netip.MustParseAddr("10.77.0.50"), Interface: "eth0"},
 			{Address: netip.MustParseAddr("fd77::50"), Interface: "eth0"}},
-		Issue: issue,
-		SQL:   func(a Accounts) (string, error) { return "-- " + a.Probe.User + " " + a.Probe.Password + "\n", nil },
+		IssueCertificates: fakeIssueCertificates,
+		SQL:               func(a Accounts) (string, error) { return "-- " + a.Probe.User + " " + a.Probe.Password + "\n", nil },
 	}
 }
 
-// issue stands in for the package of certificates, which is another edge.
-func issue(_ string, nodes []config.Node) (Certificates, error) {
-	c := Certificates{CA: []byte("ca"), CAKey: []byte("ca key"), Nodes: map[cluster.NodeName]Pair{}}
+// fakeIssueCertificates replaces package pki, which the import rules do not allow this package to
+// use.
+func fakeIssueCertificates(_ string, nodes []config.Node) (Certificates, error) {
+	c := Certificates{CA: []byte("ca"), CAKey: []byte("ca key"), Nodes: map[cluster.NodeName]KeyPair{}}
 	for _, n := range nodes {
-		c.Nodes[n.Name] = Pair{Cert: []byte("cert of " + n.Name), Key: []byte("key of " + n.Name)}
+		c.Nodes[n.Name] = KeyPair{Cert: []byte("cert of " + n.Name), Key: []byte("key of " + n.Name)}
 	}
 	return c, nil
 }
@@ -57,9 +58,9 @@ func mustInit(t *testing.T, opts Options) Bundle {
 	return b
 }
 
-func TestEveryNodeGetsWhatItNeedsAndNothingElse(t *testing.T) {
+func TestInit_WritesExactlyTheRequiredFiles(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "shop")
-	b := mustInit(t, options(dir))
+	b := mustInit(t, testOptions(dir))
 	var got []string
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -71,7 +72,7 @@ func TestEveryNodeGetsWhatItNeedsAndNothingElse(t *testing.T) {
 		}
 		rel, _ := filepath.Rel(dir, path)
 		if strings.HasPrefix(rel, "db2") || strings.HasPrefix(rel, "db3") || strings.HasPrefix(rel, "7") {
-			return nil // as db1 and n
+			return nil // these nodes get the same files as db1 and n
 		}
 		got = append(got, fmt.Sprintf("%s %s", info.Mode(), rel))
 		return nil
@@ -101,9 +102,9 @@ func TestEveryNodeGetsWhatItNeedsAndNothingElse(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrittenIsAcceptedAndEqualOnEveryNode(t *testing.T) {
+func TestInit_ConfigsAreValidAndConsistent(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "shop")
-	opts := options(dir)
+	opts := testOptions(dir)
 	mustInit(t, opts)
 	hashes := map[string]bool{}
 	for _, n := range opts.Nodes {
@@ -126,7 +127,7 @@ func TestWhatIsWrittenIsAcceptedAndEqualOnEveryNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if passwords.Probe.Reveal() == "" || (passwords.Agent.Reveal() == "") != (n.Role == cluster.WitnessRole) {
-			t.Errorf("%s: it does not have the passwords that it needs", n.Name)
+			t.Errorf("%s: the node lacks a password that it needs", n.Name)
 		}
 		if want := filepath.Join(dir, string(n.Name), "tls", string(n.Name)+".key"); cfg.TLS.Key != want {
 			t.Errorf("%s: key %s, want %s", n.Name, cfg.TLS.Key, want)
@@ -138,11 +139,11 @@ func TestWhatIsWrittenIsAcceptedAndEqualOnEveryNode(t *testing.T) {
 	}
 }
 
-func TestPasswordsAreRandomAndTheSameOnEveryNode(t *testing.T) {
+func TestInit_PasswordsAreRandomAndShared(t *testing.T) {
 	seen := map[string]bool{}
 	for range 2 {
 		dir := filepath.Join(t.TempDir(), "shop")
-		mustInit(t, options(dir))
+		mustInit(t, testOptions(dir))
 		for _, name := range []string{"agent.password", "repl.password", "probe.password"} {
 			one, err := os.ReadFile(filepath.Join(dir, "db1", name))
 			if err != nil {
@@ -160,11 +161,11 @@ func TestPasswordsAreRandomAndTheSameOnEveryNode(t *testing.T) {
 	}
 }
 
-// Every default that is shown must be one: with all of them uncommented the
-// file says the same.
-func TestUncommentingEveryDefaultChangesNothing(t *testing.T) {
+// Every commented-out default must be the real default: uncommenting all of them must not change
+// the configuration.
+func TestConfiguration_UncommentedDefaultsChangeNothing(t *testing.T) {
 	for _, profile := range []config.Profile{config.Fast, config.Balanced, config.WAN} {
-		opts := options("")
+		opts := testOptions("")
 		opts.Profile = profile
 		text, found := Configuration(opts, "db1")
 		if err := found.Err(); err != nil {
@@ -188,8 +189,8 @@ func TestUncommentingEveryDefaultChangesNothing(t *testing.T) {
 	}
 }
 
-func TestEveryKeyIsInTheFile(t *testing.T) {
-	text, _ := Configuration(options(""), "db1")
+func TestConfiguration_DocumentsEveryKey(t *testing.T) {
+	text, _ := Configuration(testOptions(""), "db1")
 	for _, k := range config.Keys() {
 		if k.Doc == "" {
 			t.Errorf("%s is not documented", k.Path)
@@ -198,16 +199,16 @@ func TestEveryKeyIsInTheFile(t *testing.T) {
 			return strings.HasPrefix(in.Path, k.Path+"[].")
 		})
 		if strings.Contains(k.Path, "[]") || list && k.Path != "nodes" && k.Path != "addresses" {
-			continue // which has nothing in it unless somebody wants it
+			continue // such lists are empty unless the operator adds entries
 		}
 		flat := strings.Join(strings.Fields(strings.ReplaceAll(string(text), "#", "")), " ")
 		if !strings.Contains(flat, k.Doc) {
-			t.Errorf("the file says nothing of %s", k.Path)
+			t.Errorf("the file does not describe %s", k.Path)
 		}
 	}
 }
 
-func TestInitRefuses(t *testing.T) {
+func TestInit_RejectsInvalidInput(t *testing.T) {
 	full := t.TempDir()
 	for _, name := range []string{"accounts.sql", "db1"} {
 		if err := os.WriteFile(filepath.Join(full, name), nil, 0o600); err != nil {
@@ -219,7 +220,7 @@ func TestInitRefuses(t *testing.T) {
 		change func(*Options)
 		want   []string
 	}{
-		"everything that is there already, and every mistake, at once": {
+		"existing files and all mistakes are reported together": {
 			func(o *Options) {
 				o.Dir = full
 				o.Nodes = o.Nodes[:2]
@@ -227,34 +228,34 @@ func TestInitRefuses(t *testing.T) {
 				o.Addresses[0].Interface = ""
 			},
 			[]string{
-				"init: " + full + "/accounts.sql is there already and would be overwritten; choose another directory, or move it away",
-				"init: " + full + "/db1 is there already and would be overwritten; choose another directory, or move it away",
-				`addresses[0].interface: is missing; name the interface that binds it, such as interface: eth0`,
-				`nodes[1].name: "DB2" is no name for a node; use lower-case letters, digits and dashes, at most 32`,
-				`nodes: two voters have no majority when one is lost; add a third node, which may be a witness: - {name: w1, role: witness, address: …}`,
+				"init: " + full + "/accounts.sql already exists and would be overwritten; choose another directory, or move it away",
+				"init: " + full + "/db1 already exists and would be overwritten; choose another directory, or move it away",
+				"addresses[0].interface: is missing; specify the interface that binds the VIP, such as interface: eth0",
+				"nodes[1].name: \"DB2\" is not a valid name for a node; use at most 32 lower-case letters, digits and dashes",
+				"nodes: two voters have no quorum when one is lost; add a third node, which may be a witness: - {name: w1, role: witness, address: …}",
 			},
 		},
 		"no nodes": {
 			func(o *Options) { o.Nodes = nil },
-			[]string{"nodes: is missing; name every node with its address, such as --node db1=10.77.0.11; three are the least, one of them may be a witness"},
+			[]string{"nodes: is missing; specify every node with its address, such as --node db1=10.77.0.11; at least three are required, and one of them may be a witness"},
 		},
-		"a name that would leave the directory": {
+		"node name with path traversal": {
 			func(o *Options) { o.Nodes[0].Name = "../etc" },
-			[]string{`nodes[0].name: "../etc" is no name for a node; use lower-case letters, digits and dashes, at most 32`},
+			[]string{"nodes[0].name: \"../etc\" is not a valid name for a node; use at most 32 lower-case letters, digits and dashes"},
 		},
-		"certificates that cannot be made": {
+		"certificate generation fails": {
 			func(o *Options) {
-				o.Issue = func(string, []config.Node) (Certificates, error) {
+				o.IssueCertificates = func(string, []config.Node) (Certificates, error) {
 					return Certificates{}, errors.New("no entropy")
 				}
 			},
-			[]string{"init: make certificates: no entropy; see the cause"},
+			[]string{"init: issue certificates: no entropy; fix the cause and try again"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			opts := options(filepath.Join(t.TempDir(), "shop"))
+			opts := testOptions(filepath.Join(t.TempDir(), "shop"))
 			tt.change(&opts)
-			before := tree(t, filepath.Dir(opts.Dir))
+			before := listTree(t, filepath.Dir(opts.Dir))
 			_, found := Init(opts)
 			var got []string
 			for _, f := range found.Errors() {
@@ -265,14 +266,14 @@ func TestInitRefuses(t *testing.T) {
 			if diff := cmp.Diff(tt.want, got); diff != "" {
 				t.Error(diff)
 			}
-			if diff := cmp.Diff(before, tree(t, filepath.Dir(opts.Dir))); diff != "" {
+			if diff := cmp.Diff(before, listTree(t, filepath.Dir(opts.Dir))); diff != "" {
 				t.Errorf("something was written: %s", diff)
 			}
 		})
 	}
 }
 
-func tree(t *testing.T, dir string) []string {
+func listTree(t *testing.T, dir string) []string {
 	t.Helper()
 	var all []string
 	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
@@ -285,9 +286,9 @@ func tree(t *testing.T, dir string) []string {
 	return all
 }
 
-func TestAnEmptyDirectoryIsUsed(t *testing.T) {
+func TestInit_AcceptsEmptyDirectory(t *testing.T) {
 	dir := t.TempDir()
-	mustInit(t, options(dir))
+	mustInit(t, testOptions(dir))
 	if _, err := os.Stat(filepath.Join(dir, "db1", "baton.yaml")); err != nil {
 		t.Error(err)
 	}
@@ -300,9 +301,9 @@ func FuzzQuote(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, site string) {
 		if strings.ContainsFunc(site, func(r rune) bool { return r < ' ' || r > '~' }) || site == "" {
-			t.Skip("not what anybody calls a site")
+			t.Skip("not a plausible site name")
 		}
-		opts := options("")
+		opts := testOptions("")
 		for i := range opts.Nodes {
 			opts.Nodes[i].Site = site
 		}

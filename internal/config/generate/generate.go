@@ -1,0 +1,332 @@
+// Package generate creates the files that a new cluster needs before its first start: a
+// configuration file, certificates and password files for every node, and the SQL that creates the
+// accounts.
+//
+// It never modifies a host's own directories or a server. It creates one new directory with a
+// subdirectory for each node, which the operator copies to that node.
+//
+// Invariants: all problems are found before anything is written, no existing file is overwritten,
+// and the directory is created atomically.
+package generate
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// Options describes the cluster to generate files for.
+type Options struct {
+	Dir       string // the output directory; if it exists, it must be empty
+	Cluster   string
+	Profile   config.Profile // balanced if empty
+	Mode      cluster.Mode   // active if empty
+	Flavor    string         // mariadb if empty
+	Socket    string         // the servers' unix socket; the default if empty
+	Unit      string         // the server's systemd unit; if empty, Baton neither starts nor stops it
+	Nodes     []config.Node  // name, role, address, site, prefer, never
+	Sites     []string       // in order of preference
+	Addresses []config.Address
+
+	// Existing is an optional complete configuration. It must agree with the fields above.
+	Existing ExistingConfig
+
+	// IssueCertificates creates the cluster's CA and a certificate for every node.
+	IssueCertificates func(cluster string, nodes []config.Node) (Certificates, error)
+	// SQL returns the statements that create the accounts with minimal privileges. It may be nil if
+	// no node has a server.
+	SQL func(Accounts) (string, error)
+}
+
+// ExistingConfig is a configuration for any one node, written by an operator or by `baton import`.
+type ExistingConfig struct {
+	Text []byte
+	// These are the accounts that the configuration uses. A password is generated for each account
+	// that has no password.
+	Agent, Replication, Probe, Writer Account
+	// WriterFile is the name of the writer's password file. It is empty if the writer uses the
+	// probe's password.
+	WriterFile string
+	// Secrets holds the contents of further password files that the configuration references, by
+	// file name.
+	Secrets map[string][]byte
+}
+
+// forNode returns the configuration with its node: key set to the given node, and the findings of
+// validating it.
+func (r ExistingConfig) forNode(node cluster.NodeName) ([]byte, config.Findings) {
+	text := nodeLinePattern.ReplaceAllLiteral(r.Text, []byte("node: "+Quote(string(node))))
+	_, found := config.Parse("baton.yaml", text)
+	return text, found
+}
+
+var nodeLinePattern = regexp.MustCompile(`(?m)^node:.*$`)
+
+// Certificates holds the CA and the node certificates in PEM format.
+type Certificates struct {
+	CA    []byte
+	CAKey []byte // needed only to issue further certificates
+	Nodes map[cluster.NodeName]KeyPair
+}
+
+// KeyPair is a certificate with its private key.
+type KeyPair struct{ Cert, Key []byte }
+
+// Account is a user with its password.
+type Account struct {
+	User     string
+	Password string
+}
+
+// Accounts holds the accounts that Baton needs on every server.
+type Accounts struct {
+	Flavor      string
+	Nodes       []config.Node // the accounts connect from these nodes' addresses
+	Agent       Account       // over the unix socket
+	Replication Account       // from data nodes
+	Probe       Account       // from every node
+	Writer      Account       // locally, for the write probe
+}
+
+// Bundle describes the generated directory.
+type Bundle struct {
+	Dir   string
+	Files []string // relative to Dir, sorted
+	// NextSteps lists the instructions for the operator, in order.
+	NextSteps []string
+}
+
+// Init generates the directory. If the findings contain an error, nothing was written.
+func Init(opts Options) (Bundle, config.Findings) {
+	opts.Nodes = slices.Clone(opts.Nodes)
+	for i := range opts.Nodes {
+		opts.Nodes[i].Role = cmp.Or(opts.Nodes[i].Role, cluster.DataRole)
+	}
+	found := validateOutputDir(opts)
+	p := bundlePlan{opts: opts, accounts: newAccounts(opts)}
+	p.addConfigs(&found)
+	if len(found.Errors()) == 0 {
+		p.addSecrets(&found)
+	}
+	if len(found.Errors()) > 0 {
+		return Bundle{}, found
+	}
+	if err := p.write(); err != nil {
+		return Bundle{}, append(found, config.Finding{Problem: err.Error(),
+			Remedy: "choose another directory with --dir", Severity: config.Error})
+	}
+	return p.bundle(), found
+}
+
+// validateOutputDir verifies that the output directory can be created, or exists and is empty.
+func validateOutputDir(opts Options) config.Findings {
+	var found config.Findings
+	add := func(problem, remedy string) {
+		found = append(found, config.Finding{Key: "init", Problem: problem, Remedy: remedy, Severity: config.Error})
+	}
+	switch entries, err := os.ReadDir(opts.Dir); {
+	case opts.Dir == "":
+		add("no output directory is specified", "specify one with --dir")
+	case errors.Is(err, fs.ErrNotExist):
+		if info, err := os.Stat(filepath.Dir(filepath.Clean(opts.Dir))); err != nil || !info.IsDir() {
+			add(filepath.Dir(filepath.Clean(opts.Dir))+" is not a directory", "create it first, or choose another one")
+		}
+	case err != nil:
+		add(fmt.Sprintf("read %s: %v", opts.Dir, errors.Unwrap(err)), "choose another directory")
+	default:
+		for _, e := range entries {
+			add(filepath.Join(opts.Dir, e.Name())+" already exists and would be overwritten",
+				"choose another directory, or move it away")
+		}
+	}
+	return found
+}
+
+func newAccounts(opts Options) Accounts {
+	if opts.Flavor == "" {
+		opts.Flavor = config.MariaDB
+	}
+	complete := func(a Account, user string) Account {
+		return Account{cmp.Or(a.User, user), cmp.Or(a.Password, randomPassword())}
+	}
+	r := opts.Existing
+	a := Accounts{Flavor: opts.Flavor, Nodes: opts.Nodes, Agent: complete(r.Agent, "baton"),
+		Replication: complete(r.Replication, "baton_repl"), Probe: complete(r.Probe, "baton_probe")}
+	a.Writer = complete(r.Writer, a.Probe.User)
+	if r.WriterFile == "" {
+		a.Writer.Password = a.Probe.Password
+	}
+	return a
+}
+
+// randomPassword returns a random password that satisfies common password policies. It contains
+// upper-case and lower-case letters, a digit and a special character, and needs no quoting.
+func randomPassword() string {
+	text := rand.Text()
+	return text[:len(text)/2] + "-" + strings.ToLower(text[len(text)/2:]) + "-8"
+}
+
+// plannedFile is a file that will be written.
+type plannedFile struct {
+	path    string // relative to the output directory
+	content []byte
+	mode    fs.FileMode
+}
+
+// The permissions of the generated files.
+const (
+	secretFileMode = 0o600
+	publicFileMode = 0o644
+)
+
+// bundlePlan collects all files before any of them is written.
+type bundlePlan struct {
+	opts     Options
+	accounts Accounts
+	files    []plannedFile
+}
+
+func (p *bundlePlan) add(mode fs.FileMode, content []byte, path ...string) {
+	p.files = append(p.files, plannedFile{path: filepath.Join(path...), content: content, mode: mode})
+}
+
+// addConfigs adds the configuration files to the plan and validates them with the real loader. The
+// findings are the same for every node, so they are reported once.
+func (p *bundlePlan) addConfigs(found *config.Findings) {
+	if len(p.opts.Nodes) == 0 {
+		*found = append(*found, config.Finding{Key: "nodes", Problem: "is missing",
+			Remedy: "specify every node with its address, such as --node db1=10.77.0.11; at least three are required, and one of them may be a witness", Severity: config.Error})
+		return
+	}
+	for i, n := range p.opts.Nodes {
+		text, problems := Configuration(p.opts, n.Name)
+		mode := fs.FileMode(publicFileMode)
+		if len(p.opts.Existing.Text) > 0 {
+			text, problems = p.opts.Existing.forNode(n.Name)
+			mode = secretFileMode // hook arguments may contain passwords
+		}
+		if i == 0 {
+			*found = append(*found, problems...)
+		}
+		p.add(mode, text, string(n.Name), "baton.yaml")
+	}
+}
+
+// addSecrets adds the certificates, the password files and the account SQL to the plan.
+func (p *bundlePlan) addSecrets(found *config.Findings) {
+	fail := func(err error, remedy string) {
+		*found = append(*found, config.Finding{Key: "init", Problem: err.Error(), Remedy: remedy, Severity: config.Error})
+	}
+	certs, err := p.opts.IssueCertificates(p.opts.Cluster, p.opts.Nodes)
+	if err != nil {
+		fail(fmt.Errorf("issue certificates: %w", err), "fix the cause and try again")
+		return
+	}
+	for _, n := range p.opts.Nodes {
+		pair, ok := certs.Nodes[n.Name]
+		if !ok {
+			fail(fmt.Errorf("issue certificates: no certificate was issued for %s", n.Name), "this is a bug in Baton; please report it")
+			return
+		}
+		name := string(n.Name)
+		p.add(publicFileMode, certs.CA, name, "tls", "ca.crt")
+		p.add(publicFileMode, pair.Cert, name, "tls", name+".crt")
+		p.add(secretFileMode, pair.Key, name, "tls", name+".key")
+		p.add(secretFileMode, passwordFileContent(p.accounts.Probe), name, "probe.password")
+		for _, file := range slices.Sorted(maps.Keys(p.opts.Existing.Secrets)) {
+			p.add(secretFileMode, p.opts.Existing.Secrets[file], name, file)
+		}
+		if n.Role == cluster.DataRole {
+			p.add(secretFileMode, passwordFileContent(p.accounts.Agent), name, "agent.password")
+			p.add(secretFileMode, passwordFileContent(p.accounts.Replication), name, "repl.password")
+			if file := p.opts.Existing.WriterFile; file != "" {
+				p.add(secretFileMode, passwordFileContent(p.accounts.Writer), name, file)
+			}
+			p.add(publicFileMode, OptionFile(ServerOptions(p.accounts.Flavor, n.Address)), name, OptionFileName)
+		}
+	}
+
+	p.add(publicFileMode, certs.CA, "ca", "ca.crt")
+	p.add(secretFileMode, certs.CAKey, "ca", "ca.key")
+	sql, err := p.opts.SQL(p.accounts)
+	if err != nil {
+		fail(fmt.Errorf("generate the SQL for the accounts: %w", err), "fix the cause and try again")
+		return
+	}
+	p.add(secretFileMode, []byte(sql), "accounts.sql")
+}
+
+func passwordFileContent(a Account) []byte { return []byte(a.Password + "\n") }
+
+// write creates all files in a temporary directory next to the output directory, and then renames
+// it.
+func (p *bundlePlan) write() error {
+	dir := filepath.Clean(p.opts.Dir)
+	temp, err := os.MkdirTemp(filepath.Dir(dir), "."+filepath.Base(dir)+".new-")
+	if err != nil {
+		return fmt.Errorf("create a temporary directory next to %s: %w", dir, err)
+	}
+	defer os.RemoveAll(temp) // no effect after a successful rename
+	for _, f := range p.files {
+		path := filepath.Join(temp, f.path)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			return fmt.Errorf("write %s: %w", f.path, err)
+		}
+		if err := writeFile(path, f.content, f.mode); err != nil {
+			return fmt.Errorf("write %s: %w", f.path, err)
+		}
+	}
+
+	// rename(2) replaces an empty directory and refuses a non-empty one. os.Rename refuses both.
+	if err := syscall.Rename(temp, dir); err != nil {
+		return fmt.Errorf("rename the temporary directory to %s: %w", dir, err)
+	}
+	return nil
+}
+
+// writeFile creates a new file with exactly the given mode, regardless of the umask.
+func writeFile(path string, content []byte, mode fs.FileMode) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	return errors.Join(err, f.Chmod(mode), f.Sync(), f.Close())
+}
+
+func (p *bundlePlan) bundle() Bundle {
+	b := Bundle{Dir: filepath.Clean(p.opts.Dir)}
+	for _, f := range p.files {
+		b.Files = append(b.Files, f.path)
+	}
+	slices.Sort(b.Files)
+	b.NextSteps = []string{
+		fmt.Sprintf("Copy the directory of every other node to its host, as root: %s.",
+			strings.Join(nodeDirs(b.Dir, p.opts.Nodes), ", ")),
+		"On every host, run `baton setup DIRECTORY`. It installs the files in /etc/baton, configures the server and starts the agent; --dry-run shows what it would do.",
+		"When all agents are running, the cluster starts automatically: see `baton status`. With mode: observe, it only monitors.",
+		fmt.Sprintf("Store %s in a safe place: it is needed only to issue further node certificates (docs/operate.md).",
+			filepath.Join(b.Dir, "ca", "ca.key")),
+	}
+	return b
+}
+
+func nodeDirs(dir string, nodes []config.Node) []string {
+	var all []string
+	for _, n := range nodes {
+		all = append(all, filepath.Join(dir, string(n.Name)))
+	}
+	return all
+}
