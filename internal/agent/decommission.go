@@ -70,10 +70,10 @@ const (
 
 // registerRemovalHandlers registers the peer handlers that another node calls to remove a node.
 func (a *Agent) registerRemovalHandlers(link *peer.Link) {
-	link.Handle(resetStoreConnsPath, peer.JSON(func(ctx context.Context, _ cluster.NodeName, n cluster.NodeName) (int, error) {
+	link.Handle(resetStoreConnsPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, n cluster.NodeName) (int, error) {
 		return a.resetStoreConns(ctx, n)
 	}))
-	link.Handle(stopReplicationPath, peer.JSON(func(ctx context.Context, from cluster.NodeName, by string) (bool, error) {
+	link.Handle(stopReplicationPath, peer.JSONHandler(func(ctx context.Context, from cluster.NodeName, by string) (bool, error) {
 		if a.Config.Mode == cluster.ModeObserve {
 			return false, errors.New("the node is in observe mode and does not change its server")
 		}
@@ -83,7 +83,7 @@ func (a *Agent) registerRemovalHandlers(link *peer.Link) {
 			return errors.Join(err, s.ReplicaSemiSync(ctx, false))
 		})
 	}))
-	link.Handle(removeNodePath, peer.JSON(func(ctx context.Context, from cluster.NodeName, by string) (bool, error) {
+	link.Handle(removeNodePath, peer.JSONHandler(func(ctx context.Context, from cluster.NodeName, by string) (bool, error) {
 		primary, err := queryLoop(ctx, a, func(l *loop) cluster.NodeName { return l.Cache.Record.Primary })
 		if err != nil {
 			return false, err
@@ -357,7 +357,7 @@ func (a *Agent) watchOwnRemoval(ctx context.Context) {
 			}
 			call, cancel := context.WithTimeout(ctx, 2*time.Second)
 			var any struct{}
-			if errors.Is(a.link.Call(call, n.Name, hostInfoPath, any, &any), peer.ErrStranger) {
+			if errors.Is(a.link.Call(call, n.Name, hostInfoPath, any, &any), peer.ErrNotMember) {
 				rejections++
 			}
 			cancel()

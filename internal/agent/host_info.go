@@ -65,7 +65,7 @@ func (a *Agent) registerHostInfoHandler(link *peer.Link) {
 
 // registerQueryHandler registers the peer handler for a request sent by queryAllAgents.
 func registerQueryHandler[T any](link *peer.Link, path string, local func(context.Context) T) {
-	link.Handle(path, peer.JSON(func(ctx context.Context, _ cluster.NodeName, _ struct{}) (T, error) {
+	link.Handle(path, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, _ struct{}) (T, error) {
 		ctx, cancel := context.WithTimeout(ctx, fanOutTimeout*3/4) // leave time to send the response
 		defer cancel()
 		return local(ctx), nil

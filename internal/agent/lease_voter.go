@@ -110,7 +110,7 @@ func (v *leaseVoter) handleMessage(from cluster.NodeName, text []byte) []byte {
 type peerConns struct {
 	self  *leaseVoter
 	name  cluster.NodeName
-	conns map[cluster.NodeName]*peer.Line
+	conns map[cluster.NodeName]*peer.MessageClient
 	log   *slog.Logger
 }
 
@@ -118,13 +118,13 @@ type peerConns struct {
 // established.
 func (a *Agent) newPeerConns(ctx context.Context, link *peer.Link, up func()) *peerConns {
 	s := a.settings
-	l := &peerConns{self: a.voter, name: a.Config.Node, conns: map[cluster.NodeName]*peer.Line{}, log: a.Log}
+	l := &peerConns{self: a.voter, name: a.Config.Node, conns: map[cluster.NodeName]*peer.MessageClient{}, log: a.Log}
 	if link == nil {
 		return l
 	}
 	for _, n := range a.Config.Nodes {
 		if n.Name != a.Config.Node {
-			l.conns[n.Name] = link.Line(ctx, peer.LineOptions{To: n.Name, Patience: s.Lease / 5, Every: s.Lease / 32, Up: up})
+			l.conns[n.Name] = link.NewMessageClient(ctx, peer.MessageClientOptions{To: n.Name, ResponseTimeout: s.Lease / 5, RedialInterval: s.Lease / 32, OnConnect: up})
 		}
 	}
 	return l
@@ -152,7 +152,7 @@ func (l *peerConns) send(n cluster.NodeName, m peerMessage, onReply func(peerRep
 	if err != nil {
 		return // cannot happen for these types
 	}
-	line.Say(text, func(b []byte) {
+	line.Send(text, func(b []byte) {
 		var r peerReply
 		if err := json.Unmarshal(b, &r); err != nil {
 			l.log.Warn("failed to decode another agent's response", "from", n, "err", err)

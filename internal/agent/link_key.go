@@ -51,12 +51,12 @@ func (a *Agent) listenWithLinkKey(ctx context.Context) (*peer.Link, error) {
 		_, facts := a.loop.clusterState.get()
 		return facts[cluster.NodeName(n)].LinkKey
 	}
-	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c), Log: a.Log, Unsigned: true,
+	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c), Log: a.Log, SelfSigned: true,
 		Server: key.Server(known), Client: func(n cluster.NodeName) *tls.Config { return key.Client(string(n), known) }})
 	if err != nil {
 		return nil, err
 	}
-	link.Talk(a.voter.handleMessage)
+	link.HandleMessages(a.voter.handleMessage)
 	a.loop.LinkKey = key.Fingerprint()
 	return link, nil
 }

@@ -289,7 +289,7 @@ func (a *Agent) registerJoinHandlers(link *peer.Link) {
 func (a *Agent) claimInvitation(ctx context.Context, q join.Ask) (join.Invitation, error) {
 	all, err := a.invitations(ctx)
 	if err != nil {
-		return join.Invitation{}, fmt.Errorf("%w: %w", peer.ErrLater, err)
+		return join.Invitation{}, fmt.Errorf("%w: %w", peer.ErrRetryLater, err)
 	}
 	for _, i := range all {
 		switch {

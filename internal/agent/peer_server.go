@@ -27,7 +27,7 @@ func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 	}
 	a.identity = id
 	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c), Server: id.Server(), Log: a.Log,
-		Guests: id.Guests(), Expected: a.hasPendingJoins,
+		GuestTLS: id.Guests(), IsGuestExpected: a.hasPendingJoins,
 		Client: func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) }})
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func peerAddresses(c *config.Config) map[cluster.NodeName]netip.AddrPort {
 
 // registerPeerHandlers registers all handlers that other agents may call.
 func (a *Agent) registerPeerHandlers(link *peer.Link) {
-	link.Talk(a.voter.handleMessage)
+	link.HandleMessages(a.voter.handleMessage)
 	a.host.registerVIPHandlers(a, link)
 	a.registerHostInfoHandler(link)
 	a.registerLoginsHandler(link)

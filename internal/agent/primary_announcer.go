@@ -80,7 +80,7 @@ func (w *primaryAnnouncer) update(ctx context.Context, in reconcile.Input) {
 
 // registerAnnouncementHandler registers the peer handler for a new primary's announcements.
 func (a *Agent) registerAnnouncementHandler(link *peer.Link) {
-	link.Handle(announcementPath, peer.JSON(func(_ context.Context, from cluster.NodeName, s primaryAnnouncement) (struct{}, error) {
+	link.Handle(announcementPath, peer.JSONHandler(func(_ context.Context, from cluster.NodeName, s primaryAnnouncement) (struct{}, error) {
 		if s.Open {
 			a.postEvent(func(l *loop) { l.Cache.SetAnnouncement(decide.PrimaryAnnouncement{Primary: from, Epoch: s.Epoch}) })
 		}

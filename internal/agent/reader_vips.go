@@ -74,7 +74,7 @@ func (h *hostComponents) registerReaderVIPHandler(link *peer.Link) {
 	answer := func(_ context.Context, from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
 		return h.readers.HandleRequest(from, q)
 	}
-	link.Handle(readersPath, peer.JSON(answer))
+	link.Handle(readersPath, peer.JSONHandler(answer))
 }
 
 // attachReaderVIPs connects the reader VIP holder to the main loop.

@@ -49,7 +49,7 @@ type settingsVerdict struct {
 
 // registerSettingsHandler registers the peer handler that validates new settings.
 func (a *Agent) registerSettingsHandler(link *peer.Link) {
-	link.Handle(settingsPath, peer.JSON(func(ctx context.Context, _ cluster.NodeName, s config.Shared) (settingsVerdict, error) {
+	link.Handle(settingsPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, s config.Shared) (settingsVerdict, error) {
 		return a.validateSettings(ctx, s), nil
 	}))
 }
@@ -380,7 +380,7 @@ func (a *Agent) validateOnNode(ctx context.Context, n cluster.NodeName, s config
 	err := a.link.Call(ctx, n, settingsPath, s, &v)
 	var refused peer.Refusal
 	switch {
-	case errors.Is(err, peer.ErrNotKnown):
+	case errors.Is(err, peer.ErrUnknownRequest):
 		v.Refused = []string{"its agent is of a version that does not support cluster settings: upgrade it"}
 	case errors.As(err, &refused):
 		v.Refused = []string{refused.Why}

@@ -57,8 +57,8 @@ func (h *hostComponents) registerVIPHandlers(a *Agent, link *peer.Link) {
 		return netcheck.CheckVIPs(ctx, h.linkProber, q, a.writerIPs(), asker.Address, a.vipProbeTarget(from)), nil
 	}
 
-	link.Handle(vipCheckPath, peer.JSON(check))
-	link.Handle(strayVIPPath, peer.JSON(func(ctx context.Context, from cluster.NodeName, _ struct{}) (struct{}, error) {
+	link.Handle(vipCheckPath, peer.JSONHandler(check))
+	link.Handle(strayVIPPath, peer.JSONHandler(func(ctx context.Context, from cluster.NodeName, _ struct{}) (struct{}, error) {
 		if h.writerVIPs == nil {
 			return struct{}{}, nil
 		}

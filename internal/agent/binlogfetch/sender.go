@@ -145,5 +145,5 @@ func (k *Sender) awaitProcessExit(ctx context.Context) error {
 
 // RegisterHandlers registers the peer handler for back-fill requests.
 func (k *Sender) RegisterHandlers(link *peer.Link) {
-	link.HandleStream(Path, peer.Ask(k.sendLog))
+	link.HandleStream(Path, peer.JSONStreamHandler(k.sendLog))
 }

@@ -82,7 +82,7 @@ const rowsPath = "rows"
 // RegisterHandlers registers the peer handler for row comparisons. Every caller is a member of the
 // cluster, so it has access to the same rows.
 func (a *auditor) RegisterHandlers(link *peer.Link) {
-	link.Handle(rowsPath, peer.JSON(func(ctx context.Context, _ cluster.NodeName, q rowsRequest) (rowsResponse, error) {
+	link.Handle(rowsPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, q rowsRequest) (rowsResponse, error) {
 		return a.readRowStates(ctx, q)
 	}))
 }

@@ -16,17 +16,17 @@ import (
 
 // RegisterHandlers registers the peer handlers for reclones.
 func (c *Cloner) RegisterHandlers(link *peer.Link) {
-	link.Handle(checkPath, peer.JSON(func(ctx context.Context, _ cluster.NodeName, q checkRequest) (hostCheck, error) {
+	link.Handle(checkPath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, q checkRequest) (hostCheck, error) {
 		return c.checkHost(ctx, q), nil
 	}))
-	link.Handle(statePath, peer.JSON(func(ctx context.Context, from cluster.NodeName, q rejoinRef) (donorData, error) {
+	link.Handle(statePath, peer.JSONHandler(func(ctx context.Context, from cluster.NodeName, q rejoinRef) (donorData, error) {
 		if err := c.authorizeCopy(from, q); err != nil {
 			return donorData{}, err
 		}
 		return c.describeData(ctx)
 	}))
 
-	link.HandleStream(copyPath, peer.Ask(func(ctx context.Context, from cluster.NodeName, q rejoinRef, w io.Writer) error {
+	link.HandleStream(copyPath, peer.JSONStreamHandler(func(ctx context.Context, from cluster.NodeName, q rejoinRef, w io.Writer) error {
 		if err := c.authorizeCopy(from, q); err != nil {
 			return err
 		}

@@ -23,8 +23,8 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// question is one with what real ones have: numbers, names, sets, lists.
-type question struct {
+// fuzzRequest has the field types that real requests have: numbers, names, sets and lists.
+type fuzzRequest struct {
 	Epoch  cluster.Epoch    `json:"epoch"`
 	Holder cluster.NodeName `json:"holder"`
 	Want   gtid.Set         `json:"want,omitzero"`
@@ -32,10 +32,10 @@ type question struct {
 	Length time.Duration    `json:"length"`
 }
 
-// FuzzQuestion: whatever another node sends, its question is answered or refused
-// with a reason, and one that cannot be read reaches no handler.
-func FuzzQuestion(f *testing.F) {
-	whole, err := json.Marshal(question{Epoch: 7, Holder: "db1", Want: gtid.MustParse("0-1-5,0-2-9"),
+// FuzzRequest checks that every request gets a response or is rejected with a reason, and that a
+// malformed request never reaches a handler.
+func FuzzRequest(f *testing.F) {
+	whole, err := json.Marshal(fuzzRequest{Epoch: 7, Holder: "db1", Want: gtid.MustParse("0-1-5,0-2-9"),
 		Rows: []string{"a"}, Length: time.Second})
 	if err != nil {
 		f.Fatal(err)
@@ -52,19 +52,19 @@ func FuzzQuestion(f *testing.F) {
 	f.Add("../ask", "db2", []byte("null"))
 	at := netip.MustParseAddrPort("127.0.0.1:1")
 	f.Fuzz(func(t *testing.T, path, from string, body []byte) {
-		l := &Link{o: Options{Self: "db1", Quiet: time.Minute, Log: slog.New(slog.DiscardHandler),
+		l := &Link{opts: Options{Self: "db1", StreamIdleTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 			Nodes: map[cluster.NodeName]netip.AddrPort{"db1": at, "db2": at}}, mux: http.NewServeMux()}
-		asked := 0
-		l.Handle("ask", JSON(func(_ context.Context, who cluster.NodeName, q question) (question, error) {
-			if asked++; who != "db2" {
-				t.Errorf("%q was let in", who)
+		calls := 0
+		l.Handle("ask", JSONHandler(func(_ context.Context, who cluster.NodeName, q fuzzRequest) (fuzzRequest, error) {
+			if calls++; who != "db2" {
+				t.Errorf("unauthorized caller %q reached the handler", who)
 			}
 			return q, nil
 		}))
 
-		l.HandleStream("stream", Ask(func(_ context.Context, who cluster.NodeName, q question, w io.Writer) error {
-			if asked++; who != "db2" {
-				t.Errorf("%q was let in", who)
+		l.HandleStream("stream", JSONStreamHandler(func(_ context.Context, who cluster.NodeName, q fuzzRequest, w io.Writer) error {
+			if calls++; who != "db2" {
+				t.Errorf("unauthorized caller %q reached the handler", who)
 			}
 			_, err := io.WriteString(w, q.Want.String())
 			return err
@@ -75,58 +75,58 @@ func FuzzQuestion(f *testing.F) {
 			{{Subject: pkix.Name{CommonName: from}, DNSNames: []string{from}}}}}
 		w := httptest.NewRecorder()
 		l.mux.ServeHTTP(w, r)
-		var q question
+		var q fuzzRequest
 		readable := json.Unmarshal(body, &q) == nil
 		switch w.Code {
 		case http.StatusOK:
-			if path == "ask" && (!readable || asked != 1) {
-				t.Errorf("%q of %q was answered: %s", body, from, w.Body)
+			if path == "ask" && (!readable || calls != 1) {
+				t.Errorf("request %q from %q unexpectedly succeeded: %s", body, from, w.Body)
 			}
 		case http.StatusMovedPermanently, http.StatusTemporaryRedirect:
-			if asked != 0 { // of a path that is written in a longer way than it needs
-				t.Errorf("%q of %q was sent elsewhere after a handler had it", body, from)
+			if calls != 0 { // redirect of a non-canonical path
+				t.Errorf("request %q from %q was redirected after a handler ran", body, from)
 			}
 		case http.StatusUnprocessableEntity, http.StatusForbidden, http.StatusBadRequest,
 			http.StatusNotFound, http.StatusMethodNotAllowed:
-			if asked != 0 || w.Body.Len() == 0 {
-				t.Errorf("%q of %q: %d without a reason, or after a handler had it", body, from, w.Code)
+			if calls != 0 || w.Body.Len() == 0 {
+				t.Errorf("request %q from %q: status %d without a reason, or after a handler ran", body, from, w.Code)
 			}
 		default:
-			t.Errorf("%q of %q: %d", body, from, w.Code)
+			t.Errorf("request %q from %q: unexpected status %d", body, from, w.Code)
 		}
 	})
 }
 
-// FuzzStream: whatever comes back instead of a stream, it counts as whole only if
-// the checksum of what came in is the one that was sent after it.
+// FuzzStream checks that a stream counts as complete only if the checksum of the received data
+// matches the trailer.
 func FuzzStream(f *testing.F) {
 	sum := sha256.Sum256([]byte("rows"))
 	f.Add([]byte("rows"), hex.EncodeToString(sum[:]), "")
 	f.Add([]byte("row"), hex.EncodeToString(sum[:]), "")
 	f.Add([]byte("rows"), "", "")
 	f.Add([]byte("rows"), hex.EncodeToString(sum[:]), "the+disk+is+full%zz")
-	f.Fuzz(func(t *testing.T, body []byte, said, failed string) {
+	f.Fuzz(func(t *testing.T, body []byte, sentSum, failed string) {
 		trailer := http.Header{}
-		for name, value := range map[string]string{sumTrailer: said, errorTrailer: failed} {
+		for name, value := range map[string]string{checksumTrailer: sentSum, errorTrailer: failed} {
 			if value != "" {
 				trailer.Set(name, value)
 			}
 		}
 
 		late := time.AfterFunc(time.Hour, func() {})
-		r := &reader{cancel: func(error) {}, gaveUp: func() bool { return false }, late: late, quiet: time.Hour,
+		r := &streamReader{cancel: func(error) {}, timedOut: func() bool { return false }, idleTimer: late, idleTimeout: time.Hour,
 			sum: sha256.New(), from: "db2", path: "p",
 			response: &http.Response{Body: io.NopCloser(bytes.NewReader(body)), Trailer: trailer}}
 		defer r.Close()
 		got, err := io.ReadAll(r)
-		is := sha256.Sum256(body)
-		whole := failed == "" && said == hex.EncodeToString(is[:])
+		actualSum := sha256.Sum256(body)
+		whole := failed == "" && sentSum == hex.EncodeToString(actualSum[:])
 		if !bytes.Equal(got, body) || (err == nil) != whole {
-			t.Errorf("%q with the sum %q and the error %q: %q, %v", body, said, failed, got, err)
+			t.Errorf("body %q with checksum %q and error trailer %q: got %q, %v", body, sentSum, failed, got, err)
 		}
 		var refused Refusal
 		if failed != "" && !errors.As(err, &refused) {
-			t.Errorf("the sender's error is %v", err)
+			t.Errorf("got error %v, want a Refusal with the sender's error", err)
 		}
 	})
 }

@@ -15,35 +15,36 @@ import (
 	"time"
 )
 
-// GuestName is what a host that has no certificate yet calls the node that it connects to.
-// It is no node's name, as these have no dots.
+// GuestName is the TLS server name that a guest (a joining host without a certificate) uses to
+// connect to a node. It cannot collide with a node name, because node names contain no dots.
 const GuestName = "guest.baton"
 
 const guestRoot = "/guest/"
 
-// tls are the settings for who connects. A guest is met with others, which want no
-// certificate: what the nodes ask each other is closed to it (caller).
-func (l *Link) tls() *tls.Config {
-	conf := l.o.Server.Clone()
-	if l.o.Guests == nil {
+// serverTLSConfig returns the TLS configuration for incoming connections. While a guest is
+// expected, it gets a separate configuration that requires no client certificate.
+// authenticateCaller keeps guests out of the handlers for nodes.
+func (l *Link) serverTLSConfig() *tls.Config {
+	conf := l.opts.Server.Clone()
+	if l.opts.GuestTLS == nil {
 		return conf
 	}
-	unexpected := l.o.Guests.Clone()
+	unexpected := l.opts.GuestTLS.Clone()
 	unexpected.ClientAuth, unexpected.ClientCAs = conf.ClientAuth, conf.ClientCAs
 	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		switch {
 		case hello.ServerName != GuestName:
-			return nil, nil // as everybody
-		case l.o.Expected(hello.Context()):
-			return l.o.Guests, nil
+			return nil, nil // use the default configuration
+		case l.opts.IsGuestExpected(hello.Context()):
+			return l.opts.GuestTLS, nil
 		}
 		return unexpected, nil
 	}
 	return conf
 }
 
-// HandleGuest has a question answered that whoever asks need not be a node for: the handler
-// finds out by the question. It must be called before Serve.
+// HandleGuest registers a handler that hosts without a node certificate can call. The handler must
+// authenticate the caller from the request body. HandleGuest must be called before Serve.
 func (l *Link) HandleGuest(path string, h func(ctx context.Context, from string, question []byte) (any, error)) {
 	l.mux.HandleFunc("POST "+guestRoot+path, func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil || r.TLS.ServerName != GuestName {
@@ -51,11 +52,11 @@ func (l *Link) HandleGuest(path string, h func(ctx context.Context, from string,
 			return
 		}
 		control := http.NewResponseController(w)
-		_ = control.SetReadDeadline(time.Now().Add(callTime))
-		question, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
+		_ = control.SetReadDeadline(time.Now().Add(defaultCallTimeout))
+		question, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 		_ = control.SetReadDeadline(time.Time{})
 		if err != nil {
-			http.Error(w, fmt.Sprintf("read the question: %v", err), http.StatusBadRequest)
+			http.Error(w, fmt.Sprintf("read the request: %v", err), http.StatusBadRequest)
 			return
 		}
 
@@ -66,21 +67,21 @@ func (l *Link) HandleGuest(path string, h func(ctx context.Context, from string,
 		}
 		if err != nil {
 			status := http.StatusUnprocessableEntity
-			if errors.Is(err, ErrLater) {
+			if errors.Is(err, ErrRetryLater) {
 				status = http.StatusServiceUnavailable
 			}
-			l.o.Log.Warn("a host that is no node yet was refused", "from", r.RemoteAddr, "path", path, "err", err)
+			l.opts.Log.Warn("rejected a request from a host that has not joined the cluster", "from", r.RemoteAddr, "path", path, "err", err)
 			http.Error(w, err.Error(), status)
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(b) // the caller notices
+		_, _ = w.Write(b) // the client detects a failed write
 	})
 }
 
-// Visit asks a node as a guest, with settings that name it GuestName. What the node's
-// handler refuses is a Refusal.
-func Visit(ctx context.Context, at netip.AddrPort, conf *tls.Config, path string, question, answer any) error {
+// CallAsGuest sends a request to a node without a client certificate. conf must use GuestName as
+// the server name. An error from the node's handler is returned as a Refusal.
+func CallAsGuest(ctx context.Context, at netip.AddrPort, conf *tls.Config, path string, question, answer any) error {
 	body, err := json.Marshal(question)
 	if err != nil {
 		return err
@@ -89,50 +90,52 @@ func Visit(ctx context.Context, at netip.AddrPort, conf *tls.Config, path string
 	if err != nil {
 		return err
 	}
-	dialer := &net.Dialer{Timeout: dialTime}
+	dialer := &net.Dialer{Timeout: dialTimeout}
 	client := http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return dialer.DialContext(ctx, "tcp", at.String())
 		},
-		TLSClientConfig: conf, TLSHandshakeTimeout: dialTime, DisableKeepAlives: true,
+		TLSClientConfig: conf, TLSHandshakeTimeout: dialTimeout, DisableKeepAlives: true,
 	}}
 
 	response, err := client.Do(r)
 	if err != nil {
-		return fmt.Errorf("ask %s: %w", at, turnedAway(cause(err)))
+		return fmt.Errorf("call %s: %w", at, wrapCertRequiredError(unwrapHTTPError(err)))
 	}
 	defer response.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(response.Body, maxBody+1))
+	b, err := io.ReadAll(io.LimitReader(response.Body, maxBodyBytes+1))
 	switch {
 	case err != nil:
-		return fmt.Errorf("ask %s: %w", at, turnedAway(err))
+		return fmt.Errorf("call %s: %w", at, wrapCertRequiredError(err))
 	case response.StatusCode == http.StatusUnprocessableEntity:
 		return Refusal{Why: strings.TrimSpace(string(b))}
 	case response.StatusCode == http.StatusServiceUnavailable:
-		return fmt.Errorf("ask %s: %w: %s", at, ErrLater, strings.TrimSpace(string(b)))
+		return fmt.Errorf("call %s: %w: %s", at, ErrRetryLater, strings.TrimSpace(string(b)))
 	case response.StatusCode != http.StatusOK:
-		return fmt.Errorf("ask %s: %s: %s", at, response.Status, strings.TrimSpace(string(b)))
+		return fmt.Errorf("call %s: %s: %s", at, response.Status, strings.TrimSpace(string(b)))
 	}
 	if err := json.Unmarshal(b, answer); err != nil {
-		return fmt.Errorf("ask %s: read its answer: %w", at, err)
+		return fmt.Errorf("call %s: decode the response: %w", at, err)
 	}
 	return nil
 }
 
-// ErrLater is what a handler wraps that can say neither yes nor no just now.
-var ErrLater = errors.New("ask again in a moment")
+// ErrRetryLater is wrapped by a handler that can neither accept nor reject the request at the
+// moment.
+var ErrRetryLater = errors.New("temporarily unavailable, retry in a moment")
 
-// ErrNotExpected says that the cluster expects nobody.
-var ErrNotExpected = errors.New("the cluster has no open invitation")
+// ErrNoOpenInvitation means that the cluster does not expect any host to join.
+var ErrNoOpenInvitation = errors.New("the cluster has no open invitation")
 
-// turnedAway tells what a handshake means that wants a certificate after all.
-func turnedAway(err error) error {
-	if alert, is := errors.AsType[tls.AlertError](err); is && uint8(alert) == certificateRequired ||
+// wrapCertRequiredError wraps the TLS alert "certificate required" in ErrNoOpenInvitation. It
+// returns other errors unchanged.
+func wrapCertRequiredError(err error) error {
+	if alert, is := errors.AsType[tls.AlertError](err); is && uint8(alert) == alertCertificateRequired ||
 		err != nil && strings.Contains(err.Error(), "certificate required") {
-		return fmt.Errorf("%w: it has run out, or the node has joined already (%w)", ErrNotExpected, err)
+		return fmt.Errorf("%w: the invitation has expired, or the node has already joined (%w)", ErrNoOpenInvitation, err)
 	}
 	return err
 }
 
-// certificateRequired is TLS's alert of that name (RFC 8446).
-const certificateRequired = 116
+// alertCertificateRequired is the code of the TLS alert certificate_required (RFC 8446).
+const alertCertificateRequired = 116

@@ -17,14 +17,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// host is a node that lets guests in while expected says so, and what shows it to them.
-func host(t *testing.T, expected *atomic.Bool) (netip.AddrPort, [32]byte) {
+// startGuestServer starts a node that accepts guests while expected is true. It returns the node's
+// address and the CA fingerprint.
+func startGuestServer(t *testing.T, expected *atomic.Bool) (netip.AddrPort, [32]byte) {
 	t.Helper()
 	id := newAuthority(t).identity(t, "db1")
 	l, err := peer.Listen(t.Context(), peer.Options{Self: "db1", Server: id.Server(), Log: slog.New(slog.DiscardHandler),
-		Nodes:  map[cluster.NodeName]netip.AddrPort{"db1": netip.AddrPortFrom(loopback, 0)},
-		Client: func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) },
-		Guests: id.Guests(), Expected: func(context.Context) bool { return expected.Load() }})
+		Nodes:    map[cluster.NodeName]netip.AddrPort{"db1": netip.AddrPortFrom(loopback, 0)},
+		Client:   func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) },
+		GuestTLS: id.Guests(), IsGuestExpected: func(context.Context) bool { return expected.Load() }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,22 +36,22 @@ func host(t *testing.T, expected *atomic.Bool) (netip.AddrPort, [32]byte) {
 		}
 		return "the files", nil
 	})
-	l.Handle("facts", peer.JSON(func(context.Context, cluster.NodeName, string) (string, error) {
-		t.Error("a guest was answered like a node")
+	l.Handle("facts", peer.JSONHandler(func(context.Context, cluster.NodeName, string) (string, error) {
+		t.Error("a guest reached a handler for nodes")
 		return "", nil
 	}))
 	return serve(t, l), id.Fingerprint()
 }
 
-func TestAGuestIsLetInWhileOneIsExpectedAndToNothingElse(t *testing.T) {
+func TestGuest_NeedsInvitationAndCannotCallNodeHandlers(t *testing.T) {
 	var expected atomic.Bool
-	at, print := host(t, &expected)
+	at, print := startGuestServer(t, &expected)
 	visit := func(print [32]byte, path, word string) (answer string, err error) {
-		err = peer.Visit(t.Context(), at, pki.Guest(peer.GuestName, print, time.Now), path, word, &answer)
+		err = peer.CallAsGuest(t.Context(), at, pki.Guest(peer.GuestName, print, time.Now), path, word, &answer)
 		return answer, err
 	}
-	if _, err := visit(print, "files", "the secret"); !errors.Is(err, peer.ErrNotExpected) {
-		t.Errorf("nobody is expected: %v", err)
+	if _, err := visit(print, "files", "the secret"); !errors.Is(err, peer.ErrNoOpenInvitation) {
+		t.Errorf("without an open invitation: got error %v", err)
 	}
 
 	expected.Store(true)
@@ -58,13 +59,13 @@ func TestAGuestIsLetInWhileOneIsExpectedAndToNothingElse(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 	if _, err := visit(print, "files", "a guess"); err == nil || err.Error() != "no such invitation" {
-		t.Errorf("a guess: %v", err)
+		t.Errorf("with a wrong secret: got error %v", err)
 	}
 	if _, err := visit(print, "../v1/facts", "x"); err == nil {
-		t.Error("a guest may ask what nodes ask")
+		t.Error("a guest could call a handler for nodes")
 	}
 	print[0]++
-	if _, err := visit(print, "files", "the secret"); err == nil || !strings.Contains(err.Error(), "this cluster's authority") {
-		t.Errorf("somebody in between could read it: %v", err)
+	if _, err := visit(print, "files", "the secret"); err == nil || !strings.Contains(err.Error(), "not signed by the CA in the invitation") {
+		t.Errorf("a server with another CA fingerprint was not rejected: %v", err)
 	}
 }

@@ -1,11 +1,11 @@
-// Package peer answers what the agents of a cluster say to each other directly:
-// short questions, and what is too big for the store. It is mutual TLS with the
-// certificates of `baton init`, on a port of its own.
+// Package peer implements direct communication between the agents of a cluster: short requests, and
+// streams of data that is too large for the store. It uses mutual TLS with the certificates from
+// `baton init`, on a dedicated port.
 //
-// It decides nothing and remembers nothing: who registers a handler says what is
-// asked, who calls says how long to wait. The rule that must not be broken: a
-// caller is the node that its certificate names and a member of this cluster, and
-// a peer that is frozen or gone never holds a caller longer than it wants to wait.
+// The package makes no decisions and stores no state. Handlers define the requests, and callers set
+// the timeouts. It guarantees that a caller is a member of this cluster and is the node named in
+// its certificate, and that a frozen or unreachable peer never blocks a caller beyond the caller's
+// deadline.
 package peer
 
 import (
@@ -27,45 +27,48 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Limits that nobody has to set.
+// Built-in timeouts and size limits.
 const (
-	dialTime  = 2 * time.Second // one connect, and one handshake
-	callTime  = 5 * time.Second // a call whose context has no deadline
-	quietTime = 2 * time.Minute // a stream in which nothing moves
-	maxBody   = 1 << 20         // of a question and of its answer, in bytes
-	pathRoot  = "/v1/"
+	dialTimeout              = 2 * time.Second // for the connect, and again for the TLS handshake
+	defaultCallTimeout       = 5 * time.Second // for a call whose context has no deadline
+	defaultStreamIdleTimeout = 2 * time.Minute // for a stream that transfers no data
+	maxBodyBytes             = 1 << 20         // of a request or a response
+	pathRoot                 = "/v1/"
 )
 
-// Options say who this node is and whom it speaks with.
+// Options configures a Link with the name of this node and the addresses of its peers.
 type Options struct {
 	Self  cluster.NodeName
-	Nodes map[cluster.NodeName]netip.AddrPort // all of them, this one included
+	Nodes map[cluster.NodeName]netip.AddrPort // all nodes, including this one
 
-	Server *tls.Config                        // for who connects; must verify client certificates
-	Client func(cluster.NodeName) *tls.Config // for a connection to that node; whoever answers must be it
-	// Unsigned says that both verify certificates by their keys, for no authority has signed them.
-	Unsigned bool
+	Server *tls.Config                        // for incoming connections; must verify client certificates
+	Client func(cluster.NodeName) *tls.Config // for a connection to that node; must verify its identity
+	// SelfSigned means that Server and Client verify certificates by key fingerprint, because no CA
+	// has signed them.
+	SelfSigned bool
 
-	// Guests are the settings for whoever has no certificate yet and asks for what HandleGuest
-	// answers; nil: nobody is let in so. Expected says whether anybody is expected just now:
-	// if not, who has no certificate is turned away in the handshake.
-	Guests   *tls.Config
-	Expected func(context.Context) bool
+	// GuestTLS is the TLS configuration for hosts without a certificate, which can call only the
+	// handlers registered with HandleGuest. If it is nil, guests are not accepted. IsGuestExpected
+	// reports whether a guest is currently expected. If not, the handshake rejects clients without
+	// a certificate.
+	GuestTLS        *tls.Config
+	IsGuestExpected func(context.Context) bool
 
-	// Quiet is for how long nothing may move in a stream; 0: 2 minutes.
-	Quiet time.Duration
-	Log   *slog.Logger
+	// StreamIdleTimeout is how long a stream may transfer no data. Zero means 2 minutes.
+	StreamIdleTimeout time.Duration
+	Log               *slog.Logger
 }
 
-// Handler answers a question of another node. A question may come twice: one
-// whose connection broke before the answer is asked again. An error is told to
-// the caller as a Refusal.
-type Handler func(ctx context.Context, from cluster.NodeName, question []byte) (answer any, err error)
+// Handler handles a request from another node. The same request may arrive twice, because the
+// client retries if the connection breaks before the response. The caller receives a returned error
+// as a Refusal.
+type Handler func(ctx context.Context, from cluster.NodeName, request []byte) (answer any, err error)
 
-// JSON is the Handler for questions and answers of two types.
-func JSON[Q, A any](f func(ctx context.Context, from cluster.NodeName, q Q) (A, error)) Handler {
-	return func(ctx context.Context, from cluster.NodeName, question []byte) (any, error) {
-		q, err := read[Q](question)
+// JSONHandler returns a Handler that decodes the request as Q, calls f and responds with its
+// result.
+func JSONHandler[Q, A any](f func(ctx context.Context, from cluster.NodeName, q Q) (A, error)) Handler {
+	return func(ctx context.Context, from cluster.NodeName, request []byte) (any, error) {
+		q, err := decodeRequest[Q](request)
 		if err != nil {
 			return nil, err
 		}
@@ -73,55 +76,56 @@ func JSON[Q, A any](f func(ctx context.Context, from cluster.NodeName, q Q) (A, 
 	}
 }
 
-func read[Q any](question []byte) (q Q, err error) {
-	if err := json.Unmarshal(question, &q); err != nil {
-		return q, fmt.Errorf("read the question: %w", err)
+func decodeRequest[Q any](request []byte) (q Q, err error) {
+	if err := json.Unmarshal(request, &q); err != nil {
+		return q, fmt.Errorf("read the request: %w", err)
 	}
 	return q, nil
 }
 
-// ErrNotKnown says that another node's agent has no handler for a question.
-var ErrNotKnown = errors.New("its agent does not know that question; it runs another version")
+// ErrUnknownRequest means that the remote agent has no handler for the request.
+var ErrUnknownRequest = errors.New("the remote agent does not support this request; it runs another version")
 
-// ErrStranger says that the other node does not know this one, or not any more.
-var ErrStranger = errors.New("this node is none of its cluster's")
+// ErrNotMember means that the remote node does not, or no longer, recognize this node as a member
+// of its cluster.
+var ErrNotMember = errors.New("this node is not a member of the remote node's cluster")
 
-// Refusal is the error that a handler of another node answered with.
+// Refusal is an error returned by the handler on a remote node.
 type Refusal struct {
 	Node cluster.NodeName
 	Why  string
 }
 
 func (r Refusal) Error() string {
-	if r.Node == "" { // whose name a guest does not know
+	if r.Node == "" { // a guest does not know the node's name
 		return r.Why
 	}
 	return fmt.Sprintf("%s: %s", r.Node, r.Why)
 }
 
-// Link is this node's end of the connections to all others.
+// Link is this node's server and client for the connections to all other agents.
 type Link struct {
-	o        Options
-	listener net.Listener
-	mux      *http.ServeMux
-	clients  map[cluster.NodeName]*http.Client
-	answer   func(from cluster.NodeName, message []byte) []byte // nil: there are no conversations
+	opts           Options
+	listener       net.Listener
+	mux            *http.ServeMux
+	clients        map[cluster.NodeName]*http.Client
+	messageHandler func(from cluster.NodeName, message []byte) []byte // nil if small messages are not served
 }
 
-// Listen opens the port. Handlers are registered next, then Serve answers.
+// Listen opens the peer port. The caller then registers handlers and calls Serve.
 func Listen(ctx context.Context, o Options) (*Link, error) {
-	if o.Quiet == 0 {
-		o.Quiet = quietTime
+	if o.StreamIdleTimeout == 0 {
+		o.StreamIdleTimeout = defaultStreamIdleTimeout
 	}
 	at, ok := o.Nodes[o.Self]
 	if !ok {
-		return nil, fmt.Errorf("listen for the other agents: %s is none of the nodes", o.Self)
+		return nil, fmt.Errorf("listen for the other agents: %s is not among the configured nodes", o.Self)
 	}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", at.String())
 	if err != nil {
 		return nil, fmt.Errorf("listen for the other agents (peer.port): %w", err)
 	}
-	l := &Link{o: o, listener: listener, mux: http.NewServeMux(), clients: map[cluster.NodeName]*http.Client{}}
+	l := &Link{opts: o, listener: listener, mux: http.NewServeMux(), clients: map[cluster.NodeName]*http.Client{}}
 	for n, at := range o.Nodes {
 		if n != o.Self {
 			l.clients[n] = newClient(at, o.Client(n))
@@ -131,95 +135,96 @@ func Listen(ctx context.Context, o Options) (*Link, error) {
 }
 
 func newClient(at netip.AddrPort, conf *tls.Config) *http.Client {
-	dialer := &net.Dialer{Timeout: dialTime, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second,
+	dialer := &net.Dialer{Timeout: dialTimeout, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second,
 		Interval: 5 * time.Second, Count: 3}}
 	return &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return dialer.DialContext(ctx, "tcp", at.String())
 		},
 		TLSClientConfig:     conf,
-		TLSHandshakeTimeout: dialTime,
+		TLSHandshakeTimeout: dialTimeout,
 		MaxIdleConnsPerHost: 2,
 		IdleConnTimeout:     time.Minute,
 		DisableCompression:  true,
 	}}
 }
 
-// Addr is where this node listens.
+// Addr returns the address on which this node listens.
 func (l *Link) Addr() net.Addr { return l.listener.Addr() }
 
-// Handle has a question answered. It must be called before Serve.
+// Handle registers the handler for requests to path. It must be called before Serve.
 func (l *Link) Handle(path string, h Handler) {
 	l.mux.HandleFunc("POST "+pathRoot+path, func(w http.ResponseWriter, r *http.Request) {
-		question, from, ok := l.accept(w, r)
+		request, from, ok := l.acceptRequest(w, r)
 		if !ok {
 			return
 		}
-		answer, err := h(r.Context(), from, question)
+		answer, err := h(r.Context(), from, request)
 		var b []byte
 		if err == nil {
 			b, err = json.Marshal(answer)
 		}
 		if err != nil {
-			l.o.Log.Debug("another node's question is refused", "from", from, "path", path, "err", err)
+			l.opts.Log.Debug("rejected a request from another node", "from", from, "path", path, "err", err)
 			http.Error(w, err.Error(), http.StatusUnprocessableEntity)
 			return
 		}
 
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(b) // the caller notices
+		_, _ = w.Write(b) // the client detects a failed write
 	})
 }
 
-// accept finds out who asks and reads the question.
-func (l *Link) accept(w http.ResponseWriter, r *http.Request) (question []byte, from cluster.NodeName, ok bool) {
-	from, err := l.caller(r.TLS)
+// acceptRequest authenticates the caller and reads the request body. On failure it writes the error
+// response and returns false.
+func (l *Link) acceptRequest(w http.ResponseWriter, r *http.Request) (request []byte, from cluster.NodeName, ok bool) {
+	from, err := l.authenticateCaller(r.TLS)
 	if err != nil {
-		l.o.Log.Warn("somebody who is no other node of this cluster was turned away", "from", r.RemoteAddr, "err", err)
+		l.opts.Log.Warn("rejected a client that is not a peer node of this cluster", "from", r.RemoteAddr, "err", err)
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return nil, "", false
 	}
 	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Now().Add(callTime))
-	question, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
+	_ = control.SetReadDeadline(time.Now().Add(defaultCallTimeout))
+	request, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	_ = control.SetReadDeadline(time.Time{})
 	if err != nil {
-		http.Error(w, fmt.Sprintf("read the question: %v", err), http.StatusBadRequest)
+		http.Error(w, fmt.Sprintf("read the request: %v", err), http.StatusBadRequest)
 		return nil, "", false
 	}
-	return question, from, true
+	return request, from, true
 }
 
-// caller is the node whose certificate the connection came with.
-func (l *Link) caller(state *tls.ConnectionState) (cluster.NodeName, error) {
-	if state == nil || len(state.PeerCertificates) == 0 || len(state.VerifiedChains) == 0 && !l.o.Unsigned {
-		return "", errors.New("no certificate that the cluster's authority signed")
+// authenticateCaller returns the name of the peer node that the client certificate identifies.
+func (l *Link) authenticateCaller(state *tls.ConnectionState) (cluster.NodeName, error) {
+	if state == nil || len(state.PeerCertificates) == 0 || len(state.VerifiedChains) == 0 && !l.opts.SelfSigned {
+		return "", errors.New("the client presented no certificate signed by the cluster CA")
 	}
 	leaf := state.PeerCertificates[0]
 	name := cluster.NodeName(leaf.Subject.CommonName)
-	switch _, member := l.o.Nodes[name]; {
+	switch _, member := l.opts.Nodes[name]; {
 	case leaf.VerifyHostname(string(name)) != nil:
-		return "", fmt.Errorf("the certificate of %q does not carry that name as a DNS name", name)
+		return "", fmt.Errorf("the certificate of %q does not contain that name as a DNS name", name)
 	case !member:
-		return "", fmt.Errorf("%q is none of this cluster's nodes", name)
-	case name == l.o.Self:
-		return "", fmt.Errorf("the certificate is that of %s itself: every node needs its own", name)
+		return "", fmt.Errorf("%q is not a node of this cluster", name)
+	case name == l.opts.Self:
+		return "", fmt.Errorf("the client presented the certificate of %s itself: every node needs its own certificate", name)
 	}
 	return name, nil
 }
 
-// Serve answers until ctx ends; then it waits for the handlers, whose contexts
-// end with it.
+// Serve handles requests until ctx is done. It then waits for the running handlers, whose contexts
+// are canceled together with ctx.
 func (l *Link) Serve(ctx context.Context) error {
 	server := &http.Server{
-		Handler: l.mux, ReadHeaderTimeout: callTime, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10,
-		TLSConfig:    l.tls(),
+		Handler: l.mux, ReadHeaderTimeout: defaultCallTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10,
+		TLSConfig:    l.serverTLSConfig(),
 		BaseContext:  func(net.Listener) context.Context { return ctx },
-		ErrorLog:     slog.NewLogLogger(l.o.Log.Handler(), slog.LevelDebug),
-		TLSNextProto: l.protocols(ctx),
+		ErrorLog:     slog.NewLogLogger(l.opts.Log.Handler(), slog.LevelDebug),
+		TLSNextProto: l.protocolHandlers(ctx),
 	}
-	if l.answer != nil {
-		server.TLSConfig.NextProtos = []string{talks, "http/1.1"}
+	if l.messageHandler != nil {
+		server.TLSConfig.NextProtos = []string{messageProtocol, "http/1.1"}
 	}
 
 	ended := make(chan error, 1)
@@ -230,9 +235,9 @@ func (l *Link) Serve(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 
-	leave, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTime)
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), defaultCallTimeout)
 	defer cancel()
-	err := server.Shutdown(leave)
+	err := server.Shutdown(shutdownCtx)
 	if err != nil {
 		err = server.Close()
 	}
@@ -243,86 +248,87 @@ func (l *Link) Serve(ctx context.Context) error {
 	return err
 }
 
-// Close closes the port of a link that is not served.
+// Close closes the listener of a link on which Serve was not called.
 func (l *Link) Close() error { return l.listener.Close() }
 
-// Call asks a node and waits for its answer until ctx ends, or for 5 seconds if
-// ctx has no end. What the node's handler refuses is a Refusal.
-func (l *Link) Call(ctx context.Context, to cluster.NodeName, path string, question, answer any) error {
+// Call sends a request to a node and waits for the response until ctx is done, or for 5 seconds if
+// ctx has no deadline. An error from the node's handler is returned as a Refusal.
+func (l *Link) Call(ctx context.Context, to cluster.NodeName, path string, request, answer any) error {
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, callTime)
+		ctx, cancel = context.WithTimeout(ctx, defaultCallTimeout)
 		defer cancel()
 	}
 
-	response, err := l.send(ctx, to, path, question)
+	response, err := l.sendRequest(ctx, to, path, request)
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(response.Body, maxBody+1))
+	b, err := io.ReadAll(io.LimitReader(response.Body, maxBodyBytes+1))
 	switch {
 	case err != nil:
-		return fmt.Errorf("ask %s for %s: %w", to, path, err)
-	case len(b) > maxBody:
-		return fmt.Errorf("ask %s for %s: its answer is larger than %d bytes", to, path, maxBody)
+		return fmt.Errorf("call %s (%s): %w", to, path, err)
+	case len(b) > maxBodyBytes:
+		return fmt.Errorf("call %s (%s): the response is larger than %d bytes", to, path, maxBodyBytes)
 	}
 
 	if err := json.Unmarshal(b, answer); err != nil {
-		return fmt.Errorf("ask %s for %s: read its answer: %w", to, path, err)
+		return fmt.Errorf("call %s (%s): decode the response: %w", to, path, err)
 	}
 	return nil
 }
 
-// send puts the question and returns what begins well.
-func (l *Link) send(ctx context.Context, to cluster.NodeName, path string, question any) (*http.Response, error) {
+// sendRequest sends the request and returns the response if its status is 200 OK. Otherwise it
+// returns an error.
+func (l *Link) sendRequest(ctx context.Context, to cluster.NodeName, path string, request any) (*http.Response, error) {
 	client, ok := l.clients[to]
 	if !ok {
-		return nil, fmt.Errorf("ask %s for %s: it is no other node of this cluster", to, path)
+		return nil, fmt.Errorf("call %s (%s): not a peer node of this cluster", to, path)
 	}
-	body, err := json.Marshal(question)
+	body, err := json.Marshal(request)
 	if err != nil {
-		return nil, fmt.Errorf("ask %s for %s: %w", to, path, err)
+		return nil, fmt.Errorf("call %s (%s): %w", to, path, err)
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+string(to)+pathRoot+path, bytes.NewReader(body))
 	if err != nil {
-		return nil, fmt.Errorf("ask %s for %s: %w", to, path, err)
+		return nil, fmt.Errorf("call %s (%s): %w", to, path, err)
 	}
 
-	// Package http: it may be repeated over a new connection when an idle one turned out to be
-	// dead; the header is not sent.
+	// A nil Idempotency-Key lets net/http retry the request on a new connection if an idle
+	// connection turns out to be dead. The header is not sent.
 	r.Header["Idempotency-Key"] = nil
 	response, err := client.Do(r)
 	if err != nil {
-		return nil, fmt.Errorf("ask %s for %s: %w", to, path, cause(err))
+		return nil, fmt.Errorf("call %s (%s): %w", to, path, unwrapHTTPError(err))
 	}
 	if response.StatusCode == http.StatusOK {
 		return response, nil
 	}
 	defer response.Body.Close()
-	return nil, refusal(to, path, response)
+	return nil, errorFromResponse(to, path, response)
 }
 
-func refusal(to cluster.NodeName, path string, response *http.Response) error {
+func errorFromResponse(to cluster.NodeName, path string, response *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(response.Body, 4096))
 	why := strings.TrimSpace(string(text))
 	switch response.StatusCode {
 	case http.StatusUnprocessableEntity:
 		return Refusal{Node: to, Why: why}
 	case http.StatusForbidden:
-		return fmt.Errorf("ask %s for %s: %w: %s", to, path, ErrStranger, why)
+		return fmt.Errorf("call %s (%s): %w: %s", to, path, ErrNotMember, why)
 	case http.StatusNotFound:
-		return fmt.Errorf("ask %s for %s: %w", to, path, ErrNotKnown)
+		return fmt.Errorf("call %s (%s): %w", to, path, ErrUnknownRequest)
 	}
-	return fmt.Errorf("ask %s for %s: %s: %s", to, path, response.Status, why)
+	return fmt.Errorf("call %s (%s): %s: %s", to, path, response.Status, why)
 }
 
-// cause is what is behind the wrapping of package http, whose URLs mean nothing
-// to people here.
-func cause(err error) error {
+// unwrapHTTPError removes the wrapper that net/http adds to an error, because the internal URL in
+// it means nothing to the operator.
+func unwrapHTTPError(err error) error {
 	var unknown x509.UnknownAuthorityError
 	if errors.As(err, &unknown) {
-		return fmt.Errorf("it does not show a certificate of this cluster's authority: %w", unknown)
+		return fmt.Errorf("the peer's certificate is not signed by this cluster's CA: %w", unknown)
 	}
 	if inner := errors.Unwrap(err); inner != nil {
 		return inner

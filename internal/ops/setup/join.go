@@ -118,7 +118,7 @@ func (j *joining) read(ctx context.Context) error {
 	}
 	for began := time.Now(); ; {
 		err := j.ask(ctx, "files", &j.bundle)
-		if !errors.Is(err, peer.ErrLater) || time.Since(began) > askLimit || !clock.Waited(ctx, enterAgain) {
+		if !errors.Is(err, peer.ErrRetryLater) || time.Since(began) > askLimit || !clock.Waited(ctx, enterAgain) {
 			return err
 		}
 	}
@@ -131,13 +131,13 @@ func (j *joining) ask(ctx context.Context, path string, answer any) error {
 	var silent []error
 	for _, at := range j.word.At {
 		call, cancel := context.WithTimeout(ctx, askLimit)
-		err := peer.Visit(call, at, conf, path, join.Ask{Secret: j.word.Secret, Host: j.host}, answer)
+		err := peer.CallAsGuest(call, at, conf, path, join.Ask{Secret: j.word.Secret, Host: j.host}, answer)
 		cancel()
 		var no peer.Refusal
 		switch {
 		case err == nil:
 			return nil
-		case errors.Is(err, peer.ErrNotExpected):
+		case errors.Is(err, peer.ErrNoOpenInvitation):
 			return fmt.Errorf("%w: %w", ErrUsed, err)
 		case errors.As(err, &no):
 			return fmt.Errorf("%w: %s", ErrUsed, no.Why)

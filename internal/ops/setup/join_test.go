@@ -41,9 +41,9 @@ func door(t *testing.T, answer func(join.Ask) (any, error)) join.Word {
 		t.Fatal(err)
 	}
 	link, err := peer.Listen(t.Context(), peer.Options{Self: "db2", Server: id.Server(), Log: slog.New(slog.DiscardHandler),
-		Nodes:  map[cluster.NodeName]netip.AddrPort{"db2": netip.AddrPortFrom(here, 0)},
-		Client: func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) },
-		Guests: id.Guests(), Expected: func(context.Context) bool { return true }})
+		Nodes:    map[cluster.NodeName]netip.AddrPort{"db2": netip.AddrPortFrom(here, 0)},
+		Client:   func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) },
+		GuestTLS: id.Guests(), IsGuestExpected: func(context.Context) bool { return true }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestWithoutAnAuthorityNodesAreKnownByTheirKeys(t *testing.T) {
+func TestSelfSigned_AuthenticatesByKeyFingerprint(t *testing.T) {
 	key := func(node string) pki.Unsigned {
 		text, err := pki.NewUnsigned(node, time.Now())
 		if err != nil {
@@ -34,7 +34,7 @@ func TestWithoutAnAuthorityNodesAreKnownByTheirKeys(t *testing.T) {
 	}
 	free := netip.AddrPortFrom(loopback, 0)
 	open := func(t *testing.T, self cluster.NodeName, key pki.Unsigned, db2 netip.AddrPort) *peer.Link {
-		l, err := peer.Listen(t.Context(), peer.Options{Self: self, Unsigned: true, Log: slog.New(slog.DiscardHandler),
+		l, err := peer.Listen(t.Context(), peer.Options{Self: self, SelfSigned: true, Log: slog.New(slog.DiscardHandler),
 			Nodes:  map[cluster.NodeName]netip.AddrPort{"db1": free, "db2": db2, "db3": free, "db4": free},
 			Server: key.Server(known), Client: func(n cluster.NodeName) *tls.Config { return key.Client(string(n), known) }})
 		if err != nil {
@@ -45,14 +45,14 @@ func TestWithoutAnAuthorityNodesAreKnownByTheirKeys(t *testing.T) {
 
 	for name, tt := range map[string]struct {
 		asks, answers pki.Unsigned
-		want          cluster.NodeName // whom the caller is taken for; empty: there is no answer
+		want          cluster.NodeName // authenticated caller; empty if the call must fail
 	}{
-		"both are who they say":         {keys["db1"], keys["db2"], "db1"},
-		"the caller has another key":    {key("db1"), keys["db2"], ""},
-		"no key of the caller is known": {key("db4"), keys["db2"], ""},
-		"the caller is no node":         {keys["gone"], keys["db2"], ""},
-		"who answers has another key":   {keys["db1"], key("db2"), ""},
-		"another node answers":          {keys["db1"], keys["db3"], ""},
+		"both nodes have the expected key": {keys["db1"], keys["db2"], "db1"},
+		"the caller has another key":       {key("db1"), keys["db2"], ""},
+		"the caller's key is unknown":      {key("db4"), keys["db2"], ""},
+		"the caller is not a member":       {keys["gone"], keys["db2"], ""},
+		"the server has another key":       {keys["db1"], key("db2"), ""},
+		"the server is another node":       {keys["db1"], keys["db3"], ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			db2 := open(t, "db2", tt.answers, free)

@@ -11,13 +11,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// TestSmallMessagesAreAnswered, also by a node whose agent is another one meanwhile.
-func TestSmallMessagesAreAnswered(t *testing.T) {
+// TestMessageClient_ReconnectsAfterPeerRestart checks that messages get responses, also after the
+// remote agent has restarted.
+func TestMessageClient_ReconnectsAfterPeerRestart(t *testing.T) {
 	a := newAuthority(t)
 	db2 := a.identity(t, "db2")
 	start := func(at netip.AddrPort, word string) (netip.AddrPort, func()) {
 		l := listen(t, db2, "db2", map[cluster.NodeName]netip.AddrPort{"db1": at, "db2": at}, 0)
-		l.Talk(func(from cluster.NodeName, m []byte) []byte { return []byte(string(from) + " " + string(m) + word) })
+		l.HandleMessages(func(from cluster.NodeName, m []byte) []byte { return []byte(string(from) + " " + string(m) + word) })
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- l.Serve(ctx) }()
@@ -28,13 +29,13 @@ func TestSmallMessagesAreAnswered(t *testing.T) {
 	db1 := listen(t, a.identity(t, "db1"), "db1", map[cluster.NodeName]netip.AddrPort{"db2": at}, 0)
 	defer db1.Close()
 	up := make(chan struct{}, 100)
-	line := db1.Line(t.Context(), peer.LineOptions{To: "db2", Patience: 20 * time.Millisecond, Every: 5 * time.Millisecond,
-		Up: func() { up <- struct{}{} }})
-	said := func(want string) {
+	line := db1.NewMessageClient(t.Context(), peer.MessageClientOptions{To: "db2", ResponseTimeout: 20 * time.Millisecond, RedialInterval: 5 * time.Millisecond,
+		OnConnect: func() { up <- struct{}{} }})
+	expectResponse := func(want string) {
 		t.Helper()
 		answers := make(chan string, 10000)
 		for late := time.After(30 * time.Second); ; {
-			line.Say([]byte("hello"), func(b []byte) { answers <- string(b) })
+			line.Send([]byte("hello"), func(b []byte) { answers <- string(b) })
 			select {
 			case got := <-answers:
 				if got == want {
@@ -42,36 +43,37 @@ func TestSmallMessagesAreAnswered(t *testing.T) {
 				}
 			case <-time.After(5 * time.Millisecond):
 			case <-late:
-				t.Fatalf("no %q: %v", want, line.Why())
+				t.Fatalf("did not receive the response %q: %v", want, line.Err())
 			}
 		}
 	}
 
-	said("db1 hello!")
+	expectResponse("db1 hello!")
 	<-up
-	if why := line.Why(); why != nil {
-		t.Errorf("it answers, and %v", why)
+	if why := line.Err(); why != nil {
+		t.Errorf("the peer responds, but Err returns %v", why)
 	}
 	stop()
 	_, stop = start(at, "?")
 	defer stop()
-	said("db1 hello?")
+	expectResponse("db1 hello?")
 }
 
-// TestAnOlderAgentDoesNotAnswerSmallMessages, and one is told so.
-func TestAnOlderAgentDoesNotAnswerSmallMessages(t *testing.T) {
+// TestMessageClient_ReportsUnsupportedProtocol checks that Err explains why an older agent does not
+// respond.
+func TestMessageClient_ReportsUnsupportedProtocol(t *testing.T) {
 	a := newAuthority(t)
 	old := listen(t, a.identity(t, "db2"), "db2", map[cluster.NodeName]netip.AddrPort{"db1": netip.AddrPortFrom(loopback, 1)}, 0)
 	at := serve(t, old)
 	db1 := listen(t, a.identity(t, "db1"), "db1", map[cluster.NodeName]netip.AddrPort{"db2": at}, 0)
 	defer db1.Close()
-	line := db1.Line(t.Context(), peer.LineOptions{To: "db2", Patience: time.Millisecond, Every: time.Millisecond})
+	line := db1.NewMessageClient(t.Context(), peer.MessageClientOptions{To: "db2", ResponseTimeout: time.Millisecond, RedialInterval: time.Millisecond})
 	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
-		line.Say(nil, func([]byte) { t.Error("it answers") })
-		if why := line.Why(); why != nil && strings.Contains(why.Error(), "speak with db2") {
+		line.Send(nil, func([]byte) { t.Error("unexpected response from an older agent") })
+		if why := line.Err(); why != nil && strings.Contains(why.Error(), "message connection to db2") {
 			t.Log(why)
 			return
 		}
 	}
-	t.Errorf("nobody says why: %v", line.Why())
+	t.Errorf("Err does not report the connection failure: %v", line.Err())
 }

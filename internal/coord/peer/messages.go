@@ -1,0 +1,311 @@
+package peer
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// This file implements a protocol for small, frequent messages that must arrive within
+// milliseconds. Each message gets an immediate response, over a dedicated connection. net/http
+// would need twice the CPU time per message.
+
+// messageProtocol is the ALPN name of the message protocol.
+const messageProtocol = "baton-talk/1"
+
+const (
+	messageHeaderSize  = 8        // length and sequence number
+	maxMessageSize     = 64 << 10 // without the header
+	messageIdleTimeout = 30 * time.Second
+	maxConcurrentDials = 8 // per node
+)
+
+// HandleMessages registers the handler for small messages from other nodes. It must be called
+// before Serve.
+func (l *Link) HandleMessages(answer func(from cluster.NodeName, message []byte) []byte) {
+	l.messageHandler = answer
+}
+
+// protocolHandlers returns the handlers for the protocols that the link supports besides HTTP/1.1.
+// HTTP/1.1 closes the connection when a call is canceled, so a frozen peer cannot block later
+// calls.
+func (l *Link) protocolHandlers(ctx context.Context) map[string]func(*http.Server, *tls.Conn, http.Handler) {
+	all := map[string]func(*http.Server, *tls.Conn, http.Handler){}
+	if l.messageHandler != nil {
+		all[messageProtocol] = func(_ *http.Server, conn *tls.Conn, _ http.Handler) { l.serveMessages(ctx, conn) }
+	}
+	return all
+}
+
+// serveMessages responds to the messages of one peer until the peer disconnects or ctx is done.
+func (l *Link) serveMessages(ctx context.Context, conn *tls.Conn) {
+	state := conn.ConnectionState()
+	from, err := l.authenticateCaller(&state)
+	if err != nil {
+		l.opts.Log.Warn("rejected a client that is not a peer node of this cluster", "from", conn.RemoteAddr(), "err", err)
+		return
+	}
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	for {
+		_ = conn.SetDeadline(time.Now().Add(messageIdleTimeout))
+		number, message, err := readMessage(conn)
+		if err == nil {
+			err = writeMessage(conn, number, l.messageHandler(from, message))
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+func readMessage(r io.Reader) (number uint32, message []byte, err error) {
+	var head [messageHeaderSize]byte
+	if _, err := io.ReadFull(r, head[:]); err != nil {
+		return 0, nil, err
+	}
+	length := binary.BigEndian.Uint32(head[:4])
+	if length > maxMessageSize {
+		return 0, nil, fmt.Errorf("a message of %d bytes exceeds the limit of %d bytes", length, maxMessageSize)
+	}
+	message = make([]byte, length)
+	_, err = io.ReadFull(r, message)
+	return binary.BigEndian.Uint32(head[4:]), message, err
+}
+
+func writeMessage(w io.Writer, number uint32, message []byte) error {
+	all := make([]byte, messageHeaderSize, messageHeaderSize+len(message))
+	binary.BigEndian.PutUint32(all, uint32(len(message)))
+	binary.BigEndian.PutUint32(all[4:], number)
+	_, err := w.Write(append(all, message...))
+	return err
+}
+
+// MessageClientOptions configures how a MessageClient maintains its connection.
+type MessageClientOptions struct {
+	To cluster.NodeName
+	// ResponseTimeout is how long the client waits for a response before it dials an additional
+	// connection. RedialInterval is the time between such attempts. TCP alone retransmits only
+	// after 200, 600 and 1400 ms, so it would be slow to detect that the network has recovered.
+	ResponseTimeout, RedialInterval time.Duration
+	// OnConnect is called for each new connection. Messages sent before it may have been lost.
+	OnConnect func()
+}
+
+// A MessageClient sends small messages to one other node. Sending never blocks, and messages may be
+// lost.
+type MessageClient struct {
+	MessageClientOptions
+	link *Link
+	conf *tls.Config
+
+	mu              sync.Mutex
+	ctx             context.Context
+	conn            *messageConn
+	lastSeq         uint32
+	unansweredSince time.Time // send time of the first message after the last response; zero if none
+	lastDialAt      time.Time
+	activeDials     int
+	lastErr         error // most recent failure
+}
+
+// NewMessageClient returns a client that connects when it has a message to send. It stops when ctx
+// is done.
+func (l *Link) NewMessageClient(ctx context.Context, o MessageClientOptions) *MessageClient {
+	conf := l.opts.Client(o.To).Clone()
+	conf.NextProtos = []string{messageProtocol}
+	line := &MessageClient{MessageClientOptions: o, link: l, conf: conf, ctx: ctx}
+	context.AfterFunc(ctx, func() {
+		line.mu.Lock()
+		defer line.mu.Unlock()
+		line.closeConn(line.conn, ctx.Err())
+	})
+	return line
+}
+
+// messageConn is one connection of a MessageClient.
+type messageConn struct {
+	conn  net.Conn
+	out   chan outgoingMessage
+	ended chan struct{}
+	once  sync.Once
+
+	mu      sync.Mutex
+	pending map[uint32]func([]byte)
+}
+
+type outgoingMessage struct {
+	seq     uint32
+	message []byte
+}
+
+func (s *messageConn) shutdown() {
+	s.once.Do(func() {
+		close(s.ended)
+		_ = s.conn.Close()
+	})
+}
+
+// Send sends a message without blocking. If a response arrives, onResponse is called with it.
+func (l *MessageClient) Send(message []byte, onResponse func([]byte)) {
+	now := time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.conn == nil || !l.unansweredSince.IsZero() && now.Sub(l.unansweredSince) > l.ResponseTimeout {
+		l.connect(now)
+	}
+	if l.conn == nil {
+		return
+	}
+	if l.unansweredSince.IsZero() {
+		l.unansweredSince = now
+	}
+	l.lastSeq++
+	l.conn.mu.Lock()
+	l.conn.pending[l.lastSeq] = onResponse
+	l.conn.mu.Unlock()
+	select {
+	case l.conn.out <- outgoingMessage{l.lastSeq, message}:
+	default: // the queue is full because the peer is not reading
+	}
+}
+
+// Err returns the reason why the peer does not respond, or nil if it responds.
+func (l *MessageClient) Err() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.conn == nil && l.lastErr == nil:
+		return errors.New("not connected yet")
+	case l.conn == nil || !l.unansweredSince.IsZero() && time.Since(l.unansweredSince) > l.ResponseTimeout:
+		return errors.Join(l.lastErr, fmt.Errorf("%s does not respond", l.To))
+	}
+	return nil
+}
+
+// connect starts a connection attempt in parallel with those in progress. The longer a node has
+// been unreachable, the less often it is dialed.
+func (l *MessageClient) connect(now time.Time) {
+	every := l.RedialInterval
+	if !l.unansweredSince.IsZero() {
+		every = min(max(every, now.Sub(l.unansweredSince)/32), time.Second)
+	} else {
+		l.unansweredSince = now
+	}
+	if l.ctx.Err() != nil || l.activeDials >= maxConcurrentDials || now.Sub(l.lastDialAt) < every {
+		return
+	}
+	l.lastDialAt = now
+	l.activeDials++
+	go func() {
+		conn, err := l.dial(every * (maxConcurrentDials - 2))
+		l.mu.Lock()
+		l.activeDials--
+		if err != nil {
+			l.lastErr = err
+			l.mu.Unlock()
+			return
+		}
+		l.closeConn(l.conn, nil)
+		l.conn, l.unansweredSince, l.lastErr = &messageConn{conn: conn, out: make(chan outgoingMessage, 16), ended: make(chan struct{}),
+			pending: map[uint32]func([]byte){}}, time.Time{}, nil
+		s := l.conn
+		if l.ctx.Err() != nil {
+			l.closeConn(s, l.ctx.Err())
+		}
+		l.mu.Unlock()
+
+		go s.writeLoop()
+		go l.readLoop(s)
+		if l.OnConnect != nil {
+			l.OnConnect()
+		}
+	}()
+}
+
+// dial connects to the peer. It gives up after one second, because later attempts have replaced it
+// by then. If the SYN gets no response within connectTimeout, dial fails to make room for the next
+// attempt, because the kernel would retransmit only after a second.
+func (l *MessageClient) dial(connectTimeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(l.ctx, time.Second)
+	defer cancel()
+	at := l.link.opts.Nodes[l.To]
+	plain, err := (&net.Dialer{KeepAlive: -1, Timeout: connectTimeout}).DialContext(ctx, "tcp", at.String())
+	if err != nil {
+		return nil, fmt.Errorf("message connection to %s: %w", l.To, err)
+	}
+
+	conn := tls.Client(plain, l.conf)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		_ = plain.Close()
+		return nil, fmt.Errorf("message connection to %s: %w", l.To, err)
+	}
+	if protocol := conn.ConnectionState().NegotiatedProtocol; protocol != messageProtocol {
+		_ = conn.Close()
+		return nil, fmt.Errorf("message connection to %s: the version of the remote agent does not support the message protocol", l.To)
+	}
+	return conn, nil
+}
+
+// closeConn closes a connection and records the reason. The caller must hold the lock.
+func (l *MessageClient) closeConn(s *messageConn, why error) {
+	if s == nil {
+		return
+	}
+	s.shutdown()
+	if l.conn == s {
+		l.conn, l.lastErr = nil, why
+	}
+}
+
+// writeLoop writes queued messages to the connection until it is closed.
+func (s *messageConn) writeLoop() {
+	for {
+		select {
+		case <-s.ended:
+			return
+		case m := <-s.out:
+			if err := writeMessage(s.conn, m.seq, m.message); err != nil {
+				s.shutdown()
+				return
+			}
+		}
+	}
+}
+
+// readLoop reads responses and calls their callbacks until the connection fails.
+func (l *MessageClient) readLoop(s *messageConn) {
+	for {
+		number, answer, err := readMessage(s.conn)
+		if err != nil {
+			l.mu.Lock()
+			l.closeConn(s, fmt.Errorf("message connection to %s: %w", l.To, err))
+			l.mu.Unlock()
+			return
+		}
+		s.mu.Lock()
+		onResponse := s.pending[number]
+		for n := range s.pending {
+			if n <= number {
+				delete(s.pending, n) // responses arrive in order
+			}
+		}
+		s.mu.Unlock()
+		l.mu.Lock()
+		if l.conn == s {
+			l.unansweredSince = time.Time{}
+		}
+		l.mu.Unlock()
+		if onResponse != nil {
+			onResponse(answer)
+		}
+	}
+}
