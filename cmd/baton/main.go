@@ -121,7 +121,7 @@ func issue(clusterName string, nodes []config.Node) (generate.Certificates, erro
 	if err != nil {
 		return generate.Certificates{}, err
 	}
-	made := generate.Certificates{CA: authority.Pair().Cert, CAKey: authority.Pair().Key,
+	made := generate.Certificates{CA: authority.KeyPair().Cert, CAKey: authority.KeyPair().Key,
 		Nodes: map[cluster.NodeName]generate.KeyPair{}}
 	for _, n := range nodes {
 		p, err := authority.Issue(string(n.Name), []netip.Addr{n.Address}, now)

@@ -121,7 +121,7 @@ func newLinkedPeer(t *testing.T, setup func(db1 *peer.Link)) *peer.Link {
 	dir, here := t.TempDir(), netip.MustParseAddr("127.0.0.1")
 	ca, err := pki.NewAuthority("shop", time.Now())
 	if err == nil {
-		err = ca.Pair().Write(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key"))
+		err = ca.KeyPair().Write(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key"))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -142,8 +142,8 @@ func newLinkedPeer(t *testing.T, setup func(db1 *peer.Link)) *peer.Link {
 		}
 		l, err := peer.Listen(t.Context(), peer.Options{Self: self,
 			Nodes:  map[cluster.NodeName]netip.AddrPort{self: netip.AddrPortFrom(here, 0), other: at},
-			Server: id.Server(), Log: slog.New(slog.DiscardHandler),
-			Client: func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) }})
+			Server: id.ServerTLS(), Log: slog.New(slog.DiscardHandler),
+			Client: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) }})
 		if err != nil {
 			t.Fatal(err)
 		}

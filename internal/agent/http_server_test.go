@@ -150,7 +150,7 @@ func writeCertificate(t *testing.T, ca *pki.Authority, name string) config.TLS {
 	}
 	dir := t.TempDir()
 	files := config.TLS{CA: filepath.Join(dir, "ca.crt"), Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key")}
-	if err := errors.Join(pair.Write(files.Cert, files.Key), os.WriteFile(files.CA, ca.Pair().Cert, 0o600)); err != nil {
+	if err := errors.Join(pair.Write(files.Cert, files.Key), os.WriteFile(files.CA, ca.KeyPair().Cert, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	return files
@@ -170,7 +170,7 @@ func TestHTTPTLS_RequiresClientCertAndReloads(t *testing.T) {
 		t.Error("clients without TLS are accepted")
 	}
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(ca.Pair().Cert)
+	roots.AppendCertsFromPEM(ca.KeyPair().Cert)
 	pair, err := tls.LoadX509KeyPair(guest.Cert, guest.Key)
 	if err != nil {
 		t.Fatal(err)

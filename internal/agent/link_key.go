@@ -52,7 +52,7 @@ func (a *Agent) listenWithLinkKey(ctx context.Context) (*peer.Link, error) {
 		return facts[cluster.NodeName(n)].LinkKey
 	}
 	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c), Log: a.Log, SelfSigned: true,
-		Server: key.Server(known), Client: func(n cluster.NodeName) *tls.Config { return key.Client(string(n), known) }})
+		Server: key.ServerTLS(known), Client: func(n cluster.NodeName) *tls.Config { return key.ClientTLS(string(n), known) }})
 	if err != nil {
 		return nil, err
 	}
@@ -63,20 +63,20 @@ func (a *Agent) listenWithLinkKey(ctx context.Context) (*peer.Link, error) {
 
 // loadOrCreateLinkKey returns the previous agent's key, so that the other nodes recognize this
 // agent immediately. An unusable key is replaced by a new one, because nothing else depends on it.
-func loadOrCreateLinkKey(dir string, node cluster.NodeName, now time.Time) (pki.Unsigned, error) {
+func loadOrCreateLinkKey(dir string, node cluster.NodeName, now time.Time) (pki.SelfSigned, error) {
 	file := filepath.Join(dir, linkKeyFile)
 	if text, err := os.ReadFile(file); err == nil {
-		if key, err := pki.ParseUnsigned(text, string(node)); err == nil {
+		if key, err := pki.ParseSelfSigned(text, string(node)); err == nil {
 			return key, nil
 		}
 	}
 
-	text, err := pki.NewUnsigned(string(node), now)
+	text, err := pki.NewSelfSigned(string(node), now)
 	if err != nil {
-		return pki.Unsigned{}, err
+		return pki.SelfSigned{}, err
 	}
 	if err := atomicfile.Write(file, text, 0o600); err != nil {
-		return pki.Unsigned{}, fmt.Errorf("save this node's key: %w", err)
+		return pki.SelfSigned{}, fmt.Errorf("save this node's key: %w", err)
 	}
-	return pki.ParseUnsigned(text, string(node))
+	return pki.ParseSelfSigned(text, string(node))
 }

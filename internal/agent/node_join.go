@@ -142,7 +142,7 @@ func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, request api.
 	if request.DryRun {
 		return result, nil
 	}
-	if err := a.identity.Signed(own.Cert, own.Key, string(name), n.Address, a.Wall()); err != nil {
+	if err := a.identity.VerifyNodeCert(own.Cert, own.Key, string(name), n.Address, a.Wall()); err != nil {
 		return result, newAPIError(http.StatusBadRequest, "", "%v", err)
 	}
 

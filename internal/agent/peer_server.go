@@ -26,9 +26,9 @@ func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 		return nil, err
 	}
 	a.identity = id
-	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c), Server: id.Server(), Log: a.Log,
-		GuestTLS: id.Guests(), IsGuestExpected: a.hasPendingJoins,
-		Client: func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) }})
+	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c), Server: id.ServerTLS(), Log: a.Log,
+		GuestTLS: id.GuestServerTLS(), IsGuestExpected: a.hasPendingJoins,
+		Client: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) }})
 	if err != nil {
 		return nil, err
 	}

@@ -71,7 +71,7 @@ func (s *storeClient) dial(c *config.Config, password string) error {
 		Silence: c.Timing.Pace / 2}
 	if t := c.Store.TLS; t != (config.TLS{}) {
 		var err error
-		if o.TLS, err = pki.Files(t).Client(); err != nil {
+		if o.TLS, err = pki.Files(t).ClientTLS(); err != nil {
 			return fmt.Errorf("external store: %w", err)
 		}
 	}

@@ -191,7 +191,7 @@ func wrongTokensBlockOneAddress(t *testing.T, l *lab.Lab) {
 func writeWebCertificates(t *testing.T, l *lab.Lab) {
 	authority, err := pki.NewAuthority("web", time.Now())
 	noError(t, err)
-	noError(t, authority.Pair().Write(fixtureFile(l, "ca.crt"), fixtureFile(l, "ca.key")))
+	noError(t, authority.KeyPair().Write(fixtureFile(l, "ca.crt"), fixtureFile(l, "ca.key")))
 	for _, name := range []string{"db3", "ci", "guest"} {
 		pair, err := authority.Issue(name, []netip.Addr{hostAddress(l, "db3")}, time.Now())
 		noError(t, err)

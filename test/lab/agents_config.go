@@ -164,7 +164,7 @@ func (a *Agents) writeCertificates() error {
 	if err != nil {
 		return err
 	}
-	if err := authority.Pair().Write(a.path("tls", "ca.crt"), a.path("tls", "ca.key")); err != nil {
+	if err := authority.KeyPair().Write(a.path("tls", "ca.crt"), a.path("tls", "ca.key")); err != nil {
 		return err
 	}
 	for _, n := range append(a.Nodes(), a.StoreHosts()...) {

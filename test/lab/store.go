@@ -77,7 +77,7 @@ func (s *Store) dial(node string) (*store.Etcd, error) {
 			RunDir: filepath.Dir(s.ControlSocket(node))}.Socket()
 		return store.Dial(store.DialOptions{Endpoints: []string{"unix://" + socket}})
 	}
-	tls, err := s.storeTLS().Client()
+	tls, err := s.storeTLS().ClientTLS()
 	if err != nil {
 		return nil, err
 	}

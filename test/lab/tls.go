@@ -29,7 +29,7 @@ func (s *Servers) writeCertificates() error {
 	if err != nil {
 		return err
 	}
-	if err := authority.Pair().Write(s.ServerCA(), s.path("tls", "servers-ca.key")); err != nil {
+	if err := authority.KeyPair().Write(s.ServerCA(), s.path("tls", "servers-ca.key")); err != nil {
 		return err
 	}
 	for _, n := range s.DataNodes() {

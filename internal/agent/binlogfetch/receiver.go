@@ -173,7 +173,7 @@ func (t *Receiver) tlsConfig() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	pair, err := tls.X509KeyPair(own.Pair().Cert, own.Pair().Key)
+	pair, err := tls.X509KeyPair(own.KeyPair().Cert, own.KeyPair().Key)
 	if err != nil {
 		return nil, fmt.Errorf("load the certificate for the back-fill: %w", err)
 	}

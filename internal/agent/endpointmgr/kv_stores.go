@@ -12,7 +12,7 @@ import (
 
 func openConsul(o openParams) (endpoint.Endpoint, error) {
 	c := o.Consul
-	tls, err := pki.Files(c.TLS).Client()
+	tls, err := pki.Files(c.TLS).ClientTLS()
 	if err != nil {
 		return nil, err
 	}
@@ -23,7 +23,7 @@ func openConsul(o openParams) (endpoint.Endpoint, error) {
 
 func openEtcdKey(o openParams) (endpoint.Endpoint, error) {
 	e := o.Etcd
-	tls, err := pki.Files(e.TLS).Client()
+	tls, err := pki.Files(e.TLS).ClientTLS()
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func openEtcdKey(o openParams) (endpoint.Endpoint, error) {
 
 func openWebhook(o openParams) (endpoint.Endpoint, error) {
 	w := o.Webhook
-	tls, err := pki.Files(w.TLS).Client()
+	tls, err := pki.Files(w.TLS).ClientTLS()
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func openZooKeeper(o openParams) (endpoint.Endpoint, error) {
 
 	if z.Encrypted {
 		var err error
-		if options.TLS, err = pki.Files(z.TLS).Client(); err != nil {
+		if options.TLS, err = pki.Files(z.TLS).ClientTLS(); err != nil {
 			return nil, err
 		}
 	}

@@ -65,7 +65,7 @@ func openProxySQL(o openParams) (endpoint.Endpoint, error) {
 		Writers: p.Writers, Readers: p.Readers, PrimaryReads: p.PrimaryReads, Save: p.Save, Hosts: hosts}
 	if p.Encrypted {
 		var err error
-		if options.TLS, err = pki.Files(p.TLS).Client(); err != nil {
+		if options.TLS, err = pki.Files(p.TLS).ClientTLS(); err != nil {
 			return nil, err
 		}
 	}

@@ -83,7 +83,7 @@ func actionableConditions(f cluster.Fact) []cluster.Condition {
 func buildReceivers(c *config.Config, secrets []config.NotifySecrets, now func() time.Time) ([]Receiver, error) {
 	var all []Receiver
 	for i, t := range c.Notify.Targets {
-		tls, err := pki.Files(t.TLS).Client()
+		tls, err := pki.Files(t.TLS).ClientTLS()
 		if err != nil {
 			return nil, fmt.Errorf("notify.targets[%d] (%s): %w", i, t.Name, err)
 		}

@@ -32,7 +32,7 @@ func TestInit_BundleLoadsWithRealCertificates(t *testing.T) {
 			if err != nil {
 				return generate.Certificates{}, err
 			}
-			c := generate.Certificates{CA: ca.Pair().Cert, CAKey: ca.Pair().Key, Nodes: map[cluster.NodeName]generate.KeyPair{}}
+			c := generate.Certificates{CA: ca.KeyPair().Cert, CAKey: ca.KeyPair().Key, Nodes: map[cluster.NodeName]generate.KeyPair{}}
 			for _, n := range nodes {
 				p, err := ca.Issue(string(n.Name), []netip.Addr{n.Address}, now)
 				if err != nil {

@@ -22,10 +22,10 @@ import (
 func startGuestServer(t *testing.T, expected *atomic.Bool) (netip.AddrPort, [32]byte) {
 	t.Helper()
 	id := newAuthority(t).identity(t, "db1")
-	l, err := peer.Listen(t.Context(), peer.Options{Self: "db1", Server: id.Server(), Log: slog.New(slog.DiscardHandler),
+	l, err := peer.Listen(t.Context(), peer.Options{Self: "db1", Server: id.ServerTLS(), Log: slog.New(slog.DiscardHandler),
 		Nodes:    map[cluster.NodeName]netip.AddrPort{"db1": netip.AddrPortFrom(loopback, 0)},
-		Client:   func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) },
-		GuestTLS: id.Guests(), IsGuestExpected: func(context.Context) bool { return expected.Load() }})
+		Client:   func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) },
+		GuestTLS: id.GuestServerTLS(), IsGuestExpected: func(context.Context) bool { return expected.Load() }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestGuest_NeedsInvitationAndCannotCallNodeHandlers(t *testing.T) {
 	var expected atomic.Bool
 	at, print := startGuestServer(t, &expected)
 	visit := func(print [32]byte, path, word string) (answer string, err error) {
-		err = peer.CallAsGuest(t.Context(), at, pki.Guest(peer.GuestName, print, time.Now), path, word, &answer)
+		err = peer.CallAsGuest(t.Context(), at, pki.GuestClientTLS(peer.GuestName, print, time.Now), path, word, &answer)
 		return answer, err
 	}
 	if _, err := visit(print, "files", "the secret"); !errors.Is(err, peer.ErrNoOpenInvitation) {

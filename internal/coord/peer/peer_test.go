@@ -36,7 +36,7 @@ func newAuthority(t *testing.T) testCA {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	if err := a.Pair().Write(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key")); err != nil {
+	if err := a.KeyPair().Write(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key")); err != nil {
 		t.Fatal(err)
 	}
 	return testCA{a, dir}
@@ -68,9 +68,9 @@ func listen(t *testing.T, id *pki.Identity, node cluster.NodeName, others map[cl
 	for n, at := range others {
 		nodes[n] = at
 	}
-	l, err := peer.Listen(t.Context(), peer.Options{Self: node, Nodes: nodes, Server: id.Server(), StreamIdleTimeout: quiet,
+	l, err := peer.Listen(t.Context(), peer.Options{Self: node, Nodes: nodes, Server: id.ServerTLS(), StreamIdleTimeout: quiet,
 		Log:    slog.New(slog.DiscardHandler),
-		Client: func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) }})
+		Client: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) }})
 	if err != nil {
 		t.Fatal(err)
 	}

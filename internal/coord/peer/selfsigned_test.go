@@ -14,18 +14,18 @@ import (
 )
 
 func TestSelfSigned_AuthenticatesByKeyFingerprint(t *testing.T) {
-	key := func(node string) pki.Unsigned {
-		text, err := pki.NewUnsigned(node, time.Now())
+	key := func(node string) pki.SelfSigned {
+		text, err := pki.NewSelfSigned(node, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
-		key, err := pki.ParseUnsigned(text, node)
+		key, err := pki.ParseSelfSigned(text, node)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return key
 	}
-	keys := map[string]pki.Unsigned{"db1": key("db1"), "db2": key("db2"), "db3": key("db3"), "gone": key("gone")}
+	keys := map[string]pki.SelfSigned{"db1": key("db1"), "db2": key("db2"), "db3": key("db3"), "gone": key("gone")}
 	known := func(n string) string {
 		if key, ok := keys[n]; ok {
 			return key.Fingerprint()
@@ -33,10 +33,10 @@ func TestSelfSigned_AuthenticatesByKeyFingerprint(t *testing.T) {
 		return ""
 	}
 	free := netip.AddrPortFrom(loopback, 0)
-	open := func(t *testing.T, self cluster.NodeName, key pki.Unsigned, db2 netip.AddrPort) *peer.Link {
+	open := func(t *testing.T, self cluster.NodeName, key pki.SelfSigned, db2 netip.AddrPort) *peer.Link {
 		l, err := peer.Listen(t.Context(), peer.Options{Self: self, SelfSigned: true, Log: slog.New(slog.DiscardHandler),
 			Nodes:  map[cluster.NodeName]netip.AddrPort{"db1": free, "db2": db2, "db3": free, "db4": free},
-			Server: key.Server(known), Client: func(n cluster.NodeName) *tls.Config { return key.Client(string(n), known) }})
+			Server: key.ServerTLS(known), Client: func(n cluster.NodeName) *tls.Config { return key.ClientTLS(string(n), known) }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,7 +44,7 @@ func TestSelfSigned_AuthenticatesByKeyFingerprint(t *testing.T) {
 	}
 
 	for name, tt := range map[string]struct {
-		asks, answers pki.Unsigned
+		asks, answers pki.SelfSigned
 		want          cluster.NodeName // authenticated caller; empty if the call must fail
 	}{
 		"both nodes have the expected key": {keys["db1"], keys["db2"], "db1"},

@@ -1,10 +1,8 @@
-// Package pki answers: whose certificate is this, and may it speak for that
-// node of this cluster? It makes the cluster's own certificate authority and
-// one certificate for each node, and checks those that it is given.
+// Package pki creates the cluster's certificate authority (CA) and one certificate per node, and
+// verifies that a certificate belongs to a given node of the cluster.
 //
-// It opens no connection and asks no other authority. The one rule: a private
-// key is never written where anybody but its owner could read it, and nothing
-// that exists is overwritten.
+// It opens no connections and contacts no external CA. It writes private keys so that only their
+// owner can read them, and it never overwrites an existing file.
 package pki
 
 import (
@@ -22,17 +20,16 @@ import (
 	"time"
 )
 
-// Validity is for how long certificates are made: ten years, the authority's
-// as well as the nodes'. An expired certificate would stop a cluster that has
-// nothing else wrong with it, so they are long.
+// Validity is the lifetime of CA and node certificates: ten years. It is long because an expired
+// certificate would stop an otherwise healthy cluster.
 const Validity = 10 * 365 * 24 * time.Hour
 
-// backdated allows for clocks of nodes that are behind the one that made the
-// certificate, by an hour and more: a time zone that was mistaken for another, say.
-const backdated = 24 * time.Hour
+// clockSkewAllowance is how far certificates are backdated. A node's clock may be an hour or more
+// behind the issuer's clock, for example because of a wrong time zone.
+const clockSkewAllowance = 24 * time.Hour
 
-// A Pair is a certificate and its private key, both PEM.
-type Pair struct {
+// A KeyPair is a certificate and its private key, both PEM-encoded.
+type KeyPair struct {
 	Cert, Key []byte
 }
 
@@ -40,10 +37,10 @@ type Pair struct {
 type Authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
-	pair Pair
+	pair KeyPair
 }
 
-// NewAuthority makes the authority of a cluster, valid from now on.
+// NewAuthority creates a CA for a cluster, valid from now.
 func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	a, err := (*Authority)(nil).sign(&x509.Certificate{
 		Subject:        pkix.Name{CommonName: "Baton authority of " + cluster, Organization: []string{"Baton"}},
@@ -52,23 +49,23 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 		MaxPathLenZero: true,
 	}, now)
 	if err != nil {
-		return nil, fmt.Errorf("make the authority of %s: %w", cluster, err)
+		return nil, fmt.Errorf("create the CA of %s: %w", cluster, err)
 	}
 	return a, nil
 }
 
-// ReadAuthority reads the authority that `baton init` left in two files.
+// ReadAuthority loads the CA from the certificate and key files that `baton init` wrote.
 func ReadAuthority(certFile, keyFile string, now time.Time) (*Authority, error) {
 	cert, certErr := readCert(certFile)
 	key, keyErr := readKey(keyFile)
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(checkAuthority(Files{CA: certFile}, cert, now), private(keyFile)); err != nil {
+	if err := errors.Join(checkAuthority(Files{CA: certFile}, cert, now), checkKeyPermissions(keyFile)); err != nil {
 		return nil, err
 	}
 	if !key.PublicKey.Equal(cert.PublicKey) {
-		return nil, fmt.Errorf("%s is not the key of %s: use the two that belong together", keyFile, certFile)
+		return nil, fmt.Errorf("%s is not the key of %s: use a matching certificate and key", keyFile, certFile)
 	}
 	certText, err := os.ReadFile(certFile)
 	if err != nil {
@@ -78,16 +75,16 @@ func ReadAuthority(certFile, keyFile string, now time.Time) (*Authority, error) 
 	if err != nil {
 		return nil, fmt.Errorf("read the key: %w", err)
 	}
-	return &Authority{cert: cert, key: key, pair: Pair{Cert: certText, Key: keyText}}, nil
+	return &Authority{cert: cert, key: key, pair: KeyPair{Cert: certText, Key: keyText}}, nil
 }
 
-// Pair returns the authority's own certificate and key.
-func (a *Authority) Pair() Pair { return a.pair }
+// KeyPair returns the CA's certificate and key.
+func (a *Authority) KeyPair() KeyPair { return a.pair }
 
-// Issue makes the certificate with which a node shows who it is, as server and
-// as client. The node's name is its common name and a DNS name in it; addrs are
-// the addresses under which others reach the node.
-func (a *Authority) Issue(node string, addrs []netip.Addr, now time.Time) (Pair, error) {
+// Issue creates the certificate that identifies a node, both as server and as client. The node name
+// becomes the common name and a DNS name. addrs are the addresses at which other nodes reach the
+// node.
+func (a *Authority) Issue(node string, addrs []netip.Addr, now time.Time) (KeyPair, error) {
 	template := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: node, Organization: []string{"Baton"}},
 		KeyUsage:    x509.KeyUsageDigitalSignature,
@@ -99,19 +96,19 @@ func (a *Authority) Issue(node string, addrs []netip.Addr, now time.Time) (Pair,
 	}
 	made, err := a.sign(template, now)
 	if err != nil {
-		return Pair{}, fmt.Errorf("make the certificate of %s: %w", node, err)
+		return KeyPair{}, fmt.Errorf("create the certificate of %s: %w", node, err)
 	}
 	return made.pair, nil
 }
 
-// sign makes a key and the certificate for it, valid from now on; without an authority it
-// signs itself. The library gives it a random serial number.
+// sign generates a key and a certificate for it, valid from now. If a is nil, the certificate is
+// self-signed. crypto/x509 assigns a random serial number.
 func (a *Authority) sign(template *x509.Certificate, now time.Time) (*Authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make a key: %w", err)
+		return nil, fmt.Errorf("generate a key: %w", err)
 	}
-	template.NotBefore, template.NotAfter, template.BasicConstraintsValid = now.Add(-backdated), now.Add(Validity), true
+	template.NotBefore, template.NotAfter, template.BasicConstraintsValid = now.Add(-clockSkewAllowance), now.Add(Validity), true
 	if a == nil {
 		a = &Authority{cert: template, key: key}
 	} else if template.NotAfter.After(a.cert.NotAfter) {
@@ -130,25 +127,25 @@ func (a *Authority) sign(template *x509.Certificate, now time.Time) (*Authority,
 	if err != nil {
 		return nil, fmt.Errorf("encode a key: %w", err)
 	}
-	return &Authority{cert, key, Pair{
+	return &Authority{cert, key, KeyPair{
 		Cert: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
 		Key:  pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: b}),
 	}}, nil
 }
 
-// Write puts a certificate (mode 0644) and its key (0600) into new files. It
-// overwrites nothing, and leaves neither file behind if one cannot be written.
-func (p Pair) Write(certFile, keyFile string) error {
-	if err := writeNew(keyFile, p.Key, 0o600); err != nil {
+// Write writes the certificate (mode 0644) and the key (mode 0600) to new files. It never
+// overwrites a file, and it leaves neither file behind if one cannot be written.
+func (p KeyPair) Write(certFile, keyFile string) error {
+	if err := writeNewFile(keyFile, p.Key, 0o600); err != nil {
 		return fmt.Errorf("write the key: %w", err)
 	}
-	if err := writeNew(certFile, p.Cert, 0o644); err != nil {
+	if err := writeNewFile(certFile, p.Cert, 0o644); err != nil {
 		return errors.Join(fmt.Errorf("write the certificate: %w", err), os.Remove(keyFile))
 	}
 	return nil
 }
 
-func writeNew(file string, b []byte, mode os.FileMode) (err error) {
+func writeNewFile(file string, b []byte, mode os.FileMode) (err error) {
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return err
@@ -159,7 +156,7 @@ func writeNew(file string, b []byte, mode os.FileMode) (err error) {
 		}
 	}()
 
-	if err := f.Chmod(mode); err != nil { // whatever the umask says
+	if err := f.Chmod(mode); err != nil { // independent of the umask
 		return err
 	}
 	if _, err := f.Write(b); err != nil {

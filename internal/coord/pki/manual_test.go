@@ -13,16 +13,16 @@ import (
 	"github.com/baton-db/baton/internal/coord/pki"
 )
 
-// TestTheManualsCommandsMakeACertificate runs what docs/recover.md has people type for a new
-// certificate, where `baton init` left the authority.
-func TestTheManualsCommandsMakeACertificate(t *testing.T) {
+// TestDocs_OpenSSLCommandsCreateValidCertificate runs the commands from docs/recover.md that create
+// a new certificate, in a directory with the CA from `baton init`.
+func TestDocs_OpenSSLCommandsCreateValidCertificate(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/recover.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	typed := regexp.MustCompile(`(?m)^ {4}openssl req (?:.*\n {4,})+.*$`).FindString(string(page))
-	if strings.Count(typed, "openssl") != 2 {
-		t.Fatalf("the page has no such commands any more: %q", typed)
+	commands := regexp.MustCompile(`(?m)^ {4}openssl req (?:.*\n {4,})+.*$`).FindString(string(page))
+	if strings.Count(commands, "openssl") != 2 {
+		t.Fatalf("docs/recover.md no longer contains the two openssl commands: %q", commands)
 	}
 
 	dir := t.TempDir()
@@ -33,12 +33,12 @@ func TestTheManualsCommandsMakeACertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, authority.Pair(), dir+"/ca/ca.crt", dir+"/ca/ca.key")
+	writeKeyPair(t, authority.KeyPair(), dir+"/ca/ca.crt", dir+"/ca/ca.key")
 
-	cmd := exec.CommandContext(t.Context(), "bash", "-e", "-c", typed)
+	cmd := exec.CommandContext(t.Context(), "bash", "-e", "-c", commands)
 	cmd.Dir = dir
-	if said, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v:\n%s", err, said)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v:\n%s", err, output)
 	}
 
 	made := pki.Files{CA: dir + "/ca/ca.crt", Cert: dir + "/db2.crt", Key: dir + "/db2.key"}

@@ -18,12 +18,12 @@ import (
 )
 
 var (
-	born  = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	addrs = []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::1")}
+	issuedAt = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	addrs    = []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::1")}
 )
 
-// nodeFiles writes what `baton init` would for node db1.
-func nodeFiles(t *testing.T, now time.Time) (pki.Files, *pki.Authority) {
+// writeNodeFiles writes the certificate files that `baton init` would create for node db1.
+func writeNodeFiles(t *testing.T, now time.Time) (pki.Files, *pki.Authority) {
 	t.Helper()
 	dir := t.TempDir()
 	f := pki.Files{CA: filepath.Join(dir, "ca.crt"), Cert: filepath.Join(dir, "db1.crt"),
@@ -32,16 +32,16 @@ func nodeFiles(t *testing.T, now time.Time) (pki.Files, *pki.Authority) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, ca.Pair(), f.CA, filepath.Join(dir, "ca.key"))
+	writeKeyPair(t, ca.KeyPair(), f.CA, filepath.Join(dir, "ca.key"))
 	pair, err := ca.Issue("db1", addrs, now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, pair, f.Cert, f.Key)
+	writeKeyPair(t, pair, f.Cert, f.Key)
 	return f, ca
 }
 
-func write(t *testing.T, p pki.Pair, cert, key string) {
+func writeKeyPair(t *testing.T, p pki.KeyPair, cert, key string) {
 	t.Helper()
 	if err := p.Write(cert, key); err != nil {
 		t.Fatal(err)
@@ -55,17 +55,17 @@ func overwrite(t *testing.T, file string, b []byte) {
 	}
 }
 
-func TestACertificateIsWhatItShouldBe(t *testing.T) {
-	f, ca := nodeFiles(t, born)
-	cert := parse(t, f.Cert)
-	root := parse(t, f.CA)
+func TestIssue_CertificateFields(t *testing.T) {
+	f, ca := writeNodeFiles(t, issuedAt)
+	cert := parseCertFile(t, f.Cert)
+	root := parseCertFile(t, f.CA)
 	if cert.PublicKeyAlgorithm != x509.ECDSA || cert.SerialNumber.Sign() <= 0 ||
 		cert.SerialNumber.Cmp(root.SerialNumber) == 0 {
 		t.Errorf("algorithm %s, serial %s, authority's serial %s", cert.PublicKeyAlgorithm,
 			cert.SerialNumber, root.SerialNumber)
 	}
 
-	if got := cert.NotAfter.Sub(born); got != pki.Validity {
+	if got := cert.NotAfter.Sub(issuedAt); got != pki.Validity {
 		t.Errorf("valid for %s, want %s", got, pki.Validity)
 	}
 	for _, host := range []string{"db1", "10.0.0.1", "fd00::1"} {
@@ -74,30 +74,30 @@ func TestACertificateIsWhatItShouldBe(t *testing.T) {
 		}
 	}
 
-	later, err := ca.Issue("db2", nil, born.Add(pki.Validity-time.Hour))
+	later, err := ca.Issue("db2", nil, issuedAt.Add(pki.Validity-time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
 	overwrite(t, f.Cert, later.Cert)
-	if late := parse(t, f.Cert); late.NotAfter.After(root.NotAfter) {
-		t.Errorf("a certificate until %s outlives its authority, which ends %s", late.NotAfter, root.NotAfter)
+	if late := parseCertFile(t, f.Cert); late.NotAfter.After(root.NotAfter) {
+		t.Errorf("the certificate expires at %s, after its CA (%s)", late.NotAfter, root.NotAfter)
 	}
 }
 
-func TestFilesOfAKeyAreForTheirOwnerAndNeverOverwritten(t *testing.T) {
-	f, ca := nodeFiles(t, born)
+func TestKeyPairWrite_PrivateModeAndNoOverwrite(t *testing.T) {
+	f, ca := writeNodeFiles(t, issuedAt)
 	if st, err := os.Stat(f.Key); err != nil || st.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, err %v", st.Mode(), err)
 	}
 	before, _ := os.ReadFile(f.Key)
 	fresh := filepath.Join(t.TempDir(), "new.key")
-	if err := ca.Pair().Write(f.Cert, fresh); err == nil {
+	if err := ca.KeyPair().Write(f.Cert, fresh); err == nil {
 		t.Error("the certificate was overwritten")
 	}
 	if _, err := os.Stat(fresh); !os.IsNotExist(err) {
 		t.Errorf("a key without its certificate was left behind: %v", err)
 	}
-	if err := ca.Pair().Write(filepath.Join(t.TempDir(), "new.crt"), f.Key); err == nil {
+	if err := ca.KeyPair().Write(filepath.Join(t.TempDir(), "new.crt"), f.Key); err == nil {
 		t.Error("the key was overwritten")
 	}
 	if after, _ := os.ReadFile(f.Key); !bytes.Equal(before, after) {
@@ -105,45 +105,45 @@ func TestFilesOfAKeyAreForTheirOwnerAndNeverOverwritten(t *testing.T) {
 	}
 }
 
-func TestEverythingWrongIsSaid(t *testing.T) {
+func TestLoad_ReportsAllProblems(t *testing.T) {
 	for name, tt := range map[string]struct {
-		spoil func(t *testing.T, f *pki.Files)
-		node  string
-		addrs []netip.Addr
-		now   time.Time
-		want  []string
+		corrupt func(t *testing.T, f *pki.Files)
+		node    string
+		addrs   []netip.Addr
+		now     time.Time
+		want    []string
 	}{
-		"nothing is wrong": {},
-		"it has expired": {now: born.Add(pki.Validity + time.Hour),
+		"valid files": {},
+		"expired certificates": {now: issuedAt.Add(pki.Validity + time.Hour),
 			want: []string{"ca.crt expired on 2036-02-27", "db1.crt expired on 2036-02-27"}},
-		"the clock is an hour late": {now: born.Add(-61 * time.Minute)},
-		"the clock is wrong": {now: born.Add(-48 * time.Hour),
+		"the clock is one hour behind": {now: issuedAt.Add(-61 * time.Minute)},
+		"the clock is two days behind": {now: issuedAt.Add(-48 * time.Hour),
 			want: []string{"ca.crt is valid from", "db1.crt is valid from"}},
-		"it is another node's": {node: "db2", want: []string{`is the certificate of "db1", and this node is "db2"`}},
-		"the node has moved": {addrs: []netip.Addr{addrs[0], netip.MustParseAddr("10.9.9.9")},
-			want: []string{"does not name this node's address 10.9.9.9"}},
-		"it is of another authority": {spoil: otherAuthority, want: []string{"was not signed by the authority"}},
-		"the key is another one":     {spoil: otherKey, want: []string{"db1.key is not the key of"}},
-		"others may read the key": {spoil: func(t *testing.T, f *pki.Files) {
+		"certificate of another node": {node: "db2", want: []string{"is the certificate of \"db1\", but this node is \"db2\""}},
+		"the node's address changed": {addrs: []netip.Addr{addrs[0], netip.MustParseAddr("10.9.9.9")},
+			want: []string{"does not contain this node's address 10.9.9.9"}},
+		"signed by another CA": {corrupt: replaceCA, want: []string{"was not signed by the authority"}},
+		"mismatched key":       {corrupt: replaceKey, want: []string{"db1.key is not the key of"}},
+		"others may read the key": {corrupt: func(t *testing.T, f *pki.Files) {
 			if err := os.Chmod(f.Key, 0o640); err != nil {
 				t.Fatal(err)
 			}
 		}, want: []string{"can be read by others (mode 0640)"}},
-		"nothing is there": {spoil: func(_ *testing.T, f *pki.Files) {
+		"missing files": {corrupt: func(_ *testing.T, f *pki.Files) {
 			*f = pki.Files{CA: "/nowhere/ca.crt", Cert: "/nowhere/db1.crt", Key: "/nowhere/db1.key"}
 		}, want: []string{"/nowhere/ca.crt: no such file", "/nowhere/db1.crt: no such file",
 			"/nowhere/db1.key: no such file"}},
-		"they are mixed up": {spoil: func(_ *testing.T, f *pki.Files) { f.Cert, f.Key, f.CA = f.Key, f.Cert, f.Cert },
-			want: []string{`holds a "PRIVATE KEY"`, `holds a "CERTIFICATE"`, "is no certificate authority"}},
-		"they are torn": {spoil: func(t *testing.T, f *pki.Files) {
+		"swapped files": {corrupt: func(_ *testing.T, f *pki.Files) { f.Cert, f.Key, f.CA = f.Key, f.Cert, f.Cert },
+			want: []string{"contains a \"PRIVATE KEY\"", "contains a \"CERTIFICATE\"", "is not a CA certificate"}},
+		"truncated files": {corrupt: func(t *testing.T, f *pki.Files) {
 			overwrite(t, f.Cert, []byte("-----BEGIN CERTIFICATE-----\nMII"))
 			overwrite(t, f.Key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte("x")}))
-		}, want: []string{"db1.crt: there is no PEM block in it", "read the key"}},
+		}, want: []string{"db1.crt: the file contains no PEM block", "read the key"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, _ := nodeFiles(t, born)
-			if tt.spoil != nil {
-				tt.spoil(t, &f)
+			f, _ := writeNodeFiles(t, issuedAt)
+			if tt.corrupt != nil {
+				tt.corrupt(t, &f)
 			}
 			if tt.node == "" {
 				tt.node = "db1"
@@ -152,12 +152,12 @@ func TestEverythingWrongIsSaid(t *testing.T) {
 				tt.addrs = addrs
 			}
 			if tt.now.IsZero() {
-				tt.now = born
+				tt.now = issuedAt
 			}
 			_, err := pki.Load(f, tt.node, tt.addrs, tt.now)
 			if err == nil {
 				if tt.want != nil {
-					t.Fatalf("it was accepted, although %q", tt.want)
+					t.Fatalf("Load succeeded, want the errors %q", tt.want)
 				}
 				return
 			}
@@ -167,71 +167,71 @@ func TestEverythingWrongIsSaid(t *testing.T) {
 			}
 			for _, want := range tt.want {
 				if !strings.Contains(err.Error(), want) {
-					t.Errorf("%q is not said:\n%v", want, err)
+					t.Errorf("the error does not contain %q:\n%v", want, err)
 				}
 			}
 		})
 	}
 }
 
-func otherAuthority(t *testing.T, f *pki.Files) {
-	ca, err := pki.NewAuthority("shop", born)
+func replaceCA(t *testing.T, f *pki.Files) {
+	ca, err := pki.NewAuthority("shop", issuedAt)
 	if err != nil {
 		t.Fatal(err)
 	}
-	overwrite(t, f.CA, ca.Pair().Cert)
+	overwrite(t, f.CA, ca.KeyPair().Cert)
 }
 
-func otherKey(t *testing.T, f *pki.Files) {
-	ca, err := pki.NewAuthority("shop", born)
+func replaceKey(t *testing.T, f *pki.Files) {
+	ca, err := pki.NewAuthority("shop", issuedAt)
 	if err != nil {
 		t.Fatal(err)
 	}
-	overwrite(t, f.Key, ca.Pair().Key)
+	overwrite(t, f.Key, ca.KeyPair().Key)
 }
 
-func TestOnlyNodesOfTheClusterAreLetIn(t *testing.T) {
+func TestTLS_AcceptsOnlyClusterNodes(t *testing.T) {
 	now := time.Now()
-	f, ca := nodeFiles(t, now)
+	f, ca := writeNodeFiles(t, now)
 	server, err := pki.Load(f, "db1", addrs, now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	peer := issue(t, ca, "db2", now)
+	peer := issueIdentity(t, ca, "db2", now)
 	other, err := pki.NewAuthority("shop", now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	stranger := issue(t, other, "db2", now)
+	stranger := issueIdentity(t, other, "db2", now)
 
-	if err := shake(server.Server(), peer.Client("db1")); err != nil {
+	if err := handshake(server.ServerTLS(), peer.ClientTLS("db1")); err != nil {
 		t.Errorf("a node of the cluster was refused: %v", err)
 	}
-	if err := shake(server.Server(), peer.Client("db3")); err == nil {
-		t.Error("db1 was taken for db3")
+	if err := handshake(server.ServerTLS(), peer.ClientTLS("db3")); err == nil {
+		t.Error("db1 was accepted as db3")
 	}
-	trusting := stranger.Client("db1")
-	trusting.RootCAs = peer.Client("db1").RootCAs // only the server could refuse it now
-	if err := shake(server.Server(), trusting); err == nil {
-		t.Error("a certificate of another authority was let in")
+	trusting := stranger.ClientTLS("db1")
+	trusting.RootCAs = peer.ClientTLS("db1").RootCAs // now only the server can reject the connection
+	if err := handshake(server.ServerTLS(), trusting); err == nil {
+		t.Error("a certificate from another CA was accepted")
 	}
-	nameless := peer.Client("db1")
+	nameless := peer.ClientTLS("db1")
 	nameless.Certificates = nil
-	if err := shake(server.Server(), nameless); err == nil {
-		t.Error("a client without certificate was let in")
+	if err := handshake(server.ServerTLS(), nameless); err == nil {
+		t.Error("a client without a certificate was accepted")
 	}
 }
 
-func issue(t *testing.T, ca *pki.Authority, node string, now time.Time) *pki.Identity {
+func issueIdentity(t *testing.T, ca *pki.Authority, node string, now time.Time) *pki.Identity {
 	t.Helper()
 	dir := t.TempDir()
 	f := pki.Files{CA: filepath.Join(dir, "ca.crt"), Cert: filepath.Join(dir, "n.crt"), Key: filepath.Join(dir, "n.key")}
-	overwrite(t, f.CA, ca.Pair().Cert)
+	overwrite(t, f.CA, ca.KeyPair().Cert)
 	pair, err := ca.Issue(node, addrs, now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, pair, f.Cert, f.Key)
+	writeKeyPair(t, pair, f.Cert, f.Key)
 	id, err := pki.Load(f, node, addrs, now)
 	if err != nil {
 		t.Fatal(err)
@@ -239,10 +239,10 @@ func issue(t *testing.T, ca *pki.Authority, node string, now time.Time) *pki.Ide
 	return id
 }
 
-// shake returns why two ends do not come together, each seen from the client:
-// a byte has to come back, because in TLS 1.3 the client's handshake ends before
-// the server has judged it.
-func shake(server, client *tls.Config) error {
+// handshake connects a TLS client to a server and returns the error that the client sees. It reads
+// one byte, because in TLS 1.3 the client's handshake ends before the server has verified the
+// client certificate.
+func handshake(server, client *tls.Config) error {
 	a, b := net.Pipe()
 	go func() {
 		s := tls.Server(b, server)
@@ -257,7 +257,7 @@ func shake(server, client *tls.Config) error {
 	return err
 }
 
-func parse(t *testing.T, file string) *x509.Certificate {
+func parseCertFile(t *testing.T, file string) *x509.Certificate {
 	t.Helper()
 	b, err := os.ReadFile(file)
 	if err != nil {

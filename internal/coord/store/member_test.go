@@ -195,7 +195,7 @@ func certify(t testing.TB, dir string, addr netip.Addr) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := ca.Pair().Write(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key")); err != nil {
+	if err := ca.KeyPair().Write(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key")); err != nil {
 		t.Fatal(err)
 	}
 	pair, err := ca.Issue("etcd", []netip.Addr{addr}, time.Now())

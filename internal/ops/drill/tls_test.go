@@ -23,7 +23,7 @@ func TestOpenWay_VerifiesWithCA(t *testing.T) {
 		}
 		pair, err := authority.Issue("db1", []netip.Addr{netip.MustParseAddr("127.0.0.1")}, time.Now())
 		if err := errors.Join(err, pair.Write(file(name+".crt"), file(name+".key")),
-			authority.Pair().Write(file(name+".ca"), file(name+".ca.key"))); err != nil {
+			authority.KeyPair().Write(file(name+".ca"), file(name+".ca.key"))); err != nil {
 			t.Fatal(err)
 		}
 	}

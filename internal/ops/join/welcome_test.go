@@ -34,7 +34,7 @@ func shop(t *testing.T) (dir string, ca *pki.Authority) {
 			if ca, err = pki.NewAuthority(name, time.Now()); err != nil {
 				return c, err
 			}
-			c = generate.Certificates{CA: ca.Pair().Cert, CAKey: ca.Pair().Key, Nodes: map[cluster.NodeName]generate.KeyPair{}}
+			c = generate.Certificates{CA: ca.KeyPair().Cert, CAKey: ca.KeyPair().Key, Nodes: map[cluster.NodeName]generate.KeyPair{}}
 			for _, n := range nodes {
 				p, err := ca.Issue(string(n.Name), []netip.Addr{n.Address}, time.Now())
 				if err != nil {
@@ -76,7 +76,7 @@ func TestANewNodeGetsWhatItNeedsAndNobodyElsesKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	put(t, dir, "ca/ca.key", string(ca.Pair().Key), 0o600) // where somebody left it
+	put(t, dir, "ca/ca.key", string(ca.KeyPair().Key), 0o600) // where somebody left it
 	put(t, dir, "hooks/tell.sh", "#!/bin/sh\n", 0o755)
 	put(t, dir, "baton.yaml~", "old", 0o644)
 	pair, err := ca.Issue("db4", []netip.Addr{netip.MustParseAddr("10.0.0.14")}, time.Now())
@@ -94,7 +94,7 @@ func TestANewNodeGetsWhatItNeedsAndNobodyElsesKey(t *testing.T) {
 	for _, f := range b.Files {
 		names = append(names, f.Path)
 		put(t, there, f.Path, string(f.Content), f.Mode)
-		if bytes.Contains(f.Content, own) || bytes.Contains(f.Content, ca.Pair().Key) {
+		if bytes.Contains(f.Content, own) || bytes.Contains(f.Content, ca.KeyPair().Key) {
 			t.Errorf("%s holds a key that is nobody's business", f.Path)
 		}
 	}

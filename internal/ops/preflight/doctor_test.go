@@ -100,7 +100,7 @@ server:
 	if err := os.Mkdir(filepath.Join(dir, "tls"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	put("tls/ca.crt", string(authority.Pair().Cert))
+	put("tls/ca.crt", string(authority.KeyPair().Cert))
 	put("tls/db1.crt", string(pair.Cert))
 	put("tls/db1.key", string(pair.Key))
 	return filepath.Join(dir, "baton.yaml")

@@ -35,7 +35,7 @@ func fillsUp(ctx context.Context, cfg *config.Config) (string, error) {
 	o := store.DialOptions{Endpoints: cfg.Store.Endpoints, User: cfg.Store.User, Password: passwords.Store.Reveal()}
 	if t := cfg.Store.TLS; t != (config.TLS{}) {
 		var err error
-		if o.TLS, err = pki.Files(t).Client(); err != nil {
+		if o.TLS, err = pki.Files(t).ClientTLS(); err != nil {
 			return "", err
 		}
 	}

@@ -127,7 +127,7 @@ func (j *joining) read(ctx context.Context) error {
 // ask asks one agent of the cluster after the other, until one answers. What it refuses is
 // refused.
 func (j *joining) ask(ctx context.Context, path string, answer any) error {
-	conf := pki.Guest(peer.GuestName, j.word.Authority, time.Now)
+	conf := pki.GuestClientTLS(peer.GuestName, j.word.Authority, time.Now)
 	var silent []error
 	for _, at := range j.word.At {
 		call, cancel := context.WithTimeout(ctx, askLimit)

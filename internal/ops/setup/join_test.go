@@ -33,17 +33,17 @@ func door(t *testing.T, answer func(join.Ask) (any, error)) join.Word {
 	dir := t.TempDir()
 	f := pki.Files{CA: filepath.Join(dir, "ca.crt"), Cert: filepath.Join(dir, "db2.crt"), Key: filepath.Join(dir, "db2.key")}
 	pair, err := authority.Issue("db2", []netip.Addr{here}, time.Now())
-	if err := errors.Join(err, authority.Pair().Write(f.CA, filepath.Join(dir, "ca.key")), pair.Write(f.Cert, f.Key)); err != nil {
+	if err := errors.Join(err, authority.KeyPair().Write(f.CA, filepath.Join(dir, "ca.key")), pair.Write(f.Cert, f.Key)); err != nil {
 		t.Fatal(err)
 	}
 	id, err := pki.Load(f, "db2", []netip.Addr{here}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	link, err := peer.Listen(t.Context(), peer.Options{Self: "db2", Server: id.Server(), Log: slog.New(slog.DiscardHandler),
+	link, err := peer.Listen(t.Context(), peer.Options{Self: "db2", Server: id.ServerTLS(), Log: slog.New(slog.DiscardHandler),
 		Nodes:    map[cluster.NodeName]netip.AddrPort{"db2": netip.AddrPortFrom(here, 0)},
-		Client:   func(n cluster.NodeName) *tls.Config { return id.Client(string(n)) },
-		GuestTLS: id.Guests(), IsGuestExpected: func(context.Context) bool { return true }})
+		Client:   func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) },
+		GuestTLS: id.GuestServerTLS(), IsGuestExpected: func(context.Context) bool { return true }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -94,7 +94,7 @@ func issue(name string, nodes []config.Node) (generate.Certificates, error) {
 	if err != nil {
 		return generate.Certificates{}, err
 	}
-	c := generate.Certificates{CA: authority.Pair().Cert, CAKey: authority.Pair().Key,
+	c := generate.Certificates{CA: authority.KeyPair().Cert, CAKey: authority.KeyPair().Key,
 		Nodes: map[cluster.NodeName]generate.KeyPair{}}
 	for _, n := range nodes {
 		p, err := authority.Issue(string(n.Name), []netip.Addr{n.Address}, time.Now())

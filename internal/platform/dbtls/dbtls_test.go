@@ -35,7 +35,7 @@ func issue(t *testing.T) string {
 		err = pair.Write(filepath.Join(dir, "server.crt"), filepath.Join(dir, "server.key"))
 	}
 	if err == nil {
-		err = authority.Pair().Write(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key"))
+		err = authority.KeyPair().Write(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key"))
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -56,7 +56,7 @@ func newNodes(t testing.TB) *nodes {
 	if n.ca, err = pki.NewAuthority("shop", time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(n.dir, "ca.crt"), n.ca.Pair().Cert, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(n.dir, "ca.crt"), n.ca.KeyPair().Cert, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for i, name := range names {
