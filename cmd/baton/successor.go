@@ -59,7 +59,7 @@ func (r replacement) Check(ctx context.Context) error {
 	if next.Store == "" {
 		return nil // the first release does not say it, and has the store of the second
 	}
-	if err := store.MayFollow(store.Release(), next.Store); err != nil {
+	if err := store.CheckUpgradePath(store.EtcdVersion(), next.Store); err != nil {
 		return fmt.Errorf("%s is version %s: %w", r.program, next.Version, err)
 	}
 	return nil

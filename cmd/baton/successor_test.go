@@ -13,7 +13,7 @@ import (
 // that cannot changes nothing.
 func TestWhatReplacesADaemonCanTakeItsStoreOver(t *testing.T) {
 	for name, tt := range map[string]struct{ version, show, want string }{
-		"the same store":    {`{"version": "v2", "store": "` + store.Release() + `"}`, "exit 0", ""},
+		"the same store":    {`{"version": "v2", "store": "` + store.EtcdVersion() + `"}`, "exit 0", ""},
 		"the first release": {`{"version": "v1"}`, "exit 0", ""},
 		"a version was skipped": {`{"version": "v9", "store": "3.99.0"}`, "exit 0",
 			"is version v9: its store is of version 3.99.0, and takes over from 3.98 at the earliest"},

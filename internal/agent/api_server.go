@@ -101,7 +101,7 @@ func (a *Agent) Refuse(ctx context.Context, q cluster.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, apiStoreTimeout)
 	defer cancel()
-	if _, err = s.AnswerRequest(ctx, q); errors.Is(err, store.ErrLost) {
+	if _, err = s.UpdateRequest(ctx, q); errors.Is(err, store.ErrConflict) {
 		return &api.Error{Status: http.StatusConflict, Message: "request " + q.ID + " is no longer pending", Hint: "see `baton status`"}
 	}
 	return err

@@ -188,7 +188,7 @@ func (a *Agent) RemoveNode(ctx context.Context, n cluster.NodeName, how api.Remo
 			return state, errStoreUnavailable(err)
 		}
 	}
-	if err := errors.Join(s.ForgetNode(ctx, n), s.DeleteNote(ctx, invitationsKind, string(n))); err != nil {
+	if err := errors.Join(s.DeleteNodeState(ctx, n), s.DeleteNote(ctx, invitationsKind, string(n))); err != nil {
 		return state, errStoreUnavailable(err)
 	}
 	state.WaitingFor = "notifying the other nodes"

@@ -224,7 +224,7 @@ func (k *leaseRenewer) finishVoterChange(ctx context.Context, epoch cluster.Epoc
 	switch {
 	case err == nil:
 		k.applyRenewResult(ctx, epoch, k.holder.CommitChange(rev, sent, clock.Now()))
-	case errors.Is(err, store.ErrLost), errors.Is(err, store.ErrNoSpace):
+	case errors.Is(err, store.ErrConflict), errors.Is(err, store.ErrNoSpace):
 		k.holder.RecordChangeRefused()
 	}
 }

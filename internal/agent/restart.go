@@ -52,7 +52,7 @@ func (a *Agent) PrepareRestart(ctx context.Context) (func() error, error) {
 	}
 
 	err := a.extendLeaseForRestart(ctx)
-	if errors.Is(err, store.ErrLost) {
+	if errors.Is(err, store.ErrConflict) {
 		return nil, &api.Error{Status: http.StatusConflict, Message: "the cluster's record has just changed",
 			Hint: "try again in a moment"}
 	}
@@ -191,7 +191,7 @@ func (k *leaseRenewer) extendInStore(ctx context.Context, record cluster.Revisio
 		switch {
 		case err == nil:
 			return k.applyExtendedLease(ctx, r.Epoch, until)
-		case errors.Is(err, store.ErrLost):
+		case errors.Is(err, store.ErrConflict):
 			return err // the record has changed, possibly for a failover or switchover
 		}
 

@@ -95,7 +95,7 @@ func (a *Agent) validateSettings(ctx context.Context, s config.Shared) settingsV
 // settingsVersions returns all stored versions of the settings, newest first. It returns an error
 // if this build cannot decode the newest one, and skips older ones that it cannot decode.
 func (s *storeClient) settingsVersions(ctx context.Context) (all []config.Shared, at cluster.Revision, err error) {
-	notes, at, err := s.NotesAt(ctx, settingsKind)
+	notes, at, err := s.NotesWithRevision(ctx, settingsKind)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -326,7 +326,7 @@ func (a *Agent) addSettings(ctx context.Context, next config.Shared) error {
 	defer cancel()
 	err = s.AddNote(ctx, settingsKind, versionName(next.Version), b, maxSettingsVersions)
 	switch {
-	case errors.Is(err, store.ErrLost):
+	case errors.Is(err, store.ErrConflict):
 		all, _, _ := s.settingsVersions(ctx) // only to name the author in the error
 		return errSettingsConflict(config.Shared{Version: next.Version, Author: latestSettings(all).Author, Reason: latestSettings(all).Reason})
 	case err != nil:

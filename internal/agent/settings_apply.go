@@ -98,7 +98,7 @@ func (a *Agent) watchSettings(ctx context.Context, updates chan<- config.Shared)
 			case <-ctx.Done():
 				return
 			}
-			err = a.store.AwaitNotes(ctx, settingsKind, at)
+			err = a.store.WaitForNoteChange(ctx, settingsKind, at)
 		}
 		if err != nil && ctx.Err() == nil {
 			a.Log.Debug("failed to watch the cluster settings", "err", err)
@@ -218,7 +218,7 @@ func (a *Agent) restoreSettingsInStore(ctx context.Context, own config.Shared) t
 		err = a.store.AddNote(call, settingsKind, versionName(own.Version), b, maxSettingsVersions)
 		cancel()
 	}
-	if err != nil && !errors.Is(err, store.ErrLost) {
+	if err != nil && !errors.Is(err, store.ErrConflict) {
 		a.Log.Warn("failed to restore the cluster settings in the store, will retry", "version", own.Version, "err", err)
 		return settingsRetryInterval
 	}

@@ -68,7 +68,7 @@ func openStore(ctx context.Context, a *Agent) (*storeClient, error) {
 // dial connects to an external store.
 func (s *storeClient) dial(c *config.Config, password string) error {
 	o := store.DialOptions{Endpoints: c.Store.Endpoints, User: c.Store.User, Password: password,
-		Silence: c.Timing.Pace / 2}
+		WatchIdleTimeout: c.Timing.Pace / 2}
 	if t := c.Store.TLS; t != (config.TLS{}) {
 		var err error
 		if o.TLS, err = pki.Files(t).ClientTLS(); err != nil {
@@ -156,7 +156,7 @@ func (s *storeClient) readStatus(ctx context.Context, nodes []config.Node) (api.
 	if err != nil {
 		return api.StoreStatus{Detail: err.Error()}, cluster.StoreFact{}
 	}
-	looks := api.StoreStatus{Members: len(status.Members), Healthy: status.Healthy()}
+	looks := api.StoreStatus{Members: len(status.Members), Healthy: status.HealthyVoters()}
 	if s.member != nil {
 		looks.Leader = cluster.NodeName(status.Leader)
 	}
@@ -177,7 +177,7 @@ func (s *storeClient) slowDisk() string {
 
 func (s *storeClient) swap(ctx context.Context, w swapRequest) (cluster.Revision, error) {
 	if w.newLease != nil {
-		return s.SwapKeepers(ctx, w.prev, *w.leaseRev, w.next, *w.newLease)
+		return s.SwapRecordAndLease(ctx, w.prev, *w.leaseRev, w.next, *w.newLease)
 	}
 	return s.SwapRecord(ctx, w.prev, w.leaseRev, w.next, w.done...)
 }
@@ -185,16 +185,16 @@ func (s *storeClient) swap(ctx context.Context, w swapRequest) (cluster.Revision
 // writeLease renews the lease in the store or, if voters grant the renewals, acquires it.
 func (s *storeClient) writeLease(ctx context.Context, r node.Renewal) (cluster.Revision, error) {
 	if r.RewriteRecord != nil {
-		return s.SwapKeepers(ctx, r.Record, *r.Key, *r.RewriteRecord, r.Lease)
+		return s.SwapRecordAndLease(ctx, r.Record, *r.Key, *r.RewriteRecord, r.Lease)
 	}
 	if r.Key != nil {
-		return s.TakeLease(ctx, r.Record, *r.Key, r.Lease)
+		return s.AcquireLease(ctx, r.Record, *r.Key, r.Lease)
 	}
 	return s.RenewLease(ctx, r.Record, r.Lease)
 }
 
 func (s *storeClient) refuseRequest(ctx context.Context, q cluster.Request) error {
-	_, err := s.AnswerRequest(ctx, q)
+	_, err := s.UpdateRequest(ctx, q)
 	return err
 }
 

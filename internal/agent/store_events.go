@@ -26,7 +26,7 @@ func (l *loop) onWatchBatch(b store.Batch, now cluster.Instant) {
 // onStoreSnapshot loads a full snapshot of the store, and drops cached values that no longer exist.
 func (l *loop) onStoreSnapshot(s store.Snapshot, now cluster.Instant) {
 	l.Cache.DecodeErrors, l.Cache.StoreRollback = map[string]error{}, ""
-	for key, err := range s.Unreadable() {
+	for key, err := range s.UnreadableKeys() {
 		l.onUnreadableValue(key, err, s.Lease.Rev, now)
 	}
 	if s.Record.Rev != 0 && s.Record.Err == nil {

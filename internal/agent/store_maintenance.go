@@ -24,8 +24,8 @@ func (a *Agent) maintainStore(ctx context.Context) {
 	if m := a.store.member; m != nil {
 		reason, every, check = cluster.StoreInconsistent, storeCompareInterval, m.Differ
 	} else {
-		upkeep := store.NewUpkeep(a.store.etcd)
-		check = func(ctx context.Context) (string, error) { return upkeep.Look(ctx, time.Now()) }
+		upkeep := store.NewCompactor(a.store.etcd)
+		check = func(ctx context.Context) (string, error) { return upkeep.RunOnce(ctx, time.Now()) }
 	}
 
 	clock.Every(ctx, every, func() {

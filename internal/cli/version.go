@@ -36,7 +36,7 @@ func Version() string { return currentBuild().Version }
 
 func currentBuild() buildInfo {
 	b := buildInfo{Version: "unknown", Go: runtime.Version(),
-		Platform: runtime.GOOS + "/" + runtime.GOARCH, Store: store.Release()}
+		Platform: runtime.GOOS + "/" + runtime.GOARCH, Store: store.EtcdVersion()}
 	if info, ok := debug.ReadBuildInfo(); ok {
 		b.readInfo(info)
 	}

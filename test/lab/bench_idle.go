@@ -159,7 +159,7 @@ func (l *Lab) countWrites(ctx context.Context, primary string, all map[string]sp
 		if err != nil {
 			return fmt.Errorf("count the writes to the store: %w", err)
 		}
-		for key, bad := range s.Unreadable() {
+		for key, bad := range s.UnreadableKeys() {
 			err = errors.Join(err, fmt.Errorf("count the writes to the store: %s: %w", key, bad))
 		}
 		for n, f := range s.Facts {

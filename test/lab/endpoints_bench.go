@@ -195,7 +195,7 @@ func (l *Lab) historyOfEndpoints(ctx context.Context, primary string) (gate clus
 	if err != nil {
 		return 0, nil, err
 	}
-	var parts []store.Part
+	var parts []store.HistoryPart
 	if err := l.Store.use(ctx, primary, func(ctx context.Context, e *store.Etcd) (err error) {
 		parts, err = store.New(e, clusterName, store.Options{}).History(ctx)
 		return err

@@ -7,71 +7,68 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// What callers act on. Everything else is an error like any other.
+// Errors that callers handle specifically. All other errors need no special handling.
 var (
-	// ErrLost says that a guard did not hold, so nothing was written: somebody
-	// else was faster. That is normal; look again.
-	ErrLost = errors.New("somebody else was faster")
-	// ErrUnknown says that nobody knows whether the write happened: it was on
-	// its way when its time was over. Read before concluding anything.
-	ErrUnknown = errors.New("no answer in time, it may or may not have been written")
-	// ErrNoQuorum says that no majority of the store answered in time. Beside
-	// ErrUnknown the write may have happened all the same; without it nothing
-	// was written.
-	ErrNoQuorum = errors.New("no majority of the store answers")
-	// ErrNoSpace says that the store refuses to grow: its quota is used up, or
-	// an alarm NOSPACE has not been cleared. Nothing was written.
+	// ErrConflict means that a guard failed because of a concurrent write, so nothing was written.
+	// This is normal: read again and retry.
+	ErrConflict = errors.New("conflict with a concurrent write")
+	// ErrOutcomeUnknown means that a write timed out after it was sent, so it may or may not have
+	// been applied. The caller must read the key to find out.
+	ErrOutcomeUnknown = errors.New("no response in time, the write may or may not have been applied")
+	// ErrNoQuorum means that no quorum of the store's members responded in time. If the error is
+	// also ErrOutcomeUnknown, the write may have been applied. Otherwise nothing was written.
+	ErrNoQuorum = errors.New("the store has no quorum")
+	// ErrNoSpace means that the store's quota is exhausted, or that a NOSPACE alarm has not been
+	// cleared. Nothing was written.
 	ErrNoSpace = errors.New("the store is full")
-	// ErrClosed says that this end of the store has been closed.
+	// ErrClosed means that the local store client has been closed.
 	ErrClosed = errors.New("the store is closed")
-	// ErrCompacted says that a watch asked for changes that the store has
-	// already forgotten.
-	ErrCompacted = errors.New("the store has forgotten the changes since then")
+	// ErrCompacted means that a watch requested a revision that the store has already compacted.
+	ErrCompacted = errors.New("the requested revision was compacted")
 )
 
-// A Backend is what the typed view needs of a store. It knows keys and bytes,
-// nothing of what they mean. Every call returns by its context's deadline, and
-// tries nothing after it.
+// A Backend is the key-value store below Store. It handles keys and bytes and does not interpret
+// them. Every call returns by its context's deadline and makes no attempt after it.
 type Backend interface {
 	// Get reads one key, linearizably. A key that does not exist has Rev 0.
 	Get(ctx context.Context, key string) (KV, error)
-	// List reads all keys under the prefixes as they were at one revision of
-	// the store, which it returns; linearizably.
+	// List reads all keys under the prefixes at a single revision, linearizably, and also returns
+	// that revision.
 	List(ctx context.Context, prefixes ...string) ([]KV, cluster.Revision, error)
-	// Keys is List without the values.
+	// Keys is like List, but omits the values.
 	Keys(ctx context.Context, prefix string) ([]KV, error)
-	// Commit does all of ops if all guards hold, in one step, and returns the
-	// revision of it. Errors: ErrLost, ErrUnknown, ErrNoQuorum, ErrNoSpace.
+	// Commit applies all ops atomically if all guards hold, and returns the new revision. It can
+	// return ErrConflict, ErrOutcomeUnknown, ErrNoQuorum and ErrNoSpace.
 	Commit(ctx context.Context, guards []Guard, ops []Op) (cluster.Revision, error)
-	// Watch reports what changes under prefix after that revision, oldest first
-	// and nothing left out, until ctx ends or the stream breaks. A broken
-	// stream ends with an Events that has Err, ErrCompacted among them.
-	Watch(ctx context.Context, prefix string, after cluster.Revision) <-chan Events
+	// Watch reports all changes under prefix after the given revision, oldest first, until ctx is
+	// done or the stream breaks. A broken stream ends with an EventBatch whose Err is set, for
+	// example to ErrCompacted.
+	Watch(ctx context.Context, prefix string, after cluster.Revision) <-chan EventBatch
 }
 
-// KV is one key as it is stored.
+// KV is a stored key with its value and revision.
 type KV struct {
 	Key   string
 	Value []byte
-	Rev   cluster.Revision // of its last change; 0: there is no such key
+	Rev   cluster.Revision // of the last change; 0 if the key does not exist
 }
 
-// A Guard holds if the key was last changed at that revision; 0: if there is no
-// such key.
+// A Guard is a precondition of a commit: the key was last changed at revision Rev. Rev 0 means that
+// the key must not exist.
 type Guard struct {
 	Key string
 	Rev cluster.Revision
 }
 
-// An Op puts a value or deletes. Within one commit no key may be touched twice.
+// An Op writes or deletes a key. A commit must not contain two operations on the same key.
 type Op struct {
 	Key    string
-	Value  []byte // nil: delete
+	Value  []byte // nil deletes the key
 	Prefix bool   // delete every key that begins with Key
 }
 
-// Events are changes that a watch saw.
-type Events struct {
+// An EventBatch is a group of changes reported by a watch.
+type EventBatch struct {
 	At      cluster.Revision // everything up to this revision has been reported
 	Changes []Event
 	Err     error // the stream broke; the channel is closed after it

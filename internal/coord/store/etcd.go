@@ -19,56 +19,56 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// DialOptions say how an external etcd is reached.
+// DialOptions configures the connection to an external etcd.
 type DialOptions struct {
 	Endpoints []string    // client URLs, the preferred one first
-	TLS       *tls.Config // nil: plain text
-	// User and Password are for an etcd that knows users; empty: it asks for none, or goes
-	// by the certificate.
+	TLS       *tls.Config // nil disables TLS
+	// User and Password are the credentials for etcd authentication. Leave them empty if etcd
+	// requires none or authenticates by client certificate.
 	User, Password string
-	// Dialer connects to a host and port; nil: from this host.
+	// Dialer connects to a host and port. If it is nil, the default dialer is used.
 	Dialer func(ctx context.Context, address string) (net.Conn, error)
-	// Silence is how long a watch may hear nothing, not even an answer to the
-	// question whether the other end is alive, before it goes to the next
-	// endpoint; 0 means 1 s. Half the lease is a good value.
-	Silence time.Duration
+	// WatchIdleTimeout is how long a watch may receive nothing, not even a response to a progress
+	// request, before it moves to the next endpoint. Zero means 1 s. Half the lease duration is a
+	// good value.
+	WatchIdleTimeout time.Duration
 }
 
-// Etcd is a Backend on etcd's own client. Each endpoint has a client of its own
-// and one of them is asked at a time: etcd's balancer, which spreads calls over
-// all of them, goes on giving every third call to a host that is frozen.
+// Etcd implements Backend with the etcd client. It has a separate client for each endpoint and uses
+// one at a time, because etcd's load balancer spreads calls over all endpoints and keeps sending
+// every third call to a frozen host.
 type Etcd struct {
-	ends    []end
-	at      atomic.Uint32 // which of ends is asked
-	local   bool          // there is no network between
-	silence time.Duration
-	probe   func(ctx context.Context, m Member) error
+	endpoints        []endpointClient
+	current          atomic.Uint32 // selects the endpoint in use
+	local            bool          // the member runs in this process
+	watchIdleTimeout time.Duration
+	probe            func(ctx context.Context, m Member) error
 }
 
-type end struct {
+type endpointClient struct {
 	client *clientv3.Client
 	url    string
-	login  *login // nil: without
+	login  *tokenAuth // nil without password authentication
 }
 
-// Dial prepares the use of an external etcd. It does not wait for a connection:
-// an endpoint that is down is tried when it is its turn.
+// Dial returns a backend for an external etcd. It does not wait for a connection, so an endpoint
+// that is down causes an error only when it is used.
 func Dial(o DialOptions) (*Etcd, error) {
 	if len(o.Endpoints) == 0 {
-		return nil, errors.New("dial the store: no endpoint is given")
+		return nil, errors.New("dial the store: no endpoints are configured")
 	}
-	e := &Etcd{silence: cmp.Or(o.Silence, time.Second)}
+	e := &Etcd{watchIdleTimeout: cmp.Or(o.WatchIdleTimeout, time.Second)}
 	for _, url := range o.Endpoints {
 		cfg := clientv3.Config{
 			Endpoints: []string{url},
 			TLS:       o.TLS,
-			// 10 s is the least that gRPC sends. What finds a dead endpoint
-			// sooner are the deadlines of calls and Silence.
+			// 10 s is the shortest keepalive interval that gRPC allows. Call deadlines and
+			// WatchIdleTimeout detect a dead endpoint sooner.
 			DialKeepAliveTime:    10 * time.Second,
 			DialKeepAliveTimeout: 3 * time.Second,
-			MaxUnaryRetries:      1, // the retries are ours: at another endpoint
+			MaxUnaryRetries:      1, // this package retries, at another endpoint
 			DialOptions: []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{
-				// An endpoint that comes back is used again within a second.
+				// An endpoint that has recovered is used again within one second.
 				Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6,
 					Jitter: 0.2, MaxDelay: time.Second},
 				MinConnectTimeout: 5 * time.Second,
@@ -79,35 +79,35 @@ func Dial(o DialOptions) (*Etcd, error) {
 		if o.Dialer != nil {
 			cfg.DialOptions = append(cfg.DialOptions, grpc.WithContextDialer(o.Dialer))
 		}
-		var user *login
+		var user *tokenAuth
 		if o.User != "" {
-			user = &login{user: o.User, password: o.Password}
+			user = &tokenAuth{user: o.User, password: o.Password}
 			cfg.DialOptions = append(cfg.DialOptions, grpc.WithPerRPCCredentials(user))
 		}
 		c, err := clientv3.New(cfg)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("dial the store at %s: %w", url, err), e.Close())
 		}
-		e.ends = append(e.ends, end{c, url, user})
+		e.endpoints = append(e.endpoints, endpointClient{c, url, user})
 	}
 
 	return e, nil
 }
 
-// Local returns a backend on the client of a member in this process (package
-// embed). The probe tells whether another member answers. Whoever made the
-// client closes it.
-func Local(c *clientv3.Client, probe func(ctx context.Context, m Member) error) *Etcd {
-	return &Etcd{ends: []end{{client: c}}, local: true, probe: probe, silence: math.MaxInt64} // nobody could be silent
+// NewLocal returns a backend that uses the client of a member in this process (see package embed).
+// probe checks whether another member responds. The caller remains responsible for closing the
+// client.
+func NewLocal(c *clientv3.Client, probe func(ctx context.Context, m Member) error) *Etcd {
+	return &Etcd{endpoints: []endpointClient{{client: c}}, local: true, probe: probe, watchIdleTimeout: math.MaxInt64} // an in-process watch needs no timeout
 }
 
-// Close ends all watches and connections of Dial.
+// Close closes all watches and the connections that Dial opened.
 func (e *Etcd) Close() error {
 	if e.local {
 		return nil
 	}
 	var errs []error
-	for _, end := range e.ends {
+	for _, end := range e.endpoints {
 		if err := end.client.Close(); err != nil && !errors.Is(err, context.Canceled) {
 			errs = append(errs, fmt.Errorf("close the connection to %s: %w", end.url, err))
 		}
@@ -118,7 +118,7 @@ func (e *Etcd) Close() error {
 // Get implements Backend.
 func (e *Etcd) Get(ctx context.Context, key string) (KV, error) {
 	kv := KV{Key: key}
-	err := e.do(ctx, reading, func(ctx context.Context, c *clientv3.Client) error {
+	err := e.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) error {
 		resp, err := c.Get(ctx, key)
 		if err == nil && len(resp.Kvs) == 1 {
 			kv.Value, kv.Rev = resp.Kvs[0].Value, cluster.Revision(resp.Kvs[0].ModRevision)
@@ -147,8 +147,8 @@ func (e *Etcd) list(ctx context.Context, prefixes []string, opts ...clientv3.OpO
 	for i, p := range prefixes {
 		ops[i] = clientv3.OpGet(p, opts...)
 	}
-	err := e.do(ctx, reading, func(ctx context.Context, c *clientv3.Client) error {
-		// One transaction: all ranges are read at one revision.
+	err := e.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) error {
+		// A single transaction reads all ranges at the same revision.
 		resp, err := c.Txn(ctx).Then(ops...).Commit()
 		if err != nil {
 			return err
@@ -185,13 +185,13 @@ func (e *Etcd) Commit(ctx context.Context, guards []Guard, ops []Op) (cluster.Re
 	}
 
 	var rev cluster.Revision
-	err := e.do(ctx, writing, func(ctx context.Context, c *clientv3.Client) error {
+	err := e.callWithRetry(ctx, writeCall, func(ctx context.Context, c *clientv3.Client) error {
 		resp, err := c.Txn(ctx).If(ifs...).Then(thens...).Else(elses...).Commit()
 		if err != nil {
 			return err
 		}
 		if !resp.Succeeded {
-			return lost(guards, resp)
+			return conflictError(guards, resp)
 		}
 		rev = cluster.Revision(resp.Header.Revision)
 		return nil
@@ -200,16 +200,16 @@ func (e *Etcd) Commit(ctx context.Context, guards []Guard, ops []Op) (cluster.Re
 	return rev, err
 }
 
-// lost says which guard did not hold.
-func lost(guards []Guard, resp *clientv3.TxnResponse) error {
+// conflictError returns an ErrConflict that names the guard that failed.
+func conflictError(guards []Guard, resp *clientv3.TxnResponse) error {
 	for i, g := range guards {
-		var is cluster.Revision
+		var actual cluster.Revision
 		if kvs := resp.Responses[i].GetResponseRange().Kvs; len(kvs) == 1 {
-			is = cluster.Revision(kvs[0].ModRevision)
+			actual = cluster.Revision(kvs[0].ModRevision)
 		}
-		if is != g.Rev {
-			return fmt.Errorf("%w: %s is at revision %d, not at %d", ErrLost, g.Key, is, g.Rev)
+		if actual != g.Rev {
+			return fmt.Errorf("%w: %s is at revision %d, expected %d", ErrConflict, g.Key, actual, g.Rev)
 		}
 	}
-	return ErrLost
+	return ErrConflict
 }

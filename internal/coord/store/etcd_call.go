@@ -16,93 +16,92 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// kind is what a call is for.
-type kind int
+// callKind is the type of an etcd call. It determines how the call is retried.
+type callKind int
 
 const (
-	reading kind = iota // changes nothing: it may be made twice
-	writing             // it matters whether a call without answer was carried out
-	looking             // how the store fares: to be answered without a majority too
+	readCall   callKind = iota // changes nothing, so it is safe to repeat
+	writeCall                  // may have been applied even without a response
+	statusCall                 // reads the store's health; must also work without a quorum
 )
 
-// again is the pause before a call that was refused for the moment is made
-// anew, once every endpoint has refused it.
-const again = 5 * time.Millisecond
+// retryDelay is the pause before a retry after every endpoint has temporarily rejected a call.
+const retryDelay = 5 * time.Millisecond
 
-// connectFor is how long one endpoint is waited for where there are others.
-const connectFor = time.Second
+// connectTimeout limits the wait for a connection to one endpoint.
+const connectTimeout = time.Second
 
-// do makes a call at the endpoint that answered last, and goes on to the next
-// one if that one does not. It makes a call anew, within ctx, only if the store
-// surely has not carried it out, or if it changes nothing.
-func (e *Etcd) do(ctx context.Context, k kind, call func(context.Context, *clientv3.Client) error) error {
+// callWithRetry sends a call to the endpoint that responded last, and moves to the next endpoint if
+// that one does not respond. Until ctx is done, it retries a call only if the call is read-only or
+// was certainly not applied.
+func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.Context, *clientv3.Client) error) error {
 	for tries := 1; ; tries++ {
-		n := e.at.Load()
-		err := e.once(ctx, k, e.ends[int(n)%len(e.ends)], call)
-		if err == nil || errors.Is(err, ErrLost) {
-			e.warm(int(n) + 1)
+		n := e.current.Load()
+		err := e.callOnce(ctx, k, e.endpoints[int(n)%len(e.endpoints)], call)
+		if err == nil || errors.Is(err, ErrConflict) {
+			e.preconnect(int(n) + 1)
 			return err
 		}
-		v := judge(err)
-		if v.leave {
-			e.at.CompareAndSwap(n, n+1) // unless another call already did
+		v := classifyError(err)
+		if v.switchEndpoint {
+			e.current.CompareAndSwap(n, n+1) // unless another call has already switched
 		}
-		if !v.retry || k == writing && !v.refused || ctx.Err() != nil {
-			return v.tell(ctx, k, err)
+		if !v.retryable || k == writeCall && !v.notApplied || ctx.Err() != nil {
+			return v.wrapError(ctx, k, err)
 		}
-		if tries >= len(e.ends) && !clock.Waited(ctx, again) {
-			return v.tell(ctx, k, err)
+		if tries >= len(e.endpoints) && !clock.Waited(ctx, retryDelay) {
+			return v.wrapError(ctx, k, err)
 		}
 	}
 }
 
-// warm has the endpoint connected that calls go to when the one before it fails: the
-// first call there is then spared a handshake, and is not sent back to one that is
-// frozen because a busy machine needs longer than connectFor for it.
-func (e *Etcd) warm(n int) {
-	if e.local || len(e.ends) == 1 {
+// preconnect connects to the endpoint that is used if the current one fails. The first call after a
+// switch then needs no handshake. On a busy machine the handshake could exceed connectTimeout, and
+// the call would return to the frozen endpoint.
+func (e *Etcd) preconnect(n int) {
+	if e.local || len(e.endpoints) == 1 {
 		return
 	}
-	if conn := e.ends[n%len(e.ends)].client.ActiveConnection(); conn.GetState() == connectivity.Idle {
+	if conn := e.endpoints[n%len(e.endpoints)].client.ActiveConnection(); conn.GetState() == connectivity.Idle {
 		conn.Connect()
 	}
 }
 
-// once makes a call at one endpoint. Where there are others and the call may be
-// made twice, it leaves them their share of the time.
-func (e *Etcd) once(ctx context.Context, k kind, at end, call func(context.Context, *clientv3.Client) error) error {
+// callOnce sends a call to one endpoint. If the call is safe to repeat and there are other
+// endpoints, it uses only this endpoint's share of the remaining time.
+func (e *Etcd) callOnce(ctx context.Context, k callKind, at endpointClient, call func(context.Context, *clientv3.Client) error) error {
 	if err := e.connect(ctx, at); err != nil {
 		return err
 	}
-	if end, ok := ctx.Deadline(); ok && k != writing && len(e.ends) > 1 {
+	if end, ok := ctx.Deadline(); ok && k != writeCall && len(e.endpoints) > 1 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/time.Duration(len(e.ends)))
+		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/time.Duration(len(e.endpoints)))
 		defer cancel()
 	}
-	if k != looking {
-		ctx = clientv3.WithRequireLeader(ctx) // without one it is refused at once, not queued
+	if k != statusCall {
+		ctx = clientv3.WithRequireLeader(ctx) // without a leader, fail immediately instead of waiting
 	}
-	if err := at.login.in(ctx, at.client); err != nil {
+	if err := at.login.ensureToken(ctx, at.client); err != nil {
 		return err
 	}
-	return at.login.judged(call(ctx, at.client))
+	return at.login.checkTokenError(call(ctx, at.client))
 }
 
-// verdict is what an error of the client means.
-type verdict struct {
-	is      error // the sentinel for it, if any
-	refused bool  // the call was surely not carried out
-	retry   bool  // it may succeed soon, or elsewhere
-	leave   bool  // the endpoint is not to be asked next
+// errorClass describes how to handle an error from the etcd client.
+type errorClass struct {
+	sentinel       error // matching error of this package, if any
+	notApplied     bool  // the call was certainly not applied
+	retryable      bool  // the call may succeed later or at another endpoint
+	switchEndpoint bool  // the next call must use another endpoint
 }
 
-// dropped is what raft answers while its leader hands the leadership over.
-const dropped = "raft proposal dropped"
+// proposalDroppedMessage is the error text that Raft returns during a leadership transfer.
+const proposalDroppedMessage = "raft proposal dropped"
 
-// learner is what a member answers that has no vote yet.
-var learner = rpctypes.ErrorDesc(rpctypes.ErrGRPCNotSupportedForLearner)
+// learnerErrorMessage is the error text that a learner (non-voting member) returns.
+var learnerErrorMessage = rpctypes.ErrorDesc(rpctypes.ErrGRPCNotSupportedForLearner)
 
-func judge(err error) verdict {
+func classifyError(err error) errorClass {
 	s, _ := status.FromError(err)
 	var known rpctypes.EtcdError
 	if errors.As(err, &known) {
@@ -110,47 +109,47 @@ func judge(err error) verdict {
 	}
 	switch {
 	case errors.Is(err, errNotConnected):
-		return verdict{is: ErrNoQuorum, refused: true, retry: true, leave: true}
-	case errors.Is(err, errLoggedOut):
-		return verdict{refused: true, retry: true}
+		return errorClass{sentinel: ErrNoQuorum, notApplied: true, retryable: true, switchEndpoint: true}
+	case errors.Is(err, errTokenInvalid):
+		return errorClass{notApplied: true, retryable: true}
 	case errors.Is(err, rpctypes.ErrNoSpace):
-		return verdict{is: ErrNoSpace, refused: true}
+		return errorClass{sentinel: ErrNoSpace, notApplied: true}
 	case errors.Is(err, rpctypes.ErrCompacted):
-		return verdict{is: ErrCompacted, refused: true}
-	case errors.Is(err, rpctypes.ErrNoLeader), strings.Contains(err.Error(), learner):
-		return verdict{is: ErrNoQuorum, refused: true, retry: true, leave: true}
-	case errors.Is(err, rpctypes.ErrTooManyRequests), strings.Contains(err.Error(), dropped):
-		return verdict{is: ErrNoQuorum, refused: true, retry: true}
+		return errorClass{sentinel: ErrCompacted, notApplied: true}
+	case errors.Is(err, rpctypes.ErrNoLeader), strings.Contains(err.Error(), learnerErrorMessage):
+		return errorClass{sentinel: ErrNoQuorum, notApplied: true, retryable: true, switchEndpoint: true}
+	case errors.Is(err, rpctypes.ErrTooManyRequests), strings.Contains(err.Error(), proposalDroppedMessage):
+		return errorClass{sentinel: ErrNoQuorum, notApplied: true, retryable: true}
 	case errors.Is(err, ErrClosed):
-		return verdict{refused: true, leave: true}
+		return errorClass{notApplied: true, switchEndpoint: true}
 	case errors.Is(err, rpctypes.ErrStopped), errors.Is(err, clientv3.ErrNoAvailableEndpoints):
-		return verdict{is: ErrClosed, leave: true}
+		return errorClass{sentinel: ErrClosed, switchEndpoint: true}
 	case s.Code() == codes.Unavailable, s.Code() == codes.DeadlineExceeded, errors.Is(err, context.DeadlineExceeded):
-		return verdict{is: ErrNoQuorum, retry: true, leave: true}
+		return errorClass{sentinel: ErrNoQuorum, retryable: true, switchEndpoint: true}
 	case s.Code() == codes.Canceled, errors.Is(err, context.Canceled):
-		return verdict{}
+		return errorClass{}
 	case s.Code() == codes.InvalidArgument, s.Code() == codes.PermissionDenied, s.Code() == codes.Unauthenticated,
 		s.Code() == codes.ResourceExhausted:
-		return verdict{refused: true}
+		return errorClass{notApplied: true}
 	}
 
-	return verdict{leave: true}
+	return errorClass{switchEndpoint: true}
 }
 
-// errNotConnected says that a call could not even be sent.
+// errNotConnected means that a call was not sent because there is no connection.
 var errNotConnected = errors.New("no connection")
 
-// connect sees that there is a connection to an endpoint before a call is made,
-// and waits for one no longer than the endpoint's share of the time. etcd's
-// client would wait to the end, and nobody could tell then whether the call was
-// sent. Connecting goes on meanwhile, for the next call.
-func (e *Etcd) connect(ctx context.Context, to end) error {
+// connect waits for a connection to the endpoint before a call is sent, for at most the endpoint's
+// share of the remaining time. The etcd client would wait until the deadline, and it would then be
+// unknown whether the call was sent. After a timeout the connection attempt continues for the next
+// call.
+func (e *Etcd) connect(ctx context.Context, to endpointClient) error {
 	if e.local {
 		return nil
 	}
-	share := connectFor
+	share := connectTimeout
 	if end, ok := ctx.Deadline(); ok {
-		share = min(share, time.Until(end)/time.Duration(len(e.ends)))
+		share = min(share, time.Until(end)/time.Duration(len(e.endpoints)))
 	}
 	ctx, cancel := context.WithTimeout(ctx, share)
 	defer cancel()
@@ -172,16 +171,16 @@ func (e *Etcd) connect(ctx context.Context, to end) error {
 	}
 }
 
-// tell makes of an error what callers act on.
-func (v verdict) tell(ctx context.Context, k kind, err error) error {
+// wrapError wraps err in the errors of this package that callers check for.
+func (v errorClass) wrapError(ctx context.Context, k callKind, err error) error {
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
 		err = fmt.Errorf("%w: %w", cause, err)
 	}
-	if v.is != nil {
-		err = fmt.Errorf("%w: %w", v.is, err)
+	if v.sentinel != nil {
+		err = fmt.Errorf("%w: %w", v.sentinel, err)
 	}
-	if k == writing && !v.refused {
-		err = fmt.Errorf("%w: %w", ErrUnknown, err)
+	if k == writeCall && !v.notApplied {
+		err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
 	return err
 }

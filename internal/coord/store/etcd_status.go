@@ -13,15 +13,15 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Status is how the store itself fares.
+// Status describes the health of the store and its members.
 type Status struct {
-	Leader  string   // name of the member that leads; empty: none
-	Members []Member // by name
+	Leader  string   // name of the leader; empty if there is none
+	Members []Member // sorted by name
 	Alarms  []Alarm
 }
 
-// Healthy returns how many voting members answer.
-func (s Status) Healthy() int {
+// HealthyVoters returns the number of voting members that respond.
+func (s Status) HealthyVoters() int {
 	n := 0
 	for _, m := range s.Members {
 		if m.Err == nil && !m.Learner {
@@ -34,30 +34,29 @@ func (s Status) Healthy() int {
 // Member is one member of the store.
 type Member struct {
 	ID       uint64
-	Name     string // empty: it has been added and never started
+	Name     string // empty if the member was added but never started
 	PeerURLs []string
-	Learner  bool  // it receives the log and has no vote
-	DBBytes  int64 // size of its database file; 0: not known
-	Quota    int64 // how large that may become; 0: not known
-	Err      error // it does not answer
+	Learner  bool  // receives the log but does not vote
+	DBBytes  int64 // size of the database file; 0 if unknown
+	Quota    int64 // size limit of the database file; 0 if unknown
+	Err      error // set if the member does not respond
 
-	clientURLs []string
-	complains  bool // of an alarm, or of something else
+	clientURLs    []string
+	reportsErrors bool // the member reports an alarm or another error
 }
 
-// Alarm is a state in which the store refuses writes until a person has cleared
-// it.
+// Alarm is an etcd alarm. The store rejects writes until an operator clears it.
 type Alarm struct {
 	Member string // name, or the ID if it has none
 	Kind   string // NOSPACE or CORRUPT
 }
 
-// Status asks the members how they fare. Those that do not answer by ctx's
-// deadline have an Err; an error is returned only if nobody could be asked.
+// Status queries the health of all members. A member that does not respond by the deadline of ctx
+// has Err set. Status returns an error only if the store cannot be queried at all.
 func (e *Etcd) Status(ctx context.Context) (Status, error) {
 	var list *clientv3.MemberListResponse
-	err := e.do(ctx, looking, func(ctx context.Context, c *clientv3.Client) (err error) {
-		// Not linearizable: it is wanted most when there is no majority.
+	err := e.callWithRetry(ctx, statusCall, func(ctx context.Context, c *clientv3.Client) (err error) {
+		// The read is not linearizable, because the status is needed most when there is no quorum.
 		list, err = c.MemberList(ctx, clientv3.WithSerializable())
 		return err
 	})
@@ -72,19 +71,19 @@ func (e *Etcd) Status(ctx context.Context) (Status, error) {
 	slices.SortFunc(s.Members, func(a, b Member) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
-	leader := e.ask(ctx, s.Members, list.Header.MemberId)
-	s.Leader = s.nameOf(leader)
+	leader := e.queryMembers(ctx, s.Members, list.Header.MemberId)
+	s.Leader = s.memberName(leader)
 	if leader == 0 {
-		return s, nil // alarms are read through a majority
+		return s, nil // reading alarms requires a quorum
 	}
-	if !slices.ContainsFunc(s.Members, func(m Member) bool { return m.complains }) {
-		return s, nil // to list them is an entry in the log, and an fsync on every member
+	if !slices.ContainsFunc(s.Members, func(m Member) bool { return m.reportsErrors }) {
+		return s, nil // listing alarms costs a log entry and an fsync on every member
 	}
-	s.Alarms, err = e.alarms(ctx, s)
+	s.Alarms, err = e.listAlarms(ctx, s)
 	return s, err
 }
 
-func (s Status) nameOf(id uint64) string {
+func (s Status) memberName(id uint64) string {
 	for _, m := range s.Members {
 		if m.ID == id && m.Name != "" {
 			return m.Name
@@ -96,8 +95,8 @@ func (s Status) nameOf(id uint64) string {
 	return fmt.Sprintf("%x", id)
 }
 
-// ask has all members asked at the same time and returns the ID of the leader.
-func (e *Etcd) ask(ctx context.Context, members []Member, self uint64) (leader uint64) {
+// queryMembers queries the status of all members concurrently and returns the ID of the leader.
+func (e *Etcd) queryMembers(ctx context.Context, members []Member, self uint64) (leader uint64) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for i := range members {
@@ -106,11 +105,11 @@ func (e *Etcd) ask(ctx context.Context, members []Member, self uint64) (leader u
 			var resp *clientv3.StatusResponse
 			switch {
 			case !e.local:
-				resp, m.Err = e.askAt(ctx, *m)
+				resp, m.Err = e.queryExternalMember(ctx, *m)
 			case m.ID == self:
-				resp, m.Err = e.ends[0].client.Status(ctx, "")
+				resp, m.Err = e.endpoints[0].client.Status(ctx, "")
 			case e.probe == nil:
-				m.Err = errors.New("there is no way to ask it")
+				m.Err = errors.New("no probe is configured for remote members")
 			default:
 				m.Err = e.probe(ctx, *m)
 			}
@@ -119,7 +118,7 @@ func (e *Etcd) ask(ctx context.Context, members []Member, self uint64) (leader u
 				return
 			}
 			m.DBBytes, m.Quota = resp.DbSize, resp.DbSizeQuota
-			m.complains = len(resp.Errors) > 0
+			m.reportsErrors = len(resp.Errors) > 0
 			mu.Lock()
 			defer mu.Unlock()
 			leader = cmp.Or(leader, resp.Leader)
@@ -130,39 +129,42 @@ func (e *Etcd) ask(ctx context.Context, members []Member, self uint64) (leader u
 	return leader
 }
 
-// askAt asks a member of an external etcd through one of our endpoints.
-func (e *Etcd) askAt(ctx context.Context, m Member) (*clientv3.StatusResponse, error) {
+// queryExternalMember queries the status of a member of an external etcd through the matching
+// configured endpoint.
+func (e *Etcd) queryExternalMember(ctx context.Context, m Member) (*clientv3.StatusResponse, error) {
 	if m.Name == "" {
-		return nil, errors.New("it has been added and never started")
+		return nil, errors.New("the member was added but never started")
 	}
-	for _, end := range e.ends {
+	for _, end := range e.endpoints {
 		if slices.Contains(m.clientURLs, end.url) {
-			if err := end.login.in(ctx, end.client); err != nil {
+			if err := end.login.ensureToken(ctx, end.client); err != nil {
 				return nil, err
 			}
-			// The client's own Status makes a connection for each question, handshake and all.
+			// Reuse the open connection. Client.Status would open a new one, with a handshake, for
+			// each request.
 			open := clientv3.RetryMaintenanceClient(end.client, end.client.ActiveConnection())
 			resp, err := clientv3.NewMaintenanceFromMaintenanceClient(open, end.client).Status(ctx, end.url)
 			if errors.Is(err, rpctypes.ErrPermissionDenied) {
-				return nil, nil // only administrators may ask how it is; it has answered
+				return nil, nil // only administrators may read the status, but the member responded
 			}
-			return resp, end.login.judged(err)
+			return resp, end.login.checkTokenError(err)
 		}
 	}
 	return nil, fmt.Errorf("%w: %q", ErrNotAnEndpoint, m.clientURLs)
 }
 
-// ErrNotAnEndpoint is the Err of a member of an external etcd that this client cannot ask.
-var ErrNotAnEndpoint = errors.New("none of its client URLs is among the endpoints")
+// ErrNotAnEndpoint is the Err of a member of an external etcd that cannot be queried because it is
+// not a configured endpoint.
+var ErrNotAnEndpoint = errors.New("none of the member's client URLs is a configured endpoint")
 
-func (e *Etcd) alarms(ctx context.Context, s Status) ([]Alarm, error) {
+func (e *Etcd) listAlarms(ctx context.Context, s Status) ([]Alarm, error) {
 	var resp *clientv3.AlarmResponse
-	err := e.do(ctx, looking, func(ctx context.Context, c *clientv3.Client) (err error) {
+	err := e.callWithRetry(ctx, statusCall, func(ctx context.Context, c *clientv3.Client) (err error) {
 		resp, err = c.AlarmList(ctx)
 		return err
 	})
 	if errors.Is(err, ErrNoQuorum) || errors.Is(err, rpctypes.ErrPermissionDenied) {
-		return nil, nil // the list is read through a majority; its lack is seen in Members
+		return nil, nil // listing needs a quorum; Members shows if there is none
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list the alarms of the store: %w", err)
@@ -170,14 +172,14 @@ func (e *Etcd) alarms(ctx context.Context, s Status) ([]Alarm, error) {
 	var alarms []Alarm
 	for _, a := range resp.Alarms {
 		if a.Alarm != pb.AlarmType_NONE {
-			alarms = append(alarms, Alarm{Member: s.nameOf(a.MemberID), Kind: a.Alarm.String()})
+			alarms = append(alarms, Alarm{Member: s.memberName(a.MemberID), Kind: a.Alarm.String()})
 		}
 	}
 	return alarms, nil
 }
 
-// MoveLeader makes the member of that name the leader. It returns once the old
-// leader has handed over; nothing is to be done if that one leads already.
+// MoveLeader transfers the leadership to the named member and returns when the transfer is
+// complete. It does nothing if that member is already the leader.
 func (e *Etcd) MoveLeader(ctx context.Context, to string) error {
 	s, err := e.Status(ctx)
 	if err != nil {
@@ -185,22 +187,22 @@ func (e *Etcd) MoveLeader(ctx context.Context, to string) error {
 	}
 	i := slices.IndexFunc(s.Members, func(m Member) bool { return m.Name == to && !m.Learner })
 	if i < 0 {
-		return fmt.Errorf("make %s lead the store: no voting member is called so", to)
+		return fmt.Errorf("transfer store leadership to %s: no voting member has this name", to)
 	}
 	if s.Leader == to {
 		return nil
 	}
 	from := slices.IndexFunc(s.Members, func(m Member) bool { return m.Name == s.Leader })
 	if from < 0 {
-		return fmt.Errorf("make %s lead the store: %w: nobody leads", to, ErrNoQuorum)
+		return fmt.Errorf("transfer store leadership to %s: %w: there is no leader", to, ErrNoQuorum)
 	}
-	for _, end := range e.ends {
+	for _, end := range e.endpoints {
 		if e.local || slices.Contains(s.Members[from].clientURLs, end.url) {
 			if _, err := end.client.MoveLeader(ctx, s.Members[i].ID); err != nil {
-				return fmt.Errorf("make %s lead the store instead of %s: %w", to, s.Leader, err)
+				return fmt.Errorf("transfer store leadership to %s from %s: %w", to, s.Leader, err)
 			}
 			return nil
 		}
 	}
-	return fmt.Errorf("make %s lead the store: the present leader %s is none of the endpoints", to, s.Leader)
+	return fmt.Errorf("transfer store leadership to %s: the current leader %s is not a configured endpoint", to, s.Leader)
 }

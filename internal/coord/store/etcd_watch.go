@@ -11,13 +11,13 @@ import (
 )
 
 // Watch implements Backend.
-func (e *Etcd) Watch(ctx context.Context, prefix string, after cluster.Revision) <-chan Events {
-	out := make(chan Events)
+func (e *Etcd) Watch(ctx context.Context, prefix string, after cluster.Revision) <-chan EventBatch {
+	out := make(chan EventBatch)
 	go func() {
 		defer close(out)
-		if err := e.follow(ctx, prefix, after, out); err != nil {
+		if err := e.forwardEvents(ctx, prefix, after, out); err != nil {
 			select {
-			case out <- Events{Err: err}:
+			case out <- EventBatch{Err: err}:
 			case <-ctx.Done():
 			}
 		}
@@ -25,38 +25,39 @@ func (e *Etcd) Watch(ctx context.Context, prefix string, after cluster.Revision)
 	return out
 }
 
-// follow hands on what an endpoint reports, and says why that ended.
-func (e *Etcd) follow(ctx context.Context, prefix string, after cluster.Revision, out chan<- Events) error {
+// forwardEvents sends the watch events of the current endpoint to out, and returns the error that
+// ended the watch.
+func (e *Etcd) forwardEvents(ctx context.Context, prefix string, after cluster.Revision, out chan<- EventBatch) error {
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()
-	n := e.at.Load()
-	end := e.ends[int(n)%len(e.ends)]
-	if err := end.login.in(ctx, end.client); err != nil {
-		return judge(err).tell(ctx, reading, err)
+	n := e.current.Load()
+	end := e.endpoints[int(n)%len(e.endpoints)]
+	if err := end.login.ensureToken(ctx, end.client); err != nil {
+		return classifyError(err).wrapError(ctx, readCall, err)
 	}
 	in := end.client.Watch(ctx, prefix, clientv3.WithPrefix(),
 		clientv3.WithRev(int64(after)+1), clientv3.WithCreatedNotify())
-	silence := silence{limit: e.silence, timer: time.NewTimer(e.silence)}
-	defer silence.timer.Stop()
+	idle := idleDetector{limit: e.watchIdleTimeout, timer: time.NewTimer(e.watchIdleTimeout)}
+	defer idle.timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-silence.timer.C:
-			if !silence.ask(ctx, end.client) {
-				e.at.CompareAndSwap(n, n+1)
-				return fmt.Errorf("nothing was heard from %s for %s", end.url, 2*e.silence)
+		case <-idle.timer.C:
+			if !idle.requestProgress(ctx, end.client) {
+				e.current.CompareAndSwap(n, n+1)
+				return fmt.Errorf("the watch received nothing from %s for %s", end.url, 2*e.watchIdleTimeout)
 			}
 
 		case resp, ok := <-in:
-			silence.heard()
-			events, err := understand(resp, ok, after)
-			if err = end.login.judged(err); err != nil {
-				v := judge(err)
-				if v.leave {
-					e.at.CompareAndSwap(n, n+1)
+			idle.reset()
+			events, err := parseWatchResponse(resp, ok, after)
+			if err = end.login.checkTokenError(err); err != nil {
+				v := classifyError(err)
+				if v.switchEndpoint {
+					e.current.CompareAndSwap(n, n+1)
 				}
-				return v.tell(ctx, reading, err)
+				return v.wrapError(ctx, readCall, err)
 			}
 
 			if events.At == 0 {
@@ -72,26 +73,27 @@ func (e *Etcd) follow(ctx context.Context, prefix string, after cluster.Revision
 	}
 }
 
-// understand reads one answer of a watch after a revision. At 0: it has no news.
-func understand(resp clientv3.WatchResponse, open bool, after cluster.Revision) (Events, error) {
+// parseWatchResponse converts one response of a watch that has reported everything up to the
+// revision after. At is 0 in the result if there is nothing to report.
+func parseWatchResponse(resp clientv3.WatchResponse, open bool, after cluster.Revision) (EventBatch, error) {
 	if !open {
-		return Events{}, ErrClosed
+		return EventBatch{}, ErrClosed
 	}
 	if err := resp.Err(); err != nil {
-		return Events{}, err
+		return EventBatch{}, err
 	}
 	switch {
 	case resp.Created && resp.Header != nil && resp.Header.Revision > 0 && cluster.Revision(resp.Header.Revision) < after:
-		// It would wait for ever: this store has never been as far as that.
-		return Events{}, fmt.Errorf("the store is at revision %d and was seen at %d: it lags behind, or was made anew",
+		// The watch would wait forever, because this store has not reached that revision.
+		return EventBatch{}, fmt.Errorf("the store is at revision %d, but revision %d was seen earlier: the store is lagging or was recreated",
 			resp.Header.Revision, after)
 	case resp.Created:
-		return Events{}, nil
+		return EventBatch{}, nil
 	case resp.IsProgressNotify():
-		return Events{At: max(after, cluster.Revision(resp.Header.Revision))}, nil
+		return EventBatch{At: max(after, cluster.Revision(resp.Header.Revision))}, nil
 	}
 
-	events := Events{At: after}
+	events := EventBatch{At: after}
 	for _, ev := range resp.Events {
 		rev := cluster.Revision(ev.Kv.ModRevision)
 		events.At = max(events.At, rev)
@@ -103,25 +105,26 @@ func understand(resp clientv3.WatchResponse, open bool, after cluster.Revision) 
 	return events, nil
 }
 
-// silence notices an endpoint that says nothing. A watch on a frozen host looks
-// like one to which nothing happens, so after a while it is asked.
-type silence struct {
-	limit time.Duration
-	timer *time.Timer
-	asked bool
+// idleDetector detects an endpoint that has stopped responding. A watch on a frozen host looks like
+// a watch without changes, so the detector requests a progress notification after some idle time.
+type idleDetector struct {
+	limit             time.Duration
+	timer             *time.Timer
+	progressRequested bool
 }
 
-func (s *silence) heard() {
-	s.asked = false
+func (s *idleDetector) reset() {
+	s.progressRequested = false
 	s.timer.Reset(s.limit)
 }
 
-// ask asks for a sign of life; false if one has been asked for and not come.
-func (s *silence) ask(ctx context.Context, c *clientv3.Client) bool {
-	if s.asked {
+// requestProgress requests a progress notification. It returns false if the request fails or if the
+// previous request got no response.
+func (s *idleDetector) requestProgress(ctx context.Context, c *clientv3.Client) bool {
+	if s.progressRequested {
 		return false
 	}
-	s.asked = true
+	s.progressRequested = true
 	s.timer.Reset(s.limit)
 	ctx, cancel := context.WithTimeout(ctx, s.limit)
 	defer cancel()

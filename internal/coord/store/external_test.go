@@ -15,43 +15,43 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func within(t *testing.T, d time.Duration) context.Context {
+func timeoutContext(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func record(epoch cluster.Epoch) cluster.Record {
+func newRecord(epoch cluster.Epoch) cluster.Record {
 	return cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: epoch, Phase: cluster.PhaseSteady, Primary: "db1"}
 }
 
-// steady has the leader be elsewhere, so that the loss of s is none of the
-// majority's business.
-func steady(t *testing.T, b *store.Etcd, s *server, other *server) {
+// moveLeaderAway transfers the leadership from s to other, so that the loss of s causes no
+// election.
+func moveLeaderAway(t *testing.T, b *store.Etcd, s *etcdServer, other *etcdServer) {
 	t.Helper()
-	for ctx := within(t, patience); ; {
+	for ctx := timeoutContext(t, testTimeout); ; {
 		err := b.MoveLeader(ctx, other.Name)
-		if st, serr := b.Status(ctx); err == nil && serr == nil && st.Leader == other.Name && st.Healthy() == 3 {
+		if st, serr := b.Status(ctx); err == nil && serr == nil && st.Leader == other.Name && st.HealthyVoters() == 3 {
 			return
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("%s does not get the leadership away from %s: %v", other.Name, s.Name, err)
+			t.Fatalf("failed to transfer the leadership to %s from %s: %v", other.Name, s.Name, err)
 		}
 	}
 }
 
-func frozenEndpoint(t *testing.T, all []*server) {
+func testFrozenEndpoint(t *testing.T, all []*etcdServer) {
 	b := dial(t, all[0], 300*time.Millisecond, all[0].Client, all[1].Client)
-	steady(t, dial(t, all[0], patience, all[0].Client, all[1].Client, all[2].Client), all[0], all[1])
+	moveLeaderAway(t, dial(t, all[0], testTimeout, all[0].Client, all[1].Client, all[2].Client), all[0], all[1])
 	s := store.New(b, t.Name(), store.Options{})
-	rev, err := s.SwapRecord(within(t, patience), 0, nil, record(1))
+	rev, err := s.SwapRecord(timeoutContext(t, testTimeout), 0, nil, newRecord(1))
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	in := s.Watch(ctx, rev) // at the endpoint that is about to freeze
-	if _, err := s.PutFact(within(t, patience), cluster.Fact{Schema: 1, Node: "db1"}); err != nil {
+	in := s.Watch(ctx, rev) // uses the endpoint that is frozen next
+	if _, err := s.PutFact(timeoutContext(t, testTimeout), cluster.Fact{Schema: 1, Node: "db1"}); err != nil {
 		t.Fatal(err)
 	}
 	<-in
@@ -62,23 +62,23 @@ func frozenEndpoint(t *testing.T, all []*server) {
 	failed := 0
 	limit := 4 * time.Second
 	for next == 0 {
-		if next, err = s.SwapRecord(within(t, limit), rev, nil, record(2)); err != nil {
+		if next, err = s.SwapRecord(timeoutContext(t, limit), rev, nil, newRecord(2)); err != nil {
 			failed++
-			limit = patience // the next one goes elsewhere, be it slowly
-			// The watch may have found out before: then no call is lost.
-			if failed > 1 || !errors.Is(err, store.ErrUnknown) {
+			limit = testTimeout // the next call uses another endpoint, which may be slow
+			// If the watch has already detected the frozen endpoint, no call fails.
+			if failed > 1 || !errors.Is(err, store.ErrOutcomeUnknown) {
 				t.Fatalf("call %d: %v", failed, err)
 			}
 		}
 	}
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(testTimeout)
 	defer timer.Stop()
 	for {
 		select {
 		case b := <-in:
 			if b.Snapshot != nil && b.Snapshot.Record.Rev == next {
-				if b.Why == nil {
-					t.Error("it does not say why it has listed anew")
+				if b.Reason == nil {
+					t.Error("the snapshot has no reason")
 				}
 				return
 			}
@@ -88,73 +88,73 @@ func frozenEndpoint(t *testing.T, all []*server) {
 				}
 			}
 		case <-timer.C:
-			t.Fatal("the watch has not gone on elsewhere")
+			t.Fatal("the watch did not resume at another endpoint")
 		}
 	}
 }
 
-func deadEndpoint(t *testing.T, all []*server) {
-	nobody := "https://" + loopback().String() + ":4999"
-	s := store.New(dial(t, all[0], patience, nobody, all[0].Client), t.Name(), store.Options{})
-	if _, err := s.SwapRecord(within(t, patience), 0, nil, record(1)); err != nil {
+func testDeadEndpoint(t *testing.T, all []*etcdServer) {
+	deadURL := "https://" + uniqueLoopback().String() + ":4999"
+	s := store.New(dial(t, all[0], testTimeout, deadURL, all[0].Client), t.Name(), store.Options{})
+	if _, err := s.SwapRecord(timeoutContext(t, testTimeout), 0, nil, newRecord(1)); err != nil {
 		t.Error(err)
 	}
-	alone := store.New(dial(t, all[0], patience, nobody), t.Name(), store.Options{})
-	_, err := alone.SwapRecord(within(t, 200*time.Millisecond), 0, nil, record(1))
-	if !errors.Is(err, store.ErrNoQuorum) || errors.Is(err, store.ErrUnknown) {
-		t.Errorf("nothing was sent, and it says: %v", err)
+	alone := store.New(dial(t, all[0], testTimeout, deadURL), t.Name(), store.Options{})
+	_, err := alone.SwapRecord(timeoutContext(t, 200*time.Millisecond), 0, nil, newRecord(1))
+	if !errors.Is(err, store.ErrNoQuorum) || errors.Is(err, store.ErrOutcomeUnknown) {
+		t.Errorf("got %v, want ErrNoQuorum for a write that was never sent", err)
 	}
 }
 
-func lostAnswer(t *testing.T, all []*server) {
+func testLostResponse(t *testing.T, all []*etcdServer) {
 	p := newProxy(t, all[0].Client)
-	s := store.New(dial(t, all[0], patience, p.url), t.Name(), store.Options{})
-	direct := store.New(dial(t, all[0], patience, all[0].Client, all[1].Client, all[2].Client), t.Name(), store.Options{})
-	rev, err := s.SwapRecord(within(t, patience), 0, nil, record(1))
+	s := store.New(dial(t, all[0], testTimeout, p.url), t.Name(), store.Options{})
+	direct := store.New(dial(t, all[0], testTimeout, all[0].Client, all[1].Client, all[2].Client), t.Name(), store.Options{})
+	rev, err := s.SwapRecord(timeoutContext(t, testTimeout), 0, nil, newRecord(1))
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.swallow.Store(true)
-	_, err = s.SwapRecord(within(t, time.Second), rev, nil, record(2))
-	if !errors.Is(err, store.ErrUnknown) || errors.Is(err, store.ErrLost) {
-		t.Errorf("it says %v", err)
+	p.dropResponses.Store(true)
+	_, err = s.SwapRecord(timeoutContext(t, time.Second), rev, nil, newRecord(2))
+	if !errors.Is(err, store.ErrOutcomeUnknown) || errors.Is(err, store.ErrConflict) {
+		t.Errorf("got %v, want ErrOutcomeUnknown", err)
 	}
-	got, err := direct.Snapshot(within(t, patience))
+	got, err := direct.Snapshot(timeoutContext(t, testTimeout))
 	if err != nil || got.Record.Value.Epoch != 2 {
 		t.Errorf("the record is %+v, %v", got.Record, err)
 	}
-	p.swallow.Store(false)
-	p.hangUp()
-	ctx := within(t, patience)
+	p.dropResponses.Store(false)
+	p.closeConns()
+	ctx := timeoutContext(t, testTimeout)
 	for {
-		// What the caller does then: ask again, and learn that its own swap won.
-		_, err := s.SwapRecord(ctx, rev, nil, record(2))
-		if errors.Is(err, store.ErrLost) {
+		// The caller retries the swap and gets a conflict, because its first swap was applied.
+		_, err := s.SwapRecord(ctx, rev, nil, newRecord(2))
+		if errors.Is(err, store.ErrConflict) {
 			return
 		}
 		if err == nil || ctx.Err() != nil {
-			t.Fatalf("the same swap again: %v", err)
+			t.Fatalf("repeated swap: got %v, want ErrConflict", err)
 		}
 	}
 }
 
-// proxy passes bytes on, and swallows those that come back if it is told to.
-type proxy struct {
-	url     string
-	swallow atomic.Bool
+// lossyProxy is a TCP proxy that can be set to drop responses.
+type lossyProxy struct {
+	url           string
+	dropResponses atomic.Bool
 
 	mu    sync.Mutex
 	conns []net.Conn
 }
 
-func newProxy(t *testing.T, to string) *proxy {
+func newProxy(t *testing.T, to string) *lossyProxy {
 	t.Helper()
-	l, err := net.Listen("tcp", loopback().String()+":0")
+	l, err := net.Listen("tcp", uniqueLoopback().String()+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	target := must(url.Parse(to)).Host
-	p := &proxy{url: "https://" + l.Addr().String()}
+	p := &lossyProxy{url: "https://" + l.Addr().String()}
 	var all sync.WaitGroup
 	all.Go(func() {
 		for {
@@ -171,20 +171,20 @@ func newProxy(t *testing.T, to string) *proxy {
 			p.conns = append(p.conns, in, out)
 			p.mu.Unlock()
 			all.Go(func() { _, _ = io.Copy(out, in); _ = out.Close() })
-			all.Go(func() { _, _ = io.Copy(filter{p, in}, out); _ = in.Close() })
+			all.Go(func() { _, _ = io.Copy(responseFilter{p, in}, out); _ = in.Close() })
 		}
 	})
 
 	t.Cleanup(func() {
 		_ = l.Close()
-		p.hangUp()
+		p.closeConns()
 		all.Wait()
 	})
 
 	return p
 }
 
-func (p *proxy) hangUp() {
+func (p *lossyProxy) closeConns() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.conns {
@@ -193,13 +193,13 @@ func (p *proxy) hangUp() {
 	p.conns = nil
 }
 
-type filter struct {
-	p  *proxy
+type responseFilter struct {
+	p  *lossyProxy
 	to net.Conn
 }
 
-func (f filter) Write(b []byte) (int, error) {
-	if f.p.swallow.Load() {
+func (f responseFilter) Write(b []byte) (int, error) {
+	if f.p.dropResponses.Load() {
 		return len(b), nil
 	}
 	return f.to.Write(b)

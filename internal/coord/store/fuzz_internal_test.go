@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster/clustertest"
 )
 
-// FuzzChange: whatever stands under a cluster's keys, it is read whole or not at
-// all, and never as another node's or another request's.
+// FuzzChange checks that any stored value is decoded completely or not at all, and is never
+// attributed to another node or request.
 func FuzzChange(f *testing.F) {
 	request, err := cluster.Encode(cluster.Request{SchemaVersion: 1, ID: "r1", Kind: cluster.RequestPause, By: "ann"})
 	if err != nil {
@@ -33,33 +33,33 @@ func FuzzChange(f *testing.F) {
 	}
 	s := New(nil, "shop", Options{})
 	f.Fuzz(func(t *testing.T, key string, value []byte) {
-		c, ours := s.change(Event{KV: KV{Key: "/baton/shop/" + key, Value: value, Rev: 9}})
+		c, ours := s.decodeChange(Event{KV: KV{Key: "/baton/shop/" + key, Value: value, Rev: 9}})
 		if !ours {
 			return
 		}
 		snap := Snapshot{Facts: map[cluster.NodeName]Entry[cluster.Fact]{}, Views: map[cluster.NodeName]Entry[cluster.View]{},
 			Requests: map[string]Entry[cluster.Request]{}}
 		snap.Apply(c)
-		if bad := snap.Unreadable(); (c.Err != nil) != (bad[key] != nil) || len(bad) > 1 {
-			t.Fatalf("%q: %v, and unreadable are %v", key, c.Err, bad)
+		if bad := snap.UnreadableKeys(); (c.Err != nil) != (bad[key] != nil) || len(bad) > 1 {
+			t.Fatalf("%q: error %v, but the unreadable keys are %v", key, c.Err, bad)
 		}
 		_, name, _ := strings.Cut(key, "/")
-		said := string(c.Fact.Node) + string(c.View.Observer) + c.Request.ID // the others are empty
-		if c.Err != nil && (c.Record.SchemaVersion != 0 || c.Lease.SchemaVersion != 0 || said != "") || c.Err == nil && said != name {
-			t.Fatalf("%q holding %s became %+v", key, value, c)
+		decodedName := string(c.Fact.Node) + string(c.View.Observer) + c.Request.ID // at most one of these is set
+		if c.Err != nil && (c.Record.SchemaVersion != 0 || c.Lease.SchemaVersion != 0 || decodedName != "") || c.Err == nil && decodedName != name {
+			t.Fatalf("key %q with value %s was decoded as %+v", key, value, c)
 		}
 	})
 }
 
-func TestAValueOfAnotherNameIsNotBelieved(t *testing.T) {
+func TestDecodeChange_RejectsNameMismatch(t *testing.T) {
 	s := New(nil, "shop", Options{})
 	for key, value := range map[string]string{
 		"facts/db1":   `{"schema":1,"node":"db2"}`,
 		"views/db1":   `{"schema":1,"observer":"db3"}`,
 		"requests/r1": `{"schema":1,"id":"r2","kind":"switchover"}`,
 	} {
-		c, ours := s.change(Event{KV: KV{Key: "/baton/shop/" + key, Value: []byte(value), Rev: 9}})
-		if !ours || c.Err == nil || !strings.Contains(c.Err.Error(), "damaged, or was written by hand") ||
+		c, ours := s.decodeChange(Event{KV: KV{Key: "/baton/shop/" + key, Value: []byte(value), Rev: 9}})
+		if !ours || c.Err == nil || !strings.Contains(c.Err.Error(), "corrupt or was written manually") ||
 			c.Fact.Schema+c.View.Schema+c.Request.SchemaVersion != 0 {
 			t.Errorf("%s: %+v", key, c)
 		}

@@ -27,23 +27,24 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
-// server is one member of an etcd that somebody else runs: a process of its own,
-// with a listener for clients.
-type server struct {
+// etcdServer is one member of an external etcd. It runs as a separate process and listens for
+// clients.
+type etcdServer struct {
 	Name, Dir, Client, Peer, Initial string
 	CA, Cert, Key                    string
 
 	process *exec.Cmd
 }
 
-// memberEnv makes the test binary a member instead: its value is a server.
+// memberEnv is the environment variable that makes the test binary run as an etcd member. Its value
+// is an etcdServer in JSON.
 const memberEnv = "BATON_TEST_ETCD"
 
 func TestMain(m *testing.M) {
 	if conf := os.Getenv(memberEnv); conf != "" {
-		if err := serve(conf); err != nil {
+		if err := runMember(conf); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -52,9 +53,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// serve runs a member until its standard input ends.
-func serve(conf string) error {
-	var s server
+// runMember runs an etcd member until its standard input is closed.
+func runMember(conf string) error {
+	var s etcdServer
 	if err := json.Unmarshal([]byte(conf), &s); err != nil {
 		return err
 	}
@@ -75,7 +76,7 @@ func serve(conf string) error {
 	<-e.Server.ReadyNotify()
 	fmt.Println("ready")
 	_, err = os.Stdin.Read(make([]byte, 1))
-	_ = err // that it has ended is all there is to know
+	_ = err // only the end of the input matters
 	return nil
 }
 
@@ -86,16 +87,16 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// servers starts three members and waits until they take part. They are killed
-// at the end of the test, and with it.
-func servers(t testing.TB) []*server {
+// startEtcdCluster starts three members and waits until they are ready. They are killed when the
+// test ends or the test process dies.
+func startEtcdCluster(t testing.TB) []*etcdServer {
 	t.Helper()
-	dir, addr := t.TempDir(), loopback()
-	certify(t, dir, addr)
-	var all []*server
+	dir, addr := t.TempDir(), uniqueLoopback()
+	writeCerts(t, dir, addr)
+	var all []*etcdServer
 	var initial []string
 	for i := range 3 {
-		s := &server{
+		s := &etcdServer{
 			Name:   fmt.Sprintf("etcd%d", i),
 			Client: fmt.Sprintf("https://%s:%d", addr, 5000+i),
 			Peer:   fmt.Sprintf("https://%s:%d", addr, 5100+i),
@@ -113,14 +114,14 @@ func servers(t testing.TB) []*server {
 	}
 	for i, r := range ready {
 		if !r.Scan() || r.Text() != "ready" {
-			t.Fatalf("%s does not get ready: %q %v", all[i].Name, r.Text(), r.Err())
+			t.Fatalf("%s did not become ready: %q %v", all[i].Name, r.Text(), r.Err())
 		}
 	}
 
 	return all
 }
 
-func (s *server) start(t testing.TB) *bufio.Scanner {
+func (s *etcdServer) start(t testing.TB) *bufio.Scanner {
 	t.Helper()
 	s.process = exec.Command(os.Args[0])
 	s.process.Env = append(os.Environ(), memberEnv+"="+string(must(json.Marshal(s))))
@@ -133,42 +134,42 @@ func (s *server) start(t testing.TB) *bufio.Scanner {
 	}
 	t.Cleanup(func() {
 		_ = in.Close()
-		_ = s.process.Process.Kill() // frozen or not
+		_ = s.process.Process.Kill() // also kills a frozen process
 		_ = s.process.Wait()
 	})
 	return bufio.NewScanner(out)
 }
 
-func (s *server) signal(t *testing.T, sig syscall.Signal) {
+func (s *etcdServer) signal(t *testing.T, sig syscall.Signal) {
 	t.Helper()
 	if err := s.process.Process.Signal(sig); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// freeze stops a member, and returns once none of its threads runs any more: the
-// signal alone leaves those on other processors time for an answer.
-func (s *server) freeze(t *testing.T) {
+// freeze stops a member with SIGSTOP and waits until all of its threads have stopped. Right after
+// the signal, threads on other CPUs could still send a response.
+func (s *etcdServer) freeze(t *testing.T) {
 	t.Helper()
 	s.signal(t, syscall.SIGSTOP)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for ctx := within(t, patience); !s.frozen(t); {
+	for ctx := timeoutContext(t, testTimeout); !s.isFrozen(t); {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("%s does not stop", s.Name)
+			t.Fatalf("%s did not stop", s.Name)
 		}
 	}
 }
 
-func (s *server) thaw(t *testing.T) { s.signal(t, syscall.SIGCONT) }
+func (s *etcdServer) thaw(t *testing.T) { s.signal(t, syscall.SIGCONT) }
 
-func (s *server) frozen(t *testing.T) bool {
+func (s *etcdServer) isFrozen(t *testing.T) bool {
 	t.Helper()
 	stats, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", s.process.Process.Pid))
 	if err != nil || len(stats) == 0 {
-		t.Fatalf("look at the threads of %s: %v", s.Name, err)
+		t.Fatalf("list the threads of %s: %v", s.Name, err)
 	}
 	for _, f := range stats {
 		raw, err := os.ReadFile(f)
@@ -182,14 +183,14 @@ func (s *server) frozen(t *testing.T) bool {
 	return true
 }
 
-// loopback returns an address that no other test of this host uses now: it is
-// made of this process's number.
-func loopback() netip.Addr {
+// uniqueLoopback returns a loopback address derived from the process ID, so that no other test
+// process on this host uses it.
+func uniqueLoopback() netip.Addr {
 	pid := os.Getpid()
 	return netip.AddrFrom4([4]byte{127, byte(64 + pid>>16&63), byte(pid >> 8), byte(pid)})
 }
 
-func certify(t testing.TB, dir string, addr netip.Addr) {
+func writeCerts(t testing.TB, dir string, addr netip.Addr) {
 	t.Helper()
 	ca, err := pki.NewAuthority("external", time.Now())
 	if err != nil {
@@ -207,7 +208,7 @@ func certify(t testing.TB, dir string, addr netip.Addr) {
 	}
 }
 
-func (s *server) tls(t testing.TB) *tls.Config {
+func (s *etcdServer) clientTLS(t testing.TB) *tls.Config {
 	t.Helper()
 	c, err := transport.TLSInfo{CertFile: s.Cert, KeyFile: s.Key, TrustedCAFile: s.CA}.ClientConfig()
 	if err != nil {
@@ -216,11 +217,11 @@ func (s *server) tls(t testing.TB) *tls.Config {
 	return c
 }
 
-// dial returns a backend that prefers the endpoints in that order, and does not
-// take a busy host for a silent one unless the test is about that.
-func dial(t testing.TB, s *server, silence time.Duration, endpoints ...string) *store.Etcd {
+// dial returns a backend that prefers the endpoints in the given order. Tests that do not test the
+// watch's idle timeout pass a long one, so that a busy host does not count as unresponsive.
+func dial(t testing.TB, s *etcdServer, idleTimeout time.Duration, endpoints ...string) *store.Etcd {
 	t.Helper()
-	b, err := store.Dial(store.DialOptions{Endpoints: endpoints, TLS: s.tls(t), Silence: silence})
+	b, err := store.Dial(store.DialOptions{Endpoints: endpoints, TLS: s.clientTLS(t), WatchIdleTimeout: idleTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -232,17 +233,17 @@ func dial(t testing.TB, s *server, silence time.Duration, endpoints ...string) *
 	return b
 }
 
-func TestAnExternalStore(t *testing.T) {
-	all := servers(t)
+func TestExternalEtcd(t *testing.T) {
+	all := startEtcdCluster(t)
 	rig := &storetest.Rig{}
 	for i := range all {
 		a, b, c := all[i], all[(i+1)%3], all[(i+2)%3]
-		rig.Backends = append(rig.Backends, dial(t, a, patience, a.Client, b.Client, c.Client))
+		rig.Backends = append(rig.Backends, dial(t, a, testTimeout, a.Client, b.Client, c.Client))
 	}
 	rig.Lose = func(t *testing.T) { all[1].freeze(t); all[2].freeze(t) }
 	rig.Restore = func(t *testing.T) { all[1].thaw(t); all[2].thaw(t) }
 	rig.Compact = func(ctx context.Context, rev cluster.Revision) error {
-		c, err := clientv3.New(clientv3.Config{Endpoints: []string{all[0].Client}, TLS: all[0].tls(t), Logger: zap.NewNop()})
+		c, err := clientv3.New(clientv3.Config{Endpoints: []string{all[0].Client}, TLS: all[0].clientTLS(t), Logger: zap.NewNop()})
 		if err != nil {
 			return err
 		}
@@ -252,7 +253,7 @@ func TestAnExternalStore(t *testing.T) {
 	}
 	storetest.Run(t, rig)
 
-	t.Run("a frozen endpoint costs one call", func(t *testing.T) { frozenEndpoint(t, all) })
-	t.Run("a dead endpoint costs nothing", func(t *testing.T) { deadEndpoint(t, all) })
-	t.Run("a write whose answer is lost is unknown, and has happened", func(t *testing.T) { lostAnswer(t, all) })
+	t.Run("a frozen endpoint fails at most one call", func(t *testing.T) { testFrozenEndpoint(t, all) })
+	t.Run("a dead endpoint fails no call", func(t *testing.T) { testDeadEndpoint(t, all) })
+	t.Run("a write with a lost response is applied and reported as unknown", func(t *testing.T) { testLostResponse(t, all) })
 }

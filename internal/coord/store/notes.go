@@ -10,15 +10,16 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Notes reads all notes of a kind, by name: documents that no decision rests on and that
-// this package does not understand. Watch does not report them.
+// SharedNotes returns all notes of a kind, keyed by name. Notes are documents that this package
+// does not interpret and that no failover decision depends on. Watch does not report them.
 func (s *Store) SharedNotes(ctx context.Context, kind string) (map[string][]byte, error) {
-	all, _, err := s.NotesAt(ctx, kind)
+	all, _, err := s.NotesWithRevision(ctx, kind)
 	return all, err
 }
 
-// NotesAt is Notes with the revision of the store at which they were so.
-func (s *Store) NotesAt(ctx context.Context, kind string) (map[string][]byte, cluster.Revision, error) {
+// NotesWithRevision is like SharedNotes, but also returns the store revision at which the notes
+// were read.
+func (s *Store) NotesWithRevision(ctx context.Context, kind string) (map[string][]byte, cluster.Revision, error) {
 	dir := s.key(notesDir, kind, "/")
 	kvs, at, err := s.backend.List(ctx, dir)
 	if err != nil {
@@ -31,9 +32,9 @@ func (s *Store) NotesAt(ctx context.Context, kind string) (map[string][]byte, cl
 	return all, at, nil
 }
 
-// AwaitNotes returns once a note of a kind has changed after that revision, or nobody can
-// tell: read them anew then.
-func (s *Store) AwaitNotes(ctx context.Context, kind string, after cluster.Revision) error {
+// WaitForNoteChange blocks until a note of the kind changes after the given revision, or until the
+// watch fails. In both cases the caller should read the notes again.
+func (s *Store) WaitForNoteChange(ctx context.Context, kind string, after cluster.Revision) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for events := range s.backend.Watch(ctx, s.key(notesDir, kind, "/"), after) {
@@ -47,21 +48,20 @@ func (s *Store) AwaitNotes(ctx context.Context, kind string, after cluster.Revis
 	return ctx.Err()
 }
 
-// PutNote writes a note, and in the same step forgets those whose names come first, so that
-// no more than keep are left. keep 0 keeps all.
+// PutNote writes a note. The same transaction deletes the notes whose names sort first, so that at
+// most keep notes remain. If keep is 0, no note is deleted.
 func (s *Store) PutNote(ctx context.Context, kind, name string, value []byte, keep int) error {
 	return s.putNote(ctx, nil, kind, name, value, keep)
 }
 
-// AddNote is PutNote for whoever is the first to write a note of that name. ErrLost: somebody
-// else was.
+// AddNote is like PutNote, but returns ErrConflict if a note with that name already exists.
 func (s *Store) AddNote(ctx context.Context, kind, name string, value []byte, keep int) error {
 	return s.putNote(ctx, []Guard{{s.key(notesDir, kind, "/", name), 0}}, kind, name, value, keep)
 }
 
 func (s *Store) putNote(ctx context.Context, guards []Guard, kind, name string, value []byte, keep int) error {
-	doing := func(err error) error {
-		return fmt.Errorf("write %s of the %s of %s: %w", name, kind, s.cluster, err)
+	wrap := func(err error) error {
+		return fmt.Errorf("write the note %s (%s) of cluster %s: %w", name, kind, s.cluster, err)
 	}
 	key := s.key(notesDir, kind, "/", name)
 	if value == nil {
@@ -69,42 +69,43 @@ func (s *Store) putNote(ctx context.Context, guards []Guard, kind, name string, 
 	}
 	ops := []Op{{Key: key, Value: value}}
 	if keep > 0 {
-		there, err := s.backend.Keys(ctx, s.key(notesDir, kind, "/"))
+		existing, err := s.backend.Keys(ctx, s.key(notesDir, kind, "/"))
 		if err != nil {
-			return doing(err)
+			return wrap(err)
 		}
-		there = slices.DeleteFunc(there, func(kv KV) bool { return kv.Key == key })
-		slices.SortFunc(there, func(a, b KV) int { return cmp.Compare(a.Key, b.Key) })
-		for _, old := range there[:min(max(len(there)+1-keep, 0), mostForgotten)] {
+		existing = slices.DeleteFunc(existing, func(kv KV) bool { return kv.Key == key })
+		slices.SortFunc(existing, func(a, b KV) int { return cmp.Compare(a.Key, b.Key) })
+		for _, old := range existing[:min(max(len(existing)+1-keep, 0), maxDeletesPerWrite)] {
 			ops = append(ops, Op{Key: old.Key})
 		}
 	}
 	if _, err := s.backend.Commit(ctx, guards, ops); err != nil {
-		return doing(err)
+		return wrap(err)
 	}
 	return nil
 }
 
-// TakeNote deletes a note for whoever is the first to do so. ErrLost: somebody else was.
+// ClaimNote deletes a note so that only one of several concurrent callers succeeds. The others get
+// ErrConflict.
 func (s *Store) ClaimNote(ctx context.Context, kind, name string) error {
 	key := s.key(notesDir, kind, "/", name)
-	there, err := s.backend.Get(ctx, key)
-	if err == nil && there.Rev == 0 {
-		err = ErrLost
+	existing, err := s.backend.Get(ctx, key)
+	if err == nil && existing.Rev == 0 {
+		err = ErrConflict
 	}
 	if err == nil {
-		_, err = s.backend.Commit(ctx, []Guard{{key, there.Rev}}, []Op{{Key: key}})
+		_, err = s.backend.Commit(ctx, []Guard{{key, existing.Rev}}, []Op{{Key: key}})
 	}
 	if err != nil {
-		return fmt.Errorf("take %s of the %s of %s: %w", name, kind, s.cluster, err)
+		return fmt.Errorf("claim the note %s (%s) of cluster %s: %w", name, kind, s.cluster, err)
 	}
 	return nil
 }
 
-// DeleteNote deletes a note. One that does not exist is no error.
+// DeleteNote deletes a note. It succeeds if the note does not exist.
 func (s *Store) DeleteNote(ctx context.Context, kind, name string) error {
 	if _, err := s.backend.Commit(ctx, nil, []Op{{Key: s.key(notesDir, kind, "/", name)}}); err != nil {
-		return fmt.Errorf("delete %s of the %s of %s: %w", name, kind, s.cluster, err)
+		return fmt.Errorf("delete the note %s (%s) of cluster %s: %w", name, kind, s.cluster, err)
 	}
 	return nil
 }

@@ -8,16 +8,16 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// An Entry is one value as it was read. Rev 0: it does not exist. With Err, it
-// exists and cannot be read by this build: it is damaged, or cluster.ErrNewer.
+// An Entry is a value read from the store. Rev is 0 if the key does not exist. Err is set if the
+// key exists but this build cannot decode it, because it is corrupt or has a newer format
+// (cluster.ErrNewerSchema).
 type Entry[T any] struct {
 	Value T
 	Rev   cluster.Revision
 	Err   error
 }
 
-// A Snapshot is everything that the cluster shares but its history, as it was at
-// one revision of the store.
+// A Snapshot is the shared state of the cluster, without its history, at one revision of the store.
 type Snapshot struct {
 	At       cluster.Revision
 	Record   Entry[cluster.Record]
@@ -27,9 +27,9 @@ type Snapshot struct {
 	Requests map[string]Entry[cluster.Request]
 }
 
-// Unreadable returns the keys whose values this build cannot read, below the
-// cluster's prefix, with the reason.
-func (s Snapshot) Unreadable() map[string]error {
+// UnreadableKeys returns the keys whose values this build cannot decode, with the error for each.
+// The keys are relative to the cluster's prefix.
+func (s Snapshot) UnreadableKeys() map[string]error {
 	all := map[string]error{}
 	note := func(key string, err error) {
 		if err != nil {
@@ -51,7 +51,7 @@ func (s Snapshot) Unreadable() map[string]error {
 	return all
 }
 
-// Kind says what a key holds.
+// Kind identifies the type of value that a key holds.
 type Kind string
 
 // The kinds of values that are watched.
@@ -63,15 +63,15 @@ const (
 	KindRequest Kind = "request"
 )
 
-// A Change is one value that was written or deleted. The field of its Kind is
-// set; after a deletion, or if the value cannot be read, it holds the zero value.
+// A Change describes the write or deletion of one value. The field that matches Kind holds the new
+// value. It holds the zero value after a deletion or if the value cannot be decoded.
 type Change struct {
 	Kind    Kind
-	Key     string           // below the cluster's prefix
-	Name    string           // of the node, or the request's ID; empty for record and lease
+	Key     string           // relative to the cluster's prefix
+	Name    string           // node name or request ID; empty for record and lease
 	Rev     cluster.Revision // of the write or the deletion
 	Deleted bool
-	Err     error // it was written, and this build cannot read it
+	Err     error // set if this build cannot decode the value
 
 	Record  cluster.Record
 	Lease   cluster.Lease
@@ -80,7 +80,7 @@ type Change struct {
 	Request cluster.Request
 }
 
-// Snapshot reads everything but the history.
+// Snapshot reads the shared state of the cluster, without its history.
 func (s *Store) Snapshot(ctx context.Context) (Snapshot, error) {
 	kvs, at, err := s.backend.List(ctx, s.key(recordKey), s.key(leaseKey), s.key(factsDir),
 		s.key(viewsDir), s.key(requestsDir))
@@ -94,7 +94,7 @@ func (s *Store) Snapshot(ctx context.Context) (Snapshot, error) {
 	}
 
 	for _, kv := range kvs {
-		if c, ok := s.change(Event{KV: kv}); ok {
+		if c, ok := s.decodeChange(Event{KV: kv}); ok {
 			snap.Apply(c)
 		}
 	}
@@ -103,49 +103,48 @@ func (s *Store) Snapshot(ctx context.Context) (Snapshot, error) {
 	return snap, nil
 }
 
-// Apply brings a snapshot up to a later change. One that is older than what the
-// snapshot has of its key is left out.
+// Apply updates the snapshot with a change. It ignores a change that is not newer than the
+// snapshot's entry for that key.
 func (s *Snapshot) Apply(c Change) {
 	switch c.Kind {
 	case KindRecord:
 		if c.Rev > s.Record.Rev {
-			s.Record = applied(c, c.Record)
+			s.Record = entryFromChange(c, c.Record)
 		}
 	case KindLease:
 		if c.Rev > s.Lease.Rev {
-			s.Lease = applied(c, c.Lease)
+			s.Lease = entryFromChange(c, c.Lease)
 		}
 	case KindFact:
-		applyTo(s.Facts, cluster.NodeName(c.Name), c, c.Fact)
+		applyToMap(s.Facts, cluster.NodeName(c.Name), c, c.Fact)
 	case KindView:
-		applyTo(s.Views, cluster.NodeName(c.Name), c, c.View)
+		applyToMap(s.Views, cluster.NodeName(c.Name), c, c.View)
 	case KindRequest:
-		applyTo(s.Requests, c.Name, c, c.Request)
+		applyToMap(s.Requests, c.Name, c, c.Request)
 	}
 
 	s.At = max(s.At, c.Rev)
 }
 
-func applied[T any](c Change, v T) Entry[T] {
+func entryFromChange[T any](c Change, v T) Entry[T] {
 	if c.Deleted {
 		return Entry[T]{}
 	}
 	return Entry[T]{Value: v, Rev: c.Rev, Err: c.Err}
 }
 
-func applyTo[K comparable, T any](to map[K]Entry[T], k K, c Change, v T) {
+func applyToMap[K comparable, T any](to map[K]Entry[T], k K, c Change, v T) {
 	switch {
 	case c.Rev <= to[k].Rev:
 	case c.Deleted:
 		delete(to, k)
 	default:
-		to[k] = applied(c, v)
+		to[k] = entryFromChange(c, v)
 	}
 }
 
-// change gives an event its meaning; false for a key that is none of ours, or
-// part of the history.
-func (s *Store) change(e Event) (Change, bool) {
+// decodeChange converts an event to a Change. It returns false for history keys and unknown keys.
+func (s *Store) decodeChange(e Event) (Change, bool) {
 	key, ok := strings.CutPrefix(e.Key, s.prefix)
 	if !ok {
 		return Change{}, false
@@ -166,15 +165,15 @@ func (s *Store) change(e Event) (Change, bool) {
 	case nested && dir+"/" == factsDir:
 		c.Kind = KindFact
 		decodeInto(&c, e, &c.Fact, cluster.DecodeFact)
-		isOf(&c, string(c.Fact.Node), &c.Fact)
+		checkNameMatchesKey(&c, string(c.Fact.Node), &c.Fact)
 	case nested && dir+"/" == viewsDir:
 		c.Kind = KindView
 		decodeInto(&c, e, &c.View, cluster.DecodeView)
-		isOf(&c, string(c.View.Observer), &c.View)
+		checkNameMatchesKey(&c, string(c.View.Observer), &c.View)
 	case nested && dir+"/" == requestsDir:
 		c.Kind = KindRequest
 		decodeInto(&c, e, &c.Request, cluster.DecodeRequest)
-		isOf(&c, c.Request.ID, &c.Request)
+		checkNameMatchesKey(&c, c.Request.ID, &c.Request)
 	default:
 		return Change{}, false
 	}
@@ -186,23 +185,23 @@ func decodeInto[T any](c *Change, e Event, to *T, decode func([]byte) (T, error)
 	if e.Deleted {
 		return
 	}
-	decoded := entry(e.KV, decode)
+	decoded := decodeEntry(e.KV, decode)
 	*to, c.Err = decoded.Value, decoded.Err
 }
 
-// isOf refuses a value that names another than its key does: a request would be
-// carried out again and again, for it is deleted by its name.
-func isOf[T any](c *Change, name string, v *T) {
+// checkNameMatchesKey rejects a value whose name differs from the name in its key. Such a request
+// would be executed repeatedly, because requests are deleted by name.
+func checkNameMatchesKey[T any](c *Change, name string, v *T) {
 	if c.Deleted || c.Err != nil || name == c.Name {
 		return
 	}
 	var none T
-	*v, c.Err = none, fmt.Errorf("%s at revision %d names %q: it is damaged, or was written by hand", c.Key, c.Rev, name)
+	*v, c.Err = none, fmt.Errorf("%s at revision %d contains the mismatched name %q: the value is corrupt or was written manually", c.Key, c.Rev, name)
 }
 
-// entry decodes what a key holds. A value that cannot be read is left zero, so
-// that nobody acts on half of it.
-func entry[T any](kv KV, decode func([]byte) (T, error)) Entry[T] {
+// decodeEntry decodes the value of a key. If decoding fails, the value is left zero, so that no
+// caller acts on a partly decoded value.
+func decodeEntry[T any](kv KV, decode func([]byte) (T, error)) Entry[T] {
 	if kv.Rev == 0 {
 		return Entry[T]{}
 	}

@@ -12,19 +12,19 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-func TestALookAtTheStoreWritesNothingAndFindsAlarms(t *testing.T) {
-	all := servers(t)
-	b, c := dial(t, all[0], patience, all[0].Client, all[1].Client, all[2].Client), owner(t, all[0])
-	ctx := within(t, patience)
+func TestStatus_WritesNothingAndReportsAlarms(t *testing.T) {
+	all := startEtcdCluster(t)
+	b, c := dial(t, all[0], testTimeout, all[0].Client, all[1].Client, all[2].Client), adminClient(t, all[0])
+	ctx := timeoutContext(t, testTimeout)
 
 	// Members that have just started write a few entries of their own.
-	const looks = 50
+	const polls = 50
 	before := must(c.Status(ctx, all[0].Client))
-	for range looks {
+	for range polls {
 		must(b.Status(ctx))
 	}
-	if grown := must(c.Status(ctx, all[0].Client)).RaftIndex - before.RaftIndex; grown >= looks/2 {
-		t.Errorf("in %d looks the store's log has grown by %d entries", looks, grown)
+	if grown := must(c.Status(ctx, all[0].Client)).RaftIndex - before.RaftIndex; grown >= polls/2 {
+		t.Errorf("%d Status calls added %d entries to the Raft log", polls, grown)
 	}
 
 	must(pb.NewMaintenanceClient(c.ActiveConnection()).Alarm(ctx, &pb.AlarmRequest{
@@ -34,22 +34,22 @@ func TestALookAtTheStoreWritesNothingAndFindsAlarms(t *testing.T) {
 	}
 }
 
-func TestALookAtTheStoreUsesTheConnectionsThatThereAre(t *testing.T) {
-	all := servers(t)
+func TestStatus_ReusesConnections(t *testing.T) {
+	all := startEtcdCluster(t)
 	var made atomic.Int64
 	b := must(store.Dial(store.DialOptions{
-		Endpoints: []string{all[0].Client, all[1].Client, all[2].Client}, TLS: all[0].tls(t),
+		Endpoints: []string{all[0].Client, all[1].Client, all[2].Client}, TLS: all[0].clientTLS(t),
 		Dialer: func(ctx context.Context, address string) (net.Conn, error) {
 			made.Add(1)
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
 		}}))
 	defer b.Close()
 
-	const looks = 20
-	for range looks {
-		must(b.Status(within(t, patience)))
+	const polls = 20
+	for range polls {
+		must(b.Status(timeoutContext(t, testTimeout)))
 	}
-	if n := made.Load(); n < int64(len(all)) || n >= looks {
-		t.Errorf("%d looks at %d members made %d connections", looks, len(all), n)
+	if n := made.Load(); n < int64(len(all)) || n >= polls {
+		t.Errorf("%d Status calls on %d members opened %d connections", polls, len(all), n)
 	}
 }

@@ -1,13 +1,11 @@
-// Package store answers: what has the cluster agreed on, and may I change it?
-// It reads the shared values of one cluster as types, writes them under guards,
-// and tells when they change. With its sub-package embed it is the only package
-// that knows etcd.
+// Package store provides typed access to the shared state of one cluster: reads, compare-and-swap
+// writes and watches. It and its subpackage embed are the only packages that use etcd for that
+// state.
 //
-// It never decides anything, keeps no copy of what it read, and compares no
-// clocks. The one rule: a write that others rely on (the record, the lease) goes
-// in only as a compare on revisions and a put in one transaction, and whoever
-// asked for it learns whether it surely happened (no error), surely did not
-// (ErrLost and others) or may have happened (ErrUnknown).
+// It makes no decisions, caches nothing and compares no clocks. A value that other nodes rely on
+// (the record, the lease) is written only in a transaction that compares revisions. The caller
+// always learns whether the write was applied (no error), was not applied (ErrConflict and other
+// errors), or may have been applied (ErrOutcomeUnknown).
 package store
 
 import (
@@ -20,22 +18,20 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// KeepHistory is how many epochs of history the store keeps if Options does not
-// say otherwise.
+// KeepHistory is the default number of epochs of history that the store retains.
 const KeepHistory = 100
 
-// Options are the details of a Store; the zero value is good.
+// Options configures a Store. The zero value selects the defaults.
 type Options struct {
-	// KeepHistory is how many epochs of history are kept, the newest ones; 0
-	// means the constant of that name.
+	// KeepHistory is the number of most recent epochs whose history is retained. Zero means the
+	// constant KeepHistory.
 	KeepHistory int
-	// Backlog is how many changes a watch holds for a slow reader before it
-	// gives up on them and lists everything anew; 0 means 1024.
-	Backlog int
+	// WatchBacklog is how many changes a watch buffers for a slow reader before it discards them
+	// and sends a new snapshot. Zero means 1024.
+	WatchBacklog int
 }
 
-// A Store is the typed view of one cluster's values. It may be used by several
-// goroutines at once.
+// A Store provides typed access to the values of one cluster. It is safe for concurrent use.
 type Store struct {
 	backend Backend
 	cluster string
@@ -43,13 +39,13 @@ type Store struct {
 	opts    Options
 }
 
-// New returns the view of that cluster's values in a backend.
+// New returns a Store for the named cluster on backend b.
 func New(b Backend, cluster string, o Options) *Store {
-	o.KeepHistory, o.Backlog = cmp.Or(o.KeepHistory, KeepHistory), cmp.Or(o.Backlog, 1024)
+	o.KeepHistory, o.WatchBacklog = cmp.Or(o.KeepHistory, KeepHistory), cmp.Or(o.WatchBacklog, 1024)
 	return &Store{backend: b, cluster: cluster, prefix: "/baton/" + cluster + "/", opts: o}
 }
 
-// The keys of a cluster, below its prefix (docs/dev/design.md, What the store holds).
+// Keys of a cluster, relative to its prefix. See docs/dev/design.md.
 const (
 	recordKey   = "record"
 	leaseKey    = "lease"
@@ -66,21 +62,22 @@ func historyKey(epoch cluster.Epoch, node cluster.NodeName) string {
 	return historyDir + strconv.FormatUint(uint64(epoch), 10) + "/" + string(node)
 }
 
-// SwapRecord replaces the record of revision prev by next and deletes the
-// requests that it carries out, all in one step. prev 0 creates the first
-// record. lease, if not nil, is what the lease key's revision must still be, so
-// that a renewal which the caller has not seen makes the swap fail.
+// SwapRecord replaces the record at revision prev with next, and in the same transaction deletes
+// the requests that next executes. If prev is 0, it creates the first record. If lease is not nil,
+// the lease key must still be at that revision, so that a renewal that the caller has not seen
+// makes the swap fail.
 //
-// Errors: ErrLost if another's change won; ErrUnknown if it may have been
-// swapped; ErrNoQuorum, ErrNoSpace.
+// It returns ErrConflict if a concurrent write won, and ErrOutcomeUnknown if the swap may have been
+// applied. It can also return ErrNoQuorum and ErrNoSpace.
 func (s *Store) SwapRecord(ctx context.Context, prev cluster.Revision, lease *cluster.Revision, next cluster.Record,
 	done ...string) (cluster.Revision, error) {
 	return s.swap(ctx, prev, lease, next, nil, done)
 }
 
-// SwapKeepers replaces the record, when other nodes or another agent keep the lease from now on, and writes
-// the lease key, which must still be at that revision, in the same step: both have the revision that it returns.
-func (s *Store) SwapKeepers(ctx context.Context, prev, lease cluster.Revision, next cluster.Record,
+// SwapRecordAndLease replaces the record and writes the lease key in one transaction. It is used
+// when the lease voters or the agent that holds the lease change. The lease key must still be at
+// revision lease. Afterwards both keys have the returned revision.
+func (s *Store) SwapRecordAndLease(ctx context.Context, prev, lease cluster.Revision, next cluster.Record,
 	key cluster.Lease) (cluster.Revision, error) {
 	b, err := cluster.Encode(key)
 	if err != nil {
@@ -110,17 +107,16 @@ func (s *Store) swap(ctx context.Context, prev cluster.Revision, lease *cluster.
 	return rev, nil
 }
 
-// RenewLease puts the lease, if the record is still at that revision, and
-// returns the lease's new revision. It is one transaction; a renewal that comes
-// twice does no harm. Errors as of SwapRecord: ErrLost means that the record has
-// changed.
+// RenewLease writes the lease if the record is still at the given revision, and returns the new
+// revision of the lease. It is a single transaction, and repeating it is harmless. It returns the
+// same errors as SwapRecord; ErrConflict means that the record has changed.
 func (s *Store) RenewLease(ctx context.Context, record cluster.Revision,
 	lease cluster.Lease) (cluster.Revision, error) {
 	return s.putLease(ctx, lease, Guard{s.key(recordKey), record})
 }
 
-// TakeLease is RenewLease, if the lease key is still at that revision, too.
-func (s *Store) TakeLease(ctx context.Context, record, key cluster.Revision,
+// AcquireLease is like RenewLease, but also requires that the lease key is still at revision key.
+func (s *Store) AcquireLease(ctx context.Context, record, key cluster.Revision,
 	lease cluster.Lease) (cluster.Revision, error) {
 	return s.putLease(ctx, lease, Guard{s.key(recordKey), record}, Guard{s.key(leaseKey), key})
 }
@@ -137,14 +133,14 @@ func (s *Store) putLease(ctx context.Context, lease cluster.Lease, guards ...Gua
 	return rev, nil
 }
 
-// ReadLease reads the lease through a majority of the store: whoever gets an
-// answer knows that the store was not silent when it asked.
+// ReadLease reads the lease through a quorum of the store. A successful read therefore also proves
+// that the store was available at that time.
 func (s *Store) ReadLease(ctx context.Context) (Entry[cluster.Lease], error) {
 	kv, err := s.backend.Get(ctx, s.key(leaseKey))
 	if err != nil {
 		return Entry[cluster.Lease]{}, fmt.Errorf("read the lease of %s: %w", s.cluster, err)
 	}
-	return entry(kv, cluster.DecodeLease), nil
+	return decodeEntry(kv, cluster.DecodeLease), nil
 }
 
 // PutFact writes a node's fact.
@@ -157,34 +153,34 @@ func (s *Store) PutView(ctx context.Context, v cluster.View) (cluster.Revision, 
 	return put(ctx, s, viewsDir+string(v.Observer), v)
 }
 
-// ForgetNode deletes what a node has written of itself and of the others.
-func (s *Store) ForgetNode(ctx context.Context, n cluster.NodeName) error {
+// DeleteNodeState deletes the fact and the view of a node.
+func (s *Store) DeleteNodeState(ctx context.Context, n cluster.NodeName) error {
 	ops := []Op{{Key: s.key(factsDir, string(n))}, {Key: s.key(viewsDir, string(n))}}
 	if _, err := s.backend.Commit(ctx, nil, ops); err != nil {
-		return fmt.Errorf("forget what %s has said: %w", n, err)
+		return fmt.Errorf("delete the fact and view of %s: %w", n, err)
 	}
 	return nil
 }
 
-// PutRequest writes a new request; ErrLost if one of its ID exists already.
+// PutRequest writes a new request. It returns ErrConflict if a request with the same ID exists.
 func (s *Store) PutRequest(ctx context.Context, q cluster.Request) (cluster.Revision, error) {
 	return put(ctx, s, requestsDir+q.ID, q, Guard{s.key(requestsDir, q.ID), 0})
 }
 
-// AnswerRequest replaces a request by one that carries its refusal; ErrLost if
-// it is gone meanwhile, because somebody withdrew it or carried it out.
-func (s *Store) AnswerRequest(ctx context.Context, q cluster.Request) (cluster.Revision, error) {
-	asked, err := s.backend.Get(ctx, s.key(requestsDir, q.ID))
-	if err == nil && asked.Rev == 0 {
-		err = fmt.Errorf("%w: the request is gone", ErrLost)
+// UpdateRequest replaces a stored request with q, which carries the reason why it was rejected. It
+// returns ErrConflict if the request has been withdrawn or executed in the meantime.
+func (s *Store) UpdateRequest(ctx context.Context, q cluster.Request) (cluster.Revision, error) {
+	existing, err := s.backend.Get(ctx, s.key(requestsDir, q.ID))
+	if err == nil && existing.Rev == 0 {
+		err = fmt.Errorf("%w: the request no longer exists", ErrConflict)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("answer request %s of %s: %w", q.ID, s.cluster, err)
+		return 0, fmt.Errorf("update request %s of %s: %w", q.ID, s.cluster, err)
 	}
-	return put(ctx, s, requestsDir+q.ID, q, Guard{asked.Key, asked.Rev})
+	return put(ctx, s, requestsDir+q.ID, q, Guard{existing.Key, existing.Rev})
 }
 
-// DeleteRequest deletes a request. One that does not exist is no error.
+// DeleteRequest deletes a request. It succeeds if the request does not exist.
 func (s *Store) DeleteRequest(ctx context.Context, id string) error {
 	if _, err := s.backend.Commit(ctx, nil, []Op{{Key: s.key(requestsDir, id)}}); err != nil {
 		return fmt.Errorf("delete request %s of %s: %w", id, s.cluster, err)

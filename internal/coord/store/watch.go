@@ -8,142 +8,139 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// How a watch comes back after it broke.
+// Timing of a watch's recovery after a failure.
 const (
-	listFor   = 2 * time.Second       // deadline of one listing
-	pauseFrom = 20 * time.Millisecond // between two listings that did not succeed
-	pauseTo   = time.Second
+	listTimeout    = 2 * time.Second       // for one snapshot read
+	minListBackoff = 20 * time.Millisecond // between failed snapshot reads
+	maxListBackoff = time.Second
 )
 
-// errSlow says that a reader did not take changes for so long that they were
-// not kept.
-var errSlow = errors.New("the reader of the watch was too slow")
+// errSlowReader means that changes were discarded because the reader did not receive them in time.
+var errSlowReader = errors.New("the reader of the watch was too slow")
 
-// A Batch is what a watch has to say. Exactly one of Snapshot, Changes and Err
-// is set.
+// A Batch is one notification from a watch. Exactly one of Snapshot, Changes and Err is set.
 type Batch struct {
-	// Changes are what happened, oldest first.
+	// Changes lists the changes, oldest first.
 	Changes []Change
-	// Snapshot is everything there is now, the reader's to keep: changes before
-	// it may have been left out, and what it does not have is gone.
+	// Snapshot is the complete current state, and the reader owns it. Earlier changes may have been
+	// skipped. A key that is missing from it has been deleted.
 	Snapshot *Snapshot
-	// Why is the reason for a Snapshot: ErrCompacted, an interruption, a slow
-	// reader. Nil for the first one of a watch that was asked for everything.
-	Why error
-	// Err says that the watch is interrupted: until the next batch, changes are
-	// not seen.
+	// Reason is why a Snapshot was sent: ErrCompacted, an interruption or a slow reader. It is nil
+	// for the initial snapshot of a watch that starts at revision 0.
+	Reason error
+	// Err means that the watch is interrupted. Changes are not observed until the next batch.
 	Err error
 }
 
-func (b Batch) empty() bool { return b.Changes == nil && b.Snapshot == nil && b.Err == nil }
+func (b Batch) isEmpty() bool { return b.Changes == nil && b.Snapshot == nil && b.Err == nil }
 
-// Watch reports changes of everything but the history after that revision,
-// until ctx ends; then it closes the channel. after 0: begin with a snapshot.
+// Watch reports changes to the shared state, without the history, after the given revision. It
+// closes the channel when ctx is done. If after is 0, the first batch is a snapshot.
 //
-// What happens in one step of the store comes in one batch. If the watch cannot
-// go on where it was, because the store has forgotten, the connection broke or
-// the reader was too slow, it lists everything and says so.
+// The changes of one transaction arrive in one batch. If the watch cannot resume, because the
+// revision was compacted, the connection broke or the reader was too slow, it sends a new snapshot
+// with the reason.
 func (s *Store) Watch(ctx context.Context, after cluster.Revision) <-chan Batch {
-	w := &watch{store: s, at: after, out: make(chan Batch)}
+	w := &watcher{store: s, revision: after, out: make(chan Batch)}
 	go w.run(ctx)
 	return w.out
 }
 
-// watch is the state of one Watch; its goroutine owns it.
-type watch struct {
-	store *Store
-	at    cluster.Revision // everything up to here has been taken in
-	out   chan Batch
-	next  Batch // for the reader, once it asks
+// watcher holds the state of one Watch call. Only its goroutine accesses it.
+type watcher struct {
+	store    *Store
+	revision cluster.Revision // all changes up to this revision have been received
+	out      chan Batch
+	pending  Batch // waits until the reader receives it
 }
 
-func (w *watch) run(ctx context.Context) {
+func (w *watcher) run(ctx context.Context) {
 	defer close(w.out)
-	if w.at == 0 {
-		w.list(ctx, nil)
+	if w.revision == 0 {
+		w.relist(ctx, nil)
 	}
 	for ctx.Err() == nil {
-		why := w.follow(ctx)
-		w.list(ctx, why)
+		why := w.forwardChanges(ctx)
+		w.relist(ctx, why)
 	}
 }
 
-// follow hands on changes until the stream breaks, and says why it did.
-func (w *watch) follow(ctx context.Context) error {
+// forwardChanges sends changes to the reader until the stream breaks, and returns the cause.
+func (w *watcher) forwardChanges(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	in := w.store.backend.Watch(ctx, w.store.prefix, w.at)
+	in := w.store.backend.Watch(ctx, w.store.prefix, w.revision)
 	for {
 		var out chan<- Batch
-		if !w.next.empty() {
+		if !w.pending.isEmpty() {
 			out = w.out
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case out <- w.next:
-			w.next = Batch{}
+		case out <- w.pending:
+			w.pending = Batch{}
 		case events, ok := <-in:
 			if !ok {
-				return errors.New("the stream ended")
+				return errors.New("the watch stream ended")
 			}
 			if events.Err != nil {
 				return events.Err
 			}
-			if !w.take(events) {
-				return errSlow
+			if !w.addEvents(events) {
+				return errSlowReader
 			}
 		}
 	}
 }
 
-// take adds changes to what the reader gets next. It reports false if there are
-// more of them than a watch keeps.
-func (w *watch) take(events Events) bool {
-	w.at = max(w.at, events.At)
+// addEvents adds changes to the pending batch. It returns false if the batch exceeds the backlog
+// limit.
+func (w *watcher) addEvents(events EventBatch) bool {
+	w.revision = max(w.revision, events.At)
 	for _, e := range events.Changes {
-		c, ok := w.store.change(e)
+		c, ok := w.store.decodeChange(e)
 		switch {
 		case !ok:
-		case w.next.Snapshot != nil:
-			w.next.Snapshot.Apply(c)
+		case w.pending.Snapshot != nil:
+			w.pending.Snapshot.Apply(c)
 		default:
-			w.next.Changes = append(w.next.Changes, c)
+			w.pending.Changes = append(w.pending.Changes, c)
 		}
 	}
-	return len(w.next.Changes) <= w.store.opts.Backlog
+	return len(w.pending.Changes) <= w.store.opts.WatchBacklog
 }
 
-// list reads everything, however long that takes. What the reader has not taken
-// yet is in it.
-func (w *watch) list(ctx context.Context, why error) {
-	for pause := pauseFrom; ctx.Err() == nil; pause = min(2*pause, pauseTo) {
+// relist reads a snapshot and retries until it succeeds or ctx is done. The snapshot replaces the
+// pending batch, whose changes it includes.
+func (w *watcher) relist(ctx context.Context, why error) {
+	for pause := minListBackoff; ctx.Err() == nil; pause = min(2*pause, maxListBackoff) {
 		snap, err := w.snapshot(ctx)
 		if err == nil {
-			w.at = snap.At
-			w.next = Batch{Snapshot: &snap, Why: why}
+			w.revision = snap.At
+			w.pending = Batch{Snapshot: &snap, Reason: why}
 			return
 		}
-		if pause == pauseFrom {
-			w.next = Batch{Err: errors.Join(why, err)}
+		if pause == minListBackoff {
+			w.pending = Batch{Err: errors.Join(why, err)}
 		}
 		w.wait(ctx, pause)
 	}
 }
 
-func (w *watch) snapshot(ctx context.Context) (Snapshot, error) {
-	ctx, cancel := context.WithTimeout(ctx, listFor)
+func (w *watcher) snapshot(ctx context.Context) (Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	return w.store.Snapshot(ctx)
 }
 
-// wait lets time pass and gives the reader what there is for it meanwhile.
-func (w *watch) wait(ctx context.Context, d time.Duration) {
+// wait waits for d, and meanwhile delivers the pending batch if the reader is ready.
+func (w *watcher) wait(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	for {
 		var out chan<- Batch
-		if !w.next.empty() {
+		if !w.pending.isEmpty() {
 			out = w.out
 		}
 		select {
@@ -151,8 +148,8 @@ func (w *watch) wait(ctx context.Context, d time.Duration) {
 			return
 		case <-timer.C:
 			return
-		case out <- w.next:
-			w.next = Batch{}
+		case out <- w.pending:
+			w.pending = Batch{}
 		}
 	}
 }

@@ -44,5 +44,5 @@ func fillsUp(ctx context.Context, cfg *config.Config) (string, error) {
 		return "", err
 	}
 	defer etcd.Close()
-	return store.NewUpkeep(etcd).Fills(ctx)
+	return store.NewCompactor(etcd).CheckGrowth(ctx)
 }

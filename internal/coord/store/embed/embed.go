@@ -135,7 +135,7 @@ func (m *Member) start(ctx context.Context) error {
 	}
 
 	m.client = v3client.New(m.etcd.Server)
-	m.backend = store.Local(m.client, m.probe)
+	m.backend = store.NewLocal(m.client, m.probe)
 	return nil
 }
 

@@ -149,7 +149,7 @@ func (n *nodes) goesOn(name cluster.NodeName) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		_, err := n.members[name].Backend().Commit(ctx, nil, []store.Op{{Key: "without-w1", Value: []byte("x")}})
-		if err != nil && !errors.Is(err, store.ErrUnknown) {
+		if err != nil && !errors.Is(err, store.ErrOutcomeUnknown) {
 			n.t.Errorf("a write while nobody leads: %v", err)
 		}
 		return err
@@ -170,7 +170,7 @@ func TestAFrozenLeaderIsReplacedAndComesBack(t *testing.T) {
 	}
 	n.goesOn("db1")
 	st, err := n.members["db1"].Backend().Status(within(t, 5*time.Second))
-	if err != nil || st.Healthy() != 2 || st.Leader == "w1" {
+	if err != nil || st.HealthyVoters() != 2 || st.Leader == "w1" {
 		t.Errorf("status: %+v, %v", st, err)
 	}
 	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {
@@ -180,7 +180,7 @@ func TestAFrozenLeaderIsReplacedAndComesBack(t *testing.T) {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
 		st, err := n.members["db1"].Backend().Status(ctx)
-		if err == nil && st.Healthy() != 3 {
+		if err == nil && st.HealthyVoters() != 3 {
 			err = fmt.Errorf("%+v", st.Members)
 		}
 		return err

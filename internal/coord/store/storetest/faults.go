@@ -18,7 +18,7 @@ func statusOfAll(t *testing.T, r *Rig) {
 			if err != nil {
 				return err
 			}
-			if s.Leader == "" || s.Healthy() != 3 || len(s.Members) != 3 || len(s.Alarms) != 0 {
+			if s.Leader == "" || s.HealthyVoters() != 3 || len(s.Members) != 3 || len(s.Alarms) != 0 {
 				return fmt.Errorf("%+v", s)
 			}
 			return nil
@@ -90,10 +90,10 @@ func quorumLost(t *testing.T, r *Rig) {
 		go func() { over <- do(ctx) }()
 		select {
 		case err := <-over:
-			if !errors.Is(err, store.ErrNoQuorum) || errors.Is(err, store.ErrLost) {
+			if !errors.Is(err, store.ErrNoQuorum) || errors.Is(err, store.ErrConflict) {
 				t.Errorf("%s: %v", name, err)
 			}
-			if !write && errors.Is(err, store.ErrUnknown) {
+			if !write && errors.Is(err, store.ErrOutcomeUnknown) {
 				t.Errorf("%s: nobody asks whether a read has happened: %v", name, err)
 			}
 			return err
@@ -117,7 +117,7 @@ func quorumLost(t *testing.T, r *Rig) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	st, err := r.Backends[0].Status(ctx)
 	cancel()
-	if err != nil || len(st.Members) != 3 || st.Healthy() != 1 {
+	if err != nil || len(st.Members) != 3 || st.HealthyVoters() != 1 {
 		t.Errorf("status without a majority: %+v, %v", st, err)
 	}
 
@@ -132,7 +132,7 @@ func quorumLost(t *testing.T, r *Rig) {
 		return err
 	})
 	switch happened := now.Rev != rev; {
-	case happened && !errors.Is(swapped, store.ErrUnknown):
+	case happened && !errors.Is(swapped, store.ErrOutcomeUnknown):
 		t.Errorf("the swap has happened, and was said not to have: %v", swapped)
 	case happened && now.Value.Epoch != 2:
 		t.Errorf("the record is %+v", now)

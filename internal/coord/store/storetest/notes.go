@@ -26,7 +26,7 @@ func notes(t *testing.T, r *Rig) {
 	must(s.DeleteNote(ctx, "actions", "nobody's"))
 	must(s.PutNote(ctx, "planned", "x", []byte("once"), 0))
 	must(s.ClaimNote(ctx, "planned", "x"))
-	if err := r.store(t, 1, store.Options{}).ClaimNote(ctx, "planned", "x"); !errors.Is(err, store.ErrLost) {
+	if err := r.store(t, 1, store.Options{}).ClaimNote(ctx, "planned", "x"); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("a note that was taken is taken again: %v", err)
 	}
 
@@ -38,18 +38,18 @@ func notes(t *testing.T, r *Rig) {
 	}
 
 	must(s.AddNote(ctx, "settings", "1", []byte("first"), 0))
-	if err := r.store(t, 1, store.Options{}).AddNote(ctx, "settings", "1", []byte("second"), 0); !errors.Is(err, store.ErrLost) {
+	if err := r.store(t, 1, store.Options{}).AddNote(ctx, "settings", "1", []byte("second"), 0); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("a note that is there is added again: %v", err)
 	}
-	there, at, err := s.NotesAt(ctx, "settings")
+	there, at, err := s.NotesWithRevision(ctx, "settings")
 	must(err)
 	if string(there["1"]) != "first" {
 		t.Errorf("the note is %q", there["1"])
 	}
 	changed := make(chan error, 1)
-	go func() { changed <- s.AwaitNotes(ctx, "settings", at) }()
+	go func() { changed <- s.WaitForNoteChange(ctx, "settings", at) }()
 	must(s.PutNote(ctx, "tokens", "b", nil, 0)) // of another kind
 	must(s.AddNote(ctx, "settings", "2", nil, 0))
 	must(<-changed)
-	must(s.AwaitNotes(ctx, "settings", at)) // it has changed already
+	must(s.WaitForNoteChange(ctx, "settings", at)) // it has changed already
 }

@@ -181,7 +181,7 @@ func (r *reader) until(what string, enough func() bool) {
 func (r *reader) take(b store.Batch) {
 	if b.Snapshot != nil {
 		r.seen = *b.Snapshot
-		r.why = append(r.why, b.Why)
+		r.why = append(r.why, b.Reason)
 	}
 	for _, c := range b.Changes {
 		r.seen.Apply(c)

@@ -96,7 +96,7 @@ func watchFromNothing(t *testing.T, r *Rig) {
 	in := s[1].Watch(t.Context(), 0)
 	select {
 	case b := <-in:
-		if b.Snapshot == nil || b.Why != nil || b.Snapshot.Record.Rev != rev {
+		if b.Snapshot == nil || b.Reason != nil || b.Snapshot.Record.Rev != rev {
 			t.Fatalf("it begins with %+v", b)
 		}
 	case <-time.After(patience):
@@ -139,7 +139,7 @@ func watchCompacted(t *testing.T, r *Rig) {
 }
 
 func watchSlow(t *testing.T, r *Rig) {
-	s := r.store(t, 0, store.Options{Backlog: 10})
+	s := r.store(t, 0, store.Options{WatchBacklog: 10})
 	ctx := within(t)
 	rev := must(t)(s.SwapRecord(ctx, 0, nil, record(1)))
 	must(t)(s.PutRequest(ctx, request("gone")))

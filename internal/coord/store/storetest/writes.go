@@ -30,7 +30,7 @@ func oneSwapWins(t *testing.T, r *Rig) {
 				case err == nil:
 					won.Add(1)
 					winner.Store(int64(got)<<8 | int64(i))
-				case errors.Is(err, store.ErrLost) && !errors.Is(err, store.ErrUnknown):
+				case errors.Is(err, store.ErrConflict) && !errors.Is(err, store.ErrOutcomeUnknown):
 					lost.Add(1)
 				default:
 					t.Error(err)
@@ -53,7 +53,7 @@ func oneSwapWins(t *testing.T, r *Rig) {
 func renewalIsGuarded(t *testing.T, r *Rig) {
 	s := r.stores(t)
 	ctx := within(t)
-	if _, err := s[0].RenewLease(ctx, 7, lease(1)); !errors.Is(err, store.ErrLost) {
+	if _, err := s[0].RenewLease(ctx, 7, lease(1)); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("a lease without a record: %v", err)
 	}
 	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, record(1)))
@@ -64,7 +64,7 @@ func renewalIsGuarded(t *testing.T, r *Rig) {
 	}
 	must(t)(s[1].SwapRecord(ctx, rev, nil, record(2)))
 	_, err := s[0].RenewLease(ctx, rev, lease(3))
-	if !errors.Is(err, store.ErrLost) || errors.Is(err, store.ErrUnknown) {
+	if !errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrOutcomeUnknown) {
 		t.Errorf("the record has changed, and the renewal: %v", err)
 	}
 	got, err := s[0].ReadLease(ctx)
@@ -81,7 +81,7 @@ func swapIsGuardedByLease(t *testing.T, r *Rig) {
 	seen := must(t)(s[0].RenewLease(ctx, rev, lease(1)))
 	unseen := must(t)(s[0].RenewLease(ctx, rev, lease(2)))
 	for _, guard := range []cluster.Revision{none, seen} {
-		if _, err := s[1].SwapRecord(ctx, rev, &guard, record(2)); !errors.Is(err, store.ErrLost) {
+		if _, err := s[1].SwapRecord(ctx, rev, &guard, record(2)); !errors.Is(err, store.ErrConflict) {
 			t.Errorf("guarded by lease revision %d, which is %d: %v", guard, unseen, err)
 		}
 	}
@@ -97,7 +97,7 @@ func swapDeletesRequests(t *testing.T, r *Rig) {
 	for _, id := range []string{"one", "two", "three"} {
 		must(t)(s[0].PutRequest(ctx, request(id)))
 	}
-	if _, err := s[0].SwapRecord(ctx, 99, nil, record(1), "one"); !errors.Is(err, store.ErrLost) {
+	if _, err := s[0].SwapRecord(ctx, 99, nil, record(1), "one"); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("a swap from nowhere: %v", err)
 	}
 	must(t)(s[1].SwapRecord(ctx, 0, nil, record(1), "one", "three", "never-asked"))
@@ -111,12 +111,12 @@ func requests(t *testing.T, r *Rig) {
 	s := r.stores(t)
 	ctx := within(t)
 	must(t)(s[0].PutRequest(ctx, request("one")))
-	if _, err := s[1].PutRequest(ctx, request("one")); !errors.Is(err, store.ErrLost) {
+	if _, err := s[1].PutRequest(ctx, request("one")); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("the same ID twice: %v", err)
 	}
 	refused := request("one")
 	refused.Refused = "not now"
-	must(t)(s[1].AnswerRequest(ctx, refused))
+	must(t)(s[1].UpdateRequest(ctx, refused))
 	if got := snap(t, s[2]).Requests["one"]; got.Value.Refused != "not now" {
 		t.Errorf("the answer is %+v", got)
 	}
@@ -126,7 +126,7 @@ func requests(t *testing.T, r *Rig) {
 		}
 	}
 
-	if _, err := s[1].AnswerRequest(ctx, refused); !errors.Is(err, store.ErrLost) {
+	if _, err := s[1].UpdateRequest(ctx, refused); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("an answer to a request that was withdrawn: %v", err)
 	}
 	if got := snap(t, s[2]).Requests; len(got) != 0 {
@@ -188,7 +188,7 @@ func unreadable(t *testing.T, r *Rig) {
 	w.until("the last fact", func() bool { return w.seen.Facts["db3"].Rev == last })
 	for name, got := range map[string]store.Snapshot{"listed": snap(t, s[2]), "watched": w.seen} {
 		var keys []string
-		for key := range got.Unreadable() {
+		for key := range got.UnreadableKeys() {
 			keys = append(keys, key)
 		}
 		slices.Sort(keys)
@@ -203,7 +203,7 @@ func unreadable(t *testing.T, r *Rig) {
 			t.Errorf("%s: facts %+v", name, got.Facts)
 		}
 	}
-	if _, err := s[0].SwapRecord(ctx, rev, nil, record(2)); !errors.Is(err, store.ErrLost) {
+	if _, err := s[0].SwapRecord(ctx, rev, nil, record(2)); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("the newer record was overwritten: %v", err)
 	}
 	if got, err := s[0].ReadLease(ctx); err != nil || got.Err == nil || got.Rev == 0 {

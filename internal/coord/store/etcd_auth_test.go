@@ -10,10 +10,11 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-// TestAStoreThatKnowsUsersIsLoggedInAt by name and password, again once the token is over.
-func TestAStoreThatKnowsUsersIsLoggedInAt(t *testing.T) {
-	all := servers(t)
-	c := owner(t, all[0])
+// TestEtcdAuth_AuthenticatesAndRenewsToken checks password authentication, and that the client
+// authenticates again when its token becomes invalid.
+func TestEtcdAuth_AuthenticatesAndRenewsToken(t *testing.T) {
+	all := startEtcdCluster(t)
+	c := adminClient(t, all[0])
 	for _, do := range []func() error{
 		func() error { _, err := c.UserAdd(t.Context(), "root", "r00t"); return err },
 		func() error { _, err := c.UserGrantRole(t.Context(), "root", "root"); return err },
@@ -32,8 +33,8 @@ func TestAStoreThatKnowsUsersIsLoggedInAt(t *testing.T) {
 		}
 	}
 	as := func(user, password string) *store.Etcd {
-		b, err := store.Dial(store.DialOptions{Endpoints: []string{all[0].Client, all[1].Client}, TLS: all[0].tls(t),
-			Silence: patience, User: user, Password: password})
+		b, err := store.Dial(store.DialOptions{Endpoints: []string{all[0].Client, all[1].Client}, TLS: all[0].clientTLS(t),
+			WatchIdleTimeout: testTimeout, User: user, Password: password})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +44,7 @@ func TestAStoreThatKnowsUsersIsLoggedInAt(t *testing.T) {
 
 	b := as("baton", "s3cret")
 	s := store.New(b, "shop", store.Options{})
-	rev, err := s.SwapRecord(within(t, patience), 0, nil, record(1))
+	rev, err := s.SwapRecord(timeoutContext(t, testTimeout), 0, nil, newRecord(1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,26 +52,26 @@ func TestAStoreThatKnowsUsersIsLoggedInAt(t *testing.T) {
 	if first := <-batches; first.Err != nil || first.Snapshot == nil {
 		t.Errorf("the watch begins with %+v", first)
 	}
-	if st, err := b.Status(within(t, patience)); err != nil || st.Members[0].Err != nil {
-		t.Errorf("who may not ask how the members are: %+v, %v", st, err)
+	if st, err := b.Status(timeoutContext(t, testTimeout)); err != nil || st.Members[0].Err != nil {
+		t.Errorf("Status without administrator rights: %+v, %v", st, err)
 	}
-	if _, err := store.NewUpkeep(b).Look(within(t, patience), time.Now()); err != nil {
-		t.Errorf("nor who else uses it: %v", err)
+	if _, err := store.NewCompactor(b).RunOnce(timeoutContext(t, testTimeout), time.Now()); err != nil {
+		t.Errorf("compactor without administrator rights: %v", err)
 	}
 
-	// A change of what users may do ends all tokens.
-	root := owner(t, all[0], func(c *clientv3.Config) { c.Username, c.Password = "root", "r00t" })
-	if _, err := root.UserAdd(within(t, patience), "other", "x"); err != nil {
+	// A change to users or permissions invalidates all tokens.
+	root := adminClient(t, all[0], func(c *clientv3.Config) { c.Username, c.Password = "root", "r00t" })
+	if _, err := root.UserAdd(timeoutContext(t, testTimeout), "other", "x"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.SwapRecord(within(t, patience), rev, nil, record(2)); err != nil {
-		t.Errorf("after tokens have ended: %v", err)
+	if _, err := s.SwapRecord(timeoutContext(t, testTimeout), rev, nil, newRecord(2)); err != nil {
+		t.Errorf("write after the tokens were invalidated: %v", err)
 	}
 
 	for user, password := range map[string]string{"baton": "wr0ng", "": ""} {
-		_, err := store.New(as(user, password), "shop", store.Options{}).Snapshot(within(t, patience))
+		_, err := store.New(as(user, password), "shop", store.Options{}).Snapshot(timeoutContext(t, testTimeout))
 		if err == nil || strings.Contains(err.Error(), "wr0ng") {
-			t.Errorf("as %q: %v", user, err)
+			t.Errorf("invalid credentials for user %q: got error %v", user, err)
 		}
 	}
 }

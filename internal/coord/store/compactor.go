@@ -1,0 +1,194 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// Compactor prevents an external etcd from filling up. By default etcd retains every version of
+// every key and rejects writes once it holds 2 GiB. If only Baton uses the etcd, Compactor compacts
+// old revisions. If it is shared, compaction is left to its administrator, and Compactor reports a
+// problem if none happens. It is not safe for concurrent use.
+type Compactor struct {
+	etcd        *Etcd
+	samples     []revisionSample // recently observed revisions, oldest first
+	uncompacted bool             // the last check found that old revisions were not compacted
+}
+
+type revisionSample struct {
+	at  time.Time
+	rev int64
+}
+
+const (
+	// rootPrefix is the common key prefix of all Baton clusters.
+	rootPrefix = "/baton/"
+	// historyRetention is how much history Baton retains in a dedicated etcd. Baton does not need
+	// any, because a watch that lags reads a new snapshot.
+	historyRetention = 10 * time.Minute
+	// maxUncompactedAge is how long a shared etcd may go without compaction before Baton reports
+	// it. The automatic compaction of etcd and of Kubernetes runs more often.
+	maxUncompactedAge = 2 * time.Hour
+	// defaultQuota is assumed if etcd does not report its quota. nearlyFullRatio is the fraction of
+	// the quota above which a member counts as nearly full.
+	defaultQuota    = 2 << 30
+	nearlyFullRatio = 0.8
+)
+
+// NewCompactor returns a Compactor for e. It does not contact etcd.
+func NewCompactor(e *Etcd) *Compactor { return &Compactor{etcd: e} }
+
+// RunOnce compacts a dedicated etcd or checks a shared one, and should be called every few minutes.
+// It returns a problem that the operator must fix, or "" if there is none.
+func (u *Compactor) RunOnce(ctx context.Context, now time.Time) (problem string, err error) {
+	rev, others, err := u.detectForeignKeys(ctx)
+	if err != nil {
+		return "", err
+	}
+	u.samples = append(u.samples, revisionSample{now, rev})
+
+	if !others {
+		err = u.compact(ctx, now.Add(-historyRetention))
+	} else {
+		u.uncompacted, err = u.isUncompacted(ctx, now.Add(-maxUncompactedAge))
+	}
+	if err != nil {
+		return "", err
+	}
+	var problems []string
+	if others && u.uncompacted {
+		problems = append(problems, fmt.Sprintf("etcd has not been compacted for %s, and Baton does not compact it because other applications use it too", maxUncompactedAge))
+	}
+	size, err := u.checkQuota(ctx)
+	if size != "" {
+		problems = append(problems, size)
+	}
+	return strings.Join(problems, "; "), err
+}
+
+// detectForeignKeys returns the current revision and whether etcd has keys that do not belong to
+// Baton. If Baton may not read all keys, it assumes that there are such keys.
+func (u *Compactor) detectForeignKeys(ctx context.Context) (rev int64, others bool, err error) {
+	err = u.etcd.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) error {
+		own, err := c.Get(ctx, rootPrefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
+		if err != nil {
+			return err
+		}
+		rev = own.Header.Revision
+		all, err := c.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithCountOnly(), clientv3.WithRev(rev))
+		if errors.Is(err, rpctypes.ErrPermissionDenied) {
+			others = true
+			return nil
+		}
+		if err == nil {
+			others = all.Count > own.Count
+		}
+		return err
+	})
+	if err != nil {
+		return 0, false, fmt.Errorf("check whether other applications use the store: %w", err)
+	}
+	return rev, others, nil
+}
+
+// compact discards all key versions that were replaced before the given time.
+func (u *Compactor) compact(ctx context.Context, before time.Time) error {
+	rev := u.lastRevisionBefore(before)
+	if rev == 0 {
+		return nil
+	}
+	err := u.etcd.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) error { // safe to repeat
+		_, err := c.Compact(ctx, rev)
+		return err
+	})
+	if err != nil && !errors.Is(err, ErrCompacted) {
+		return fmt.Errorf("compact the store: %w", err)
+	}
+	return nil
+}
+
+// isUncompacted reports whether etcd still has a revision from before the given time. If no such
+// revision is known, it returns the previous result.
+func (u *Compactor) isUncompacted(ctx context.Context, before time.Time) (bool, error) {
+	rev := u.lastRevisionBefore(before)
+	if rev == 0 {
+		return u.uncompacted, nil
+	}
+	err := u.etcd.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) error {
+		_, err := c.Get(ctx, rootPrefix, clientv3.WithPrefix(), clientv3.WithCountOnly(), clientv3.WithRev(rev))
+		return err
+	})
+	if errors.Is(err, ErrCompacted) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// lastRevisionBefore returns the last revision observed before the given time, or 0 if there is
+// none. It discards older samples.
+func (u *Compactor) lastRevisionBefore(before time.Time) int64 {
+	for len(u.samples) > 1 && !u.samples[1].at.After(before) {
+		u.samples = u.samples[1:]
+	}
+	if len(u.samples) == 0 || u.samples[0].at.After(before) {
+		return 0
+	}
+	return u.samples[0].rev
+}
+
+// checkQuota returns a description if etcd is nearly full or rejects writes, and "" otherwise. If
+// etcd has authentication enabled, only administrators may read these values.
+func (u *Compactor) checkQuota(ctx context.Context) (string, error) {
+	s, err := u.etcd.Status(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, a := range s.Alarms {
+		if a.Kind == "NOSPACE" {
+			return a.Member + " has no space left and rejects writes", nil
+		}
+	}
+	for _, m := range s.Members {
+		if quota := m.quotaBytes(); quota > 0 && float64(m.DBBytes) > nearlyFullRatio*float64(quota) {
+			return fmt.Sprintf("%s uses %d of %d MiB", m.Name, m.DBBytes>>20, quota>>20), nil
+		}
+	}
+	return "", nil
+}
+
+// quotaBytes returns the size limit of the member's database file. A negative value means that only
+// the disk limits it.
+func (m Member) quotaBytes() int64 {
+	if m.Quota == 0 {
+		return defaultQuota
+	}
+	return m.Quota
+}
+
+// longHistoryRevisions is more revisions than Baton writes in two hours.
+const longHistoryRevisions = 200_000
+
+// CheckGrowth checks once whether a shared etcd is at risk of filling up. It returns a problem that
+// the operator must fix, or "" if there is none.
+func (u *Compactor) CheckGrowth(ctx context.Context) (string, error) {
+	rev, others, err := u.detectForeignKeys(ctx)
+	if err != nil {
+		return "", err
+	}
+	if others && rev > longHistoryRevisions {
+		u.samples = []revisionSample{{rev: 1}}
+		if u.uncompacted, err = u.isUncompacted(ctx, time.Now()); err != nil {
+			return "", err
+		}
+		if u.uncompacted {
+			return fmt.Sprintf("etcd has never been compacted and holds %d revisions", rev), nil
+		}
+	}
+	return u.checkQuota(ctx)
+}
