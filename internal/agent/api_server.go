@@ -164,7 +164,7 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 		}
 		looks, members := looks, members // copies for the main loop, which reads them later
 		if a.store.member != nil {
-			if _, err := a.store.member.AdmitLearners(call); err != nil {
+			if _, err := a.store.member.PromoteLearners(call); err != nil {
 				a.Log.Debug("a new store member is not a voter yet", "err", err)
 			}
 		}

@@ -184,7 +184,7 @@ func (a *Agent) RemoveNode(ctx context.Context, n cluster.NodeName, how api.Remo
 	}
 	if s.member != nil {
 		a.resetStoreConnsOnAllNodes(ctx, n)
-		if err := s.member.Dismiss(ctx, n); err != nil {
+		if err := s.member.RemoveMember(ctx, n); err != nil {
 			return state, errStoreUnavailable(err)
 		}
 	}

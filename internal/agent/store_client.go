@@ -172,7 +172,7 @@ func (s *storeClient) slowDisk() string {
 	if s.member == nil {
 		return ""
 	}
-	return s.member.SlowDisk()
+	return s.member.SlowDiskReason()
 }
 
 func (s *storeClient) swap(ctx context.Context, w swapRequest) (cluster.Revision, error) {
@@ -252,7 +252,7 @@ func (s *storeClient) transferLeadership(ctx context.Context, to []cluster.NodeN
 		}
 		// A member that does not respond cannot take over, and the store would accept no writes
 		// until the transfer fails.
-		err := s.member.Answers(ctx, n)
+		err := s.member.Ping(ctx, n)
 		if err == nil {
 			err = s.member.MoveLeader(ctx, n)
 		}

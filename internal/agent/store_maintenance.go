@@ -22,7 +22,7 @@ func (a *Agent) maintainStore(ctx context.Context) {
 	reason, every := cluster.StoreNearlyFull, storeUsageCheckInterval
 	var check func(context.Context) (string, error)
 	if m := a.store.member; m != nil {
-		reason, every, check = cluster.StoreInconsistent, storeCompareInterval, m.Differ
+		reason, every, check = cluster.StoreInconsistent, storeCompareInterval, m.CheckConsistency
 	} else {
 		upkeep := store.NewCompactor(a.store.etcd)
 		check = func(ctx context.Context) (string, error) { return upkeep.RunOnce(ctx, time.Now()) }

@@ -90,7 +90,7 @@ func (a *Agent) InviteMember(ctx context.Context, n cluster.NodeName) (api.Store
 // removed.
 func (a *Agent) isMemberResponding(ctx context.Context, n cluster.NodeName) bool {
 	s, err := a.joinedStore()
-	return err == nil && s.member != nil && s.member.Answers(ctx, n) == nil
+	return err == nil && s.member != nil && s.member.Ping(ctx, n) == nil
 }
 
 // AdmitMember implements api.Agent.
@@ -104,7 +104,7 @@ func (a *Agent) AdmitMember(ctx context.Context, n cluster.NodeName, id string) 
 		return api.StoreMember{}, &api.Error{Status: http.StatusBadRequest,
 			Message: fmt.Sprintf("%q is not a valid member ID", id), Hint: "use the ID that was returned when the member was invited"}
 	}
-	err = m.Admit(ctx, n, number)
+	err = m.PromoteMember(ctx, n, number)
 	switch {
 	case err == nil:
 		return api.StoreMember{Node: n, ID: id, State: api.MemberVoter}, nil

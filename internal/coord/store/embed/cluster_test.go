@@ -21,12 +21,12 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
-var names = []cluster.NodeName{"db1", "db2", "w1"}
+var nodeNames = []cluster.NodeName{"db1", "db2", "w1"}
 
-// nodes are three nodes of one cluster, on loopback addresses of their own.
-type nodes struct {
+// testCluster is a cluster of three nodes with their own loopback addresses and ports.
+type testCluster struct {
 	t       testing.TB
 	dir     string
 	ca      *pki.Authority
@@ -35,23 +35,23 @@ type nodes struct {
 	log     *slog.Logger
 }
 
-var clusters atomic.Uint32
+var clusterCount atomic.Uint32
 
-// loopback returns an address that no other test of this host uses now: it is
-// made of this process's number.
-func loopback() netip.Addr {
+// uniqueLoopback returns a loopback address derived from the process ID, so that no other test
+// process on this host uses it.
+func uniqueLoopback() netip.Addr {
 	pid := os.Getpid()
 	return netip.AddrFrom4([4]byte{127, byte(64 + pid>>16&63), byte(pid >> 8), byte(pid)})
 }
 
-func newNodes(t testing.TB) *nodes {
+func newTestCluster(t testing.TB) *testCluster {
 	t.Helper()
-	n := &nodes{t: t, dir: t.TempDir(), peers: map[cluster.NodeName]netip.AddrPort{},
+	n := &testCluster{t: t, dir: t.TempDir(), peers: map[cluster.NodeName]netip.AddrPort{},
 		members: map[cluster.NodeName]*embed.Member{}}
-	to := &logTo{t: t}
-	t.Cleanup(to.end)
+	to := &testLogWriter{t: t}
+	t.Cleanup(to.disable)
 	n.log = slog.New(slog.NewTextHandler(to, &slog.HandlerOptions{Level: slog.LevelInfo}))
-	base := uint16(7000 + 10*clusters.Add(1))
+	base := uint16(7000 + 10*clusterCount.Add(1))
 	var err error
 	if n.ca, err = pki.NewAuthority("shop", time.Now()); err != nil {
 		t.Fatal(err)
@@ -59,17 +59,17 @@ func newNodes(t testing.TB) *nodes {
 	if err := os.WriteFile(filepath.Join(n.dir, "ca.crt"), n.ca.KeyPair().Cert, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for i, name := range names {
-		n.peers[name] = netip.AddrPortFrom(loopback(), base+uint16(i))
-		n.certify(name, n.ca)
+	for i, name := range nodeNames {
+		n.peers[name] = netip.AddrPortFrom(uniqueLoopback(), base+uint16(i))
+		n.writeCert(name, n.ca)
 	}
 	t.Cleanup(n.closeAll)
 	return n
 }
 
-func (n *nodes) certify(name cluster.NodeName, ca *pki.Authority) {
+func (n *testCluster) writeCert(name cluster.NodeName, ca *pki.Authority) {
 	n.t.Helper()
-	pair, err := ca.Issue(string(name), []netip.Addr{loopback()}, time.Now())
+	pair, err := ca.Issue(string(name), []netip.Addr{uniqueLoopback()}, time.Now())
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func (n *nodes) certify(name cluster.NodeName, ca *pki.Authority) {
 	}
 }
 
-func (n *nodes) options(name cluster.NodeName) embed.Options {
+func (n *testCluster) options(name cluster.NodeName) embed.Options {
 	at := func(file string) string { return filepath.Join(n.dir, file) }
 	return embed.Options{
 		Cluster: "shop", Self: name, Peers: n.peers,
@@ -88,11 +88,11 @@ func (n *nodes) options(name cluster.NodeName) embed.Options {
 	}
 }
 
-// start starts those nodes at the same time, as their hosts would, and waits
-// until each takes part.
-func (n *nodes) start(which ...cluster.NodeName) {
+// start starts the given nodes concurrently, as separate hosts would, and waits until each is
+// ready.
+func (n *testCluster) start(which ...cluster.NodeName) {
 	n.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -109,7 +109,7 @@ func (n *nodes) start(which ...cluster.NodeName) {
 			select {
 			case <-m.Ready():
 			case <-ctx.Done():
-				n.t.Errorf("%s does not get ready", name)
+				n.t.Errorf("%s did not become ready", name)
 			}
 		})
 	}
@@ -120,9 +120,9 @@ func (n *nodes) start(which ...cluster.NodeName) {
 	}
 }
 
-func (n *nodes) stop(name cluster.NodeName) {
+func (n *testCluster) stop(name cluster.NodeName) {
 	n.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if m := n.members[name]; m != nil {
 		delete(n.members, name)
@@ -131,46 +131,46 @@ func (n *nodes) stop(name cluster.NodeName) {
 		}
 		<-m.Done()
 		if m.Err() != nil {
-			n.t.Errorf("%s was closed and says %v", name, m.Err())
+			n.t.Errorf("%s was closed, but Err returns %v", name, m.Err())
 		}
 	}
 }
 
-func (n *nodes) closeAll() {
-	for _, name := range names {
+func (n *testCluster) closeAll() {
+	for _, name := range nodeNames {
 		n.stop(name)
 	}
 }
 
-// logTo keeps etcd's words for a failing test.
-type logTo struct {
-	mu   sync.Mutex
-	t    testing.TB
-	over bool
+// testLogWriter writes the etcd log to the test log, which is shown if the test fails.
+type testLogWriter struct {
+	mu     sync.Mutex
+	t      testing.TB
+	closed bool
 }
 
-func (l *logTo) Write(b []byte) (int, error) {
+func (l *testLogWriter) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.over {
+	if !l.closed {
 		l.t.Log(string(b[:len(b)-1]))
 	}
 	return len(b), nil
 }
 
-// end has what is said after the test go unheard.
-func (l *logTo) end() {
+// disable discards all output written after the test has ended.
+func (l *testLogWriter) disable() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.over = true
+	l.closed = true
 }
 
-func TestTheEmbeddedStore(t *testing.T) {
+func TestEmbeddedStore_Conformance(t *testing.T) {
 	t.Parallel()
-	n := newNodes(t)
-	n.start(names...)
+	n := newTestCluster(t)
+	n.start(nodeNames...)
 	rig := &storetest.Rig{}
-	for _, name := range names {
+	for _, name := range nodeNames {
 		rig.Backends = append(rig.Backends, n.members[name].Backend())
 	}
 	rig.Lose = func(*testing.T) { n.stop("db2"); n.stop("w1") }
@@ -182,24 +182,24 @@ func TestTheEmbeddedStore(t *testing.T) {
 	storetest.Run(t, rig)
 }
 
-// put writes through a member and returns when it has been written.
-func (n *nodes) put(name cluster.NodeName, key string) {
+// put writes a key through the named member and waits for the commit.
+func (n *testCluster) put(name cluster.NodeName, key string) {
 	n.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if _, err := n.members[name].Backend().Commit(ctx, nil, []store.Op{{Key: key, Value: []byte("x")}}); err != nil {
 		n.t.Fatal(err)
 	}
 }
 
-func (n *nodes) eventually(what string, look func(ctx context.Context) error) {
+func (n *testCluster) eventually(what string, check func(ctx context.Context) error) {
 	n.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		err := look(ctx)
+		err := check(ctx)
 		if err == nil {
 			return
 		}
@@ -211,12 +211,12 @@ func (n *nodes) eventually(what string, look func(ctx context.Context) error) {
 	}
 }
 
-func (n *nodes) has(name cluster.NodeName, key string) {
+func (n *testCluster) waitForKey(name cluster.NodeName, key string) {
 	n.t.Helper()
 	n.eventually(fmt.Sprintf("%s has %s", name, key), func(ctx context.Context) error {
-		resp, err := n.members[name].Client().Get(ctx, key, clientv3.WithSerializable()) // from its own copy
+		resp, err := n.members[name].Client().Get(ctx, key, clientv3.WithSerializable()) // read the member's local copy
 		if err == nil && len(resp.Kvs) != 1 {
-			err = fmt.Errorf("not there")
+			err = fmt.Errorf("key not found")
 		}
 		return err
 	})

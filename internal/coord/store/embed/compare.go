@@ -16,13 +16,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Differ says which members hold other data than most, or that they differ; nothing if none
-// does, or if this member does not lead the store: its leader compares. It waits until ctx
-// ends for members that lag, and passes over those that do not answer.
+// CheckConsistency compares the data hashes of all members and describes any mismatch, naming the
+// members that differ from the majority. It returns "" if all match or if this member is not the
+// leader, because only the leader compares. It waits for lagging members until ctx is done, and
+// skips members that do not respond.
 //
-// (etcd can compare by itself, but then refuses every write of every member until somebody
-// has looked: one bad disk would end all failovers.)
-func (m *Member) Differ(ctx context.Context) (string, error) {
+// etcd has its own corruption check, but after a mismatch it rejects all writes on all members
+// until an operator intervenes. One bad disk would then prevent all failovers.
+func (m *Member) CheckConsistency(ctx context.Context) (string, error) {
 	if !m.IsLeader() {
 		return "", nil
 	}
@@ -30,28 +31,29 @@ func (m *Member) Differ(ctx context.Context) (string, error) {
 	rev := kv.Rev()
 	own, _, err := kv.HashStorage().HashByRev(rev)
 	if err != nil {
-		return "", fmt.Errorf("sum up the store's data: %w", err)
+		return "", fmt.Errorf("hash the store's data: %w", err)
 	}
 
-	if !clock.Waited(ctx, 100*time.Millisecond) { // so that the others are as far, and need not refuse
+	if !clock.Waited(ctx, 100*time.Millisecond) { // let the other members reach this revision
 		return "", ctx.Err()
 	}
 	sums := map[uint32][]string{own.Hash: {string(m.opts.Self)}}
-	for _, n := range m.opts.nodes() {
+	for _, n := range m.opts.nodeNames() {
 		if n == m.opts.Self {
 			continue
 		}
-		hash, compacted, err := m.sumAt(ctx, n, rev)
+		hash, compacted, err := m.hashAtRevision(ctx, n, rev)
 		if err != nil || compacted != own.CompactRevision {
-			continue // away, or it has forgotten more than we have: the next time
+			continue // unreachable, or compacted to another revision; compare next time
 		}
 		sums[hash] = append(sums[hash], string(n))
 	}
-	return odd(sums), nil
+	return describeMismatch(sums), nil
 }
 
-// sumAt is what another member has at a revision.
-func (m *Member) sumAt(ctx context.Context, n cluster.NodeName, rev int64) (hash uint32, compacted int64, err error) {
+// hashAtRevision returns the data hash and the compaction revision of another member at revision
+// rev.
+func (m *Member) hashAtRevision(ctx context.Context, n cluster.NodeName, rev int64) (hash uint32, compacted int64, err error) {
 	if m.peers.err != nil {
 		return 0, 0, m.peers.err
 	}
@@ -69,8 +71,9 @@ func (m *Member) sumAt(ctx context.Context, n cluster.NodeName, rev int64) (hash
 	}
 }
 
-// odd names those of whose kind there are the fewest; nothing if all are of one kind.
-func odd(sums map[uint32][]string) string {
+// describeMismatch names the members whose hash differs from the most common one. It returns "" if
+// all hashes are equal.
+func describeMismatch(sums map[uint32][]string) string {
 	if len(sums) < 2 {
 		return ""
 	}
@@ -83,8 +86,8 @@ func odd(sums map[uint32][]string) string {
 		return cmp.Or(len(b)-len(a), strings.Compare(a[0], b[0]))
 	})
 	if len(groups[0]) == len(groups[1]) {
-		return fmt.Sprintf("the members of %s hold different data", strings.Join(slices.Concat(groups...), " and "))
+		return fmt.Sprintf("the store members on %s hold different data", strings.Join(slices.Concat(groups...), " and "))
 	}
-	return fmt.Sprintf("the member of %s holds other data than those of %s",
+	return fmt.Sprintf("the data of the store member on %s differs from the data on %s",
 		strings.Join(slices.Concat(groups[1:]...), " and "), strings.Join(groups[0], " and "))
 }

@@ -9,11 +9,12 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// TestAMemberThatHoldsOtherDataIsNamed: by the leader, while all of them serve.
-func TestAMemberThatHoldsOtherDataIsNamed(t *testing.T) {
-	n := newNodes(t)
-	n.start(names...)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+// TestCheckConsistency_NamesDivergedMember checks that the leader names a member with different
+// data while all members keep serving.
+func TestCheckConsistency_NamesDivergedMember(t *testing.T) {
+	n := newTestCluster(t)
+	n.start(nodeNames...)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if _, err := n.members["db1"].Client().Put(ctx, "/baton/shop/record", "{}"); err != nil {
 		t.Fatal(err)
@@ -21,7 +22,7 @@ func TestAMemberThatHoldsOtherDataIsNamed(t *testing.T) {
 	var leader *embed.Member
 	var follower cluster.NodeName
 	for leader == nil {
-		for _, name := range names {
+		for _, name := range nodeNames {
 			if n.members[name].IsLeader() {
 				leader = n.members[name]
 			} else {
@@ -31,18 +32,18 @@ func TestAMemberThatHoldsOtherDataIsNamed(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 
-	if said, err := leader.Differ(ctx); said != "" || err != nil {
-		t.Errorf("all hold the same: %q, %v", said, err)
+	if report, err := leader.CheckConsistency(ctx); report != "" || err != nil {
+		t.Errorf("identical data: got %q, %v", report, err)
 	}
-	n.members[follower].Spoil("/baton/shop/record", "{another}")
+	n.members[follower].Corrupt("/baton/shop/record", "{another}")
 	if _, err := leader.Client().Put(ctx, "/baton/shop/lease", "{}"); err != nil {
 		t.Fatal(err)
 	}
-	want := "the member of " + string(follower) + " holds other data than those of "
-	if said, err := leader.Differ(ctx); len(said) < len(want) || said[:len(want)] != want || err != nil {
-		t.Errorf("%s was spoilt: %q, %v", follower, said, err)
+	want := "the data of the store member on " + string(follower) + " differs from the data on "
+	if report, err := leader.CheckConsistency(ctx); len(report) < len(want) || report[:len(want)] != want || err != nil {
+		t.Errorf("after corrupting %s: got %q, %v", follower, report, err)
 	}
-	if said, err := n.members[follower].Differ(ctx); said != "" || err != nil {
-		t.Errorf("who does not lead says %q, %v", said, err)
+	if report, err := n.members[follower].CheckConsistency(ctx); report != "" || err != nil {
+		t.Errorf("a follower reported %q, %v", report, err)
 	}
 }

@@ -14,16 +14,16 @@ import (
 	etcd "go.etcd.io/etcd/server/v3/embed"
 )
 
-// What the member is tuned for: some hundred small keys, and some ten small
-// writes a second for ever.
+// The member is tuned for a few hundred small keys and a constant load of a few tens of small
+// writes per second.
 const (
-	quota          = 256 << 20   // bytes; beyond it etcd raises NOSPACE
-	compactEvery   = "1m"        // older versions of a key are forgotten after one to two of it
-	snapshotCount  = 2000        // entries of the log between two snapshots; they are held in memory
-	catchUpEntries = 500         // of them are kept for a member that lags
-	keptWALs       = 2           // files of 64 MiB
-	batchInterval  = time.Second // between two syncs of the database file; the log is synced with every write
-	slowApply      = time.Second // an entry that takes longer is worth a line in the log
+	quotaBytes          = 256 << 20   // above it, etcd raises the NOSPACE alarm
+	compactionRetention = "1m"        // old key versions are compacted after one to two such periods
+	snapshotCount       = 2000        // log entries between snapshots; they are held in memory
+	catchUpEntries      = 500         // log entries retained for a lagging member
+	maxWALFiles         = 2           // 64 MiB each
+	batchInterval       = time.Second // between syncs of the database file; the log is synced on every write
+	slowApplyThreshold  = time.Second // an entry that takes longer to apply is logged
 )
 
 func (o Options) withDefaults() Options {
@@ -40,88 +40,88 @@ func (o Options) withDefaults() Options {
 
 func (o Options) validate() error {
 	var errs []error
-	wrong := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	addErr := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	for name, v := range map[string]string{"Cluster": o.Cluster, "Self": string(o.Self), "DataDir": o.DataDir, "CA": o.CA,
 		"Cert": o.Cert, "Key": o.Key} {
 		if v == "" {
-			wrong("Options.%s is empty", name)
+			addErr("Options.%s is empty", name)
 		}
 	}
 
 	if _, ok := o.Peers[o.Self]; !ok {
-		wrong("Options.Peers does not have %q", o.Self)
+		addErr("Options.Peers does not contain %q", o.Self)
 	}
 	for n, addr := range o.Peers {
 		if strings.ContainsAny(string(n), ",=") || n == "" {
-			wrong("Options.Peers: %q cannot be a member's name", n)
+			addErr("Options.Peers: %q is not a valid member name", n)
 		}
 		if !addr.IsValid() || addr.Addr().IsUnspecified() || addr.Port() == 0 {
-			wrong("Options.Peers: %s has no address with a port", n)
+			addErr("Options.Peers: %s needs an IP address and a port", n)
 		}
 	}
 
 	if o.Heartbeat < time.Millisecond || o.Election < 5*o.Heartbeat {
-		wrong("Options.Election must be at least 5 times Options.Heartbeat: %s and %s", o.Election, o.Heartbeat)
+		addErr("Options.Election must be at least 5 times Options.Heartbeat: %s and %s", o.Election, o.Heartbeat)
 	}
 	if rel, err := filepath.Rel(o.DataDir, o.Marker); err == nil && !strings.HasPrefix(rel, "..") {
-		wrong("Options.Marker must be outside of Options.DataDir, or it is lost with it")
+		addErr("Options.Marker must be outside Options.DataDir, so that it survives the loss of that directory")
 	}
 	return errors.Join(errs...)
 }
 
-// config is how etcd is told. It serves no HTTP but to its peers: no gateway, no
-// metrics, no profiles.
-func (m *Member) config(f founding) (*etcd.Config, error) {
+// etcdConfig returns the etcd configuration of this member. etcd serves HTTP only to its peers,
+// without gateway, metrics or profiling endpoints.
+func (m *Member) etcdConfig(f bootstrapConfig) (*etcd.Config, error) {
 	o := m.opts
 	cfg := etcd.NewConfig()
 	cfg.Name, cfg.Dir = string(o.Self), o.DataDir
 	cfg.TickMs, cfg.ElectionMs = uint(o.Heartbeat.Milliseconds()), uint(o.Election.Milliseconds())
-	cfg.ClusterState, cfg.InitialCluster, cfg.InitialClusterToken = f.state, f.initial, "baton-"+o.Cluster
+	cfg.ClusterState, cfg.InitialCluster, cfg.InitialClusterToken = f.state, f.initialCluster, "baton-"+o.Cluster
 
 	peer, err := url.Parse(o.peerURL(o.Self))
 	if err != nil {
 		return nil, err
 	}
 	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{*peer}, []url.URL{*peer}
-	cfg.PeerTLSInfo = o.tls()
+	cfg.PeerTLSInfo = o.tlsInfo()
 	cfg.TlsMinVersion = "TLS1.3"
 
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = nil, nil
 	if o.RunDir != "" {
-		if err := privateDir(filepath.Dir(o.Socket())); err != nil {
+		if err := ensurePrivateDir(filepath.Dir(o.Socket())); err != nil {
 			return nil, err
 		}
 		cfg.ListenClientUrls = []url.URL{{Scheme: "unix", Path: o.Socket()}}
 	}
-	// Members count as started once they have published client URLs. Nobody
-	// connects to this one.
+	// A member counts as started once it has published client URLs. No client connects to this URL.
 	cfg.AdvertiseClientUrls = []url.URL{{Scheme: "unix", Path: filepath.Join("/", o.Socket())}}
 	cfg.EnableGRPCGateway = false
 
-	cfg.QuotaBackendBytes = quota
-	cfg.AutoCompactionMode, cfg.AutoCompactionRetention = etcd.CompactorModePeriodic, compactEvery
+	cfg.QuotaBackendBytes = quotaBytes
+	cfg.AutoCompactionMode, cfg.AutoCompactionRetention = etcd.CompactorModePeriodic, compactionRetention
 	cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = snapshotCount, catchUpEntries
-	cfg.MaxWalFiles = keptWALs
+	cfg.MaxWalFiles = maxWALFiles
 	cfg.BackendBatchInterval = batchInterval
-	cfg.WarningApplyDuration, cfg.WarningUnaryRequestDuration = slowApply, slowApply
+	cfg.WarningApplyDuration, cfg.WarningUnaryRequestDuration = slowApplyThreshold, slowApplyThreshold
 
 	cfg.LogLevel = "info"
-	cfg.ZapLoggerBuilder = etcd.NewZapLoggerBuilder(m.zap())
+	cfg.ZapLoggerBuilder = etcd.NewZapLoggerBuilder(m.newZapLogger())
 	return cfg, nil
 }
 
-// privateDir makes a directory that only we may enter, or refuses one that
-// others may: whoever reaches the socket in it may change everything.
-func privateDir(dir string) error {
+// ensurePrivateDir creates a directory that only its owner can access, and returns an error if an
+// existing one is accessible to others. Any user who can reach the socket in it can change all
+// data.
+func ensurePrivateDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make the directory of the store's socket: %w", err)
+		return fmt.Errorf("create the directory of the store's socket: %w", err)
 	}
 	st, err := os.Stat(dir)
 	if err != nil {
-		return fmt.Errorf("look at the directory of the store's socket: %w", err)
+		return fmt.Errorf("check the directory of the store's socket: %w", err)
 	}
 	if st.Mode().Perm()&0o077 != 0 {
-		return fmt.Errorf("the directory %s of the store's socket is open to others (mode %04o): chmod 700 it", dir,
+		return fmt.Errorf("the directory %s of the store's socket is accessible to other users (mode %04o): run chmod 700 on it", dir,
 			st.Mode().Perm())
 	}
 	return nil

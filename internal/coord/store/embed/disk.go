@@ -11,39 +11,38 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskEvery is how often the disk of the store is tried. It may be the database's, too.
-const diskEvery = 10 * time.Second
+// diskProbeInterval is how often the store's disk is probed. The database may use the same disk.
+const diskProbeInterval = 10 * time.Second
 
-// disk tries how long a write to the store's file system takes. etcd tells only
-// of a slow fdatasync, of a second and more; a disk that hangs stops it before
-// that, without a word.
-type disk struct {
-	path  string
-	limit time.Duration // from here on it is slow
-	log   *slog.Logger
+// diskMonitor measures how long a write to the store's file system takes. etcd reports only an
+// fdatasync that took a second or more, and a hung disk blocks etcd before it can report anything.
+type diskMonitor struct {
+	path          string
+	slowThreshold time.Duration // a write that takes this long is slow
+	log           *slog.Logger
 
-	mu    sync.Mutex
-	began time.Time // of the write that is under way; zero: there is none
-	took  time.Duration
+	mu             sync.Mutex
+	writeStartedAt time.Time // zero if no write is in progress
+	lastDuration   time.Duration
 }
 
-// newDisk is for the file system of dir. A write that takes half an election
-// makes this member fall silent for the others.
-func newDisk(dir string, election time.Duration, log *slog.Logger) *disk {
-	return &disk{path: filepath.Join(dir, "member", "disk"), limit: election / 2, log: log}
+// newDiskMonitor returns a monitor for the file system of dir. A write counts as slow at half the
+// election timeout, because the member then appears unresponsive to the others.
+func newDiskMonitor(dir string, election time.Duration, log *slog.Logger) *diskMonitor {
+	return &diskMonitor{path: filepath.Join(dir, "member", "disk"), slowThreshold: election / 2, log: log}
 }
 
-// watch tries the disk until done is closed. A write that hangs is not given
-// up: nothing could be done about it, and Slow tells how long it has been.
-func (d *disk) watch(done <-chan struct{}) {
-	tick := time.NewTicker(diskEvery)
+// run probes the disk until done is closed. A hung write is not aborted, because that is not
+// possible; SlowReason reports how long it has been running.
+func (d *diskMonitor) run(done <-chan struct{}) {
+	tick := time.NewTicker(diskProbeInterval)
 	defer tick.Stop()
 	slow := false
 	for {
-		err := d.try()
+		err := d.probeWrite()
 		was := slow
-		if slow = d.Slow() != ""; slow != was || err != nil {
-			d.log.Warn("the store's disk", "slow", slow, "took", d.took, "path", d.path, "err", err)
+		if slow = d.SlowReason() != ""; slow != was || err != nil {
+			d.log.Warn("the store's disk changed state or failed a probe", "slow", slow, "took", d.lastDuration, "path", d.path, "err", err)
 		}
 		select {
 		case <-done:
@@ -53,43 +52,43 @@ func (d *disk) watch(done <-chan struct{}) {
 	}
 }
 
-func (d *disk) try() error {
-	d.mark(time.Now())
+func (d *diskMonitor) probeWrite() error {
+	d.setWriteStart(time.Now())
 	f, err := os.OpenFile(d.path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err == nil {
 		_, err = fmt.Fprintln(f, time.Now().UnixNano())
 		if err == nil {
 			err = unix.Fdatasync(int(f.Fd()))
 		}
-		_ = f.Close() // written already
+		_ = f.Close() // the data is already synced
 	}
-	d.mark(time.Time{})
+	d.setWriteStart(time.Time{})
 	if err != nil {
-		return fmt.Errorf("try the store's disk: %w", err)
+		return fmt.Errorf("probe the store's disk: %w", err)
 	}
 	return nil
 }
 
-func (d *disk) mark(began time.Time) {
+func (d *diskMonitor) setWriteStart(began time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if began.IsZero() {
-		d.took = time.Since(d.began)
+		d.lastDuration = time.Since(d.writeStartedAt)
 	}
-	d.began = began
+	d.writeStartedAt = began
 }
 
-// Slow says how the disk is slow, or nothing.
-func (d *disk) Slow() string {
+// SlowReason describes the slow write, or returns "" if the disk is not slow.
+func (d *diskMonitor) SlowReason() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.began.IsZero() {
-		if since := time.Since(d.began); since >= d.limit {
-			return fmt.Sprintf("a write to %s has not ended for %s", filepath.Dir(d.path), since.Round(10*time.Millisecond))
+	if !d.writeStartedAt.IsZero() {
+		if since := time.Since(d.writeStartedAt); since >= d.slowThreshold {
+			return fmt.Sprintf("a write to %s has been blocked for %s", filepath.Dir(d.path), since.Round(10*time.Millisecond))
 		}
 	}
-	if d.took >= d.limit {
-		return fmt.Sprintf("a write to %s took %s", filepath.Dir(d.path), d.took.Round(time.Millisecond))
+	if d.lastDuration >= d.slowThreshold {
+		return fmt.Sprintf("a write to %s took %s", filepath.Dir(d.path), d.lastDuration.Round(time.Millisecond))
 	}
 	return ""
 }

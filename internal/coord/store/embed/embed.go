@@ -1,11 +1,10 @@
-// Package embed answers: how does this process take part in the store? It runs
-// one member of the cluster's etcd inside the process.
+// Package embed runs one member of the cluster's etcd inside the agent process. It does not
+// interpret the stored data.
 //
-// It knows nothing of what is stored. The one rule: a member whose data is gone
-// never starts again as if it were the one it had been. It would have forgotten
-// what it voted for and acknowledged, and with it a majority could lose what the
-// store has promised to keep (Raft, section 5.2 of the paper: a server's term,
-// vote and log survive a restart). It comes back only as a new member.
+// A member that has lost its data never restarts under its old identity. It would not remember its
+// votes and acknowledgements, so a quorum that includes it could lose committed data (Raft requires
+// that a server's term, vote and log survive a restart; see section 5.2 of the paper). Such a node
+// can return only as a new member.
 package embed
 
 import (
@@ -32,40 +31,39 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Options say which member this is.
+// Options configures an embedded member.
 type Options struct {
 	Cluster string                              // name of the cluster
 	Self    cluster.NodeName                    // one of Peers
-	Peers   map[cluster.NodeName]netip.AddrPort // where each node's member listens to the others, this one included
+	Peers   map[cluster.NodeName]netip.AddrPort // peer address of every member, including this one
 
-	DataDir string // of the member; made with mode 0700
-	// Marker is a file outside of DataDir that remembers that this node has been
-	// a member, so that a data directory that was wiped is known for what it is.
-	// Empty: a file beside DataDir.
+	DataDir string // created with mode 0700
+	// Marker is a file outside DataDir that records that this node has been a member, so that a
+	// wiped data directory can be detected. If it is empty, a file next to DataDir is used.
 	Marker string
 
-	CA, Cert, Key string // PEM files: the cluster's authority, this node's certificate (its common name is Self) and key
+	CA, Cert, Key string // PEM files: cluster CA, node certificate (common name Self), node key
 
-	// RunDir is where a directory of mode 0700 is made with a unix socket for
-	// etcd's own tools (Socket); empty: the member listens to its peers only.
+	// RunDir is the parent of a directory with mode 0700 that holds a Unix socket for the etcd
+	// tools (see Socket). If it is empty, the member listens only for its peers.
 	RunDir string
 
-	Heartbeat time.Duration // of the leader; 0 means 50 ms
-	Election  time.Duration // without a heartbeat for so long, the others elect; 0 means 500 ms
+	Heartbeat time.Duration // Raft heartbeat; 0 means 50 ms
+	Election  time.Duration // time without a heartbeat before an election; 0 means 500 ms
 
-	Log *slog.Logger // nil: slog.Default
+	Log *slog.Logger // nil means slog.Default
 }
 
-// What Start and a running member may end with.
+// Errors that Start returns or that stop a running member.
 var (
-	// ErrWiped says that this node was a member and its data is gone.
-	ErrWiped = errors.New("the data of this node's member of the store is gone")
-	// ErrNotMember says that the others do not count this node as a member.
+	// ErrDataLost means that this node was a member, but its data is missing.
+	ErrDataLost = errors.New("the data of this node's store member is missing")
+	// ErrNotMember means that the other members do not list this node.
 	ErrNotMember = errors.New("this node is not a member of the store")
-	// ErrUncertain says that too few of the others answered to know whether it
-	// is safe to start with an empty data directory.
-	ErrUncertain = errors.New("not known whether this node may start with an empty store")
-	// ErrRemoved says that the others have removed this member for good.
+	// ErrBootstrapUnconfirmed means that too few nodes responded to confirm that it is safe to
+	// start with an empty data directory.
+	ErrBootstrapUnconfirmed = errors.New("cannot confirm that this node may start with an empty store")
+	// ErrRemoved means that this member was permanently removed from the store.
 	ErrRemoved = errors.New("this node's member was removed from the store")
 )
 
@@ -77,21 +75,21 @@ type Member struct {
 	client  *clientv3.Client
 	backend *store.Etcd
 	peers   *peerClient
-	disk    *disk
+	disk    *diskMonitor
 
 	closing   atomic.Bool
 	closeOnce sync.Once
-	done      chan struct{} // the member has stopped
-	fatal     chan error    // the first of etcd's fatal errors
-	err       error         // why it stopped; set before done is closed
+	done      chan struct{} // closed when the member has stopped
+	fatal     chan error    // first fatal error from etcd
+	err       error         // why the member stopped; set before done is closed
 }
 
-// Start starts this node's member and returns at once if it has been one before:
-// Ready tells when it takes part. With an empty data directory it first makes
-// sure, by asking the others, that this node is new: all of them are new as
-// well, or they have invited it (Replace). It waits for them until ctx ends.
+// Start starts this node's member. If the member already has data, Start returns immediately,
+// possibly before the member has joined a quorum. If the data directory is empty, Start first
+// confirms with the other nodes that this node is new: either all of them are new too, or they have
+// invited it (see Invite). It waits for them until ctx is done.
 //
-// Errors: ErrWiped, ErrNotMember, ErrUncertain, each with what to do.
+// It can return ErrDataLost, ErrNotMember and ErrBootstrapUnconfirmed, each with the remedy.
 func Start(ctx context.Context, o Options) (*Member, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
@@ -108,24 +106,24 @@ func Start(ctx context.Context, o Options) (*Member, error) {
 
 func (m *Member) start(ctx context.Context) error {
 	if err := os.MkdirAll(m.opts.DataDir, 0o700); err != nil {
-		return fmt.Errorf("make its data directory: %w", err)
+		return fmt.Errorf("create the data directory: %w", err)
 	}
-	founding, err := m.howToStart(ctx)
+	bootstrap, err := m.chooseBootstrap(ctx)
 	if err != nil {
 		return err
 	}
-	cfg, err := m.config(founding)
+	cfg, err := m.etcdConfig(bootstrap)
 	if err != nil {
 		return err
 	}
-	if m.etcd, err = m.launch(cfg); err != nil {
+	if m.etcd, err = m.startEtcd(cfg); err != nil {
 		return err
 	}
-	go m.watchOver()
-	m.disk = newDisk(m.opts.DataDir, m.opts.Election, m.log)
-	go m.disk.watch(m.done)
+	go m.waitForStop()
+	m.disk = newDiskMonitor(m.opts.DataDir, m.opts.Election, m.log)
+	go m.disk.run(m.done)
 	err = writeMarker(m.opts, m.etcd.Server.MemberID())
-	if m.opts.RunDir != "" { // etcd leaves it to the umask; the directory has kept others out so far
+	if m.opts.RunDir != "" { // etcd uses the umask; until now the directory has protected the socket
 		err = errors.Join(err, os.Chmod(m.opts.Socket(), 0o600))
 	}
 	if err != nil {
@@ -139,17 +137,17 @@ func (m *Member) start(ctx context.Context) error {
 	return nil
 }
 
-// launch starts etcd in a goroutine of its own: what is fatal to etcd (a torn
-// log, a directory that cannot be read) ends that goroutine, not the process.
-func (m *Member) launch(cfg *etcd.Config) (*etcd.Etcd, error) {
+// startEtcd starts etcd in a separate goroutine, so that a fatal etcd error (such as a corrupt log
+// or an unreadable directory) ends only that goroutine and not the process.
+func (m *Member) startEtcd(cfg *etcd.Config) (*etcd.Etcd, error) {
 	var e *etcd.Etcd
-	err := errors.New("etcd gave up")
+	err := errors.New("etcd failed to start")
 	finished := make(chan struct{})
 	go func() {
 		defer close(finished)
 		defer func() {
 			if p := recover(); p != nil {
-				err = fmt.Errorf("etcd gave up: %v", p)
+				err = fmt.Errorf("etcd failed to start: %v", p)
 			}
 		}()
 		e, err = etcd.StartEtcd(cfg)
@@ -158,7 +156,7 @@ func (m *Member) launch(cfg *etcd.Config) (*etcd.Etcd, error) {
 	<-finished
 	select {
 	case fatal := <-m.fatal:
-		err = fmt.Errorf("etcd gave up: %w", fatal)
+		err = fmt.Errorf("etcd failed to start: %w", fatal)
 	default:
 	}
 	if err != nil {
@@ -167,14 +165,14 @@ func (m *Member) launch(cfg *etcd.Config) (*etcd.Etcd, error) {
 	return e, nil
 }
 
-// watchOver waits for the member's end and says why it came.
-func (m *Member) watchOver() {
+// waitForStop waits until the member stops, records the reason and closes done.
+func (m *Member) waitForStop() {
 	var err error
 	select {
 	case err = <-m.fatal:
 	case <-m.etcd.Server.StopNotify():
 		if !m.closing.Load() {
-			err = m.whyStopped()
+			err = m.stopReason()
 		}
 	}
 	m.err = err
@@ -184,42 +182,43 @@ func (m *Member) watchOver() {
 	close(m.done)
 }
 
-func (m *Member) whyStopped() error {
-	if m.etcd.Server.IsIDRemoved(uint64(m.etcd.Server.MemberID())) || m.removedByOthers() {
-		return fmt.Errorf("%w: the others have replaced it; to take part again, stop baton here, remove %s, and on another node run `baton store member replace %s`", ErrRemoved, m.opts.DataDir, m.opts.Self)
+func (m *Member) stopReason() error {
+	if m.etcd.Server.IsIDRemoved(uint64(m.etcd.Server.MemberID())) || m.isRemovedByPeers() {
+		return fmt.Errorf("%w: the other nodes have replaced it; to rejoin, stop baton here, remove %s, and on another node run `baton store member replace %s`", ErrRemoved, m.opts.DataDir, m.opts.Self)
 	}
 	select {
 	case err := <-m.fatal:
 		return err
 	default:
-		return errors.New("etcd stopped by itself")
+		return errors.New("etcd stopped unexpectedly")
 	}
 }
 
-// SlowDisk says how the disk of this member's data is slow, or nothing. The
-// others take a member that waits for its disk for one that is away.
-func (m *Member) SlowDisk() string { return m.disk.Slow() }
+// SlowDiskReason describes a slow write to this member's disk, or returns "" if the disk is not
+// slow. A member that waits for its disk appears unreachable to the others.
+func (m *Member) SlowDiskReason() string { return m.disk.SlowReason() }
 
-// Done is closed when the member does not take part any more: by Close, or
-// because something has happened that Err tells. A member does not come back by
-// itself; the process should stop in good order and be started again.
+// Done returns a channel that is closed when the member has stopped, either through Close or
+// because of the error that Err returns. A member does not restart by itself, so the process should
+// shut down gracefully and be restarted.
 func (m *Member) Done() <-chan struct{} { return m.done }
 
-// Err says why the member stopped; nil if by Close. Valid once Done is closed.
+// Err returns the reason why the member stopped, or nil if Close stopped it. It is valid after Done
+// is closed.
 func (m *Member) Err() error { return m.err }
 
-// Backend returns what package store works on.
+// Backend returns the store backend that uses this member.
 func (m *Member) Backend() *store.Etcd { return m.backend }
 
-// Close hands over the leadership, if this member has it, and stops. It returns
-// by ctx's deadline even if etcd does not; the member is dead then, and what is
-// left of it goes with the process.
+// Close transfers the leadership, if this member is the leader, and stops the member. It returns by
+// the deadline of ctx even if etcd has not finished stopping. The member is then unusable, and its
+// remaining resources are released when the process exits.
 func (m *Member) Close(ctx context.Context) error {
 	var err error
 	m.closeOnce.Do(func() {
 		m.closing.Store(true)
-		m.handOver(ctx)
-		// Our own clients first: etcd waits for open watches for seconds.
+		m.transferLeadership(ctx)
+		// Close the in-process client first, because etcd waits several seconds for open watches.
 		if cerr := m.client.Close(); cerr != nil && !errors.Is(cerr, context.Canceled) {
 			err = fmt.Errorf("close the client of the store's member %s: %w", m.opts.Self, cerr)
 		}
@@ -229,8 +228,9 @@ func (m *Member) Close(ctx context.Context) error {
 	return err
 }
 
-// handOver gives the leadership to the member that has been connected longest.
-func (m *Member) handOver(ctx context.Context) {
+// transferLeadership transfers the leadership, if this member has it, to the member that has been
+// connected longest.
+func (m *Member) transferLeadership(ctx context.Context) {
 	if !m.IsLeader() {
 		return
 	}
@@ -241,10 +241,10 @@ func (m *Member) handOver(ctx context.Context) {
 	select {
 	case err := <-over:
 		if err != nil {
-			m.log.Info("the store's leadership was not handed over", "node", m.opts.Self, "err", err)
+			m.log.Info("failed to transfer store leadership", "node", m.opts.Self, "err", err)
 		}
 	case <-ctx.Done():
-		m.log.Info("the store's leadership was not handed over in time", "node", m.opts.Self)
+		m.log.Info("timed out transferring store leadership", "node", m.opts.Self)
 	}
 }
 
@@ -253,7 +253,8 @@ func (m *Member) stop(ctx context.Context) error {
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
-		// HardStop, because Stop would try to hand over once more, for seconds.
+		// Use HardStop, because Stop would try to transfer the leadership again, which can take
+		// seconds.
 		m.etcd.Server.HardStop()
 		m.etcd.Close()
 	}()
@@ -266,30 +267,30 @@ func (m *Member) stop(ctx context.Context) error {
 	}
 }
 
-// nodes returns the names of all nodes, sorted.
-func (o Options) nodes() []cluster.NodeName { return slices.Sorted(maps.Keys(o.Peers)) }
+// nodeNames returns the sorted names of all nodes.
+func (o Options) nodeNames() []cluster.NodeName { return slices.Sorted(maps.Keys(o.Peers)) }
 
-// peerURL is where a node's member listens to the others.
+// peerURL returns the URL on which the member of node n listens for its peers.
 func (o Options) peerURL(n cluster.NodeName) string { return "https://" + o.Peers[n].String() }
 
-// Socket is the unix socket of a member with that RunDir, for etcd's own tools.
+// Socket returns the path of the member's Unix socket, which is meant for the etcd tools.
 func (o Options) Socket() string {
 	return filepath.Join(o.RunDir, o.Cluster+".store", "etcd.sock")
 }
 
-func (o Options) tls() transport.TLSInfo {
+func (o Options) tlsInfo() transport.TLSInfo {
 	info := transport.TLSInfo{
 		CertFile: o.Cert, KeyFile: o.Key, TrustedCAFile: o.CA,
 		ClientCertAuth: true,
-		// The certificate's signature and name count, not the address that a
-		// host with several happens to call from.
+		// Authenticate peers by the certificate's signature and name, not by source address,
+		// because a host may have several addresses.
 		SkipClientSANVerify: true,
 	}
-	for _, n := range o.nodes() {
+	for _, n := range o.nodeNames() {
 		info.AllowedCNs = append(info.AllowedCNs, string(n))
 	}
 	return info
 }
 
-// memberID is how etcd writes its members' numbers.
-func memberID(id uint64) string { return types.ID(id).String() }
+// formatMemberID formats a member ID as etcd does.
+func formatMemberID(id uint64) string { return types.ID(id).String() }

@@ -9,22 +9,21 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Spoil changes what this member holds, as a bad disk would: the others hear nothing of it.
-func (m *Member) Spoil(key, value string) {
+// Corrupt changes this member's local data without replicating the change, as a bad disk would.
+func (m *Member) Corrupt(key, value string) {
 	m.etcd.Server.KV().Put([]byte(key), []byte(value), lease.NoLease)
 }
 
-// Ready is closed once the member has found a majority and takes part.
+// Ready returns a channel that is closed once the member has joined a quorum.
 func (m *Member) Ready() <-chan struct{} { return m.etcd.Server.ReadyNotify() }
 
-// Client returns the client inside the process.
+// Client returns the in-process etcd client.
 func (m *Member) Client() *clientv3.Client { return m.client }
 
-// ID returns etcd's number of this member: a new one after each Replace.
+// ID returns the etcd member ID, which changes with each Replace.
 func (m *Member) ID() uint64 { return uint64(m.etcd.Server.MemberID()) }
 
-// Leader returns the node whose member leads, none if there is no leader, and
-// how many members there are.
+// Leader returns the node name of the leader, or "" if there is none, and the number of members.
 func (m *Member) Leader() (leader cluster.NodeName, members int) {
 	lead := m.etcd.Server.Leader()
 	all := m.etcd.Server.Cluster().Members()
@@ -36,11 +35,11 @@ func (m *Member) Leader() (leader cluster.NodeName, members int) {
 	return leader, len(all)
 }
 
-// Replace gives a node's place in the store to a new member: Invite and Admit in one.
+// Replace replaces the member of a node by calling Invite and then PromoteMember.
 func (m *Member) Replace(ctx context.Context, n cluster.NodeName) error {
 	id, err := m.Invite(ctx, n)
 	if err != nil {
 		return err
 	}
-	return m.Admit(ctx, n, id)
+	return m.PromoteMember(ctx, n, id)
 }

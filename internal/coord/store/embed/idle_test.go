@@ -16,13 +16,13 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// leaseEnv has a node in a process of its own write what an agent with a lease
-// of that length would.
+// leaseEnv is the environment variable that makes a member process generate the writes of an agent.
+// Its value is the lease duration.
 const leaseEnv = "BATON_TEST_LEASE"
 
-// actAsAgent does what an agent in a quiet cluster does: each node watches
-// everything and writes a fact and a view every second, and the primary renews
-// every quarter of its lease.
+// actAsAgent generates the store load of an agent in an idle cluster. Each node watches all keys
+// and writes a fact and a view every second. The primary renews its lease four times per lease
+// duration.
 func actAsAgent(m *embed.Member, self cluster.NodeName, lease time.Duration) {
 	ctx := context.Background()
 	s := store.New(m.Backend(), "shop", store.Options{})
@@ -37,7 +37,7 @@ func actAsAgent(m *embed.Member, self cluster.NodeName, lease time.Duration) {
 		var err error
 		select {
 		case <-renew.C:
-			if rev != 0 { // its swap has won: it is the primary
+			if rev != 0 { // this node won the swap, so it is the primary
 				_, err = s.RenewLease(ctx, rev, cluster.Lease{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Holder: self, Seq: seq})
 			}
 		case <-beat.C:
@@ -54,9 +54,8 @@ func actAsAgent(m *embed.Member, self cluster.NodeName, lease time.Duration) {
 	}
 }
 
-// BenchmarkIdle measures what a member costs in a cluster to which nothing
-// happens, without and with the writes of its agents: the most that any of three
-// processes takes over 20 s. Run it with -benchtime 1x.
+// BenchmarkIdle measures the resource usage of a member in an idle cluster, without and with the
+// agents' writes. It reports the maximum of three processes over 20 s. Run it with -benchtime 1x.
 func BenchmarkIdle(b *testing.B) {
 	for _, c := range []struct{ heartbeat, election, lease time.Duration }{
 		{20 * time.Millisecond, 200 * time.Millisecond, 750 * time.Millisecond},
@@ -72,27 +71,27 @@ func BenchmarkIdle(b *testing.B) {
 
 func measureIdle(b *testing.B, heartbeat, election time.Duration, env string) {
 	const settle, span = 5 * time.Second, 20 * time.Second
-	n := newNodes(b)
-	var all []*process
-	for _, name := range names {
+	n := newTestCluster(b)
+	var all []*nodeProcess
+	for _, name := range nodeNames {
 		o := n.options(name)
 		o.Heartbeat, o.Election = heartbeat, election
-		all = append(all, fork(b, o, env))
+		all = append(all, startNodeProcess(b, o, env))
 	}
 
 	for _, p := range all {
-		p.says(b, "ready")
+		p.expectLine(b, "ready")
 	}
 	<-time.After(settle)
 	before := make([]time.Duration, len(all))
 	for i, p := range all {
-		before[i] = processorTime(b, p.cmd.Process.Pid)
+		before[i] = cpuTime(b, p.cmd.Process.Pid)
 	}
 	<-time.After(span)
 	var most, all3 time.Duration
 	var resident float64
 	for i, p := range all {
-		took := processorTime(b, p.cmd.Process.Pid) - before[i]
+		took := cpuTime(b, p.cmd.Process.Pid) - before[i]
 		most, all3 = max(most, took), all3+took
 		resident = max(resident, residentMB(b, p.cmd.Process.Pid))
 	}
@@ -103,8 +102,8 @@ func measureIdle(b *testing.B, heartbeat, election time.Duration, env string) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// processorTime returns what a process has used so far.
-func processorTime(b *testing.B, pid int) time.Duration {
+// cpuTime returns the CPU time that a process has used.
+func cpuTime(b *testing.B, pid int) time.Duration {
 	b.Helper()
 	p, err := procfs.NewProc(pid)
 	if err != nil {
@@ -117,7 +116,7 @@ func processorTime(b *testing.B, pid int) time.Duration {
 	return time.Duration(stat.CPUTime() * float64(time.Second))
 }
 
-// residentMB returns how much memory of a process is in RAM.
+// residentMB returns the resident memory of a process in MB.
 func residentMB(b *testing.B, pid int) float64 {
 	b.Helper()
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))

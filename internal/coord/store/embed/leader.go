@@ -9,11 +9,11 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// IsLeader reports whether this member leads the store, as far as it knows: a
-// leader that has been cut off thinks so for up to an election's timeout.
+// IsLeader reports whether this member believes that it is the store's leader. A partitioned leader
+// continues to believe so for up to one election timeout.
 func (m *Member) IsLeader() bool { return m.etcd.Server.Leader() == m.etcd.Server.MemberID() }
 
-// MoveLeader makes that node's member the leader.
+// MoveLeader transfers the leadership to the member of the named node.
 func (m *Member) MoveLeader(ctx context.Context, name cluster.NodeName) error {
 	s := m.etcd.Server
 	for _, p := range s.Cluster().Members() {
@@ -25,21 +25,21 @@ func (m *Member) MoveLeader(ctx context.Context, name cluster.NodeName) error {
 		case p.ID:
 			return nil
 		case 0:
-			return fmt.Errorf("make %s lead the store: %w: nobody leads", name, store.ErrNoQuorum)
+			return fmt.Errorf("transfer store leadership to %s: %w: there is no leader", name, store.ErrNoQuorum)
 		}
 		if err := s.MoveLeader(ctx, uint64(lead), uint64(p.ID)); err != nil {
-			return fmt.Errorf("make %s lead the store: %w", name, err)
+			return fmt.Errorf("transfer store leadership to %s: %w", name, err)
 		}
 		return nil
 	}
-	return fmt.Errorf("make %s lead the store: no member is called so", name)
+	return fmt.Errorf("transfer store leadership to %s: no member has this name", name)
 }
 
-// StepDown gives the leadership to another member, if this one leads, and returns
-// when that one does. Whoever gets it may hand it back before this one has noticed:
-// then it is given away once more.
+// StepDown transfers the leadership to another member if this member is the leader, and returns
+// when it no longer is. The new leader may transfer it back before this member notices, in which
+// case StepDown transfers it again.
 func (m *Member) StepDown(ctx context.Context) error {
-	for m.handOver(ctx); m.IsLeader(); m.handOver(ctx) {
+	for m.transferLeadership(ctx); m.IsLeader(); m.transferLeadership(ctx) {
 		if !clock.Waited(ctx, m.opts.Election) {
 			return ctx.Err()
 		}
@@ -47,21 +47,21 @@ func (m *Member) StepDown(ctx context.Context) error {
 	return nil
 }
 
-// Answers says why that node's member does not answer; nil if it does.
-func (m *Member) Answers(ctx context.Context, name cluster.NodeName) error {
+// Ping returns nil if the member of the named node responds, and the cause otherwise.
+func (m *Member) Ping(ctx context.Context, name cluster.NodeName) error {
 	if _, err := m.peers.get(ctx, m.opts.peerURL(name)+membersPath); err != nil {
-		return fmt.Errorf("ask the store's member of %s: %w", name, err)
+		return fmt.Errorf("query the store member of %s: %w", name, err)
 	}
 	return nil
 }
 
-// probe asks another member whether it answers.
+// probe returns an error if another member does not respond.
 func (m *Member) probe(ctx context.Context, p store.Member) error {
 	if len(p.PeerURLs) == 0 {
 		return fmt.Errorf("member %s has no address", p.Name)
 	}
-	if a := m.peers.ask(ctx, p.PeerURLs[0]); a.kind == silent {
-		return fmt.Errorf("member %s does not answer: %w", p.Name, a.err)
+	if a := m.peers.queryMembers(ctx, p.PeerURLs[0]); a.kind == peerUnreachable {
+		return fmt.Errorf("member %s does not respond: %w", p.Name, a.err)
 	}
 	return nil
 }

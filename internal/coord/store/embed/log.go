@@ -15,28 +15,26 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// zap returns the logger for etcd. What etcd finds worth telling is of one part
-// of the agent only, so each level comes out one lower, and what it says while
-// it is being closed is for debugging.
+// newZapLogger returns the logger for etcd. etcd is only one component of the agent, so its
+// messages are logged one level lower, and at debug level during shutdown.
 //
-// etcd calls "fatal" what it cannot go on after, a full disk for instance, and
-// leaves the process then. This process has a primary to fence, so only the
-// goroutine that met it ends, and Done tells of it.
-func (m *Member) zap() *zap.Logger {
-	end := endsGoroutine{m}
-	// Of a member that is away it tells several times a second, among which nobody would find
-	// what the agent has to say.
-	seldom := zapcore.NewSamplerWithOptions(&bridge{m: m, to: m.log.With("part", "etcd")}, time.Minute, mostAlike, 0)
-	return zap.New(seldom, zap.WithFatalHook(end), zap.WithPanicHook(end))
+// After a fatal error, such as a full disk, etcd normally exits the process. The agent may still
+// have to fence a primary, so only the failing goroutine ends, and Done signals the failure.
+func (m *Member) newZapLogger() *zap.Logger {
+	end := goexitHook{m}
+	// etcd logs an unreachable member several times per second, which would hide the agent's own
+	// messages.
+	sampled := zapcore.NewSamplerWithOptions(&slogCore{m: m, to: m.log.With("part", "etcd")}, time.Minute, maxRepeatsPerMinute, 0)
+	return zap.New(sampled, zap.WithFatalHook(end), zap.WithPanicHook(end))
 }
 
-// mostAlike is how often the same is said within a minute.
-const mostAlike = 2
+// maxRepeatsPerMinute is how often the same etcd message is logged per minute.
+const maxRepeatsPerMinute = 2
 
-type endsGoroutine struct{ m *Member }
+type goexitHook struct{ m *Member }
 
 // OnWrite implements zapcore.CheckWriteHook.
-func (e endsGoroutine) OnWrite(ce *zapcore.CheckedEntry, fields []zapcore.Field) {
+func (e goexitHook) OnWrite(ce *zapcore.CheckedEntry, fields []zapcore.Field) {
 	err := errors.New(ce.Message)
 	for _, f := range fields {
 		if cause, ok := f.Interface.(error); ok && f.Type == zapcore.ErrorType {
@@ -45,26 +43,26 @@ func (e endsGoroutine) OnWrite(ce *zapcore.CheckedEntry, fields []zapcore.Field)
 	}
 	select {
 	case e.m.fatal <- err:
-	default: // the first one counts
+	default: // keep only the first error
 	}
 	runtime.Goexit()
 }
 
-// bridge is a zapcore.Core that writes to slog.
-type bridge struct {
+// slogCore is a zapcore.Core that writes to slog.
+type slogCore struct {
 	m      *Member
 	to     *slog.Logger
 	fields []zapcore.Field
 }
 
-// usual are warnings that come at every start and tell nobody anything.
-func usual(message string) bool {
+// isStartupNoise reports whether message is a harmless warning that etcd logs at every start.
+func isStartupNoise(message string) bool {
 	return slices.ContainsFunc([]string{"Running http and grpc server on single port",
 		"simple token is not cryptographically signed", "failed to update storage version"},
 		func(m string) bool { return strings.HasPrefix(message, m) })
 }
 
-func (b *bridge) level(l zapcore.Level) slog.Level {
+func (b *slogCore) slogLevel(l zapcore.Level) slog.Level {
 	switch {
 	case l <= zapcore.InfoLevel, b.m.closing.Load():
 		return slog.LevelDebug
@@ -76,28 +74,28 @@ func (b *bridge) level(l zapcore.Level) slog.Level {
 	return slog.LevelError
 }
 
-// Enabled implements zapcore.Core. etcd's own debugging is never wanted.
-func (b *bridge) Enabled(l zapcore.Level) bool {
-	return l >= zapcore.InfoLevel && b.to.Enabled(context.Background(), b.level(l))
+// Enabled implements zapcore.Core. It always disables etcd's debug messages.
+func (b *slogCore) Enabled(l zapcore.Level) bool {
+	return l >= zapcore.InfoLevel && b.to.Enabled(context.Background(), b.slogLevel(l))
 }
 
 // With implements zapcore.Core.
-func (b *bridge) With(fields []zapcore.Field) zapcore.Core {
+func (b *slogCore) With(fields []zapcore.Field) zapcore.Core {
 	with := *b
 	with.fields = slices.Concat(b.fields, fields)
 	return &with
 }
 
 // Check implements zapcore.Core.
-func (b *bridge) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	if b.Enabled(e.Level) && !usual(e.Message) {
+func (b *slogCore) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore.CheckedEntry {
+	if b.Enabled(e.Level) && !isStartupNoise(e.Message) {
 		return ce.AddCore(e, b)
 	}
 	return ce
 }
 
 // Write implements zapcore.Core.
-func (b *bridge) Write(e zapcore.Entry, fields []zapcore.Field) error {
+func (b *slogCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	enc := zapcore.NewMapObjectEncoder()
 	for _, f := range slices.Concat(b.fields, fields) {
 		f.AddTo(enc)
@@ -106,9 +104,9 @@ func (b *bridge) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	for _, k := range slices.Sorted(maps.Keys(enc.Fields)) {
 		attrs = append(attrs, slog.Any(k, enc.Fields[k]))
 	}
-	b.to.LogAttrs(context.Background(), b.level(e.Level), "etcd", attrs...)
+	b.to.LogAttrs(context.Background(), b.slogLevel(e.Level), "etcd", attrs...)
 	return nil
 }
 
 // Sync implements zapcore.Core.
-func (b *bridge) Sync() error { return nil }
+func (b *slogCore) Sync() error { return nil }

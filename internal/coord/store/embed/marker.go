@@ -13,56 +13,56 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// marker is what a node remembers of its member outside of the member's data.
-type marker struct {
+// memberMarker records the identity of a node's member in a file outside the data directory.
+type memberMarker struct {
 	Cluster string `json:"cluster"`
 	Name    string `json:"name"`
-	Member  string `json:"member"` // etcd's number of it
+	Member  string `json:"member"` // etcd member ID
 }
 
-// readMarker returns nil if there is none.
-func readMarker(o Options) (*marker, error) {
+// readMarker reads the marker file. It returns nil if the file does not exist.
+func readMarker(o Options) (*memberMarker, error) {
 	b, err := os.ReadFile(o.Marker)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read what is remembered of the store's member: %w", err)
+		return nil, fmt.Errorf("read the store's member marker: %w", err)
 	}
-	var m marker
+	var m memberMarker
 	if err := json.Unmarshal(b, &m); err != nil {
-		return nil, fmt.Errorf("read what %s remembers of the store's member: %w", o.Marker, err)
+		return nil, fmt.Errorf("parse the store's member marker %s: %w", o.Marker, err)
 	}
 	if m.Cluster != o.Cluster || m.Name != string(o.Self) {
-		return nil, fmt.Errorf("%s is of node %s in cluster %s, and this is node %s in cluster %s: has a directory been copied?", o.Marker, m.Name, m.Cluster, o.Self, o.Cluster)
+		return nil, fmt.Errorf("%s belongs to node %s in cluster %s, but this is node %s in cluster %s: was a directory copied from another host?", o.Marker, m.Name, m.Cluster, o.Self, o.Cluster)
 	}
 	return &m, nil
 }
 
-// writeMarker remembers the member, durably: by the time it votes, the file must
-// survive a loss of power.
+// writeMarker writes the marker file durably. Once the member votes, the file must survive a power
+// loss.
 func writeMarker(o Options, id types.ID) error {
-	doing := func(err error) error { return fmt.Errorf("remember the store's member in %s: %w", o.Marker, err) }
-	b, err := json.Marshal(marker{Cluster: o.Cluster, Name: string(o.Self), Member: id.String()})
+	wrap := func(err error) error { return fmt.Errorf("write the store's member marker %s: %w", o.Marker, err) }
+	b, err := json.Marshal(memberMarker{Cluster: o.Cluster, Name: string(o.Self), Member: id.String()})
 	if err != nil {
-		return doing(err)
+		return wrap(err)
 	}
 	if had, err := os.ReadFile(o.Marker); err == nil && string(had) == string(b) {
 		return nil
 	}
 	dir := filepath.Dir(o.Marker)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return doing(err)
+		return wrap(err)
 	}
 	if err := atomicfile.Write(o.Marker, b, 0o600); err != nil {
-		return doing(err)
+		return wrap(err)
 	}
 	d, err := os.Open(dir)
 	if err != nil {
-		return doing(err)
+		return wrap(err)
 	}
 	if err := errors.Join(d.Sync(), d.Close()); err != nil {
-		return doing(err)
+		return wrap(err)
 	}
 	return nil
 }

@@ -23,69 +23,69 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func within(t *testing.T, d time.Duration) context.Context {
+func timeoutContext(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func TestTheLeadershipGoesWhereItIsWanted(t *testing.T) {
+func TestMoveLeader(t *testing.T) {
 	t.Parallel()
-	n := newNodes(t)
-	n.start(names...)
+	n := newTestCluster(t)
+	n.start(nodeNames...)
 	for _, to := range []cluster.NodeName{"w1", "db1", "db2", "w1"} {
 		m := n.members[to]
 		n.eventually("the leadership moves to "+string(to), func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 			defer cancel()
-			return m.MoveLeader(ctx, to) // asked by a follower
+			return m.MoveLeader(ctx, to) // requested by a follower
 		})
 
 		if !m.IsLeader() {
-			t.Errorf("%s has asked for the leadership, and it is not there", to)
+			t.Errorf("%s requested the leadership but is not the leader", to)
 		}
-		for _, other := range names {
-			n.eventually(string(other)+" knows it", func(context.Context) error {
+		for _, other := range nodeNames {
+			n.eventually(string(other)+" knows the new leader", func(context.Context) error {
 				if l, of := n.members[other].Leader(); l != to || of != 3 {
-					return fmt.Errorf("%s says %q of %d", other, l, of)
+					return fmt.Errorf("%s reports leader %q and %d members", other, l, of)
 				}
 				return nil
 			})
 		}
 	}
 
-	if err := n.members["w1"].MoveLeader(within(t, patience), "db2"); err != nil {
+	if err := n.members["w1"].MoveLeader(timeoutContext(t, testTimeout), "db2"); err != nil {
 		t.Error(err)
 	}
 	get := func(m *embed.Member, wait time.Duration) error {
-		_, err := m.Backend().Get(within(t, wait), "any")
+		_, err := m.Backend().Get(timeoutContext(t, wait), "any")
 		return err
 	}
-	n.stop("db2") // a leader that is closed hands over
+	n.stop("db2") // a leader transfers the leadership when it is closed
 	n.put("db1", "after")
-	if err := get(n.members["db1"], patience); err != nil {
+	if err := get(n.members["db1"], testTimeout); err != nil {
 		t.Error(err)
 	}
 	n.stop("w1")
 	if err := get(n.members["db1"], time.Second); !errors.Is(err, store.ErrNoQuorum) {
-		t.Errorf("two of three are gone, and a read says: %v", err)
+		t.Errorf("read with two of three members stopped: got %v, want ErrNoQuorum", err)
 	}
-	st, err := n.members["db1"].Backend().Status(within(t, time.Second))
+	st, err := n.members["db1"].Backend().Status(timeoutContext(t, time.Second))
 	for _, m := range st.Members {
-		if said := fmt.Sprint(m.Err); m.Name != "db1" && !strings.Contains(said, "member "+m.Name+" does not answer") {
-			t.Errorf("%s is gone, and said to be: %s (%v)", m.Name, said, err)
+		if errText := fmt.Sprint(m.Err); m.Name != "db1" && !strings.Contains(errText, "member "+m.Name+" does not respond") {
+			t.Errorf("%s is stopped, but its reported error is: %s (%v)", m.Name, errText, err)
 		}
 	}
 }
 
-// As when the primary's agent is about to restart, and another one finds just then
-// that the store should be led from the primary's host.
-func TestAMemberStepsDownThoughItIsHandedTheLeadBack(t *testing.T) {
+// This happens if the primary's agent is about to restart, and at the same moment another agent
+// moves the store leadership to the primary's host.
+func TestStepDown_SucceedsWhenLeadershipIsReturned(t *testing.T) {
 	t.Parallel()
-	n := newNodes(t)
-	n.start(names...)
+	n := newTestCluster(t)
+	n.start(nodeNames...)
 	db1, others := n.members["db1"], []*embed.Member{n.members["db2"], n.members["w1"]}
-	n.leads("db1", "db1")
+	n.makeLeader("db1", "db1")
 	back := make(chan struct{})
 	go func() {
 		defer close(back)
@@ -104,10 +104,10 @@ func TestAMemberStepsDownThoughItIsHandedTheLeadBack(t *testing.T) {
 		}
 	}()
 
-	n.eventually("it is handed the lead back", func(context.Context) error {
-		n.leads("db1", "db1")
-		if err := db1.StepDown(within(t, patience)); err != nil {
-			t.Errorf("it does not step down: %v", err)
+	n.eventually("the leadership is transferred back", func(context.Context) error {
+		n.makeLeader("db1", "db1")
+		if err := db1.StepDown(timeoutContext(t, testTimeout)); err != nil {
+			t.Errorf("StepDown failed: %v", err)
 		}
 		select {
 		case <-back:
@@ -118,26 +118,26 @@ func TestAMemberStepsDownThoughItIsHandedTheLeadBack(t *testing.T) {
 	})
 }
 
-func TestAMemberComesBackAsItself(t *testing.T) {
+func TestRestart_KeepsMemberID(t *testing.T) {
 	t.Parallel()
-	n := newNodes(t)
-	n.start(names...)
+	n := newTestCluster(t)
+	n.start(nodeNames...)
 	n.put("db1", "before")
 	id := n.members["db2"].ID()
 	n.stop("db2")
 	n.put("db1", "meanwhile")
 	n.start("db2")
-	n.has("db2", "before")
-	n.has("db2", "meanwhile")
+	n.waitForKey("db2", "before")
+	n.waitForKey("db2", "meanwhile")
 	if got := n.members["db2"].ID(); got != id {
-		t.Errorf("it is %x and was %x", got, id)
+		t.Errorf("the member ID is %x after the restart, want %x", got, id)
 	}
 }
 
-func TestAMemberThatLostItsDataIsReplaced(t *testing.T) {
+func TestReplace_MemberWithLostData(t *testing.T) {
 	t.Parallel()
-	n := newNodes(t)
-	n.start(names...)
+	n := newTestCluster(t)
+	n.start(nodeNames...)
 	n.put("db1", "before")
 	id := n.members["db2"].ID()
 	n.stop("db2")
@@ -147,104 +147,104 @@ func TestAMemberThatLostItsDataIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// The node itself remembers.
-	_, err := embed.Start(within(t, patience), o)
-	if !errors.Is(err, embed.ErrWiped) || !strings.Contains(err.Error(), "`baton store member replace db2`") {
+	// The marker file shows that the node was a member.
+	_, err := embed.Start(timeoutContext(t, testTimeout), o)
+	if !errors.Is(err, embed.ErrDataLost) || !strings.Contains(err.Error(), "`baton store member replace db2`") {
 		t.Fatalf("with an empty directory: %v", err)
 	}
-	// It does not, but the others do.
+	// Without the marker file, the other members still know it.
 	if err := os.Remove(o.DataDir + ".member"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := embed.Start(within(t, patience), o); !errors.Is(err, embed.ErrWiped) {
+	if _, err := embed.Start(timeoutContext(t, testTimeout), o); !errors.Is(err, embed.ErrDataLost) {
 		t.Fatalf("with everything wiped: %v", err)
 	}
 
 	replaced := make(chan error, 1)
-	go func() { replaced <- n.members["db1"].Replace(within(t, patience), "db2") }()
+	go func() { replaced <- n.members["db1"].Replace(timeoutContext(t, testTimeout), "db2") }()
 	n.eventually("db2 may start", func(ctx context.Context) error {
 		m, err := embed.Start(ctx, o)
 		if err == nil {
 			n.members["db2"] = m
-		} else if !errors.Is(err, embed.ErrWiped) && !errors.Is(err, embed.ErrNotMember) {
-			t.Errorf("while it is not yet invited: %v", err)
+		} else if !errors.Is(err, embed.ErrDataLost) && !errors.Is(err, embed.ErrNotMember) {
+			t.Errorf("unexpected error before the invitation: %v", err)
 		}
 		return err
 	})
 	if err := <-replaced; err != nil {
 		t.Fatal(err)
 	}
-	n.has("db2", "before")
+	n.waitForKey("db2", "before")
 	if got := n.members["db2"].ID(); got == id {
-		t.Errorf("it is still %x", got)
+		t.Errorf("the member ID is still %x", got)
 	}
-	// Its vote counts: with db2 and db1 alone there is a majority.
+	// The new member votes: db1 and db2 alone form a quorum.
 	n.stop("w1")
 	n.put("db1", "after")
-	n.has("db2", "after")
+	n.waitForKey("db2", "after")
 	n.start("w1")
 
-	// The old one, found again, is not let in.
+	// The old member is rejected if its data directory is restored.
 	n.stop("db2")
 	if err := errors.Join(os.Rename(o.DataDir, o.DataDir+".new"), os.Rename(old, o.DataDir)); err != nil {
 		t.Fatal(err)
 	}
-	m, err := embed.Start(within(t, patience), o)
+	m, err := embed.Start(timeoutContext(t, testTimeout), o)
 	if err != nil {
 		t.Fatal(err)
 	}
 	select {
 	case <-m.Done():
 		if !errors.Is(m.Err(), embed.ErrRemoved) || !strings.Contains(m.Err().Error(), o.DataDir) {
-			t.Errorf("the replaced member ends with: %v", m.Err())
+			t.Errorf("the replaced member stopped with an unexpected error: %v", m.Err())
 		}
-	case <-time.After(patience):
-		t.Error("the replaced member runs on")
+	case <-time.After(testTimeout):
+		t.Error("the replaced member is still running")
 	}
-	if err := m.Close(within(t, patience)); err != nil {
+	if err := m.Close(timeoutContext(t, testTimeout)); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestNobodyIsReplacedThatIsWell(t *testing.T) {
+func TestReplace_RejectsRunningOrUnknownMember(t *testing.T) {
 	t.Parallel()
-	n := newNodes(t)
-	n.start(names...)
+	n := newTestCluster(t)
+	n.start(nodeNames...)
 	for node, want := range map[cluster.NodeName]error{"db2": embed.ErrRunning,
 		"db1": embed.ErrRunning, "db7": embed.ErrNoSuchNode} {
-		if err := n.members["db1"].Replace(within(t, patience), node); !errors.Is(err, want) {
-			t.Errorf("replace %s, seen from db1: %v", node, err)
+		if err := n.members["db1"].Replace(timeoutContext(t, testTimeout), node); !errors.Is(err, want) {
+			t.Errorf("replace %s through db1: got error %v", node, err)
 		}
 	}
 
-	if err := n.members["db1"].Admit(within(t, patience), "db2", n.members["db2"].ID()); err != nil {
-		t.Errorf("give db2 the vote that it has: %v", err)
+	if err := n.members["db1"].PromoteMember(timeoutContext(t, testTimeout), "db2", n.members["db2"].ID()); err != nil {
+		t.Errorf("promote db2, which already votes: %v", err)
 	}
-	if err := n.members["db1"].Admit(within(t, patience), "db2", 4711); !errors.Is(err, embed.ErrNotInvited) {
-		t.Errorf("give a vote to a member that is not there: %v", err)
+	if err := n.members["db1"].PromoteMember(timeoutContext(t, testTimeout), "db2", 4711); !errors.Is(err, embed.ErrNotInvited) {
+		t.Errorf("promote an unknown member: got error %v", err)
 	}
 	n.put("db1", "all the same")
 }
 
-func TestAnEmptyStoreIsFoundedByAllOrNobody(t *testing.T) {
+func TestBootstrap_RequiresAllNodes(t *testing.T) {
 	t.Parallel()
-	n := newNodes(t)
-	_, err := embed.Start(within(t, time.Second), n.options("db1"))
-	if !errors.Is(err, embed.ErrUncertain) || !strings.Contains(err.Error(), "db2") ||
+	n := newTestCluster(t)
+	_, err := embed.Start(timeoutContext(t, time.Second), n.options("db1"))
+	if !errors.Is(err, embed.ErrBootstrapUnconfirmed) || !strings.Contains(err.Error(), "db2") ||
 		!strings.Contains(err.Error(), "w1") {
-		t.Fatalf("one of three alone: %v", err)
+		t.Fatalf("start only one of three nodes: got error %v", err)
 	}
 	if _, err := os.Stat(filepath.Join(n.options("db1").DataDir, "member")); !os.IsNotExist(err) {
-		t.Errorf("it has left something behind: %v", err)
+		t.Errorf("the failed start left files behind: %v", err)
 	}
-	n.start(names...)
+	n.start(nodeNames...)
 	n.put("w1", "founded")
 }
 
-func TestAStrangerIsNoPeer(t *testing.T) {
+func TestPeerListener_RejectsNonMembers(t *testing.T) {
 	t.Parallel()
-	n := newNodes(t)
-	n.start(names...)
+	n := newTestCluster(t)
+	n.start(nodeNames...)
 	n.stop("w1")
 	other, err := pki.NewAuthority("shop", time.Now())
 	if err != nil {
@@ -258,7 +258,7 @@ func TestAStrangerIsNoPeer(t *testing.T) {
 	if err := pair.Write(filepath.Join(dir, "w1.crt"), filepath.Join(dir, "w1.key")); err != nil {
 		t.Fatal(err)
 	}
-	client, err := n.ca.Issue("somebody", nil, time.Now()) // our authority's, and no node
+	client, err := n.ca.Issue("somebody", nil, time.Now()) // signed by the cluster CA, but not a node
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -270,10 +270,10 @@ func TestAStrangerIsNoPeer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, cert := range map[string][]tls.Certificate{"of another authority": {theirs},
-		"of no node": {ours}, "none": nil} {
-		if err := knock(n.peers["db1"].String(), cert); err == nil {
-			t.Errorf("a peer with a certificate %s was let in", name)
+	for name, cert := range map[string][]tls.Certificate{"from another CA": {theirs},
+		"for an unknown node": {ours}, "none": nil} {
+		if err := sendPeerRequest(n.peers["db1"].String(), cert); err == nil {
+			t.Errorf("a peer was accepted with this certificate: %s", name)
 		}
 	}
 
@@ -281,21 +281,21 @@ func TestAStrangerIsNoPeer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := knock(n.peers["db1"].String(), []tls.Certificate{node}); err != nil {
-		t.Errorf("a node was not let in: %v", err)
+	if err := sendPeerRequest(n.peers["db1"].String(), []tls.Certificate{node}); err != nil {
+		t.Errorf("a node was rejected: %v", err)
 	}
 }
 
-// knock asks a member's peer listener for something, as a peer would.
-func knock(addr string, certs []tls.Certificate) error {
-	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: patience},
+// sendPeerRequest sends a request to a member's peer listener with the given client certificates.
+func sendPeerRequest(addr string, certs []tls.Certificate) error {
+	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: testTimeout},
 		Config: &tls.Config{Certificates: certs, InsecureSkipVerify: true}} //nolint:gosec // the server's judgement is tested
 	c, err := d.Dial("tcp", addr)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testTimeout)); err != nil {
 		return err
 	}
 	if _, err := c.Write([]byte("GET /version HTTP/1.0\r\n\r\n")); err != nil {
@@ -305,10 +305,10 @@ func knock(addr string, certs []tls.Certificate) error {
 	return err
 }
 
-func TestTheSocketIsForItsOwnerOnly(t *testing.T) {
+func TestSocket_AccessibleOnlyToOwner(t *testing.T) {
 	t.Parallel()
-	n := newNodes(t)
-	run, err := os.MkdirTemp("/tmp", "bst-") // short: a socket's path has 108 bytes
+	n := newTestCluster(t)
+	run, err := os.MkdirTemp("/tmp", "bst-") // a socket path is limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -316,7 +316,7 @@ func TestTheSocketIsForItsOwnerOnly(t *testing.T) {
 	o := n.options("db1")
 	o.RunDir = run
 	o.Peers = map[cluster.NodeName]netip.AddrPort{"db1": n.peers["db1"]}
-	m, err := embed.Start(within(t, patience), o)
+	m, err := embed.Start(timeoutContext(t, testTimeout), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -336,12 +336,12 @@ func TestTheSocketIsForItsOwnerOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.Put(within(t, patience), "k", "v"); err != nil {
+	if _, err := c.Put(timeoutContext(t, testTimeout), "k", "v"); err != nil {
 		t.Error(err)
 	}
 
-	// A watch of somebody else's must not hold up the end for seconds.
-	<-c.Watch(within(t, patience), "k", clientv3.WithCreatedNotify())
+	// Another client's open watch must not delay Close for seconds.
+	<-c.Watch(timeoutContext(t, testTimeout), "k", clientv3.WithCreatedNotify())
 	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 	defer cancel()
 	delete(n.members, "db1")
@@ -352,17 +352,17 @@ func TestTheSocketIsForItsOwnerOnly(t *testing.T) {
 		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
-	case <-time.After(patience):
-		t.Error("it is not closed")
+	case <-time.After(testTimeout):
+		t.Error("Close did not return")
 	}
 }
 
-func TestATornLogIsAnErrorAndNoExit(t *testing.T) {
+func TestStart_CorruptWALReturnsError(t *testing.T) {
 	t.Parallel()
-	n := newNodes(t)
+	n := newTestCluster(t)
 	o := n.options("db1")
 	o.Peers = map[cluster.NodeName]netip.AddrPort{"db1": n.peers["db1"]}
-	m, err := embed.Start(within(t, patience), o)
+	m, err := embed.Start(timeoutContext(t, testTimeout), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -372,7 +372,7 @@ func TestATornLogIsAnErrorAndNoExit(t *testing.T) {
 	n.stop("db1")
 	logs, err := filepath.Glob(filepath.Join(o.DataDir, "member", "wal", "*.wal"))
 	if err != nil || len(logs) == 0 {
-		t.Fatalf("no log: %v", err)
+		t.Fatalf("no WAL file found: %v", err)
 	}
 	for _, l := range logs {
 		if err := os.WriteFile(l, []byte(strings.Repeat("torn", 4096)), 0o600); err != nil {
@@ -380,19 +380,19 @@ func TestATornLogIsAnErrorAndNoExit(t *testing.T) {
 		}
 	}
 
-	if m, err := embed.Start(within(t, patience), o); err == nil {
+	if m, err := embed.Start(timeoutContext(t, testTimeout), o); err == nil {
 		n.members["db1"] = m
-		t.Error("it has started on a torn log")
+		t.Error("the member started with a corrupt WAL")
 	} else if !strings.Contains(err.Error(), o.DataDir) {
-		t.Errorf("where it is torn is not said: %v", err)
+		t.Errorf("the error does not name the data directory: %v", err)
 	}
 }
 
-func TestNothingIsLeftRunning(t *testing.T) {
-	// Not in parallel: other members would be found.
+func TestClose_LeaksNoGoroutines(t *testing.T) {
+	// This test is not parallel, because it would find the goroutines of other tests' members.
 	before := goleak.IgnoreCurrent()
-	n := newNodes(t)
-	n.start(names...)
+	n := newTestCluster(t)
+	n.start(nodeNames...)
 	n.put("db1", "k")
 	watched := make(chan struct{})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -404,7 +404,7 @@ func TestNothingIsLeftRunning(t *testing.T) {
 		}
 	}()
 
-	if _, err := store.New(n.members["db2"].Backend(), "c", store.Options{}).PutFact(within(t, patience),
+	if _, err := store.New(n.members["db2"].Backend(), "c", store.Options{}).PutFact(timeoutContext(t, testTimeout),
 		cluster.Fact{Schema: 1, Node: "db1"}); err != nil {
 		t.Error(err)
 	}
@@ -412,20 +412,19 @@ func TestNothingIsLeftRunning(t *testing.T) {
 	cancel()
 	n.closeAll()
 
-	// etcd does not wait for the connections of its peers: they end after a
-	// timeout of 5 s.
-	n.eventually("everything has ended", func(context.Context) error { return goleak.Find(before) })
+	// etcd does not wait for its peer connections to close. They end after a timeout of 5 s.
+	n.eventually("all goroutines have ended", func(context.Context) error { return goleak.Find(before) })
 }
 
-func TestOptionsThatCannotBeAreRefusedAllAtOnce(t *testing.T) {
+func TestStart_ReportsAllInvalidOptions(t *testing.T) {
 	_, err := embed.Start(t.Context(), embed.Options{Self: "db1", DataDir: "/x/data", Marker: "/x/data/marker",
 		Heartbeat: time.Second, Election: 2 * time.Second,
 		Peers: map[cluster.NodeName]netip.AddrPort{"a,b": {}}})
 	for _, want := range []string{"Cluster is empty", "CA is empty", "Cert is empty", "Key is empty",
-		`does not have "db1"`, `"a,b" cannot be a member's name`, "a,b has no address", "at least 5 times",
-		"outside of Options.DataDir"} {
+		"does not contain \"db1\"", "\"a,b\" is not a valid member name", "a,b needs an IP address", "at least 5 times",
+		"outside Options.DataDir"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q is not said: %v", want, err)
+			t.Errorf("the error does not contain %q: %v", want, err)
 		}
 	}
 }

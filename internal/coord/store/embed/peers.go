@@ -17,51 +17,51 @@ import (
 )
 
 const (
-	// askFor is how long another node has to say what it knows of the members.
-	askFor = time.Second
-	// membersPath is where etcd tells its peers who the members are.
+	// peerQueryTimeout is the timeout for requesting the member list from another node.
+	peerQueryTimeout = time.Second
+	// membersPath is the path at which etcd serves the member list to its peers.
 	membersPath = "/members"
-	// freshHeader is what a node says instead, that waits itself with an empty
-	// data directory: the name of its cluster.
+	// freshHeader is the response header that a node sends instead of a member list while it waits
+	// with an empty data directory. Its value is the cluster name.
 	freshHeader = "X-Baton-Fresh"
-	// mostAnswer is the longest list of members that is read, in bytes.
-	mostAnswer = 1 << 20
+	// maxResponseBytes limits the size of a member list response.
+	maxResponseBytes = 1 << 20
 )
 
-// answer is what another node says when asked for the members.
-type answer struct {
-	kind    answerKind
+// peerResponse is another node's response to a request for the member list.
+type peerResponse struct {
+	kind    peerState
 	members []memberEntry
-	err     error // why it is silent
+	err     error // cause, if kind is peerUnreachable
 }
 
-type answerKind int
+type peerState int
 
 const (
-	silent answerKind = iota // no answer, or one that makes no sense
-	fresh                    // it waits with an empty data directory too
-	member                   // it is a running member and lists them all
+	peerUnreachable peerState = iota // no response, or an invalid one
+	peerFresh                        // also waiting with an empty data directory
+	peerRunning                      // a running member that returned the member list
 )
 
-// memberEntry is a member as etcd's peers see it.
+// memberEntry is an entry of the member list that etcd serves to its peers.
 type memberEntry struct {
 	ID         uint64   `json:"id"`
 	PeerURLs   []string `json:"peerURLs"`
 	Learner    bool     `json:"isLearner"`
-	Name       string   `json:"name"`       // empty: added, never started
-	ClientURLs []string `json:"clientURLs"` // empty: never ready so far
+	Name       string   `json:"name"`       // empty if added but never started
+	ClientURLs []string `json:"clientURLs"` // empty if the member has never been ready
 }
 
-// peerClient asks the members' peer listeners, by mutual TLS.
+// peerClient queries the peer listeners of other members over mutual TLS.
 type peerClient struct {
 	opts Options
 	http *http.Client
-	err  error // the certificates cannot be used
+	err  error // set if the certificates cannot be loaded
 }
 
 func newPeerClient(o Options) *peerClient {
 	c := &peerClient{opts: o}
-	t, err := transport.NewTransport(o.tls(), askFor)
+	t, err := transport.NewTransport(o.tlsInfo(), peerQueryTimeout)
 	if err != nil {
 		c.err = fmt.Errorf("read the certificates: %w", err)
 		return c
@@ -76,77 +76,76 @@ func (c *peerClient) close() {
 	}
 }
 
-// ask asks the node at that URL who the members are.
-func (c *peerClient) ask(ctx context.Context, url string) answer {
+// queryMembers requests the member list from the node at url.
+func (c *peerClient) queryMembers(ctx context.Context, url string) peerResponse {
 	a, err := c.get(ctx, url+membersPath)
 	if err != nil {
-		return answer{kind: silent, err: err}
+		return peerResponse{kind: peerUnreachable, err: err}
 	}
 	return a
 }
 
-func (c *peerClient) get(ctx context.Context, url string) (answer, error) {
+func (c *peerClient) get(ctx context.Context, url string) (peerResponse, error) {
 	if c.err != nil {
-		return answer{}, c.err
+		return peerResponse{}, c.err
 	}
-	ctx, cancel := context.WithTimeout(ctx, askFor)
+	ctx, cancel := context.WithTimeout(ctx, peerQueryTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return answer{}, err
+		return peerResponse{}, err
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return answer{}, err
+		return peerResponse{}, err
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, mostAnswer))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
-		return answer{}, err
+		return peerResponse{}, err
 	}
 	if cluster := resp.Header.Get(freshHeader); cluster != "" {
 		if cluster != c.opts.Cluster {
-			return answer{}, fmt.Errorf("it belongs to the cluster %q", cluster)
+			return peerResponse{}, fmt.Errorf("the node belongs to the cluster %q", cluster)
 		}
-		return answer{kind: fresh}, nil
+		return peerResponse{kind: peerFresh}, nil
 	}
 
 	if resp.StatusCode != http.StatusOK {
-		return answer{}, fmt.Errorf("it says %s", resp.Status)
+		return peerResponse{}, fmt.Errorf("unexpected HTTP status %s", resp.Status)
 	}
-	a := answer{kind: member}
+	a := peerResponse{kind: peerRunning}
 	if err := json.Unmarshal(body, &a.members); err != nil {
-		return answer{}, fmt.Errorf("its list of members makes no sense: %w", err)
+		return peerResponse{}, fmt.Errorf("invalid member list: %w", err)
 	}
 	if len(a.members) == 0 {
-		return answer{}, errors.New("it has only just started and knows no members yet")
+		return peerResponse{}, errors.New("the member has just started and has no member list yet")
 	}
 	return a, nil
 }
 
-// removedByOthers reports whether any of the others lists members without this
-// one.
-func (m *Member) removedByOthers() bool {
+// isRemovedByPeers reports whether the member list of any other node omits this member.
+func (m *Member) isRemovedByPeers() bool {
 	self := uint64(m.etcd.Server.MemberID())
-	for _, a := range m.askAll(context.Background()) {
-		if a.kind == member && !slices.ContainsFunc(a.members, func(e memberEntry) bool { return e.ID == self }) {
+	for _, a := range m.queryAllPeers(context.Background()) {
+		if a.kind == peerRunning && !slices.ContainsFunc(a.members, func(e memberEntry) bool { return e.ID == self }) {
 			return true
 		}
 	}
 	return false
 }
 
-// askAll asks all other nodes at the same time.
-func (m *Member) askAll(ctx context.Context) map[cluster.NodeName]answer {
-	all := map[cluster.NodeName]answer{}
+// queryAllPeers requests the member list from all other nodes concurrently.
+func (m *Member) queryAllPeers(ctx context.Context) map[cluster.NodeName]peerResponse {
+	all := map[cluster.NodeName]peerResponse{}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
-	for _, p := range m.opts.nodes() {
+	for _, p := range m.opts.nodeNames() {
 		if p == m.opts.Self {
 			continue
 		}
 		asking.Go(func() {
-			a := m.peers.ask(ctx, m.opts.peerURL(p))
+			a := m.peers.queryMembers(ctx, m.opts.peerURL(p))
 			mu.Lock()
 			defer mu.Unlock()
 			all[p] = a

@@ -23,10 +23,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// processEnv makes the test binary one node instead: its value are the Options.
+// processEnv is the environment variable that makes the test binary run as a node. Its value is the
+// Options in JSON.
 const processEnv = "BATON_TEST_NODE"
 
-// The requests that freeze and thaw a file system, linux/fs.h.
+// The ioctl requests from linux/fs.h that freeze and thaw a file system.
 const (
 	fiFreeze = 0xc0045877
 	fiThaw   = 0xc0045878
@@ -43,15 +44,15 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// runNode runs a member until its standard input ends, or it does by itself;
-// then it says why.
+// runNode runs a member until standard input is closed. If the member stops earlier, runNode prints
+// the reason.
 func runNode(conf string) error {
 	var o embed.Options
 	if err := json.Unmarshal([]byte(conf), &o); err != nil {
 		return err
 	}
 	o.Log = slog.New(slog.DiscardHandler)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	m, err := embed.Start(ctx, o)
 	if err != nil {
@@ -66,7 +67,7 @@ func runNode(conf string) error {
 	go func() {
 		defer close(over)
 		_, err := os.Stdin.Read(make([]byte, 1))
-		_ = err // that it has ended is all there is to know
+		_ = err // only the end of the input matters
 	}()
 
 	select {
@@ -81,21 +82,21 @@ func runNode(conf string) error {
 	return m.Close(ctx)
 }
 
-// process is a node in a process of its own.
-type process struct {
-	cmd  *exec.Cmd
-	said *bufio.Scanner
+// nodeProcess is a node that runs in a separate process.
+type nodeProcess struct {
+	cmd    *exec.Cmd
+	output *bufio.Scanner
 }
 
-// fork starts a node in a process, which ends with the test.
-func fork(t testing.TB, o embed.Options, env ...string) *process {
+// startNodeProcess starts a node in a separate process, which is killed when the test ends.
+func startNodeProcess(t testing.TB, o embed.Options, env ...string) *nodeProcess {
 	t.Helper()
 	o.Log = nil
 	conf, err := json.Marshal(o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &process{cmd: exec.Command(os.Args[0])}
+	p := &nodeProcess{cmd: exec.Command(os.Args[0])}
 	p.cmd.Env = append(append(os.Environ(), processEnv+"="+string(conf)), env...)
 	p.cmd.Stderr = os.Stderr
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -110,28 +111,28 @@ func fork(t testing.TB, o embed.Options, env ...string) *process {
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	p.said = bufio.NewScanner(out)
+	p.output = bufio.NewScanner(out)
 	t.Cleanup(func() {
 		_ = in.Close()
-		_ = p.cmd.Process.Kill() // frozen or not
+		_ = p.cmd.Process.Kill() // also kills a frozen process
 		_ = p.cmd.Wait()
 	})
 
 	return p
 }
 
-func (p *process) says(t testing.TB, want string) string {
+func (p *nodeProcess) expectLine(t testing.TB, want string) string {
 	t.Helper()
-	if !p.said.Scan() || !strings.HasPrefix(p.said.Text(), want) {
-		t.Fatalf("the node says %q (%v), want %q", p.said.Text(), p.said.Err(), want)
+	if !p.output.Scan() || !strings.HasPrefix(p.output.Text(), want) {
+		t.Fatalf("the node printed %q (%v), want %q", p.output.Text(), p.output.Err(), want)
 	}
-	return p.said.Text()
+	return p.output.Text()
 }
 
-// leads makes a node the leader.
-func (n *nodes) leads(name cluster.NodeName, asked cluster.NodeName) {
+// makeLeader transfers the leadership to name, through the member asked.
+func (n *testCluster) makeLeader(name cluster.NodeName, asked cluster.NodeName) {
 	n.t.Helper()
-	n.eventually(string(name)+" leads", func(ctx context.Context) error {
+	n.eventually(string(name)+" is the leader", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
 		lead, _ := n.members[asked].Leader()
@@ -142,34 +143,34 @@ func (n *nodes) leads(name cluster.NodeName, asked cluster.NodeName) {
 	})
 }
 
-// goesOn waits until a node's writes succeed while w1 is not there.
-func (n *nodes) goesOn(name cluster.NodeName) {
+// waitForWritable waits until a write through the named node succeeds while w1 is unavailable.
+func (n *testCluster) waitForWritable(name cluster.NodeName) {
 	n.t.Helper()
-	n.eventually("the others go on", func(ctx context.Context) error {
+	n.eventually("the other members accept writes", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		_, err := n.members[name].Backend().Commit(ctx, nil, []store.Op{{Key: "without-w1", Value: []byte("x")}})
 		if err != nil && !errors.Is(err, store.ErrOutcomeUnknown) {
-			n.t.Errorf("a write while nobody leads: %v", err)
+			n.t.Errorf("write without a leader: unexpected error %v", err)
 		}
 		return err
 	})
 }
 
-// A member that gets no processor, or whose disk does not answer, looks like
-// this to the others: its connections stand, and nothing comes.
-func TestAFrozenLeaderIsReplacedAndComesBack(t *testing.T) {
+// A frozen member looks like one that gets no CPU time or has a hung disk: its connections stay
+// open, but it sends nothing.
+func TestFrozenLeader_IsReplacedAndRejoins(t *testing.T) {
 	t.Parallel()
-	n := newNodes(t)
-	p := fork(t, n.options("w1"))
+	n := newTestCluster(t)
+	p := startNodeProcess(t, n.options("w1"))
 	n.start("db1", "db2")
-	p.says(t, "ready")
-	n.leads("w1", "db1")
+	p.expectLine(t, "ready")
+	n.makeLeader("w1", "db1")
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	n.goesOn("db1")
-	st, err := n.members["db1"].Backend().Status(within(t, 5*time.Second))
+	n.waitForWritable("db1")
+	st, err := n.members["db1"].Backend().Status(timeoutContext(t, 5*time.Second))
 	if err != nil || st.HealthyVoters() != 2 || st.Leader == "w1" {
 		t.Errorf("status: %+v, %v", st, err)
 	}
@@ -190,57 +191,55 @@ func TestAFrozenLeaderIsReplacedAndComesBack(t *testing.T) {
 	n.put("db1", "with-w1")
 }
 
-// Its disk is full: the member ends, its process and the other members do not.
-// The leader's disk does not answer for a while. The leadership goes to a member
-// whose disk does, the slow one says what is wrong, and takes part again once it
-// is over.
-func TestASlowDiskCostsTheLeadershipAndIsNamed(t *testing.T) {
+// When the leader's disk hangs, the leadership moves to a member with a working disk. The affected
+// member reports the slow disk, and participates again after the disk recovers.
+func TestSlowDisk_LosesLeadershipAndIsReported(t *testing.T) {
 	t.Parallel()
-	n := newNodes(t)
+	n := newTestCluster(t)
 	o := n.options("w1")
-	freeze := slowDisk(t, o.DataDir)
+	freeze := mountFreezableDisk(t, o.DataDir)
 	n.start("w1", "db1", "db2")
-	n.leads("w1", "db1")
+	n.makeLeader("w1", "db1")
 
-	// A busy machine's disk may be slow for a moment, and is named rightly then.
-	well := func(node cluster.NodeName) func(context.Context) error {
+	// On a busy machine the disk may briefly be slow and be reported correctly, so the test polls.
+	diskIsHealthy := func(node cluster.NodeName) func(context.Context) error {
 		return func(context.Context) error {
-			if slow := n.members[node].SlowDisk(); slow != "" {
-				return fmt.Errorf("it says %q", slow)
+			if slow := n.members[node].SlowDiskReason(); slow != "" {
+				return fmt.Errorf("a slow disk is reported: %q", slow)
 			}
 			return nil
 		}
 	}
 
-	n.eventually("w1's disk is well at first", well("w1"))
+	n.eventually("w1's disk is initially healthy", diskIsHealthy("w1"))
 	freeze(true)
-	n.goesOn("db1")
+	n.waitForWritable("db1")
 	if lead, _ := n.members["db1"].Leader(); lead == "w1" {
-		t.Error("w1 leads although its disk does not answer")
+		t.Error("w1 is the leader although its disk hangs")
 	}
-	n.eventually("w1 names its disk", func(context.Context) error {
-		if slow := n.members["w1"].SlowDisk(); !strings.Contains(slow, "has not ended for") {
-			return fmt.Errorf("it says %q", slow)
+	n.eventually("w1 reports its slow disk", func(context.Context) error {
+		if slow := n.members["w1"].SlowDiskReason(); !strings.Contains(slow, "has been blocked for") {
+			return fmt.Errorf("unexpected disk report %q", slow)
 		}
 		return nil
 	})
 
-	n.eventually("db1 finds nothing wrong with its own meanwhile", well("db1"))
+	n.eventually("db1 reports a healthy disk meanwhile", diskIsHealthy("db1"))
 	freeze(false)
-	n.eventually("w1 finds its disk well", well("w1"))
+	n.eventually("w1 reports a healthy disk again", diskIsHealthy("w1"))
 	n.stop("db2") // now w1 is needed for every write
-	n.eventually("w1 takes part", func(ctx context.Context) error {
+	n.eventually("w1 participates in the quorum", func(ctx context.Context) error {
 		_, err := n.members["db1"].Backend().Commit(ctx, nil, []store.Op{{Key: "with-w1", Value: []byte("x")}})
 		return err
 	})
 }
 
-// slowDisk puts a file system of its own at dir. The function stops every write
-// to it, and lets them go on.
-func slowDisk(t *testing.T, dir string) (freeze func(on bool)) {
+// mountFreezableDisk mounts a new file system at dir. The returned function blocks or unblocks all
+// writes to it.
+func mountFreezableDisk(t *testing.T, dir string) (freeze func(on bool)) {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("SKIPPED: mounting a file system takes root; run the tests as root")
+		t.Skip("SKIPPED: mounting a file system requires root; run the tests as root")
 	}
 	image := filepath.Join(t.TempDir(), "disk")
 	if err := os.WriteFile(image, nil, 0o600); err != nil {
@@ -254,7 +253,7 @@ func slowDisk(t *testing.T, dir string) (freeze func(on bool)) {
 	}
 	for _, c := range [][]string{{"mkfs.ext4", "-q", image}, {"mount", "-o", "loop", image, dir}} {
 		if out, err := exec.Command(c[0], c[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("SKIPPED: this machine does not let us make a disk that can be frozen: %v: %v: %s", c, err, out)
+			t.Skipf("SKIPPED: cannot create a freezable file system on this machine: %v: %v: %s", c, err, out)
 		}
 	}
 
@@ -274,7 +273,7 @@ func slowDisk(t *testing.T, dir string) (freeze func(on bool)) {
 	}
 
 	t.Cleanup(func() {
-		_ = unix.IoctlSetInt(int(mount.Fd()), fiThaw, 0) // it may be thawed already
+		_ = unix.IoctlSetInt(int(mount.Fd()), fiThaw, 0) // it may already be thawed
 		if err := errors.Join(mount.Close(), unix.Unmount(dir, unix.MNT_DETACH)); err != nil {
 			t.Error(err)
 		}
@@ -283,20 +282,20 @@ func slowDisk(t *testing.T, dir string) (freeze func(on bool)) {
 	return freeze
 }
 
-func TestAFullDiskEndsTheMemberAndNotTheProcess(t *testing.T) {
+func TestFullDisk_StopsMemberButNotProcess(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
-		t.Skip("SKIPPED: mounting a small file system takes root; run the tests as root")
+		t.Skip("SKIPPED: mounting a small file system requires root; run the tests as root")
 	}
-	n := newNodes(t)
+	n := newTestCluster(t)
 	o := n.options("w1")
 	if err := os.Mkdir(o.DataDir, 0o700); err != nil {
 		t.Fatal(err)
 	}
 
-	// Two log files of 64 MiB are laid out in advance, and some MiB are left.
+	// etcd preallocates two log files of 64 MiB, which leaves a few MiB free.
 	if err := unix.Mount("bst", o.DataDir, "tmpfs", 0, "size=140m,mode=0700"); err != nil {
-		t.Skipf("SKIPPED: this kernel or container does not let us mount a tmpfs: %v", err)
+		t.Skipf("SKIPPED: cannot mount a tmpfs in this kernel or container: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := unix.Unmount(o.DataDir, unix.MNT_DETACH); err != nil {
@@ -304,24 +303,24 @@ func TestAFullDiskEndsTheMemberAndNotTheProcess(t *testing.T) {
 		}
 	})
 
-	p := fork(t, o)
+	p := startNodeProcess(t, o)
 	n.start("db1", "db2")
-	p.says(t, "ready")
+	p.expectLine(t, "ready")
 	big := []byte(strings.Repeat("x", 1<<20))
 	ended := make(chan string, 1)
-	go func() { ended <- p.says(t, "done:") }()
+	go func() { ended <- p.expectLine(t, "done:") }()
 	for i := 0; ; i++ {
 		if i == 100 {
 			t.Fatal("100 MiB were written and the disk is not full")
 		}
-		if _, err := n.members["db1"].Backend().Commit(within(t, patience), nil,
+		if _, err := n.members["db1"].Backend().Commit(timeoutContext(t, testTimeout), nil,
 			[]store.Op{{Key: "big" + strconv.Itoa(i), Value: big}}); err != nil {
-			t.Fatalf("the other members: %v", err)
+			t.Fatalf("write through the other members: %v", err)
 		}
 		select {
 		case why := <-ended:
 			if !strings.Contains(why, "no space left on device") {
-				t.Errorf("it says %q", why)
+				t.Errorf("unexpected stop reason %q", why)
 			}
 			n.put("db2", "after")
 			return

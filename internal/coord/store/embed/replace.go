@@ -14,41 +14,40 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// tryAgain is the pause before etcd is asked again for a change that it refused
-// for the moment.
-const tryAgain = 100 * time.Millisecond
+// memberChangeRetryDelay is the pause before retrying a membership change that etcd rejected
+// temporarily.
+const memberChangeRetryDelay = 100 * time.Millisecond
 
-// What keeps a member from being replaced, whoever asks.
+// Errors that prevent the replacement of a member, regardless of which node is asked.
 var (
-	// ErrNoSuchNode says that the configuration does not name the node.
+	// ErrNoSuchNode means that the node is not in the configuration.
 	ErrNoSuchNode = errors.New("the configuration has no such node")
-	// ErrRunning says that the old member is alive: it must not be removed.
-	ErrRunning = errors.New("its member of the store is running")
-	// ErrNotInvited says that a member is not in the list any more: somebody
-	// else has replaced it meanwhile.
-	ErrNotInvited = errors.New("it is not a member of the store any more")
+	// ErrRunning means that the old member is still running and must not be removed.
+	ErrRunning = errors.New("the node's store member is still running")
+	// ErrNotInvited means that the member is no longer listed, because it has been replaced again
+	// in the meantime.
+	ErrNotInvited = errors.New("the member is no longer part of the store")
 )
 
-// Invite removes the old member of a node for good, if it is listed, and adds a
-// new one without a vote. It is called on any other running member. The node
-// joins once it is started with an empty data directory, and copies everything.
-// Called again, it returns the same new member.
+// Invite permanently removes the old member of node n, if it is listed, and adds a new member as a
+// learner. Call it on any other running member. The node joins and copies all data when it starts
+// with an empty data directory. A repeated call returns the same new member.
 //
-// etcd refuses to shrink or grow a cluster whose members have not been connected
-// for 5 s, so it can take that long.
+// etcd rejects membership changes until the members have been connected for 5 s, so the call can
+// take that long.
 //
-// Errors: ErrNoSuchNode, ErrRunning; anything else is etcd's.
+// It can return ErrNoSuchNode and ErrRunning. All other errors come from etcd.
 func (m *Member) Invite(ctx context.Context, n cluster.NodeName) (id uint64, err error) {
 	if _, ok := m.opts.Peers[n]; !ok {
 		return 0, fmt.Errorf("replace the store's member %s: %w", n, ErrNoSuchNode)
 	}
 	if n == m.opts.Self {
-		return 0, fmt.Errorf("replace the store's member %s: %w: it answers you; ask another node, once this one is stopped",
+		return 0, fmt.Errorf("replace the store's member %s: %w: it is serving this request; stop it, then run the command on another node",
 			n, ErrRunning)
 	}
-	// Repeated as a whole, from the list on: a change whose answer was lost, as when
-	// the leader changes, may have been made.
-	err = m.insist(ctx, func() (err error) { id, err = m.invite(ctx, n); return err },
+	// Retry the whole sequence, starting with the member list. A change may have been applied
+	// although its response was lost, for example during a leader change.
+	err = m.retryMemberChange(ctx, func() (err error) { id, err = m.replaceWithLearner(ctx, n); return err },
 		rpctypes.ErrMemberNotFound, rpctypes.ErrPeerURLExist)
 	if err != nil {
 		return 0, fmt.Errorf("replace the store's member %s: %w", n, err)
@@ -56,30 +55,30 @@ func (m *Member) Invite(ctx context.Context, n cluster.NodeName) (id uint64, err
 	return id, nil
 }
 
-// Admit gives a member that was invited its vote, once it has joined and copied
-// everything. It waits for that until ctx ends. A member that has its vote keeps it.
+// PromoteMember promotes an invited member to a voting member. It waits until the member has joined
+// and caught up, or until ctx is done. It succeeds if the member already votes.
 //
-// Errors: ErrNotInvited; anything else is etcd's.
-func (m *Member) Admit(ctx context.Context, n cluster.NodeName, id uint64) error {
-	err := m.insist(ctx, func() error {
+// It can return ErrNotInvited. All other errors come from etcd.
+func (m *Member) PromoteMember(ctx context.Context, n cluster.NodeName, id uint64) error {
+	err := m.retryMemberChange(ctx, func() error {
 		_, err := m.client.MemberPromote(ctx, id)
 		if errors.Is(err, rpctypes.ErrMemberNotLearner) {
-			return nil // it has its vote already
+			return nil // already a voting member
 		}
 		return err
 	})
 	switch {
 	case errors.Is(err, rpctypes.ErrMemberNotFound):
-		return fmt.Errorf("replace the store's member %s: %w: %s", n, ErrNotInvited, memberID(id))
+		return fmt.Errorf("replace the store's member %s: %w: %s", n, ErrNotInvited, formatMemberID(id))
 	case err != nil:
-		return fmt.Errorf("replace the store's member %s: it has been invited; give it its vote once it has copied everything (is it running, with an empty data directory?): %w", n, err)
+		return fmt.Errorf("replace the store's member %s: it was invited, but can be promoted only after it has copied all data (is it running, with an empty data directory?): %w", n, err)
 	}
-	m.log.Info("a member of the store was replaced", "node", n, "member", memberID(id))
+	m.log.Info("a member of the store was replaced", "node", n, "member", formatMemberID(id))
 	return nil
 }
 
-// invite removes the old member and adds the new one, and returns its ID.
-func (m *Member) invite(ctx context.Context, n cluster.NodeName) (uint64, error) {
+// replaceWithLearner removes the old member of node n, adds a learner and returns the learner's ID.
+func (m *Member) replaceWithLearner(ctx context.Context, n cluster.NodeName) (uint64, error) {
 	list, err := m.client.MemberList(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("list the members: %w", err)
@@ -88,49 +87,50 @@ func (m *Member) invite(ctx context.Context, n cluster.NodeName) (uint64, error)
 		if e.Name != string(n) && !slices.Contains(e.PeerURLs, m.opts.peerURL(n)) {
 			continue
 		}
-		if e.Name == "" || e.IsLearner { // an earlier call has come so far
+		if e.Name == "" || e.IsLearner { // added by an earlier call
 			return e.ID, nil
 		}
-		if err := m.silent(ctx, e); err != nil {
+		if err := m.checkNotRunning(ctx, e); err != nil {
 			return 0, err
 		}
 		if _, err := m.client.MemberRemove(ctx, e.ID); err != nil {
-			return 0, fmt.Errorf("remove its old member %s: %w", memberID(e.ID), err)
+			return 0, fmt.Errorf("remove the old member %s: %w", formatMemberID(e.ID), err)
 		}
-		m.log.Info("a member was removed from the store", "node", n, "member", memberID(e.ID))
+		m.log.Info("a member was removed from the store", "node", n, "member", formatMemberID(e.ID))
 	}
 
 	added, err := m.client.MemberAddAsLearner(ctx, []string{m.opts.peerURL(n)})
 	if err != nil {
-		return 0, fmt.Errorf("invite it: %w", err)
+		return 0, fmt.Errorf("add the new member as a learner: %w", err)
 	}
 	return added.Member.ID, nil
 }
 
-// silent refuses to remove a member that is alive and well.
-func (m *Member) silent(ctx context.Context, e *pb.Member) error {
+// checkNotRunning returns ErrRunning if the member responds, because a running member must not be
+// removed.
+func (m *Member) checkNotRunning(ctx context.Context, e *pb.Member) error {
 	for _, u := range e.PeerURLs {
-		if a := m.peers.ask(ctx, u); a.kind == member {
+		if a := m.peers.queryMembers(ctx, u); a.kind == peerRunning {
 			return fmt.Errorf("%w at %s: stop it first", ErrRunning, u)
 		}
 	}
 	return nil
 }
 
-// insist repeats a change of the members that etcd refuses for the moment, or with
-// one of the errors that are to be taken so.
-func (m *Member) insist(ctx context.Context, change func() error, also ...error) error {
+// retryMemberChange retries a membership change while it fails with one of transientErrors or with
+// one of the errors in also.
+func (m *Member) retryMemberChange(ctx context.Context, change func() error, also ...error) error {
 	for {
 		err := change()
-		if !slices.ContainsFunc(slices.Concat(momentary, also), func(e error) bool { return errors.Is(err, e) }) {
+		if !slices.ContainsFunc(slices.Concat(transientErrors, also), func(e error) bool { return errors.Is(err, e) }) {
 			return err
 		}
-		if !clock.Waited(ctx, tryAgain) {
+		if !clock.Waited(ctx, memberChangeRetryDelay) {
 			return errors.Join(err, ctx.Err())
 		}
 	}
 }
 
-// momentary are etcd's refusals that end by themselves.
-var momentary = []error{rpctypes.ErrUnhealthy, rpctypes.ErrMemberLearnerNotReady, rpctypes.ErrTooManyLearners,
+// transientErrors are the etcd errors that resolve without intervention.
+var transientErrors = []error{rpctypes.ErrUnhealthy, rpctypes.ErrMemberLearnerNotReady, rpctypes.ErrTooManyLearners,
 	rpctypes.ErrNoLeader, rpctypes.ErrLeaderChanged, rpctypes.ErrTimeoutDueToLeaderFail, rpctypes.ErrMemberNotEnoughStarted}

@@ -11,10 +11,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// AdmitLearners gives those their vote who have been invited, have joined and have copied
-// everything, and returns whose members they are. Only the leader does anything: it alone
-// knows how far they are.
-func (m *Member) AdmitLearners(ctx context.Context) (admitted []string, err error) {
+// PromoteLearners promotes the learners that have joined and caught up to voting members, and
+// returns their node names. It does nothing unless this member is the leader, because only the
+// leader knows their progress.
+func (m *Member) PromoteLearners(ctx context.Context) (admitted []string, err error) {
 	if !m.IsLeader() {
 		return nil, nil
 	}
@@ -26,24 +26,24 @@ func (m *Member) AdmitLearners(ctx context.Context) (admitted []string, err erro
 		case errors.Is(err, rpctypes.ErrMemberLearnerNotReady), errors.Is(err, rpctypes.ErrMemberNotLearner),
 			errors.Is(err, rpctypes.ErrMemberNotFound):
 		case err != nil:
-			return admitted, fmt.Errorf("give the store's member of %s its vote: %w", e.Name, err)
+			return admitted, fmt.Errorf("promote the store member of %s to a voting member: %w", e.Name, err)
 		default:
 			admitted = append(admitted, e.Name)
-			m.log.Info("a new member of the store has its vote", "node", e.Name, "member", memberID(uint64(e.ID)))
+			m.log.Info("promoted a new store member to a voting member", "node", e.Name, "member", formatMemberID(uint64(e.ID)))
 		}
 	}
 	return admitted, nil
 }
 
-// Dismiss removes the member of a node that is to leave for good, running or not. One that
-// is not listed any more is no error.
+// RemoveMember permanently removes the member of node n, whether it is running or not. It succeeds
+// if the member is no longer listed.
 //
-// Errors: ErrRunning if it is this one; anything else is etcd's.
-func (m *Member) Dismiss(ctx context.Context, n cluster.NodeName) error {
+// It returns ErrRunning if n is this node. All other errors come from etcd.
+func (m *Member) RemoveMember(ctx context.Context, n cluster.NodeName) error {
 	if n == m.opts.Self {
-		return fmt.Errorf("remove the store's member %s: %w: it answers you; ask another node", n, ErrRunning)
+		return fmt.Errorf("remove the store's member %s: %w: it is serving this request; run the command on another node", n, ErrRunning)
 	}
-	err := m.insist(ctx, func() error {
+	err := m.retryMemberChange(ctx, func() error {
 		list, err := m.client.MemberList(ctx)
 		if err != nil {
 			return fmt.Errorf("list the members: %w", err)
@@ -56,7 +56,7 @@ func (m *Member) Dismiss(ctx context.Context, n cluster.NodeName) error {
 			if _, err := m.client.MemberRemove(ctx, e.ID); err != nil && !errors.Is(err, rpctypes.ErrMemberNotFound) {
 				return err
 			}
-			m.log.Info("a member was removed from the store", "node", n, "member", memberID(e.ID))
+			m.log.Info("a member was removed from the store", "node", n, "member", formatMemberID(e.ID))
 		}
 		return nil
 	})
