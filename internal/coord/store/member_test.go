@@ -235,13 +235,13 @@ func dial(t testing.TB, s *etcdServer, idleTimeout time.Duration, endpoints ...s
 
 func TestExternalEtcd(t *testing.T) {
 	all := startEtcdCluster(t)
-	rig := &storetest.Rig{}
+	rig := &storetest.Harness{}
 	for i := range all {
 		a, b, c := all[i], all[(i+1)%3], all[(i+2)%3]
 		rig.Backends = append(rig.Backends, dial(t, a, testTimeout, a.Client, b.Client, c.Client))
 	}
-	rig.Lose = func(t *testing.T) { all[1].freeze(t); all[2].freeze(t) }
-	rig.Restore = func(t *testing.T) { all[1].thaw(t); all[2].thaw(t) }
+	rig.LoseQuorum = func(t *testing.T) { all[1].freeze(t); all[2].freeze(t) }
+	rig.RestoreQuorum = func(t *testing.T) { all[1].thaw(t); all[2].thaw(t) }
 	rig.Compact = func(ctx context.Context, rev cluster.Revision) error {
 		c, err := clientv3.New(clientv3.Config{Endpoints: []string{all[0].Client}, TLS: all[0].clientTLS(t), Logger: zap.NewNop()})
 		if err != nil {

@@ -169,12 +169,12 @@ func TestEmbeddedStore_Conformance(t *testing.T) {
 	t.Parallel()
 	n := newTestCluster(t)
 	n.start(nodeNames...)
-	rig := &storetest.Rig{}
+	rig := &storetest.Harness{}
 	for _, name := range nodeNames {
 		rig.Backends = append(rig.Backends, n.members[name].Backend())
 	}
-	rig.Lose = func(*testing.T) { n.stop("db2"); n.stop("w1") }
-	rig.Restore = func(*testing.T) { n.start("db2", "w1") }
+	rig.LoseQuorum = func(*testing.T) { n.stop("db2"); n.stop("w1") }
+	rig.RestoreQuorum = func(*testing.T) { n.start("db2", "w1") }
 	rig.Compact = func(ctx context.Context, rev cluster.Revision) error {
 		_, err := n.members["db1"].Client().Compact(ctx, int64(rev), clientv3.WithCompactPhysical())
 		return err

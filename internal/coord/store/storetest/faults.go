@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func statusOfAll(t *testing.T, r *Rig) {
+func testStatus(t *testing.T, r *Harness) {
 	for i, b := range r.Backends {
 		eventually(t, fmt.Sprintf("status through backend %d", i), func(ctx context.Context) error {
 			s, err := b.Status(ctx)
@@ -26,10 +26,10 @@ func statusOfAll(t *testing.T, r *Rig) {
 	}
 }
 
-func leaderMoves(t *testing.T, r *Rig) {
-	ctx := within(t)
+func testMoveLeader(t *testing.T, r *Harness) {
+	ctx := timeoutContext(t)
 	s := r.stores(t)
-	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, record(1)))
+	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))
 	for round := range 3 {
 		st, err := r.Backends[0].Status(ctx)
 		if err != nil {
@@ -37,7 +37,7 @@ func leaderMoves(t *testing.T, r *Rig) {
 		}
 		to := st.Members[round].Name
 		eventually(t, "move the leadership to "+to, func(ctx context.Context) error {
-			var errs []error // an embedded member can give it away only while it has it
+			var errs []error // an embedded member can transfer the leadership only while it is the leader
 			for _, b := range r.Backends {
 				call, cancel := context.WithTimeout(ctx, 5*time.Second)
 				err := b.MoveLeader(call, to)
@@ -50,7 +50,7 @@ func leaderMoves(t *testing.T, r *Rig) {
 			return errors.Join(errs...)
 		})
 
-		eventually(t, "that all name "+to, func(ctx context.Context) error {
+		eventually(t, "all members report the leader "+to, func(ctx context.Context) error {
 			for _, b := range r.Backends {
 				if st, err := b.Status(ctx); err != nil || st.Leader != to {
 					return fmt.Errorf("leader %q, %v", st.Leader, err)
@@ -60,25 +60,25 @@ func leaderMoves(t *testing.T, r *Rig) {
 		})
 
 		for i, one := range s {
-			if _, err := one.RenewLease(ctx, rev, lease(uint64(round*10+i))); err != nil {
+			if _, err := one.RenewLease(ctx, rev, newLease(uint64(round*10+i))); err != nil {
 				t.Errorf("a renewal after the leader has moved: %v", err)
 			}
 		}
 	}
 }
 
-// quorumLost takes a majority away in the middle of everything.
-func quorumLost(t *testing.T, r *Rig) {
+// testQuorumLoss stops a majority of the members while calls and a watch are active.
+func testQuorumLoss(t *testing.T, r *Harness) {
 	s := r.store(t, 0, store.Options{})
-	rev := must(t)(s.SwapRecord(within(t), 0, nil, record(1)))
-	must(t)(s.RenewLease(within(t), rev, lease(1)))
-	must(t)(s.PutRequest(within(t), request("asked")))
-	w := watch(t, s, rev)
-	r.Lose(t)
+	rev := must(t)(s.SwapRecord(timeoutContext(t), 0, nil, newRecord(1)))
+	must(t)(s.RenewLease(timeoutContext(t), rev, newLease(1)))
+	must(t)(s.PutRequest(timeoutContext(t), newRequest("asked")))
+	w := startWatch(t, s, rev)
+	r.LoseQuorum(t)
 	lost := true
 	defer func() {
 		if lost {
-			r.Restore(t)
+			r.RestoreQuorum(t)
 		}
 	}()
 
@@ -94,21 +94,21 @@ func quorumLost(t *testing.T, r *Rig) {
 				t.Errorf("%s: %v", name, err)
 			}
 			if !write && errors.Is(err, store.ErrOutcomeUnknown) {
-				t.Errorf("%s: nobody asks whether a read has happened: %v", name, err)
+				t.Errorf("%s: a read must not return ErrOutcomeUnknown: %v", name, err)
 			}
 			return err
-		case <-time.After(patience):
-			t.Errorf("%s has not come back", name)
+		case <-time.After(testTimeout):
+			t.Errorf("%s did not return", name)
 			return nil
 		}
 	}
 	swapped := call("swap", true, func(ctx context.Context) error {
 		_,
-			err := s.SwapRecord(ctx, rev, nil, record(2))
+			err := s.SwapRecord(ctx, rev, nil, newRecord(2))
 		return err
 	})
 	for range 3 {
-		call("renew", true, func(ctx context.Context) error { _, err := s.RenewLease(ctx, rev, lease(2)); return err })
+		call("renew", true, func(ctx context.Context) error { _, err := s.RenewLease(ctx, rev, newLease(2)); return err })
 		call("read", false, func(ctx context.Context) error { _, err := s.ReadLease(ctx); return err })
 	}
 	call("list", false, func(ctx context.Context) error { _, err := s.Snapshot(ctx); return err })
@@ -118,13 +118,13 @@ func quorumLost(t *testing.T, r *Rig) {
 	st, err := r.Backends[0].Status(ctx)
 	cancel()
 	if err != nil || len(st.Members) != 3 || st.HealthyVoters() != 1 {
-		t.Errorf("status without a majority: %+v, %v", st, err)
+		t.Errorf("status without a quorum: %+v, %v", st, err)
 	}
 
-	r.Restore(t)
+	r.RestoreQuorum(t)
 	lost = false
 	var now store.Entry[cluster.Record]
-	eventually(t, "the store answers again", func(ctx context.Context) error {
+	eventually(t, "the store responds again", func(ctx context.Context) error {
 		call, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		got, err := s.Snapshot(call)
@@ -133,19 +133,19 @@ func quorumLost(t *testing.T, r *Rig) {
 	})
 	switch happened := now.Rev != rev; {
 	case happened && !errors.Is(swapped, store.ErrOutcomeUnknown):
-		t.Errorf("the swap has happened, and was said not to have: %v", swapped)
+		t.Errorf("the swap was applied but reported as not applied: %v", swapped)
 	case happened && now.Value.Epoch != 2:
 		t.Errorf("the record is %+v", now)
 	}
 	var next cluster.Revision
-	eventually(t, "the watch goes on", func(ctx context.Context) error {
+	eventually(t, "a swap succeeds again", func(ctx context.Context) error {
 		call, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		got, err := s.Snapshot(call)
 		if err == nil {
-			next, err = s.SwapRecord(call, got.Record.Rev, nil, record(3))
+			next, err = s.SwapRecord(call, got.Record.Rev, nil, newRecord(3))
 		}
 		return err
 	})
-	w.until("what came after", func() bool { return w.seen.Record.Rev >= next && w.seen.Record.Value.Epoch == 3 })
+	w.readUntil("the change after the recovery", func() bool { return w.seen.Record.Rev >= next && w.seen.Record.Value.Epoch == 3 })
 }

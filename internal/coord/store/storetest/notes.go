@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-func notes(t *testing.T, r *Rig) {
-	ctx := within(t)
+func testNotes(t *testing.T, r *Harness) {
+	ctx := timeoutContext(t)
 	s := r.store(t, 0, store.Options{})
 	must := func(err error) {
 		t.Helper()
@@ -27,7 +27,7 @@ func notes(t *testing.T, r *Rig) {
 	must(s.PutNote(ctx, "planned", "x", []byte("once"), 0))
 	must(s.ClaimNote(ctx, "planned", "x"))
 	if err := r.store(t, 1, store.Options{}).ClaimNote(ctx, "planned", "x"); !errors.Is(err, store.ErrConflict) {
-		t.Errorf("a note that was taken is taken again: %v", err)
+		t.Errorf("claiming a note twice: got %v, want ErrConflict", err)
 	}
 
 	got, err := r.store(t, 1, store.Options{}).SharedNotes(ctx, "actions")
@@ -39,7 +39,7 @@ func notes(t *testing.T, r *Rig) {
 
 	must(s.AddNote(ctx, "settings", "1", []byte("first"), 0))
 	if err := r.store(t, 1, store.Options{}).AddNote(ctx, "settings", "1", []byte("second"), 0); !errors.Is(err, store.ErrConflict) {
-		t.Errorf("a note that is there is added again: %v", err)
+		t.Errorf("adding an existing note: got %v, want ErrConflict", err)
 	}
 	there, at, err := s.NotesWithRevision(ctx, "settings")
 	must(err)
@@ -48,8 +48,8 @@ func notes(t *testing.T, r *Rig) {
 	}
 	changed := make(chan error, 1)
 	go func() { changed <- s.WaitForNoteChange(ctx, "settings", at) }()
-	must(s.PutNote(ctx, "tokens", "b", nil, 0)) // of another kind
+	must(s.PutNote(ctx, "tokens", "b", nil, 0)) // a note of another kind
 	must(s.AddNote(ctx, "settings", "2", nil, 0))
 	must(<-changed)
-	must(s.WaitForNoteChange(ctx, "settings", at)) // it has changed already
+	must(s.WaitForNoteChange(ctx, "settings", at)) // returns immediately after an earlier change
 }

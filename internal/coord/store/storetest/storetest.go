@@ -1,8 +1,8 @@
-// Package storetest answers: does this store keep what package store promises?
-// It is the one suite that the embedded and the external store both pass.
+// Package storetest is the conformance suite for store backends. Both the embedded and the external
+// store must pass it.
 //
-// It starts no store by itself. The one rule: a test waits for conditions, never
-// for a time, and judges answers only by what the promises allow.
+// It does not start a store itself. Its tests wait for conditions, never for a fixed time, and
+// check only what package store guarantees.
 package storetest
 
 import (
@@ -15,57 +15,56 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Rig is a store of three members that may be hurt.
-type Rig struct {
-	// Backends are ways into the store, one per member; the first one goes on
-	// working when Lose has taken the others' members away.
+// Harness is a three-member store under test, with fault injection.
+type Harness struct {
+	// Backends holds one client per member. The member of the first one keeps running after
+	// LoseQuorum.
 	Backends []*store.Etcd
-	// Lose takes a majority of the members away, and Restore brings it back.
-	Lose, Restore func(t *testing.T)
-	// Compact makes the store forget what was before a revision.
+	// LoseQuorum stops a majority of the members, and RestoreQuorum brings them back.
+	LoseQuorum, RestoreQuorum func(t *testing.T)
+	// Compact discards the store's history before a revision.
 	Compact func(ctx context.Context, rev cluster.Revision) error
 }
 
-// patience is how long a test waits for what has to come. It is no measure of
-// how quickly it does.
-const patience = 30 * time.Second
+// testTimeout is how long a test waits for an expected event. It is not a performance requirement.
+const testTimeout = 30 * time.Second
 
-// Run runs the suite on one rig. Each part has a cluster of its own in it.
-func Run(t *testing.T, r *Rig) {
+// Run runs the suite against one store. Each subtest uses its own cluster name.
+func Run(t *testing.T, r *Harness) {
 	for _, part := range []struct {
 		name string
-		run  func(t *testing.T, r *Rig)
+		run  func(t *testing.T, r *Harness)
 	}{
-		{"of many swaps one wins", oneSwapWins},
-		{"a renewal needs the record it knows", renewalIsGuarded},
-		{"a renewal that was not seen makes the swap fail", swapIsGuardedByLease},
-		{"a swap deletes the requests it carries out", swapDeletesRequests},
-		{"a request is asked once and answered only while it is there", requests},
-		{"a snapshot has everything but the history", snapshot},
-		{"damaged and newer values hide nothing else", unreadable},
-		{"what a newer version wrote is kept", unknownFields},
-		{"the history keeps the newest epochs", history},
-		{"notes are kept, and the oldest forgotten", notes},
-		{"a watch leaves nothing out and keeps the order", watchOrder},
-		{"a watch that begins with nothing begins with a snapshot", watchFromNothing},
-		{"a watch lists anew after a compaction and says so", watchCompacted},
-		{"a slow reader gets a snapshot that is up to date", watchSlow},
-		{"a watch that is given up closes its channel", watchEnds},
-		{"two clusters in one store do not see each other", apart},
-		{"status names members and leader", statusOfAll},
-		{"the leader moves and renewals go on", leaderMoves},
-		{"without a majority every call ends in time, and with it all is well again", quorumLost},
+		{"exactly one concurrent swap wins", testOneSwapWins},
+		{"a renewal fails after the record has changed", testRenewalGuardedByRecord},
+		{"a swap fails after an unobserved renewal", testSwapGuardedByLease},
+		{"a swap deletes the requests it executes", testSwapDeletesRequests},
+		{"a request is created once and updated only while it exists", testRequests},
+		{"a snapshot contains everything except the history", testSnapshot},
+		{"corrupt and newer values do not hide other values", testUnreadableValues},
+		{"unknown fields of a newer version are preserved", testUnknownFields},
+		{"the history retains the newest epochs", testHistory},
+		{"notes are stored and the oldest are pruned", testNotes},
+		{"a watch reports all changes in order", testWatchOrder},
+		{"a watch from revision 0 starts with a snapshot", testWatchInitialSnapshot},
+		{"a watch sends a snapshot with the reason after a compaction", testWatchAfterCompaction},
+		{"a slow reader gets a current snapshot", testWatchSlowReader},
+		{"a canceled watch closes its channel", testWatchCancel},
+		{"two clusters in one store are isolated", testClusterIsolation},
+		{"status reports the members and the leader", testStatus},
+		{"renewals continue after a leadership transfer", testMoveLeader},
+		{"calls time out without a quorum and succeed after recovery", testQuorumLoss},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(t, r) })
 	}
 }
 
-// store returns a view of the test's own cluster through the i-th backend.
-func (r *Rig) store(t *testing.T, i int, o store.Options) *store.Store {
+// store returns a Store for the test's cluster that uses the i-th backend.
+func (r *Harness) store(t *testing.T, i int, o store.Options) *store.Store {
 	return store.New(r.Backends[i%len(r.Backends)], t.Name(), o)
 }
 
-func (r *Rig) stores(t *testing.T) []*store.Store {
+func (r *Harness) stores(t *testing.T) []*store.Store {
 	var all []*store.Store
 	for i := range r.Backends {
 		all = append(all, r.store(t, i, store.Options{}))
@@ -73,33 +72,33 @@ func (r *Rig) stores(t *testing.T) []*store.Store {
 	return all
 }
 
-func within(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+func timeoutContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func record(epoch cluster.Epoch) cluster.Record {
+func newRecord(epoch cluster.Epoch) cluster.Record {
 	return cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: epoch, Phase: cluster.PhaseSteady, Primary: "db1"}
 }
 
-func lease(seq uint64) cluster.Lease {
+func newLease(seq uint64) cluster.Lease {
 	return cluster.Lease{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Holder: "db1", Agent: "a", Seq: seq}
 }
 
-func fact(node cluster.NodeName, seq uint64) cluster.Fact {
+func newFact(node cluster.NodeName, seq uint64) cluster.Fact {
 	return cluster.Fact{Schema: cluster.SchemaVersion, Node: node, Seq: seq}
 }
 
-func view(node cluster.NodeName, seq uint64) cluster.View {
+func newView(node cluster.NodeName, seq uint64) cluster.View {
 	return cluster.View{Schema: cluster.SchemaVersion, Observer: node, Seq: seq}
 }
 
-func request(id string) cluster.Request {
+func newRequest(id string) cluster.Request {
 	return cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: id, Kind: cluster.RequestSwitchover, By: "ops"}
 }
 
-// must returns the revision of a write that has to succeed.
+// must returns a function that fails the test on a write error and otherwise returns the revision.
 func must(t *testing.T) func(rev cluster.Revision, err error) cluster.Revision {
 	return func(rev cluster.Revision, err error) cluster.Revision {
 		t.Helper()
@@ -110,29 +109,29 @@ func must(t *testing.T) func(rev cluster.Revision, err error) cluster.Revision {
 	}
 }
 
-func snap(t *testing.T, s *store.Store) store.Snapshot {
+func mustSnapshot(t *testing.T, s *store.Store) store.Snapshot {
 	t.Helper()
-	got, err := s.Snapshot(within(t))
+	got, err := s.Snapshot(timeoutContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return got
 }
 
-// raw puts a value that package store would not write.
-func raw(t *testing.T, b store.Backend, key, value string) cluster.Revision {
+// putRaw writes a value directly to the backend, without encoding or validation.
+func putRaw(t *testing.T, b store.Backend, key, value string) cluster.Revision {
 	t.Helper()
-	return must(t)(b.Commit(within(t), nil, []store.Op{{Key: "/baton/" + t.Name() + "/" + key, Value: []byte(value)}}))
+	return must(t)(b.Commit(timeoutContext(t), nil, []store.Op{{Key: "/baton/" + t.Name() + "/" + key, Value: []byte(value)}}))
 }
 
-// eventually waits until look succeeds.
-func eventually(t *testing.T, what string, look func(ctx context.Context) error) {
+// eventually polls check until it succeeds, and fails the test after a timeout.
+func eventually(t *testing.T, what string, check func(ctx context.Context) error) {
 	t.Helper()
-	ctx := within(t)
+	ctx := timeoutContext(t)
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		err := look(ctx)
+		err := check(ctx)
 		if err == nil {
 			return
 		}
@@ -144,26 +143,26 @@ func eventually(t *testing.T, what string, look func(ctx context.Context) error)
 	}
 }
 
-// reader takes in what a watch reports.
-type reader struct {
-	t    *testing.T
-	in   <-chan store.Batch
-	seen store.Snapshot
-	why  []error // of the snapshots
-	all  []store.Change
+// watchReader collects the batches of a watch.
+type watchReader struct {
+	t               *testing.T
+	in              <-chan store.Batch
+	seen            store.Snapshot
+	snapshotReasons []error // one entry per snapshot
+	changes         []store.Change
 }
 
-func watch(t *testing.T, s *store.Store, after cluster.Revision) *reader {
+func startWatch(t *testing.T, s *store.Store, after cluster.Revision) *watchReader {
 	t.Helper()
-	r := &reader{t: t, seen: snap(t, s)}
+	r := &watchReader{t: t, seen: mustSnapshot(t, s)}
 	r.in = s.Watch(t.Context(), after)
 	return r
 }
 
-// until takes batches until enough says so.
-func (r *reader) until(what string, enough func() bool) {
+// parseUntilChain reads batches until enough returns true.
+func (r *watchReader) readUntil(what string, enough func() bool) {
 	r.t.Helper()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(testTimeout)
 	defer timer.Stop()
 	for !enough() {
 		select {
@@ -171,25 +170,25 @@ func (r *reader) until(what string, enough func() bool) {
 			if !ok {
 				r.t.Fatalf("%s: the watch ended", what)
 			}
-			r.take(b)
+			r.apply(b)
 		case <-timer.C:
-			r.t.Fatalf("%s: it did not come; %d changes, state %s", what, len(r.all), brief(r.seen))
+			r.t.Fatalf("timed out waiting for %s; %d changes, state %s", what, len(r.changes), summarize(r.seen))
 		}
 	}
 }
 
-func (r *reader) take(b store.Batch) {
+func (r *watchReader) apply(b store.Batch) {
 	if b.Snapshot != nil {
 		r.seen = *b.Snapshot
-		r.why = append(r.why, b.Reason)
+		r.snapshotReasons = append(r.snapshotReasons, b.Reason)
 	}
 	for _, c := range b.Changes {
 		r.seen.Apply(c)
-		r.all = append(r.all, c)
+		r.changes = append(r.changes, c)
 	}
 }
 
-func brief(s store.Snapshot) string {
+func summarize(s store.Snapshot) string {
 	return fmt.Sprintf("at %d: record %d, lease %d, %d facts, %d views, %d requests", s.At, s.Record.Rev, s.Lease.Rev,
 		len(s.Facts), len(s.Views), len(s.Requests))
 }

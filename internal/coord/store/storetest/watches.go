@@ -11,25 +11,25 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// exported lets cmp look into the nouns' unexported fields.
-func exported(reflect.Type) bool { return true }
+// allowUnexported lets cmp compare the unexported fields of all types.
+func allowUnexported(reflect.Type) bool { return true }
 
-func watchOrder(t *testing.T, r *Rig) {
+func testWatchOrder(t *testing.T, r *Harness) {
 	s := r.stores(t)
-	ctx := within(t)
-	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, record(1)))
-	w := watch(t, s[1], rev)
+	ctx := timeoutContext(t)
+	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))
+	w := startWatch(t, s[1], rev)
 	const n = 150
 	var want []cluster.Revision
 	for i := range uint64(n) {
 		switch i % 5 {
 		case 0, 1, 2:
-			want = append(want, must(t)(s[i%3].RenewLease(ctx, rev, lease(i))))
+			want = append(want, must(t)(s[i%3].RenewLease(ctx, rev, newLease(i))))
 		case 3:
-			want = append(want, must(t)(s[i%3].PutFact(ctx, fact("db1", i))))
+			want = append(want, must(t)(s[i%3].PutFact(ctx, newFact("db1", i))))
 		case 4:
-			want = append(want, must(t)(s[i%3].PutRequest(ctx, request("r"))))
-			if err := s[0].PutHistory(ctx, 1, "db1", []byte("{}")); err != nil { // not reported
+			want = append(want, must(t)(s[i%3].PutRequest(ctx, newRequest("r"))))
+			if err := s[0].PutHistory(ctx, 1, "db1", []byte("{}")); err != nil { // the watch does not report history
 				t.Fatal(err)
 			}
 			if err := s[i%3].DeleteRequest(ctx, "r"); err != nil {
@@ -38,13 +38,13 @@ func watchOrder(t *testing.T, r *Rig) {
 		}
 	}
 
-	w.until("all changes", func() bool { return w.seen.Lease.Value.Seq == n-3 && len(w.all) >= n+n/5 })
-	if len(w.why) != 0 {
-		t.Fatalf("it has listed anew: %v", w.why)
+	w.readUntil("all changes", func() bool { return w.seen.Lease.Value.Seq == n-3 && len(w.changes) >= n+n/5 })
+	if len(w.snapshotReasons) != 0 {
+		t.Fatalf("the watch sent an unexpected snapshot: %v", w.snapshotReasons)
 	}
 	i, deleted := 0, 0
 	var before cluster.Revision
-	for _, c := range w.all {
+	for _, c := range w.changes {
 		if c.Rev <= before {
 			t.Fatalf("revision %d comes after %d", c.Rev, before)
 		}
@@ -65,104 +65,106 @@ func watchOrder(t *testing.T, r *Rig) {
 	if i != len(want) || deleted != n/5 {
 		t.Errorf("%d of %d changes, %d of %d deletions", i, len(want), deleted, n/5)
 	}
-	step := must(t)(s[0].PutRequest(ctx, request("x")))
-	w.until("the request", func() bool { return w.seen.Requests["x"].Rev == step })
-	oneStep(t, s[2], w, rev)
+	step := must(t)(s[0].PutRequest(ctx, newRequest("x")))
+	w.readUntil("the request", func() bool { return w.seen.Requests["x"].Rev == step })
+	checkSwapInOneBatch(t, s[2], w, rev)
 }
 
-// oneStep sees that a swap and what it deletes come in one batch.
-func oneStep(t *testing.T, s *store.Store, w *reader, rev cluster.Revision) {
+// checkSwapInOneBatch checks that a swap and the request deletion in it arrive in the same batch.
+func checkSwapInOneBatch(t *testing.T, s *store.Store, w *watchReader, rev cluster.Revision) {
 	t.Helper()
-	next := must(t)(s.SwapRecord(within(t), rev, nil, record(2), "x"))
+	next := must(t)(s.SwapRecord(timeoutContext(t), rev, nil, newRecord(2), "x"))
 	for {
 		b, ok := <-w.in
 		if !ok {
 			t.Fatal("the watch ended")
 		}
-		w.take(b)
+		w.apply(b)
 		if w.seen.Record.Rev != next {
 			continue
 		}
 		if _, left := w.seen.Requests["x"]; left {
-			t.Errorf("the batch with the record does not have the request's deletion: %+v", b.Changes)
+			t.Errorf("the batch with the record lacks the deletion of the request: %+v", b.Changes)
 		}
 		return
 	}
 }
 
-func watchFromNothing(t *testing.T, r *Rig) {
+func testWatchInitialSnapshot(t *testing.T, r *Harness) {
 	s := r.stores(t)
-	rev := must(t)(s[0].SwapRecord(within(t), 0, nil, record(1)))
+	rev := must(t)(s[0].SwapRecord(timeoutContext(t), 0, nil, newRecord(1)))
 	in := s[1].Watch(t.Context(), 0)
 	select {
 	case b := <-in:
 		if b.Snapshot == nil || b.Reason != nil || b.Snapshot.Record.Rev != rev {
-			t.Fatalf("it begins with %+v", b)
+			t.Fatalf("the first batch is %+v, want a snapshot", b)
 		}
-	case <-time.After(patience):
-		t.Fatal("nothing came")
+	case <-time.After(testTimeout):
+		t.Fatal("timed out waiting for the first batch")
 	}
-	next := must(t)(s[2].SwapRecord(within(t), rev, nil, record(2)))
-	w := &reader{t: t, in: in}
-	w.until("the next record", func() bool { return w.seen.Record.Rev == next })
+	next := must(t)(s[2].SwapRecord(timeoutContext(t), rev, nil, newRecord(2)))
+	w := &watchReader{t: t, in: in}
+	w.readUntil("the next record", func() bool { return w.seen.Record.Rev == next })
 }
 
-func watchCompacted(t *testing.T, r *Rig) {
+func testWatchAfterCompaction(t *testing.T, r *Harness) {
 	s := r.stores(t)
-	ctx := within(t)
-	old := must(t)(s[0].PutRequest(ctx, request("gone")))
-	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, record(1)))
+	ctx := timeoutContext(t)
+	old := must(t)(s[0].PutRequest(ctx, newRequest("gone")))
+	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))
 	if err := s[0].DeleteRequest(ctx, "gone"); err != nil {
 		t.Fatal(err)
 	}
 	var last cluster.Revision
 	for i := range uint64(20) {
-		last = must(t)(s[0].RenewLease(ctx, rev, lease(i)))
+		last = must(t)(s[0].RenewLease(ctx, rev, newLease(i)))
 	}
 	if err := r.Compact(ctx, last); err != nil {
 		t.Fatal(err)
 	}
 	in := s[1].Watch(t.Context(), old)
-	w := &reader{t: t, in: in}
-	w.until("the state", func() bool { return w.seen.Lease.Rev == last })
-	if len(w.why) != 1 || !errors.Is(w.why[0], store.ErrCompacted) {
-		t.Errorf("it says %v", w.why)
+	w := &watchReader{t: t, in: in}
+	w.readUntil("the state", func() bool { return w.seen.Lease.Rev == last })
+	if len(w.snapshotReasons) != 1 || !errors.Is(w.snapshotReasons[0], store.ErrCompacted) {
+		t.Errorf("got snapshot reasons %v, want ErrCompacted", w.snapshotReasons)
 	}
 	if len(w.seen.Requests) != 0 || w.seen.Record.Rev != rev {
-		t.Errorf("it shows %s", brief(w.seen))
+		t.Errorf("unexpected snapshot: %s", summarize(w.seen))
 	}
-	next := must(t)(s[2].RenewLease(ctx, rev, lease(99)))
-	w.until("what came after", func() bool { return w.seen.Lease.Rev == next })
-	if len(w.why) != 1 {
-		t.Errorf("it has listed again: %v", w.why)
+	next := must(t)(s[2].RenewLease(ctx, rev, newLease(99)))
+	w.readUntil("the change after the snapshot", func() bool { return w.seen.Lease.Rev == next })
+	if len(w.snapshotReasons) != 1 {
+		t.Errorf("the watch sent a second snapshot: %v", w.snapshotReasons)
 	}
 }
 
-func watchSlow(t *testing.T, r *Rig) {
+func testWatchSlowReader(t *testing.T, r *Harness) {
 	s := r.store(t, 0, store.Options{WatchBacklog: 10})
-	ctx := within(t)
-	rev := must(t)(s.SwapRecord(ctx, 0, nil, record(1)))
-	must(t)(s.PutRequest(ctx, request("gone")))
+	ctx := timeoutContext(t)
+	rev := must(t)(s.SwapRecord(ctx, 0, nil, newRecord(1)))
+	must(t)(s.PutRequest(ctx, newRequest("gone")))
 	in := s.Watch(t.Context(), rev)
 	var last cluster.Revision
 	for i := range uint64(60) {
-		last = must(t)(s.RenewLease(ctx, rev, lease(i)))
+		last = must(t)(s.RenewLease(ctx, rev, newLease(i)))
 	}
 	if err := s.DeleteRequest(ctx, "gone"); err != nil {
 		t.Fatal(err)
 	}
-	w := &reader{t: t, in: in}
-	w.until("a snapshot", func() bool { return len(w.why) > 0 && w.seen.Lease.Rev == last && len(w.seen.Requests) == 0 })
-	if w.why[0] == nil || len(w.all) > 20 {
-		t.Errorf("why %v; %d changes were kept", w.why, len(w.all))
+	w := &watchReader{t: t, in: in}
+	w.readUntil("a snapshot", func() bool {
+		return len(w.snapshotReasons) > 0 && w.seen.Lease.Rev == last && len(w.seen.Requests) == 0
+	})
+	if w.snapshotReasons[0] == nil || len(w.changes) > 20 {
+		t.Errorf("snapshot reasons %v; %d changes were buffered", w.snapshotReasons, len(w.changes))
 	}
 }
 
-func watchEnds(t *testing.T, r *Rig) {
+func testWatchCancel(t *testing.T, r *Harness) {
 	ctx, cancel := context.WithCancel(t.Context())
 	in := r.store(t, 0, store.Options{}).Watch(ctx, 1)
 	cancel()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(testTimeout)
 	defer timer.Stop()
 	for {
 		select {
@@ -171,7 +173,7 @@ func watchEnds(t *testing.T, r *Rig) {
 				return
 			}
 		case <-timer.C:
-			t.Fatal("its channel is still open")
+			t.Fatal("the watch channel is still open after cancellation")
 		}
 	}
 }

@@ -14,18 +14,18 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func oneSwapWins(t *testing.T, r *Rig) {
+func testOneSwapWins(t *testing.T, r *Harness) {
 	stores := r.stores(t)
-	var rev cluster.Revision // 0: the first round creates the record
+	var rev cluster.Revision // 0 in the first round, which creates the record
 	for epoch := cluster.Epoch(1); epoch <= 5; epoch++ {
 		var won, lost atomic.Int32
 		var winner atomic.Int64
 		var all sync.WaitGroup
 		for i := range 12 {
 			all.Go(func() {
-				next := record(epoch)
+				next := newRecord(epoch)
 				next.Detail = fmt.Sprint(i)
-				got, err := stores[i%len(stores)].SwapRecord(within(t), rev, nil, next)
+				got, err := stores[i%len(stores)].SwapRecord(timeoutContext(t), rev, nil, next)
 				switch {
 				case err == nil:
 					won.Add(1)
@@ -43,82 +43,82 @@ func oneSwapWins(t *testing.T, r *Rig) {
 			t.Fatalf("epoch %d: %d won, %d lost", epoch, won.Load(), lost.Load())
 		}
 		rev = cluster.Revision(winner.Load() >> 8)
-		got := snap(t, stores[epoch%3])
+		got := mustSnapshot(t, stores[epoch%3])
 		if got.Record.Rev != rev || got.Record.Value.Detail != fmt.Sprint(winner.Load()&0xff) {
 			t.Fatalf("epoch %d: the record is %+v, the winner had revision %d", epoch, got.Record, rev)
 		}
 	}
 }
 
-func renewalIsGuarded(t *testing.T, r *Rig) {
+func testRenewalGuardedByRecord(t *testing.T, r *Harness) {
 	s := r.stores(t)
-	ctx := within(t)
-	if _, err := s[0].RenewLease(ctx, 7, lease(1)); !errors.Is(err, store.ErrConflict) {
-		t.Errorf("a lease without a record: %v", err)
+	ctx := timeoutContext(t)
+	if _, err := s[0].RenewLease(ctx, 7, newLease(1)); !errors.Is(err, store.ErrConflict) {
+		t.Errorf("renewal without a record: got %v, want ErrConflict", err)
 	}
-	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, record(1)))
-	first := must(t)(s[1].RenewLease(ctx, rev, lease(1)))
-	second := must(t)(s[2].RenewLease(ctx, rev, lease(2)))
+	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))
+	first := must(t)(s[1].RenewLease(ctx, rev, newLease(1)))
+	second := must(t)(s[2].RenewLease(ctx, rev, newLease(2)))
 	if first <= rev || second <= first {
-		t.Errorf("revisions %d, %d, %d do not grow", rev, first, second)
+		t.Errorf("revisions %d, %d, %d do not increase", rev, first, second)
 	}
-	must(t)(s[1].SwapRecord(ctx, rev, nil, record(2)))
-	_, err := s[0].RenewLease(ctx, rev, lease(3))
+	must(t)(s[1].SwapRecord(ctx, rev, nil, newRecord(2)))
+	_, err := s[0].RenewLease(ctx, rev, newLease(3))
 	if !errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrOutcomeUnknown) {
-		t.Errorf("the record has changed, and the renewal: %v", err)
+		t.Errorf("renewal after a record change: got %v, want ErrConflict", err)
 	}
 	got, err := s[0].ReadLease(ctx)
-	if want := (store.Entry[cluster.Lease]{Value: lease(2), Rev: second}); err != nil || !cmp.Equal(got, want) {
+	if want := (store.Entry[cluster.Lease]{Value: newLease(2), Rev: second}); err != nil || !cmp.Equal(got, want) {
 		t.Errorf("the lease is %+v (%v), want %+v", got, err, want)
 	}
 }
 
-func swapIsGuardedByLease(t *testing.T, r *Rig) {
+func testSwapGuardedByLease(t *testing.T, r *Harness) {
 	s := r.stores(t)
-	ctx := within(t)
+	ctx := timeoutContext(t)
 	none := cluster.Revision(0)
-	rev := must(t)(s[0].SwapRecord(ctx, 0, &none, record(1))) // no lease: there is none
-	seen := must(t)(s[0].RenewLease(ctx, rev, lease(1)))
-	unseen := must(t)(s[0].RenewLease(ctx, rev, lease(2)))
+	rev := must(t)(s[0].SwapRecord(ctx, 0, &none, newRecord(1))) // the lease key does not exist yet
+	seen := must(t)(s[0].RenewLease(ctx, rev, newLease(1)))
+	unseen := must(t)(s[0].RenewLease(ctx, rev, newLease(2)))
 	for _, guard := range []cluster.Revision{none, seen} {
-		if _, err := s[1].SwapRecord(ctx, rev, &guard, record(2)); !errors.Is(err, store.ErrConflict) {
-			t.Errorf("guarded by lease revision %d, which is %d: %v", guard, unseen, err)
+		if _, err := s[1].SwapRecord(ctx, rev, &guard, newRecord(2)); !errors.Is(err, store.ErrConflict) {
+			t.Errorf("swap guarded by lease revision %d, actual revision %d: got %v, want ErrConflict", guard, unseen, err)
 		}
 	}
-	if got := snap(t, s[2]); got.Record.Rev != rev {
-		t.Fatalf("a lost swap has changed the record: %+v", got.Record)
+	if got := mustSnapshot(t, s[2]); got.Record.Rev != rev {
+		t.Fatalf("a failed swap changed the record: %+v", got.Record)
 	}
-	must(t)(s[1].SwapRecord(ctx, rev, &unseen, record(2)))
+	must(t)(s[1].SwapRecord(ctx, rev, &unseen, newRecord(2)))
 }
 
-func swapDeletesRequests(t *testing.T, r *Rig) {
+func testSwapDeletesRequests(t *testing.T, r *Harness) {
 	s := r.stores(t)
-	ctx := within(t)
+	ctx := timeoutContext(t)
 	for _, id := range []string{"one", "two", "three"} {
-		must(t)(s[0].PutRequest(ctx, request(id)))
+		must(t)(s[0].PutRequest(ctx, newRequest(id)))
 	}
-	if _, err := s[0].SwapRecord(ctx, 99, nil, record(1), "one"); !errors.Is(err, store.ErrConflict) {
-		t.Errorf("a swap from nowhere: %v", err)
+	if _, err := s[0].SwapRecord(ctx, 99, nil, newRecord(1), "one"); !errors.Is(err, store.ErrConflict) {
+		t.Errorf("swap from a wrong revision: got %v, want ErrConflict", err)
 	}
-	must(t)(s[1].SwapRecord(ctx, 0, nil, record(1), "one", "three", "never-asked"))
-	got := snap(t, s[2])
+	must(t)(s[1].SwapRecord(ctx, 0, nil, newRecord(1), "one", "three", "never-asked"))
+	got := mustSnapshot(t, s[2])
 	if _, two := got.Requests["two"]; len(got.Requests) != 1 || !two {
 		t.Errorf("requests left: %+v", got.Requests)
 	}
 }
 
-func requests(t *testing.T, r *Rig) {
+func testRequests(t *testing.T, r *Harness) {
 	s := r.stores(t)
-	ctx := within(t)
-	must(t)(s[0].PutRequest(ctx, request("one")))
-	if _, err := s[1].PutRequest(ctx, request("one")); !errors.Is(err, store.ErrConflict) {
-		t.Errorf("the same ID twice: %v", err)
+	ctx := timeoutContext(t)
+	must(t)(s[0].PutRequest(ctx, newRequest("one")))
+	if _, err := s[1].PutRequest(ctx, newRequest("one")); !errors.Is(err, store.ErrConflict) {
+		t.Errorf("duplicate request ID: got %v, want ErrConflict", err)
 	}
-	refused := request("one")
+	refused := newRequest("one")
 	refused.Refused = "not now"
 	must(t)(s[1].UpdateRequest(ctx, refused))
-	if got := snap(t, s[2]).Requests["one"]; got.Value.Refused != "not now" {
-		t.Errorf("the answer is %+v", got)
+	if got := mustSnapshot(t, s[2]).Requests["one"]; got.Value.Refused != "not now" {
+		t.Errorf("the updated request is %+v", got)
 	}
 	for range 2 {
 		if err := s[0].DeleteRequest(ctx, "one"); err != nil {
@@ -127,16 +127,16 @@ func requests(t *testing.T, r *Rig) {
 	}
 
 	if _, err := s[1].UpdateRequest(ctx, refused); !errors.Is(err, store.ErrConflict) {
-		t.Errorf("an answer to a request that was withdrawn: %v", err)
+		t.Errorf("update of a withdrawn request: got %v, want ErrConflict", err)
 	}
-	if got := snap(t, s[2]).Requests; len(got) != 0 {
-		t.Errorf("it has come back: %+v", got)
+	if got := mustSnapshot(t, s[2]).Requests; len(got) != 0 {
+		t.Errorf("the deleted request exists again: %+v", got)
 	}
 }
 
-func snapshot(t *testing.T, r *Rig) {
+func testSnapshot(t *testing.T, r *Harness) {
 	s := r.stores(t)
-	ctx := within(t)
+	ctx := timeoutContext(t)
 	want := store.Snapshot{
 		Facts:    map[cluster.NodeName]store.Entry[cluster.Fact]{},
 		Views:    map[cluster.NodeName]store.Entry[cluster.View]{},
@@ -144,56 +144,56 @@ func snapshot(t *testing.T, r *Rig) {
 	}
 
 	ignore := cmp.FilterPath(func(p cmp.Path) bool { return p.String() == "At" }, cmp.Ignore())
-	plain := cmp.Exporter(exported)
-	if diff := cmp.Diff(want, snap(t, s[1]), ignore, plain); diff != "" {
-		t.Errorf("of an empty store (-want +got):\n%s", diff)
+	plain := cmp.Exporter(allowUnexported)
+	if diff := cmp.Diff(want, mustSnapshot(t, s[1]), ignore, plain); diff != "" {
+		t.Errorf("snapshot of an empty store (-want +got):\n%s", diff)
 	}
-	want.Record = store.Entry[cluster.Record]{Value: record(1), Rev: must(t)(s[0].SwapRecord(ctx, 0, nil, record(1)))}
-	want.Lease = store.Entry[cluster.Lease]{Value: lease(1), Rev: must(t)(s[0].RenewLease(ctx, want.Record.Rev, lease(1)))}
+	want.Record = store.Entry[cluster.Record]{Value: newRecord(1), Rev: must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))}
+	want.Lease = store.Entry[cluster.Lease]{Value: newLease(1), Rev: must(t)(s[0].RenewLease(ctx, want.Record.Rev, newLease(1)))}
 	for i, n := range []cluster.NodeName{"db1", "db2", "w1"} {
-		f, v := fact(n, uint64(i)), view(n, uint64(i))
+		f, v := newFact(n, uint64(i)), newView(n, uint64(i))
 		want.Facts[n] = store.Entry[cluster.Fact]{Value: f, Rev: must(t)(s[i].PutFact(ctx, f))}
 		want.Views[n] = store.Entry[cluster.View]{Value: v, Rev: must(t)(s[i].PutView(ctx, v))}
 	}
 
-	want.Requests["one"] = store.Entry[cluster.Request]{Value: request("one"),
-		Rev: must(t)(s[0].PutRequest(ctx, request("one")))}
+	want.Requests["one"] = store.Entry[cluster.Request]{Value: newRequest("one"),
+		Rev: must(t)(s[0].PutRequest(ctx, newRequest("one")))}
 	if err := s[0].PutHistory(ctx, 1, "db1", []byte("{}")); err != nil {
 		t.Error(err)
 	}
-	got := snap(t, s[2])
+	got := mustSnapshot(t, s[2])
 	if diff := cmp.Diff(want, got, ignore, plain); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	if last := want.Requests["one"].Rev; got.At <= last {
-		t.Errorf("it is of revision %d, and history was written after %d", got.At, last)
+		t.Errorf("the snapshot is at revision %d, but history was written after revision %d", got.At, last)
 	}
 }
 
-func unreadable(t *testing.T, r *Rig) {
+func testUnreadableValues(t *testing.T, r *Harness) {
 	s := r.stores(t)
-	ctx := within(t)
-	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, record(1)))
-	after := must(t)(s[0].PutFact(ctx, fact("db2", 1)))
-	w := watch(t, s[1], after)
-	raw(t, r.Backends[0], "facts/db1", `{"schema":1,"node":`)
-	raw(t, r.Backends[0], "views/db1", "\x00\xff")
-	raw(t, r.Backends[0], "requests/odd", `[]`)
-	raw(t, r.Backends[0], "lease", ``)
-	newer := raw(t, r.Backends[0], "record", `{"schema":99,"epoch":2,"phase":"dancing"}`)
-	raw(t, r.Backends[0], "surprise", `?`)
-	raw(t, r.Backends[0], "facts/db9/deeper", `?`)
-	last := must(t)(s[0].PutFact(ctx, fact("db3", 1)))
+	ctx := timeoutContext(t)
+	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))
+	after := must(t)(s[0].PutFact(ctx, newFact("db2", 1)))
+	w := startWatch(t, s[1], after)
+	putRaw(t, r.Backends[0], "facts/db1", `{"schema":1,"node":`)
+	putRaw(t, r.Backends[0], "views/db1", "\x00\xff")
+	putRaw(t, r.Backends[0], "requests/odd", `[]`)
+	putRaw(t, r.Backends[0], "lease", ``)
+	newer := putRaw(t, r.Backends[0], "record", `{"schema":99,"epoch":2,"phase":"dancing"}`)
+	putRaw(t, r.Backends[0], "surprise", `?`)
+	putRaw(t, r.Backends[0], "facts/db9/deeper", `?`)
+	last := must(t)(s[0].PutFact(ctx, newFact("db3", 1)))
 
-	w.until("the last fact", func() bool { return w.seen.Facts["db3"].Rev == last })
-	for name, got := range map[string]store.Snapshot{"listed": snap(t, s[2]), "watched": w.seen} {
+	w.readUntil("the last fact", func() bool { return w.seen.Facts["db3"].Rev == last })
+	for name, got := range map[string]store.Snapshot{"listed": mustSnapshot(t, s[2]), "watched": w.seen} {
 		var keys []string
 		for key := range got.UnreadableKeys() {
 			keys = append(keys, key)
 		}
 		slices.Sort(keys)
 		if want := []string{"facts/db1", "lease", "record", "requests/odd", "views/db1"}; !slices.Equal(keys, want) {
-			t.Errorf("%s: unreadable are %q, want %q", name, keys, want)
+			t.Errorf("%s: got unreadable keys %q, want %q", name, keys, want)
 		}
 		if got.Record.Rev != newer || !errors.Is(got.Record.Err, cluster.ErrNewerSchema) || got.Record.Value.Epoch != 0 {
 			t.Errorf("%s: the newer record is %+v", name, got.Record)
@@ -203,30 +203,30 @@ func unreadable(t *testing.T, r *Rig) {
 			t.Errorf("%s: facts %+v", name, got.Facts)
 		}
 	}
-	if _, err := s[0].SwapRecord(ctx, rev, nil, record(2)); !errors.Is(err, store.ErrConflict) {
+	if _, err := s[0].SwapRecord(ctx, rev, nil, newRecord(2)); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("the newer record was overwritten: %v", err)
 	}
 	if got, err := s[0].ReadLease(ctx); err != nil || got.Err == nil || got.Rev == 0 {
-		t.Errorf("the damaged lease is %+v, %v", got, err)
+		t.Errorf("the corrupt lease was read as %+v, %v", got, err)
 	}
 }
 
-func unknownFields(t *testing.T, r *Rig) {
+func testUnknownFields(t *testing.T, r *Harness) {
 	s := r.stores(t)
-	rev := raw(t, r.Backends[0], "record", `{"schema":1,"epoch":1,"phase":"steady","primary":"db1","reason":"","colour":"green"}`)
-	next := snap(t, s[1]).Record.Value
+	rev := putRaw(t, r.Backends[0], "record", `{"schema":1,"epoch":1,"phase":"steady","primary":"db1","reason":"","colour":"green"}`)
+	next := mustSnapshot(t, s[1]).Record.Value
 	next.Epoch = 2
-	must(t)(s[2].SwapRecord(within(t), rev, nil, next))
-	kv, err := r.Backends[0].Get(within(t), "/baton/"+t.Name()+"/record")
+	must(t)(s[2].SwapRecord(timeoutContext(t), rev, nil, next))
+	kv, err := r.Backends[0].Get(timeoutContext(t), "/baton/"+t.Name()+"/record")
 	if want := `{"schema":1,"epoch":2,"phase":"steady","primary":"db1","reason":"","colour":"green"}`; err != nil ||
 		string(kv.Value) != want {
 		t.Errorf("%s (%v), want %s", kv.Value, err, want)
 	}
 }
 
-func history(t *testing.T, r *Rig) {
+func testHistory(t *testing.T, r *Harness) {
 	s := r.store(t, 0, store.Options{KeepHistory: 3})
-	ctx := within(t)
+	ctx := timeoutContext(t)
 	put := func(e cluster.Epoch, n cluster.NodeName) {
 		t.Helper()
 		if err := s.PutHistory(ctx, e, n, fmt.Appendf(nil, "%d %s", e, n)); err != nil {
@@ -234,11 +234,11 @@ func history(t *testing.T, r *Rig) {
 		}
 	}
 
-	for _, e := range []cluster.Epoch{8, 9, 10, 11, 100} { // by number: 100 is after 11
+	for _, e := range []cluster.Epoch{8, 9, 10, 11, 100} { // epochs sort numerically: 100 comes after 11
 		put(e, "db2")
 		put(e, "db1")
 	}
-	put(5, "db1") // somebody who was away is late; the next write forgets it
+	put(5, "db1") // a late write for an old epoch; the next write prunes it
 	put(100, "db2")
 	other := r.store(t, 1, store.Options{})
 	if got, err := other.HistoryEpochs(ctx); err != nil || !slices.Equal(got, []cluster.Epoch{10, 11, 100}) {
@@ -255,14 +255,14 @@ func history(t *testing.T, r *Rig) {
 	}
 }
 
-func apart(t *testing.T, r *Rig) {
-	ctx := within(t)
+func testClusterIsolation(t *testing.T, r *Harness) {
+	ctx := timeoutContext(t)
 	mine := store.New(r.Backends[0], t.Name(), store.Options{})
 	longer := store.New(r.Backends[0], t.Name()+"2", store.Options{})
-	must(t)(longer.SwapRecord(ctx, 0, nil, record(9)))
-	must(t)(longer.PutFact(ctx, fact("db1", 9)))
-	if got := snap(t, mine); got.Record.Rev != 0 || len(got.Facts) != 0 {
-		t.Errorf("another cluster's values: %+v", got)
+	must(t)(longer.SwapRecord(ctx, 0, nil, newRecord(9)))
+	must(t)(longer.PutFact(ctx, newFact("db1", 9)))
+	if got := mustSnapshot(t, mine); got.Record.Rev != 0 || len(got.Facts) != 0 {
+		t.Errorf("the snapshot contains another cluster's values: %+v", got)
 	}
-	must(t)(mine.SwapRecord(ctx, 0, nil, record(1)))
+	must(t)(mine.SwapRecord(ctx, 0, nil, newRecord(1)))
 }
