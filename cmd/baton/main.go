@@ -144,5 +144,5 @@ func accountsSQL(a generate.Accounts) (string, error) {
 		from = append(from, n.Address.String())
 	}
 	return driver.Privileges.Script(db.Accounts{Agent: db.Account(a.Agent), Replication: db.Account(a.Replication),
-		Probe: db.Account(a.Probe), Writer: db.Account(a.Writer), From: from}), nil
+		Probe: db.Account(a.Probe), Writer: db.Account(a.Writer), ClientHosts: from}), nil
 }

@@ -40,14 +40,14 @@ func (h *hostComponents) watchLogSearch(ctx context.Context, a *Agent) {
 
 		own := facts[self].Server.Replica
 		extend := own.Source == r.Primary && own.Started && facts[r.Primary].Server.ScanningBinlog && (extended || !own.Receiving)
-		if server, can := h.database.(db.SilenceSetter); can && extend != extended {
+		if server, can := h.database.(db.NetTimeoutSetter); can && extend != extended {
 			var netTimeout time.Duration // 0 selects the default
 			if extend {
 				netTimeout = logSearchNetTimeout
 			}
 			call, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
-			if err := server.SetSilence(call, netTimeout); err != nil {
+			if err := server.SetNetTimeout(call, netTimeout); err != nil {
 				a.Log.Debug("failed to set the receiver's network timeout", "err", err)
 				return
 			}

@@ -21,7 +21,7 @@ const blockerPollInterval = 200 * time.Millisecond
 type blockerKiller struct {
 	needed       func() bool
 	limit        func() time.Duration // 0 disables killing
-	findBlockers func(ctx context.Context, all bool) (db.Obstacles, error)
+	findBlockers func(ctx context.Context, all bool) (db.Blockers, error)
 	killSession  func(ctx context.Context, thread uint64) error
 	note         func(timeline.Step, timeline.Outcome, string)
 	log          *slog.Logger
@@ -36,7 +36,7 @@ func newBlockerKiller(h *hostComponents, a *Agent) *blockerKiller {
 			return isClusterWaitingForNode(a.Config.Node, r, peers[a.Config.Node])
 		},
 		limit:        func() time.Duration { return a.activeConfig().config.Timing.Obstacle },
-		findBlockers: h.database.Obstacles, killSession: h.database.End, note: a.recorder.Note, log: a.Log,
+		findBlockers: h.database.ListBlockers, killSession: h.database.KillSession, note: a.recorder.Note, log: a.Log,
 	}
 }
 
@@ -71,7 +71,7 @@ func (c *blockerKiller) poll(ctx context.Context, now cluster.Instant, limit tim
 	case err != nil:
 		c.log.Debug("failed to look for blocking sessions", "err", err)
 		return
-	case found.Waits == "":
+	case found.WaitingFor == "":
 		c.blockedSince, c.killedSome = 0, false
 		return
 	case c.blockedSince == 0:
@@ -87,8 +87,8 @@ func (c *blockerKiller) poll(ctx context.Context, now cluster.Instant, limit tim
 			continue
 		}
 		c.log.Warn("killed a session that blocked this server's promotion", "session", client.String(),
-			"waited", found.Waits, "limit", limit)
-		c.note(timeline.StepObstacle, timeline.OK, "ended "+client.String()+": "+found.Waits)
+			"waited", found.WaitingFor, "limit", limit)
+		c.note(timeline.StepObstacle, timeline.OK, "ended "+client.String()+": "+found.WaitingFor)
 	}
 
 	c.killedSome = true

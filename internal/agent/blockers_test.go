@@ -20,14 +20,14 @@ func TestBlockerKiller_KillsAndReportsAfterTimeout(t *testing.T) {
 	var reported []string
 	c := &blockerKiller{
 		log: slog.New(slog.DiscardHandler),
-		findBlockers: func(_ context.Context, all bool) (db.Obstacles, error) {
+		findBlockers: func(_ context.Context, all bool) (db.Blockers, error) {
 			switch {
 			case len(sessions) == 0:
-				return db.Obstacles{}, nil
+				return db.Blockers{}, nil
 			case all:
-				return db.Obstacles{Waits: "a lock", Clients: sessions}, nil
+				return db.Blockers{WaitingFor: "a lock", Clients: sessions}, nil
 			}
-			return db.Obstacles{Waits: "a lock", Clients: []db.Client{backup}}, nil
+			return db.Blockers{WaitingFor: "a lock", Clients: []db.Client{backup}}, nil
 		},
 		killSession: func(_ context.Context, thread uint64) error {
 			killed = append(killed, thread)

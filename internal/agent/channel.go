@@ -50,7 +50,7 @@ const tlsRetryInterval = 10 * time.Minute
 // reports when the channel differs from them. Package channel decides on the TLS options.
 type channelManager struct {
 	agent  *Agent
-	server db.Connectivity
+	server db.ConnectivityChecker
 	facts  func() map[cluster.NodeName]cluster.Fact
 
 	saveMu sync.Mutex // guards saved and the file
@@ -188,7 +188,7 @@ func (m *channelManager) desiredSource(n cluster.NodeName, facts map[cluster.Nod
 			return has && clock.Now().Sub(f.at) < tlsRetryInterval
 		})}
 	if s.TLS.Verify {
-		s.Name = facts[n].Server.Connection.CertHostname
+		s.CertName = facts[n].Server.Connection.CertHostname
 	}
 	return s
 }

@@ -152,10 +152,10 @@ func (m *channelManager) retryFingerprint(facts map[cluster.NodeName]cluster.Fac
 func (m *channelManager) tryLogin(ctx context.Context, want db.Source) (refusal string) {
 	ctx, cancel := context.WithTimeout(ctx, channelCallTimeout)
 	defer cancel()
-	err := m.server.TrySource(ctx, want)
+	err := m.server.CheckSourceLogin(ctx, want)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	refused, isRefused := errors.AsType[*db.RefusedError](err)
+	refused, isRefused := errors.AsType[*db.AccountRefusedError](err)
 	switch {
 	case err == nil:
 		m.accepted = want

@@ -51,7 +51,7 @@ func (s *savedGroupCommit) original(now db.GroupCommit) db.GroupCommit {
 	if slices.Contains(s.Waits, now.Wait) {
 		now.Wait = s.Original.Wait
 	}
-	if now.Count == db.LargestGroup {
+	if now.Count == db.MaxGroupCommitCount {
 		now.Count = s.Original.Count
 	}
 	return now
@@ -123,7 +123,7 @@ func (c *commitDelay) Set(ctx context.Context, d time.Duration) error {
 
 	want := saved.Original
 	if d > 0 {
-		want = db.GroupCommit{Wait: d.Truncate(time.Microsecond), Count: db.LargestGroup}
+		want = db.GroupCommit{Wait: d.Truncate(time.Microsecond), Count: db.MaxGroupCommitCount}
 		saved.Waits = append(slices.Clone(saved.Waits), want.Wait)
 		if err := atomicfile.Save(c.path, saved); err != nil {
 			return fmt.Errorf("save the group commit settings: %w", err)

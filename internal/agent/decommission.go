@@ -80,7 +80,7 @@ func (a *Agent) registerRemovalHandlers(link *peer.Link) {
 		a.Log.Warn("this node is about to be removed: stopping replication", "by", by, "said", from)
 		return true, a.host.executor.InSession(ctx, func(s db.Session) error {
 			_, err := s.StopReceiver(ctx)
-			return errors.Join(err, s.ReplicaSemiSync(ctx, false))
+			return errors.Join(err, s.SetReplicaSemiSync(ctx, false))
 		})
 	}))
 	link.Handle(removeNodePath, peer.JSONHandler(func(ctx context.Context, from cluster.NodeName, by string) (bool, error) {

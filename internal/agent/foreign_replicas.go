@@ -77,7 +77,7 @@ func (a *Agent) isUnprotected(ctx context.Context) bool {
 
 // foreignStreams lists the replication connections from hosts that are not nodes.
 func (h *hostComponents) foreignStreams(ctx context.Context, c *config.Config) ([]foreignStream, error) {
-	here, err := h.database.ReplicasHere(ctx)
+	here, err := h.database.ListReplicas(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func (h *hostComponents) disconnectReplicas(ctx context.Context, a *Agent, strea
 	}
 	for _, s := range streams {
 		a.Log.Warn("disconnecting a foreign semi-synchronous replica", "replica", s.remote)
-		err = errors.Join(err, h.database.End(ctx, s.thread))
+		err = errors.Join(err, h.database.KillSession(ctx, s.thread))
 	}
 	return err
 }

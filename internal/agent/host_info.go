@@ -90,7 +90,7 @@ func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
 	if c.IsWitness() {
 		return h
 	}
-	if limits, err := a.host.database.Limits(ctx); err != nil {
+	if limits, err := a.host.database.ConnectionSettings(ctx); err != nil {
 		h.Missing = append(h.Missing, err.Error())
 	} else {
 		h.ServerLimits = &limits

@@ -49,11 +49,11 @@ func newCalledEndpoints(t *testing.T) *endpointmgr.Set {
 // frozenServer is a fake server that fails to report its limits.
 type frozenServer struct{ db.Server }
 
-func (frozenServer) Limits(context.Context) (convergence.ServerLimits, error) {
+func (frozenServer) ConnectionSettings(context.Context) (convergence.ServerLimits, error) {
 	return convergence.ServerLimits{}, errors.New("the server is frozen")
 }
 
-func (frozenServer) Logins(context.Context) ([]convergence.Login, error) {
+func (frozenServer) CountLogins(context.Context) ([]convergence.Login, error) {
 	return []convergence.Login{{User: "shop", Host: "10.0.0.9", Connections: 2}}, nil
 }
 

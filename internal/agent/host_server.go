@@ -46,9 +46,9 @@ func (h *hostComponents) openServer(a *Agent) error {
 			now := a.activeConfig().passwords
 			return now.Agent.Reveal(), now.Writer.Reveal()
 		},
-		Agent:  db.Account{User: own.User, Password: passwords.Agent.Reveal()},
-		Writer: db.Account{User: own.Writer.User, Password: passwords.Writer.Reveal()},
-		Acks:   c.Durability.Acks, // read only at startup, like all settings that must match on all nodes
+		Agent:        db.Account{User: own.User, Password: passwords.Agent.Reveal()},
+		Writer:       db.Account{User: own.Writer.User, Password: passwords.Writer.Reveal()},
+		RequiredAcks: c.Durability.Acks, // read only at startup, like all settings that must match on all nodes
 		NodeOf: func(host string, port int) (cluster.NodeName, bool) {
 			if n, named := h.channel.nodeByHostName(host); named {
 				return n, port == c.ServerOf(n).Port
@@ -104,7 +104,7 @@ func (h *hostComponents) openServer(a *Agent) error {
 	h.openPreheater(a)
 	h.emptyCheck = &emptyServerCheck{log: a.Log,
 		canReclone: func() bool { s := a.activeConfig().config.ServerOf(c.Node); return len(s.Start) > 0 && len(s.Stop) > 0 },
-		query:      func(ctx context.Context) (bool, error) { return server.Empty(ctx, own.Replication.User) }}
+		query:      func(ctx context.Context) (bool, error) { return server.IsEmpty(ctx, own.Replication.User) }}
 	h.clients = openClientLedger(a, c)
 	h.probes = clientconn.NewKeepaliveMonitor(fenceScope(c), func() bool { return h.isPrimary(c.Node) })
 	h.errantData, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
@@ -152,8 +152,8 @@ func (h *hostComponents) openPreheater(a *Agent) {
 func (h *hostComponents) readServer(ctx context.Context) (cluster.ServerFact, string, error) {
 	r := h.record()
 	o, err := h.executor.history.Observe(ctx, h.database.Observe, r, !h.observeOnly && (h.managedBefore || r.Epoch != 0))
-	if o.Problem != "" && o.Server.Replica.Error == "" {
-		o.Server.Replica.Error = o.Problem
+	if o.IncompleteReason != "" && o.Server.Replica.Error == "" {
+		o.Server.Replica.Error = o.IncompleteReason
 	}
 	if err == nil {
 		o.Server.Connection = h.channel.observe(o.Server)
@@ -168,7 +168,7 @@ func (h *hostComponents) readServer(ctx context.Context) (cluster.ServerFact, st
 		// hung and kill it.
 		h.stopAgent(no)
 	}
-	return o.Server, o.Tick, err
+	return o.Server, o.ReceiveToken, err
 }
 
 // isSafeWithoutGate reports whether the server cannot accept writes even without the gate: it is

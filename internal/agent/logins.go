@@ -30,7 +30,7 @@ func (a *Agent) registerLoginsHandler(link *peer.Link) {
 
 // localLogins lists the clients connected to this host's server.
 func (a *Agent) localLogins(ctx context.Context) convergence.NodeLogins {
-	all, err := a.host.database.Logins(ctx)
+	all, err := a.host.database.CountLogins(ctx)
 	if err != nil {
 		return convergence.NodeLogins{Node: a.Config.Node, ReadError: err.Error()}
 	}

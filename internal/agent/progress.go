@@ -172,14 +172,14 @@ func (r *activityReader) latest(maxAge time.Duration) (detect.InnoDBSample, map[
 	defer r.mu.Unlock()
 	a, tasks := r.activity, map[int]detect.Task{}
 	if clock.Now().Sub(r.at) < maxAge {
-		for _, id := range a.Committing {
+		for _, id := range a.CommittingThreads {
 			tasks[id] = detect.RunCommit
 		}
-		for _, id := range a.Killed {
+		for _, id := range a.KilledThreads {
 			tasks[id] = detect.EndSession
 		}
 	}
-	return detect.InnoDBSample{At: r.at, Rows: a.Rows, RedoFull: a.RedoFull, Flushed: a.Flushed, FreeWaits: a.FreeWaits}, tasks
+	return detect.InnoDBSample{At: r.at, Rows: a.Rows, RedoFull: a.RedoFull, Flushed: a.PagesFlushed, FreeWaits: a.FreePageWaits}, tasks
 }
 
 // fenceProgress implements executor.Progress.

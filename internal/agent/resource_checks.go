@@ -166,9 +166,9 @@ func (s *resourceChecker) measureServer(ctx context.Context, observe func(detect
 	if load.MaxConnections > 0 {
 		observe(h.Threshold("connections"), roundToTenth(float64(load.Connections)*100/float64(load.MaxConnections)))
 	}
-	observe(h.Threshold("locks"), float64(load.Locked))
-	if minutes := now.Sub(s.loadAt).Minutes(); s.loadAt != 0 && minutes > 0 && load.Failed >= s.load.Failed {
-		observe(h.Threshold("errors"), roundToTenth(float64(load.Failed-s.load.Failed)/minutes))
+	observe(h.Threshold("locks"), float64(load.LockWaiters))
+	if minutes := now.Sub(s.loadAt).Minutes(); s.loadAt != 0 && minutes > 0 && load.FailedConnections >= s.load.FailedConnections {
+		observe(h.Threshold("errors"), roundToTenth(float64(load.FailedConnections-s.load.FailedConnections)/minutes))
 	}
 	s.load, s.loadAt = load, now
 }

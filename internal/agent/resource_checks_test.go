@@ -42,7 +42,7 @@ func TestResourceChecks_RaiseAndClearBreaches(t *testing.T) {
 	}))
 
 	defer prometheus.Close()
-	server := &fakeLoadServer{load: db.Load{Connections: 196, MaxConnections: 200, Locked: 60}}
+	server := &fakeLoadServer{load: db.Load{Connections: 196, MaxConnections: 200, LockWaiters: 60}}
 	h := &hostComponents{database: server}
 	h.disk.Store(&detect.Disk{Dir: "/d", Free: 5, Size: 100})
 	h.lastWriteDuration.Store(int64(3e9))
@@ -85,7 +85,7 @@ func TestResourceChecks_RaiseAndClearBreaches(t *testing.T) {
 	}
 	value = "2"
 	find(false, disk)
-	server.load.Connections, server.load.Locked = 5, 0
+	server.load.Connections, server.load.LockWaiters = 5, 0
 	h.lastWriteDuration.Store(int64(1e6))
 	find(true, disk)
 	server.err = errors.New("no answer")
@@ -129,7 +129,7 @@ func TestResourceChecks_DiskLatency(t *testing.T) {
 // The error rate is computed from the increase of failed connections since the previous
 // measurement.
 func TestResourceChecks_ConnectionErrorRate(t *testing.T) {
-	server := &fakeLoadServer{load: db.Load{Failed: 1e6}}
+	server := &fakeLoadServer{load: db.Load{FailedConnections: 1e6}}
 	s := &resourceChecker{host: &hostComponents{database: server}, gauges: map[string]detect.Gauge{}}
 	find := func(what string, want bool) {
 		t.Helper()
@@ -139,10 +139,10 @@ func TestResourceChecks_ConnectionErrorRate(t *testing.T) {
 		}
 	}
 	find("failures before the first measurement", false)
-	server.load.Failed += 1e6
+	server.load.FailedConnections += 1e6
 	find("a million more", true)
 	find("no new failures", false)
-	server.load.Failed = 3
+	server.load.FailedConnections = 3
 	find("the server's counter was reset", false)
 }
 

@@ -65,7 +65,7 @@ func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error
 	defer cancel()
 	began := clock.Now()
 	fact, tick, err := o.readWithProgress(call)
-	refused, isRefused := errors.AsType[*db.RefusedError](err)
+	refused, isRefused := errors.AsType[*db.AccountRefusedError](err)
 	switch {
 	case err == nil:
 		fact = o.monitor.RecordReading(fact, tick, clock.Now())

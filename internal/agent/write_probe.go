@@ -66,7 +66,7 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 		if wrote.Outcome == detect.WriteDone {
 			h.lastWriteDuration.Store(int64(max(wrote.EndedAt.Sub(wrote.StartedAt), 1)))
 		}
-		p := writeProbeResult{refused: answer.Refused, blocked: commits.blocked(clock.Now(), hang)}
+		p := writeProbeResult{refused: answer.RefusalReason, blocked: commits.blocked(clock.Now(), hang)}
 		p.why, p.stuck = own.FailureReason(hang)
 		if locked := own.LockedFor(clock.Now()); locked >= hang {
 			p.locked = "the write probe has been blocked by a lock for " + locked.Round(time.Second).String()
@@ -84,7 +84,7 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 			p.businessError = cmp.Or(p.businessError, business.LastRefusal())
 		}
 
-		if answer.Verdict == db.NoSchema && r.Phase == cluster.PhaseSteady {
+		if answer.Verdict == db.VerdictNoSchema && r.Phase == cluster.PhaseSteady {
 			p.refused = h.recreateSchema(ctx, a, r.Epoch)
 		}
 		h.writeTimedOut.Store(own.LastTimedOut())
@@ -101,7 +101,7 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 func (h *hostComponents) probeBusinessWrite(ctx context.Context, writes detect.WriteTracker, statement string, limit time.Duration) detect.WriteTracker {
 	h.progress.business.begin()
 	defer h.progress.business.end()
-	probe := func(ctx context.Context) db.Answer { return h.database.BusinessProbe(ctx, statement) }
+	probe := func(ctx context.Context) db.ProbeResult { return h.database.BusinessProbe(ctx, statement) }
 	result, _ := h.probeWrite(ctx, limit, probe, classifyBusinessWrite)
 	writes = writes.Observe(result)
 	if result.Outcome != detect.WriteTimedOut {
@@ -161,15 +161,15 @@ func (h *hostComponents) recreateSchema(ctx context.Context, a *Agent, epoch clu
 }
 
 // probeWrite runs one write probe, and inspects the host if the write did not complete.
-func (h *hostComponents) probeWrite(ctx context.Context, timeout time.Duration, probe func(context.Context) db.Answer,
-	classify func(db.Verdict) detect.WriteOutcome) (detect.WriteAttempt, db.Answer) {
+func (h *hostComponents) probeWrite(ctx context.Context, timeout time.Duration, probe func(context.Context) db.ProbeResult,
+	classify func(db.Verdict) detect.WriteOutcome) (detect.WriteAttempt, db.ProbeResult) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	w := detect.WriteAttempt{StartedAt: clock.Now()}
 	answer := probe(ctx)
 	w.EndedAt, w.Outcome = clock.Now(), classify(answer.Verdict)
 	w.Message = strings.TrimSpace(string(answer.Verdict) + " " + answer.Detail)
-	if answer.Verdict == db.NoAnswer && answer.Detail != "" {
+	if answer.Verdict == db.VerdictTimeout && answer.Detail != "" {
 		w.Message = answer.Detail // the detail already includes the verdict
 	}
 	if w.Outcome != detect.WriteDone && w.Outcome != detect.WriteExpectedError && w.Outcome != detect.WriteAwaitsAck {
@@ -184,23 +184,23 @@ func (h *hostComponents) probeWrite(ctx context.Context, timeout time.Duration, 
 // classifyOwnWrite converts the verdict of Baton's own write probe to a detect.WriteOutcome.
 func classifyOwnWrite(v db.Verdict) detect.WriteOutcome {
 	switch v {
-	case db.Done:
+	case db.VerdictOK:
 		return detect.WriteDone
-	case db.AckWait:
+	case db.VerdictAckWait:
 		return detect.WriteAwaitsAck
-	case db.ReadOnly, db.NoSchema, db.Killed:
+	case db.VerdictReadOnly, db.VerdictNoSchema, db.VerdictKilled:
 		return detect.WriteExpectedError
-	case db.LockWait:
+	case db.VerdictLockWait:
 		return detect.WriteLocked
-	case db.TooManyConnections:
+	case db.VerdictTooManyConnections:
 		return detect.WriteNoConnection
-	case db.Denied, db.Misfit:
+	case db.VerdictDenied, db.VerdictBadStatement:
 		return detect.WriteRefused
-	case db.DiskFull:
+	case db.VerdictDiskFull:
 		return detect.WriteDiskFull
-	case db.DiskReadOnly:
+	case db.VerdictDiskReadOnly:
 		return detect.WriteDiskReadOnly
-	case db.NoAnswer:
+	case db.VerdictTimeout:
 		return detect.WriteTimedOut
 	}
 	return detect.WriteFailed
@@ -209,7 +209,7 @@ func classifyOwnWrite(v db.Verdict) detect.WriteOutcome {
 // classifyBusinessWrite is like classifyOwnWrite, for the user-defined statement. A missing table
 // counts as a refusal: nothing was written, and the table is missing on the replicas too.
 func classifyBusinessWrite(v db.Verdict) detect.WriteOutcome {
-	if v == db.NoSchema {
+	if v == db.VerdictNoSchema {
 		return detect.WriteRefused
 	}
 	return classifyOwnWrite(v)

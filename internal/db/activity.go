@@ -1,12 +1,12 @@
 package db
 
-// Activity is the work of a server that commits, or a change to read-only, may have to wait for.
+// Activity describes the work in a server that can delay commits or a change to read-only.
 type Activity struct {
-	// Committing and Killed are the operating system's ids of threads. Committing ones have been
-	// in a commit, DROP, TRUNCATE or PURGE for a second or more.
-	Committing, Killed []int
-	Rows               map[string]uint64 // changed by each of the largest open transactions
-	RedoFull           bool              // writers may have to wait for a checkpoint
-	Flushed            uint64            // grows when pages are written
-	FreeWaits          uint64            // waits for a free page in the buffer pool
+	// CommittingThreads and KilledThreads contain operating system thread IDs. A committing thread
+	// has been in a commit, DROP, TRUNCATE or PURGE for at least one second.
+	CommittingThreads, KilledThreads []int
+	Rows                             map[string]uint64 // rows changed by each of the largest open transactions
+	RedoFull                         bool              // writers may have to wait for a checkpoint
+	PagesFlushed                     uint64            // increases when the server writes pages to disk
+	FreePageWaits                    uint64            // number of waits for a free page in the buffer pool
 }

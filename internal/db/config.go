@@ -7,58 +7,58 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// Config says how to reach the server of this host, and who its sources are.
+// Config describes how to connect to the local server and how to identify its replication sources.
 type Config struct {
 	Socket string // path of the server's unix socket
-	// Agent is the account that observes and takes the steps of a switch.
+	// Agent is the account that observes the server and runs failover and switchover steps.
 	Agent Account
-	// Writer is the local account of probes and markers. It must not have a
-	// privilege that read_only does not bind: what it writes obeys read_only.
+	// Writer is the local account that writes probes and markers. It must not have a privilege that
+	// bypasses read_only.
 	Writer Account
-	// ExtraPort, if not 0, is tried over the loopback address when the server
-	// has no slots left: extra_port of MariaDB, admin_port of MySQL.
+	// ExtraPort is MariaDB's extra_port or MySQL's admin_port. If it is not 0, the driver connects
+	// to it on the loopback address when the server has reached its connection limit.
 	ExtraPort int
-	// TLS is the policy for the extra port; nil: plain text.
+	// TLS is the TLS policy for the extra port. If nil, the connection is not encrypted.
 	TLS *dbtls.Client
 	// Passwords, if it is set, returns the current passwords of Agent and Writer.
 	Passwords func() (agent, writer string)
-	// Acks is how many acknowledgements a commit is to wait for: a source that waits
-	// for fewer is observed as weak. 0: that is not judged.
-	Acks int
-	// NodeOf names the node that a replication source is, by the host and port
-	// that the server was told. Sources that it does not know are foreign.
+	// RequiredAcks is the number of semi-sync acknowledgements that a commit must wait for. Observe
+	// reports a source that waits for fewer as weak. 0 disables this check.
+	RequiredAcks int
+	// NodeOf returns the cluster node for the host and port of a replication source. A source that
+	// it does not know is treated as outside the cluster.
 	NodeOf func(host string, port int) (cluster.NodeName, bool)
 }
 
-// Validate says what is missing.
+// Validate returns an error that lists every missing or invalid field.
 func (c Config) Validate() error {
 	var missing []error
-	require := func(there bool, what string) {
-		if !there {
-			missing = append(missing, errors.New(what))
+	require := func(ok bool, message string) {
+		if !ok {
+			missing = append(missing, errors.New(message))
 		}
 	}
-	require(c.Socket != "", "no path of the server's unix socket")
-	require(c.Agent.User != "", "no user for the agent")
-	require(c.Writer.User != "", "no user for the write probe")
-	require(c.Writer.User != c.Agent.User, "the write probe needs an account of its own, which read_only binds")
-	require(c.NodeOf != nil, "nothing to tell nodes from foreign sources by")
+	require(c.Socket != "", "the path of the server's Unix socket is not set")
+	require(c.Agent.User != "", "the agent's database user is not set")
+	require(c.Writer.User != "", "the write probe's database user is not set")
+	require(c.Writer.User != c.Agent.User, "the write probe needs a separate account that cannot bypass read_only")
+	require(c.NodeOf != nil, "NodeOf is not set, so cluster nodes cannot be distinguished from foreign sources")
 	return errors.Join(missing...)
 }
 
-// Accounts are the users that Baton has on every server of a cluster.
+// Accounts lists the database accounts that Baton uses on every server of a cluster.
 type Accounts struct {
-	// Agent looks and takes steps, from the server's own host. An empty
-	// password lets in the operating system's user of that name and nobody
-	// else (unix_socket of MariaDB, auth_socket of MySQL).
+	// Agent is the local account that observes and controls the server. With an empty password,
+	// only the operating system user of the same name can log in (unix_socket on MariaDB,
+	// auth_socket on MySQL).
 	Agent Account
-	// Probe may do nothing but log in, from the nodes.
+	// Probe is the account for health checks from the nodes. It can only log in.
 	Probe Account
-	// Writer writes Baton's own rows, from the server's own host. Empty: the same as Probe.
+	// Writer is the local account that writes to Baton's schema. If empty, Probe is used.
 	Writer Account
-	// Replication is for the replicas.
+	// Replication is the account that replicas connect with.
 	Replication Account
-	// From are the hosts that replicas and observers connect from, in the
-	// server's notation; none means everywhere.
-	From []string
+	// ClientHosts lists the hosts that replicas and observers connect from, in the server's account
+	// host syntax. If empty, all hosts are allowed.
+	ClientHosts []string
 }

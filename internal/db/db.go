@@ -1,12 +1,12 @@
-// Package db answers what Baton wants of a database server, in Baton's words:
-// look at it, probe it, and take the steps of a switch on it.
+// Package db defines the interface through which Baton observes and probes a database server and
+// runs failover and switchover steps on it.
 //
-// It never decides whether a step is right; package reconcile does. It holds
-// the interface that every driver satisfies (packages mariadb and mysql, whose
-// common parts are in wire) and package dbtest the suite that every driver passes.
+// Package reconcile, not this package, decides which step to run. Packages mariadb and mysql
+// implement the interface, and package sqlbase contains their shared code. Package dbtest contains
+// the conformance suite that every driver must pass.
 //
-// The one rule: nothing that a server has received is thrown away before it is
-// applied. Whatever would do so returns an *UnappliedError instead.
+// A driver never discards transactions that the server has received but not applied. An operation
+// that would do so returns an *UnappliedError instead.
 package db
 
 import (
@@ -18,201 +18,193 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// Schema is the database on every server that Baton keeps its own rows in: the
-// marker of each term, the row of the write probe, and which scheduled events
-// the primary had enabled. It is replicated like any other.
+// Schema is the name of the database in which Baton stores the marker of each epoch, the rows of
+// the write probe, and the list of scheduled events enabled on the primary. It is replicated like
+// any other database.
 const Schema = "baton"
 
-// A Server is the database server on this host, reached through its unix
-// socket. Its methods may be called at the same time; each purpose has a
-// connection of its own, which is held, and opened again when it broke.
+// Server is the local database server, accessed through its Unix socket. Its methods are safe for
+// concurrent use. Each purpose has its own persistent connection, which is reopened after a
+// failure.
 //
-// Every context must have a deadline, or a frozen server hangs the caller.
+// Every context must have a deadline. Otherwise a frozen server blocks the caller forever.
 type Server interface {
-	Looker
+	Observer
 	Prober
-	Auditing
-	Connectivity
+	Auditor
+	ConnectivityChecker
 	GroupCommitter
 
-	// Session opens the one connection on which the steps of a switch are
-	// taken. A session that this or an earlier agent left open is killed first,
-	// and its last statement has ended when Session returns: nothing queued by
-	// an earlier decision is carried out after that. An error wrapping
-	// ErrSessionBusy says that its statement did not end in time.
+	// Session opens the single connection on which failover and switchover steps run. It first
+	// kills any session that this or an earlier agent left open, and waits until that session's
+	// last statement has ended. So no statement from an earlier decision can run after Session
+	// returns. If the statement does not end in time, the error wraps ErrSessionBusy.
 	Session(ctx context.Context) (Session, error)
 
-	// WriteMarker begins a term in the data: it commits a row with the epoch,
-	// which every election after this one can see. It returns once the commit
-	// is acknowledged as the server's settings ask for. Calling it again
-	// commits again. It needs no session, because it may wait for long.
+	// WriteMarker commits a row that marks the start of an epoch, so that every later election can
+	// see it. It returns when the commit has been acknowledged as the server's settings require.
+	// Each call commits a new transaction. It does not use a session, because it can wait for a
+	// long time.
 	WriteMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error
-	// EnsureSchema creates Baton's schema, as a replicated change, on a writable
-	// primary. Like the marker it may wait for an acknowledgement, and holds up
-	// no session meanwhile.
+	// EnsureSchema creates Baton's schema on a writable primary, as a replicated change. Like
+	// WriteMarker, it can wait for an acknowledgement, and does not block a session while it waits.
 	EnsureSchema(ctx context.Context) error
 
-	// RecordEvents notes in Baton's schema which scheduled events this server,
-	// the primary, has enabled: a replica knows them all as disabled. It writes
-	// only if something changed, and says so.
+	// RecordEvents stores in Baton's schema which scheduled events are enabled on this primary.
+	// This is necessary because a replica shows all events as disabled. It writes only if the list
+	// has changed, and reports whether it wrote.
 	RecordEvents(ctx context.Context) (changed bool, err error)
 
-	// ApplierWork returns how far the applier is within the transactions that it has not committed yet.
+	// ApplierWork returns the applier's progress in the transactions that it has not committed yet.
 	ApplierWork(ctx context.Context) (ApplierWork, error)
 
-	// Activity returns the work that commits, or a change to read-only, may have to wait for.
+	// Activity returns the work in the server that can delay commits or a change to read-only.
 	Activity(ctx context.Context) (Activity, error)
 
-	// Obstacles lists whose locks keep replication and Baton's own sessions from getting
-	// on, as far as the server tells; with all, everybody who could be that.
-	Obstacles(ctx context.Context, all bool) (Obstacles, error)
-	// End ends a client's session. That it is gone already is fine.
-	End(ctx context.Context, thread uint64) error
+	// ListBlockers lists the client sessions whose locks block replication or Baton's own sessions,
+	// as far as the server reports them. If all is true, it lists every session that could hold
+	// such a lock.
+	ListBlockers(ctx context.Context, all bool) (Blockers, error)
+	// KillSession kills a client session. It returns nil if the session has already ended.
+	KillSession(ctx context.Context, thread uint64) error
 
-	// Close ends all connections. A statement that still runs goes on in the
-	// server.
+	// Close closes all connections. A running statement continues in the server.
 	Close() error
 }
 
-// Looker looks at a server and changes nothing.
-type Looker interface {
-	// Identify reads what is fixed for one life of the server, and how it would
-	// come up if somebody started it again.
+// Observer reads the state of a server without modifying it.
+type Observer interface {
+	// Identify returns the properties that do not change while the server process runs, and the
+	// options that the server would use after a restart.
 	Identify(ctx context.Context) (Identity, error)
-	// Observe reads what changes, in one round trip.
+	// Observe returns the server's current state, which it reads in one round trip.
 	Observe(ctx context.Context) (Observation, error)
-	// Load reads how much the server is used. It does not wait for locks.
+	// Load returns the server's connection and lock wait counters. It does not wait for locks.
 	Load(ctx context.Context) (Load, error)
-	// Limits reads what the server does about connections.
-	Limits(ctx context.Context) (convergence.ServerLimits, error)
-	// Logins counts the clients that are connected, by user and host: without Baton's own
-	// sessions, replication and the server's.
-	Logins(ctx context.Context) ([]convergence.Login, error)
-	// Empty reports that the server holds nobody's data: no schema and no account but
-	// what it was installed with, Baton's, and those named here.
-	Empty(ctx context.Context, accounts ...string) (bool, error)
-	// ReplicasHere lists who replicates from this server.
-	ReplicasHere(ctx context.Context) (Replicas, error)
-	// Accounts compares the privileges of Baton's own accounts with what it
-	// needs: nothing missing, and nothing that would let a probe write on a
-	// read-only server.
-	Accounts(ctx context.Context) ([]AccountFinding, error)
+	// ConnectionSettings returns the server's connection timeouts and related settings.
+	ConnectionSettings(ctx context.Context) (convergence.ServerLimits, error)
+	// CountLogins counts the connected clients by user and host. It excludes Baton's sessions,
+	// replication sessions and system sessions.
+	CountLogins(ctx context.Context) ([]convergence.Login, error)
+	// IsEmpty reports whether the server has no user data. It ignores the schemas and accounts of a
+	// fresh installation, those of Baton, and the given accounts.
+	IsEmpty(ctx context.Context, accounts ...string) (bool, error)
+	// ListReplicas lists the replicas that are connected to this server.
+	ListReplicas(ctx context.Context) (Replicas, error)
+	// CheckAccounts compares the privileges of Baton's accounts with the required ones. It reports
+	// missing privileges, and privileges that would let a probe write on a read-only server.
+	CheckAccounts(ctx context.Context) ([]AccountFinding, error)
 }
 
-// Prober asks the server to prove that it works. What comes back is always an
-// answer; that there was none is one too.
+// Prober runs health probes on a server. A probe always returns a result: a timeout is a result,
+// not an error.
 type Prober interface {
-	ReadProbe(ctx context.Context) Answer
-	// WriteProbe commits a row in Baton's schema, never waiting for a lock. It
-	// is for the primary only: the row is replicated. It runs under an account
-	// that read_only binds, so that it cannot write where nobody may.
-	WriteProbe(ctx context.Context) Answer
-	// BusinessProbe has the server carry out the user's own statement that
-	// writes, under the same account and never waiting for a lock. An earlier
-	// one that is still under way is waited for, and the statement made anew.
-	BusinessProbe(ctx context.Context, statement string) Answer
+	ReadProbe(ctx context.Context) ProbeResult
+	// WriteProbe commits a row in Baton's schema without waiting for locks. Use it only on the
+	// primary, because the row is replicated. It uses an account that cannot bypass read_only, so
+	// it cannot write on a read-only server.
+	WriteProbe(ctx context.Context) ProbeResult
+	// BusinessProbe runs the operator's custom write statement with the same account as WriteProbe,
+	// without waiting for locks. If an earlier call is still running, it waits for that call and
+	// then runs the statement again.
+	BusinessProbe(ctx context.Context, statement string) ProbeResult
 }
 
-// A Session takes the steps of a switch, on one connection. Once that breaks,
-// or a context ends during a call, every later call returns an error wrapping
-// ErrSessionBroken: nobody knows what the server still does, and the caller
-// starts over with a new session.
+// Session runs failover and switchover steps on one connection. If the connection fails, or a
+// context ends during a call, every later call returns an error that wraps ErrSessionBroken. The
+// server may still be running the last statement, so the caller must open a new session.
 //
-// Every step may be repeated by somebody who does not know how far an earlier
-// one came.
+// Every step is idempotent: a caller can repeat it without knowing how far an earlier attempt got.
 type Session interface {
-	Replication
-	Serving
+	ReplicaOps
+	PrimaryOps
 
 	Close() error
 }
 
-// Replication are the steps on the receiving side of a server.
-type Replication interface {
-	// StopReceiver stops receiving, confirms it, and only then reads what the
-	// server holds. What was received goes on being applied.
-	StopReceiver(ctx context.Context) (Held, error)
-	// WaitApplied returns once everything in want is applied. It starts the
-	// applier if it stands still. It returns an *ApplierError as soon as the
-	// applier fails, and an error wrapping ErrNotReceived if what is wanted is
-	// neither here nor can come. progress, if not nil, is called with what is
-	// applied whenever that has grown.
+// ReplicaOps contains the operations that control a server in the replica role.
+type ReplicaOps interface {
+	// StopReceiver stops the receiver thread, verifies that it has stopped, and only then reads the
+	// server's GTID positions. The applier continues to apply the received transactions.
+	StopReceiver(ctx context.Context) (ReplicaPosition, error)
+	// WaitApplied waits until all transactions in want are applied. It starts the applier if it is
+	// stopped. It returns an *ApplierError as soon as the applier fails, and an error that wraps
+	// ErrNotReceived if a wanted transaction has not been received and cannot arrive. If progress
+	// is not nil, it is called with the applied set each time that set grows.
 	WaitApplied(ctx context.Context, want gtid.Set, progress func(applied gtid.Set)) error
-	// Follow replicates from source. It refuses with an *UnappliedError while
-	// anything received is not applied yet.
-	Follow(ctx context.Context, source Source) error
-	// Detach forgets the source. It refuses with an *UnappliedError as Follow
-	// does. A server that follows nobody is left as it is.
+	// ReplicateFrom makes the server replicate from source. It returns an *UnappliedError if a
+	// received transaction is not applied yet.
+	ReplicateFrom(ctx context.Context, source Source) error
+	// Detach removes the replication source. Like ReplicateFrom, it returns an *UnappliedError if a
+	// received transaction is not applied yet. It does nothing if the server has no source.
 	Detach(ctx context.Context) error
-	// ReplicaSemiSync says whether this server acknowledges what it receives.
-	// The receiver is restarted for it, if it runs.
-	ReplicaSemiSync(ctx context.Context, on bool) error
-	// AcknowledgeAgain tells the source once more that everything received is
-	// here. It is for a replica that acknowledges and holds all that its source
-	// has, while commits there still wait: if a connection breaks after a
-	// transaction was received and before its acknowledgement arrived, nothing
-	// else ever frees them. A server that does not acknowledge is left as it is.
-	AcknowledgeAgain(ctx context.Context) error
+	// SetReplicaSemiSync sets whether this server acknowledges the transactions that it receives.
+	// It restarts a running receiver so that the setting takes effect.
+	SetReplicaSemiSync(ctx context.Context, on bool) error
+	// ResendAck acknowledges all received transactions to the source again. Use it when a semi-sync
+	// replica has all of its source's transactions but commits on the source are still waiting.
+	// That happens if the connection fails after a transaction is received and before its
+	// acknowledgement arrives, and nothing else releases those commits. It does nothing if
+	// semi-sync is off on this replica.
+	ResendAck(ctx context.Context) error
 }
 
-// Serving are the steps on the writable side of a server.
-type Serving interface {
-	// SetReadOnly refuses or admits writes, and reads the result back. Turning
-	// read-only waits for commits under way, and stalls everybody else
-	// meanwhile: it gives up after lockWait with an error wrapping ErrLockWait,
-	// and the server takes writes as before.
+// PrimaryOps contains the operations that control a server that is, was or is becoming the primary.
+type PrimaryOps interface {
+	// SetReadOnly turns read-only mode on or off and verifies the result. Turning it on waits for
+	// running commits and blocks all other writers in the meantime. After lockWait it returns an
+	// error that wraps ErrLockWait, and the server stays writable.
 	SetReadOnly(ctx context.Context, on bool, lockWait time.Duration) error
-	// SourceSemiSync makes every commit wait for k acknowledgements, for as
-	// long as it takes; or no longer. Turning it off answers every commit that
-	// waits with OK although nobody acknowledged it: fence clients first.
-	SourceSemiSync(ctx context.Context, on bool, k int) error
-	// BeginLog begins a new binary log if the present one is long: servers without an
-	// index of GTIDs read it from its beginning for every replica that comes to follow.
-	BeginLog(ctx context.Context) error
-	// SkipNumbers makes sure that this server, which is read-only, gives none of
-	// its next transactions a number that it may have given before to one that it
-	// has lost since, as far as its kind of server may lose what a replica has
-	// received. It waits for no acknowledgement, and may be repeated.
+	// SetSourceSemiSync turns source-side semi-sync on or off. When it is on, every commit waits
+	// for k acknowledgements without a timeout. Turning it off returns OK for every waiting commit
+	// although no replica acknowledged it, so fence the clients first.
+	SetSourceSemiSync(ctx context.Context, on bool, k int) error
+	// RotateLargeBinlog starts a new binary log file if the current one is large. A server without
+	// a GTID index reads the file from its start for every replica that connects.
+	RotateLargeBinlog(ctx context.Context) error
+	// SkipSequenceNumbers prevents this read-only server from reusing the GTID sequence numbers of
+	// transactions that it has lost. This matters only for flavors that can lose a transaction that
+	// a replica has received. It does not wait for an acknowledgement and can be repeated.
 	//
-	// The transaction that this takes is the marker of epoch, too, of which node is
-	// primary: whoever has it has all that the term began with, so its data is newer
-	// than any tail of a term before. Where the server refuses that (the account may
-	// not write there, the schema is not there yet), unmarked says why, and the
-	// numbers are left out all the same.
-	SkipNumbers(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) (unmarked string, err error)
+	// The transaction that skips the numbers is also the marker of epoch, with node as the primary.
+	// A server that has this transaction has all data that the epoch started with, so its data is
+	// newer than any unacknowledged tail of an earlier epoch. If the server refuses the marker (the
+	// account lacks the privilege, or the schema does not exist yet), markerRefusal contains the
+	// reason, and the numbers are still skipped.
+	SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) (markerRefusal string, err error)
 
-	// OpenTransactions lists what a drain waits for. The list is made anew only
-	// when nobody has asked for it for TransactionsApart.
+	// OpenTransactions lists the open client transactions that a drain waits for. The server
+	// refreshes the list only if it has not been read for TransactionPollInterval.
 	OpenTransactions(ctx context.Context) ([]Transaction, error)
-	// Statements lists what clients have under way, without Baton's own and
-	// replication.
-	Statements(ctx context.Context) ([]Statement, error)
-	// Connecting counts the clients that have connected and not logged in yet.
-	Connecting(ctx context.Context) (int, error)
-	// Interrupt ends what a session has under way, and not the session. That it has
-	// ended by itself is fine.
-	Interrupt(ctx context.Context, thread uint64) error
-	// Waiters lists the sessions whose commit waits for an acknowledgement.
-	Waiters(ctx context.Context) ([]Waiter, error)
-	// ReleaseWaiters ends those sessions so that none of them is told OK. What
-	// they wrote stays in this server's data. Their clients must be unable to
-	// hear an answer by then.
-	ReleaseWaiters(ctx context.Context) (released int, err error)
+	// RunningStatements lists the statements that clients are running. It excludes Baton's own
+	// sessions and replication.
+	RunningStatements(ctx context.Context) ([]Statement, error)
+	// CountPendingLogins counts the clients that have connected but not authenticated yet.
+	CountPendingLogins(ctx context.Context) (int, error)
+	// KillQuery interrupts the current statement of a session and leaves the session open. It
+	// returns nil if the statement has already ended.
+	KillQuery(ctx context.Context, thread uint64) error
+	// ListAckWaiters lists the sessions whose commit is waiting for a semi-sync acknowledgement.
+	ListAckWaiters(ctx context.Context) ([]AckWaiter, error)
+	// KillAckWaiters kills the sessions whose commit is waiting for an acknowledgement, so that no
+	// client receives OK. Their changes stay in this server's data. The caller must first ensure
+	// that no response can reach those clients.
+	KillAckWaiters(ctx context.Context) (released int, err error)
 
-	// EndRemote ends the sessions of clients of other hosts. It is for a server that is no
-	// primary any more: some of them may write there although it is read-only.
-	EndRemote(ctx context.Context) (ended int, err error)
+	// KillRemoteSessions kills the sessions of clients on other hosts. Use it on a former primary,
+	// where privileged clients can write although the server is read-only.
+	KillRemoteSessions(ctx context.Context) (ended int, err error)
 
-	// EndClients ends the sessions of all clients, local ones included. It is for a server that
-	// must become read-only and waits for a lock: the server does not report which session holds it.
-	EndClients(ctx context.Context) (ended int, err error)
+	// KillClientSessions kills all client sessions, including local ones. Use it when a lock
+	// prevents the server from becoming read-only, because the server does not report which session
+	// holds the lock.
+	KillClientSessions(ctx context.Context) (ended int, err error)
 
-	// EnableEvents enables the scheduled events that the primary before had
-	// enabled, as a replicated change, on the new, writable primary. Events of
-	// which nobody recorded whether they were enabled are left alone and
-	// returned as unknown.
+	// EnableEvents enables the scheduled events that were enabled on the previous primary. It runs
+	// on the new, writable primary, as a replicated change. Events without a recorded state are
+	// left unchanged and returned in unknown.
 	EnableEvents(ctx context.Context) (enabled, unknown []string, err error)
-	// DisableEvents lets no scheduled event run on this server that is no
-	// primary any more, without a trace in its binary log.
+	// DisableEvents disables all scheduled events on a former primary, without writing to its
+	// binary log.
 	DisableEvents(ctx context.Context) (disabled []string, err error)
 }

@@ -8,53 +8,54 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// Errors that callers act on.
+// Sentinel errors that callers handle.
 var (
-	// ErrSessionBroken: start over with a new session.
-	ErrSessionBroken = errors.New("the session is broken")
-	// ErrSessionBusy: an earlier session's statement has not ended yet.
-	ErrSessionBusy = errors.New("an earlier session still runs a statement")
-	// ErrLockWait: a lock was not granted in time; nothing was changed.
-	ErrLockWait = errors.New("a lock was not granted in time")
-	// ErrReadOnly: the server takes no writes.
+	// ErrSessionBroken means that the session is unusable and the caller must open a new one.
+	ErrSessionBroken = errors.New("the database session is broken")
+	// ErrSessionBusy means that a statement of an earlier session is still running.
+	ErrSessionBusy = errors.New("an earlier session is still running a statement")
+	// ErrLockWait means that a lock wait timed out. The operation changed nothing.
+	ErrLockWait = errors.New("timed out waiting for a lock")
+	// ErrReadOnly means that the server rejected a write because it is read-only.
 	ErrReadOnly = errors.New("the server is read-only")
-	// ErrNotReceived: what is to be applied is not here and is not coming.
-	ErrNotReceived = errors.New("not received, and nothing is being received")
+	// ErrNotReceived means that the transactions to apply have not been received and cannot arrive.
+	ErrNotReceived = errors.New("the required transactions were not received, and the replication receiver is stopped")
 )
 
-// A RefusedError says that the server answers, and turns one of Baton's accounts away.
-type RefusedError struct {
+// AccountRefusedError means that the server responds but rejects one of Baton's accounts.
+type AccountRefusedError struct {
 	User string
-	Why  error
-	Mend string // what a person can do
+	Err  error
+	Hint string // how the operator can fix the problem
 }
 
-func (e *RefusedError) Error() string {
-	text := fmt.Sprintf("the server refuses the account %s: %v", e.User, e.Why)
-	if e.Mend != "" {
-		text += " (" + e.Mend + ")"
+func (e *AccountRefusedError) Error() string {
+	text := fmt.Sprintf("the server rejected account %s: %v", e.User, e.Err)
+	if e.Hint != "" {
+		text += " (" + e.Hint + ")"
 	}
 	return text
 }
 
-func (e *RefusedError) Unwrap() error { return e.Why }
+func (e *AccountRefusedError) Unwrap() error { return e.Err }
 
-// An UnappliedError refuses a step that would throw away what was received.
+// UnappliedError is returned by a step that would discard transactions that are received but not
+// applied.
 type UnappliedError struct {
-	Step    string   // what was refused
-	Missing gtid.Set // received and not applied
+	Step    string   // the step that was refused
+	Missing gtid.Set // transactions that are received but not applied
 }
 
 func (e *UnappliedError) Error() string {
-	return fmt.Sprintf("%s: %s has been received and is not applied yet", e.Step, e.Missing)
+	return fmt.Sprintf("%s: transactions %s are received but not applied yet", e.Step, e.Missing)
 }
 
-// An ApplierError says that the server cannot apply what it received.
+// ApplierError means that the replication applier failed to apply a received transaction.
 type ApplierError struct {
 	Code int    // the server's error number
-	Text string // the server's message, which may quote rows; Error leaves them out
+	Text string // the server's message; it can contain row values, which Error removes
 }
 
 func (e *ApplierError) Error() string {
-	return "the applier stopped: " + redact.ApplierError(e.Code, e.Text)
+	return "the replication applier stopped: " + redact.ApplierError(e.Code, e.Text)
 }

@@ -5,14 +5,15 @@ import (
 	"time"
 )
 
-// GroupCommit says how long a commit waits for others before the binary log is written.
+// GroupCommit contains the settings that control how long a commit waits for other commits before
+// the server writes the binary log.
 type GroupCommit struct {
 	Wait  time.Duration `json:"wait"`
-	Count uint64        `json:"count"` // a group of this size waits no longer
+	Count uint64        `json:"count"` // the wait ends when the group reaches this size
 }
 
-// LargestGroup is the highest Count that all flavors accept.
-const LargestGroup = 100000
+// MaxGroupCommitCount is the highest GroupCommit.Count that all flavors accept.
+const MaxGroupCommitCount = 100000
 
 // GroupCommitter reads and changes the server's group commit settings. A change lasts until the
 // server restarts.

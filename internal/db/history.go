@@ -6,11 +6,11 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// History is a server's GTID state as its variables report it.
-type History struct {
-	Logged     gtid.Set // gtid_executed, or gtid_binlog_state
-	Base       gtid.Set // gtid_purged, or gtid_slave_pos
-	HasChannel bool     // any replication channel is configured
+// GTIDHistory is a server's GTID state as reported by its system variables.
+type GTIDHistory struct {
+	Logged     gtid.Set // gtid_executed on MySQL, gtid_binlog_state on MariaDB
+	Base       gtid.Set // gtid_purged on MySQL, gtid_slave_pos on MariaDB
+	HasChannel bool     // at least one replication channel is configured
 	DataDir    string
 	Index      string // path of the binary log index; may be relative to DataDir
 }
@@ -21,7 +21,8 @@ type ServerIDSetter interface {
 	SetServerID(ctx context.Context, id uint32) error
 }
 
-// PositionAligner is a Session of a server that keeps a replica position apart from its binary log.
+// PositionAligner is implemented by the Session of a server that stores its replica position
+// separately from its binary log position.
 type PositionAligner interface {
 	// AlignPosition sets the replica position to the end of the binary log. It refuses while a
 	// replication channel is configured.

@@ -1,14 +1,14 @@
 package db
 
-// Load is how much a server is used.
+// Load contains a server's connection and lock wait counters.
 type Load struct {
-	Connections    int // in use, all of them
+	Connections    int // number of open connections of all kinds
 	MaxConnections int
-	// Failed counts connections that were refused, that failed or that broke,
-	// since the server started.
-	Failed uint64
-	// Locked is how many sessions wait for a lock of a table's metadata, or of all
-	// tables, and LongestLocked for how many seconds the first of them does.
-	Locked        int
-	LongestLocked int
+	// FailedConnections counts the connections that were refused, failed or were aborted since the
+	// server started.
+	FailedConnections uint64
+	// LockWaiters is the number of sessions that are waiting for a table metadata lock or a global
+	// lock. LongestLockWaitSeconds is the longest of these waits.
+	LockWaiters            int
+	LongestLockWaitSeconds int
 }

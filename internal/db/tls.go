@@ -7,15 +7,17 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Connectivity checks the connections between this host's server and the other nodes.
-type Connectivity interface {
-	// Certificates returns the chain that the server presents; none if it offers no TLS.
+// ConnectivityChecker checks the connections between the local server and the other nodes.
+type ConnectivityChecker interface {
+	// Certificates returns the certificate chain that the server presents, or nil if it does not
+	// offer TLS.
 	Certificates(ctx context.Context) ([]*x509.Certificate, error)
 	// TLSFiles returns the server's own CA, certificate and key files.
 	TLSFiles(ctx context.Context) (cluster.ChannelTLS, error)
-	// TrySource logs in to a source as a channel with these settings would, and returns an
-	// error unless the account may replicate.
-	TrySource(ctx context.Context, source Source) error
-	// FlushHostCache unblocks all hosts that the server blocks. It writes no binary log.
+	// CheckSourceLogin logs in to a source as a replication channel with these settings would. It
+	// returns an error unless the account is allowed to replicate.
+	CheckSourceLogin(ctx context.Context, source Source) error
+	// FlushHostCache unblocks all hosts that the server has blocked. It does not write to the
+	// binary log.
 	FlushHostCache(ctx context.Context) error
 }

@@ -40,7 +40,7 @@ func (d *Data) accounts() (string, error) {
 		Agent:       db.Account{User: agentUser, Password: d.Secrets.Agent},
 		Replication: db.Account{User: replicationUser, Password: d.Secrets.Replication},
 		Probe:       db.Account{User: probeUser, Password: d.Secrets.Probe},
-		From:        from,
+		ClientHosts: from,
 	})...)
 
 	statements = append(statements, d.requireTLS(from)...)

@@ -93,11 +93,11 @@ func (s control) stoppingApplier(ctx context.Context, do func(*server) error) er
 
 func (control) Close() error { return nil }
 
-func (s control) StopReceiver(ctx context.Context) (held db.Held, err error) {
+func (s control) StopReceiver(ctx context.Context) (held db.ReplicaPosition, err error) {
 	hostTime{s.a}.Sleep(ctx, s.a.w.stage.slowStop)
 	err = s.do(ctx, func(srv *server) error {
 		srv.stopReceiver()
-		held = db.Held{Received: srv.received(), Executed: srv.set(), Marker: srv.marker}
+		held = db.ReplicaPosition{Received: srv.received(), Executed: srv.set(), Marker: srv.marker}
 		return nil
 	})
 	return held, err
@@ -131,17 +131,17 @@ func (s control) WaitApplied(ctx context.Context, want gtid.Set, progress func(g
 	}
 }
 
-func (s control) Follow(ctx context.Context, source db.Source) error {
+func (s control) ReplicateFrom(ctx context.Context, source db.Source) error {
 	return s.stoppingApplier(ctx, func(srv *server) error { return srv.followAs(s.a.w.node(source.Node), source) })
 }
 
 func (s control) Detach(ctx context.Context) error { return s.stoppingApplier(ctx, (*server).detach) }
 
-func (s control) ReplicaSemiSync(ctx context.Context, on bool) error {
+func (s control) SetReplicaSemiSync(ctx context.Context, on bool) error {
 	return s.do(ctx, func(srv *server) error { srv.setReplicaSemi(on); return nil })
 }
 
-func (s control) AcknowledgeAgain(ctx context.Context) error {
+func (s control) ResendAck(ctx context.Context) error {
 	return s.do(ctx, func(srv *server) error { srv.acknowledgeAgain(); return nil })
 }
 
@@ -149,24 +149,24 @@ func (s control) SetReadOnly(ctx context.Context, on bool, wait time.Duration) e
 	return s.statement(ctx, func(srv *server, done func(error)) { srv.setReadOnly(on, wait, done) })
 }
 
-func (s control) SourceSemiSync(ctx context.Context, on bool, _ int) error {
+func (s control) SetSourceSemiSync(ctx context.Context, on bool, _ int) error {
 	return s.do(ctx, func(srv *server) error { srv.setSemiSource(on); return nil })
 }
 
-func (s control) SkipNumbers(ctx context.Context, epoch cluster.Epoch, _ cluster.NodeName) (string, error) {
+func (s control) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch, _ cluster.NodeName) (string, error) {
 	return "", s.do(ctx, func(srv *server) error { srv.skipNumbers(epoch); return nil })
 }
 
-func (control) EndRemote(context.Context) (int, error) { return 0, nil } // no client gets past the gate here
+func (control) KillRemoteSessions(context.Context) (int, error) { return 0, nil } // no client gets past the gate here
 
-func (control) EndClients(context.Context) (int, error) { return 0, nil } // no client holds a table lock here
+func (control) KillClientSessions(context.Context) (int, error) { return 0, nil } // no client holds a table lock here
 
-func (s control) ReleaseWaiters(ctx context.Context) (int, error) {
+func (s control) KillAckWaiters(ctx context.Context) (int, error) {
 	return 0, s.do(ctx, func(srv *server) error { srv.releaseWaiters(); return nil })
 }
 
 // BeginLog looks how long the binary log is, which hangs behind commits that wait.
-func (s control) BeginLog(ctx context.Context) error {
+func (s control) RotateLargeBinlog(ctx context.Context) error {
 	if len(s.a.h.srv.waiting) == 0 {
 		return nil
 	}
@@ -174,8 +174,8 @@ func (s control) BeginLog(ctx context.Context) error {
 }
 
 func (control) OpenTransactions(context.Context) ([]db.Transaction, error) { return nil, nil }
-func (control) Statements(context.Context) ([]db.Statement, error)         { return nil, nil }
-func (control) Connecting(context.Context) (int, error)                    { return 0, nil }
+func (control) RunningStatements(context.Context) ([]db.Statement, error)  { return nil, nil }
+func (control) CountPendingLogins(context.Context) (int, error)            { return 0, nil }
 func (control) DisableEvents(context.Context) ([]string, error)            { return nil, nil }
 
 func (control) EnableEvents(context.Context) (enabled, unknown []string, err error) {

@@ -15,11 +15,11 @@ func (s *server) followAs(source *host, as db.Source) error {
 	if r := &s.replica; as.Lagging && len(r.relay) > 0 {
 		s.stopReceiver()
 		switch {
-		case as.Has.IsZero() && r.source == source && r.problem == "":
+		case as.KnownGTIDs.IsZero() && r.source == source && r.problem == "":
 			r.semi, r.started = as.SemiSync, true
 			s.connect()
 			return nil
-		case as.Has.Contains(s.received().Subtract(s.set())):
+		case as.KnownGTIDs.Contains(s.received().Subtract(s.set())):
 			s.trace("discards %d transactions of its relay log", len(r.relay))
 			r.relay = nil
 		}

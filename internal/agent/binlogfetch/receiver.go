@@ -142,9 +142,9 @@ func (t *Receiver) replay(ctx, limited context.Context, in *backfill.Incoming, f
 
 	err = t.InSession(limited, func(session db.Session) error {
 		from := db.Source{Node: "the binary log of a crashed server", Host: source.Addr().IP.String(), Port: source.Addr().Port,
-			Account: db.Account{User: source.User, Password: source.Password}, Silence: t.Settings().BackFill + time.Minute}
+			Account: db.Account{User: source.User, Password: source.Password}, NetTimeout: t.Settings().BackFill + time.Minute}
 		from.TLS.Enabled = encryption != nil
-		if err := session.Follow(limited, from); err != nil {
+		if err := session.ReplicateFrom(limited, from); err != nil {
 			return err
 		}
 		return session.WaitApplied(limited, in.Tail.Set, source.Applied)

@@ -204,11 +204,11 @@ func (a *auditor) describeTable(ctx context.Context, database, table string) (tx
 	if err != nil {
 		return txreport.Table{}, err
 	}
-	now := txreport.Table{Engine: t.Engine, Versioned: t.Versioned}
+	now := txreport.Table{Engine: t.Engine, Versioned: t.SystemVersioned}
 	for _, c := range t.Columns {
 		now.Columns = append(now.Columns, txreport.Column(c))
 	}
-	for _, f := range t.Carried {
+	for _, f := range t.CascadingKeys {
 		now.Carried = append(now.Carried, txreport.Carried(f))
 	}
 	return now, nil

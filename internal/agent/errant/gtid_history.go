@@ -172,7 +172,7 @@ func (w *HistoryWatch) sample(o db.Observation, last continuity.Sample) (continu
 
 // oldestLog describes the first file in the binary log index. It reads the index instead of
 // running SHOW BINARY LOGS, which waits for the lock that every commit needs.
-func oldestLog(h db.History, known continuity.LogFile) (continuity.LogFile, error) {
+func oldestLog(h db.GTIDHistory, known continuity.LogFile) (continuity.LogFile, error) {
 	resolve := func(path string) string {
 		if filepath.IsAbs(path) {
 			return path

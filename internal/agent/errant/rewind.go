@@ -103,7 +103,7 @@ func (r *rewinder) Rewind(ctx context.Context, in InSession) (summary string, er
 // run starts or resumes a rewind and returns a summary. The server must be read-only and must not
 // be receiving from a source.
 func (r *rewinder) run(ctx context.Context, session db.Session) (summary string, err error) {
-	undoing, ok := session.(db.Undoing)
+	undoing, ok := session.(db.Rewinder)
 	if !ok {
 		return "", refusef("rewind is not supported on MySQL")
 	}
@@ -225,7 +225,7 @@ func (r *rewinder) planRewind(ctx context.Context) (rewindIntent, error) {
 }
 
 // undoRows restores the rows' old values, unless that has already been done.
-func (r *rewinder) undoRows(ctx context.Context, undoing db.Undoing, in rewindIntent) (summary string, err error) {
+func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindIntent) (summary string, err error) {
 	found, err := r.auditor.findAudit(in.Errant)
 	if err == nil && found == nil {
 		err = refusef("the audit of %s is missing from %s", in.Errant, in.Audit)
@@ -245,7 +245,7 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Undoing, in rewindIn
 		return "", err
 	}
 
-	ask := func(query string) ([]map[string]string, error) { return undoing.Ask(ctx, query) }
+	ask := func(query string) ([]map[string]string, error) { return undoing.QueryRows(ctx, query) }
 	counts, err := countRowStates(rows, ask)
 	if err != nil {
 		return "", err
@@ -267,7 +267,7 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Undoing, in rewindIn
 		return "", err
 	}
 	inverse := func(do func(string) error) error { return job.Inverse(ctx, found.Summary.Undo, do) }
-	err = undoing.Undo(ctx, inverse, func(ask db.Ask) error {
+	err = undoing.Undo(ctx, inverse, func(ask db.QueryFunc) error {
 		counts, err := countRowStates(rows, ask)
 		if err == nil && (counts.after > 0 || counts.other != nil) {
 			err = errors.New("the rewind would not restore all rows to their old values")
@@ -306,12 +306,12 @@ func countRowStates(rows []txreport.Touched, ask func(string) ([]map[string]stri
 
 // resetBinaryLog saves the binary logs, and makes the server start new ones with the GTID state
 // from before the errant transactions.
-func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoing db.Undoing, in rewindIntent) error {
+func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoing db.Rewinder, in rewindIntent) error {
 	files, err := r.Database.BinaryLogs(ctx)
 	if err != nil {
 		return err
 	}
-	if err := undoing.ToDisk(ctx); err != nil {
+	if err := undoing.FlushEngineLogs(ctx); err != nil {
 		return err
 	}
 	in.Undone = true
@@ -325,7 +325,7 @@ func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoi
 	if err := session.Detach(ctx); err != nil && !errors.As(err, &waiting) {
 		return fmt.Errorf("reset the replication source: %w", err)
 	}
-	if err := undoing.Reseed(ctx, in.State.String(), in.Errant); err != nil {
+	if err := undoing.ResetBinlog(ctx, in.State.String(), in.Errant); err != nil {
 		return err
 	}
 	text, err := undoing.LoggedState(ctx)

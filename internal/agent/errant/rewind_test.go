@@ -152,7 +152,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 		"after the rows were changed": func() {
 			in, err := d.r.planRewind(testContext(d.t))
 			if err == nil {
-				_, err = d.r.undoRows(testContext(d.t), d.session().(db.Undoing), in)
+				_, err = d.r.undoRows(testContext(d.t), d.session().(db.Rewinder), in)
 			}
 			if err != nil {
 				d.t.Fatal(err)
@@ -161,7 +161,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 		"log removed, GTID state not set yet": func() {
 			in, err := d.r.planRewind(testContext(d.t))
 			if err == nil {
-				_, err = d.r.undoRows(testContext(d.t), d.session().(db.Undoing), in)
+				_, err = d.r.undoRows(testContext(d.t), d.session().(db.Rewinder), in)
 			}
 			if in.Undone = true; err == nil {
 				err = errors.Join(d.r.saveIntent(in), txreport.Keep(nil, filepath.Join(in.Audit, txreport.EvidenceDir)))

@@ -137,7 +137,7 @@ func (d *divergedServer) contents(t *testing.T) string {
 	t.Helper()
 	all := d.Value(t, "SELECT GROUP_CONCAT(CONCAT('`', table_schema, '`.`', table_name, '`') ORDER BY 1 SEPARATOR '\n') FROM information_schema.tables WHERE table_schema IN ('app', 'o-ther')")
 	var sums []string
-	err := d.driver.AskRows(testContext(t), func(ask db.Ask) error {
+	err := d.driver.WithSnapshot(testContext(t), func(ask db.QueryFunc) error {
 		for table := range strings.Lines(all) {
 			rows, err := ask("CHECKSUM TABLE " + strings.TrimSpace(table))
 			if err != nil {

@@ -105,7 +105,7 @@ func (a *auditor) requestRowStates(ctx context.Context, n cluster.NodeName, q ro
 func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (answer rowsResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, comparisonTimeout)
 	defer cancel()
-	err = a.Database.AskRows(ctx, func(ask db.Ask) error {
+	err = a.Database.WithSnapshot(ctx, func(ask db.QueryFunc) error {
 		for _, r := range q.Rows {
 			state, err := r.State(ask)
 			if err != nil {

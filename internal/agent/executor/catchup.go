@@ -100,7 +100,7 @@ func (f *candidateTracker) awaitStatementsWithinLimit(ctx context.Context) (wait
 		}
 		h.ReportProgress(running)
 		f.tracker.Restart()
-		if h.Time.Sleep(ctx, db.TransactionsApart); ctx.Err() != nil {
+		if h.Time.Sleep(ctx, db.TransactionPollInterval); ctx.Err() != nil {
 			return waited, "", ctx.Err()
 		}
 	}

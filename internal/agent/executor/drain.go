@@ -134,7 +134,7 @@ func (h *Host) awaitLongStatements(ctx context.Context, session db.Session) (wai
 			return waited, err
 		}
 		h.ReportProgress(running)
-		if h.Time.Sleep(ctx, db.TransactionsApart); ctx.Err() != nil {
+		if h.Time.Sleep(ctx, db.TransactionPollInterval); ctx.Err() != nil {
 			return waited, ctx.Err()
 		}
 	}
@@ -142,7 +142,7 @@ func (h *Host) awaitLongStatements(ctx context.Context, session db.Session) (wai
 
 // longStatement describes the oldest statement that takes long; it is empty if there is none.
 func longStatement(ctx context.Context, session db.Session) (string, error) {
-	running, err := session.Statements(ctx)
+	running, err := session.RunningStatements(ctx)
 	if err != nil {
 		return "", fmt.Errorf("list long-running statements: %w", err)
 	}
@@ -197,7 +197,7 @@ func (h *Host) awaitTransactions(ctx context.Context, session db.Session) error 
 		}
 		h.ReportProgress(fmt.Sprintf("%d open transactions, the first of %s at %s", len(lasting),
 			lasting[0].User, lasting[0].Host))
-		if h.Time.Sleep(ctx, db.TransactionsApart); ctx.Err() != nil {
+		if h.Time.Sleep(ctx, db.TransactionPollInterval); ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}

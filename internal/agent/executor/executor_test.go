@@ -33,7 +33,7 @@ type expiringLeaseSession struct {
 
 func (s *expiringLeaseSession) Until(cluster.Epoch) (cluster.Instant, bool) { return 0, !s.expired }
 
-func (s *expiringLeaseSession) SkipNumbers(context.Context, cluster.Epoch, cluster.NodeName) (string, error) {
+func (s *expiringLeaseSession) SkipSequenceNumbers(context.Context, cluster.Epoch, cluster.NodeName) (string, error) {
 	s.expired = true
 	return "", nil
 }

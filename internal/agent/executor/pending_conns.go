@@ -28,7 +28,7 @@ func (h *Host) awaitLogins(ctx context.Context, session db.Session, limit time.D
 		if err != nil {
 			return false, err
 		}
-		logins, err := session.Connecting(ctx)
+		logins, err := session.CountPendingLogins(ctx)
 		if err != nil {
 			return false, err
 		}

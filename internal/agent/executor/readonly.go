@@ -159,13 +159,13 @@ func (h *Host) setReadOnly(ctx context.Context, endClients bool) (err error) {
 		return fmt.Errorf("connect to the server: %w", err)
 	}
 
-	if n, err := session.ReleaseWaiters(ctx); err != nil {
+	if n, err := session.KillAckWaiters(ctx); err != nil {
 		return fmt.Errorf("release the sessions that wait for an acknowledgement: %w", err)
 	} else if n > 0 {
 		h.Log.Info("killed sessions that waited for an acknowledgement", "count", n)
 	}
 	if endClients {
-		n, err := session.EndClients(ctx)
+		n, err := session.KillClientSessions(ctx)
 		if err != nil {
 			return err
 		}

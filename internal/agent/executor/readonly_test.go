@@ -30,10 +30,10 @@ type failingSession struct {
 }
 
 func (s *failingSession) Close() error                                  { s.closed = true; return nil }
-func (*failingSession) ReleaseWaiters(context.Context) (int, error)     { return 0, nil }
+func (*failingSession) KillAckWaiters(context.Context) (int, error)     { return 0, nil }
 func (*failingSession) DisableEvents(context.Context) ([]string, error) { return nil, nil }
 
-func (s *failingSession) EndClients(context.Context) (int, error) {
+func (s *failingSession) KillClientSessions(context.Context) (int, error) {
 	return 1, s.server.stage.record("end the sessions")
 }
 

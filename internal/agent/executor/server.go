@@ -75,9 +75,9 @@ func (h *Host) performInSession(ctx context.Context, session db.Session, s recon
 	case reconcile.StepSemiSyncSource:
 		return none, h.setSourceSemiSync(ctx, session, s.On, s.Extra)
 	case reconcile.StepSemiSyncReplica:
-		return none, session.ReplicaSemiSync(ctx, s.On)
+		return none, session.SetReplicaSemiSync(ctx, s.On)
 	case reconcile.StepResendAck:
-		if err := session.AcknowledgeAgain(ctx); err != nil {
+		if err := session.ResendAck(ctx); err != nil {
 			return none, err
 		}
 		return node.StepResult{Done: true}, nil
@@ -150,9 +150,9 @@ func (h *Host) replicateFrom(ctx context.Context, session db.Session, s reconcil
 	if _, peers := h.ClusterState(); peers[h.Self].Server.Replica.Delay > 0 || s.RelayLog == reconcile.DiscardRelayLog {
 		// The relay log is the only copy of what the source has purged and this server has not applied.
 		sourceFact := peers[s.Node].Server
-		source.Has = sourceFact.Executed.Subtract(sourceFact.Purged.Subtract(peers[h.Self].Server.Executed))
+		source.KnownGTIDs = sourceFact.Executed.Subtract(sourceFact.Purged.Subtract(peers[h.Self].Server.Executed))
 	}
-	if err := session.Follow(ctx, source); err != nil {
+	if err := session.ReplicateFrom(ctx, source); err != nil {
 		return node.StepResult{}, err // the error already names the source
 	}
 	return h.readGateState(ctx)
@@ -166,7 +166,7 @@ func (h *Host) apply(ctx context.Context, session db.Session, s reconcile.Step) 
 	err := session.WaitApplied(ctx, s.Position, progress)
 
 	var stopped *db.ApplierError
-	if undoing, can := session.(db.Undoing); can && s.On && errors.As(err, &stopped) {
+	if undoing, can := session.(db.Rewinder); can && s.On && errors.As(err, &stopped) {
 		h.Log.Warn("applying the received transactions regardless of GTID sequence order", "err", err)
 		return undoing.ApplyUnordered(ctx, s.Position, progress)
 	}
@@ -186,7 +186,7 @@ func (h *Host) promote(ctx context.Context, session db.Session, s reconcile.Step
 	if record, _ := h.ClusterState(); !record.Planned { // a switchover has already rotated the log
 		h.rotateBinlog(ctx, session)
 	}
-	if err := session.SourceSemiSync(ctx, s.On, h.Settings().Acks); err != nil {
+	if err := session.SetSourceSemiSync(ctx, s.On, h.Settings().Acks); err != nil {
 		return none, fmt.Errorf("make commits wait for acknowledgements: %w", err)
 	}
 
@@ -198,7 +198,7 @@ func (h *Host) promote(ctx context.Context, session db.Session, s reconcile.Step
 // rotateBinlog starts a new binary log file, so that the first replica to connect does not have to
 // search a long file while clients wait for it.
 func (h *Host) rotateBinlog(ctx context.Context, session db.Session) {
-	if err := session.BeginLog(ctx); err != nil {
+	if err := session.RotateLargeBinlog(ctx); err != nil {
 		h.Log.WarnContext(ctx, "failed to rotate the binary log: replicas may take longer to connect", "err", err)
 	}
 }
@@ -208,7 +208,7 @@ func (h *Host) detach(ctx context.Context, session db.Session) error {
 	if err := session.Detach(ctx); err != nil {
 		return fmt.Errorf("reset the replication source: %w", err)
 	}
-	if err := session.ReplicaSemiSync(ctx, false); err != nil {
+	if err := session.SetReplicaSemiSync(ctx, false); err != nil {
 		return fmt.Errorf("stop acknowledging: %w", err)
 	}
 	return nil
@@ -222,7 +222,7 @@ func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.
 	}
 
 	if s.On {
-		unmarked, err := session.SkipNumbers(ctx, s.Epoch, h.Self)
+		unmarked, err := session.SkipSequenceNumbers(ctx, s.Epoch, h.Self)
 		if err != nil {
 			return fmt.Errorf("skip GTID sequence numbers: %w", err)
 		}
@@ -250,18 +250,18 @@ func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.
 // read_only does not apply to all accounts, so such sessions are killed first.
 func (h *Host) setSourceSemiSync(ctx context.Context, session db.Session, on bool, extra int) error {
 	if record, _ := h.ClusterState(); !on && record.Primary != h.Self {
-		n, err := session.ReleaseWaiters(ctx)
+		n, err := session.KillAckWaiters(ctx)
 		if err != nil {
 			return fmt.Errorf("release the sessions that wait for an acknowledgement: %w", err)
 		}
 		if n > 0 {
 			h.Log.WarnContext(ctx, "killed sessions that bypassed the gate and wrote to the former primary", "count", n)
 		}
-		if _, err := session.EndRemote(ctx); err != nil {
+		if _, err := session.KillRemoteSessions(ctx); err != nil {
 			return fmt.Errorf("end the sessions of other hosts: %w", err)
 		}
 	}
-	return session.SourceSemiSync(ctx, on, h.Settings().Acks+extra)
+	return session.SetSourceSemiSync(ctx, on, h.Settings().Acks+extra)
 }
 
 // markerTimeout limits one attempt to write the marker. The step is retried afterwards.

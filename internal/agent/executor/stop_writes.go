@@ -169,7 +169,7 @@ func (h *Host) interruptStatements(ctx context.Context, session db.Session, time
 			return fmt.Errorf("%w: client statements are still running", errTooSlow)
 		}
 		for _, s := range running {
-			if err := session.Interrupt(ctx, s.Thread); err != nil {
+			if err := session.KillQuery(ctx, s.Thread); err != nil {
 				return fmt.Errorf("interrupt a statement of %s: %w", s.User, err)
 			}
 		}
@@ -184,7 +184,7 @@ func (h *Host) inFlight(ctx context.Context, session db.Session) ([]db.Statement
 	if err != nil {
 		h.Log.Warn("failed to count the requests that the server has not read", "err", err)
 	}
-	running, err := session.Statements(ctx)
+	running, err := session.RunningStatements(ctx)
 	if err != nil {
 		return nil, 0, fmt.Errorf("list the running statements: %w", err)
 	}

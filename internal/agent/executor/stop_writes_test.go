@@ -22,7 +22,7 @@ type drainSession struct {
 	logins  int              // logins in progress at the first poll
 }
 
-func (s *drainSession) Statements(context.Context) ([]db.Statement, error) {
+func (s *drainSession) RunningStatements(context.Context) ([]db.Statement, error) {
 	if len(s.running) == 0 {
 		return nil, s.record("look")
 	}
@@ -46,7 +46,7 @@ func (s *drainSession) DisableEvents(context.Context) ([]string, error) {
 }
 
 // CountPendingLogins reports the logins in progress on the first call only.
-func (s *drainSession) Connecting(context.Context) (int, error) {
+func (s *drainSession) CountPendingLogins(context.Context) (int, error) {
 	logins := s.logins
 	s.logins = 0
 	if logins > 0 {
@@ -55,7 +55,7 @@ func (s *drainSession) Connecting(context.Context) (int, error) {
 	return 0, nil
 }
 
-func (s *drainSession) Interrupt(context.Context, uint64) error { return s.record("interrupt") }
+func (s *drainSession) KillQuery(context.Context, uint64) error { return s.record("interrupt") }
 
 // The order of operations guarantees that no client receives a response for a write that the final
 // position lacks, even with an account that has all privileges.
@@ -138,12 +138,12 @@ func TestIsLongStatement(t *testing.T) {
 	}
 }
 
-func (s *drainSession) EndRemote(context.Context) (int, error) {
+func (s *drainSession) KillRemoteSessions(context.Context) (int, error) {
 	return 1, s.record("kill remote sessions")
 }
-func (s *drainSession) ReleaseWaiters(context.Context) (int, error) { return 1, s.record("release") }
+func (s *drainSession) KillAckWaiters(context.Context) (int, error) { return 1, s.record("release") }
 
-func (s *drainSession) SourceSemiSync(_ context.Context, on bool, _ int) error {
+func (s *drainSession) SetSourceSemiSync(_ context.Context, on bool, _ int) error {
 	return s.record(fmt.Sprintf("wait %t", on))
 }
 

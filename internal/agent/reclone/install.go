@@ -55,11 +55,11 @@ func (c *Cloner) startWithCopy(ctx context.Context, at datadir.State) error {
 	if err := session.SetReadOnly(ctx, true, time.Second); err != nil {
 		return fmt.Errorf("keep the server read-only: %w", err)
 	}
-	seeds, can := session.(db.Undoing)
+	seeds, can := session.(db.Rewinder)
 	if at.Logged == "" || !can {
 		return session.Detach(ctx) // a MySQL clone already has its GTID state, but also the donor's source
 	}
-	return seeds.Reseed(ctx, at.Logged, gtid.Set{})
+	return seeds.ResetBinlog(ctx, at.Logged, gtid.Set{})
 }
 
 // awaitSession opens a session as soon as the server accepts connections.

@@ -45,9 +45,9 @@ func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.
 
 // openCloneServer returns the server that fetches the copy: this host's own server or, if that
 // cannot do it, a temporary one.
-func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Place, info datadir.Info) (server db.Cloning,
+func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Place, info datadir.Info) (server db.Cloner,
 	end func() error, err error) {
-	own, can := c.Database.(db.Cloning)
+	own, can := c.Database.(db.Cloner)
 	if !can {
 		return nil, nil, errors.New("this server does not support cloning")
 	}
@@ -66,11 +66,11 @@ func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Place, info 
 	end = func() error { return errors.Join(seedServer.Close(), seed.End()) }
 	up, cancel := context.WithTimeout(ctx, serverReadyTimeout)
 	defer cancel()
-	clones, can := seedServer.(db.Cloning)
+	clones, can := seedServer.(db.Cloner)
 	if !can {
 		return nil, nil, errors.Join(errors.New("the temporary server does not support cloning"), end())
 	}
-	if err := seed.Ready(up, clones.ServesClones); err != nil {
+	if err := seed.Ready(up, clones.CheckClonePlugin); err != nil {
 		return nil, nil, errors.Join(err, end())
 	}
 	return clones, end, nil

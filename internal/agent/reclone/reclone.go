@@ -223,7 +223,7 @@ func (c *Cloner) checkTools(ctx context.Context, place datadir.Place, isDonor bo
 		_, err := datadir.FindTool(realtime.Start)
 		return err
 	}
-	server, can := c.Database.(db.Cloning)
+	server, can := c.Database.(db.Cloner)
 	if !can {
 		return errors.New("this server does not support cloning")
 	}
@@ -238,5 +238,5 @@ func (c *Cloner) checkTools(ctx context.Context, place datadir.Place, isDonor bo
 		}
 		return nil
 	}
-	return server.ServesClones(ctx)
+	return server.CheckClonePlugin(ctx)
 }

@@ -100,7 +100,7 @@ type recloneServer struct {
 
 type recloneSession struct {
 	db.Session
-	db.Undoing
+	db.Rewinder
 	r *recloneFixture
 }
 
@@ -110,7 +110,7 @@ func (s recloneServer) Session(context.Context) (db.Session, error) {
 
 func (s recloneSession) SetReadOnly(context.Context, bool, time.Duration) error { return nil }
 func (s recloneSession) Close() error                                           { return nil }
-func (s recloneSession) Reseed(_ context.Context, state string, _ gtid.Set) error {
+func (s recloneSession) ResetBinlog(_ context.Context, state string, _ gtid.Set) error {
 	s.r.actions = append(s.r.actions, "holds "+state)
 	return nil
 }

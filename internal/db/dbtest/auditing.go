@@ -27,21 +27,21 @@ func auditing(t *testing.T, n *node) {
 		}
 	}
 
-	n.do(func(ctx context.Context, s db.Session) error { return s.BeginLog(ctx) })
+	n.do(func(ctx context.Context, s db.Session) error { return s.RotateLargeBinlog(ctx) })
 	if short, err := n.db.BinaryLogs(within(t)); err != nil || len(short) != len(logs) {
 		t.Errorf("a short log was followed by another: %v, %v", short, err)
 	}
 	n.Exec(t, "CREATE TABLE app.long (v LONGTEXT)", "INSERT INTO app.long VALUES (REPEAT('x', 5000000))")
 	executed := n.executed()
 	if n.options.Flavor == MariaDB { // what it recovers needs an engine's log that is synced
-		n.do(func(ctx context.Context, s db.Session) error { return s.BeginLog(ctx) })
+		n.do(func(ctx context.Context, s db.Session) error { return s.RotateLargeBinlog(ctx) })
 		if kept, err := n.db.BinaryLogs(within(t)); err != nil || len(kept) != len(logs) {
 			t.Errorf("although the engine's log is not synced, another was begun: %v, %v", kept, err)
 		}
 		n.Exec(t, "SET GLOBAL innodb_flush_log_at_trx_commit = 3")
 	}
 	for range 2 { // the second time it is short
-		n.do(func(ctx context.Context, s db.Session) error { return s.BeginLog(ctx) })
+		n.do(func(ctx context.Context, s db.Session) error { return s.RotateLargeBinlog(ctx) })
 	}
 	if long, err := n.db.BinaryLogs(within(t)); err != nil || len(long) != len(logs)+1 {
 		t.Errorf("after a long log there are %v, %v", long, err)
@@ -54,9 +54,9 @@ func auditing(t *testing.T, n *node) {
 		"INSERT INTO app.`a``b` (id, v, k) VALUES (1, 'x', 2)")
 	got, err := n.db.DescribeTable(within(t), "app", "a`b")
 	want := []db.Column{
-		{Name: "id", Type: "bigint", Unsigned: true, Key: true}, {Name: "v", Type: "varchar", Charset: "latin1"},
+		{Name: "id", Type: "bigint", Unsigned: true, InPrimaryKey: true}, {Name: "v", Type: "varchar", Charset: "latin1"},
 		{Name: "w", Type: "int", Generated: true},
-		{Name: "x", Type: "int", Generated: true}, {Name: "d", Type: "int"}, {Name: "k", Type: "int", Key: true},
+		{Name: "x", Type: "int", Generated: true}, {Name: "d", Type: "int"}, {Name: "k", Type: "int", InPrimaryKey: true},
 	}
 	if err != nil || got.Engine != "InnoDB" || !slices.Equal(got.Columns, want) {
 		t.Errorf("%+v, %v; want %+v", got, err, want)
@@ -65,7 +65,7 @@ func auditing(t *testing.T, n *node) {
 		t.Errorf("a table that is not there: %+v, %v", got, err)
 	}
 
-	err = n.db.AskRows(within(t), func(ask db.Ask) error {
+	err = n.db.WithSnapshot(within(t), func(ask db.QueryFunc) error {
 		rows, err := ask("SELECT v, d FROM app.`a``b`")
 		if err != nil || len(rows) != 1 || rows[0]["v"] != "x" || rows[0]["d"] != "2" {
 			t.Errorf("%v, %v", rows, err)
@@ -78,7 +78,7 @@ func auditing(t *testing.T, n *node) {
 	if err != nil {
 		t.Error(err)
 	}
-	if _, can := n.session().(db.Undoing); can != (n.options.Flavor == MariaDB) {
+	if _, can := n.session().(db.Rewinder); can != (n.options.Flavor == MariaDB) {
 		t.Errorf("it says that transactions can be undone: %t", can)
 	}
 }
@@ -93,7 +93,7 @@ func newLogs(t *testing.T, n *node) {
 	n.Exec(t, "SET GLOBAL read_only = 0", "CREATE TABLE app.another (v LONGTEXT)")
 	for range 3 {
 		n.Exec(t, "INSERT INTO app.another VALUES (REPEAT('x', 5000000))")
-		n.do(func(ctx context.Context, s db.Session) error { return s.BeginLog(ctx) })
+		n.do(func(ctx context.Context, s db.Session) error { return s.RotateLargeBinlog(ctx) })
 		for range 20 {
 			n.Exec(t, "INSERT INTO app.another VALUES ('y')")
 		}

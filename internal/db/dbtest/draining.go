@@ -19,7 +19,7 @@ func drainWaitsFor(t *testing.T, db1 *node) {
 		t.Fatal(err)
 	}
 	s := db1.session()
-	apart := time.NewTicker(db.TransactionsApart)
+	apart := time.NewTicker(db.TransactionPollInterval)
 	defer apart.Stop()
 	writers := func() (n int) { // no more often than the list is made anew
 		select {
@@ -85,7 +85,7 @@ func drainWaitsFor(t *testing.T, db1 *node) {
 	})
 
 	t.Run("Baton's own probe", func(t *testing.T) {
-		if a := db1.probe(db1.db.WriteProbe); a.Verdict != db.Done {
+		if a := db1.probe(db1.db.WriteProbe); a.Verdict != db.VerdictOK {
 			t.Fatalf("%+v", a)
 		}
 		Until(t, func() bool { return writers() == 0 }, func() string { return "nobody writes" })
@@ -97,7 +97,7 @@ func statementsEnd(t *testing.T, db1 *node) {
 	s := db1.session()
 	defer s.Close()
 	running := func() []db.Statement {
-		all, err := s.Statements(within(t))
+		all, err := s.RunningStatements(within(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -114,7 +114,7 @@ func statementsEnd(t *testing.T, db1 *node) {
 		return len(seen) == 1 && seen[0].User == "app" && seen[0].Query == "DO SLEEP(1000)"
 	}, func() string { return fmt.Sprintf("the statement is seen, not %+v", seen) })
 	for range 2 { // the second time there is none
-		if err := s.Interrupt(within(t), seen[0].Thread); err != nil {
+		if err := s.KillQuery(within(t), seen[0].Thread); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -129,7 +129,7 @@ func loginsAreCounted(t *testing.T, db1 *node) {
 	defer s.Close()
 	want := func(want int) {
 		Until(t, func() bool {
-			n, err := s.Connecting(within(t))
+			n, err := s.CountPendingLogins(within(t))
 			if err != nil {
 				t.Fatal(err)
 			}

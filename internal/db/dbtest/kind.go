@@ -33,7 +33,7 @@ type kind struct {
 	// options say of its next start.
 	restart  []string
 	readOnly string
-	comesUp  db.Restart
+	comesUp  db.RestartOptions
 	nobodys  string // a transaction that nobody has
 	unbound  string // a privilege by which an account writes on a read-only server
 	manyAcks bool   // a commit can wait for more than one acknowledgement
@@ -55,7 +55,7 @@ func mariadbKind() kind {
 		stopApplier: "STOP SLAVE SQL_THREAD", stopReplica: "STOP SLAVE",
 		showReplica: "SHOW SLAVE STATUS", byFile: [2]string{"Using_Gtid", "No"},
 		restart: []string{"--skip-read-only", "--init-rpl-role=SLAVE"}, readOnly: "SET GLOBAL read_only = 1",
-		comesUp: db.Restart{InitRole: "SLAVE"},
+		comesUp: db.RestartOptions{InitRole: "SLAVE"},
 		nobodys: "0-9-99999", unbound: "READ_ONLY ADMIN",
 		stalePosition: true,
 	}
@@ -67,7 +67,7 @@ func mysqlKind() kind {
 		stopApplier: "STOP REPLICA SQL_THREAD", stopReplica: "STOP REPLICA",
 		showReplica: "SHOW REPLICA STATUS", byFile: [2]string{"Auto_Position", "0"},
 		restart: []string{"--skip-super-read-only"}, readOnly: "SET GLOBAL super_read_only = 1",
-		comesUp: db.Restart{OwnAgain: true},
+		comesUp: db.RestartOptions{ReplicateSameServerID: true},
 		nobodys: "3e11fa47-71ca-11e1-9e33-c80aa9429562:99999", unbound: "CONNECTION_ADMIN",
 		manyAcks: true,
 	}

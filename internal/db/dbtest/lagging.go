@@ -34,12 +34,12 @@ func lagging(t *testing.T, d Driver) {
 	acknowledges := func(source *node, has gtid.Set, row string) {
 		laggard.do(func(ctx context.Context, s db.Session) error {
 			to := source.source(true)
-			to.Lagging, to.Has = true, has
-			return s.Follow(ctx, to)
+			to.Lagging, to.KnownGTIDs = true, has
+			return s.ReplicateFrom(ctx, to)
 		})
-		source.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
+		source.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
 		source.Exec(t, "INSERT INTO app.t VALUES ("+row+")")
-		source.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, false, 0) })
+		source.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, false, 0) })
 		if o := laggard.observe().Server; !o.Replica.Received.Contains(source.executed()) || o.Executed.Contains(backlog) {
 			t.Errorf("after the commit of row %s it has received %s and applied %s", row, o.Replica.Received, o.Executed)
 		}

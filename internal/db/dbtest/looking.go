@@ -21,24 +21,24 @@ func looking(t *testing.T, d Driver) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if id.ID != 1 || id.PID != db1.PID() || id.Start == "" || id.Port != db1.Port || !id.BinLog || !id.LogUpdates ||
-		!id.SemiSync || id.RowFormat != "ROW" {
+	if id.ID != 1 || id.PID != db1.PID() || id.Incarnation == "" || id.Port != db1.Port || !id.BinLog || !id.LogUpdates ||
+		!id.SemiSync || id.BinlogFormat != "ROW" {
 		t.Errorf("identity %+v", id)
 	}
-	if r := id.Restart; !r.Known || !r.ReadOnly || !r.HoldReplication {
+	if r := id.RestartOptions; !r.Known || !r.ReadOnly || !r.SkipReplicaStart {
 		t.Errorf("a server whose option file says read-only and skip-slave-start would come up so; got %+v", r)
 	}
 
 	o := db1.observe()
 	s := o.Server
-	if s.State != cluster.ServerUp || s.Incarnation != id.Start || s.ID != 1 || !s.ReadOnly || !s.BinLog ||
+	if s.State != cluster.ServerUp || s.Incarnation != id.Incarnation || s.ID != 1 || !s.ReadOnly || !s.BinLog ||
 		!s.Executed.IsZero() || s.Marker != 0 || s.Replica.Source != "" || s.Replica.Foreign != "" {
 		t.Errorf("a fresh server is read-only and follows nobody; got %+v", s)
 	}
 
 	holds := func(want bool, why string) {
 		t.Helper()
-		if empty, err := db1.db.Empty(within(t), replication.User); err != nil || empty == want {
+		if empty, err := db1.db.IsEmpty(within(t), replication.User); err != nil || empty == want {
 			t.Errorf("%s; got empty %v, %v", why, empty, err)
 		}
 	}
@@ -65,10 +65,10 @@ func looking(t *testing.T, d Driver) {
 		t.Errorf("a replica from the start has executed %s, its source %s", o.Server.Executed, db1.executed())
 	}
 	db2.until("a heartbeat moves the tick though nothing is written",
-		func(now db.Observation) bool { return now.Tick != o.Tick })
-	here, err := db1.db.ReplicasHere(within(t))
+		func(now db.Observation) bool { return now.ReceiveToken != o.ReceiveToken })
+	here, err := db1.db.ListReplicas(within(t))
 	if err != nil || len(here.Streams) != 1 || here.Streams[0].User != replication.User ||
-		len(here.Registered) != 1 || here.Registered[0].ID != 2 {
+		len(here.RegisteredReplicas) != 1 || here.RegisteredReplicas[0].ID != 2 {
 		t.Errorf("replicas of db1: %+v, %v", here, err)
 	}
 
@@ -77,7 +77,7 @@ func looking(t *testing.T, d Driver) {
 			t.Fatal(err)
 		}
 		one := convergence.Login{User: "app", Host: "127.0.0.1", Connections: 1}
-		got, err := db1.db.Logins(within(t))
+		got, err := db1.db.CountLogins(within(t))
 		if err != nil || !slices.Contains(got, one) {
 			t.Errorf("with a client, and replication from here: %+v, %v", got, err)
 		}
@@ -88,7 +88,7 @@ func looking(t *testing.T, d Driver) {
 
 	t.Run("what it does about connections", func(t *testing.T) {
 		db1.Exec(t, "SET GLOBAL wait_timeout = 77", "SET GLOBAL net_read_timeout = 78")
-		got, err := db1.db.Limits(within(t))
+		got, err := db1.db.ConnectionSettings(within(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -111,7 +111,7 @@ func looking(t *testing.T, d Driver) {
 
 	t.Run("a source that is no node is foreign", func(t *testing.T) {
 		db1.do(func(ctx context.Context, s db.Session) error {
-			return s.Follow(ctx, db.Source{Node: "x", Host: "127.0.0.1", Port: 1, Account: replication})
+			return s.ReplicateFrom(ctx, db.Source{Node: "x", Host: "127.0.0.1", Port: 1, Account: replication})
 		})
 		o := db1.observe()
 		if r := o.Server.Replica; r.Foreign != "127.0.0.1:1" || r.Source != "" || r.Receiver || !r.Started {
@@ -138,11 +138,11 @@ func looking(t *testing.T, d Driver) {
 		var id db.Identity
 		Until(t, func() bool { id, err = db1.db.Identify(within(t)); return err == nil },
 			func() string { return fmt.Sprint(err) })
-		if r := id.Restart; !r.Known || r.ReadOnly || !r.HoldReplication || r.InitRole != db1.kind.comesUp.InitRole ||
-			r.OwnAgain != db1.kind.comesUp.OwnAgain {
+		if r := id.RestartOptions; !r.Known || r.ReadOnly || !r.SkipReplicaStart || r.InitRole != db1.kind.comesUp.InitRole ||
+			r.ReplicateSameServerID != db1.kind.comesUp.ReplicateSameServerID {
 			t.Errorf("got %+v", r)
 		}
-		if id.Start == before {
+		if id.Incarnation == before {
 			t.Errorf("the start identity is still %s after a restart", before)
 		}
 	})
@@ -150,19 +150,19 @@ func looking(t *testing.T, d Driver) {
 
 func ownWords(t *testing.T, d Driver) {
 	n := nodes(t, d, 1)[0]
-	if found, err := n.db.Accounts(within(t)); err != nil || len(found) > 0 {
+	if found, err := n.db.CheckAccounts(within(t)); err != nil || len(found) > 0 {
 		t.Errorf("the accounts that Baton asks for have what it needs and no more; got %+v, %v", found, err)
 	}
 	n.Unlogged(t, "REVOKE RELOAD ON *.* FROM baton@localhost", "GRANT "+n.kind.unbound+" ON *.* TO baton_probe@localhost",
 		"REVOKE INSERT ON baton.* FROM baton_probe@localhost")
-	found, err := n.db.Accounts(within(t))
+	found, err := n.db.CheckAccounts(within(t))
 	if err != nil || len(found) != 3 {
 		t.Fatalf("three things are wrong; got %+v, %v", found, err)
 	}
 	for _, f := range found {
-		n.Unlogged(t, f.Mend)
+		n.Unlogged(t, f.FixSQL)
 	}
-	if found, err := n.db.Accounts(within(t)); err != nil || len(found) > 0 {
+	if found, err := n.db.CheckAccounts(within(t)); err != nil || len(found) > 0 {
 		t.Errorf("all were mended as proposed; got %+v, %v", found, err)
 	}
 	t.Run("what an audit asks", func(t *testing.T) { auditing(t, n) })

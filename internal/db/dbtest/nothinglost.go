@@ -35,7 +35,7 @@ func receivesByFile(t *testing.T, replica *node) {
 	defer cancel()
 	ended := make(chan error, 1)
 	s := replica.session()
-	go func() { ended <- s.AcknowledgeAgain(ctx) }()
+	go func() { ended <- s.ResendAck(ctx) }()
 	Until(t, func() bool {
 		r := replica.rows(replica.kind.showReplica)[0]
 		return r[replica.kind.byFile[0]] == replica.kind.byFile[1] && replica.observe().Server.Replica.Receiver
@@ -94,10 +94,10 @@ func nothingLost(t *testing.T, d Driver) {
 		}
 
 		// Each is answered once the replica has acknowledged it; it can apply neither.
-		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
 		db1.Exec(t, "INSERT INTO app.t VALUES (11)", "DELETE FROM app.t WHERE v = 11")
 		want := db1.executed()
-		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, false, 0) })
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, false, 0) })
 		s := db2.session()
 		held, err := s.StopReceiver(within(t))
 		if err != nil || !held.Received.Contains(want) || held.Executed.Contains(want) {
@@ -120,7 +120,7 @@ func nothingLost(t *testing.T, d Driver) {
 		db1.Freeze(t)
 		defer db1.Thaw(t)
 		s := db2.session()
-		wantUnapplied(t, "following another", s.Follow(within(t),
+		wantUnapplied(t, "following another", s.ReplicateFrom(within(t),
 			db.Source{Node: "db3", Host: "127.0.0.1", Port: 1, Account: replication}), missing)
 		wantUnapplied(t, "being promoted", s.Detach(within(t)), missing)
 		if err := s.WaitApplied(within(t), want, nil); err != nil {
@@ -147,7 +147,7 @@ func nothingLost(t *testing.T, d Driver) {
 		db1.Freeze(t)
 		defer db1.Thaw(t)
 		if o := db2.until("it has read its relay log",
-			func(o db.Observation) bool { return o.Problem == "" }); !o.Server.Replica.Received.Contains(want) {
+			func(o db.Observation) bool { return o.IncompleteReason == "" }); !o.Server.Replica.Received.Contains(want) {
 			t.Errorf("it still holds %s in its relay log, and says %s", want, o.Server.Replica.Received)
 		}
 		s := db2.session()
@@ -177,15 +177,15 @@ func nothingLost(t *testing.T, d Driver) {
 			t.Fatal(err)
 		}
 		db2.has(9)
-		if err := s.Follow(within(t), db1.source(true)); err != nil {
+		if err := s.ReplicateFrom(within(t), db1.source(true)); err != nil {
 			t.Fatal(err)
 		}
 	})
-	db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
+	db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
 	db1.Exec(t, "INSERT INTO app.t VALUES (10)")
 	db2.has(10)
 	t.Run("half a transaction is not held, and holds up no promotion", func(t *testing.T) {
-		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, false, 0) })
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, false, 0) })
 		db1.Exec(t, "CREATE TABLE app.big (v LONGBLOB) ENGINE=InnoDB")
 		before := db1.executed()
 		db2.until("it has the table", func(o db.Observation) bool { return o.Server.Executed.Contains(before) })
@@ -193,7 +193,7 @@ func nothingLost(t *testing.T, d Driver) {
 		db2.do(func(ctx context.Context, s db.Session) error {
 			source := db1.source(true)
 			source.Port = way.port
-			return s.Follow(ctx, source)
+			return s.ReplicateFrom(ctx, source)
 		})
 
 		db2.until("it receives over the way", func(o db.Observation) bool { return o.Server.Replica.Receiver })
@@ -229,8 +229,8 @@ func nothingLost(t *testing.T, d Driver) {
 		workersApart(t, db1, db2)
 		db2.Kill(t)
 		db2.Up(t)
-		db2.until("it has read its relay log", func(o db.Observation) bool { return o.Problem == "" })
-		if err := db2.session().Follow(within(t), db1.source(false)); err != nil {
+		db2.until("it has read its relay log", func(o db.Observation) bool { return o.IncompleteReason == "" })
+		if err := db2.session().ReplicateFrom(within(t), db1.source(false)); err != nil {
 			t.Fatal(err)
 		}
 		db2.Await(t, "0", "SELECT COUNT(*) FROM app.t WHERE v IN (21, 22)")
@@ -241,9 +241,9 @@ func nothingLost(t *testing.T, d Driver) {
 		what string
 		step func(db.Session) error
 	}{
-		{"it follows again", func(s db.Session) error { return s.Follow(within(t), db1.source(false)) }},
+		{"it follows again", func(s db.Session) error { return s.ReplicateFrom(within(t), db1.source(false)) }},
 		{"it is promoted", func(s db.Session) error { return s.Detach(within(t)) }},
-		{"a new replica follows again", func(s db.Session) error { return s.Follow(within(t), db1.source(false)) }},
+		{"a new replica follows again", func(s db.Session) error { return s.ReplicateFrom(within(t), db1.source(false)) }},
 	} {
 		t.Run("without the relay log that a power loss took, "+next.what, func(t *testing.T) {
 			db2.Kill(t)

@@ -34,10 +34,10 @@ func numbers(t *testing.T, d Driver) {
 	skip := func(ctx context.Context, s db.Session) (unmarked string, err error) {
 		t.Helper()
 		if d.Flavor != MariaDB {
-			return s.SkipNumbers(ctx, epoch, "db1")
+			return s.SkipSequenceNumbers(ctx, epoch, "db1")
 		}
 		before := number()
-		unmarked, err = s.SkipNumbers(ctx, epoch, "db1")
+		unmarked, err = s.SkipSequenceNumbers(ctx, epoch, "db1")
 		if after := number(); err == nil && after != before+1_000_000_000 {
 			t.Errorf("one transaction leaves numbers out; from %d it came to %d", before, after)
 		}
@@ -50,7 +50,7 @@ func numbers(t *testing.T, d Driver) {
 			if err = s.SetReadOnly(ctx, true, time.Second); err != nil {
 				return err
 			}
-			if err = s.SourceSemiSync(ctx, semiSync, 1); err != nil {
+			if err = s.SetSourceSemiSync(ctx, semiSync, 1); err != nil {
 				return err
 			}
 			if unmarked, err = skip(ctx, s); err != nil {
@@ -81,7 +81,7 @@ func numbers(t *testing.T, d Driver) {
 	if d.Flavor != MariaDB {
 		return // it loses nothing that a replica has received
 	}
-	if _, err := db1.session().SkipNumbers(within(t), epoch, "db1"); err == nil {
+	if _, err := db1.session().SkipSequenceNumbers(within(t), epoch, "db1"); err == nil {
 		t.Error("numbers were skipped on a server that takes writes: some are given already")
 	}
 
@@ -103,7 +103,7 @@ func numbers(t *testing.T, d Driver) {
 	for _, refused := range []bool{false, true} {
 		db1.do(func(ctx context.Context, s db.Session) error {
 			if !refused {
-				if err := errors.Join(s.SetReadOnly(ctx, true, time.Second), s.SourceSemiSync(ctx, true, 1)); err != nil {
+				if err := errors.Join(s.SetReadOnly(ctx, true, time.Second), s.SetSourceSemiSync(ctx, true, 1)); err != nil {
 					return err
 				}
 			}
@@ -120,8 +120,8 @@ func numbers(t *testing.T, d Driver) {
 	release := func() {
 		t.Helper()
 		db1.do(func(ctx context.Context, s db.Session) error {
-			_, err := s.ReleaseWaiters(ctx)
-			return errors.Join(err, s.SourceSemiSync(ctx, false, 0))
+			_, err := s.KillAckWaiters(ctx)
+			return errors.Join(err, s.SetSourceSemiSync(ctx, false, 0))
 		})
 	}
 	release()
@@ -139,7 +139,7 @@ func numbers(t *testing.T, d Driver) {
 	if !db1.executed().Contains(db2.executed()) {
 		t.Error("its position alone must not show it, or this shows nothing")
 	}
-	db2.do(func(ctx context.Context, s db.Session) error { return s.Follow(ctx, db1.source(false)) })
+	db2.do(func(ctx context.Context, s db.Session) error { return s.ReplicateFrom(ctx, db1.source(false)) })
 	o := db2.until("the source refuses it", func(o db.Observation) bool { return o.Server.Replica.Error != "" })
 	if !strings.Contains(o.Server.Replica.Error, "1236") {
 		t.Errorf("got %s", describe(o))

@@ -26,18 +26,18 @@ func obstacles(t *testing.T, d Driver) {
 		t.Fatal(err)
 	}
 	defer bystander.Close()
-	look := func(all bool) db.Obstacles {
+	look := func(all bool) db.Blockers {
 		t.Helper()
-		found, err := db2.db.Obstacles(within(t), all)
+		found, err := db2.db.ListBlockers(within(t), all)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return found
 	}
-	if found := look(true); found.Waits != "" || len(found.Clients) != 0 {
+	if found := look(true); found.WaitingFor != "" || len(found.Clients) != 0 {
 		t.Errorf("nobody is in the way, and it says %+v", found)
 	}
-	apart := time.NewTicker(db.TransactionsApart)
+	apart := time.NewTicker(db.TransactionPollInterval)
 	defer apart.Stop()
 	for _, lock := range []struct {
 		name   string
@@ -66,9 +66,9 @@ func obstacles(t *testing.T, d Driver) {
 			t.Fatal(err)
 		}
 		db1.Exec(t, lock.change)
-		apart.Reset(db.TransactionsApart) // a tick that is over already would show the list of before
-		var found db.Obstacles
-		Until(t, func() bool { <-apart.C; found = look(false); return found.Waits != "" },
+		apart.Reset(db.TransactionPollInterval) // a tick that is over already would show the list of before
+		var found db.Blockers
+		Until(t, func() bool { <-apart.C; found = look(false); return found.WaitingFor != "" },
 			func() string { return lock.name + " does not show" })
 
 		// A lock on the whole server may be anybody's who is allowed to take one.
@@ -77,7 +77,7 @@ func obstacles(t *testing.T, d Driver) {
 		if len(others) > 0 || !slices.ContainsFunc(found.Clients, func(c db.Client) bool { return c.Thread == id }) {
 			t.Errorf("%s is held by connection %d of root, and it says %+v", lock.name, id, found)
 		}
-		if err := db2.db.End(within(t), id); err != nil {
+		if err := db2.db.KillSession(within(t), id); err != nil {
 			t.Error(err)
 		}
 		want := db1.executed()

@@ -16,7 +16,7 @@ import (
 func refused(t *testing.T, d Driver) {
 	n := nodes(t, d, 1)[0]
 	n.promote()
-	n.wantAnswer("writing", n.probe(n.db.WriteProbe), db.Done)
+	n.wantAnswer("writing", n.probe(n.db.WriteProbe), db.VerdictOK)
 	const who = "baton_probe@localhost"
 	for _, cause := range []struct{ name, break_, mend, says string }{
 		{"its password has expired", "ALTER USER " + who + " PASSWORD EXPIRE",
@@ -32,9 +32,9 @@ func refused(t *testing.T, d Driver) {
 		n.Unlogged(t, cause.break_)
 		n.endSessionsOf("baton_probe")
 		got := n.probe(n.db.WriteProbe)
-		n.wantAnswer("writing although "+cause.name, got, db.Done)
-		if !strings.Contains(got.Refused, "baton_probe") || !strings.Contains(got.Refused, cause.says) {
-			t.Errorf("%s, and what people are told is %q, without %q", cause.name, got.Refused, cause.says)
+		n.wantAnswer("writing although "+cause.name, got, db.VerdictOK)
+		if !strings.Contains(got.RefusalReason, "baton_probe") || !strings.Contains(got.RefusalReason, cause.says) {
+			t.Errorf("%s, and what people are told is %q, without %q", cause.name, got.RefusalReason, cause.says)
 		}
 		if err := n.db.WriteMarker(within(t), cluster.Epoch(7), n.name); err != nil {
 			t.Errorf("the marker of a term, although %s: %v", cause.name, err)
@@ -42,7 +42,7 @@ func refused(t *testing.T, d Driver) {
 
 		n.do(func(ctx context.Context, s db.Session) error { return s.SetReadOnly(ctx, true, time.Second) })
 		before := n.executed()
-		n.wantAnswer("writing on a read-only server although "+cause.name, n.probe(n.db.WriteProbe), db.ReadOnly)
+		n.wantAnswer("writing on a read-only server although "+cause.name, n.probe(n.db.WriteProbe), db.VerdictReadOnly)
 		if err := n.db.WriteMarker(within(t), cluster.Epoch(8), n.name); !errors.Is(err, db.ErrReadOnly) {
 			t.Errorf("the marker on a read-only server: %v", err)
 		}
@@ -53,7 +53,7 @@ func refused(t *testing.T, d Driver) {
 
 		n.Unlogged(t, cause.mend)
 		n.endSessionsOf("baton_probe")
-		if got := n.probe(n.db.WriteProbe); got.Verdict != db.Done || got.Refused != "" {
+		if got := n.probe(n.db.WriteProbe); got.Verdict != db.VerdictOK || got.RefusalReason != "" {
 			t.Errorf("it is mended that %s, and the answer is %+v", cause.name, got)
 		}
 	}
@@ -61,10 +61,10 @@ func refused(t *testing.T, d Driver) {
 	n.Unlogged(t, "ALTER USER baton@localhost ACCOUNT LOCK")
 	n.endSessionsOf("baton")
 	_, err := n.db.Observe(within(t))
-	if turnedAway, is := errors.AsType[*db.RefusedError](err); !is || turnedAway.User != "baton" {
+	if turnedAway, is := errors.AsType[*db.AccountRefusedError](err); !is || turnedAway.User != "baton" {
 		t.Errorf("looking at a server that has locked the agent's account: %v", err)
 	}
-	n.wantAnswer("reading from it", n.probe(n.db.ReadProbe), db.Denied)
+	n.wantAnswer("reading from it", n.probe(n.db.ReadProbe), db.VerdictDenied)
 	n.Unlogged(t, "ALTER USER baton@localhost ACCOUNT UNLOCK")
 	if _, err := n.db.Observe(within(t)); err != nil {
 		t.Errorf("once it is unlocked: %v", err)

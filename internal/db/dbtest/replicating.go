@@ -27,7 +27,7 @@ func replicating(t *testing.T, d Driver) {
 	})
 
 	t.Run("acknowledging is switched on and off while replicating", func(t *testing.T) {
-		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
 		client := db1.inBackground("INSERT INTO app.t VALUES (3)")
 		db1.untilWaiting(1)
 		if o := db1.observe().Server.SemiSyncSource; !o.Enabled || !o.Active || o.Clients != 0 || o.Waiting != 1 {
@@ -36,17 +36,17 @@ func replicating(t *testing.T, d Driver) {
 		want := db1.observe().Server.Executed
 		db2.until("it has received what it does not acknowledge",
 			func(o db.Observation) bool { return o.Server.Executed.Contains(want) })
-		db1.awaitAnswer("writing behind it", db.AckWait)
-		db2.do(func(ctx context.Context, s db.Session) error { return s.ReplicaSemiSync(ctx, true) })
+		db1.awaitAnswer("writing behind it", db.VerdictAckWait)
+		db2.do(func(ctx context.Context, s db.Session) error { return s.SetReplicaSemiSync(ctx, true) })
 
 		// It holds what is waited for, and acknowledges only what comes later:
 		// nothing more can be committed, so nothing would.
-		db1.awaitAnswer("writing when the replica is back", db.AckWait)
-		db2.do(func(ctx context.Context, s db.Session) error { return s.AcknowledgeAgain(ctx) })
+		db1.awaitAnswer("writing when the replica is back", db.VerdictAckWait)
+		db2.do(func(ctx context.Context, s db.Session) error { return s.ResendAck(ctx) })
 		if err := client(); err != nil {
 			t.Errorf("the commit that waited: %v", err)
 		}
-		db1.wantAnswer("writing in the end", db1.probe(db1.db.WriteProbe), db.Done)
+		db1.wantAnswer("writing in the end", db1.probe(db1.db.WriteProbe), db.VerdictOK)
 		writesOn(t, db1, db2)
 		want = db1.executed()
 		db2.until("replication goes on", func(o db.Observation) bool {
@@ -55,15 +55,15 @@ func replicating(t *testing.T, d Driver) {
 		if !db2.observe().Server.Replica.SemiSync {
 			t.Error("it acknowledges and does not say so")
 		}
-		db2.do(func(ctx context.Context, s db.Session) error { return s.ReplicaSemiSync(ctx, false) })
+		db2.do(func(ctx context.Context, s db.Session) error { return s.SetReplicaSemiSync(ctx, false) })
 		if db2.observe().Server.Replica.SemiSync {
 			t.Error("it was told not to acknowledge and says that it does")
 		}
-		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, false, 0) })
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, false, 0) })
 	})
 
 	t.Run("a setting that lets commits through unacknowledged is named, and set right", func(t *testing.T) {
-		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
 		if o := db1.observe().Server.SemiSyncSource; !o.IsEnforced() {
 			t.Fatalf("got %+v", o)
 		}
@@ -75,16 +75,16 @@ func replicating(t *testing.T, d Driver) {
 		if o := db1.observe().Server.SemiSyncSource; o.IsEnforced() || o.WeakSetting != name+" is 10000" {
 			t.Errorf("got %+v", o)
 		}
-		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
 		if o := db1.observe().Server.SemiSyncSource; !o.IsEnforced() {
 			t.Errorf("got %+v", o)
 		}
-		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, false, 0) })
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, false, 0) })
 	})
 
 	t.Run("replicas that connected before count once their source waits for them", func(t *testing.T) {
 		db2.follow(db1, true)
-		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
 		db1.Exec(t, "INSERT INTO app.t VALUES (4)")
 		if o := db1.observe().Server.SemiSyncSource; o.Clients != 1 || !o.Active {
 			t.Errorf("got %+v", o)
@@ -92,12 +92,12 @@ func replicating(t *testing.T, d Driver) {
 	})
 
 	t.Run("what the receiver held when it stopped is exact", func(t *testing.T) {
-		var held db.Held
+		var held db.ReplicaPosition
 		db2.do(func(ctx context.Context, s db.Session) (err error) { held, err = s.StopReceiver(ctx); return err })
 		if want := db1.executed(); !held.Received.Contains(want) || !want.Contains(held.Received) {
 			t.Errorf("it received %s; its source had %s", held.Received, want)
 		}
-		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, false, 0) })
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, false, 0) })
 		db1.Exec(t, "INSERT INTO app.t VALUES (5)")
 		if r := db2.observe().Server.Replica; r.Started || r.Receiver || !r.Applier || r.Received.Contains(db1.executed()) {
 			t.Errorf("a stopped receiver receives nothing, and the applier runs; got %+v", r)
@@ -190,7 +190,7 @@ func writesOn(t *testing.T, source, replica *node) {
 		if asked++; asked > seldom {
 			t.Fatalf("asked %d times to acknowledge again, it has let %d writes through", seldom, written.Load())
 		}
-		replica.do(func(ctx context.Context, s db.Session) error { return s.AcknowledgeAgain(ctx) })
+		replica.do(func(ctx context.Context, s db.Session) error { return s.ResendAck(ctx) })
 	}
 
 	again()

@@ -62,7 +62,7 @@ func serving(t *testing.T, d Driver) {
 		if db1.kind.manyAcks {
 			t.Skip("commits can wait for several")
 		}
-		if err := db1.session().SourceSemiSync(within(t), true, 2); err == nil {
+		if err := db1.session().SetSourceSemiSync(within(t), true, 2); err == nil {
 			t.Error("two were promised")
 		}
 	})
@@ -80,7 +80,7 @@ func openTransactions(t *testing.T, db1 *node) {
 	}
 	s := db1.session()
 	var open []db.Transaction
-	apart := time.NewTicker(db.TransactionsApart)
+	apart := time.NewTicker(db.TransactionPollInterval)
 	defer apart.Stop()
 	Until(t, func() bool {
 		<-apart.C
@@ -129,15 +129,15 @@ func locked(t *testing.T, db1 *node) {
 
 func waiters(t *testing.T, db1, db2 *node) {
 	s := db1.session()
-	if err := s.SourceSemiSync(within(t), true, 1); err != nil {
+	if err := s.SetSourceSemiSync(within(t), true, 1); err != nil {
 		t.Fatal(err)
 	}
 	db2.do(func(ctx context.Context, s db.Session) error { _, err := s.StopReceiver(ctx); return err })
 	client := db1.inBackground("INSERT INTO app.t VALUES (200)")
-	var waiting []db.Waiter
+	var waiting []db.AckWaiter
 	Until(t, func() bool {
 		var err error
-		if waiting, err = s.Waiters(within(t)); err != nil {
+		if waiting, err = s.ListAckWaiters(within(t)); err != nil {
 			t.Fatal(err)
 		}
 		return len(waiting) == 1
@@ -154,7 +154,7 @@ func waiters(t *testing.T, db1, db2 *node) {
 			t.Fatalf("it gave up after %v and is read-only", limit)
 		}
 	}
-	if released, err := s.ReleaseWaiters(within(t)); err != nil || released != 1 {
+	if released, err := s.KillAckWaiters(within(t)); err != nil || released != 1 {
 		t.Errorf("released %d, %v", released, err)
 	}
 	if err := client(); err == nil {
@@ -165,13 +165,13 @@ func waiters(t *testing.T, db1, db2 *node) {
 	if err := remote.PingContext(within(t)); err != nil {
 		t.Fatal(err)
 	}
-	if ended, err := s.EndRemote(within(t)); err != nil || ended == 0 {
+	if ended, err := s.KillRemoteSessions(within(t)); err != nil || ended == 0 {
 		t.Errorf("%d sessions of other hosts ended, %v", ended, err)
 	}
 	if err := s.SetReadOnly(within(t), true, time.Second); err != nil {
 		t.Errorf("turning read-only when nobody waits any more: %v", err)
 	}
-	if err := s.SourceSemiSync(within(t), false, 0); err != nil {
+	if err := s.SetSourceSemiSync(within(t), false, 0); err != nil {
 		t.Error(err)
 	}
 	if err := s.SetReadOnly(within(t), false, time.Second); err != nil {

@@ -31,7 +31,7 @@ func sessions(t *testing.T, d Driver) {
 	t.Run("a statement that an earlier session left is not carried out later", func(t *testing.T) {
 		db1.promote()
 		db2.follow(db1, true)
-		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, true, 1) })
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
 		db2.do(func(ctx context.Context, s db.Session) error { _, err := s.StopReceiver(ctx); return err })
 		client := db1.inBackground("INSERT INTO app.t VALUES (1)")
 		db1.untilWaiting(1)
@@ -48,7 +48,7 @@ func sessions(t *testing.T, d Driver) {
 		}
 
 		db1.session().Close()
-		db1.do(func(ctx context.Context, s db.Session) error { return s.SourceSemiSync(ctx, false, 0) })
+		db1.do(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, false, 0) })
 		if err := client(); err != nil {
 			t.Fatal(err)
 		}
@@ -74,11 +74,11 @@ func sessions(t *testing.T, d Driver) {
 			"SET GLOBAL TRANSACTION ISOLATION LEVEL SERIALIZABLE, READ ONLY")
 		db1.endSessionsOf("baton")
 		db1.endSessionsOf("baton_probe")
-		if found, err := db1.db.Accounts(within(t)); err != nil || len(found) != 0 {
+		if found, err := db1.db.CheckAccounts(within(t)); err != nil || len(found) != 0 {
 			t.Errorf("the accounts lack nothing; got %v, %v", found, err)
 		}
 		before := db1.executed()
-		db1.wantAnswer("writing", db1.probe(db1.db.WriteProbe), db.Done)
+		db1.wantAnswer("writing", db1.probe(db1.db.WriteProbe), db.VerdictOK)
 		if db1.executed().Equal(before) {
 			t.Error("what was written is not committed")
 		}

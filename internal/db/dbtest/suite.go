@@ -152,7 +152,7 @@ func (n *node) follow(source *node, semiSync bool) {
 	n.t.Helper()
 	n.do(func(ctx context.Context, s db.Session) error {
 		for {
-			err := s.Follow(ctx, source.source(semiSync))
+			err := s.ReplicateFrom(ctx, source.source(semiSync))
 			var unapplied *db.UnappliedError
 			if !errors.As(err, &unapplied) {
 				return err
@@ -182,7 +182,7 @@ func (n *node) until(what string, holds func(db.Observation) bool) (o db.Observa
 func describe(o db.Observation) string {
 	r := o.Server.Replica
 	return "executed " + o.Server.Executed.String() + ", received " + r.Received.String() + ", source " +
-		string(r.Source) + r.Foreign + ", error " + r.Error + " " + o.Problem
+		string(r.Source) + r.Foreign + ", error " + r.Error + " " + o.IncompleteReason
 }
 
 // has waits until a row of app.t is visible.

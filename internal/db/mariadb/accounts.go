@@ -45,6 +45,6 @@ const (
 func LeastPrivilegeSQL(a db.Accounts) []string { return Privileges().LeastPrivilegeSQL(a) }
 
 // Accounts implements db.Looker.
-func (s *Server) Accounts(ctx context.Context) ([]db.AccountFinding, error) {
+func (s *Server) CheckAccounts(ctx context.Context) ([]db.AccountFinding, error) {
 	return s.Server.Accounts(ctx, Privileges())
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // ReplicaSemiSync implements db.Replication.
-func (s *session) ReplicaSemiSync(ctx context.Context, on bool) error {
+func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
 	return s.Step(ctx, fmt.Sprintf("acknowledge %t", on), func() error {
 		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL rpl_semi_sync_slave_enabled = %t", on)); err != nil {
 			return err
@@ -46,7 +46,7 @@ func (s *session) ReplicaSemiSync(ctx context.Context, on bool) error {
 // commits stay where they are, and at AFTER_SYNC no more than two groups of
 // commits are under way at once, so that no later one gets as far as to be sent
 // and acknowledged. Connecting once by file and offset frees them all.
-func (s *session) AcknowledgeAgain(ctx context.Context) error {
+func (s *session) ResendAck(ctx context.Context) error {
 	connected, err := s.connectByFile(ctx)
 	if err != nil || !connected {
 		return err
@@ -151,4 +151,4 @@ func (s *session) untilReceived(ctx context.Context, tick string) error {
 	}
 }
 
-var _ db.Replication = (*session)(nil)
+var _ db.ReplicaOps = (*session)(nil)

@@ -16,7 +16,7 @@ const tooLong = 32 << 20
 // a new binary log comes back without the transactions in it, although their rows are there
 // (tried on 10.11, with init_rpl_role = SLAVE): it cannot follow then, and needs a copy. So
 // there a log may grow for longer.
-func (s *session) BeginLog(ctx context.Context) error {
+func (s *session) RotateLargeBinlog(ctx context.Context) error {
 	return s.EndLog(ctx, func() (int, error) {
 		synced, err := s.Link.Value(ctx, "SELECT @@global.innodb_flush_log_at_trx_commit IN (1, 3)")
 		if synced == "1" {

@@ -16,21 +16,21 @@ func identify(ctx context.Context, l *sqlbase.Link) (db.Identity, error) {
 	}
 	v := got[0]
 	id := db.Identity{
-		Flavor:        "mariadb",
-		Version:       v["@@version"],
-		ID:            uint32(sqlbase.Number(v["@@global.server_id"])),
-		BinLog:        sqlbase.IsOn(v["@@global.log_bin"]),
-		LogUpdates:    sqlbase.IsOn(v["@@global.log_slave_updates"]),
-		RowFormat:     v["@@global.binlog_format"],
-		StrictGTID:    sqlbase.IsOn(v["@@global.gtid_strict_mode"]),
-		SemiSync:      true, // built in since 10.3.3
-		EventsEnabled: sqlbase.IsOn(v["@@global.event_scheduler"]),
-		DataDir:       v["@@datadir"],
-		Port:          int(sqlbase.Number(v["@@port"])),
-		ExtraPort:     int(sqlbase.Number(v["@@extra_port"])),
-		LosesOnPower:  sqlbase.LosesOnPower(v["@@global.sync_binlog"], v["@@global.innodb_flush_log_at_trx_commit"]),
-		HalfSynced:    v["@@global.innodb_flush_log_at_trx_commit"] == "1",
-		PID:           sqlbase.PIDFrom(v["@@pid_file"]),
+		Flavor:                    "mariadb",
+		Version:                   v["@@version"],
+		ID:                        uint32(sqlbase.Number(v["@@global.server_id"])),
+		BinLog:                    sqlbase.IsOn(v["@@global.log_bin"]),
+		LogUpdates:                sqlbase.IsOn(v["@@global.log_slave_updates"]),
+		BinlogFormat:              v["@@global.binlog_format"],
+		StrictGTID:                sqlbase.IsOn(v["@@global.gtid_strict_mode"]),
+		SemiSync:                  true, // built in since 10.3.3
+		EventsEnabled:             sqlbase.IsOn(v["@@global.event_scheduler"]),
+		DataDir:                   v["@@datadir"],
+		Port:                      int(sqlbase.Number(v["@@port"])),
+		ExtraPort:                 int(sqlbase.Number(v["@@extra_port"])),
+		NonDurableSettings:        sqlbase.LosesOnPower(v["@@global.sync_binlog"], v["@@global.innodb_flush_log_at_trx_commit"]),
+		CommitNeedsBinlogRecovery: v["@@global.innodb_flush_log_at_trx_commit"] == "1",
+		PID:                       sqlbase.PIDFrom(v["@@pid_file"]),
 	}
 	return id, nil
 }

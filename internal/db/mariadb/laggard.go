@@ -21,7 +21,7 @@ func (s *session) resumeOrApply(ctx context.Context, source db.Source) (done boo
 	if err := s.endReceiver(ctx); err != nil {
 		return false, err
 	}
-	if !source.Has.IsZero() {
+	if !source.KnownGTIDs.IsZero() {
 		return false, nil
 	}
 	held, r, err := s.held(ctx)

@@ -20,7 +20,7 @@ var driver = dbtest.Driver{
 	},
 	Accounts: func(agent, prober, replication db.Account) []string {
 		return mariadb.LeastPrivilegeSQL(db.Accounts{Agent: agent, Probe: prober,
-			Replication: replication, From: []string{"127.0.0.1"}})
+			Replication: replication, ClientHosts: []string{"127.0.0.1"}})
 	},
 }
 
@@ -61,7 +61,7 @@ func TestTheExtraPortAnswersWhenNoSlotIsLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer without.Close()
-	if a := without.WriteProbe(ctx); a.Verdict != db.TooManyConnections || !a.Answered() {
+	if a := without.WriteProbe(ctx); a.Verdict != db.VerdictTooManyConnections || !a.ServerResponded() {
 		t.Errorf("without the extra port: %+v", a)
 	}
 	port, err := net.LookupPort("tcp", extra)
@@ -73,7 +73,7 @@ func TestTheExtraPortAnswersWhenNoSlotIsLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer with.Close()
-	if a := with.WriteProbe(ctx); a.Verdict != db.ReadOnly {
+	if a := with.WriteProbe(ctx); a.Verdict != db.VerdictReadOnly {
 		t.Errorf("with the extra port: %+v", a)
 	}
 	if id, err := with.Identify(ctx); err != nil || id.ExtraPort != port {

@@ -27,7 +27,7 @@ import (
 // what the other lacks, and only a person could decide. Where the server refuses it,
 // the transaction is a statement that does nothing that lasts, is logged, and needs
 // none but the agent's privileges (BINLOG REPLAY, RELOAD).
-func (s *session) SkipNumbers(ctx context.Context, epoch cluster.Epoch,
+func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 	node cluster.NodeName) (unmarked string, err error) {
 	err = s.Step(ctx, "skip sequence numbers", func() error {
 		got, err := s.Link.Query(ctx, "SELECT @@global.gtid_domain_id AS domain, @@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.rpl_semi_sync_master_enabled AS waits, @@global.read_only AS read_only")
@@ -82,7 +82,7 @@ func (to skip) commit(ctx context.Context, l *sqlbase.Link, without func(why str
 // refused reports that the server is well and does not write the marker.
 func refused(err error) bool {
 	switch sqlbase.Verdict(err) {
-	case db.Denied, db.NoSchema, db.LockWait, db.ReadOnly, db.Misfit, db.Failed:
+	case db.VerdictDenied, db.VerdictNoSchema, db.VerdictLockWait, db.VerdictReadOnly, db.VerdictBadStatement, db.VerdictFailed:
 		return true
 	}
 	return false

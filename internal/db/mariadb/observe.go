@@ -57,18 +57,18 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 	if err != nil {
 		return db.Observation{}, err
 	}
-	o := db.Observation{Tick: r.tick}
+	o := db.Observation{ReceiveToken: r.tick}
 	if o.History, err = sqlbase.ParseHistory(v["state"], v["pos"], v["log_index"], id, len(results[1])); err != nil {
 		return db.Observation{}, err
 	}
 	if !complete {
-		o.Problem = "the relay log that an earlier life of the server left is still being read"
+		o.IncompleteReason = "the relay log that an earlier life of the server left is still being read"
 	}
 	var channels []cluster.Channel
 	channels, r.Others = s.SplitChannels(r.named)
 	o.Server = cluster.ServerFact{
 		State:       cluster.ServerUp,
-		Incarnation: id.Start,
+		Incarnation: id.Incarnation,
 		Flavor:      id.Flavor,
 		Version:     id.Version,
 		ID:          uint32(sqlbase.Number(v["server_id"])),
@@ -88,7 +88,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 			WeakSetting: sqlbase.WeakSemiSync(sqlbase.IsOn(v["source_semi"]), map[string]string{
 				"rpl_semi_sync_master_timeout": v["semi_timeout"], "rpl_semi_sync_master_wait_point": v["semi_point"],
 				"rpl_semi_sync_master_wait_no_slave": v["semi_alone"],
-			}, s.Acks),
+			}, s.RequiredAcks),
 		},
 	}
 

@@ -14,7 +14,7 @@ import (
 const largePartial = 1 << 20
 
 // hasLargePartial reports that the applier has nothing left but a large, half-received transaction.
-func (r replication) hasLargePartial(held db.Held) bool {
+func (r replication) hasLargePartial(held db.ReplicaPosition) bool {
 	received := r.sourcePos
 	if r.sourceFile == r.appliedFile {
 		received -= min(received, r.appliedPos)

@@ -96,8 +96,8 @@ func (s *Server) lastScan(ctx context.Context, l *sqlbase.Link) (relayScan, erro
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.relay.start != id.Start {
-		return relayScan{start: id.Start, ended: true}, nil
+	if s.relay.start != id.Incarnation {
+		return relayScan{start: id.Incarnation, ended: true}, nil
 	}
 	scan := s.relay
 	scan.found = slices.Clone(scan.found) // two callers may read on from here

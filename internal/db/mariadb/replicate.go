@@ -20,7 +20,7 @@ import (
 // most 2 s were seen) if it is frozen or its path swallows packets; and 24 s if
 // that is 0. Switching rpl_semi_sync_slave_enabled off first does not help: so
 // the path should be rejected before.
-func (s *session) StopReceiver(ctx context.Context) (held db.Held, err error) {
+func (s *session) StopReceiver(ctx context.Context) (held db.ReplicaPosition, err error) {
 	err = s.Step(ctx, "stop receiving", func() error {
 		if err := s.endReceiver(ctx); err != nil {
 			return err
@@ -91,7 +91,7 @@ func (s *session) Detach(ctx context.Context) error {
 // on its own, an old primary, knows nothing of its own writes: it is first
 // brought up to the binary log. (MASTER_USE_GTID=current_pos would do that at
 // every start of replication, also after somebody wrote by mistake.)
-func (s *session) Follow(ctx context.Context, source db.Source) error {
+func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 	return s.Step(ctx, fmt.Sprintf("follow %s", source.Node), func() error {
 		r, err := replicationStatus(ctx, s.Link)
 		if err != nil {

@@ -56,7 +56,7 @@ func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Durati
 // Replicas that connected before with acknowledgements switched on count at
 // once; they need not connect again (tried on 10.11). Left on at a replica that
 // logs its updates, it stops that replica's own applier.
-func (s *session) SourceSemiSync(ctx context.Context, on bool, k int) error {
+func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
 	return s.Step(ctx, fmt.Sprintf("wait for acknowledgements %t", on), func() error {
 		if !on {
 			return s.Exec(ctx, "SET GLOBAL rpl_semi_sync_master_enabled = OFF")
@@ -105,7 +105,7 @@ func (s *session) letReplicasIn(ctx context.Context) error {
 // ReleaseWaiters implements db.Serving. It uses KILL CONNECTION: the client
 // loses its connection and the row is in this server's data (tried on 10.11).
 // KILL QUERY would answer OK to a commit that nobody acknowledged.
-func (s *session) ReleaseWaiters(ctx context.Context) (released int, err error) {
+func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) {
 	err = s.Step(ctx, "release commits that wait", func() error {
 		waiters, err := sqlbase.ListWaiters(ctx, s.Link, sqlbase.AckWait)
 		for _, w := range waiters {

@@ -9,14 +9,14 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-var _ db.SilenceSetter = (*Server)(nil)
+var _ db.NetTimeoutSetter = (*Server)(nil)
 
 // SetSilence implements db.SilenceSetter.
-func (s *Server) SetSilence(ctx context.Context, silence time.Duration) error {
+func (s *Server) SetNetTimeout(ctx context.Context, silence time.Duration) error {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
-	return l.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d", sqlbase.Silence(db.Source{Silence: silence})))
+	return l.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d", sqlbase.Silence(db.Source{NetTimeout: silence})))
 }

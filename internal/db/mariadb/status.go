@@ -88,30 +88,30 @@ func (s *Server) executed(ctx context.Context, l *sqlbase.Link) (gtid.Set, error
 
 // held reads what the server holds, to the last complete transaction of its
 // relay log.
-func (s *Server) held(ctx context.Context, l *sqlbase.Link) (db.Held, replication, error) {
+func (s *Server) held(ctx context.Context, l *sqlbase.Link) (db.ReplicaPosition, replication, error) {
 	r, err := replicationStatus(ctx, l)
 	if err != nil {
-		return db.Held{}, r, err
+		return db.ReplicaPosition{}, r, err
 	}
 
 	// Read after the received position: what is applied meanwhile is in both.
 	executed, err := s.executed(ctx, l)
 	if err != nil {
-		return db.Held{}, r, err
+		return db.ReplicaPosition{}, r, err
 	}
 	received, complete, err := s.received(ctx, l, r, executed, wholeRelayLog)
 	if err != nil {
-		return db.Held{}, r, err
+		return db.ReplicaPosition{}, r, err
 	}
 	if !complete {
-		return db.Held{}, r, fmt.Errorf("read the relay log from %s: not to its end", r.relayFile)
+		return db.ReplicaPosition{}, r, fmt.Errorf("read the relay log from %s: not to its end", r.relayFile)
 	}
 	marker, err := sqlbase.Marker(ctx, l)
-	return db.Held{Executed: executed, Received: received, Marker: marker}, r, err
+	return db.ReplicaPosition{Executed: executed, Received: received, Marker: marker}, r, err
 }
 
 // held reads what the server holds, in a session.
-func (s *session) held(ctx context.Context) (db.Held, replication, error) {
+func (s *session) held(ctx context.Context) (db.ReplicaPosition, replication, error) {
 	return s.server.held(ctx, s.Link)
 }
 

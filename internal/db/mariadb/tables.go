@@ -29,16 +29,16 @@ func (s *Server) DescribeTable(ctx context.Context, database, table string) (db.
 		if err != nil {
 			return err
 		}
-		t.Carried = nil
+		t.CascadingKeys = nil
 		last := ""
 		for _, row := range got {
 			if row["id"] != last {
 				last = row["id"]
-				t.Carried = append(t.Carried, db.Carried{Table: row["dat"] + "." + row["tab"],
+				t.CascadingKeys = append(t.CascadingKeys, db.CascadingForeignKey{Table: row["dat"] + "." + row["tab"],
 					OnDelete: action(row["delete_cascade"], row["delete_null"]),
 					OnUpdate: action(row["update_cascade"], row["update_null"])})
 			}
-			f := &t.Carried[len(t.Carried)-1]
+			f := &t.CascadingKeys[len(t.CascadingKeys)-1]
 			f.Columns = append(f.Columns, row["referred"])
 		}
 		return nil

@@ -10,12 +10,12 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-var _ db.Undoing = (*session)(nil)
+var _ db.Rewinder = (*session)(nil)
 
 // Undo implements db.Undoing. Row events are carried out by BINLOG statements,
 // which take part in the transaction around them; foreign keys are not looked at,
 // because the events bring everything back that was there before.
-func (s *session) Undo(ctx context.Context, events func(func(string) error) error, check func(db.Ask) error) error {
+func (s *session) Undo(ctx context.Context, events func(func(string) error) error, check func(db.QueryFunc) error) error {
 	return s.Step(ctx, "undo transactions", func() error {
 		triggers, err := s.Link.Value(ctx, "SELECT @@global.slave_run_triggers_for_rbr")
 		if err != nil {
@@ -65,7 +65,7 @@ func (s *session) ApplyUnordered(ctx context.Context, want gtid.Set, progress fu
 }
 
 // Ask implements db.Undoing.
-func (s *session) Ask(ctx context.Context, query string) (rows []map[string]string, err error) {
+func (s *session) QueryRows(ctx context.Context, query string) (rows []map[string]string, err error) {
 	err = s.Step(ctx, "ask for rows", func() error {
 		rows, err = s.Link.Query(ctx, query)
 		return err
@@ -83,7 +83,7 @@ func (s *session) LoggedState(ctx context.Context) (state string, err error) {
 }
 
 // ToDisk implements db.Undoing.
-func (s *session) ToDisk(ctx context.Context) error {
+func (s *session) FlushEngineLogs(ctx context.Context) error {
 	return s.Step(ctx, "write everything to the disk", func() error { return s.Exec(ctx, "FLUSH LOCAL ENGINE LOGS") })
 }
 
@@ -104,7 +104,7 @@ func (s *Server) LoggedState(ctx context.Context) (state string, err error) {
 // binary log is empty, and gtid_slave_pos not to less than the log has: so the
 // order is given. RESET MASTER is refused while somebody sets up replication. What was
 // received stays in the relay log as long as no replication thread is started (apply.go).
-func (s *session) Reseed(ctx context.Context, state string, undone gtid.Set) error {
+func (s *session) ResetBinlog(ctx context.Context, state string, undone gtid.Set) error {
 	return s.Step(ctx, "begin a new binary log", func() error {
 		r, err := replicationStatus(ctx, s.Link)
 		if err != nil {

@@ -47,7 +47,7 @@ const setDefiner = "SET_ANY_DEFINER"
 func LeastPrivilegeSQL(a db.Accounts) []string { return Privileges().LeastPrivilegeSQL(a) }
 
 // Accounts implements db.Looker.
-func (s *Server) Accounts(ctx context.Context) ([]db.AccountFinding, error) {
+func (s *Server) CheckAccounts(ctx context.Context) ([]db.AccountFinding, error) {
 	id, err := s.Identify(ctx)
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (s *Server) Accounts(ctx context.Context) ([]db.AccountFinding, error) {
 	if strings.HasPrefix(id.Version, "8.0.") {
 		for i, f := range found {
 			if f.Privilege == setDefiner {
-				found[i].Privilege, found[i].Mend = "SET_USER_ID", strings.Replace(f.Mend, setDefiner, "SET_USER_ID", 1)
+				found[i].Privilege, found[i].FixSQL = "SET_USER_ID", strings.Replace(f.FixSQL, setDefiner, "SET_USER_ID", 1)
 			}
 		}
 	}

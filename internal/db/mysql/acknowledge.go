@@ -20,7 +20,7 @@ func (s *session) acknowledge(ctx context.Context, on bool) error {
 }
 
 // ReplicaSemiSync implements db.Replication.
-func (s *session) ReplicaSemiSync(ctx context.Context, on bool) error {
+func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
 	return s.Step(ctx, fmt.Sprintf("acknowledge %t", on), func() error {
 		if err := s.acknowledge(ctx, on); err != nil {
 			return err
@@ -46,7 +46,7 @@ func (s *session) ReplicaSemiSync(ctx context.Context, on bool) error {
 // them. It stays at that until the next Follow: whoever connected by GTIDs at
 // once would lose the acknowledgements of what came in meanwhile, and a client
 // that writes on would get one commit through each time.
-func (s *session) AcknowledgeAgain(ctx context.Context) error {
+func (s *session) ResendAck(ctx context.Context) error {
 	connected := false
 	err := s.Step(ctx, "acknowledge again", func() error {
 		on, err := s.Link.Value(ctx, "SELECT @@global.rpl_semi_sync_replica_enabled")

@@ -11,10 +11,10 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-var _ db.Cloning = (*Server)(nil)
+var _ db.Cloner = (*Server)(nil)
 
 // ServesClones implements db.Cloning.
-func (s *Server) ServesClones(ctx context.Context) error {
+func (s *Server) CheckClonePlugin(ctx context.Context) error {
 	return s.Look.Use(ctx, func(l *sqlbase.Link) error { return hasClonePlugin(ctx, l) })
 }
 
@@ -26,7 +26,7 @@ func hasClonePlugin(ctx context.Context, l *sqlbase.Link) error {
 	case err != nil:
 		return fmt.Errorf("see whether the server has the clone plugin: %w", sqlbase.InOurWords(err))
 	case len(got) == 0 || got[0]["is_it"] != "ACTIVE":
-		return fmt.Errorf("%w: write plugin_load_add = mysql_clone.so into its option file and restart it, or INSTALL PLUGIN clone SONAME 'mysql_clone.so' on a server that takes writes", db.ErrNoClone)
+		return fmt.Errorf("%w: write plugin_load_add = mysql_clone.so into its option file and restart it, or INSTALL PLUGIN clone SONAME 'mysql_clone.so' on a server that takes writes", db.ErrNoClonePlugin)
 	}
 	return nil
 }

@@ -22,22 +22,22 @@ func identify(ctx context.Context, l *sqlbase.Link) (db.Identity, error) {
 	_, source := v["rpl_semi_sync_source_enabled"]
 	_, replica := v["rpl_semi_sync_replica_enabled"]
 	id := db.Identity{
-		Flavor:        "mysql",
-		Version:       v["version"],
-		ID:            uint32(sqlbase.Number(v["server_id"])),
-		BinLog:        sqlbase.IsOn(v["log_bin"]),
-		LogUpdates:    sqlbase.IsOn(v["log_replica_updates"]),
-		RowFormat:     v["binlog_format"],
-		SemiSync:      source && replica,
-		EventsEnabled: sqlbase.IsOn(v["event_scheduler"]),
-		DataDir:       v["datadir"],
-		Port:          int(sqlbase.Number(v["port"])),
-		LosesOnPower:  sqlbase.LosesOnPower(v["sync_binlog"], v["innodb_flush_log_at_trx_commit"]),
-		PID:           sqlbase.PIDFrom(v["pid_file"]),
+		Flavor:             "mysql",
+		Version:            v["version"],
+		ID:                 uint32(sqlbase.Number(v["server_id"])),
+		BinLog:             sqlbase.IsOn(v["log_bin"]),
+		LogUpdates:         sqlbase.IsOn(v["log_replica_updates"]),
+		BinlogFormat:       v["binlog_format"],
+		SemiSync:           source && replica,
+		EventsEnabled:      sqlbase.IsOn(v["event_scheduler"]),
+		DataDir:            v["datadir"],
+		Port:               int(sqlbase.Number(v["port"])),
+		NonDurableSettings: sqlbase.LosesOnPower(v["sync_binlog"], v["innodb_flush_log_at_trx_commit"]),
+		PID:                sqlbase.PIDFrom(v["pid_file"]),
 
-		NoGTID:         !strings.EqualFold(v["gtid_mode"], "ON") || !strings.EqualFold(v["enforce_gtid_consistency"], "ON"),
-		NoHeartbeat:    !sqlbase.IsOn(v["performance_schema"]),
-		DropsUnapplied: sqlbase.IsOn(v["relay_log_recovery"]),
+		NoGTID:              !strings.EqualFold(v["gtid_mode"], "ON") || !strings.EqualFold(v["enforce_gtid_consistency"], "ON"),
+		NoPerformanceSchema: !sqlbase.IsOn(v["performance_schema"]),
+		RelayLogRecovery:    sqlbase.IsOn(v["relay_log_recovery"]),
 	}
 
 	if v["admin_address"] != "" { // without an address, nothing listens on that port

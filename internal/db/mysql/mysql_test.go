@@ -21,7 +21,7 @@ var driver = dbtest.Driver{
 	},
 	Accounts: func(agent, prober, replication db.Account) []string {
 		return mysql.LeastPrivilegeSQL(db.Accounts{Agent: agent, Probe: prober,
-			Replication: replication, From: []string{"127.0.0.1"}})
+			Replication: replication, ClientHosts: []string{"127.0.0.1"}})
 	},
 }
 
@@ -58,7 +58,7 @@ func TestASourceThatWaitsForFewerReplicasThanItShouldIsNamed(t *testing.T) {
 	s.Unlogged(t, driver.Accounts(agent, db.Account{User: "baton_probe", Password: "p"},
 		db.Account{User: "r", Password: "r"})...)
 	server, err := mysql.Open(db.Config{Socket: s.Socket, Agent: agent,
-		Writer: db.Account{User: "baton_probe", Password: "p"}, NodeOf: nobody, Acks: 2})
+		Writer: db.Account{User: "baton_probe", Password: "p"}, NodeOf: nobody, RequiredAcks: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestASourceThatWaitsForFewerReplicasThanItShouldIsNamed(t *testing.T) {
 		acks int
 		want string
 	}{{2, ""}, {1, "rpl_semi_sync_source_wait_for_replica_count is 1"}, {2, ""}} {
-		if err := session.SourceSemiSync(ctx, true, tt.acks); err != nil {
+		if err := session.SetSourceSemiSync(ctx, true, tt.acks); err != nil {
 			t.Fatal(err)
 		}
 		o, err := server.Observe(ctx)
@@ -152,15 +152,15 @@ func TestTheAdministrativePortAnswersWhenNoSlotIsLeft(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer without.Close()
-		if a := without.ReadProbe(ctx); a.Verdict == db.TooManyConnections {
+		if a := without.ReadProbe(ctx); a.Verdict == db.VerdictTooManyConnections {
 			break
 		}
 	}
 
-	if a := with.WriteProbe(ctx); a.Verdict != db.TooManyConnections || !a.Answered() {
+	if a := with.WriteProbe(ctx); a.Verdict != db.VerdictTooManyConnections || !a.ServerResponded() {
 		t.Errorf("the write probe, which may use neither that nor the administrative port: %+v", a)
 	}
-	if a := with.ReadProbe(ctx); a.Verdict != db.Done {
+	if a := with.ReadProbe(ctx); a.Verdict != db.VerdictOK {
 		t.Errorf("the agent, over the administrative port: %+v", a)
 	}
 	if id, err := with.Identify(ctx); err != nil || id.ExtraPort != port {

@@ -59,7 +59,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 	if err != nil {
 		return db.Observation{}, err
 	}
-	o := db.Observation{Tick: v["heartbeat"] + " " + r.place}
+	o := db.Observation{ReceiveToken: v["heartbeat"] + " " + r.place}
 	if o.History, err = sqlbase.ParseHistory(v["executed"], v["purged"], v["log_index"], id, len(results[0])); err != nil {
 		return db.Observation{}, err
 	}
@@ -69,7 +69,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 		UUID:        v["uuid"],
 		Purged:      o.History.Base,
 		State:       cluster.ServerUp,
-		Incarnation: id.Start,
+		Incarnation: id.Incarnation,
 		Flavor:      id.Flavor,
 		Version:     id.Version,
 		ID:          uint32(sqlbase.Number(v["server_id"])),
@@ -87,7 +87,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 			Clients:     int(sqlbase.Number(semi["Rpl_semi_sync_source_clients"])),
 			Waiting:     int(sqlbase.Number(semi["Rpl_semi_sync_source_wait_sessions"])),
 			WaitCount:   int(sqlbase.Number(semi["rpl_semi_sync_source_wait_for_replica_count"])),
-			WeakSetting: sqlbase.WeakSemiSync(sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]), semi, s.Acks),
+			WeakSetting: sqlbase.WeakSemiSync(sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]), semi, s.RequiredAcks),
 		},
 	}
 

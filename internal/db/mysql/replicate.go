@@ -19,7 +19,7 @@ import (
 // but 2 s if the receiver is about to connect to a frozen source and waits for
 // its greeting. A path that is rejected after that does not help, a destroyed
 // connection does: 15 ms.
-func (s *session) StopReceiver(ctx context.Context) (held db.Held, err error) {
+func (s *session) StopReceiver(ctx context.Context) (held db.ReplicaPosition, err error) {
 	err = s.Step(ctx, "stop receiving", func() error {
 		if err := s.endReceiver(ctx); err != nil {
 			return err
@@ -184,7 +184,7 @@ func (s *session) Detach(ctx context.Context) error {
 
 // Follow implements db.Replication. Where to go on is found out by both servers
 // from their sets, whoever wrote what.
-func (s *session) Follow(ctx context.Context, source db.Source) error {
+func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 	return s.Step(ctx, fmt.Sprintf("follow %s", source.Node), func() error {
 		r, err := replicationStatus(ctx, s.Link)
 		if err != nil {

@@ -131,7 +131,7 @@ func (s *session) countEnabledEvents(ctx context.Context) (n uint64, err error) 
 //
 // Replicas that connected before with acknowledgements switched on count at
 // once; they need not connect again (tried on 9.7).
-func (s *session) SourceSemiSync(ctx context.Context, on bool, k int) error {
+func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
 	return s.Step(ctx, fmt.Sprintf("wait for acknowledgements %t", on), func() error {
 		if !on {
 			err := s.Exec(ctx, "SET GLOBAL rpl_semi_sync_source_enabled = OFF")
@@ -170,7 +170,7 @@ func committing() []string { return []string{sqlbase.AckWait, "waiting for handl
 // releases it, with an OK that nobody hears (both tried on 9.7). So: everybody
 // who is committing loses its client, then the waiting ends, and begins again
 // once all of them are gone.
-func (s *session) ReleaseWaiters(ctx context.Context) (released int, err error) {
+func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) {
 	err = s.Step(ctx, "release commits that wait", func() error {
 		waiters, err := sqlbase.ListWaiters(ctx, s.Link, sqlbase.AckWait)
 		if err != nil || len(waiters) == 0 {
@@ -203,14 +203,14 @@ func (s *session) ReleaseWaiters(ctx context.Context) (released int, err error) 
 }
 
 // untilGone returns once none of these sessions is left.
-func (s *session) untilGone(ctx context.Context, waiters []db.Waiter) error {
+func (s *session) untilGone(ctx context.Context, waiters []db.AckWaiter) error {
 	for {
 		left, err := sqlbase.ListWaiters(ctx, s.Link, committing()...)
 		if err != nil {
 			return err
 		}
-		there := slices.ContainsFunc(left, func(l db.Waiter) bool {
-			return slices.ContainsFunc(waiters, func(w db.Waiter) bool { return w.Thread == l.Thread })
+		there := slices.ContainsFunc(left, func(l db.AckWaiter) bool {
+			return slices.ContainsFunc(waiters, func(w db.AckWaiter) bool { return w.Thread == l.Thread })
 		})
 		if !there {
 			return nil
@@ -226,6 +226,6 @@ func (s *session) untilGone(ctx context.Context, waiters []db.Waiter) error {
 // is in its binary log it commits when it recovers, acknowledged or not: it loses
 // nothing that somebody received. (A number left out would not help here either:
 // the next transaction gets the smallest one that is free.)
-func (s *session) SkipNumbers(context.Context, cluster.Epoch, cluster.NodeName) (unmarked string, err error) {
+func (s *session) SkipSequenceNumbers(context.Context, cluster.Epoch, cluster.NodeName) (unmarked string, err error) {
 	return "", nil
 }

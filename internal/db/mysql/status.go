@@ -105,20 +105,20 @@ func (s *session) executed(ctx context.Context, replica bool) (gtid.Set, error) 
 
 // held reads what the server holds, to the last complete transaction of its
 // relay log.
-func (s *session) held(ctx context.Context) (db.Held, replication, error) {
+func (s *session) held(ctx context.Context) (db.ReplicaPosition, replication, error) {
 	r, err := replicationStatus(ctx, s.Link)
 	if err != nil {
-		return db.Held{}, r, err
+		return db.ReplicaPosition{}, r, err
 	}
 	received, err := gtid.Parse(r.received)
 	if err != nil {
-		return db.Held{}, r, fmt.Errorf("read what was received: %w", err)
+		return db.ReplicaPosition{}, r, fmt.Errorf("read what was received: %w", err)
 	}
 	// Read after what was received: what is applied meanwhile is in both.
 	executed, err := s.executed(ctx, r.Configured)
 	if err != nil {
-		return db.Held{}, r, err
+		return db.ReplicaPosition{}, r, err
 	}
 	marker, err := sqlbase.Marker(ctx, s.Link)
-	return db.Held{Executed: executed, Received: executed.Union(received), Marker: marker}, r, err
+	return db.ReplicaPosition{Executed: executed, Received: executed.Union(received), Marker: marker}, r, err
 }

@@ -82,7 +82,7 @@ func (s *Server) Accounts(ctx context.Context, p Privileges) ([]db.AccountFindin
 		if slices.Contains(has["*.*"], unbound) {
 			found = append(found, db.AccountFinding{
 				Account: who, Privilege: unbound, Excess: true,
-				Mend: fmt.Sprintf("REVOKE %s ON *.* FROM %s", unbound, who),
+				FixSQL: fmt.Sprintf("REVOKE %s ON *.* FROM %s", unbound, who),
 			})
 		}
 	}
@@ -118,7 +118,7 @@ func lacking(who string, has map[string][]string, needs []Need) (found []db.Acco
 		}
 		if !met {
 			found = append(found, db.AccountFinding{Account: who, Privilege: n.Privilege,
-				Mend: fmt.Sprintf("GRANT %s ON %s TO %s", n.Privilege, n.on(), who)})
+				FixSQL: fmt.Sprintf("GRANT %s ON %s TO %s", n.Privilege, n.on(), who)})
 		}
 	}
 	return found

@@ -45,10 +45,10 @@ func parseActivity(sessions, transactions, status []map[string]string) db.Activi
 		switch {
 		case thread == 0:
 		case row["command"] == "Killed":
-			a.Killed = append(a.Killed, thread)
+			a.KilledThreads = append(a.KilledThreads, thread)
 		case row["command"] != "Query" && row["command"] != "Execute", Number(row["seconds"]) == 0:
 		case commits || removesFiles.MatchString(row["info"]):
-			a.Committing = append(a.Committing, thread)
+			a.CommittingThreads = append(a.CommittingThreads, thread)
 		}
 	}
 	for _, row := range transactions {
@@ -62,6 +62,6 @@ func parseActivity(sessions, transactions, status []map[string]string) db.Activi
 	// MariaDB has the first of each pair, MySQL the second. Both stall writers above two thirds.
 	used, capacity := v["checkpoint_age"]+v["redo_log_logical_size"], v["checkpoint_max_age"]+v["redo_log_capacity_resized"]
 	a.RedoFull = capacity > 0 && 3*used >= 2*capacity
-	a.Flushed, a.FreeWaits = v["buffer_pool_pages_flushed"]+v["pages_written"], v["buffer_pool_wait_free"]
+	a.PagesFlushed, a.FreePageWaits = v["buffer_pool_pages_flushed"]+v["pages_written"], v["buffer_pool_wait_free"]
 	return a
 }

@@ -37,7 +37,7 @@ func (s *Server) BinaryLogs(ctx context.Context) (paths []string, err error) {
 }
 
 // AskRows implements db.Auditing, on a connection of its own.
-func (s *Server) AskRows(ctx context.Context, f func(db.Ask) error) error {
+func (s *Server) WithSnapshot(ctx context.Context, f func(db.QueryFunc) error) error {
 	l, err := s.dialer(s.Agent, false, nil)(ctx)
 	if err != nil {
 		return fmt.Errorf("ask for rows: %w", InOurWords(err))
@@ -61,13 +61,13 @@ func (s *Server) DescribeTable(ctx context.Context, database, table string) (t d
 		}
 		t = db.Table{}
 		for _, row := range got {
-			t.Engine, t.Versioned = row["engine"], row["kind"] == "SYSTEM VERSIONED"
+			t.Engine, t.SystemVersioned = row["engine"], row["kind"] == "SYSTEM VERSIONED"
 			extra := strings.ToUpper(row["extra"])
 			t.Columns = append(t.Columns, db.Column{
 				Name: row["name"], Type: strings.ToLower(row["type"]), Charset: row["charset"],
-				Unsigned:  strings.Contains(strings.ToLower(row["whole"]), "unsigned"),
-				Generated: strings.Contains(extra, "VIRTUAL GENERATED") || strings.Contains(extra, "STORED GENERATED"),
-				Key:       row["part"] == "PRI",
+				Unsigned:     strings.Contains(strings.ToLower(row["whole"]), "unsigned"),
+				Generated:    strings.Contains(extra, "VIRTUAL GENERATED") || strings.Contains(extra, "STORED GENERATED"),
+				InPrimaryKey: row["part"] == "PRI",
 			})
 		}
 		return nil
@@ -82,7 +82,7 @@ func (s *Server) DescribeTable(ctx context.Context, database, table string) (t d
 const LongLog = 4 << 20
 
 // BeginLog implements db.Serving.
-func (s *Session) BeginLog(ctx context.Context) error {
+func (s *Session) RotateLargeBinlog(ctx context.Context) error {
 	return s.EndLog(ctx, func() (int, error) { return LongLog, nil })
 }
 

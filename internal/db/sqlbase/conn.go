@@ -73,7 +73,7 @@ func (s *Server) dialer(account db.Account, several bool, settings map[string]st
 		defer func() { err = refusedTo(account.User, err) }()
 		account := s.current(account)
 		l, err = connect(ctx, account, several, all, "unix", s.Socket, nil)
-		if err != nil && s.ExtraPort != 0 && Verdict(err) == db.TooManyConnections {
+		if err != nil && s.ExtraPort != 0 && Verdict(err) == db.VerdictTooManyConnections {
 			extra := net.JoinHostPort("127.0.0.1", fmt.Sprint(s.ExtraPort))
 			if l, extraErr := connect(ctx, account, several, all, "tcp", extra, s.TLS); extraErr == nil {
 				return l, nil
@@ -211,7 +211,7 @@ func (h *Shared) Use(ctx context.Context, f func(*Link) error) error {
 			return err
 		}
 		err = refusedTo(l.user, f(l))
-		if Verdict(err) == db.Denied {
+		if Verdict(err) == db.VerdictDenied {
 			h.drop() // what an account may do is looked up when it logs in
 			return err
 		}

@@ -33,7 +33,7 @@ func SelectData(accounts ...string) []string {
 }
 
 // Empty implements db.Looker.
-func (s *Server) Empty(ctx context.Context, accounts ...string) (empty bool, err error) {
+func (s *Server) IsEmpty(ctx context.Context, accounts ...string) (empty bool, err error) {
 	err = s.Look.Use(ctx, func(l *Link) error {
 		for _, q := range SelectData(slices.Concat(accounts, []string{s.Agent.User, s.Writer.User})...) {
 			found, err := l.Query(ctx, q)

@@ -69,31 +69,31 @@ func Breaks(err error) bool {
 // Verdict says in Baton's words what an error means.
 func Verdict(err error) db.Verdict {
 	if _, refused := flavor.RemedyForRefusal(Code(err)); refused || noWayIn(err) {
-		return db.Denied
+		return db.VerdictDenied
 	}
 	switch Code(err) {
 	case ErTooManyConns:
-		return db.TooManyConnections
+		return db.VerdictTooManyConnections
 	case ErLockWaitTimeout:
-		return db.LockWait
+		return db.VerdictLockWait
 	case ErReadOnly, ErReadOnlyMode, ErReadOnlyTx:
-		return db.ReadOnly
+		return db.VerdictReadOnly
 	case ErNoSuchTable, ErUnknownDatabase:
-		return db.NoSchema
+		return db.VerdictNoSchema
 	case ErDiskFull, ErTableFull:
-		return db.DiskFull
+		return db.VerdictDiskFull
 	case ErConnectionKilled, ErSessionWasKilled, ErQueryInterrupted:
-		return db.Killed
+		return db.VerdictKilled
 	case ErServerShutdown, ErIdleTooLong:
-		return db.Lost
+		return db.VerdictConnectionLost
 	case 0:
 		if errors.Is(err, db.ErrReadOnly) {
-			return db.ReadOnly
+			return db.VerdictReadOnly
 		}
 		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-			return db.NoAnswer
+			return db.VerdictTimeout
 		}
-		return db.Lost
+		return db.VerdictConnectionLost
 	}
 
 	// As the C library and the servers word ENOSPC, EROFS and EIO, whichever
@@ -105,14 +105,14 @@ func Verdict(err error) db.Verdict {
 	}
 	switch {
 	case has("No space left", "Errcode: 28 ", "OS errno 28 ", "Got error 28 "):
-		return db.DiskFull
+		return db.VerdictDiskFull
 	case has("Read-only file system", "Errcode: 30 ", "OS errno 30 ", "Errcode: 5 ", "OS errno 5 ", "Input/output error"):
-		return db.DiskReadOnly
+		return db.VerdictDiskReadOnly
 	case misfit(err):
-		return db.Misfit
+		return db.VerdictBadStatement
 	}
 
-	return db.Failed
+	return db.VerdictFailed
 }
 
 // misfit reports an error that the standard (SQLSTATE) ascribes to the statement: its
@@ -135,20 +135,20 @@ func noWayIn(err error) bool {
 
 // refusedTo says whose account was turned away, if that is what err says.
 func refusedTo(user string, err error) error {
-	var known *db.RefusedError
-	if Verdict(err) != db.Denied || errors.As(err, &known) {
+	var known *db.AccountRefusedError
+	if Verdict(err) != db.VerdictDenied || errors.As(err, &known) {
 		return err
 	}
 	mend, _ := flavor.RemedyForRefusal(Code(err))
-	return &db.RefusedError{User: user, Why: err, Mend: mend}
+	return &db.AccountRefusedError{User: user, Err: err, Hint: mend}
 }
 
 // InOurWords wraps the errors that callers of package db act on.
 func InOurWords(err error) error {
 	switch Verdict(err) {
-	case db.LockWait:
+	case db.VerdictLockWait:
 		return fmt.Errorf("%w: %w", db.ErrLockWait, err)
-	case db.ReadOnly:
+	case db.VerdictReadOnly:
 		return fmt.Errorf("%w: %w", db.ErrReadOnly, err)
 	}
 	return err

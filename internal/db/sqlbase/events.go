@@ -46,7 +46,7 @@ func listEvents(ctx context.Context, l *Link) ([]event, error) {
 // recorded returns which events the primary said to be enabled or not.
 func recorded(ctx context.Context, l *Link) (map[string]bool, error) {
 	got, err := l.Query(ctx, "SELECT schema_name, event_name, enabled FROM baton.events")
-	if err != nil && Verdict(err) != db.NoSchema {
+	if err != nil && Verdict(err) != db.VerdictNoSchema {
 		return nil, fmt.Errorf("read which scheduled events were enabled: %w", err)
 	}
 	was := map[string]bool{}

@@ -39,8 +39,8 @@ func (p Privileges) Grantees(a db.Accounts) (all []Grantee) {
 	if a.Writer.User == "" {
 		a.Writer = a.Probe
 	}
-	if len(a.From) == 0 {
-		a.From = []string{"%"}
+	if len(a.ClientHosts) == 0 {
+		a.ClientHosts = []string{"%"}
 	}
 
 	// The loopback address is for the extra port, which has no unix socket.
@@ -50,7 +50,7 @@ func (p Privileges) Grantees(a db.Accounts) (all []Grantee) {
 		}
 		add(a.Writer, host, writerNeeds()...)
 	}
-	for _, host := range a.From {
+	for _, host := range a.ClientHosts {
 		add(a.Probe, host)
 		add(a.Replication, host, append([]Need{{Privilege: "REPLICATION SLAVE"}}, p.Replica...)...)
 	}

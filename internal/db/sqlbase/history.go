@@ -10,13 +10,13 @@ import (
 )
 
 // ParseHistory builds a db.History from the values of the server's variables.
-func ParseHistory(logged, base, index string, id db.Identity, channels int) (db.History, error) {
-	h := db.History{HasChannel: channels > 0, DataDir: id.DataDir, Index: index}
+func ParseHistory(logged, base, index string, id db.Identity, channels int) (db.GTIDHistory, error) {
+	h := db.GTIDHistory{HasChannel: channels > 0, DataDir: id.DataDir, Index: index}
 	var errLogged, errBase error
 	h.Logged, errLogged = gtid.Parse(logged)
 	h.Base, errBase = gtid.Parse(base)
 	if err := errors.Join(errLogged, errBase); err != nil {
-		return db.History{}, fmt.Errorf("read the GTID state: %w", err)
+		return db.GTIDHistory{}, fmt.Errorf("read the GTID state: %w", err)
 	}
 	return h, nil
 }

@@ -25,7 +25,7 @@ func (s *Server) Identify(ctx context.Context) (db.Identity, error) {
 	if err != nil {
 		return db.Identity{}, fmt.Errorf("identify the server at %s: %w", s.Socket, err)
 	}
-	id.Restart = restart(ctx, id.PID, persisted, s.dialect.ReadOnlyOption)
+	id.RestartOptions = restart(ctx, id.PID, persisted, s.dialect.ReadOnlyOption)
 	return id, nil
 }
 
@@ -40,7 +40,7 @@ func (s *Server) identify(ctx context.Context, l *Link) (db.Identity, error) {
 	if l.PID > 1 { // otherwise systemd listened on the socket for the server
 		id.PID = l.PID
 	}
-	id.Start = startIdentity(id.PID)
+	id.Incarnation = startIdentity(id.PID)
 	return id, nil
 }
 
@@ -75,7 +75,7 @@ func Variables(rows []map[string]string) map[string]string {
 func (s *Server) IdentityOf(ctx context.Context, l *Link) (db.Identity, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.identity.Start != "" && s.link == l {
+	if s.identity.Incarnation != "" && s.link == l {
 		return s.identity, nil
 	}
 	id, err := s.identify(ctx, l)

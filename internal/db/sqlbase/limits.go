@@ -10,7 +10,7 @@ import (
 
 // Limits implements db.Looker. It asks over the connection of the read probe. What a
 // flavor does not have stays unknown.
-func (s *Server) Limits(ctx context.Context) (convergence.ServerLimits, error) {
+func (s *Server) ConnectionSettings(ctx context.Context) (convergence.ServerLimits, error) {
 	var limits convergence.ServerLimits
 	err := s.Read.Use(ctx, func(l *Link) error {
 		variables, err := l.Query(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN

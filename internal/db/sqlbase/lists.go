@@ -39,7 +39,7 @@ func (s *Session) OpenTransactions(ctx context.Context) (open []db.Transaction, 
 }
 
 // Statements implements db.Serving.
-func (s *Session) Statements(ctx context.Context) (running []db.Statement, err error) {
+func (s *Session) RunningStatements(ctx context.Context) (running []db.Statement, err error) {
 	err = s.Step(ctx, "list the statements under way", func() error {
 		// Who has not logged in yet connects. One whose statement has been ended is shown as
 		// killed until he says something, but without a statement.
@@ -62,7 +62,7 @@ func (s *Session) Statements(ctx context.Context) (running []db.Statement, err e
 }
 
 // Connecting implements db.Serving.
-func (s *Session) Connecting(ctx context.Context) (n int, err error) {
+func (s *Session) CountPendingLogins(ctx context.Context) (n int, err error) {
 	err = s.Step(ctx, "count who is about to log in", func() error {
 		got, err := s.Link.Query(ctx, "SELECT id AS id FROM information_schema.processlist WHERE command = 'Connect' AND user NOT IN ("+systemUsers+")")
 		n = len(got)
@@ -72,7 +72,7 @@ func (s *Session) Connecting(ctx context.Context) (n int, err error) {
 }
 
 // Interrupt implements db.Serving.
-func (s *Session) Interrupt(ctx context.Context, thread uint64) error {
+func (s *Session) KillQuery(ctx context.Context, thread uint64) error {
 	return s.Step(ctx, "end a statement", func() error {
 		err := s.Link.Exec(ctx, fmt.Sprintf("KILL QUERY %d", thread))
 		if Code(err) == ErUnknownThread {
@@ -83,12 +83,12 @@ func (s *Session) Interrupt(ctx context.Context, thread uint64) error {
 }
 
 // EndRemote implements db.Serving.
-func (s *Session) EndRemote(ctx context.Context) (ended int, err error) {
+func (s *Session) KillRemoteSessions(ctx context.Context) (ended int, err error) {
 	return s.endSessions(ctx, "end the sessions of other hosts", func(c listed) bool { return c.Host != "localhost" })
 }
 
 // EndClients implements db.Serving.
-func (s *Session) EndClients(ctx context.Context) (ended int, err error) {
+func (s *Session) KillClientSessions(ctx context.Context) (ended int, err error) {
 	return s.endSessions(ctx, "end the client sessions", func(listed) bool { return true })
 }
 
@@ -111,7 +111,7 @@ func (s *Session) endSessions(ctx context.Context, what string, match func(liste
 }
 
 // Waiters implements db.Serving.
-func (s *Session) Waiters(ctx context.Context) (waiters []db.Waiter, err error) {
+func (s *Session) ListAckWaiters(ctx context.Context) (waiters []db.AckWaiter, err error) {
 	err = s.Step(ctx, "list commits that wait", func() error {
 		waiters, err = ListWaiters(ctx, s.Link, AckWait)
 		return err
@@ -120,8 +120,8 @@ func (s *Session) Waiters(ctx context.Context) (waiters []db.Waiter, err error) 
 }
 
 // ListWaiters lists the clients' sessions in a state that is like one of these.
-func ListWaiters(ctx context.Context, l *Link, states ...string) ([]db.Waiter, error) {
-	var waiters []db.Waiter
+func ListWaiters(ctx context.Context, l *Link, states ...string) ([]db.AckWaiter, error) {
+	var waiters []db.AckWaiter
 	for _, state := range states {
 		got, err := l.Query(ctx, `SELECT id AS id, user AS user, host AS host, info AS info FROM information_schema.processlist
 			WHERE state LIKE ? AND user <> 'system user' ORDER BY id`, state)
@@ -129,7 +129,7 @@ func ListWaiters(ctx context.Context, l *Link, states ...string) ([]db.Waiter, e
 			return nil, err
 		}
 		for _, row := range got {
-			waiters = append(waiters, db.Waiter{Thread: Number(row["id"]), User: row["user"],
+			waiters = append(waiters, db.AckWaiter{Thread: Number(row["id"]), User: row["user"],
 				Host: row["host"], Query: row["info"]})
 		}
 	}
@@ -138,7 +138,7 @@ func ListWaiters(ctx context.Context, l *Link, states ...string) ([]db.Waiter, e
 
 // ReplicasHere lists who replicates from this server: its own list of streams,
 // and what the dialect's statement says of those that registered.
-func (s *Server) ReplicasHere(ctx context.Context) (db.Replicas, error) {
+func (s *Server) ListReplicas(ctx context.Context) (db.Replicas, error) {
 	var found db.Replicas
 	err := s.Look.Use(ctx, func(l *Link) error {
 		streams, err := l.Query(ctx, `SELECT id AS id, user AS user, host AS host, state AS state FROM information_schema.processlist
@@ -147,13 +147,13 @@ func (s *Server) ReplicasHere(ctx context.Context) (db.Replicas, error) {
 			return err
 		}
 		for _, row := range streams {
-			found.Streams = append(found.Streams, db.Stream{Thread: Number(row["id"]), User: row["user"],
+			found.Streams = append(found.Streams, db.BinlogStream{Thread: Number(row["id"]), User: row["user"],
 				Peer: row["host"], State: row["state"]})
 		}
 		registered, err := l.Query(ctx, s.dialect.Registered)
 		for _, row := range registered {
-			found.Registered = append(found.Registered,
-				db.Registered{ID: uint32(Number(row["Server_id"] + row["Server_Id"])), Host: row["Host"],
+			found.RegisteredReplicas = append(found.RegisteredReplicas,
+				db.RegisteredReplica{ID: uint32(Number(row["Server_id"] + row["Server_Id"])), Host: row["Host"],
 					Port: int(Number(row["Port"]))})
 		}
 		return err
@@ -183,7 +183,7 @@ func Batch(ctx context.Context, l *Link, statements string, atLeast int) (result
 
 	if err := r.Err(); err != nil {
 		switch v := Verdict(err); {
-		case v == db.NoSchema, v == db.Denied && len(results) >= atLeast:
+		case v == db.VerdictNoSchema, v == db.VerdictDenied && len(results) >= atLeast:
 		default:
 			return nil, err
 		}

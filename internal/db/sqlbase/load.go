@@ -28,7 +28,7 @@ func (s *Server) Load(ctx context.Context) (db.Load, error) {
 				load.Connections = int(n)
 			default:
 				// A refusal is no aborted connect; what is counted twice is none.
-				load.Failed += n
+				load.FailedConnections += n
 			}
 		}
 
@@ -40,7 +40,7 @@ func (s *Server) Load(ctx context.Context) (db.Load, error) {
 			return err
 		}
 		for _, row := range waits {
-			load.Locked, load.LongestLocked = int(Number(row["locked"])), int(Number(row["longest"]))
+			load.LockWaiters, load.LongestLockWaitSeconds = int(Number(row["locked"])), int(Number(row["longest"]))
 		}
 		return nil
 	})

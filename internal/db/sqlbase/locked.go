@@ -31,7 +31,7 @@ func (s *Session) Locked(ctx context.Context, limit time.Duration, statement fun
 	err := statement()
 	if Code(err) == ErStatementTimedOut || Code(err) == ErQueryInterrupted && time.Since(began) >= limit {
 		err = fmt.Errorf("%w: %w", db.ErrLockWait, err)
-	} else if Verdict(err) != db.LockWait {
+	} else if Verdict(err) != db.VerdictLockWait {
 		return err
 	}
 	select {
@@ -87,14 +87,14 @@ func (s *Server) whoLocks(ctx context.Context) string {
 	}
 	defer l.Close()
 	o, err := s.obstacles(ctx, l, true)
-	if err != nil || o.Waits == "" {
+	if err != nil || o.WaitingFor == "" {
 		return ""
 	}
 
 	slices.SortFunc(o.Clients, func(a, b db.Client) int {
-		return cmp.Or(cmp.Compare(b.For, a.For), cmp.Compare(a.Thread, b.Thread))
+		return cmp.Or(cmp.Compare(b.Age, a.Age), cmp.Compare(a.Thread, b.Thread))
 	})
-	text := "it is " + strings.ToLower(o.Waits)
+	text := "it is " + strings.ToLower(o.WaitingFor)
 	if tables := tablesInUse(ctx, l); len(tables) > 0 {
 		text += "; in use: " + first(tables)
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // Logins implements db.Looker.
-func (s *Server) Logins(ctx context.Context) ([]convergence.Login, error) {
+func (s *Server) CountLogins(ctx context.Context) ([]convergence.Login, error) {
 	var all []listed
 	err := s.Read.Use(ctx, func(l *Link) (err error) {
 		all, err = s.sessions(ctx, l)

@@ -29,7 +29,7 @@ type StartOptions struct {
 }
 
 // Restart returns how the server comes up. readOnly names its option for that.
-func (o StartOptions) Restart(readOnly string) db.Restart {
+func (o StartOptions) Restart(readOnly string) db.RestartOptions {
 	return effective(o.Args, strings.ReplaceAll(readOnly, "_", "-"))
 }
 

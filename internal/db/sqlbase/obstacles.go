@@ -30,32 +30,32 @@ func (c listed) mayEnd() bool {
 // Obstacles implements db.Server. The server says who waits for a lock, and only of
 // locks on rows who holds it. Of the others it is found out by who could: they are few
 // where the lock is on the whole server. all takes everybody.
-func (s *Server) Obstacles(ctx context.Context, all bool) (db.Obstacles, error) {
+func (s *Server) ListBlockers(ctx context.Context, all bool) (db.Blockers, error) {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
-		return db.Obstacles{}, err
+		return db.Blockers{}, err
 	}
 	defer l.Close()
 	return s.obstacles(ctx, l, all)
 }
 
-func (s *Server) obstacles(ctx context.Context, l *Link, all bool) (db.Obstacles, error) {
+func (s *Server) obstacles(ctx context.Context, l *Link, all bool) (db.Blockers, error) {
 	sessions, err := s.sessions(ctx, l)
 	if err != nil {
-		return db.Obstacles{}, fmt.Errorf("list the sessions: %w", InOurWords(err))
+		return db.Blockers{}, fmt.Errorf("list the sessions: %w", InOurWords(err))
 	}
 	waits := func(thread uint64) bool {
 		return slices.ContainsFunc(sessions, func(c listed) bool { return c.Thread == thread && c.system })
 	}
-	var o db.Obstacles
+	var o db.Blockers
 	rows, err := l.Query(ctx, s.dialect.RowLocks)
 	if err != nil {
-		return db.Obstacles{}, fmt.Errorf("list who holds locks on rows: %w", InOurWords(err))
+		return db.Blockers{}, fmt.Errorf("list who holds locks on rows: %w", InOurWords(err))
 	}
 	for _, row := range rows {
 		holder := slices.IndexFunc(sessions, func(c listed) bool { return c.Thread == Number(row["holds"]) && c.mayEnd() })
 		if holder >= 0 && waits(Number(row["waits"])) {
-			o.Waits = "a lock on rows"
+			o.WaitingFor = "a lock on rows"
 			o.Clients = append(o.Clients, sessions[holder].Client)
 		}
 	}
@@ -64,11 +64,11 @@ func (s *Server) obstacles(ctx context.Context, l *Link, all bool) (db.Obstacles
 	if len(o.Clients) > 0 || blocked < 0 {
 		return o, nil
 	}
-	o.Waits = sessions[blocked].state
+	o.WaitingFor = sessions[blocked].state
 	could := func(listed) bool { return true }
 	switch {
 	case all:
-	case strings.Contains(o.Waits, "table"):
+	case strings.Contains(o.WaitingFor, "table"):
 		could, err = inTransaction(ctx, l)
 	default:
 		could, err = mayLockAll(ctx, l)
@@ -96,7 +96,7 @@ func (s *Server) sessions(ctx context.Context, l *Link) ([]listed, error) {
 	for _, row := range got {
 		c := listed{command: row["command"], state: row["state"],
 			Client: db.Client{Thread: Number(row["id"]), User: row["user"], Host: row["host"],
-				For: time.Duration(Number(row["time"])) * time.Second, Query: row["info"]}}
+				Age: time.Duration(Number(row["time"])) * time.Second, Query: row["info"]}}
 		c.system = slices.Contains(strings.Split(systemUsers, ", "), Quote(c.User)) ||
 			c.User == s.Agent.User || c.User == s.Writer.User ||
 			strings.HasPrefix(c.command, "Binlog Dump") || c.command == "Daemon"
@@ -123,7 +123,7 @@ func mayLockAll(ctx context.Context, l *Link) (func(listed) bool, error) {
 }
 
 // End implements db.Server.
-func (s *Server) End(ctx context.Context, thread uint64) error {
+func (s *Server) KillSession(ctx context.Context, thread uint64) error {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
 		return err

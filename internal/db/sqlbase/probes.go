@@ -14,19 +14,19 @@ import (
 )
 
 // answer says what came of a probe that began then.
-func answer(began time.Time, err error) db.Answer {
-	a := db.Answer{Verdict: db.Done, Took: time.Since(began)}
+func answer(began time.Time, err error) db.ProbeResult {
+	a := db.ProbeResult{Verdict: db.VerdictOK, Duration: time.Since(began)}
 	if err != nil {
 		a.Verdict, a.Detail = Verdict(err), err.Error()
 	}
-	if a.Verdict == db.Denied || a.Verdict == db.Misfit {
-		a.Refused = a.Detail
+	if a.Verdict == db.VerdictDenied || a.Verdict == db.VerdictBadStatement {
+		a.RefusalReason = a.Detail
 	}
 	return a
 }
 
 // ReadProbe implements db.Prober.
-func (s *Server) ReadProbe(ctx context.Context) db.Answer {
+func (s *Server) ReadProbe(ctx context.Context) db.ProbeResult {
 	began := time.Now()
 	return answer(began, s.Read.Use(ctx, func(l *Link) error {
 		_, err := l.Value(ctx, "SELECT 1")
@@ -60,23 +60,23 @@ type pendingWrite struct {
 }
 
 // answer is what came of the write, as one that began then.
-func (p *pendingWrite) answer(began time.Time, err error) db.Answer {
+func (p *pendingWrite) answer(began time.Time, err error) db.ProbeResult {
 	a := answer(began, err)
 	if p.ended() && p.refused != nil {
-		a.Refused = p.refused.Error()
+		a.RefusalReason = p.refused.Error()
 	}
 	return a
 }
 
 // WriteProbe implements db.Prober.
-func (s *Server) WriteProbe(ctx context.Context) db.Answer {
+func (s *Server) WriteProbe(ctx context.Context) db.ProbeResult {
 	return s.probeWriting(ctx, &s.write, func(ctx context.Context, l *Link) error {
 		// Each connection has a row of its own, so that a write that hangs, of an
 		// earlier agent too, is not taken for a lock that somebody else holds;
 		// should two have the same one, the next is tried.
 		row := l.ID % probeRows
 		err := writeRow(ctx, l, row)
-		if Verdict(err) == db.LockWait {
+		if Verdict(err) == db.VerdictLockWait {
 			err = writeRow(ctx, l, (row+1)%probeRows)
 		}
 		return err
@@ -84,14 +84,14 @@ func (s *Server) WriteProbe(ctx context.Context) db.Answer {
 }
 
 // BusinessProbe implements db.Prober.
-func (s *Server) BusinessProbe(ctx context.Context, statement string) db.Answer {
+func (s *Server) BusinessProbe(ctx context.Context, statement string) db.ProbeResult {
 	return s.probeWriting(ctx, &s.business, func(ctx context.Context, l *Link) error {
 		return redactUser(l.Exec(ctx, statement))
 	})
 }
 
 // probeWriting has the server write, and says how far it came in the time.
-func (s *Server) probeWriting(ctx context.Context, w *writeProbe, write func(context.Context, *Link) error) db.Answer {
+func (s *Server) probeWriting(ctx context.Context, w *writeProbe, write func(context.Context, *Link) error) db.ProbeResult {
 	began := time.Now()
 	// A part of the time is kept for asking where a write is stuck.
 	writing := ctx
@@ -150,7 +150,7 @@ func (w *writeProbe) run(ctx context.Context, p *pendingWrite, write func(contex
 		})
 	}
 	p.err = by(w.held, write)
-	if Verdict(p.err) == db.Denied && w.standIn != nil {
+	if Verdict(p.err) == db.VerdictDenied && w.standIn != nil {
 		p.refused = p.err
 		p.err = by(w.standIn, w.standInWrite)
 	}
@@ -240,7 +240,7 @@ func (p *pendingWrite) ended() bool {
 
 // whyStuck tells a commit that waits for an acknowledgement from a server that
 // does not write.
-func (s *Server) whyStuck(ctx context.Context, began time.Time, w *writeProbe, p *pendingWrite) db.Answer {
+func (s *Server) whyStuck(ctx context.Context, began time.Time, w *writeProbe, p *pendingWrite) db.ProbeResult {
 	thread := w.threadOf(p)
 	if thread == 0 {
 		// It does not even connect: give it up, so that the next one begins anew.
@@ -266,12 +266,12 @@ func (s *Server) whyStuck(ctx context.Context, began time.Time, w *writeProbe, p
 	})
 
 	switch {
-	case Verdict(err) == db.Denied:
+	case Verdict(err) == db.VerdictDenied:
 		return answer(began, fmt.Errorf("a write is under way, and where it is stuck could not be asked: %w", err))
 	case err != nil:
 		a := answer(began, err)
 		const silent = "the server answers neither a write nor the question where it is stuck"
-		if a.Verdict = db.NoAnswer; errors.Is(err, context.DeadlineExceeded) {
+		if a.Verdict = db.VerdictTimeout; errors.Is(err, context.DeadlineExceeded) {
 			a.Detail = silent
 		} else {
 			a.Detail = silent + ": " + a.Detail
@@ -284,11 +284,11 @@ func (s *Server) whyStuck(ctx context.Context, began time.Time, w *writeProbe, p
 	case waiters > 0:
 		// Commits go through the binary log one after the other, so that one
 		// that waits for its acknowledgement holds up all behind it.
-		return db.Answer{Verdict: db.AckWait, Took: time.Since(began), Detail: state}
+		return db.ProbeResult{Verdict: db.VerdictAckWait, Duration: time.Since(began), Detail: state}
 	}
 
 	if slices.Contains(s.dialect.LockWaits, state) {
-		return db.Answer{Verdict: db.LockWait, Took: time.Since(began), Detail: state}
+		return db.ProbeResult{Verdict: db.VerdictLockWait, Duration: time.Since(began), Detail: state}
 	}
-	return db.Answer{Verdict: db.NoAnswer, Took: time.Since(began), Detail: "the write is stuck: " + cmp.Or(state, "its state is unknown")}
+	return db.ProbeResult{Verdict: db.VerdictTimeout, Duration: time.Since(began), Detail: "the write is stuck: " + cmp.Or(state, "its state is unknown")}
 }

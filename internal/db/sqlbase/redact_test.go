@@ -16,9 +16,9 @@ func TestRedactedErrors_KeepCodeAndVerdict(t *testing.T) {
 		err     *mysql.MySQLError
 		verdict db.Verdict
 	}{
-		{redactOwn, &mysql.MySQLError{Number: 1062, SQLState: [5]byte([]byte("23000")), Message: "Duplicate entry 'private'"}, db.Misfit},
-		{redactOwn, &mysql.MySQLError{Number: 1470, Message: "String 'private' is too long for MASTER_PASSWORD"}, db.Failed},
-		{redactUser, &mysql.MySQLError{Number: 1105, Message: "private: No space left on device"}, db.DiskFull},
+		{redactOwn, &mysql.MySQLError{Number: 1062, SQLState: [5]byte([]byte("23000")), Message: "Duplicate entry 'private'"}, db.VerdictBadStatement},
+		{redactOwn, &mysql.MySQLError{Number: 1470, Message: "String 'private' is too long for MASTER_PASSWORD"}, db.VerdictFailed},
+		{redactUser, &mysql.MySQLError{Number: 1105, Message: "private: No space left on device"}, db.VerdictDiskFull},
 	} {
 		err := tt.redact(tt.err)
 		if strings.Contains(err.Error(), "private") || Code(err) != tt.err.Number || Verdict(err) != tt.verdict {

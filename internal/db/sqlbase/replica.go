@@ -83,7 +83,7 @@ func (r Replica) Stopped() error {
 // meanwhile. What it returns was read before what is applied: if the receiver was at
 // rest then, nothing came in since.
 func AllApplied[R interface{ ReceiverStopped() bool }](ctx context.Context, step string,
-	held func(context.Context) (db.Held, R, error), stop func(context.Context) error) (R, error) {
+	held func(context.Context) (db.ReplicaPosition, R, error), stop func(context.Context) error) (R, error) {
 	r, err := nothingWaits(ctx, step, held)
 	if err != nil || r.ReceiverStopped() {
 		return r, err
@@ -97,10 +97,10 @@ func AllApplied[R interface{ ReceiverStopped() bool }](ctx context.Context, step
 // SentAgain reports that a step was refused for nothing but what its source sends again.
 func SentAgain(err error, source db.Source) bool {
 	var unapplied *db.UnappliedError
-	return errors.As(err, &unapplied) && source.Has.Contains(unapplied.Missing)
+	return errors.As(err, &unapplied) && source.KnownGTIDs.Contains(unapplied.Missing)
 }
 
-func nothingWaits[R any](ctx context.Context, step string, held func(context.Context) (db.Held, R, error)) (R, error) {
+func nothingWaits[R any](ctx context.Context, step string, held func(context.Context) (db.ReplicaPosition, R, error)) (R, error) {
 	h, r, err := held(ctx)
 	if err != nil {
 		return r, err

@@ -17,13 +17,13 @@ import (
 // what the option files say (--print-defaults, which does nothing else), and
 // adding its command line. The server's variables would not do: they say what
 // was set since, and whoever sets them hides where they came from.
-func restart(ctx context.Context, pid int, persisted []string, readOnly string) db.Restart {
+func restart(ctx context.Context, pid int, persisted []string, readOnly string) db.RestartOptions {
 	if pid == 0 {
-		return db.Restart{Why: "the server's process is not known"}
+		return db.RestartOptions{Detail: "the server's process is not known"}
 	}
 	cmdline, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	if err != nil {
-		return db.Restart{Why: fmt.Sprintf("read the server's command line: %v", err)}
+		return db.RestartOptions{Detail: fmt.Sprintf("read the server's command line: %v", err)}
 	}
 	args := strings.Split(strings.TrimRight(string(cmdline), "\x00"), "\x00")
 	launcher, args := splitLoader(args)
@@ -34,11 +34,11 @@ func restart(ctx context.Context, pid int, persisted []string, readOnly string) 
 	asked := exec.CommandContext(ctx, program, slices.Concat(launcher, files, []string{"--print-defaults"})...)
 	out, err := asked.Output()
 	if err != nil {
-		return db.Restart{Why: fmt.Sprintf("ask %s --print-defaults: %v", args[0], err)}
+		return db.RestartOptions{Detail: fmt.Sprintf("ask %s --print-defaults: %v", args[0], err)}
 	}
 	r := effective(slices.Concat(printedDefaults(out), given, persisted), readOnly)
 	r.Known = true
-	r.Why = strings.Join(append(append([]string{args[0]}, files...), "--print-defaults"), " ")
+	r.Detail = strings.Join(append(append([]string{args[0]}, files...), "--print-defaults"), " ")
 	return r
 }
 
@@ -85,8 +85,8 @@ func printedDefaults(out []byte) []string {
 // effective applies options one after the other, the last one winning, spelt in
 // any of the ways that the server accepts. readOnly is the option by which it
 // takes no writes, of administrators either if there is such a thing.
-func effective(args []string, readOnly string) db.Restart {
-	var r db.Restart
+func effective(args []string, readOnly string) db.RestartOptions {
+	var r db.RestartOptions
 	for _, a := range args {
 		option, value, hasValue := strings.Cut(a, "=")
 		on := !hasValue || IsOn(value) || strings.EqualFold(value, "TRUE")
@@ -98,9 +98,9 @@ func effective(args []string, readOnly string) db.Restart {
 		case "skip-" + readOnly, "disable-" + readOnly:
 			r.ReadOnly = false
 		case "skip-slave-start", "skip-replica-start":
-			r.HoldReplication = on
+			r.SkipReplicaStart = on
 		case "replicate-same-server-id":
-			r.OwnAgain = on
+			r.ReplicateSameServerID = on
 		case "init-rpl-role":
 			r.InitRole = strings.ToUpper(value)
 		}

@@ -107,12 +107,12 @@ func (s *Server) WriteMarker(ctx context.Context, epoch cluster.Epoch, node clus
 	err := s.writeMarker(ctx, s.DialWriter, func(l *Link) error {
 		return refusedTo(l.user, l.Exec(ctx, InsertMarker, uint64(epoch), string(node)))
 	})
-	if Verdict(err) == db.Denied {
+	if Verdict(err) == db.VerdictDenied {
 		// A term is not to wait for a person who mends an account.
 		standIn := s.writeMarker(ctx, s.DialAgent, func(l *Link) error {
 			return execWritable(ctx, l, insertMarkerWhileWritable, uint64(epoch), string(node))
 		})
-		if Verdict(standIn) != db.Denied {
+		if Verdict(standIn) != db.VerdictDenied {
 			err = standIn
 		}
 	}
@@ -145,7 +145,7 @@ const (
 // Marker reads the newest marker in the data.
 func Marker(ctx context.Context, l *Link) (cluster.Epoch, error) {
 	v, err := l.Value(ctx, SelectMarker)
-	if err != nil && Verdict(err) != db.NoSchema {
+	if err != nil && Verdict(err) != db.VerdictNoSchema {
 		return 0, fmt.Errorf("read the newest marker: %w", err)
 	}
 	return cluster.Epoch(Number(v)), nil

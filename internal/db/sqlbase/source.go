@@ -9,7 +9,7 @@ import (
 
 // Silence is after how many seconds without a word a receiver connects again.
 func Silence(source db.Source) int {
-	return int(max(2, math.Ceil(orDefault(source.Silence, 4*time.Second).Seconds())))
+	return int(max(2, math.Ceil(orDefault(source.NetTimeout, 4*time.Second).Seconds())))
 }
 
 // Heartbeat is the period, in seconds, in which an idle source says that it

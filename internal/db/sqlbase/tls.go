@@ -73,7 +73,7 @@ func (s *Server) TLSFiles(ctx context.Context) (files cluster.ChannelTLS, err er
 }
 
 // TrySource implements db.Connectivity.
-func (s *Server) TrySource(ctx context.Context, source db.Source) error {
+func (s *Server) CheckSourceLogin(ctx context.Context, source db.Source) error {
 	address, err := netip.ParseAddr(source.Host)
 	if err != nil {
 		return fmt.Errorf("log in to %s: %w", source.Node, err)
@@ -97,7 +97,7 @@ func (s *Server) TrySource(ctx context.Context, source db.Source) error {
 		return fmt.Errorf("read the privileges of %s on %s: %w", source.Account.User, source.Node, err)
 	}
 	if missing := lacking(who, has, []Need{{Privilege: "REPLICATION SLAVE", Or: []string{"REPLICATION REPLICA"}}}); missing != nil {
-		return &db.RefusedError{User: source.Account.User, Why: Refusal("it may not replicate"), Mend: missing[0].Mend}
+		return &db.AccountRefusedError{User: source.Account.User, Err: Refusal("it may not replicate"), Hint: missing[0].FixSQL}
 	}
 	return nil
 }

@@ -13,22 +13,22 @@ import (
 func TestHowAServerComesUpAgainIsReadFromItsOptions(t *testing.T) {
 	for name, tt := range map[string]struct {
 		args []string
-		want db.Restart
+		want db.RestartOptions
 	}{
-		"nothing said: writable, and replication starts": {nil, db.Restart{}},
+		"nothing said: writable, and replication starts": {nil, db.RestartOptions{}},
 		"spelt with underscores": {[]string{"--read_only", "--skip_slave_start"},
-			db.Restart{ReadOnly: true, HoldReplication: true}},
+			db.RestartOptions{ReadOnly: true, SkipReplicaStart: true}},
 		"with values": {[]string{"--read-only=ON", "--skip-slave-start=1"},
-			db.Restart{ReadOnly: true, HoldReplication: true}},
-		"the last one wins":               {[]string{"--read-only=1", "--read-only=OFF"}, db.Restart{}},
-		"switched off by a prefix":        {[]string{"--read-only", "--skip-read-only"}, db.Restart{}},
-		"tolerated where it is not known": {[]string{"--loose-read-only"}, db.Restart{ReadOnly: true}},
+			db.RestartOptions{ReadOnly: true, SkipReplicaStart: true}},
+		"the last one wins":               {[]string{"--read-only=1", "--read-only=OFF"}, db.RestartOptions{}},
+		"switched off by a prefix":        {[]string{"--read-only", "--skip-read-only"}, db.RestartOptions{}},
+		"tolerated where it is not known": {[]string{"--loose-read-only"}, db.RestartOptions{ReadOnly: true}},
 		"in the newer words": {[]string{"--skip-replica-start"},
-			db.Restart{HoldReplication: true}},
+			db.RestartOptions{SkipReplicaStart: true}},
 		"MariaDB 12 binds administrators, too": {
-			[]string{"--read-only=NO_LOCK_NO_ADMIN"}, db.Restart{ReadOnly: true}},
-		"the role for crash recovery": {[]string{"--init-rpl-role=slave"}, db.Restart{InitRole: "SLAVE"}},
-		"other options do not matter": {[]string{"--read-only-not=1", "--port=3306"}, db.Restart{}},
+			[]string{"--read-only=NO_LOCK_NO_ADMIN"}, db.RestartOptions{ReadOnly: true}},
+		"the role for crash recovery": {[]string{"--init-rpl-role=slave"}, db.RestartOptions{InitRole: "SLAVE"}},
+		"other options do not matter": {[]string{"--read-only-not=1", "--port=3306"}, db.RestartOptions{}},
 	} {
 		if diff := cmp.Diff(tt.want, effective(tt.args, "read-only")); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
@@ -84,15 +84,15 @@ func TestEventRecordFollowsThePrimary(t *testing.T) {
 
 func TestTheServersWordsForADiskThatDoesNotWrite(t *testing.T) {
 	for text, want := range map[string]db.Verdict{
-		`Error writing file 'binlog' (Errcode: 28 "No space left on device")`:                db.DiskFull,
-		`Got error 28 from storage engine`:                                                   db.DiskFull,
-		`Error writing file './binlog.000003' (OS errno 28 - No space left on device)`:       db.DiskFull,
-		`Error writing file 'binlog' (Errcode: 30 "Read-only file system")`:                  db.DiskReadOnly,
-		`Error writing file './binlog.000003' (OS errno 30 - Read-only file system)`:         db.DiskReadOnly,
-		`Error writing file 'binlog' (Errcode: 5 "Input/output error")`:                      db.DiskReadOnly,
-		`Can't create/write to file '/tmp/x' (Errcode: 13 "Permission denied")`:              db.Failed,
-		`Duplicate entry '28' for key 'PRIMARY'`:                                             db.Failed,
-		`You have an error in your SQL syntax; check the manual for 'Errcode' near 'nought'`: db.Failed,
+		`Error writing file 'binlog' (Errcode: 28 "No space left on device")`:                db.VerdictDiskFull,
+		`Got error 28 from storage engine`:                                                   db.VerdictDiskFull,
+		`Error writing file './binlog.000003' (OS errno 28 - No space left on device)`:       db.VerdictDiskFull,
+		`Error writing file 'binlog' (Errcode: 30 "Read-only file system")`:                  db.VerdictDiskReadOnly,
+		`Error writing file './binlog.000003' (OS errno 30 - Read-only file system)`:         db.VerdictDiskReadOnly,
+		`Error writing file 'binlog' (Errcode: 5 "Input/output error")`:                      db.VerdictDiskReadOnly,
+		`Can't create/write to file '/tmp/x' (Errcode: 13 "Permission denied")`:              db.VerdictFailed,
+		`Duplicate entry '28' for key 'PRIMARY'`:                                             db.VerdictFailed,
+		`You have an error in your SQL syntax; check the manual for 'Errcode' near 'nought'`: db.VerdictFailed,
 	} {
 		if got := Verdict(&mysql.MySQLError{Number: 1026, Message: text}); got != want {
 			t.Errorf("%s: %s, want %s", text, got, want)

@@ -43,7 +43,7 @@ func settled(t *testing.T, o dbtest.Options) *dbtest.Server {
 		t.Fatal(err)
 	}
 	accounts := driver.Accounts(db.Accounts{
-		Agent: agent, Replication: replication, Probe: prober, From: []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"},
+		Agent: agent, Replication: replication, Probe: prober, ClientHosts: []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"},
 	})
 	s.Unlogged(t, append(accounts, synced(o.Flavor)...)...)
 	return s

@@ -125,10 +125,10 @@ func (s Servers) own(ctx context.Context, seen config.ServerInfo, server config.
 	seen.Local = true
 	seen.Version, seen.ID, seen.BinLog, seen.LogUpdates = id.Version, id.ID, id.BinLog, id.LogUpdates
 	seen.Port, seen.ExtraPort, seen.BinlogFormat, seen.StrictGTID, seen.SemiSync = id.Port, id.ExtraPort,
-		id.RowFormat, id.StrictGTID, id.SemiSync
-	seen.NonDurableSettings, seen.CommitNotSynced, seen.GTIDDisabled, seen.PerfSchemaDisabled, seen.RelayLogRecovery = id.LosesOnPower,
-		id.HalfSynced, id.NoGTID, id.NoHeartbeat, id.DropsUnapplied
-	seen.Startup = config.StartupOptions(id.Restart)
+		id.BinlogFormat, id.StrictGTID, id.SemiSync
+	seen.NonDurableSettings, seen.CommitNotSynced, seen.GTIDDisabled, seen.PerfSchemaDisabled, seen.RelayLogRecovery = id.NonDurableSettings,
+		id.CommitNeedsBinlogRecovery, id.NoGTID, id.NoPerformanceSchema, id.RelayLogRecovery
+	seen.Startup = config.StartupOptions(id.RestartOptions)
 	if err := replicates(ctx, server, agent, &seen); err != nil && sqlbase.Code(err) == 0 {
 		return seen, asSilence(err)
 	} // what the server refuses for want of a privilege is found below
@@ -140,13 +140,13 @@ func (s Servers) own(ctx context.Context, seen config.ServerInfo, server config.
 		}
 	}
 
-	if clones, can := driver.(db.Cloning); can {
-		seen.ClonePluginMissing = errors.Is(clones.ServesClones(ctx), db.ErrNoClone)
+	if clones, can := driver.(db.Cloner); can {
+		seen.ClonePluginMissing = errors.Is(clones.CheckClonePlugin(ctx), db.ErrNoClonePlugin)
 	}
-	found, err := driver.Accounts(ctx)
+	found, err := driver.CheckAccounts(ctx)
 	for _, f := range found {
 		seen.Privileges = append(seen.Privileges, config.PrivilegeProblem{Account: f.Account, Name: f.Privilege,
-			Excess: f.Excess, Remedy: f.Mend})
+			Excess: f.Excess, Remedy: f.FixSQL})
 	}
 	switch err = asSilence(err); {
 	case err == nil:
@@ -166,8 +166,8 @@ func turnedAway(user, host, passwordFile string, why error) config.PrivilegeProb
 	if passwordFile != "" {
 		mend += ", or give the account the password in " + passwordFile
 	}
-	if refused, is := errors.AsType[*db.RefusedError](why); is {
-		why = refused.Why // the rest is said here
+	if refused, is := errors.AsType[*db.AccountRefusedError](why); is {
+		why = refused.Err // the rest is said here
 	}
 	return config.PrivilegeProblem{Account: "'" + user + "'@'" + host + "'", Name: "to log in",
 		Remedy: fmt.Sprintf("%s: %v", mend, why)}
@@ -287,7 +287,7 @@ func query(ctx context.Context, pool *sql.DB, q string) ([]map[string]string, er
 // asSilence marks every error but a refusal: that tells of the server, the others
 // only that there was no answer.
 func asSilence(err error) error {
-	if err == nil || errors.Is(err, config.ErrServerUnreachable) || sqlbase.Verdict(err) == db.Denied {
+	if err == nil || errors.Is(err, config.ErrServerUnreachable) || sqlbase.Verdict(err) == db.VerdictDenied {
 		return err
 	}
 	return fmt.Errorf("%w: %w", config.ErrServerUnreachable, err)

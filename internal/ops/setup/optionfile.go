@@ -102,7 +102,7 @@ func (s server) lacksAtStart(wanted []generate.Option, start sqlbase.StartOption
 		case o.Name == readOnly:
 			ok = comesUp.ReadOnly
 		case o.Name == "skip_slave_start" || o.Name == "skip_replica_start":
-			ok = comesUp.HoldReplication
+			ok = comesUp.SkipReplicaStart
 		case o.TakesEffect == generate.StartupOnly || s.has(o):
 		case o.Install != "": // INSTALL PLUGIN lasts, and is used on a server with data
 			ok = !s.empty || slices.ContainsFunc(start.Args, func(a string) bool { return strings.Contains(a, o.Value) })

@@ -42,11 +42,11 @@ func (p *plan) accounts(ctx context.Context, passwords config.Passwords, own con
 		Writer:      db.Account{User: own.Writer.User, Password: passwords.Writer.Reveal()},
 	}
 	for _, n := range p.cfg.Nodes {
-		wanted.From = append(wanted.From, n.Address.String())
+		wanted.ClientHosts = append(wanted.ClientHosts, n.Address.String())
 	}
 	grantees := driver.Privileges.Grantees(wanted)
 	for _, at := range gone {
-		wanted.From = append(wanted.From, at.String())
+		wanted.ClientHosts = append(wanted.ClientHosts, at.String())
 	}
 
 	a := &accountPlan{own: own, privileges: driver.Privileges}
@@ -147,9 +147,9 @@ func (a *accountPlan) verify(c account, g sqlbase.Grantee) {
 	g.Host = c.host
 	for _, lacks := range g.Lacking(c.privileges) {
 		if slices.ContainsFunc(a.privileges.Replica, func(n sqlbase.Need) bool { return n.Privilege == lacks.Privilege }) && g.User != a.own.User {
-			problem(config.Warning, "it lacks "+lacks.Privilege+", which copying this server's data to another node needs", "run "+lacks.Mend)
+			problem(config.Warning, "it lacks "+lacks.Privilege+", which copying this server's data to another node needs", "run "+lacks.FixSQL)
 		} else {
-			problem(config.Error, "it lacks "+lacks.Privilege, "run "+lacks.Mend)
+			problem(config.Error, "it lacks "+lacks.Privilege, "run "+lacks.FixSQL)
 		}
 	}
 	for _, unbound := range a.privileges.Unbound {

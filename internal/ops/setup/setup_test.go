@@ -113,7 +113,7 @@ func accounts(a generate.Accounts) (string, error) {
 	}
 	wanted := db.Accounts{Agent: db.Account(a.Agent), Replication: db.Account(a.Replication), Probe: db.Account(a.Probe)}
 	for _, n := range a.Nodes {
-		wanted.From = append(wanted.From, n.Address.String())
+		wanted.ClientHosts = append(wanted.ClientHosts, n.Address.String())
 	}
 	return driver.Privileges.Script(wanted), nil
 }

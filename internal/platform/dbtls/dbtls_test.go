@@ -72,7 +72,7 @@ func TestExtraPort_UsesTLS(t *testing.T) {
 	for _, tt := range []struct {
 		tls  *dbtls.Client
 		want db.Verdict
-	}{{nil, db.TooManyConnections}, {verified, db.Done}} {
+	}{{nil, db.VerdictTooManyConnections}, {verified, db.VerdictOK}} {
 		server, err := mariadb.Open(db.Config{Socket: s.Socket, ExtraPort: extra, TLS: tt.tls, Agent: db.Account{User: "baton"},
 			Writer: db.Account{User: "app"}, NodeOf: func(string, int) (cluster.NodeName, bool) { return "", false }})
 		if err != nil {

@@ -35,7 +35,7 @@ func start(t testing.TB, kind string, id uint32, args ...string) *node {
 	t.Helper()
 	s := dbtest.Start(t, dbtest.Options{ID: id, Flavor: kind, Args: args})
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
-	accounts := db.Accounts{Agent: agent, Probe: prober, Replication: replication, From: []string{"127.0.0.1"}}
+	accounts := db.Accounts{Agent: agent, Probe: prober, Replication: replication, ClientHosts: []string{"127.0.0.1"}}
 	if kind == MySQL {
 		s.Unlogged(t, mysql.LeastPrivilegeSQL(accounts)...)
 	} else {
@@ -100,8 +100,8 @@ func (p pair) follow(t testing.TB) {
 	want := p.primary.has(t)
 	p.replica.do(t, func(ctx context.Context, s db.Session) error {
 		source := db.Source{Node: "db1", Host: "127.0.0.1", Port: p.primary.Port, Account: replication}
-		err := s.Follow(ctx, source)
-		for unapplied := new(db.UnappliedError); errors.As(err, &unapplied); err = s.Follow(ctx, source) {
+		err := s.ReplicateFrom(ctx, source)
+		for unapplied := new(db.UnappliedError); errors.As(err, &unapplied); err = s.ReplicateFrom(ctx, source) {
 			if err := s.WaitApplied(ctx, unapplied.Missing, nil); err != nil {
 				return err
 			}
@@ -150,8 +150,8 @@ func (n *node) fill(t testing.TB, log Log) Tail {
 	go func() { serving <- source.Serve(ctx) }()
 	n.do(t, func(ctx context.Context, s db.Session) error {
 		from := db.Source{Node: "db1", Host: "127.0.0.1", Port: source.Addr().Port,
-			Account: db.Account{User: source.User, Password: source.Password}, Silence: time.Hour}
-		if err := s.Follow(ctx, from); err != nil {
+			Account: db.Account{User: source.User, Password: source.Password}, NetTimeout: time.Hour}
+		if err := s.ReplicateFrom(ctx, from); err != nil {
 			return err
 		}
 		if err := s.WaitApplied(ctx, in.Tail.Set, source.Applied); err != nil {

@@ -1,0 +1,14 @@
+package db
+
+import (
+	"context"
+	"time"
+)
+
+// NetTimeoutSetter is a Server whose replication network timeout can be changed. It is needed for
+// flavors whose source sends no heartbeats while it searches its binary log.
+type NetTimeoutSetter interface {
+	// SetNetTimeout changes Source.NetTimeout. The change takes effect when the receiver next
+	// connects.
+	SetNetTimeout(ctx context.Context, timeout time.Duration) error
+}

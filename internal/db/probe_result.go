@@ -1,0 +1,64 @@
+package db
+
+import "time"
+
+// Verdict classifies the outcome of a probe or another SQL statement.
+type Verdict string
+
+// The possible outcomes of a probe.
+const (
+	// VerdictOK means that the statement succeeded.
+	VerdictOK Verdict = "done"
+	// VerdictAckWait means that the commit is waiting for a semi-sync acknowledgement from a
+	// replica. The server itself is healthy.
+	VerdictAckWait Verdict = "waits-for-acknowledgement"
+	// VerdictLockWait means that another session, such as a backup, holds a lock. The server itself
+	// is healthy.
+	VerdictLockWait Verdict = "locked"
+	// VerdictReadOnly means that the server rejects writes because it is read-only.
+	VerdictReadOnly Verdict = "read-only"
+	// VerdictNoSchema means that Baton's schema does not exist yet.
+	VerdictNoSchema Verdict = "no-schema"
+	// VerdictTooManyConnections means that the server has reached its connection limit.
+	VerdictTooManyConnections Verdict = "too-many-connections"
+	// VerdictDiskFull means that there is no disk space for the write.
+	VerdictDiskFull Verdict = "disk-full"
+	// VerdictDiskReadOnly means that the disk rejects writes.
+	VerdictDiskReadOnly Verdict = "disk-read-only"
+	// VerdictDenied means that the server rejects the account, or that the account lacks a
+	// privilege.
+	VerdictDenied Verdict = "denied"
+	// VerdictBadStatement means that the statement is invalid SQL or does not match the server's
+	// schema or data.
+	VerdictBadStatement Verdict = "does-not-fit"
+	// VerdictKilled means that the probe's session was killed. The next probe opens a new session.
+	VerdictKilled Verdict = "killed"
+	// VerdictConnectionLost means that the connection attempt failed or that the server closed the
+	// connection.
+	VerdictConnectionLost Verdict = "connection-lost"
+	// VerdictTimeout means that the server did not respond before the deadline.
+	VerdictTimeout Verdict = "no-answer"
+	// VerdictFailed means that the server returned an error that no other verdict covers.
+	VerdictFailed Verdict = "failed"
+)
+
+// ProbeResult is the result of one health probe of a server.
+type ProbeResult struct {
+	Verdict  Verdict
+	Duration time.Duration
+	Detail   string // the server's error message, or the state of the stuck statement
+	// RefusalReason explains why the server refused Baton's own write. It says nothing about the
+	// server's health. If a fallback account then made the write, the other fields describe that
+	// write.
+	RefusalReason string
+}
+
+// ServerResponded reports whether the server sent any response, including an error. It is false for
+// a frozen or unreachable server.
+func (a ProbeResult) ServerResponded() bool {
+	switch a.Verdict {
+	case VerdictTimeout, VerdictConnectionLost:
+		return false
+	}
+	return a.Verdict != ""
+}

@@ -1,0 +1,90 @@
+package db
+
+import (
+	"context"
+	"errors"
+
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// Auditor reads the binary log list, table definitions and rows that a transaction report needs. It
+// does not modify the server.
+type Auditor interface {
+	// BinaryLogs returns the paths of the server's binary logs, oldest first.
+	BinaryLogs(ctx context.Context) ([]string, error)
+	// DescribeTable returns the current definition of a table. If the table does not exist, the
+	// result has no columns.
+	DescribeTable(ctx context.Context, database, table string) (Table, error)
+	// WithSnapshot calls f with a query function that reads from one consistent snapshot.
+	WithSnapshot(ctx context.Context, f func(QueryFunc) error) error
+}
+
+// Table is the definition of a table on the server.
+type Table struct {
+	Columns         []Column // in definition order
+	Engine          string
+	SystemVersioned bool // the table keeps the history of its rows
+	// CascadingKeys lists the foreign keys through which a change to this table changes other rows
+	// without an entry in the binary log. Only drivers that support rewind fill it in.
+	CascadingKeys []CascadingForeignKey
+}
+
+// CascadingForeignKey is a foreign key with a CASCADE or SET NULL action, which makes the server
+// change child rows.
+type CascadingForeignKey struct {
+	Table    string   // the child table, as database.name
+	Columns  []string // the referenced columns of the parent table
+	OnDelete string   // the ON DELETE action: CASCADE, SET NULL, or empty for none
+	OnUpdate string   // the ON UPDATE action, with the same values
+}
+
+// Column is one column of a table.
+type Column struct {
+	Name         string
+	Type         string // information_schema's data_type: int, varchar, uuid …
+	Charset      string // character set of a text column; otherwise empty
+	Unsigned     bool
+	Generated    bool // the value is computed and cannot be assigned
+	InPrimaryKey bool // the column is part of the primary key
+}
+
+// Rewinder undoes transactions that only this server has. A MariaDB Session implements it. MySQL
+// has no equivalent feature.
+type Rewinder interface {
+	// Undo applies row events in one transaction that is not written to the binary log. The events
+	// function supplies them, one BINLOG statement at a time. Undo commits only if check, which can
+	// query rows inside the transaction, returns nil.
+	Undo(ctx context.Context, events func(do func(statement string) error) error, check func(QueryFunc) error) error
+	// ApplyUnordered is like WaitApplied, but also applies transactions with lower sequence numbers
+	// than those already in the binary log. The server normally rejects them.
+	ApplyUnordered(ctx context.Context, want gtid.Set, progress func(applied gtid.Set)) error
+	// QueryRows runs a query and returns its rows.
+	QueryRows(ctx context.Context, query string) ([]map[string]string, error)
+	// BinlogState returns gtid_binlog_state, the GTID state of the server's binary logs.
+	LoggedState(ctx context.Context) (string, error)
+	// FlushEngineLogs returns when all committed transactions would survive a power loss.
+	FlushEngineLogs(ctx context.Context) error
+	// ResetBinlog deletes all binary logs and sets the binary log's GTID state to state. The
+	// applied position becomes state plus the previously applied transactions, except those in
+	// undone. The receiver must be stopped. Transactions that were already received stay in the
+	// relay log.
+	ResetBinlog(ctx context.Context, state string, undone gtid.Set) error
+}
+
+// QueryFunc runs a query and returns its rows.
+type QueryFunc func(query string) ([]map[string]string, error)
+
+// Cloner copies the data of another server. Only the MySQL driver implements it.
+type Cloner interface {
+	// CloneFrom makes the server copy all data from source into dir. The server's own data does not
+	// change. dir must not exist, and the server must have write access to its parent directory.
+	// ctx needs no deadline, because the duration depends on the data size. rate is the limit in
+	// bytes per second, or 0 for no limit.
+	CloneFrom(ctx context.Context, source Source, dir string, rate int64) error
+	// CheckClonePlugin returns an error if the server cannot take part in a clone. The error wraps
+	// ErrNoClonePlugin if the plugin is not loaded.
+	CheckClonePlugin(ctx context.Context) error
+}
+
+// ErrNoClonePlugin means that the clone plugin is not loaded on the server.
+var ErrNoClonePlugin = errors.New("the server has no clone plugin")

@@ -1,0 +1,217 @@
+package db
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/platform/redact"
+)
+
+// Account is a database user and its password. An empty password means Unix socket peer
+// authentication, if the server supports it.
+type Account struct {
+	User     string
+	Password string
+}
+
+// Identity contains the properties that do not change while a server process runs.
+type Identity struct {
+	Flavor      string // "mariadb" or "mysql"
+	Version     string
+	ID          uint32 // server_id
+	Incarnation string // changes on every restart of the server
+	PID         int    // ID of the server process; 0 if unknown
+
+	BinLog        bool
+	LogUpdates    bool   // the server logs replicated transactions, so it can be a source
+	BinlogFormat  string // binlog_format: ROW, MIXED or STATEMENT
+	StrictGTID    bool   // MariaDB: gtid_strict_mode
+	SemiSync      bool   // both the source and the replica side of semi-sync are installed
+	EventsEnabled bool   // the event scheduler is running
+	// NonDurableSettings lists the settings, such as sync_binlog=0, under which a power loss can
+	// lose transactions that this server has acknowledged.
+	NonDurableSettings []string
+	// CommitNeedsBinlogRecovery is true for MariaDB with innodb_flush_log_at_trx_commit=1, which
+	// relies on the binary log to complete a commit after a crash.
+	CommitNeedsBinlogRecovery bool
+	// NoGTID is true for MySQL if gtid_mode or enforce_gtid_consistency is not ON.
+	NoGTID bool
+	// NoPerformanceSchema is true for MySQL with performance_schema disabled. Baton then cannot see
+	// that a replication heartbeat has arrived.
+	NoPerformanceSchema bool
+	// RelayLogRecovery is true for MySQL with relay_log_recovery enabled. Such a server discards
+	// received but unapplied transactions at every start.
+	RelayLogRecovery bool
+
+	DataDir   string
+	Port      int
+	ExtraPort int // accepts connections when Port is at its connection limit; 0 if none
+
+	// RestartOptions contains the options that the server would use after a restart.
+	RestartOptions RestartOptions
+}
+
+// RestartOptions describes how a server would start, according to its option files and command
+// line.
+type RestartOptions struct {
+	Known  bool   // false if the options could not be determined; see Detail
+	Detail string // the command that was run, or the error message
+
+	ReadOnly         bool // the server would start in read-only mode
+	SkipReplicaStart bool // the server would not start replication automatically
+	// InitRole is the role for semi-sync crash recovery. With "SLAVE", a crashed primary discards
+	// the transactions that no replica acknowledged.
+	InitRole string
+	// ReplicateSameServerID is MySQL's replicate_same_server_id. Without it, a server that has lost
+	// its own transactions cannot get them back through replication.
+	ReplicateSameServerID bool
+}
+
+// Observation is the state of a server at one point in time.
+type Observation struct {
+	Server cluster.ServerFact
+	// ReceiveToken changes whenever anything arrives from the source, including a heartbeat. If two
+	// observations have different tokens, the server received something between them. The caller
+	// decides how long the token may stay unchanged.
+	ReceiveToken string
+	// IncompleteReason explains why the received position is incomplete, or is empty if it is
+	// complete. If it is set, Server.Replica.Received contains only the part that is known.
+	IncompleteReason string
+	History          GTIDHistory
+}
+
+// ReplicaPosition contains the transactions that a server has after its receiver has stopped.
+type ReplicaPosition struct {
+	Executed gtid.Set // applied transactions
+	Received gtid.Set // applied, or received and waiting to be applied
+	Marker   cluster.Epoch
+}
+
+// Source describes a replication source and the options for connecting to it.
+type Source struct {
+	Node    cluster.NodeName // used only in messages
+	Host    string
+	Port    int
+	Account Account
+	// Heartbeat is the interval at which an idle source sends heartbeats. 0 means 500 ms.
+	Heartbeat time.Duration
+	// NetTimeout is how long the receiver waits for any data before it reconnects. It is rounded up
+	// to whole seconds, with a minimum of 2 s. 0 means 4 s.
+	NetTimeout time.Duration
+	// KnownGTIDs contains the transactions that the source is known to have. A delayed or lagging
+	// replica may discard these from its relay log without applying them, because it will receive
+	// them again.
+	KnownGTIDs gtid.Set
+	// Lagging means that the replica must start receiving from the source before it has applied its
+	// backlog. It keeps its relay log if the server allows that. Otherwise it discards the relay
+	// log if KnownGTIDs contains the backlog. If KnownGTIDs is empty, it applies the backlog first.
+	Lagging bool
+	// SemiSync sets whether this server acknowledges the transactions that it receives.
+	SemiSync bool
+	TLS      cluster.ChannelTLS
+	// CertName is the host name in the source's certificate. It is set if the certificate does not
+	// contain Host.
+	CertName string
+}
+
+// ServerName is the host that the channel connects to and verifies the certificate for.
+func (s Source) ServerName() string {
+	if s.CertName != "" {
+		return s.CertName
+	}
+	return s.Host
+}
+
+// TransactionPollInterval is the minimum interval between two queries for open transactions. InnoDB
+// refreshes the list only if it has not been read for 100 ms, so faster polling returns the first
+// result forever.
+const TransactionPollInterval = 110 * time.Millisecond
+
+// Transaction is an open transaction on a server.
+type Transaction struct {
+	ID     string // unique while the transaction is open
+	Thread uint64
+	User   string
+	Host   string
+	Age    time.Duration // whole seconds
+	Writes bool          // the transaction has changed or locked rows
+	Idle   bool          // the client is not running a statement
+	Query  string        // the running statement, if any
+}
+
+// Statement is a statement that a client is running.
+type Statement struct {
+	Thread uint64
+	User   string
+	Host   string
+	Local  bool          // the client is connected through the Unix socket
+	Age    time.Duration // whole seconds
+	Query  string
+}
+
+// Blockers lists the client sessions that block replication or Baton's own sessions on a server.
+type Blockers struct {
+	WaitingFor string // the lock that is being waited for; empty if nothing is blocked
+	Clients    []Client
+}
+
+// Client is a session that does not belong to Baton, replication or the server itself.
+type Client struct {
+	Thread uint64
+	User   string
+	Host   string
+	Age    time.Duration // time spent idle or in the current statement, in whole seconds
+	Query  string        // the running statement, if any
+}
+
+func (c Client) String() string {
+	doing := "idle"
+	if c.Query != "" {
+		doing = fmt.Sprintf("running %q", redact.Statement(c.Query))
+	}
+	return fmt.Sprintf("%s from %s (connection %d, %s for %s)", c.User, c.Host, c.Thread, doing, c.Age)
+}
+
+// AckWaiter is a session whose commit is waiting for a semi-sync acknowledgement.
+type AckWaiter struct {
+	Thread uint64
+	User   string
+	Host   string
+	Query  string
+}
+
+// Replicas lists the replicas that are connected to a server.
+type Replicas struct {
+	// Streams lists the connections on which the server sends its binary log.
+	Streams []BinlogStream
+	// RegisteredReplicas lists the replicas that have registered their server ID. The server does
+	// not report which stream belongs to which of them.
+	RegisteredReplicas []RegisteredReplica
+}
+
+// BinlogStream is a connection on which the server sends its binary log.
+type BinlogStream struct {
+	Thread uint64
+	User   string
+	Peer   string // address and port
+	State  string // the thread state from the process list
+}
+
+// RegisteredReplica is a replica that has registered its server ID with the source.
+type RegisteredReplica struct {
+	ID   uint32
+	Host string
+	Port int
+}
+
+// AccountFinding describes a missing or excess privilege of one of Baton's accounts.
+type AccountFinding struct {
+	Account   string // in the server's 'user'@'host' format
+	Privilege string
+	// Excess is true if the account has a privilege that it must not have, and false if it lacks a
+	// required one.
+	Excess bool
+	FixSQL string // the SQL statement that fixes the problem
+}
