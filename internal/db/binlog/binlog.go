@@ -1,75 +1,75 @@
-// Package binlog answers what the events of a binary log begin with: their kinds
-// and the header that all of them have, in version 4 of the format, which MySQL has
-// written since 5.0 and MariaDB always.
+// Package binlog defines the event types and the common event header of binary log format version
+// 4, which MySQL has used since 5.0 and MariaDB has always used.
 //
-// It reads no file, and only the bodies of GTID and query events. The one rule: nothing is concluded from a
-// header's length before it was looked at whether it can be one, for what a server
-// that died was just writing may be anything.
+// It does not read files, and it parses only the bodies of GTID and query events. Callers must
+// validate a header's length before using it, because a crashed server can leave arbitrary bytes at
+// the end of its log.
 package binlog
 
 import "encoding/binary"
 
-// Magic is what a binary log begins with.
+// Magic is the byte sequence at the start of every binary log file.
 const Magic = "\xfebin"
 
-// HeaderLength is how many bytes every event begins with.
+// HeaderLength is the size of the header of every event, in bytes.
 const HeaderLength = 19
 
-// Where things are in a header.
+// Offsets of the fields in an event header.
 const (
-	KindAt   = 4
-	ServerAt = 5
-	LengthAt = 9
-	EndAt    = 13 // where the event ends in its log
-	FlagsAt  = 17
+	KindOffset     = 4
+	ServerIDOffset = 5
+	LengthOffset   = 9
+	EndPosOffset   = 13 // the field that stores the event's end position in the log
+	FlagsOffset    = 17
 )
 
-// Kind is what an event is.
+// Kind is the type code of an event.
 type Kind byte
 
-// The kinds that matter to Baton. Those from 160 on are MariaDB's.
+// The event types that Baton uses. Types from 160 exist only in MariaDB.
 const (
-	Query       Kind = 2
-	Stop        Kind = 3
-	Rotate      Kind = 4
-	Description Kind = 15
-	Xid         Kind = 16
-	Incident    Kind = 26
-	GTID        Kind = 33 // MySQL
-	Anonymous   Kind = 34
-	Previous    Kind = 35
-	XAPrepare   Kind = 38
-	Payload     Kind = 40 // a whole transaction, compressed
-	TaggedGTID  Kind = 42
-	GTIDMaria   Kind = 162
-	GTIDList    Kind = 163
-	Encryption  Kind = 164 // what follows is not plain
-	QueryPacked Kind = 165
+	Query              Kind = 2
+	Stop               Kind = 3
+	Rotate             Kind = 4
+	FormatDescription  Kind = 15
+	Xid                Kind = 16
+	Incident           Kind = 26
+	GTID               Kind = 33 // MySQL
+	AnonymousGTID      Kind = 34
+	PreviousGTIDs      Kind = 35
+	XAPrepare          Kind = 38
+	TransactionPayload Kind = 40 // a complete compressed transaction
+	TaggedGTID         Kind = 42
+	GTIDMaria          Kind = 162
+	GTIDList           Kind = 163
+	StartEncryption    Kind = 164 // all later events are encrypted
+	QueryCompressed    Kind = 165
 )
 
-// BeginsTransaction reports whether a transaction begins with an event of this kind.
+// BeginsTransaction reports whether an event of this type starts a transaction.
 func (k Kind) BeginsTransaction() bool {
 	switch k {
-	case GTID, Anonymous, TaggedGTID, GTIDMaria:
+	case GTID, AnonymousGTID, TaggedGTID, GTIDMaria:
 		return true
 	}
 	return false
 }
 
-// Header is what every event begins with.
+// Header is the common header of all events.
 type Header struct {
-	Kind   Kind
-	Server uint32
-	Length int64 // of the whole event, in bytes
+	Kind     Kind
+	ServerID uint32
+	Length   int64 // size of the whole event, in bytes
 }
 
-// ReadHeader reads the first HeaderLength bytes of an event.
+// ReadHeader parses the first HeaderLength bytes of an event.
 func ReadHeader(b []byte) Header {
-	return Header{Kind: Kind(b[KindAt]), Server: binary.LittleEndian.Uint32(b[ServerAt:]),
-		Length: int64(binary.LittleEndian.Uint32(b[LengthAt:]))}
+	return Header{Kind: Kind(b[KindOffset]), ServerID: binary.LittleEndian.Uint32(b[ServerIDOffset:]),
+		Length: int64(binary.LittleEndian.Uint32(b[LengthOffset:]))}
 }
 
-// Plausible reports whether this can be an event where so many bytes are left.
-func (h Header) Plausible(left int64) bool {
-	return h.Kind != 0 && h.Length >= HeaderLength && h.Length <= left
+// IsPlausible reports whether the header can belong to a valid event that fits into the remaining
+// bytes.
+func (h Header) IsPlausible(remaining int64) bool {
+	return h.Kind != 0 && h.Length >= HeaderLength && h.Length <= remaining
 }

@@ -6,11 +6,11 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-func TestAHeaderIsReadAsTheFormatSays(t *testing.T) {
+func TestHeader_ParsesAndValidates(t *testing.T) {
 	// time 0, kind 33, server 0x01020304, length 65, end 0x10000, flags 0
 	b := []byte{0, 0, 0, 0, 33, 4, 3, 2, 1, 65, 0, 0, 0, 0, 0, 1, 0, 0, 0}
 	h := binlog.ReadHeader(b)
-	if want := (binlog.Header{Kind: binlog.GTID, Server: 0x01020304, Length: 65}); h != want {
+	if want := (binlog.Header{Kind: binlog.GTID, ServerID: 0x01020304, Length: 65}); h != want {
 		t.Errorf("got %+v, want %+v", h, want)
 	}
 	for name, tt := range map[string]struct {
@@ -18,20 +18,20 @@ func TestAHeaderIsReadAsTheFormatSays(t *testing.T) {
 		left   int64
 		want   bool
 	}{
-		"it fits":                          {h, 65, true},
-		"more than is left":                {h, 64, false},
-		"shorter than a header":            {binlog.Header{Kind: binlog.Xid, Length: 18}, 100, false},
-		"zeros, as after a crash":          {binlog.Header{}, 100, false},
-		"a header alone, as a Stop can be": {binlog.Header{Kind: binlog.Stop, Length: 19}, 19, true},
+		"event fits":                      {h, 65, true},
+		"longer than the remaining bytes": {h, 64, false},
+		"shorter than a header":           {binlog.Header{Kind: binlog.Xid, Length: 18}, 100, false},
+		"zeros, as after a crash":         {binlog.Header{}, 100, false},
+		"header-only Stop event":          {binlog.Header{Kind: binlog.Stop, Length: 19}, 19, true},
 	} {
-		if got := tt.header.Plausible(tt.left); got != tt.want {
+		if got := tt.header.IsPlausible(tt.left); got != tt.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
 }
 
-func TestTransactionsBeginWithTheirNumber(t *testing.T) {
-	begins := map[binlog.Kind]bool{binlog.GTID: true, binlog.Anonymous: true,
+func TestKind_OnlyGTIDEventsBeginTransactions(t *testing.T) {
+	begins := map[binlog.Kind]bool{binlog.GTID: true, binlog.AnonymousGTID: true,
 		binlog.TaggedGTID: true, binlog.GTIDMaria: true}
 	for k := range 256 {
 		if got := binlog.Kind(k).BeginsTransaction(); got != begins[binlog.Kind(k)] {

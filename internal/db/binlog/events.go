@@ -6,17 +6,17 @@ import (
 	"fmt"
 )
 
-// MariaDBGTID reads the body of MariaDB's GTID event.
-func MariaDBGTID(h Header, body []byte) (id string, flags byte, ok bool) {
+// ParseMariaDBGTID parses the body of a MariaDB GTID event.
+func ParseMariaDBGTID(h Header, body []byte) (id string, flags byte, ok bool) {
 	if len(body) < 13 {
 		return "", 0, false
 	}
-	return fmt.Sprintf("%d-%d-%d", binary.LittleEndian.Uint32(body[8:]), h.Server, binary.LittleEndian.Uint64(body)),
+	return fmt.Sprintf("%d-%d-%d", binary.LittleEndian.Uint32(body[8:]), h.ServerID, binary.LittleEndian.Uint64(body)),
 		body[12], true
 }
 
-// MySQLGTID reads the body of MySQL's GTID event.
-func MySQLGTID(body []byte) (source string, number uint64, ok bool) {
+// ParseMySQLGTID parses the body of a MySQL GTID event.
+func ParseMySQLGTID(body []byte) (source string, number uint64, ok bool) {
 	if len(body) < 25 {
 		return "", 0, false
 	}
@@ -34,11 +34,11 @@ func MySQLGTID(body []byte) (source string, number uint64, ok bool) {
 // QueryText returns the default schema and the statement from the body of a query event, given
 // without its checksum. Both are empty if the body is too short.
 func QueryText(body []byte) (schema, text string) {
-	const post = 4 + 4 + 1 + 2 + 2 // thread, run time, length of the schema's name, error, length of the status
-	if len(body) < post {
+	const postHeaderLength = 4 + 4 + 1 + 2 + 2 // thread ID, run time, schema name length, error code, status length
+	if len(body) < postHeaderLength {
 		return "", ""
 	}
-	name := post + int(binary.LittleEndian.Uint16(body[11:]))
+	name := postHeaderLength + int(binary.LittleEndian.Uint16(body[11:]))
 	at := name + int(body[8]) + 1
 	if at > len(body) {
 		return "", ""

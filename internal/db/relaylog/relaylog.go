@@ -129,7 +129,7 @@ func (s *Scanner) scanFile(ctx context.Context) error {
 			return err
 		}
 		h := binlog.ReadHeader(head)
-		if !h.Plausible(info.Size() - s.offset) {
+		if !h.IsPlausible(info.Size() - s.offset) {
 			return errors.New("no event begins here")
 		}
 		event, err := r.Peek(int(min(h.Length, binlog.HeaderLength+maxBody)))
@@ -158,13 +158,13 @@ func (s *Scanner) readFormat(file io.ReaderAt) error {
 	}
 	for rest := []byte(events); len(rest) >= binlog.HeaderLength; {
 		h := binlog.ReadHeader(rest)
-		if !h.Plausible(int64(len(rest))) {
+		if !h.IsPlausible(int64(len(rest))) {
 			break
 		}
 		switch h.Kind {
-		case binlog.Encryption:
+		case binlog.StartEncryption:
 			return errors.New("it is encrypted")
-		case binlog.Description: // ends with the checksum algorithm and four bytes
+		case binlog.FormatDescription: // ends with the checksum algorithm and four bytes
 			s.checksum = 4 * int(min(rest[h.Length-5], 1))
 		}
 		rest = rest[h.Length:]
@@ -214,10 +214,10 @@ func (s *Scanner) add(h binlog.Header, body []byte) error {
 }
 
 func transactionID(h binlog.Header, body []byte) (gtid.Set, error) {
-	if id, _, ok := binlog.MariaDBGTID(h, body); ok && h.Kind == binlog.GTIDMaria {
+	if id, _, ok := binlog.ParseMariaDBGTID(h, body); ok && h.Kind == binlog.GTIDMaria {
 		return gtid.Parse(id)
 	}
-	if source, number, ok := binlog.MySQLGTID(body); ok && h.Kind == binlog.GTID {
+	if source, number, ok := binlog.ParseMySQLGTID(body); ok && h.Kind == binlog.GTID {
 		return gtid.Parse(fmt.Sprintf("%s:%d", source, number))
 	}
 	return gtid.Set{}, fmt.Errorf("a transaction begins with an event of type %d", h.Kind)

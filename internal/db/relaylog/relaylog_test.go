@@ -19,8 +19,8 @@ import (
 
 func event(kind binlog.Kind, body ...byte) []byte {
 	head := make([]byte, binlog.HeaderLength)
-	head[binlog.KindAt], head[binlog.ServerAt] = byte(kind), 1
-	binary.LittleEndian.PutUint32(head[binlog.LengthAt:], uint32(len(head)+len(body)))
+	head[binlog.KindOffset], head[binlog.ServerIDOffset] = byte(kind), 1
+	binary.LittleEndian.PutUint32(head[binlog.LengthOffset:], uint32(len(head)+len(body)))
 	return append(head, body...)
 }
 
@@ -63,7 +63,7 @@ func TestScan_SkipsAppliedAndSpansFiles(t *testing.T) {
 
 func TestScan_GivesNoRowsForWhatItCannotRead(t *testing.T) {
 	for name, events := range map[string][]byte{
-		"encrypted":          slices.Concat(event(binlog.Encryption), begin(2), mapEvent, rowsEvent, commit),
+		"encrypted":          slices.Concat(event(binlog.StartEncryption), begin(2), mapEvent, rowsEvent, commit),
 		"compressed":         slices.Concat(begin(2), mapEvent, rowsEvent, event(166, 1, 2, 3), commit),
 		"partly received":    slices.Concat(begin(3), mapEvent, rowsEvent),
 		"without its table":  slices.Concat(begin(2), rowsEvent, commit),

@@ -22,7 +22,9 @@ var rowEvents = map[binlog.Kind]rowLayout{
 
 // isOpaque reports whether an event holds rows that are not decoded: MySQL's partial JSON updates
 // and compressed transactions, and MariaDB's compressed row events.
-func isOpaque(k binlog.Kind) bool { return k == 39 || k == binlog.Payload || k >= 166 && k <= 171 }
+func isOpaque(k binlog.Kind) bool {
+	return k == 39 || k == binlog.TransactionPayload || k >= 166 && k <= 171
+}
 
 // table is what a table map event says.
 type table struct {

@@ -29,15 +29,15 @@ func seal(event []byte) {
 // rotation is the made-up event by which a source names the file that follows.
 func rotation(server uint32, file string, pos uint64, checksums bool) []byte {
 	b := make([]byte, binlog.HeaderLength+8, binlog.HeaderLength+8+len(file)+checksum)
-	b[binlog.KindAt] = byte(binlog.Rotate)
-	binary.LittleEndian.PutUint32(b[binlog.ServerAt:], server)
-	binary.LittleEndian.PutUint16(b[binlog.FlagsAt:], flagMadeUp)
+	b[binlog.KindOffset] = byte(binlog.Rotate)
+	binary.LittleEndian.PutUint32(b[binlog.ServerIDOffset:], server)
+	binary.LittleEndian.PutUint16(b[binlog.FlagsOffset:], flagMadeUp)
 	binary.LittleEndian.PutUint64(b[binlog.HeaderLength:], pos)
 	b = append(b, file...)
 	if checksums {
 		b = append(b, 0, 0, 0, 0)
 	}
-	binary.LittleEndian.PutUint32(b[binlog.LengthAt:], uint32(len(b)))
+	binary.LittleEndian.PutUint32(b[binlog.LengthOffset:], uint32(len(b)))
 	if checksums {
 		seal(b)
 	}
@@ -56,9 +56,9 @@ func describe(event []byte) (description, error) {
 	if len(event) < createdAt+4+1+1+checksum {
 		return description{}, unreadable("its description is %d bytes long", len(event))
 	}
-	event[binlog.FlagsAt] &^= flagInUse
+	event[binlog.FlagsOffset] &^= flagInUse
 	copy(event[createdAt:], []byte{0, 0, 0, 0})
-	binary.LittleEndian.PutUint32(event[binlog.EndAt:], 0)
+	binary.LittleEndian.PutUint32(event[binlog.EndPosOffset:], 0)
 	seal(event)
 	v, _, _ := bytes.Cut(event[binlog.HeaderLength+2:binlog.HeaderLength+2+versionLength], []byte{0})
 	d := description{version: string(v)}
@@ -104,7 +104,7 @@ func previousGTIDs(body []byte) (text string, ok bool) {
 		if len(body) < 24 {
 			return "", false
 		}
-		source, intervals, _ := binlog.MySQLGTID(append([]byte{0}, body[:24]...))
+		source, intervals, _ := binlog.ParseMySQLGTID(append([]byte{0}, body[:24]...))
 		body = body[24:]
 		if intervals > uint64(len(body)/16) {
 			return "", false

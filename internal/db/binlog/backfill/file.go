@@ -72,13 +72,13 @@ func (f *file) next() (binlog.Header, error) {
 	}
 	f.here += binlog.HeaderLength
 	h := binlog.ReadHeader(f.first[:])
-	if !h.Plausible(left) {
+	if !h.IsPlausible(left) {
 		f.end = f.here
 		return h, io.ErrUnexpectedEOF
 	}
 	f.end = f.at + h.Length
 	switch {
-	case h.Kind == binlog.Description:
+	case h.Kind == binlog.FormatDescription:
 	case f.at == int64(len(binlog.Magic)):
 		return h, unreadable("%s does not begin with its description", filepath.Base(f.path))
 	default:

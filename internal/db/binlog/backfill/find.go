@@ -85,9 +85,9 @@ func (l Log) before(path string) (set gtid.Set, err error) {
 		var text string
 		ok := true
 		switch h.Kind {
-		case binlog.Encryption:
+		case binlog.StartEncryption:
 			return set, unreadable("%s is encrypted", filepath.Base(path))
-		case binlog.GTIDList, binlog.Previous:
+		case binlog.GTIDList, binlog.PreviousGTIDs:
 			body, err := f.body(h.Length)
 			if err != nil {
 				return set, err
@@ -106,7 +106,7 @@ func (l Log) before(path string) (set gtid.Set, err error) {
 			}
 			return set, nil
 
-		case binlog.GTID, binlog.GTIDMaria, binlog.TaggedGTID, binlog.Anonymous:
+		case binlog.GTID, binlog.GTIDMaria, binlog.TaggedGTID, binlog.AnonymousGTID:
 			return set, unreadable("%s does not say what was logged before it: was it written without GTIDs?",
 				filepath.Base(path))
 		}

@@ -16,9 +16,9 @@ import (
 // event is one of a kind, of server 3.
 func event(kind binlog.Kind, body ...byte) []byte {
 	b := make([]byte, binlog.HeaderLength, binlog.HeaderLength+len(body))
-	b[binlog.KindAt] = byte(kind)
-	binary.LittleEndian.PutUint32(b[binlog.ServerAt:], 3)
-	binary.LittleEndian.PutUint32(b[binlog.LengthAt:], uint32(binlog.HeaderLength+len(body)))
+	b[binlog.KindOffset] = byte(kind)
+	binary.LittleEndian.PutUint32(b[binlog.ServerIDOffset:], 3)
+	binary.LittleEndian.PutUint32(b[binlog.LengthOffset:], uint32(binlog.HeaderLength+len(body)))
 	return append(b, body...)
 }
 
@@ -34,7 +34,7 @@ func query(text string) []byte {
 func logOf(before []byte, events ...[]byte) []byte {
 	description := make([]byte, 2+50+4+1+10+1+checksum) // without checksums
 	copy(description[2:], "10.11.6-MariaDB-log")
-	b := append([]byte(binlog.Magic), event(binlog.Description, description...)...)
+	b := append([]byte(binlog.Magic), event(binlog.FormatDescription, description...)...)
 	b = append(b, before...)
 	for _, e := range events {
 		b = append(b, e...)
@@ -51,7 +51,7 @@ func FuzzFind(f *testing.F) {
 			query("INSERT INTO t VALUES (1)"), event(binlog.Xid, number(n)...)}, nil)
 	}
 	maria := logOf(list, transaction(6), transaction(7), transaction(8))
-	previous := event(binlog.Previous, append(append(append(number(1), make([]byte, 16)...), number(1)...),
+	previous := event(binlog.PreviousGTIDs, append(append(append(number(1), make([]byte, 16)...), number(1)...),
 		append(number(1), number(6)...)...)...) // …:1-5
 	of := func(n uint64) []byte {
 		id := event(binlog.GTID, append(append([]byte{0}, make([]byte, 16)...), number(n)...)...)

@@ -61,7 +61,7 @@ func (l Log) readHead(path string) (head relayHead, err error) {
 		switch {
 		case err != nil:
 			return head, err
-		case h.Kind == binlog.Description:
+		case h.Kind == binlog.FormatDescription:
 			head.description, head.checksums = f.at, f.descr.checksums
 		case w.group.id != "":
 			head.first, err = gtid.ParseTransaction(w.group.id)

@@ -291,11 +291,11 @@ func (s *Source) next(h binlog.Header) (gtid.Set, error) {
 	var id string
 	ok := false
 	if h.Kind == binlog.GTIDMaria {
-		id, _, ok = binlog.MariaDBGTID(h, event[binlog.HeaderLength:])
+		id, _, ok = binlog.ParseMariaDBGTID(h, event[binlog.HeaderLength:])
 	} else {
 		var source string
 		var number uint64
-		if source, number, ok = binlog.MySQLGTID(event[binlog.HeaderLength:]); ok {
+		if source, number, ok = binlog.ParseMySQLGTID(event[binlog.HeaderLength:]); ok {
 			id = fmt.Sprintf("%s:%d", source, number)
 		}
 	}

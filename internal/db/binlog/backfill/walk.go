@@ -121,14 +121,14 @@ func (w *walk) event(f *file, h binlog.Header) (ended bool, err error) {
 	name := filepath.Base(f.path)
 	g := &w.group
 	switch h.Kind {
-	case binlog.Description:
-		w.tail.Version, w.tail.Checksums, w.tail.Server = f.descr.version, f.descr.checksums, h.Server
+	case binlog.FormatDescription:
+		w.tail.Version, w.tail.Checksums, w.tail.Server = f.descr.version, f.descr.checksums, h.ServerID
 		return false, nil
-	case binlog.Encryption:
+	case binlog.StartEncryption:
 		return false, unreadable("%s is encrypted", name)
 	case binlog.TaggedGTID:
 		return false, unreadable("%s has GTIDs with tags, which Baton cannot read there", name)
-	case binlog.Anonymous:
+	case binlog.AnonymousGTID:
 		return false, unreadable("%s has transactions without GTIDs", name)
 	case binlog.Incident:
 		if w.lacking {
@@ -144,9 +144,9 @@ func (w *walk) event(f *file, h binlog.Header) (ended bool, err error) {
 		return false, nil
 	}
 	switch h.Kind {
-	case binlog.Xid, binlog.XAPrepare, binlog.Payload:
+	case binlog.Xid, binlog.XAPrepare, binlog.TransactionPayload:
 		return true, nil
-	case binlog.QueryPacked:
+	case binlog.QueryCompressed:
 		return g.single, nil
 	case binlog.Query:
 		if g.single {
@@ -193,13 +193,13 @@ func (w *walk) begin(f *file, h binlog.Header) error {
 	ok := false
 	if h.Kind == binlog.GTIDMaria {
 		var flags byte
-		g.id, flags, ok = binlog.MariaDBGTID(h, body)
+		g.id, flags, ok = binlog.ParseMariaDBGTID(h, body)
 		i := strings.LastIndexByte(g.id, '-')
 		if ok {
 			g.source, g.single = g.id[:i+1], flags&standalone != 0
 			_, err = fmt.Sscan(g.id[i+1:], &g.number)
 		}
-	} else if g.source, g.number, ok = binlog.MySQLGTID(body); ok {
+	} else if g.source, g.number, ok = binlog.ParseMySQLGTID(body); ok {
 		g.source += ":"
 		g.id = fmt.Sprintf("%s%d", g.source, g.number)
 	}

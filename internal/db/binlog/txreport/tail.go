@@ -147,7 +147,7 @@ func boundary(ctx context.Context, in io.ReadSeeker, least int64) (first, found 
 			return 0, 0, ended(err)
 		}
 		event := binlog.ReadHeader(header[:])
-		if event.Length < binlog.HeaderLength || event.Kind == binlog.Encryption {
+		if event.Length < binlog.HeaderLength || event.Kind == binlog.StartEncryption {
 			return 0, 0, errOpaque
 		}
 		if event.Kind.BeginsTransaction() {

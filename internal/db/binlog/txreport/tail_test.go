@@ -17,8 +17,8 @@ func events(kinds ...binlog.Kind) []byte {
 	b := []byte(binlog.Magic)
 	for _, k := range kinds {
 		e := make([]byte, 100)
-		e[binlog.KindAt] = byte(k)
-		binary.LittleEndian.PutUint32(e[binlog.LengthAt:], 100)
+		e[binlog.KindOffset] = byte(k)
+		binary.LittleEndian.PutUint32(e[binlog.LengthOffset:], 100)
 		b = append(b, e...)
 	}
 	return b
@@ -46,7 +46,7 @@ func TestOfALogThatIsTooBigItsBeginningAndItsEndAreKept(t *testing.T) {
 		"a log that is no log": {log: bytes.Repeat([]byte("x"), 1000), limit: 500, unreadable: true},
 		"an event that is shorter than itself": {log: append(events(describes), make([]byte, 500)...),
 			limit: 300, unreadable: true},
-		"an encrypted one": {log: events(describes, binlog.Encryption, begins, begins),
+		"an encrypted one": {log: events(describes, binlog.StartEncryption, begins, begins),
 			limit: 300, unreadable: true},
 	} {
 		t.Run(name, func(t *testing.T) {
