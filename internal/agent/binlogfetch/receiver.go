@@ -104,8 +104,8 @@ func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.
 		}
 	}
 
-	if f.Detail = ""; tail.Torn != "" {
-		f.Detail = tail.Torn + ", which was never committed"
+	if f.Detail = ""; tail.Truncation != "" {
+		f.Detail = tail.Truncation + ", which was never committed"
 	}
 	return f, err
 }
@@ -120,7 +120,7 @@ func causeOr(ctx context.Context, err error) error {
 
 // replay makes the local server replicate the incoming stream. It returns the transactions that the
 // server holds afterwards.
-func (t *Receiver) replay(ctx, limited context.Context, in *backfill.Incoming, flavor string) (held gtid.Set, err error) {
+func (t *Receiver) replay(ctx, limited context.Context, in *backfill.IncomingTail, flavor string) (held gtid.Set, err error) {
 	encryption, err := t.tlsConfig()
 	if err != nil {
 		return held, err
@@ -147,11 +147,11 @@ func (t *Receiver) replay(ctx, limited context.Context, in *backfill.Incoming, f
 		if err := session.ReplicateFrom(limited, from); err != nil {
 			return err
 		}
-		return session.WaitApplied(limited, in.Tail.Set, source.Applied)
+		return session.WaitApplied(limited, in.Tail.Set, source.SetApplied)
 	})
 	if err != nil {
 		err = causeOr(limited, err)
-		t.awaitDelivered(ctx, limited, source.Given())
+		t.awaitDelivered(ctx, limited, source.SentGTIDs())
 	}
 	stopCtx, done := context.WithTimeout(ctx, stopReceiverTimeout)
 	defer done()

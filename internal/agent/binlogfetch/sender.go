@@ -74,7 +74,7 @@ func (k *Sender) binaryLog() (backfill.Log, error) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return backfill.Log{Flavor: k.Flavor, Files: files, Had: k.executed}, nil
+	return backfill.Log{Flavor: k.Flavor, Files: files, LastKnownGTIDs: k.executed}, nil
 }
 
 // GuardStart calls start to start the server, unless its binary log is being read.

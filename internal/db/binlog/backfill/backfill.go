@@ -1,16 +1,15 @@
-// Package backfill answers what the binary log of a dead server holds that another
-// server lacks, and brings it there: Find reads the log where it lies, Send
-// streams what was found, and a Source hands it to the other server, which
-// replicates it as from any source.
+// Package backfill transfers transactions from the binary log of a dead server to a server that
+// lacks them. Find reads the log files on the dead server's host, and Send streams the missing
+// transactions. Source serves them to the other server, which replicates from it like from any
+// other source.
 //
-// It never changes a log, and asks no server anything: the one whose log it reads
-// is dead. The rule that must not be broken: what is handed over is whole
-// transactions as they were logged, in their order, directly after what the other
-// server holds; of a log that does not continue exactly that, nothing is.
+// The package never modifies a log and never queries a server. It transfers only complete
+// transactions, unchanged and in order, that directly follow the data of the other server. If the
+// log does not continue that data exactly, it transfers nothing.
 //
-// Events are not carried out as statements. The server's own receiver and applier
-// take them: under read_only, with the rights and the GTIDs of replication, in the
-// formats that Baton knows nothing of.
+// Baton does not execute the events as statements. The server's own receiver and applier process
+// them, so they are applied under read_only, with replication privileges and their original GTIDs,
+// even in formats that Baton does not understand.
 package backfill
 
 import (
@@ -21,96 +20,98 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// The flavors of servers, whose logs differ.
+// The server flavors. Their binary log formats differ.
 const (
 	MariaDB = "mariadb"
 	MySQL   = "mysql"
 )
 
-// Why there is nothing that may be handed over.
+// Errors that explain why no transactions can be transferred.
 var (
-	// ErrDiverged: each of the two has something that the other has not.
+	// ErrDiverged means that each server has a transaction that the other lacks.
 	ErrDiverged = errors.New("the two servers have diverged")
-	// ErrPurged: the log begins too late.
-	ErrPurged = errors.New("what comes next is not in the log any more")
-	// ErrUnreadable: the log is of a kind that cannot be handed over as it lies.
+	// ErrPurged means that the log starts after the first missing transaction.
+	ErrPurged = errors.New("the required transactions have been purged from the log")
+	// ErrUnreadable means that the log is damaged or in a format that cannot be transferred.
 	ErrUnreadable = errors.New("the log cannot be read")
 )
 
-// Tail is what a log holds and another server lacks.
+// Tail describes the transactions in a log that another server lacks.
 type Tail struct {
-	Transactions uint64   `json:"transactions"` // whole ones
-	Set          gtid.Set `json:"set,omitzero"` // exactly those
+	Transactions uint64   `json:"transactions"` // number of complete transactions
+	Set          gtid.Set `json:"set,omitzero"` // the GTIDs of exactly those transactions
 	Bytes        int64    `json:"bytes"`
-	// Torn says what the log ends in the middle of; empty: it ends with a whole
-	// transaction. Such a one was never committed.
-	Torn string `json:"torn,omitempty"`
-	// Server and Version are those that the log's own events name.
+	// Truncation describes the incomplete transaction or event at the end of the log. Such a
+	// transaction was never committed. It is empty if the log ends with a complete transaction.
+	Truncation string `json:"torn,omitempty"`
+	// Server and Version are the server ID and server version from the log's format description
+	// event.
 	Server  uint32 `json:"server"`
 	Version string `json:"version"`
-	// Checksums says whether events carry one.
+	// Checksums reports whether the events have checksums.
 	Checksums bool `json:"checksums,omitempty"`
 
-	parts []part
+	parts []fileRange
 }
 
-// part is a piece of one file.
-type part struct {
+// fileRange is a byte range in one log file.
+type fileRange struct {
 	path       string
 	start, end int64
 	checksums  bool
-	// description is the offset of the event that describes the part; 0: the file's first.
-	description int64
+	// descriptionOffset is the offset of the format description event for the range. 0 means the
+	// file's first event.
+	descriptionOffset int64
 }
 
-// Told is what Send says before the events: again and again how far it has looked,
-// at last what was found, or why nothing may be handed over.
-type Told struct {
-	Looked int64  `json:"looked,omitempty"` // bytes
-	Found  *Tail  `json:"found,omitempty"`
-	Why    string `json:"why,omitempty"`  // the error, in words
-	Kind   string `json:"kind,omitempty"` // diverged, purged, unreadable; empty: any other
+// StatusMessage is a JSON line that Send writes before the events. Progress messages are followed
+// by one message with the result or an error.
+type StatusMessage struct {
+	BytesScanned int64  `json:"looked,omitempty"` // bytes of the log that have been scanned
+	Found        *Tail  `json:"found,omitempty"`
+	ErrorText    string `json:"why,omitempty"`  // the error message
+	ErrorKind    string `json:"kind,omitempty"` // diverged, purged or unreadable; empty for other errors
 }
 
-var kinds = map[string]error{"diverged": ErrDiverged, "purged": ErrPurged, "unreadable": ErrUnreadable}
+var errorsByKind = map[string]error{"diverged": ErrDiverged, "purged": ErrPurged, "unreadable": ErrUnreadable}
 
-// telling is how an error is told.
-func telling(err error) Told {
-	t := Told{Why: err.Error()}
-	for kind, is := range kinds {
+// errorToMessage converts an error to a StatusMessage.
+func errorToMessage(err error) StatusMessage {
+	t := StatusMessage{ErrorText: err.Error()}
+	for kind, is := range errorsByKind {
 		if errors.Is(err, is) {
-			t.Kind = kind
+			t.ErrorKind = kind
 		}
 	}
 	return t
 }
 
-// err is the error that was told.
-func (t Told) err() error {
-	if t.Why == "" {
+// toError returns the error that the message reports, or nil.
+func (t StatusMessage) toError() error {
+	if t.ErrorText == "" {
 		return nil
 	}
-	if is := kinds[t.Kind]; is != nil {
-		return told{t.Why, is}
+	if is := errorsByKind[t.ErrorKind]; is != nil {
+		return remoteError{t.ErrorText, is}
 	}
-	return errors.New(t.Why)
+	return errors.New(t.ErrorText)
 }
 
-type told struct {
-	text string
-	is   error
+type remoteError struct {
+	text     string
+	sentinel error
 }
 
-func (t told) Error() string { return t.text }
-func (t told) Unwrap() error { return t.is }
+func (t remoteError) Error() string { return t.text }
+func (t remoteError) Unwrap() error { return t.sentinel }
 
-// sayEvery is how often Send says that it is still looking.
-const sayEvery = 200 * time.Millisecond
+// progressInterval is the interval at which Send reports progress while it scans the log.
+const progressInterval = 200 * time.Millisecond
 
-func diverged(format string, args ...any) error {
+func divergedError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrDiverged, fmt.Sprintf(format, args...))
 }
 
-func unreadable(format string, args ...any) error {
+func unreadableError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrUnreadable, fmt.Sprintf(format, args...))
 }

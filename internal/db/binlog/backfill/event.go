@@ -10,28 +10,28 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// Where more is in an event, and what it says.
+// Flags, sizes and offsets of the binary log event format.
 const (
-	flagInUse     = 0x01
-	flagMadeUp    = 0x20 // artificial: it is in no log
-	checksum      = 4    // bytes
-	standalone    = 0x01 // MariaDB's GTID event: one statement, without a COMMIT
-	createdAt     = binlog.HeaderLength + 2 + 50
-	versionLength = 50
+	flagInUse         = 0x01
+	flagArtificial    = 0x20 // the event is generated and is not in any log
+	checksumLength    = 4    // bytes
+	flagStandalone    = 0x01 // in a MariaDB GTID event: one statement without a COMMIT
+	createdTimeOffset = binlog.HeaderLength + 2 + 50
+	versionLength     = 50
 )
 
-// seal gives an event its checksum anew.
-func seal(event []byte) {
-	n := len(event) - checksum
+// updateChecksum recomputes the checksum at the end of an event.
+func updateChecksum(event []byte) {
+	n := len(event) - checksumLength
 	binary.LittleEndian.PutUint32(event[n:], crc32.ChecksumIEEE(event[:n]))
 }
 
-// rotation is the made-up event by which a source names the file that follows.
-func rotation(server uint32, file string, pos uint64, checksums bool) []byte {
-	b := make([]byte, binlog.HeaderLength+8, binlog.HeaderLength+8+len(file)+checksum)
+// artificialRotateEvent builds the Rotate event with which a source announces the next file.
+func artificialRotateEvent(server uint32, file string, pos uint64, checksums bool) []byte {
+	b := make([]byte, binlog.HeaderLength+8, binlog.HeaderLength+8+len(file)+checksumLength)
 	b[binlog.KindOffset] = byte(binlog.Rotate)
 	binary.LittleEndian.PutUint32(b[binlog.ServerIDOffset:], server)
-	binary.LittleEndian.PutUint16(b[binlog.FlagsOffset:], flagMadeUp)
+	binary.LittleEndian.PutUint16(b[binlog.FlagsOffset:], flagArtificial)
 	binary.LittleEndian.PutUint64(b[binlog.HeaderLength:], pos)
 	b = append(b, file...)
 	if checksums {
@@ -39,45 +39,46 @@ func rotation(server uint32, file string, pos uint64, checksums bool) []byte {
 	}
 	binary.LittleEndian.PutUint32(b[binlog.LengthOffset:], uint32(len(b)))
 	if checksums {
-		seal(b)
+		updateChecksum(b)
 	}
 	return b
 }
 
-// description is what a file says of itself.
-type description struct {
+// formatDescription contains the fields of a format description event that this package uses.
+type formatDescription struct {
 	version   string
 	checksums bool
 }
 
-// describe reads a description event, and makes of it one that can be sent: of a
-// log that is closed, and of no server that has just started.
-func describe(event []byte) (description, error) {
-	if len(event) < createdAt+4+1+1+checksum {
-		return description{}, unreadable("its description is %d bytes long", len(event))
+// normalizeDescription parses a format description event and modifies it in place so that it can be
+// sent. The modified event describes a closed log and does not indicate a server restart.
+func normalizeDescription(event []byte) (formatDescription, error) {
+	if len(event) < createdTimeOffset+4+1+1+checksumLength {
+		return formatDescription{}, unreadableError("the format description event is too short: %d bytes", len(event))
 	}
 	event[binlog.FlagsOffset] &^= flagInUse
-	copy(event[createdAt:], []byte{0, 0, 0, 0})
+	copy(event[createdTimeOffset:], []byte{0, 0, 0, 0})
 	binary.LittleEndian.PutUint32(event[binlog.EndPosOffset:], 0)
-	seal(event)
+	updateChecksum(event)
 	v, _, _ := bytes.Cut(event[binlog.HeaderLength+2:binlog.HeaderLength+2+versionLength], []byte{0})
-	d := description{version: string(v)}
-	switch algorithm := event[len(event)-checksum-1]; algorithm {
+	d := formatDescription{version: string(v)}
+	switch algorithm := event[len(event)-checksumLength-1]; algorithm {
 	case 0:
 	case 1:
 		d.checksums = true
 	default:
-		return d, unreadable("its events have checksums of kind %d", algorithm)
+		return d, unreadableError("unsupported checksum algorithm %d", algorithm)
 	}
 	return d, nil
 }
 
-// gtidList reads what MariaDB had logged before a file.
-func gtidList(body []byte) (text string, ok bool) {
+// parseGTIDList parses MariaDB's Gtid_list event, which lists the transactions logged before the
+// file.
+func parseGTIDList(body []byte) (text string, ok bool) {
 	if len(body) < 4 {
 		return "", false
 	}
-	n := int64(binary.LittleEndian.Uint32(body) & (1<<28 - 1)) // the rest are flags
+	n := int64(binary.LittleEndian.Uint32(body) & (1<<28 - 1)) // the upper four bits are flags
 	body = body[4:]
 	if int64(len(body)) < 16*n {
 		return "", false
@@ -91,9 +92,9 @@ func gtidList(body []byte) (text string, ok bool) {
 	return strings.Join(all, ","), true
 }
 
-// previousGTIDs reads what MySQL had logged before a file. Sets with tags have
-// another form, which says so in its first bytes.
-func previousGTIDs(body []byte) (text string, ok bool) {
+// parsePreviousGTIDs parses MySQL's Previous_gtids event, which lists the transactions logged
+// before the file. It rejects sets with tags, whose first bytes indicate a different encoding.
+func parsePreviousGTIDs(body []byte) (text string, ok bool) {
 	if len(body) < 8 || body[7] != 0 {
 		return "", false
 	}
@@ -111,8 +112,8 @@ func previousGTIDs(body []byte) (text string, ok bool) {
 		}
 		one := source
 		for ; intervals > 0; intervals-- {
-			first, behind := binary.LittleEndian.Uint64(body), binary.LittleEndian.Uint64(body[8:])
-			one += fmt.Sprintf(":%d-%d", first, behind-1)
+			first, end := binary.LittleEndian.Uint64(body), binary.LittleEndian.Uint64(body[8:])
+			one += fmt.Sprintf(":%d-%d", first, end-1)
 			body = body[16:]
 		}
 		all = append(all, one)
@@ -120,10 +121,11 @@ func previousGTIDs(body []byte) (text string, ok bool) {
 	return strings.Join(all, ","), true
 }
 
-// queryText is the beginning of the text of a statement; most is how much of it.
+// queryText returns the statement text from the body of a query event. If the body is truncated, so
+// is the text.
 func queryText(body []byte, checksums bool) string {
-	if checksums && len(body) >= checksum {
-		body = body[:len(body)-checksum]
+	if checksums && len(body) >= checksumLength {
+		body = body[:len(body)-checksumLength]
 	}
 	_, text := binlog.QueryText(body)
 	return text

@@ -11,22 +11,22 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// file reads the events of one file, one after the other.
-type file struct {
+// eventReader reads the events of one log file in order.
+type eventReader struct {
 	*os.File
 	in   *bufio.Reader
 	path string
 	size int64
 
-	at    int64 // where the present event begins
-	end   int64 // and the one after it
-	here  int64 // how far has been read
-	first [binlog.HeaderLength]byte
+	eventStart int64 // offset of the current event
+	eventEnd   int64 // offset of the next event
+	readPos    int64 // number of bytes read so far
+	header     [binlog.HeaderLength]byte
 
-	descr description
+	format formatDescription
 }
 
-func openFile(path string) (*file, error) {
+func openEventReader(path string) (*eventReader, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("read the binary log: %w", err)
@@ -35,92 +35,92 @@ func openFile(path string) (*file, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read the binary log: %w", err), f.Close())
 	}
-	r := &file{File: f, in: bufio.NewReaderSize(f, 256<<10), path: path, size: info.Size()}
-	begins := make([]byte, len(binlog.Magic))
-	_, err = io.ReadFull(r.in, begins)
+	r := &eventReader{File: f, in: bufio.NewReaderSize(f, 256<<10), path: path, size: info.Size()}
+	magic := make([]byte, len(binlog.Magic))
+	_, err = io.ReadFull(r.in, magic)
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		r.end = r.size // cut off before it began
+		r.eventEnd = r.size // the file is truncated inside its magic number
 	case err != nil:
 		return nil, errors.Join(fmt.Errorf("read %s: %w", path, err), f.Close())
-	case string(begins) != binlog.Magic:
-		return nil, errors.Join(unreadable("%s is no binary log, or is encrypted", filepath.Base(path)), f.Close())
+	case string(magic) != binlog.Magic:
+		return nil, errors.Join(unreadableError("%s is encrypted or is not a binary log", filepath.Base(path)), f.Close())
 	default:
-		r.end = int64(len(binlog.Magic))
+		r.eventEnd = int64(len(binlog.Magic))
 	}
 
-	r.here = r.end
+	r.readPos = r.eventEnd
 	return r, nil
 }
 
-// next goes to the next event. The end of the file is io.EOF, and a place from
-// which on there is no whole event io.ErrUnexpectedEOF.
-func (f *file) next() (binlog.Header, error) {
-	if err := f.skip(f.end - f.here); err != nil {
+// next advances to the next event. It returns io.EOF at the end of the file, and
+// io.ErrUnexpectedEOF if the remaining bytes are not a complete event.
+func (f *eventReader) next() (binlog.Header, error) {
+	if err := f.skip(f.eventEnd - f.readPos); err != nil {
 		return binlog.Header{}, err
 	}
-	f.at = f.end
-	left := f.size - f.at
+	f.eventStart = f.eventEnd
+	left := f.size - f.eventStart
 	if left == 0 {
 		return binlog.Header{}, io.EOF
 	}
 	if left < binlog.HeaderLength {
 		return binlog.Header{}, io.ErrUnexpectedEOF
 	}
-	if _, err := io.ReadFull(f.in, f.first[:]); err != nil {
+	if _, err := io.ReadFull(f.in, f.header[:]); err != nil {
 		return binlog.Header{}, fmt.Errorf("read %s: %w", f.path, err)
 	}
-	f.here += binlog.HeaderLength
-	h := binlog.ReadHeader(f.first[:])
+	f.readPos += binlog.HeaderLength
+	h := binlog.ReadHeader(f.header[:])
 	if !h.IsPlausible(left) {
-		f.end = f.here
+		f.eventEnd = f.readPos
 		return h, io.ErrUnexpectedEOF
 	}
-	f.end = f.at + h.Length
+	f.eventEnd = f.eventStart + h.Length
 	switch {
 	case h.Kind == binlog.FormatDescription:
-	case f.at == int64(len(binlog.Magic)):
-		return h, unreadable("%s does not begin with its description", filepath.Base(f.path))
+	case f.eventStart == int64(len(binlog.Magic)):
+		return h, unreadableError("%s does not start with a format description event", filepath.Base(f.path))
 	default:
 		return h, nil
 	}
 
-	event, err := f.event()
+	event, err := f.readEvent()
 	if err != nil {
 		return h, err
 	}
-	f.descr, err = describe(event)
+	f.format, err = normalizeDescription(event)
 	if err != nil {
 		err = fmt.Errorf("%s: %w", filepath.Base(f.path), err)
 	}
 	return h, err
 }
 
-// body reads what follows the header of the present event, but no more than most.
-func (f *file) body(most int64) ([]byte, error) {
-	b := make([]byte, min(most, f.end-f.here))
+// readBody reads up to maxBytes of the current event after its header.
+func (f *eventReader) readBody(maxBytes int64) ([]byte, error) {
+	b := make([]byte, min(maxBytes, f.eventEnd-f.readPos))
 	n, err := io.ReadFull(f.in, b)
-	f.here += int64(n)
+	f.readPos += int64(n)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", f.path, err)
 	}
 	return b, nil
 }
 
-// event reads all of the present event. It is for small ones.
-func (f *file) event() ([]byte, error) {
-	const most = 1 << 20
-	if f.end-f.at > most {
-		return nil, unreadable("an event of %s that should be small has %d bytes", filepath.Base(f.path), f.end-f.at)
+// readEvent reads the whole current event. Use it only for small events.
+func (f *eventReader) readEvent() ([]byte, error) {
+	const maxBytes = 1 << 20
+	if f.eventEnd-f.eventStart > maxBytes {
+		return nil, unreadableError("an event in %s is unexpectedly large: %d bytes", filepath.Base(f.path), f.eventEnd-f.eventStart)
 	}
-	body, err := f.body(most)
-	return append(append([]byte{}, f.first[:]...), body...), err
+	body, err := f.readBody(maxBytes)
+	return append(append([]byte{}, f.header[:]...), body...), err
 }
 
-func (f *file) skip(n int64) error {
+func (f *eventReader) skip(n int64) error {
 	for n > 0 {
 		skipped, err := f.in.Discard(int(min(n, 1<<20)))
-		f.here += int64(skipped)
+		f.readPos += int64(skipped)
 		n -= int64(skipped)
 		if err != nil {
 			return fmt.Errorf("read %s: %w", f.path, err)

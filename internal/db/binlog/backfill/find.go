@@ -11,54 +11,56 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// Log is the binary log of a server that does not run.
+// Log is the binary log of a server that is not running.
 type Log struct {
 	Flavor string
 	Files  []string // oldest first
-	// Had is what the server was last seen to have, which may be more than its log
-	// tells: a past that came with a copy of another one's data.
-	Had gtid.Set
-	// Relay says that the files are the relay log of a server whose receiver has stopped.
-	Relay bool
+	// LastKnownGTIDs contains the transactions that the server had when it was last observed. It
+	// can contain more than the log, for example history that came with a copy of another server's
+	// data.
+	LastKnownGTIDs gtid.Set
+	// IsRelayLog is true if the files are the relay log of a server whose receiver has stopped.
+	IsRelayLog bool
 }
 
-// Find looks for what the log holds and a server that has have lacks. looked, if
-// not nil, is told how many bytes have been read.
-func (l Log) Find(ctx context.Context, have gtid.Set, looked func(int64)) (Tail, error) {
+// Find returns the transactions in the log that are not in have. If progress is not nil, Find calls
+// it with the number of bytes read.
+func (l Log) Find(ctx context.Context, have gtid.Set, progress func(int64)) (Tail, error) {
 	if len(l.Files) == 0 {
-		return Tail{}, unreadable("there is no file of it")
+		return Tail{}, unreadableError("no log files were found")
 	}
-	if looked == nil {
-		looked = func(int64) {}
+	if progress == nil {
+		progress = func(int64) {}
 	}
-	if l.Relay {
-		return l.findInRelayLog(ctx, have, looked)
+	if l.IsRelayLog {
+		return l.findInRelayLog(ctx, have, progress)
 	}
-	from, before, err := l.beginning(have)
+	from, before, err := l.findStartFile(have)
 	if err != nil {
 		return Tail{}, err
 	}
-	return l.walkFrom(ctx, from, &walk{log: l, have: have, looked: looked, seen: before})
+	return l.scanFrom(ctx, from, &logScanner{log: l, have: have, progress: progress, seen: before})
 }
 
-// walkFrom walks through the files from one of them to the last.
-func (l Log) walkFrom(ctx context.Context, from int, w *walk) (Tail, error) {
+// scanFrom scans the files from the index from to the last file.
+func (l Log) scanFrom(ctx context.Context, from int, w *logScanner) (Tail, error) {
 	for i, path := range l.Files[from:] {
-		if err := w.file(ctx, path, from+i == len(l.Files)-1); err != nil {
+		if err := w.scanFile(ctx, path, from+i == len(l.Files)-1); err != nil {
 			return Tail{}, err
 		}
 	}
-	return w.end()
+	return w.finish()
 }
 
-// beginning is the newest file before which nothing was logged that have lacks.
-func (l Log) beginning(have gtid.Set) (i int, before gtid.Set, err error) {
+// findStartFile returns the index of the newest file for which have contains all earlier
+// transactions.
+func (l Log) findStartFile(have gtid.Set) (i int, before gtid.Set, err error) {
 	for i = len(l.Files) - 1; i >= 0; i-- {
-		before, err = l.before(l.Files[i])
+		before, err = l.gtidsBeforeFile(l.Files[i])
 		if err == nil && have.Contains(before) {
 			return i, before, nil
 		}
-		// The newest file may have been under way to be made.
+		// The server may have crashed while it was creating the newest file.
 		if err != nil && (i < len(l.Files)-1 || i == 0 || !errors.Is(err, io.ErrUnexpectedEOF)) {
 			return 0, gtid.Set{}, err
 		}
@@ -67,9 +69,9 @@ func (l Log) beginning(have gtid.Set) (i int, before gtid.Set, err error) {
 		filepath.Base(l.Files[0]), before.Subtract(have))
 }
 
-// before reads what had been logged before a file.
-func (l Log) before(path string) (set gtid.Set, err error) {
-	f, err := openFile(path)
+// gtidsBeforeFile returns the transactions that were logged before a file.
+func (l Log) gtidsBeforeFile(path string) (set gtid.Set, err error) {
+	f, err := openEventReader(path)
 	if err != nil {
 		return set, err
 	}
@@ -77,7 +79,7 @@ func (l Log) before(path string) (set gtid.Set, err error) {
 	for {
 		h, err := f.next()
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return set, fmt.Errorf("read %s: it has no beginning: %w", path, io.ErrUnexpectedEOF)
+			return set, fmt.Errorf("read %s: the file ends before its list of previous GTIDs: %w", path, io.ErrUnexpectedEOF)
 		}
 		if err != nil {
 			return set, err
@@ -86,28 +88,28 @@ func (l Log) before(path string) (set gtid.Set, err error) {
 		ok := true
 		switch h.Kind {
 		case binlog.StartEncryption:
-			return set, unreadable("%s is encrypted", filepath.Base(path))
+			return set, unreadableError("%s is encrypted", filepath.Base(path))
 		case binlog.GTIDList, binlog.PreviousGTIDs:
-			body, err := f.body(h.Length)
+			body, err := f.readBody(h.Length)
 			if err != nil {
 				return set, err
 			}
 			if h.Kind == binlog.GTIDList {
-				text, ok = gtidList(body)
+				text, ok = parseGTIDList(body)
 			} else {
-				text, ok = previousGTIDs(body)
+				text, ok = parsePreviousGTIDs(body)
 			}
 			if ok {
 				set, err = gtid.Parse(text)
 				ok = err == nil
 			}
 			if !ok {
-				return set, unreadable("what %s says of those before it is of another form", filepath.Base(path))
+				return set, unreadableError("the list of previous GTIDs in %s has an unsupported format", filepath.Base(path))
 			}
 			return set, nil
 
 		case binlog.GTID, binlog.GTIDMaria, binlog.TaggedGTID, binlog.AnonymousGTID:
-			return set, unreadable("%s does not say what was logged before it: was it written without GTIDs?",
+			return set, unreadableError("%s has no list of previous GTIDs; it may have been written without GTIDs",
 				filepath.Base(path))
 		}
 	}

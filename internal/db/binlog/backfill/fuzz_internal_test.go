@@ -13,8 +13,8 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// event is one of a kind, of server 3.
-func event(kind binlog.Kind, body ...byte) []byte {
+// buildEvent builds an event of the given type with server ID 3.
+func buildEvent(kind binlog.Kind, body ...byte) []byte {
 	b := make([]byte, binlog.HeaderLength, binlog.HeaderLength+len(body))
 	b[binlog.KindOffset] = byte(kind)
 	binary.LittleEndian.PutUint32(b[binlog.ServerIDOffset:], 3)
@@ -22,19 +22,19 @@ func event(kind binlog.Kind, body ...byte) []byte {
 	return append(b, body...)
 }
 
-func number(n uint64) []byte { return binary.LittleEndian.AppendUint64(nil, n) }
+func uint64Bytes(n uint64) []byte { return binary.LittleEndian.AppendUint64(nil, n) }
 
-// query is a statement without a database.
-func query(text string) []byte {
+// queryEvent builds a query event without a default database.
+func queryEvent(text string) []byte {
 	body := make([]byte, 13, 13+1+len(text))
-	return event(binlog.Query, append(append(body, 0), text...)...)
+	return buildEvent(binlog.Query, append(append(body, 0), text...)...)
 }
 
-// logOf is a log that says what there was before, then what is given.
-func logOf(before []byte, events ...[]byte) []byte {
-	description := make([]byte, 2+50+4+1+10+1+checksum) // without checksums
+// buildLog builds a binary log from a previous-GTIDs event and the given events.
+func buildLog(before []byte, events ...[]byte) []byte {
+	description := make([]byte, 2+50+4+1+10+1+checksumLength) // without checksums
 	copy(description[2:], "10.11.6-MariaDB-log")
-	b := append([]byte(binlog.Magic), event(binlog.FormatDescription, description...)...)
+	b := append([]byte(binlog.Magic), buildEvent(binlog.FormatDescription, description...)...)
 	b = append(b, before...)
 	for _, e := range events {
 		b = append(b, e...)
@@ -42,22 +42,22 @@ func logOf(before []byte, events ...[]byte) []byte {
 	return b
 }
 
-// FuzzFind: whatever stands in a log, it is looked through to an end, and what is
-// found lies within the file and is nothing that the other one has.
+// FuzzFind checks that Find terminates on any input, and that its result lies within the file and
+// contains no transaction that the other server has.
 func FuzzFind(f *testing.F) {
-	list := event(binlog.GTIDList, append([]byte{1, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0}, number(5)...)...) // 0-3-5
+	list := buildEvent(binlog.GTIDList, append([]byte{1, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0}, uint64Bytes(5)...)...) // 0-3-5
 	transaction := func(n uint64) []byte {
-		return bytes.Join([][]byte{event(binlog.GTIDMaria, append(number(n), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)...),
-			query("INSERT INTO t VALUES (1)"), event(binlog.Xid, number(n)...)}, nil)
+		return bytes.Join([][]byte{buildEvent(binlog.GTIDMaria, append(uint64Bytes(n), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)...),
+			queryEvent("INSERT INTO t VALUES (1)"), buildEvent(binlog.Xid, uint64Bytes(n)...)}, nil)
 	}
-	maria := logOf(list, transaction(6), transaction(7), transaction(8))
-	previous := event(binlog.PreviousGTIDs, append(append(append(number(1), make([]byte, 16)...), number(1)...),
-		append(number(1), number(6)...)...)...) // …:1-5
-	of := func(n uint64) []byte {
-		id := event(binlog.GTID, append(append([]byte{0}, make([]byte, 16)...), number(n)...)...)
-		return bytes.Join([][]byte{id, query("BEGIN"), event(binlog.Xid, number(n)...)}, nil)
+	maria := buildLog(list, transaction(6), transaction(7), transaction(8))
+	previous := buildEvent(binlog.PreviousGTIDs, append(append(append(uint64Bytes(1), make([]byte, 16)...), uint64Bytes(1)...),
+		append(uint64Bytes(1), uint64Bytes(6)...)...)...) // …:1-5
+	mysqlTransaction := func(n uint64) []byte {
+		id := buildEvent(binlog.GTID, append(append([]byte{0}, make([]byte, 16)...), uint64Bytes(n)...)...)
+		return bytes.Join([][]byte{id, queryEvent("BEGIN"), buildEvent(binlog.Xid, uint64Bytes(n)...)}, nil)
 	}
-	mysql := logOf(previous, of(6), of(7))
+	mysql := buildLog(previous, mysqlTransaction(6), mysqlTransaction(7))
 	f.Add(maria, true)
 	f.Add(mysql, false)
 	for i := 0; i < len(maria); i += 13 {
@@ -90,43 +90,43 @@ func FuzzFind(f *testing.F) {
 		at := int64(0)
 		for _, p := range tail.parts {
 			if p.start < at || p.end <= p.start || p.end > int64(len(log)) {
-				t.Fatalf("of %d bytes it found %d to %d, behind %d", len(log), p.start, p.end, at)
+				t.Fatalf("invalid range in a log of %d bytes: %d to %d, previous range ended at %d", len(log), p.start, p.end, at)
 			}
 			at = p.end
 		}
 
 		if (tail.Transactions > 0) != (len(tail.parts) > 0) || have.Subtract(tail.Set).IsZero() && !have.IsZero() {
-			t.Fatalf("it found %+v besides %s", tail, have)
+			t.Fatalf("Find returned the inconsistent tail %+v for a server that has %s", tail, have)
 		}
 		var sent bytes.Buffer
 		if err := l.Send(t.Context(), have, &sent); err != nil {
-			t.Fatalf("it was found and cannot be sent: %v", err)
+			t.Fatalf("Find succeeded but Send failed: %v", err)
 		}
 		in, err := Receive(&sent)
 		if err != nil || in.Tail.Transactions != tail.Transactions || !in.Tail.Set.Equal(tail.Set) {
-			t.Fatalf("sent was %+v, and %+v came, %v", tail, in, err)
+			t.Fatalf("sent %+v, but received %+v, %v", tail, in, err)
 		}
 	})
 }
 
-// FuzzReceive: whatever another agent says of a log, it is believed whole or not at
-// all.
+// FuzzReceive checks that Receive returns either a complete result or an error for any input from
+// another agent.
 func FuzzReceive(f *testing.F) {
-	for _, said := range []string{
+	for _, input := range []string{
 		"{\"looked\":5}\n{\"found\":{\"transactions\":1,\"set\":\"0-3-6..6\",\"bytes\":9}}\nevents",
 		"{\"why\":\"no\",\"kind\":\"diverged\"}\n", "{\"found\":{\"set\":\"0-3-\"}}\n", "{}\n\n", "", "{\"found\":null}",
 	} {
-		f.Add([]byte(said))
+		f.Add([]byte(input))
 	}
 
-	f.Fuzz(func(t *testing.T, said []byte) {
-		in, err := Receive(bytes.NewReader(said))
+	f.Fuzz(func(t *testing.T, input []byte) {
+		in, err := Receive(bytes.NewReader(input))
 		if (in == nil) != (err != nil) {
-			t.Fatalf("%q is %+v, %v", said, in, err)
+			t.Fatalf("Receive(%q) returned %+v, %v; want either a result or an error", input, in, err)
 		}
-		if err != nil && errors.Is(err, io.EOF) && bytes.Contains(said, []byte(`"found":{}`)) &&
-			bytes.HasPrefix(said, []byte(`{"found":{}}`+"\n")) {
-			t.Fatalf("%q: %v", said, err)
+		if err != nil && errors.Is(err, io.EOF) && bytes.Contains(input, []byte(`"found":{}`)) &&
+			bytes.HasPrefix(input, []byte(`{"found":{}}`+"\n")) {
+			t.Fatalf("%q: %v", input, err)
 		}
 	})
 }

@@ -3,4 +3,4 @@ package backfill
 import "github.com/baton-db/baton/internal/core/gtid"
 
 // LoggedBefore returns the transactions that were logged before a binary log file began.
-func LoggedBefore(path string) (gtid.Set, error) { return Log{}.before(path) }
+func LoggedBefore(path string) (gtid.Set, error) { return Log{}.gtidsBeforeFile(path) }

@@ -14,61 +14,61 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// Send writes what the log holds and a server that has have lacks: a line of JSON
-// (Told) now and then while it looks, one that says what was found, and then the
-// events, as a source would send them. It holds no more in memory than a buffer.
+// Send writes the transactions in the log that are not in have to w. While it scans, it writes
+// progress as JSON lines (StatusMessage). It then writes one line with the result, followed by the
+// events as a source would send them. Its memory use is limited to one buffer.
 func (l Log) Send(ctx context.Context, have gtid.Set, w io.Writer) error {
 	out := json.NewEncoder(w)
-	said := time.Now()
-	var gone error
+	lastProgress := time.Now()
+	var writeErr error
 	tail, err := l.Find(ctx, have, func(bytes int64) {
-		if gone == nil && time.Since(said) >= sayEvery {
-			said = time.Now()
-			gone = out.Encode(Told{Looked: bytes})
+		if writeErr == nil && time.Since(lastProgress) >= progressInterval {
+			lastProgress = time.Now()
+			writeErr = out.Encode(StatusMessage{BytesScanned: bytes})
 		}
 	})
 
 	switch {
-	case gone != nil:
-		return gone
+	case writeErr != nil:
+		return writeErr
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
-		return errors.Join(err, out.Encode(telling(err)))
+		return errors.Join(err, out.Encode(errorToMessage(err)))
 	}
 
-	if err := out.Encode(Told{Found: &tail}); err != nil {
+	if err := out.Encode(StatusMessage{Found: &tail}); err != nil {
 		return err
 	}
 	for _, p := range tail.parts {
-		if err := tail.send(ctx, p, w); err != nil {
+		if err := tail.sendRange(ctx, p, w); err != nil {
 			return fmt.Errorf("send %s: %w", p.path, err)
 		}
 	}
 	return nil
 }
 
-// send writes one part: the file's name, its description, and the events but for
-// those that only matter where they lie.
-func (t Tail) send(ctx context.Context, p part, w io.Writer) error {
-	f, err := openFile(p.path)
+// sendRange writes one file range: a Rotate event with the file name, the format description, and
+// the events of the range. It omits the events that are meaningful only in the original file.
+func (t Tail) sendRange(ctx context.Context, p fileRange, w io.Writer) error {
+	f, err := openEventReader(p.path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	for f.end <= max(p.description, int64(len(binlog.Magic))) {
+	for f.eventEnd <= max(p.descriptionOffset, int64(len(binlog.Magic))) {
 		if _, err := f.next(); err != nil {
 			return err
 		}
 	}
-	description := make([]byte, f.end-f.at)
-	if _, err := f.ReadAt(description, f.at); err != nil {
+	description := make([]byte, f.eventEnd-f.eventStart)
+	if _, err := f.ReadAt(description, f.eventStart); err != nil {
 		return err
 	}
-	if _, err := describe(description); err != nil {
+	if _, err := normalizeDescription(description); err != nil {
 		return err
 	}
-	begin := append(rotation(t.Server, filepath.Base(p.path), uint64(len(binlog.Magic)), p.checksums), description...)
+	begin := append(artificialRotateEvent(t.Server, filepath.Base(p.path), uint64(len(binlog.Magic)), p.checksums), description...)
 	if _, err := w.Write(begin); err != nil {
 		return err
 	}
@@ -77,17 +77,17 @@ func (t Tail) send(ctx context.Context, p part, w io.Writer) error {
 		return err
 	}
 	defer from.Close()
-	_, err = io.Copy(w, &stoppable{ctx, io.NewSectionReader(from, p.start, p.end-p.start)})
+	_, err = io.Copy(w, &contextReader{ctx, io.NewSectionReader(from, p.start, p.end-p.start)})
 	return err
 }
 
-// stoppable ends with its context.
-type stoppable struct {
+// contextReader is a reader that fails after its context has ended.
+type contextReader struct {
 	ctx context.Context
 	io.Reader
 }
 
-func (s *stoppable) Read(b []byte) (int, error) {
+func (s *contextReader) Read(b []byte) (int, error) {
 	if err := s.ctx.Err(); err != nil {
 		return 0, err
 	}

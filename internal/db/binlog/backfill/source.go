@@ -22,28 +22,28 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// Incoming is what Send writes, being read.
-type Incoming struct {
+// IncomingTail is the receiving side of the stream that Send writes.
+type IncomingTail struct {
 	Tail   Tail
 	events *bufio.Reader
 }
 
-// Receive reads what Send says before the events. The error is ErrDiverged, ErrPurged
-// or ErrUnreadable as it was there.
-func Receive(r io.Reader) (*Incoming, error) {
-	in := &Incoming{events: bufio.NewReaderSize(r, 64<<10)}
+// Receive reads the status messages that precede the events. If the sender reported ErrDiverged,
+// ErrPurged or ErrUnreadable, the returned error wraps the same error.
+func Receive(r io.Reader) (*IncomingTail, error) {
+	in := &IncomingTail{events: bufio.NewReaderSize(r, 64<<10)}
 	for {
 		line, err := in.events.ReadBytes('\n')
 		if err != nil {
-			return nil, fmt.Errorf("hear what the log holds: %w", err)
+			return nil, fmt.Errorf("read the backfill status message: %w", err)
 		}
-		var t Told
+		var t StatusMessage
 		if err := json.Unmarshal(line, &t); err != nil {
-			return nil, fmt.Errorf("hear what the log holds: %w", err)
+			return nil, fmt.Errorf("parse the backfill status message: %w", err)
 		}
 		switch {
-		case t.Why != "":
-			return nil, t.err()
+		case t.ErrorText != "":
+			return nil, t.toError()
 		case t.Found != nil:
 			in.Tail = *t.Found
 			return in, nil
@@ -51,47 +51,47 @@ func Receive(r io.Reader) (*Incoming, error) {
 	}
 }
 
-// Source gives a tail to the server of this host, which replicates from it as from
-// any source. It answers on the loopback address only, and only to who has the
-// password, and gives the tail once.
+// Source serves a tail to the local database server, which replicates from it like from any other
+// source. It listens only on the loopback address, requires the password, and sends the tail only
+// once.
 type Source struct {
 	User, Password string
-	// TLS, if it is set before Serve, is required of the server.
+	// TLS, if it is set before Serve is called, makes TLS mandatory for the database server.
 	TLS *tls.Config
 
-	in       *Incoming
+	in       *IncomingTail
 	flavor   string
 	listener net.Listener
 	log      *slog.Logger
 
-	mu      sync.Mutex
-	given   bool
-	ahead   []sent // whole transactions that are not known to be applied
-	applied int64  // bytes
-	whole   gtid.Set
-	grown   chan struct{}
+	mu             sync.Mutex
+	dumpStarted    bool
+	unapplied      []sentTransaction // completely sent transactions that are not known to be applied
+	appliedBytes   int64             // bytes of the stream that the server has applied
+	sentGTIDs      gtid.Set
+	appliedChanged chan struct{}
 }
 
-// sent is a transaction that was given: until where.
-type sent struct {
-	id    gtid.Set
-	until int64
+// sentTransaction is a transaction that was sent, with its end offset in the stream.
+type sentTransaction struct {
+	id        gtid.Set
+	endOffset int64
 }
 
-// Window is how much a replica is given beyond what it has applied: so much has
-// still to be applied once time is up, or one transaction.
-const Window = 4 << 20
+// MaxUnappliedBytes is how far the Source sends ahead of what the replica has applied. After a
+// timeout, the replica still has to apply this many bytes, or one larger transaction.
+const MaxUnappliedBytes = 4 << 20
 
-// The ports that a source listens on, one of them. Where SELinux says to which
-// ports a database server may connect, these are among them.
+// A Source listens on one port in this range. The range is among the ports to which SELinux allows
+// a database server to connect.
 const firstPort, lastPort = 63132, 63164
 
-// User is the account with which a server logs in to a Source.
+// User is the user name with which a server logs in to a Source.
 const User = "baton-backfill"
 
-// NewSource listens.
-func NewSource(in *Incoming, flavor string, log *slog.Logger) (*Source, error) {
-	s := &Source{User: User, in: in, flavor: flavor, log: log, grown: make(chan struct{}, 1)}
+// NewSource creates a Source with a random password and starts listening on the loopback address.
+func NewSource(in *IncomingTail, flavor string, log *slog.Logger) (*Source, error) {
+	s := &Source{User: User, in: in, flavor: flavor, log: log, appliedChanged: make(chan struct{}, 1)}
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails
 	s.Password = hex.EncodeToString(b[:])
@@ -101,19 +101,19 @@ func NewSource(in *Incoming, flavor string, log *slog.Logger) (*Source, error) {
 			return s, nil
 		}
 	}
-	return nil, fmt.Errorf("listen for the own server: %w", err)
+	return nil, fmt.Errorf("listen for the local database server: %w", err)
 }
 
-// Addr is where it listens.
+// Addr returns the address on which the Source listens.
 func (s *Source) Addr() *net.TCPAddr { return s.listener.Addr().(*net.TCPAddr) }
 
-// Serve gives the tail to whoever asks for it first, and stays until ctx ends, as
-// a replica whose source goes away would come again and again. An error says why
-// not all of the tail could be given.
+// Serve sends the tail to the first replica that requests it. It then keeps running until ctx ends,
+// because a replica that loses its source reconnects repeatedly. It returns an error if it could
+// not send the whole tail.
 func (s *Source) Serve(ctx context.Context) error {
 	broken := make(chan error, 1)
 	var all sync.WaitGroup
-	defer all.Wait() // last, when nothing keeps them any more
+	defer all.Wait() // runs last, after the listener and the connections are closed
 	defer s.listener.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -124,7 +124,7 @@ func (s *Source) Serve(ctx context.Context) error {
 				return
 			}
 			all.Go(func() {
-				if err := s.serve(ctx, c); err != nil && ctx.Err() == nil {
+				if err := s.serveConn(ctx, c); err != nil && ctx.Err() == nil {
 					select {
 					case broken <- err:
 					default:
@@ -142,8 +142,8 @@ func (s *Source) Serve(ctx context.Context) error {
 	}
 }
 
-// serve answers one connection. Only an error of the tail's is one.
-func (s *Source) serve(ctx context.Context, nc net.Conn) error {
+// serveConn handles one connection. It returns an error only if sending the tail fails.
+func (s *Source) serveConn(ctx context.Context, nc net.Conn) error {
 	defer nc.Close()
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	defer stop()
@@ -151,18 +151,18 @@ func (s *Source) serve(ctx context.Context, nc net.Conn) error {
 	nonce := make([]byte, 20)
 	_, _ = rand.Read(nonce) // never fails
 	for i := range nonce {
-		nonce[i] = nonce[i]%94 + '!' // no zero, which would end it
+		nonce[i] = nonce[i]%94 + '!' // avoid zero bytes, which would terminate the nonce
 	}
 	plugin := nativePassword
 	if s.flavor == MySQL {
 		plugin = sha2Password
 	}
-	if err := c.greet(s.in.Tail.Version, plugin, s.User, s.Password, nonce, s.TLS); err != nil {
-		s.log.Warn("somebody asks for what is to be back-filled", "err", err)
+	if err := c.handshake(s.in.Tail.Version, plugin, s.User, s.Password, nonce, s.TLS); err != nil {
+		s.log.Warn("failed to authenticate a connection to the backfill source", "err", err)
 		return nil
 	}
 	for {
-		b, err := c.read()
+		b, err := c.readPacket()
 		if err != nil || len(b) == 0 {
 			return nil
 		}
@@ -170,13 +170,13 @@ func (s *Source) serve(ctx context.Context, nc net.Conn) error {
 		case commandQuit:
 			return nil
 		case commandQuery:
-			err = s.answer(c, string(b[1:]))
+			err = s.handleQuery(c, string(b[1:]))
 		case commandPing, commandRegister:
-			err = c.ok()
+			err = c.sendOK()
 		case commandDump, commandDumpGTID:
-			return s.dump(ctx, c)
+			return s.streamEvents(ctx, c)
 		default:
-			err = c.refuse(1047, "08S01", "Unknown command")
+			err = c.sendError(1047, "08S01", "Unknown command")
 		}
 		if err != nil {
 			return nil
@@ -184,8 +184,8 @@ func (s *Source) serve(ctx context.Context, nc net.Conn) error {
 	}
 }
 
-// answer tells a replica what it asks before it replicates.
-func (s *Source) answer(c *conn, query string) error {
+// handleQuery responds to the queries that a replica sends before it starts to replicate.
+func (s *Source) handleQuery(c *replicaConn, query string) error {
 	q := strings.ToUpper(strings.TrimSpace(query))
 	checksums := "NONE"
 	if s.in.Tail.Checksums {
@@ -202,31 +202,31 @@ func (s *Source) answer(c *conn, query string) error {
 	}
 
 	if strings.HasPrefix(q, "SET ") {
-		return c.ok()
+		return c.sendOK()
 	}
 	for _, v := range values {
 		switch {
 		case !strings.Contains(q, v.word):
 		case strings.HasPrefix(q, "SHOW "):
-			return c.row([]string{"Variable_name", "Value"}, []string{v.name, v.value})
+			return c.sendRow([]string{"Variable_name", "Value"}, []string{v.name, v.value})
 		default:
-			return c.row([]string{v.name}, []string{v.value})
+			return c.sendRow([]string{v.name}, []string{v.value})
 		}
 	}
 
-	// What it does not know a replica takes for a source that is older.
-	return c.refuse(1193, "HY000", "Unknown system variable")
+	// A replica interprets an unknown variable as a sign of an older source.
+	return c.sendError(1193, "HY000", "Unknown system variable")
 }
 
-// dump gives the events.
-func (s *Source) dump(ctx context.Context, c *conn) error {
+// streamEvents sends the events of the tail to the replica.
+func (s *Source) streamEvents(ctx context.Context, c *replicaConn) error {
 	s.mu.Lock()
-	again := s.given
-	s.given = true
+	again := s.dumpStarted
+	s.dumpStarted = true
 	s.mu.Unlock()
 	if again {
-		_ = c.refuse(1236, "HY000", "what is to be back-filled was given already")
-		return errors.New("the server's receiver lost its connection to what is back-filled")
+		_ = c.sendError(1236, "HY000", "the backfill transactions have already been sent")
+		return errors.New("the server's replication receiver lost its connection to the backfill source")
 	}
 	var given int64
 	var current gtid.Set
@@ -236,57 +236,57 @@ func (s *Source) dump(ctx context.Context, c *conn) error {
 			break
 		}
 		if err != nil {
-			return fmt.Errorf("get the next event: %w", err)
+			return fmt.Errorf("read the next backfill event: %w", err)
 		}
 		h := binlog.ReadHeader(head)
 		if h.Length < binlog.HeaderLength {
-			return fmt.Errorf("get the next event: its length is %d", h.Length)
+			return fmt.Errorf("read the next backfill event: invalid length %d", h.Length)
 		}
 		if h.Kind == binlog.GTID || h.Kind == binlog.GTIDMaria {
-			s.note(current, given)
-			if current, err = s.next(h); err != nil {
+			s.recordSent(current, given)
+			if current, err = s.peekGTID(h); err != nil {
 				return err
 			}
-			if s.tooFar(given) {
+			if s.isWindowFull(given) {
 				if err := c.out.Flush(); err != nil {
-					return fmt.Errorf("give the next event: %w", err)
+					return fmt.Errorf("send the next backfill event: %w", err)
 				}
-				if err := s.wait(ctx, given); err != nil {
+				if err := s.waitForWindow(ctx, given); err != nil {
 					return err
 				}
 			}
 		}
 
 		if int64(s.in.events.Buffered()) < h.Length {
-			// The rest of it is waited for, and may never come.
+			// Flush first, because the rest of this event may never arrive.
 			if err := c.out.Flush(); err != nil {
-				return fmt.Errorf("give the next event: %w", err)
+				return fmt.Errorf("send the next backfill event: %w", err)
 			}
 		}
 
-		if err := c.stream(1+h.Length, io.MultiReader(bytes.NewReader([]byte{0}), s.in.events)); err != nil {
-			return fmt.Errorf("give the next event: %w", err)
+		if err := c.writePacketFrom(1+h.Length, io.MultiReader(bytes.NewReader([]byte{0}), s.in.events)); err != nil {
+			return fmt.Errorf("send the next backfill event: %w", err)
 		}
 		given += h.Length
 		if s.in.events.Buffered() < binlog.HeaderLength {
 			if err := c.out.Flush(); err != nil {
-				return fmt.Errorf("give the next event: %w", err)
+				return fmt.Errorf("send the next backfill event: %w", err)
 			}
 		}
 	}
 
 	if err := c.out.Flush(); err != nil {
-		return fmt.Errorf("give the last event: %w", err)
+		return fmt.Errorf("send the last backfill event: %w", err)
 	}
-	_, _ = c.read() // until the replica goes, or ctx ends: one that loses its source comes again
+	_, _ = c.readPacket() // wait until the replica disconnects or ctx ends, so that it does not reconnect
 	return nil
 }
 
-// next reads which transaction an event begins.
-func (s *Source) next(h binlog.Header) (gtid.Set, error) {
+// peekGTID returns the GTID of the next event without consuming the event.
+func (s *Source) peekGTID(h binlog.Header) (gtid.Set, error) {
 	event, err := s.in.events.Peek(int(min(h.Length, binlog.HeaderLength+25)))
 	if err != nil {
-		return gtid.Set{}, fmt.Errorf("get the next event: %w", err)
+		return gtid.Set{}, fmt.Errorf("read the next backfill event: %w", err)
 	}
 	var id string
 	ok := false
@@ -300,58 +300,59 @@ func (s *Source) next(h binlog.Header) (gtid.Set, error) {
 		}
 	}
 	if !ok {
-		return gtid.Set{}, errors.New("get the next event: its GTID is cut off")
+		return gtid.Set{}, errors.New("read the next backfill event: the GTID is truncated")
 	}
 	return gtid.ParseTransaction(id)
 }
 
-func (s *Source) note(id gtid.Set, until int64) {
+func (s *Source) recordSent(id gtid.Set, until int64) {
 	if id.IsZero() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ahead = append(s.ahead, sent{id, until})
-	s.whole = s.whole.Union(id)
+	s.unapplied = append(s.unapplied, sentTransaction{id, until})
+	s.sentGTIDs = s.sentGTIDs.Union(id)
 }
 
-// Given are the transactions that were given whole.
-func (s *Source) Given() gtid.Set {
+// SentGTIDs returns the transactions that have been sent completely.
+func (s *Source) SentGTIDs() gtid.Set {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.whole
+	return s.sentGTIDs
 }
 
-// tooFar reports that enough was given beyond what is applied.
-func (s *Source) tooFar(given int64) bool {
+// isWindowFull reports whether more than MaxUnappliedBytes have been sent but not applied.
+func (s *Source) isWindowFull(given int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.ahead) > 0 && given-s.applied > Window
+	return len(s.unapplied) > 0 && given-s.appliedBytes > MaxUnappliedBytes
 }
 
-func (s *Source) wait(ctx context.Context, given int64) error {
-	for s.tooFar(given) {
+func (s *Source) waitForWindow(ctx context.Context, given int64) error {
+	for s.isWindowFull(given) {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-s.grown:
+		case <-s.appliedChanged:
 		}
 	}
 	return nil
 }
 
-// Applied takes in what the server has applied by now.
-func (s *Source) Applied(set gtid.Set) {
+// SetApplied records the transactions that the server has applied so far, so that the Source can
+// send more.
+func (s *Source) SetApplied(set gtid.Set) {
 	s.mu.Lock()
 	n := 0
-	for n < len(s.ahead) && set.Contains(s.ahead[n].id) {
-		s.applied = s.ahead[n].until
+	for n < len(s.unapplied) && set.Contains(s.unapplied[n].id) {
+		s.appliedBytes = s.unapplied[n].endOffset
 		n++
 	}
-	s.ahead = s.ahead[n:]
+	s.unapplied = s.unapplied[n:]
 	s.mu.Unlock()
 	select {
-	case s.grown <- struct{}{}:
+	case s.appliedChanged <- struct{}{}:
 	default:
 	}
 }

@@ -1,0 +1,303 @@
+package backfill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db/binlog"
+)
+
+// logScanner scans the log files and records the transactions that another server lacks.
+type logScanner struct {
+	log      Log
+	have     gtid.Set
+	progress func(int64)
+
+	tail         Tail
+	seen         gtid.Set   // the transactions in the log, up to the current position
+	pendingGTIDs []string   // GTIDs that have not been merged into seen yet
+	tailGTIDs    gtidRanges // the GTIDs of the tail
+
+	earlierFileBytes int64 // total size of the files that are already scanned
+	reportedBytes    int64
+	foundMissing     bool // the first missing transaction has been found
+	rangeStarted     bool // the current file has a range in tail.parts
+	current          eventGroup
+}
+
+// eventGroup is the transaction that is being read.
+type eventGroup struct {
+	id                string // empty between transactions
+	source            string // the GTID without its sequence number
+	number            uint64
+	offset            int64
+	isSingleStatement bool // one statement, without a COMMIT
+	sawBegin          bool // MySQL only: a BEGIN statement was read
+	isMissing         bool
+}
+
+const (
+	progressStepBytes    = 16 << 20 // bytes between two progress reports
+	maxControlEventBytes = 16 << 10 // a longer query event cannot be a COMMIT
+	gtidMergeBatch       = 10_000   // number of GTIDs that are merged at once
+)
+
+// scanFile scans one log file.
+func (w *logScanner) scanFile(ctx context.Context, path string, last bool) error {
+	f, err := openEventReader(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	w.rangeStarted, w.current = false, eventGroup{}
+	rangeEnd := int64(0) // end offset of the last complete missing transaction
+	for {
+		h, err := f.next()
+		if w.earlierFileBytes+f.eventStart >= w.reportedBytes+progressStepBytes {
+			w.reportedBytes = w.earlierFileBytes + f.eventStart
+			w.progress(w.reportedBytes)
+			if ctx.Err() != nil {
+				return fmt.Errorf("scan %s: %w", path, ctx.Err())
+			}
+		}
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			if err := w.handleEndOfFile(f, last, errors.Is(err, io.ErrUnexpectedEOF)); err != nil {
+				return err
+			}
+			break
+		}
+		if err != nil {
+			return err
+		}
+		ended, err := w.handleEvent(f, h)
+		if err != nil {
+			return err
+		}
+		if ended {
+			if w.current.isMissing {
+				w.addToTail(f)
+				rangeEnd = f.eventEnd
+			}
+			w.current = eventGroup{}
+		}
+	}
+
+	if rangeEnd > 0 {
+		w.tail.parts[len(w.tail.parts)-1].end = rangeEnd
+		w.tail.Bytes += rangeEnd - w.tail.parts[len(w.tail.parts)-1].start
+	} else if w.rangeStarted {
+		w.tail.parts = w.tail.parts[:len(w.tail.parts)-1]
+	}
+
+	w.earlierFileBytes += f.size
+	return nil
+}
+
+// handleEndOfFile checks whether a file ends in the middle of an event or transaction. Once missing
+// transactions have been found, that is allowed only in the last file.
+func (w *logScanner) handleEndOfFile(f *eventReader, last, truncated bool) error {
+	name := filepath.Base(f.path)
+	switch {
+	case w.current.id == "" && !truncated:
+		return nil
+	case !last && (w.current.isMissing || w.foundMissing):
+		return unreadableError("%s ends in the middle of an event or transaction, but it is not the last file", name)
+	case !last:
+		return nil
+	case w.current.id == "":
+		w.tail.Truncation = name + " ends in the middle of an event"
+	case w.current.isMissing:
+		w.tail.Truncation = fmt.Sprintf("%s ends in the middle of %s", name, w.current.id)
+	}
+	return nil
+}
+
+// handleEvent processes one event and reports whether it ends a transaction.
+func (w *logScanner) handleEvent(f *eventReader, h binlog.Header) (ended bool, err error) {
+	name := filepath.Base(f.path)
+	g := &w.current
+	switch h.Kind {
+	case binlog.FormatDescription:
+		w.tail.Version, w.tail.Checksums, w.tail.Server = f.format.version, f.format.checksums, h.ServerID
+		return false, nil
+	case binlog.StartEncryption:
+		return false, unreadableError("%s is encrypted", name)
+	case binlog.TaggedGTID:
+		return false, unreadableError("%s contains tagged GTIDs, which backfill does not support", name)
+	case binlog.AnonymousGTID:
+		return false, unreadableError("%s has transactions without GTIDs", name)
+	case binlog.Incident:
+		if w.foundMissing {
+			return false, unreadableError("%s contains an incident event, so some changes were not logged", name)
+		}
+		return false, nil
+
+	case binlog.GTID, binlog.GTIDMaria:
+		return false, w.beginTransaction(f, h)
+	}
+
+	if g.id == "" {
+		return false, nil
+	}
+	switch h.Kind {
+	case binlog.Xid, binlog.XAPrepare, binlog.TransactionPayload:
+		return true, nil
+	case binlog.QueryCompressed:
+		return g.isSingleStatement, nil
+	case binlog.Query:
+		if g.isSingleStatement {
+			return true, nil
+		}
+		if h.Length > maxControlEventBytes && (w.log.Flavor == MariaDB || g.sawBegin) {
+			return false, nil
+		}
+		body, err := f.readBody(maxControlEventBytes)
+		return g.handleStatement(queryText(body, f.format.checksums && h.Length <= maxControlEventBytes), w.log.Flavor), err
+	}
+
+	return false, nil
+}
+
+// handleStatement processes one statement and reports whether it ends the transaction.
+func (g *eventGroup) handleStatement(text, flavor string) bool {
+	switch text {
+	case "COMMIT", "ROLLBACK":
+		return true
+	case "BEGIN":
+		g.sawBegin = true
+		return false
+	}
+	if flavor == MariaDB || g.sawBegin {
+		return false
+	}
+	// On MySQL, a statement outside BEGIN or XA START is a transaction by itself.
+	g.sawBegin = strings.HasPrefix(text, "XA START")
+	return !g.sawBegin
+}
+
+// beginTransaction processes the GTID event that starts a transaction.
+func (w *logScanner) beginTransaction(f *eventReader, h binlog.Header) error {
+	body, err := f.readBody(64)
+	if err != nil {
+		return err
+	}
+	name := filepath.Base(f.path)
+	if w.current.id != "" && (w.foundMissing || w.current.isMissing) {
+		return unreadableError("transaction %s has no end in %s", w.current.id, name)
+	}
+	g := eventGroup{offset: f.eventStart}
+	ok := false
+	if h.Kind == binlog.GTIDMaria {
+		var flags byte
+		g.id, flags, ok = binlog.ParseMariaDBGTID(h, body)
+		i := strings.LastIndexByte(g.id, '-')
+		if ok {
+			g.source, g.isSingleStatement = g.id[:i+1], flags&flagStandalone != 0
+			_, err = fmt.Sscan(g.id[i+1:], &g.number)
+		}
+	} else if g.source, g.number, ok = binlog.ParseMySQLGTID(body); ok {
+		g.source += ":"
+		g.id = fmt.Sprintf("%s%d", g.source, g.number)
+	}
+	if !ok || err != nil {
+		return unreadableError("%s contains an unreadable GTID event", name)
+	}
+	one, err := gtid.ParseTransaction(g.id)
+	if err != nil {
+		return unreadableError("invalid GTID in %s: %v", name, err)
+	}
+	g.isMissing = !w.have.Contains(one)
+	switch {
+	case w.foundMissing && !g.isMissing:
+		return divergedError("%s follows %s in the log, but the receiving server has only the later transaction", g.id, w.tailGTIDs.first())
+	case g.isMissing && !w.rangeStarted:
+		w.rangeStarted = true
+		w.tail.parts = append(w.tail.parts, fileRange{path: f.path, start: f.eventStart, checksums: f.format.checksums})
+	}
+
+	w.foundMissing = w.foundMissing || g.isMissing
+	w.current = g
+	w.recordGTID(g.id)
+	return nil
+}
+
+// recordGTID records that the log contains a transaction.
+func (w *logScanner) recordGTID(id string) {
+	if w.pendingGTIDs = append(w.pendingGTIDs, id); len(w.pendingGTIDs) == gtidMergeBatch {
+		w.mergePendingGTIDs()
+	}
+}
+
+func (w *logScanner) mergePendingGTIDs() {
+	if set, err := gtid.Parse(strings.Join(w.pendingGTIDs, ",")); err == nil { // each GTID has already been validated
+		w.seen = w.seen.Union(set)
+	}
+	w.pendingGTIDs = w.pendingGTIDs[:0]
+}
+
+// addToTail adds the transaction that has just been read to the tail.
+func (w *logScanner) addToTail(f *eventReader) {
+	w.tail.Transactions++
+	w.tailGTIDs.add(w.current.source, w.current.number, w.log.Flavor)
+}
+
+// finish returns the tail. It returns ErrDiverged if the other server has a transaction that the
+// log's server never had.
+func (w *logScanner) finish() (Tail, error) {
+	w.mergePendingGTIDs()
+	if beyond := w.have.Subtract(w.seen.Union(w.log.LastKnownGTIDs)); !beyond.IsZero() {
+		return Tail{}, divergedError("the receiving server has %s, which the log does not contain", beyond)
+	}
+	var err error
+	if w.tail.Set, err = gtid.Parse(w.tailGTIDs.String()); err != nil {
+		return Tail{}, unreadableError("parse the GTIDs of the missing transactions: %v", err)
+	}
+	return w.tail, nil
+}
+
+// gtidRanges collects GTIDs as ranges of consecutive sequence numbers from the same source.
+type gtidRanges struct {
+	done   []string
+	flavor string
+	source string
+	lo, hi uint64
+}
+
+func (r *gtidRanges) add(source string, number uint64, flavor string) {
+	if r.flavor = flavor; r.source == source && number == r.hi+1 {
+		r.hi = number
+		return
+	}
+	r.flush()
+	r.source, r.lo, r.hi = source, number, number
+}
+
+func (r *gtidRanges) flush() {
+	if r.source == "" {
+		return
+	}
+	separator := ".."
+	if r.flavor == MySQL {
+		separator = "-"
+	}
+	r.done = append(r.done, fmt.Sprintf("%s%d%s%d", r.source, r.lo, separator, r.hi))
+	r.source = ""
+}
+
+// first returns the first GTID or range that was added.
+func (r *gtidRanges) first() string {
+	if len(r.done) > 0 {
+		return r.done[0]
+	}
+	return fmt.Sprintf("%s%d", r.source, r.lo)
+}
+
+func (r *gtidRanges) String() string {
+	r.flush()
+	return strings.Join(r.done, ",")
+}
