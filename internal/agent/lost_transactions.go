@@ -69,7 +69,7 @@ func auditToAPI(a errant.Audit) api.LostReport {
 		Name: filepath.Base(a.Dir), Directory: a.Dir, At: s.At, Node: s.Node, Primary: s.Primary,
 		Epoch: s.Epoch, GTIDs: s.Errant.String(),
 		Headline: s.Headline(), Transactions: s.Transactions, Rows: s.Rows, Statements: s.Statements,
-		Acknowledged: string(s.Acknowledged()), AckWhy: s.AckWhy, Findings: s.Findings, RewindBlocker: s.Undo.InTheWay,
+		Acknowledged: string(s.AckStatus()), AckWhy: s.AckReason, Findings: s.Findings, RewindBlocker: s.UndoInfo.Blocker,
 	}
 
 	if now, err := a.LastComparison(); err == nil {

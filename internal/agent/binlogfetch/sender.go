@@ -68,7 +68,7 @@ func (k *Sender) binaryLog() (backfill.Log, error) {
 	if err != nil {
 		return backfill.Log{}, fmt.Errorf("find the binary log of the crashed server: %w", err)
 	}
-	files, err := txreport.LogsBeside(last)
+	files, err := txreport.ListSiblingLogs(last)
 	if err != nil {
 		return backfill.Log{}, err
 	}

@@ -59,10 +59,10 @@ func (a Audit) toLost() cluster.ErrantSummary {
 	if a.since != nil {
 		what += " (" + a.since.String() + ")"
 	}
-	inTheWay := a.Summary.Undo.InTheWay
+	inTheWay := a.Summary.UndoInfo.Blocker
 	return cluster.ErrantSummary{
 		What: what, ReportPath: filepath.Join(a.Dir, txreport.ReportFile), Undoable: inTheWay == "", UndoObstacle: inTheWay,
-		Unacknowledged: a.Summary.Acknowledged() == txreport.NotAcknowledged, NoDataChanged: a.Summary.ChangedNothing(),
+		Unacknowledged: a.Summary.AckStatus() == txreport.NotAcknowledged, NoDataChanged: a.Summary.IsHarmless(),
 		ForeignAcks: a.foreignAcks,
 	}
 }
@@ -133,8 +133,8 @@ func (a *auditor) audit(ctx context.Context, now nodeState) Audit {
 	}
 	if found.err = err; err == nil {
 		a.Log.Warn("this server has errant transactions; a report was written", "gtids", now.errant.String(),
-			"what", found.Summary.Headline(), "acknowledged", found.Summary.Acknowledged(),
-			"rewind", found.Summary.Undo.InTheWay, "directory", found.Dir, "took", time.Since(begun))
+			"what", found.Summary.Headline(), "acknowledged", found.Summary.AckStatus(),
+			"rewind", found.Summary.UndoInfo.Blocker, "directory", found.Dir, "took", time.Since(begun))
 	}
 	return found
 }
@@ -143,7 +143,7 @@ func (a *auditor) audit(ctx context.Context, now nodeState) Audit {
 func (a *auditor) findAudit(errant gtid.Set) (*Audit, error) {
 	all, err := ListAudits(a.LostDir)
 	for _, e := range all {
-		if e.Summary.Errant.Equal(errant) && e.Summary.Node == a.Node && !e.Summary.Dropped {
+		if e.Summary.Errant.Equal(errant) && e.Summary.Node == a.Node && !e.Summary.DroppedByRecovery {
 			return &e, nil
 		}
 	}
@@ -193,7 +193,7 @@ func (a *auditor) newJob(ctx context.Context, now nodeState) (txreport.Job, erro
 	return txreport.Job{
 		Program: a.Program, Flavor: a.Flavor, Files: files, Want: now.errant,
 		Cluster: a.Cluster, Node: a.Node, Primary: now.record.Primary, Epoch: now.record.Epoch, At: time.Now(),
-		Acknowledged: acks, AckWhy: why, Table: a.describeTable, Start: startLowPriority, UndoLimit: maxRewindRows, Notes: now.primaryEpoch.auditNotes(),
+		AckStatusOf: acks, AckReason: why, DescribeTable: a.describeTable, StartCommand: startLowPriority, MaxUndoRows: maxRewindRows, Notes: now.primaryEpoch.auditNotes(),
 	}, nil
 }
 
@@ -204,12 +204,12 @@ func (a *auditor) describeTable(ctx context.Context, database, table string) (tx
 	if err != nil {
 		return txreport.Table{}, err
 	}
-	now := txreport.Table{Engine: t.Engine, Versioned: t.SystemVersioned}
+	now := txreport.Table{Engine: t.Engine, SystemVersioned: t.SystemVersioned}
 	for _, c := range t.Columns {
 		now.Columns = append(now.Columns, txreport.Column(c))
 	}
 	for _, f := range t.CascadingKeys {
-		now.Carried = append(now.Carried, txreport.Carried(f))
+		now.CascadingKeys = append(now.CascadingKeys, txreport.CascadingForeignKey(f))
 	}
 	return now, nil
 }
@@ -218,8 +218,8 @@ func (a *auditor) describeTable(ctx context.Context, database, table string) (tx
 // succeed, and the explanation. If commits waited during an epoch, a client got a response only
 // after a valid acknowledgement, and an unforced election finds all such transactions. So no client
 // saw a transaction succeed that the election did not find (docs/dev/safety.md, rules 15 to 19).
-func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.Acknowledged, why string) {
-	maybe := func(gtid.Set) txreport.Acknowledged { return txreport.MaybeAnswered }
+func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.AckStatus, why string) {
+	maybe := func(gtid.Set) txreport.AckStatus { return txreport.PossiblyAcknowledged }
 	t, forced := s.primaryEpoch, s.record.ForcedEpoch
 	switch {
 	case !s.lossless:
@@ -236,14 +236,14 @@ func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.Acknowledge
 			"so acknowledged transactions may be missing", forced)
 	}
 
-	classify = func(one gtid.Set) txreport.Acknowledged {
+	classify = func(one gtid.Set) txreport.AckStatus {
 		// For another server's transactions, whose epoch is not recorded here, and for MySQL, the
 		// result is certain only if no election was ever forced.
 		known := one.OfServer(s.server.ID).Equal(one) || forced == 0
 		if known && t.FinalPosition.Contains(one) {
 			return txreport.NotAcknowledged
 		}
-		return txreport.MaybeAnswered
+		return txreport.PossiblyAcknowledged
 	}
 	return classify, fmt.Sprintf("no, for transactions that this server had when its epoch %d ended: commits waited for a replica, "+
 		"and no later election was forced; possibly, for transactions written here later or by another server", t.Epoch)

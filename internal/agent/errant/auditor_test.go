@@ -25,27 +25,27 @@ func TestAckClassifier(t *testing.T) {
 	for name, tt := range map[string]struct {
 		of          nodeState
 		transaction string
-		want        txreport.Acknowledged
+		want        txreport.AckStatus
 	}{
 		"written in its epoch, while commits waited": {sure, "0-1-105", txreport.NotAcknowledged},
-		"written manually after its epoch":           {sure, "0-1-111", txreport.MaybeAnswered},
+		"written manually after its epoch":           {sure, "0-1-111", txreport.PossiblyAcknowledged},
 		"asynchronous mode": {with(func(s *nodeState) { s.lossless = false }),
-			"0-1-105", txreport.MaybeAnswered},
+			"0-1-105", txreport.PossiblyAcknowledged},
 		"semi-synchronous replication was off for a while": {with(func(s *nodeState) { s.primaryEpoch.CommitsWaited = false }),
-			"0-1-105", txreport.MaybeAnswered},
+			"0-1-105", txreport.PossiblyAcknowledged},
 		"no epoch as primary is recorded": {with(func(s *nodeState) { s.primaryEpoch = PrimaryEpoch{} }),
-			"0-1-105", txreport.MaybeAnswered},
+			"0-1-105", txreport.PossiblyAcknowledged},
 		"a later election was forced": {with(func(s *nodeState) { s.record.ForcedEpoch = 6 }),
-			"0-1-105", txreport.MaybeAnswered},
+			"0-1-105", txreport.PossiblyAcknowledged},
 		"an earlier election was forced": {with(func(s *nodeState) { s.record.ForcedEpoch = 4 }),
 			"0-1-105", txreport.NotAcknowledged},
 		"written by another server, and an earlier election was forced": {
 			with(func(s *nodeState) { s.record.ForcedEpoch = 4; s.primaryEpoch.FinalPosition = gtid.MustParse("0-2-110") }),
-			"0-2-105", txreport.MaybeAnswered},
+			"0-2-105", txreport.PossiblyAcknowledged},
 		"written by another server, and no election was ever forced": {
 			with(func(s *nodeState) { s.primaryEpoch.FinalPosition = gtid.MustParse("0-2-110") }), "0-2-105", txreport.NotAcknowledged},
 		"the final position is not known yet": {with(func(s *nodeState) { s.primaryEpoch.FinalPosition = gtid.Set{} }),
-			"0-1-105", txreport.MaybeAnswered},
+			"0-1-105", txreport.PossiblyAcknowledged},
 	} {
 		t.Run(name, func(t *testing.T) {
 			one, err := gtid.ParseTransaction(tt.transaction)
@@ -118,11 +118,11 @@ func TestNextAuditDir_NumbersRepeatedAudits(t *testing.T) {
 }
 
 func TestRowComparison_UsesBatches(t *testing.T) {
-	var rows []txreport.Touched
+	var rows []txreport.ChangedRow
 	for i := range 120 {
-		rows = append(rows, txreport.Touched{Table: "app.t", Key: fmt.Sprint(i), Was: "x"})
+		rows = append(rows, txreport.ChangedRow{Table: "app.t", Key: fmt.Sprint(i), BeforeCondition: "x"})
 	}
-	rows[7].Was = strings.Repeat("x", maxRowRequestBytes)
+	rows[7].BeforeCondition = strings.Repeat("x", maxRowRequestBytes)
 	requests := 0
 	s := RowComparison{Primary: "db2"}
 	err := s.compareInBatches(t.Context(), rows, func(_ context.Context, n cluster.NodeName, q rowsRequest) (a rowsResponse, err error) {
@@ -131,9 +131,9 @@ func TestRowComparison_UsesBatches(t *testing.T) {
 			t.Errorf("%s got a request for %d rows", n, len(q.Rows))
 		}
 		for _, r := range q.Rows {
-			state := map[string]txreport.RowState{"0": txreport.Other, "1": txreport.AsAfter, "2": txreport.Both}[r.Key]
+			state := map[string]txreport.RowState{"0": txreport.RowModified, "1": txreport.RowMatchesAfter, "2": txreport.RowMatchesBoth}[r.Key]
 			if state == "" {
-				state = txreport.AsBefore
+				state = txreport.RowMatchesBefore
 			}
 			a.States = append(a.States, state)
 		}

@@ -228,14 +228,14 @@ func (d *crashLogArchive) copyLogTail(ctx context.Context, s nodeState, dir stri
 	if err != nil {
 		return nil, nil, fmt.Errorf("find its binary logs: %w", err)
 	}
-	logs, err := txreport.LogsBeside(at.Log)
+	logs, err := txreport.ListSiblingLogs(at.Log)
 	if err != nil {
 		return nil, nil, err
 	}
 	job := txreport.Job{Program: d.auditor.Program, Flavor: d.auditor.Flavor, Files: logs}
 	from := len(logs) - 1
 	for _, held := range s.others {
-		files, known, err := job.Beyond(ctx, held)
+		files, known, err := job.FilesAfter(ctx, held)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -247,7 +247,7 @@ func (d *crashLogArchive) copyLogTail(ctx context.Context, s nodeState, dir stri
 	if from < 0 {
 		return nil, nil, errors.New("no binary log was found")
 	}
-	return txreport.KeepTail(ctx, logs[from:], dir, limit)
+	return txreport.CopyLogTail(ctx, logs[from:], dir, limit)
 }
 
 // pruneSavedLogs deletes the oldest copies to stay within maxSavedLogs. Copies that were checked
@@ -300,8 +300,8 @@ func (d *crashLogArchive) save(dir string, k savedLog) error {
 // neither the restarted server nor the primary has.
 func (d *crashLogArchive) reportDropped(ctx context.Context, s nodeState, dir string, k savedLog) error {
 	a, primary, epoch := d.auditor, s.record.Primary, s.record.Epoch
-	job := txreport.Job{Program: a.Program, Flavor: a.Flavor, Start: startLowPriority, Dropped: true, Notes: k.Notes,
-		Cluster: a.Cluster, Node: k.Node, Primary: primary, Epoch: epoch, At: time.Now(), Table: a.describeTable}
+	job := txreport.Job{Program: a.Program, Flavor: a.Flavor, StartCommand: startLowPriority, DroppedByRecovery: true, Notes: k.Notes,
+		Cluster: a.Cluster, Node: k.Node, Primary: primary, Epoch: epoch, At: time.Now(), DescribeTable: a.describeTable}
 	for _, name := range k.Logs {
 		job.Files = append(job.Files, filepath.Join(dir, filepath.Base(name)))
 	}
@@ -312,26 +312,26 @@ func (d *crashLogArchive) reportDropped(ctx context.Context, s nodeState, dir st
 			held = held.Union(other)
 		}
 	}
-	logged, err := job.Logged(ctx, held)
+	logged, err := job.TransactionsAfter(ctx, held)
 	if err != nil {
 		return err
 	}
-	if logged.Whole.IsZero() {
+	if logged.Complete.IsZero() {
 		d.Log.Info("the restarted server or the primary has every transaction in the saved log", "kept", dir, "notes", k.Notes)
 		return os.RemoveAll(dir)
 	}
 
-	job.Want = logged.Whole
+	job.Want = logged.Complete
 	s.primaryEpoch = k.Term
-	s.primaryEpoch.FinalPosition = s.primaryEpoch.FinalPosition.Union(logged.Whole) // all of them were written in that epoch
-	job.Acknowledged, job.AckWhy = s.ackClassifier()
+	s.primaryEpoch.FinalPosition = s.primaryEpoch.FinalPosition.Union(logged.Complete) // all of them were written in that epoch
+	job.AckStatusOf, job.AckReason = s.ackClassifier()
 	to := nextAuditDir(a.LostDir, epoch)
 	sum, err := txreport.Run(ctx, job, to)
 	if err != nil {
 		return err
 	}
 	d.Log.Warn("crash recovery dropped transactions that the primary lacks; a report was written",
-		"gtids", job.Want.String(), "what", sum.Headline(), "acknowledged", sum.Acknowledged(), "directory", to)
+		"gtids", job.Want.String(), "what", sum.Headline(), "acknowledged", sum.AckStatus(), "directory", to)
 	if err := os.RemoveAll(dir); err != nil { // the audit has its own copy of the logs
 		return err
 	}
@@ -349,7 +349,7 @@ func (d *crashLogArchive) updateDroppedCondition() {
 	}
 	var detail string
 	for _, a := range all {
-		if a.Summary.Dropped && a.Summary.Node == d.auditor.Node {
+		if a.Summary.DroppedByRecovery && a.Summary.Node == d.auditor.Node {
 			detail = fmt.Sprintf("%s: %s; see %s", a.Summary.Errant, a.Summary.Headline(),
 				filepath.Join(a.Dir, txreport.ReportFile))
 			break // only the newest is reported

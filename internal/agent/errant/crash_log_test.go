@@ -26,7 +26,7 @@ func newTestArchive(t *testing.T, d *divergedServer, limit int64) (*crashLogArch
 	a := &auditor{Options: o, wake: make(chan struct{}, 1),
 		rowsAt: func(_ context.Context, _ cluster.NodeName, q rowsRequest) (r rowsResponse, err error) {
 			for range q.Rows {
-				r.States = append(r.States, txreport.AsBefore)
+				r.States = append(r.States, txreport.RowMatchesBefore)
 			}
 			return r, nil
 		}}
@@ -102,8 +102,8 @@ func TestCrashLog_ReportsDroppedTransactions(t *testing.T) {
 		t.Fatalf("%d audits, %v", len(all), err)
 	}
 	sum := all[0].Summary
-	if !sum.Dropped || sum.Transactions != 1 || sum.Rows != 1 || sum.Acknowledged() != txreport.MaybeAnswered ||
-		!strings.Contains(sum.AckWhy, "async") || !strings.Contains(sum.Undo.InTheWay, "crash recovery") {
+	if !sum.DroppedByRecovery || sum.Transactions != 1 || sum.Rows != 1 || sum.AckStatus() != txreport.PossiblyAcknowledged ||
+		!strings.Contains(sum.AckReason, "async") || !strings.Contains(sum.UndoInfo.Blocker, "crash recovery") {
 		t.Errorf("the audit is %+v", sum)
 	}
 	report, err := os.ReadFile(filepath.Join(all[0].Dir, txreport.ReportFile))

@@ -21,7 +21,7 @@ func TestPrimaryEpoch_ForeignAcksSurviveAgentRestart(t *testing.T) {
 	exposed.Foreign.Acks.Uncompensated = true
 	stored := PrimaryEpoch{}.next(exposed, kept)
 
-	for verified, want := range map[bool]txreport.Acknowledged{false: txreport.MaybeAnswered, true: txreport.NotAcknowledged} {
+	for verified, want := range map[bool]txreport.AckStatus{false: txreport.PossiblyAcknowledged, true: txreport.NotAcknowledged} {
 		n := primary()
 		n.Foreign.Verified = verified
 		term := stored.next(n, kept)

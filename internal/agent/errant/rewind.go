@@ -208,11 +208,11 @@ func (r *rewinder) planRewind(ctx context.Context) (rewindIntent, error) {
 		return rewindIntent{}, errNothingToRewind
 	case found == nil:
 		return rewindIntent{}, fmt.Errorf("the transactions %s have not been audited yet", errant)
-	case found.Summary.Undo.InTheWay != "":
-		return rewindIntent{}, refusef("%s. Give this server new data (reclone)", found.Summary.Undo.InTheWay)
+	case found.Summary.UndoInfo.Blocker != "":
+		return rewindIntent{}, refusef("%s. Give this server new data (reclone)", found.Summary.UndoInfo.Blocker)
 	}
 
-	in := rewindIntent{Errant: errant, State: found.Summary.Undo.State, Audit: found.Dir}
+	in := rewindIntent{Errant: errant, State: found.Summary.UndoInfo.State, Audit: found.Dir}
 	id, err := r.Database.Identify(ctx)
 	if err != nil {
 		return rewindIntent{}, err
@@ -266,7 +266,7 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindI
 	if err := r.saveIntent(in); err != nil {
 		return "", err
 	}
-	inverse := func(do func(string) error) error { return job.Inverse(ctx, found.Summary.Undo, do) }
+	inverse := func(do func(string) error) error { return job.UndoStatements(ctx, found.Summary.UndoInfo, do) }
 	err = undoing.Undo(ctx, inverse, func(ask db.QueryFunc) error {
 		counts, err := countRowStates(rows, ask)
 		if err == nil && (counts.after > 0 || counts.other != nil) {
@@ -283,21 +283,21 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindI
 // rowCounts counts the rows that have their old values (before) and their new values (after).
 type rowCounts struct {
 	before, after int
-	other         *txreport.Touched // a row that has neither, if any
+	other         *txreport.ChangedRow // a row that has neither, if any
 }
 
-func countRowStates(rows []txreport.Touched, ask func(string) ([]map[string]string, error)) (t rowCounts, err error) {
+func countRowStates(rows []txreport.ChangedRow, ask func(string) ([]map[string]string, error)) (t rowCounts, err error) {
 	for i, row := range rows {
-		state, err := row.State(ask)
+		state, err := row.QueryState(ask)
 		if err != nil {
 			return rowCounts{}, err
 		}
 		switch state {
-		case txreport.AsBefore:
+		case txreport.RowMatchesBefore:
 			t.before++
-		case txreport.AsAfter:
+		case txreport.RowMatchesAfter:
 			t.after++
-		case txreport.Other:
+		case txreport.RowModified:
 			t.other = &rows[i]
 		}
 	}
@@ -318,7 +318,7 @@ func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoi
 	if err := r.saveIntent(in); err != nil {
 		return err
 	}
-	if err := txreport.Keep(files, filepath.Join(in.Audit, txreport.EvidenceDir)); err != nil {
+	if err := txreport.PreserveLogs(files, filepath.Join(in.Audit, txreport.EvidenceDir)); err != nil {
 		return err
 	}
 	var waiting *db.UnappliedError // the unapplied transactions are applied afterwards

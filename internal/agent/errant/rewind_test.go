@@ -164,7 +164,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 				_, err = d.r.undoRows(testContext(d.t), d.session().(db.Rewinder), in)
 			}
 			if in.Undone = true; err == nil {
-				err = errors.Join(d.r.saveIntent(in), txreport.Keep(nil, filepath.Join(in.Audit, txreport.EvidenceDir)))
+				err = errors.Join(d.r.saveIntent(in), txreport.PreserveLogs(nil, filepath.Join(in.Audit, txreport.EvidenceDir)))
 			}
 			if err != nil {
 				d.t.Fatal(err)

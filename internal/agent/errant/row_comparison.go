@@ -69,7 +69,7 @@ func (s RowComparison) String() string {
 
 // rowsRequest asks for the state of rows. The response has one state per row.
 type rowsRequest struct {
-	Rows []txreport.Touched `json:"rows"`
+	Rows []txreport.ChangedRow `json:"rows"`
 }
 
 type rowsResponse struct {
@@ -107,14 +107,14 @@ func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (answer rows
 	defer cancel()
 	err = a.Database.WithSnapshot(ctx, func(ask db.QueryFunc) error {
 		for _, r := range q.Rows {
-			state, err := r.State(ask)
+			state, err := r.QueryState(ask)
 			if err != nil {
 				// The table may be missing or different here. In that case the server still
 				// responds to other queries.
 				if _, pingErr := ask("SELECT 1"); pingErr != nil {
 					return err
 				}
-				state = txreport.Unknown
+				state = txreport.RowUnknown
 			}
 			answer.States = append(answer.States, state)
 		}
@@ -128,21 +128,21 @@ func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (answer rows
 // own.
 func (a *auditor) Compare(ctx context.Context, primary cluster.NodeName, found Audit) (RowComparison, error) {
 	s := RowComparison{At: time.Now().UTC().Format(time.RFC3339), Primary: primary}
-	logs, err := txreport.Kept(found.Dir)
+	logs, err := txreport.PreservedLogs(found.Dir)
 	if err != nil {
 		return s, err
 	}
 
 	job := txreport.Job{Program: a.Program, Flavor: a.Flavor, Files: logs, Want: found.Summary.Errant,
-		Node: found.Summary.Node, Primary: primary, Table: a.describeTable, Start: startLowPriority}
-	rows, _, err := job.Touched(ctx, maxComparedRows)
+		Node: found.Summary.Node, Primary: primary, DescribeTable: a.describeTable, StartCommand: startLowPriority}
+	rows, _, err := job.ChangedRows(ctx, maxComparedRows)
 	switch {
 	case ctx.Err() != nil:
 		return s, ctx.Err()
 	case err != nil:
 		s.Why = err.Error() // a retry would fail in the same way
 	default:
-		rows = slices.DeleteFunc(rows, func(r txreport.Touched) bool { return r.Database == db.Schema }) // skip Baton's own schema
+		rows = slices.DeleteFunc(rows, func(r txreport.ChangedRow) bool { return r.Database == db.Schema }) // skip Baton's own schema
 		if err := s.compareInBatches(ctx, rows, a.rowsAt); err != nil {
 			return s, err
 		}
@@ -155,7 +155,7 @@ func (a *auditor) Compare(ctx context.Context, primary cluster.NodeName, found A
 }
 
 // compareInBatches compares the rows with the primary's, in batches.
-func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.Touched,
+func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.ChangedRow,
 	at func(context.Context, cluster.NodeName, rowsRequest) (rowsResponse, error),
 ) error {
 	for len(rows) > 0 {
@@ -164,11 +164,11 @@ func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.To
 		for len(rows) > 0 && len(q.Rows) < rowsPerRequest && size < maxRowRequestBytes {
 			r := rows[0]
 			rows = rows[1:]
-			if len(r.Was)+len(r.Became)+len(r.Key) > maxRowRequestBytes {
+			if len(r.BeforeCondition)+len(r.AfterCondition)+len(r.Key) > maxRowRequestBytes {
 				s.NotCompared++
 				continue
 			}
-			size += len(r.Was) + len(r.Became) + len(r.Key)
+			size += len(r.BeforeCondition) + len(r.AfterCondition) + len(r.Key)
 			q.Rows = append(q.Rows, r)
 		}
 
@@ -185,11 +185,11 @@ func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.To
 		}
 		for i, state := range answer.States {
 			switch r := q.Rows[i]; state {
-			case txreport.AsBefore, txreport.Both:
+			case txreport.RowMatchesBefore, txreport.RowMatchesBoth:
 				s.Unchanged++
-			case txreport.AsAfter:
+			case txreport.RowMatchesAfter:
 				s.Same++
-			case txreport.Unknown:
+			case txreport.RowUnknown:
 				s.NotCompared++
 			default:
 				s.Changed++

@@ -12,250 +12,251 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// ownSchema is Baton's own database on every server (package db): the marker of
-// a term and the row of the write probe are nobody's data.
-const ownSchema = "baton"
+// batonSchema is Baton's own database on every server (see package db). Its epoch markers and write
+// probe rows are not user data.
+const batonSchema = "baton"
 
-// transaction is one of those that were asked for, while it is read.
+// transaction contains the state of a requested transaction while it is being read.
 type transaction struct {
-	id   string
-	set  gtid.Set
-	at   time.Time
-	file string
-	pos  uint64
-	acks Acknowledged
+	id        string
+	set       gtid.Set
+	at        time.Time
+	file      string
+	pos       uint64
+	ackStatus AckStatus
 
-	begun      bool // it ends with a commit
-	ended      bool
-	rolledBack bool
-	rows       int
-	statements int
-	harmless   int // of those, which change no data
-	others     int // changes of anything but Baton's own rows
-	lossy      bool
+	hasBegin           bool // the transaction has a BEGIN and must end with a commit
+	ended              bool
+	rolledBack         bool
+	rows               int
+	statements         int
+	harmlessStatements int // number of statements that change no data
+	userChanges        int // number of changes other than to Baton's own rows
+	lossy              bool
 }
 
-// complete reports that all of it has been read: a statement on its own, such as
-// DDL, ends without a commit.
-func (t *transaction) complete() bool {
-	return t.ended || !t.begun && t.rows == 0 && t.statements > 0
+// isComplete reports whether the whole transaction has been read. A standalone statement, such as
+// DDL, is complete without a commit.
+func (t *transaction) isComplete() bool {
+	return t.ended || !t.hasBegin && t.rows == 0 && t.statements > 0
 }
 
-// take notes how far the log has come with it.
-func (t *transaction) take(item any) {
+// trackBoundary updates the transaction's state if item is a BEGIN, COMMIT or ROLLBACK.
+func (t *transaction) trackBoundary(item any) {
 	switch item := item.(type) {
-	case opened:
-		t.begun = true
-	case commit:
+	case beginItem:
+		t.hasBegin = true
+	case commitItem:
 		t.ended, t.rolledBack = true, item.rolledBack
 	}
 }
 
-// A sink takes in the wanted transactions, piece by piece.
-type sink interface {
-	begin(*transaction) error
-	row(*transaction, *table, row) error
-	statement(*transaction, statement) error
-	end(*transaction) error
+// transactionSink receives the requested transactions, one change at a time.
+type transactionSink interface {
+	beginTransaction(*transaction) error
+	addRow(*transaction, *namedTable, rowChange) error
+	addStatement(*transaction, loggedStatement) error
+	endTransaction(*transaction) error
 }
 
-// collector picks the wanted transactions out of the logs.
+// collector selects the requested transactions from the logs and passes them to a transactionSink.
 type collector struct {
-	job Job
-	out sink
-	sum Summary
+	job     Job
+	out     transactionSink
+	summary Summary
 
-	names  map[string]*table
-	places string       // a table in whose rows there was a value of a spatial type
-	now    *transaction // being read; nil: none that is wanted
-	found  []string     // GTIDs of MySQL, whose sets are exact
-	exact  gtid.Set
-	passed bool     // something else came after the first wanted one
-	logged gtid.Set // MariaDB: what had been logged before the first wanted one
+	tableCache          map[string]*namedTable
+	spatialTable        string       // the first table whose changed rows contain a spatial value
+	current             *transaction // the requested transaction that is being read, or nil
+	pendingGTIDs        []string     // MySQL only, where GTID sets are exact: GTIDs not yet in foundGTIDs
+	foundGTIDs          gtid.Set
+	sawLaterTransaction bool     // another transaction follows the first requested one
+	stateBefore         gtid.Set // MariaDB only: the GTID state before the first requested transaction
 }
 
-// file reads one binary log.
-func (c *collector) file(ctx context.Context, path string) error {
-	p := &parser{wanted: func() bool { return c.now != nil }}
-	p.visit = func(item any) error { return c.take(ctx, path, item) }
-	complaint, err := c.job.decode(ctx, path, p)
+// readFile processes one binary log file.
+func (c *collector) readFile(ctx context.Context, path string) error {
+	p := &parser{wanted: func() bool { return c.current != nil }}
+	p.visit = func(item any) error { return c.handleItem(ctx, path, item) }
+	decoderError, err := c.job.decode(ctx, path, p)
 	if err != nil {
 		return err
 	}
-	if complaint != "" {
-		c.sum.note("the log could not be read to its end: " + complaint)
-		c.sum.inTheWay("the log %s cannot be read to its end", filepath.Base(path))
+	if decoderError != "" {
+		c.summary.addFindings("the binary log could not be read completely: " + decoderError)
+		c.summary.setUndoBlocker("binary log %s cannot be read completely", filepath.Base(path))
 	}
-	if t := c.now; t != nil && !t.complete() {
-		c.sum.note(fmt.Sprintf("the log %s ends in the middle of a transaction: %s", filepath.Base(path), t.id))
+	if t := c.current; t != nil && !t.isComplete() {
+		c.summary.addFindings(fmt.Sprintf("the log %s ends in the middle of a transaction: %s", filepath.Base(path), t.id))
 	}
-	return c.endTransaction()
+	return c.finishTransaction()
 }
 
-// end completes the summary.
-func (c *collector) end() {
-	c.fold()
+// finishSummary adds the findings that are known only after all files have been read.
+func (c *collector) finishSummary() {
+	c.mergePendingGTIDs()
 	if c.job.Flavor == MySQL {
-		c.sum.Missing = c.job.Want.Subtract(c.exact)
+		c.summary.Missing = c.job.Want.Subtract(c.foundGTIDs)
 	}
 	switch {
-	case !c.sum.Missing.IsZero():
-		c.sum.note(fmt.Sprintf("%s are in no binary log of this server any more", c.sum.Missing))
-		c.sum.inTheWay("%s are in no binary log any more", c.sum.Missing)
-	case c.sum.Transactions == 0:
-		c.sum.note("none of them is in the binary logs of this server")
-		c.sum.inTheWay("none of them is in the binary logs")
+	case !c.summary.Missing.IsZero():
+		c.summary.addFindings(fmt.Sprintf("transactions %s are no longer in this server's binary logs", c.summary.Missing))
+		c.summary.setUndoBlocker("transactions %s are no longer in the binary logs", c.summary.Missing)
+	case c.summary.Transactions == 0:
+		c.summary.addFindings("none of the transactions is in this server's binary logs")
+		c.summary.setUndoBlocker("none of the transactions is in the binary logs")
 	}
 	if c.job.Flavor != MariaDB {
-		c.sum.inTheWay("MySQL has no way to undo row events")
+		c.summary.setUndoBlocker("MySQL cannot undo row events")
 	}
 }
 
-func (c *collector) take(ctx context.Context, path string, item any) error {
+func (c *collector) handleItem(ctx context.Context, path string, item any) error {
 	switch item := item.(type) {
-	case list:
-		if before, err := gtid.Parse(item.gtids); err == nil && c.sum.Transactions == 0 {
-			c.logged = before
+	case previousGTIDsItem:
+		if before, err := gtid.Parse(item.gtids); err == nil && c.summary.Transactions == 0 {
+			c.stateBefore = before
 		}
-	case begin:
-		return c.begin(path, item)
+	case gtidItem:
+		return c.handleBegin(path, item)
 	}
 
-	t := c.now
+	t := c.current
 	if t == nil {
 		return nil
 	}
-	t.take(item)
+	t.trackBoundary(item)
 	switch item := item.(type) {
-	case row:
-		return c.row(ctx, item)
-	case statement:
-		return c.statement(ctx, item)
-	case strange:
+	case rowChange:
+		return c.handleRow(ctx, item)
+	case loggedStatement:
+		return c.handleStatement(ctx, item)
+	case warningItem:
 		t.lossy = true
-		c.sum.note("the decoder says: " + shorten(item.said))
-		c.sum.inTheWay("%s: %s", t.id, shorten(item.said))
+		c.summary.addFindings("binary log decoder warning: " + shorten(item.text))
+		c.summary.setUndoBlocker("%s: %s", t.id, shorten(item.text))
 	}
 	return nil
 }
 
-func (c *collector) begin(path string, b begin) error {
-	if t := c.now; t != nil && !t.complete() {
-		// A server that crashed in the middle of a transaction begins a new log,
-		// so this is one that the decoder describes in other words.
-		c.sum.note(fmt.Sprintf("no end of %s was found", t.id))
+func (c *collector) handleBegin(path string, b gtidItem) error {
+	if t := c.current; t != nil && !t.isComplete() {
+		// A server that crashes in the middle of a transaction starts a new log file. So here the
+		// decoder must have printed the end of the transaction in an unknown form.
+		c.summary.addFindings(fmt.Sprintf("the end of transaction %s was not found", t.id))
 	}
 
-	if err := c.endTransaction(); err != nil {
+	if err := c.finishTransaction(); err != nil {
 		return err
 	}
 	set, err := gtid.ParseTransaction(b.id)
 	if err != nil {
-		c.sum.note("a transaction whose GTID cannot be read was left out: " + shorten(b.id))
-		c.sum.inTheWay("a transaction has a GTID that cannot be read: %s", shorten(b.id))
+		c.summary.addFindings("skipped a transaction with an unreadable GTID: " + shorten(b.id))
+		c.summary.setUndoBlocker("a transaction has an unreadable GTID: %s", shorten(b.id))
 		return nil
 	}
 
 	if !c.job.Want.Contains(set) {
-		if state, err := gtid.Parse(b.id); err == nil && c.sum.Transactions == 0 {
-			c.logged = c.logged.Union(state)
+		if state, err := gtid.Parse(b.id); err == nil && c.summary.Transactions == 0 {
+			c.stateBefore = c.stateBefore.Union(state)
 		}
-		if c.sum.Transactions > 0 && !c.passed {
-			c.passed = true
-			c.sum.inTheWay("%s, which is not one of them, came after the first of them", b.id)
+		if c.summary.Transactions > 0 && !c.sawLaterTransaction {
+			c.sawLaterTransaction = true
+			c.summary.setUndoBlocker("transaction %s is not errant and came after the first errant transaction", b.id)
 		}
 		return nil
 	}
 
-	t := &transaction{id: b.id, set: set, at: b.at, file: filepath.Base(path), pos: b.pos, acks: MaybeAnswered}
-	if c.job.Acknowledged != nil {
-		t.acks = c.job.Acknowledged(set)
+	t := &transaction{id: b.id, set: set, at: b.at, file: filepath.Base(path), pos: b.pos, ackStatus: PossiblyAcknowledged}
+	if c.job.AckStatusOf != nil {
+		t.ackStatus = c.job.AckStatusOf(set)
 	}
-	if c.sum.Transactions == 0 {
-		c.sum.First = rfc3339(b.at)
-		c.sum.Undo.File, c.sum.Undo.Position = t.file, t.pos
+	if c.summary.Transactions == 0 {
+		c.summary.First = formatRFC3339(b.at)
+		c.summary.UndoInfo.File, c.summary.UndoInfo.Position = t.file, t.pos
 		if c.job.Flavor == MariaDB {
-			c.sum.Undo.State = c.logged
+			c.summary.UndoInfo.State = c.stateBefore
 		}
 	}
 
-	c.sum.Last = rfc3339(b.at)
-	c.sum.Transactions++
-	if t.acks == NotAcknowledged {
-		c.sum.Unacknowledged++
+	c.summary.Last = formatRFC3339(b.at)
+	c.summary.Transactions++
+	if t.ackStatus == NotAcknowledged {
+		c.summary.Unacknowledged++
 	}
 	if c.job.Flavor == MySQL {
-		c.found = append(c.found, b.id)
-		if len(c.found) == 10000 {
-			c.fold()
+		c.pendingGTIDs = append(c.pendingGTIDs, b.id)
+		if len(c.pendingGTIDs) == 10000 {
+			c.mergePendingGTIDs()
 		}
 	}
 
-	c.now = t
-	return c.out.begin(t)
+	c.current = t
+	return c.out.beginTransaction(t)
 }
 
-// fold puts the GTIDs that were found together: neighbours become one interval.
-func (c *collector) fold() {
-	if set, err := gtid.Parse(strings.Join(c.found, ",")); err == nil {
-		c.exact = c.exact.Union(set)
+// mergePendingGTIDs merges the collected GTIDs into foundGTIDs, where consecutive ones become one
+// interval.
+func (c *collector) mergePendingGTIDs() {
+	if set, err := gtid.Parse(strings.Join(c.pendingGTIDs, ",")); err == nil {
+		c.foundGTIDs = c.foundGTIDs.Union(set)
 	}
-	c.found = c.found[:0]
+	c.pendingGTIDs = c.pendingGTIDs[:0]
 }
 
-func (c *collector) row(ctx context.Context, r row) error {
-	t := c.now
-	tbl, err := c.table(ctx, r.database, r.table)
+func (c *collector) handleRow(ctx context.Context, r rowChange) error {
+	t := c.current
+	tbl, err := c.lookupTable(ctx, r.database, r.table)
 	if err != nil {
 		return err
 	}
 	t.rows++
-	t.lossy = t.lossy || r.cut
-	if r.cut {
-		c.sum.note(fmt.Sprintf("%s has values that are too long for these files, or that the decoder cannot print; only the binary log has them whole", t.id))
+	t.lossy = t.lossy || r.truncated
+	if r.truncated {
+		c.summary.addFindings(fmt.Sprintf("%s has values that are too long for these files or that the decoder cannot print; only the binary log contains the complete values", t.id))
 	}
-	if r.database != ownSchema {
-		t.others++
-		c.sum.changed(r.database+"."+r.table, r.op)
+	if r.database != batonSchema {
+		t.userChanges++
+		c.summary.countRow(r.database+"."+r.table, r.op)
 	}
 	if r.op == Update && len(r.before) != len(r.after) {
-		c.sum.inTheWay("%s changed %s.%s, and its row images are not full (binlog_row_image)", t.id, r.database, r.table)
+		c.summary.setUndoBlocker("%s changed %s.%s, and its row images are not full (binlog_row_image)", t.id, r.database, r.table)
 	}
-	if len(tbl.Columns) > 0 && len(tbl.Columns) < widest(r) {
-		c.sum.note(fmt.Sprintf("%s.%s has other columns now than when it was written to: its columns are called @1, @2 …",
+	if len(tbl.Columns) > 0 && len(tbl.Columns) < maxColumnNumber(r) {
+		c.summary.addFindings(fmt.Sprintf("the columns of %s.%s have changed since the transaction was logged, so they are named @1, @2 …",
 			r.database, r.table))
 	}
-	if r.op != Insert && !tbl.whole(r.before) {
-		c.sum.inTheWay("%s changed %s.%s, and its row images are not full (binlog_row_image)", t.id, r.database, r.table)
+	if r.op != Insert && !tbl.isFullImage(r.before) {
+		c.summary.setUndoBlocker("%s changed %s.%s, and its row images are not full (binlog_row_image)", t.id, r.database, r.table)
 	}
-	if why := tbl.beyondUndoing(r); why != "" {
-		c.sum.inTheWay("%s changed %s.%s, and %s", t.id, r.database, r.table, why)
+	if why := tbl.undoBlocker(r); why != "" {
+		c.summary.setUndoBlocker("%s changed %s.%s, and %s", t.id, r.database, r.table, why)
 	}
-	if c.places == "" && slices.ContainsFunc(slices.Concat(r.before, r.after),
-		func(c Cell) bool { return c.Value.is("GEOMETRY") }) {
-		c.places = r.database + "." + r.table
+	if c.spatialTable == "" && slices.ContainsFunc(slices.Concat(r.before, r.after),
+		func(c Cell) bool { return c.Value.hasType("GEOMETRY") }) {
+		c.spatialTable = r.database + "." + r.table
 	}
-	return c.out.row(t, tbl, r)
+	return c.out.addRow(t, tbl, r)
 }
 
-// tryPlaces finds out whether this mariadb-binlog can undo rows with values of spatial
-// types: that of 10.11 can, that of 11.8 gives up at the first one.
-func (c *collector) tryPlaces(ctx context.Context) error {
-	if c.places == "" || c.sum.Undo.InTheWay != "" {
+// checkSpatialUndo tests whether this version of mariadb-binlog can undo rows with spatial values.
+// Version 10.11 can, but 11.8 fails at the first such value.
+func (c *collector) checkSpatialUndo(ctx context.Context) error {
+	if c.spatialTable == "" || c.summary.UndoInfo.Blocker != "" {
 		return nil
 	}
-	err := c.job.Inverse(ctx, c.sum.Undo, func(string) error { return nil })
+	err := c.job.UndoStatements(ctx, c.summary.UndoInfo, func(string) error { return nil })
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if err != nil {
-		c.sum.inTheWay("%s has values of a spatial type, whose changes cannot be undone here: %v", c.places, err)
+		c.summary.setUndoBlocker("%s has values of a spatial type, which this version of mariadb-binlog cannot undo: %v", c.spatialTable, err)
 	}
 	return nil
 }
 
-// widest is the number of the last column that a row has.
-func widest(r row) int {
+// maxColumnNumber returns the highest column number in the images of a row.
+func maxColumnNumber(r rowChange) int {
 	most := 0
 	for _, image := range [][]Cell{r.before, r.after} {
 		for _, c := range image {
@@ -265,70 +266,70 @@ func widest(r row) int {
 	return most
 }
 
-func (c *collector) statement(ctx context.Context, s statement) error {
-	harmless, err := c.harmless(ctx, s)
+func (c *collector) handleStatement(ctx context.Context, s loggedStatement) error {
+	harmless, err := c.isHarmless(ctx, s)
 	if err != nil {
 		return err
 	}
 	if harmless {
-		c.now.harmless++
+		c.current.harmlessStatements++
 	} else {
-		c.sum.inTheWay("%s is logged as a statement and not as rows: %s", c.now.id, redact.Statement(s.sql))
+		c.summary.setUndoBlocker("%s is logged as a statement and not as rows: %s", c.current.id, redact.Statement(s.sql))
 	}
-	c.now.statements++
-	c.now.others++
-	c.now.lossy = c.now.lossy || s.cut
-	c.sum.Statements++
-	return c.out.statement(c.now, s)
+	c.current.statements++
+	c.current.userChanges++
+	c.current.lossy = c.current.lossy || s.truncated
+	c.summary.Statements++
+	return c.out.addStatement(c.current, s)
 }
 
-func (c *collector) endTransaction() error {
-	t := c.now
+func (c *collector) finishTransaction() error {
+	t := c.current
 	if t == nil {
 		return nil
 	}
-	c.now = nil
-	if !t.complete() {
-		c.sum.Incomplete++
-		c.sum.inTheWay("%s is not whole in the log", t.id)
+	c.current = nil
+	if !t.isComplete() {
+		c.summary.Incomplete++
+		c.summary.setUndoBlocker("transaction %s is incomplete in the binary log", t.id)
 	}
-	if t.others == 0 && t.complete() {
-		c.sum.Own++
+	if t.userChanges == 0 && t.isComplete() {
+		c.summary.BatonOnly++
 	}
-	if t.rows == 0 && t.statements == t.harmless && t.complete() {
-		c.sum.Harmless++
+	if t.rows == 0 && t.statements == t.harmlessStatements && t.isComplete() {
+		c.summary.Harmless++
 	}
-	return c.out.end(t)
+	return c.out.endTransaction(t)
 }
 
-// mostKept bounds how many tables are kept in mind.
-const mostKept = 10000
+// maxCachedTables is the maximum number of cached table definitions.
+const maxCachedTables = 10000
 
-func (c *collector) table(ctx context.Context, database, name string) (*table, error) {
+func (c *collector) lookupTable(ctx context.Context, database, name string) (*namedTable, error) {
 	key := database + "\x00" + name
-	if t, ok := c.names[key]; ok {
+	if t, ok := c.tableCache[key]; ok {
 		return t, nil
 	}
-	t := &table{database: database, name: name}
-	if c.job.Table != nil {
-		now, err := c.job.Table(ctx, database, name)
+	t := &namedTable{database: database, name: name}
+	if c.job.DescribeTable != nil {
+		now, err := c.job.DescribeTable(ctx, database, name)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		if err != nil {
-			c.sum.note(fmt.Sprintf("the columns of %s.%s are not known (%s): they are called @1, @2 …",
+			c.summary.addFindings(fmt.Sprintf("the column names of %s.%s are unknown (%s), so they are named @1, @2 …",
 				database, name, shorten(err.Error())))
 		}
 		t.Table = now
 	}
 
-	if len(c.names) < mostKept {
-		c.names[key] = t
+	if len(c.tableCache) < maxCachedTables {
+		c.tableCache[key] = t
 	}
 	return t, nil
 }
 
-func rfc3339(t time.Time) string {
+func formatRFC3339(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}

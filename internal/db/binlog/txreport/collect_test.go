@@ -2,10 +2,10 @@ package txreport
 
 import "testing"
 
-// TestAWholeImage: whether a version writes generated columns or leaves them out, a
-// column whose value was given is never missed.
-func TestAWholeImage(t *testing.T) {
-	tbl := &table{Table: Table{Columns: []Column{{Name: "id"}, {Name: "virtual", Generated: true}, {Name: "v"},
+// TestIsFullImage_IgnoresGeneratedColumns checks that a missing regular column is always detected,
+// whether or not the server logs generated columns.
+func TestIsFullImage_IgnoresGeneratedColumns(t *testing.T) {
+	tbl := &namedTable{Table: Table{Columns: []Column{{Name: "id"}, {Name: "virtual", Generated: true}, {Name: "v"},
 		{Name: "stored", Generated: true}}}}
 	for _, tt := range []struct {
 		columns []int
@@ -23,12 +23,12 @@ func TestAWholeImage(t *testing.T) {
 		for _, n := range tt.columns {
 			image = append(image, Cell{Column: n})
 		}
-		if got := tbl.whole(image); got != tt.want {
-			t.Errorf("columns %v: whole is %t", tt.columns, got)
+		if got := tbl.isFullImage(image); got != tt.want {
+			t.Errorf("columns %v: isFullImage returned %t", tt.columns, got)
 		}
 	}
 
-	if unknown := new(table); !unknown.whole(nil) {
-		t.Error("nothing can be missed of a table that nobody knows")
+	if unknown := new(namedTable); !unknown.isFullImage(nil) {
+		t.Error("want a full image for a table with unknown columns")
 	}
 }

@@ -5,10 +5,11 @@ import (
 	"testing"
 )
 
-// TestWhatServersDoToTheirOwnTables: what they log of that is harmless, and a person's
-// change of the same words is not. The texts are from the logs of real servers.
-func TestWhatServersDoToTheirOwnTables(t *testing.T) {
-	c := &collector{names: map[string]*table{}, job: Job{Table: func(_ context.Context, _, table string) (Table, error) {
+// TestIsHarmless_SystemTableStatements checks that a server's own statements on system tables are
+// harmless, and that similar statements from a user are not. The statements come from the logs of
+// real servers.
+func TestIsHarmless_SystemTableStatements(t *testing.T) {
+	c := &collector{tableCache: map[string]*namedTable{}, job: Job{DescribeTable: func(_ context.Context, _, table string) (Table, error) {
 		return Table{Engine: map[string]string{"t": "InnoDB", "old": "MyISAM"}[table]}, nil
 	}}}
 	for _, tt := range []struct {
@@ -46,9 +47,9 @@ func TestWhatServersDoToTheirOwnTables(t *testing.T) {
 		{"mysql", "SET PASSWORD FOR 'somebody'@'%'='*'", false},
 		{"mysql", "DROP USER somebody", false},
 	} {
-		if got, err := c.harmless(t.Context(), statement{sql: tt.sql, database: tt.database}); err != nil ||
+		if got, err := c.isHarmless(t.Context(), loggedStatement{sql: tt.sql, database: tt.database}); err != nil ||
 			got != tt.harmless {
-			t.Errorf("in %q: %q is harmless: %t, %v", tt.database, tt.sql, got, err)
+			t.Errorf("database %q: isHarmless(%q) returned %t, %v", tt.database, tt.sql, got, err)
 		}
 	}
 }

@@ -7,24 +7,24 @@ import (
 	"unicode/utf8"
 )
 
-// The JSON is written by hand around the values, because a transaction can be
-// bigger than memory and its columns keep their order.
+// The JSON structure is written incrementally, because a transaction can be larger than memory and
+// the columns must keep their order.
 
-func encode(v any) string {
+func encodeJSON(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
-		return "null" // strings and numbers never fail
+		return "null" // encoding strings and numbers never fails
 	}
 	return string(b)
 }
 
-func (w *writers) jsonHead() {
+func (w *reportWriter) jsonHead() {
 	j := w.job
 	w.json.printf("{\"schema\":%d,\"cluster\":%s,\"node\":%s,\"primary\":%s,\"epoch\":%d,\"errant\":%s,\"transactions\":[",
-		Schema, encode(j.Cluster), encode(j.Node), encode(j.Primary), j.Epoch, encode(j.Want.String()))
+		SchemaVersion, encodeJSON(j.Cluster), encodeJSON(j.Node), encodeJSON(j.Primary), j.Epoch, encodeJSON(j.Want.String()))
 }
 
-func (w *writers) comma(n *int) {
+func (w *reportWriter) jsonSeparator(n *int) {
 	if *n > 0 {
 		w.json.printf(",")
 	}
@@ -32,16 +32,16 @@ func (w *writers) comma(n *int) {
 	w.json.printf("\n")
 }
 
-func (w *writers) jsonBegin(t *transaction) {
-	w.comma(&w.transactions)
+func (w *reportWriter) jsonBegin(t *transaction) {
+	w.jsonSeparator(&w.transactions)
 	w.changes = 0
 	w.json.printf("{\"gtid\":%s,\"at\":%s,\"file\":%s,\"position\":%d,\"acknowledged\":%s,\"changes\":[",
-		encode(t.id), encode(rfc3339(t.at)), encode(t.file), t.pos, encode(t.acks))
+		encodeJSON(t.id), encodeJSON(formatRFC3339(t.at)), encodeJSON(t.file), t.pos, encodeJSON(t.ackStatus))
 }
 
-func (w *writers) jsonRow(tbl *table, r row) {
-	w.comma(&w.changes)
-	w.json.printf("{\"op\":%s,\"database\":%s,\"table\":%s", encode(r.op), encode(tbl.database), encode(tbl.name))
+func (w *reportWriter) jsonRow(tbl *namedTable, r rowChange) {
+	w.jsonSeparator(&w.changes)
+	w.json.printf("{\"op\":%s,\"database\":%s,\"table\":%s", encodeJSON(r.op), encodeJSON(tbl.database), encodeJSON(tbl.name))
 	for _, part := range []struct {
 		name  string
 		image []Cell
@@ -54,33 +54,33 @@ func (w *writers) jsonRow(tbl *table, r row) {
 			if i > 0 {
 				w.json.printf(",")
 			}
-			w.json.printf("%s:%s", encode(tbl.column(c.Column)), jsonValue(c.Value, tbl.of(c.Column)))
+			w.json.printf("%s:%s", encodeJSON(tbl.columnName(c.Column)), jsonValue(c.Value, tbl.columnAt(c.Column)))
 		}
 		w.json.printf("}")
 	}
 
-	if r.cut {
+	if r.truncated {
 		w.json.printf(",\"cut\":true")
 	}
 	w.json.printf("}")
 }
 
-// jsonValue writes numbers as numbers, text as text, and what is neither as an
-// object that says what it is.
+// jsonValue encodes numbers as JSON numbers and text as JSON strings. Other values become an object
+// whose key names the encoding.
 func jsonValue(v Value, c *Column) string {
-	switch v.form {
-	case null:
+	switch v.format {
+	case formNull:
 		return "null"
-	case bits:
-		if n, ok := v.bitsNumber(); ok {
-			return encode(n)
+	case formBits:
+		if n, ok := v.bitsToNumber(); ok {
+			return encodeJSON(n)
 		}
-		return encode(map[string]string{"bits": v.text})
+		return encodeJSON(map[string]string{"bits": v.text})
 
-	case number:
+	case formNumber:
 		text, _ := v.numberLiteral(c)
 		if strings.HasPrefix(text, "'") {
-			return encode(strings.Trim(text, "'"))
+			return encodeJSON(strings.Trim(text, "'"))
 		}
 		if at, ok := strings.CutPrefix(text, "FROM_UNIXTIME("); ok {
 			text = strings.TrimSuffix(at, ")") // seconds since 1970
@@ -89,36 +89,36 @@ func jsonValue(v Value, c *Column) string {
 		if json.Valid([]byte(text)) {
 			return text
 		}
-		return encode(text)
+		return encodeJSON(text)
 	}
 
-	if v.is("DATE") {
-		text, _ := v.literal(c)
-		return encode(strings.Trim(text, "'"))
+	if v.hasType("DATE") {
+		text, _ := v.sqlLiteral(c)
+		return encodeJSON(strings.Trim(text, "'"))
 	}
-	if v.cut {
-		return encode(map[string]any{"begins": hex.EncodeToString([]byte(v.text))})
+	if v.truncated {
+		return encodeJSON(map[string]any{"begins": hex.EncodeToString([]byte(v.text))})
 	}
 	if !utf8.ValidString(v.text) || c != nil && c.Charset != "" &&
 		!strings.HasPrefix(c.Charset, "utf8") && !isASCII(v.text) {
-		return encode(map[string]string{"hex": hex.EncodeToString([]byte(v.text))})
+		return encodeJSON(map[string]string{"hex": hex.EncodeToString([]byte(v.text))})
 	}
-	return encode(v.text)
+	return encodeJSON(v.text)
 }
 
 func isASCII(s string) bool { return !strings.ContainsFunc(s, func(r rune) bool { return r >= 0x80 }) }
 
-func (w *writers) jsonStatement(s statement) {
-	w.comma(&w.changes)
-	w.json.printf("{\"statement\":%s,\"database\":%s", encode(s.sql), encode(s.database))
-	if s.cut {
+func (w *reportWriter) jsonStatement(s loggedStatement) {
+	w.jsonSeparator(&w.changes)
+	w.json.printf("{\"statement\":%s,\"database\":%s", encodeJSON(s.sql), encodeJSON(s.database))
+	if s.truncated {
 		w.json.printf(",\"cut\":true")
 	}
 	w.json.printf("}")
 }
 
-func (w *writers) jsonEnd(t *transaction) {
-	w.json.printf("],\"complete\":%t}", t.complete())
+func (w *reportWriter) jsonEnd(t *transaction) {
+	w.json.printf("],\"complete\":%t}", t.isComplete())
 }
 
-func (w *writers) jsonTail(s Summary) { w.json.printf("\n],\"summary\":%s}\n", encode(s)) }
+func (w *reportWriter) jsonTail(s Summary) { w.json.printf("\n],\"summary\":%s}\n", encodeJSON(s)) }

@@ -12,45 +12,45 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// What the text of a decoding program is read as. Every item belongs to the
-// transaction that began last.
+// The items that the parser produces from the decoder's output. Every item belongs to the most
+// recently started transaction.
 type (
-	// list is what had been logged before this file.
-	list struct{ gtids string }
-	// begin is the beginning of a transaction.
-	begin struct {
+	// previousGTIDsItem lists the transactions that were logged before this file.
+	previousGTIDsItem struct{ gtids string }
+	// gtidItem marks the start of a transaction.
+	gtidItem struct {
 		id string // GTID
 		at time.Time
-		// pos is where in the file its first event stands.
+		// pos is the file offset of the transaction's first event.
 		pos uint64
 	}
-	// row is one changed row.
-	row struct {
+	// rowChange is one inserted, updated or deleted row.
+	rowChange struct {
 		op            Op
 		database      string
 		table         string
 		before, after []Cell
-		cut           bool // some of it was too long, and is not here
+		truncated     bool // a value was too long or unreadable and is incomplete
 	}
-	// statement is one that was logged as text: DDL, or DML that is no row event.
-	statement struct {
-		sql      string
-		database string   // the default one
-		context  []string // what has to be set before it, each a statement
-		cut      bool
+	// loggedStatement is a statement that was logged as text: DDL, or DML in statement format.
+	loggedStatement struct {
+		sql       string
+		database  string   // the default database
+		settings  []string // the SET statements that must run before it
+		truncated bool
 	}
-	// opened says that the transaction is one that ends with a commit.
-	opened struct{}
-	// commit ends a transaction. Of a rolled-back one there is nothing left.
-	commit struct{ rolledBack bool }
-	// strange is something that the decoder said and nobody here understands.
-	strange struct{ said string }
+	// beginItem marks a BEGIN statement, so the transaction must end with a commit.
+	beginItem struct{}
+	// commitItem marks the end of a transaction, by COMMIT or ROLLBACK.
+	commitItem struct{ rolledBack bool }
+	// warningItem contains decoder output that the parser does not understand.
+	warningItem struct{ text string }
 )
 
-// Op is what was done to a row.
+// Op is the type of a row change.
 type Op string
 
-// The operations.
+// The types of row changes.
 const (
 	Insert Op = "insert"
 	Update Op = "update"
@@ -60,25 +60,25 @@ const (
 // parser reads the text of mysqlbinlog or mariadb-binlog with --verbose and
 // --base64-output=decode-rows.
 type parser struct {
-	in     *lines
+	in     *lineReader
 	flavor string
-	// visit takes in an item. wanted says whether what follows is of interest:
-	// rows of other transactions are not even read.
+	// visit receives each item. wanted reports whether the current transaction is requested; the
+	// rows of other transactions are not parsed.
 	visit  func(item any) error
 	wanted func() bool
 
-	pos     uint64 // of the event that is being read
-	at      time.Time
-	gtidPos uint64 // of the event that gave the GTID
-	row     *row   // being read
-	image   *[]Cell
-	db      string // default database, which the decoder prints when it changes
-	context []string
-	stmt    *bytes.Buffer // statement being read
-	stmtCut bool
+	pos           uint64 // offset of the current event
+	at            time.Time
+	gtidPos       uint64     // offset of the last GTID event
+	currentRow    *rowChange // the row that is being parsed
+	image         *[]Cell
+	db            string // default database, which the decoder prints when it changes
+	settings      []string
+	stmt          *bytes.Buffer // the statement that is being parsed
+	stmtTruncated bool
 }
 
-// parse reads everything.
+// parse parses the whole input and calls visit for each item.
 func (p *parser) parse() error {
 	for {
 		line, cut, err := p.in.next()
@@ -87,25 +87,25 @@ func (p *parser) parse() error {
 				return err
 			}
 			if p.stmt != nil && len(bytes.TrimSpace(p.stmt.Bytes())) > 0 {
-				return p.visit(strange{"a statement that does not end: " + redact.Statement(p.stmt.String())})
+				return p.visit(warningItem{"incomplete statement: " + redact.Statement(p.stmt.String())})
 			}
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("read what the decoder prints: %w", err)
+			return fmt.Errorf("read the decoder's output: %w", err)
 		}
-		if err := p.line(line, cut); err != nil {
+		if err := p.parseLine(line, cut); err != nil {
 			return err
 		}
 	}
 }
 
-func (p *parser) line(line []byte, cut bool) error {
+func (p *parser) parseLine(line []byte, cut bool) error {
 	if p.stmt != nil {
-		return p.inStatement(line, cut)
+		return p.parseStatementLine(line, cut)
 	}
 	if bytes.HasPrefix(line, []byte("### ")) {
-		return p.rowLine(line[4:], cut)
+		return p.parseRowLine(line[4:], cut)
 	}
 	if err := p.endRow(); err != nil {
 		return err
@@ -117,28 +117,29 @@ func (p *parser) line(line []byte, cut bool) error {
 			p.pos = n
 		}
 	case line[0] == '#' && len(line) > 1 && line[1] >= '0' && line[1] <= '9':
-		return p.header(line)
+		return p.parseEventHeader(line)
 	case string(line) == "START TRANSACTION", string(line) == "BEGIN":
-		return p.visit(opened{})
+		return p.visit(beginItem{})
 	case bytes.HasPrefix(line, []byte("SET @@SESSION.GTID_NEXT=")):
-		return p.gtidNext(line)
+		return p.parseGTIDNext(line)
 	case bytes.HasPrefix(line, []byte("SET ")):
-		// INSERT_ID, RAND_SEED, user variables: for the statement after it.
-		if s, ok := oneLine(line); ok {
-			p.context = append(p.context, s)
+		// INSERT_ID, RAND_SEED and user variables apply to the next statement.
+		if s, ok := parseSettingLine(line); ok {
+			p.settings = append(p.settings, s)
 		}
 
 	case bytes.HasPrefix(line, []byte("WARNING:")), bytes.HasPrefix(line, []byte("ERROR:")):
-		return p.visit(strange{string(line)})
+		return p.visit(warningItem{string(line)})
 	}
 
 	return nil
 }
 
-// header reads the line that describes an event:
-// #231121 12:00:01 server id 1  end_log_pos 256 CRC32 0x1234 	Xid = 5
-func (p *parser) header(line []byte) error {
-	at, rest, ok := headerTime(line)
+// parseEventHeader parses the comment line that describes an event, for example:
+//
+//	#231121 12:00:01 server id 1 end_log_pos 256 CRC32 0x1234 Xid = 5
+func (p *parser) parseEventHeader(line []byte) error {
+	at, rest, ok := parseHeaderTime(line)
 	if !ok {
 		return nil
 	}
@@ -152,25 +153,25 @@ func (p *parser) header(line []byte) error {
 	word, _, _ = strings.Cut(word, "\t")
 	switch {
 	case word == "GTID" && p.flavor == MariaDB:
-		return p.mariadbGTID(strings.TrimSpace(strings.TrimPrefix(what, "GTID")))
+		return p.parseMariaDBGTID(strings.TrimSpace(strings.TrimPrefix(what, "GTID")))
 	case word == "GTID":
-		p.gtidPos = p.pos // which one follows in a statement
+		p.gtidPos = p.pos // the GTID itself follows in a SET statement
 	case strings.HasPrefix(what, "Gtid list "):
-		return p.gtidList(strings.TrimPrefix(what, "Gtid list "))
+		return p.parseGTIDList(strings.TrimPrefix(what, "Gtid list "))
 	case strings.HasPrefix(what, "Previous-GTIDs"):
-		return p.previousGTIDs()
+		return p.parsePreviousGTIDs()
 	case word == "Query", word == "Execute_load_query":
 		p.stmt = &bytes.Buffer{}
 	case word == "Xid":
-		p.context = nil
-		return p.visit(commit{})
+		p.settings = nil
+		return p.visit(commitItem{})
 	}
 
 	return nil
 }
 
-// headerTime reads #YYMMDD hh:mm:ss, in UTC as the program was told.
-func headerTime(line []byte) (time.Time, string, bool) {
+// parseHeaderTime parses the prefix #YYMMDD hh:mm:ss. The decoder runs with TZ=UTC.
+func parseHeaderTime(line []byte) (time.Time, string, bool) {
 	const form = "060102 15:04:05"
 	if len(line) < 1+len(form)+1 {
 		return time.Time{}, "", false
@@ -187,52 +188,53 @@ func headerTime(line []byte) (time.Time, string, bool) {
 	return at, rest, strings.HasPrefix(rest, " server id ")
 }
 
-// mariadbGTID reads 0-1-5 trans, or 0-1-6 ddl, with more words.
-func (p *parser) mariadbGTID(rest string) error {
+// parseMariaDBGTID parses a description such as "0-1-5 trans" or "0-1-6 ddl", which may have more
+// words.
+func (p *parser) parseMariaDBGTID(rest string) error {
 	id, _, _ := strings.Cut(rest, " ")
-	p.context = nil
-	return p.visit(begin{id: id, at: p.at, pos: p.pos})
+	p.settings = nil
+	return p.visit(gtidItem{id: id, at: p.at, pos: p.pos})
 }
 
-// gtidNext reads SET @@SESSION.GTID_NEXT= 'uuid:5'/*!*/;
-func (p *parser) gtidNext(line []byte) error {
+// parseGTIDNext parses a line such as SET @@SESSION.GTID_NEXT= 'uuid:5'/*!*/;
+func (p *parser) parseGTIDNext(line []byte) error {
 	_, rest, ok := strings.Cut(string(line), "'")
 	id, _, closed := strings.Cut(rest, "'")
 	if !ok || !closed || id == "AUTOMATIC" {
 		return nil
 	}
-	p.context = nil
-	return p.visit(begin{id: id, at: p.at, pos: p.gtidPos})
+	p.settings = nil
+	return p.visit(gtidItem{id: id, at: p.at, pos: p.gtidPos})
 }
 
-// gtidList reads [0-1-5,\n# 0-2-7]: a line for each.
-func (p *parser) gtidList(rest string) error {
+// parseGTIDList parses a bracketed list of MariaDB GTIDs, which has one GTID per line.
+func (p *parser) parseGTIDList(rest string) error {
 	var b strings.Builder
 	b.WriteString(rest)
-	for line := []byte(rest); !bytes.Contains(line, []byte("]")) && b.Len() < longest; {
+	for line := []byte(rest); !bytes.Contains(line, []byte("]")) && b.Len() < maxLineBytes; {
 		var err error
 		if line, _, err = p.in.next(); err != nil {
-			break // cut off: what is there counts
+			break // the output is truncated, so use the GTIDs read so far
 		}
 		b.Write(bytes.TrimPrefix(line, []byte("#")))
 	}
 	all, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimSpace(b.String()), "["), "]")
-	return p.visit(list{strings.TrimSpace(all)})
+	return p.visit(previousGTIDsItem{strings.TrimSpace(all)})
 }
 
-// previousGTIDs reads lines of # uuid:1-5, or # [empty].
-func (p *parser) previousGTIDs() error {
+// parsePreviousGTIDs parses lines such as "# uuid:1-5" or "# [empty]".
+func (p *parser) parsePreviousGTIDs() error {
 	var all strings.Builder
 	for {
 		line, _, err := p.in.next()
 		if err != nil || bytes.HasPrefix(line, []byte("# at ")) || !bytes.HasPrefix(line, []byte("# ")) {
-			if err := p.visit(list{strings.TrimSuffix(strings.TrimSpace(all.String()), ",")}); err != nil {
+			if err := p.visit(previousGTIDsItem{strings.TrimSuffix(strings.TrimSpace(all.String()), ",")}); err != nil {
 				return err
 			}
 			if err != nil {
-				return nil // the end, which parse meets again
+				return nil // end of input; parse will get the same error
 			}
-			return p.line(line, false)
+			return p.parseLine(line, false)
 		}
 		if text := strings.TrimSpace(string(line[2:])); text != "[empty]" {
 			all.WriteString(text)
@@ -240,16 +242,16 @@ func (p *parser) previousGTIDs() error {
 	}
 }
 
-// inStatement collects the text of a statement, which may look like anything,
-// up to the delimiter on a line of its own. Before it stand, each on a line,
-// the settings that it was run under.
-func (p *parser) inStatement(line []byte, cut bool) error {
+// parseStatementLine collects the text of a statement, which can contain anything, until the
+// delimiter appears on its own line. The statement is preceded by its session settings, one per
+// line.
+func (p *parser) parseStatementLine(line []byte, cut bool) error {
 	if p.stmt.Len() == 0 {
-		if s, ok := oneLine(line); ok {
-			if name, is := useOf(s); is {
+		if s, ok := parseSettingLine(line); ok {
+			if name, is := parseUseStatement(s); is {
 				p.db = name
-			} else if len(p.context) < 100 {
-				p.context = append(p.context, s)
+			} else if len(p.settings) < 100 {
+				p.settings = append(p.settings, s)
 			}
 			return nil
 		}
@@ -258,11 +260,11 @@ func (p *parser) inStatement(line []byte, cut bool) error {
 	if string(line) == "/*!*/;" {
 		return p.endStatement()
 	}
-	if p.stmt.Len()+len(line) > longest {
-		p.stmtCut = true
+	if p.stmt.Len()+len(line) > maxLineBytes {
+		p.stmtTruncated = true
 		return nil
 	}
-	p.stmtCut = p.stmtCut || cut
+	p.stmtTruncated = p.stmtTruncated || cut
 	p.stmt.Write(line)
 	p.stmt.WriteByte('\n')
 	return nil
@@ -270,65 +272,65 @@ func (p *parser) inStatement(line []byte, cut bool) error {
 
 func (p *parser) endStatement() error {
 	sql := strings.TrimSpace(p.stmt.String())
-	s := statement{sql: sql, database: p.db, context: p.context, cut: p.stmtCut}
-	p.stmt, p.stmtCut, p.context = nil, false, nil
+	s := loggedStatement{sql: sql, database: p.db, settings: p.settings, truncated: p.stmtTruncated}
+	p.stmt, p.stmtTruncated, p.settings = nil, false, nil
 	switch strings.ToUpper(sql) {
 	case "":
 		return nil
 	case "BEGIN", "START TRANSACTION":
-		return p.visit(opened{})
+		return p.visit(beginItem{})
 	case "COMMIT":
-		return p.visit(commit{})
+		return p.visit(commitItem{})
 	case "ROLLBACK":
-		return p.visit(commit{rolledBack: true})
+		return p.visit(commitItem{rolledBack: true})
 	}
 	return p.visit(s)
 }
 
-// oneLine reads a statement that ends on its line, as settings do.
-func oneLine(line []byte) (string, bool) {
+// parseSettingLine parses a one-line statement such as SET or USE.
+func parseSettingLine(line []byte) (string, bool) {
 	s, ok := strings.CutSuffix(string(line), "/*!*/;")
 	if !ok || s == "" {
 		return "", false
 	}
-	for _, begins := range []string{"SET ", "use ", "/*!"} {
-		if strings.HasPrefix(s, begins) {
+	for _, prefix := range []string{"SET ", "use ", "/*!"} {
+		if strings.HasPrefix(s, prefix) {
 			return strings.TrimSpace(s), true
 		}
 	}
 	return "", false
 }
 
-func useOf(s string) (string, bool) {
+func parseUseStatement(s string) (string, bool) {
 	rest, _ := strings.CutPrefix(s, "use ")
-	name, _, ok := identifier([]byte(rest))
+	name, _, ok := parseIdentifier([]byte(rest))
 	return name, ok
 }
 
-// rowLine reads one line of a row event.
-func (p *parser) rowLine(line []byte, cut bool) error {
+// parseRowLine parses one line of a row event.
+func (p *parser) parseRowLine(line []byte, cut bool) error {
 	if len(line) > 0 && line[0] != ' ' {
 		switch word := string(bytes.TrimSpace(line)); {
 		case word != "SET" && word != "WHERE":
 			return p.beginRow(line)
-		case p.row == nil:
+		case p.currentRow == nil:
 		case word == "SET":
-			p.image = &p.row.after
+			p.image = &p.currentRow.after
 		default:
-			p.image = &p.row.before
+			p.image = &p.currentRow.before
 		}
 		return nil
 	}
 
-	if p.row == nil || p.image == nil {
+	if p.currentRow == nil || p.image == nil {
 		return nil
 	}
 	c, ok := parseCell(line, p.flavor, cut)
 	if !ok {
-		p.row.cut = true
-		return p.visit(strange{"a value that cannot be read"})
+		p.currentRow.truncated = true
+		return p.visit(warningItem{"unreadable column value"})
 	}
-	p.row.cut = p.row.cut || c.Value.cut
+	p.currentRow.truncated = p.currentRow.truncated || c.Value.truncated
 	*p.image = append(*p.image, c)
 	return nil
 }
@@ -337,17 +339,17 @@ func (p *parser) beginRow(line []byte) error {
 	if err := p.endRow(); err != nil {
 		return err
 	}
-	for begins, op := range map[string]Op{"INSERT INTO ": Insert, "UPDATE ": Update, "DELETE FROM ": Delete} {
-		rest, ok := bytes.CutPrefix(line, []byte(begins))
+	for prefix, op := range map[string]Op{"INSERT INTO ": Insert, "UPDATE ": Update, "DELETE FROM ": Delete} {
+		rest, ok := bytes.CutPrefix(line, []byte(prefix))
 		if !ok {
 			continue
 		}
-		database, table, _, ok := fullName(rest)
+		database, table, _, ok := parseQualifiedName(rest)
 		if !ok {
 			break
 		}
 		if p.wanted() {
-			p.row = &row{op: op, database: database, table: table}
+			p.currentRow = &rowChange{op: op, database: database, table: table}
 		}
 		return nil
 	}
@@ -355,30 +357,30 @@ func (p *parser) beginRow(line []byte) error {
 	if bytes.HasPrefix(line, []byte("Extra row info")) {
 		return nil
 	}
-	return p.visit(strange{"a line of a row event that cannot be read"})
+	return p.visit(warningItem{"unreadable line in a row event"})
 }
 
 func (p *parser) endRow() error {
-	r := p.row
+	r := p.currentRow
 	if r == nil {
 		return nil
 	}
-	p.row, p.image = nil, nil
+	p.currentRow, p.image = nil, nil
 	return p.visit(*r)
 }
 
-// fullName reads `database`.`table`.
-func fullName(b []byte) (database, table string, rest []byte, ok bool) {
-	database, rest, ok = identifier(b)
+// parseQualifiedName parses a name of the form `database`.`table`.
+func parseQualifiedName(b []byte) (database, table string, rest []byte, ok bool) {
+	database, rest, ok = parseIdentifier(b)
 	if !ok || len(rest) == 0 || rest[0] != '.' {
 		return "", "", b, false
 	}
-	table, rest, ok = identifier(rest[1:])
+	table, rest, ok = parseIdentifier(rest[1:])
 	return database, table, rest, ok
 }
 
-// identifier reads `a name` with its backquotes doubled inside.
-func identifier(b []byte) (name string, rest []byte, ok bool) {
+// parseIdentifier parses a backquoted identifier, in which a backquote is escaped by doubling it.
+func parseIdentifier(b []byte) (name string, rest []byte, ok bool) {
 	if len(b) == 0 || b[0] != '`' {
 		return "", b, false
 	}
@@ -398,12 +400,12 @@ func identifier(b []byte) (name string, rest []byte, ok bool) {
 	return "", b, false
 }
 
-// shorten keeps a text on one line and short.
+// shorten collapses whitespace in a text and truncates it to 200 bytes.
 func shorten(s string) string {
-	const enough = 200
+	const maxBytes = 200
 	s = strings.Join(strings.Fields(s), " ")
-	if len(s) > enough {
-		s = strings.ToValidUTF8(s[:enough], "") + "…"
+	if len(s) > maxBytes {
+		s = strings.ToValidUTF8(s[:maxBytes], "") + "…"
 	}
 	return s
 }

@@ -10,13 +10,13 @@ import (
 	"testing"
 )
 
-// read parses a text of the decoder and returns its items, one a line.
-func read(flavor, text string) (items []string) {
-	p := &parser{in: newLines(strings.NewReader(text)), flavor: flavor, wanted: func() bool { return true }}
+// parseToStrings parses decoder output and returns one string per item.
+func parseToStrings(flavor, text string) (items []string) {
+	p := &parser{in: newLineReader(strings.NewReader(text)), flavor: flavor, wanted: func() bool { return true }}
 	p.visit = func(item any) error {
 		text := strings.TrimPrefix(fmt.Sprintf("%T %+v", item, item), "txreport.")
-		if b, ok := item.(begin); ok {
-			text = fmt.Sprintf("begin %s %s %d", b.id, rfc3339(b.at), b.pos)
+		if b, ok := item.(gtidItem); ok {
+			text = fmt.Sprintf("begin %s %s %d", b.id, formatRFC3339(b.at), b.pos)
 		}
 		items = append(items, text)
 		return nil
@@ -71,24 +71,24 @@ DELIMITER ;
 # End of log file
 `
 
-func TestMariaDBText(t *testing.T) {
+func TestParser_MariaDBOutput(t *testing.T) {
 	want := []string{
-		"list {gtids:0-1-100, 0-2-57}",
+		"previousGTIDsItem {gtids:0-1-100, 0-2-57}",
 		"begin 0-1-101 2023-11-21T19:05:04Z 343",
-		"opened {}",
-		"row {op:update database:shop table:or`ders" +
-			" before:[{Column:1 Value:{form:2 text:17 kind:INT cut:false controls:false}} {Column:2 Value:{form:3 text:it's \n /* x */ kind:VARSTRING(80) cut:false controls:true}}]" +
-			" after:[{Column:1 Value:{form:2 text:17 kind:INT cut:false controls:false}} {Column:2 Value:{form:1 text: kind:VARSTRING(80) cut:false controls:false}}] cut:false}",
-		"commit {rolledBack:false}",
+		"beginItem {}",
+		"rowChange {op:update database:shop table:or`ders" +
+			" before:[{Column:1 Value:{format:2 text:17 typeName:INT truncated:false hasControlChars:false}} {Column:2 Value:{format:3 text:it's \n /* x */ typeName:VARSTRING(80) truncated:false hasControlChars:true}}]" +
+			" after:[{Column:1 Value:{format:2 text:17 typeName:INT truncated:false hasControlChars:false}} {Column:2 Value:{format:1 text: typeName:VARSTRING(80) truncated:false hasControlChars:false}}] truncated:false}",
+		"commitItem {rolledBack:false}",
 		"begin 0-1-102 2023-11-21T19:05:05Z 631",
-		"statement {sql:CREATE TABLE t (\n# at 4\n### INSERT INTO `a`.`b`\n) database:shop context:[SET TIMESTAMP=1700593505] cut:false}",
+		"loggedStatement {sql:CREATE TABLE t (\n# at 4\n### INSERT INTO `a`.`b`\n) database:shop settings:[SET TIMESTAMP=1700593505] truncated:false}",
 	}
-	if got := read(MariaDB, mariadbText); !reflect.DeepEqual(got, want) {
+	if got := parseToStrings(MariaDB, mariadbText); !reflect.DeepEqual(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
 
-func TestMySQLText(t *testing.T) {
+func TestParser_MySQLOutput(t *testing.T) {
 	const text = `# at 126
 #240101 12:00:00 server id 1  end_log_pos 197 CRC32 0x1 	Previous-GTIDs
 # 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5,
@@ -115,20 +115,20 @@ SET @@SESSION.GTID_NEXT= 'AUTOMATIC' /* added by mysqlbinlog */ /*!*/;
 `
 
 	want := []string{
-		"list {gtids:3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5,4e11fa47-71ca-11e1-9e33-c80aa9429562:1}",
+		"previousGTIDsItem {gtids:3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5,4e11fa47-71ca-11e1-9e33-c80aa9429562:1}",
 		"begin 3e11fa47-71ca-11e1-9e33-c80aa9429562:6 2024-01-01T12:00:01Z 197",
-		"opened {}",
-		"row {op:delete database:a table:b before:[{Column:1 Value:{form:2 text:-1 (4294967295) kind:INT cut:false controls:false}}" +
-			" {Column:2 Value:{form:3 text:a\\b'c\nd\x01 kind:VARSTRING(80) cut:false controls:false}}] after:[] cut:false}",
-		"commit {rolledBack:false}",
+		"beginItem {}",
+		"rowChange {op:delete database:a table:b before:[{Column:1 Value:{format:2 text:-1 (4294967295) typeName:INT truncated:false hasControlChars:false}}" +
+			" {Column:2 Value:{format:3 text:a\\b'c\nd\x01 typeName:VARSTRING(80) truncated:false hasControlChars:false}}] after:[] truncated:false}",
+		"commitItem {rolledBack:false}",
 	}
 
-	if got := read(MySQL, text); !reflect.DeepEqual(got, want) {
+	if got := parseToStrings(MySQL, text); !reflect.DeepEqual(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
 
-func TestLiterals(t *testing.T) {
+func TestValue_SQLLiteral(t *testing.T) {
 	utf8, latin, binary, unsigned := &Column{Name: "c", Type: "varchar", Charset: "utf8mb4"},
 		&Column{Name: "c", Type: "varchar", Charset: "latin1"}, &Column{Name: "c", Type: "binary"},
 		&Column{Name: "c", Type: "int", Unsigned: true}
@@ -140,67 +140,67 @@ func TestLiterals(t *testing.T) {
 	}{
 		"a quote and a backslash": {
 			`@1='it\'s \\' /* VARSTRING(80) meta=80 nullable=1 is_null=0 */`, utf8, `'it\'s \\'`, true},
-		"letters of UTF-8": {
+		"UTF-8 characters": {
 			`@1='Zoë' /* VARSTRING(80) meta=80 nullable=1 is_null=0 */`, utf8, `'Zoë'`, true},
 		"the same bytes in another character set": {
 			`@1='Zoë' /* VARSTRING(80) meta=80 nullable=1 is_null=0 */`, latin, `x'5a6fc3ab'`, true},
-		"bytes that are no text": {
+		"binary data": {
 			"@1='\xff' /* BLOB/TEXT meta=2 nullable=1 is_null=0 */", nil, `x'ff'`, true},
-		"BINARY(3), whose zeros the log leaves out": {
+		"BINARY(3) with omitted trailing zeros": {
 			`@1='a' /* STRING(3) meta=65027 nullable=1 is_null=0 */`, binary, `x'610000'`, true},
-		"an unsigned number, printed in both readings": {`@1=-1 (4294967295) /* INT meta=0 nullable=1 is_null=0 */`,
+		"unsigned integer printed in both forms": {`@1=-1 (4294967295) /* INT meta=0 nullable=1 is_null=0 */`,
 			unsigned, `4294967295`, true},
-		"the same where nobody knows": {
+		"integer with unknown signedness": {
 			`@1=-1 (4294967295) /* INT meta=0 nullable=1 is_null=0 */`, nil, `-1`, false},
-		"a rounded number": {
+		"rounded FLOAT": {
 			`@1=3.14159              /* FLOAT meta=4 nullable=1 is_null=0 */`, nil, `3.14159`, false},
 		"a double": {
 			`@1=2.5                  /* DOUBLE meta=8 nullable=1 is_null=0 */`, nil, `2.5e0`, true},
 		"a date": {
 			`@1='2024:01:02' /* DATE meta=0 nullable=1 is_null=0 */`, nil, `'2024-01-02'`, true},
-		"a time stamp": {
+		"a timestamp": {
 			`@1=1704110400.500000 /* TIMESTAMP(6) meta=6 nullable=1 is_null=0 */`, nil,
 			`FROM_UNIXTIME(1704110400.500000)`, true},
-		"no time stamp": {`@1=0 /* TIMESTAMP(0) meta=0 nullable=1 is_null=0 */`, nil,
+		"zero timestamp": {`@1=0 /* TIMESTAMP(0) meta=0 nullable=1 is_null=0 */`, nil,
 			`'0000-00-00 00:00:00'`, true},
 		"BIT(10)": {
 			`@1=b'0000000101' /* BIT(10) meta=258 nullable=1 is_null=0 */`, nil, `5`, true},
-		"a SET of two bytes, the lower one first": {
+		"two-byte SET with the low byte first": {
 			`@1=b'0000001100000001' /* SET(2 bytes) meta=63490 nullable=1 is_null=0 */`, nil, `259`, true},
 		"nothing": {`@1=NULL /* INT meta=0 nullable=1 is_null=1 */`, nil, `NULL`, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, ok := parseCell([]byte(tt.cell), MySQL, false)
 			if !ok {
-				t.Fatal("it cannot be read")
+				t.Fatal("parseCell failed")
 			}
-			if got, exact := c.Value.literal(tt.column); got != tt.want || exact != tt.exact {
+			if got, exact := c.Value.sqlLiteral(tt.column); got != tt.want || exact != tt.exact {
 				t.Errorf("got %s, exact: %t", got, exact)
 			}
 		})
 	}
 }
 
-func TestALineThatIsTooLongIsCutAndTheNextIsWhole(t *testing.T) {
+func TestLineReader_TruncatesOnlyLongLines(t *testing.T) {
 	for _, size := range []int{0, 1, 15, 16, 17, 99, 101, 102, 1000} {
-		l := &lines{in: bufio.NewReaderSize(strings.NewReader(strings.Repeat("x", size)+"\nnext\nlast"), 16), most: 100}
+		l := &lineReader{in: bufio.NewReaderSize(strings.NewReader(strings.Repeat("x", size)+"\nnext\nlast"), 16), limit: 100}
 		line, cut, err := l.next()
 		if want := min(size, 100); err != nil || len(line) != want || cut != (size > 100) {
-			t.Errorf("%d bytes: %d came, cut: %t, %v", size, len(line), cut, err)
+			t.Errorf("line of %d bytes: got %d bytes, truncated: %t, %v", size, len(line), cut, err)
 		}
 		for _, want := range []string{"next", "last"} {
 			if line, _, err := l.next(); err != nil || string(line) != want {
-				t.Errorf("%d bytes: then %q, %v; want %q", size, line, err, want)
+				t.Errorf("line of %d bytes: the following line is %q, %v; want %q", size, line, err, want)
 			}
 		}
 		if _, _, err := l.next(); err != io.EOF {
-			t.Errorf("%d bytes: %v at the end", size, err)
+			t.Errorf("line of %d bytes: got %v at the end, want io.EOF", size, err)
 		}
 	}
 }
 
-// FuzzParse: no text of a decoder crashes the parser, whatever a client had
-// written into the log, and wherever the text is cut off.
+// FuzzParse checks that no decoder output crashes the parser, whatever a client wrote to the log
+// and wherever the output is truncated.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(mariadbText), true)
 	for i := 0; i < len(mariadbText); i += 97 {
@@ -213,15 +213,15 @@ func FuzzParse(f *testing.F) {
 			flavor = MariaDB
 		}
 		var out bytes.Buffer
-		p := &parser{in: newLines(bytes.NewReader(text)), flavor: flavor, wanted: func() bool { return true }}
-		tbl := &table{database: "a", name: "b", Table: Table{
-			Columns: []Column{{Name: "c", Type: "uuid"}, {Name: "d", Key: true}}}}
+		p := &parser{in: newLineReader(bytes.NewReader(text)), flavor: flavor, wanted: func() bool { return true }}
+		tbl := &namedTable{database: "a", name: "b", Table: Table{
+			Columns: []Column{{Name: "c", Type: "uuid"}, {Name: "d", InPrimaryKey: true}}}}
 		p.visit = func(item any) error {
-			if r, ok := item.(row); ok {
-				sql, _ := tbl.change(r)
+			if r, ok := item.(rowChange); ok {
+				sql, _ := tbl.changeSQL(r)
 				out.WriteString(sql)
 				for _, c := range append(r.before, r.after...) {
-					out.WriteString(jsonValue(c.Value, tbl.of(c.Column)) + shown(c.Value, nil) + c.Value.same("x", nil))
+					out.WriteString(jsonValue(c.Value, tbl.columnAt(c.Column)) + displayValue(c.Value, nil) + c.Value.equalsCondition("x", nil))
 				}
 			}
 			return nil

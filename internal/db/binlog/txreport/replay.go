@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// delimiter ends a statement that may have semicolons inside.
+// delimiter terminates a statement that may contain semicolons.
 const delimiter = "/*!*/"
 
-// asBefore fails, and so ends the script and its transaction, unless the
-// statement before it changed exactly one row: somebody else has changed it, or
-// this script ran already. (A subquery of two rows is an error, and evaluated
-// only if it is needed. DO would not tell.)
-const asBefore = "SET @baton_as_before = (SELECT CASE ROW_COUNT() WHEN 1 THEN 0 ELSE (SELECT 1 UNION SELECT 2) END);"
+// assertOneRowSQL fails unless the previous statement changed exactly one row, which aborts the
+// script and its transaction. That happens if the row has changed since, or if the script has
+// already run. It relies on a two-row subquery, which is an error and is evaluated only when
+// needed. A DO statement would not report the error.
+const assertOneRowSQL = "SET @baton_as_before = (SELECT CASE ROW_COUNT() WHEN 1 THEN 0 ELSE (SELECT 1 UNION SELECT 2) END);"
 
-func (w *writers) replayHead() {
+func (w *reportWriter) replayHead() {
 	j := w.job
 	w.replay.printf(`-- Transactions that %s has and the primary %s lacks, to be carried out there.
 -- Read %s first. Nobody has decided that they should be.
@@ -28,89 +28,93 @@ func (w *writers) replayHead() {
 
 SET NAMES utf8mb4;
 SET SESSION sql_mode = '', time_zone = '+00:00';
-`, oneWord(string(j.Node)), oneWord(string(j.Primary)), ReportFile, client(j.Flavor), ReplayFile)
+`, sanitizeForComment(string(j.Node)), sanitizeForComment(string(j.Primary)), ReportFile, clientProgram(j.Flavor), ReplayFile)
 }
 
-func client(flavor string) string {
+func clientProgram(flavor string) string {
 	if flavor == MySQL {
 		return "mysql"
 	}
 	return "mariadb"
 }
 
-// oneWord keeps a name from ending the comment that it stands in.
-func oneWord(s string) string { return strings.Join(strings.Fields(printable(s)), " ") }
-
-func (w *writers) replayBegin(t *transaction) {
-	w.replay.printf("\n-- %s  %s  acknowledged: %s\n", t.id, rfc3339(t.at), t.acks)
-	w.open = false
+// sanitizeForComment removes line breaks and control characters, so that a name cannot end the SQL
+// comment that contains it.
+func sanitizeForComment(s string) string {
+	return strings.Join(strings.Fields(replaceControlChars(s)), " ")
 }
 
-// openTransaction begins one when the first row comes: DDL has none.
-func (w *writers) openTransaction() {
-	if !w.open {
+func (w *reportWriter) replayBegin(t *transaction) {
+	w.replay.printf("\n-- %s  %s  acknowledged: %s\n", t.id, formatRFC3339(t.at), t.ackStatus)
+	w.inTransaction = false
+}
+
+// openTransaction writes START TRANSACTION before the first row. DDL statements are not wrapped in
+// a transaction.
+func (w *reportWriter) openTransaction() {
+	if !w.inTransaction {
 		w.replay.printf("START TRANSACTION;\n")
-		w.open = true
+		w.inTransaction = true
 	}
 }
 
-func (w *writers) replayRow(t *transaction, tbl *table, r row) {
+func (w *reportWriter) replayRow(t *transaction, tbl *namedTable, r rowChange) {
 	f := w.replay
-	sql, rough := tbl.change(r)
+	sql, roundedColumns := tbl.changeSQL(r)
 	switch {
-	case r.database == ownSchema:
-		f.printf("-- Baton's own row in %s.%s: not to be repeated\n", oneWord(r.database), oneWord(r.table))
+	case r.database == batonSchema:
+		f.printf("-- skipped Baton's own row in %s.%s, which must not be replayed\n", sanitizeForComment(r.database), sanitizeForComment(r.table))
 		return
-	case r.cut:
-		f.printf("-- NOT HERE: a row of %s.%s with a value that is too long for this file or cannot be printed; %s/%s has it\n", oneWord(r.database), oneWord(r.table), EvidenceDir, t.file)
+	case r.truncated:
+		f.printf("-- OMITTED: a row of %s.%s has a value that is too long for this file or cannot be printed; see %s/%s\n", sanitizeForComment(r.database), sanitizeForComment(r.table), EvidenceDir, t.file)
 		return
-	case !tbl.known(r):
-		f.printf("-- NOT EXECUTABLE, the names of the columns are not known: %s\n", sql)
+	case !tbl.hasColumnNames(r):
+		f.printf("-- NOT EXECUTABLE because the column names are unknown: %s\n", sql)
 		return
 	}
 
 	w.openTransaction()
-	if len(rough) > 0 {
-		f.printf("-- rounded to six digits, or nearly so: %s\n", oneWord(strings.Join(rough, ", ")))
+	if len(roundedColumns) > 0 {
+		f.printf("-- these columns have approximate values (about six digits): %s\n", sanitizeForComment(strings.Join(roundedColumns, ", ")))
 	}
 	f.printf("%s\n", sql)
 	if r.op != Insert {
-		f.printf("%s\n", asBefore)
+		f.printf("%s\n", assertOneRowSQL)
 	}
 }
 
-func (w *writers) replayStatement(s statement) {
+func (w *reportWriter) replayStatement(s loggedStatement) {
 	f := w.replay
-	if s.cut {
-		f.printf("-- NOT HERE: a statement that is too long for this file: %s\n", shorten(s.sql))
+	if s.truncated {
+		f.printf("-- OMITTED: a statement is too long for this file: %s\n", shorten(s.sql))
 		return
 	}
 	if s.database != "" {
 		f.printf("USE %s;\n", quoteName(s.database))
 	}
 	f.printf("DELIMITER %s;\n", delimiter)
-	for _, c := range s.context {
+	for _, c := range s.settings {
 		f.printf("%s%s;\n", c, delimiter)
 	}
 	f.printf("%s\n%s;\nDELIMITER ;\nSET SESSION sql_mode = '', time_zone = '+00:00', timestamp = DEFAULT;\nSET NAMES utf8mb4;\n", s.sql, delimiter)
 }
 
-func (w *writers) replayEnd(t *transaction) {
+func (w *reportWriter) replayEnd(t *transaction) {
 	f := w.replay
 	end := "COMMIT;"
 	switch {
-	case !t.complete():
-		end = "ROLLBACK; -- its end is not in the log: it is not whole"
+	case !t.isComplete():
+		end = "ROLLBACK; -- the transaction is incomplete in the binary log"
 	case t.rolledBack:
 		end = "ROLLBACK;"
 	}
-	if w.open {
+	if w.inTransaction {
 		f.printf("%s\n", end)
-	} else if !t.complete() {
-		f.printf("-- its end is not in the log\n")
+	} else if !t.isComplete() {
+		f.printf("-- the transaction is incomplete in the binary log\n")
 	}
 }
 
-func (w *writers) replayTail(s Summary) {
+func (w *reportWriter) replayTail(s Summary) {
 	w.replay.printf("\n-- end: %s\n", fmt.Sprint(s.Headline()))
 }

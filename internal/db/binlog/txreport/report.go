@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// reportHead says what a person must know before the rows.
-func reportHead(f *file, s Summary) {
+// writeReportHeader writes the summary that the operator needs before reading the rows.
+func writeReportHeader(f *outputFile, s Summary) {
 	f.printf("Transactions that %s has and the primary %s lacks\n", s.Node, cmp.Or(string(s.Primary), "(unknown)"))
 	f.printf("cluster %s, found in epoch %d on %s\n\n", s.Cluster, s.Epoch, s.At)
 	line := func(name, format string, args ...any) { f.printf("%-14s %s\n", name, fmt.Sprintf(format, args...)) }
@@ -17,32 +17,32 @@ func reportHead(f *file, s Summary) {
 	if s.First != "" {
 		line("written", "%s to %s (this server's clock)", s.First, s.Last)
 	}
-	if s.Own > 0 {
-		line("Baton's own", "%s changed nothing but Baton's own rows", count(s.Own, "transaction"))
+	if s.BatonOnly > 0 {
+		line("Baton's own", "%s changed nothing but Baton's own rows", pluralize(s.BatonOnly, "transaction"))
 	}
-	line("acknowledged", "%s: %s", s.Acknowledged(), cmp.Or(s.AckWhy, "nothing is known"))
+	line("acknowledged", "%s: %s", s.AckStatus(), cmp.Or(s.AckReason, "nothing is known"))
 	for i, t := range s.Tables {
 		line([]string{"tables", ""}[min(i, 1)], "%s: %d inserted, %d updated, %d deleted", t.Table,
 			t.Inserted, t.Updated, t.Deleted)
 	}
-	if s.Undo.InTheWay == "" {
-		line("rewind", "possible: nothing is in the way of undoing them")
+	if s.UndoInfo.Blocker == "" {
+		line("rewind", "possible: the transactions can be undone")
 	} else {
-		line("rewind", "not possible: %s. `baton rejoin --reclone` gives this server new data", s.Undo.InTheWay)
+		line("rewind", "not possible: %s. Run `baton rejoin --reclone` to replace this server's data", s.UndoInfo.Blocker)
 	}
 
 	for _, n := range s.Findings {
 		line("NOTE", "%s", n)
 	}
-	f.printf("\n%s carries them out on the primary, each only where the rows still are as they\nwere; %s has the same for programs; %s/ are the binary logs themselves.\n",
+	f.printf("\n%s replays the transactions on the primary, but only if the affected rows are\nunchanged there. %s has the same data for programs. %s/ contains the binary logs.\n",
 		ReplayFile, TransactionsFile, EvidenceDir)
 }
 
-func (w *writers) reportBegin(t *transaction) {
-	w.report.printf("\n%s  %s  acknowledged: %s  (%s at %d)\n", t.id, rfc3339(t.at), t.acks, t.file, t.pos)
+func (w *reportWriter) reportBegin(t *transaction) {
+	w.report.printf("\n%s  %s  acknowledged: %s  (%s at %d)\n", t.id, formatRFC3339(t.at), t.ackStatus, t.file, t.pos)
 }
 
-func (w *writers) reportRow(tbl *table, r row) {
+func (w *reportWriter) reportRow(tbl *namedTable, r rowChange) {
 	f := w.report
 	f.printf("  %s %s.%s\n", strings.ToUpper(string(r.op)), tbl.database, tbl.name)
 	if r.op != Update {
@@ -51,7 +51,7 @@ func (w *writers) reportRow(tbl *table, r row) {
 			image = r.before
 		}
 		for _, c := range image {
-			f.printf("    %-20s %s\n", tbl.column(c.Column), shown(c.Value, tbl.of(c.Column)))
+			f.printf("    %-20s %s\n", tbl.columnName(c.Column), displayValue(c.Value, tbl.columnAt(c.Column)))
 		}
 		return
 	}
@@ -62,55 +62,57 @@ func (w *writers) reportRow(tbl *table, r row) {
 	}
 	seen := map[int]bool{}
 	for _, c := range r.before {
-		of := tbl.of(c.Column)
-		text := shown(c.Value, of)
+		of := tbl.columnAt(c.Column)
+		text := displayValue(c.Value, of)
 		if now, changed := after[c.Column]; changed && now != c.Value {
-			text += "  →  " + shown(now, of)
+			text += "  →  " + displayValue(now, of)
 		}
 		seen[c.Column] = true
-		f.printf("    %-20s %s\n", tbl.column(c.Column), text)
+		f.printf("    %-20s %s\n", tbl.columnName(c.Column), text)
 	}
 
 	for _, c := range r.after {
 		if !seen[c.Column] {
-			f.printf("    %-20s →  %s\n", tbl.column(c.Column), shown(c.Value, tbl.of(c.Column)))
+			f.printf("    %-20s →  %s\n", tbl.columnName(c.Column), displayValue(c.Value, tbl.columnAt(c.Column)))
 		}
 	}
 }
 
-// mostShown is how much of a value the report has. The other files have all.
-const mostShown = 1000
+// maxDisplayedValueBytes limits the length of a value in the text report. The other files contain
+// the complete value.
+const maxDisplayedValueBytes = 1000
 
-// shown is a value for a person: on one line, harmless to a terminal, and not
-// too long.
-func shown(v Value, c *Column) string {
-	text, exact := v.literal(c)
-	if len(text) > mostShown {
-		cut := text[:mostShown]
-		for !utf8.ValidString(cut) && len(cut) > mostShown-utf8.UTFMax {
+// displayValue formats a value for the text report: on one line, without terminal control
+// characters, and truncated if it is long.
+func displayValue(v Value, c *Column) string {
+	text, exact := v.sqlLiteral(c)
+	if len(text) > maxDisplayedValueBytes {
+		cut := text[:maxDisplayedValueBytes]
+		for !utf8.ValidString(cut) && len(cut) > maxDisplayedValueBytes-utf8.UTFMax {
 			cut = cut[:len(cut)-1]
 		}
 		text = fmt.Sprintf("%s… (%d bytes)", cut, len(v.text))
 	}
-	if !exact && v.form == number {
-		text += " (about)"
+	if !exact && v.format == formNumber {
+		text += " (approximate)"
 	}
 	return text
 }
 
-func (w *writers) reportStatement(s statement) {
+func (w *reportWriter) reportStatement(s loggedStatement) {
 	in := ""
 	if s.database != "" {
 		in = " in " + s.database
 	}
 	w.report.printf("  STATEMENT%s\n", in)
 	for line := range strings.SplitSeq(s.sql, "\n") {
-		w.report.printf("    %s\n", printable(line))
+		w.report.printf("    %s\n", replaceControlChars(line))
 	}
 }
 
-// printable keeps a client's text from doing things to a terminal.
-func printable(s string) string {
+// replaceControlChars replaces control characters, so that a client's text cannot send commands to
+// a terminal.
+func replaceControlChars(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < 0x20 && r != '\t' || r == 0x7f {
 			return '�'
@@ -119,11 +121,11 @@ func printable(s string) string {
 	}, s)
 }
 
-func (w *writers) reportEnd(t *transaction) {
+func (w *reportWriter) reportEnd(t *transaction) {
 	switch {
-	case !t.complete():
+	case !t.isComplete():
 		w.report.printf("  THE LOG ENDS HERE, in the middle of this transaction\n")
 	case t.rolledBack:
-		w.report.printf("  ROLLED BACK: only what no transaction can take back remains\n")
+		w.report.printf("  ROLLED BACK: only non-transactional changes remain\n")
 	}
 }

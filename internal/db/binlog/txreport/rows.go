@@ -9,70 +9,70 @@ import (
 	"strings"
 )
 
-// RowState is how a row is now, beside what the transactions found and left.
+// RowState describes how a row's current values compare with its values before and after the
+// transactions.
 type RowState string
 
-// The states of a row.
+// The possible states of a row.
 const (
-	AsBefore RowState = "as-before" // as the first of the transactions found it
-	AsAfter  RowState = "as-after"  // as the last of them left it
-	Both     RowState = "both"      // they left it as they had found it, and so it is
-	Other    RowState = "other"     // somebody else has changed it
-	Unknown  RowState = "unknown"   // it cannot be asked for: there is no such table, or it has other columns
+	RowMatchesBefore RowState = "as-before" // the row has its values from before the first transaction
+	RowMatchesAfter  RowState = "as-after"  // the row has its values from after the last transaction
+	RowMatchesBoth   RowState = "both"      // the values before and after are equal, and the row has them
+	RowModified      RowState = "other"     // another transaction has changed the row
+	RowUnknown       RowState = "unknown"   // the table is missing or has different columns
 )
 
-// Touched is one row that the transactions changed, from its first image to its
-// last.
-type Touched struct {
+// ChangedRow is one row that the transactions changed, with its first and last image.
+type ChangedRow struct {
 	Database string   `json:"database"`
 	Name     string   `json:"name"`
-	Table    string   `json:"table"` // database.name, for people
-	Key      string   `json:"key"`   // its primary key, in SQL
-	GTIDs    []string `json:"gtids"` // who changed it; the first few
+	Table    string   `json:"table"` // database.name, for display
+	Key      string   `json:"key"`   // SQL condition on the primary key
+	GTIDs    []string `json:"gtids"` // the first few transactions that changed the row
 
-	// Was and Became are SQL that is 1 if the row's columns are so; empty: there was
-	// no row.
-	Was    string `json:"was"`
-	Became string `json:"became"`
+	// BeforeCondition and AfterCondition are SQL conditions that are true if the row has its values
+	// from before or after the transactions. An empty condition means that the row did not exist.
+	BeforeCondition string `json:"was"`
+	AfterCondition  string `json:"became"`
 }
 
-// ErrTooMany says that more rows were changed than can be held in mind.
-var ErrTooMany = errors.New("too many rows")
+// ErrTooManyRows means that the transactions changed more rows than the limit allows.
+var ErrTooManyRows = errors.New("too many rows")
 
-// ErrNoKey says that a table has no primary key by which a row could be found.
-var ErrNoKey = errors.New("no primary key")
+// ErrNoPrimaryKey means that a table has no primary key that could identify a changed row.
+var ErrNoPrimaryKey = errors.New("no primary key")
 
-// Touched reads the logs again and returns the rows that were changed, Baton's
-// own included, in the order in which they first were; no more than most. inTheWay is
-// what of that cannot be undone as the server's tables are now; empty: nothing.
-func (j Job) Touched(ctx context.Context, most int) (rows []Touched, inTheWay string, err error) {
-	files, _, err := j.relevant(ctx)
+// ChangedRows reads the logs again and returns the changed rows, including Baton's own, in the
+// order of their first change. It fails if there are more rows than the given limit. blocker
+// explains why the changes cannot be undone with the current table definitions, or is empty.
+func (j Job) ChangedRows(ctx context.Context, maxRows int) (rows []ChangedRow, blocker string, err error) {
+	files, _, err := j.relevantFiles(ctx)
 	if err != nil {
 		return nil, "", err
 	}
-	r := &rowBook{most: most, at: map[string]int{}}
-	c := &collector{job: j, out: r, sum: newSummary(j), names: map[string]*table{}}
+	r := &rowTracker{maxRows: maxRows, index: map[string]int{}}
+	c := &collector{job: j, out: r, summary: newSummary(j), tableCache: map[string]*namedTable{}}
 	for _, f := range files {
-		if err := c.file(ctx, f); err != nil {
-			return nil, c.sum.Undo.InTheWay, fmt.Errorf("read which rows were changed: %w", err)
+		if err := c.readFile(ctx, f); err != nil {
+			return nil, c.summary.UndoInfo.Blocker, fmt.Errorf("list the changed rows: %w", err)
 		}
 	}
-	return r.rows, c.sum.Undo.InTheWay, nil
+	return r.rows, c.summary.UndoInfo.Blocker, nil
 }
 
-// rowBook is a sink that keeps a row's first and last image.
-type rowBook struct {
-	most int
-	rows []Touched
-	at   map[string]int // by table and key
+// rowTracker is a transactionSink that keeps the first and last image of each row.
+type rowTracker struct {
+	maxRows int
+	rows    []ChangedRow
+	index   map[string]int // index into rows, by table and primary key
 }
 
-func (b *rowBook) begin(*transaction) error                { return nil }
-func (b *rowBook) end(*transaction) error                  { return nil }
-func (b *rowBook) statement(*transaction, statement) error { return nil }
+func (b *rowTracker) beginTransaction(*transaction) error              { return nil }
+func (b *rowTracker) endTransaction(*transaction) error                { return nil }
+func (b *rowTracker) addStatement(*transaction, loggedStatement) error { return nil }
 
-func (b *rowBook) row(t *transaction, tbl *table, r row) error {
-	if r.cut || !tbl.known(r) {
+func (b *rowTracker) addRow(t *transaction, tbl *namedTable, r rowChange) error {
+	if r.truncated || !tbl.hasColumnNames(r) {
 		return fmt.Errorf("a row of %s.%s that %s changed is %w", r.database, r.table, t.id, errPartialRow)
 	}
 	before, after := "", ""
@@ -83,15 +83,15 @@ func (b *rowBook) row(t *transaction, tbl *table, r row) error {
 		if image.cells == nil {
 			continue
 		}
-		key, ok := tbl.key(image.cells)
+		key, ok := tbl.primaryKeyCondition(image.cells)
 		if !ok {
-			return fmt.Errorf("%s.%s, which %s changed: %w", r.database, r.table, t.id, ErrNoKey)
+			return fmt.Errorf("table %s.%s, changed by %s: %w", r.database, r.table, t.id, ErrNoPrimaryKey)
 		}
 		*image.into = key
 	}
 
 	if before != "" && before != after {
-		if err := b.touch(t, tbl, before, r.before, nil); err != nil {
+		if err := b.recordChange(t, tbl, before, r.before, nil); err != nil {
 			return err
 		}
 	}
@@ -103,92 +103,94 @@ func (b *rowBook) row(t *transaction, tbl *table, r row) error {
 	if before == after {
 		was = r.before
 	}
-	return b.touch(t, tbl, after, was, r.after)
+	return b.recordChange(t, tbl, after, was, r.after)
 }
 
-// touch notes that a row went from one image to another; nil is no row.
-func (b *rowBook) touch(t *transaction, tbl *table, key string, was, became []Cell) error {
+// recordChange records that a row changed from one image to another. A nil image means that the row
+// does not exist.
+func (b *rowTracker) recordChange(t *transaction, tbl *namedTable, key string, was, became []Cell) error {
 	id := tbl.database + "\x00" + tbl.name + "\x00" + key
-	i, known := b.at[id]
+	i, known := b.index[id]
 	if !known {
-		if len(b.rows) == b.most {
-			return fmt.Errorf("%w: more than %d were changed", ErrTooMany, b.most)
+		if len(b.rows) == b.maxRows {
+			return fmt.Errorf("%w: more than %d were changed", ErrTooManyRows, b.maxRows)
 		}
 		i = len(b.rows)
-		b.at[id] = i
-		b.rows = append(b.rows, Touched{Table: tbl.database + "." + tbl.name, Key: key, Database: tbl.database,
-			Name: tbl.name, Was: tbl.same(was)})
+		b.index[id] = i
+		b.rows = append(b.rows, ChangedRow{Table: tbl.database + "." + tbl.name, Key: key, Database: tbl.database,
+			Name: tbl.name, BeforeCondition: tbl.imageCondition(was)})
 	}
 
 	row := &b.rows[i]
-	row.Became = tbl.same(became)
+	row.AfterCondition = tbl.imageCondition(became)
 	if len(row.GTIDs) < 10 && !slices.Contains(row.GTIDs, t.id) {
 		row.GTIDs = append(row.GTIDs, t.id)
 	}
 	return nil
 }
 
-// key is the condition that finds a row by its primary key.
-func (t *table) key(image []Cell) (string, bool) {
+// primaryKeyCondition returns the SQL condition that selects a row by its primary key, and whether
+// the image contains the whole key.
+func (t *namedTable) primaryKeyCondition(image []Cell) (string, bool) {
 	var keys []Cell
 	for _, c := range image {
-		if of := t.of(c.Column); of != nil && of.Key {
+		if of := t.columnAt(c.Column); of != nil && of.InPrimaryKey {
 			keys = append(keys, c)
 		}
 	}
 	parts := 0
 	for _, c := range t.Columns {
-		if c.Key {
+		if c.InPrimaryKey {
 			parts++
 		}
 	}
-	return t.where(keys), parts > 0 && len(keys) == parts
+	return t.whereClause(keys), parts > 0 && len(keys) == parts
 }
 
-// same is a condition that holds if the columns of a row have exactly the values
-// of an image, to the byte; empty for no row.
-func (t *table) same(image []Cell) string {
+// imageCondition returns an SQL condition that is true if a row matches the image byte for byte. It
+// returns "" for a nil image.
+func (t *namedTable) imageCondition(image []Cell) string {
 	if image == nil {
 		return ""
 	}
 	all := []string{"TRUE"}
 	for _, c := range image {
-		all = append(all, c.Value.same(quoteName(t.column(c.Column)), t.of(c.Column)))
+		all = append(all, c.Value.equalsCondition(quoteName(t.columnName(c.Column)), t.columnAt(c.Column)))
 	}
 	return strings.Join(all, " AND ")
 }
 
-// same compares a column with a value as the decoder gave it: what it rounds is
-// rounded on the other side, too.
-func (v Value) same(name string, c *Column) string {
-	text, _ := v.literal(c)
+// equalsCondition returns an SQL condition that compares a column with the decoded value. If the
+// decoder rounds the type, the column is rounded in the same way.
+func (v Value) equalsCondition(name string, c *Column) string {
+	text, _ := v.sqlLiteral(c)
 	switch {
-	case v.form == null:
+	case v.format == formNull:
 		return name + " IS NULL"
-	case v.form == bits, v.is("ENUM"):
+	case v.format == formBits, v.hasType("ENUM"):
 		return name + "+0 <=> " + text
-	case v.is("TIMESTAMP") && v.form == number:
+	case v.hasType("TIMESTAMP") && v.format == formNumber:
 		return "UNIX_TIMESTAMP(" + name + ") <=> " + v.text
-	case v.is("FLOAT"):
+	case v.hasType("FLOAT"):
 		return "CAST(CONCAT(" + name + ") AS DOUBLE) <=> CAST(CONCAT(CAST(" + text + " AS FLOAT)) AS DOUBLE)"
-	case v.form == number, v.is("DATE"), v.is("DATETIME"), v.is("TIME"), v.is("TIMESTAMP"):
+	case v.format == formNumber, v.hasType("DATE"), v.hasType("DATETIME"), v.hasType("TIME"), v.hasType("TIMESTAMP"):
 		return name + " <=> " + text
-	case v.is("JSON"):
+	case v.hasType("JSON"):
 		return name + " <=> CAST(" + text + " AS JSON)"
 	case c != nil && c.Type == "uuid":
 		return name + " <=> " + text
 	}
 
-	exact := "HEX(" + name + ") <=> '" + strings.ToUpper(hex.EncodeToString([]byte(v.padded(c)))) + "'"
-	if v.controls {
-		raw := "HEX(" + name + ") <=> '" + strings.ToUpper(hex.EncodeToString([]byte(asPrinted(v.text)))) + "'"
+	exact := "HEX(" + name + ") <=> '" + strings.ToUpper(hex.EncodeToString([]byte(v.paddedText(c)))) + "'"
+	if v.hasControlChars {
+		raw := "HEX(" + name + ") <=> '" + strings.ToUpper(hex.EncodeToString([]byte(escapeLikeDecoder(v.text)))) + "'"
 		return "(" + exact + " OR " + raw + ")"
 	}
 	return exact
 }
 
-// asPrinted is a text with its control characters as mariadb-binlog prints them.
-func asPrinted(s string) string {
+// escapeLikeDecoder escapes the control characters in a text in the same way as mariadb-binlog.
+func escapeLikeDecoder(s string) string {
 	var b strings.Builder
 	for i := range len(s) {
 		if s[i] < 0x20 {
@@ -200,8 +202,8 @@ func asPrinted(s string) string {
 	return b.String()
 }
 
-// State asks how the row is now.
-func (r Touched) State(ask func(query string) ([]map[string]string, error)) (RowState, error) {
+// QueryState queries the server and returns the current state of the row.
+func (r ChangedRow) QueryState(query func(query string) ([]map[string]string, error)) (RowState, error) {
 	is := func(condition string) string {
 		if condition == "" {
 			return "FALSE"
@@ -209,22 +211,22 @@ func (r Touched) State(ask func(query string) ([]map[string]string, error)) (Row
 		return condition
 	}
 
-	rows, err := ask(fmt.Sprintf("SELECT %s AS was, %s AS became FROM %s.%s WHERE %s",
-		is(r.Was), is(r.Became), quoteName(r.Database), quoteName(r.Name), r.Key))
+	rows, err := query(fmt.Sprintf("SELECT %s AS was, %s AS became FROM %s.%s WHERE %s",
+		is(r.BeforeCondition), is(r.AfterCondition), quoteName(r.Database), quoteName(r.Name), r.Key))
 	if err != nil {
 		return "", fmt.Errorf("read a row of %s: %w", r.Table, err)
 	}
-	before, after := r.Was == "", r.Became == ""
+	before, after := r.BeforeCondition == "", r.AfterCondition == ""
 	if len(rows) > 0 {
 		before, after = rows[0]["was"] == "1", rows[0]["became"] == "1"
 	}
 	switch {
 	case before && after:
-		return Both, nil
+		return RowMatchesBoth, nil
 	case before:
-		return AsBefore, nil
+		return RowMatchesBefore, nil
 	case after:
-		return AsAfter, nil
+		return RowMatchesAfter, nil
 	}
-	return Other, nil
+	return RowModified, nil
 }

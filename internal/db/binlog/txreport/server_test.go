@@ -20,50 +20,50 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
-// server is a real one whose transactions are audited.
-type server struct {
+// testServer is a real server whose transactions the tests report on.
+type testServer struct {
 	*dbtest.Server
 	flavor string
 	root   *sql.DB
 }
 
-// pair are the server that has transactions and the primary that lacks them.
-type pair struct {
-	flavor        string
-	lost, primary *server
+// serverPair contains the server with errant transactions and the primary that lacks them.
+type serverPair struct {
+	flavor            string
+	diverged, primary *testServer
 }
 
-// fresh gives both the same tables, and returns what the one has by then.
-func (p pair) fresh(t *testing.T) gtid.Set {
+// resetTables creates the same tables on both servers and returns the executed GTID set of the
+// diverged server.
+func (p serverPair) resetTables(t *testing.T) gtid.Set {
 	t.Helper()
-	for _, s := range []*server{p.lost, p.primary} {
-		s.run(t, "DROP DATABASE IF EXISTS app; "+every(p.flavor))
+	for _, s := range []*testServer{p.diverged, p.primary} {
+		s.mustRun(t, "DROP DATABASE IF EXISTS app; "+schemaSQL(p.flavor))
 	}
-	return p.lost.executed(t)
+	return p.diverged.executedGTIDs(t)
 }
 
-// TestOnRealServers runs one test after the other on the same two servers of
-// each flavor.
-func TestOnRealServers(t *testing.T) {
+// TestReport_RealServers runs its subtests in order on the same two servers of each flavor.
+func TestReport_RealServers(t *testing.T) {
 	for _, flavor := range []string{MariaDB, MySQL} {
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
-			p := pair{flavor, start(t, flavor), start(t, flavor)}
+			p := serverPair{flavor, startServer(t, flavor), startServer(t, flavor)}
 			for _, test := range []struct {
 				name string
-				run  func(*testing.T, pair)
+				run  func(*testing.T, serverPair)
 			}{
-				{"what is reported can be carried out elsewhere", replays},
-				{"a replay stops at a row that has changed", replayStops},
-				{"rows are compared to the byte", comparesRows},
-				{"what cannot be undone is named", namesWhatIsInTheWay},
-				{"row events are undone, and nothing else changes", undoes},
-				{"statements are replayed", replaysStatements},
-				{"a log that is cut off says so", saysWhatIsCutOff},
-				{"a damaged log is read to where that goes", endsWhateverIsInTheLog},
-				{"a table that the decoder cannot read is said", saysWhatItCannotRead},
-				{"the end of a dead server's log is kept and read", keepsTheEnd},
-				{"only the wanted transactions are reported", reportsWhatIsWanted}, // removes old logs from sight: the last
+				{"replay script reproduces the changes", testReplay},
+				{"replay stops at a changed row", testReplayStopsAtChangedRow},
+				{"rows are compared byte for byte", testRowStates},
+				{"undo blockers are reported", testUndoBlockers},
+				{"undo restores the rows and changes nothing else", testUndo},
+				{"statements are replayed", testReplayStatements},
+				{"truncated log is reported", testTruncatedLog},
+				{"damaged log is read as far as possible", testDamagedLog},
+				{"undecodable column is reported", testUndecodableColumn},
+				{"log tail of a dead server is copied and read", testCopyLogTail},
+				{"only the requested transactions are reported", testOnlyRequestedTransactions}, // must be last, because it hides old logs
 			} {
 				t.Run(test.name, func(t *testing.T) { test.run(t, p) })
 			}
@@ -71,9 +71,9 @@ func TestOnRealServers(t *testing.T) {
 	}
 }
 
-func start(t testing.TB, flavor string, args ...string) *server {
+func startServer(t testing.TB, flavor string, args ...string) *testServer {
 	t.Helper()
-	s := &server{Server: dbtest.Start(t, dbtest.Options{ID: 7, Flavor: flavor, Args: args}), flavor: flavor}
+	s := &testServer{Server: dbtest.Start(t, dbtest.Options{ID: 7, Flavor: flavor, Args: args}), flavor: flavor}
 	c := mysql.NewConfig()
 	c.User, c.Net, c.Addr, c.Logger = "root", "unix", s.Socket, &mysql.NopLogger{}
 	connector, err := mysql.NewConnector(c)
@@ -82,11 +82,11 @@ func start(t testing.TB, flavor string, args ...string) *server {
 	}
 	s.root = sql.OpenDB(connector)
 	t.Cleanup(func() { s.root.Close() })
-	s.writable(t)
+	s.makeWritable(t)
 	return s
 }
 
-func (s *server) writable(t testing.TB) {
+func (s *testServer) makeWritable(t testing.TB) {
 	t.Helper()
 	if s.flavor == MySQL {
 		s.Exec(t, "SET GLOBAL super_read_only = 0")
@@ -94,17 +94,17 @@ func (s *server) writable(t testing.TB) {
 	s.Exec(t, "SET GLOBAL read_only = 0")
 }
 
-// program is one that comes with the server.
-func (s *server) program(mariadb, mysql string) string {
+// toolPath returns the path of the tool for this server's flavor.
+func (s *testServer) toolPath(mariadb, mysql string) string {
 	if s.flavor == MariaDB {
 		return s.Program(mariadb)
 	}
 	return s.Program(mysql)
 }
 
-// client runs a script through the server's own client, as a person would.
-func (s *server) client(script string) error {
-	cmd := exec.Command(s.program("mariadb", "mysql"), "--no-defaults", "--user=root", "--socket="+s.Socket,
+// runClient runs a script with the server's command line client, as an operator would.
+func (s *testServer) runClient(script string) error {
+	cmd := exec.Command(s.toolPath("mariadb", "mysql"), "--no-defaults", "--user=root", "--socket="+s.Socket,
 		"--default-character-set=utf8mb4")
 	cmd.Stdin = strings.NewReader(script)
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -113,14 +113,14 @@ func (s *server) client(script string) error {
 	return nil
 }
 
-func (s *server) run(t testing.TB, script string) {
+func (s *testServer) mustRun(t testing.TB, script string) {
 	t.Helper()
-	if err := s.client(script); err != nil {
+	if err := s.runClient(script); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (s *server) executed(t testing.TB) gtid.Set {
+func (s *testServer) executedGTIDs(t testing.TB) gtid.Set {
 	t.Helper()
 	query := "SELECT @@global.gtid_binlog_state"
 	if s.flavor == MySQL {
@@ -133,18 +133,18 @@ func (s *server) executed(t testing.TB) gtid.Set {
 	return set
 }
 
-// job audits what was written since.
-func (s *server) job(t testing.TB, since gtid.Set) Job {
+// jobSince returns a Job for the transactions that were written after since.
+func (s *testServer) jobSince(t testing.TB, since gtid.Set) Job {
 	t.Helper()
 	return Job{
-		Program: s.program("mariadb-binlog", "mysqlbinlog"), Flavor: s.flavor, Files: s.BinaryLogs(t),
-		Want:    s.executed(t).Subtract(since),
-		Cluster: "shop", Node: "db1", Primary: "db2", Epoch: 7, At: time.Unix(1700000000, 0), Table: s.table,
+		Program: s.toolPath("mariadb-binlog", "mysqlbinlog"), Flavor: s.flavor, Files: s.BinaryLogs(t),
+		Want:    s.executedGTIDs(t).Subtract(since),
+		Cluster: "shop", Node: "db1", Primary: "db2", Epoch: 7, At: time.Unix(1700000000, 0), DescribeTable: s.describeTable,
 	}
 }
 
-// table asks as package db does, which this package may not know.
-func (s *server) table(ctx context.Context, database, table string) (t Table, err error) {
+// describeTable runs the same query as package db, which this package must not import.
+func (s *testServer) describeTable(ctx context.Context, database, table string) (t Table, err error) {
 	rows, err := s.root.QueryContext(ctx, `SELECT column_name, data_type, COALESCE(character_set_name, ''), column_type LIKE '%unsigned%',
 		extra LIKE '%STORED GENERATED%' OR extra LIKE '%VIRTUAL GENERATED%', column_key = 'PRI'
 		FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`, database, table)
@@ -154,17 +154,17 @@ func (s *server) table(ctx context.Context, database, table string) (t Table, er
 	defer rows.Close()
 	for rows.Next() {
 		var c Column
-		if err := rows.Scan(&c.Name, &c.Type, &c.Charset, &c.Unsigned, &c.Generated, &c.Key); err != nil {
+		if err := rows.Scan(&c.Name, &c.Type, &c.Charset, &c.Unsigned, &c.Generated, &c.InPrimaryKey); err != nil {
 			return t, err
 		}
 		t.Columns = append(t.Columns, c)
 	}
 
-	t.Engine = "InnoDB" // all of these tests
+	t.Engine = "InnoDB" // all tables in these tests use InnoDB
 	return t, rows.Err()
 }
 
-func (s *server) ask(query string) ([]map[string]string, error) {
+func (s *testServer) queryRowState(query string) ([]map[string]string, error) {
 	rows, err := s.root.Query(query)
 	if err != nil {
 		return nil, err
@@ -181,7 +181,7 @@ func (s *server) ask(query string) ([]map[string]string, error) {
 	return all, rows.Err()
 }
 
-func audited(t testing.TB, j Job) (Summary, string) {
+func runReport(t testing.TB, j Job) (Summary, string) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "lost", "shop", "7")
 	s, err := Run(t.Context(), j, dir)
@@ -191,7 +191,7 @@ func audited(t testing.TB, j Job) (Summary, string) {
 	return s, dir
 }
 
-func content(t testing.TB, dir, name string) string {
+func readReportFile(t testing.TB, dir, name string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {
@@ -200,8 +200,9 @@ func content(t testing.TB, dir, name string) string {
 	return string(b)
 }
 
-// every is a table with every common type of column.
-func every(flavor string) string {
+// schemaSQL returns the script that creates the test tables, one of which has every common column
+// type.
+func schemaSQL(flavor string) string {
 	own := ""
 	if flavor == MariaDB {
 		own = ", geo POINT, i6 INET6, uu UUID, js2 JSON"
@@ -216,8 +217,8 @@ func every(flavor string) string {
 	`
 }
 
-// errant changes rows of every kind.
-func errant(flavor string) string {
+// errantChangesSQL returns a script that inserts, updates and deletes rows with every column type.
+func errantChangesSQL(flavor string) string {
 	const insert = `INSERT INTO every (id, t1, t2, s, m, b, bu, d, f, db, c, v, vb, bi, tx, bl, dt, ti, dtm, ts, ts0, y, bt, en, se, js, l1, u16) VALUES `
 	script := `USE app; SET NAMES utf8mb4; SET time_zone = '+02:00'; SET sql_mode = '';
 	BEGIN; ` + insert + `
@@ -235,19 +236,19 @@ func errant(flavor string) string {
 	return script
 }
 
-// atPlaces changes a value of a spatial type.
-func atPlaces(flavor string) string {
+// spatialChangeSQL returns a statement that changes a spatial value, or "" for MySQL.
+func spatialChangeSQL(flavor string) string {
 	if flavor == MariaDB {
 		return "UPDATE app.every SET geo = ST_GeomFromText('POINT(1.5 -2)') WHERE id = 30;"
 	}
 	return ""
 }
 
-const compared = "CHECKSUM TABLE app.every, app.plain"
+const checksumSQL = "CHECKSUM TABLE app.every, app.plain"
 
-func (s *server) checksums(t testing.TB) string {
+func (s *testServer) checksums(t testing.TB) string {
 	t.Helper()
-	rows, err := s.root.Query(compared)
+	rows, err := s.root.Query(checksumSQL)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -263,12 +264,12 @@ func (s *server) checksums(t testing.TB) string {
 	return strings.Join(all, ", ")
 }
 
-// replays: every type of column survives the
-// way through the decoder and replay.sql, and nothing is carried out twice.
-func replays(t *testing.T, p pair) {
-	lost, primary, before := p.lost, p.primary, p.fresh(t)
-	lost.run(t, errant(p.flavor)+atPlaces(p.flavor))
-	sum, dir := audited(t, lost.job(t, before))
+// testReplay checks that every column type survives decoding and replay.sql, and that the script
+// cannot be applied twice.
+func testReplay(t *testing.T, p serverPair) {
+	lost, primary, before := p.diverged, p.primary, p.resetTables(t)
+	lost.mustRun(t, errantChangesSQL(p.flavor)+spatialChangeSQL(p.flavor))
+	sum, dir := runReport(t, lost.jobSince(t, before))
 	if sum.Incomplete != 0 || len(sum.Findings) != 0 || !sum.Missing.IsZero() || sum.Statements != 0 {
 		t.Errorf("%+v", sum)
 	}
@@ -279,14 +280,14 @@ func replays(t *testing.T, p pair) {
 	if sum.Transactions != want || len(sum.Tables) != 2 {
 		t.Errorf("%s; want %d transactions in 2 tables", sum.Headline(), want)
 	}
-	if err := primary.client(content(t, dir, ReplayFile)); err != nil {
-		t.Fatalf("%v\n%s", err, content(t, dir, ReplayFile))
+	if err := primary.runClient(readReportFile(t, dir, ReplayFile)); err != nil {
+		t.Fatalf("%v\n%s", err, readReportFile(t, dir, ReplayFile))
 	}
 	if got, want := primary.checksums(t), lost.checksums(t); got != want {
-		t.Errorf("after the replay %s, on the server that had them %s\n%s", got, want, content(t, dir, ReplayFile))
+		t.Errorf("checksums after the replay are %s, want %s\n%s", got, want, readReportFile(t, dir, ReplayFile))
 	}
-	if err := primary.client(content(t, dir, ReplayFile)); err == nil {
-		t.Error("it was carried out a second time")
+	if err := primary.runClient(readReportFile(t, dir, ReplayFile)); err == nil {
+		t.Error("the replay script succeeded a second time")
 	}
 	var all struct {
 		Transactions []struct {
@@ -296,11 +297,11 @@ func replays(t *testing.T, p pair) {
 		Summary Summary
 	}
 
-	if err := json.Unmarshal([]byte(content(t, dir, TransactionsFile)), &all); err != nil ||
+	if err := json.Unmarshal([]byte(readReportFile(t, dir, TransactionsFile)), &all); err != nil ||
 		len(all.Transactions) != want {
 		t.Errorf("%d transactions in the JSON, %v", len(all.Transactions), err)
 	}
-	report := content(t, dir, ReportFile)
+	report := readReportFile(t, dir, ReportFile)
 	for _, part := range []string{"db1 has and the primary db2 lacks", "UPDATE app.plain", "'two'  →  'zwei'",
 		"DELETE app.plain", "app.plain: 0 inserted, 1 updated, 1 deleted"} {
 		if !strings.Contains(report, part) {
@@ -308,11 +309,12 @@ func replays(t *testing.T, p pair) {
 		}
 	}
 
-	onlyForUs(t, dir)
+	checkPrivatePermissions(t, dir)
 }
 
-// onlyForUs: the rows are nobody else's business.
-func onlyForUs(t *testing.T, dir string) {
+// checkPrivatePermissions checks that only the owner can read the report files, which contain user
+// data.
+func checkPrivatePermissions(t *testing.T, dir string) {
 	t.Helper()
 	for _, name := range []string{ReportFile, ReplayFile, TransactionsFile, SummaryFile} {
 		info, err := os.Stat(filepath.Join(dir, name))
@@ -325,129 +327,131 @@ func onlyForUs(t *testing.T, dir string) {
 	}
 	left, err := filepath.Glob(filepath.Join(filepath.Dir(dir), ".unfinished*"))
 	if err != nil || len(left) > 0 {
-		t.Errorf("left behind: %v", left)
+		t.Errorf("temporary directories were not removed: %v", left)
 	}
 }
 
-// replayStops: what somebody wrote meanwhile stays.
-func replayStops(t *testing.T, p pair) {
-	lost, primary, before := p.lost, p.primary, p.fresh(t)
-	lost.run(t, "USE app; UPDATE plain SET v = 'eins' WHERE id = 1; BEGIN; UPDATE plain SET v = 'x' WHERE id = 3; UPDATE plain SET v = 'zwei' WHERE id = 2; COMMIT")
-	primary.run(t, "UPDATE app.plain SET v = 'deux' WHERE id = 2")
-	_, dir := audited(t, lost.job(t, before))
-	if err := primary.client(content(t, dir, ReplayFile)); err == nil {
-		t.Error("the replay did not notice")
+// testReplayStopsAtChangedRow checks that the replay does not overwrite a row that has changed on
+// the primary.
+func testReplayStopsAtChangedRow(t *testing.T, p serverPair) {
+	lost, primary, before := p.diverged, p.primary, p.resetTables(t)
+	lost.mustRun(t, "USE app; UPDATE plain SET v = 'eins' WHERE id = 1; BEGIN; UPDATE plain SET v = 'x' WHERE id = 3; UPDATE plain SET v = 'zwei' WHERE id = 2; COMMIT")
+	primary.mustRun(t, "UPDATE app.plain SET v = 'deux' WHERE id = 2")
+	_, dir := runReport(t, lost.jobSince(t, before))
+	if err := primary.runClient(readReportFile(t, dir, ReplayFile)); err == nil {
+		t.Error("the replay succeeded although a row had changed")
 	}
 	primary.Await(t, "eins,deux,three", "SELECT GROUP_CONCAT(v ORDER BY id) FROM app.plain")
 }
 
-// comparesRows: how each row is now, beside what the
-// transactions found and left.
-func comparesRows(t *testing.T, p pair) {
-	lost, primary, before := p.lost, p.primary, p.fresh(t)
-	lost.run(t, errant(p.flavor))
-	rows, _, err := lost.job(t, before).Touched(t.Context(), 100)
+// testRowStates checks how each row's current values compare with its values before and after the
+// transactions.
+func testRowStates(t *testing.T, p serverPair) {
+	lost, primary, before := p.diverged, p.primary, p.resetTables(t)
+	lost.mustRun(t, errantChangesSQL(p.flavor))
+	rows, _, err := lost.jobSince(t, before).ChangedRows(t.Context(), 100)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(rows) != 6 { // 1, 4294967295, 3 and 30 of every; 2 and 3 of plain
+	if len(rows) != 6 { // rows 1, 4294967295, 3 and 30 of app.every; 2 and 3 of app.plain
 		t.Errorf("%d rows: %+v", len(rows), rows)
 	}
-	all := func(s *server, want RowState) {
+	all := func(s *testServer, want RowState) {
 		t.Helper()
 		for _, r := range rows {
 			want := want
-			state, err := r.State(s.ask)
-			if r.Was == r.Became { // inserted and deleted again
-				want = Both
+			state, err := r.QueryState(s.queryRowState)
+			if r.BeforeCondition == r.AfterCondition { // inserted and deleted again
+				want = RowMatchesBoth
 			}
 			if err != nil || state != want {
-				t.Errorf("%s where %s is %s, %v; want %s\nwas %s\nbecame %s", r.Table, r.Key, state, err, want, r.Was, r.Became)
+				t.Errorf("%s where %s is %s, %v; want %s\nwas %s\nbecame %s", r.Table, r.Key, state, err, want, r.BeforeCondition, r.AfterCondition)
 			}
 		}
 	}
 
-	all(lost, AsAfter)
-	all(primary, AsBefore)
-	lost.run(t, "UPDATE app.every SET v = 'Changed' WHERE id = 1") // a collation would not tell them apart
-	if state, err := rows[0].State(lost.ask); err != nil || state != Other {
-		t.Errorf("a letter's case has changed: %s, %v", state, err)
+	all(lost, RowMatchesAfter)
+	all(primary, RowMatchesBefore)
+	lost.mustRun(t, "UPDATE app.every SET v = 'Changed' WHERE id = 1") // a case-insensitive collation would treat this as unchanged
+	if state, err := rows[0].QueryState(lost.queryRowState); err != nil || state != RowModified {
+		t.Errorf("row with a changed letter case: got %s, %v", state, err)
 	}
-	if _, _, err := lost.job(t, before).Touched(t.Context(), 3); err == nil {
-		t.Error("more rows than allowed")
+	if _, _, err := lost.jobSince(t, before).ChangedRows(t.Context(), 3); err == nil {
+		t.Error("want an error when the row limit is exceeded")
 	}
 }
 
-// namesWhatIsInTheWay: the first thing in the way, in words.
-func namesWhatIsInTheWay(t *testing.T, p pair) {
+// testUndoBlockers checks that the summary reports the first reason why the transactions cannot be
+// undone.
+func testUndoBlockers(t *testing.T, p serverPair) {
 	if p.flavor == MySQL {
-		before := p.fresh(t)
-		p.lost.run(t, "UPDATE app.plain SET v = 'x' WHERE id = 1")
-		if sum, _ := audited(t, p.lost.job(t, before)); sum.Undo.InTheWay != "MySQL has no way to undo row events" {
-			t.Errorf("in the way: %q", sum.Undo.InTheWay)
+		before := p.resetTables(t)
+		p.diverged.mustRun(t, "UPDATE app.plain SET v = 'x' WHERE id = 1")
+		if sum, _ := runReport(t, p.diverged.jobSince(t, before)); sum.UndoInfo.Blocker != "MySQL cannot undo row events" {
+			t.Errorf("unexpected undo blocker %q", sum.UndoInfo.Blocker)
 		}
 		return
 	}
 
 	for name, tt := range map[string]struct{ script, want string }{
-		"rows alone": {"UPDATE app.plain SET v = 'x' WHERE id = 1", ""},
+		"only row events": {"UPDATE app.plain SET v = 'x' WHERE id = 1", ""},
 		"a new table": {"UPDATE app.plain SET v = 'x' WHERE id = 1; CREATE TABLE app.other (id INT)",
 			"is logged as a statement and not as rows: CREATE TABLE app.other (id INT)"},
 		"statements": {"SET SESSION binlog_format = 'STATEMENT'; UPDATE app.plain SET v = 'x' WHERE id = 1",
 			"is logged as a statement and not as rows: UPDATE app.plain SET v = …"},
-		"row images of keys alone": {"SET SESSION binlog_row_image = 'MINIMAL'; UPDATE app.plain SET v = 'x' WHERE id = 1",
+		"minimal row images": {"SET SESSION binlog_row_image = 'MINIMAL'; UPDATE app.plain SET v = 'x' WHERE id = 1",
 			"changed app.plain, and its row images are not full"},
 		"a user": {"CREATE OR REPLACE USER somebody",
 			"is logged as a statement and not as rows: CREATE OR REPLACE USER somebody"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, before := p.lost, p.fresh(t)
-			s.run(t, tt.script)
-			sum, dir := audited(t, s.job(t, before))
-			if got := sum.Undo.InTheWay; (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
-				t.Errorf("in the way: %q, want %q", got, tt.want)
+			s, before := p.diverged, p.resetTables(t)
+			s.mustRun(t, tt.script)
+			sum, dir := runReport(t, s.jobSince(t, before))
+			if got := sum.UndoInfo.Blocker; (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
+				t.Errorf("undo blocker is %q, want %q", got, tt.want)
 			}
-			if tt.want != "" && !strings.Contains(content(t, dir, ReportFile), "not possible") {
-				t.Error("the report does not say so")
+			if tt.want != "" && !strings.Contains(readReportFile(t, dir, ReportFile), "not possible") {
+				t.Error("the report does not say that a rewind is not possible")
 			}
 		})
 	}
 }
 
-// undoes: over two log files, with rows that several transactions changed; the
-// server has afterwards what it had before, to the byte.
-func undoes(t *testing.T, p pair) {
+// testUndo undoes transactions that span two log files and change some rows several times. The data
+// must then be byte for byte the same as before.
+func testUndo(t *testing.T, p serverPair) {
 	if p.flavor == MySQL {
-		return // cannot
+		return // MySQL does not support rewind
 	}
-	undoesAll(t, p, errant(p.flavor))
-	if sum := undoesAll(t, p, errant(p.flavor)+atPlaces(p.flavor)); sum.Undo.InTheWay != "" {
-		t.Logf("beforehand it was said that %s", sum.Undo.InTheWay)
+	runAndUndo(t, p, errantChangesSQL(p.flavor))
+	if sum := runAndUndo(t, p, errantChangesSQL(p.flavor)+spatialChangeSQL(p.flavor)); sum.UndoInfo.Blocker != "" {
+		t.Logf("the summary reported an undo blocker: %s", sum.UndoInfo.Blocker)
 	}
 }
 
-// undoesAll undoes what a script has changed, unless it is said beforehand that values of
-// spatial types cannot be undone: that depends on the version.
-func undoesAll(t *testing.T, p pair, script string) Summary {
+// runAndUndo runs a script and undoes its changes. It skips the undo if the summary reports that
+// spatial values cannot be undone, which depends on the version.
+func runAndUndo(t *testing.T, p serverPair, script string) Summary {
 	t.Helper()
-	lost, before := p.lost, p.fresh(t)
+	lost, before := p.diverged, p.resetTables(t)
 	was, state := lost.checksums(t), lost.Value(t, "SELECT @@global.gtid_binlog_state")
-	lost.run(t, script+`FLUSH BINARY LOGS; UPDATE app.every SET f = 3.1415927, v = 'a literal \\\\x0a' WHERE id = 30;
+	lost.mustRun(t, script+`FLUSH BINARY LOGS; UPDATE app.every SET f = 3.1415927, v = 'a literal \\\\x0a' WHERE id = 30;
 		UPDATE app.plain SET v = 'again' WHERE id = 2; INSERT INTO app.plain VALUES (9, 'nine')`)
-	j := lost.job(t, before)
-	sum, _ := audited(t, j)
-	if strings.Contains(sum.Undo.InTheWay, "app.every has values of a spatial type") && strings.Contains(script, "POINT") {
+	j := lost.jobSince(t, before)
+	sum, _ := runReport(t, j)
+	if strings.Contains(sum.UndoInfo.Blocker, "app.every has values of a spatial type") && strings.Contains(script, "POINT") {
 		return sum
 	}
-	if sum.Undo.InTheWay != "" || !sum.Undo.State.Equal(gtid.MustParse(state)) {
-		t.Fatalf("%+v, want the state %s", sum.Undo, state)
+	if sum.UndoInfo.Blocker != "" || !sum.UndoInfo.State.Equal(gtid.MustParse(state)) {
+		t.Fatalf("%+v, want the state %s", sum.UndoInfo, state)
 	}
-	rows, _, err := j.Touched(t.Context(), 100)
+	rows, _, err := j.ChangedRows(t.Context(), 100)
 	if err != nil {
 		t.Fatal(err)
 	}
 	inverse, statements := "SET sql_log_bin = 0; BEGIN;\n", 0
-	err = j.Inverse(t.Context(), sum.Undo, func(statement string) error {
+	err = j.UndoStatements(t.Context(), sum.UndoInfo, func(statement string) error {
 		statements++
 		inverse += statement + ";\n"
 		return nil
@@ -455,76 +459,75 @@ func undoesAll(t *testing.T, p pair, script string) Summary {
 	if err != nil || statements < 8 {
 		t.Fatalf("%d statements, %v", statements, err)
 	}
-	lost.run(t, inverse+"COMMIT;")
+	lost.mustRun(t, inverse+"COMMIT;")
 	if got := lost.checksums(t); got != was {
-		t.Errorf("undone it is %s, before it was %s", got, was)
+		t.Errorf("checksums after the undo are %s, want %s", got, was)
 	}
 	for _, r := range rows {
-		if state, err := r.State(lost.ask); err != nil || state != AsBefore && state != Both {
+		if state, err := r.QueryState(lost.queryRowState); err != nil || state != RowMatchesBefore && state != RowMatchesBoth {
 			t.Errorf("%s where %s is %s, %v", r.Table, r.Key, state, err)
 		}
 	}
 
-	if got := lost.executed(t); !got.Subtract(before).Equal(j.Want) {
-		t.Errorf("undoing left a trace: %s", got)
+	if got := lost.executedGTIDs(t); !got.Subtract(before).Equal(j.Want) {
+		t.Errorf("the undo was written to the binary log: %s", got)
 	}
 	return sum
 }
 
-// replaysStatements: what was logged as text is carried out as text.
-func replaysStatements(t *testing.T, p pair) {
-	lost, primary, before := p.lost, p.primary, p.fresh(t)
-	lost.run(t, "USE app; CREATE TABLE other (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(10));\nDELIMITER //\nCREATE PROCEDURE p() BEGIN SELECT 1; SELECT ';'; END//\nDELIMITER ;\n"+
+// testReplayStatements checks that statements that were logged as text are replayed as text.
+func testReplayStatements(t *testing.T, p serverPair) {
+	lost, primary, before := p.diverged, p.primary, p.resetTables(t)
+	lost.mustRun(t, "USE app; CREATE TABLE other (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(10));\nDELIMITER //\nCREATE PROCEDURE p() BEGIN SELECT 1; SELECT ';'; END//\nDELIMITER ;\n"+
 		"SET SESSION binlog_format = 'STATEMENT'; INSERT INTO other (v) VALUES ('a;b'), ('c'); SET SESSION binlog_format = 'ROW'; INSERT INTO other (v) VALUES ('d')")
-	sum, dir := audited(t, lost.job(t, before))
+	sum, dir := runReport(t, lost.jobSince(t, before))
 	if sum.Transactions != 4 || sum.Statements != 3 || sum.Incomplete != 0 {
 		t.Errorf("%+v", sum)
 	}
-	primary.run(t, content(t, dir, ReplayFile))
+	primary.mustRun(t, readReportFile(t, dir, ReplayFile))
 	primary.Await(t, "1 a;b,2 c,3 d", "SELECT GROUP_CONCAT(CONCAT(id, ' ', v) ORDER BY id) FROM app.other")
 	primary.Await(t, "1", "SELECT COUNT(*) FROM information_schema.routines WHERE routine_schema = 'app'")
 }
 
-// saysWhatIsCutOff: wherever it ends, nothing crashes, and what is not
-// whole is said to be.
-func saysWhatIsCutOff(t *testing.T, p pair) {
-	s, before := p.lost, p.fresh(t)
-	s.run(t, "USE app; UPDATE plain SET v = 'x' WHERE id = 1; BEGIN; "+
+// testTruncatedLog truncates a log at many offsets. The report must never crash and must mark
+// incomplete transactions.
+func testTruncatedLog(t *testing.T, p serverPair) {
+	s, before := p.diverged, p.resetTables(t)
+	s.mustRun(t, "USE app; UPDATE plain SET v = 'x' WHERE id = 1; BEGIN; "+
 		strings.Repeat("UPDATE plain SET v = CONCAT(v, '.') WHERE id = 2;", 5)+" COMMIT")
-	j := s.job(t, before)
+	j := s.jobSince(t, before)
 	whole, err := os.ReadFile(j.Files[len(j.Files)-1])
 	if err != nil {
 		t.Fatal(err)
 	}
-	sum, _ := audited(t, j)
-	begin := int(sum.Undo.Position)
+	sum, _ := runReport(t, j)
+	begin := int(sum.UndoInfo.Position)
 	for i := range 16 {
 		cut := filepath.Join(t.TempDir(), filepath.Base(j.Files[len(j.Files)-1]))
 		if err := os.WriteFile(cut, whole[:begin+(len(whole)-begin)*i/16], 0o600); err != nil {
 			t.Fatal(err)
 		}
 		j.Files = []string{cut}
-		sum, dir := audited(t, j)
-		if len(sum.Findings) == 0 || sum.Undo.InTheWay == "" {
-			t.Errorf("%d sixteenths: nothing is said: %+v", i, sum)
+		sum, dir := runReport(t, j)
+		if len(sum.Findings) == 0 || sum.UndoInfo.Blocker == "" {
+			t.Errorf("log truncated at %d/16: no finding or undo blocker: %+v", i, sum)
 		}
-		if sum.Incomplete == 1 && !strings.Contains(content(t, dir, ReportFile), "in the middle of a transaction") {
-			t.Errorf("%d sixteenths: %+v", i, sum)
+		if sum.Incomplete == 1 && !strings.Contains(readReportFile(t, dir, ReportFile), "in the middle of a transaction") {
+			t.Errorf("log truncated at %d/16: the report does not mention the incomplete transaction: %+v", i, sum)
 		}
-		if sum.Incomplete == 1 && i > 8 && !strings.Contains(content(t, dir, ReplayFile),
-			"ROLLBACK; -- its end is not in the log") {
-			t.Errorf("%d sixteenths: half a transaction would be carried out:\n%s", i, content(t, dir, ReplayFile))
+		if sum.Incomplete == 1 && i > 8 && !strings.Contains(readReportFile(t, dir, ReplayFile),
+			"ROLLBACK; -- the transaction is incomplete") {
+			t.Errorf("log truncated at %d/16: the replay script would commit a partial transaction:\n%s", i, readReportFile(t, dir, ReplayFile))
 		}
 	}
 }
 
-// endsWhateverIsInTheLog: bytes of a real log are damaged, one after another. The
-// server's own decoder complains, gives up or makes something else of them; the
-// audit always ends, in time, with files that say what was found.
-func endsWhateverIsInTheLog(t *testing.T, p pair) {
-	s, before := p.lost, p.fresh(t)
-	s.run(t, "FLUSH BINARY LOGS; USE app; UPDATE plain SET v = 'x' WHERE id = 1; BEGIN; UPDATE plain SET v = 'y' WHERE id = 2; DELETE FROM plain WHERE id = 1; COMMIT")
-	j := s.job(t, before)
+// testDamagedLog corrupts a real log at a series of offsets. The decoder may report an error, stop,
+// or misread the bytes. The report must always finish in time and write valid files.
+func testDamagedLog(t *testing.T, p serverPair) {
+	s, before := p.diverged, p.resetTables(t)
+	s.mustRun(t, "FLUSH BINARY LOGS; USE app; UPDATE plain SET v = 'x' WHERE id = 1; BEGIN; UPDATE plain SET v = 'y' WHERE id = 2; DELETE FROM plain WHERE id = 1; COMMIT")
+	j := s.jobSince(t, before)
 	whole, err := os.ReadFile(j.Files[len(j.Files)-1])
 	if err != nil {
 		t.Fatal(err)
@@ -538,7 +541,7 @@ func endsWhateverIsInTheLog(t *testing.T, p pair) {
 		for k := at; k < min(at+1+i%5, len(log)); k++ {
 			log[k] ^= 0xa5
 		}
-		if i%4 == 3 { // and there is no more of it
+		if i%4 == 3 { // also truncate the log
 			log = log[:min(at+40, len(log))]
 		}
 		path := filepath.Join(dir, fmt.Sprintf("bin.%06d", i+1))
@@ -546,85 +549,85 @@ func endsWhateverIsInTheLog(t *testing.T, p pair) {
 			t.Fatal(err)
 		}
 		j.Files = []string{path}
-		sum, to := audited(t, j)
-		if len(sum.Findings) > 0 || sum.Undo.InTheWay != "" {
+		sum, to := runReport(t, j)
+		if len(sum.Findings) > 0 || sum.UndoInfo.Blocker != "" {
 			noticed++
 		}
-		if !json.Valid([]byte(content(t, to, TransactionsFile))) || !strings.Contains(content(t, to, ReportFile), "GTIDs") {
-			t.Errorf("damaged at %d: the files are not whole", at)
+		if !json.Valid([]byte(readReportFile(t, to, TransactionsFile))) || !strings.Contains(readReportFile(t, to, ReportFile), "GTIDs") {
+			t.Errorf("log damaged at %d: the report files are incomplete", at)
 		}
-		if _, err := j.Logged(t.Context(), before); err != nil {
+		if _, err := j.TransactionsAfter(t.Context(), before); err != nil {
 			t.Errorf("damaged at %d: %v", at, err)
 		}
-		if _, _, err := j.Beyond(t.Context(), before); err != nil {
+		if _, _, err := j.FilesAfter(t.Context(), before); err != nil {
 			t.Errorf("damaged at %d: %v", at, err)
 		}
 	}
 
-	t.Logf("%d of %d damages were noticed", noticed, damages)
+	t.Logf("%d of %d corruptions were detected", noticed, damages)
 
-	// The description of the log, at its beginning, may be damaged in what nobody needs.
+	// Damage to unused fields of the format description at the start of the log can go undetected.
 	if noticed < damages-2 {
-		t.Error("wrong rows would be taken for right ones")
+		t.Error("too few corruptions were detected, so wrong rows could be reported as correct")
 	}
 }
 
-// saysWhatItCannotRead: mysqlbinlog knows no geometry, and says nothing of the
-// columns after it. Nothing is made up instead.
-func saysWhatItCannotRead(t *testing.T, p pair) {
+// testUndecodableColumn checks that the report marks a row as incomplete and invents no values.
+// mysqlbinlog cannot decode geometry values, and omits the columns after them.
+func testUndecodableColumn(t *testing.T, p serverPair) {
 	if p.flavor == MariaDB {
-		return // reads it
+		return // mariadb-binlog can decode geometry values
 	}
-	p.fresh(t)
-	p.lost.run(t, "CREATE TABLE app.places (id INT PRIMARY KEY, at POINT, v VARCHAR(10))")
-	before := p.lost.executed(t)
-	p.lost.run(t, "INSERT INTO app.places VALUES (1, ST_GeomFromText('POINT(1 2)'), 'x')")
-	sum, dir := audited(t, p.lost.job(t, before))
-	if len(sum.Findings) == 0 || !strings.Contains(content(t, dir, ReplayFile), "NOT HERE") ||
-		!strings.Contains(content(t, dir, TransactionsFile), `"cut":true`) {
-		t.Errorf("nothing is said of it: %+v\n%s", sum, content(t, dir, ReplayFile))
+	p.resetTables(t)
+	p.diverged.mustRun(t, "CREATE TABLE app.places (id INT PRIMARY KEY, at POINT, v VARCHAR(10))")
+	before := p.diverged.executedGTIDs(t)
+	p.diverged.mustRun(t, "INSERT INTO app.places VALUES (1, ST_GeomFromText('POINT(1 2)'), 'x')")
+	sum, dir := runReport(t, p.diverged.jobSince(t, before))
+	if len(sum.Findings) == 0 || !strings.Contains(readReportFile(t, dir, ReplayFile), "-- OMITTED:") ||
+		!strings.Contains(readReportFile(t, dir, TransactionsFile), `"cut":true`) {
+		t.Errorf("the undecodable value was not reported: %+v\n%s", sum, readReportFile(t, dir, ReplayFile))
 	}
 }
 
-// reportsWhatIsWanted: over several log files, among
-// others, whose rows are not even read.
-func reportsWhatIsWanted(t *testing.T, p pair) {
-	p.fresh(t)
-	s := p.lost
+// testOnlyRequestedTransactions reports transactions that span several log files. The rows of the
+// other transactions in those files must not appear.
+func testOnlyRequestedTransactions(t *testing.T, p serverPair) {
+	p.resetTables(t)
+	s := p.diverged
 	for range 3 {
-		s.run(t, "UPDATE app.plain SET v = CONCAT(v, 'old') WHERE id = 1; FLUSH BINARY LOGS")
+		s.mustRun(t, "UPDATE app.plain SET v = CONCAT(v, 'old') WHERE id = 1; FLUSH BINARY LOGS")
 	}
-	before := s.executed(t)
-	s.run(t, "UPDATE app.plain SET v = 'wanted' WHERE id = 1; FLUSH BINARY LOGS; UPDATE app.plain SET v = 'wanted too' WHERE id = 1")
-	wanted := s.executed(t).Subtract(before)
-	s.run(t, "UPDATE app.plain SET v = 'afterwards' WHERE id = 1")
-	j := s.job(t, before)
+	before := s.executedGTIDs(t)
+	s.mustRun(t, "UPDATE app.plain SET v = 'wanted' WHERE id = 1; FLUSH BINARY LOGS; UPDATE app.plain SET v = 'wanted too' WHERE id = 1")
+	wanted := s.executedGTIDs(t).Subtract(before)
+	s.mustRun(t, "UPDATE app.plain SET v = 'afterwards' WHERE id = 1")
+	j := s.jobSince(t, before)
 	j.Want = wanted
-	files, _, err := j.relevant(t.Context())
+	files, _, err := j.relevantFiles(t.Context())
 	if err != nil || len(files) != 2 {
 		t.Errorf("%d of %d files are read, %v", len(files), len(j.Files), err)
 	}
-	sum, dir := audited(t, j)
-	report := content(t, dir, ReportFile)
+	sum, dir := runReport(t, j)
+	report := readReportFile(t, dir, ReportFile)
 	if sum.Transactions != 2 || strings.Contains(report, "→  'afterwards'") ||
 		!strings.Contains(report, "'wanted'  →  'wanted too'") {
 		t.Errorf("%+v\n%s", sum, report)
 	}
-	if p.flavor == MariaDB && !strings.Contains(sum.Undo.InTheWay, "came after") {
-		t.Errorf("in the way: %q", sum.Undo.InTheWay)
+	if p.flavor == MariaDB && !strings.Contains(sum.UndoInfo.Blocker, "came after") {
+		t.Errorf("unexpected undo blocker %q", sum.UndoInfo.Blocker)
 	}
 
-	// The oldest ones are gone.
+	// Simulate a purge of the older files.
 	j.Files = j.Files[len(j.Files)-1:]
-	if sum, _ := audited(t, j); len(sum.Findings) == 0 || sum.Undo.InTheWay == "" {
-		t.Errorf("part of them is gone: %+v", sum)
+	if sum, _ := runReport(t, j); len(sum.Findings) == 0 || sum.UndoInfo.Blocker == "" {
+		t.Errorf("want a finding and an undo blocker for purged transactions; got %+v", sum)
 	}
 }
 
-// big writes about so many MiB of rows into the log, in one transaction.
-func (s *server) big(t testing.TB, mib int) {
+// writeLargeTransaction inserts and deletes about mib MiB of rows in one transaction.
+func (s *testServer) writeLargeTransaction(t testing.TB, mib int) {
 	t.Helper()
-	s.run(t, "CREATE DATABASE IF NOT EXISTS big; CREATE TABLE IF NOT EXISTS big.t (id INT PRIMARY KEY, v MEDIUMTEXT) ENGINE=InnoDB;")
+	s.mustRun(t, "CREATE DATABASE IF NOT EXISTS big; CREATE TABLE IF NOT EXISTS big.t (id INT PRIMARY KEY, v MEDIUMTEXT) ENGINE=InnoDB;")
 	var script bytes.Buffer
 	script.WriteString("USE big; BEGIN;\n")
 	for i := range mib {
@@ -632,21 +635,21 @@ func (s *server) big(t testing.TB, mib int) {
 			i, i)
 	}
 	script.WriteString("COMMIT;")
-	s.run(t, script.String())
+	s.mustRun(t, script.String())
 }
 
-// TestWhatMariaDBLogsWhenItRecovers: a server dies while its upgrade program works on its
-// tables, without a word in the binary log. When it comes back it finishes a statement, and
-// logs that.
-func TestWhatMariaDBLogsWhenItRecovers(t *testing.T) {
-	s := start(t, MariaDB)
-	before := s.executed(t)
-	for s.executed(t).Equal(before) { // not every death is in the middle of one
+// TestRun_MariaDBDDLRecoveryIsHarmless kills a server while it runs unlogged statements like those
+// of the upgrade program. Crash recovery completes and logs one of them, and the report must
+// classify it as harmless.
+func TestRun_MariaDBDDLRecoveryIsHarmless(t *testing.T) {
+	s := startServer(t, MariaDB)
+	before := s.executedGTIDs(t)
+	for s.executedGTIDs(t).Equal(before) { // repeat until a kill interrupts a statement
 		var upgrading sync.WaitGroup
 		for _, statement := range []string{"DROP DATABASE IF EXISTS performance_schema; CREATE DATABASE performance_schema;",
 			"ALTER TABLE general_log COMMENT = 'General log', FORCE;"} {
 			upgrading.Go(func() {
-				s.client("SET sql_log_bin = 0; USE mysql;" + strings.Repeat(statement, 1000)) //nolint:errcheck // it is killed
+				s.runClient("SET sql_log_bin = 0; USE mysql;" + strings.Repeat(statement, 1000)) //nolint:errcheck // it is killed
 			})
 		}
 		s.Await(t, "1", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE info LIKE 'DROP DATABASE%'")
@@ -655,8 +658,8 @@ func TestWhatMariaDBLogsWhenItRecovers(t *testing.T) {
 		s.Up(t)
 	}
 
-	sum, dir := audited(t, s.job(t, before))
-	if !sum.ChangedNothing() || sum.Undo.InTheWay != "" {
-		t.Errorf("%+v\n%s", sum, content(t, dir, ReportFile))
+	sum, dir := runReport(t, s.jobSince(t, before))
+	if !sum.IsHarmless() || sum.UndoInfo.Blocker != "" {
+		t.Errorf("%+v\n%s", sum, readReportFile(t, dir, ReportFile))
 	}
 }

@@ -9,53 +9,55 @@ import (
 	"unicode/utf8"
 )
 
-// literal writes a value as SQL does, and says whether it is exactly what the
-// log has. The decoders round FLOAT to six digits.
-func (v Value) literal(c *Column) (sql string, exact bool) {
-	switch v.form {
-	case null:
+// sqlLiteral formats a value as an SQL literal and reports whether it is exactly the logged value.
+// The decoders round FLOAT to six digits.
+func (v Value) sqlLiteral(c *Column) (sql string, exact bool) {
+	switch v.format {
+	case formNull:
 		return "NULL", true
-	case bits:
-		n, ok := v.bitsNumber()
+	case formBits:
+		n, ok := v.bitsToNumber()
 		if !ok {
 			return "b'" + v.text + "'", false
 		}
 		return strconv.FormatUint(n, 10), true
-	case number:
+	case formNumber:
 		return v.numberLiteral(c)
 	}
 
-	if v.cut {
-		return quote(v.text) + " /* and more */", false
+	if v.truncated {
+		return quoteString(v.text) + " /* truncated */", false
 	}
 	switch {
-	case v.is("DATE") && len(v.text) == 10:
+	case v.hasType("DATE") && len(v.text) == 10:
 		return "'" + strings.ReplaceAll(v.text, ":", "-") + "'", true
-	case v.is("DATE"), v.is("DATETIME"), v.is("TIME"), v.is("TIMESTAMP"):
-		return quote(v.text), true
-	case v.is("JSON"):
-		return quote(v.text), true
+	case v.hasType("DATE"), v.hasType("DATETIME"), v.hasType("TIME"), v.hasType("TIMESTAMP"):
+		return quoteString(v.text), true
+	case v.hasType("JSON"):
+		return quoteString(v.text), true
 	case c != nil && c.Type == "uuid":
 		return v.uuidLiteral()
 	}
-	return textLiteral(v.padded(c), c), true
+	return textLiteral(v.paddedText(c), c), true
 }
 
-// padded is a text's bytes; the log has BINARY(n) without the zeros at its end.
-func (v Value) padded(c *Column) string {
+// paddedText returns the bytes of a string value. For BINARY(n), it restores the trailing zero
+// bytes that the log omits.
+func (v Value) paddedText(c *Column) string {
 	if c == nil || c.Type != "binary" {
 		return v.text
 	}
 	var n int
-	if _, err := fmt.Sscanf(v.kind, "STRING(%d)", &n); err != nil || n < len(v.text) || n > 255 {
+	if _, err := fmt.Sscanf(v.typeName, "STRING(%d)", &n); err != nil || n < len(v.text) || n > 255 {
 		return v.text
 	}
 	return v.text + strings.Repeat("\x00", n-len(v.text))
 }
 
-// is reports whether the decoder's type is of that name: DATETIME(6) is DATETIME.
-func (v Value) is(name string) bool {
-	rest, ok := strings.CutPrefix(v.kind, name)
+// hasType reports whether the decoder's type has the given name, ignoring parameters. For example,
+// DATETIME(6) has the type DATETIME.
+func (v Value) hasType(name string) bool {
+	rest, ok := strings.CutPrefix(v.typeName, name)
 	return ok && (rest == "" || rest[0] == '(' || rest[0] == ' ')
 }
 
@@ -66,94 +68,95 @@ func (v Value) numberLiteral(c *Column) (string, bool) {
 		text = strings.TrimSuffix(unsigned, ")")
 	}
 	switch {
-	case v.is("TIMESTAMP"):
+	case v.hasType("TIMESTAMP"):
 		if strings.Trim(text, "0.") == "" {
 			return "'0000-00-00 00:00:00'", true
 		}
 		return "FROM_UNIXTIME(" + text + ")", true
-	case v.is("FLOAT"):
+	case v.hasType("FLOAT"):
 		return text, false
-	case v.is("DOUBLE"):
+	case v.hasType("DOUBLE"):
 		if !strings.ContainsAny(text, "eE") {
-			text += "e0" // a decimal number would be compared as one
+			text += "e0" // without an exponent, the server would compare it as DECIMAL
 		}
 		return text, true
 	}
 	return text, !both || c != nil
 }
 
-// bitsNumber reads BIT, whose first byte is the highest, and SET, whose bytes
-// are printed in the order in which they lie in memory: the lowest first.
-func (v Value) bitsNumber() (uint64, bool) {
+// bitsToNumber converts a BIT or SET value to a number. The decoder prints BIT with the most
+// significant byte first, and SET with the least significant byte first.
+func (v Value) bitsToNumber() (uint64, bool) {
 	text := v.text
-	if v.is("SET") {
-		var turned strings.Builder
+	if v.hasType("SET") {
+		var reversed strings.Builder
 		for i := len(text) - 8; i >= 0; i -= 8 {
-			turned.WriteString(text[i : i+8])
+			reversed.WriteString(text[i : i+8])
 		}
-		if turned.Len() != len(text) {
+		if reversed.Len() != len(text) {
 			return 0, false
 		}
-		text = turned.String()
+		text = reversed.String()
 	}
 	n, err := strconv.ParseUint(text, 2, 64)
 	return n, err == nil
 }
 
-// uuidLiteral reads the UUID type of MariaDB, which is stored with its five
-// parts turned around unless it is of version 6 or later.
+// uuidLiteral formats a value of MariaDB's UUID type. UUIDs before version 6 are stored with their
+// five parts in reverse order.
 func (v Value) uuidLiteral() (string, bool) {
 	b := []byte(v.text)
 	if len(b) > 16 {
 		return textLiteral(v.text, nil), false
 	}
-	b = append(b, bytes.Repeat([]byte{0}, 16-len(b))...) // trailing zeros are cut off
-	// Turned around, the byte with the version is the one before the last four.
-	turned := append(append(append(append(append([]byte{}, b[12:16]...), b[10:12]...), b[8:10]...), b[6:8]...), b[0:6]...)
-	if version := turned[6] >> 4; version >= 1 && version <= 5 && turned[8]&0x80 != 0 {
-		b = turned
+	b = append(b, bytes.Repeat([]byte{0}, 16-len(b))...) // the log omits trailing zero bytes
+	// Reverse the parts, and use the result if it has a valid version (1 to 5) and variant.
+	reversed := append(append(append(append(append([]byte{}, b[12:16]...), b[10:12]...), b[8:10]...), b[6:8]...), b[0:6]...)
+	if version := reversed[6] >> 4; version >= 1 && version <= 5 && reversed[8]&0x80 != 0 {
+		b = reversed
 	}
 	h := hex.EncodeToString(b)
 	return "'" + strings.Join([]string{h[:8], h[8:12], h[12:16], h[16:20], h[20:]}, "-") + "'", false
 }
 
-// textLiteral writes a string so that the server takes exactly its bytes. What is
-// not plain text in UTF-8 is written in hexadecimal digits, which have no
-// character set of their own: the column's bytes are taken as they are.
+// textLiteral formats a string so that the server stores exactly its bytes. Anything other than
+// plain UTF-8 text becomes a hexadecimal literal, which the server does not convert to the column's
+// character set.
 func textLiteral(s string, c *Column) string {
 	if s == "" {
 		return "''"
 	}
-	odd := func(r rune) bool { return r < 0x20 && r != '\n' && r != '\t' && r != '\r' || r == 0x7f }
-	if utf8.ValidString(s) && !strings.ContainsFunc(s, odd) &&
-		(isASCII(s) && !wide(c) || c != nil && strings.HasPrefix(c.Charset, "utf8")) {
-		return quote(s)
+	isControl := func(r rune) bool { return r < 0x20 && r != '\n' && r != '\t' && r != '\r' || r == 0x7f }
+	if utf8.ValidString(s) && !strings.ContainsFunc(s, isControl) &&
+		(isASCII(s) && !isWideCharset(c) || c != nil && strings.HasPrefix(c.Charset, "utf8")) {
+		return quoteString(s)
 	}
 	return "x'" + hex.EncodeToString([]byte(s)) + "'"
 }
 
-// wide reports a character set in which a letter of ASCII has more than a byte.
-func wide(c *Column) bool {
+// isWideCharset reports whether the column's character set uses more than one byte for ASCII
+// characters.
+func isWideCharset(c *Column) bool {
 	return c != nil && (strings.HasPrefix(c.Charset, "utf16") || strings.HasPrefix(c.Charset, "utf32") ||
 		strings.HasPrefix(c.Charset, "ucs2"))
 }
 
-// quote writes a string literal, on one line, for a session whose sql_mode has
-// no NO_BACKSLASH_ESCAPES.
-func quote(s string) string { return "'" + escapes.Replace(s) + "'" }
+// quoteString formats a one-line string literal for a session whose sql_mode does not include
+// NO_BACKSLASH_ESCAPES.
+func quoteString(s string) string { return "'" + stringEscaper.Replace(s) + "'" }
 
-var escapes = strings.NewReplacer(`'`, `\'`, `\`, `\\`, "\n", `\n`, "\r", `\r`, "\x00", `\0`, "\x1a", `\Z`)
+var stringEscaper = strings.NewReplacer(`'`, `\'`, `\`, `\\`, "\n", `\n`, "\r", `\r`, "\x00", `\0`, "\x1a", `\Z`)
 
 func quoteName(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 
-// change writes a row's change as SQL that takes effect only if the row is as it
-// was before. rough names the columns whose values are rounded.
-func (t *table) change(r row) (sql string, rough []string) {
+// changeSQL returns a statement that applies a row change only if the row still has its old values.
+// roundedColumns lists the columns whose values are not exact.
+func (t *namedTable) changeSQL(r rowChange) (sql string, roundedColumns []string) {
 	name := quoteName(t.database) + "." + quoteName(t.name)
 	value := func(c Cell) (string, bool) {
-		text, exact := c.Value.literal(t.of(c.Column))
+		text, exact := c.Value.sqlLiteral(t.columnAt(c.Column))
 		if !exact {
-			rough = append(rough, t.column(c.Column))
+			roundedColumns = append(roundedColumns, t.columnName(c.Column))
 		}
 		return text, exact
 	}
@@ -162,16 +165,16 @@ func (t *table) change(r row) (sql string, rough []string) {
 	case Insert:
 		var names, values []string
 		for _, c := range r.after {
-			if of := t.of(c.Column); of != nil && of.Generated {
+			if of := t.columnAt(c.Column); of != nil && of.Generated {
 				continue
 			}
 			text, _ := value(c)
-			names, values = append(names, quoteName(t.column(c.Column))), append(values, text)
+			names, values = append(names, quoteName(t.columnName(c.Column))), append(values, text)
 		}
 		return fmt.Sprintf("INSERT INTO %s (%s) VALUES (%s);", name, strings.Join(names, ", "), strings.Join(values, ", ")),
-			rough
+			roundedColumns
 	case Delete:
-		return fmt.Sprintf("DELETE FROM %s WHERE %s LIMIT 1;", name, t.where(r.before)), rough
+		return fmt.Sprintf("DELETE FROM %s WHERE %s LIMIT 1;", name, t.whereClause(r.before)), roundedColumns
 	}
 
 	old := map[int]Value{}
@@ -181,34 +184,35 @@ func (t *table) change(r row) (sql string, rough []string) {
 	var sets []string
 	set := func(all bool) {
 		for _, c := range r.after {
-			if of := t.of(c.Column); of != nil && of.Generated {
+			if of := t.columnAt(c.Column); of != nil && of.Generated {
 				continue
 			}
 			if before, had := old[c.Column]; all || !had || before != c.Value {
 				text, _ := value(c)
-				sets = append(sets, quoteName(t.column(c.Column))+" = "+text)
+				sets = append(sets, quoteName(t.columnName(c.Column))+" = "+text)
 			}
 		}
 	}
 
 	if set(false); len(sets) == 0 {
-		set(true) // it differs in what the decoder rounds
+		set(true) // the change is hidden by the decoder's rounding
 	}
-	return fmt.Sprintf("UPDATE %s SET %s WHERE %s LIMIT 1;", name, strings.Join(sets, ", "), t.where(r.before)), rough
+	return fmt.Sprintf("UPDATE %s SET %s WHERE %s LIMIT 1;", name, strings.Join(sets, ", "), t.whereClause(r.before)), roundedColumns
 }
 
-// where finds the row as it was, in all columns that can be compared exactly.
-func (t *table) where(image []Cell) string {
+// whereClause returns a condition that matches the image in all columns that can be compared
+// exactly.
+func (t *namedTable) whereClause(image []Cell) string {
 	var all []string
 	for _, c := range image {
-		text, exact := c.Value.literal(t.of(c.Column))
+		text, exact := c.Value.sqlLiteral(t.columnAt(c.Column))
 		if !exact {
 			continue
 		}
-		if c.Value.is("JSON") && c.Value.form == formText {
+		if c.Value.hasType("JSON") && c.Value.format == formText {
 			text = "CAST(" + text + " AS JSON)"
 		}
-		all = append(all, quoteName(t.column(c.Column))+" <=> "+text)
+		all = append(all, quoteName(t.columnName(c.Column))+" <=> "+text)
 	}
 	if len(all) == 0 {
 		return "FALSE"

@@ -9,52 +9,54 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// Schema is the version of the JSON files.
-const Schema = 1
+// SchemaVersion is the format version of the JSON files.
+const SchemaVersion = 1
 
-// How much of what grows with a log a summary names.
+// Limits for the lists in a Summary that grow with the size of the log.
 const (
-	mostTables = 1000
-	mostNotes  = 50
+	maxSummaryTables = 1000
+	maxFindings      = 50
 )
 
-// Summary is what an audit found, without the rows.
+// Summary contains the results of a report without the individual rows.
 type Summary struct {
-	Schema  int              `json:"schema"`
-	Cluster string           `json:"cluster"`
-	Node    cluster.NodeName `json:"node"`
-	Primary cluster.NodeName `json:"primary"`
-	Epoch   cluster.Epoch    `json:"epoch"`
-	Flavor  string           `json:"flavor"`
-	At      string           `json:"at"`     // RFC 3339
-	Errant  gtid.Set         `json:"errant"` // what was looked for
+	SchemaVersion int              `json:"schema"`
+	Cluster       string           `json:"cluster"`
+	Node          cluster.NodeName `json:"node"`
+	Primary       cluster.NodeName `json:"primary"`
+	Epoch         cluster.Epoch    `json:"epoch"`
+	Flavor        string           `json:"flavor"`
+	At            string           `json:"at"`     // RFC 3339
+	Errant        gtid.Set         `json:"errant"` // the requested transactions
 
-	Transactions int         `json:"transactions"`       // found, Baton's own included
-	Own          int         `json:"own"`                // that changed nothing but Baton's own rows
-	Harmless     int         `json:"harmless,omitempty"` // that changed no data, as ANALYZE TABLE does
-	Incomplete   int         `json:"incomplete"`         // whose end is not in the log
-	Rows         int         `json:"rows"`               // without Baton's own
-	Statements   int         `json:"statements"`         // logged as text: DDL, or not as rows
+	Transactions int         `json:"transactions"`       // transactions found, including Baton's own
+	BatonOnly    int         `json:"own"`                // transactions that changed only Baton's own rows
+	Harmless     int         `json:"harmless,omitempty"` // transactions that changed no data, such as ANALYZE TABLE
+	Incomplete   int         `json:"incomplete"`         // transactions whose end is missing from the log
+	Rows         int         `json:"rows"`               // changed rows, excluding Baton's own
+	Statements   int         `json:"statements"`         // statements logged as text, such as DDL
 	Tables       []TableRows `json:"tables,omitempty"`
-	First        string      `json:"first,omitempty"` // when the first one was written
+	First        string      `json:"first,omitempty"` // time of the first transaction
 	Last         string      `json:"last,omitempty"`
 
-	// Unacknowledged is how many surely no client saw acknowledged.
+	// Unacknowledged is the number of transactions for which certainly no client received a commit
+	// response.
 	Unacknowledged int    `json:"unacknowledged"`
-	AckWhy         string `json:"ack_why,omitempty"`
+	AckReason      string `json:"ack_why,omitempty"`
 
-	// Missing are those that are in no log. Of MariaDB the numbers of a set need
-	// not all exist, so there it is empty.
+	// Missing contains the requested transactions that are not in any log. It is always empty for
+	// MariaDB, where a GTID range can contain unused sequence numbers.
 	Missing gtid.Set `json:"missing,omitzero"`
-	// Dropped says that the server's crash recovery took them out of its log.
-	Dropped bool `json:"dropped,omitempty"`
-	// Findings are what a reader must know of how complete all this is.
+	// DroppedByRecovery means that the server's crash recovery removed the transactions from its
+	// log.
+	DroppedByRecovery bool `json:"dropped,omitempty"`
+	// Findings lists warnings about the completeness of the report.
 	Findings []string `json:"findings,omitempty"`
 
-	Undo Undo `json:"undo"`
+	UndoInfo UndoInfo `json:"undo"`
 }
 
-// TableRows is how many rows of a table were changed.
+// TableRows counts the changed rows of one table.
 type TableRows struct {
 	Table    string `json:"table"`
 	Inserted int    `json:"inserted"`
@@ -62,89 +64,90 @@ type TableRows struct {
 	Deleted  int    `json:"deleted"`
 }
 
-// Undo is what decides whether the transactions can be taken back.
-type Undo struct {
-	// File and Position are where the first of them begins; they are the end of
-	// the binary log if nothing else follows.
+// UndoInfo describes whether and from which position the transactions can be undone.
+type UndoInfo struct {
+	// File and Position locate the start of the first transaction. If no other transaction follows,
+	// the requested transactions extend from there to the end of the binary log.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
-	// State is what the server had logged before the first of them: the
-	// gtid_binlog_state to go back to.
+	// State is the gtid_binlog_state before the first transaction, which a rewind restores.
 	State gtid.Set `json:"state,omitzero"`
-	// InTheWay is the first thing that cannot be undone, in words; empty: nothing.
-	InTheWay string `json:"in_the_way,omitempty"`
+	// Blocker describes the first reason why the transactions cannot be undone. It is empty if they
+	// can.
+	Blocker string `json:"in_the_way,omitempty"`
 }
 
-// Acknowledged sums up what clients were told.
-func (s Summary) Acknowledged() Acknowledged {
+// AckStatus returns NotAcknowledged only if it is certain that no client received a commit response
+// for any of the transactions.
+func (s Summary) AckStatus() AckStatus {
 	if s.Transactions > 0 && s.Unacknowledged == s.Transactions && s.Missing.IsZero() {
 		return NotAcknowledged
 	}
-	return MaybeAnswered
+	return PossiblyAcknowledged
 }
 
-// ChangedNothing reports that none of the transactions changed any data.
-func (s Summary) ChangedNothing() bool {
+// IsHarmless reports whether none of the transactions changed any data.
+func (s Summary) IsHarmless() bool {
 	return s.Transactions > 0 && s.Harmless == s.Transactions && s.Missing.IsZero()
 }
 
-// Headline is the summary in a few words.
+// Headline returns a one-line summary of the transactions.
 func (s Summary) Headline() string {
-	parts := []string{count(s.Transactions, "transaction")}
+	parts := []string{pluralize(s.Transactions, "transaction")}
 	if n := len(s.Tables); n > 0 {
-		parts = append(parts, fmt.Sprintf("%s in %s", count(s.Rows, "row"), count(n, "table")))
+		parts = append(parts, fmt.Sprintf("%s in %s", pluralize(s.Rows, "row"), pluralize(n, "table")))
 	}
 	if s.Statements > 0 {
-		parts = append(parts, count(s.Statements, "statement"))
+		parts = append(parts, pluralize(s.Statements, "statement"))
 	}
 	if !s.Missing.IsZero() {
-		parts = append(parts, fmt.Sprintf("%d of them in no log any more", s.Missing.Count()))
+		parts = append(parts, fmt.Sprintf("%d no longer in the binary logs", s.Missing.Count()))
 	}
-	if s.Dropped {
+	if s.DroppedByRecovery {
 		parts = append(parts, "dropped by crash recovery")
 	}
 	return strings.Join(parts, ", ")
 }
 
-func count(n int, of string) string {
+func pluralize(n int, noun string) string {
 	if n == 1 {
-		return "1 " + of
+		return "1 " + noun
 	}
-	return fmt.Sprintf("%d %ss", n, of)
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 func newSummary(j Job) Summary {
-	return Summary{Schema: Schema, Cluster: j.Cluster, Node: j.Node, Primary: j.Primary, Epoch: j.Epoch, Flavor: j.Flavor,
-		At: rfc3339(j.At), Errant: j.Want, AckWhy: j.AckWhy, Dropped: j.Dropped}
+	return Summary{SchemaVersion: SchemaVersion, Cluster: j.Cluster, Node: j.Node, Primary: j.Primary, Epoch: j.Epoch, Flavor: j.Flavor,
+		At: formatRFC3339(j.At), Errant: j.Want, AckReason: j.AckReason, DroppedByRecovery: j.DroppedByRecovery}
 }
 
-// note adds findings, each once.
-func (s *Summary) note(all ...string) {
+// addHealthStatus adds findings to the summary and skips duplicates.
+func (s *Summary) addFindings(all ...string) {
 	for _, n := range all {
 		switch {
 		case slices.Contains(s.Findings, n):
-		case len(s.Findings) < mostNotes:
+		case len(s.Findings) < maxFindings:
 			s.Findings = append(s.Findings, n)
-		case len(s.Findings) == mostNotes:
-			s.Findings = append(s.Findings, "and more")
+		case len(s.Findings) == maxFindings:
+			s.Findings = append(s.Findings, "further findings are omitted")
 		}
 	}
 }
 
-// inTheWay notes what cannot be undone; the first one is kept.
-func (s *Summary) inTheWay(format string, args ...any) {
-	if s.Undo.InTheWay == "" {
-		s.Undo.InTheWay = fmt.Sprintf(format, args...)
+// setUndoBlocker records why the transactions cannot be undone. Only the first reason is kept.
+func (s *Summary) setUndoBlocker(format string, args ...any) {
+	if s.UndoInfo.Blocker == "" {
+		s.UndoInfo.Blocker = fmt.Sprintf(format, args...)
 	}
 }
 
-// changed counts a row.
-func (s *Summary) changed(table string, op Op) {
+// countRow adds one changed row to the totals.
+func (s *Summary) countRow(table string, op Op) {
 	s.Rows++
 	i := slices.IndexFunc(s.Tables, func(t TableRows) bool { return t.Table == table })
 	if i < 0 {
-		if len(s.Tables) == mostTables {
-			s.note(fmt.Sprintf("more than %d tables were changed; the rows of the others are in the files and not counted by table", mostTables))
+		if len(s.Tables) == maxSummaryTables {
+			s.addFindings(fmt.Sprintf("more than %d tables were changed; rows of the remaining tables are in the report files but are not counted per table", maxSummaryTables))
 			return
 		}
 		s.Tables = append(s.Tables, TableRows{Table: table})

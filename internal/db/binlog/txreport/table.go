@@ -7,64 +7,66 @@ import (
 	"strings"
 )
 
-// Table is what a table is on the server now.
+// Table is the current definition of a table on the server.
 type Table struct {
-	Columns []Column // in their order
+	Columns []Column // in definition order
 	Engine  string
-	// Versioned says that the server keeps what its rows were before.
-	Versioned bool
-	// Carried are the foreign keys by which a change of its rows changes others.
-	Carried []Carried
+	// SystemVersioned is true if the table keeps the history of its rows.
+	SystemVersioned bool
+	// CascadingKeys lists the foreign keys through which a change to this table changes other rows.
+	CascadingKeys []CascadingForeignKey
 }
 
 // Column is one column of a table.
 type Column struct {
-	Name      string
-	Type      string // information_schema's DATA_TYPE: int, varchar, uuid …
-	Charset   string // of a text; empty: it has none
-	Unsigned  bool
-	Generated bool
-	Key       bool // part of the primary key
+	Name         string
+	Type         string // information_schema's DATA_TYPE: int, varchar, uuid …
+	Charset      string // character set of a text column; otherwise empty
+	Unsigned     bool
+	Generated    bool
+	InPrimaryKey bool // the column is part of the primary key
 }
 
-// Carried is a foreign key through which the server itself changes the rows of another
-// table, or others of the same one. MariaDB's engine does that, and writes it into no
-// binary log.
-type Carried struct {
-	Table    string   // the one whose rows are changed: database.name
-	Columns  []string // those that it refers to
-	OnDelete string   // what a deletion does there, such as CASCADE; empty: nothing
-	OnUpdate string   // what another value in Columns does
+// CascadingForeignKey is a foreign key through which the server changes child rows, in another
+// table or in the same one. MariaDB's storage engine makes these changes without writing them to
+// the binary log.
+type CascadingForeignKey struct {
+	Table    string   // the child table, as database.name
+	Columns  []string // the referenced columns of the parent table
+	OnDelete string   // the ON DELETE action, such as CASCADE; empty for none
+	OnUpdate string   // the ON UPDATE action, with the same values
 }
 
-// table is one as it is on the server now.
-type table struct {
+// namedTable is a table's current definition together with its name.
+type namedTable struct {
 	database, name string
 	Table
 }
 
-// of returns the description of a column, nil if it is not known.
-func (t *table) of(n int) *Column {
+// columnAt returns the definition of column n, counted from 1, or nil if it is unknown.
+func (t *namedTable) columnAt(n int) *Column {
 	if n > len(t.Columns) {
 		return nil
 	}
 	return &t.Columns[n-1]
 }
 
-// name is what a column is called.
-func (t *table) column(n int) string {
-	if c := t.of(n); c != nil {
+// columnName returns the name of column n, or @n if the name is unknown.
+func (t *namedTable) columnName(n int) string {
+	if c := t.columnAt(n); c != nil {
 		return c.Name
 	}
 	return "@" + strconv.Itoa(n)
 }
 
-// known reports whether all columns of a row have names.
-func (t *table) known(r row) bool { return widest(r) > 0 && widest(r) <= len(t.Columns) }
+// hasColumnNames reports whether the names of all columns in a row are known.
+func (t *namedTable) hasColumnNames(r rowChange) bool {
+	return maxColumnNumber(r) > 0 && maxColumnNumber(r) <= len(t.Columns)
+}
 
-// whole reports that the image of a row has every column whose value was given. MariaDB
-// leaves generated ones out from 11.4.11 and 11.8.7 on; older ones write them.
-func (t *table) whole(image []Cell) bool {
+// isFullImage reports whether a row image contains every column that is not generated. MariaDB
+// omits generated columns since 11.4.11 and 11.8.7; older versions log them.
+func (t *namedTable) isFullImage(image []Cell) bool {
 	for i, column := range t.Columns {
 		if len(image) > 0 && image[0].Column == i+1 {
 			image = image[1:]
@@ -75,37 +77,37 @@ func (t *table) whole(image []Cell) bool {
 	return true
 }
 
-// beyondUndoing says why the inverse of a row's change would not bring everything back,
-// or could not be seen to; empty if it would. Nothing can be said of a table that is not
-// there.
-func (t *table) beyondUndoing(r row) string {
+// undoBlocker explains why reversing a row change would not restore the earlier state, or why that
+// could not be verified. It returns "" if the change can be undone, and also if the table no longer
+// exists.
+func (t *namedTable) undoBlocker(r rowChange) string {
 	switch {
 	case len(t.Columns) == 0:
 		return ""
 	case t.Engine != "InnoDB":
-		return fmt.Sprintf("that is no InnoDB table (%s): undoing could stop half-way", t.Engine)
-	case t.Versioned:
-		return "that keeps the history of its rows (SYSTEM VERSIONING), to which undoing would add"
-	case !slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Key }):
-		return "that has no primary key: which row it was cannot be told"
+		return fmt.Sprintf("that table does not use InnoDB (%s), so a rewind could stop halfway", t.Engine)
+	case t.SystemVersioned:
+		return "that table keeps the history of its rows (SYSTEM VERSIONING), and a rewind would add to that history"
+	case !slices.ContainsFunc(t.Columns, func(c Column) bool { return c.InPrimaryKey }):
+		return "that table has no primary key, so the changed row cannot be identified"
 	}
 
-	for _, f := range t.Carried {
+	for _, f := range t.CascadingKeys {
 		switch {
 		case r.op == Delete && f.OnDelete != "":
-			return fmt.Sprintf("what that did to %s (ON DELETE %s) is in no binary log", f.Table, f.OnDelete)
-		case r.op == Update && f.OnUpdate != "" && t.gave(r, f.Columns):
-			return fmt.Sprintf("what that did to %s (ON UPDATE %s) is in no binary log", f.Table, f.OnUpdate)
+			return fmt.Sprintf("the cascading change to %s (ON DELETE %s) is not in the binary log", f.Table, f.OnDelete)
+		case r.op == Update && f.OnUpdate != "" && t.mayChangeColumns(r, f.Columns):
+			return fmt.Sprintf("the cascading change to %s (ON UPDATE %s) is not in the binary log", f.Table, f.OnUpdate)
 		}
 	}
 	return ""
 }
 
-// gave reports that an update gave one of these columns another value, or may have:
-// not every version logs generated ones.
-func (t *table) gave(r row, columns []string) bool {
+// mayChangeColumns reports whether an update changed, or may have changed, one of the given
+// columns. The result can be uncertain because some versions do not log generated columns.
+func (t *namedTable) mayChangeColumns(r rowChange, columns []string) bool {
 	value := func(image []Cell, name string) (Value, bool) {
-		i := slices.IndexFunc(image, func(c Cell) bool { return strings.EqualFold(t.column(c.Column), name) })
+		i := slices.IndexFunc(image, func(c Cell) bool { return strings.EqualFold(t.columnName(c.Column), name) })
 		if i < 0 {
 			return Value{}, false
 		}

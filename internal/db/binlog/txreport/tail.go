@@ -15,47 +15,46 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// spared is what KeepTail leaves free on a disk.
-const spared = 64 << 20
+// reservedDiskBytes is the disk space that CopyLogTail leaves free.
+const reservedDiskBytes = 64 << 20
 
-// KeepTail copies the newest part of logs, at most limit bytes, into a new
-// directory, so that it outlives whatever the server's next start does to them.
-// Of a log that is too big it copies the beginning, without which nothing of it
-// can be read, and what comes after a transaction's begin near enough to its end.
-// Notes say what is not kept.
-func KeepTail(ctx context.Context, logs []string, dir string, limit int64) (kept, notes []string, err error) {
+// CopyLogTail copies the newest part of logs, at most limit bytes, into a new directory, so that
+// the server's next start cannot change it. If a log is too large, it copies the file header, which
+// is needed for decoding, and the last transactions that fit. notes describes the parts that were
+// not copied.
+func CopyLogTail(ctx context.Context, logs []string, dir string, limit int64) (kept, notes []string, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, nil, fmt.Errorf("keep the end of the binary log: %w", err)
+		return nil, nil, fmt.Errorf("create the directory for the binary log copy: %w", err)
 	}
 	var disk unix.Statfs_t
 	if err := unix.Statfs(dir, &disk); err != nil {
-		return nil, nil, fmt.Errorf("see how much room there is for the end of the binary log: %w", err)
+		return nil, nil, fmt.Errorf("check the free disk space for the binary log copy: %w", err)
 	}
-	if room := int64(disk.Bavail)*disk.Bsize - spared; room < limit {
-		notes = append(notes, fmt.Sprintf("there was room for %d MiB only below %s", max(room, 0)>>20, filepath.Dir(dir)))
-		limit = room
+	if available := int64(disk.Bavail)*disk.Bsize - reservedDiskBytes; available < limit {
+		notes = append(notes, fmt.Sprintf("only %d MiB of disk space was available in %s", max(available, 0)>>20, filepath.Dir(dir)))
+		limit = available
 	}
 	for i, log := range slices.Backward(logs) {
 		to := filepath.Join(dir, filepath.Base(log))
 		info, err := os.Stat(log)
 		if err != nil {
-			return nil, nil, fmt.Errorf("keep the end of the binary log: %w", err)
+			return nil, nil, fmt.Errorf("copy the end of the binary log: %w", err)
 		}
 		n, from, err := copyTail(ctx, log, to, min(info.Size(), limit))
 		if err != nil {
-			return nil, nil, fmt.Errorf("keep the end of %s: %w", log, err)
+			return nil, nil, fmt.Errorf("copy the end of %s: %w", log, err)
 		}
 		if n == 0 {
-			notes = append(notes, fmt.Sprintf("%s and what is older is not kept: it is more than fits (rejoin.keep_log)",
+			notes = append(notes, fmt.Sprintf("%s and older logs were not copied because they exceed the limit (rejoin.keep_log)",
 				filepath.Base(log)))
 			break
 		}
 
 		kept = append(kept, to)
 		if limit -= n; from > 0 {
-			notes = append(notes, fmt.Sprintf("of %s only what begins at %d is kept: the rest is more than fits (rejoin.keep_log)", filepath.Base(log), from))
+			notes = append(notes, fmt.Sprintf("%s was copied only from offset %d, because the rest exceeds the limit (rejoin.keep_log)", filepath.Base(log), from))
 			if i > 0 {
-				notes = append(notes, fmt.Sprintf("nothing older than %s is kept", filepath.Base(log)))
+				notes = append(notes, fmt.Sprintf("logs older than %s were not copied", filepath.Base(log)))
 			}
 			break
 		}
@@ -65,10 +64,10 @@ func KeepTail(ctx context.Context, logs []string, dir string, limit int64) (kept
 	return kept, notes, syncDir(dir)
 }
 
-// copyTail copies the whole of a log, or, if that is more than most, its beginning
-// and what comes from a transaction on. It returns how much it copied, which is
-// nothing if no transaction begins so near the end.
-func copyTail(ctx context.Context, log, to string, most int64) (n, from int64, err error) {
+// copyTail copies a whole log or, if it is larger than maxBytes, its header and the last
+// transactions that fit. It returns the number of bytes copied, which is 0 if no transaction starts
+// close enough to the end.
+func copyTail(ctx context.Context, log, to string, maxBytes int64) (n, from int64, err error) {
 	in, err := os.Open(log)
 	if err != nil {
 		return 0, 0, err
@@ -78,10 +77,10 @@ func copyTail(ctx context.Context, log, to string, most int64) (n, from int64, e
 	if err != nil {
 		return 0, 0, err
 	}
-	size := info.Size() // nobody writes any more
+	size := info.Size() // the server is down, so the size is stable
 	head := size
-	if size > most {
-		if head, from, err = boundary(ctx, in, size-most); err != nil || from == 0 {
+	if size > maxBytes {
+		if head, from, err = findTransactionBoundary(ctx, in, size-maxBytes); err != nil || from == 0 {
 			return 0, 0, err
 		}
 	}
@@ -104,17 +103,17 @@ func copyTail(ctx context.Context, log, to string, most int64) (n, from int64, e
 	return n, from, nil
 }
 
-// copyRange copies a part of a file, some at a time, so that it ends with ctx.
+// copyRange copies a byte range of a file in chunks, so that it can stop when ctx ends.
 func copyRange(ctx context.Context, out, in *os.File, from, n int64) error {
 	if _, err := in.Seek(from, io.SeekStart); err != nil {
 		return err
 	}
-	const piece = 8 << 20
+	const chunkSize = 8 << 20
 	for n > 0 {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		done, err := io.CopyN(out, in, min(n, piece))
+		done, err := io.CopyN(out, in, min(n, chunkSize))
 		if err != nil {
 			return err
 		}
@@ -123,20 +122,20 @@ func copyRange(ctx context.Context, out, in *os.File, from, n int64) error {
 	return nil
 }
 
-// errOpaque says that the events of a log cannot be told apart.
-var errOpaque = errors.New("its events cannot be told apart (encrypted?), and the whole is more than fits (rejoin.keep_log)")
+// errUnparsableLog means that the event boundaries in a log cannot be found.
+var errUnparsableLog = errors.New("the log cannot be parsed (it may be encrypted) and is too large to copy completely (rejoin.keep_log)")
 
-// boundary finds, in a log, where its first transaction begins, and the first one
-// at or after a position; 0 if there is none. It reads the headers of events and
-// nothing else.
-func boundary(ctx context.Context, in io.ReadSeeker, least int64) (first, found int64, err error) {
+// findTransactionBoundary returns the offset of a log's first transaction, and of the first
+// transaction at or after minOffset. Both are 0 if there is no such transaction. It reads only
+// event headers.
+func findTransactionBoundary(ctx context.Context, in io.ReadSeeker, minOffset int64) (first, found int64, err error) {
 	if _, err := in.Seek(0, io.SeekStart); err != nil {
 		return 0, 0, err
 	}
 	r := bufio.NewReaderSize(in, 1<<20)
 	var magic [len(binlog.Magic)]byte
 	if _, err := io.ReadFull(r, magic[:]); err != nil || string(magic[:]) != binlog.Magic {
-		return 0, 0, errOpaque
+		return 0, 0, errUnparsableLog
 	}
 	var header [binlog.HeaderLength]byte
 	for pos := int64(len(magic)); ; {
@@ -144,30 +143,31 @@ func boundary(ctx context.Context, in io.ReadSeeker, least int64) (first, found 
 			return 0, 0, ctx.Err()
 		}
 		if _, err := io.ReadFull(r, header[:]); err != nil {
-			return 0, 0, ended(err)
+			return 0, 0, ignoreEOF(err)
 		}
 		event := binlog.ReadHeader(header[:])
 		if event.Length < binlog.HeaderLength || event.Kind == binlog.StartEncryption {
-			return 0, 0, errOpaque
+			return 0, 0, errUnparsableLog
 		}
 		if event.Kind.BeginsTransaction() {
 			if first == 0 {
 				first = pos
 			}
-			if pos >= least {
+			if pos >= minOffset {
 				return first, pos, nil
 			}
 		}
 
 		if _, err := r.Discard(int(event.Length) - len(header)); err != nil {
-			return 0, 0, ended(err)
+			return 0, 0, ignoreEOF(err)
 		}
 		pos += event.Length
 	}
 }
 
-// ended is nothing wrong if a log simply ends, in the middle of an event or not.
-func ended(err error) error {
+// ignoreEOF returns nil if err means that the log ended, even in the middle of an event. Otherwise
+// it returns err.
+func ignoreEOF(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil
 	}

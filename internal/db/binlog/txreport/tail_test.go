@@ -12,8 +12,8 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// events is a binary log of events of these kinds, each of 100 bytes.
-func events(kinds ...binlog.Kind) []byte {
+// buildLog builds a binary log with one 100-byte event for each given type.
+func buildLog(kinds ...binlog.Kind) []byte {
 	b := []byte(binlog.Magic)
 	for _, k := range kinds {
 		e := make([]byte, 100)
@@ -24,29 +24,29 @@ func events(kinds ...binlog.Kind) []byte {
 	return b
 }
 
-func TestOfALogThatIsTooBigItsBeginningAndItsEndAreKept(t *testing.T) {
+func TestCopyLogTail_KeepsHeaderAndNewestTransactions(t *testing.T) {
 	const describes, list, begins, rows, xid = 15, 163, 162, 23, 16
-	log := events(describes, list, begins, rows, xid, begins, rows, xid, begins, rows, xid)
+	log := buildLog(describes, list, begins, rows, xid, begins, rows, xid, begins, rows, xid)
 	for name, tt := range map[string]struct {
-		log         []byte
-		limit       int64
-		want        []byte
-		note        string
-		unreadable  bool
-		noneIsThere bool
+		log        []byte
+		limit      int64
+		want       []byte
+		note       string
+		unreadable bool
+		wantNoFile bool
 	}{
-		"it fits": {log: log, limit: 5000, want: log},
-		"one transaction more than fits": {log: log, limit: 700,
-			want: events(describes, list, begins, rows, xid, begins, rows, xid), note: "what begins at 504 is kept"},
-		"its last transaction fits": {log: log, limit: 300, want: events(describes, list, begins, rows, xid),
-			note: "what begins at 804 is kept"},
-		"not even that fits": {log: log, limit: 299, noneIsThere: true, note: "is not kept"},
-		"the end is in the middle of an event": {log: log[:len(log)-50], limit: 250,
-			want: events(describes, list, begins, rows, xid)[:454], note: "804"},
-		"a log that is no log": {log: bytes.Repeat([]byte("x"), 1000), limit: 500, unreadable: true},
-		"an event that is shorter than itself": {log: append(events(describes), make([]byte, 500)...),
+		"whole log fits": {log: log, limit: 5000, want: log},
+		"one transaction exceeds the limit": {log: log, limit: 700,
+			want: buildLog(describes, list, begins, rows, xid, begins, rows, xid), note: "copied only from offset 504"},
+		"only the last transaction fits": {log: log, limit: 300, want: buildLog(describes, list, begins, rows, xid),
+			note: "copied only from offset 804"},
+		"last transaction does not fit": {log: log, limit: 299, wantNoFile: true, note: "were not copied"},
+		"log ends in the middle of an event": {log: log[:len(log)-50], limit: 250,
+			want: buildLog(describes, list, begins, rows, xid)[:454], note: "804"},
+		"file is not a binary log": {log: bytes.Repeat([]byte("x"), 1000), limit: 500, unreadable: true},
+		"event is shorter than its header": {log: append(buildLog(describes), make([]byte, 500)...),
 			limit: 300, unreadable: true},
-		"an encrypted one": {log: events(describes, binlog.StartEncryption, begins, begins),
+		"encrypted log": {log: buildLog(describes, binlog.StartEncryption, begins, begins),
 			limit: 300, unreadable: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -55,10 +55,10 @@ func TestOfALogThatIsTooBigItsBeginningAndItsEndAreKept(t *testing.T) {
 			if err := os.WriteFile(path, tt.log, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			kept, notes, err := KeepTail(t.Context(), []string{path}, filepath.Join(dir, "kept"), tt.limit)
+			kept, notes, err := CopyLogTail(t.Context(), []string{path}, filepath.Join(dir, "kept"), tt.limit)
 			if tt.unreadable {
-				if !errors.Is(err, errOpaque) {
-					t.Errorf("it says %v", err)
+				if !errors.Is(err, errUnparsableLog) {
+					t.Errorf("got %v, want errUnparsableLog", err)
 				}
 				return
 			}
@@ -66,33 +66,33 @@ func TestOfALogThatIsTooBigItsBeginningAndItsEndAreKept(t *testing.T) {
 				t.Fatal(err)
 			}
 			if all := strings.Join(notes, "; "); !strings.Contains(all, tt.note) || tt.note == "" && all != "" {
-				t.Errorf("noted is %q, want %q", all, tt.note)
+				t.Errorf("notes are %q, want %q", all, tt.note)
 			}
-			if tt.noneIsThere {
+			if tt.wantNoFile {
 				if len(kept) > 0 {
-					t.Errorf("kept is %v", kept)
+					t.Errorf("copied %v, want no files", kept)
 				}
 				return
 			}
 
 			got, err := os.ReadFile(filepath.Join(dir, "kept", "bin.000007"))
 			if err != nil || !bytes.Equal(got, tt.want) {
-				t.Errorf("%d bytes are kept, want %d; %v", len(got), len(tt.want), err)
+				t.Errorf("copied %d bytes, want %d; %v", len(got), len(tt.want), err)
 			}
 		})
 	}
 }
 
-func TestTheNewestLogsAreKeptFirst(t *testing.T) {
+func TestCopyLogTail_PrefersNewestFiles(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"bin.000009", "bin.000010", "bin.000011", "bin.index",
 		"other.000012", "bin.000011.bak"} {
-		if err := os.WriteFile(filepath.Join(dir, name), events(15, 162), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, name), buildLog(15, 162), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	logs, err := LogsBeside(filepath.Join(dir, "bin.000002"))
+	logs, err := ListSiblingLogs(filepath.Join(dir, "bin.000002"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,58 +101,58 @@ func TestTheNewestLogsAreKeptFirst(t *testing.T) {
 		names = append(names, filepath.Base(l))
 	}
 	if got := strings.Join(names, " "); got != "bin.000009 bin.000010 bin.000011" {
-		t.Fatalf("its logs are %s", got)
+		t.Fatalf("ListSiblingLogs returned %s", got)
 	}
-	kept, notes, err := KeepTail(t.Context(), logs, filepath.Join(dir, "kept"), 500)
+	kept, notes, err := CopyLogTail(t.Context(), logs, filepath.Join(dir, "kept"), 500)
 	if err != nil || len(kept) != 2 || filepath.Base(kept[0]) != "bin.000010" ||
-		!strings.Contains(strings.Join(notes, ";"), "bin.000009 and what is older is not kept") {
-		t.Errorf("kept is %v, %v, %v", kept, notes, err)
+		!strings.Contains(strings.Join(notes, ";"), "bin.000009 and older logs were not copied") {
+		t.Errorf("CopyLogTail returned %v, %v, %v", kept, notes, err)
 	}
-	if _, err := LogsBeside(filepath.Join(dir, "bin")); err == nil {
-		t.Error("a log without a number has no neighbours")
+	if _, err := ListSiblingLogs(filepath.Join(dir, "bin")); err == nil {
+		t.Error("want an error for a log name without a numeric suffix")
 	}
 }
 
-// keepsTheEnd: what a dead server's log holds beyond a position is found without
-// asking the server, also if only the end of the log was kept.
-func keepsTheEnd(t *testing.T, p pair) {
-	before := p.fresh(t)
-	p.lost.run(t, "CREATE TABLE app.tail (id INT PRIMARY KEY, v VARCHAR(2000)) ENGINE=InnoDB; FLUSH BINARY LOGS; INSERT INTO app.tail VALUES (1, REPEAT('x', 2000))")
-	held := p.lost.executed(t)
-	p.lost.run(t, "INSERT INTO app.tail VALUES (2, REPEAT('x', 2000)); INSERT INTO app.tail VALUES (3, 'last')")
-	all := p.lost.executed(t)
-	j := p.lost.job(t, before)
+// testCopyLogTail checks that a dead server's transactions after a position are found without
+// querying the server, even if only the end of the log was copied.
+func testCopyLogTail(t *testing.T, p serverPair) {
+	before := p.resetTables(t)
+	p.diverged.mustRun(t, "CREATE TABLE app.tail (id INT PRIMARY KEY, v VARCHAR(2000)) ENGINE=InnoDB; FLUSH BINARY LOGS; INSERT INTO app.tail VALUES (1, REPEAT('x', 2000))")
+	held := p.diverged.executedGTIDs(t)
+	p.diverged.mustRun(t, "INSERT INTO app.tail VALUES (2, REPEAT('x', 2000)); INSERT INTO app.tail VALUES (3, 'last')")
+	all := p.diverged.executedGTIDs(t)
+	j := p.diverged.jobSince(t, before)
 	log := j.Files[len(j.Files)-1]
-	p.lost.Kill(t)
+	p.diverged.Kill(t)
 	defer func() {
-		p.lost.Up(t)
-		p.lost.writable(t)
+		p.diverged.Up(t)
+		p.diverged.makeWritable(t)
 	}()
 
 	var err error
-	if j.Files, err = LogsBeside(log); err != nil {
+	if j.Files, err = ListSiblingLogs(log); err != nil {
 		t.Fatal(err)
 	}
-	beyond, known, err := j.Beyond(t.Context(), held)
+	beyond, known, err := j.FilesAfter(t.Context(), held)
 	if err != nil || !known || len(beyond) != 1 || beyond[0] != log {
-		t.Errorf("what was written last is in %v, %t, %v", beyond, known, err)
+		t.Errorf("FilesAfter for the last transactions returned %v, %t, %v", beyond, known, err)
 	}
-	if older, known, err := j.Beyond(t.Context(), before); err != nil || !known || len(older) != 2 {
-		t.Errorf("what was written since the beginning is in %v, %t, %v", older, known, err)
+	if older, known, err := j.FilesAfter(t.Context(), before); err != nil || !known || len(older) != 2 {
+		t.Errorf("FilesAfter for all transactions returned %v, %t, %v", older, known, err)
 	}
 	info, err := os.Stat(log)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for limit, want := range map[int64]uint64{info.Size(): 2, 2000: 1} {
-		kept, notes, err := KeepTail(t.Context(), beyond, filepath.Join(t.TempDir(), "kept"), limit)
+		kept, notes, err := CopyLogTail(t.Context(), beyond, filepath.Join(t.TempDir(), "kept"), limit)
 		if err != nil || len(kept) != 1 || (len(notes) > 0) != (limit == 2000) {
 			t.Fatalf("%d bytes: %v, %v, %v", limit, kept, notes, err)
 		}
 		j.Files = kept
-		logged, err := j.Logged(t.Context(), held)
-		if err != nil || logged.Whole.Count() != want || !all.Contains(logged.Whole) || held.Contains(logged.Whole) {
-			t.Errorf("%d bytes hold %s besides %s, %v", limit, logged.Whole, held, err)
+		logged, err := j.TransactionsAfter(t.Context(), held)
+		if err != nil || logged.Complete.Count() != want || !all.Contains(logged.Complete) || held.Contains(logged.Complete) {
+			t.Errorf("limit of %d bytes: found %s after %s, %v", limit, logged.Complete, held, err)
 		}
 	}
 	whole, err := os.ReadFile(log)
@@ -160,32 +160,32 @@ func keepsTheEnd(t *testing.T, p pair) {
 		t.Fatal(err)
 	}
 	cut := filepath.Join(t.TempDir(), "bin.000001")
-	if err := os.WriteFile(cut, whole[:len(whole)-20], 0o600); err != nil { // in the middle of the last commit
+	if err := os.WriteFile(cut, whole[:len(whole)-20], 0o600); err != nil { // truncate inside the last commit event
 		t.Fatal(err)
 	}
 	j.Files = []string{cut}
-	if logged, err := j.Logged(t.Context(), held); err != nil || logged.Count != 1 {
-		t.Errorf("a log that was cut off in its last transaction holds %d, %v, %v", logged.Count, logged.Complaints, err)
+	if logged, err := j.TransactionsAfter(t.Context(), held); err != nil || logged.Count != 1 {
+		t.Errorf("log truncated in its last transaction: got %d transactions, %v, %v; want 1", logged.Count, logged.DecoderErrors, err)
 	}
 }
 
-// FuzzBoundary: whatever the bytes of a log are, where its transactions begin is
-// found within it, or nowhere.
-func FuzzBoundary(f *testing.F) {
-	f.Add(events(15, 163, 162, 23, 16, 162, 23, 16), int64(300))
-	f.Add(events(15, 35, 33, 2, 19, 30, 16, 42, 16), int64(500))
-	f.Add(events(15, 164, 162), int64(1))
-	f.Add(events(15)[:20], int64(0))
+// FuzzFindTransactionBoundary checks that, for any input, the result is either no boundary or the
+// start of a transaction within the log.
+func FuzzFindTransactionBoundary(f *testing.F) {
+	f.Add(buildLog(15, 163, 162, 23, 16, 162, 23, 16), int64(300))
+	f.Add(buildLog(15, 35, 33, 2, 19, 30, 16, 42, 16), int64(500))
+	f.Add(buildLog(15, 164, 162), int64(1))
+	f.Add(buildLog(15)[:20], int64(0))
 	f.Add([]byte(binlog.Magic), int64(0))
-	f.Fuzz(func(t *testing.T, log []byte, least int64) {
-		first, found, err := boundary(t.Context(), bytes.NewReader(log), least)
-		if err != nil && !errors.Is(err, errOpaque) {
+	f.Fuzz(func(t *testing.T, log []byte, minOffset int64) {
+		first, found, err := findTransactionBoundary(t.Context(), bytes.NewReader(log), minOffset)
+		if err != nil && !errors.Is(err, errUnparsableLog) {
 			t.Fatal(err)
 		}
-		if found != 0 && (found < least || first > found || first < 4 || found+19 > int64(len(log)) ||
+		if found != 0 && (found < minOffset || first > found || first < 4 || found+19 > int64(len(log)) ||
 			!binlog.ReadHeader(log[found:]).Kind.BeginsTransaction() ||
 			!binlog.ReadHeader(log[first:]).Kind.BeginsTransaction()) {
-			t.Errorf("of %d bytes the first begins at %d, and one after %d at %d", len(log), first, least, found)
+			t.Errorf("log of %d bytes: invalid first transaction at %d, or first one after %d at %d", len(log), first, minOffset, found)
 		}
 	})
 }

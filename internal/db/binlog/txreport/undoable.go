@@ -5,28 +5,28 @@ import (
 	"errors"
 )
 
-// errPartialRow says that the log or the table's description lacks part of a row.
-var errPartialRow = errors.New("not known whole")
+// errPartialRow means that part of a row is missing from the log or from the table definition.
+var errPartialRow = errors.New("not completely known")
 
-// RowsToUndo returns the rows that a rewind changes, or why it is not possible. The report and
-// the rewind both call it, so they cannot disagree.
-func (j Job) RowsToUndo(ctx context.Context) (rows []Touched, inTheWay string, err error) {
-	rows, inTheWay, err = j.Touched(ctx, j.UndoLimit)
+// RowsToUndo returns the rows that a rewind would change, or the reason why a rewind is not
+// possible. The report and the rewind both call it, so they cannot disagree.
+func (j Job) RowsToUndo(ctx context.Context) (rows []ChangedRow, blocker string, err error) {
+	rows, blocker, err = j.ChangedRows(ctx, j.MaxUndoRows)
 	switch {
-	case inTheWay != "":
-		return nil, inTheWay, nil
-	case errors.Is(err, ErrTooMany), errors.Is(err, ErrNoKey), errors.Is(err, errPartialRow):
+	case blocker != "":
+		return nil, blocker, nil
+	case errors.Is(err, ErrTooManyRows), errors.Is(err, ErrNoPrimaryKey), errors.Is(err, errPartialRow):
 		return nil, errors.Unwrap(err).Error(), nil
 	}
 	return rows, "", err
 }
 
-// tryRows records in the summary what would make a rewind fail.
-func (c *collector) tryRows(ctx context.Context) error {
-	if c.job.UndoLimit == 0 || c.sum.Undo.InTheWay != "" {
+// checkRowsUndoable records in the summary why a rewind would fail, if it would.
+func (c *collector) checkRowsUndoable(ctx context.Context) error {
+	if c.job.MaxUndoRows == 0 || c.summary.UndoInfo.Blocker != "" {
 		return nil
 	}
-	_, inTheWay, err := c.job.RowsToUndo(ctx)
-	c.sum.Undo.InTheWay = inTheWay
+	_, blocker, err := c.job.RowsToUndo(ctx)
+	c.summary.UndoInfo.Blocker = blocker
 	return err
 }

@@ -6,37 +6,38 @@ import (
 	"strings"
 )
 
-// form is how the decoder writes a value.
-type form uint8
+// valueForm is the notation in which the decoder prints a value.
+type valueForm uint8
 
 const (
-	null     form = iota + 1
-	number        // digits; of an integer that may be unsigned both readings: -1 (255)
-	formText      // in quotes: strings, blobs, dates
-	bits          // b'0101'
+	formNull   valueForm = iota + 1
+	formNumber           // digits; an integer may be shown as signed and unsigned: -1 (255)
+	formText             // quoted text: strings, blobs and dates
+	formBits             // b'0101'
 )
 
 // Value is one column of a row image.
 type Value struct {
-	form form
-	// Text is the value: a string's bytes, a number's digits, a bit string's
-	// zeros and ones.
+	format valueForm
+	// text contains the bytes of a string, the digits of a number, or the zeros and ones of a bit
+	// string.
 	text string
-	// kind is the decoder's name for the type, such as VARSTRING(80).
-	kind string
-	cut  bool // only its beginning was kept
-	// controls says that it has control characters, which mariadb-binlog writes
-	// as it writes the four characters \x0a: they cannot be told apart.
-	controls bool
+	// typeName is the decoder's name for the type, such as VARSTRING(80).
+	typeName  string
+	truncated bool // only the start of the value was kept
+	// hasControlChars is true if the value contains escaped control characters. mariadb-binlog
+	// prints a newline and the four characters \x0a identically, so the value is ambiguous.
+	hasControlChars bool
 }
 
-// Cell is a value with the number of its column, from 1.
+// Cell is a value with its column number, counted from 1.
 type Cell struct {
 	Column int
 	Value  Value
 }
 
-// parseCell reads what follows ### in a row image: @1='x' /* STRING(5) meta=… */.
+// parseCell parses one line of a row image after its ### prefix, such as @1='x' /* STRING(5) meta=…
+// */.
 func parseCell(line []byte, flavor string, cut bool) (Cell, bool) {
 	line = bytes.TrimLeft(line, " ")
 	if len(line) == 0 || line[0] != '@' {
@@ -53,42 +54,44 @@ func parseCell(line []byte, flavor string, cut bool) (Cell, bool) {
 	rest := line[eq+1:]
 	var v Value
 
-	// The type stands last, and has no comment's beginning in it; a string may.
+	// Search from the end, because the type comment comes last and a string value can also contain
+	// "/*".
 	if i := bytes.LastIndex(rest, []byte(" /* ")); i >= 0 && bytes.HasSuffix(rest, []byte("*/")) && !cut {
-		v.kind = string(rest[i+4 : len(rest)-2])
-		if at := strings.Index(v.kind, " meta="); at >= 0 {
-			v.kind = v.kind[:at]
+		v.typeName = string(rest[i+4 : len(rest)-2])
+		if at := strings.Index(v.typeName, " meta="); at >= 0 {
+			v.typeName = v.typeName[:at]
 		}
 		rest = rest[:i]
 	}
 
 	if cut && len(rest) > 0 && rest[0] == '\'' {
-		v.form, v.cut = formText, true
-		v.text, v.controls = unescape(rest[1:], flavor)
+		v.format, v.truncated = formText, true
+		v.text, v.hasControlChars = unescape(rest[1:], flavor)
 		return Cell{n, v}, true
 	}
 
-	return Cell{n, v}, v.read(bytes.TrimRight(rest, " "), flavor)
+	return Cell{n, v}, v.parse(bytes.TrimRight(rest, " "), flavor)
 }
 
-func (v *Value) read(b []byte, flavor string) bool {
+func (v *Value) parse(b []byte, flavor string) bool {
 	switch {
 	case string(b) == "NULL":
-		v.form = null
+		v.format = formNull
 	case len(b) >= 2 && b[0] == '\'' && b[len(b)-1] == '\'':
-		v.form = formText
-		v.text, v.controls = unescape(b[1:len(b)-1], flavor)
+		v.format = formText
+		v.text, v.hasControlChars = unescape(b[1:len(b)-1], flavor)
 	case len(b) >= 3 && b[0] == 'b' && b[1] == '\'' && b[len(b)-1] == '\'':
-		v.form, v.text = bits, string(b[2:len(b)-1])
+		v.format, v.text = formBits, string(b[2:len(b)-1])
 		return strings.Trim(v.text, "01") == ""
 	default:
-		v.form, v.text = number, string(b)
+		v.format, v.text = formNumber, string(b)
 		return isNumber(b)
 	}
 	return true
 }
 
-// isNumber accepts what a program prints of a number, perhaps in both readings.
+// isNumber reports whether b is a number as the decoder prints it, possibly in both signed and
+// unsigned form.
 func isNumber(b []byte) bool {
 	if i := bytes.Index(b, []byte(" (")); i > 0 && b[len(b)-1] == ')' {
 		return isNumber(b[:i]) && isNumber(b[i+2:len(b)-1])
@@ -106,9 +109,9 @@ func isNumber(b []byte) bool {
 	return digit
 }
 
-// unescape undoes what the decoders do to strings. mysqlbinlog escapes the
-// backslash as well, so nothing is lost; mariadb-binlog escapes control
-// characters only (seen in its source and tried on 10.11).
+// unescape reverses the decoder's string escaping. mysqlbinlog also escapes backslashes, so no
+// information is lost. mariadb-binlog escapes only control characters (according to its source
+// code, and tested on 10.11).
 func unescape(b []byte, flavor string) (s string, controls bool) {
 	if bytes.IndexByte(b, '\\') < 0 {
 		return string(b), false

@@ -10,51 +10,51 @@ import (
 	"path/filepath"
 )
 
-// writers write all files of one audit at the same time, as the transactions
-// come by. It is a sink.
-type writers struct {
+// reportWriter is a transactionSink that writes all files of one report in a single pass over the
+// transactions.
+type reportWriter struct {
 	job    Job
 	dir    string
-	report *file // its body: the head is known only at the end
-	replay *file
-	json   *file
+	report *outputFile // the report body; the header is known only at the end
+	replay *outputFile
+	json   *outputFile
 
-	transactions, changes int // written to json
-	open                  bool
+	transactions, changes int // number of entries written to the JSON file
+	inTransaction         bool
 }
 
-// file is one that is written; its first error stays.
-type file struct {
+// outputFile is a buffered file that remembers its first write error.
+type outputFile struct {
 	*bufio.Writer
 	f *os.File
 }
 
-func create(dir, name string) (*file, error) {
+func createOutputFile(dir, name string) (*outputFile, error) {
 	f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	return &file{Writer: bufio.NewWriterSize(f, 64<<10), f: f}, nil
+	return &outputFile{Writer: bufio.NewWriterSize(f, 64<<10), f: f}, nil
 }
 
-func (f *file) printf(format string, args ...any) { fmt.Fprintf(f, format, args...) }
+func (f *outputFile) printf(format string, args ...any) { fmt.Fprintf(f, format, args...) }
 
-// whole writes what is left, to the disk, and closes the file.
-func (f *file) whole() error {
+// syncAndClose flushes the buffer, syncs the file to disk and closes it.
+func (f *outputFile) syncAndClose() error {
 	err := errors.Join(f.Flush(), f.f.Sync(), f.f.Close())
 	f.f = nil
 	return err
 }
 
-const bodyFile = "report.body"
+const reportBodyFile = "report.body"
 
-func newWriters(j Job, dir string) (*writers, error) {
-	w := &writers{job: j, dir: dir}
-	for name, into := range map[string]**file{bodyFile: &w.report, ReplayFile: &w.replay, TransactionsFile: &w.json} {
-		f, err := create(dir, name)
+func newReportWriter(j Job, dir string) (*reportWriter, error) {
+	w := &reportWriter{job: j, dir: dir}
+	for name, into := range map[string]**outputFile{reportBodyFile: &w.report, ReplayFile: &w.replay, TransactionsFile: &w.json} {
+		f, err := createOutputFile(dir, name)
 		if err != nil {
 			w.close()
-			return nil, fmt.Errorf("write the audit: %w", err)
+			return nil, fmt.Errorf("create the report files: %w", err)
 		}
 		*into = f
 	}
@@ -63,90 +63,90 @@ func newWriters(j Job, dir string) (*writers, error) {
 	return w, nil
 }
 
-// close closes what is still open after an error.
-func (w *writers) close() {
-	for _, f := range []*file{w.report, w.replay, w.json} {
+// close closes the files that are still open after an error.
+func (w *reportWriter) close() {
+	for _, f := range []*outputFile{w.report, w.replay, w.json} {
 		if f != nil && f.f != nil {
 			_ = f.f.Close()
 		}
 	}
 }
 
-func (w *writers) begin(t *transaction) error {
+func (w *reportWriter) beginTransaction(t *transaction) error {
 	w.reportBegin(t)
 	w.replayBegin(t)
 	w.jsonBegin(t)
-	return w.written()
+	return w.firstError()
 }
 
-func (w *writers) row(t *transaction, tbl *table, r row) error {
+func (w *reportWriter) addRow(t *transaction, tbl *namedTable, r rowChange) error {
 	w.reportRow(tbl, r)
 	w.replayRow(t, tbl, r)
 	w.jsonRow(tbl, r)
-	return w.written()
+	return w.firstError()
 }
 
-func (w *writers) statement(t *transaction, s statement) error {
+func (w *reportWriter) addStatement(t *transaction, s loggedStatement) error {
 	w.reportStatement(s)
 	w.replayStatement(s)
 	w.jsonStatement(s)
-	return w.written()
+	return w.firstError()
 }
 
-func (w *writers) end(t *transaction) error {
+func (w *reportWriter) endTransaction(t *transaction) error {
 	w.reportEnd(t)
 	w.replayEnd(t)
 	w.jsonEnd(t)
-	return w.written()
+	return w.firstError()
 }
 
-// written reports the first error of writing: a bufio.Writer keeps it.
-func (w *writers) written() error {
-	for _, f := range []*file{w.report, w.replay, w.json} {
+// firstError returns the first write error of any file. A bufio.Writer remembers its error.
+func (w *reportWriter) firstError() error {
+	for _, f := range []*outputFile{w.report, w.replay, w.json} {
 		if _, err := f.Write(nil); err != nil {
-			return fmt.Errorf("write the audit: %w", err)
+			return fmt.Errorf("write the report files: %w", err)
 		}
 	}
 	return nil
 }
 
-// finish writes what is known only at the end.
-func (w *writers) finish(s Summary) error {
+// finish writes the parts that need the final summary, and closes the files.
+func (w *reportWriter) finish(s Summary) error {
 	w.replayTail(s)
 	w.jsonTail(s)
-	err := errors.Join(w.report.whole(), w.replay.whole(), w.json.whole(), w.headedReport(s), w.summary(s))
+	err := errors.Join(w.report.syncAndClose(), w.replay.syncAndClose(), w.json.syncAndClose(), w.assembleReport(s), w.writeSummary(s))
 	if err != nil {
-		return fmt.Errorf("write the audit: %w", err)
+		return fmt.Errorf("finish the report files: %w", err)
 	}
 	return nil
 }
 
-// headedReport puts the head before the body.
-func (w *writers) headedReport(s Summary) error {
-	body, err := os.Open(filepath.Join(w.dir, bodyFile))
+// assembleReport writes the final text report: the header, followed by the body.
+func (w *reportWriter) assembleReport(s Summary) error {
+	body, err := os.Open(filepath.Join(w.dir, reportBodyFile))
 	if err != nil {
 		return err
 	}
 	defer body.Close()
-	f, err := create(w.dir, ReportFile)
+	f, err := createOutputFile(w.dir, ReportFile)
 	if err != nil {
 		return err
 	}
-	reportHead(f, s)
+	writeReportHeader(f, s)
 	if _, err := io.Copy(f, body); err != nil {
 		return errors.Join(err, f.f.Close())
 	}
-	return errors.Join(f.whole(), os.Remove(filepath.Join(w.dir, bodyFile)))
+	return errors.Join(f.syncAndClose(), os.Remove(filepath.Join(w.dir, reportBodyFile)))
 }
 
-func (w *writers) summary(s Summary) error {
-	f, err := create(w.dir, SummaryFile)
+func (w *reportWriter) writeSummary(s Summary) error {
+	f, err := createOutputFile(w.dir, SummaryFile)
 	if err != nil {
 		return err
 	}
 	e := json.NewEncoder(f)
 	e.SetIndent("", "  ")
-	return errors.Join(e.Encode(s), f.whole())
+	return errors.Join(e.Encode(s), f.syncAndClose())
 }
 
 func copyFile(from, to string) error {
@@ -159,7 +159,7 @@ func copyFile(from, to string) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(out.Name()) // of no effect once it is renamed
+	defer os.Remove(out.Name()) // has no effect after the rename
 	_, err = io.Copy(out, in)
 	if err == nil {
 		err = out.Sync()

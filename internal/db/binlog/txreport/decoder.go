@@ -1,0 +1,185 @@
+package txreport
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// errStopParsing stops the parser when the caller has found what it needs.
+var errStopParsing = errors.New("parsing stopped early")
+
+// decode runs the decoder on one file and parses its output. If the decoder fails, its message is
+// returned as text and not as an error, because a truncated log is an expected case.
+func (j Job) decode(ctx context.Context, file string, p *parser) (decoderError string, err error) {
+	scratch, err := os.MkdirTemp("", "baton-audit-") // the decoder extracts the files of LOAD DATA events here
+	if err != nil {
+		return "", fmt.Errorf("decode %s: %w", file, err)
+	}
+	defer os.RemoveAll(scratch)
+	args := []string{"--no-defaults", "--verify-binlog-checksum", "--base64-output=decode-rows", "--local-load=" + scratch}
+	if !j.skipRows {
+		args = append(args, "-vv")
+	}
+	stderr, err := j.runDecoder(ctx, append(args, file), func(out io.Reader) error {
+		p.in, p.flavor = newLineReader(out), j.Flavor
+		return p.parse()
+	})
+	var exit *exec.ExitError
+	switch {
+	case !errors.As(err, &exit):
+		return "", err
+	case ctx.Err() != nil:
+		return "", ctx.Err()
+	}
+	return fmt.Sprintf("%s on %s: %v: %s", j.Program, file, err, stderr), nil
+}
+
+// runDecoder runs the decoder and passes its output to read. It returns the decoder's error output,
+// and the error of read or of the decoder. A decoder failure is an *exec.ExitError.
+func (j Job) runDecoder(ctx context.Context, args []string, read func(io.Reader) error) (stderr string, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, j.Program, args...)
+	cmd.Env = append(os.Environ(), "TZ=UTC", "LC_ALL=C")
+	cmd.WaitDelay = time.Second
+	stderrBuf := &prefixBuffer{limit: 4 << 10}
+	cmd.Stderr = stderrBuf
+	start := j.StartCommand
+	if start == nil {
+		start = (*exec.Cmd).Start
+	}
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = start(cmd)
+	}
+	if err != nil {
+		return "", fmt.Errorf("run %s: %w", j.Program, err)
+	}
+	readErr := read(out)
+	if readErr != nil {
+		cancel() // otherwise the decoder would keep printing
+	}
+	_, _ = io.Copy(io.Discard, out)
+	waitErr := cmd.Wait()
+	return stderrBuf.String(), cmp.Or(readErr, waitErr)
+}
+
+// prefixBuffer keeps only the first bytes written to it, which name the cause of a failure.
+type prefixBuffer struct {
+	bytes.Buffer
+	limit int
+}
+
+func (t *prefixBuffer) Write(b []byte) (int, error) {
+	if room := t.limit - t.Len(); room > 0 {
+		t.Buffer.Write(b[:min(room, len(b))])
+	}
+	return len(b), nil
+}
+
+func (t *prefixBuffer) String() string { return strings.Join(strings.Fields(t.Buffer.String()), " ") }
+
+// relevantFiles returns the files that can contain any of the requested transactions. It uses the
+// list of previous GTIDs at the start of each file.
+func (j Job) relevantFiles(ctx context.Context) (files, notes []string, err error) {
+	for i := len(j.Files) - 1; i >= 0; i-- {
+		before, known, err := j.gtidsBeforeFile(ctx, j.Files[i])
+		if err != nil {
+			return nil, nil, err
+		}
+		if known && j.Want.Subtract(before).Equal(j.Want) {
+			return j.Files[i:], nil, nil
+		}
+	}
+	if len(j.Files) > 0 {
+		notes = append(notes, fmt.Sprintf("the oldest available binary log, %s, starts after some of the transactions, so they may have been purged",
+			j.Files[0]))
+	}
+	return j.Files, notes, nil
+}
+
+// gtidsBeforeFile returns the transactions that were logged before a file. known is false if the
+// start of the file cannot be read.
+func (j Job) gtidsBeforeFile(ctx context.Context, file string) (set gtid.Set, known bool, err error) {
+	j.skipRows = true
+	var gtids string
+	p := &parser{wanted: func() bool { return false }, visit: func(item any) error {
+		switch item := item.(type) {
+		case previousGTIDsItem:
+			gtids, known = item.gtids, true
+			return errStopParsing
+		case gtidItem:
+			return errStopParsing
+		}
+		return nil
+	}}
+
+	if _, err := j.decode(ctx, file, p); err != nil && !errors.Is(err, errStopParsing) {
+		return gtid.Set{}, false, err
+	}
+	if !known {
+		return gtid.Set{}, false, nil
+	}
+	set, err = gtid.Parse(gtids)
+	if err != nil {
+		return gtid.Set{}, false, nil // treat as unknown, so that older files are read too
+	}
+	return set, true, nil
+}
+
+// maxLineBytes is the maximum length of one line. A value can be a gigabyte long, so the rest is
+// truncated and reported.
+const maxLineBytes = 8 << 20
+
+// lineReader reads text line by line with bounded memory.
+type lineReader struct {
+	in    *bufio.Reader
+	buf   []byte
+	limit int
+}
+
+func newLineReader(r io.Reader) *lineReader {
+	return &lineReader{in: bufio.NewReaderSize(r, 256<<10), limit: maxLineBytes}
+}
+
+// next returns the next line without its newline, and whether it was truncated. The line is valid
+// until the next call. After the last line, next returns io.EOF.
+func (l *lineReader) next() (line []byte, cut bool, err error) {
+	l.buf = l.buf[:0]
+	if cap(l.buf) > 1<<20 {
+		l.buf = nil // release the buffer after a very long line
+	}
+	for {
+		part, err := l.in.ReadSlice('\n')
+		if err == nil && len(l.buf) == 0 {
+			return part[:len(part)-1], false, nil // the common case, which needs no copy
+		}
+		if room := l.limit - len(l.buf); len(part) > room {
+			part, cut = part[:max(room, 0)], true
+		}
+		l.buf = append(l.buf, part...)
+		switch {
+		case err == nil:
+			if n := len(l.buf); n > 0 && l.buf[n-1] == '\n' {
+				l.buf = l.buf[:n-1]
+			}
+			return l.buf, cut, nil
+		case errors.Is(err, bufio.ErrBufferFull):
+		case errors.Is(err, io.EOF) && len(l.buf) > 0:
+			return l.buf, cut, nil
+		default:
+			return nil, false, err
+		}
+	}
+}

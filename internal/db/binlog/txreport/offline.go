@@ -1,0 +1,132 @@
+package txreport
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// This file handles the logs of a server that is not running. The server cannot be queried for
+// them, and crash recovery at its next start may remove transactions from their end.
+
+// ListSiblingLogs lists the files in the directory of log that have the same base name and any
+// number, oldest first. It does not query the server, so it works while the server is down.
+func ListSiblingLogs(log string) ([]string, error) {
+	base, _, ok := splitLogName(log)
+	if !ok {
+		return nil, fmt.Errorf("list the binary logs in the directory of %s: the file name has no numeric suffix", log)
+	}
+	entries, err := os.ReadDir(filepath.Dir(log))
+	if err != nil {
+		return nil, fmt.Errorf("list the binary logs in the directory of %s: %w", log, err)
+	}
+	numbers := map[string]uint64{}
+	var logs []string
+	for _, e := range entries {
+		path := filepath.Join(filepath.Dir(log), e.Name())
+		if b, n, ok := splitLogName(path); ok && b == base && e.Type().IsRegular() {
+			numbers[path] = n
+			logs = append(logs, path)
+		}
+	}
+
+	slices.SortFunc(logs, func(a, b string) int { return cmp.Compare(numbers[a], numbers[b]) })
+	return logs, nil
+}
+
+// PreservedLogs lists the binary logs that were saved in a report directory, oldest first.
+func PreservedLogs(dir string) ([]string, error) {
+	entries, err := os.ReadDir(filepath.Join(dir, EvidenceDir))
+	if err != nil {
+		return nil, fmt.Errorf("list the binary logs saved with the report: %w", err)
+	}
+	for _, e := range entries {
+		if log := filepath.Join(dir, EvidenceDir, e.Name()); !strings.HasPrefix(e.Name(), ".") {
+			if _, _, ok := splitLogName(log); ok {
+				return ListSiblingLogs(log)
+			}
+		}
+	}
+	return nil, nil // no logs were saved
+}
+
+// splitLogName splits a name such as binlog.000042 into its base name and the number 42.
+func splitLogName(path string) (base string, n uint64, ok bool) {
+	ext := filepath.Ext(path)
+	n, err := strconv.ParseUint(strings.TrimPrefix(ext, "."), 10, 64)
+	return strings.TrimSuffix(path, ext), n, err == nil && len(ext) >= 7
+}
+
+// FilesAfter returns the job's log files that can contain a transaction that is not in held. known
+// is false if some of those transactions may be older than the oldest file.
+func (j Job) FilesAfter(ctx context.Context, held gtid.Set) (files []string, known bool, err error) {
+	for i := len(j.Files) - 1; i >= 0; i-- {
+		before, hasList, err := j.gtidsBeforeFile(ctx, j.Files[i])
+		if err != nil {
+			return nil, false, err
+		}
+		if hasList && held.Contains(before) {
+			return j.Files[i:], true, nil
+		}
+	}
+	return j.Files, false, nil
+}
+
+// LoggedTransactions is the result of Job.TransactionsAfter.
+type LoggedTransactions struct {
+	Complete gtid.Set // the transactions that are complete in the logs
+	Count    int
+	// DecoderErrors contains the decoder's errors, for example for a damaged log or one that a
+	// crash truncated.
+	DecoderErrors []string
+}
+
+// TransactionsAfter returns the complete transactions in the job's logs that are not in held. An
+// incomplete transaction was not committed on any server.
+func (j Job) TransactionsAfter(ctx context.Context, held gtid.Set) (l LoggedTransactions, err error) {
+	j.skipRows = true
+	var current *transaction
+	end := func() {
+		if current != nil && current.isComplete() && !current.rolledBack {
+			l.Complete = l.Complete.Union(current.set)
+			l.Count++
+		}
+		current = nil
+	}
+
+	visit := func(item any) error {
+		if b, is := item.(gtidItem); is {
+			end()
+			if set, err := gtid.ParseTransaction(b.id); err == nil && !held.Contains(set) {
+				current = &transaction{id: b.id, set: set}
+			}
+		}
+		if current != nil {
+			current.trackBoundary(item)
+			if _, is := item.(loggedStatement); is {
+				current.statements++
+			}
+		}
+		return nil
+	}
+
+	for _, f := range j.Files {
+		decoderError, err := j.decode(ctx, f, &parser{wanted: func() bool { return false }, visit: visit})
+		if err != nil {
+			return l, fmt.Errorf("list the transactions in %s: %w", f, err)
+		}
+		if decoderError != "" {
+			l.DecoderErrors = append(l.DecoderErrors, decoderError)
+		}
+		end() // a transaction never continues in the next file
+	}
+
+	return l, nil
+}

@@ -1,0 +1,171 @@
+// Package txreport reports what errant transactions changed: which rows, with their old and new
+// values. It writes a text report for the operator, an SQL script that replays the transactions on
+// another server, and a JSON file.
+//
+// It streams the output of the server's own decoder (mariadb-binlog or mysqlbinlog), so memory use
+// does not grow with the size of a log or a transaction. It never modifies a server and does not
+// decide what happens to the transactions. If it cannot read something, or only approximately, it
+// says so in every affected file.
+package txreport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+)
+
+// The server flavors. Their decoders have different output formats.
+const (
+	MariaDB = "mariadb"
+	MySQL   = "mysql"
+)
+
+// Job describes one set of transactions to report on.
+type Job struct {
+	Program string   // mariadb-binlog or mysqlbinlog
+	Flavor  string   // MariaDB or MySQL
+	Files   []string // the server's binary logs, oldest first
+	Want    gtid.Set // the transactions to report
+
+	Cluster string
+	Node    cluster.NodeName // the node that owns the logs
+	Primary cluster.NodeName // the primary, which lacks the transactions
+	Epoch   cluster.Epoch    // the epoch in which the transactions were detected
+	At      time.Time        // the time of detection
+
+	// AckStatusOf returns whether a client may have seen a transaction as committed. If nil, every
+	// transaction counts as possibly acknowledged.
+	AckStatusOf func(gtid.Set) AckStatus
+	// AckReason explains the acknowledgement status to the operator.
+	AckReason string
+	// DescribeTable returns the current definition of a table. If it is nil or returns no columns,
+	// the columns are named @1, @2 and so on.
+	DescribeTable func(ctx context.Context, database, table string) (Table, error)
+	// StartCommand starts the decoder process. If nil, exec.Cmd.Start is used.
+	StartCommand func(*exec.Cmd) error
+	// Notes contains information about the origin of these logs that the report must include.
+	Notes []string
+	// DroppedByRecovery means that the transactions exist only in these log copies, because the
+	// server's crash recovery removed them from its own log.
+	DroppedByRecovery bool
+	// MaxUndoRows is the maximum number of rows that a rewind changes. If 0, the report does not
+	// check the rows.
+	MaxUndoRows int
+
+	skipRows bool // do not decode row events
+}
+
+// AckStatus describes whether a client may have received a successful commit response for a
+// transaction.
+type AckStatus string
+
+// The possible acknowledgement statuses.
+const (
+	NotAcknowledged      AckStatus = "no"
+	PossiblyAcknowledged AckStatus = "possibly"
+)
+
+// The files that Run writes.
+const (
+	ReportFile       = "report.txt"        // the report for the operator
+	ReplayFile       = "replay.sql"        // the script to run on the primary
+	TransactionsFile = "transactions.json" // all details, for programs
+	SummaryFile      = "summary.json"      // a Summary
+	EvidenceDir      = "binlog"            // copies of the binary logs
+)
+
+// Run writes the report files to a new directory. The directory appears atomically when it is
+// complete.
+func Run(ctx context.Context, j Job, dir string) (Summary, error) {
+	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return Summary{}, fmt.Errorf("write the transaction report to %s: the path already exists: %w", dir, errors.Join(err, fs.ErrExist))
+	}
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		return Summary{}, fmt.Errorf("write the transaction report to %s: %w", dir, err)
+	}
+	tmp, err := os.MkdirTemp(filepath.Dir(dir), ".unfinished-") // mode 0700
+	if err != nil {
+		return Summary{}, fmt.Errorf("write the transaction report to %s: %w", dir, err)
+	}
+	defer os.RemoveAll(tmp) // has no effect after the rename
+	s, err := j.writeFiles(ctx, tmp)
+	if err != nil {
+		return Summary{}, fmt.Errorf("create the report for transactions %s: %w", j.Want, err)
+	}
+	if err := os.Rename(tmp, dir); err != nil {
+		return Summary{}, fmt.Errorf("write the transaction report to %s: %w", dir, err)
+	}
+	return s, syncDir(filepath.Dir(dir))
+}
+
+// writeFiles writes all report files to dir.
+func (j Job) writeFiles(ctx context.Context, dir string) (Summary, error) {
+	files, notes, err := j.relevantFiles(ctx)
+	if err != nil {
+		return Summary{}, err
+	}
+	w, err := newReportWriter(j, dir)
+	if err != nil {
+		return Summary{}, err
+	}
+	defer w.close()
+	c := &collector{job: j, out: w, summary: newSummary(j), tableCache: map[string]*namedTable{}}
+	c.summary.addFindings(j.Notes...)
+	c.summary.addFindings(notes...)
+	if j.DroppedByRecovery {
+		c.summary.addFindings("this server's crash recovery removed these transactions from its binary log: no server has them, and they exist only in the log copy that was made before the restart")
+		c.summary.setUndoBlocker("the server's crash recovery has already rolled back these transactions")
+	}
+	for _, f := range files {
+		if err := c.readFile(ctx, f); err != nil {
+			return Summary{}, err
+		}
+	}
+
+	c.finishSummary()
+	if err := errors.Join(c.checkSpatialUndo(ctx), c.checkRowsUndoable(ctx)); err != nil {
+		return Summary{}, err
+	}
+	if err := PreserveLogs(files, filepath.Join(dir, EvidenceDir)); err != nil {
+		return Summary{}, err
+	}
+	if err := w.finish(c.summary); err != nil {
+		return Summary{}, err
+	}
+	return c.summary, syncDir(dir)
+}
+
+// PreserveLogs saves binary logs in a directory and skips files that are already there. The logs
+// contain the exact values that the report files may round. It creates hard links, which use no
+// space and survive a purge by the server, and copies the file if linking fails.
+func PreserveLogs(files []string, dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("create the directory for the saved binary logs: %w", err)
+	}
+	for _, f := range files {
+		to := filepath.Join(dir, filepath.Base(f))
+		if _, err := os.Lstat(to); err == nil || os.Link(f, to) == nil {
+			continue
+		}
+		if err := copyFile(f, to); err != nil {
+			return fmt.Errorf("save binary log %s: %w", f, err)
+		}
+	}
+	return syncDir(dir)
+}
+
+func syncDir(dir string) error {
+	if err := atomicfile.Sync(dir); err != nil {
+		return fmt.Errorf("sync directory %s: %w", dir, err)
+	}
+	return nil
+}
