@@ -20,8 +20,8 @@ import (
 func (h *hostComponents) openCloner(a *Agent, own config.Server) {
 	h.cloner = &reclone.Cloner{
 		Self: a.Config.Node, StateDir: a.Config.StateDir(), Database: h.database, Log: a.Log,
-		Login: func() datadir.Login {
-			return datadir.Login{Socket: own.Socket, User: own.User, Password: a.activeConfig().passwords.Agent.Reveal()}
+		Login: func() datadir.BackupLogin {
+			return datadir.BackupLogin{Socket: own.Socket, User: own.User, Password: a.activeConfig().passwords.Agent.Reveal()}
 		},
 		Server: func() config.Server { return a.activeConfig().config.ServerOf(a.Config.Node) },
 		Rate:   func() int64 { return int64(a.activeConfig().config.Rejoin.Rate) },

@@ -30,11 +30,11 @@ func (c *Cloner) RegisterHandlers(link *peer.Link) {
 		if err := c.authorizeCopy(from, q); err != nil {
 			return err
 		}
-		tool, err := datadir.FindTool(realtime.Start)
+		tool, err := datadir.FindBackupTool(realtime.Start)
 		if err != nil {
 			return err
 		}
-		return tool.Send(ctx, c.Login(), filepath.Join(c.StateDir, "backup"), datadir.Paced(ctx, w, c.Rate))
+		return tool.Send(ctx, c.Login(), filepath.Join(c.StateDir, "backup"), datadir.NewRateLimitedWriter(ctx, w, c.Rate))
 	}))
 }
 
@@ -99,7 +99,7 @@ func (c *Cloner) checkHost(ctx context.Context, q checkRequest) hostCheck {
 				err = c.checkTools(ctx, place, true)
 			}
 		} else if l, err = c.checkRecipient(ctx, place); err == nil {
-			h.Bytes, h.Free, h.OldPrefix = l.Bytes, l.Free, place.OldPrefix()
+			h.Bytes, h.Free, h.OldPrefix = l.Bytes, l.Free, place.OldDataPrefix()
 		}
 	}
 	if err != nil {

@@ -16,31 +16,31 @@ import (
 // installCopy stops the server and exchanges its data for the copy. The journal is written first:
 // an agent that finds the journal and the copy's mark in the data directory knows that the server's
 // GTID state must still be set.
-func (c *Cloner) installCopy(ctx context.Context, at datadir.State) error {
+func (c *Cloner) installCopy(ctx context.Context, at datadir.RecloneState) error {
 	c.ReportProgress("stopping the server")
 	if err := c.Stop(ctx); err != nil {
-		return errors.Join(err, at.Dir.Clear())
+		return errors.Join(err, at.Dir.RemoveStaging())
 	}
 	if err := c.journal().Save(at); err != nil {
-		return errors.Join(err, at.Dir.Clear(), c.Start(ctx))
+		return errors.Join(err, at.Dir.RemoveStaging(), c.Start(ctx))
 	}
 	c.SetUnfinished(c.unfinishedReason(at))
-	if err := at.Dir.Put(at.ID, at.Displaced()); err != nil {
+	if err := at.Dir.InstallCopy(at.ID, at.DisplacedPath()); err != nil {
 		if at.HasUnfinishedData() {
 			return err // the journal keeps the node held until another attempt
 		}
 		c.SetUnfinished("")
-		return errors.Join(err, at.Dir.Clear(), c.journal().Clear(), c.Start(ctx)) // nothing was exchanged
+		return errors.Join(err, at.Dir.RemoveStaging(), c.journal().Clear(), c.Start(ctx)) // nothing was exchanged
 	}
 
-	if at.Unfinished != "" {
-		c.removeDir(at.Unfinished)
+	if at.UnfinishedCopyPath != "" {
+		c.removeDir(at.UnfinishedCopyPath)
 	}
 	return nil
 }
 
 // startWithCopy starts the server with its new data and sets its GTID state.
-func (c *Cloner) startWithCopy(ctx context.Context, at datadir.State) error {
+func (c *Cloner) startWithCopy(ctx context.Context, at datadir.RecloneState) error {
 	c.ReportProgress("starting the server with its new data")
 	if err := c.Start(ctx); err != nil {
 		return err
@@ -56,10 +56,10 @@ func (c *Cloner) startWithCopy(ctx context.Context, at datadir.State) error {
 		return fmt.Errorf("keep the server read-only: %w", err)
 	}
 	seeds, can := session.(db.Rewinder)
-	if at.Logged == "" || !can {
+	if at.BinlogState == "" || !can {
 		return session.Detach(ctx) // a MySQL clone already has its GTID state, but also the donor's source
 	}
-	return seeds.ResetBinlog(ctx, at.Logged, gtid.Set{})
+	return seeds.ResetBinlog(ctx, at.BinlogState, gtid.Set{})
 }
 
 // awaitSession opens a session as soon as the server accepts connections.
@@ -75,41 +75,41 @@ func (c *Cloner) awaitSession(ctx context.Context) (db.Session, error) {
 }
 
 // restoreOldData restores the old data after the server failed to start with the copy.
-func (c *Cloner) restoreOldData(ctx context.Context, at datadir.State) error {
-	if _, err := os.Stat(at.Old); err != nil {
+func (c *Cloner) restoreOldData(ctx context.Context, at datadir.RecloneState) error {
+	if _, err := os.Stat(at.OldDataPath); err != nil {
 		return fmt.Errorf("restore the old data: %w", err)
 	}
 	c.ReportProgress("restoring the old data")
 	if err := c.Stop(ctx); err != nil {
 		return err
 	}
-	if err := at.Dir.Back(at.Old); err != nil {
+	if err := at.Dir.RestoreOldData(at.OldDataPath); err != nil {
 		return err // the journal stays, so that the node is held and the move is completed later
 	}
 	if err := c.journal().Clear(); err != nil {
 		return err
 	}
 	c.SetUnfinished("")
-	if bytes, err := datadir.Bytes(string(at.Dir)); err != nil || bytes == 0 {
+	if bytes, err := datadir.TotalBytes(string(at.Dir)); err != nil || bytes == 0 {
 		return err // there was no old data
 	}
 	return c.Start(ctx)
 }
 
 // cleanUp deletes data that is no longer needed, and returns a description of the result.
-func (c *Cloner) cleanUp(at datadir.State) string {
+func (c *Cloner) cleanUp(at datadir.RecloneState) string {
 	detail := "its data is a copy of " + at.Donor + "'s"
-	size, err := datadir.Bytes(at.Old)
+	size, err := datadir.TotalBytes(at.OldDataPath)
 	j := c.Record().RejoinOf(c.Self)
 	switch {
 	case err == nil && size == 0, j != nil && j.Drop:
-		c.removeDir(at.Old)
-		if err := at.Dir.Clear(); err != nil {
+		c.removeDir(at.OldDataPath)
+		if err := at.Dir.RemoveStaging(); err != nil {
 			c.Log.Warn("failed to remove the work directory of a reclone", "err", err)
 		}
 		return detail
 	}
-	return detail + "; the old data is kept in " + at.Old
+	return detail + "; the old data is kept in " + at.OldDataPath
 }
 
 func (c *Cloner) removeDir(dir string) {

@@ -17,12 +17,12 @@ import (
 
 // cloneFrom makes a local MySQL server clone the donor's data into a directory next to the current
 // data, which stays unchanged.
-func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.Place, info datadir.Info) error {
+func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.Dir, info datadir.Info) error {
 	donor, err := c.queryDonor(ctx, s, place, info)
 	if err != nil {
 		return err
 	}
-	if err := place.Begin(info, false); err != nil {
+	if err := place.BeginCopy(info, false); err != nil {
 		return err
 	}
 	server, end, err := c.openCloneServer(ctx, place, info)
@@ -30,22 +30,22 @@ func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.
 		return err
 	}
 	stop := clock.Repeat(ctx, progressInterval, func() {
-		n, _ := datadir.CopyBytes(place.Copy()) // only for display; the directory may not exist yet
+		n, _ := datadir.CopyBytes(place.CopyPath()) // only for display; the directory may not exist yet
 		c.ReportProgress(cluster.CopyProgress{Copied: n, Total: donor.Bytes, Donor: s.Node}.String())
 	})
-	err = runWithStallTimeout(ctx, place.Activity, func(ctx context.Context) error {
-		return server.CloneFrom(ctx, c.Source(s.Node), place.Copy(), c.Rate())
+	err = runWithStallTimeout(ctx, place.ProgressBytes, func(ctx context.Context) error {
+		return server.CloneFrom(ctx, c.Source(s.Node), place.CopyPath(), c.Rate())
 	})
 	stop()
 	if err = errors.Join(err, end()); err != nil {
 		return err
 	}
-	return place.Keep("mysqld-auto.cnf") // keeps this server's SET PERSIST settings
+	return place.CarryOverFile("mysqld-auto.cnf") // keeps this server's SET PERSIST settings
 }
 
 // openCloneServer returns the server that fetches the copy: this host's own server or, if that
 // cannot do it, a temporary one.
-func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Place, info datadir.Info) (server db.Cloner,
+func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Dir, info datadir.Info) (server db.Cloner,
 	end func() error, err error) {
 	own, can := c.Database.(db.Cloner)
 	if !can {
@@ -55,22 +55,22 @@ func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Place, info 
 		return own, func() error { return nil }, nil
 	}
 	c.ReportProgress("initializing a temporary server to fetch the copy")
-	seed, err := place.Seed(ctx, info, c.serverProgram(), realtime.Start)
+	seed, err := place.StartCloneHelper(ctx, info, c.serverProgram(), realtime.Start)
 	if err != nil {
 		return nil, nil, err
 	}
-	seedServer, err := openSeed(place.SeedSocket())
+	seedServer, err := openSeed(place.CloneHelperSocket())
 	if err != nil {
-		return nil, nil, errors.Join(err, seed.End())
+		return nil, nil, errors.Join(err, seed.Stop())
 	}
-	end = func() error { return errors.Join(seedServer.Close(), seed.End()) }
+	end = func() error { return errors.Join(seedServer.Close(), seed.Stop()) }
 	up, cancel := context.WithTimeout(ctx, serverReadyTimeout)
 	defer cancel()
 	clones, can := seedServer.(db.Cloner)
 	if !can {
 		return nil, nil, errors.Join(errors.New("the temporary server does not support cloning"), end())
 	}
-	if err := seed.Ready(up, clones.CheckClonePlugin); err != nil {
+	if err := seed.WaitReady(up, clones.CheckClonePlugin); err != nil {
 		return nil, nil, errors.Join(err, end())
 	}
 	return clones, end, nil
@@ -79,7 +79,7 @@ func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Place, info 
 // canFetch reports whether this host's own server can fetch the copy. It must be running, and the
 // data directory must not be a mount point: the copy would then go inside it, and MySQL refuses to
 // clone into its own data directory.
-func (c *Cloner) canFetch(ctx context.Context, place datadir.Place) bool {
+func (c *Cloner) canFetch(ctx context.Context, place datadir.Dir) bool {
 	if place.IsMountPoint() {
 		return false
 	}

@@ -26,9 +26,9 @@ import (
 // for other nodes.
 type Cloner struct {
 	Self     cluster.NodeName
-	Server   func() config.Server // returns the current server configuration
-	Login    func() datadir.Login // returns the login with the current password
-	StateDir string               // the agent's state directory
+	Server   func() config.Server       // returns the current server configuration
+	Login    func() datadir.BackupLogin // returns the login with the current password
+	StateDir string                     // the agent's state directory
 	Database db.Server
 	Link     func() *peer.Link // nil without certificates
 	Source   func(cluster.NodeName) db.Source
@@ -61,7 +61,7 @@ const (
 
 // dataDir returns the server's data directory, as reported by the running server or else from the
 // configuration.
-func (c *Cloner) dataDir(ctx context.Context) (datadir.Place, error) {
+func (c *Cloner) dataDir(ctx context.Context) (datadir.Dir, error) {
 	configured := strings.TrimRight(c.Server().DataDir, "/")
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -93,11 +93,11 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 		if err := c.Stop(ctx); err != nil {
 			return "", err
 		}
-		if err := at.Dir.FinishMove(at.Displaced()); err != nil {
+		if err := at.Dir.FinishMove(at.DisplacedPath()); err != nil {
 			return "", err
 		}
 	}
-	if !at.Placed() || at.ID != s.RequestID {
+	if !at.IsCopyInstalled() || at.ID != s.RequestID {
 		if at, err = c.fetchCopy(ctx, s, at); err != nil {
 			return "", err
 		}
@@ -114,7 +114,7 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 		}
 		return "", fmt.Errorf("the copy did not start, and the old data was restored: %w", err)
 	}
-	if err := errors.Join(at.Dir.Unmark(), c.journal().Clear()); err != nil {
+	if err := errors.Join(at.Dir.RemoveCopyMarker(), c.journal().Clear()); err != nil {
 		return "", err
 	}
 	c.SetUnfinished("")
@@ -127,7 +127,7 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 func (c *Cloner) Resume() (unfinished string) {
 	at, err := c.journal().Load()
 	if err == nil && at.ID != "" {
-		err = at.Dir.FinishMove(at.Displaced())
+		err = at.Dir.FinishMove(at.DisplacedPath())
 	}
 	switch {
 	case err != nil:
@@ -137,25 +137,25 @@ func (c *Cloner) Resume() (unfinished string) {
 	case at.HasUnfinishedData():
 		return c.unfinishedReason(at)
 	case at.ID != "":
-		if err := errors.Join(at.Dir.Clear(), c.journal().Clear()); err != nil {
+		if err := errors.Join(at.Dir.RemoveStaging(), c.journal().Clear()); err != nil {
 			c.Log.Warn("failed to remove an incomplete copy", "err", err)
 		}
 	}
 	return ""
 }
 
-func unmountedReason(at datadir.State) string {
+func unmountedReason(at datadir.RecloneState) string {
 	return fmt.Sprintf("a reclone was interrupted, and %s is not mounted: mount it and restart the agent", at.Dir)
 }
 
-func (c *Cloner) unfinishedReason(at datadir.State) string {
+func (c *Cloner) unfinishedReason(at datadir.RecloneState) string {
 	return fmt.Sprintf("its data is a copy of %s's that is not finished: `baton rejoin %s --reclone` makes a new one",
 		at.Donor, c.Self)
 }
 
 // fetchCopy fetches a complete copy of the donor's data next to the current data. The journal
 // records the copy before any of it is written.
-func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir.State) (at datadir.State, err error) {
+func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir.RecloneState) (at datadir.RecloneState, err error) {
 	place, err := c.dataDir(ctx)
 	if err != nil {
 		return at, err
@@ -164,9 +164,9 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 	if err != nil {
 		return at, err
 	}
-	at = datadir.State{ID: s.RequestID, Dir: place, Donor: string(s.Node), Old: place.OldName(time.Now())}
+	at = datadir.RecloneState{ID: s.RequestID, Dir: place, Donor: string(s.Node), OldDataPath: place.OldDataPath(time.Now())}
 	if before.HasUnfinishedData() {
-		at.Old, at.Unfinished = before.Old, at.Old // the current data is an unfinished copy
+		at.OldDataPath, at.UnfinishedCopyPath = before.OldDataPath, at.OldDataPath // the current data is an unfinished copy
 	} else if err := c.journal().Save(at); err != nil {
 		return at, err
 	}
@@ -175,7 +175,7 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 		if err == nil {
 			return
 		}
-		if err = errors.Join(err, place.Clear()); !before.HasUnfinishedData() {
+		if err = errors.Join(err, place.RemoveStaging()); !before.HasUnfinishedData() {
 			err = errors.Join(err, c.journal().Clear())
 		}
 	}()
@@ -183,13 +183,13 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 	if c.Server().Flavor == config.MySQL {
 		err = c.cloneFrom(ctx, s, place, info)
 	} else {
-		at.Logged, err = c.copyFrom(ctx, s, place, info)
+		at.BinlogState, err = c.copyFrom(ctx, s, place, info)
 	}
 	if err != nil {
 		return at, err
 	}
 	c.ReportProgress("copied the data of " + string(s.Node) + ", syncing it to disk")
-	if err := place.Seal(info, s.RequestID); err != nil {
+	if err := place.SealCopy(info, s.RequestID); err != nil {
 		return at, err
 	}
 	if err := ctx.Err(); err != nil {
@@ -202,7 +202,7 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 }
 
 // checkRecipient returns an error if this host cannot receive a copy.
-func (c *Cloner) checkRecipient(ctx context.Context, place datadir.Place) (datadir.Info, error) {
+func (c *Cloner) checkRecipient(ctx context.Context, place datadir.Dir) (datadir.Info, error) {
 	switch {
 	case len(c.Server().Start) == 0:
 		return datadir.Info{}, fmt.Errorf("the configuration of %s has no command to start its server: set server.start, such as [systemctl, start, mariadb]", c.Self)
@@ -212,15 +212,15 @@ func (c *Cloner) checkRecipient(ctx context.Context, place datadir.Place) (datad
 	if err := c.checkTools(ctx, place, false); err != nil {
 		return datadir.Info{}, fmt.Errorf("on %s: %w", c.Self, err)
 	}
-	return place.Look()
+	return place.Inspect()
 }
 
 // checkTools returns an error if a tool for copying is missing: MariaDB uses external programs, and
 // MySQL a server plugin. A MySQL donor must be running. A MySQL recipient that cannot fetch the
 // copy itself needs the program for a temporary server.
-func (c *Cloner) checkTools(ctx context.Context, place datadir.Place, isDonor bool) error {
+func (c *Cloner) checkTools(ctx context.Context, place datadir.Dir, isDonor bool) error {
 	if c.Server().Flavor != config.MySQL {
-		_, err := datadir.FindTool(realtime.Start)
+		_, err := datadir.FindBackupTool(realtime.Start)
 		return err
 	}
 	server, can := c.Database.(db.Cloner)

@@ -21,7 +21,7 @@ import (
 // recloneFixture is a host with old data, on which a copy can be installed.
 type recloneFixture struct {
 	*Cloner
-	place   datadir.Place
+	place   datadir.Dir
 	actions []string // the operations performed on the server
 	held    string
 	broken  bool // the server starts only with its old data
@@ -31,7 +31,7 @@ type recloneFixture struct {
 func newRecloneFixture(t *testing.T) *recloneFixture {
 	t.Helper()
 	dir := t.TempDir()
-	r := &recloneFixture{place: datadir.Place(filepath.Join(dir, "data"))}
+	r := &recloneFixture{place: datadir.Dir(filepath.Join(dir, "data"))}
 	writeFile(t, filepath.Join(string(r.place), "ibdata1"), "old")
 	r.Cloner = &Cloner{Self: "db3", StateDir: dir, Database: recloneServer{r: r}, Log: slog.New(slog.DiscardHandler),
 		Server:         func() config.Server { return config.Server{Flavor: config.MariaDB} },
@@ -76,20 +76,20 @@ func (r *recloneFixture) data(t *testing.T) string {
 }
 
 // makeCopy creates a complete copy next to the data, as fetchCopy would.
-func (r *recloneFixture) makeCopy(t *testing.T) datadir.State {
+func (r *recloneFixture) makeCopy(t *testing.T) datadir.RecloneState {
 	t.Helper()
-	look, err := r.place.Look()
+	look, err := r.place.Inspect()
 	if err == nil {
-		err = r.place.Begin(look, true)
+		err = r.place.BeginCopy(look, true)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, filepath.Join(r.place.Copy(), "ibdata1"), "new")
-	if err := r.place.Seal(look, "r1"); err != nil {
+	writeFile(t, filepath.Join(r.place.CopyPath(), "ibdata1"), "new")
+	if err := r.place.SealCopy(look, "r1"); err != nil {
 		t.Fatal(err)
 	}
-	return datadir.State{ID: "r1", Dir: r.place, Donor: "db2", Old: r.place.OldName(time.Unix(0, 0)), Logged: "0-1-5"}
+	return datadir.RecloneState{ID: "r1", Dir: r.place, Donor: "db2", OldDataPath: r.place.OldDataPath(time.Unix(0, 0)), BinlogState: "0-1-5"}
 }
 
 // recloneServer is a fake server that accepts connections and records the GTID state that is set.
@@ -122,20 +122,20 @@ var recloneStep = reconcile.Step{StepKind: reconcile.StepReclone, Node: "db2", R
 func TestReclone_ResumesInterruptedExchange(t *testing.T) {
 	r := newRecloneFixture(t)
 	at := r.makeCopy(t)
-	if err := errors.Join(r.journal().Save(at), r.place.Put("r1", at.Old)); err != nil {
+	if err := errors.Join(r.journal().Save(at), r.place.InstallCopy("r1", at.OldDataPath)); err != nil {
 		t.Fatal(err)
 	}
 	if why := r.Resume(); !strings.Contains(why, "not finished") {
 		t.Errorf("a new agent does not hold the node: %q", why)
 	}
 	detail, err := r.Run(t.Context(), recloneStep)
-	if err != nil || !strings.Contains(detail, at.Old) || r.data(t) != "new" {
+	if err != nil || !strings.Contains(detail, at.OldDataPath) || r.data(t) != "new" {
 		t.Fatalf("%q, %v, the data is %s", detail, err, r.data(t))
 	}
 	if got := strings.Join(r.actions, ", "); got != "stop new, start new, holds 0-1-5" || r.held != "" {
 		t.Errorf("actions: %s; held: %q", got, r.held)
 	}
-	if why := r.Resume(); why != "" || at.Placed() {
+	if why := r.Resume(); why != "" || at.IsCopyInstalled() {
 		t.Errorf("it is still unfinished: %q", why)
 	}
 }
@@ -167,7 +167,7 @@ func TestReclone_KeepsDataIfStopFails(t *testing.T) {
 	if err := r.installCopy(t.Context(), r.makeCopy(t)); err == nil || r.data(t) != "old" || len(r.actions) != 0 || r.held != "" {
 		t.Errorf("%v, the data is %s, actions %v, held %q", err, r.data(t), r.actions, r.held)
 	}
-	if _, err := os.Stat(r.place.Copy()); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(r.place.CopyPath()); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the copy was left behind: %v", err)
 	}
 }
@@ -183,7 +183,7 @@ func TestResume_RemovesPartialCopy(t *testing.T) {
 	if why := r.Resume(); why != "" || r.data(t) != "old" {
 		t.Errorf("held %q, the data is %s", why, r.data(t))
 	}
-	if _, err := os.Stat(r.place.Copy()); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(r.place.CopyPath()); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the copy was left behind: %v", err)
 	}
 	if s, err := r.journal().Load(); err != nil || s.ID != "" {

@@ -14,13 +14,13 @@ func TestResume_OpensJournalOfEarlierVersions(t *testing.T) {
 	at := r.makeCopy(t)
 	writeFile(t, string(r.journal()), fmt.Sprintf(`{"id":"r1","dir":%q,"donor":"db2","old":"%s.before-reclone-19700101-000000.000","logged":"0-1-5"}`,
 		r.place, r.place))
-	if err := r.place.Put("r1", at.Old); err != nil {
+	if err := r.place.InstallCopy("r1", at.OldDataPath); err != nil {
 		t.Fatal(err)
 	}
 	if why := r.Resume(); !strings.Contains(why, "not finished") {
 		t.Errorf("the node is not held: %q", why)
 	}
-	if detail, err := r.Run(t.Context(), recloneStep); err != nil || !strings.Contains(detail, at.Old) {
+	if detail, err := r.Run(t.Context(), recloneStep); err != nil || !strings.Contains(detail, at.OldDataPath) {
 		t.Errorf("Run: %q, %v", detail, err)
 	}
 }
@@ -48,13 +48,13 @@ func TestResume_CompletesMoveInsideMountPoint(t *testing.T) {
 
 	mount()
 	// The state after a crash that follows the first rename of Put.
-	if err := unix.Rename(r.place.Copy(), filepath.Join(dir, "baton_reclone", ".incoming")); err != nil {
+	if err := unix.Rename(r.place.CopyPath(), filepath.Join(dir, "baton_reclone", ".incoming")); err != nil {
 		t.Fatal(err)
 	}
 	if why := r.Resume(); !strings.Contains(why, "not finished") || r.data(t) != "new" {
 		t.Fatalf("held: %q; the data is %s", why, r.data(t))
 	}
-	if detail, err := r.Run(t.Context(), recloneStep); err != nil || !strings.Contains(detail, at.Old) {
+	if detail, err := r.Run(t.Context(), recloneStep); err != nil || !strings.Contains(detail, at.OldDataPath) {
 		t.Errorf("Run: %q, %v", detail, err)
 	}
 }
@@ -66,7 +66,7 @@ func TestResume_HoldsNodeUntilSecondCopyIsPlaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := first
-	second.ID, second.Unfinished = "r2", first.Old+".2"
+	second.ID, second.UnfinishedCopyPath = "r2", first.OldDataPath+".2"
 	if err := r.journal().Save(second); err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func TestRestoreOldData_KeepsJournalOnFailure(t *testing.T) {
 	if err := r.installCopy(t.Context(), at); err != nil {
 		t.Fatal(err)
 	}
-	at.Old = filepath.Dir(string(at.Dir)) // a directory cannot be exchanged with its parent
+	at.OldDataPath = filepath.Dir(string(at.Dir)) // a directory cannot be exchanged with its parent
 	if err := r.restoreOldData(t.Context(), at); err == nil {
 		t.Fatal("restoreOldData succeeded, want an error")
 	}

@@ -24,7 +24,7 @@ type donorData struct {
 }
 
 // measureData returns the sizes of a donor's data.
-func measureData(place datadir.Place) (d donorData, err error) {
+func measureData(place datadir.Dir) (d donorData, err error) {
 	if d.Bytes, err = datadir.CopyBytes(string(place)); err == nil {
 		d.Redo, err = datadir.RedoBytes(string(place))
 	}
@@ -52,7 +52,7 @@ const donorReadyTimeout = time.Minute
 
 // queryDonor requests the size of the donor's data, waiting for its server if necessary, and checks
 // that there is enough disk space.
-func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir.Place,
+func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir.Dir,
 	info datadir.Info) (d donorData, err error) {
 	link := c.Link()
 	if link == nil {
@@ -74,9 +74,9 @@ func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir
 
 // copyFrom streams a copy of a MariaDB server and prepares it. It returns the GTID state that must
 // be set on the copy.
-func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.Place,
+func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.Dir,
 	info datadir.Info) (logged string, err error) {
-	tool, err := datadir.FindTool(realtime.Start)
+	tool, err := datadir.FindBackupTool(realtime.Start)
 	if err != nil {
 		return "", err
 	}
@@ -84,7 +84,7 @@ func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.P
 	if err != nil {
 		return "", err
 	}
-	if err := place.Begin(info, true); err != nil {
+	if err := place.BeginCopy(info, true); err != nil {
 		return "", err
 	}
 	stream, err := c.Link().Stream(ctx, s.Node, copyPath, rejoinRef{s.RequestID})
@@ -95,15 +95,15 @@ func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.P
 	stop := clock.Repeat(ctx, progressInterval, func() {
 		c.ReportProgress(cluster.CopyProgress{Copied: counted.n.Load(), Total: before.Bytes, Donor: s.Node}.String())
 	})
-	err = errors.Join(tool.Receive(ctx, counted, place.Copy()), stream.Close())
+	err = errors.Join(tool.Receive(ctx, counted, place.CopyPath()), stream.Close())
 	stop()
 	if err != nil {
 		return "", fmt.Errorf("copy the data of %s: %w", s.Node, err)
 	}
 	c.ReportProgress("preparing the copy of " + string(s.Node))
 	var position string
-	err = runWithStallTimeout(ctx, place.Activity, func(ctx context.Context) (err error) {
-		position, err = tool.Prepare(ctx, place.Copy())
+	err = runWithStallTimeout(ctx, place.ProgressBytes, func(ctx context.Context) (err error) {
+		position, err = tool.Prepare(ctx, place.CopyPath())
 		return err
 	})
 	if err != nil {

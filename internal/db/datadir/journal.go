@@ -11,65 +11,67 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// State is a replacement that is under way, as it must be known after any crash.
-// Whether the copy is in place already is seen by its mark (Place.Holds).
-type State struct {
-	ID    string `json:"id"` // of the request; empty: nothing is under way
-	Dir   Place  `json:"dir"`
+// RecloneState is the persistent state of a data replacement in progress, which must survive any
+// crash. The copy's marker file shows whether the copy is already installed (see Dir.HoldsCopy).
+type RecloneState struct {
+	ID    string `json:"id"` // the request ID; empty if no replacement is in progress
+	Dir   Dir    `json:"dir"`
 	Donor string `json:"donor"`
-	// Old is where the data is that this server had. Unfinished is where a copy
-	// went that was put in place before and was never of use.
-	Old        string `json:"old,omitempty"`
-	Unfinished string `json:"unfinished,omitempty"`
-	// Logged is what a server of MariaDB has to be told of its past: the state of
-	// the binary log that its copy came without.
-	Logged string `json:"logged,omitempty"`
+	// OldDataPath is the location of the server's original data. UnfinishedCopyPath is the location
+	// of an earlier copy that was installed but never became usable.
+	OldDataPath        string `json:"old,omitempty"`
+	UnfinishedCopyPath string `json:"unfinished,omitempty"`
+	// BinlogState is the gtid_binlog_state to set on a MariaDB server, because the copy does not
+	// include the donor's binary log.
+	BinlogState string `json:"logged,omitempty"`
 }
 
-// Placed reports whether the copy is in place, and its server may not know yet
-// what it holds.
-func (s State) Placed() bool { return s.ID != "" && s.Dir.Holds(s.ID) }
+// IsCopyInstalled reports whether the copy is in the data directory. The server's GTID state may
+// not be initialized yet.
+func (s RecloneState) IsCopyInstalled() bool { return s.ID != "" && s.Dir.HoldsCopy(s.ID) }
 
-// HasUnfinishedData reports whether the data directory holds a copy that must not be used yet:
-// this one, or the earlier one that it replaces.
-func (s State) HasUnfinishedData() bool { return s.Placed() || s.Unfinished != "" }
+// HasUnfinishedData reports whether the data directory contains a copy that must not be used yet:
+// either this copy, or the earlier one that it replaces.
+func (s RecloneState) HasUnfinishedData() bool {
+	return s.IsCopyInstalled() || s.UnfinishedCopyPath != ""
+}
 
-// Displaced is where the data goes that the copy replaces.
-func (s State) Displaced() string { return cmp.Or(s.Unfinished, s.Old) }
+// DisplacedPath returns the path to which the data that the copy replaces is moved.
+func (s RecloneState) DisplacedPath() string { return cmp.Or(s.UnfinishedCopyPath, s.OldDataPath) }
 
 // IsUnmounted reports whether the replacement began in a mount point that is not mounted now.
-func (s State) IsUnmounted() bool {
-	return filepath.Dir(s.Old) == s.Dir.work() && !s.Dir.IsMountPoint()
+func (s RecloneState) IsUnmounted() bool {
+	return filepath.Dir(s.OldDataPath) == s.Dir.workPath() && !s.Dir.IsMountPoint()
 }
 
-// Journal keeps the State in a file.
+// Journal is the path of the file that stores a RecloneState.
 type Journal string
 
-// Load returns what is under way; the zero State if nothing is.
-func (j Journal) Load() (State, error) {
-	var s State
+// Load returns the saved state, or the zero RecloneState if no replacement is in progress.
+func (j Journal) Load() (RecloneState, error) {
+	var s RecloneState
 	err := atomicfile.Load(string(j), &s)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
 	}
 	if err != nil {
-		return State{}, fmt.Errorf("read how far the replacement of the data had come: %w", err)
+		return RecloneState{}, fmt.Errorf("read the reclone journal: %w", err)
 	}
 	return s, nil
 }
 
-// Save writes s so that it is whole after a crash at any moment.
-func (j Journal) Save(s State) error {
+// Save writes s atomically, so that a crash cannot leave a partial file.
+func (j Journal) Save(s RecloneState) error {
 	if err := atomicfile.Save(string(j), s); err != nil {
-		return fmt.Errorf("note how far the replacement of the data has come: %w", err)
+		return fmt.Errorf("write the reclone journal: %w", err)
 	}
 	return nil
 }
 
-// Clear forgets it: the data is whole.
+// Clear removes the journal. Call it when the data is complete.
 func (j Journal) Clear() error {
 	if err := os.Remove(string(j)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("forget the replacement of the data: %w", err)
+		return fmt.Errorf("remove the reclone journal: %w", err)
 	}
 	return nil
 }

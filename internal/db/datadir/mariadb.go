@@ -13,18 +13,18 @@ import (
 	"strings"
 )
 
-// Tool are MariaDB's own programs for copies of a running server.
-type Tool struct {
+// BackupTool contains the paths of the MariaDB programs that copy the data of a running server.
+type BackupTool struct {
 	Backup string // mariadb-backup
 	Unpack string // mbstream
-	Server string // mariadbd of the same version; empty: it is not beside them
-	// Start starts a program; nil: as any other.
-	Start func(*exec.Cmd) error
+	Server string // mariadbd of the same version; empty if it is not installed with them
+	// StartCommand starts a program. If nil, exec.Cmd.Start is used.
+	StartCommand func(*exec.Cmd) error
 }
 
-// FindTool finds the programs on the PATH.
-func FindTool(start func(*exec.Cmd) error) (Tool, error) {
-	t := Tool{Start: start}
+// FindBackupTool locates the programs in PATH.
+func FindBackupTool(start func(*exec.Cmd) error) (BackupTool, error) {
+	t := BackupTool{StartCommand: start}
 	var err error
 	for _, name := range []string{"mariadb-backup", "mariabackup"} {
 		if t.Backup, err = exec.LookPath(name); err == nil {
@@ -32,41 +32,42 @@ func FindTool(start func(*exec.Cmd) error) (Tool, error) {
 		}
 	}
 	if err != nil {
-		return t, errors.New("there is no mariadb-backup on the PATH: install the package mariadb-backup, of the server's version")
+		return t, errors.New("mariadb-backup was not found in PATH: install the package mariadb-backup in the same version as the server")
 	}
 	if t.Unpack, err = exec.LookPath("mbstream"); err != nil {
-		return t, errors.New("there is no mbstream on the PATH: it comes with the package mariadb-backup")
+		return t, errors.New("mbstream was not found in PATH: install the package mariadb-backup")
 	}
 	for _, name := range []string{"mariadbd", "../sbin/mariadbd", "../libexec/mariadbd"} {
-		if server := filepath.Join(filepath.Dir(t.Backup), name); t.Server == "" && isProgram(server) {
+		if server := filepath.Join(filepath.Dir(t.Backup), name); t.Server == "" && isExecutable(server) {
 			t.Server = server
 		}
 	}
 	return t, nil
 }
 
-func isProgram(path string) bool {
+func isExecutable(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o111 != 0
 }
 
-// Login is how the backup reaches the server on this host.
-type Login struct{ Socket, User, Password string }
+// BackupLogin contains the socket and credentials with which mariadb-backup connects to the local
+// server.
+type BackupLogin struct{ Socket, User, Password string }
 
-// Send writes a copy of the running server's data to w, in the format of
-// mbstream. scratch is a directory for its own use.
-func (t Tool) Send(ctx context.Context, l Login, scratch string, w io.Writer) error {
+// Send writes a copy of the running server's data to w, in mbstream format. scratch is a temporary
+// directory, which Send creates and removes.
+func (t BackupTool) Send(ctx context.Context, l BackupLogin, scratch string, w io.Writer) error {
 	if err := os.RemoveAll(scratch); err != nil {
-		return fmt.Errorf("make room for the backup's own files: %w", err)
+		return fmt.Errorf("clear the temporary backup directory: %w", err)
 	}
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
-		return fmt.Errorf("make room for the backup's own files: %w", err)
+		return fmt.Errorf("create the temporary backup directory: %w", err)
 	}
 	defer os.RemoveAll(scratch)
-	options := filepath.Join(scratch, "login.cnf") // a password has no place on a command line
+	options := filepath.Join(scratch, "login.cnf") // keeps the password off the command line
 	text := fmt.Sprintf("[mariadb-backup]\nsocket=%q\nuser=%q\npassword=%q\n", l.Socket, l.User, l.Password)
 	if err := os.WriteFile(options, []byte(text), 0o600); err != nil {
-		return fmt.Errorf("write the backup's login: %w", err)
+		return fmt.Errorf("write the credentials file for mariadb-backup: %w", err)
 	}
 	target := filepath.Join(scratch, "target")
 	cmd := exec.CommandContext(ctx, t.Backup, "--defaults-file="+options, "--backup", "--stream=xbstream",
@@ -75,85 +76,86 @@ func (t Tool) Send(ctx context.Context, l Login, scratch string, w io.Writer) er
 	return t.run(cmd, "copy the data with mariadb-backup")
 }
 
-// Receive unpacks what Send wrote into dir.
-func (t Tool) Receive(ctx context.Context, r io.Reader, dir string) error {
+// Receive unpacks the stream from Send into dir.
+func (t BackupTool) Receive(ctx context.Context, r io.Reader, dir string) error {
 	cmd := exec.CommandContext(ctx, t.Unpack, "-x", "-C", dir)
-	// The program's own end of input would hide how the stream ended.
-	in := &watched{from: r}
+	// mbstream sees only the end of its input, so record whether the stream ended with an error.
+	in := &streamWatcher{from: r}
 	cmd.Stdin = in
-	var said tail
-	err := t.runInto(&said, cmd, "unpack the copy with mbstream")
-	if in.failed != nil {
-		return in.failed
+	var output outputTail
+	err := t.runWithOutput(&output, cmd, "unpack the copy with mbstream")
+	if in.err != nil {
+		return in.err
 	}
-	if bytes.Contains(said.b, []byte("invalid filename")) { // it stops there, and exits with 0
-		return fmt.Errorf("unpack the copy: %s: move that hidden directory out of the donor's data directory", said.words())
+	if bytes.Contains(output.b, []byte("invalid filename")) { // mbstream stops at such a file but exits with status 0
+		return fmt.Errorf("unpack the copy: %s: move that hidden directory out of the donor's data directory", output.errorLines())
 	}
-	if err == nil && !in.ended {
-		_, err = io.Copy(io.Discard, in) // it has all; the sender's word on it is still to come
-		err = errors.Join(in.failed, err)
+	if err == nil && !in.sawEOF {
+		_, err = io.Copy(io.Discard, in) // mbstream has finished, but the sender can still report an error
+		err = errors.Join(in.err, err)
 	}
 	return err
 }
 
-// watched keeps how a stream ended.
-type watched struct {
+// streamWatcher is a reader that records how its stream ended.
+type streamWatcher struct {
 	from   io.Reader
-	failed error
-	ended  bool
+	err    error
+	sawEOF bool
 }
 
-func (w *watched) Read(b []byte) (int, error) {
+func (w *streamWatcher) Read(b []byte) (int, error) {
 	n, err := w.from.Read(b)
 	switch {
 	case errors.Is(err, io.EOF):
-		w.ended = true
+		w.sawEOF = true
 	case err != nil:
-		w.failed = err
+		w.err = err
 	}
 	return n, err
 }
 
-// Prepare makes the unpacked copy one that a server can start from, and returns
-// the GTID that it stands at.
-func (t Tool) Prepare(ctx context.Context, dir string) (gtid string, err error) {
-	// The copy says itself how its tables are encrypted.
+// Prepare makes the unpacked copy consistent, so that a server can start from it, and returns the
+// copy's GTID position.
+func (t BackupTool) Prepare(ctx context.Context, dir string) (gtid string, err error) {
+	// The copy's own option file contains its table encryption settings.
 	cmd := exec.CommandContext(ctx, t.Backup, "--defaults-file="+filepath.Join(dir, "backup-my.cnf"),
 		"--prepare", "--target-dir="+dir)
-	cmd.Dir = dir // Activity finds it there
+	cmd.Dir = dir // ProgressBytes finds the process by its working directory
 	if err := t.run(cmd, "prepare the copy with mariadb-backup"); err != nil {
 		return "", err
 	}
-	if err := t.settle(ctx, dir); err != nil {
+	if err := t.rollBackPrepared(ctx, dir); err != nil {
 		return "", err
 	}
-	return standsAt(dir)
+	return readBackupGTID(dir)
 }
 
-// settle rolls back what the copy has prepared and not committed. A replica that applies in
-// parallel has such transactions at any moment. They are not in the position that the backup
-// noted, and come again by replication. A server that found them without the binary log that
-// decides about them would not start (MDEV-36025).
-func (t Tool) settle(ctx context.Context, dir string) error {
+// rollBackPrepared rolls back the transactions in the copy that are prepared but not committed. A
+// replica that applies in parallel always has some. They are not part of the backup's GTID
+// position, so replication delivers them again. A server does not start if it finds them without
+// the binary log that decides their outcome (MDEV-36025).
+func (t BackupTool) rollBackPrepared(ctx context.Context, dir string) error {
 	if t.Server == "" {
-		return nil // most copies have none
+		return nil // most copies have no prepared transactions
 	}
 	cmd := exec.CommandContext(ctx, t.Server, "--defaults-file="+filepath.Join(dir, "backup-my.cnf"), "--bootstrap",
 		"--datadir="+dir, "--tc-heuristic-recover=ROLLBACK", "--skip-log-bin", "--user=root")
-	err := t.run(cmd, "roll back what the copy has not committed, with mariadbd")
-	if err != nil && strings.Contains(err.Error(), rolledBack) {
+	err := t.run(cmd, "roll back the copy's prepared transactions with mariadbd")
+	if err != nil && strings.Contains(err.Error(), heuristicRecoveryExitMessage) {
 		return nil
 	}
 	return err
 }
 
-// rolledBack is how MariaDB from 11 on ends once it has done so: it is not to go on with that
-// option. One that could not roll back would not start from the copy, and say why.
-const rolledBack = "Can't init tc log"
+// heuristicRecoveryExitMessage is the message with which MariaDB 11 and newer exit after the
+// rollback, because they refuse to keep running with that option. If the rollback failed, the
+// server later fails to start from the copy and reports the reason.
+const heuristicRecoveryExitMessage = "Can't init tc log"
 
-// standsAt reads the position that the backup noted: file, offset and GTID,
-// separated by tabs. The file was renamed in MariaDB 11.1.
-func standsAt(dir string) (string, error) {
+// readBackupGTID returns the GTID position that mariadb-backup recorded. The file contains the log
+// name, offset and GTID, separated by tabs. MariaDB 11.1 renamed the file.
+func readBackupGTID(dir string) (string, error) {
 	var b []byte
 	err := fs.ErrNotExist
 	for _, name := range []string{"mariadb_backup_binlog_info", "xtrabackup_binlog_info"} {
@@ -162,25 +164,27 @@ func standsAt(dir string) (string, error) {
 		}
 	}
 	if err != nil {
-		return "", fmt.Errorf("read which position the copy stands at: %w", err)
+		return "", fmt.Errorf("read the GTID position of the copy: %w", err)
 	}
 	fields := strings.Split(strings.TrimSpace(string(b)), "\t")
 	if len(fields) < 3 || fields[2] == "" {
-		return "", fmt.Errorf("read which position the copy stands at: there is no GTID in %q", b)
+		return "", fmt.Errorf("read the GTID position of the copy: no GTID found in %q", b)
 	}
 	return strings.Join(strings.Fields(fields[2]), ""), nil
 }
 
-// run runs a program. What it said last tells why it failed.
-func (t Tool) run(cmd *exec.Cmd, what string) error { return t.runInto(&tail{}, cmd, what) }
+// run runs a program. If it fails, the error includes the end of the program's output.
+func (t BackupTool) run(cmd *exec.Cmd, what string) error {
+	return t.runWithOutput(&outputTail{}, cmd, what)
+}
 
-// runInto is run, and keeps the end of the program's messages in said.
-func (t Tool) runInto(said *tail, cmd *exec.Cmd, what string) error {
-	cmd.Stderr = said
+// runWithOutput is like run, but also stores the end of the program's output in output.
+func (t BackupTool) runWithOutput(output *outputTail, cmd *exec.Cmd, what string) error {
+	cmd.Stderr = output
 	if cmd.Stdout == nil {
-		cmd.Stdout = said
+		cmd.Stdout = output
 	}
-	start := t.Start
+	start := t.StartCommand
 	if start == nil {
 		start = (*exec.Cmd).Start
 	}
@@ -189,35 +193,36 @@ func (t Tool) runInto(said *tail, cmd *exec.Cmd, what string) error {
 		err = cmd.Wait()
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w: %s", what, err, said.words())
+		return fmt.Errorf("%s: %w: %s", what, err, output.errorLines())
 	}
 	return nil
 }
 
-// tail keeps the last bytes that are written to it.
-type tail struct{ b []byte }
+// outputTail keeps the last bytes that are written to it.
+type outputTail struct{ b []byte }
 
-const tailKept = 2000
+const outputTailBytes = 2000
 
-func (t *tail) Write(b []byte) (int, error) {
+func (t *outputTail) Write(b []byte) (int, error) {
 	t.b = append(t.b, b...)
-	if len(t.b) > 2*tailKept {
-		t.b = append(t.b[:0], t.b[len(t.b)-tailKept:]...)
+	if len(t.b) > 2*outputTailBytes {
+		t.b = append(t.b[:0], t.b[len(t.b)-outputTailBytes:]...)
 	}
 	return len(b), nil
 }
 
-// words are the last lines that speak of an error, or else the last one.
-func (t *tail) words() string {
+// errorLines returns the last three lines that mention an error, or the last line if there are
+// none.
+func (t *outputTail) errorLines() string {
 	lines := bytes.Split(bytes.TrimSpace(t.b), []byte("\n"))
-	var told []string
+	var errorLines []string
 	for _, l := range lines {
 		if bytes.Contains(bytes.ToLower(l), []byte("error")) {
-			told = append(told, string(bytes.TrimSpace(l)))
+			errorLines = append(errorLines, string(bytes.TrimSpace(l)))
 		}
 	}
-	if len(told) == 0 {
-		told = []string{string(lines[len(lines)-1])}
+	if len(errorLines) == 0 {
+		errorLines = []string{string(lines[len(lines)-1])}
 	}
-	return strings.Join(told[max(0, len(told)-3):], "; ")
+	return strings.Join(errorLines[max(0, len(errorLines)-3):], "; ")
 }

@@ -10,16 +10,17 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
-// TestACopyWithPreparedTransactionsStarts: a replica that applies in parallel has some
-// whenever it is copied, and the binary log that decides about them is not in the copy.
-func TestACopyWithPreparedTransactionsStarts(t *testing.T) {
+// TestRollBackPrepared_LetsServerStart checks that a server starts from a copy with prepared
+// transactions. Every copy of a parallel replica has some, and does not include the binary log that
+// decides their outcome.
+func TestRollBackPrepared_LetsServerStart(t *testing.T) {
 	s := dbtest.Start(t, dbtest.Options{})
 	s.Exec(t, "SET GLOBAL read_only = OFF", "GRANT ALL ON *.* TO writer@'%' IDENTIFIED BY 'of-the-writer'", "CREATE DATABASE shop",
 		"CREATE TABLE shop.t (id INT PRIMARY KEY) ENGINE=InnoDB", "INSERT INTO shop.t VALUES (1)",
 		"SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC", "SET GLOBAL rpl_semi_sync_master_timeout = 3600000",
 		"SET GLOBAL rpl_semi_sync_master_wait_no_slave = ON", "SET GLOBAL rpl_semi_sync_master_enabled = ON")
 	writer, ended := s.Client(t, "writer", "of-the-writer"), make(chan struct{})
-	go func() { // it waits for ever, prepared
+	go func() { // this transaction stays prepared and waits forever
 		defer close(ended)
 		_, _ = writer.ExecContext(t.Context(), "INSERT INTO shop.t VALUES (2)")
 	}()
@@ -38,16 +39,16 @@ func TestACopyWithPreparedTransactionsStarts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	innodb := regexp.MustCompile(`(?m)^innodb.*$`).FindAllString(string(options), -1) // as mariadb-backup notes them
+	innodb := regexp.MustCompile(`(?m)^innodb.*$`).FindAllString(string(options), -1) // the options that mariadb-backup would record
 	if err := os.WriteFile(filepath.Join(dir, "backup-my.cnf"), []byte("[mysqld]\n"+strings.Join(innodb, "\n")+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	tool := Tool{Server: s.Program("mariadbd")}
-	if err := tool.settle(t.Context(), dir); err != nil {
+	tool := BackupTool{Server: s.Program("mariadbd")}
+	if err := tool.rollBackPrepared(t.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
 	s.Up(t)
 	if got := s.Value(t, "SELECT GROUP_CONCAT(id) FROM shop.t"); got != "1" {
-		t.Errorf("it has the rows %s", strings.ReplaceAll(got, ",", " and "))
+		t.Errorf("the table has rows %s, want only row 1", strings.ReplaceAll(got, ",", " and "))
 	}
 }

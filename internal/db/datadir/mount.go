@@ -19,39 +19,41 @@ import (
 )
 
 const (
-	// workDir is an empty schema to MariaDB; a hidden name would break mariadb-dump and mbstream.
-	// The directories in it are hidden, because MySQL searches all others for tablespaces.
-	workDir = "baton_reclone"
-	// workNote explains workDir to the operator, and keeps it out of mariadb-backup's copies.
-	workNote  = "README"
-	lostFound = "lost+found"
-	// systemTablespace is the file without which no server starts.
+	// workDirName is the name of the work directory. MariaDB treats it as an empty schema; a hidden
+	// name would break mariadb-dump and mbstream. Its subdirectories are hidden, because MySQL
+	// searches all other directories for tablespaces.
+	workDirName = "baton_reclone"
+	// workReadmeName is a file that explains the work directory to the operator. It also keeps the
+	// directory out of mariadb-backup's copies.
+	workReadmeName = "README"
+	lostFoundName  = "lost+found"
+	// systemTablespace is a file that the server needs in order to start.
 	systemTablespace = "ibdata1"
 )
 
 // isReserved reports whether an entry of a data directory is not part of the server's data.
-func isReserved(name string) bool { return name == workDir || name == lostFound }
+func isReserved(name string) bool { return name == workDirName || name == lostFoundName }
 
-func (p Place) work() string { return filepath.Join(string(p), workDir) }
+func (p Dir) workPath() string { return filepath.Join(string(p), workDirName) }
 
-// incoming holds the rest of a copy that is being moved in.
-func (p Place) incoming() string { return filepath.Join(p.work(), ".incoming") }
+// incomingPath returns the directory with the entries of a copy that have not been moved in yet.
+func (p Dir) incomingPath() string { return filepath.Join(p.workPath(), ".incoming") }
 
-// restoring holds the rest of the old data that is being moved back, and rejected the copy
-// that it replaces.
-func (p Place) restoring() string { return filepath.Join(p.work(), ".restoring") }
-func (p Place) rejected() string  { return filepath.Join(p.work(), ".rejected") }
+// restoringPath returns the directory with the old entries that have not been moved back yet.
+// rejectedPath receives the copy that they replace.
+func (p Dir) restoringPath() string { return filepath.Join(p.workPath(), ".restoring") }
+func (p Dir) rejectedPath() string  { return filepath.Join(p.workPath(), ".rejected") }
 
 // IsMountPoint reports whether the data directory is a mount point, or a Btrfs subvolume.
-func (p Place) IsMountPoint() bool {
+func (p Dir) IsMountPoint() bool {
 	var own, above unix.Stat_t
 	if unix.Stat(string(p), &own) == nil && unix.Stat(filepath.Dir(string(p)), &above) == nil && own.Dev != above.Dev {
 		return true
 	}
-	return slices.Contains(mountPoints(), string(p)) // a bind mount has its parent's device
+	return slices.Contains(mountPoints(), string(p)) // a bind mount has the same device as its parent
 }
 
-// mountPoints lists the mount points of this process; none if /proc is unavailable.
+// mountPoints lists the mount points of this process. It returns nil if /proc is unavailable.
 func mountPoints() (all []string) {
 	b, _ := os.ReadFile("/proc/self/mountinfo")
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
@@ -63,8 +65,9 @@ func mountPoints() (all []string) {
 	return all
 }
 
-// checkMovable refuses a mount point that has an entry which cannot be moved.
-func (p Place) checkMovable() error {
+// checkMovable returns an error if the data directory contains a mount point, which cannot be
+// moved.
+func (p Dir) checkMovable() error {
 	for _, mount := range mountPoints() {
 		if filepath.Dir(mount) == string(p) && mount != string(p) {
 			return fmt.Errorf("%s is a mount point inside the data directory and cannot be moved with the old data: mount it outside %s", mount, p)
@@ -78,21 +81,21 @@ func exists(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// IsHalfMoved reports whether an exchange inside a mount point has begun and is not complete.
-func (p Place) IsHalfMoved() bool { return exists(p.incoming()) || exists(p.restoring()) }
+// IsHalfMoved reports whether a data exchange inside a mount point has started but is not complete.
+func (p Dir) IsHalfMoved() bool { return exists(p.incomingPath()) || exists(p.restoringPath()) }
 
-// FinishMove completes an exchange inside a mount point, if one has begun. Data that a copy
-// replaces goes to old.
-func (p Place) FinishMove(old string) error {
+// FinishMove completes an interrupted data exchange inside a mount point, if there is one. The data
+// that a copy replaces is moved to old.
+func (p Dir) FinishMove(old string) error {
 	if !p.IsHalfMoved() {
 		return nil
 	}
-	if err := p.unused(); err != nil {
+	if err := p.checkNotInUse(); err != nil {
 		return err
 	}
-	from, to := p.incoming(), old
-	if exists(p.restoring()) {
-		from, to = p.restoring(), p.rejected()
+	from, to := p.incomingPath(), old
+	if exists(p.restoringPath()) {
+		from, to = p.restoringPath(), p.rejectedPath()
 	}
 	for _, step := range p.moveSteps(from, to) {
 		if err := step(); err != nil {
@@ -103,11 +106,11 @@ func (p Place) FinishMove(old string) error {
 }
 
 // beginMove commits to replacing the data with that in dir, by renaming dir to pending.
-func (p Place) beginMove(dir, pending string) error {
+func (p Dir) beginMove(dir, pending string) error {
 	if p.IsHalfMoved() {
-		return fmt.Errorf("begin to move %s into %s: an earlier move in %s is not complete", dir, p, p.work())
+		return fmt.Errorf("begin to move %s into %s: an earlier move in %s is not complete", dir, p, p.workPath())
 	}
-	err := os.RemoveAll(p.rejected())
+	err := os.RemoveAll(p.rejectedPath())
 	if err == nil {
 		err = os.Rename(dir, pending)
 	}
@@ -117,10 +120,10 @@ func (p Place) beginMove(dir, pending string) error {
 	return nil
 }
 
-// moveSteps returns the remaining steps that move the data to the directory to, and the entries
-// of from into its place. Each step can be repeated. The directory to appears only when it has
-// all the old data, and from disappears last.
-func (p Place) moveSteps(from, to string) (steps []func() error) {
+// moveSteps returns the remaining steps that move the current data into the directory named by to,
+// and the entries of from into the data directory. Each step is idempotent. The target directory
+// appears only when it contains all the old data, and from is removed last.
+func (p Dir) moveSteps(from, to string) (steps []func() error) {
 	dir, partial := string(p), to+".partial"
 	sync := func(dirs ...string) func() error {
 		return func() (err error) {
@@ -133,7 +136,7 @@ func (p Place) moveSteps(from, to string) (steps []func() error) {
 	if !exists(to) {
 		steps = append(steps,
 			func() error { return os.MkdirAll(partial, 0o700) },
-			sync(p.work()),
+			sync(p.workPath()),
 			func() error { return p.blockStart(partial) },
 			sync(partial, dir),
 			func() error { return moveEntries(dir, partial, false) },
@@ -141,40 +144,42 @@ func (p Place) moveSteps(from, to string) (steps []func() error) {
 			func() error { return os.Rename(partial, to) })
 	}
 	return append(steps,
-		sync(p.work()),
+		sync(p.workPath()),
 		func() error { return moveEntries(from, dir, true) },
 		sync(dir, from),
 		func() error { return p.unblockStart(from) },
 		sync(dir),
 		func() error { return os.RemoveAll(from) },
-		sync(p.work()))
+		sync(p.workPath()))
 }
 
-// isStartBlocked reports whether the system tablespace is the link that blockStart creates.
-func (p Place) isStartBlocked() bool {
+// isStartBlocked reports whether the system tablespace has been replaced by the symbolic link that
+// blockStart creates.
+func (p Dir) isStartBlocked() bool {
 	target, _ := os.Readlink(filepath.Join(string(p), systemTablespace))
-	return target == workDir
+	return target == workDirName
 }
 
-// blockStart moves the system tablespace into old and leaves a link to a directory in its place,
-// in one step. A server that is started after a crash then neither opens a mixture of old and
-// new files nor initializes the directory.
-func (p Place) blockStart(old string) error {
+// blockStart atomically moves the system tablespace into old and leaves a symbolic link to a
+// directory in its place. A server that is started after a crash then neither opens a mixture of
+// old and new files nor initializes the directory.
+func (p Dir) blockStart(old string) error {
 	file, moved := filepath.Join(string(p), systemTablespace), filepath.Join(old, systemTablespace)
 	switch {
 	case p.isStartBlocked():
 		return nil
 	case !exists(file):
-		return os.Symlink(workDir, file)
+		return os.Symlink(workDirName, file)
 	}
-	if err := os.Symlink(workDir, moved); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := os.Symlink(workDirName, moved); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return unix.Renameat2(unix.AT_FDCWD, file, unix.AT_FDCWD, moved, unix.RENAME_EXCHANGE)
 }
 
-// unblockStart replaces the link with the system tablespace in from, if that has one.
-func (p Place) unblockStart(from string) error {
+// unblockStart replaces the symbolic link with the system tablespace in from. If from has none, it
+// only removes the link.
+func (p Dir) unblockStart(from string) error {
 	file, next := filepath.Join(string(p), systemTablespace), filepath.Join(from, systemTablespace)
 	switch {
 	case !p.isStartBlocked():
@@ -185,9 +190,9 @@ func (p Place) unblockStart(from string) error {
 	return os.Rename(next, file)
 }
 
-// moveEntries moves a server's files except for the system tablespace. If a name exists on both
-// sides, the one in the data directory was created by a server that failed to start during the
-// move, and is removed. inward says that to is the data directory.
+// moveEntries moves a server's files, except for the system tablespace. If a name exists on both
+// sides, the entry in the data directory is removed, because a server that failed to start during
+// the move created it. inward is true if the target is the data directory.
 func moveEntries(from, to string, inward bool) error {
 	entries, err := os.ReadDir(from)
 	if err != nil {
@@ -213,29 +218,29 @@ func moveEntries(from, to string, inward bool) error {
 	return nil
 }
 
-// makeWork creates the work directory of a mount point.
-func (p Place) makeWork(l Info) error {
-	if !exists(p.work()) {
-		if err := p.mkdir(p.work(), l); err != nil {
+// createWorkDir creates the work directory inside a mount point.
+func (p Dir) createWorkDir(l Info) error {
+	if !exists(p.workPath()) {
+		if err := p.mkdir(p.workPath(), l); err != nil {
 			return err
 		}
 	}
 	const text = "Baton keeps the old data of a reclone here, in hidden directories (ls -A). When no reclone\n" +
 		"is running and you do not need that data, remove this whole directory.\n"
-	return atomicfile.Write(filepath.Join(p.work(), workNote), []byte(text), 0o644)
+	return atomicfile.Write(filepath.Join(p.workPath(), workReadmeName), []byte(text), 0o644)
 }
 
-// clearWork removes a rejected copy, and the work directory if nothing else is in it.
-func (p Place) clearWork() error {
+// cleanWorkDir removes a rejected copy, and then the work directory if it is empty.
+func (p Dir) cleanWorkDir() error {
 	if p.IsHalfMoved() {
-		return nil // rejected records how far the move is
+		return nil // the rejected directory records the progress of the move
 	}
-	if err := os.RemoveAll(p.rejected()); err != nil {
+	if err := os.RemoveAll(p.rejectedPath()); err != nil {
 		return fmt.Errorf("remove the copy: %w", err)
 	}
-	if entries, _ := os.ReadDir(p.work()); len(entries) == 1 && entries[0].Name() == workNote {
-		_ = os.Remove(filepath.Join(p.work(), workNote)) // a leftover is harmless
+	if entries, _ := os.ReadDir(p.workPath()); len(entries) == 1 && entries[0].Name() == workReadmeName {
+		_ = os.Remove(filepath.Join(p.workPath(), workReadmeName)) // a leftover is harmless
 	}
-	_ = unix.Rmdir(p.work()) // fails while it keeps old data
+	_ = unix.Rmdir(p.workPath()) // fails if the directory still contains old data
 	return nil
 }

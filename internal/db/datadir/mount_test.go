@@ -24,7 +24,7 @@ func noError(t *testing.T, err error) {
 	}
 }
 
-func mount(t *testing.T, source, dir, kind string, flags uintptr) {
+func mountForTest(t *testing.T, source, dir, kind string, flags uintptr) {
 	t.Helper()
 	noError(t, os.MkdirAll(dir, 0o700))
 	if err := unix.Mount(source, dir, kind, flags, ""); err != nil {
@@ -34,25 +34,25 @@ func mount(t *testing.T, source, dir, kind string, flags uintptr) {
 }
 
 // mountedWithCopy returns a bind mount with old data and a sealed copy.
-func mountedWithCopy(t *testing.T) Place {
+func mountedWithCopy(t *testing.T) Dir {
 	t.Helper()
-	p := Place(filepath.Join(t.TempDir(), "my sql"))
-	mount(t, t.TempDir(), string(p), "", unix.MS_BIND)
+	p := Dir(filepath.Join(t.TempDir(), "my sql"))
+	mountForTest(t, t.TempDir(), string(p), "", unix.MS_BIND)
 	for _, name := range []string{"ibdata1", "app/t.ibd", "bin.000001"} {
-		write(t, filepath.Join(string(p), name), "old")
+		writeTestFile(t, filepath.Join(string(p), name), "old")
 	}
-	write(t, filepath.Join(string(p), lostFound, "#1"), "fsck")
-	copied(t, p, "r1")
-	write(t, filepath.Join(p.Copy(), "app/t.ibd"), "new")
+	writeTestFile(t, filepath.Join(string(p), lostFoundName, "#1"), "fsck")
+	createSealedCopy(t, p, "r1")
+	writeTestFile(t, filepath.Join(p.CopyPath(), "app/t.ibd"), "new")
 	return p
 }
 
-// files lists the files below dir with their contents, except for the work directory.
-func files(t *testing.T, dir string) string {
+// listFiles lists the files below dir with their contents, except for the work directory.
+func listFiles(t *testing.T, dir string) string {
 	t.Helper()
 	var all []string
 	noError(t, fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
-		if path == workDir {
+		if path == workDirName {
 			return fs.SkipDir
 		}
 		if err != nil || d.IsDir() {
@@ -67,28 +67,28 @@ func files(t *testing.T, dir string) string {
 
 func requireFiles(t *testing.T, dir, want string) {
 	t.Helper()
-	if got := files(t, dir); got != want {
+	if got := listFiles(t, dir); got != want {
 		t.Fatalf("%s has %q, want %q", dir, got, want)
 	}
 }
 
-func TestMountPoint_PutAndBack(t *testing.T) {
+func TestMountPoint_InstallAndRestore(t *testing.T) {
 	p := mountedWithCopy(t)
-	old := p.OldName(noon)
-	if look, err := p.Look(); err != nil || look.Bytes != 9 {
-		t.Errorf("Look is %+v, %v; want the 9 bytes of the old data", look, err)
+	old := p.OldDataPath(testTime)
+	if info, err := p.Inspect(); err != nil || info.Bytes != 9 {
+		t.Errorf("Inspect returned %+v, %v; want the 9 bytes of the old data", info, err)
 	}
 	for range 2 {
-		noError(t, p.Put("r1", old))
+		noError(t, p.InstallCopy("r1", old))
 		requireFiles(t, string(p), newFiles)
 		requireFiles(t, old, "app/t.ibd=old bin.000001=old ibdata1=old")
 	}
-	if !exists(filepath.Join(p.work(), workNote)) {
-		t.Error("mariadb-backup would take the work directory for an empty database")
+	if !exists(filepath.Join(p.workPath(), workReadmeName)) {
+		t.Error("the README is missing, so mariadb-backup would copy the work directory as an empty database")
 	}
-	noError(t, p.Back(old))
+	noError(t, p.RestoreOldData(old))
 	requireFiles(t, string(p), oldFiles)
-	if exists(p.work()) {
+	if exists(p.workPath()) {
 		t.Error("the empty work directory was left behind")
 	}
 }
@@ -99,11 +99,11 @@ func TestMountPoint_CrashAtEveryStep(t *testing.T) {
 			more = false
 			t.Run(fmt.Sprintf("back=%t/%d", back, done), func(t *testing.T) {
 				p := mountedWithCopy(t)
-				old := p.OldName(noon)
-				source, from, to, want := p.Copy(), p.incoming(), old, newFiles
+				old := p.OldDataPath(testTime)
+				source, from, to, want := p.CopyPath(), p.incomingPath(), old, newFiles
 				if back {
-					noError(t, p.Put("r1", old))
-					source, from, to, want = old, p.restoring(), p.rejected(), oldFiles
+					noError(t, p.InstallCopy("r1", old))
+					source, from, to, want = old, p.restoringPath(), p.rejectedPath(), oldFiles
 				}
 				noError(t, p.beginMove(source, from))
 				steps := p.moveSteps(from, to)
@@ -112,16 +112,16 @@ func TestMountPoint_CrashAtEveryStep(t *testing.T) {
 					noError(t, step())
 				}
 
-				if got := files(t, string(p)); !p.isStartBlocked() && got != oldFiles && got != newFiles {
+				if got := listFiles(t, string(p)); !p.isStartBlocked() && got != oldFiles && got != newFiles {
 					t.Errorf("a server could start on %q", got)
 				}
-				if !back && !p.Holds("r1") {
-					t.Error("the copy does not count as placed, so the node would not be held")
+				if !back && !p.HoldsCopy("r1") {
+					t.Error("the copy is not reported as installed, so the node would not be held")
 				}
 				if name := filepath.Join(string(p), "app"); p.isStartBlocked() && !exists(name) {
-					write(t, name, "from a failed start")
+					writeTestFile(t, name, "from a failed start")
 				}
-				noError(t, p.Clear())
+				noError(t, p.RemoveStaging())
 				noError(t, p.FinishMove(old))
 				requireFiles(t, string(p), want)
 				if !back {
@@ -132,36 +132,36 @@ func TestMountPoint_CrashAtEveryStep(t *testing.T) {
 	}
 }
 
-func TestMountPoint_BackToEmptyDirectory(t *testing.T) {
-	p := Place(filepath.Join(t.TempDir(), "mysql"))
-	mount(t, "tmpfs", string(p), "tmpfs", 0)
-	copied(t, p, "r1")
-	noError(t, errors.Join(p.Put("r1", p.OldName(noon)), p.Back(p.OldName(noon))))
+func TestMountPoint_RestoresEmptyDirectory(t *testing.T) {
+	p := Dir(filepath.Join(t.TempDir(), "mysql"))
+	mountForTest(t, "tmpfs", string(p), "tmpfs", 0)
+	createSealedCopy(t, p, "r1")
+	noError(t, errors.Join(p.InstallCopy("r1", p.OldDataPath(testTime)), p.RestoreOldData(p.OldDataPath(testTime))))
 	requireFiles(t, string(p), "")
 }
 
 func TestMountPoint_NestedMountIsRefused(t *testing.T) {
 	p := mountedWithCopy(t)
-	mount(t, "tmpfs", filepath.Join(string(p), "logs"), "tmpfs", 0)
-	if _, err := p.Look(); err == nil || !strings.Contains(err.Error(), "logs is a mount point") {
-		t.Errorf("Look: %v", err)
+	mountForTest(t, "tmpfs", filepath.Join(string(p), "logs"), "tmpfs", 0)
+	if _, err := p.Inspect(); err == nil || !strings.Contains(err.Error(), "logs is a mount point") {
+		t.Errorf("Inspect returned %v, want a nested mount point error", err)
 	}
 }
 
 func TestResolve_MeasuresAndReplacesTheLinkTarget(t *testing.T) {
 	volume, link := t.TempDir(), filepath.Join(t.TempDir(), "mysql")
 	const capacity = 1 << 20
-	mount(t, "tmpfs", volume, "tmpfs", 0)
+	mountForTest(t, "tmpfs", volume, "tmpfs", 0)
 	noError(t, unix.Mount("", volume, "", unix.MS_REMOUNT, fmt.Sprint("size=", capacity)))
-	write(t, filepath.Join(volume, "data", "ibdata1"), "old")
+	writeTestFile(t, filepath.Join(volume, "data", "ibdata1"), "old")
 	noError(t, os.Symlink(filepath.Join(volume, "data"), link))
 
 	p := Resolve(link)
-	if look, err := p.Look(); err != nil || look.Free == 0 || look.Free > capacity {
-		t.Errorf("Look is %+v, %v; want the free space of the volume", look, err)
+	if info, err := p.Inspect(); err != nil || info.Free == 0 || info.Free > capacity {
+		t.Errorf("Inspect returned %+v, %v; want the free space of the volume", info, err)
 	}
-	copied(t, p, "r1")
-	noError(t, p.Put("r1", p.OldName(noon)))
+	createSealedCopy(t, p, "r1")
+	noError(t, p.InstallCopy("r1", p.OldDataPath(testTime)))
 	requireFiles(t, link, "baton-copy=r1 ibdata1=new")
 	if Resolve(link) != p {
 		t.Error("the link was changed")

@@ -10,47 +10,50 @@ import (
 )
 
 var (
-	// numberedLog matches binary logs and relay logs.
-	numberedLog = regexp.MustCompile(`\.[0-9]{6,}$`)
-	// systemFile matches the files directly in a data directory that belong to a copy.
-	systemFile = regexp.MustCompile(`^(ibdata|undo|aria_log)|\.(ibd|ibu)$`)
-	// redoLog matches the redo logs of MariaDB and MySQL.
-	redoLog = regexp.MustCompile(`^(ib_logfile|#innodb_redo/)`)
+	// numberedLogPattern matches binary logs and relay logs.
+	numberedLogPattern = regexp.MustCompile(`\.[0-9]{6,}$`)
+	// systemFilePattern matches the top-level files of a data directory that a copy includes.
+	systemFilePattern = regexp.MustCompile(`^(ibdata|undo|aria_log)|\.(ibd|ibu)$`)
+	// redoLogPattern matches the redo logs of MariaDB and MySQL.
+	redoLogPattern = regexp.MustCompile(`^(ib_logfile|#innodb_redo/)`)
 )
 
-// Bytes returns the size of all files in a directory, except for a reclone's work directory.
-func Bytes(dir string) (int64, error) { return size(dir, func(string) bool { return true }) }
+// TotalBytes returns the size of all files in a directory, except for a reclone's work directory.
+func TotalBytes(dir string) (int64, error) {
+	return sumFileSizes(dir, func(string) bool { return true })
+}
 
 // CopyBytes returns the size of the files that a reclone copies from a data directory: no logs
 // of any kind, no temporary tablespaces and no doublewrite files.
 func CopyBytes(dir string) (int64, error) {
-	return size(dir, func(path string) bool {
+	return sumFileSizes(dir, func(path string) bool {
 		top, _, nested := strings.Cut(path, "/")
 		if !nested {
-			return systemFile.MatchString(path)
+			return systemFilePattern.MatchString(path)
 		}
-		return !strings.HasPrefix(top, "#") && !strings.HasPrefix(top, ".") && !numberedLog.MatchString(path)
+		return !strings.HasPrefix(top, "#") && !strings.HasPrefix(top, ".") && !numberedLogPattern.MatchString(path)
 	})
 }
 
 // RedoBytes returns the size of the redo log. It is not copied, but a server that starts from
 // the copy creates its own.
-func RedoBytes(dir string) (int64, error) { return size(dir, redoLog.MatchString) }
+func RedoBytes(dir string) (int64, error) { return sumFileSizes(dir, redoLogPattern.MatchString) }
 
-// size sums the files whose path, relative to dir, counts.
-func size(dir string, counts func(path string) bool) (int64, error) {
+// sumFileSizes returns the total size of the files for which include returns true. It passes paths
+// relative to dir.
+func sumFileSizes(dir string, include func(path string) bool) (int64, error) {
 	var n int64
-	root := filepath.Clean(dir) + "/" // the slash follows a symbolic link
+	root := filepath.Clean(dir) + "/" // the trailing slash makes WalkDir follow a symbolic link
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		path = strings.TrimPrefix(path, root)
 		switch {
 		case isReserved(path) && d != nil && d.IsDir():
 			return fs.SkipDir
 		case errors.Is(err, fs.ErrNotExist):
-			return nil // a running server has removed it
+			return nil // a running server has removed the file
 		case err != nil:
 			return err
-		case !d.Type().IsRegular() || !counts(path):
+		case !d.Type().IsRegular() || !include(path):
 			return nil
 		}
 
@@ -64,7 +67,7 @@ func size(dir string, counts func(path string) bool) (int64, error) {
 		return err
 	})
 	if err != nil {
-		return 0, fmt.Errorf("measure %s: %w", dir, err)
+		return 0, fmt.Errorf("measure the size of %s: %w", dir, err)
 	}
 	return n, nil
 }

@@ -11,7 +11,7 @@ func TestCopyBytes_CountsOnlyCopiedFilesBehindSymlink(t *testing.T) {
 	copied := []string{"ibdata1", "undo001", "mysql.ibd", "aria_log.00000001", "app/t.ibd", "app/t.frm"}
 	for _, name := range append(copied, "ib_logfile0", "#innodb_redo/#ib_redo7", "ibtmp1", "#innodb_temp/temp_1.ibt",
 		"#ib_16384_0.dblwr", "db1-slow.log", "db1.err", "logs/bin.000001", "baton_reclone/.before-reclone-1/ibdata1", "lost+found/#12") {
-		write(t, filepath.Join(dir, name), "x")
+		writeTestFile(t, filepath.Join(dir, name), "x")
 	}
 	if err := os.Symlink(dir, link); err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func TestCopyBytes_OmitsBinaryAndRelayLogs(t *testing.T) {
 	if got, err := CopyBytes(dir); err != nil || got != 11 {
 		t.Errorf("CopyBytes is %d, %v; want 11", got, err)
 	}
-	if got, err := Bytes(dir); err != nil || got != 1111 {
-		t.Errorf("Bytes is %d, %v; want 1111", got, err)
+	if got, err := TotalBytes(dir); err != nil || got != 1111 {
+		t.Errorf("TotalBytes is %d, %v; want 1111", got, err)
 	}
 }

@@ -80,7 +80,7 @@ func noReclone(s config.Server) (lacks []string) {
 		return nil
 	}
 	if s.Flavor == config.MariaDB {
-		if _, err := datadir.FindTool(nil); err != nil {
+		if _, err := datadir.FindBackupTool(nil); err != nil {
 			lacks = append(lacks, err.Error())
 		}
 	}
@@ -89,7 +89,7 @@ func noReclone(s config.Server) (lacks []string) {
 		lacks = append(lacks, "server.start does not say how its server is started again")
 	}
 	if s.DataDir != "" {
-		if _, err := datadir.Resolve(s.DataDir).Look(); err != nil {
+		if _, err := datadir.Resolve(s.DataDir).Inspect(); err != nil {
 			lacks = append(lacks, err.Error())
 		}
 	}

@@ -1,0 +1,185 @@
+package datadir
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// CloneHelper is a temporary, empty MySQL server in the staging directory. Only a running server
+// can fetch a clone, and a new host or a host with a broken server has none. The helper is
+// reachable only through a Unix socket that its system user and root can open. None of its own data
+// becomes part of the copy.
+type CloneHelper struct {
+	cmd    *exec.Cmd
+	dir    Dir
+	exited chan struct{}
+}
+
+func (p Dir) helperDataDir() string { return filepath.Join(p.stagingPath(), "seed") }
+
+// CloneHelperSocket returns the helper's Unix socket, on which root can log in without a password.
+func (p Dir) CloneHelperSocket() string { return filepath.Join(p.stagingPath(), "seed.sock") }
+
+func (p Dir) helperPIDFile() string { return filepath.Join(p.stagingPath(), "seed.pid") }
+func (p Dir) helperLogFile() string { return filepath.Join(p.stagingPath(), "seed.log") }
+
+// helperBufferPoolSize is the buffer pool size of the helper. It is small because the helper only
+// transfers data.
+const helperBufferPoolSize = 128 << 20
+
+// StartCloneHelper initializes and starts a helper server. Call it after BeginCopy. program is the
+// server binary with the arguments that select the real server's option files, because the helper
+// needs the same plugins, page size and character set as the donor. The helper is killed when ctx
+// ends. start starts a process.
+func (p Dir) StartCloneHelper(ctx context.Context, l Info, program []string, start func(*exec.Cmd) error) (*CloneHelper, error) {
+	if len(program) == 0 {
+		return nil, errors.New("the server binary is not configured: set server.program")
+	}
+	common := []string{
+		"--datadir=" + p.helperDataDir(), "--log-error=" + p.helperLogFile(), "--skip-log-bin",
+		"--super-read-only=OFF", "--read-only=OFF",
+		"--event-scheduler=OFF", "--general-log=OFF", "--slow-query-log=OFF",
+		"--loose-mysqlx=OFF", "--loose-skip-replica-start",
+		fmt.Sprintf("--innodb-buffer-pool-size=%d", int64(helperBufferPoolSize)),
+	}
+
+	initCmd := p.helperCommand(ctx, l, program, append([]string{"--initialize-insecure"}, common...))
+	err := os.Mkdir(p.helperDataDir(), 0o700)
+	if err == nil {
+		err = os.Chown(p.helperDataDir(), l.Owner, l.Group)
+	}
+	if err == nil {
+		if err = start(initCmd); err == nil {
+			err = initCmd.Wait()
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("initialize the temporary MySQL server for the clone with %s: %w%s",
+			strings.Join(initCmd.Args, " "), err, p.helperLogErrors())
+	}
+	s := &CloneHelper{dir: p, exited: make(chan struct{}), cmd: p.helperCommand(ctx, l, program, append([]string{
+		"--socket=" + p.CloneHelperSocket(), "--pid-file=" + p.helperPIDFile(), "--skip-networking", "--plugin-load-add=mysql_clone.so",
+	}, common...))}
+	if err := start(s.cmd); err != nil {
+		return nil, fmt.Errorf("start the temporary clone server: %w", err)
+	}
+	go func() {
+		defer close(s.exited)
+		_ = s.cmd.Wait() // the server's log contains the reason for the exit
+	}()
+	return s, nil
+}
+
+// helperCommand returns a command that runs the helper as the system user of the real server.
+func (p Dir) helperCommand(ctx context.Context, l Info, program, args []string) *exec.Cmd {
+	args = append(program[1:len(program):len(program)], args...)
+	if l.Owner == 0 {
+		args = append(args, "--user=root")
+	}
+	cmd := exec.CommandContext(ctx, program[0], args...)
+	cmd.Dir = p.stagingPath()
+	if os.Geteuid() == 0 && l.Owner != 0 {
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(l.Owner), Gid: uint32(l.Group)}}
+	}
+	cmd.WaitDelay = time.Second
+	return cmd
+}
+
+// WaitReady calls ping until it succeeds. It returns an error if the helper exits or ctx ends
+// first.
+func (s *CloneHelper) WaitReady(ctx context.Context, ping func(context.Context) error) error {
+	tick := time.NewTicker(100 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		try, cancel := context.WithTimeout(ctx, 2*time.Second)
+		err := ping(try)
+		cancel()
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-tick.C:
+		case <-s.exited:
+			return fmt.Errorf("the temporary clone server has exited%s", s.dir.helperLogErrors())
+		case <-ctx.Done():
+			return fmt.Errorf("connect to the temporary clone server: %w", err)
+		}
+	}
+}
+
+// Stop kills the helper and removes its data, which is not needed after the clone.
+func (s *CloneHelper) Stop() error {
+	_ = s.cmd.Process.Kill() // the process may have exited already
+	<-s.exited
+	if err := os.RemoveAll(s.dir.helperDataDir()); err != nil {
+		return fmt.Errorf("remove the data of the temporary clone server: %w", err)
+	}
+	return nil
+}
+
+// killOrphanedHelper kills a helper that an earlier agent process left running.
+func (p Dir) killOrphanedHelper() error {
+	b, err := os.ReadFile(p.helperPIDFile())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	pid, parseErr := strconv.Atoi(strings.TrimSpace(string(b)))
+	if err != nil || parseErr != nil || pid <= 1 {
+		return nil // the helper was killed before it finished writing its PID file
+	}
+	process, err := os.FindProcess(pid) // uses a pidfd if the kernel supports it
+	if err != nil {
+		return fmt.Errorf("find the temporary clone server (process %d): %w", pid, err)
+	}
+	defer func() { _ = process.Release() }()
+	command, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	if err != nil || !bytes.Contains(command, []byte("--datadir="+p.helperDataDir()+"\x00")) {
+		return nil // another process has reused the PID
+	}
+	if err := process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		return fmt.Errorf("kill the temporary clone server (process %d): %w", pid, err)
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), helperExitTimeout)
+	defer cancel()
+	for !hasExited(pid) {
+		if !clock.Waited(ctx, 10*time.Millisecond) {
+			return fmt.Errorf("the temporary clone server (process %d) is still running %s after it was killed", pid, helperExitTimeout)
+		}
+	}
+	return nil
+}
+
+// hasExited reports whether a process no longer exists, or is a zombie whose threads have all
+// exited.
+func hasExited(pid int) bool {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	return errors.Is(err, fs.ErrNotExist) ||
+		bytes.Contains(status, []byte("\nState:\tZ")) && bytes.Contains(status, []byte("\nThreads:\t1\n"))
+}
+
+// helperExitTimeout is how long to wait for a killed helper to exit.
+const helperExitTimeout = 10 * time.Second
+
+// helperLogErrors returns the error lines of the helper's log, formatted as a suffix for an error
+// message.
+func (p Dir) helperLogErrors() string {
+	b, err := os.ReadFile(p.helperLogFile())
+	if err != nil || len(bytes.TrimSpace(b)) == 0 {
+		return ""
+	}
+	output := outputTail{b: b}
+	return ": " + output.errorLines()
+}

@@ -1,0 +1,297 @@
+// Package datadir replaces a server's data directory with a copy of another server's data. At every
+// moment, the directory contains either the old data or the complete new data. Inside a mount
+// point, where that is impossible, no server can start during the exchange.
+//
+// The package does not start, stop or query the node's server; the caller must stop it before
+// InstallCopy. The old data is not touched until the copy is complete, and a directory that a
+// server is using is never moved.
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+)
+
+// Dir is the path of a server's data directory, without symbolic links.
+type Dir string
+
+// Resolve returns the Dir for a path, with symbolic links resolved. A reclone therefore replaces
+// the target directory and keeps the link. Inspect reports a path that does not exist.
+func Resolve(dir string) Dir {
+	if target, err := filepath.EvalSymlinks(dir); err == nil {
+		return Dir(target)
+	}
+	return Dir(filepath.Clean(dir))
+}
+
+// Info contains the size, free space and owner of a data directory.
+type Info struct {
+	Bytes int64 // total size of the files in the directory
+	Free  int64 // free bytes on its file system
+	Owner int   // user and group that the server runs as
+	Group int
+}
+
+// stagingPath returns the directory in which the copy is built. The copy is one level below it,
+// because the server's user may not be allowed to write to the parent of its data directory.
+func (p Dir) stagingPath() string { return p.auxiliaryPath("reclone") }
+
+// auxiliaryPath returns a path that is on the same file system as the data but is not part of it.
+func (p Dir) auxiliaryPath(name string) string {
+	if p.IsMountPoint() {
+		return filepath.Join(p.workPath(), "."+name)
+	}
+	return string(p) + "." + name
+}
+
+// CopyPath returns the directory that receives the copy. It does not create the directory.
+func (p Dir) CopyPath() string { return filepath.Join(p.stagingPath(), "data") }
+
+// Inspect returns information about the data directory, or an error that explains why it cannot be
+// replaced.
+func (p Dir) Inspect() (Info, error) {
+	dir := string(p)
+	info, err := os.Stat(dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return Info{}, fmt.Errorf("the data directory %s does not exist: create it as an empty directory owned by the system user of the server",
+			dir)
+	case err != nil:
+		return Info{}, fmt.Errorf("inspect the data directory: %w", err)
+	case !info.IsDir():
+		return Info{}, fmt.Errorf("%s is not a directory: correct server.datadir", dir)
+	}
+
+	stat := info.Sys().(*syscall.Stat_t)
+	if p.IsMountPoint() {
+		if err := p.checkMovable(); err != nil {
+			return Info{}, err
+		}
+	}
+	var fsys unix.Statfs_t
+	if err := unix.Statfs(dir, &fsys); err != nil {
+		return Info{}, fmt.Errorf("inspect the file system of %s: %w", dir, err)
+	}
+	l := Info{Free: int64(fsys.Bavail) * fsys.Bsize, Owner: int(stat.Uid), Group: int(stat.Gid)}
+	l.Bytes, err = TotalBytes(dir)
+	return l, err
+}
+
+// BeginCopy removes the leftovers of an earlier attempt and creates the staging directory. If
+// createCopyDir is true, it also creates the directory for the copy; otherwise the server creates
+// it.
+func (p Dir) BeginCopy(l Info, createCopyDir bool) error {
+	if err := p.RemoveStaging(); err != nil {
+		return err
+	}
+	var err error
+	if p.IsMountPoint() {
+		err = p.createWorkDir(l)
+	}
+	if err == nil {
+		err = p.mkdir(p.stagingPath(), l)
+	}
+	if err == nil && createCopyDir {
+		err = p.mkdir(p.CopyPath(), l)
+	}
+	if err != nil {
+		return fmt.Errorf("create the staging directory for the copy of %s: %w", p, err)
+	}
+	return nil
+}
+
+// mkdir creates a directory with the same owner and SELinux label as the data directory.
+func (p Dir) mkdir(dir string, l Info) error {
+	err := os.Mkdir(dir, 0o700)
+	if err == nil {
+		err = os.Chown(dir, l.Owner, l.Group)
+	}
+	if err == nil {
+		err = p.copySELinuxLabel(dir)
+	}
+	return err
+}
+
+// copySELinuxLabel gives dir the SELinux label of the data directory, which new files in dir
+// inherit. With a different label, the server can neither write nor open the copy.
+func (p Dir) copySELinuxLabel(dir string) error {
+	const name = "security.selinux"
+	label := make([]byte, 1024)
+	n, err := unix.Lgetxattr(string(p), name, label)
+	if errors.Is(err, unix.ENODATA) || errors.Is(err, unix.ENOTSUP) {
+		return nil // SELinux is not in use
+	}
+	if err == nil {
+		err = unix.Lsetxattr(dir, name, label[:n], 0)
+	}
+	if err != nil {
+		return fmt.Errorf("give %s the SELinux label of %s: %w", dir, p, err)
+	}
+	return nil
+}
+
+// RemoveStaging removes the leftovers of a copy that was not installed.
+func (p Dir) RemoveStaging() error {
+	if err := p.killOrphanedHelper(); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(p.stagingPath()); err != nil {
+		return fmt.Errorf("remove the staging directory of the copy: %w", err)
+	}
+	return p.cleanWorkDir()
+}
+
+// copyMarkerFile is the file that identifies a copy, wherever it has been moved. Servers ignore it.
+const copyMarkerFile = "baton-copy"
+
+// SealCopy marks the copy with the request ID, gives it to the server's user, and syncs it to disk.
+func (p Dir) SealCopy(l Info, id string) error {
+	if err := os.WriteFile(filepath.Join(p.CopyPath(), copyMarkerFile), []byte(id), 0o600); err != nil {
+		return fmt.Errorf("write the copy's marker file: %w", err)
+	}
+	// mariadb-backup copies these directories of a donor's mount point as if they were empty
+	// databases.
+	for _, name := range []string{workDirName, lostFoundName} {
+		if err := os.RemoveAll(filepath.Join(p.CopyPath(), name)); err != nil {
+			return fmt.Errorf("remove %s from the copy: %w", name, err)
+		}
+	}
+	err := filepath.WalkDir(p.CopyPath(), func(path string, d fs.DirEntry, err error) error {
+		if err == nil {
+			err = os.Lchown(path, l.Owner, l.Group)
+		}
+		if err == nil && (d.IsDir() || d.Type().IsRegular()) {
+			err = atomicfile.Sync(path)
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("set the owner of the copy and sync it: %w", err)
+	}
+	return atomicfile.Sync(p.stagingPath())
+}
+
+// HoldsCopy reports whether the copy for the given request is in the data directory or is being
+// moved into it.
+func (p Dir) HoldsCopy(id string) bool {
+	b, err := os.ReadFile(filepath.Join(p.incomingPath(), copyMarkerFile))
+	if err != nil {
+		b, err = os.ReadFile(filepath.Join(string(p), copyMarkerFile))
+	}
+	return err == nil && id != "" && string(b) == id
+}
+
+// RemoveCopyMarker removes the marker file, so that the installed copy counts as regular data.
+func (p Dir) RemoveCopyMarker() error {
+	if err := os.Remove(filepath.Join(string(p), copyMarkerFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove the copy's marker file: %w", err)
+	}
+	return nil
+}
+
+// OldDataPrefix returns OldDataPath without the timestamp.
+func (p Dir) OldDataPrefix() string { return p.auxiliaryPath("before-reclone-") }
+
+// OldDataPath returns the path to which the old data is moved when a copy replaces it.
+func (p Dir) OldDataPath(now time.Time) string {
+	return p.OldDataPrefix() + now.UTC().Format("20060102-150405.000")
+}
+
+// InstallCopy replaces the data with the copy and moves the old data to old. It can be called again
+// after a crash.
+func (p Dir) InstallCopy(id, old string) error {
+	if err := p.checkNotInUse(); err != nil {
+		return err
+	}
+	if p.IsMountPoint() {
+		if !p.HoldsCopy(id) {
+			if err := p.beginMove(p.CopyPath(), p.incomingPath()); err != nil {
+				return err
+			}
+		}
+		return errors.Join(p.FinishMove(old), p.RemoveStaging())
+	}
+	if !p.HoldsCopy(id) {
+		if err := unix.Renameat2(unix.AT_FDCWD, p.CopyPath(), unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
+			return fmt.Errorf("exchange %s with its copy (the file system must support RENAME_EXCHANGE): %w", p, err)
+		}
+	}
+	// The new data is now installed. Only the rename of the old data remains.
+	if err := os.Rename(p.CopyPath(), old); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("rename the old data directory: %w", err)
+	}
+	return errors.Join(p.RemoveStaging(), atomicfile.Sync(filepath.Dir(string(p))))
+}
+
+// RestoreOldData moves the old data back into the data directory and removes the copy.
+func (p Dir) RestoreOldData(old string) error {
+	if err := p.checkNotInUse(); err != nil {
+		return err
+	}
+	if p.IsMountPoint() {
+		if err := p.beginMove(old, p.restoringPath()); err != nil {
+			return err
+		}
+		return errors.Join(p.FinishMove(old), p.RemoveStaging())
+	}
+	if err := unix.Renameat2(unix.AT_FDCWD, old, unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
+		return fmt.Errorf("restore the old data from %s: %w", old, err)
+	}
+	// The exchange must be durable before the copy is removed and the journal is cleared.
+	if err := atomicfile.Sync(filepath.Dir(string(p))); err != nil {
+		return fmt.Errorf("restore the old data from %s: %w", old, err)
+	}
+	if err := os.RemoveAll(old); err != nil {
+		return fmt.Errorf("remove the copy: %w", err)
+	}
+	return nil
+}
+
+// ErrInUse means that a running server has the data directory open.
+var ErrInUse = errors.New("a server is still using the data directory")
+
+// checkNotInUse returns ErrInUse if any server has the data open, however it was started. It tests
+// the lock that InnoDB holds on the system tablespace.
+func (p Dir) checkNotInUse() error {
+	f, err := os.OpenFile(filepath.Join(string(p), systemTablespace), os.O_RDWR, 0)
+	if errors.Is(err, fs.ErrNotExist) || p.isStartBlocked() {
+		return nil // the directory has no usable data
+	}
+	if err != nil {
+		return fmt.Errorf("check whether a server is using %s: %w", p, err)
+	}
+	defer f.Close()
+	lock := unix.Flock_t{Type: unix.F_WRLCK}
+	if err := unix.FcntlFlock(f.Fd(), unix.F_GETLK, &lock); err != nil {
+		return fmt.Errorf("check whether a server is using %s: %w", p, err)
+	}
+	if lock.Type != unix.F_UNLCK {
+		return fmt.Errorf("%w: %s is locked by process %d", ErrInUse, p, lock.Pid)
+	}
+	return nil
+}
+
+// CarryOverFile copies the named file from the current data directory into the copy. It does
+// nothing if the file does not exist.
+func (p Dir) CarryOverFile(name string) error {
+	b, err := os.ReadFile(filepath.Join(string(p), name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = os.WriteFile(filepath.Join(p.CopyPath(), name), b, 0o640)
+	}
+	if err != nil {
+		return fmt.Errorf("carry %s over to the new data directory: %w", name, err)
+	}
+	return nil
+}
