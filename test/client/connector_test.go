@@ -74,7 +74,7 @@ func open(t *testing.T, o client.Options) *sql.DB {
 	t.Helper()
 	o.DSN = cmp.Or(o.DSN, dsn)
 	if o.Wait == 0 {
-		o.Wait = dbtest.Patience
+		o.Wait = dbtest.WaitTimeout
 	}
 	c, err := client.NewConnector(o)
 	if err != nil {
@@ -143,8 +143,8 @@ func TestAPlannedSwitchIsNoError(t *testing.T) {
 	}
 
 	await := func(s *dbtest.Server) {
-		before := s.Value(t, "SELECT COUNT(*) FROM app.t")
-		dbtest.Until(t, func() bool { return s.Value(t, "SELECT COUNT(*) FROM app.t") != before },
+		before := s.QueryValue(t, "SELECT COUNT(*) FROM app.t")
+		dbtest.WaitUntil(t, func() bool { return s.QueryValue(t, "SELECT COUNT(*) FROM app.t") != before },
 			func() string { return fmt.Sprintf("nobody writes on server %d", s.ID) })
 	}
 	for i := range 4 {
@@ -162,7 +162,7 @@ func TestAPlannedSwitchIsNoError(t *testing.T) {
 
 	rows := 0
 	for _, s := range p.servers {
-		n, err := strconv.Atoi(s.Value(t, "SELECT COUNT(*) FROM app.t"))
+		n, err := strconv.Atoi(s.QueryValue(t, "SELECT COUNT(*) FROM app.t"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -275,7 +275,7 @@ func TestWithoutAPrimaryItIsSaidWhy(t *testing.T) {
 func TestServersAreAsked(t *testing.T) {
 	p := newPair(t)
 	list := []string{address(p.servers[0]), address(p.servers[1])}
-	c, err := client.NewConnector(client.Options{DSN: dsn, Source: &client.Servers{Addresses: list}, Wait: dbtest.Patience,
+	c, err := client.NewConnector(client.Options{DSN: dsn, Source: &client.Servers{Addresses: list}, Wait: dbtest.WaitTimeout,
 		Every: 10 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
@@ -295,11 +295,11 @@ func TestServersAreAsked(t *testing.T) {
 		if got := serverOf(t, db); got != int(old.ID) {
 			t.Errorf("server %d takes the writes, want %d", got, old.ID)
 		}
-		dbtest.Until(t, func() bool { return serverOf(t, readers) == int(now.ID) },
+		dbtest.WaitUntil(t, func() bool { return serverOf(t, readers) == int(now.ID) },
 			func() string { return "the primary is read from although there is a replica" })
 		old.Exec(t, "SET GLOBAL read_only = 1")
 		now.Exec(t, "SET GLOBAL read_only = 0")
-		dbtest.Until(t, func() bool { return serverOf(t, db) == int(now.ID) },
+		dbtest.WaitUntil(t, func() bool { return serverOf(t, db) == int(now.ID) },
 			func() string { return "the new primary is not asked" })
 	}
 

@@ -135,7 +135,7 @@ func TestConnector_PrimaryAndSwitchedFollowSource(t *testing.T) {
 	}
 	for _, primary := range []string{"127.0.0.1:1", "", "127.0.0.1:1", "", "127.0.0.1:2"} {
 		p.primary.Store(primary)
-		dbtest.Until(t, func() bool { return c.Primary() == primary }, func() string { return "Primary returns " + c.Primary() })
+		dbtest.WaitUntil(t, func() bool { return c.Primary() == primary }, func() string { return "Primary returns " + c.Primary() })
 	}
 	if err := c.Close(); err != nil {
 		t.Fatal(err)

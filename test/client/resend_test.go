@@ -74,11 +74,11 @@ func (f *fixture) fence() {
 // disconnect kills the application's sessions on the old primary.
 func (f *fixture) disconnect() {
 	const session = "SELECT id FROM information_schema.processlist WHERE user = 'app' LIMIT 1"
-	for id := f.old.Value(f, session); id != "NULL"; id = f.old.Value(f, session) {
+	for id := f.old.QueryValue(f, session); id != "NULL"; id = f.old.QueryValue(f, session) {
 		admin := f.old.Client(f, "admin", "secret")
 		_, _ = admin.Exec("KILL " + id) // it may have ended meanwhile
 		f.must(admin.Close())
-		f.old.Await(f, "0", "SELECT COUNT(*) FROM information_schema.processlist WHERE id = "+id)
+		f.old.WaitForValue(f, "0", "SELECT COUNT(*) FROM information_schema.processlist WHERE id = "+id)
 	}
 }
 
@@ -90,7 +90,7 @@ func (f *fixture) during(fault func(), request func() error) error {
 	f.exec(admin, "DO GET_LOCK('pause', 60)")
 	done := make(chan error, 1)
 	go func() { done <- request() }()
-	f.old.Await(f, "1", "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User lock'")
+	f.old.WaitForValue(f, "1", "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User lock'")
 	fault()
 	f.must(admin.Close())
 	return <-done
@@ -100,7 +100,7 @@ func (f *fixture) during(fault func(), request func() error) error {
 func (f *fixture) wantRows(table, want string) {
 	f.Helper()
 	query := "SELECT COALESCE(GROUP_CONCAT(n ORDER BY n), '') FROM app." + table
-	if got := f.old.Value(f, query) + "|" + f.next.Value(f, query); got != want {
+	if got := f.old.QueryValue(f, query) + "|" + f.next.QueryValue(f, query); got != want {
 		f.Errorf("%s has the rows %s, want %s", table, got, want)
 	}
 }

@@ -113,7 +113,7 @@ func dieAhead(t *testing.T, l *lab.Lab, also string) (lab.Verdict, timeline.Back
 		t.Fatal(err)
 	}
 	var s timeline.Switch
-	dbtest.Until(t, func() bool { // each node writes its part by and by
+	dbtest.WaitUntil(t, func() bool { // each node writes its part by and by
 		s = timeline.Switch{}
 		err := json.Unmarshal([]byte(baton(t, l, primary, "history", "last", "-o", "json")), &s)
 		return err == nil && s.BackFill != nil

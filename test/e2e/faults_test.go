@@ -279,7 +279,7 @@ func TestAnAddressThatSomebodyAddedElsewhereIsGivenUp(t *testing.T) {
 
 	// When this primary took the role others looked where they find the addresses.
 	var all string
-	dbtest.Until(t, func() bool { // each node writes its part by and by
+	dbtest.WaitUntil(t, func() bool { // each node writes its part by and by
 		all = baton(t, l, primary, "history", "-o", "json")
 		return strings.Contains(all, `"step": "seen-from `) && strings.Contains(all, " answers with ") &&
 			strings.Contains(all, "a login over ") && strings.Contains(all, " finds "+primary)

@@ -98,7 +98,7 @@ func up(t *testing.T, o lab.Options) *lab.Lab {
 func needLab(t *testing.T, flavor string) {
 	t.Helper()
 	if flavor == config.MySQL {
-		dbtest.Need(t, flavor) // which may be asked for
+		dbtest.RequireServer(t, flavor) // which may be asked for
 	}
 	if err := lab.Check(lab.Options{Binary: rig.binary, Flavor: flavor}); err != nil {
 		t.Skipf("END-TO-END TESTS NEED A LAB, and this machine lacks something:\n%s", err)

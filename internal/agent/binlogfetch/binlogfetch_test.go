@@ -52,7 +52,7 @@ func openServer(t *testing.T, id uint32) (*dbtest.Server, db.Server) {
 	t.Helper()
 	s := dbtest.Start(t, dbtest.Options{ID: id})
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
-	s.Unlogged(t, mariadb.LeastPrivilegeSQL(db.Accounts{Agent: agent, Probe: prober,
+	s.ExecUnlogged(t, mariadb.LeastPrivilegeSQL(db.Accounts{Agent: agent, Probe: prober,
 		Replication: db.Account{User: "baton_repl", Password: "r"}})...)
 	open, err := mariadb.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober,
 		NodeOf: func(string, int) (cluster.NodeName, bool) { return "", false }})
@@ -94,7 +94,7 @@ func TestBackFill_KeepsPartialProgressAndResumes(t *testing.T) {
 	for i := range 40 {
 		old.Exec(t, fmt.Sprintf("INSERT INTO app.t VALUES (%d, REPEAT('x', 1000))", i))
 	}
-	all := gtid.MustParse(old.Value(t, "SELECT @@global.gtid_binlog_state"))
+	all := gtid.MustParse(old.QueryValue(t, "SELECT @@global.gtid_binlog_state"))
 	old.Kill(t)
 	log := backfill.Log{Flavor: backfill.MariaDB, Files: old.BinaryLogs(t)}
 	var byteLimit atomic.Int64 // bytes until the sender freezes
@@ -115,7 +115,7 @@ func TestBackFill_KeepsPartialProgressAndResumes(t *testing.T) {
 		return sent
 	})
 	step := reconcile.Step{StepKind: reconcile.StepBackfill, Epoch: 6, Node: "db1"}
-	has := func() gtid.Set { return gtid.MustParse(here.Value(t, "SELECT @@global.gtid_binlog_state")) }
+	has := func() gtid.Set { return gtid.MustParse(here.QueryValue(t, "SELECT @@global.gtid_binlog_state")) }
 
 	if f, err := newCandidateReceiver(server, db1, time.Minute, 0).runBackFill(testContext(t), step); err == nil || f.Known ||
 		!strings.Contains(err.Error(), "does not respond") {
@@ -127,7 +127,7 @@ func TestBackFill_KeepsPartialProgressAndResumes(t *testing.T) {
 	if err == nil || !f.Known || f.Brought == 0 || f.Left == 0 || f.Brought+f.Left != all.Count() {
 		t.Errorf("sender that freezes midway: %+v, %v", f, err)
 	}
-	dbtest.Until(t, func() bool { return has().Count() == f.Brought }, func() string {
+	dbtest.WaitUntil(t, func() bool { return has().Count() == f.Brought }, func() string {
 		return fmt.Sprintf("the server has %s, and the back-fill copied %s", has(), f.GTIDs)
 	})
 	if tail := gtid.MustParse(f.LeftGTID); !all.Subtract(has()).Equal(tail) {
@@ -151,7 +151,7 @@ func TestBackFill_KeepsPartialProgressAndResumes(t *testing.T) {
 	if f, err := h.runBackFill(testContext(t), step); err != nil || !f.Known || f.Brought != 0 || f.Left != 0 {
 		t.Errorf("repeated back-fill: %+v, %v", f, err)
 	}
-	if on := here.Value(t, "SELECT @@global.read_only"); on != "1" {
+	if on := here.QueryValue(t, "SELECT @@global.read_only"); on != "1" {
 		t.Error("the server is no longer read-only")
 	}
 	here.Exec(t, "STOP SLAVE", "SET GLOBAL read_only = 0", "INSERT INTO app.t VALUES (1000, 'of its own')")

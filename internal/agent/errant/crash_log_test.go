@@ -71,7 +71,7 @@ func TestCrashLog_ReportsDroppedTransactions(t *testing.T) {
 		defer close(ended)
 		_, _ = waiting.ExecContext(context.Background(), "INSERT INTO app.t VALUES (2, 'acknowledged by nobody')")
 	}()
-	d.Await(t, "1", "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for semi-sync ACK%'")
+	d.WaitForValue(t, "1", "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for semi-sync ACK%'")
 	d.Kill(t)
 	<-ended
 
@@ -82,8 +82,8 @@ func TestCrashLog_ReportsDroppedTransactions(t *testing.T) {
 	if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 1 || !logs.isHandled(s.primaryEpoch.Incarnation) {
 		t.Fatalf("saved logs: %v, %v", kept, err)
 	}
-	d.Up(t)
-	if n := d.Value(t, "SELECT COUNT(*) FROM app.t"); n != "1" {
+	d.StartProcess(t)
+	if n := d.QueryValue(t, "SELECT COUNT(*) FROM app.t"); n != "1" {
 		t.Fatalf("recovery dropped nothing: %s rows", n)
 	}
 	back := d.observeState(t, false, primary)
@@ -166,7 +166,7 @@ func TestCrashLog_DeletedIfNothingWasDropped(t *testing.T) {
 	if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 1 {
 		t.Fatalf("saved logs: %v, %v", kept, err)
 	}
-	d.Up(t)
+	d.StartProcess(t)
 	back := d.observeState(t, true, primary)
 	back.primaryEpoch = s.primaryEpoch
 	logs.update(back)
@@ -218,6 +218,6 @@ func newServerWithClient(t *testing.T, args ...string) *divergedServer {
 	t.Helper()
 	d := newDivergedServer(t, args...)
 	d.t = t
-	d.Unlogged(t, "CREATE USER baton_loader IDENTIFIED BY 'l'", "GRANT ALL ON *.* TO baton_loader")
+	d.ExecUnlogged(t, "CREATE USER baton_loader IDENTIFIED BY 'l'", "GRANT ALL ON *.* TO baton_loader")
 	return d
 }

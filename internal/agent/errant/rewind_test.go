@@ -36,7 +36,7 @@ func newDivergedServer(t *testing.T, args ...string) *divergedServer {
 	t.Helper()
 	s := dbtest.Start(t, dbtest.Options{ID: 3, Args: args})
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
-	s.Unlogged(t, mariadb.LeastPrivilegeSQL(db.Accounts{Agent: agent, Probe: prober,
+	s.ExecUnlogged(t, mariadb.LeastPrivilegeSQL(db.Accounts{Agent: agent, Probe: prober,
 		Replication: db.Account{User: "baton_repl", Password: "r"}})...)
 	driver, err := mariadb.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober,
 		NodeOf: func(string, int) (cluster.NodeName, bool) { return "", false }})
@@ -68,7 +68,7 @@ func (d *divergedServer) diverge(t *testing.T, statements ...string) {
 	log := slog.New(slog.DiscardHandler)
 	dir := t.TempDir()
 	o := Options{Cluster: "shop", Node: "db3", LostDir: filepath.Join(dir, "lost"), StateDir: dir, Flavor: txreport.MariaDB,
-		Program: d.Program("mariadb-binlog"), Database: d.driver, AuditWaitTimeout: time.Minute, Log: log}
+		Program: d.ToolPath("mariadb-binlog"), Database: d.driver, AuditWaitTimeout: time.Minute, Log: log}
 	a := &auditor{Options: o, wake: make(chan struct{}, 1)}
 	d.r = &rewinder{o, a}
 	now := nodeState{errant: d.errant, record: cluster.Record{Epoch: 7, Primary: "db1"}}
@@ -84,10 +84,12 @@ func testContext(t *testing.T) context.Context {
 	return ctx
 }
 
-func (d *divergedServer) gtidState() string { return d.Value(d.t, "SELECT @@global.gtid_binlog_state") }
+func (d *divergedServer) gtidState() string {
+	return d.QueryValue(d.t, "SELECT @@global.gtid_binlog_state")
+}
 
 func (d *divergedServer) tableContents() string {
-	return d.Value(d.t, "SELECT CONCAT((SELECT GROUP_CONCAT(id, COALESCE(HEX(v), '-'), COALESCE(CAST(f AS DOUBLE), '-') ORDER BY id) FROM app.t), '|', (SELECT COUNT(*) FROM app.keyless), '|', (SELECT COUNT(*) FROM app.old))")
+	return d.QueryValue(d.t, "SELECT CONCAT((SELECT GROUP_CONCAT(id, COALESCE(HEX(v), '-'), COALESCE(CAST(f AS DOUBLE), '-') ORDER BY id) FROM app.t), '|', (SELECT COUNT(*) FROM app.keyless), '|', (SELECT COUNT(*) FROM app.old))")
 }
 
 func (d *divergedServer) session() db.Session {
@@ -115,8 +117,8 @@ func (d *divergedServer) assertRewound() {
 	if why := d.r.UnfinishedRewind(); why != "" {
 		d.t.Error(why)
 	}
-	if got := d.Value(d.t, "SELECT @@global.gtid_slave_pos = @@global.gtid_binlog_pos"); got != "1" {
-		d.t.Errorf("the server would replicate from position %s", d.Value(d.t, "SELECT @@global.gtid_slave_pos"))
+	if got := d.QueryValue(d.t, "SELECT @@global.gtid_slave_pos = @@global.gtid_binlog_pos"); got != "1" {
+		d.t.Errorf("the server would replicate from position %s", d.QueryValue(d.t, "SELECT @@global.gtid_slave_pos"))
 	}
 	kept, err := filepath.Glob(filepath.Join(d.r.auditor.LostDir, "7", txreport.EvidenceDir, "bin.0*"))
 	if err != nil || len(kept) == 0 {
@@ -206,7 +208,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 				}
 				if strings.Contains(name, "after") || strings.Contains(name, "removed") {
 					d.Kill(t)
-					d.Up(t)
+					d.StartProcess(t)
 				}
 			}
 
@@ -239,9 +241,9 @@ func TestRewind_RefusalChangesNothing(t *testing.T) {
 			want: "changed app.old, and that table does not use InnoDB (MyISAM)"},
 		"a row was changed without logging": {lost: errantStatements,
 			want:   " has neither its old nor its new values",
-			tamper: func(t *testing.T) { d.Unlogged(t, "UPDATE app.t SET v = 'FOUR' WHERE id = 4") }},
+			tamper: func(t *testing.T) { d.ExecUnlogged(t, "UPDATE app.t SET v = 'FOUR' WHERE id = 4") }},
 		"some rows were restored manually": {lost: errantStatements, want: "1 have their old values: they were changed outside the binary log",
-			tamper: func(t *testing.T) { d.Unlogged(t, "DELETE FROM app.t WHERE id = 4") }},
+			tamper: func(t *testing.T) { d.ExecUnlogged(t, "DELETE FROM app.t WHERE id = 4") }},
 		"more transactions were written": {lost: errantStatements, want: "has been written to since the audit",
 			tamper: func(t *testing.T) { d.Exec(t, "UPDATE app.t SET v = 'more' WHERE id = 1") }},
 		"the server takes writes": {lost: errantStatements, want: "not read-only",

@@ -135,7 +135,7 @@ func TestRewind_RestoresOrRefusesUnloggedChanges(t *testing.T) {
 // contents returns the checksums of all user tables.
 func (d *divergedServer) contents(t *testing.T) string {
 	t.Helper()
-	all := d.Value(t, "SELECT GROUP_CONCAT(CONCAT('`', table_schema, '`.`', table_name, '`') ORDER BY 1 SEPARATOR '\n') FROM information_schema.tables WHERE table_schema IN ('app', 'o-ther')")
+	all := d.QueryValue(t, "SELECT GROUP_CONCAT(CONCAT('`', table_schema, '`.`', table_name, '`') ORDER BY 1 SEPARATOR '\n') FROM information_schema.tables WHERE table_schema IN ('app', 'o-ther')")
 	var sums []string
 	err := d.driver.WithSnapshot(testContext(t), func(ask db.QueryFunc) error {
 		for table := range strings.Lines(all) {

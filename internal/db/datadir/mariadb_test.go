@@ -24,7 +24,7 @@ func TestRollBackPrepared_LetsServerStart(t *testing.T) {
 		defer close(ended)
 		_, _ = writer.ExecContext(t.Context(), "INSERT INTO shop.t VALUES (2)")
 	}()
-	s.Await(t, "1", "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'Rpl_semi_sync_master_wait_sessions'")
+	s.WaitForValue(t, "1", "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'Rpl_semi_sync_master_wait_sessions'")
 	s.Kill(t)
 	<-ended
 
@@ -43,12 +43,12 @@ func TestRollBackPrepared_LetsServerStart(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "backup-my.cnf"), []byte("[mysqld]\n"+strings.Join(innodb, "\n")+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	tool := BackupTool{Server: s.Program("mariadbd")}
+	tool := BackupTool{Server: s.ToolPath("mariadbd")}
 	if err := tool.rollBackPrepared(t.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
-	s.Up(t)
-	if got := s.Value(t, "SELECT GROUP_CONCAT(id) FROM shop.t"); got != "1" {
+	s.StartProcess(t)
+	if got := s.QueryValue(t, "SELECT GROUP_CONCAT(id) FROM shop.t"); got != "1" {
 		t.Errorf("the table has rows %s, want only row 1", strings.ReplaceAll(got, ",", " and "))
 	}
 }

@@ -1,6 +1,5 @@
-// Package dbtest answers whether a driver does on real servers what package db
-// says, and starts those servers for whoever needs one in a test.
+// Package dbtest provides the conformance suite for the drivers of package db, and starts real
+// database servers for tests.
 //
-// It never fakes a server. The one rule: it ends only processes that it
-// started itself, also when a test fails.
+// It never uses a fake server. It kills only processes that it started, even when a test fails.
 package dbtest

@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// Peak is the most memory that f had in use at once, beyond what was before.
-func Peak(f func()) (most uint64) {
+// PeakHeapUsage runs f and returns the largest increase in heap usage that it sampled, in bytes.
+func PeakHeapUsage(f func()) (peak uint64) {
 	defer debug.SetGCPercent(debug.SetGCPercent(20))
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	before := m.HeapAlloc
-	ended, looked := make(chan struct{}), make(chan struct{})
+	ended, samplerDone := make(chan struct{}), make(chan struct{})
 	go func() {
-		defer close(looked)
+		defer close(samplerDone)
 		tick := time.NewTicker(2 * time.Millisecond)
 		defer tick.Stop()
 		for {
 			runtime.ReadMemStats(&m)
 			if m.HeapAlloc > before {
-				most = max(most, m.HeapAlloc-before)
+				peak = max(peak, m.HeapAlloc-before)
 			}
 			select {
 			case <-ended:
@@ -33,6 +33,6 @@ func Peak(f func()) (most uint64) {
 
 	f()
 	close(ended)
-	<-looked
-	return most
+	<-samplerDone
+	return peak
 }

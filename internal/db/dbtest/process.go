@@ -10,58 +10,58 @@ import (
 	"syscall"
 )
 
-// process is one life of a server.
-type process struct {
-	pid   int
-	ended chan struct{}
+// serverProcess is one process of a test server, from start to exit.
+type serverProcess struct {
+	pid    int
+	exited chan struct{}
 }
 
-// end signals the process and returns once it is gone.
-func (p *process) end(sig syscall.Signal) {
+// signalAndWait sends a signal to the process and waits for it to exit.
+func (p *serverProcess) signalAndWait(sig syscall.Signal) {
 	select {
-	case <-p.ended:
+	case <-p.exited:
 		return
 	default:
 	}
-	// Not reaped yet, so that the number is still its own.
+	// The process has not been reaped yet, so its PID cannot have been reused.
 	_ = syscall.Kill(p.pid, sig)
-	<-p.ended
+	<-p.exited
 }
 
-// startProcess returns once the server says that it takes connections.
-func startProcess(cmd *exec.Cmd) (*process, error) {
+// startProcess starts the server and waits until it logs that it is ready for connections.
+func startProcess(cmd *exec.Cmd) (*serverProcess, error) {
 	log, err := cmd.StderrPipe()
 	if err != nil {
 		return nil, err
 	}
 
-	// The kernel kills the server when the thread that started it ends, and so
-	// when this test binary is killed. The thread is kept for as long.
+	// The kernel kills the server when the thread that started it exits, and therefore also when
+	// the test binary is killed. The goroutine stays locked to that thread until the server exits.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	p := &process{ended: make(chan struct{})}
+	p := &serverProcess{exited: make(chan struct{})}
 	up := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
-		defer close(p.ended)
+		defer close(p.exited)
 		if err := cmd.Start(); err != nil {
 			up <- fmt.Errorf("start the server: %w", err)
 			return
 		}
 		p.pid = cmd.Process.Pid
 		watchLog(log, up)
-		_ = cmd.Wait() // how it ended is what the test is about
+		_ = cmd.Wait() // tests kill servers on purpose, so the exit status is ignored
 	}()
 
 	if err := <-up; err != nil {
-		<-p.ended
+		<-p.exited
 		return nil, err
 	}
 	return p, nil
 }
 
-// watchLog reads a server's log to its end, and says when the server is ready,
-// or that it ended before.
+// watchLog reads a server's log to the end. It sends nil on up when the server is ready, or an
+// error if the server exits before that.
 func watchLog(log io.Reader, up chan<- error) {
 	var seen []string
 	ready := false
@@ -78,6 +78,6 @@ func watchLog(log io.Reader, up chan<- error) {
 	}
 
 	if !ready {
-		up <- fmt.Errorf("the server ended while it started:\n%s", strings.Join(seen, "\n"))
+		up <- fmt.Errorf("the server exited during startup:\n%s", strings.Join(seen, "\n"))
 	}
 }

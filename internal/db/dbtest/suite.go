@@ -12,38 +12,38 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// The accounts that every test server of the suite has.
+// The accounts that the suite creates on every test server.
 var (
-	agent       = db.Account{User: "baton", Password: "agent's \\ own"}
-	prober      = db.Account{User: "baton_probe", Password: "probe"}
-	replication = db.Account{User: "baton_repl", Password: "it's \\ replication"}
+	agentAccount       = db.Account{User: "baton", Password: "agent's \\ own"}
+	probeAccount       = db.Account{User: "baton_probe", Password: "probe"}
+	replicationAccount = db.Account{User: "baton_repl", Password: "it's \\ replication"}
 )
 
-// Driver is what the suite needs to know of a driver.
+// Driver describes a driver for the conformance suite.
 type Driver struct {
 	Flavor string
-	// Open opens a driver for a server; nodeOf names the node that listens on a
-	// port of the loopback address.
+	// Open opens the driver for a server. nodeOf returns the node that listens on a port of the
+	// loopback address.
 	Open func(s *Server, agent, prober db.Account,
 		nodeOf func(host string, port int) (cluster.NodeName, bool)) (db.Server, error)
-	// Accounts are the statements that make the accounts.
+	// Accounts returns the SQL statements that create the accounts.
 	Accounts func(agent, prober, replication db.Account) []string
 }
 
-// Run holds a driver to everything that package db promises.
+// Run runs the conformance suite for package db against the driver.
 func (d Driver) Run(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, Driver){
-		"looking":       looking,
-		"probing":       probing,
-		"refused":       refused,
-		"obstacles":     obstacles,
-		"applying":      applying,
-		"sessions":      sessions,
-		"replicating":   replicating,
-		"nothing lost":  nothingLost,
-		"serving":       serving,
-		"numbers":       numbers,
-		"its own words": ownWords,
+		"looking":             testObserver,
+		"probing":             testProbes,
+		"refused":             testRefusedAccounts,
+		"obstacles":           testListBlockers,
+		"applying":            testApplierProgress,
+		"sessions":            testSessions,
+		"replicating":         testReplication,
+		"relay log preserved": testRelayLogPreserved,
+		"serving":             testPrimaryOps,
+		"numbers":             testSkipSequenceNumbers,
+		"accounts and audit":  testAccountsAndAudit,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -52,19 +52,19 @@ func (d Driver) Run(t *testing.T) {
 	}
 }
 
-// node is a server with a driver for it.
-type node struct {
+// testNode is a test server together with its driver.
+type testNode struct {
 	*Server
 	db   db.Server
 	name cluster.NodeName
 	t    *testing.T
 }
 
-// nodes starts servers db1, db2 … which know each other; all are read-only, and
-// a client app may do everything in the schema app, where it is let.
-func nodes(t *testing.T, d Driver, n int) []*node {
+// startNodes starts n read-only servers named db1, db2 and so on, whose drivers recognize each
+// other as nodes. The user app has all privileges on the schema app.
+func startNodes(t *testing.T, d Driver, n int) []*testNode {
 	t.Helper()
-	var all []*node
+	var all []*testNode
 	nodeOf := func(_ string, port int) (cluster.NodeName, bool) {
 		for _, n := range all {
 			if n.Port == port {
@@ -75,11 +75,11 @@ func nodes(t *testing.T, d Driver, n int) []*node {
 	}
 
 	for i := range n {
-		one := &node{Server: Start(t, Options{ID: uint32(i + 1), Flavor: d.Flavor}),
+		one := &testNode{Server: Start(t, Options{ID: uint32(i + 1), Flavor: d.Flavor}),
 			name: cluster.NodeName([]string{"db1", "db2", "db3"}[i]), t: t}
-		one.Unlogged(t, d.Accounts(agent, prober, replication)...)
-		one.Unlogged(t, "CREATE USER app@'127.0.0.1' IDENTIFIED BY 'app'", "GRANT ALL ON app.* TO app@'127.0.0.1'")
-		open, err := d.Open(one.Server, agent, prober, nodeOf)
+		one.ExecUnlogged(t, d.Accounts(agentAccount, probeAccount, replicationAccount)...)
+		one.ExecUnlogged(t, "CREATE USER app@'127.0.0.1' IDENTIFIED BY 'app'", "GRANT ALL ON app.* TO app@'127.0.0.1'")
+		open, err := d.Open(one.Server, agentAccount, probeAccount, nodeOf)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,26 +90,26 @@ func nodes(t *testing.T, d Driver, n int) []*node {
 	return all
 }
 
-// within gives a test's call to a server more than enough time.
-func within(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), Patience)
+// testContext returns a context with a generous timeout for one call to a server.
+func testContext(t testing.TB) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), WaitTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func (n *node) observe() db.Observation {
+func (n *testNode) observe() db.Observation {
 	n.t.Helper()
-	o, err := n.db.Observe(within(n.t))
+	o, err := n.db.Observe(testContext(n.t))
 	if err != nil {
 		n.t.Fatal(err)
 	}
 	return o
 }
 
-// session opens a session that ends with the test, if not before.
-func (n *node) session() db.Session {
+// openSession opens a session and closes it at the end of the test.
+func (n *testNode) openSession() db.Session {
 	n.t.Helper()
-	s, err := n.db.Session(within(n.t))
+	s, err := n.db.Session(testContext(n.t))
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -117,20 +117,20 @@ func (n *node) session() db.Session {
 	return s
 }
 
-// do takes one step in a session of its own.
-func (n *node) do(step func(context.Context, db.Session) error) {
+// runStep runs one step in a new session and fails the test on error.
+func (n *testNode) runStep(step func(context.Context, db.Session) error) {
 	n.t.Helper()
-	s := n.session()
+	s := n.openSession()
 	defer s.Close()
-	if err := step(within(n.t), s); err != nil {
+	if err := step(testContext(n.t), s); err != nil {
 		n.t.Fatal(err)
 	}
 }
 
-// promote makes a writable primary with a table app.t.
-func (n *node) promote() {
+// promote makes the node a writable primary and creates the table app.t.
+func (n *testNode) promote() {
 	n.t.Helper()
-	n.do(func(ctx context.Context, s db.Session) error {
+	n.runStep(func(ctx context.Context, s db.Session) error {
 		if err := s.Detach(ctx); err != nil {
 			return err
 		}
@@ -142,17 +142,17 @@ func (n *node) promote() {
 	n.Exec(n.t, "CREATE DATABASE IF NOT EXISTS app", "CREATE TABLE IF NOT EXISTS app.t (v INT PRIMARY KEY) ENGINE=InnoDB")
 }
 
-func (n *node) source(semiSync bool) db.Source {
-	return db.Source{Node: n.name, Host: "127.0.0.1", Port: n.Port, Account: replication,
+func (n *testNode) asSource(semiSync bool) db.Source {
+	return db.Source{Node: n.name, Host: "127.0.0.1", Port: n.Port, Account: replicationAccount,
 		Heartbeat: 50 * time.Millisecond, SemiSync: semiSync}
 }
 
-// follow makes n a replica that has caught up and is connected.
-func (n *node) follow(source *node, semiSync bool) {
+// replicateFrom makes n a replica of source and waits until it is connected and has caught up.
+func (n *testNode) replicateFrom(source *testNode, semiSync bool) {
 	n.t.Helper()
-	n.do(func(ctx context.Context, s db.Session) error {
+	n.runStep(func(ctx context.Context, s db.Session) error {
 		for {
-			err := s.ReplicateFrom(ctx, source.source(semiSync))
+			err := s.ReplicateFrom(ctx, source.asSource(semiSync))
 			var unapplied *db.UnappliedError
 			if !errors.As(err, &unapplied) {
 				return err
@@ -164,39 +164,40 @@ func (n *node) follow(source *node, semiSync bool) {
 	})
 
 	want := source.observe().Server.Executed
-	n.until("it has caught up with "+string(source.name), func(o db.Observation) bool {
+	n.waitForObservation("the replica has caught up with "+string(source.name), func(o db.Observation) bool {
 		return o.Server.Replica.Receiver && o.Server.Executed.Contains(want)
 	})
 }
 
-// until returns the first observation for which holds is true.
-func (n *node) until(what string, holds func(db.Observation) bool) (o db.Observation) {
+// waitForObservation polls the server and returns the first observation that satisfies the
+// condition.
+func (n *testNode) waitForObservation(what string, condition func(db.Observation) bool) (o db.Observation) {
 	n.t.Helper()
-	Until(n.t, func() bool {
+	WaitUntil(n.t, func() bool {
 		o = n.observe()
-		return holds(o)
-	}, func() string { return what + "; it is: " + describe(o) })
+		return condition(o)
+	}, func() string { return what + "; actual state: " + describeObservation(o) })
 	return o
 }
 
-func describe(o db.Observation) string {
+func describeObservation(o db.Observation) string {
 	r := o.Server.Replica
 	return "executed " + o.Server.Executed.String() + ", received " + r.Received.String() + ", source " +
 		string(r.Source) + r.Foreign + ", error " + r.Error + " " + o.IncompleteReason
 }
 
-// has waits until a row of app.t is visible.
-func (n *node) has(v int) {
+// waitForRow waits until app.t contains the row v.
+func (n *testNode) waitForRow(v int) {
 	n.t.Helper()
-	n.Await(n.t, "1", "SELECT COUNT(*) FROM app.t WHERE v = ?", v)
+	n.WaitForValue(n.t, "1", "SELECT COUNT(*) FROM app.t WHERE v = ?", v)
 }
 
-func (n *node) executed() gtid.Set { return n.observe().Server.Executed }
+func (n *testNode) executedGTIDs() gtid.Set { return n.observe().Server.Executed }
 
-// rows returns a whole result as text.
-func (n *node) rows(query string) (all []map[string]string) {
+// queryRows returns all rows of a query as text.
+func (n *testNode) queryRows(query string) (all []map[string]string) {
 	n.t.Helper()
-	r, err := n.root.QueryContext(within(n.t), query)
+	r, err := n.root.QueryContext(testContext(n.t), query)
 	if err != nil {
 		n.t.Fatalf("%s: %v", query, err)
 	}

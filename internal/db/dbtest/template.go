@@ -11,35 +11,36 @@ import (
 	"sync"
 )
 
-// templates are the data directories to copy, by flavor. Each is made once per
-// test binary, and kept between binaries where the user has a cache directory.
-type templates struct {
+// templateCache contains one template data directory per flavor, which test servers copy. Each is
+// created at most once per test binary, and is reused by other binaries if the user has a cache
+// directory.
+type templateCache struct {
 	mu   sync.Mutex
-	made map[string]string
+	dirs map[string]string
 }
 
-func (all *templates) of(flavor, mysqld, version string) (string, error) {
+func (all *templateCache) dirFor(flavor, mysqld, version string) (string, error) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if dir, ok := all.made[flavor]; ok {
+	if dir, ok := all.dirs[flavor]; ok {
 		return dir, nil
 	}
-	dir, err := makeTemplate(kindOf(flavor), mysqld, version)
+	dir, err := makeTemplate(specForFlavor(flavor), mysqld, version)
 	if err == nil {
-		all.made[flavor] = dir
+		all.dirs[flavor] = dir
 	}
 	return dir, err
 }
 
-var template = templates{made: map[string]string{}}
+var dataDirTemplates = templateCache{dirs: map[string]string{}}
 
-func makeTemplate(k kind, mysqld, version string) (string, error) {
+func makeTemplate(k flavorSpec, mysqld, version string) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = os.TempDir()
 	}
 
-	// Before its version a server says what it was called by, path and all.
+	// The version output starts with the path of the binary, which must not affect the cache key.
 	_, number, _ := strings.Cut(version, "Ver ")
 	key := sha256.Sum256(fmt.Appendf(nil, "%s %s%d", number, k.settings, os.Getuid()))
 	dir := filepath.Join(cache, "baton-dbtest", fmt.Sprintf("%x", key[:8]))
@@ -47,22 +48,22 @@ func makeTemplate(k kind, mysqld, version string) (string, error) {
 		return dir, nil
 	}
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
-		return "", fmt.Errorf("make room for the template: %w", err)
+		return "", fmt.Errorf("create the template cache directory: %w", err)
 	}
 	fresh, err := os.MkdirTemp(filepath.Dir(dir), "making-")
 	if err != nil {
-		return "", fmt.Errorf("make room for the template: %w", err)
+		return "", fmt.Errorf("create a temporary template directory: %w", err)
 	}
 	defer os.RemoveAll(fresh)
 	if err := k.install(mysqld, fresh); err != nil {
 		return "", err
 	}
 
-	// Several binaries may come here at once: whoever is first wins, and all
-	// templates are alike.
+	// Several test binaries can get here concurrently. The first rename wins, which is safe because
+	// all templates are equivalent.
 	if err := os.Rename(fresh, dir); err != nil && !errors.Is(err, fs.ErrExist) {
-		if _, gone := os.Stat(dir); gone != nil {
-			return "", fmt.Errorf("put the template in place: %w", err)
+		if _, statErr := os.Stat(dir); statErr != nil {
+			return "", fmt.Errorf("move the template into the cache: %w", err)
 		}
 	}
 

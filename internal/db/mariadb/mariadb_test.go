@@ -42,9 +42,9 @@ func TestTheExtraPortAnswersWhenNoSlotIsLeft(t *testing.T) {
 	s := dbtest.Start(t, dbtest.Options{Args: []string{"--extra-port=" + extra,
 		"--extra-max-connections=2", "--max-connections=10"}})
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
-	s.Unlogged(t, driver.Accounts(agent, prober, db.Account{User: "r", Password: "r"})...)
-	s.Unlogged(t, "CREATE USER app@'127.0.0.1'")
-	ctx, cancel := context.WithTimeout(t.Context(), dbtest.Patience)
+	s.ExecUnlogged(t, driver.Accounts(agent, prober, db.Account{User: "r", Password: "r"})...)
+	s.ExecUnlogged(t, "CREATE USER app@'127.0.0.1'")
+	ctx, cancel := context.WithTimeout(t.Context(), dbtest.WaitTimeout)
 	defer cancel()
 	clients := s.Client(t, "app", "")
 	taken := 0

@@ -13,7 +13,7 @@ import (
 func BenchmarkObserve(b *testing.B) {
 	s := dbtest.Start(b, dbtest.Options{})
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
-	s.Unlogged(b, driver.Accounts(agent, prober, db.Account{User: "r", Password: "r"})...)
+	s.ExecUnlogged(b, driver.Accounts(agent, prober, db.Account{User: "r", Password: "r"})...)
 	server, err := driver.Open(s, agent, prober, func(string, int) (cluster.NodeName, bool) { return "", false })
 	if err != nil {
 		b.Fatal(err)

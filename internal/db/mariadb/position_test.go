@@ -18,12 +18,12 @@ func TestObserve_WhileCommitsHoldTheBinaryLog(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Start(t, dbtest.Options{})
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
-	s.Unlogged(t, driver.Accounts(agent, prober, db.Account{User: "r", Password: "r"})...)
-	s.Unlogged(t, "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY)",
+	s.ExecUnlogged(t, driver.Accounts(agent, prober, db.Account{User: "r", Password: "r"})...)
+	s.ExecUnlogged(t, "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY)",
 		"CREATE USER app@'127.0.0.1'", "GRANT ALL ON app.* TO app@'127.0.0.1'")
 	s.Exec(t, "SET GLOBAL read_only = OFF, GLOBAL rpl_semi_sync_master_timeout = 1000000000, "+
 		"GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, GLOBAL rpl_semi_sync_master_enabled = ON")
-	ctx, cancel := context.WithTimeout(t.Context(), dbtest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), dbtest.WaitTimeout)
 	defer cancel()
 
 	clients := s.Client(t, "app", "")
@@ -31,9 +31,9 @@ func TestObserve_WhileCommitsHoldTheBinaryLog(t *testing.T) {
 	defer commits.Wait()
 	defer s.Exec(t, "SET GLOBAL rpl_semi_sync_master_enabled = OFF")
 	for _, insert := range []string{"INSERT INTO app.t VALUES (1)", "INSERT INTO app.t VALUES (2)"} {
-		before := s.Value(t, "SELECT @@global.gtid_binlog_state")
+		before := s.QueryValue(t, "SELECT @@global.gtid_binlog_state")
 		commits.Go(func() { _, _ = clients.ExecContext(ctx, insert) })
-		for s.Value(t, "SELECT @@global.gtid_binlog_state") == before {
+		for s.QueryValue(t, "SELECT @@global.gtid_binlog_state") == before {
 			if !clock.Waited(ctx, 10*time.Millisecond) {
 				t.Fatalf("%s did not reach the binary log", insert)
 			}

@@ -38,7 +38,7 @@ func TestAServerOfAnotherFlavorIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer driver.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), dbtest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), dbtest.WaitTimeout)
 	defer cancel()
 	if _, err := driver.Identify(ctx); err == nil || !strings.Contains(err.Error(), "it is mariadb") ||
 		!strings.Contains(err.Error(), "correct server.flavor") {
@@ -55,7 +55,7 @@ func TestASourceThatWaitsForFewerReplicasThanItShouldIsNamed(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Start(t, dbtest.Options{Flavor: dbtest.MySQL})
 	agent := db.Account{User: "baton", Password: "a"}
-	s.Unlogged(t, driver.Accounts(agent, db.Account{User: "baton_probe", Password: "p"},
+	s.ExecUnlogged(t, driver.Accounts(agent, db.Account{User: "baton_probe", Password: "p"},
 		db.Account{User: "r", Password: "r"})...)
 	server, err := mysql.Open(db.Config{Socket: s.Socket, Agent: agent,
 		Writer: db.Account{User: "baton_probe", Password: "p"}, NodeOf: nobody, RequiredAcks: 2})
@@ -63,7 +63,7 @@ func TestASourceThatWaitsForFewerReplicasThanItShouldIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), dbtest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), dbtest.WaitTimeout)
 	defer cancel()
 	session, err := server.Session(ctx)
 	if err != nil {
@@ -90,7 +90,7 @@ func TestACloneIsNoFasterThanItMayBe(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Start(t, dbtest.Options{Flavor: dbtest.MySQL, Args: []string{"--plugin-load-add=mysql_clone.so"}})
 	agent := db.Account{User: "baton", Password: "a"}
-	s.Unlogged(t, driver.Accounts(agent, db.Account{User: "baton_probe", Password: "p"},
+	s.ExecUnlogged(t, driver.Accounts(agent, db.Account{User: "baton_probe", Password: "p"},
 		db.Account{User: "r", Password: "r"})...)
 	server, err := mysql.Open(db.Config{Socket: s.Socket, Agent: agent,
 		Writer: db.Account{User: "baton_probe", Password: "p"}, NodeOf: nobody})
@@ -98,7 +98,7 @@ func TestACloneIsNoFasterThanItMayBe(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), dbtest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), dbtest.WaitTimeout)
 	defer cancel()
 	for _, tt := range []struct {
 		rate int64
@@ -109,7 +109,7 @@ func TestACloneIsNoFasterThanItMayBe(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "clone db2") {
 			t.Errorf("cloning nobody: %v", err)
 		}
-		if got := s.Value(t, "SELECT CONCAT(@@global.clone_max_data_bandwidth, '|', @@global.clone_max_network_bandwidth)"); got != tt.want {
+		if got := s.QueryValue(t, "SELECT CONCAT(@@global.clone_max_data_bandwidth, '|', @@global.clone_max_network_bandwidth)"); got != tt.want {
 			t.Errorf("%d bytes a second: the server may take %s MiB, want %s", tt.rate, got, tt.want)
 		}
 	}
@@ -126,14 +126,14 @@ func TestTheAdministrativePortAnswersWhenNoSlotIsLeft(t *testing.T) {
 	s := dbtest.Start(t, dbtest.Options{Flavor: dbtest.MySQL,
 		Args: []string{"--admin-address=127.0.0.1", "--admin-port=" + strconv.Itoa(port), "--max-connections=10"}})
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
-	s.Unlogged(t, driver.Accounts(agent, prober, db.Account{User: "r", Password: "r"})...)
-	s.Unlogged(t, "CREATE USER app@'127.0.0.1'")
+	s.ExecUnlogged(t, driver.Accounts(agent, prober, db.Account{User: "r", Password: "r"})...)
+	s.ExecUnlogged(t, "CREATE USER app@'127.0.0.1'")
 	with, err := mysql.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: nobody, ExtraPort: port})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer with.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), dbtest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), dbtest.WaitTimeout)
 	defer cancel()
 	clients := s.Client(t, "app", "")
 	taken := 0

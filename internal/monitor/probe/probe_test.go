@@ -24,7 +24,7 @@ func prober(t *testing.T, target probe.Target) *probe.Prober {
 	for _, d := range []*time.Duration{&target.HostTimeout, &target.PortTimeout,
 		&target.ServerTimeout, &target.BusinessTimeout} {
 		if *d == 0 {
-			*d = dbtest.Patience
+			*d = dbtest.WaitTimeout
 		}
 	}
 	p, err := probe.New(target)
@@ -39,7 +39,7 @@ func prober(t *testing.T, target probe.Target) *probe.Prober {
 func server(t *testing.T) *dbtest.Server {
 	t.Helper()
 	s := dbtest.Start(t, dbtest.Options{})
-	s.Unlogged(t, "CREATE USER probe@'127.0.0.1' IDENTIFIED BY 'secret'")
+	s.ExecUnlogged(t, "CREATE USER probe@'127.0.0.1' IDENTIFIED BY 'secret'")
 	return s
 }
 
@@ -65,10 +65,10 @@ func TestALoginFindsOutWhoseServerItIs(t *testing.T) {
 	t.Parallel()
 	s := server(t)
 	target := probe.Target{Node: "db1", Address: loopback, Port: uint16(s.Port), User: "probe", Password: "secret",
-		ServerTimeout: dbtest.Patience}
+		ServerTimeout: dbtest.WaitTimeout}
 	id, r := probe.Who(t.Context(), target)
 	want(t, "with the right password", r, probe.Answered)
-	if got := s.Value(t, "SELECT @@global.server_id"); got != strconv.Itoa(int(id)) {
+	if got := s.QueryValue(t, "SELECT @@global.server_id"); got != strconv.Itoa(int(id)) {
 		t.Errorf("it found the server %d, which is %s", id, got)
 	}
 	target.Password = "wrong"
@@ -95,7 +95,7 @@ func TestAServerThatWorksAnswersOnEveryLayer(t *testing.T) {
 		}
 	}
 
-	if n := s.Value(t, "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'probe'"); n != "2" {
+	if n := s.QueryValue(t, "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'probe'"); n != "2" {
 		t.Errorf("the two layers that log in hold one connection each; there are %s", n)
 	}
 }
@@ -144,7 +144,7 @@ func TestHeldConnection_IsReopenedWhenTLSBecomesRequired(t *testing.T) {
 
 func connections(t *testing.T, s *dbtest.Server) int {
 	t.Helper()
-	n, err := strconv.Atoi(s.Value(t, "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'Connections'"))
+	n, err := strconv.Atoi(s.QueryValue(t, "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'Connections'"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +154,7 @@ func connections(t *testing.T, s *dbtest.Server) int {
 func TestADeadServerRefusesAndIsSeenAgainAtOnce(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Start(t, dbtest.Options{Port: freePort(t)})
-	s.Unlogged(t, "CREATE USER probe@'127.0.0.1' IDENTIFIED BY 'secret'")
+	s.ExecUnlogged(t, "CREATE USER probe@'127.0.0.1' IDENTIFIED BY 'secret'")
 	p := prober(t, probe.Target{Address: loopback, Port: uint16(s.Port)})
 	want(t, "up", p.Ask(t.Context(), detect.ServerProbe), probe.Answered)
 	s.Kill(t)
@@ -166,10 +166,10 @@ func TestADeadServerRefusesAndIsSeenAgainAtOnce(t *testing.T) {
 		}
 	}
 
-	s.Up(t)
+	s.StartProcess(t)
 	want(t, "up again", p.Ask(t.Context(), detect.ServerProbe), probe.Answered)
 	s.Stop(t)
-	s.Up(t)
+	s.StartProcess(t)
 	want(t, "restarted while nobody asked", p.Ask(t.Context(), detect.ServerProbe), probe.Answered)
 }
 
@@ -186,7 +186,7 @@ func freePort(t *testing.T) int {
 func TestAServerWithoutSlotsIsToldFromADeadOne(t *testing.T) {
 	t.Parallel()
 	s := server(t)
-	s.Unlogged(t, "CREATE USER app@'127.0.0.1'")
+	s.ExecUnlogged(t, "CREATE USER app@'127.0.0.1'")
 	held := prober(t, probe.Target{Address: loopback, Port: uint16(s.Port)})
 	want(t, "at first", held.Ask(t.Context(), detect.ServerProbe), probe.Answered)
 	clients := s.Client(t, "app", "")
@@ -215,11 +215,11 @@ func TestWhatTheServerSaysIsAnAnswerEvenIfItIsNo(t *testing.T) {
 	p := prober(t, probe.Target{Address: loopback, Port: uint16(s.Port), Business: "SELECT * FROM nowhere.at_all"})
 	r := p.Ask(t.Context(), detect.BusinessProbe)
 	want(t, "a table that is not there", r, probe.Denied)
-	s.Unlogged(t, "GRANT SELECT ON *.* TO probe@'127.0.0.1'")
+	s.ExecUnlogged(t, "GRANT SELECT ON *.* TO probe@'127.0.0.1'")
 	r = prober(t, probe.Target{Address: loopback, Port: uint16(s.Port), Business: "SELECT * FROM nowhere.at_all"}).Ask(
 		t.Context(), detect.BusinessProbe)
 	want(t, "a table that is not there, to one who may see it", r, probe.ServerError)
-	s.Unlogged(t, "DROP USER probe@'127.0.0.1'")
+	s.ExecUnlogged(t, "DROP USER probe@'127.0.0.1'")
 	p = prober(t, probe.Target{Address: loopback, Port: uint16(s.Port)})
 	r = p.Ask(t.Context(), detect.ServerProbe)
 	want(t, "an account that is not there", r, probe.Denied)

@@ -36,7 +36,7 @@ func settled(t *testing.T, o dbtest.Options) *dbtest.Server {
 	}
 	s := dbtest.Start(t, o)
 	if slices.Contains(o.Args, "--wsrep-on=ON") { // such a server is up before it takes anything
-		s.Await(t, "ON", "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'wsrep_ready'")
+		s.WaitForValue(t, "ON", "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'wsrep_ready'")
 	}
 	driver, err := drivers.Of(orMariaDB(o.Flavor))
 	if err != nil {
@@ -45,7 +45,7 @@ func settled(t *testing.T, o dbtest.Options) *dbtest.Server {
 	accounts := driver.Accounts(db.Accounts{
 		Agent: agent, Replication: replication, Probe: prober, ClientHosts: []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"},
 	})
-	s.Unlogged(t, append(accounts, synced(o.Flavor)...)...)
+	s.ExecUnlogged(t, append(accounts, synced(o.Flavor)...)...)
 	return s
 }
 
@@ -164,7 +164,7 @@ func TestARealServerThatIsNotAsItShouldBe(t *testing.T) {
 			}},
 		"privileges that are missing, and one too many": {
 			prepare: func(t *testing.T, s *dbtest.Server) {
-				s.Unlogged(t, "REVOKE CONNECTION ADMIN ON *.* FROM 'baton'@'localhost'",
+				s.ExecUnlogged(t, "REVOKE CONNECTION ADMIN ON *.* FROM 'baton'@'localhost'",
 					"GRANT READ_ONLY ADMIN ON *.* TO 'baton_probe'@'localhost'")
 			},
 			want: []string{
@@ -173,23 +173,23 @@ func TestARealServerThatIsNotAsItShouldBe(t *testing.T) {
 			}},
 		"a privilege that the look itself needs": {
 			prepare: func(t *testing.T, s *dbtest.Server) {
-				s.Unlogged(t, "REVOKE SLAVE MONITOR ON *.* FROM 'baton'@'localhost'")
+				s.ExecUnlogged(t, "REVOKE SLAVE MONITOR ON *.* FROM 'baton'@'localhost'")
 			},
 			want: []string{"server of db1: 'baton'@'localhost' lacks the privilege SLAVE MONITOR (SHOW GRANTS FOR 'baton'@'localhost'); GRANT SLAVE MONITOR ON *.* TO 'baton'@'localhost'"}},
 		"the account of the write probe has another password": {
 			prepare: func(t *testing.T, s *dbtest.Server) {
-				s.Unlogged(t, "ALTER USER 'baton_probe'@'localhost' IDENTIFIED BY 'other'")
+				s.ExecUnlogged(t, "ALTER USER 'baton_probe'@'localhost' IDENTIFIED BY 'other'")
 			},
 			want: []string{"server of db1: 'baton_probe'@'localhost' lacks the privilege to log in (SHOW GRANTS FOR 'baton_probe'@'localhost'); run accounts.sql of `baton init` on the primary, " +
 				"or give the account the password in CONF/probe.password: connect to DIR/s.sock as baton_probe: Error 1045 (28000): Access denied for user 'baton_probe'@'localhost' (using password: YES)"}},
 		"the agent is turned away": {
-			prepare: func(t *testing.T, s *dbtest.Server) { s.Unlogged(t, "DROP USER 'baton'@'localhost'") },
+			prepare: func(t *testing.T, s *dbtest.Server) { s.ExecUnlogged(t, "DROP USER 'baton'@'localhost'") },
 			want: []string{"server of db1: 'baton'@'localhost' lacks the privilege to log in (SHOW GRANTS FOR 'baton'@'localhost'); run accounts.sql of `baton init` on the primary, " +
 				"or give the account the password in CONF/agent.password: ask the server at DIR/s.sock as baton: Error 1045 (28000): Access denied for user 'baton'@'localhost' (using password: YES)"}},
 		"there are no accounts yet, and nothing is set up": {
 			options: dbtest.Options{Args: []string{"--skip-log-bin", "--read-only=OFF"}},
 			prepare: func(t *testing.T, s *dbtest.Server) {
-				s.Unlogged(t, "DROP USER 'baton'@'localhost'", "DROP USER 'baton_probe'@'localhost'")
+				s.ExecUnlogged(t, "DROP USER 'baton'@'localhost'", "DROP USER 'baton_probe'@'localhost'")
 			},
 			want: []string{
 				"server of db1: it writes no binary log, so nobody could replicate from it (SELECT @@global.log_bin); write log_bin = binlog into its option file and restart it",
@@ -216,7 +216,7 @@ func TestARealServerThatIsNotAsItShouldBe(t *testing.T) {
 				tt.prepare(t, s)
 			}
 			cfg := load(t, fileOf(t, s, [3]int{s.Port, nobody, nobody}, ""))
-			before := s.Value(t, "SELECT CONCAT(@@global.gtid_binlog_pos, ' ', @@global.read_only, ' ', (SELECT COUNT(*) FROM information_schema.schemata))")
+			before := s.QueryValue(t, "SELECT CONCAT(@@global.gtid_binlog_pos, ' ', @@global.read_only, ' ', (SELECT COUNT(*) FROM information_schema.schemata))")
 
 			var want []string
 			for _, w := range tt.want {
@@ -233,7 +233,7 @@ func TestARealServerThatIsNotAsItShouldBe(t *testing.T) {
 			if bad := found.Errors(); (len(bad) == 0) != tt.starts {
 				t.Errorf("an agent may start: %v, want %v: %s", len(bad) == 0, tt.starts, bad)
 			}
-			after := s.Value(t, "SELECT CONCAT(@@global.gtid_binlog_pos, ' ', @@global.read_only, ' ', (SELECT COUNT(*) FROM information_schema.schemata))")
+			after := s.QueryValue(t, "SELECT CONCAT(@@global.gtid_binlog_pos, ' ', @@global.read_only, ' ', (SELECT COUNT(*) FROM information_schema.schemata))")
 			if before != after {
 				t.Errorf("the check changed the server: %s, before %s", after, before)
 			}
@@ -296,7 +296,7 @@ func TestSettingsByWhichAServerIsNoGoodPrimary(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := settled(t, dbtest.Options{Flavor: tt.flavor, Args: tt.args})
-			s.Unlogged(t, tt.prepare...)
+			s.ExecUnlogged(t, tt.prepare...)
 			cfg := load(t, fileOf(t, s, [3]int{s.Port, nobody, nobody}, ""))
 			if tt.flavor == dbtest.MySQL {
 				cfg = onMySQL(t, s)
@@ -305,7 +305,7 @@ func TestSettingsByWhichAServerIsNoGoodPrimary(t *testing.T) {
 				tt.change(cfg)
 			}
 			want, got := append(slices.Clone(tt.want), db2Silent, db3Silent), aboutServers(Check(t.Context(), cfg), s)
-			if !strings.HasPrefix(s.Value(t, "SELECT VERSION()"), "10.") {
+			if !strings.HasPrefix(s.QueryValue(t, "SELECT VERSION()"), "10.") {
 				for i := range want { // MariaDB 11.1 has another name for it
 					want[i] = strings.ReplaceAll(want[i], "tx_read_only", "transaction_read_only")
 				}
@@ -357,7 +357,7 @@ func TestAnotherServerThatIsTooOldForTheAccounts(t *testing.T) {
 	t.Parallel()
 	one := settled(t, dbtest.Options{ID: 1})
 	two := settled(t, dbtest.Options{ID: 2, Bind: "127.0.0.2", Args: []string{"--version=10.4.34-MariaDB"}})
-	two.Unlogged(t, "DROP USER 'baton_probe'@'127.0.0.1'")
+	two.ExecUnlogged(t, "DROP USER 'baton_probe'@'127.0.0.1'")
 	cfg := load(t, fileOf(t, one, [3]int{one.Port, two.Port, nobody}, ""))
 	want := []string{"server of db2: MariaDB 10.4.34 is not supported: Baton needs 10.5.9 or later (SELECT VERSION()); upgrade it first", db3Silent}
 	if diff := cmp.Diff(want, aboutServers(Check(t.Context(), cfg), one)); diff != "" {
@@ -372,7 +372,7 @@ func TestAnotherServerThatLetsNobodyReplicate(t *testing.T) {
 	two := settled(t, dbtest.Options{ID: 2, Bind: "127.0.0.2"})
 	cfg := load(t, fileOf(t, one, [3]int{one.Port, two.Port, nobody}, ""))
 
-	two.Unlogged(t, "REVOKE REPLICATION SLAVE ON *.* FROM 'baton_repl'@'127.0.0.1'")
+	two.ExecUnlogged(t, "REVOKE REPLICATION SLAVE ON *.* FROM 'baton_repl'@'127.0.0.1'")
 	want := []string{
 		"server of db2: 'baton_repl'@'127.0.0.1' lacks the privilege REPLICATION SLAVE (SHOW GRANTS FOR 'baton_repl'@'127.0.0.1'); GRANT REPLICATION SLAVE ON *.* TO 'baton_repl'@'127.0.0.1'",
 		db3Silent,
@@ -380,7 +380,7 @@ func TestAnotherServerThatLetsNobodyReplicate(t *testing.T) {
 	if diff := cmp.Diff(want, aboutServers(Check(t.Context(), cfg), one)); diff != "" {
 		t.Error(diff)
 	}
-	two.Unlogged(t, "DROP USER 'baton_repl'@'127.0.0.1'")
+	two.ExecUnlogged(t, "DROP USER 'baton_repl'@'127.0.0.1'")
 	found := strings.Join(aboutServers(Check(t.Context(), cfg), one), "\n")
 	if !strings.Contains(found, "server of db2: 'baton_repl'@'127.0.0.1' lacks the privilege to log in") {
 		t.Errorf("the missing account is not in %s", found)
@@ -405,7 +405,7 @@ func TestTheSocketOfAnotherServer(t *testing.T) {
 	found := atStart(t, cfg)
 	want := []string{
 		fmt.Sprintf("baton.yaml:6: nodes[0].server.port: the server at %s listens on port %d, not %d; write port: %d, or the socket of the right server", s.Socket, s.Port, nobody, s.Port),
-		fmt.Sprintf("baton.yaml:15: server.version: the server of db1 is of version %s, not 10.1; write the version that you run, or remove the key", s.Value(t, "SELECT @@version")),
+		fmt.Sprintf("baton.yaml:15: server.version: the server of db1 is of version %s, not 10.1; write the version that you run, or remove the key", s.QueryValue(t, "SELECT @@version")),
 	}
 	var got []string
 	for _, f := range found.Errors() {
@@ -425,7 +425,7 @@ func TestAServerThatDoesNotAnswerKeepsNoAgentFromStarting(t *testing.T) {
 		"it is down":   func(s *dbtest.Server, t *testing.T) { s.Kill(t) },
 		"it is frozen": func(s *dbtest.Server, t *testing.T) { s.Freeze(t); t.Cleanup(func() { s.Thaw(t) }) },
 		"no slot is left": func(s *dbtest.Server, t *testing.T) {
-			s.Unlogged(t, "REVOKE CONNECTION ADMIN ON *.* FROM 'baton'@'localhost'", "SET GLOBAL max_connections = 10")
+			s.ExecUnlogged(t, "REVOKE CONNECTION ADMIN ON *.* FROM 'baton'@'localhost'", "SET GLOBAL max_connections = 10")
 			for range 20 { // each keeps its connection
 				if err := s.Client(t, prober.User, prober.Password).PingContext(t.Context()); err != nil {
 					if !strings.Contains(err.Error(), "Too many connections") {

@@ -30,7 +30,7 @@ func TestCheck_NamesLargeTablesWithoutKey(t *testing.T) {
 				statements = append(statements, fmt.Sprintf("CREATE TABLE shop.%s (%s)", table, columns),
 					fmt.Sprintf("INSERT INTO shop.%s VALUES %s", table, strings.Join(values, ",")))
 			}
-			s.Unlogged(t, append(statements, "CREATE VIEW shop.viewed AS SELECT n FROM shop.indexed")...)
+			s.ExecUnlogged(t, append(statements, "CREATE VIEW shop.viewed AS SELECT n FROM shop.indexed")...)
 
 			aboutKeys := func(found config.Findings) config.Findings {
 				return slices.DeleteFunc(found, func(f config.Finding) bool { return !strings.Contains(f.Problem, "primary key") })
@@ -48,7 +48,7 @@ func TestCheck_NamesLargeTablesWithoutKey(t *testing.T) {
 				t.Errorf("an agent that starts reports %v", found)
 			}
 
-			s.Unlogged(t, "REVOKE SELECT ON *.* FROM 'baton'@'localhost'")
+			s.ExecUnlogged(t, "REVOKE SELECT ON *.* FROM 'baton'@'localhost'")
 			if found := aboutKeys(Check(t.Context(), cfg)); len(found) != 1 || !strings.Contains(found[0].Problem, "lacks SELECT") {
 				t.Errorf("without the privilege: got %v", found)
 			}

@@ -76,7 +76,7 @@ func TestARealMySQL(t *testing.T) {
 			t.Parallel()
 			s := settled(t, dbtest.Options{Flavor: dbtest.MySQL, Args: tt.args})
 			if tt.revoke != "" {
-				s.Unlogged(t, tt.revoke)
+				s.ExecUnlogged(t, tt.revoke)
 			}
 			cfg := onMySQL(t, s)
 			if tt.stops {
@@ -159,13 +159,13 @@ func TestAServerOfAnotherFlavor(t *testing.T) {
 	t.Parallel()
 	mysql := settled(t, dbtest.Options{Flavor: dbtest.MySQL})
 	found := atStart(t, load(t, fileOf(t, mysql, [3]int{mysql.Port, nobody, nobody}, "")))
-	version := mysql.Value(t, "SELECT VERSION()")
+	version := mysql.QueryValue(t, "SELECT VERSION()")
 	wants(t, found, mysql, "server.flavor: the server of db1 is mysql "+version+
 		", not mariadb; write flavor: mysql, if that is what you run")
 
 	mariadb := settled(t, dbtest.Options{})
 	found = atStart(t, onMySQL(t, mariadb))
-	version = mariadb.Value(t, "SELECT VERSION()")
+	version = mariadb.QueryValue(t, "SELECT VERSION()")
 	wants(t, found, mariadb, "server.flavor: the server of db1 is mariadb "+version+
 		", not mysql; write flavor: mariadb, if that is what you run")
 }

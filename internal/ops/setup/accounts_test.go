@@ -61,7 +61,7 @@ func (h *host) succeeds() config.Findings {
 func (h *host) accountState(user, host string) string {
 	h.t.Helper()
 	grantee := "'" + user + "'@'" + host + "'"
-	return h.server.Value(h.t, `SELECT CONCAT_WS(' ',
+	return h.server.QueryValue(h.t, `SELECT CONCAT_WS(' ',
 		(SELECT GROUP_CONCAT(host, HEX(authentication_string) ORDER BY host) FROM mysql.user WHERE user = ? AND host LIKE ?),
 		(SELECT GROUP_CONCAT(privilege_type ORDER BY 1) FROM information_schema.user_privileges WHERE grantee LIKE ?),
 		(SELECT COUNT(*) FROM information_schema.schema_privileges WHERE grantee LIKE ?))`, user, host, grantee, grantee)
@@ -76,7 +76,7 @@ func (h *host) logsIn(user, password string) {
 
 func TestAccounts_OperatorAccountIsNeverAltered(t *testing.T) {
 	forEachFlavor(t, func(t *testing.T, h *host) {
-		h.server.Unlogged(t, "CREATE USER repl@'127.0.0.%' IDENTIFIED BY 'operator'")
+		h.server.ExecUnlogged(t, "CREATE USER repl@'127.0.0.%' IDENTIFIED BY 'operator'")
 		h.editConfig("user: baton_repl", "user: repl")
 		before := h.accountState("repl", "%")
 		want := []string{"'repl'@'127.0.0.%': its password is not the one in", "GRANT REPLICATION SLAVE ON *.* TO 'repl'@'127.0.0.%'"}
@@ -88,7 +88,7 @@ func TestAccounts_OperatorAccountIsNeverAltered(t *testing.T) {
 			t.Fatalf("a refused setup changed %s to %s", before, now)
 		}
 
-		h.server.Unlogged(t, "GRANT REPLICATION SLAVE ON *.* TO repl@'127.0.0.%'")
+		h.server.ExecUnlogged(t, "GRANT REPLICATION SLAVE ON *.* TO repl@'127.0.0.%'")
 		before = h.accountState("repl", "%")
 		h.write("repl.password", "operator")
 		if found := h.succeeds(); (h.cfg.Server.Flavor == config.MySQL) != strings.Contains(fmt.Sprint(found), "lacks BACKUP_ADMIN") {
@@ -98,11 +98,11 @@ func TestAccounts_OperatorAccountIsNeverAltered(t *testing.T) {
 
 		// Neither a rotation nor the agent, when the nodes change, reaches the account.
 		h.From = ""
-		h.server.Unlogged(t, "CREATE USER repl@'127.0.1.9'")
+		h.server.ExecUnlogged(t, "CREATE USER repl@'127.0.1.9'")
 		if err := Accounts(t.Context(), h.Options, []netip.Addr{netip.MustParseAddr("127.0.1.9")}); err != nil {
 			t.Error(err)
 		}
-		h.server.Unlogged(t, "DROP USER repl@'127.0.1.9'") // fails if it is gone
+		h.server.ExecUnlogged(t, "DROP USER repl@'127.0.1.9'") // fails if it is gone
 		h.write("repl.password", "rotated")
 		h.refuses(want[0])
 		if err := Accounts(t.Context(), h.Options, nil); err == nil || !strings.Contains(err.Error(), want[0]) {
@@ -130,7 +130,7 @@ func TestAccounts_OperatorAccountIsNeverAltered(t *testing.T) {
 
 func TestAccounts_DefaultNameIsNoEvidenceOnANewServer(t *testing.T) {
 	h := newHost(t, nil)
-	h.server.Unlogged(t, "CREATE USER baton_repl@'127.0.0.2' IDENTIFIED BY 'operator' ACCOUNT LOCK",
+	h.server.ExecUnlogged(t, "CREATE USER baton_repl@'127.0.0.2' IDENTIFIED BY 'operator' ACCOUNT LOCK",
 		"GRANT REPLICATION SLAVE ON *.* TO baton_repl@'127.0.0.2'")
 	h.refuses("'baton_repl'@'127.0.0.2': its password is not", "it is locked")
 }
@@ -152,7 +152,7 @@ func TestAccounts_Rotation(t *testing.T) {
 		}
 
 		// Earlier versions left the same accounts without the mark, and beside those of the operator.
-		h.server.Unlogged(t, "DELETE FROM mysql.db WHERE db = "+sqlbase.Quote(sqlbase.ManagedSchema), "FLUSH NO_WRITE_TO_BINLOG PRIVILEGES",
+		h.server.ExecUnlogged(t, "DELETE FROM mysql.db WHERE db = "+sqlbase.Quote(sqlbase.ManagedSchema), "FLUSH NO_WRITE_TO_BINLOG PRIVILEGES",
 			"CREATE USER repl@'10.%' IDENTIFIED BY 'operator'", "GRANT REPLICATION SLAVE ON *.* TO repl@'10.%'")
 		before := h.accountState("repl", "10.%")
 		// With another password, the account with a name of the operator's choice could be the operator's.

@@ -78,7 +78,7 @@ func (h *host) joins(w join.Word, change func(*JoinOptions)) {
 		change(&o)
 	}
 	h.plan.joins = &joining{JoinOptions: o, word: w, host: "h1",
-		bundle: join.Bundle{Cluster: "shop", Node: "db1", Primary: h.server.Value(h.t, "SELECT VERSION()")}}
+		bundle: join.Bundle{Cluster: "shop", Node: "db1", Primary: h.server.QueryValue(h.t, "SELECT VERSION()")}}
 }
 
 func TestAHostIsLetInBeforeItsAgentStarts(t *testing.T) {
@@ -121,10 +121,10 @@ func TestDataThatNobodyHasSaidAWordAboutIsNotTouched(t *testing.T) {
 	if _, found := h.again(); len(found.Errors()) > 0 {
 		t.Fatal(found)
 	}
-	if got := h.server.Value(t, "SELECT @@read_only"); !sqlbase.IsReadOnly(got) {
+	if got := h.server.QueryValue(t, "SELECT @@read_only"); !sqlbase.IsReadOnly(got) {
 		t.Errorf("read_only is %s: clients could write there", got)
 	}
-	if h.server.Value(t, "SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = 'own'") != "1" {
+	if h.server.QueryValue(t, "SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = 'own'") != "1" {
 		t.Error("its data is gone")
 	}
 }

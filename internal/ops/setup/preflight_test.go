@@ -56,7 +56,7 @@ func (h *host) knowsUnits(properties map[string]string) {
 func TestPreflight_ReportsEverythingAtOnce(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, nil, "--plugin-load-add=simple_password_check")
-	h.server.Unlogged(t, "CREATE DATABASE shop")
+	h.server.ExecUnlogged(t, "CREATE DATABASE shop")
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func TestPreflight_ReportsEverythingAtOnce(t *testing.T) {
 func TestPreflight_OptionFiles(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, nil)
-	h.server.Unlogged(t, "CREATE DATABASE shop")
+	h.server.ExecUnlogged(t, "CREATE DATABASE shop")
 	later := filepath.Join(h.optionDirs[config.MariaDB][0], "zzz.cnf")
 	writeFile(t, later, "[mariadb]\nread-only = 0\n[mariadb.other]\nskip_slave_start = 0\n")
 	h.alwaysRefuses("would start without read_only = ON, because")
@@ -94,7 +94,7 @@ func TestPreflight_OptionFiles(t *testing.T) {
 func TestPreflight_MySQL(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, nil, config.MySQL)
-	h.server.Unlogged(t, "CREATE DATABASE shop", "INSTALL COMPONENT 'file://component_validate_password'",
+	h.server.ExecUnlogged(t, "CREATE DATABASE shop", "INSTALL COMPONENT 'file://component_validate_password'",
 		"SET GLOBAL validate_password.length = 40", "SET PERSIST_ONLY super_read_only = OFF")
 	h.alwaysRefuses("account baton: its password does not satisfy validate_password.length = 40", "account baton_repl: its",
 		"account baton_probe: its", "would start without super_read_only = ON")
@@ -102,10 +102,10 @@ func TestPreflight_MySQL(t *testing.T) {
 	h.Defaults = filepath.Join(t.TempDir(), "admin.cnf")
 	writeFile(t, h.Defaults, "[client]\nuser=dba\npassword=secret\n")
 	h.alwaysRefuses("temporary password in its error log")
-	h.server.Unlogged(t, "UNINSTALL COMPONENT 'file://component_validate_password'", "RESET PERSIST",
+	h.server.ExecUnlogged(t, "UNINSTALL COMPONENT 'file://component_validate_password'", "RESET PERSIST",
 		"CREATE USER dba@localhost IDENTIFIED BY 'secret' PASSWORD EXPIRE")
 	h.alwaysRefuses("password has expired: set a new one")
-	h.server.Unlogged(t, "ALTER USER dba@localhost IDENTIFIED BY 'secret'", "GRANT ALL ON *.* TO dba@localhost")
+	h.server.ExecUnlogged(t, "ALTER USER dba@localhost IDENTIFIED BY 'secret'", "GRANT ALL ON *.* TO dba@localhost")
 	h.alwaysRefuses("its administrator lacks GRANT OPTION on *.*")
 }
 
@@ -128,7 +128,7 @@ func TestBinaryLog_IsResetOnlyWithoutData(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, nil, "--server-id=7")
 	h.Defaults = filepath.Join(t.TempDir(), "admin.cnf")
-	position := func() string { return h.server.Value(t, "SELECT @@gtid_binlog_pos") }
+	position := func() string { return h.server.QueryValue(t, "SELECT @@gtid_binlog_pos") }
 	keeps := func(why string, run func()) {
 		t.Helper()
 		before := position()
@@ -151,7 +151,7 @@ func TestBinaryLog_IsResetOnlyWithoutData(t *testing.T) {
 
 	h.Say = func(step string) {
 		if strings.HasPrefix(step, "empty its binary log") {
-			h.server.Unlogged(t, "CREATE DATABASE late")
+			h.server.ExecUnlogged(t, "CREATE DATABASE late")
 		}
 	}
 	keeps("data arrives after the plan", func() {
@@ -170,7 +170,7 @@ func TestBinaryLog_IsResetOnlyWithoutData(t *testing.T) {
 func TestBinaryLog_OfMySQL(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, nil, config.MySQL, "--server-id=7", "--plugin-load-add=mysql_clone.so")
-	executed := func() string { return h.server.Value(t, "SELECT @@gtid_executed") }
+	executed := func() string { return h.server.QueryValue(t, "SELECT @@gtid_executed") }
 	h.server.Exec(t, "SET GLOBAL super_read_only = OFF", "CREATE TABLE mysql.notes (id INT)")
 	if h.succeeds(); executed() == "" {
 		t.Error("the binary log of a server with a table in a system schema was reset")
@@ -184,7 +184,7 @@ func TestBinaryLog_OfMySQL(t *testing.T) {
 func TestSecondCluster_NeedsItsOwnUnitAndDropIn(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, nil)
-	h.server.Unlogged(t, "CREATE DATABASE shop")
+	h.server.ExecUnlogged(t, "CREATE DATABASE shop")
 	h.editServerOptions(func(text string) string {
 		return text + "server-id=7\nsync-binlog=1\ninnodb_flush_log_at_trx_commit=3\n"
 	})

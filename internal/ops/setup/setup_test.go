@@ -84,7 +84,7 @@ func newHost(t *testing.T, change func(*generate.Options), args ...string) *host
 	h.editServerOptions(func(text string) string { return text + "!includedir " + options + "\n" })
 
 	if flavor == config.MySQL {
-		h.Client = h.server.Program("mysql")
+		h.Client = h.server.ToolPath("mysql")
 	}
 	return h
 }
@@ -160,13 +160,13 @@ func (h *host) files() (all []string) {
 // The server checks passwords, as many do.
 func TestARunningServerWithDataIsSetUpWithoutARestart(t *testing.T) {
 	h := newHost(t, nil, "--plugin-load-add=simple_password_check", "--simple-password-check-minimal-length=16")
-	if got := h.server.Value(t, "SELECT plugin_status FROM information_schema.plugins WHERE plugin_name = 'simple_password_check'"); got != "ACTIVE" {
+	if got := h.server.QueryValue(t, "SELECT plugin_status FROM information_schema.plugins WHERE plugin_name = 'simple_password_check'"); got != "ACTIVE" {
 		t.Fatalf("the plugin that checks passwords is %s", got)
 	}
 	h.server.Exec(t, "SET GLOBAL read_only = OFF", "CREATE DATABASE shop", "SET GLOBAL sync_binlog = 0",
 		"SET GLOBAL gtid_strict_mode = OFF")
 	started := h.server.PID()
-	position := h.server.Value(t, "SELECT @@gtid_binlog_pos")
+	position := h.server.QueryValue(t, "SELECT @@gtid_binlog_pos")
 
 	h.DryRun = true
 	planned, found := h.again()
@@ -178,13 +178,13 @@ func TestARunningServerWithDataIsSetUpWithoutARestart(t *testing.T) {
 	if !slices.Equal(planned.Steps, done.Steps) {
 		t.Errorf("it did %q, and had said %q", done.Steps, planned.Steps)
 	}
-	if h.server.PID() != started || h.server.Value(t, "SELECT @@read_only") != "0" {
+	if h.server.PID() != started || h.server.QueryValue(t, "SELECT @@read_only") != "0" {
 		t.Error("clients could not go on writing")
 	}
-	if got := h.server.Value(t, "SELECT CONCAT(@@sync_binlog, @@gtid_strict_mode)"); got != "1ON" {
+	if got := h.server.QueryValue(t, "SELECT CONCAT(@@sync_binlog, @@gtid_strict_mode)"); got != "1ON" {
 		t.Errorf("sync_binlog and gtid_strict_mode are %s", got)
 	}
-	if now := h.server.Value(t, "SELECT @@gtid_binlog_pos"); now != position {
+	if now := h.server.QueryValue(t, "SELECT @@gtid_binlog_pos"); now != position {
 		t.Errorf("replicas would hear of the accounts: %s, then %s", position, now)
 	}
 	cfg, found := config.Load(h.Config)
@@ -218,7 +218,7 @@ func TestARunningServerWithDataIsSetUpWithoutARestart(t *testing.T) {
 // was installed or restored, and each may wait for a lock of the other.
 func TestAccountsAreMadeWhileTheServerMendsItsOwnTables(t *testing.T) {
 	h := newHost(t, nil)
-	h.server.Unlogged(t, "GRANT ALL ON *.* TO 'mending'@'%' IDENTIFIED BY 'mending'")
+	h.server.ExecUnlogged(t, "GRANT ALL ON *.* TO 'mending'@'%' IDENTIFIED BY 'mending'")
 	mending, err := h.server.Client(t, "mending", "mending").Conn(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -233,8 +233,8 @@ func TestAccountsAreMadeWhileTheServerMendsItsOwnTables(t *testing.T) {
 		done <- err
 	}()
 	tries := map[string]bool{}
-	dbtest.Until(t, func() bool {
-		tries[h.server.Value(t, "SELECT MAX(id) FROM information_schema.processlist WHERE info LIKE 'CREATE USER%'")] = true
+	dbtest.WaitUntil(t, func() bool {
+		tries[h.server.QueryValue(t, "SELECT MAX(id) FROM information_schema.processlist WHERE info LIKE 'CREATE USER%'")] = true
 		delete(tries, "")
 		return len(tries) > 1
 	}, func() string { return "it lets the lock go and tries again" })
@@ -269,20 +269,20 @@ func TestAServerOfAnotherUnitHandsItsRoleOver(t *testing.T) {
 
 func TestAReplicaOfMySQLIsSetUpAsItIs(t *testing.T) {
 	h := newHost(t, nil, config.MySQL, "--plugin-load-add=validate_password.so", "--validate-password-policy=MEDIUM")
-	h.server.Unlogged(t, "CREATE DATABASE shop")
-	if h.server.Value(t, "SELECT @@super_read_only") != "1" {
+	h.server.ExecUnlogged(t, "CREATE DATABASE shop")
+	if h.server.QueryValue(t, "SELECT @@super_read_only") != "1" {
 		t.Fatal("the server is to be read-only before")
 	}
 	if done, found := h.again(); len(found.Errors()) > 0 || len(done.Steps) == 0 {
 		t.Fatalf("%q, %v", done.Steps, found.Errors())
 	}
-	if got := h.server.Value(t, "SELECT CONCAT(@@super_read_only, @@gtid_executed)"); got != "1" {
+	if got := h.server.QueryValue(t, "SELECT CONCAT(@@super_read_only, @@gtid_executed)"); got != "1" {
 		t.Errorf("super_read_only and what replicas would hear of are %q", got)
 	}
-	if got := h.server.Value(t, "SELECT plugin_status FROM information_schema.plugins WHERE plugin_name = 'clone'"); got != "ACTIVE" {
+	if got := h.server.QueryValue(t, "SELECT plugin_status FROM information_schema.plugins WHERE plugin_name = 'clone'"); got != "ACTIVE" {
 		t.Errorf("the clone plugin is %q", got)
 	}
-	if got := h.server.Value(t, "SELECT GROUP_CONCAT(privilege_type) FROM information_schema.user_privileges WHERE grantee LIKE '%baton\\'@\\'localhost%' AND privilege_type IN ('SET_ANY_DEFINER', 'SET_USER_ID')"); got == "NULL" {
+	if got := h.server.QueryValue(t, "SELECT GROUP_CONCAT(privilege_type) FROM information_schema.user_privileges WHERE grantee LIKE '%baton\\'@\\'localhost%' AND privilege_type IN ('SET_ANY_DEFINER', 'SET_USER_ID')"); got == "NULL" {
 		t.Error("the agent lacks the privilege that MySQL 8.0 calls SET_USER_ID, and later ones SET_ANY_DEFINER")
 	}
 }
@@ -332,15 +332,15 @@ func TestWhatStandsInTheWayIsSaidAtOnce(t *testing.T) {
 func TestTheAccountsOfNodesThatAreGoneAreRemoved(t *testing.T) {
 	h := newHost(t, nil)
 	h.again()
-	h.server.Unlogged(t, "CREATE USER baton_repl@'127.0.0.8'", "CREATE USER baton_repl@'127.0.0.9'", "CREATE USER app@'127.0.0.9'")
-	position := h.server.Value(t, "SELECT @@gtid_binlog_pos")
+	h.server.ExecUnlogged(t, "CREATE USER baton_repl@'127.0.0.8'", "CREATE USER baton_repl@'127.0.0.9'", "CREATE USER app@'127.0.0.9'")
+	position := h.server.QueryValue(t, "SELECT @@gtid_binlog_pos")
 	if err := Accounts(t.Context(), h.Options, []netip.Addr{netip.MustParseAddr("127.0.0.9")}); err != nil {
 		t.Fatal(err)
 	}
-	if got := h.server.Value(t, "SELECT GROUP_CONCAT(user, host ORDER BY user) FROM mysql.user WHERE host IN ('127.0.0.8', '127.0.0.9')"); got != "app127.0.0.9,baton_repl127.0.0.8" {
+	if got := h.server.QueryValue(t, "SELECT GROUP_CONCAT(user, host ORDER BY user) FROM mysql.user WHERE host IN ('127.0.0.8', '127.0.0.9')"); got != "app127.0.0.9,baton_repl127.0.0.8" {
 		t.Errorf("there are %s", got)
 	}
-	if now := h.server.Value(t, "SELECT @@gtid_binlog_pos"); now != position {
+	if now := h.server.QueryValue(t, "SELECT @@gtid_binlog_pos"); now != position {
 		t.Errorf("replicas would hear of it: %s, then %s", position, now)
 	}
 }

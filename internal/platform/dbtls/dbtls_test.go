@@ -63,7 +63,7 @@ func TestExtraPort_UsesTLS(t *testing.T) {
 	dir, extra := issue(t), dbtest.FreePort(t)
 	s := dbtest.Start(t, dbtest.Options{Args: []string{"--ssl-cert=" + filepath.Join(dir, "server.crt"),
 		"--ssl-key=" + filepath.Join(dir, "server.key"), "--extra-port=" + strconv.Itoa(extra), "--max-connections=10"}})
-	s.Unlogged(t, "CREATE USER app@'127.0.0.1'", "CREATE USER baton@localhost", "CREATE USER baton@'127.0.0.1' REQUIRE SSL")
+	s.ExecUnlogged(t, "CREATE USER app@'127.0.0.1'", "CREATE USER baton@localhost", "CREATE USER baton@'127.0.0.1' REQUIRE SSL")
 	clients := s.Client(t, "app", "")
 	for c, err := clients.Conn(t.Context()); err == nil; c, err = clients.Conn(t.Context()) {
 		defer c.Close()
@@ -92,7 +92,7 @@ func TestClient(t *testing.T) {
 		"--ssl-key=" + filepath.Join(dir, "server.key")}})
 	withoutTLS := dbtest.Start(t, dbtest.Options{Args: []string{"--skip-ssl"}})
 	for _, s := range []*dbtest.Server{withTLS, withoutTLS} {
-		s.Unlogged(t, "CREATE USER probe@'127.0.0.1' IDENTIFIED BY 'secret'")
+		s.ExecUnlogged(t, "CREATE USER probe@'127.0.0.1' IDENTIFIED BY 'secret'")
 	}
 
 	for name, tt := range map[string]struct {
@@ -126,7 +126,7 @@ func TestClient(t *testing.T) {
 
 	t.Run("a failed handshake is not repeated", func(t *testing.T) {
 		const completed = "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'ACCESS_DENIED_ERRORS'"
-		before, err := strconv.Atoi(withTLS.Value(t, completed))
+		before, err := strconv.Atoi(withTLS.QueryValue(t, completed))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -136,7 +136,7 @@ func TestClient(t *testing.T) {
 				t.Fatalf("got %v, want a TLS error", err)
 			}
 		}
-		withTLS.Await(t, strconv.Itoa(before+3), completed)
+		withTLS.WaitForValue(t, strconv.Itoa(before+3), completed)
 		c.CA = ca
 		if cipher, err := login(t, withTLS, c); err != nil || cipher == "" {
 			t.Errorf("with the right CA: cipher %q, %v", cipher, err)

@@ -37,9 +37,9 @@ func startNode(t testing.TB, kind string, id uint32, args ...string) *testNode {
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
 	accounts := db.Accounts{Agent: agent, Probe: prober, Replication: replicationAccount, ClientHosts: []string{"127.0.0.1"}}
 	if kind == MySQL {
-		s.Unlogged(t, mysql.LeastPrivilegeSQL(accounts)...)
+		s.ExecUnlogged(t, mysql.LeastPrivilegeSQL(accounts)...)
 	} else {
-		s.Unlogged(t, mariadb.LeastPrivilegeSQL(accounts)...)
+		s.ExecUnlogged(t, mariadb.LeastPrivilegeSQL(accounts)...)
 	}
 
 	driver, err := drivers.Of(kind)
@@ -172,12 +172,12 @@ func (n *testNode) backfillFrom(t testing.TB, log Log) Tail {
 func (n *testNode) dataFingerprint(t testing.TB) string {
 	t.Helper()
 	var all []string
-	for _, table := range strings.Fields(n.Value(t,
+	for _, table := range strings.Fields(n.QueryValue(t,
 		"SELECT GROUP_CONCAT(table_name ORDER BY table_name SEPARATOR ' ') FROM information_schema.tables WHERE table_schema = 'app'")) {
-		columns := n.Value(t, "SELECT GROUP_CONCAT(CONCAT('COALESCE(HEX(`', column_name, '`), 0)') ORDER BY ordinal_position) FROM information_schema.columns WHERE table_schema = 'app' AND table_name = ?", table)
-		sum := n.Value(t, "SELECT COALESCE(SHA2(GROUP_CONCAT(CONCAT_WS(',', "+columns+
+		columns := n.QueryValue(t, "SELECT GROUP_CONCAT(CONCAT('COALESCE(HEX(`', column_name, '`), 0)') ORDER BY ordinal_position) FROM information_schema.columns WHERE table_schema = 'app' AND table_name = ?", table)
+		sum := n.QueryValue(t, "SELECT COALESCE(SHA2(GROUP_CONCAT(CONCAT_WS(',', "+columns+
 			") ORDER BY 1 SEPARATOR ';'), 256), 'empty') FROM (SELECT * FROM app."+table+" ORDER BY 1) AS x")
-		count := n.Value(t, "SELECT COUNT(*) FROM app."+table)
+		count := n.QueryValue(t, "SELECT COUNT(*) FROM app."+table)
 		all = append(all, table+" ("+columns+"): "+count+" rows, "+sum)
 	}
 	return strings.Join(all, "\n")
@@ -189,7 +189,7 @@ func TestBackfill_RealServers(t *testing.T) {
 	for _, kind := range []string{MariaDB, MySQL} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			dbtest.Need(t, kind)
+			dbtest.RequireServer(t, kind)
 			p := newServerPair(t, kind)
 			p.primary.Exec(t, "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(200), b LONGBLOB) ENGINE=InnoDB", "INSERT INTO app.t (v) VALUES ('before')")
 			p.catchUp(t)
@@ -374,13 +374,13 @@ func BenchmarkBigLog(b *testing.B) {
 			for range rows {
 				p.primary.Exec(b, "INSERT INTO app.t (v) VALUES (REPEAT('x', 20 << 20))")
 			}
-			sum := p.primary.Value(b, "SELECT SUM(CRC32(v)) FROM app.t")
+			sum := p.primary.QueryValue(b, "SELECT SUM(CRC32(v)) FROM app.t")
 			p.primary.Kill(b)
 			var peak uint64
 			for b.Loop() {
-				peak = max(peak, dbtest.Peak(func() { p.replica.backfillFrom(b, p.primary.binaryLog(b)) }))
+				peak = max(peak, dbtest.PeakHeapUsage(func() { p.replica.backfillFrom(b, p.primary.binaryLog(b)) }))
 			}
-			if got := p.replica.Value(b, "SELECT SUM(CRC32(v)) FROM app.t"); got != sum {
+			if got := p.replica.QueryValue(b, "SELECT SUM(CRC32(v)) FROM app.t"); got != sum {
 				b.Errorf("the replica's checksum is %s, want %s", got, sum)
 			}
 			b.ReportMetric(float64(peak)/(1<<20), "peak-MiB")

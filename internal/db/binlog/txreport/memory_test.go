@@ -16,7 +16,7 @@ func TestRun_MemoryDoesNotGrowWithLogSize(t *testing.T) {
 		before := s.executedGTIDs(t)
 		s.writeLargeTransaction(t, mib)
 		j := s.jobSince(t, before)
-		peak[mib] = dbtest.Peak(func() {
+		peak[mib] = dbtest.PeakHeapUsage(func() {
 			if sum, _ := runReport(t, j); sum.Rows != 2*mib {
 				t.Errorf("got %d rows, want %d", sum.Rows, 2*mib)
 			}
@@ -42,7 +42,7 @@ func BenchmarkBigLog(b *testing.B) {
 	b.SetBytes(int64(2 * mib << 20))
 	var peak uint64
 	for b.Loop() {
-		peak = max(peak, dbtest.Peak(func() { runReport(b, j) }))
+		peak = max(peak, dbtest.PeakHeapUsage(func() { runReport(b, j) }))
 	}
 	b.ReportMetric(float64(peak)/(1<<20), "peak-MiB")
 }

@@ -97,9 +97,9 @@ func (s *testServer) makeWritable(t testing.TB) {
 // toolPath returns the path of the tool for this server's flavor.
 func (s *testServer) toolPath(mariadb, mysql string) string {
 	if s.flavor == MariaDB {
-		return s.Program(mariadb)
+		return s.ToolPath(mariadb)
 	}
-	return s.Program(mysql)
+	return s.ToolPath(mysql)
 }
 
 // runClient runs a script with the server's command line client, as an operator would.
@@ -126,7 +126,7 @@ func (s *testServer) executedGTIDs(t testing.TB) gtid.Set {
 	if s.flavor == MySQL {
 		query = "SELECT @@global.gtid_executed"
 	}
-	set, err := gtid.Parse(s.Value(t, query))
+	set, err := gtid.Parse(s.QueryValue(t, query))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -341,7 +341,7 @@ func testReplayStopsAtChangedRow(t *testing.T, p serverPair) {
 	if err := primary.runClient(readReportFile(t, dir, ReplayFile)); err == nil {
 		t.Error("the replay succeeded although a row had changed")
 	}
-	primary.Await(t, "eins,deux,three", "SELECT GROUP_CONCAT(v ORDER BY id) FROM app.plain")
+	primary.WaitForValue(t, "eins,deux,three", "SELECT GROUP_CONCAT(v ORDER BY id) FROM app.plain")
 }
 
 // testRowStates checks how each row's current values compare with its values before and after the
@@ -435,7 +435,7 @@ func testUndo(t *testing.T, p serverPair) {
 func runAndUndo(t *testing.T, p serverPair, script string) Summary {
 	t.Helper()
 	lost, before := p.diverged, p.resetTables(t)
-	was, state := lost.checksums(t), lost.Value(t, "SELECT @@global.gtid_binlog_state")
+	was, state := lost.checksums(t), lost.QueryValue(t, "SELECT @@global.gtid_binlog_state")
 	lost.mustRun(t, script+`FLUSH BINARY LOGS; UPDATE app.every SET f = 3.1415927, v = 'a literal \\\\x0a' WHERE id = 30;
 		UPDATE app.plain SET v = 'again' WHERE id = 2; INSERT INTO app.plain VALUES (9, 'nine')`)
 	j := lost.jobSince(t, before)
@@ -485,8 +485,8 @@ func testReplayStatements(t *testing.T, p serverPair) {
 		t.Errorf("%+v", sum)
 	}
 	primary.mustRun(t, readReportFile(t, dir, ReplayFile))
-	primary.Await(t, "1 a;b,2 c,3 d", "SELECT GROUP_CONCAT(CONCAT(id, ' ', v) ORDER BY id) FROM app.other")
-	primary.Await(t, "1", "SELECT COUNT(*) FROM information_schema.routines WHERE routine_schema = 'app'")
+	primary.WaitForValue(t, "1 a;b,2 c,3 d", "SELECT GROUP_CONCAT(CONCAT(id, ' ', v) ORDER BY id) FROM app.other")
+	primary.WaitForValue(t, "1", "SELECT COUNT(*) FROM information_schema.routines WHERE routine_schema = 'app'")
 }
 
 // testTruncatedLog truncates a log at many offsets. The report must never crash and must mark
@@ -652,10 +652,10 @@ func TestRun_MariaDBDDLRecoveryIsHarmless(t *testing.T) {
 				s.runClient("SET sql_log_bin = 0; USE mysql;" + strings.Repeat(statement, 1000)) //nolint:errcheck // it is killed
 			})
 		}
-		s.Await(t, "1", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE info LIKE 'DROP DATABASE%'")
+		s.WaitForValue(t, "1", "SELECT COUNT(*) > 0 FROM information_schema.processlist WHERE info LIKE 'DROP DATABASE%'")
 		s.Kill(t)
 		upgrading.Wait()
-		s.Up(t)
+		s.StartProcess(t)
 	}
 
 	sum, dir := runReport(t, s.jobSince(t, before))

@@ -125,7 +125,7 @@ func testCopyLogTail(t *testing.T, p serverPair) {
 	log := j.Files[len(j.Files)-1]
 	p.diverged.Kill(t)
 	defer func() {
-		p.diverged.Up(t)
+		p.diverged.StartProcess(t)
 		p.diverged.makeWritable(t)
 	}()
 

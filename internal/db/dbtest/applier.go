@@ -11,16 +11,16 @@ import (
 	"github.com/baton-db/baton/internal/db/relaylog"
 )
 
-// applying checks that a driver locates the transaction that its applier is in, and that the rows
-// of every column type are counted in the server's own relay log.
-func applying(t *testing.T, d Driver) {
-	n := nodes(t, d, 2)
+// testApplierProgress checks that a driver locates the applier's current transaction, and that rows
+// with every column type are counted correctly in a real relay log.
+func testApplierProgress(t *testing.T, d Driver) {
+	n := startNodes(t, d, 2)
 	db1, db2 := n[0], n[1]
 	db1.promote()
 	db1.Exec(t, `CREATE TABLE app.wide (id INT PRIMARY KEY, a TINYINT, b SMALLINT, c MEDIUMINT, d BIGINT, e FLOAT, f DOUBLE,
 		g DECIMAL(21,4), h DATE, i TIME(3), j DATETIME(6), k TIMESTAMP(1) NULL, l YEAR, m CHAR(10), n CHAR(200) CHARACTER SET utf8mb4,
 		o VARCHAR(20), p VARCHAR(1000), q TINYBLOB, r LONGTEXT, s JSON, u ENUM('x','y'), v SET('x','y'), w BIT(11), x POINT, y INT)`)
-	db2.follow(db1, false)
+	db2.replicateFrom(db1, false)
 	const rows = 600
 	values := make([]string, rows)
 	for i := range values {
@@ -38,17 +38,17 @@ func applying(t *testing.T, d Driver) {
 		{"/* tool */ ALTER TABLE `app`.wide ADD INDEX (y)", 0},
 	} {
 		name := tt.statement[:16]
-		db2.until("it has applied everything", func(o db.Observation) bool { return o.Server.Executed.Contains(db1.executed()) })
-		db2.Exec(t, kindOf(d.Flavor).stopApplier)
+		db2.waitForObservation("the replica has applied all transactions", func(o db.Observation) bool { return o.Server.Executed.Contains(db1.executedGTIDs()) })
+		db2.Exec(t, specForFlavor(d.Flavor).stopApplierSQL)
 		db1.Exec(t, tt.statement, "CREATE TABLE app.next (id INT PRIMARY KEY)", "DROP TABLE app.next")
-		s := db2.until("it has received everything", func(o db.Observation) bool { return o.Server.Replica.Received.Contains(db1.executed()) }).Server
+		s := db2.waitForObservation("the replica has received all transactions", func(o db.Observation) bool { return o.Server.Replica.Received.Contains(db1.executedGTIDs()) }).Server
 
-		work, err := db2.db.ApplierWork(within(t))
+		work, err := db2.db.ApplierWork(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
 		at := s.Replica.Backlog.RelayPosition
-		got, err := relaylog.NewScanner(filepath.Join(work.RelayLogDir, at.File), at.Offset, s.Executed, s.Replica.Received).Scan(within(t))
+		got, err := relaylog.NewScanner(filepath.Join(work.RelayLogDir, at.File), at.Offset, s.Executed, s.Replica.Received).Scan(testContext(t))
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -59,6 +59,6 @@ func applying(t *testing.T, d Driver) {
 		if left := s.Replica.Backlog.Bytes; got.Bytes == 0 || left <= got.Bytes || left > got.Bytes+2000 {
 			t.Errorf("%s: the backlog is %d bytes, want a little more than the transaction's %d", name, left, got.Bytes)
 		}
-		db2.Exec(t, strings.Replace(kindOf(d.Flavor).stopApplier, "STOP", "START", 1))
+		db2.Exec(t, strings.Replace(specForFlavor(d.Flavor).stopApplierSQL, "STOP", "START", 1))
 	}
 }

@@ -1,0 +1,183 @@
+package dbtest
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
+)
+
+// The supported server flavors.
+const (
+	MariaDB = "mariadb"
+	MySQL   = "mysql"
+)
+
+// flavorSpec contains the flavor-specific details that the suite cannot get from the driver.
+type flavorSpec struct {
+	settings string
+	// install initializes a data directory with the given server binary.
+	install func(mysqld, dir string) error
+
+	stopApplierSQL, stopReplicaSQL, showReplicaSQL string
+	// filePositionColumn is the column name and value in the output of showReplicaSQL that indicate
+	// replication by file and offset.
+	filePositionColumn [2]string
+	// writableStartArgs are options with which the server starts writable. setReadOnlySQL then
+	// makes it read-only. wantRestartOptions contains the other values that Identify must report
+	// for its next start.
+	writableStartArgs       []string
+	setReadOnlySQL          string
+	wantRestartOptions      db.RestartOptions
+	unknownGTID             string // a GTID that no test server has
+	readOnlyBypassPrivilege string // a privilege that allows writes on a read-only server
+	supportsMultipleAcks    bool   // a commit can wait for more than one acknowledgement
+	// canHaveStaleRelayPosition is true if the applier's relay log position is stored outside the
+	// transactional data, so that a crash can leave an outdated position.
+	canHaveStaleRelayPosition bool
+}
+
+func specForFlavor(flavor string) flavorSpec {
+	if flavor == MySQL {
+		return mysqlSpec()
+	}
+	return mariadbSpec()
+}
+
+func mariadbSpec() flavorSpec {
+	return flavorSpec{
+		settings: mariadbSettings, install: installMariaDB,
+		stopApplierSQL: "STOP SLAVE SQL_THREAD", stopReplicaSQL: "STOP SLAVE",
+		showReplicaSQL: "SHOW SLAVE STATUS", filePositionColumn: [2]string{"Using_Gtid", "No"},
+		writableStartArgs: []string{"--skip-read-only", "--init-rpl-role=SLAVE"}, setReadOnlySQL: "SET GLOBAL read_only = 1",
+		wantRestartOptions: db.RestartOptions{InitRole: "SLAVE"},
+		unknownGTID:        "0-9-99999", readOnlyBypassPrivilege: "READ_ONLY ADMIN",
+		canHaveStaleRelayPosition: true,
+	}
+}
+
+func mysqlSpec() flavorSpec {
+	return flavorSpec{
+		settings: mysqlSettings, install: installMySQL,
+		stopApplierSQL: "STOP REPLICA SQL_THREAD", stopReplicaSQL: "STOP REPLICA",
+		showReplicaSQL: "SHOW REPLICA STATUS", filePositionColumn: [2]string{"Auto_Position", "0"},
+		writableStartArgs: []string{"--skip-super-read-only"}, setReadOnlySQL: "SET GLOBAL super_read_only = 1",
+		wantRestartOptions: db.RestartOptions{ReplicateSameServerID: true},
+		unknownGTID:        "3e11fa47-71ca-11e1-9e33-c80aa9429562:99999", readOnlyBypassPrivilege: "CONNECTION_ADMIN",
+		supportsMultipleAcks: true,
+	}
+}
+
+// commonSettings makes every test server small and fast. The settings are not safe against power
+// loss, but killing the process loses no data.
+const commonSettings = `[mysqld]
+skip-name-resolve
+bind-address=127.0.0.1
+log-bin=bin
+binlog-format=ROW
+max-connections=40
+innodb-buffer-pool-size=16M
+innodb-flush-log-at-trx-commit=2
+innodb-doublewrite=0
+innodb-fast-shutdown=2
+innodb-buffer-pool-dump-at-shutdown=OFF
+innodb-buffer-pool-load-at-startup=OFF
+sync-binlog=0
+key-buffer-size=64K
+table-open-cache=200
+`
+
+const mariadbSettings = commonSettings + `log-slave-updates=ON
+gtid-strict-mode=ON
+read-only=1
+skip-slave-start
+performance-schema=OFF
+innodb-log-file-size=4M
+innodb-data-file-path=ibdata1:4M:autoextend
+innodb-autoextend-increment=1
+aria-pagecache-buffer-size=1M
+thread-stack=256K
+`
+
+const mysqlSettings = commonSettings + `mysqlx=OFF
+secure-file-priv=NULL
+log-replica-updates=ON
+gtid-mode=ON
+enforce-gtid-consistency=ON
+super-read-only=ON
+skip-replica-start=ON
+replicate-same-server-id=ON
+relay-log-recovery=OFF
+plugin-load-add=semisync_source.so
+plugin-load-add=semisync_replica.so
+loose-innodb-redo-log-capacity=8M
+innodb-log-buffer-size=1M
+performance-schema-digests-size=0
+performance-schema-max-thread-instances=200
+performance-schema-error-size=0
+max-digest-length=0
+`
+
+func installMariaDB(mariadbd, dir string) error {
+	args := []string{
+		"--no-defaults", "--datadir=" + dir, "--auth-root-authentication-method=socket", "--skip-test-db",
+		"--force", // the machine's host name may not be resolvable
+		"--innodb-log-file-size=4M", "--innodb-data-file-path=ibdata1:4M:autoextend", "--innodb-autoextend-increment=1",
+	}
+	out, err := exec.Command(serverbin.Beside(mariadbd, "mariadb-install-db"), append(args, runAsRootArgs()...)...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("initialize the data directory: %w: %s", err, out)
+	}
+	return nil
+}
+
+func installMySQL(mysqld, dir string) error {
+	args := []string{
+		"--no-defaults", "--initialize-insecure", "--datadir=" + dir, "--secure-file-priv=NULL",
+		"--loose-innodb-redo-log-capacity=8M", "--innodb-doublewrite=0", "--innodb-flush-log-at-trx-commit=2",
+		"--sync-binlog=0", "--skip-log-bin",
+	}
+	out, err := exec.Command(mysqld, append(args, runAsRootArgs()...)...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("initialize the data directory: %w: %s", err, out)
+	}
+	// Each server generates its own auto.cnf with a unique UUID.
+	return os.Remove(filepath.Join(dir, "auto.cnf"))
+}
+
+// runAsRootArgs returns the options that allow root to run a server, or nil for other users.
+func runAsRootArgs() []string {
+	if os.Getuid() == 0 {
+		return []string{"--user=root"}
+	}
+	return nil
+}
+
+// RequireVar is the environment variable that lists required flavors, separated by spaces. If a
+// listed flavor is not installed, the test fails instead of being skipped.
+const RequireVar = "BATON_REQUIRE"
+
+// RequireServer returns the server binary of a flavor and its version. If none is installed, it
+// skips the test with a prominent message, or fails the test if the environment requires that
+// flavor.
+func RequireServer(t testing.TB, flavor string) (mysqld, version string) {
+	t.Helper()
+	mysqld, version, err := serverbin.Server(flavor)
+	if err == nil && flavor == MariaDB {
+		_, err = exec.LookPath(serverbin.Beside(mysqld, "mariadb-install-db"))
+	}
+	if err == nil {
+		return mysqld, version
+	}
+	if slices.Contains(strings.Fields(os.Getenv(RequireVar)), flavor) || serverbin.Named(flavor) != "" {
+		t.Fatalf("NOTHING WAS TESTED, but the environment requires this server: %v", err)
+	}
+	t.Skipf("SKIPPED, NOTHING WAS TESTED: %v", err)
+	return "", ""
+}

@@ -1,0 +1,233 @@
+package dbtest
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/db"
+)
+
+func testPrimaryOps(t *testing.T, d Driver) {
+	n := startNodes(t, d, 2)
+	db1, db2 := n[0], n[1]
+	db1.promote()
+	db2.replicateFrom(db1, true)
+
+	t.Run("epoch marker is replicated and cannot be written on a read-only server", func(t *testing.T) {
+		for range 2 { // the repeated call must commit a transaction too
+			before := db1.executedGTIDs()
+			if err := db1.db.WriteMarker(testContext(t), 3, "db1"); err != nil {
+				t.Fatal(err)
+			}
+			if db1.executedGTIDs().Equal(before) {
+				t.Error("WriteMarker committed no transaction that a replica could acknowledge")
+			}
+		}
+
+		written := db1.executedGTIDs()
+		db2.waitForObservation("the replica has both markers", func(o db.Observation) bool {
+			return o.Server.Marker == 3 && o.Server.Executed.Contains(written)
+		})
+		before := db2.executedGTIDs()
+		if err := db2.db.WriteMarker(testContext(t), 4, "db2"); !errors.Is(err, db.ErrReadOnly) {
+			t.Errorf("WriteMarker on a read-only server returned %v, want ErrReadOnly", err)
+		}
+		if after := db2.executedGTIDs(); !after.Equal(before) || db2.observe().Server.Marker != 3 {
+			t.Errorf("WriteMarker wrote %s on a read-only server", after.Subtract(before))
+		}
+	})
+
+	t.Run("existing schema is not changed", func(t *testing.T) {
+		before := db1.executedGTIDs()
+		if err := db1.db.EnsureSchema(testContext(t)); err != nil {
+			t.Error(err)
+		}
+		if after := db1.executedGTIDs(); !after.Equal(before) {
+			t.Errorf("EnsureSchema wrote %s although the schema exists", after.Subtract(before))
+		}
+	})
+
+	t.Run("counts write transactions", func(t *testing.T) { testWritingTransactionCount(t, db1) })
+	t.Run("lists and interrupts statements", func(t *testing.T) { testKillQuery(t, db1) })
+	t.Run("counts pending logins", func(t *testing.T) { testCountPendingLogins(t, db1) })
+	t.Run("open transactions", func(t *testing.T) { testOpenTransactions(t, db1) })
+	t.Run("table lock blocks read-only", func(t *testing.T) { testReadOnlyBehindTableLock(t, db1) })
+	t.Run("commits waiting for an acknowledgement", func(t *testing.T) { testAckWaiters(t, db1, db2) })
+	t.Run("scheduled events", func(t *testing.T) { testScheduledEvents(t, db1, db2) })
+	t.Run("unsupported acknowledgement count is refused", func(t *testing.T) {
+		if db1.spec.supportsMultipleAcks {
+			t.Skip("this flavor supports several acknowledgements")
+		}
+		if err := db1.openSession().SetSourceSemiSync(testContext(t), true, 2); err == nil {
+			t.Error("SetSourceSemiSync accepted two acknowledgements")
+		}
+	})
+}
+
+func testOpenTransactions(t *testing.T, db1 *testNode) {
+	ctx := testContext(t)
+	clients := db1.Client(t, "app", "app")
+	tx, err := clients.BeginTx(ctx, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := tx.ExecContext(ctx, "INSERT INTO app.t VALUES (100)"); err != nil {
+		t.Fatal(err)
+	}
+	s := db1.openSession()
+	var open []db.Transaction
+	poll := time.NewTicker(db.TransactionPollInterval)
+	defer poll.Stop()
+	WaitUntil(t, func() bool {
+		<-poll.C
+		if open, err = s.OpenTransactions(ctx); err != nil {
+			t.Fatal(err)
+		}
+		return len(open) == 1
+	}, func() string { return "want exactly one open transaction" })
+	if o := open[0]; o.User != "app" || !o.Writes || !o.Idle {
+		t.Errorf("got %+v", o)
+	}
+
+	if err := s.SetReadOnly(ctx, true, time.Second); err != nil {
+		t.Errorf("an idle transaction blocked SetReadOnly: %v", err)
+	}
+	if err := tx.Commit(); err == nil {
+		t.Error("the transaction committed on a read-only server")
+	}
+	if err := s.SetReadOnly(ctx, false, time.Second); err != nil {
+		t.Error(err)
+	}
+}
+
+// testReadOnlyBehindTableLock checks the error of SetReadOnly when an idle client holds a table
+// lock.
+func testReadOnlyBehindTableLock(t *testing.T, db1 *testNode) {
+	holder, err := db1.Client(t, "app", "app").Conn(testContext(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer holder.Close()
+	if _, err := holder.ExecContext(testContext(t), "LOCK TABLES app.t WRITE"); err != nil {
+		t.Fatal(err)
+	}
+	db1.runStep(func(ctx context.Context, s db.Session) error {
+		err := s.SetReadOnly(ctx, true, time.Second)
+		if !errors.Is(err, db.ErrLockWait) || !strings.Contains(err.Error(), "; tables in use: app.t; possible lock holders: ") {
+			t.Errorf("want a lock wait error that names app.t; got %v", err)
+		}
+		return nil
+	})
+
+	if _, err := holder.ExecContext(testContext(t), "UNLOCK TABLES"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func testAckWaiters(t *testing.T, db1, db2 *testNode) {
+	s := db1.openSession()
+	if err := s.SetSourceSemiSync(testContext(t), true, 1); err != nil {
+		t.Fatal(err)
+	}
+	db2.runStep(func(ctx context.Context, s db.Session) error { _, err := s.StopReceiver(ctx); return err })
+	client := db1.execInBackground("INSERT INTO app.t VALUES (200)")
+	var waiting []db.AckWaiter
+	WaitUntil(t, func() bool {
+		var err error
+		if waiting, err = s.ListAckWaiters(testContext(t)); err != nil {
+			t.Fatal(err)
+		}
+		return len(waiting) == 1
+	}, func() string { return "want exactly one waiting commit" })
+	if w := waiting[0]; w.User != "app" {
+		t.Errorf("got %+v", w)
+	}
+
+	for _, limit := range []time.Duration{100 * time.Millisecond, 0} {
+		if err := s.SetReadOnly(testContext(t), true, limit); !errors.Is(err, db.ErrLockWait) {
+			t.Errorf("SetReadOnly with limit %v behind a waiting commit returned %v, want ErrLockWait", limit, err)
+		}
+		if db1.observe().Server.ReadOnly {
+			t.Fatalf("the server is read-only although SetReadOnly timed out after %v", limit)
+		}
+	}
+	if released, err := s.KillAckWaiters(testContext(t)); err != nil || released != 1 {
+		t.Errorf("KillAckWaiters returned %d, %v; want 1", released, err)
+	}
+	if err := client(); err == nil {
+		t.Error("the client received OK although no replica acknowledged the commit")
+	}
+	db1.waitForRow(200)
+	remote := db1.Client(t, "app", "app")
+	if err := remote.PingContext(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+	if ended, err := s.KillRemoteSessions(testContext(t)); err != nil || ended == 0 {
+		t.Errorf("KillRemoteSessions returned %d, %v; want at least 1", ended, err)
+	}
+	if err := s.SetReadOnly(testContext(t), true, time.Second); err != nil {
+		t.Errorf("SetReadOnly failed although no commit is waiting: %v", err)
+	}
+	if err := s.SetSourceSemiSync(testContext(t), false, 0); err != nil {
+		t.Error(err)
+	}
+	if err := s.SetReadOnly(testContext(t), false, time.Second); err != nil {
+		t.Error(err)
+	}
+	db2.replicateFrom(db1, true)
+}
+
+func testScheduledEvents(t *testing.T, db1, db2 *testNode) {
+	createEvent := func(name, how string) {
+		db1.Exec(t, "CREATE DEFINER=app@'127.0.0.1' EVENT app."+name+" ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01 00:00:00' "+
+			how+" DO DELETE FROM app.t WHERE v < 0")
+	}
+	createEvent("runs", "ENABLE")
+	createEvent("sleeps", "DISABLE")
+	createEvent("goes", "ENABLE")
+	record := func(n *testNode, want bool) {
+		t.Helper()
+		if changed, err := n.db.RecordEvents(testContext(t)); err != nil || changed != want {
+			t.Errorf("recorded a change: %t, %v; want %t", changed, err, want)
+		}
+	}
+	record(db1, true)
+	record(db1, false)
+	db1.Exec(t, "DROP EVENT app.goes")
+	record(db1, true)
+	createEvent("late", "ENABLE") // created after the last RecordEvents, so its state is unknown
+	db2.replicateFrom(db1, true)
+
+	// Switch over from db1 to db2.
+	db1.runStep(func(ctx context.Context, s db.Session) error { return s.SetReadOnly(ctx, true, time.Second) })
+	before := db1.executedGTIDs()
+	for range 2 {
+		db1.runStep(func(ctx context.Context, s db.Session) error { _, err := s.DisableEvents(ctx); return err })
+	}
+	if after := db1.executedGTIDs(); !after.Equal(before) {
+		t.Errorf("disabling events on the old primary wrote %s", after.Subtract(before))
+	}
+	if s := db2.openSession(); true {
+		if _, _, err := s.EnableEvents(testContext(t)); !errors.Is(err, db.ErrReadOnly) {
+			t.Errorf("EnableEvents on a read-only server returned %v, want ErrReadOnly", err)
+		}
+	}
+	db2.promote()
+	var enabled, unknown []string
+	db2.runStep(func(ctx context.Context, s db.Session) (err error) {
+		enabled, unknown, err = s.EnableEvents(ctx)
+		return err
+	})
+	if !slices.Equal(enabled, []string{"app.runs"}) || !slices.Equal(unknown, []string{"app.late"}) {
+		t.Errorf("enabled %v, unknown %v", enabled, unknown)
+	}
+	db1.replicateFrom(db2, true)
+	const replicaSide = "SLAVESIDE_DISABLED" // newer MySQL versions call this REPLICA_SIDE_DISABLED
+	const list = "SELECT GROUP_CONCAT(event_name, ' ', REPLACE(status, 'REPLICA_SIDE', 'SLAVESIDE'), ' ', definer ORDER BY event_name SEPARATOR ', ') FROM information_schema.events"
+	db2.WaitForValue(t, "late "+replicaSide+" app@127.0.0.1, runs ENABLED app@127.0.0.1, sleeps DISABLED app@127.0.0.1", list)
+	db1.WaitForValue(t, "late "+replicaSide+" app@127.0.0.1, runs "+replicaSide+" app@127.0.0.1, sleeps "+replicaSide+" app@127.0.0.1", list)
+}

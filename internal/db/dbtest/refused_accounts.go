@@ -1,0 +1,81 @@
+package dbtest
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
+)
+
+// testRefusedAccounts checks that a driver distinguishes a failed server from a healthy server that
+// rejects Baton's accounts, for every cause of rejection.
+func testRefusedAccounts(t *testing.T, d Driver) {
+	n := startNodes(t, d, 1)[0]
+	n.promote()
+	n.wantVerdict("writing", n.runProbe(n.db.WriteProbe), db.VerdictOK)
+	const account = "baton_probe@localhost"
+	for _, cause := range []struct{ name, breakSQL, fixSQL, wantText string }{
+		{"the password has expired", "ALTER USER " + account + " PASSWORD EXPIRE",
+			"ALTER USER " + account + " IDENTIFIED BY 'probe' PASSWORD EXPIRE NEVER", "PASSWORD EXPIRE NEVER"},
+		{"the password was changed", "ALTER USER " + account + " IDENTIFIED BY 'other'",
+			"ALTER USER " + account + " IDENTIFIED BY 'probe'", "password"},
+		{"the account is locked", "ALTER USER " + account + " ACCOUNT LOCK", "ALTER USER " + account + " ACCOUNT UNLOCK", "ACCOUNT UNLOCK"},
+		{"the account lacks a privilege", "REVOKE INSERT ON baton.* FROM " + account,
+			"GRANT INSERT ON baton.* TO " + account, "accounts.sql"},
+		{"init_connect fails for the account", "SET GLOBAL init_connect = 'SELECT 1 FROM mysql.user'",
+			"SET GLOBAL init_connect = ''", "init_connect"},
+	} {
+		n.ExecUnlogged(t, cause.breakSQL)
+		n.killSessionsOf("baton_probe")
+		got := n.runProbe(n.db.WriteProbe)
+		n.wantVerdict("writing although "+cause.name, got, db.VerdictOK)
+		if !strings.Contains(got.RefusalReason, "baton_probe") || !strings.Contains(got.RefusalReason, cause.wantText) {
+			t.Errorf("%s, but the refusal reason %q does not contain %q", cause.name, got.RefusalReason, cause.wantText)
+		}
+		if err := n.db.WriteMarker(testContext(t), cluster.Epoch(7), n.name); err != nil {
+			t.Errorf("%s, and WriteMarker did not fall back to the agent's account: %v", cause.name, err)
+		}
+
+		n.runStep(func(ctx context.Context, s db.Session) error { return s.SetReadOnly(ctx, true, time.Second) })
+		before := n.executedGTIDs()
+		n.wantVerdict("writing on a read-only server although "+cause.name, n.runProbe(n.db.WriteProbe), db.VerdictReadOnly)
+		if err := n.db.WriteMarker(testContext(t), cluster.Epoch(8), n.name); !errors.Is(err, db.ErrReadOnly) {
+			t.Errorf("WriteMarker on a read-only server returned %v, want ErrReadOnly", err)
+		}
+		if after := n.executedGTIDs(); !after.Equal(before) {
+			t.Errorf("%s was written on a read-only server", after.Subtract(before))
+		}
+		n.runStep(func(ctx context.Context, s db.Session) error { return s.SetReadOnly(ctx, false, time.Second) })
+
+		n.ExecUnlogged(t, cause.fixSQL)
+		n.killSessionsOf("baton_probe")
+		if got := n.runProbe(n.db.WriteProbe); got.Verdict != db.VerdictOK || got.RefusalReason != "" {
+			t.Errorf("after fixing the problem (%s), the probe returned %+v", cause.name, got)
+		}
+	}
+
+	n.ExecUnlogged(t, "ALTER USER baton@localhost ACCOUNT LOCK")
+	n.killSessionsOf("baton")
+	_, err := n.db.Observe(testContext(t))
+	if refusal, is := errors.AsType[*db.AccountRefusedError](err); !is || refusal.User != "baton" {
+		t.Errorf("Observe with a locked agent account returned %v, want an AccountRefusedError", err)
+	}
+	n.wantVerdict("read with a locked agent account", n.runProbe(n.db.ReadProbe), db.VerdictDenied)
+	n.ExecUnlogged(t, "ALTER USER baton@localhost ACCOUNT UNLOCK")
+	if _, err := n.db.Observe(testContext(t)); err != nil {
+		t.Errorf("Observe failed after the account was unlocked: %v", err)
+	}
+}
+
+// killSessionsOf kills all sessions of a user, so that the user must log in again.
+func (n *testNode) killSessionsOf(user string) {
+	n.t.Helper()
+	for _, id := range n.queryRows("SELECT id FROM information_schema.processlist WHERE user = '" + user + "'") {
+		n.Exec(n.t, "KILL CONNECTION "+id["id"])
+	}
+	n.WaitForValue(n.t, "0", "SELECT COUNT(*) FROM information_schema.processlist WHERE user = '"+user+"'")
+}
