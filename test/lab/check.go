@@ -22,10 +22,10 @@ func Check(o Options) error {
 		lacks = append(lacks, errors.New("a lab makes network namespaces: run it as root"))
 	}
 	needs := []need{{file: "ip", pack: "iproute2"}, {file: "nft", pack: "nftables"}}
-	if server, _, err := serverbin.Server(o.Flavor); err != nil {
+	if server, _, err := serverbin.Find(o.Flavor); err != nil {
 		lacks = append(lacks, err)
 	} else if o.Flavor == config.MariaDB {
-		needs = append(needs, need{file: serverbin.Beside(server, "mariadb-install-db"), pack: "mariadb-server"})
+		needs = append(needs, need{file: serverbin.ToolPath(server, "mariadb-install-db"), pack: "mariadb-server"})
 	}
 
 	if o.Manager == ByKeepalived {

@@ -32,7 +32,7 @@ func (n need) find() (string, error) {
 	path, err := exec.LookPath(n.file)
 	dirs := append(administrators[:], n.dirs...)
 	if err != nil && n.beside != "" {
-		if server, _, none := serverbin.Server(n.beside); none == nil {
+		if server, _, none := serverbin.Find(n.beside); none == nil {
 			dirs = append(dirs, filepath.Dir(server))
 		}
 	}

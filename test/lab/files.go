@@ -51,7 +51,7 @@ func (l *Layout) disk(node string) disk.Disk {
 }
 
 // program is a program that comes with the servers'.
-func (l *Layout) program(name string) string { return serverbin.Beside(l.Program, name) }
+func (l *Layout) program(name string) string { return serverbin.ToolPath(l.Program, name) }
 
 // programs is the PATH of the agents: mariadb-backup is to be of the server's version.
 func (l *Layout) programs() string {

@@ -205,7 +205,7 @@ func theBaton() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("find this program's own file: %w", err)
 	}
-	if found, err := exec.LookPath(serverbin.Beside(self, "baton")); err == nil {
+	if found, err := exec.LookPath(serverbin.ToolPath(self, "baton")); err == nil {
 		return found, nil
 	}
 	return filepath.Join(filepath.Dir(self), "baton"), nil

@@ -31,7 +31,7 @@ func Up(ctx context.Context, o Options, progress io.Writer) (*Lab, error) {
 	if err := Check(o); err != nil {
 		return nil, err
 	}
-	if o.Program, _, err = serverbin.Server(o.Flavor); err != nil {
+	if o.Program, _, err = serverbin.Find(o.Flavor); err != nil {
 		return nil, err
 	}
 	if _, err := os.Stat(o.Dir); err == nil {

@@ -130,7 +130,7 @@ func installMariaDB(mariadbd, dir string) error {
 		"--force", // the machine's host name may not be resolvable
 		"--innodb-log-file-size=4M", "--innodb-data-file-path=ibdata1:4M:autoextend", "--innodb-autoextend-increment=1",
 	}
-	out, err := exec.Command(serverbin.Beside(mariadbd, "mariadb-install-db"), append(args, runAsRootArgs()...)...).CombinedOutput()
+	out, err := exec.Command(serverbin.ToolPath(mariadbd, "mariadb-install-db"), append(args, runAsRootArgs()...)...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("initialize the data directory: %w: %s", err, out)
 	}
@@ -168,14 +168,14 @@ const RequireVar = "BATON_REQUIRE"
 // flavor.
 func RequireServer(t testing.TB, flavor string) (mysqld, version string) {
 	t.Helper()
-	mysqld, version, err := serverbin.Server(flavor)
+	mysqld, version, err := serverbin.Find(flavor)
 	if err == nil && flavor == MariaDB {
-		_, err = exec.LookPath(serverbin.Beside(mysqld, "mariadb-install-db"))
+		_, err = exec.LookPath(serverbin.ToolPath(mysqld, "mariadb-install-db"))
 	}
 	if err == nil {
 		return mysqld, version
 	}
-	if slices.Contains(strings.Fields(os.Getenv(RequireVar)), flavor) || serverbin.Named(flavor) != "" {
+	if slices.Contains(strings.Fields(os.Getenv(RequireVar)), flavor) || serverbin.FromEnv(flavor) != "" {
 		t.Fatalf("NOTHING WAS TESTED, but the environment requires this server: %v", err)
 	}
 	t.Skipf("SKIPPED, NOTHING WAS TESTED: %v", err)

@@ -132,7 +132,7 @@ func (s *Server) BinaryLogs(t testing.TB) []string {
 }
 
 // ToolPath returns the path of a program that is installed with the server.
-func (s *Server) ToolPath(name string) string { return serverbin.Beside(s.mysqld, name) }
+func (s *Server) ToolPath(name string) string { return serverbin.ToolPath(s.mysqld, name) }
 
 func (s *Server) optionFile() string { return filepath.Join(s.Dir, "my.cnf") }
 

@@ -49,7 +49,7 @@ type router struct {
 
 // beside is where the router of an unpacked MySQL is.
 var beside = sync.OnceValue(func() []string {
-	mysqld, _, err := serverbin.Server("mysql")
+	mysqld, _, err := serverbin.Find("mysql")
 	if err != nil {
 		return nil
 	}

@@ -1,0 +1,110 @@
+// Package serverbin locates the MySQL and MariaDB server binaries on this machine for labs and
+// tests.
+//
+// It never installs a server. MariaDB also installs programs under MySQL's names, so the package
+// identifies a binary by its version output, not by its name.
+package serverbin
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// Environment variables that select the mysqld or mariadbd binary. If they are not set, Find
+// searches for it.
+const (
+	MySQLVar   = "BATON_MYSQLD"
+	MariaDBVar = "BATON_MARIADBD"
+)
+
+// unpackedMySQLPath is where scripts/setup.sh unpacks MySQL, relative to the repository root.
+const unpackedMySQLPath = ".cache/mysql/bin/mysqld"
+
+// Find returns the server binary of a flavor, as a path or as a name in PATH, and its version
+// output.
+func Find(flavor string) (program, version string, err error) {
+	if given := FromEnv(flavor); given != "" {
+		return checkVersion(given, flavor)
+	}
+	if flavor != "mysql" {
+		return checkVersion("mariadbd", flavor)
+	}
+	for _, at := range ancestorDirs() {
+		if path := filepath.Join(at, unpackedMySQLPath); isFile(path) {
+			return checkVersion(path, flavor)
+		}
+	}
+	return checkVersion("mysqld", flavor)
+}
+
+// FromEnv returns the server binary that the environment selects for a flavor, or "" if none is
+// selected.
+func FromEnv(flavor string) string {
+	if flavor == "mysql" {
+		return os.Getenv(MySQLVar)
+	}
+	return os.Getenv(MariaDBVar)
+}
+
+// ToolPath returns the path of the named tool in the directory of the server binary, as in an
+// unpacked distribution. If the tool is not there, it returns name for a lookup in PATH.
+func ToolPath(server, name string) string {
+	if beside := filepath.Join(filepath.Dir(server), name); filepath.IsAbs(beside) && isFile(beside) {
+		return beside
+	}
+	return name
+}
+
+// ancestorDirs returns the working directory, the directory of the executable, and all their parent
+// directories.
+func ancestorDirs() (dirs []string) {
+	var starts []string
+	if wd, err := os.Getwd(); err == nil {
+		starts = append(starts, wd)
+	}
+	if self, err := os.Executable(); err == nil {
+		starts = append(starts, filepath.Dir(self))
+	}
+	for _, at := range starts {
+		for {
+			dirs = append(dirs, at)
+			up := filepath.Dir(at)
+			if up == at {
+				break
+			}
+			at = up
+		}
+	}
+	return dirs
+}
+
+func isFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+func checkVersion(name, flavor string) (program, version string, err error) {
+	if _, err := exec.LookPath(name); err != nil {
+		return "", "", fmt.Errorf("no %s server found on this machine (%s): %w", flavor, installHint(flavor), err)
+	}
+	output, err := exec.Command(name, "--no-defaults", "--version").CombinedOutput()
+	if err != nil {
+		return "", "", fmt.Errorf("run %s --version: %w: %s", name, err, strings.TrimSpace(string(output)))
+	}
+	version = strings.TrimSpace(string(output))
+	if is := strings.Contains(version, "MariaDB"); is != (flavor == "mariadb") {
+		return "", "", fmt.Errorf("no %s server found on this machine (%s): %s reports version %s",
+			flavor, installHint(flavor), name, version)
+	}
+	return name, version, nil
+}
+
+func installHint(flavor string) string {
+	if flavor == "mysql" {
+		return "run scripts/setup.sh mysql to unpack one, or set " + MySQLVar + " to its path"
+	}
+	return "on Debian, run apt-get install mariadb-server, or set " + MariaDBVar + " to its path"
+}
