@@ -135,7 +135,7 @@ func issue(clusterName string, nodes []config.Node) (generate.Certificates, erro
 
 // accountsSQL is a script for the server's own client program.
 func accountsSQL(a generate.Accounts) (string, error) {
-	driver, err := drivers.Of(a.Flavor)
+	driver, err := drivers.ForFlavor(a.Flavor)
 	if err != nil {
 		return "", err
 	}

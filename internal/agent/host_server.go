@@ -29,7 +29,7 @@ func (h *hostComponents) openServer(a *Agent) error {
 	c := a.Config
 	own := c.ServerOf(c.Node)
 	passwords := a.activeConfig().passwords
-	driver, err := drivers.Of(own.Flavor)
+	driver, err := drivers.ForFlavor(own.Flavor)
 	if err != nil {
 		return fmt.Errorf("server.flavor: %w", err)
 	}

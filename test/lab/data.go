@@ -27,7 +27,7 @@ type Data struct {
 // and the application's table; a statement a line. Every server gets them
 // before it writes its first binary log, so all start out equal.
 func (d *Data) accounts() (string, error) {
-	driver, err := drivers.Of(d.Flavor)
+	driver, err := drivers.ForFlavor(d.Flavor)
 	if err != nil {
 		return "", err
 	}
@@ -36,7 +36,7 @@ func (d *Data) accounts() (string, error) {
 		from = append(from, d.host(n).IPv4().String(), d.host(n).IPv6().String())
 	}
 	statements := []string{"FLUSH PRIVILEGES"} // the server that runs this was started without them
-	statements = append(statements, driver.Accounts(db.Accounts{
+	statements = append(statements, driver.AccountSQL(db.Accounts{
 		Agent:       db.Account{User: agentUser, Password: d.Secrets.Agent},
 		Replication: db.Account{User: replicationUser, Password: d.Secrets.Replication},
 		Probe:       db.Account{User: probeUser, Password: d.Secrets.Probe},

@@ -131,7 +131,7 @@ func (o Options) withDefaults() (Options, error) {
 		}
 	}
 
-	if _, err := drivers.Of(o.Flavor); err != nil {
+	if _, err := drivers.ForFlavor(o.Flavor); err != nil {
 		return o, err
 	}
 	switch {

@@ -91,7 +91,7 @@ func (c *Cloner) canFetch(ctx context.Context, place datadir.Dir) bool {
 
 // openSeed connects to the temporary server that fetches a copy. Its only account is root.
 func openSeed(socket string) (db.Server, error) {
-	driver, err := drivers.Of(config.MySQL)
+	driver, err := drivers.ForFlavor(config.MySQL)
 	if err != nil {
 		return nil, err
 	}

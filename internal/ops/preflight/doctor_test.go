@@ -38,11 +38,11 @@ func settled(t *testing.T, o dbtest.Options) *dbtest.Server {
 	if slices.Contains(o.Args, "--wsrep-on=ON") { // such a server is up before it takes anything
 		s.WaitForValue(t, "ON", "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'wsrep_ready'")
 	}
-	driver, err := drivers.Of(orMariaDB(o.Flavor))
+	driver, err := drivers.ForFlavor(orMariaDB(o.Flavor))
 	if err != nil {
 		t.Fatal(err)
 	}
-	accounts := driver.Accounts(db.Accounts{
+	accounts := driver.AccountSQL(db.Accounts{
 		Agent: agent, Replication: replication, Probe: prober, ClientHosts: []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"},
 	})
 	s.ExecUnlogged(t, append(accounts, synced(o.Flavor)...)...)

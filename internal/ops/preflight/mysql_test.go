@@ -135,7 +135,7 @@ func TestServersThatAreNotSupported(t *testing.T) {
 			if found.Err() == nil {
 				t.Error("an agent may start beside it")
 			}
-			speaks, err := drivers.Of(orMariaDB(tt.options.Flavor))
+			speaks, err := drivers.ForFlavor(orMariaDB(tt.options.Flavor))
 			if err != nil {
 				t.Fatal(err)
 			}

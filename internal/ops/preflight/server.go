@@ -81,7 +81,7 @@ func (s Servers) asAdministrator(ctx context.Context, server config.Server, why 
 
 // open connects to this host's server as the agent does.
 func (s Servers) open(server config.Server, agent db.Account) (db.Server, error) {
-	speaks, err := drivers.Of(server.Flavor)
+	speaks, err := drivers.ForFlavor(server.Flavor)
 	if err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ type accountPlan struct {
 // An account that Baton did not create is verified and never altered. gone are the addresses
 // of removed nodes.
 func (p *plan) accounts(ctx context.Context, passwords config.Passwords, own config.Server, gone []netip.Addr) (*accountPlan, error) {
-	driver, err := drivers.Of(own.Flavor)
+	driver, err := drivers.ForFlavor(own.Flavor)
 	if err != nil {
 		return nil, err
 	}

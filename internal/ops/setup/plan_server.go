@@ -42,7 +42,7 @@ func (p *plan) server(ctx context.Context) config.Findings {
 	if f := unfit(about, own, s); len(f) > 0 {
 		return f
 	}
-	driver, err := drivers.Of(own.Flavor)
+	driver, err := drivers.ForFlavor(own.Flavor)
 	if err != nil {
 		return config.Findings{refuse(about, err.Error(), "correct server.flavor")}
 	}

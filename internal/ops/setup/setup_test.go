@@ -107,7 +107,7 @@ func issue(name string, nodes []config.Node) (generate.Certificates, error) {
 }
 
 func accounts(a generate.Accounts) (string, error) {
-	driver, err := drivers.Of(a.Flavor)
+	driver, err := drivers.ForFlavor(a.Flavor)
 	if err != nil {
 		return "", err
 	}

@@ -42,7 +42,7 @@ func startNode(t testing.TB, kind string, id uint32, args ...string) *testNode {
 		s.ExecUnlogged(t, mariadb.LeastPrivilegeSQL(accounts)...)
 	}
 
-	driver, err := drivers.Of(kind)
+	driver, err := drivers.ForFlavor(kind)
 	if err != nil {
 		t.Fatal(err)
 	}
