@@ -61,7 +61,7 @@ type Rewinder interface {
 	// QueryRows runs a query and returns its rows.
 	QueryRows(ctx context.Context, query string) ([]map[string]string, error)
 	// BinlogState returns gtid_binlog_state, the GTID state of the server's binary logs.
-	LoggedState(ctx context.Context) (string, error)
+	BinlogState(ctx context.Context) (string, error)
 	// FlushEngineLogs returns when all committed transactions would survive a power loss.
 	FlushEngineLogs(ctx context.Context) error
 	// ResetBinlog deletes all binary logs and sets the binary log's GTID state to state. The

@@ -120,7 +120,7 @@ func (r *rewinder) run(ctx context.Context, session db.Session) (summary string,
 	if err := r.ensureNoWrites(ctx, session); err != nil {
 		return "", err
 	}
-	text, err := undoing.LoggedState(ctx)
+	text, err := undoing.BinlogState(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -328,7 +328,7 @@ func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoi
 	if err := undoing.ResetBinlog(ctx, in.State.String(), in.Errant); err != nil {
 		return err
 	}
-	text, err := undoing.LoggedState(ctx)
+	text, err := undoing.BinlogState(ctx)
 	if err != nil {
 		return err
 	}

@@ -49,7 +49,7 @@ func (c *Cloner) authorizeCopy(to cluster.NodeName, q rejoinRef) error {
 
 // gtidStateReader is a server that can report the GTID state of its binary log.
 type gtidStateReader interface {
-	LoggedState(ctx context.Context) (string, error)
+	BinlogState(ctx context.Context) (string, error)
 }
 
 // describeData returns the size and GTID state of this server's data. The GTID state is read on a
@@ -65,7 +65,7 @@ func (c *Cloner) describeData(ctx context.Context) (s donorData, err error) {
 	if server, can := c.Database.(gtidStateReader); can {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
-		s.Logged, err = server.LoggedState(ctx)
+		s.Logged, err = server.BinlogState(ctx)
 	}
 	return s, err
 }

@@ -7,44 +7,45 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// Privileges are those of Baton's accounts. SUPER stands in for some of them, on
-// servers whose accounts are that old.
+// Privileges returns the privileges that Baton's accounts need on MariaDB. SUPER is accepted in
+// place of some of them, for accounts that were created on older versions.
 func Privileges() sqlbase.Privileges {
 	super := []string{"SUPER"}
 	return sqlbase.Privileges{
 		Agent: []sqlbase.Need{
-			{Privilege: "BINLOG ADMIN", Or: super, Why: "sql_log_bin, for what must leave no trace"},
-			{Privilege: "BINLOG MONITOR", Or: super, Why: "SHOW BINLOG EVENTS, for the beginning of the binary log"},
+			{Privilege: "BINLOG ADMIN", Or: super, Why: "setting sql_log_bin for statements that must not be logged"},
+			{Privilege: "BINLOG MONITOR", Or: super, Why: "SHOW BINLOG EVENTS, to read the start of the binary log"},
 			{Privilege: "BINLOG REPLAY", Or: super, Why: "BINLOG, to undo transactions that only this server has"},
-			{Privilege: "CONNECTION ADMIN", Or: super, Why: "KILL, and one more connection when the slots are used up"},
+			{Privilege: "CONNECTION ADMIN", Or: super, Why: "KILL, and one extra connection when the connection limit is reached"},
 			{Privilege: "EVENT", Why: "scheduled events"},
-			{Privilege: "PROCESS", Why: "other sessions and their transactions"},
+			{Privilege: "PROCESS", Why: "listing other sessions and their transactions"},
 			{Privilege: "READ_ONLY ADMIN", Why: "read_only"},
 			{Privilege: "RELOAD", Why: "RESET SLAVE ALL, RESET MASTER, FLUSH BINARY LOGS"},
 			{Privilege: "REPLICATION MASTER ADMIN", Or: super, Why: "semi-synchronous commits, SHOW SLAVE HOSTS"},
 			{Privilege: "REPLICATION SLAVE ADMIN", Or: super, Why: "replication"},
-			{Privilege: "SELECT", Why: "the audit of such transactions: what columns are called, whether rows are as they were"},
-			{Privilege: "SET USER", Or: super, Why: "leaving events their definer"},
+			{Privilege: "SELECT", Why: "reading column names and current rows for reports on errant transactions"},
+			{Privilege: "SET USER", Or: super, Why: "keeping the definer when altering scheduled events"},
 			{Privilege: "SLAVE MONITOR", Or: super, Why: "SHOW ALL SLAVES STATUS, SHOW RELAYLOG EVENTS"},
-			{Privilege: "INSERT", On: markers, Why: markersWhy},
-			{Privilege: "UPDATE", On: markers, Why: markersWhy},
+			{Privilege: "INSERT", On: markerSchema, Why: markerPrivilegeReason},
+			{Privilege: "UPDATE", On: markerSchema, Why: markerPrivilegeReason},
 		},
 		Unbound:  []string{"READ_ONLY ADMIN"},
 		BySocket: "IDENTIFIED VIA unix_socket",
 	}
 }
 
-// The transaction that leaves numbers out is written while the server is read-only,
-// which binds the account that writes other markers.
+// The agent's account writes the marker in the transaction that skips sequence numbers. The server
+// is read-only at that time, so the account that writes the other markers cannot do it.
 const (
-	markers    = db.Schema + ".*"
-	markersWhy = "the marker of a term, in the transaction that leaves numbers out"
+	markerSchema          = db.Schema + ".*"
+	markerPrivilegeReason = "writing the epoch marker in the transaction that skips GTID sequence numbers"
 )
 
-// LeastPrivilegeSQL returns the statements that make Baton's accounts.
+// LeastPrivilegeSQL returns the statements that create Baton's accounts with the minimum
+// privileges.
 func LeastPrivilegeSQL(a db.Accounts) []string { return Privileges().LeastPrivilegeSQL(a) }
 
-// Accounts implements db.Looker.
+// CheckAccounts implements db.Observer.
 func (s *Server) CheckAccounts(ctx context.Context) ([]db.AccountFinding, error) {
 	return s.Server.Accounts(ctx, Privileges())
 }

@@ -16,12 +16,12 @@ const erPositionConflict = 1947
 // behind its binary log, so the statement is repeated if a client committed meanwhile.
 func (s *session) AlignPosition(ctx context.Context) error {
 	return s.Step(ctx, "align gtid_slave_pos with the binary log", func() error {
-		channels, err := s.Link.Query(ctx, showReplication)
+		channels, err := s.Link.Query(ctx, showReplicaStatusSQL)
 		if err != nil {
 			return err
 		}
 		if len(channels) > 0 {
-			return sqlbase.Refusal("a replication channel is configured, which may need the position")
+			return sqlbase.Refusal("a replication channel is configured and may depend on the current position")
 		}
 		for {
 			err := s.Exec(ctx, "SET GLOBAL gtid_slave_pos = @@global.gtid_binlog_pos")

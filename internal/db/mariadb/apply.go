@@ -10,30 +10,28 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// How to start an applier (all tried on 10.11).
+// How to start the applier safely (all tested on 10.11).
 //
-// With MASTER_USE_GTID, whichever replication thread is started while both
-// stand still first throws the relay log away: MariaDB means to fetch it again
-// from gtid_slave_pos on. Is the source dead, then what was received and not
-// applied is lost, acknowledged or not. So:
+// With MASTER_USE_GTID, starting either replication thread while both are stopped discards the
+// relay log, because MariaDB expects to fetch it again from gtid_slave_pos. If the source is dead,
+// all received but unapplied transactions are lost, even acknowledged ones. Therefore:
 //
-//   - while the receiver's thread exists, be it that it cannot connect, START
-//     SLAVE SQL_THREAD keeps the relay log;
-//   - while both stand still, the GTID mode is left first, by naming the place
-//     in the relay log where to go on: CHANGE MASTER TO MASTER_USE_GTID=no,
-//     RELAY_LOG_FILE=…, RELAY_LOG_POS=…. That keeps the relay log, applies it,
-//     and goes on counting in gtid_slave_pos. Follow returns to GTIDs. It works
-//     after a crash of the replica too, when Gtid_IO_Pos is forgotten.
+//   - While the receiver thread exists, even if it cannot connect, START SLAVE SQL_THREAD keeps the
+//     relay log.
+//   - While both threads are stopped, the driver first leaves GTID mode and specifies the relay log
+//     position: CHANGE MASTER TO MASTER_USE_GTID=no, RELAY_LOG_FILE=…, RELAY_LOG_POS=…. The
+//     server keeps the relay log, applies it, and continues to update gtid_slave_pos. ReplicateFrom
+//     returns to GTID mode. This also works after a crash of the replica, when Gtid_IO_Pos is lost.
 
-// WaitApplied implements db.Replication.
+// WaitApplied implements db.ReplicaOps.
 func (s *session) WaitApplied(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
-	return s.Step(ctx, "apply what was received", func() error { return s.waitApplied(ctx, want, progress) })
+	return s.Step(ctx, "apply the received transactions", func() error { return s.waitApplied(ctx, want, progress) })
 }
 
 func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
 	var before gtid.Set
 	for started := false; ; {
-		applied, err := s.executed(ctx)
+		applied, err := s.executedGTIDs(ctx)
 		if err != nil {
 			return err
 		}
@@ -45,32 +43,32 @@ func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(
 		if missing.IsZero() {
 			return nil
 		}
-		if started, err = s.keepApplying(ctx, want, started); err != nil {
+		if started, err = s.ensureApplierRunning(ctx, want, started); err != nil {
 			return err
 		}
 
-		// Returns as soon as the position is reached, and now and then to see
-		// whether the applier still runs.
-		const lookAgain = 100 * time.Millisecond
-		if _, err := s.Link.Value(ctx, "SELECT MASTER_GTID_WAIT(?, ?)", waitFor(missing), lookAgain.Seconds()); err != nil {
+		// The query returns as soon as the position is reached. Its timeout lets the loop check
+		// that the applier is still running.
+		const pollInterval = 100 * time.Millisecond
+		if _, err := s.Link.Value(ctx, "SELECT MASTER_GTID_WAIT(?, ?)", positionToWaitFor(missing), pollInterval.Seconds()); err != nil {
 			return err
 		}
 	}
 }
 
-// keepApplying starts an applier that stands still, once, and says why it is of
-// no use to wait on.
-func (s *session) keepApplying(ctx context.Context, want gtid.Set, started bool) (bool, error) {
-	held, r, err := s.held(ctx)
+// ensureApplierRunning starts a stopped applier, at most once. It returns an error if further
+// waiting cannot succeed.
+func (s *session) ensureApplierRunning(ctx context.Context, want gtid.Set, started bool) (bool, error) {
+	held, r, err := s.readPosition(ctx)
 	switch {
 	case err != nil:
 		return started, err
 	case held.Executed.Contains(want):
 		return started, nil
 	case !r.Configured, r.ReceiverStopped() && !held.Received.Contains(want):
-		return started, fmt.Errorf("%w: lacking %s", db.ErrNotReceived, want.Subtract(held.Received))
+		return started, fmt.Errorf("%w: missing %s", db.ErrNotReceived, want.Subtract(held.Received))
 	case r.Delay > 0 && r.ReceiverStopped() && r.ApplierRuns():
-		// Whoever waits for it cannot wait for that.
+		// The caller cannot wait for the replication delay, so restart the applier without it.
 		if err := s.Exec(ctx, "STOP SLAVE SQL_THREAD"); err != nil {
 			return started, err
 		}
@@ -80,15 +78,16 @@ func (s *session) keepApplying(ctx context.Context, want gtid.Set, started bool)
 		return started, nil
 	case started:
 		return started, &db.ApplierError{Code: r.SQLErrno, Text: r.SQLError}
-	case !r.idle():
+	case !r.bothThreadsStopped():
 		return true, s.Exec(ctx, "START SLAVE SQL_THREAD")
 	}
 	return true, s.applyRelayLog(ctx, r)
 }
 
-// applyRelayLog starts the applier of a replica whose threads both stand still.
-func (s *session) applyRelayLog(ctx context.Context, r replication) error {
-	scan, err := s.server.scanRelayLog(ctx, s.Link, r, wholeRelayLog)
+// applyRelayLog starts the applier on a replica where both replication threads are stopped, and
+// keeps the relay log.
+func (s *session) applyRelayLog(ctx context.Context, r replicaStatus) error {
+	scan, err := s.server.scanRelayLog(ctx, s.Link, r, noEventLimit)
 	if err != nil {
 		return err
 	}
@@ -96,9 +95,9 @@ func (s *session) applyRelayLog(ctx context.Context, r replication) error {
 	if err != nil {
 		return err
 	}
-	at, found := scan.firstBeyond(pos)
+	at, found := scan.firstUnapplied(pos)
 	if !found {
-		return fmt.Errorf("the relay log from %s on: %w", r.relayFile, db.ErrNotReceived)
+		return fmt.Errorf("search the relay log starting at %s: %w", r.relayFile, db.ErrNotReceived)
 	}
 	return s.Exec(ctx,
 		fmt.Sprintf("CHANGE MASTER TO MASTER_DELAY = 0, MASTER_USE_GTID = no, RELAY_LOG_FILE = %s, RELAY_LOG_POS = %d",

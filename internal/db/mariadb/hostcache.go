@@ -6,8 +6,8 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// FlushHostCache implements db.Connectivity. Without LOCAL the statement would be logged,
-// and be an errant transaction on a replica.
+// FlushHostCache implements db.ConnectivityChecker. Without LOCAL, the statement would be logged
+// and become an errant transaction on a replica.
 func (s *Server) FlushHostCache(ctx context.Context) error {
 	return s.Look.Use(ctx, func(l *sqlbase.Link) error { return l.Exec(ctx, "FLUSH LOCAL HOSTS") })
 }

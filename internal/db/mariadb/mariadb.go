@@ -1,8 +1,8 @@
-// Package mariadb answers what package db asks, of MariaDB 10.6 and newer.
+// Package mariadb implements the interfaces of package db for MariaDB 10.6 and newer.
 //
-// It never decides anything. The one rule: replication threads are never
-// started while both of them stand still and something received is not
-// applied: with GTIDs, MariaDB then throws its relay log away (see apply.go).
+// It makes no failover decisions. It never starts a replication thread in GTID mode while both
+// threads are stopped and received transactions are unapplied, because MariaDB would discard its
+// relay log (see apply.go).
 package mariadb
 
 import (
@@ -14,24 +14,24 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// Server is the MariaDB server of this host.
+// Server is the driver for the local MariaDB server.
 type Server struct {
 	*sqlbase.Server
 
-	mu    sync.Mutex // guards what follows
-	seen  memory
-	relay relayScan
+	mu        sync.Mutex // guards the fields below
+	cache     gtidCache
+	relayScan relayScan
 }
 
 var _ db.Server = (*Server)(nil)
 
-func dialect() sqlbase.Dialect {
+func newDialect() sqlbase.Dialect {
 	return sqlbase.Dialect{
 		GroupCommitWait: "binlog_commit_wait_usec", GroupCommitCount: "binlog_commit_wait_count",
 
 		Flavor: "mariadb",
 		Settings: map[string]string{"max_statement_time": "0", "idle_transaction_timeout": "0",
-			"idle_write_transaction_timeout": "0"}, // our own deadlines rule
+			"idle_write_transaction_timeout": "0"}, // Baton enforces its own deadlines
 		ProbeSettings: map[string]string{"lock_wait_timeout": "0", "innodb_lock_wait_timeout": "0"},
 		RowLocks: `SELECT r.trx_mysql_thread_id AS waits, h.trx_mysql_thread_id AS holds FROM information_schema.innodb_lock_waits w
 			JOIN information_schema.innodb_trx r ON r.trx_id = w.requesting_trx_id JOIN information_schema.innodb_trx h ON h.trx_id = w.blocking_trx_id`,
@@ -45,20 +45,20 @@ func dialect() sqlbase.Dialect {
 	}
 }
 
-// Open prepares a server for use. It connects to nothing yet.
+// Open returns a handle for a server. It does not connect yet.
 func Open(c db.Config) (*Server, error) {
-	shared, err := sqlbase.Open(c, dialect())
+	shared, err := sqlbase.Open(c, newDialect())
 	if err != nil {
 		return nil, err
 	}
 	return &Server{Server: shared}, nil
 }
 
-// session is the connection for the steps of a switch.
+// session is the connection on which failover and switchover steps run.
 type session struct {
 	*sqlbase.Session
-	server *Server
-	hasty  bool // this server was told not to wait long for a dead source
+	server         *Server
+	killTimeoutSet bool // rpl_semi_sync_slave_kill_conn_timeout is already set to 1 s
 }
 
 var _ db.Session = (*session)(nil)
@@ -67,7 +67,7 @@ var _ db.Session = (*session)(nil)
 func (s *Server) Session(ctx context.Context) (db.Session, error) {
 	shared, err := s.Server.Session(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("the server at %s: %w", s.Socket, err)
+		return nil, fmt.Errorf("server at %s: %w", s.Socket, err)
 	}
 	return &session{Session: shared, server: s}, nil
 }

@@ -24,14 +24,14 @@ var driver = dbtest.Driver{
 	},
 }
 
-func TestAServerThatCannotBeReachedIsNotOpened(t *testing.T) {
+func TestOpen_ReportsAllConfigErrors(t *testing.T) {
 	_, err := mariadb.Open(db.Config{Socket: "/x", Agent: db.Account{User: "same"}, Writer: db.Account{User: "same"}})
-	if err == nil || !strings.Contains(err.Error(), "an account of its own") || !strings.Contains(err.Error(), "foreign") {
-		t.Errorf("all that is wrong is told at once; got %v", err)
+	if err == nil || !strings.Contains(err.Error(), "a separate account") || !strings.Contains(err.Error(), "foreign") {
+		t.Errorf("want all configuration errors in one message; got %v", err)
 	}
 }
 
-func TestTheExtraPortAnswersWhenNoSlotIsLeft(t *testing.T) {
+func TestExtraPort_UsedAtConnectionLimit(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -53,10 +53,10 @@ func TestTheExtraPortAnswersWhenNoSlotIsLeft(t *testing.T) {
 		defer c.Close()
 	}
 	if taken == 0 {
-		t.Fatal("no client got in")
+		t.Fatal("no client could connect")
 	}
-	nobody := func(string, int) (cluster.NodeName, bool) { return "", false }
-	without, err := driver.Open(s, agent, prober, nobody)
+	noNodes := func(string, int) (cluster.NodeName, bool) { return "", false }
+	without, err := driver.Open(s, agent, prober, noNodes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func TestTheExtraPortAnswersWhenNoSlotIsLeft(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	with, err := mariadb.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: nobody, ExtraPort: port})
+	with, err := mariadb.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: noNodes, ExtraPort: port})
 	if err != nil {
 		t.Fatal(err)
 	}

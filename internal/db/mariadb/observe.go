@@ -10,26 +10,26 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// memory keeps what was parsed last: most observations find the same texts.
-type memory struct {
+// gtidCache stores the last parsed GTID state, because most observations return the same text.
+type gtidCache struct {
 	state, pos string // gtid_binlog_state, gtid_slave_pos
 	executed   gtid.Set
 
-	oldest oldestLogged
+	oldest binlogStartCache
 }
 
-// observation is one round trip. The marker comes last: where Baton's schema is
-// missing, an error ends the batch there.
-const observation = `SELECT @@global.read_only AS read_only, @@global.server_id AS server_id,
+// observeSQL reads an observation in one round trip. The marker query comes last, because it fails
+// and ends the batch if Baton's schema is missing.
+const observeSQL = `SELECT @@global.read_only AS read_only, @@global.server_id AS server_id,
 	@@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.log_bin_index AS log_index,
 	@@global.rpl_semi_sync_master_enabled AS source_semi, @@global.rpl_semi_sync_slave_enabled AS replica_semi,
 	@@global.rpl_semi_sync_master_timeout AS semi_timeout, @@global.rpl_semi_sync_master_wait_point AS semi_point,
 	@@global.rpl_semi_sync_master_wait_no_slave AS semi_alone;
-	` + showReplication + `;
+	` + showReplicaStatusSQL + `;
 	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
 	` + sqlbase.SelectMarker
 
-// Observe implements db.Looker.
+// Observe implements db.Observer.
 func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
 	return s.Observed(ctx, s.observe)
 }
@@ -39,12 +39,12 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 	if err != nil {
 		return db.Observation{}, err
 	}
-	results, err := sqlbase.Batch(ctx, l, observation, 3)
+	results, err := sqlbase.Batch(ctx, l, observeSQL, 3)
 	if err != nil {
 		return db.Observation{}, err
 	}
 	v := results[0][0]
-	r := readReplication(results[1])
+	r := parseReplicaStatus(results[1])
 	semi := map[string]string{}
 	for _, row := range results[2] {
 		semi[row["Variable_name"]] = row["Value"]
@@ -53,19 +53,19 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 	if err != nil {
 		return db.Observation{}, err
 	}
-	received, complete, err := s.received(ctx, l, r, executed, someRelayLog)
+	received, complete, err := s.receivedGTIDs(ctx, l, r, executed, observeEventLimit)
 	if err != nil {
 		return db.Observation{}, err
 	}
-	o := db.Observation{ReceiveToken: r.tick}
+	o := db.Observation{ReceiveToken: r.receiveToken}
 	if o.History, err = sqlbase.ParseHistory(v["state"], v["pos"], v["log_index"], id, len(results[1])); err != nil {
 		return db.Observation{}, err
 	}
 	if !complete {
-		o.IncompleteReason = "the relay log that an earlier life of the server left is still being read"
+		o.IncompleteReason = "still reading the relay log from before the server's last restart"
 	}
 	var channels []cluster.Channel
-	channels, r.Others = s.SplitChannels(r.named)
+	channels, r.Others = s.SplitChannels(r.namedChannels)
 	o.Server = cluster.ServerFact{
 		State:       cluster.ServerUp,
 		Incarnation: id.Incarnation,
@@ -78,7 +78,8 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 		Executed:    executed,
 		Channels:    channels,
 		Replica: r.Fact(s.NodeOf,
-			// Switched off, it still acknowledges until the receiver restarts.
+			// After semi-sync is disabled, the replica still acknowledges until its receiver
+			// restarts.
 			sqlbase.IsOn(v["replica_semi"]) || sqlbase.IsOn(semi["Rpl_semi_sync_slave_status"])),
 		SemiSyncSource: cluster.SemiSyncFact{
 			Enabled: sqlbase.IsOn(v["source_semi"]),
@@ -102,11 +103,11 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 	return o, err
 }
 
-// parseExecuted turns the server's texts into a set.
+// parseExecuted converts gtid_binlog_state and gtid_slave_pos into the executed GTID set.
 func (s *Server) parseExecuted(ctx context.Context, state, pos string) (gtid.Set, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m := &s.seen
+	m := &s.cache
 	if m.state == state && m.pos == pos && !m.executed.IsZero() {
 		return m.executed, nil
 	}
@@ -115,7 +116,7 @@ func (s *Server) parseExecuted(ctx context.Context, state, pos string) (gtid.Set
 	}
 	set, err := gtid.ParseExecuted(state, pos, m.oldest.first)
 	if err != nil {
-		return gtid.Set{}, fmt.Errorf("read what is applied: %w", err)
+		return gtid.Set{}, fmt.Errorf("parse the executed GTID set: %w", err)
 	}
 	m.state, m.pos, m.executed = state, pos, set
 	return set, nil

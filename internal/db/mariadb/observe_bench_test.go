@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
-// BenchmarkObserve measures what one look costs: it is taken every L/4 on every
-// node.
+// BenchmarkObserve measures the cost of one observation. Every node observes its server four times
+// per lease duration.
 func BenchmarkObserve(b *testing.B) {
 	s := dbtest.Start(b, dbtest.Options{})
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}

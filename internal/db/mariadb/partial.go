@@ -10,21 +10,24 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// largePartial is the size of a half-received transaction whose rollback is worth starting early.
-const largePartial = 1 << 20
+// largePartialBytes is the size above which it is worth starting the rollback of a partially
+// received transaction early.
+const largePartialBytes = 1 << 20
 
-// hasLargePartial reports that the applier has nothing left but a large, half-received transaction.
-func (r replication) hasLargePartial(held db.ReplicaPosition) bool {
+// hasLargePartialTransaction reports whether the applier's only remaining work is a large,
+// partially received transaction.
+func (r replicaStatus) hasLargePartialTransaction(held db.ReplicaPosition) bool {
 	received := r.sourcePos
 	if r.sourceFile == r.appliedFile {
 		received -= min(received, r.appliedPos)
 	}
-	return r.usingGTID && r.ApplierRuns() && held.Executed.Contains(held.Received) && received > largePartial
+	return r.usingGTID && r.ApplierRuns() && held.Executed.Contains(held.Received) && received > largePartialBytes
 }
 
-// beginRollback stops the applier without waiting for its rollback, which then overlaps the election.
-// It returns once the server executes the statement, so that it cannot overtake a later START SLAVE.
-// A failure costs only time: the next step stops the applier in any case.
+// beginRollback stops the applier without waiting for its rollback, so the rollback runs during the
+// election. It returns when the server is executing the statement, so that the statement cannot run
+// after a later START SLAVE. A failure only costs time, because the next step stops the applier in
+// any case.
 func (s *session) beginRollback(ctx context.Context) error {
 	l, err := s.server.DialAgent(ctx)
 	if err != nil {

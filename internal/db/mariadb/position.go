@@ -13,122 +13,123 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// last is the newest transaction of one domain.
-type last struct{ domain, server, seq uint64 }
+// domainGTID is the GTID of the newest transaction in one replication domain.
+type domainGTID struct{ domain, server, seq uint64 }
 
-func (p last) String() string { return fmt.Sprintf("%d-%d-%d", p.domain, p.server, p.seq) }
+func (p domainGTID) String() string { return fmt.Sprintf("%d-%d-%d", p.domain, p.server, p.seq) }
 
-// newest returns the newest transaction of each domain in texts of positions
-// and sets, the way gtid_slave_pos is written. Numbers grow along a domain
-// whoever writes (gtid_strict_mode).
-func newest(texts ...string) map[uint64]last {
-	of := map[uint64]last{}
+// newestByDomain parses GTID positions or sets and returns the newest transaction of each domain,
+// like gtid_slave_pos. With gtid_strict_mode, sequence numbers increase within a domain regardless
+// of which server writes.
+func newestByDomain(texts ...string) map[uint64]domainGTID {
+	byDomain := map[uint64]domainGTID{}
 	for _, text := range texts {
 		for element := range strings.SplitSeq(text, ",") {
 			fields := strings.Split(strings.TrimSpace(element), "-")
 			if len(fields) != 3 {
 				continue
 			}
-			// Our own notation for what a subtraction leaves: 0-1-101..105.
+			// Baton's own range notation for the result of a subtraction: 0-1-101..105.
 			if i := strings.LastIndex(fields[2], ".."); i >= 0 {
 				fields[2] = fields[2][i+2:]
 			}
-			p := last{sqlbase.Number(fields[0]), sqlbase.Number(fields[1]), sqlbase.Number(fields[2])}
-			if p.seq > of[p.domain].seq {
-				of[p.domain] = p
+			p := domainGTID{sqlbase.Number(fields[0]), sqlbase.Number(fields[1]), sqlbase.Number(fields[2])}
+			if p.seq > byDomain[p.domain].seq {
+				byDomain[p.domain] = p
 			}
 		}
 	}
-	return of
+	return byDomain
 }
 
-// without leaves out of a position what is in set. A server that had begun to follow with
-// transactions of its own names them in gtid_slave_pos.
-func without(position string, set gtid.Set) string {
-	of := newest(position)
-	maps.DeleteFunc(of, func(_ uint64, p last) bool {
-		one, err := gtid.Parse(fmt.Sprintf("%s..%d", p, p.seq)) // it alone, not all up to it
+// removeFromPosition removes the GTIDs that are in set from a position. A server that started to
+// replicate while it had its own transactions lists them in gtid_slave_pos.
+func removeFromPosition(position string, set gtid.Set) string {
+	byDomain := newestByDomain(position)
+	maps.DeleteFunc(byDomain, func(_ uint64, p domainGTID) bool {
+		one, err := gtid.Parse(fmt.Sprintf("%s..%d", p, p.seq)) // only this transaction, without the earlier ones
 		return err == nil && set.Contains(one)
 	})
-	return write(of)
+	return formatPosition(byDomain)
 }
 
-// write puts positions in the server's notation, in the order of domains.
-func write(of map[uint64]last) string {
+// formatPosition formats a position in the server's notation, sorted by domain.
+func formatPosition(byDomain map[uint64]domainGTID) string {
 	var texts []string
-	for _, domain := range slices.Sorted(maps.Keys(of)) {
-		texts = append(texts, of[domain].String())
+	for _, domain := range slices.Sorted(maps.Keys(byDomain)) {
+		texts = append(texts, byDomain[domain].String())
 	}
 	return strings.Join(texts, ",")
 }
 
-// waitFor is what gtid_slave_pos must have come to for everything in set to be
-// applied by replication.
-func waitFor(set gtid.Set) string { return write(newest(set.String())) }
+// positionToWaitFor returns the value that gtid_slave_pos must reach for all transactions in set to
+// be applied by replication.
+func positionToWaitFor(set gtid.Set) string { return formatPosition(newestByDomain(set.String())) }
 
-// gtidInEvent finds the identifier in the description of a Gtid event.
+// gtidInEvent extracts the GTID from the description of a Gtid event.
 var gtidInEvent = regexp.MustCompile(`GTID (\d+-\d+-\d+)`)
 
-// oldestLogged knows the first transaction of each domain in the oldest binary
-// log: what came later is all in gtid_binlog_state, which never shrinks but by
-// RESET MASTER.
-type oldestLogged struct {
-	first   string // one GTID for each domain, as far as known
-	asked   bool
-	domains map[uint64]last // of the state when it was read
+// binlogStartCache stores the first transaction of each domain in the oldest binary log. All later
+// transactions are covered by gtid_binlog_state, which only RESET MASTER can reduce.
+type binlogStartCache struct {
+	first   string // one GTID for each domain, if known
+	loaded  bool
+	domains map[uint64]domainGTID // the newest GTIDs in gtid_binlog_state at the last refresh
 	state   gtid.Set
 }
 
-// refresh reads the oldest binary log anew if the state shows a domain that it
-// did not show before, or is not what became of the one before.
-func (o *oldestLogged) refresh(ctx context.Context, server *sqlbase.Server, state string) error {
-	domains := newest(state)
-	fresh := len(domains) != len(o.domains) || !o.asked
+// refresh reads the oldest binary log again if state has a new domain or does not extend the
+// previous state.
+func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, state string) error {
+	domains := newestByDomain(state)
+	mustReload := len(domains) != len(o.domains) || !o.loaded
 	for domain, p := range domains {
 		before, known := o.domains[domain]
-		fresh = fresh || !known || p.seq < before.seq
+		mustReload = mustReload || !known || p.seq < before.seq
 	}
-	// After RESET MASTER a replica's domain goes on, but without the servers that wrote earlier.
+	// After RESET MASTER, a replica's domain continues, but the state no longer lists the servers
+	// that wrote earlier.
 	logged, err := gtid.Parse(state)
 	if err != nil {
 		return fmt.Errorf("read gtid_binlog_state: %w", err)
 	}
-	if !fresh && logged.Contains(o.state) {
+	if !mustReload && logged.Contains(o.state) {
 		o.domains, o.state = domains, logged
 		return nil
 	}
 
-	// Without the events the beginning is unknown: a position then covers more, which is
-	// coarser and sound. If the server did not respond, the next change of the state retries.
-	events, answered := oldestEvents(ctx, server)
+	// Without the events, the start of the log is unknown. A position then covers more
+	// transactions, which is less precise but safe. If the server did not respond, the next change
+	// of the state causes a retry.
+	events, responded := readOldestBinlogEvents(ctx, server)
 	if ctx.Err() != nil {
 		return fmt.Errorf("read the oldest binary log: %w", ctx.Err())
 	}
-	first := map[uint64]last{}
+	first := map[uint64]domainGTID{}
 	for _, e := range events {
 		m := gtidInEvent.FindStringSubmatch(e["Info"])
 		if e["Event_type"] != "Gtid" || m == nil {
 			continue
 		}
-		for domain, p := range newest(m[1]) {
+		for domain, p := range newestByDomain(m[1]) {
 			if _, known := first[domain]; !known {
 				first[domain] = p
 			}
 		}
 	}
 
-	o.first, o.asked, o.domains, o.state = write(first), answered, domains, logged
+	o.first, o.loaded, o.domains, o.state = formatPosition(first), responded, domains, logged
 	return nil
 }
 
-// oldestEvents reads the beginning of the oldest binary log, and reports whether the server
-// responded, if only with an error (no binary log, no privilege).
+// readOldestBinlogEvents reads the start of the oldest binary log. It also reports whether the
+// server responded, even with an error (no binary log, missing privilege).
 //
-// SHOW BINLOG EVENTS needs the log's lock, which a commit holds for as long as the commit before
-// it waits for an acknowledgement. So it has its own connection and a short timeout: an
-// observation that waited for it could never lead to the release of those commits.
-func oldestEvents(ctx context.Context, server *sqlbase.Server) (events []map[string]string, answered bool) {
-	const enough = 200 // events; a domain that begins later is taken as unknown
+// SHOW BINLOG EVENTS needs the binary log lock, which a commit holds while the previous commit
+// waits for an acknowledgement. The query therefore uses a separate connection and a short timeout.
+// If it blocked the observation, the agent could never release those commits.
+func readOldestBinlogEvents(ctx context.Context, server *sqlbase.Server) (events []map[string]string, responded bool) {
+	const maxEvents = 200 // the start of a domain that first appears later stays unknown
 	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
 	l, err := server.DialAgent(ctx)
@@ -136,6 +137,6 @@ func oldestEvents(ctx context.Context, server *sqlbase.Server) (events []map[str
 		return nil, false
 	}
 	defer l.Close()
-	events, err = l.Query(ctx, fmt.Sprintf("SHOW BINLOG EVENTS LIMIT %d", enough))
+	events, err = l.Query(ctx, fmt.Sprintf("SHOW BINLOG EVENTS LIMIT %d", maxEvents))
 	return events, err == nil || sqlbase.Code(err) != 0
 }

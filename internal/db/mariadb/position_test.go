@@ -12,8 +12,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// A commit that waits for an acknowledgement makes the next one wait with the binary log's lock.
-// The agent must see the server then, or it cannot end the wait.
+// While a commit waits for an acknowledgement, the next commit waits and holds the binary log lock.
+// Observe must still work in this state, or the agent cannot end the wait.
 func TestObserve_WhileCommitsHoldTheBinaryLog(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Start(t, dbtest.Options{})

@@ -11,51 +11,51 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// What a replica has received is in its Gtid_IO_Pos, which counts complete
-// transactions only. A server that was restarted has forgotten it, but not its
-// relay log, which may hold transactions that it acknowledged: as long as no
-// replication thread is started, they can be read there, and applied
-// (apply.go). One that receives by file and offset does not move it at all; what
-// its relay log holds is read there once it has stopped receiving.
+// Gtid_IO_Pos shows which complete transactions a replica has received. A restart clears this value
+// but keeps the relay log, which may contain acknowledged transactions. As long as no replication
+// thread is started, the driver can read them from the relay log and apply them (see apply.go). A
+// replica that receives by file and offset does not update Gtid_IO_Pos at all, so the driver reads
+// its relay log after the receiver has stopped.
 
-// How many events of a relay log are read at once.
+// Limits on the number of relay log events that one call reads.
 const (
-	someRelayLog  = 2000 // while observing
-	wholeRelayLog = 0    // no limit
+	observeEventLimit = 2000 // during an observation
+	noEventLimit      = 0    // no limit
 )
 
-// relayScan is how far the relay log of an idle replica has been read.
+// relayScan stores the progress of reading the relay log of a stopped replica.
 type relayScan struct {
-	start string // the server's start identity
-	from  place  // where its applier stands
-	to    place  // where its receiver stood, in the source's binary log
+	incarnation string      // identifies the server process
+	applierPos  logPosition // the applier's position in the relay log
+	receiverPos logPosition // the receiver's last position in the source's binary log
 
-	at     place // the next event to read
-	after  bool  // the event at that place has been read
-	open   found // began and has not ended yet; no id: none
-	single bool  // the open transaction is one statement without a COMMIT
-	found  []found
-	ended  bool
+	next              logPosition      // the next event to read
+	nextAlreadyRead   bool             // the event at next has already been read
+	current           relayTransaction // the incomplete transaction; its id is empty if there is none
+	isSingleStatement bool             // the current transaction is one statement without a COMMIT
+	transactions      []relayTransaction
+	done              bool
 }
 
-// logStart is where the first event of a log is.
-const logStart = 4
+// firstEventOffset is the offset of the first event in a log file.
+const firstEventOffset = 4
 
-// place is a position in a relay log.
-type place struct {
+// logPosition is a file name and offset in a relay log or binary log.
+type logPosition struct {
 	file string
 	pos  uint64
 }
 
-// found is one complete transaction in the relay log.
-type found struct {
-	id string
-	at place // of its Gtid event
+// relayTransaction is a complete transaction in the relay log.
+type relayTransaction struct {
+	id    string
+	start logPosition // the position of its Gtid event
 }
 
-// received returns what a replica holds, and whether that is all: limit bounds
-// the events that are read from the relay log of an idle replica; 0 does not.
-func (s *Server) received(ctx context.Context, l *sqlbase.Link, r replication, executed gtid.Set,
+// receivedGTIDs returns the transactions that a replica has received, and whether the result is
+// complete. limit is the maximum number of events to read from the relay log of a stopped replica,
+// or 0 for no limit.
+func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Link, r replicaStatus, executed gtid.Set,
 	limit int) (gtid.Set, bool, error) {
 	if !r.Configured {
 		return executed, true, nil
@@ -68,27 +68,27 @@ func (s *Server) received(ctx context.Context, l *sqlbase.Link, r replication, e
 		return received, true, nil
 	}
 
-	// The server has forgotten what it received, or does not say. Once its applier runs, what
-	// was read before that tells what it is going to apply.
+	// The server has lost its received position or does not report it. If the applier is already
+	// running, the previous scan shows which transactions it will apply.
 	scan, err := s.lastScan(ctx, l)
-	if (r.idle() || !r.usingGTID) && err == nil {
+	if (r.bothThreadsStopped() || !r.usingGTID) && err == nil {
 		scan, err = s.scanRelayLog(ctx, l, r, limit)
 	}
 	if err != nil {
 		return gtid.Set{}, false, err
 	}
 	var ids []string
-	for _, f := range scan.found {
+	for _, f := range scan.transactions {
 		ids = append(ids, f.id)
 	}
-	received, err = executed.WithReceived(write(newest(ids...)))
+	received, err = executed.WithReceived(formatPosition(newestByDomain(ids...)))
 	if err != nil {
 		return gtid.Set{}, false, fmt.Errorf("read the relay log: %w", err)
 	}
-	return received, scan.ended, nil
+	return received, scan.done, nil
 }
 
-// lastScan returns what was last read in this life of the server.
+// lastScan returns the most recent relay log scan since the server started.
 func (s *Server) lastScan(ctx context.Context, l *sqlbase.Link) (relayScan, error) {
 	id, err := s.IdentityOf(ctx, l)
 	if err != nil {
@@ -96,26 +96,26 @@ func (s *Server) lastScan(ctx context.Context, l *sqlbase.Link) (relayScan, erro
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.relay.start != id.Incarnation {
-		return relayScan{start: id.Incarnation, ended: true}, nil
+	if s.relayScan.incarnation != id.Incarnation {
+		return relayScan{incarnation: id.Incarnation, done: true}, nil
 	}
-	scan := s.relay
-	scan.found = slices.Clone(scan.found) // two callers may read on from here
+	scan := s.relayScan
+	scan.transactions = slices.Clone(scan.transactions) // two callers may continue from this scan concurrently
 	return scan, nil
 }
 
-// scanRelayLog reads on in the relay log of an idle replica.
-func (s *Server) scanRelayLog(ctx context.Context, l *sqlbase.Link, r replication, limit int) (relayScan, error) {
+// scanRelayLog continues to read the relay log of a stopped replica.
+func (s *Server) scanRelayLog(ctx context.Context, l *sqlbase.Link, r replicaStatus, limit int) (relayScan, error) {
 	scan, err := s.lastScan(ctx, l)
 	if err != nil {
 		return relayScan{}, err
 	}
-	from, to := place{r.relayFile, r.relayPos}, place{r.sourceFile, r.sourcePos}
-	if scan.from != from || scan.to != to {
-		scan = relayScan{start: scan.start, from: from, to: to, at: from}
+	from, to := logPosition{r.relayFile, r.relayPos}, logPosition{r.sourceFile, r.sourcePos}
+	if scan.applierPos != from || scan.receiverPos != to {
+		scan = relayScan{incarnation: scan.incarnation, applierPos: from, receiverPos: to, next: from}
 	}
-	for read := 0; !scan.ended && (limit == 0 || read < limit); {
-		n, err := scan.step(ctx, l)
+	for read := 0; !scan.done && (limit == 0 || read < limit); {
+		n, err := scan.readBatch(ctx, l)
 		if err != nil {
 			return relayScan{}, err
 		}
@@ -124,54 +124,53 @@ func (s *Server) scanRelayLog(ctx context.Context, l *sqlbase.Link, r replicatio
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.relay = scan
+	s.relayScan = scan
 	return scan, nil
 }
 
-// step reads one portion of events.
-func (c *relayScan) step(ctx context.Context, l *sqlbase.Link) (n int, err error) {
-	const portion = 1000
+// readBatch reads one batch of relay log events.
+func (c *relayScan) readBatch(ctx context.Context, l *sqlbase.Link) (n int, err error) {
+	const batchSize = 1000
 	events, err := l.Query(ctx, fmt.Sprintf("SHOW RELAYLOG EVENTS IN %s FROM %d LIMIT %d",
-		sqlbase.Quote(c.at.file), c.at.pos, portion+1))
-	torn := false
+		sqlbase.Quote(c.next.file), c.next.pos, batchSize+1))
+	truncated := false
 	if err != nil {
 		if sqlbase.Code(err) != sqlbase.ErNoSuchSlaveLog {
-			return 0, fmt.Errorf("read the relay log %s from %d: %w", c.at.file, c.at.pos, err)
+			return 0, fmt.Errorf("read relay log %s at offset %d: %w", c.next.file, c.next.pos, err)
 		}
-		// No such file, or an event that a crash tore: what came before it in
-		// this answer counts, and only that.
-		torn = true
+		// The file does not exist, or a crash truncated an event. Only the events before that point
+		// in this response count.
+		truncated = true
 	}
 
-	whole := len(events)
-	if c.after && len(events) > 0 {
+	rowCount := len(events)
+	if c.nextAlreadyRead && len(events) > 0 {
 		events = events[1:]
 	}
 	for _, e := range events {
-		c.event(e)
+		c.addEvent(e)
 	}
-	if torn || whole <= portion {
-		// A server that found its relay log gone when it started answers with nothing,
-		// whatever file is asked for.
-		c.nextFile(whole == 0 && c.at.pos == logStart)
+	if truncated || rowCount <= batchSize {
+		// If the relay log was missing when the server started, the server returns no rows for any
+		// file.
+		c.nextFile(rowCount == 0 && c.next.pos == firstEventOffset)
 	}
 	return len(events), nil
 }
 
-// nextFile goes on to the file that follows; the log ends before one that is
-// missing.
+// nextFile moves the scan to the next file. If the current file is missing, the scan is complete.
 func (c *relayScan) nextFile(missing bool) {
 	if missing {
-		c.ended = true
+		c.done = true
 		return
 	}
-	c.open = found{} // a transaction that a restart tore is not continued in the next file
-	c.at, c.after = place{successor(c.at.file), logStart}, false
+	c.current = relayTransaction{} // a transaction truncated by a restart does not continue in the next file
+	c.next, c.nextAlreadyRead = logPosition{nextRelayLogName(c.next.file), firstEventOffset}, false
 }
 
-// successor returns the name of the relay log that follows: db1-relay-bin.000007
+// nextRelayLogName returns the name of the next relay log file, for example db1-relay-bin.000007
 // after db1-relay-bin.000006.
-func successor(file string) string {
+func nextRelayLogName(file string) string {
 	i := strings.LastIndexByte(file, '.')
 	n, err := strconv.ParseUint(file[i+1:], 10, 64)
 	if err != nil {
@@ -180,35 +179,34 @@ func successor(file string) string {
 	return fmt.Sprintf("%s.%06d", file[:max(i, 0)], n+1)
 }
 
-// event takes one event into account.
-func (c *relayScan) event(e map[string]string) {
-	at := place{e["Log_name"], sqlbase.Number(e["Pos"])}
-	c.at, c.after = at, true
+// addEvent updates the scan with one row of SHOW RELAYLOG EVENTS.
+func (c *relayScan) addEvent(e map[string]string) {
+	at := logPosition{e["Log_name"], sqlbase.Number(e["Pos"])}
+	c.next, c.nextAlreadyRead = at, true
 	kind, text := e["Event_type"], e["Info"]
 	switch {
 	case kind == "Gtid":
 		if m := gtidInEvent.FindStringSubmatch(text); m != nil {
-			c.open, c.single = found{m[1], at}, !strings.HasPrefix(text, "BEGIN ")
+			c.current, c.isSingleStatement = relayTransaction{m[1], at}, !strings.HasPrefix(text, "BEGIN ")
 		}
-	case c.open.id == "":
+	case c.current.id == "":
 	case kind == "Xid", kind == "XA_prepare",
-		strings.HasPrefix(kind, "Query") && (c.single || text == "COMMIT" || text == "ROLLBACK"):
-		c.found = append(c.found, c.open)
-		c.open = found{}
+		strings.HasPrefix(kind, "Query") && (c.isSingleStatement || text == "COMMIT" || text == "ROLLBACK"):
+		c.transactions = append(c.transactions, c.current)
+		c.current = relayTransaction{}
 	}
 }
 
-// firstBeyond returns the place of the first complete transaction that is not
-// among those up to pos. relay-log.info, from where the server would go on, may
-// be older than the data after a crash.
-func (c relayScan) firstBeyond(pos string) (place, bool) {
-	applied := newest(pos)
-	for _, f := range c.found {
-		for domain, p := range newest(f.id) {
+// firstUnapplied returns the position of the first complete transaction after the GTID position
+// pos. The server's own position in relay-log.info can be older than the data after a crash.
+func (c relayScan) firstUnapplied(pos string) (logPosition, bool) {
+	applied := newestByDomain(pos)
+	for _, f := range c.transactions {
+		for domain, p := range newestByDomain(f.id) {
 			if p.seq > applied[domain].seq {
-				return f.at, true
+				return f.start, true
 			}
 		}
 	}
-	return place{}, false
+	return logPosition{}, false
 }

@@ -11,23 +11,27 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// StopReceiver implements db.Replication.
+// StopReceiver implements db.ReplicaOps.
 //
-// With semi-synchronous replication the ending receiver connects to its source
-// once more, to end its stream there. Measured on 10.11: 5 ms if the source
-// lives, or its path is rejected by a TCP reset, or its process is gone; the
-// whole rpl_semi_sync_slave_kill_conn_timeout (5 s by default, here 1 s; at
-// most 2 s were seen) if it is frozen or its path swallows packets; and 24 s if
-// that is 0. Switching rpl_semi_sync_slave_enabled off first does not help: so
-// the path should be rejected before.
+// With semi-sync, a stopping receiver connects to its source once more to end its stream there.
+// Durations measured on 10.11:
+//
+//   - 5 ms if the source is alive, its process is gone, or the connection is rejected with a TCP
+//     reset.
+//   - The whole rpl_semi_sync_slave_kill_conn_timeout if the source is frozen or the network drops
+//     packets. The default is 5 s; the driver sets 1 s, and at most 2 s were seen.
+//   - 24 s if that timeout is 0.
+//
+// Turning rpl_semi_sync_slave_enabled off first does not help, so the caller should reject traffic
+// to the source before this call.
 func (s *session) StopReceiver(ctx context.Context) (held db.ReplicaPosition, err error) {
-	err = s.Step(ctx, "stop receiving", func() error {
-		if err := s.endReceiver(ctx); err != nil {
+	err = s.Step(ctx, "stop the replication receiver", func() error {
+		if err := s.stopReceiverThread(ctx); err != nil {
 			return err
 		}
-		h, r, err := s.held(ctx)
+		h, r, err := s.readPosition(ctx)
 		held = h
-		if err := errors.Join(err, r.Stopped()); err != nil || !r.hasLargePartial(held) {
+		if err := errors.Join(err, r.Stopped()); err != nil || !r.hasLargePartialTransaction(held) {
 			return err
 		}
 		return s.beginRollback(ctx)
@@ -35,69 +39,69 @@ func (s *session) StopReceiver(ctx context.Context) (held db.ReplicaPosition, er
 	return held, err
 }
 
-func (s *session) stopReceiver(ctx context.Context) error {
-	if err := s.endReceiver(ctx); err != nil {
+func (s *session) stopReceiverAndVerify(ctx context.Context) error {
+	if err := s.stopReceiverThread(ctx); err != nil {
 		return err
 	}
-	r, err := replicationStatus(ctx, s.Link)
+	r, err := queryReplicaStatus(ctx, s.Link)
 	return errors.Join(err, r.Stopped())
 }
 
-// endReceiver ends the receiver, if it runs. All elections wait for this.
-func (s *session) endReceiver(ctx context.Context) error {
-	r, err := replicationStatus(ctx, s.Link)
+// stopReceiverThread stops the receiver if it is running. Every election waits for this call.
+func (s *session) stopReceiverThread(ctx context.Context) error {
+	r, err := queryReplicaStatus(ctx, s.Link)
 	if err != nil || r.ReceiverStopped() {
 		return err
 	}
 	if !r.ApplierRuns() {
-		// As long as the receiver runs, this keeps the relay log; afterwards it
-		// would need the way round in apply.go. Its failure is told by
-		// WaitApplied.
+		// Starting the applier while the receiver is running keeps the relay log. Later it would
+		// need the workaround in apply.go. If the applier fails, WaitApplied reports it.
 		if err := s.Exec(ctx, "START SLAVE SQL_THREAD"); err != nil && sqlbase.Code(err) == 0 {
 			return err
 		}
 	}
 
-	if !s.hasty {
+	if !s.killTimeoutSet {
 		if err := s.Exec(ctx, "SET GLOBAL rpl_semi_sync_slave_kill_conn_timeout = 1"); err != nil {
 			return err
 		}
-		s.hasty = true
+		s.killTimeoutSet = true
 	}
 	return s.Exec(ctx, "STOP SLAVE IO_THREAD")
 }
 
-// allApplied stops the receiver and refuses the step if anything received is not applied.
-func (s *session) allApplied(ctx context.Context, step string) (replication, error) {
-	return sqlbase.AllApplied(ctx, step, s.held, s.stopReceiver)
+// requireAllApplied stops the receiver and refuses the step if a received transaction is not
+// applied.
+func (s *session) requireAllApplied(ctx context.Context, step string) (replicaStatus, error) {
+	return sqlbase.AllApplied(ctx, step, s.readPosition, s.stopReceiverAndVerify)
 }
 
-// Detach implements db.Replication.
+// Detach implements db.ReplicaOps.
 func (s *session) Detach(ctx context.Context) error {
-	return s.Step(ctx, "forget the source", func() error {
-		r, err := s.allApplied(ctx, "RESET SLAVE ALL")
+	return s.Step(ctx, "remove the replication source", func() error {
+		r, err := s.requireAllApplied(ctx, "RESET SLAVE ALL")
 		if err != nil || !r.Configured {
 			return err
 		}
-		// The applier may stand in the middle of a transaction whose rest never
-		// came: stopping it rolls that back.
+		// The applier may be in the middle of a partially received transaction. Stopping the
+		// applier rolls it back.
 		return s.Exec(ctx, "STOP SLAVE", "RESET SLAVE ALL")
 	})
 }
 
-// Follow implements db.Replication.
+// ReplicateFrom implements db.ReplicaOps.
 //
-// The position to replicate from is gtid_slave_pos. That of a server that wrote
-// on its own, an old primary, knows nothing of its own writes: it is first
-// brought up to the binary log. (MASTER_USE_GTID=current_pos would do that at
-// every start of replication, also after somebody wrote by mistake.)
+// Replication starts at gtid_slave_pos. On a former primary, that position does not include the
+// server's own writes, so it is first advanced to the binary log position.
+// MASTER_USE_GTID=current_pos would do the same at every start of replication, even after an
+// accidental write on the replica.
 func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
-	return s.Step(ctx, fmt.Sprintf("follow %s", source.Node), func() error {
-		r, err := replicationStatus(ctx, s.Link)
+	return s.Step(ctx, fmt.Sprintf("replicate from %s", source.Node), func() error {
+		r, err := queryReplicaStatus(ctx, s.Link)
 		if err != nil {
 			return err
 		}
-		if err := s.server.CheckChannels(r.named); err != nil {
+		if err := s.server.CheckChannels(r.namedChannels); err != nil {
 			return err
 		}
 		if source.Lagging {
@@ -105,7 +109,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 				return err
 			}
 		}
-		applied, err := s.allApplied(ctx, "CHANGE MASTER")
+		applied, err := s.requireAllApplied(ctx, "CHANGE MASTER")
 		if err != nil && !sqlbase.SentAgain(err, source) {
 			return err
 		}
@@ -118,26 +122,26 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 		if err != nil {
 			return err
 		}
-		if err := s.bringUpPosition(ctx); err != nil {
+		if err := s.advanceSlavePos(ctx); err != nil {
 			return err
 		}
 		if err := s.setReceiverOptions(ctx, source); err != nil {
 			return err
 		}
-		err = s.Exec(ctx, changeMaster(source)+applied.keepRelayLog())
+		err = s.Exec(ctx, changeMasterSQL(source)+applied.keepRelayLogClause())
 		if sqlbase.Code(err) != 0 {
-			err = s.Exec(ctx, changeMaster(source))
+			err = s.Exec(ctx, changeMasterSQL(source))
 		}
 		if sqlbase.Code(err) == sqlbase.ErSourceInfoLost {
-			// A power loss took the relay log, which servers do not sync. What could be
-			// read of it is applied; what could not comes again.
-			err = s.Exec(ctx, "RESET SLAVE ALL", changeMaster(source))
+			// A power loss destroyed the relay log, which servers do not sync. The readable part
+			// has been applied, and the source will send the rest again.
+			err = s.Exec(ctx, "RESET SLAVE ALL", changeMasterSQL(source))
 		}
 		if err != nil {
 			return err
 		}
 		if !discarded.IsZero() {
-			return s.refetch(ctx, discarded)
+			return s.refetchBacklog(ctx, discarded)
 		}
 		return s.Exec(ctx, "START SLAVE")
 	})
@@ -147,34 +151,34 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 func (s *session) setReceiverOptions(ctx context.Context, source db.Source) error {
 	err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d, GLOBAL rpl_semi_sync_slave_kill_conn_timeout = 1, "+
 		"GLOBAL rpl_semi_sync_slave_enabled = %t", sqlbase.Silence(source), source.SemiSync))
-	s.hasty = err == nil
+	s.killTimeoutSet = err == nil
 	return err
 }
 
-// bringUpPosition sets gtid_slave_pos to the newest transaction of each domain
-// that the server has, whoever wrote it.
-func (s *session) bringUpPosition(ctx context.Context) error {
+// advanceSlavePos sets gtid_slave_pos to the server's newest transaction in each domain, regardless
+// of which server wrote it.
+func (s *session) advanceSlavePos(ctx context.Context) error {
 	got, err := s.Link.Query(ctx, "SELECT @@global.gtid_slave_pos AS pos, @@global.gtid_binlog_pos AS logged")
 	if err != nil {
 		return err
 	}
-	is, want := newest(got[0]["pos"]), newest(got[0]["pos"], got[0]["logged"])
-	if write(is) == write(want) {
+	is, want := newestByDomain(got[0]["pos"]), newestByDomain(got[0]["pos"], got[0]["logged"])
+	if formatPosition(is) == formatPosition(want) {
 		return nil
 	}
-	return s.Exec(ctx, "SET GLOBAL gtid_slave_pos = "+sqlbase.Quote(write(want)))
+	return s.Exec(ctx, "SET GLOBAL gtid_slave_pos = "+sqlbase.Quote(formatPosition(want)))
 }
 
-// keepRelayLog has CHANGE MASTER leave the relay log alone, as long as there is one. START
-// SLAVE begins another one in any case, and to do that twice costs the disk four more syncs.
-func (r replication) keepRelayLog() string {
+// keepRelayLogClause returns the options that make CHANGE MASTER keep an existing relay log. START
+// SLAVE creates a new relay log in any case, and creating one twice costs four more disk syncs.
+func (r replicaStatus) keepRelayLogClause() string {
 	if r.relayFile == "" || r.relayPos == 0 {
 		return ""
 	}
 	return fmt.Sprintf(", RELAY_LOG_FILE = %s, RELAY_LOG_POS = %d", sqlbase.Quote(r.relayFile), r.relayPos)
 }
 
-func changeMaster(source db.Source) string {
+func changeMasterSQL(source db.Source) string {
 	options := []string{
 		"MASTER_HOST = " + sqlbase.Quote(source.ServerName()),
 		fmt.Sprintf("MASTER_PORT = %d", source.Port),

@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// The engine has its tables and keys under the names of their files. What a key does is
-// in bits.
-const carriedBy = `SELECT f.id AS id, f.type & 1 AS delete_cascade, f.type & 2 AS delete_null, f.type & 4 AS update_cascade, f.type & 8 AS update_null,
+// cascadingKeysSQL lists the cascading foreign keys that refer to a table. InnoDB stores table
+// names in file name encoding, and the referential actions as bit flags.
+const cascadingKeysSQL = `SELECT f.id AS id, f.type & 1 AS delete_cascade, f.type & 2 AS delete_null, f.type & 4 AS update_cascade, f.type & 8 AS update_null,
 		c.ref_col_name AS referred,
 		CONVERT(CONVERT(CAST(SUBSTRING_INDEX(f.for_name, '/', 1) AS BINARY) USING filename) USING utf8mb4) AS dat,
 		CONVERT(CONVERT(CAST(SUBSTRING_INDEX(f.for_name, '/', -1) AS BINARY) USING filename) USING utf8mb4) AS tab
@@ -18,14 +18,14 @@ const carriedBy = `SELECT f.id AS id, f.type & 1 AS delete_cascade, f.type & 2 A
 	WHERE CAST(f.ref_name AS BINARY) = CONCAT(CAST(CONVERT(? USING filename) AS BINARY), '/', CAST(CONVERT(? USING filename) AS BINARY)) AND f.type & 15
 	ORDER BY f.id, c.pos`
 
-// DescribeTable implements db.Auditing.
+// DescribeTable implements db.Auditor.
 func (s *Server) DescribeTable(ctx context.Context, database, table string) (db.Table, error) {
 	t, err := s.Server.DescribeTable(ctx, database, table)
 	if err != nil || t.Engine != "InnoDB" {
 		return t, err
 	}
 	err = s.Look.Use(ctx, func(l *sqlbase.Link) error {
-		got, err := l.Query(ctx, carriedBy, database, table)
+		got, err := l.Query(ctx, cascadingKeysSQL, database, table)
 		if err != nil {
 			return err
 		}
@@ -35,8 +35,8 @@ func (s *Server) DescribeTable(ctx context.Context, database, table string) (db.
 			if row["id"] != last {
 				last = row["id"]
 				t.CascadingKeys = append(t.CascadingKeys, db.CascadingForeignKey{Table: row["dat"] + "." + row["tab"],
-					OnDelete: action(row["delete_cascade"], row["delete_null"]),
-					OnUpdate: action(row["update_cascade"], row["update_null"])})
+					OnDelete: referentialAction(row["delete_cascade"], row["delete_null"]),
+					OnUpdate: referentialAction(row["update_cascade"], row["update_null"])})
 			}
 			f := &t.CascadingKeys[len(t.CascadingKeys)-1]
 			f.Columns = append(f.Columns, row["referred"])
@@ -49,7 +49,7 @@ func (s *Server) DescribeTable(ctx context.Context, database, table string) (db.
 	return t, nil
 }
 
-func action(cascade, null string) string {
+func referentialAction(cascade, null string) string {
 	switch {
 	case cascade != "0":
 		return "CASCADE"

@@ -14,21 +14,21 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// resumeOrApply stops the receiver of a lagging replica. If the source has not changed, it starts the
-// receiver again, which keeps the relay log while the applier runs, and reports that it is done.
-// Otherwise it applies a backlog that may not be discarded.
+// resumeOrApply stops the receiver of a lagging replica. If the source is unchanged, it restarts
+// the receiver and returns true; the relay log is kept because the applier is running. Otherwise it
+// applies the backlog if that must not be discarded.
 func (s *session) resumeOrApply(ctx context.Context, source db.Source) (done bool, err error) {
-	if err := s.endReceiver(ctx); err != nil {
+	if err := s.stopReceiverThread(ctx); err != nil {
 		return false, err
 	}
 	if !source.KnownGTIDs.IsZero() {
 		return false, nil
 	}
-	held, r, err := s.held(ctx)
+	held, r, err := s.readPosition(ctx)
 	if err != nil {
 		return false, err
 	}
-	const firstClientError = 2000 // lower codes are refusals, which the same request would meet again
+	const firstClientError = 2000 // lower codes are server errors, which a retry would get again
 	refused := r.IOErrno != 0 && r.IOErrno < firstClientError
 	if r.Host != source.ServerName() || r.Port != source.Port || !r.usingGTID || !r.ApplierRuns() || refused {
 		return false, s.waitApplied(ctx, held.Received, nil)
@@ -40,20 +40,23 @@ func (s *session) resumeOrApply(ctx context.Context, source db.Source) (done boo
 }
 
 const (
-	// interruptAfter is how long the applier may take to stop by itself.
+	// interruptAfter is how long the applier gets to stop before it is interrupted.
 	interruptAfter = 40 * time.Millisecond
-	// interruptEvery repeats the interruption, because a parallel worker retries its transaction once.
+	// interruptEvery is the interval between interruptions. They are repeated because a parallel
+	// worker retries its transaction once.
 	interruptEvery = 10 * time.Millisecond
 )
 
-// interruptible matches statements that an interruption rolls back completely.
-var interruptible = regexp.MustCompile(`(?is)^(\s|/\*.*?\*/)*(insert|update|delete|replace|alter\s+table)\b`)
+// interruptibleStatement matches statements that roll back completely when they are interrupted.
+var interruptibleStatement = regexp.MustCompile(`(?is)^(\s|/\*.*?\*/)*(insert|update|delete|replace|alter\s+table)\b`)
 
-// applierWaits matches the states of an applier that waits for a lock or applies a row event.
-var applierWaits = regexp.MustCompile(`^Waiting for .*(lock|flush)$|_rows_log_event::`)
+// interruptibleApplierState matches the states of an applier that is waiting for a lock or applying
+// a row event.
+var interruptibleApplierState = regexp.MustCompile(`^Waiting for .*(lock|flush)$|_rows_log_event::`)
 
-// stopLaggingApplier stops an applier whose backlog is to be discarded. STOP SLAVE waits for every
-// statement that has begun, for example behind a backup's lock, so such statements are interrupted.
+// stopLaggingApplier stops an applier whose backlog will be discarded. STOP SLAVE waits for every
+// running statement, for example one that is blocked by a backup lock, so such statements are
+// interrupted.
 func (s *session) stopLaggingApplier(ctx context.Context) error {
 	stopping, stopped := context.WithCancel(ctx)
 	var interrupter sync.WaitGroup
@@ -68,8 +71,8 @@ func (s *session) stopLaggingApplier(ctx context.Context) error {
 	return nil
 }
 
-// interruptApplier interrupts the applier's statements until ctx ends. It interrupts nothing on a server
-// with non-transactional tables, where half a transaction would stay.
+// interruptApplier interrupts the applier's statements until ctx ends. It does nothing on a server
+// with non-transactional tables, where a partial transaction could not be rolled back.
 func (s *Server) interruptApplier(ctx context.Context) error {
 	if !clock.Waited(ctx, interruptAfter) {
 		return nil
@@ -87,7 +90,7 @@ func (s *Server) interruptApplier(ctx context.Context) error {
 			return fmt.Errorf("list the applier's threads: %w", err)
 		}
 		for _, t := range threads {
-			if !isApplier(t) || !applierWaits.MatchString(t["State"]) && !interruptible.MatchString(t["Info"]) {
+			if !isApplier(t) || !interruptibleApplierState.MatchString(t["State"]) && !interruptibleStatement.MatchString(t["Info"]) {
 				continue
 			}
 			if !checked {
@@ -111,28 +114,30 @@ func isApplier(thread map[string]string) bool {
 	return thread["Command"] == "Slave_worker" || thread["Command"] == "Slave_SQL"
 }
 
-// canInterrupt reports that all user tables are transactional, and that the workers serve no other channel.
+// canInterrupt reports whether all user tables are transactional and the workers serve no other
+// channel.
 func canInterrupt(ctx context.Context, l *sqlbase.Link) (bool, error) {
-	r, err := replicationStatus(ctx, l)
-	if err != nil || len(r.named) > 0 {
+	r, err := queryReplicaStatus(ctx, l)
+	if err != nil || len(r.namedChannels) > 0 {
 		return false, err
 	}
 	other, err := l.Query(ctx, `SELECT 1 FROM information_schema.tables WHERE engine <> 'InnoDB'
 		AND table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') LIMIT 1`)
 	if err != nil {
-		return false, fmt.Errorf("look for non-transactional tables: %w", err)
+		return false, fmt.Errorf("check for non-transactional tables: %w", err)
 	}
 	return len(other) == 0, nil
 }
 
-// refetchPriority bounds how long the applier is held back for the receiver.
-const refetchPriority = 2 * time.Second
+// maxApplierPause limits how long refetchBacklog pauses the applier so that the receiver can catch
+// up.
+const maxApplierPause = 2 * time.Second
 
-// refetch starts replication and holds the applier back until the discarded backlog is received again.
-// Commits wait for that, and a running applier slows the receiver down severalfold. The applier is held
-// by a row lock, so that it resumes even if the agent dies.
-func (s *session) refetch(ctx context.Context, backlog gtid.Set) error {
-	if lock, err := s.server.DialAgent(ctx); err == nil { // without the lock it is only slower
+// refetchBacklog starts replication and pauses the applier until the discarded backlog has been
+// received again. Commits on the source wait for this, and a running applier makes the receiver
+// several times slower. A row lock pauses the applier, so it resumes even if the agent dies.
+func (s *session) refetchBacklog(ctx context.Context, backlog gtid.Set) error {
+	if lock, err := s.server.DialAgent(ctx); err == nil { // without the lock, the refetch is only slower
 		defer lock.Close()
 		if lock.Exec(ctx, "START TRANSACTION") == nil {
 			_, _ = lock.Value(ctx, "SET STATEMENT innodb_lock_wait_timeout = 0, lock_wait_timeout = 0 FOR "+
@@ -142,8 +147,8 @@ func (s *session) refetch(ctx context.Context, backlog gtid.Set) error {
 	if err := s.Exec(ctx, "START SLAVE"); err != nil {
 		return err
 	}
-	for end := clock.Now().Add(refetchPriority); clock.Now() < end; {
-		r, err := replicationStatus(ctx, s.Link)
+	for end := clock.Now().Add(maxApplierPause); clock.Now() < end; {
+		r, err := queryReplicaStatus(ctx, s.Link)
 		if err != nil || r.ReceiverStopped() || r.IOErrno != 0 || hasReached(r.received, backlog) {
 			return err
 		}
@@ -156,8 +161,8 @@ func (s *session) refetch(ctx context.Context, backlog gtid.Set) error {
 
 // hasReached reports whether a position is at or beyond the newest transactions of a set.
 func hasReached(position string, set gtid.Set) bool {
-	at := newest(position)
-	for domain, want := range newest(set.String()) {
+	at := newestByDomain(position)
+	for domain, want := range newestByDomain(set.String()) {
 		if at[domain].seq < want.seq {
 			return false
 		}

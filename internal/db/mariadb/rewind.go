@@ -12,9 +12,9 @@ import (
 
 var _ db.Rewinder = (*session)(nil)
 
-// Undo implements db.Undoing. Row events are carried out by BINLOG statements,
-// which take part in the transaction around them; foreign keys are not looked at,
-// because the events bring everything back that was there before.
+// Undo implements db.Rewinder. It applies the row events with BINLOG statements, which are part of
+// the surrounding transaction. Foreign key checks are off, because the events restore the complete
+// earlier state.
 func (s *session) Undo(ctx context.Context, events func(func(string) error) error, check func(db.QueryFunc) error) error {
 	return s.Step(ctx, "undo transactions", func() error {
 		triggers, err := s.Link.Value(ctx, "SELECT @@global.slave_run_triggers_for_rbr")
@@ -23,39 +23,39 @@ func (s *session) Undo(ctx context.Context, events func(func(string) error) erro
 		}
 		if triggers != "NO" {
 			return sqlbase.Refusal("slave_run_triggers_for_rbr is " + triggers +
-				", so triggers would run once more, and what they change is not looked at")
+				", so triggers would run again and make changes that Baton cannot verify")
 		}
 		if err := s.Exec(ctx, "SET SESSION sql_log_bin = 0, foreign_key_checks = 0, unique_checks = 0",
 			"START TRANSACTION"); err != nil {
 			return err
 		}
-		refused := events(func(statement string) error {
+		undoErr := events(func(statement string) error {
 			if err := s.Exec(ctx, statement); err != nil {
 				return fmt.Errorf("undo a row event: %w", err)
 			}
 			return nil
 		})
 
-		if refused == nil {
-			refused = check(func(query string) ([]map[string]string, error) { return s.Link.Query(ctx, query) })
+		if undoErr == nil {
+			undoErr = check(func(query string) ([]map[string]string, error) { return s.Link.Query(ctx, query) })
 		}
 		end := "COMMIT"
-		if refused != nil {
+		if undoErr != nil {
 			end = "ROLLBACK"
 		}
 		if err := s.Exec(ctx, end, "SET SESSION sql_log_bin = 1, foreign_key_checks = 1, unique_checks = 1"); err != nil {
-			return errors.Join(refused, err)
+			return errors.Join(undoErr, err)
 		}
-		if refused != nil {
-			return sqlbase.Refusal(refused.Error()) // rolled back: the session is as it was
+		if undoErr != nil {
+			return sqlbase.Refusal(undoErr.Error()) // rolled back, so the session is still usable
 		}
 		return nil
 	})
 }
 
-// ApplyUnordered implements db.Undoing.
+// ApplyUnordered implements db.Rewinder.
 func (s *session) ApplyUnordered(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
-	return s.Step(ctx, "apply what was received in any order", func() error {
+	return s.Step(ctx, "apply the received transactions with gtid_strict_mode off", func() error {
 		if err := s.Exec(ctx, "SET GLOBAL gtid_strict_mode = 0"); err != nil {
 			return err
 		}
@@ -64,55 +64,55 @@ func (s *session) ApplyUnordered(ctx context.Context, want gtid.Set, progress fu
 	})
 }
 
-// Ask implements db.Undoing.
+// QueryRows implements db.Rewinder.
 func (s *session) QueryRows(ctx context.Context, query string) (rows []map[string]string, err error) {
-	err = s.Step(ctx, "ask for rows", func() error {
+	err = s.Step(ctx, "query rows", func() error {
 		rows, err = s.Link.Query(ctx, query)
 		return err
 	})
 	return rows, err
 }
 
-// LoggedState implements db.Undoing.
-func (s *session) LoggedState(ctx context.Context) (state string, err error) {
-	err = s.Step(ctx, "read the binary log's state", func() error {
+// BinlogState implements db.Rewinder.
+func (s *session) BinlogState(ctx context.Context) (state string, err error) {
+	err = s.Step(ctx, "read gtid_binlog_state", func() error {
 		state, err = s.Link.Value(ctx, "SELECT @@global.gtid_binlog_state")
 		return err
 	})
 	return state, err
 }
 
-// ToDisk implements db.Undoing.
+// FlushEngineLogs implements db.Rewinder.
 func (s *session) FlushEngineLogs(ctx context.Context) error {
-	return s.Step(ctx, "write everything to the disk", func() error { return s.Exec(ctx, "FLUSH LOCAL ENGINE LOGS") })
+	return s.Step(ctx, "flush the storage engine logs", func() error { return s.Exec(ctx, "FLUSH LOCAL ENGINE LOGS") })
 }
 
-// LoggedState is what the server has in its binary logs, read on a connection of
-// its own: for a copy of it.
-func (s *Server) LoggedState(ctx context.Context) (state string, err error) {
+// BinlogState returns gtid_binlog_state without using a session. It is used when the server's data
+// is copied.
+func (s *Server) BinlogState(ctx context.Context) (state string, err error) {
 	err = s.Look.Use(ctx, func(l *sqlbase.Link) error {
 		state, err = l.Value(ctx, "SELECT @@global.gtid_binlog_state")
 		return err
 	})
 	if err != nil {
-		return "", fmt.Errorf("read the binary log's state: %w", sqlbase.InOurWords(err))
+		return "", fmt.Errorf("read gtid_binlog_state: %w", sqlbase.InOurWords(err))
 	}
 	return state, nil
 }
 
-// Reseed implements db.Undoing. gtid_binlog_state can be set only while the
-// binary log is empty, and gtid_slave_pos not to less than the log has: so the
-// order is given. RESET MASTER is refused while somebody sets up replication. What was
-// received stays in the relay log as long as no replication thread is started (apply.go).
+// ResetBinlog implements db.Rewinder. The order of the statements is fixed: gtid_binlog_state can
+// be set only while the binary log is empty, and gtid_slave_pos cannot be set lower than the binary
+// log position. The server refuses RESET MASTER while replication is being set up. Received
+// transactions stay in the relay log as long as no replication thread is started (see apply.go).
 func (s *session) ResetBinlog(ctx context.Context, state string, undone gtid.Set) error {
-	return s.Step(ctx, "begin a new binary log", func() error {
-		r, err := replicationStatus(ctx, s.Link)
+	return s.Step(ctx, "reset the binary log", func() error {
+		r, err := queryReplicaStatus(ctx, s.Link)
 		if err != nil {
 			return err
 		}
 		if r.Configured {
 			if !r.ReceiverStopped() {
-				return sqlbase.Refusal("it is receiving")
+				return sqlbase.Refusal("the replication receiver is running")
 			}
 			if err := s.Exec(ctx, "STOP SLAVE"); err != nil {
 				return err
@@ -125,6 +125,6 @@ func (s *session) ResetBinlog(ctx context.Context, state string, undone gtid.Set
 		}
 		return s.Exec(ctx, "RESET MASTER",
 			"SET GLOBAL gtid_binlog_state = "+sqlbase.Quote(state),
-			"SET GLOBAL gtid_slave_pos = "+sqlbase.Quote(write(newest(state, without(applied, undone)))))
+			"SET GLOBAL gtid_slave_pos = "+sqlbase.Quote(formatPosition(newestByDomain(state, removeFromPosition(applied, undone)))))
 	})
 }

@@ -11,12 +11,12 @@ import (
 
 var _ db.NetTimeoutSetter = (*Server)(nil)
 
-// SetSilence implements db.SilenceSetter.
-func (s *Server) SetNetTimeout(ctx context.Context, silence time.Duration) error {
+// SetNetTimeout implements db.NetTimeoutSetter.
+func (s *Server) SetNetTimeout(ctx context.Context, timeout time.Duration) error {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
-	return l.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d", sqlbase.Silence(db.Source{NetTimeout: silence})))
+	return l.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d", sqlbase.Silence(db.Source{NetTimeout: timeout})))
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestPositionsToWaitFor(t *testing.T) {
+func TestPositionToWaitFor(t *testing.T) {
 	for set, want := range map[string]string{
 		"":                           "",
 		"0-1-100":                    "0-1-100",
@@ -18,13 +18,13 @@ func TestPositionsToWaitFor(t *testing.T) {
 		"0-1-18446744073709551615":   "0-1-18446744073709551615",
 		"4294967295-4294967295-1..2": "4294967295-4294967295-2",
 	} {
-		if got := waitFor(gtid.MustParse(set)); got != want {
+		if got := positionToWaitFor(gtid.MustParse(set)); got != want {
 			t.Errorf("%s: %s, want %s", set, got, want)
 		}
 	}
 }
 
-// relayEvents are rows of SHOW RELAYLOG EVENTS.
+// relayEvents builds rows of SHOW RELAYLOG EVENTS from pairs of event type and description.
 func relayEvents(rows ...[2]string) (events []map[string]string) {
 	for i, r := range rows {
 		events = append(events, map[string]string{"Log_name": "relay.000002", "Pos": string(rune('1' + i)),
@@ -33,7 +33,7 @@ func relayEvents(rows ...[2]string) (events []map[string]string) {
 	return events
 }
 
-func TestOnlyWholeTransactionsOfARelayLogCount(t *testing.T) {
+func TestRelayScan_CountsOnlyCompleteTransactions(t *testing.T) {
 	var c relayScan
 	for _, e := range relayEvents(
 		[2]string{"Format_desc", ""},
@@ -43,36 +43,36 @@ func TestOnlyWholeTransactionsOfARelayLogCount(t *testing.T) {
 		[2]string{"Gtid", "BEGIN GTID 0-2-7 cid=3"}, [2]string{"Query", "COMMIT"},
 		[2]string{"Gtid", "BEGIN GTID 0-1-8"}, [2]string{"Write_rows_v1", ""},
 	) {
-		c.event(e)
+		c.addEvent(e)
 	}
 
-	want := []found{{"0-1-5", place{"relay.000002", 2}}, {"0-1-6", place{"relay.000002", 5}},
-		{"0-2-7", place{"relay.000002", 7}}}
-	if diff := cmp.Diff(want, c.found, cmp.AllowUnexported(found{}, place{})); diff != "" {
+	want := []relayTransaction{{"0-1-5", logPosition{"relay.000002", 2}}, {"0-1-6", logPosition{"relay.000002", 5}},
+		{"0-2-7", logPosition{"relay.000002", 7}}}
+	if diff := cmp.Diff(want, c.transactions, cmp.AllowUnexported(relayTransaction{}, logPosition{})); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	for applied, want := range map[string]place{
+	for applied, want := range map[string]logPosition{
 		"0-1-4": {"relay.000002", 2}, "0-1-5": {"relay.000002", 5}, "0-1-6": {"relay.000002", 7},
 		"1-1-99": {"relay.000002", 2},
 	} {
-		if at, ok := c.firstBeyond(applied); !ok || at != want {
-			t.Errorf("having applied %s it goes on at %v", applied, at)
+		if at, ok := c.firstUnapplied(applied); !ok || at != want {
+			t.Errorf("firstUnapplied(%s) returned the wrong position %v", applied, at)
 		}
 	}
 
-	if at, ok := c.firstBeyond("0-2-7"); ok {
-		t.Errorf("having applied all it goes on at %v", at)
+	if at, ok := c.firstUnapplied("0-2-7"); ok {
+		t.Errorf("firstUnapplied returned %v although all transactions are applied", at)
 	}
 }
 
-func TestRelayLogsFollowEachOther(t *testing.T) {
+func TestNextRelayLogName(t *testing.T) {
 	for file, want := range map[string]string{
 		"db1-relay-bin.000001": "db1-relay-bin.000002",
 		"a.b.000999":           "a.b.001000",
 		"relay.999999":         "relay.1000000",
 	} {
-		if got := successor(file); got != want {
-			t.Errorf("after %s comes %s, want %s", file, got, want)
+		if got := nextRelayLogName(file); got != want {
+			t.Errorf("nextRelayLogName(%s) = %s, want %s", file, got, want)
 		}
 	}
 }

@@ -1,0 +1,119 @@
+package mariadb
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/baton-db/baton/internal/db/sqlbase"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// SetReadOnly implements db.PrimaryOps.
+//
+// If a commit is waiting for an acknowledgement, SET GLOBAL read_only blocks ("Waiting for backup
+// lock") and blocks all other commits until it times out. A transaction that is open when the
+// statement succeeds fails at COMMIT with error 1290. Both were tested on 10.11.
+func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
+	return s.Step(ctx, fmt.Sprintf("set read_only to %t", on), func() error {
+		if !on { // turning it off never waits for a lock
+			return s.Exec(ctx, "SET GLOBAL read_only = OFF")
+		}
+		// lock_wait_timeout takes whole seconds, and 0 means no wait. max_statement_time provides
+		// the fractional limit, and 0 means no limit there.
+		limits := fmt.Sprintf("SET SESSION lock_wait_timeout = %.0f, max_statement_time = %.6f",
+			math.Ceil(lockWait.Seconds()), lockWait.Seconds())
+		if err := s.Exec(ctx, limits); err != nil {
+			return err
+		}
+		setErr := s.Locked(ctx, lockWait, func() error {
+			return s.Exec(ctx, "SET GLOBAL read_only = ON")
+		})
+		if sqlbase.Breaks(setErr) {
+			return setErr
+		}
+		if err := s.Exec(ctx, "SET SESSION max_statement_time = 0, lock_wait_timeout = 5"); err != nil {
+			return err
+		}
+		if setErr != nil {
+			return setErr
+		}
+		value, err := s.Link.Value(ctx, "SELECT @@global.read_only")
+		if err != nil {
+			return err
+		}
+		if !sqlbase.IsReadOnly(value) {
+			return sqlbase.Refusal("read_only was set to ON, but its value is " + value)
+		}
+		return nil
+	})
+}
+
+// SetSourceSemiSync implements db.PrimaryOps.
+//
+// Semi-sync replicas that are already connected count immediately and do not need to reconnect
+// (tested on 10.11). If source semi-sync stays enabled on a replica that logs its updates, it
+// blocks that replica's applier.
+func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
+	return s.Step(ctx, fmt.Sprintf("set source semi-sync to %t", on), func() error {
+		if !on {
+			return s.Exec(ctx, "SET GLOBAL rpl_semi_sync_master_enabled = OFF")
+		}
+		if k != 1 {
+			return sqlbase.Refusal(fmt.Sprintf("%d acknowledgements were requested, but MariaDB supports only one", k))
+		}
+		const year = 365 * 24 * time.Hour // so the server never falls back to asynchronous replication
+
+		// Use a single statement, because this step delays a new primary's first write.
+		err := s.Exec(ctx, fmt.Sprintf(`SET GLOBAL rpl_semi_sync_master_timeout = %d, GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC,
+			GLOBAL rpl_semi_sync_master_wait_no_slave = ON, GLOBAL rpl_semi_sync_master_enabled = ON`, year.Milliseconds()))
+		if err != nil {
+			return err
+		}
+		got, err := sqlbase.SemiSyncSet(ctx, s.Link, k, "rpl_semi_sync_master_enabled", "rpl_semi_sync_master_timeout",
+			"rpl_semi_sync_master_wait_point", "rpl_semi_sync_master_wait_no_slave", "thread_handling")
+		if err != nil {
+			return err
+		}
+		if got["thread_handling"] == "pool-of-threads" {
+			return s.waitForFirstReplica(ctx)
+		}
+		return nil
+	})
+}
+
+// waitForFirstReplica gives replicas a short time to connect before clients do, on servers with a
+// thread pool. A commit that waits for an acknowledgement occupies a thread, and the pool creates
+// only a few new threads per second. A replica that connects after the clients would be queued
+// behind them, so no commit would be acknowledged.
+func (s *session) waitForFirstReplica(ctx context.Context) error {
+	const maxWait, pollInterval = 3 * time.Second, 10 * time.Millisecond
+	for began := time.Now(); time.Since(began) < maxWait; {
+		replicas, err := s.Link.Value(ctx, "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'Rpl_semi_sync_master_clients'")
+		if err != nil || sqlbase.Number(replicas) > 0 {
+			return err
+		}
+		if !clock.Waited(ctx, pollInterval) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// KillAckWaiters implements db.PrimaryOps. It uses KILL CONNECTION: the client loses its
+// connection, and the change stays in this server's data (tested on 10.11). KILL QUERY would return
+// OK for an unacknowledged commit.
+func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) {
+	err = s.Step(ctx, "kill the sessions that are waiting for an acknowledgement", func() error {
+		waiters, err := sqlbase.ListWaiters(ctx, s.Link, sqlbase.AckWait)
+		for _, w := range waiters {
+			if err := sqlbase.Kill(ctx, s.Link, w.Thread); err != nil {
+				return err
+			}
+			released++
+		}
+		return err
+	})
+	return released, err
+}

@@ -1,0 +1,154 @@
+package mariadb
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// SetReplicaSemiSync implements db.ReplicaOps.
+func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
+	return s.Step(ctx, fmt.Sprintf("set replica semi-sync to %t", on), func() error {
+		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL rpl_semi_sync_slave_enabled = %t", on)); err != nil {
+			return err
+		}
+		r, err := queryReplicaStatus(ctx, s.Link)
+		if err != nil || r.ReceiverStopped() {
+			return err
+		}
+
+		// The receiver reads the setting when it connects. The applier must be running while the
+		// receiver is stopped, or starting the receiver discards the relay log. stopReceiver starts
+		// the applier, but the applier may have failed since.
+		if err := s.stopReceiverAndVerify(ctx); err != nil {
+			return err
+		}
+		if r, err = queryReplicaStatus(ctx, s.Link); err != nil {
+			return err
+		}
+		if !r.ApplierRuns() {
+			if _, err := s.requireAllApplied(ctx, "START SLAVE IO_THREAD"); err != nil {
+				return err
+			}
+		}
+		return s.Exec(ctx, "START SLAVE IO_THREAD")
+	})
+}
+
+// ResendAck implements db.ReplicaOps.
+//
+// A source treats the position with which a replica connects as acknowledged. With GTIDs, that
+// position is the start of a binary log file (tested on 10.11), so waiting commits are not
+// released. With AFTER_SYNC, at most two commit groups are in progress at a time, so no later
+// commit is sent and acknowledged either. Connecting once by file and offset releases all of them.
+func (s *session) ResendAck(ctx context.Context) error {
+	connected, err := s.connectByFile(ctx)
+	if err != nil || !connected {
+		return err
+	}
+
+	// Wait outside a step, so that cancellation does not break the session. In that case the
+	// replica stays connected by file and offset until the next ReplicateFrom.
+	if !clock.Waited(ctx, ackSettleTime) {
+		return context.Cause(ctx)
+	}
+	return s.Step(ctx, "switch back to GTID replication", func() error {
+		r, err := s.drainAndStopReplica(ctx)
+		if err != nil {
+			return err
+		}
+		return s.restartWithGTIDs(ctx, r)
+	})
+}
+
+// ackSettleTime is how long a source needs to register a newly connected replica, even on a busy
+// host. If the only replica disconnects earlier, all replication from that source can hang
+// permanently (seen on 10.11.19). The thread that reads acknowledgements then waits for the next
+// replica to connect, and every connecting replica waits for that thread.
+const ackSettleTime = time.Second
+
+// connectByFile reconnects to the source by file and offset, if this server is a connected
+// semi-sync replica.
+func (s *session) connectByFile(ctx context.Context) (connected bool, err error) {
+	err = s.Step(ctx, "resend the semi-sync acknowledgement", func() error {
+		on, err := s.Link.Value(ctx, "SELECT @@global.rpl_semi_sync_slave_enabled")
+		if err != nil {
+			return err
+		}
+		r, err := queryReplicaStatus(ctx, s.Link)
+		if err != nil || !sqlbase.IsOn(on) || r.Receiver != "Yes" {
+			return err
+		}
+		if r, err = s.drainAndStopReplica(ctx); err != nil {
+			return err
+		}
+
+		// The receiver may have stopped in the middle of a transaction. The replica acknowledges it
+		// when the rest arrives, so there is nothing to resend.
+		if r.sourceFile == "" || r.appliedPos != r.sourcePos || r.appliedFile != r.sourceFile {
+			return s.restartWithGTIDs(ctx, r)
+		}
+		err = s.Exec(ctx, fmt.Sprintf("CHANGE MASTER TO MASTER_USE_GTID = no, MASTER_LOG_FILE = %s, MASTER_LOG_POS = %d, MASTER_HEARTBEAT_PERIOD = %s",
+			sqlbase.Quote(r.sourceFile), r.sourcePos, r.heartbeatPeriod), "START SLAVE")
+		if err != nil {
+			return err
+		}
+		connected = true
+		return s.waitForSourceData(ctx, r.receiveToken)
+	})
+	return connected, err
+}
+
+func (s *session) restartWithGTIDs(ctx context.Context, r replicaStatus) error {
+	return s.Exec(ctx, "CHANGE MASTER TO MASTER_USE_GTID = slave_pos, MASTER_HEARTBEAT_PERIOD = "+r.heartbeatPeriod, "START SLAVE")
+}
+
+// drainAndStopReplica stops the receiver, waits until all received transactions are applied, and
+// stops the applier. It returns the status from just before the applier was stopped.
+func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error) {
+	if err := s.stopReceiverAndVerify(ctx); err != nil {
+		return replicaStatus{}, err
+	}
+	held, r, err := s.readPosition(ctx)
+	if err != nil {
+		return r, err
+	}
+	if err := s.waitApplied(ctx, held.Received, nil); err != nil {
+		return r, err
+	}
+
+	// The server updates the applier's file position shortly after it commits the transactions.
+	const timeoutSeconds = 1 // the position is never reached if it is inside a transaction
+	if _, err := s.Link.Value(ctx, "SELECT MASTER_POS_WAIT(?, ?, ?)", r.sourceFile, r.sourcePos, timeoutSeconds); err != nil {
+		return r, err
+	}
+	if r, err = queryReplicaStatus(ctx, s.Link); err != nil {
+		return r, err
+	}
+	return r, s.Exec(ctx, "STOP SLAVE")
+}
+
+// waitForSourceData waits until the receive token differs from the given one, which shows that the
+// source has accepted the connection.
+func (s *session) waitForSourceData(ctx context.Context, tick string) error {
+	for {
+		r, err := queryReplicaStatus(ctx, s.Link)
+		switch {
+		case err != nil:
+			return err
+		case r.Receiver == "Yes" && r.receiveToken != tick:
+			return nil
+		case r.ReceiverStopped():
+			return sqlbase.Refusal("the replication receiver stopped: " + r.IOError)
+		}
+		if !clock.Waited(ctx, 5*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+}
+
+var _ db.ReplicaOps = (*session)(nil)

@@ -1,0 +1,144 @@
+package mariadb
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+)
+
+// SkipSequenceNumbers implements db.PrimaryOps.
+//
+// A server that was killed and recovers as a replica (init_rpl_role = SLAVE) discards the
+// transactions that it had not fully committed, although its replicas may have received them. It
+// then reuses the first discarded sequence number. Setting gtid_seq_no gives one transaction a
+// higher number, and the domain continues from there (tested on 10.11). With gtid_strict_mode, the
+// source then rejects a replica that has one of the skipped numbers (error 1236).
+//
+// This transaction writes the marker of the epoch. Otherwise, a primary that crashes before writing
+// its marker would have no proof that its data is newer than the unacknowledged tail of the
+// previous primary. Each server would have transactions that the other lacks, and only the operator
+// could decide between them. If the server refuses the marker, the transaction is a logged
+// statement that has no lasting effect and needs only the agent's privileges (BINLOG REPLAY,
+// RELOAD).
+func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
+	node cluster.NodeName) (markerRefusal string, err error) {
+	err = s.Step(ctx, "skip GTID sequence numbers", func() error {
+		got, err := s.Link.Query(ctx, "SELECT @@global.gtid_domain_id AS domain, @@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.rpl_semi_sync_master_enabled AS waits, @@global.read_only AS read_only")
+		if err != nil {
+			return err
+		}
+		if !sqlbase.IsReadOnly(got[0]["read_only"]) {
+			return sqlbase.Refusal("the server is already writable and may have reused sequence numbers")
+		}
+		domain := sqlbase.Number(got[0]["domain"])
+		to := skipTransaction{domainGTID{domain, 0, newestByDomain(got[0]["state"], got[0]["pos"])[domain].seq + gtid.SequenceGap}, epoch, node}
+		if sqlbase.IsOn(got[0]["waits"]) {
+			markerRefusal, err = s.skipWithoutWaitingForAck(ctx, to)
+			return err
+		}
+		if err := to.commit(ctx, s.Link, func(why string) { markerRefusal = why }); err != nil {
+			return err
+		}
+		if reached, err := s.binlogHasReached(ctx, to.target); err != nil || reached {
+			return err
+		}
+		return sqlbase.Refusal(fmt.Sprintf("the binary log did not reach sequence number %d", to.target.seq))
+	})
+	return markerRefusal, err
+}
+
+// skipTransaction describes a transaction that skips GTID sequence numbers.
+type skipTransaction struct {
+	target domainGTID
+	epoch  cluster.Epoch // the epoch whose marker the transaction writes
+	node   cluster.NodeName
+}
+
+// commit commits the transaction. If the server refuses the marker, it calls onMarkerRefused and
+// commits a transaction without the marker.
+func (to skipTransaction) commit(ctx context.Context, l *sqlbase.Link, onMarkerRefused func(why string)) error {
+	// Do not wait for the row lock. It can only be held by a marker of the same epoch that is
+	// waiting for its acknowledgement.
+	marker := fmt.Sprintf("SET STATEMENT gtid_domain_id = %d, gtid_seq_no = %d, innodb_lock_wait_timeout = 0 FOR ",
+		to.target.domain, to.target.seq) + sqlbase.InsertMarker
+	err := l.Exec(ctx, marker, uint64(to.epoch), string(to.node))
+	if err == nil || !isMarkerRefusal(err) {
+		return err
+	}
+	onMarkerRefused(err.Error())
+	if err := l.Exec(ctx, fmt.Sprintf("SET SESSION gtid_domain_id = %d, gtid_seq_no = %d",
+		to.target.domain, to.target.seq)); err != nil {
+		return err
+	}
+	return l.Exec(ctx, "FLUSH HOSTS")
+}
+
+// isMarkerRefusal reports whether err means that the server is healthy but refused to write the
+// marker.
+func isMarkerRefusal(err error) bool {
+	switch sqlbase.Verdict(err) {
+	case db.VerdictDenied, db.VerdictNoSchema, db.VerdictLockWait, db.VerdictReadOnly, db.VerdictBadStatement, db.VerdictFailed:
+		return true
+	}
+	return false
+}
+
+// binlogHasReached reports whether the binary log has reached the given sequence number.
+func (s *session) binlogHasReached(ctx context.Context, next domainGTID) (bool, error) {
+	is, err := s.Link.Value(ctx, "SELECT @@global.gtid_binlog_pos")
+	return newestByDomain(is)[next.domain].seq >= next.seq, err
+}
+
+// skipWithoutWaitingForAck commits the transaction on a separate connection, for servers with
+// semi-sync enabled. The step cannot wait for the acknowledgement, so it returns as soon as the
+// transaction is in the binary log, which assigns the number. The connection's session keeps
+// waiting in the server, like a client's would.
+func (s *session) skipWithoutWaitingForAck(ctx context.Context, to skipTransaction) (markerRefusal string, err error) {
+	l, err := s.server.DialAgent(ctx)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	ended, onMarkerRefused := make(chan error, 1), make(chan string, 1)
+	go func() { ended <- to.commit(ctx, l, func(why string) { onMarkerRefused <- why }) }()
+	defer func() {
+		cancel()
+		<-ended
+		l.Close()
+	}()
+
+	poll := time.NewTicker(time.Millisecond)
+	defer poll.Stop()
+	for {
+		select {
+		case err := <-ended:
+			ended <- err
+			if err != nil {
+				return "", err
+			}
+		case <-poll.C:
+		case <-ctx.Done():
+			return "", context.Cause(ctx)
+		}
+
+		reached, err := s.binlogHasReached(ctx, to.target)
+		switch {
+		case err != nil:
+			return "", err
+		case reached:
+			select {
+			case markerRefusal = <-onMarkerRefused:
+			default:
+			}
+			return markerRefusal, nil
+		case len(ended) > 0:
+			return "", errors.New("the transaction committed, but the binary log did not reach its sequence number")
+		}
+	}
+}
