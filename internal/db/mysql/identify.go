@@ -8,8 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// identify reads what is fixed for one life of a server. The binary log's format
-// is asked for by name pattern, for it may go: MySQL has deprecated it.
+// identify reads the properties that do not change while the server process runs. It uses SHOW
+// VARIABLES, which tolerates missing variables, because MySQL has deprecated binlog_format and may
+// remove it.
 func identify(ctx context.Context, l *sqlbase.Link) (db.Identity, error) {
 	got, err := l.Query(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'log_bin',
 		'log_replica_updates', 'binlog_format', 'gtid_mode', 'enforce_gtid_consistency', 'event_scheduler', 'datadir', 'port',
@@ -40,15 +41,15 @@ func identify(ctx context.Context, l *sqlbase.Link) (db.Identity, error) {
 		RelayLogRecovery:    sqlbase.IsOn(v["relay_log_recovery"]),
 	}
 
-	if v["admin_address"] != "" { // without an address, nothing listens on that port
+	if v["admin_address"] != "" { // without an address, the server does not listen on admin_port
 		id.ExtraPort = int(sqlbase.Number(v["admin_port"]))
 	}
 	return id, nil
 }
 
-// persisted are the options of SET PERSIST, which override option files and
-// command line.
-func persisted(ctx context.Context, l *sqlbase.Link) ([]string, error) {
+// readPersistedOptions returns the variables set with SET PERSIST as options. They override the
+// option files and the command line.
+func readPersistedOptions(ctx context.Context, l *sqlbase.Link) ([]string, error) {
 	got, err := l.Query(ctx, "SELECT variable_name AS name, variable_value AS value FROM performance_schema.persisted_variables")
 	if err != nil {
 		return nil, err

@@ -1,10 +1,9 @@
-// Package mysql answers what package db asks, of Oracle's MySQL 8.0.26 and
-// newer. It is tested on 8.0, 8.4 and 9.7.
+// Package mysql implements the interfaces of package db for Oracle MySQL 8.0.26 and newer. It is
+// tested on 8.0, 8.4 and 9.7.
 //
-// It never decides anything. The one rule: a commit that nobody acknowledged is
-// answered to nobody. MySQL releases such commits only by ending
-// semi-synchronous replication, with OK: so every session that waits loses its
-// client first (see ReleaseWaiters).
+// It makes no failover decisions. It ensures that no client receives OK for an unacknowledged
+// commit. MySQL releases such commits only when semi-sync is turned off, and then returns OK, so
+// the driver first disconnects the client of every waiting session (see KillAckWaiters).
 package mysql
 
 import (
@@ -16,27 +15,27 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// Server is the MySQL server of this host.
+// Server is the driver for the local MySQL server.
 type Server struct {
 	*sqlbase.Server
 
-	// plain is held by whoever makes a read-only server plainly so, which binds
-	// all but administrators, to write as one. Nobody looks meanwhile.
-	plain sync.RWMutex
+	// superReadOnlyMu is locked while the driver temporarily turns super_read_only off to write as
+	// an administrator. read_only stays on, and observations wait for the lock.
+	superReadOnlyMu sync.RWMutex
 
-	mu   sync.Mutex // guards what follows
-	seen memory
+	mu    sync.Mutex // guards the fields below
+	cache observeCache
 }
 
 var _ db.Server = (*Server)(nil)
 
-func dialect() sqlbase.Dialect {
+func newDialect() sqlbase.Dialect {
 	return sqlbase.Dialect{
 		GroupCommitWait: "binlog_group_commit_sync_delay", GroupCommitCount: "binlog_group_commit_sync_no_delay_count",
 
 		Flavor:   "mysql",
-		Settings: map[string]string{"max_execution_time": "0"}, // our own deadlines rule
-		// No lock can be waited for shorter than this.
+		Settings: map[string]string{"max_execution_time": "0"}, // Baton enforces its own deadlines
+		// One second is the shortest lock wait timeout that MySQL accepts.
 		ProbeSettings: map[string]string{"lock_wait_timeout": "1", "innodb_lock_wait_timeout": "1"},
 		RowLocks: `SELECT r.trx_mysql_thread_id AS waits, h.trx_mysql_thread_id AS holds FROM performance_schema.data_lock_waits w
 			JOIN information_schema.innodb_trx r ON r.trx_id = w.requesting_engine_transaction_id JOIN information_schema.innodb_trx h ON h.trx_id = w.blocking_engine_transaction_id`,
@@ -46,24 +45,24 @@ func dialect() sqlbase.Dialect {
 		// Only information_schema shows that a session was killed.
 		SessionThreads: `SELECT t.thread_os_id AS tid, p.command AS command, p.time AS seconds, p.state AS state, LEFT(p.info, 200) AS info
 			FROM information_schema.processlist p JOIN performance_schema.threads t ON t.processlist_id = p.id WHERE p.command <> 'Sleep'`,
-		EventOnReplica: "DISABLE ON SLAVE", // ON REPLICA from 8.2 on, which still takes this
+		EventOnReplica: "DISABLE ON SLAVE", // 8.2 renamed this to ON REPLICA but still accepts it
 		Registered:     "SHOW REPLICAS",
 		ReadOnlyOption: "super-read-only",
 		Identify:       identify,
-		Persisted:      persisted,
+		Persisted:      readPersistedOptions,
 	}
 }
 
-// Open prepares a server for use. It connects to nothing yet.
+// Open returns a handle for a server. It does not connect yet.
 func Open(c db.Config) (*Server, error) {
-	shared, err := sqlbase.Open(c, dialect())
+	shared, err := sqlbase.Open(c, newDialect())
 	if err != nil {
 		return nil, err
 	}
 	return &Server{Server: shared}, nil
 }
 
-// session is the connection for the steps of a switch.
+// session is the connection on which failover and switchover steps run.
 type session struct {
 	*sqlbase.Session
 	server *Server
@@ -75,7 +74,7 @@ var _ db.Session = (*session)(nil)
 func (s *Server) Session(ctx context.Context) (db.Session, error) {
 	shared, err := s.Server.Session(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("the server at %s: %w", s.Socket, err)
+		return nil, fmt.Errorf("server at %s: %w", s.Socket, err)
 	}
 	return &session{Session: shared, server: s}, nil
 }

@@ -27,38 +27,38 @@ var driver = dbtest.Driver{
 
 func TestConformance(t *testing.T) { driver.Run(t) }
 
-func nobody(string, int) (cluster.NodeName, bool) { return "", false }
+func noNodes(string, int) (cluster.NodeName, bool) { return "", false }
 
-func TestAServerOfAnotherFlavorIsRefused(t *testing.T) {
+func TestDriver_RejectsOtherFlavor(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Start(t, dbtest.Options{Flavor: dbtest.MariaDB})
 	driver, err := mysql.Open(db.Config{Socket: s.Socket, Agent: db.Account{User: "root"},
-		Writer: db.Account{User: "w"}, NodeOf: nobody})
+		Writer: db.Account{User: "w"}, NodeOf: noNodes})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer driver.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), dbtest.WaitTimeout)
 	defer cancel()
-	if _, err := driver.Identify(ctx); err == nil || !strings.Contains(err.Error(), "it is mariadb") ||
+	if _, err := driver.Identify(ctx); err == nil || !strings.Contains(err.Error(), "the server is mariadb") ||
 		!strings.Contains(err.Error(), "correct server.flavor") {
-		t.Errorf("identifying it: %v", err)
+		t.Errorf("Identify returned %v, want a wrong flavor error", err)
 	}
-	if _, err := driver.Observe(ctx); err == nil || !strings.Contains(err.Error(), "it is mariadb") {
-		t.Errorf("observing it: %v", err)
+	if _, err := driver.Observe(ctx); err == nil || !strings.Contains(err.Error(), "the server is mariadb") {
+		t.Errorf("Observe returned %v, want a wrong flavor error", err)
 	}
 }
 
-// TestASourceThatWaitsForFewerReplicasThanItShouldIsNamed, and set right by the step
-// that makes it wait.
-func TestASourceThatWaitsForFewerReplicasThanItShouldIsNamed(t *testing.T) {
+// TestObserve_ReportsTooLowAckCount checks that a source that waits for too few replicas is
+// reported as weak, and that SetSourceSemiSync corrects it.
+func TestObserve_ReportsTooLowAckCount(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Start(t, dbtest.Options{Flavor: dbtest.MySQL})
 	agent := db.Account{User: "baton", Password: "a"}
 	s.ExecUnlogged(t, driver.Accounts(agent, db.Account{User: "baton_probe", Password: "p"},
 		db.Account{User: "r", Password: "r"})...)
 	server, err := mysql.Open(db.Config{Socket: s.Socket, Agent: agent,
-		Writer: db.Account{User: "baton_probe", Password: "p"}, NodeOf: nobody, RequiredAcks: 2})
+		Writer: db.Account{User: "baton_probe", Password: "p"}, NodeOf: noNodes, RequiredAcks: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,16 +84,16 @@ func TestASourceThatWaitsForFewerReplicasThanItShouldIsNamed(t *testing.T) {
 	}
 }
 
-// TestACloneIsNoFasterThanItMayBe: the server is told the limit before it copies.
-// There is nobody to copy from here.
-func TestACloneIsNoFasterThanItMayBe(t *testing.T) {
+// TestCloneFrom_SetsBandwidthLimit checks that the limit is set before the copy starts. The copy
+// itself fails, because the test has no donor.
+func TestCloneFrom_SetsBandwidthLimit(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Start(t, dbtest.Options{Flavor: dbtest.MySQL, Args: []string{"--plugin-load-add=mysql_clone.so"}})
 	agent := db.Account{User: "baton", Password: "a"}
 	s.ExecUnlogged(t, driver.Accounts(agent, db.Account{User: "baton_probe", Password: "p"},
 		db.Account{User: "r", Password: "r"})...)
 	server, err := mysql.Open(db.Config{Socket: s.Socket, Agent: agent,
-		Writer: db.Account{User: "baton_probe", Password: "p"}, NodeOf: nobody})
+		Writer: db.Account{User: "baton_probe", Password: "p"}, NodeOf: noNodes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,15 +107,15 @@ func TestACloneIsNoFasterThanItMayBe(t *testing.T) {
 		err := server.CloneFrom(ctx, db.Source{Node: "db2", Host: "127.0.0.1", Port: 1,
 			Account: db.Account{User: "r", Password: "r"}}, s.Dir+"/copy", tt.rate)
 		if err == nil || !strings.Contains(err.Error(), "clone db2") {
-			t.Errorf("cloning nobody: %v", err)
+			t.Errorf("CloneFrom without a donor returned %v, want a clone error", err)
 		}
 		if got := s.QueryValue(t, "SELECT CONCAT(@@global.clone_max_data_bandwidth, '|', @@global.clone_max_network_bandwidth)"); got != tt.want {
-			t.Errorf("%d bytes a second: the server may take %s MiB, want %s", tt.rate, got, tt.want)
+			t.Errorf("rate of %d bytes per second: the limits are %s MiB, want %s", tt.rate, got, tt.want)
 		}
 	}
 }
 
-func TestTheAdministrativePortAnswersWhenNoSlotIsLeft(t *testing.T) {
+func TestAdminPort_UsedAtConnectionLimit(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -128,7 +128,7 @@ func TestTheAdministrativePortAnswersWhenNoSlotIsLeft(t *testing.T) {
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
 	s.ExecUnlogged(t, driver.Accounts(agent, prober, db.Account{User: "r", Password: "r"})...)
 	s.ExecUnlogged(t, "CREATE USER app@'127.0.0.1'")
-	with, err := mysql.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: nobody, ExtraPort: port})
+	with, err := mysql.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: noNodes, ExtraPort: port})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,12 +142,12 @@ func TestTheAdministrativePortAnswersWhenNoSlotIsLeft(t *testing.T) {
 		defer c.Close()
 	}
 	if taken == 0 {
-		t.Fatal("no client got in")
+		t.Fatal("no client could connect")
 	}
 
-	// One slot is left for administrators, such as the agent; it is taken too.
+	// One connection is reserved for administrators, such as the agent. Use that one too.
 	for range 20 {
-		without, err := mysql.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: nobody})
+		without, err := mysql.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: noNodes})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -158,10 +158,10 @@ func TestTheAdministrativePortAnswersWhenNoSlotIsLeft(t *testing.T) {
 	}
 
 	if a := with.WriteProbe(ctx); a.Verdict != db.VerdictTooManyConnections || !a.ServerResponded() {
-		t.Errorf("the write probe, which may use neither that nor the administrative port: %+v", a)
+		t.Errorf("want too-many-connections for the write probe, which cannot use administrative connections; got %+v", a)
 	}
 	if a := with.ReadProbe(ctx); a.Verdict != db.VerdictOK {
-		t.Errorf("the agent, over the administrative port: %+v", a)
+		t.Errorf("the read probe failed on the administrative port: %+v", a)
 	}
 	if id, err := with.Identify(ctx); err != nil || id.ExtraPort != port {
 		t.Errorf("identity %+v, %v", id, err)

@@ -11,19 +11,20 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// memory keeps what was parsed last: most observations find the same texts.
-type memory struct {
+// observeCache stores the last parsed GTID sets, because most observations return the same text.
+type observeCache struct {
 	executed, owned string
 	set             gtid.Set
 
-	// readOnlyInDoubt is until when super_read_only may read ON although the server is writable.
-	readOnlyInDoubt time.Time
+	// readOnlyUnreliableUntil is the time until which super_read_only may read ON although the
+	// server is writable.
+	readOnlyUnreliableUntil time.Time
 }
 
-// observation is one round trip. What was received is read before what is
-// applied: whatever is applied in between is in both. The marker comes last:
-// where Baton's schema is missing, an error ends the batch there.
-const observation = showReplication + `;
+// observeSQL reads an observation in one round trip. It reads the received set before the executed
+// set, so that a transaction applied in between is in both. The marker query comes last, because it
+// fails and ends the batch if Baton's schema is missing.
+const observeSQL = showReplicaStatusSQL + `;
 	SELECT @@global.super_read_only AS read_only, @@global.server_id AS server_id, @@global.gtid_executed AS executed, @@global.gtid_owned AS owned,
 		@@global.gtid_purged AS purged, @@global.server_uuid AS uuid, @@global.log_bin_index AS log_index,
 		(SELECT CONCAT(count_received_heartbeats, ' ', last_heartbeat_timestamp) FROM performance_schema.replication_connection_status WHERE channel_name = '') AS heartbeat;
@@ -31,7 +32,7 @@ const observation = showReplication + `;
 	SHOW GLOBAL VARIABLES LIKE 'rpl\_semi\_sync%';
 	` + sqlbase.SelectMarker
 
-// Observe implements db.Looker.
+// Observe implements db.Observer.
 func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
 	return s.Observed(ctx, s.observe)
 }
@@ -41,30 +42,30 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 	if err != nil {
 		return db.Observation{}, err
 	}
-	s.plain.RLock()
+	s.superReadOnlyMu.RLock()
 	began := time.Now()
-	results, err := sqlbase.Batch(ctx, l, observation, 4)
-	s.plain.RUnlock()
+	results, err := sqlbase.Batch(ctx, l, observeSQL, 4)
+	s.superReadOnlyMu.RUnlock()
 	if err != nil {
 		return db.Observation{}, err
 	}
-	r, v, semi := readReplication(results[0]), results[1][0], map[string]string{}
+	r, v, semi := parseReplicaStatus(results[0]), results[1][0], map[string]string{}
 	for _, row := range append(results[2], results[3]...) {
 		semi[row["Variable_name"]] = row["Value"]
 	}
 	s.mu.Lock()
-	readOnly := sqlbase.IsOn(v["read_only"]) && began.After(s.seen.readOnlyInDoubt)
-	executed, err := s.seen.executedSet(v["executed"], v["owned"], r.Configured)
+	readOnly := sqlbase.IsOn(v["read_only"]) && began.After(s.cache.readOnlyUnreliableUntil)
+	executed, err := s.cache.executedSet(v["executed"], v["owned"], r.Configured)
 	s.mu.Unlock()
 	if err != nil {
 		return db.Observation{}, err
 	}
-	o := db.Observation{ReceiveToken: v["heartbeat"] + " " + r.place}
+	o := db.Observation{ReceiveToken: v["heartbeat"] + " " + r.receiverPosition}
 	if o.History, err = sqlbase.ParseHistory(v["executed"], v["purged"], v["log_index"], id, len(results[0])); err != nil {
 		return db.Observation{}, err
 	}
 	var channels []cluster.Channel
-	channels, r.Others = s.SplitChannels(r.named)
+	channels, r.Others = s.SplitChannels(r.namedChannels)
 	o.Server = cluster.ServerFact{
 		UUID:        v["uuid"],
 		Purged:      o.History.Base,
@@ -79,7 +80,8 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 		Executed:    executed,
 		Channels:    channels,
 		Replica: r.Fact(s.NodeOf,
-			// Switched off, it still acknowledges until the receiver restarts.
+			// After semi-sync is disabled, the replica still acknowledges until its receiver
+			// restarts.
 			sqlbase.IsOn(semi["rpl_semi_sync_replica_enabled"]) || sqlbase.IsOn(semi["Rpl_semi_sync_replica_status"])),
 		SemiSyncSource: cluster.SemiSyncFact{
 			Enabled:     sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]),
@@ -94,7 +96,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 	if r.Configured {
 		received, err := gtid.Parse(r.received)
 		if err != nil {
-			return db.Observation{}, fmt.Errorf("read what was received: %w", err)
+			return db.Observation{}, fmt.Errorf("parse the received GTID set: %w", err)
 		}
 		o.Server.Replica.Received = executed.Union(received)
 	}

@@ -13,60 +13,58 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// StopReceiver implements db.Replication.
+// StopReceiver implements db.ReplicaOps.
 //
-// Measured on 9.7: 15 ms, also if the source is frozen or its path is rejected;
-// but 2 s if the receiver is about to connect to a frozen source and waits for
-// its greeting. A path that is rejected after that does not help, a destroyed
-// connection does: 15 ms.
+// On 9.7 it takes 15 ms, even if the source is frozen or traffic to it is rejected. It takes 2 s if
+// the receiver is connecting to a frozen source and waiting for its handshake. Rejecting traffic at
+// that point does not help, but destroying the connection reduces the time to 15 ms.
 func (s *session) StopReceiver(ctx context.Context) (held db.ReplicaPosition, err error) {
-	err = s.Step(ctx, "stop receiving", func() error {
-		if err := s.endReceiver(ctx); err != nil {
+	err = s.Step(ctx, "stop the replication receiver", func() error {
+		if err := s.stopReceiverThread(ctx); err != nil {
 			return err
 		}
-		h, r, err := s.held(ctx)
+		h, r, err := s.readPosition(ctx)
 		held = h
 		return errors.Join(err, r.Stopped())
 	})
 	return held, err
 }
 
-func (s *session) stopReceiver(ctx context.Context) error {
-	if err := s.endReceiver(ctx); err != nil {
+func (s *session) stopReceiverAndVerify(ctx context.Context) error {
+	if err := s.stopReceiverThread(ctx); err != nil {
 		return err
 	}
-	r, err := replicationStatus(ctx, s.Link)
+	r, err := queryReplicaStatus(ctx, s.Link)
 	return errors.Join(err, r.Stopped())
 }
 
-// endReceiver ends the receiver, if it runs. All elections wait for this.
-func (s *session) endReceiver(ctx context.Context) error {
-	r, err := replicationStatus(ctx, s.Link)
+// stopReceiverThread stops the receiver if it is running. Every election waits for this call.
+func (s *session) stopReceiverThread(ctx context.Context) error {
+	r, err := queryReplicaStatus(ctx, s.Link)
 	if err != nil || r.ReceiverStopped() {
 		return err
 	}
-	return s.Exec(ctx, "STOP REPLICA IO_THREAD"+ownChannel)
+	return s.Exec(ctx, "STOP REPLICA IO_THREAD"+defaultChannelClause)
 }
 
-// allApplied stops the receiver and refuses the step if anything received is not applied.
-func (s *session) allApplied(ctx context.Context, step string) (replication, error) {
-	return sqlbase.AllApplied(ctx, step, s.held, s.stopReceiver)
+// requireAllApplied stops the receiver and refuses the step if a received transaction is not
+// applied.
+func (s *session) requireAllApplied(ctx context.Context, step string) (replicaStatus, error) {
+	return sqlbase.AllApplied(ctx, step, s.readPosition, s.stopReceiverAndVerify)
 }
 
-// patience is how long an applier may take to stop by itself.
-const patience = 200 * time.Millisecond
+// applierStopGrace is how long the applier gets to stop before its workers are killed.
+const applierStopGrace = 200 * time.Millisecond
 
-// killing bounds how long its workers are tried to be killed.
-const killing = 2 * time.Second
+// killWorkersTimeout is the timeout for killing the applier's workers.
+const killWorkersTimeout = 2 * time.Second
 
-// stopApplier stops the applier once everything that was received whole is
-// applied. It may stand in the middle of a transaction whose rest never came,
-// which is rolled back: but with several workers it hopes for the rest for a
-// minute first (measured on 9.7: 61 s), unless a worker is killed (then 13 ms).
+// stopApplier stops the applier. All completely received transactions must already be applied. If
+// the applier is in a partially received transaction, it rolls that back. With several workers it
+// first waits a minute for the rest (61 s on 9.7), unless a worker is killed (then 13 ms).
 //
-// A server goes on stopping when the one who asked for it is gone, and refuses all
-// else about replication meanwhile: so its workers are killed also, and at once, if
-// ctx ends.
+// The server continues to stop the applier after the client has disconnected, and refuses all other
+// replication statements in the meantime. So if ctx ends, the workers are killed immediately.
 func (s *session) stopApplier(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -74,32 +72,32 @@ func (s *session) stopApplier(ctx context.Context) error {
 	stopping, stopped := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopped()
 	var watch sync.WaitGroup
-	var kills error
-	watch.Go(func() { kills = s.server.endWorkers(stopping, ctx.Done()) })
-	err := s.Exec(ctx, "STOP REPLICA SQL_THREAD"+ownChannel)
+	var killErr error
+	watch.Go(func() { killErr = s.server.killWorkers(stopping, ctx.Done()) })
+	err := s.Exec(ctx, "STOP REPLICA SQL_THREAD"+defaultChannelClause)
 	if ctx.Err() == nil {
 		stopped()
 	}
 	watch.Wait()
 	if err != nil {
-		return errors.Join(err, kills)
+		return errors.Join(err, killErr)
 	}
 	return nil
 }
 
-// endWorkers kills the applier's workers after patience, or when hurry is closed,
-// unless ctx ends before.
-func (s *Server) endWorkers(ctx context.Context, hurry <-chan struct{}) error {
-	late := time.NewTimer(patience)
+// killWorkers kills the applier's workers after applierStopGrace, or when killNow is closed. It
+// does nothing if ctx ends first.
+func (s *Server) killWorkers(ctx context.Context, killNow <-chan struct{}) error {
+	late := time.NewTimer(applierStopGrace)
 	defer late.Stop()
 	select {
 	case <-late.C:
-	case <-hurry:
+	case <-killNow:
 	case <-ctx.Done():
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, killing)
+	ctx, cancel := context.WithTimeout(ctx, killWorkersTimeout)
 	defer cancel()
 	return s.Look.Use(ctx, func(l *sqlbase.Link) error {
 		workers, err := l.Query(ctx, `SELECT t.processlist_id AS id FROM performance_schema.replication_applier_status_by_worker w
@@ -109,24 +107,24 @@ func (s *Server) endWorkers(ctx context.Context, hurry <-chan struct{}) error {
 		}
 		for _, w := range workers {
 			if err := sqlbase.Kill(ctx, l, sqlbase.Number(w["id"])); err != nil {
-				return fmt.Errorf("end a worker of the applier: %w", err)
+				return fmt.Errorf("kill an applier worker: %w", err)
 			}
 		}
 		return nil
 	})
 }
 
-// WaitApplied implements db.Replication. A relay log outlives its threads, so
-// the applier may be started at any time; with relay_log_recovery it does not
-// outlive the server.
+// WaitApplied implements db.ReplicaOps. MySQL keeps the relay log when the replication threads
+// stop, so the applier can be started at any time. With relay_log_recovery, a server restart
+// discards the relay log.
 func (s *session) WaitApplied(ctx context.Context, want gtid.Set, progress func(applied gtid.Set)) error {
-	return s.Step(ctx, "apply what was received", func() error { return s.waitApplied(ctx, want, progress) })
+	return s.Step(ctx, "apply the received transactions", func() error { return s.waitApplied(ctx, want, progress) })
 }
 
 func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
 	var before gtid.Set
 	for started := false; ; {
-		held, r, err := s.held(ctx)
+		held, r, err := s.readPosition(ctx)
 		if err != nil {
 			return err
 		}
@@ -139,11 +137,11 @@ func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(
 		case missing.IsZero():
 			return nil
 		case !r.Configured, r.ReceiverStopped() && !held.Received.Contains(want):
-			return fmt.Errorf("%w: lacking %s", db.ErrNotReceived, want.Subtract(held.Received))
+			return fmt.Errorf("%w: missing %s", db.ErrNotReceived, want.Subtract(held.Received))
 		case r.Delay > 0:
-			// Whoever waits for it cannot wait for that.
-			if err := s.Exec(ctx, "STOP REPLICA SQL_THREAD"+ownChannel, "CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0"+ownChannel,
-				"START REPLICA SQL_THREAD"+ownChannel); err != nil {
+			// The caller cannot wait for the replication delay, so restart the applier without it.
+			if err := s.Exec(ctx, "STOP REPLICA SQL_THREAD"+defaultChannelClause, "CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0"+defaultChannelClause,
+				"START REPLICA SQL_THREAD"+defaultChannelClause); err != nil {
 				return err
 			}
 			started = true
@@ -152,50 +150,50 @@ func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(
 		case started:
 			return &db.ApplierError{Code: r.SQLErrno, Text: r.SQLError}
 		default:
-			if err := s.Exec(ctx, "START REPLICA SQL_THREAD"+ownChannel); err != nil {
+			if err := s.Exec(ctx, "START REPLICA SQL_THREAD"+defaultChannelClause); err != nil {
 				return err
 			}
 			started = true
 		}
 
-		// Returns as soon as the set is applied, and now and then to see whether
-		// the applier still runs.
-		const lookAgain = 100 * time.Millisecond
+		// The query returns as soon as the set is applied. Its timeout lets the loop check that the
+		// applier is still running.
+		const pollInterval = 100 * time.Millisecond
 		if _, err := s.Link.Value(ctx, "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, ?)", missing.String(),
-			lookAgain.Seconds()); err != nil {
+			pollInterval.Seconds()); err != nil {
 			return err
 		}
 	}
 }
 
-// Detach implements db.Replication.
+// Detach implements db.ReplicaOps.
 func (s *session) Detach(ctx context.Context) error {
-	return s.Step(ctx, "forget the source", func() error {
-		r, err := s.allApplied(ctx, "RESET REPLICA ALL")
+	return s.Step(ctx, "remove the replication source", func() error {
+		r, err := s.requireAllApplied(ctx, "RESET REPLICA ALL")
 		if err != nil || !r.Configured {
 			return err
 		}
 		if err := s.stopApplier(ctx); err != nil {
 			return err
 		}
-		return s.Exec(ctx, "RESET REPLICA ALL"+ownChannel)
+		return s.Exec(ctx, "RESET REPLICA ALL"+defaultChannelClause)
 	})
 }
 
-// Follow implements db.Replication. Where to go on is found out by both servers
-// from their sets, whoever wrote what.
+// ReplicateFrom implements db.ReplicaOps. The two servers determine the start position from their
+// GTID sets, regardless of which server wrote the transactions.
 func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
-	return s.Step(ctx, fmt.Sprintf("follow %s", source.Node), func() error {
-		r, err := replicationStatus(ctx, s.Link)
+	return s.Step(ctx, fmt.Sprintf("replicate from %s", source.Node), func() error {
+		r, err := queryReplicaStatus(ctx, s.Link)
 		if err != nil {
 			return err
 		}
-		if err := s.server.CheckChannels(r.named); err != nil {
+		if err := s.server.CheckChannels(r.namedChannels); err != nil {
 			return err
 		}
 		if source.Lagging {
-			err = s.stopReceiver(ctx)
-		} else if _, err = s.allApplied(ctx, "CHANGE REPLICATION SOURCE"); sqlbase.SentAgain(err, source) {
+			err = s.stopReceiverAndVerify(ctx)
+		} else if _, err = s.requireAllApplied(ctx, "CHANGE REPLICATION SOURCE"); sqlbase.SentAgain(err, source) {
 			err = nil
 		}
 		if err != nil {
@@ -204,12 +202,12 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL replica_net_timeout = %d", sqlbase.Silence(source))); err != nil {
 			return err
 		}
-		if err := s.acknowledge(ctx, source.SemiSync); err != nil {
+		if err := s.setReplicaSemiSyncVariable(ctx, source.SemiSync); err != nil {
 			return err
 		}
 
-		if r.byGTID && r.ApplierRuns() && r.Delay == 0 {
-			if done, err := s.turnReceiver(ctx, source); done || err != nil {
+		if r.autoPosition && r.ApplierRuns() && r.Delay == 0 {
+			if done, err := s.repointReceiver(ctx, source); done || err != nil {
 				return err
 			}
 		}
@@ -221,67 +219,72 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 		if err := s.stopApplier(ctx); err != nil {
 			return err
 		}
-		return s.startFollowing(ctx, source)
+		return s.startReplication(ctx, source)
 	})
 }
 
-// applyBacklog applies everything that the stopped receiver has received. MySQL discards no
-// backlog: killing its workers is safe only once all whole transactions are applied.
+// applyBacklog applies all transactions that the stopped receiver has received. The driver never
+// discards a backlog on MySQL, because killing the workers is safe only after all complete
+// transactions are applied.
 func (s *session) applyBacklog(ctx context.Context) error {
-	held, _, err := s.held(ctx)
+	held, _, err := s.readPosition(ctx)
 	if err != nil {
 		return err
 	}
 	return s.waitApplied(ctx, held.Received, nil)
 }
 
-// turnReceiver has the receiver alone go to another source. The applier runs on, over the same
-// relay log: with it stopped the server begins a new one, which takes ten times as long (on 9.7:
-// 15 ms instead of 1.5), and clients wait for the first replica. A backlog stays in the relay log,
-// and the applier rolls a half-received transaction back when it reaches the new source's first event.
-// It reports false if the applier has to be stopped: where the server wants that, or in the middle of
-// a transaction if no commit waits for this replica. A back-fill's first event would not end that.
-func (s *session) turnReceiver(ctx context.Context, source db.Source) (done bool, err error) {
+// repointReceiver connects the receiver to another source while the applier keeps running on the
+// same relay log. If the applier is stopped, the server creates a new relay log. That takes ten
+// times as long (15 ms instead of 1.5 ms on 9.7), and clients are waiting for the first replica. A
+// backlog stays in the relay log, and the applier rolls back a partially received transaction when
+// it reaches the new source's first event.
+//
+// It returns false if the applier must be stopped. That is the case if the server requires it, or
+// if the applier is in the middle of a transaction and no commit waits for this replica. The first
+// event of a backfill would not end that transaction.
+func (s *session) repointReceiver(ctx context.Context, source db.Source) (done bool, err error) {
 	owned, err := s.Link.Value(ctx, "SELECT @@global.gtid_owned")
 	if err != nil || owned != "" && !source.Lagging && !source.SemiSync {
 		return false, err
 	}
-	err = s.Exec(ctx, "CHANGE REPLICATION SOURCE TO "+strings.Join(connection(source), ", ")+ownChannel, "START REPLICA IO_THREAD"+ownChannel)
+	err = s.Exec(ctx, "CHANGE REPLICATION SOURCE TO "+strings.Join(receiverOptions(source), ", ")+defaultChannelClause, "START REPLICA IO_THREAD"+defaultChannelClause)
 	if sqlbase.Code(err) != 0 {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// startFollowing has the server replicate from source. One that was killed while
-// several workers applied remembers that, and refuses another source for good,
-// although it goes by GTIDs. Everything received is applied (allApplied), so nothing
-// is thrown away with its relay log; what its workers had not come to is missing in
-// its set, and the source sends it again. The same goes for a server whose relay log a
-// power loss took, which may say so only when it is to start.
-func (s *session) startFollowing(ctx context.Context, source db.Source) error {
-	err := s.Exec(ctx, changeSource(source), "START REPLICA"+ownChannel)
+// startReplication starts replication from source.
+//
+// A server that was killed while several workers were applying permanently refuses to change its
+// source, even with GTIDs, so the function resets the channel. This discards no data, because all
+// received transactions are applied (see requireAllApplied). Transactions that the workers had not
+// reached are missing from the GTID set, and the source sends them again. The same applies to a
+// server that lost its relay log in a power failure, which it may report only at START REPLICA.
+func (s *session) startReplication(ctx context.Context, source db.Source) error {
+	err := s.Exec(ctx, changeSourceSQL(source), "START REPLICA"+defaultChannelClause)
 	switch sqlbase.Code(err) {
 	case sqlbase.ErWorkersWereKilled, sqlbase.ErApplierInfoLost:
-		err = s.Exec(ctx, "RESET REPLICA"+ownChannel, changeSource(source), "START REPLICA"+ownChannel)
+		err = s.Exec(ctx, "RESET REPLICA"+defaultChannelClause, changeSourceSQL(source), "START REPLICA"+defaultChannelClause)
 	}
 	return err
 }
 
-func changeSource(source db.Source) string {
-	return "CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1, " + strings.Join(connection(source), ", ") + ownChannel
+func changeSourceSQL(source db.Source) string {
+	return "CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1, " + strings.Join(receiverOptions(source), ", ") + defaultChannelClause
 }
 
-// connection is what only the receiver goes by.
-func connection(source db.Source) []string {
+// receiverOptions returns the CHANGE REPLICATION SOURCE options that affect only the receiver.
+func receiverOptions(source db.Source) []string {
 	return append([]string{
 		"SOURCE_HOST = " + sqlbase.Quote(source.ServerName()),
 		fmt.Sprintf("SOURCE_PORT = %d", source.Port),
 		"SOURCE_USER = " + sqlbase.Quote(source.Account.User),
 		"SOURCE_PASSWORD = " + sqlbase.Quote(source.Account.Password),
-		"GET_SOURCE_PUBLIC_KEY = 1", // for the password, where TLS does not hide it
+		"GET_SOURCE_PUBLIC_KEY = 1", // encrypts the password if TLS is not used
 		fmt.Sprintf("SOURCE_HEARTBEAT_PERIOD = %.3f", sqlbase.Heartbeat(source)),
 		"SOURCE_CONNECT_RETRY = 1",
-		"SOURCE_RETRY_COUNT = 0", // for ever
+		"SOURCE_RETRY_COUNT = 0", // retry forever
 	}, sqlbase.TLSOptions(source.TLS, "SOURCE")...)
 }

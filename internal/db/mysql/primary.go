@@ -1,0 +1,229 @@
+package mysql
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/sqlbase"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// SetReadOnly implements db.PrimaryOps. It sets super_read_only, which also applies to
+// administrators.
+//
+// If a commit is waiting for an acknowledgement, SET GLOBAL super_read_only blocks ("Waiting for
+// commit lock") and blocks all other commits until it times out. The minimum timeout is one second
+// (tested on 9.7), so a shorter wait is ended with KILL QUERY.
+func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
+	return s.Step(ctx, fmt.Sprintf("set super_read_only to %t", on), func() error { return s.setReadOnly(ctx, on, lockWait) })
+}
+
+func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
+	if !on { // this never waits for a lock, and also turns super_read_only off
+		return s.Exec(ctx, "SET GLOBAL read_only = OFF")
+	}
+	if err := s.Exec(ctx, fmt.Sprintf("SET SESSION lock_wait_timeout = %.0f",
+		max(1, math.Ceil(lockWait.Seconds())))); err != nil {
+		return err
+	}
+	// While the statement waits for its lock the variable already reads ON, and it reverts if the
+	// statement fails. An abandoned statement goes on waiting in the server.
+	was, err := s.Link.Value(ctx, "SELECT @@global.super_read_only")
+	if err != nil {
+		return err
+	}
+	if !sqlbase.IsOn(was) {
+		s.server.markReadOnlyUnreliable(time.Hour)
+	}
+	// Setting super_read_only also sets read_only.
+	setErr := s.Locked(ctx, lockWait, func() error {
+		const statement = "SET GLOBAL super_read_only = ON"
+		if lockWait%time.Second != 0 {
+			return s.Interrupted(ctx, lockWait, statement)
+		}
+		return s.Exec(ctx, statement)
+	})
+	if sqlbase.Breaks(setErr) {
+		s.server.limitReadOnlyUnreliable(lockWait + 2*time.Second)
+		return setErr
+	}
+	s.server.limitReadOnlyUnreliable(0)
+	if err := s.Exec(ctx, "SET SESSION lock_wait_timeout = 5"); err != nil {
+		return err
+	}
+	value, err := s.Link.Value(ctx, "SELECT @@global.super_read_only")
+	if err != nil {
+		return err
+	}
+	if !sqlbase.IsOn(value) { // an interrupted statement may have taken effect
+		return cmp.Or[error](setErr, sqlbase.Refusal("super_read_only was set to ON, but its value is "+value))
+	}
+	return nil
+}
+
+// markReadOnlyUnreliable makes observations report the server as writable for the duration d.
+func (s *Server) markReadOnlyUnreliable(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cache.readOnlyUnreliableUntil = time.Now().Add(d)
+}
+
+// limitReadOnlyUnreliable makes observations trust super_read_only again after at most d.
+func (s *Server) limitReadOnlyUnreliable(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if end := time.Now().Add(d); end.Before(s.cache.readOnlyUnreliableUntil) {
+		s.cache.readOnlyUnreliableUntil = end
+	}
+}
+
+// DisableEvents implements db.PrimaryOps. Events cannot be altered while super_read_only is on, so
+// it temporarily turns that off and leaves only read_only on. During that time the agent and other
+// administrators can write.
+func (s *session) DisableEvents(ctx context.Context) (disabled []string, err error) {
+	super, err := s.isSuperReadOnly(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if super {
+		n, err := s.countEnabledEvents(ctx)
+		if err != nil || n == 0 {
+			return nil, err
+		}
+		s.server.superReadOnlyMu.Lock()
+		defer s.server.superReadOnlyMu.Unlock()
+		if err := s.Step(ctx, "turn super_read_only off temporarily",
+			func() error { return s.Exec(ctx, "SET GLOBAL super_read_only = OFF") }); err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, s.SetReadOnly(ctx, true, time.Second)) }()
+	}
+	return s.Session.DisableEvents(ctx)
+}
+
+func (s *session) isSuperReadOnly(ctx context.Context) (on bool, err error) {
+	err = s.Step(ctx, "read super_read_only", func() error {
+		v, err := s.Link.Value(ctx, "SELECT @@global.super_read_only")
+		on = sqlbase.IsOn(v)
+		return err
+	})
+	return on, err
+}
+
+func (s *session) countEnabledEvents(ctx context.Context) (n uint64, err error) {
+	err = s.Step(ctx, "count the enabled scheduled events", func() error {
+		v, err := s.Link.Value(ctx, "SELECT COUNT(*) FROM information_schema.events WHERE status = 'ENABLED'")
+		n = sqlbase.Number(v)
+		return err
+	})
+	return n, err
+}
+
+// SetSourceSemiSync implements db.PrimaryOps.
+//
+// Semi-sync replicas that are already connected count immediately and do not need to reconnect
+// (tested on 9.7).
+func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
+	return s.Step(ctx, fmt.Sprintf("set source semi-sync to %t", on), func() error {
+		if !on {
+			err := s.Exec(ctx, "SET GLOBAL rpl_semi_sync_source_enabled = OFF")
+			if sqlbase.Code(err) == sqlbase.ErUnknownVariable {
+				return nil // without the plugin, semi-sync is already off
+			}
+			return err
+		}
+		if k < 1 {
+			return sqlbase.Refusal(fmt.Sprintf("%d acknowledgements were requested, but the minimum is 1", k))
+		}
+		return s.enableSourceSemiSync(ctx, k)
+	})
+}
+
+func (s *session) enableSourceSemiSync(ctx context.Context, k int) error {
+	const year = 365 * 24 * time.Hour // so the server never falls back to asynchronous replication
+	// Use a single statement, because this step delays a new primary's first write.
+	err := s.Exec(ctx, fmt.Sprintf(`SET GLOBAL rpl_semi_sync_source_timeout = %d, GLOBAL rpl_semi_sync_source_wait_point = AFTER_SYNC,
+		GLOBAL rpl_semi_sync_source_wait_no_replica = ON, GLOBAL rpl_semi_sync_source_wait_for_replica_count = %d,
+		GLOBAL rpl_semi_sync_source_enabled = ON`, year.Milliseconds(), k))
+	if err != nil {
+		return err
+	}
+	_, err = sqlbase.SemiSyncSet(ctx, s.Link, k, "rpl_semi_sync_source_enabled", "rpl_semi_sync_source_timeout",
+		"rpl_semi_sync_source_wait_point", "rpl_semi_sync_source_wait_no_replica", "rpl_semi_sync_source_wait_for_replica_count")
+	return err
+}
+
+// commitWaitStates returns the thread states of a commit that is waiting for an acknowledgement, or
+// is queued behind such a commit.
+func commitWaitStates() []string { return []string{sqlbase.AckWait, "waiting for handler commit"} }
+
+// KillAckWaiters implements db.PrimaryOps. KILL CONNECTION disconnects the client, but the session
+// keeps waiting. Only turning semi-sync off releases the session, with an OK that no client
+// receives (both tested on 9.7). So the method disconnects every committing client, turns semi-sync
+// off, and turns it on again when all those sessions have ended.
+func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) {
+	err = s.Step(ctx, "kill the sessions that are waiting for an acknowledgement", func() error {
+		waiters, err := sqlbase.ListWaiters(ctx, s.Link, sqlbase.AckWait)
+		if err != nil || len(waiters) == 0 {
+			return err
+		}
+		if waiters, err = sqlbase.ListWaiters(ctx, s.Link, commitWaitStates()...); err != nil {
+			return err
+		}
+		for _, w := range waiters {
+			if err := sqlbase.Kill(ctx, s.Link, w.Thread); err != nil {
+				return err
+			}
+			released++
+		}
+
+		k, err := s.Link.Value(ctx, "SELECT @@global.rpl_semi_sync_source_wait_for_replica_count")
+		if err != nil {
+			return err
+		}
+		if err := s.Exec(ctx, "SET GLOBAL rpl_semi_sync_source_enabled = OFF"); err != nil {
+			return err
+		}
+		if err := s.waitForSessionsToEnd(ctx, waiters); err != nil {
+			return err
+		}
+		return s.enableSourceSemiSync(ctx, int(sqlbase.Number(k)))
+	})
+
+	return released, err
+}
+
+// waitForSessionsToEnd waits until none of the given sessions is still committing.
+func (s *session) waitForSessionsToEnd(ctx context.Context, waiters []db.AckWaiter) error {
+	for {
+		left, err := sqlbase.ListWaiters(ctx, s.Link, commitWaitStates()...)
+		if err != nil {
+			return err
+		}
+		anyLeft := slices.ContainsFunc(left, func(l db.AckWaiter) bool {
+			return slices.ContainsFunc(waiters, func(w db.AckWaiter) bool { return w.Thread == l.Thread })
+		})
+		if !anyLeft {
+			return nil
+		}
+		if !clock.Waited(ctx, 2*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+}
+
+// SkipSequenceNumbers implements db.PrimaryOps. It does nothing on MySQL, which never loses a
+// transaction that a replica has received. With sync_binlog = 1, the server sends only transactions
+// that are on its own disk, and crash recovery commits everything in the binary log, acknowledged
+// or not. Skipping numbers would also not work, because the next transaction gets the smallest
+// unused number.
+func (s *session) SkipSequenceNumbers(context.Context, cluster.Epoch, cluster.NodeName) (markerRefusal string, err error) {
+	return "", nil
+}
