@@ -1,8 +1,8 @@
-// Package relaylog describes the transaction that a replica's applier is in by reading it from the
-// relay log: its size, its tables and about how many rows it changes. The servers report none of this.
+// Package relaylog reads the applier's current transaction from a replica's relay log. It reports
+// the transaction's size, tables and approximate row count, which the servers do not report.
 //
-// The result is used for estimates only. A log that cannot be read (it is encrypted, compressed or
-// damaged) gives no estimate and has no other effect.
+// The result is used only for estimates. An unreadable log (encrypted, compressed or damaged) gives
+// no estimate and has no other effect.
 package relaylog
 
 import (
@@ -25,21 +25,22 @@ import (
 )
 
 const (
-	maxBody   = 256 << 10 // bytes that are read of one event; a longer row event holds one row
-	maxTables = 3         // that are named
-	// decodeEvery is how many row events of a table share one count of rows per byte.
-	decodeEvery = 16
+	maxBodyBytes = 256 << 10 // bytes to read per event; a longer row event contains only one row
+	maxTables    = 3         // maximum number of table names to report
+	// rowSampleInterval is the number of row events of a table that share one rows-per-byte sample.
+	rowSampleInterval = 16
 )
 
 // Transaction describes one transaction in a relay log.
 type Transaction struct {
 	Bytes  uint64
 	Rows   uint64   // estimated from a sample of its row events; 0 if unknown
-	Tables []string // the first few that it changes
-	// IsStatement is true if it is logged as text, as DDL is. SourceSeconds is its run time on the source.
+	Tables []string // the first few tables that the transaction changes
+	// IsStatement is true if the transaction is logged as SQL text, as DDL is. SourceSeconds is its
+	// run time on the source.
 	IsStatement   bool
 	SourceSeconds uint32
-	RebuildsTable bool // it is an ALTER TABLE, OPTIMIZE TABLE or CREATE INDEX
+	RebuildsTable bool // the statement is ALTER TABLE, OPTIMIZE TABLE or CREATE INDEX
 }
 
 // Scanner finds and measures the first transaction that is not applied. It keeps its position, so
@@ -49,23 +50,23 @@ type Scanner struct {
 	offset             int64
 	executed, received gtid.Set
 
-	checksum int // bytes at the end of each event
-	inside   bool
-	found    Transaction
-	rows     float64
-	hasRows  bool
-	opaque   bool // some rows could not be counted
-	tables   map[uint64]*table
+	checksumSize    int // bytes at the end of each event
+	inTransaction   bool
+	result          Transaction
+	rows            float64
+	hasRows         bool
+	rowCountUnknown bool // some rows could not be counted
+	tables          map[uint64]*tableInfo
 }
 
 // NewScanner returns a scanner that starts at the applier's position in a relay log file. That
 // position may be older than executed.
 func NewScanner(path string, offset uint64, executed, received gtid.Set) *Scanner {
-	return &Scanner{path: path, offset: int64(offset), executed: executed, received: received, tables: map[uint64]*table{}}
+	return &Scanner{path: path, offset: int64(offset), executed: executed, received: received, tables: map[uint64]*tableInfo{}}
 }
 
-// errEnd ends a scan at the end of the transaction.
-var errEnd = errors.New("end of the transaction")
+// errTransactionEnd stops a scan at the end of the transaction.
+var errTransactionEnd = errors.New("end of the transaction")
 
 // Scan continues until the transaction ends. If ctx ends first, it returns ctx's error and can be
 // called again.
@@ -76,21 +77,21 @@ func (s *Scanner) Scan(ctx context.Context) (Transaction, error) {
 			err = s.nextFile()
 		}
 		switch {
-		case errors.Is(err, errEnd):
-			if !s.opaque {
-				s.found.Rows = uint64(s.rows + 0.5)
+		case errors.Is(err, errTransactionEnd):
+			if !s.rowCountUnknown {
+				s.result.Rows = uint64(s.rows + 0.5)
 			}
 			if s.hasRows {
-				s.found.IsStatement, s.found.SourceSeconds = false, 0
+				s.result.IsStatement, s.result.SourceSeconds = false, 0
 			}
-			return s.found, nil
+			return s.result, nil
 		case err != nil:
 			return Transaction{}, fmt.Errorf("read %s at %d: %w", s.path, s.offset, err)
 		}
 	}
 }
 
-// nextFile moves to the following file: a transaction may span several.
+// nextFile moves to the next relay log file, because a transaction can span several files.
 func (s *Scanner) nextFile() error {
 	suffix := strings.TrimPrefix(filepath.Ext(s.path), ".")
 	number, err := strconv.Atoi(suffix)
@@ -98,8 +99,8 @@ func (s *Scanner) nextFile() error {
 		return err
 	}
 	next := fmt.Sprintf("%s%06d", strings.TrimSuffix(s.path, suffix), number+1)
-	if _, err := os.Stat(next); errors.Is(err, fs.ErrNotExist) && s.inside {
-		return errEnd
+	if _, err := os.Stat(next); errors.Is(err, fs.ErrNotExist) && s.inTransaction {
+		return errTransactionEnd
 	} else if err != nil {
 		return err
 	}
@@ -122,7 +123,7 @@ func (s *Scanner) scanFile(ctx context.Context) error {
 		return err
 	}
 
-	r := bufio.NewReaderSize(io.NewSectionReader(file, s.offset, max(info.Size()-s.offset, 0)), binlog.HeaderLength+maxBody)
+	r := bufio.NewReaderSize(io.NewSectionReader(file, s.offset, max(info.Size()-s.offset, 0)), binlog.HeaderLength+maxBodyBytes)
 	for ctx.Err() == nil {
 		head, err := r.Peek(binlog.HeaderLength)
 		if err != nil {
@@ -130,13 +131,13 @@ func (s *Scanner) scanFile(ctx context.Context) error {
 		}
 		h := binlog.ReadHeader(head)
 		if !h.IsPlausible(info.Size() - s.offset) {
-			return errors.New("no event begins here")
+			return errors.New("invalid event header")
 		}
-		event, err := r.Peek(int(min(h.Length, binlog.HeaderLength+maxBody)))
+		event, err := r.Peek(int(min(h.Length, binlog.HeaderLength+maxBodyBytes)))
 		if err != nil {
 			return err
 		}
-		if err := s.add(h, event[binlog.HeaderLength:]); err != nil {
+		if err := s.addEvent(h, event[binlog.HeaderLength:]); err != nil {
 			return err
 		}
 		s.offset += h.Length
@@ -147,14 +148,14 @@ func (s *Scanner) scanFile(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// readFormat refuses an encrypted file, and finds out from the source's format description, which
-// is among the first events, whether events end with a checksum.
+// readFormat rejects an encrypted file and determines whether events end with a checksum. It reads
+// this from the source's format description, which is one of the first events.
 func (s *Scanner) readFormat(file io.ReaderAt) error {
 	start := make([]byte, 4096)
-	n, _ := file.ReadAt(start, 0) // a short file is judged by what it has
+	n, _ := file.ReadAt(start, 0) // for a short file, use the bytes that were read
 	events, isLog := strings.CutPrefix(string(start[:n]), binlog.Magic)
 	if !isLog {
-		return errors.New("it is encrypted, or no relay log")
+		return errors.New("the file is encrypted or is not a relay log")
 	}
 	for rest := []byte(events); len(rest) >= binlog.HeaderLength; {
 		h := binlog.ReadHeader(rest)
@@ -163,52 +164,52 @@ func (s *Scanner) readFormat(file io.ReaderAt) error {
 		}
 		switch h.Kind {
 		case binlog.StartEncryption:
-			return errors.New("it is encrypted")
+			return errors.New("the relay log is encrypted")
 		case binlog.FormatDescription: // ends with the checksum algorithm and four bytes
-			s.checksum = 4 * int(min(rest[h.Length-5], 1))
+			s.checksumSize = 4 * int(min(rest[h.Length-5], 1))
 		}
 		rest = rest[h.Length:]
 	}
 	return nil
 }
 
-// add accounts for one event. body is cut off at maxBody.
-func (s *Scanner) add(h binlog.Header, body []byte) error {
+// addEvent adds one event to the result. body is truncated to maxBodyBytes.
+func (s *Scanner) addEvent(h binlog.Header, body []byte) error {
 	if h.Kind.BeginsTransaction() {
-		if s.inside {
-			return errEnd
+		if s.inTransaction {
+			return errTransactionEnd
 		}
 		id, err := transactionID(h, body)
 		if err != nil {
 			return err
 		}
-		if s.inside = !s.executed.Contains(id); s.inside && !s.received.Contains(id) {
+		if s.inTransaction = !s.executed.Contains(id); s.inTransaction && !s.received.Contains(id) {
 			return errors.New("the transaction has not been received completely")
 		}
 	}
-	if !s.inside {
+	if !s.inTransaction {
 		return nil
 	}
 
-	s.found.Bytes += uint64(h.Length)
+	s.result.Bytes += uint64(h.Length)
 	whole := int64(len(body)) == h.Length-binlog.HeaderLength
 	if whole {
-		body = body[:max(len(body)-s.checksum, 0)]
+		body = body[:max(len(body)-s.checksumSize, 0)]
 	}
 	switch layout, isRows := rowEvents[h.Kind]; {
 	case h.Kind == binlog.Xid, h.Kind == binlog.XAPrepare:
-		return errEnd
+		return errTransactionEnd
 	case h.Kind == binlog.Query:
 		s.addStatement(body)
-	case h.Kind == tableMap:
+	case h.Kind == tableMapEvent:
 		s.addTable(body)
 	case isRows && !whole:
 		s.hasRows = true
 		s.rows++
 	case isRows:
 		s.addRows(layout, body)
-	case isOpaque(h.Kind):
-		s.hasRows, s.opaque = true, true
+	case hasUndecodableRows(h.Kind):
+		s.hasRows, s.rowCountUnknown = true, true
 	}
 	return nil
 }
@@ -220,12 +221,13 @@ func transactionID(h binlog.Header, body []byte) (gtid.Set, error) {
 	if source, number, ok := binlog.ParseMySQLGTID(body); ok && h.Kind == binlog.GTID {
 		return gtid.Parse(fmt.Sprintf("%s:%d", source, number))
 	}
-	return gtid.Set{}, fmt.Errorf("a transaction begins with an event of type %d", h.Kind)
+	return gtid.Set{}, fmt.Errorf("unsupported event type %d at the start of a transaction", h.Kind)
 }
 
 const identifier = "(`[^`]+`|[\\w$]+)"
 
-// ddlTable matches the table, with or without a schema, of the statements that rebuild or index one.
+// ddlTable extracts the table name and optional schema from statements that rebuild or index a
+// table.
 var ddlTable = regexp.MustCompile(`(?is)^\s*(?:/\*.*?\*/\s*)*(?:(?:ALTER|OPTIMIZE)\s+(?:\w+\s+)??TABLE(?:\s+IF\s+EXISTS)?|` +
 	`CREATE\s+(?:\w+\s+)?INDEX\s+\S+\s+ON)\s+` + identifier + `(?:\.` + identifier + `)?`)
 
@@ -234,21 +236,21 @@ func (s *Scanner) addStatement(body []byte) {
 	if text == "" {
 		return
 	}
-	s.found.IsStatement = true
-	s.found.SourceSeconds = max(s.found.SourceSeconds, binary.LittleEndian.Uint32(body[4:]))
+	s.result.IsStatement = true
+	s.result.SourceSeconds = max(s.result.SourceSeconds, binary.LittleEndian.Uint32(body[4:]))
 	if m := ddlTable.FindStringSubmatch(text[:min(len(text), 1024)]); m != nil {
-		s.found.RebuildsTable = true
+		s.result.RebuildsTable = true
 		name := m[1]
 		if m[2] != "" {
 			schema, name = m[1], m[2]
 		}
-		s.name(strings.Trim(schema, "`") + "." + strings.Trim(name, "`"))
+		s.recordTableName(strings.Trim(schema, "`") + "." + strings.Trim(name, "`"))
 	}
 }
 
 func (s *Scanner) addTable(body []byte) {
 	c := cursor{rest: body}
-	if id := c.uint(6); s.tables[id] == nil {
+	if id := c.readUint(6); s.tables[id] == nil {
 		s.tables[id] = readTable(&c)
 	}
 }
@@ -256,25 +258,25 @@ func (s *Scanner) addTable(body []byte) {
 func (s *Scanner) addRows(layout rowLayout, body []byte) {
 	s.hasRows = true
 	c := cursor{rest: body}
-	t := s.tables[c.uint(6)]
+	t := s.tables[c.readUint(6)]
 	if t == nil {
-		s.opaque = true
+		s.rowCountUnknown = true
 		return
 	}
-	s.name(t.name)
-	// A statement's last event is short, so a sample counts only for events of about its size.
+	s.recordTableName(t.name)
+	// A statement's last event is short, so a sample is used only for events of similar size.
 	sample := &t.sample
-	if sample.uses%decodeEvery == 0 || sample.layout != layout || len(body) > sample.bytes*5/4 || len(body) < sample.bytes*3/4 {
+	if sample.uses%rowSampleInterval == 0 || sample.layout != layout || len(body) > sample.bytes*5/4 || len(body) < sample.bytes*3/4 {
 		rows, ok := t.countRows(&c, layout)
-		s.opaque = s.opaque || !ok
+		s.rowCountUnknown = s.rowCountUnknown || !ok
 		*sample = rowSample{layout: layout, rows: rows, bytes: len(body)}
 	}
 	sample.uses++
 	s.rows += float64(sample.rows) * float64(len(body)) / float64(max(sample.bytes, 1))
 }
 
-func (s *Scanner) name(table string) {
-	if len(s.found.Tables) < maxTables && !slices.Contains(s.found.Tables, table) {
-		s.found.Tables = append(s.found.Tables, table)
+func (s *Scanner) recordTableName(table string) {
+	if len(s.result.Tables) < maxTables && !slices.Contains(s.result.Tables, table) {
+		s.result.Tables = append(s.result.Tables, table)
 	}
 }

@@ -15,28 +15,29 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// The logs of real servers are read in the drivers' conformance suite.
+// The drivers' conformance suite tests this package with the logs of real servers.
 
-func event(kind binlog.Kind, body ...byte) []byte {
+func buildEvent(kind binlog.Kind, body ...byte) []byte {
 	head := make([]byte, binlog.HeaderLength)
 	head[binlog.KindOffset], head[binlog.ServerIDOffset] = byte(kind), 1
 	binary.LittleEndian.PutUint32(head[binlog.LengthOffset:], uint32(len(head)+len(body)))
 	return append(head, body...)
 }
 
-func begin(number byte) []byte {
-	return event(binlog.GTIDMaria, append([]byte{number}, make([]byte, 12)...)...)
+func gtidEvent(number byte) []byte {
+	return buildEvent(binlog.GTIDMaria, append([]byte{number}, make([]byte, 12)...)...)
 }
 
-// A table a.t with one TINYINT, and an event that inserts two rows.
+// Test events: a table a.t with one TINYINT column, an insert of two rows, and a commit.
 var (
-	mapEvent  = event(tableMap, 9, 0, 0, 0, 0, 0, 0, 0, 1, 'a', 0, 1, 't', 0, 1, 1, 0)
-	rowsEvent = event(23, 9, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0, 5, 0, 6)
-	commit    = event(binlog.Xid)
+	mapEvent    = buildEvent(tableMapEvent, 9, 0, 0, 0, 0, 0, 0, 0, 1, 'a', 0, 1, 't', 0, 1, 1, 0)
+	rowsEvent   = buildEvent(23, 9, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0, 5, 0, 6)
+	commitEvent = buildEvent(binlog.Xid)
 )
 
-// scannerOf writes relay log files. The transaction 0-1-1 is applied, and 0-1-2 received.
-func scannerOf(t *testing.T, files ...[]byte) *Scanner {
+// newTestScanner writes relay log files and returns a scanner for them. Transaction 0-1-1 is
+// applied, and 0-1-2 is received.
+func newTestScanner(t *testing.T, files ...[]byte) *Scanner {
 	t.Helper()
 	base := filepath.Join(t.TempDir(), "relay.00000")
 	for i, events := range files {
@@ -48,8 +49,8 @@ func scannerOf(t *testing.T, files ...[]byte) *Scanner {
 }
 
 func TestScan_SkipsAppliedAndSpansFiles(t *testing.T) {
-	head, tail := slices.Concat(begin(2), mapEvent, rowsEvent), slices.Concat(rowsEvent, commit)
-	s := scannerOf(t, slices.Concat(begin(1), mapEvent, rowsEvent, commit, head), slices.Concat(tail, begin(3)))
+	head, tail := slices.Concat(gtidEvent(2), mapEvent, rowsEvent), slices.Concat(rowsEvent, commitEvent)
+	s := newTestScanner(t, slices.Concat(gtidEvent(1), mapEvent, rowsEvent, commitEvent, head), slices.Concat(tail, gtidEvent(3)))
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := s.Scan(ended); !errors.Is(err, context.Canceled) {
@@ -61,15 +62,15 @@ func TestScan_SkipsAppliedAndSpansFiles(t *testing.T) {
 	}
 }
 
-func TestScan_GivesNoRowsForWhatItCannotRead(t *testing.T) {
+func TestScan_UnreadableLogGivesNoRowCount(t *testing.T) {
 	for name, events := range map[string][]byte{
-		"encrypted":          slices.Concat(event(binlog.StartEncryption), begin(2), mapEvent, rowsEvent, commit),
-		"compressed":         slices.Concat(begin(2), mapEvent, rowsEvent, event(166, 1, 2, 3), commit),
-		"partly received":    slices.Concat(begin(3), mapEvent, rowsEvent),
-		"without its table":  slices.Concat(begin(2), rowsEvent, commit),
-		"nothing is pending": slices.Concat(begin(1), mapEvent, rowsEvent, commit),
+		"encrypted":          slices.Concat(buildEvent(binlog.StartEncryption), gtidEvent(2), mapEvent, rowsEvent, commitEvent),
+		"compressed":         slices.Concat(gtidEvent(2), mapEvent, rowsEvent, buildEvent(166, 1, 2, 3), commitEvent),
+		"partly received":    slices.Concat(gtidEvent(3), mapEvent, rowsEvent),
+		"missing table map":  slices.Concat(gtidEvent(2), rowsEvent, commitEvent),
+		"nothing is pending": slices.Concat(gtidEvent(1), mapEvent, rowsEvent, commitEvent),
 	} {
-		if got, _ := scannerOf(t, events).Scan(t.Context()); got.Rows != 0 {
+		if got, _ := newTestScanner(t, events).Scan(t.Context()); got.Rows != 0 {
 			t.Errorf("%s: got %+v", name, got)
 		}
 	}
@@ -79,9 +80,9 @@ func TestScan_GivesNoRowsForWhatItCannotRead(t *testing.T) {
 func FuzzEvents(f *testing.F) {
 	f.Add(mapEvent[binlog.HeaderLength:], rowsEvent[binlog.HeaderLength:])
 	f.Fuzz(func(t *testing.T, columns, rows []byte) {
-		s := &Scanner{inside: true, tables: map[uint64]*table{}}
-		for _, e := range [][]byte{event(tableMap, columns...), event(23, rows...), event(31, rows...), event(binlog.Query, rows...)} {
-			if err := s.add(binlog.ReadHeader(e), e[binlog.HeaderLength:]); err != nil {
+		s := &Scanner{inTransaction: true, tables: map[uint64]*tableInfo{}}
+		for _, e := range [][]byte{buildEvent(tableMapEvent, columns...), buildEvent(23, rows...), buildEvent(31, rows...), buildEvent(binlog.Query, rows...)} {
+			if err := s.addEvent(binlog.ReadHeader(e), e[binlog.HeaderLength:]); err != nil {
 				t.Fatal(err)
 			}
 		}
