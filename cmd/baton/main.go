@@ -143,6 +143,6 @@ func accountsSQL(a generate.Accounts) (string, error) {
 	for _, n := range a.Nodes {
 		from = append(from, n.Address.String())
 	}
-	return driver.Privileges.Script(db.Accounts{Agent: db.Account(a.Agent), Replication: db.Account(a.Replication),
+	return driver.Privileges.AccountScript(db.Accounts{Agent: db.Account(a.Agent), Replication: db.Account(a.Replication),
 		Probe: db.Account(a.Probe), Writer: db.Account(a.Writer), ClientHosts: from}), nil
 }

@@ -112,7 +112,7 @@ func channelsOf(t *testing.T, l *lab.Lab, node string) map[string]string {
 	result, err := db.QueryContext(inTime(t), query)
 	noError(t, err)
 	defer result.Close()
-	rows, err := sqlbase.Rows(result)
+	rows, err := sqlbase.ScanRows(result)
 	noError(t, err)
 	channels := map[string]string{}
 	for _, r := range rows {

@@ -162,7 +162,7 @@ func unguarded(t *testing.T, l *lab.Lab, node string, statements ...string) erro
 		switch _, err := conn.ExecContext(ctx, pending[0]); {
 		case err == nil:
 			pending = pending[1:]
-		case sqlbase.Code(err) == sqlbase.ErReadOnly:
+		case sqlbase.ErrorCode(err) == sqlbase.ErReadOnly:
 			pending = slices.Insert(pending, 0, unlock)
 		default:
 			return fmt.Errorf("%s on %s: %w", pending[0], node, err)

@@ -106,7 +106,7 @@ func (s *Servers) Login(node string, statement time.Duration) *sql.DB {
 	cfg.Timeout, cfg.ReadTimeout, cfg.WriteTimeout = 2*time.Second, statement, 2*time.Second
 	cfg.InterpolateParams, cfg.MultiStatements = true, true
 	cfg.Logger = &mysql.NopLogger{}
-	cfg.Params = sqlbase.Settings()
+	cfg.Params = sqlbase.SessionVariables()
 	connector, err := mysql.NewConnector(cfg)
 	if err != nil {
 		panic(fmt.Sprintf("the lab's own driver settings are wrong: %v", err))
@@ -164,7 +164,7 @@ func (s *Servers) rows(ctx context.Context, node, query string, args ...any) ([]
 		return nil, fmt.Errorf("%s on %s: %w", query, node, err)
 	}
 	defer rows.Close()
-	all, err := sqlbase.Rows(rows)
+	all, err := sqlbase.ScanRows(rows)
 	if err != nil {
 		return nil, fmt.Errorf("%s on %s: %w", query, node, err)
 	}

@@ -12,25 +12,25 @@ import (
 func Privileges() sqlbase.Privileges {
 	super := []string{"SUPER"}
 	return sqlbase.Privileges{
-		Agent: []sqlbase.Need{
-			{Privilege: "BINLOG ADMIN", Or: super, Why: "setting sql_log_bin for statements that must not be logged"},
-			{Privilege: "BINLOG MONITOR", Or: super, Why: "SHOW BINLOG EVENTS, to read the start of the binary log"},
-			{Privilege: "BINLOG REPLAY", Or: super, Why: "BINLOG, to undo transactions that only this server has"},
-			{Privilege: "CONNECTION ADMIN", Or: super, Why: "KILL, and one extra connection when the connection limit is reached"},
+		Agent: []sqlbase.RequiredPrivilege{
+			{Privilege: "BINLOG ADMIN", Alternatives: super, Why: "setting sql_log_bin for statements that must not be logged"},
+			{Privilege: "BINLOG MONITOR", Alternatives: super, Why: "SHOW BINLOG EVENTS, to read the start of the binary log"},
+			{Privilege: "BINLOG REPLAY", Alternatives: super, Why: "BINLOG, to undo transactions that only this server has"},
+			{Privilege: "CONNECTION ADMIN", Alternatives: super, Why: "KILL, and one extra connection when the connection limit is reached"},
 			{Privilege: "EVENT", Why: "scheduled events"},
 			{Privilege: "PROCESS", Why: "listing other sessions and their transactions"},
 			{Privilege: "READ_ONLY ADMIN", Why: "read_only"},
 			{Privilege: "RELOAD", Why: "RESET SLAVE ALL, RESET MASTER, FLUSH BINARY LOGS"},
-			{Privilege: "REPLICATION MASTER ADMIN", Or: super, Why: "semi-synchronous commits, SHOW SLAVE HOSTS"},
-			{Privilege: "REPLICATION SLAVE ADMIN", Or: super, Why: "replication"},
+			{Privilege: "REPLICATION MASTER ADMIN", Alternatives: super, Why: "semi-synchronous commits, SHOW SLAVE HOSTS"},
+			{Privilege: "REPLICATION SLAVE ADMIN", Alternatives: super, Why: "replication"},
 			{Privilege: "SELECT", Why: "reading column names and current rows for reports on errant transactions"},
-			{Privilege: "SET USER", Or: super, Why: "keeping the definer when altering scheduled events"},
-			{Privilege: "SLAVE MONITOR", Or: super, Why: "SHOW ALL SLAVES STATUS, SHOW RELAYLOG EVENTS"},
+			{Privilege: "SET USER", Alternatives: super, Why: "keeping the definer when altering scheduled events"},
+			{Privilege: "SLAVE MONITOR", Alternatives: super, Why: "SHOW ALL SLAVES STATUS, SHOW RELAYLOG EVENTS"},
 			{Privilege: "INSERT", On: markerSchema, Why: markerPrivilegeReason},
 			{Privilege: "UPDATE", On: markerSchema, Why: markerPrivilegeReason},
 		},
-		Unbound:  []string{"READ_ONLY ADMIN"},
-		BySocket: "IDENTIFIED VIA unix_socket",
+		ReadOnlyBypass:   []string{"READ_ONLY ADMIN"},
+		SocketAuthClause: "IDENTIFIED VIA unix_socket",
 	}
 }
 
@@ -47,5 +47,5 @@ func LeastPrivilegeSQL(a db.Accounts) []string { return Privileges().LeastPrivil
 
 // CheckAccounts implements db.Observer.
 func (s *Server) CheckAccounts(ctx context.Context) ([]db.AccountFinding, error) {
-	return s.Server.Accounts(ctx, Privileges())
+	return s.Server.CheckAccounts(ctx, Privileges())
 }

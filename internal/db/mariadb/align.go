@@ -15,17 +15,17 @@ const erPositionConflict = 1947
 // AlignPosition implements db.PositionAligner. In strict mode the server refuses a position
 // behind its binary log, so the statement is repeated if a client committed meanwhile.
 func (s *session) AlignPosition(ctx context.Context) error {
-	return s.Step(ctx, "align gtid_slave_pos with the binary log", func() error {
-		channels, err := s.Link.Query(ctx, showReplicaStatusSQL)
+	return s.RunStep(ctx, "align gtid_slave_pos with the binary log", func() error {
+		channels, err := s.Conn.Query(ctx, showReplicaStatusSQL)
 		if err != nil {
 			return err
 		}
 		if len(channels) > 0 {
-			return sqlbase.Refusal("a replication channel is configured and may depend on the current position")
+			return sqlbase.RefusalError("a replication channel is configured and may depend on the current position")
 		}
 		for {
 			err := s.Exec(ctx, "SET GLOBAL gtid_slave_pos = @@global.gtid_binlog_pos")
-			if sqlbase.Code(err) != erPositionConflict {
+			if sqlbase.ErrorCode(err) != erPositionConflict {
 				return err
 			}
 		}

@@ -25,7 +25,7 @@ import (
 
 // WaitApplied implements db.ReplicaOps.
 func (s *session) WaitApplied(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
-	return s.Step(ctx, "apply the received transactions", func() error { return s.waitApplied(ctx, want, progress) })
+	return s.RunStep(ctx, "apply the received transactions", func() error { return s.waitApplied(ctx, want, progress) })
 }
 
 func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
@@ -50,7 +50,7 @@ func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(
 		// The query returns as soon as the position is reached. Its timeout lets the loop check
 		// that the applier is still running.
 		const pollInterval = 100 * time.Millisecond
-		if _, err := s.Link.Value(ctx, "SELECT MASTER_GTID_WAIT(?, ?)", positionToWaitFor(missing), pollInterval.Seconds()); err != nil {
+		if _, err := s.Conn.QueryValue(ctx, "SELECT MASTER_GTID_WAIT(?, ?)", positionToWaitFor(missing), pollInterval.Seconds()); err != nil {
 			return err
 		}
 	}
@@ -65,16 +65,16 @@ func (s *session) ensureApplierRunning(ctx context.Context, want gtid.Set, start
 		return started, err
 	case held.Executed.Contains(want):
 		return started, nil
-	case !r.Configured, r.ReceiverStopped() && !held.Received.Contains(want):
+	case !r.Configured, r.IsReceiverStopped() && !held.Received.Contains(want):
 		return started, fmt.Errorf("%w: missing %s", db.ErrNotReceived, want.Subtract(held.Received))
-	case r.Delay > 0 && r.ReceiverStopped() && r.ApplierRuns():
+	case r.Delay > 0 && r.IsReceiverStopped() && r.IsApplierRunning():
 		// The caller cannot wait for the replication delay, so restart the applier without it.
 		if err := s.Exec(ctx, "STOP SLAVE SQL_THREAD"); err != nil {
 			return started, err
 		}
 		return true, s.applyRelayLog(ctx, r)
 
-	case r.ApplierRuns():
+	case r.IsApplierRunning():
 		return started, nil
 	case started:
 		return started, &db.ApplierError{Code: r.SQLErrno, Text: r.SQLError}
@@ -87,11 +87,11 @@ func (s *session) ensureApplierRunning(ctx context.Context, want gtid.Set, start
 // applyRelayLog starts the applier on a replica where both replication threads are stopped, and
 // keeps the relay log.
 func (s *session) applyRelayLog(ctx context.Context, r replicaStatus) error {
-	scan, err := s.server.scanRelayLog(ctx, s.Link, r, noEventLimit)
+	scan, err := s.server.scanRelayLog(ctx, s.Conn, r, noEventLimit)
 	if err != nil {
 		return err
 	}
-	pos, err := s.Link.Value(ctx, "SELECT @@global.gtid_slave_pos")
+	pos, err := s.Conn.QueryValue(ctx, "SELECT @@global.gtid_slave_pos")
 	if err != nil {
 		return err
 	}

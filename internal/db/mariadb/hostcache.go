@@ -9,5 +9,5 @@ import (
 // FlushHostCache implements db.ConnectivityChecker. Without LOCAL, the statement would be logged
 // and become an errant transaction on a replica.
 func (s *Server) FlushHostCache(ctx context.Context) error {
-	return s.Look.Use(ctx, func(l *sqlbase.Link) error { return l.Exec(ctx, "FLUSH LOCAL HOSTS") })
+	return s.ObserveConn.Use(ctx, func(l *sqlbase.Connection) error { return l.Exec(ctx, "FLUSH LOCAL HOSTS") })
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-func identify(ctx context.Context, l *sqlbase.Link) (db.Identity, error) {
+func identify(ctx context.Context, l *sqlbase.Connection) (db.Identity, error) {
 	got, err := l.Query(ctx, `SELECT @@version, @@global.server_id, @@global.log_bin, @@global.log_slave_updates,
 		@@global.binlog_format, @@global.gtid_strict_mode, @@global.event_scheduler, @@datadir, @@port, @@extra_port, @@pid_file,
 		@@global.sync_binlog, @@global.innodb_flush_log_at_trx_commit`)
@@ -18,7 +18,7 @@ func identify(ctx context.Context, l *sqlbase.Link) (db.Identity, error) {
 	id := db.Identity{
 		Flavor:                    "mariadb",
 		Version:                   v["@@version"],
-		ID:                        uint32(sqlbase.Number(v["@@global.server_id"])),
+		ID:                        uint32(sqlbase.ParseNumber(v["@@global.server_id"])),
 		BinLog:                    sqlbase.IsOn(v["@@global.log_bin"]),
 		LogUpdates:                sqlbase.IsOn(v["@@global.log_slave_updates"]),
 		BinlogFormat:              v["@@global.binlog_format"],
@@ -26,11 +26,11 @@ func identify(ctx context.Context, l *sqlbase.Link) (db.Identity, error) {
 		SemiSync:                  true, // built in since 10.3.3
 		EventsEnabled:             sqlbase.IsOn(v["@@global.event_scheduler"]),
 		DataDir:                   v["@@datadir"],
-		Port:                      int(sqlbase.Number(v["@@port"])),
-		ExtraPort:                 int(sqlbase.Number(v["@@extra_port"])),
-		NonDurableSettings:        sqlbase.LosesOnPower(v["@@global.sync_binlog"], v["@@global.innodb_flush_log_at_trx_commit"]),
+		Port:                      int(sqlbase.ParseNumber(v["@@port"])),
+		ExtraPort:                 int(sqlbase.ParseNumber(v["@@extra_port"])),
+		NonDurableSettings:        sqlbase.NonDurableSettings(v["@@global.sync_binlog"], v["@@global.innodb_flush_log_at_trx_commit"]),
 		CommitNeedsBinlogRecovery: v["@@global.innodb_flush_log_at_trx_commit"] == "1",
-		PID:                       sqlbase.PIDFrom(v["@@pid_file"]),
+		PID:                       sqlbase.ReadPIDFile(v["@@pid_file"]),
 	}
 	return id, nil
 }

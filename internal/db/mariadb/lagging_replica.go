@@ -30,7 +30,7 @@ func (s *session) resumeOrApply(ctx context.Context, source db.Source) (done boo
 	}
 	const firstClientError = 2000 // lower codes are server errors, which a retry would get again
 	refused := r.IOErrno != 0 && r.IOErrno < firstClientError
-	if r.Host != source.ServerName() || r.Port != source.Port || !r.usingGTID || !r.ApplierRuns() || refused {
+	if r.Host != source.ServerName() || r.Port != source.Port || !r.usingGTID || !r.IsApplierRunning() || refused {
 		return false, s.waitApplied(ctx, held.Received, nil)
 	}
 	if err := s.setReceiverOptions(ctx, source); err != nil {
@@ -99,8 +99,8 @@ func (s *Server) interruptApplier(ctx context.Context) error {
 				}
 				checked = true
 			}
-			err := l.Exec(ctx, fmt.Sprintf("KILL QUERY %d", sqlbase.Number(t["Id"])))
-			if err != nil && sqlbase.Code(err) != sqlbase.ErUnknownThread {
+			err := l.Exec(ctx, fmt.Sprintf("KILL QUERY %d", sqlbase.ParseNumber(t["Id"])))
+			if err != nil && sqlbase.ErrorCode(err) != sqlbase.ErUnknownThread {
 				return fmt.Errorf("interrupt the applier: %w", err)
 			}
 		}
@@ -116,7 +116,7 @@ func isApplier(thread map[string]string) bool {
 
 // canInterrupt reports whether all user tables are transactional and the workers serve no other
 // channel.
-func canInterrupt(ctx context.Context, l *sqlbase.Link) (bool, error) {
+func canInterrupt(ctx context.Context, l *sqlbase.Connection) (bool, error) {
 	r, err := queryReplicaStatus(ctx, l)
 	if err != nil || len(r.namedChannels) > 0 {
 		return false, err
@@ -140,7 +140,7 @@ func (s *session) refetchBacklog(ctx context.Context, backlog gtid.Set) error {
 	if lock, err := s.server.DialAgent(ctx); err == nil { // without the lock, the refetch is only slower
 		defer lock.Close()
 		if lock.Exec(ctx, "START TRANSACTION") == nil {
-			_, _ = lock.Value(ctx, "SET STATEMENT innodb_lock_wait_timeout = 0, lock_wait_timeout = 0 FOR "+
+			_, _ = lock.QueryValue(ctx, "SET STATEMENT innodb_lock_wait_timeout = 0, lock_wait_timeout = 0 FOR "+
 				"SELECT COUNT(*) FROM mysql.gtid_slave_pos LOCK IN SHARE MODE")
 		}
 	}
@@ -148,8 +148,8 @@ func (s *session) refetchBacklog(ctx context.Context, backlog gtid.Set) error {
 		return err
 	}
 	for end := clock.Now().Add(maxApplierPause); clock.Now() < end; {
-		r, err := queryReplicaStatus(ctx, s.Link)
-		if err != nil || r.ReceiverStopped() || r.IOErrno != 0 || hasReached(r.received, backlog) {
+		r, err := queryReplicaStatus(ctx, s.Conn)
+		if err != nil || r.IsReceiverStopped() || r.IOErrno != 0 || hasReached(r.received, backlog) {
 			return err
 		}
 		if !clock.Waited(ctx, 10*time.Millisecond) {

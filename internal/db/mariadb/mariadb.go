@@ -30,18 +30,18 @@ func newDialect() sqlbase.Dialect {
 		GroupCommitWait: "binlog_commit_wait_usec", GroupCommitCount: "binlog_commit_wait_count",
 
 		Flavor: "mariadb",
-		Settings: map[string]string{"max_statement_time": "0", "idle_transaction_timeout": "0",
+		SessionVariables: map[string]string{"max_statement_time": "0", "idle_transaction_timeout": "0",
 			"idle_write_transaction_timeout": "0"}, // Baton enforces its own deadlines
-		ProbeSettings: map[string]string{"lock_wait_timeout": "0", "innodb_lock_wait_timeout": "0"},
-		RowLocks: `SELECT r.trx_mysql_thread_id AS waits, h.trx_mysql_thread_id AS holds FROM information_schema.innodb_lock_waits w
+		ProbeVariables: map[string]string{"lock_wait_timeout": "0", "innodb_lock_wait_timeout": "0"},
+		RowLocksSQL: `SELECT r.trx_mysql_thread_id AS waits, h.trx_mysql_thread_id AS holds FROM information_schema.innodb_lock_waits w
 			JOIN information_schema.innodb_trx r ON r.trx_id = w.requesting_trx_id JOIN information_schema.innodb_trx h ON h.trx_id = w.blocking_trx_id`,
-		ApplierThreads: "SELECT tid AS tid FROM information_schema.processlist WHERE user = 'system user' AND command IN ('Slave_SQL', 'Slave_worker')",
-		SessionThreads: `SELECT tid AS tid, command AS command, time AS seconds, state AS state, LEFT(info, 200) AS info
+		ApplierThreadsSQL: "SELECT tid AS tid FROM information_schema.processlist WHERE user = 'system user' AND command IN ('Slave_SQL', 'Slave_worker')",
+		SessionThreadsSQL: `SELECT tid AS tid, command AS command, time AS seconds, state AS state, LEFT(info, 200) AS info
 			FROM information_schema.processlist WHERE command <> 'Sleep'`,
-		EventOnReplica: "DISABLE ON SLAVE",
-		Registered:     "SHOW SLAVE HOSTS",
-		ReadOnlyOption: "read-only",
-		Identify:       identify,
+		DisableOnReplicaClause: "DISABLE ON SLAVE",
+		ListReplicasSQL:        "SHOW SLAVE HOSTS",
+		ReadOnlyOption:         "read-only",
+		Identify:               identify,
 	}
 }
 

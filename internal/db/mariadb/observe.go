@@ -27,19 +27,19 @@ const observeSQL = `SELECT @@global.read_only AS read_only, @@global.server_id A
 	@@global.rpl_semi_sync_master_wait_no_slave AS semi_alone;
 	` + showReplicaStatusSQL + `;
 	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
-	` + sqlbase.SelectMarker
+	` + sqlbase.SelectMarkerSQL
 
 // Observe implements db.Observer.
 func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
-	return s.Observed(ctx, s.observe)
+	return s.RunObservation(ctx, s.observe)
 }
 
-func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, error) {
-	id, err := s.IdentityOf(ctx, l)
+func (s *Server) observe(ctx context.Context, l *sqlbase.Connection) (db.Observation, error) {
+	id, err := s.CachedIdentity(ctx, l)
 	if err != nil {
 		return db.Observation{}, err
 	}
-	results, err := sqlbase.Batch(ctx, l, observeSQL, 3)
+	results, err := sqlbase.QueryBatch(ctx, l, observeSQL, 3)
 	if err != nil {
 		return db.Observation{}, err
 	}
@@ -65,28 +65,28 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 		o.IncompleteReason = "still reading the relay log from before the server's last restart"
 	}
 	var channels []cluster.Channel
-	channels, r.Others = s.SplitChannels(r.namedChannels)
+	channels, r.ConflictingChannels = s.SplitChannels(r.namedChannels)
 	o.Server = cluster.ServerFact{
 		State:       cluster.ServerUp,
 		Incarnation: id.Incarnation,
 		Flavor:      id.Flavor,
 		Version:     id.Version,
-		ID:          uint32(sqlbase.Number(v["server_id"])),
+		ID:          uint32(sqlbase.ParseNumber(v["server_id"])),
 		ReadOnly:    sqlbase.IsReadOnly(v["read_only"]),
 		BinLog:      id.BinLog,
 		LogUpdates:  id.LogUpdates,
 		Executed:    executed,
 		Channels:    channels,
-		Replica: r.Fact(s.NodeOf,
+		Replica: r.ToFact(s.NodeOf,
 			// After semi-sync is disabled, the replica still acknowledges until its receiver
 			// restarts.
 			sqlbase.IsOn(v["replica_semi"]) || sqlbase.IsOn(semi["Rpl_semi_sync_slave_status"])),
 		SemiSyncSource: cluster.SemiSyncFact{
 			Enabled: sqlbase.IsOn(v["source_semi"]),
 			Active:  sqlbase.IsOn(semi["Rpl_semi_sync_master_status"]),
-			Clients: int(sqlbase.Number(semi["Rpl_semi_sync_master_clients"])),
-			Waiting: int(sqlbase.Number(semi["Rpl_semi_sync_master_wait_sessions"])),
-			WeakSetting: sqlbase.WeakSemiSync(sqlbase.IsOn(v["source_semi"]), map[string]string{
+			Clients: int(sqlbase.ParseNumber(semi["Rpl_semi_sync_master_clients"])),
+			Waiting: int(sqlbase.ParseNumber(semi["Rpl_semi_sync_master_wait_sessions"])),
+			WeakSetting: sqlbase.WeakSemiSyncSettings(sqlbase.IsOn(v["source_semi"]), map[string]string{
 				"rpl_semi_sync_master_timeout": v["semi_timeout"], "rpl_semi_sync_master_wait_point": v["semi_point"],
 				"rpl_semi_sync_master_wait_no_slave": v["semi_alone"],
 			}, s.RequiredAcks),
@@ -97,9 +97,9 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 		o.Server.Replica.Received = received
 	}
 	if len(results) > 3 && len(results[3]) > 0 {
-		o.Server.Marker = cluster.Epoch(sqlbase.Number(results[3][0]["MAX(epoch)"]))
+		o.Server.Marker = cluster.Epoch(sqlbase.ParseNumber(results[3][0]["MAX(epoch)"]))
 	}
-	err = s.ReadConnected(ctx, l, &o.Server)
+	err = s.ReadConnectedReplicas(ctx, l, &o.Server)
 	return o, err
 }
 

@@ -21,7 +21,7 @@ func (r replicaStatus) hasLargePartialTransaction(held db.ReplicaPosition) bool 
 	if r.sourceFile == r.appliedFile {
 		received -= min(received, r.appliedPos)
 	}
-	return r.usingGTID && r.ApplierRuns() && held.Executed.Contains(held.Received) && received > largePartialBytes
+	return r.usingGTID && r.IsApplierRunning() && held.Executed.Contains(held.Received) && received > largePartialBytes
 }
 
 // beginRollback stops the applier without waiting for its rollback, so the rollback runs during the
@@ -45,7 +45,7 @@ func (s *session) beginRollback(ctx context.Context) error {
 	defer end()
 
 	for clock.Waited(stopping, 2*time.Millisecond) {
-		threads, err := s.Link.Query(ctx, "SHOW PROCESSLIST")
+		threads, err := s.Conn.Query(ctx, "SHOW PROCESSLIST")
 		if err != nil || slices.ContainsFunc(threads, func(t map[string]string) bool { return t["Info"] == stop && t["State"] == "Killing slave" }) {
 			return err
 		}

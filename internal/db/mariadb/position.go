@@ -33,7 +33,7 @@ func newestByDomain(texts ...string) map[uint64]domainGTID {
 			if i := strings.LastIndex(fields[2], ".."); i >= 0 {
 				fields[2] = fields[2][i+2:]
 			}
-			p := domainGTID{sqlbase.Number(fields[0]), sqlbase.Number(fields[1]), sqlbase.Number(fields[2])}
+			p := domainGTID{sqlbase.ParseNumber(fields[0]), sqlbase.ParseNumber(fields[1]), sqlbase.ParseNumber(fields[2])}
 			if p.seq > byDomain[p.domain].seq {
 				byDomain[p.domain] = p
 			}
@@ -138,5 +138,5 @@ func readOldestBinlogEvents(ctx context.Context, server *sqlbase.Server) (events
 	}
 	defer l.Close()
 	events, err = l.Query(ctx, fmt.Sprintf("SHOW BINLOG EVENTS LIMIT %d", maxEvents))
-	return events, err == nil || sqlbase.Code(err) != 0
+	return events, err == nil || sqlbase.ErrorCode(err) != 0
 }

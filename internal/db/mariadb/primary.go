@@ -16,7 +16,7 @@ import (
 // lock") and blocks all other commits until it times out. A transaction that is open when the
 // statement succeeds fails at COMMIT with error 1290. Both were tested on 10.11.
 func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
-	return s.Step(ctx, fmt.Sprintf("set read_only to %t", on), func() error {
+	return s.RunStep(ctx, fmt.Sprintf("set read_only to %t", on), func() error {
 		if !on { // turning it off never waits for a lock
 			return s.Exec(ctx, "SET GLOBAL read_only = OFF")
 		}
@@ -27,10 +27,10 @@ func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		if err := s.Exec(ctx, limits); err != nil {
 			return err
 		}
-		setErr := s.Locked(ctx, lockWait, func() error {
+		setErr := s.RunWithLockDiagnosis(ctx, lockWait, func() error {
 			return s.Exec(ctx, "SET GLOBAL read_only = ON")
 		})
-		if sqlbase.Breaks(setErr) {
+		if sqlbase.IsConnectionBroken(setErr) {
 			return setErr
 		}
 		if err := s.Exec(ctx, "SET SESSION max_statement_time = 0, lock_wait_timeout = 5"); err != nil {
@@ -39,12 +39,12 @@ func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		if setErr != nil {
 			return setErr
 		}
-		value, err := s.Link.Value(ctx, "SELECT @@global.read_only")
+		value, err := s.Conn.QueryValue(ctx, "SELECT @@global.read_only")
 		if err != nil {
 			return err
 		}
 		if !sqlbase.IsReadOnly(value) {
-			return sqlbase.Refusal("read_only was set to ON, but its value is " + value)
+			return sqlbase.RefusalError("read_only was set to ON, but its value is " + value)
 		}
 		return nil
 	})
@@ -56,12 +56,12 @@ func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Durati
 // (tested on 10.11). If source semi-sync stays enabled on a replica that logs its updates, it
 // blocks that replica's applier.
 func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
-	return s.Step(ctx, fmt.Sprintf("set source semi-sync to %t", on), func() error {
+	return s.RunStep(ctx, fmt.Sprintf("set source semi-sync to %t", on), func() error {
 		if !on {
 			return s.Exec(ctx, "SET GLOBAL rpl_semi_sync_master_enabled = OFF")
 		}
 		if k != 1 {
-			return sqlbase.Refusal(fmt.Sprintf("%d acknowledgements were requested, but MariaDB supports only one", k))
+			return sqlbase.RefusalError(fmt.Sprintf("%d acknowledgements were requested, but MariaDB supports only one", k))
 		}
 		const year = 365 * 24 * time.Hour // so the server never falls back to asynchronous replication
 
@@ -71,7 +71,7 @@ func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
 		if err != nil {
 			return err
 		}
-		got, err := sqlbase.SemiSyncSet(ctx, s.Link, k, "rpl_semi_sync_master_enabled", "rpl_semi_sync_master_timeout",
+		got, err := sqlbase.VerifySemiSync(ctx, s.Conn, k, "rpl_semi_sync_master_enabled", "rpl_semi_sync_master_timeout",
 			"rpl_semi_sync_master_wait_point", "rpl_semi_sync_master_wait_no_slave", "thread_handling")
 		if err != nil {
 			return err
@@ -90,8 +90,8 @@ func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
 func (s *session) waitForFirstReplica(ctx context.Context) error {
 	const maxWait, pollInterval = 3 * time.Second, 10 * time.Millisecond
 	for began := time.Now(); time.Since(began) < maxWait; {
-		replicas, err := s.Link.Value(ctx, "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'Rpl_semi_sync_master_clients'")
-		if err != nil || sqlbase.Number(replicas) > 0 {
+		replicas, err := s.Conn.QueryValue(ctx, "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'Rpl_semi_sync_master_clients'")
+		if err != nil || sqlbase.ParseNumber(replicas) > 0 {
 			return err
 		}
 		if !clock.Waited(ctx, pollInterval) {
@@ -105,10 +105,10 @@ func (s *session) waitForFirstReplica(ctx context.Context) error {
 // connection, and the change stays in this server's data (tested on 10.11). KILL QUERY would return
 // OK for an unacknowledged commit.
 func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) {
-	err = s.Step(ctx, "kill the sessions that are waiting for an acknowledgement", func() error {
-		waiters, err := sqlbase.ListWaiters(ctx, s.Link, sqlbase.AckWait)
+	err = s.RunStep(ctx, "kill the sessions that are waiting for an acknowledgement", func() error {
+		waiters, err := sqlbase.ListSessionsInState(ctx, s.Conn, sqlbase.AckWaitState)
 		for _, w := range waiters {
-			if err := sqlbase.Kill(ctx, s.Link, w.Thread); err != nil {
+			if err := sqlbase.KillConnection(ctx, s.Conn, w.Thread); err != nil {
 				return err
 			}
 			released++

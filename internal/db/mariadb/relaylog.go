@@ -55,7 +55,7 @@ type relayTransaction struct {
 // receivedGTIDs returns the transactions that a replica has received, and whether the result is
 // complete. limit is the maximum number of events to read from the relay log of a stopped replica,
 // or 0 for no limit.
-func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Link, r replicaStatus, executed gtid.Set,
+func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Connection, r replicaStatus, executed gtid.Set,
 	limit int) (gtid.Set, bool, error) {
 	if !r.Configured {
 		return executed, true, nil
@@ -64,7 +64,7 @@ func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Link, r replicaSt
 	if err != nil {
 		return gtid.Set{}, false, fmt.Errorf("read the received position: %w", err)
 	}
-	if r.received != "" && r.usingGTID || !r.ReceiverStopped() || r.relayFile == "" {
+	if r.received != "" && r.usingGTID || !r.IsReceiverStopped() || r.relayFile == "" {
 		return received, true, nil
 	}
 
@@ -89,8 +89,8 @@ func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Link, r replicaSt
 }
 
 // lastScan returns the most recent relay log scan since the server started.
-func (s *Server) lastScan(ctx context.Context, l *sqlbase.Link) (relayScan, error) {
-	id, err := s.IdentityOf(ctx, l)
+func (s *Server) lastScan(ctx context.Context, l *sqlbase.Connection) (relayScan, error) {
+	id, err := s.CachedIdentity(ctx, l)
 	if err != nil {
 		return relayScan{}, err
 	}
@@ -105,7 +105,7 @@ func (s *Server) lastScan(ctx context.Context, l *sqlbase.Link) (relayScan, erro
 }
 
 // scanRelayLog continues to read the relay log of a stopped replica.
-func (s *Server) scanRelayLog(ctx context.Context, l *sqlbase.Link, r replicaStatus, limit int) (relayScan, error) {
+func (s *Server) scanRelayLog(ctx context.Context, l *sqlbase.Connection, r replicaStatus, limit int) (relayScan, error) {
 	scan, err := s.lastScan(ctx, l)
 	if err != nil {
 		return relayScan{}, err
@@ -129,13 +129,13 @@ func (s *Server) scanRelayLog(ctx context.Context, l *sqlbase.Link, r replicaSta
 }
 
 // readBatch reads one batch of relay log events.
-func (c *relayScan) readBatch(ctx context.Context, l *sqlbase.Link) (n int, err error) {
+func (c *relayScan) readBatch(ctx context.Context, l *sqlbase.Connection) (n int, err error) {
 	const batchSize = 1000
 	events, err := l.Query(ctx, fmt.Sprintf("SHOW RELAYLOG EVENTS IN %s FROM %d LIMIT %d",
 		sqlbase.Quote(c.next.file), c.next.pos, batchSize+1))
 	truncated := false
 	if err != nil {
-		if sqlbase.Code(err) != sqlbase.ErNoSuchSlaveLog {
+		if sqlbase.ErrorCode(err) != sqlbase.ErNoSuchSlaveLog {
 			return 0, fmt.Errorf("read relay log %s at offset %d: %w", c.next.file, c.next.pos, err)
 		}
 		// The file does not exist, or a crash truncated an event. Only the events before that point
@@ -181,7 +181,7 @@ func nextRelayLogName(file string) string {
 
 // addEvent updates the scan with one row of SHOW RELAYLOG EVENTS.
 func (c *relayScan) addEvent(e map[string]string) {
-	at := logPosition{e["Log_name"], sqlbase.Number(e["Pos"])}
+	at := logPosition{e["Log_name"], sqlbase.ParseNumber(e["Pos"])}
 	c.next, c.nextAlreadyRead = at, true
 	kind, text := e["Event_type"], e["Info"]
 	switch {

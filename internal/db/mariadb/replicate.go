@@ -25,13 +25,13 @@ import (
 // Turning rpl_semi_sync_slave_enabled off first does not help, so the caller should reject traffic
 // to the source before this call.
 func (s *session) StopReceiver(ctx context.Context) (held db.ReplicaPosition, err error) {
-	err = s.Step(ctx, "stop the replication receiver", func() error {
+	err = s.RunStep(ctx, "stop the replication receiver", func() error {
 		if err := s.stopReceiverThread(ctx); err != nil {
 			return err
 		}
 		h, r, err := s.readPosition(ctx)
 		held = h
-		if err := errors.Join(err, r.Stopped()); err != nil || !r.hasLargePartialTransaction(held) {
+		if err := errors.Join(err, r.VerifyReceiverStopped()); err != nil || !r.hasLargePartialTransaction(held) {
 			return err
 		}
 		return s.beginRollback(ctx)
@@ -43,20 +43,20 @@ func (s *session) stopReceiverAndVerify(ctx context.Context) error {
 	if err := s.stopReceiverThread(ctx); err != nil {
 		return err
 	}
-	r, err := queryReplicaStatus(ctx, s.Link)
-	return errors.Join(err, r.Stopped())
+	r, err := queryReplicaStatus(ctx, s.Conn)
+	return errors.Join(err, r.VerifyReceiverStopped())
 }
 
 // stopReceiverThread stops the receiver if it is running. Every election waits for this call.
 func (s *session) stopReceiverThread(ctx context.Context) error {
-	r, err := queryReplicaStatus(ctx, s.Link)
-	if err != nil || r.ReceiverStopped() {
+	r, err := queryReplicaStatus(ctx, s.Conn)
+	if err != nil || r.IsReceiverStopped() {
 		return err
 	}
-	if !r.ApplierRuns() {
+	if !r.IsApplierRunning() {
 		// Starting the applier while the receiver is running keeps the relay log. Later it would
 		// need the workaround in apply.go. If the applier fails, WaitApplied reports it.
-		if err := s.Exec(ctx, "START SLAVE SQL_THREAD"); err != nil && sqlbase.Code(err) == 0 {
+		if err := s.Exec(ctx, "START SLAVE SQL_THREAD"); err != nil && sqlbase.ErrorCode(err) == 0 {
 			return err
 		}
 	}
@@ -73,12 +73,12 @@ func (s *session) stopReceiverThread(ctx context.Context) error {
 // requireAllApplied stops the receiver and refuses the step if a received transaction is not
 // applied.
 func (s *session) requireAllApplied(ctx context.Context, step string) (replicaStatus, error) {
-	return sqlbase.AllApplied(ctx, step, s.readPosition, s.stopReceiverAndVerify)
+	return sqlbase.RequireAllApplied(ctx, step, s.readPosition, s.stopReceiverAndVerify)
 }
 
 // Detach implements db.ReplicaOps.
 func (s *session) Detach(ctx context.Context) error {
-	return s.Step(ctx, "remove the replication source", func() error {
+	return s.RunStep(ctx, "remove the replication source", func() error {
 		r, err := s.requireAllApplied(ctx, "RESET SLAVE ALL")
 		if err != nil || !r.Configured {
 			return err
@@ -96,12 +96,12 @@ func (s *session) Detach(ctx context.Context) error {
 // MASTER_USE_GTID=current_pos would do the same at every start of replication, even after an
 // accidental write on the replica.
 func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
-	return s.Step(ctx, fmt.Sprintf("replicate from %s", source.Node), func() error {
-		r, err := queryReplicaStatus(ctx, s.Link)
+	return s.RunStep(ctx, fmt.Sprintf("replicate from %s", source.Node), func() error {
+		r, err := queryReplicaStatus(ctx, s.Conn)
 		if err != nil {
 			return err
 		}
-		if err := s.server.CheckChannels(r.namedChannels); err != nil {
+		if err := s.server.CheckNamedChannels(r.namedChannels); err != nil {
 			return err
 		}
 		if source.Lagging {
@@ -110,7 +110,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 			}
 		}
 		applied, err := s.requireAllApplied(ctx, "CHANGE MASTER")
-		if err != nil && !sqlbase.SentAgain(err, source) {
+		if err != nil && !sqlbase.SourceCanResend(err, source) {
 			return err
 		}
 		var discarded gtid.Set
@@ -129,10 +129,10 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 			return err
 		}
 		err = s.Exec(ctx, changeMasterSQL(source)+applied.keepRelayLogClause())
-		if sqlbase.Code(err) != 0 {
+		if sqlbase.ErrorCode(err) != 0 {
 			err = s.Exec(ctx, changeMasterSQL(source))
 		}
-		if sqlbase.Code(err) == sqlbase.ErSourceInfoLost {
+		if sqlbase.ErrorCode(err) == sqlbase.ErSourceInfoLost {
 			// A power loss destroyed the relay log, which servers do not sync. The readable part
 			// has been applied, and the source will send the rest again.
 			err = s.Exec(ctx, "RESET SLAVE ALL", changeMasterSQL(source))
@@ -150,7 +150,7 @@ func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 // setReceiverOptions sets the variables that the receiver reads when it connects.
 func (s *session) setReceiverOptions(ctx context.Context, source db.Source) error {
 	err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL slave_net_timeout = %d, GLOBAL rpl_semi_sync_slave_kill_conn_timeout = 1, "+
-		"GLOBAL rpl_semi_sync_slave_enabled = %t", sqlbase.Silence(source), source.SemiSync))
+		"GLOBAL rpl_semi_sync_slave_enabled = %t", sqlbase.NetTimeoutSeconds(source), source.SemiSync))
 	s.killTimeoutSet = err == nil
 	return err
 }
@@ -158,7 +158,7 @@ func (s *session) setReceiverOptions(ctx context.Context, source db.Source) erro
 // advanceSlavePos sets gtid_slave_pos to the server's newest transaction in each domain, regardless
 // of which server wrote it.
 func (s *session) advanceSlavePos(ctx context.Context) error {
-	got, err := s.Link.Query(ctx, "SELECT @@global.gtid_slave_pos AS pos, @@global.gtid_binlog_pos AS logged")
+	got, err := s.Conn.Query(ctx, "SELECT @@global.gtid_slave_pos AS pos, @@global.gtid_binlog_pos AS logged")
 	if err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func changeMasterSQL(source db.Source) string {
 		"MASTER_USER = " + sqlbase.Quote(source.Account.User),
 		"MASTER_PASSWORD = " + sqlbase.Quote(source.Account.Password),
 		"MASTER_USE_GTID = slave_pos",
-		fmt.Sprintf("MASTER_HEARTBEAT_PERIOD = %.3f", sqlbase.Heartbeat(source)),
+		fmt.Sprintf("MASTER_HEARTBEAT_PERIOD = %.3f", sqlbase.HeartbeatSeconds(source)),
 		"MASTER_CONNECT_RETRY = 1",
 	}
 	options = append(options, sqlbase.TLSOptions(source.TLS, "MASTER")...)

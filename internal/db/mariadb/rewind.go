@@ -16,13 +16,13 @@ var _ db.Rewinder = (*session)(nil)
 // the surrounding transaction. Foreign key checks are off, because the events restore the complete
 // earlier state.
 func (s *session) Undo(ctx context.Context, events func(func(string) error) error, check func(db.QueryFunc) error) error {
-	return s.Step(ctx, "undo transactions", func() error {
-		triggers, err := s.Link.Value(ctx, "SELECT @@global.slave_run_triggers_for_rbr")
+	return s.RunStep(ctx, "undo transactions", func() error {
+		triggers, err := s.Conn.QueryValue(ctx, "SELECT @@global.slave_run_triggers_for_rbr")
 		if err != nil {
 			return err
 		}
 		if triggers != "NO" {
-			return sqlbase.Refusal("slave_run_triggers_for_rbr is " + triggers +
+			return sqlbase.RefusalError("slave_run_triggers_for_rbr is " + triggers +
 				", so triggers would run again and make changes that Baton cannot verify")
 		}
 		if err := s.Exec(ctx, "SET SESSION sql_log_bin = 0, foreign_key_checks = 0, unique_checks = 0",
@@ -37,7 +37,7 @@ func (s *session) Undo(ctx context.Context, events func(func(string) error) erro
 		})
 
 		if undoErr == nil {
-			undoErr = check(func(query string) ([]map[string]string, error) { return s.Link.Query(ctx, query) })
+			undoErr = check(func(query string) ([]map[string]string, error) { return s.Conn.Query(ctx, query) })
 		}
 		end := "COMMIT"
 		if undoErr != nil {
@@ -47,7 +47,7 @@ func (s *session) Undo(ctx context.Context, events func(func(string) error) erro
 			return errors.Join(undoErr, err)
 		}
 		if undoErr != nil {
-			return sqlbase.Refusal(undoErr.Error()) // rolled back, so the session is still usable
+			return sqlbase.RefusalError(undoErr.Error()) // rolled back, so the session is still usable
 		}
 		return nil
 	})
@@ -55,7 +55,7 @@ func (s *session) Undo(ctx context.Context, events func(func(string) error) erro
 
 // ApplyUnordered implements db.Rewinder.
 func (s *session) ApplyUnordered(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
-	return s.Step(ctx, "apply the received transactions with gtid_strict_mode off", func() error {
+	return s.RunStep(ctx, "apply the received transactions with gtid_strict_mode off", func() error {
 		if err := s.Exec(ctx, "SET GLOBAL gtid_strict_mode = 0"); err != nil {
 			return err
 		}
@@ -66,8 +66,8 @@ func (s *session) ApplyUnordered(ctx context.Context, want gtid.Set, progress fu
 
 // QueryRows implements db.Rewinder.
 func (s *session) QueryRows(ctx context.Context, query string) (rows []map[string]string, err error) {
-	err = s.Step(ctx, "query rows", func() error {
-		rows, err = s.Link.Query(ctx, query)
+	err = s.RunStep(ctx, "query rows", func() error {
+		rows, err = s.Conn.Query(ctx, query)
 		return err
 	})
 	return rows, err
@@ -75,8 +75,8 @@ func (s *session) QueryRows(ctx context.Context, query string) (rows []map[strin
 
 // BinlogState implements db.Rewinder.
 func (s *session) BinlogState(ctx context.Context) (state string, err error) {
-	err = s.Step(ctx, "read gtid_binlog_state", func() error {
-		state, err = s.Link.Value(ctx, "SELECT @@global.gtid_binlog_state")
+	err = s.RunStep(ctx, "read gtid_binlog_state", func() error {
+		state, err = s.Conn.QueryValue(ctx, "SELECT @@global.gtid_binlog_state")
 		return err
 	})
 	return state, err
@@ -84,18 +84,18 @@ func (s *session) BinlogState(ctx context.Context) (state string, err error) {
 
 // FlushEngineLogs implements db.Rewinder.
 func (s *session) FlushEngineLogs(ctx context.Context) error {
-	return s.Step(ctx, "flush the storage engine logs", func() error { return s.Exec(ctx, "FLUSH LOCAL ENGINE LOGS") })
+	return s.RunStep(ctx, "flush the storage engine logs", func() error { return s.Exec(ctx, "FLUSH LOCAL ENGINE LOGS") })
 }
 
 // BinlogState returns gtid_binlog_state without using a session. It is used when the server's data
 // is copied.
 func (s *Server) BinlogState(ctx context.Context) (state string, err error) {
-	err = s.Look.Use(ctx, func(l *sqlbase.Link) error {
-		state, err = l.Value(ctx, "SELECT @@global.gtid_binlog_state")
+	err = s.ObserveConn.Use(ctx, func(l *sqlbase.Connection) error {
+		state, err = l.QueryValue(ctx, "SELECT @@global.gtid_binlog_state")
 		return err
 	})
 	if err != nil {
-		return "", fmt.Errorf("read gtid_binlog_state: %w", sqlbase.InOurWords(err))
+		return "", fmt.Errorf("read gtid_binlog_state: %w", sqlbase.ClassifyError(err))
 	}
 	return state, nil
 }
@@ -105,21 +105,21 @@ func (s *Server) BinlogState(ctx context.Context) (state string, err error) {
 // log position. The server refuses RESET MASTER while replication is being set up. Received
 // transactions stay in the relay log as long as no replication thread is started (see apply.go).
 func (s *session) ResetBinlog(ctx context.Context, state string, undone gtid.Set) error {
-	return s.Step(ctx, "reset the binary log", func() error {
-		r, err := queryReplicaStatus(ctx, s.Link)
+	return s.RunStep(ctx, "reset the binary log", func() error {
+		r, err := queryReplicaStatus(ctx, s.Conn)
 		if err != nil {
 			return err
 		}
 		if r.Configured {
-			if !r.ReceiverStopped() {
-				return sqlbase.Refusal("the replication receiver is running")
+			if !r.IsReceiverStopped() {
+				return sqlbase.RefusalError("the replication receiver is running")
 			}
 			if err := s.Exec(ctx, "STOP SLAVE"); err != nil {
 				return err
 			}
 		}
 
-		applied, err := s.Link.Value(ctx, "SELECT @@global.gtid_slave_pos")
+		applied, err := s.Conn.QueryValue(ctx, "SELECT @@global.gtid_slave_pos")
 		if err != nil {
 			return err
 		}

@@ -17,10 +17,10 @@ const unsyncedRotateSize = 32 << 20
 // 10.11 with init_rpl_role = SLAVE). It then cannot replicate and needs a reclone. Such a server
 // therefore uses a higher size threshold.
 func (s *session) RotateLargeBinlog(ctx context.Context) error {
-	return s.EndLog(ctx, func() (int, error) {
-		synced, err := s.Link.Value(ctx, "SELECT @@global.innodb_flush_log_at_trx_commit IN (1, 3)")
+	return s.RotateBinlogAbove(ctx, func() (int, error) {
+		synced, err := s.Conn.QueryValue(ctx, "SELECT @@global.innodb_flush_log_at_trx_commit IN (1, 3)")
 		if synced == "1" {
-			return sqlbase.LongLog, err
+			return sqlbase.BinlogRotateSize, err
 		}
 		return unsyncedRotateSize, err
 	})

@@ -12,12 +12,12 @@ import (
 
 // SetReplicaSemiSync implements db.ReplicaOps.
 func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
-	return s.Step(ctx, fmt.Sprintf("set replica semi-sync to %t", on), func() error {
+	return s.RunStep(ctx, fmt.Sprintf("set replica semi-sync to %t", on), func() error {
 		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL rpl_semi_sync_slave_enabled = %t", on)); err != nil {
 			return err
 		}
-		r, err := queryReplicaStatus(ctx, s.Link)
-		if err != nil || r.ReceiverStopped() {
+		r, err := queryReplicaStatus(ctx, s.Conn)
+		if err != nil || r.IsReceiverStopped() {
 			return err
 		}
 
@@ -27,10 +27,10 @@ func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
 		if err := s.stopReceiverAndVerify(ctx); err != nil {
 			return err
 		}
-		if r, err = queryReplicaStatus(ctx, s.Link); err != nil {
+		if r, err = queryReplicaStatus(ctx, s.Conn); err != nil {
 			return err
 		}
-		if !r.ApplierRuns() {
+		if !r.IsApplierRunning() {
 			if _, err := s.requireAllApplied(ctx, "START SLAVE IO_THREAD"); err != nil {
 				return err
 			}
@@ -56,7 +56,7 @@ func (s *session) ResendAck(ctx context.Context) error {
 	if !clock.Waited(ctx, ackSettleTime) {
 		return context.Cause(ctx)
 	}
-	return s.Step(ctx, "switch back to GTID replication", func() error {
+	return s.RunStep(ctx, "switch back to GTID replication", func() error {
 		r, err := s.drainAndStopReplica(ctx)
 		if err != nil {
 			return err
@@ -74,12 +74,12 @@ const ackSettleTime = time.Second
 // connectByFile reconnects to the source by file and offset, if this server is a connected
 // semi-sync replica.
 func (s *session) connectByFile(ctx context.Context) (connected bool, err error) {
-	err = s.Step(ctx, "resend the semi-sync acknowledgement", func() error {
-		on, err := s.Link.Value(ctx, "SELECT @@global.rpl_semi_sync_slave_enabled")
+	err = s.RunStep(ctx, "resend the semi-sync acknowledgement", func() error {
+		on, err := s.Conn.QueryValue(ctx, "SELECT @@global.rpl_semi_sync_slave_enabled")
 		if err != nil {
 			return err
 		}
-		r, err := queryReplicaStatus(ctx, s.Link)
+		r, err := queryReplicaStatus(ctx, s.Conn)
 		if err != nil || !sqlbase.IsOn(on) || r.Receiver != "Yes" {
 			return err
 		}
@@ -123,10 +123,10 @@ func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error
 
 	// The server updates the applier's file position shortly after it commits the transactions.
 	const timeoutSeconds = 1 // the position is never reached if it is inside a transaction
-	if _, err := s.Link.Value(ctx, "SELECT MASTER_POS_WAIT(?, ?, ?)", r.sourceFile, r.sourcePos, timeoutSeconds); err != nil {
+	if _, err := s.Conn.QueryValue(ctx, "SELECT MASTER_POS_WAIT(?, ?, ?)", r.sourceFile, r.sourcePos, timeoutSeconds); err != nil {
 		return r, err
 	}
-	if r, err = queryReplicaStatus(ctx, s.Link); err != nil {
+	if r, err = queryReplicaStatus(ctx, s.Conn); err != nil {
 		return r, err
 	}
 	return r, s.Exec(ctx, "STOP SLAVE")
@@ -136,14 +136,14 @@ func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error
 // source has accepted the connection.
 func (s *session) waitForSourceData(ctx context.Context, tick string) error {
 	for {
-		r, err := queryReplicaStatus(ctx, s.Link)
+		r, err := queryReplicaStatus(ctx, s.Conn)
 		switch {
 		case err != nil:
 			return err
 		case r.Receiver == "Yes" && r.receiveToken != tick:
 			return nil
-		case r.ReceiverStopped():
-			return sqlbase.Refusal("the replication receiver stopped: " + r.IOError)
+		case r.IsReceiverStopped():
+			return sqlbase.RefusalError("the replication receiver stopped: " + r.IOError)
 		}
 		if !clock.Waited(ctx, 5*time.Millisecond) {
 			return ctx.Err()

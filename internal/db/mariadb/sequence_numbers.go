@@ -28,27 +28,27 @@ import (
 // RELOAD).
 func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 	node cluster.NodeName) (markerRefusal string, err error) {
-	err = s.Step(ctx, "skip GTID sequence numbers", func() error {
-		got, err := s.Link.Query(ctx, "SELECT @@global.gtid_domain_id AS domain, @@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.rpl_semi_sync_master_enabled AS waits, @@global.read_only AS read_only")
+	err = s.RunStep(ctx, "skip GTID sequence numbers", func() error {
+		got, err := s.Conn.Query(ctx, "SELECT @@global.gtid_domain_id AS domain, @@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.rpl_semi_sync_master_enabled AS waits, @@global.read_only AS read_only")
 		if err != nil {
 			return err
 		}
 		if !sqlbase.IsReadOnly(got[0]["read_only"]) {
-			return sqlbase.Refusal("the server is already writable and may have reused sequence numbers")
+			return sqlbase.RefusalError("the server is already writable and may have reused sequence numbers")
 		}
-		domain := sqlbase.Number(got[0]["domain"])
+		domain := sqlbase.ParseNumber(got[0]["domain"])
 		to := skipTransaction{domainGTID{domain, 0, newestByDomain(got[0]["state"], got[0]["pos"])[domain].seq + gtid.SequenceGap}, epoch, node}
 		if sqlbase.IsOn(got[0]["waits"]) {
 			markerRefusal, err = s.skipWithoutWaitingForAck(ctx, to)
 			return err
 		}
-		if err := to.commit(ctx, s.Link, func(why string) { markerRefusal = why }); err != nil {
+		if err := to.commit(ctx, s.Conn, func(why string) { markerRefusal = why }); err != nil {
 			return err
 		}
 		if reached, err := s.binlogHasReached(ctx, to.target); err != nil || reached {
 			return err
 		}
-		return sqlbase.Refusal(fmt.Sprintf("the binary log did not reach sequence number %d", to.target.seq))
+		return sqlbase.RefusalError(fmt.Sprintf("the binary log did not reach sequence number %d", to.target.seq))
 	})
 	return markerRefusal, err
 }
@@ -62,11 +62,11 @@ type skipTransaction struct {
 
 // commit commits the transaction. If the server refuses the marker, it calls onMarkerRefused and
 // commits a transaction without the marker.
-func (to skipTransaction) commit(ctx context.Context, l *sqlbase.Link, onMarkerRefused func(why string)) error {
+func (to skipTransaction) commit(ctx context.Context, l *sqlbase.Connection, onMarkerRefused func(why string)) error {
 	// Do not wait for the row lock. It can only be held by a marker of the same epoch that is
 	// waiting for its acknowledgement.
 	marker := fmt.Sprintf("SET STATEMENT gtid_domain_id = %d, gtid_seq_no = %d, innodb_lock_wait_timeout = 0 FOR ",
-		to.target.domain, to.target.seq) + sqlbase.InsertMarker
+		to.target.domain, to.target.seq) + sqlbase.InsertMarkerSQL
 	err := l.Exec(ctx, marker, uint64(to.epoch), string(to.node))
 	if err == nil || !isMarkerRefusal(err) {
 		return err
@@ -82,7 +82,7 @@ func (to skipTransaction) commit(ctx context.Context, l *sqlbase.Link, onMarkerR
 // isMarkerRefusal reports whether err means that the server is healthy but refused to write the
 // marker.
 func isMarkerRefusal(err error) bool {
-	switch sqlbase.Verdict(err) {
+	switch sqlbase.VerdictOf(err) {
 	case db.VerdictDenied, db.VerdictNoSchema, db.VerdictLockWait, db.VerdictReadOnly, db.VerdictBadStatement, db.VerdictFailed:
 		return true
 	}
@@ -91,7 +91,7 @@ func isMarkerRefusal(err error) bool {
 
 // binlogHasReached reports whether the binary log has reached the given sequence number.
 func (s *session) binlogHasReached(ctx context.Context, next domainGTID) (bool, error) {
-	is, err := s.Link.Value(ctx, "SELECT @@global.gtid_binlog_pos")
+	is, err := s.Conn.QueryValue(ctx, "SELECT @@global.gtid_binlog_pos")
 	return newestByDomain(is)[next.domain].seq >= next.seq, err
 }
 

@@ -35,26 +35,26 @@ func parseReplicaStatus(status []map[string]string) replicaStatus {
 	var r replicaStatus
 	for _, row := range status {
 		if row["Connection_name"] != "" {
-			r.namedChannels = append(r.namedChannels, sqlbase.NamedChannel{Name: row["Connection_name"], Host: row["Master_Host"], Port: int(sqlbase.Number(row["Master_Port"])),
+			r.namedChannels = append(r.namedChannels, sqlbase.NamedChannel{Name: row["Connection_name"], Host: row["Master_Host"], Port: int(sqlbase.ParseNumber(row["Master_Port"])),
 				Receiver: row["Slave_IO_Running"], Applier: row["Slave_SQL_Running"]})
 			continue
 		}
 
 		r.Configured = row["Master_Host"] != ""
-		r.Host, r.Port = row["Master_Host"], int(sqlbase.Number(row["Master_Port"]))
+		r.Host, r.Port = row["Master_Host"], int(sqlbase.ParseNumber(row["Master_Port"]))
 		r.User, r.TLS = row["Master_User"], sqlbase.ChannelTLS(row, "Master")
-		r.SourceID = uint32(sqlbase.Number(row["Master_Server_Id"]))
+		r.SourceID = uint32(sqlbase.ParseNumber(row["Master_Server_Id"]))
 		r.Receiver, r.Applier = row["Slave_IO_Running"], row["Slave_SQL_Running"]
 		r.received = row["Gtid_IO_Pos"]
 		r.usingGTID = row["Using_Gtid"] != "No"
-		r.relayFile, r.relayPos = row["Relay_Log_File"], sqlbase.Number(row["Relay_Log_Pos"])
-		r.sourceFile, r.sourcePos = row["Master_Log_File"], sqlbase.Number(row["Read_Master_Log_Pos"])
-		r.appliedFile, r.appliedPos = row["Relay_Master_Log_File"], sqlbase.Number(row["Exec_Master_Log_Pos"])
+		r.relayFile, r.relayPos = row["Relay_Log_File"], sqlbase.ParseNumber(row["Relay_Log_Pos"])
+		r.sourceFile, r.sourcePos = row["Master_Log_File"], sqlbase.ParseNumber(row["Read_Master_Log_Pos"])
+		r.appliedFile, r.appliedPos = row["Relay_Master_Log_File"], sqlbase.ParseNumber(row["Exec_Master_Log_Pos"])
 		r.Positions = sqlbase.ReadLogPositions(row, "Master")
 		r.heartbeatPeriod = row["Slave_heartbeat_period"]
-		r.IOErrno, r.IOError = int(sqlbase.Number(row["Last_IO_Errno"])), row["Last_IO_Error"]
-		r.Delay = int(sqlbase.Number(row["SQL_Delay"]))
-		r.SQLErrno, r.SQLError = int(sqlbase.Number(row["Last_SQL_Errno"])), row["Last_SQL_Error"]
+		r.IOErrno, r.IOError = int(sqlbase.ParseNumber(row["Last_IO_Errno"])), row["Last_IO_Error"]
+		r.Delay = int(sqlbase.ParseNumber(row["SQL_Delay"]))
+		r.SQLErrno, r.SQLError = int(sqlbase.ParseNumber(row["Last_SQL_Errno"])), row["Last_SQL_Error"]
 
 		// Any data from the source changes one of these values. A heartbeat changes the first, and
 		// part of a transaction changes the next two.
@@ -67,11 +67,11 @@ func parseReplicaStatus(status []map[string]string) replicaStatus {
 // bothThreadsStopped reports whether replication is configured and neither thread is running.
 // Starting a thread in this state discards the relay log.
 func (r replicaStatus) bothThreadsStopped() bool {
-	return r.Configured && r.ReceiverStopped() && !r.ApplierRuns()
+	return r.Configured && r.IsReceiverStopped() && !r.IsApplierRunning()
 }
 
 // queryReplicaStatus reads the replication status from the server.
-func queryReplicaStatus(ctx context.Context, l *sqlbase.Link) (replicaStatus, error) {
+func queryReplicaStatus(ctx context.Context, l *sqlbase.Connection) (replicaStatus, error) {
 	status, err := l.Query(ctx, showReplicaStatusSQL)
 	if err != nil {
 		return replicaStatus{}, fmt.Errorf("read the replication status: %w", err)
@@ -80,7 +80,7 @@ func queryReplicaStatus(ctx context.Context, l *sqlbase.Link) (replicaStatus, er
 }
 
 // executedGTIDs returns the set of applied transactions.
-func (s *Server) executedGTIDs(ctx context.Context, l *sqlbase.Link) (gtid.Set, error) {
+func (s *Server) executedGTIDs(ctx context.Context, l *sqlbase.Connection) (gtid.Set, error) {
 	got, err := l.Query(ctx, "SELECT @@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos")
 	if err != nil {
 		return gtid.Set{}, fmt.Errorf("read the executed GTID set: %w", err)
@@ -90,7 +90,7 @@ func (s *Server) executedGTIDs(ctx context.Context, l *sqlbase.Link) (gtid.Set, 
 
 // readPosition returns the server's applied and received transactions, up to the last complete
 // transaction in its relay log.
-func (s *Server) readPosition(ctx context.Context, l *sqlbase.Link) (db.ReplicaPosition, replicaStatus, error) {
+func (s *Server) readPosition(ctx context.Context, l *sqlbase.Connection) (db.ReplicaPosition, replicaStatus, error) {
 	r, err := queryReplicaStatus(ctx, l)
 	if err != nil {
 		return db.ReplicaPosition{}, r, err
@@ -109,16 +109,16 @@ func (s *Server) readPosition(ctx context.Context, l *sqlbase.Link) (db.ReplicaP
 	if !complete {
 		return db.ReplicaPosition{}, r, fmt.Errorf("read the relay log starting at %s: the scan did not reach the end", r.relayFile)
 	}
-	marker, err := sqlbase.Marker(ctx, l)
+	marker, err := sqlbase.ReadMarker(ctx, l)
 	return db.ReplicaPosition{Executed: executed, Received: received, Marker: marker}, r, err
 }
 
 // readPosition returns the applied and received transactions, using the session's connection.
 func (s *session) readPosition(ctx context.Context) (db.ReplicaPosition, replicaStatus, error) {
-	return s.server.readPosition(ctx, s.Link)
+	return s.server.readPosition(ctx, s.Conn)
 }
 
 // executedGTIDs returns the set of applied transactions, using the session's connection.
 func (s *session) executedGTIDs(ctx context.Context) (gtid.Set, error) {
-	return s.server.executedGTIDs(ctx, s.Link)
+	return s.server.executedGTIDs(ctx, s.Conn)
 }

@@ -24,7 +24,7 @@ func (s *Server) DescribeTable(ctx context.Context, database, table string) (db.
 	if err != nil || t.Engine != "InnoDB" {
 		return t, err
 	}
-	err = s.Look.Use(ctx, func(l *sqlbase.Link) error {
+	err = s.ObserveConn.Use(ctx, func(l *sqlbase.Connection) error {
 		got, err := l.Query(ctx, cascadingKeysSQL, database, table)
 		if err != nil {
 			return err
@@ -44,7 +44,7 @@ func (s *Server) DescribeTable(ctx context.Context, database, table string) (db.
 		return nil
 	})
 	if err != nil {
-		return db.Table{}, fmt.Errorf("find the foreign keys that refer to %s.%s: %w", database, table, sqlbase.InOurWords(err))
+		return db.Table{}, fmt.Errorf("find the foreign keys that refer to %s.%s: %w", database, table, sqlbase.ClassifyError(err))
 	}
 	return t, nil
 }

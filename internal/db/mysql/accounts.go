@@ -12,29 +12,29 @@ import (
 func Privileges() sqlbase.Privileges {
 	super := []string{"SUPER"}
 	return sqlbase.Privileges{
-		Agent: []sqlbase.Need{
-			{Privilege: "BACKUP_ADMIN", Or: []string{"SUPER", "CLONE_ADMIN"},
+		Agent: []sqlbase.RequiredPrivilege{
+			{Privilege: "BACKUP_ADMIN", Alternatives: []string{"SUPER", "CLONE_ADMIN"},
 				Why: "CLONE INSTANCE into another directory during a reclone"},
-			{Privilege: "CONNECTION_ADMIN", Or: super, Why: "KILL, and altering events on a read-only server"},
+			{Privilege: "CONNECTION_ADMIN", Alternatives: super, Why: "KILL, and altering events on a read-only server"},
 			{Privilege: "EVENT", Why: "scheduled events"},
 			{Privilege: "PROCESS", Why: "listing other sessions and their transactions"},
 			{Privilege: "RELOAD", Why: "RESET REPLICA ALL, FLUSH BINARY LOGS"},
-			{Privilege: "REPLICATION CLIENT", Or: super, Why: "SHOW REPLICA STATUS"},
+			{Privilege: "REPLICATION CLIENT", Alternatives: super, Why: "SHOW REPLICA STATUS"},
 			{Privilege: "REPLICATION SLAVE", Why: "SHOW REPLICAS"},
-			{Privilege: "REPLICATION_SLAVE_ADMIN", Or: super, Why: "replication"},
+			{Privilege: "REPLICATION_SLAVE_ADMIN", Alternatives: super, Why: "replication"},
 			{Privilege: "SELECT", Why: "reading column names for reports on errant transactions"},
 			{Privilege: "SERVICE_CONNECTION_ADMIN", Why: "the administrative port"},
-			{Privilege: setDefinerPrivilege, Or: []string{"SUPER", "SET_USER_ID"}, Why: "keeping the definer when altering scheduled events",
+			{Privilege: setDefinerPrivilege, Alternatives: []string{"SUPER", "SET_USER_ID"}, Why: "keeping the definer when altering scheduled events",
 				NameSQL: "IF(VERSION() REGEXP '^8[.][01][.]', 'SET_USER_ID', '" + setDefinerPrivilege + "')"},
 			{Privilege: "SYSTEM_USER", Why: "KILL of administrators' sessions"},
-			{Privilege: "SYSTEM_VARIABLES_ADMIN", Or: super, Why: "super_read_only, semi-synchronous commits, sql_log_bin"},
+			{Privilege: "SYSTEM_VARIABLES_ADMIN", Alternatives: super, Why: "super_read_only, semi-synchronous commits, sql_log_bin"},
 			{Privilege: "SELECT", On: "performance_schema.*", Why: "heartbeats and persisted settings"},
-			{Privilege: "INSERT", On: db.Schema + ".*", Why: fallbackWriteReason, Spare: true},
-			{Privilege: "UPDATE", On: db.Schema + ".*", Why: fallbackWriteReason, Spare: true},
+			{Privilege: "INSERT", On: db.Schema + ".*", Why: fallbackWriteReason, Optional: true},
+			{Privilege: "UPDATE", On: db.Schema + ".*", Why: fallbackWriteReason, Optional: true},
 		},
-		Replica:  []sqlbase.Need{{Privilege: "BACKUP_ADMIN", Why: "acting as the clone donor for another node"}},
-		Unbound:  []string{"CONNECTION_ADMIN", "SUPER"},
-		BySocket: "IDENTIFIED WITH auth_socket",
+		Replica:          []sqlbase.RequiredPrivilege{{Privilege: "BACKUP_ADMIN", Why: "acting as the clone donor for another node"}},
+		ReadOnlyBypass:   []string{"CONNECTION_ADMIN", "SUPER"},
+		SocketAuthClause: "IDENTIFIED WITH auth_socket",
 	}
 }
 
@@ -53,7 +53,7 @@ func (s *Server) CheckAccounts(ctx context.Context) ([]db.AccountFinding, error)
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.Server.Accounts(ctx, Privileges())
+	found, err := s.Server.CheckAccounts(ctx, Privileges())
 	if strings.HasPrefix(id.Version, "8.0.") {
 		for i, f := range found {
 			if f.Privilege == setDefinerPrivilege {

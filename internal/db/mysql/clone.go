@@ -15,16 +15,16 @@ var _ db.Cloner = (*Server)(nil)
 
 // CheckClonePlugin implements db.Cloner.
 func (s *Server) CheckClonePlugin(ctx context.Context) error {
-	return s.Look.Use(ctx, func(l *sqlbase.Link) error { return requireClonePlugin(ctx, l) })
+	return s.ObserveConn.Use(ctx, func(l *sqlbase.Connection) error { return requireClonePlugin(ctx, l) })
 }
 
 // requireClonePlugin returns an error if the clone plugin is not active. The driver does not
 // install it, because that is impossible on a read-only server, and only the primary is writable.
-func requireClonePlugin(ctx context.Context, l *sqlbase.Link) error {
+func requireClonePlugin(ctx context.Context, l *sqlbase.Connection) error {
 	got, err := l.Query(ctx, "SELECT plugin_status AS is_it FROM information_schema.plugins WHERE plugin_name = 'clone'")
 	switch {
 	case err != nil:
-		return fmt.Errorf("check for the clone plugin: %w", sqlbase.InOurWords(err))
+		return fmt.Errorf("check for the clone plugin: %w", sqlbase.ClassifyError(err))
 	case len(got) == 0 || got[0]["is_it"] != "ACTIVE":
 		return fmt.Errorf("%w: add plugin_load_add = mysql_clone.so to its option file and restart it, or run INSTALL PLUGIN clone SONAME 'mysql_clone.so' on a writable server", db.ErrNoClonePlugin)
 	}
@@ -36,7 +36,7 @@ func requireClonePlugin(ctx context.Context, l *sqlbase.Link) error {
 func (s *Server) CloneFrom(ctx context.Context, source db.Source, dir string, rate int64) error {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
-		return fmt.Errorf("connect to the server: %w", sqlbase.InOurWords(err))
+		return fmt.Errorf("connect to the server: %w", sqlbase.ClassifyError(err))
 	}
 	defer l.Close()
 	if err := requireClonePlugin(ctx, l); err != nil {
@@ -44,7 +44,7 @@ func (s *Server) CloneFrom(ctx context.Context, source db.Source, dir string, ra
 	}
 	from := net.JoinHostPort(source.Host, fmt.Sprint(source.Port))
 	if err := l.Exec(ctx, "SET GLOBAL clone_valid_donor_list = "+sqlbase.Quote(from)); err != nil {
-		return fmt.Errorf("allow %s as a clone donor: %w", source.Node, sqlbase.InOurWords(err))
+		return fmt.Errorf("allow %s as a clone donor: %w", source.Node, sqlbase.ClassifyError(err))
 	}
 	if err := limitCloneBandwidth(ctx, l, rate); err != nil {
 		return err
@@ -62,12 +62,12 @@ func (s *Server) CloneFrom(ctx context.Context, source db.Source, dir string, ra
 	if ctx.Err() != nil {
 		return errors.Join(ctx.Err(), s.killClone(context.WithoutCancel(ctx), l.ID))
 	}
-	return fmt.Errorf("clone %s: %w", source.Node, sqlbase.InOurWords(err))
+	return fmt.Errorf("clone %s: %w", source.Node, sqlbase.ClassifyError(err))
 }
 
 // configureCloneTLS sets the source's CA and client certificate for the next clone, and returns the
 // clause that requires TLS. If source does not specify a file, the current setting is kept.
-func configureCloneTLS(ctx context.Context, l *sqlbase.Link, source db.Source) (clause string, err error) {
+func configureCloneTLS(ctx context.Context, l *sqlbase.Connection, source db.Source) (clause string, err error) {
 	if !source.TLS.Enabled {
 		return "", nil
 	}
@@ -77,7 +77,7 @@ func configureCloneTLS(ctx context.Context, l *sqlbase.Link, source db.Source) (
 			continue
 		}
 		if err := l.Exec(ctx, "SET GLOBAL "+variable+" = "+sqlbase.Quote(file)); err != nil {
-			return "", fmt.Errorf("set %s: %w", variable, sqlbase.InOurWords(err))
+			return "", fmt.Errorf("set %s: %w", variable, sqlbase.ClassifyError(err))
 		}
 	}
 	return " REQUIRE SSL", nil
@@ -85,14 +85,14 @@ func configureCloneTLS(ctx context.Context, l *sqlbase.Link, source db.Source) (
 
 // limitCloneBandwidth sets the speed limit for the next clone. Both limits are set on the receiving
 // server, in whole MiB per second.
-func limitCloneBandwidth(ctx context.Context, l *sqlbase.Link, rate int64) error {
+func limitCloneBandwidth(ctx context.Context, l *sqlbase.Connection, rate int64) error {
 	mib := (rate + 1<<20 - 1) >> 20
 	err := l.Exec(ctx, fmt.Sprintf("SET GLOBAL clone_max_data_bandwidth = %d", mib))
 	if err == nil {
 		err = l.Exec(ctx, fmt.Sprintf("SET GLOBAL clone_max_network_bandwidth = %d", mib))
 	}
 	if err != nil {
-		return fmt.Errorf("limit the clone bandwidth: %w", sqlbase.InOurWords(err))
+		return fmt.Errorf("limit the clone bandwidth: %w", sqlbase.ClassifyError(err))
 	}
 	return nil
 }
@@ -101,9 +101,9 @@ func limitCloneBandwidth(ctx context.Context, l *sqlbase.Link, rate int64) error
 func (s *Server) killClone(ctx context.Context, id uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, killCloneTimeout)
 	defer cancel()
-	return s.Look.Use(ctx, func(l *sqlbase.Link) error {
-		if err := l.Exec(ctx, fmt.Sprintf("KILL %d", id)); err != nil && sqlbase.Code(err) != erNoSuchThread {
-			return fmt.Errorf("kill the clone statement: %w", sqlbase.InOurWords(err))
+	return s.ObserveConn.Use(ctx, func(l *sqlbase.Connection) error {
+		if err := l.Exec(ctx, fmt.Sprintf("KILL %d", id)); err != nil && sqlbase.ErrorCode(err) != erNoSuchThread {
+			return fmt.Errorf("kill the clone statement: %w", sqlbase.ClassifyError(err))
 		}
 		return nil
 	})

@@ -9,7 +9,7 @@ import (
 // FlushHostCache implements db.ConnectivityChecker. Setting the cache size empties the cache. FLUSH
 // HOSTS was removed in 8.3, and truncating the table needs a privilege that the agent lacks.
 func (s *Server) FlushHostCache(ctx context.Context) error {
-	return s.Look.Use(ctx, func(l *sqlbase.Link) error {
+	return s.ObserveConn.Use(ctx, func(l *sqlbase.Connection) error {
 		return l.Exec(ctx, "SET GLOBAL host_cache_size = @@global.host_cache_size")
 	})
 }

@@ -11,7 +11,7 @@ import (
 // identify reads the properties that do not change while the server process runs. It uses SHOW
 // VARIABLES, which tolerates missing variables, because MySQL has deprecated binlog_format and may
 // remove it.
-func identify(ctx context.Context, l *sqlbase.Link) (db.Identity, error) {
+func identify(ctx context.Context, l *sqlbase.Connection) (db.Identity, error) {
 	got, err := l.Query(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', 'server_uuid', 'log_bin',
 		'log_replica_updates', 'binlog_format', 'gtid_mode', 'enforce_gtid_consistency', 'event_scheduler', 'datadir', 'port',
 		'admin_address', 'admin_port', 'pid_file', 'sync_binlog', 'innodb_flush_log_at_trx_commit', 'performance_schema',
@@ -19,22 +19,22 @@ func identify(ctx context.Context, l *sqlbase.Link) (db.Identity, error) {
 	if err != nil {
 		return db.Identity{}, err
 	}
-	v := sqlbase.Variables(got)
+	v := sqlbase.VariablesByName(got)
 	_, source := v["rpl_semi_sync_source_enabled"]
 	_, replica := v["rpl_semi_sync_replica_enabled"]
 	id := db.Identity{
 		Flavor:             "mysql",
 		Version:            v["version"],
-		ID:                 uint32(sqlbase.Number(v["server_id"])),
+		ID:                 uint32(sqlbase.ParseNumber(v["server_id"])),
 		BinLog:             sqlbase.IsOn(v["log_bin"]),
 		LogUpdates:         sqlbase.IsOn(v["log_replica_updates"]),
 		BinlogFormat:       v["binlog_format"],
 		SemiSync:           source && replica,
 		EventsEnabled:      sqlbase.IsOn(v["event_scheduler"]),
 		DataDir:            v["datadir"],
-		Port:               int(sqlbase.Number(v["port"])),
-		NonDurableSettings: sqlbase.LosesOnPower(v["sync_binlog"], v["innodb_flush_log_at_trx_commit"]),
-		PID:                sqlbase.PIDFrom(v["pid_file"]),
+		Port:               int(sqlbase.ParseNumber(v["port"])),
+		NonDurableSettings: sqlbase.NonDurableSettings(v["sync_binlog"], v["innodb_flush_log_at_trx_commit"]),
+		PID:                sqlbase.ReadPIDFile(v["pid_file"]),
 
 		NoGTID:              !strings.EqualFold(v["gtid_mode"], "ON") || !strings.EqualFold(v["enforce_gtid_consistency"], "ON"),
 		NoPerformanceSchema: !sqlbase.IsOn(v["performance_schema"]),
@@ -42,14 +42,14 @@ func identify(ctx context.Context, l *sqlbase.Link) (db.Identity, error) {
 	}
 
 	if v["admin_address"] != "" { // without an address, the server does not listen on admin_port
-		id.ExtraPort = int(sqlbase.Number(v["admin_port"]))
+		id.ExtraPort = int(sqlbase.ParseNumber(v["admin_port"]))
 	}
 	return id, nil
 }
 
 // readPersistedOptions returns the variables set with SET PERSIST as options. They override the
 // option files and the command line.
-func readPersistedOptions(ctx context.Context, l *sqlbase.Link) ([]string, error) {
+func readPersistedOptions(ctx context.Context, l *sqlbase.Connection) ([]string, error) {
 	got, err := l.Query(ctx, "SELECT variable_name AS name, variable_value AS value FROM performance_schema.persisted_variables")
 	if err != nil {
 		return nil, err

@@ -33,23 +33,23 @@ func newDialect() sqlbase.Dialect {
 	return sqlbase.Dialect{
 		GroupCommitWait: "binlog_group_commit_sync_delay", GroupCommitCount: "binlog_group_commit_sync_no_delay_count",
 
-		Flavor:   "mysql",
-		Settings: map[string]string{"max_execution_time": "0"}, // Baton enforces its own deadlines
+		Flavor:           "mysql",
+		SessionVariables: map[string]string{"max_execution_time": "0"}, // Baton enforces its own deadlines
 		// One second is the shortest lock wait timeout that MySQL accepts.
-		ProbeSettings: map[string]string{"lock_wait_timeout": "1", "innodb_lock_wait_timeout": "1"},
-		RowLocks: `SELECT r.trx_mysql_thread_id AS waits, h.trx_mysql_thread_id AS holds FROM performance_schema.data_lock_waits w
+		ProbeVariables: map[string]string{"lock_wait_timeout": "1", "innodb_lock_wait_timeout": "1"},
+		RowLocksSQL: `SELECT r.trx_mysql_thread_id AS waits, h.trx_mysql_thread_id AS holds FROM performance_schema.data_lock_waits w
 			JOIN information_schema.innodb_trx r ON r.trx_id = w.requesting_engine_transaction_id JOIN information_schema.innodb_trx h ON h.trx_id = w.blocking_engine_transaction_id`,
-		LockWaits: []string{"Waiting for global read lock", "Waiting for commit lock", "Waiting for backup lock",
+		LockWaitStates: []string{"Waiting for global read lock", "Waiting for commit lock", "Waiting for backup lock",
 			"Waiting for table metadata lock"},
-		ApplierThreads: "SELECT thread_os_id AS tid FROM performance_schema.threads WHERE name IN ('thread/sql/replica_sql', 'thread/sql/replica_worker', 'thread/innodb/ddl_thread')",
+		ApplierThreadsSQL: "SELECT thread_os_id AS tid FROM performance_schema.threads WHERE name IN ('thread/sql/replica_sql', 'thread/sql/replica_worker', 'thread/innodb/ddl_thread')",
 		// Only information_schema shows that a session was killed.
-		SessionThreads: `SELECT t.thread_os_id AS tid, p.command AS command, p.time AS seconds, p.state AS state, LEFT(p.info, 200) AS info
+		SessionThreadsSQL: `SELECT t.thread_os_id AS tid, p.command AS command, p.time AS seconds, p.state AS state, LEFT(p.info, 200) AS info
 			FROM information_schema.processlist p JOIN performance_schema.threads t ON t.processlist_id = p.id WHERE p.command <> 'Sleep'`,
-		EventOnReplica: "DISABLE ON SLAVE", // 8.2 renamed this to ON REPLICA but still accepts it
-		Registered:     "SHOW REPLICAS",
-		ReadOnlyOption: "super-read-only",
-		Identify:       identify,
-		Persisted:      readPersistedOptions,
+		DisableOnReplicaClause: "DISABLE ON SLAVE", // 8.2 renamed this to ON REPLICA but still accepts it
+		ListReplicasSQL:        "SHOW REPLICAS",
+		ReadOnlyOption:         "super-read-only",
+		Identify:               identify,
+		ReadPersistedOptions:   readPersistedOptions,
 	}
 }
 

@@ -30,21 +30,21 @@ const observeSQL = showReplicaStatusSQL + `;
 		(SELECT CONCAT(count_received_heartbeats, ' ', last_heartbeat_timestamp) FROM performance_schema.replication_connection_status WHERE channel_name = '') AS heartbeat;
 	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
 	SHOW GLOBAL VARIABLES LIKE 'rpl\_semi\_sync%';
-	` + sqlbase.SelectMarker
+	` + sqlbase.SelectMarkerSQL
 
 // Observe implements db.Observer.
 func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
-	return s.Observed(ctx, s.observe)
+	return s.RunObservation(ctx, s.observe)
 }
 
-func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, error) {
-	id, err := s.IdentityOf(ctx, l)
+func (s *Server) observe(ctx context.Context, l *sqlbase.Connection) (db.Observation, error) {
+	id, err := s.CachedIdentity(ctx, l)
 	if err != nil {
 		return db.Observation{}, err
 	}
 	s.superReadOnlyMu.RLock()
 	began := time.Now()
-	results, err := sqlbase.Batch(ctx, l, observeSQL, 4)
+	results, err := sqlbase.QueryBatch(ctx, l, observeSQL, 4)
 	s.superReadOnlyMu.RUnlock()
 	if err != nil {
 		return db.Observation{}, err
@@ -65,7 +65,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 		return db.Observation{}, err
 	}
 	var channels []cluster.Channel
-	channels, r.Others = s.SplitChannels(r.namedChannels)
+	channels, r.ConflictingChannels = s.SplitChannels(r.namedChannels)
 	o.Server = cluster.ServerFact{
 		UUID:        v["uuid"],
 		Purged:      o.History.Base,
@@ -73,23 +73,23 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 		Incarnation: id.Incarnation,
 		Flavor:      id.Flavor,
 		Version:     id.Version,
-		ID:          uint32(sqlbase.Number(v["server_id"])),
+		ID:          uint32(sqlbase.ParseNumber(v["server_id"])),
 		ReadOnly:    readOnly,
 		BinLog:      id.BinLog,
 		LogUpdates:  id.LogUpdates,
 		Executed:    executed,
 		Channels:    channels,
-		Replica: r.Fact(s.NodeOf,
+		Replica: r.ToFact(s.NodeOf,
 			// After semi-sync is disabled, the replica still acknowledges until its receiver
 			// restarts.
 			sqlbase.IsOn(semi["rpl_semi_sync_replica_enabled"]) || sqlbase.IsOn(semi["Rpl_semi_sync_replica_status"])),
 		SemiSyncSource: cluster.SemiSyncFact{
 			Enabled:     sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]),
 			Active:      sqlbase.IsOn(semi["Rpl_semi_sync_source_status"]),
-			Clients:     int(sqlbase.Number(semi["Rpl_semi_sync_source_clients"])),
-			Waiting:     int(sqlbase.Number(semi["Rpl_semi_sync_source_wait_sessions"])),
-			WaitCount:   int(sqlbase.Number(semi["rpl_semi_sync_source_wait_for_replica_count"])),
-			WeakSetting: sqlbase.WeakSemiSync(sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]), semi, s.RequiredAcks),
+			Clients:     int(sqlbase.ParseNumber(semi["Rpl_semi_sync_source_clients"])),
+			Waiting:     int(sqlbase.ParseNumber(semi["Rpl_semi_sync_source_wait_sessions"])),
+			WaitCount:   int(sqlbase.ParseNumber(semi["rpl_semi_sync_source_wait_for_replica_count"])),
+			WeakSetting: sqlbase.WeakSemiSyncSettings(sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]), semi, s.RequiredAcks),
 		},
 	}
 
@@ -102,8 +102,8 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Link) (db.Observation, 
 	}
 
 	if len(results) > 4 && len(results[4]) > 0 {
-		o.Server.Marker = cluster.Epoch(sqlbase.Number(results[4][0]["MAX(epoch)"]))
+		o.Server.Marker = cluster.Epoch(sqlbase.ParseNumber(results[4][0]["MAX(epoch)"]))
 	}
-	err = s.ReadConnected(ctx, l, &o.Server)
+	err = s.ReadConnectedReplicas(ctx, l, &o.Server)
 	return o, err
 }

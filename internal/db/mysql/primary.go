@@ -22,7 +22,7 @@ import (
 // commit lock") and blocks all other commits until it times out. The minimum timeout is one second
 // (tested on 9.7), so a shorter wait is ended with KILL QUERY.
 func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
-	return s.Step(ctx, fmt.Sprintf("set super_read_only to %t", on), func() error { return s.setReadOnly(ctx, on, lockWait) })
+	return s.RunStep(ctx, fmt.Sprintf("set super_read_only to %t", on), func() error { return s.setReadOnly(ctx, on, lockWait) })
 }
 
 func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
@@ -35,7 +35,7 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 	}
 	// While the statement waits for its lock the variable already reads ON, and it reverts if the
 	// statement fails. An abandoned statement goes on waiting in the server.
-	was, err := s.Link.Value(ctx, "SELECT @@global.super_read_only")
+	was, err := s.Conn.QueryValue(ctx, "SELECT @@global.super_read_only")
 	if err != nil {
 		return err
 	}
@@ -43,14 +43,14 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 		s.server.markReadOnlyUnreliable(time.Hour)
 	}
 	// Setting super_read_only also sets read_only.
-	setErr := s.Locked(ctx, lockWait, func() error {
+	setErr := s.RunWithLockDiagnosis(ctx, lockWait, func() error {
 		const statement = "SET GLOBAL super_read_only = ON"
 		if lockWait%time.Second != 0 {
-			return s.Interrupted(ctx, lockWait, statement)
+			return s.ExecWithKillTimeout(ctx, lockWait, statement)
 		}
 		return s.Exec(ctx, statement)
 	})
-	if sqlbase.Breaks(setErr) {
+	if sqlbase.IsConnectionBroken(setErr) {
 		s.server.limitReadOnlyUnreliable(lockWait + 2*time.Second)
 		return setErr
 	}
@@ -58,12 +58,12 @@ func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Durati
 	if err := s.Exec(ctx, "SET SESSION lock_wait_timeout = 5"); err != nil {
 		return err
 	}
-	value, err := s.Link.Value(ctx, "SELECT @@global.super_read_only")
+	value, err := s.Conn.QueryValue(ctx, "SELECT @@global.super_read_only")
 	if err != nil {
 		return err
 	}
 	if !sqlbase.IsOn(value) { // an interrupted statement may have taken effect
-		return cmp.Or[error](setErr, sqlbase.Refusal("super_read_only was set to ON, but its value is "+value))
+		return cmp.Or[error](setErr, sqlbase.RefusalError("super_read_only was set to ON, but its value is "+value))
 	}
 	return nil
 }
@@ -99,7 +99,7 @@ func (s *session) DisableEvents(ctx context.Context) (disabled []string, err err
 		}
 		s.server.superReadOnlyMu.Lock()
 		defer s.server.superReadOnlyMu.Unlock()
-		if err := s.Step(ctx, "turn super_read_only off temporarily",
+		if err := s.RunStep(ctx, "turn super_read_only off temporarily",
 			func() error { return s.Exec(ctx, "SET GLOBAL super_read_only = OFF") }); err != nil {
 			return nil, err
 		}
@@ -109,8 +109,8 @@ func (s *session) DisableEvents(ctx context.Context) (disabled []string, err err
 }
 
 func (s *session) isSuperReadOnly(ctx context.Context) (on bool, err error) {
-	err = s.Step(ctx, "read super_read_only", func() error {
-		v, err := s.Link.Value(ctx, "SELECT @@global.super_read_only")
+	err = s.RunStep(ctx, "read super_read_only", func() error {
+		v, err := s.Conn.QueryValue(ctx, "SELECT @@global.super_read_only")
 		on = sqlbase.IsOn(v)
 		return err
 	})
@@ -118,9 +118,9 @@ func (s *session) isSuperReadOnly(ctx context.Context) (on bool, err error) {
 }
 
 func (s *session) countEnabledEvents(ctx context.Context) (n uint64, err error) {
-	err = s.Step(ctx, "count the enabled scheduled events", func() error {
-		v, err := s.Link.Value(ctx, "SELECT COUNT(*) FROM information_schema.events WHERE status = 'ENABLED'")
-		n = sqlbase.Number(v)
+	err = s.RunStep(ctx, "count the enabled scheduled events", func() error {
+		v, err := s.Conn.QueryValue(ctx, "SELECT COUNT(*) FROM information_schema.events WHERE status = 'ENABLED'")
+		n = sqlbase.ParseNumber(v)
 		return err
 	})
 	return n, err
@@ -131,16 +131,16 @@ func (s *session) countEnabledEvents(ctx context.Context) (n uint64, err error) 
 // Semi-sync replicas that are already connected count immediately and do not need to reconnect
 // (tested on 9.7).
 func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
-	return s.Step(ctx, fmt.Sprintf("set source semi-sync to %t", on), func() error {
+	return s.RunStep(ctx, fmt.Sprintf("set source semi-sync to %t", on), func() error {
 		if !on {
 			err := s.Exec(ctx, "SET GLOBAL rpl_semi_sync_source_enabled = OFF")
-			if sqlbase.Code(err) == sqlbase.ErUnknownVariable {
+			if sqlbase.ErrorCode(err) == sqlbase.ErUnknownVariable {
 				return nil // without the plugin, semi-sync is already off
 			}
 			return err
 		}
 		if k < 1 {
-			return sqlbase.Refusal(fmt.Sprintf("%d acknowledgements were requested, but the minimum is 1", k))
+			return sqlbase.RefusalError(fmt.Sprintf("%d acknowledgements were requested, but the minimum is 1", k))
 		}
 		return s.enableSourceSemiSync(ctx, k)
 	})
@@ -155,36 +155,36 @@ func (s *session) enableSourceSemiSync(ctx context.Context, k int) error {
 	if err != nil {
 		return err
 	}
-	_, err = sqlbase.SemiSyncSet(ctx, s.Link, k, "rpl_semi_sync_source_enabled", "rpl_semi_sync_source_timeout",
+	_, err = sqlbase.VerifySemiSync(ctx, s.Conn, k, "rpl_semi_sync_source_enabled", "rpl_semi_sync_source_timeout",
 		"rpl_semi_sync_source_wait_point", "rpl_semi_sync_source_wait_no_replica", "rpl_semi_sync_source_wait_for_replica_count")
 	return err
 }
 
 // commitWaitStates returns the thread states of a commit that is waiting for an acknowledgement, or
 // is queued behind such a commit.
-func commitWaitStates() []string { return []string{sqlbase.AckWait, "waiting for handler commit"} }
+func commitWaitStates() []string { return []string{sqlbase.AckWaitState, "waiting for handler commit"} }
 
 // KillAckWaiters implements db.PrimaryOps. KILL CONNECTION disconnects the client, but the session
 // keeps waiting. Only turning semi-sync off releases the session, with an OK that no client
 // receives (both tested on 9.7). So the method disconnects every committing client, turns semi-sync
 // off, and turns it on again when all those sessions have ended.
 func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) {
-	err = s.Step(ctx, "kill the sessions that are waiting for an acknowledgement", func() error {
-		waiters, err := sqlbase.ListWaiters(ctx, s.Link, sqlbase.AckWait)
+	err = s.RunStep(ctx, "kill the sessions that are waiting for an acknowledgement", func() error {
+		waiters, err := sqlbase.ListSessionsInState(ctx, s.Conn, sqlbase.AckWaitState)
 		if err != nil || len(waiters) == 0 {
 			return err
 		}
-		if waiters, err = sqlbase.ListWaiters(ctx, s.Link, commitWaitStates()...); err != nil {
+		if waiters, err = sqlbase.ListSessionsInState(ctx, s.Conn, commitWaitStates()...); err != nil {
 			return err
 		}
 		for _, w := range waiters {
-			if err := sqlbase.Kill(ctx, s.Link, w.Thread); err != nil {
+			if err := sqlbase.KillConnection(ctx, s.Conn, w.Thread); err != nil {
 				return err
 			}
 			released++
 		}
 
-		k, err := s.Link.Value(ctx, "SELECT @@global.rpl_semi_sync_source_wait_for_replica_count")
+		k, err := s.Conn.QueryValue(ctx, "SELECT @@global.rpl_semi_sync_source_wait_for_replica_count")
 		if err != nil {
 			return err
 		}
@@ -194,7 +194,7 @@ func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) 
 		if err := s.waitForSessionsToEnd(ctx, waiters); err != nil {
 			return err
 		}
-		return s.enableSourceSemiSync(ctx, int(sqlbase.Number(k)))
+		return s.enableSourceSemiSync(ctx, int(sqlbase.ParseNumber(k)))
 	})
 
 	return released, err
@@ -203,7 +203,7 @@ func (s *session) KillAckWaiters(ctx context.Context) (released int, err error) 
 // waitForSessionsToEnd waits until none of the given sessions is still committing.
 func (s *session) waitForSessionsToEnd(ctx context.Context, waiters []db.AckWaiter) error {
 	for {
-		left, err := sqlbase.ListWaiters(ctx, s.Link, commitWaitStates()...)
+		left, err := sqlbase.ListSessionsInState(ctx, s.Conn, commitWaitStates()...)
 		if err != nil {
 			return err
 		}

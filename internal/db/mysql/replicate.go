@@ -19,13 +19,13 @@ import (
 // the receiver is connecting to a frozen source and waiting for its handshake. Rejecting traffic at
 // that point does not help, but destroying the connection reduces the time to 15 ms.
 func (s *session) StopReceiver(ctx context.Context) (held db.ReplicaPosition, err error) {
-	err = s.Step(ctx, "stop the replication receiver", func() error {
+	err = s.RunStep(ctx, "stop the replication receiver", func() error {
 		if err := s.stopReceiverThread(ctx); err != nil {
 			return err
 		}
 		h, r, err := s.readPosition(ctx)
 		held = h
-		return errors.Join(err, r.Stopped())
+		return errors.Join(err, r.VerifyReceiverStopped())
 	})
 	return held, err
 }
@@ -34,14 +34,14 @@ func (s *session) stopReceiverAndVerify(ctx context.Context) error {
 	if err := s.stopReceiverThread(ctx); err != nil {
 		return err
 	}
-	r, err := queryReplicaStatus(ctx, s.Link)
-	return errors.Join(err, r.Stopped())
+	r, err := queryReplicaStatus(ctx, s.Conn)
+	return errors.Join(err, r.VerifyReceiverStopped())
 }
 
 // stopReceiverThread stops the receiver if it is running. Every election waits for this call.
 func (s *session) stopReceiverThread(ctx context.Context) error {
-	r, err := queryReplicaStatus(ctx, s.Link)
-	if err != nil || r.ReceiverStopped() {
+	r, err := queryReplicaStatus(ctx, s.Conn)
+	if err != nil || r.IsReceiverStopped() {
 		return err
 	}
 	return s.Exec(ctx, "STOP REPLICA IO_THREAD"+defaultChannelClause)
@@ -50,7 +50,7 @@ func (s *session) stopReceiverThread(ctx context.Context) error {
 // requireAllApplied stops the receiver and refuses the step if a received transaction is not
 // applied.
 func (s *session) requireAllApplied(ctx context.Context, step string) (replicaStatus, error) {
-	return sqlbase.AllApplied(ctx, step, s.readPosition, s.stopReceiverAndVerify)
+	return sqlbase.RequireAllApplied(ctx, step, s.readPosition, s.stopReceiverAndVerify)
 }
 
 // applierStopGrace is how long the applier gets to stop before its workers are killed.
@@ -99,14 +99,14 @@ func (s *Server) killWorkers(ctx context.Context, killNow <-chan struct{}) error
 
 	ctx, cancel := context.WithTimeout(ctx, killWorkersTimeout)
 	defer cancel()
-	return s.Look.Use(ctx, func(l *sqlbase.Link) error {
+	return s.ObserveConn.Use(ctx, func(l *sqlbase.Connection) error {
 		workers, err := l.Query(ctx, `SELECT t.processlist_id AS id FROM performance_schema.replication_applier_status_by_worker w
 			JOIN performance_schema.threads t ON t.thread_id = w.thread_id WHERE w.channel_name = ''`)
 		if err != nil {
 			return fmt.Errorf("list the applier's workers: %w", err)
 		}
 		for _, w := range workers {
-			if err := sqlbase.Kill(ctx, l, sqlbase.Number(w["id"])); err != nil {
+			if err := sqlbase.KillConnection(ctx, l, sqlbase.ParseNumber(w["id"])); err != nil {
 				return fmt.Errorf("kill an applier worker: %w", err)
 			}
 		}
@@ -118,7 +118,7 @@ func (s *Server) killWorkers(ctx context.Context, killNow <-chan struct{}) error
 // stop, so the applier can be started at any time. With relay_log_recovery, a server restart
 // discards the relay log.
 func (s *session) WaitApplied(ctx context.Context, want gtid.Set, progress func(applied gtid.Set)) error {
-	return s.Step(ctx, "apply the received transactions", func() error { return s.waitApplied(ctx, want, progress) })
+	return s.RunStep(ctx, "apply the received transactions", func() error { return s.waitApplied(ctx, want, progress) })
 }
 
 func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error {
@@ -136,7 +136,7 @@ func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(
 		switch {
 		case missing.IsZero():
 			return nil
-		case !r.Configured, r.ReceiverStopped() && !held.Received.Contains(want):
+		case !r.Configured, r.IsReceiverStopped() && !held.Received.Contains(want):
 			return fmt.Errorf("%w: missing %s", db.ErrNotReceived, want.Subtract(held.Received))
 		case r.Delay > 0:
 			// The caller cannot wait for the replication delay, so restart the applier without it.
@@ -146,7 +146,7 @@ func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(
 			}
 			started = true
 
-		case r.ApplierRuns():
+		case r.IsApplierRunning():
 		case started:
 			return &db.ApplierError{Code: r.SQLErrno, Text: r.SQLError}
 		default:
@@ -159,7 +159,7 @@ func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(
 		// The query returns as soon as the set is applied. Its timeout lets the loop check that the
 		// applier is still running.
 		const pollInterval = 100 * time.Millisecond
-		if _, err := s.Link.Value(ctx, "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, ?)", missing.String(),
+		if _, err := s.Conn.QueryValue(ctx, "SELECT WAIT_FOR_EXECUTED_GTID_SET(?, ?)", missing.String(),
 			pollInterval.Seconds()); err != nil {
 			return err
 		}
@@ -168,7 +168,7 @@ func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(
 
 // Detach implements db.ReplicaOps.
 func (s *session) Detach(ctx context.Context) error {
-	return s.Step(ctx, "remove the replication source", func() error {
+	return s.RunStep(ctx, "remove the replication source", func() error {
 		r, err := s.requireAllApplied(ctx, "RESET REPLICA ALL")
 		if err != nil || !r.Configured {
 			return err
@@ -183,30 +183,30 @@ func (s *session) Detach(ctx context.Context) error {
 // ReplicateFrom implements db.ReplicaOps. The two servers determine the start position from their
 // GTID sets, regardless of which server wrote the transactions.
 func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
-	return s.Step(ctx, fmt.Sprintf("replicate from %s", source.Node), func() error {
-		r, err := queryReplicaStatus(ctx, s.Link)
+	return s.RunStep(ctx, fmt.Sprintf("replicate from %s", source.Node), func() error {
+		r, err := queryReplicaStatus(ctx, s.Conn)
 		if err != nil {
 			return err
 		}
-		if err := s.server.CheckChannels(r.namedChannels); err != nil {
+		if err := s.server.CheckNamedChannels(r.namedChannels); err != nil {
 			return err
 		}
 		if source.Lagging {
 			err = s.stopReceiverAndVerify(ctx)
-		} else if _, err = s.requireAllApplied(ctx, "CHANGE REPLICATION SOURCE"); sqlbase.SentAgain(err, source) {
+		} else if _, err = s.requireAllApplied(ctx, "CHANGE REPLICATION SOURCE"); sqlbase.SourceCanResend(err, source) {
 			err = nil
 		}
 		if err != nil {
 			return err
 		}
-		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL replica_net_timeout = %d", sqlbase.Silence(source))); err != nil {
+		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL replica_net_timeout = %d", sqlbase.NetTimeoutSeconds(source))); err != nil {
 			return err
 		}
 		if err := s.setReplicaSemiSyncVariable(ctx, source.SemiSync); err != nil {
 			return err
 		}
 
-		if r.autoPosition && r.ApplierRuns() && r.Delay == 0 {
+		if r.autoPosition && r.IsApplierRunning() && r.Delay == 0 {
 			if done, err := s.repointReceiver(ctx, source); done || err != nil {
 				return err
 			}
@@ -244,12 +244,12 @@ func (s *session) applyBacklog(ctx context.Context) error {
 // if the applier is in the middle of a transaction and no commit waits for this replica. The first
 // event of a backfill would not end that transaction.
 func (s *session) repointReceiver(ctx context.Context, source db.Source) (done bool, err error) {
-	owned, err := s.Link.Value(ctx, "SELECT @@global.gtid_owned")
+	owned, err := s.Conn.QueryValue(ctx, "SELECT @@global.gtid_owned")
 	if err != nil || owned != "" && !source.Lagging && !source.SemiSync {
 		return false, err
 	}
 	err = s.Exec(ctx, "CHANGE REPLICATION SOURCE TO "+strings.Join(receiverOptions(source), ", ")+defaultChannelClause, "START REPLICA IO_THREAD"+defaultChannelClause)
-	if sqlbase.Code(err) != 0 {
+	if sqlbase.ErrorCode(err) != 0 {
 		return false, nil
 	}
 	return err == nil, err
@@ -264,7 +264,7 @@ func (s *session) repointReceiver(ctx context.Context, source db.Source) (done b
 // server that lost its relay log in a power failure, which it may report only at START REPLICA.
 func (s *session) startReplication(ctx context.Context, source db.Source) error {
 	err := s.Exec(ctx, changeSourceSQL(source), "START REPLICA"+defaultChannelClause)
-	switch sqlbase.Code(err) {
+	switch sqlbase.ErrorCode(err) {
 	case sqlbase.ErWorkersWereKilled, sqlbase.ErApplierInfoLost:
 		err = s.Exec(ctx, "RESET REPLICA"+defaultChannelClause, changeSourceSQL(source), "START REPLICA"+defaultChannelClause)
 	}
@@ -283,7 +283,7 @@ func receiverOptions(source db.Source) []string {
 		"SOURCE_USER = " + sqlbase.Quote(source.Account.User),
 		"SOURCE_PASSWORD = " + sqlbase.Quote(source.Account.Password),
 		"GET_SOURCE_PUBLIC_KEY = 1", // encrypts the password if TLS is not used
-		fmt.Sprintf("SOURCE_HEARTBEAT_PERIOD = %.3f", sqlbase.Heartbeat(source)),
+		fmt.Sprintf("SOURCE_HEARTBEAT_PERIOD = %.3f", sqlbase.HeartbeatSeconds(source)),
 		"SOURCE_CONNECT_RETRY = 1",
 		"SOURCE_RETRY_COUNT = 0", // retry forever
 	}, sqlbase.TLSOptions(source.TLS, "SOURCE")...)

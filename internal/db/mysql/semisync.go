@@ -13,7 +13,7 @@ import (
 // change takes effect when the receiver next connects.
 func (s *session) setReplicaSemiSyncVariable(ctx context.Context, on bool) error {
 	err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL rpl_semi_sync_replica_enabled = %t", on))
-	if !on && sqlbase.Code(err) == sqlbase.ErUnknownVariable {
+	if !on && sqlbase.ErrorCode(err) == sqlbase.ErUnknownVariable {
 		return nil // without the plugin, semi-sync is already off
 	}
 	return err
@@ -21,12 +21,12 @@ func (s *session) setReplicaSemiSyncVariable(ctx context.Context, on bool) error
 
 // SetReplicaSemiSync implements db.ReplicaOps.
 func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
-	return s.Step(ctx, fmt.Sprintf("set replica semi-sync to %t", on), func() error {
+	return s.RunStep(ctx, fmt.Sprintf("set replica semi-sync to %t", on), func() error {
 		if err := s.setReplicaSemiSyncVariable(ctx, on); err != nil {
 			return err
 		}
-		r, err := queryReplicaStatus(ctx, s.Link)
-		if err != nil || r.ReceiverStopped() {
+		r, err := queryReplicaStatus(ctx, s.Conn)
+		if err != nil || r.IsReceiverStopped() {
 			return err
 		}
 		// The receiver reads the setting when it connects.
@@ -49,15 +49,15 @@ func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
 // keeps writing would complete only one commit per call.
 func (s *session) ResendAck(ctx context.Context) error {
 	connected := false
-	err := s.Step(ctx, "resend the semi-sync acknowledgement", func() error {
-		on, err := s.Link.Value(ctx, "SELECT @@global.rpl_semi_sync_replica_enabled")
-		if sqlbase.Code(err) == sqlbase.ErUnknownVariable {
+	err := s.RunStep(ctx, "resend the semi-sync acknowledgement", func() error {
+		on, err := s.Conn.QueryValue(ctx, "SELECT @@global.rpl_semi_sync_replica_enabled")
+		if sqlbase.ErrorCode(err) == sqlbase.ErUnknownVariable {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		r, err := queryReplicaStatus(ctx, s.Link)
+		r, err := queryReplicaStatus(ctx, s.Conn)
 		if err != nil || !sqlbase.IsOn(on) || r.Receiver != "Yes" {
 			return err
 		}
@@ -105,5 +105,5 @@ func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error
 	if err := s.stopApplier(ctx); err != nil {
 		return r, err
 	}
-	return queryReplicaStatus(ctx, s.Link)
+	return queryReplicaStatus(ctx, s.Conn)
 }

@@ -34,29 +34,29 @@ func parseReplicaStatus(status []map[string]string) replicaStatus {
 	var r replicaStatus
 	for _, row := range status {
 		if channel := row["Channel_Name"]; channel != "" {
-			r.namedChannels = append(r.namedChannels, sqlbase.NamedChannel{Name: channel, Host: row["Source_Host"], Port: int(sqlbase.Number(row["Source_Port"])),
+			r.namedChannels = append(r.namedChannels, sqlbase.NamedChannel{Name: channel, Host: row["Source_Host"], Port: int(sqlbase.ParseNumber(row["Source_Port"])),
 				Receiver: row["Replica_IO_Running"], Applier: row["Replica_SQL_Running"]})
 			continue
 		}
 		r.Configured = row["Source_Host"] != ""
-		r.Host, r.Port = row["Source_Host"], int(sqlbase.Number(row["Source_Port"]))
+		r.Host, r.Port = row["Source_Host"], int(sqlbase.ParseNumber(row["Source_Port"]))
 		r.User, r.TLS = row["Source_User"], sqlbase.ChannelTLS(row, "Source")
-		r.SourceID = uint32(sqlbase.Number(row["Source_Server_Id"]))
+		r.SourceID = uint32(sqlbase.ParseNumber(row["Source_Server_Id"]))
 		r.Receiver, r.Applier = row["Replica_IO_Running"], row["Replica_SQL_Running"]
 		r.autoPosition = row["Auto_Position"] == "1"
 		r.received = row["Retrieved_Gtid_Set"]
-		r.appliedFile, r.appliedPos = row["Relay_Source_Log_File"], sqlbase.Number(row["Exec_Source_Log_Pos"])
+		r.appliedFile, r.appliedPos = row["Relay_Source_Log_File"], sqlbase.ParseNumber(row["Exec_Source_Log_Pos"])
 		r.Positions = sqlbase.ReadLogPositions(row, "Source")
-		r.IOErrno, r.IOError = int(sqlbase.Number(row["Last_IO_Errno"])), row["Last_IO_Error"]
-		r.Delay = int(sqlbase.Number(row["SQL_Delay"]))
-		r.SQLErrno, r.SQLError = int(sqlbase.Number(row["Last_SQL_Errno"])), row["Last_SQL_Error"]
+		r.IOErrno, r.IOError = int(sqlbase.ParseNumber(row["Last_IO_Errno"])), row["Last_IO_Error"]
+		r.Delay = int(sqlbase.ParseNumber(row["SQL_Delay"]))
+		r.SQLErrno, r.SQLError = int(sqlbase.ParseNumber(row["Last_SQL_Errno"])), row["Last_SQL_Error"]
 		r.receiverPosition = strings.Join([]string{row["Source_Log_File"], row["Read_Source_Log_Pos"], r.received}, " ")
 	}
 	return r
 }
 
 // queryReplicaStatus reads the replication status from the server.
-func queryReplicaStatus(ctx context.Context, l *sqlbase.Link) (replicaStatus, error) {
+func queryReplicaStatus(ctx context.Context, l *sqlbase.Connection) (replicaStatus, error) {
 	status, err := l.Query(ctx, showReplicaStatusSQL)
 	if err != nil {
 		return replicaStatus{}, fmt.Errorf("read the replication status: %w", err)
@@ -96,7 +96,7 @@ const selectExecutedSQL = "SELECT @@global.gtid_executed AS executed, @@global.g
 
 // executedGTIDs returns the set of applied transactions.
 func (s *session) executedGTIDs(ctx context.Context, replica bool) (gtid.Set, error) {
-	got, err := s.Link.Query(ctx, selectExecutedSQL)
+	got, err := s.Conn.Query(ctx, selectExecutedSQL)
 	if err != nil {
 		return gtid.Set{}, fmt.Errorf("read the executed GTID set: %w", err)
 	}
@@ -106,7 +106,7 @@ func (s *session) executedGTIDs(ctx context.Context, replica bool) (gtid.Set, er
 // readPosition returns the server's applied and received transactions, up to the last complete
 // transaction in its relay log.
 func (s *session) readPosition(ctx context.Context) (db.ReplicaPosition, replicaStatus, error) {
-	r, err := queryReplicaStatus(ctx, s.Link)
+	r, err := queryReplicaStatus(ctx, s.Conn)
 	if err != nil {
 		return db.ReplicaPosition{}, r, err
 	}
@@ -120,6 +120,6 @@ func (s *session) readPosition(ctx context.Context) (db.ReplicaPosition, replica
 	if err != nil {
 		return db.ReplicaPosition{}, r, err
 	}
-	marker, err := sqlbase.Marker(ctx, s.Link)
+	marker, err := sqlbase.ReadMarker(ctx, s.Conn)
 	return db.ReplicaPosition{Executed: executed, Received: executed.Union(received), Marker: marker}, r, err
 }

@@ -8,81 +8,81 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// A Need is a privilege that an account must have.
-type Need struct {
-	Privilege string
-	On        string   // empty: *.*
-	Or        []string // any of these will do instead, on everything
-	Why       string
-	// Spare says that Baton does without: an account that lacks it is not wrong.
-	Spare bool
+// RequiredPrivilege is a privilege that an account must have.
+type RequiredPrivilege struct {
+	Privilege    string
+	On           string   // the scope of the grant; empty means *.*
+	Alternatives []string // global privileges that are accepted instead
+	Why          string
+	// Optional means that Baton can work without the privilege, so its absence is not reported.
+	Optional bool
 	// NameSQL, if set, is an SQL expression for the privilege's name, which depends on the version.
 	NameSQL string
 }
 
-func (n Need) on() string {
+func (n RequiredPrivilege) scope() string {
 	if n.On == "" {
 		return "*.*"
 	}
 	return n.On
 }
 
-// Privileges are those of Baton's accounts in the words of a dialect.
+// Privileges lists the privileges that Baton's accounts need on one server flavor.
 type Privileges struct {
-	Agent []Need
-	// Replica are those of the account that replicas connect with, besides
-	// replication.
-	Replica []Need
-	// Unbound are those by which an account could write on a read-only server.
-	Unbound []string
-	// BySocket is how CREATE USER admits the operating system's user.
-	BySocket string
+	Agent []RequiredPrivilege
+	// Replica lists the privileges that the replication account needs in addition to REPLICATION
+	// SLAVE.
+	Replica []RequiredPrivilege
+	// ReadOnlyBypass lists the privileges that allow an account to write on a read-only server.
+	ReadOnlyBypass []string
+	// SocketAuthClause is the CREATE USER clause for Unix socket authentication.
+	SocketAuthClause string
 }
 
-// ownSchema is everything in Baton's schema.
-const ownSchema = db.Schema + ".*"
+// batonSchemaScope is the grant scope for all tables in Baton's schema.
+const batonSchemaScope = db.Schema + ".*"
 
-// writerNeeds are the privileges of the local probe account.
-func writerNeeds() (needs []Need) {
+// writerPrivileges returns the privileges that the write probe's account needs.
+func writerPrivileges() (needs []RequiredPrivilege) {
 	for _, p := range []string{"CREATE", "DELETE", "INSERT", "SELECT", "UPDATE"} {
-		needs = append(needs, Need{Privilege: p, On: ownSchema})
+		needs = append(needs, RequiredPrivilege{Privilege: p, On: batonSchemaScope})
 	}
 	return needs
 }
 
-// agentNeeds are the privileges of the agent's account.
-func (p Privileges) agentNeeds() []Need {
-	return append(slices.Clone(p.Agent), Need{Privilege: "SELECT", On: ownSchema})
+// agentPrivileges returns the privileges that the agent's account needs.
+func (p Privileges) agentPrivileges() []RequiredPrivilege {
+	return append(slices.Clone(p.Agent), RequiredPrivilege{Privilege: "SELECT", On: batonSchemaScope})
 }
 
-// Accounts compares what Baton's accounts may do with what they must.
-func (s *Server) Accounts(ctx context.Context, p Privileges) ([]db.AccountFinding, error) {
+// CheckAccounts compares the privileges of Baton's accounts with the required ones.
+func (s *Server) CheckAccounts(ctx context.Context, p Privileges) ([]db.AccountFinding, error) {
 	var found []db.AccountFinding
-	err := s.Look.Use(ctx, func(l *Link) error {
-		who, has, err := granted(ctx, l)
-		if err == nil { // otherwise it may be asked once more
-			found = lacking(who, has, p.agentNeeds())
+	err := s.ObserveConn.Use(ctx, func(l *Connection) error {
+		account, has, err := queryGrants(ctx, l)
+		if err == nil { // on error, Use may call this function again
+			found = missingPrivileges(account, has, p.agentPrivileges())
 		}
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("look at the agent's privileges: %w", err)
+		return nil, fmt.Errorf("check the privileges of the agent account: %w", err)
 	}
 	l, err := s.DialWriter(ctx)
 	if err != nil {
-		return found, fmt.Errorf("look at the probe's privileges: %w", err)
+		return found, fmt.Errorf("check the privileges of the write probe account: %w", err)
 	}
 	defer l.Close()
-	who, has, err := granted(ctx, l)
+	account, has, err := queryGrants(ctx, l)
 	if err != nil {
-		return found, fmt.Errorf("look at the probe's privileges: %w", err)
+		return found, fmt.Errorf("check the privileges of the write probe account: %w", err)
 	}
-	found = append(found, lacking(who, has, writerNeeds())...)
-	for _, unbound := range p.Unbound {
+	found = append(found, missingPrivileges(account, has, writerPrivileges())...)
+	for _, unbound := range p.ReadOnlyBypass {
 		if slices.Contains(has["*.*"], unbound) {
 			found = append(found, db.AccountFinding{
-				Account: who, Privilege: unbound, Excess: true,
-				FixSQL: fmt.Sprintf("REVOKE %s ON *.* FROM %s", unbound, who),
+				Account: account, Privilege: unbound, Excess: true,
+				FixSQL: fmt.Sprintf("REVOKE %s ON *.* FROM %s", unbound, account),
 			})
 		}
 	}
@@ -90,8 +90,8 @@ func (s *Server) Accounts(ctx context.Context, p Privileges) ([]db.AccountFindin
 	return found, nil
 }
 
-// granted returns who a connection is, and what it may do where.
-func granted(ctx context.Context, l *Link) (who string, has map[string][]string, err error) {
+// queryGrants returns the account of a connection and its privileges, by scope.
+func queryGrants(ctx context.Context, l *Connection) (account string, has map[string][]string, err error) {
 	const grantee = "CONCAT(QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)), '@', QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', -1)))"
 	got, err := l.Query(ctx, `SELECT `+grantee+` AS who, '*.*' AS place, privilege_type AS p FROM information_schema.user_privileges WHERE grantee = `+grantee+`
 		UNION SELECT `+grantee+`, CONCAT(table_schema, '.*'), privilege_type FROM information_schema.schema_privileges WHERE grantee = `+grantee)
@@ -100,25 +100,25 @@ func granted(ctx context.Context, l *Link) (who string, has map[string][]string,
 	}
 	has = map[string][]string{}
 	for _, row := range got {
-		who = row["who"]
+		account = row["who"]
 		has[row["place"]] = append(has[row["place"]], row["p"])
 	}
-	return who, has, nil
+	return account, has, nil
 }
 
-// lacking returns the needs that are not met.
-func lacking(who string, has map[string][]string, needs []Need) (found []db.AccountFinding) {
+// missingPrivileges returns a finding for each required privilege that the account lacks.
+func missingPrivileges(account string, has map[string][]string, needs []RequiredPrivilege) (found []db.AccountFinding) {
 	for _, n := range needs {
-		if n.Spare {
+		if n.Optional {
 			continue
 		}
-		met := slices.Contains(has["*.*"], n.Privilege) || slices.Contains(has[n.on()], n.Privilege)
-		for _, or := range n.Or {
+		met := slices.Contains(has["*.*"], n.Privilege) || slices.Contains(has[n.scope()], n.Privilege)
+		for _, or := range n.Alternatives {
 			met = met || slices.Contains(has["*.*"], or)
 		}
 		if !met {
-			found = append(found, db.AccountFinding{Account: who, Privilege: n.Privilege,
-				FixSQL: fmt.Sprintf("GRANT %s ON %s TO %s", n.Privilege, n.on(), who)})
+			found = append(found, db.AccountFinding{Account: account, Privilege: n.Privilege,
+				FixSQL: fmt.Sprintf("GRANT %s ON %s TO %s", n.Privilege, n.scope(), account)})
 		}
 	}
 	return found

@@ -9,7 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// ApplierWork implements db.Server. It uses a connection of its own, so that it never delays an observation.
+// ApplierWork implements db.Server. It uses a separate connection, so that it never delays an
+// observation.
 func (s *Server) ApplierWork(ctx context.Context) (work db.ApplierWork, err error) {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
@@ -24,15 +25,15 @@ func (s *Server) ApplierWork(ctx context.Context) (work db.ApplierWork, err erro
 		return work, fmt.Errorf("count the applier's rows: %w", err)
 	}
 	for _, row := range sessions {
-		work.Rows = max(work.Rows, Number(row["changed"]))
-		work.WaitsForLock = work.WaitsForLock || waitsForLock(row["state"]) || row["trx_state"] == "LOCK WAIT"
+		work.Rows = max(work.Rows, ParseNumber(row["changed"]))
+		work.WaitsForLock = work.WaitsForLock || isLockWaitState(row["state"]) || row["trx_state"] == "LOCK WAIT"
 	}
-	threads, err := l.Query(ctx, s.dialect.ApplierThreads)
+	threads, err := l.Query(ctx, s.dialect.ApplierThreadsSQL)
 	if err != nil {
 		return work, fmt.Errorf("list the applier's threads: %w", err)
 	}
 	for _, t := range threads {
-		work.Threads = append(work.Threads, int(Number(t["tid"])))
+		work.Threads = append(work.Threads, int(ParseNumber(t["tid"])))
 	}
 	paths, err := l.Query(ctx, "SELECT @@global.relay_log_basename AS base, @@global.datadir AS datadir")
 	if err != nil {
@@ -45,29 +46,30 @@ func (s *Server) ApplierWork(ctx context.Context) (work db.ApplierWork, err erro
 	return work, nil
 }
 
-// LogPositions says where a replica's threads are.
+// LogPositions contains the log positions of a replica's receiver and applier.
 type LogPositions struct {
-	Received, Applied cluster.LogPosition // in the source's binary log
-	Relay             cluster.LogPosition // the applier, in the relay log
-	RelayBytes        uint64              // of all relay log files
+	Received, Applied cluster.LogPosition // positions in the source's binary log
+	Relay             cluster.LogPosition // the applier's position in the relay log
+	RelayBytes        uint64              // total size of all relay log files
 }
 
-// ReadLogPositions reads a row of the replication status. source is the flavor's word in the column names.
+// ReadLogPositions parses a row of the replication status. source is the flavor's term in the
+// column names, "Master" or "Source".
 func ReadLogPositions(row map[string]string, source string) LogPositions {
 	at := func(file, offset string) cluster.LogPosition {
-		return cluster.LogPosition{File: row[file], Offset: Number(row[offset])}
+		return cluster.LogPosition{File: row[file], Offset: ParseNumber(row[offset])}
 	}
 	return LogPositions{
 		Received: at(source+"_Log_File", "Read_"+source+"_Log_Pos"),
 		Applied:  at("Relay_"+source+"_Log_File", "Exec_"+source+"_Log_Pos"),
-		Relay:    at("Relay_Log_File", "Relay_Log_Pos"), RelayBytes: Number(row["Relay_Log_Space"]),
+		Relay:    at("Relay_Log_File", "Relay_Log_Pos"), RelayBytes: ParseNumber(row["Relay_Log_Space"]),
 	}
 }
 
-// unapplied returns the bytes between the applier and the receiver. Each of the two ways to count
-// can be too high: applied relay logs may not have been purged, and after a change of source the
-// applied position is at the start of the file.
-func (p LogPositions) unapplied() uint64 {
+// unappliedBytes returns the number of bytes between the applier and the receiver. It uses the
+// lower of two estimates, because each can be too high: applied relay logs may not have been purged
+// yet, and after a change of source the applied position is at the start of the file.
+func (p LogPositions) unappliedBytes() uint64 {
 	bytes := p.RelayBytes - min(p.Relay.Offset, p.RelayBytes)
 	if p.Received.File == p.Applied.File && p.Received.Offset > p.Applied.Offset {
 		return min(bytes, p.Received.Offset-p.Applied.Offset)

@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// BinaryLogs implements db.Auditing.
+// BinaryLogs implements db.Auditor.
 func (s *Server) BinaryLogs(ctx context.Context) (paths []string, err error) {
-	err = s.Look.Use(ctx, func(l *Link) error {
+	err = s.ObserveConn.Use(ctx, func(l *Connection) error {
 		at, err := l.Query(ctx, "SELECT @@global.log_bin_basename AS base, @@datadir AS data")
 		if err != nil {
 			return err
@@ -31,27 +31,27 @@ func (s *Server) BinaryLogs(ctx context.Context) (paths []string, err error) {
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("list the binary logs: %w", InOurWords(err))
+		return nil, fmt.Errorf("list the binary logs: %w", ClassifyError(err))
 	}
 	return paths, nil
 }
 
-// AskRows implements db.Auditing, on a connection of its own.
+// WithSnapshot implements db.Auditor. It uses a separate connection.
 func (s *Server) WithSnapshot(ctx context.Context, f func(db.QueryFunc) error) error {
-	l, err := s.dialer(s.Agent, false, nil)(ctx)
+	l, err := s.newDialer(s.Agent, false, nil)(ctx)
 	if err != nil {
-		return fmt.Errorf("ask for rows: %w", InOurWords(err))
+		return fmt.Errorf("connect for a snapshot read: %w", ClassifyError(err))
 	}
 	defer l.Close()
 	if err := l.Exec(ctx, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"); err != nil {
-		return fmt.Errorf("ask for rows: %w", InOurWords(err))
+		return fmt.Errorf("start a snapshot read: %w", ClassifyError(err))
 	}
 	return f(func(query string) ([]map[string]string, error) { return l.Query(ctx, query) })
 }
 
-// DescribeTable implements db.Auditing.
+// DescribeTable implements db.Auditor.
 func (s *Server) DescribeTable(ctx context.Context, database, table string) (t db.Table, err error) {
-	err = s.Look.Use(ctx, func(l *Link) error {
+	err = s.ObserveConn.Use(ctx, func(l *Connection) error {
 		got, err := l.Query(ctx, `SELECT c.column_name AS name, c.data_type AS type, c.column_type AS whole, c.character_set_name AS charset,
 			c.extra AS extra, c.column_key AS part, t.engine AS engine, t.table_type AS kind
 			FROM information_schema.columns c JOIN information_schema.tables t ON t.table_schema = c.table_schema AND t.table_name = c.table_name
@@ -73,32 +73,34 @@ func (s *Server) DescribeTable(ctx context.Context, database, table string) (t d
 		return nil
 	})
 	if err != nil {
-		return db.Table{}, fmt.Errorf("describe the table %s.%s: %w", database, table, InOurWords(err))
+		return db.Table{}, fmt.Errorf("describe the table %s.%s: %w", database, table, ClassifyError(err))
 	}
 	return t, nil
 }
 
-// LongLog is how long a binary log is whose reading takes longer than beginning another.
-const LongLog = 4 << 20
+// BinlogRotateSize is the binary log size above which reading the file takes longer than starting a
+// new one.
+const BinlogRotateSize = 4 << 20
 
-// BeginLog implements db.Serving.
+// RotateLargeBinlog implements db.PrimaryOps.
 func (s *Session) RotateLargeBinlog(ctx context.Context) error {
-	return s.EndLog(ctx, func() (int, error) { return LongLog, nil })
+	return s.RotateBinlogAbove(ctx, func() (int, error) { return BinlogRotateSize, nil })
 }
 
-// EndLog begins a new binary log if the present one is as long as the kind of server bears,
-// which is asked only if it is long at all: clients wait.
-func (s *Session) EndLog(ctx context.Context, bears func() (int, error)) error {
-	return s.Step(ctx, "begin a new binary log", func() error {
-		logs, err := s.Link.Query(ctx, "SHOW BINARY LOGS")
+// RotateBinlogAbove starts a new binary log file if the current one has reached the size that
+// threshold returns. Clients are waiting during this step, so it calls threshold only if the file
+// has reached BinlogRotateSize.
+func (s *Session) RotateBinlogAbove(ctx context.Context, threshold func() (int, error)) error {
+	return s.RunStep(ctx, "rotate the binary log", func() error {
+		logs, err := s.Conn.Query(ctx, "SHOW BINARY LOGS")
 		if err != nil || len(logs) == 0 {
 			return err
 		}
-		size := Number(logs[len(logs)-1]["File_size"])
-		if size < LongLog {
+		size := ParseNumber(logs[len(logs)-1]["File_size"])
+		if size < BinlogRotateSize {
 			return nil
 		}
-		if long, err := bears(); err != nil || size < uint64(long) {
+		if long, err := threshold(); err != nil || size < uint64(long) {
 			return err
 		}
 		return s.Exec(ctx, "FLUSH LOCAL BINARY LOGS")

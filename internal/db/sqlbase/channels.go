@@ -6,15 +6,16 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// NamedChannel is a replication channel other than the default one, which Baton uses.
+// NamedChannel is a replication channel other than the default channel. Baton uses only the default
+// channel.
 type NamedChannel struct {
 	Name, Host        string
 	Port              int
-	Receiver, Applier string // the states of its threads, as in Replica
+	Receiver, Applier string // the thread states, with the same values as in Replica
 }
 
-// SplitChannels separates the channels from outside the cluster from those whose source is a node.
-// The latter, returned as text, compete with Baton's own channel.
+// SplitChannels separates the channels whose source is outside the cluster from those whose source
+// is a cluster node. The latter conflict with Baton's own channel and are returned as text.
 func (s *Server) SplitChannels(named []NamedChannel) (outside []cluster.Channel, fromNodes []string) {
 	for _, n := range named {
 		c := cluster.Channel{Name: n.Name, Source: fmt.Sprintf("%s:%d", n.Host, n.Port),
@@ -28,10 +29,11 @@ func (s *Server) SplitChannels(named []NamedChannel) (outside []cluster.Channel,
 	return outside, fromNodes
 }
 
-// CheckChannels refuses to configure replication while a named channel replicates from a node.
-func (s *Server) CheckChannels(named []NamedChannel) error {
+// CheckNamedChannels returns an error if a named channel replicates from a cluster node. Baton does
+// not configure replication in that case.
+func (s *Server) CheckNamedChannels(named []NamedChannel) error {
 	if _, fromNodes := s.SplitChannels(named); len(fromNodes) > 0 {
-		return Refusal(fromNodes[0] + " replicates from a node of the cluster, and Baton uses only the default channel: remove it")
+		return RefusalError(fromNodes[0] + " replicates from a cluster node, but Baton uses only the default channel: remove the named channel")
 	}
 	return nil
 }

@@ -16,35 +16,36 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// Link is one open connection.
-type Link struct {
+// Connection is one open connection to a database server.
+type Connection struct {
 	Conn *sql.Conn
-	ID   uint64 // the server's number for it
-	PID  int    // the process at the other end; 0 if unknown
+	ID   uint64 // the server's connection ID
+	PID  int    // ID of the server process; 0 if unknown
 
 	user string
 	pool *sql.DB
 }
 
-// Close ends the connection.
-func (l *Link) Close() error { return errors.Join(l.Conn.Close(), l.pool.Close()) }
+// Close closes the connection.
+func (l *Connection) Close() error { return errors.Join(l.Conn.Close(), l.pool.Close()) }
 
-// dial opens a connection, for as long as ctx lasts.
-type dial func(ctx context.Context) (*Link, error)
+// dialFunc opens a connection. ctx limits the connection attempt.
+type dialFunc func(ctx context.Context) (*Connection, error)
 
-// DialAgent opens a connection as the agent's account, for a statement that lasts.
-func (s *Server) DialAgent(ctx context.Context) (*Link, error) {
-	return s.dialer(s.Agent, false, nil)(ctx)
+// DialAgent opens a new connection with the agent's account, for example for a long-running
+// statement.
+func (s *Server) DialAgent(ctx context.Context) (*Connection, error) {
+	return s.newDialer(s.Agent, false, nil)(ctx)
 }
 
-// DialWriter opens a connection as the account of probes and markers.
-func (s *Server) DialWriter(ctx context.Context) (*Link, error) {
-	return s.dialer(s.Writer, false, nil)(ctx)
+// DialWriter opens a new connection with the account that writes probes and markers.
+func (s *Server) DialWriter(ctx context.Context) (*Connection, error) {
+	return s.newDialer(s.Writer, false, nil)(ctx)
 }
 
-// ours are variables that every connection of Baton's sets, whatever the server has as its
-// default: those on which the meaning of a statement depends, or how much it answers.
-var ours = map[string]string{
+// sessionVariables are set on every connection, so that the server's defaults cannot change the
+// meaning of a statement or the size of its result.
+var sessionVariables = map[string]string{
 	"autocommit":           "1",
 	"completion_type":      "0",
 	"sql_mode":             "'STRICT_ALL_TABLES'",
@@ -55,40 +56,41 @@ var ours = map[string]string{
 	"sql_auto_is_null": "0",
 }
 
-// Settings are those of a connection that only asks.
-func Settings() map[string]string { return maps.Clone(ours) }
+// SessionVariables returns a copy of the session variables that every Baton connection sets.
+func SessionVariables() map[string]string { return maps.Clone(sessionVariables) }
 
-// transactions are set by a statement, as the flavors call the variables differently.
-const transactions = "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE"
+// setTransactionSQL sets the transaction characteristics. It is a statement because the variable
+// names differ between flavors.
+const setTransactionSQL = "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE"
 
-// dialer connects over the unix socket, and where the slots are used up over
-// the extra port. settings come on top of those of the dialect.
-func (s *Server) dialer(account db.Account, several bool, settings map[string]string) dial {
-	all := Settings()
-	all["wait_timeout"] = "31536000" // held connections are idle for long
+// newDialer returns a function that connects through the Unix socket, or through the extra port if
+// the connection limit is reached. settings override the dialect's session variables.
+func (s *Server) newDialer(account db.Account, multiStatements bool, settings map[string]string) dialFunc {
+	all := SessionVariables()
+	all["wait_timeout"] = "31536000" // persistent connections can be idle for a long time
 	all["lock_wait_timeout"] = "5"
-	maps.Copy(all, s.dialect.Settings)
+	maps.Copy(all, s.dialect.SessionVariables)
 	maps.Copy(all, settings)
-	return func(ctx context.Context) (l *Link, err error) {
-		defer func() { err = refusedTo(account.User, err) }()
-		account := s.current(account)
-		l, err = connect(ctx, account, several, all, "unix", s.Socket, nil)
-		if err != nil && s.ExtraPort != 0 && Verdict(err) == db.VerdictTooManyConnections {
+	return func(ctx context.Context) (l *Connection, err error) {
+		defer func() { err = wrapAccountRefused(account.User, err) }()
+		account := s.withCurrentPassword(account)
+		l, err = connect(ctx, account, multiStatements, all, "unix", s.Socket, nil)
+		if err != nil && s.ExtraPort != 0 && VerdictOf(err) == db.VerdictTooManyConnections {
 			extra := net.JoinHostPort("127.0.0.1", fmt.Sprint(s.ExtraPort))
-			if l, extraErr := connect(ctx, account, several, all, "tcp", extra, s.TLS); extraErr == nil {
+			if l, extraErr := connect(ctx, account, multiStatements, all, "tcp", extra, s.TLS); extraErr == nil {
 				return l, nil
 			}
-			return nil, err // what is wrong is that no slot is left
+			return nil, err // report the original cause, which is the connection limit
 		}
-		if Code(err) == ErUnknownVariable {
-			return nil, s.unknown(ctx, account, err)
+		if ErrorCode(err) == ErUnknownVariable {
+			return nil, s.explainUnknownVariable(ctx, account, err)
 		}
 		return l, err
 	}
 }
 
-// current returns the account with the password that is in force now.
-func (s *Server) current(account db.Account) db.Account {
+// withCurrentPassword returns the account with its current password.
+func (s *Server) withCurrentPassword(account db.Account) db.Account {
 	if s.Passwords == nil {
 		return account
 	}
@@ -99,18 +101,18 @@ func (s *Server) current(account db.Account) db.Account {
 	return account
 }
 
-// unknown says why a server does not know a variable of the dialect: mostly that
-// it is of another flavor.
-func (s *Server) unknown(ctx context.Context, account db.Account, why error) error {
+// explainUnknownVariable returns a better error for a server that does not know one of the
+// dialect's variables. The usual cause is that the server has a different flavor.
+func (s *Server) explainUnknownVariable(ctx context.Context, account db.Account, cause error) error {
 	l, err := connect(ctx, account, false, nil, "unix", s.Socket, nil)
 	if err != nil {
-		return why
+		return cause
 	}
 	defer l.Close()
-	if err := s.dialect.speaksWith(ctx, l); err != nil {
+	if err := s.dialect.checkFlavor(ctx, l); err != nil {
 		return err
 	}
-	return why
+	return cause
 }
 
 func driverConfig(account db.Account, network, address string) *mysql.Config {
@@ -123,12 +125,13 @@ func driverConfig(account db.Account, network, address string) *mysql.Config {
 	return c
 }
 
-// connect opens one connection; several lets it run several statements at once.
-func connect(ctx context.Context, account db.Account, several bool, settings map[string]string, network,
-	address string, tls *dbtls.Client) (*Link, error) {
-	l := &Link{user: account.User}
+// connect opens one connection. If multiStatements is true, one query can contain several
+// statements.
+func connect(ctx context.Context, account db.Account, multiStatements bool, settings map[string]string, network,
+	address string, tls *dbtls.Client) (*Connection, error) {
+	l := &Connection{user: account.User}
 	c := driverConfig(account, network, address)
-	c.MultiStatements = several
+	c.MultiStatements = multiStatements
 	c.Params = settings
 	c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		nc, err := (&net.Dialer{}).DialContext(ctx, network, address)
@@ -148,7 +151,7 @@ func connect(ctx context.Context, account db.Account, several bool, settings map
 		l.pool.Close()
 		return nil, fmt.Errorf("connect to %s as %s: %w", address, account.User, err)
 	}
-	if err = l.Exec(ctx, transactions); err == nil {
+	if err = l.Exec(ctx, setTransactionSQL); err == nil {
 		err = l.Conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&l.ID)
 	}
 	if err != nil {
@@ -158,7 +161,8 @@ func connect(ctx context.Context, account db.Account, several bool, settings map
 	return l, nil
 }
 
-// peerPID returns the process that listens on the other end of a unix socket.
+// peerPID returns the ID of the process that listens on the other end of a Unix socket, or 0 if it
+// is unknown.
 func peerPID(nc net.Conn) (pid int) {
 	u, ok := nc.(*net.UnixConn)
 	if !ok {
@@ -176,58 +180,57 @@ func peerPID(nc net.Conn) (pid int) {
 	return pid
 }
 
-// Shared is a connection that is kept, used by one caller at a time, and opened
-// again after it broke.
-type Shared struct {
-	dial dial
-	turn chan struct{} // holds one token while nobody uses the link
+// SharedConn is a persistent connection that one caller uses at a time. It is reopened after a
+// failure.
+type SharedConn struct {
+	openConn dialFunc
+	token    chan struct{} // contains one token while the connection is not in use
 
 	mu     sync.Mutex
-	link   *Link
+	conn   *Connection
 	closed bool
 }
 
-func newShared(d dial) *Shared {
-	h := &Shared{dial: d, turn: make(chan struct{}, 1)}
-	h.turn <- struct{}{}
+func newSharedConn(d dialFunc) *SharedConn {
+	h := &SharedConn{openConn: d, token: make(chan struct{}, 1)}
+	h.token <- struct{}{}
 	return h
 }
 
-// Use calls f with the connection. The connection is dropped if f returns an
-// error that the server did not send, since nobody knows its state then; and as
-// a held one that broke says nothing of the server yet, f is called once more
-// with a new one.
-func (h *Shared) Use(ctx context.Context, f func(*Link) error) error {
+// Use calls f with the connection. If f returns an error that did not come from the server, Use
+// drops the connection, because its state is unknown. The failure of an old connection does not
+// show that the server has failed, so Use then calls f once more with a new connection.
+func (h *SharedConn) Use(ctx context.Context, f func(*Connection) error) error {
 	select {
-	case <-h.turn:
+	case <-h.token:
 	case <-ctx.Done():
 		return fmt.Errorf("wait for the connection: %w", ctx.Err())
 	}
 
-	defer func() { h.turn <- struct{}{} }()
+	defer func() { h.token <- struct{}{} }()
 	for {
-		l, fresh, err := h.open(ctx)
+		l, fresh, err := h.getOrDial(ctx)
 		if err != nil {
 			return err
 		}
-		err = refusedTo(l.user, f(l))
-		if Verdict(err) == db.VerdictDenied {
-			h.drop() // what an account may do is looked up when it logs in
+		err = wrapAccountRefused(l.user, f(l))
+		if VerdictOf(err) == db.VerdictDenied {
+			h.dropConn() // the server reloads an account's privileges at login
 			return err
 		}
-		if !Breaks(err) {
+		if !IsConnectionBroken(err) {
 			return err
 		}
-		h.drop()
+		h.dropConn()
 		if fresh || ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-func (h *Shared) open(ctx context.Context) (l *Link, fresh bool, err error) {
+func (h *SharedConn) getOrDial(ctx context.Context) (l *Connection, fresh bool, err error) {
 	h.mu.Lock()
-	l, closed := h.link, h.closed
+	l, closed := h.conn, h.closed
 	h.mu.Unlock()
 	switch {
 	case closed:
@@ -236,7 +239,7 @@ func (h *Shared) open(ctx context.Context) (l *Link, fresh bool, err error) {
 		return l, false, nil
 	}
 
-	if l, err = h.dial(ctx); err != nil {
+	if l, err = h.openConn(ctx); err != nil {
 		return nil, true, err
 	}
 	h.mu.Lock()
@@ -245,31 +248,31 @@ func (h *Shared) open(ctx context.Context) (l *Link, fresh bool, err error) {
 		l.Close()
 		return nil, true, errClosed
 	}
-	h.link = l
+	h.conn = l
 	return l, true, nil
 }
 
-var errClosed = errors.New("closed by Baton")
+var errClosed = errors.New("the connection was closed by Baton")
 
-func (h *Shared) drop() {
+func (h *SharedConn) dropConn() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.link != nil {
-		h.link.Close()
-		h.link = nil
+	if h.conn != nil {
+		h.conn.Close()
+		h.conn = nil
 	}
 }
 
-func (h *Shared) close() error {
+func (h *SharedConn) close() error {
 	h.mu.Lock()
 	h.closed = true
 	h.mu.Unlock()
-	h.drop()
+	h.dropConn()
 	return nil
 }
 
-// Rows reads the rest of a result as text, each row by the names of its columns.
-func Rows(r *sql.Rows) ([]map[string]string, error) {
+// ScanRows reads the remaining rows of a result set. Each row maps column names to text values.
+func ScanRows(r *sql.Rows) ([]map[string]string, error) {
 	names, err := r.Columns()
 	if err != nil {
 		return nil, err
@@ -294,25 +297,25 @@ func Rows(r *sql.Rows) ([]map[string]string, error) {
 }
 
 // Query runs one statement and returns its rows as text.
-func (l *Link) Query(ctx context.Context, q string, args ...any) ([]map[string]string, error) {
+func (l *Connection) Query(ctx context.Context, q string, args ...any) ([]map[string]string, error) {
 	r, err := l.Conn.QueryContext(ctx, q, args...)
 	if err != nil {
-		return nil, redactOwn(err)
+		return nil, redactBatonError(err)
 	}
 	defer r.Close()
-	rows, err := Rows(r)
-	return rows, redactOwn(err)
+	rows, err := ScanRows(r)
+	return rows, redactBatonError(err)
 }
 
 // Exec runs one statement.
-func (l *Link) Exec(ctx context.Context, q string, args ...any) error {
+func (l *Connection) Exec(ctx context.Context, q string, args ...any) error {
 	_, err := l.Conn.ExecContext(ctx, q, args...)
-	return redactOwn(err)
+	return redactBatonError(err)
 }
 
-// Value reads the only value of a query.
-func (l *Link) Value(ctx context.Context, q string, args ...any) (string, error) {
+// QueryValue runs a query and returns its single value as text.
+func (l *Connection) QueryValue(ctx context.Context, q string, args ...any) (string, error) {
 	var v sql.NullString
 	err := l.Conn.QueryRowContext(ctx, q, args...).Scan(&v)
-	return v.String, redactOwn(err)
+	return v.String, redactBatonError(err)
 }

@@ -9,14 +9,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// ReadConnected adds the registered replicas to an observation in which some replica
-// acknowledges. If the server refuses the statement, they stay unknown.
-func (s *Server) ReadConnected(ctx context.Context, l *Link, f *cluster.ServerFact) error {
+// ReadConnectedReplicas adds the registered replicas to f if at least one semi-sync replica is
+// connected. If the server refuses the statement, the replicas stay unknown.
+func (s *Server) ReadConnectedReplicas(ctx context.Context, l *Connection, f *cluster.ServerFact) error {
 	if f.SemiSyncSource.Clients == 0 {
 		return nil
 	}
-	rows, err := l.Query(ctx, s.dialect.Registered)
-	if Code(err) != 0 {
+	rows, err := l.Query(ctx, s.dialect.ListReplicasSQL)
+	if ErrorCode(err) != 0 {
 		return nil
 	}
 	if err != nil {
@@ -24,7 +24,7 @@ func (s *Server) ReadConnected(ctx context.Context, l *Link, f *cluster.ServerFa
 	}
 	for _, row := range rows {
 		f.Connected = append(f.Connected,
-			cluster.ConnectedReplica{ID: uint32(Number(row["Server_id"] + row["Server_Id"])), Host: row["Host"]})
+			cluster.ConnectedReplica{ID: uint32(ParseNumber(row["Server_id"] + row["Server_Id"])), Host: row["Host"]})
 	}
 	slices.SortFunc(f.Connected, func(a, b cluster.ConnectedReplica) int { return cmp.Compare(a.ID, b.ID) })
 	f.ConnectedKnown = true

@@ -9,33 +9,33 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// What a server has of its own before anybody uses it. The names are those of
-// MariaDB, MySQL, and the packages of the distributions.
+// The schemas and accounts that a fresh installation of MariaDB or MySQL has, including those that
+// distribution packages add.
 var (
 	systemSchemas = []string{"information_schema", "mysql", "performance_schema", "sys"}
-	// MariaDB lists these directories of a data directory that is a mount point as schemas.
+	// If the data directory is a mount point, MariaDB lists these subdirectories as schemas.
 	mountPointSchemas = []string{"#mysql50#lost+found", "baton_reclone"}
 	systemAccounts    = []string{"", "PUBLIC", "debian-sys-maint", "mariadb.sys", "mysql", "mysql.infoschema",
 		"mysql.session", "mysql.sys", "root"}
 )
 
-// SelectData are questions of which one has an answer if a server holds anybody's data:
-// a schema, or an account besides those. A schema is looked for before a table is, which
-// costs the same however many there are.
-func SelectData(accounts ...string) []string {
+// UserDataQueries returns queries of which at least one returns a row if the server has user data:
+// a user schema, or an account other than the system accounts and the given ones. The check uses
+// schemas before tables, so its cost does not depend on the number of tables.
+func UserDataQueries(accounts ...string) []string {
 	return []string{
 		"SELECT 1 FROM information_schema.schemata WHERE schema_name NOT IN (" +
-			Quoted(slices.Concat([]string{db.Schema, "test"}, systemSchemas, mountPointSchemas)) + ") LIMIT 1",
-		// Some installations make an empty one of this name.
+			QuoteList(slices.Concat([]string{db.Schema, "test"}, systemSchemas, mountPointSchemas)) + ") LIMIT 1",
+		// Some installations create an empty schema named test.
 		"SELECT 1 FROM information_schema.tables WHERE table_schema = 'test' LIMIT 1",
-		"SELECT 1 FROM mysql.user WHERE user NOT IN (" + Quoted(slices.Concat(accounts, systemAccounts)) + ") LIMIT 1",
+		"SELECT 1 FROM mysql.user WHERE user NOT IN (" + QuoteList(slices.Concat(accounts, systemAccounts)) + ") LIMIT 1",
 	}
 }
 
-// Empty implements db.Looker.
+// IsEmpty implements db.Observer.
 func (s *Server) IsEmpty(ctx context.Context, accounts ...string) (empty bool, err error) {
-	err = s.Look.Use(ctx, func(l *Link) error {
-		for _, q := range SelectData(slices.Concat(accounts, []string{s.Agent.User, s.Writer.User})...) {
+	err = s.ObserveConn.Use(ctx, func(l *Connection) error {
+		for _, q := range UserDataQueries(slices.Concat(accounts, []string{s.Agent.User, s.Writer.User})...) {
 			found, err := l.Query(ctx, q)
 			if err != nil || len(found) > 0 {
 				return err
@@ -45,15 +45,15 @@ func (s *Server) IsEmpty(ctx context.Context, accounts ...string) (empty bool, e
 		return nil
 	})
 	if err != nil {
-		return false, fmt.Errorf("see whether the server holds anybody's data: %w", InOurWords(err))
+		return false, fmt.Errorf("check whether the server has user data: %w", ClassifyError(err))
 	}
 	return empty, nil
 }
 
-// Quoted is a list of texts, as IN takes it.
-func Quoted(words []string) string {
-	all := make([]string, len(words))
-	for i, w := range words {
+// QuoteList formats strings as a comma-separated list of SQL literals for an IN clause.
+func QuoteList(values []string) string {
+	all := make([]string, len(values))
+	for i, w := range values {
 		all[i] = Quote(w)
 	}
 	return strings.Join(all, ", ")

@@ -14,9 +14,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// Error numbers of MariaDB (its Knowledge Base, "MariaDB Error Codes") and MySQL
-// (MySQL 9.x Error Message Reference). Those from 3000 on are only MySQL's, 1927
-// and 1969 only MariaDB's.
+// Error numbers of MariaDB (Knowledge Base, "MariaDB Error Codes") and MySQL (MySQL 9.x Error
+// Message Reference). Numbers from 3000 exist only in MySQL. 1927 and 1969 exist only in MariaDB.
 const (
 	ErDiskFull          = 1021
 	ErErrorOnWrite      = 1026
@@ -39,13 +38,13 @@ const (
 	ErConnectionKilled  = 1927
 	ErNoTableInEngine   = 1932
 	ErStatementTimedOut = 1969
-	CrSSLConnection     = 2026 // of the client library in a replica
+	CrSSLConnection     = 2026 // a client library error, which a replica's receiver reports
 	ErSessionWasKilled  = 3169
 	ErIdleTooLong       = 4031
 )
 
-// Code returns the server's error number; 0 if the server did not send err.
-func Code(err error) uint16 {
+// ErrorCode returns the server's error number, or 0 if err did not come from the server.
+func ErrorCode(err error) uint16 {
 	var e *mysql.MySQLError
 	if errors.As(err, &e) {
 		return e.Number
@@ -53,25 +52,25 @@ func Code(err error) uint16 {
 	return 0
 }
 
-// Breaks reports whether a connection is of no use after err: the server did
-// not send it, or said goodbye with it.
-func Breaks(err error) bool {
+// IsConnectionBroken reports whether a connection is unusable after err. That is the case if err
+// did not come from the server, or if the server closes the connection with this error.
+func IsConnectionBroken(err error) bool {
 	if err == nil {
 		return false
 	}
-	switch Code(err) {
+	switch ErrorCode(err) {
 	case 0, ErServerShutdown, ErConnectionKilled, ErSessionWasKilled, ErIdleTooLong:
 		return true
 	}
 	return false
 }
 
-// Verdict says in Baton's words what an error means.
-func Verdict(err error) db.Verdict {
-	if _, refused := flavor.RemedyForRefusal(Code(err)); refused || noWayIn(err) {
+// VerdictOf classifies an error as a db.Verdict.
+func VerdictOf(err error) db.Verdict {
+	if _, refused := flavor.RemedyForRefusal(ErrorCode(err)); refused || isAuthNegotiationError(err) {
 		return db.VerdictDenied
 	}
-	switch Code(err) {
+	switch ErrorCode(err) {
 	case ErTooManyConns:
 		return db.VerdictTooManyConnections
 	case ErLockWaitTimeout:
@@ -96,28 +95,28 @@ func Verdict(err error) db.Verdict {
 		return db.VerdictConnectionLost
 	}
 
-	// As the C library and the servers word ENOSPC, EROFS and EIO, whichever
-	// statement met them.
+	// Match the texts that the C library and the servers use for ENOSPC, EROFS and EIO. Any
+	// statement can fail with them.
 	original, _ := errors.AsType[*mysql.MySQLError](err) // err may be redacted
 	text := original.Message
-	has := func(signs ...string) bool {
-		return slices.ContainsFunc(signs, func(s string) bool { return strings.Contains(text, s) })
+	has := func(fragments ...string) bool {
+		return slices.ContainsFunc(fragments, func(s string) bool { return strings.Contains(text, s) })
 	}
 	switch {
 	case has("No space left", "Errcode: 28 ", "OS errno 28 ", "Got error 28 "):
 		return db.VerdictDiskFull
 	case has("Read-only file system", "Errcode: 30 ", "OS errno 30 ", "Errcode: 5 ", "OS errno 5 ", "Input/output error"):
 		return db.VerdictDiskReadOnly
-	case misfit(err):
+	case isStatementError(err):
 		return db.VerdictBadStatement
 	}
 
 	return db.VerdictFailed
 }
 
-// misfit reports an error that the standard (SQLSTATE) ascribes to the statement: its
-// syntax, the names in it, its values. A table that the engine has lost is the server's.
-func misfit(err error) bool {
+// isStatementError reports whether the SQLSTATE of err attributes the error to the statement's
+// syntax, names or values. A table that is missing in the storage engine counts as a server error.
+func isStatementError(err error) bool {
 	var e *mysql.MySQLError
 	if !errors.As(err, &e) || e.Number == ErNoTableInEngine {
 		return false
@@ -125,27 +124,29 @@ func misfit(err error) bool {
 	return slices.Contains([]string{"21", "22", "23", "3D", "42"}, string(e.SQLState[:2]))
 }
 
-// noWayIn reports that client and server find no way for the account to log in. The
-// server has answered by then.
-func noWayIn(err error) bool {
+// isAuthNegotiationError reports whether client and server failed to agree on TLS or an
+// authentication method. Such an error shows that the server is responding.
+func isAuthNegotiationError(err error) bool {
 	return dbtls.IsError(err) || slices.ContainsFunc([]error{mysql.ErrUnknownPlugin, mysql.ErrNativePassword, mysql.ErrOldPassword,
 		mysql.ErrCleartextPassword, mysql.ErrNoTLS},
 		func(known error) bool { return errors.Is(err, known) })
 }
 
-// refusedTo says whose account was turned away, if that is what err says.
-func refusedTo(user string, err error) error {
+// wrapAccountRefused wraps err in a db.AccountRefusedError if it means that the server rejected the
+// user. Other errors are returned unchanged.
+func wrapAccountRefused(user string, err error) error {
 	var known *db.AccountRefusedError
-	if Verdict(err) != db.VerdictDenied || errors.As(err, &known) {
+	if VerdictOf(err) != db.VerdictDenied || errors.As(err, &known) {
 		return err
 	}
-	mend, _ := flavor.RemedyForRefusal(Code(err))
-	return &db.AccountRefusedError{User: user, Err: err, Hint: mend}
+	hint, _ := flavor.RemedyForRefusal(ErrorCode(err))
+	return &db.AccountRefusedError{User: user, Err: err, Hint: hint}
 }
 
-// InOurWords wraps the errors that callers of package db act on.
-func InOurWords(err error) error {
-	switch Verdict(err) {
+// ClassifyError wraps err with db.ErrLockWait or db.ErrReadOnly if one applies, so that callers can
+// use errors.Is.
+func ClassifyError(err error) error {
+	switch VerdictOf(err) {
 	case db.VerdictLockWait:
 		return fmt.Errorf("%w: %w", db.ErrLockWait, err)
 	case db.VerdictReadOnly:

@@ -14,27 +14,27 @@ import (
 const ManagedSchema = "baton-managed"
 
 // ManagedMark is the privilege that marks an account as created by Baton.
-var ManagedMark = Need{Privilege: "SHOW VIEW", On: Name(ManagedSchema) + ".*"}
+var ManagedMark = RequiredPrivilege{Privilege: "SHOW VIEW", On: QuoteIdentifier(ManagedSchema) + ".*"}
 
 // A Grantee is one user@host that Baton logs in as.
 type Grantee struct {
 	db.Account
-	Host  string
-	Needs []Need
+	Host     string
+	Required []RequiredPrivilege
 }
 
-// String returns the account's name as statements spell it.
+// String returns the account name in SQL syntax, as 'user'@'host'.
 func (g Grantee) String() string { return Quote(g.User) + "@" + Quote(g.Host) }
 
-// Grantees returns every account that a server needs. An account with several functions
-// appears once, unless they have different passwords.
+// Grantees returns every account that a server needs. An account with several roles appears once,
+// unless the roles have different passwords.
 func (p Privileges) Grantees(a db.Accounts) (all []Grantee) {
-	add := func(account db.Account, host string, needs ...Need) {
+	add := func(account db.Account, host string, needs ...RequiredPrivilege) {
 		i := slices.IndexFunc(all, func(g Grantee) bool { return g.Account == account && g.Host == host })
 		if i < 0 {
 			i, all = len(all), append(all, Grantee{Account: account, Host: host})
 		}
-		all[i].Needs = append(all[i].Needs, needs...)
+		all[i].Required = append(all[i].Required, needs...)
 	}
 	if a.Writer.User == "" {
 		a.Writer = a.Probe
@@ -46,69 +46,70 @@ func (p Privileges) Grantees(a db.Accounts) (all []Grantee) {
 	// The loopback address is for the extra port, which has no unix socket.
 	for _, host := range []string{"localhost", "127.0.0.1"} {
 		if host == "localhost" || a.Agent.Password != "" {
-			add(a.Agent, host, p.agentNeeds()...)
+			add(a.Agent, host, p.agentPrivileges()...)
 		}
-		add(a.Writer, host, writerNeeds()...)
+		add(a.Writer, host, writerPrivileges()...)
 	}
 	for _, host := range a.ClientHosts {
 		add(a.Probe, host)
-		add(a.Replication, host, append([]Need{{Privilege: "REPLICATION SLAVE"}}, p.Replica...)...)
+		add(a.Replication, host, append([]RequiredPrivilege{{Privilege: "REPLICATION SLAVE"}}, p.Replica...)...)
 	}
 	return all
 }
 
-// statement is SQL text or, if computed, an SQL expression that yields the text.
-type statement struct {
+// sqlStatement is SQL text or, if computed is true, an SQL expression that produces the text.
+type sqlStatement struct {
 	text     string
 	computed bool
 }
 
-// literal quotes a statement so that it stays readable.
-func literal(text string) string {
+// readableLiteral quotes a statement as a string literal. It doubles single quotes to keep the
+// result readable.
+func readableLiteral(text string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(text) + "'"
 }
 
-// execute returns the statements that run the text that an expression yields.
-func execute(expression string) []string {
+// dynamicSQL returns the statements that evaluate an expression and execute the resulting SQL text.
+func dynamicSQL(expression string) []string {
 	return []string{"SET @baton = " + expression, "PREPARE baton FROM @baton", "EXECUTE baton"}
 }
 
-// CreateSQL returns the statement that creates an account.
-func (p Privileges) CreateSQL(g Grantee) string {
-	with := p.BySocket
+// CreateUserSQL returns the statement that creates an account.
+func (p Privileges) CreateUserSQL(g Grantee) string {
+	authClause := p.SocketAuthClause
 	if g.Password != "" {
-		with = "IDENTIFIED BY " + Quote(g.Password)
+		authClause = "IDENTIFIED BY " + Quote(g.Password)
 	}
-	return fmt.Sprintf("CREATE USER IF NOT EXISTS %s %s", g, with)
+	return fmt.Sprintf("CREATE USER IF NOT EXISTS %s %s", g, authClause)
 }
 
-// grants returns one statement for each object, the mark first.
-func (g Grantee) grants() (statements []statement) {
-	var places []string
-	var computed []statement
-	of := map[string][]string{}
-	for _, n := range append([]Need{ManagedMark}, g.Needs...) {
+// grantStatements returns one GRANT statement per scope. The statement for ManagedMark comes first.
+func (g Grantee) grantStatements() (statements []sqlStatement) {
+	var scopes []string
+	var computed []sqlStatement
+	byScope := map[string][]string{}
+	for _, n := range append([]RequiredPrivilege{ManagedMark}, g.Required...) {
 		if n.NameSQL != "" {
-			computed = append(computed, statement{fmt.Sprintf("CONCAT('GRANT ', %s, %s)", n.NameSQL,
-				literal(fmt.Sprintf(" ON %s TO %s", n.on(), g))), true})
+			computed = append(computed, sqlStatement{fmt.Sprintf("CONCAT('GRANT ', %s, %s)", n.NameSQL,
+				readableLiteral(fmt.Sprintf(" ON %s TO %s", n.scope(), g))), true})
 			continue
 		}
-		if of[n.on()] == nil {
-			places = append(places, n.on())
+		if byScope[n.scope()] == nil {
+			scopes = append(scopes, n.scope())
 		}
-		of[n.on()] = append(of[n.on()], n.Privilege)
+		byScope[n.scope()] = append(byScope[n.scope()], n.Privilege)
 	}
-	for _, place := range places {
-		statements = append(statements, statement{text: fmt.Sprintf("GRANT %s ON %s TO %s", strings.Join(of[place], ", "), place, g)})
+	for _, scope := range scopes {
+		statements = append(statements, sqlStatement{text: fmt.Sprintf("GRANT %s ON %s TO %s", strings.Join(byScope[scope], ", "), scope, g)})
 	}
 	return append(statements, computed...)
 }
 
 // GrantSQL returns the statements that mark an account as Baton's and give it its privileges.
 func (g Grantee) GrantSQL() (statements []string) {
-	for _, s := range g.grants() {
+	for _, s := range g.grantStatements() {
 		if s.computed {
-			statements = append(statements, execute(s.text)...)
+			statements = append(statements, dynamicSQL(s.text)...)
 		} else {
 			statements = append(statements, s.text)
 		}
@@ -116,19 +117,19 @@ func (g Grantee) GrantSQL() (statements []string) {
 	return statements
 }
 
-// LeastPrivilegeSQL returns the statements that create the accounts on a server that has no
-// other accounts with their names. They may be run again.
+// LeastPrivilegeSQL returns the statements that create the accounts on a server that has no other
+// accounts with the same names. The statements are idempotent.
 func (p Privileges) LeastPrivilegeSQL(a db.Accounts) (statements []string) {
 	for _, g := range p.Grantees(a) {
-		statements = append(append(statements, p.CreateSQL(g)), g.GrantSQL()...)
+		statements = append(append(statements, p.CreateUserSQL(g)), g.GrantSQL()...)
 	}
 	return statements
 }
 
-// Script returns a script that creates the accounts on any server. It skips and reports every
-// user name of which an account without ManagedMark exists: a grant would alter that account,
-// and a new account with a more specific host would take over its logins.
-func (p Privileges) Script(a db.Accounts) string {
+// AccountScript returns a script that creates the accounts on any server. The script skips and
+// reports every user name that already has an account without ManagedMark. A grant would change
+// that account, and a new account with a more specific host would take over its logins.
+func (p Privileges) AccountScript(a db.Accounts) string {
 	var statements []string
 	grantees := p.Grantees(a)
 	slices.SortStableFunc(grantees, func(a, b Grantee) int { return strings.Compare(a.User, b.User) })
@@ -136,26 +137,26 @@ func (p Privileges) Script(a db.Accounts) string {
 		if i == 0 || grantees[i-1].User != g.User {
 			statements = append(statements, fmt.Sprintf("\nSET @baton_skip = EXISTS (SELECT 1 FROM mysql.user u WHERE u.user = %s AND NOT EXISTS "+
 				"(SELECT 1 FROM mysql.db d WHERE d.db = %s AND d.user = u.user AND d.host = u.host))", Quote(g.User), Quote(ManagedSchema)),
-				fmt.Sprintf("SELECT %s AS warning FROM DUAL WHERE @baton_skip", literal("user "+g.User+
+				fmt.Sprintf("SELECT %s AS warning FROM DUAL WHERE @baton_skip", readableLiteral("user "+g.User+
 					" exists and was not created by Baton, so it was left unchanged; baton config check reports what it lacks")))
 		}
-		for _, s := range append([]statement{{text: p.CreateSQL(g)}}, g.grants()...) {
+		for _, s := range append([]sqlStatement{{text: p.CreateUserSQL(g)}}, g.grantStatements()...) {
 			if !s.computed {
-				s.text = literal(s.text)
+				s.text = readableLiteral(s.text)
 			}
-			statements = append(statements, strings.Join(execute("IF(@baton_skip, 'DO 0', "+s.text+")"), "; "))
+			statements = append(statements, strings.Join(dynamicSQL("IF(@baton_skip, 'DO 0', "+s.text+")"), "; "))
 		}
 	}
 	return "-- Creates Baton's accounts. Run it on each server after SET sql_log_bin = 0.\n" + strings.Join(statements, ";\n") + ";\n"
 }
 
-// Lacking returns the privileges that an account needs and does not have. has lists its
-// privileges by object, such as *.* and baton.*.
-func (g Grantee) Lacking(has map[string][]string) []db.AccountFinding {
-	return lacking(g.String(), has, g.Needs)
+// MissingPrivileges returns the required privileges that the account lacks. has contains the
+// account's privileges by scope, such as *.* and baton.*.
+func (g Grantee) MissingPrivileges(has map[string][]string) []db.AccountFinding {
+	return missingPrivileges(g.String(), has, g.Required)
 }
 
 // IsWriter reports whether the write probe logs in as this account.
 func (g Grantee) IsWriter() bool {
-	return slices.ContainsFunc(g.Needs, func(n Need) bool { return n.Privilege == "CREATE" && n.On == ownSchema })
+	return slices.ContainsFunc(g.Required, func(n RequiredPrivilege) bool { return n.Privilege == "CREATE" && n.On == batonSchemaScope })
 }

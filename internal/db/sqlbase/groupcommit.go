@@ -20,7 +20,7 @@ func (s *Server) GroupCommit(ctx context.Context) (db.GroupCommit, error) {
 	if err != nil {
 		return db.GroupCommit{}, fmt.Errorf("read %s: %w", s.dialect.GroupCommitWait, err)
 	}
-	return db.GroupCommit{Wait: time.Duration(Number(rows[0]["wait_us"])) * time.Microsecond, Count: Number(rows[0]["size"])}, nil
+	return db.GroupCommit{Wait: time.Duration(ParseNumber(rows[0]["wait_us"])) * time.Microsecond, Count: ParseNumber(rows[0]["size"])}, nil
 }
 
 // SetGroupCommit implements db.GroupCommitter.

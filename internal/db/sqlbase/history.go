@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// ParseHistory builds a db.History from the values of the server's variables.
+// ParseHistory builds a db.GTIDHistory from the values of the server's variables.
 func ParseHistory(logged, base, index string, id db.Identity, channels int) (db.GTIDHistory, error) {
 	h := db.GTIDHistory{HasChannel: channels > 0, DataDir: id.DataDir, Index: index}
 	var errLogged, errBase error
@@ -23,7 +23,7 @@ func ParseHistory(logged, base, index string, id db.Identity, channels int) (db.
 
 // SetServerID implements db.ServerIDSetter.
 func (s *Session) SetServerID(ctx context.Context, id uint32) error {
-	return s.Step(ctx, "set server_id", func() error {
+	return s.RunStep(ctx, "set server_id", func() error {
 		return s.Exec(ctx, fmt.Sprintf("SET GLOBAL server_id = %d", id))
 	})
 }

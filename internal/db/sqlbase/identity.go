@@ -12,57 +12,57 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// Identify implements db.Looker.
+// Identify implements db.Observer.
 func (s *Server) Identify(ctx context.Context) (db.Identity, error) {
 	var id db.Identity
 	var persisted []string
-	err := s.Look.Use(ctx, func(l *Link) (err error) {
-		if id, err = s.identify(ctx, l); err == nil && s.dialect.Persisted != nil {
-			persisted, err = s.dialect.Persisted(ctx, l)
+	err := s.ObserveConn.Use(ctx, func(l *Connection) (err error) {
+		if id, err = s.identify(ctx, l); err == nil && s.dialect.ReadPersistedOptions != nil {
+			persisted, err = s.dialect.ReadPersistedOptions(ctx, l)
 		}
 		return err
 	})
 	if err != nil {
 		return db.Identity{}, fmt.Errorf("identify the server at %s: %w", s.Socket, err)
 	}
-	id.RestartOptions = restart(ctx, id.PID, persisted, s.dialect.ReadOnlyOption)
+	id.RestartOptions = readRestartOptions(ctx, id.PID, persisted, s.dialect.ReadOnlyOption)
 	return id, nil
 }
 
-func (s *Server) identify(ctx context.Context, l *Link) (db.Identity, error) {
-	if err := s.dialect.speaksWith(ctx, l); err != nil {
+func (s *Server) identify(ctx context.Context, l *Connection) (db.Identity, error) {
+	if err := s.dialect.checkFlavor(ctx, l); err != nil {
 		return db.Identity{}, err
 	}
 	id, err := s.dialect.Identify(ctx, l)
 	if err != nil {
 		return db.Identity{}, err
 	}
-	if l.PID > 1 { // otherwise systemd listened on the socket for the server
+	if l.PID > 1 { // PID 1 means that systemd listens on the socket for the server
 		id.PID = l.PID
 	}
-	id.Incarnation = startIdentity(id.PID)
+	id.Incarnation = processIncarnation(id.PID)
 	return id, nil
 }
 
-// speaksWith refuses a server that is not supported, or is of another flavor: its
-// answers would not mean what they seem to.
-func (d Dialect) speaksWith(ctx context.Context, l *Link) error {
+// checkFlavor returns an error if the server is unsupported or has a different flavor than the
+// dialect. The driver would misinterpret the responses of such a server.
+func (d Dialect) checkFlavor(ctx context.Context, l *Connection) error {
 	got, err := l.Query(ctx, flavor.IdentifyQuery)
 	if err != nil {
 		return err
 	}
-	answer := Variables(got)
-	if err := flavor.CheckSupported(answer); err != nil {
+	variables := VariablesByName(got)
+	if err := flavor.CheckSupported(variables); err != nil {
 		return err
 	}
-	if is := flavor.FlavorOf(answer); is != d.Flavor {
-		return fmt.Errorf("it is %s %s, and Baton was told flavor %s: correct server.flavor", is, answer["version"], d.Flavor)
+	if is := flavor.FlavorOf(variables); is != d.Flavor {
+		return fmt.Errorf("the server is %s %s, but the configured flavor is %s: correct server.flavor", is, variables["version"], d.Flavor)
 	}
 	return nil
 }
 
-// Variables are the rows of SHOW VARIABLES by name.
-func Variables(rows []map[string]string) map[string]string {
+// VariablesByName converts the rows of SHOW VARIABLES into a map from name to value.
+func VariablesByName(rows []map[string]string) map[string]string {
 	all := make(map[string]string, len(rows))
 	for _, row := range rows {
 		all[row["Variable_name"]] = row["Value"]
@@ -70,24 +70,24 @@ func Variables(rows []map[string]string) map[string]string {
 	return all
 }
 
-// IdentityOf returns who is at the other end of a connection: what is fixed for
-// one life of the server is fixed for one connection to it.
-func (s *Server) IdentityOf(ctx context.Context, l *Link) (db.Identity, error) {
+// CachedIdentity returns the identity of the server at the other end of a connection. The result is
+// cached per connection, because a connection cannot outlive the server process.
+func (s *Server) CachedIdentity(ctx context.Context, l *Connection) (db.Identity, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.identity.Incarnation != "" && s.link == l {
+	if s.identity.Incarnation != "" && s.identityConn == l {
 		return s.identity, nil
 	}
 	id, err := s.identify(ctx, l)
 	if err != nil {
 		return db.Identity{}, err
 	}
-	s.identity, s.link = id, l
+	s.identity, s.identityConn = id, l
 	return id, nil
 }
 
-// startIdentity differs after every restart of a process and of the host.
-func startIdentity(pid int) string {
+// processIncarnation returns a string that changes on every restart of the process or the host.
+func processIncarnation(pid int) string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return ""
@@ -97,8 +97,8 @@ func startIdentity(pid int) string {
 		return ""
 	}
 
-	// proc(5): the second field is the name in parentheses, which may hold
-	// spaces; starttime is field 22, in clock ticks since boot.
+	// proc(5): the second field is the name in parentheses, which can contain spaces. starttime is
+	// field 22, in clock ticks since boot.
 	_, rest, _ := strings.Cut(string(stat[strings.LastIndexByte(string(stat), ')'):]), " ")
 	fields := strings.Fields(rest)
 	const starttime = 22 - 3
@@ -108,38 +108,39 @@ func startIdentity(pid int) string {
 	return fmt.Sprintf("%.8s-%d-%s", boot, pid, fields[starttime])
 }
 
-// PIDFrom reads a process number from a server's pid file; 0 if there is none.
-func PIDFrom(file string) int {
+// ReadPIDFile returns the process ID in a server's PID file, or 0 if the file cannot be read.
+func ReadPIDFile(file string) int {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return 0
 	}
-	return int(Number(strings.TrimSpace(string(b))))
+	return int(ParseNumber(strings.TrimSpace(string(b))))
 }
 
-// LosesOnPower names settings under which a power loss loses transactions.
-func LosesOnPower(syncBinlog, flushLog string) (loses []string) {
+// NonDurableSettings returns the settings under which a power loss can lose committed transactions.
+func NonDurableSettings(syncBinlog, flushLog string) (settings []string) {
 	if syncBinlog != "1" {
-		loses = append(loses, "sync_binlog="+syncBinlog)
+		settings = append(settings, "sync_binlog="+syncBinlog)
 	}
-	// MariaDB's 3 is 1 with one more flush, between prepare and commit.
+	// On MariaDB, 3 is like 1 with an additional flush between prepare and commit.
 	if flushLog != "1" && flushLog != "3" {
-		loses = append(loses, "innodb_flush_log_at_trx_commit="+flushLog)
+		settings = append(settings, "innodb_flush_log_at_trx_commit="+flushLog)
 	}
-	return loses
+	return settings
 }
 
-// Number reads what the server writes where it means a number; 0 otherwise.
-func Number(text string) uint64 {
+// ParseNumber parses an unsigned integer from a query result. It returns 0 if the text is not a
+// number.
+func ParseNumber(text string) uint64 {
 	n, _ := strconv.ParseUint(text, 10, 64)
 	return n
 }
 
-// IsReadOnly reads the variable read_only and the option: since MariaDB 12.0 it has
-// other values beside OFF and ON, which are stricter.
+// IsReadOnly parses the value of the read_only variable or option. MariaDB 12.0 added values that
+// are stricter than ON, which also count as read-only.
 func IsReadOnly(text string) bool {
 	return !slices.Contains([]string{"", "0", "OFF", "FALSE"}, strings.ToUpper(text))
 }
 
-// IsOn reads what the server writes where it means yes or no.
+// IsOn reports whether a boolean value from the server is 1 or ON.
 func IsOn(text string) bool { return text == "1" || strings.EqualFold(text, "ON") }

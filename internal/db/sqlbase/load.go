@@ -7,40 +7,42 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// Load implements db.Looker. It asks over the connection of the read probe, so
-// that a long list of sessions holds up no observation.
+// Load implements db.Observer. It uses the read probe's connection, so that a long process list
+// does not delay observations.
 func (s *Server) Load(ctx context.Context) (db.Load, error) {
 	var load db.Load
-	err := s.Read.Use(ctx, func(l *Link) error {
-		most, err := l.Value(ctx, "SELECT @@global.max_connections")
+	err := s.ReadProbeConn.Use(ctx, func(l *Connection) error {
+		maxConnections, err := l.QueryValue(ctx, "SELECT @@global.max_connections")
 		if err != nil {
 			return err
 		}
-		load = db.Load{MaxConnections: int(Number(most))}
+		load = db.Load{MaxConnections: int(ParseNumber(maxConnections))}
 		counters, err := l.Query(ctx, `SHOW GLOBAL STATUS WHERE Variable_name IN
 			('Threads_connected', 'Aborted_connects', 'Aborted_clients', 'Connection_errors_max_connections')`)
 		if err != nil {
 			return err
 		}
 		for _, row := range counters {
-			switch n := Number(row["Value"]); row["Variable_name"] {
+			switch n := ParseNumber(row["Value"]); row["Variable_name"] {
 			case "Threads_connected":
 				load.Connections = int(n)
 			default:
-				// A refusal is no aborted connect; what is counted twice is none.
+				// A refused connection is not an aborted connect, so the sum counts no connection
+				// twice.
 				load.FailedConnections += n
 			}
 		}
 
-		// "Waiting for table metadata lock", "… backup lock", "… global read lock",
-		// "… table flush": not those of rows, which the engine knows.
+		// This matches "Waiting for table metadata lock", "… backup lock", "… global read lock"
+		// and "… table flush". It does not match row locks, which only the storage engine
+		// reports.
 		waits, err := l.Query(ctx, `SELECT COUNT(*) AS locked, COALESCE(MAX(time), 0) AS longest FROM information_schema.processlist
 			WHERE state LIKE 'Waiting for % lock' OR state = 'Waiting for table flush'`)
 		if err != nil {
 			return err
 		}
 		for _, row := range waits {
-			load.LockWaiters, load.LongestLockWaitSeconds = int(Number(row["locked"])), int(Number(row["longest"]))
+			load.LockWaiters, load.LongestLockWaitSeconds = int(ParseNumber(row["locked"])), int(ParseNumber(row["longest"]))
 		}
 		return nil
 	})

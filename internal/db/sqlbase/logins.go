@@ -10,24 +10,24 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-// Logins implements db.Looker.
+// CountLogins implements db.Observer.
 func (s *Server) CountLogins(ctx context.Context) ([]convergence.Login, error) {
-	var all []listed
-	err := s.Read.Use(ctx, func(l *Link) (err error) {
-		all, err = s.sessions(ctx, l)
+	var all []processEntry
+	err := s.ReadProbeConn.Use(ctx, func(l *Connection) (err error) {
+		all, err = s.queryProcessList(ctx, l)
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("list who is connected to the server at %s: %w", s.Socket, err)
+		return nil, fmt.Errorf("list the clients of the server at %s: %w", s.Socket, err)
 	}
-	return loginsOf(all), nil
+	return groupLogins(all), nil
 }
 
-// loginsOf counts the clients that have logged in, by user and host.
-func loginsOf(all []listed) []convergence.Login {
+// groupLogins counts the authenticated clients by user and host.
+func groupLogins(all []processEntry) []convergence.Login {
 	counts := map[convergence.Login]int{}
 	for _, c := range all {
-		if !c.system && c.command != "Connect" {
+		if !c.isInternal && c.command != "Connect" {
 			counts[convergence.Login{User: c.User, Host: withoutPort(c.Host)}]++
 		}
 	}
@@ -43,8 +43,8 @@ func loginsOf(all []listed) []convergence.Login {
 	return logins
 }
 
-// withoutPort takes the port from a host as servers list it: 10.0.0.1:4711, web1:4711,
-// 2001:db8::1:4711, or localhost over the unix socket.
+// withoutPort removes the port from a host in the process list. The input looks like 10.0.0.1:4711,
+// web1:4711 or 2001:db8::1:4711, or is localhost for the Unix socket.
 func withoutPort(host string) string {
 	if i := strings.LastIndexByte(host, ':'); i >= 0 {
 		return host[:i]

@@ -15,22 +15,23 @@ import (
 // written. The server's own --print-defaults cannot, because the file does not exist yet.
 type NextStart struct {
 	PID       int
-	Variables map[string]string // of the running server
-	Persisted []string          // by SET PERSIST, as options
-	File      string            // that is to be written; empty: none
+	Variables map[string]string // variables of the running server
+	Persisted []string          // variables set with SET PERSIST, as options
+	File      string            // the option file that will be written; empty if none
 	Text      string
 }
 
-// StartOptions are the options of a server's start.
+// StartOptions contains the options with which a server starts.
 type StartOptions struct {
-	Args      []string // in the order in which they apply
-	Main      string   // the first option file that the server reads; empty: none
-	ReadsFile bool     // NextStart.File is included
+	Args      []string // in the order in which the server applies them
+	MainFile  string   // the first option file that the server reads; empty if none
+	ReadsFile bool     // the server reads NextStart.File
 }
 
-// Restart returns how the server comes up. readOnly names its option for that.
+// Restart returns the effective restart options. readOnly is the name of the flavor's read-only
+// option.
 func (o StartOptions) Restart(readOnly string) db.RestartOptions {
-	return effective(o.Args, strings.ReplaceAll(readOnly, "_", "-"))
+	return effectiveRestartOptions(o.Args, strings.ReplaceAll(readOnly, "_", "-"))
 }
 
 // Options reads the server's option files, command line and persisted variables.
@@ -62,25 +63,26 @@ func (n NextStart) Options() (o StartOptions, err error) {
 	groups := regexp.MustCompile(`(?i)^\[\s*(` + names + `)(` + regexp.QuoteMeta(chosen["--defaults-group-suffix"]) + `)?\s*\]`)
 	for i, file := range files {
 		if _, err := os.Stat(file); err == nil && !slices.Contains(files[:i], file) {
-			if o.Main == "" {
-				o.Main = file
+			if o.MainFile == "" {
+				o.MainFile = file
 			}
-			n.read(&o, file, groups, 0)
+			n.readOptionFile(&o, file, groups, 0)
 		}
 	}
 	o.Args = slices.Concat(o.Args, given, n.Persisted)
 	return o, nil
 }
 
-// maxIncludeDepth is where the servers stop following !include and !includedir.
+// maxIncludeDepth is the nesting depth at which the servers stop processing !include and
+// !includedir.
 const maxIncludeDepth = 10
 
-// read adds the options that a file has in the server's groups. Like the server, it skips a
-// file that cannot be read.
-func (n NextStart) read(o *StartOptions, file string, groups *regexp.Regexp, depth int) {
+// readOptionFile adds the options from the server's groups in an option file to o. Like the server,
+// it skips a file that cannot be read.
+func (n NextStart) readOptionFile(o *StartOptions, file string, groups *regexp.Regexp, depth int) {
 	content, _ := os.ReadFile(file)
 	text := string(content)
-	if n.isIn(filepath.Dir(file)) && filepath.Base(file) == filepath.Base(n.File) {
+	if n.isFileInDir(filepath.Dir(file)) && filepath.Base(file) == filepath.Base(n.File) {
 		text, o.ReadsFile = n.Text, true
 	}
 	inGroup := false
@@ -91,8 +93,8 @@ func (n NextStart) read(o *StartOptions, file string, groups *regexp.Regexp, dep
 		case line == "" || line[0] == ';':
 		case line[0] == '!':
 			if len(words) == 2 && depth < maxIncludeDepth {
-				for _, included := range n.included(words[0], words[1]) {
-					n.read(o, included, groups, depth+1)
+				for _, included := range n.includedFiles(words[0], words[1]) {
+					n.readOptionFile(o, included, groups, depth+1)
 				}
 			}
 		case line[0] == '[':
@@ -107,21 +109,23 @@ func (n NextStart) read(o *StartOptions, file string, groups *regexp.Regexp, dep
 	}
 }
 
-// included returns the files that a directive names, in the order in which they are read.
-func (n NextStart) included(directive, path string) []string {
+// includedFiles returns the files that an include directive refers to, in the order in which the
+// server reads them.
+func (n NextStart) includedFiles(directive, path string) []string {
 	if directive == "!include" {
 		return []string{path}
 	}
 	files, _ := filepath.Glob(filepath.Join(path, "*.cnf"))
-	if n.isIn(path) {
+	if n.isFileInDir(path) {
 		files = append(files, filepath.Join(path, filepath.Base(n.File)))
 	}
 	slices.Sort(files)
 	return slices.Compact(files)
 }
 
-// isIn reports whether File lies in dir, under any name of that directory.
-func (n NextStart) isIn(dir string) bool {
+// isFileInDir reports whether n.File is in dir, even if dir is a different path to the same
+// directory.
+func (n NextStart) isFileInDir(dir string) bool {
 	a, err := os.Stat(dir)
 	b, other := os.Stat(filepath.Dir(n.File))
 	return n.File != "" && err == nil && other == nil && os.SameFile(a, b)

@@ -13,11 +13,11 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// answer says what came of a probe that began then.
-func answer(began time.Time, err error) db.ProbeResult {
+// newProbeResult builds the result of a probe from its start time and error.
+func newProbeResult(began time.Time, err error) db.ProbeResult {
 	a := db.ProbeResult{Verdict: db.VerdictOK, Duration: time.Since(began)}
 	if err != nil {
-		a.Verdict, a.Detail = Verdict(err), err.Error()
+		a.Verdict, a.Detail = VerdictOf(err), err.Error()
 	}
 	if a.Verdict == db.VerdictDenied || a.Verdict == db.VerdictBadStatement {
 		a.RefusalReason = a.Detail
@@ -28,21 +28,21 @@ func answer(began time.Time, err error) db.ProbeResult {
 // ReadProbe implements db.Prober.
 func (s *Server) ReadProbe(ctx context.Context) db.ProbeResult {
 	began := time.Now()
-	return answer(began, s.Read.Use(ctx, func(l *Link) error {
-		_, err := l.Value(ctx, "SELECT 1")
+	return newProbeResult(began, s.ReadProbeConn.Use(ctx, func(l *Connection) error {
+		_, err := l.QueryValue(ctx, "SELECT 1")
 		return err
 	}))
 }
 
-// writeProbe is the one write that may be under way. A commit that waits for an
-// acknowledgement is not given up: a broken connection would not end it, and
-// the next probe would only queue up behind it.
+// writeProbe allows at most one probe write in progress. It never abandons a commit that is waiting
+// for an acknowledgement: closing the connection would not end the commit, and the next probe would
+// only queue behind it.
 type writeProbe struct {
-	held *Shared
-	// standIn makes the write where the server turns the account of held away; nil:
-	// nobody does. One account's trouble is not to hide whether writes work.
-	standIn      *Shared
-	standInWrite func(context.Context, *Link) error
+	conn *SharedConn
+	// fallbackConn makes the write if the server rejects the account of conn, so that a problem
+	// with one account does not hide whether writes work. If nil, there is no fallback.
+	fallbackConn  *SharedConn
+	fallbackWrite func(context.Context, *Connection) error
 
 	mu      sync.Mutex
 	pending *pendingWrite
@@ -52,31 +52,31 @@ type writeProbe struct {
 
 type pendingWrite struct {
 	cancel context.CancelFunc
-	thread uint64        // the server's number of its connection; 0 while connecting
-	done   chan struct{} // closed once what follows is set
+	thread uint64        // the server's connection ID; 0 while connecting
+	done   chan struct{} // closed when the fields below are set
 
-	err     error
-	refused error // why the first account did not write; nil if it did
+	err        error
+	refusalErr error // why the first account was rejected; nil if it was not
 }
 
-// answer is what came of the write, as one that began then.
-func (p *pendingWrite) answer(began time.Time, err error) db.ProbeResult {
-	a := answer(began, err)
-	if p.ended() && p.refused != nil {
-		a.RefusalReason = p.refused.Error()
+// result builds the probe result of the write, with the duration measured from began.
+func (p *pendingWrite) result(began time.Time, err error) db.ProbeResult {
+	a := newProbeResult(began, err)
+	if p.isDone() && p.refusalErr != nil {
+		a.RefusalReason = p.refusalErr.Error()
 	}
 	return a
 }
 
 // WriteProbe implements db.Prober.
 func (s *Server) WriteProbe(ctx context.Context) db.ProbeResult {
-	return s.probeWriting(ctx, &s.write, func(ctx context.Context, l *Link) error {
-		// Each connection has a row of its own, so that a write that hangs, of an
-		// earlier agent too, is not taken for a lock that somebody else holds;
-		// should two have the same one, the next is tried.
+	return s.runWriteProbe(ctx, &s.write, func(ctx context.Context, l *Connection) error {
+		// Each connection writes its own row. So a hanging write, even one from an earlier agent,
+		// is not mistaken for a lock that another client holds. If two connections map to the same
+		// row, the next row is tried.
 		row := l.ID % probeRows
 		err := writeRow(ctx, l, row)
-		if Verdict(err) == db.VerdictLockWait {
+		if VerdictOf(err) == db.VerdictLockWait {
 			err = writeRow(ctx, l, (row+1)%probeRows)
 		}
 		return err
@@ -85,15 +85,16 @@ func (s *Server) WriteProbe(ctx context.Context) db.ProbeResult {
 
 // BusinessProbe implements db.Prober.
 func (s *Server) BusinessProbe(ctx context.Context, statement string) db.ProbeResult {
-	return s.probeWriting(ctx, &s.business, func(ctx context.Context, l *Link) error {
-		return redactUser(l.Exec(ctx, statement))
+	return s.runWriteProbe(ctx, &s.business, func(ctx context.Context, l *Connection) error {
+		return redactUserError(l.Exec(ctx, statement))
 	})
 }
 
-// probeWriting has the server write, and says how far it came in the time.
-func (s *Server) probeWriting(ctx context.Context, w *writeProbe, write func(context.Context, *Link) error) db.ProbeResult {
+// runWriteProbe runs a write and returns its result. If the write does not finish in time, it
+// reports why the write is blocked.
+func (s *Server) runWriteProbe(ctx context.Context, w *writeProbe, write func(context.Context, *Connection) error) db.ProbeResult {
 	began := time.Now()
-	// A part of the time is kept for asking where a write is stuck.
+	// Reserve part of the time for finding out why a write is blocked.
 	writing := ctx
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -102,25 +103,26 @@ func (s *Server) probeWriting(ctx context.Context, w *writeProbe, write func(con
 	}
 
 	for {
-		p, fresh := w.start(write)
+		p, fresh := w.startOrJoin(write)
 		if p == nil {
-			return answer(began, errClosed)
+			return newProbeResult(began, errClosed)
 		}
-		before := p.ended()
+		before := p.isDone()
 		err := p.wait(writing)
-		if !p.ended() {
-			return s.whyStuck(ctx, began, w, p)
+		if !p.isDone() {
+			return s.diagnoseStuckWrite(ctx, began, w, p)
 		}
-		w.forget(p)
+		w.clearPending(p)
 		if fresh || err == nil && !before {
-			return p.answer(began, err)
+			return p.result(began, err)
 		}
-		// What an older write has come to, or when, does not say how the server does now.
+		// The result and duration of an older write do not show the server's current health, so
+		// write again.
 	}
 }
 
-// start returns the write under way, or a fresh one.
-func (w *writeProbe) start(write func(context.Context, *Link) error) (p *pendingWrite, fresh bool) {
+// startOrJoin returns the write in progress, or starts a new one if there is none.
+func (w *writeProbe) startOrJoin(write func(context.Context, *Connection) error) (p *pendingWrite, fresh bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
@@ -136,50 +138,50 @@ func (w *writeProbe) start(write func(context.Context, *Link) error) (p *pending
 	return p, true
 }
 
-// run writes. Its context ends with the server's Close, or when connecting
-// takes too long; a write is never given up by itself.
-func (w *writeProbe) run(ctx context.Context, p *pendingWrite, write func(context.Context, *Link) error) {
+// run executes the write. Its context is canceled only when the server is closed or connecting
+// takes too long. The write itself has no timeout.
+func (w *writeProbe) run(ctx context.Context, p *pendingWrite, write func(context.Context, *Connection) error) {
 	defer close(p.done)
 	defer p.cancel()
-	by := func(held *Shared, write func(context.Context, *Link) error) error {
-		return held.Use(ctx, func(l *Link) error {
+	writeOn := func(held *SharedConn, write func(context.Context, *Connection) error) error {
+		return held.Use(ctx, func(l *Connection) error {
 			w.mu.Lock()
 			p.thread = l.ID
 			w.mu.Unlock()
 			return write(ctx, l)
 		})
 	}
-	p.err = by(w.held, write)
-	if Verdict(p.err) == db.VerdictDenied && w.standIn != nil {
-		p.refused = p.err
-		p.err = by(w.standIn, w.standInWrite)
+	p.err = writeOn(w.conn, write)
+	if VerdictOf(p.err) == db.VerdictDenied && w.fallbackConn != nil {
+		p.refusalErr = p.err
+		p.err = writeOn(w.fallbackConn, w.fallbackWrite)
 	}
 }
 
-// probeRows is how many rows the probe's table may have.
+// probeRows is the maximum number of rows in the probe table.
 const probeRows = 250
 
-// writeRow commits a row. It waits for no lock, or no longer than the dialect
-// must: one that a backup holds is an answer.
-func writeRow(ctx context.Context, l *Link, row uint64) error {
+// writeRow commits a probe row. It waits for locks only as long as the flavor requires, because a
+// lock held by a backup is a valid probe result.
+func writeRow(ctx context.Context, l *Connection, row uint64) error {
 	return l.Exec(ctx, "INSERT INTO baton.probe (id, writes) VALUES (?, 1) ON DUPLICATE KEY UPDATE writes = writes + 1",
 		row)
 }
 
-// writeRowFor commits a row as the agent, whom read_only may not bind: only if the
-// server takes everybody's writes.
-func writeRowFor(ctx context.Context, l *Link) error {
-	return execWritable(ctx, l, "INSERT INTO baton.probe (id, writes) SELECT ?, 1"+whileWritable+
+// writeRowIfWritable commits a probe row only if the server is writable. It is for the agent's
+// account, which may bypass read_only.
+func writeRowIfWritable(ctx context.Context, l *Connection) error {
+	return execIfWritable(ctx, l, "INSERT INTO baton.probe (id, writes) SELECT ?, 1"+ifWritableClause+
 		" ON DUPLICATE KEY UPDATE writes = writes + 1", l.ID%probeRows)
 }
 
-// whileWritable makes an INSERT … SELECT of constants write nothing on a read-only
-// server. A server that is to turn read-only waits for statements that change a table
-// and have begun, so it cannot turn so between this look and the commit. MariaDB 12
-// says OFF where others say 0.
-const whileWritable = " FROM DUAL WHERE CONCAT(@@global.read_only) IN ('0', 'OFF')"
+// ifWritableClause makes an INSERT … SELECT of constants write nothing on a read-only server.
+// Setting read_only waits for running statements that change a table, so the server cannot become
+// read-only between this check and the commit. MariaDB 12 reports OFF where other versions report
+// 0.
+const ifWritableClause = " FROM DUAL WHERE CONCAT(@@global.read_only) IN ('0', 'OFF')"
 
-func execWritable(ctx context.Context, l *Link, q string, args ...any) error {
+func execIfWritable(ctx context.Context, l *Connection, q string, args ...any) error {
 	done, err := l.Conn.ExecContext(ctx, q, args...)
 	if err != nil {
 		return err
@@ -190,8 +192,8 @@ func execWritable(ctx context.Context, l *Link, q string, args ...any) error {
 	return nil
 }
 
-// forget makes room for the next write.
-func (w *writeProbe) forget(p *pendingWrite) {
+// clearPending removes the given pending write, so that the next probe starts a new one.
+func (w *writeProbe) clearPending(p *pendingWrite) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.pending == p {
@@ -214,9 +216,9 @@ func (w *writeProbe) close() {
 		p.cancel()
 	}
 	w.running.Wait()
-	_ = w.held.close()
-	if w.standIn != nil {
-		_ = w.standIn.close()
+	_ = w.conn.close()
+	if w.fallbackConn != nil {
+		_ = w.fallbackConn.close()
 	}
 }
 
@@ -229,7 +231,7 @@ func (p *pendingWrite) wait(ctx context.Context) error {
 	}
 }
 
-func (p *pendingWrite) ended() bool {
+func (p *pendingWrite) isDone() bool {
 	select {
 	case <-p.done:
 		return true
@@ -238,27 +240,27 @@ func (p *pendingWrite) ended() bool {
 	}
 }
 
-// whyStuck tells a commit that waits for an acknowledgement from a server that
-// does not write.
-func (s *Server) whyStuck(ctx context.Context, began time.Time, w *writeProbe, p *pendingWrite) db.ProbeResult {
+// diagnoseStuckWrite distinguishes a commit that is waiting for an acknowledgement or a lock from a
+// server that cannot write.
+func (s *Server) diagnoseStuckWrite(ctx context.Context, began time.Time, w *writeProbe, p *pendingWrite) db.ProbeResult {
 	thread := w.threadOf(p)
 	if thread == 0 {
-		// It does not even connect: give it up, so that the next one begins anew.
+		// The write has not even connected. Cancel it, so that the next probe starts again.
 		p.cancel()
-		w.forget(p)
-		return answer(began, fmt.Errorf("connect for the write: %w", context.DeadlineExceeded))
+		w.clearPending(p)
+		return newProbeResult(began, fmt.Errorf("connect for the write probe: %w", context.DeadlineExceeded))
 	}
 
 	var state string
 	var waiters int
-	err := s.Read.Use(ctx, func(l *Link) error {
+	err := s.ReadProbeConn.Use(ctx, func(l *Connection) error {
 		got, err := l.Query(ctx, `SELECT id AS id, state AS state FROM information_schema.processlist
-			WHERE id = ? OR state LIKE ? AND user <> 'system user'`, thread, AckWait)
+			WHERE id = ? OR state LIKE ? AND user <> 'system user'`, thread, AckWaitState)
 		for _, row := range got {
-			if Number(row["id"]) == thread {
+			if ParseNumber(row["id"]) == thread {
 				state = row["state"]
 			}
-			if strings.HasPrefix(row["state"], strings.TrimSuffix(AckWait, "%")) {
+			if strings.HasPrefix(row["state"], strings.TrimSuffix(AckWaitState, "%")) {
 				waiters++
 			}
 		}
@@ -266,29 +268,29 @@ func (s *Server) whyStuck(ctx context.Context, began time.Time, w *writeProbe, p
 	})
 
 	switch {
-	case Verdict(err) == db.VerdictDenied:
-		return answer(began, fmt.Errorf("a write is under way, and where it is stuck could not be asked: %w", err))
+	case VerdictOf(err) == db.VerdictDenied:
+		return newProbeResult(began, fmt.Errorf("the write probe is blocked, and querying its state failed: %w", err))
 	case err != nil:
-		a := answer(began, err)
-		const silent = "the server answers neither a write nor the question where it is stuck"
+		a := newProbeResult(began, err)
+		const noResponse = "the server responds neither to the write probe nor to a process list query"
 		if a.Verdict = db.VerdictTimeout; errors.Is(err, context.DeadlineExceeded) {
-			a.Detail = silent
+			a.Detail = noResponse
 		} else {
-			a.Detail = silent + ": " + a.Detail
+			a.Detail = noResponse + ": " + a.Detail
 		}
 		return a
 
-	case p.ended():
-		w.forget(p)
-		return p.answer(began, p.err)
+	case p.isDone():
+		w.clearPending(p)
+		return p.result(began, p.err)
 	case waiters > 0:
-		// Commits go through the binary log one after the other, so that one
-		// that waits for its acknowledgement holds up all behind it.
+		// Commits pass through the binary log in order, so one commit that waits for an
+		// acknowledgement blocks all later commits.
 		return db.ProbeResult{Verdict: db.VerdictAckWait, Duration: time.Since(began), Detail: state}
 	}
 
-	if slices.Contains(s.dialect.LockWaits, state) {
+	if slices.Contains(s.dialect.LockWaitStates, state) {
 		return db.ProbeResult{Verdict: db.VerdictLockWait, Duration: time.Since(began), Detail: state}
 	}
-	return db.ProbeResult{Verdict: db.VerdictTimeout, Duration: time.Since(began), Detail: "the write is stuck: " + cmp.Or(state, "its state is unknown")}
+	return db.ProbeResult{Verdict: db.VerdictTimeout, Duration: time.Since(began), Detail: "the write probe is stuck in state: " + cmp.Or(state, "its state is unknown")}
 }

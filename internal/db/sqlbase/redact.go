@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// redactedError is a server error whose text quotes no values. Code and Verdict still see the
-// original.
+// redactedError is a server error whose message contains no row values. ErrorCode and VerdictOf
+// still see the original error.
 type redactedError struct{ original *mysql.MySQLError }
 
 func (e redactedError) Error() string {
@@ -21,19 +21,19 @@ func (e redactedError) Error() string {
 
 func (e redactedError) Unwrap() error { return e.original }
 
-// redactOwn redacts the error of one of Baton's statements, which may contain a password or
+// redactBatonError redacts the error of one of Baton's statements, which may contain a password or
 // the rows that a rewind restores.
-func redactOwn(err error) error {
+func redactBatonError(err error) error {
 	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && redact.IsDataError(int(e.Number), string(e.SQLState[:])) {
 		return redactedError{e}
 	}
 	return err
 }
 
-// redactUser redacts the error of a user's statement, which may read any row.
-func redactUser(err error) error {
+// redactUserError redacts the error of a user's statement, which may read any row.
+func redactUserError(err error) error {
 	e, ok := errors.AsType[*mysql.MySQLError](err)
-	if _, refused := flavor.RemedyForRefusal(Code(err)); !ok || refused {
+	if _, refused := flavor.RemedyForRefusal(ErrorCode(err)); !ok || refused {
 		return err
 	}
 	return redactedError{e}

@@ -16,13 +16,13 @@ func TestRedactedErrors_KeepCodeAndVerdict(t *testing.T) {
 		err     *mysql.MySQLError
 		verdict db.Verdict
 	}{
-		{redactOwn, &mysql.MySQLError{Number: 1062, SQLState: [5]byte([]byte("23000")), Message: "Duplicate entry 'private'"}, db.VerdictBadStatement},
-		{redactOwn, &mysql.MySQLError{Number: 1470, Message: "String 'private' is too long for MASTER_PASSWORD"}, db.VerdictFailed},
-		{redactUser, &mysql.MySQLError{Number: 1105, Message: "private: No space left on device"}, db.VerdictDiskFull},
+		{redactBatonError, &mysql.MySQLError{Number: 1062, SQLState: [5]byte([]byte("23000")), Message: "Duplicate entry 'private'"}, db.VerdictBadStatement},
+		{redactBatonError, &mysql.MySQLError{Number: 1470, Message: "String 'private' is too long for MASTER_PASSWORD"}, db.VerdictFailed},
+		{redactUserError, &mysql.MySQLError{Number: 1105, Message: "private: No space left on device"}, db.VerdictDiskFull},
 	} {
 		err := tt.redact(tt.err)
-		if strings.Contains(err.Error(), "private") || Code(err) != tt.err.Number || Verdict(err) != tt.verdict {
-			t.Errorf("%v became %v with code %d and verdict %s", tt.err, err, Code(err), Verdict(err))
+		if strings.Contains(err.Error(), "private") || ErrorCode(err) != tt.err.Number || VerdictOf(err) != tt.verdict {
+			t.Errorf("%v became %v with code %d and verdict %s", tt.err, err, ErrorCode(err), VerdictOf(err))
 		}
 	}
 }
@@ -30,7 +30,7 @@ func TestRedactedErrors_KeepCodeAndVerdict(t *testing.T) {
 func TestServerText_HasNoRowValues(t *testing.T) {
 	const message = "Could not execute Write_rows event on table app.t; Duplicate entry 'private' for key 'PRIMARY'"
 	for _, text := range []string{
-		Replica{Configured: true, SQLErrno: 1062, SQLError: message}.Fact(noNode, false).Error,
+		Replica{Configured: true, SQLErrno: 1062, SQLError: message}.ToFact(noNode, false).Error,
 		(&db.ApplierError{Code: 1062, Text: message}).Error(),
 		db.Client{Query: "UPDATE app.t SET v = 'private'"}.String(),
 	} {

@@ -12,96 +12,98 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// Replica is what every flavor tells of a server as a replica, over the one connection
-// that Baton uses.
+// Replica contains the replication status fields that all flavors report for the default channel,
+// the only one that Baton uses.
 type Replica struct {
-	Configured bool
-	Host       string
-	Port       int
-	User       string
-	TLS        cluster.ChannelTLS
-	SourceID   uint32 // server_id
-	Receiver   string // No, Connecting or Yes; of MariaDB also Preparing
-	Applier    string // No or Yes
-	IOErrno    int
-	IOError    string
-	SQLErrno   int
-	SQLError   string
-	Delay      int      // seconds by which it is to apply late
-	Others     []string // named channels whose source is a node; see SplitChannels
-	Positions  LogPositions
+	Configured          bool
+	Host                string
+	Port                int
+	User                string
+	TLS                 cluster.ChannelTLS
+	SourceID            uint32 // server_id
+	Receiver            string // No, Connecting or Yes; on MariaDB also Preparing
+	Applier             string // No or Yes
+	IOErrno             int
+	IOError             string
+	SQLErrno            int
+	SQLError            string
+	Delay               int      // configured replication delay in seconds
+	ConflictingChannels []string // named channels whose source is a node; see SplitChannels
+	Positions           LogPositions
 }
 
-// ReceiverStopped reports that the receiver's thread is gone.
-func (r Replica) ReceiverStopped() bool { return r.Receiver == "No" || !r.Configured }
+// IsReceiverStopped reports whether the receiver thread is stopped or replication is not
+// configured.
+func (r Replica) IsReceiverStopped() bool { return r.Receiver == "No" || !r.Configured }
 
-// ApplierRuns reports that what was received is being applied.
-func (r Replica) ApplierRuns() bool { return r.Applier == "Yes" }
+// IsApplierRunning reports whether the applier thread is running.
+func (r Replica) IsApplierRunning() bool { return r.Applier == "Yes" }
 
-// Fact puts the status in the cluster's words; received is filled in by others.
-func (r Replica) Fact(nodeOf func(string, int) (cluster.NodeName, bool), semiSync bool) cluster.ReplicaFact {
-	f := cluster.ReplicaFact{SemiSync: semiSync, Foreign: strings.Join(r.Others, ", ")}
+// ToFact converts the status to a cluster.ReplicaFact. The caller sets the Received field.
+func (r Replica) ToFact(nodeOf func(string, int) (cluster.NodeName, bool), semiSync bool) cluster.ReplicaFact {
+	f := cluster.ReplicaFact{SemiSync: semiSync, Foreign: strings.Join(r.ConflictingChannels, ", ")}
 	if !r.Configured {
 		return f
 	}
-	if node, ours := nodeOf(r.Host, r.Port); ours {
+	if node, isNode := nodeOf(r.Host, r.Port); isNode {
 		f.Source = node
 	} else {
 		f.ExternalSource = fmt.Sprintf("%s:%d", r.Host, r.Port)
-		f.Foreign = strings.Join(append([]string{f.ExternalSource}, r.Others...), ", ")
+		f.Foreign = strings.Join(append([]string{f.ExternalSource}, r.ConflictingChannels...), ", ")
 	}
 
-	f.Receiver, f.Started = r.Receiver == "Yes", !r.ReceiverStopped()
-	f.Applier, f.Delay, f.SourceID = r.ApplierRuns(), r.Delay, r.SourceID
+	f.Receiver, f.Started = r.Receiver == "Yes", !r.IsReceiverStopped()
+	f.Applier, f.Delay, f.SourceID = r.IsApplierRunning(), r.Delay, r.SourceID
 	f.Host, f.User, f.TLS = r.Host, r.User, r.TLS
-	f.Backlog = cluster.Backlog{Bytes: r.Positions.unapplied(), RelayPosition: r.Positions.Relay}
+	f.Backlog = cluster.Backlog{Bytes: r.Positions.unappliedBytes(), RelayPosition: r.Positions.Relay}
 	f.AppliedTo = r.Positions.Applied
 	f.Error = r.IOError
 	f.TLSFailed = !f.Receiver && r.IOErrno == CrSSLConnection
 	f.HostBlocked = !f.Receiver && r.IOErrno == flavor.CodeHostBlocked
-	f.Purged = r.ReceiverStopped() && strings.Contains(r.IOError, "purged") // so both flavors say it, with several numbers
-	if mend, refused := flavor.RemedyForRefusal(uint16(r.IOErrno)); refused {
-		f.Error += " (" + mend + ")"
+	f.Purged = r.IsReceiverStopped() && strings.Contains(r.IOError, "purged") // both flavors use this word, with different error numbers
+	if hint, refused := flavor.RemedyForRefusal(uint16(r.IOErrno)); refused {
+		f.Error += " (" + hint + ")"
 		f.Denied = !f.Receiver && !f.HostBlocked
 	}
 	if r.SQLError != "" {
-		f.Error, f.Broken = redact.ApplierError(r.SQLErrno, r.SQLError), !r.ApplierRuns()
+		f.Error, f.Broken = redact.ApplierError(r.SQLErrno, r.SQLError), !r.IsApplierRunning()
 	}
 	return f
 }
 
-// Stopped confirms that a receiver has ended that was told to.
-func (r Replica) Stopped() error {
-	if !r.ReceiverStopped() {
-		return Refusal("the receiver was stopped and is " + r.Receiver)
+// VerifyReceiverStopped returns an error if the receiver is still running after a stop statement.
+func (r Replica) VerifyReceiverStopped() error {
+	if !r.IsReceiverStopped() {
+		return RefusalError("the replication receiver should be stopped, but its state is " + r.Receiver)
 	}
 	return nil
 }
 
-// AllApplied stops the receiver and refuses the step if anything received is not
-// applied. A refusal leaves a receiver that runs as it is, unless more came in
-// meanwhile. What it returns was read before what is applied: if the receiver was at
-// rest then, nothing came in since.
-func AllApplied[R interface{ ReceiverStopped() bool }](ctx context.Context, step string,
-	held func(context.Context) (db.ReplicaPosition, R, error), stop func(context.Context) error) (R, error) {
-	r, err := nothingWaits(ctx, step, held)
-	if err != nil || r.ReceiverStopped() {
+// RequireAllApplied stops the receiver and refuses the step if a received transaction is not
+// applied. A refusal leaves a running receiver unchanged, unless new transactions arrived while it
+// was being stopped. The returned status was read before the executed set, so if it shows a stopped
+// receiver, nothing has arrived since.
+func RequireAllApplied[R interface{ IsReceiverStopped() bool }](ctx context.Context, step string,
+	readPosition func(context.Context) (db.ReplicaPosition, R, error), stop func(context.Context) error) (R, error) {
+	r, err := checkNoBacklog(ctx, step, readPosition)
+	if err != nil || r.IsReceiverStopped() {
 		return r, err
 	}
 	if err := stop(ctx); err != nil {
 		return r, err
 	}
-	return nothingWaits(ctx, step, held)
+	return checkNoBacklog(ctx, step, readPosition)
 }
 
-// SentAgain reports that a step was refused for nothing but what its source sends again.
-func SentAgain(err error, source db.Source) bool {
+// SourceCanResend reports whether err refused a step only because of unapplied transactions that
+// source will send again.
+func SourceCanResend(err error, source db.Source) bool {
 	var unapplied *db.UnappliedError
 	return errors.As(err, &unapplied) && source.KnownGTIDs.Contains(unapplied.Missing)
 }
 
-func nothingWaits[R any](ctx context.Context, step string, held func(context.Context) (db.ReplicaPosition, R, error)) (R, error) {
-	h, r, err := held(ctx)
+func checkNoBacklog[R any](ctx context.Context, step string, readPosition func(context.Context) (db.ReplicaPosition, R, error)) (R, error) {
+	h, r, err := readPosition(ctx)
 	if err != nil {
 		return r, err
 	}

@@ -13,13 +13,13 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// restart finds out how a server would come up again, by asking its own program
-// what the option files say (--print-defaults, which does nothing else), and
-// adding its command line. The server's variables would not do: they say what
-// was set since, and whoever sets them hides where they came from.
-func restart(ctx context.Context, pid int, persisted []string, readOnly string) db.RestartOptions {
+// readRestartOptions determines how a server would start after a restart. It runs the server's
+// binary with --print-defaults, which only prints the contents of the option files, and adds the
+// server's command line. The server's variables are not sufficient, because they include later
+// changes and do not show where a value came from.
+func readRestartOptions(ctx context.Context, pid int, persisted []string, readOnly string) db.RestartOptions {
 	if pid == 0 {
-		return db.RestartOptions{Detail: "the server's process is not known"}
+		return db.RestartOptions{Detail: "the server's process ID is unknown"}
 	}
 	cmdline, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	if err != nil {
@@ -29,21 +29,21 @@ func restart(ctx context.Context, pid int, persisted []string, readOnly string) 
 	launcher, args := splitLoader(args)
 	files, given := splitArgs(args[1:])
 
-	// The program as the process sees it, be it replaced by an upgrade since.
+	// Use the binary of the running process, even if an upgrade has replaced the file.
 	program := fmt.Sprintf("/proc/%d/exe", pid)
-	asked := exec.CommandContext(ctx, program, slices.Concat(launcher, files, []string{"--print-defaults"})...)
-	out, err := asked.Output()
+	cmd := exec.CommandContext(ctx, program, slices.Concat(launcher, files, []string{"--print-defaults"})...)
+	out, err := cmd.Output()
 	if err != nil {
-		return db.RestartOptions{Detail: fmt.Sprintf("ask %s --print-defaults: %v", args[0], err)}
+		return db.RestartOptions{Detail: fmt.Sprintf("run %s --print-defaults: %v", args[0], err)}
 	}
-	r := effective(slices.Concat(printedDefaults(out), given, persisted), readOnly)
+	r := effectiveRestartOptions(slices.Concat(parsePrintedDefaults(out), given, persisted), readOnly)
 	r.Known = true
 	r.Detail = strings.Join(append(append([]string{args[0]}, files...), "--print-defaults"), " ")
 	return r
 }
 
-// splitLoader separates what a dynamic loader was told that was started by name
-// in front of the server (ld.so(8)), for a server that brings its own C library.
+// splitLoader separates the arguments of an explicitly started dynamic loader (see ld.so(8)) from
+// the server's arguments. A server with its own C library is started this way.
 func splitLoader(args []string) (launcher, server []string) {
 	if !strings.HasPrefix(filepath.Base(args[0]), "ld-linux") {
 		return nil, args
@@ -51,7 +51,7 @@ func splitLoader(args []string) (launcher, server []string) {
 	for i := 1; i < len(args); i++ {
 		switch a := args[i]; {
 		case a == "--library-path", a == "--argv0", a == "--preload":
-			i++ // its value
+			i++ // skip the option's value
 		case !strings.HasPrefix(a, "--"):
 			return args[1 : i+1], args[i:]
 		}
@@ -59,8 +59,8 @@ func splitLoader(args []string) (launcher, server []string) {
 	return nil, args
 }
 
-// splitArgs separates the options that choose the option files, which must come
-// first on a command line, from the others.
+// splitArgs separates the options that select option files, which must come first on a command
+// line, from the other options.
 func splitArgs(args []string) (files, others []string) {
 	for _, a := range args {
 		option, _, _ := strings.Cut(a, "=")
@@ -74,18 +74,18 @@ func splitArgs(args []string) (files, others []string) {
 	return files, others
 }
 
-// printedDefaults reads the answer to --print-defaults: a sentence, and a line
-// with all options. A value with a space in it is torn apart, which none of
-// those that matter here has.
-func printedDefaults(out []byte) []string {
+// parsePrintedDefaults parses the output of --print-defaults: one sentence, followed by a line with
+// all options. It splits values that contain spaces, but none of the relevant options has such a
+// value.
+func parsePrintedDefaults(out []byte) []string {
 	_, options, _ := bytes.Cut(out, []byte("following arguments:\n"))
 	return strings.Fields(string(options))
 }
 
-// effective applies options one after the other, the last one winning, spelt in
-// any of the ways that the server accepts. readOnly is the option by which it
-// takes no writes, of administrators either if there is such a thing.
-func effective(args []string, readOnly string) db.RestartOptions {
+// effectiveRestartOptions applies the options in order, so the last one wins. It accepts every
+// spelling that the server accepts. readOnly is the option that disables writes, including those of
+// administrators if the flavor supports that.
+func effectiveRestartOptions(args []string, readOnly string) db.RestartOptions {
 	var r db.RestartOptions
 	for _, a := range args {
 		option, value, hasValue := strings.Cut(a, "=")

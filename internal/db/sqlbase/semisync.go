@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// longEnough is from when on a time limit of semi-synchronous replication counts as
-// none. Baton sets a year.
-const longEnough = 24 * time.Hour
+// minSemiSyncTimeout is the shortest semi-sync timeout that Baton treats as unlimited. Baton itself
+// sets one year.
+const minSemiSyncTimeout = 24 * time.Hour
 
-// WeakSemiSync says which of a source's semi-synchronous settings, by their names on
-// either flavor, lets a commit be answered without acks acknowledgements; nothing if
-// none does, or it is not enabled.
-func WeakSemiSync(enabled bool, settings map[string]string, acks int) string {
+// WeakSemiSyncSettings describes the source-side semi-sync settings that allow a commit to return
+// with fewer than acks acknowledgements. It accepts the variable names of both flavors. It returns
+// "" if there are no such settings or semi-sync is disabled.
+func WeakSemiSyncSettings(enabled bool, settings map[string]string, acks int) string {
 	if !enabled {
 		return ""
 	}
@@ -27,11 +27,11 @@ func WeakSemiSync(enabled bool, settings map[string]string, acks int) string {
 		switch {
 		case !strings.Contains(name, "_sync_master_") && !strings.Contains(name, "_sync_source_"):
 		case strings.HasSuffix(name, "_timeout"):
-			ok = time.Duration(Number(value))*time.Millisecond >= longEnough
+			ok = time.Duration(ParseNumber(value))*time.Millisecond >= minSemiSyncTimeout
 		case strings.HasSuffix(name, "_wait_point"):
 			ok = value == "AFTER_SYNC"
 		case strings.HasSuffix(name, "_wait_for_replica_count"), strings.HasSuffix(name, "_wait_for_slave_count"):
-			ok = Number(value) >= uint64(max(acks, 0))
+			ok = ParseNumber(value) >= uint64(max(acks, 0))
 		case strings.HasSuffix(name, "_wait_no_slave"), strings.HasSuffix(name, "_wait_no_replica"):
 			ok = IsOn(value)
 		}
@@ -42,9 +42,10 @@ func WeakSemiSync(enabled bool, settings map[string]string, acks int) string {
 	return strings.Join(weak, ", ")
 }
 
-// SemiSyncSet reads back what makes a source's commits wait, by those names: it is an error if any of
-// it lets one be answered without acks acknowledgements. Other variables may be asked for with them.
-func SemiSyncSet(ctx context.Context, l *Link, acks int, names ...string) (map[string]string, error) {
+// VerifySemiSync reads the named semi-sync variables and returns their values. It returns an error
+// if any of them allows a commit to return with fewer than acks acknowledgements. names can also
+// include unrelated variables.
+func VerifySemiSync(ctx context.Context, l *Connection, acks int, names ...string) (map[string]string, error) {
 	columns := make([]string, 0, len(names))
 	for _, n := range names {
 		columns = append(columns, "@@global."+n+" AS "+n)
@@ -55,11 +56,11 @@ func SemiSyncSet(ctx context.Context, l *Link, acks int, names ...string) (map[s
 	}
 	for name, value := range got[0] {
 		if strings.HasSuffix(name, "_enabled") && !IsOn(value) {
-			return nil, Refusal("it was switched on, and commits do not wait")
+			return nil, RefusalError("semi-sync was enabled, but the server still reports it as off, so commits do not wait")
 		}
 	}
-	if weak := WeakSemiSync(true, got[0], acks); weak != "" {
-		return nil, Refusal("it was set, and " + weak)
+	if weak := WeakSemiSyncSettings(true, got[0], acks); weak != "" {
+		return nil, RefusalError("semi-sync was configured, but " + weak)
 	}
 	return got[0], nil
 }

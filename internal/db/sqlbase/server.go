@@ -1,9 +1,7 @@
-// Package sqlbase answers what the dialects of the MySQL protocol have in common:
-// connections that are held, errors in Baton's words, the session that steps are
-// taken on, probes, the rows of Baton's own schema and scheduled events.
+// Package sqlbase implements the code that the MySQL and MariaDB drivers share: persistent
+// connections, error classification, sessions, probes, Baton's schema and scheduled events.
 //
-// It never says how a dialect words something: a Dialect tells. The one rule: a
-// connection whose state nobody knows is not used again.
+// Flavor-specific SQL comes from a Dialect. A connection in an unknown state is never reused.
 package sqlbase
 
 import (
@@ -17,82 +15,86 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// A Dialect is how one kind of server words what all kinds have.
+// Dialect contains the flavor-specific SQL statements and variable names for features that all
+// flavors have.
 type Dialect struct {
 	Flavor string // "mariadb" or "mysql"
-	// Settings are variables of every connection of Baton's, beside those that
-	// all dialects share.
-	Settings map[string]string
-	// ProbeSettings are those of the write probe's connection: for no longer
-	// than they say it waits for a lock.
-	ProbeSettings map[string]string
-	// LockWaits are states of a session that waits for a lock longer than the
-	// probe's own deadline may be.
-	LockWaits []string
-	// RowLocks lists which session waits for a row that which other one has locked.
-	RowLocks string
-	// ApplierThreads lists, as tid, the operating system's ids of the replication threads.
-	ApplierThreads string
-	// SessionThreads lists tid, command, seconds, state and the beginning of info of the sessions
-	// that are not idle.
-	SessionThreads string
-	// EventOnReplica is the clause of ALTER EVENT by which an event does not run
-	// on a replica, without a trace in the event itself.
-	EventOnReplica string
-	// Identify reads what is fixed for one life of the server.
-	Identify func(context.Context, *Link) (db.Identity, error)
-	// ReadOnlyOption is the option by which a server comes up read-only.
+	// SessionVariables are set on every connection, in addition to the variables that all dialects
+	// share.
+	SessionVariables map[string]string
+	// ProbeVariables are set on the write probe's connection. They limit how long it waits for a
+	// lock.
+	ProbeVariables map[string]string
+	// LockWaitStates lists the thread states of lock waits that can last longer than the probe's
+	// deadline.
+	LockWaitStates []string
+	// RowLocksSQL lists the sessions that are waiting for a row lock, each with the session that
+	// holds the lock.
+	RowLocksSQL string
+	// ApplierThreadsSQL lists the operating system IDs of the applier threads, in the column tid.
+	ApplierThreadsSQL string
+	// SessionThreadsSQL lists the sessions that are not idle, with the columns tid, command,
+	// seconds, state and (truncated) info.
+	SessionThreadsSQL string
+	// DisableOnReplicaClause is the ALTER EVENT clause that stops an event from running on a
+	// replica and changes nothing else in the event.
+	DisableOnReplicaClause string
+	// Identify reads the properties that do not change while the server process runs.
+	Identify func(context.Context, *Connection) (db.Identity, error)
+	// ReadOnlyOption is the option that makes the server start read-only.
 	ReadOnlyOption string
-	// Persisted reads the options that override the option files at the next
-	// start; nil if there are none.
-	Persisted func(context.Context, *Link) ([]string, error)
-	// Registered is the statement that lists the replicas which registered.
-	Registered string
-	// GroupCommitWait and GroupCommitCount are the variables of db.GroupCommit.
+	// ReadPersistedOptions reads the options that override the option files at the next start. It
+	// is nil if the flavor has no such options.
+	ReadPersistedOptions func(context.Context, *Connection) ([]string, error)
+	// ListReplicasSQL lists the replicas that have registered with the server.
+	ListReplicasSQL string
+	// GroupCommitWait and GroupCommitCount are the names of the server variables for
+	// db.GroupCommit.
 	GroupCommitWait, GroupCommitCount string
 }
 
 // Server is the part of a driver that all dialects share.
 type Server struct {
 	db.Config
-	Look *Shared // observation, and questions about the other connections
-	Read *Shared // the read probe
+	ObserveConn   *SharedConn // for observations and queries about other sessions
+	ReadProbeConn *SharedConn // for the read probe
 
 	dialect  Dialect
-	write    writeProbe // Baton's own
-	business writeProbe // the user's statement
+	write    writeProbe // Baton's own write probe
+	business writeProbe // the operator's custom write probe
 
-	mu       sync.Mutex // guards what follows
-	link     *Link      // of which connection identity is
-	identity db.Identity
+	mu           sync.Mutex  // guards the fields below
+	identityConn *Connection // the connection on which identity was read
+	identity     db.Identity
 }
 
-// Open prepares a server for use. It connects to nothing yet.
+// Open returns a handle for a server. It does not connect yet.
 func Open(c db.Config, d Dialect) (*Server, error) {
 	if err := c.Validate(); err != nil {
 		return nil, fmt.Errorf("open the server at %q: %w", c.Socket, err)
 	}
 	s := &Server{Config: c, dialect: d}
-	s.Look = newShared(s.dialer(c.Agent, true, nil))
-	s.Read = newShared(s.dialer(c.Agent, false, nil))
-	s.write.held = newShared(s.dialer(c.Writer, false, d.ProbeSettings))
-	s.write.standIn, s.write.standInWrite = newShared(s.dialer(c.Agent, false, d.ProbeSettings)), writeRowFor
-	s.business.held = newShared(s.dialer(c.Writer, false, d.ProbeSettings))
+	s.ObserveConn = newSharedConn(s.newDialer(c.Agent, true, nil))
+	s.ReadProbeConn = newSharedConn(s.newDialer(c.Agent, false, nil))
+	s.write.conn = newSharedConn(s.newDialer(c.Writer, false, d.ProbeVariables))
+	s.write.fallbackConn, s.write.fallbackWrite = newSharedConn(s.newDialer(c.Agent, false, d.ProbeVariables)), writeRowIfWritable
+	s.business.conn = newSharedConn(s.newDialer(c.Writer, false, d.ProbeVariables))
 	return s, nil
 }
 
-// Close ends all connections.
+// Close closes all connections.
 func (s *Server) Close() error {
 	s.write.close()
 	s.business.close()
-	return errors.Join(s.Look.close(), s.Read.close())
+	return errors.Join(s.ObserveConn.close(), s.ReadProbeConn.close())
 }
 
-// Observed is what a dialect reads over the connection for that.
-func (s *Server) Observed(ctx context.Context, read func(context.Context, *Link) (db.Observation, error)) (db.Observation,
+// RunObservation calls the driver's read function on the observation connection and returns its
+// result.
+func (s *Server) RunObservation(ctx context.Context, read func(context.Context, *Connection) (db.Observation, error)) (db.Observation,
 	error) {
 	var o db.Observation
-	err := s.Look.Use(ctx, func(l *Link) (err error) {
+	err := s.ObserveConn.Use(ctx, func(l *Connection) (err error) {
 		o, err = read(ctx, l)
 		return err
 	})
@@ -104,25 +106,26 @@ func (s *Server) Observed(ctx context.Context, read func(context.Context, *Link)
 
 // WriteMarker implements db.Server.
 func (s *Server) WriteMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error {
-	err := s.writeMarker(ctx, s.DialWriter, func(l *Link) error {
-		return refusedTo(l.user, l.Exec(ctx, InsertMarker, uint64(epoch), string(node)))
+	err := s.writeMarker(ctx, s.DialWriter, func(l *Connection) error {
+		return wrapAccountRefused(l.user, l.Exec(ctx, InsertMarkerSQL, uint64(epoch), string(node)))
 	})
-	if Verdict(err) == db.VerdictDenied {
-		// A term is not to wait for a person who mends an account.
-		standIn := s.writeMarker(ctx, s.DialAgent, func(l *Link) error {
-			return execWritable(ctx, l, insertMarkerWhileWritable, uint64(epoch), string(node))
+	if VerdictOf(err) == db.VerdictDenied {
+		// Fall back to the agent's account, so that the epoch does not wait for the operator to fix
+		// the writer's account.
+		fallbackErr := s.writeMarker(ctx, s.DialAgent, func(l *Connection) error {
+			return execIfWritable(ctx, l, insertMarkerIfWritableSQL, uint64(epoch), string(node))
 		})
-		if Verdict(standIn) != db.VerdictDenied {
-			err = standIn
+		if VerdictOf(fallbackErr) != db.VerdictDenied {
+			err = fallbackErr
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("write the marker of epoch %d: %w", epoch, InOurWords(err))
+		return fmt.Errorf("write the marker of epoch %d: %w", epoch, ClassifyError(err))
 	}
 	return nil
 }
 
-func (s *Server) writeMarker(ctx context.Context, open dial, write func(*Link) error) error {
+func (s *Server) writeMarker(ctx context.Context, open dialFunc, write func(*Connection) error) error {
 	l, err := open(ctx)
 	if err != nil {
 		return err
@@ -131,34 +134,34 @@ func (s *Server) writeMarker(ctx context.Context, open dial, write func(*Link) e
 	return write(l)
 }
 
-// InsertMarker writes the marker of an epoch and its primary's name. It is counted,
-// so that a repetition is a transaction of its own, which must be acknowledged anew:
-// the first one may be in the data without having been.
-const InsertMarker = "INSERT INTO baton.epochs (epoch, node) VALUES (?, ?)" + markerAgain
+// InsertMarkerSQL writes the marker of an epoch with the name of its primary. It increments a
+// counter, so that a repeated write is a new transaction that needs its own acknowledgement. The
+// first write may be in the data without having been acknowledged.
+const InsertMarkerSQL = "INSERT INTO baton.epochs (epoch, node) VALUES (?, ?)" + markerUpsertClause
 
 const (
-	insertMarkerWhileWritable = "INSERT INTO baton.epochs (epoch, node) SELECT ?, ?" + whileWritable + markerAgain
+	insertMarkerIfWritableSQL = "INSERT INTO baton.epochs (epoch, node) SELECT ?, ?" + ifWritableClause + markerUpsertClause
 
-	markerAgain = " ON DUPLICATE KEY UPDATE node = VALUES(node), writes = writes + 1"
+	markerUpsertClause = " ON DUPLICATE KEY UPDATE node = VALUES(node), writes = writes + 1"
 )
 
-// Marker reads the newest marker in the data.
-func Marker(ctx context.Context, l *Link) (cluster.Epoch, error) {
-	v, err := l.Value(ctx, SelectMarker)
-	if err != nil && Verdict(err) != db.VerdictNoSchema {
-		return 0, fmt.Errorf("read the newest marker: %w", err)
+// ReadMarker returns the epoch of the newest marker in the server's data.
+func ReadMarker(ctx context.Context, l *Connection) (cluster.Epoch, error) {
+	v, err := l.QueryValue(ctx, SelectMarkerSQL)
+	if err != nil && VerdictOf(err) != db.VerdictNoSchema {
+		return 0, fmt.Errorf("read the newest epoch marker: %w", err)
 	}
-	return cluster.Epoch(Number(v)), nil
+	return cluster.Epoch(ParseNumber(v)), nil
 }
 
-// SelectMarker reads the newest marker in the data, as MAX(epoch).
-const SelectMarker = "SELECT MAX(epoch) FROM baton.epochs"
+// SelectMarkerSQL reads the epoch of the newest marker, in the column MAX(epoch).
+const SelectMarkerSQL = "SELECT MAX(epoch) FROM baton.epochs"
 
-// Quote writes text as a string literal. The server's backslash escapes are on
-// in every connection of ours (see connect).
+// Quote formats text as an SQL string literal. It uses backslash escapes, which are enabled on
+// every Baton connection (see sessionVariables).
 func Quote(text string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\x00", `\0`).Replace(text) + "'"
 }
 
-// Name writes text as an identifier.
-func Name(text string) string { return "`" + strings.ReplaceAll(text, "`", "``") + "`" }
+// QuoteIdentifier formats text as a quoted SQL identifier.
+func QuoteIdentifier(text string) string { return "`" + strings.ReplaceAll(text, "`", "``") + "`" }

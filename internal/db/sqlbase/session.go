@@ -8,47 +8,48 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// sessionLock is the user lock (GET_LOCK) that a session holds on its server.
-// The server frees it only once the session's last statement has ended, so
-// whoever gets it knows that nothing queued by an earlier session is carried
-// out any more; and its holder is known without any naming of sessions.
-const sessionLock = "baton.session"
+// sessionLockName is the user lock (GET_LOCK) that a session holds on its server. The server
+// releases it only after the session's last statement has ended. So the next holder knows that no
+// statement of an earlier session can still run. The lock also identifies the previous session
+// without any naming scheme.
+const sessionLockName = "baton.session"
 
-// Session is the connection for the steps of a switch.
+// Session is the connection on which failover and switchover steps run.
 type Session struct {
-	server *Server
-	Link   *Link
-	broken error // why; nil while it is of use
+	server    *Server
+	Conn      *Connection
+	brokenErr error // why the session is unusable; nil while it is usable
 }
 
-// Session opens a session, as db.Server says.
+// Session opens a session with the guarantees that db.Server describes.
 func (s *Server) Session(ctx context.Context) (*Session, error) {
-	l, err := s.dialer(s.Agent, false, nil)(ctx)
+	l, err := s.newDialer(s.Agent, false, nil)(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("open a session: %w", err)
 	}
-	if err := takeLock(ctx, l); err != nil {
+	if err := acquireSessionLock(ctx, l); err != nil {
 		l.Close()
 		return nil, fmt.Errorf("open a session: %w", err)
 	}
-	return &Session{server: s, Link: l}, nil
+	return &Session{server: s, Conn: l}, nil
 }
 
-// takeLock kills whoever holds the session lock until we have it.
-func takeLock(ctx context.Context, l *Link) error {
-	const patience = 1 // second, which MySQL knows no part of; then look again whom to kill
+// acquireSessionLock kills the current holder of the session lock, repeatedly if necessary, until
+// it gets the lock.
+func acquireSessionLock(ctx context.Context, l *Connection) error {
+	const timeoutSeconds = 1 // MySQL accepts only whole seconds; the loop then checks the holder again
 	for {
-		holder, err := l.Value(ctx, "SELECT IS_USED_LOCK(?)", sessionLock)
+		holder, err := l.QueryValue(ctx, "SELECT IS_USED_LOCK(?)", sessionLockName)
 		if err != nil {
 			return err
 		}
 		if holder != "" {
-			if err := Kill(ctx, l, Number(holder)); err != nil {
-				return fmt.Errorf("end the session %s: %w", holder, err)
+			if err := KillConnection(ctx, l, ParseNumber(holder)); err != nil {
+				return fmt.Errorf("kill the previous session %s: %w", holder, err)
 			}
 		}
 
-		got, err := l.Value(ctx, "SELECT GET_LOCK(?, ?)", sessionLock, patience)
+		got, err := l.QueryValue(ctx, "SELECT GET_LOCK(?, ?)", sessionLockName, timeoutSeconds)
 		switch {
 		case err == nil && got == "1":
 			return nil
@@ -60,10 +61,10 @@ func takeLock(ctx context.Context, l *Link) error {
 	}
 }
 
-// Kill ends a session. That it is gone already is fine.
-func Kill(ctx context.Context, l *Link, thread uint64) error {
+// KillConnection kills a session. It returns nil if the session has already ended.
+func KillConnection(ctx context.Context, l *Connection, thread uint64) error {
 	err := l.Exec(ctx, fmt.Sprintf("KILL CONNECTION %d", thread))
-	if Code(err) == ErUnknownThread {
+	if ErrorCode(err) == ErUnknownThread {
 		return nil
 	}
 	return err
@@ -71,34 +72,35 @@ func Kill(ctx context.Context, l *Link, thread uint64) error {
 
 // Close implements db.Session.
 func (s *Session) Close() error {
-	if s.broken == nil {
-		s.broken = errors.New("closed")
+	if s.brokenErr == nil {
+		s.brokenErr = errors.New("closed")
 	}
-	return s.Link.Close()
+	return s.Conn.Close()
 }
 
-// Step runs one step, unless the session is broken, and notes if it breaks.
-func (s *Session) Step(ctx context.Context, what string, f func() error) error {
-	if s.broken != nil {
-		return fmt.Errorf("%s: %w: %w", what, db.ErrSessionBroken, s.broken)
+// RunStep runs one step unless the session is broken. It marks the session as broken if the
+// connection fails or ctx ends during a failed step.
+func (s *Session) RunStep(ctx context.Context, what string, f func() error) error {
+	if s.brokenErr != nil {
+		return fmt.Errorf("%s: %w: %w", what, db.ErrSessionBroken, s.brokenErr)
 	}
 	err := f()
 	switch {
 	case err == nil:
 		return nil
-	case ctx.Err() != nil, Breaks(serverSide(err)):
-		s.broken = err
+	case ctx.Err() != nil, IsConnectionBroken(ignoreDriverRefusal(err)):
+		s.brokenErr = err
 		return fmt.Errorf("%s: %w: %w", what, db.ErrSessionBroken, err)
 	}
-	return fmt.Errorf("%s: %w", what, InOurWords(err))
+	return fmt.Errorf("%s: %w", what, ClassifyError(err))
 }
 
-// serverSide returns nil for refusals of our own, which leave the connection as
-// it was.
-func serverSide(err error) error {
+// ignoreDriverRefusal returns nil if err is a refusal by the driver itself, which leaves the
+// connection usable. Otherwise it returns err.
+func ignoreDriverRefusal(err error) error {
 	var unapplied *db.UnappliedError
 	var applier *db.ApplierError
-	var refused Refusal
+	var refused RefusalError
 	switch {
 	case errors.As(err, &unapplied), errors.As(err, &applier), errors.As(err, &refused),
 		errors.Is(err, db.ErrNotReceived), errors.Is(err, db.ErrReadOnly):
@@ -107,15 +109,16 @@ func serverSide(err error) error {
 	return err
 }
 
-// Refusal is an error of ours that no caller tells apart. It leaves the session whole.
-type Refusal string
+// RefusalError is an error with which the driver refuses a step. Callers do not handle it
+// specially, and the session stays usable.
+type RefusalError string
 
-func (r Refusal) Error() string { return string(r) }
+func (r RefusalError) Error() string { return string(r) }
 
-// Exec runs statements one after the other.
+// Exec runs statements in order and stops at the first error.
 func (s *Session) Exec(ctx context.Context, statements ...string) error {
 	for _, q := range statements {
-		if err := s.Link.Exec(ctx, q); err != nil {
+		if err := s.Conn.Exec(ctx, q); err != nil {
 			return err
 		}
 	}

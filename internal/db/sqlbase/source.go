@@ -7,19 +7,18 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// Silence is after how many seconds without a word a receiver connects again.
-func Silence(source db.Source) int {
+// NetTimeoutSeconds returns the number of seconds without data after which the receiver reconnects.
+func NetTimeoutSeconds(source db.Source) int {
 	return int(max(2, math.Ceil(orDefault(source.NetTimeout, 4*time.Second).Seconds())))
 }
 
-// Heartbeat is the period, in seconds, in which an idle source says that it
-// lives.
-func Heartbeat(source db.Source) float64 {
+// HeartbeatSeconds returns the interval, in seconds, at which an idle source sends heartbeats.
+func HeartbeatSeconds(source db.Source) float64 {
 	return orDefault(source.Heartbeat, 500*time.Millisecond).Seconds()
 }
 
-// Bit is a yes or no in the options of replication.
-func Bit(on bool) int {
+// BoolToInt returns 1 for true and 0 for false, as replication options require.
+func BoolToInt(on bool) int {
 	if on {
 		return 1
 	}

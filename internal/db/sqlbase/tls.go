@@ -29,11 +29,12 @@ func ChannelTLS(row map[string]string, prefix string) cluster.ChannelTLS {
 	return t
 }
 
-// TLSOptions returns the options of CHANGE MASTER that set t, which begin with prefix.
+// TLSOptions returns the CHANGE MASTER options that configure t. Each option name starts with
+// prefix.
 func TLSOptions(t cluster.ChannelTLS, prefix string) []string {
 	options := []string{
-		fmt.Sprintf("%s_SSL = %d", prefix, Bit(t.Enabled)),
-		fmt.Sprintf("%s_SSL_VERIFY_SERVER_CERT = %d", prefix, Bit(t.Verify)),
+		fmt.Sprintf("%s_SSL = %d", prefix, BoolToInt(t.Enabled)),
+		fmt.Sprintf("%s_SSL_VERIFY_SERVER_CERT = %d", prefix, BoolToInt(t.Verify)),
 	}
 	for _, o := range [][2]string{{"CA", t.CA}, {"CAPATH", t.CAPath}, {"CERT", t.Cert}, {"KEY", t.Key},
 		{"CIPHER", t.Cipher}, {"CRL", t.CRL}, {"CRLPATH", t.CRLPath}} {
@@ -45,21 +46,21 @@ func TLSOptions(t cluster.ChannelTLS, prefix string) []string {
 	return options
 }
 
-// Certificates implements db.Connectivity. It asks over the Unix socket, which neither the
-// gate nor the server's host cache affects.
+// Certificates implements db.ConnectivityChecker. It uses the Unix socket, which neither the gate
+// nor the server's host cache affects.
 func (s *Server) Certificates(ctx context.Context) ([]*x509.Certificate, error) {
-	chain, err := dbtls.Certificates(ctx, driverConfig(s.current(s.Agent), "unix", s.Socket))
+	chain, err := dbtls.Certificates(ctx, driverConfig(s.withCurrentPassword(s.Agent), "unix", s.Socket))
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate of the server at %s: %w", s.Socket, err)
 	}
 	return chain, nil
 }
 
-// TLSFiles implements db.Connectivity.
+// TLSFiles implements db.ConnectivityChecker.
 func (s *Server) TLSFiles(ctx context.Context) (files cluster.ChannelTLS, err error) {
-	err = s.Look.Use(ctx, func(l *Link) error {
+	err = s.ObserveConn.Use(ctx, func(l *Connection) error {
 		rows, err := l.Query(ctx, "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('datadir', 'ssl_ca', 'ssl_cert', 'ssl_key')")
-		v := Variables(rows)
+		v := VariablesByName(rows)
 		path := func(name string) string {
 			if v[name] == "" || filepath.IsAbs(v[name]) {
 				return v[name]
@@ -72,7 +73,7 @@ func (s *Server) TLSFiles(ctx context.Context) (files cluster.ChannelTLS, err er
 	return files, err
 }
 
-// TrySource implements db.Connectivity.
+// CheckSourceLogin implements db.ConnectivityChecker.
 func (s *Server) CheckSourceLogin(ctx context.Context, source db.Source) error {
 	address, err := netip.ParseAddr(source.Host)
 	if err != nil {
@@ -86,18 +87,18 @@ func (s *Server) CheckSourceLogin(ctx context.Context, source db.Source) error {
 	if t.Verify {
 		client.CA = t.CA
 	}
-	l, err := connect(ctx, source.Account, false, Settings(), "tcp",
+	l, err := connect(ctx, source.Account, false, SessionVariables(), "tcp",
 		net.JoinHostPort(source.Host, strconv.Itoa(source.Port)), client)
 	if err != nil {
-		return refusedTo(source.Account.User, err)
+		return wrapAccountRefused(source.Account.User, err)
 	}
 	defer l.Close()
-	who, has, err := granted(ctx, l)
+	account, has, err := queryGrants(ctx, l)
 	if err != nil {
 		return fmt.Errorf("read the privileges of %s on %s: %w", source.Account.User, source.Node, err)
 	}
-	if missing := lacking(who, has, []Need{{Privilege: "REPLICATION SLAVE", Or: []string{"REPLICATION REPLICA"}}}); missing != nil {
-		return &db.AccountRefusedError{User: source.Account.User, Err: Refusal("it may not replicate"), Hint: missing[0].FixSQL}
+	if missing := missingPrivileges(account, has, []RequiredPrivilege{{Privilege: "REPLICATION SLAVE", Alternatives: []string{"REPLICATION REPLICA"}}}); missing != nil {
+		return &db.AccountRefusedError{User: source.Account.User, Err: RefusalError("the account lacks the REPLICATION SLAVE privilege"), Hint: missing[0].FixSQL}
 	}
 	return nil
 }

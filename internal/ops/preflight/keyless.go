@@ -19,7 +19,7 @@ func (s Servers) lookAtKeys(ctx context.Context, seen *config.ServerInfo) {
 	defer cancel()
 	var err error
 	// A rejected login has a finding of its own.
-	if seen.KeylessTables, err = s.keylessTables(ctx, seen.Flavor); err != nil && sqlbase.Code(err) != erAccessDenied {
+	if seen.KeylessTables, err = s.keylessTables(ctx, seen.Flavor); err != nil && sqlbase.ErrorCode(err) != erAccessDenied {
 		seen.KeylessTablesError = err.Error()
 	}
 }
@@ -36,7 +36,7 @@ func (s Servers) keylessTables(ctx context.Context, flavor string) ([]config.Tab
 	pool.SetMaxOpenConns(1) // for the session variable below
 
 	// Without the privilege, information_schema leaves tables out and gives no error.
-	if _, err := query(ctx, pool, "SELECT 1 FROM mysql.innodb_table_stats LIMIT 0"); sqlbase.Code(err) == erTableAccessDenied {
+	if _, err := query(ctx, pool, "SELECT 1 FROM mysql.innodb_table_stats LIMIT 0"); sqlbase.ErrorCode(err) == erTableAccessDenied {
 		return nil, fmt.Errorf("the account %s lacks SELECT ON *.*", server.User)
 	} else if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func (s Servers) keylessTables(ctx context.Context, flavor string) ([]config.Tab
 	}
 	slices.Sort(wanted)
 	sizes, err := query(ctx, pool, names+", table_rows AS n, update_time > NOW() - INTERVAL 1 MINUTE AS recent FROM information_schema.tables WHERE "+userSchemas+
-		" AND table_name IN ("+sqlbase.Quoted(slices.Compact(wanted))+")")
+		" AND table_name IN ("+sqlbase.QuoteList(slices.Compact(wanted))+")")
 	if err != nil {
 		return nil, fmt.Errorf("read the row counts: %w", err)
 	}
@@ -78,7 +78,7 @@ func (s Servers) keylessTables(ctx context.Context, flavor string) ([]config.Tab
 		if !keyless[t] || row["n"] == "" { // a view has no count
 			continue
 		}
-		rows := sqlbase.Number(row["n"])
+		rows := sqlbase.ParseNumber(row["n"])
 		// MySQL updates its estimate only some seconds after a table was filled.
 		if flavor == config.MySQL && row["recent"] == "1" && rows < countedRows && counted < countedTables {
 			counted++
@@ -98,11 +98,11 @@ const (
 // countRows counts up to countedRows rows; 0 if the table is locked or gone.
 func countRows(ctx context.Context, pool *sql.DB, t tableName) uint64 {
 	got, err := query(ctx, pool, fmt.Sprintf("SELECT /*+ MAX_EXECUTION_TIME(100) */ COUNT(*) AS n FROM (SELECT 1 FROM %s.%s LIMIT %d) AS head",
-		sqlbase.Name(t.schema), sqlbase.Name(t.name), countedRows))
+		sqlbase.QuoteIdentifier(t.schema), sqlbase.QuoteIdentifier(t.name), countedRows))
 	if err != nil {
 		return 0
 	}
-	return sqlbase.Number(got[0]["n"])
+	return sqlbase.ParseNumber(got[0]["n"])
 }
 
 const (

@@ -29,7 +29,7 @@ func replicates(ctx context.Context, server config.Server, a db.Account, seen *c
 	}
 	for _, row := range sources {
 		seen.Filters = append(seen.Filters, filtersIn(row[connection], row)...)
-		seen.Delay = max(seen.Delay, int(sqlbase.Number(row["SQL_Delay"])))
+		seen.Delay = max(seen.Delay, int(sqlbase.ParseNumber(row["SQL_Delay"])))
 	}
 	if seen.Flavor == config.MySQL { // whom it will follow gets these
 		rows, err := query(ctx, pool, "SELECT filter_name AS name, filter_rule AS rule FROM performance_schema.replication_applier_global_filters")
@@ -42,7 +42,7 @@ func replicates(ctx context.Context, server config.Server, a db.Account, seen *c
 	}
 
 	log, err := query(ctx, pool, logged)
-	if sqlbase.Code(err) == erSyntax { // MySQL before 8.2
+	if sqlbase.ErrorCode(err) == erSyntax { // MySQL before 8.2
 		log, err = query(ctx, pool, "SHOW MASTER STATUS")
 	}
 	for _, row := range log {

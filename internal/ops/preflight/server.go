@@ -129,7 +129,7 @@ func (s Servers) own(ctx context.Context, seen config.ServerInfo, server config.
 	seen.NonDurableSettings, seen.CommitNotSynced, seen.GTIDDisabled, seen.PerfSchemaDisabled, seen.RelayLogRecovery = id.NonDurableSettings,
 		id.CommitNeedsBinlogRecovery, id.NoGTID, id.NoPerformanceSchema, id.RelayLogRecovery
 	seen.Startup = config.StartupOptions(id.RestartOptions)
-	if err := replicates(ctx, server, agent, &seen); err != nil && sqlbase.Code(err) == 0 {
+	if err := replicates(ctx, server, agent, &seen); err != nil && sqlbase.ErrorCode(err) == 0 {
 		return seen, asSilence(err)
 	} // what the server refuses for want of a privilege is found below
 	seen.TLSError = s.certificateProblem(ctx, driver)
@@ -213,7 +213,7 @@ func openWith(network, address string, a db.Account, said *greeting, tls *dbtls.
 	c.InterpolateParams = true
 	c.Logger = &mysql.NopLogger{}
 	c.ConnectionAttributes = "program_name:baton-check"
-	c.Params = sqlbase.Settings()
+	c.Params = sqlbase.SessionVariables()
 	if said != nil {
 		c.DialFunc = said.dial
 	}
@@ -272,7 +272,7 @@ const settings = `SHOW GLOBAL VARIABLES WHERE Variable_name IN
 // variables reads what SHOW VARIABLES answers.
 func variables(ctx context.Context, pool *sql.DB, show string) (map[string]string, error) {
 	rows, err := query(ctx, pool, show)
-	return sqlbase.Variables(rows), err
+	return sqlbase.VariablesByName(rows), err
 }
 
 func query(ctx context.Context, pool *sql.DB, q string) ([]map[string]string, error) {
@@ -281,13 +281,13 @@ func query(ctx context.Context, pool *sql.DB, q string) ([]map[string]string, er
 		return nil, err
 	}
 	defer rows.Close()
-	return sqlbase.Rows(rows)
+	return sqlbase.ScanRows(rows)
 }
 
 // asSilence marks every error but a refusal: that tells of the server, the others
 // only that there was no answer.
 func asSilence(err error) error {
-	if err == nil || errors.Is(err, config.ErrServerUnreachable) || sqlbase.Verdict(err) == db.VerdictDenied {
+	if err == nil || errors.Is(err, config.ErrServerUnreachable) || sqlbase.VerdictOf(err) == db.VerdictDenied {
 		return err
 	}
 	return fmt.Errorf("%w: %w", config.ErrServerUnreachable, err)

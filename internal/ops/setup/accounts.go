@@ -70,7 +70,7 @@ func (p *plan) drop(ctx context.Context, existing []account, user string, at net
 // end ends the sessions of accounts that are gone: a server would go on giving its transactions
 // to a replica that has connected before.
 func (p *plan) end(ctx context.Context, from []netip.Addr, users []string) error {
-	rows, err := p.admin.run(ctx, "SELECT id, host FROM information_schema.processlist WHERE user IN ("+sqlbase.Quoted(users)+")")
+	rows, err := p.admin.run(ctx, "SELECT id, host FROM information_schema.processlist WHERE user IN ("+sqlbase.QuoteList(users)+")")
 	if err != nil {
 		return err
 	}

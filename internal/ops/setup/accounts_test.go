@@ -175,7 +175,7 @@ func TestAccounts_Rotation(t *testing.T) {
 		if h.accountState("baton_probe", "localhost") == unused {
 			t.Error("the write probe's former account keeps its password")
 		}
-		if _, err := h.server.Client(t, "shop_writer", "fourth").ExecContext(t.Context(), "USE baton"); sqlbase.Code(err) != 1049 {
+		if _, err := h.server.Client(t, "shop_writer", "fourth").ExecContext(t.Context(), "USE baton"); sqlbase.ErrorCode(err) != 1049 {
 			t.Errorf("the writer gets %v for Baton's schema, want only that it does not exist yet", err)
 		}
 		if now := h.accountState("repl", "10.%"); now != before {

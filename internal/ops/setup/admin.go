@@ -92,7 +92,7 @@ func (a admin) unlock(ctx context.Context, done <-chan error, statements []strin
 
 		rows, err := a.run(ctx, fmt.Sprintf(`SELECT id FROM information_schema.processlist
 			WHERE state LIKE 'Waiting for table%%lock' AND time >= %d AND info IN (%s)`, int(lockWait.Seconds()),
-			sqlbase.Quoted(statements)))
+			sqlbase.QuoteList(statements)))
 		if err != nil {
 			continue // what the statements themselves come to says more
 		}

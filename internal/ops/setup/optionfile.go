@@ -67,7 +67,7 @@ func (p *plan) optionFile(own config.Server, wanted []generate.Option, about str
 		return found
 	}
 	f := config.Finding{Key: about, Severity: severity, Problem: "it would start without " + strings.Join(lines, ", "),
-		Remedy: "write these options below [mysqld] in " + cmp.Or(start.Main, "its option file")}
+		Remedy: "write these options below [mysqld] in " + cmp.Or(start.MainFile, "its option file")}
 	switch {
 	case start.ReadsFile:
 		f.Problem += ", because " + next.File + " is overridden"
@@ -77,9 +77,9 @@ func (p *plan) optionFile(own config.Server, wanted []generate.Option, about str
 		if len(p.found.lacks(wanted)) > 0 {
 			f.Severity = config.Error
 		}
-	case unread != "" && start.Main != "":
+	case unread != "" && start.MainFile != "":
 		f.Problem += ", because it does not read " + unread
-		f.Remedy = fmt.Sprintf("add the line `!includedir %s` at the end of %s", unread, start.Main)
+		f.Remedy = fmt.Sprintf("add the line `!includedir %s` at the end of %s", unread, start.MainFile)
 	case p.unit != defaultUnit:
 		f.Remedy = "write these options into the option group of this instance"
 	}

@@ -41,10 +41,10 @@ func (a admin) readAccounts(ctx context.Context, flavor string, users []string) 
 		query = `SELECT 'account', HEX(user), host, plugin, IFNULL(HEX(authentication_string), ''), plugin = 'auth_socket',
 			account_locked = 'Y', password_expired = 'Y' FROM mysql.user`
 	}
-	rows, err := a.run(ctx, query+" WHERE host <> '' AND user IN ("+sqlbase.Quoted(users)+") ORDER BY user, host",
+	rows, err := a.run(ctx, query+" WHERE host <> '' AND user IN ("+sqlbase.QuoteList(users)+") ORDER BY user, host",
 		"SELECT 'privilege', grantee, '*.*', privilege_type FROM information_schema.user_privileges WHERE privilege_type <> 'USAGE'",
 		"SELECT 'privilege', grantee, CONCAT(table_schema, '.*'), privilege_type FROM information_schema.schema_privileges WHERE table_schema IN ("+
-			sqlbase.Quoted([]string{db.Schema, sqlbase.ManagedSchema, "performance_schema"})+")")
+			sqlbase.QuoteList([]string{db.Schema, sqlbase.ManagedSchema, "performance_schema"})+")")
 	if err != nil {
 		return nil, fmt.Errorf("read the server's accounts: %w", err)
 	}
@@ -99,8 +99,8 @@ func classify(existing []account, wanted []sqlbase.Grantee, own config.Server) {
 
 // hasExactly reports whether the account has all privileges that g needs, and no other global ones.
 func (a account) hasExactly(g sqlbase.Grantee) bool {
-	return len(g.Lacking(a.privileges)) == 0 && !slices.ContainsFunc(a.privileges["*.*"], func(has string) bool {
-		return !slices.ContainsFunc(g.Needs, func(n sqlbase.Need) bool {
+	return len(g.MissingPrivileges(a.privileges)) == 0 && !slices.ContainsFunc(a.privileges["*.*"], func(has string) bool {
+		return !slices.ContainsFunc(g.Required, func(n sqlbase.RequiredPrivilege) bool {
 			return n.On == "" && (n.Privilege == has || n.NameSQL != "" && strings.Contains(n.NameSQL, "'"+has+"'"))
 		})
 	})

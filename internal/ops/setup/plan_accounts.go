@@ -107,7 +107,7 @@ func (a *accountPlan) plan(g sqlbase.Grantee, resolvesNames bool) {
 		func(c account) bool { return c.managed && !c.is(g) })
 	switch {
 	case len(candidates) == 0:
-		a.statements, a.passwords = append(a.statements, a.privileges.CreateSQL(g)), append(a.passwords, g)
+		a.statements, a.passwords = append(a.statements, a.privileges.CreateUserSQL(g)), append(a.passwords, g)
 	case !candidates[0].managed:
 		for _, c := range candidates {
 			a.verify(c, g)
@@ -132,7 +132,7 @@ func (a *accountPlan) verify(c account, g sqlbase.Grantee) {
 	case differs:
 		problem(config.Error, "its password is not the one in "+file,
 			fmt.Sprintf("write the account's password into that file on every node; or, to let Baton change it, run GRANT SHOW VIEW ON %s.* TO %s",
-				sqlbase.Name(sqlbase.ManagedSchema), c))
+				sqlbase.QuoteIdentifier(sqlbase.ManagedSchema), c))
 	case matchUnknown:
 		a.report(config.Warning, c.String(), "its password cannot be verified with the plugin "+c.plugin,
 			"run `baton config check` on every node, which logs in with it")
@@ -145,14 +145,14 @@ func (a *accountPlan) verify(c account, g sqlbase.Grantee) {
 	}
 
 	g.Host = c.host
-	for _, lacks := range g.Lacking(c.privileges) {
-		if slices.ContainsFunc(a.privileges.Replica, func(n sqlbase.Need) bool { return n.Privilege == lacks.Privilege }) && g.User != a.own.User {
+	for _, lacks := range g.MissingPrivileges(c.privileges) {
+		if slices.ContainsFunc(a.privileges.Replica, func(n sqlbase.RequiredPrivilege) bool { return n.Privilege == lacks.Privilege }) && g.User != a.own.User {
 			problem(config.Warning, "it lacks "+lacks.Privilege+", which copying this server's data to another node needs", "run "+lacks.FixSQL)
 		} else {
 			problem(config.Error, "it lacks "+lacks.Privilege, "run "+lacks.FixSQL)
 		}
 	}
-	for _, unbound := range a.privileges.Unbound {
+	for _, unbound := range a.privileges.ReadOnlyBypass {
 		if g.IsWriter() && slices.Contains(c.privileges["*.*"], unbound) {
 			problem(config.Error, "it has "+unbound+", with which the write probe would bypass read_only",
 				fmt.Sprintf("run REVOKE %s ON *.* FROM %s", unbound, c))

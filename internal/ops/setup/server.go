@@ -54,7 +54,7 @@ func (a admin) look(ctx context.Context, s server, flavor string, own []string) 
 	if flavor == config.MySQL {
 		status, host = "SHOW REPLICA STATUS", 1
 	}
-	rows, err := a.run(ctx, fmt.Sprintf(counts, sqlbase.Quoted(own)), status)
+	rows, err := a.run(ctx, fmt.Sprintf(counts, sqlbase.QuoteList(own)), status)
 	if err != nil {
 		return s, err
 	}
@@ -81,7 +81,7 @@ func (a admin) look(ctx context.Context, s server, flavor string, own []string) 
 		inSystemSchemas = `SELECT 1 FROM information_schema.innodb_tables WHERE space_type = 'Single'
 			AND (name LIKE 'mysql/%' OR name LIKE 'sys/%') AND name <> 'sys/sys_config'`
 	}
-	rows, err = a.run(ctx, append(sqlbase.SelectData(own...), inSystemSchemas, "SELECT 1 FROM information_schema.events",
+	rows, err = a.run(ctx, append(sqlbase.UserDataQueries(own...), inSystemSchemas, "SELECT 1 FROM information_schema.events",
 		"SELECT 1 FROM information_schema.routines WHERE routine_schema = 'test'")...)
 	s.empty = err == nil && len(rows) == 0 && !s.follows && s.replicas == 0
 	return s, err

@@ -115,7 +115,7 @@ func accounts(a generate.Accounts) (string, error) {
 	for _, n := range a.Nodes {
 		wanted.ClientHosts = append(wanted.ClientHosts, n.Address.String())
 	}
-	return driver.Privileges.Script(wanted), nil
+	return driver.Privileges.AccountScript(wanted), nil
 }
 
 // again forgets what was found, as the next command does.

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// poolLook is how often a dump or a load of the buffer pool is looked at.
-const poolLook = 100 * time.Millisecond
+// bufferPoolPollInterval is the interval for polling the progress of a buffer pool dump or load.
+const bufferPoolPollInterval = 100 * time.Millisecond
 
-// PoolFile is where the server lists the pages of its buffer pool, and from where
-// it reads such a list.
+// PoolFile returns the path of the file to which the server dumps its list of buffer pool pages,
+// and from which it loads that list.
 func (s *Server) PoolFile(ctx context.Context) (string, error) {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
@@ -24,10 +24,10 @@ func (s *Server) PoolFile(ctx context.Context) (string, error) {
 	return poolFile(ctx, l)
 }
 
-func poolFile(ctx context.Context, l *Link) (string, error) {
+func poolFile(ctx context.Context, l *Connection) (string, error) {
 	rows, err := l.Query(ctx, "SELECT @@global.datadir AS dir, COALESCE(@@global.innodb_data_home_dir, '') AS home, @@global.innodb_buffer_pool_filename AS name")
 	if err != nil || len(rows) != 1 {
-		return "", errors.Join(errors.New("ask where the server lists its buffer pool"), err)
+		return "", errors.Join(errors.New("query the path of the buffer pool dump file"), err)
 	}
 	r := rows[0]
 	dir := r["dir"]
@@ -42,8 +42,8 @@ func poolFile(ctx context.Context, l *Link) (string, error) {
 	return filepath.Join(dir, r["name"]), nil
 }
 
-// DumpPool has the server list that part of its buffer pool which was used last, in
-// percent, and returns the file. It waits until the list is whole.
+// DumpPool makes the server dump the list of the most recently used buffer pool pages, limited to
+// the given percentage. It waits until the dump is complete and returns the file path.
 func (s *Server) DumpPool(ctx context.Context, percent int) (file string, err error) {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
@@ -55,39 +55,38 @@ func (s *Server) DumpPool(ctx context.Context, percent int) (file string, err er
 	}
 	before, err := os.Stat(file)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return "", fmt.Errorf("look at the last list of the buffer pool: %w", err)
+		return "", fmt.Errorf("stat the previous buffer pool dump: %w", err)
 	}
-	was, err := l.Value(ctx, "SELECT @@global.innodb_buffer_pool_dump_pct")
+	previousPct, err := l.QueryValue(ctx, "SELECT @@global.innodb_buffer_pool_dump_pct")
 	if err != nil {
 		return "", err
 	}
 	if err := l.Exec(ctx, fmt.Sprintf("SET GLOBAL innodb_buffer_pool_dump_pct = %d", percent)); err != nil {
-		return "", fmt.Errorf("list the buffer pool: %w", err)
+		return "", fmt.Errorf("set innodb_buffer_pool_dump_pct: %w", err)
 	}
 	defer func() {
-		err = errors.Join(err, l.Exec(ctx, "SET GLOBAL innodb_buffer_pool_dump_pct = "+was))
+		err = errors.Join(err, l.Exec(ctx, "SET GLOBAL innodb_buffer_pool_dump_pct = "+previousPct))
 	}()
 	if err := l.Exec(ctx, "SET GLOBAL innodb_buffer_pool_dump_now = ON"); err != nil {
-		return "", fmt.Errorf("list the buffer pool: %w", err)
+		return "", fmt.Errorf("start the buffer pool dump: %w", err)
 	}
-	look := time.NewTicker(poolLook)
-	defer look.Stop()
+	poll := time.NewTicker(bufferPoolPollInterval)
+	defer poll.Stop()
 	for {
-		// It writes another file and renames it when it is whole.
+		// The server writes a temporary file and renames it when the dump is complete.
 		if now, err := os.Stat(file); err == nil &&
 			(before == nil || !os.SameFile(before, now) || !before.ModTime().Equal(now.ModTime())) {
 			return file, nil
 		}
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
-			return "", fmt.Errorf("wait for the list of the buffer pool: %w", ctx.Err())
+			return "", fmt.Errorf("wait for the buffer pool dump: %w", ctx.Err())
 		}
 	}
 }
 
-// Tablespaces are the names of the server's tablespaces by their numbers, which are
-// every server's own.
+// Tablespaces returns the names of the server's tablespaces by ID. The IDs differ between servers.
 func (s *Server) Tablespaces(ctx context.Context) (map[uint32]string, error) {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
@@ -104,13 +103,13 @@ func (s *Server) Tablespaces(ctx context.Context) (map[uint32]string, error) {
 	}
 	names := map[uint32]string{}
 	for _, r := range rows {
-		names[uint32(Number(r["number"]))] = r["name"]
+		names[uint32(ParseNumber(r["number"]))] = r["name"]
 	}
 	return names, nil
 }
 
-// LoadPool has the server read the pages that are listed in its PoolFile, and waits
-// until it has. When ctx ends first, the server is told to stop reading.
+// LoadPool makes the server load the pages that its PoolFile lists, and waits until it has
+// finished. If ctx ends first, it aborts the load.
 func (s *Server) LoadPool(ctx context.Context) (err error) {
 	l, err := s.DialAgent(ctx)
 	if err != nil {
@@ -120,7 +119,7 @@ func (s *Server) LoadPool(ctx context.Context) (err error) {
 	state := func() (string, error) {
 		rows, err := l.Query(ctx, "SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_load_status'")
 		if err != nil || len(rows) != 1 {
-			return "", errors.Join(errors.New("ask how far the buffer pool is loaded"), err)
+			return "", errors.Join(errors.New("query the status of the buffer pool load"), err)
 		}
 		return rows[0]["Value"], nil
 	}
@@ -132,11 +131,11 @@ func (s *Server) LoadPool(ctx context.Context) (err error) {
 	if err := l.Exec(ctx, "SET GLOBAL innodb_buffer_pool_load_now = ON"); err != nil {
 		return fmt.Errorf("load the buffer pool: %w", err)
 	}
-	look := time.NewTicker(poolLook)
-	defer look.Stop()
+	poll := time.NewTicker(bufferPoolPollInterval)
+	defer poll.Stop()
 	for {
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
 			return errors.Join(fmt.Errorf("load the buffer pool: %w", context.Cause(ctx)),
 				s.abortLoad(context.WithoutCancel(ctx)))
@@ -144,19 +143,20 @@ func (s *Server) LoadPool(ctx context.Context) (err error) {
 
 		now, err := state()
 		switch {
-		case ctx.Err() != nil: // above
+		case ctx.Err() != nil: // handled by the select in the next iteration
 		case err != nil:
 			return err
 		case now == before:
 		case strings.Contains(now, "load completed"):
 			return nil
 		case strings.Contains(now, "abort"), strings.Contains(now, "annot"), strings.Contains(now, "rror"):
-			return fmt.Errorf("load the buffer pool: the server says %q", now)
+			return fmt.Errorf("load the buffer pool: the server reports %q", now)
 		}
 	}
 }
 
-// abortLoad speaks on a connection of its own: the other one may have broken.
+// abortLoad aborts a buffer pool load. It uses a new connection, because the original one may be
+// broken.
 func (s *Server) abortLoad(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

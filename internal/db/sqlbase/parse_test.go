@@ -10,63 +10,63 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-func TestHowAServerComesUpAgainIsReadFromItsOptions(t *testing.T) {
+func TestEffectiveRestartOptions(t *testing.T) {
 	for name, tt := range map[string]struct {
 		args []string
 		want db.RestartOptions
 	}{
-		"nothing said: writable, and replication starts": {nil, db.RestartOptions{}},
-		"spelt with underscores": {[]string{"--read_only", "--skip_slave_start"},
+		"no options: writable, and replication starts": {nil, db.RestartOptions{}},
+		"names with underscores": {[]string{"--read_only", "--skip_slave_start"},
 			db.RestartOptions{ReadOnly: true, SkipReplicaStart: true}},
 		"with values": {[]string{"--read-only=ON", "--skip-slave-start=1"},
 			db.RestartOptions{ReadOnly: true, SkipReplicaStart: true}},
 		"the last one wins":               {[]string{"--read-only=1", "--read-only=OFF"}, db.RestartOptions{}},
-		"switched off by a prefix":        {[]string{"--read-only", "--skip-read-only"}, db.RestartOptions{}},
-		"tolerated where it is not known": {[]string{"--loose-read-only"}, db.RestartOptions{ReadOnly: true}},
-		"in the newer words": {[]string{"--skip-replica-start"},
+		"skip prefix turns an option off": {[]string{"--read-only", "--skip-read-only"}, db.RestartOptions{}},
+		"loose prefix":                    {[]string{"--loose-read-only"}, db.RestartOptions{ReadOnly: true}},
+		"newer option name": {[]string{"--skip-replica-start"},
 			db.RestartOptions{SkipReplicaStart: true}},
-		"MariaDB 12 binds administrators, too": {
+		"stricter read_only value of MariaDB 12": {
 			[]string{"--read-only=NO_LOCK_NO_ADMIN"}, db.RestartOptions{ReadOnly: true}},
-		"the role for crash recovery": {[]string{"--init-rpl-role=slave"}, db.RestartOptions{InitRole: "SLAVE"}},
-		"other options do not matter": {[]string{"--read-only-not=1", "--port=3306"}, db.RestartOptions{}},
+		"the role for crash recovery":   {[]string{"--init-rpl-role=slave"}, db.RestartOptions{InitRole: "SLAVE"}},
+		"unrelated options are ignored": {[]string{"--read-only-not=1", "--port=3306"}, db.RestartOptions{}},
 	} {
-		if diff := cmp.Diff(tt.want, effective(tt.args, "read-only")); diff != "" {
+		if diff := cmp.Diff(tt.want, effectiveRestartOptions(tt.args, "read-only")); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}
 }
 
-func TestOptionFilesAreTheSameWhenTheServerIsAsked(t *testing.T) {
+func TestPrintDefaults_SplitsArgsAndParsesOutput(t *testing.T) {
 	files, others := splitArgs([]string{"--defaults-file=/etc/x.cnf", "--defaults-group-suffix=2",
 		"--user=mysql", "--read-only"})
 	if !slices.Equal(files, []string{"--defaults-file=/etc/x.cnf", "--defaults-group-suffix=2"}) ||
 		!slices.Equal(others, []string{"--user=mysql", "--read-only"}) {
 		t.Errorf("files %q, others %q", files, others)
 	}
-	printed := printedDefaults([]byte("mariadbd would have been started with the following arguments:\n--port=1 --read-only=1 \n"))
+	printed := parsePrintedDefaults([]byte("mariadbd would have been started with the following arguments:\n--port=1 --read-only=1 \n"))
 	if !slices.Equal(printed, []string{"--port=1", "--read-only=1"}) {
 		t.Errorf("printed %q", printed)
 	}
 }
 
-func TestTextsAreQuoted(t *testing.T) {
+func TestQuote_EscapesLiteralsAndIdentifiers(t *testing.T) {
 	for text, want := range map[string]string{`it's`: `'it\'s'`, `a\b`: `'a\\b'`, "": "''"} {
 		if got := Quote(text); got != want {
 			t.Errorf("%s: %s", text, got)
 		}
 	}
-	if got := Name("a`b"); got != "`a``b`" {
+	if got := QuoteIdentifier("a`b"); got != "`a``b`" {
 		t.Errorf("got %s", got)
 	}
 }
 
-func TestEventRecordFollowsThePrimary(t *testing.T) {
-	all := []event{
+func TestEventRecordUpdates_MatchPrimaryState(t *testing.T) {
+	all := []scheduledEvent{
 		{"app", "new", "u@h", "ENABLED"}, {"app", "same", "u@h", "DISABLED"}, {"app", "off", "u@h", "DISABLED"},
 		{"app", "carried", "u@h", "SLAVESIDE_DISABLED"},
 	}
 	was := map[string]bool{"app.same": false, "app.off": true, "app.carried": true, "app.gone": true}
-	got := eventChanges(all, was)
+	got := eventRecordUpdates(all, was)
 	want := []string{
 		"REPLACE INTO baton.events VALUES ('app', 'new', true)",
 		"REPLACE INTO baton.events VALUES ('app', 'off', false)",
@@ -76,13 +76,13 @@ func TestEventRecordFollowsThePrimary(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	odd := event{schema: "a`p", name: "e", definer: "some@one@h", status: "ENABLED"}
-	if got := odd.alter("ENABLE"); got != "ALTER DEFINER=`some@one`@`h` EVENT `a``p`.`e` ENABLE" {
+	odd := scheduledEvent{schema: "a`p", name: "e", definer: "some@one@h", status: "ENABLED"}
+	if got := odd.alterSQL("ENABLE"); got != "ALTER DEFINER=`some@one`@`h` EVENT `a``p`.`e` ENABLE" {
 		t.Errorf("got %s", got)
 	}
 }
 
-func TestTheServersWordsForADiskThatDoesNotWrite(t *testing.T) {
+func TestVerdictOf_DiskErrors(t *testing.T) {
 	for text, want := range map[string]db.Verdict{
 		`Error writing file 'binlog' (Errcode: 28 "No space left on device")`:                db.VerdictDiskFull,
 		`Got error 28 from storage engine`:                                                   db.VerdictDiskFull,
@@ -94,7 +94,7 @@ func TestTheServersWordsForADiskThatDoesNotWrite(t *testing.T) {
 		`Duplicate entry '28' for key 'PRIMARY'`:                                             db.VerdictFailed,
 		`You have an error in your SQL syntax; check the manual for 'Errcode' near 'nought'`: db.VerdictFailed,
 	} {
-		if got := Verdict(&mysql.MySQLError{Number: 1026, Message: text}); got != want {
+		if got := VerdictOf(&mysql.MySQLError{Number: 1026, Message: text}); got != want {
 			t.Errorf("%s: %s, want %s", text, got, want)
 		}
 	}

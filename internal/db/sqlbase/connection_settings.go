@@ -8,11 +8,11 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-// Limits implements db.Looker. It asks over the connection of the read probe. What a
-// flavor does not have stays unknown.
+// ConnectionSettings implements db.Observer. It uses the read probe's connection. Settings that a
+// flavor does not have stay nil.
 func (s *Server) ConnectionSettings(ctx context.Context) (convergence.ServerLimits, error) {
 	var limits convergence.ServerLimits
-	err := s.Read.Use(ctx, func(l *Link) error {
+	err := s.ReadProbeConn.Use(ctx, func(l *Connection) error {
 		variables, err := l.Query(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN
 			('wait_timeout', 'interactive_timeout', 'net_read_timeout', 'net_write_timeout', 'connect_timeout', 'back_log', 'tcp_keepalive_time')`)
 		if err != nil {
@@ -36,20 +36,21 @@ func (s *Server) ConnectionSettings(ctx context.Context) (convergence.ServerLimi
 		if err != nil {
 			return err
 		}
-		limits.AckWait = ackWait(status)
+		limits.AckWait = averageAckWait(status)
 		return nil
 	})
 	if err != nil {
-		return convergence.ServerLimits{}, fmt.Errorf("read what the server at %s does about connections: %w", s.Socket, err)
+		return convergence.ServerLimits{}, fmt.Errorf("read the connection settings of the server at %s: %w", s.Socket, err)
 	}
 	return limits, nil
 }
 
-// ackWait is the average of a server whose commits have waited.
-func ackWait(status []map[string]string) *int64 {
+// averageAckWait returns the average time that commits waited for an acknowledgement, or nil if no
+// commit has waited.
+func averageAckWait(status []map[string]string) *int64 {
 	var average, waits int64
 	for _, row := range status {
-		switch n := int64(Number(row["Value"])); row["Variable_name"] {
+		switch n := int64(ParseNumber(row["Value"])); row["Variable_name"] {
 		case "Rpl_semi_sync_master_tx_avg_wait_time", "Rpl_semi_sync_source_tx_avg_wait_time":
 			average = n
 		default:

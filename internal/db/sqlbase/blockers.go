@@ -1,0 +1,135 @@
+package sqlbase
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/db"
+)
+
+// globalLockUsersSQL lists the users that are allowed to lock the whole server, as a backup does.
+const globalLockUsersSQL = `SELECT DISTINCT SUBSTRING_INDEX(grantee, '@', 1) AS user FROM information_schema.user_privileges
+	WHERE privilege_type IN ('RELOAD', 'SUPER', 'READ_ONLY ADMIN', 'BACKUP_ADMIN', 'SYSTEM_VARIABLES_ADMIN')`
+
+// processEntry is one session in the server's process list.
+type processEntry struct {
+	db.Client
+	command, state string
+	isInternal     bool // the session belongs to the server, replication or Baton
+}
+
+// isKillable reports whether the session may be treated as a blocker and killed. A commit that is
+// waiting for a replica is excluded: it does not block others for long, and its client would not
+// learn the result.
+func (c processEntry) isKillable() bool {
+	return !c.isInternal && !strings.HasPrefix(c.state, strings.TrimSuffix(AckWaitState, "%"))
+}
+
+// ListBlockers implements db.Server. The server reports which sessions wait for a lock, but reports
+// the holder only for row locks. For other locks, the method returns the sessions that could hold
+// the lock, which are few for a global lock. If all is true, it returns every client session in
+// that case.
+func (s *Server) ListBlockers(ctx context.Context, all bool) (db.Blockers, error) {
+	l, err := s.DialAgent(ctx)
+	if err != nil {
+		return db.Blockers{}, err
+	}
+	defer l.Close()
+	return s.listBlockers(ctx, l, all)
+}
+
+func (s *Server) listBlockers(ctx context.Context, l *Connection, all bool) (db.Blockers, error) {
+	sessions, err := s.queryProcessList(ctx, l)
+	if err != nil {
+		return db.Blockers{}, fmt.Errorf("list the sessions: %w", ClassifyError(err))
+	}
+	isInternalThread := func(thread uint64) bool {
+		return slices.ContainsFunc(sessions, func(c processEntry) bool { return c.Thread == thread && c.isInternal })
+	}
+	var o db.Blockers
+	rows, err := l.Query(ctx, s.dialect.RowLocksSQL)
+	if err != nil {
+		return db.Blockers{}, fmt.Errorf("list the row lock holders: %w", ClassifyError(err))
+	}
+	for _, row := range rows {
+		holder := slices.IndexFunc(sessions, func(c processEntry) bool { return c.Thread == ParseNumber(row["holds"]) && c.isKillable() })
+		if holder >= 0 && isInternalThread(ParseNumber(row["waits"])) {
+			o.WaitingFor = "a row lock"
+			o.Clients = append(o.Clients, sessions[holder].Client)
+		}
+	}
+
+	blocked := slices.IndexFunc(sessions, func(c processEntry) bool { return c.isInternal && isLockWaitState(c.state) })
+	if len(o.Clients) > 0 || blocked < 0 {
+		return o, nil
+	}
+	o.WaitingFor = sessions[blocked].state
+	mayHoldLock := func(processEntry) bool { return true }
+	switch {
+	case all:
+	case strings.Contains(o.WaitingFor, "table"):
+		mayHoldLock, err = tableLockHolderFilter(ctx, l)
+	default:
+		mayHoldLock, err = globalLockHolderFilter(ctx, l)
+	}
+
+	for _, c := range sessions {
+		if c.isKillable() && mayHoldLock(c) {
+			o.Clients = append(o.Clients, c.Client)
+		}
+	}
+
+	return o, err
+}
+
+// isLockWaitState reports whether a thread state is a lock wait, such as "Waiting for backup lock",
+// "Waiting for table metadata lock" or "Waiting for table flush".
+func isLockWaitState(state string) bool {
+	return strings.HasPrefix(state, "Waiting for ") &&
+		(strings.HasSuffix(state, " lock") || strings.HasSuffix(state, " flush"))
+}
+
+func (s *Server) queryProcessList(ctx context.Context, l *Connection) ([]processEntry, error) {
+	got, err := l.Query(ctx, "SELECT id AS id, user AS user, host AS host, command AS command, time AS time, state AS state, info AS info FROM information_schema.processlist WHERE id <> CONNECTION_ID()")
+	var all []processEntry
+	for _, row := range got {
+		c := processEntry{command: row["command"], state: row["state"],
+			Client: db.Client{Thread: ParseNumber(row["id"]), User: row["user"], Host: row["host"],
+				Age: time.Duration(ParseNumber(row["time"])) * time.Second, Query: row["info"]}}
+		c.isInternal = slices.Contains(strings.Split(systemUsers, ", "), Quote(c.User)) ||
+			c.User == s.Agent.User || c.User == s.Writer.User ||
+			strings.HasPrefix(c.command, "Binlog Dump") || c.command == "Daemon"
+		all = append(all, c)
+	}
+	return all, err
+}
+
+// tableLockHolderFilter returns a filter for the sessions that may hold a table lock: those that
+// are running a statement or have an open transaction.
+func tableLockHolderFilter(ctx context.Context, l *Connection) (func(processEntry) bool, error) {
+	got, err := l.Query(ctx, "SELECT trx_mysql_thread_id AS id FROM information_schema.innodb_trx")
+	return func(c processEntry) bool {
+		return c.command != "Sleep" || slices.ContainsFunc(got,
+			func(row map[string]string) bool { return ParseNumber(row["id"]) == c.Thread })
+	}, err
+}
+
+func globalLockHolderFilter(ctx context.Context, l *Connection) (func(processEntry) bool, error) {
+	got, err := l.Query(ctx, globalLockUsersSQL)
+	return func(c processEntry) bool {
+		return slices.ContainsFunc(got, func(row map[string]string) bool { return row["user"] == "'"+c.User+"'" })
+	}, err
+}
+
+// KillSession implements db.Server.
+func (s *Server) KillSession(ctx context.Context, thread uint64) error {
+	l, err := s.DialAgent(ctx)
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	return KillConnection(ctx, l, thread)
+}
