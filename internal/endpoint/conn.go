@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Dial connects to a path, or an address and a port. What waits on the connection returns
-// when ctx ends. The error does not say where that is.
+// Dial connects to a Unix socket path or a TCP host:port. Blocked reads and writes on the
+// connection return when ctx ends. The returned error does not include the address.
 func Dial(ctx context.Context, at string) (net.Conn, error) {
 	network := "tcp"
 	if strings.HasPrefix(at, "/") {
@@ -21,25 +21,25 @@ func Dial(ctx context.Context, at string) (net.Conn, error) {
 		if op := (*net.OpError)(nil); errors.As(err, &op) {
 			err = op.Err
 		}
-		return nil, Ended(ctx, err)
+		return nil, PreferContextError(ctx, err)
 	}
-	return bounded{conn, context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })}, nil
+	return contextConn{conn, context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })}, nil
 }
 
-type bounded struct {
+type contextConn struct {
 	net.Conn
 	stop func() bool
 }
 
-func (b bounded) Close() error {
+func (b contextConn) Close() error {
 	b.stop()
 	return b.Conn.Close()
 }
 
-// Ended returns the context's own error where that is why a call failed: some clients give
-// it back in words of their own. A deadline of the connection's may be noticed a moment
-// before that of the context.
-func Ended(ctx context.Context, err error) error {
+// PreferContextError returns the context's error if the context caused the call to fail, and err
+// otherwise. Some client libraries replace the context's error with their own. A connection
+// deadline can also expire just before the context deadline.
+func PreferContextError(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -49,27 +49,27 @@ func Ended(ctx context.Context, err error) error {
 	return err
 }
 
-// First does something with the first of several servers that carries it out, or whose
-// error is an answer.
-func First[S any](ctx context.Context, servers []S, do func(context.Context, S) error, answer func(error) bool) error {
+// TryEachServer calls do for each server in order, until a call succeeds or returns an error that
+// isFinal accepts.
+func TryEachServer[S any](ctx context.Context, servers []S, do func(context.Context, S) error, isFinal func(error) bool) error {
 	var errs []error
 	for i, server := range servers {
-		part, cancel := Share(ctx, len(servers)-i)
+		part, cancel := SplitDeadline(ctx, len(servers)-i)
 		err := do(part, server)
 		cancel()
-		if err == nil || answer(err) {
+		if err == nil || isFinal(err) {
 			return err
 		}
 		if errs = append(errs, err); ctx.Err() != nil {
 			break
 		}
 	}
-	return Joined(errs)
+	return JoinErrors(errs)
 }
 
-// Share gives the first of n servers, which are tried one after the other, its
-// part of the time that is left, so that one that hangs leaves some for the rest.
-func Share(ctx context.Context, n int) (context.Context, context.CancelFunc) {
+// SplitDeadline returns a context for the first of n servers that are tried in order. It gets 1/n
+// of the remaining time, so a server that hangs leaves time for the others.
+func SplitDeadline(ctx context.Context, n int) (context.Context, context.CancelFunc) {
 	end, ok := ctx.Deadline()
 	if !ok || n < 2 {
 		return context.WithCancel(ctx)

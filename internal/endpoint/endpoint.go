@@ -1,22 +1,20 @@
-// Package endpoint answers where clients are led, and leads them elsewhere: it
-// holds what virtual addresses, DNS names, load balancers and the like have in
-// common.
+// Package endpoint defines the interface and the shared logic of everything that routes clients to
+// the primary, such as VIPs, DNS names and load balancers.
 //
-// Endpoints come in three kinds. A central one (a DNS zone, a load balancer, a
-// cloud's API) is set by whichever node holds the lease, and says itself where
-// it leads. A local one (package vip) exists on the primary's own host: being
-// led here means that this host has it, being led elsewhere means that this
-// host gives it up, and nobody can move it to a host that does not take part.
-// A local endpoint is also a danger when its host is cut off, so it ends with
-// the lease without any code running; a central one stays as it was set. What tells
-// others of a local one, such as a router (Local), is told otherwise when the
-// lease is over. And some
-// hosts have something for themselves that can lead anywhere, such as the file of a
-// proxy: their agents lead it to the record's primary, be they primary or not.
+// There are three kinds of endpoint:
+//   - A central endpoint (a DNS zone, a load balancer, a cloud API) is set by the node that holds
+//     the lease and reports its own target. It keeps its last setting.
+//   - A local endpoint (package vip) exists on the primary's host. Pointing it to this host
+//     acquires it, and pointing it elsewhere releases it. It cannot move to a host that does not
+//     cooperate. It is dangerous on a partitioned host, so it expires with the lease even if no
+//     code runs. Anything that advertises it, for example to a router (HostLocal), is updated when
+//     the lease ends.
+//   - A per-host endpoint, such as the configuration file of a proxy, can point to any node. The
+//     agent on each such host points it to the primary in the record, whether or not that agent is
+//     the primary.
 //
-// No endpoint decides who is primary, and none tells a database to do anything. The rule:
-// Observe never answers from memory, because the verification that clients are
-// led to the new primary is nothing but a call of Observe.
+// An endpoint never chooses the primary and never sends commands to a database. Observe must never
+// return cached state, because it is the only check that clients are routed to the new primary.
 package endpoint
 
 import (
@@ -28,29 +26,27 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Target is where clients are to be led, or where they are.
+// Target is the node that an endpoint points to, or should point to.
 type Target struct {
-	// Epoch is the term that wants it so. Observe leaves it 0 where the
-	// endpoint cannot hold it, as an ARP table cannot.
+	// Epoch is the epoch that requests this target. Observe leaves it 0 if the endpoint cannot
+	// store an epoch, as with an ARP table.
 	Epoch cluster.Epoch
-	// Node is the primary. Empty: clients are to be led nowhere, or are.
+	// Node is the primary. It is empty if clients are routed to no node.
 	Node cluster.NodeName
-	// Addresses are the node's own addresses, not the virtual ones. Local
-	// endpoints have no use for them.
+	// Addresses are the node's own addresses, not the VIPs. Local endpoints ignore them.
 	Addresses []netip.Addr
-	// Port is the one on which the node's server listens; local endpoints have no
-	// use for it, either.
+	// Port is the port of the node's database server. Local endpoints ignore it.
 	Port int
-	// Planned says that the previous primary is alive and takes part, so that
-	// the endpoint may be made at the new one before it is broken at the old.
+	// Planned is true in a switchover. The old primary is alive and cooperates, so the endpoint may
+	// be set up on the new primary before it is removed from the old one.
 	Planned bool
 }
 
-// LeadsTo reports whether clients are led to the same node by both targets. The
-// epoch and the way there do not matter.
-func (t Target) LeadsTo(want Target) bool { return t.Node == want.Node }
+// HasSameNode reports whether both targets name the same node. It ignores the epoch, addresses and
+// port.
+func (t Target) HasSameNode(want Target) bool { return t.Node == want.Node }
 
-// String names the node for messages.
+// String returns the node name for use in messages.
 func (t Target) String() string {
 	if t.Node == "" {
 		return "nowhere"
@@ -58,92 +54,93 @@ func (t Target) String() string {
 	return string(t.Node)
 }
 
-// An Endpoint is something that clients connect through.
+// An Endpoint routes client connections to a node, for example through a VIP, a DNS name or a
+// proxy.
 type Endpoint interface {
-	// Observe reports where clients are led now. It changes nothing and does
-	// not answer from memory: verification calls it after Set. An error that is
-	// ErrForeign says that they are led elsewhere; one that is ErrUnseen, that this
-	// endpoint can never be asked; any other, that it is not known.
+	// Observe returns the current target. It changes nothing and never uses cached state, because
+	// it verifies the result of Set. ErrForeign means that the endpoint points to a wrong target.
+	// ErrUnobservable means that the endpoint can never be queried. Any other error means that the
+	// target is unknown.
 	Observe(ctx context.Context) (Target, error)
 
-	// Set leads clients to target. It is idempotent, may be called by somebody
-	// who does not know how far an earlier call came, and returns an
-	// *OldEpochError, having changed nothing, when it knows a newer term.
+	// Set routes clients to target. It is idempotent, so the caller need not know how far an
+	// earlier call got. If the endpoint has seen a newer epoch, Set changes nothing and returns a
+	// *StaleEpochError.
 	Set(ctx context.Context, target Target) error
 }
 
-// A Tender is an Endpoint that has something to do while it leads where it should,
-// such as giving a name its usual time to live back some time after a switch.
-type Tender interface {
-	// Tend is called after every look that found clients led to target. It leads them
-	// nowhere else, and is bound by what binds Set.
-	Tend(ctx context.Context, target Target) error
+// A Maintainer is an Endpoint that needs periodic work while it points to the correct target, such
+// as restoring the normal DNS TTL some time after a failover or switchover.
+type Maintainer interface {
+	// Maintain is called after every Observe call that returns target. It must not change the
+	// target, and it follows the same rules as Set.
+	Maintain(ctx context.Context, target Target) error
 }
 
-// A Local is an Endpoint that every host has, and that can lead to that host only, such
-// as what it announces to its router. While nothing is wanted of it, another host leads
-// clients, or none does.
-type Local interface {
-	// StandBy has this host lead nobody, and be ready to. It is idempotent and called
-	// again and again, for as long as the host stands by; its error says what would keep
-	// clients from being led here, or leads them here although they should not be.
+// A HostLocal is an Endpoint that exists on every host and can point only to that host, such as a
+// route announced to a router. While this host has no desired target, clients are routed to another
+// host or to none.
+type HostLocal interface {
+	// StandBy stops routing clients to this host and keeps the endpoint ready to be set. It is
+	// idempotent and is called repeatedly while the host is on standby. It returns an error if
+	// clients could not be routed here when needed, or if they are wrongly routed here now.
 	StandBy(ctx context.Context) error
 }
 
-// A Teller is an Endpoint that has a view of its own of what it leads to, such as a load
-// balancer that checks its servers, or that sees others pass on what it tells them.
-type Teller interface {
-	// Tells says in words what the last Observe, or Tend, saw of that; empty: nothing.
-	// It is for people.
+// A StatusReporter is an Endpoint with its own view of its target, such as a load balancer that
+// runs health checks, or an endpoint that sees its updates propagate.
+type StatusReporter interface {
+	// StatusText describes for the operator what the last Observe or Maintain call found. It is
+	// empty if there is nothing to report.
 	Tells() string
 }
 
-// A Runner is an Endpoint with something that goes on between calls, such as sessions
-// with routers. Whoever has it calls Run once, beside the calls of the others, and waits
-// for it: it returns when ctx ends.
+// A Runner is an Endpoint with background work, such as sessions with routers. Its owner calls Run
+// once, concurrently with the other methods, and waits for it. Run returns when ctx ends.
 type Runner interface {
 	Run(ctx context.Context)
 }
 
-// ErrForeign says that an endpoint was seen, and holds what Baton has not put
-// there: wherever it leads, it is not where it should. Set replaces it.
-var ErrForeign = errors.New("it is not of Baton's making")
+// ErrForeign means that the endpoint holds a value that Baton did not write, so its target is
+// wrong. Set replaces the value.
+var ErrForeign = errors.New("the value was not written by Baton")
 
-// ErrUnseen says that an endpoint can be told where to lead, but not asked where it
-// does. It is told again and again, and people see that nobody has looked.
-var ErrUnseen = errors.New("it cannot be asked where it leads")
+// ErrUnobservable means that an endpoint can be set but its target cannot be read back. The
+// reconciler sets it repeatedly and reports it as unverified.
+var ErrUnobservable = errors.New("the endpoint's target cannot be read back")
 
-// OldEpochError says that somebody asked for what an earlier term wanted.
-type OldEpochError struct {
-	Endpoint string
-	Asked    cluster.Epoch
-	Known    cluster.Epoch
+// StaleEpochError reports a request from an epoch that is older than one the endpoint has already
+// seen.
+type StaleEpochError struct {
+	Endpoint  string
+	Requested cluster.Epoch
+	Known     cluster.Epoch
 }
 
-func (e *OldEpochError) Error() string {
-	return fmt.Sprintf("%s: asked for by epoch %d, but epoch %d has been here already", e.Endpoint, e.Asked, e.Known)
+func (e *StaleEpochError) Error() string {
+	return fmt.Sprintf("%s: rejected a request from epoch %d because epoch %d is newer", e.Endpoint, e.Requested, e.Known)
 }
 
-// EpochGuard lets no older term pass than the newest one it has seen. An
-// endpoint that can hold the epoch itself (a key in a store) uses that instead,
-// for it outlives the process. It is not safe for concurrent use.
+// EpochGuard rejects epochs that are older than the newest one it has seen. An endpoint that can
+// store the epoch (a key in a store) uses the stored epoch instead, because it survives a restart.
+// EpochGuard is not safe for concurrent use.
 type EpochGuard struct {
-	Endpoint string // its name in the configuration
+	Endpoint string // endpoint name in the configuration
 	newest   cluster.Epoch
 }
 
-// Pass remembers the epoch, or returns an *OldEpochError, or the context's error if that is
-// over.
-func (g *EpochGuard) Pass(ctx context.Context, epoch cluster.Epoch) error {
+// CheckEpoch records the epoch. It returns a *StaleEpochError if the epoch is older than the newest
+// one seen, or the context's error if ctx has ended.
+func (g *EpochGuard) CheckEpoch(ctx context.Context, epoch cluster.Epoch) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if epoch < g.newest {
-		return &OldEpochError{Endpoint: g.Endpoint, Asked: epoch, Known: g.newest}
+		return &StaleEpochError{Endpoint: g.Endpoint, Requested: epoch, Known: g.newest}
 	}
 	g.newest = epoch
 	return nil
 }
 
-// Kind is what the configuration calls a sort of endpoint.
+// Kind is the endpoint type as named in the configuration.
 type Kind string

@@ -10,27 +10,27 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 )
 
-// fixed leads to one place, or cannot say where.
-type fixed struct {
+// stubEndpoint always reports the same target or the same error.
+type stubEndpoint struct {
 	node cluster.NodeName
 	err  error
 }
 
-func (f fixed) Observe(context.Context) (endpoint.Target, error) {
+func (f stubEndpoint) Observe(context.Context) (endpoint.Target, error) {
 	return endpoint.Target{Node: f.node}, f.err
 }
-func (f fixed) Set(context.Context, endpoint.Target) error { return nil }
+func (f stubEndpoint) Set(context.Context, endpoint.Target) error { return nil }
 
-func TestVerifySaysWhereAnEndpointLeadsAndWhy(t *testing.T) {
+func TestVerify_ReportsTargetAndCause(t *testing.T) {
 	for name, tt := range map[string]struct {
-		endpoint fixed
+		endpoint stubEndpoint
 		want     string
 	}{
-		"it leads there":     {fixed{node: "db2"}, ""},
-		"it leads elsewhere": {fixed{node: "db1"}, "the address leads to db1, wanted db2"},
-		"it leads nowhere, and says why": {fixed{err: errors.New("nobody answers")},
-			"the address leads to nowhere, wanted db2, because nobody answers"},
-		"it leads nowhere, without cause": {fixed{}, "the address leads to nowhere, wanted db2"},
+		"correct target": {stubEndpoint{node: "db2"}, ""},
+		"wrong target":   {stubEndpoint{node: "db1"}, "the address points to db1, expected db2"},
+		"no target, with an error": {stubEndpoint{err: errors.New("no response")},
+			"the address points to nowhere, expected db2: no response"},
+		"no target, without an error": {stubEndpoint{}, "the address points to nowhere, expected db2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := endpointtest.Verify(t.Context(), "the address", tt.endpoint, endpoint.Target{Epoch: 4, Node: "db2"})
@@ -45,15 +45,15 @@ func TestVerifySaysWhereAnEndpointLeadsAndWhy(t *testing.T) {
 	}
 }
 
-func TestAnOldEpochDoesNotPassTheGuard(t *testing.T) {
+func TestEpochGuard_RejectsStaleEpoch(t *testing.T) {
 	guard := endpoint.EpochGuard{Endpoint: "dns"}
 	for _, epoch := range []cluster.Epoch{3, 3, 5} {
-		if err := guard.Pass(t.Context(), epoch); err != nil {
+		if err := guard.CheckEpoch(t.Context(), epoch); err != nil {
 			t.Errorf("epoch %d: %v", epoch, err)
 		}
 	}
-	err := guard.Pass(t.Context(), 4)
-	if want := "dns: asked for by epoch 4, but epoch 5 has been here already"; err == nil || err.Error() != want {
+	err := guard.CheckEpoch(t.Context(), 4)
+	if want := "dns: rejected a request from epoch 4 because epoch 5 is newer"; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }

@@ -11,21 +11,19 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Timing is how patiently one endpoint is kept where it should lead.
+// Timing holds the timeouts and intervals for reconciling one endpoint.
 type Timing struct {
-	// Call bounds one call of Set or Observe.
+	// Call is the timeout of one Set or Observe call.
 	Call time.Duration
-	// Check is how often an endpoint is looked at in the long run.
+	// Check is the polling interval in the steady state.
 	Check time.Duration
-	// Retry is the pause after the first attempt, and after a change of any kind; it
-	// doubles up to Check.
+	// Retry is the delay after the first attempt and after any change. It doubles up to Check.
 	Retry time.Duration
 }
 
-// A Reconciler keeps one endpoint leading where it should: it sets it, looks
-// whether that is so, tries again with growing pauses, and goes on looking for
-// as long as it is wanted, so that what somebody else changes is put right. An
-// endpoint that fails or hangs holds up nobody but its own reconciler.
+// A Reconciler keeps one endpoint pointed at the desired target. It sets the endpoint, verifies the
+// result and retries with exponential backoff. It then keeps polling, so it also repairs external
+// changes. An endpoint that fails or hangs blocks only its own reconciler.
 type Reconciler struct {
 	Name     string
 	Kind     Kind
@@ -34,42 +32,41 @@ type Reconciler struct {
 	Log      *slog.Logger
 	// Report is called with every change of the state, in order, from Run's goroutine.
 	Report func(State)
-	// Took, if not nil, is told how long each call of Set and of Observe took, from
-	// Run's goroutine. One that was called off because something else is wanted is not.
-	Took func(call Call, took time.Duration, err error)
+	// OnCallDone, if not nil, receives the duration of each Set and Observe call, on Run's
+	// goroutine. Calls that were cancelled because the target changed are not reported.
+	OnCallDone func(call Call, took time.Duration, err error)
 
 	mu     sync.Mutex
 	want   Target
-	cancel context.CancelFunc // ends what is done for an order that is no longer wanted
-	news   chan struct{}
+	cancel context.CancelFunc // cancels the work for an outdated target
+	wakeup chan struct{}
 }
 
-// A Call is what an endpoint is asked for.
+// A Call names an operation on an endpoint: set or observe.
 type Call string
 
-// The calls whose time is taken.
+// The endpoint calls whose duration is measured.
 const (
-	Setting   Call = "set"
-	Observing Call = "observe"
+	CallSet     Call = "set"
+	CallObserve Call = "observe"
 )
 
-// timed makes a call and tells how long it took.
-func (r *Reconciler) timed(ctx context.Context, call Call, what string, do func(context.Context) error) error {
+// timedCall calls the endpoint and reports the duration to OnCallDone.
+func (r *Reconciler) timedCall(ctx context.Context, call Call, what string, do func(context.Context) error) error {
 	began := time.Now()
-	err := r.call(ctx, what, do)
-	if r.Took != nil && ctx.Err() == nil {
-		r.Took(call, time.Since(began), err)
+	err := r.callWithTimeout(ctx, what, do)
+	if r.OnCallDone != nil && ctx.Err() == nil {
+		r.OnCallDone(call, time.Since(began), err)
 	}
 	return err
 }
 
-// Lead has the endpoint lead to target from now on. With the zero Target nothing
-// more is done to it: it stays as it was set; a Local stands by. What is under way for an earlier
-// order is cancelled.
-func (r *Reconciler) Lead(target Target) {
+// SetTarget sets the desired target and cancels the work for the previous one. With the zero
+// Target, the endpoint keeps its last setting, and a HostLocal endpoint goes on standby.
+func (r *Reconciler) SetTarget(target Target) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.want.Epoch == target.Epoch && r.want.LeadsTo(target) {
+	if r.want.Epoch == target.Epoch && r.want.HasSameNode(target) {
 		return
 	}
 	r.want = target
@@ -77,134 +74,136 @@ func (r *Reconciler) Lead(target Target) {
 		r.cancel()
 	}
 	select {
-	case r.newsLocked() <- struct{}{}:
+	case r.wakeupChanLocked() <- struct{}{}:
 	default:
 	}
 }
 
-// newsLocked is the channel of wake-ups, made at its first use. mu is held.
-func (r *Reconciler) newsLocked() chan struct{} {
-	if r.news == nil {
-		r.news = make(chan struct{}, 1)
+// wakeupChanLocked returns the wake-up channel and creates it on first use. The caller must hold
+// mu.
+func (r *Reconciler) wakeupChanLocked() chan struct{} {
+	if r.wakeup == nil {
+		r.wakeup = make(chan struct{}, 1)
 	}
-	return r.news
+	return r.wakeup
 }
 
-// order takes the present order, with a context that ends with it.
-func (r *Reconciler) order(ctx context.Context) (context.Context, context.CancelFunc, Target, <-chan struct{}) {
+// currentTarget returns the desired target, with a context that is cancelled when the target
+// changes.
+func (r *Reconciler) currentTarget(ctx context.Context) (context.Context, context.CancelFunc, Target, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	ctx, r.cancel = context.WithCancel(ctx)
-	return ctx, r.cancel, r.want, r.newsLocked()
+	return ctx, r.cancel, r.want, r.wakeupChanLocked()
 }
 
-// Run keeps the endpoint where it should lead, until ctx ends.
+// Run keeps the endpoint pointed at the desired target until ctx ends.
 func (r *Reconciler) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		work, cancel, want, news := r.order(ctx)
+		work, cancel, want, wakeup := r.currentTarget(ctx)
 		r.Report(State{Name: r.Name, Kind: r.Kind, Want: want})
-		if local, ok := r.Endpoint.(Local); want.Node != "" {
-			r.keep(work, want)
+		if local, ok := r.Endpoint.(HostLocal); want.Node != "" {
+			r.reconcileTarget(work, want)
 		} else if ok {
 			r.standBy(work, local)
 		}
 		cancel()
 		select {
 		case <-ctx.Done():
-		case <-news:
+		case <-wakeup:
 		}
 	}
 }
 
-// blind is how long looks may fail before people are told.
-const blind = 2 * time.Minute
+// maxFactAge is how long Observe may keep failing before the state is reported as stale.
+const staleAfter = 2 * time.Minute
 
-// keep carries out one order until ctx ends.
-func (r *Reconciler) keep(ctx context.Context, want Target) {
+// reconcileTarget keeps the endpoint pointed at want until ctx ends.
+func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 	state := State{Name: r.Name, Kind: r.Kind, Want: want}
 	pause := r.Timing.Retry
-	var failing time.Time // the first of the looks that have failed since one succeeded
-	for look := false; ; look = state.Settled {
+	var failingSince time.Time // time of the first Observe failure since the last success
+	for observeOnly := false; ; observeOnly = state.Converged {
 		before := state
-		if !look {
+		if !observeOnly {
 			state.Attempts++
-			state.Problem = r.timed(ctx, Setting, "lead it there",
+			state.Problem = r.timedCall(ctx, CallSet, "set target",
 				func(ctx context.Context) error { return r.Endpoint.Set(ctx, want) })
 		}
 
-		setting := state.Problem
+		setErr := state.Problem
 		r.observe(ctx, &state)
-		if state.Problem == nil || errors.Is(state.Problem, ErrForeign) || errors.Is(state.Problem, ErrUnseen) {
-			failing = time.Time{}
-		} else if failing.IsZero() {
-			failing = time.Now()
+		if state.Problem == nil || errors.Is(state.Problem, ErrForeign) || errors.Is(state.Problem, ErrUnobservable) {
+			failingSince = time.Time{}
+		} else if failingSince.IsZero() {
+			failingSince = time.Now()
 		}
 
-		state.Blind = state.Looked && !failing.IsZero() && time.Since(failing) >= blind
-		if tender, tends := r.Endpoint.(Tender); tends && state.Settled && state.Problem == nil {
-			state.Problem = r.call(ctx, "keep it in order", func(ctx context.Context) error { return tender.Tend(ctx, want) })
+		state.Stale = state.Observed && !failingSince.IsZero() && time.Since(failingSince) >= staleAfter
+		if maintainer, isMaintainer := r.Endpoint.(Maintainer); isMaintainer && state.Converged && state.Problem == nil {
+			state.Problem = r.callWithTimeout(ctx, "maintain endpoint", func(ctx context.Context) error { return maintainer.Maintain(ctx, want) })
 		}
 		if ctx.Err() != nil {
 			return
 		}
-		if teller, tells := r.Endpoint.(Teller); tells {
-			state.Tells = teller.Tells()
+		if reporter, isReporter := r.Endpoint.(StatusReporter); isReporter {
+			state.StatusText = reporter.Tells()
 		}
-		state.Told = false
-		if errors.Is(state.Problem, ErrUnseen) {
-			state.Told, state.Problem = setting == nil, nil
+		state.SetUnverified = false
+		if errors.Is(state.Problem, ErrUnobservable) {
+			state.SetUnverified, state.Problem = setErr == nil, nil
 		}
-		if !look && setting != nil && !state.Settled {
-			state.Problem = setting // what Set said is nearer to the cause than that it leads elsewhere
+		if !observeOnly && setErr != nil && !state.Converged {
+			state.Problem = setErr // the error from Set is closer to the root cause than the wrong target
 		}
-		r.tell(before, state)
-		var old *OldEpochError
-		if errors.As(setting, &old) {
-			return // another term is on: nothing that this one wants is right any more
+		r.reportState(before, state)
+		var old *StaleEpochError
+		if errors.As(setErr, &old) {
+			return // a newer epoch exists, so this target is obsolete
 		}
-		if state.Settled != before.Settled {
-			// Looked at soon again at first: a call of the term before, which was on its
-			// way when that ended, may still arrive.
+		if state.Converged != before.Converged {
+			// Poll again soon, because a call from the previous epoch may still be in flight and
+			// arrive late.
 			pause = r.Timing.Retry
-			if before.Settled {
-				continue // put right at once
+			if before.Converged {
+				continue // repair immediately
 			}
 		}
 
-		if state.Told && !before.Told {
-			pause = r.Timing.Retry // told again soon, for the same reason
+		if state.SetUnverified && !before.SetUnverified {
+			pause = r.Timing.Retry // set it again soon, in case a call from the previous epoch arrives late
 		}
-		if state.Settled || state.Told {
+		if state.Converged || state.SetUnverified {
 			state.Attempts = 0
 		}
-		if !clock.Waited(ctx, max(pause, throttled(setting))) {
+		if !clock.Waited(ctx, max(pause, retryAfterDelay(setErr))) {
 			return
 		}
 		pause = min(2*pause, r.Timing.Check)
 	}
 }
 
-// standBy keeps an endpoint of this host from leading here until ctx ends, and ready.
-func (r *Reconciler) standBy(ctx context.Context, local Local) {
+// standBy keeps a host-local endpoint inactive but ready until ctx ends.
+func (r *Reconciler) standBy(ctx context.Context, local HostLocal) {
 	state := State{Name: r.Name, Kind: r.Kind}
 	for pause := r.Timing.Retry; ; pause = min(2*pause, r.Timing.Check) {
 		before := state
-		state.Problem = r.call(ctx, "stand by", local.StandBy)
+		state.Problem = r.callWithTimeout(ctx, "enter standby", local.StandBy)
 		if ctx.Err() != nil {
 			return
 		}
 		if (state.Problem == nil) != (before.Problem == nil) {
 			pause = r.Timing.Retry
 		}
-		r.tell(before, state)
+		r.reportState(before, state)
 		if !clock.Waited(ctx, pause) {
 			return
 		}
 	}
 }
 
-// throttled is how long the endpoint itself wants to be left alone, a minute at most.
-func throttled(err error) time.Duration {
+// retryAfterDelay returns the retry delay that the error requests, limited to one minute.
+func retryAfterDelay(err error) time.Duration {
 	var asks interface{ RetryAfter() time.Duration }
 	if errors.As(err, &asks) {
 		return min(asks.RetryAfter(), time.Minute)
@@ -212,27 +211,27 @@ func throttled(err error) time.Duration {
 	return 0
 }
 
-// observe looks where the endpoint leads. One that cannot be seen keeps what was
-// known of it: nothing is changed because a look failed.
+// observe reads the endpoint's target into state. If the read fails, state keeps the last known
+// target, so a failed read never causes a change.
 func (r *Reconciler) observe(ctx context.Context, state *State) {
 	var got Target
-	state.Problem = r.timed(ctx, Observing, "see where it leads", func(ctx context.Context) (err error) {
+	state.Problem = r.timedCall(ctx, CallObserve, "read target", func(ctx context.Context) (err error) {
 		got, err = r.Endpoint.Observe(ctx)
 		return err
 	})
 	if state.Problem != nil && !errors.Is(state.Problem, ErrForeign) {
 		return
 	}
-	if state.Settled && (state.Problem != nil || !got.LeadsTo(state.Want)) {
+	if state.Converged && (state.Problem != nil || !got.HasSameNode(state.Want)) {
 		state.Repaired++
 	}
-	state.Got, state.Looked, state.Settled = got, true, state.Problem == nil && got.LeadsTo(state.Want)
+	state.Got, state.Observed, state.Converged = got, true, state.Problem == nil && got.HasSameNode(state.Want)
 }
 
-// call makes one call in its time. An endpoint that does not return at its
-// deadline is waited for: two calls at once could overtake each other.
-func (r *Reconciler) call(ctx context.Context, what string, do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, r.Timing.Call, fmt.Errorf("no answer within %s", r.Timing.Call))
+// callWithTimeout runs one endpoint call with the Call timeout. It waits even if the call overruns
+// its deadline, because two concurrent calls could take effect in the wrong order.
+func (r *Reconciler) callWithTimeout(ctx context.Context, what string, do func(context.Context) error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, r.Timing.Call, fmt.Errorf("no response within %s", r.Timing.Call))
 	defer cancel()
 	err := do(ctx)
 	switch {
@@ -241,26 +240,26 @@ func (r *Reconciler) call(ctx context.Context, what string, do func(context.Cont
 	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil:
 		return fmt.Errorf("%s: %w", what, context.Cause(ctx))
 	}
-	return fmt.Errorf("%s: %w", what, inOneLine(err))
+	return fmt.Errorf("%s: %w", what, singleLineError(err))
 }
 
-// tell reports and logs what has changed.
-func (r *Reconciler) tell(before, now State) {
+// reportState logs state changes and passes the new state to Report.
+func (r *Reconciler) reportState(before, now State) {
 	switch {
-	case before.Settled && !now.Settled:
-		r.Log.Warn("an endpoint was led elsewhere by somebody else", "endpoint", r.Name, "kind", r.Kind, "leads_to",
+	case before.Converged && !now.Converged:
+		r.Log.Warn("endpoint target was changed outside Baton", "endpoint", r.Name, "kind", r.Kind, "leads_to",
 			now.Got.String(), "wanted", now.Want.String())
-	case now.Settled && !before.Settled:
-		r.Log.Info("an endpoint leads where it should", "endpoint", r.Name, "kind", r.Kind, "to",
+	case now.Converged && !before.Converged:
+		r.Log.Info("endpoint points to the desired target", "endpoint", r.Name, "kind", r.Kind, "to",
 			now.Want.String(), "attempts", now.Attempts)
-	case now.Told && !before.Told:
-		r.Log.Info("an endpoint that cannot be asked was told where to lead", "endpoint", r.Name, "kind", r.Kind, "to",
+	case now.SetUnverified && !before.SetUnverified:
+		r.Log.Info("endpoint was set, but its target cannot be verified", "endpoint", r.Name, "kind", r.Kind, "to",
 			now.Want.String(), "attempts", now.Attempts)
 	}
 
-	astray := before.Settled && !now.Settled // which was said
-	if !astray && now.Problem != nil && (before.Problem == nil || before.Problem.Error() != now.Problem.Error()) {
-		r.Log.Warn("an endpoint does not do what it should", "endpoint", r.Name, "kind", r.Kind, "wanted",
+	drifted := before.Converged && !now.Converged // already logged above
+	if !drifted && now.Problem != nil && (before.Problem == nil || before.Problem.Error() != now.Problem.Error()) {
+		r.Log.Warn("failed to reconcile the endpoint", "endpoint", r.Name, "kind", r.Kind, "wanted",
 			now.Want.String(), "err", now.Problem)
 	}
 	r.Report(now)

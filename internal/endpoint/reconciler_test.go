@@ -15,21 +15,21 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// board is an endpoint without surroundings, whose calls a test can spoil.
-type board struct {
-	mu       sync.Mutex
-	leads    endpoint.Target
-	sets     int
-	setErr   error
-	lookErr  error
-	deaf     bool // calls end with their context only
-	inFlight int
+// fakeEndpoint is an in-memory endpoint into which a test can inject errors.
+type fakeEndpoint struct {
+	mu         sync.Mutex
+	target     endpoint.Target
+	sets       int
+	setErr     error
+	observeErr error
+	hangs      bool // calls block until their context ends
+	inFlight   int
 }
 
-func (b *board) call(ctx context.Context, spoilt *error, do func()) error {
+func (b *fakeEndpoint) call(ctx context.Context, injectedErr *error, do func()) error {
 	b.mu.Lock()
 	b.inFlight++
-	deaf := b.deaf
+	deaf := b.hangs
 	b.mu.Unlock()
 	defer func() {
 		b.mu.Lock()
@@ -43,37 +43,37 @@ func (b *board) call(ctx context.Context, spoilt *error, do func()) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if *spoilt != nil {
-		return *spoilt
+	if *injectedErr != nil {
+		return *injectedErr
 	}
 	do()
 	return nil
 }
 
-func (b *board) Set(ctx context.Context, t endpoint.Target) error {
-	return b.call(ctx, &b.setErr, func() { b.leads, b.sets = t, b.sets+1 })
+func (b *fakeEndpoint) Set(ctx context.Context, t endpoint.Target) error {
+	return b.call(ctx, &b.setErr, func() { b.target, b.sets = t, b.sets+1 })
 }
 
-func (b *board) Observe(ctx context.Context) (got endpoint.Target, err error) {
-	err = b.call(ctx, &b.lookErr, func() { got = b.leads })
+func (b *fakeEndpoint) Observe(ctx context.Context) (got endpoint.Target, err error) {
+	err = b.call(ctx, &b.observeErr, func() { got = b.target })
 	return got, err
 }
 
-func (b *board) change(f func()) {
+func (b *fakeEndpoint) withLock(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f()
 }
 
-// reconciled is a reconciler that runs, and the last that it reported.
-type reconciled struct {
+// testReconciler is a running reconciler that records the states it reports.
+type testReconciler struct {
 	*endpoint.Reconciler
 	mu     sync.Mutex
 	states []endpoint.State
 }
 
-func reconcile(t *testing.T, b endpoint.Endpoint) *reconciled {
-	r := &reconciled{}
+func startReconciler(t *testing.T, b endpoint.Endpoint) *testReconciler {
+	r := &testReconciler{}
 	r.Reconciler = &endpoint.Reconciler{Name: "board", Endpoint: b, Log: slog.New(slog.DiscardHandler),
 		Timing: endpoint.Timing{Call: time.Second, Check: 8 * time.Second, Retry: time.Second},
 		Report: func(s endpoint.State) {
@@ -88,259 +88,259 @@ func reconcile(t *testing.T, b endpoint.Endpoint) *reconciled {
 	return r
 }
 
-func (r *reconciled) last() endpoint.State {
+func (r *testReconciler) lastState() endpoint.State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.states[len(r.states)-1]
 }
 
-func one() endpoint.Target { return endpoint.Target{Epoch: 1, Node: "db1"} }
-func two() endpoint.Target { return endpoint.Target{Epoch: 2, Node: "db2"} }
+func targetDB1() endpoint.Target { return endpoint.Target{Epoch: 1, Node: "db1"} }
+func targetDB2() endpoint.Target { return endpoint.Target{Epoch: 2, Node: "db2"} }
 
-func TestWhatIsWantedIsBroughtAboutAtOnce(t *testing.T) {
+func TestReconciler_SetsTargetImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &board{}
-		r := reconcile(t, b)
+		b := &fakeEndpoint{}
+		r := startReconciler(t, b)
 		synctest.Wait()
-		if b.sets != 0 || r.last().Want.Node != "" {
-			t.Errorf("before anything is wanted: %d calls of Set, %s", b.sets, r.last())
+		if b.sets != 0 || r.lastState().Want.Node != "" {
+			t.Errorf("before a target is set: %d calls of Set, %s", b.sets, r.lastState())
 		}
-		for _, want := range []endpoint.Target{one(), two()} {
-			r.Lead(want)
-			synctest.Wait() // no time passes
-			if got := r.last(); !got.Settled || !got.Got.LeadsTo(want) || got.String() != "board leads to "+string(want.Node) {
+		for _, want := range []endpoint.Target{targetDB1(), targetDB2()} {
+			r.SetTarget(want)
+			synctest.Wait() // the fake clock does not advance
+			if got := r.lastState(); !got.Converged || !got.Got.HasSameNode(want) || got.String() != "board points to "+string(want.Node) {
 				t.Errorf("wanted %s: %s", want, got)
 			}
 		}
 
-		r.Lead(two())
+		r.SetTarget(targetDB2())
 		time.Sleep(time.Minute)
 		if b.sets != 2 {
-			t.Errorf("%d calls of Set for two wishes", b.sets)
+			t.Errorf("%d calls of Set for two targets, want 2", b.sets)
 		}
 	})
 }
 
-func TestWhatSomebodyElseChangesIsPutRight(t *testing.T) {
+func TestReconciler_RepairsExternalChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &board{}
-		r := reconcile(t, b)
-		r.Lead(one())
+		b := &fakeEndpoint{}
+		r := startReconciler(t, b)
+		r.SetTarget(targetDB1())
 		time.Sleep(time.Minute)
-		b.change(func() { b.leads = two() })
+		b.withLock(func() { b.target = targetDB2() })
 		time.Sleep(8 * time.Second)
 		synctest.Wait()
-		if got := r.last(); !got.Settled || got.Repaired != 1 || !b.leads.LeadsTo(one()) {
-			t.Errorf("%s, repaired %d times; it leads to %s", got, got.Repaired, b.leads)
+		if got := r.lastState(); !got.Converged || got.Repaired != 1 || !b.target.HasSameNode(targetDB1()) {
+			t.Errorf("%s, repaired %d times; the endpoint points to %s", got, got.Repaired, b.target)
 		}
 	})
 }
 
-// TestWhatCannotBeSeenForMinutesIsSaid: what it said last may not be so any more.
-func TestWhatCannotBeSeenForMinutesIsSaid(t *testing.T) {
+// The last observed target may be outdated after Observe has failed for minutes.
+func TestReconciler_MarksStateStaleWhenObserveFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &board{}
-		r := reconcile(t, b)
-		r.Lead(one())
+		b := &fakeEndpoint{}
+		r := startReconciler(t, b)
+		r.SetTarget(targetDB1())
 		time.Sleep(time.Minute)
-		b.change(func() { b.lookErr = errors.New("token expired") })
+		b.withLock(func() { b.observeErr = errors.New("token expired") })
 		time.Sleep(time.Minute)
-		if got := r.last(); !got.Settled || got.Problem == nil || got.Blind {
-			t.Errorf("after a minute: %s, blind: %t", got, got.Blind)
+		if got := r.lastState(); !got.Converged || got.Problem == nil || got.Stale {
+			t.Errorf("after one minute: %s, stale: %t", got, got.Stale)
 		}
 		time.Sleep(2 * time.Minute)
-		if got := r.last(); !got.Settled || !got.Blind || b.sets != 1 {
-			t.Errorf("after three: %s, blind: %t, %d calls of Set", got, got.Blind, b.sets)
+		if got := r.lastState(); !got.Converged || !got.Stale || b.sets != 1 {
+			t.Errorf("after three minutes: %s, stale: %t, %d calls of Set", got, got.Stale, b.sets)
 		}
-		b.change(func() { b.lookErr = nil })
+		b.withLock(func() { b.observeErr = nil })
 		time.Sleep(10 * time.Second)
-		if got := r.last(); !got.Settled || got.Blind {
-			t.Errorf("once it can be seen: %s, blind: %t", got, got.Blind)
+		if got := r.lastState(); !got.Converged || got.Stale {
+			t.Errorf("after Observe recovered: %s, stale: %t", got, got.Stale)
 		}
 	})
 }
 
-func TestWhatBatonHasNotPutThereIsReplaced(t *testing.T) {
+func TestReconciler_ReplacesForeignValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &board{}
-		r := reconcile(t, b)
-		r.Lead(one())
+		b := &fakeEndpoint{}
+		r := startReconciler(t, b)
+		r.SetTarget(targetDB1())
 		time.Sleep(time.Minute)
-		b.change(func() { b.lookErr = fmt.Errorf("the key holds nonsense: %w", endpoint.ErrForeign) })
+		b.withLock(func() { b.observeErr = fmt.Errorf("the key holds nonsense: %w", endpoint.ErrForeign) })
 		time.Sleep(8 * time.Second)
 		synctest.Wait()
-		if got := r.last(); b.sets < 2 || got.Settled || got.Repaired != 1 {
+		if got := r.lastState(); b.sets < 2 || got.Converged || got.Repaired != 1 {
 			t.Errorf("%d calls of Set, %s, repaired %d times", b.sets, got, got.Repaired)
 		}
-		b.change(func() { b.lookErr = nil })
+		b.withLock(func() { b.observeErr = nil })
 		time.Sleep(8 * time.Second)
 		synctest.Wait()
-		if got := r.last(); !got.Settled || got.Problem != nil {
+		if got := r.lastState(); !got.Converged || got.Problem != nil {
 			t.Errorf("after it was replaced: %s", got)
 		}
 	})
 }
 
-func TestALateCallOfTheTermBeforeIsUndoneSoon(t *testing.T) {
+func TestReconciler_UndoesLateWriteFromOldEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &board{}
-		r := reconcile(t, b)
-		r.Lead(two())
+		b := &fakeEndpoint{}
+		r := startReconciler(t, b)
+		r.SetTarget(targetDB2())
 		synctest.Wait()
-		b.change(func() { b.leads = one() })
-		time.Sleep(time.Second) // the first pause, not the long one
+		b.withLock(func() { b.target = targetDB1() })
+		time.Sleep(time.Second) // the initial retry delay, not the steady-state interval
 		synctest.Wait()
-		if !b.leads.LeadsTo(two()) {
-			t.Errorf("it leads to %s", b.leads)
+		if !b.target.HasSameNode(targetDB2()) {
+			t.Errorf("the endpoint points to %s", b.target)
 		}
 	})
 }
 
-func TestAFailureIsToldAndTriedAgainWithGrowingPauses(t *testing.T) {
+func TestReconciler_ReportsFailureAndRetriesWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &board{setErr: errors.New("the zone refuses updates")}
-		r := reconcile(t, b)
-		r.Lead(one())
-		time.Sleep(20*time.Second + time.Millisecond) // at 0, 1, 3, 7, 15
+		b := &fakeEndpoint{setErr: errors.New("the zone refuses updates")}
+		r := startReconciler(t, b)
+		r.SetTarget(targetDB1())
+		time.Sleep(20*time.Second + time.Millisecond) // attempts at 0, 1, 3, 7 and 15 s
 		synctest.Wait()
-		got := r.last()
-		if got.Settled || got.Attempts != 5 {
+		got := r.lastState()
+		if got.Converged || got.Attempts != 5 {
 			t.Errorf("%d attempts, want 5", got.Attempts)
 		}
-		if want := "board leads to nowhere, wanted db1, because lead it there: the zone refuses updates"; got.String() != want {
-			t.Errorf("it says %q, want %q", got, want)
+		if want := "board points to nowhere, expected db1: set target: the zone refuses updates"; got.String() != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
-		b.change(func() { b.setErr = nil })
+		b.withLock(func() { b.setErr = nil })
 		time.Sleep(8 * time.Second)
 		synctest.Wait()
-		if got := r.last(); !got.Settled || got.Problem != nil {
-			t.Errorf("after it was mended: %s", got)
+		if got := r.lastState(); !got.Converged || got.Problem != nil {
+			t.Errorf("after the error was cleared: %s", got)
 		}
 	})
 }
 
-func TestALookThatFailsChangesNothing(t *testing.T) {
+func TestReconciler_FailedObserveChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &board{}
-		r := reconcile(t, b)
-		r.Lead(one())
+		b := &fakeEndpoint{}
+		r := startReconciler(t, b)
+		r.SetTarget(targetDB1())
 		synctest.Wait()
-		b.change(func() { b.lookErr = http.ErrServerClosed })
+		b.withLock(func() { b.observeErr = http.ErrServerClosed })
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		got := r.last()
-		if b.sets != 1 || !got.Settled || !errors.Is(got.Problem, http.ErrServerClosed) {
+		got := r.lastState()
+		if b.sets != 1 || !got.Converged || !errors.Is(got.Problem, http.ErrServerClosed) {
 			t.Errorf("%d calls of Set, %s", b.sets, got)
 		}
-		if want := "board leads to db1, as far as is known, because see where it leads: http: Server closed"; got.String() != want {
-			t.Errorf("it says %q, want %q", got, want)
+		if want := "board pointed to db1 when last observed: read target: http: Server closed"; got.String() != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	})
 }
 
-func TestSeveralProblemsAreToldInOneLine(t *testing.T) {
+func TestReconciler_JoinsErrorsOnOneLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cause := errors.New("connection refused")
-		b := &board{setErr: errors.Join(fmt.Errorf("ask 10.0.0.1: %w", cause), errors.New("ask 10.0.0.2: no answer"))}
-		r := reconcile(t, b)
-		r.Lead(one())
+		b := &fakeEndpoint{setErr: errors.Join(fmt.Errorf("ask 10.0.0.1: %w", cause), errors.New("ask 10.0.0.2: no answer"))}
+		r := startReconciler(t, b)
+		r.SetTarget(targetDB1())
 		synctest.Wait()
-		got := r.last()
-		if want := "board leads to nowhere, wanted db1, because lead it there: ask 10.0.0.1: connection refused; ask 10.0.0.2: no answer"; got.String() != want || !errors.Is(got.Problem, cause) {
-			t.Errorf("it says %q, want %q", got, want)
+		got := r.lastState()
+		if want := "board points to nowhere, expected db1: set target: ask 10.0.0.1: connection refused; ask 10.0.0.2: no answer"; got.String() != want || !errors.Is(got.Problem, cause) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	})
 }
 
-func TestAnEndpointThatHangsCostsOnlyItsOwnTime(t *testing.T) {
+func TestReconciler_TimesOutHangingEndpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &board{deaf: true}
-		r := reconcile(t, b)
-		r.Lead(one())
-		time.Sleep(2*time.Second + time.Millisecond) // Set and Observe, a second each
+		b := &fakeEndpoint{hangs: true}
+		r := startReconciler(t, b)
+		r.SetTarget(targetDB1())
+		time.Sleep(2*time.Second + time.Millisecond) // Set and Observe each time out after one second
 		synctest.Wait()
-		if want := "board: wanted db1, where it leads is not known, because lead it there: no answer within 1s"; r.last().String() != want {
-			t.Errorf("it says %q, want %q", r.last(), want)
+		if want := "board: current target is unknown, expected db1: set target: no response within 1s"; r.lastState().String() != want {
+			t.Errorf("got %q, want %q", r.lastState(), want)
 		}
 	})
 }
 
-func TestWhatIsNotWantedAnyMoreIsGivenUp(t *testing.T) {
+func TestReconciler_CancelsWorkWhenTargetIsCleared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &board{deaf: true}
-		r := reconcile(t, b)
-		r.Lead(one())
+		b := &fakeEndpoint{hangs: true}
+		r := startReconciler(t, b)
+		r.SetTarget(targetDB1())
 		synctest.Wait()
-		b.change(func() { b.deaf = false })
-		r.Lead(endpoint.Target{})
+		b.withLock(func() { b.hangs = false })
+		r.SetTarget(endpoint.Target{})
 		synctest.Wait()
-		if b.inFlight != 0 || b.sets != 0 || r.last().Want.Node != "" {
-			t.Errorf("%d calls under way, %d made, %s", b.inFlight, b.sets, r.last())
+		if b.inFlight != 0 || b.sets != 0 || r.lastState().Want.Node != "" {
+			t.Errorf("%d calls in flight, %d completed, %s", b.inFlight, b.sets, r.lastState())
 		}
 		time.Sleep(time.Minute)
 		if b.sets != 0 {
-			t.Error("it was set although nothing was wanted")
+			t.Error("Set was called although there is no target")
 		}
 	})
 }
 
-func TestAnOldTermGivesUp(t *testing.T) {
+func TestReconciler_StopsOnStaleEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &board{setErr: &endpoint.OldEpochError{Endpoint: "board", Asked: 1, Known: 2}}
-		r := reconcile(t, b)
-		r.Lead(one())
+		b := &fakeEndpoint{setErr: &endpoint.StaleEpochError{Endpoint: "board", Requested: 1, Known: 2}}
+		r := startReconciler(t, b)
+		r.SetTarget(targetDB1())
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if got := r.last(); got.Attempts != 1 {
+		if got := r.lastState(); got.Attempts != 1 {
 			t.Errorf("%d attempts", got.Attempts)
 		}
 	})
 }
 
-func TestWhatCannotBeAskedIsToldAgainAndAgain(t *testing.T) {
+func TestReconciler_RepeatsSetOnUnobservableEndpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &board{lookErr: endpoint.ErrUnseen}
-		r := reconcile(t, b)
-		r.Lead(one())
+		b := &fakeEndpoint{observeErr: endpoint.ErrUnobservable}
+		r := startReconciler(t, b)
+		r.SetTarget(targetDB1())
 		synctest.Wait()
-		got := r.last()
-		if want := "board was told db1, and cannot be asked"; got.String() != want || !got.Told || got.Settled ||
-			got.Looked || got.Problem != nil {
-			t.Errorf("it says %q, want %q: %+v", got, want, got)
+		got := r.lastState()
+		if want := "board was set to db1, but cannot be verified"; got.String() != want || !got.SetUnverified || got.Converged ||
+			got.Observed || got.Problem != nil {
+			t.Errorf("got %q, want %q: %+v", got, want, got)
 		}
 		time.Sleep(time.Second + 2*time.Second + 4*time.Second + 8*time.Second + 8*time.Second)
 		synctest.Wait()
 		if b.sets != 6 {
-			t.Errorf("told %d times", b.sets)
+			t.Errorf("Set was called %d times, want 6", b.sets)
 		}
-		b.change(func() { b.setErr = errors.New("the queue is full") })
+		b.withLock(func() { b.setErr = errors.New("the queue is full") })
 		time.Sleep(8 * time.Second)
 		synctest.Wait()
-		if want := "board: wanted db1, where it leads is not known, because lead it there: the queue is full"; r.last().String() != want || r.last().Told {
-			t.Errorf("it says %q, want %q", r.last(), want)
+		if want := "board: current target is unknown, expected db1: set target: the queue is full"; r.lastState().String() != want || r.lastState().SetUnverified {
+			t.Errorf("got %q, want %q", r.lastState(), want)
 		}
-		b.change(func() { b.setErr = nil })
+		b.withLock(func() { b.setErr = nil })
 		time.Sleep(8 * time.Second)
 		synctest.Wait()
-		if !r.last().Told || r.last().Problem != nil {
-			t.Errorf("after it was mended: %+v", r.last())
+		if !r.lastState().SetUnverified || r.lastState().Problem != nil {
+			t.Errorf("after the error was cleared: %+v", r.lastState())
 		}
 	})
 }
 
-// busy is an error of an endpoint that wants to be left alone.
-type busy struct{ time.Duration }
+// retryAfterError is an error that requests a delay before the next attempt.
+type retryAfterError struct{ time.Duration }
 
-func (b busy) Error() string             { return "not now" }
-func (b busy) RetryAfter() time.Duration { return b.Duration }
+func (b retryAfterError) Error() string             { return "not now" }
+func (b retryAfterError) RetryAfter() time.Duration { return b.Duration }
 
-func TestWhoWantsToBeLeftAloneIsForAMinuteAtMost(t *testing.T) {
+func TestReconciler_LimitsRetryAfterToOneMinute(t *testing.T) {
 	for asks, want := range map[time.Duration]int64{0: 4, 25 * time.Second: 2,
-		time.Hour: 1} { // after 1, 3 and 7 s; after 25 s; after a minute
+		time.Hour: 1} { // retries after 1, 3 and 7 s; after 25 s; after one minute
 		synctest.Test(t, func(t *testing.T) {
-			b := &counted{err: busy{asks}}
-			r := reconcile(t, b)
-			r.Lead(one())
+			b := &failingEndpoint{err: retryAfterError{asks}}
+			r := startReconciler(t, b)
+			r.SetTarget(targetDB1())
 			time.Sleep(14 * time.Second)
 			if asks > 0 {
 				time.Sleep(16 * time.Second)
@@ -358,127 +358,127 @@ func TestWhoWantsToBeLeftAloneIsForAMinuteAtMost(t *testing.T) {
 	}
 }
 
-// counted refuses every call of Set, and counts them.
-type counted struct {
+// failingEndpoint fails every Set call and counts the calls.
+type failingEndpoint struct {
 	err   error
 	tries atomic.Int64
 }
 
-func (c *counted) Set(context.Context, endpoint.Target) error { c.tries.Add(1); return c.err }
+func (c *failingEndpoint) Set(context.Context, endpoint.Target) error { c.tries.Add(1); return c.err }
 
-func (c *counted) Observe(context.Context) (endpoint.Target, error) {
+func (c *failingEndpoint) Observe(context.Context) (endpoint.Target, error) {
 	return endpoint.Target{}, errors.New("not known")
 }
 
-// tended is a board that has something to do while it leads where it should.
-type tended struct {
-	*board
-	tends   []endpoint.Target
-	tendErr error
+// fakeMaintainer is a fakeEndpoint that implements endpoint.Maintainer.
+type fakeMaintainer struct {
+	*fakeEndpoint
+	maintained  []endpoint.Target
+	maintainErr error
 }
 
-func (t *tended) Tend(ctx context.Context, target endpoint.Target) error {
-	return t.call(ctx, &t.tendErr, func() { t.tends = append(t.tends, target) })
+func (t *fakeMaintainer) Maintain(ctx context.Context, target endpoint.Target) error {
+	return t.call(ctx, &t.maintainErr, func() { t.maintained = append(t.maintained, target) })
 }
 
-func TestWhatLeadsWhereItShouldIsTended(t *testing.T) {
+func TestReconciler_MaintainsConvergedEndpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &tended{board: &board{setErr: errors.New("the zone refuses updates")}}
-		r := reconcile(t, b)
-		r.Lead(one())
+		b := &fakeMaintainer{fakeEndpoint: &fakeEndpoint{setErr: errors.New("the zone refuses updates")}}
+		r := startReconciler(t, b)
+		r.SetTarget(targetDB1())
 		time.Sleep(500 * time.Millisecond)
 		synctest.Wait()
-		if len(b.tends) != 0 {
-			t.Error("it was tended although it does not lead there")
+		if len(b.maintained) != 0 {
+			t.Error("Maintain was called before the endpoint converged")
 		}
-		b.change(func() { b.setErr = nil })
+		b.withLock(func() { b.setErr = nil })
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if len(b.tends) < 2 || !b.tends[0].LeadsTo(one()) || b.tends[0].Epoch != 1 {
-			t.Errorf("it was tended %d times: %v", len(b.tends), b.tends)
+		if len(b.maintained) < 2 || !b.maintained[0].HasSameNode(targetDB1()) || b.maintained[0].Epoch != 1 {
+			t.Errorf("Maintain was called %d times: %v", len(b.maintained), b.maintained)
 		}
-		b.change(func() { b.tendErr = errors.New("the zone refuses updates") })
+		b.withLock(func() { b.maintainErr = errors.New("the zone refuses updates") })
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		got := r.last()
-		if want := "board leads to db1, as far as is known, because keep it in order: the zone refuses updates"; got.String() != want || !got.Settled {
-			t.Errorf("it says %q, want %q", got, want)
+		got := r.lastState()
+		if want := "board pointed to db1 when last observed: maintain endpoint: the zone refuses updates"; got.String() != want || !got.Converged {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	})
 }
 
-// announcement is a board that can only lead to its own host.
-type announcement struct {
-	board
+// fakeHostLocal is a fakeEndpoint that implements endpoint.HostLocal.
+type fakeHostLocal struct {
+	fakeEndpoint
 	standBys   int
 	standByErr error
 }
 
-func (a *announcement) StandBy(ctx context.Context) error {
-	return a.call(ctx, &a.standByErr, func() { a.leads, a.standBys = endpoint.Target{}, a.standBys+1 })
+func (a *fakeHostLocal) StandBy(ctx context.Context) error {
+	return a.call(ctx, &a.standByErr, func() { a.target, a.standBys = endpoint.Target{}, a.standBys+1 })
 }
 
-func TestWhatIsLocalStandsByWhileNothingIsWantedOfIt(t *testing.T) {
+func TestReconciler_HostLocalOnStandbyWithoutTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := &announcement{}
-		r := reconcile(t, a)
+		a := &fakeHostLocal{}
+		r := startReconciler(t, a)
 		synctest.Wait()
-		a.change(func() {
+		a.withLock(func() {
 			if a.standBys != 1 || a.sets != 0 {
 				t.Errorf("at first: %d calls of StandBy, %d of Set", a.standBys, a.sets)
 			}
 		})
 
-		r.Lead(one())
+		r.SetTarget(targetDB1())
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		a.change(func() {
-			if a.standBys != 1 || !a.leads.LeadsTo(one()) {
-				t.Errorf("while it leads here: %d calls of StandBy, it leads to %s", a.standBys, a.leads)
+		a.withLock(func() {
+			if a.standBys != 1 || !a.target.HasSameNode(targetDB1()) {
+				t.Errorf("while this host is the target: %d calls of StandBy, the endpoint points to %s", a.standBys, a.target)
 			}
 		})
 
-		a.change(func() { a.standByErr = errors.New("the router is silent") })
-		r.Lead(endpoint.Target{})
+		a.withLock(func() { a.standByErr = errors.New("the router does not respond") })
+		r.SetTarget(endpoint.Target{})
 		synctest.Wait()
-		if want := "board is not ready to lead here, because stand by: the router is silent"; r.last().String() != want {
-			t.Errorf("it says %q, want %q", r.last(), want)
+		if want := "board is not ready to point to this host: enter standby: the router does not respond"; r.lastState().String() != want {
+			t.Errorf("got %q, want %q", r.lastState(), want)
 		}
-		a.change(func() { a.standByErr = nil })
+		a.withLock(func() { a.standByErr = nil })
 		time.Sleep(8 * time.Second)
 		synctest.Wait()
-		a.change(func() {
-			if got := r.last(); got.Problem != nil || a.leads.Node != "" {
-				t.Errorf("after it was mended: %s, it leads to %s", got, a.leads)
+		a.withLock(func() {
+			if got := r.lastState(); got.Problem != nil || a.target.Node != "" {
+				t.Errorf("after the error was cleared: %s, the endpoint points to %s", got, a.target)
 			}
 		})
 	})
 }
 
-// checker is a board that says how often it has looked.
-type checker struct {
-	board
-	looks int
+// fakeStatusReporter is a fakeEndpoint that reports the number of Observe calls as its status text.
+type fakeStatusReporter struct {
+	fakeEndpoint
+	observeCalls int
 }
 
-func (c *checker) Observe(ctx context.Context) (endpoint.Target, error) {
-	c.looks++
-	return c.board.Observe(ctx)
+func (c *fakeStatusReporter) Observe(ctx context.Context) (endpoint.Target, error) {
+	c.observeCalls++
+	return c.fakeEndpoint.Observe(ctx)
 }
 
-func (c *checker) Tells() string { return fmt.Sprintf("it has looked %d times", c.looks) }
+func (c *fakeStatusReporter) Tells() string { return fmt.Sprintf("observed %d times", c.observeCalls) }
 
-func TestWhatAnEndpointTellsOfItselfIsOfTheLastLook(t *testing.T) {
+func TestReconciler_ReportsStatusTextOfLastPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := reconcile(t, &checker{})
-		r.Lead(one())
+		r := startReconciler(t, &fakeStatusReporter{})
+		r.SetTarget(targetDB1())
 		synctest.Wait()
-		if got := r.last(); got.Tells != "it has looked 1 times" || !got.Settled {
+		if got := r.lastState(); got.StatusText != "observed 1 times" || !got.Converged {
 			t.Errorf("%+v", got)
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
-		if got := r.last(); got.Tells != "it has looked 2 times" {
+		if got := r.lastState(); got.StatusText != "observed 2 times" {
 			t.Errorf("%+v", got)
 		}
 	})

@@ -2,55 +2,58 @@ package endpoint
 
 import "fmt"
 
-// State is how an endpoint stands, for people and for the timeline.
+// State is the status of an endpoint, shown to the operator and on the timeline.
 type State struct {
 	Name string
 	Kind Kind
-	// Want is where it is to lead; zero while nobody asks anything of it here.
+	// Want is the desired target. It is zero while this node has no target for the endpoint.
 	Want Target
-	// Got is where it was last seen to lead, and Looked that it was seen at all
-	// since Want became what it is.
-	Got    Target
-	Looked bool
-	// Blind says that it was seen, and that no look has succeeded for minutes since.
-	Blind bool
-	// Settled says that it was seen to lead where it should, since the last change
-	// of Want or the last time that it was found astray.
-	Settled bool
-	// Told says that it has accepted Want, and that it cannot be asked (ErrUnseen).
-	Told bool
-	// Problem is why it does not lead there, or why that is not known; nil if it does.
+	// Got is the last observed target. Observed is true if the endpoint has been observed since
+	// Want last changed.
+	Got      Target
+	Observed bool
+	// Stale is true if the endpoint was observed earlier, but Observe has now been failing for
+	// minutes.
+	Stale bool
+	// Converged is true if the endpoint was observed at the desired target since Want last changed
+	// or a wrong target was last found.
+	Converged bool
+	// SetUnverified is true if the endpoint accepted Want but cannot be read back
+	// (ErrUnobservable).
+	SetUnverified bool
+	// Problem explains why the endpoint does not point to Want, or why its target is unknown. It is
+	// nil otherwise.
 	Problem error
-	// Attempts are the calls of Set since it was last settled.
+	// Attempts counts the Set calls since the endpoint last converged.
 	Attempts int
-	// Tells is what the endpoint itself said at the last look (Teller).
-	Tells string
-	// Repaired counts how often it was found astray after it had been settled.
+	// StatusText is the status that a StatusReporter endpoint gave at the last poll.
+	StatusText string
+	// Repaired counts how often the endpoint pointed to a wrong target after it had converged.
 	Repaired int
 }
 
-// String is for people: where it leads, where it should, and why it does not.
+// String describes for the operator the current target, the desired target and any problem.
 func (s State) String() string {
 	switch {
 	case s.Want.Node == "" && s.Problem != nil:
-		return because(s.Name+" is not ready to lead here", s.Problem)
+		return withCause(s.Name+" is not ready to point to this host", s.Problem)
 	case s.Want.Node == "":
-		return s.Name + " is left as it is"
-	case s.Settled && s.Problem == nil:
-		return fmt.Sprintf("%s leads to %s", s.Name, s.Want)
-	case s.Told:
-		return fmt.Sprintf("%s was told %s, and cannot be asked", s.Name, s.Want)
-	case !s.Looked:
-		return because(fmt.Sprintf("%s: wanted %s, where it leads is not known", s.Name, s.Want), s.Problem)
-	case s.Got.LeadsTo(s.Want):
-		return because(fmt.Sprintf("%s leads to %s, as far as is known", s.Name, s.Want), s.Problem)
+		return s.Name + " is left unchanged"
+	case s.Converged && s.Problem == nil:
+		return fmt.Sprintf("%s points to %s", s.Name, s.Want)
+	case s.SetUnverified:
+		return fmt.Sprintf("%s was set to %s, but cannot be verified", s.Name, s.Want)
+	case !s.Observed:
+		return withCause(fmt.Sprintf("%s: current target is unknown, expected %s", s.Name, s.Want), s.Problem)
+	case s.Got.HasSameNode(s.Want):
+		return withCause(fmt.Sprintf("%s pointed to %s when last observed", s.Name, s.Want), s.Problem)
 	}
-	return because(fmt.Sprintf("%s leads to %s, wanted %s", s.Name, s.Got, s.Want), s.Problem)
+	return withCause(fmt.Sprintf("%s points to %s, expected %s", s.Name, s.Got, s.Want), s.Problem)
 }
 
-func because(text string, why error) string {
+func withCause(text string, why error) string {
 	if why == nil {
 		return text
 	}
-	return text + ", because " + why.Error()
+	return text + ": " + why.Error()
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// Value is what a key in a config store holds, as JSON, whichever store it is.
+// Value is the JSON document that Baton writes to a key in any key-value store.
 type Value struct {
 	Cluster string           `json:"cluster"`
 	Epoch   cluster.Epoch    `json:"epoch"`
@@ -20,8 +20,8 @@ type Value struct {
 	Port    int              `json:"port,omitempty"`
 }
 
-// ValueOf is the value that leads the clients of a cluster to target.
-func ValueOf(cluster string, target Target) Value {
+// NewValue returns the Value that routes the cluster's clients to target.
+func NewValue(cluster string, target Target) Value {
 	v := Value{Cluster: cluster, Epoch: target.Epoch, Node: target.Node, Port: target.Port}
 	if len(target.Addresses) > 0 {
 		v.Address = target.Addresses[0]
@@ -29,9 +29,9 @@ func ValueOf(cluster string, target Target) Value {
 	return v
 }
 
-// DataOf is what templates see of a target, among the servers of all data nodes.
-func DataOf(cluster string, target Target, all []tmpl.Server) (tmpl.Data, error) {
-	value := ValueOf(cluster, target)
+// NewTemplateData returns the template data for target. all lists the servers of all data nodes.
+func NewTemplateData(cluster string, target Target, all []tmpl.Server) (tmpl.Data, error) {
+	value := NewValue(cluster, target)
 	text, err := json.Marshal(value)
 	if err != nil {
 		return tmpl.Data{}, fmt.Errorf("encode the value: %w", err)
@@ -42,7 +42,7 @@ func DataOf(cluster string, target Target, all []tmpl.Server) (tmpl.Data, error)
 	return d, nil
 }
 
-// Target is where the value leads.
+// Target returns the target that the value points to.
 func (v Value) Target() Target {
 	t := Target{Epoch: v.Epoch, Node: v.Node, Port: v.Port}
 	if v.Address.IsValid() {
@@ -51,29 +51,27 @@ func (v Value) Target() Target {
 	return t
 }
 
-// A Cell holds one value in a store that belongs to somebody else, and changes it
-// by compare-and-swap.
-type Cell interface {
-	// Read returns what the cell holds now, nil if it holds nothing, and the
-	// revision that Swap wants.
+// A CASValue is one value in an external key-value store, updated by compare-and-swap.
+type CASValue interface {
+	// Read returns the current value, or nil if there is none, and the revision to pass to Swap.
 	Read(ctx context.Context) (text []byte, revision int64, err error)
-	// Swap replaces what was there at that revision, and reports false if
-	// something else is there by now.
+	// Swap replaces the value that has the given revision. It returns false if the value has
+	// changed since then.
 	Swap(ctx context.Context, text []byte, revision int64) (bool, error)
 }
 
-// InCell is the endpoint whose Value is in a cell. A value of a newer term is
-// never overwritten: the comparison and the write are one swap.
-type InCell struct {
-	Name    string // of the endpoint
-	Key     string // of the cell, for messages
-	Cluster string // Baton's, written into the value
-	Cell    Cell
+// CASEndpoint is an endpoint that stores its Value in a CASValue. It never overwrites the value of
+// a newer epoch, because the comparison and the write are one atomic swap.
+type CASEndpoint struct {
+	Name    string // endpoint name
+	Key     string // key name, for messages
+	Cluster string // Baton cluster name, written into the value
+	Store   CASValue
 }
 
-// Observe implements Endpoint. A cell that holds nothing leads nowhere; a value
-// that Baton did not write is a *ForeignError.
-func (c *InCell) Observe(ctx context.Context) (Target, error) {
+// Observe implements Endpoint. An empty key gives the zero Target. A value that Baton did not write
+// gives a *ForeignValueError.
+func (c *CASEndpoint) Observe(ctx context.Context) (Target, error) {
 	v, _, err := c.read(ctx)
 	if err != nil {
 		return Target{}, err
@@ -81,71 +79,71 @@ func (c *InCell) Observe(ctx context.Context) (Target, error) {
 	return v.Target(), nil
 }
 
-// ForeignError says that a key holds what Baton did not write.
-type ForeignError struct {
+// ForeignValueError reports that a key holds a value that Baton did not write.
+type ForeignValueError struct {
 	Key   string
 	Value string
-	Why   error
+	Cause error
 }
 
-func (e *ForeignError) Error() string {
+func (e *ForeignValueError) Error() string {
 	const most = 80
 	shown := e.Value
 	if len(shown) > most {
 		shown = shown[:most] + "…"
 	}
-	return fmt.Sprintf("%s holds %q, which is not of Baton's making: %v", e.Key, shown, e.Why)
+	return fmt.Sprintf("%s holds %q, which was not written by Baton: %v", e.Key, shown, e.Cause)
 }
 
-// Unwrap returns ErrForeign and what is wrong with the value.
-func (e *ForeignError) Unwrap() []error { return []error{ErrForeign, e.Why} }
+// Unwrap returns ErrForeign and the reason why the value is invalid.
+func (e *ForeignValueError) Unwrap() []error { return []error{ErrForeign, e.Cause} }
 
-func (c *InCell) read(ctx context.Context) (v Value, revision int64, err error) {
-	text, revision, err := c.Cell.Read(ctx)
+func (c *CASEndpoint) read(ctx context.Context) (v Value, revision int64, err error) {
+	text, revision, err := c.Store.Read(ctx)
 	switch {
 	case err != nil:
-		return Value{}, 0, fmt.Errorf("read %s: %w", c.Key, Ended(ctx, err))
+		return Value{}, 0, fmt.Errorf("read %s: %w", c.Key, PreferContextError(ctx, err))
 	case text == nil:
 		return Value{}, revision, nil
 	}
 	if err := json.Unmarshal(text, &v); err != nil {
-		return Value{}, revision, &ForeignError{c.Key, string(text), err}
+		return Value{}, revision, &ForeignValueError{c.Key, string(text), err}
 	}
 	if v.Cluster != c.Cluster {
-		return Value{}, revision, &ForeignError{c.Key, string(text),
-			fmt.Errorf("it is of cluster %q, not %q", v.Cluster, c.Cluster)}
+		return Value{}, revision, &ForeignValueError{c.Key, string(text),
+			fmt.Errorf("the value belongs to cluster %q, not %q", v.Cluster, c.Cluster)}
 	}
 	return v, revision, nil
 }
 
 // Set implements Endpoint.
-func (c *InCell) Set(ctx context.Context, target Target) error {
-	want := ValueOf(c.Cluster, target)
+func (c *CASEndpoint) Set(ctx context.Context, target Target) error {
+	want := NewValue(c.Cluster, target)
 	text, err := json.Marshal(want)
 	if err != nil {
 		return fmt.Errorf("encode the value of %s: %w", c.Key, err)
 	}
 	for ctx.Err() == nil {
 		have, revision, err := c.read(ctx)
-		var foreign *ForeignError
+		var foreign *ForeignValueError
 		switch {
-		case errors.As(err, &foreign): // the key was given to Baton
+		case errors.As(err, &foreign): // the key is reserved for Baton, so overwrite it
 		case err != nil:
 			return err
 		case have.Epoch > want.Epoch:
-			return &OldEpochError{Endpoint: c.Name, Asked: want.Epoch, Known: have.Epoch}
+			return &StaleEpochError{Endpoint: c.Name, Requested: want.Epoch, Known: have.Epoch}
 		case have == want:
 			return nil
 		}
 
-		done, err := c.Cell.Swap(ctx, text, revision)
+		done, err := c.Store.Swap(ctx, text, revision)
 		if err != nil {
-			return fmt.Errorf("write %s: %w", c.Key, Ended(ctx, err))
+			return fmt.Errorf("write %s: %w", c.Key, PreferContextError(ctx, err))
 		}
 		if done {
 			return nil
 		}
-		// Somebody was faster: look again at what is there now.
+		// Another writer changed the key first, so read it again.
 	}
 
 	return ctx.Err()

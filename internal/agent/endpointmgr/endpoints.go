@@ -76,7 +76,7 @@ func Open(o Options) (*Set, error) {
 func (s *Set) add(e config.Endpoint, kind endpoint.Kind, hostLocal bool, opened endpoint.Endpoint) *managedEndpoint {
 	one := &managedEndpoint{hostLocal: hostLocal}
 	one.Reconciler = &endpoint.Reconciler{Name: e.Name, Kind: kind, Endpoint: opened, Log: s.opts.Log,
-		Timing: endpoint.Timing{Call: e.Timeout, Check: e.Check, Retry: initialRetryDelay}, Took: one.callLatencies.record,
+		Timing: endpoint.Timing{Call: e.Timeout, Check: e.Check, Retry: initialRetryDelay}, OnCallDone: one.callLatencies.record,
 		Report: func(now endpoint.State) { s.onStateChange(one, now) }}
 	s.all = append(s.all, one)
 	slices.SortFunc(s.all, func(a, b *managedEndpoint) int { return cmp.Compare(a.Name, b.Name) })
@@ -126,9 +126,9 @@ func (s *Set) SetTargets(in reconcile.Input, w decide.World) {
 
 	for _, e := range s.all {
 		if e.hostLocal {
-			e.Lead(localTarget)
+			e.SetTarget(localTarget)
 		} else {
-			e.Lead(sharedTarget)
+			e.SetTarget(sharedTarget)
 		}
 	}
 }

@@ -22,8 +22,8 @@ type managedEndpoint struct {
 // status returns the endpoint's status for other nodes and operators.
 func (e *managedEndpoint) status(self cluster.NodeName) cluster.EndpointStatus {
 	s := e.state
-	lead := cluster.EndpointStatus{Endpoint: s.Name, Kind: string(s.Kind), Wanted: s.Want.Node, To: s.Got.Node, Settled: s.Settled,
-		Unverifiable: s.Told, TargetUnknown: s.Want.Node != "" && !s.Looked && !s.Told, ObservationStale: s.Blind, RepairCount: s.Repaired}
+	lead := cluster.EndpointStatus{Endpoint: s.Name, Kind: string(s.Kind), Wanted: s.Want.Node, To: s.Got.Node, Settled: s.Converged,
+		Unverifiable: s.SetUnverified, TargetUnknown: s.Want.Node != "" && !s.Observed && !s.SetUnverified, ObservationStale: s.Stale, RepairCount: s.Repaired}
 	if s.Want.Node == "" || e.hostLocal {
 		lead.On = self
 	}
@@ -44,12 +44,12 @@ func (c *callLatencies) record(call endpoint.Call, took time.Duration, err error
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	times := &c.observe
-	if call == endpoint.Setting {
+	if call == endpoint.CallSet {
 		times = &c.set
 	}
 	// An endpoint that cannot be observed, or that points to a foreign target, does not count as a
 	// failed call.
-	times.Observe(took, err != nil && !errors.Is(err, endpoint.ErrUnseen) && !errors.Is(err, endpoint.ErrForeign))
+	times.Observe(took, err != nil && !errors.Is(err, endpoint.ErrUnobservable) && !errors.Is(err, endpoint.ErrForeign))
 }
 
 func (c *callLatencies) stats() (_ convergence.EndpointLatency, called bool) {

@@ -26,9 +26,9 @@ func (h *endpointTimeline) record(t *timeline.Recorder, before, now endpoint.Sta
 	switch {
 	case now.Want.Epoch != before.Want.Epoch || now.Want.Node != before.Want.Node:
 		h.beginTarget(t, before, now)
-	case (now.Settled || now.Told) && h.span != nil:
+	case (now.Converged || now.SetUnverified) && h.span != nil:
 		h.span.End(timeline.OK, successDetail(before, now))
-		h.span, h.lastStatus = nil, now.Tells
+		h.span, h.lastStatus = nil, now.StatusText
 	}
 	h.recordProblem(t, now)
 	h.recordStatusChange(t, before, now)
@@ -56,13 +56,13 @@ func successDetail(before, now endpoint.State) string {
 	if n := before.Attempts + 1; n > 1 {
 		parts = append(parts, fmt.Sprintf("%d attempts", n))
 	}
-	if now.Told {
+	if now.SetUnverified {
 		parts = append(parts, "update sent, cannot be verified")
 	} else {
 		parts = append(parts, "points to "+now.Want.String())
 	}
-	if now.Tells != "" {
-		parts = append(parts, now.Tells)
+	if now.StatusText != "" {
+		parts = append(parts, now.StatusText)
 	}
 	return strings.Join(parts, ", ")
 }
@@ -76,7 +76,7 @@ func (h *endpointTimeline) recordProblem(t *timeline.Recorder, now endpoint.Stat
 	}
 
 	step := timeline.Endpoint(now.Name)
-	if now.Settled {
+	if now.Converged {
 		step = timeline.SeenBy(now.Name)
 	}
 	problem, recorded := now.Problem.Error(), h.problems[step]
@@ -90,10 +90,10 @@ func (h *endpointTimeline) recordProblem(t *timeline.Recorder, now endpoint.Stat
 // recordStatusChange records a status that an endpoint reports after it reached its target, if that
 // differs from the last recorded status.
 func (h *endpointTimeline) recordStatusChange(t *timeline.Recorder, before, now endpoint.State) {
-	if !now.Settled || !before.Settled || now.Want.Epoch != before.Want.Epoch ||
-		now.Tells == "" || now.Tells == h.lastStatus || h.statusNotes >= maxTimelineNotes {
+	if !now.Converged || !before.Converged || now.Want.Epoch != before.Want.Epoch ||
+		now.StatusText == "" || now.StatusText == h.lastStatus || h.statusNotes >= maxTimelineNotes {
 		return
 	}
-	t.Note(timeline.SeenBy(now.Name), timeline.OK, now.Tells)
-	h.lastStatus, h.statusNotes = now.Tells, h.statusNotes+1
+	t.Note(timeline.SeenBy(now.Name), timeline.OK, now.StatusText)
+	h.lastStatus, h.statusNotes = now.StatusText, h.statusNotes+1
 }

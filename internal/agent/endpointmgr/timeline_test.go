@@ -16,13 +16,13 @@ func TestTimeline_ShowsAttemptsAndStatus(t *testing.T) {
 		state endpoint.State
 		want  string
 	}{
-		"first attempt, with a status": {endpoint.State{Settled: true, Tells: "it finds db1 UP"},
+		"first attempt, with a status": {endpoint.State{Converged: true, StatusText: "it finds db1 UP"},
 			"points to db1, it finds db1 UP"},
-		"first attempt, without a status": {endpoint.State{Settled: true}, "points to db1"},
-		"second attempt, with a status": {endpoint.State{Attempts: 1, Settled: true, Tells: "it finds db1 UP"},
+		"first attempt, without a status": {endpoint.State{Converged: true}, "points to db1"},
+		"second attempt, with a status": {endpoint.State{Attempts: 1, Converged: true, StatusText: "it finds db1 UP"},
 			"2 attempts, points to db1, it finds db1 UP"},
-		"updated but not observable":       {endpoint.State{Told: true}, "update sent, cannot be verified"},
-		"second attempt, without a status": {endpoint.State{Attempts: 1, Settled: true}, "2 attempts, points to db1"},
+		"updated but not observable":       {endpoint.State{SetUnverified: true}, "update sent, cannot be verified"},
+		"second attempt, without a status": {endpoint.State{Attempts: 1, Converged: true}, "2 attempts, points to db1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, h := newFixture(), endpointTimeline{}
@@ -45,7 +45,7 @@ func TestTimeline_LimitsLaterStatusChanges(t *testing.T) {
 	h.record(r.timeline, before, now)
 	for _, tells := range []string{"", "", "a", "a", "", "a", "a; b", "a; b", "c", "d", "e"} {
 		before = now
-		now.Settled, now.Tells = true, tells
+		now.Converged, now.StatusText = true, tells
 		h.record(r.timeline, before, now)
 	}
 	want := []string{"ok: points to db1", "ok: a", "ok: a; b", "ok: c"}

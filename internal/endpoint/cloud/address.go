@@ -83,7 +83,7 @@ func (e *AddressEndpoint) Observe(ctx context.Context) (endpoint.Target, error) 
 	return endpoint.Target{Node: at[0]}, nil
 }
 
-// Tells implements endpoint.Teller.
+// Tells implements endpoint.StatusReporter.
 func (e *AddressEndpoint) Tells() string { return e.tells }
 
 // node is whose a part is; empty: nobody's.
@@ -110,7 +110,7 @@ func (e *AddressEndpoint) Set(ctx context.Context, target endpoint.Target) error
 	if !ok {
 		return fmt.Errorf("lead it to %s: the configuration names no instance or interface of it", target)
 	}
-	if err := e.guard.Pass(ctx, target.Epoch); err != nil {
+	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
 	}
 	have, err := e.address.Holders(ctx)

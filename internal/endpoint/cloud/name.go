@@ -132,7 +132,7 @@ func (e *NameEndpoint) write(ctx context.Context, want record.Wanted, enough fun
 		}
 		is := held(have)
 		if newer, ok := newest(is.Texts, want.Term); ok {
-			return &endpoint.OldEpochError{Endpoint: e.endpoint, Asked: want.Term.Epoch, Known: newer}
+			return &endpoint.StaleEpochError{Endpoint: e.endpoint, Requested: want.Term.Epoch, Known: newer}
 		}
 		if enough(is) {
 			return nil

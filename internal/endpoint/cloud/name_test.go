@@ -80,7 +80,7 @@ func (s *zoneStage) holds(t *testing.T, want ...string) {
 // set sets a name and gives it its time to live, as the reconciler does.
 func set(t *testing.T, e *cloud.NameEndpoint, to endpoint.Target) {
 	t.Helper()
-	if err := errors.Join(e.Set(t.Context(), to), e.Tend(t.Context(), to)); err != nil {
+	if err := errors.Join(e.Set(t.Context(), to), e.Maintain(t.Context(), to)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -134,7 +134,7 @@ func TestTheNameIsWrittenWithItsTermAndOnce(t *testing.T) {
 			t.Errorf("%d writes", s.zone.writes)
 		}
 		s.now = s.now.Add(10 * time.Minute)
-		if err := e.Tend(t.Context(), here()); err != nil {
+		if err := e.Maintain(t.Context(), here()); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || got.Epoch != 7 {
@@ -147,7 +147,7 @@ func TestTheNameIsWrittenWithItsTermAndOnce(t *testing.T) {
 		})
 
 		writes := s.zone.writes
-		if err := e.Tend(t.Context(), here()); err != nil || s.zone.writes != writes {
+		if err := e.Maintain(t.Context(), here()); err != nil || s.zone.writes != writes {
 			t.Errorf("tended again it writes again, %v", err)
 		}
 	})
@@ -270,7 +270,7 @@ func TestWhoeverIsFasterIsNotOverwrittenByAnOlderTerm(t *testing.T) {
 		}
 		s.Change(func() { s.zone.before = newer })
 		err := e.Set(t.Context(), here())
-		var old *endpoint.OldEpochError
+		var old *endpoint.StaleEpochError
 		if s.swaps {
 			if !errors.As(err, &old) || old.Known != 8 {
 				t.Errorf("epoch 7 while 8 is written: %v", err)
@@ -395,7 +395,7 @@ func TestAResolverThatDoesNotFollowIsNamed(t *testing.T) {
 	s.now = s.now.Add(3 * time.Minute)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // or the library has one of its own
 	defer cancel()
-	if err := e.Tend(ctx, there()); err == nil ||
+	if err := e.Maintain(ctx, there()); err == nil ||
 		!strings.Contains(err.Error(), at.String()+" still leads to 10.77.0.11 (db1)") {
 		t.Errorf("got %v", err)
 	}

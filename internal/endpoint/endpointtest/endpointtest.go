@@ -124,8 +124,8 @@ func thereAndBack(ctx context.Context, s Subject) error {
 		switch {
 		case err != nil:
 			return fmt.Errorf("move %d: %w", i+1, err)
-		case got.LeadsTo(to):
-		case to.LeadsTo(s.There) && got.Node == "":
+		case got.HasSameNode(to):
+		case to.HasSameNode(s.There) && got.Node == "":
 			// A local endpoint has let go; taking it is up to the other host.
 		default:
 			return fmt.Errorf("move %d: leads to %s, wanted %s", i+1, got, to)
@@ -142,7 +142,7 @@ func neverFromMemory(ctx context.Context, s Subject) error {
 		return fmt.Errorf("meddle: %w", err)
 	}
 	got, err := s.Endpoint.Observe(ctx)
-	if err == nil && got.LeadsTo(s.Here) {
+	if err == nil && got.HasSameNode(s.Here) {
 		return fmt.Errorf("observed %s although clients are led there no more", got)
 	}
 	return err
@@ -160,11 +160,11 @@ func oldEpoch(ctx context.Context, s Subject) error {
 		return err
 	}
 	err := s.Endpoint.Set(ctx, at(s.There, 6))
-	var old *endpoint.OldEpochError
+	var old *endpoint.StaleEpochError
 	if !errors.As(err, &old) {
 		return fmt.Errorf("epoch 6 after epoch 7: want an OldEpochError, got %v", err)
 	}
-	if old.Asked != 6 || old.Known != 7 {
+	if old.Requested != 6 || old.Known != 7 {
 		return fmt.Errorf("epoch 6 after epoch 7: %w", old)
 	}
 	return leads(ctx, s.Endpoint, s.Here)

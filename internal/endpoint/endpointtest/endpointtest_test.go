@@ -49,7 +49,7 @@ func (c *central) Set(ctx context.Context, target endpoint.Target) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := c.guard.Pass(ctx, target.Epoch); err != nil && c.bug != "obeys old epochs" {
+	if err := c.guard.CheckEpoch(ctx, target.Epoch); err != nil && c.bug != "obeys old epochs" {
 		return err
 	}
 	if c.bug == "cannot be set twice" && c.known == target.Node {

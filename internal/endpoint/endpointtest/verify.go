@@ -11,8 +11,8 @@ import (
 // it leads to want.
 func Verify(ctx context.Context, name string, e endpoint.Endpoint, want endpoint.Target) error {
 	got, err := e.Observe(ctx)
-	if err == nil && got.LeadsTo(want) {
+	if err == nil && got.HasSameNode(want) {
 		return nil
 	}
-	return errors.New(endpoint.State{Name: name, Want: want, Got: got, Looked: true, Problem: err}.String())
+	return errors.New(endpoint.State{Name: name, Want: want, Got: got, Observed: true, Problem: err}.String())
 }

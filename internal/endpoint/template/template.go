@@ -113,10 +113,10 @@ func sum(content []byte) string {
 
 // Set implements endpoint.Endpoint. Nothing is reloaded that has been loaded.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
-	if err := e.guard.Pass(ctx, target.Epoch); err != nil {
+	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
 	}
-	data, err := endpoint.DataOf(e.o.Cluster, target, e.o.Servers)
+	data, err := endpoint.NewTemplateData(e.o.Cluster, target, e.o.Servers)
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func openLook(o Options) (*look, error) {
 // nowhere; an answer that names no node of this cluster is endpoint.ErrForeign.
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if e.look == nil {
-		return endpoint.Target{}, endpoint.ErrUnseen
+		return endpoint.Target{}, endpoint.ErrUnobservable
 	}
 	answer, err := e.ask(ctx, http.MethodGet, e.look.url, nil, tmpl.Data{Cluster: e.o.Cluster})
 	var status *httpclient.StatusError

@@ -117,7 +117,7 @@ func SplitHeader(text string) (name, value string, err error) {
 // cannot be asked is told.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	e.mu.Lock()
-	err := e.guard.Pass(ctx, target.Epoch)
+	err := e.guard.CheckEpoch(ctx, target.Epoch)
 	e.mu.Unlock()
 	if err != nil {
 		return err
@@ -127,13 +127,13 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 		switch {
 		case err != nil: // setting it may mend that
 		case have.Epoch > target.Epoch:
-			return &endpoint.OldEpochError{Endpoint: e.guard.Endpoint, Asked: target.Epoch, Known: have.Epoch}
-		case have.LeadsTo(target) && (have.Epoch == target.Epoch || have.Epoch == 0):
+			return &endpoint.StaleEpochError{Endpoint: e.guard.Endpoint, Requested: target.Epoch, Known: have.Epoch}
+		case have.HasSameNode(target) && (have.Epoch == target.Epoch || have.Epoch == 0):
 			return nil
 		}
 	}
 
-	data, err := endpoint.DataOf(e.o.Cluster, target, e.o.Servers)
+	data, err := endpoint.NewTemplateData(e.o.Cluster, target, e.o.Servers)
 	if err != nil {
 		return err
 	}

@@ -203,7 +203,7 @@ func TestWhoCannotBeAskedSaysSoAndIsTold(t *testing.T) {
 		if err := e.Set(t.Context(), here()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnseen) {
+		if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnobservable) {
 			t.Errorf("it says where it leads, from memory: %v", err)
 		}
 	}
@@ -211,7 +211,7 @@ func TestWhoCannotBeAskedSaysSoAndIsTold(t *testing.T) {
 	if len(c.got) != 2 {
 		t.Errorf("told %d times, want each time", len(c.got))
 	}
-	var old *endpoint.OldEpochError
+	var old *endpoint.StaleEpochError
 	if err := e.Set(t.Context(), at("db2", 6, "10.77.0.12")); !errors.As(err, &old) || len(c.got) != 2 {
 		t.Errorf("an older term: %v, told %d times", err, len(c.got))
 	}
@@ -220,7 +220,7 @@ func TestWhoCannotBeAskedSaysSoAndIsTold(t *testing.T) {
 func TestANewerTermThatIsSeenThereIsNotOverwritten(t *testing.T) {
 	c := start(t)
 	c.value = `{"cluster":"shop","epoch":9,"node":"db2"}`
-	var old *endpoint.OldEpochError
+	var old *endpoint.StaleEpochError
 	if err := open(t, options(c)).Set(t.Context(), here()); !errors.As(err, &old) || old.Known != 9 || len(c.got) != 0 {
 		t.Errorf("epoch 7 where 9 stands: %v, sent %v", err, c.got)
 	}

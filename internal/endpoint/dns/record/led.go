@@ -27,7 +27,7 @@ func (l *Led) Set(ctx context.Context, target endpoint.Target) error {
 
 // Tend implements endpoint.Tender: it gives the record the time to live that it should have
 // by now, and looks whether resolvers follow.
-func (l *Led) Tend(ctx context.Context, target endpoint.Target) error {
+func (l *Led) Maintain(ctx context.Context, target endpoint.Target) error {
 	err := l.write(ctx, target, func(have Records, want Wanted) bool { return have.Is(want) && have.TTL == want.TTL })
 	if err != nil {
 		return err

@@ -50,7 +50,7 @@ func (w *Watch) Check(ctx context.Context, target endpoint.Target, now cluster.I
 	if !forgotten && known {
 		return nil // all of them say so already
 	}
-	ctx, cancel := endpoint.Share(ctx, 2)
+	ctx, cancel := endpoint.SplitDeadline(ctx, 2)
 	defer cancel()
 	if !forgotten {
 		soon, cancel := context.WithTimeout(ctx, early)
@@ -172,7 +172,7 @@ func addressOf(rr dns.RR) netip.Addr {
 func ask(ctx context.Context, resolver netip.AddrPort, name string, kind uint16) (*dns.Msg, error) {
 	m := new(dns.Msg)
 	m.SetQuestion(dns.Fqdn(name), kind)
-	first, cancel := endpoint.Share(ctx, 2)
+	first, cancel := endpoint.SplitDeadline(ctx, 2)
 	defer cancel()
 	answer, err := exchange(first, "udp", resolver, m)
 	if err == nil && !answer.Truncated {

@@ -129,7 +129,7 @@ func (e *Endpoint) swap(ctx context.Context, s *session, want record.Wanted, eno
 		switch {
 		case err != nil || says.Cluster != want.Term.Cluster: // the name was given to Baton, and to this cluster
 		case says.Epoch > want.Term.Epoch:
-			return &endpoint.OldEpochError{Endpoint: e.name, Asked: want.Term.Epoch, Known: says.Epoch}
+			return &endpoint.StaleEpochError{Endpoint: e.name, Requested: want.Term.Epoch, Known: says.Epoch}
 		case says == want.Term:
 			if err := s.addresses(e.o.Name, &have); err != nil {
 				return err

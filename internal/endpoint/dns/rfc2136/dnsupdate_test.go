@@ -237,10 +237,10 @@ func epochOutlivesTheAgent(t *testing.T, s *dnstest.Server, db string) {
 	late := open(t, options(db, s.Addr))
 	for what, call := range map[string]func() error{
 		"set":  func() error { return late.Set(t.Context(), db1(8)) },
-		"tend": func() error { return late.Tend(t.Context(), db1(8)) },
+		"tend": func() error { return late.Maintain(t.Context(), db1(8)) },
 	} {
-		var old *endpoint.OldEpochError
-		if err := call(); !errors.As(err, &old) || old.Known != 9 || old.Asked != 8 {
+		var old *endpoint.StaleEpochError
+		if err := call(); !errors.As(err, &old) || old.Known != 9 || old.Requested != 8 {
 			t.Errorf("%s: another instance, epoch 8 after 9: %v", what, err)
 		}
 	}
@@ -261,7 +261,7 @@ func onItsWay(t *testing.T, s *dnstest.Server, db string) {
 	<-wire.held
 	mustSet(t, open(t, options(db, s.Addr)), db2(3))
 	close(wire.release)
-	var old *endpoint.OldEpochError
+	var old *endpoint.StaleEpochError
 	if err := <-told; !errors.As(err, &old) || old.Known != 3 {
 		t.Errorf("the update of epoch 2 that arrived after epoch 3: %v", err)
 	}
@@ -303,7 +303,7 @@ func manyAtOnce(t *testing.T, s *dnstest.Server, db string) {
 				target = db2(epoch)
 			}
 			err := open(t, options(db, s.Addr)).Set(t.Context(), target)
-			var old *endpoint.OldEpochError
+			var old *endpoint.StaleEpochError
 			if err != nil && !errors.As(err, &old) {
 				t.Errorf("epoch %d: %v", epoch, err)
 			}
@@ -363,7 +363,7 @@ func shortForAWhile(t *testing.T, s *dnstest.Server, db string) {
 	o.Now = func() cluster.Instant { return cluster.Instant(now.Load()) }
 	ttl := func(e *rfc2136.Endpoint, target endpoint.Target, want string) {
 		t.Helper()
-		if err := e.Tend(t.Context(), target); err != nil {
+		if err := e.Maintain(t.Context(), target); err != nil {
 			t.Fatal(err)
 		}
 		if got := holds(t, s, db, dns.TypeA); got != want {

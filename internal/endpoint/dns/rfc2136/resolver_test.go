@@ -51,11 +51,11 @@ func TestAResolverGivesTheNewAnswerWhenTheTimeToLiveIsOver(t *testing.T) {
 		t.Errorf("the resolver says %s for %d s: is there a cache in between at all?", got, ttl)
 	}
 	// An hour later by the agent's clock it may remember nothing of that any more.
-	if err := e.Tend(t.Context(), db2(2)); err != nil {
+	if err := e.Maintain(t.Context(), db2(2)); err != nil {
 		t.Errorf("while it may remember: %v", err)
 	}
 	now.Add(int64(2 * time.Hour))
-	err = e.Tend(t.Context(), db2(2))
+	err = e.Maintain(t.Context(), db2(2))
 	if want := resolver.Addr.String() + " still leads to 10.77.0.11 (db1), although 1h0m2s was the longest that it may remember"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("when it may not any more: %v, want that it says %q", err, want)
 	}

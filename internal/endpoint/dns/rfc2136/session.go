@@ -28,7 +28,7 @@ type session struct {
 
 // ask has do speak with the first server that carries it out.
 func (e *Endpoint) ask(ctx context.Context, do func(*session) error) error {
-	return endpoint.First(ctx, e.o.Servers, func(ctx context.Context, server netip.AddrPort) error {
+	return endpoint.TryEachServer(ctx, e.o.Servers, func(ctx context.Context, server netip.AddrPort) error {
 		conn, err := endpoint.Dial(ctx, server.String())
 		if err == nil {
 			defer conn.Close()
@@ -41,7 +41,7 @@ func (e *Endpoint) ask(ctx context.Context, do func(*session) error) error {
 			return fmt.Errorf("reach the server of the zone at %s: %w", server, err)
 		}
 		return err
-	}, func(err error) bool { var old *endpoint.OldEpochError; return errors.As(err, &old) })
+	}, func(err error) bool { var old *endpoint.StaleEpochError; return errors.As(err, &old) })
 }
 
 // texts reads what is written beside the name.

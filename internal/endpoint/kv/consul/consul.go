@@ -32,14 +32,14 @@ type Options struct {
 
 // Endpoint is one key. It implements endpoint.Endpoint.
 type Endpoint struct {
-	endpoint.InCell
+	endpoint.CASEndpoint
 	o Options
 }
 
 // Open prepares the use of a key. It connects to nobody.
 func Open(name string, o Options) *Endpoint {
 	e := &Endpoint{o: o}
-	e.InCell = endpoint.InCell{Name: name, Key: o.Key, Cluster: o.Cluster, Cell: e}
+	e.CASEndpoint = endpoint.CASEndpoint{Name: name, Key: o.Key, Cluster: o.Cluster, Store: e}
 	return e
 }
 
@@ -65,7 +65,7 @@ func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
 	return append([]byte{}, entries[0].Value...), entries[0].ModifyIndex, nil
 }
 
-// Swap implements endpoint.Cell.
+// Swap implements endpoint.CASValue.
 func (e *Endpoint) Swap(ctx context.Context, text []byte, revision int64) (bool, error) {
 	answer, err := e.ask(ctx, http.MethodPut, "cas="+strconv.FormatInt(revision, 10), text)
 	if err != nil {
@@ -92,7 +92,7 @@ func (e *Endpoint) ask(ctx context.Context, method, query string, body []byte) (
 		query += "&dc=" + url.QueryEscape(e.o.Datacenter)
 	}
 	var answer []byte
-	err := endpoint.First(ctx, e.o.URLs, func(ctx context.Context, server string) (err error) {
+	err := endpoint.TryEachServer(ctx, e.o.URLs, func(ctx context.Context, server string) (err error) {
 		at := strings.TrimSuffix(server, "/") + "/v1/kv/" +
 			(&url.URL{Path: strings.TrimPrefix(e.o.Key, "/")}).EscapedPath() + "?" + query
 		answer, err = e.o.Client.Do(ctx, httpclient.Request{Method: method, URL: at, Header: header,

@@ -169,12 +169,12 @@ func TestTheValueIsWhatIsDocumentedAndWrittenOnce(t *testing.T) {
 
 func TestWhoeverWritesInBetweenIsNotOverwrittenByAnOlderTerm(t *testing.T) {
 	s := start(t)
-	newer, err := json.Marshal(endpoint.ValueOf("shop", at("db2", 8, "10.77.0.12")))
+	newer, err := json.Marshal(endpoint.NewValue("shop", at("db2", 8, "10.77.0.12")))
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.before = func() { s.store(theKey, newer) } // after the read, before the write
-	var old *endpoint.OldEpochError
+	var old *endpoint.StaleEpochError
 	if err := open(s).Set(t.Context(), here()); !errors.As(err, &old) || old.Known != 8 {
 		t.Errorf("epoch 7 while 8 is written: %v", err)
 	}

@@ -35,7 +35,7 @@ type Options struct {
 
 // Endpoint is one key. It implements endpoint.Endpoint.
 type Endpoint struct {
-	endpoint.InCell
+	endpoint.CASEndpoint
 	o Options
 
 	mu     sync.Mutex
@@ -45,7 +45,7 @@ type Endpoint struct {
 // Open prepares the use of a key. It connects to nobody.
 func Open(name string, o Options) *Endpoint {
 	e := &Endpoint{o: o}
-	e.InCell = endpoint.InCell{Name: name, Key: o.Key, Cluster: o.Cluster, Cell: e}
+	e.CASEndpoint = endpoint.CASEndpoint{Name: name, Key: o.Key, Cluster: o.Cluster, Store: e}
 	return e
 }
 
@@ -100,7 +100,7 @@ func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
 	return append([]byte{}, got.Kvs[0].Value...), got.Kvs[0].ModRevision, nil
 }
 
-// Swap implements endpoint.Cell.
+// Swap implements endpoint.CASValue.
 func (e *Endpoint) Swap(ctx context.Context, text []byte, revision int64) (bool, error) {
 	client, err := e.use(ctx)
 	if err != nil {

@@ -171,7 +171,7 @@ func TestTheEpochOutlivesTheAgent(t *testing.T) {
 	}
 	older := at("db1", "10.77.0.11")
 	older.Epoch = 8
-	var old *endpoint.OldEpochError
+	var old *endpoint.StaleEpochError
 	if err := open(t, socket).Set(t.Context(), older); !errors.As(err, &old) || old.Known != 9 {
 		t.Errorf("another instance, epoch 8 after 9: %v", err)
 	}
@@ -189,7 +189,7 @@ func TestWhatSomebodyElseWroteIsNamedAndReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := e.Observe(t.Context())
-		var foreign *endpoint.ForeignError
+		var foreign *endpoint.ForeignValueError
 		if !errors.As(err, &foreign) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%.20s: got %v, want that it says %q", value, err, says)
 		}

@@ -31,14 +31,14 @@ type Options struct {
 
 // Endpoint is one node. It implements endpoint.Endpoint.
 type Endpoint struct {
-	endpoint.InCell
+	endpoint.CASEndpoint
 	o Options
 }
 
 // Open prepares the use of a node. It connects to nobody.
 func Open(name string, o Options) *Endpoint {
 	e := &Endpoint{o: o}
-	e.InCell = endpoint.InCell{Name: name, Key: o.Node, Cluster: o.Cluster, Cell: e}
+	e.CASEndpoint = endpoint.CASEndpoint{Name: name, Key: o.Node, Cluster: o.Cluster, Store: e}
 	return e
 }
 
@@ -85,7 +85,7 @@ func (e *Endpoint) Swap(ctx context.Context, text []byte, version int64) (done b
 
 // inSession does something with the first server with which a session is had.
 func (e *Endpoint) inSession(ctx context.Context, do func(*session) error) error {
-	return endpoint.First(ctx, e.o.Servers,
+	return endpoint.TryEachServer(ctx, e.o.Servers,
 		func(ctx context.Context, server string) error { return e.with(ctx, server, do) },
 		func(err error) bool { var said code; return errors.As(err, &said) })
 }

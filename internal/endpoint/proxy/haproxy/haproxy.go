@@ -73,7 +73,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if err != nil {
 		return endpoint.Target{}, err
 	}
-	return endpoint.Agree(e.o.Sockets, targets)
+	return endpoint.CommonTarget(e.o.Sockets, targets)
 }
 
 // Tells implements endpoint.Teller: whether HAProxy itself finds the server up that it
@@ -101,7 +101,7 @@ func (e *Endpoint) tell(socket string, servers map[string]server, to cluster.Nod
 
 // each does something with every HAProxy at the same time.
 func (e *Endpoint) each(do func(i int, socket string) error) error {
-	return endpoint.Each("HAProxy", e.o.Sockets, do)
+	return endpoint.ForEachInstance("HAProxy", e.o.Sockets, do)
 }
 
 // leads says to which node the backend leads whose servers these are.
@@ -116,7 +116,7 @@ func (e *Endpoint) leads(servers map[string]server) (endpoint.Target, error) {
 				return e.target(n), e.up(s)
 			}
 		}
-		return endpoint.Target{}, endpoint.Astray("%s/%s is at %s, where no node's server is", e.o.Backend, s.name, s.at)
+		return endpoint.Target{}, endpoint.WrongTargetf("%s/%s is at %s, where no node's server is", e.o.Backend, s.name, s.at)
 	}
 
 	var ready []cluster.NodeName
@@ -137,7 +137,7 @@ func (e *Endpoint) leads(servers map[string]server) (endpoint.Target, error) {
 		return e.target(ready[0]), e.up(servers[e.serverOf(ready[0])])
 	}
 
-	return endpoint.Target{}, endpoint.Astray("backend %s leads to %v at the same time", e.o.Backend, ready)
+	return endpoint.Target{}, endpoint.WrongTargetf("backend %s leads to %v at the same time", e.o.Backend, ready)
 }
 
 func (e *Endpoint) target(n cluster.NodeName) endpoint.Target {
@@ -148,7 +148,7 @@ func (e *Endpoint) target(n cluster.NodeName) endpoint.Target {
 // up says that HAProxy sends nobody to a server although it may.
 func (e *Endpoint) up(s server) error {
 	if s.down {
-		return endpoint.Astray("%s/%s is ready, but HAProxy's own checks find it %s", e.o.Backend, s.name,
+		return endpoint.WrongTargetf("%s/%s is ready, but HAProxy's own checks find it %s", e.o.Backend, s.name,
 			cmp.Or(s.finds.String(), "down"))
 	}
 	return nil
@@ -172,7 +172,7 @@ func (e *Endpoint) find(servers map[string]server, name string) (server, error) 
 
 // Set implements endpoint.Endpoint. It changes only what is not so yet.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
-	if err := e.guard.Pass(ctx, target.Epoch); err != nil {
+	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
 	}
 	return e.each(func(_ int, socket string) error {

@@ -28,11 +28,11 @@ func ask(ctx context.Context, socket, line string) (string, error) {
 	}
 	defer conn.Close()
 	if _, err := io.WriteString(conn, line+"\n"); err != nil {
-		return "", fmt.Errorf("ask %q: %w", line, endpoint.Ended(ctx, err))
+		return "", fmt.Errorf("ask %q: %w", line, endpoint.PreferContextError(ctx, err))
 	}
 	answer, err := io.ReadAll(io.LimitReader(conn, maxAnswer))
 	if err != nil {
-		return "", fmt.Errorf("ask %q: %w", line, endpoint.Ended(ctx, err))
+		return "", fmt.Errorf("ask %q: %w", line, endpoint.PreferContextError(ctx, err))
 	}
 	if denied := strings.TrimSpace(string(answer)); strings.HasPrefix(denied, "Permission denied") {
 		return "", fmt.Errorf("ask %q: permission denied: its `stats socket` needs `level admin`", line)

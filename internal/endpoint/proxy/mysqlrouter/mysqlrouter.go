@@ -134,7 +134,7 @@ func (e *Endpoint) hasRead(p reload.Process) error {
 		return fmt.Errorf("see since when MySQL Router runs: %w", err)
 	}
 	if began <= since {
-		return endpoint.Astray("MySQL Router (process %d) has not read %s: it is older", p.PID, e.o.File)
+		return endpoint.WrongTargetf("MySQL Router (process %d) has not read %s: it is older", p.PID, e.o.File)
 	}
 	return nil
 }

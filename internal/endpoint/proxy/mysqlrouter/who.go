@@ -44,16 +44,16 @@ func (e *Endpoint) asked(ctx context.Context, node cluster.NodeName) error {
 		case there == here && s.Node == node:
 			return nil
 		case there == here:
-			return endpoint.Astray("%s answers at %s, though %s names %s: is that the port of [routing:%s]?", s.Node,
+			return endpoint.WrongTargetf("%s answers at %s, though %s names %s: is that the port of [routing:%s]?", s.Node,
 				e.o.Listen, e.o.File, node, e.o.Section)
 		}
 	}
 
 	if len(silent) > 0 {
-		return endpoint.Astray("%s answers at %s, though %s names %s, which is another server. It may be one of the replicas that cannot be asked: %s; is that the port of [routing:%s]?",
+		return endpoint.WrongTargetf("%s answers at %s, though %s names %s, which is another server. It may be one of the replicas that cannot be asked: %s; is that the port of [routing:%s]?",
 			here, e.o.Listen, e.o.File, node, strings.Join(silent, ", "), e.o.Section)
 	}
-	return endpoint.Astray("%s answers at %s, which is no node's server", here, e.o.Listen)
+	return endpoint.WrongTargetf("%s answers at %s, which is no node's server", here, e.o.Listen)
 }
 
 // ask asks one server, over a connection that begins and ends as it should. It takes no

@@ -34,7 +34,7 @@ const (
 // Tend implements endpoint.Tender: a client that connects to nginx is greeted by a
 // database server. It is tried until that is so once in every term, for the server
 // counts a client that goes without having logged in, and with growing pauses.
-func (e *Endpoint) Tend(ctx context.Context, target endpoint.Target) error {
+func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
 	if e.o.Through == "" {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (e *Endpoint) Tend(ctx context.Context, target endpoint.Target) error {
 	return t.err
 }
 
-// Tells implements endpoint.Teller.
+// Tells implements endpoint.StatusReporter.
 func (e *Endpoint) Tells() string { return e.through.tells }
 
 // greeted connects and reads with what a server begins: a packet of a header of four
@@ -111,5 +111,5 @@ func noGreeting(ctx context.Context, err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
 		return errors.New("it takes the connection, and reaches no server")
 	}
-	return endpoint.Ended(ctx, err)
+	return endpoint.PreferContextError(ctx, err)
 }

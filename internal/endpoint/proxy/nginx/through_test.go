@@ -62,7 +62,7 @@ func TestAServerIsReachedThroughIt(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
-		return e.Tend(ctx, want)
+		return e.Maintain(ctx, want)
 	}
 
 	for i := range 3 { // once in a term, whatever the address of it is
@@ -92,7 +92,7 @@ func TestAServerIsReachedThroughIt(t *testing.T) {
 	p.stop()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	if err := e.Tend(ctx, to("db1", at["db1"], 10)); err == nil ||
+	if err := e.Maintain(ctx, to("db1", at["db1"], 10)); err == nil ||
 		!strings.Contains(err.Error(), "connect through nginx at") {
 		t.Errorf("without nginx: %v", err)
 	}
@@ -122,7 +122,7 @@ func TestAServerThatIsNotReachedIsTriedLessAndLess(t *testing.T) {
 	var tried []time.Duration
 	for ; passed < time.Hour; passed += 10 * time.Second {
 		before := came.Load()
-		err := e.Tend(t.Context(), want)
+		err := e.Maintain(t.Context(), want)
 		if err == nil || !strings.HasSuffix(err.Error(),
 			"it takes the connection, and reaches no server (since 2026-11-20T10:00:00Z)") {
 			t.Fatalf("after %s: %v", passed, err)
@@ -138,13 +138,13 @@ func TestAServerThatIsNotReachedIsTriedLessAndLess(t *testing.T) {
 	}
 	says.Store(packet("\x0a11.4.2-MariaDB\x00"))
 	passed += 5 * time.Minute
-	if err := e.Tend(t.Context(), want); err != nil || !strings.HasPrefix(e.Tells(), "through ") {
+	if err := e.Maintain(t.Context(), want); err != nil || !strings.HasPrefix(e.Tells(), "through ") {
 		t.Errorf("a server answers again: %v, %q", err, e.Tells())
 	}
 	before := came.Load()
 	says.Store("")
 	want.Epoch++ // another term is tried at once, and what the one before found is not said of it
-	if err := e.Tend(t.Context(), want); err == nil || came.Load() == before || e.Tells() != "" {
+	if err := e.Maintain(t.Context(), want); err == nil || came.Load() == before || e.Tells() != "" {
 		t.Errorf("another term: %v, %q", err, e.Tells())
 	}
 }

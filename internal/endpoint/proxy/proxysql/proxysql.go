@@ -84,7 +84,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if err != nil {
 		return endpoint.Target{}, err
 	}
-	return endpoint.Agree(e.o.Admins, targets)
+	return endpoint.CommonTarget(e.o.Admins, targets)
 }
 
 // Tells implements endpoint.Teller: the writers' servers to which ProxySQL has
@@ -122,7 +122,7 @@ func (e *Endpoint) tell(ctx context.Context, a *admin, at string) string {
 
 // each does something with every ProxySQL at the same time, over a connection of its own.
 func (e *Endpoint) each(ctx context.Context, do func(i int, a *admin) error) error {
-	return endpoint.Each("ProxySQL", e.o.Admins, func(i int, at string) error {
+	return endpoint.ForEachInstance("ProxySQL", e.o.Admins, func(i int, at string) error {
 		a, err := dial(ctx, at, e.o.User, e.o.Password, e.tls)
 		if err != nil {
 			return err
@@ -155,13 +155,13 @@ func (e *Endpoint) leads(rows []row) (endpoint.Target, error) {
 		return endpoint.Target{}, nil
 	case 1:
 	default:
-		return endpoint.Target{}, endpoint.Astray("hostgroup %d leads to %s at the same time",
+		return endpoint.Target{}, endpoint.WrongTargetf("hostgroup %d leads to %s at the same time",
 			e.o.Writers, strings.Join(names, " and "))
 	}
 
 	n, ok := e.nodeAt(in[0].Host)
 	if !ok {
-		return endpoint.Target{}, endpoint.Astray("hostgroup %d leads to %s, where no node's server is", e.o.Writers,
+		return endpoint.Target{}, endpoint.WrongTargetf("hostgroup %d leads to %s, where no node's server is", e.o.Writers,
 			in[0].Host)
 	}
 	t := endpoint.Target{Node: n, Port: in[0].Port}
@@ -169,7 +169,7 @@ func (e *Endpoint) leads(rows []row) (endpoint.Target, error) {
 		t.Addresses = []netip.Addr{address}
 	}
 	if in[0].status == shunned {
-		return t, endpoint.Astray("hostgroup %d has %s, but ProxySQL has shunned it: connections to it failed, or its own monitor cannot reach it", e.o.Writers, n)
+		return t, endpoint.WrongTargetf("hostgroup %d has %s, but ProxySQL has shunned it: connections to it failed, or its own monitor cannot reach it", e.o.Writers, n)
 	}
 	return t, nil
 }
@@ -200,7 +200,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 
 // Tend implements endpoint.Tender: what was loaded and not saved is saved, and people
 // are told of ProxySQL's own hand in these hostgroups.
-func (e *Endpoint) Tend(ctx context.Context, target endpoint.Target) error {
+func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
 	if err := e.allowed(ctx, target); err != nil {
 		return err
 	}
@@ -216,7 +216,7 @@ func (e *Endpoint) allowed(ctx context.Context, target endpoint.Target) error {
 	if _, ok := e.o.Hosts[target.Node]; !ok && target.Node != "" {
 		return fmt.Errorf("%s has no server here", target.Node)
 	}
-	return e.guard.Pass(ctx, target.Epoch)
+	return e.guard.CheckEpoch(ctx, target.Epoch)
 }
 
 // put makes each of the three layers of one ProxySQL right that is not: the tables of

@@ -97,7 +97,7 @@ func TestWhatASwitchMakesOfTheTables(t *testing.T) {
 	}
 	s.Asked()
 	lead(t, e, to("db2", 3))
-	if err := e.Tend(t.Context(), to("db2", 3)); err != nil || len(s.Asked()) > 0 {
+	if err := e.Maintain(t.Context(), to("db2", 3)); err != nil || len(s.Asked()) > 0 {
 		t.Errorf("another term of the same primary changed something: %v", err)
 	}
 }
@@ -152,11 +152,11 @@ func TestWhatWasInterruptedIsFinished(t *testing.T) {
 			}
 			again := proxysql.Open("proxysql", options(s))
 			if led { // what leads there already is tended
-				if err := again.Tend(t.Context(), to("db2", 2)); err == nil || !strings.Contains(err.Error(), "disk is full") {
+				if err := again.Maintain(t.Context(), to("db2", 2)); err == nil || !strings.Contains(err.Error(), "disk is full") {
 					t.Errorf("nobody is told: %v", err)
 				}
 				s.Fail(at, "")
-				if err := again.Tend(t.Context(), to("db2", 2)); err != nil {
+				if err := again.Maintain(t.Context(), to("db2", 2)); err != nil {
 					t.Error(err)
 				}
 			} else {
@@ -358,16 +358,16 @@ func TestProxySQLsOwnHandIsToldOf(t *testing.T) {
 		"LOAD MYSQL SERVERS TO RUNTIME")
 	lead(t, e, to("db1", 1))
 	const says = "its own monitor moves servers between hostgroups 10 and 20 by their read_only as well (mysql_replication_hostgroups)"
-	if err := e.Tend(t.Context(), to("db1", 1)); err == nil || !strings.Contains(err.Error(), says) {
+	if err := e.Maintain(t.Context(), to("db1", 1)); err == nil || !strings.Contains(err.Error(), says) {
 		t.Errorf("it says %v", err)
 	}
 	s.Do("UPDATE runtime_global_variables SET variable_value='false'")
-	if err := e.Tend(t.Context(), to("db1", 1)); err != nil {
+	if err := e.Maintain(t.Context(), to("db1", 1)); err != nil {
 		t.Errorf("its monitor is off: %v", err)
 	}
 	s.Do("UPDATE runtime_global_variables SET variable_value='true'",
 		"DELETE FROM mysql_replication_hostgroups WHERE writer_hostgroup=10", "LOAD MYSQL SERVERS TO RUNTIME")
-	if err := e.Tend(t.Context(), to("db1", 1)); err != nil {
+	if err := e.Maintain(t.Context(), to("db1", 1)); err != nil {
 		t.Errorf("the row is gone: %v", err)
 	}
 }

@@ -82,7 +82,7 @@ func BenchmarkHostDeath(b *testing.B) {
 				w.has(b, true)
 				var took []time.Duration
 				for b.Loop() {
-					await(b, func() error { return e.Tend(b.Context(), at(1)) })
+					await(b, func() error { return e.Maintain(b.Context(), at(1)) })
 					if err := e.Set(b.Context(), at(1)); err != nil {
 						b.Fatal(err)
 					}

@@ -191,7 +191,7 @@ func goesByTheAddress(t *testing.T, w world) {
 		t.Fatal(err)
 	}
 	w.awaitRoutes(t, true)
-	if err := e.Tend(t.Context(), at(1)); err != nil {
+	if err := e.Maintain(t.Context(), at(1)); err != nil {
 		t.Errorf("all is well: %v", err)
 	}
 	if got := e.Tells(); !strings.HasPrefix(got, "told ") || !strings.Contains(got, " of 10.99.0.50; told ") ||
@@ -304,18 +304,18 @@ func comesBack(t *testing.T, w world) {
 	}
 	e := bgp.Open("another", w.another)
 	w.has(t, true)
-	await(t, func() error { return errors.Join(e.Set(t.Context(), at(1)), e.Tend(t.Context(), at(1))) })
+	await(t, func() error { return errors.Join(e.Set(t.Context(), at(1)), e.Maintain(t.Context(), at(1))) })
 	w.Router.AwaitRoute(t, service4, true)
 	w.Router.Deafen(t, true)
 	w.Router.AwaitRoute(t, service4, false)
 	await(t, func() error {
-		if err := e.Tend(t.Context(), at(1)); err == nil {
+		if err := e.Maintain(t.Context(), at(1)); err == nil {
 			return errors.New("a router that does not hear us is not reported")
 		}
 		return nil
 	})
 
 	w.Router.Deafen(t, false)
-	await(t, func() error { return e.Tend(t.Context(), at(1)) })
+	await(t, func() error { return e.Maintain(t.Context(), at(1)) })
 	w.Router.AwaitRoute(t, service4, true)
 }

@@ -28,7 +28,7 @@ const glance = 5 * time.Millisecond
 // Set implements endpoint.Endpoint: it announces the addresses with the epoch's metric,
 // and waits until a router has been told of each. Led elsewhere, it announces none.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
-	if err := e.guard.Pass(ctx, target.Epoch); err != nil {
+	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
 	}
 	if target.Node != e.o.Self {
@@ -88,7 +88,7 @@ func (e *Endpoint) lacks() error {
 
 // Tend implements endpoint.Tender: one router of several that is out of reach leads
 // nobody astray, but somebody should know.
-func (e *Endpoint) Tend(context.Context, endpoint.Target) error { return e.ill(true) }
+func (e *Endpoint) Maintain(context.Context, endpoint.Target) error { return e.ill(true) }
 
 // StandBy implements endpoint.Local: sessions are up, and what this host still has, or
 // has already, routers avoid if there is any other way.
@@ -114,5 +114,5 @@ func (e *Endpoint) ill(beside bool) error {
 	for _, n := range e.o.Neighbors {
 		errs = append(errs, e.unwell(n, states[n.Address]))
 	}
-	return endpoint.Joined(errs)
+	return endpoint.JoinErrors(errs)
 }

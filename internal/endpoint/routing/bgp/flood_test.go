@@ -48,7 +48,7 @@ func (w world) sendsTooMuch(t *testing.T, e *bgp.Endpoint, r bgptest.BIRD) {
 	if err := e.Set(t.Context(), at(1)); err != nil {
 		t.Error(err)
 	}
-	await(t, func() error { return e.Tend(t.Context(), at(1)) })
+	await(t, func() error { return e.Maintain(t.Context(), at(1)) })
 }
 
 // BenchmarkFullTable is what a router costs in memory that sends 200,000 routes, at most

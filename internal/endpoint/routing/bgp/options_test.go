@@ -205,7 +205,7 @@ func TestOptionsOfASession(t *testing.T) {
 				await(t, func() error { return says("FRR", v.inWordsOfBIRD(t, frrs[v.far], a), want) })
 			}
 
-			if err := e.Tend(t.Context(), at(5)); err != nil {
+			if err := e.Maintain(t.Context(), at(5)); err != nil {
 				t.Errorf("all is well: %v", err)
 			}
 		})

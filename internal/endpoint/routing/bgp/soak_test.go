@@ -40,7 +40,7 @@ func BenchmarkSoak(b *testing.B) {
 			b.Cleanup(func() { stop(); running.Wait() })
 			w.has(b, true)
 			e := bgp.Open("bgp", s)
-			await(b, func() error { return e.Tend(b.Context(), at(1)) })
+			await(b, func() error { return e.Maintain(b.Context(), at(1)) })
 			if err := e.Set(b.Context(), at(1)); err != nil {
 				b.Fatal(err)
 			}
@@ -59,7 +59,7 @@ func BenchmarkSoak(b *testing.B) {
 						absent++
 					}
 				}
-				if e.Tend(b.Context(), at(1)) != nil {
+				if e.Maintain(b.Context(), at(1)) != nil {
 					ill++
 				}
 			}

@@ -109,7 +109,7 @@ func BenchmarkHostDeath(b *testing.B) {
 			e := w.endpoint()
 			var took []time.Duration
 			for b.Loop() {
-				endpointtest.Await(b, 50*time.Millisecond, func() error { return e.Tend(b.Context(), db1()) })
+				endpointtest.Await(b, 50*time.Millisecond, func() error { return e.Maintain(b.Context(), db1()) })
 				if err := e.Set(b.Context(), db1()); err != nil {
 					b.Fatal(err)
 				}

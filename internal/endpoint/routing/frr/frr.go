@@ -61,7 +61,7 @@ const again = 25 * time.Millisecond
 // Set implements endpoint.Endpoint: it sees to the statements, and waits until the
 // routers have been told. Led elsewhere, FRR announces nothing any more.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
-	if err := e.guard.Pass(ctx, target.Epoch); err != nil {
+	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
 	}
 	here := target.Node == e.o.Self
@@ -149,7 +149,7 @@ func (e *Endpoint) unannounced(a netip.Addr) error {
 
 // Tend implements endpoint.Tender: one neighbour of several that is out of reach leads
 // nobody astray, but somebody should know.
-func (e *Endpoint) Tend(ctx context.Context, _ endpoint.Target) error {
+func (e *Endpoint) Maintain(ctx context.Context, _ endpoint.Target) error {
 	v, err := e.look(ctx)
 	if err != nil {
 		return err

@@ -173,7 +173,7 @@ func goesByTheAddress(t *testing.T, w world) {
 	for _, a := range []netip.Addr{service4, service6} {
 		w.Router.AwaitRoute(t, a, true)
 	}
-	if err := e.Tend(t.Context(), db1()); err != nil {
+	if err := e.Maintain(t.Context(), db1()); err != nil {
 		t.Errorf("all is well: %v", err)
 	}
 	if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || !told.MatchString(e.Tells()) {
@@ -252,7 +252,7 @@ func namesNeighbours(t *testing.T, w world) {
 	if err := e.Set(t.Context(), db1()); err != nil {
 		t.Errorf("with one of two routers: %v", err)
 	}
-	if err := e.Tend(t.Context(), db1()); err == nil {
+	if err := e.Maintain(t.Context(), db1()); err == nil {
 		t.Error("a router that is not there is not reported")
 	}
 	alone := w.endpoint(func(o *frr.Options) { o.Neighbors = []netip.Addr{netip.MustParseAddr("10.79.1.5")} })

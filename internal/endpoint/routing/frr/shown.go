@@ -270,7 +270,7 @@ func (e *Endpoint) unwell(peers map[netip.Addr]neighbor) error {
 			}
 			errs = append(errs, p.wrong(n))
 		}
-		return endpoint.Joined(errs)
+		return endpoint.JoinErrors(errs)
 	}
 
 	if len(peers) == 0 {
@@ -284,7 +284,7 @@ func (e *Endpoint) unwell(peers map[netip.Addr]neighbor) error {
 		}
 		errs = append(errs, err)
 	}
-	return endpoint.Joined(errs)
+	return endpoint.JoinErrors(errs)
 }
 
 // wrong says what is wrong with the session, or nil.

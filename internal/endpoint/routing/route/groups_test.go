@@ -120,11 +120,11 @@ func testAnUplinkThatDies(t *testing.T, open func(testing.TB, route.Options) *ro
 	}
 	wantLeads(t, e, "db2")
 	wantRoutes(t, h, "10.99.0.50", "10.99.0.50 via 10.79.3.12 dev x3 proto 183 metric 100")
-	if err := e.Tend(t.Context(), to("db2", 2)); err == nil || err.Error() != gone {
+	if err := e.Maintain(t.Context(), to("db2", 2)); err == nil || err.Error() != gone {
 		t.Errorf("while it is gone: %v", err)
 	}
 	h.IP(t, "link set x2 up")
-	if err := e.Tend(t.Context(), to("db2", 2)); err != nil {
+	if err := e.Maintain(t.Context(), to("db2", 2)); err != nil {
 		t.Error(err)
 	}
 	wantRoutes(t, h, "10.99.0.50", "10.99.0.50 proto 183 metric 100 nexthop via 10.79.2.12 dev x2 weight 3 nexthop via 10.79.3.12 dev x3 weight 1")
@@ -144,7 +144,7 @@ func TestAPulledCable(t *testing.T) {
 	})
 
 	wantLeads(t, e, "db1")
-	if err := e.Tend(t.Context(), to("db1", 1)); err == nil ||
+	if err := e.Maintain(t.Context(), to("db1", 1)); err == nil ||
 		err.Error() != "the way via 10.79.2.11: its interface is down, or has no carrier" {
 		t.Errorf("while it is pulled: %v", err)
 	}
@@ -179,7 +179,7 @@ func TestWhatSomebodyDoesToTheObjects(t *testing.T) {
 			set(t, e, to("db1", 1))
 			h.IP(t, meddle(h, route.BlockOf("shop/uplinks"), groupOf(t, h, addr("10.99.0.50"), 100)))
 			if got, err := e.Observe(t.Context()); err == nil && got.Node == "db1" {
-				err = e.Tend(t.Context(), to("db1", 1)) // it leads there, if not as it should
+				err = e.Maintain(t.Context(), to("db1", 1)) // it leads there, if not as it should
 				if err != nil {
 					t.Error(err)
 				}
@@ -262,7 +262,7 @@ func TestRoutesOfAnEarlierBatonAreTakenOver(t *testing.T) {
 	set(t, openWithoutGroups(t, options(h)), to("db1", 1))
 	e := open(t, options(h))
 	wantLeads(t, e, "db1")
-	if err := e.Tend(t.Context(), to("db1", 1)); err != nil {
+	if err := e.Maintain(t.Context(), to("db1", 1)); err != nil {
 		t.Error(err)
 	}
 	wantRoutes(t, h, "10.99.0.50",

@@ -85,7 +85,7 @@ func (e *Endpoint) Close() error { return e.tables.conn.Close() }
 
 // Set implements endpoint.Endpoint.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
-	if err := e.guard.Pass(ctx, target.Epoch); err != nil {
+	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
 	}
 	return e.put(target.Node)
@@ -93,7 +93,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 
 // Tend implements endpoint.Tender: a way that the kernel removed when its interface went
 // down comes back when that is up again.
-func (e *Endpoint) Tend(_ context.Context, target endpoint.Target) error {
+func (e *Endpoint) Maintain(_ context.Context, target endpoint.Target) error {
 	return e.put(target.Node)
 }
 

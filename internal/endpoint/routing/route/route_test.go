@@ -173,12 +173,12 @@ func testAWayIsTakenWhileAnotherOneIsGone(t *testing.T, open func(testing.TB, ro
 	if got := e.Tells(); !strings.HasPrefix(got, "10.99.0.50 goes via 10.79.3.11") {
 		t.Errorf("it tells %q", got)
 	}
-	if err := e.Tend(t.Context(), to("db1", 1)); err == nil ||
+	if err := e.Maintain(t.Context(), to("db1", 1)); err == nil ||
 		err.Error() != "the way via 10.79.2.11: no interface that is up has the gateway's network" {
 		t.Errorf("while it is gone: %v", err)
 	}
 	h.IP(t, "link set x2 up")
-	if err := e.Tend(t.Context(), to("db1", 1)); err != nil {
+	if err := e.Maintain(t.Context(), to("db1", 1)); err != nil {
 		t.Error(err)
 	}
 	wantRoutes(t, h, "10.99.0.50", "10.99.0.50 via 10.79.2.11 dev x2 proto 183 metric 100",

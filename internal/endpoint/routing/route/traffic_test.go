@@ -357,14 +357,14 @@ func TestAGatewayThatIsSilent(t *testing.T) {
 				t.Errorf("%d of %d came by the way that answers", got, all)
 			}
 			wantLeads(t, e, "db1")
-			if err := e.Tend(t.Context(), to("db1", 1)); err == nil ||
+			if err := e.Maintain(t.Context(), to("db1", 1)); err == nil ||
 				err.Error() != "the way via "+gateway+": the gateway does not answer ARP or neighbour discovery" {
 				t.Errorf("while it is silent: %v", err)
 			}
 
 			deaf("nft delete table netdev deaf")
 			endpointtest.Await(t, time.Millisecond, func() error {
-				return errors.Join(e.Tend(t.Context(), to("db1", 1)), state("REACHABLE")())
+				return errors.Join(e.Maintain(t.Context(), to("db1", 1)), state("REACHABLE")())
 			})
 			n.arrive(t, service, 100)
 			if got := n.came("db1", 1); got == 0 {
