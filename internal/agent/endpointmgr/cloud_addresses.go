@@ -36,22 +36,22 @@ func openAWSRoute(o openParams) (endpoint.Endpoint, error) {
 
 func openAliyunEIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AliyunEIP
-	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.OnECS)
-	aliyun := cloud.Aliyun{Access: a, Region: e.Region}
+	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.NewECSRole)
+	aliyun := cloud.Aliyun{APIClient: a, Region: e.Region}
 	address := &cloud.AliyunEIP{Aliyun: aliyun, Allocation: e.ID, Private: config.CloudPrivateIPsByID(e.To)}
 	return o.cloudAddress(address, e.To, err)
 }
 
 func openAliyunHAVIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AliyunHAVIP
-	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.OnECS)
-	return o.cloudAddress(&cloud.AliyunHAVIP{Aliyun: cloud.Aliyun{Access: a, Region: e.Region}, ID: e.ID}, e.To, err)
+	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.NewECSRole)
+	return o.cloudAddress(&cloud.AliyunHAVIP{Aliyun: cloud.Aliyun{APIClient: a, Region: e.Region}, ID: e.ID}, e.To, err)
 }
 
 func openTencentHAVIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.TencentHAVIP
-	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.OnCVM)
-	return o.cloudAddress(&cloud.TencentHAVIP{Tencent: cloud.Tencent{Access: a, Region: e.Region}, ID: e.ID}, e.To, err)
+	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.NewCVMRole)
+	return o.cloudAddress(&cloud.TencentHAVIP{Tencent: cloud.Tencent{APIClient: a, Region: e.Region}, ID: e.ID}, e.To, err)
 }
 
 // cloudAddress returns the endpoint for a cloud address, or err if its keys could not be read.
@@ -63,17 +63,17 @@ func (o openParams) cloudAddress(a cloud.Address, to []string, err error) (endpo
 }
 
 func (o openParams) awsClient(keysFile, url, region string) (cloud.AWS, error) {
-	a, err := o.cloudAccess(keysFile, url, cloud.OnEC2)
-	return cloud.AWS{Access: a, Region: region}, err
+	a, err := o.cloudAccess(keysFile, url, cloud.NewEC2Role)
+	return cloud.AWS{APIClient: a, Region: region}, err
 }
 
 // cloudAccess returns the URL and credentials for a cloud API. It uses the keys from the file or,
 // without a file, those of the instance's role.
-func (o openParams) cloudAccess(keysFile, url string, instance func() *cloud.Instance) (cloud.Access, error) {
-	a := cloud.Access{URL: url, Wall: o.wall}
+func (o openParams) cloudAccess(keysFile, url string, instance func() *cloud.InstanceRole) (cloud.APIClient, error) {
+	a := cloud.APIClient{URL: url, WallClock: o.wall}
 	if keysFile == "" {
 		role := instance()
-		role.Wall = o.wall
+		role.WallClock = o.wall
 		a.Keys = role
 		return a, nil
 	}

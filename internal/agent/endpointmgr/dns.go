@@ -18,8 +18,8 @@ func openDNSName(o openParams) (endpoint.Endpoint, error) {
 }
 
 func openRoute53(o openParams) (endpoint.Endpoint, error) {
-	a, err := o.cloudAccess(o.Route53.KeysFile, o.Route53.URL, cloud.OnEC2)
-	aws := cloud.AWS{Access: a, Region: route53Region(a.URL)}
+	a, err := o.cloudAccess(o.Route53.KeysFile, o.Route53.URL, cloud.NewEC2Role)
+	aws := cloud.AWS{APIClient: a, Region: route53Region(a.URL)}
 	return o.cloudName(o.Route53, &cloud.Route53{AWS: aws, Zone: o.Route53.Zone}, err)
 }
 
@@ -35,19 +35,19 @@ func route53Region(url string) string {
 }
 
 func openCloudflare(o openParams) (endpoint.Endpoint, error) {
-	a := cloud.Access{URL: o.Cloudflare.URL, Keys: cloud.Keys{Token: o.secret.Reveal()}, Wall: o.wall}
-	zone := &cloud.CloudflareZone{Cloudflare: cloud.Cloudflare{Access: a}, Zone: o.Cloudflare.Zone}
+	a := cloud.APIClient{URL: o.Cloudflare.URL, Keys: cloud.Keys{Token: o.secret.Reveal()}, WallClock: o.wall}
+	zone := &cloud.CloudflareZone{Cloudflare: cloud.Cloudflare{APIClient: a}, Zone: o.Cloudflare.Zone}
 	return o.cloudName(o.Cloudflare, zone, nil)
 }
 
 func openAliDNS(o openParams) (endpoint.Endpoint, error) {
-	a, err := o.cloudAccess(o.AliDNS.KeysFile, o.AliDNS.URL, cloud.OnECS)
-	return o.cloudName(o.AliDNS, &cloud.AliDNS{Aliyun: cloud.Aliyun{Access: a}, Zone: normalizeZone(o.AliDNS.Zone)}, err)
+	a, err := o.cloudAccess(o.AliDNS.KeysFile, o.AliDNS.URL, cloud.NewECSRole)
+	return o.cloudName(o.AliDNS, &cloud.AliDNS{Aliyun: cloud.Aliyun{APIClient: a}, Zone: normalizeZone(o.AliDNS.Zone)}, err)
 }
 
 func openDNSPod(o openParams) (endpoint.Endpoint, error) {
-	a, err := o.cloudAccess(o.DNSPod.KeysFile, o.DNSPod.URL, cloud.OnCVM)
-	return o.cloudName(o.DNSPod, &cloud.DNSPod{Tencent: cloud.Tencent{Access: a}, Zone: normalizeZone(o.DNSPod.Zone)}, err)
+	a, err := o.cloudAccess(o.DNSPod.KeysFile, o.DNSPod.URL, cloud.NewCVMRole)
+	return o.cloudName(o.DNSPod, &cloud.DNSPod{Tencent: cloud.Tencent{APIClient: a}, Zone: normalizeZone(o.DNSPod.Zone)}, err)
 }
 
 func normalizeZone(zone string) string { return strings.ToLower(strings.TrimSuffix(zone, ".")) }

@@ -14,85 +14,86 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// An Address is something at a vendor that leads to one instance or interface.
+// An Address is a cloud IP address or route that points to one instance or network interface.
 type Address interface {
-	// Holders says who has it, for each of its parts.
-	Holders(ctx context.Context) ([]Holder, error)
-	// Move gives it to the instance or interface of that ID, and returns when it has
-	// been given, or ctx ends. have is what Holders has just said.
-	Move(ctx context.Context, id string, have []Holder) error
+	// Attachments returns the instance or interface that each part of the address is attached to.
+	Attachments(ctx context.Context) ([]Attachment, error)
+	// Move attaches the address to the instance or interface with the given ID. It returns when the
+	// address is attached or ctx ends. have is the latest result of Attachments.
+	Move(ctx context.Context, id string, have []Attachment) error
 }
 
-// Holder says who has one part of an address.
-type Holder struct {
-	Part string // which, in words for people
-	// IDs are those by which the one that has it is known, such as an instance and its
-	// interface; empty: nobody has it.
+// Attachment describes what one part of an address is attached to. For example, a route has one
+// part per route table.
+type Attachment struct {
+	Part string // human-readable name of the part
+	// IDs identify the resource that the part is attached to, such as an instance and its
+	// interface. IDs is empty if the part is not attached.
 	IDs []string
-	// Odd is why it leads elsewhere all the same, in words that follow the part.
-	Odd string
-	// Busy is why it is not known yet, in such words.
-	Busy string
-	// Tells is what else people should know of it, in words of its own.
-	Tells string
+	// ForeignReason explains why the part does not point to a node, regardless of IDs. In messages
+	// it follows Part.
+	ForeignReason string
+	// BusyReason explains why the target is not known yet. In messages it follows Part.
+	BusyReason string
+	// Note is additional status text for the operator.
+	Note string
 }
 
-// AddressEndpoint is one address, or one route. It implements endpoint.Endpoint.
+// AddressEndpoint manages one cloud IP address or route. It implements endpoint.Endpoint.
 //
-// It speaks with the vendor's API alone: that a host has the address on an interface of its
-// own, where it needs to, is the business of virtual addresses. The rule: an address goes to
-// the instance or interface that the configuration names for the primary, and to no other.
-// These APIs compare nothing with what they replace, so an older term is refused by this
-// process only.
+// It only calls the vendor's API. If the host also needs the address on a local interface, it must
+// be configured as a VIP. The address is only ever moved to the instance or interface that is
+// configured for the primary. These APIs have no compare-and-swap, so an older epoch is rejected
+// only within this process.
 type AddressEndpoint struct {
 	address Address
 	ids     map[cluster.NodeName]string
 	guard   endpoint.EpochGuard
-	tells   string // by the last look
+	note    string // from the last Observe call
 }
 
-// OpenAddress prepares the use of an address that leads to the nodes' instances or
-// interfaces of those IDs. It connects to nobody.
+// OpenAddress returns an endpoint for address. ids maps each node to its instance or interface ID.
+// OpenAddress does not connect to the vendor.
 func OpenAddress(name string, address Address, ids map[cluster.NodeName]string) *AddressEndpoint {
 	return &AddressEndpoint{guard: endpoint.EpochGuard{Endpoint: name}, address: address, ids: ids}
 }
 
-// Observe implements endpoint.Endpoint. An address that nobody has leads nowhere.
+// Observe implements endpoint.Endpoint. An unattached address has an empty target.
 func (e *AddressEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
-	e.tells = ""
-	have, err := e.address.Holders(ctx)
+	e.note = ""
+	have, err := e.address.Attachments(ctx)
 	if err != nil {
 		return endpoint.Target{}, err
 	}
-	var at []cluster.NodeName
-	var says []string
+	var nodes []cluster.NodeName
+	var descriptions []string
 	for _, h := range have {
-		if h.Tells != "" {
-			e.tells = h.Part + ": " + h.Tells
+		if h.Note != "" {
+			e.note = h.Part + ": " + h.Note
 		}
-		node, err := e.node(h)
+		node, err := e.attachedNode(h)
 		if err != nil {
 			return endpoint.Target{}, err
 		}
-		at, says = append(at, node), append(says, fmt.Sprintf("%s leads to %s", h.Part, endpoint.Target{Node: node}))
+		nodes, descriptions = append(nodes, node), append(descriptions, fmt.Sprintf("%s points to %s", h.Part, endpoint.Target{Node: node}))
 	}
 
-	if len(slices.Compact(at)) != 1 {
-		return endpoint.Target{}, fmt.Errorf("%s: %w", strings.Join(says, ", "), endpoint.ErrForeign)
+	if len(slices.Compact(nodes)) != 1 {
+		return endpoint.Target{}, fmt.Errorf("%s: %w", strings.Join(descriptions, ", "), endpoint.ErrForeign)
 	}
-	return endpoint.Target{Node: at[0]}, nil
+	return endpoint.Target{Node: nodes[0]}, nil
 }
 
 // Tells implements endpoint.StatusReporter.
-func (e *AddressEndpoint) Tells() string { return e.tells }
+func (e *AddressEndpoint) Tells() string { return e.note }
 
-// node is whose a part is; empty: nobody's.
-func (e *AddressEndpoint) node(h Holder) (cluster.NodeName, error) {
+// attachedNode returns the node that the part is attached to, or "" if it is not attached.
+func (e *AddressEndpoint) attachedNode(h Attachment) (cluster.NodeName, error) {
 	switch {
-	case h.Busy != "":
-		return "", fmt.Errorf("%s %s", h.Part, h.Busy)
-	case h.Odd != "":
-		return "", fmt.Errorf("%s %s: %w", h.Part, h.Odd, endpoint.ErrForeign)
+	case h.BusyReason != "":
+		return "", fmt.Errorf("%s %s", h.Part, h.BusyReason)
+	case h.ForeignReason != "":
+		return "", fmt.Errorf("%s %s: %w", h.Part, h.ForeignReason, endpoint.ErrForeign)
 	case len(h.IDs) == 0:
 		return "", nil
 	}
@@ -101,44 +102,47 @@ func (e *AddressEndpoint) node(h Holder) (cluster.NodeName, error) {
 			return node, nil
 		}
 	}
-	return "", fmt.Errorf("%s leads to %s, which is no node's: %w", h.Part, strings.Join(h.IDs, ", "), endpoint.ErrForeign)
+	return "", fmt.Errorf("%s points to %s, which does not belong to any node: %w", h.Part, strings.Join(h.IDs, ", "), endpoint.ErrForeign)
 }
 
 // Set implements endpoint.Endpoint.
 func (e *AddressEndpoint) Set(ctx context.Context, target endpoint.Target) error {
 	id, ok := e.ids[target.Node]
 	if !ok {
-		return fmt.Errorf("lead it to %s: the configuration names no instance or interface of it", target)
+		return fmt.Errorf("move the address to %s: no instance or interface is configured for this node", target)
 	}
 	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
 	}
-	have, err := e.address.Holders(ctx)
-	if err != nil || allLeadTo(have, id) {
+	have, err := e.address.Attachments(ctx)
+	if err != nil || allAttachedTo(have, id) {
 		return err
 	}
 	return e.address.Move(ctx, id, have)
 }
 
-// allLeadTo reports whether every part leads to that instance or interface already.
-func allLeadTo(have []Holder, id string) bool {
-	return !slices.ContainsFunc(have, func(h Holder) bool { return !h.is(id) })
+// allAttachedTo reports whether every part already points to the given instance or interface.
+func allAttachedTo(have []Attachment, id string) bool {
+	return !slices.ContainsFunc(have, func(h Attachment) bool { return !h.isAttachedTo(id) })
 }
 
-func (h Holder) is(id string) bool { return slices.Contains(h.IDs, id) && h.Odd == "" && h.Busy == "" }
+func (h Attachment) isAttachedTo(id string) bool {
+	return slices.Contains(h.IDs, id) && h.ForeignReason == "" && h.BusyReason == ""
+}
 
-// present are the IDs that are not empty.
-func present(ids ...string) []string {
+// nonEmpty returns the IDs that are not empty.
+func nonEmpty(ids ...string) []string {
 	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
 }
 
-// step does the next thing towards an end, and reports true when that is reached;
-// otherwise it says what is waited for.
-type step func(ctx context.Context) (done bool, waits string, err error)
+// pollStep performs the next step of an asynchronous operation and reports whether the operation is
+// done. If it is not, waits describes what is still pending.
+type pollStep func(ctx context.Context) (done bool, waits string, err error)
 
-// towards takes steps with pauses, for vendors that accept an order and carry it out
-// later. If ctx ends in a pause it says what it waited for.
-func towards(ctx context.Context, pause time.Duration, next step) error {
+// pollUntilDone calls next repeatedly, with a pause between calls, until it is done or fails. It is
+// for vendors that execute requests asynchronously. If the deadline of ctx passes during a pause,
+// the error says what was still pending.
+func pollUntilDone(ctx context.Context, pause time.Duration, next pollStep) error {
 	pause = cmp.Or(pause, 500*time.Millisecond)
 	for {
 		done, waits, err := next(ctx)
@@ -150,26 +154,26 @@ func towards(ctx context.Context, pause time.Duration, next step) error {
 		case errors.Is(ctx.Err(), context.Canceled):
 			return ctx.Err()
 		default:
-			return fmt.Errorf("%s, and there is no time left to wait for it", waits)
+			return fmt.Errorf("timed out waiting for the cloud API: %s", waits)
 		}
 	}
 }
 
-// flux are the faults that say that an earlier order is not carried out yet.
-var flux = [...]string{"IncorrectEipStatus", "IncorrectHaVipStatus", "IncorrectStatus", "TaskConflict",
+// inProgressCodes are the API error codes that mean that an earlier operation is still in progress.
+var inProgressCodes = [...]string{"IncorrectEipStatus", "IncorrectHaVipStatus", "IncorrectStatus", "TaskConflict",
 	"OperationConflict", "OperationFailed.LastTokenProcessing", "LastTokenProcessing"}
 
-// settling drops a fault that says that.
-func settling(err error) error {
-	var f *fault
-	if errors.As(err, &f) && slices.ContainsFunc(flux[:],
+// ignoreInProgress returns nil if err has one of inProgressCodes, and err otherwise.
+func ignoreInProgress(err error) error {
+	var f *apiError
+	if errors.As(err, &f) && slices.ContainsFunc(inProgressCodes[:],
 		func(code string) bool { return strings.HasPrefix(f.Code, code) }) {
 		return nil
 	}
 	return err
 }
 
-// missing says that a thing of the configuration is not there.
-func missing(what, id string) error {
-	return fmt.Errorf("there is no %s %s: its ID, the region or the account is another", what, id)
+// notFoundError returns the error for a configured cloud resource that does not exist.
+func notFoundError(what, id string) error {
+	return fmt.Errorf("%s %s not found: check the ID, the region and the account", what, id)
 }

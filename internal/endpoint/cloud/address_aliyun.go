@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// onAliyun names an instance or an interface in a request.
-func onAliyun(params url.Values, id string) url.Values {
+// withAliyunTarget adds an instance or interface ID to the request parameters.
+func withAliyunTarget(params url.Values, id string) url.Values {
 	params.Set("InstanceId", id)
 	params.Set("InstanceType", "EcsInstance")
 	if strings.HasPrefix(id, "eni-") {
@@ -19,52 +19,52 @@ func onAliyun(params url.Values, id string) url.Values {
 	return params
 }
 
-// AliyunEIP is an elastic IP address of Alibaba Cloud. It is taken from one instance
-// before it is given to the next, and the vendor takes its time for both.
+// AliyunEIP is an elastic IP address of Alibaba Cloud. It must be detached from one instance before
+// it can be attached to the next, and both operations are asynchronous.
 type AliyunEIP struct {
 	Aliyun
 	Allocation string
-	Private    map[string]string // of interfaces, by ID: the own address that it is to lead to
-	Pause      time.Duration     // between two looks while the vendor is at it; 0: 500 ms
+	Private    map[string]string // private address to point to, by interface ID
+	Pause      time.Duration     // poll interval during an operation; default 500 ms
 }
 
 type aliyunEIP struct{ IpAddress, Status, InstanceId string }
 
-func (a *AliyunEIP) look(ctx context.Context) (aliyunEIP, error) {
+func (a *AliyunEIP) describe(ctx context.Context) (aliyunEIP, error) {
 	var answer struct {
 		EipAddresses struct{ EipAddress []aliyunEIP }
 	}
 	err := a.vpc(ctx, "DescribeEipAddresses", url.Values{"AllocationId": {a.Allocation}}, &answer)
-	return only(answer.EipAddresses.EipAddress, err, "elastic IP", a.Allocation)
+	return exactlyOne(answer.EipAddresses.EipAddress, err, "elastic IP", a.Allocation)
 }
 
-// Holders implements Address.
-func (a *AliyunEIP) Holders(ctx context.Context) ([]Holder, error) {
-	e, err := a.look(ctx)
+// Attachments implements Address.
+func (a *AliyunEIP) Attachments(ctx context.Context) ([]Attachment, error) {
+	e, err := a.describe(ctx)
 	if err != nil {
 		return nil, err
 	}
-	h := Holder{Part: e.IpAddress}
+	h := Attachment{Part: e.IpAddress}
 	switch e.Status {
 	case "InUse":
-		h.IDs = present(e.InstanceId)
+		h.IDs = nonEmpty(e.InstanceId)
 	case "Available":
 	default:
-		h.Busy = "is " + e.Status
+		h.BusyReason = "is " + e.Status
 	}
-	return []Holder{h}, nil
+	return []Attachment{h}, nil
 }
 
 // Move implements Address.
-func (a *AliyunEIP) Move(ctx context.Context, id string, _ []Holder) error {
-	give := onAliyun(url.Values{"AllocationId": {a.Allocation}}, id)
+func (a *AliyunEIP) Move(ctx context.Context, id string, _ []Attachment) error {
+	params := withAliyunTarget(url.Values{"AllocationId": {a.Allocation}}, id)
 	if address := a.Private[id]; address != "" {
-		give.Set("PrivateIpAddress", address)
+		params.Set("PrivateIpAddress", address)
 	} else if strings.HasPrefix(id, "eni-") {
-		return fmt.Errorf("%s is an interface, for which Alibaba Cloud wants to know one of its private addresses: write it as %s/10.77.0.21", id, id)
+		return fmt.Errorf("%s is a network interface, so Alibaba Cloud also requires one of its private addresses: write it as %s/10.77.0.21", id, id)
 	}
-	return towards(ctx, a.Pause, func(ctx context.Context) (done bool, waits string, err error) {
-		e, err := a.look(ctx)
+	return pollUntilDone(ctx, a.Pause, func(ctx context.Context) (done bool, waits string, err error) {
+		e, err := a.describe(ctx)
 		if err != nil {
 			return false, "", err
 		}
@@ -72,80 +72,79 @@ func (a *AliyunEIP) Move(ctx context.Context, id string, _ []Holder) error {
 		case e.Status == "InUse" && e.InstanceId == id:
 			return true, "", nil
 		case e.Status == "InUse":
-			err = a.vpc(ctx, "UnassociateEipAddress", onAliyun(url.Values{"AllocationId": {a.Allocation}}, e.InstanceId), nil)
+			err = a.vpc(ctx, "UnassociateEipAddress", withAliyunTarget(url.Values{"AllocationId": {a.Allocation}}, e.InstanceId), nil)
 		case e.Status == "Available":
-			err = a.vpc(ctx, "AssociateEipAddress", give, nil)
+			err = a.vpc(ctx, "AssociateEipAddress", params, nil)
 		}
-		return false, fmt.Sprintf("%s was %s", e.IpAddress, e.Status), settling(err)
+		return false, fmt.Sprintf("%s had status %s", e.IpAddress, e.Status), ignoreInProgress(err)
 	})
 }
 
-// AliyunHAVIP is a highly available virtual IP address of Alibaba Cloud. It may be
-// associated with several instances, of which the one gets the packets that announces
-// the address; here it is associated with the primary's alone, so that nobody else
-// can get them.
+// AliyunHAVIP is a highly available virtual IP address of Alibaba Cloud. It can be associated with
+// several instances; the one that announces the address receives the traffic. Baton associates it
+// only with the primary's instance, so that no other instance can receive the traffic.
 type AliyunHAVIP struct {
 	Aliyun
 	ID    string
-	Pause time.Duration // between two looks while the vendor is at it; 0: 500 ms
+	Pause time.Duration // poll interval during an operation; default 500 ms
 }
 
 type aliyunHAVIP struct {
 	IpAddress, Status   string
 	AssociatedInstances struct{ AssociatedInstance []string }
-	MasterInstanceId    string // whose packets they are now
+	MasterInstanceId    string // the instance that currently receives the traffic
 }
 
-func (a *AliyunHAVIP) look(ctx context.Context) (aliyunHAVIP, error) {
+func (a *AliyunHAVIP) describe(ctx context.Context) (aliyunHAVIP, error) {
 	var answer struct {
 		HaVips struct{ HaVip []aliyunHAVIP }
 	}
 	err := a.vpc(ctx, "DescribeHaVips", url.Values{"Filter.1.Key": {"HaVipId"}, "Filter.1.Value.1": {a.ID}}, &answer)
-	return only(answer.HaVips.HaVip, err, "HAVIP", a.ID)
+	return exactlyOne(answer.HaVips.HaVip, err, "HAVIP", a.ID)
 }
 
-// Holders implements Address.
-func (a *AliyunHAVIP) Holders(ctx context.Context) ([]Holder, error) {
-	v, err := a.look(ctx)
+// Attachments implements Address.
+func (a *AliyunHAVIP) Attachments(ctx context.Context) ([]Attachment, error) {
+	v, err := a.describe(ctx)
 	if err != nil {
 		return nil, err
 	}
-	h := Holder{Part: v.IpAddress, IDs: v.AssociatedInstances.AssociatedInstance}
+	h := Attachment{Part: v.IpAddress, IDs: v.AssociatedInstances.AssociatedInstance}
 	switch {
 	case v.Status != "InUse" && v.Status != "Available":
-		h.Busy = "is " + v.Status
+		h.BusyReason = "is " + v.Status
 	case len(h.IDs) > 1:
-		h.Odd = fmt.Sprintf("is associated with %s: whoever announces it gets the packets", strings.Join(h.IDs, " and "))
+		h.ForeignReason = fmt.Sprintf("is associated with %s: any of them can announce it and receive the traffic", strings.Join(h.IDs, " and "))
 	case len(h.IDs) == 1 && v.MasterInstanceId == "":
-		h.Tells = "nobody announces it yet, for which it has to be one of addresses: on " + h.IDs[0]
+		h.Note = "no host announces it yet; it must be listed in addresses: on " + h.IDs[0]
 	}
-	return []Holder{h}, nil
+	return []Attachment{h}, nil
 }
 
-// mostInstances is how many instances a HAVIP may be associated with in every region.
-const mostInstances = 2
+// maxHAVIPInstances is the number of instances per HAVIP that every region allows.
+const maxHAVIPInstances = 2
 
-// Move implements Address. The new one is associated before the others are dropped,
-// if there is room: the address need not be without anybody.
-func (a *AliyunHAVIP) Move(ctx context.Context, id string, _ []Holder) error {
-	return towards(ctx, a.Pause, func(ctx context.Context) (done bool, waits string, err error) {
-		v, err := a.look(ctx)
+// Move implements Address. If the instance limit allows, it associates the new instance before it
+// removes the others, so that the address always has an instance.
+func (a *AliyunHAVIP) Move(ctx context.Context, id string, _ []Attachment) error {
+	return pollUntilDone(ctx, a.Pause, func(ctx context.Context) (done bool, waits string, err error) {
+		v, err := a.describe(ctx)
 		if err != nil {
 			return false, "", err
 		}
 		have := v.AssociatedInstances.AssociatedInstance
 		other := slices.IndexFunc(have, func(h string) bool { return h != id })
-		about := url.Values{"HaVipId": {a.ID}}
+		params := url.Values{"HaVipId": {a.ID}}
 		switch {
 		case v.Status != "InUse" && v.Status != "Available":
 		case len(have) == 1 && other < 0:
 			return true, "", nil
-		case len(have) >= mostInstances: // it may be one of them
-			about.Set("Force", "True") // for the one that gets the packets, which is the old primary
-			err = a.vpc(ctx, "UnassociateHaVip", onAliyun(about, have[other]), nil)
+		case len(have) >= maxHAVIPInstances: // the target may be one of them
+			params.Set("Force", "True") // required for the instance that receives the traffic, the old primary
+			err = a.vpc(ctx, "UnassociateHaVip", withAliyunTarget(params, have[other]), nil)
 		default:
-			err = a.vpc(ctx, "AssociateHaVip", onAliyun(about, id), nil)
+			err = a.vpc(ctx, "AssociateHaVip", withAliyunTarget(params, id), nil)
 		}
-		return false, fmt.Sprintf("%s was %s", v.IpAddress, v.Status), settling(err)
+		return false, fmt.Sprintf("%s had status %s", v.IpAddress, v.Status), ignoreInProgress(err)
 	})
 }

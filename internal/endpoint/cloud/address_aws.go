@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// onAWS names an instance or an interface in a request.
-func onAWS(params url.Values, id string) url.Values {
+// withAWSTarget adds an instance or interface ID to the request parameters.
+func withAWSTarget(params url.Values, id string) url.Values {
 	if strings.HasPrefix(id, "eni-") {
 		params.Set("NetworkInterfaceId", id)
 	} else {
@@ -21,16 +21,16 @@ func onAWS(params url.Values, id string) url.Values {
 	return params
 }
 
-// ElasticIP is an Elastic IP address of AWS, which leads to an instance or an interface.
-// One that its private address has already goes when this one comes.
+// ElasticIP is an Elastic IP address of AWS, which points to an instance or an interface. It
+// replaces any Elastic IP that is already associated with the same private address.
 type ElasticIP struct {
 	AWS
 	Allocation string
-	Private    map[string]string // by ID: which private address it is to lead to, if not the first
+	Private    map[string]string // private address to point to, by ID; default: the first one
 }
 
-// Holders implements Address.
-func (a *ElasticIP) Holders(ctx context.Context) ([]Holder, error) {
+// Attachments implements Address.
+func (a *ElasticIP) Attachments(ctx context.Context) ([]Attachment, error) {
 	var answer struct {
 		Items []struct {
 			PublicIP  string `xml:"publicIp"`
@@ -39,33 +39,33 @@ func (a *ElasticIP) Holders(ctx context.Context) ([]Holder, error) {
 		} `xml:"addressesSet>item"`
 	}
 	err := a.ec2(ctx, "DescribeAddresses", url.Values{"AllocationId.1": {a.Allocation}}, &answer)
-	i, err := only(answer.Items, err, "Elastic IP", a.Allocation)
+	i, err := exactlyOne(answer.Items, err, "Elastic IP", a.Allocation)
 	if err != nil {
 		return nil, err
 	}
-	return []Holder{{Part: i.PublicIP, IDs: present(i.Instance, i.Interface)}}, nil
+	return []Attachment{{Part: i.PublicIP, IDs: nonEmpty(i.Instance, i.Interface)}}, nil
 }
 
 // Move implements Address.
-func (a *ElasticIP) Move(ctx context.Context, id string, _ []Holder) error {
-	give := onAWS(url.Values{"AllocationId": {a.Allocation}, "AllowReassociation": {"true"}}, id)
+func (a *ElasticIP) Move(ctx context.Context, id string, _ []Attachment) error {
+	params := withAWSTarget(url.Values{"AllocationId": {a.Allocation}, "AllowReassociation": {"true"}}, id)
 	if address := a.Private[id]; address != "" {
-		give.Set("PrivateIpAddress", address)
+		params.Set("PrivateIpAddress", address)
 	}
-	return a.ec2(ctx, "AssociateAddress", give, nil)
+	return a.ec2(ctx, "AssociateAddress", params, nil)
 }
 
 // SecondaryIP is a secondary private address of AWS, IPv4, which belongs to an interface.
 type SecondaryIP struct {
 	AWS
 	Address netip.Addr
-	// Nodes are the nodes' interfaces: the same address may belong to others in
-	// another network.
+	// Nodes are the IDs of the nodes' interfaces. They are needed because an interface in another
+	// network may have the same address.
 	Nodes []string
 }
 
-// Holders implements Address.
-func (a *SecondaryIP) Holders(ctx context.Context) ([]Holder, error) {
+// Attachments implements Address.
+func (a *SecondaryIP) Attachments(ctx context.Context) ([]Attachment, error) {
 	var answer struct {
 		Items []struct {
 			Interface string `xml:"networkInterfaceId"`
@@ -73,43 +73,43 @@ func (a *SecondaryIP) Holders(ctx context.Context) ([]Holder, error) {
 		} `xml:"networkInterfaceSet>item"`
 	}
 
-	ask := url.Values{"Filter.1.Name": {"addresses.private-ip-address"}, "Filter.1.Value.1": {a.Address.String()}}
-	if err := a.ec2(ctx, "DescribeNetworkInterfaces", ask, &answer); err != nil {
+	params := url.Values{"Filter.1.Name": {"addresses.private-ip-address"}, "Filter.1.Value.1": {a.Address.String()}}
+	if err := a.ec2(ctx, "DescribeNetworkInterfaces", params, &answer); err != nil {
 		return nil, err
 	}
-	h := Holder{Part: a.Address.String()}
+	h := Attachment{Part: a.Address.String()}
 	for _, i := range answer.Items {
 		if slices.Contains(a.Nodes, i.Interface) {
-			return []Holder{{Part: h.Part, IDs: []string{i.Interface}}}, nil
+			return []Attachment{{Part: h.Part, IDs: []string{i.Interface}}}, nil
 		}
-		h.Odd = fmt.Sprintf("belongs to %s in %s, which is no node's", i.Interface, i.Network)
+		h.ForeignReason = fmt.Sprintf("is assigned to %s in %s, which does not belong to any node", i.Interface, i.Network)
 	}
-	return []Holder{h}, nil
+	return []Attachment{h}, nil
 }
 
 // Move implements Address.
-func (a *SecondaryIP) Move(ctx context.Context, id string, _ []Holder) error {
+func (a *SecondaryIP) Move(ctx context.Context, id string, _ []Attachment) error {
 	return a.ec2(ctx, "AssignPrivateIpAddresses",
 		url.Values{"NetworkInterfaceId": {id}, "PrivateIpAddress.1": {a.Address.String()}, "AllowReassignment": {"true"}},
 		nil)
 }
 
-// Route is an entry of route tables of AWS, which leads to an instance or an interface.
+// Route is an entry in one or more AWS route tables. It points to an instance or an interface.
 type Route struct {
 	AWS
 	Destination netip.Prefix
 	Tables      []string
 }
 
-// destination is the key of the destination in requests.
-func (a *Route) destination() string {
+// destinationParam returns the name of the request parameter for the destination.
+func (a *Route) destinationParam() string {
 	if a.Destination.Addr().Is6() {
 		return "DestinationIpv6CidrBlock"
 	}
 	return "DestinationCidrBlock"
 }
 
-type awsTable struct {
+type awsRouteTable struct {
 	ID     string     `xml:"routeTableId"`
 	Routes []awsRoute `xml:"routeSet>item"`
 }
@@ -126,58 +126,58 @@ type awsRoute struct {
 	State     string `xml:"state"`
 }
 
-// Holders implements Address: each table is a part.
-func (a *Route) Holders(ctx context.Context) ([]Holder, error) {
+// Attachments implements Address. It returns one attachment per route table.
+func (a *Route) Attachments(ctx context.Context) ([]Attachment, error) {
 	var answer struct {
-		Tables []awsTable `xml:"routeTableSet>item"`
+		Tables []awsRouteTable `xml:"routeTableSet>item"`
 	}
-	ask := url.Values{}
+	params := url.Values{}
 	for i, t := range a.Tables {
-		ask.Set("RouteTableId."+strconv.Itoa(i+1), t)
+		params.Set("RouteTableId."+strconv.Itoa(i+1), t)
 	}
-	if err := a.ec2(ctx, "DescribeRouteTables", ask, &answer); err != nil {
+	if err := a.ec2(ctx, "DescribeRouteTables", params, &answer); err != nil {
 		return nil, err
 	}
-	var all []Holder
+	var all []Attachment
 	for _, id := range a.Tables {
-		i := slices.IndexFunc(answer.Tables, func(t awsTable) bool { return t.ID == id })
+		i := slices.IndexFunc(answer.Tables, func(t awsRouteTable) bool { return t.ID == id })
 		if i < 0 {
-			return nil, missing("route table", id)
+			return nil, notFoundError("route table", id)
 		}
-		all = append(all, a.holder(answer.Tables[i]))
+		all = append(all, a.attachment(answer.Tables[i]))
 	}
 	return all, nil
 }
 
-// holder says where the route in one table leads.
-func (a *Route) holder(t awsTable) Holder {
-	h := Holder{Part: fmt.Sprintf("the route %s in %s", a.Destination, t.ID)}
+// attachment returns the target of the route in one table.
+func (a *Route) attachment(t awsRouteTable) Attachment {
+	h := Attachment{Part: fmt.Sprintf("the route %s in %s", a.Destination, t.ID)}
 	for _, r := range t.Routes {
 		if p, err := netip.ParsePrefix(r.V4 + r.V6); err != nil || p != a.Destination {
 			continue
 		}
-		h.IDs = present(r.Instance, r.Interface, r.Gateway, r.NAT, r.Transit, r.Peering)
+		h.IDs = nonEmpty(r.Instance, r.Interface, r.Gateway, r.NAT, r.Transit, r.Peering)
 		if r.State == "blackhole" {
-			h.Busy = fmt.Sprintf("leads to %s and is a black hole: that is detached, or its instance is not running",
+			h.BusyReason = fmt.Sprintf("points to %s and is a black hole: the target is detached, or its instance is not running",
 				strings.Join(h.IDs, ", "))
 		}
 	}
 	return h
 }
 
-// Move implements Address. A table that refuses does not keep the others.
-func (a *Route) Move(ctx context.Context, id string, have []Holder) error {
+// Move implements Address. If the update of one table fails, the other tables are still updated.
+func (a *Route) Move(ctx context.Context, id string, have []Attachment) error {
 	var errs []error
 	for i, h := range have {
-		if h.is(id) {
+		if h.isAttachedTo(id) {
 			continue
 		}
 		action := "ReplaceRoute"
 		if len(h.IDs) == 0 {
 			action = "CreateRoute"
 		}
-		if err := a.ec2(ctx, action, onAWS(url.Values{"RouteTableId": {a.Tables[i]},
-			a.destination(): {a.Destination.String()}}, id), nil); err != nil {
+		if err := a.ec2(ctx, action, withAWSTarget(url.Values{"RouteTableId": {a.Tables[i]},
+			a.destinationParam(): {a.Destination.String()}}, id), nil); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", h.Part, err))
 		}
 	}

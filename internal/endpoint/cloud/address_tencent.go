@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// TencentHAVIP is a highly available virtual IP address of Tencent Cloud. No request
-// moves it: the network gives it to the host that announces it by ARP, which is what
-// virtual addresses do. What there is to do is to have the primary's instance among
-// those that may have it, and to look who has it.
+// TencentHAVIP is a highly available virtual IP address of Tencent Cloud. No API request moves it:
+// the network assigns it to the host that announces it by ARP, as Baton's VIPs do. This type only
+// ensures that the primary's instance is allowed to have the address, and polls which instance has
+// it.
 type TencentHAVIP struct {
 	Tencent
 	ID    string
-	Pause time.Duration // between two looks; 0: 500 ms
+	Pause time.Duration // poll interval; default 500 ms
 }
 
 type tencentHAVIP struct {
@@ -32,31 +32,31 @@ type tencentAssociation struct {
 	InstanceType string
 }
 
-func (a *TencentHAVIP) look(ctx context.Context) (tencentHAVIP, error) {
+func (a *TencentHAVIP) describe(ctx context.Context) (tencentHAVIP, error) {
 	var answer struct{ HaVipSet []tencentHAVIP }
 	err := a.vpc(ctx, "DescribeHaVips", struct{ HaVipIds []string }{[]string{a.ID}}, &answer)
-	return only(answer.HaVipSet, err, "HAVIP", a.ID)
+	return exactlyOne(answer.HaVipSet, err, "HAVIP", a.ID)
 }
 
-func (v tencentHAVIP) holders() []string { return present(v.InstanceID, v.NetworkInterfaceID) }
+func (v tencentHAVIP) attachedIDs() []string { return nonEmpty(v.InstanceID, v.NetworkInterfaceID) }
 
-// Holders implements Address.
-func (a *TencentHAVIP) Holders(ctx context.Context) ([]Holder, error) {
-	v, err := a.look(ctx)
+// Attachments implements Address.
+func (a *TencentHAVIP) Attachments(ctx context.Context) ([]Attachment, error) {
+	v, err := a.describe(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return []Holder{{Part: v.Vip, IDs: v.holders()}}, nil
+	return []Attachment{{Part: v.Vip, IDs: v.attachedIDs()}}, nil
 }
 
 // Move implements Address.
-func (a *TencentHAVIP) Move(ctx context.Context, id string, _ []Holder) error {
-	return towards(ctx, a.Pause, func(ctx context.Context) (done bool, waits string, err error) {
-		v, err := a.look(ctx)
+func (a *TencentHAVIP) Move(ctx context.Context, id string, _ []Attachment) error {
+	return pollUntilDone(ctx, a.Pause, func(ctx context.Context) (done bool, waits string, err error) {
+		v, err := a.describe(ctx)
 		if err != nil {
 			return false, "", err
 		}
-		have := v.holders()
+		have := v.attachedIDs()
 		if slices.Contains(have, id) {
 			return true, "", nil
 		}
@@ -71,10 +71,10 @@ func (a *TencentHAVIP) Move(ctx context.Context, id string, _ []Holder) error {
 					[]tencentAssociation{{id, a.ID, kind}}}, nil)
 		}
 
-		at := "nobody has " + v.Vip
+		at := "no instance has " + v.Vip
 		if len(have) > 0 {
-			at = v.Vip + " is still at " + strings.Join(have, ", ")
+			at = v.Vip + " is still attached to " + strings.Join(have, ", ")
 		}
-		return false, fmt.Sprintf("%s: it goes to the host that announces it by ARP, for which it has to be one of addresses:", at), nil
+		return false, fmt.Sprintf("%s: it moves to the host that announces it by ARP, so it must also be listed in the addresses setting", at), nil
 	})
 }

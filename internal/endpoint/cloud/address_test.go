@@ -16,115 +16,115 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 )
 
-// kind is one kind of address with its cloud.
-type kind struct {
-	start func(*testing.T, *world) *cloudtest.Server
+// addressKind describes one kind of cloud address and its fake API.
+type addressKind struct {
+	start func(*testing.T, *addressState) *cloudtest.Server
 	open  func(at, secret string) cloud.Address
-	// db1, db2 and nobody are the IDs that are configured, and one that is not.
-	db1, db2, nobody string
-	parts            int
-	moves            string // the action that needs its own permission
-	fault            func(code string) cloudtest.Answer
-	denied           string // the code of a permission that is missing
-	throttled        string
+	// db1 and db2 are the configured IDs. foreign is an ID that is not configured.
+	db1, db2, foreign string
+	parts             int
+	moveAction        string // the action whose permission a move needs
+	errorResponse     func(code string) cloudtest.Answer
+	deniedCode        string // the error code for a missing permission
+	throttledCode     string
 }
 
-const pause = time.Millisecond
+const pollInterval = time.Millisecond
 
-func ec2Code(code string) cloudtest.Answer { return ec2Fault(400, code, "as documented") }
+func ec2ErrorWithCode(code string) cloudtest.Answer { return ec2Error(400, code, "as documented") }
 
-func kinds() map[string]kind {
+func addressKinds() map[string]addressKind {
 	aws := func(at, secret string) cloud.AWS {
-		return cloud.AWS{Access: addressAccess(at, secret), Region: "eu-central-1"}
+		return cloud.AWS{APIClient: addressAPIClient(at, secret), Region: "eu-central-1"}
 	}
 	ali := func(at, secret string) cloud.Aliyun {
-		return cloud.Aliyun{Access: addressAccess(at, secret), Region: "cn-hangzhou"}
+		return cloud.Aliyun{APIClient: addressAPIClient(at, secret), Region: "cn-hangzhou"}
 	}
-	onAWS := kind{start: ec2, db1: db1I, db2: db2I, nobody: nobodyI, parts: 1, fault: ec2Code,
-		denied: "UnauthorizedOperation", throttled: "RequestLimitExceeded"}
+	onAWS := addressKind{start: startFakeEC2, db1: db1Instance, db2: db2Instance, foreign: foreignInstance, parts: 1, errorResponse: ec2ErrorWithCode,
+		deniedCode: "UnauthorizedOperation", throttledCode: "RequestLimitExceeded"}
 	eip, second, route := onAWS, onAWS, onAWS
-	eip.moves = "ec2:AssociateAddress"
+	eip.moveAction = "ec2:AssociateAddress"
 	eip.open = func(at, secret string) cloud.Address {
-		return &cloud.ElasticIP{AWS: aws(at, secret), Allocation: allocation}
+		return &cloud.ElasticIP{AWS: aws(at, secret), Allocation: allocationID}
 	}
-	second.db1, second.db2, second.nobody, second.moves = db1E, db2E, nobodyE, "ec2:AssignPrivateIpAddresses"
+	second.db1, second.db2, second.foreign, second.moveAction = db1ENI, db2ENI, foreignENI, "ec2:AssignPrivateIpAddresses"
 	second.open = func(at, secret string) cloud.Address {
-		return &cloud.SecondaryIP{AWS: aws(at, secret), Address: netip.MustParseAddr(private), Nodes: []string{db1E, db2E}}
+		return &cloud.SecondaryIP{AWS: aws(at, secret), Address: netip.MustParseAddr(privateIP), Nodes: []string{db1ENI, db2ENI}}
 	}
-	route.db1, route.db2, route.nobody, route.parts, route.moves = db1E, db2E, nobodyE, 2, "ec2:ReplaceRoute"
+	route.db1, route.db2, route.foreign, route.parts, route.moveAction = db1ENI, db2ENI, foreignENI, 2, "ec2:ReplaceRoute"
 	route.open = func(at, secret string) cloud.Address {
-		return &cloud.Route{AWS: aws(at, secret), Destination: netip.MustParsePrefix(addressV4), Tables: tables}
+		return &cloud.Route{AWS: aws(at, secret), Destination: netip.MustParsePrefix(routeDestination), Tables: routeTableIDs}
 	}
-	onAliyun := kind{start: aliyun, db1: db1I, db2: db2I, nobody: nobodyI, parts: 1,
-		denied: "Forbidden.RAM", throttled: "Throttling.User",
-		fault: func(code string) cloudtest.Answer { return aliyunFault(400, code, "as documented") }}
+	onAliyun := addressKind{start: startFakeAliyun, db1: db1Instance, db2: db2Instance, foreign: foreignInstance, parts: 1,
+		deniedCode: "Forbidden.RAM", throttledCode: "Throttling.User",
+		errorResponse: func(code string) cloudtest.Answer { return aliyunError(400, code, "as documented") }}
 	elastic, havip := onAliyun, onAliyun
-	elastic.moves = "vpc:UnassociateEipAddress"
+	elastic.moveAction = "vpc:UnassociateEipAddress"
 	elastic.open = func(at, secret string) cloud.Address {
-		return &cloud.AliyunEIP{Aliyun: ali(at, secret), Allocation: "eip-1", Pause: pause}
+		return &cloud.AliyunEIP{Aliyun: ali(at, secret), Allocation: "eip-1", Pause: pollInterval}
 	}
-	havip.moves = "vpc:AssociateHaVip"
+	havip.moveAction = "vpc:AssociateHaVip"
 	havip.open = func(at, secret string) cloud.Address {
-		return &cloud.AliyunHAVIP{Aliyun: ali(at, secret), ID: "havip-1", Pause: pause}
+		return &cloud.AliyunHAVIP{Aliyun: ali(at, secret), ID: "havip-1", Pause: pollInterval}
 	}
-	return map[string]kind{"aws_eip": eip, "aws_secondary_ip": second, "aws_route": route,
+	return map[string]addressKind{"aws_eip": eip, "aws_secondary_ip": second, "aws_route": route,
 		"aliyun_eip": elastic, "aliyun_havip": havip}
 }
 
-// stage is an address in its cloud.
-type addressStage struct {
-	kind
+// addressFixture is a fake cloud API that has one address.
+type addressFixture struct {
+	addressKind
 	*cloudtest.Server
-	world *world
+	state *addressState
 }
 
-func newAddressStage(t *testing.T, k kind) *addressStage {
-	s := &addressStage{kind: k, world: &world{}}
+func newAddressFixture(t *testing.T, k addressKind) *addressFixture {
+	s := &addressFixture{addressKind: k, state: &addressState{}}
 	if k.parts > 1 {
-		s.world.at = make([]string, k.parts)
+		s.state.attachedTo = make([]string, k.parts)
 	}
-	s.Server = k.start(t, s.world)
+	s.Server = k.start(t, s.state)
 	return s
 }
 
-func (s *addressStage) endpoint() *cloud.AddressEndpoint { return s.openWith(cloudtest.Secret) }
+func (s *addressFixture) endpoint() *cloud.AddressEndpoint { return s.openWithSecret(cloudtest.Secret) }
 
-func (s *addressStage) openWith(secret string) *cloud.AddressEndpoint {
+func (s *addressFixture) openWithSecret(secret string) *cloud.AddressEndpoint {
 	return cloud.OpenAddress("address", s.open(s.URL, secret), map[cluster.NodeName]string{"db1": s.db1, "db2": s.db2})
 }
 
-// lies has every part with one of those that have it.
-func (s *addressStage) lies(at ...string) {
+// attachTo attaches the parts of the address to the given IDs.
+func (s *addressFixture) attachTo(at ...string) {
 	s.Change(func() {
 		if s.parts == 1 {
-			s.world.at = at
+			s.state.attachedTo = at
 			return
 		}
-		for i := range s.world.at {
-			s.world.at[i] = at[min(i, len(at)-1)]
+		for i := range s.state.attachedTo {
+			s.state.attachedTo[i] = at[min(i, len(at)-1)]
 		}
 	})
 }
 
-func to(node cluster.NodeName, epoch cluster.Epoch) endpoint.Target {
+func targetOf(node cluster.NodeName, epoch cluster.Epoch) endpoint.Target {
 	return endpoint.Target{Epoch: epoch, Node: node}
 }
 
-func eachAddress(t *testing.T, do func(t *testing.T, s *addressStage)) {
-	for name, k := range kinds() {
-		t.Run(name, func(t *testing.T) { do(t, newAddressStage(t, k)) })
+func forEachAddressKind(t *testing.T, do func(t *testing.T, s *addressFixture)) {
+	for name, k := range addressKinds() {
+		t.Run(name, func(t *testing.T) { do(t, newAddressFixture(t, k)) })
 	}
 }
 
-func TestAnAddressBehavesAsAnEndpoint(t *testing.T) {
-	for name, k := range kinds() {
+func TestAddress_Conformance(t *testing.T) {
+	for name, k := range addressKinds() {
 		t.Run(name, func(t *testing.T) {
 			endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
-				s := newAddressStage(t, k)
+				s := newAddressFixture(t, k)
 				return endpointtest.Subject{
 					Endpoint: s.endpoint(), Again: func() endpoint.Endpoint { return s.endpoint() },
-					Here: to("db1", 0), There: to("db2", 0),
-					Meddle:  func(context.Context) error { s.lies(s.db2); return nil },
+					Here: targetOf("db1", 0), There: targetOf("db2", 0),
+					Meddle:  func(context.Context) error { s.attachTo(s.db2); return nil },
 					Silence: s.Silence,
 				}
 			})
@@ -132,92 +132,92 @@ func TestAnAddressBehavesAsAnEndpoint(t *testing.T) {
 	}
 }
 
-// goesTo has an address go to a node.
-func goesTo(t *testing.T, e *cloud.AddressEndpoint, node cluster.NodeName) {
+// mustMoveTo moves the address to a node and checks that Observe returns that node.
+func mustMoveTo(t *testing.T, e *cloud.AddressEndpoint, node cluster.NodeName) {
 	t.Helper()
-	if err := e.Set(t.Context(), to(node, 7)); err != nil {
+	if err := e.Set(t.Context(), targetOf(node, 7)); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := e.Observe(t.Context()); err != nil || got.Node != node {
-		t.Errorf("it leads to %s, %v", got, err)
+		t.Errorf("Observe() = %s, %v", got, err)
 	}
 }
 
-func TestAnAddressThatIsRightIsNotTouched(t *testing.T) {
-	eachAddress(t, func(t *testing.T, s *addressStage) {
-		s.lies(s.db1)
-		if err := s.endpoint().Set(t.Context(), to("db1", 7)); err != nil || s.world.changes != 0 {
-			t.Errorf("%d changes, %v", s.world.changes, err)
+func TestAddress_NoChangeWhenAlreadyAttached(t *testing.T) {
+	forEachAddressKind(t, func(t *testing.T, s *addressFixture) {
+		s.attachTo(s.db1)
+		if err := s.endpoint().Set(t.Context(), targetOf("db1", 7)); err != nil || s.state.changes != 0 {
+			t.Errorf("%d changes, %v", s.state.changes, err)
 		}
 	})
 }
 
-func TestAnAddressThatNobodyHasLeadsNowhereAndIsGiven(t *testing.T) {
-	eachAddress(t, func(t *testing.T, s *addressStage) {
+func TestAddress_AttachesUnattachedAddress(t *testing.T) {
+	forEachAddressKind(t, func(t *testing.T, s *addressFixture) {
 		if s.parts > 1 {
-			s.lies("")
+			s.attachTo("")
 		}
 		e := s.endpoint()
 		got, err := e.Observe(t.Context())
 		if name, second := s.open("", "").(*cloud.SecondaryIP); second {
 			if !errors.Is(err, endpoint.ErrForeign) ||
-				!strings.Contains(err.Error(), name.Address.String()+" belongs to eni-0elsewhere in vpc-1, which is no node's") {
-				t.Errorf("it leads to %s, %v", got, err)
+				!strings.Contains(err.Error(), name.Address.String()+" is assigned to eni-0elsewhere in vpc-1, which does not belong to any node") {
+				t.Errorf("Observe() = %s, %v", got, err)
 			}
 		} else if err != nil || got.Node != "" {
-			t.Errorf("it leads to %s, %v", got, err)
+			t.Errorf("Observe() = %s, %v", got, err)
 		}
-		goesTo(t, e, "db2")
+		mustMoveTo(t, e, "db2")
 	})
 }
 
-func TestAnAddressThatNoNodeHasIsTaken(t *testing.T) {
-	eachAddress(t, func(t *testing.T, s *addressStage) {
-		s.lies(s.nobody)
+func TestAddress_TakesOverFromForeignInstance(t *testing.T) {
+	forEachAddressKind(t, func(t *testing.T, s *addressFixture) {
+		s.attachTo(s.foreign)
 		e := s.endpoint()
 		if got, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
-			!strings.Contains(err.Error(), s.nobody) {
-			t.Errorf("it leads to %s, %v", got, err)
+			!strings.Contains(err.Error(), s.foreign) {
+			t.Errorf("Observe() = %s, %v", got, err)
 		}
-		goesTo(t, e, "db1")
+		mustMoveTo(t, e, "db1")
 	})
 }
 
-func TestANodeOfWhichNoInstanceIsNamedIsRefused(t *testing.T) {
-	eachAddress(t, func(t *testing.T, s *addressStage) {
-		s.lies(s.db1)
-		if err := s.endpoint().Set(t.Context(), to("db3", 7)); err == nil ||
-			!strings.Contains(err.Error(), "names no instance or interface") {
+func TestAddress_RejectsNodeWithoutInstanceID(t *testing.T) {
+	forEachAddressKind(t, func(t *testing.T, s *addressFixture) {
+		s.attachTo(s.db1)
+		if err := s.endpoint().Set(t.Context(), targetOf("db3", 7)); err == nil ||
+			!strings.Contains(err.Error(), "no instance or interface is configured") {
 			t.Errorf("got %v", err)
 		}
 		if asked := s.Asked(); len(asked) != 0 {
-			t.Errorf("%v was asked", asked)
+			t.Errorf("unexpected API calls: %v", asked)
 		}
 	})
 }
 
-func TestWhatGoesWrongWithAnAddressIsSaidInPlainWords(t *testing.T) {
-	eachAddress(t, func(t *testing.T, s *addressStage) {
-		s.lies(s.db1)
-		// Looking is allowed, moving is not.
+func TestAddress_ExplainsAPIErrors(t *testing.T) {
+	forEachAddressKind(t, func(t *testing.T, s *addressFixture) {
+		s.attachTo(s.db1)
+		// Allow the Describe actions and deny all others.
 		s.Instead(func(action string) *cloudtest.Answer {
 			if strings.HasPrefix(action, "Describe") {
 				return nil
 			}
-			a := s.fault(s.denied)
+			a := s.errorResponse(s.deniedCode)
 			return &a
 		})
 
-		if err := s.endpoint().Set(t.Context(), to("db2", 7)); err == nil ||
-			!strings.Contains(err.Error(), "lack the permission "+s.moves) {
+		if err := s.endpoint().Set(t.Context(), targetOf("db2", 7)); err == nil ||
+			!strings.Contains(err.Error(), "lack the permission "+s.moveAction) {
 			t.Errorf("denied: %v", err)
 		}
-		for code, says := range map[string]string{s.throttled: "wants fewer requests",
-			"InternalError": "has trouble of its own", "InvalidThing.NotFound": "has no such thing"} {
-			a := s.fault(code)
+		for code, says := range map[string]string{s.throttledCode: "is throttling requests",
+			"InternalError": "had an internal error", "InvalidThing.NotFound": "did not find the resource"} {
+			a := s.errorResponse(code)
 			s.Instead(func(string) *cloudtest.Answer { return &a })
 			_, look := s.endpoint().Observe(t.Context())
-			for what, err := range map[string]error{"look": look, "set": s.endpoint().Set(t.Context(), to("db2", 7))} {
+			for what, err := range map[string]error{"look": look, "set": s.endpoint().Set(t.Context(), targetOf("db2", 7))} {
 				if err == nil || !strings.Contains(err.Error(), says) || errors.Is(err, endpoint.ErrForeign) {
 					t.Errorf("%s, %s: %v", code, what, err)
 				}
@@ -225,178 +225,178 @@ func TestWhatGoesWrongWithAnAddressIsSaidInPlainWords(t *testing.T) {
 		}
 
 		s.Instead(nil)
-		if err := s.openWith("wr0ng").Set(t.Context(), to("db2", 7)); err == nil ||
-			!strings.Contains(err.Error(), "does not know these keys") || strings.Contains(err.Error(), "wr0ng") {
+		if err := s.openWithSecret("wr0ng").Set(t.Context(), targetOf("db2", 7)); err == nil ||
+			!strings.Contains(err.Error(), "rejected the credentials") || strings.Contains(err.Error(), "wr0ng") {
 			t.Errorf("a wrong secret: %v", err)
 		}
-		if s.world.changes != 0 {
-			t.Errorf("%d changes", s.world.changes)
+		if s.state.changes != 0 {
+			t.Errorf("%d changes", s.state.changes)
 		}
 	})
 }
 
-func TestWhatIsNotThereIsNamed(t *testing.T) {
-	s := newAddressStage(t, kinds()["aws_route"])
+func TestAddress_ErrorNamesMissingResource(t *testing.T) {
+	s := newAddressFixture(t, addressKinds()["aws_route"])
 	for name, tt := range map[string]struct {
 		address cloud.Address
-		says    string
+		wantErr string
 	}{
-		"an elastic IP of AWS": {&cloud.ElasticIP{
-			AWS: cloud.AWS{Access: addressAccess(s.URL, cloudtest.Secret), Region: "eu-central-1"}, Allocation: "eipalloc-9"},
+		"AWS Elastic IP": {&cloud.ElasticIP{
+			AWS: cloud.AWS{APIClient: addressAPIClient(s.URL, cloudtest.Secret), Region: "eu-central-1"}, Allocation: "eipalloc-9"},
 			"'eipalloc-9' does not exist"},
-		"a route table": {&cloud.Route{AWS: cloud.AWS{Access: addressAccess(s.URL, cloudtest.Secret),
-			Region: "eu-central-1"}, Destination: netip.MustParsePrefix(addressV4), Tables: []string{"rtb-1", "rtb-9"}},
-			"there is no route table rtb-9"},
-		"an elastic IP of ours": {&cloud.AliyunEIP{
-			Aliyun:     cloud.Aliyun{Access: addressAccess(aliyun(t, &world{}).URL, cloudtest.Secret), Region: "cn-hangzhou"},
-			Allocation: "eip-9"}, "there is no elastic IP eip-9"},
-		"a HAVIP": {&cloud.AliyunHAVIP{
-			Aliyun: cloud.Aliyun{Access: addressAccess(aliyun(t, &world{}).URL, cloudtest.Secret), Region: "cn-hangzhou"},
-			ID:     "havip-9"}, "there is no HAVIP havip-9"},
-		"a HAVIP of Tencent's": {&cloud.TencentHAVIP{
-			Tencent: cloud.Tencent{Access: addressAccess(tencent(t, &world{}).URL, cloudtest.Secret), Region: "ap-guangzhou"},
-			ID:      "havip-9"}, "Tencent Cloud has no such thing"},
+		"a route table": {&cloud.Route{AWS: cloud.AWS{APIClient: addressAPIClient(s.URL, cloudtest.Secret),
+			Region: "eu-central-1"}, Destination: netip.MustParsePrefix(routeDestination), Tables: []string{"rtb-1", "rtb-9"}},
+			"route table rtb-9 not found"},
+		"Alibaba Cloud elastic IP": {&cloud.AliyunEIP{
+			Aliyun:     cloud.Aliyun{APIClient: addressAPIClient(startFakeAliyun(t, &addressState{}).URL, cloudtest.Secret), Region: "cn-hangzhou"},
+			Allocation: "eip-9"}, "elastic IP eip-9 not found"},
+		"Alibaba Cloud HAVIP": {&cloud.AliyunHAVIP{
+			Aliyun: cloud.Aliyun{APIClient: addressAPIClient(startFakeAliyun(t, &addressState{}).URL, cloudtest.Secret), Region: "cn-hangzhou"},
+			ID:     "havip-9"}, "HAVIP havip-9 not found"},
+		"Tencent Cloud HAVIP": {&cloud.TencentHAVIP{
+			Tencent: cloud.Tencent{APIClient: addressAPIClient(startFakeTencent(t, &addressState{}).URL, cloudtest.Secret), Region: "ap-guangzhou"},
+			ID:      "havip-9"}, "Tencent Cloud did not find the resource"},
 	} {
-		if _, err := tt.address.Holders(t.Context()); err == nil || !strings.Contains(err.Error(), tt.says) {
+		if _, err := tt.address.Attachments(t.Context()); err == nil || !strings.Contains(err.Error(), tt.wantErr) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-func TestTablesThatDifferAreSeenAndAllPutRight(t *testing.T) {
-	s := newAddressStage(t, kinds()["aws_route"])
-	s.lies(db1E, "")
+func TestRoute_DetectsAndFixesInconsistentTables(t *testing.T) {
+	s := newAddressFixture(t, addressKinds()["aws_route"])
+	s.attachTo(db1ENI, "")
 	e := s.endpoint()
 	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
-		!strings.Contains(err.Error(), "the route 10.99.0.1/32 in rtb-1 leads to db1, the route 10.99.0.1/32 in rtb-2 leads to nowhere") {
+		!strings.Contains(err.Error(), "the route 10.99.0.1/32 in rtb-1 points to db1, the route 10.99.0.1/32 in rtb-2 points to nowhere") {
 		t.Errorf("got %v", err)
 	}
-	if err := e.Set(t.Context(), to("db1", 7)); err != nil ||
-		!slices.Equal(s.world.at, []string{db1E, db1E}) || s.world.changes != 1 {
-		t.Errorf("the tables lead to %v after %d changes, %v", s.world.at, s.world.changes, err)
+	if err := e.Set(t.Context(), targetOf("db1", 7)); err != nil ||
+		!slices.Equal(s.state.attachedTo, []string{db1ENI, db1ENI}) || s.state.changes != 1 {
+		t.Errorf("the tables point to %v after %d changes, %v", s.state.attachedTo, s.state.changes, err)
 	}
-	s.Change(func() { s.world.black = true })
+	s.Change(func() { s.state.blackhole = true })
 	if got, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
 		!strings.Contains(err.Error(), "is a black hole") {
-		t.Errorf("it leads to %s, %v", got, err)
+		t.Errorf("Observe() = %s, %v", got, err)
 	}
 }
 
-// A table that refuses does not keep the other from being set.
-func TestOneTableThatRefusesDoesNotKeepTheOther(t *testing.T) {
-	s := newAddressStage(t, kinds()["aws_route"])
-	s.lies(db1E)
+// A failed update of one route table must not prevent the update of the other.
+func TestRoute_UpdatesOtherTablesWhenOneFails(t *testing.T) {
+	s := newAddressFixture(t, addressKinds()["aws_route"])
+	s.attachTo(db1ENI)
 	first := true
 	s.Instead(func(action string) *cloudtest.Answer {
 		if action == "ReplaceRoute" && first {
 			first = false
-			a := s.fault("InternalError")
+			a := s.errorResponse("InternalError")
 			return &a
 		}
 		return nil
 	})
 
 	e := s.endpoint()
-	if err := e.Set(t.Context(), to("db2", 7)); err == nil ||
-		!strings.Contains(err.Error(), "rtb-1: ec2:ReplaceRoute: AWS has trouble of its own") ||
+	if err := e.Set(t.Context(), targetOf("db2", 7)); err == nil ||
+		!strings.Contains(err.Error(), "rtb-1: ec2:ReplaceRoute: AWS had an internal error") ||
 		strings.Contains(err.Error(), "rtb-2") {
 		t.Errorf("got %v", err)
 	}
 
-	if err := e.Set(t.Context(), to("db2", 7)); err != nil || !slices.Equal(s.world.at, []string{db2E, db2E}) {
-		t.Errorf("the tables lead to %v, %v", s.world.at, err)
+	if err := e.Set(t.Context(), targetOf("db2", 7)); err != nil || !slices.Equal(s.state.attachedTo, []string{db2ENI, db2ENI}) {
+		t.Errorf("the tables point to %v, %v", s.state.attachedTo, err)
 	}
 }
 
-func TestAnOrderThatIsUnderWayIsWaitedFor(t *testing.T) {
+func TestAliyun_WaitsForPendingOperation(t *testing.T) {
 	for _, name := range []string{"aliyun_eip", "aliyun_havip"} {
 		t.Run(name, func(t *testing.T) {
-			s := newAddressStage(t, kinds()[name])
-			s.lies(db1I)
-			s.Change(func() { s.world.begin("Unassociating", func() { s.world.at = nil }) })
+			s := newAddressFixture(t, addressKinds()[name])
+			s.attachTo(db1Instance)
+			s.Change(func() { s.state.startOperation("Unassociating", func() { s.state.attachedTo = nil }) })
 			e := s.endpoint()
 			if got, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
 				!strings.Contains(err.Error(), "is Unassociating") {
-				t.Errorf("it leads to %s, %v", got, err)
+				t.Errorf("Observe() = %s, %v", got, err)
 			}
-			goesTo(t, e, "db2")
+			mustMoveTo(t, e, "db2")
 		})
 	}
 }
 
-func TestAHAVIPIsThePrimarysAlone(t *testing.T) {
-	for name, at := range map[string][]string{"both nodes": {db1I, db2I}, "two others": {nobodyI, db1I}} {
+func TestAliyunHAVIP_AssociatedOnlyWithPrimary(t *testing.T) {
+	for name, at := range map[string][]string{"both nodes": {db1Instance, db2Instance}, "a foreign instance and the old primary": {foreignInstance, db1Instance}} {
 		t.Run(name, func(t *testing.T) {
-			s := newAddressStage(t, kinds()["aliyun_havip"])
-			s.lies(at...)
+			s := newAddressFixture(t, addressKinds()["aliyun_havip"])
+			s.attachTo(at...)
 			e := s.endpoint()
 			if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
-				!strings.Contains(err.Error(), "whoever announces it gets the packets") {
+				!strings.Contains(err.Error(), "any of them can announce it and receive the traffic") {
 				t.Errorf("got %v", err)
 			}
-			if err := e.Set(t.Context(), to("db2", 7)); err != nil || !slices.Equal(s.world.at, []string{db2I}) {
-				t.Errorf("it is associated with %v, %v", s.world.at, err)
+			if err := e.Set(t.Context(), targetOf("db2", 7)); err != nil || !slices.Equal(s.state.attachedTo, []string{db2Instance}) {
+				t.Errorf("the HAVIP is associated with %v, %v", s.state.attachedTo, err)
 			}
 		})
 	}
 }
 
-func TestAHAVIPThatNobodyAnnouncesIsTold(t *testing.T) {
-	s := newAddressStage(t, kinds()["aliyun_havip"])
-	s.lies(db1I)
+func TestAliyunHAVIP_ReportsUnannouncedAddress(t *testing.T) {
+	s := newAddressFixture(t, addressKinds()["aliyun_havip"])
+	s.attachTo(db1Instance)
 	e := s.endpoint()
-	goesTo(t, e, "db2")
+	mustMoveTo(t, e, "db2")
 	if got := e.Tells(); got != "" {
-		t.Errorf("while it is announced: %q", got)
+		t.Errorf("unexpected note while the HAVIP is announced: %q", got)
 	}
-	s.Change(func() { s.world.mute = true })
-	goesTo(t, e, "db2")
-	if got := e.Tells(); !strings.Contains(got, private+": nobody announces it yet") || !strings.Contains(got, db2I) {
-		t.Errorf("nobody announces it: %q", got)
+	s.Change(func() { s.state.unannounced = true })
+	mustMoveTo(t, e, "db2")
+	if got := e.Tells(); !strings.Contains(got, privateIP+": no host announces it yet") || !strings.Contains(got, db2Instance) {
+		t.Errorf("note for an unannounced HAVIP: %q", got)
 	}
 }
 
-func TestAHostKeepsItsOwnElasticIPWhereAnotherPrivateAddressIsNamed(t *testing.T) {
-	s := newAddressStage(t, kinds()["aws_eip"])
-	s.lies(db1I)
-	s.Change(func() { s.world.own = "10.77.0.12" })
+func TestElasticIP_SecondPrivateAddressKeepsHostEIP(t *testing.T) {
+	s := newAddressFixture(t, addressKinds()["aws_eip"])
+	s.attachTo(db1Instance)
+	s.Change(func() { s.state.hostEIPAddress = "10.77.0.12" })
 	eip := s.open(s.URL, cloudtest.Secret).(*cloud.ElasticIP)
-	eip.Private = map[string]string{db2I: "10.77.0.22"}
-	goesTo(t, cloud.OpenAddress("address", eip, map[cluster.NodeName]string{"db1": db1I, "db2": db2I}), "db2")
+	eip.Private = map[string]string{db2Instance: "10.77.0.22"}
+	mustMoveTo(t, cloud.OpenAddress("address", eip, map[cluster.NodeName]string{"db1": db1Instance, "db2": db2Instance}), "db2")
 	s.Change(func() {
-		if s.world.own == "" {
-			t.Error("the host has lost its own")
+		if s.state.hostEIPAddress == "" {
+			t.Error("the host lost its own Elastic IP")
 		}
 	})
 }
 
-func TestAnEIPGoesToAnInterfacesOwnAddress(t *testing.T) {
-	s := newAddressStage(t, kinds()["aliyun_eip"])
-	s.lies(db1E)
+func TestAliyunEIP_InterfaceRequiresPrivateAddress(t *testing.T) {
+	s := newAddressFixture(t, addressKinds()["aliyun_eip"])
+	s.attachTo(db1ENI)
 	eip := s.open(s.URL, cloudtest.Secret).(*cloud.AliyunEIP)
-	e := cloud.OpenAddress("address", eip, map[cluster.NodeName]string{"db1": db1E, "db2": db2E})
-	if err := e.Set(t.Context(), to("db2", 7)); err == nil ||
-		!strings.Contains(err.Error(), "write it as eni-0db2/10.") || s.world.changes != 0 {
-		t.Errorf("without an address, after %d changes: %v", s.world.changes, err)
+	e := cloud.OpenAddress("address", eip, map[cluster.NodeName]string{"db1": db1ENI, "db2": db2ENI})
+	if err := e.Set(t.Context(), targetOf("db2", 7)); err == nil ||
+		!strings.Contains(err.Error(), "write it as eni-0db2/10.") || s.state.changes != 0 {
+		t.Errorf("without an address, after %d changes: %v", s.state.changes, err)
 	}
-	eip.Private = map[string]string{db2E: "10.77.0.22"}
-	goesTo(t, e, "db2")
+	eip.Private = map[string]string{db2ENI: "10.77.0.22"}
+	mustMoveTo(t, e, "db2")
 }
 
-// onTencent is a HAVIP of Tencent's together with the virtual address that announces
-// it: who is led there by the agent announces it, as package vip does.
-type onTencent struct {
+// announcedHAVIP combines a Tencent HAVIP with a simulated VIP: the target node announces the
+// address, as package vip does.
+type announcedHAVIP struct {
 	*cloud.AddressEndpoint
-	s *addressStage
+	s *addressFixture
 }
 
-func (o onTencent) Set(ctx context.Context, target endpoint.Target) error {
-	if ctx.Err() == nil && target.Epoch != 6 { // the old term of the suite announces nothing any more
+func (o announcedHAVIP) Set(ctx context.Context, target endpoint.Target) error {
+	if ctx.Err() == nil && target.Epoch != 6 { // the conformance suite's old epoch no longer announces
 		o.s.Change(func() {
-			id := map[cluster.NodeName]string{"db1": db1I, "db2": db2I}[target.Node]
-			o.s.world.waiting, o.s.world.order = 2, func() {
-				if !o.s.world.checks || slices.Contains(o.s.world.member, id) {
-					o.s.world.at = []string{id}
+			id := map[cluster.NodeName]string{"db1": db1Instance, "db2": db2Instance}[target.Node]
+			o.s.state.pollsLeft, o.s.state.pendingOp = 2, func() {
+				if !o.s.state.checkAssociation || slices.Contains(o.s.state.associated, id) {
+					o.s.state.attachedTo = []string{id}
 				}
 			}
 		})
@@ -404,42 +404,42 @@ func (o onTencent) Set(ctx context.Context, target endpoint.Target) error {
 	return o.AddressEndpoint.Set(ctx, target)
 }
 
-func tencentStage(t *testing.T) *addressStage {
-	return newAddressStage(t, kind{start: tencent, db1: db1I, db2: db2I, nobody: nobodyI, parts: 1,
+func newTencentFixture(t *testing.T) *addressFixture {
+	return newAddressFixture(t, addressKind{start: startFakeTencent, db1: db1Instance, db2: db2Instance, foreign: foreignInstance, parts: 1,
 		open: func(at, secret string) cloud.Address {
-			return &cloud.TencentHAVIP{Tencent: cloud.Tencent{Access: addressAccess(at, secret), Region: "ap-guangzhou"},
-				ID: "havip-1", Pause: pause}
+			return &cloud.TencentHAVIP{Tencent: cloud.Tencent{APIClient: addressAPIClient(at, secret), Region: "ap-guangzhou"},
+				ID: "havip-1", Pause: pollInterval}
 		}})
 }
 
-func TestAnAnnouncedHAVIPBehavesAsAnEndpoint(t *testing.T) {
+func TestTencentHAVIP_Conformance(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
-		s := tencentStage(t)
-		again := func() endpoint.Endpoint { return onTencent{s.endpoint(), s} }
-		return endpointtest.Subject{Endpoint: again(), Again: again, Here: to("db1", 0), There: to("db2", 0),
-			Meddle: func(context.Context) error { s.lies(db2I); return nil }, Silence: s.Silence}
+		s := newTencentFixture(t)
+		again := func() endpoint.Endpoint { return announcedHAVIP{s.endpoint(), s} }
+		return endpointtest.Subject{Endpoint: again(), Again: again, Here: targetOf("db1", 0), There: targetOf("db2", 0),
+			Meddle: func(context.Context) error { s.attachTo(db2Instance); return nil }, Silence: s.Silence}
 	})
 }
 
-func TestAPrimaryMayHaveTheHAVIPBeforeItIsWaitedFor(t *testing.T) {
-	s := tencentStage(t)
-	s.lies(db1I)
-	s.Change(func() { s.world.checks, s.world.member = true, []string{db1I} })
+func TestTencentHAVIP_AssociatesPrimaryBeforeWaiting(t *testing.T) {
+	s := newTencentFixture(t)
+	s.attachTo(db1Instance)
+	s.Change(func() { s.state.checkAssociation, s.state.associated = true, []string{db1Instance} })
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	s.Instead(func(action string) *cloudtest.Answer {
-		if action == "DescribeHaVips" && len(s.world.member) > 1 {
-			cancel() // it looks again, and nobody announces
+		if action == "DescribeHaVips" && len(s.state.associated) > 1 {
+			cancel() // Set polls again, but no host announces the address
 		}
 		return nil
 	})
 
-	if err := s.endpoint().Set(ctx, to("db2", 7)); !errors.Is(err, context.Canceled) {
+	if err := s.endpoint().Set(ctx, targetOf("db2", 7)); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 	s.Change(func() {
-		if !slices.Equal(s.world.member, []string{db1I, db2I}) || !slices.Equal(s.world.at, []string{db1I}) {
-			t.Errorf("it may be at %v and is at %v", s.world.member, s.world.at)
+		if !slices.Equal(s.state.associated, []string{db1Instance, db2Instance}) || !slices.Equal(s.state.attachedTo, []string{db1Instance}) {
+			t.Errorf("the HAVIP is associated with %v and attached to %v", s.state.associated, s.state.attachedTo)
 		}
 	})
 }

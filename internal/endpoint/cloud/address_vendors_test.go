@@ -13,72 +13,73 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/cloud/cloudtest"
 )
 
-// The IDs by which the clouds know the nodes. Nobody is an instance that is no node's.
+// The instance and interface IDs in the fake clouds. The foreign ones do not belong to any node.
 const (
-	db1I, db2I, nobodyI = "i-0db1", "i-0db2", "i-0nobody"
-	db1E, db2E, nobodyE = "eni-0db1", "eni-0db2", "eni-0nobody"
+	db1Instance, db2Instance, foreignInstance = "i-0db1", "i-0db2", "i-0nobody"
+	db1ENI, db2ENI, foreignENI                = "eni-0db1", "eni-0db2", "eni-0nobody"
 )
 
-func addressAccess(at, secret string) cloud.Access {
-	return cloud.Access{URL: at, Keys: cloud.Keys{ID: cloudtest.ID, Secret: secret}}
+func addressAPIClient(at, secret string) cloud.APIClient {
+	return cloud.APIClient{URL: at, Keys: cloud.Keys{ID: cloudtest.ID, Secret: secret}}
 }
 
-// world is what a cloud has of one address. Its server's lock guards it.
-type world struct {
-	at      []string // who has it; for a route, for each table
-	waiting int      // looks until an order is carried out
-	order   func()   // what is under way
-	state   string   // what that is called meanwhile
-	black   bool     // the route's target is not there
-	member  []string // who may have a HAVIP of Tencent's
-	checks  bool     // and whether that is looked at
-	mute    bool     // nobody announces the address
-	own     string   // the private address to which a host's own Elastic IP leads
-	changes int
+// addressState is the state of one address in a fake cloud. The fake server's lock protects it.
+type addressState struct {
+	attachedTo       []string // for a route, one entry per table
+	pollsLeft        int      // polls until pendingOp completes
+	pendingOp        func()   // the operation in progress
+	pendingStatus    string   // the status that is reported during pendingOp
+	blackhole        bool     // the route's target does not exist
+	associated       []string // the instances that may have a Tencent HAVIP
+	checkAssociation bool     // whether associated is enforced
+	unannounced      bool     // no host announces the address
+	hostEIPAddress   string   // the private address that the host's own Elastic IP points to
+	changes          int
 }
 
-// look carries out an order that has been under way for long enough.
-func (w *world) look() {
-	if w.order == nil {
+// advance counts one poll and completes the pending operation when it is due.
+func (w *addressState) advance() {
+	if w.pendingOp == nil {
 		return
 	}
-	if w.waiting--; w.waiting <= 0 {
-		w.order()
-		w.order, w.state = nil, ""
+	if w.pollsLeft--; w.pollsLeft <= 0 {
+		w.pendingOp()
+		w.pendingOp, w.pendingStatus = nil, ""
 	}
 }
 
-// begin puts an order under way, which is carried out at the second look after it.
-func (w *world) begin(state string, do func()) {
+// startOperation starts an operation that completes at the second poll.
+func (w *addressState) startOperation(state string, do func()) {
 	w.changes++
-	w.state, w.order, w.waiting = state, do, 2
+	w.pendingStatus, w.pendingOp, w.pollsLeft = state, do, 2
 }
 
-func ec2Fault(status int, code, message string) cloudtest.Answer {
+func ec2Error(status int, code, message string) cloudtest.Answer {
 	return cloudtest.Answer{Status: status, Body: fmt.Sprintf(
 		`<?xml version="1.0" encoding="UTF-8"?><Response><Errors><Error><Code>%s</Code><Message>%s</Message></Error></Errors><RequestID>ea96</RequestID></Response>`, code, message)}
 }
 
-func ec2Answer(action, inner string) cloudtest.Answer {
+func ec2Response(action, inner string) cloudtest.Answer {
 	return cloudtest.Answer{Body: `<?xml version="1.0" encoding="UTF-8"?><` + action +
 		`Response xmlns="http://ec2.amazonaws.com/doc/2016-11-15/"><requestId>59db</requestId>` +
 		inner + `</` + action + `Response>`}
 }
 
 const (
-	allocation = "eipalloc-0a1b"
-	private    = "10.77.0.100"
-	addressV4  = "10.99.0.1/32"
+	allocationID     = "eipalloc-0a1b"
+	privateIP        = "10.77.0.100"
+	routeDestination = "10.99.0.1/32"
 )
 
-var tables = []string{"rtb-1", "rtb-2"}
+var routeTableIDs = []string{"rtb-1", "rtb-2"}
 
-// ec2 is https://docs.aws.amazon.com/AWSEC2/latest/APIReference, as far as it is used.
-func ec2(t *testing.T, w *world) *cloudtest.Server {
+// startFakeEC2 starts a fake of the used parts of
+// https://docs.aws.amazon.com/AWSEC2/latest/APIReference.
+func startFakeEC2(t *testing.T, w *addressState) *cloudtest.Server {
 	return cloudtest.Start(t, cloudtest.Vendor{
 		Signed: cloudtest.AWS("ec2", "eu-central-1"),
 		Refuse: func(error) cloudtest.Answer {
-			return ec2Fault(401, "AuthFailure", "AWS was not able to validate the provided access credentials")
+			return ec2Error(401, "AuthFailure", "AWS was not able to validate the provided access credentials")
 		},
 		Action: func(_ *http.Request, body []byte) string {
 			q, _ := url.ParseQuery(string(body))
@@ -87,115 +88,116 @@ func ec2(t *testing.T, w *world) *cloudtest.Server {
 		Answer: func(_ *http.Request, body []byte) cloudtest.Answer {
 			q, err := url.ParseQuery(string(body))
 			if err != nil || q.Get("Version") != "2016-11-15" {
-				return ec2Fault(400, "InvalidParameterValue", "bad request")
+				return ec2Error(400, "InvalidParameterValue", "bad request")
 			}
 			action := q.Get("Action")
 			id := q.Get("InstanceId") + q.Get("NetworkInterfaceId")
 			switch action {
 			case "DescribeAddresses":
-				if q.Get("AllocationId.1") != allocation {
-					return ec2Fault(400, "InvalidAllocationID.NotFound",
+				if q.Get("AllocationId.1") != allocationID {
+					return ec2Error(400, "InvalidAllocationID.NotFound",
 						"The allocation ID '"+q.Get("AllocationId.1")+"' does not exist")
 				}
-				item := "<publicIp>203.0.113.7</publicIp><allocationId>" + allocation + "</allocationId><domain>vpc</domain>"
-				for _, at := range w.at {
+				item := "<publicIp>203.0.113.7</publicIp><allocationId>" + allocationID + "</allocationId><domain>vpc</domain>"
+				for _, at := range w.attachedTo {
 					item += "<instanceId>" + at + "</instanceId><associationId>eipassoc-1</associationId><networkInterfaceId>" +
 						strings.Replace(at, "i-", "eni-", 1) + "</networkInterfaceId>"
 				}
-				return ec2Answer(action, "<addressesSet><item>"+item+"</item></addressesSet>")
+				return ec2Response(action, "<addressesSet><item>"+item+"</item></addressesSet>")
 
 			case "AssociateAddress":
-				if len(w.at) > 0 && q.Get("AllowReassociation") != "true" {
-					return ec2Fault(400, "Resource.AlreadyAssociated", "resource "+allocation+" is already associated")
+				if len(w.attachedTo) > 0 && q.Get("AllowReassociation") != "true" {
+					return ec2Error(400, "Resource.AlreadyAssociated", "resource "+allocationID+" is already associated")
 				}
-				if private := q.Get("PrivateIpAddress"); private == "" || private == w.own {
-					w.own = "" // one private address has one elastic one
+				if private := q.Get("PrivateIpAddress"); private == "" || private == w.hostEIPAddress {
+					w.hostEIPAddress = "" // a private address can have only one Elastic IP
 				}
 
 			case "DescribeNetworkInterfaces":
-				if q.Get("Filter.1.Name") != "addresses.private-ip-address" || q.Get("Filter.1.Value.1") != private {
-					return ec2Fault(400, "InvalidParameterValue", "bad filter")
+				if q.Get("Filter.1.Name") != "addresses.private-ip-address" || q.Get("Filter.1.Value.1") != privateIP {
+					return ec2Error(400, "InvalidParameterValue", "bad filter")
 				}
 				var items string
-				for _, at := range append([]string{"eni-0elsewhere"}, w.at...) { // one in another network has the same address
+				for _, at := range append([]string{"eni-0elsewhere"}, w.attachedTo...) { // an interface in another network has the same address
 					items += "<item><networkInterfaceId>" + at +
 						"</networkInterfaceId><subnetId>subnet-1</subnetId><vpcId>vpc-1</vpcId></item>"
 				}
-				return ec2Answer(action, "<networkInterfaceSet>"+items+"</networkInterfaceSet>")
+				return ec2Response(action, "<networkInterfaceSet>"+items+"</networkInterfaceSet>")
 
 			case "AssignPrivateIpAddresses":
-				if len(w.at) > 0 && q.Get("AllowReassignment") != "true" || q.Get("PrivateIpAddress.1") != private {
-					return ec2Fault(400, "InvalidParameterValue", "already assigned")
+				if len(w.attachedTo) > 0 && q.Get("AllowReassignment") != "true" || q.Get("PrivateIpAddress.1") != privateIP {
+					return ec2Error(400, "InvalidParameterValue", "already assigned")
 				}
 			case "DescribeRouteTables":
-				return ec2Answer(action, "<routeTableSet>"+ec2Tables(w, q)+"</routeTableSet>")
+				return ec2Response(action, "<routeTableSet>"+ec2RouteTablesXML(w, q)+"</routeTableSet>")
 			case "ReplaceRoute", "CreateRoute":
-				return ec2Route(w, q, id)
+				return handleEC2RouteChange(w, q, id)
 			default:
-				return ec2Fault(400, "InvalidAction", "The action "+action+" is not valid for this web service.")
+				return ec2Error(400, "InvalidAction", "The action "+action+" is not valid for this web service.")
 			}
 
 			w.changes++
-			w.at = []string{id}
-			return ec2Answer(action, "<return>true</return>")
+			w.attachedTo = []string{id}
+			return ec2Response(action, "<return>true</return>")
 		},
 	})
 }
 
-// ec2Tables are the tables in another order than they were asked for.
-func ec2Tables(w *world, q url.Values) string {
+// ec2RouteTablesXML returns the requested route tables, deliberately in reverse order.
+func ec2RouteTablesXML(w *addressState, q url.Values) string {
 	var items string
-	for i := range slices.Backward(tables) {
-		if q.Get("RouteTableId.1") != tables[i] && q.Get("RouteTableId.2") != tables[i] {
+	for i := range slices.Backward(routeTableIDs) {
+		if q.Get("RouteTableId.1") != routeTableIDs[i] && q.Get("RouteTableId.2") != routeTableIDs[i] {
 			continue
 		}
 		routes := "<item><destinationCidrBlock>10.77.0.0/16</destinationCidrBlock><gatewayId>local</gatewayId><state>active</state></item>"
-		if at := w.at[i]; at != "" {
+		if at := w.attachedTo[i]; at != "" {
 			state := "active"
-			if w.black {
+			if w.blackhole {
 				state = "blackhole"
 			}
-			routes += "<item><destinationCidrBlock>" + addressV4 + "</destinationCidrBlock><networkInterfaceId>" + at +
+			routes += "<item><destinationCidrBlock>" + routeDestination + "</destinationCidrBlock><networkInterfaceId>" + at +
 				"</networkInterfaceId><state>" + state + "</state></item>"
 		}
-		items += "<item><routeTableId>" + tables[i] + "</routeTableId><routeSet>" + routes + "</routeSet></item>"
+		items += "<item><routeTableId>" + routeTableIDs[i] + "</routeTableId><routeSet>" + routes + "</routeSet></item>"
 	}
 	return items
 }
 
-func ec2Route(w *world, q url.Values, id string) cloudtest.Answer {
-	action, i := q.Get("Action"), slices.Index(tables, q.Get("RouteTableId"))
+func handleEC2RouteChange(w *addressState, q url.Values, id string) cloudtest.Answer {
+	action, i := q.Get("Action"), slices.Index(routeTableIDs, q.Get("RouteTableId"))
 	switch {
-	case i < 0 || q.Get("DestinationCidrBlock") != addressV4:
-		return ec2Fault(400, "InvalidRouteTableID.NotFound", "The routeTable ID does not exist")
-	case w.at[i] == "" && action == "ReplaceRoute":
-		return ec2Fault(400, "InvalidRoute.NotFound", "There is no route defined for '"+addressV4+"' in the route table.")
-	case w.at[i] != "" && action == "CreateRoute":
-		return ec2Fault(400, "RouteAlreadyExists", "The route identified by "+addressV4+" already exists.")
+	case i < 0 || q.Get("DestinationCidrBlock") != routeDestination:
+		return ec2Error(400, "InvalidRouteTableID.NotFound", "The routeTable ID does not exist")
+	case w.attachedTo[i] == "" && action == "ReplaceRoute":
+		return ec2Error(400, "InvalidRoute.NotFound", "There is no route defined for '"+routeDestination+"' in the route table.")
+	case w.attachedTo[i] != "" && action == "CreateRoute":
+		return ec2Error(400, "RouteAlreadyExists", "The route identified by "+routeDestination+" already exists.")
 	}
 	w.changes++
-	w.at[i] = id
-	return ec2Answer(action, "<return>true</return>")
+	w.attachedTo[i] = id
+	return ec2Response(action, "<return>true</return>")
 }
 
-func aliyunFault(status int, code, message string) cloudtest.Answer {
+func aliyunError(status int, code, message string) cloudtest.Answer {
 	return cloudtest.Answer{Status: status, Body: fmt.Sprintf(
 		`{"RequestId":"4EC4","HostId":"vpc.aliyuncs.com","Code":%q,"Message":%q}`, code, message)}
 }
 
-// aliyun is https://www.alibabacloud.com/help/en/vpc/developer-reference/api-vpc-2016-04-28-overview,
-// as far as it is used: orders are carried out later.
-func aliyun(t *testing.T, w *world) *cloudtest.Server {
+// startFakeAliyun starts a fake of the used parts of
+// https://www.alibabacloud.com/help/en/vpc/developer-reference/api-vpc-2016-04-28-overview. Its
+// operations are asynchronous.
+func startFakeAliyun(t *testing.T, w *addressState) *cloudtest.Server {
 	return cloudtest.Start(t, cloudtest.Vendor{
 		Signed: cloudtest.Aliyun,
 		Refuse: func(why error) cloudtest.Answer {
-			return aliyunFault(400, "SignatureDoesNotMatch", "Specified signature does not match our calculation.")
+			return aliyunError(400, "SignatureDoesNotMatch", "Specified signature does not match our calculation.")
 		},
 		Action: func(r *http.Request, _ []byte) string { return r.Header.Get("X-Acs-Action") },
 		Answer: func(r *http.Request, _ []byte) cloudtest.Answer {
 			q := r.URL.Query()
 			if r.Header.Get("X-Acs-Version") != "2016-04-28" || q.Get("RegionId") != "cn-hangzhou" {
-				return aliyunFault(400, "InvalidRegionId.NotFound", "The specified region is not found.")
+				return aliyunError(400, "InvalidRegionId.NotFound", "The specified region is not found.")
 			}
 			action, id := r.Header.Get("X-Acs-Action"), q.Get("InstanceId")
 			wantType := "EcsInstance"
@@ -203,42 +205,42 @@ func aliyun(t *testing.T, w *world) *cloudtest.Server {
 				wantType = "NetworkInterface"
 			}
 			if id != "" && q.Get("InstanceType") != wantType {
-				return aliyunFault(400, "InvalidInstanceType.ValueNotSupported",
+				return aliyunError(400, "InvalidInstanceType.ValueNotSupported",
 					"The specified value of InstanceType is not supported.")
 			}
 			if action == "AssociateEipAddress" && wantType == "NetworkInterface" && q.Get("PrivateIpAddress") == "" {
-				return aliyunFault(400, "MissingParameter", "PrivateIpAddress is mandatory for this action.")
+				return aliyunError(400, "MissingParameter", "PrivateIpAddress is mandatory for this action.")
 			}
-			if action == "UnassociateHaVip" && q.Get("Force") != "True" && id == w.master() {
-				return aliyunFault(400, "Forbidden.UnassociateMaster",
+			if action == "UnassociateHaVip" && q.Get("Force") != "True" && id == w.masterInstance() {
+				return aliyunError(400, "Forbidden.UnassociateMaster",
 					"Unassociating a master instance is not allowed unless the parameter Force is True.")
 			}
 			switch action {
 			case "DescribeEipAddresses":
-				return aliyunEIP(w, q.Get("AllocationId"))
+				return aliyunEIPResponse(w, q.Get("AllocationId"))
 			case "DescribeHaVips":
-				return aliyunHAVIP(w, q.Get("Filter.1.Value.1"))
+				return aliyunHAVIPResponse(w, q.Get("Filter.1.Value.1"))
 			case "AssociateEipAddress":
-				if w.order != nil || len(w.at) > 0 {
-					return aliyunFault(400, "IncorrectEipStatus", "Current elastic IP status does not support this operation.")
+				if w.pendingOp != nil || len(w.attachedTo) > 0 {
+					return aliyunError(400, "IncorrectEipStatus", "Current elastic IP status does not support this operation.")
 				}
-				w.begin("Associating", func() { w.at = []string{id} })
+				w.startOperation("Associating", func() { w.attachedTo = []string{id} })
 
 			case "UnassociateEipAddress", "UnassociateHaVip":
-				if w.order != nil || !slices.Contains(w.at, id) {
-					return aliyunFault(400, "IncorrectEipStatus", "Current elastic IP status does not support this operation.")
+				if w.pendingOp != nil || !slices.Contains(w.attachedTo, id) {
+					return aliyunError(400, "IncorrectEipStatus", "Current elastic IP status does not support this operation.")
 				}
-				w.begin("Unassociating", func() { w.at = slices.DeleteFunc(w.at, func(at string) bool { return at == id }) })
+				w.startOperation("Unassociating", func() { w.attachedTo = slices.DeleteFunc(w.attachedTo, func(at string) bool { return at == id }) })
 
 			case "AssociateHaVip":
-				if w.order != nil {
-					return aliyunFault(400, "IncorrectHaVipStatus",
+				if w.pendingOp != nil {
+					return aliyunError(400, "IncorrectHaVipStatus",
 						"This operation is denied because status of the specified HaVip is neither Available nor InUse.")
 				}
-				if len(w.at) >= 2 || slices.Contains(w.at, id) {
-					return aliyunFault(400, "QuotaExceeded.HaVipInstance", "too many instances")
+				if len(w.attachedTo) >= 2 || slices.Contains(w.attachedTo, id) {
+					return aliyunError(400, "QuotaExceeded.HaVipInstance", "too many instances")
 				}
-				w.begin("Associating", func() { w.at = append(w.at, id) })
+				w.startOperation("Associating", func() { w.attachedTo = append(w.attachedTo, id) })
 			}
 
 			return cloudtest.Answer{Body: `{"RequestId":"4EC4"}`}
@@ -246,32 +248,33 @@ func aliyun(t *testing.T, w *world) *cloudtest.Server {
 	})
 }
 
-// master is the instance that gets a HAVIP's packets: here the first that has it.
-func (w *world) master() string {
-	if w.mute || len(w.at) == 0 {
+// masterInstance returns the instance that receives a HAVIP's traffic. In this fake it is the first
+// associated instance.
+func (w *addressState) masterInstance() string {
+	if w.unannounced || len(w.attachedTo) == 0 {
 		return ""
 	}
-	return w.at[0]
+	return w.attachedTo[0]
 }
 
-func aliyunStatus(w *world) string {
+func aliyunStatus(w *addressState) string {
 	switch {
-	case w.state != "":
-		return w.state
-	case len(w.at) > 0:
+	case w.pendingStatus != "":
+		return w.pendingStatus
+	case len(w.attachedTo) > 0:
 		return "InUse"
 	}
 	return "Available"
 }
 
-func aliyunEIP(w *world, id string) cloudtest.Answer {
-	w.look()
+func aliyunEIPResponse(w *addressState, id string) cloudtest.Answer {
+	w.advance()
 	all := []map[string]string{}
 	if id == "eip-1" {
 		e := map[string]string{"AllocationId": id, "IpAddress": "203.0.113.7", "Status": aliyunStatus(w),
 			"InstanceId": "", "InstanceType": ""}
-		if len(w.at) > 0 {
-			e["InstanceId"], e["InstanceType"] = w.at[0], "EcsInstance"
+		if len(w.attachedTo) > 0 {
+			e["InstanceId"], e["InstanceType"] = w.attachedTo[0], "EcsInstance"
 		}
 		all = append(all, e)
 	}
@@ -279,29 +282,29 @@ func aliyunEIP(w *world, id string) cloudtest.Answer {
 	return cloudtest.Answer{Body: string(text)}
 }
 
-func aliyunHAVIP(w *world, id string) cloudtest.Answer {
-	w.look()
+func aliyunHAVIPResponse(w *addressState, id string) cloudtest.Answer {
+	w.advance()
 	all := []map[string]any{}
 	if id == "havip-1" {
-		all = append(all, map[string]any{"HaVipId": id, "IpAddress": private, "Status": aliyunStatus(w),
-			"AssociatedInstances": map[string]any{"associatedInstance": w.at}, "AssociatedInstanceType": "EcsInstance",
-			"MasterInstanceId": w.master()})
+		all = append(all, map[string]any{"HaVipId": id, "IpAddress": privateIP, "Status": aliyunStatus(w),
+			"AssociatedInstances": map[string]any{"associatedInstance": w.attachedTo}, "AssociatedInstanceType": "EcsInstance",
+			"MasterInstanceId": w.masterInstance()})
 	}
 	text, _ := json.Marshal(map[string]any{"TotalCount": len(all), "HaVips": map[string]any{"HaVip": all}})
 	return cloudtest.Answer{Body: string(text)}
 }
 
-func tencentFault(code, message string) cloudtest.Answer {
+func tencentError(code, message string) cloudtest.Answer {
 	return cloudtest.Answer{Body: fmt.Sprintf(`{"Response":{"Error":{"Code":%q,"Message":%q},"RequestId":"1c2d"}}`, code,
 		message)}
 }
 
-// tencent is https://cloud.tencent.com/document/api/215, as far as it is used.
-func tencent(t *testing.T, w *world) *cloudtest.Server {
+// startFakeTencent starts a fake of the used parts of https://cloud.tencent.com/document/api/215.
+func startFakeTencent(t *testing.T, w *addressState) *cloudtest.Server {
 	return cloudtest.Start(t, cloudtest.Vendor{
 		Signed: cloudtest.Tencent("vpc"),
 		Refuse: func(error) cloudtest.Answer {
-			return tencentFault("AuthFailure.SignatureFailure", "The provided credentials could not be validated.")
+			return tencentError("AuthFailure.SignatureFailure", "The provided credentials could not be validated.")
 		},
 		Action: func(r *http.Request, _ []byte) string { return r.Header.Get("X-Tc-Action") },
 		Answer: func(r *http.Request, body []byte) cloudtest.Answer {
@@ -311,31 +314,31 @@ func tencent(t *testing.T, w *world) *cloudtest.Server {
 			}
 			if err := json.Unmarshal(body, &q); err != nil || r.Header.Get("X-Tc-Version") != "2017-03-12" ||
 				r.Header.Get("X-Tc-Region") != "ap-guangzhou" {
-				return tencentFault("InvalidParameter", "bad request")
+				return tencentError("InvalidParameter", "bad request")
 			}
 			if r.Header.Get("X-Tc-Action") == "AssociateHaVipInstance" {
 				a := q.HaVipAssociationSet[0]
 				if a.HaVipId != "havip-1" || a.InstanceType != "CVM" {
-					return tencentFault("InvalidParameterValue", "bad association")
+					return tencentError("InvalidParameterValue", "bad association")
 				}
 				w.changes++
-				w.member = append(w.member, a.InstanceId)
+				w.associated = append(w.associated, a.InstanceId)
 				return cloudtest.Answer{Body: `{"Response":{"RequestId":"1c2d"}}`}
 			}
 
 			if !slices.Equal(q.HaVipIds, []string{"havip-1"}) {
-				return tencentFault("ResourceNotFound", "The resource is not found: "+strings.Join(q.HaVipIds, ","))
+				return tencentError("ResourceNotFound", "The resource is not found: "+strings.Join(q.HaVipIds, ","))
 			}
-			w.look()
-			v := map[string]any{"HaVipId": "havip-1", "Vip": private, "State": "UNBIND", "InstanceId": "",
-				"NetworkInterfaceId": "", "CheckAssociate": w.checks}
+			w.advance()
+			v := map[string]any{"HaVipId": "havip-1", "Vip": privateIP, "State": "UNBIND", "InstanceId": "",
+				"NetworkInterfaceId": "", "CheckAssociate": w.checkAssociation}
 			var set []map[string]string
-			for _, m := range w.member {
+			for _, m := range w.associated {
 				set = append(set, map[string]string{"HaVipId": "havip-1", "InstanceId": m, "InstanceType": "CVM"})
 			}
 			v["HaVipAssociationSet"] = set
-			if len(w.at) > 0 {
-				v["State"], v["InstanceId"], v["NetworkInterfaceId"] = "AVAILABLE", w.at[0], "eni-of-"+w.at[0]
+			if len(w.attachedTo) > 0 {
+				v["State"], v["InstanceId"], v["NetworkInterfaceId"] = "AVAILABLE", w.attachedTo[0], "eni-of-"+w.attachedTo[0]
 			}
 			text, _ := json.Marshal(map[string]any{"Response": map[string]any{"TotalCount": 1,
 				"HaVipSet": []any{v}, "RequestId": "1c2d"}})

@@ -8,40 +8,40 @@ import (
 	"net/url"
 )
 
-// Aliyun asks Alibaba Cloud.
+// Aliyun is a client for the Alibaba Cloud API.
 type Aliyun struct {
-	Access
+	APIClient
 	Region string
 }
 
-// dns asks for an action of the API of its DNS (RPC, version 2015-01-09).
+// dns calls an action of the DNS API (RPC, version 2015-01-09).
 func (a Aliyun) dns(ctx context.Context, action string, params url.Values, into any) error {
 	return a.rpc(ctx, "alidns", "https://alidns.aliyuncs.com", "2015-01-09", action, params, into)
 }
 
-// vpc asks for an action of the API of its networks (RPC, version 2016-04-28).
+// vpc calls an action of the VPC API (RPC, version 2016-04-28).
 func (a Aliyun) vpc(ctx context.Context, action string, params url.Values, into any) error {
 	params.Set("RegionId", a.Region)
 	return a.rpc(ctx, "vpc", "https://vpc."+a.Region+".aliyuncs.com", "2016-04-28", action, params, into)
 }
 
-func (a Aliyun) rpc(ctx context.Context, product, own, version, action string, params url.Values, into any) error {
-	return a.ask(ctx, call{what: product + ":" + action, own: own, said: aliyunFault, read: json.Unmarshal,
-		request: request{Method: "POST", Path: "/", Query: escaped(params),
+func (a Aliyun) rpc(ctx context.Context, product, defaultURL, version, action string, params url.Values, into any) error {
+	return a.do(ctx, apiCall{action: product + ":" + action, defaultURL: defaultURL, parseError: parseAliyunError, decode: json.Unmarshal,
+		request: request{Method: "POST", Path: "/", Query: encodeQuery(params),
 			Header: map[string]string{"x-acs-action": action, "x-acs-version": version}},
 		sign: func(r request, k Keys) http.Header {
-			header := acs3(r, k, rand.Text(), a.now()).Header
-			header.Set("Accept", "application/json") // not of the headers that are signed
+			header := signAliyunACS3(r, k, rand.Text(), a.now()).Header
+			header.Set("Accept", "application/json") // this header is not signed
 			return header
 		}}, into)
 }
 
-func aliyunFault(answer []byte) (fault, bool) {
+func parseAliyunError(answer []byte) (apiError, bool) {
 	var e struct {
 		Code, Message      string
 		AccessDeniedDetail struct{ AuthAction string }
 	}
-	_ = json.Unmarshal(answer, &e) // what is no JSON has no code
-	return fault{Vendor: "Alibaba Cloud", Code: e.Code, Message: e.Message, Permission: e.AccessDeniedDetail.AuthAction},
+	_ = json.Unmarshal(answer, &e) // a body that is not JSON has no error code
+	return apiError{Vendor: "Alibaba Cloud", Code: e.Code, Message: e.Message, Permission: e.AccessDeniedDetail.AuthAction},
 		e.Code != ""
 }

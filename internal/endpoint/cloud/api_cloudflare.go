@@ -8,13 +8,14 @@ import (
 	"strconv"
 )
 
-// Cloudflare asks Cloudflare (API version 4). Its Keys have a token and nothing else.
-type Cloudflare struct{ Access }
+// Cloudflare is a client for the Cloudflare API (version 4). It uses only the Token field of its
+// Keys.
+type Cloudflare struct{ APIClient }
 
-// dns asks about the records of a zone: path is below its dns_records. A body is
-// sent as JSON, and the result is decoded.
+// dns calls the DNS records API of a zone and decodes the result. path is relative to the zone's
+// dns_records URL. A body is sent as JSON.
 func (c Cloudflare) dns(ctx context.Context, method, zone, path string, query url.Values, body, into any) error {
-	r := request{Method: method, Path: "/client/v4/zones/" + zone + "/dns_records" + path, Query: escaped(query)}
+	r := request{Method: method, Path: "/client/v4/zones/" + zone + "/dns_records" + path, Query: encodeQuery(query)}
 	if body != nil {
 		var err error
 		if r.Body, err = json.Marshal(body); err != nil {
@@ -26,7 +27,7 @@ func (c Cloudflare) dns(ctx context.Context, method, zone, path string, query ur
 	if method == http.MethodGet {
 		permission = "DNS:Read"
 	}
-	return c.ask(ctx, call{what: permission, own: "https://api.cloudflare.com", request: r, said: cloudflareFault,
+	return c.do(ctx, apiCall{action: permission, defaultURL: "https://api.cloudflare.com", request: r, parseError: parseCloudflareError,
 		sign: func(r request, k Keys) http.Header {
 			header := http.Header{"Authorization": {"Bearer " + k.Token}}
 			if r.Body != nil {
@@ -34,14 +35,14 @@ func (c Cloudflare) dns(ctx context.Context, method, zone, path string, query ur
 			}
 			return header
 		},
-		read: func(answer []byte, into any) error {
+		decode: func(answer []byte, into any) error {
 			return json.Unmarshal(answer, &struct {
 				Result any `json:"result"`
 			}{into})
 		}}, into)
 }
 
-func cloudflareFault(answer []byte) (fault, bool) {
+func parseCloudflareError(answer []byte) (apiError, bool) {
 	var e struct {
 		Success *bool
 		Errors  []struct {
@@ -49,7 +50,7 @@ func cloudflareFault(answer []byte) (fault, bool) {
 			Message string
 		}
 	}
-	f := fault{Vendor: "Cloudflare"}
+	f := apiError{Vendor: "Cloudflare"}
 	if json.Unmarshal(answer, &e) != nil || e.Success == nil || *e.Success {
 		return f, false
 	}

@@ -6,18 +6,18 @@ import (
 	"net/http"
 )
 
-// Tencent asks Tencent Cloud (API 3.0).
+// Tencent is a client for the Tencent Cloud API (version 3.0).
 type Tencent struct {
-	Access
+	APIClient
 	Region string
 }
 
-// dnspod asks for an action of its DNS, version 2021-03-23.
+// dnspod calls an action of the DNSPod API, version 2021-03-23.
 func (t Tencent) dnspod(ctx context.Context, action string, params, into any) error {
 	return t.post(ctx, "dnspod", "2021-03-23", "", action, params, into)
 }
 
-// vpc asks for an action of its networks, version 2017-03-12.
+// vpc calls an action of the VPC API, version 2017-03-12.
 func (t Tencent) vpc(ctx context.Context, action string, params, into any) error {
 	return t.post(ctx, "vpc", "2017-03-12", t.Region, action, params, into)
 }
@@ -32,20 +32,20 @@ func (t Tencent) post(ctx context.Context, service, version, region, action stri
 	if region != "" {
 		header["X-TC-Region"] = region
 	}
-	return t.ask(ctx, call{what: service + ":" + action, own: "https://" + service + ".tencentcloudapi.com",
-		request: request{Method: "POST", Path: "/", Body: body, Header: header}, said: tencentFault,
-		sign: func(r request, k Keys) http.Header { return tc3(r, k, service, t.now()).Header },
-		read: func(answer []byte, into any) error { return json.Unmarshal(answer, &struct{ Response any }{into}) }}, into)
+	return t.do(ctx, apiCall{action: service + ":" + action, defaultURL: "https://" + service + ".tencentcloudapi.com",
+		request: request{Method: "POST", Path: "/", Body: body, Header: header}, parseError: parseTencentError,
+		sign:   func(r request, k Keys) http.Header { return signTencentTC3(r, k, service, t.now()).Header },
+		decode: func(answer []byte, into any) error { return json.Unmarshal(answer, &struct{ Response any }{into}) }}, into)
 }
 
-// tencentFault reads an error, which comes with status 200.
-func tencentFault(answer []byte) (fault, bool) {
+// parseTencentError parses an API error, which Tencent Cloud returns with HTTP status 200.
+func parseTencentError(answer []byte) (apiError, bool) {
 	var e struct {
 		Response struct {
 			Error struct{ Code, Message string }
 		}
 	}
-	_ = json.Unmarshal(answer, &e) // what is no JSON has no code
-	said := e.Response.Error
-	return fault{Vendor: "Tencent Cloud", Code: said.Code, Message: said.Message}, said.Code != ""
+	_ = json.Unmarshal(answer, &e) // a body that is not JSON has no error code
+	apiErr := e.Response.Error
+	return apiError{Vendor: "Tencent Cloud", Code: apiErr.Code, Message: apiErr.Message}, apiErr.Code != ""
 }

@@ -1,12 +1,12 @@
-// Package cloud leads clients by what a cloud vendor offers for it: names in zones that
-// it serves (name.go: Route 53, Alibaba Cloud DNS, DNSPod, Cloudflare), and addresses and
-// routes that it sends to one host or another (address.go: AWS, Alibaba Cloud, Tencent Cloud).
+// Package cloud implements endpoints that use cloud vendor APIs: DNS names in hosted zones
+// (name.go: Route 53, Alibaba Cloud DNS, DNSPod, Cloudflare), and movable IP addresses and routes
+// (address.go: AWS, Alibaba Cloud, Tencent Cloud).
 //
-// Both ask the vendor's API (this file and api_VENDOR.go) with the keys of a file or of the
-// instance's role (keys.go), under the signature that the vendor wants (sign.go). The part
-// that asks knows nothing of names, addresses or primaries, and asks nothing twice. The rule:
-// no error shows a secret, and every error that the vendor documents says in plain words what
-// is to be done about it (fault.go).
+// Both kinds call the vendor's API (this file and api_VENDOR.go) with credentials from a file or
+// from the instance's role (keys.go), and sign requests as the vendor requires (sign.go). The API
+// layer knows nothing about names, addresses or primaries, and never retries. No error contains a
+// secret, and every error that the vendor documents is translated into a plain explanation
+// (api_error.go).
 package cloud
 
 import (
@@ -20,26 +20,26 @@ import (
 	"github.com/baton-db/baton/internal/platform/httpclient"
 )
 
-// Access is how a vendor is reached, and as whom.
-type Access struct {
-	// URL takes the place of the vendor's own, as in a private cloud; empty: that.
+// APIClient holds the URL, HTTP client and credentials for calling a vendor's API.
+type APIClient struct {
+	// URL overrides the vendor's default URL, for example in a private cloud. It may be empty.
 	URL    string
 	Client httpclient.Client
 	Keys   Keyring
-	// Wall reads the wall clock, which signatures go by; nil: time.Now.
-	Wall func() time.Time
+	// WallClock returns the time that is used in signatures. The default is time.Now.
+	WallClock func() time.Time
 }
 
-func (a Access) now() time.Time {
-	if a.Wall == nil {
+func (a APIClient) now() time.Time {
+	if a.WallClock == nil {
 		return time.Now()
 	}
-	return a.Wall()
+	return a.WallClock()
 }
 
-// base is where requests go, and the host that they are signed for.
-func (a Access) base(own string) (base, host string) {
-	base = strings.TrimSuffix(own, "/")
+// baseURL returns the URL that requests are sent to, and the host that they are signed for.
+func (a APIClient) baseURL(defaultURL string) (base, host string) {
+	base = strings.TrimSuffix(defaultURL, "/")
 	if a.URL != "" {
 		base = strings.TrimSuffix(a.URL, "/")
 	}
@@ -47,25 +47,26 @@ func (a Access) base(own string) (base, host string) {
 	return base, host
 }
 
-// call is one question to a vendor's API.
-type call struct {
-	what string // was asked for, as its permission is called, such as ec2:AssociateAddress
-	own  string // where the vendor has that API
+// apiCall is one request to a vendor's API.
+type apiCall struct {
+	action     string // named like its permission, such as ec2:AssociateAddress
+	defaultURL string // the vendor's URL for this API
 	request
 	sign func(request, Keys) http.Header
-	// said reads the error that an answer holds, which some vendors give with status 200.
-	said func([]byte) (fault, bool)
-	read func(answer []byte, into any) error
+	// parseError extracts the API error from a response body. Some vendors return errors with
+	// status 200.
+	parseError func([]byte) (apiError, bool)
+	decode     func(answer []byte, into any) error
 }
 
-// ask asks it once, with the keys that are good now. into is nil where the answer does not
-// matter.
-func (a Access) ask(ctx context.Context, c call, into any) error {
+// do sends the request once, with the current credentials, and decodes the response into into. If
+// into is nil, the response is discarded.
+func (a APIClient) do(ctx context.Context, c apiCall, into any) error {
 	keys, err := a.Keys.Keys(ctx)
 	if err != nil {
 		return err
 	}
-	base, host := a.base(c.own)
+	base, host := a.baseURL(c.defaultURL)
 	c.Host = host
 	at := base + c.Path
 	if c.Query != "" {
@@ -76,25 +77,25 @@ func (a Access) ask(ctx context.Context, c call, into any) error {
 		Body: c.Body, Hidden: hidden})
 	var status *httpclient.StatusError
 	if err != nil && !errors.As(err, &status) {
-		return fmt.Errorf("%s: %w", c.what, err)
+		return fmt.Errorf("%s: %w", c.action, err)
 	}
 	if status != nil {
 		answer = status.Answer
 	}
-	f, bad := c.said(answer)
+	f, bad := c.parseError(answer)
 	if status == nil && !bad {
 		if into == nil {
 			return nil
 		}
-		if err := c.read(answer, into); err != nil {
-			return fmt.Errorf("%s: the answer %q is not as documented: %w", c.what, httpclient.Excerpt(answer, nil), err)
+		if err := c.decode(answer, into); err != nil {
+			return fmt.Errorf("%s: unexpected response %q: %w", c.action, httpclient.Excerpt(answer, nil), err)
 		}
 		return nil
 	}
 
-	f.Action, f.Message = c.what, httpclient.Excerpt([]byte(f.Message), hidden)
+	f.Action, f.Message = c.action, httpclient.Excerpt([]byte(f.Message), hidden)
 	if status != nil {
-		f.Status, f.after = status.Status, status.After
+		f.Status, f.retryAfter = status.Status, status.After
 		if !bad {
 			f.Code, f.Message = "", status.Said
 		}
@@ -102,13 +103,13 @@ func (a Access) ask(ctx context.Context, c call, into any) error {
 	return &f
 }
 
-// only is the one thing that was asked for by its ID.
-func only[T any](all []T, err error, what, id string) (one T, _ error) {
+// exactlyOne returns the single result of a lookup by ID, or an error if there is not exactly one.
+func exactlyOne[T any](all []T, err error, what, id string) (one T, _ error) {
 	switch {
 	case err != nil:
 		return one, err
 	case len(all) != 1:
-		return one, missing(what, id)
+		return one, notFoundError(what, id)
 	}
 	return all[0], nil
 }

@@ -13,116 +13,118 @@ import (
 	"github.com/baton-db/baton/internal/platform/httpclient"
 )
 
-// A Keyring has the keys that are good now.
+// A Keyring provides the currently valid API credentials.
 type Keyring interface {
 	Keys(ctx context.Context) (Keys, error)
 }
 
-// Keys are what a vendor knows a caller by.
+// Keys are the credentials that authenticate a caller to a vendor's API.
 type Keys struct {
 	ID     string
 	Secret string
-	Token  string // of keys that are valid for some time only; empty: they last
+	Token  string // session token of temporary keys; empty for permanent keys
 }
 
-// Keys implements Keyring: those of a file last.
+// Keys implements Keyring for static credentials, such as those from a file.
 func (k Keys) Keys(context.Context) (Keys, error) { return k, nil }
 
-// ParseKeys reads what a file of keys holds: the ID and the secret on one line, with
-// a colon between them. No error shows any of it.
+// ParseKeys parses a credentials file, which contains ID:SECRET on one line. Errors never include
+// the file's content.
 func ParseKeys(text string) (Keys, error) {
 	id, secret, ok := strings.Cut(strings.TrimSpace(text), ":")
 	id, secret = strings.TrimSpace(id), strings.TrimSpace(secret)
 	if !ok || id == "" || secret == "" || strings.ContainsAny(id+secret, " \t") {
-		return Keys{}, errors.New("the file of keys does not hold ID:SECRET on one line")
+		return Keys{}, errors.New("the credentials file must contain ID:SECRET on one line")
 	}
 	return Keys{ID: id, Secret: secret}, nil
 }
 
-// Instance are the keys of the role that the vendor has given to this instance, from
-// its metadata service. They are kept until shortly before they end.
-type Instance struct {
+// InstanceRole is a Keyring that fetches the credentials of this instance's role from the vendor's
+// metadata service. It caches them until shortly before they expire.
+type InstanceRole struct {
 	Vendor string
-	// URL takes the place of the service's own; empty: that.
+	// URL overrides DefaultURL if it is not empty.
 	URL string
-	// Own is where it is, Roles the path below which it lists roles.
-	Own, Roles string
-	// Session, Ask and Show are the path that gives a session token and the headers
-	// that ask for it and show it; empty: it wants none.
-	Session, Ask, Show string
-	Wall               func() time.Time
+	// DefaultURL is the URL of the metadata service. RolesPath is the path that lists the roles.
+	DefaultURL, RolesPath string
+	// TokenPath is the path that issues a session token, TokenTTLHeader is the header that requests
+	// it, and TokenHeader is the header that presents it. All are empty if the service needs no
+	// token.
+	TokenPath, TokenTTLHeader, TokenHeader string
+	WallClock                              func() time.Time
 
-	mu   sync.Mutex
-	keys Keys
-	ends time.Time
+	mu     sync.Mutex
+	keys   Keys
+	expiry time.Time
 }
 
-// OnEC2 are the keys of an instance of AWS, by version 2 of its metadata service.
-func OnEC2() *Instance {
-	return &Instance{Vendor: "AWS", Own: "http://169.254.169.254", Roles: "/latest/meta-data/iam/security-credentials/",
-		Session: "/latest/api/token", Ask: "X-aws-ec2-metadata-token-ttl-seconds", Show: "X-aws-ec2-metadata-token"}
+// NewEC2Role returns the keyring of an AWS instance. It uses version 2 of the metadata service.
+func NewEC2Role() *InstanceRole {
+	return &InstanceRole{Vendor: "AWS", DefaultURL: "http://169.254.169.254", RolesPath: "/latest/meta-data/iam/security-credentials/",
+		TokenPath: "/latest/api/token", TokenTTLHeader: "X-aws-ec2-metadata-token-ttl-seconds", TokenHeader: "X-aws-ec2-metadata-token"}
 }
 
-// OnECS are the keys of an instance of Alibaba Cloud, in its hardened mode.
-func OnECS() *Instance {
-	return &Instance{Vendor: "Alibaba Cloud", Own: "http://100.100.100.200",
-		Roles:   "/latest/meta-data/ram/security-credentials/",
-		Session: "/latest/api/token", Ask: "X-aliyun-ecs-metadata-token-ttl-seconds", Show: "X-aliyun-ecs-metadata-token"}
+// NewECSRole returns the keyring of an Alibaba Cloud instance. It uses the hardened mode of the
+// metadata service.
+func NewECSRole() *InstanceRole {
+	return &InstanceRole{Vendor: "Alibaba Cloud", DefaultURL: "http://100.100.100.200",
+		RolesPath: "/latest/meta-data/ram/security-credentials/",
+		TokenPath: "/latest/api/token", TokenTTLHeader: "X-aliyun-ecs-metadata-token-ttl-seconds", TokenHeader: "X-aliyun-ecs-metadata-token"}
 }
 
-// OnCVM are the keys of an instance of Tencent Cloud.
-func OnCVM() *Instance {
-	return &Instance{Vendor: "Tencent Cloud", Own: "http://metadata.tencentyun.com",
-		Roles: "/latest/meta-data/cam/security-credentials/"}
+// NewCVMRole returns the keyring of a Tencent Cloud instance.
+func NewCVMRole() *InstanceRole {
+	return &InstanceRole{Vendor: "Tencent Cloud", DefaultURL: "http://metadata.tencentyun.com",
+		RolesPath: "/latest/meta-data/cam/security-credentials/"}
 }
 
-// early is how long before their end keys are not used any more: a request with them
-// has to arrive, and the clocks may differ.
-const early = 2 * time.Minute
+// expiryMargin is how long before their expiry cached credentials are no longer used. It allows for
+// request latency and clock skew.
+const expiryMargin = 2 * time.Minute
 
 // Keys implements Keyring.
-func (i *Instance) Keys(ctx context.Context) (Keys, error) {
-	now := Access{Wall: i.Wall}.now()
+func (i *InstanceRole) Keys(ctx context.Context) (Keys, error) {
+	now := APIClient{WallClock: i.WallClock}.now()
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if now.Before(i.ends.Add(-early)) {
+	if now.Before(i.expiry.Add(-expiryMargin)) {
 		return i.keys, nil
 	}
-	keys, ends, err := i.ask(ctx)
+	keys, ends, err := i.fetchKeys(ctx)
 	if err != nil {
-		return Keys{}, fmt.Errorf("get the keys of this instance's role from %s's metadata service: %w", i.Vendor, err)
+		return Keys{}, fmt.Errorf("get the credentials of this instance's role from the %s metadata service: %w", i.Vendor, err)
 	}
-	i.keys, i.ends = keys, ends
+	i.keys, i.expiry = keys, ends
 	return keys, nil
 }
 
-func (i *Instance) ask(ctx context.Context) (Keys, time.Time, error) {
+func (i *InstanceRole) fetchKeys(ctx context.Context) (Keys, time.Time, error) {
 	none := time.Time{}
 	header := http.Header{}
-	if i.Session != "" {
-		token, err := i.read(ctx, http.MethodPut, i.Session, http.Header{http.CanonicalHeaderKey(i.Ask): {"300"}})
+	if i.TokenPath != "" {
+		token, err := i.requestMetadata(ctx, http.MethodPut, i.TokenPath, http.Header{http.CanonicalHeaderKey(i.TokenTTLHeader): {"300"}})
 		if err != nil {
 			return Keys{}, none, err
 		}
-		header.Set(i.Show, string(token))
+		header.Set(i.TokenHeader, string(token))
 	}
 
-	role, err := i.read(ctx, http.MethodGet, i.Roles, header)
+	role, err := i.requestMetadata(ctx, http.MethodGet, i.RolesPath, header)
 	name, _, _ := strings.Cut(strings.TrimSpace(string(role)), "\n")
 	var status *httpclient.StatusError
 	switch {
 	case errors.As(err, &status) && status.Status == http.StatusNotFound, err == nil && name == "":
-		return Keys{}, none, errors.New("no role is attached to this instance; attach one, or give a file of keys")
+		return Keys{}, none, errors.New("no role is attached to this instance; attach one, or configure a credentials file")
 	case err != nil:
 		return Keys{}, none, err
 	}
 
-	answer, err := i.read(ctx, http.MethodGet, i.Roles+name, header)
+	answer, err := i.requestMetadata(ctx, http.MethodGet, i.RolesPath+name, header)
 	if err != nil {
 		return Keys{}, none, err
 	}
 
-	// What the three vendors call the same things.
+	// The three vendors use different names for the same fields.
 	var got struct {
 		Code                                          string
 		AccessKeyID                                   string `json:"AccessKeyId"`
@@ -132,9 +134,9 @@ func (i *Instance) ask(ctx context.Context) (Keys, time.Time, error) {
 		ExpiredTime                                   int64
 	}
 
-	// Not with the error of the decoder, nor with the answer: both may show a secret.
+	// Include neither the decoder's error nor the response, because both may contain a secret.
 	if json.Unmarshal(answer, &got) != nil {
-		return Keys{}, none, errors.New("what it says of the role is not as documented")
+		return Keys{}, none, errors.New("the response for the role has an unexpected format")
 	}
 	keys := Keys{ID: got.AccessKeyID + got.TmpSecretID,
 		Secret: got.SecretAccessKey + got.AccessKeySecret + got.TmpSecretKey, Token: got.Token + got.SecurityToken}
@@ -142,12 +144,12 @@ func (i *Instance) ask(ctx context.Context) (Keys, time.Time, error) {
 		got.Expiration = time.Unix(got.ExpiredTime, 0)
 	}
 	if got.Code != "Success" || keys.ID == "" || keys.Secret == "" || keys.Token == "" {
-		return Keys{}, none, fmt.Errorf("it has no keys for the role %s (%.40q)", name, got.Code)
+		return Keys{}, none, fmt.Errorf("no credentials returned for the role %s (%.40q)", name, got.Code)
 	}
 	return keys, got.Expiration, nil
 }
 
-func (i *Instance) read(ctx context.Context, method, path string, header http.Header) ([]byte, error) {
-	base, _ := Access{URL: i.URL}.base(i.Own)
+func (i *InstanceRole) requestMetadata(ctx context.Context, method, path string, header http.Header) ([]byte, error) {
+	base, _ := APIClient{URL: i.URL}.baseURL(i.DefaultURL)
 	return httpclient.Client{Direct: true}.Do(ctx, httpclient.Request{Method: method, URL: base + path, Header: header})
 }

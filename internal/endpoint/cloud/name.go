@@ -17,112 +17,115 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// NameOptions say which name it is.
+// NameOptions configures a NameEndpoint.
 type NameOptions struct {
-	Name string // the whole name
+	Name string // fully qualified domain name
 	Zone Zone
-	// TTL is the time to live that the record has in the long run, and SwitchTTL what
-	// it is written with by a new term, for SwitchFor.
+	// TTL is the normal time to live of the record. SwitchTTL is used instead for the duration
+	// SwitchFor after a new epoch writes the record.
 	TTL, SwitchTTL, SwitchFor time.Duration
-	Cluster                   string // Baton's, written beside the name
-	// NodeOf says whose server has an address.
+	Cluster                   string // cluster name, stored in the epoch TXT record
+	// NodeOf returns the node whose server has the given address.
 	NodeOf func(netip.Addr) (cluster.NodeName, bool)
-	// Resolvers are some that clients ask: they have to follow.
+	// Resolvers are DNS resolvers that clients use. They are expected to return the new address
+	// after a change.
 	Resolvers []netip.AddrPort
-	// Now reads this host's clock; nil: clock.Now.
+	// Now reads this host's clock. The default is clock.Now.
 	Now func() cluster.Instant
 }
 
-// A Zone is one zone at one vendor.
+// A Zone is a DNS zone hosted by a cloud vendor.
 type Zone interface {
-	// Records returns what the zone holds at a name.
+	// Records returns the zone's records for a name.
 	Records(ctx context.Context, name string) ([]Record, error)
-	// Swap carries a plan out, and reports false if that was not all, or if somebody
-	// was faster: it is then to be looked at again.
-	Swap(ctx context.Context, p Plan) (done bool, err error)
+	// Apply executes a plan. It returns false if steps remain or if another writer changed the
+	// records first. The caller must then read the records again.
+	Apply(ctx context.Context, p Plan) (done bool, err error)
 }
 
-// Record is one record.
+// Record is one DNS record in a vendor's zone.
 type Record struct {
-	ID    string // the vendor's; empty: it has none
-	Name  string // whole, in lower case, without the last dot
-	Kind  string // A, AAAA, CNAME, TXT or another
-	Value string // of a TXT without its quotes
+	ID    string // the vendor's record ID, if there is one
+	Name  string // fully qualified, lower case, without the trailing dot
+	Type  string // for example A, AAAA, CNAME or TXT
+	Value string // a TXT value has no quotes
 	TTL   uint32 // in seconds
-	// Line is which clients get it, where a vendor tells them apart; empty: all.
+	// Line is the group of clients that receive this record, if the vendor supports such groups.
+	// Empty means all clients.
 	Line string
-	// Off says that no client gets it.
-	Off bool
-	// Odd is how else the vendor treats it, in words that follow the name.
-	Odd string
+	// Disabled is true if the record is not served to any client.
+	Disabled bool
+	// ForeignReason describes special treatment by the vendor, such as an alias or a proxy. In
+	// messages it follows the name.
+	ForeignReason string
 
-	whole any // the vendor's own form of it
+	raw any // the vendor's representation of the record
 }
 
-// Plan is what is to be changed. IDs in it are of what is there already.
+// Plan describes the changes to make in a zone. Its IDs refer to existing records.
 type Plan struct {
-	// Drop are records at the name that lead elsewhere.
+	// Drop lists the address and CNAME records of the name that must be deleted.
 	Drop []Record
-	// Address is to be at the name. With an ID it takes the place of that record, and
-	// Leads says that that one is as wanted.
-	Address Record
-	Leads   bool
-	// Read are the texts that were beside the name. Term is to be there alone. With an
-	// ID it takes the place of that one; Stale are the others, and Terms says that the
-	// one is as wanted.
-	Read, Stale []Record
-	Term        Record
-	Terms       bool
+	// Address is the desired address record. If it has an ID, it replaces the record with that ID.
+	// AddressUpToDate is true if that record needs no change.
+	Address         Record
+	AddressUpToDate bool
+	// ExistingTXT lists the epoch TXT records that were read. EpochTXT is the only one that should
+	// remain. If it has an ID, it replaces the record with that ID. StaleTXT lists the other
+	// records. EpochUpToDate is true if the replaced record needs no change.
+	ExistingTXT, StaleTXT []Record
+	EpochTXT              Record
+	EpochUpToDate         bool
 }
 
-// NameEndpoint is one name in a zone that a vendor serves. It implements endpoint.Endpoint
-// and endpoint.Tender.
+// NameEndpoint manages one DNS name in a zone hosted by a cloud vendor. It implements
+// endpoint.Endpoint and endpoint.Maintainer.
 //
-// Where the name leads it asks the vendor's API and no resolver, and does not wait until
-// every server of the vendor's knows. The rule: a name that a newer term has set is not set
-// by an older one. The term is written beside the name (package dnsname). Where the API can
-// replace it only if it is as it was read, both change in one request that is refused
-// otherwise; where it cannot, the term is written first and read again, and what is left
-// open is the time of the one request that follows.
+// It reads the name from the vendor's API, not from a resolver, and does not wait until a change
+// has reached all of the vendor's name servers. An older epoch must not overwrite a name that a
+// newer epoch has set, so the epoch is stored in a companion TXT record (package record). If the
+// API supports conditional updates, both records change in one request, which fails if the epoch
+// record has changed since it was read. Otherwise the epoch is written first and read back, which
+// leaves a race window of one request.
 type NameEndpoint struct {
 	record.Led
-	endpoint string // its name in the configuration
+	endpoint string // the endpoint's name in the configuration
 	o        NameOptions
 }
 
-// late is how long after its time an answer may still be found in a resolver: the
-// vendor's name servers follow its API by up to a minute.
-const late = time.Minute
+// propagationDelay is how long after its TTL an old record may still be found in a resolver. The
+// vendor's name servers lag behind its API by up to a minute.
+const propagationDelay = time.Minute
 
-// OpenName prepares the use of a name. It connects to nobody.
+// OpenName returns an endpoint for a DNS name. It does not connect to the vendor.
 func OpenName(name string, o NameOptions) *NameEndpoint {
 	if o.Now == nil {
 		o.Now = clock.Now
 	}
-	o.Name = canonical(o.Name)
+	o.Name = canonicalName(o.Name)
 	e := &NameEndpoint{endpoint: name, o: o}
 	e.Led = record.Led{Name: record.Name{Name: o.Name, Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now, Write: e.write,
 		Lives: record.Lifetimes{Usual: o.TTL, Switch: o.SwitchTTL, SwitchFor: o.SwitchFor},
-		Watch: resolver.Watch{Name: o.Name, Resolvers: o.Resolvers, Forget: max(o.TTL, o.SwitchTTL) + late, NodeOf: o.NodeOf}}
+		Watch: resolver.Watch{Name: o.Name, Resolvers: o.Resolvers, Forget: max(o.TTL, o.SwitchTTL) + propagationDelay, NodeOf: o.NodeOf}}
 	return e
 }
 
-func canonical(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
+func canonicalName(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
 
-// Observe implements endpoint.Endpoint. A name that is missing leads nowhere.
+// Observe implements endpoint.Endpoint. A name that does not exist has an empty target.
 func (e *NameEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	have, err := e.read(ctx)
 	if err != nil {
 		return endpoint.Target{}, err
 	}
-	return e.Name.Target(held(have))
+	return e.Name.Target(summarizeRecords(have))
 }
 
-// tries bounds how often it is looked again within one call.
-const tries = 8
+// maxAttempts limits how often one write reads the records and tries to change them.
+const maxAttempts = 8
 
-func (e *NameEndpoint) write(ctx context.Context, want record.Wanted, enough func(record.Records) bool) error {
-	for range tries {
+func (e *NameEndpoint) write(ctx context.Context, want record.Wanted, isSatisfied func(record.Records) bool) error {
+	for range maxAttempts {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -130,64 +133,65 @@ func (e *NameEndpoint) write(ctx context.Context, want record.Wanted, enough fun
 		if err != nil {
 			return err
 		}
-		is := held(have)
-		if newer, ok := newest(is.Texts, want.Term); ok {
+		current := summarizeRecords(have)
+		if newer, ok := newerEpoch(current.Texts, want.Term); ok {
 			return &endpoint.StaleEpochError{Endpoint: e.endpoint, Requested: want.Term.Epoch, Known: newer}
 		}
-		if enough(is) {
+		if isSatisfied(current) {
 			return nil
 		}
-		if done, err := e.o.Zone.Swap(ctx, plan(e.o.Name, have, want)); done || err != nil {
+		if done, err := e.o.Zone.Apply(ctx, buildPlan(e.o.Name, have, want)); done || err != nil {
 			return err
 		}
 	}
-	return fmt.Errorf("set %s: what is written at it or beside it has changed each of %d times between the look and the change", e.o.Name, tries)
+	return fmt.Errorf("set %s: the name or its epoch record changed between read and write in each of %d attempts", e.o.Name, maxAttempts)
 }
 
-// newest is the newest term of the same cluster that is written there, if it is
-// newer than that.
-func newest(texts []string, than record.Term) (epoch cluster.Epoch, newer bool) {
+// newerEpoch returns the highest epoch of the same cluster in texts, and whether it is higher than
+// the given one.
+func newerEpoch(texts []string, than record.Term) (epoch cluster.Epoch, newer bool) {
 	epoch = than.Epoch
 	for _, text := range texts {
-		if says, err := record.ParseTerm(text); err == nil && says.Cluster == than.Cluster && says.Epoch > epoch {
-			epoch, newer = says.Epoch, true
+		if parsed, err := record.ParseTerm(text); err == nil && parsed.Cluster == than.Cluster && parsed.Epoch > epoch {
+			epoch, newer = parsed.Epoch, true
 		}
 	}
 	return epoch, newer
 }
 
-// atName is what a zone holds at a name and beside it.
-type atName struct{ name, beside []Record }
+// zoneRecords holds the records of a name and of its companion epoch name.
+type zoneRecords struct{ name, epoch []Record }
 
-// read asks for both at the same time: an API takes its time for each.
-func (e *NameEndpoint) read(ctx context.Context) (atName, error) {
-	var have atName
-	var besideErr error
+// read fetches the records of the name and of its epoch name in parallel, because each API call is
+// slow.
+func (e *NameEndpoint) read(ctx context.Context) (zoneRecords, error) {
+	var have zoneRecords
+	var epochErr error
 	var both sync.WaitGroup
-	both.Go(func() { have.beside, besideErr = e.o.Zone.Records(ctx, record.Beside(e.o.Name)) })
+	both.Go(func() { have.epoch, epochErr = e.o.Zone.Records(ctx, record.Beside(e.o.Name)) })
 	var err error
 	have.name, err = e.o.Zone.Records(ctx, e.o.Name)
 	both.Wait()
 	if err == nil {
-		err = besideErr // that of the other would be the same in most cases
+		err = epochErr // if both calls fail, the errors are usually the same
 	}
 	return have, err
 }
 
-var leading = [...]string{"A", "AAAA", "CNAME"}
+var addressTypes = [...]string{"A", "AAAA", "CNAME"}
 
-// held is what that means.
-func held(have atName) record.Records {
+// summarizeRecords converts the vendor's records to the vendor-independent record.Records.
+func summarizeRecords(have zoneRecords) record.Records {
 	var h record.Records
 	for _, r := range have.name {
 		address, err := netip.ParseAddr(r.Value)
 		switch {
-		case r.Off || !slices.Contains(leading[:], r.Kind):
-		case r.Odd != "":
-			h.Odd = r.Odd
+		case r.Disabled || !slices.Contains(addressTypes[:], r.Type):
+		case r.ForeignReason != "":
+			h.Odd = r.ForeignReason
 		case r.Line != "":
-			h.Odd = "has an answer of its own for some clients (" + r.Line + ")"
-		case r.Kind == "CNAME":
+			h.Odd = "has a separate record for some clients (" + r.Line + ")"
+		case r.Type == "CNAME":
 			h.Alias = r.Value
 		case err == nil:
 			if len(h.Addresses) == 0 {
@@ -197,75 +201,75 @@ func held(have atName) record.Records {
 		}
 	}
 
-	for _, r := range have.beside {
-		if r.Kind == "TXT" && !r.Off {
+	for _, r := range have.epoch {
+		if r.Type == "TXT" && !r.Disabled {
 			h.Texts = append(h.Texts, r.Value)
 		}
 	}
 	return h
 }
 
-// plan is what leads from what is there to what is wanted. It keeps what can be
-// kept, for a record that is changed in place is never missing.
-func plan(name string, have atName, want record.Wanted) Plan {
+// buildPlan returns the changes that turn the existing records into the desired ones. It reuses
+// existing records where possible, because a record that is updated in place is never missing.
+func buildPlan(name string, have zoneRecords, want record.Wanted) Plan {
 	kind := "A"
 	if want.Address.Is6() {
 		kind = "AAAA"
 	}
 	p := Plan{
-		Address: Record{Name: name, Kind: kind, Value: want.Address.String(), TTL: want.TTL},
-		Term:    Record{Name: record.Beside(name), Kind: "TXT", Value: want.Term.String(), TTL: want.TTL},
+		Address:  Record{Name: name, Type: kind, Value: want.Address.String(), TTL: want.TTL},
+		EpochTXT: Record{Name: record.Beside(name), Type: "TXT", Value: want.Term.String(), TTL: want.TTL},
 	}
-	var rivals []Record
+	var addressRecords []Record
 	for _, r := range have.name {
-		if slices.Contains(leading[:], r.Kind) {
-			rivals = append(rivals, r)
+		if slices.Contains(addressTypes[:], r.Type) {
+			addressRecords = append(addressRecords, r)
 		}
 	}
 
-	p.Drop, p.Leads = keep(rivals, &p.Address)
-	for _, r := range have.beside {
-		if r.Kind == "TXT" {
-			p.Read = append(p.Read, r)
+	p.Drop, p.AddressUpToDate = reuseRecord(addressRecords, &p.Address)
+	for _, r := range have.epoch {
+		if r.Type == "TXT" {
+			p.ExistingTXT = append(p.ExistingTXT, r)
 		}
 	}
 
-	p.Stale, p.Terms = keep(p.Read, &p.Term)
+	p.StaleTXT, p.EpochUpToDate = reuseRecord(p.ExistingTXT, &p.EpochTXT)
 	return p
 }
 
-// keep chooses the record whose place want takes, the one with its value if there is
-// any, and returns the rest, and whether it has that value already. Of the times to
-// live only the address's counts.
-func keep(there []Record, want *Record) (rest []Record, is bool) {
-	kept := slices.IndexFunc(there, func(r Record) bool { return fits(r, want) && r.Value == want.Value })
+// reuseRecord chooses the existing record that want replaces, preferably one with the same value.
+// It returns the remaining records, and whether the chosen record is already up to date. The TTL is
+// compared only for address records.
+func reuseRecord(existing []Record, want *Record) (rest []Record, upToDate bool) {
+	kept := slices.IndexFunc(existing, func(r Record) bool { return canReuse(r, want) && r.Value == want.Value })
 	if kept < 0 {
-		kept = slices.IndexFunc(there, func(r Record) bool { return fits(r, want) })
+		kept = slices.IndexFunc(existing, func(r Record) bool { return canReuse(r, want) })
 	}
 	if kept < 0 {
-		return there, false
+		return existing, false
 	}
-	r := there[kept]
+	r := existing[kept]
 	want.ID = r.ID
-	return slices.Delete(slices.Clone(there), kept, kept+1), r.Value == want.Value &&
-		(r.TTL == want.TTL || r.Kind == "TXT") && r.Odd == ""
+	return slices.Delete(slices.Clone(existing), kept, kept+1), r.Value == want.Value &&
+		(r.TTL == want.TTL || r.Type == "TXT") && r.ForeignReason == ""
 }
 
-func fits(r Record, want *Record) bool { return r.Kind == want.Kind && r.Line == "" && !r.Off }
+func canReuse(r Record, want *Record) bool { return r.Type == want.Type && r.Line == "" && !r.Disabled }
 
-// writer changes one record of a zone whose API can do no more at a time.
-type writer interface {
+// recordWriter changes a zone whose API can modify only one record per request.
+type recordWriter interface {
 	add(ctx context.Context, r Record) error
 	update(ctx context.Context, r Record) error
 	remove(ctx context.Context, r Record) error
 }
 
-// stepwise carries out a plan by single changes: first the term, after which it is
-// looked again, then the name.
-func stepwise(ctx context.Context, w writer, p Plan) (done bool, err error) {
-	drop, put, is, done := p.Drop, p.Address, p.Leads, true
-	if !p.Terms || len(p.Stale) > 0 {
-		drop, put, is, done = p.Stale, p.Term, p.Terms, false
+// applyStepwise executes a plan one record at a time. It writes the epoch record first and returns
+// false, so that the caller reads the records again before the address is changed.
+func applyStepwise(ctx context.Context, w recordWriter, p Plan) (done bool, err error) {
+	drop, put, upToDate, done := p.Drop, p.Address, p.AddressUpToDate, true
+	if !p.EpochUpToDate || len(p.StaleTXT) > 0 {
+		drop, put, upToDate, done = p.StaleTXT, p.EpochTXT, p.EpochUpToDate, false
 	}
 	for _, r := range drop {
 		if err := w.remove(ctx, r); err != nil {
@@ -274,7 +278,7 @@ func stepwise(ctx context.Context, w writer, p Plan) (done bool, err error) {
 	}
 
 	switch {
-	case is:
+	case upToDate:
 		return done, nil
 	case put.ID == "":
 		return done, w.add(ctx, put)
@@ -282,18 +286,18 @@ func stepwise(ctx context.Context, w writer, p Plan) (done bool, err error) {
 	return done, w.update(ctx, put)
 }
 
-// quoted is a text as zone files and some vendors have it.
-func quoted(text string) string { return `"` + text + `"` }
+// quoteTXT adds the quotes that zone files and some vendors require around a TXT value.
+func quoteTXT(text string) string { return `"` + text + `"` }
 
-func unquoted(text string) string {
+func unquoteTXT(text string) string {
 	if t, ok := strings.CutPrefix(text, `"`); ok {
 		return strings.TrimSuffix(t, `"`)
 	}
 	return text
 }
 
-// has reports whether an error is a vendor's with one of these codes.
-func has(err error, codes ...string) bool {
-	var f *fault
+// hasErrorCode reports whether err is an apiError with one of the given codes.
+func hasErrorCode(err error, codes ...string) bool {
+	var f *apiError
 	return errors.As(err, &f) && slices.Contains(codes, f.Code)
 }

@@ -14,20 +14,21 @@ type AliDNS struct {
 	Zone string // the domain
 }
 
-// label is a name as it is written within its zone.
-func label(name, zone string) string {
+// relativeName returns name relative to its zone, or "@" for the zone apex.
+func relativeName(name, zone string) string {
 	if name == zone {
 		return "@"
 	}
 	return strings.TrimSuffix(name, "."+zone)
 }
 
-// line is which clients get a record; all of them are "" here.
-func line(says string, all ...string) string {
-	if slices.Contains(all, says) {
+// normalizeLine returns "" for the vendor's default line, which covers all clients, and any other
+// line unchanged.
+func normalizeLine(vendorLine string, defaultLines ...string) string {
+	if slices.Contains(defaultLines, vendorLine) {
 		return ""
 	}
-	return says
+	return vendorLine
 }
 
 // Records implements Zone.
@@ -49,19 +50,19 @@ func (z *AliDNS) Records(ctx context.Context, name string) ([]Record, error) {
 	}
 	var all []Record
 	for _, r := range answer.DomainRecords.Record {
-		if strings.EqualFold(r.RR, label(name, z.Zone)) {
-			all = append(all, Record{ID: r.RecordID, Name: name, Kind: r.Type, Value: unquoted(r.Value), TTL: r.TTL,
-				Line: line(r.Line, "default"), Off: strings.EqualFold(r.Status, "DISABLE")})
+		if strings.EqualFold(r.RR, relativeName(name, z.Zone)) {
+			all = append(all, Record{ID: r.RecordID, Name: name, Type: r.Type, Value: unquoteTXT(r.Value), TTL: r.TTL,
+				Line: normalizeLine(r.Line, "default"), Disabled: strings.EqualFold(r.Status, "DISABLE")})
 		}
 	}
 	return all, nil
 }
 
-// Swap implements Zone.
-func (z *AliDNS) Swap(ctx context.Context, p Plan) (bool, error) { return stepwise(ctx, z, p) }
+// Apply implements Zone.
+func (z *AliDNS) Apply(ctx context.Context, p Plan) (bool, error) { return applyStepwise(ctx, z, p) }
 
 func (z *AliDNS) params(r Record) url.Values {
-	return url.Values{"RR": {label(r.Name, z.Zone)}, "Type": {r.Kind}, "Value": {r.Value},
+	return url.Values{"RR": {relativeName(r.Name, z.Zone)}, "Type": {r.Type}, "Value": {r.Value},
 		"TTL": {strconv.Itoa(int(r.TTL))}, "Line": {"default"}}
 }
 

@@ -6,12 +6,12 @@ import (
 	"net/url"
 )
 
-// CloudflareZone is a zone of Cloudflare's. A batch of changes is carried out whole or not
-// at all, and every record has an ID of its own: replacing the term is deleting the
-// record that was read and adding another, and fails if that one is gone.
+// CloudflareZone is a DNS zone hosted by Cloudflare. A batch of changes is atomic, and every record
+// has a unique ID. To replace the epoch record, the batch deletes the record that was read and adds
+// a new one, so it fails if that record no longer exists.
 type CloudflareZone struct {
 	Cloudflare
-	Zone string // its ID
+	Zone string // zone ID
 }
 
 type cloudflareRecord struct {
@@ -32,9 +32,9 @@ func (z *CloudflareZone) Records(ctx context.Context, name string) ([]Record, er
 	}
 	var all []Record
 	for _, g := range got {
-		r := Record{ID: g.ID, Name: canonical(g.Name), Kind: g.Type, Value: unquoted(g.Content), TTL: g.TTL}
+		r := Record{ID: g.ID, Name: canonicalName(g.Name), Type: g.Type, Value: unquoteTXT(g.Content), TTL: g.TTL}
 		if g.Proxied != nil && *g.Proxied {
-			r.Odd = "is proxied by Cloudflare, which does not pass a database's connections on"
+			r.ForeignReason = "is proxied by Cloudflare, which does not forward database connections"
 		}
 		if r.Name == name {
 			all = append(all, r)
@@ -43,33 +43,33 @@ func (z *CloudflareZone) Records(ctx context.Context, name string) ([]Record, er
 	return all, nil
 }
 
-// Swap implements Zone.
-func (z *CloudflareZone) Swap(ctx context.Context, p Plan) (bool, error) {
+// Apply implements Zone.
+func (z *CloudflareZone) Apply(ctx context.Context, p Plan) (bool, error) {
 	var batch struct {
 		Deletes []cloudflareRecord `json:"deletes,omitempty"`
 		Patches []cloudflareRecord `json:"patches,omitempty"`
 		Posts   []cloudflareRecord `json:"posts,omitempty"`
 	}
 
-	for _, all := range [][]Record{p.Drop, p.Read} {
+	for _, all := range [][]Record{p.Drop, p.ExistingTXT} {
 		for _, r := range all {
 			batch.Deletes = append(batch.Deletes, cloudflareRecord{ID: r.ID})
 		}
 	}
 
-	plain := new(bool)
-	address := cloudflareRecord{ID: p.Address.ID, Type: p.Address.Kind, Name: p.Address.Name, Content: p.Address.Value,
-		TTL: p.Address.TTL, Proxied: plain}
+	notProxied := new(bool)
+	address := cloudflareRecord{ID: p.Address.ID, Type: p.Address.Type, Name: p.Address.Name, Content: p.Address.Value,
+		TTL: p.Address.TTL, Proxied: notProxied}
 	if address.ID != "" {
 		batch.Patches = append(batch.Patches, address)
 	} else {
 		batch.Posts = append(batch.Posts, address)
 	}
 
-	batch.Posts = append(batch.Posts, cloudflareRecord{Type: "TXT", Name: p.Term.Name,
-		Content: quoted(p.Term.Value), TTL: p.Term.TTL})
+	batch.Posts = append(batch.Posts, cloudflareRecord{Type: "TXT", Name: p.EpochTXT.Name,
+		Content: quoteTXT(p.EpochTXT.Value), TTL: p.EpochTXT.TTL})
 	err := z.dns(ctx, http.MethodPost, z.Zone, "/batch", nil, batch, nil)
-	if has(err, "81044", "81057", "81058") { // is gone; is there already
+	if hasErrorCode(err, "81044", "81057", "81058") { // record not found, or already exists
 		return false, nil
 	}
 	return err == nil, err

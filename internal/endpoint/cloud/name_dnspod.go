@@ -10,32 +10,33 @@ import (
 	"time"
 )
 
-// DNSPod is a zone of Tencent Cloud's DNSPod. It changes one record at a time, by its ID.
-// Its list of records follows what was added by half a minute; what is new is asked for by
-// its ID until then.
+// DNSPod is a zone of Tencent Cloud's DNSPod. It changes one record at a time, by its ID. A new
+// record appears in the record list only after about half a minute. Until then it is fetched by its
+// ID.
 type DNSPod struct {
 	Tencent
 	Zone string // the domain
 
-	mu  sync.Mutex
-	new []unlisted
+	mu     sync.Mutex
+	recent []unlistedRecord
 }
 
-// unlisted is a record that was added and that the list did not have yet. Without an ID it
-// was somebody else who did: all that the vendor says is that the same is there already.
-type unlisted struct {
+// unlistedRecord is a record that has been added but is not yet in the record list. It has no ID if
+// another writer added it, because the vendor then only reports that an identical record exists.
+type unlistedRecord struct {
 	Record
-	at time.Time
+	addedAt time.Time
 }
 
-// indexed is when the list has what was added, generously.
-const indexed = time.Minute
+// listIndexDelay is a generous upper limit for the time until a new record appears in the record
+// list.
+const listIndexDelay = time.Minute
 
-// everybody is DNSPod's name for the line of all clients.
-const everybody = "默认"
+// dnspodDefaultLine is DNSPod's name for the line that covers all clients.
+const dnspodDefaultLine = "默认"
 
-// dnspodRecord is what a request says.
-type dnspodRecord struct {
+// dnspodRecordParams describes a record in an API request.
+type dnspodRecordParams struct {
 	Domain       string
 	RecordID     uint64 `json:"RecordId,omitempty"`
 	SubDomain    string `json:",omitempty"`
@@ -59,31 +60,31 @@ func (z *DNSPod) Records(ctx context.Context, name string) ([]Record, error) {
 	ask := struct {
 		Domain, Subdomain string
 		Limit             int
-	}{z.Zone, label(name, z.Zone), 100}
+	}{z.Zone, relativeName(name, z.Zone), 100}
 	err := z.dnspod(ctx, "DescribeRecordList", ask, &answer)
-	if err != nil && !has(err, "ResourceNotFound.NoDataOfRecord") {
+	if err != nil && !hasErrorCode(err, "ResourceNotFound.NoDataOfRecord") {
 		return nil, err
 	}
 	var all []Record
 	for _, r := range answer.RecordList {
 		if strings.EqualFold(r.Name, ask.Subdomain) {
-			all = append(all, Record{ID: strconv.FormatUint(r.RecordID, 10), Name: name, Kind: r.Type,
-				Value: unquoted(r.Value), TTL: r.TTL,
-				Line: line(r.Line, everybody, "Default"), Off: strings.EqualFold(r.Status, "DISABLE")})
+			all = append(all, Record{ID: strconv.FormatUint(r.RecordID, 10), Name: name, Type: r.Type,
+				Value: unquoteTXT(r.Value), TTL: r.TTL,
+				Line: normalizeLine(r.Line, dnspodDefaultLine, "Default"), Disabled: strings.EqualFold(r.Status, "DISABLE")})
 		}
 	}
-	return z.withNew(ctx, name, all)
+	return z.appendUnlisted(ctx, name, all)
 }
 
-// withNew adds to the records of a name those that are too new for the list.
-func (z *DNSPod) withNew(ctx context.Context, name string, listed []Record) ([]Record, error) {
+// appendUnlisted appends the records of a name that are too new to be in the record list.
+func (z *DNSPod) appendUnlisted(ctx context.Context, name string, listed []Record) ([]Record, error) {
 	z.mu.Lock()
-	z.new = slices.DeleteFunc(z.new, func(n unlisted) bool {
-		return time.Since(n.at) > indexed || slices.ContainsFunc(listed, func(r Record) bool {
-			return r.Name == n.Name && (r.ID == n.ID || n.ID == "" && r.Kind == n.Kind)
+	z.recent = slices.DeleteFunc(z.recent, func(n unlistedRecord) bool {
+		return time.Since(n.addedAt) > listIndexDelay || slices.ContainsFunc(listed, func(r Record) bool {
+			return r.Name == n.Name && (r.ID == n.ID || n.ID == "" && r.Type == n.Type)
 		})
 	})
-	unlisted := slices.Clone(z.new)
+	unlisted := slices.Clone(z.recent)
 	z.mu.Unlock()
 
 	for _, n := range unlisted {
@@ -92,7 +93,7 @@ func (z *DNSPod) withNew(ctx context.Context, name string, listed []Record) ([]R
 		}
 		r, there, err := n.Record, true, error(nil)
 		if n.ID != "" {
-			r, there, err = z.byID(ctx, n.Record)
+			r, there, err = z.getByID(ctx, n.Record)
 		}
 		if err != nil {
 			return nil, err
@@ -104,8 +105,8 @@ func (z *DNSPod) withNew(ctx context.Context, name string, listed []Record) ([]R
 	return listed, nil
 }
 
-// byID is a record as it is now.
-func (z *DNSPod) byID(ctx context.Context, r Record) (now Record, there bool, err error) {
+// getByID fetches the current state of a record by its ID.
+func (z *DNSPod) getByID(ctx context.Context, r Record) (now Record, there bool, err error) {
 	var answer struct {
 		RecordInfo struct {
 			RecordType, Value, RecordLine string
@@ -113,52 +114,52 @@ func (z *DNSPod) byID(ctx context.Context, r Record) (now Record, there bool, er
 		}
 	}
 
-	err = z.dnspod(ctx, "DescribeRecord", dnspodRecord{Domain: z.Zone, RecordID: z.say(r).RecordID}, &answer)
-	if has(err, "InvalidParameter.RecordIdInvalid", "ResourceNotFound.NoDataOfRecord") {
+	err = z.dnspod(ctx, "DescribeRecord", dnspodRecordParams{Domain: z.Zone, RecordID: z.recordParams(r).RecordID}, &answer)
+	if hasErrorCode(err, "InvalidParameter.RecordIdInvalid", "ResourceNotFound.NoDataOfRecord") {
 		return r, false, nil
 	}
-	if f := (*fault)(nil); errors.As(err, &f) && f.kind() == denied {
-		return r, true, nil // keys that may only list: it is as it was added, until the list says otherwise
+	if f := (*apiError)(nil); errors.As(err, &f) && f.kind() == kindPermissionDenied {
+		return r, true, nil // list-only credentials: assume that the record is unchanged until it is listed
 	}
-	is := answer.RecordInfo
-	r.Kind, r.Value, r.TTL, r.Line, r.Off = is.RecordType, unquoted(is.Value), is.TTL,
-		line(is.RecordLine, everybody, "Default"), is.Enabled == 0
+	info := answer.RecordInfo
+	r.Type, r.Value, r.TTL, r.Line, r.Disabled = info.RecordType, unquoteTXT(info.Value), info.TTL,
+		normalizeLine(info.RecordLine, dnspodDefaultLine, "Default"), info.Enabled == 0
 	return r, err == nil, err
 }
 
-// Swap implements Zone.
-func (z *DNSPod) Swap(ctx context.Context, p Plan) (bool, error) { return stepwise(ctx, z, p) }
+// Apply implements Zone.
+func (z *DNSPod) Apply(ctx context.Context, p Plan) (bool, error) { return applyStepwise(ctx, z, p) }
 
-func (z *DNSPod) say(r Record) dnspodRecord {
-	id, _ := strconv.ParseUint(r.ID, 10, 64) // it was a number when it was read
-	return dnspodRecord{Domain: z.Zone, RecordID: id, SubDomain: label(r.Name, z.Zone), RecordType: r.Kind,
-		RecordLine: everybody, RecordLineID: "0", Value: r.Value, TTL: r.TTL}
+func (z *DNSPod) recordParams(r Record) dnspodRecordParams {
+	id, _ := strconv.ParseUint(r.ID, 10, 64) // the ID was formatted from a number
+	return dnspodRecordParams{Domain: z.Zone, RecordID: id, SubDomain: relativeName(r.Name, z.Zone), RecordType: r.Type,
+		RecordLine: dnspodDefaultLine, RecordLineID: "0", Value: r.Value, TTL: r.TTL}
 }
 
 func (z *DNSPod) add(ctx context.Context, r Record) error {
-	var made struct {
+	var created struct {
 		RecordID uint64 `json:"RecordId"`
 	}
-	err := z.dnspod(ctx, "CreateRecord", z.say(r), &made)
-	if err != nil && !has(err, "InvalidParameter.DomainRecordExist") {
+	err := z.dnspod(ctx, "CreateRecord", z.recordParams(r), &created)
+	if err != nil && !hasErrorCode(err, "InvalidParameter.DomainRecordExist") {
 		return err
 	}
 	if err == nil {
-		r.ID = strconv.FormatUint(made.RecordID, 10)
+		r.ID = strconv.FormatUint(created.RecordID, 10)
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	z.new = append(z.new, unlisted{r, time.Now()})
+	z.recent = append(z.recent, unlistedRecord{r, time.Now()})
 	return nil
 }
 
 func (z *DNSPod) update(ctx context.Context, r Record) error {
-	return z.dnspod(ctx, "ModifyRecord", z.say(r), nil)
+	return z.dnspod(ctx, "ModifyRecord", z.recordParams(r), nil)
 }
 
 func (z *DNSPod) remove(ctx context.Context, r Record) error {
 	if r.ID == "" {
-		return nil // once it is listed
+		return nil // it is removed later, when it is listed with an ID
 	}
-	return z.dnspod(ctx, "DeleteRecord", dnspodRecord{Domain: z.Zone, RecordID: z.say(r).RecordID}, nil)
+	return z.dnspod(ctx, "DeleteRecord", dnspodRecordParams{Domain: z.Zone, RecordID: z.recordParams(r).RecordID}, nil)
 }

@@ -9,15 +9,15 @@ import (
 	"strings"
 )
 
-// Route53 is a hosted zone of AWS Route 53. A batch of changes is carried out whole or
-// not at all, and a deletion names the whole set of records that it deletes: so the
-// term is replaced only if it is as it was read.
+// Route53 is a hosted zone of AWS Route 53. A batch of changes is atomic, and a deletion must
+// specify the exact record set. The epoch record is therefore replaced only if it is unchanged
+// since it was read.
 type Route53 struct {
 	AWS
-	Zone string // its ID
+	Zone string // hosted zone ID
 }
 
-// rrset is a set of records, with the text between its tags: a deletion repeats it.
+// rrset is a resource record set. It keeps its inner XML, because a deletion must repeat it.
 type rrset struct {
 	Inner            string `xml:",innerxml"`
 	Name             string
@@ -33,7 +33,7 @@ func (z *Route53) Records(ctx context.Context, name string) ([]Record, error) {
 	var answer struct {
 		Sets []rrset `xml:"ResourceRecordSets>ResourceRecordSet"`
 	}
-	// They come in the order of their names, from this one on.
+	// The API lists record sets in name order, starting at this name.
 	query := url.Values{"name": {name}, "maxitems": {"100"}}
 	if err := z.route53(ctx, "ListResourceRecordSets", "GET", "hostedzone/"+z.Zone+"/rrset",
 		query, nil, &answer); err != nil {
@@ -41,19 +41,19 @@ func (z *Route53) Records(ctx context.Context, name string) ([]Record, error) {
 	}
 	var all []Record
 	for i, s := range answer.Sets {
-		if canonical(s.Name) != name {
+		if canonicalName(s.Name) != name {
 			continue
 		}
-		r := Record{Name: name, Kind: s.Type, TTL: s.TTL, whole: &answer.Sets[i]}
+		r := Record{Name: name, Type: s.Type, TTL: s.TTL, raw: &answer.Sets[i]}
 		switch {
 		case s.AliasTargetNamed != "":
-			r.Odd = "is an alias of Route 53's for " + strings.TrimSuffix(s.AliasTargetNamed, ".")
+			r.ForeignReason = "is a Route 53 alias for " + strings.TrimSuffix(s.AliasTargetNamed, ".")
 			s.Values = []string{""}
 		case s.SetIdentifier != "":
-			r.Odd, r.Line = "has a routing policy of Route 53's ("+s.SetIdentifier+")", s.SetIdentifier
+			r.ForeignReason, r.Line = "has a Route 53 routing policy ("+s.SetIdentifier+")", s.SetIdentifier
 		}
 		for _, v := range s.Values {
-			r.Value = unquoted(v)
+			r.Value = unquoteTXT(v)
 			all = append(all, r)
 		}
 	}
@@ -61,8 +61,9 @@ func (z *Route53) Records(ctx context.Context, name string) ([]Record, error) {
 	return all, nil
 }
 
-// change is one of a batch: of a set as it was read, or of one record.
-type change struct {
+// applyRoute53Batch is one entry of a change batch. It contains either a record set exactly as it
+// was read, or a single record.
+type route53Change struct {
 	Action string
 	Set    struct {
 		Whole string  `xml:",innerxml"`
@@ -73,44 +74,46 @@ type change struct {
 	} `xml:"ResourceRecordSet"`
 }
 
-func (c *change) of(r Record, value string) {
-	c.Set.Name, c.Set.Type, c.Set.TTL, c.Set.Value = r.Name+".", r.Kind, &r.TTL, &value
+func (c *route53Change) setRecord(r Record, value string) {
+	c.Set.Name, c.Set.Type, c.Set.TTL, c.Set.Value = r.Name+".", r.Type, &r.TTL, &value
 }
 
-// Swap implements Zone.
-func (z *Route53) Swap(ctx context.Context, p Plan) (bool, error) {
+// Apply implements Zone.
+func (z *Route53) Apply(ctx context.Context, p Plan) (bool, error) {
 	batch := struct {
-		XMLName xml.Name `xml:"https://route53.amazonaws.com/doc/2013-04-01/ ChangeResourceRecordSetsRequest"`
-		Changes []change `xml:"ChangeBatch>Changes>Change"`
+		XMLName xml.Name        `xml:"https://route53.amazonaws.com/doc/2013-04-01/ ChangeResourceRecordSetsRequest"`
+		Changes []route53Change `xml:"ChangeBatch>Changes>Change"`
 	}{}
 	deleted := map[*rrset]bool{}
-	for _, r := range slices.Concat(p.Drop, p.Read) {
-		s := r.whole.(*rrset)
-		// Of the address's kind and without a policy it is what UPSERT replaces.
-		if deleted[s] || s.Type == p.Address.Kind && s.SetIdentifier == "" {
+	for _, r := range slices.Concat(p.Drop, p.ExistingTXT) {
+		s := r.raw.(*rrset)
+		// UPSERT replaces a set that has the address's type and no routing policy, so it needs no
+		// DELETE.
+		if deleted[s] || s.Type == p.Address.Type && s.SetIdentifier == "" {
 			continue
 		}
 		deleted[s] = true
-		c := change{Action: "DELETE"}
+		c := route53Change{Action: "DELETE"}
 		c.Set.Whole = s.Inner
 		batch.Changes = append(batch.Changes, c)
 	}
 
-	create, upsert := change{Action: "CREATE"}, change{Action: "UPSERT"}
-	create.of(p.Term, quoted(p.Term.Value))
-	upsert.of(p.Address, p.Address.Value)
+	create, upsert := route53Change{Action: "CREATE"}, route53Change{Action: "UPSERT"}
+	create.setRecord(p.EpochTXT, quoteTXT(p.EpochTXT.Value))
+	upsert.setRecord(p.Address, p.Address.Value)
 	batch.Changes = append(batch.Changes, create, upsert)
 	err := z.route53(ctx, "ChangeResourceRecordSets", "POST", "hostedzone/"+z.Zone+"/rrset", nil, batch, nil)
-	if lost(err) {
+	if isWriteConflict(err) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// lost reports whether a batch was refused because what it replaces has changed.
-func lost(err error) bool {
-	var f *fault
+// isWriteConflict reports whether a batch was rejected because the records that it replaces have
+// changed.
+func isWriteConflict(err error) bool {
+	var f *apiError
 	return errors.As(err, &f) && f.Code == "InvalidChangeBatch" && slices.ContainsFunc(
 		[]string{"but it was not found", "do not match the current values", "but it already exists"},
-		func(said string) bool { return strings.Contains(f.Message, said) })
+		func(fragment string) bool { return strings.Contains(f.Message, fragment) })
 }

@@ -19,90 +19,92 @@ import (
 )
 
 const (
-	theName = "db." + zoneName
-	beside  = "_baton." + theName
+	testName  = "db." + zoneName
+	epochName = "_baton." + testName
 )
 
-var addresses = map[netip.Addr]cluster.NodeName{
+var nodeByAddress = map[netip.Addr]cluster.NodeName{
 	netip.MustParseAddr("10.77.0.11"): "db1", netip.MustParseAddr("10.77.0.12"): "db2",
 	netip.MustParseAddr("fd00::12"): "db2",
 }
 
-func at(node string, epoch cluster.Epoch, address string) endpoint.Target {
+func targetAt(node string, epoch cluster.Epoch, address string) endpoint.Target {
 	return endpoint.Target{Epoch: epoch, Node: cluster.NodeName(node),
 		Addresses: []netip.Addr{netip.MustParseAddr(address)}, Port: 3306}
 }
 
-func here() endpoint.Target  { return at("db1", 7, "10.77.0.11") }
-func there() endpoint.Target { return at("db2", 8, "10.77.0.12") }
+func db1Target() endpoint.Target { return targetAt("db1", 7, "10.77.0.11") }
+func db2Target() endpoint.Target { return targetAt("db2", 8, "10.77.0.12") }
 
-// stage is a vendor with a zone, and a name in it.
-type zoneStage struct {
-	vendor
+// zoneFixture is a fake DNS vendor with one zone, which contains the name under test.
+type zoneFixture struct {
+	dnsVendor
 	*cloudtest.Server
-	zone *store
+	zone *fakeZone
 	now  cluster.Instant
 
 	resolvers []netip.AddrPort
 }
 
-func newZoneStage(t *testing.T, v vendor) *zoneStage {
-	s := &zoneStage{vendor: v, zone: &store{}, now: cluster.Instant(time.Hour)}
+func newZoneFixture(t *testing.T, v dnsVendor) *zoneFixture {
+	s := &zoneFixture{dnsVendor: v, zone: &fakeZone{}, now: cluster.Instant(time.Hour)}
 	s.Server = v.start(t, s.zone)
-	// Somebody else's, which has to stay as it is.
-	s.zone.entries = []entry{{id: "1", name: "www." + zoneName, kind: "A", value: "192.0.2.80", ttl: 300},
-		{id: "2", name: theName, kind: "TXT", value: "v=spf1 -all", ttl: 300}}
+	// These unrelated records must stay unchanged.
+	s.zone.entries = []zoneEntry{{id: "1", name: "www." + zoneName, kind: "A", value: "192.0.2.80", ttl: 300},
+		{id: "2", name: testName, kind: "TXT", value: "v=spf1 -all", ttl: 300}}
 	return s
 }
 
-const others = theName + " 300 TXT v=spf1 -all\nwww." + zoneName + " 300 A 192.0.2.80"
+const unrelatedRecords = testName + " 300 TXT v=spf1 -all\nwww." + zoneName + " 300 A 192.0.2.80"
 
-func (s *zoneStage) open() *cloud.NameEndpoint { return s.openAs(cloudtest.ID, cloudtest.Secret) }
-
-func (s *zoneStage) openAs(id, secret string) *cloud.NameEndpoint {
-	return cloud.OpenName("name", cloud.NameOptions{Name: theName, Zone: s.vendor.open(s.URL, id, secret),
-		TTL: 60 * time.Second, SwitchTTL: 30 * time.Second, SwitchFor: 10 * time.Minute, Resolvers: s.resolvers,
-		Cluster: "shop", Now: func() cluster.Instant { return s.now },
-		NodeOf: func(a netip.Addr) (cluster.NodeName, bool) { n, ok := addresses[a]; return n, ok }})
+func (s *zoneFixture) open() *cloud.NameEndpoint {
+	return s.openWithKeys(cloudtest.ID, cloudtest.Secret)
 }
 
-// holds compares the zone with what is wanted of the name, and others.
-func (s *zoneStage) holds(t *testing.T, want ...string) {
+func (s *zoneFixture) openWithKeys(id, secret string) *cloud.NameEndpoint {
+	return cloud.OpenName("name", cloud.NameOptions{Name: testName, Zone: s.dnsVendor.open(s.URL, id, secret),
+		TTL: 60 * time.Second, SwitchTTL: 30 * time.Second, SwitchFor: 10 * time.Minute, Resolvers: s.resolvers,
+		Cluster: "shop", Now: func() cluster.Instant { return s.now },
+		NodeOf: func(a netip.Addr) (cluster.NodeName, bool) { n, ok := nodeByAddress[a]; return n, ok }})
+}
+
+// assertRecords checks that the zone contains exactly the wanted records and unrelatedRecords.
+func (s *zoneFixture) assertRecords(t *testing.T, want ...string) {
 	t.Helper()
 	var got string
 	s.Change(func() { got = s.zone.String() })
-	all := strings.Join(append(want, others), "\n")
+	all := strings.Join(append(want, unrelatedRecords), "\n")
 	if got != all {
-		t.Errorf("the zone holds\n%s\nwant\n%s", got, all)
+		t.Errorf("the zone contains\n%s\nwant\n%s", got, all)
 	}
 }
 
-// set sets a name and gives it its time to live, as the reconciler does.
-func set(t *testing.T, e *cloud.NameEndpoint, to endpoint.Target) {
+// mustSetAndMaintain sets the name and then updates its TTL, as the reconciler does.
+func mustSetAndMaintain(t *testing.T, e *cloud.NameEndpoint, to endpoint.Target) {
 	t.Helper()
 	if err := errors.Join(e.Set(t.Context(), to), e.Maintain(t.Context(), to)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func eachZone(t *testing.T, do func(t *testing.T, s *zoneStage)) {
-	for name, v := range vendors() {
-		t.Run(name, func(t *testing.T) { do(t, newZoneStage(t, v)) })
+func forEachDNSVendor(t *testing.T, do func(t *testing.T, s *zoneFixture)) {
+	for name, v := range dnsVendors() {
+		t.Run(name, func(t *testing.T) { do(t, newZoneFixture(t, v)) })
 	}
 }
 
-func TestANameBehavesAsAnEndpoint(t *testing.T) {
-	for name, v := range vendors() {
+func TestName_Conformance(t *testing.T) {
+	for name, v := range dnsVendors() {
 		t.Run(name, func(t *testing.T) {
 			endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
-				s := newZoneStage(t, v)
+				s := newZoneFixture(t, v)
 				return endpointtest.Subject{
 					Endpoint: s.open(), Again: func() endpoint.Endpoint { return s.open() },
-					Here: here(), There: there(),
+					Here: db1Target(), There: db2Target(),
 					Meddle: func(context.Context) error {
 						s.Change(func() {
 							for i, e := range s.zone.entries {
-								if e.kind == "A" && e.name == theName {
+								if e.kind == "A" && e.name == testName {
 									s.zone.entries[i].value = "10.77.0.12"
 								}
 							}
@@ -116,49 +118,49 @@ func TestANameBehavesAsAnEndpoint(t *testing.T) {
 	}
 }
 
-func TestTheNameIsWrittenWithItsTermAndOnce(t *testing.T) {
-	eachZone(t, func(t *testing.T, s *zoneStage) {
+func TestName_WritesAddressAndEpochOnce(t *testing.T) {
+	forEachDNSVendor(t, func(t *testing.T, s *zoneFixture) {
 		e := s.open()
 		for range 2 {
-			if err := e.Set(t.Context(), here()); err != nil {
+			if err := e.Set(t.Context(), db1Target()); err != nil {
 				t.Fatal(err)
 			}
 		}
 
-		s.holds(t, beside+" 30 TXT cluster=shop epoch=7 node=db1", theName+" 30 A 10.77.0.11")
+		s.assertRecords(t, epochName+" 30 TXT cluster=shop epoch=7 node=db1", testName+" 30 A 10.77.0.11")
 		once := 2
-		if s.swaps {
+		if s.hasAtomicUpdate {
 			once = 1
 		}
 		if s.zone.writes != once {
 			t.Errorf("%d writes", s.zone.writes)
 		}
 		s.now = s.now.Add(10 * time.Minute)
-		if err := e.Maintain(t.Context(), here()); err != nil {
+		if err := e.Maintain(t.Context(), db1Target()); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || got.Epoch != 7 {
-			t.Errorf("it leads to %s by epoch %d, %v", got, got.Epoch, err)
+			t.Errorf("Observe() = %s with epoch %d, %v", got, got.Epoch, err)
 		}
 		s.Change(func() {
-			if !strings.Contains(s.zone.String(), theName+" 60 A 10.77.0.11") {
-				t.Errorf("ten minutes later the zone holds\n%s", s.zone)
+			if !strings.Contains(s.zone.String(), testName+" 60 A 10.77.0.11") {
+				t.Errorf("after ten minutes the zone contains\n%s", s.zone)
 			}
 		})
 
 		writes := s.zone.writes
-		if err := e.Maintain(t.Context(), here()); err != nil || s.zone.writes != writes {
-			t.Errorf("tended again it writes again, %v", err)
+		if err := e.Maintain(t.Context(), db1Target()); err != nil || s.zone.writes != writes {
+			t.Errorf("repeated maintenance wrote to the zone again: %v", err)
 		}
 	})
 }
 
-// TestANameIsNotKeptWaitingUntilItsRecordsAreListed: with DNSPod that takes half a minute.
-func TestANameIsNotKeptWaitingUntilItsRecordsAreListed(t *testing.T) {
-	for keys, denied := range map[string]bool{"keys that may ask for a record": false, "keys that may only list": true} {
+// DNSPod lists a new record only after half a minute. The endpoint must not wait for that.
+func TestDNSPod_DoesNotWaitForRecordList(t *testing.T) {
+	for keys, denied := range map[string]bool{"credentials that allow DescribeRecord": false, "list-only credentials": true} {
 		t.Run(keys, func(t *testing.T) {
-			s := newZoneStage(t, dnspod())
-			s.Change(func() { s.zone.slow, s.zone.unlisted = true, map[string]bool{} })
+			s := newZoneFixture(t, fakeDNSPod())
+			s.Change(func() { s.zone.delayListing, s.zone.unlisted = true, map[string]bool{} })
 			s.Instead(func(action string) *cloudtest.Answer {
 				if denied && action == "DescribeRecord" {
 					return &s.denied
@@ -167,167 +169,167 @@ func TestANameIsNotKeptWaitingUntilItsRecordsAreListed(t *testing.T) {
 			})
 			first, second := s.open(), s.open()
 			for name, e := range map[string]*cloud.NameEndpoint{"one agent": first, "another": second} {
-				set(t, e, here())
+				mustSetAndMaintain(t, e, db1Target())
 				if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || got.Epoch != 7 {
-					t.Errorf("%s sees it lead to %s by epoch %d, %v", name, got, got.Epoch, err)
+					t.Errorf("%s: Observe() = %s with epoch %d, %v", name, got, got.Epoch, err)
 				}
 			}
-			s.holds(t, beside+" 30 TXT cluster=shop epoch=7 node=db1", theName+" 30 A 10.77.0.11")
+			s.assertRecords(t, epochName+" 30 TXT cluster=shop epoch=7 node=db1", testName+" 30 A 10.77.0.11")
 
 			s.Change(func() { clear(s.zone.unlisted) })
-			set(t, second, there())
-			s.holds(t, beside+" 30 TXT cluster=shop epoch=8 node=db2", theName+" 30 A 10.77.0.12")
+			mustSetAndMaintain(t, second, db2Target())
+			s.assertRecords(t, epochName+" 30 TXT cluster=shop epoch=8 node=db2", testName+" 30 A 10.77.0.12")
 			if got, err := first.Observe(t.Context()); err != nil || got.Node != "db2" || got.Epoch != 8 {
-				t.Errorf("it leads to %s by epoch %d, %v", got, got.Epoch, err)
+				t.Errorf("Observe() = %s with epoch %d, %v", got, got.Epoch, err)
 			}
 		})
 	}
 }
 
-// TestWhatSomebodyRemovesBeforeItIsListedIsWrittenAnew: nothing is believed from memory.
-func TestWhatSomebodyRemovesBeforeItIsListedIsWrittenAnew(t *testing.T) {
-	s := newZoneStage(t, dnspod())
-	s.Change(func() { s.zone.slow, s.zone.unlisted = true, map[string]bool{} })
+// The endpoint must query the API, and not assume that a record it has added still exists.
+func TestDNSPod_RecreatesDeletedUnlistedRecord(t *testing.T) {
+	s := newZoneFixture(t, fakeDNSPod())
+	s.Change(func() { s.zone.delayListing, s.zone.unlisted = true, map[string]bool{} })
 	e := s.open()
-	set(t, e, here())
+	mustSetAndMaintain(t, e, db1Target())
 	s.Change(func() { s.zone.entries = s.zone.entries[:2] })
 	if got, err := e.Observe(t.Context()); err != nil || got.Node != "" {
-		t.Errorf("it leads to %s, %v", got, err)
+		t.Errorf("Observe() = %s, %v", got, err)
 	}
-	set(t, e, here())
-	s.holds(t, beside+" 30 TXT cluster=shop epoch=7 node=db1", theName+" 30 A 10.77.0.11")
+	mustSetAndMaintain(t, e, db1Target())
+	s.assertRecords(t, epochName+" 30 TXT cluster=shop epoch=7 node=db1", testName+" 30 A 10.77.0.11")
 }
 
-func TestWhatElseLeadsElsewhereIsRemoved(t *testing.T) {
-	for why, entries := range map[string][]entry{
-		"an alias": {{id: "9", name: theName, kind: "CNAME", value: "old.example.org", ttl: 60}},
-		"several addresses": {{id: "7", name: theName, kind: "A", value: "192.0.2.1", ttl: 60},
-			{id: "8", name: theName, kind: "A", value: "10.77.0.12", ttl: 60},
-			{id: "9", name: theName, kind: "AAAA", value: "fd00::1", ttl: 60}},
-		"another cluster's": {{id: "7", name: theName, kind: "A", value: "10.77.0.12", ttl: 60},
-			{id: "8", name: beside, kind: "TXT", value: "cluster=crm epoch=30 node=db7", ttl: 60}},
-		"two terms": {{id: "7", name: theName, kind: "A", value: "10.77.0.12", ttl: 60},
-			{id: "8", name: beside, kind: "TXT", value: "cluster=shop epoch=8 node=db2", ttl: 30},
-			{id: "9", name: beside, kind: "TXT", value: "cluster=shop epoch=7 node=db1", ttl: 60}},
-		"some clients elsewhere": {{id: "7", name: theName, kind: "A", value: "10.77.0.12", ttl: 60, line: "telecom"}},
+func TestName_RemovesConflictingRecords(t *testing.T) {
+	for why, entries := range map[string][]zoneEntry{
+		"an alias": {{id: "9", name: testName, kind: "CNAME", value: "old.example.org", ttl: 60}},
+		"several addresses": {{id: "7", name: testName, kind: "A", value: "192.0.2.1", ttl: 60},
+			{id: "8", name: testName, kind: "A", value: "10.77.0.12", ttl: 60},
+			{id: "9", name: testName, kind: "AAAA", value: "fd00::1", ttl: 60}},
+		"records of another cluster": {{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 60},
+			{id: "8", name: epochName, kind: "TXT", value: "cluster=crm epoch=30 node=db7", ttl: 60}},
+		"two epoch records": {{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 60},
+			{id: "8", name: epochName, kind: "TXT", value: "cluster=shop epoch=8 node=db2", ttl: 30},
+			{id: "9", name: epochName, kind: "TXT", value: "cluster=shop epoch=7 node=db1", ttl: 60}},
+		"record for some clients only": {{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 60, line: "telecom"}},
 	} {
 		t.Run(why, func(t *testing.T) {
-			eachZone(t, func(t *testing.T, s *zoneStage) {
-				if _, isCloudflare := s.vendor.open("", "", "").(*cloud.CloudflareZone); isCloudflare &&
-					why == "some clients elsewhere" {
-					t.Skip("all clients get the same there")
+			forEachDNSVendor(t, func(t *testing.T, s *zoneFixture) {
+				if _, isCloudflare := s.dnsVendor.open("", "", "").(*cloud.CloudflareZone); isCloudflare &&
+					why == "record for some clients only" {
+					t.Skip("Cloudflare serves the same records to all clients")
 				}
 				if why == "an alias" {
-					s.zone.entries = s.zone.entries[:1] // DNS has no other records beside an alias
+					s.zone.entries = s.zone.entries[:1] // a CNAME cannot coexist with other records
 				}
 				s.zone.entries = append(s.zone.entries, entries...)
 				e := s.open()
 				if got, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) {
-					t.Errorf("it is seen to lead to %s, %v", got, err)
+					t.Errorf("Observe() = %s, %v, want ErrForeign", got, err)
 				}
-				set(t, e, there())
+				mustSetAndMaintain(t, e, db2Target())
 				got, err := e.Observe(t.Context())
 				if err != nil || got.Node != "db2" || got.Epoch != 8 {
-					t.Errorf("it leads to %s by epoch %d, %v", got, got.Epoch, err)
+					t.Errorf("Observe() = %s with epoch %d, %v", got, got.Epoch, err)
 				}
-				want := []string{beside + " 30 TXT cluster=shop epoch=8 node=db2", theName + " 30 A 10.77.0.12"}
+				want := []string{epochName + " 30 TXT cluster=shop epoch=8 node=db2", testName + " 30 A 10.77.0.12"}
 				if why == "an alias" {
-					want[1] += "\n" + strings.TrimPrefix(others, theName+" 300 TXT v=spf1 -all\n")
+					want[1] += "\n" + strings.TrimPrefix(unrelatedRecords, testName+" 300 TXT v=spf1 -all\n")
 					if got := s.zone.String(); got != strings.Join(want, "\n") {
-						t.Errorf("the zone holds\n%s", got)
+						t.Errorf("the zone contains\n%s", got)
 					}
 					return
 				}
 
-				s.holds(t, want...)
+				s.assertRecords(t, want...)
 			})
 		})
 	}
 }
 
-func TestTheOtherFamilyTakesThePlaceOfTheFirst(t *testing.T) {
-	eachZone(t, func(t *testing.T, s *zoneStage) {
+func TestName_IPv6RecordReplacesIPv4Record(t *testing.T) {
+	forEachDNSVendor(t, func(t *testing.T, s *zoneFixture) {
 		e := s.open()
-		for _, to := range []endpoint.Target{here(), at("db2", 8, "fd00::12")} {
+		for _, to := range []endpoint.Target{db1Target(), targetAt("db2", 8, "fd00::12")} {
 			if err := e.Set(t.Context(), to); err != nil {
 				t.Fatal(err)
 			}
 		}
-		s.holds(t, beside+" 30 TXT cluster=shop epoch=8 node=db2", theName+" 30 AAAA fd00::12")
+		s.assertRecords(t, epochName+" 30 TXT cluster=shop epoch=8 node=db2", testName+" 30 AAAA fd00::12")
 	})
 }
 
-// A newer term writes between the look of an older one and its change.
-func TestWhoeverIsFasterIsNotOverwrittenByAnOlderTerm(t *testing.T) {
-	eachZone(t, func(t *testing.T, s *zoneStage) {
+// A newer epoch writes the records between the read and the write of an older epoch.
+func TestName_OldEpochLosesRaceWithNewEpoch(t *testing.T) {
+	forEachDNSVendor(t, func(t *testing.T, s *zoneFixture) {
 		e := s.open()
-		if err := e.Set(t.Context(), at("db2", 6, "10.77.0.12")); err != nil {
+		if err := e.Set(t.Context(), targetAt("db2", 6, "10.77.0.12")); err != nil {
 			t.Fatal(err)
 		}
 		newer := func() {
-			s.zone.entries = append(s.zone.entries[:2], entry{id: "77", name: theName, kind: "A", value: "10.77.0.12", ttl: 30},
-				entry{id: "78", name: beside, kind: "TXT", value: "cluster=shop epoch=8 node=db2", ttl: 30})
+			s.zone.entries = append(s.zone.entries[:2], zoneEntry{id: "77", name: testName, kind: "A", value: "10.77.0.12", ttl: 30},
+				zoneEntry{id: "78", name: epochName, kind: "TXT", value: "cluster=shop epoch=8 node=db2", ttl: 30})
 		}
-		s.Change(func() { s.zone.before = newer })
-		err := e.Set(t.Context(), here())
+		s.Change(func() { s.zone.beforeWrite = newer })
+		err := e.Set(t.Context(), db1Target())
 		var old *endpoint.StaleEpochError
-		if s.swaps {
+		if s.hasAtomicUpdate {
 			if !errors.As(err, &old) || old.Known != 8 {
-				t.Errorf("epoch 7 while 8 is written: %v", err)
+				t.Errorf("Set with epoch 7 during a write of epoch 8: %v", err)
 			}
-			s.holds(t, beside+" 30 TXT cluster=shop epoch=8 node=db2", theName+" 30 A 10.77.0.12")
+			s.assertRecords(t, epochName+" 30 TXT cluster=shop epoch=8 node=db2", testName+" 30 A 10.77.0.12")
 			return
 		}
-		// The record that was to be changed is gone: the change fails, and the next look
-		// sees the newer term.
+		// The record to update no longer exists, so the update fails. The next read finds the newer
+		// epoch.
 		if err == nil {
-			t.Error("a record that is gone was changed")
+			t.Error("the update of a deleted record succeeded")
 		}
-		if err := e.Set(t.Context(), here()); !errors.As(err, &old) || old.Known != 8 {
-			t.Errorf("epoch 7 after 8 was written: %v", err)
+		if err := e.Set(t.Context(), db1Target()); !errors.As(err, &old) || old.Known != 8 {
+			t.Errorf("Set with epoch 7 after a write of epoch 8: %v", err)
 		}
 	})
 }
 
-func TestOddThingsOfVendorsAreSaidAndPutRight(t *testing.T) {
-	term := entry{id: "8", name: beside, kind: "TXT", value: "cluster=shop epoch=8 node=db2", ttl: 30}
+func TestName_ReportsAndFixesVendorSpecificRecords(t *testing.T) {
+	term := zoneEntry{id: "8", name: epochName, kind: "TXT", value: "cluster=shop epoch=8 node=db2", ttl: 30}
 	for name, tt := range map[string]struct {
-		vendor  vendor
-		entries []entry
+		vendor  dnsVendor
+		entries []zoneEntry
 		says    string
 	}{
-		"a proxied record": {cloudflare(), []entry{
-			{id: "7", name: theName, kind: "A", value: "10.77.0.12", ttl: 30, proxied: true}, term}, "is proxied by Cloudflare"},
-		"an alias of Route 53's": {route53(), []entry{{id: "7", name: theName, kind: "A"},
-			{id: "9", name: theName, kind: "AAAA"}, term}, "is an alias of Route 53's for lb.example.com"},
-		"a routing policy": {route53(), []entry{
-			{id: "7", name: theName, kind: "A", value: "10.77.0.12", ttl: 30, line: "blue"},
-			{id: "9", name: theName, kind: "A", value: "10.77.0.12", ttl: 30, line: "green"}, term},
-			"has a routing policy of Route 53's (green)"},
-		"a record that is off": {alidns(), []entry{
-			{id: "7", name: theName, kind: "A", value: "10.77.0.12", ttl: 30, off: true}, term},
-			"has no address, although " + beside},
-		"a record that is paused": {dnspod(), []entry{
-			{id: "7", name: theName, kind: "A", value: "10.77.0.12", ttl: 30, off: true}, term},
-			"has no address, although " + beside},
+		"a proxied record": {fakeCloudflare(), []zoneEntry{
+			{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, proxied: true}, term}, "is proxied by Cloudflare"},
+		"a Route 53 alias": {fakeRoute53(), []zoneEntry{{id: "7", name: testName, kind: "A"},
+			{id: "9", name: testName, kind: "AAAA"}, term}, "is a Route 53 alias for lb.example.com"},
+		"a routing policy": {fakeRoute53(), []zoneEntry{
+			{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, line: "blue"},
+			{id: "9", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, line: "green"}, term},
+			"has a Route 53 routing policy (green)"},
+		"a disabled AliDNS record": {fakeAliDNS(), []zoneEntry{
+			{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, disabled: true}, term},
+			"has no address, although " + epochName},
+		"a disabled DNSPod record": {fakeDNSPod(), []zoneEntry{
+			{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, disabled: true}, term},
+			"has no address, although " + epochName},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newZoneStage(t, tt.vendor)
+			s := newZoneFixture(t, tt.vendor)
 			s.zone.entries = append(s.zone.entries, tt.entries...)
 			e := s.open()
 			if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
 				!strings.Contains(err.Error(), tt.says) {
-				t.Errorf("got %v, want that it says %q", err, tt.says)
+				t.Errorf("got %v, want an error containing %q", err, tt.says)
 			}
-			set(t, e, there())
-			s.holds(t, beside+" 30 TXT cluster=shop epoch=8 node=db2", theName+" 30 A 10.77.0.12")
+			mustSetAndMaintain(t, e, db2Target())
+			s.assertRecords(t, epochName+" 30 TXT cluster=shop epoch=8 node=db2", testName+" 30 A 10.77.0.12")
 		})
 	}
 }
 
-func TestWhatGoesWrongWithANameIsSaidInPlainWords(t *testing.T) {
-	eachZone(t, func(t *testing.T, s *zoneStage) {
-		if err := s.open().Set(t.Context(), at("db2", 6, "10.77.0.12")); err != nil {
+func TestName_ExplainsAPIErrors(t *testing.T) {
+	forEachDNSVendor(t, func(t *testing.T, s *zoneFixture) {
+		if err := s.open().Set(t.Context(), targetAt("db2", 6, "10.77.0.12")); err != nil {
 			t.Fatal(err)
 		}
 		always := func(a cloudtest.Answer) func(string) *cloudtest.Answer {
@@ -339,30 +341,30 @@ func TestWhatGoesWrongWithANameIsSaidInPlainWords(t *testing.T) {
 			says   string
 			after  bool
 		}{
-			"throttled": {always(s.throttled), cloudtest.Secret, "wants fewer requests", true},
+			"throttled": {always(s.throttled), cloudtest.Secret, "is throttling requests", true},
 			"denied": {always(s.denied), cloudtest.Secret,
-				map[bool]string{true: "or it lacks the permission DNS:", false: "lack the permission"}[s.write == "POST"], false},
-			"broken":         {always(s.broken), cloudtest.Secret, "has trouble of its own", false},
-			"a wrong secret": {nil, "wr0ng/secret", "does not know these keys, or their secret is another", false},
+				map[bool]string{true: "is unknown or lacks the permission DNS:", false: "lack the permission"}[s.writeAction == "POST"], false},
+			"broken":         {always(s.serverError), cloudtest.Secret, "had an internal error", false},
+			"a wrong secret": {nil, "wr0ng/secret", "rejected the credentials: unknown key ID or wrong secret", false},
 		} {
 			s.Instead(tt.answer)
-			e := s.openAs(cloudtest.ID, tt.secret)
+			e := s.openWithKeys(cloudtest.ID, tt.secret)
 			_, look := e.Observe(t.Context())
-			for what, err := range map[string]error{"look": look, "set": e.Set(t.Context(), here())} {
+			for what, err := range map[string]error{"look": look, "set": e.Set(t.Context(), db1Target())} {
 				var fault interface{ RetryAfter() time.Duration }
 				if !errors.As(err, &fault) || errors.Is(err, endpoint.ErrForeign) || !strings.Contains(err.Error(), tt.says) ||
 					strings.Contains(err.Error(), tt.secret) {
-					t.Errorf("%s, %s: %v, want that it says %q", trouble, what, err, tt.says)
+					t.Errorf("%s, %s: %v, want an error containing %q", trouble, what, err, tt.says)
 				} else if (fault.RetryAfter() > 0) != tt.after {
-					t.Errorf("%s, %s: asked again after %s", trouble, what, fault.RetryAfter())
+					t.Errorf("%s, %s: unexpected retry delay %s", trouble, what, fault.RetryAfter())
 				}
 			}
 		}
 	})
 }
 
-// stuckResolver answers everything with an address, for ever.
-func stuckResolver(t *testing.T, address string) netip.AddrPort {
+// startStaleResolver starts a resolver that always responds with the same address.
+func startStaleResolver(t *testing.T, address string) netip.AddrPort {
 	conn, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -386,36 +388,36 @@ func stuckResolver(t *testing.T, address string) netip.AddrPort {
 	return netip.MustParseAddrPort(conn.LocalAddr().String())
 }
 
-func TestAResolverThatDoesNotFollowIsNamed(t *testing.T) {
-	s := newZoneStage(t, route53())
-	at := stuckResolver(t, "10.77.0.11")
+func TestName_ReportsStaleResolver(t *testing.T) {
+	s := newZoneFixture(t, fakeRoute53())
+	at := startStaleResolver(t, "10.77.0.11")
 	s.resolvers = []netip.AddrPort{at}
 	e := s.open()
-	set(t, e, there()) // it may still remember
+	mustSetAndMaintain(t, e, db2Target()) // the resolver may still cache the old address
 	s.now = s.now.Add(3 * time.Minute)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // or the library has one of its own
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // without a deadline, the DNS library uses its own timeout
 	defer cancel()
-	if err := e.Maintain(ctx, there()); err == nil ||
-		!strings.Contains(err.Error(), at.String()+" still leads to 10.77.0.11 (db1)") {
+	if err := e.Maintain(ctx, db2Target()); err == nil ||
+		!strings.Contains(err.Error(), at.String()+" still returns 10.77.0.11 (db1)") {
 		t.Errorf("got %v", err)
 	}
 }
 
-// The permission to look is there, that to change is not.
-func TestThePermissionThatIsMissingIsNamed(t *testing.T) {
+// The credentials allow reading the records, but not changing them.
+func TestName_ErrorNamesMissingPermission(t *testing.T) {
 	for name, permission := range map[string]string{"route53": "route53:ChangeResourceRecordSets",
 		"alidns": "alidns:UpdateDomainRecord", "dnspod": "dnspod:ModifyRecord"} {
-		s := newZoneStage(t, vendors()[name])
-		if err := s.open().Set(t.Context(), at("db2", 6, "10.77.0.12")); err != nil {
+		s := newZoneFixture(t, dnsVendors()[name])
+		if err := s.open().Set(t.Context(), targetAt("db2", 6, "10.77.0.12")); err != nil {
 			t.Fatal(err)
 		}
 		s.Instead(func(action string) *cloudtest.Answer {
-			if action == s.read {
+			if action == s.readAction {
 				return nil
 			}
 			return &s.denied
 		})
-		if err := s.open().Set(t.Context(), here()); err == nil ||
+		if err := s.open().Set(t.Context(), db1Target()); err == nil ||
 			!strings.Contains(err.Error(), "lack the permission "+permission) {
 			t.Errorf("%s: %v", name, err)
 		}

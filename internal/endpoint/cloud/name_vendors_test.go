@@ -18,45 +18,47 @@ import (
 const (
 	zoneName   = "shop.example.org"
 	zoneID     = "Z0123456789ABC"
-	fileSecret = cloudtest.Secret
+	testSecret = cloudtest.Secret
 )
 
-// vendor is one of the four, as it is documented, with a zone of its own.
-type vendor struct {
-	start func(t *testing.T, s *store) *cloudtest.Server
+// dnsVendor describes the fake API of one of the four DNS vendors. It follows the vendor's
+// documentation.
+type dnsVendor struct {
+	start func(t *testing.T, s *fakeZone) *cloudtest.Server
 	open  func(url, id, secret string) cloud.Zone
-	// swaps says that a change is refused by the vendor if the term is not as read.
-	swaps bool
-	// What it answers in trouble, as documented, by name of the trouble.
-	throttled, denied, broken cloudtest.Answer
-	read, write               string // what looking and changing is called
+	// hasAtomicUpdate is true if the vendor rejects a change when the epoch record has changed
+	// since it was read.
+	hasAtomicUpdate bool
+	// The vendor's documented error responses.
+	throttled, denied, serverError cloudtest.Answer
+	readAction, writeAction        string // the names of the API actions
 }
 
-func zoneAccess(url, id, secret string) cloud.Access {
-	return cloud.Access{URL: url, Keys: cloud.Keys{ID: id, Secret: secret, Token: ""}}
+func zoneAPIClient(url, id, secret string) cloud.APIClient {
+	return cloud.APIClient{URL: url, Keys: cloud.Keys{ID: id, Secret: secret, Token: ""}}
 }
 
-func vendors() map[string]vendor {
-	return map[string]vendor{"route53": route53(), "cloudflare": cloudflare(), "alidns": alidns(), "dnspod": dnspod()}
+func dnsVendors() map[string]dnsVendor {
+	return map[string]dnsVendor{"route53": fakeRoute53(), "cloudflare": fakeCloudflare(), "alidns": fakeAliDNS(), "dnspod": fakeDNSPod()}
 }
 
-// route53 is https://docs.aws.amazon.com/Route53/latest/APIReference.
-func route53() vendor {
+// fakeRoute53 returns a fake of https://docs.aws.amazon.com/Route53/latest/APIReference.
+func fakeRoute53() dnsVendor {
 	fault := func(status int, code, message string) cloudtest.Answer {
 		return cloudtest.Answer{Status: status, Body: `<?xml version="1.0"?><ErrorResponse xmlns="https://route53.amazonaws.com/doc/2013-04-01/"><Error><Type>Sender</Type><Code>` +
 			code + `</Code><Message>` + html.EscapeString(message) +
 			`</Message></Error><RequestId>7eb28fd5</RequestId></ErrorResponse>`}
 	}
 
-	return vendor{
-		swaps: true, read: "ListResourceRecordSets", write: "ChangeResourceRecordSets",
-		throttled: fault(400, "Throttling", "Rate exceeded"),
-		denied:    fault(403, "AccessDenied", "User: arn:aws:iam::1:user/baton is not authorized to perform: route53:ChangeResourceRecordSets"),
-		broken:    cloudtest.Answer{Status: 503, Body: "<html>Service Unavailable</html>"},
+	return dnsVendor{
+		hasAtomicUpdate: true, readAction: "ListResourceRecordSets", writeAction: "ChangeResourceRecordSets",
+		throttled:   fault(400, "Throttling", "Rate exceeded"),
+		denied:      fault(403, "AccessDenied", "User: arn:aws:iam::1:user/baton is not authorized to perform: route53:ChangeResourceRecordSets"),
+		serverError: cloudtest.Answer{Status: 503, Body: "<html>Service Unavailable</html>"},
 		open: func(url, id, secret string) cloud.Zone {
-			return &cloud.Route53{AWS: cloud.AWS{Access: zoneAccess(url, id, secret), Region: "eu-central-1"}, Zone: zoneID}
+			return &cloud.Route53{AWS: cloud.AWS{APIClient: zoneAPIClient(url, id, secret), Region: "eu-central-1"}, Zone: zoneID}
 		},
-		start: func(t *testing.T, s *store) *cloudtest.Server {
+		start: func(t *testing.T, s *fakeZone) *cloudtest.Server {
 			return cloudtest.Start(t, cloudtest.Vendor{
 				Signed: cloudtest.AWS("route53", "us-east-1"),
 				Refuse: func(why error) cloudtest.Answer {
@@ -74,10 +76,10 @@ func route53() vendor {
 					case r.URL.Path != "/2013-04-01/hostedzone/"+zoneID+"/rrset":
 						return fault(404, "NoSuchHostedZone", "No hosted zone found with ID: "+r.URL.Path)
 					case r.Method == http.MethodGet:
-						return cloudtest.Answer{Body: route53List(s, r.URL.Query().Get("name"))}
+						return cloudtest.Answer{Body: route53ListResponse(s, r.URL.Query().Get("name"))}
 					}
-					s.write()
-					if why := route53Change(s, body); why != "" {
+					s.countWrite()
+					if why := applyRoute53Batch(s, body); why != "" {
 						return fault(400, "InvalidChangeBatch", "["+why+"]")
 					}
 					return cloudtest.Answer{Body: `<?xml version="1.0"?><ChangeResourceRecordSetsResponse xmlns="https://route53.amazonaws.com/doc/2013-04-01/"><ChangeInfo><Id>/change/C2682N5HXP0BZ4</Id><Status>PENDING</Status></ChangeInfo></ChangeResourceRecordSetsResponse>`}
@@ -87,8 +89,8 @@ func route53() vendor {
 	}
 }
 
-// set is what is between the tags of a set of records.
-func route53Set(entries []entry) string {
+// route53RecordSetXML returns the inner XML of a record set.
+func route53RecordSetXML(entries []zoneEntry) string {
 	e := entries[0]
 	text := "<Name>" + e.name + ".</Name><Type>" + e.kind + "</Type>"
 	if e.line != "" {
@@ -108,8 +110,8 @@ func route53Set(entries []entry) string {
 	return text + "</ResourceRecords>"
 }
 
-func route53Sets(s *store) map[string][]entry {
-	sets := map[string][]entry{}
+func route53RecordSets(s *fakeZone) map[string][]zoneEntry {
+	sets := map[string][]zoneEntry{}
 	for _, e := range s.entries {
 		key := e.name + " " + e.kind + " " + e.line
 		sets[key] = append(sets[key], e)
@@ -117,22 +119,23 @@ func route53Sets(s *store) map[string][]entry {
 	return sets
 }
 
-func route53List(s *store, from string) string {
+func route53ListResponse(s *fakeZone, from string) string {
 	text := `<?xml version="1.0" encoding="UTF-8"?>` + "\n" +
 		`<ListResourceRecordSetsResponse xmlns="https://route53.amazonaws.com/doc/2013-04-01/"><ResourceRecordSets>`
-	sets := route53Sets(s)
-	for _, e := range append(s.at(from), s.entries...) { // those at the name first, others behind them
+	sets := route53RecordSets(s)
+	for _, e := range append(s.entriesNamed(from), s.entries...) { // list the records of the name first, then the others
 		key := e.name + " " + e.kind + " " + e.line
 		if set, ok := sets[key]; ok {
-			text += "<ResourceRecordSet>" + route53Set(set) + "</ResourceRecordSet>"
+			text += "<ResourceRecordSet>" + route53RecordSetXML(set) + "</ResourceRecordSet>"
 			delete(sets, key)
 		}
 	}
 	return text + "</ResourceRecordSets><IsTruncated>false</IsTruncated><MaxItems>100</MaxItems></ListResourceRecordSetsResponse>"
 }
 
-// route53Change carries a batch out, all of it or nothing, and says why not.
-func route53Change(s *store, body []byte) (why string) {
+// applyRoute53Batch applies a change batch atomically. It returns the reason for a rejection, or
+// "".
+func applyRoute53Batch(s *fakeZone, body []byte) (why string) {
 	var batch struct {
 		XMLName xml.Name `xml:"https://route53.amazonaws.com/doc/2013-04-01/ ChangeResourceRecordSetsRequest"`
 		Changes []struct {
@@ -150,15 +153,15 @@ func route53Change(s *store, body []byte) (why string) {
 	if err := xml.Unmarshal(body, &batch); err != nil {
 		return err.Error()
 	}
-	work := store{entries: slices.Clone(s.entries), last: s.last}
+	work := fakeZone{entries: slices.Clone(s.entries), lastID: s.lastID}
 	for _, c := range batch.Changes {
 		name := strings.TrimSuffix(c.Set.Name, ".")
-		there := route53Sets(&work)[name+" "+c.Set.Type+" "+c.Set.SetIdentifier]
+		there := route53RecordSets(&work)[name+" "+c.Set.Type+" "+c.Set.SetIdentifier]
 		shown := fmt.Sprintf("resource record set [name='%s', type='%s'] but ", c.Set.Name, c.Set.Type)
 		switch {
 		case c.Action == "DELETE" && there == nil:
 			return "Tried to delete " + shown + "it was not found"
-		case c.Action == "DELETE" && route53Set(there) != c.Set.Inner:
+		case c.Action == "DELETE" && route53RecordSetXML(there) != c.Set.Inner:
 			return "Tried to delete " + shown + "the values provided do not match the current values"
 		case c.Action == "CREATE" && there != nil:
 			return "Tried to create " + shown + "it already exists"
@@ -170,7 +173,7 @@ func route53Change(s *store, body []byte) (why string) {
 		if c.Action == "DELETE" {
 			continue
 		}
-		for _, e := range work.at(name) {
+		for _, e := range work.entriesNamed(name) {
 			if e.kind == "CNAME" || c.Set.Type == "CNAME" || e.kind == c.Set.Type {
 				return "RRSet of type " + c.Set.Type + " with DNS name " + c.Set.Name +
 					" is not permitted because a conflicting RRSet exists"
@@ -178,37 +181,37 @@ func route53Change(s *store, body []byte) (why string) {
 		}
 
 		for _, v := range c.Set.Values {
-			_, _ = work.add(entry{name: name, kind: c.Set.Type, value: strings.Trim(v, `"`), ttl: c.Set.TTL})
+			_, _ = work.add(zoneEntry{name: name, kind: c.Set.Type, value: strings.Trim(v, `"`), ttl: c.Set.TTL})
 		}
 	}
 
-	s.entries, s.last = work.entries, work.last
+	s.entries, s.lastID = work.entries, work.lastID
 	return ""
 }
 
-// cloudflare is https://developers.cloudflare.com/api/resources/dns.
-func cloudflare() vendor {
+// fakeCloudflare returns a fake of https://developers.cloudflare.com/api/resources/dns.
+func fakeCloudflare() dnsVendor {
 	fault := func(status, code int, message string) cloudtest.Answer {
 		return cloudtest.Answer{Status: status, Body: fmt.Sprintf(
 			`{"success":false,"errors":[{"code":%d,"message":%q}],"messages":[],"result":null}`, code, message)}
 	}
 	throttled := fault(429, 10429, "Rate limited. Please wait and consider throttling your request speed")
 	throttled.Header = http.Header{"Retry-After": {"3"}}
-	return vendor{
-		swaps: true, read: "GET", write: "POST", throttled: throttled,
-		denied: cloudtest.Answer{Status: 403, Body: `{"success":false,"errors":[{"code":10000,"message":"Authentication error"}]}`},
-		broken: fault(502, 0, "bad gateway"),
+	return dnsVendor{
+		hasAtomicUpdate: true, readAction: "GET", writeAction: "POST", throttled: throttled,
+		denied:      cloudtest.Answer{Status: 403, Body: `{"success":false,"errors":[{"code":10000,"message":"Authentication error"}]}`},
+		serverError: fault(502, 0, "bad gateway"),
 		open: func(url, _, secret string) cloud.Zone {
-			a := zoneAccess(url, "", "")
+			a := zoneAPIClient(url, "", "")
 			a.Keys = cloud.Keys{Token: secret}
-			return &cloud.CloudflareZone{Cloudflare: cloud.Cloudflare{Access: a}, Zone: zoneID}
+			return &cloud.CloudflareZone{Cloudflare: cloud.Cloudflare{APIClient: a}, Zone: zoneID}
 		},
-		start: func(t *testing.T, s *store) *cloudtest.Server {
+		start: func(t *testing.T, s *fakeZone) *cloudtest.Server {
 			return cloudtest.Start(t, cloudtest.Vendor{
 				Action: func(r *http.Request, _ []byte) string { return r.Method },
 				Signed: func(_ *cloudtest.Server, r *http.Request, _ []byte) error {
-					if r.Header.Get("Authorization") != "Bearer "+fileSecret {
-						return errGone
+					if r.Header.Get("Authorization") != "Bearer "+testSecret {
+						return errRecordNotFound
 					}
 					return nil
 				},
@@ -219,12 +222,12 @@ func cloudflare() vendor {
 					case !ok:
 						return fault(404, 7003, "Could not route to "+r.URL.Path+", perhaps your object identifier is invalid?")
 					case r.Method == http.MethodGet:
-						return cloudflareList(s, r.URL.Query().Get("name.exact"))
+						return cloudflareListResponse(s, r.URL.Query().Get("name.exact"))
 					case path != "/batch":
 						return fault(405, 10000, "method not allowed")
 					}
-					s.write()
-					if code, why := cloudflareBatch(s, body); code != 0 {
+					s.countWrite()
+					if code, why := applyCloudflareBatch(s, body); code != 0 {
 						return fault(400, code, why)
 					}
 					return cloudtest.Answer{Body: `{"success":true,"errors":[],"messages":[],"result":{}}`}
@@ -243,9 +246,9 @@ type cloudflareEntry struct {
 	Proxied bool   `json:"proxied"`
 }
 
-func cloudflareList(s *store, name string) cloudtest.Answer {
+func cloudflareListResponse(s *fakeZone, name string) cloudtest.Answer {
 	all := []cloudflareEntry{}
-	for _, e := range s.at(name) {
+	for _, e := range s.entriesNamed(name) {
 		c := cloudflareEntry{e.id, e.kind, e.name, e.value, e.ttl, e.proxied}
 		if e.kind == "TXT" {
 			c.Content = `"` + e.value + `"`
@@ -256,12 +259,12 @@ func cloudflareList(s *store, name string) cloudtest.Answer {
 	return cloudtest.Answer{Body: string(text)}
 }
 
-func cloudflareBatch(s *store, body []byte) (code int, why string) {
+func applyCloudflareBatch(s *fakeZone, body []byte) (code int, why string) {
 	var batch struct{ Deletes, Patches, Puts, Posts []cloudflareEntry }
 	if err := json.Unmarshal(body, &batch); err != nil {
 		return 9207, err.Error()
 	}
-	work := store{entries: slices.Clone(s.entries), last: s.last}
+	work := fakeZone{entries: slices.Clone(s.entries), lastID: s.lastID}
 	for _, d := range batch.Deletes {
 		if work.remove(d.ID) != nil {
 			return 81044, "Record does not exist."
@@ -269,18 +272,18 @@ func cloudflareBatch(s *store, body []byte) (code int, why string) {
 	}
 
 	for i, c := range append(batch.Patches, batch.Posts...) {
-		e := entry{id: c.ID, name: c.Name, kind: c.Type, value: strings.Trim(c.Content, `"`), ttl: c.TTL, proxied: c.Proxied}
+		e := zoneEntry{id: c.ID, name: c.Name, kind: c.Type, value: strings.Trim(c.Content, `"`), ttl: c.TTL, proxied: c.Proxied}
 		if c.TTL < 30 {
 			return 9021, "Invalid TTL. Must be between 60 and 86400 seconds, or 1 for Automatic."
 		}
 		if i < len(batch.Patches) {
-			if work.update(e) == errGone {
+			if work.update(e) == errRecordNotFound {
 				return 81044, "Record does not exist."
 			}
 			continue
 		}
 
-		if slices.ContainsFunc(work.at(e.name), func(x entry) bool { return x.kind == "CNAME" }) {
+		if slices.ContainsFunc(work.entriesNamed(e.name), func(x zoneEntry) bool { return x.kind == "CNAME" }) {
 			return 81053, "An A, AAAA, or CNAME record with that host already exists."
 		}
 		if _, err := work.add(e); err != nil {
@@ -288,16 +291,16 @@ func cloudflareBatch(s *store, body []byte) (code int, why string) {
 		}
 	}
 
-	s.entries, s.last = work.entries, work.last
+	s.entries, s.lastID = work.entries, work.lastID
 	return 0, ""
 }
 
-// byRecord is what AliDNS and DNSPod have in common: one record at a time.
-func byRecord(s *store, action, id string, e entry) (newID string, err error) {
-	s.write()
+// applyRecordChange adds, updates or removes a single record, as AliDNS and DNSPod do.
+func applyRecordChange(s *fakeZone, action, id string, e zoneEntry) (newID string, err error) {
+	s.countWrite()
 	if e.kind != "CNAME" && action != "remove" &&
-		slices.ContainsFunc(s.at(e.name), func(x entry) bool { return x.kind == "CNAME" && x.id != id }) {
-		return "", errThere
+		slices.ContainsFunc(s.entriesNamed(e.name), func(x zoneEntry) bool { return x.kind == "CNAME" && x.id != id }) {
+		return "", errRecordExists
 	}
 	switch action {
 	case "add":
@@ -309,32 +312,33 @@ func byRecord(s *store, action, id string, e entry) (newID string, err error) {
 	return id, s.remove(id)
 }
 
-func full(label string) string {
+func fullName(label string) string {
 	if label == "@" {
 		return zoneName
 	}
 	return label + "." + zoneName
 }
 
-func label(name string) string { return strings.TrimSuffix(name, "."+zoneName) }
+func shortName(name string) string { return strings.TrimSuffix(name, "."+zoneName) }
 
-// alidns is https://www.alibabacloud.com/help/en/dns/api-alidns-2015-01-09-overview.
-func alidns() vendor {
+// fakeAliDNS returns a fake of
+// https://www.alibabacloud.com/help/en/dns/api-alidns-2015-01-09-overview.
+func fakeAliDNS() dnsVendor {
 	fault := func(status int, code, message string) cloudtest.Answer {
 		return cloudtest.Answer{Status: status, Body: fmt.Sprintf(
 			`{"RequestId":"0B7A","HostId":"alidns.aliyuncs.com","Code":%q,"Message":%q,"Recommend":"https://api.aliyun.com/troubleshoot"}`, code, message)}
 	}
-	return vendor{
-		read: "DescribeSubDomainRecords", write: "UpdateDomainRecord",
+	return dnsVendor{
+		readAction: "DescribeSubDomainRecords", writeAction: "UpdateDomainRecord",
 		throttled: fault(400, "Throttling.User", "Request was denied due to user flow control."),
 		denied: cloudtest.Answer{Status: 403, Body: `{"RequestId":"0B7A","Code":"Forbidden.RAM","Message":"User not authorized to operate on the specified resource, or this API doesn't support RAM.",
 			"AccessDeniedDetail":{"AuthAction":"alidns:UpdateDomainRecord","AuthPrincipalType":"SubUser","PolicyType":"AccountLevelIdentityBasedPolicy"}}`},
-		broken: fault(503, "ServiceUnavailable", "The request has failed due to a temporary failure of the server."),
+		serverError: fault(503, "ServiceUnavailable", "The request has failed due to a temporary failure of the server."),
 		open: func(url, id, secret string) cloud.Zone {
-			return &cloud.AliDNS{Aliyun: cloud.Aliyun{Access: zoneAccess(url, id, secret), Region: "cn-hangzhou"},
+			return &cloud.AliDNS{Aliyun: cloud.Aliyun{APIClient: zoneAPIClient(url, id, secret), Region: "cn-hangzhou"},
 				Zone: zoneName}
 		},
-		start: func(t *testing.T, s *store) *cloudtest.Server {
+		start: func(t *testing.T, s *fakeZone) *cloudtest.Server {
 			return cloudtest.Start(t, cloudtest.Vendor{
 				Action: func(r *http.Request, _ []byte) string { return r.Header.Get("X-Acs-Action") },
 				Signed: cloudtest.Aliyun,
@@ -349,15 +353,15 @@ func alidns() vendor {
 					action := map[string]string{"AddDomainRecord": "add", "UpdateDomainRecord": "update",
 						"DeleteDomainRecord": "remove"}[r.Header.Get("X-Acs-Action")]
 					if action == "" {
-						return alidnsList(s, q.Get("SubDomain"))
+						return alidnsListResponse(s, q.Get("SubDomain"))
 					}
 					ttl, _ := strconv.Atoi(q.Get("TTL"))
-					id, err := byRecord(s, action, q.Get("RecordId"),
-						entry{name: full(q.Get("RR")), kind: q.Get("Type"), value: q.Get("Value"), ttl: ttl})
+					id, err := applyRecordChange(s, action, q.Get("RecordId"),
+						zoneEntry{name: fullName(q.Get("RR")), kind: q.Get("Type"), value: q.Get("Value"), ttl: ttl})
 					switch err {
-					case errThere:
+					case errRecordExists:
 						return fault(400, "DomainRecordDuplicate", "The DNS record already exists.")
-					case errGone:
+					case errRecordNotFound:
 						return fault(400, "DomainRecordNotBelongToUser", "The domain name record does not belong to the user.")
 					}
 					return cloudtest.Answer{Body: fmt.Sprintf(`{"RequestId":"0B7A","RecordId":%q}`, id)}
@@ -367,7 +371,7 @@ func alidns() vendor {
 	}
 }
 
-func alidnsList(s *store, name string) cloudtest.Answer {
+func alidnsListResponse(s *fakeZone, name string) cloudtest.Answer {
 	type record struct {
 		RR, Status, Value, RecordId, Type, DomainName, Line string
 		Locked                                              bool
@@ -375,13 +379,13 @@ func alidnsList(s *store, name string) cloudtest.Answer {
 	}
 
 	all := []record{}
-	for _, e := range s.at(name) {
-		r := record{RR: label(e.name), Status: "ENABLE", Value: e.value, RecordId: e.id, Type: e.kind,
+	for _, e := range s.entriesNamed(name) {
+		r := record{RR: shortName(e.name), Status: "ENABLE", Value: e.value, RecordId: e.id, Type: e.kind,
 			DomainName: zoneName, Line: "default", TTL: e.ttl}
 		if e.line != "" {
 			r.Line = e.line
 		}
-		if e.off {
+		if e.disabled {
 			r.Status = "DISABLE"
 		}
 		all = append(all, r)
@@ -392,23 +396,23 @@ func alidnsList(s *store, name string) cloudtest.Answer {
 	return cloudtest.Answer{Body: string(text)}
 }
 
-// dnspod is https://cloud.tencent.com/document/api/1427/56193. Its list of records has new
-// ones only once they are indexed.
-func dnspod() vendor {
+// fakeDNSPod returns a fake of https://cloud.tencent.com/document/api/1427/56193. New records
+// appear in its record list only after they are indexed.
+func fakeDNSPod() dnsVendor {
 	fault := func(code, message string) cloudtest.Answer {
 		return cloudtest.Answer{Body: fmt.Sprintf(`{"Response":{"Error":{"Code":%q,"Message":%q},"RequestId":"1c2d"}}`, code,
 			message)}
 	}
-	return vendor{
-		read: "DescribeRecordList", write: "ModifyRecord",
+	return dnsVendor{
+		readAction: "DescribeRecordList", writeAction: "ModifyRecord",
 		throttled: fault("RequestLimitExceeded", "您当前每秒请求 `21` 次，超过了每秒频率上限 `20` 次，请稍后重试。"),
 		denied: fault("AuthFailure.UnauthorizedOperation",
 			"you are not authorized to perform operation (dnspod:ModifyRecord)"),
-		broken: fault("InternalError", "An internal error has occurred."),
+		serverError: fault("InternalError", "An internal error has occurred."),
 		open: func(url, id, secret string) cloud.Zone {
-			return &cloud.DNSPod{Tencent: cloud.Tencent{Access: zoneAccess(url, id, secret)}, Zone: zoneName}
+			return &cloud.DNSPod{Tencent: cloud.Tencent{APIClient: zoneAPIClient(url, id, secret)}, Zone: zoneName}
 		},
-		start: func(t *testing.T, s *store) *cloudtest.Server {
+		start: func(t *testing.T, s *fakeZone) *cloudtest.Server {
 			return cloudtest.Start(t, cloudtest.Vendor{
 				Action: func(r *http.Request, _ []byte) string { return r.Header.Get("X-Tc-Action") },
 				Signed: cloudtest.Tencent("dnspod"),
@@ -432,20 +436,20 @@ func dnspod() vendor {
 						"DeleteRecord": "remove"}[r.Header.Get("X-Tc-Action")]
 					switch {
 					case r.Header.Get("X-Tc-Action") == "DescribeRecord":
-						return dnspodRecord(s, strconv.Itoa(q.RecordId), fault)
+						return dnspodRecordResponse(s, strconv.Itoa(q.RecordId), fault)
 					case action == "":
-						return dnspodList(s, full(q.SubDomain), fault)
+						return dnspodListResponse(s, fullName(q.SubDomain), fault)
 					}
 
 					if action != "remove" && q.RecordLine != "默认" {
 						return fault("InvalidParameter.RecordLineInvalid", "bad line")
 					}
-					id, err := byRecord(s, action, strconv.Itoa(q.RecordId),
-						entry{name: full(q.SubDomain), kind: q.RecordType, value: q.Value, ttl: q.TTL})
+					id, err := applyRecordChange(s, action, strconv.Itoa(q.RecordId),
+						zoneEntry{name: fullName(q.SubDomain), kind: q.RecordType, value: q.Value, ttl: q.TTL})
 					switch err {
-					case errThere:
+					case errRecordExists:
 						return fault("InvalidParameter.DomainRecordExist", "记录已经存在，无需再次添加。")
-					case errGone:
+					case errRecordNotFound:
 						return fault("InvalidParameter.RecordIdInvalid", "记录编号错误。")
 					}
 
@@ -456,7 +460,7 @@ func dnspod() vendor {
 	}
 }
 
-func dnspodList(s *store, name string, fault func(code, message string) cloudtest.Answer) cloudtest.Answer {
+func dnspodListResponse(s *fakeZone, name string, fault func(code, message string) cloudtest.Answer) cloudtest.Answer {
 	type record struct {
 		RecordId                                int
 		Value, Status, Name, Line, LineId, Type string
@@ -464,17 +468,17 @@ func dnspodList(s *store, name string, fault func(code, message string) cloudtes
 	}
 
 	var all []record
-	for _, e := range s.at(name) {
+	for _, e := range s.entriesNamed(name) {
 		if s.unlisted[e.id] {
 			continue
 		}
 		id, _ := strconv.Atoi(e.id)
-		r := record{RecordId: id, Value: e.value, Status: "ENABLE", Name: label(e.name), Line: "默认",
+		r := record{RecordId: id, Value: e.value, Status: "ENABLE", Name: shortName(e.name), Line: "默认",
 			LineId: "0", Type: e.kind, TTL: e.ttl}
 		if e.line != "" {
 			r.Line, r.LineId = e.line, "10=0"
 		}
-		if e.off {
+		if e.disabled {
 			r.Status = "DISABLE"
 		}
 		all = append(all, r)
@@ -487,14 +491,14 @@ func dnspodList(s *store, name string, fault func(code, message string) cloudtes
 	return cloudtest.Answer{Body: string(text)}
 }
 
-func dnspodRecord(s *store, id string, fault func(code, message string) cloudtest.Answer) cloudtest.Answer {
-	i := slices.IndexFunc(s.entries, func(e entry) bool { return e.id == id })
+func dnspodRecordResponse(s *fakeZone, id string, fault func(code, message string) cloudtest.Answer) cloudtest.Answer {
+	i := slices.IndexFunc(s.entries, func(e zoneEntry) bool { return e.id == id })
 	if i < 0 {
 		return fault("InvalidParameter.RecordIdInvalid", "记录编号错误。")
 	}
 	e := s.entries[i]
 	text, _ := json.Marshal(map[string]any{"Response": map[string]any{"RequestId": "1c2d", "RecordInfo": map[string]any{
-		"SubDomain": label(e.name), "RecordType": e.kind, "RecordLine": "默认", "RecordLineId": "0", "Value": e.value,
+		"SubDomain": shortName(e.name), "RecordType": e.kind, "RecordLine": "默认", "RecordLineId": "0", "Value": e.value,
 		"TTL": e.ttl, "Enabled": 1}}})
 	return cloudtest.Answer{Body: string(text)}
 }

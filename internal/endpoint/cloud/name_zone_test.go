@@ -7,78 +7,78 @@ import (
 	"strings"
 )
 
-// entry is a record in a zone of a vendor's.
-type entry struct {
+// zoneEntry is one record in a fakeZone.
+type zoneEntry struct {
 	id, name, kind, value string
 	ttl                   int
-	line                  string // or routing policy; empty: everybody
-	off, proxied          bool
+	line                  string // client group or routing policy; empty for all clients
+	disabled, proxied     bool
 }
 
-// store is what a vendor keeps of a zone. Its server's lock guards it.
-type store struct {
-	entries []entry
-	last    int
-	writes  int
-	before  func() // of the next write, once
+// fakeZone holds the records of a fake vendor's zone. The fake server's lock protects it.
+type fakeZone struct {
+	entries     []zoneEntry
+	lastID      int
+	writes      int
+	beforeWrite func() // called once, before the next write
 
-	slow     bool            // the list does not have what is added until it is indexed
-	unlisted map[string]bool // by ID
+	delayListing bool            // new records are not listed until they are indexed
+	unlisted     map[string]bool // by ID
 }
 
 var (
-	errGone  = errors.New("gone")
-	errThere = errors.New("there")
+	errRecordNotFound = errors.New("gone")
+	errRecordExists   = errors.New("there")
 )
 
-func (s *store) add(e entry) (string, error) {
-	if slices.ContainsFunc(s.entries, func(x entry) bool {
+func (s *fakeZone) add(e zoneEntry) (string, error) {
+	if slices.ContainsFunc(s.entries, func(x zoneEntry) bool {
 		return x.name == e.name && x.kind == e.kind && x.value == e.value && x.line == e.line
 	}) {
-		return "", errThere
+		return "", errRecordExists
 	}
-	s.last++
-	e.id = fmt.Sprint(1000 + s.last)
+	s.lastID++
+	e.id = fmt.Sprint(1000 + s.lastID)
 	s.entries = append(s.entries, e)
-	if s.slow {
+	if s.delayListing {
 		s.unlisted[e.id] = true
 	}
 	return e.id, nil
 }
 
-func (s *store) remove(id string) error {
-	i := slices.IndexFunc(s.entries, func(x entry) bool { return x.id == id })
+func (s *fakeZone) remove(id string) error {
+	i := slices.IndexFunc(s.entries, func(x zoneEntry) bool { return x.id == id })
 	if i < 0 {
-		return errGone
+		return errRecordNotFound
 	}
 	s.entries = slices.Delete(s.entries, i, i+1)
 	return nil
 }
 
-func (s *store) update(e entry) error {
-	i := slices.IndexFunc(s.entries, func(x entry) bool { return x.id == e.id })
+func (s *fakeZone) update(e zoneEntry) error {
+	i := slices.IndexFunc(s.entries, func(x zoneEntry) bool { return x.id == e.id })
 	switch {
 	case i < 0:
-		return errGone
+		return errRecordNotFound
 	case s.entries[i] == e:
-		return errThere // as AliDNS has it
+		return errRecordExists // AliDNS rejects an update that changes nothing
 	}
 	s.entries[i] = e
 	return nil
 }
 
-// write counts a write, and lets somebody else be faster than it.
-func (s *store) write() {
+// countWrite counts a write and runs beforeWrite, which simulates a concurrent writer.
+func (s *fakeZone) countWrite() {
 	s.writes++
-	if s.before != nil {
-		before := s.before
-		s.before = nil
+	if s.beforeWrite != nil {
+		before := s.beforeWrite
+		s.beforeWrite = nil
 		before()
 	}
 }
 
-func (s *store) at(name string) []entry {
-	var all []entry
+func (s *fakeZone) entriesNamed(name string) []zoneEntry {
+	var all []zoneEntry
 	for _, e := range s.entries {
 		if e.name == name {
 			all = append(all, e)
@@ -87,8 +87,8 @@ func (s *store) at(name string) []entry {
 	return all
 }
 
-// String is the zone for comparison, without IDs.
-func (s *store) String() string {
+// String formats the zone for comparison, without record IDs.
+func (s *fakeZone) String() string {
 	var lines []string
 	for _, e := range s.entries {
 		line := fmt.Sprintf("%s %d %s %s", e.name, e.ttl, e.kind, e.value)

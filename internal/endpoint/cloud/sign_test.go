@@ -7,16 +7,17 @@ import (
 	"time"
 )
 
-// vector is a request with the signature that its vendor has published for it.
-type vector struct {
-	signed    signature
-	canonical string // empty: not published
-	hash      string // of the canonical request, the last line of the string to sign; empty: not published
-	signature string
-	authorize string // the beginning of the header
+// signatureVector pairs a computed signature with the values that the vendor has published for the
+// same request.
+type signatureVector struct {
+	signed     signature
+	canonical  string // empty if not published
+	hash       string // hash of the canonical request (last line of the string to sign); empty if not published
+	signature  string
+	authPrefix string // start of the Authorization header
 }
 
-func check(t *testing.T, v vector) {
+func checkSignature(t *testing.T, v signatureVector) {
 	t.Helper()
 	if v.canonical != "" && v.signed.Canonical != v.canonical {
 		t.Errorf("the canonical request is\n%s\n\nwant\n%s", v.signed.Canonical, v.canonical)
@@ -27,8 +28,8 @@ func check(t *testing.T, v vector) {
 	if v.signed.Signature != v.signature {
 		t.Errorf("the signature is %s, want %s", v.signed.Signature, v.signature)
 	}
-	if got := v.signed.Header.Get("Authorization"); got != v.authorize+v.signature {
-		t.Errorf("Authorization: %s\nwant           %s", got, v.authorize+v.signature)
+	if got := v.signed.Header.Get("Authorization"); got != v.authPrefix+v.signature {
+		t.Errorf("Authorization: %s\nwant           %s", got, v.authPrefix+v.signature)
 	}
 }
 
@@ -36,11 +37,11 @@ func check(t *testing.T, v vector) {
 // https://github.com/awslabs/aws-c-auth, tests/aws-signing-test-suite/v4; the two
 // canonical requests also in
 // https://docs.aws.amazon.com/general/latest/gr/signature-v4-test-suite.html.
-func TestTheSignatureIsThatOfAWSsTestSuite(t *testing.T) {
+func TestSignAWSV4_MatchesOfficialTestSuite(t *testing.T) {
 	keys := Keys{ID: "AKIDEXAMPLE", Secret: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY"}
 	at := time.Date(2015, 8, 30, 12, 36, 0, 0, time.UTC)
 	get := func(path string, query url.Values, header map[string]string) request {
-		return request{Method: "GET", Host: "example.amazonaws.com", Path: path, Query: escaped(query), Header: header}
+		return request{Method: "GET", Host: "example.amazonaws.com", Path: path, Query: encodeQuery(query), Header: header}
 	}
 	const none = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 	for name, tt := range map[string]struct {
@@ -74,7 +75,7 @@ func TestTheSignatureIsThatOfAWSsTestSuite(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			k := keys
 			k.Token = tt.token
-			check(t, vector{sigV4(tt.request, k, "us-east-1", "service", at), tt.canonical, tt.canonicalHash, tt.wanted,
+			checkSignature(t, signatureVector{signAWSV4(tt.request, k, "us-east-1", "service", at), tt.canonical, tt.canonicalHash, tt.wanted,
 				"AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20150830/us-east-1/service/aws4_request, SignedHeaders=" + tt.headers +
 					", Signature="})
 		})
@@ -87,14 +88,14 @@ func TestTheSignatureIsThatOfAWSsTestSuite(t *testing.T) {
 // and the Authorization of its table of headers
 // (https://help.aliyun.com/zh/model-studio/user-guide/roa-style-request-body-signature-mechanism),
 // which is the same request with another date and nonce.
-func TestTheSignatureIsThatOfAlibabaCloudsDocumentation(t *testing.T) {
+func TestSignAliyunACS3_MatchesDocumentedExamples(t *testing.T) {
 	request := request{Method: "POST", Host: "ecs.cn-shanghai.aliyuncs.com", Path: "/",
-		Query: escaped(url.Values{"RegionId": {"cn-shanghai"},
+		Query: encodeQuery(url.Values{"RegionId": {"cn-shanghai"},
 			"ImageId": {"win2019_1809_x64_dtc_zh-cn_40G_alibase_20230811.vhd"}}),
 		Header: map[string]string{"x-acs-action": "RunInstances", "x-acs-version": "2014-05-26"}}
 	keys := Keys{ID: "YourAccessKeyId", Secret: "YourAccessKeySecret"}
 	const authorize = "ACS3-HMAC-SHA256 Credential=YourAccessKeyId,SignedHeaders=host;x-acs-action;x-acs-content-sha256;x-acs-date;x-acs-signature-nonce;x-acs-version,Signature="
-	check(t, vector{acs3(request, keys, "3156853299f313e23d1673dc12e1703d", time.Date(2023, 10, 26, 10, 22, 32, 0, time.UTC)), `POST
+	checkSignature(t, signatureVector{signAliyunACS3(request, keys, "3156853299f313e23d1673dc12e1703d", time.Date(2023, 10, 26, 10, 22, 32, 0, time.UTC)), `POST
 /
 ImageId=win2019_1809_x64_dtc_zh-cn_40G_alibase_20230811.vhd&RegionId=cn-shanghai
 host:ecs.cn-shanghai.aliyuncs.com
@@ -109,21 +110,21 @@ e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855`,
 		"7ea06492da5221eba5297e897ce16e55f964061054b7695beedaac1145b1e259",
 		"06563a9e1b43f5dfe96b81484da74bceab24a1d853912eee15083a6f0f3283c0", authorize})
 
-	check(t, vector{acs3(request, keys, "d410180a5abf7fe235dd9b74aca91fc0", time.Date(2023, 10, 26, 9, 1, 1, 0, time.UTC)),
+	checkSignature(t, signatureVector{signAliyunACS3(request, keys, "d410180a5abf7fe235dd9b74aca91fc0", time.Date(2023, 10, 26, 9, 1, 1, 0, time.UTC)),
 		"", "",
 		"e521358f7776c97df52e6b2891a8bc73026794a071b50c3323388c4e0df64804", authorize})
 }
 
-// The example of Tencent Cloud's documentation, "Signature v3"
-// (https://cloud.tencent.com/document/api/213/30654). The asterisks are what it
-// signs with, not something left out here.
-func TestTheSignatureIsThatOfTencentCloudsDocumentation(t *testing.T) {
+// This is the example from Tencent Cloud's documentation, "Signature v3"
+// (https://cloud.tencent.com/document/api/213/30654). The asterisks are the literal key of the
+// example, not a redaction.
+func TestSignTencentTC3_MatchesDocumentedExample(t *testing.T) {
 	request := request{Method: "POST", Host: "cvm.tencentcloudapi.com", Path: "/",
 		Header: map[string]string{"Content-Type": "application/json; charset=utf-8", "X-TC-Action": "DescribeInstances",
 			"X-TC-Version": "2017-03-12", "X-TC-Region": "ap-guangzhou"},
 		Body: []byte(`{"Limit": 1, "Filters": [{"Values": ["\u672a\u547d\u540d"], "Name": "instance-name"}]}`)}
 	stars := strings.Repeat("*", 32)
-	check(t, vector{tc3(request, Keys{ID: "AKID" + stars, Secret: stars}, "cvm", time.Unix(1551113065, 0)), `POST
+	checkSignature(t, signatureVector{signTencentTC3(request, Keys{ID: "AKID" + stars, Secret: stars}, "cvm", time.Unix(1551113065, 0)), `POST
 /
 
 content-type:application/json; charset=utf-8
@@ -138,17 +139,17 @@ content-type;host;x-tc-action
 			"/2019-02-25/cvm/tc3_request, SignedHeaders=content-type;host;x-tc-action, Signature="})
 }
 
-func TestKeysForSomeTimeBringTheirTokenAndAQueryIsEscapedAsSigned(t *testing.T) {
+func TestSign_SessionTokenAndQueryEscaping(t *testing.T) {
 	keys := Keys{ID: "id", Secret: "secret", Token: "the token"}
 	r := request{Method: "POST", Host: "x", Path: "/", Header: map[string]string{}}
-	if got := acs3(r, keys, "n", time.Unix(0, 0)); got.Header.Get("X-Acs-Security-Token") != keys.Token ||
+	if got := signAliyunACS3(r, keys, "n", time.Unix(0, 0)); got.Header.Get("X-Acs-Security-Token") != keys.Token ||
 		!strings.Contains(got.Canonical, "x-acs-security-token:the token\n") {
-		t.Errorf("Alibaba Cloud gets %v", got.Header)
+		t.Errorf("Alibaba Cloud headers: %v", got.Header)
 	}
-	if got := tc3(r, keys, "s", time.Unix(0, 0)); got.Header.Get("X-Tc-Token") != keys.Token {
-		t.Errorf("Tencent Cloud gets %v", got.Header)
+	if got := signTencentTC3(r, keys, "s", time.Unix(0, 0)); got.Header.Get("X-Tc-Token") != keys.Token {
+		t.Errorf("Tencent Cloud headers: %v", got.Header)
 	}
-	if got := escaped(url.Values{"b": {"a b+c*~/"}, "a": {"默认"}}); got != "a=%E9%BB%98%E8%AE%A4&b=a%20b%2Bc%2A~%2F" {
+	if got := encodeQuery(url.Values{"b": {"a b+c*~/"}, "a": {"默认"}}); got != "a=%E9%BB%98%E8%AE%A4&b=a%20b%2Bc%2A~%2F" {
 		t.Errorf("got %s", got)
 	}
 }
