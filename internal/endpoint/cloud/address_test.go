@@ -24,14 +24,14 @@ type addressKind struct {
 	db1, db2, foreign string
 	parts             int
 	moveAction        string // the action whose permission a move needs
-	errorResponse     func(code string) cloudtest.Answer
+	errorResponse     func(code string) cloudtest.Response
 	deniedCode        string // the error code for a missing permission
 	throttledCode     string
 }
 
 const pollInterval = time.Millisecond
 
-func ec2ErrorWithCode(code string) cloudtest.Answer { return ec2Error(400, code, "as documented") }
+func ec2ErrorWithCode(code string) cloudtest.Response { return ec2Error(400, code, "as documented") }
 
 func addressKinds() map[string]addressKind {
 	aws := func(at, secret string) cloud.AWS {
@@ -57,7 +57,7 @@ func addressKinds() map[string]addressKind {
 	}
 	onAliyun := addressKind{start: startFakeAliyun, db1: db1Instance, db2: db2Instance, foreign: foreignInstance, parts: 1,
 		deniedCode: "Forbidden.RAM", throttledCode: "Throttling.User",
-		errorResponse: func(code string) cloudtest.Answer { return aliyunError(400, code, "as documented") }}
+		errorResponse: func(code string) cloudtest.Response { return aliyunError(400, code, "as documented") }}
 	elastic, havip := onAliyun, onAliyun
 	elastic.moveAction = "vpc:UnassociateEipAddress"
 	elastic.open = func(at, secret string) cloud.Address {
@@ -95,7 +95,7 @@ func (s *addressFixture) openWithSecret(secret string) *cloud.AddressEndpoint {
 
 // attachTo attaches the parts of the address to the given IDs.
 func (s *addressFixture) attachTo(at ...string) {
-	s.Change(func() {
+	s.WithLock(func() {
 		if s.parts == 1 {
 			s.state.attachedTo = at
 			return
@@ -125,7 +125,7 @@ func TestAddress_Conformance(t *testing.T) {
 					Endpoint: s.endpoint(), Again: func() endpoint.Endpoint { return s.endpoint() },
 					Here: targetOf("db1", 0), There: targetOf("db2", 0),
 					Meddle:  func(context.Context) error { s.attachTo(s.db2); return nil },
-					Silence: s.Silence,
+					Silence: s.StopResponding,
 				}
 			})
 		})
@@ -190,7 +190,7 @@ func TestAddress_RejectsNodeWithoutInstanceID(t *testing.T) {
 			!strings.Contains(err.Error(), "no instance or interface is configured") {
 			t.Errorf("got %v", err)
 		}
-		if asked := s.Asked(); len(asked) != 0 {
+		if asked := s.TakeActions(); len(asked) != 0 {
 			t.Errorf("unexpected API calls: %v", asked)
 		}
 	})
@@ -200,7 +200,7 @@ func TestAddress_ExplainsAPIErrors(t *testing.T) {
 	forEachAddressKind(t, func(t *testing.T, s *addressFixture) {
 		s.attachTo(s.db1)
 		// Allow the Describe actions and deny all others.
-		s.Instead(func(action string) *cloudtest.Answer {
+		s.Override(func(action string) *cloudtest.Response {
 			if strings.HasPrefix(action, "Describe") {
 				return nil
 			}
@@ -215,7 +215,7 @@ func TestAddress_ExplainsAPIErrors(t *testing.T) {
 		for code, says := range map[string]string{s.throttledCode: "is throttling requests",
 			"InternalError": "had an internal error", "InvalidThing.NotFound": "did not find the resource"} {
 			a := s.errorResponse(code)
-			s.Instead(func(string) *cloudtest.Answer { return &a })
+			s.Override(func(string) *cloudtest.Response { return &a })
 			_, look := s.endpoint().Observe(t.Context())
 			for what, err := range map[string]error{"look": look, "set": s.endpoint().Set(t.Context(), targetOf("db2", 7))} {
 				if err == nil || !strings.Contains(err.Error(), says) || errors.Is(err, endpoint.ErrForeign) {
@@ -224,7 +224,7 @@ func TestAddress_ExplainsAPIErrors(t *testing.T) {
 			}
 		}
 
-		s.Instead(nil)
+		s.Override(nil)
 		if err := s.openWithSecret("wr0ng").Set(t.Context(), targetOf("db2", 7)); err == nil ||
 			!strings.Contains(err.Error(), "rejected the credentials") || strings.Contains(err.Error(), "wr0ng") {
 			t.Errorf("a wrong secret: %v", err)
@@ -275,7 +275,7 @@ func TestRoute_DetectsAndFixesInconsistentTables(t *testing.T) {
 		!slices.Equal(s.state.attachedTo, []string{db1ENI, db1ENI}) || s.state.changes != 1 {
 		t.Errorf("the tables point to %v after %d changes, %v", s.state.attachedTo, s.state.changes, err)
 	}
-	s.Change(func() { s.state.blackhole = true })
+	s.WithLock(func() { s.state.blackhole = true })
 	if got, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
 		!strings.Contains(err.Error(), "is a black hole") {
 		t.Errorf("Observe() = %s, %v", got, err)
@@ -287,7 +287,7 @@ func TestRoute_UpdatesOtherTablesWhenOneFails(t *testing.T) {
 	s := newAddressFixture(t, addressKinds()["aws_route"])
 	s.attachTo(db1ENI)
 	first := true
-	s.Instead(func(action string) *cloudtest.Answer {
+	s.Override(func(action string) *cloudtest.Response {
 		if action == "ReplaceRoute" && first {
 			first = false
 			a := s.errorResponse("InternalError")
@@ -313,7 +313,7 @@ func TestAliyun_WaitsForPendingOperation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newAddressFixture(t, addressKinds()[name])
 			s.attachTo(db1Instance)
-			s.Change(func() { s.state.startOperation("Unassociating", func() { s.state.attachedTo = nil }) })
+			s.WithLock(func() { s.state.startOperation("Unassociating", func() { s.state.attachedTo = nil }) })
 			e := s.endpoint()
 			if got, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
 				!strings.Contains(err.Error(), "is Unassociating") {
@@ -349,7 +349,7 @@ func TestAliyunHAVIP_ReportsUnannouncedAddress(t *testing.T) {
 	if got := e.Tells(); got != "" {
 		t.Errorf("unexpected note while the HAVIP is announced: %q", got)
 	}
-	s.Change(func() { s.state.unannounced = true })
+	s.WithLock(func() { s.state.unannounced = true })
 	mustMoveTo(t, e, "db2")
 	if got := e.Tells(); !strings.Contains(got, privateIP+": no host announces it yet") || !strings.Contains(got, db2Instance) {
 		t.Errorf("note for an unannounced HAVIP: %q", got)
@@ -359,11 +359,11 @@ func TestAliyunHAVIP_ReportsUnannouncedAddress(t *testing.T) {
 func TestElasticIP_SecondPrivateAddressKeepsHostEIP(t *testing.T) {
 	s := newAddressFixture(t, addressKinds()["aws_eip"])
 	s.attachTo(db1Instance)
-	s.Change(func() { s.state.hostEIPAddress = "10.77.0.12" })
+	s.WithLock(func() { s.state.hostEIPAddress = "10.77.0.12" })
 	eip := s.open(s.URL, cloudtest.Secret).(*cloud.ElasticIP)
 	eip.Private = map[string]string{db2Instance: "10.77.0.22"}
 	mustMoveTo(t, cloud.OpenAddress("address", eip, map[cluster.NodeName]string{"db1": db1Instance, "db2": db2Instance}), "db2")
-	s.Change(func() {
+	s.WithLock(func() {
 		if s.state.hostEIPAddress == "" {
 			t.Error("the host lost its own Elastic IP")
 		}
@@ -392,7 +392,7 @@ type announcedHAVIP struct {
 
 func (o announcedHAVIP) Set(ctx context.Context, target endpoint.Target) error {
 	if ctx.Err() == nil && target.Epoch != 6 { // the conformance suite's old epoch no longer announces
-		o.s.Change(func() {
+		o.s.WithLock(func() {
 			id := map[cluster.NodeName]string{"db1": db1Instance, "db2": db2Instance}[target.Node]
 			o.s.state.pollsLeft, o.s.state.pendingOp = 2, func() {
 				if !o.s.state.checkAssociation || slices.Contains(o.s.state.associated, id) {
@@ -417,17 +417,17 @@ func TestTencentHAVIP_Conformance(t *testing.T) {
 		s := newTencentFixture(t)
 		again := func() endpoint.Endpoint { return announcedHAVIP{s.endpoint(), s} }
 		return endpointtest.Subject{Endpoint: again(), Again: again, Here: targetOf("db1", 0), There: targetOf("db2", 0),
-			Meddle: func(context.Context) error { s.attachTo(db2Instance); return nil }, Silence: s.Silence}
+			Meddle: func(context.Context) error { s.attachTo(db2Instance); return nil }, Silence: s.StopResponding}
 	})
 }
 
 func TestTencentHAVIP_AssociatesPrimaryBeforeWaiting(t *testing.T) {
 	s := newTencentFixture(t)
 	s.attachTo(db1Instance)
-	s.Change(func() { s.state.checkAssociation, s.state.associated = true, []string{db1Instance} })
+	s.WithLock(func() { s.state.checkAssociation, s.state.associated = true, []string{db1Instance} })
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	s.Instead(func(action string) *cloudtest.Answer {
+	s.Override(func(action string) *cloudtest.Response {
 		if action == "DescribeHaVips" && len(s.state.associated) > 1 {
 			cancel() // Set polls again, but no host announces the address
 		}
@@ -437,7 +437,7 @@ func TestTencentHAVIP_AssociatesPrimaryBeforeWaiting(t *testing.T) {
 	if err := s.endpoint().Set(ctx, targetOf("db2", 7)); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
-	s.Change(func() {
+	s.WithLock(func() {
 		if !slices.Equal(s.state.associated, []string{db1Instance, db2Instance}) || !slices.Equal(s.state.attachedTo, []string{db1Instance}) {
 			t.Errorf("the HAVIP is associated with %v and attached to %v", s.state.associated, s.state.attachedTo)
 		}

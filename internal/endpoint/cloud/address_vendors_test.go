@@ -54,13 +54,13 @@ func (w *addressState) startOperation(state string, do func()) {
 	w.pendingStatus, w.pendingOp, w.pollsLeft = state, do, 2
 }
 
-func ec2Error(status int, code, message string) cloudtest.Answer {
-	return cloudtest.Answer{Status: status, Body: fmt.Sprintf(
+func ec2Error(status int, code, message string) cloudtest.Response {
+	return cloudtest.Response{Status: status, Body: fmt.Sprintf(
 		`<?xml version="1.0" encoding="UTF-8"?><Response><Errors><Error><Code>%s</Code><Message>%s</Message></Error></Errors><RequestID>ea96</RequestID></Response>`, code, message)}
 }
 
-func ec2Response(action, inner string) cloudtest.Answer {
-	return cloudtest.Answer{Body: `<?xml version="1.0" encoding="UTF-8"?><` + action +
+func ec2Response(action, inner string) cloudtest.Response {
+	return cloudtest.Response{Body: `<?xml version="1.0" encoding="UTF-8"?><` + action +
 		`Response xmlns="http://ec2.amazonaws.com/doc/2016-11-15/"><requestId>59db</requestId>` +
 		inner + `</` + action + `Response>`}
 }
@@ -77,15 +77,15 @@ var routeTableIDs = []string{"rtb-1", "rtb-2"}
 // https://docs.aws.amazon.com/AWSEC2/latest/APIReference.
 func startFakeEC2(t *testing.T, w *addressState) *cloudtest.Server {
 	return cloudtest.Start(t, cloudtest.Vendor{
-		Signed: cloudtest.AWS("ec2", "eu-central-1"),
-		Refuse: func(error) cloudtest.Answer {
+		VerifySignature: cloudtest.AWSVerifier("ec2", "eu-central-1"),
+		Reject: func(error) cloudtest.Response {
 			return ec2Error(401, "AuthFailure", "AWS was not able to validate the provided access credentials")
 		},
 		Action: func(_ *http.Request, body []byte) string {
 			q, _ := url.ParseQuery(string(body))
 			return q.Get("Action")
 		},
-		Answer: func(_ *http.Request, body []byte) cloudtest.Answer {
+		Respond: func(_ *http.Request, body []byte) cloudtest.Response {
 			q, err := url.ParseQuery(string(body))
 			if err != nil || q.Get("Version") != "2016-11-15" {
 				return ec2Error(400, "InvalidParameterValue", "bad request")
@@ -164,7 +164,7 @@ func ec2RouteTablesXML(w *addressState, q url.Values) string {
 	return items
 }
 
-func handleEC2RouteChange(w *addressState, q url.Values, id string) cloudtest.Answer {
+func handleEC2RouteChange(w *addressState, q url.Values, id string) cloudtest.Response {
 	action, i := q.Get("Action"), slices.Index(routeTableIDs, q.Get("RouteTableId"))
 	switch {
 	case i < 0 || q.Get("DestinationCidrBlock") != routeDestination:
@@ -179,8 +179,8 @@ func handleEC2RouteChange(w *addressState, q url.Values, id string) cloudtest.An
 	return ec2Response(action, "<return>true</return>")
 }
 
-func aliyunError(status int, code, message string) cloudtest.Answer {
-	return cloudtest.Answer{Status: status, Body: fmt.Sprintf(
+func aliyunError(status int, code, message string) cloudtest.Response {
+	return cloudtest.Response{Status: status, Body: fmt.Sprintf(
 		`{"RequestId":"4EC4","HostId":"vpc.aliyuncs.com","Code":%q,"Message":%q}`, code, message)}
 }
 
@@ -189,12 +189,12 @@ func aliyunError(status int, code, message string) cloudtest.Answer {
 // operations are asynchronous.
 func startFakeAliyun(t *testing.T, w *addressState) *cloudtest.Server {
 	return cloudtest.Start(t, cloudtest.Vendor{
-		Signed: cloudtest.Aliyun,
-		Refuse: func(why error) cloudtest.Answer {
+		VerifySignature: cloudtest.VerifyAliyun,
+		Reject: func(why error) cloudtest.Response {
 			return aliyunError(400, "SignatureDoesNotMatch", "Specified signature does not match our calculation.")
 		},
 		Action: func(r *http.Request, _ []byte) string { return r.Header.Get("X-Acs-Action") },
-		Answer: func(r *http.Request, _ []byte) cloudtest.Answer {
+		Respond: func(r *http.Request, _ []byte) cloudtest.Response {
 			q := r.URL.Query()
 			if r.Header.Get("X-Acs-Version") != "2016-04-28" || q.Get("RegionId") != "cn-hangzhou" {
 				return aliyunError(400, "InvalidRegionId.NotFound", "The specified region is not found.")
@@ -243,7 +243,7 @@ func startFakeAliyun(t *testing.T, w *addressState) *cloudtest.Server {
 				w.startOperation("Associating", func() { w.attachedTo = append(w.attachedTo, id) })
 			}
 
-			return cloudtest.Answer{Body: `{"RequestId":"4EC4"}`}
+			return cloudtest.Response{Body: `{"RequestId":"4EC4"}`}
 		},
 	})
 }
@@ -267,7 +267,7 @@ func aliyunStatus(w *addressState) string {
 	return "Available"
 }
 
-func aliyunEIPResponse(w *addressState, id string) cloudtest.Answer {
+func aliyunEIPResponse(w *addressState, id string) cloudtest.Response {
 	w.advance()
 	all := []map[string]string{}
 	if id == "eip-1" {
@@ -279,10 +279,10 @@ func aliyunEIPResponse(w *addressState, id string) cloudtest.Answer {
 		all = append(all, e)
 	}
 	text, _ := json.Marshal(map[string]any{"TotalCount": len(all), "EipAddresses": map[string]any{"EipAddress": all}})
-	return cloudtest.Answer{Body: string(text)}
+	return cloudtest.Response{Body: string(text)}
 }
 
-func aliyunHAVIPResponse(w *addressState, id string) cloudtest.Answer {
+func aliyunHAVIPResponse(w *addressState, id string) cloudtest.Response {
 	w.advance()
 	all := []map[string]any{}
 	if id == "havip-1" {
@@ -291,23 +291,23 @@ func aliyunHAVIPResponse(w *addressState, id string) cloudtest.Answer {
 			"MasterInstanceId": w.masterInstance()})
 	}
 	text, _ := json.Marshal(map[string]any{"TotalCount": len(all), "HaVips": map[string]any{"HaVip": all}})
-	return cloudtest.Answer{Body: string(text)}
+	return cloudtest.Response{Body: string(text)}
 }
 
-func tencentError(code, message string) cloudtest.Answer {
-	return cloudtest.Answer{Body: fmt.Sprintf(`{"Response":{"Error":{"Code":%q,"Message":%q},"RequestId":"1c2d"}}`, code,
+func tencentError(code, message string) cloudtest.Response {
+	return cloudtest.Response{Body: fmt.Sprintf(`{"Response":{"Error":{"Code":%q,"Message":%q},"RequestId":"1c2d"}}`, code,
 		message)}
 }
 
 // startFakeTencent starts a fake of the used parts of https://cloud.tencent.com/document/api/215.
 func startFakeTencent(t *testing.T, w *addressState) *cloudtest.Server {
 	return cloudtest.Start(t, cloudtest.Vendor{
-		Signed: cloudtest.Tencent("vpc"),
-		Refuse: func(error) cloudtest.Answer {
+		VerifySignature: cloudtest.TencentVerifier("vpc"),
+		Reject: func(error) cloudtest.Response {
 			return tencentError("AuthFailure.SignatureFailure", "The provided credentials could not be validated.")
 		},
 		Action: func(r *http.Request, _ []byte) string { return r.Header.Get("X-Tc-Action") },
-		Answer: func(r *http.Request, body []byte) cloudtest.Answer {
+		Respond: func(r *http.Request, body []byte) cloudtest.Response {
 			var q struct {
 				HaVipIds            []string
 				HaVipAssociationSet []struct{ HaVipId, InstanceId, InstanceType string }
@@ -323,7 +323,7 @@ func startFakeTencent(t *testing.T, w *addressState) *cloudtest.Server {
 				}
 				w.changes++
 				w.associated = append(w.associated, a.InstanceId)
-				return cloudtest.Answer{Body: `{"Response":{"RequestId":"1c2d"}}`}
+				return cloudtest.Response{Body: `{"Response":{"RequestId":"1c2d"}}`}
 			}
 
 			if !slices.Equal(q.HaVipIds, []string{"havip-1"}) {
@@ -342,7 +342,7 @@ func startFakeTencent(t *testing.T, w *addressState) *cloudtest.Server {
 			}
 			text, _ := json.Marshal(map[string]any{"Response": map[string]any{"TotalCount": 1,
 				"HaVipSet": []any{v}, "RequestId": "1c2d"}})
-			return cloudtest.Answer{Body: string(text)}
+			return cloudtest.Response{Body: string(text)}
 		},
 	})
 }

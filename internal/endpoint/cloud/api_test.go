@@ -104,10 +104,10 @@ func TestRoute53_SigningRegionPerPartition(t *testing.T) {
 	for region, home := range map[string]string{"": "us-east-1", "eu-central-1": "us-east-1",
 		"cn-north-1": "cn-northwest-1", "us-gov-east-1": "us-gov-west-1"} {
 		s := cloudtest.Start(t, cloudtest.Vendor{
-			Signed: cloudtest.AWS("route53", home),
-			Refuse: func(why error) cloudtest.Answer { return cloudtest.Answer{Status: 403, Body: why.Error()} },
-			Action: func(r *http.Request, _ []byte) string { return r.Method },
-			Answer: func(*http.Request, []byte) cloudtest.Answer { return cloudtest.Answer{Body: "<Answer/>"} },
+			VerifySignature: cloudtest.AWSVerifier("route53", home),
+			Reject:          func(why error) cloudtest.Response { return cloudtest.Response{Status: 403, Body: why.Error()} },
+			Action:          func(r *http.Request, _ []byte) string { return r.Method },
+			Respond:         func(*http.Request, []byte) cloudtest.Response { return cloudtest.Response{Body: "<Answer/>"} },
 		})
 		a := AWS{APIClient: APIClient{URL: s.URL, Keys: Keys{ID: cloudtest.ID, Secret: cloudtest.Secret}}, Region: region}
 		if err := a.route53(t.Context(), "GetHostedZone", "GET", "hostedzone/Z1", nil, nil, &struct{}{}); err != nil {
@@ -272,8 +272,8 @@ func TestFakeServer_RejectsTamperedRequests(t *testing.T) {
 	}
 
 	for vendor, signed := range map[string]func(*cloudtest.Server, *http.Request, []byte) error{
-		"AWS": cloudtest.AWS("ec2", "eu-central-1"), "Alibaba Cloud": cloudtest.Aliyun,
-		"Tencent Cloud": cloudtest.Tencent("vpc"),
+		"AWS": cloudtest.AWSVerifier("ec2", "eu-central-1"), "Alibaba Cloud": cloudtest.VerifyAliyun,
+		"Tencent Cloud": cloudtest.TencentVerifier("vpc"),
 	} {
 		for name, do := range change {
 			if vendor != "Alibaba Cloud" && name == "another body" {
@@ -282,16 +282,16 @@ func TestFakeServer_RejectsTamperedRequests(t *testing.T) {
 			var verdict error
 			s := cloudtest.Start(t, cloudtest.Vendor{
 				Action: func(*http.Request, []byte) string { return "" },
-				Signed: func(s *cloudtest.Server, r *http.Request, body []byte) error {
+				VerifySignature: func(s *cloudtest.Server, r *http.Request, body []byte) error {
 					do(r)
 					verdict = signed(s, r, body)
 					return nil
 				},
-				Answer: func(*http.Request, []byte) cloudtest.Answer { return cloudtest.Answer{} },
+				Respond: func(*http.Request, []byte) cloudtest.Response { return cloudtest.Response{} },
 			})
 
 			_ = vendorCalls(s.URL)[vendor](t.Context()) // the response is empty
-			s.Change(func() {
+			s.WithLock(func() {
 				if (verdict == nil) != (name == "unmodified request") {
 					t.Errorf("%s, %s: %v", vendor, name, verdict)
 				}

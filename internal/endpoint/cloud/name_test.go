@@ -72,7 +72,7 @@ func (s *zoneFixture) openWithKeys(id, secret string) *cloud.NameEndpoint {
 func (s *zoneFixture) assertRecords(t *testing.T, want ...string) {
 	t.Helper()
 	var got string
-	s.Change(func() { got = s.zone.String() })
+	s.WithLock(func() { got = s.zone.String() })
 	all := strings.Join(append(want, unrelatedRecords), "\n")
 	if got != all {
 		t.Errorf("the zone contains\n%s\nwant\n%s", got, all)
@@ -102,7 +102,7 @@ func TestName_Conformance(t *testing.T) {
 					Endpoint: s.open(), Again: func() endpoint.Endpoint { return s.open() },
 					Here: db1Target(), There: db2Target(),
 					Meddle: func(context.Context) error {
-						s.Change(func() {
+						s.WithLock(func() {
 							for i, e := range s.zone.entries {
 								if e.kind == "A" && e.name == testName {
 									s.zone.entries[i].value = "10.77.0.12"
@@ -111,7 +111,7 @@ func TestName_Conformance(t *testing.T) {
 						})
 						return nil
 					},
-					Silence: s.Silence,
+					Silence: s.StopResponding,
 				}
 			})
 		})
@@ -142,7 +142,7 @@ func TestName_WritesAddressAndEpochOnce(t *testing.T) {
 		if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || got.Epoch != 7 {
 			t.Errorf("Observe() = %s with epoch %d, %v", got, got.Epoch, err)
 		}
-		s.Change(func() {
+		s.WithLock(func() {
 			if !strings.Contains(s.zone.String(), testName+" 60 A 10.77.0.11") {
 				t.Errorf("after ten minutes the zone contains\n%s", s.zone)
 			}
@@ -160,8 +160,8 @@ func TestDNSPod_DoesNotWaitForRecordList(t *testing.T) {
 	for keys, denied := range map[string]bool{"credentials that allow DescribeRecord": false, "list-only credentials": true} {
 		t.Run(keys, func(t *testing.T) {
 			s := newZoneFixture(t, fakeDNSPod())
-			s.Change(func() { s.zone.delayListing, s.zone.unlisted = true, map[string]bool{} })
-			s.Instead(func(action string) *cloudtest.Answer {
+			s.WithLock(func() { s.zone.delayListing, s.zone.unlisted = true, map[string]bool{} })
+			s.Override(func(action string) *cloudtest.Response {
 				if denied && action == "DescribeRecord" {
 					return &s.denied
 				}
@@ -176,7 +176,7 @@ func TestDNSPod_DoesNotWaitForRecordList(t *testing.T) {
 			}
 			s.assertRecords(t, epochName+" 30 TXT cluster=shop epoch=7 node=db1", testName+" 30 A 10.77.0.11")
 
-			s.Change(func() { clear(s.zone.unlisted) })
+			s.WithLock(func() { clear(s.zone.unlisted) })
 			mustSetAndMaintain(t, second, db2Target())
 			s.assertRecords(t, epochName+" 30 TXT cluster=shop epoch=8 node=db2", testName+" 30 A 10.77.0.12")
 			if got, err := first.Observe(t.Context()); err != nil || got.Node != "db2" || got.Epoch != 8 {
@@ -189,10 +189,10 @@ func TestDNSPod_DoesNotWaitForRecordList(t *testing.T) {
 // The endpoint must query the API, and not assume that a record it has added still exists.
 func TestDNSPod_RecreatesDeletedUnlistedRecord(t *testing.T) {
 	s := newZoneFixture(t, fakeDNSPod())
-	s.Change(func() { s.zone.delayListing, s.zone.unlisted = true, map[string]bool{} })
+	s.WithLock(func() { s.zone.delayListing, s.zone.unlisted = true, map[string]bool{} })
 	e := s.open()
 	mustSetAndMaintain(t, e, db1Target())
-	s.Change(func() { s.zone.entries = s.zone.entries[:2] })
+	s.WithLock(func() { s.zone.entries = s.zone.entries[:2] })
 	if got, err := e.Observe(t.Context()); err != nil || got.Node != "" {
 		t.Errorf("Observe() = %s, %v", got, err)
 	}
@@ -270,7 +270,7 @@ func TestName_OldEpochLosesRaceWithNewEpoch(t *testing.T) {
 			s.zone.entries = append(s.zone.entries[:2], zoneEntry{id: "77", name: testName, kind: "A", value: "10.77.0.12", ttl: 30},
 				zoneEntry{id: "78", name: epochName, kind: "TXT", value: "cluster=shop epoch=8 node=db2", ttl: 30})
 		}
-		s.Change(func() { s.zone.beforeWrite = newer })
+		s.WithLock(func() { s.zone.beforeWrite = newer })
 		err := e.Set(t.Context(), db1Target())
 		var old *endpoint.StaleEpochError
 		if s.hasAtomicUpdate {
@@ -332,11 +332,11 @@ func TestName_ExplainsAPIErrors(t *testing.T) {
 		if err := s.open().Set(t.Context(), targetAt("db2", 6, "10.77.0.12")); err != nil {
 			t.Fatal(err)
 		}
-		always := func(a cloudtest.Answer) func(string) *cloudtest.Answer {
-			return func(string) *cloudtest.Answer { return &a }
+		always := func(a cloudtest.Response) func(string) *cloudtest.Response {
+			return func(string) *cloudtest.Response { return &a }
 		}
 		for trouble, tt := range map[string]struct {
-			answer func(action string) *cloudtest.Answer
+			answer func(action string) *cloudtest.Response
 			secret string
 			says   string
 			after  bool
@@ -347,7 +347,7 @@ func TestName_ExplainsAPIErrors(t *testing.T) {
 			"broken":         {always(s.serverError), cloudtest.Secret, "had an internal error", false},
 			"a wrong secret": {nil, "wr0ng/secret", "rejected the credentials: unknown key ID or wrong secret", false},
 		} {
-			s.Instead(tt.answer)
+			s.Override(tt.answer)
 			e := s.openWithKeys(cloudtest.ID, tt.secret)
 			_, look := e.Observe(t.Context())
 			for what, err := range map[string]error{"look": look, "set": e.Set(t.Context(), db1Target())} {
@@ -411,7 +411,7 @@ func TestName_ErrorNamesMissingPermission(t *testing.T) {
 		if err := s.open().Set(t.Context(), targetAt("db2", 6, "10.77.0.12")); err != nil {
 			t.Fatal(err)
 		}
-		s.Instead(func(action string) *cloudtest.Answer {
+		s.Override(func(action string) *cloudtest.Response {
 			if action == s.readAction {
 				return nil
 			}

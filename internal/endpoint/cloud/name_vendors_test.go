@@ -30,7 +30,7 @@ type dnsVendor struct {
 	// since it was read.
 	hasAtomicUpdate bool
 	// The vendor's documented error responses.
-	throttled, denied, serverError cloudtest.Answer
+	throttled, denied, serverError cloudtest.Response
 	readAction, writeAction        string // the names of the API actions
 }
 
@@ -44,8 +44,8 @@ func dnsVendors() map[string]dnsVendor {
 
 // fakeRoute53 returns a fake of https://docs.aws.amazon.com/Route53/latest/APIReference.
 func fakeRoute53() dnsVendor {
-	fault := func(status int, code, message string) cloudtest.Answer {
-		return cloudtest.Answer{Status: status, Body: `<?xml version="1.0"?><ErrorResponse xmlns="https://route53.amazonaws.com/doc/2013-04-01/"><Error><Type>Sender</Type><Code>` +
+	fault := func(status int, code, message string) cloudtest.Response {
+		return cloudtest.Response{Status: status, Body: `<?xml version="1.0"?><ErrorResponse xmlns="https://route53.amazonaws.com/doc/2013-04-01/"><Error><Type>Sender</Type><Code>` +
 			code + `</Code><Message>` + html.EscapeString(message) +
 			`</Message></Error><RequestId>7eb28fd5</RequestId></ErrorResponse>`}
 	}
@@ -54,14 +54,14 @@ func fakeRoute53() dnsVendor {
 		hasAtomicUpdate: true, readAction: "ListResourceRecordSets", writeAction: "ChangeResourceRecordSets",
 		throttled:   fault(400, "Throttling", "Rate exceeded"),
 		denied:      fault(403, "AccessDenied", "User: arn:aws:iam::1:user/baton is not authorized to perform: route53:ChangeResourceRecordSets"),
-		serverError: cloudtest.Answer{Status: 503, Body: "<html>Service Unavailable</html>"},
+		serverError: cloudtest.Response{Status: 503, Body: "<html>Service Unavailable</html>"},
 		open: func(url, id, secret string) cloud.Zone {
 			return &cloud.Route53{AWS: cloud.AWS{APIClient: zoneAPIClient(url, id, secret), Region: "eu-central-1"}, Zone: zoneID}
 		},
 		start: func(t *testing.T, s *fakeZone) *cloudtest.Server {
 			return cloudtest.Start(t, cloudtest.Vendor{
-				Signed: cloudtest.AWS("route53", "us-east-1"),
-				Refuse: func(why error) cloudtest.Answer {
+				VerifySignature: cloudtest.AWSVerifier("route53", "us-east-1"),
+				Reject: func(why error) cloudtest.Response {
 					return fault(403, "SignatureDoesNotMatch",
 						"The request signature we calculated does not match the signature you provided: "+why.Error())
 				},
@@ -71,18 +71,18 @@ func fakeRoute53() dnsVendor {
 					}
 					return "ChangeResourceRecordSets"
 				},
-				Answer: func(r *http.Request, body []byte) cloudtest.Answer {
+				Respond: func(r *http.Request, body []byte) cloudtest.Response {
 					switch {
 					case r.URL.Path != "/2013-04-01/hostedzone/"+zoneID+"/rrset":
 						return fault(404, "NoSuchHostedZone", "No hosted zone found with ID: "+r.URL.Path)
 					case r.Method == http.MethodGet:
-						return cloudtest.Answer{Body: route53ListResponse(s, r.URL.Query().Get("name"))}
+						return cloudtest.Response{Body: route53ListResponse(s, r.URL.Query().Get("name"))}
 					}
 					s.countWrite()
 					if why := applyRoute53Batch(s, body); why != "" {
 						return fault(400, "InvalidChangeBatch", "["+why+"]")
 					}
-					return cloudtest.Answer{Body: `<?xml version="1.0"?><ChangeResourceRecordSetsResponse xmlns="https://route53.amazonaws.com/doc/2013-04-01/"><ChangeInfo><Id>/change/C2682N5HXP0BZ4</Id><Status>PENDING</Status></ChangeInfo></ChangeResourceRecordSetsResponse>`}
+					return cloudtest.Response{Body: `<?xml version="1.0"?><ChangeResourceRecordSetsResponse xmlns="https://route53.amazonaws.com/doc/2013-04-01/"><ChangeInfo><Id>/change/C2682N5HXP0BZ4</Id><Status>PENDING</Status></ChangeInfo></ChangeResourceRecordSetsResponse>`}
 				},
 			})
 		},
@@ -191,15 +191,15 @@ func applyRoute53Batch(s *fakeZone, body []byte) (why string) {
 
 // fakeCloudflare returns a fake of https://developers.cloudflare.com/api/resources/dns.
 func fakeCloudflare() dnsVendor {
-	fault := func(status, code int, message string) cloudtest.Answer {
-		return cloudtest.Answer{Status: status, Body: fmt.Sprintf(
+	fault := func(status, code int, message string) cloudtest.Response {
+		return cloudtest.Response{Status: status, Body: fmt.Sprintf(
 			`{"success":false,"errors":[{"code":%d,"message":%q}],"messages":[],"result":null}`, code, message)}
 	}
 	throttled := fault(429, 10429, "Rate limited. Please wait and consider throttling your request speed")
 	throttled.Header = http.Header{"Retry-After": {"3"}}
 	return dnsVendor{
 		hasAtomicUpdate: true, readAction: "GET", writeAction: "POST", throttled: throttled,
-		denied:      cloudtest.Answer{Status: 403, Body: `{"success":false,"errors":[{"code":10000,"message":"Authentication error"}]}`},
+		denied:      cloudtest.Response{Status: 403, Body: `{"success":false,"errors":[{"code":10000,"message":"Authentication error"}]}`},
 		serverError: fault(502, 0, "bad gateway"),
 		open: func(url, _, secret string) cloud.Zone {
 			a := zoneAPIClient(url, "", "")
@@ -209,14 +209,14 @@ func fakeCloudflare() dnsVendor {
 		start: func(t *testing.T, s *fakeZone) *cloudtest.Server {
 			return cloudtest.Start(t, cloudtest.Vendor{
 				Action: func(r *http.Request, _ []byte) string { return r.Method },
-				Signed: func(_ *cloudtest.Server, r *http.Request, _ []byte) error {
+				VerifySignature: func(_ *cloudtest.Server, r *http.Request, _ []byte) error {
 					if r.Header.Get("Authorization") != "Bearer "+testSecret {
 						return errRecordNotFound
 					}
 					return nil
 				},
-				Refuse: func(why error) cloudtest.Answer { return fault(403, 9109, "Invalid access token ("+why.Error()+")") },
-				Answer: func(r *http.Request, body []byte) cloudtest.Answer {
+				Reject: func(why error) cloudtest.Response { return fault(403, 9109, "Invalid access token ("+why.Error()+")") },
+				Respond: func(r *http.Request, body []byte) cloudtest.Response {
 					path, ok := strings.CutPrefix(r.URL.Path, "/client/v4/zones/"+zoneID+"/dns_records")
 					switch {
 					case !ok:
@@ -230,7 +230,7 @@ func fakeCloudflare() dnsVendor {
 					if code, why := applyCloudflareBatch(s, body); code != 0 {
 						return fault(400, code, why)
 					}
-					return cloudtest.Answer{Body: `{"success":true,"errors":[],"messages":[],"result":{}}`}
+					return cloudtest.Response{Body: `{"success":true,"errors":[],"messages":[],"result":{}}`}
 				},
 			})
 		},
@@ -246,7 +246,7 @@ type cloudflareEntry struct {
 	Proxied bool   `json:"proxied"`
 }
 
-func cloudflareListResponse(s *fakeZone, name string) cloudtest.Answer {
+func cloudflareListResponse(s *fakeZone, name string) cloudtest.Response {
 	all := []cloudflareEntry{}
 	for _, e := range s.entriesNamed(name) {
 		c := cloudflareEntry{e.id, e.kind, e.name, e.value, e.ttl, e.proxied}
@@ -256,7 +256,7 @@ func cloudflareListResponse(s *fakeZone, name string) cloudtest.Answer {
 		all = append(all, c)
 	}
 	text, _ := json.Marshal(map[string]any{"success": true, "errors": []string{}, "result": all})
-	return cloudtest.Answer{Body: string(text)}
+	return cloudtest.Response{Body: string(text)}
 }
 
 func applyCloudflareBatch(s *fakeZone, body []byte) (code int, why string) {
@@ -324,14 +324,14 @@ func shortName(name string) string { return strings.TrimSuffix(name, "."+zoneNam
 // fakeAliDNS returns a fake of
 // https://www.alibabacloud.com/help/en/dns/api-alidns-2015-01-09-overview.
 func fakeAliDNS() dnsVendor {
-	fault := func(status int, code, message string) cloudtest.Answer {
-		return cloudtest.Answer{Status: status, Body: fmt.Sprintf(
+	fault := func(status int, code, message string) cloudtest.Response {
+		return cloudtest.Response{Status: status, Body: fmt.Sprintf(
 			`{"RequestId":"0B7A","HostId":"alidns.aliyuncs.com","Code":%q,"Message":%q,"Recommend":"https://api.aliyun.com/troubleshoot"}`, code, message)}
 	}
 	return dnsVendor{
 		readAction: "DescribeSubDomainRecords", writeAction: "UpdateDomainRecord",
 		throttled: fault(400, "Throttling.User", "Request was denied due to user flow control."),
-		denied: cloudtest.Answer{Status: 403, Body: `{"RequestId":"0B7A","Code":"Forbidden.RAM","Message":"User not authorized to operate on the specified resource, or this API doesn't support RAM.",
+		denied: cloudtest.Response{Status: 403, Body: `{"RequestId":"0B7A","Code":"Forbidden.RAM","Message":"User not authorized to operate on the specified resource, or this API doesn't support RAM.",
 			"AccessDeniedDetail":{"AuthAction":"alidns:UpdateDomainRecord","AuthPrincipalType":"SubUser","PolicyType":"AccountLevelIdentityBasedPolicy"}}`},
 		serverError: fault(503, "ServiceUnavailable", "The request has failed due to a temporary failure of the server."),
 		open: func(url, id, secret string) cloud.Zone {
@@ -340,12 +340,12 @@ func fakeAliDNS() dnsVendor {
 		},
 		start: func(t *testing.T, s *fakeZone) *cloudtest.Server {
 			return cloudtest.Start(t, cloudtest.Vendor{
-				Action: func(r *http.Request, _ []byte) string { return r.Header.Get("X-Acs-Action") },
-				Signed: cloudtest.Aliyun,
-				Refuse: func(why error) cloudtest.Answer {
+				Action:          func(r *http.Request, _ []byte) string { return r.Header.Get("X-Acs-Action") },
+				VerifySignature: cloudtest.VerifyAliyun,
+				Reject: func(why error) cloudtest.Response {
 					return fault(400, "SignatureDoesNotMatch", "Specified signature does not match our calculation: "+why.Error())
 				},
-				Answer: func(r *http.Request, _ []byte) cloudtest.Answer {
+				Respond: func(r *http.Request, _ []byte) cloudtest.Response {
 					q := r.URL.Query()
 					if r.Header.Get("X-Acs-Version") != "2015-01-09" {
 						return fault(404, "InvalidAction.NotFound", "Specified api is not found, please check your url and method.")
@@ -364,14 +364,14 @@ func fakeAliDNS() dnsVendor {
 					case errRecordNotFound:
 						return fault(400, "DomainRecordNotBelongToUser", "The domain name record does not belong to the user.")
 					}
-					return cloudtest.Answer{Body: fmt.Sprintf(`{"RequestId":"0B7A","RecordId":%q}`, id)}
+					return cloudtest.Response{Body: fmt.Sprintf(`{"RequestId":"0B7A","RecordId":%q}`, id)}
 				},
 			})
 		},
 	}
 }
 
-func alidnsListResponse(s *fakeZone, name string) cloudtest.Answer {
+func alidnsListResponse(s *fakeZone, name string) cloudtest.Response {
 	type record struct {
 		RR, Status, Value, RecordId, Type, DomainName, Line string
 		Locked                                              bool
@@ -393,14 +393,14 @@ func alidnsListResponse(s *fakeZone, name string) cloudtest.Answer {
 
 	text, _ := json.Marshal(map[string]any{"TotalCount": len(all), "PageNumber": 1, "PageSize": 100, "RequestId": "0B7A",
 		"DomainRecords": map[string]any{"Record": all}})
-	return cloudtest.Answer{Body: string(text)}
+	return cloudtest.Response{Body: string(text)}
 }
 
 // fakeDNSPod returns a fake of https://cloud.tencent.com/document/api/1427/56193. New records
 // appear in its record list only after they are indexed.
 func fakeDNSPod() dnsVendor {
-	fault := func(code, message string) cloudtest.Answer {
-		return cloudtest.Answer{Body: fmt.Sprintf(`{"Response":{"Error":{"Code":%q,"Message":%q},"RequestId":"1c2d"}}`, code,
+	fault := func(code, message string) cloudtest.Response {
+		return cloudtest.Response{Body: fmt.Sprintf(`{"Response":{"Error":{"Code":%q,"Message":%q},"RequestId":"1c2d"}}`, code,
 			message)}
 	}
 	return dnsVendor{
@@ -414,12 +414,12 @@ func fakeDNSPod() dnsVendor {
 		},
 		start: func(t *testing.T, s *fakeZone) *cloudtest.Server {
 			return cloudtest.Start(t, cloudtest.Vendor{
-				Action: func(r *http.Request, _ []byte) string { return r.Header.Get("X-Tc-Action") },
-				Signed: cloudtest.Tencent("dnspod"),
-				Refuse: func(why error) cloudtest.Answer {
+				Action:          func(r *http.Request, _ []byte) string { return r.Header.Get("X-Tc-Action") },
+				VerifySignature: cloudtest.TencentVerifier("dnspod"),
+				Reject: func(why error) cloudtest.Response {
 					return fault("AuthFailure.SignatureFailure", "The provided credentials could not be validated: "+why.Error())
 				},
-				Answer: func(r *http.Request, body []byte) cloudtest.Answer {
+				Respond: func(r *http.Request, body []byte) cloudtest.Response {
 					var q struct {
 						Domain, SubDomain, RecordType, RecordLine, RecordLineId, Value string
 						RecordId                                                       int
@@ -453,14 +453,14 @@ func fakeDNSPod() dnsVendor {
 						return fault("InvalidParameter.RecordIdInvalid", "记录编号错误。")
 					}
 
-					return cloudtest.Answer{Body: fmt.Sprintf(`{"Response":{"RecordId":%s,"RequestId":"1c2d"}}`, id)}
+					return cloudtest.Response{Body: fmt.Sprintf(`{"Response":{"RecordId":%s,"RequestId":"1c2d"}}`, id)}
 				},
 			})
 		},
 	}
 }
 
-func dnspodListResponse(s *fakeZone, name string, fault func(code, message string) cloudtest.Answer) cloudtest.Answer {
+func dnspodListResponse(s *fakeZone, name string, fault func(code, message string) cloudtest.Response) cloudtest.Response {
 	type record struct {
 		RecordId                                int
 		Value, Status, Name, Line, LineId, Type string
@@ -488,10 +488,10 @@ func dnspodListResponse(s *fakeZone, name string, fault func(code, message strin
 		return fault("ResourceNotFound.NoDataOfRecord", "记录列表为空。")
 	}
 	text, _ := json.Marshal(map[string]any{"Response": map[string]any{"RecordList": all, "RequestId": "1c2d"}})
-	return cloudtest.Answer{Body: string(text)}
+	return cloudtest.Response{Body: string(text)}
 }
 
-func dnspodRecordResponse(s *fakeZone, id string, fault func(code, message string) cloudtest.Answer) cloudtest.Answer {
+func dnspodRecordResponse(s *fakeZone, id string, fault func(code, message string) cloudtest.Response) cloudtest.Response {
 	i := slices.IndexFunc(s.entries, func(e zoneEntry) bool { return e.id == id })
 	if i < 0 {
 		return fault("InvalidParameter.RecordIdInvalid", "记录编号错误。")
@@ -500,5 +500,5 @@ func dnspodRecordResponse(s *fakeZone, id string, fault func(code, message strin
 	text, _ := json.Marshal(map[string]any{"Response": map[string]any{"RequestId": "1c2d", "RecordInfo": map[string]any{
 		"SubDomain": shortName(e.name), "RecordType": e.kind, "RecordLine": "默认", "RecordLineId": "0", "Value": e.value,
 		"TTL": e.ttl, "Enabled": 1}}})
-	return cloudtest.Answer{Body: string(text)}
+	return cloudtest.Response{Body: string(text)}
 }

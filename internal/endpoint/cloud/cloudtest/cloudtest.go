@@ -1,10 +1,8 @@
-// Package cloudtest answers whether a request is signed as a cloud vendor wants it,
-// and stands in for that vendor in tests: a local HTTP server that refuses what is
-// not, and that can be made to throttle, to deny, to fail and to hang.
+// Package cloudtest provides a fake cloud vendor API for tests. It is a local HTTP server that
+// verifies request signatures, and that tests can make throttle, deny, fail or hang.
 //
-// It signs nothing with what it tests: it computes every signature by itself, from
-// the request as it arrived. The rule: a request that the vendor would refuse for its
-// signature is refused here, too.
+// It shares no code with the signers under test: it computes every signature itself, from the
+// request as received. It must reject every request that the vendor would reject for its signature.
 package cloudtest
 
 import (
@@ -25,42 +23,42 @@ import (
 	"time"
 )
 
-// The keys that a Server knows.
+// The credentials that a Server accepts.
 const (
 	ID     = "AKIDbaton"
 	Secret = "s3cr3t/of+the=keys"
 )
 
-// Answer is what a server says.
-type Answer struct {
-	Status int // 0: 200
+// Response is an HTTP response of the fake server.
+type Response struct {
+	Status int // 0 means 200
 	Header http.Header
 	Body   string
 }
 
-// Server stands in for a vendor.
+// Server is a fake of a vendor's API.
 type Server struct {
 	*httptest.Server
-	mu      sync.Mutex
-	silent  bool
-	instead func(action string) *Answer
-	asked   []string
-	nonces  map[string]bool
+	mu       sync.Mutex
+	hung     bool
+	override func(action string) *Response
+	actions  []string
+	nonces   map[string]bool
 }
 
-// Vendor is how one is spoken with.
+// Vendor defines the protocol of one vendor's API.
 type Vendor struct {
-	// Action is what a request asks for.
+	// Action returns the name of the API action that a request calls.
 	Action func(r *http.Request, body []byte) string
-	// Signed says what is wrong with a request's signature.
-	Signed func(s *Server, r *http.Request, body []byte) error
-	// Refuse is the answer to a request whose signature is wrong.
-	Refuse func(why error) Answer
-	// Answer is the answer to any other. It is called for one request at a time.
-	Answer func(r *http.Request, body []byte) Answer
+	// VerifySignature returns an error if the signature of a request is invalid.
+	VerifySignature func(s *Server, r *http.Request, body []byte) error
+	// Reject returns the response to a request with an invalid signature.
+	Reject func(why error) Response
+	// Respond returns the response to a correctly signed request. Calls are serialized.
+	Respond func(r *http.Request, body []byte) Response
 }
 
-// Start starts a server that is stopped with the test.
+// Start starts a server, which stops when the test ends.
 func Start(t *testing.T, v Vendor) *Server {
 	s := &Server{nonces: map[string]bool{}}
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -69,13 +67,13 @@ func Start(t *testing.T, v Vendor) *Server {
 			return
 		}
 		s.mu.Lock()
-		if s.silent {
+		if s.hung {
 			s.mu.Unlock()
 			<-r.Context().Done()
 			return
 		}
 
-		a := s.answer(v, r, body)
+		a := s.respond(v, r, body)
 		s.mu.Unlock()
 		for name, values := range a.Header {
 			w.Header()[name] = values
@@ -88,57 +86,57 @@ func Start(t *testing.T, v Vendor) *Server {
 	return s
 }
 
-func (s *Server) answer(v Vendor, r *http.Request, body []byte) Answer {
+func (s *Server) respond(v Vendor, r *http.Request, body []byte) Response {
 	action := v.Action(r, body)
-	s.asked = append(s.asked, action)
-	if s.instead != nil {
-		if a := s.instead(action); a != nil {
+	s.actions = append(s.actions, action)
+	if s.override != nil {
+		if a := s.override(action); a != nil {
 			return *a
 		}
 	}
-	if err := v.Signed(s, r, body); err != nil {
-		return v.Refuse(err)
+	if err := v.VerifySignature(s, r, body); err != nil {
+		return v.Reject(err)
 	}
-	return v.Answer(r, body)
+	return v.Respond(r, body)
 }
 
-// Change calls do while no request is answered.
-func (s *Server) Change(do func()) {
+// WithLock calls do while the server handles no request.
+func (s *Server) WithLock(do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	do()
 }
 
-// Silence makes the server answer no more.
-func (s *Server) Silence() { s.Change(func() { s.silent = true }) }
+// StopResponding makes all further requests hang.
+func (s *Server) StopResponding() { s.WithLock(func() { s.hung = true }) }
 
-// Instead gives other answers than the vendor's, for those actions for which it has
-// one; nil: no more.
-func (s *Server) Instead(answer func(action string) *Answer) {
-	s.Change(func() { s.instead = answer })
+// Override sets a function that replaces the vendor's response for every action for which it
+// returns a response. Passing nil removes the override.
+func (s *Server) Override(answer func(action string) *Response) {
+	s.WithLock(func() { s.override = answer })
 }
 
-// Asked returns what was asked for since it was last called.
-func (s *Server) Asked() []string {
+// TakeActions returns the actions that were requested since the previous call.
+func (s *Server) TakeActions() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	asked := s.asked
-	s.asked = nil
+	asked := s.actions
+	s.actions = nil
 	return asked
 }
 
-// authorization is what that header says.
+// authorization is a parsed Authorization header.
 type authorization struct {
-	scope     []string // of the credential, without the ID
-	names     []string // of the signed headers
-	signature string
+	scope         []string // credential scope, without the key ID
+	signedHeaders []string
+	signature     string
 }
 
-func parse(r *http.Request, algorithm string) (authorization, error) {
+func parseAuthorization(r *http.Request, algorithm string) (authorization, error) {
 	a := authorization{}
 	rest, ok := strings.CutPrefix(r.Header.Get("Authorization"), algorithm+" ")
 	if !ok {
-		return a, fmt.Errorf("the authorization is not by %s", algorithm)
+		return a, fmt.Errorf("the Authorization header does not use %s", algorithm)
 	}
 	parts := map[string]string{}
 	for _, p := range strings.Split(rest, ",") {
@@ -147,22 +145,22 @@ func parse(r *http.Request, algorithm string) (authorization, error) {
 	}
 	credential := strings.Split(parts["Credential"], "/")
 	if credential[0] != ID {
-		return a, errors.New("the key is not known")
+		return a, errors.New("unknown key ID")
 	}
-	a.scope, a.names, a.signature = credential[1:], strings.Split(parts["SignedHeaders"], ";"), parts["Signature"]
-	if !slices.IsSorted(a.names) {
-		return a, errors.New("the signed headers are not in order")
+	a.scope, a.signedHeaders, a.signature = credential[1:], strings.Split(parts["SignedHeaders"], ";"), parts["Signature"]
+	if !slices.IsSorted(a.signedHeaders) {
+		return a, errors.New("the signed headers are not sorted")
 	}
 	return a, nil
 }
 
-// digest is the hash of the request as all three vendors sign it.
-func digest(r *http.Request, body []byte, names []string, lower bool) string {
+// canonicalRequestHash returns the hash of the canonical request, which all three vendors sign.
+func canonicalRequestHash(r *http.Request, body []byte, names []string, lower bool) string {
 	var text strings.Builder
 	pairs := strings.FieldsFunc(r.URL.RawQuery, func(c rune) bool { return c == '&' })
 	for i, p := range pairs {
 		name, value, _ := strings.Cut(p, "=")
-		pairs[i] = strict(name) + "=" + strict(value)
+		pairs[i] = escapeRFC3986(name) + "=" + escapeRFC3986(value)
 	}
 	slices.Sort(pairs)
 	fmt.Fprintf(&text, "%s\n%s\n%s\n", r.Method, r.URL.EscapedPath(), strings.Join(pairs, "&"))
@@ -177,12 +175,13 @@ func digest(r *http.Request, body []byte, names []string, lower bool) string {
 		fmt.Fprintf(&text, "%s:%s\n", name, value)
 	}
 
-	fmt.Fprintf(&text, "\n%s\n%s", strings.Join(names, ";"), sum(body))
-	return sum([]byte(text.String()))
+	fmt.Fprintf(&text, "\n%s\n%s", strings.Join(names, ";"), sha256Hex(body))
+	return sha256Hex([]byte(text.String()))
 }
 
-// strict is a part of a query, escaped as RFC 3986 has it whatever it came as.
-func strict(part string) string {
+// escapeRFC3986 escapes a query name or value as RFC 3986 requires, regardless of its original
+// escaping.
+func escapeRFC3986(part string) string {
 	var text strings.Builder
 	plain, err := url.QueryUnescape(part)
 	if err != nil {
@@ -198,9 +197,9 @@ func strict(part string) string {
 	return text.String()
 }
 
-func sum(b []byte) string { return fmt.Sprintf("%x", sha256.Sum256(b)) }
+func sha256Hex(b []byte) string { return fmt.Sprintf("%x", sha256.Sum256(b)) }
 
-func compare(a authorization, toSign string, key ...string) error {
+func verifyHMAC(a authorization, toSign string, key ...string) error {
 	k := []byte(key[0])
 	for _, text := range append(key[1:], toSign) {
 		m := hmac.New(sha256.New, k)
@@ -213,7 +212,7 @@ func compare(a authorization, toSign string, key ...string) error {
 	return nil
 }
 
-func must(names []string, all ...string) error {
+func requireSigned(names []string, all ...string) error {
 	for _, name := range all {
 		if !slices.Contains(names, name) {
 			return fmt.Errorf("%s is not signed", name)
@@ -222,17 +221,17 @@ func must(names []string, all ...string) error {
 	return nil
 }
 
-func near(at time.Time, most time.Duration) error {
+func checkClockSkew(at time.Time, most time.Duration) error {
 	if off := time.Since(at).Abs(); off > most {
 		return fmt.Errorf("the time is off by %s", off)
 	}
 	return nil
 }
 
-// AWS says what is wrong with a signature for a service in a region.
-func AWS(service, region string) func(*Server, *http.Request, []byte) error {
+// AWSVerifier returns a function that verifies AWS signatures for a service and region.
+func AWSVerifier(service, region string) func(*Server, *http.Request, []byte) error {
 	return func(_ *Server, r *http.Request, body []byte) error {
-		a, err := parse(r, "AWS4-HMAC-SHA256")
+		a, err := parseAuthorization(r, "AWS4-HMAC-SHA256")
 		if err != nil {
 			return err
 		}
@@ -244,15 +243,15 @@ func AWS(service, region string) func(*Server, *http.Request, []byte) error {
 		if want := []string{stamp[:8], region, service, "aws4_request"}; !slices.Equal(a.scope, want) {
 			return fmt.Errorf("the scope is %v, not %v", a.scope, want)
 		}
-		toSign := "AWS4-HMAC-SHA256\n" + stamp + "\n" + strings.Join(a.scope, "/") + "\n" + digest(r, body, a.names, false)
-		return errors.Join(near(at, 15*time.Minute), must(a.names, "host", "x-amz-date"),
-			compare(a, toSign, "AWS4"+Secret, a.scope[0], region, service, "aws4_request"))
+		toSign := "AWS4-HMAC-SHA256\n" + stamp + "\n" + strings.Join(a.scope, "/") + "\n" + canonicalRequestHash(r, body, a.signedHeaders, false)
+		return errors.Join(checkClockSkew(at, 15*time.Minute), requireSigned(a.signedHeaders, "host", "x-amz-date"),
+			verifyHMAC(a, toSign, "AWS4"+Secret, a.scope[0], region, service, "aws4_request"))
 	}
 }
 
-// Aliyun says what is wrong with a signature; no nonce comes twice.
-func Aliyun(s *Server, r *http.Request, body []byte) error {
-	a, err := parse(r, "ACS3-HMAC-SHA256")
+// VerifyAliyun verifies an Alibaba Cloud signature. It also rejects a reused nonce.
+func VerifyAliyun(s *Server, r *http.Request, body []byte) error {
+	a, err := parseAuthorization(r, "ACS3-HMAC-SHA256")
 	if err != nil {
 		return err
 	}
@@ -262,27 +261,27 @@ func Aliyun(s *Server, r *http.Request, body []byte) error {
 	}
 	for name := range r.Header {
 		if name := strings.ToLower(name); strings.HasPrefix(name, "x-acs-") {
-			err = errors.Join(err, must(a.names, name))
+			err = errors.Join(err, requireSigned(a.signedHeaders, name))
 		}
 	}
 
 	nonce := r.Header.Get("X-Acs-Signature-Nonce")
 	if nonce == "" || s.nonces[nonce] {
-		err = errors.Join(err, errors.New("the nonce was there before"))
+		err = errors.Join(err, errors.New("the nonce is missing or was already used"))
 	}
 	s.nonces[nonce] = true
-	if r.Header.Get("X-Acs-Content-Sha256") != sum(body) {
-		err = errors.Join(err, errors.New("the hash is not that of the body"))
+	if r.Header.Get("X-Acs-Content-Sha256") != sha256Hex(body) {
+		err = errors.Join(err, errors.New("the content hash does not match the body"))
 	}
-	return errors.Join(err, near(at, 15*time.Minute),
-		must(a.names, "host", "x-acs-action", "x-acs-version", "x-acs-date", "x-acs-content-sha256"),
-		compare(a, "ACS3-HMAC-SHA256\n"+digest(r, body, a.names, false), Secret))
+	return errors.Join(err, checkClockSkew(at, 15*time.Minute),
+		requireSigned(a.signedHeaders, "host", "x-acs-action", "x-acs-version", "x-acs-date", "x-acs-content-sha256"),
+		verifyHMAC(a, "ACS3-HMAC-SHA256\n"+canonicalRequestHash(r, body, a.signedHeaders, false), Secret))
 }
 
-// Tencent says what is wrong with a signature for a service.
-func Tencent(service string) func(*Server, *http.Request, []byte) error {
+// TencentVerifier returns a function that verifies Tencent Cloud signatures for a service.
+func TencentVerifier(service string) func(*Server, *http.Request, []byte) error {
 	return func(_ *Server, r *http.Request, body []byte) error {
-		a, err := parse(r, "TC3-HMAC-SHA256")
+		a, err := parseAuthorization(r, "TC3-HMAC-SHA256")
 		if err != nil {
 			return err
 		}
@@ -295,8 +294,8 @@ func Tencent(service string) func(*Server, *http.Request, []byte) error {
 		if want := []string{at.UTC().Format(time.DateOnly), service, "tc3_request"}; !slices.Equal(a.scope, want) {
 			return fmt.Errorf("the scope is %v, not %v", a.scope, want)
 		}
-		toSign := "TC3-HMAC-SHA256\n" + stamp + "\n" + strings.Join(a.scope, "/") + "\n" + digest(r, body, a.names, true)
-		return errors.Join(near(at, 5*time.Minute), must(a.names, "content-type", "host"),
-			compare(a, toSign, "TC3"+Secret, a.scope[0], service, "tc3_request"))
+		toSign := "TC3-HMAC-SHA256\n" + stamp + "\n" + strings.Join(a.scope, "/") + "\n" + canonicalRequestHash(r, body, a.signedHeaders, true)
+		return errors.Join(checkClockSkew(at, 5*time.Minute), requireSigned(a.signedHeaders, "content-type", "host"),
+			verifyHMAC(a, toSign, "TC3"+Secret, a.scope[0], service, "tc3_request"))
 	}
 }
