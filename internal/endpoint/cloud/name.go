@@ -88,7 +88,7 @@ type Plan struct {
 // record has changed since it was read. Otherwise the epoch is written first and read back, which
 // leaves a race window of one request.
 type NameEndpoint struct {
-	record.Led
+	record.ManagedName
 	endpoint string // the endpoint's name in the configuration
 	o        NameOptions
 }
@@ -104,8 +104,8 @@ func OpenName(name string, o NameOptions) *NameEndpoint {
 	}
 	o.Name = canonicalName(o.Name)
 	e := &NameEndpoint{endpoint: name, o: o}
-	e.Led = record.Led{Name: record.Name{Name: o.Name, Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now, Write: e.write,
-		Lives: record.Lifetimes{Usual: o.TTL, Switch: o.SwitchTTL, SwitchFor: o.SwitchFor},
+	e.ManagedName = record.ManagedName{Name: record.Name{Name: o.Name, Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now, Write: e.write,
+		TTLs:  record.TTLPolicy{Normal: o.TTL, Switch: o.SwitchTTL, SwitchFor: o.SwitchFor},
 		Watch: resolver.Watch{Name: o.Name, Resolvers: o.Resolvers, Forget: max(o.TTL, o.SwitchTTL) + propagationDelay, NodeOf: o.NodeOf}}
 	return e
 }
@@ -124,7 +124,7 @@ func (e *NameEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 // maxAttempts limits how often one write reads the records and tries to change them.
 const maxAttempts = 8
 
-func (e *NameEndpoint) write(ctx context.Context, want record.Wanted, isSatisfied func(record.Records) bool) error {
+func (e *NameEndpoint) write(ctx context.Context, want record.Desired, isSatisfied func(record.Records) bool) error {
 	for range maxAttempts {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -134,8 +134,8 @@ func (e *NameEndpoint) write(ctx context.Context, want record.Wanted, isSatisfie
 			return err
 		}
 		current := summarizeRecords(have)
-		if newer, ok := newerEpoch(current.Texts, want.Term); ok {
-			return &endpoint.StaleEpochError{Endpoint: e.endpoint, Requested: want.Term.Epoch, Known: newer}
+		if newer, ok := newerEpoch(current.Texts, want.EpochTXT); ok {
+			return &endpoint.StaleEpochError{Endpoint: e.endpoint, Requested: want.EpochTXT.Epoch, Known: newer}
 		}
 		if isSatisfied(current) {
 			return nil
@@ -149,10 +149,10 @@ func (e *NameEndpoint) write(ctx context.Context, want record.Wanted, isSatisfie
 
 // newerEpoch returns the highest epoch of the same cluster in texts, and whether it is higher than
 // the given one.
-func newerEpoch(texts []string, than record.Term) (epoch cluster.Epoch, newer bool) {
+func newerEpoch(texts []string, than record.EpochTXT) (epoch cluster.Epoch, newer bool) {
 	epoch = than.Epoch
 	for _, text := range texts {
-		if parsed, err := record.ParseTerm(text); err == nil && parsed.Cluster == than.Cluster && parsed.Epoch > epoch {
+		if parsed, err := record.ParseEpochTXT(text); err == nil && parsed.Cluster == than.Cluster && parsed.Epoch > epoch {
 			epoch, newer = parsed.Epoch, true
 		}
 	}
@@ -168,7 +168,7 @@ func (e *NameEndpoint) read(ctx context.Context) (zoneRecords, error) {
 	var have zoneRecords
 	var epochErr error
 	var both sync.WaitGroup
-	both.Go(func() { have.epoch, epochErr = e.o.Zone.Records(ctx, record.Beside(e.o.Name)) })
+	both.Go(func() { have.epoch, epochErr = e.o.Zone.Records(ctx, record.EpochName(e.o.Name)) })
 	var err error
 	have.name, err = e.o.Zone.Records(ctx, e.o.Name)
 	both.Wait()
@@ -188,9 +188,9 @@ func summarizeRecords(have zoneRecords) record.Records {
 		switch {
 		case r.Disabled || !slices.Contains(addressTypes[:], r.Type):
 		case r.ForeignReason != "":
-			h.Odd = r.ForeignReason
+			h.ForeignReason = r.ForeignReason
 		case r.Line != "":
-			h.Odd = "has a separate record for some clients (" + r.Line + ")"
+			h.ForeignReason = "has a separate record for some clients (" + r.Line + ")"
 		case r.Type == "CNAME":
 			h.Alias = r.Value
 		case err == nil:
@@ -211,14 +211,14 @@ func summarizeRecords(have zoneRecords) record.Records {
 
 // buildPlan returns the changes that turn the existing records into the desired ones. It reuses
 // existing records where possible, because a record that is updated in place is never missing.
-func buildPlan(name string, have zoneRecords, want record.Wanted) Plan {
+func buildPlan(name string, have zoneRecords, want record.Desired) Plan {
 	kind := "A"
 	if want.Address.Is6() {
 		kind = "AAAA"
 	}
 	p := Plan{
 		Address:  Record{Name: name, Type: kind, Value: want.Address.String(), TTL: want.TTL},
-		EpochTXT: Record{Name: record.Beside(name), Type: "TXT", Value: want.Term.String(), TTL: want.TTL},
+		EpochTXT: Record{Name: record.EpochName(name), Type: "TXT", Value: want.EpochTXT.String(), TTL: want.TTL},
 	}
 	var addressRecords []Record
 	for _, r := range have.name {

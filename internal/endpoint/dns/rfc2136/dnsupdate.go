@@ -61,7 +61,7 @@ type Key struct {
 
 // Endpoint is one name. It implements endpoint.Endpoint and endpoint.Tender.
 type Endpoint struct {
-	record.Led
+	record.ManagedName
 	name string // in the configuration
 	o    Options
 }
@@ -81,11 +81,11 @@ func Open(name string, o Options) (*Endpoint, error) {
 		o.Wall = time.Now
 	}
 	e := &Endpoint{name: name, o: o}
-	e.Led = record.Led{Name: record.Name{Name: shown(o.Name), Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now,
-		Lives: record.Lifetimes{Usual: o.TTL, Switch: o.SwitchTTL, SwitchFor: o.SwitchFor},
+	e.ManagedName = record.ManagedName{Name: record.Name{Name: shown(o.Name), Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now,
+		TTLs: record.TTLPolicy{Normal: o.TTL, Switch: o.SwitchTTL, SwitchFor: o.SwitchFor},
 		Watch: resolver.Watch{Name: shown(o.Name), Resolvers: o.Resolvers, Forget: max(o.TTL, o.SwitchTTL) + late,
 			NodeOf: o.NodeOf},
-		Write: func(ctx context.Context, want record.Wanted, enough func(record.Records) bool) error {
+		Write: func(ctx context.Context, want record.Desired, enough func(record.Records) bool) error {
 			return e.ask(ctx, func(s *session) error { return e.swap(ctx, s, want, enough) })
 		}}
 	return e, nil
@@ -119,18 +119,18 @@ const late = 2 * time.Second
 const tries = 8
 
 // swap updates the name under the term that was read there.
-func (e *Endpoint) swap(ctx context.Context, s *session, want record.Wanted, enough func(record.Records) bool) error {
+func (e *Endpoint) swap(ctx context.Context, s *session, want record.Desired, enough func(record.Records) bool) error {
 	for range tries {
 		var have state
 		if err := s.texts(e.o.Name, &have); err != nil {
 			return err
 		}
-		says, err := have.Term()
+		says, err := have.EpochTXT()
 		switch {
-		case err != nil || says.Cluster != want.Term.Cluster: // the name was given to Baton, and to this cluster
-		case says.Epoch > want.Term.Epoch:
-			return &endpoint.StaleEpochError{Endpoint: e.name, Requested: want.Term.Epoch, Known: says.Epoch}
-		case says == want.Term:
+		case err != nil || says.Cluster != want.EpochTXT.Cluster: // the name was given to Baton, and to this cluster
+		case says.Epoch > want.EpochTXT.Epoch:
+			return &endpoint.StaleEpochError{Endpoint: e.name, Requested: want.EpochTXT.Epoch, Known: says.Epoch}
+		case says == want.EpochTXT:
 			if err := s.addresses(e.o.Name, &have); err != nil {
 				return err
 			}
@@ -151,5 +151,5 @@ func (e *Endpoint) swap(ctx context.Context, s *session, want record.Wanted, eno
 	}
 
 	return fmt.Errorf("update %s: %s has changed each of %d times between the look and the update; is it answered by a wildcard?",
-		shown(e.o.Name), shown(record.Beside(e.o.Name)), tries)
+		shown(e.o.Name), shown(record.EpochName(e.o.Name)), tries)
 }

@@ -16,10 +16,10 @@ type state struct {
 
 // message is the update that turns what was read into what is wanted, and that is
 // refused if the term is not the one that was read any more.
-func message(o Options, w record.Wanted, have state) *dns.Msg {
+func message(o Options, w record.Desired, have state) *dns.Msg {
 	m := new(dns.Msg)
 	m.SetUpdate(o.Zone)
-	beside := &dns.TXT{Hdr: header(record.Beside(o.Name), dns.TypeTXT, w.TTL), Txt: []string{w.Term.String()}}
+	beside := &dns.TXT{Hdr: header(record.EpochName(o.Name), dns.TypeTXT, w.TTL), Txt: []string{w.EpochTXT.String()}}
 	if len(have.read) == 0 {
 		m.RRsetNotUsed([]dns.RR{beside})
 	} else {

@@ -46,7 +46,7 @@ func (e *Endpoint) ask(ctx context.Context, do func(*session) error) error {
 
 // texts reads what is written beside the name.
 func (s *session) texts(name string, have *state) (err error) {
-	if have.read, err = s.lookUp(record.Beside(name), dns.TypeTXT); err != nil {
+	if have.read, err = s.lookUp(record.EpochName(name), dns.TypeTXT); err != nil {
 		return err
 	}
 	for _, rr := range have.read {

@@ -1,0 +1,51 @@
+package record
+
+import (
+	"context"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/endpoint"
+	"github.com/baton-db/baton/internal/endpoint/dns/resolver"
+)
+
+// ManagedName points a DNS name to a target by writing its records. Together with an Observe method
+// it implements endpoint.Endpoint, endpoint.Maintainer and endpoint.StatusReporter.
+type ManagedName struct {
+	Name
+	TTLs  TTLPolicy
+	Watch resolver.Watch
+	Now   func() cluster.Instant
+	// Write writes the desired records to the zone, unless isSatisfied accepts the existing
+	// records.
+	Write func(ctx context.Context, want Desired, isSatisfied func(Records) bool) error
+}
+
+// Set implements endpoint.Endpoint.
+func (l *ManagedName) Set(ctx context.Context, target endpoint.Target) error {
+	return l.write(ctx, target, func(have Records, want Desired) bool { return have.Is(want) })
+}
+
+// Maintain implements endpoint.Maintainer. It updates the record's TTL to the value that applies
+// now, and checks that the resolvers return the target.
+func (l *ManagedName) Maintain(ctx context.Context, target endpoint.Target) error {
+	err := l.write(ctx, target, func(have Records, want Desired) bool { return have.Is(want) && have.TTL == want.TTL })
+	if err != nil {
+		return err
+	}
+	return l.Watch.Check(ctx, target, l.Now())
+}
+
+func (l *ManagedName) write(ctx context.Context, target endpoint.Target, isSatisfied func(Records, Desired) bool) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	want, err := NewDesired(l.Name.Name, l.Cluster, target, l.TTLs.TTLFor(target.Epoch, l.Now()))
+	if err != nil {
+		return err
+	}
+	return l.Write(ctx, want, func(have Records) bool { return isSatisfied(have, want) })
+}
+
+// StatusText implements endpoint.StatusReporter. It lists the resolvers that return the current
+// target.
+func (l *ManagedName) Tells() string { return l.Watch.Tells() }

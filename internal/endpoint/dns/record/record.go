@@ -1,0 +1,163 @@
+// Package record implements the provider-independent logic of DNS endpoints: it derives the target
+// of a name from its records, and computes the records for a new target.
+//
+// That logic is pure and queries no server. An older epoch must not overwrite a name that a newer
+// epoch has set, so every writer first compares the epoch that is stored in a TXT record at
+// _baton.NAME.
+package record
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/endpoint"
+)
+
+// EpochTXT is the content of the TXT record that stores which cluster, epoch and node set a name.
+type EpochTXT struct {
+	Cluster string
+	Epoch   cluster.Epoch
+	Node    cluster.NodeName
+}
+
+// EpochName returns the DNS name of the epoch TXT record for a name.
+func EpochName(name string) string { return "_baton." + name }
+
+const epochTXTFormat = "cluster=%s epoch=%d node=%s"
+
+func (r EpochTXT) String() string { return fmt.Sprintf(epochTXTFormat, r.Cluster, r.Epoch, r.Node) }
+
+// ParseEpochTXT parses the output of EpochTXT.String.
+func ParseEpochTXT(text string) (r EpochTXT, err error) {
+	if _, err := fmt.Sscanf(text, epochTXTFormat, &r.Cluster, &r.Epoch, &r.Node); err != nil || r.String() != text {
+		return EpochTXT{}, fmt.Errorf("contains %.80q, which was not written by Baton", text)
+	}
+	return r, nil
+}
+
+// Records summarizes a zone's records for a name and for its epoch name.
+type Records struct {
+	Addresses     []netip.Addr
+	TTL           uint32   // TTL of the first address, in seconds
+	Alias         string   // CNAME target
+	ForeignReason string   // any other reason why the name points elsewhere; follows the name in messages
+	Texts         []string // TXT values at the epoch name
+}
+
+// EpochTXT parses the epoch TXT record. It fails unless there is exactly one valid record.
+func (h Records) EpochTXT() (EpochTXT, error) {
+	switch len(h.Texts) {
+	case 0:
+		return EpochTXT{}, errors.New("has no TXT record written by Baton")
+	case 1:
+		return ParseEpochTXT(h.Texts[0])
+	}
+	return EpochTXT{}, fmt.Errorf("has %d TXT records, but Baton writes only one", len(h.Texts))
+}
+
+// Is reports whether the records equal the desired ones, ignoring the TTL.
+func (h Records) Is(w Desired) bool {
+	stored, err := h.EpochTXT()
+	return err == nil && stored == w.EpochTXT && h.Alias == "" && h.ForeignReason == "" &&
+		slices.Equal(h.Addresses, []netip.Addr{w.Address})
+}
+
+// Desired describes the records that a name should have.
+type Desired struct {
+	EpochTXT EpochTXT
+	Address  netip.Addr
+	TTL      uint32 // in seconds
+}
+
+// NewDesired returns the records that point a cluster's name to target.
+func NewDesired(name, cluster string, target endpoint.Target, ttl uint32) (Desired, error) {
+	if target.Node == "" || len(target.Addresses) == 0 {
+		return Desired{}, fmt.Errorf("point %s to %s: the target has no address", name, target)
+	}
+	return Desired{EpochTXT{cluster, target.Epoch, target.Node}, target.Addresses[0].Unmap(), ttl}, nil
+}
+
+// Name is a DNS name that belongs to a cluster.
+type Name struct {
+	Name    string // without the trailing dot
+	Cluster string
+	// NodeOf returns the node whose server has the given address.
+	NodeOf func(netip.Addr) (cluster.NodeName, bool)
+}
+
+// Target returns the target that the given records point to. A name that does not exist has an
+// empty target. Records that Baton did not write result in a *ForeignError.
+func (n Name) Target(have Records) (endpoint.Target, error) {
+	foreign := func(t endpoint.Target, format string, args ...any) (endpoint.Target, error) {
+		return t, &ForeignError{Name: n.Name, Reason: fmt.Sprintf(format, args...)}
+	}
+	epochName := EpochName(n.Name)
+	switch {
+	case have.Alias != "":
+		return foreign(endpoint.Target{}, "is an alias for %s", strings.TrimSuffix(have.Alias, "."))
+	case have.ForeignReason != "":
+		return foreign(endpoint.Target{}, "%s", have.ForeignReason)
+	case len(have.Addresses) == 0 && len(have.Texts) == 0:
+		return endpoint.Target{}, nil
+	case len(have.Addresses) == 0:
+		return foreign(endpoint.Target{}, "has no address, although %s shows that it was set", epochName)
+	case len(have.Addresses) > 1:
+		return foreign(endpoint.Target{}, "has several addresses: %v", have.Addresses)
+	}
+
+	t := endpoint.Target{Addresses: have.Addresses}
+	node, known := n.NodeOf(have.Addresses[0])
+	if !known {
+		return foreign(t, "points to %s, which is not the address of any node", have.Addresses[0])
+	}
+	t.Node = node
+	stored, err := have.EpochTXT()
+	switch {
+	case err != nil:
+		return foreign(t, "points to %s, but %s %v", have.Addresses[0], epochName, err)
+	case stored.Cluster != n.Cluster:
+		return foreign(t, "belongs to cluster %s, not %s, according to %s", stored.Cluster, n.Cluster, epochName)
+	case stored.Node == node:
+		t.Epoch = stored.Epoch
+	}
+
+	return t, nil
+}
+
+// ForeignError reports that a name has records that Baton did not write.
+type ForeignError struct{ Name, Reason string }
+
+func (e *ForeignError) Error() string { return e.Name + " " + e.Reason }
+
+// Unwrap returns endpoint.ErrForeign.
+func (e *ForeignError) Unwrap() error { return endpoint.ErrForeign }
+
+// TTLPolicy chooses the TTL of a record. The TTL is Normal, except that it is at most Switch for
+// the duration SwitchFor after this process first sets the record for an epoch.
+type TTLPolicy struct {
+	Normal, Switch, SwitchFor time.Duration
+
+	mu    sync.Mutex
+	epoch cluster.Epoch
+	since cluster.Instant
+}
+
+// TTLFor returns the TTL, in seconds, that a record of the given epoch should have now.
+func (l *TTLPolicy) TTLFor(epoch cluster.Epoch, now cluster.Instant) uint32 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if epoch > l.epoch {
+		l.epoch, l.since = epoch, now
+	}
+	ttl := l.Normal
+	if now.Sub(l.since) < l.SwitchFor {
+		ttl = min(ttl, l.Switch)
+	}
+	return uint32(ttl / time.Second)
+}
