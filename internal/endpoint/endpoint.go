@@ -92,7 +92,7 @@ type HostLocal interface {
 type StatusReporter interface {
 	// StatusText describes for the operator what the last Observe or Maintain call found. It is
 	// empty if there is nothing to report.
-	Tells() string
+	StatusText() string
 }
 
 // A Runner is an Endpoint with background work, such as sessions with routers. Its owner calls Run

@@ -147,7 +147,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 			return
 		}
 		if reporter, isReporter := r.Endpoint.(StatusReporter); isReporter {
-			state.StatusText = reporter.Tells()
+			state.StatusText = reporter.StatusText()
 		}
 		state.SetUnverified = false
 		if errors.Is(state.Problem, ErrUnobservable) {

@@ -466,7 +466,9 @@ func (c *fakeStatusReporter) Observe(ctx context.Context) (endpoint.Target, erro
 	return c.fakeEndpoint.Observe(ctx)
 }
 
-func (c *fakeStatusReporter) Tells() string { return fmt.Sprintf("observed %d times", c.observeCalls) }
+func (c *fakeStatusReporter) StatusText() string {
+	return fmt.Sprintf("observed %d times", c.observeCalls)
+}
 
 func TestReconciler_ReportsStatusTextOfLastPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -84,8 +84,8 @@ func (e *AddressEndpoint) Observe(ctx context.Context) (endpoint.Target, error) 
 	return endpoint.Target{Node: nodes[0]}, nil
 }
 
-// Tells implements endpoint.StatusReporter.
-func (e *AddressEndpoint) Tells() string { return e.note }
+// StatusText implements endpoint.StatusReporter.
+func (e *AddressEndpoint) StatusText() string { return e.note }
 
 // attachedNode returns the node that the part is attached to, or "" if it is not attached.
 func (e *AddressEndpoint) attachedNode(h Attachment) (cluster.NodeName, error) {

@@ -346,12 +346,12 @@ func TestAliyunHAVIP_ReportsUnannouncedAddress(t *testing.T) {
 	s.attachTo(db1Instance)
 	e := s.endpoint()
 	mustMoveTo(t, e, "db2")
-	if got := e.Tells(); got != "" {
+	if got := e.StatusText(); got != "" {
 		t.Errorf("unexpected note while the HAVIP is announced: %q", got)
 	}
 	s.WithLock(func() { s.state.unannounced = true })
 	mustMoveTo(t, e, "db2")
-	if got := e.Tells(); !strings.Contains(got, privateIP+": no host announces it yet") || !strings.Contains(got, db2Instance) {
+	if got := e.StatusText(); !strings.Contains(got, privateIP+": no host announces it yet") || !strings.Contains(got, db2Instance) {
 		t.Errorf("note for an unannounced HAVIP: %q", got)
 	}
 }

@@ -13,7 +13,7 @@ import (
 type ManagedName struct {
 	Name
 	TTLs  TTLPolicy
-	Watch resolver.Watch
+	Watch resolver.Checker
 	Now   func() cluster.Instant
 	// Write writes the desired records to the zone, unless isSatisfied accepts the existing
 	// records.
@@ -48,4 +48,4 @@ func (l *ManagedName) write(ctx context.Context, target endpoint.Target, isSatis
 
 // StatusText implements endpoint.StatusReporter. It lists the resolvers that return the current
 // target.
-func (l *ManagedName) Tells() string { return l.Watch.Tells() }
+func (l *ManagedName) StatusText() string { return l.Watch.StatusText() }

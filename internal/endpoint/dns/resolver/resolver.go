@@ -1,9 +1,8 @@
-// Package resolver answers whether the resolvers that clients ask lead them where a
-// name leads by now.
+// Package resolver checks whether the DNS resolvers that clients use return the current target of a
+// name.
 //
-// It changes nothing, and asks as a client does. The rule: a resolver is blamed only
-// once it should have forgotten what it was told before, however long it takes its
-// time to.
+// It changes nothing, and sends the same queries as a client. A resolver is reported as stale only
+// after its cached record should have expired.
 package resolver
 
 import (
@@ -20,115 +19,116 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// Watch looks at the answers of some resolvers.
-type Watch struct {
+// Checker compares the responses of DNS resolvers with the current target of a name.
+type Checker struct {
 	Name      string
 	Resolvers []netip.AddrPort
-	// Forget is for how long they may keep an answer.
-	Forget time.Duration
-	// NodeOf says whose server has an address.
+	// MaxCacheAge is how long the resolvers may cache a response.
+	MaxCacheAge time.Duration
+	// NodeOf returns the node whose server has the given address.
 	NodeOf func(netip.Addr) (cluster.NodeName, bool)
 
-	mu    sync.Mutex
-	term  cluster.Epoch
-	since cluster.Instant                  // when the name was first seen to lead to that term's primary
-	right map[netip.AddrPort]time.Duration // since then, until a resolver was first seen to say so
+	mu           sync.Mutex
+	epoch        cluster.Epoch
+	since        cluster.Instant                  // when the name was first seen to point to this epoch's primary
+	updatedAfter map[netip.AddrPort]time.Duration // time from since until each resolver first returned the target
 }
 
-// early is how long resolvers are asked that may remember what was before: nobody is
-// blamed yet, and nothing is to wait for one that does not answer.
-const early = 200 * time.Millisecond
+// earlyQueryTimeout limits queries while the resolvers may still cache the old record. No error is
+// reported in that period, so an unresponsive resolver must not delay the caller.
+const earlyQueryTimeout = 200 * time.Millisecond
 
-// Check asks all of them where the name leads, to target by now. While they may still
-// remember what was before nothing is wrong with their answers. It takes no more than
-// half of the time that ctx leaves.
-func (w *Watch) Check(ctx context.Context, target endpoint.Target, now cluster.Instant) error {
+// Check queries all resolvers and returns an error if any of them does not return target. It
+// reports no error while they may still cache the old record. It uses at most half of the time that
+// remains in ctx.
+func (w *Checker) Check(ctx context.Context, target endpoint.Target, now cluster.Instant) error {
 	if len(w.Resolvers) == 0 || len(target.Addresses) == 0 {
 		return nil
 	}
-	forgotten, known := w.forgotten(target.Epoch, now)
-	if !forgotten && known {
-		return nil // all of them say so already
+	expired, allUpdated := w.cacheState(target.Epoch, now)
+	if !expired && allUpdated {
+		return nil // all resolvers already return the target
 	}
 	ctx, cancel := endpoint.SplitDeadline(ctx, 2)
 	defer cancel()
-	if !forgotten {
-		soon, cancel := context.WithTimeout(ctx, early)
+	if !expired {
+		soon, cancel := context.WithTimeout(ctx, earlyQueryTimeout)
 		defer cancel()
 		ctx = soon
 	}
 
-	wrongs := make([]string, len(w.Resolvers))
+	results := make([]string, len(w.Resolvers))
 	var all sync.WaitGroup
 	for i, r := range w.Resolvers {
-		all.Go(func() { wrongs[i] = w.wrong(ctx, r, target.Addresses[0].Unmap()) })
+		all.Go(func() { results[i] = w.checkResolver(ctx, r, target.Addresses[0].Unmap()) })
 	}
 	all.Wait()
-	var said []string
-	for i, wrong := range wrongs {
-		if wrong != "" {
-			said = append(said, wrong)
+	var problems []string
+	for i, problem := range results {
+		if problem != "" {
+			problems = append(problems, problem)
 		} else {
-			w.saw(w.Resolvers[i], target.Epoch, now)
+			w.markUpdated(w.Resolvers[i], target.Epoch, now)
 		}
 	}
 
-	if len(said) == 0 || !forgotten {
+	if len(problems) == 0 || !expired {
 		return nil
 	}
-	return fmt.Errorf("look at the resolvers: %s", strings.Join(said, "; "))
+	return fmt.Errorf("check DNS resolvers: %s", strings.Join(problems, "; "))
 }
 
-// forgotten reports whether nobody may remember the term before any more, and whether
-// all are known to lead where the name does.
-func (w *Watch) forgotten(term cluster.Epoch, now cluster.Instant) (forgotten, known bool) {
+// cacheState reports whether cached records of the previous epoch must have expired, and whether
+// all resolvers are known to return the current target.
+func (w *Checker) cacheState(epoch cluster.Epoch, now cluster.Instant) (forgotten, allUpdated bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if term != w.term {
-		w.term, w.since, w.right = term, now, map[netip.AddrPort]time.Duration{}
+	if epoch != w.epoch {
+		w.epoch, w.since, w.updatedAfter = epoch, now, map[netip.AddrPort]time.Duration{}
 	}
-	return now.Sub(w.since) > w.Forget, len(w.right) == len(w.Resolvers)
+	return now.Sub(w.since) > w.MaxCacheAge, len(w.updatedAfter) == len(w.Resolvers)
 }
 
-// saw notes that a resolver leads where the name does.
-func (w *Watch) saw(r netip.AddrPort, term cluster.Epoch, now cluster.Instant) {
+// markUpdated records that a resolver returns the current target.
+func (w *Checker) markUpdated(r netip.AddrPort, epoch cluster.Epoch, now cluster.Instant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if _, known := w.right[r]; !known && term == w.term {
-		w.right[r] = now.Sub(w.since)
+	if _, known := w.updatedAfter[r]; !known && epoch == w.epoch {
+		w.updatedAfter[r] = now.Sub(w.since)
 	}
 }
 
-// Tells says which resolvers have been seen to lead where the name does, and after how
-// long.
-func (w *Watch) Tells() string {
+// StatusText lists the resolvers that have returned the current target, and how long each of them
+// took.
+func (w *Checker) StatusText() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var all []string
 	for _, r := range w.Resolvers {
-		switch after, known := w.right[r]; {
+		switch after, known := w.updatedAfter[r]; {
 		case !known:
 		case after == 0:
-			all = append(all, fmt.Sprintf("%s gives the new answer at once", r))
+			all = append(all, fmt.Sprintf("%s returned the new address immediately", r))
 		default:
-			all = append(all, fmt.Sprintf("%s gives the new answer, after at most %s", r, after.Round(time.Millisecond)))
+			all = append(all, fmt.Sprintf("%s returned the new address after at most %s", r, after.Round(time.Millisecond)))
 		}
 	}
 	return strings.Join(all, "; ")
 }
 
-// wrong is what is wrong with the answer of one resolver; empty if nothing is.
-func (w *Watch) wrong(ctx context.Context, resolver netip.AddrPort, want netip.Addr) string {
+// checkResolver queries one resolver and describes what is wrong with its response. It returns ""
+// if the response is correct.
+func (w *Checker) checkResolver(ctx context.Context, resolver netip.AddrPort, want netip.Addr) string {
 	kind := dns.TypeA
 	if !want.Is4() {
 		kind = dns.TypeAAAA
 	}
-	answer, err := ask(ctx, resolver, w.Name, kind)
+	answer, err := query(ctx, resolver, w.Name, kind)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("%s does not answer (%v)", resolver, err)
+		return fmt.Sprintf("%s does not respond (%v)", resolver, err)
 	case answer.Rcode != dns.RcodeSuccess:
-		return fmt.Sprintf("%s answers %s", resolver, dns.RcodeToString[answer.Rcode])
+		return fmt.Sprintf("%s responds with %s", resolver, dns.RcodeToString[answer.Rcode])
 	}
 
 	var got []string
@@ -150,11 +150,11 @@ func (w *Watch) wrong(ctx context.Context, resolver netip.AddrPort, want netip.A
 	case right:
 		return ""
 	case len(got) == 0:
-		return fmt.Sprintf("%s knows no address of %s", resolver, w.Name)
+		return fmt.Sprintf("%s returns no address for %s", resolver, w.Name)
 	}
 
-	return fmt.Sprintf("%s still leads to %s, although %s was the longest that it may remember", resolver,
-		strings.Join(got, ", "), w.Forget)
+	return fmt.Sprintf("%s still returns %s, although its cache should have expired after %s", resolver,
+		strings.Join(got, ", "), w.MaxCacheAge)
 }
 
 func addressOf(rr dns.RR) netip.Addr {
@@ -168,8 +168,9 @@ func addressOf(rr dns.RR) netip.Addr {
 	return a.Unmap()
 }
 
-// ask asks as clients do, by UDP, and by TCP where nothing comes back or not all of it.
-func ask(ctx context.Context, resolver netip.AddrPort, name string, kind uint16) (*dns.Msg, error) {
+// query queries a resolver as clients do: over UDP, and then over TCP if the response is missing or
+// truncated.
+func query(ctx context.Context, resolver netip.AddrPort, name string, kind uint16) (*dns.Msg, error) {
 	m := new(dns.Msg)
 	m.SetQuestion(dns.Fqdn(name), kind)
 	first, cancel := endpoint.SplitDeadline(ctx, 2)
@@ -184,7 +185,7 @@ func ask(ctx context.Context, resolver netip.AddrPort, name string, kind uint16)
 func exchange(ctx context.Context, network string, resolver netip.AddrPort, m *dns.Msg) (*dns.Msg, error) {
 	client := dns.Client{Net: network}
 	if end, ok := ctx.Deadline(); ok {
-		client.Timeout = time.Until(end) // the library's own is shorter, or longer
+		client.Timeout = time.Until(end) // the library's default timeout would ignore the time available
 	}
 	answer, _, err := client.ExchangeContext(ctx, m, resolver.String())
 	return answer, err

@@ -31,9 +31,9 @@ func target(epoch cluster.Epoch, node cluster.NodeName, address string) endpoint
 
 const minute = cluster.Instant(time.Minute)
 
-// A name moves from db1 to db2. Of two real resolvers one remembers for longer than it
-// may, as caches in between do that a site has forgotten.
-func TestAResolverThatRemembersTooLongIsNamed(t *testing.T) {
+// A name moves from db1 to db2. One of two real resolvers caches the record for longer than its
+// TTL, as forgotten intermediate caches do.
+func TestCheck_ReportsResolverThatCachesTooLong(t *testing.T) {
 	key := dnstest.Key{Name: "baton", Algorithm: "hmac-sha256",
 		Secret: base64.StdEncoding.EncodeToString([]byte("a secret of thirty-two letters.."))}
 	server := dnstest.BIND(t, dnstest.Zone{Name: "shop.test", Key: key,
@@ -47,10 +47,10 @@ func TestAResolverThatRemembersTooLongIsNamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &resolver.Watch{Name: "db.shop.test", Resolvers: []netip.AddrPort{good.Addr, stuck.Addr},
-		Forget: 10 * time.Second, NodeOf: nodeOf}
+	w := &resolver.Checker{Name: "db.shop.test", Resolvers: []netip.AddrPort{good.Addr, stuck.Addr},
+		MaxCacheAge: 10 * time.Second, NodeOf: nodeOf}
 
-	// check looks at a moment of a clock that the test turns.
+	// check runs Check at a simulated time.
 	check := func(to endpoint.Target, now cluster.Instant) string {
 		if err := w.Check(t.Context(), to, now); err != nil {
 			return err.Error()
@@ -64,35 +64,35 @@ func TestAResolverThatRemembersTooLongIsNamed(t *testing.T) {
 	}
 	check(one, minute)
 	if got := check(one, 2*minute); got != "" {
-		t.Errorf("of the first primary: %s", got)
+		t.Errorf("for the first primary: %s", got)
 	}
 	if err := name.Set(t.Context(), target(2, "db2",
-		"10.77.0.99")); err != nil { // of the same family, so that it is remembered
+		"10.77.0.99")); err != nil { // same address family, so the cached record is used
 		t.Fatal(err)
 	}
 	moved := target(2, "db2", "10.77.0.99")
 	if got := check(moved, 3*minute); got != "" {
-		t.Errorf("while it may be remembered: %s", got)
+		t.Errorf("before the cache should expire: %s", got)
 	}
-	want := "look at the resolvers: " + stuck.Addr.String() +
-		" still leads to 10.77.0.11 (db1), although 10s was the longest that it may remember"
+	want := "check DNS resolvers: " + stuck.Addr.String() +
+		" still returns 10.77.0.11 (db1), although its cache should have expired after 10s"
 	if got := check(moved, 4*minute); got != want {
-		t.Errorf("when it may not any more:\ngot  %s\nwant %s", got, want)
+		t.Errorf("after the cache should have expired:\ngot  %s\nwant %s", got, want)
 	}
 
-	// Of the other family nothing is remembered.
+	// No record of the other address family is cached.
 	two.Epoch = 3
 	if err := name.Set(t.Context(), two); err != nil {
 		t.Fatal(err)
 	}
 	check(two, 5*minute)
 	if got := check(two, 6*minute); got != "" {
-		t.Errorf("of an IPv6 address: %s", got)
+		t.Errorf("for an IPv6 address: %s", got)
 	}
 }
 
-// answering runs a resolver that says what a test wants.
-func answering(t *testing.T, network string, answer func(m *dns.Msg)) netip.AddrPort {
+// startFakeResolver starts a resolver whose responses are filled in by the test.
+func startFakeResolver(t *testing.T, network string, answer func(m *dns.Msg)) netip.AddrPort {
 	t.Helper()
 	addr, started, ended := dnstest.Free(t), make(chan struct{}), make(chan error, 1)
 	s := &dns.Server{Addr: addr.String(), Net: network, NotifyStartedFunc: func() { close(started) },
@@ -114,7 +114,7 @@ func answering(t *testing.T, network string, answer func(m *dns.Msg)) netip.Addr
 	return addr
 }
 
-func TestWhatIsWrongWithAResolverIsSaid(t *testing.T) {
+func TestCheck_DescribesWrongResponses(t *testing.T) {
 	with := func(records ...string) func(*dns.Msg) {
 		return func(m *dns.Msg) {
 			for _, r := range records {
@@ -130,59 +130,59 @@ func TestWhatIsWrongWithAResolverIsSaid(t *testing.T) {
 	for name, tt := range map[string]struct {
 		network string
 		answer  func(*dns.Msg)
-		says    string // empty: nothing
+		wantErr string // empty if no error is expected
 	}{
-		"it is right": {"udp", with("db.shop.test. 1 IN A 10.77.0.11"), ""},
-		"it is right, by an alias": {"udp", with("db.shop.test. 1 IN CNAME x.shop.test.",
+		"correct address": {"udp", with("db.shop.test. 1 IN A 10.77.0.11"), ""},
+		"correct address through a CNAME": {"udp", with("db.shop.test. 1 IN CNAME x.shop.test.",
 			"x.shop.test. 1 IN A 10.77.0.11"), ""},
-		"it is right, by TCP alone": {"tcp", with("db.shop.test. 1 IN A 10.77.0.11"), ""},
-		"it fails":                  {"udp", func(m *dns.Msg) { m.Rcode = dns.RcodeServerFailure }, "answers SERVFAIL"},
-		"it does not know the name": {"udp", func(m *dns.Msg) { m.Rcode = dns.RcodeNameError }, "answers NXDOMAIN"},
-		"it knows no address":       {"udp", with(), "knows no address of db.shop.test"},
-		"it leads to nobody's":      {"udp", with("db.shop.test. 1 IN A 10.9.9.9"), "still leads to 10.9.9.9, although"},
-		"it leads to another as well": {"udp", with("db.shop.test. 1 IN A 10.77.0.11", "db.shop.test. 1 IN A 10.9.9.9"),
-			"still leads to 10.77.0.11 (db1), 10.9.9.9, although"},
+		"correct address over TCP only": {"tcp", with("db.shop.test. 1 IN A 10.77.0.11"), ""},
+		"server failure":                {"udp", func(m *dns.Msg) { m.Rcode = dns.RcodeServerFailure }, "responds with SERVFAIL"},
+		"unknown name":                  {"udp", func(m *dns.Msg) { m.Rcode = dns.RcodeNameError }, "responds with NXDOMAIN"},
+		"no address":                    {"udp", with(), "returns no address for db.shop.test"},
+		"address of no node":            {"udp", with("db.shop.test. 1 IN A 10.9.9.9"), "still returns 10.9.9.9, although"},
+		"additional address": {"udp", with("db.shop.test. 1 IN A 10.77.0.11", "db.shop.test. 1 IN A 10.9.9.9"),
+			"still returns 10.77.0.11 (db1), 10.9.9.9, although"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &resolver.Watch{Name: "db.shop.test",
-				Resolvers: []netip.AddrPort{answering(t, tt.network, tt.answer)}, NodeOf: nodeOf}
+			w := &resolver.Checker{Name: "db.shop.test",
+				Resolvers: []netip.AddrPort{startFakeResolver(t, tt.network, tt.answer)}, NodeOf: nodeOf}
 			to := target(1, "db1", "10.77.0.11")
 			if err := w.Check(t.Context(), to, 1); err != nil {
-				t.Fatalf("at once: %v", err)
+				t.Fatalf("first check: %v", err)
 			}
 			err := w.Check(t.Context(), to, 2)
 			switch {
-			case tt.says == "" && err != nil:
+			case tt.wantErr == "" && err != nil:
 				t.Error(err)
-			case tt.says != "" && (err == nil || !strings.Contains(err.Error(), tt.says)):
-				t.Errorf("got %v, want that it says %q", err, tt.says)
+			case tt.wantErr != "" && (err == nil || !strings.Contains(err.Error(), tt.wantErr)):
+				t.Errorf("got %v, want an error containing %q", err, tt.wantErr)
 			}
 		})
 	}
 }
 
-func TestASilentResolverLeavesTimeToSayIt(t *testing.T) {
-	deaf, err := net.ListenPacket("udp", dnstest.Free(t).String())
+func TestCheck_ReportsUnresponsiveResolverInTime(t *testing.T) {
+	unresponsive, err := net.ListenPacket("udp", dnstest.Free(t).String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer deaf.Close()
-	at := netip.MustParseAddrPort(deaf.LocalAddr().String())
-	w := &resolver.Watch{Name: "db.shop.test", Resolvers: []netip.AddrPort{at}, NodeOf: nodeOf}
+	defer unresponsive.Close()
+	at := netip.MustParseAddrPort(unresponsive.LocalAddr().String())
+	w := &resolver.Checker{Name: "db.shop.test", Resolvers: []netip.AddrPort{at}, NodeOf: nodeOf}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	to := target(1, "db1", "10.77.0.11")
 	_ = w.Check(ctx, to, 1)
-	if err := w.Check(ctx, to, 2); err == nil || !strings.Contains(err.Error(), at.String()+" does not answer") {
-		t.Errorf("silent: %v", err)
+	if err := w.Check(ctx, to, 2); err == nil || !strings.Contains(err.Error(), at.String()+" does not respond") {
+		t.Errorf("unresponsive resolver: %v", err)
 	}
 }
 
-// TestWhenAResolverGivesTheNewAnswerIsTold: nobody is blamed before it should, and it is
-// known all the same.
-func TestWhenAResolverGivesTheNewAnswerIsTold(t *testing.T) {
+// The checker records when each resolver returns the new address, even while old cached records are
+// not yet an error.
+func TestChecker_ReportsPropagationTime(t *testing.T) {
 	answer := func(address *atomic.Value) netip.AddrPort {
-		return answering(t, "udp", func(m *dns.Msg) {
+		return startFakeResolver(t, "udp", func(m *dns.Msg) {
 			rr, err := dns.NewRR("db.shop.test. 1 IN A " + address.Load().(string))
 			if err != nil {
 				panic(err)
@@ -195,49 +195,49 @@ func TestWhenAResolverGivesTheNewAnswerIsTold(t *testing.T) {
 	quick.Store("10.77.0.12")
 	slow.Store("10.77.0.11")
 	one, other := answer(&quick), answer(&slow)
-	w := &resolver.Watch{Name: "db.shop.test", Resolvers: []netip.AddrPort{one, other},
-		Forget: time.Minute, NodeOf: nodeOf}
+	w := &resolver.Checker{Name: "db.shop.test", Resolvers: []netip.AddrPort{one, other},
+		MaxCacheAge: time.Minute, NodeOf: nodeOf}
 	to := target(2, "db2", "10.77.0.12")
 	check := func(to endpoint.Target, now cluster.Instant, want string) {
 		t.Helper()
 		if err := w.Check(t.Context(), to, now); err != nil {
-			t.Errorf("blamed: %v", err)
+			t.Errorf("unexpected error: %v", err)
 		}
-		// A resolver on a machine under load may have answered too late to count.
-		for limit := time.Now().Add(time.Minute); w.Tells() != want && time.Now().Before(limit); {
-			_ = w.Check(t.Context(), to, now) // it has been seen to blame nobody
+		// On a loaded machine the response may have arrived after the query timeout, so retry.
+		for limit := time.Now().Add(time.Minute); w.StatusText() != want && time.Now().Before(limit); {
+			_ = w.Check(t.Context(), to, now) // the result was already checked above
 		}
-		if got := w.Tells(); got != want {
-			t.Errorf("it tells %q, want %q", got, want)
+		if got := w.StatusText(); got != want {
+			t.Errorf("status is %q, want %q", got, want)
 		}
 	}
 
-	check(to, minute, one.String()+" gives the new answer at once")
+	check(to, minute, one.String()+" returned the new address immediately")
 	slow.Store("10.77.0.12")
-	const both = " gives the new answer at once; %s gives the new answer, after at most 4s"
+	const both = " returned the new address immediately; %s returned the new address after at most 4s"
 	check(to, minute+cluster.Instant(4*time.Second), one.String()+fmt.Sprintf(both, other))
 	check(to, minute+cluster.Instant(8*time.Second), one.String()+fmt.Sprintf(both, other))
 	quick.Store("10.77.0.11")
-	check(target(3, "db1", "10.77.0.11"), 2*minute, one.String()+" gives the new answer at once")
+	check(target(3, "db1", "10.77.0.11"), 2*minute, one.String()+" returned the new address immediately")
 }
 
-// TestASilentResolverHoldsNobodyUpWhileItMayRemember: what is tended is looked at again
-// soon after a switch.
-func TestASilentResolverHoldsNobodyUpWhileItMayRemember(t *testing.T) {
-	deaf, err := net.ListenPacket("udp", dnstest.Free(t).String())
+// An unresponsive resolver must not block the check, because endpoint maintenance runs again soon
+// after a failover or switchover.
+func TestCheck_DoesNotBlockBeforeCacheExpiry(t *testing.T) {
+	unresponsive, err := net.ListenPacket("udp", dnstest.Free(t).String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer deaf.Close()
-	w := &resolver.Watch{Name: "db.shop.test", Resolvers: []netip.AddrPort{
-		netip.MustParseAddrPort(deaf.LocalAddr().String())}, Forget: time.Hour, NodeOf: nodeOf}
+	defer unresponsive.Close()
+	w := &resolver.Checker{Name: "db.shop.test", Resolvers: []netip.AddrPort{
+		netip.MustParseAddrPort(unresponsive.LocalAddr().String())}, MaxCacheAge: time.Hour, NodeOf: nodeOf}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := w.Check(ctx, target(1, "db1", "10.77.0.11"), 1); err != nil || w.Tells() != "" || ctx.Err() != nil {
-		t.Errorf("%v, it tells %q, %v", err, w.Tells(), ctx.Err())
+	if err := w.Check(ctx, target(1, "db1", "10.77.0.11"), 1); err != nil || w.StatusText() != "" || ctx.Err() != nil {
+		t.Errorf("error %v, status %q, context error %v", err, w.StatusText(), ctx.Err())
 	}
 	end, _ := ctx.Deadline()
 	if left := time.Until(end); left < 30*time.Second {
-		t.Errorf("%s are left of a minute", left)
+		t.Errorf("only %s of the one-minute deadline remain", left)
 	}
 }

@@ -83,7 +83,7 @@ func Open(name string, o Options) (*Endpoint, error) {
 	e := &Endpoint{name: name, o: o}
 	e.ManagedName = record.ManagedName{Name: record.Name{Name: shown(o.Name), Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now,
 		TTLs: record.TTLPolicy{Normal: o.TTL, Switch: o.SwitchTTL, SwitchFor: o.SwitchFor},
-		Watch: resolver.Watch{Name: shown(o.Name), Resolvers: o.Resolvers, Forget: max(o.TTL, o.SwitchTTL) + late,
+		Watch: resolver.Checker{Name: shown(o.Name), Resolvers: o.Resolvers, MaxCacheAge: max(o.TTL, o.SwitchTTL) + late,
 			NodeOf: o.NodeOf},
 		Write: func(ctx context.Context, want record.Desired, enough func(record.Records) bool) error {
 			return e.ask(ctx, func(s *session) error { return e.swap(ctx, s, want, enough) })

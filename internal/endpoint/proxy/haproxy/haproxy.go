@@ -78,7 +78,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 
 // Tells implements endpoint.Teller: whether HAProxy itself finds the server up that it
 // leads to, and by which check.
-func (e *Endpoint) Tells() string {
+func (e *Endpoint) StatusText() string {
 	return strings.Join(slices.DeleteFunc(slices.Clone(e.tells), func(t string) bool { return t == "" }), "; ")
 }
 

@@ -225,7 +225,7 @@ listen each
 		if _, err := e.Observe(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		return e.Tells()
+		return e.StatusText()
 	}
 
 	if got := tells(""); got != "" {

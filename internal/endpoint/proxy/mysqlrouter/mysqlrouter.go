@@ -121,7 +121,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 }
 
 // Tells implements endpoint.Teller: who answered clients of the router.
-func (e *Endpoint) Tells() string { return e.tells }
+func (e *Endpoint) StatusText() string { return e.tells }
 
 // hasRead returns an error if the process began before the file was in place.
 func (e *Endpoint) hasRead(p reload.Process) error {

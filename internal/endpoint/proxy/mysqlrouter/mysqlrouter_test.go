@@ -70,7 +70,7 @@ func TestClientsAreLedWhereItSays(t *testing.T) {
 	if _, err := io.Copy(io.Discard, client); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("a client of the old primary is connected still")
 	}
-	if got := e.Tells(); !strings.HasPrefix(got, "through "+r.listen.String()+" server_id 2 of ") {
+	if got := e.StatusText(); !strings.HasPrefix(got, "through "+r.listen.String()+" server_id 2 of ") {
 		t.Errorf("it tells %q", got)
 	}
 	pid := r.pid()

@@ -66,8 +66,8 @@ func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
 	return t.err
 }
 
-// Tells implements endpoint.StatusReporter.
-func (e *Endpoint) Tells() string { return e.through.tells }
+// StatusText implements endpoint.StatusReporter.
+func (e *Endpoint) StatusText() string { return e.through.tells }
 
 // greeted connects and reads with what a server begins: a packet of a header of four
 // bytes, a protocol's number, and a version that ends with a zero (MySQL's protocol,

@@ -72,8 +72,8 @@ func TestAServerIsReachedThroughIt(t *testing.T) {
 		}
 	}
 
-	if !regexp.MustCompile(`^through /\S+/front a server greets \(5\.5\.5-10\.11\.14-MariaDB\), [0-9.e+]+ ms$`).MatchString(e.Tells()) {
-		t.Errorf("it tells %q", e.Tells())
+	if !regexp.MustCompile(`^through /\S+/front a server greets \(5\.5\.5-10\.11\.14-MariaDB\), [0-9.e+]+ ms$`).MatchString(e.StatusText()) {
+		t.Errorf("it tells %q", e.StatusText())
 	}
 	for n, want := range map[cluster.NodeName]string{
 		"db2": "it takes the connection, and reaches no server",
@@ -138,13 +138,13 @@ func TestAServerThatIsNotReachedIsTriedLessAndLess(t *testing.T) {
 	}
 	says.Store(packet("\x0a11.4.2-MariaDB\x00"))
 	passed += 5 * time.Minute
-	if err := e.Maintain(t.Context(), want); err != nil || !strings.HasPrefix(e.Tells(), "through ") {
-		t.Errorf("a server answers again: %v, %q", err, e.Tells())
+	if err := e.Maintain(t.Context(), want); err != nil || !strings.HasPrefix(e.StatusText(), "through ") {
+		t.Errorf("a server answers again: %v, %q", err, e.StatusText())
 	}
 	before := came.Load()
 	says.Store("")
 	want.Epoch++ // another term is tried at once, and what the one before found is not said of it
-	if err := e.Maintain(t.Context(), want); err == nil || came.Load() == before || e.Tells() != "" {
-		t.Errorf("another term: %v, %q", err, e.Tells())
+	if err := e.Maintain(t.Context(), want); err == nil || came.Load() == before || e.StatusText() != "" {
+		t.Errorf("another term: %v, %q", err, e.StatusText())
 	}
 }

@@ -89,7 +89,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 
 // Tells implements endpoint.Teller: the writers' servers to which ProxySQL has
 // connections, with what has become of those.
-func (e *Endpoint) Tells() string {
+func (e *Endpoint) StatusText() string {
 	return strings.Join(slices.DeleteFunc(slices.Clone(e.tells), func(t string) bool { return t == "" }), "; ")
 }
 

@@ -376,15 +376,15 @@ func TestItsConnectionsAreTold(t *testing.T) {
 	s, other := start(t), start(t)
 	e := proxysql.Open("proxysql", options(s, other))
 	lead(t, e, to("db2", 1))
-	if got := e.Tells(); got != "" {
+	if got := e.StatusText(); got != "" {
 		t.Errorf("without any it tells %q", got)
 	}
 	s.Do("INSERT INTO stats_mysql_connection_pool (hostgroup, srv_host, srv_port, status, ConnUsed, ConnFree, ConnERR) VALUES " +
 		"(10, '10.77.0.11', 3306, 'OFFLINE_HARD', 2, 0, 7), (10, '10.77.0.12', 3306, 'ONLINE', 3, 4, 0), (10, '192.0.2.1', 3306, 'OFFLINE_HARD', 0, 0, 0), (20, '10.77.0.12', 3306, 'ONLINE', 9, 9, 9)")
 	want := "ProxySQL at " + s.At() + " has db1 OFFLINE_HARD (sessions still use it), db2 ONLINE (connected)"
 	for range 3 { // nothing else is said when only their number is another
-		if _, err := e.Observe(t.Context()); err != nil || e.Tells() != want {
-			t.Errorf("it tells %q, want %q (%v)", e.Tells(), want, err)
+		if _, err := e.Observe(t.Context()); err != nil || e.StatusText() != want {
+			t.Errorf("it tells %q, want %q (%v)", e.StatusText(), want, err)
 		}
 		s.Do("UPDATE stats_mysql_connection_pool SET ConnUsed=ConnUsed+1, ConnFree=ConnFree+2, ConnERR=ConnERR+3 WHERE ConnUsed>0")
 	}
@@ -392,12 +392,12 @@ func TestItsConnectionsAreTold(t *testing.T) {
 	s.Do("UPDATE stats_mysql_connection_pool SET ConnUsed=0, ConnFree=0 WHERE hostgroup=10 AND srv_host='10.77.0.12'",
 		"UPDATE stats_mysql_connection_pool SET ConnUsed=0 WHERE srv_host='10.77.0.11'")
 	want = "ProxySQL at " + s.At() + " has db2 ONLINE (without connections)"
-	if _, err := e.Observe(t.Context()); err != nil || e.Tells() != want {
-		t.Errorf("it tells %q, want %q (%v)", e.Tells(), want, err)
+	if _, err := e.Observe(t.Context()); err != nil || e.StatusText() != want {
+		t.Errorf("it tells %q, want %q (%v)", e.StatusText(), want, err)
 	}
 	s.Fail("SELECT srv_host", "no such column: ConnUsed")
-	if err := endpointtest.Verify(t.Context(), "proxysql", e, to("db2", 1)); err != nil || e.Tells() != "" {
-		t.Errorf("they cannot be read, and it tells %q (%v)", e.Tells(), err)
+	if err := endpointtest.Verify(t.Context(), "proxysql", e, to("db2", 1)); err != nil || e.StatusText() != "" {
+		t.Errorf("they cannot be read, and it tells %q (%v)", e.StatusText(), err)
 	}
 }
 

@@ -194,7 +194,7 @@ func goesByTheAddress(t *testing.T, w world) {
 	if err := e.Maintain(t.Context(), at(1)); err != nil {
 		t.Errorf("all is well: %v", err)
 	}
-	if got := e.Tells(); !strings.HasPrefix(got, "told ") || !strings.Contains(got, " of 10.99.0.50; told ") ||
+	if got := e.StatusText(); !strings.HasPrefix(got, "told ") || !strings.Contains(got, " of 10.99.0.50; told ") ||
 		!strings.HasSuffix(got, " of fd99::50") {
 		t.Errorf("it tells %q", got)
 	}

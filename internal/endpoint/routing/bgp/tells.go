@@ -6,7 +6,7 @@ import (
 )
 
 // Tells implements endpoint.Teller: which routers have been told of each address.
-func (e *Endpoint) Tells() string {
+func (e *Endpoint) StatusText() string {
 	told, err := e.told()
 	if err != nil {
 		return ""

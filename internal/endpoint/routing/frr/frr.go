@@ -115,7 +115,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 }
 
 // Tells implements endpoint.Teller: which routers FRR has told.
-func (e *Endpoint) Tells() string { return e.tells }
+func (e *Endpoint) StatusText() string { return e.tells }
 
 // lacks says what is lacking until every address has been told to some router; nil if
 // nothing is.

@@ -176,8 +176,8 @@ func goesByTheAddress(t *testing.T, w world) {
 	if err := e.Maintain(t.Context(), db1()); err != nil {
 		t.Errorf("all is well: %v", err)
 	}
-	if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || !told.MatchString(e.Tells()) {
-		t.Errorf("it leads to %s (%v), and tells %q", got, err, e.Tells())
+	if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || !told.MatchString(e.StatusText()) {
+		t.Errorf("it leads to %s (%v), and tells %q", got, err, e.StatusText())
 	}
 
 	// Nobody tells FRR anything: as when the kernel ends an address's time.

@@ -297,7 +297,7 @@ func TestAKernelWithoutNexthopObjects(t *testing.T) {
 	e := openWithoutGroups(t, twoWays(h, "10.99.0.50"))
 	set(t, e, to("db1", 1))
 	wantLeads(t, e, "db1")
-	if got, want := e.Tells(), "10.99.0.50 goes via 10.79.2.11 and 10.79.3.11; by multipath routes, as this kernel has no nexthop objects (Linux 5.3 has)"; got != want {
+	if got, want := e.StatusText(), "10.99.0.50 goes via 10.79.2.11 and 10.79.3.11; by multipath routes, as this kernel has no nexthop objects (Linux 5.3 has)"; got != want {
 		t.Errorf("it tells %q, want %q", got, want)
 	}
 }

@@ -207,7 +207,7 @@ func (e *Endpoint) Observe(context.Context) (endpoint.Target, error) {
 }
 
 // Tells implements endpoint.Teller: where the kernel's table sends each address.
-func (e *Endpoint) Tells() string { return strings.Join(e.tells, "; ") }
+func (e *Endpoint) StatusText() string { return strings.Join(e.tells, "; ") }
 
 // leads says to which node an address leads.
 func (e *Endpoint) leads(h host, a netip.Addr) (cluster.NodeName, error) {

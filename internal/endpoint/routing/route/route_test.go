@@ -170,7 +170,7 @@ func testAWayIsTakenWhileAnotherOneIsGone(t *testing.T, open func(testing.TB, ro
 	h.IP(t, "link set x2 down")
 	wantRoutes(t, h, "10.99.0.50", "10.99.0.50 via 10.79.3.11 dev x3 proto 183 metric 200")
 	wantLeads(t, e, "db1")
-	if got := e.Tells(); !strings.HasPrefix(got, "10.99.0.50 goes via 10.79.3.11") {
+	if got := e.StatusText(); !strings.HasPrefix(got, "10.99.0.50 goes via 10.79.3.11") {
 		t.Errorf("it tells %q", got)
 	}
 	if err := e.Maintain(t.Context(), to("db1", 1)); err == nil ||
