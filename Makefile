@@ -210,7 +210,7 @@ ifneq ($(wildcard .cache/frr/bin),)
 	PATH=$(CURDIR)/.cache/frr/bin:$$PATH $(GO) test -count 1 -vet=off ./internal/endpoint/routing/frr
 endif
 ifneq ($(wildcard .cache/pdns/bin),)
-	PATH=$(CURDIR)/.cache/pdns/bin:$$PATH $(GO) test -count 1 -vet=off -run '(TestANameInAZone|PowerDNS)/powerdns' ./internal/endpoint/dns/rfc2136
+	PATH=$(CURDIR)/.cache/pdns/bin:$$PATH $(GO) test -count 1 -vet=off -run '(TestEndpoint_WithRealNameServers|PowerDNS)/powerdns' ./internal/endpoint/dns/rfc2136
 endif
 
 newer-all: build newer-proxies

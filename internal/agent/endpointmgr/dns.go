@@ -12,7 +12,7 @@ import (
 func openDNSName(o openParams) (endpoint.Endpoint, error) {
 	d := o.DNS
 	return rfc2136.Open(o.Name, rfc2136.Options{Name: d.Name, Zone: d.Zone, TTL: d.TTL, SwitchTTL: d.SwitchTTL,
-		SwitchFor: d.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeOf, Wall: o.wall,
+		SwitchFor: d.SwitchFor, Cluster: o.config.Cluster, NodeOf: o.nodeOf, WallClock: o.wall,
 		Key:     rfc2136.Key{Name: d.Key, Algorithm: d.Algorithm, Secret: o.secret.Reveal()},
 		Servers: config.ParseDNSServers(d.Servers), Resolvers: config.ParseDNSServers(d.Resolvers)})
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 )
 
-// BenchmarkVisibleAtTheZonesServer is the time from the call of Set until the zone's
-// own server answers with the new address.
-func BenchmarkVisibleAtTheZonesServer(b *testing.B) {
-	for name, start := range kinds() {
+// BenchmarkSet_VisibleOnAuthoritativeServer measures the time from calling Set until the zone's
+// server returns the new address.
+func BenchmarkSet_VisibleOnAuthoritativeServer(b *testing.B) {
+	for name, start := range serverKinds() {
 		b.Run(name, func(b *testing.B) {
-			s := start(b, served())
-			e := open(b, options("db", s.Addr))
+			s := start(b, testZone())
+			e := open(b, testOptions("db", s.Addr))
 			epoch := cluster.Epoch(0)
 			for b.Loop() {
 				epoch++

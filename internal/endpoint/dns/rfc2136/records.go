@@ -8,46 +8,46 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/dns/record"
 )
 
-// state is what a zone's server has said of a name.
-type state struct {
+// nameState holds the records that an authoritative server returned for a name.
+type nameState struct {
 	record.Records
-	read []dns.RR // beside the name, as they were read
+	epochRRs []dns.RR // the epoch TXT records, exactly as read
 }
 
-// message is the update that turns what was read into what is wanted, and that is
-// refused if the term is not the one that was read any more.
-func message(o Options, w record.Desired, have state) *dns.Msg {
+// buildUpdate returns the update that replaces the existing records with the desired ones. The
+// server rejects it if the epoch record has changed since it was read.
+func buildUpdate(o Options, w record.Desired, have nameState) *dns.Msg {
 	m := new(dns.Msg)
 	m.SetUpdate(o.Zone)
-	beside := &dns.TXT{Hdr: header(record.EpochName(o.Name), dns.TypeTXT, w.TTL), Txt: []string{w.EpochTXT.String()}}
-	if len(have.read) == 0 {
-		m.RRsetNotUsed([]dns.RR{beside})
+	epochTXT := &dns.TXT{Hdr: rrHeader(record.EpochName(o.Name), dns.TypeTXT, w.TTL), Txt: []string{w.EpochTXT.String()}}
+	if len(have.epochRRs) == 0 {
+		m.RRsetNotUsed([]dns.RR{epochTXT})
 	} else {
 		var read []dns.RR
-		for _, t := range have.read {
+		for _, t := range have.epochRRs {
 			read = append(read, dns.Copy(t))
 		}
 		m.Used(read)
 	}
 
-	// Of both families and an alias: a client that prefers one of those would
-	// still be led elsewhere.
+	// Remove the records of both address families and any CNAME. Otherwise a client that prefers
+	// one of them would still connect to the wrong host.
 	var all []dns.RR
 	for _, kind := range []uint16{dns.TypeCNAME, dns.TypeA, dns.TypeAAAA} {
-		all = append(all, &dns.ANY{Hdr: header(o.Name, kind, 0)})
+		all = append(all, &dns.ANY{Hdr: rrHeader(o.Name, kind, 0)})
 	}
-	m.RemoveRRset(append(all, beside))
-	m.Insert([]dns.RR{addressRecord(o.Name, w.Address, w.TTL), beside})
+	m.RemoveRRset(append(all, epochTXT))
+	m.Insert([]dns.RR{addressRecord(o.Name, w.Address, w.TTL), epochTXT})
 	return m
 }
 
-func header(name string, kind uint16, ttl uint32) dns.RR_Header {
+func rrHeader(name string, kind uint16, ttl uint32) dns.RR_Header {
 	return dns.RR_Header{Name: name, Rrtype: kind, Class: dns.ClassINET, Ttl: ttl}
 }
 
 func addressRecord(name string, a netip.Addr, ttl uint32) dns.RR {
 	if a.Is4() {
-		return &dns.A{Hdr: header(name, dns.TypeA, ttl), A: a.AsSlice()}
+		return &dns.A{Hdr: rrHeader(name, dns.TypeA, ttl), A: a.AsSlice()}
 	}
-	return &dns.AAAA{Hdr: header(name, dns.TypeAAAA, ttl), AAAA: a.AsSlice()}
+	return &dns.AAAA{Hdr: rrHeader(name, dns.TypeAAAA, ttl), AAAA: a.AsSlice()}
 }

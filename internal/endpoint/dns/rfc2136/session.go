@@ -14,20 +14,21 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/dns/record"
 )
 
-// fudge is by how many seconds the clocks of both ends may differ; what RFC 8945,
-// section 10, recommends.
-const fudge = 300
+// tsigFudgeSeconds is the allowed clock skew between client and server, as recommended by RFC 8945,
+// section 10.
+const tsigFudgeSeconds = 300
 
-// session is one connection to one of the zone's servers. It is by TCP: an update
-// that is lost or comes twice is then nobody's business but the kernel's.
+// session is a connection to one of the zone's servers. It uses TCP, so that the kernel handles
+// lost and duplicated packets.
 type session struct {
 	conn   net.Conn
 	server netip.AddrPort
 	o      Options
 }
 
-// ask has do speak with the first server that carries it out.
-func (e *Endpoint) ask(ctx context.Context, do func(*session) error) error {
+// withSession calls do with a session to each server in turn, until one call succeeds or finds a
+// newer epoch.
+func (e *Endpoint) withSession(ctx context.Context, do func(*session) error) error {
 	return endpoint.TryEachServer(ctx, e.o.Servers, func(ctx context.Context, server netip.AddrPort) error {
 		conn, err := endpoint.Dial(ctx, server.String())
 		if err == nil {
@@ -36,33 +37,33 @@ func (e *Endpoint) ask(ctx context.Context, do func(*session) error) error {
 		}
 		switch {
 		case err != nil && ctx.Err() != nil:
-			return fmt.Errorf("ask %s: %w", server, ctx.Err())
+			return fmt.Errorf("send request to DNS server %s: %w", server, ctx.Err())
 		case conn == nil:
-			return fmt.Errorf("reach the server of the zone at %s: %w", server, err)
+			return fmt.Errorf("connect to DNS server %s: %w", server, err)
 		}
 		return err
 	}, func(err error) bool { var old *endpoint.StaleEpochError; return errors.As(err, &old) })
 }
 
-// texts reads what is written beside the name.
-func (s *session) texts(name string, have *state) (err error) {
-	if have.read, err = s.lookUp(record.EpochName(name), dns.TypeTXT); err != nil {
+// readEpochTXT reads the epoch TXT records of a name into have.
+func (s *session) readEpochTXT(name string, have *nameState) (err error) {
+	if have.epochRRs, err = s.lookup(record.EpochName(name), dns.TypeTXT); err != nil {
 		return err
 	}
-	for _, rr := range have.read {
+	for _, rr := range have.epochRRs {
 		if txt, ok := rr.(*dns.TXT); ok {
 			have.Texts = append(have.Texts, strings.Join(txt.Txt, ""))
 		} else {
-			have.Texts = append(have.Texts, rr.String()) // an alias
+			have.Texts = append(have.Texts, rr.String()) // a CNAME
 		}
 	}
 	return nil
 }
 
-// addresses reads where the name leads.
-func (s *session) addresses(name string, have *state) error {
+// readVIPs reads the addresses or the CNAME of a name into have.
+func (s *session) readAddresses(name string, have *nameState) error {
 	for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
-		found, err := s.lookUp(name, kind)
+		found, err := s.lookup(name, kind)
 		if err != nil {
 			return err
 		}
@@ -85,8 +86,8 @@ func (s *session) addresses(name string, have *state) error {
 	return nil
 }
 
-// lookUp returns what the zone has of that kind at a name, or the alias there.
-func (s *session) lookUp(name string, kind uint16) ([]dns.RR, error) {
+// lookup returns the zone's records of the given type for a name, or its CNAME.
+func (s *session) lookup(name string, kind uint16) ([]dns.RR, error) {
 	m := new(dns.Msg)
 	m.SetQuestion(name, kind)
 	m.RecursionDesired = false
@@ -94,20 +95,20 @@ func (s *session) lookUp(name string, kind uint16) ([]dns.RR, error) {
 	if err != nil {
 		return nil, err
 	}
-	doing := "look up " + shown(name)
+	operation := "look up " + displayName(name)
 	switch answer.Rcode {
 	case dns.RcodeSuccess, dns.RcodeNameError:
 	default:
-		return nil, s.refused(doing, answer)
+		return nil, s.rcodeError(operation, answer)
 	}
 
 	if !answer.Authoritative {
-		return nil, fmt.Errorf("%s: %s does not answer for zone %s itself: dns.servers has to name a server that holds the zone", doing, s.server, shown(s.o.Zone))
+		return nil, fmt.Errorf("%s: %s is not authoritative for zone %s: dns.servers must list a server that hosts the zone", operation, s.server, displayName(s.o.Zone))
 	}
 	var found []dns.RR
 	for _, rr := range answer.Answer {
 		h := rr.Header()
-		if canonical(h.Name) == name && (h.Rrtype == kind || h.Rrtype == dns.TypeCNAME && kind != dns.TypeTXT) {
+		if canonicalName(h.Name) == name && (h.Rrtype == kind || h.Rrtype == dns.TypeCNAME && kind != dns.TypeTXT) {
 			found = append(found, rr)
 		}
 	}
@@ -121,36 +122,36 @@ func (s *session) update(m *dns.Msg) error {
 		return err
 	}
 	if answer.Rcode != dns.RcodeSuccess {
-		return s.refused("update "+shown(s.o.Name), answer)
+		return s.rcodeError("update "+displayName(s.o.Name), answer)
 	}
 	return nil
 }
 
-// exchange sends a signed message and returns the answer, whose signature is right
+// exchange sends a signed message and returns the response. The response has a valid signature,
 // unless it is an error that servers do not sign.
 func (s *session) exchange(m *dns.Msg) (*dns.Msg, error) {
-	m.SetTsig(s.o.Key.Name, s.o.Key.Algorithm, fudge, s.o.Wall().Unix())
-	// A new one for every exchange: it takes a second message to be the continuation
-	// of the first, and signs it so.
+	m.SetTsig(s.o.Key.Name, s.o.Key.Algorithm, tsigFudgeSeconds, s.o.WallClock().Unix())
+	// Use a new dns.Conn for every exchange. The library signs a second message on the same Conn as
+	// a continuation of the first.
 	c := dns.Conn{Conn: s.conn, TsigSecret: map[string]string{s.o.Key.Name: s.o.Key.Secret}}
 	if err := c.WriteMsg(m); err != nil {
-		return nil, fmt.Errorf("ask %s: %w", s.server, err)
+		return nil, fmt.Errorf("send request to DNS server %s: %w", s.server, err)
 	}
 	answer, err := c.ReadMsg()
 	if answer == nil {
-		return nil, fmt.Errorf("await the answer of %s: %w", s.server, err)
+		return nil, fmt.Errorf("wait for the response from %s: %w", s.server, err)
 	}
 	signature := answer.IsTsig()
 	switch {
 	case answer.Id != m.Id || !answer.Response || answer.Opcode != m.Opcode:
-		return nil, fmt.Errorf("await the answer of %s: another one came", s.server)
+		return nil, fmt.Errorf("wait for the response from %s: the received message does not match the request", s.server)
 	case signature != nil && signature.Error != dns.RcodeSuccess:
-		return nil, s.badKey(signature)
+		return nil, s.tsigError(signature)
 	case err != nil:
-		return nil, fmt.Errorf("read the answer of %s: %w", s.server, err)
+		return nil, fmt.Errorf("read the response from %s: %w", s.server, err)
 	case signature == nil && (answer.Rcode == dns.RcodeSuccess || answer.Rcode == dns.RcodeNameError):
-		return nil, fmt.Errorf("read the answer of %s: it is not signed with key %s, so it may be anybody's",
-			s.server, shown(s.o.Key.Name))
+		return nil, fmt.Errorf("read the response from %s: it is not signed with key %s, so it cannot be trusted",
+			s.server, displayName(s.o.Key.Name))
 	}
 	return answer, nil
 }
