@@ -275,7 +275,7 @@ type occupiedAddress struct {
 
 func occupyDNSAddress(t *testing.T) occupiedAddress {
 	t.Helper()
-	p, err := net.ListenPacket("udp", dnstest.Free(t).String())
+	p, err := net.ListenPacket("udp", dnstest.FreeAddr(t).String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,9 +17,9 @@ import (
 func TestEndpointFailures_AreReportedAndRetried(t *testing.T) {
 	const right, wrong, keys = "cmlnaHQgcmlnaHQgcmlnaHQgcmlnaHQgcmlnaHQhISE=",
 		"d3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmcgd3JvbmchISE=", "AKIDEXAMPLE:hunter2hunter2hunter2"
-	bind := dnstest.BIND(t, dnstest.Zone{Name: "shop.test",
-		Key:  dnstest.Key{Name: "baton", Algorithm: "hmac-sha256", Secret: right},
-		Also: dnstest.Key{Name: "stranger", Algorithm: "hmac-sha256", Secret: wrong}, Fixed: "fixed.test"})
+	bind := dnstest.StartBIND(t, dnstest.Zone{Name: "shop.test",
+		Key:             dnstest.Key{Name: "baton", Algorithm: "hmac-sha256", Secret: right},
+		UnprivilegedKey: dnstest.Key{Name: "stranger", Algorithm: "hmac-sha256", Secret: wrong}, ReadOnlyZone: "fixed.test"})
 
 	denied := startHTTPServer(t, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusForbidden)

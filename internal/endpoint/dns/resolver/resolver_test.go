@@ -36,10 +36,10 @@ const minute = cluster.Instant(time.Minute)
 func TestCheck_ReportsResolverThatCachesTooLong(t *testing.T) {
 	key := dnstest.Key{Name: "baton", Algorithm: "hmac-sha256",
 		Secret: base64.StdEncoding.EncodeToString([]byte("a secret of thirty-two letters.."))}
-	server := dnstest.BIND(t, dnstest.Zone{Name: "shop.test", Key: key,
-		Also: dnstest.Key{Name: "other", Algorithm: key.Algorithm, Secret: key.Secret}})
-	good := dnstest.Unbound(t, "shop.test", server.Addr, "cache-max-ttl: 0")
-	stuck := dnstest.Unbound(t, "shop.test", server.Addr, "cache-min-ttl: 3600")
+	server := dnstest.StartBIND(t, dnstest.Zone{Name: "shop.test", Key: key,
+		UnprivilegedKey: dnstest.Key{Name: "other", Algorithm: key.Algorithm, Secret: key.Secret}})
+	good := dnstest.StartUnbound(t, "shop.test", server.Addr, "cache-max-ttl: 0")
+	stuck := dnstest.StartUnbound(t, "shop.test", server.Addr, "cache-min-ttl: 3600")
 	name, err := rfc2136.Open("db", rfc2136.Options{Name: "db.shop.test", Zone: "shop.test",
 		Servers: []netip.AddrPort{server.Addr}, Cluster: "shop", NodeOf: nodeOf,
 		Key: rfc2136.Key{Name: key.Name, Algorithm: key.Algorithm, Secret: key.Secret},
@@ -94,7 +94,7 @@ func TestCheck_ReportsResolverThatCachesTooLong(t *testing.T) {
 // startFakeResolver starts a resolver whose responses are filled in by the test.
 func startFakeResolver(t *testing.T, network string, answer func(m *dns.Msg)) netip.AddrPort {
 	t.Helper()
-	addr, started, ended := dnstest.Free(t), make(chan struct{}), make(chan error, 1)
+	addr, started, ended := dnstest.FreeAddr(t), make(chan struct{}), make(chan error, 1)
 	s := &dns.Server{Addr: addr.String(), Net: network, NotifyStartedFunc: func() { close(started) },
 		Handler: dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 			m := new(dns.Msg)
@@ -162,7 +162,7 @@ func TestCheck_DescribesWrongResponses(t *testing.T) {
 }
 
 func TestCheck_ReportsUnresponsiveResolverInTime(t *testing.T) {
-	unresponsive, err := net.ListenPacket("udp", dnstest.Free(t).String())
+	unresponsive, err := net.ListenPacket("udp", dnstest.FreeAddr(t).String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,7 +224,7 @@ func TestChecker_ReportsPropagationTime(t *testing.T) {
 // An unresponsive resolver must not block the check, because endpoint maintenance runs again soon
 // after a failover or switchover.
 func TestCheck_DoesNotBlockBeforeCacheExpiry(t *testing.T) {
-	unresponsive, err := net.ListenPacket("udp", dnstest.Free(t).String())
+	unresponsive, err := net.ListenPacket("udp", dnstest.FreeAddr(t).String())
 	if err != nil {
 		t.Fatal(err)
 	}

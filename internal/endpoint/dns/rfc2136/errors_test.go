@@ -38,7 +38,7 @@ func testExplainsRejections(t *testing.T, s *dnstest.Server, kind, db string) {
 			"powerdns": "NOTAUTH: the server rejected key nobody"}},
 		"a key without update permission": {func(o *rfc2136.Options) {
 			o.Key.Name,
-				o.Key.Secret = "stranger", testZone().Also.Secret
+				o.Key.Secret = "stranger", testZone().UnprivilegedKey.Secret
 		}, wantByServer{
 			"bind":     "update db.shop.test at ADDR: REFUSED: the server does not allow key stranger to update db.shop.test (A, AAAA, CNAME) and _baton.db.shop.test (TXT): grant this permission for zone shop.test",
 			"knot":     "BADKEY: the server has no key stranger with algorithm hmac-sha256, or the key may not update zone shop.test",
@@ -84,7 +84,7 @@ func testExplainsRejections(t *testing.T, s *dnstest.Server, kind, db string) {
 
 func TestSet_ExplainsUnwritableJournal(t *testing.T) {
 	t.Parallel()
-	s := dnstest.BIND(t, testZone())
+	s := dnstest.StartBIND(t, testZone())
 	if err := os.Mkdir(filepath.Join(s.Dir, "zone.jnl"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestOpen_RejectsInvalidSecretWithoutLeakingIt(t *testing.T) {
 // each response.
 func startFakeServer(t *testing.T, secret string, change func(answer *dns.Msg)) netip.AddrPort {
 	t.Helper()
-	addr, k := dnstest.Free(t), testKey()
+	addr, k := dnstest.FreeAddr(t), testKey()
 	started, ended := make(chan struct{}), make(chan error, 1)
 	server := &dns.Server{Addr: addr.String(), Net: "tcp", NotifyStartedFunc: func() { close(started) },
 		TsigSecret:    map[string]string{k.Name + ".": secret},
@@ -147,7 +147,7 @@ func TestEndpoint_RejectsUntrustedResponses(t *testing.T) {
 	}{
 		"unsigned response": {"", func(m *dns.Msg) { m.Authoritative, m.Extra = true, nil },
 			"it is not signed with key baton, so it cannot be trusted"},
-		"response signed with another secret": {testZone().Also.Secret, authoritative,
+		"response signed with another secret": {testZone().UnprivilegedKey.Secret, authoritative,
 			"read the response from ADDR: dns: bad signature"},
 		"non-authoritative response": {"", func(*dns.Msg) {}, "ADDR is not authoritative for zone shop.test"},
 		"response with a wrong ID": {"", func(m *dns.Msg) { m.Id, m.Extra = m.Id+1, nil },
@@ -173,9 +173,9 @@ func TestEndpoint_RejectsUntrustedResponses(t *testing.T) {
 
 func TestSet_FallsBackToNextServer(t *testing.T) {
 	t.Parallel()
-	healthy, frozen := dnstest.BIND(t, testZone()), dnstest.Knot(t, testZone())
+	healthy, frozen := dnstest.StartBIND(t, testZone()), dnstest.StartKnot(t, testZone())
 	frozen.Freeze(t)
-	closedPort := dnstest.Free(t)
+	closedPort := dnstest.FreeAddr(t)
 	e := open(t, testOptions("db", closedPort, frozen.Addr, healthy.Addr))
 	for tries := 1; ; tries++ { // on a busy machine, a server's share of one second may be too short
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

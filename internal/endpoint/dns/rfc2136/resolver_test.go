@@ -16,7 +16,7 @@ import (
 // queryResolver returns the address and the remaining TTL that a resolver gives to its clients.
 func queryResolver(t *testing.T, resolver *dnstest.Server, name string) (address string, ttl uint32) {
 	t.Helper()
-	m, err := resolver.Ask(name+"."+zone, dns.TypeA)
+	m, err := resolver.Query(name+"."+zone, dns.TypeA)
 	if err != nil || len(m.Answer) != 1 {
 		t.Fatalf("the resolver returned %v (%v)", m, err)
 	}
@@ -27,8 +27,8 @@ func queryResolver(t *testing.T, resolver *dnstest.Server, name string) (address
 // queries the zone's server and does not wait for that.
 func TestResolver_ReturnsNewAddressAfterTTL(t *testing.T) {
 	t.Parallel()
-	s := dnstest.BIND(t, testZone())
-	resolver := dnstest.Unbound(t, zone, s.Addr)
+	s := dnstest.StartBIND(t, testZone())
+	resolver := dnstest.StartUnbound(t, zone, s.Addr)
 
 	_, err := open(t, testOptions("long", resolver.Addr)).Observe(t.Context())
 	if want := "FORMERR: the server does not understand signed messages: dns.servers must list the primary server of zone shop.test"; err == nil || !strings.Contains(err.Error(), want) {

@@ -32,14 +32,14 @@ func testKey() dnstest.Key {
 }
 
 func testZone() dnstest.Zone {
-	return dnstest.Zone{Name: zone, Key: testKey(), Fixed: "fixed.test",
-		Also: dnstest.Key{Name: "stranger", Algorithm: "hmac-sha256", Secret: encodeSecret("another of thirty-two letters...")}}
+	return dnstest.Zone{Name: zone, Key: testKey(), ReadOnlyZone: "fixed.test",
+		UnprivilegedKey: dnstest.Key{Name: "stranger", Algorithm: "hmac-sha256", Secret: encodeSecret("another of thirty-two letters...")}}
 }
 
 // serverKinds returns the start functions of the commonly used name servers.
 func serverKinds() map[string]func(testing.TB, dnstest.Zone) *dnstest.Server {
-	return map[string]func(testing.TB, dnstest.Zone) *dnstest.Server{"bind": dnstest.BIND,
-		"knot": dnstest.Knot, "powerdns": dnstest.PowerDNS}
+	return map[string]func(testing.TB, dnstest.Zone) *dnstest.Server{"bind": dnstest.StartBIND,
+		"knot": dnstest.StartKnot, "powerdns": dnstest.StartPowerDNS}
 }
 
 // Every subtest runs against each kind of name server. Each subtest uses its own name in the zone,
@@ -75,14 +75,14 @@ func TestEndpoint_WithRealNameServers(t *testing.T) {
 // later in this test.
 func TestPowerDNS_NotifiesSecondaryImmediately(t *testing.T) {
 	z := testZone()
-	z.Secondary = dnstest.Free(t)
-	s := dnstest.PowerDNS(t, z)
-	secondary := dnstest.Secondary(t, z.Secondary, zone, s.Addr)
+	z.StartSecondary = dnstest.FreeAddr(t)
+	s := dnstest.StartPowerDNS(t, z)
+	secondary := dnstest.StartSecondary(t, z.StartSecondary, zone, s.Addr)
 	if err := open(t, testOptions("db", s.Addr)).Set(t.Context(), db1(1)); err != nil {
 		t.Fatal(err)
 	}
 	endpointtest.Until(t, "the secondary has the new address", func() bool {
-		m, err := secondary.Ask("db."+zone, dns.TypeA)
+		m, err := secondary.Query("db."+zone, dns.TypeA)
 		return err == nil && len(m.Answer) == 1 && strings.HasSuffix(m.Answer[0].String(), "\t10.77.0.11")
 	})
 }
@@ -178,7 +178,7 @@ func mustSet(t testing.TB, e endpoint.Endpoint, target endpoint.Target) {
 // queryRecords returns the records of one type for a name, in zone file format.
 func queryRecords(t *testing.T, s *dnstest.Server, name string, kind uint16) string {
 	t.Helper()
-	m, err := s.Ask(name+"."+zone, kind)
+	m, err := s.Query(name+"."+zone, kind)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -221,13 +221,13 @@ func testWritesDocumentedRecords(t *testing.T, s *dnstest.Server, db string) {
 func testSkipsRedundantUpdate(t *testing.T, s *dnstest.Server, db string) {
 	e := open(t, testOptions(db, s.Addr))
 	mustSet(t, e, db1(1))
-	before, err := s.Ask(zone, dns.TypeSOA)
+	before, err := s.Query(zone, dns.TypeSOA)
 	if err != nil {
 		t.Fatal(err)
 	}
 	mustSet(t, e, db1(1))
 	mustSet(t, open(t, testOptions(db, s.Addr)), db1(1))
-	after, err := s.Ask(zone, dns.TypeSOA)
+	after, err := s.Query(zone, dns.TypeSOA)
 	if err != nil || after.Answer[0].String() != before.Answer[0].String() {
 		t.Errorf("the SOA record changed from %v to %v (%v)", before.Answer, after.Answer, err)
 	}
@@ -284,12 +284,12 @@ func testLostResponse(t *testing.T, s *dnstest.Server, db string) {
 	if got := queryRecords(t, s, db, dns.TypeA); got != "db.shop.test. 5 IN A 10.77.0.12" {
 		t.Errorf("the zone contains %s", got)
 	}
-	before, err := s.Ask(zone, dns.TypeSOA)
+	before, err := s.Query(zone, dns.TypeSOA)
 	if err != nil {
 		t.Fatal(err)
 	}
 	mustSet(t, e, db2(2))
-	after, err := s.Ask(zone, dns.TypeSOA)
+	after, err := s.Query(zone, dns.TypeSOA)
 	if err != nil || after.Answer[0].String() != before.Answer[0].String() {
 		t.Errorf("the retry wrote again: the SOA record changed from %v to %v (%v)", before.Answer, after.Answer, err)
 	}

@@ -31,7 +31,7 @@ type running struct {
 
 func serve(t *testing.T, change func(*Options)) *running {
 	t.Helper()
-	r := &running{addr: dnstest.Free(t), log: &endpointtest.Log{}}
+	r := &running{addr: dnstest.FreeAddr(t), log: &endpointtest.Log{}}
 	r.now.Store(1000)
 	o := Options{Zone: zone(), Log: slog.New(slog.NewTextHandler(r.log, nil)),
 		Now: func() cluster.Instant { return cluster.Instant(r.now.Load()) }}
@@ -68,7 +68,7 @@ func serve(t *testing.T, change func(*Options)) *running {
 
 func (r *running) ask(t *testing.T, network, name string, kind uint16) *dns.Msg {
 	t.Helper()
-	m, err := dnstest.Ask(r.addr, network, name, kind)
+	m, err := dnstest.Query(r.addr, network, name, kind)
 	if err != nil {
 		t.Fatalf("%s: %v", network, err)
 	}
@@ -116,7 +116,7 @@ func TestItIsAnsweredByUDPAndTCP(t *testing.T) {
 func TestItAnswersFromTheAddressThatWasAsked(t *testing.T) {
 	s := New(Options{Zone: zone(), Log: slog.New(slog.DiscardHandler), Now: func() cluster.Instant { return 1000 }})
 	s.Know(known())
-	port := dnstest.Free(t).Port()
+	port := dnstest.FreeAddr(t).Port()
 	ctx, stop := context.WithCancel(t.Context())
 	listening, ended := make(chan struct{}), make(chan error, 1)
 	go func() {
@@ -130,7 +130,7 @@ func TestItAnswersFromTheAddressThatWasAsked(t *testing.T) {
 
 	for _, address := range []string{"127.0.0.1", "127.0.0.2"} {
 		for _, network := range []string{"udp", "tcp"} {
-			m, err := dnstest.Ask(netip.AddrPortFrom(netip.MustParseAddr(address), port), network,
+			m, err := dnstest.Query(netip.AddrPortFrom(netip.MustParseAddr(address), port), network,
 				"primary.shop.test", dns.TypeA)
 			if err != nil || len(m.Answer) != 1 {
 				t.Errorf("%s of %s: %v (%v)", network, address, m, err)
@@ -195,14 +195,14 @@ func TestManyRefusalsAreFewLines(t *testing.T) {
 // A real secondary learns of a change by NOTIFY, long before it would look by itself,
 // and from whichever node is left.
 func TestASecondaryFollows(t *testing.T) {
-	at := dnstest.Free(t)
+	at := dnstest.FreeAddr(t)
 	as := func(o *Options) {
 		o.Secondaries, o.From = []netip.AddrPort{at}, netip.MustParseAddr("127.0.0.1")
 	}
 	one, two := serve(t, as), serve(t, as)
 	one.Know(known())
 	two.Know(known())
-	bind := dnstest.Secondary(t, at, "shop.test", one.addr, two.addr)
+	bind := dnstest.StartSecondary(t, at, "shop.test", one.addr, two.addr)
 	if got, want := held(t, bind), "NOERROR aa; primary.shop.test. 1 IN A 10.77.0.11"; got != want {
 		t.Fatalf("at first: %s, want %s", got, want)
 	}
@@ -234,7 +234,7 @@ func TestASecondaryFollows(t *testing.T) {
 
 func mustAsk(t *testing.T, s *dnstest.Server, name string) *dns.Msg {
 	t.Helper()
-	m, err := s.Ask(name, dns.TypeA)
+	m, err := s.Query(name, dns.TypeA)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -249,7 +249,7 @@ func held(t *testing.T, s *dnstest.Server) string {
 }
 
 func TestWhatASecondaryAnswersIsSaid(t *testing.T) {
-	refuses, listening := dnstest.Free(t), make(chan struct{})
+	refuses, listening := dnstest.FreeAddr(t), make(chan struct{})
 	server := &dns.Server{Addr: refuses.String(), Net: "udp", NotifyStartedFunc: func() { close(listening) },
 		Handler: dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 			m := new(dns.Msg)
@@ -317,7 +317,7 @@ func TestAFloodIsDroppedByBothWays(t *testing.T) {
 	for range atOnce {
 		r.ask(t, "udp", "primary.shop.test", dns.TypeA)
 	}
-	if m, err := dnstest.Ask(r.addr, "tcp", "primary.shop.test", dns.TypeA); err == nil {
+	if m, err := dnstest.Query(r.addr, "tcp", "primary.shop.test", dns.TypeA); err == nil {
 		t.Errorf("answered by TCP: %s", m)
 	}
 	out, err := net.Dial("udp", r.addr.String())

@@ -1,9 +1,8 @@
-// Package dnstest answers how a name server that people really run behaves towards
-// us: it starts BIND, PowerDNS, Knot and Unbound for tests, as children of the test,
-// on ports of their own.
+// Package dnstest starts real name servers for tests: BIND, PowerDNS, Knot and Unbound. Each runs
+// as a child process of the test, on its own port.
 //
-// It is imported by tests only. The rule: a server that is not installed skips a
-// test loudly, and where BATON_REQUIRE names it, fails it.
+// Only tests import it. If a server is not installed, the test is skipped with a prominent message.
+// If BATON_REQUIRE lists the server, the test fails instead.
 package dnstest
 
 import (
@@ -21,10 +20,10 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 )
 
-// patience is longer than a server takes to start on a busy machine.
-const patience = 60 * time.Second
+// queryTimeout is longer than a server takes to start on a busy machine.
+const queryTimeout = 60 * time.Second
 
-// Server is a name server that runs.
+// Server is a running name server.
 type Server struct {
 	Addr netip.AddrPort
 	Dir  string
@@ -32,20 +31,20 @@ type Server struct {
 	*endpointtest.Process
 }
 
-// unconfined is a copy of a program: Debian confines some name servers to their
-// own directories (AppArmor), by the path of the program. It is not copied by this
-// process: a child that is being forked just then would keep the file open for
-// writing, and the kernel runs no program that is.
-func unconfined(t testing.TB, dir, program string) string {
+// copyToAvoidAppArmor copies a program into dir and returns the path of the copy. On Debian,
+// AppArmor confines some name servers to their own directories, based on the program's path.
+//
+// The copy is made by cp, not by this process. A child that is forked at the same moment would keep
+// the file open for writing, and the kernel does not execute such a file.
+func copyToAvoidAppArmor(t testing.TB, dir, program string) string {
 	t.Helper()
 	endpointtest.Output(t, "cp", program, dir)
 	return filepath.Join(dir, filepath.Base(program))
 }
 
-// Free returns an address on which nothing listens, with a port that is none of
-// those which the kernel gives to whoever asks for any. It is 127.0.0.1: BIND listens
-// on no address that is not written at an interface.
-func Free(t testing.TB) netip.AddrPort {
+// FreeAddr returns an unused address whose port is outside the kernel's ephemeral range. The IP
+// address is 127.0.0.1, because BIND listens only on addresses that are configured on an interface.
+func FreeAddr(t testing.TB) netip.AddrPort {
 	t.Helper()
 	for range 100 {
 		a := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), uint16(15000+rand.IntN(16000)))
@@ -66,7 +65,7 @@ func Free(t testing.TB) netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-// start runs a program until the test ends, and returns once ready does.
+// start runs a program until the test ends. It returns when ready succeeds.
 func (s *Server) start(t testing.TB, ready func() error, program string, args ...string) {
 	t.Helper()
 	cmd := exec.Command(program, args...)
@@ -75,25 +74,24 @@ func (s *Server) start(t testing.TB, ready func() error, program string, args ..
 	s.Ready(t, ready)
 }
 
-// Ask asks one question without a key.
-func (s *Server) Ask(name string, kind uint16) (*dns.Msg, error) {
-	return Ask(s.Addr, "tcp", name, kind)
+// Query sends one unsigned query over TCP.
+func (s *Server) Query(name string, kind uint16) (*dns.Msg, error) {
+	return Query(s.Addr, "tcp", name, kind)
 }
 
-// Ask asks a server one question without a key, as a resolver does that wants no
-// recursion.
-func Ask(server netip.AddrPort, network, name string, kind uint16) (*dns.Msg, error) {
+// Query sends one unsigned query to a server.
+func Query(server netip.AddrPort, network, name string, kind uint16) (*dns.Msg, error) {
 	m := new(dns.Msg)
 	m.SetQuestion(dns.Fqdn(name), kind)
-	c := dns.Client{Net: network, Timeout: patience}
+	c := dns.Client{Net: network, Timeout: queryTimeout}
 	answer, _, err := c.Exchange(m, server.String())
 	return answer, err
 }
 
-// serves is whether the server answers for the zone.
-func (s *Server) serves(zone string) func() error {
+// zoneReadyCheck returns a function that checks whether the server serves the zone.
+func (s *Server) zoneReadyCheck(zone string) func() error {
 	return func() error {
-		m, err := s.Ask(zone, dns.TypeSOA)
+		m, err := s.Query(zone, dns.TypeSOA)
 		if err == nil && (m.Rcode != dns.RcodeSuccess || len(m.Answer) == 0) {
 			err = fmt.Errorf("%s for the SOA record", dns.RcodeToString[m.Rcode])
 		}

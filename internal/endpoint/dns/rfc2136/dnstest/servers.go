@@ -11,32 +11,31 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 )
 
-// Zone is what a server is to serve, and who may update it.
+// Zone describes the zone that a server serves and the keys that it knows.
 type Zone struct {
-	Name string // shop.test
-	Key  Key    // may update it
-	// Also is a key that the server knows and that may do nothing.
-	Also Key
-	// Fixed is a second zone of the same server that nobody may update.
-	Fixed string
-	// Secondary is where a server listens that has the zone from this one. Only PowerDNS
-	// knows of it.
-	Secondary netip.AddrPort
+	Name string // for example shop.test
+	Key  Key    // the key that may update the zone
+	// UnprivilegedKey is a key that the server knows but that has no permissions.
+	UnprivilegedKey Key
+	// ReadOnlyZone is a second zone on the same server, which no key may update.
+	ReadOnlyZone string
+	// StartSecondary is the address of a secondary server for the zone. Only StartPowerDNS uses it.
+	StartSecondary netip.AddrPort
 }
 
 // Key is a TSIG key.
 type Key struct{ Name, Algorithm, Secret string }
 
-func (z Zone) file() string {
+func (z Zone) zoneFile() string {
 	return fmt.Sprintf("$TTL 60\n@ IN SOA ns.%[1]s. hostmaster.%[1]s. 1 3600 600 86400 1\n@ IN NS ns.%[1]s.\nns IN A 127.0.0.1\n", z.Name)
 }
 
 func newServer(t testing.TB) *Server {
 	t.Helper()
-	return &Server{Addr: Free(t), Dir: t.TempDir()}
+	return &Server{Addr: FreeAddr(t), Dir: t.TempDir()}
 }
 
-const bindHead = `options {
+const bindOptionsFormat = `options {
 	directory "%[1]s"; pid-file none; session-keyfile none; lock-file none; managed-keys-directory "%[1]s";
 	listen-on port %[3]d { %[2]s; }; listen-on-v6 { none; };
 	recursion no; dnssec-validation no; empty-zones-enable no; minimal-responses no; notify no; allow-transfer { none; };
@@ -45,27 +44,28 @@ const bindHead = `options {
 controls { };
 `
 
-// BIND starts a name server with a zone.
-func BIND(t testing.TB, z Zone) *Server {
+// StartBIND starts BIND as the primary server of a zone.
+func StartBIND(t testing.TB, z Zone) *Server {
 	t.Helper()
 	program := endpointtest.Program(t, "named")
 	s := newServer(t)
-	endpointtest.Write(t, filepath.Join(s.Dir, "zone"), z.file())
-	endpointtest.Write(t, filepath.Join(s.Dir, "fixed"), Zone{Name: z.Fixed}.file())
-	conf := fmt.Sprintf(bindHead, s.Dir, s.Addr.Addr(), s.Addr.Port(), "")
-	for _, k := range []Key{z.Key, z.Also} {
+	endpointtest.Write(t, filepath.Join(s.Dir, "zone"), z.zoneFile())
+	endpointtest.Write(t, filepath.Join(s.Dir, "fixed"), Zone{Name: z.ReadOnlyZone}.zoneFile())
+	conf := fmt.Sprintf(bindOptionsFormat, s.Dir, s.Addr.Addr(), s.Addr.Port(), "")
+	for _, k := range []Key{z.Key, z.UnprivilegedKey} {
 		conf += fmt.Sprintf("key %q { algorithm %s; secret %q; };\n", k.Name, k.Algorithm, k.Secret)
 	}
 	conf += fmt.Sprintf("zone %q { type primary; file \"zone\"; update-policy { grant %s zonesub A AAAA CNAME TXT; }; };\n", z.Name, z.Key.Name)
-	if z.Fixed != "" {
-		conf += fmt.Sprintf("zone %q { type primary; file \"fixed\"; };\n", z.Fixed)
+	if z.ReadOnlyZone != "" {
+		conf += fmt.Sprintf("zone %q { type primary; file \"fixed\"; };\n", z.ReadOnlyZone)
 	}
-	s.named(t, program, conf, s.serves(z.Name))
+	s.startNamed(t, program, conf, s.zoneReadyCheck(z.Name))
 	return s
 }
 
-// Secondary starts a BIND on an address, which has a zone from other servers.
-func Secondary(t testing.TB, at netip.AddrPort, zone string, primaries ...netip.AddrPort) *Server {
+// StartSecondary starts BIND on the given address, as a secondary that transfers the zone from
+// primaries.
+func StartSecondary(t testing.TB, at netip.AddrPort, zone string, primaries ...netip.AddrPort) *Server {
 	t.Helper()
 	program := endpointtest.Program(t, "named")
 	s := &Server{Addr: at, Dir: t.TempDir()}
@@ -73,27 +73,27 @@ func Secondary(t testing.TB, at netip.AddrPort, zone string, primaries ...netip.
 	for _, p := range primaries {
 		fmt.Fprintf(&from, "%s port %d; ", p.Addr(), p.Port())
 	}
-	conf := fmt.Sprintf(bindHead, s.Dir, at.Addr(), at.Port(),
+	conf := fmt.Sprintf(bindOptionsFormat, s.Dir, at.Addr(), at.Port(),
 		"min-refresh-time 1; min-retry-time 1; serial-query-rate 1000;")
 	conf += fmt.Sprintf("zone %q { type secondary; file \"zone\"; primaries { %s}; };\n", zone, from.String())
-	s.named(t, program, conf, s.serves(zone))
+	s.startNamed(t, program, conf, s.zoneReadyCheck(zone))
 	return s
 }
 
-func (s *Server) named(t testing.TB, program, conf string, ready func() error) {
+func (s *Server) startNamed(t testing.TB, program, conf string, ready func() error) {
 	t.Helper()
 	file := filepath.Join(s.Dir, "named.conf")
 	endpointtest.Write(t, file, conf)
-	s.start(t, ready, unconfined(t, s.Dir, program), "-g", "-n", "1", "-c", file)
+	s.start(t, ready, copyToAvoidAppArmor(t, s.Dir, program), "-g", "-n", "1", "-c", file)
 }
 
-// Knot starts a name server with a zone.
-func Knot(t testing.TB, z Zone) *Server {
+// StartKnot starts Knot DNS as the primary server of a zone.
+func StartKnot(t testing.TB, z Zone) *Server {
 	t.Helper()
 	program := endpointtest.Program(t, "knotd")
 	s := newServer(t)
-	endpointtest.Write(t, filepath.Join(s.Dir, "zone"), z.file())
-	endpointtest.Write(t, filepath.Join(s.Dir, "fixed"), Zone{Name: z.Fixed}.file())
+	endpointtest.Write(t, filepath.Join(s.Dir, "zone"), z.zoneFile())
+	endpointtest.Write(t, filepath.Join(s.Dir, "fixed"), Zone{Name: z.ReadOnlyZone}.zoneFile())
 	conf := fmt.Sprintf(`server:
     rundir: %[1]q
     pidfile: knot.pid
@@ -110,35 +110,35 @@ log:
 key:
 `, s.Dir, s.Addr.Addr(), s.Addr.Port())
 
-	for _, k := range []Key{z.Key, z.Also} {
+	for _, k := range []Key{z.Key, z.UnprivilegedKey} {
 		conf += fmt.Sprintf("  - id: %s\n    algorithm: %s\n    secret: %s\n", k.Name, k.Algorithm, k.Secret)
 	}
 	conf += fmt.Sprintf("acl:\n  - id: ours\n    key: %s\n    action: update\n", z.Key.Name)
 	conf += fmt.Sprintf("zone:\n  - domain: %s\n    storage: %q\n    file: zone\n    acl: ours\n    zonefile-sync: -1\n",
 		z.Name, s.Dir)
-	if z.Fixed != "" {
-		conf += fmt.Sprintf("  - domain: %s\n    storage: %q\n    file: fixed\n", z.Fixed, s.Dir)
+	if z.ReadOnlyZone != "" {
+		conf += fmt.Sprintf("  - domain: %s\n    storage: %q\n    file: fixed\n", z.ReadOnlyZone, s.Dir)
 	}
 	file := filepath.Join(s.Dir, "knot.conf")
 	endpointtest.Write(t, file, conf)
-	s.start(t, s.serves(z.Name), program, "-c", file)
+	s.start(t, s.zoneReadyCheck(z.Name), program, "-c", file)
 	return s
 }
 
-// pdnsSchema is where Debian has the tables of PowerDNS.
-const pdnsSchema = "/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql"
+// pdnsSchemaPath is the location of the PowerDNS SQL schema on Debian.
+const pdnsSchemaPath = "/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql"
 
-// PowerDNS starts a name server with a zone in an SQLite database.
-func PowerDNS(t testing.TB, z Zone) *Server {
+// StartPowerDNS starts PowerDNS with a zone in an SQLite database.
+func StartPowerDNS(t testing.TB, z Zone) *Server {
 	t.Helper()
 	program, sqlite, util := endpointtest.Program(t, "pdns_server"), endpointtest.Program(t, "sqlite3"),
 		endpointtest.Program(t, "pdnsutil")
-	schema, err := os.ReadFile(pdnsSchema)
+	schema, err := os.ReadFile(pdnsSchemaPath)
 	if err != nil {
-		t.Fatalf("pdns-server is here without pdns-backend-sqlite3: %v", err)
+		t.Fatalf("pdns-server is installed without pdns-backend-sqlite3: %v", err)
 	}
 	s := newServer(t)
-	modules := "" // of a PowerDNS that is beside the machine's, as scripts/install-server.sh leaves it
+	modules := "" // needed for a PowerDNS that scripts/install-server.sh unpacked
 	if found, _ := filepath.Glob(filepath.Join(filepath.Dir(program), "../root/usr/lib/*/pdns")); len(found) > 0 {
 		modules = "module-dir=" + found[0]
 	}
@@ -164,13 +164,13 @@ allow-axfr-ips=127.0.0.0/8
 
 	var sql strings.Builder
 	zones := []string{z.Name}
-	if z.Fixed != "" {
-		zones = append(zones, z.Fixed)
+	if z.ReadOnlyZone != "" {
+		zones = append(zones, z.ReadOnlyZone)
 	}
 	kind := "NATIVE"
-	if z.Secondary.IsValid() {
+	if z.StartSecondary.IsValid() {
 		kind = "MASTER"
-		fmt.Fprintf(&sql, "INSERT INTO domainmetadata (domain_id, kind, content) VALUES (1, 'NOTIFY-DNSUPDATE', '1'), (1, 'ALSO-NOTIFY', '%s');\n", z.Secondary)
+		fmt.Fprintf(&sql, "INSERT INTO domainmetadata (domain_id, kind, content) VALUES (1, 'NOTIFY-DNSUPDATE', '1'), (1, 'ALSO-NOTIFY', '%s');\n", z.StartSecondary)
 	}
 	for i, name := range zones {
 		fmt.Fprintf(&sql, "INSERT INTO domains (id, name, type) VALUES (%d, '%s', '%s');\n", i+1, name, kind)
@@ -183,19 +183,19 @@ allow-axfr-ips=127.0.0.0/8
 	}
 
 	fmt.Fprintf(&sql, "INSERT INTO domainmetadata (domain_id, kind, content) VALUES (1, 'TSIG-ALLOW-DNSUPDATE', '%s'), (1, 'ALLOW-DNSUPDATE-FROM', '127.0.0.0/8');\n", z.Key.Name)
-	for _, k := range []Key{z.Key, z.Also} {
+	for _, k := range []Key{z.Key, z.UnprivilegedKey} {
 		fmt.Fprintf(&sql, "INSERT INTO tsigkeys (name, algorithm, secret) VALUES ('%s', '%s', '%s');\n",
 			k.Name, k.Algorithm, k.Secret)
 	}
 	endpointtest.Output(t, sqlite, database, sql.String())
 	endpointtest.Output(t, util, "--config-dir="+s.Dir, "rectify-zone", z.Name)
-	s.start(t, s.serves(z.Name), program, "--config-dir="+s.Dir, "--daemon=no", "--guardian=no")
+	s.start(t, s.zoneReadyCheck(z.Name), program, "--config-dir="+s.Dir, "--daemon=no", "--guardian=no")
 	return s
 }
 
-// Unbound starts a resolver that asks a server for its zone, with further settings of
-// its server: clause.
-func Unbound(t testing.TB, zone string, server netip.AddrPort, settings ...string) *Server {
+// StartUnbound starts a resolver that queries server for the zone. settings are added to its
+// server: clause.
+func StartUnbound(t testing.TB, zone string, server netip.AddrPort, settings ...string) *Server {
 	t.Helper()
 	program := endpointtest.Program(t, "unbound")
 	s := newServer(t)
@@ -221,6 +221,6 @@ stub-zone:
     stub-addr: %[5]s@%[6]d
 `, s.Dir, s.Addr.Addr(), s.Addr.Port(), zone, server.Addr(), server.Port(), strings.Join(settings, "\n    ")))
 
-	s.start(t, s.serves(zone), unconfined(t, s.Dir, program), "-d", "-p", "-c", file)
+	s.start(t, s.zoneReadyCheck(zone), copyToAvoidAppArmor(t, s.Dir, program), "-d", "-p", "-c", file)
 	return s
 }
