@@ -92,7 +92,7 @@ func (a *Agent) serveDNS(ctx context.Context, again time.Duration) {
 		return
 	}
 	var telling sync.WaitGroup
-	telling.Go(func() { a.dnsZone.Tell(ctx) })
+	telling.Go(func() { a.dnsZone.RunNotifier(ctx) })
 	a.serveWithRetry(ctx, a.Config.DNSListenAddresses(), again, cluster.DNSNotListening, a.dnsZone.Serve)
 	telling.Wait()
 }

@@ -27,7 +27,7 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 	}
 
 	z := server.Zone{Name: d.Zone, Cluster: c.Cluster, NameServers: d.NameServers, Primary: d.Primary,
-		Replicas: d.Replicas, TTL: d.TTL, Stale: d.Stale}
+		Replicas: d.Replicas, TTL: d.TTL, MaxStaleness: d.Stale}
 	for _, n := range c.Nodes {
 		known := server.Node{Name: n.Name, Address: n.Address}
 		if n.Role == cluster.DataRole {
@@ -39,9 +39,9 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 	o := server.Options{Zone: z, Log: log, Secondaries: config.ParseDNSServers(d.Secondaries)}
 	// Secondaries identify this node by the address at which they query it.
 	for _, listen := range c.DNSListenAddresses() {
-		if at, err := netip.ParseAddrPort(listen); err == nil && !o.From.IsValid() {
-			if o.From = at.Addr(); o.From.IsUnspecified() {
-				o.From = c.Self().Address
+		if at, err := netip.ParseAddrPort(listen); err == nil && !o.NotifySource.IsValid() {
+			if o.NotifySource = at.Addr(); o.NotifySource.IsUnspecified() {
+				o.NotifySource = c.Self().Address
 			}
 		}
 	}
@@ -54,7 +54,7 @@ func (z *Zone) UpdateRecords(n *node.Node, in reconcile.Input) {
 		return
 	}
 
-	now := server.Snapshot{HeardAt: n.StoreContactAt, Epoch: in.Record.Epoch, Primary: n.DNSTarget(in)}
+	now := server.Snapshot{LastStoreContact: n.StoreContactAt, Epoch: in.Record.Epoch, Primary: n.DNSTarget(in)}
 	newest := in.Rev
 	for _, name := range in.Settings.DataNodes() {
 		newest = max(newest, n.Cache.Facts[name].Rev)
@@ -65,5 +65,5 @@ func (z *Zone) UpdateRecords(n *node.Node, in reconcile.Input) {
 	if len(now.Replicas) == 0 && z.fallbackToPrimary && now.Primary != "" {
 		now.Replicas = []cluster.NodeName{now.Primary}
 	}
-	z.Know(now.After(z.Known(), newest))
+	z.SetSnapshot(now.WithSerial(z.CurrentSnapshot(), newest))
 }

@@ -112,8 +112,8 @@ func TestZone_PrimaryAndReplicaTargets(t *testing.T) {
 			n := newZoneFixture()
 			tt.change(n)
 			n.updateZone()
-			got := n.zone.Known()
-			want := server.Snapshot{Serial: 51, HeardAt: 100 * second, Epoch: n.in.Record.Epoch,
+			got := n.zone.CurrentSnapshot()
+			want := server.Snapshot{Serial: 51, LastStoreContact: 100 * second, Epoch: n.in.Record.Epoch,
 				Primary: tt.primary, Replicas: tt.replicas}
 			if diff := cmp.Diff(&want, got); diff != "" {
 				t.Error(diff)
@@ -125,7 +125,7 @@ func TestZone_PrimaryAndReplicaTargets(t *testing.T) {
 func TestZone_IgnoresMissingOrUnreadableRecord(t *testing.T) {
 	n := newZoneFixture()
 	n.in.Rev = 0
-	if n.updateZone(); n.zone.Known() != nil {
+	if n.updateZone(); n.zone.CurrentSnapshot() != nil {
 		t.Error("the zone has data without a record")
 	}
 	n.in.Rev = 51
@@ -133,17 +133,17 @@ func TestZone_IgnoresMissingOrUnreadableRecord(t *testing.T) {
 	n.in.Now, n.storeHeardAt = 130*second, 130*second
 	n.w.DecodeError = "record: a newer version wrote it"
 	n.updateZone()
-	if got := n.zone.Known(); got.HeardAt != 100*second {
-		t.Errorf("an unreadable record counts as an update at %s", time.Duration(got.HeardAt))
+	if got := n.zone.CurrentSnapshot(); got.LastStoreContact != 100*second {
+		t.Errorf("an unreadable record counts as an update at %s", time.Duration(got.LastStoreContact))
 	}
 	n.w.DecodeError = ""
 	n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Rev, s.At, s.Value.HoldReason = 70, 130*second, "diverged" })
 	n.in.Own.Server.Executed = gtid.MustParse("0-1-201")
 	n.PrimaryHistory.Add(130*second, gtid.MustParse("0-1-201"))
 	n.updateZone()
-	want := server.Snapshot{Serial: 70, HeardAt: 130 * second, Epoch: 5, Primary: "db1",
+	want := server.Snapshot{Serial: 70, LastStoreContact: 130 * second, Epoch: 5, Primary: "db1",
 		Replicas: []cluster.NodeName{"db3"}}
-	if diff := cmp.Diff(&want, n.zone.Known()); diff != "" {
+	if diff := cmp.Diff(&want, n.zone.CurrentSnapshot()); diff != "" {
 		t.Error(diff)
 	}
 }

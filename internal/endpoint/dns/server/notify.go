@@ -11,21 +11,21 @@ import (
 	"github.com/miekg/dns"
 )
 
-// How often a secondary is told of a change that it does not confirm, and how long it
-// is waited for each time, the first and the longest: a minute and a half in all.
+// The number of attempts to notify a secondary of a change, and the first and the longest timeout
+// of an attempt. All attempts together take about 75 seconds.
 const (
-	tellings  = 8
-	firstWait = time.Second
-	longest   = 15 * time.Second
+	maxNotifyAttempts    = 8
+	initialNotifyTimeout = time.Second
+	maxNotifyTimeout     = 15 * time.Second
 )
 
-// Tell tells the secondaries of every change of the zone (NOTIFY, RFC 1996) until ctx
+// RunNotifier notifies the secondaries of every change of the zone (NOTIFY, RFC 1996) until ctx
 // ends.
-func (s *Server) Tell(ctx context.Context) {
+func (s *Server) RunNotifier(ctx context.Context) {
 	var all sync.WaitGroup
 	for i, secondary := range s.o.Secondaries {
 		all.Go(func() {
-			silent := false
+			failing := false
 			for {
 				select {
 				case <-ctx.Done():
@@ -33,17 +33,17 @@ func (s *Server) Tell(ctx context.Context) {
 				case <-s.changes[i]:
 				}
 
-				err := s.tell(ctx, secondary, s.changes[i])
+				err := s.notifyWithRetry(ctx, secondary, s.changes[i])
 				if ctx.Err() != nil {
 					return
 				}
-				if (err != nil) != silent { // said when it changes, not at every change of the zone
-					silent = err != nil
-					if silent {
-						s.o.Log.Warn("a secondary name server does not take in that the zone has changed", "secondary",
+				if (err != nil) != failing { // log only when the state changes, not on every zone change
+					failing = err != nil
+					if failing {
+						s.o.Log.Warn("failed to notify a secondary name server of a zone change", "secondary",
 							secondary.String(), "err", err)
 					} else {
-						s.o.Log.Info("a secondary name server takes in that the zone has changed", "secondary", secondary.String())
+						s.o.Log.Info("a secondary name server acknowledges zone changes again", "secondary", secondary.String())
 					}
 				}
 			}
@@ -53,46 +53,47 @@ func (s *Server) Tell(ctx context.Context) {
 	all.Wait()
 }
 
-// tell sends what is known now until it is confirmed. News make it begin anew: they
-// are left in the channel for the caller.
-func (s *Server) tell(ctx context.Context, secondary netip.AddrPort, news chan struct{}) (err error) {
-	wait := firstWait
-	for range tellings {
+// notifyWithRetry sends NOTIFY for the current zone until the secondary acknowledges it. If the
+// zone changes again, it returns and leaves the signal in the channel, so that the caller starts
+// over.
+func (s *Server) notifyWithRetry(ctx context.Context, secondary netip.AddrPort, changes chan struct{}) (err error) {
+	wait := initialNotifyTimeout
+	for range maxNotifyAttempts {
 		call, cancel := context.WithTimeout(ctx, wait)
-		if err = s.tellOnce(call, secondary); err != nil {
-			<-call.Done() // a no may come at once: the pause is the same as for silence
+		if err = s.sendNotify(call, secondary); err != nil {
+			<-call.Done() // after a quick rejection, wait as long as for a timeout
 		}
 		cancel()
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
 		select {
-		case <-news:
+		case <-changes:
 			select {
-			case news <- struct{}{}:
-			default: // there are more by now
+			case changes <- struct{}{}:
+			default: // another signal is already queued
 			}
 			return err
 		default:
 		}
 
-		wait = min(2*wait, longest)
+		wait = min(2*wait, maxNotifyTimeout)
 	}
 	return err
 }
 
-func (s *Server) tellOnce(ctx context.Context, secondary netip.AddrPort) error {
-	c := s.now.Load()
+func (s *Server) sendNotify(ctx context.Context, secondary netip.AddrPort) error {
+	c := s.current.Load()
 	m := new(dns.Msg)
 	m.SetNotify(c.origin)
 	m.Answer = []dns.RR{c.soa}
 	var dialer net.Dialer
-	if s.o.From.IsValid() && s.o.From.Unmap().Is4() == secondary.Addr().Unmap().Is4() {
-		dialer.LocalAddr = net.UDPAddrFromAddrPort(netip.AddrPortFrom(s.o.From, 0))
+	if s.o.NotifySource.IsValid() && s.o.NotifySource.Unmap().Is4() == secondary.Addr().Unmap().Is4() {
+		dialer.LocalAddr = net.UDPAddrFromAddrPort(netip.AddrPortFrom(s.o.NotifySource, 0))
 	}
 	conn, err := dialer.DialContext(ctx, "udp", secondary.String())
 	if err != nil {
-		return fmt.Errorf("reach the secondary: %w", err)
+		return fmt.Errorf("connect to the secondary: %w", err)
 	}
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
@@ -105,13 +106,13 @@ func (s *Server) tellOnce(ctx context.Context, secondary netip.AddrPort) error {
 			if answer.Rcode == dns.RcodeSuccess {
 				return nil
 			}
-			err = fmt.Errorf("it answers %s: it has to have this node among the primary servers of zone %s",
+			err = fmt.Errorf("the secondary responded with %s: configure this node there as a primary server of zone %s",
 				dns.RcodeToString[answer.Rcode], s.o.Zone.Name)
 		}
 	}
 
 	if ctx.Err() != nil {
-		return fmt.Errorf("tell it: %w", ctx.Err())
+		return fmt.Errorf("send NOTIFY: %w", ctx.Err())
 	}
 	return err
 }

@@ -19,52 +19,51 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Options say what is served, and to whom.
+// Options configures a Server.
 type Options struct {
 	Zone Zone
-	// Secondaries are the servers that may transfer the zone, and that are told when
-	// it has changed.
+	// Secondaries are the servers that may transfer the zone. They are notified when it changes.
 	Secondaries []netip.AddrPort
-	// From is the address that secondaries of its family are told from; invalid: any of
-	// this host.
-	From netip.Addr
-	Log  *slog.Logger
-	// Now reads this host's clock; nil: clock.Now.
+	// NotifySource is the source address of NOTIFY messages to secondaries of the same address
+	// family. If it is the zero value, the kernel chooses the address.
+	NotifySource netip.Addr
+	Log          *slog.Logger
+	// Now reads this host's clock. The default is clock.Now.
 	Now func() cluster.Instant
 }
 
-// Server answers from the snapshot that it was given last.
+// Server responds to DNS queries from the latest snapshot.
 type Server struct {
-	o       Options
-	now     atomic.Pointer[contents] // nil: nothing is known yet
-	tally   tally
-	pace    pace
-	changes []chan struct{} // one for each secondary
+	o          Options
+	current    atomic.Pointer[zoneContents] // nil until the first snapshot
+	rejections rejectionLog
+	limiter    rateLimiter
+	changes    []chan struct{} // one for each secondary
 }
 
-// New makes a server that knows nothing yet. It starts nothing.
+// New returns a server without a snapshot. It starts no goroutines.
 func New(o Options) *Server {
 	if o.Now == nil {
 		o.Now = clock.Now
 	}
-	s := &Server{o: o, tally: tally{log: o.Log, now: o.Now}}
+	s := &Server{o: o, rejections: rejectionLog{log: o.Log, now: o.Now}}
 	for range o.Secondaries {
 		s.changes = append(s.changes, make(chan struct{}, 1))
 	}
 	return s
 }
 
-// Know has the server answer from a snapshot from now on. It is called by one
-// goroutine, and waits for nobody.
-func (s *Server) Know(what Snapshot) {
-	before := s.now.Load()
-	if before != nil && before.of.Serial == what.Serial {
+// SetSnapshot replaces the snapshot that the server responds from. It never blocks. Only one
+// goroutine may call it.
+func (s *Server) SetSnapshot(what Snapshot) {
+	before := s.current.Load()
+	if before != nil && before.snapshot.Serial == what.Serial {
 		same := *before
-		same.of = &what
-		s.now.Store(&same)
+		same.snapshot = &what
+		s.current.Store(&same)
 		return
 	}
-	s.now.Store(s.o.Zone.contents(&what))
+	s.current.Store(s.o.Zone.buildContents(&what))
 	for _, c := range s.changes {
 		select {
 		case c <- struct{}{}:
@@ -73,38 +72,38 @@ func (s *Server) Know(what Snapshot) {
 	}
 }
 
-// Known is the snapshot that answers are given from; nil if there is none yet.
-func (s *Server) Known() *Snapshot {
-	if c := s.now.Load(); c != nil {
-		return c.of
+// CurrentSnapshot returns the snapshot that the server responds from, or nil if there is none yet.
+func (s *Server) CurrentSnapshot() *Snapshot {
+	if c := s.current.Load(); c != nil {
+		return c.snapshot
 	}
 	return nil
 }
 
-// mostConnections bounds those by TCP at a time, on one address.
-const mostConnections = 256
+// maxTCPConnections limits the concurrent TCP connections per listen address.
+const maxTCPConnections = 256
 
-// Serve answers on an address, by UDP and TCP, until ctx ends or one of the two fails.
-// listening is called once both are open.
+// Serve serves DNS on an address, over UDP and TCP, until ctx ends or one of the listeners fails.
+// It calls listening when both are open.
 func (s *Server) Serve(ctx context.Context, address string, listening func()) error {
-	doing := fmt.Sprintf("answer DNS on %s", address)
+	operation := fmt.Sprintf("serve DNS on %s", address)
 	packets, err := (&net.ListenConfig{}).ListenPacket(ctx, "udp", address)
 	if err != nil {
-		return fmt.Errorf("%s: %w", doing, err)
+		return fmt.Errorf("%s: %w", operation, err)
 	}
 
-	// The same port, also where the kernel has chosen it.
+	// Use the same port as for UDP, even if the kernel chose it.
 	streams, err := (&net.ListenConfig{}).Listen(ctx, "tcp", packets.LocalAddr().String())
 	if err != nil {
-		return errors.Join(fmt.Errorf("%s: %w", doing, err), packets.Close())
+		return errors.Join(fmt.Errorf("%s: %w", operation, err), packets.Close())
 	}
 	defer packets.Close()
 	defer streams.Close()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	reader := func(r dns.Reader) dns.Reader { return paced{r, s} }
+	reader := func(r dns.Reader) dns.Reader { return rateLimitedReader{r, s} }
 	byUDP := &dns.Server{PacketConn: packets, Handler: s.handler(false), DecorateReader: reader}
-	byTCP := &dns.Server{Listener: netutil.LimitListener(streams, mostConnections),
+	byTCP := &dns.Server{Listener: netutil.LimitListener(streams, maxTCPConnections),
 		Handler: s.handler(true), DecorateReader: reader}
 	var all sync.WaitGroup
 	ended := make(chan error, 2)
@@ -119,30 +118,30 @@ func (s *Server) Serve(ctx context.Context, address string, listening func()) er
 		all.Go(func() {
 			<-ctx.Done()
 			select {
-			case <-started: // one that has not started cannot be stopped
+			case <-started: // a server cannot be stopped before it has started
 				_ = server.Shutdown()
 			case <-over:
 			}
 		})
 	}
 
-	s.o.Log.Info("answering DNS", "address", packets.LocalAddr().String(), "zone", s.o.Zone.Name)
+	s.o.Log.Info("serving DNS", "address", packets.LocalAddr().String(), "zone", s.o.Zone.Name)
 	listening()
 	all.Wait()
 	if err := errors.Join(<-ended, <-ended); err != nil {
-		return fmt.Errorf("%s: %w", doing, err)
+		return fmt.Errorf("%s: %w", operation, err)
 	}
 	return nil
 }
 
 func (s *Server) handler(tcp bool) dns.Handler {
 	return dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
-		from := addressOf(w.RemoteAddr())
-		m, why := s.o.Zone.answer(asked{msg: q, tcp: tcp, secondary: s.isSecondary(from), at: s.o.Now()}, s.now.Load())
+		from := ipOf(w.RemoteAddr())
+		m, why := s.o.Zone.respond(query{msg: q, tcp: tcp, secondary: s.isSecondary(from), at: s.o.Now()}, s.current.Load())
 		if why != "" {
-			s.tally.count(why, from, q)
+			s.rejections.count(why, from, q)
 		}
-		_ = w.WriteMsg(m) // who has gone needs no answer
+		_ = w.WriteMsg(m) // a write error only means that the client is gone
 	})
 }
 
@@ -150,33 +149,33 @@ func (s *Server) isSecondary(a netip.Addr) bool {
 	return slices.ContainsFunc(s.o.Secondaries, func(other netip.AddrPort) bool { return other.Addr().Unmap() == a })
 }
 
-// tally has the questions that were not answered logged, one line a minute at most.
-type tally struct {
+// rejectionLog counts rejected queries and logs at most one line per minute.
+type rejectionLog struct {
 	log *slog.Logger
 	now func() cluster.Instant
 
-	mu     sync.Mutex
-	said   cluster.Instant // when the last line was written; 0: none was
-	counts map[refusal]int
+	mu         sync.Mutex
+	lastLogged cluster.Instant // time of the last log line; 0 if there was none
+	counts     map[rejectReason]int
 }
 
-const tellEvery = time.Minute
+const rejectionLogInterval = time.Minute
 
-func (t *tally) count(why refusal, from netip.Addr, q *dns.Msg) {
+func (t *rejectionLog) count(why rejectReason, from netip.Addr, q *dns.Msg) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.counts == nil {
-		t.counts = map[refusal]int{}
+		t.counts = map[rejectReason]int{}
 	}
 	t.counts[why]++
 	now := t.now()
-	if t.said != 0 && now.Sub(t.said) < tellEvery {
+	if t.lastLogged != 0 && now.Sub(t.lastLogged) < rejectionLogInterval {
 		return
 	}
-	args := []any{"last_from", from.String(), "last_asked", inWords(q), "last_why", string(why)}
+	args := []any{"last_from", from.String(), "last_asked", describeQuery(q), "last_why", string(why)}
 	for why, n := range t.counts {
 		args = append(args, string(why), n)
 	}
-	t.log.Warn("DNS questions were not answered", args...)
-	t.said, t.counts = now, nil
+	t.log.Warn("DNS queries were rejected", args...)
+	t.lastLogged, t.counts = now, nil
 }

@@ -1,11 +1,10 @@
-// Package server answers DNS questions about one zone: which address the primary
-// of the cluster has, and which the replicas, as this node knows it from the record
-// and the facts of the others. Every node runs one.
+// Package server implements an authoritative DNS server for one zone, which contains the addresses
+// of the cluster's primary and replicas. The data comes from this node's copy of the cluster record
+// and of the other nodes' facts. Every node runs one server.
 //
-// It is authoritative for that zone and answers for nothing else, never recursively,
-// and it decides nothing: who is primary and which replicas are well is told to it.
-// The rule: what it does not know any more it does not say. A node that has lost the
-// store goes on with what it knew for as long as it was told to, then it fails.
+// The server responds only for that zone and never recursively. It makes no decisions: the caller
+// supplies the primary and the healthy replicas. A node that loses contact with the store keeps
+// serving its last data for a configured time, and then responds with SERVFAIL.
 package server
 
 import (
@@ -20,49 +19,49 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Zone is what does not change while the server runs.
+// Zone is the static configuration of the served zone.
 type Zone struct {
-	Name    string // shop.example.org
+	Name    string // for example shop.example.org
 	Cluster string
 	Nodes   []Node
-	// NameServers are the names in the NS records, the first of which is the SOA
-	// record's; none: those of the nodes, in the zone.
+	// NameServers are the names in the NS records. The first one is also used in the SOA record. If
+	// the list is empty, the nodes' names in the zone are used.
 	NameServers []string
-	// Primary and Replicas are the labels of the names that lead to them.
+	// Primary and Replicas are the DNS labels that point to the primary and to the replicas.
 	Primary  string
 	Replicas string
 	TTL      time.Duration
-	// Stale is for how long answers are given from what was known when the store was
-	// last heard.
-	Stale time.Duration
+	// MaxStaleness is how long the server keeps responding after the last contact with the store.
+	MaxStaleness time.Duration
 }
 
-// Node is a node as the zone has it: an address record of its name.
+// Node is a cluster node. The zone has an address record for each node.
 type Node struct {
 	Name    cluster.NodeName
 	Address netip.Addr
-	Port    uint16 // of its server; 0: it has none
+	Port    uint16 // database port; 0 if the node has no server
 }
 
-// Snapshot is what a node knew at one moment.
+// Snapshot is the cluster state as a node saw it at one moment.
 type Snapshot struct {
-	// Serial is that of the SOA record: see After.
+	// Serial is the serial number of the SOA record. See WithSerial.
 	Serial uint32
-	// HeardAt is when the store, from which all this comes, was last heard.
-	HeardAt cluster.Instant
-	Epoch   cluster.Epoch
-	// Primary is where clients that write are led; empty: nowhere.
+	// LastStoreContact is when this node last received data from the store, which is the source of
+	// the snapshot.
+	LastStoreContact cluster.Instant
+	Epoch            cluster.Epoch
+	// Primary is the node that writing clients connect to. It is empty if there is none.
 	Primary cluster.NodeName
-	// Replicas is where clients that only read are led, sorted.
+	// Replicas is the sorted list of nodes that read-only clients connect to.
 	Replicas []cluster.NodeName
 }
 
-// After gives s the serial that follows from the snapshot before it: the same if the
-// zone's contents are the same, otherwise that of the newest revision of the store
-// that s rests on, and a greater one in any case. So nodes that know the same have the
-// same serial, and a node that knows more has a greater one, whatever their clocks
-// say. Serials are compared as RFC 1982 has it.
-func (s Snapshot) After(before *Snapshot, newest cluster.Revision) Snapshot {
+// WithSerial returns s with a serial number derived from the previous snapshot. If the zone's
+// contents are unchanged, so is the serial. Otherwise the serial is the newest store revision that
+// s is based on, and always greater than before. Nodes with the same data therefore have the same
+// serial, and a node with newer data has a greater one, regardless of their clocks. Serials are
+// compared as in RFC 1982.
+func (s Snapshot) WithSerial(before *Snapshot, newest cluster.Revision) Snapshot {
 	s.Serial = uint32(newest)
 	switch {
 	case before == nil:
@@ -74,70 +73,69 @@ func (s Snapshot) After(before *Snapshot, newest cluster.Revision) Snapshot {
 	return s
 }
 
-// The SOA record's times, in seconds. Secondaries learn of changes by NOTIFY; the
-// refresh is for one that was lost. They give up what they have after an hour without
-// any node.
+// The timers of the SOA record, in seconds. Secondaries learn of changes by NOTIFY, so the refresh
+// only covers a lost NOTIFY. They discard the zone after one hour without contact with any node.
 const (
-	refresh = 10
-	retry   = 5
-	expire  = 3600
+	soaRefresh = 10
+	soaRetry   = 5
+	soaExpire  = 3600
 )
 
-// contents are the zone's records under one snapshot.
-type contents struct {
-	of      *Snapshot
-	origin  string
-	soa     *dns.SOA
-	records []dns.RR // all but the SOA record
-	names   map[string][]dns.RR
+// zoneContents holds the zone's records for one snapshot.
+type zoneContents struct {
+	snapshot *Snapshot
+	origin   string
+	soa      *dns.SOA
+	records  []dns.RR // all records except the SOA record
+	names    map[string][]dns.RR
 }
 
-// contents builds the zone.
-func (z Zone) contents(s *Snapshot) *contents {
-	c := &contents{of: s, origin: dns.CanonicalName(z.Name), names: map[string][]dns.RR{}}
+// buildContents builds the zone's records for a snapshot.
+func (z Zone) buildContents(s *Snapshot) *zoneContents {
+	c := &zoneContents{snapshot: s, origin: dns.CanonicalName(z.Name), names: map[string][]dns.RR{}}
 	ttl := uint32(z.TTL / time.Second)
 	head := func(name string, kind uint16) dns.RR_Header {
 		return dns.RR_Header{Name: name, Rrtype: kind, Class: dns.ClassINET, Ttl: ttl}
 	}
 	in := func(label string) string { return dns.CanonicalName(label + "." + z.Name) }
 	add := func(rr dns.RR) { c.records = append(c.records, rr) }
-	servers := z.servers()
+	servers := z.nameServerNames()
 	c.soa = &dns.SOA{Hdr: head(c.origin, dns.TypeSOA), Ns: servers[0], Mbox: in("hostmaster"), Serial: s.Serial,
-		Refresh: refresh, Retry: retry, Expire: expire, Minttl: ttl}
+		Refresh: soaRefresh, Retry: soaRetry, Expire: soaExpire, Minttl: ttl}
 	for _, name := range servers {
 		add(&dns.NS{Hdr: head(c.origin, dns.TypeNS), Ns: name})
 	}
-	lead := func(label string, to []cluster.NodeName) {
+	addTargets := func(label string, to []cluster.NodeName) {
 		for _, n := range z.Nodes {
 			if !slices.Contains(to, n.Name) {
 				continue
 			}
-			add(address(head, in(label), n.Address))
-			// RFC 2782: for clients that know the port by the name of the service.
+			add(addressRecord(head, in(label), n.Address))
+			// RFC 2782: for clients that look up the port by service name.
 			add(&dns.SRV{Hdr: head(in("_mysql._tcp."+label), dns.TypeSRV), Weight: 1, Port: n.Port, Target: in(string(n.Name))})
 		}
 	}
 	for _, n := range z.Nodes {
-		add(address(head, in(string(n.Name)), n.Address))
+		add(addressRecord(head, in(string(n.Name)), n.Address))
 	}
-	lead(z.Primary, []cluster.NodeName{s.Primary})
-	lead(z.Replicas, s.Replicas)
+	addTargets(z.Primary, []cluster.NodeName{s.Primary})
+	addTargets(z.Replicas, s.Replicas)
 	add(&dns.TXT{Hdr: head(in(z.Primary), dns.TypeTXT),
 		Txt: []string{fmt.Sprintf("cluster=%s epoch=%d node=%s", z.Cluster, s.Epoch, s.Primary)}})
 
-	c.index(c.soa)
+	c.indexRecord(c.soa)
 	for _, rr := range c.records {
-		c.index(rr)
+		c.indexRecord(rr)
 	}
-	// These exist even while nobody is there to be led to.
+	// These names exist even when there is no primary or no replica.
 	for _, label := range []string{z.Primary, z.Replicas} {
-		c.exists(in("_mysql._tcp." + label))
+		c.addName(in("_mysql._tcp." + label))
 	}
 	return c
 }
 
-// servers are the names of the name servers.
-func (z Zone) servers() (names []string) {
+// nameServerNames returns the names for the zone's NS records.
+func (z Zone) nameServerNames() (names []string) {
 	for _, name := range z.NameServers {
 		names = append(names, dns.CanonicalName(name))
 	}
@@ -149,22 +147,22 @@ func (z Zone) servers() (names []string) {
 	return names
 }
 
-func address(head func(string, uint16) dns.RR_Header, name string, a netip.Addr) dns.RR {
+func addressRecord(head func(string, uint16) dns.RR_Header, name string, a netip.Addr) dns.RR {
 	if a.Unmap().Is4() {
 		return &dns.A{Hdr: head(name, dns.TypeA), A: a.Unmap().AsSlice()}
 	}
 	return &dns.AAAA{Hdr: head(name, dns.TypeAAAA), AAAA: a.AsSlice()}
 }
 
-func (c *contents) index(rr dns.RR) {
+func (c *zoneContents) indexRecord(rr dns.RR) {
 	name := rr.Header().Name
-	c.exists(name)
+	c.addName(name)
 	c.names[name] = append(c.names[name], rr)
 }
 
-// exists notes a name and those above it in the zone: one between two others has no
-// records but is there (RFC 8020).
-func (c *contents) exists(name string) {
+// addName registers a name and its ancestors in the zone. An intermediate name exists even if it
+// has no records (RFC 8020).
+func (c *zoneContents) addName(name string) {
 	for strings.HasSuffix(name, "."+c.origin) || name == c.origin {
 		if _, known := c.names[name]; !known {
 			c.names[name] = nil
@@ -177,8 +175,8 @@ func (c *contents) exists(name string) {
 	}
 }
 
-// has returns the records of a kind at a name, and whether there is such a name.
-func (c *contents) has(name string, kind uint16) (found []dns.RR, exists bool) {
+// lookup returns the records of one type for a name, and whether the name exists.
+func (c *zoneContents) lookup(name string, kind uint16) (found []dns.RR, exists bool) {
 	all, exists := c.names[name]
 	for _, rr := range all {
 		if rr.Header().Rrtype == kind {
