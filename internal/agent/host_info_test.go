@@ -42,7 +42,7 @@ func newCalledEndpoints(t *testing.T) *endpointmgr.Set {
 		Now:   now,
 		Lease: lease.Lease{Epoch: 5, Until: now.Add(time.Hour)}, Host: reconcile.Host{Gate: reconcile.GateOpenLeased}},
 		decide.World{})
-	endpointtest.Until(t, "the endpoint is called", func() bool { return len(s.CallStats()) > 0 })
+	endpointtest.WaitUntil(t, "the endpoint is called", func() bool { return len(s.CallStats()) > 0 })
 	return s
 }
 

@@ -108,7 +108,7 @@ func TestVIPBind_FailureIsReportedAndRetried(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			here, there := setupTwoNamespaces(t)
-			var log endpointtest.Log
+			var log endpointtest.LogBuffer
 			l := newPrimaryLoop()
 			l.log = slog.New(slog.NewTextHandler(&log, nil))
 			set, err := vip.New(vip.Config{Cluster: "shop", Namespace: here,

@@ -21,7 +21,7 @@ import (
 func TestTools_SwitchoverAndFailover(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"sysbench", "pt-heartbeat", "pt-online-schema-change", "pt-table-checksum"} {
-		endpointtest.Program(t, program)
+		endpointtest.FindProgram(t, program)
 	}
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
 		t.Run(flavor, func(t *testing.T) {

@@ -31,7 +31,7 @@ const (
 // are still reported.
 func TestBGP_RefusedSessionIsReportedAndRetried(t *testing.T) {
 	for _, program := range []string{"bird", "birdc", "zebra", "bgpd", "vtysh"} {
-		endpointtest.Program(t, program, "/usr/lib/frr")
+		endpointtest.FindProgram(t, program, "/usr/lib/frr")
 	}
 	if !bgptest.Apart(t) {
 		return

@@ -29,7 +29,7 @@ type fixture struct {
 	node.Node
 	*Set
 	timeline *timeline.Recorder
-	log      *endpointtest.Log
+	log      *endpointtest.LogBuffer
 
 	mu       sync.Mutex
 	statuses []cluster.EndpointStatus
@@ -37,7 +37,7 @@ type fixture struct {
 }
 
 func newFixture() *fixture {
-	r := &fixture{log: &endpointtest.Log{}, changed: make(chan struct{}, 1),
+	r := &fixture{log: &endpointtest.LogBuffer{}, changed: make(chan struct{}, 1),
 		timeline: timeline.NewRecorder(timeline.Options{Node: "db1", Now: clock.Now}),
 		Node:     node.Node{Self: "db1", Cache: node.NewClusterCache(), Conditions: node.Conditions{}}}
 	r.Settings.Nodes = []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}

@@ -122,10 +122,10 @@ func TestAddress_Conformance(t *testing.T) {
 			endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 				s := newAddressFixture(t, k)
 				return endpointtest.Subject{
-					Endpoint: s.endpoint(), Again: func() endpoint.Endpoint { return s.endpoint() },
+					Endpoint: s.endpoint(), NewInstance: func() endpoint.Endpoint { return s.endpoint() },
 					Here: targetOf("db1", 0), There: targetOf("db2", 0),
-					Meddle:  func(context.Context) error { s.attachTo(s.db2); return nil },
-					Silence: s.StopResponding,
+					ChangeExternally: func(context.Context) error { s.attachTo(s.db2); return nil },
+					StopResponding:   s.StopResponding,
 				}
 			})
 		})
@@ -416,8 +416,8 @@ func TestTencentHAVIP_Conformance(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		s := newTencentFixture(t)
 		again := func() endpoint.Endpoint { return announcedHAVIP{s.endpoint(), s} }
-		return endpointtest.Subject{Endpoint: again(), Again: again, Here: targetOf("db1", 0), There: targetOf("db2", 0),
-			Meddle: func(context.Context) error { s.attachTo(db2Instance); return nil }, Silence: s.StopResponding}
+		return endpointtest.Subject{Endpoint: again(), NewInstance: again, Here: targetOf("db1", 0), There: targetOf("db2", 0),
+			ChangeExternally: func(context.Context) error { s.attachTo(db2Instance); return nil }, StopResponding: s.StopResponding}
 	})
 }
 

@@ -99,9 +99,9 @@ func TestName_Conformance(t *testing.T) {
 			endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 				s := newZoneFixture(t, v)
 				return endpointtest.Subject{
-					Endpoint: s.open(), Again: func() endpoint.Endpoint { return s.open() },
+					Endpoint: s.open(), NewInstance: func() endpoint.Endpoint { return s.open() },
 					Here: db1Target(), There: db2Target(),
-					Meddle: func(context.Context) error {
+					ChangeExternally: func(context.Context) error {
 						s.WithLock(func() {
 							for i, e := range s.zone.entries {
 								if e.kind == "A" && e.name == testName {
@@ -111,7 +111,7 @@ func TestName_Conformance(t *testing.T) {
 						})
 						return nil
 					},
-					Silence: s.StopResponding,
+					StopResponding: s.StopResponding,
 				}
 			})
 		})

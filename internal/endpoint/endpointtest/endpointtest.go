@@ -1,9 +1,8 @@
-// Package endpointtest answers whether something behaves as an
-// endpoint.Endpoint must. Every implementation's tests call Run.
+// Package endpointtest provides a conformance suite for endpoint.Endpoint, and helpers for endpoint
+// tests. The tests of every implementation call Run.
 //
-// It knows no implementation. The rule: each check fails for an endpoint that
-// breaks the promise it is named after, which this package's own tests show by
-// planting each bug.
+// The suite does not depend on any implementation. Each check must fail for an endpoint that breaks
+// the requirement in the check's name. This package's own tests verify that by injecting each bug.
 package endpointtest
 
 import (
@@ -17,28 +16,28 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// Subject is an endpoint under test with its surroundings.
+// Subject is an endpoint under test, together with its test environment.
 type Subject struct {
 	Endpoint endpoint.Endpoint
-	// Again returns a second instance that works on the same surroundings, as
-	// after a restart of the agent.
-	Again func() endpoint.Endpoint
-	// Here and There are two places to lead clients to. The suite sets epochs.
+	// NewInstance returns a second endpoint instance for the same environment, as after an agent
+	// restart.
+	NewInstance func() endpoint.Endpoint
+	// Here and There are two different targets. The suite sets their epochs.
 	Here, There endpoint.Target
-	// Meddle leads clients from Here to There, or to nowhere, behind the
-	// endpoint's back.
-	Meddle func(ctx context.Context) error
-	// Silence makes the surroundings answer no more. Nil: that cannot happen
-	// here, as with the host's own kernel.
-	Silence func()
+	// ChangeExternally changes the target from Here to There, or to no node, without using the
+	// endpoint.
+	ChangeExternally func(ctx context.Context) error
+	// StopResponding makes the external system stop responding. It is nil if that is impossible, as
+	// with the local kernel.
+	StopResponding func()
 }
 
-// Elsewhere sees what is not of Baton's making as leading nowhere: so an endpoint
-// looks that somebody has meddled with.
-type Elsewhere struct{ endpoint.Endpoint }
+// ForeignAsEmpty wraps an endpoint so that Observe returns the zero Target instead of ErrForeign.
+// The suite expects that result after an external change.
+type ForeignAsEmpty struct{ endpoint.Endpoint }
 
 // Observe implements endpoint.Endpoint.
-func (e Elsewhere) Observe(ctx context.Context) (endpoint.Target, error) {
+func (e ForeignAsEmpty) Observe(ctx context.Context) (endpoint.Target, error) {
 	t, err := e.Endpoint.Observe(ctx)
 	if errors.Is(err, endpoint.ErrForeign) {
 		return endpoint.Target{}, nil
@@ -46,28 +45,28 @@ func (e Elsewhere) Observe(ctx context.Context) (endpoint.Target, error) {
 	return t, err
 }
 
-// patience is longer than any step of a working endpoint takes on a busy
-// machine; only a broken one makes a test wait for it.
-const patience = 30 * time.Second
+// checkTimeout is longer than a working endpoint needs on a busy machine. Only a broken endpoint
+// reaches it.
+const checkTimeout = 30 * time.Second
 
-// A Check is one promise of endpoint.Endpoint.
+// A Check tests one requirement of the endpoint.Endpoint contract.
 type Check struct {
 	Name string
 	Run  func(ctx context.Context, s Subject) error
 }
 
-// Checks returns every promise, each to be checked on a fresh Subject.
+// Checks returns all conformance checks. Each one needs a new Subject.
 func Checks() []Check {
 	return []Check{
-		{"what was set is observed", setIsObserved},
-		{"setting it twice is the same as once", setTwice},
-		{"a restarted agent observes and sets the same", setAgain},
-		{"clients are led elsewhere and back", thereAndBack},
-		{"it observes what somebody else did to it", neverFromMemory},
-		{"it repairs what somebody else did to it", repairs},
-		{"an older epoch is refused and changes nothing", oldEpoch},
-		{"a call with a cancelled context changes nothing", cancelled},
-		{"silence ends with the deadline", silence},
+		{"Observe returns the target that was set", checkSetThenObserve},
+		{"Set is idempotent", checkSetIsIdempotent},
+		{"Observe and Set work after an agent restart", checkSetAfterRestart},
+		{"the target moves to another node and back", checkMoveAndMoveBack},
+		{"Observe detects an external change", checkObserveIsNotCached},
+		{"Set repairs an external change", checkRepairsExternalChange},
+		{"an older epoch is refused and changes nothing", checkRejectsStaleEpoch},
+		{"a call with a cancelled context changes nothing", checkCancelledSet},
+		{"Set returns at its deadline without a response", checkSetHonoursDeadline},
 	}
 }
 
@@ -75,7 +74,7 @@ func Checks() []Check {
 func Run(t *testing.T, fresh func(t *testing.T) Subject) {
 	for _, c := range Checks() {
 		t.Run(c.Name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), checkTimeout)
 			defer cancel()
 			if err := c.Run(ctx, fresh(t)); err != nil {
 				t.Error(err)
@@ -84,40 +83,40 @@ func Run(t *testing.T, fresh func(t *testing.T) Subject) {
 	}
 }
 
-func at(t endpoint.Target, epoch cluster.Epoch) endpoint.Target {
+func withEpoch(t endpoint.Target, epoch cluster.Epoch) endpoint.Target {
 	t.Epoch = epoch
 	return t
 }
 
-func leads(ctx context.Context, e endpoint.Endpoint, want endpoint.Target) error {
+func verifyTarget(ctx context.Context, e endpoint.Endpoint, want endpoint.Target) error {
 	return Verify(ctx, "the endpoint", e, want)
 }
 
-func setIsObserved(ctx context.Context, s Subject) error {
-	if err := s.Endpoint.Set(ctx, at(s.Here, 1)); err != nil {
+func checkSetThenObserve(ctx context.Context, s Subject) error {
+	if err := s.Endpoint.Set(ctx, withEpoch(s.Here, 1)); err != nil {
 		return err
 	}
-	return leads(ctx, s.Endpoint, s.Here)
+	return verifyTarget(ctx, s.Endpoint, s.Here)
 }
 
-func setTwice(ctx context.Context, s Subject) error {
-	return errors.Join(setIsObserved(ctx, s), setIsObserved(ctx, s))
+func checkSetIsIdempotent(ctx context.Context, s Subject) error {
+	return errors.Join(checkSetThenObserve(ctx, s), checkSetThenObserve(ctx, s))
 }
 
-func setAgain(ctx context.Context, s Subject) error {
-	if err := setIsObserved(ctx, s); err != nil {
+func checkSetAfterRestart(ctx context.Context, s Subject) error {
+	if err := checkSetThenObserve(ctx, s); err != nil {
 		return err
 	}
-	s.Endpoint = s.Again()
-	if err := leads(ctx, s.Endpoint, s.Here); err != nil {
+	s.Endpoint = s.NewInstance()
+	if err := verifyTarget(ctx, s.Endpoint, s.Here); err != nil {
 		return fmt.Errorf("after a restart: %w", err)
 	}
-	return setIsObserved(ctx, s)
+	return checkSetThenObserve(ctx, s)
 }
 
-func thereAndBack(ctx context.Context, s Subject) error {
+func checkMoveAndMoveBack(ctx context.Context, s Subject) error {
 	for i, to := range []endpoint.Target{s.Here, s.There, s.Here} {
-		if err := s.Endpoint.Set(ctx, at(to, cluster.Epoch(i+1))); err != nil {
+		if err := s.Endpoint.Set(ctx, withEpoch(to, cluster.Epoch(i+1))); err != nil {
 			return fmt.Errorf("move %d: %w", i+1, err)
 		}
 		got, err := s.Endpoint.Observe(ctx)
@@ -126,78 +125,78 @@ func thereAndBack(ctx context.Context, s Subject) error {
 			return fmt.Errorf("move %d: %w", i+1, err)
 		case got.HasSameNode(to):
 		case to.HasSameNode(s.There) && got.Node == "":
-			// A local endpoint has let go; taking it is up to the other host.
+			// A local endpoint only releases the address. The other host must acquire it.
 		default:
-			return fmt.Errorf("move %d: leads to %s, wanted %s", i+1, got, to)
+			return fmt.Errorf("move %d: points to %s, expected %s", i+1, got, to)
 		}
 	}
 	return nil
 }
 
-func neverFromMemory(ctx context.Context, s Subject) error {
-	if err := setIsObserved(ctx, s); err != nil {
+func checkObserveIsNotCached(ctx context.Context, s Subject) error {
+	if err := checkSetThenObserve(ctx, s); err != nil {
 		return err
 	}
-	if err := s.Meddle(ctx); err != nil {
-		return fmt.Errorf("meddle: %w", err)
+	if err := s.ChangeExternally(ctx); err != nil {
+		return fmt.Errorf("change the target externally: %w", err)
 	}
 	got, err := s.Endpoint.Observe(ctx)
 	if err == nil && got.HasSameNode(s.Here) {
-		return fmt.Errorf("observed %s although clients are led there no more", got)
+		return fmt.Errorf("Observe returned %s although the target was changed externally", got)
 	}
 	return err
 }
 
-func repairs(ctx context.Context, s Subject) error {
-	if err := neverFromMemory(ctx, s); err != nil {
+func checkRepairsExternalChange(ctx context.Context, s Subject) error {
+	if err := checkObserveIsNotCached(ctx, s); err != nil {
 		return err
 	}
-	return setIsObserved(ctx, s)
+	return checkSetThenObserve(ctx, s)
 }
 
-func oldEpoch(ctx context.Context, s Subject) error {
-	if err := s.Endpoint.Set(ctx, at(s.Here, 7)); err != nil {
+func checkRejectsStaleEpoch(ctx context.Context, s Subject) error {
+	if err := s.Endpoint.Set(ctx, withEpoch(s.Here, 7)); err != nil {
 		return err
 	}
-	err := s.Endpoint.Set(ctx, at(s.There, 6))
+	err := s.Endpoint.Set(ctx, withEpoch(s.There, 6))
 	var old *endpoint.StaleEpochError
 	if !errors.As(err, &old) {
-		return fmt.Errorf("epoch 6 after epoch 7: want an OldEpochError, got %v", err)
+		return fmt.Errorf("epoch 6 after epoch 7: want a StaleEpochError, got %v", err)
 	}
 	if old.Requested != 6 || old.Known != 7 {
 		return fmt.Errorf("epoch 6 after epoch 7: %w", old)
 	}
-	return leads(ctx, s.Endpoint, s.Here)
+	return verifyTarget(ctx, s.Endpoint, s.Here)
 }
 
-func cancelled(ctx context.Context, s Subject) error {
-	if err := setIsObserved(ctx, s); err != nil {
+func checkCancelledSet(ctx context.Context, s Subject) error {
+	if err := checkSetThenObserve(ctx, s); err != nil {
 		return err
 	}
 	gone, cancel := context.WithCancel(ctx)
 	cancel()
-	if err := s.Endpoint.Set(gone, at(s.There, 2)); !errors.Is(err, context.Canceled) {
-		return fmt.Errorf("set with a cancelled context: want that as the error, got %v", err)
+	if err := s.Endpoint.Set(gone, withEpoch(s.There, 2)); !errors.Is(err, context.Canceled) {
+		return fmt.Errorf("set with a cancelled context: want context.Canceled, got %v", err)
 	}
-	return leads(ctx, s.Endpoint, s.Here)
+	return verifyTarget(ctx, s.Endpoint, s.Here)
 }
 
-func silence(ctx context.Context, s Subject) error {
-	if s.Silence == nil {
+func checkSetHonoursDeadline(ctx context.Context, s Subject) error {
+	if s.StopResponding == nil {
 		return nil
 	}
-	s.Silence()
+	s.StopResponding()
 	short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
 	defer cancel()
 	done := make(chan error, 1)
-	go func() { done <- s.Endpoint.Set(short, at(s.Here, 1)) }()
+	go func() { done <- s.Endpoint.Set(short, withEpoch(s.Here, 1)) }()
 	select {
 	case err := <-done:
 		if !errors.Is(err, context.DeadlineExceeded) {
-			return fmt.Errorf("set while nothing answers: want the deadline as the error, got %v", err)
+			return fmt.Errorf("set without a response: want context.DeadlineExceeded, got %v", err)
 		}
 		return nil
 	case <-ctx.Done():
-		return errors.New("set does not come back although its deadline is long over")
+		return errors.New("set did not return after its deadline")
 	}
 }

@@ -12,37 +12,37 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 )
 
-// registry is the outside world of a central endpoint: a place that holds one
-// name, and may fall silent.
-type registry struct {
-	node   cluster.NodeName
-	silent bool
+// fakeRegistry is the external system behind a central endpoint. It stores one node name and can
+// stop responding.
+type fakeRegistry struct {
+	node         cluster.NodeName
+	unresponsive bool
 }
 
-func (r *registry) wait(ctx context.Context) error {
-	if !r.silent {
+func (r *fakeRegistry) wait(ctx context.Context) error {
+	if !r.unresponsive {
 		return nil
 	}
 	<-ctx.Done()
 	return ctx.Err()
 }
 
-// central is a correct endpoint, unless a bug is planted.
-type central struct {
-	world *registry
-	guard endpoint.EpochGuard
-	known cluster.NodeName
-	bug   string
+// fakeCentralEndpoint is a correct endpoint unless a bug is injected.
+type fakeCentralEndpoint struct {
+	registry *fakeRegistry
+	guard    endpoint.EpochGuard
+	known    cluster.NodeName
+	bug      string
 }
 
-func (c *central) Observe(ctx context.Context) (endpoint.Target, error) {
+func (c *fakeCentralEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if c.bug == "observes from memory" {
 		return endpoint.Target{Node: c.known}, nil
 	}
-	return endpoint.Target{Node: c.world.node}, c.world.wait(ctx)
+	return endpoint.Target{Node: c.registry.node}, c.registry.wait(ctx)
 }
 
-func (c *central) Set(ctx context.Context, target endpoint.Target) error {
+func (c *fakeCentralEndpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if c.bug == "ignores cancellation" {
 		ctx = context.WithoutCancel(ctx)
 	}
@@ -61,63 +61,63 @@ func (c *central) Set(ctx context.Context, target endpoint.Target) error {
 	if c.bug == "has a deadline of its own" {
 		own, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Nanosecond)
 		defer cancel()
-		if err := c.world.wait(own); err != nil {
+		if err := c.registry.wait(own); err != nil {
 			return errors.New("gave up")
 		}
 	}
 
-	if err := c.world.wait(ctx); err != nil {
+	if err := c.registry.wait(ctx); err != nil {
 		return err
 	}
 	c.known = target.Node
 	if c.bug == "does nothing" {
 		return nil
 	}
-	c.world.node = target.Node
+	c.registry.node = target.Node
 	return nil
 }
 
-func subject(bug string) endpointtest.Subject {
-	world := &registry{}
-	again := func() endpoint.Endpoint { return &central{world: world, bug: bug} }
+func newSubject(bug string) endpointtest.Subject {
+	world := &fakeRegistry{}
+	again := func() endpoint.Endpoint { return &fakeCentralEndpoint{registry: world, bug: bug} }
 	return endpointtest.Subject{
-		Endpoint: again(),
-		Again:    again,
-		Here:     endpoint.Target{Node: "db1"},
-		There:    endpoint.Target{Node: "db2"},
-		Meddle:   func(context.Context) error { world.node = "db2"; return nil },
-		Silence:  func() { world.silent = true },
+		Endpoint:         again(),
+		NewInstance:      again,
+		Here:             endpoint.Target{Node: "db1"},
+		There:            endpoint.Target{Node: "db2"},
+		ChangeExternally: func(context.Context) error { world.node = "db2"; return nil },
+		StopResponding:   func() { world.unresponsive = true },
 	}
 }
 
-func TestACorrectEndpointPasses(t *testing.T) {
-	endpointtest.Run(t, func(*testing.T) endpointtest.Subject { return subject("") })
+func TestSuite_PassesCorrectEndpoint(t *testing.T) {
+	endpointtest.Run(t, func(*testing.T) endpointtest.Subject { return newSubject("") })
 }
 
-func TestEveryPlantedBugIsFoundByTheCheckNamedAfterIt(t *testing.T) {
+func TestSuite_DetectsEachInjectedBug(t *testing.T) {
 	for bug, check := range map[string]string{
-		"does nothing":              "what was set is observed",
-		"cannot be set twice":       "setting it twice is the same as once",
-		"observes from memory":      "it observes what somebody else did to it",
-		"believes that it is set":   "it repairs what somebody else did to it",
+		"does nothing":              "Observe returns the target that was set",
+		"cannot be set twice":       "Set is idempotent",
+		"observes from memory":      "Observe detects an external change",
+		"believes that it is set":   "Set repairs an external change",
 		"obeys old epochs":          "an older epoch is refused and changes nothing",
 		"ignores cancellation":      "a call with a cancelled context changes nothing",
-		"has a deadline of its own": "silence ends with the deadline",
+		"has a deadline of its own": "Set returns at its deadline without a response",
 	} {
 		t.Run(bug, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			var found []string
 			for _, c := range endpointtest.Checks() {
-				if c.Name == "silence ends with the deadline" && bug == "ignores cancellation" {
-					continue // it would wait for its full patience, rightly
+				if c.Name == "Set returns at its deadline without a response" && bug == "ignores cancellation" {
+					continue // this check would correctly block until its timeout
 				}
-				if err := c.Run(ctx, subject(bug)); err != nil {
+				if err := c.Run(ctx, newSubject(bug)); err != nil {
 					found = append(found, c.Name)
 				}
 			}
 			if !slices.Contains(found, check) {
-				t.Errorf("found by %q only", found)
+				t.Errorf("the bug was detected only by %q", found)
 			}
 		})
 	}

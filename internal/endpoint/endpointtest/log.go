@@ -5,20 +5,20 @@ import (
 	"sync"
 )
 
-// Log is a log that may be read while it is written.
-type Log struct {
+// LogBuffer is a buffer for log output that is safe for concurrent reads and writes.
+type LogBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *Log) Write(b []byte) (int, error) {
+func (l *LogBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(b)
 }
 
-// String is what has been written.
-func (l *Log) String() string {
+// String returns everything written so far.
+func (l *LogBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()

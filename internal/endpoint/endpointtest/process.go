@@ -13,28 +13,30 @@ import (
 	"time"
 )
 
-// Process is a program that runs for a test.
+// Process is an external program started by a test.
 type Process struct {
-	process *os.Process
-	said    string        // the file with what it has written
-	ended   chan struct{} // closed once it is gone
+	process    *os.Process
+	outputPath string        // file that receives stdout and stderr
+	ended      chan struct{} // closed when the process has exited
 }
 
-// Start runs a program until the test ends; one that fails shows what it said.
-func Start(t testing.TB, cmd *exec.Cmd) *Process {
+// StartProcess runs a program until the test ends. If the test fails, the program's output is
+// logged.
+func StartProcess(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Helper()
-	said, err := os.Create(filepath.Join(t.TempDir(), "said"))
+	output, err := os.Create(filepath.Join(t.TempDir(), "said"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd.Stdout, cmd.Stderr = said, said
+	cmd.Stdout, cmd.Stderr = output, output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	p := &Process{said: said.Name(), ended: make(chan struct{})}
+	p := &Process{outputPath: output.Name(), ended: make(chan struct{})}
 	started := make(chan error)
 	go func() {
 		defer close(p.ended)
-		// Pdeathsig is about the thread: one that ends, as those do that were in another
-		// network namespace, would take the program with it.
+		// Pdeathsig fires when the parent thread exits. Threads that entered another network
+		// namespace do exit, which would kill the program, so lock this goroutine to its own
+		// thread.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
@@ -51,46 +53,46 @@ func Start(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Cleanup(func() {
 		p.Kill(t)
 		if t.Failed() {
-			t.Logf("%s said:\n%s", filepath.Base(cmd.Path), p.Said())
+			t.Logf("output of %s:\n%s", filepath.Base(cmd.Path), p.Output())
 		}
-		_ = said.Close()
+		_ = output.Close()
 	})
 
 	return p
 }
 
-// Said is what it has written so far.
-func (p *Process) Said() string {
-	text, err := os.ReadFile(p.said)
+// Output returns what the process has written so far.
+func (p *Process) Output() string {
+	text, err := os.ReadFile(p.outputPath)
 	return string(text) + strings.TrimPrefix(fmt.Sprint(err), "<nil>")
 }
 
-// Kill ends it.
+// Kill kills the process and waits for it to exit.
 func (p *Process) Kill(testing.TB) {
 	_ = p.process.Kill()
 	<-p.ended
 }
 
-// Ready waits until look is content with it.
-func (p *Process) Ready(t testing.TB, look func() error) {
+// WaitReady waits until check returns nil. The test fails if the process exits first.
+func (p *Process) WaitReady(t testing.TB, check func() error) {
 	t.Helper()
-	Await(t, 5*time.Millisecond, func() error {
+	Eventually(t, 5*time.Millisecond, func() error {
 		select {
 		case <-p.ended:
-			t.Fatalf("it has ended:\n%s", p.Said())
+			t.Fatalf("the process has exited:\n%s", p.Output())
 		default:
 		}
-		return look()
+		return check()
 	})
 }
 
-// Freeze stops it until Thaw, or until the test ends: it answers nothing, but the kernel goes
-// on taking connections for it.
+// Freeze stops the process until Thaw is called or the test ends. The process does not respond, but
+// the kernel still accepts connections for it.
 func (p *Process) Freeze(t testing.TB) {
 	t.Helper()
 	p.signal(t, syscall.SIGSTOP)
 	t.Cleanup(func() { _ = p.process.Signal(syscall.SIGCONT) })
-	Until(t, "no thread of it runs", func() bool { // a signal takes its time
+	WaitUntil(t, "all threads of the process are stopped", func() bool { // signals are delivered asynchronously
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.process.Pid))
 		for _, stat := range threads {
 			text, gone := os.ReadFile(stat)
@@ -103,7 +105,7 @@ func (p *Process) Freeze(t testing.TB) {
 	})
 }
 
-// Thaw lets it go on.
+// Thaw resumes a frozen process.
 func (p *Process) Thaw(t testing.TB) {
 	t.Helper()
 	p.signal(t, syscall.SIGCONT)
@@ -116,24 +118,25 @@ func (p *Process) signal(t testing.TB, s syscall.Signal) {
 	}
 }
 
-// Until waits until something holds, for longer than anything takes on a busy machine.
-func Until(t testing.TB, what string, holds func() bool) {
+// WaitUntil waits until the condition is true. The test fails after one minute, which is enough
+// even on a busy machine.
+func WaitUntil(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	Await(t, time.Millisecond, func() error {
+	Eventually(t, time.Millisecond, func() error {
 		if holds() {
 			return nil
 		}
-		return errors.New("not so after a minute: " + what)
+		return errors.New("condition not met after one minute: " + what)
 	})
 }
 
-// Await waits until look is content, and looks again after each pause.
-func Await(t testing.TB, pause time.Duration, look func() error) {
+// Eventually calls check after each pause until it returns nil. The test fails after one minute.
+func Eventually(t testing.TB, pause time.Duration, check func() error) {
 	t.Helper()
 	again, limit := time.NewTicker(pause), time.NewTimer(time.Minute)
 	defer again.Stop()
 	defer limit.Stop()
-	for err := look(); err != nil; err = look() {
+	for err := check(); err != nil; err = check() {
 		select {
 		case <-again.C:
 		case <-limit.C:
@@ -142,7 +145,7 @@ func Await(t testing.TB, pause time.Duration, look func() error) {
 	}
 }
 
-// Output runs a program that has to succeed, and returns what it prints.
+// Output runs a program and returns its output. The test fails if the program fails.
 func Output(t testing.TB, program string, args ...string) string {
 	t.Helper()
 	out, err := exec.Command(program, args...).CombinedOutput()
@@ -152,8 +155,8 @@ func Output(t testing.TB, program string, args ...string) string {
 	return string(out)
 }
 
-// Write puts text into a file.
-func Write(t testing.TB, file, text string) {
+// WriteFile writes text to a file.
+func WriteFile(t testing.TB, file, text string) {
 	t.Helper()
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)

@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// Program returns the path of a program that a test runs, which may be in the
-// administrator's directories or in one of dirs. A machine without it skips the test
-// loudly, and where BATON_REQUIRE names it the test fails.
-func Program(t testing.TB, name string, dirs ...string) string {
+// FindProgram returns the path of a program that a test needs. It searches PATH, the sbin
+// directories and dirs. If the program is missing, the test is skipped with a prominent message, or
+// fails if BATON_REQUIRE lists the program.
+func FindProgram(t testing.TB, name string, dirs ...string) string {
 	t.Helper()
 	for _, dir := range slices.Concat(filepath.SplitList(os.Getenv("PATH")), []string{"/usr/sbin", "/sbin"}, dirs) {
 		path := filepath.Join(dir, name)
@@ -20,8 +20,8 @@ func Program(t testing.TB, name string, dirs ...string) string {
 		}
 	}
 	if slices.Contains(strings.Fields(os.Getenv("BATON_REQUIRE")), name) {
-		t.Fatalf("NOTHING WAS TESTED, and BATON_REQUIRE asks for it: no %s here", name)
+		t.Fatalf("NOTHING WAS TESTED: %s is not installed, but BATON_REQUIRE lists it", name)
 	}
-	t.Skipf("SKIPPED, NOTHING WAS TESTED: no %s here (scripts/setup.sh test installs it)", name)
+	t.Skipf("SKIPPED, NOTHING WAS TESTED: %s is not installed (scripts/setup.sh test installs it)", name)
 	return ""
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Serve is a server on loopback that does something with every connection, and closes it
-// then. It ends with the test.
+// Serve starts a TCP server on loopback that calls do for each connection and then closes the
+// connection. The server stops when the test ends.
 func Serve(t testing.TB, do func(net.Conn)) netip.AddrPort {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -7,8 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// Verify observes an endpoint from outside and returns an error unless
-// it leads to want.
+// Verify observes an endpoint and returns an error unless it points to want.
 func Verify(ctx context.Context, name string, e endpoint.Endpoint, want endpoint.Target) error {
 	got, err := e.Observe(ctx)
 	if err == nil && got.HasSameNode(want) {

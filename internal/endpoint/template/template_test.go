@@ -88,8 +88,8 @@ func TestAFileBehavesAsAnEndpoint(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		w := begin(t)
 		return endpointtest.Subject{
-			Endpoint: w.open(t), Again: func() endpoint.Endpoint { return w.open(t) }, Here: here(), There: there(),
-			Meddle: func(context.Context) error { return os.Remove(w.o.File) },
+			Endpoint: w.open(t), NewInstance: func() endpoint.Endpoint { return w.open(t) }, Here: here(), There: there(),
+			ChangeExternally: func(context.Context) error { return os.Remove(w.o.File) },
 		}
 	})
 }

@@ -121,10 +121,10 @@ func TestAWebhookThatCanBeAskedBehavesAsAnEndpoint(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		c := start(t)
 		return endpointtest.Subject{
-			Endpoint: open(t, options(c)), Again: func() endpoint.Endpoint { return open(t, options(c)) },
+			Endpoint: open(t, options(c)), NewInstance: func() endpoint.Endpoint { return open(t, options(c)) },
 			Here: here(), There: at("db2", 7, "10.77.0.12"),
-			Meddle:  func(context.Context) error { c.change(func() { c.value = "10.77.0.12:3306" }); return nil },
-			Silence: func() { c.change(func() { c.silent = true }) },
+			ChangeExternally: func(context.Context) error { c.change(func() { c.value = "10.77.0.12:3306" }); return nil },
+			StopResponding:   func() { c.change(func() { c.silent = true }) },
 		}
 	})
 }

@@ -81,7 +81,7 @@ func TestPowerDNS_NotifiesSecondaryImmediately(t *testing.T) {
 	if err := open(t, testOptions("db", s.Addr)).Set(t.Context(), db1(1)); err != nil {
 		t.Fatal(err)
 	}
-	endpointtest.Until(t, "the secondary has the new address", func() bool {
+	endpointtest.WaitUntil(t, "the secondary has the new address", func() bool {
 		m, err := secondary.Query("db."+zone, dns.TypeA)
 		return err == nil && len(m.Answer) == 1 && strings.HasSuffix(m.Answer[0].String(), "\t10.77.0.11")
 	})
@@ -157,10 +157,10 @@ func testConformance(t *testing.T, s *dnstest.Server, db string) {
 		n++
 		name := fmt.Sprint(db, "-", n)
 		return endpointtest.Subject{
-			Endpoint: open(t, testOptions(name, s.Addr)), Again: func() endpoint.Endpoint { return open(t, testOptions(name, s.Addr)) },
+			Endpoint: open(t, testOptions(name, s.Addr)), NewInstance: func() endpoint.Endpoint { return open(t, testOptions(name, s.Addr)) },
 			Here: db1(0), There: db2(0),
-			Meddle:  func(context.Context) error { return replaceRecords(s, name, "60 A 10.77.0.12") },
-			Silence: func() { s.Freeze(t) },
+			ChangeExternally: func(context.Context) error { return replaceRecords(s, name, "60 A 10.77.0.12") },
+			StopResponding:   func() { s.Freeze(t) },
 		}
 	})
 }

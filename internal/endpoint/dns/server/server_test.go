@@ -24,14 +24,14 @@ import (
 type testServer struct {
 	*Server
 	addr netip.AddrPort
-	log  *endpointtest.Log
+	log  *endpointtest.LogBuffer
 	now  atomic.Int64
 	stop func() error
 }
 
 func startTestServer(t *testing.T, change func(*Options)) *testServer {
 	t.Helper()
-	r := &testServer{addr: dnstest.FreeAddr(t), log: &endpointtest.Log{}}
+	r := &testServer{addr: dnstest.FreeAddr(t), log: &endpointtest.LogBuffer{}}
 	r.now.Store(1000)
 	o := Options{Zone: testZone(), Log: slog.New(slog.NewTextHandler(r.log, nil)),
 		Now: func() cluster.Instant { return cluster.Instant(r.now.Load()) }}

@@ -145,10 +145,10 @@ func TestAKeyBehavesAsAnEndpoint(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		s := start(t)
 		return endpointtest.Subject{
-			Endpoint: open(s), Again: func() endpoint.Endpoint { return open(s) },
+			Endpoint: open(s), NewInstance: func() endpoint.Endpoint { return open(s) },
 			Here: here(), There: at("db2", 7, "10.77.0.12"),
-			Meddle:  func(context.Context) error { s.change(func() { delete(s.keys, theKey) }); return nil },
-			Silence: func() { s.change(func() { s.silent = true }) },
+			ChangeExternally: func(context.Context) error { s.change(func() { delete(s.keys, theKey) }); return nil },
+			StopResponding:   func() { s.change(func() { s.silent = true }) },
 		}
 	})
 }

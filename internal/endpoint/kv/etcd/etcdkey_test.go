@@ -129,10 +129,10 @@ func TestAKeyBehavesAsAnEndpoint(t *testing.T) {
 		socket, client := startEtcd(t)
 		from, w := lead(t, socket)
 		return endpointtest.Subject{
-			Endpoint: open(t, from), Again: func() endpoint.Endpoint { return open(t, from) },
+			Endpoint: open(t, from), NewInstance: func() endpoint.Endpoint { return open(t, from) },
 			Here: at("db1", "10.77.0.11"), There: at("db2", "10.77.0.12"),
-			Meddle:  func(ctx context.Context) error { _, err := client.Delete(ctx, theKey); return err },
-			Silence: func() { w.cut.Store(true) },
+			ChangeExternally: func(ctx context.Context) error { _, err := client.Delete(ctx, theKey); return err },
+			StopResponding:   func() { w.cut.Store(true) },
 		}
 	})
 }

@@ -181,14 +181,14 @@ func TestANodeBehavesAsAnEndpoint(t *testing.T) {
 		path, w := node(), lead(t)
 		through := func(o *zookeeper.Options) { o.Servers = []string{w.Addr().String()} }
 		return endpointtest.Subject{
-			Endpoint: open(path, through), Again: func() endpoint.Endpoint { return open(path, through) },
+			Endpoint: open(path, through), NewInstance: func() endpoint.Endpoint { return open(path, through) },
 			Here: here(), There: there(),
-			Meddle: func(ctx context.Context) error {
+			ChangeExternally: func(ctx context.Context) error {
 				there := there()
 				there.Epoch = 1
 				return somebodyElse(ctx, path, there)
 			},
-			Silence: func() { w.cut.Store(true) },
+			StopResponding: func() { w.cut.Store(true) },
 		}
 	})
 }

@@ -64,10 +64,10 @@ func TestABackendBehavesAsAnEndpoint(t *testing.T) {
 			endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 				h := haproxytest.Start(t, "admin", sections)
 				open := func() endpoint.Endpoint { return haproxy.Open("lb", tt.options(h.Socket)) }
-				return endpointtest.Subject{Endpoint: endpointtest.Elsewhere{Endpoint: open()}, Again: open,
+				return endpointtest.Subject{Endpoint: endpointtest.ForeignAsEmpty{Endpoint: open()}, NewInstance: open,
 					Here: to("db1", 0), There: to("db2", 0),
-					Meddle:  func(context.Context) error { tt.meddles(t, h); return nil },
-					Silence: func() { h.Freeze(t) }}
+					ChangeExternally: func(context.Context) error { tt.meddles(t, h); return nil },
+					StopResponding:   func() { h.Freeze(t) }}
 			})
 		})
 	}

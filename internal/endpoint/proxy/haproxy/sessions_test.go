@@ -63,7 +63,7 @@ func TestNobodyStaysAtTheOldServer(t *testing.T) {
 			for epoch := range 100 {
 				now, before := (epoch+1)%2, epoch%2
 				lead(t, e, names[now], at[names[now]], cluster.Epoch(epoch+2))
-				endpointtest.Until(t, "all clients are at the new server", func() bool {
+				endpointtest.WaitUntil(t, "all clients are at the new server", func() bool {
 					return open[now].Load() == clients && open[before].Load() == 0
 				})
 			}
@@ -106,7 +106,7 @@ func TestNobodyWaitsForADeadServer(t *testing.T) {
 				clients = append(clients, c)
 			}
 
-			endpointtest.Until(t, "all are on their way", func() bool {
+			endpointtest.WaitUntil(t, "all are on their way", func() bool {
 				return strings.Count(h.Ask(t, "show sess"), " be="+backend+" ") == len(clients)
 			})
 			lead(t, e, "db2", at["db2"], 2)
@@ -183,7 +183,7 @@ listen write
 		Addresses: []netip.Addr{at["db1"].Addr()}, Port: 1}); err != nil {
 		t.Fatal(err)
 	}
-	endpointtest.Until(t, "HAProxy finds it down", func() bool { _, err := e.Observe(t.Context()); return err != nil })
+	endpointtest.WaitUntil(t, "HAProxy finds it down", func() bool { _, err := e.Observe(t.Context()); return err != nil })
 	lead(t, e, "db2", at["db2"], 2)
 	if _, who := client(t, h.Dir+"/write"); who != "db2" {
 		t.Errorf("led to %s", who)

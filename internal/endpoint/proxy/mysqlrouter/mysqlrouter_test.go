@@ -36,10 +36,10 @@ func lead(t testing.TB, e *mysqlrouter.Endpoint, target endpoint.Target) {
 func TestASectionBehavesAsAnEndpoint(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		r := newRouter(t).start()
-		return endpointtest.Subject{Endpoint: endpointtest.Elsewhere{Endpoint: r.open(nowhere())},
-			Again: func() endpoint.Endpoint { return r.open(nowhere()) },
-			Here:  to(nowhere(), "db1", 0), There: to(nowhere(), "db2", 0), Silence: r.freeze,
-			Meddle: func(context.Context) error {
+		return endpointtest.Subject{Endpoint: endpointtest.ForeignAsEmpty{Endpoint: r.open(nowhere())},
+			NewInstance: func() endpoint.Endpoint { return r.open(nowhere()) },
+			Here:        to(nowhere(), "db1", 0), There: to(nowhere(), "db2", 0), StopResponding: r.freeze,
+			ChangeExternally: func(context.Context) error {
 				return os.WriteFile(r.path("shop.conf"), []byte("[routing:shop]\ndestinations = 127.0.0.1:2\n"), 0o644)
 			}}
 	})

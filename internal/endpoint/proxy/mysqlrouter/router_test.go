@@ -59,7 +59,7 @@ var beside = sync.OnceValue(func() []string {
 // newRouter configures one that does not run yet.
 func newRouter(t testing.TB) *router {
 	t.Helper()
-	path := endpointtest.Program(t, "mysqlrouter", beside()...)
+	path := endpointtest.FindProgram(t, "mysqlrouter", beside()...)
 	dir, err := os.MkdirTemp("", "router-")
 	if err != nil {
 		t.Fatal(err)

@@ -56,7 +56,7 @@ http {
 // newProxy writes the configuration of one that does not run yet.
 func newProxy(t testing.TB, blocks string) *proxy {
 	t.Helper()
-	program := endpointtest.Program(t, "nginx")
+	program := endpointtest.FindProgram(t, "nginx")
 	const stream = "/usr/lib/nginx/modules/ngx_stream_module.so"
 	if _, err := os.Stat(stream); err != nil {
 		t.Skip("NOT TESTED: no stream module for nginx on this machine (Debian: libnginx-mod-stream)")
@@ -210,9 +210,9 @@ func toNowhere(n cluster.NodeName, epoch cluster.Epoch) endpoint.Target {
 func TestAnUpstreamBehavesAsAnEndpoint(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		p := newProxy(t, streamConf).start()
-		return endpointtest.Subject{Endpoint: endpointtest.Elsewhere{Endpoint: p.open()}, Silence: p.freeze,
-			Again: func() endpoint.Endpoint { return p.open() }, Here: toNowhere("db1", 0), There: toNowhere("db2", 0),
-			Meddle: func(context.Context) error {
+		return endpointtest.Subject{Endpoint: endpointtest.ForeignAsEmpty{Endpoint: p.open()}, StopResponding: p.freeze,
+			NewInstance: func() endpoint.Endpoint { return p.open() }, Here: toNowhere("db1", 0), There: toNowhere("db2", 0),
+			ChangeExternally: func(context.Context) error {
 				return os.WriteFile(p.file(), []byte("upstream shop { server 127.0.0.1:2; }\n"), 0o644)
 			}}
 	})

@@ -126,7 +126,10 @@ func start(t testing.TB) (w *watch, stop func()) {
 	return w, stop
 }
 
-func await(t testing.TB, f func() error) { t.Helper(); endpointtest.Await(t, 5*time.Millisecond, f) }
+func await(t testing.TB, f func() error) {
+	t.Helper()
+	endpointtest.Eventually(t, 5*time.Millisecond, f)
+}
 
 // TestWithRouters: sessions come up, are lost with what carries them, come back, and end.
 func TestWithRouters(t *testing.T) {

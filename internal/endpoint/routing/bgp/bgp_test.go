@@ -104,7 +104,10 @@ func (w world) awaitRoutes(t testing.TB, there bool) {
 	}
 }
 
-func await(t testing.TB, f func() error) { t.Helper(); endpointtest.Await(t, 10*time.Millisecond, f) }
+func await(t testing.TB, f func() error) {
+	t.Helper()
+	endpointtest.Eventually(t, 10*time.Millisecond, f)
+}
 
 func at(epoch cluster.Epoch) endpoint.Target { return endpoint.Target{Epoch: epoch, Node: "db1"} }
 
@@ -173,9 +176,9 @@ func (b bound) Set(ctx context.Context, target endpoint.Target) error {
 func behaves(t *testing.T, w world) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		again := func() endpoint.Endpoint { return bound{w.endpoint(), t, w} }
-		return endpointtest.Subject{Endpoint: again(), Again: again,
+		return endpointtest.Subject{Endpoint: again(), NewInstance: again,
 			Here: endpoint.Target{Node: "db1"}, There: endpoint.Target{Node: "db2"},
-			Meddle: func(context.Context) error { w.has(t, false); return nil }}
+			ChangeExternally: func(context.Context) error { w.has(t, false); return nil }}
 	})
 }
 

@@ -18,7 +18,7 @@ import (
 func (h *Host) Start(t testing.TB, program string, args ...string) *endpointtest.Process {
 	t.Helper()
 	line := h.Command(append([]string{need(t, program)}, args...)...)
-	return endpointtest.Start(t, exec.Command(line[0], line[1:]...))
+	return endpointtest.StartProcess(t, exec.Command(line[0], line[1:]...))
 }
 
 // FRR is a running one.
@@ -44,7 +44,7 @@ func (h *Host) StartFRR(t testing.TB, bgp, bfd string, more ...string) FRR {
 	// Each has a file of its own: one that meets what only another one knows loses its place.
 	args := func(name, config string, more ...string) []string {
 		file := filepath.Join(dir, name+".conf")
-		endpointtest.Write(t, file, config)
+		endpointtest.WriteFile(t, file, config)
 		endpointtest.Output(t, "chown", "frr:frr", file)
 		return append([]string{"-z", dir + "/zserv.api", "--vty_socket", dir, "-f", file, "-i",
 			filepath.Join(dir, name+".pid"), "-P", "0"}, more...)
@@ -64,7 +64,7 @@ func (h *Host) StartFRR(t testing.TB, bgp, bfd string, more ...string) FRR {
 // answers waits until commands are carried out.
 func (f FRR) answers(t testing.TB, commands ...string) {
 	t.Helper()
-	endpointtest.Await(t, 10*time.Millisecond, func() error {
+	endpointtest.Eventually(t, 10*time.Millisecond, func() error {
 		out, err := f.run(commands...)
 		if err != nil || strings.Contains(out, "Unknown command") {
 			return fmt.Errorf("vtysh: %w: %s", err, out)
@@ -102,7 +102,7 @@ type BIRD struct {
 // Configure has it go on with another configuration.
 func (b BIRD) Configure(t testing.TB, config string) {
 	t.Helper()
-	endpointtest.Write(t, b.file, config)
+	endpointtest.WriteFile(t, b.file, config)
 	if said := b.Ask(t, "configure"); !strings.Contains(said, "Reconfigur") {
 		t.Fatalf("BIRD does not take its new configuration: %s", said)
 	}
@@ -112,7 +112,7 @@ func (b BIRD) Configure(t testing.TB, config string) {
 func (b BIRD) Ask(t testing.TB, command string) (said string) {
 	t.Helper()
 	birdc := need(t, "birdc")
-	endpointtest.Await(t, 10*time.Millisecond, func() error {
+	endpointtest.Eventually(t, 10*time.Millisecond, func() error {
 		out, err := exec.Command(birdc, append([]string{"-s", b.control}, strings.Fields(command)...)...).CombinedOutput()
 		if said = string(out); err != nil {
 			return fmt.Errorf("birdc %s: %w: %s", command, err, said)
@@ -127,7 +127,7 @@ func (h *Host) StartBIRD(t testing.TB, config string) BIRD {
 	t.Helper()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "bird.conf")
-	endpointtest.Write(t, file, config)
+	endpointtest.WriteFile(t, file, config)
 	b := BIRD{control: filepath.Join(dir, "bird.ctl"), file: file}
 	b.Process = h.Start(t, "bird", "-f", "-c", file, "-s", b.control, "-P", filepath.Join(dir, "bird.pid"))
 	return b

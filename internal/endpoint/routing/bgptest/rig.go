@@ -149,7 +149,7 @@ func (h *Host) IP(t testing.TB, commands ...string) {
 func (h *Host) Batch(t testing.TB, commands ...string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "batch")
-	endpointtest.Write(t, file, strings.Join(commands, "\n")+"\n")
+	endpointtest.WriteFile(t, file, strings.Join(commands, "\n")+"\n")
 	h.IP(t, "-batch "+file)
 }
 
@@ -220,7 +220,7 @@ func (h *Host) Routes(t testing.TB, a netip.Addr) bool {
 // AwaitRoute waits until the host's kernel has a route to that address, or has none.
 func (h *Host) AwaitRoute(t testing.TB, a netip.Addr, there bool) {
 	t.Helper()
-	endpointtest.Await(t, time.Millisecond, func() error {
+	endpointtest.Eventually(t, time.Millisecond, func() error {
 		if h.Routes(t, a) == there {
 			return nil
 		}
@@ -234,7 +234,7 @@ func need(t testing.TB, program string) string {
 	if strings.Contains(program, "/") {
 		return program
 	}
-	return endpointtest.Program(t, program, "/usr/lib/frr")
+	return endpointtest.FindProgram(t, program, "/usr/lib/frr")
 }
 
 // Deafen keeps everything from the host's link from being heard, or lets it in again.

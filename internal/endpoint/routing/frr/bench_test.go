@@ -60,7 +60,7 @@ func BenchmarkAnnounce(b *testing.B) {
 				w.frr.Tell(b, "configure terminal", "zebra work-queue 0")
 				at.Tell(b, "configure terminal", "zebra work-queue 0")
 			}
-			endpointtest.Await(b, 50*time.Millisecond, func() error { return w.endpoint().StandBy(b.Context()) })
+			endpointtest.Eventually(b, 50*time.Millisecond, func() error { return w.endpoint().StandBy(b.Context()) })
 			var announce, withdraw []time.Duration
 			for b.Loop() {
 				for _, there := range []bool{true, false} {
@@ -109,7 +109,7 @@ func BenchmarkHostDeath(b *testing.B) {
 			e := w.endpoint()
 			var took []time.Duration
 			for b.Loop() {
-				endpointtest.Await(b, 50*time.Millisecond, func() error { return e.Maintain(b.Context(), db1()) })
+				endpointtest.Eventually(b, 50*time.Millisecond, func() error { return e.Maintain(b.Context(), db1()) })
 				if err := e.Set(b.Context(), db1()); err != nil {
 					b.Fatal(err)
 				}

@@ -110,7 +110,7 @@ func setInVain(t *testing.T, e *frr.Endpoint) error {
 // ready waits until the session is up and everything is as after a long wait.
 func (w world) ready(t testing.TB, e *frr.Endpoint) {
 	t.Helper()
-	endpointtest.Await(t, 50*time.Millisecond, func() error { return e.StandBy(t.Context()) })
+	endpointtest.Eventually(t, 50*time.Millisecond, func() error { return e.StandBy(t.Context()) })
 }
 
 // TestAnnouncementsThroughFRR: one world for all, as a session takes seconds to come up.
@@ -140,16 +140,16 @@ func behaves(t *testing.T, w world) {
 	w.has(t, true)
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		return endpointtest.Subject{
-			Endpoint: w.endpoint(),
-			Again:    func() endpoint.Endpoint { return w.endpoint() },
-			Here:     endpoint.Target{Node: "db1"},
-			There:    endpoint.Target{Node: "db2"},
-			Meddle: func(context.Context) error {
+			Endpoint:    w.endpoint(),
+			NewInstance: func() endpoint.Endpoint { return w.endpoint() },
+			Here:        endpoint.Target{Node: "db1"},
+			There:       endpoint.Target{Node: "db2"},
+			ChangeExternally: func(context.Context) error {
 				w.frr.Tell(t, "configure terminal", "router bgp 65001", "address-family ipv6 unicast", "no network fd99::50/128")
 				w.Router.AwaitRoute(t, service6, false)
 				return nil
 			},
-			Silence: func() {
+			StopResponding: func() {
 				w.frr.BGPD.Freeze(t)
 				t.Cleanup(func() { w.frr.BGPD.Thaw(t) })
 			},
@@ -210,7 +210,7 @@ func endsWithTheLease(t *testing.T, w world) {
 			t.Fatal(err)
 		}
 		told := false
-		endpointtest.Await(t, time.Millisecond, func() error {
+		endpointtest.Eventually(t, time.Millisecond, func() error {
 			told = told || w.Router.Routes(t, service4) && w.Router.Routes(t, service6)
 			here, err := w.DB.Has(service4)
 			if here {
@@ -354,7 +354,7 @@ func TestASessionWithoutANextHopForIPv6IsNamed(t *testing.T) {
 	w.frr = w.DB.StartFRR(t, hostFRR, "")
 	e := w.endpoint()
 	begun := false
-	endpointtest.Await(t, 50*time.Millisecond, func() error {
+	endpointtest.Eventually(t, 50*time.Millisecond, func() error {
 		err := e.StandBy(t.Context())
 		if begun = err != nil && strings.Contains(err.Error(), lost); !begun && (err == nil || !strings.Contains(err.Error(), none)) {
 			return fmt.Errorf("a host without IPv6 on the link stands by: %w", err)
@@ -376,7 +376,7 @@ func TestASessionWithoutANextHopForIPv6IsNamed(t *testing.T) {
 	}
 
 	// As the error says; FRR itself learns of the address some time after the kernel.
-	endpointtest.Await(t, 50*time.Millisecond, func() error {
+	endpointtest.Eventually(t, 50*time.Millisecond, func() error {
 		err := e.StandBy(t.Context())
 		if err != nil && strings.Contains(err.Error(), lost) {
 			w.frr.Tell(t, "clear bgp 10.79.1.1")

@@ -136,7 +136,7 @@ func TestAPulledCable(t *testing.T) {
 	e := open(t, twoWays(h, "10.99.0.50"))
 	set(t, e, to("db1", 1))
 	h.IP(t, "link set y2 down") // the other end
-	endpointtest.Await(t, time.Millisecond, func() error {
+	endpointtest.Eventually(t, time.Millisecond, func() error {
 		if got := objects(t, h); len(got) != 2 {
 			return fmt.Errorf("the objects are %q", got)
 		}

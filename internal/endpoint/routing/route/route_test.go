@@ -91,10 +91,10 @@ func TestRoutesBehaveAsAnEndpoint(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		h := newRouter(t)
 		return endpointtest.Subject{
-			Endpoint: open(t, options(h)),
-			Again:    func() endpoint.Endpoint { return open(t, options(h)) },
-			Here:     to("db1", 0), There: to("db2", 0),
-			Meddle: func(ctx context.Context) error { return open(t, options(h)).Set(ctx, to("db2", 1)) },
+			Endpoint:    open(t, options(h)),
+			NewInstance: func() endpoint.Endpoint { return open(t, options(h)) },
+			Here:        to("db1", 0), There: to("db2", 0),
+			ChangeExternally: func(ctx context.Context) error { return open(t, options(h)).Set(ctx, to("db2", 1)) },
 		}
 	})
 }
@@ -104,9 +104,9 @@ func TestMultipathRoutesBehaveAsAnEndpoint(t *testing.T) {
 		h := newRouter(t)
 		again := func() endpoint.Endpoint { return openWithoutGroups(t, options(h)) }
 		return endpointtest.Subject{
-			Endpoint: again(), Again: again,
+			Endpoint: again(), NewInstance: again,
 			Here: to("db1", 0), There: to("db2", 0),
-			Meddle: func(ctx context.Context) error { return again().Set(ctx, to("db2", 1)) },
+			ChangeExternally: func(ctx context.Context) error { return again().Set(ctx, to("db2", 1)) },
 		}
 	})
 }

@@ -147,7 +147,7 @@ func greet(t *testing.T, neighbour *bgptest.Host, its netip.Addr, host *bgptest.
 	if err != nil {
 		t.Fatal(err)
 	}
-	endpointtest.Await(t, time.Millisecond, func() error {
+	endpointtest.Eventually(t, time.Millisecond, func() error {
 		got := host.Output(t, "ip", "neigh", "show", its.String())
 		if !slices.ContainsFunc([]string{"REACHABLE", "STALE", "DELAY"},
 			func(s string) bool { return strings.Contains(got, s) }) {
@@ -350,7 +350,7 @@ func TestAGatewayThatIsSilent(t *testing.T) {
 			deaf := func(verb string) { n.db["db1"].Output(t, "sh", "-c", verb) }
 			deaf("nft 'add table netdev deaf; add chain netdev deaf in { type filter hook ingress device u1 priority 0; policy drop; }'")
 			n.router.IP(t, "neigh del "+gateway+" dev d11", "neigh add "+gateway+" dev d11 use")
-			endpointtest.Await(t, time.Millisecond, state("FAILED"))
+			endpointtest.Eventually(t, time.Millisecond, state("FAILED"))
 
 			all := n.arrive(t, service, 100)
 			if got := n.came("db1", 2); got != all {
@@ -363,7 +363,7 @@ func TestAGatewayThatIsSilent(t *testing.T) {
 			}
 
 			deaf("nft delete table netdev deaf")
-			endpointtest.Await(t, time.Millisecond, func() error {
+			endpointtest.Eventually(t, time.Millisecond, func() error {
 				return errors.Join(e.Maintain(t.Context(), to("db1", 1)), state("REACHABLE")())
 			})
 			n.arrive(t, service, 100)

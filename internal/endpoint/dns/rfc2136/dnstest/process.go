@@ -70,8 +70,8 @@ func (s *Server) start(t testing.TB, ready func() error, program string, args ..
 	t.Helper()
 	cmd := exec.Command(program, args...)
 	cmd.Dir = s.Dir
-	s.Process = endpointtest.Start(t, cmd)
-	s.Ready(t, ready)
+	s.Process = endpointtest.StartProcess(t, cmd)
+	s.WaitReady(t, ready)
 }
 
 // Query sends one unsigned query over TCP.

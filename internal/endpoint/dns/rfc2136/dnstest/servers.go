@@ -47,10 +47,10 @@ controls { };
 // StartBIND starts BIND as the primary server of a zone.
 func StartBIND(t testing.TB, z Zone) *Server {
 	t.Helper()
-	program := endpointtest.Program(t, "named")
+	program := endpointtest.FindProgram(t, "named")
 	s := newServer(t)
-	endpointtest.Write(t, filepath.Join(s.Dir, "zone"), z.zoneFile())
-	endpointtest.Write(t, filepath.Join(s.Dir, "fixed"), Zone{Name: z.ReadOnlyZone}.zoneFile())
+	endpointtest.WriteFile(t, filepath.Join(s.Dir, "zone"), z.zoneFile())
+	endpointtest.WriteFile(t, filepath.Join(s.Dir, "fixed"), Zone{Name: z.ReadOnlyZone}.zoneFile())
 	conf := fmt.Sprintf(bindOptionsFormat, s.Dir, s.Addr.Addr(), s.Addr.Port(), "")
 	for _, k := range []Key{z.Key, z.UnprivilegedKey} {
 		conf += fmt.Sprintf("key %q { algorithm %s; secret %q; };\n", k.Name, k.Algorithm, k.Secret)
@@ -67,7 +67,7 @@ func StartBIND(t testing.TB, z Zone) *Server {
 // primaries.
 func StartSecondary(t testing.TB, at netip.AddrPort, zone string, primaries ...netip.AddrPort) *Server {
 	t.Helper()
-	program := endpointtest.Program(t, "named")
+	program := endpointtest.FindProgram(t, "named")
 	s := &Server{Addr: at, Dir: t.TempDir()}
 	var from strings.Builder
 	for _, p := range primaries {
@@ -83,17 +83,17 @@ func StartSecondary(t testing.TB, at netip.AddrPort, zone string, primaries ...n
 func (s *Server) startNamed(t testing.TB, program, conf string, ready func() error) {
 	t.Helper()
 	file := filepath.Join(s.Dir, "named.conf")
-	endpointtest.Write(t, file, conf)
+	endpointtest.WriteFile(t, file, conf)
 	s.start(t, ready, copyToAvoidAppArmor(t, s.Dir, program), "-g", "-n", "1", "-c", file)
 }
 
 // StartKnot starts Knot DNS as the primary server of a zone.
 func StartKnot(t testing.TB, z Zone) *Server {
 	t.Helper()
-	program := endpointtest.Program(t, "knotd")
+	program := endpointtest.FindProgram(t, "knotd")
 	s := newServer(t)
-	endpointtest.Write(t, filepath.Join(s.Dir, "zone"), z.zoneFile())
-	endpointtest.Write(t, filepath.Join(s.Dir, "fixed"), Zone{Name: z.ReadOnlyZone}.zoneFile())
+	endpointtest.WriteFile(t, filepath.Join(s.Dir, "zone"), z.zoneFile())
+	endpointtest.WriteFile(t, filepath.Join(s.Dir, "fixed"), Zone{Name: z.ReadOnlyZone}.zoneFile())
 	conf := fmt.Sprintf(`server:
     rundir: %[1]q
     pidfile: knot.pid
@@ -120,7 +120,7 @@ key:
 		conf += fmt.Sprintf("  - domain: %s\n    storage: %q\n    file: fixed\n", z.ReadOnlyZone, s.Dir)
 	}
 	file := filepath.Join(s.Dir, "knot.conf")
-	endpointtest.Write(t, file, conf)
+	endpointtest.WriteFile(t, file, conf)
 	s.start(t, s.zoneReadyCheck(z.Name), program, "-c", file)
 	return s
 }
@@ -131,8 +131,8 @@ const pdnsSchemaPath = "/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sq
 // StartPowerDNS starts PowerDNS with a zone in an SQLite database.
 func StartPowerDNS(t testing.TB, z Zone) *Server {
 	t.Helper()
-	program, sqlite, util := endpointtest.Program(t, "pdns_server"), endpointtest.Program(t, "sqlite3"),
-		endpointtest.Program(t, "pdnsutil")
+	program, sqlite, util := endpointtest.FindProgram(t, "pdns_server"), endpointtest.FindProgram(t, "sqlite3"),
+		endpointtest.FindProgram(t, "pdnsutil")
 	schema, err := os.ReadFile(pdnsSchemaPath)
 	if err != nil {
 		t.Fatalf("pdns-server is installed without pdns-backend-sqlite3: %v", err)
@@ -144,7 +144,7 @@ func StartPowerDNS(t testing.TB, z Zone) *Server {
 	}
 	database := filepath.Join(s.Dir, "pdns.sqlite3")
 	endpointtest.Output(t, sqlite, database, string(schema))
-	endpointtest.Write(t, filepath.Join(s.Dir, "pdns.conf"), fmt.Sprintf(`launch=gsqlite3
+	endpointtest.WriteFile(t, filepath.Join(s.Dir, "pdns.conf"), fmt.Sprintf(`launch=gsqlite3
 gsqlite3-database=%s
 gsqlite3-pragma-synchronous=0
 local-address=%s
@@ -197,10 +197,10 @@ allow-axfr-ips=127.0.0.0/8
 // server: clause.
 func StartUnbound(t testing.TB, zone string, server netip.AddrPort, settings ...string) *Server {
 	t.Helper()
-	program := endpointtest.Program(t, "unbound")
+	program := endpointtest.FindProgram(t, "unbound")
 	s := newServer(t)
 	file := filepath.Join(s.Dir, "unbound.conf")
-	endpointtest.Write(t, file, fmt.Sprintf(`server:
+	endpointtest.WriteFile(t, file, fmt.Sprintf(`server:
     directory: %[1]q
     chroot: ""
     username: ""

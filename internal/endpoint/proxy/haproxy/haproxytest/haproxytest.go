@@ -34,7 +34,7 @@ func Start(t testing.TB, level, sections string) *HAProxy {
 	t.Helper()
 	program := os.Getenv("BATON_HAPROXY")
 	if program == "" {
-		program = endpointtest.Program(t, "haproxy")
+		program = endpointtest.FindProgram(t, "haproxy")
 	}
 	dir, err := os.MkdirTemp("", "haproxy-") // short: paths of sockets are
 	if err != nil {
@@ -53,9 +53,9 @@ defaults
 %s`, h.Socket, level, strings.ReplaceAll(sections, "DIR", dir))
 
 	conf := filepath.Join(dir, "haproxy.cfg")
-	endpointtest.Write(t, conf, text)
-	h.Process = endpointtest.Start(t, exec.Command(program, "-db", "-f", conf))
-	h.Ready(t, func() error {
+	endpointtest.WriteFile(t, conf, text)
+	h.Process = endpointtest.StartProcess(t, exec.Command(program, "-db", "-f", conf))
+	h.WaitReady(t, func() error {
 		answer, err := ask(h.Socket, "show info")
 		if err == nil && !strings.Contains(answer, "Pid: ") {
 			err = fmt.Errorf("haproxy says %q", answer)
@@ -81,7 +81,7 @@ func (h *HAProxy) Ask(t testing.TB, command string) string {
 func (h *HAProxy) Readdress(t testing.TB, backend, server, address string) {
 	t.Helper()
 	h.Ask(t, fmt.Sprintf("set server %s/%s addr %s", backend, server, address))
-	endpointtest.Until(t, "it has the address", func() bool {
+	endpointtest.WaitUntil(t, "it has the address", func() bool {
 		return strings.Contains(h.Ask(t, "show servers state "+backend), " "+server+" "+address+" ")
 	})
 }

@@ -31,7 +31,7 @@ const (
 
 func newTables(t testing.TB) *tables {
 	t.Helper()
-	s := &tables{cmd: exec.Command(endpointtest.Program(t, "sqlite3"), "-batch", ":memory:")}
+	s := &tables{cmd: exec.Command(endpointtest.FindProgram(t, "sqlite3"), "-batch", ":memory:")}
 	var err error
 	if s.in, err = s.cmd.StdinPipe(); err != nil {
 		t.Fatal(err)
