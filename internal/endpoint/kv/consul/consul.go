@@ -1,9 +1,9 @@
-// Package consul answers which primary a key in a Consul names, and makes it name
-// another: what watches the key (consul-template, applications) follows.
+// Package consul implements an endpoint that publishes the primary in a Consul key, for
+// consul-template and for applications that watch the key.
 //
-// It speaks Consul's HTTP API for keys and values, needs no agent on this host
-// and registers no service. The rule: a value of a newer term is never
-// overwritten; a write names the ModifyIndex that was read (check-and-set).
+// It uses Consul's HTTP key-value API, needs no Consul agent on this host, and registers no
+// service. A value of a newer epoch is never overwritten: every write is a check-and-set on the
+// ModifyIndex that was read.
 package consul
 
 import (
@@ -20,33 +20,33 @@ import (
 	"github.com/baton-db/baton/internal/platform/httpclient"
 )
 
-// Options say which key of which Consul it is.
+// Options configures an Endpoint.
 type Options struct {
-	URLs       []string // tried one after the other
+	URLs       []string // tried in order
 	Key        string
-	Token      string // of its access control; empty: anonymous
-	Datacenter string // empty: that of the server asked
+	Token      string // ACL token; empty for anonymous access
+	Datacenter string // default: the datacenter of the contacted server
 	Client     httpclient.Client
-	Cluster    string // Baton's, written into the value
+	Cluster    string // cluster name, stored in the value
 }
 
-// Endpoint is one key. It implements endpoint.Endpoint.
+// Endpoint manages one Consul key. It implements endpoint.Endpoint.
 type Endpoint struct {
 	endpoint.CASEndpoint
 	o Options
 }
 
-// Open prepares the use of a key. It connects to nobody.
+// Open returns an endpoint for a key. It does not connect to Consul.
 func Open(name string, o Options) *Endpoint {
 	e := &Endpoint{o: o}
 	e.CASEndpoint = endpoint.CASEndpoint{Name: name, Key: o.Key, Cluster: o.Cluster, Store: e}
 	return e
 }
 
-// Read implements endpoint.Cell with a consistent read: the leader has made sure
-// that it still is one. The revision of a key that is not there is 0.
+// Read implements endpoint.CASValue. It uses a consistent read, for which the Consul leader
+// verifies its leadership. A missing key has revision 0.
 func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
-	answer, err := e.ask(ctx, http.MethodGet, "consistent", nil)
+	answer, err := e.request(ctx, http.MethodGet, "consistent", nil)
 	var status *httpclient.StatusError
 	switch {
 	case errors.As(err, &status) && status.Status == http.StatusNotFound:
@@ -57,17 +57,17 @@ func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
 
 	var entries []struct {
 		ModifyIndex int64
-		Value       []byte // base64; null if it is empty
+		Value       []byte // base64; null for an empty value
 	}
 	if err := json.Unmarshal(answer, &entries); err != nil || len(entries) != 1 {
-		return nil, 0, fmt.Errorf("the answer %q is not one entry of Consul's", httpclient.Excerpt(answer, nil))
+		return nil, 0, fmt.Errorf("unexpected response %q from Consul: expected exactly one key-value entry", httpclient.Excerpt(answer, nil))
 	}
 	return append([]byte{}, entries[0].Value...), entries[0].ModifyIndex, nil
 }
 
 // Swap implements endpoint.CASValue.
 func (e *Endpoint) Swap(ctx context.Context, text []byte, revision int64) (bool, error) {
-	answer, err := e.ask(ctx, http.MethodPut, "cas="+strconv.FormatInt(revision, 10), text)
+	answer, err := e.request(ctx, http.MethodPut, "cas="+strconv.FormatInt(revision, 10), text)
 	if err != nil {
 		return false, err
 	}
@@ -77,13 +77,13 @@ func (e *Endpoint) Swap(ctx context.Context, text []byte, revision int64) (bool,
 	case "false", "false\n":
 		return false, nil
 	}
-	return false, fmt.Errorf("the answer %q to a write is neither true nor false", httpclient.Excerpt(answer, nil))
+	return false, fmt.Errorf("unexpected response %q to a write: expected true or false", httpclient.Excerpt(answer, nil))
 }
 
-// ask puts one question about the key to the first server that has an answer of
-// its own: one that cannot be reached or that has no leader (500) is passed over.
-// A write goes on to the next one, too: it names what it replaces, and happens once.
-func (e *Endpoint) ask(ctx context.Context, method, query string, body []byte) ([]byte, error) {
+// request sends a request for the key to each server in turn. It skips servers that are unreachable
+// or have no leader (status 500). Retrying a write on the next server is safe, because the
+// check-and-set succeeds only once.
+func (e *Endpoint) request(ctx context.Context, method, query string, body []byte) ([]byte, error) {
 	header := http.Header{}
 	if e.o.Token != "" {
 		header.Set("X-Consul-Token", e.o.Token)
