@@ -29,7 +29,7 @@ func openEtcdKey(o openParams) (endpoint.Endpoint, error) {
 	}
 
 	return etcd.Open(o.Name, etcd.Options{URLs: e.Endpoints, Key: e.Key, User: e.User, Password: o.secret.Reveal(),
-		TLS: tls, Cluster: o.config.Cluster, Calls: o.Timeout}), nil
+		TLS: tls, Cluster: o.config.Cluster, CallTimeout: o.Timeout}), nil
 }
 
 func openWebhook(o openParams) (endpoint.Endpoint, error) {

@@ -22,9 +22,9 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/kv/etcd"
 )
 
-const theKey = "/services/shop/primary"
+const testKey = "/services/shop/primary"
 
-// startEtcd runs a real one on a unix socket and returns a client of the test's own.
+// startEtcd starts a real etcd on a Unix socket and returns a separate client for the test.
 func startEtcd(t *testing.T) (socket string, client *clientv3.Client) {
 	t.Helper()
 	dir := t.TempDir()
@@ -47,7 +47,7 @@ func startEtcd(t *testing.T) (socket string, client *clientv3.Client) {
 	case err := <-server.Err():
 		t.Fatal(err)
 	case <-time.After(time.Minute):
-		t.Fatal("etcd does not get ready")
+		t.Fatal("etcd did not become ready")
 	}
 
 	client, err = clientv3.New(clientv3.Config{Endpoints: []string{"unix://" + socket}, Logger: zap.NewNop()})
@@ -58,12 +58,12 @@ func startEtcd(t *testing.T) (socket string, client *clientv3.Client) {
 	return socket, client
 }
 
-// wire passes bytes on to a server until it is cut.
-type wire struct{ cut atomic.Bool }
+// socketProxy forwards traffic to a server until dropping is set.
+type socketProxy struct{ dropping atomic.Bool }
 
-func lead(t *testing.T, to string) (from string, w *wire) {
+func startSocketProxy(t *testing.T, to string) (from string, w *socketProxy) {
 	t.Helper()
-	from, w = filepath.Join(t.TempDir(), "wire.sock"), &wire{}
+	from, w = filepath.Join(t.TempDir(), "wire.sock"), &socketProxy{}
 	l, err := net.Listen("unix", from)
 	if err != nil {
 		t.Fatal(err)
@@ -80,15 +80,15 @@ func lead(t *testing.T, to string) (from string, w *wire) {
 				_ = in.Close()
 				continue
 			}
-			go w.pass(out, in)
-			go w.pass(in, out)
+			go w.forward(out, in)
+			go w.forward(in, out)
 		}
 	}()
 	return from, w
 }
 
-// pass swallows what comes after the cut.
-func (w *wire) pass(to, from net.Conn) {
+// forward copies data between two connections, and discards it while dropping is set.
+func (w *socketProxy) forward(to, from net.Conn) {
 	defer to.Close()
 	b := make([]byte, 64<<10)
 	for {
@@ -96,7 +96,7 @@ func (w *wire) pass(to, from net.Conn) {
 		if err != nil {
 			return
 		}
-		if w.cut.Load() {
+		if w.dropping.Load() {
 			continue
 		}
 		if _, err := to.Write(b[:n]); err != nil {
@@ -105,13 +105,13 @@ func (w *wire) pass(to, from net.Conn) {
 	}
 }
 
-func options(socket string) etcd.Options {
-	return etcd.Options{URLs: []string{"unix://" + socket}, Key: theKey, Cluster: "shop", Calls: time.Minute}
+func testOptions(socket string) etcd.Options {
+	return etcd.Options{URLs: []string{"unix://" + socket}, Key: testKey, Cluster: "shop", CallTimeout: time.Minute}
 }
 
 func open(t *testing.T, socket string) *etcd.Endpoint {
 	t.Helper()
-	e := etcd.Open("app", options(socket))
+	e := etcd.Open("app", testOptions(socket))
 	t.Cleanup(func() {
 		if err := e.Close(); err != nil {
 			t.Error(err)
@@ -120,80 +120,80 @@ func open(t *testing.T, socket string) *etcd.Endpoint {
 	return e
 }
 
-func at(node, address string) endpoint.Target {
+func targetAt(node, address string) endpoint.Target {
 	return endpoint.Target{Node: cluster.NodeName(node), Addresses: []netip.Addr{netip.MustParseAddr(address)}, Port: 3306}
 }
 
-func TestAKeyBehavesAsAnEndpoint(t *testing.T) {
+func TestEndpoint_Conformance(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		socket, client := startEtcd(t)
-		from, w := lead(t, socket)
+		from, w := startSocketProxy(t, socket)
 		return endpointtest.Subject{
 			Endpoint: open(t, from), NewInstance: func() endpoint.Endpoint { return open(t, from) },
-			Here: at("db1", "10.77.0.11"), There: at("db2", "10.77.0.12"),
-			ChangeExternally: func(ctx context.Context) error { _, err := client.Delete(ctx, theKey); return err },
-			StopResponding:   func() { w.cut.Store(true) },
+			Here: targetAt("db1", "10.77.0.11"), There: targetAt("db2", "10.77.0.12"),
+			ChangeExternally: func(ctx context.Context) error { _, err := client.Delete(ctx, testKey); return err },
+			StopResponding:   func() { w.dropping.Store(true) },
 		}
 	})
 }
 
-func TestTheValueIsWhatIsDocumented(t *testing.T) {
+func TestSet_WritesDocumentedValueOnce(t *testing.T) {
 	socket, client := startEtcd(t)
 	e := open(t, socket)
-	target := at("db1", "10.77.0.11")
+	target := targetAt("db1", "10.77.0.11")
 	target.Epoch = 7
 	if err := e.Set(t.Context(), target); err != nil {
 		t.Fatal(err)
 	}
-	got, err := client.Get(t.Context(), theKey)
+	got, err := client.Get(t.Context(), testKey)
 	if err != nil {
 		t.Fatal(err)
 	}
 	const want = `{"cluster":"shop","epoch":7,"node":"db1","address":"10.77.0.11","port":3306}`
 	if len(got.Kvs) != 1 || string(got.Kvs[0].Value) != want {
-		t.Errorf("the key holds %v, want %s", got.Kvs, want)
+		t.Errorf("the key contains %v, want %s", got.Kvs, want)
 	}
 	if err := e.Set(t.Context(), target); err != nil {
 		t.Fatal(err)
 	}
-	again, err := client.Get(t.Context(), theKey)
+	again, err := client.Get(t.Context(), testKey)
 	if err != nil || again.Kvs[0].ModRevision != got.Kvs[0].ModRevision {
-		t.Errorf("setting what is so wrote again, and woke whoever watches (%v)", err)
+		t.Errorf("setting the same target wrote the key again, which wakes its watchers (%v)", err)
 	}
 }
 
-func TestTheEpochOutlivesTheAgent(t *testing.T) {
+func TestSet_RejectsOldEpochAfterRestart(t *testing.T) {
 	socket, _ := startEtcd(t)
-	newer := at("db2", "10.77.0.12")
+	newer := targetAt("db2", "10.77.0.12")
 	newer.Epoch = 9
 	if err := open(t, socket).Set(t.Context(), newer); err != nil {
 		t.Fatal(err)
 	}
-	older := at("db1", "10.77.0.11")
+	older := targetAt("db1", "10.77.0.11")
 	older.Epoch = 8
 	var old *endpoint.StaleEpochError
 	if err := open(t, socket).Set(t.Context(), older); !errors.As(err, &old) || old.Known != 9 {
-		t.Errorf("another instance, epoch 8 after 9: %v", err)
+		t.Errorf("Set with epoch 8 after another instance set epoch 9: %v", err)
 	}
 }
 
-func TestWhatSomebodyElseWroteIsNamedAndReplaced(t *testing.T) {
+func TestEndpoint_ReportsAndReplacesForeignValue(t *testing.T) {
 	socket, client := startEtcd(t)
 	e := open(t, socket)
-	for value, says := range map[string]string{
-		"db1:3306": `holds "db1:3306", which is not of Baton's making`,
-		`{"cluster":"crm","epoch":3,"node":"db7"}`: `it is of cluster "crm", not "shop"`,
+	for value, wantErr := range map[string]string{
+		"db1:3306": "holds \"db1:3306\", which was not written by Baton",
+		`{"cluster":"crm","epoch":3,"node":"db7"}`: "the value belongs to cluster \"crm\", not \"shop\"",
 		strings.Repeat("x", 200):                   "xxx…",
 	} {
-		if _, err := client.Put(t.Context(), theKey, value); err != nil {
+		if _, err := client.Put(t.Context(), testKey, value); err != nil {
 			t.Fatal(err)
 		}
 		_, err := e.Observe(t.Context())
 		var foreign *endpoint.ForeignValueError
-		if !errors.As(err, &foreign) || !strings.Contains(err.Error(), says) {
-			t.Errorf("%.20s: got %v, want that it says %q", value, err, says)
+		if !errors.As(err, &foreign) || !strings.Contains(err.Error(), wantErr) {
+			t.Errorf("%.20s: got %v, want an error containing %q", value, err, wantErr)
 		}
-		target := at("db1", "10.77.0.11")
+		target := targetAt("db1", "10.77.0.11")
 		target.Epoch = 1
 		if err := e.Set(t.Context(), target); err != nil {
 			t.Fatal(err)
@@ -204,7 +204,7 @@ func TestWhatSomebodyElseWroteIsNamedAndReplaced(t *testing.T) {
 	}
 }
 
-func TestACredentialThatIsRefusedIsSaid(t *testing.T) {
+func TestObserve_ReportsAuthenticationFailure(t *testing.T) {
 	socket, client := startEtcd(t)
 	for _, do := range []func() error{
 		func() error { _, err := client.UserAdd(t.Context(), "root", "secret"); return err },
@@ -220,7 +220,7 @@ func TestACredentialThatIsRefusedIsSaid(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "user name is empty") {
 		t.Errorf("without a user: %v", err)
 	}
-	wrong := options(socket)
+	wrong := testOptions(socket)
 	wrong.User, wrong.Password = "root", "wrong"
 	e := etcd.Open("app", wrong)
 	defer e.Close()

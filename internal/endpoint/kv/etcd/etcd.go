@@ -1,9 +1,9 @@
-// Package etcd answers which primary a key in somebody else's etcd names, and
-// makes it name another: applications and templates that watch the key follow.
+// Package etcd implements an endpoint that publishes the primary in a key of an external etcd, for
+// applications and templates that watch the key.
 //
-// It is not the cluster's own store (package store), from which nothing is
-// concluded here. The rule: a value of a newer term is never overwritten,
-// whoever wrote it; the comparison and the write are one transaction.
+// This etcd is not the cluster's own store (package store), and no decision is based on it. A value
+// of a newer epoch is never overwritten, regardless of which node wrote it: the comparison and the
+// write are one transaction.
 package etcd
 
 import (
@@ -20,51 +20,51 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// Options say which key of which etcd it is.
+// Options configures an Endpoint.
 type Options struct {
 	URLs     []string
 	Key      string
 	User     string
 	Password string
-	TLS      *tls.Config // nil: plain text
-	Cluster  string      // Baton's, written into the value
-	// Calls is about how long one call may take; a connection that is silent for
-	// longer is opened anew.
-	Calls time.Duration
+	TLS      *tls.Config // nil disables TLS
+	Cluster  string      // cluster name, stored in the value
+	// CallTimeout is the approximate time limit of one call. A connection that does not respond for
+	// longer is reopened.
+	CallTimeout time.Duration
 }
 
-// Endpoint is one key. It implements endpoint.Endpoint.
+// Endpoint manages one etcd key. It implements endpoint.Endpoint.
 type Endpoint struct {
 	endpoint.CASEndpoint
 	o Options
 
 	mu     sync.Mutex
-	client *clientv3.Client // nil until it is needed
+	client *clientv3.Client // created on first use
 }
 
-// Open prepares the use of a key. It connects to nobody.
+// Open returns an endpoint for a key. It does not connect to etcd.
 func Open(name string, o Options) *Endpoint {
 	e := &Endpoint{o: o}
 	e.CASEndpoint = endpoint.CASEndpoint{Name: name, Key: o.Key, Cluster: o.Cluster, Store: e}
 	return e
 }
 
-// use returns the client. Making one with a user asks for a token, which takes
-// the time of a call.
-func (e *Endpoint) use(ctx context.Context) (*clientv3.Client, error) {
+// getClient returns the client and creates it on first use. If a user is configured, creating the
+// client requests an auth token, which takes one call.
+func (e *Endpoint) getClient(ctx context.Context) (*clientv3.Client, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.client != nil {
 		return e.client, nil
 	}
-	wait := e.o.Calls
+	wait := e.o.CallTimeout
 	if end, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(end))
 	}
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: e.o.URLs, TLS: e.o.TLS, Username: e.o.User, Password: e.o.Password,
-		DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: max(e.o.Calls, time.Second),
-		DialTimeout: max(wait, time.Millisecond), // of the token
+		DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: max(e.o.CallTimeout, time.Second),
+		DialTimeout: max(wait, time.Millisecond), // limits the token request
 		Logger:      zap.NewNop(),
 	})
 	if err != nil {
@@ -74,7 +74,7 @@ func (e *Endpoint) use(ctx context.Context) (*clientv3.Client, error) {
 	return client, nil
 }
 
-// Close ends its connections.
+// Close closes the connections to etcd.
 func (e *Endpoint) Close() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -87,9 +87,9 @@ func (e *Endpoint) Close() error {
 	return nil
 }
 
-// Read implements endpoint.Cell. The revision of a key that is not there is 0.
+// Read implements endpoint.CASValue. A missing key has revision 0.
 func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
-	client, err := e.use(ctx)
+	client, err := e.getClient(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -102,7 +102,7 @@ func (e *Endpoint) Read(ctx context.Context) ([]byte, int64, error) {
 
 // Swap implements endpoint.CASValue.
 func (e *Endpoint) Swap(ctx context.Context, text []byte, revision int64) (bool, error) {
-	client, err := e.use(ctx)
+	client, err := e.getClient(ctx)
 	if err != nil {
 		return false, err
 	}
