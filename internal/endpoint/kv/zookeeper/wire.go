@@ -7,12 +7,12 @@ import (
 	"io"
 )
 
-// The part of ZooKeeper's protocol that reads and writes one node. Everything is
-// a frame of four bytes of length and that many bytes; numbers are big-endian,
-// texts and buffers begin with their length, -1 for none (jute, zookeeper.jute of
-// ZooKeeper 3.4 and later, which is the same for all of them).
+// This file implements the part of the ZooKeeper protocol that reads and writes one znode. Every
+// message is a frame with a four-byte length prefix. Numbers are big-endian. Strings and buffers
+// start with their length, which is -1 for null. See zookeeper.jute, which is the same for these
+// messages in ZooKeeper 3.4 and later.
 
-// Operations, and the number of the request that gives a name and a password.
+// Operation codes, and the fixed ID of the authentication request.
 const (
 	opCreate  = 1
 	opGetData = 4
@@ -21,83 +21,83 @@ const (
 	opAuth    = 100
 	opClose   = -11
 
-	authRequest = -4
+	authRequestID = -4
 )
 
-// noNode is the version of a node that there is not.
-const noNode int64 = -1
+// noNodeVersion is the version of a znode that does not exist.
+const noNodeVersion int64 = -1
 
-// code is an error of ZooKeeper's.
-type code int32
+// errorCode is a ZooKeeper error code.
+type errorCode int32
 
 const (
-	errNoNode     code = -101
-	errNoAuth     code = -102
-	errBadVersion code = -103
-	errNodeExists code = -110
-	errAuthFailed code = -115
+	errNoNode     errorCode = -101
+	errNoAuth     errorCode = -102
+	errBadVersion errorCode = -103
+	errNodeExists errorCode = -110
+	errAuthFailed errorCode = -115
 )
 
-func (c code) Error() string {
-	text := map[code]string{
-		-1: "system error", -4: "connection lost", -7: "timed out", -9: "bad version of the protocol",
-		errNoNode: "there is no such node", errNoAuth: "not permitted (NoAuth)", errBadVersion: "it has been changed",
-		-108: "an ephemeral node has no children", errNodeExists: "the node is there already",
-		-112: "the session has expired", errAuthFailed: "the name or the password is refused",
-		-118: "the session has moved to another server", -119: "this server only reads",
+func (c errorCode) Error() string {
+	text := map[errorCode]string{
+		-1: "system error", -4: "connection lost", -7: "timed out", -9: "bad protocol version",
+		errNoNode: "the znode does not exist", errNoAuth: "not permitted (NoAuth)", errBadVersion: "the znode was modified concurrently",
+		-108: "an ephemeral znode cannot have children", errNodeExists: "the znode already exists",
+		-112: "the session has expired", errAuthFailed: "authentication failed: wrong user name or password",
+		-118: "the session has moved to another server", -119: "the server is read-only",
 	}[c]
 	if text == "" {
-		text = "an error"
+		text = "unknown error"
 	}
-	return fmt.Sprintf("ZooKeeper says: %s (%d)", text, int32(c))
+	return fmt.Sprintf("ZooKeeper error: %s (%d)", text, int32(c))
 }
 
-// packet is the content of a frame that is being written.
+// packet is the payload of an outgoing frame.
 type packet []byte
 
-func (p packet) number(n int32) packet { return binary.BigEndian.AppendUint32(p, uint32(n)) }
-func (p packet) long(n int64) packet   { return binary.BigEndian.AppendUint64(p, uint64(n)) }
-func (p packet) text(s string) packet  { return append(p.number(int32(len(s))), s...) }
+func (p packet) putInt(n int32) packet     { return binary.BigEndian.AppendUint32(p, uint32(n)) }
+func (p packet) putLong(n int64) packet    { return binary.BigEndian.AppendUint64(p, uint64(n)) }
+func (p packet) putString(s string) packet { return append(p.putInt(int32(len(s))), s...) }
 
-// send writes packets as frames, all at once.
-func send(to io.Writer, all ...packet) error {
+// writeFrames writes each packet as a frame, in a single write.
+func writeFrames(to io.Writer, all ...packet) error {
 	var b packet
 	for _, p := range all {
-		b = append(b.number(int32(len(p))), p...)
+		b = append(b.putInt(int32(len(p))), p...)
 	}
 	_, err := to.Write(b)
 	return err
 }
 
-// maxFrame bounds what an answer may hold: a node has at most 1 MiB by default.
-const maxFrame = 4 << 20
+// maxFrameSize limits the size of a response. By default a znode holds at most 1 MiB.
+const maxFrameSize = 4 << 20
 
-// receive reads one frame.
-func receive(from io.Reader) (*answer, error) {
+// readFrame reads one frame.
+func readFrame(from io.Reader) (*frameReader, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(from, size[:]); err != nil {
 		return nil, err
 	}
 	n := binary.BigEndian.Uint32(size[:])
-	if n > maxFrame {
-		return nil, errors.New("what answers does not speak ZooKeeper's protocol")
+	if n > maxFrameSize {
+		return nil, errors.New("the server does not use the ZooKeeper protocol")
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(from, b); err != nil {
 		return nil, err
 	}
-	return &answer{rest: b}, nil
+	return &frameReader{rest: b}, nil
 }
 
-// answer is a frame that is being read. Once it has ended too early it stays short.
-type answer struct {
-	rest  []byte
-	short bool
+// frameReader decodes a received frame. After a read past the end, truncated remains set.
+type frameReader struct {
+	rest      []byte
+	truncated bool
 }
 
-func (a *answer) take(n int) []byte {
+func (a *frameReader) take(n int) []byte {
 	if n < 0 || n > len(a.rest) {
-		a.short = true
+		a.truncated = true
 		return make([]byte, max(0, min(n, 8)))
 	}
 	b := a.rest[:n]
@@ -105,28 +105,28 @@ func (a *answer) take(n int) []byte {
 	return b
 }
 
-func (a *answer) number() int32 { return int32(binary.BigEndian.Uint32(a.take(4))) }
-func (a *answer) long() int64   { return int64(binary.BigEndian.Uint64(a.take(8))) }
+func (a *frameReader) readInt() int32  { return int32(binary.BigEndian.Uint32(a.take(4))) }
+func (a *frameReader) readLong() int64 { return int64(binary.BigEndian.Uint64(a.take(8))) }
 
-// buffer is nil where there is none.
-func (a *answer) buffer() []byte {
-	n := a.number()
+// readBuffer reads a length-prefixed buffer. It returns nil for a null buffer.
+func (a *frameReader) readBuffer() []byte {
+	n := a.readInt()
 	if n == -1 {
 		return nil
 	}
 	return a.take(int(n))
 }
 
-// version skips to the version in a node's state, which follows its data: when it was
-// created and changed (two numbers and two times), then the version of its data.
-func (a *answer) version() int64 {
+// readVersion reads the data version from the Stat structure that follows a znode's data. It skips
+// the two transaction IDs and the two timestamps before it.
+func (a *frameReader) readVersion() int64 {
 	a.take(4 * 8)
-	return int64(a.number())
+	return int64(a.readInt())
 }
 
-func (a *answer) whole() error {
-	if a.short {
-		return errors.New("the answer ends too early: it is not of ZooKeeper's")
+func (a *frameReader) checkComplete() error {
+	if a.truncated {
+		return errors.New("the response is truncated: it is not a valid ZooKeeper message")
 	}
 	return nil
 }

@@ -1,10 +1,10 @@
-// Package zookeeper answers which primary a node of a ZooKeeper names, and makes
-// it name another: what watches the node follows.
+// Package zookeeper implements an endpoint that publishes the primary in a ZooKeeper znode, for
+// applications that watch the znode.
 //
-// It opens a session for each call and ends it with the call, so it keeps no
-// connection, nothing that it leaves behind is ephemeral, and no request waits in
-// a queue for a server that comes back long after the term is over. The rule: a
-// value of a newer term is never overwritten; a write names the version read.
+// Each call opens and closes its own session. The endpoint therefore keeps no connection, creates
+// no ephemeral znodes, and queues no request that could reach a recovered server long after its
+// epoch has ended. A value of a newer epoch is never overwritten: every write is conditional on the
+// version that was read.
 package zookeeper
 
 import (
@@ -19,63 +19,63 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// Options say which node of which ZooKeeper it is.
+// Options configures an Endpoint.
 type Options struct {
-	Servers  []string // host:port, tried one after the other
-	Node     string   // its path
-	User     string   // of the scheme digest; empty: none
+	Servers  []string // host:port, tried in order
+	Node     string   // path of the znode
+	User     string   // user for the digest scheme; may be empty
 	Password string
-	TLS      *tls.Config // nil: plain text
-	Cluster  string      // Baton's, written into the value
+	TLS      *tls.Config // nil disables TLS
+	Cluster  string      // cluster name, stored in the value
 }
 
-// Endpoint is one node. It implements endpoint.Endpoint.
+// Endpoint manages one znode. It implements endpoint.Endpoint.
 type Endpoint struct {
 	endpoint.CASEndpoint
 	o Options
 }
 
-// Open prepares the use of a node. It connects to nobody.
+// Open returns an endpoint for a znode. It does not connect to ZooKeeper.
 func Open(name string, o Options) *Endpoint {
 	e := &Endpoint{o: o}
 	e.CASEndpoint = endpoint.CASEndpoint{Name: name, Key: o.Node, Cluster: o.Cluster, Store: e}
 	return e
 }
 
-// Read implements endpoint.Cell. The server first catches up with its leader, so
-// that it does not tell what has been replaced already.
+// Read implements endpoint.CASValue. It first syncs the server with its leader, to avoid reading a
+// stale value.
 func (e *Endpoint) Read(ctx context.Context) (text []byte, version int64, err error) {
-	version = noNode
-	err = e.inSession(ctx, func(s *session) error {
-		if _, err := s.ask(opSync, packet{}.text(e.o.Node)); err != nil {
+	version = noNodeVersion
+	err = e.withSession(ctx, func(s *session) error {
+		if _, err := s.request(opSync, packet{}.putString(e.o.Node)); err != nil {
 			return err
 		}
-		got, err := s.ask(opGetData, append(packet{}.text(e.o.Node), 0)) // no watch
+		got, err := s.request(opGetData, append(packet{}.putString(e.o.Node), 0)) // no watch
 		switch {
 		case errors.Is(err, errNoNode):
 			return nil
 		case err != nil:
 			return err
 		}
-		text = append([]byte{}, got.buffer()...)
-		version = got.version()
-		return got.whole()
+		text = append([]byte{}, got.readBuffer()...)
+		version = got.readVersion()
+		return got.checkComplete()
 	})
 	return text, version, err
 }
 
-// Swap implements endpoint.Cell. A node that is missing is made, and those above
-// it, if the user may. Of a new one everybody may do everything, or, where there
-// is a user, everybody may read it and that user may change it.
+// Swap implements endpoint.CASValue. It creates a missing znode and its parents, if the user has
+// permission. If a user is configured, a new znode is readable by anyone and writable only by that
+// user. Otherwise anyone has all permissions.
 func (e *Endpoint) Swap(ctx context.Context, text []byte, version int64) (done bool, err error) {
-	err = e.inSession(ctx, func(s *session) error {
-		if version == noNode {
+	err = e.withSession(ctx, func(s *session) error {
+		if version == noNodeVersion {
 			err = s.create(e.o.Node, string(text), e.o.User != "")
 		} else {
-			_, err = s.ask(opSetData, packet{}.text(e.o.Node).text(string(text)).number(int32(version)))
+			_, err = s.request(opSetData, packet{}.putString(e.o.Node).putString(string(text)).putInt(int32(version)))
 		}
 		if errors.Is(err, errBadVersion) || errors.Is(err, errNodeExists) || errors.Is(err, errNoNode) {
-			return nil // somebody was faster
+			return nil // another writer changed the znode first
 		}
 		done = err == nil
 		return err
@@ -83,15 +83,15 @@ func (e *Endpoint) Swap(ctx context.Context, text []byte, version int64) (done b
 	return done, err
 }
 
-// inSession does something with the first server with which a session is had.
-func (e *Endpoint) inSession(ctx context.Context, do func(*session) error) error {
+// withSession calls do with a session on the first server that responds.
+func (e *Endpoint) withSession(ctx context.Context, do func(*session) error) error {
 	return endpoint.TryEachServer(ctx, e.o.Servers,
-		func(ctx context.Context, server string) error { return e.with(ctx, server, do) },
-		func(err error) bool { var said code; return errors.As(err, &said) })
+		func(ctx context.Context, server string) error { return e.withServerSession(ctx, server, do) },
+		func(err error) bool { var zkErr errorCode; return errors.As(err, &zkErr) })
 }
 
-// with opens a session with one server, for one call.
-func (e *Endpoint) with(ctx context.Context, server string, do func(*session) error) error {
+// withServerSession opens a session on one server, calls do, and closes the session.
+func (e *Endpoint) withServerSession(ctx context.Context, server string, do func(*session) error) error {
 	conn, err := endpoint.Dial(ctx, server)
 	if err != nil {
 		return fmt.Errorf("connect to ZooKeeper at %s: %w", server, err)
@@ -106,10 +106,10 @@ func (e *Endpoint) with(ctx context.Context, server string, do func(*session) er
 	}
 
 	s := &session{conn: conn}
-	err = s.begin(e.o.User, e.o.Password)
+	err = s.handshake(e.o.User, e.o.Password)
 	if err == nil {
 		err = do(s)
-		s.end()
+		s.sendClose()
 	}
 	switch {
 	case err == nil:
@@ -117,72 +117,72 @@ func (e *Endpoint) with(ctx context.Context, server string, do func(*session) er
 	case ctx.Err() != nil:
 		err = ctx.Err()
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		err = errors.New("it hung up: it has no quorum, or this is not the port of its clients")
+		err = errors.New("the server closed the connection: it has no quorum, or this is not its client port")
 	}
 
 	return fmt.Errorf("ZooKeeper at %s: %w", server, err)
 }
 
-// session is a connection on which requests are answered one after the other.
+// session is a ZooKeeper connection that handles one request at a time.
 type session struct {
-	conn net.Conn
-	last int32
+	conn   net.Conn
+	lastID int32
 }
 
-// sessionTime is how long the server keeps a session whose end did not reach it, in ms.
-const sessionTime = 4000
+// sessionTimeoutMs is how long the server keeps a session that was not closed, in milliseconds.
+const sessionTimeoutMs = 4000
 
-func (s *session) begin(user, password string) error {
-	hello := packet{}.number(0).long(0).number(sessionTime).long(0).text(string(make([]byte, 16)))
-	if err := send(s.conn, append(hello, 0)); err != nil { // a server that only reads is of no use
+func (s *session) handshake(user, password string) error {
+	hello := packet{}.putInt(0).putLong(0).putInt(sessionTimeoutMs).putLong(0).putString(string(make([]byte, 16)))
+	if err := writeFrames(s.conn, append(hello, 0)); err != nil { // 0: do not accept a read-only server
 		return err
 	}
-	got, err := receive(s.conn)
+	got, err := readFrame(s.conn)
 	if err != nil {
 		return err
 	}
-	got.number() // of the protocol
-	granted, id := got.number(), got.long()
-	if err := got.whole(); err != nil {
+	got.readInt() // protocol version
+	granted, id := got.readInt(), got.readLong()
+	if err := got.checkComplete(); err != nil {
 		return err
 	}
 	if granted <= 0 || id == 0 {
-		return errors.New("it refuses the session")
+		return errors.New("the server refused the session")
 	}
 	if user == "" {
 		return nil
 	}
-	_, err = s.exchange(authRequest, opAuth, packet{}.number(0).text("digest").text(user+":"+password))
+	_, err = s.exchange(authRequestID, opAuth, packet{}.putInt(0).putString("digest").putString(user+":"+password))
 	return err
 }
 
-// end tells the server that the session is over, which then need not wait for it.
-func (s *session) end() {
-	_ = send(s.conn, packet{}.number(s.last+1).number(opClose))
+// sendClose closes the session, so that the server does not have to wait for its timeout.
+func (s *session) sendClose() {
+	_ = writeFrames(s.conn, packet{}.putInt(s.lastID+1).putInt(opClose))
 }
 
-func (s *session) ask(op int32, body packet) (*answer, error) {
-	s.last++
-	return s.exchange(s.last, op, body)
+func (s *session) request(op int32, body packet) (*frameReader, error) {
+	s.lastID++
+	return s.exchange(s.lastID, op, body)
 }
 
-func (s *session) exchange(id, op int32, body packet) (*answer, error) {
-	if err := send(s.conn, append(packet{}.number(id).number(op), body...)); err != nil {
+func (s *session) exchange(id, op int32, body packet) (*frameReader, error) {
+	if err := writeFrames(s.conn, append(packet{}.putInt(id).putInt(op), body...)); err != nil {
 		return nil, err
 	}
 	for {
-		got, err := receive(s.conn)
+		got, err := readFrame(s.conn)
 		if err != nil {
 			return nil, err
 		}
-		of := got.number()
-		got.long() // the transaction
-		failed := code(got.number())
+		responseID := got.readInt()
+		got.readLong() // transaction ID
+		failed := errorCode(got.readInt())
 		switch {
-		case got.whole() != nil:
-			return nil, got.whole()
-		case of != id:
-			continue // an event that nobody asked for
+		case got.checkComplete() != nil:
+			return nil, got.checkComplete()
+		case responseID != id:
+			continue // an unsolicited event
 		case failed != 0:
 			return nil, failed
 		}
@@ -190,25 +190,25 @@ func (s *session) exchange(id, op int32, body packet) (*answer, error) {
 	}
 }
 
-// Permissions: read alone, and read, write, create, delete and admin together.
+// ACL permissions: read only, and all of read, write, create, delete and admin.
 const (
-	mayRead = 1
-	mayAll  = 31
+	permRead = 1
+	permAll  = 31
 )
 
-// create makes a node, and first those above it that are missing. own says that it
-// belongs to who has logged in.
-func (s *session) create(node, text string, own bool) error {
-	rights := packet{}.number(1).number(mayAll).text("world").text("anyone")
-	if own {
-		rights = packet{}.number(2).number(mayAll).text("auth").text("").number(mayRead).text("world").text("anyone")
+// create creates a znode and any missing parents. If restricted is true, only the authenticated
+// user may change them.
+func (s *session) create(node, text string, restricted bool) error {
+	acl := packet{}.putInt(1).putInt(permAll).putString("world").putString("anyone")
+	if restricted {
+		acl = packet{}.putInt(2).putInt(permAll).putString("auth").putString("").putInt(permRead).putString("world").putString("anyone")
 	}
 	for {
-		_, err := s.ask(opCreate, append(packet{}.text(node).text(text), rights.number(0)...)) // 0: for good
+		_, err := s.request(opCreate, append(packet{}.putString(node).putString(text), acl.putInt(0)...)) // flags 0: a persistent znode
 		if !errors.Is(err, errNoNode) || path.Dir(node) == "/" {
 			return err
 		}
-		if err := s.create(path.Dir(node), "", own); err != nil && !errors.Is(err, errNodeExists) {
+		if err := s.create(path.Dir(node), "", restricted); err != nil && !errors.Is(err, errNodeExists) {
 			return err
 		}
 	}

@@ -23,8 +23,8 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/kv/zookeeper"
 )
 
-// real is where the tests' own ZooKeeper listens; empty if there is none.
-var real string
+// serverAddr is the address of the ZooKeeper that TestMain starts. It is empty if the start failed.
+var serverAddr string
 
 func TestMain(m *testing.M) {
 	stop, err := startServer()
@@ -38,13 +38,13 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// jar is Debian's, package libzookeeper-java.
-const jar = "/usr/share/java/zookeeper.jar"
+// zookeeperJar is installed by the Debian package libzookeeper-java.
+const zookeeperJar = "/usr/share/java/zookeeper.jar"
 
-// startServer runs a ZooKeeper on an address of its own in 127.0.0.0/8, so that
-// nobody else's ports matter, and returns when it answers.
+// startServer starts ZooKeeper and returns when it responds. It uses a random address in
+// 127.0.0.0/8 to avoid port conflicts.
 func startServer() (stop func(), err error) {
-	if _, err := os.Stat(jar); err != nil {
+	if _, err := os.Stat(zookeeperJar); err != nil {
 		return nil, err
 	}
 	dir, err := os.MkdirTemp("", "baton-zookeeper-")
@@ -64,7 +64,7 @@ func startServer() (stop func(), err error) {
 		return nil, err
 	}
 	server := exec.Command("java", "-Xmx64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-		"-Dzookeeper.forceSync=no", "-cp", jar,
+		"-Dzookeeper.forceSync=no", "-cp", zookeeperJar,
 		"org.apache.zookeeper.server.quorum.QuorumPeerMain", conf)
 	server.Stdout, server.Stderr = log, log
 	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -79,12 +79,12 @@ func startServer() (stop func(), err error) {
 	defer again.Stop()
 	for ctx, cancel := context.WithTimeout(context.Background(), time.Minute); ; {
 		e := zookeeper.Open("probe", zookeeper.Options{Servers: []string{at}, Node: "/probe", Cluster: "shop"})
-		ask, enough := context.WithTimeout(ctx, time.Second) // one that is still starting may never answer
-		_, err = e.Observe(ask)
-		enough()
+		probeCtx, cancelProbe := context.WithTimeout(ctx, time.Second) // a server that is still starting may never respond
+		_, err = e.Observe(probeCtx)
+		cancelProbe()
 		if err == nil {
 			cancel()
-			real = at
+			serverAddr = at
 			return stop, nil
 		}
 
@@ -96,53 +96,53 @@ func startServer() (stop func(), err error) {
 		}
 
 		cancel()
-		said, _ := os.ReadFile(log.Name())
+		output, _ := os.ReadFile(log.Name())
 		stop()
-		return nil, fmt.Errorf("it does not get ready: %w: %s", err, said)
+		return nil, fmt.Errorf("ZooKeeper did not become ready: %w: %s", err, output)
 	}
 }
 
-func needReal(t *testing.T) {
+func requireServer(t *testing.T) {
 	t.Helper()
-	if real == "" {
+	if serverAddr == "" {
 		t.Skip("NOT TESTED: there is no ZooKeeper here (packages libzookeeper-java and default-jre-headless)")
 	}
 }
 
-var used atomic.Int32
+var pathCounter atomic.Int32
 
-// node is a path of the test's own.
-func node() string { return fmt.Sprintf("/services/%d/primary", used.Add(1)) }
+// uniquePath returns a znode path that no other test uses.
+func uniquePath() string { return fmt.Sprintf("/services/%d/primary", pathCounter.Add(1)) }
 
 func open(path string, change ...func(*zookeeper.Options)) *zookeeper.Endpoint {
-	o := zookeeper.Options{Servers: []string{real}, Node: path, Cluster: "shop"}
+	o := zookeeper.Options{Servers: []string{serverAddr}, Node: path, Cluster: "shop"}
 	for _, c := range change {
 		c(&o)
 	}
 	return zookeeper.Open("app", o)
 }
 
-func at(node string, epoch cluster.Epoch, address string) endpoint.Target {
+func targetAt(node string, epoch cluster.Epoch, address string) endpoint.Target {
 	return endpoint.Target{Epoch: epoch, Node: cluster.NodeName(node),
 		Addresses: []netip.Addr{netip.MustParseAddr(address)}, Port: 3306}
 }
 
-func here() endpoint.Target  { return at("db1", 7, "10.77.0.11") }
-func there() endpoint.Target { return at("db2", 8, "10.77.0.12") }
+func db1Target() endpoint.Target { return targetAt("db1", 7, "10.77.0.11") }
+func db2Target() endpoint.Target { return targetAt("db2", 8, "10.77.0.12") }
 
-// wire passes bytes on to the server until it is cut.
-type wire struct {
+// tcpProxy forwards traffic to the server until dropping is set.
+type tcpProxy struct {
 	net.Listener
-	cut atomic.Bool
+	dropping atomic.Bool
 }
 
-func lead(t *testing.T) *wire {
+func startTCPProxy(t *testing.T) *tcpProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &wire{Listener: l}
+	w := &tcpProxy{Listener: l}
 	t.Cleanup(func() { _ = l.Close() })
 	go func() {
 		for {
@@ -150,51 +150,51 @@ func lead(t *testing.T) *wire {
 			if err != nil {
 				return
 			}
-			out, err := net.Dial("tcp", real)
+			out, err := net.Dial("tcp", serverAddr)
 			if err != nil {
 				_ = in.Close()
 				continue
 			}
-			go func() { defer out.Close(); _, _ = io.Copy(gate{out, w}, in) }()
-			go func() { defer in.Close(); _, _ = io.Copy(gate{in, w}, out) }()
+			go func() { defer out.Close(); _, _ = io.Copy(droppingWriter{out, w}, in) }()
+			go func() { defer in.Close(); _, _ = io.Copy(droppingWriter{in, w}, out) }()
 		}
 	}()
 	return w
 }
 
-// gate swallows what comes after the cut.
-type gate struct {
+// droppingWriter discards writes while its proxy is dropping traffic.
+type droppingWriter struct {
 	net.Conn
-	w *wire
+	w *tcpProxy
 }
 
-func (g gate) Write(b []byte) (int, error) {
-	if g.w.cut.Load() {
+func (g droppingWriter) Write(b []byte) (int, error) {
+	if g.w.dropping.Load() {
 		return len(b), nil
 	}
 	return g.Conn.Write(b)
 }
 
-func TestANodeBehavesAsAnEndpoint(t *testing.T) {
-	needReal(t)
+func TestEndpoint_Conformance(t *testing.T) {
+	requireServer(t)
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
-		path, w := node(), lead(t)
+		path, w := uniquePath(), startTCPProxy(t)
 		through := func(o *zookeeper.Options) { o.Servers = []string{w.Addr().String()} }
 		return endpointtest.Subject{
 			Endpoint: open(path, through), NewInstance: func() endpoint.Endpoint { return open(path, through) },
-			Here: here(), There: there(),
+			Here: db1Target(), There: db2Target(),
 			ChangeExternally: func(ctx context.Context) error {
-				there := there()
+				there := db2Target()
 				there.Epoch = 1
-				return somebodyElse(ctx, path, there)
+				return overwriteNode(ctx, path, there)
 			},
-			StopResponding: func() { w.cut.Store(true) },
+			StopResponding: func() { w.dropping.Store(true) },
 		}
 	})
 }
 
-// somebodyElse writes over a node whatever it holds.
-func somebodyElse(ctx context.Context, path string, target endpoint.Target) error {
+// overwriteNode overwrites a znode regardless of its content, as an external writer would.
+func overwriteNode(ctx context.Context, path string, target endpoint.Target) error {
 	e := open(path)
 	_, version, err := e.Read(ctx)
 	if err != nil {
@@ -207,12 +207,12 @@ func somebodyElse(ctx context.Context, path string, target endpoint.Target) erro
 	return nil
 }
 
-func TestTheValueIsWhatIsDocumentedAndWrittenOnce(t *testing.T) {
-	needReal(t)
-	e := open(node())
+func TestSet_WritesDocumentedValueOnce(t *testing.T) {
+	requireServer(t)
+	e := open(uniquePath())
 	var versions []int64
 	for range 2 {
-		if err := e.Set(t.Context(), here()); err != nil {
+		if err := e.Set(t.Context(), db1Target()); err != nil {
 			t.Fatal(err)
 		}
 		text, version, err := e.Read(t.Context())
@@ -221,60 +221,60 @@ func TestTheValueIsWhatIsDocumentedAndWrittenOnce(t *testing.T) {
 		}
 		const want = `{"cluster":"shop","epoch":7,"node":"db1","address":"10.77.0.11","port":3306}`
 		if string(text) != want {
-			t.Errorf("the node holds %s, want %s", text, want)
+			t.Errorf("the znode contains %s, want %s", text, want)
 		}
 		versions = append(versions, version)
 	}
 
 	if versions[0] != versions[1] {
-		t.Errorf("versions %v: setting what is so woke whoever watches", versions)
+		t.Errorf("versions %v: setting the same target wrote the znode again, which wakes its watchers", versions)
 	}
 }
 
-func TestAnOldVersionIsNotWritten(t *testing.T) {
-	needReal(t)
-	e := open(node())
+func TestSwap_FailsOnVersionMismatch(t *testing.T) {
+	requireServer(t)
+	e := open(uniquePath())
 	if done, err := e.Swap(t.Context(), []byte("new"), -1); err != nil || !done {
 		t.Fatalf("a new node: %v, %v", done, err)
 	}
-	for name, version := range map[string]int64{"a node that is there is made again": -1, "an old version": 3} {
+	for name, version := range map[string]int64{"creating an existing znode": -1, "an old version": 3} {
 		if done, err := e.Swap(t.Context(), []byte("x"), version); err != nil || done {
 			t.Errorf("%s: %v, %v", name, done, err)
 		}
 	}
-	if err := e.Set(t.Context(), here()); err != nil { // it holds "new", which is nobody's
+	if err := e.Set(t.Context(), db1Target()); err != nil { // the znode contains "new", a foreign value
 		t.Error(err)
 	}
 }
 
-func TestAUserWhoMayNotIsTold(t *testing.T) {
-	needReal(t)
-	path := node()
+func TestSet_ReportsMissingPermission(t *testing.T) {
+	requireServer(t)
+	path := uniquePath()
 	as := func(user, password string) func(*zookeeper.Options) {
 		return func(o *zookeeper.Options) { o.User, o.Password = user, password }
 	}
-	if err := open(path, as("baton", "right-secret")).Set(t.Context(), here()); err != nil {
+	if err := open(path, as("baton", "right-secret")).Set(t.Context(), db1Target()); err != nil {
 		t.Fatal(err)
 	}
 	for name, who := range map[string]func(*zookeeper.Options){"nobody": as("", ""),
 		"a wrong password": as("baton", "wrong-secret")} {
 		e := open(path, who)
 		if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" {
-			t.Errorf("%s: everybody may read, but: %s, %v", name, got, err)
+			t.Errorf("%s: reading must be allowed for anyone, got %s, %v", name, got, err)
 		}
-		err := e.Set(t.Context(), there())
+		err := e.Set(t.Context(), db2Target())
 		if err == nil || !strings.Contains(err.Error(), "not permitted (NoAuth)") || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 
-	if err := open(path, as("baton", "right-secret")).Set(t.Context(), there()); err != nil {
+	if err := open(path, as("baton", "right-secret")).Set(t.Context(), db2Target()); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestAServerThatCannotHelpIsPassedOver(t *testing.T) {
-	needReal(t)
+func TestEndpoint_SkipsUnusableServers(t *testing.T) {
+	requireServer(t)
 	refuses, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -282,25 +282,25 @@ func TestAServerThatCannotHelpIsPassedOver(t *testing.T) {
 	if err := refuses.Close(); err != nil {
 		t.Fatal(err)
 	}
-	w := lead(t)
-	w.cut.Store(true) // hangs
+	w := startTCPProxy(t)
+	w.dropping.Store(true) // this server hangs
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	e := open(node(), func(o *zookeeper.Options) {
-		o.Servers = []string{refuses.Addr().String(), w.Addr().String(), real}
+	e := open(uniquePath(), func(o *zookeeper.Options) {
+		o.Servers = []string{refuses.Addr().String(), w.Addr().String(), serverAddr}
 	})
-	if err := e.Set(ctx, here()); err != nil {
+	if err := e.Set(ctx, db1Target()); err != nil {
 		t.Error(err)
 	}
 }
 
-// What is no ZooKeeper, or one without a quorum, which hangs up.
-func TestWhatDoesNotSpeakTheProtocolIsNamed(t *testing.T) {
+// The peer is either not a ZooKeeper, or a ZooKeeper without a quorum, which closes the connection.
+func TestObserve_ReportsProtocolErrors(t *testing.T) {
 	for name, tt := range map[string]struct{ answer, says string }{
-		"it hangs up":        {"", "it has no quorum, or this is not the port of its clients"},
-		"it speaks HTTP":     {"HTTP/1.1 400 Bad Request\r\n\r\n", "does not speak ZooKeeper's protocol"},
-		"half an answer":     {"\x00\x00\x00\x04\x00\x00\x00\x00", "ends too early"},
-		"it ends in a frame": {"\x00\x00\x00\x20\x00\x00", "it hung up"},
+		"connection closed":                {"", "it has no quorum, or this is not its client port"},
+		"HTTP server":                      {"HTTP/1.1 400 Bad Request\r\n\r\n", "does not use the ZooKeeper protocol"},
+		"truncated response":               {"\x00\x00\x00\x04\x00\x00\x00\x00", "the response is truncated"},
+		"connection closed within a frame": {"\x00\x00\x00\x20\x00\x00", "the server closed the connection"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -314,14 +314,14 @@ func TestWhatDoesNotSpeakTheProtocolIsNamed(t *testing.T) {
 				if err != nil {
 					return
 				}
-				_, _ = c.Read(make([]byte, 100)) // all of the greeting: a close with unread bytes would be a reset
+				_, _ = c.Read(make([]byte, 100)) // read the whole handshake: closing with unread data would send a reset
 				_, _ = io.WriteString(c, tt.answer)
 				_ = c.Close()
 			}()
 
 			_, err = open("/x", func(o *zookeeper.Options) { o.Servers = []string{l.Addr().String()} }).Observe(t.Context())
 			if err == nil || !strings.Contains(err.Error(), tt.says) {
-				t.Errorf("got %v, want that it says %q", err, tt.says)
+				t.Errorf("got %v, want an error containing %q", err, tt.says)
 			}
 			_ = l.Close()
 			<-done
@@ -329,8 +329,8 @@ func TestWhatDoesNotSpeakTheProtocolIsNamed(t *testing.T) {
 	}
 }
 
-func TestACallEndsWithItsContextWhateverTheServerDoes(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0") // accepts in the kernel, and never answers
+func TestObserve_HonoursDeadlineWithHungServer(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections, but nothing responds
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -344,16 +344,16 @@ func TestACallEndsWithItsContextWhateverTheServerDoes(t *testing.T) {
 	}
 }
 
-// BenchmarkSet is a change of an existing node, from the call to its answer.
+// BenchmarkSet measures one update of an existing znode, from the call to the response.
 func BenchmarkSet(b *testing.B) {
-	if real == "" {
-		b.Skip("there is no ZooKeeper here")
+	if serverAddr == "" {
+		b.Skip("ZooKeeper is not available")
 	}
 	e := open("/bench")
 	epoch := cluster.Epoch(time.Now().UnixNano())
 	for b.Loop() {
 		epoch++
-		if err := e.Set(b.Context(), at("db1", epoch, "10.77.0.11")); err != nil {
+		if err := e.Set(b.Context(), targetAt("db1", epoch, "10.77.0.11")); err != nil {
 			b.Fatal(err)
 		}
 	}
