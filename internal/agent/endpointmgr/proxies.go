@@ -19,7 +19,7 @@ import (
 func openHAProxy(o openParams) (endpoint.Endpoint, error) {
 	h := o.HAProxy
 	return haproxy.Open(o.Name, haproxy.Options{Sockets: h.Sockets, Backend: h.Backend, Server: h.Server,
-		Servers: h.ServerNames(), Shutdown: h.Shutdown, Nodes: o.config.ServerAddresses()}), nil
+		Servers: h.ServerNames(), ShutdownSessions: h.Shutdown, Nodes: o.config.ServerAddresses()}), nil
 }
 
 func openMySQLRouter(o openParams) (endpoint.Endpoint, error) {

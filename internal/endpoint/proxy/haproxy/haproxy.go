@@ -1,12 +1,11 @@
-// Package haproxy answers to which node HAProxies lead, and leads them to another,
-// over their runtime API: no file of theirs is written and nothing is reloaded.
+// Package haproxy implements an endpoint that routes HAProxy backends to the primary through the
+// runtime API. It writes no HAProxy configuration file and causes no reload.
 //
-// A backend has either one server whose address is changed, or one for each node, of
-// which exactly one is ready. It never adds or removes servers: they are in HAProxy's
-// own configuration, which also says what a restarted HAProxy begins with. The rule:
-// of the servers of nodes never two are made ready; the others are in maintenance
-// before that one is. And a server is ready at a new address only once no session to the
-// old one is left.
+// A backend has either one server, whose address is changed, or one server per node, of which
+// exactly one is ready. The package never adds or removes servers. They are defined in HAProxy's
+// own configuration, which also determines the state after a restart. The servers of two nodes are
+// never made ready at the same time: the others are put into maintenance first. A server becomes
+// ready at a new address only after the sessions to the old address have ended.
 package haproxy
 
 import (
@@ -22,51 +21,51 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// Options say which HAProxies, and what of them.
+// Options configures an Endpoint.
 type Options struct {
-	// Sockets are where their runtime API is: a path, or an address and a port. All of
-	// them are to lead to the same node.
+	// Sockets are the runtime API sockets of the HAProxy instances, each a path or an address and
+	// port. All instances must route to the same node.
 	Sockets []string
 	Backend string
-	// Server is the one server of the backend whose address is changed. If it is empty
-	// there is one for each node.
+	// Server is the backend's single server, whose address is changed. If it is empty, the backend
+	// has one server per node.
 	Server string
-	// Servers are the names of those, where they are not the nodes'.
+	// Servers maps a node to its HAProxy server name, if that differs from the node name.
 	Servers map[cluster.NodeName]string
-	// Shutdown says that sessions to a server that clients are led away from are ended.
-	Shutdown bool
-	// Nodes are the addresses of the nodes' servers.
+	// ShutdownSessions closes the sessions of a server when clients are routed away from it.
+	ShutdownSessions bool
+	// Nodes maps each node to the address of its database server.
 	Nodes map[cluster.NodeName]netip.AddrPort
 }
 
-// Endpoint is one backend, in one HAProxy or several. It implements endpoint.Endpoint.
+// Endpoint manages one backend in one or more HAProxy instances. It implements endpoint.Endpoint.
 type Endpoint struct {
-	o     Options
-	guard endpoint.EpochGuard
-	tells []string            // what each HAProxy said of its server at the last look
-	found []map[string]server // what each found of its servers then; for words only
+	o           Options
+	guard       endpoint.EpochGuard
+	statusTexts []string                 // per instance, from the last Observe call
+	lastServers []map[string]serverState // per instance, from the last Observe call; used only for messages
 }
 
-// Open prepares the use of a backend. It connects to nobody.
+// Open returns an endpoint for a backend. It does not connect to HAProxy.
 func Open(name string, o Options) *Endpoint {
-	return &Endpoint{guard: endpoint.EpochGuard{Endpoint: name}, o: o, found: make([]map[string]server, len(o.Sockets))}
+	return &Endpoint{guard: endpoint.EpochGuard{Endpoint: name}, o: o, lastServers: make([]map[string]serverState, len(o.Sockets))}
 }
 
-// Observe implements endpoint.Endpoint. HAProxies that lead to different nodes, and a
-// server that HAProxy's own checks have found down, are seen to be astray.
+// Observe implements endpoint.Endpoint. It reports a wrong target if the instances route to
+// different nodes, or if HAProxy's health checks mark the server as down.
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	targets := make([]endpoint.Target, len(e.o.Sockets))
-	e.tells = make([]string, len(e.o.Sockets))
-	err := e.each(func(i int, socket string) (err error) {
-		servers, err := states(ctx, socket, e.o.Backend, true)
+	e.statusTexts = make([]string, len(e.o.Sockets))
+	err := e.forEachSocket(func(i int, socket string) (err error) {
+		servers, err := readServers(ctx, socket, e.o.Backend, true)
 		if err == nil {
 			for name, s := range servers {
-				s.finds = s.finds.or(e.found[i][name].finds)
+				s.health = s.health.withPreviousDetail(e.lastServers[i][name].health)
 				servers[name] = s
 			}
-			e.found[i] = servers
-			targets[i], err = e.leads(servers)
-			e.tells[i] = e.tell(socket, servers, targets[i].Node)
+			e.lastServers[i] = servers
+			targets[i], err = e.backendTarget(servers)
+			e.statusTexts[i] = e.describeServer(socket, servers, targets[i].Node)
 		}
 		return err
 	})
@@ -76,56 +75,56 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	return endpoint.CommonTarget(e.o.Sockets, targets)
 }
 
-// Tells implements endpoint.Teller: whether HAProxy itself finds the server up that it
-// leads to, and by which check.
+// StatusText implements endpoint.StatusReporter. It reports the result of HAProxy's own health
+// check for the active server.
 func (e *Endpoint) StatusText() string {
-	return strings.Join(slices.DeleteFunc(slices.Clone(e.tells), func(t string) bool { return t == "" }), "; ")
+	return strings.Join(slices.DeleteFunc(slices.Clone(e.statusTexts), func(t string) bool { return t == "" }), "; ")
 }
 
-// tell is what one HAProxy says of the server that leads to a node.
-func (e *Endpoint) tell(socket string, servers map[string]server, to cluster.NodeName) string {
+// describeServer returns the status text for a node's server in one HAProxy instance.
+func (e *Endpoint) describeServer(socket string, servers map[string]serverState, to cluster.NodeName) string {
 	name := e.o.Server
 	if name == "" {
-		name = e.serverOf(to)
+		name = e.serverNameFor(to)
 	}
 	s, ok := servers[name]
-	finds := s.finds.steady()
+	health := s.health.stableSummary()
 	switch {
-	case to == "" || !ok || finds == "":
+	case to == "" || !ok || health == "":
 		return ""
-	case finds == "no check":
-		return fmt.Sprintf("HAProxy at %s has %s/%s ready, and does not check it", socket, e.o.Backend, name)
+	case health == "no check":
+		return fmt.Sprintf("HAProxy at %s reports %s/%s ready, with no health check configured", socket, e.o.Backend, name)
 	}
-	return fmt.Sprintf("HAProxy at %s finds %s/%s %s", socket, e.o.Backend, name, finds)
+	return fmt.Sprintf("HAProxy at %s reports %s/%s %s", socket, e.o.Backend, name, health)
 }
 
-// each does something with every HAProxy at the same time.
-func (e *Endpoint) each(do func(i int, socket string) error) error {
+// forEachSocket calls do for all HAProxy instances in parallel.
+func (e *Endpoint) forEachSocket(do func(i int, socket string) error) error {
 	return endpoint.ForEachInstance("HAProxy", e.o.Sockets, do)
 }
 
-// leads says to which node the backend leads whose servers these are.
-func (e *Endpoint) leads(servers map[string]server) (endpoint.Target, error) {
+// backendTarget returns the node that a backend with the given servers routes to.
+func (e *Endpoint) backendTarget(servers map[string]serverState) (endpoint.Target, error) {
 	if e.o.Server != "" {
-		s, err := e.find(servers, e.o.Server)
-		if err != nil || !s.ready() {
+		s, err := e.findServer(servers, e.o.Server)
+		if err != nil || !s.isReady() {
 			return endpoint.Target{}, err
 		}
 		for _, n := range slices.Sorted(maps.Keys(e.o.Nodes)) {
-			if e.o.Nodes[n] == s.at {
-				return e.target(n), e.up(s)
+			if e.o.Nodes[n] == s.addr {
+				return e.targetFor(n), e.checkServerUp(s)
 			}
 		}
-		return endpoint.Target{}, endpoint.WrongTargetf("%s/%s is at %s, where no node's server is", e.o.Backend, s.name, s.at)
+		return endpoint.Target{}, endpoint.WrongTargetf("%s/%s points to %s, which is not the address of any node's server", e.o.Backend, s.name, s.addr)
 	}
 
 	var ready []cluster.NodeName
 	for _, n := range slices.Sorted(maps.Keys(e.o.Nodes)) {
-		s, err := e.find(servers, e.serverOf(n))
+		s, err := e.findServer(servers, e.serverNameFor(n))
 		if err != nil {
 			return endpoint.Target{}, err
 		}
-		if s.ready() {
+		if s.isReady() {
 			ready = append(ready, n)
 		}
 	}
@@ -134,99 +133,100 @@ func (e *Endpoint) leads(servers map[string]server) (endpoint.Target, error) {
 	case 0:
 		return endpoint.Target{}, nil
 	case 1:
-		return e.target(ready[0]), e.up(servers[e.serverOf(ready[0])])
+		return e.targetFor(ready[0]), e.checkServerUp(servers[e.serverNameFor(ready[0])])
 	}
 
-	return endpoint.Target{}, endpoint.WrongTargetf("backend %s leads to %v at the same time", e.o.Backend, ready)
+	return endpoint.Target{}, endpoint.WrongTargetf("backend %s routes to %v at the same time", e.o.Backend, ready)
 }
 
-func (e *Endpoint) target(n cluster.NodeName) endpoint.Target {
+func (e *Endpoint) targetFor(n cluster.NodeName) endpoint.Target {
 	at := e.o.Nodes[n]
 	return endpoint.Target{Node: n, Addresses: []netip.Addr{at.Addr()}, Port: int(at.Port())}
 }
 
-// up says that HAProxy sends nobody to a server although it may.
-func (e *Endpoint) up(s server) error {
+// checkServerUp returns an error if HAProxy's health checks mark a ready server as down, so that it
+// receives no clients.
+func (e *Endpoint) checkServerUp(s serverState) error {
 	if s.down {
-		return endpoint.WrongTargetf("%s/%s is ready, but HAProxy's own checks find it %s", e.o.Backend, s.name,
-			cmp.Or(s.finds.String(), "down"))
+		return endpoint.WrongTargetf("%s/%s is ready, but HAProxy's health check reports %s", e.o.Backend, s.name,
+			cmp.Or(s.health.String(), "down"))
 	}
 	return nil
 }
 
-func (e *Endpoint) serverOf(n cluster.NodeName) string {
+func (e *Endpoint) serverNameFor(n cluster.NodeName) string {
 	if name, ok := e.o.Servers[n]; ok {
 		return name
 	}
 	return string(n)
 }
 
-func (e *Endpoint) find(servers map[string]server, name string) (server, error) {
+func (e *Endpoint) findServer(servers map[string]serverState, name string) (serverState, error) {
 	s, ok := servers[name]
 	if !ok {
-		return server{}, fmt.Errorf("backend %s has no server %s, only %s", e.o.Backend, name,
+		return serverState{}, fmt.Errorf("backend %s has no server %s, only %s", e.o.Backend, name,
 			strings.Join(slices.Sorted(maps.Keys(servers)), ", "))
 	}
 	return s, nil
 }
 
-// Set implements endpoint.Endpoint. It changes only what is not so yet.
+// Set implements endpoint.Endpoint. It changes only what differs from the target.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
 	}
-	return e.each(func(_ int, socket string) error {
-		servers, err := states(ctx, socket, e.o.Backend, false)
+	return e.forEachSocket(func(_ int, socket string) error {
+		servers, err := readServers(ctx, socket, e.o.Backend, false)
 		if err != nil {
 			return err
 		}
 		if e.o.Server != "" {
-			return e.readdress(ctx, socket, servers, target)
+			return e.changeAddress(ctx, socket, servers, target)
 		}
-		return e.exchange(ctx, socket, servers, target)
+		return e.switchServers(ctx, socket, servers, target)
 	})
 }
 
-// exchange is for a backend with a server for each node: it makes target's the only one that
-// is ready.
-func (e *Endpoint) exchange(ctx context.Context, socket string, servers map[string]server,
+// switchServers makes the target's server the only ready one, in a backend with one server per
+// node.
+func (e *Endpoint) switchServers(ctx context.Context, socket string, servers map[string]serverState,
 	target endpoint.Target) error {
-	var off, on []string // names of servers
+	var off, on []string // server names
 	for _, n := range slices.Sorted(maps.Keys(e.o.Nodes)) {
-		s, err := e.find(servers, e.serverOf(n))
+		s, err := e.findServer(servers, e.serverNameFor(n))
 		switch {
 		case err != nil:
 			return err
-		case n == target.Node && !s.ready():
+		case n == target.Node && !s.isReady():
 			on = append(on, s.name)
 		case n != target.Node && !s.inMaintenance():
 			off = append(off, s.name)
 		}
 	}
 
-	if err := e.become(ctx, socket, "state maint", off); err != nil {
+	if err := e.setServers(ctx, socket, "state maint", off); err != nil {
 		return err
 	}
 	for _, server := range off {
-		if err := e.end(ctx, socket, server); err != nil {
+		if err := e.shutdownSessions(ctx, socket, server); err != nil {
 			return err
 		}
 	}
-	return e.become(ctx, socket, "state ready", on)
+	return e.setServers(ctx, socket, "state ready", on)
 }
 
-// become sets the same of several servers; of none, nothing.
-func (e *Endpoint) become(ctx context.Context, socket, what string, servers []string) error {
+// setServers applies the same setting to several servers. It does nothing for an empty list.
+func (e *Endpoint) setServers(ctx context.Context, socket, what string, servers []string) error {
 	if len(servers) == 0 {
 		return nil
 	}
 	var commands []string
 	for _, s := range servers {
-		commands = append(commands, e.set(s, what))
+		commands = append(commands, e.setServerCommand(s, what))
 	}
-	return perform(ctx, socket, commands)
+	return runCommands(ctx, socket, commands)
 }
 
-func (e *Endpoint) set(server, what string) string {
+func (e *Endpoint) setServerCommand(server, what string) string {
 	return fmt.Sprintf("set server %s/%s %s", e.o.Backend, server, what)
 }

@@ -10,65 +10,67 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// readdress is for a backend with one server: it gives that target's address. Meanwhile
-// the server is in maintenance, so that whoever finds it so at target's address, after an
-// agent that died half way, knows that sessions may be left from before. And HAProxy counts
-// a server as up that comes back from there, whatever its checks found at the old address.
-func (e *Endpoint) readdress(ctx context.Context, socket string, servers map[string]server,
+// changeAddress gives the backend's single server the target's address. The server is in
+// maintenance during the change, for two reasons. If the agent crashes halfway, the next call finds
+// the server in maintenance at the target's address and knows that old sessions may remain. Also,
+// HAProxy considers a server up when it leaves maintenance, regardless of failed checks at the old
+// address.
+func (e *Endpoint) changeAddress(ctx context.Context, socket string, servers map[string]serverState,
 	target endpoint.Target) error {
-	s, err := e.find(servers, e.o.Server)
+	s, err := e.findServer(servers, e.o.Server)
 	if err != nil {
 		return err
 	}
-	ready, away := e.set(s.name, "state ready"), e.set(s.name, "state maint")
+	ready, maint := e.setServerCommand(s.name, "state ready"), e.setServerCommand(s.name, "state maint")
 	if target.Node == "" {
 		if s.inMaintenance() {
 			return nil
 		}
-		if err := perform(ctx, socket, []string{away}); err != nil {
+		if err := runCommands(ctx, socket, []string{maint}); err != nil {
 			return err
 		}
-		return e.end(ctx, socket, s.name)
+		return e.shutdownSessions(ctx, socket, s.name)
 	}
 	if len(target.Addresses) == 0 {
-		return fmt.Errorf("%s has no address to lead to", target)
+		return fmt.Errorf("the target %s has no address", target)
 	}
 
 	want := netip.AddrPortFrom(target.Addresses[0], uint16(target.Port))
 	switch {
-	case s.at == want && s.ready():
+	case s.addr == want && s.isReady():
 		return nil
-	case s.at == want && !s.inMaintenance():
-		return perform(ctx, socket, []string{ready})
-	case s.at != want:
-		address := e.set(s.name, fmt.Sprintf("addr %s port %d", want.Addr(), want.Port()))
-		if err := perform(ctx, socket, []string{away, address}); err != nil {
+	case s.addr == want && !s.inMaintenance():
+		return runCommands(ctx, socket, []string{ready})
+	case s.addr != want:
+		address := e.setServerCommand(s.name, fmt.Sprintf("addr %s port %d", want.Addr(), want.Port()))
+		if err := runCommands(ctx, socket, []string{maint, address}); err != nil {
 			return err
 		}
-		if err := e.arrived(ctx, socket, want); err != nil {
+		if err := e.waitForAddress(ctx, socket, want); err != nil {
 			return err
 		}
 	}
-	if err := e.end(ctx, socket, s.name); err != nil {
+	if err := e.shutdownSessions(ctx, socket, s.name); err != nil {
 		return err
 	}
-	return perform(ctx, socket, []string{ready})
+	return runCommands(ctx, socket, []string{ready})
 }
 
-// arrived waits until HAProxy leads to an address that it was given. From 2.9 on it takes
-// that over some time after its answer; clients that connect until then get the old one.
-func (e *Endpoint) arrived(ctx context.Context, socket string, want netip.AddrPort) error {
+// waitForAddress waits until HAProxy uses the new address. Since version 2.9, HAProxy applies the
+// change some time after it responds, and clients that connect until then still reach the old
+// address.
+func (e *Endpoint) waitForAddress(ctx context.Context, socket string, want netip.AddrPort) error {
 	for pause := 100 * time.Microsecond; ; pause = min(2*pause, 50*time.Millisecond) {
-		servers, err := states(ctx, socket, e.o.Backend, false)
+		servers, err := readServers(ctx, socket, e.o.Backend, false)
 		if err != nil {
 			return err
 		}
-		if servers[e.o.Server].at == want {
+		if servers[e.o.Server].addr == want {
 			return nil
 		}
 		if !clock.Waited(ctx, pause) {
-			return fmt.Errorf("%s/%s is still at %s, wanted %s: %w", e.o.Backend, e.o.Server,
-				servers[e.o.Server].at, want, ctx.Err())
+			return fmt.Errorf("%s/%s still has the address %s, want %s: %w", e.o.Backend, e.o.Server,
+				servers[e.o.Server].addr, want, ctx.Err())
 		}
 	}
 }

@@ -13,93 +13,96 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// The runtime API, as HAProxy's management guide has it (section 9.3): a line of
-// commands, separated by semicolons; the answers follow, each with an empty line behind
-// it, and the connection ends.
+// This file implements HAProxy's runtime API (management guide, section 9.3). The client sends one
+// line of commands, separated by semicolons. HAProxy sends the responses, each followed by an empty
+// line, and closes the connection.
 
-// maxAnswer bounds what is read: HAProxy has a line of 400 bytes for each session.
-const maxAnswer = 256 << 20
+// maxResponseSize limits the size of a response. "show sess" prints about 400 bytes per session.
+const maxResponseSize = 256 << 20
 
-// ask sends one line and returns what came back.
-func ask(ctx context.Context, socket, line string) (string, error) {
+// sendCommand sends one command line and returns the response.
+func sendCommand(ctx context.Context, socket, line string) (string, error) {
 	conn, err := endpoint.Dial(ctx, socket)
 	if err != nil {
-		return "", fmt.Errorf("connect to its runtime API: %w", err)
+		return "", fmt.Errorf("connect to the runtime API: %w", err)
 	}
 	defer conn.Close()
 	if _, err := io.WriteString(conn, line+"\n"); err != nil {
-		return "", fmt.Errorf("ask %q: %w", line, endpoint.PreferContextError(ctx, err))
+		return "", fmt.Errorf("run %q: %w", line, endpoint.PreferContextError(ctx, err))
 	}
-	answer, err := io.ReadAll(io.LimitReader(conn, maxAnswer))
+	answer, err := io.ReadAll(io.LimitReader(conn, maxResponseSize))
 	if err != nil {
-		return "", fmt.Errorf("ask %q: %w", line, endpoint.PreferContextError(ctx, err))
+		return "", fmt.Errorf("run %q: %w", line, endpoint.PreferContextError(ctx, err))
 	}
 	if denied := strings.TrimSpace(string(answer)); strings.HasPrefix(denied, "Permission denied") {
-		return "", fmt.Errorf("ask %q: permission denied: its `stats socket` needs `level admin`", line)
+		return "", fmt.Errorf("run %q: permission denied: the `stats socket` needs `level admin`", line)
 	}
 	return string(answer), nil
 }
 
-// server is one of a backend, as HAProxy has it now.
-type server struct {
-	name  string
-	at    netip.AddrPort
-	admin uint64 // srv_admin_state
-	down  bool   // it takes nobody although it may
-	finds finding
+// serverState is the current state of one server in an HAProxy backend.
+type serverState struct {
+	name       string
+	addr       netip.AddrPort
+	adminState uint64 // srv_admin_state
+	down       bool   // operationally down: it receives no clients even if it is ready
+	health     healthStatus
 }
 
-// finding is what HAProxy's own checks say of a server, in its words; empty: not told.
-type finding struct {
-	status string // such as UP, or UP 1/3 while the last checks do not agree
-	check  string // the last one, and its code
-	said   string // what came of it
-	busy   bool   // the next one is under way, and HAProxy does not say that meanwhile
+// healthStatus is the result of HAProxy's own health checks for a server, as HAProxy words it. It
+// is empty if unknown.
+type healthStatus struct {
+	status       string // for example UP, or UP 1/3 if recent checks disagree
+	check        string // status and code of the last check
+	detail       string // result text of the last check
+	checkRunning bool   // a check is running, during which HAProxy omits detail
 }
 
-// or is a finding with what was said before of the same.
-func (f finding) or(before finding) finding {
-	if f.busy && f.said == "" && f.status == before.status && f.check == before.check {
-		f.said = before.said
+// withPreviousDetail copies the detail from the previous status if a check is running and the
+// status is otherwise unchanged.
+func (f healthStatus) withPreviousDetail(before healthStatus) healthStatus {
+	if f.checkRunning && f.detail == "" && f.status == before.status && f.check == before.check {
+		f.detail = before.detail
 	}
 	return f
 }
 
-// String is all of it.
-func (f finding) String() string {
+// String returns the status, the last check and its detail.
+func (f healthStatus) String() string {
 	switch {
 	case f.status == "" || f.check == "":
 		return f.status
-	case f.said == "":
+	case f.detail == "":
 		return fmt.Sprintf("%s (%s)", f.status, f.check)
 	}
-	return fmt.Sprintf("%s (%s, %s)", f.status, f.check, f.said)
+	return fmt.Sprintf("%s (%s, %s)", f.status, f.check, f.detail)
 }
 
-// steady is what people are told at every look: of a server that is up neither what the
-// check read, nor anything while single checks come out otherwise, for that changes all
-// the time and nobody is led elsewhere by it.
-func (f finding) steady() string {
+// stableSummary returns the text that is shown to operators. For a server that is up, it omits the
+// check's detail, and it is empty while individual checks fail. Both change constantly and do not
+// affect routing.
+func (f healthStatus) stableSummary() string {
 	if up, failing := strings.CutPrefix(f.status, "UP "); failing && strings.Contains(up, "/") {
 		return ""
 	}
 	if f.status == "UP" {
-		f.said = ""
+		f.detail = ""
 	}
 	return f.String()
 }
 
 // The bits of srv_admin_state (management guide, "show servers state").
 const (
-	maintenance = 0x01 | 0x02 | 0x20 // forced, inherited, or without an address; 0x04 and 0x40 only remember who set what
-	draining    = 0x08 | 0x10
+	maintenanceMask = 0x01 | 0x02 | 0x20 // forced, inherited, or no address; 0x04 and 0x40 only record the source of a setting
+	drainingMask    = 0x08 | 0x10
 )
 
-// ready reports whether HAProxy may send clients there.
-func (s server) ready() bool { return s.admin&(maintenance|draining) == 0 }
+// isReady reports whether the administrative state allows HAProxy to send clients to the server.
+func (s serverState) isReady() bool { return s.adminState&(maintenanceMask|drainingMask) == 0 }
 
-// inMaintenance reports whether nobody is sent there, and no session is kept.
-func (s server) inMaintenance() bool { return s.admin&maintenance != 0 }
+// inMaintenance reports whether the server is in maintenance, where it gets neither new nor
+// persistent sessions.
+func (s serverState) inMaintenance() bool { return s.adminState&maintenanceMask != 0 }
 
 // Columns of "show servers state", format 1.
 const (
@@ -110,41 +113,40 @@ const (
 	srvAdminState = "srv_admin_state"
 )
 
-// Columns of "show stat", by their names in its first line, and servers among what it
-// shows.
+// Column names in the header of "show stat", and the type filter that selects servers.
 const (
-	statServer = "svname"
-	statStatus = "status"
-	statCheck  = "check_status"
-	statCode   = "check_code"
-	statSaid   = "last_chk"
-	onlyServer = "4"
+	statServer     = "svname"
+	statStatus     = "status"
+	statCheck      = "check_status"
+	statCode       = "check_code"
+	statLastCheck  = "last_chk"
+	statTypeServer = "4"
 )
 
-// states reads the servers of a backend and, if it is asked for, what HAProxy's own checks
-// say of them, which takes it twice as long.
-func states(ctx context.Context, socket, backend string, checks bool) (map[string]server, error) {
+// readServers reads the servers of a backend. If checks is true, it also reads their health status,
+// which takes twice as long.
+func readServers(ctx context.Context, socket, backend string, checks bool) (map[string]serverState, error) {
 	line := "show servers state " + backend
 	all := line
 	if checks {
-		all += "; show stat " + backend + " " + onlyServer + " -1"
+		all += "; show stat " + backend + " " + statTypeServer + " -1"
 	}
-	answer, err := ask(ctx, socket, all)
+	answer, err := sendCommand(ctx, socket, all)
 	if err != nil {
 		return nil, err
 	}
 	state, stat, _ := strings.Cut(answer, "\n\n")
-	servers, err := parse(state)
+	servers, err := parseServerStates(state)
 	if err != nil {
-		return nil, fmt.Errorf("ask %q: %w", line, err)
+		return nil, fmt.Errorf("run %q: %w", line, err)
 	}
-	addFindings(servers, stat)
+	addHealthStatus(servers, stat)
 	return servers, nil
 }
 
-// addFindings adds to servers what the statistics say of them. Without those nothing is
-// said, and nothing rests on it.
-func addFindings(servers map[string]server, stat string) {
+// addHealthStatus adds the health status from the output of "show stat" to servers. Missing
+// statistics are ignored, because no decision depends on them.
+func addHealthStatus(servers map[string]serverState, stat string) {
 	lines := csv.NewReader(strings.NewReader(strings.TrimPrefix(stat, "# ")))
 	lines.FieldsPerRecord, lines.LazyQuotes = -1, true
 	all, err := lines.ReadAll()
@@ -163,25 +165,25 @@ func addFindings(servers map[string]server, stat string) {
 		if !ok {
 			continue
 		}
-		s.finds.status = field(statStatus)
-		s.finds.check, s.finds.busy = strings.CutPrefix(field(statCheck), "* ")
-		if code := field(statCode); s.finds.check != "" && code != "" {
-			s.finds.check += "/" + code
+		s.health.status = field(statStatus)
+		s.health.check, s.health.checkRunning = strings.CutPrefix(field(statCheck), "* ")
+		if code := field(statCode); s.health.check != "" && code != "" {
+			s.health.check += "/" + code
 		}
-		if said := field(statSaid); said != "" {
-			s.finds.said = shortened(said)
+		if detail := field(statLastCheck); detail != "" {
+			s.health.detail = truncate(detail)
 		}
 		servers[s.name] = s
 	}
 }
 
-func parse(answer string) (map[string]server, error) {
+func parseServerStates(answer string) (map[string]serverState, error) {
 	lines := strings.Split(strings.TrimSpace(answer), "\n")
 	if len(lines) < 2 || lines[0] != "1" || !strings.HasPrefix(lines[1], "# ") {
-		return nil, fmt.Errorf("it answers %q", shortened(answer))
+		return nil, fmt.Errorf("unexpected response %q", truncate(answer))
 	}
 	columns := strings.Fields(lines[1])[1:]
-	servers := map[string]server{}
+	servers := map[string]serverState{}
 	for _, l := range lines[2:] {
 		values := strings.Fields(l)
 		field := func(name string) string {
@@ -193,44 +195,44 @@ func parse(answer string) (map[string]server, error) {
 
 		admin, err := strconv.ParseUint(field(srvAdminState), 10, 64)
 		if err != nil || field(srvName) == "" {
-			return nil, fmt.Errorf("it answers %q", shortened(l))
+			return nil, fmt.Errorf("unexpected response %q", truncate(l))
 		}
-		s := server{name: field(srvName), admin: admin, down: field(srvOpState) == "0"}
+		s := serverState{name: field(srvName), adminState: admin, down: field(srvOpState) == "0"}
 		if address, err := netip.ParseAddr(field(srvAddress)); err == nil {
-			port, _ := strconv.ParseUint(field(srvPort), 10, 16) // 0 is no node's port
-			s.at = netip.AddrPortFrom(address, uint16(port))
+			port, _ := strconv.ParseUint(field(srvPort), 10, 16) // on error the port is 0, which matches no node
+			s.addr = netip.AddrPortFrom(address, uint16(port))
 		}
 		servers[s.name] = s
 	}
 	return servers, nil
 }
 
-// wellSaid are beginnings of answers that are no refusals, in the words of all versions.
-var wellSaid = []string{"IP changed from", "port changed from", "no need to change",
+// successPrefixes are the prefixes of responses that are not errors, for all HAProxy versions.
+var successPrefixes = []string{"IP changed from", "port changed from", "no need to change",
 	"nothing changed", "No such session"}
 
-// perform sends commands in one line, so that HAProxy carries them out one right
-// after the other, and returns what it complains of.
-func perform(ctx context.Context, socket string, commands []string) error {
+// runCommands sends commands in one line, so that HAProxy executes them back to back. It returns an
+// error if HAProxy rejects one.
+func runCommands(ctx context.Context, socket string, commands []string) error {
 	line := strings.Join(commands, "; ")
-	answer, err := ask(ctx, socket, line)
+	answer, err := sendCommand(ctx, socket, line)
 	if err != nil {
 		return err
 	}
-	for said := range strings.Lines(answer) {
-		said = strings.TrimSpace(said)
-		if said != "" && !slices.ContainsFunc(wellSaid, func(begins string) bool { return strings.HasPrefix(said, begins) }) {
-			return fmt.Errorf("ask %q: it answers %q", line, shortened(said))
+	for reply := range strings.Lines(answer) {
+		reply = strings.TrimSpace(reply)
+		if reply != "" && !slices.ContainsFunc(successPrefixes, func(begins string) bool { return strings.HasPrefix(reply, begins) }) {
+			return fmt.Errorf("run %q: unexpected response %q", line, truncate(reply))
 		}
 	}
 	return nil
 }
 
-func shortened(s string) string {
+func truncate(s string) string {
 	s = strings.TrimSpace(s)
-	const most = 200
-	if len(s) > most {
-		return s[:most] + "…"
+	const maxLen = 200
+	if len(s) > maxLen {
+		return s[:maxLen] + "…"
 	}
 	return s
 }

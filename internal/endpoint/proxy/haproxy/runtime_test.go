@@ -2,76 +2,76 @@ package haproxy
 
 import "testing"
 
-// TestWhatPeopleAreToldDoesNotChangeWithEveryCheck: only with what HAProxy decides.
-func TestWhatPeopleAreToldDoesNotChangeWithEveryCheck(t *testing.T) {
-	for name, tt := range map[string]struct{ status, check, code, said, want string }{
-		"it is up":                           {"UP", "L7OK", "200", "", "UP (L7OK/200)"},
-		"it is up, and the check has read":   {"UP", "L7OK", "0", "11.4.2-MariaDB, 4711 sessions", "UP (L7OK/0)"},
-		"it is up, and a check is under way": {"UP", "* L4OK", "", "", "UP (L4OK)"},
-		"the last check has failed":          {"UP 2/3", "L4TOUT", "", "", ""},
-		"it is down": {"DOWN", "L4CON", "", "Connection refused",
+// The summary changes only when HAProxy's verdict changes, not with every check.
+func TestHealthStatus_StableSummary(t *testing.T) {
+	for name, tt := range map[string]struct{ status, check, code, detail, want string }{
+		"server up":                    {"UP", "L7OK", "200", "", "UP (L7OK/200)"},
+		"server up, with check output": {"UP", "L7OK", "0", "11.4.2-MariaDB, 4711 sessions", "UP (L7OK/0)"},
+		"server up, check running":     {"UP", "* L4OK", "", "", "UP (L4OK)"},
+		"the last check has failed":    {"UP 2/3", "L4TOUT", "", "", ""},
+		"server down": {"DOWN", "L4CON", "", "Connection refused",
 			"DOWN (L4CON, Connection refused)"},
-		"it is down, and a check has gone well": {"DOWN 1/2", "L4OK", "", "", "DOWN 1/2 (L4OK)"},
-		"nobody checks it":                      {"no check", "", "", "", "no check"},
-		"nothing is known":                      {"", "", "", "", ""},
+		"server down, one check passed": {"DOWN 1/2", "L4OK", "", "", "DOWN 1/2 (L4OK)"},
+		"no health check":               {"no check", "", "", "", "no check"},
+		"no statistics":                 {"", "", "", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			servers := map[string]server{"db1": {name: "db1"}}
-			addFindings(servers, "# pxname,svname,status,check_status,check_code,last_chk,\nshop,db1,"+tt.status+","+tt.check+
-				","+tt.code+",\""+tt.said+"\",\n")
-			if got := servers["db1"].finds.steady(); got != tt.want {
-				t.Errorf("it tells %q, want %q", got, tt.want)
+			servers := map[string]serverState{"db1": {name: "db1"}}
+			addHealthStatus(servers, "# pxname,svname,status,check_status,check_code,last_chk,\nshop,db1,"+tt.status+","+tt.check+
+				","+tt.code+",\""+tt.detail+"\",\n")
+			if got := servers["db1"].health.stableSummary(); got != tt.want {
+				t.Errorf("summary is %q, want %q", got, tt.want)
 			}
 		})
 	}
 }
 
-// TestWhatTheLastCheckMetIsSaidWhileTheNextIsUnderWay: HAProxy forgets it when that begins.
-func TestWhatTheLastCheckMetIsSaidWhileTheNextIsUnderWay(t *testing.T) {
-	refused := finding{status: "DOWN", check: "L4CON", said: "Connection refused"}
+// HAProxy clears the detail of the previous check when the next check starts.
+func TestHealthStatus_KeepsDetailDuringNextCheck(t *testing.T) {
+	refused := healthStatus{status: "DOWN", check: "L4CON", detail: "Connection refused"}
 	for name, tt := range map[string]struct {
-		f    finding
+		f    healthStatus
 		want string
 	}{
-		"the next one is under way": {finding{status: "DOWN", check: "L4CON", busy: true},
+		"next check is running": {healthStatus{status: "DOWN", check: "L4CON", checkRunning: true},
 			"DOWN (L4CON, Connection refused)"},
-		"it has come, and says nothing": {finding{status: "DOWN", check: "L4CON"}, "DOWN (L4CON)"},
-		"it has come, and says otherwise": {finding{status: "DOWN", check: "L4CON", said: "No route to host"},
+		"next check finished without detail": {healthStatus{status: "DOWN", check: "L4CON"}, "DOWN (L4CON)"},
+		"next check finished with another detail": {healthStatus{status: "DOWN", check: "L4CON", detail: "No route to host"},
 			"DOWN (L4CON, No route to host)"},
-		"another one was the last": {finding{status: "DOWN", check: "L4TOUT", busy: true}, "DOWN (L4TOUT)"},
-		"it is up by now":          {finding{status: "UP", check: "L4CON", busy: true}, "UP (L4CON)"},
+		"last check had another result": {healthStatus{status: "DOWN", check: "L4TOUT", checkRunning: true}, "DOWN (L4TOUT)"},
+		"server is up again":            {healthStatus{status: "UP", check: "L4CON", checkRunning: true}, "UP (L4CON)"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := tt.f.or(refused).String(); got != tt.want {
-				t.Errorf("it is %q, want %q", got, tt.want)
+			if got := tt.f.withPreviousDetail(refused).String(); got != tt.want {
+				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
 	}
 }
 
-func TestWhichVersionsTellEveryClientOfItsEnd(t *testing.T) {
+func TestCanShutdownAllSessions(t *testing.T) {
 	for version, want := range map[string]bool{"2.6.12-1+deb12u4\n\n": true, "3.0.11-1+deb13u4\n\n": false,
 		"2.10.1": false, "1.8.4": true, "Unknown command. Please enter one of the following": true} {
-		if got := tellsAll(version); got != want {
+		if got := canShutdownAllSessions(version); got != want {
 			t.Errorf("%q: %t", version, got)
 		}
 	}
 }
 
-// TestWhoMayGetClients: by srv_admin_state, as the management guide has its bits.
-func TestWhoMayGetClients(t *testing.T) {
+// The cases are values of srv_admin_state, whose bits the management guide defines.
+func TestServerState_IsReady(t *testing.T) {
 	for state, want := range map[string]bool{
 		"0":  true,
 		"1":  false, // in maintenance by command
-		"4":  true,  // began so by its configuration, and is not any more
+		"4":  true,  // disabled in the configuration, but enabled since
 		"5":  false,
 		"8":  false, // drained by command
-		"32": false, // its name has no address
-		"64": true,  // its name was set over the runtime API
+		"32": false, // its host name does not resolve
+		"64": true,  // its host name was set through the runtime API
 	} {
-		servers, err := parse("1\n# be_name srv_name srv_addr srv_op_state srv_admin_state srv_port\nwrite current 10.77.0.11 2 " + state + " 3306\n")
-		if err != nil || servers["current"].ready() != want {
-			t.Errorf("%s: %+v, %v, want that it is ready: %t", state, servers, err, want)
+		servers, err := parseServerStates("1\n# be_name srv_name srv_addr srv_op_state srv_admin_state srv_port\nwrite current 10.77.0.11 2 " + state + " 3306\n")
+		if err != nil || servers["current"].isReady() != want {
+			t.Errorf("%s: %+v, %v, want ready = %t", state, servers, err, want)
 		}
 	}
 }

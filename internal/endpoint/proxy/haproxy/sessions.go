@@ -11,44 +11,44 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// settles is for how long sessions are waited for that are only being connected.
-const settles = 8 * time.Millisecond
+// connectingSessionWait limits the wait for sessions that are still connecting to the server.
+const connectingSessionWait = 8 * time.Millisecond
 
-// end ends the sessions of a server that is in maintenance, so that no new ones begin. Those
-// that are still being connected it leaves alone: some versions, such as 3.0.11, never tell
-// the client of their end, which then waits for ever. To a dead host they end with HAProxy's
-// `timeout connect`.
-func (e *Endpoint) end(ctx context.Context, socket, server string) error {
-	if !e.o.Shutdown {
+// shutdownSessions closes the sessions of a server, which must be in maintenance so that no new
+// ones start. It skips sessions that are still connecting: some versions, such as 3.0.11, never
+// close the client's side of those, and the client waits forever. If the host is down, HAProxy's
+// `timeout connect` ends them.
+func (e *Endpoint) shutdownSessions(ctx context.Context, socket, server string) error {
+	if !e.o.ShutdownSessions {
 		return nil
 	}
-	whole := []string{fmt.Sprintf("shutdown sessions server %s/%s", e.o.Backend, server)}
-	if version, err := ask(ctx, socket, "show version"); err == nil && tellsAll(version) {
-		return perform(ctx, socket, whole)
+	shutdownAll := []string{fmt.Sprintf("shutdown sessions server %s/%s", e.o.Backend, server)}
+	if version, err := sendCommand(ctx, socket, "show version"); err == nil && canShutdownAllSessions(version) {
+		return runCommands(ctx, socket, shutdownAll)
 	}
 	for pause := time.Millisecond; ; pause *= 2 {
-		all, err := e.sessions(ctx, socket, server)
+		all, err := e.listSessions(ctx, socket, server)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case err != nil: // there are too many to be listed: clients must not be kept out for it
-			return perform(ctx, socket, whole)
+		case err != nil: // too many sessions to list; this must not keep clients waiting
+			return runCommands(ctx, socket, shutdownAll)
 		case len(all) == 0:
 			return nil
 		}
 
 		var connected []string
 		for _, s := range all {
-			if s.state >= established {
+			if s.state >= stateEstablished {
 				connected = append(connected, "shutdown session "+s.id)
 			}
 		}
 
 		if len(connected) == len(all) {
-			return perform(ctx, socket, whole)
+			return runCommands(ctx, socket, shutdownAll)
 		}
-		if pause >= settles {
-			return inLines(ctx, socket, connected)
+		if pause >= connectingSessionWait {
+			return runInBatches(ctx, socket, connected)
 		}
 		if !clock.Waited(ctx, pause) {
 			return ctx.Err()
@@ -56,47 +56,50 @@ func (e *Endpoint) end(ctx context.Context, socket, server string) error {
 	}
 }
 
-// tellsAll reports whether a version tells every client of the end of its session: those up to
-// 2.6 do. Later ones are asked for the list, which takes some 40 ms for each thousand sessions.
-func tellsAll(version string) bool {
+// canShutdownAllSessions reports whether this HAProxy version closes the client's side of every
+// session that is shut down. Versions up to 2.6 do. For later versions the sessions must be listed
+// first, which takes about 40 ms per thousand sessions.
+func canShutdownAllSessions(version string) bool {
 	var major, minor int
 	n, _ := fmt.Sscanf(version, "%d.%d", &major, &minor)
-	return n < 2 || major < 2 || major == 2 && minor <= 6 // the oldest do not know the question
+	return n < 2 || major < 2 || major == 2 && minor <= 6 // the oldest versions do not support "show version"
 }
 
-// session is one that HAProxy has.
+// session is one entry of HAProxy's "show sess".
 type session struct {
 	id    string
-	state int // of the server's side
+	state int // state of the server-side connection
 }
 
-// established is the state from which on a server has answered.
-const established = 8
+// stateEstablished is the first session state in which the server has accepted the connection.
+const stateEstablished = 8
 
-// The states of both sides of a session in "show sess": the server's is called s1 up to 2.6.
-var serverSide = regexp.MustCompile(` (?:s1|scb)=\[(\d+),`)
+// serverStatePattern matches the server-side state of a session in "show sess". The field is named
+// s1 up to version 2.6, and scb later.
+var serverStatePattern = regexp.MustCompile(` (?:s1|scb)=\[(\d+),`)
 
-// sessions are those of a server. It takes no more than a quarter of the time that is left.
-func (e *Endpoint) sessions(ctx context.Context, socket, server string) ([]session, error) {
+// listSessions returns the sessions of a server. It uses at most a quarter of the time that remains
+// in ctx.
+func (e *Endpoint) listSessions(ctx context.Context, socket, server string) ([]session, error) {
 	if end, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/4)
 		defer cancel()
 	}
 
-	answer, err := ask(ctx, socket, "show sess")
+	answer, err := sendCommand(ctx, socket, "show sess")
 	if err != nil {
 		return nil, err
 	}
 	var all []session
-	its := fmt.Sprintf(" be=%s srv=%s ", e.o.Backend, server)
+	serverTag := fmt.Sprintf(" be=%s srv=%s ", e.o.Backend, server)
 	for line := range strings.Lines(answer) {
 		id, _, ok := strings.Cut(line, ":")
-		if !ok || !strings.Contains(line, its) {
+		if !ok || !strings.Contains(line, serverTag) {
 			continue
 		}
-		s := session{id: id, state: established}
-		if side := serverSide.FindStringSubmatch(line); side != nil {
+		s := session{id: id, state: stateEstablished}
+		if side := serverStatePattern.FindStringSubmatch(line); side != nil {
 			s.state, _ = strconv.Atoi(side[1])
 		}
 		all = append(all, s)
@@ -104,12 +107,13 @@ func (e *Endpoint) sessions(ctx context.Context, socket, server string) ([]sessi
 	return all, nil
 }
 
-// inLines performs many commands, of which HAProxy takes no more than 16 KiB in a line.
-func inLines(ctx context.Context, socket string, commands []string) error {
-	const most = 300
+// runInBatches runs many commands in several lines, because HAProxy accepts at most 16 KiB per
+// line.
+func runInBatches(ctx context.Context, socket string, commands []string) error {
+	const batchSize = 300
 	for len(commands) > 0 {
-		n := min(len(commands), most)
-		if err := perform(ctx, socket, commands[:n]); err != nil {
+		n := min(len(commands), batchSize)
+		if err := runCommands(ctx, socket, commands[:n]); err != nil {
 			return err
 		}
 		commands = commands[n:]

@@ -21,8 +21,8 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/proxy/haproxy/haproxytest"
 )
 
-// lead has e lead to a server, and checks that it does.
-func lead(t *testing.T, e endpoint.Endpoint, n cluster.NodeName, at netip.AddrPort, epoch cluster.Epoch) {
+// mustRouteTo sets the endpoint's target to a server and verifies the result.
+func mustRouteTo(t *testing.T, e endpoint.Endpoint, n cluster.NodeName, at netip.AddrPort, epoch cluster.Epoch) {
 	t.Helper()
 	want := endpoint.Target{Epoch: epoch, Node: n, Addresses: []netip.Addr{at.Addr()}, Port: int(at.Port())}
 	if err := e.Set(t.Context(), want); err != nil {
@@ -33,9 +33,9 @@ func lead(t *testing.T, e endpoint.Endpoint, n cluster.NodeName, at netip.AddrPo
 	}
 }
 
-// TestNobodyStaysAtTheOldServer: clients come back the moment they lose their connection,
-// and HAProxy has several threads, of which some may not know of the new address yet.
-func TestNobodyStaysAtTheOldServer(t *testing.T) {
+// Clients reconnect as soon as they lose their connection, while some of HAProxy's threads may not
+// know the new address yet. No client may end up on the old server.
+func TestSet_NoClientRemainsOnOldServer(t *testing.T) {
 	for _, backend := range []string{"write", "each"} {
 		t.Run(backend, func(t *testing.T) {
 			var open [2]atomic.Int64
@@ -49,8 +49,8 @@ func TestNobodyStaysAtTheOldServer(t *testing.T) {
 			}
 			names := []cluster.NodeName{"db1", "db2"}
 			at := map[cluster.NodeName]netip.AddrPort{"db1": serve(0), "db2": serve(1)}
-			h, e := opened(t, backend, at, true, "")
-			lead(t, e, "db1", at["db1"], 1)
+			h, e := startAndOpen(t, backend, at, true, "")
+			mustRouteTo(t, e, "db1", at["db1"], 1)
 
 			const clients = 5
 			ctx, stop := context.WithCancel(t.Context())
@@ -58,11 +58,11 @@ func TestNobodyStaysAtTheOldServer(t *testing.T) {
 			defer all.Wait()
 			defer stop()
 			for range clients {
-				all.Go(func() { reconnect(ctx, h.Dir+"/"+backend) })
+				all.Go(func() { runReconnectingClient(ctx, h.Dir+"/"+backend) })
 			}
 			for epoch := range 100 {
 				now, before := (epoch+1)%2, epoch%2
-				lead(t, e, names[now], at[names[now]], cluster.Epoch(epoch+2))
+				mustRouteTo(t, e, names[now], at[names[now]], cluster.Epoch(epoch+2))
 				endpointtest.WaitUntil(t, "all clients are at the new server", func() bool {
 					return open[now].Load() == clients && open[before].Load() == 0
 				})
@@ -71,8 +71,8 @@ func TestNobodyStaysAtTheOldServer(t *testing.T) {
 	}
 }
 
-// reconnect is a client that connects anew whenever it is cut off, until ctx ends.
-func reconnect(ctx context.Context, socket string) {
+// runReconnectingClient reconnects whenever its connection is closed, until ctx ends.
+func runReconnectingClient(ctx context.Context, socket string) {
 	for ctx.Err() == nil {
 		c, err := net.Dial("unix", socket)
 		if err != nil {
@@ -88,14 +88,14 @@ func reconnect(ctx context.Context, socket string) {
 	}
 }
 
-// TestNobodyWaitsForADeadServer: clients whose connections to it were on their way are told,
-// or led to the new one, once HAProxy has given those up.
-func TestNobodyWaitsForADeadServer(t *testing.T) {
+// Clients whose connection to a dead server is pending must be disconnected, or routed to the new
+// server, when HAProxy's connect timeout expires.
+func TestSet_ConnectingClientsDoNotHang(t *testing.T) {
 	for _, backend := range []string{"write", "each"} {
 		t.Run(backend, func(t *testing.T) {
-			at := map[cluster.NodeName]netip.AddrPort{"db1": deaf(t), "db2": echo(t, "db2")}
-			h, e := opened(t, backend, at, true, "timeout connect 300ms")
-			lead(t, e, "db1", at["db1"], 1)
+			at := map[cluster.NodeName]netip.AddrPort{"db1": startUnresponsiveServer(t), "db2": startEchoServer(t, "db2")}
+			h, e := startAndOpen(t, backend, at, true, "timeout connect 300ms")
+			mustRouteTo(t, e, "db1", at["db1"], 1)
 			var clients []net.Conn
 			for range 5 {
 				c, err := net.Dial("unix", h.Dir+"/"+backend)
@@ -106,12 +106,12 @@ func TestNobodyWaitsForADeadServer(t *testing.T) {
 				clients = append(clients, c)
 			}
 
-			endpointtest.WaitUntil(t, "all are on their way", func() bool {
+			endpointtest.WaitUntil(t, "all clients are connecting", func() bool {
 				return strings.Count(h.Ask(t, "show sess"), " be="+backend+" ") == len(clients)
 			})
-			lead(t, e, "db2", at["db2"], 2)
+			mustRouteTo(t, e, "db2", at["db2"], 2)
 			for _, c := range clients {
-				_ = c.SetReadDeadline(time.Now().Add(patience))
+				_ = c.SetReadDeadline(time.Now().Add(testTimeout))
 				if _, err := c.Read(make([]byte, 3)); err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
 					t.Errorf("a client waits for the dead server: %v", err)
 				}
@@ -120,8 +120,9 @@ func TestNobodyWaitsForADeadServer(t *testing.T) {
 	}
 }
 
-// deaf is a server whose host answers nobody: it listens, and its queue is full.
-func deaf(t *testing.T) netip.AddrPort {
+// startUnresponsiveServer returns the address of a listener that ignores connection attempts,
+// because its accept queue is full.
+func startUnresponsiveServer(t *testing.T) netip.AddrPort {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -145,33 +146,33 @@ func deaf(t *testing.T) netip.AddrPort {
 		t.Cleanup(func() { _ = c.Close() })
 	}
 
-	t.Fatal("its queue is never full")
+	t.Fatal("the accept queue never filled up")
 	return at
 }
 
-// TestWhatAnAgentLeftHalfWayIsFinished: it died after it had given the new address.
-func TestWhatAnAgentLeftHalfWayIsFinished(t *testing.T) {
-	at := map[cluster.NodeName]netip.AddrPort{"db1": echo(t, "db1"), "db2": echo(t, "db2")}
-	h := haproxytest.Start(t, "admin", sections)
-	o := haproxy.Options{Sockets: []string{h.Socket}, Backend: "write", Server: "current", Shutdown: true, Nodes: at}
-	lead(t, haproxy.Open("lb", o), "db1", at["db1"], 1)
-	old, _ := client(t, h.Dir+"/write")
+// The previous agent crashed after it had set the new address.
+func TestSet_CompletesInterruptedAddressChange(t *testing.T) {
+	at := map[cluster.NodeName]netip.AddrPort{"db1": startEchoServer(t, "db1"), "db2": startEchoServer(t, "db2")}
+	h := haproxytest.Start(t, "admin", testBackends)
+	o := haproxy.Options{Sockets: []string{h.Socket}, Backend: "write", Server: "current", ShutdownSessions: true, Nodes: at}
+	mustRouteTo(t, haproxy.Open("lb", o), "db1", at["db1"], 1)
+	old, _ := connectClient(t, h.Dir+"/write")
 
 	h.Ask(t, "set server write/current state maint; set server write/current addr 127.0.0.1 port "+
 		strconv.Itoa(int(at["db2"].Port())))
-	lead(t, haproxy.Open("lb", o), "db2", at["db2"], 2)
+	mustRouteTo(t, haproxy.Open("lb", o), "db2", at["db2"], 2)
 	if _, err := old.Read(make([]byte, 1)); err != io.EOF {
-		t.Errorf("the session to the old server is not ended: %v", err)
+		t.Errorf("the session to the old server was not closed: %v", err)
 	}
-	if _, who := client(t, h.Dir+"/write"); who != "db2" {
-		t.Errorf("led to %s", who)
+	if _, who := connectClient(t, h.Dir+"/write"); who != "db2" {
+		t.Errorf("routed to %s", who)
 	}
 }
 
-// TestANewAddressIsNotTakenForTheOldOne by HAProxy's own checks, which have found the dead
-// server down and would take their time to find the new one up.
-func TestANewAddressIsNotTakenForTheOldOne(t *testing.T) {
-	at := map[cluster.NodeName]netip.AddrPort{"db1": netip.MustParseAddrPort("127.0.0.1:1"), "db2": echo(t, "db2")}
+// HAProxy's health checks have marked the old server as down and would need a long time to mark the
+// new one as up. That state must not carry over to the new address.
+func TestSet_NewAddressResetsHealthState(t *testing.T) {
+	at := map[cluster.NodeName]netip.AddrPort{"db1": netip.MustParseAddrPort("127.0.0.1:1"), "db2": startEchoServer(t, "db2")}
 	h := haproxytest.Start(t, "admin", `
 listen write
     bind unix@DIR/write
@@ -183,9 +184,9 @@ listen write
 		Addresses: []netip.Addr{at["db1"].Addr()}, Port: 1}); err != nil {
 		t.Fatal(err)
 	}
-	endpointtest.WaitUntil(t, "HAProxy finds it down", func() bool { _, err := e.Observe(t.Context()); return err != nil })
-	lead(t, e, "db2", at["db2"], 2)
-	if _, who := client(t, h.Dir+"/write"); who != "db2" {
-		t.Errorf("led to %s", who)
+	endpointtest.WaitUntil(t, "HAProxy marks the server as down", func() bool { _, err := e.Observe(t.Context()); return err != nil })
+	mustRouteTo(t, e, "db2", at["db2"], 2)
+	if _, who := connectClient(t, h.Dir+"/write"); who != "db2" {
+		t.Errorf("routed to %s", who)
 	}
 }
