@@ -110,7 +110,7 @@ func TestHAProxy_RoutesByHealthChecks(t *testing.T) {
 			select {
 			case <-again.C:
 			case <-limit:
-				t.Fatalf("%s routes to %q, want %q:\n%s", name, got, want, h.Ask(t, "show servers state"))
+				t.Fatalf("%s routes to %q, want %q:\n%s", name, got, want, h.Command(t, "show servers state"))
 			}
 		}
 	}
@@ -132,7 +132,7 @@ func TestHAProxy_RoutesByHealthChecks(t *testing.T) {
 	late.now = late.observation.AppliedAt.Add(3*time.Second + 1)
 	db1.setNode(late)
 	await("read", "")
-	if state := h.Ask(t, "show servers state read"); !strings.Contains(state, " db1 ") {
+	if state := h.Command(t, "show servers state read"); !strings.Contains(state, " db1 ") {
 		t.Error(state)
 	}
 }

@@ -54,10 +54,10 @@ func TestEndpoint_Conformance(t *testing.T) {
 		change  func(*testing.T, *haproxytest.HAProxy)
 	}{
 		"one server whose address changes": {singleServerOptions, func(t *testing.T, h *haproxytest.HAProxy) {
-			h.Readdress(t, "write", "current", "10.77.0.12")
+			h.SetAddress(t, "write", "current", "10.77.0.12")
 		}},
 		"a server for each node": {serverPerNodeOptions, func(t *testing.T, h *haproxytest.HAProxy) {
-			h.Ask(t, "set server each/db1 state maint; set server each/second state ready")
+			h.Command(t, "set server each/db1 state maint; set server each/second state ready")
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -114,7 +114,7 @@ func TestSet_UpdatesOtherInstancesWhenOneIsDown(t *testing.T) {
 	if err := endpointtest.Verify(t.Context(), "lb", e, targetOf("db1", 1)); err != nil {
 		t.Error(err)
 	}
-	one.Readdress(t, "write", "current", "10.77.0.12")
+	one.SetAddress(t, "write", "current", "10.77.0.12")
 	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
 		!strings.Contains(err.Error(), one.Socket+" points to db2, but "+down.Socket+" points to db1") {
 		t.Errorf("with one instance routing to another node: %v", err)
@@ -144,7 +144,7 @@ func TestObserve_DetectsManualChanges(t *testing.T) {
 	if err := e.Set(t.Context(), targetOf("db1", 1)); err != nil {
 		t.Fatal(err)
 	}
-	h.Ask(t, "set server each/db3 state ready")
+	h.Command(t, "set server each/db3 state ready")
 	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
 		!strings.Contains(err.Error(), "backend each routes to [db1 db3] at the same time") {
 		t.Errorf("with two ready servers: %v", err)
@@ -154,7 +154,7 @@ func TestObserve_DetectsManualChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, meddles := range []string{"state maint", "state drain"} {
-		h.Ask(t, "set server write/current "+meddles)
+		h.Command(t, "set server write/current "+meddles)
 		if got, err := s.Observe(t.Context()); err != nil || got.Node != "" {
 			t.Errorf("%s: Observe() = %s, %v", meddles, got, err)
 		}
@@ -164,7 +164,7 @@ func TestObserve_DetectsManualChanges(t *testing.T) {
 		}
 	}
 
-	h.Readdress(t, "write", "current", "192.0.2.1")
+	h.SetAddress(t, "write", "current", "192.0.2.1")
 	if _, err := s.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
 		!strings.Contains(err.Error(), "write/current points to 192.0.2.1:3306, which is not the address of any node's server") {
 		t.Errorf("with a foreign address: %v", err)

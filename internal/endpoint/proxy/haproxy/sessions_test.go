@@ -107,7 +107,7 @@ func TestSet_ConnectingClientsDoNotHang(t *testing.T) {
 			}
 
 			endpointtest.WaitUntil(t, "all clients are connecting", func() bool {
-				return strings.Count(h.Ask(t, "show sess"), " be="+backend+" ") == len(clients)
+				return strings.Count(h.Command(t, "show sess"), " be="+backend+" ") == len(clients)
 			})
 			mustRouteTo(t, e, "db2", at["db2"], 2)
 			for _, c := range clients {
@@ -158,7 +158,7 @@ func TestSet_CompletesInterruptedAddressChange(t *testing.T) {
 	mustRouteTo(t, haproxy.Open("lb", o), "db1", at["db1"], 1)
 	old, _ := connectClient(t, h.Dir+"/write")
 
-	h.Ask(t, "set server write/current state maint; set server write/current addr 127.0.0.1 port "+
+	h.Command(t, "set server write/current state maint; set server write/current addr 127.0.0.1 port "+
 		strconv.Itoa(int(at["db2"].Port())))
 	mustRouteTo(t, haproxy.Open("lb", o), "db2", at["db2"], 2)
 	if _, err := old.Read(make([]byte, 1)); err != io.EOF {

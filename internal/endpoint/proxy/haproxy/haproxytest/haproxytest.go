@@ -1,10 +1,9 @@
-// Package haproxytest answers what a real HAProxy does: it runs one for a test, as a
-// child process in a directory of its own.
+// Package haproxytest runs a real HAProxy for a test, as a child process in its own directory.
 //
-// BATON_HAPROXY names the program of another version than the machine's.
+// Set BATON_HAPROXY to use a binary other than the installed one.
 //
-// It touches no HAProxy of the machine's. The rule: it ends with the test, however
-// that ends.
+// The package does not touch any other HAProxy on the machine. The process always ends with the
+// test.
 package haproxytest
 
 import (
@@ -20,23 +19,23 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 )
 
-// HAProxy is one that runs.
+// HAProxy is a running HAProxy process.
 type HAProxy struct {
-	Socket string // of its runtime API
+	Socket string // runtime API socket
 	Dir    string
 	*endpointtest.Process
 }
 
-// Start runs one with those sections of a configuration, in which DIR is a directory
-// of its own: what it binds is best a unix socket there. level is what the runtime API
-// permits. It returns once that answers.
+// Start starts HAProxy with the given configuration sections and returns when its runtime API
+// responds. DIR in sections is replaced by the instance's directory, which is the best place for
+// Unix sockets to bind. level is the permission level of the runtime API.
 func Start(t testing.TB, level, sections string) *HAProxy {
 	t.Helper()
 	program := os.Getenv("BATON_HAPROXY")
 	if program == "" {
 		program = endpointtest.FindProgram(t, "haproxy")
 	}
-	dir, err := os.MkdirTemp("", "haproxy-") // short: paths of sockets are
+	dir, err := os.MkdirTemp("", "haproxy-") // short, because the length of socket paths is limited
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,9 +55,9 @@ defaults
 	endpointtest.WriteFile(t, conf, text)
 	h.Process = endpointtest.StartProcess(t, exec.Command(program, "-db", "-f", conf))
 	h.WaitReady(t, func() error {
-		answer, err := ask(h.Socket, "show info")
+		answer, err := sendCommand(h.Socket, "show info")
 		if err == nil && !strings.Contains(answer, "Pid: ") {
-			err = fmt.Errorf("haproxy says %q", answer)
+			err = fmt.Errorf("unexpected response from haproxy: %q", answer)
 		}
 		return err
 	})
@@ -66,27 +65,27 @@ defaults
 	return h
 }
 
-// Ask gives it a command, as a person would, and returns the answer.
-func (h *HAProxy) Ask(t testing.TB, command string) string {
+// Command runs a runtime API command, as an operator would, and returns the response.
+func (h *HAProxy) Command(t testing.TB, command string) string {
 	t.Helper()
-	answer, err := ask(h.Socket, command)
+	answer, err := sendCommand(h.Socket, command)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return answer
 }
 
-// Readdress gives a server of a backend another address, as a person would, and returns once
-// HAProxy leads there: from 2.9 on that is some time after its answer.
-func (h *HAProxy) Readdress(t testing.TB, backend, server, address string) {
+// SetAddress changes the address of a backend server, as an operator would. It waits until HAProxy
+// uses the address, which since version 2.9 happens some time after the response.
+func (h *HAProxy) SetAddress(t testing.TB, backend, server, address string) {
 	t.Helper()
-	h.Ask(t, fmt.Sprintf("set server %s/%s addr %s", backend, server, address))
-	endpointtest.WaitUntil(t, "it has the address", func() bool {
-		return strings.Contains(h.Ask(t, "show servers state "+backend), " "+server+" "+address+" ")
+	h.Command(t, fmt.Sprintf("set server %s/%s addr %s", backend, server, address))
+	endpointtest.WaitUntil(t, "the server has the new address", func() bool {
+		return strings.Contains(h.Command(t, "show servers state "+backend), " "+server+" "+address+" ")
 	})
 }
 
-func ask(socket, command string) (string, error) {
+func sendCommand(socket, command string) (string, error) {
 	c, err := net.Dial("unix", socket)
 	if err != nil {
 		return "", err
