@@ -39,8 +39,8 @@ func openMySQLRouter(o openParams) (endpoint.Endpoint, error) {
 		router = &dbtls.Client{Mode: func() dbtls.Mode { return min(own.Mode(), dbtls.Preferred) }}
 	}
 	return mysqlrouter.Open(o.Name, mysqlrouter.Options{File: m.File, Section: m.Routing, Listen: listen,
-		PIDFile: m.PIDFile, Restart: m.RestartCommand(), User: m.User, Password: o.secret.Reveal(), Limit: o.Timeout,
-		Note: o.stateFile(), Cluster: o.config.Cluster, Servers: o.servers(), TLS: servers, RouterTLS: router})
+		PIDFile: m.PIDFile, Restart: m.RestartCommand(), User: m.User, Password: o.secret.Reveal(), Timeout: o.Timeout,
+		StateFile: o.stateFile(), Cluster: o.config.Cluster, Servers: o.servers(), TLS: servers, RouterTLS: router})
 }
 
 func openNginx(o openParams) (endpoint.Endpoint, error) {

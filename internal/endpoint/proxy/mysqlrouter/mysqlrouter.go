@@ -1,12 +1,11 @@
-// Package mysqlrouter answers to which node a routing section of this host's MySQL
-// Router leads, and leads it to another: it writes a file with the section's
-// destinations, which MySQL Router is started with beside its own configuration, and
-// has it restarted, as MySQL Router reads destinations only when it begins.
+// Package mysqlrouter implements an endpoint that routes one routing section of the local MySQL
+// Router to the primary. It writes the section's destinations to an extra configuration file and
+// restarts the router, because MySQL Router reads destinations only at startup.
 //
-// It touches no other file, and neither starts nor stops a router but by the command
-// that it is given. The rule: what is said to lead somewhere was read by the process
-// that listens now, and with an account, who answers clients there was asked. A file
-// with which the router does not come up is taken back.
+// It touches no other router file, and starts or stops the router only through the configured
+// command. It reports a target only if the currently listening process has read the file. If an
+// account is configured, it also queries which server responds through the router. If the router
+// fails to start with the new file, the previous file is restored.
 package mysqlrouter
 
 import (
@@ -25,44 +24,44 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// Options say which section of which router, and what it is given.
+// Options configures an Endpoint.
 type Options struct {
-	File    string // that the router is started with
-	Section string // its key: what stands after "routing:"
+	File    string // the extra configuration file that the router is started with
+	Section string // the section key, which follows "routing:"
 	Listen  netip.AddrPort
-	PIDFile string   // of the router that runs
-	Restart []string // has it read the file
-	Limit   time.Duration
-	// User and Password are an account of the database servers, which asks who answers
-	// behind the router. It needs no privileges. Without one nobody is asked.
+	PIDFile string   // PID file of the router
+	Restart []string // the command that restarts the router
+	Timeout time.Duration
+	// User and Password are a database account that is used to query which server responds behind
+	// the router. It needs no privileges. Without an account, this check is skipped.
 	User     string
 	Password string
-	// TLS is the policy for each node's server, and RouterTLS for the router, which is on this
-	// host and may present a certificate of its own. A nil policy is plain text.
+	// TLS is the TLS policy for each node's server. RouterTLS is the policy for the router, which
+	// runs on this host and may present its own certificate. A nil policy disables TLS.
 	TLS       map[cluster.NodeName]*dbtls.Client
 	RouterTLS *dbtls.Client
 
-	Note    string // the file in which it is noted what was read
-	Cluster string
-	Servers []tmpl.Server // of all data nodes
+	StateFile string // records which content was loaded last
+	Cluster   string
+	Servers   []tmpl.Server // the servers of all data nodes
 }
 
-// Endpoint is one section of one router. It implements endpoint.Endpoint and
-// endpoint.Teller, and is not safe for concurrent use.
+// Endpoint manages one routing section of one router. It implements endpoint.Endpoint and
+// endpoint.StatusReporter, and is not safe for concurrent use.
 type Endpoint struct {
-	o      Options
-	file   *template.Endpoint
-	placed reload.Placed
-	tells  string // who answered behind it at the last look
+	o          Options
+	file       *template.Endpoint
+	placement  reload.Placed
+	statusText string // the server that responded in the last Observe call
 }
 
-// Open prepares a section. It writes nothing and restarts nobody.
+// Open returns an endpoint for a routing section. It writes no file and restarts nothing.
 func Open(name string, o Options) (*Endpoint, error) {
-	e := &Endpoint{o: o, placed: reload.Beside(o.Note)}
+	e := &Endpoint{o: o, placement: reload.Beside(o.StateFile)}
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\n[routing:%s]\nrouting_strategy = first-available\ndestinations = {{.Primary.HostPort}}\n", name, o.Section)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644,
-		UID: -1, GID: -1, Load: e.load,
-		Limit: o.Limit, Note: o.Note, Cluster: o.Cluster, Servers: o.Servers})
+		UID: -1, GID: -1, Load: e.restart,
+		Limit: o.Timeout, Note: o.StateFile, Cluster: o.Cluster, Servers: o.Servers})
 	if err != nil {
 		return nil, err
 	}
@@ -70,44 +69,44 @@ func Open(name string, o Options) (*Endpoint, error) {
 	return e, nil
 }
 
-// Set implements endpoint.Endpoint. Nothing is restarted that has read the file.
+// Set implements endpoint.Endpoint. It does not restart a router that has already read the file.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if target.Node == "" && ctx.Err() == nil {
-		return errors.New("a section of MySQL Router cannot lead nowhere")
+		return errors.New("a MySQL Router routing section cannot have an empty target")
 	}
 	if err := e.file.Set(ctx, target); err != nil {
 		return err
 	}
-	p, err := e.process()
+	p, err := e.findProcess()
 	if err != nil {
-		return nil // whoever starts it has it read the file
+		return nil // the router reads the file when it is started
 	}
-	if err := e.hasRead(p); !errors.Is(err, endpoint.ErrForeign) {
+	if err := e.checkFileLoaded(p); !errors.Is(err, endpoint.ErrForeign) {
 		return err
 	}
-	// It was just being started when the file came.
-	return e.load(ctx, false)
+	// The router was starting while the file was written, so it may have read the old one.
+	return e.restart(ctx, false)
 }
 
-// Observe implements endpoint.Endpoint: by the file, by the process that runs, and by
-// who answers. Where none runs nobody is led anywhere, which is an error.
+// Observe implements endpoint.Endpoint. It checks the file, the running process, and which server
+// responds through the router. It returns an error if the router is not running.
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
-	e.tells = ""
+	e.statusText = ""
 	t, err := e.file.Observe(ctx)
 	if err != nil || t.Node == "" {
 		return t, err
 	}
-	p, err := e.process()
+	p, err := e.findProcess()
 	if err != nil {
 		return endpoint.Target{}, err
 	}
-	if err := e.given(p); err != nil {
+	if err := e.checkStartedWithFile(p); err != nil {
 		return endpoint.Target{}, err
 	}
-	if err := e.hasRead(p); err != nil {
+	if err := e.checkFileLoaded(p); err != nil {
 		return endpoint.Target{}, err
 	}
-	switch listens, err := listens(p.PID, e.o.Listen.Port()); {
+	switch listens, err := isListening(p.PID, e.o.Listen.Port()); {
 	case err != nil:
 		return endpoint.Target{}, err
 	case !listens:
@@ -117,43 +116,44 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if e.o.User == "" {
 		return t, nil
 	}
-	return t, e.asked(ctx, t.Node)
+	return t, e.verifyRoutedServer(ctx, t.Node)
 }
 
-// Tells implements endpoint.Teller: who answered clients of the router.
-func (e *Endpoint) StatusText() string { return e.tells }
+// StatusText implements endpoint.StatusReporter. It reports which server responded through the
+// router.
+func (e *Endpoint) StatusText() string { return e.statusText }
 
-// hasRead returns an error if the process began before the file was in place.
-func (e *Endpoint) hasRead(p reload.Process) error {
-	since, err := e.placed.Since()
+// checkFileLoaded returns an error if the process started before the file was written.
+func (e *Endpoint) checkFileLoaded(p reload.Process) error {
+	since, err := e.placement.Since()
 	if err != nil {
 		return err
 	}
 	began, err := reload.BeganAt(p.PID)
 	if err != nil {
-		return fmt.Errorf("see since when MySQL Router runs: %w", err)
+		return fmt.Errorf("get the start time of MySQL Router: %w", err)
 	}
 	if began <= since {
-		return endpoint.WrongTargetf("MySQL Router (process %d) has not read %s: it is older", p.PID, e.o.File)
+		return endpoint.WrongTargetf("MySQL Router (process %d) has not read %s: the process is older than the file", p.PID, e.o.File)
 	}
 	return nil
 }
 
-// load has the router restarted with what is in place, and waits until it listens,
-// unless that is only what was there before. One that does not run is not started, but
-// if it was ours that has not come up.
-func (e *Endpoint) load(ctx context.Context, back bool) error {
-	p, err := e.process()
+// restart restarts the router with the current file and waits until it listens. A stopped router is
+// not started. A rollback differs in both respects: it does not wait, and it starts a stopped
+// router, because the new file may have prevented the start.
+func (e *Endpoint) restart(ctx context.Context, isRollback bool) error {
+	p, err := e.findProcess()
 	stopped := errors.Is(err, reload.ErrNotRunning)
 	switch {
 	case err != nil && !stopped:
 		return err
-	case stopped && !back:
-		return e.placed.Write(reload.Ticks())
+	case stopped && !isRollback:
+		return e.placement.Write(reload.Ticks())
 	}
 
 	if !stopped {
-		if err := e.given(p); err != nil && back {
+		if err := e.checkStartedWithFile(p); err != nil && isRollback {
 			return nil // nothing was restarted
 		} else if err != nil {
 			return err
@@ -161,34 +161,35 @@ func (e *Endpoint) load(ctx context.Context, back bool) error {
 	}
 
 	since := reload.Ticks()
-	if err := e.placed.Write(since); err != nil {
+	if err := e.placement.Write(since); err != nil {
 		return err
 	}
 
-	// A router that begins from now on is told from one that began a moment ago.
+	// Wait for the next clock tick, so that the new process can be distinguished from one that
+	// started just before.
 	if err := reload.NextTick(ctx, since); err != nil {
 		return err
 	}
-	if _, err := (runcmd.Command{Args: e.o.Restart, Limit: e.o.Limit}).Run(ctx); err != nil {
+	if _, err := (runcmd.Command{Args: e.o.Restart, Limit: e.o.Timeout}).Run(ctx); err != nil {
 		return fmt.Errorf("restart MySQL Router: %w", err)
 	}
-	if back {
+	if isRollback {
 		return nil
 	}
-	why := errors.New("it runs as before")
+	why := errors.New("the old process is still running")
 	err = reload.Await(ctx, func() (bool, error) {
-		why = e.up(since)
+		why = e.checkRestarted(since)
 		return why == nil, nil
 	})
 	if err != nil {
-		return fmt.Errorf("MySQL Router has not come up with it, its log says why (%w): %w", why, err)
+		return fmt.Errorf("MySQL Router did not start with the new file, see its log (%w): %w", why, err)
 	}
 	return nil
 }
 
-// up returns why no router listens that began after since.
-func (e *Endpoint) up(since uint64) error {
-	p, err := e.process()
+// checkRestarted returns an error unless a router that started after since is listening.
+func (e *Endpoint) checkRestarted(since uint64) error {
+	p, err := e.findProcess()
 	if err != nil {
 		return err
 	}
@@ -197,17 +198,17 @@ func (e *Endpoint) up(since uint64) error {
 		return err
 	}
 	if began <= since {
-		return fmt.Errorf("process %d runs on", p.PID)
+		return fmt.Errorf("the old process %d is still running", p.PID)
 	}
-	there, err := listens(p.PID, e.o.Listen.Port())
+	there, err := isListening(p.PID, e.o.Listen.Port())
 	if err == nil && !there {
 		err = fmt.Errorf("process %d does not listen on port %d", p.PID, e.o.Listen.Port())
 	}
 	return err
 }
 
-// nodes are the names and addresses of the nodes' servers, that one first.
-func (e *Endpoint) nodes(first cluster.NodeName) (all []tmpl.Server) {
+// serversStartingWith returns the servers of all nodes, with that of the given node first.
+func (e *Endpoint) serversStartingWith(first cluster.NodeName) (all []tmpl.Server) {
 	for _, s := range e.o.Servers {
 		if s.Node == first {
 			all = append([]tmpl.Server{s}, all...)

@@ -22,32 +22,32 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-func to(at map[cluster.NodeName]netip.AddrPort, n cluster.NodeName, epoch cluster.Epoch) endpoint.Target {
+func targetOf(at map[cluster.NodeName]netip.AddrPort, n cluster.NodeName, epoch cluster.Epoch) endpoint.Target {
 	return endpoint.Target{Epoch: epoch, Node: n, Addresses: []netip.Addr{at[n].Addr()}, Port: int(at[n].Port())}
 }
 
-func lead(t testing.TB, e *mysqlrouter.Endpoint, target endpoint.Target) {
+func mustRouteTo(t testing.TB, e *mysqlrouter.Endpoint, target endpoint.Target) {
 	t.Helper()
 	if err := errors.Join(e.Set(t.Context(), target), endpointtest.Verify(t.Context(), "router", e, target)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestASectionBehavesAsAnEndpoint(t *testing.T) {
+func TestEndpoint_Conformance(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		r := newRouter(t).start()
-		return endpointtest.Subject{Endpoint: endpointtest.ForeignAsEmpty{Endpoint: r.open(nowhere())},
-			NewInstance: func() endpoint.Endpoint { return r.open(nowhere()) },
-			Here:        to(nowhere(), "db1", 0), There: to(nowhere(), "db2", 0), StopResponding: r.freeze,
+		return endpointtest.Subject{Endpoint: endpointtest.ForeignAsEmpty{Endpoint: r.open(unreachableNodes())},
+			NewInstance: func() endpoint.Endpoint { return r.open(unreachableNodes()) },
+			Here:        targetOf(unreachableNodes(), "db1", 0), There: targetOf(unreachableNodes(), "db2", 0), StopResponding: r.freeze,
 			ChangeExternally: func(context.Context) error {
 				return os.WriteFile(r.path("shop.conf"), []byte("[routing:shop]\ndestinations = 127.0.0.1:2\n"), 0o644)
 			}}
 	})
 }
 
-// TestClientsAreLedWhereItSays: real servers behind it are asked who they are, and a
-// client that was connected is cut.
-func TestClientsAreLedWhereItSays(t *testing.T) {
+// The endpoint verifies the identity of real servers behind the router, and a change of target
+// disconnects existing clients.
+func TestEndpoint_RoutesAndVerifiesRealServers(t *testing.T) {
 	r := newRouter(t).start()
 	at, servers := map[cluster.NodeName]netip.AddrPort{}, map[cluster.NodeName]*dbtest.Server{}
 	for id, n := range []cluster.NodeName{"db1", "db2"} {
@@ -56,47 +56,47 @@ func TestClientsAreLedWhereItSays(t *testing.T) {
 		at[n], servers[n] = netip.AddrPortFrom(netip.MustParseAddr(s.Host), uint16(s.Port)), s
 	}
 	e := r.open(at, func(o *mysqlrouter.Options) { o.User, o.Password = "who", "x" })
-	lead(t, e, to(at, "db1", 1))
+	mustRouteTo(t, e, targetOf(at, "db1", 1))
 	client, err := net.Dial("tcp", r.listen.String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	_ = client.SetDeadline(time.Now().Add(patience))
+	_ = client.SetDeadline(time.Now().Add(testTimeout))
 	if _, err := io.ReadFull(client, make([]byte, 20)); err != nil {
-		t.Fatalf("nobody greets: %v", err)
+		t.Fatalf("no server greeting: %v", err)
 	}
-	lead(t, e, to(at, "db2", 2))
+	mustRouteTo(t, e, targetOf(at, "db2", 2))
 	if _, err := io.Copy(io.Discard, client); errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Error("a client of the old primary is connected still")
+		t.Error("a client of the old primary is still connected")
 	}
-	if got := e.StatusText(); !strings.HasPrefix(got, "through "+r.listen.String()+" server_id 2 of ") {
-		t.Errorf("it tells %q", got)
+	if got := e.StatusText(); !strings.HasPrefix(got, "through "+r.listen.String()+", server_id 2 of ") {
+		t.Errorf("unexpected status %q", got)
 	}
 	pid := r.pid()
-	lead(t, e, to(at, "db2", 3))
+	mustRouteTo(t, e, targetOf(at, "db2", 3))
 	if r.pid() != pid {
-		t.Error("another term of the same primary restarted it")
+		t.Error("a new epoch with the same primary restarted the router")
 	}
 
 	swapped := map[cluster.NodeName]netip.AddrPort{"db1": at["db2"], "db2": at["db1"]}
 	wrong := r.open(swapped, func(o *mysqlrouter.Options) { o.User, o.Password = "who", "x" })
 	if _, err := wrong.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
-		!strings.Contains(err.Error(), "db1 answers at "+r.listen.String()) ||
-		!strings.Contains(err.Error(), "shop.conf names db2: is that the port of [routing:shop]?") {
-		t.Errorf("another node answers: %v", err)
+		!strings.Contains(err.Error(), "db1 responds at "+r.listen.String()) ||
+		!strings.Contains(err.Error(), "shop.conf specifies db2: check that this is the port of [routing:shop]") {
+		t.Errorf("when another node responds: %v", err)
 	}
 	strange := r.open(map[cluster.NodeName]netip.AddrPort{"db1": at["db1"], "db2": at["db1"]},
 		func(o *mysqlrouter.Options) { o.User, o.Password = "who", "x" })
 	if _, err := strange.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
-		!strings.Contains(err.Error(), "answers at "+r.listen.String()+", which is no node's server") {
-		t.Errorf("a stranger answers: %v", err)
+		!strings.Contains(err.Error(), "responds at "+r.listen.String()+", but is not the server of any node") {
+		t.Errorf("when an unknown server responds: %v", err)
 	}
 	silent := r.open(map[cluster.NodeName]netip.AddrPort{"db1": netip.MustParseAddrPort("127.0.0.1:1"), "db2": at["db1"]},
 		func(o *mysqlrouter.Options) { o.User, o.Password = "who", "x" })
 	if _, err := silent.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
-		!strings.Contains(err.Error(), "names db2, which is another server. It may be one of the replicas that cannot be asked: db1 (dial tcp 127.0.0.1:1: connect: connection refused); is that") {
-		t.Errorf("it may be a replica that is down: %v", err)
+		!strings.Contains(err.Error(), "specifies db2, which is a different server. The responding server may be one of the unreachable replicas: db1 (dial tcp 127.0.0.1:1: connect: connection refused); check that") {
+		t.Errorf("with an unreachable replica: %v", err)
 	}
 	denied := r.open(at, func(o *mysqlrouter.Options) { o.User, o.Password = "who", "wr0ng" })
 	if _, err := denied.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
@@ -112,86 +112,85 @@ func TestClientsAreLedWhereItSays(t *testing.T) {
 	}
 	servers["db2"].Kill(t)
 	if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
-		!strings.Contains(err.Error(), "ask who answers at "+r.listen.String()) ||
+		!strings.Contains(err.Error(), "identify the server behind "+r.listen.String()) ||
 		!strings.Contains(err.Error(), "Can't connect to remote MySQL server") {
-		t.Errorf("a primary that is dead: %v", err)
+		t.Errorf("with a dead primary: %v", err)
 	}
 }
 
-// TestWhatTheRouterDoesNotComeUpWithIsTakenBack: another file of the same router's is
-// wrong, which shows only when it begins anew.
-func TestWhatTheRouterDoesNotComeUpWithIsTakenBack(t *testing.T) {
+// Another configuration file of the same router is invalid, which shows only at the next restart.
+func TestSet_RollsBackWhenRestartFails(t *testing.T) {
 	r := newRouter(t).start()
-	lead(t, r.open(nowhere()), to(nowhere(), "db1", 1))
+	mustRouteTo(t, r.open(unreachableNodes()), targetOf(unreachableNodes(), "db1", 1))
 	good, main := r.read("shop.conf"), r.read("main.conf")
-	// A restart that says so, and mends nothing, as systemctl does.
-	refused := r.open(nowhere(), func(o *mysqlrouter.Options) {
+	// The restart command reports a failure and fixes nothing, as systemctl does.
+	refused := r.open(unreachableNodes(), func(o *mysqlrouter.Options) {
 		o.Restart = []string{"sh", "-c", "if grep -q '::1' " + o.File +
-			"; then echo 'Job for mysqlrouter.service failed' >&2; exit 1; fi; " + r.restart()}
+			"; then echo 'Job for mysqlrouter.service failed' >&2; exit 1; fi; " + r.restartCommand()}
 	})
 	pid := r.pid()
-	err := refused.Set(t.Context(), to(nowhere(), "db2", 2))
+	err := refused.Set(t.Context(), targetOf(unreachableNodes(), "db2", 2))
 	if err == nil || !strings.Contains(err.Error(), "Job for mysqlrouter.service failed") ||
-		!strings.Contains(err.Error(), "what was there before is back") {
-		t.Errorf("it says %v", err)
+		!strings.Contains(err.Error(), "the previous file was restored") {
+		t.Errorf("unexpected error: %v", err)
 	}
 	if r.read("shop.conf") != good {
-		t.Errorf("the file holds %s", r.read("shop.conf"))
+		t.Errorf("the file contains %s", r.read("shop.conf"))
 	}
-	r.await("it was restarted with what was there before",
-		func() bool { return r.pid() != 0 && r.pid() != pid && r.dials() })
+	r.waitUntil("the router has restarted with the previous file",
+		func() bool { return r.pid() != 0 && r.pid() != pid && r.acceptsConnections() })
 
-	// The real one refuses what it reads, and does not run any more.
-	breaks := r.open(nowhere(), func(o *mysqlrouter.Options) {
+	// The real router rejects its configuration and exits.
+	breaks := r.open(unreachableNodes(), func(o *mysqlrouter.Options) {
 		o.Restart = []string{"sh", "-c", "if grep -q '::1' " + o.File + "; then echo 'bind_address = nonsense nonsense' >>" +
-			r.path("main.conf") + "; else cp " + r.path("main.good") + " " + r.path("main.conf") + "; fi; " + r.restart()}
+			r.path("main.conf") + "; else cp " + r.path("main.good") + " " + r.path("main.conf") + "; fi; " + r.restartCommand()}
 	})
 	r.write("main.good", main)
-	err = r.until("it has failed", breaks, to(nowhere(), "db2", 2), r.failed)
+	err = r.setUntil("the router has failed", breaks, targetOf(unreachableNodes(), "db2", 2), r.hasFailed)
 	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(),
-		"MySQL Router has not come up with it, its log says why") {
-		t.Errorf("it says %v", err)
+		"MySQL Router did not start with the new file, see its log") {
+		t.Errorf("unexpected error: %v", err)
 	}
 	if r.read("shop.conf") != good {
-		t.Errorf("the file holds %s", r.read("shop.conf"))
+		t.Errorf("the file contains %s", r.read("shop.conf"))
 	}
-	r.await("it listens again, with what was there before", r.dials)
-	lead(t, r.open(nowhere()), to(nowhere(), "db2", 2))
+	r.waitUntil("the router listens again with the previous file", r.acceptsConnections)
+	mustRouteTo(t, r.open(unreachableNodes()), targetOf(unreachableNodes(), "db2", 2))
 }
 
-func TestARouterThatDoesNotRun(t *testing.T) {
+func TestEndpoint_RouterNotRunning(t *testing.T) {
 	r := newRouter(t)
-	e := r.open(nowhere())
-	if err := e.Set(t.Context(), to(nowhere(), "db1", 1)); err != nil ||
+	e := r.open(unreachableNodes())
+	if err := e.Set(t.Context(), targetOf(unreachableNodes(), "db1", 1)); err != nil ||
 		!strings.Contains(r.read("shop.conf"), "destinations = 127.0.0.1:1\n") {
-		t.Errorf("the file is not written: %v, %s", err, r.read("shop.conf"))
+		t.Errorf("the file was not written: %v, %s", err, r.read("shop.conf"))
 	}
 	if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
-		!strings.Contains(err.Error(), "MySQL Router does not run") {
-		t.Errorf("it says %v", err)
+		!strings.Contains(err.Error(), "MySQL Router is not running") {
+		t.Errorf("unexpected error: %v", err)
 	}
 	if err := reload.NextTick(t.Context(), reload.Ticks()); err != nil {
 		t.Fatal(err)
 	}
-	if err := endpointtest.Verify(t.Context(), "router", r.start().open(nowhere()), to(nowhere(), "db1", 1)); err != nil {
-		t.Errorf("once it runs: %v", err)
+	if err := endpointtest.Verify(t.Context(), "router", r.start().open(unreachableNodes()), targetOf(unreachableNodes(), "db1", 1)); err != nil {
+		t.Errorf("after the router started: %v", err)
 	}
 
-	// Its file came while it was being started, so it may have read the one before.
+	// The file was written while the router was starting, so it may have read the previous one.
 	note := strings.Replace(r.read("note-loaded.json"), `"ticks":`, `"ticks":9`, 1)
 	r.write("note-loaded.json", note)
 	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
-		!strings.Contains(err.Error(), "has not read "+r.path("shop.conf")+": it is older") {
-		t.Errorf("one that is older than the file: %v", err)
+		!strings.Contains(err.Error(), "has not read "+r.path("shop.conf")+": the process is older than the file") {
+		t.Errorf("with a router older than the file: %v", err)
 	}
 	pid := r.pid()
-	lead(t, e, to(nowhere(), "db1", 1))
+	mustRouteTo(t, e, targetOf(unreachableNodes(), "db1", 1))
 	if r.pid() == pid {
-		t.Error("it was not restarted")
+		t.Error("the router was not restarted")
 	}
 	r.stop()
-	for name, holds := range map[string]string{"the number of another program": strconv.Itoa(os.Getpid()),
-		"no number": "x", "nothing": ""} {
+	for name, holds := range map[string]string{"PID of another program": strconv.Itoa(os.Getpid()),
+		"not a number": "x", "nothing": ""} {
 		r.write("pid", holds)
 		if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) {
 			t.Errorf("%s: %v", name, err)
@@ -199,7 +198,7 @@ func TestARouterThatDoesNotRun(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrongIsSaid(t *testing.T) {
+func TestEndpoint_ReportsConfigurationErrors(t *testing.T) {
 	r := newRouter(t)
 	main := r.read("main.conf")
 	r.write("main.conf", main+strings.TrimPrefix(r.read("shop.conf"), "[routing:shop]\n"))
@@ -207,21 +206,21 @@ func TestWhatIsWrongIsSaid(t *testing.T) {
 	r.start()
 	pid := r.pid()
 	const says = "was started without "
-	if err := r.open(nowhere()).Set(t.Context(), to(nowhere(), "db2", 1)); err == nil ||
+	if err := r.open(unreachableNodes()).Set(t.Context(), targetOf(unreachableNodes(), "db2", 1)); err == nil ||
 		!strings.Contains(err.Error(), says) || !strings.Contains(err.Error(),
 		"start it with --extra-config="+r.path("shop.conf")) {
-		t.Errorf("a router without the file: %v", err)
+		t.Errorf("with a router started without the file: %v", err)
 	}
 	if r.pid() != pid || !strings.Contains(r.read("shop.conf"), "127.0.0.1:1") {
-		t.Error("it was restarted, or the file replaced, for nothing")
+		t.Error("the router was restarted, or the file was replaced, without need")
 	}
 	r.stop()
 
 	r.write("main.conf", main)
 	r.args = append(r.args, "-a", r.path("shop.conf"))
 	r.start()
-	lead(t, r.open(nowhere()), to(nowhere(), "db1", 1))
-	other := r.open(nowhere(), func(o *mysqlrouter.Options) {
+	mustRouteTo(t, r.open(unreachableNodes()), targetOf(unreachableNodes(), "db1", 1))
+	other := r.open(unreachableNodes(), func(o *mysqlrouter.Options) {
 		o.Listen = netip.AddrPortFrom(o.Listen.Addr(), 9)
 	})
 	if _, err := other.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
@@ -229,31 +228,31 @@ func TestWhatIsWrongIsSaid(t *testing.T) {
 		t.Errorf("another port: %v", err)
 	}
 	if err := other.Set(t.Context(), endpoint.Target{Epoch: 9}); err == nil ||
-		!strings.Contains(err.Error(), "cannot lead nowhere") {
-		t.Errorf("nowhere: %v", err)
+		!strings.Contains(err.Error(), "cannot have an empty target") {
+		t.Errorf("with an empty target: %v", err)
 	}
-	idle := r.open(nowhere(), func(o *mysqlrouter.Options) { o.Restart = []string{"touch", r.path("told")} })
-	err := r.until("it was told", idle, to(nowhere(), "db2", 2),
+	idle := r.open(unreachableNodes(), func(o *mysqlrouter.Options) { o.Restart = []string{"touch", r.path("told")} })
+	err := r.setUntil("the restart command has run", idle, targetOf(unreachableNodes(), "db2", 2),
 		func() bool { _, err := os.Stat(r.path("told")); return err == nil })
-	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "what was there before is back") {
-		t.Errorf("a restart that restarts nothing: %v", err)
+	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "the previous file was restored") {
+		t.Errorf("with a restart command that does nothing: %v", err)
 	}
-	// What it had read last is in place again, but with a note that it is to be read anew.
-	lead(t, r.open(nowhere()), to(nowhere(), "db1", 3))
+	// The previous file is restored, but the state file says that the router must read it again.
+	mustRouteTo(t, r.open(unreachableNodes()), targetOf(unreachableNodes(), "db1", 3))
 
 	r.freeze()
-	asks := r.open(nowhere(), func(o *mysqlrouter.Options) { o.User = "app" })
+	asks := r.open(unreachableNodes(), func(o *mysqlrouter.Options) { o.User = "app" })
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
 	if _, err := asks.Observe(ctx); err == nil ||
-		!strings.Contains(err.Error(), "ask who answers at "+r.listen.String()+": no answer within ") {
-		t.Errorf("one that hangs: %v", err)
+		!strings.Contains(err.Error(), "identify the server behind "+r.listen.String()+": no response within ") {
+		t.Errorf("with a hung router: %v", err)
 	}
 }
 
-// TestSIGHUPReadsNoDestinations is why there is a restart. MySQL Router has no command
-// for it, and its REST interface only reads.
-func TestSIGHUPReadsNoDestinations(t *testing.T) {
+// This test shows why the endpoint needs a restart. MySQL Router has no reload command, and its
+// REST API is read-only.
+func TestRouter_SIGHUPDoesNotReloadDestinations(t *testing.T) {
 	r := newRouter(t)
 	says := func(name string) netip.AddrPort {
 		return endpointtest.Serve(t, func(c net.Conn) {
@@ -267,7 +266,7 @@ func TestSIGHUPReadsNoDestinations(t *testing.T) {
 			return err.Error()
 		}
 		defer c.Close()
-		_ = c.SetDeadline(time.Now().Add(patience))
+		_ = c.SetDeadline(time.Now().Add(testTimeout))
 		b, _ := io.ReadAll(c)
 		return string(b)
 	}
@@ -281,22 +280,22 @@ func TestSIGHUPReadsNoDestinations(t *testing.T) {
 	if err := os.Remove(r.path("mysqlrouter.log")); err != nil {
 		t.Fatal(err)
 	}
-	r.await("it has heard the signal, at which it opens its log anew", func() bool {
-		r.signal(syscall.SIGHUP) // one that comes while it begins may be lost
+	r.waitUntil("the router has handled SIGHUP by reopening its log", func() bool {
+		r.signal(syscall.SIGHUP) // a signal may be lost during startup
 		_, err := os.Stat(r.path("mysqlrouter.log"))
 		return err == nil
 	})
 
 	if got := greets(); !strings.Contains(got, "on") {
-		t.Errorf("after a SIGHUP %q answers: a restart is not needed any more", got)
+		t.Errorf("after SIGHUP the response is %q: a restart is no longer needed", got)
 	}
 	r.signal(syscall.SIGTERM)
-	r.await("it has begun anew", func() bool { return strings.Contains(greets(), "tw") })
+	r.waitUntil("the router has restarted", func() bool { return strings.Contains(greets(), "tw") })
 }
 
 func BenchmarkRestart(b *testing.B) {
 	r := newRouter(b).start()
-	e := r.open(nowhere())
+	e := r.open(unreachableNodes())
 	var epoch cluster.Epoch
 	for b.Loop() {
 		epoch++
@@ -304,6 +303,6 @@ func BenchmarkRestart(b *testing.B) {
 		if epoch%2 == 0 {
 			n = "db2"
 		}
-		lead(b, e, to(nowhere(), n, epoch))
+		mustRouteTo(b, e, targetOf(unreachableNodes(), n, epoch))
 	}
 }

@@ -13,20 +13,20 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/proxy/reload"
 )
 
-// process returns the router that runs.
-func (e *Endpoint) process() (reload.Process, error) {
+// findProcess returns the running MySQL Router process.
+func (e *Endpoint) findProcess() (reload.Process, error) {
 	return reload.Find("MySQL Router", e.o.PIDFile, func(p reload.Process) bool {
 		return slices.ContainsFunc(p.Args, func(a string) bool { return filepath.Base(a) == "mysqlrouter" })
 	})
 }
 
-// given returns an error if the router was not started with the file: no restart would
-// have it read that.
-func (e *Endpoint) given(p reload.Process) error {
-	file := resolved(e.o.File)
+// checkStartedWithFile returns an error if the router's command line does not include the file. A
+// restart would then not load it.
+func (e *Endpoint) checkStartedWithFile(p reload.Process) error {
+	file := resolvePath(e.o.File)
 	dir, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", p.PID))
 	if err != nil {
-		return fmt.Errorf("see what MySQL Router was started with: %w", err)
+		return fmt.Errorf("read the working directory of MySQL Router: %w", err)
 	}
 	for _, a := range p.Args {
 		if _, value, ok := strings.Cut(a, "="); ok && strings.HasPrefix(a, "--") {
@@ -35,7 +35,7 @@ func (e *Endpoint) given(p reload.Process) error {
 		if !filepath.IsAbs(a) {
 			a = filepath.Join(dir, a)
 		}
-		if resolved(a) == file {
+		if resolvePath(a) == file {
 			return nil
 		}
 	}
@@ -43,25 +43,25 @@ func (e *Endpoint) given(p reload.Process) error {
 		e.o.File)
 }
 
-func resolved(path string) string {
+func resolvePath(path string) string {
 	if to, err := filepath.EvalSymlinks(path); err == nil {
 		return to
 	}
 	return filepath.Clean(path)
 }
 
-// listens reports whether a process has a socket that listens on a TCP port. Nobody
-// connects for that: a server counts connections that end in the handshake, and keeps a
-// host out that has too many of them (max_connect_errors).
-func listens(pid int, port uint16) (bool, error) {
-	sockets, err := listening(pid, port)
+// isListening reports whether a process has a socket that listens on a TCP port. It reads /proc
+// instead of connecting, because a database server counts aborted handshakes and blocks a host that
+// has too many (max_connect_errors).
+func isListening(pid int, port uint16) (bool, error) {
+	sockets, err := listeningSockets(pid, port)
 	if err != nil || len(sockets) == 0 {
 		return false, err
 	}
 	dir := fmt.Sprintf("/proc/%d/fd", pid)
 	fds, err := os.ReadDir(dir)
 	if err != nil {
-		return false, fmt.Errorf("see where MySQL Router listens: %w", err)
+		return false, fmt.Errorf("list the sockets of MySQL Router: %w", err)
 	}
 	for _, fd := range fds {
 		to, err := os.Readlink(filepath.Join(dir, fd.Name()))
@@ -72,17 +72,17 @@ func listens(pid int, port uint16) (bool, error) {
 	return false, nil
 }
 
-// listening are the sockets in a process's network that listen on a port, as its file
-// descriptors show them (proc(5), /proc/net/tcp).
-func listening(pid int, port uint16) (sockets []string, err error) {
+// listeningSockets returns the sockets that listen on a port in a process's network namespace, in
+// the format of its /proc/PID/fd links (proc(5), /proc/net/tcp).
+func listeningSockets(pid int, port uint16) (sockets []string, err error) {
 	const localAddress, state, inode, listen = 1, 3, 9, "0A"
 	for _, table := range []string{"tcp", "tcp6"} {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/%s", pid, table))
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // without IPv6, or gone
+			continue // IPv6 is disabled, or the process has exited
 		}
 		if err != nil {
-			return nil, fmt.Errorf("see where MySQL Router listens: %w", err)
+			return nil, fmt.Errorf("list the sockets of MySQL Router: %w", err)
 		}
 		for line := range strings.Lines(string(text)) {
 			fields := strings.Fields(line)

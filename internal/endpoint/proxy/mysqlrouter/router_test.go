@@ -26,29 +26,30 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// patience is longer than anything takes on a busy machine.
-const patience = time.Minute
+// testTimeout is longer than any step takes on a busy machine.
+const testTimeout = time.Minute
 
-// pause is how often the service manager looks whether it has been told something.
-const pause = 2 * time.Millisecond
+// supervisorPollInterval is how often the simulated service manager checks for a restart request.
+const supervisorPollInterval = 2 * time.Millisecond
 
-// router is a real MySQL Router in a directory of its own, under what does the work of a
-// service manager: it is started again when it has ended well, and when that is asked for.
-type router struct {
+// testRouter runs a real MySQL Router in its own directory, under a simulated service manager. The
+// manager restarts it after a clean exit, and on request.
+type testRouter struct {
 	t       testing.TB
 	program string
 	dir     string
 	listen  netip.AddrPort
 
-	mu   sync.Mutex
-	args []string
-	over bool
-	cmd  *exec.Cmd
-	once chan struct{} // closed once it has ended for good
+	mu      sync.Mutex
+	args    []string
+	stopped bool
+	cmd     *exec.Cmd
+	done    chan struct{} // closed when the router has stopped permanently
 }
 
-// beside is where the router of an unpacked MySQL is.
-var beside = sync.OnceValue(func() []string {
+// routerSearchDirs returns the directory of an unpacked MySQL distribution, which contains its
+// router.
+var routerSearchDirs = sync.OnceValue(func() []string {
 	mysqld, _, err := serverbin.Find("mysql")
 	if err != nil {
 		return nil
@@ -56,76 +57,76 @@ var beside = sync.OnceValue(func() []string {
 	return []string{filepath.Dir(mysqld)}
 })
 
-// newRouter configures one that does not run yet.
-func newRouter(t testing.TB) *router {
+// newRouter configures a router but does not start it.
+func newRouter(t testing.TB) *testRouter {
 	t.Helper()
-	path := endpointtest.FindProgram(t, "mysqlrouter", beside()...)
+	path := endpointtest.FindProgram(t, "mysqlrouter", routerSearchDirs()...)
 	dir, err := os.MkdirTemp("", "router-")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 
-	// An address of its own, and no port that the kernel gives to clients: nobody takes
-	// it while the router begins anew.
+	// Use a random address and a port outside the ephemeral range, so that no other process takes
+	// it during a restart.
 	listen := netip.AddrPortFrom(netip.AddrFrom4(
 		[4]byte{127, byte(1 + rand.IntN(250)), byte(rand.IntN(250)), byte(1 + rand.IntN(250))}),
 		uint16(10000+rand.IntN(20000)))
-	r := &router{t: t, program: path, dir: dir, listen: listen,
+	r := &testRouter{t: t, program: path, dir: dir, listen: listen,
 		args: []string{"--config=" + filepath.Join(dir, "main.conf"), "--extra-config", filepath.Join(dir, "shop.conf")}}
 	r.write("main.conf", fmt.Sprintf("[DEFAULT]\nlogging_folder = %[1]s\nruntime_folder = %[1]s\ndata_folder = %[1]s\npid_file = %[1]s/pid\nmax_total_connections = 64\n[io]\nthreads = 1\n[routing:shop]\nbind_address = %[2]s\nbind_port = %[3]d\n",
 		dir, listen.Addr(), listen.Port()))
 
-	// Something to begin with, as a person would write it.
+	// Initial content, as an operator would write it.
 	r.write("shop.conf", "[routing:shop]\nrouting_strategy = first-available\ndestinations = 127.0.0.1:1\n")
 	return r
 }
 
-func (r *router) path(name string) string { return filepath.Join(r.dir, name) }
+func (r *testRouter) path(name string) string { return filepath.Join(r.dir, name) }
 
-func (r *router) write(name, text string) {
+func (r *testRouter) write(name, text string) {
 	r.t.Helper()
 	if err := os.WriteFile(r.path(name), []byte(text), 0o644); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-func (r *router) read(name string) string {
+func (r *testRouter) read(name string) string {
 	text, _ := os.ReadFile(r.path(name))
 	return string(text)
 }
 
-// start runs it, and returns once it listens.
-func (r *router) start() *router {
+// start starts the router and returns when it listens.
+func (r *testRouter) start() *testRouter {
 	r.t.Helper()
 	log, err := os.OpenFile(r.path("log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	over := make(chan struct{})
-	r.over, r.once = false, over
+	r.stopped, r.done = false, over
 	go func() {
 		defer close(over)
 		defer log.Close()
-		runtime.LockOSThread() // with which its child ends
+		runtime.LockOSThread() // Pdeathsig kills the child when this thread ends
 		defer runtime.UnlockOSThread()
-		for r.run(log) {
+		for r.runOnce(log) {
 		}
 	}()
 
 	r.t.Cleanup(r.stop)
-	r.await("it listens", func() bool { return r.pid() != 0 && r.dials() })
+	r.waitUntil("the router listens", func() bool { return r.pid() != 0 && r.acceptsConnections() })
 	return r
 }
 
-// run runs it once, and reports whether it is to be started again.
-func (r *router) run(log *os.File) bool {
+// runOnce runs the router until it exits, and reports whether it must be started again.
+func (r *testRouter) runOnce(log *os.File) bool {
 	r.mu.Lock()
-	if r.over {
+	if r.stopped {
 		r.mu.Unlock()
 		return false
 	}
-	_ = os.Remove(r.path("pid")) // of one that was killed
+	_ = os.Remove(r.path("pid")) // left by a killed router
 	r.cmd = exec.Command(r.program, r.args...)
 	r.cmd.Stdout, r.cmd.Stderr = log, log
 	r.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
@@ -137,38 +138,38 @@ func (r *router) run(log *os.File) bool {
 		return false
 	}
 	if cmd.Wait() == nil || !cmd.ProcessState.Exited() {
-		return true // also if it was told to end before it knew how to
+		return true // also if a signal killed it before it installed its handlers
 	}
 	r.write("failed", "")
-	for r.failed() && !r.ends() {
-		<-time.After(pause)
+	for r.hasFailed() && !r.isStopped() {
+		<-time.After(supervisorPollInterval)
 	}
 	return true
 }
 
-// failed reports whether it has ended with an error and waits to be started again.
-func (r *router) failed() bool {
+// hasFailed reports whether the router has exited with an error and waits for a restart request.
+func (r *testRouter) hasFailed() bool {
 	_, err := os.Stat(r.path("failed"))
 	return err == nil
 }
 
-func (r *router) ends() bool {
+func (r *testRouter) isStopped() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.over
+	return r.stopped
 }
 
-// restart is what the service manager is told: it starts what has failed, too.
-func (r *router) restart() string {
+// restartCommand returns a shell command that requests a restart. It also starts a failed router.
+func (r *testRouter) restartCommand() string {
 	return "kill $(cat " + r.path("pid") + "); rm -f " + r.path("failed")
 }
 
-func (r *router) pid() int {
+func (r *testRouter) pid() int {
 	n, _ := strconv.Atoi(strings.TrimSpace(r.read("pid")))
 	return n
 }
 
-func (r *router) dials() bool {
+func (r *testRouter) acceptsConnections() bool {
 	c, err := net.DialTimeout("tcp", r.listen.String(), time.Second)
 	if err == nil {
 		_ = c.Close()
@@ -176,17 +177,17 @@ func (r *router) dials() bool {
 	return err == nil
 }
 
-func (r *router) signal(s syscall.Signal) {
+func (r *testRouter) signal(s syscall.Signal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_ = r.cmd.Process.Signal(s)
 }
 
-// freeze has it stand still.
-func (r *router) freeze() {
+// freeze suspends the router with SIGSTOP.
+func (r *testRouter) freeze() {
 	r.t.Helper()
 	r.signal(syscall.SIGSTOP)
-	r.await("it stands still", func() bool {
+	r.waitUntil("the router is suspended", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", r.cmd.Process.Pid))
@@ -195,47 +196,47 @@ func (r *router) freeze() {
 	})
 }
 
-// stop ends it for good.
-func (r *router) stop() {
+// stop stops the router permanently.
+func (r *testRouter) stop() {
 	r.mu.Lock()
-	r.over = true
+	r.stopped = true
 	_ = r.cmd.Process.Signal(syscall.SIGTERM)
 	_ = r.cmd.Process.Signal(syscall.SIGCONT)
 	r.mu.Unlock()
 	select {
-	case <-r.once:
+	case <-r.done:
 	case <-time.After(10 * time.Second):
 		r.signal(syscall.SIGKILL)
-		<-r.once
+		<-r.done
 	}
 }
 
-func (r *router) await(what string, so func() bool) {
+func (r *testRouter) waitUntil(what string, cond func() bool) {
 	r.t.Helper()
 	again := time.NewTicker(2 * time.Millisecond)
 	defer again.Stop()
-	for limit := time.After(patience); !so(); {
+	for limit := time.After(testTimeout); !cond(); {
 		select {
 		case <-again.C:
 		case <-limit:
-			r.t.Fatalf("it never came to be that %s:\n%s%s", what, r.read("log"), r.read("mysqlrouter.log"))
+			r.t.Fatalf("timed out waiting until %s:\n%s%s", what, r.read("log"), r.read("mysqlrouter.log"))
 		}
 	}
 }
 
-// nowhere are nodes with nothing behind them.
-func nowhere() map[cluster.NodeName]netip.AddrPort {
+// unreachableNodes returns node addresses on which no server listens.
+func unreachableNodes() map[cluster.NodeName]netip.AddrPort {
 	return map[cluster.NodeName]netip.AddrPort{"db1": netip.MustParseAddrPort("127.0.0.1:1"),
 		"db2": netip.MustParseAddrPort("[::1]:2")}
 }
 
-// open has the router's restart be that of the service manager above.
-func (r *router) open(at map[cluster.NodeName]netip.AddrPort,
+// open opens an endpoint that restarts the router through the simulated service manager.
+func (r *testRouter) open(at map[cluster.NodeName]netip.AddrPort,
 	change ...func(*mysqlrouter.Options)) *mysqlrouter.Endpoint {
 	r.t.Helper()
 	o := mysqlrouter.Options{File: r.path("shop.conf"), Section: "shop", Listen: r.listen, PIDFile: r.path("pid"),
-		Restart: []string{"sh", "-c", r.restart()},
-		Limit:   patience, Note: r.path("note.json"), Cluster: "shop"}
+		Restart: []string{"sh", "-c", r.restartCommand()},
+		Timeout: testTimeout, StateFile: r.path("note.json"), Cluster: "shop"}
 	for _, n := range []cluster.NodeName{"db1", "db2"} {
 		o.Servers = append(o.Servers, tmpl.Server{Node: n, Address: at[n].Addr(), Port: int(at[n].Port())})
 	}
@@ -249,14 +250,14 @@ func (r *router) open(at map[cluster.NodeName]netip.AddrPort,
 	return e
 }
 
-// until has an endpoint set for as long as something is not so, and returns what it says.
-func (r *router) until(what string, e *mysqlrouter.Endpoint, target endpoint.Target, so func() bool) error {
+// setUntil calls Set, cancels it when cond becomes true, and returns its error.
+func (r *testRouter) setUntil(what string, e *mysqlrouter.Endpoint, target endpoint.Target, cond func() bool) error {
 	r.t.Helper()
 	ctx, cancel := context.WithCancel(r.t.Context())
 	defer cancel()
-	said := make(chan error, 1)
-	go func() { said <- e.Set(ctx, target) }()
-	r.await(what, so)
+	result := make(chan error, 1)
+	go func() { result <- e.Set(ctx, target) }()
+	r.waitUntil(what, cond)
 	cancel()
-	return <-said
+	return <-result
 }

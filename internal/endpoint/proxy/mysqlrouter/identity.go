@@ -1,0 +1,88 @@
+package mysqlrouter
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/endpoint"
+	"github.com/baton-db/baton/internal/platform/dbtls"
+)
+
+// serverIdentity identifies a MySQL or MariaDB server.
+type serverIdentity struct {
+	id   uint32
+	host string
+	port int
+}
+
+func (w serverIdentity) String() string {
+	return fmt.Sprintf("server_id %d of %s, port %d,", w.id, w.host, w.port)
+}
+
+// verifyRoutedServer checks that the server that responds through the router is the given node's
+// server.
+func (e *Endpoint) verifyRoutedServer(ctx context.Context, node cluster.NodeName) error {
+	routed, err := e.queryIdentity(ctx, e.o.Listen.String(), e.o.RouterTLS)
+	if err != nil {
+		return fmt.Errorf("identify the server behind %s: %w", e.o.Listen, err)
+	}
+	e.statusText = fmt.Sprintf("through %s, %s responds", e.o.Listen, routed)
+	var unreachable []string // unreachable replicas, one of which may be the routed server
+	for _, s := range e.serversStartingWith(node) {
+		direct, err := e.queryIdentity(ctx, s.HostPort(), e.o.TLS[s.Node])
+		switch {
+		case err != nil && s.Node == node:
+			return fmt.Errorf("query %s directly: %w", node, err)
+		case err != nil:
+			unreachable = append(unreachable, fmt.Sprintf("%s (%v)", s.Node, err))
+		case direct == routed && s.Node == node:
+			return nil
+		case direct == routed:
+			return endpoint.WrongTargetf("%s responds at %s, but %s specifies %s: check that this is the port of [routing:%s]", s.Node,
+				e.o.Listen, e.o.File, node, e.o.Section)
+		}
+	}
+
+	if len(unreachable) > 0 {
+		return endpoint.WrongTargetf("%s responds at %s, but %s specifies %s, which is a different server. The responding server may be one of the unreachable replicas: %s; check that this is the port of [routing:%s]",
+			routed, e.o.Listen, e.o.File, node, strings.Join(unreachable, ", "), e.o.Section)
+	}
+	return endpoint.WrongTargetf("%s responds at %s, but is not the server of any node", routed, e.o.Listen)
+}
+
+// queryIdentity queries the identity of one server, over a connection that logs in and closes
+// properly. It uses at most half of the time that remains in ctx, so that the error can still name
+// the server that did not respond.
+func (e *Endpoint) queryIdentity(ctx context.Context, at string, tls *dbtls.Client) (w serverIdentity, err error) {
+	if end, limited := ctx.Deadline(); limited {
+		half := time.Until(end) / 2
+		short, cancel := context.WithTimeoutCause(ctx, half,
+			fmt.Errorf("no response within %s", half.Round(100*time.Millisecond)))
+		defer cancel()
+		ctx = short
+	}
+
+	c := mysql.NewConfig()
+	c.User, c.Passwd = e.o.User, e.o.Password
+	c.Net, c.Addr = "tcp", at
+	c.Logger = &mysql.NopLogger{}
+	c.ConnectionAttributes = "program_name:baton"
+	connector, err := tls.Connector(c)
+	if err != nil {
+		return serverIdentity{}, err
+	}
+	db := sql.OpenDB(connector)
+	defer db.Close()
+	err = db.QueryRowContext(ctx, "SELECT @@global.server_id, @@global.hostname, @@global.port").Scan(&w.id, &w.host,
+		&w.port)
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return w, err
+}
