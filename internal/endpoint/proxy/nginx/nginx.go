@@ -1,11 +1,10 @@
-// Package nginx answers to which node the nginx of this host leads, and leads it to
-// another: it writes a file with an upstream, which nginx's own configuration includes
-// in its stream or http block, and has nginx load it.
+// Package nginx implements an endpoint that routes the local nginx to the primary. It writes a file
+// with an upstream, which nginx's own configuration includes in its stream or http block, and
+// reloads nginx.
 //
-// It touches no other file of nginx's, and starts and stops none. The rule: what is
-// said to lead somewhere was loaded by the nginx that runs now, as far as can be seen
-// from outside: all of its workers that take connections began after the file was in
-// place. A file that nginx refuses is taken back.
+// It touches no other nginx file, and never starts or stops nginx. It reports a target only if the
+// running nginx has loaded the file, as far as can be observed: all workers that accept connections
+// started after the file was written. If nginx rejects the new file, the previous file is restored.
 package nginx
 
 import (
@@ -25,44 +24,44 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// Options say which nginx, and what it is given.
+// Options configures an Endpoint.
 type Options struct {
-	File     string // that nginx includes
+	File     string // the file that nginx includes
 	Upstream string
-	Port     int      // that is led to; 0: that of the database server
-	PIDFile  string   // of the nginx that runs
-	Check    []string // says whether its configuration is right
-	Reload   []string // has it loaded; none: a signal to the process of PIDFile
-	// Through is where this nginx takes clients for that upstream: a path, or an address
-	// and a port. Empty: it is not tried whether a server is reached.
-	Through string
-	Wall    func() time.Time // tells people since when something is so; nil: this host's
-	Limit   time.Duration    // of each command
-	Note    string           // the file in which it is noted what was loaded
-	Cluster string
-	Servers []tmpl.Server // of all data nodes
+	Port     int      // upstream port; 0 for the port of the database server
+	PIDFile  string   // PID file of nginx
+	Check    []string // the command that validates the configuration
+	Reload   []string // reload command; if empty, SIGHUP is sent to the process in PIDFile
+	// ProbeAddress is where nginx accepts clients for this upstream: a path, or an address and
+	// port. If it is empty, the endpoint does not test whether a server is reachable through nginx.
+	ProbeAddress string
+	WallClock    func() time.Time // for timestamps in messages; default time.Now
+	Timeout      time.Duration    // per command
+	StateFile    string           // records which content was loaded last
+	Cluster      string
+	Servers      []tmpl.Server // the servers of all data nodes
 }
 
-// Endpoint is the upstream of one nginx. It implements endpoint.Endpoint,
-// endpoint.Tender and endpoint.Teller, and is not safe for concurrent use.
+// Endpoint manages one upstream of one nginx. It implements endpoint.Endpoint, endpoint.Maintainer
+// and endpoint.StatusReporter, and is not safe for concurrent use.
 type Endpoint struct {
-	o       Options
-	file    *template.Endpoint
-	through through
-	placed  reload.Placed
-	now     func() cluster.Instant // this host's clock, but in tests
+	o         Options
+	file      *template.Endpoint
+	probe     probeState
+	placement reload.Placed
+	now       func() cluster.Instant // this host's clock; tests replace it
 }
 
-// Open prepares an upstream. It writes nothing and signals nobody.
+// Open returns an endpoint for an upstream. It writes no file and sends no signal.
 func Open(name string, o Options) (*Endpoint, error) {
-	if o.Wall == nil {
-		o.Wall = time.Now
+	if o.WallClock == nil {
+		o.WallClock = time.Now
 	}
-	e := &Endpoint{o: o, placed: reload.Beside(o.Note), now: clock.Now}
+	e := &Endpoint{o: o, placement: reload.Beside(o.StateFile), now: clock.Now}
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\nupstream %s {\n    server {{.Primary.HostPort}};\n}\n", name, o.Upstream)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644, UID: -1,
 		GID: -1, Check: o.Check, Load: e.load,
-		Limit: o.Limit, Note: o.Note, Cluster: o.Cluster, Servers: o.Servers})
+		Limit: o.Timeout, Note: o.StateFile, Cluster: o.Cluster, Servers: o.Servers})
 	if err != nil {
 		return nil, err
 	}
@@ -78,14 +77,14 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	return e.file.Set(ctx, target)
 }
 
-// Observe implements endpoint.Endpoint: by the file, and by the workers of the nginx
-// that runs. Where none runs nobody is led anywhere, which is an error.
+// Observe implements endpoint.Endpoint. It checks the file and the workers of the running nginx. It
+// returns an error if nginx is not running.
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	t, err := e.file.Observe(ctx)
 	if err != nil || t.Node == "" {
 		return t, err
 	}
-	since, err := e.placed.Since()
+	since, err := e.placement.Since()
 	if err != nil {
 		return endpoint.Target{}, err
 	}
@@ -98,7 +97,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	case err != nil:
 		return endpoint.Target{}, err
 	case len(old) > 0:
-		return endpoint.Target{}, fmt.Errorf("nginx has not loaded %s: its workers %v are older: %w",
+		return endpoint.Target{}, fmt.Errorf("nginx has not loaded %s: its workers %v are older than the file: %w",
 			e.o.File, old, endpoint.ErrForeign)
 	case young == 0:
 		return endpoint.Target{}, fmt.Errorf("nginx (process %d) has no workers", m.pid)
@@ -106,40 +105,40 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	return t, nil
 }
 
-// load has nginx load what is in place, and waits until it has, unless that is only
-// what was there before. If none runs there is nothing to load it: whoever starts it
-// later begins with that file.
-func (e *Endpoint) load(ctx context.Context, back bool) error {
+// load makes nginx load the current file, and waits until it has done so, except during a rollback.
+// If nginx is not running, there is nothing to do, because it reads the file when it starts.
+func (e *Endpoint) load(ctx context.Context, isRollback bool) error {
 	m, err := findMaster(e.o.PIDFile)
 	if errors.Is(err, reload.ErrNotRunning) {
-		return e.placed.Write(0)
+		return e.placement.Write(0)
 	}
 	if err != nil {
 		return err
 	}
 	since := reload.Ticks()
-	if err := e.placed.Write(since); err != nil {
+	if err := e.placement.Write(since); err != nil {
 		return err
 	}
 
-	// A worker that begins from now on is told from one that began a moment ago.
+	// Wait for the next clock tick, so that new workers can be distinguished from those that
+	// started just before.
 	if err := reload.NextTick(ctx, since); err != nil {
 		return err
 	}
 	if len(e.o.Reload) > 0 {
-		_, err = (runcmd.Command{Args: e.o.Reload, Limit: e.o.Limit}).Run(ctx)
+		_, err = (runcmd.Command{Args: e.o.Reload, Limit: e.o.Timeout}).Run(ctx)
 	} else {
 		err = unix.Kill(m.pid, unix.SIGHUP)
 	}
 	if err != nil {
-		return fmt.Errorf("tell nginx (process %d) to load it: %w", m.pid, err)
+		return fmt.Errorf("reload nginx (process %d): %w", m.pid, err)
 	}
-	if back {
+	if isRollback {
 		return nil
 	}
 	var old []int
 	err = reload.Await(ctx, func() (done bool, err error) {
-		if m, err = findMaster(e.o.PIDFile); err != nil { // a command may have started another one
+		if m, err = findMaster(e.o.PIDFile); err != nil { // the reload command may have started a new master
 			return false, err
 		}
 		var young int
@@ -147,7 +146,7 @@ func (e *Endpoint) load(ctx context.Context, back bool) error {
 		return young > 0 && len(old) == 0, err
 	})
 	if err != nil {
-		return fmt.Errorf("nginx (process %d) has not loaded it, its error log says why: workers of before that still take connections: %v: %w", m.pid, old, err)
+		return fmt.Errorf("nginx (process %d) has not loaded the new file, see its error log; old workers that still accept connections: %v: %w", m.pid, old, err)
 	}
 	return nil
 }

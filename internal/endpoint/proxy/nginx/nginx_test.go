@@ -25,11 +25,11 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// patience is longer than anything takes on a busy machine.
-const patience = time.Minute
+// testTimeout is longer than any step takes on a busy machine.
+const testTimeout = time.Minute
 
-// proxy is a real nginx in a directory of its own, with a front on a unix socket.
-type proxy struct {
+// testNginx runs a real nginx in its own directory. It accepts clients on a Unix socket.
+type testNginx struct {
 	t       testing.TB
 	program string
 	dir     string
@@ -53,8 +53,8 @@ http {
 }
 `
 
-// newProxy writes the configuration of one that does not run yet.
-func newProxy(t testing.TB, blocks string) *proxy {
+// newTestNginx writes an nginx configuration but does not start nginx.
+func newTestNginx(t testing.TB, blocks string) *testNginx {
 	t.Helper()
 	program := endpointtest.FindProgram(t, "nginx")
 	const stream = "/usr/lib/nginx/modules/ngx_stream_module.so"
@@ -66,7 +66,7 @@ func newProxy(t testing.TB, blocks string) *proxy {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	p := &proxy{t: t, program: program, dir: dir}
+	p := &testNginx{t: t, program: program, dir: dir}
 	user := ""
 	if os.Getuid() == 0 {
 		user = "user root;"
@@ -77,14 +77,14 @@ func newProxy(t testing.TB, blocks string) *proxy {
 		t.Fatal(err)
 	}
 
-	// Something to begin with, as a person would write it.
+	// Initial content, as an operator would write it.
 	if err := os.WriteFile(p.file(), []byte("upstream shop { server 127.0.0.1:1; }\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	return p
 }
 
-func (p *proxy) configure(text string) {
+func (p *testNginx) configure(text string) {
 	p.t.Helper()
 	if err := os.WriteFile(filepath.Join(p.dir, "nginx.conf"),
 		[]byte(strings.ReplaceAll(text, "DIR", p.dir)), 0o644); err != nil {
@@ -92,15 +92,15 @@ func (p *proxy) configure(text string) {
 	}
 }
 
-func (p *proxy) file() string { return filepath.Join(p.dir, "include.d", "shop.conf") }
+func (p *testNginx) file() string { return filepath.Join(p.dir, "include.d", "shop.conf") }
 
-func (p *proxy) command(args ...string) []string {
+func (p *testNginx) command(args ...string) []string {
 	return append([]string{p.program, "-c", filepath.Join(p.dir, "nginx.conf"), "-e", filepath.Join(p.dir, "error.log")},
 		args...)
 }
 
-// start runs it, and returns once it takes connections.
-func (p *proxy) start() *proxy {
+// start starts nginx and returns when it accepts connections.
+func (p *testNginx) start() *testNginx {
 	p.t.Helper()
 	args := p.command()
 	p.cmd = exec.Command(args[0], args[1:]...)
@@ -112,7 +112,7 @@ func (p *proxy) start() *proxy {
 	go func() { _ = p.cmd.Wait(); close(dead) }()
 	p.dead = dead
 	pid := p.cmd.Process.Pid
-	p.t.Cleanup(func() { // it ends its workers; what is left is of its group
+	p.t.Cleanup(func() { // the master stops its workers; then the rest of its process group is killed
 		_, _ = syscall.Kill(pid, syscall.SIGTERM), syscall.Kill(pid, syscall.SIGCONT)
 		select {
 		case <-dead:
@@ -122,7 +122,7 @@ func (p *proxy) start() *proxy {
 		<-dead
 	})
 
-	p.await("nginx takes connections", func() bool {
+	p.waitUntil("nginx accepts connections", func() bool {
 		c, err := net.Dial("unix", filepath.Join(p.dir, "front"))
 		if err == nil {
 			_ = c.Close()
@@ -134,35 +134,35 @@ func (p *proxy) start() *proxy {
 	return p
 }
 
-func (p *proxy) await(what string, so func() bool) {
+func (p *testNginx) waitUntil(what string, cond func() bool) {
 	p.t.Helper()
 	again := time.NewTicker(2 * time.Millisecond)
 	defer again.Stop()
-	for limit := time.After(patience); !so(); {
+	for limit := time.After(testTimeout); !cond(); {
 		select {
 		case <-again.C:
 		case <-limit:
 			log, _ := os.ReadFile(filepath.Join(p.dir, "error.log"))
-			p.t.Fatalf("it never came to be that %s:\n%s", what, log)
+			p.t.Fatalf("timed out waiting until %s:\n%s", what, log)
 		}
 	}
 }
 
-// freeze stops the master process, which reloads.
-func (p *proxy) freeze() {
+// freeze suspends the master process, which prevents reloads.
+func (p *testNginx) freeze() {
 	p.t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		p.t.Fatal(err)
 	}
-	p.await("it stands still", func() bool {
+	p.waitUntil("the master process is suspended", func() bool {
 		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
 		_, after, _ := bytes.Cut(stat, []byte(") "))
 		return bytes.HasPrefix(after, []byte("T"))
 	})
 }
 
-// stop ends it with its workers.
-func (p *proxy) stop() {
+// stop stops nginx and its workers.
+func (p *testNginx) stop() {
 	p.t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		p.t.Fatal(err)
@@ -170,19 +170,19 @@ func (p *proxy) stop() {
 	<-p.dead
 }
 
-func (p *proxy) options(nodes map[cluster.NodeName]netip.AddrPort) nginx.Options {
+func (p *testNginx) options(nodes map[cluster.NodeName]netip.AddrPort) nginx.Options {
 	o := nginx.Options{File: p.file(), Upstream: "shop", PIDFile: filepath.Join(p.dir, "pid"),
-		Check: p.command("-t", "-q"), Limit: patience,
-		Note: filepath.Join(p.dir, "note.json"), Cluster: "shop"}
+		Check: p.command("-t", "-q"), Timeout: testTimeout,
+		StateFile: filepath.Join(p.dir, "note.json"), Cluster: "shop"}
 	for n, at := range nodes {
 		o.Servers = append(o.Servers, tmpl.Server{Node: n, Address: at.Addr(), Port: int(at.Port())})
 	}
 	return o
 }
 
-func (p *proxy) open(change ...func(*nginx.Options)) *nginx.Endpoint {
+func (p *testNginx) open(change ...func(*nginx.Options)) *nginx.Endpoint {
 	p.t.Helper()
-	o := p.options(nowhere())
+	o := p.options(unreachableNodes())
 	for _, c := range change {
 		c(&o)
 	}
@@ -193,33 +193,34 @@ func (p *proxy) open(change ...func(*nginx.Options)) *nginx.Endpoint {
 	return e
 }
 
-// nowhere are nodes with nothing behind them.
-func nowhere() map[cluster.NodeName]netip.AddrPort {
+// unreachableNodes returns node addresses on which no server listens.
+func unreachableNodes() map[cluster.NodeName]netip.AddrPort {
 	return map[cluster.NodeName]netip.AddrPort{"db1": netip.MustParseAddrPort("127.0.0.1:1"),
 		"db2": netip.MustParseAddrPort("127.0.0.1:2")}
 }
 
-func to(n cluster.NodeName, at netip.AddrPort, epoch cluster.Epoch) endpoint.Target {
+func targetOf(n cluster.NodeName, at netip.AddrPort, epoch cluster.Epoch) endpoint.Target {
 	return endpoint.Target{Epoch: epoch, Node: n, Addresses: []netip.Addr{at.Addr()}, Port: int(at.Port())}
 }
 
-func toNowhere(n cluster.NodeName, epoch cluster.Epoch) endpoint.Target {
-	return to(n, nowhere()[n], epoch)
+func unreachableTarget(n cluster.NodeName, epoch cluster.Epoch) endpoint.Target {
+	return targetOf(n, unreachableNodes()[n], epoch)
 }
 
-func TestAnUpstreamBehavesAsAnEndpoint(t *testing.T) {
+func TestEndpoint_Conformance(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
-		p := newProxy(t, streamConf).start()
+		p := newTestNginx(t, streamConf).start()
 		return endpointtest.Subject{Endpoint: endpointtest.ForeignAsEmpty{Endpoint: p.open()}, StopResponding: p.freeze,
-			NewInstance: func() endpoint.Endpoint { return p.open() }, Here: toNowhere("db1", 0), There: toNowhere("db2", 0),
+			NewInstance: func() endpoint.Endpoint { return p.open() }, Here: unreachableTarget("db1", 0), There: unreachableTarget("db2", 0),
 			ChangeExternally: func(context.Context) error {
 				return os.WriteFile(p.file(), []byte("upstream shop { server 127.0.0.1:2; }\n"), 0o644)
 			}}
 	})
 }
 
-// says is a server that answers with its name, to HTTP and to whoever says a word.
-func says(t *testing.T, name string) netip.AddrPort {
+// startNamedServer starts a server that responds to any input with an HTTP response that contains
+// its name.
+func startNamedServer(t *testing.T, name string) netip.AddrPort {
 	t.Helper()
 	return endpointtest.Serve(t, func(c net.Conn) {
 		_, _ = c.Read(make([]byte, 4096))
@@ -227,50 +228,50 @@ func says(t *testing.T, name string) netip.AddrPort {
 	})
 }
 
-// answers is who answers behind the front.
-func (p *proxy) answers() string {
+// respondingServer returns the name of the server that responds through nginx.
+func (p *testNginx) respondingServer() string {
 	p.t.Helper()
 	c, err := net.Dial("unix", filepath.Join(p.dir, "front"))
 	if err != nil {
 		return err.Error()
 	}
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(testTimeout))
 	_, _ = io.WriteString(c, "GET / HTTP/1.0\r\n\r\n")
 	b, _ := io.ReadAll(c)
 	_, name, _ := strings.Cut(string(b), "\r\n\r\n")
 	return name
 }
 
-func TestClientsAreLedWhereItSays(t *testing.T) {
+func TestSet_RoutesClientsToTarget(t *testing.T) {
 	for kind, blocks := range map[string]string{"stream": streamConf, "http": httpConf} {
 		t.Run(kind, func(t *testing.T) {
-			at := map[cluster.NodeName]netip.AddrPort{"db1": says(t, "db1"), "db2": says(t, "db2")}
-			p := newProxy(t, blocks).start()
+			at := map[cluster.NodeName]netip.AddrPort{"db1": startNamedServer(t, "db1"), "db2": startNamedServer(t, "db2")}
+			p := newTestNginx(t, blocks).start()
 			e, err := nginx.Open("proxy", p.options(at))
 			if err != nil {
 				t.Fatal(err)
 			}
 			for i, n := range []cluster.NodeName{"db1", "db2", "db1"} {
-				want := to(n, at[n], cluster.Epoch(i+1))
+				want := targetOf(n, at[n], cluster.Epoch(i+1))
 				if err := errors.Join(e.Set(t.Context(), want), endpointtest.Verify(t.Context(), "proxy", e, want)); err != nil {
 					t.Fatal(err)
 				}
-				if got := p.answers(); got != string(n) {
-					t.Errorf("led to %q, want %s", got, n)
+				if got := p.respondingServer(); got != string(n) {
+					t.Errorf("routed to %q, want %s", got, n)
 				}
 			}
 
 			workers := p.workers()
-			if err := e.Set(t.Context(), to("db1", at["db1"], 9)); err != nil || !slices.Equal(p.workers(), workers) {
-				t.Errorf("another term of the same primary was loaded: workers %v, before %v (%v)", p.workers(), workers, err)
+			if err := e.Set(t.Context(), targetOf("db1", at["db1"], 9)); err != nil || !slices.Equal(p.workers(), workers) {
+				t.Errorf("a new epoch with the same primary caused a reload: workers %v, before %v (%v)", p.workers(), workers, err)
 			}
 		})
 	}
 }
 
-// workers are those that take connections.
-func (p *proxy) workers() (taking []string) {
+// workers returns the PIDs of the workers that accept connections.
+func (p *testNginx) workers() (taking []string) {
 	all, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", p.cmd.Process.Pid, p.cmd.Process.Pid))
 	for _, pid := range strings.Fields(string(all)) {
 		title, _ := os.ReadFile("/proc/" + pid + "/cmdline")
@@ -281,22 +282,22 @@ func (p *proxy) workers() (taking []string) {
 	return taking
 }
 
-func TestThePortMayBeAnother(t *testing.T) {
-	at := says(t, "service")
-	p := newProxy(t, streamConf).start()
+func TestSet_UsesConfiguredPort(t *testing.T) {
+	at := startNamedServer(t, "service")
+	p := newTestNginx(t, streamConf).start()
 	e := p.open(func(o *nginx.Options) { o.Port = int(at.Port()) })
-	if err := e.Set(t.Context(), toNowhere("db1", 1)); err != nil {
+	if err := e.Set(t.Context(), unreachableTarget("db1", 1)); err != nil {
 		t.Fatal(err)
 	}
-	if got := p.answers(); got != "service" {
-		t.Errorf("led to %q", got)
+	if got := p.respondingServer(); got != "service" {
+		t.Errorf("routed to %q", got)
 	}
 }
 
-func TestWhatNginxRefusesIsTakenBack(t *testing.T) {
-	p := newProxy(t, streamConf).start()
+func TestSet_RollsBackRejectedFile(t *testing.T) {
+	p := newTestNginx(t, streamConf).start()
 	e := p.open()
-	if err := e.Set(t.Context(), toNowhere("db1", 1)); err != nil {
+	if err := e.Set(t.Context(), unreachableTarget("db1", 1)); err != nil {
 		t.Fatal(err)
 	}
 	good, err := os.ReadFile(p.file())
@@ -305,47 +306,47 @@ func TestWhatNginxRefusesIsTakenBack(t *testing.T) {
 	}
 	workers := p.workers()
 
-	// Somebody has given the upstream's name to another one, in a file of his own.
+	// An operator has defined an upstream with the same name in another file.
 	other := filepath.Join(p.dir, "include.d", "zz.conf")
 	if err := os.WriteFile(other, []byte("upstream shop { server 127.0.0.1:9; }\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	err = e.Set(t.Context(), toNowhere("db2", 2))
+	err = e.Set(t.Context(), unreachableTarget("db2", 2))
 	if err == nil || !strings.Contains(err.Error(), `duplicate upstream "shop"`) ||
-		!strings.Contains(err.Error(), "what was there before is back") {
-		t.Errorf("it says %v", err)
+		!strings.Contains(err.Error(), "the previous file was restored") {
+		t.Errorf("unexpected error: %v", err)
 	}
 	if now, _ := os.ReadFile(p.file()); !bytes.Equal(now, good) || !slices.Equal(p.workers(), workers) {
-		t.Errorf("the file holds %s, and the workers are %v, before %v", now, p.workers(), workers)
+		t.Errorf("the file contains %s, and the workers are %v, before %v", now, p.workers(), workers)
 	}
 	if err := os.Remove(other); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(e.Set(t.Context(), toNowhere("db2", 2)),
-		endpointtest.Verify(t.Context(), "proxy", e, toNowhere("db2", 2))); err != nil {
-		t.Errorf("after it was mended: %v", err)
+	if err := errors.Join(e.Set(t.Context(), unreachableTarget("db2", 2)),
+		endpointtest.Verify(t.Context(), "proxy", e, unreachableTarget("db2", 2))); err != nil {
+		t.Errorf("after removing the duplicate upstream: %v", err)
 	}
 }
 
-// TestWhatWasNotLoadedIsSeen: the process that would load it stands still.
-func TestWhatWasNotLoadedIsSeen(t *testing.T) {
-	p := newProxy(t, streamConf).start()
+// The master process is suspended, so it cannot load the new file.
+func TestObserve_DetectsUnloadedFile(t *testing.T) {
+	p := newTestNginx(t, streamConf).start()
 	p.freeze()
-	err := p.open(func(o *nginx.Options) { o.Check, o.Limit = nil, 200*time.Millisecond }).Set(
-		t.Context(), toNowhere("db1", 1))
-	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "what was there before is back") {
-		t.Errorf("it says %v", err)
+	err := p.open(func(o *nginx.Options) { o.Check, o.Timeout = nil, 200*time.Millisecond }).Set(
+		t.Context(), unreachableTarget("db1", 1))
+	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "the previous file was restored") {
+		t.Errorf("unexpected error: %v", err)
 	}
 	if got, err := p.open().Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) {
-		t.Errorf("leads to %s, %v", got, err)
+		t.Errorf("Observe() = %s, %v", got, err)
 	}
 	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
 
-	// An agent that dies while it waits leaves the new file behind.
+	// An agent that crashes while it waits for the reload leaves the new file in place.
 	e := p.open()
-	if err := e.Set(t.Context(), toNowhere("db1", 1)); err != nil {
+	if err := e.Set(t.Context(), unreachableTarget("db1", 1)); err != nil {
 		t.Fatal(err)
 	}
 	note := filepath.Join(p.dir, "note-loaded.json")
@@ -363,28 +364,28 @@ func TestWhatWasNotLoadedIsSeen(t *testing.T) {
 	}
 }
 
-func TestAnNginxThatDoesNotRun(t *testing.T) {
-	at := map[cluster.NodeName]netip.AddrPort{"db1": says(t, "db1"), "db2": says(t, "db2")}
-	p := newProxy(t, streamConf)
+func TestEndpoint_NginxNotRunning(t *testing.T) {
+	at := map[cluster.NodeName]netip.AddrPort{"db1": startNamedServer(t, "db1"), "db2": startNamedServer(t, "db2")}
+	p := newTestNginx(t, streamConf)
 	e, err := nginx.Open("proxy", p.options(at))
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := to("db1", at["db1"], 1)
+	want := targetOf("db1", at["db1"], 1)
 	if err := e.Set(t.Context(), want); err != nil {
-		t.Errorf("the file is not written: %v", err)
+		t.Errorf("the file was not written: %v", err)
 	}
 	if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
-		!strings.Contains(err.Error(), "nginx does not run") {
-		t.Errorf("it says %v", err)
+		!strings.Contains(err.Error(), "nginx is not running") {
+		t.Errorf("unexpected error: %v", err)
 	}
 	p.start()
-	if err := endpointtest.Verify(t.Context(), "proxy", e, want); err != nil || p.answers() != "db1" {
-		t.Errorf("once it runs: %v, led to %q", err, p.answers())
+	if err := endpointtest.Verify(t.Context(), "proxy", e, want); err != nil || p.respondingServer() != "db1" {
+		t.Errorf("after nginx started: %v, routed to %q", err, p.respondingServer())
 	}
 	p.stop()
-	for name, holds := range map[string]string{"the number of another program": strconv.Itoa(os.Getpid()),
-		"no number": "x", "nothing": "", "a number that is gone": strconv.Itoa(p.cmd.Process.Pid)} {
+	for name, holds := range map[string]string{"PID of another program": strconv.Itoa(os.Getpid()),
+		"not a number": "x", "nothing": "", "PID of an exited process": strconv.Itoa(p.cmd.Process.Pid)} {
 		if err := os.WriteFile(filepath.Join(p.dir, "pid"), []byte(holds), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -395,14 +396,14 @@ func TestAnNginxThatDoesNotRun(t *testing.T) {
 }
 
 func BenchmarkReload(b *testing.B) {
-	p := newProxy(b, streamConf).start()
+	p := newTestNginx(b, streamConf).start()
 	e := p.open()
 	var epoch cluster.Epoch
 	for b.Loop() {
 		epoch++
-		want := toNowhere("db1", epoch)
+		want := unreachableTarget("db1", epoch)
 		if epoch%2 == 0 {
-			want = toNowhere("db2", epoch)
+			want = unreachableTarget("db2", epoch)
 		}
 		if err := errors.Join(e.Set(b.Context(), want), endpointtest.Verify(b.Context(), "proxy", e, want)); err != nil {
 			b.Fatal(err)

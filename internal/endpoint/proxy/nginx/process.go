@@ -10,19 +10,19 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/proxy/reload"
 )
 
-// master is the process that loads the configuration and starts the workers.
-type master struct{ pid int }
+// masterProcess is the nginx process that loads the configuration and starts the workers.
+type masterProcess struct{ pid int }
 
-// findMaster returns the nginx whose number stands in the file.
-func findMaster(pidFile string) (master, error) {
+// findMaster returns the nginx master process whose PID is in pidFile.
+func findMaster(pidFile string) (masterProcess, error) {
 	p, err := reload.Find("nginx", pidFile, func(p reload.Process) bool { return strings.HasPrefix(p.Name, "nginx") })
-	return master{p.PID}, err
+	return masterProcess{p.PID}, err
 }
 
-// workers are those that take connections: the old ones began at that moment or before,
-// the young ones after it. Those of an earlier configuration that only end what they
-// have begun are not among them.
-func (m master) workers(since uint64) (old []int, young int, err error) {
+// workers inspects the workers that accept connections. It returns the PIDs of those that started
+// at or before since, and the number of those that started later. It ignores workers of an earlier
+// configuration that are only finishing their connections.
+func (m masterProcess) workers(since uint64) (old []int, young int, err error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", m.pid, m.pid))
 	if err != nil {
 		return nil, 0, fmt.Errorf("list nginx's workers: %w", err)
@@ -34,11 +34,11 @@ func (m master) workers(since uint64) (old []int, young int, err error) {
 		}
 		title, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		if err != nil || string(bytes.TrimRight(title, "\x00 ")) != "nginx: worker process" {
-			continue // gone, ending, or of another trade
+			continue // exited, shutting down, or not a worker
 		}
 		began, err := reload.BeganAt(pid)
 		switch {
-		case err != nil: // gone
+		case err != nil: // the worker has exited
 		case began <= since:
 			old = append(old, pid)
 		default:
