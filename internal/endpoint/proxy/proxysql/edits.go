@@ -10,102 +10,106 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// What the column status holds. SHUNNED is ProxySQL's own doing, for a while.
+// Values of the status column. ProxySQL itself sets SHUNNED temporarily.
 const (
-	online      = "ONLINE"
-	offlineHard = "OFFLINE_HARD"
-	shunned     = "SHUNNED"
+	statusOnline      = "ONLINE"
+	statusOfflineHard = "OFFLINE_HARD"
+	statusShunned     = "SHUNNED"
 )
 
-// row is one of mysql_servers.
-type row struct {
+// serverRow is one row of mysql_servers.
+type serverRow struct {
 	group int
 	Host
 	status   string
 	settings [len(settings)]int
 }
 
-// taken reports whether ProxySQL sends clients there, or may do so again by itself.
-func (r row) taken() bool { return r.status == online || r.status == shunned }
+// isRoutable reports whether ProxySQL sends clients to the server, or may resume doing so
+// automatically.
+func (r serverRow) isRoutable() bool { return r.status == statusOnline || r.status == statusShunned }
 
-// settings are the columns of a row that say how its server is used. A new row has
-// those of the other rows of its hostgroup.
+// settings lists the columns that control how a server is used. A new row copies their values from
+// another row of its hostgroup.
 var settings = [...]string{"weight", "compression", "max_connections",
 	"max_replication_lag", "use_ssl", "max_latency_ms"}
 
-// edits are the statements after which a table with these rows leads to target; none if
-// it does. Of the writers, whoever else is there goes offline, and its connections with
-// it. Of the readers, a node that is missing is added, and none is taken out but the
-// primary where it is not to read: OFFLINE_HARD there is Baton's word, OFFLINE_SOFT
-// somebody else's, which stays.
-func (e *Endpoint) edits(rows []row, target endpoint.Target) (statements []string) {
+// planStatements returns the statements that make a table with the given rows route to target. It
+// returns none if the table is already correct.
+//
+// In the writer hostgroup, all other servers go offline, which also closes their connections. In
+// the reader hostgroup, missing nodes are added, and only the primary is taken offline, if it must
+// not serve reads. There, OFFLINE_HARD is considered set by Baton, while OFFLINE_SOFT is considered
+// set by an operator and is kept.
+func (e *Endpoint) planStatements(rows []serverRow, target endpoint.Target) (statements []string) {
 	to := e.o.Hosts[target.Node]
-	there := false
+	found := false
 	for _, r := range rows {
 		if r.group != e.o.Writers {
 			continue
 		}
-		want := offlineHard
+		want := statusOfflineHard
 		if target.Node != "" && r.Host == to {
-			want, there = online, true
+			want, found = statusOnline, true
 		}
 		if r.status != want {
-			statements = append(statements, setStatus(r, want))
+			statements = append(statements, updateStatusSQL(r, want))
 		}
 	}
 
 	if target.Node == "" {
 		return statements
 	}
-	if !there {
-		statements = append(statements, e.insert(rows, e.o.Writers, to))
+	if !found {
+		statements = append(statements, e.insertServerSQL(rows, e.o.Writers, to))
 	}
 	if e.o.Readers == 0 {
 		return statements
 	}
 	for _, n := range slices.Sorted(maps.Keys(e.o.Hosts)) {
-		statements = append(statements, e.reader(rows, n, target)...)
+		statements = append(statements, e.readerStatements(rows, n, target)...)
 	}
 	return statements
 }
 
-// reader is what makes a node a reader, or no reader.
-func (e *Endpoint) reader(rows []row, n cluster.NodeName, target endpoint.Target) []string {
-	i := slices.IndexFunc(rows, func(r row) bool { return r.group == e.o.Readers && r.Host == e.o.Hosts[n] })
+// readerStatements returns the statements that add a node to the readers or take it out.
+func (e *Endpoint) readerStatements(rows []serverRow, n cluster.NodeName, target endpoint.Target) []string {
+	i := slices.IndexFunc(rows, func(r serverRow) bool { return r.group == e.o.Readers && r.Host == e.o.Hosts[n] })
 	switch {
 	case n == target.Node && (i < 0 || e.o.PrimaryReads):
 		return nil
 	case i < 0:
-		return []string{e.insert(rows, e.o.Readers, e.o.Hosts[n])}
-	case n == target.Node && rows[i].taken():
-		return []string{setStatus(rows[i], offlineHard)}
-	case n != target.Node && !e.o.PrimaryReads && rows[i].status == offlineHard:
-		return []string{setStatus(rows[i], online)}
+		return []string{e.insertServerSQL(rows, e.o.Readers, e.o.Hosts[n])}
+	case n == target.Node && rows[i].isRoutable():
+		return []string{updateStatusSQL(rows[i], statusOfflineHard)}
+	case n != target.Node && !e.o.PrimaryReads && rows[i].status == statusOfflineHard:
+		return []string{updateStatusSQL(rows[i], statusOnline)}
 	}
 	return nil
 }
 
-func setStatus(r row, status string) string {
+func updateStatusSQL(r serverRow, status string) string {
 	return fmt.Sprintf("UPDATE mysql_servers SET status=%s WHERE hostgroup_id=%d AND hostname=%s AND port=%d",
-		quoted(status), r.group, quoted(r.Name), r.Port)
+		quoteSQL(status), r.group, quoteSQL(r.Name), r.Port)
 }
 
-// insert adds a server to a hostgroup, to be used as the others there are.
-func (e *Endpoint) insert(rows []row, group int, h Host) string {
+// insertServerSQL returns a statement that adds a server to a hostgroup, with the same settings as
+// the existing servers.
+func (e *Endpoint) insertServerSQL(rows []serverRow, group int, h Host) string {
 	columns, values := []string{"hostgroup_id", "hostname", "port", "status", "comment"},
-		[]string{fmt.Sprint(group), quoted(h.Name), fmt.Sprint(h.Port), quoted(online), quoted("made by Baton")}
-	like := slices.IndexFunc(rows, func(r row) bool { _, ours := e.nodeAt(r.Host); return ours && r.group == group })
-	if like < 0 {
-		like = slices.IndexFunc(rows, func(r row) bool { return r.group == group })
+		[]string{fmt.Sprint(group), quoteSQL(h.Name), fmt.Sprint(h.Port), quoteSQL(statusOnline), quoteSQL("made by Baton")}
+	model := slices.IndexFunc(rows, func(r serverRow) bool { _, ours := e.nodeAt(r.Host); return ours && r.group == group })
+	if model < 0 {
+		model = slices.IndexFunc(rows, func(r serverRow) bool { return r.group == group })
 	}
-	if like >= 0 {
+	if model >= 0 {
 		for i, name := range settings {
-			columns, values = append(columns, name), append(values, fmt.Sprint(rows[like].settings[i]))
+			columns, values = append(columns, name), append(values, fmt.Sprint(rows[model].settings[i]))
 		}
 	}
 	return fmt.Sprintf("INSERT INTO mysql_servers (%s) VALUES (%s)",
 		strings.Join(columns, ", "), strings.Join(values, ", "))
 }
 
-// quoted is a text as SQLite wants it, which is what the admin interface hands it to.
-func quoted(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
+// quoteSQL quotes a string for SQLite, which executes the statements of the admin interface.
+func quoteSQL(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }

@@ -1,12 +1,11 @@
-// Package proxysql answers to which node the writers' hostgroup of ProxySQLs leads, and
-// leads it to another, over their admin interface: with the statements of ProxySQL's
-// documentation on mysql_servers, in the text protocol, which is all that it speaks.
+// Package proxysql implements an endpoint that routes the writer hostgroup of ProxySQL instances to
+// the primary. It uses the admin interface, with the statements that ProxySQL documents for
+// mysql_servers, and only the text protocol, because the interface supports no other.
 //
-// It touches no other table and no other hostgroup than the two that it is given, and
-// keeps what else stands in their rows. The rule: what is said to lead somewhere is what
-// the runtime tables say now, never the tables of the configuration; and in the writers'
-// hostgroup the old primary goes offline in the same step in which the new one comes
-// online.
+// It changes no other table and only the two configured hostgroups, and preserves the other columns
+// of their rows. The reported target always comes from the runtime tables, never from the
+// configuration tables. In the writer hostgroup, the old primary goes offline in the same step in
+// which the new one comes online.
 package proxysql
 
 import (
@@ -23,30 +22,30 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// Options say which ProxySQLs, and what of them.
+// Options configures an Endpoint.
 type Options struct {
-	// Admins are where their admin interfaces are, each an address and a port. All of
-	// them are to lead to the same node.
+	// Admins are the admin interfaces of the ProxySQL instances, each an address and port. All
+	// instances must route to the same node.
 	Admins   []string
 	User     string
 	Password string
-	// TLS is how it is spoken with them; nil: in clear text.
+	// TLS is the TLS configuration for the admin interfaces. A nil value disables TLS.
 	TLS *tls.Config
-	// AnyName takes every certificate that an authority of TLS signed, whatever its name.
+	// AnyName accepts any certificate signed by a trusted CA, regardless of its host name.
 	AnyName bool
-	// Writers is the hostgroup in which the primary alone is online.
+	// Writers is the hostgroup in which only the primary is online.
 	Writers int
-	// Readers is the hostgroup in which the replicas are; 0: there is none.
+	// Readers is the hostgroup of the replicas, or 0 if there is none.
 	Readers int
-	// PrimaryReads says that the primary stays among the readers if it is there.
+	// PrimaryReads keeps the primary in the reader hostgroup if it is already there.
 	PrimaryReads bool
-	// Save says that what is changed outlives a restart of ProxySQL.
+	// Save writes changes to disk, so that they survive a restart of ProxySQL.
 	Save bool
-	// Hosts are the nodes' servers as mysql_servers has them.
+	// Hosts maps each node to its server's entry in mysql_servers.
 	Hosts map[cluster.NodeName]Host
 }
 
-// Host is a server as mysql_servers has it: its hostname may be an address.
+// Host identifies a server in mysql_servers. Name is a host name or an IP address.
 type Host struct {
 	Name string
 	Port int
@@ -54,30 +53,30 @@ type Host struct {
 
 func (h Host) String() string { return net.JoinHostPort(h.Name, strconv.Itoa(h.Port)) }
 
-// Endpoint is one writers' hostgroup, in one ProxySQL or several. It implements
-// endpoint.Endpoint, endpoint.Tender and endpoint.Teller.
+// Endpoint manages one writer hostgroup in one or more ProxySQL instances. It implements
+// endpoint.Endpoint, endpoint.Maintainer and endpoint.StatusReporter.
 type Endpoint struct {
-	o     Options
-	tls   *tls.Config
-	guard endpoint.EpochGuard
-	tells []string // what each ProxySQL said of its connections at the last look
+	o           Options
+	tls         *tls.Config
+	guard       endpoint.EpochGuard
+	statusTexts []string // per instance, from the last Observe call
 }
 
-// Open prepares the use of a hostgroup. It connects to nobody.
+// Open returns an endpoint for a hostgroup. It does not connect to ProxySQL.
 func Open(name string, o Options) *Endpoint {
-	return &Endpoint{guard: endpoint.EpochGuard{Endpoint: name}, o: o, tls: encryption(o)}
+	return &Endpoint{guard: endpoint.EpochGuard{Endpoint: name}, o: o, tls: adminTLSConfig(o)}
 }
 
-// Observe implements endpoint.Endpoint, by the runtime tables. A primary that ProxySQL
-// itself has shunned is seen to be astray.
+// Observe implements endpoint.Endpoint by reading the runtime tables. It reports a wrong target if
+// ProxySQL has shunned the primary.
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	targets := make([]endpoint.Target, len(e.o.Admins))
-	e.tells = make([]string, len(e.o.Admins))
-	err := e.each(ctx, func(i int, a *admin) error {
-		rows, err := a.servers(ctx, inRuntime, e.groups())
+	e.statusTexts = make([]string, len(e.o.Admins))
+	err := e.forEachAdmin(ctx, func(i int, a *adminConn) error {
+		rows, err := a.readServers(ctx, runtimeTable, e.hostgroups())
 		if err == nil {
-			targets[i], err = e.leads(rows)
-			e.tells[i] = e.tell(ctx, a, e.o.Admins[i])
+			targets[i], err = e.writerTarget(rows)
+			e.statusTexts[i] = e.describeConnections(ctx, a, e.o.Admins[i])
 		}
 		return err
 	})
@@ -87,30 +86,30 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	return endpoint.CommonTarget(e.o.Admins, targets)
 }
 
-// Tells implements endpoint.Teller: the writers' servers to which ProxySQL has
-// connections, with what has become of those.
+// StatusText implements endpoint.StatusReporter. It lists the servers of the writer hostgroup and
+// the state of ProxySQL's connections to them.
 func (e *Endpoint) StatusText() string {
-	return strings.Join(slices.DeleteFunc(slices.Clone(e.tells), func(t string) bool { return t == "" }), "; ")
+	return strings.Join(slices.DeleteFunc(slices.Clone(e.statusTexts), func(t string) bool { return t == "" }), "; ")
 }
 
-// tell is what one ProxySQL says of its connections. Nothing rests on it: where that is
-// not known it says nothing. It gives no numbers, which change at every look: what
-// matters is whether it is connected to the new primary, and whether sessions still use
+// describeConnections returns the status text for the connections of one ProxySQL instance. No
+// decision depends on it, so it returns "" on error. It omits the counts, which change constantly.
+// What matters is whether ProxySQL is connected to the new primary, and whether sessions still use
 // the old one.
-func (e *Endpoint) tell(ctx context.Context, a *admin, at string) string {
-	pools, err := a.pools(ctx, e.o.Writers)
+func (e *Endpoint) describeConnections(ctx context.Context, a *adminConn, at string) string {
+	pools, err := a.connectionPools(ctx, e.o.Writers)
 	if err != nil {
 		return ""
 	}
 	var parts []string
 	for _, p := range pools {
-		switch taken := p.taken(); {
-		case taken && p.used+p.free > 0:
-			parts = append(parts, fmt.Sprintf("%s %s (connected)", e.called(p.row), p.status))
-		case taken:
-			parts = append(parts, fmt.Sprintf("%s %s (without connections)", e.called(p.row), p.status))
+		switch routable := p.isRoutable(); {
+		case routable && p.used+p.free > 0:
+			parts = append(parts, fmt.Sprintf("%s %s (connected)", e.displayName(p.serverRow), p.status))
+		case routable:
+			parts = append(parts, fmt.Sprintf("%s %s (without connections)", e.displayName(p.serverRow), p.status))
 		case p.used > 0:
-			parts = append(parts, fmt.Sprintf("%s %s (sessions still use it)", e.called(p.row), p.status))
+			parts = append(parts, fmt.Sprintf("%s %s (sessions still use it)", e.displayName(p.serverRow), p.status))
 		}
 	}
 
@@ -120,10 +119,10 @@ func (e *Endpoint) tell(ctx context.Context, a *admin, at string) string {
 	return fmt.Sprintf("ProxySQL at %s has %s", at, strings.Join(parts, ", "))
 }
 
-// each does something with every ProxySQL at the same time, over a connection of its own.
-func (e *Endpoint) each(ctx context.Context, do func(i int, a *admin) error) error {
+// forEachAdmin calls do for all ProxySQL instances in parallel, each with its own connection.
+func (e *Endpoint) forEachAdmin(ctx context.Context, do func(i int, a *adminConn) error) error {
 	return endpoint.ForEachInstance("ProxySQL", e.o.Admins, func(i int, at string) error {
-		a, err := dial(ctx, at, e.o.User, e.o.Password, e.tls)
+		a, err := dialAdmin(ctx, at, e.o.User, e.o.Password, e.tls)
 		if err != nil {
 			return err
 		}
@@ -132,21 +131,21 @@ func (e *Endpoint) each(ctx context.Context, do func(i int, a *admin) error) err
 	})
 }
 
-func (e *Endpoint) groups() []int {
+func (e *Endpoint) hostgroups() []int {
 	if e.o.Readers == 0 {
 		return []int{e.o.Writers}
 	}
 	return []int{e.o.Writers, e.o.Readers}
 }
 
-// leads says to which node the runtime rows lead writers.
-func (e *Endpoint) leads(rows []row) (endpoint.Target, error) {
-	var in []row
+// writerTarget returns the node that the given runtime rows route writes to.
+func (e *Endpoint) writerTarget(rows []serverRow) (endpoint.Target, error) {
+	var in []serverRow
 	var names []string
 	for _, r := range rows {
-		if r.group == e.o.Writers && r.taken() {
+		if r.group == e.o.Writers && r.isRoutable() {
 			in = append(in, r)
-			names = append(names, e.called(r))
+			names = append(names, e.displayName(r))
 		}
 	}
 
@@ -155,21 +154,21 @@ func (e *Endpoint) leads(rows []row) (endpoint.Target, error) {
 		return endpoint.Target{}, nil
 	case 1:
 	default:
-		return endpoint.Target{}, endpoint.WrongTargetf("hostgroup %d leads to %s at the same time",
+		return endpoint.Target{}, endpoint.WrongTargetf("hostgroup %d routes to %s at the same time",
 			e.o.Writers, strings.Join(names, " and "))
 	}
 
 	n, ok := e.nodeAt(in[0].Host)
 	if !ok {
-		return endpoint.Target{}, endpoint.WrongTargetf("hostgroup %d leads to %s, where no node's server is", e.o.Writers,
+		return endpoint.Target{}, endpoint.WrongTargetf("hostgroup %d routes to %s, which is not the server of any node", e.o.Writers,
 			in[0].Host)
 	}
 	t := endpoint.Target{Node: n, Port: in[0].Port}
 	if address, err := netip.ParseAddr(in[0].Name); err == nil {
 		t.Addresses = []netip.Addr{address}
 	}
-	if in[0].status == shunned {
-		return t, endpoint.WrongTargetf("hostgroup %d has %s, but ProxySQL has shunned it: connections to it failed, or its own monitor cannot reach it", e.o.Writers, n)
+	if in[0].status == statusShunned {
+		return t, endpoint.WrongTargetf("hostgroup %d contains %s, but ProxySQL has shunned it: connections to it failed, or ProxySQL's monitor cannot reach it", e.o.Writers, n)
 	}
 	return t, nil
 }
@@ -183,75 +182,75 @@ func (e *Endpoint) nodeAt(h Host) (cluster.NodeName, bool) {
 	return "", false
 }
 
-func (e *Endpoint) called(r row) string {
+func (e *Endpoint) displayName(r serverRow) string {
 	if n, ok := e.nodeAt(r.Host); ok {
 		return string(n)
 	}
 	return r.Host.String()
 }
 
-// Set implements endpoint.Endpoint. It changes only what is not so yet.
+// Set implements endpoint.Endpoint. It changes only what differs from the target.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
-	if err := e.allowed(ctx, target); err != nil {
+	if err := e.validateTarget(ctx, target); err != nil {
 		return err
 	}
-	return e.each(ctx, func(_ int, a *admin) error { return e.put(ctx, a, target) })
+	return e.forEachAdmin(ctx, func(_ int, a *adminConn) error { return e.applyTarget(ctx, a, target) })
 }
 
-// Tend implements endpoint.Tender: what was loaded and not saved is saved, and people
-// are told of ProxySQL's own hand in these hostgroups.
+// Maintain implements endpoint.Maintainer. It saves changes that were loaded but not saved, and
+// reports an error if ProxySQL's monitor also manages these hostgroups.
 func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
-	if err := e.allowed(ctx, target); err != nil {
+	if err := e.validateTarget(ctx, target); err != nil {
 		return err
 	}
-	return e.each(ctx, func(_ int, a *admin) error {
-		if err := e.put(ctx, a, target); err != nil {
+	return e.forEachAdmin(ctx, func(_ int, a *adminConn) error {
+		if err := e.applyTarget(ctx, a, target); err != nil {
 			return err
 		}
-		return e.rival(ctx, a)
+		return e.checkMonitorConflict(ctx, a)
 	})
 }
 
-func (e *Endpoint) allowed(ctx context.Context, target endpoint.Target) error {
+func (e *Endpoint) validateTarget(ctx context.Context, target endpoint.Target) error {
 	if _, ok := e.o.Hosts[target.Node]; !ok && target.Node != "" {
-		return fmt.Errorf("%s has no server here", target.Node)
+		return fmt.Errorf("no ProxySQL server entry is configured for node %s", target.Node)
 	}
 	return e.guard.CheckEpoch(ctx, target.Epoch)
 }
 
-// put makes each of the three layers of one ProxySQL right that is not: the tables of
-// the configuration, from those what runs, and from those what is on its disk.
-func (e *Endpoint) put(ctx context.Context, a *admin, target endpoint.Target) error {
-	rows, err := a.servers(ctx, inMemory, e.groups())
+// applyTarget updates each of the three layers of one ProxySQL instance that differs from the
+// target: first memory, then runtime and disk, which are copied from memory.
+func (e *Endpoint) applyTarget(ctx context.Context, a *adminConn, target endpoint.Target) error {
+	rows, err := a.readServers(ctx, memoryTable, e.hostgroups())
 	if err != nil {
 		return err
 	}
-	running, err := a.servers(ctx, inRuntime, e.groups())
+	running, err := a.readServers(ctx, runtimeTable, e.hostgroups())
 	if err != nil {
 		return err
 	}
-	for _, group := range e.groups() {
-		if err := a.known(ctx, group, rows, running); err != nil {
+	for _, group := range e.hostgroups() {
+		if err := a.checkHostgroupKnown(ctx, group, rows, running); err != nil {
 			return err
 		}
 	}
 
-	// ProxySQL forgets at runtime whom nobody may use, once its last connection has ended:
-	// that is no reason to load the tables again.
+	// ProxySQL drops an OFFLINE_HARD server from the runtime table when its last connection ends.
+	// That difference does not require a reload.
 	for _, r := range rows {
-		if r.status == offlineHard && !slices.ContainsFunc(running,
-			func(t row) bool { return t.group == r.group && t.Host == r.Host }) {
+		if r.status == statusOfflineHard && !slices.ContainsFunc(running,
+			func(t serverRow) bool { return t.group == r.group && t.Host == r.Host }) {
 			running = append(running, r)
 		}
 	}
 
-	for _, statement := range e.edits(rows, target) {
+	for _, statement := range e.planStatements(rows, target) {
 		if err := a.exec(ctx, statement); err != nil {
 			return err
 		}
 	}
 
-	if len(e.edits(running, target)) > 0 {
+	if len(e.planStatements(running, target)) > 0 {
 		if err := a.exec(ctx, "LOAD MYSQL SERVERS TO RUNTIME"); err != nil {
 			return err
 		}
@@ -260,20 +259,21 @@ func (e *Endpoint) put(ctx context.Context, a *admin, target endpoint.Target) er
 	if !e.o.Save {
 		return nil
 	}
-	saved, err := a.servers(ctx, onDisk, e.groups())
-	if err == nil && len(e.edits(saved, target)) > 0 {
+	saved, err := a.readServers(ctx, diskTable, e.hostgroups())
+	if err == nil && len(e.planStatements(saved, target)) > 0 {
 		err = a.exec(ctx, "SAVE MYSQL SERVERS TO DISK")
 	}
 	return err
 }
 
-// rival tells of a pair of hostgroups between which ProxySQL moves servers by itself.
-func (e *Endpoint) rival(ctx context.Context, a *admin) error {
-	pairs, err := a.pairs(ctx, e.groups())
+// checkMonitorConflict returns an error if ProxySQL's monitor moves servers into or out of the
+// endpoint's hostgroups.
+func (e *Endpoint) checkMonitorConflict(ctx context.Context, a *adminConn) error {
+	pairs, err := a.replicationHostgroups(ctx, e.hostgroups())
 	if err != nil || len(pairs) == 0 {
 		return err
 	}
 	p := pairs[0]
-	return fmt.Errorf("its own monitor moves servers between hostgroups %d and %d by their read_only as well (mysql_replication_hostgroups), "+
-		"and may lead astray for a moment around a switch: delete that row, LOAD MYSQL SERVERS TO RUNTIME and SAVE MYSQL SERVERS TO DISK", p[0], p[1])
+	return fmt.Errorf("ProxySQL's monitor also moves servers between hostgroups %d and %d based on read_only (mysql_replication_hostgroups), "+
+		"and may briefly route to the wrong server during a failover or switchover: delete that row, then run LOAD MYSQL SERVERS TO RUNTIME and SAVE MYSQL SERVERS TO DISK", p[0], p[1])
 }

@@ -16,35 +16,37 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/proxy/proxysql/proxysqltest"
 )
 
-// Hostgroups of writers and readers, as a person has set them up: db1 writes, db2 and
-// db3 read. Hostgroup 30 is somebody else's.
+// The hostgroups as an operator has set them up: db1 is the writer, and db2 and db3 are readers.
+// Hostgroup 30 is unrelated.
 const (
-	writer = "INSERT INTO mysql_servers (hostgroup_id, hostname, max_connections, weight, comment) VALUES (10, '10.77.0.11', 500, 7, 'the big one')"
-	reader = "INSERT INTO mysql_servers (hostgroup_id, hostname, port, max_connections, max_replication_lag, use_ssl) VALUES (20, '10.77.0.12', 3306, 200, 5, 1), (20, 'db3.example.org', 3307, 200, 5, 1)"
-	others = "INSERT INTO mysql_servers (hostgroup_id, hostname, status) VALUES (30, '10.77.0.11', 'ONLINE'), (30, '10.88.0.1', 'OFFLINE_SOFT')"
+	insertWriter    = "INSERT INTO mysql_servers (hostgroup_id, hostname, max_connections, weight, comment) VALUES (10, '10.77.0.11', 500, 7, 'the big one')"
+	insertReaders   = "INSERT INTO mysql_servers (hostgroup_id, hostname, port, max_connections, max_replication_lag, use_ssl) VALUES (20, '10.77.0.12', 3306, 200, 5, 1), (20, 'db3.example.org', 3307, 200, 5, 1)"
+	insertUnrelated = "INSERT INTO mysql_servers (hostgroup_id, hostname, status) VALUES (30, '10.77.0.11', 'ONLINE'), (30, '10.88.0.1', 'OFFLINE_SOFT')"
 )
 
-func hosts() map[cluster.NodeName]proxysql.Host {
+func testHosts() map[cluster.NodeName]proxysql.Host {
 	return map[cluster.NodeName]proxysql.Host{"db1": {Name: "10.77.0.11", Port: 3306},
 		"db2": {Name: "10.77.0.12", Port: 3306}, "db3": {Name: "db3.example.org", Port: 3307}}
 }
 
-func start(t testing.TB) *proxysqltest.Server { return proxysqltest.Start(t, writer, reader, others) }
+func startProxySQL(t testing.TB) *proxysqltest.Server {
+	return proxysqltest.Start(t, insertWriter, insertReaders, insertUnrelated)
+}
 
-func options(servers ...*proxysqltest.Server) proxysql.Options {
+func testOptions(servers ...*proxysqltest.Server) proxysql.Options {
 	o := proxysql.Options{User: proxysqltest.User, Password: proxysqltest.Password, Writers: 10, Readers: 20,
-		PrimaryReads: true, Save: true, Hosts: hosts()}
+		PrimaryReads: true, Save: true, Hosts: testHosts()}
 	for _, s := range servers {
 		o.Admins = append(o.Admins, s.At())
 	}
 	return o
 }
 
-func to(n cluster.NodeName, epoch cluster.Epoch) endpoint.Target {
-	return endpoint.Target{Epoch: epoch, Node: n, Port: hosts()[n].Port}
+func targetOf(n cluster.NodeName, epoch cluster.Epoch) endpoint.Target {
+	return endpoint.Target{Epoch: epoch, Node: n, Port: testHosts()[n].Port}
 }
 
-func lead(t testing.TB, e *proxysql.Endpoint, target endpoint.Target) {
+func mustRouteTo(t testing.TB, e *proxysql.Endpoint, target endpoint.Target) {
 	t.Helper()
 	if err := errors.Join(e.Set(t.Context(), target),
 		endpointtest.Verify(t.Context(), "proxysql", e, target)); err != nil {
@@ -52,13 +54,13 @@ func lead(t testing.TB, e *proxysql.Endpoint, target endpoint.Target) {
 	}
 }
 
-func TestAHostgroupBehavesAsAnEndpoint(t *testing.T) {
+func TestEndpoint_Conformance(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
-		s := start(t)
+		s := startProxySQL(t)
 		open := func() endpoint.Endpoint {
-			return endpointtest.ForeignAsEmpty{Endpoint: proxysql.Open("proxysql", options(s))}
+			return endpointtest.ForeignAsEmpty{Endpoint: proxysql.Open("proxysql", testOptions(s))}
 		}
-		return endpointtest.Subject{Endpoint: open(), NewInstance: open, Here: to("db1", 0), There: to("db2", 0), StopResponding: s.Freeze,
+		return endpointtest.Subject{Endpoint: open(), NewInstance: open, Here: targetOf("db1", 0), There: targetOf("db2", 0), StopResponding: s.Freeze,
 			ChangeExternally: func(context.Context) error {
 				s.Do("UPDATE mysql_servers SET status='OFFLINE_SOFT' WHERE hostgroup_id=10", "LOAD MYSQL SERVERS TO RUNTIME")
 				return nil
@@ -66,14 +68,13 @@ func TestAHostgroupBehavesAsAnEndpoint(t *testing.T) {
 	})
 }
 
-// TestWhatASwitchMakesOfTheTables shows the rows in all three layers, and after a
-// restart of ProxySQL: the settings of rows stay, a new one has those of its hostgroup,
-// and nothing else is touched.
-func TestWhatASwitchMakesOfTheTables(t *testing.T) {
-	s := start(t)
-	e := proxysql.Open("proxysql", options(s))
-	lead(t, e, to("db1", 1))
-	lead(t, e, to("db2", 2))
+// The test checks the rows in all three layers, and after a restart of ProxySQL. Existing rows keep
+// their settings, a new row copies those of its hostgroup, and nothing else changes.
+func TestSet_UpdatesAllLayersAndKeepsSettings(t *testing.T) {
+	s := startProxySQL(t)
+	e := proxysql.Open("proxysql", testOptions(s))
+	mustRouteTo(t, e, targetOf("db1", 1))
+	mustRouteTo(t, e, targetOf("db2", 2))
 	const columns = "SELECT hostgroup_id, hostname, port, status, weight, max_connections, max_replication_lag, use_ssl, comment FROM "
 	want := []string{
 		"10 10.77.0.11 3306 OFFLINE_HARD 7 500 0 0 the big one",
@@ -92,26 +93,25 @@ func TestWhatASwitchMakesOfTheTables(t *testing.T) {
 	}
 
 	s.Restart()
-	if err := endpointtest.Verify(t.Context(), "proxysql", e, to("db2", 2)); err != nil {
+	if err := endpointtest.Verify(t.Context(), "proxysql", e, targetOf("db2", 2)); err != nil {
 		t.Errorf("after a restart: %v", err)
 	}
 	s.Asked()
-	lead(t, e, to("db2", 3))
-	if err := e.Maintain(t.Context(), to("db2", 3)); err != nil || len(s.Asked()) > 0 {
-		t.Errorf("another term of the same primary changed something: %v", err)
+	mustRouteTo(t, e, targetOf("db2", 3))
+	if err := e.Maintain(t.Context(), targetOf("db2", 3)); err != nil || len(s.Asked()) > 0 {
+		t.Errorf("a new epoch with the same primary changed something: %v", err)
 	}
 }
 
-// TestTheOldPrimaryGoesInTheSameStep: it is one LOAD, before which nothing has changed
-// for clients.
-func TestTheOldPrimaryGoesInTheSameStep(t *testing.T) {
-	s := start(t)
-	o := options(s)
+// A single LOAD replaces the old primary with the new one. Nothing changes for clients before it.
+func TestSet_SwapsWritersInOneLoad(t *testing.T) {
+	s := startProxySQL(t)
+	o := testOptions(s)
 	o.Readers = 0
 	e := proxysql.Open("proxysql", o)
-	lead(t, e, to("db1", 1))
+	mustRouteTo(t, e, targetOf("db1", 1))
 	s.Asked()
-	lead(t, e, to("db2", 2))
+	mustRouteTo(t, e, targetOf("db2", 2))
 	want := []string{
 		"UPDATE mysql_servers SET status='OFFLINE_HARD' WHERE hostgroup_id=10 AND hostname='10.77.0.11' AND port=3306",
 		"INSERT INTO mysql_servers (hostgroup_id, hostname, port, status, comment, weight, compression, max_connections, max_replication_lag, use_ssl, max_latency_ms) VALUES (10, '10.77.0.12', 3306, 'ONLINE', 'made by Baton', 7, 0, 500, 0, 0, 0)",
@@ -120,152 +120,153 @@ func TestTheOldPrimaryGoesInTheSameStep(t *testing.T) {
 	}
 
 	if got := s.Asked(); !slices.Equal(got, want) {
-		t.Errorf("it says\n%s", strings.Join(got, "\n"))
+		t.Errorf("executed statements:\n%s", strings.Join(got, "\n"))
 	}
-	lead(t, e, to("db1", 3))
+	mustRouteTo(t, e, targetOf("db1", 3))
 	if got := s.Servers("runtime_mysql_servers")[:3]; !slices.Equal(got,
 		[]string{"10 10.77.0.11:3306 ONLINE", "10 10.77.0.12:3306 OFFLINE_HARD", "20 10.77.0.12:3306 ONLINE"}) {
-		t.Errorf("and back: %q", got)
+		t.Errorf("after switching back: %q", got)
 	}
 	if err := e.Set(t.Context(), endpoint.Target{Epoch: 4}); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := e.Observe(t.Context()); err != nil || got.Node != "" {
-		t.Errorf("led nowhere: %s, %v", got, err)
+		t.Errorf("with an empty target: %s, %v", got, err)
 	}
 }
 
-// TestWhatWasInterruptedIsFinished: an earlier call came as far as each of its steps.
-func TestWhatWasInterruptedIsFinished(t *testing.T) {
-	for name, at := range map[string]string{"in the midst of the rows": "INSERT INTO", "before it was loaded": "LOAD",
-		"before it was saved": "SAVE"} {
+// In each case, an earlier call failed at a different step.
+func TestSet_CompletesInterruptedChange(t *testing.T) {
+	for name, at := range map[string]string{"while editing the rows": "INSERT INTO", "before loading": "LOAD",
+		"before saving": "SAVE"} {
 		t.Run(name, func(t *testing.T) {
-			s := start(t)
-			e := proxysql.Open("proxysql", options(s))
+			s := startProxySQL(t)
+			e := proxysql.Open("proxysql", testOptions(s))
 			s.Fail(at, "database or disk is full")
-			if err := e.Set(t.Context(), to("db2", 2)); err == nil || !strings.Contains(err.Error(), "disk is full") {
-				t.Fatalf("it says %v", err)
+			if err := e.Set(t.Context(), targetOf("db2", 2)); err == nil || !strings.Contains(err.Error(), "disk is full") {
+				t.Fatalf("unexpected error: %v", err)
 			}
-			led := endpointtest.Verify(t.Context(), "proxysql", e, to("db2", 2)) == nil
-			if led != (at == "SAVE") {
-				t.Errorf("led there: %t", led)
+			routed := endpointtest.Verify(t.Context(), "proxysql", e, targetOf("db2", 2)) == nil
+			if routed != (at == "SAVE") {
+				t.Errorf("routes to the new target: %t", routed)
 			}
-			again := proxysql.Open("proxysql", options(s))
-			if led { // what leads there already is tended
-				if err := again.Maintain(t.Context(), to("db2", 2)); err == nil || !strings.Contains(err.Error(), "disk is full") {
-					t.Errorf("nobody is told: %v", err)
+			again := proxysql.Open("proxysql", testOptions(s))
+			if routed { // the reconciler only runs maintenance if the target is correct
+				if err := again.Maintain(t.Context(), targetOf("db2", 2)); err == nil || !strings.Contains(err.Error(), "disk is full") {
+					t.Errorf("the failed save was not reported: %v", err)
 				}
 				s.Fail(at, "")
-				if err := again.Maintain(t.Context(), to("db2", 2)); err != nil {
+				if err := again.Maintain(t.Context(), targetOf("db2", 2)); err != nil {
 					t.Error(err)
 				}
 			} else {
 				s.Fail(at, "")
-				lead(t, again, to("db2", 2))
+				mustRouteTo(t, again, targetOf("db2", 2))
 			}
 
 			s.Restart()
-			if err := endpointtest.Verify(t.Context(), "proxysql", again, to("db2", 2)); err != nil {
+			if err := endpointtest.Verify(t.Context(), "proxysql", again, targetOf("db2", 2)); err != nil {
 				t.Errorf("after a restart: %v", err)
 			}
 		})
 	}
 }
 
-func TestReaders(t *testing.T) {
-	s := start(t)
-	o := options(s)
+func TestSet_ManagesReaderHostgroup(t *testing.T) {
+	s := startProxySQL(t)
+	o := testOptions(s)
 	o.PrimaryReads = false
 	e := proxysql.Open("proxysql", o)
-	s.Do("UPDATE mysql_servers SET status='OFFLINE_SOFT' WHERE hostname='db3.example.org'") // somebody works on it
+	s.Do("UPDATE mysql_servers SET status='OFFLINE_SOFT' WHERE hostname='db3.example.org'") // an operator is working on db3
 	readers := func() []string {
 		return s.Ask("SELECT hostname, status FROM runtime_mysql_servers WHERE hostgroup_id=20 ORDER BY 1")
 	}
-	lead(t, e, to("db2", 2))
+	mustRouteTo(t, e, targetOf("db2", 2))
 	if got := readers(); !slices.Equal(got, []string{"10.77.0.11 ONLINE", "10.77.0.12 OFFLINE_HARD",
 		"db3.example.org OFFLINE_SOFT"}) {
 		t.Errorf("db2 is primary: %q", got)
 	}
 	s.Do("UPDATE runtime_mysql_servers SET status='SHUNNED' WHERE hostgroup_id=20 AND hostname='10.77.0.11'")
 	s.Asked()
-	lead(t, e, to("db2", 2))
+	mustRouteTo(t, e, targetOf("db2", 2))
 	if got := s.Asked(); len(got) > 0 {
 		t.Errorf("a reader that ProxySQL has shunned: %q", got)
 	}
-	lead(t, e, to("db1", 3))
+	mustRouteTo(t, e, targetOf("db1", 3))
 	if got := readers(); !slices.Equal(got, []string{"10.77.0.11 OFFLINE_HARD", "10.77.0.12 ONLINE",
 		"db3.example.org OFFLINE_SOFT"}) {
 		t.Errorf("db1 is primary: %q", got)
 	}
 	s.Do("UPDATE runtime_mysql_servers SET status='SHUNNED' WHERE hostgroup_id=20 AND hostname='10.77.0.11'")
-	lead(t, e, to("db1", 3))
+	mustRouteTo(t, e, targetOf("db1", 3))
 	if got := readers()[0]; got != "10.77.0.11 OFFLINE_HARD" {
 		t.Errorf("the primary had been shunned as a reader: %q", got)
 	}
 
-	// ProxySQL forgets at runtime whom nobody may use, once no connection is left.
+	// ProxySQL drops OFFLINE_HARD servers from the runtime table when their last connection ends.
 	forget := "DELETE FROM runtime_mysql_servers WHERE status='OFFLINE_HARD'"
 	s.Do(forget)
 	s.Asked()
-	lead(t, e, to("db1", 3))
+	mustRouteTo(t, e, targetOf("db1", 3))
 	if got := s.Asked(); len(got) > 0 {
-		t.Errorf("ProxySQL has forgotten whom nobody may use, and is disturbed: %q", got)
+		t.Errorf("needless statements after ProxySQL dropped its offline servers: %q", got)
 	}
-	lead(t, e, to("db2", 4))
+	mustRouteTo(t, e, targetOf("db2", 4))
 	if got := readers(); !slices.Equal(got, []string{"10.77.0.11 ONLINE", "10.77.0.12 OFFLINE_HARD",
 		"db3.example.org OFFLINE_SOFT"}) {
 		t.Errorf("db2 is primary again: %q", got)
 	}
 }
 
-func TestWhereItLeadsAstray(t *testing.T) {
-	for name, tt := range map[string]struct{ does, says string }{
+func TestObserve_ReportsWrongTarget(t *testing.T) {
+	for name, tt := range map[string]struct{ statement, wantErr string }{
 		"the primary is shunned": {"UPDATE runtime_mysql_servers SET status='SHUNNED' WHERE hostgroup_id=10",
-			"hostgroup 10 has db1, but ProxySQL has shunned it"},
-		"two at the same time": {"INSERT INTO runtime_mysql_servers SELECT 10, '10.77.0.12', 3306, 0, 'ONLINE', 1, 0, 1, 0, 0, 0, ''", "hostgroup 10 leads to db1 and db2 at the same time"},
-		"a stranger": {"UPDATE runtime_mysql_servers SET hostname='192.0.2.1' WHERE hostgroup_id=10",
-			"hostgroup 10 leads to 192.0.2.1:3306, where no node's server is"},
-		"a stranger beside it":     {"INSERT INTO runtime_mysql_servers SELECT 10, '192.0.2.1', 3306, 0, 'SHUNNED', 1, 0, 1, 0, 0, 0, ''", "hostgroup 10 leads to db1 and 192.0.2.1:3306 at the same time"},
-		"a stranger in all layers": {"INSERT INTO mysql_servers (hostgroup_id, hostname) VALUES (10, 'old''s.example.org'); DELETE FROM runtime_mysql_servers; INSERT INTO runtime_mysql_servers SELECT * FROM mysql_servers", "leads to db1 and old's.example.org:3306 at the same time"},
+			"hostgroup 10 contains db1, but ProxySQL has shunned it"},
+		"two writers": {"INSERT INTO runtime_mysql_servers SELECT 10, '10.77.0.12', 3306, 0, 'ONLINE', 1, 0, 1, 0, 0, 0, ''", "hostgroup 10 routes to db1 and db2 at the same time"},
+		"an unknown server": {"UPDATE runtime_mysql_servers SET hostname='192.0.2.1' WHERE hostgroup_id=10",
+			"hostgroup 10 routes to 192.0.2.1:3306, which is not the server of any node"},
+		"an additional unknown server":    {"INSERT INTO runtime_mysql_servers SELECT 10, '192.0.2.1', 3306, 0, 'SHUNNED', 1, 0, 1, 0, 0, 0, ''", "hostgroup 10 routes to db1 and 192.0.2.1:3306 at the same time"},
+		"an unknown server in all layers": {"INSERT INTO mysql_servers (hostgroup_id, hostname) VALUES (10, 'old''s.example.org'); DELETE FROM runtime_mysql_servers; INSERT INTO runtime_mysql_servers SELECT * FROM mysql_servers", "routes to db1 and old's.example.org:3306 at the same time"},
 		"another port of the server": {"UPDATE runtime_mysql_servers SET port=3399 WHERE hostgroup_id=10",
-			"10.77.0.11:3399, where no node's server is"},
+			"10.77.0.11:3399, which is not the server of any node"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := start(t)
-			e := proxysql.Open("proxysql", options(s))
-			lead(t, e, to("db1", 1))
-			s.Do(tt.does)
+			s := startProxySQL(t)
+			e := proxysql.Open("proxysql", testOptions(s))
+			mustRouteTo(t, e, targetOf("db1", 1))
+			s.Do(tt.statement)
 			if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
-				!strings.Contains(err.Error(), tt.says) || !strings.Contains(err.Error(), "ProxySQL at "+s.At()) {
-				t.Errorf("it says %v", err)
+				!strings.Contains(err.Error(), tt.wantErr) || !strings.Contains(err.Error(), "ProxySQL at "+s.At()) {
+				t.Errorf("unexpected error: %v", err)
 			}
-			lead(t, e, to("db1", 1)) // put right
+			mustRouteTo(t, e, targetOf("db1", 1)) // Set repairs the hostgroup
 		})
 	}
 }
 
-func TestOfSeveralTheOthersAreSetWhenOneIsDown(t *testing.T) {
-	one, hung, gone, two := start(t), start(t), start(t), start(t)
-	e := proxysql.Open("proxysql", options(one, hung, gone, two))
-	lead(t, e, to("db1", 1))
+func TestSet_UpdatesOtherInstancesWhenOneIsDown(t *testing.T) {
+	one, hung, gone, two := startProxySQL(t), startProxySQL(t), startProxySQL(t), startProxySQL(t)
+	e := proxysql.Open("proxysql", testOptions(one, hung, gone, two))
+	mustRouteTo(t, e, targetOf("db1", 1))
 	two.Do("UPDATE mysql_servers SET status='OFFLINE_HARD' WHERE hostgroup_id=10", "LOAD MYSQL SERVERS TO RUNTIME")
 	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
-		!strings.Contains(err.Error(), one.At()+" leads to db1, and "+two.At()+" to nowhere") {
-		t.Errorf("one of them led elsewhere: %v", err)
+		!strings.Contains(err.Error(), one.At()+" points to db1, but "+two.At()+" points to nowhere") {
+		t.Errorf("with one instance routing elsewhere: %v", err)
 	}
 	hung.Freeze()
 	gone.Close()
 
-	// The others have all the time that they need; the one that hangs makes it last.
+	// Set has no deadline, so the healthy instances can finish. The hung instance keeps it from
+	// returning.
 	ctx, cancel := context.WithCancelCause(t.Context())
 	set := make(chan error, 1)
-	go func() { set <- e.Set(ctx, to("db2", 2)) }()
+	go func() { set <- e.Set(ctx, targetOf("db2", 2)) }()
 	for _, s := range []*proxysqltest.Server{one, two} {
-		alone := proxysql.Open("proxysql", options(s))
+		alone := proxysql.Open("proxysql", testOptions(s))
 		for again := time.NewTicker(time.Millisecond); endpointtest.Verify(t.Context(), "", alone,
-			to("db2", 2)) != nil; <-again.C {
+			targetOf("db2", 2)) != nil; <-again.C {
 			if t.Context().Err() != nil {
-				t.Fatal("one that is well was not set")
+				t.Fatal("a healthy instance was not updated")
 			}
 		}
 	}
@@ -273,118 +274,118 @@ func TestOfSeveralTheOthersAreSetWhenOneIsDown(t *testing.T) {
 	cancel(nil)
 	err := <-set
 	if err == nil || !strings.Contains(err.Error(), hung.At()) ||
-		!strings.Contains(err.Error(), gone.At()+": connect to its admin interface") {
-		t.Errorf("it says %v", err)
+		!strings.Contains(err.Error(), gone.At()+": connect to the admin interface") {
+		t.Errorf("unexpected error: %v", err)
 	}
 }
 
-func TestWhatIsWrongIsSaid(t *testing.T) {
+func TestSet_ReportsErrorsWithHints(t *testing.T) {
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_ = free.Close()
 	for name, tt := range map[string]struct {
-		change func(*proxysql.Options)
-		before func(*proxysqltest.Server)
-		says   []string
+		change  func(*proxysql.Options)
+		before  func(*proxysqltest.Server)
+		wantErr []string
 	}{
 		"a wrong password": {change: func(o *proxysql.Options) { o.Password = "wr0ng" },
-			says: []string{"as baton: Error 1045 (28000): ProxySQL Error: Access denied for user 'baton'",
-				"admin-admin_credentials has to list this user, with this password"}},
-		"nobody listens": {change: func(o *proxysql.Options) { o.Admins = []string{free.Addr().String()} },
-			says: []string{"connect to its admin interface as baton", "connection refused"}},
-		"a read-only one": {before: func(s *proxysqltest.Server) {
+			wantErr: []string{"as baton: Error 1045 (28000): ProxySQL Error: Access denied for user 'baton'",
+				"admin-admin_credentials must list this user with this password"}},
+		"closed port": {change: func(o *proxysql.Options) { o.Admins = []string{free.Addr().String()} },
+			wantErr: []string{"connect to the admin interface as baton", "connection refused"}},
+		"a read-only admin interface": {before: func(s *proxysqltest.Server) {
 			s.Fail("UPDATE", "attempt to write a readonly database")
-		}, says: []string{"readonly database", "PROXYSQL READWRITE"}},
+		}, wantErr: []string{"readonly database", "PROXYSQL READWRITE"}},
 		"a stats user": {before: func(s *proxysqltest.Server) { s.Fail("SELECT", "no such table: mysql_servers") },
-			says: []string{"this user is of admin-stats_credentials"}},
-		"a database": {before: func(s *proxysqltest.Server) { s.Fail("SELECT", "No database selected") },
-			says: []string{"not ProxySQL's admin interface, whose port is 6032"}},
+			wantErr: []string{"this user is in admin-stats_credentials"}},
+		"a database server": {before: func(s *proxysqltest.Server) { s.Fail("SELECT", "No database selected") },
+			wantErr: []string{"not ProxySQL's admin interface, whose port is 6032"}},
 		"another version": {before: func(s *proxysqltest.Server) {
 			s.Do("ALTER TABLE mysql_servers DROP COLUMN max_latency_ms")
-		}, says: []string{"no such column: max_latency_ms"}},
-		"no such writers": {change: func(o *proxysql.Options) { o.Writers = 11 },
-			says: []string{"hostgroup 11 is not known: it has no servers, and no user and no query rule leads to it"}},
-		"no such readers": {change: func(o *proxysql.Options) { o.Readers = 21 },
-			says: []string{"hostgroup 21 is not known"}},
-		"a syntax refused": {before: func(s *proxysqltest.Server) { s.Fail("LOAD", `near "LOAD": syntax error`) },
-			says: []string{`ask "LOAD MYSQL SERVERS TO RUNTIME"`, `near "LOAD": syntax error`}},
+		}, wantErr: []string{"no such column: max_latency_ms"}},
+		"unknown writer hostgroup": {change: func(o *proxysql.Options) { o.Writers = 11 },
+			wantErr: []string{"hostgroup 11 is unknown: it has no servers, and no user or query rule routes to it"}},
+		"unknown reader hostgroup": {change: func(o *proxysql.Options) { o.Readers = 21 },
+			wantErr: []string{"hostgroup 21 is unknown"}},
+		"a syntax error": {before: func(s *proxysqltest.Server) { s.Fail("LOAD", `near "LOAD": syntax error`) },
+			wantErr: []string{"run \"LOAD MYSQL SERVERS TO RUNTIME\"", `near "LOAD": syntax error`}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := start(t)
-			o := options(s)
+			s := startProxySQL(t)
+			o := testOptions(s)
 			if tt.change != nil {
 				tt.change(&o)
 			}
 			if tt.before != nil {
 				tt.before(s)
 			}
-			err := proxysql.Open("proxysql", o).Set(t.Context(), to("db2", 1))
+			err := proxysql.Open("proxysql", o).Set(t.Context(), targetOf("db2", 1))
 			if err == nil || errors.Is(err, endpoint.ErrForeign) || strings.Contains(err.Error(), o.Password) {
-				t.Fatalf("it says %v", err)
+				t.Fatalf("unexpected error: %v", err)
 			}
-			for _, says := range tt.says {
+			for _, says := range tt.wantErr {
 				if !strings.Contains(err.Error(), says) {
-					t.Errorf("it says %v, not %q", err, says)
+					t.Errorf("got %v, want an error containing %q", err, says)
 				}
 			}
 		})
 	}
 
-	if err := proxysql.Open("proxysql", options(start(t))).Set(t.Context(), to("db9", 1)); err == nil ||
-		!strings.Contains(err.Error(), "db9 has no server here") {
+	if err := proxysql.Open("proxysql", testOptions(startProxySQL(t))).Set(t.Context(), targetOf("db9", 1)); err == nil ||
+		!strings.Contains(err.Error(), "no ProxySQL server entry is configured for node db9") {
 		t.Errorf("a node without a server: %v", err)
 	}
 }
 
-// TestAHostgroupThatAUserOrARuleLeadsToMayBeEmpty: that is how one begins.
-func TestAHostgroupThatAUserOrARuleLeadsToMayBeEmpty(t *testing.T) {
+// In a new setup, a hostgroup has no servers yet, but a user or a query rule refers to it.
+func TestSet_AcceptsEmptyReferencedHostgroup(t *testing.T) {
 	s := proxysqltest.Start(t, "INSERT INTO runtime_mysql_users VALUES ('app', 10)",
 		"INSERT INTO runtime_mysql_query_rules VALUES (1, 20)")
-	o := options(s)
-	o.Hosts = map[cluster.NodeName]proxysql.Host{"db1": hosts()["db1"], "db2": hosts()["db2"]}
-	lead(t, proxysql.Open("proxysql", o), to("db1", 1))
+	o := testOptions(s)
+	o.Hosts = map[cluster.NodeName]proxysql.Host{"db1": testHosts()["db1"], "db2": testHosts()["db2"]}
+	mustRouteTo(t, proxysql.Open("proxysql", o), targetOf("db1", 1))
 	if got := s.Servers("disk.mysql_servers"); !slices.Equal(got,
 		[]string{"10 10.77.0.11:3306 ONLINE", "20 10.77.0.12:3306 ONLINE"}) {
 		t.Errorf("%q", got)
 	}
 }
 
-func TestProxySQLsOwnHandIsToldOf(t *testing.T) {
-	s := start(t)
-	e := proxysql.Open("proxysql", options(s))
+func TestMaintain_ReportsMonitorConflict(t *testing.T) {
+	s := startProxySQL(t)
+	e := proxysql.Open("proxysql", testOptions(s))
 	s.Do("INSERT INTO mysql_replication_hostgroups (writer_hostgroup, reader_hostgroup) VALUES (10, 20), (30, 40)",
 		"LOAD MYSQL SERVERS TO RUNTIME")
-	lead(t, e, to("db1", 1))
-	const says = "its own monitor moves servers between hostgroups 10 and 20 by their read_only as well (mysql_replication_hostgroups)"
-	if err := e.Maintain(t.Context(), to("db1", 1)); err == nil || !strings.Contains(err.Error(), says) {
-		t.Errorf("it says %v", err)
+	mustRouteTo(t, e, targetOf("db1", 1))
+	const says = "ProxySQL's monitor also moves servers between hostgroups 10 and 20 based on read_only (mysql_replication_hostgroups)"
+	if err := e.Maintain(t.Context(), targetOf("db1", 1)); err == nil || !strings.Contains(err.Error(), says) {
+		t.Errorf("unexpected error: %v", err)
 	}
 	s.Do("UPDATE runtime_global_variables SET variable_value='false'")
-	if err := e.Maintain(t.Context(), to("db1", 1)); err != nil {
-		t.Errorf("its monitor is off: %v", err)
+	if err := e.Maintain(t.Context(), targetOf("db1", 1)); err != nil {
+		t.Errorf("with the monitor disabled: %v", err)
 	}
 	s.Do("UPDATE runtime_global_variables SET variable_value='true'",
 		"DELETE FROM mysql_replication_hostgroups WHERE writer_hostgroup=10", "LOAD MYSQL SERVERS TO RUNTIME")
-	if err := e.Maintain(t.Context(), to("db1", 1)); err != nil {
-		t.Errorf("the row is gone: %v", err)
+	if err := e.Maintain(t.Context(), targetOf("db1", 1)); err != nil {
+		t.Errorf("after deleting the row: %v", err)
 	}
 }
 
-func TestItsConnectionsAreTold(t *testing.T) {
-	s, other := start(t), start(t)
-	e := proxysql.Open("proxysql", options(s, other))
-	lead(t, e, to("db2", 1))
+func TestStatus_DescribesConnections(t *testing.T) {
+	s, other := startProxySQL(t), startProxySQL(t)
+	e := proxysql.Open("proxysql", testOptions(s, other))
+	mustRouteTo(t, e, targetOf("db2", 1))
 	if got := e.StatusText(); got != "" {
-		t.Errorf("without any it tells %q", got)
+		t.Errorf("unexpected status without connections: %q", got)
 	}
 	s.Do("INSERT INTO stats_mysql_connection_pool (hostgroup, srv_host, srv_port, status, ConnUsed, ConnFree, ConnERR) VALUES " +
 		"(10, '10.77.0.11', 3306, 'OFFLINE_HARD', 2, 0, 7), (10, '10.77.0.12', 3306, 'ONLINE', 3, 4, 0), (10, '192.0.2.1', 3306, 'OFFLINE_HARD', 0, 0, 0), (20, '10.77.0.12', 3306, 'ONLINE', 9, 9, 9)")
 	want := "ProxySQL at " + s.At() + " has db1 OFFLINE_HARD (sessions still use it), db2 ONLINE (connected)"
-	for range 3 { // nothing else is said when only their number is another
+	for range 3 { // the status stays the same if only the counts change
 		if _, err := e.Observe(t.Context()); err != nil || e.StatusText() != want {
-			t.Errorf("it tells %q, want %q (%v)", e.StatusText(), want, err)
+			t.Errorf("status is %q, want %q (%v)", e.StatusText(), want, err)
 		}
 		s.Do("UPDATE stats_mysql_connection_pool SET ConnUsed=ConnUsed+1, ConnFree=ConnFree+2, ConnERR=ConnERR+3 WHERE ConnUsed>0")
 	}
@@ -393,27 +394,27 @@ func TestItsConnectionsAreTold(t *testing.T) {
 		"UPDATE stats_mysql_connection_pool SET ConnUsed=0 WHERE srv_host='10.77.0.11'")
 	want = "ProxySQL at " + s.At() + " has db2 ONLINE (without connections)"
 	if _, err := e.Observe(t.Context()); err != nil || e.StatusText() != want {
-		t.Errorf("it tells %q, want %q (%v)", e.StatusText(), want, err)
+		t.Errorf("status is %q, want %q (%v)", e.StatusText(), want, err)
 	}
 	s.Fail("SELECT srv_host", "no such column: ConnUsed")
-	if err := endpointtest.Verify(t.Context(), "proxysql", e, to("db2", 1)); err != nil || e.StatusText() != "" {
-		t.Errorf("they cannot be read, and it tells %q (%v)", e.StatusText(), err)
+	if err := endpointtest.Verify(t.Context(), "proxysql", e, targetOf("db2", 1)); err != nil || e.StatusText() != "" {
+		t.Errorf("with unreadable statistics the status is %q (%v)", e.StatusText(), err)
 	}
 }
 
-func TestWithoutSavingTheDiskStaysAsItIs(t *testing.T) {
-	s := start(t)
-	o := options(s)
+func TestSet_LeavesDiskUnchangedWithoutSave(t *testing.T) {
+	s := startProxySQL(t)
+	o := testOptions(s)
 	o.Save = false
-	lead(t, proxysql.Open("proxysql", o), to("db2", 1))
+	mustRouteTo(t, proxysql.Open("proxysql", o), targetOf("db2", 1))
 	if got := s.Servers("disk.mysql_servers")[0]; got != "10 10.77.0.11:3306 ONLINE" {
 		t.Errorf("on the disk: %q", got)
 	}
 }
 
 func BenchmarkSet(b *testing.B) {
-	s := start(b)
-	e := proxysql.Open("proxysql", options(s))
+	s := startProxySQL(b)
+	e := proxysql.Open("proxysql", testOptions(s))
 	var epoch cluster.Epoch
 	for b.Loop() {
 		epoch++
@@ -421,6 +422,6 @@ func BenchmarkSet(b *testing.B) {
 		if epoch%2 == 0 {
 			n = "db2"
 		}
-		lead(b, e, to(n, epoch))
+		mustRouteTo(b, e, targetOf(n, epoch))
 	}
 }

@@ -16,15 +16,15 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/proxy/proxysql"
 )
 
-// signer is an authority as ProxySQL makes one at its first start.
-type signer struct {
+// testCA is a certificate authority like the one that ProxySQL generates at its first start.
+type testCA struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-func newSigner(t *testing.T) signer {
+func newTestCA(t *testing.T) testCA {
 	t.Helper()
-	s := signer{cert: &x509.Certificate{
+	s := testCA{cert: &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "ProxySQL_Auto_Generated_CA_Certificate"},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true,
 	}}
@@ -39,7 +39,7 @@ func newSigner(t *testing.T) signer {
 	return s
 }
 
-func (s signer) sign(t *testing.T, what *x509.Certificate, key *ecdsa.PrivateKey) []byte {
+func (s testCA) sign(t *testing.T, what *x509.Certificate, key *ecdsa.PrivateKey) []byte {
 	t.Helper()
 	der, err := x509.CreateCertificate(rand.Reader, what, s.cert, key.Public(), s.key)
 	if err != nil {
@@ -48,9 +48,9 @@ func (s signer) sign(t *testing.T, what *x509.Certificate, key *ecdsa.PrivateKey
 	return der
 }
 
-// server is a certificate for a server at these addresses; without any it is like the one
-// that ProxySQL makes itself.
-func (s signer) server(t *testing.T, addresses ...string) tls.Certificate {
+// issueServerCert returns a server certificate for the given addresses. Without addresses, it
+// resembles ProxySQL's auto-generated certificate.
+func (s testCA) issueServerCert(t *testing.T, addresses ...string) tls.Certificate {
 	t.Helper()
 	what := &x509.Certificate{
 		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "ProxySQL_Auto_Generated_Server_Certificate"},
@@ -66,46 +66,46 @@ func (s signer) server(t *testing.T, addresses ...string) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{s.sign(t, what, key)}, PrivateKey: key}
 }
 
-func (s signer) trusted() *tls.Config {
+func (s testCA) clientConfig() *tls.Config {
 	pool := x509.NewCertPool()
 	pool.AddCert(s.cert)
 	return &tls.Config{RootCAs: pool}
 }
 
-func TestTheAdminInterfaceOverTLS(t *testing.T) {
-	own, other := newSigner(t), newSigner(t)
+func TestAdmin_TLS(t *testing.T) {
+	own, other := newTestCA(t), newTestCA(t)
 	for name, tt := range map[string]struct {
-		shows   *tls.Certificate // nil: no TLS is offered
-		trusts  *tls.Config      // nil: none is asked for
-		anyName bool
-		says    string // empty: it works
+		serverCert *tls.Certificate // nil: the server does not offer TLS
+		clientTLS  *tls.Config      // nil: the client does not request TLS
+		anyName    bool
+		wantErr    string // empty if no error is expected
 	}{
-		"a certificate with its address": {shows: certificate(own.server(t, "127.0.0.1")), trusts: own.trusted()},
-		"ProxySQL's own, of which any is taken": {shows: certificate(own.server(t)),
-			trusts: own.trusted(), anyName: true},
-		"ProxySQL's own, by its address": {shows: certificate(own.server(t)), trusts: own.trusted(),
-			says: "any_name: true takes all that tls.ca signed"},
-		"one with another address": {shows: certificate(own.server(t, "127.0.0.2")), trusts: own.trusted(),
-			says: "127.0.0.2, not 127.0.0.1"},
-		"somebody else's, with the address": {shows: certificate(other.server(t, "127.0.0.1")), trusts: own.trusted(),
-			says: "signed by unknown authority"},
-		"somebody else's, of which any is taken": {shows: certificate(other.server(t)), trusts: own.trusted(),
-			anyName: true, says: "signed by unknown authority"},
-		"a ProxySQL that offers none":               {trusts: own.trusted(), says: "SET mysql-have_ssl='true'"},
-		"a ProxySQL that offers it, and clear text": {shows: certificate(own.server(t))},
+		"certificate with the correct address": {serverCert: certPtr(own.issueServerCert(t, "127.0.0.1")), clientTLS: own.clientConfig()},
+		"auto-generated certificate with any_name": {serverCert: certPtr(own.issueServerCert(t)),
+			clientTLS: own.clientConfig(), anyName: true},
+		"auto-generated certificate without any_name": {serverCert: certPtr(own.issueServerCert(t)), clientTLS: own.clientConfig(),
+			wantErr: "set any_name: true to accept any certificate signed by tls.ca"},
+		"certificate with another address": {serverCert: certPtr(own.issueServerCert(t, "127.0.0.2")), clientTLS: own.clientConfig(),
+			wantErr: "127.0.0.2, not 127.0.0.1"},
+		"untrusted CA with the correct address": {serverCert: certPtr(other.issueServerCert(t, "127.0.0.1")), clientTLS: own.clientConfig(),
+			wantErr: "signed by unknown authority"},
+		"untrusted CA with any_name": {serverCert: certPtr(other.issueServerCert(t)), clientTLS: own.clientConfig(),
+			anyName: true, wantErr: "signed by unknown authority"},
+		"server without TLS": {clientTLS: own.clientConfig(), wantErr: "SET mysql-have_ssl='true'"},
+		"client without TLS": {serverCert: certPtr(own.issueServerCert(t))},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := start(t)
-			if tt.shows != nil {
-				s.Encrypt(*tt.shows)
+			s := startProxySQL(t)
+			if tt.serverCert != nil {
+				s.Encrypt(*tt.serverCert)
 			}
-			o := options(s)
-			o.TLS, o.AnyName = tt.trusts, tt.anyName
+			o := testOptions(s)
+			o.TLS, o.AnyName = tt.clientTLS, tt.anyName
 			e := proxysql.Open("proxysql", o)
-			err := e.Set(t.Context(), to("db2", 1))
-			if tt.says != "" {
-				if err == nil || !strings.Contains(err.Error(), tt.says) {
-					t.Errorf("it says %v, not %q", err, tt.says)
+			err := e.Set(t.Context(), targetOf("db2", 1))
+			if tt.wantErr != "" {
+				if err == nil || !strings.Contains(err.Error(), tt.wantErr) {
+					t.Errorf("got %v, want an error containing %q", err, tt.wantErr)
 				}
 				return
 			}
@@ -113,13 +113,13 @@ func TestTheAdminInterfaceOverTLS(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got, err := e.Observe(t.Context()); err != nil || got.Node != "db2" {
-				t.Errorf("it leads to %s, %v", got, err)
+				t.Errorf("Observe() = %s, %v", got, err)
 			}
-			if inClear := s.InClear() > 0; inClear != (tt.trusts == nil) {
-				t.Errorf("%d connections were in clear text", s.InClear())
+			if inClear := s.InClear() > 0; inClear != (tt.clientTLS == nil) {
+				t.Errorf("%d connections did not use TLS", s.InClear())
 			}
 		})
 	}
 }
 
-func certificate(c tls.Certificate) *tls.Certificate { return &c }
+func certPtr(c tls.Certificate) *tls.Certificate { return &c }
