@@ -77,7 +77,7 @@ func proxyLeads(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
 	if err := waitStatus(inTime(t), l, "ProxySQL leads to "+primary, []string{primary}, func(st api.Status) error {
 		for _, table := range []string{"runtime_mysql_servers", "disk.mysql_servers"} {
 			at := func(hostgroup int) []string {
-				return p.Ask(fmt.Sprintf("SELECT hostname || ':' || port FROM %s WHERE hostgroup_id=%d AND status='ONLINE'", table,
+				return p.Query(fmt.Sprintf("SELECT hostname || ':' || port FROM %s WHERE hostgroup_id=%d AND status='ONLINE'", table,
 					hostgroup))
 			}
 			if got := at(10); !slices.Equal(got, []string{l.DirectAddress(primary)}) {
@@ -114,7 +114,7 @@ func handEditIsPutRight(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
 		t.Fatal(err)
 	}
 	replica, _, _ := strings.Cut(l.DirectAddress(replicas(l, primary)[0]), ":")
-	p.Do("INSERT OR REPLACE INTO mysql_servers (hostgroup_id, hostname, status) VALUES (10, '"+replica+"', 'ONLINE')",
+	p.Exec("INSERT OR REPLACE INTO mysql_servers (hostgroup_id, hostname, status) VALUES (10, '"+replica+"', 'ONLINE')",
 		"LOAD MYSQL SERVERS TO RUNTIME")
 	if err := waitStatus(inTime(t), l, "it is found out", []string{primary}, func(st api.Status) error {
 		e, err := leadCalled(st, "proxysql")

@@ -19,7 +19,7 @@ func TestProxies_AreConfiguredAndReportProblems(t *testing.T) {
 	dir := t.TempDir()
 	block := func(name, password string) string {
 		return fmt.Sprintf("  - {name: %s, timeout: 20s, check: 1s, proxysql: {admins: [%q], user: %s, password_file: %s, writer_hostgroup: 10, reader_hostgroup: 20, primary_reads: false, save_to_disk: false, servers: [db2=mysql2.example.org, db3=mysql3.example.org]}}\n",
-			name, s.At(), proxysqltest.User, password)
+			name, s.Addr(), proxysqltest.User, password)
 	}
 	d := startAsPrimary(t, map[string]string{"right": proxysqltest.Password + "\n", "wrong": "hunter2"},
 		block("well", "right")+block("wrong-password", "wrong")+

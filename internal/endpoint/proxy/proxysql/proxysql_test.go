@@ -37,7 +37,7 @@ func testOptions(servers ...*proxysqltest.Server) proxysql.Options {
 	o := proxysql.Options{User: proxysqltest.User, Password: proxysqltest.Password, Writers: 10, Readers: 20,
 		PrimaryReads: true, Save: true, Hosts: testHosts()}
 	for _, s := range servers {
-		o.Admins = append(o.Admins, s.At())
+		o.Admins = append(o.Admins, s.Addr())
 	}
 	return o
 }
@@ -62,7 +62,7 @@ func TestEndpoint_Conformance(t *testing.T) {
 		}
 		return endpointtest.Subject{Endpoint: open(), NewInstance: open, Here: targetOf("db1", 0), There: targetOf("db2", 0), StopResponding: s.Freeze,
 			ChangeExternally: func(context.Context) error {
-				s.Do("UPDATE mysql_servers SET status='OFFLINE_SOFT' WHERE hostgroup_id=10", "LOAD MYSQL SERVERS TO RUNTIME")
+				s.Exec("UPDATE mysql_servers SET status='OFFLINE_SOFT' WHERE hostgroup_id=10", "LOAD MYSQL SERVERS TO RUNTIME")
 				return nil
 			}}
 	})
@@ -87,7 +87,7 @@ func TestSet_UpdatesAllLayersAndKeepsSettings(t *testing.T) {
 	}
 
 	for _, layer := range []string{"mysql_servers", "runtime_mysql_servers", "disk.mysql_servers"} {
-		if got := s.Ask(columns + layer + " ORDER BY 1, 2"); !slices.Equal(got, want) {
+		if got := s.Query(columns + layer + " ORDER BY 1, 2"); !slices.Equal(got, want) {
 			t.Errorf("%s:\n%s", layer, strings.Join(got, "\n"))
 		}
 	}
@@ -96,9 +96,9 @@ func TestSet_UpdatesAllLayersAndKeepsSettings(t *testing.T) {
 	if err := endpointtest.Verify(t.Context(), "proxysql", e, targetOf("db2", 2)); err != nil {
 		t.Errorf("after a restart: %v", err)
 	}
-	s.Asked()
+	s.TakeWriteStatements()
 	mustRouteTo(t, e, targetOf("db2", 3))
-	if err := e.Maintain(t.Context(), targetOf("db2", 3)); err != nil || len(s.Asked()) > 0 {
+	if err := e.Maintain(t.Context(), targetOf("db2", 3)); err != nil || len(s.TakeWriteStatements()) > 0 {
 		t.Errorf("a new epoch with the same primary changed something: %v", err)
 	}
 }
@@ -110,7 +110,7 @@ func TestSet_SwapsWritersInOneLoad(t *testing.T) {
 	o.Readers = 0
 	e := proxysql.Open("proxysql", o)
 	mustRouteTo(t, e, targetOf("db1", 1))
-	s.Asked()
+	s.TakeWriteStatements()
 	mustRouteTo(t, e, targetOf("db2", 2))
 	want := []string{
 		"UPDATE mysql_servers SET status='OFFLINE_HARD' WHERE hostgroup_id=10 AND hostname='10.77.0.11' AND port=3306",
@@ -119,7 +119,7 @@ func TestSet_SwapsWritersInOneLoad(t *testing.T) {
 		"SAVE MYSQL SERVERS TO DISK",
 	}
 
-	if got := s.Asked(); !slices.Equal(got, want) {
+	if got := s.TakeWriteStatements(); !slices.Equal(got, want) {
 		t.Errorf("executed statements:\n%s", strings.Join(got, "\n"))
 	}
 	mustRouteTo(t, e, targetOf("db1", 3))
@@ -142,7 +142,7 @@ func TestSet_CompletesInterruptedChange(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := startProxySQL(t)
 			e := proxysql.Open("proxysql", testOptions(s))
-			s.Fail(at, "database or disk is full")
+			s.InjectError(at, "database or disk is full")
 			if err := e.Set(t.Context(), targetOf("db2", 2)); err == nil || !strings.Contains(err.Error(), "disk is full") {
 				t.Fatalf("unexpected error: %v", err)
 			}
@@ -155,12 +155,12 @@ func TestSet_CompletesInterruptedChange(t *testing.T) {
 				if err := again.Maintain(t.Context(), targetOf("db2", 2)); err == nil || !strings.Contains(err.Error(), "disk is full") {
 					t.Errorf("the failed save was not reported: %v", err)
 				}
-				s.Fail(at, "")
+				s.InjectError(at, "")
 				if err := again.Maintain(t.Context(), targetOf("db2", 2)); err != nil {
 					t.Error(err)
 				}
 			} else {
-				s.Fail(at, "")
+				s.InjectError(at, "")
 				mustRouteTo(t, again, targetOf("db2", 2))
 			}
 
@@ -177,19 +177,19 @@ func TestSet_ManagesReaderHostgroup(t *testing.T) {
 	o := testOptions(s)
 	o.PrimaryReads = false
 	e := proxysql.Open("proxysql", o)
-	s.Do("UPDATE mysql_servers SET status='OFFLINE_SOFT' WHERE hostname='db3.example.org'") // an operator is working on db3
+	s.Exec("UPDATE mysql_servers SET status='OFFLINE_SOFT' WHERE hostname='db3.example.org'") // an operator is working on db3
 	readers := func() []string {
-		return s.Ask("SELECT hostname, status FROM runtime_mysql_servers WHERE hostgroup_id=20 ORDER BY 1")
+		return s.Query("SELECT hostname, status FROM runtime_mysql_servers WHERE hostgroup_id=20 ORDER BY 1")
 	}
 	mustRouteTo(t, e, targetOf("db2", 2))
 	if got := readers(); !slices.Equal(got, []string{"10.77.0.11 ONLINE", "10.77.0.12 OFFLINE_HARD",
 		"db3.example.org OFFLINE_SOFT"}) {
 		t.Errorf("db2 is primary: %q", got)
 	}
-	s.Do("UPDATE runtime_mysql_servers SET status='SHUNNED' WHERE hostgroup_id=20 AND hostname='10.77.0.11'")
-	s.Asked()
+	s.Exec("UPDATE runtime_mysql_servers SET status='SHUNNED' WHERE hostgroup_id=20 AND hostname='10.77.0.11'")
+	s.TakeWriteStatements()
 	mustRouteTo(t, e, targetOf("db2", 2))
-	if got := s.Asked(); len(got) > 0 {
+	if got := s.TakeWriteStatements(); len(got) > 0 {
 		t.Errorf("a reader that ProxySQL has shunned: %q", got)
 	}
 	mustRouteTo(t, e, targetOf("db1", 3))
@@ -197,7 +197,7 @@ func TestSet_ManagesReaderHostgroup(t *testing.T) {
 		"db3.example.org OFFLINE_SOFT"}) {
 		t.Errorf("db1 is primary: %q", got)
 	}
-	s.Do("UPDATE runtime_mysql_servers SET status='SHUNNED' WHERE hostgroup_id=20 AND hostname='10.77.0.11'")
+	s.Exec("UPDATE runtime_mysql_servers SET status='SHUNNED' WHERE hostgroup_id=20 AND hostname='10.77.0.11'")
 	mustRouteTo(t, e, targetOf("db1", 3))
 	if got := readers()[0]; got != "10.77.0.11 OFFLINE_HARD" {
 		t.Errorf("the primary had been shunned as a reader: %q", got)
@@ -205,10 +205,10 @@ func TestSet_ManagesReaderHostgroup(t *testing.T) {
 
 	// ProxySQL drops OFFLINE_HARD servers from the runtime table when their last connection ends.
 	forget := "DELETE FROM runtime_mysql_servers WHERE status='OFFLINE_HARD'"
-	s.Do(forget)
-	s.Asked()
+	s.Exec(forget)
+	s.TakeWriteStatements()
 	mustRouteTo(t, e, targetOf("db1", 3))
-	if got := s.Asked(); len(got) > 0 {
+	if got := s.TakeWriteStatements(); len(got) > 0 {
 		t.Errorf("needless statements after ProxySQL dropped its offline servers: %q", got)
 	}
 	mustRouteTo(t, e, targetOf("db2", 4))
@@ -234,9 +234,9 @@ func TestObserve_ReportsWrongTarget(t *testing.T) {
 			s := startProxySQL(t)
 			e := proxysql.Open("proxysql", testOptions(s))
 			mustRouteTo(t, e, targetOf("db1", 1))
-			s.Do(tt.statement)
+			s.Exec(tt.statement)
 			if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
-				!strings.Contains(err.Error(), tt.wantErr) || !strings.Contains(err.Error(), "ProxySQL at "+s.At()) {
+				!strings.Contains(err.Error(), tt.wantErr) || !strings.Contains(err.Error(), "ProxySQL at "+s.Addr()) {
 				t.Errorf("unexpected error: %v", err)
 			}
 			mustRouteTo(t, e, targetOf("db1", 1)) // Set repairs the hostgroup
@@ -248,9 +248,9 @@ func TestSet_UpdatesOtherInstancesWhenOneIsDown(t *testing.T) {
 	one, hung, gone, two := startProxySQL(t), startProxySQL(t), startProxySQL(t), startProxySQL(t)
 	e := proxysql.Open("proxysql", testOptions(one, hung, gone, two))
 	mustRouteTo(t, e, targetOf("db1", 1))
-	two.Do("UPDATE mysql_servers SET status='OFFLINE_HARD' WHERE hostgroup_id=10", "LOAD MYSQL SERVERS TO RUNTIME")
+	two.Exec("UPDATE mysql_servers SET status='OFFLINE_HARD' WHERE hostgroup_id=10", "LOAD MYSQL SERVERS TO RUNTIME")
 	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
-		!strings.Contains(err.Error(), one.At()+" points to db1, but "+two.At()+" points to nowhere") {
+		!strings.Contains(err.Error(), one.Addr()+" points to db1, but "+two.Addr()+" points to nowhere") {
 		t.Errorf("with one instance routing elsewhere: %v", err)
 	}
 	hung.Freeze()
@@ -273,8 +273,8 @@ func TestSet_UpdatesOtherInstancesWhenOneIsDown(t *testing.T) {
 
 	cancel(nil)
 	err := <-set
-	if err == nil || !strings.Contains(err.Error(), hung.At()) ||
-		!strings.Contains(err.Error(), gone.At()+": connect to the admin interface") {
+	if err == nil || !strings.Contains(err.Error(), hung.Addr()) ||
+		!strings.Contains(err.Error(), gone.Addr()+": connect to the admin interface") {
 		t.Errorf("unexpected error: %v", err)
 	}
 }
@@ -296,20 +296,20 @@ func TestSet_ReportsErrorsWithHints(t *testing.T) {
 		"closed port": {change: func(o *proxysql.Options) { o.Admins = []string{free.Addr().String()} },
 			wantErr: []string{"connect to the admin interface as baton", "connection refused"}},
 		"a read-only admin interface": {before: func(s *proxysqltest.Server) {
-			s.Fail("UPDATE", "attempt to write a readonly database")
+			s.InjectError("UPDATE", "attempt to write a readonly database")
 		}, wantErr: []string{"readonly database", "PROXYSQL READWRITE"}},
-		"a stats user": {before: func(s *proxysqltest.Server) { s.Fail("SELECT", "no such table: mysql_servers") },
+		"a stats user": {before: func(s *proxysqltest.Server) { s.InjectError("SELECT", "no such table: mysql_servers") },
 			wantErr: []string{"this user is in admin-stats_credentials"}},
-		"a database server": {before: func(s *proxysqltest.Server) { s.Fail("SELECT", "No database selected") },
+		"a database server": {before: func(s *proxysqltest.Server) { s.InjectError("SELECT", "No database selected") },
 			wantErr: []string{"not ProxySQL's admin interface, whose port is 6032"}},
 		"another version": {before: func(s *proxysqltest.Server) {
-			s.Do("ALTER TABLE mysql_servers DROP COLUMN max_latency_ms")
+			s.Exec("ALTER TABLE mysql_servers DROP COLUMN max_latency_ms")
 		}, wantErr: []string{"no such column: max_latency_ms"}},
 		"unknown writer hostgroup": {change: func(o *proxysql.Options) { o.Writers = 11 },
 			wantErr: []string{"hostgroup 11 is unknown: it has no servers, and no user or query rule routes to it"}},
 		"unknown reader hostgroup": {change: func(o *proxysql.Options) { o.Readers = 21 },
 			wantErr: []string{"hostgroup 21 is unknown"}},
-		"a syntax error": {before: func(s *proxysqltest.Server) { s.Fail("LOAD", `near "LOAD": syntax error`) },
+		"a syntax error": {before: func(s *proxysqltest.Server) { s.InjectError("LOAD", `near "LOAD": syntax error`) },
 			wantErr: []string{"run \"LOAD MYSQL SERVERS TO RUNTIME\"", `near "LOAD": syntax error`}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -355,18 +355,18 @@ func TestSet_AcceptsEmptyReferencedHostgroup(t *testing.T) {
 func TestMaintain_ReportsMonitorConflict(t *testing.T) {
 	s := startProxySQL(t)
 	e := proxysql.Open("proxysql", testOptions(s))
-	s.Do("INSERT INTO mysql_replication_hostgroups (writer_hostgroup, reader_hostgroup) VALUES (10, 20), (30, 40)",
+	s.Exec("INSERT INTO mysql_replication_hostgroups (writer_hostgroup, reader_hostgroup) VALUES (10, 20), (30, 40)",
 		"LOAD MYSQL SERVERS TO RUNTIME")
 	mustRouteTo(t, e, targetOf("db1", 1))
 	const says = "ProxySQL's monitor also moves servers between hostgroups 10 and 20 based on read_only (mysql_replication_hostgroups)"
 	if err := e.Maintain(t.Context(), targetOf("db1", 1)); err == nil || !strings.Contains(err.Error(), says) {
 		t.Errorf("unexpected error: %v", err)
 	}
-	s.Do("UPDATE runtime_global_variables SET variable_value='false'")
+	s.Exec("UPDATE runtime_global_variables SET variable_value='false'")
 	if err := e.Maintain(t.Context(), targetOf("db1", 1)); err != nil {
 		t.Errorf("with the monitor disabled: %v", err)
 	}
-	s.Do("UPDATE runtime_global_variables SET variable_value='true'",
+	s.Exec("UPDATE runtime_global_variables SET variable_value='true'",
 		"DELETE FROM mysql_replication_hostgroups WHERE writer_hostgroup=10", "LOAD MYSQL SERVERS TO RUNTIME")
 	if err := e.Maintain(t.Context(), targetOf("db1", 1)); err != nil {
 		t.Errorf("after deleting the row: %v", err)
@@ -380,23 +380,23 @@ func TestStatus_DescribesConnections(t *testing.T) {
 	if got := e.StatusText(); got != "" {
 		t.Errorf("unexpected status without connections: %q", got)
 	}
-	s.Do("INSERT INTO stats_mysql_connection_pool (hostgroup, srv_host, srv_port, status, ConnUsed, ConnFree, ConnERR) VALUES " +
+	s.Exec("INSERT INTO stats_mysql_connection_pool (hostgroup, srv_host, srv_port, status, ConnUsed, ConnFree, ConnERR) VALUES " +
 		"(10, '10.77.0.11', 3306, 'OFFLINE_HARD', 2, 0, 7), (10, '10.77.0.12', 3306, 'ONLINE', 3, 4, 0), (10, '192.0.2.1', 3306, 'OFFLINE_HARD', 0, 0, 0), (20, '10.77.0.12', 3306, 'ONLINE', 9, 9, 9)")
-	want := "ProxySQL at " + s.At() + " has db1 OFFLINE_HARD (sessions still use it), db2 ONLINE (connected)"
+	want := "ProxySQL at " + s.Addr() + " has db1 OFFLINE_HARD (sessions still use it), db2 ONLINE (connected)"
 	for range 3 { // the status stays the same if only the counts change
 		if _, err := e.Observe(t.Context()); err != nil || e.StatusText() != want {
 			t.Errorf("status is %q, want %q (%v)", e.StatusText(), want, err)
 		}
-		s.Do("UPDATE stats_mysql_connection_pool SET ConnUsed=ConnUsed+1, ConnFree=ConnFree+2, ConnERR=ConnERR+3 WHERE ConnUsed>0")
+		s.Exec("UPDATE stats_mysql_connection_pool SET ConnUsed=ConnUsed+1, ConnFree=ConnFree+2, ConnERR=ConnERR+3 WHERE ConnUsed>0")
 	}
 
-	s.Do("UPDATE stats_mysql_connection_pool SET ConnUsed=0, ConnFree=0 WHERE hostgroup=10 AND srv_host='10.77.0.12'",
+	s.Exec("UPDATE stats_mysql_connection_pool SET ConnUsed=0, ConnFree=0 WHERE hostgroup=10 AND srv_host='10.77.0.12'",
 		"UPDATE stats_mysql_connection_pool SET ConnUsed=0 WHERE srv_host='10.77.0.11'")
-	want = "ProxySQL at " + s.At() + " has db2 ONLINE (without connections)"
+	want = "ProxySQL at " + s.Addr() + " has db2 ONLINE (without connections)"
 	if _, err := e.Observe(t.Context()); err != nil || e.StatusText() != want {
 		t.Errorf("status is %q, want %q (%v)", e.StatusText(), want, err)
 	}
-	s.Fail("SELECT srv_host", "no such column: ConnUsed")
+	s.InjectError("SELECT srv_host", "no such column: ConnUsed")
 	if err := endpointtest.Verify(t.Context(), "proxysql", e, targetOf("db2", 1)); err != nil || e.StatusText() != "" {
 		t.Errorf("with unreadable statistics the status is %q (%v)", e.StatusText(), err)
 	}

@@ -97,7 +97,7 @@ func TestAdmin_TLS(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := startProxySQL(t)
 			if tt.serverCert != nil {
-				s.Encrypt(*tt.serverCert)
+				s.EnableTLS(*tt.serverCert)
 			}
 			o := testOptions(s)
 			o.TLS, o.AnyName = tt.clientTLS, tt.anyName
@@ -115,8 +115,8 @@ func TestAdmin_TLS(t *testing.T) {
 			if got, err := e.Observe(t.Context()); err != nil || got.Node != "db2" {
 				t.Errorf("Observe() = %s, %v", got, err)
 			}
-			if inClear := s.InClear() > 0; inClear != (tt.clientTLS == nil) {
-				t.Errorf("%d connections did not use TLS", s.InClear())
+			if inClear := s.PlaintextLogins() > 0; inClear != (tt.clientTLS == nil) {
+				t.Errorf("%d connections did not use TLS", s.PlaintextLogins())
 			}
 		})
 	}

@@ -1,10 +1,9 @@
-// Package proxysqltest answers what ProxySQL's admin interface does with statements: a
-// server that speaks the MySQL protocol's text part and keeps the tables of the
-// documentation in a real SQLite, as ProxySQL does, in three layers.
+// Package proxysqltest provides a fake ProxySQL admin interface for tests. It implements the text
+// part of the MySQL protocol and, like ProxySQL, stores the documented tables in three layers in a
+// real SQLite.
 //
-// It is not ProxySQL: it sends no client anywhere and monitors nobody. The rule: a
-// layer changes only by the command that the documentation gives for it, so that a
-// forgotten LOAD or SAVE is seen.
+// It routes no clients and monitors no servers. A layer changes only through the documented
+// command, so tests detect a missing LOAD or SAVE.
 package proxysqltest
 
 import (
@@ -18,32 +17,32 @@ import (
 	"testing"
 )
 
-// The account that it lets in.
+// The credentials that the server accepts.
 const (
 	User     = "baton"
 	Password = "s3cret"
 )
 
-// Server is one admin interface.
+// Server is a fake ProxySQL admin interface.
 type Server struct {
 	t      testing.TB
-	tables *tables
-	all    sync.WaitGroup // who takes connections, and serves them
+	tables *sqliteDB
+	wg     sync.WaitGroup // the accept loop and the connection handlers
 
-	mu       sync.Mutex
-	listener net.Listener
-	asked    []string
-	fails    map[string]string // beginnings of statements: what they are answered
-	shut     bool
-	conns    map[net.Conn]bool
-	// certificate is what it shows to clients that want TLS; nil: it does not offer that.
-	certificate *tls.Config
-	clear       atomic.Int64 // connections that came without
+	mu             sync.Mutex
+	listener       net.Listener
+	received       []string
+	injectedErrors map[string]string // error text by statement prefix
+	closed         bool
+	conns          map[net.Conn]bool
+	// tlsConfig is used for clients that request TLS. If it is nil, TLS is not offered.
+	tlsConfig       *tls.Config
+	plaintextLogins atomic.Int64 // number of logins without TLS
 }
 
-// tablesOf are those of ProxySQL 2 that Baton reads or writes, as its documentation
-// creates them.
-const tablesOf = `
+// schemaSQL creates the tables of ProxySQL 2 that Baton reads or writes, as its documentation
+// defines them.
+const schemaSQL = `
 CREATE TABLE mysql_servers (
     hostgroup_id INT CHECK (hostgroup_id>=0) NOT NULL DEFAULT 0,
     hostname VARCHAR NOT NULL,
@@ -75,15 +74,15 @@ CREATE TABLE stats_mysql_connection_pool (hostgroup INT, srv_host VARCHAR, srv_p
 INSERT INTO runtime_global_variables VALUES ('mysql-monitor_enabled', 'true');
 `
 
-// commands are those that move both tables from one layer to another.
-var commands = map[string]string{
-	"LOAD MYSQL SERVERS TO RUNTIME":   moved("", "runtime_"),
-	"SAVE MYSQL SERVERS TO DISK":      moved("", "disk."),
-	"LOAD MYSQL SERVERS FROM DISK":    moved("disk.", ""),
-	"SAVE MYSQL SERVERS FROM RUNTIME": moved("runtime_", ""),
+// layerCommands maps each LOAD and SAVE command to SQL that copies both tables between layers.
+var layerCommands = map[string]string{
+	"LOAD MYSQL SERVERS TO RUNTIME":   copyLayerSQL("", "runtime_"),
+	"SAVE MYSQL SERVERS TO DISK":      copyLayerSQL("", "disk."),
+	"LOAD MYSQL SERVERS FROM DISK":    copyLayerSQL("disk.", ""),
+	"SAVE MYSQL SERVERS FROM RUNTIME": copyLayerSQL("runtime_", ""),
 }
 
-func moved(from, to string) (statements string) {
+func copyLayerSQL(from, to string) (statements string) {
 	for _, table := range []string{"mysql_servers", "mysql_replication_hostgroups"} {
 		statements += fmt.Sprintf("DELETE FROM %[2]s%[3]s; INSERT INTO %[2]s%[3]s SELECT * FROM %[1]s%[3]s; ", from, to,
 			table)
@@ -91,7 +90,8 @@ func moved(from, to string) (statements string) {
 	return statements
 }
 
-// Start runs one with these statements done, loaded and saved. It ends with the test.
+// Start starts a server, executes the given statements, and loads and saves the result. The server
+// stops when the test ends.
 func Start(t testing.TB, statements ...string) *Server {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -101,67 +101,67 @@ func Start(t testing.TB, statements ...string) *Server {
 	return StartOn(t, listener, statements...)
 }
 
-// StartOn is Start for an admin interface at a certain place.
+// StartOn is like Start, but uses the given listener.
 func StartOn(t testing.TB, listener net.Listener, statements ...string) *Server {
 	t.Helper()
-	s := &Server{t: t, tables: newTables(t), fails: map[string]string{}, conns: map[net.Conn]bool{}}
-	s.Do(tablesOf)
-	s.Do(append(statements, "LOAD MYSQL SERVERS TO RUNTIME", "SAVE MYSQL SERVERS TO DISK")...)
+	s := &Server{t: t, tables: startSQLite(t), injectedErrors: map[string]string{}, conns: map[net.Conn]bool{}}
+	s.Exec(schemaSQL)
+	s.Exec(append(statements, "LOAD MYSQL SERVERS TO RUNTIME", "SAVE MYSQL SERVERS TO DISK")...)
 	s.Serve(listener)
 	t.Cleanup(func() {
 		s.Close()
-		_ = s.tables.cmd.Process.Kill() // it may stand still
-		s.all.Wait()
+		_ = s.tables.cmd.Process.Kill() // the process may be suspended
+		s.wg.Wait()
 	})
 	return s
 }
 
-// Serve takes connections from now on, also if it was closed before.
+// Serve accepts connections on listener. It can be called again after Close.
 func (s *Server) Serve(listener net.Listener) {
 	s.mu.Lock()
-	s.listener, s.shut = listener, false
+	s.listener, s.closed = listener, false
 	s.mu.Unlock()
-	s.all.Go(func() {
+	s.wg.Go(func() {
 		for {
 			c, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			s.all.Go(func() { s.serve(c) })
+			s.wg.Go(func() { s.serve(c) })
 		}
 	})
 }
 
-// At is where its admin interface is.
-func (s *Server) At() string {
+// Addr returns the address of the admin interface.
+func (s *Server) Addr() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.listener.Addr().String()
 }
 
-// Close ends its admin interface with its connections. What it knows stays.
+// Close closes the listener and all connections. The tables are kept.
 func (s *Server) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_ = s.listener.Close()
-	s.shut = true
+	s.closed = true
 	for c := range s.conns {
 		_ = c.Close()
 	}
 }
 
-// Encrypt has it offer TLS, as with mysql-have_ssl.
-func (s *Server) Encrypt(certificate tls.Certificate) {
+// EnableTLS makes the server offer TLS, like mysql-have_ssl.
+func (s *Server) EnableTLS(certificate tls.Certificate) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.certificate = &tls.Config{Certificates: []tls.Certificate{certificate}}
+	s.tlsConfig = &tls.Config{Certificates: []tls.Certificate{certificate}}
 }
 
-// InClear is how many clients have logged in without TLS.
-func (s *Server) InClear() int { return int(s.clear.Load()) }
+// PlaintextLogins returns how many clients have logged in without TLS.
+func (s *Server) PlaintextLogins() int { return int(s.plaintextLogins.Load()) }
 
-// Do carries statements out behind the interface's back, whatever they are.
-func (s *Server) Do(statements ...string) {
+// Exec executes any statements directly, bypassing the admin interface and its restrictions.
+func (s *Server) Exec(statements ...string) {
 	s.t.Helper()
 	for _, statement := range statements {
 		if _, _, err := s.run(statement); err != nil {
@@ -170,14 +170,14 @@ func (s *Server) Do(statements ...string) {
 	}
 }
 
-// Servers are rows of a layer's table, each as hostgroup, hostname:port, status.
+// Servers returns the rows of a server table, each as "hostgroup hostname:port status".
 func (s *Server) Servers(table string) (lines []string) {
 	s.t.Helper()
-	return s.Ask("SELECT hostgroup_id, hostname || ':' || port, status FROM " + table + " ORDER BY 1, 2")
+	return s.Query("SELECT hostgroup_id, hostname || ':' || port, status FROM " + table + " ORDER BY 1, 2")
 }
 
-// Ask returns the rows that a query answers with, a line each.
-func (s *Server) Ask(query string) (lines []string) {
+// Query returns the result of a query, one string per row.
+func (s *Server) Query(query string) (lines []string) {
 	s.t.Helper()
 	_, rows, err := s.run(query)
 	if err != nil {
@@ -189,51 +189,54 @@ func (s *Server) Ask(query string) (lines []string) {
 	return lines
 }
 
-// Restart has it begin anew, with what is on its disk.
+// Restart simulates a restart by reloading the servers from disk.
 func (s *Server) Restart() {
 	s.t.Helper()
-	s.Do("LOAD MYSQL SERVERS FROM DISK", "LOAD MYSQL SERVERS TO RUNTIME")
+	s.Exec("LOAD MYSQL SERVERS FROM DISK", "LOAD MYSQL SERVERS TO RUNTIME")
 }
 
-// Freeze stops its engine: connections are taken, and nothing is answered.
+// Freeze suspends the SQLite process. The server still accepts connections, but does not respond to
+// statements.
 func (s *Server) Freeze() {
 	if err := s.tables.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-// Fail answers statements that begin so with an error from now on; none: not any more.
-func (s *Server) Fail(beginning, text string) {
+// InjectError makes all statements with the given prefix fail with text. An empty text removes the
+// error.
+func (s *Server) InjectError(beginning, text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fails[beginning] = text
+	s.injectedErrors[beginning] = text
 }
 
-// Asked are the statements that have come over the wire, without those that only read.
-func (s *Server) Asked() (all []string) {
+// TakeWriteStatements returns the statements other than SELECT that clients have sent since the
+// previous call.
+func (s *Server) TakeWriteStatements() (all []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, a := range s.asked {
+	for _, a := range s.received {
 		if !strings.HasPrefix(a, "SELECT ") {
 			all = append(all, a)
 		}
 	}
-	s.asked = nil
+	s.received = nil
 	return all
 }
 
 func (s *Server) run(statement string) (columns []string, rows [][]string, err error) {
-	if does, ok := commands[statement]; ok {
+	if does, ok := layerCommands[statement]; ok {
 		statement = does
 	}
 	return s.tables.run(statement)
 }
 
-// answer carries out a statement of a client's.
-func (s *Server) answer(statement string) (columns []string, rows [][]string, err error) {
+// execForClient executes a statement that a client has sent.
+func (s *Server) execForClient(statement string) (columns []string, rows [][]string, err error) {
 	s.mu.Lock()
-	s.asked = append(s.asked, statement)
-	for beginning, text := range s.fails {
+	s.received = append(s.received, statement)
+	for beginning, text := range s.injectedErrors {
 		if text != "" && strings.HasPrefix(statement, beginning) {
 			s.mu.Unlock()
 			return nil, nil, fmt.Errorf("ProxySQL Admin Error: %s", text)
@@ -243,7 +246,7 @@ func (s *Server) answer(statement string) (columns []string, rows [][]string, er
 	s.mu.Unlock()
 	if writes := !strings.HasPrefix(statement, "SELECT "); writes &&
 		(strings.Contains(statement, "runtime_") || strings.Contains(statement, "disk.")) {
-		return nil, nil, fmt.Errorf("ProxySQL Admin Error: no client may write into another layer than main: %s", statement)
+		return nil, nil, fmt.Errorf("ProxySQL Admin Error: clients may write only to the main layer: %s", statement)
 	}
 	if columns, rows, err = s.run(statement); err != nil {
 		err = fmt.Errorf("ProxySQL Admin Error: %w", err)

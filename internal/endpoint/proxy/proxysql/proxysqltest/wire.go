@@ -12,30 +12,30 @@ import (
 	"net"
 )
 
-// The server's side of the client/server protocol, as far as the admin interface
-// speaks it: mysql_native_password, and COM_QUERY in the text protocol.
+// Constants for the server side of the MySQL protocol, as far as the admin interface supports it:
+// mysql_native_password, and COM_QUERY in the text protocol.
 
 const (
-	version      = "8.0.11 (ProxySQL Admin Module)"
-	encryption   = 0x800                                         // a client that says so goes on over TLS
-	capabilities = 0x1 | 0x8 | 0x200 | 0x2000 | 0x8000 | 0x80000 // long password, with a database, 4.1, transactions, secure connection, plugin
-	autocommit   = 0x2
-	plugin       = "mysql_native_password"
+	serverVersion    = "8.0.11 (ProxySQL Admin Module)"
+	capabilitySSL    = 0x800                                         // a client that sets this flag switches to TLS
+	capabilities     = 0x1 | 0x8 | 0x200 | 0x2000 | 0x8000 | 0x80000 // long password, with a database, 4.1, transactions, secure connection, plugin
+	statusAutocommit = 0x2
+	authPlugin       = "mysql_native_password"
 
 	commandQuit  = 0x01
 	commandQuery = 0x03
 	commandPing  = 0x0e
 )
 
-// client is one connection.
-type client struct {
+// clientConn is the connection of one client.
+type clientConn struct {
 	net.Conn
 	in        *bufio.Reader
 	seq       byte
 	encrypted bool
 }
 
-func (c *client) read() ([]byte, error) {
+func (c *clientConn) readPacket() ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(c.in, head[:]); err != nil {
 		return nil, err
@@ -46,8 +46,8 @@ func (c *client) read() ([]byte, error) {
 	return b, err
 }
 
-// say sends packets in one go.
-func (c *client) say(packets ...[]byte) error {
+// writePackets sends packets in a single write.
+func (c *clientConn) writePackets(packets ...[]byte) error {
 	var all []byte
 	for _, p := range packets {
 		n := len(p)
@@ -58,85 +58,87 @@ func (c *client) say(packets ...[]byte) error {
 	return err
 }
 
-func (c *client) ok() error { return c.say([]byte{0, 0, 0, autocommit, 0, 0, 0}) }
-
-// refuse answers as ProxySQL does, whatever is wrong: with error 1045.
-func (c *client) refuse(text string) error {
-	return c.say(append(binary.LittleEndian.AppendUint16([]byte{0xff}, 1045), "#28000"+text...))
+func (c *clientConn) writeOK() error {
+	return c.writePackets([]byte{0, 0, 0, statusAutocommit, 0, 0, 0})
 }
 
-// text is a string with its length before it.
-func text(b []byte, s string) []byte {
+// writeError sends an error packet. Like ProxySQL, it always uses error 1045.
+func (c *clientConn) writeError(text string) error {
+	return c.writePackets(append(binary.LittleEndian.AppendUint16([]byte{0xff}, 1045), "#28000"+text...))
+}
+
+// appendLenEncString appends a length-encoded string to b.
+func appendLenEncString(b []byte, s string) []byte {
 	b = append(b, 0xfd, byte(len(s)), byte(len(s)>>8), byte(len(s)>>16))
 	return append(b, s...)
 }
 
-func (c *client) table(columns []string, rows [][]string) error {
+func (c *clientConn) writeResultSet(columns []string, rows [][]string) error {
 	packets := [][]byte{{byte(len(columns))}}
 	for _, name := range columns {
 		var b []byte
 		for _, s := range []string{"def", "", "", "", name, ""} {
-			b = text(b, s)
+			b = appendLenEncString(b, s)
 		}
-		packets = append(packets, append(b, 0x0c, 33, 0, 0, 1, 0, 0, 0xfd, 0, 0, 0, 0, 0)) // all are strings
+		packets = append(packets, append(b, 0x0c, 33, 0, 0, 1, 0, 0, 0xfd, 0, 0, 0, 0, 0)) // all columns are strings
 	}
 
-	end := []byte{0xfe, 0, 0, autocommit, 0}
+	end := []byte{0xfe, 0, 0, statusAutocommit, 0}
 	packets = append(packets, end)
 	for _, row := range rows {
 		var b []byte
 		for _, v := range row {
-			b = text(b, v)
+			b = appendLenEncString(b, v)
 		}
 		packets = append(packets, b)
 	}
-	return c.say(append(packets, end)...)
+	return c.writePackets(append(packets, end)...)
 }
 
-// secured is a connection whose reader may hold more than has been asked for.
-type secured struct {
+// bufferedConn is a connection that reads through a buffer, which may already hold data.
+type bufferedConn struct {
 	net.Conn
 	in io.Reader
 }
 
-func (s secured) Read(b []byte) (int, error) { return s.in.Read(b) }
+func (s bufferedConn) Read(b []byte) (int, error) { return s.in.Read(b) }
 
-// greet lets in who knows the password. With a certificate it offers TLS, and forces
-// nobody to it, as ProxySQL does.
-func (c *client) greet(certificate *tls.Config) (bool, error) {
+// handshake authenticates the client by its password. If a certificate is given, it offers TLS but
+// does not require it, like ProxySQL.
+func (c *clientConn) handshake(certificate *tls.Config) (bool, error) {
 	can := uint32(capabilities)
 	if certificate != nil {
-		can |= encryption
+		can |= capabilitySSL
 	}
 	nonce := []byte(rand.Text()[:20])
-	b := append(append([]byte{10}, version...), 0, 1, 0, 0, 0) // the connection's number
+	b := append(append([]byte{10}, serverVersion...), 0, 1, 0, 0, 0) // connection ID
 	b = append(append(b, nonce[:8]...), 0)
-	b = append(b, byte(can), byte(can>>8), 33, autocommit, 0, byte(can>>16), byte(can>>24), byte(len(nonce)+1))
+	b = append(b, byte(can), byte(can>>8), 33, statusAutocommit, 0, byte(can>>16), byte(can>>24), byte(len(nonce)+1))
 	b = append(append(b, make([]byte, 10)...), nonce[8:]...)
-	if err := c.say(append(append(append(b, 0), plugin...), 0)); err != nil {
+	if err := c.writePackets(append(append(append(b, 0), authPlugin...), 0)); err != nil {
 		return false, err
 	}
-	login, err := c.read()
-	if err == nil && certificate != nil && len(login) == 32 && binary.LittleEndian.Uint32(login)&encryption != 0 {
-		c.Conn = tls.Server(secured{c.Conn, c.in}, certificate)
+	login, err := c.readPacket()
+	if err == nil && certificate != nil && len(login) == 32 && binary.LittleEndian.Uint32(login)&capabilitySSL != 0 {
+		c.Conn = tls.Server(bufferedConn{c.Conn, c.in}, certificate)
 		c.in = bufio.NewReader(c.Conn)
 		c.encrypted = true
-		login, err = c.read()
+		login, err = c.readPacket()
 	}
 	if err != nil || len(login) < 32 {
 		return false, err
 	}
 	user, rest, _ := bytes.Cut(login[32:], []byte{0})
 	if len(rest) > 0 && len(rest) > int(rest[0]) && string(user) == User &&
-		subtle.ConstantTimeCompare(rest[1:1+int(rest[0])], proof(nonce)) == 1 {
-		return true, c.ok()
+		subtle.ConstantTimeCompare(rest[1:1+int(rest[0])], nativePasswordHash(nonce)) == 1 {
+		return true, c.writeOK()
 	}
-	return false, c.refuse("ProxySQL Error: Access denied for user '" + string(user) +
+	return false, c.writeError("ProxySQL Error: Access denied for user '" + string(user) +
 		"'@'127.0.0.1' (using password: YES)")
 }
 
-// proof is what shows that somebody knows the password.
-func proof(nonce []byte) []byte {
+// nativePasswordHash returns the expected mysql_native_password response to nonce.
+func nativePasswordHash(nonce []byte) []byte {
 	once := sha1.Sum([]byte(Password))
 	twice := sha1.Sum(once[:])
 	with := sha1.Sum(append(nonce, twice[:]...))
@@ -144,14 +146,14 @@ func proof(nonce []byte) []byte {
 	return with[:]
 }
 
-// serve speaks with one client until it or the server ends.
+// serve handles one client until it disconnects or the server closes.
 func (s *Server) serve(conn net.Conn) {
 	s.mu.Lock()
 	s.conns[conn] = true
-	if s.shut {
+	if s.closed {
 		_ = conn.Close()
 	}
-	certificate := s.certificate
+	certificate := s.tlsConfig
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
@@ -160,15 +162,15 @@ func (s *Server) serve(conn net.Conn) {
 		_ = conn.Close()
 	}()
 
-	c := &client{Conn: conn, in: bufio.NewReader(conn)}
-	if in, err := c.greet(certificate); err != nil || !in {
+	c := &clientConn{Conn: conn, in: bufio.NewReader(conn)}
+	if in, err := c.handshake(certificate); err != nil || !in {
 		return
 	}
 	if !c.encrypted {
-		s.clear.Add(1)
+		s.plaintextLogins.Add(1)
 	}
 	for {
-		b, err := c.read()
+		b, err := c.readPacket()
 		if err != nil || len(b) == 0 {
 			return
 		}
@@ -176,22 +178,22 @@ func (s *Server) serve(conn net.Conn) {
 		case commandQuit:
 			return
 		case commandPing:
-			err = c.ok()
+			err = c.writeOK()
 		case commandQuery:
-			columns, rows, refused := s.answer(string(b[1:]))
+			columns, rows, refused := s.execForClient(string(b[1:]))
 			switch {
 			case refused != nil:
-				err = c.refuse(refused.Error())
+				err = c.writeError(refused.Error())
 			case columns == nil && bytes.HasPrefix(b[1:], []byte("SELECT ")):
-				err = c.table([]string{"nothing"}, nil) // the program says nothing of an empty answer, not even its columns
+				err = c.writeResultSet([]string{"nothing"}, nil) // sqlite3 prints nothing for an empty result, not even the columns
 			case columns == nil:
-				err = c.ok()
+				err = c.writeOK()
 			default:
-				err = c.table(columns, rows)
+				err = c.writeResultSet(columns, rows)
 			}
 
-		default: // prepared statements, too
-			err = c.refuse("Command not supported")
+		default: // including prepared statements
+			err = c.writeError("Command not supported")
 		}
 		if err != nil {
 			return
