@@ -51,13 +51,13 @@ type Options struct {
 type Endpoint struct {
 	o          Options
 	file       *template.Endpoint
-	placement  reload.Placed
+	placement  reload.PlacementFile
 	statusText string // the server that responded in the last Observe call
 }
 
 // Open returns an endpoint for a routing section. It writes no file and restarts nothing.
 func Open(name string, o Options) (*Endpoint, error) {
-	e := &Endpoint{o: o, placement: reload.Beside(o.StateFile)}
+	e := &Endpoint{o: o, placement: reload.NewPlacementFile(o.StateFile)}
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\n[routing:%s]\nrouting_strategy = first-available\ndestinations = {{.Primary.HostPort}}\n", name, o.Section)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644,
 		UID: -1, GID: -1, Load: e.restart,
@@ -129,7 +129,7 @@ func (e *Endpoint) checkFileLoaded(p reload.Process) error {
 	if err != nil {
 		return err
 	}
-	began, err := reload.BeganAt(p.PID)
+	began, err := reload.StartTicks(p.PID)
 	if err != nil {
 		return fmt.Errorf("get the start time of MySQL Router: %w", err)
 	}
@@ -149,7 +149,7 @@ func (e *Endpoint) restart(ctx context.Context, isRollback bool) error {
 	case err != nil && !stopped:
 		return err
 	case stopped && !isRollback:
-		return e.placement.Write(reload.Ticks())
+		return e.placement.Write(reload.NowTicks())
 	}
 
 	if !stopped {
@@ -160,14 +160,14 @@ func (e *Endpoint) restart(ctx context.Context, isRollback bool) error {
 		}
 	}
 
-	since := reload.Ticks()
+	since := reload.NowTicks()
 	if err := e.placement.Write(since); err != nil {
 		return err
 	}
 
 	// Wait for the next clock tick, so that the new process can be distinguished from one that
 	// started just before.
-	if err := reload.NextTick(ctx, since); err != nil {
+	if err := reload.WaitForNextTick(ctx, since); err != nil {
 		return err
 	}
 	if _, err := (runcmd.Command{Args: e.o.Restart, Limit: e.o.Timeout}).Run(ctx); err != nil {
@@ -177,7 +177,7 @@ func (e *Endpoint) restart(ctx context.Context, isRollback bool) error {
 		return nil
 	}
 	why := errors.New("the old process is still running")
-	err = reload.Await(ctx, func() (bool, error) {
+	err = reload.PollUntil(ctx, func() (bool, error) {
 		why = e.checkRestarted(since)
 		return why == nil, nil
 	})
@@ -193,7 +193,7 @@ func (e *Endpoint) checkRestarted(since uint64) error {
 	if err != nil {
 		return err
 	}
-	began, err := reload.BeganAt(p.PID)
+	began, err := reload.StartTicks(p.PID)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 
 // findProcess returns the running MySQL Router process.
 func (e *Endpoint) findProcess() (reload.Process, error) {
-	return reload.Find("MySQL Router", e.o.PIDFile, func(p reload.Process) bool {
+	return reload.FindProcess("MySQL Router", e.o.PIDFile, func(p reload.Process) bool {
 		return slices.ContainsFunc(p.Args, func(a string) bool { return filepath.Base(a) == "mysqlrouter" })
 	})
 }

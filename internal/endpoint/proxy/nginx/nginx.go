@@ -48,7 +48,7 @@ type Endpoint struct {
 	o         Options
 	file      *template.Endpoint
 	probe     probeState
-	placement reload.Placed
+	placement reload.PlacementFile
 	now       func() cluster.Instant // this host's clock; tests replace it
 }
 
@@ -57,7 +57,7 @@ func Open(name string, o Options) (*Endpoint, error) {
 	if o.WallClock == nil {
 		o.WallClock = time.Now
 	}
-	e := &Endpoint{o: o, placement: reload.Beside(o.StateFile), now: clock.Now}
+	e := &Endpoint{o: o, placement: reload.NewPlacementFile(o.StateFile), now: clock.Now}
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\nupstream %s {\n    server {{.Primary.HostPort}};\n}\n", name, o.Upstream)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644, UID: -1,
 		GID: -1, Check: o.Check, Load: e.load,
@@ -115,14 +115,14 @@ func (e *Endpoint) load(ctx context.Context, isRollback bool) error {
 	if err != nil {
 		return err
 	}
-	since := reload.Ticks()
+	since := reload.NowTicks()
 	if err := e.placement.Write(since); err != nil {
 		return err
 	}
 
 	// Wait for the next clock tick, so that new workers can be distinguished from those that
 	// started just before.
-	if err := reload.NextTick(ctx, since); err != nil {
+	if err := reload.WaitForNextTick(ctx, since); err != nil {
 		return err
 	}
 	if len(e.o.Reload) > 0 {
@@ -137,7 +137,7 @@ func (e *Endpoint) load(ctx context.Context, isRollback bool) error {
 		return nil
 	}
 	var old []int
-	err = reload.Await(ctx, func() (done bool, err error) {
+	err = reload.PollUntil(ctx, func() (done bool, err error) {
 		if m, err = findMaster(e.o.PIDFile); err != nil { // the reload command may have started a new master
 			return false, err
 		}

@@ -15,7 +15,7 @@ type masterProcess struct{ pid int }
 
 // findMaster returns the nginx master process whose PID is in pidFile.
 func findMaster(pidFile string) (masterProcess, error) {
-	p, err := reload.Find("nginx", pidFile, func(p reload.Process) bool { return strings.HasPrefix(p.Name, "nginx") })
+	p, err := reload.FindProcess("nginx", pidFile, func(p reload.Process) bool { return strings.HasPrefix(p.Name, "nginx") })
 	return masterProcess{p.PID}, err
 }
 
@@ -36,7 +36,7 @@ func (m masterProcess) workers(since uint64) (old []int, young int, err error) {
 		if err != nil || string(bytes.TrimRight(title, "\x00 ")) != "nginx: worker process" {
 			continue // exited, shutting down, or not a worker
 		}
-		began, err := reload.BeganAt(pid)
+		began, err := reload.StartTicks(pid)
 		switch {
 		case err != nil: // the worker has exited
 		case began <= since:

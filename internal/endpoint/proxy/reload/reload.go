@@ -1,0 +1,171 @@
+// Package reload checks whether a local program is running and whether it has read a configuration
+// file. A process has read the file if it started after the file was written.
+//
+// The package never starts, stops or signals a process. It trusts a PID file only after it has
+// verified that the process is the expected program.
+package reload
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/prometheus/procfs"
+
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// Process is a running process.
+type Process struct {
+	PID  int
+	Name string   // the kernel's name for it, at most 15 bytes
+	Args []string // the command line, which the process may have overwritten
+}
+
+// ErrNotRunning reports that the program's process does not exist.
+var ErrNotRunning = errors.New("is not running")
+
+// FindProcess returns the process whose PID is in pidFile, if matches accepts it. This rejects a
+// PID that another program has reused.
+func FindProcess(program, pidFile string, matches func(Process) bool) (Process, error) {
+	text, err := os.ReadFile(pidFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Process{}, fmt.Errorf("%s %w: %s does not exist", program, ErrNotRunning, pidFile)
+	}
+	if err != nil {
+		return Process{}, fmt.Errorf("find %s: %w", program, err)
+	}
+	word := strings.TrimSpace(string(text))
+	if word == "" { // `nginx -t` creates an empty PID file if nginx is not running
+		return Process{}, fmt.Errorf("%s %w: %s is empty", program, ErrNotRunning, pidFile)
+	}
+	pid, err := strconv.Atoi(word)
+	if err != nil || pid <= 1 {
+		return Process{}, fmt.Errorf("find %s: %s contains %q, which is not a valid PID", program, pidFile, word)
+	}
+	p, err := readProcess(pid)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return Process{}, fmt.Errorf("%s %w: process %d from %s has exited", program, ErrNotRunning, pid, pidFile)
+	case err != nil:
+		return Process{}, fmt.Errorf("find %s: %w", program, err)
+	case !matches(p):
+		return Process{}, fmt.Errorf("%s %w: process %d from %s is %s", program, ErrNotRunning, pid, pidFile, p.Name)
+	}
+	return p, nil
+}
+
+func readProcess(pid int) (Process, error) {
+	name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
+	if err != nil {
+		return Process{}, err
+	}
+	args, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	if err != nil {
+		return Process{}, err
+	}
+	return Process{pid, strings.TrimSpace(string(name)), strings.Split(strings.TrimRight(string(args), "\x00"), "\x00")},
+		nil
+}
+
+// StartTicks returns the start time of a process, in clock ticks since boot (field 22 of stat in
+// proc(5)).
+func StartTicks(pid int) (uint64, error) {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return 0, err
+	}
+	stat, err := p.Stat()
+	return stat.Starttime, err
+}
+
+// ticksPerSecond is the resolution of process start times (USER_HZ).
+const ticksPerSecond = 100
+
+// NowTicks returns the current time in the unit of StartTicks.
+func NowTicks() uint64 { return uint64(time.Duration(clock.Now()) / (time.Second / ticksPerSecond)) }
+
+// WaitForNextTick waits until the tick count exceeds since, so that a new process can be
+// distinguished from one that started at since.
+func WaitForNextTick(ctx context.Context, since uint64) error {
+	return PollUntil(ctx, func() (bool, error) { return NowTicks() > since, nil })
+}
+
+// pollInterval is how often PollUntil checks its condition.
+const pollInterval = 2 * time.Millisecond
+
+// PollUntil polls cond until it returns true or an error, or until ctx ends.
+func PollUntil(ctx context.Context, cond func() (bool, error)) error {
+	for {
+		if done, err := cond(); done || err != nil {
+			return err
+		}
+		if !clock.Waited(ctx, pollInterval) {
+			return ctx.Err()
+		}
+	}
+}
+
+// PlacementFile records on disk when a configuration file was last written.
+type PlacementFile struct{ File string }
+
+// NewPlacementFile returns the PlacementFile that belongs to an endpoint's state file.
+func NewPlacementFile(stateFile string) PlacementFile {
+	return PlacementFile{strings.TrimSuffix(stateFile, filepath.Ext(stateFile)) + "-loaded" + filepath.Ext(stateFile)}
+}
+
+// placementRecord is the content of a PlacementFile.
+type placementRecord struct {
+	Boot     string `json:"boot"`
+	NowTicks uint64 `json:"ticks"` // clock ticks since that boot
+}
+
+// Write records that processes that start after since read the new file. Call it before reloading
+// or restarting the daemon.
+func (p PlacementFile) Write(since uint64) error {
+	text, err := json.Marshal(placementRecord{bootID(), since})
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(p.File), 0o700)
+	}
+	if err == nil {
+		err = os.WriteFile(p.File, append(text, '\n'), 0o600) // Since treats a partially written file as written just now
+	}
+	if err != nil {
+		return fmt.Errorf("record when the configuration file was written: %w", err)
+	}
+	return nil
+}
+
+// Since returns the tick after which a process must have started to have read the file. It returns
+// 0 if every process has read it, because the host has rebooted since or the daemon was not
+// running.
+func (p PlacementFile) Since() (uint64, error) {
+	text, err := os.ReadFile(p.File)
+	var n placementRecord
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return 0, nil // the daemon was not running when the file was written
+	case err != nil:
+		return 0, fmt.Errorf("read when the configuration file was written: %w", err)
+	case json.Unmarshal(text, &n) != nil:
+		return NowTicks(), nil
+	case n.Boot != bootID():
+		return 0, nil
+	}
+	return n.NowTicks, nil
+}
+
+func bootID() string {
+	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(b))
+}
