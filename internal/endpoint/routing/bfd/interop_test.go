@@ -24,8 +24,8 @@ var (
 	router6 = netip.MustParseAddr(bgptest.RouterAddress6)
 )
 
-// routers are the neighbours that people have, each with a session over IPv4 and IPv6,
-// and how they are asked what they see.
+// routers maps common router software to a function that starts it with an IPv4 and an IPv6
+// session. That function returns a query for the router's view of a session.
 var routers = map[string]func(t testing.TB, r *bgptest.Host) (sees func(netip.Addr) string){
 	"FRR": func(t testing.TB, r *bgptest.Host) func(netip.Addr) string {
 		frr := r.StartFRR(t, "router bgp 65000\n no bgp ebgp-requires-policy\nexit\n", `bfd
@@ -68,36 +68,36 @@ protocol bfd {
 	},
 }
 
-// watch is what has been told of the sessions.
-type watch struct {
+// sessionRecorder records the reported state changes of the sessions.
+type sessionRecorder struct {
 	mu    sync.Mutex
 	state map[netip.Addr]bfd.State
-	lost  []string // each time that one was up and is not any more
+	lost  []string // one entry for each transition out of Up
 }
 
-func (w *watch) changed(peer netip.Addr, c bfd.Change) {
+func (w *sessionRecorder) changed(peer netip.Addr, c bfd.StateChange) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.state[peer] = c.To
 	if c.From == bfd.Up {
-		w.lost = append(w.lost, fmt.Sprintf("%s: %s", peer, c.Why))
+		w.lost = append(w.lost, fmt.Sprintf("%s: %s", peer, c.Diagnostic))
 	}
 }
 
-// are returns an error unless all sessions are up, or none is: one that hears without
-// being heard comes up again and again.
-func (w *watch) are(up bool) error {
+// checkAllUp returns an error unless all sessions are up (if up is true) or none is up (if up is
+// false). It does not require Down, because a session that only receives keeps returning to Init.
+func (w *sessionRecorder) checkAllUp(up bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, peer := range []netip.Addr{router4, router6} {
 		if (w.state[peer] == bfd.Up) != up {
-			return fmt.Errorf("with %s it is %s", peer, w.state[peer])
+			return fmt.Errorf("the session with %s is %s", peer, w.state[peer])
 		}
 	}
 	return nil
 }
 
-func (w *watch) take() []string {
+func (w *sessionRecorder) takeLost() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	lost := w.lost
@@ -105,9 +105,9 @@ func (w *watch) take() []string {
 	return lost
 }
 
-// start runs the sessions until stop, or the end of the test.
-func start(t testing.TB) (w *watch, stop func()) {
-	w = &watch{state: map[netip.Addr]bfd.State{router4: bfd.Down, router6: bfd.Down}}
+// startSessions runs the sessions until stop is called or the test ends.
+func startSessions(t testing.TB) (w *sessionRecorder, stop func()) {
+	w = &sessionRecorder{state: map[netip.Addr]bfd.State{router4: bfd.Down, router6: bfd.Down}}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	fast := bfd.Settings{Interval: 50 * time.Millisecond, Multiplier: 3}
@@ -131,44 +131,44 @@ func await(t testing.TB, f func() error) {
 	endpointtest.Eventually(t, 5*time.Millisecond, f)
 }
 
-// TestWithRouters: sessions come up, are lost with what carries them, come back, and end.
-func TestWithRouters(t *testing.T) {
+// Sessions come up, go down when the link fails, recover and shut down.
+func TestSession_InteroperatesWithFRRAndBIRD(t *testing.T) {
 	type change func(t *testing.T, rig *bgptest.Rig)
-	for name, tt := range map[string]struct{ harm, mend change }{
+	for name, tt := range map[string]struct{ breakLink, restoreLink change }{
 		"FRR": {
 			func(t *testing.T, rig *bgptest.Rig) { rig.DB.IP(t, "link set eth0 down") },
-			nil, // takes seconds
+			nil, // recovery would take several seconds
 		},
 		"BIRD": {
-			func(t *testing.T, rig *bgptest.Rig) { rig.Router.Deafen(t, true) }, // it hears us no more, and says so
+			func(t *testing.T, rig *bgptest.Rig) { rig.Router.Deafen(t, true) }, // the router stops receiving and signals Down
 			func(t *testing.T, rig *bgptest.Rig) { rig.Router.Deafen(t, false) },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			rig := bgptest.NewHere(t)
 			sees := routers[name](t, rig.Router)
-			w, stop := start(t)
-			await(t, func() error { return w.are(true) })
+			w, stop := startSessions(t)
+			await(t, func() error { return w.checkAllUp(true) })
 			for _, host := range []string{bgptest.HostAddress, bgptest.HostAddress6} {
 				await(t, func() error {
 					if text := sees(netip.MustParseAddr(host)); !strings.Contains(strings.ToLower(text), "up") ||
 						strings.Contains(strings.ToLower(text), "down") {
-						return fmt.Errorf("the router sees %s so: %s", host, text)
+						return fmt.Errorf("unexpected state of session %s on the router: %s", host, text)
 					}
 					return nil
 				})
 			}
 
-			tt.harm(t, rig)
-			await(t, func() error { return w.are(false) })
-			if tt.mend != nil {
-				tt.mend(t, rig)
-				await(t, func() error { return w.are(true) })
+			tt.breakLink(t, rig)
+			await(t, func() error { return w.checkAllUp(false) })
+			if tt.restoreLink != nil {
+				tt.restoreLink(t, rig)
+				await(t, func() error { return w.checkAllUp(true) })
 			}
 			stop()
 			await(t, func() error {
 				if text := strings.ToLower(sees(netip.MustParseAddr(bgptest.HostAddress))); !strings.Contains(text, "down") {
-					return fmt.Errorf("the router was not told that we leave: %s", text)
+					return fmt.Errorf("the router did not see our shutdown: %s", text)
 				}
 				return nil
 			})
@@ -176,9 +176,9 @@ func TestWithRouters(t *testing.T) {
 	}
 }
 
-// BenchmarkSoak counts how often sessions with FRR's bfdd that nothing happens to are lost
-// while the machine is busy, each round a second: `-benchtime 600x` are ten minutes. The
-// agent runs under real-time priority where it may, and so does the router's bfdd here.
+// BenchmarkSoak counts how often healthy sessions with FRR's bfdd go down while the machine is
+// busy. Each iteration takes one second, so `-benchtime 600x` runs for ten minutes. The agent uses
+// real-time priority where permitted, and here the router's bfdd does too.
 func BenchmarkSoak(b *testing.B) {
 	for _, priority := range []string{"normal", "real-time"} {
 		b.Run(priority, func(b *testing.B) {
@@ -190,18 +190,18 @@ func BenchmarkSoak(b *testing.B) {
 			}
 
 			routers["FRR"](b, rig.Router) // inherits the priority
-			w, _ := start(b)
-			await(b, func() error { return w.are(true) })
+			w, _ := startSessions(b)
+			await(b, func() error { return w.checkAllUp(true) })
 			for range 4 {
 				bgptest.Burn(b)
 			}
 			second := time.NewTicker(time.Second)
 			defer second.Stop()
-			w.take()
+			w.takeLost()
 			for b.Loop() {
 				<-second.C
 			}
-			lost := w.take()
+			lost := w.takeLost()
 			b.ReportMetric(float64(len(lost)), "lost-sessions")
 			b.ReportMetric(0, "ns/op")
 			for _, l := range lost {

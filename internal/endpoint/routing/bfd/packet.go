@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// State is a session's, as RFC 5880, section 4.1 numbers them.
+// State is the state of a BFD session, numbered as in RFC 5880, section 4.1.
 type State uint8
 
 const (
@@ -18,48 +18,48 @@ const (
 )
 
 func (s State) String() string {
-	return [...]string{"down by its administrator", "down", "coming up", "up"}[s&3]
+	return [...]string{"administratively down", "down", "coming up", "up"}[s&3]
 }
 
 // Diagnostic is why a session last left Up (RFC 5880, section 4.1).
 type Diagnostic uint8
 
 const (
-	NoDiagnostic  Diagnostic = 0
-	Expired       Diagnostic = 1
-	NeighborDown  Diagnostic = 3
-	PathDown      Diagnostic = 5
-	Administrator Diagnostic = 7
+	NoDiagnostic         Diagnostic = 0
+	DetectionTimeExpired Diagnostic = 1
+	NeighborDown         Diagnostic = 3
+	PathDown             Diagnostic = 5
+	AdministrativelyDown Diagnostic = 7
 )
 
 func (d Diagnostic) String() string {
 	switch d {
 	case NoDiagnostic:
-		return "nothing known"
-	case Expired:
-		return "nothing was heard for the detection time"
+		return "no diagnostic"
+	case DetectionTimeExpired:
+		return "no packet was received within the detection time"
 	case NeighborDown:
-		return "the neighbour says that it is down"
+		return "the neighbour signalled that the session is down"
 	case PathDown:
 		return "the path is down"
-	case Administrator:
-		return "its administrator took it down"
+	case AdministrativelyDown:
+		return "the session was administratively shut down"
 	}
 	return fmt.Sprintf("diagnostic %d", uint8(d))
 }
 
-// Packet is a control packet. Intervals are whole microseconds.
+// Packet is a BFD control packet. Intervals have microsecond resolution.
 type Packet struct {
-	Diagnostic Diagnostic
-	State      State
-	Poll       bool
-	Final      bool
-	Demand     bool
-	Multiplier uint8
-	Mine       uint32        // the sender's discriminator
-	Yours      uint32        // the receiver's; 0: not known yet
-	DesiredTx  time.Duration // how often the sender would like to send
-	RequiredRx time.Duration // how often it can receive; 0: never
+	Diagnostic        Diagnostic
+	State             State
+	Poll              bool
+	Final             bool
+	Demand            bool
+	Multiplier        uint8
+	MyDiscriminator   uint32        // the sender's discriminator
+	YourDiscriminator uint32        // the receiver's discriminator; 0 if not known yet
+	DesiredTx         time.Duration // the sender's desired transmit interval
+	RequiredRx        time.Duration // the sender's minimum receive interval; 0 means send nothing
 }
 
 const (
@@ -73,59 +73,60 @@ const (
 	flagMultipoint     = 0x01
 )
 
-// Parse reads a packet, and refuses what RFC 5880, section 6.8.6 has everybody
-// discard whatever the session is, and what is authenticated, which is not done here.
+// Parse decodes a control packet. It rejects packets that RFC 5880, section 6.8.6 discards
+// regardless of session state. It also rejects authenticated packets, because authentication is not
+// supported.
 func Parse(b []byte) (Packet, error) {
 	if len(b) < packetSize {
-		return Packet{}, fmt.Errorf("a packet of %d bytes: there are at least %d", len(b), packetSize)
+		return Packet{}, fmt.Errorf("packet has %d bytes, but the minimum is %d", len(b), packetSize)
 	}
 	flags, length := b[1], int(b[3])
 	switch {
 	case b[0]>>5 != version:
-		return Packet{}, fmt.Errorf("version %d", b[0]>>5)
+		return Packet{}, fmt.Errorf("unsupported BFD version %d", b[0]>>5)
 	case length < packetSize || length > len(b):
-		return Packet{}, fmt.Errorf("it says that it has %d bytes, and has %d", length, len(b))
+		return Packet{}, fmt.Errorf("invalid length field %d in a packet of %d bytes", length, len(b))
 	case b[2] == 0:
-		return Packet{}, errors.New("a detection multiplier of 0")
+		return Packet{}, errors.New("detection multiplier is 0")
 	case flags&flagMultipoint != 0:
-		return Packet{}, errors.New("it is for many points")
+		return Packet{}, errors.New("multipoint flag is set")
 	case flags&flagAuthentication != 0:
-		return Packet{}, errors.New("it is authenticated, which was not agreed upon")
+		return Packet{}, errors.New("packet uses authentication, which is not supported")
 	}
 
 	p := Packet{
 		Diagnostic: Diagnostic(b[0] & 0x1f), State: State(flags >> 6),
 		Poll: flags&flagPoll != 0, Final: flags&flagFinal != 0, Demand: flags&flagDemand != 0,
-		Multiplier: b[2], Mine: binary.BigEndian.Uint32(b[4:]), Yours: binary.BigEndian.Uint32(b[8:]),
-		DesiredTx: microseconds(b[12:]), RequiredRx: microseconds(b[16:]),
+		Multiplier: b[2], MyDiscriminator: binary.BigEndian.Uint32(b[4:]), YourDiscriminator: binary.BigEndian.Uint32(b[8:]),
+		DesiredTx: readMicroseconds(b[12:]), RequiredRx: readMicroseconds(b[16:]),
 	}
 
 	switch {
-	case p.Mine == 0:
-		return Packet{}, errors.New("it does not say whose it is")
-	case p.Yours == 0 && p.State != Down && p.State != AdminDown:
-		return Packet{}, fmt.Errorf("it is %s with nobody", p.State)
+	case p.MyDiscriminator == 0:
+		return Packet{}, errors.New("the sender's discriminator is 0")
+	case p.YourDiscriminator == 0 && p.State != Down && p.State != AdminDown:
+		return Packet{}, fmt.Errorf("session state is %s, but the receiver's discriminator is 0", p.State)
 	}
 
 	return p, nil
 }
 
-func microseconds(b []byte) time.Duration {
+func readMicroseconds(b []byte) time.Duration {
 	return time.Duration(binary.BigEndian.Uint32(b)) * time.Microsecond
 }
 
-// Append writes the packet as it is sent. It never asks for echoes.
+// Append appends the wire encoding of the packet to b. The packet never requests echo packets.
 func (p Packet) Append(b []byte) []byte {
-	flags := byte(p.State)<<6 | bit(p.Poll, flagPoll) | bit(p.Final, flagFinal) | bit(p.Demand, flagDemand)
+	flags := byte(p.State)<<6 | flagIf(p.Poll, flagPoll) | flagIf(p.Final, flagFinal) | flagIf(p.Demand, flagDemand)
 	b = append(b, version<<5|byte(p.Diagnostic)&0x1f, flags, p.Multiplier, packetSize)
-	b = binary.BigEndian.AppendUint32(b, p.Mine)
-	b = binary.BigEndian.AppendUint32(b, p.Yours)
+	b = binary.BigEndian.AppendUint32(b, p.MyDiscriminator)
+	b = binary.BigEndian.AppendUint32(b, p.YourDiscriminator)
 	b = binary.BigEndian.AppendUint32(b, uint32(p.DesiredTx/time.Microsecond))
 	b = binary.BigEndian.AppendUint32(b, uint32(p.RequiredRx/time.Microsecond))
 	return binary.BigEndian.AppendUint32(b, 0)
 }
 
-func bit(set bool, flag byte) byte {
+func flagIf(set bool, flag byte) byte {
 	if set {
 		return flag
 	}

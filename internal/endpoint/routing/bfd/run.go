@@ -12,25 +12,25 @@ import (
 	"time"
 )
 
-// Peer is a neighbour on a link of this host.
+// Peer is a directly connected BFD neighbour.
 type Peer struct {
 	Address netip.Addr
-	// Local is this host's address in the session, if the neighbour expects another one
-	// than that with which this host would reach it.
+	// Local is this host's address in the session. Set it if the neighbour expects an address other
+	// than the default source address.
 	Local netip.Addr
 	Settings
 }
 
-// Run keeps a session with each peer until ctx ends, and takes leave of them then.
-// Changed is called with every change of a session's state, in order for each peer. The
-// error says why there could be no session at all: the port is taken, as by FRR's bfdd.
-func Run(ctx context.Context, peers []Peer, log *slog.Logger, changed func(netip.Addr, Change)) error {
-	r := &runner{log: log, byPeer: map[netip.Addr]*running{}}
+// Run maintains a session with each peer until ctx ends, and then sends AdminDown to them. It calls
+// changed for every session state change, in order for each peer. It returns an error if no session
+// can start, for example because FRR's bfdd already uses the port.
+func Run(ctx context.Context, peers []Peer, log *slog.Logger, changed func(netip.Addr, StateChange)) error {
+	r := &runner{log: log, byPeer: map[netip.Addr]*activeSession{}}
 	for _, p := range peers {
 		out := &sender{to: p.Address, from: p.Local}
 		defer out.close()
-		s := &running{peer: p.Address, log: log, wake: make(chan struct{}, 1), send: out.send,
-			drain: r.drain, changed: changed,
+		s := &activeSession{peer: p.Address, log: log, wake: make(chan struct{}, 1), send: out.send,
+			drain: r.drain, onChange: changed,
 			session: NewSession(p.Settings, rand.Uint32N(1<<32-1)+1, time.Now())}
 		r.byPeer[p.Address] = s
 	}
@@ -52,11 +52,11 @@ func Run(ctx context.Context, peers []Peer, log *slog.Logger, changed func(netip
 	return nil
 }
 
-// runner is the sessions of a host, and the sockets at which they all receive.
+// runner holds all sessions of this host and their shared receive sockets.
 type runner struct {
 	log       *slog.Logger
 	listeners []*listener
-	byPeer    map[netip.Addr]*running
+	byPeer    map[netip.Addr]*activeSession
 }
 
 func (r *runner) listen(peers []Peer) error {
@@ -67,7 +67,7 @@ func (r *runner) listen(peers []Peer) error {
 		l, err := listen(v6)
 		if err != nil {
 			r.close()
-			return fmt.Errorf("receive BFD: %w", err)
+			return fmt.Errorf("listen for BFD packets: %w", err)
 		}
 		r.listeners = append(r.listeners, l)
 	}
@@ -80,7 +80,7 @@ func (r *runner) close() {
 	}
 }
 
-// drain takes in what has been received and nobody has read yet.
+// drain delivers the packets that are still unread in the sockets.
 func (r *runner) drain() {
 	for _, l := range r.listeners {
 		l.drain(r.deliver)
@@ -91,31 +91,31 @@ func (r *runner) drain() {
 func (r *runner) deliver(from netip.Addr, ttl int, b []byte) {
 	s, ok := r.byPeer[from]
 	if !ok || ttl != 255 {
-		return // whoever is not on the link cannot have sent it with 255
+		return // only a directly connected sender can deliver TTL 255
 	}
 	p, err := Parse(b)
 	if err == nil {
 		err = s.receive(p)
 	}
 	if err != nil {
-		r.log.Debug("a BFD packet is discarded", "neighbour", from, "err", err)
+		r.log.Debug("discarded a BFD packet", "neighbour", from, "err", err)
 	}
 }
 
-// running is a session in its time.
-type running struct {
-	peer    netip.Addr
-	log     *slog.Logger
-	wake    chan struct{}
-	send    func(b []byte) error
-	drain   func()
-	changed func(netip.Addr, Change)
+// activeSession drives a Session with the real clock and sockets.
+type activeSession struct {
+	peer     netip.Addr
+	log      *slog.Logger
+	wake     chan struct{}
+	send     func(b []byte) error
+	drain    func()
+	onChange func(netip.Addr, StateChange)
 
 	mu      sync.Mutex
 	session *Session
 }
 
-func (s *running) receive(p Packet) error {
+func (s *activeSession) receive(p Packet) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.session.Receive(p, time.Now()); err != nil {
@@ -128,64 +128,65 @@ func (s *running) receive(p Packet) error {
 	return nil
 }
 
-// run does what is due when it is due, until ctx ends.
-func (s *running) run(ctx context.Context) {
+// run sends packets and handles timeouts on schedule until ctx ends.
+func (s *activeSession) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			s.leave()
+			s.sendAdminDown()
 			return
 		case <-timer.C:
 		case <-s.wake:
 		}
 
-		if s.seemsSilent() {
-			s.drain() // it may be this process that had no time
+		if s.isDetectionTimeExpired() {
+			s.drain() // this process may have stalled, so read queued packets first
 		}
 		s.mu.Lock()
 		send, changes := s.session.Step(time.Now(), rand.Float64())
-		next := s.session.Next()
+		next := s.session.NextDeadline()
 		s.mu.Unlock()
 		for _, p := range send {
 			s.transmit(p)
 		}
 		for _, c := range changes {
-			s.changed(s.peer, c)
+			s.onChange(s.peer, c)
 		}
 		timer.Reset(time.Until(next))
 	}
 }
 
-// again is the pause between two farewells.
-const again = 10 * time.Millisecond
+// adminDownInterval is the delay between two AdminDown packets at shutdown.
+const adminDownInterval = 10 * time.Millisecond
 
-// leave says farewell as often as packets may be missing: the neighbour would take its own
-// silence for a fault if the only one were lost (RFC 5880, section 6.8.16).
-func (s *running) leave() {
+// sendAdminDown sends as many AdminDown packets as the detection multiplier. If a single packet
+// were sent and lost, the neighbour would treat the shutdown as a failure (RFC 5880, section
+// 6.8.16).
+func (s *activeSession) sendAdminDown() {
 	s.mu.Lock()
-	p, times := s.session.Farewell(), s.session.Multiplier
+	p, times := s.session.Shutdown(), s.session.Multiplier
 	s.mu.Unlock()
 	for i := range times {
 		if i > 0 {
-			time.Sleep(again)
+			time.Sleep(adminDownInterval)
 		}
 		s.transmit(p)
 	}
 }
 
-func (s *running) seemsSilent() bool {
+func (s *activeSession) isDetectionTimeExpired() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	at, ok := s.session.Expires()
+	at, ok := s.session.DetectionDeadline()
 	return ok && !time.Now().Before(at)
 }
 
-// transmit sends a packet. One that cannot be sent is one that is lost: the neighbour
-// says so by what it sends, or by its silence.
-func (s *running) transmit(p Packet) {
-	if err := s.send(p.Append(nil)); err != nil && !errors.Is(err, errUnheard) {
-		s.log.Debug("a BFD packet is not sent", "neighbour", s.peer, "err", err)
+// transmit sends a packet. A send error is treated as packet loss, which the BFD protocol itself
+// detects.
+func (s *activeSession) transmit(p Packet) {
+	if err := s.send(p.Append(nil)); err != nil && !errors.Is(err, errPeerNotListening) {
+		s.log.Debug("failed to send a BFD packet", "neighbour", s.peer, "err", err)
 	}
 }

@@ -11,32 +11,32 @@ import (
 	"time"
 )
 
-// link joins two sessions. All of it is in virtual time.
-type link struct {
-	ends  [2]*running
-	mu    sync.Mutex
-	cut   bool
-	stuck bool // what is sent to the first one waits in its socket
-	waits [][]byte
-	saw   [2][]Change
-	lost  int // how many of the next packets do not arrive
-	stop  [2]context.CancelFunc
+// fakeLink connects two sessions in virtual time.
+type fakeLink struct {
+	ends          [2]*activeSession
+	mu            sync.Mutex
+	cut           bool
+	readerStalled bool // packets to the first session stay queued in its socket
+	queued        [][]byte
+	changes       [2][]StateChange
+	dropCount     int // number of upcoming packets to drop
+	stop          [2]context.CancelFunc
 }
 
-// newLink starts two sessions that stop with the test.
-func newLink(t *testing.T) *link {
-	l := &link{}
+// newFakeLink starts two sessions that stop when the test ends.
+func newFakeLink(t *testing.T) *fakeLink {
+	l := &fakeLink{}
 	var all sync.WaitGroup
 	for i := range l.ends {
-		l.ends[i] = &running{peer: netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}),
+		l.ends[i] = &activeSession{peer: netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}),
 			log: slog.New(slog.DiscardHandler), wake: make(chan struct{}, 1),
 			session: NewSession(Settings{50 * time.Millisecond, 3}, uint32(i+1), time.Now()),
-			send:    func(b []byte) error { l.carry(1-i, b); return nil },
+			send:    func(b []byte) error { l.transmit(1-i, b); return nil },
 			drain:   func() { l.drain(i) },
-			changed: func(_ netip.Addr, c Change) {
+			onChange: func(_ netip.Addr, c StateChange) {
 				l.mu.Lock()
 				defer l.mu.Unlock()
-				l.saw[i] = append(l.saw[i], c)
+				l.changes[i] = append(l.changes[i], c)
 			}}
 	}
 
@@ -50,54 +50,54 @@ func newLink(t *testing.T) *link {
 	return l
 }
 
-func (l *link) carry(to int, b []byte) {
+func (l *fakeLink) transmit(to int, b []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.cut:
-	case l.lost > 0:
-		l.lost--
-	case l.stuck && to == 0:
-		l.waits = append(l.waits, b)
+	case l.dropCount > 0:
+		l.dropCount--
+	case l.readerStalled && to == 0:
+		l.queued = append(l.queued, b)
 	default:
-		time.AfterFunc(time.Millisecond, func() { l.arrive(to, b) })
+		time.AfterFunc(time.Millisecond, func() { l.deliver(to, b) })
 	}
 }
 
-func (l *link) arrive(to int, b []byte) {
+func (l *fakeLink) deliver(to int, b []byte) {
 	if p, err := Parse(b); err == nil {
 		_ = l.ends[to].receive(p)
 	}
 }
 
-func (l *link) drain(i int) {
+func (l *fakeLink) drain(i int) {
 	l.mu.Lock()
 	var waits [][]byte
 	if i == 0 {
-		waits, l.waits = l.waits, nil
+		waits, l.queued = l.queued, nil
 	}
 	l.mu.Unlock()
 	for _, b := range waits {
-		l.arrive(i, b)
+		l.deliver(i, b)
 	}
 }
 
-func (l *link) set(what *bool, to bool) {
+func (l *fakeLink) set(what *bool, to bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	*what = to
 }
 
-// news is what both ends have seen since the last call.
-func (l *link) news() [2][]Change {
+// takeChanges returns the state changes of both ends since the last call.
+func (l *fakeLink) takeChanges() [2][]StateChange {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	saw := l.saw
-	l.saw = [2][]Change{}
+	saw := l.changes
+	l.changes = [2][]StateChange{}
 	return saw
 }
 
-func (l *link) are(t *testing.T, want State) {
+func (l *fakeLink) expectState(t *testing.T, want State) {
 	t.Helper()
 	for i, end := range l.ends {
 		end.mu.Lock()
@@ -108,65 +108,65 @@ func (l *link) are(t *testing.T, want State) {
 	}
 }
 
-func TestACutIsSeenAndMends(t *testing.T) {
+func TestSession_DetectsLinkFailureAndRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLink(t)
+		l := newFakeLink(t)
 		time.Sleep(2 * time.Second)
-		l.are(t, Up)
-		l.news()
+		l.expectState(t, Up)
+		l.takeChanges()
 		time.Sleep(10 * time.Minute)
-		if saw := l.news(); len(saw[0])+len(saw[1]) > 0 {
-			t.Errorf("in ten minutes in which nothing happens: %+v", saw)
+		if saw := l.takeChanges(); len(saw[0])+len(saw[1]) > 0 {
+			t.Errorf("unexpected state changes during ten idle minutes: %+v", saw)
 		}
 		for range 20 {
 			l.set(&l.cut, true)
 			time.Sleep(151 * time.Millisecond)
-			l.are(t, Down)
-			for i, saw := range l.news() {
-				if len(saw) != 1 || saw[0] != (Change{From: Up, To: Down, Why: Expired}) {
+			l.expectState(t, Down)
+			for i, saw := range l.takeChanges() {
+				if len(saw) != 1 || saw[0] != (StateChange{From: Up, To: Down, Diagnostic: DetectionTimeExpired}) {
 					t.Errorf("end %d sees %+v", i, saw)
 				}
 			}
 
 			l.set(&l.cut, false)
 			time.Sleep(3 * time.Second)
-			l.are(t, Up)
-			for i, saw := range l.news() {
-				if slices.ContainsFunc(saw, func(c Change) bool { return c.From == Up }) {
-					t.Errorf("it comes back without flapping; end %d sees %+v", i, saw)
+			l.expectState(t, Up)
+			for i, saw := range l.takeChanges() {
+				if slices.ContainsFunc(saw, func(c StateChange) bool { return c.From == Up }) {
+					t.Errorf("want recovery without flapping, but end %d saw %+v", i, saw)
 				}
 			}
 		}
 	})
 }
 
-func TestAProcessThatHadNoTimeLooksBeforeItJudges(t *testing.T) {
+func TestSession_DrainsSocketBeforeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLink(t)
+		l := newFakeLink(t)
 		time.Sleep(2 * time.Second)
-		l.are(t, Up)
-		l.news()
-		l.set(&l.stuck, true)
+		l.expectState(t, Up)
+		l.takeChanges()
+		l.set(&l.readerStalled, true)
 		time.Sleep(10 * time.Second)
-		l.are(t, Up)
-		if saw := l.news(); len(saw[0])+len(saw[1]) > 0 {
-			t.Errorf("packets were there, only unread: %+v", saw)
+		l.expectState(t, Up)
+		if saw := l.takeChanges(); len(saw[0])+len(saw[1]) > 0 {
+			t.Errorf("the state changed although packets were queued in the socket: %+v", saw)
 		}
 	})
 }
 
-func TestLeavingIsToldToTheNeighbour(t *testing.T) {
+func TestSession_NotifiesNeighbourOnShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLink(t)
+		l := newFakeLink(t)
 		time.Sleep(2 * time.Second)
-		l.are(t, Up)
-		l.news()
+		l.expectState(t, Up)
+		l.takeChanges()
 		l.mu.Lock()
-		l.lost = 2 // as many as may be missing at any time
+		l.dropCount = 2 // the most lost packets that the session tolerates
 		l.mu.Unlock()
 		l.stop[0]()
 		time.Sleep(30 * time.Millisecond)
-		if saw := l.news()[1]; len(saw) != 1 || saw[0] != (Change{From: Up, To: Down, Why: NeighborDown, Meant: true}) {
+		if saw := l.takeChanges()[1]; len(saw) != 1 || saw[0] != (StateChange{From: Up, To: Down, Diagnostic: NeighborDown, PeerAdminDown: true}) {
 			t.Errorf("the neighbour sees %+v", saw)
 		}
 	})

@@ -1,12 +1,11 @@
-// Package bfd answers, within a fraction of a second, whether a neighbour on the same
-// link can be reached: it speaks BFD (RFC 5880, 5881) in asynchronous mode over a single
-// hop, without echoes and authentication.
+// Package bfd implements Bidirectional Forwarding Detection (RFC 5880, 5881) in single-hop
+// asynchronous mode, without echo or authentication. It detects within a fraction of a second
+// whether a directly connected neighbour is reachable.
 //
-// It decides nothing: what a change means is up to whoever runs it. The rule: a session
-// is Up only while packets of the neighbour's come in, each sent by a neighbour on the
-// link itself (TTL 255), and they are sent by this process alone. So a process that is
-// frozen, and a host that is dead, stop being Up at the neighbour's after the detection
-// time, without any code of theirs.
+// The package only reports state changes, and the caller decides what they mean. A session is Up
+// only while packets arrive from a neighbour on the same link (TTL 255), and only this process
+// sends our packets. If the process freezes or the host dies, the neighbour therefore sees the
+// session go down after the detection time, even though no code runs here.
 package bfd
 
 import (
@@ -14,188 +13,193 @@ import (
 	"time"
 )
 
-// Settings are what a session wants.
+// Settings are the local timing parameters of a session.
 type Settings struct {
-	// Interval is how often packets are sent and expected, once the session is up. The
-	// neighbour may want it slower; the slower one counts.
+	// Interval is the transmit and receive interval while the session is up. If the neighbour
+	// requests a longer interval, the longer one applies.
 	Interval time.Duration
-	// Multiplier is how many packets in a row may be missing.
+	// Multiplier is the detection multiplier: the number of consecutive lost packets that brings
+	// the session down.
 	Multiplier uint8
 }
 
-// slow is the least interval of a session that is not up (RFC 5880, section 6.8.3).
-const slow = time.Second
+// minIntervalWhileDown is the minimum transmit interval of a session that is not up (RFC 5880,
+// section 6.8.3).
+const minIntervalWhileDown = time.Second
 
-// ages is longer than any session lasts.
-const ages = 100 * 365 * 24 * time.Hour
+// farFuture is a duration longer than any session lasts.
+const farFuture = 100 * 365 * 24 * time.Hour
 
-// Change is one of a session's state.
-type Change struct {
-	From, To State
-	Why      Diagnostic
-	// Meant says that the neighbour's administrator has taken the session down: the
-	// path may well be there (RFC 5882, section 3.2).
-	Meant bool
+// StateChange describes a state transition of a session.
+type StateChange struct {
+	From, To   State
+	Diagnostic Diagnostic
+	// PeerAdminDown is true if the neighbour shut the session down administratively. The path may
+	// still work (RFC 5882, section 3.2).
+	PeerAdminDown bool
 }
 
-// Session is one with a neighbour: pure, with the time and its jitter as arguments. Its
-// variables are those of RFC 5880, section 6.8.1.
+// Session is the state machine of one BFD session. It is pure: time and jitter are arguments. Its
+// fields correspond to the state variables of RFC 5880, section 6.8.1.
 type Session struct {
 	Settings
-	mine       uint32
-	state      State
-	diagnostic Diagnostic
+	localDiscriminator uint32
+	state              State
+	diagnostic         Diagnostic
 
-	yours      uint32
-	theirState State
-	theirRx    time.Duration // what the neighbour can receive
-	theirTx    time.Duration // what it would like to send
-	theirs     uint8         // its multiplier
-	demand     bool
+	remoteDiscriminator uint32
+	remoteState         State
+	remoteMinRx         time.Duration // the neighbour's minimum receive interval
+	remoteDesiredTx     time.Duration // the neighbour's desired transmit interval
+	remoteMultiplier    uint8         // the neighbour's detection multiplier
+	demand              bool
 
-	polling bool      // our intervals changed, and the neighbour has not said that it knows
-	answer  bool      // it has asked us to say so
-	news    bool      // what we would send differs from what we have sent
-	heard   time.Time // the last valid packet; zero: none since the session is as if new
-	next    time.Time // when the next periodic packet is due
+	polling      bool      // our intervals changed, and the neighbour has not yet sent Final
+	finalPending bool      // the neighbour sent Poll and waits for Final
+	sendPending  bool      // our state changed since the last packet was sent
+	lastReceived time.Time // time of the last valid packet; zero if none since the last reset
+	nextSend     time.Time // when the next periodic packet is due
 
-	changes []Change
+	changes []StateChange
 }
 
-// NewSession is one that is Down. Mine is a discriminator that no other session of this host has.
-func NewSession(s Settings, mine uint32, now time.Time) *Session {
-	return &Session{Settings: s, mine: mine, state: Down, theirState: Down, theirRx: time.Microsecond, next: now}
+// NewSession returns a session in state Down. The discriminator must be unique on this host.
+func NewSession(s Settings, discriminator uint32, now time.Time) *Session {
+	return &Session{Settings: s, localDiscriminator: discriminator, state: Down, remoteState: Down, remoteMinRx: time.Microsecond, nextSend: now}
 }
 
-// Receive takes in a packet that was meant for this session (RFC 5880, section 6.8.6).
+// Receive processes a packet addressed to this session (RFC 5880, section 6.8.6).
 func (s *Session) Receive(p Packet, now time.Time) error {
-	if p.Yours != 0 && p.Yours != s.mine {
-		return errors.New("it is for another session")
+	if p.YourDiscriminator != 0 && p.YourDiscriminator != s.localDiscriminator {
+		return errors.New("packet belongs to another session")
 	}
-	before := s.interval()
-	s.yours, s.theirState, s.demand = p.Mine, p.State, p.Demand
-	s.theirRx, s.theirTx, s.theirs = p.RequiredRx, p.DesiredTx, p.Multiplier
-	s.heard = now
-	s.answer = s.answer || p.Poll
+	before := s.txInterval()
+	s.remoteDiscriminator, s.remoteState, s.demand = p.MyDiscriminator, p.State, p.Demand
+	s.remoteMinRx, s.remoteDesiredTx, s.remoteMultiplier = p.RequiredRx, p.DesiredTx, p.Multiplier
+	s.lastReceived = now
+	s.finalPending = s.finalPending || p.Poll
 	if p.Final {
 		s.polling = false
 	}
-	s.follow(p.State)
-	if after := s.interval(); after < before {
-		s.next = earlier(s.next, now.Add(after)) // it may take more than we have been sending
+	s.applyRemoteState(p.State)
+	if after := s.txInterval(); after < before {
+		s.nextSend = minTime(s.nextSend, now.Add(after)) // the neighbour now accepts a shorter interval
 	}
 	return nil
 }
 
-// follow is the state machine of RFC 5880, section 6.2.
-func (s *Session) follow(their State) {
+// applyRemoteState runs the state machine of RFC 5880, section 6.2.
+func (s *Session) applyRemoteState(remote State) {
 	switch {
-	case their == AdminDown:
+	case remote == AdminDown:
 		if s.state != Down {
-			s.become(Down, NeighborDown, true)
+			s.setState(Down, NeighborDown, true)
 		}
-	case s.state == Down && their == Down:
-		s.become(Init, s.diagnostic, false)
-	case s.state == Down && their == Init, s.state == Init && (their == Init || their == Up):
-		s.become(Up, NoDiagnostic, false)
-	case s.state == Up && their == Down:
-		s.become(Down, NeighborDown, false)
+	case s.state == Down && remote == Down:
+		s.setState(Init, s.diagnostic, false)
+	case s.state == Down && remote == Init, s.state == Init && (remote == Init || remote == Up):
+		s.setState(Up, NoDiagnostic, false)
+	case s.state == Up && remote == Down:
+		s.setState(Down, NeighborDown, false)
 	}
 }
 
-func (s *Session) become(to State, why Diagnostic, meant bool) {
-	s.changes = append(s.changes, Change{From: s.state, To: to, Why: why, Meant: meant})
-	// With Up our intervals change, which the neighbour has to confirm.
-	s.state, s.diagnostic, s.polling, s.news = to, why, to == Up, true
+func (s *Session) setState(to State, why Diagnostic, peerAdminDown bool) {
+	s.changes = append(s.changes, StateChange{From: s.state, To: to, Diagnostic: why, PeerAdminDown: peerAdminDown})
+	// Our intervals change in state Up, and the neighbour must confirm that with a Poll sequence.
+	s.state, s.diagnostic, s.polling, s.sendPending = to, why, to == Up, true
 }
 
-// Expires is when the neighbour counts as silent; false: it does already, or is not known yet.
-func (s *Session) Expires() (time.Time, bool) {
-	if s.heard.IsZero() {
+// DetectionDeadline returns when the detection time expires. It returns false if it has already
+// expired or no packet has been received yet.
+func (s *Session) DetectionDeadline() (time.Time, bool) {
+	if s.lastReceived.IsZero() {
 		return time.Time{}, false
 	}
-	return s.heard.Add(time.Duration(s.theirs) * max(s.Interval, s.theirTx)), true
+	return s.lastReceived.Add(time.Duration(s.remoteMultiplier) * max(s.Interval, s.remoteDesiredTx)), true
 }
 
-// Next is when Step has something to do.
-func (s *Session) Next() time.Time {
-	next := s.next
-	if !s.sends() {
-		next = s.next.Add(ages) // only what it receives makes it send
+// NextDeadline returns the time at which Step must be called next.
+func (s *Session) NextDeadline() time.Time {
+	next := s.nextSend
+	if !s.isSendingPeriodically() {
+		next = s.nextSend.Add(farFuture) // no periodic packets: send only in response to received packets
 	}
-	if s.news || s.answer {
+	if s.sendPending || s.finalPending {
 		next = time.Time{}
 	}
-	if at, ok := s.Expires(); ok {
-		next = earlier(next, at)
+	if at, ok := s.DetectionDeadline(); ok {
+		next = minTime(next, at)
 	}
 	return next
 }
 
-// Step does what is due: it returns what has to be sent, and what has changed since the
-// last one. Jitter is a number from 0 to 1.
-func (s *Session) Step(now time.Time, jitter float64) (send []Packet, changes []Change) {
-	if at, ok := s.Expires(); ok && !now.Before(at) {
-		s.heard, s.yours, s.demand = time.Time{}, 0, false
-		s.theirState, s.theirRx = Down, time.Microsecond
+// Step advances the session to now. It returns the packets to send and the state changes since the
+// previous call. jitter is a number from 0 to 1.
+func (s *Session) Step(now time.Time, jitter float64) (send []Packet, changes []StateChange) {
+	if at, ok := s.DetectionDeadline(); ok && !now.Before(at) {
+		s.lastReceived, s.remoteDiscriminator, s.demand = time.Time{}, 0, false
+		s.remoteState, s.remoteMinRx = Down, time.Microsecond
 		if s.state != Down {
-			s.become(Down, Expired, false)
+			s.setState(Down, DetectionTimeExpired, false)
 		}
 	}
 
-	if s.answer {
+	if s.finalPending {
 		p := s.packet()
 		p.Poll, p.Final = false, true
-		send, s.answer = append(send, p), false
+		send, s.finalPending = append(send, p), false
 	}
 
-	if due := !now.Before(s.next); s.news || due && s.sends() {
-		send, s.news = append(send, s.packet()), false
-		s.next = now.Add(s.jittered(jitter))
+	if due := !now.Before(s.nextSend); s.sendPending || due && s.isSendingPeriodically() {
+		send, s.sendPending = append(send, s.packet()), false
+		s.nextSend = now.Add(s.jitteredInterval(jitter))
 	}
 	changes, s.changes = s.changes, nil
 	return send, changes
 }
 
-// Farewell ends the session: it tells the neighbour that this is no fault.
-func (s *Session) Farewell() Packet {
-	s.state, s.diagnostic, s.polling = AdminDown, Administrator, false
+// Shutdown ends the session and returns an AdminDown packet, which informs the neighbour that this
+// is not a failure.
+func (s *Session) Shutdown() Packet {
+	s.state, s.diagnostic, s.polling = AdminDown, AdministrativelyDown, false
 	return s.packet()
 }
 
 func (s *Session) packet() Packet {
 	return Packet{Diagnostic: s.diagnostic, State: s.state, Poll: s.polling, Multiplier: s.Multiplier,
-		Mine: s.mine, Yours: s.yours, DesiredTx: s.desired(), RequiredRx: s.Interval}
+		MyDiscriminator: s.localDiscriminator, YourDiscriminator: s.remoteDiscriminator, DesiredTx: s.desiredTxInterval(), RequiredRx: s.Interval}
 }
 
-// desired is how often we would like to send.
-func (s *Session) desired() time.Duration {
+// desiredTxInterval returns our desired transmit interval.
+func (s *Session) desiredTxInterval() time.Duration {
 	if s.state == Up {
 		return s.Interval
 	}
-	return max(s.Interval, slow)
+	return max(s.Interval, minIntervalWhileDown)
 }
 
-// interval is how often we send.
-func (s *Session) interval() time.Duration { return max(s.desired(), s.theirRx) }
+// txInterval returns the negotiated transmit interval.
+func (s *Session) txInterval() time.Duration { return max(s.desiredTxInterval(), s.remoteMinRx) }
 
-// sends reports whether packets are sent from time to time (RFC 5880, section 6.8.7).
-func (s *Session) sends() bool {
-	quiet := s.demand && s.state == Up && s.theirState == Up && !s.polling
-	return s.theirRx > 0 && !quiet
+// isSendingPeriodically reports whether the session sends periodic packets (RFC 5880, section
+// 6.8.7).
+func (s *Session) isSendingPeriodically() bool {
+	quiet := s.demand && s.state == Up && s.remoteState == Up && !s.polling
+	return s.remoteMinRx > 0 && !quiet
 }
 
-// jittered is the time to the next packet: up to a quarter less, so that hosts do not
-// send in step, and at least a tenth less if none may be missing.
-func (s *Session) jittered(jitter float64) time.Duration {
+// jitteredInterval returns the delay until the next packet. It shortens the interval by up to 25%,
+// so that hosts do not synchronize, and by at least 10% if the multiplier is 1.
+func (s *Session) jitteredInterval(jitter float64) time.Duration {
 	less := 0.25 * jitter
 	if s.Multiplier == 1 {
 		less = 0.1 + 0.15*jitter
 	}
-	return time.Duration(float64(s.interval()) * (1 - less))
+	return time.Duration(float64(s.txInterval()) * (1 - less))
 }
 
-func earlier(a, b time.Time) time.Time {
+func minTime(a, b time.Time) time.Time {
 	if a.Before(b) {
 		return a
 	}

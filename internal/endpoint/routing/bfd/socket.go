@@ -15,13 +15,13 @@ import (
 
 const (
 	port = 3784 // RFC 5881, section 4
-	// Packets are sent from one of these ports, the same for as long as a session lasts.
-	firstSource, lastSource = 49152, 65535
-	// network is the class of control traffic (CS6), which switches let pass first.
-	network = 0xc0
+	// Packets are sent from a port in this range. The port stays the same for the whole session.
+	minSourcePort, maxSourcePort = 49152, 65535
+	// dscpNetworkControl is the traffic class for network control (CS6), which switches prioritize.
+	dscpNetworkControl = 0xc0
 )
 
-// listener receives packets of one family.
+// listener receives BFD packets for one address family.
 type listener struct {
 	conn *net.UDPConn
 	raw  syscall.RawConn
@@ -33,7 +33,7 @@ func listen(v6 bool) (*listener, error) {
 		name = "udp6"
 	}
 	lc := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
-		return control(raw, func(fd int) error {
+		return withSocketFD(raw, func(fd int) error {
 			if v6 {
 				return unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_RECVHOPLIMIT, 1)
 			}
@@ -43,7 +43,7 @@ func listen(v6 bool) (*listener, error) {
 
 	conn, err := lc.ListenPacket(context.Background(), name, fmt.Sprintf(":%d", port))
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("%w: does another BFD run on this host, such as FRR's bfdd or BIRD's?", err)
+		return nil, fmt.Errorf("%w: check whether another BFD daemon runs on this host, such as FRR's bfdd or BIRD", err)
 	}
 	if err != nil {
 		return nil, err
@@ -58,11 +58,11 @@ func listen(v6 bool) (*listener, error) {
 
 func (l *listener) close() { _ = l.conn.Close() }
 
-// deliver is called with where a packet comes from, its TTL, and what it says.
-type deliver func(from netip.Addr, ttl int, b []byte)
+// packetHandler is called with the source address, TTL and payload of a packet.
+type packetHandler func(from netip.Addr, ttl int, b []byte)
 
-// read hands on packets until the socket is closed.
-func (l *listener) read(to deliver) {
+// read delivers packets until the socket is closed.
+func (l *listener) read(to packetHandler) {
 	for {
 		err := l.raw.Read(func(fd uintptr) bool { return receive(int(fd), to) })
 		if err != nil {
@@ -71,16 +71,17 @@ func (l *listener) read(to deliver) {
 	}
 }
 
-// drain hands on those that wait already.
-func (l *listener) drain(to deliver) {
+// drain delivers the packets that are already queued in the socket.
+func (l *listener) drain(to packetHandler) {
 	_ = l.raw.Control(func(fd uintptr) {
 		for receive(int(fd), to) {
 		}
 	})
 }
 
-// receive hands on one packet, if one waits. Errors of the socket are those of packets.
-func receive(fd int, to deliver) bool {
+// receive delivers one packet if one is queued. A socket error is treated as affecting only that
+// packet.
+func receive(fd int, to packetHandler) bool {
 	var b, control [256]byte
 	n, m, _, from, err := unix.Recvmsg(fd, b[:], control[:], unix.MSG_DONTWAIT)
 	if errors.Is(err, unix.EAGAIN) {
@@ -89,11 +90,11 @@ func receive(fd int, to deliver) bool {
 	if err != nil {
 		return errors.Is(err, unix.EINTR)
 	}
-	to(address(from), ttlOf(control[:m]), b[:n])
+	to(addrFromSockaddr(from), receivedTTL(control[:m]), b[:n])
 	return true
 }
 
-func address(sa unix.Sockaddr) netip.Addr {
+func addrFromSockaddr(sa unix.Sockaddr) netip.Addr {
 	switch sa := sa.(type) {
 	case *unix.SockaddrInet4:
 		return netip.AddrFrom4(sa.Addr)
@@ -103,8 +104,8 @@ func address(sa unix.Sockaddr) netip.Addr {
 	return netip.Addr{}
 }
 
-// ttlOf is the TTL that a packet arrived with, 0 if the kernel does not say.
-func ttlOf(control []byte) int {
+// receivedTTL returns the TTL of a received packet, or 0 if the kernel did not report it.
+func receivedTTL(control []byte) int {
 	messages, err := unix.ParseSocketControlMessage(control)
 	if err != nil {
 		return 0
@@ -119,19 +120,20 @@ func ttlOf(control []byte) int {
 	return 0
 }
 
-// errUnheard is that nobody listens at the neighbour's, which it said to an earlier packet.
-const errUnheard = syscall.ECONNREFUSED
+// errPeerNotListening means that the neighbour rejected an earlier packet because its BFD port is
+// closed.
+const errPeerNotListening = syscall.ECONNREFUSED
 
 // sender sends to one neighbour, from one port.
 type sender struct {
-	to     netip.Addr
-	from   netip.Addr
-	conn   net.Conn
-	source int
+	to         netip.Addr
+	from       netip.Addr
+	conn       net.Conn
+	sourcePort int
 }
 
-// send opens the socket if there is none: there may be no way to the neighbour yet, or
-// no longer the one that there was.
+// send sends a packet and opens the socket first if needed. The route to the neighbour may not
+// exist yet, or may have changed.
 func (s *sender) send(b []byte) error {
 	if s.conn == nil {
 		if err := s.open(); err != nil {
@@ -139,7 +141,7 @@ func (s *sender) send(b []byte) error {
 		}
 	}
 	_, err := s.conn.Write(b)
-	if err != nil && !errors.Is(err, errUnheard) {
+	if err != nil && !errors.Is(err, errPeerNotListening) {
 		_ = s.conn.Close()
 		s.conn = nil
 	}
@@ -148,17 +150,17 @@ func (s *sender) send(b []byte) error {
 
 func (s *sender) open() (err error) {
 	for range 100 {
-		source := s.source
+		source := s.sourcePort
 		if source == 0 {
-			source = firstSource + rand.IntN(lastSource-firstSource+1)
+			source = minSourcePort + rand.IntN(maxSourcePort-minSourcePort+1)
 		}
 		d := net.Dialer{LocalAddr: &net.UDPAddr{IP: s.from.AsSlice(), Port: source}, Control: s.configure}
 		s.conn, err = d.Dial("udp", netip.AddrPortFrom(s.to, port).String())
 		if err == nil {
-			s.source = source
+			s.sourcePort = source
 			return nil
 		}
-		if s.source = 0; !errors.Is(err, syscall.EADDRINUSE) {
+		if s.sourcePort = 0; !errors.Is(err, syscall.EADDRINUSE) {
 			return err
 		}
 	}
@@ -166,13 +168,13 @@ func (s *sender) open() (err error) {
 }
 
 func (s *sender) configure(_, _ string, raw syscall.RawConn) error {
-	return control(raw, func(fd int) error {
+	return withSocketFD(raw, func(fd int) error {
 		if s.to.Is6() {
 			return errors.Join(unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_UNICAST_HOPS, 255),
-				unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_TCLASS, network))
+				unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_TCLASS, dscpNetworkControl))
 		}
 		return errors.Join(unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_TTL, 255),
-			unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_TOS, network))
+			unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_TOS, dscpNetworkControl))
 	})
 }
 
@@ -182,7 +184,7 @@ func (s *sender) close() {
 	}
 }
 
-func control(raw syscall.RawConn, do func(fd int) error) error {
+func withSocketFD(raw syscall.RawConn, do func(fd int) error) error {
 	var err error
 	if failed := raw.Control(func(fd uintptr) { err = do(int(fd)) }); failed != nil {
 		return failed

@@ -21,7 +21,7 @@ type link struct {
 
 	// Of BFD; the speaker's lock is held.
 	path   bfd.State
-	change bfd.Change
+	change bfd.StateChange
 }
 
 // wants reports whether there is BFD with any neighbour.
@@ -38,7 +38,7 @@ func (s *Speaker) watchLinks(ctx context.Context, lost chan<- netip.Addr) {
 	}
 
 	for len(peers) > 0 && ctx.Err() == nil {
-		err := bfd.Run(ctx, peers, s.log, func(at netip.Addr, c bfd.Change) { s.pathChanged(ctx, at, c, lost) })
+		err := bfd.Run(ctx, peers, s.log, func(at netip.Addr, c bfd.StateChange) { s.pathChanged(ctx, at, c, lost) })
 		if err == nil {
 			return
 		}
@@ -58,14 +58,14 @@ func (s *Speaker) setProblem(err error) {
 	}
 }
 
-func (s *Speaker) pathChanged(ctx context.Context, at netip.Addr, c bfd.Change, lost chan<- netip.Addr) {
+func (s *Speaker) pathChanged(ctx context.Context, at netip.Addr, c bfd.StateChange, lost chan<- netip.Addr) {
 	s.of(at, func(l *link) { l.path, l.change = c.To, c })
 	switch {
 	case c.To == bfd.Up:
 		s.log.InfoContext(ctx, "BFD with a router is up", "neighbour", at)
 	case c.From == bfd.Up:
-		s.log.WarnContext(ctx, "BFD with a router is down", "neighbour", at, "because", c.Why.String())
-		if c.Meant {
+		s.log.WarnContext(ctx, "BFD with a router is down", "neighbour", at, "because", c.Diagnostic.String())
+		if c.PeerAdminDown {
 			return // RFC 5882, section 3.2: it says nothing of the path
 		}
 		select {
@@ -118,7 +118,7 @@ func (s *Speaker) renew(ctx context.Context, at netip.Addr) {
 		return
 	}
 	s.of(at, func(l *link) {
-		l.words.set("it was given up because BFD had lost the router: " + l.change.Why.String())
+		l.words.set("it was given up because BFD had lost the router: " + l.change.Diagnostic.String())
 	})
 	s.meet(ctx, at)
 }
@@ -225,7 +225,7 @@ func (s *Speaker) unwell(n Neighbor, p *api.Peer) error {
 	who := fmt.Sprintf("neighbour %s (AS %d, we are AS %d)", n.Address, n.AS, s.o.AS)
 	s.mu.Lock()
 	l := s.links[n.Address]
-	path, change := bfd.Down, bfd.Change{}
+	path, change := bfd.Down, bfd.StateChange{}
 	if l != nil {
 		path, change = l.path, l.change
 	}
@@ -245,10 +245,10 @@ func (s *Speaker) unwell(n Neighbor, p *api.Peer) error {
 		if path == bfd.Init {
 			return fmt.Errorf("%s: BFD is coming up: the router has not heard this host yet", who)
 		}
-		if change == (bfd.Change{}) {
+		if change == (bfd.StateChange{}) {
 			return fmt.Errorf("%s: BFD has never been up: is it on at the router for this host?", who)
 		}
-		return fmt.Errorf("%s: BFD is down: %s", who, change.Why)
+		return fmt.Errorf("%s: BFD is down: %s", who, change.Diagnostic)
 	}
 
 	for _, f := range n.families(s.o) {
