@@ -13,7 +13,7 @@ func openBGP(o openParams) (endpoint.Endpoint, error) {
 	b := o.BGP
 	communities, large := b.ParsedCommunities()
 	options := bgp.Options{AS: uint32(b.AS), RouterID: o.config.EffectiveRouterID(b), Listen: b.Listen,
-		Addresses: o.config.RoutedAddresses(), Here: isLocalAddress, NextHops: b.NextHopAddresses(), Communities: communities,
+		Addresses: o.config.RoutedAddresses(), HasAddress: isLocalAddress, NextHops: b.NextHopAddresses(), Communities: communities,
 		LocalPref: uint32(b.LocalPref), Self: o.config.Node}
 	for _, l := range large {
 		options.LargeCommunities = append(options.LargeCommunities, l)

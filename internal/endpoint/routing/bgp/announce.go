@@ -13,55 +13,55 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// wish is what is wanted of the addresses that this host has.
-type wish struct {
+// desiredState specifies how this host announces its addresses.
+type desiredState struct {
 	role  role
-	epoch cluster.Epoch // of leads
+	epoch cluster.Epoch // used with rolePrimary
 }
 
 type role int
 
 const (
-	// standsBy is a host of which nothing is wanted, or not yet, or not any more. What it
-	// has nevertheless it is about to lose, or has just got: routers prefer any other way.
-	standsBy role = iota
-	// leads is the primary's.
-	leads
-	// isMuted announces nothing, whatever it has.
-	isMuted
+	// roleStandby is the role of a host that is not the target. If it has an address anyway, it is
+	// about to lose it or has just acquired it, so routers should prefer any other path.
+	roleStandby role = iota
+	// rolePrimary announces the addresses with the metric of the epoch.
+	rolePrimary
+	// roleMuted announces nothing, even if the host has the addresses.
+	roleMuted
 )
 
-// announcement is what is said of an address.
+// announcement holds the BGP attributes that vary for an announced address.
 type announcement struct {
 	med      uint32
 	shutdown bool
 }
 
 const (
-	// noEpoch is the metric (MED) of epoch 0. The lower metric wins: of two hosts that
-	// announce at the same time, that of the newer term.
-	noEpoch = 4_000_000_000
-	// gracefulShutdown is the community of RFC 8326: a way that is about to be gone.
+	// baseMED is the metric (MED) of epoch 0. The lower metric wins, so if two hosts announce at
+	// the same time, routers choose the one with the newer epoch.
+	baseMED = 4_000_000_000
+	// gracefulShutdown is the RFC 8326 community, which marks a path that will soon be withdrawn.
 	gracefulShutdown = 0xffff0000
 )
 
-func (w wish) announcement() announcement {
-	if w.role != leads {
-		return announcement{med: noEpoch, shutdown: true}
+func (w desiredState) announcement() announcement {
+	if w.role != rolePrimary {
+		return announcement{med: baseMED, shutdown: true}
 	}
-	return announcement{med: noEpoch - uint32(min(w.epoch, noEpoch))}
+	return announcement{med: baseMED - uint32(min(w.epoch, baseMED))}
 }
 
-// want sets what is wanted, and sees to it.
-func (s *Speaker) want(w wish) error {
+// setDesiredState stores the desired state and applies it.
+func (s *Speaker) setDesiredState(w desiredState) error {
 	s.mu.Lock()
-	s.wish = w
+	s.desired = w
 	s.mu.Unlock()
-	return s.follow()
+	return s.syncAnnouncements()
 }
 
-// follow announces what is on this host, and withdraws what is not.
-func (s *Speaker) follow() error {
+// syncAnnouncements announces the addresses that are on this host and withdraws the others.
+func (s *Speaker) syncAnnouncements() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.server == nil {
@@ -69,20 +69,20 @@ func (s *Speaker) follow() error {
 	}
 	var errs []error
 	for _, a := range s.o.Addresses {
-		here, err := s.o.Here(a)
-		errs = append(errs, err) // what is not known to be here is not
-		said, is := s.announced[a]
-		switch want := s.wish.announcement(); {
-		case (err != nil || !here || s.wish.role == isMuted) && is:
-			err := s.server.DeletePath(apiutil.DeletePathRequest{Paths: []*apiutil.Path{s.path(a, said)}})
+		here, err := s.o.HasAddress(a)
+		errs = append(errs, err) // on error, treat the address as absent
+		current, isAnnounced := s.announced[a]
+		switch want := s.desired.announcement(); {
+		case (err != nil || !here || s.desired.role == roleMuted) && isAnnounced:
+			err := s.server.DeletePath(apiutil.DeletePathRequest{Paths: []*apiutil.Path{s.toGoBGPPath(a, current)}})
 			if err != nil {
 				errs = append(errs, fmt.Errorf("withdraw %s: %w", a, err))
 				continue
 			}
 			delete(s.announced, a)
-		case err != nil || !here || s.wish.role == isMuted || is && said == want:
+		case err != nil || !here || s.desired.role == roleMuted || isAnnounced && current == want:
 		default:
-			if _, err := s.server.AddPath(apiutil.AddPathRequest{Paths: []*apiutil.Path{s.path(a, want)}}); err != nil {
+			if _, err := s.server.AddPath(apiutil.AddPathRequest{Paths: []*apiutil.Path{s.toGoBGPPath(a, want)}}); err != nil {
 				errs = append(errs, fmt.Errorf("announce %s: %w", a, err))
 				continue
 			}
@@ -93,12 +93,12 @@ func (s *Speaker) follow() error {
 	return errors.Join(errs...)
 }
 
-// path is an announcement as GoBGP wants it.
-func (s *Speaker) path(a netip.Addr, n announcement) *apiutil.Path {
+// toGoBGPPath converts an announcement to a GoBGP path.
+func (s *Speaker) toGoBGPPath(a netip.Addr, n announcement) *apiutil.Path {
 	nlri, _ := gobgp.NewIPAddrPrefix(netip.PrefixFrom(a, a.BitLen())) // a is valid
 	hop := netip.IPv6Unspecified()
 	if a.Is4() {
-		hop = netip.IPv4Unspecified() // the host's own in each session
+		hop = netip.IPv4Unspecified() // means the host's own address in each session
 	}
 	for _, h := range s.o.NextHops {
 		if h.Is4() == a.Is4() {
@@ -137,24 +137,24 @@ func (s *Speaker) path(a netip.Addr, n announcement) *apiutil.Path {
 	return &apiutil.Path{Family: familyOf(a), Nlri: nlri, Attrs: attributes}
 }
 
-// told are the neighbours that have been told of each address, by what the speaker has
-// sent into the sessions that it has.
-func (s *Speaker) told() (map[netip.Addr][]netip.Addr, error) {
-	b, err := s.running()
+// advertisedTo returns, for each address, the neighbours to which it has been advertised. It reads
+// the Adj-RIB-Out of the established sessions.
+func (s *Speaker) advertisedTo() (map[netip.Addr][]netip.Addr, error) {
+	b, err := s.runningServer()
 	if err != nil {
 		return nil, err
 	}
-	states, err := s.states()
+	states, err := s.listSessions()
 	if err != nil {
 		return nil, err
 	}
 	told := map[netip.Addr][]netip.Addr{}
 	for _, n := range s.o.Neighbors {
-		if !established(states[n.Address]) {
+		if !isEstablished(states[n.Address]) {
 			continue
 		}
 		for _, f := range n.families(s.o) {
-			if !negotiated(states[n.Address], f) {
+			if !isFamilyNegotiated(states[n.Address], f) {
 				continue
 			}
 			err := b.ListPath(apiutil.ListPathRequest{TableType: api.TableType_TABLE_TYPE_ADJ_OUT, Name: n.Address.String(),
@@ -164,7 +164,7 @@ func (s *Speaker) told() (map[netip.Addr][]netip.Addr, error) {
 				}
 			})
 			if err != nil {
-				return nil, fmt.Errorf("see what %s has been told: %w", n.Address, err)
+				return nil, fmt.Errorf("list the routes advertised to %s: %w", n.Address, err)
 			}
 		}
 	}
@@ -172,8 +172,8 @@ func (s *Speaker) told() (map[netip.Addr][]netip.Addr, error) {
 	return told, nil
 }
 
-// watchAddresses says each time that an address comes to this host or goes. The channel
-// is closed when the kernel has said more than could be taken in.
+// watchAddresses returns a channel that receives an event whenever an address is added to or
+// removed from this host. The channel is closed if the netlink socket overflows.
 func watchAddresses() (changes <-chan netlink.AddrUpdate, stop func(), err error) {
 	updates, done := make(chan netlink.AddrUpdate, 16), make(chan struct{})
 	if err := netlink.AddrSubscribe(updates, done); err != nil {
@@ -181,7 +181,7 @@ func watchAddresses() (changes <-chan netlink.AddrUpdate, stop func(), err error
 	}
 	return updates, func() {
 		close(done)
-		for range updates { // until it is closed
+		for range updates { // drain the channel until it is closed
 		}
 	}, nil
 }

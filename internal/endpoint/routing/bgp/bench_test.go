@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// routers are those that people have, with BFD and a short hold time.
+// routers maps common router software to a function that starts it with BFD and a short hold time.
 var routers = map[string]func(b *testing.B, r *bgptest.Host){
 	"BIRD": func(b *testing.B, r *bgptest.Host) {
 		r.StartBIRD(b, strings.ReplaceAll(routerBIRD, "hold time 9", "hold time 3"))
@@ -32,30 +32,31 @@ exit
 	},
 }
 
-// begin has a speaker that a router of that kind knows, with BFD or with the hold timer alone.
-func begin(b *testing.B, kind string, withBFD bool) (world, *bgp.Endpoint) {
-	w := world{Rig: bgptest.NewHere(b, 7)}
+// startBenchSpeaker starts a router of the given kind and a speaker that peers with it, with or
+// without BFD.
+func startBenchSpeaker(b *testing.B, kind string, withBFD bool) (testEnv, *bgp.Endpoint) {
+	w := testEnv{Rig: bgptest.NewHere(b, 7)}
 	w.DB.IP(b, "addr add 10.79.1.12/24 dev eth0")
 	routers[kind](b, w.Router)
-	o := w.to("10.79.1.7", func(n *bgp.Neighbor) {
-		n.Local, n.Hold = w.other(), 3*time.Second
+	o := w.optionsForNeighbor("10.79.1.7", func(n *bgp.Neighbor) {
+		n.Local, n.Hold = w.secondHostAddr(), 3*time.Second
 		if withBFD {
 			n.BFD = bfd.Settings{Interval: 50 * time.Millisecond, Multiplier: 3}
 		}
 	})
-	o.RouterID = w.other()
-	s, _ := speaks(b, o)
+	o.RouterID = w.secondHostAddr()
+	s, _ := startSpeaker(b, o)
 	e := bgp.Open("bgp", s)
 	await(b, func() error { return e.StandBy(b.Context()) })
 	return w, e
 }
 
-// BenchmarkAnnounce is from the address's coming to the host, or its going, until the
-// router's kernel has the route or has lost it.
+// BenchmarkAnnounce measures the time from adding or removing the address on the host until the
+// route appears in or disappears from the router's kernel.
 func BenchmarkAnnounce(b *testing.B) {
 	for kind := range routers {
 		b.Run(kind, func(b *testing.B) {
-			w, e := begin(b, kind, false)
+			w, e := startBenchSpeaker(b, kind, false)
 			await(b, func() error { return e.StandBy(b.Context()) })
 			took := map[bool][]time.Duration{}
 			for b.Loop() {
@@ -72,18 +73,18 @@ func BenchmarkAnnounce(b *testing.B) {
 	}
 }
 
-// BenchmarkHostDeath is from the moment in which nothing of the host arrives any more
-// until the router's kernel has lost the route; the link stays up.
+// BenchmarkHostDeath measures the time from the loss of all packets from the host until the route
+// disappears from the router's kernel. The link stays up.
 func BenchmarkHostDeath(b *testing.B) {
 	for kind := range routers {
 		for what, withBFD := range map[string]bool{"BFD 50 ms x 3": true, "hold timer 3 s": false} {
 			b.Run(kind+"/"+what, func(b *testing.B) {
-				w, e := begin(b, kind, withBFD)
-				w.has(b, true)
+				w, e := startBenchSpeaker(b, kind, withBFD)
+				w.setAddressesPresent(b, true)
 				var took []time.Duration
 				for b.Loop() {
-					await(b, func() error { return e.Maintain(b.Context(), at(1)) })
-					if err := e.Set(b.Context(), at(1)); err != nil {
+					await(b, func() error { return e.Maintain(b.Context(), targetAtEpoch(1)) })
+					if err := e.Set(b.Context(), targetAtEpoch(1)); err != nil {
 						b.Fatal(err)
 					}
 					w.Router.AwaitRoute(b, service4, true)
@@ -95,7 +96,7 @@ func BenchmarkHostDeath(b *testing.B) {
 				}
 
 				bgptest.Report(b, "gone", took)
-				w.has(b, false)
+				w.setAddressesPresent(b, false)
 			})
 		}
 	}

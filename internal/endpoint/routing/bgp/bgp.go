@@ -1,14 +1,14 @@
-// Package bgp announces the cluster's addresses on loopback to this host's routers, with a
-// BGP speaker (GoBGP) inside the agent, and answers which of them have been told.
+// Package bgp announces the cluster's loopback VIPs to this host's routers through an embedded BGP
+// speaker (GoBGP), and reports which routers have received them.
 //
-// It takes in no route, puts none into the kernel, and gives a session up over which a
-// router sends so many that they would fill this host's memory. The rule: an address is announced
-// only while the kernel has it on this host (package vip), whatever is wanted. The kernel
-// takes it away when the lease ends; this process sees that and withdraws it. A process
-// that cannot see it any more cannot send either: killed, its connections are closed;
-// frozen, or on a dead host, it falls silent, which BFD notices at the router within its
-// detection time, and the hold timer if there is no BFD. Until then clients are led to a
-// gate that is shut.
+// The speaker imports no routes and installs none in the kernel. It closes a session if the router
+// sends enough routes to exhaust this host's memory.
+//
+// An address is announced only while the kernel has it on this host (package vip), regardless of
+// the desired state. The kernel removes the address when the lease ends, and this process then
+// withdraws it. A process that cannot see the removal cannot send either. If it is killed, its
+// connections close. If it is frozen or the host is dead, the router notices within the BFD
+// detection time, or the hold time without BFD. Until then, clients are routed to a closed gate.
 package bgp
 
 import (
@@ -31,59 +31,64 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Options say what is announced, and to whom.
+// Options configure which addresses are announced and to which routers.
 type Options struct {
 	AS       uint32
 	RouterID netip.Addr // an IPv4 address that no other speaker has
-	// Listen is the port at which routers may connect. 0: none may.
+	// Listen is the port on which routers may connect. 0 disables incoming connections.
 	Listen    int
 	Neighbors []Neighbor
-	// Addresses are what leads clients to the primary. Here says whether this host has one.
-	Addresses []netip.Addr
-	Here      func(netip.Addr) (bool, error)
-	// NextHops are where routers send what is for the addresses, at most one of each
-	// family. Without one it is the host's own address in the session.
+	// Addresses are the VIPs that route clients to the primary. HasAddress reports whether this
+	// host has one of them.
+	Addresses  []netip.Addr
+	HasAddress func(netip.Addr) (bool, error)
+	// NextHops are the next hops for the addresses, at most one per address family. The default is
+	// the host's own address in the session.
 	NextHops         []netip.Addr
 	Communities      []uint32
 	LargeCommunities []LargeCommunity
-	LocalPref        uint32 // told to neighbours of the own AS; 0: the usual 100
-	// Spared is how long a router is left alone that has sent too many routes. 0: a minute.
-	Spared time.Duration
-	Self   cluster.NodeName
+	LocalPref        uint32 // sent to iBGP neighbours; 0 means the default of 100
+	// FloodHoldDown is how long a session stays down after the router sent too many routes. 0 means
+	// one minute.
+	FloodHoldDown time.Duration
+	Self          cluster.NodeName
 }
 
-// LargeCommunity is one of RFC 8092.
+// LargeCommunity is a BGP large community (RFC 8092).
 type LargeCommunity [3]uint32
 
-// Neighbor is a router.
+// Neighbor is the configuration of one BGP router that this host peers with.
 type Neighbor struct {
 	Address netip.Addr
 	AS      uint32
-	// Local is the host's address in the session. Its zero value: whichever leads there.
+	// Local is the host's address in the session. If it is zero, the kernel chooses the source
+	// address.
 	Local    netip.Addr
-	Port     int    // 0: 179
-	Password string // of TCP MD5 (RFC 2385); empty: none
-	// Hops are the most that may be between the router and this host; 0: none are.
+	Port     int    // 0 means 179
+	Password string // TCP MD5 password (RFC 2385); empty disables it
+	// Hops is the maximum number of routers between this host and the neighbour. 0 means directly
+	// connected.
 	Hops int
-	// TTLSecurity has both ends refuse what comes from further away (RFC 5082).
+	// TTLSecurity makes both ends reject packets from more distant senders (RFC 5082).
 	TTLSecurity bool
-	Hold        time.Duration // whole seconds, 3 at least
-	BFD         bfd.Settings  // its zero value: none
+	Hold        time.Duration // hold time in whole seconds, at least 3
+	BFD         bfd.Settings  // the zero value disables BFD
 }
 
-// families are those of the addresses that the neighbour can be told of.
+// families returns the address families that can be announced to the neighbour.
 func (n Neighbor) families(o Options) []gobgp.Family {
 	var all []gobgp.Family
 	for _, a := range o.Addresses {
-		if f := familyOf(a); !slices.Contains(all, f) && n.takes(a, o.NextHops) {
+		if f := familyOf(a); !slices.Contains(all, f) && n.hasNextHopFor(a, o.NextHops) {
 			all = append(all, f)
 		}
 	}
 	return all
 }
 
-// takes reports whether the neighbour can be told of an address: there is a next hop.
-func (n Neighbor) takes(a netip.Addr, nextHops []netip.Addr) bool {
+// hasNextHopFor reports whether there is a next hop with which the address can be announced to the
+// neighbour.
+func (n Neighbor) hasNextHopFor(a netip.Addr, nextHops []netip.Addr) bool {
 	return n.Address.Is4() == a.Is4() || slices.ContainsFunc(nextHops,
 		func(h netip.Addr) bool { return h.Is4() == a.Is4() })
 }
@@ -95,57 +100,57 @@ func familyOf(a netip.Addr) gobgp.Family {
 	return gobgp.RF_IPv6_UC
 }
 
-// Speaker is this host's. It is safe for concurrent use.
+// Speaker is the BGP speaker of this host. It is safe for concurrent use.
 type Speaker struct {
 	o   Options
 	log *slog.Logger
 
-	// mu also orders the announcements: what was seen last is what is announced.
+	// mu also serializes announcements, so the latest observed state is the one announced.
 	mu        sync.Mutex
-	server    *server.BgpServer // nil while it does not run
-	problem   error             // why it does not, or what does not run beside it
-	wish      wish
+	server    *server.BgpServer // nil while the speaker is not running
+	problem   error             // why the speaker or BFD is not running
+	desired   desiredState
 	announced map[netip.Addr]announcement
-	links     map[netip.Addr]*link
+	links     map[netip.Addr]*neighborState
 }
 
-// New prepares a speaker. It does nothing.
+// New returns a speaker without starting it.
 func New(o Options, log *slog.Logger) *Speaker {
-	return &Speaker{o: o, log: log, problem: errors.New("the speaker has not been started yet")}
+	return &Speaker{o: o, log: log, problem: errors.New("the BGP speaker has not started yet")}
 }
 
-// again is the pause before something is tried again that this host did not permit.
-const again = 5 * time.Second
+// retryDelay is the delay before the speaker or BFD is started again after a local failure.
+const retryDelay = 5 * time.Second
 
-// look is how often it is looked what this host has, beside each time that the kernel
-// says that it has changed.
-const look = time.Second
+// addressPollInterval is how often the host's addresses are polled, in addition to kernel
+// notifications.
+const addressPollInterval = time.Second
 
-// Run speaks until ctx ends.
+// Run runs the speaker, and restarts it after failures, until ctx ends.
 func (s *Speaker) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		err := s.speak(ctx)
+		err := s.runSpeaker(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		s.log.WarnContext(ctx, "speak BGP", "err", err)
+		s.log.WarnContext(ctx, "BGP speaker failed", "err", err)
 		s.mu.Lock()
 		s.problem = err
 		s.mu.Unlock()
-		clock.Waited(ctx, again)
+		clock.Waited(ctx, retryDelay)
 	}
 }
 
-// speak has a speaker for as long as ctx goes on, or nothing fails.
-func (s *Speaker) speak(ctx context.Context) error {
-	words := newOverheard(s.log, len(s.o.Neighbors))
+// runSpeaker runs one GoBGP server until ctx ends or an error occurs.
+func (s *Speaker) runSpeaker(ctx context.Context) error {
+	logs := newLogAdapter(s.log, len(s.o.Neighbors))
 	level := &slog.LevelVar{}
 	level.Set(slog.LevelDebug)
-	b := server.NewBgpServer(server.LoggerOption(slog.New(words), level))
+	b := server.NewBgpServer(server.LoggerOption(slog.New(logs), level))
 	var running sync.WaitGroup
 	running.Go(b.Serve)
 	defer running.Wait()
-	defer b.Stop() // tells the routers
+	defer b.Stop() // notifies the routers
 	port := int32(-1)
 	if s.o.Listen > 0 {
 		port = int32(s.o.Listen)
@@ -154,32 +159,32 @@ func (s *Speaker) speak(ctx context.Context) error {
 		Global: &api.Global{Asn: s.o.AS, RouterId: s.o.RouterID.String(), ListenPort: port}}); err != nil {
 		return fmt.Errorf("start the BGP speaker: %w", err)
 	}
-	if err := takeInNothing(ctx, b); err != nil {
-		return fmt.Errorf("have the BGP speaker take in no routes: %w", err)
+	if err := rejectImportedRoutes(ctx, b); err != nil {
+		return fmt.Errorf("set the BGP import policy: %w", err)
 	}
-	links := map[netip.Addr]*link{}
+	links := map[netip.Addr]*neighborState{}
 	for _, n := range s.o.Neighbors {
-		links[n.Address] = &link{words: words.of(n.Address)}
+		links[n.Address] = &neighborState{reason: logs.trackNeighbor(n.Address)}
 	}
-	s.begin(b, links)
-	defer s.end()
+	s.setRunning(b, links)
+	defer s.setStopped()
 	for _, n := range s.o.Neighbors {
-		if err := b.AddPeer(ctx, &api.AddPeerRequest{Peer: s.peer(n)}); err != nil {
-			return fmt.Errorf("have a session with %s: %w", n.Address, err)
+		if err := b.AddPeer(ctx, &api.AddPeerRequest{Peer: s.toGoBGPPeer(n)}); err != nil {
+			return fmt.Errorf("add BGP neighbour %s: %w", n.Address, err)
 		}
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
 	lost := make(chan netip.Addr, 1)
-	running.Go(func() { s.watchLinks(ctx, lost) })
-	running.Go(func() { s.askWhy(ctx, links) })
+	running.Go(func() { s.runBFD(ctx, lost) })
+	running.Go(func() { s.probeRejections(ctx, links) })
 	defer cancel()
-	return s.attend(ctx, lost, words.flooded)
+	return s.runEventLoop(ctx, lost, logs.flooded)
 }
 
-// takeInNothing has the speaker know no routes but its own: what routers say of other
-// networks leads nowhere here, and is told to no other router.
-func takeInNothing(ctx context.Context, b *server.BgpServer) error {
+// rejectImportedRoutes installs an import policy that accepts only local routes. Routes received
+// from routers are neither used nor advertised to other routers.
+func rejectImportedRoutes(ctx context.Context, b *server.BgpServer) error {
 	own := &api.Policy{Name: "own", Statements: []*api.Statement{{Name: "own",
 		Conditions: &api.Conditions{RouteType: api.Conditions_ROUTE_TYPE_LOCAL},
 		Actions:    &api.Actions{RouteAction: api.RouteAction_ROUTE_ACTION_ACCEPT}}}}
@@ -191,33 +196,34 @@ func takeInNothing(ctx context.Context, b *server.BgpServer) error {
 		DefaultAction: api.RouteAction_ROUTE_ACTION_REJECT}})
 }
 
-func (s *Speaker) begin(b *server.BgpServer, links map[netip.Addr]*link) {
+func (s *Speaker) setRunning(b *server.BgpServer, links map[netip.Addr]*neighborState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.server, s.links, s.announced, s.problem = b, links, map[netip.Addr]announcement{}, nil
 }
 
-func (s *Speaker) end() {
+func (s *Speaker) setStopped() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.server, s.links, s.announced = nil, nil, nil
-	s.problem = errors.New("the speaker has stopped")
+	s.problem = errors.New("the BGP speaker has stopped")
 }
 
-// attend follows what the host has, and has sessions begin anew whose path was lost, or,
-// after a pause, whose router has sent too much.
-func (s *Speaker) attend(ctx context.Context, lost, flooded <-chan netip.Addr) error {
-	tick := time.NewTicker(look)
+// runEventLoop keeps the announcements in sync with the host's addresses. It resets a session when
+// BFD loses its path, and restarts a session after a hold-down period if the router sent too many
+// routes.
+func (s *Speaker) runEventLoop(ctx context.Context, lost, flooded <-chan netip.Addr) error {
+	tick := time.NewTicker(addressPollInterval)
 	defer tick.Stop()
-	spared := map[netip.Addr]<-chan time.Time{}
+	heldDown := map[netip.Addr]<-chan time.Time{}
 	for {
 		changes, stop, err := watchAddresses()
 		if err != nil {
 			return err
 		}
 		for watching := true; watching; {
-			if err := s.follow(); err != nil {
-				s.log.WarnContext(ctx, "follow the addresses of this host with BGP", "err", err)
+			if err := s.syncAnnouncements(); err != nil {
+				s.log.WarnContext(ctx, "failed to sync BGP announcements with the host's addresses", "err", err)
 			}
 			select {
 			case <-ctx.Done():
@@ -225,13 +231,13 @@ func (s *Speaker) attend(ctx context.Context, lost, flooded <-chan netip.Addr) e
 				return ctx.Err()
 			case _, watching = <-changes:
 			case <-tick.C:
-				s.resume(ctx, spared)
+				s.resumeHeldDownSessions(ctx, heldDown)
 			case n := <-flooded:
-				s.drop(ctx, n)
-				spared[n] = time.After(cmp.Or(s.o.Spared, time.Minute))
+				s.removeSession(ctx, n)
+				heldDown[n] = time.After(cmp.Or(s.o.FloodHoldDown, time.Minute))
 			case n := <-lost:
-				if spared[n] == nil {
-					s.renew(ctx, n)
+				if heldDown[n] == nil {
+					s.resetSession(ctx, n)
 				}
 			}
 		}

@@ -9,67 +9,68 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Endpoint is what the speaker announces. It implements endpoint.Endpoint,
-// endpoint.Local, endpoint.Tender and endpoint.Runner; all but Run are not safe for
-// concurrent use.
+// Endpoint exposes the speaker's announcements as an endpoint. It implements endpoint.Endpoint,
+// endpoint.HostLocal, endpoint.Maintainer and endpoint.Runner. Except for Run, its methods are not
+// safe for concurrent use.
 type Endpoint struct {
 	*Speaker
 	guard endpoint.EpochGuard
 }
 
-// Open makes an endpoint of a speaker. It starts nothing.
+// Open returns an endpoint for the speaker without starting it.
 func Open(name string, s *Speaker) *Endpoint {
 	return &Endpoint{Speaker: s, guard: endpoint.EpochGuard{Endpoint: name}}
 }
 
-// glance is how often it is looked whether the routers have been told.
-const glance = 5 * time.Millisecond
+// advertisePollInterval is how often Set checks whether the addresses have been advertised.
+const advertisePollInterval = 5 * time.Millisecond
 
-// Set implements endpoint.Endpoint: it announces the addresses with the epoch's metric,
-// and waits until a router has been told of each. Led elsewhere, it announces none.
+// Set implements endpoint.Endpoint. It announces the addresses with the epoch's metric and waits
+// until each one has been advertised to a router. If the target is another node, it announces
+// nothing.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
 	}
 	if target.Node != e.o.Self {
-		return e.want(wish{role: isMuted})
+		return e.setDesiredState(desiredState{role: roleMuted})
 	}
-	lacks := e.want(wish{role: leads, epoch: target.Epoch})
+	problem := e.setDesiredState(desiredState{role: rolePrimary, epoch: target.Epoch})
 	for {
-		if lacks == nil {
-			lacks = e.lacks()
+		if problem == nil {
+			problem = e.checkAdvertised()
 		}
-		if lacks == nil || !clock.Waited(ctx, glance) {
-			return lacks // which says more than that there is no time left
+		if problem == nil || !clock.Waited(ctx, advertisePollInterval) {
+			return problem // more informative than the context's timeout error
 		}
-		lacks = e.follow()
+		problem = e.syncAnnouncements()
 	}
 }
 
-// Observe implements endpoint.Endpoint: what routers have been told, and are not told
-// any more, of the addresses that this host has now.
+// Observe implements endpoint.Endpoint. It returns this node if all addresses are on this host and
+// are currently advertised to a router.
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if err := ctx.Err(); err != nil {
 		return endpoint.Target{}, err
 	}
-	if err := e.follow(); err != nil {
+	if err := e.syncAnnouncements(); err != nil {
 		return endpoint.Target{}, err
 	}
-	if e.lacks() != nil {
-		return endpoint.Target{}, nil // what is lacking, Set says
+	if e.checkAdvertised() != nil {
+		return endpoint.Target{}, nil // Set reports what is missing
 	}
 	return endpoint.Target{Node: e.o.Self}, nil
 }
 
-// lacks says what is lacking until some router has been told of every address; nil if
-// nothing is.
-func (e *Endpoint) lacks() error {
-	told, err := e.told()
+// checkAdvertised returns nil if every address has been advertised to at least one router.
+// Otherwise it returns the reason.
+func (e *Endpoint) checkAdvertised() error {
+	told, err := e.advertisedTo()
 	if err != nil {
 		return err
 	}
 	for _, a := range e.o.Addresses {
-		here, err := e.o.Here(a)
+		here, err := e.o.HasAddress(a)
 		switch {
 		case err != nil:
 			return err
@@ -78,41 +79,42 @@ func (e *Endpoint) lacks() error {
 		case len(told[a]) > 0:
 			continue
 		}
-		if wrong := e.ill(false); wrong != nil {
-			return fmt.Errorf("no router has been told of %s: %w", a, wrong)
+		if wrong := e.checkSessions(false); wrong != nil {
+			return fmt.Errorf("%s has not been advertised to any router: %w", a, wrong)
 		}
-		return fmt.Errorf("no router has been told of %s yet", a)
+		return fmt.Errorf("%s has not been advertised to any router yet", a)
 	}
 	return nil
 }
 
-// Tend implements endpoint.Tender: one router of several that is out of reach leads
-// nobody astray, but somebody should know.
-func (e *Endpoint) Maintain(context.Context, endpoint.Target) error { return e.ill(true) }
+// Maintain implements endpoint.Maintainer. It reports session problems. One unreachable router out
+// of several does not misroute clients, but the operator should know about it.
+func (e *Endpoint) Maintain(context.Context, endpoint.Target) error { return e.checkSessions(true) }
 
-// StandBy implements endpoint.Local: sessions are up, and what this host still has, or
-// has already, routers avoid if there is any other way.
+// StandBy implements endpoint.HostLocal. It checks that the sessions are up. Any address that is on
+// this host is announced so that routers prefer any other path.
 func (e *Endpoint) StandBy(context.Context) error {
-	if err := e.want(wish{role: standsBy}); err != nil {
+	if err := e.setDesiredState(desiredState{role: roleStandby}); err != nil {
 		return err
 	}
-	return e.ill(true)
+	return e.checkSessions(true)
 }
 
-// ill says what is wrong with the sessions, and with what runs beside them.
-func (e *Endpoint) ill(beside bool) error {
-	states, err := e.states()
+// checkSessions returns the problems of all BGP sessions. If includeBFD is true, it also reports a
+// failure to run BFD.
+func (e *Endpoint) checkSessions(includeBFD bool) error {
+	states, err := e.listSessions()
 	if err != nil {
 		return err
 	}
 	var errs []error
-	if beside {
+	if includeBFD {
 		e.mu.Lock()
 		errs = append(errs, e.problem)
 		e.mu.Unlock()
 	}
 	for _, n := range e.o.Neighbors {
-		errs = append(errs, e.unwell(n, states[n.Address]))
+		errs = append(errs, e.checkNeighbor(n, states[n.Address]))
 	}
 	return endpoint.JoinErrors(errs)
 }

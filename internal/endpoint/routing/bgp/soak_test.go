@@ -15,40 +15,39 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// BenchmarkSoak counts how often a session with BFD at 50 ms x 3, to which nothing
-// happens, is lost, and how often the router had no route, while the machine is busy;
-// each round is a second: `-benchtime 600x` are ten minutes. Speaker and router run under
-// real-time priority, as the agent does.
+// BenchmarkSoak counts how often a healthy session with BFD at 50 ms x 3 goes down on a busy
+// machine, and how often the router has no route. Each iteration takes one second, so `-benchtime
+// 600x` runs for ten minutes. The speaker and the router use real-time priority, as the agent does.
 func BenchmarkSoak(b *testing.B) {
 	if granted := realtime.Enable(); granted.Scheduling != nil {
 		b.Skip(granted.Scheduling)
 	}
 	for kind := range routers {
 		b.Run(kind, func(b *testing.B) {
-			w := world{Rig: bgptest.NewHere(b, 7)}
+			w := testEnv{Rig: bgptest.NewHere(b, 7)}
 			w.DB.IP(b, "addr add 10.79.1.12/24 dev eth0")
 			routers[kind](b, w.Router) // inherits the priority
-			o := w.to("10.79.1.7", func(n *bgp.Neighbor) {
-				n.Local, n.Hold, n.BFD = w.other(), 3*time.Second, bfd.Settings{Interval: 50 * time.Millisecond, Multiplier: 3}
+			o := w.optionsForNeighbor("10.79.1.7", func(n *bgp.Neighbor) {
+				n.Local, n.Hold, n.BFD = w.secondHostAddr(), 3*time.Second, bfd.Settings{Interval: 50 * time.Millisecond, Multiplier: 3}
 			})
-			o.RouterID = w.other()
-			var log warnings
+			o.RouterID = w.secondHostAddr()
+			var log warningLog
 			s := bgp.New(o, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})))
 			ctx, stop := context.WithCancel(context.Background())
 			var running sync.WaitGroup
 			running.Go(func() { s.Run(ctx) })
 			b.Cleanup(func() { stop(); running.Wait() })
-			w.has(b, true)
+			w.setAddressesPresent(b, true)
 			e := bgp.Open("bgp", s)
-			await(b, func() error { return e.Maintain(b.Context(), at(1)) })
-			if err := e.Set(b.Context(), at(1)); err != nil {
+			await(b, func() error { return e.Maintain(b.Context(), targetAtEpoch(1)) })
+			if err := e.Set(b.Context(), targetAtEpoch(1)); err != nil {
 				b.Fatal(err)
 			}
 			w.Router.AwaitRoute(b, service4, true)
 			for range 4 {
 				bgptest.Burn(b)
 			}
-			log.take()
+			log.takeText()
 			glance := time.NewTicker(50 * time.Millisecond)
 			defer glance.Stop()
 			absent, ill := 0, 0
@@ -59,37 +58,37 @@ func BenchmarkSoak(b *testing.B) {
 						absent++
 					}
 				}
-				if e.Maintain(b.Context(), at(1)) != nil {
+				if e.Maintain(b.Context(), targetAtEpoch(1)) != nil {
 					ill++
 				}
 			}
 
-			said := log.take()
-			b.ReportMetric(float64(strings.Count(said, "BFD with a router is down")), "lost-paths")
+			said := log.takeText()
+			b.ReportMetric(float64(strings.Count(said, "BFD session with a router is down")), "lost-paths")
 			b.ReportMetric(float64(absent), "looks-without-route")
 			b.ReportMetric(float64(ill), "seconds-not-well")
 			b.ReportMetric(0, "ns/op")
 			if said != "" {
 				b.Log(said)
 			}
-			w.has(b, false)
+			w.setAddressesPresent(b, false)
 		})
 	}
 }
 
-// warnings are a log.
-type warnings struct {
+// warningLog collects log output and is safe for concurrent use.
+type warningLog struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (w *warnings) Write(p []byte) (int, error) {
+func (w *warningLog) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.text.Write(p)
 }
 
-func (w *warnings) take() string {
+func (w *warningLog) takeText() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	text := w.text.String()

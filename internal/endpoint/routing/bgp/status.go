@@ -5,16 +5,17 @@ import (
 	"strings"
 )
 
-// Tells implements endpoint.Teller: which routers have been told of each address.
+// StatusText implements endpoint.StatusReporter. It lists the routers to which each address has
+// been advertised.
 func (e *Endpoint) StatusText() string {
-	told, err := e.told()
+	told, err := e.advertisedTo()
 	if err != nil {
 		return ""
 	}
 	var all []string
 	for _, a := range e.o.Addresses {
 		if routers := told[a]; len(routers) > 0 {
-			all = append(all, fmt.Sprintf("told %s of %s", strings.Trim(fmt.Sprint(routers), "[]"), a))
+			all = append(all, fmt.Sprintf("advertised to %s: %s", strings.Trim(fmt.Sprint(routers), "[]"), a))
 		}
 	}
 	return strings.Join(all, "; ")

@@ -17,25 +17,26 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// askWhy asks routers that refuse a session why they do, each time that GoBGP has been
-// refused and waits some seconds until it tries again: it does not keep what they say.
-func (s *Speaker) askWhy(ctx context.Context, links map[netip.Addr]*link) {
-	var asking sync.WaitGroup
-	defer asking.Wait()
+// probeRejections finds out why routers reject a session, because GoBGP does not keep their
+// NOTIFICATION. It probes a router after each rejection, during the few seconds before GoBGP
+// retries.
+func (s *Speaker) probeRejections(ctx context.Context, links map[netip.Addr]*neighborState) {
+	var probes sync.WaitGroup
+	defer probes.Wait()
 	for _, n := range s.o.Neighbors {
-		w := links[n.Address].words
-		asking.Go(func() {
+		w := links[n.Address].reason
+		probes.Go(func() {
 			for {
 				select {
 				case <-ctx.Done():
 					return
-				case <-w.unsaid:
+				case <-w.needsProbe:
 				}
-				for range asks {
-					if !clock.Waited(ctx, askAfter) {
+				for range probeAttempts {
+					if !clock.Waited(ctx, probeDelay) {
 						return
 					}
-					if text := s.ask(ctx, n); text != "" {
+					if text := s.probeRejection(ctx, n); text != "" {
 						w.set(text)
 						break
 					}
@@ -46,21 +47,21 @@ func (s *Speaker) askWhy(ctx context.Context, links map[netip.Addr]*link) {
 }
 
 const (
-	// A router that has refused a session does not listen for a second, if it is BIRD;
-	// GoBGP comes again after six.
-	askAfter = 1200 * time.Millisecond
-	asks     = 3
+	// After BIRD rejects a session, it does not accept connections for one second. GoBGP retries
+	// after six seconds.
+	probeDelay    = 1200 * time.Millisecond
+	probeAttempts = 3
 )
 
-// askLimit bounds the time of one question.
-const askLimit = 2 * time.Second
+// probeTimeout is the timeout of one probe.
+const probeTimeout = 2 * time.Second
 
-// ask begins a session with a router, and returns what it says against it; empty if it
-// says nothing.
-func (s *Speaker) ask(ctx context.Context, n Neighbor) string {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+// probeRejection sends an OPEN message to a router and returns its reason for rejecting the
+// session. It returns "" if the router gives no reason.
+func (s *Speaker) probeRejection(ctx context.Context, n Neighbor) string {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	d := net.Dialer{Control: n.dresser(n.AS == s.o.AS)}
+	d := net.Dialer{Control: n.socketControl(n.AS == s.o.AS)}
 	if n.Local.IsValid() {
 		d.LocalAddr = &net.TCPAddr{IP: n.Local.AsSlice()}
 	}
@@ -90,20 +91,20 @@ func (s *Speaker) ask(ctx context.Context, n Neighbor) string {
 	}
 
 	for {
-		m, err := read(conn)
+		m, err := readMessage(conn)
 		if err != nil {
 			return ""
 		}
 		switch body := m.Body.(type) {
 		case *gobgp.BGPNotification:
-			return "the router says: " + named(body.ErrorCode, body.ErrorSubcode)
+			return "the router reported: " + notificationText(body.ErrorCode, body.ErrorSubcode)
 		case *gobgp.BGPKeepAlive:
-			return "" // it would have one
+			return "" // the router accepts the session
 		}
 	}
 }
 
-func read(conn io.Reader) (*gobgp.BGPMessage, error) {
+func readMessage(conn io.Reader) (*gobgp.BGPMessage, error) {
 	head := make([]byte, gobgp.BGP_HEADER_LENGTH)
 	if _, err := io.ReadFull(conn, head); err != nil {
 		return nil, err
@@ -113,7 +114,7 @@ func read(conn io.Reader) (*gobgp.BGPMessage, error) {
 		return nil, err
 	}
 	if h.Len < gobgp.BGP_HEADER_LENGTH || h.Len > gobgp.BGP_MAX_MESSAGE_LENGTH {
-		return nil, fmt.Errorf("a message of %d bytes", h.Len)
+		return nil, fmt.Errorf("invalid BGP message length: %d bytes", h.Len)
 	}
 	body := make([]byte, h.Len-gobgp.BGP_HEADER_LENGTH)
 	if _, err := io.ReadFull(conn, body); err != nil {
@@ -122,29 +123,30 @@ func read(conn io.Reader) (*gobgp.BGPMessage, error) {
 	return gobgp.ParseBGPBody(h, body)
 }
 
-// dresser gives sockets what the neighbour asks of connections: password and TTL.
-func (n Neighbor) dresser(ownAS bool) func(network, address string, raw syscall.RawConn) error {
+// socketControl returns a dialer control function that sets the neighbour's TCP MD5 password and
+// TTL.
+func (n Neighbor) socketControl(ownAS bool) func(network, address string, raw syscall.RawConn) error {
 	return func(_, _ string, raw syscall.RawConn) error {
 		var err error
-		if failed := raw.Control(func(fd uintptr) { err = n.dress(int(fd), ownAS) }); failed != nil {
+		if failed := raw.Control(func(fd uintptr) { err = n.setSocketOptions(int(fd), ownAS) }); failed != nil {
 			return failed
 		}
 		return err
 	}
 }
 
-func (n Neighbor) dress(fd int, ownAS bool) error {
+func (n Neighbor) setSocketOptions(fd int, ownAS bool) error {
 	if n.Password != "" {
 		sig := unix.TCPMD5Sig{Keylen: uint16(len(n.Password))}
 		copy(sig.Key[:], n.Password)
 		sig.Addr.Family = unix.AF_INET6
-		at := sig.Addr.Data[6:] // behind the port, and what IPv6 calls the flow
+		at := sig.Addr.Data[6:] // skip the port and the IPv6 flow label
 		if n.Address.Is4() {
 			sig.Addr.Family, at = unix.AF_INET, sig.Addr.Data[2:]
 		}
 		copy(at, n.Address.AsSlice())
 		if err := unix.SetsockoptTCPMD5Sig(fd, unix.IPPROTO_TCP, unix.TCP_MD5SIG, &sig); err != nil {
-			return fmt.Errorf("set the password: %w", err)
+			return fmt.Errorf("set the TCP MD5 password: %w", err)
 		}
 	}
 
