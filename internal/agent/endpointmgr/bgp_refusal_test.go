@@ -33,11 +33,11 @@ func TestBGP_RefusedSessionIsReportedAndRetried(t *testing.T) {
 	for _, program := range []string{"bird", "birdc", "zebra", "bgpd", "vtysh"} {
 		endpointtest.FindProgram(t, program, "/usr/lib/frr")
 	}
-	if !bgptest.Apart(t) {
+	if !bgptest.RunIsolated(t) {
 		return
 	}
-	rig := bgptest.NewHere(t, 3, 4, 5, 13, 14, 15)
-	rig.DB.Serves(t, []netip.Addr{netip.MustParseAddr("10.99.0.50")}, true)
+	rig := bgptest.NewInCurrentNamespace(t, 3, 4, 5, 13, 14, 15)
+	rig.DB.SetAddressesPresent(t, []netip.Addr{netip.MustParseAddr("10.99.0.50")}, true)
 	mended := map[string]bgptest.BIRD{}
 	for name, first := range map[string]int{"bgp": 3, "frr": 13} {
 		rig.Router.StartBIRD(t, birdConfig(first, wrongASSession))

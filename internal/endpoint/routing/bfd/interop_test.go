@@ -17,7 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-func TestMain(m *testing.M) { os.Exit(bgptest.InOwnNetwork(m)) }
+func TestMain(m *testing.M) { os.Exit(bgptest.RunInNetNamespace(m)) }
 
 var (
 	router4 = netip.MustParseAddr(bgptest.RouterAddress)
@@ -40,7 +40,7 @@ var routers = map[string]func(t testing.TB, r *bgptest.Host) (sees func(netip.Ad
 exit
 `)
 		return func(host netip.Addr) string {
-			for block := range strings.SplitSeq(frr.Tell(t, "show bfd peers"), "\n\tpeer ") {
+			for block := range strings.SplitSeq(frr.RunCommands(t, "show bfd peers"), "\n\tpeer ") {
 				if strings.HasPrefix(block, host.String()+" ") {
 					return block
 				}
@@ -58,7 +58,7 @@ protocol bfd {
 }
 `)
 		return func(host netip.Addr) string {
-			for line := range strings.Lines(bird.Ask(t, "show bfd sessions")) {
+			for line := range strings.Lines(bird.RunCommand(t, "show bfd sessions")) {
 				if strings.HasPrefix(line, host.String()+" ") {
 					return line
 				}
@@ -133,19 +133,19 @@ func await(t testing.TB, f func() error) {
 
 // Sessions come up, go down when the link fails, recover and shut down.
 func TestSession_InteroperatesWithFRRAndBIRD(t *testing.T) {
-	type change func(t *testing.T, rig *bgptest.Rig)
+	type change func(t *testing.T, rig *bgptest.Topology)
 	for name, tt := range map[string]struct{ breakLink, restoreLink change }{
 		"FRR": {
-			func(t *testing.T, rig *bgptest.Rig) { rig.DB.IP(t, "link set eth0 down") },
+			func(t *testing.T, rig *bgptest.Topology) { rig.DB.IP(t, "link set eth0 down") },
 			nil, // recovery would take several seconds
 		},
 		"BIRD": {
-			func(t *testing.T, rig *bgptest.Rig) { rig.Router.Deafen(t, true) }, // the router stops receiving and signals Down
-			func(t *testing.T, rig *bgptest.Rig) { rig.Router.Deafen(t, false) },
+			func(t *testing.T, rig *bgptest.Topology) { rig.Router.DropIncoming(t, true) }, // the router stops receiving and signals Down
+			func(t *testing.T, rig *bgptest.Topology) { rig.Router.DropIncoming(t, false) },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			rig := bgptest.NewHere(t)
+			rig := bgptest.NewInCurrentNamespace(t)
 			sees := routers[name](t, rig.Router)
 			w, stop := startSessions(t)
 			await(t, func() error { return w.checkAllUp(true) })
@@ -182,7 +182,7 @@ func TestSession_InteroperatesWithFRRAndBIRD(t *testing.T) {
 func BenchmarkSoak(b *testing.B) {
 	for _, priority := range []string{"normal", "real-time"} {
 		b.Run(priority, func(b *testing.B) {
-			rig := bgptest.NewHere(b)
+			rig := bgptest.NewInCurrentNamespace(b)
 			if priority == "real-time" {
 				if granted := realtime.Enable(); granted.Scheduling != nil {
 					b.Skip(granted.Scheduling)
@@ -193,7 +193,7 @@ func BenchmarkSoak(b *testing.B) {
 			w, _ := startSessions(b)
 			await(b, func() error { return w.checkAllUp(true) })
 			for range 4 {
-				bgptest.Burn(b)
+				bgptest.BurnCPU(b)
 			}
 			second := time.NewTicker(time.Second)
 			defer second.Stop()

@@ -35,7 +35,7 @@ exit
 // startBenchSpeaker starts a router of the given kind and a speaker that peers with it, with or
 // without BFD.
 func startBenchSpeaker(b *testing.B, kind string, withBFD bool) (testEnv, *bgp.Endpoint) {
-	w := testEnv{Rig: bgptest.NewHere(b, 7)}
+	w := testEnv{Topology: bgptest.NewInCurrentNamespace(b, 7)}
 	w.DB.IP(b, "addr add 10.79.1.12/24 dev eth0")
 	routers[kind](b, w.Router)
 	o := w.optionsForNeighbor("10.79.1.7", func(n *bgp.Neighbor) {
@@ -67,8 +67,8 @@ func BenchmarkAnnounce(b *testing.B) {
 					took[there] = append(took[there], clock.Now().Sub(began))
 				}
 			}
-			bgptest.Report(b, "announce", took[true])
-			bgptest.Report(b, "withdraw", took[false])
+			bgptest.ReportDurations(b, "announce", took[true])
+			bgptest.ReportDurations(b, "withdraw", took[false])
 		})
 	}
 }
@@ -89,13 +89,13 @@ func BenchmarkHostDeath(b *testing.B) {
 					}
 					w.Router.AwaitRoute(b, service4, true)
 					began := clock.Now()
-					w.Router.Deafen(b, true)
+					w.Router.DropIncoming(b, true)
 					w.Router.AwaitRoute(b, service4, false)
 					took = append(took, clock.Now().Sub(began))
-					w.Router.Deafen(b, false)
+					w.Router.DropIncoming(b, false)
 				}
 
-				bgptest.Report(b, "gone", took)
+				bgptest.ReportDurations(b, "gone", took)
 				w.setAddressesPresent(b, false)
 			})
 		}

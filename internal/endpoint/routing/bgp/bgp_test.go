@@ -20,7 +20,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/routing/bgptest"
 )
 
-func TestMain(m *testing.M) { os.Exit(bgptest.InOwnNetwork(m)) }
+func TestMain(m *testing.M) { os.Exit(bgptest.RunInNetNamespace(m)) }
 
 var (
 	service4     = netip.MustParseAddr("10.99.0.50")
@@ -49,7 +49,7 @@ var rejectingRouters = []string{
 
 // testEnv is this host together with its router and speakers.
 type testEnv struct {
-	*bgptest.Rig
+	*bgptest.Topology
 	bird bgptest.BIRD
 	main *bgp.Speaker // peers with the router over IPv4 and IPv6
 	// another acts as the speaker of a second host and uses BFD. On a busy machine such a fast
@@ -59,7 +59,7 @@ type testEnv struct {
 
 func (w testEnv) options() bgp.Options {
 	return bgp.Options{AS: 65001, RouterID: netip.MustParseAddr(bgptest.HostAddress),
-		Addresses: serviceAddrs, HasAddress: w.DB.Has, Self: "db1",
+		Addresses: serviceAddrs, HasAddress: w.DB.HasAddress, Self: "db1",
 		Communities: []uint32{65001<<16 | 50}, LargeCommunities: []bgp.LargeCommunity{{65001, 1, 2}},
 		Neighbors: []bgp.Neighbor{
 			{Address: router4, AS: 65000, Password: "sesame", Hold: 9 * time.Second},
@@ -94,7 +94,7 @@ func startSpeaker(t testing.TB, o bgp.Options) (s *bgp.Speaker, stop func()) {
 // setAddressesPresent adds the VIPs to the host, as package vip does, or removes them.
 func (w testEnv) setAddressesPresent(t testing.TB, addresses bool) {
 	t.Helper()
-	w.DB.Serves(t, serviceAddrs, addresses)
+	w.DB.SetAddressesPresent(t, serviceAddrs, addresses)
 }
 
 func (w testEnv) awaitRoutes(t testing.TB, there bool) {
@@ -116,7 +116,7 @@ func targetAtEpoch(epoch cluster.Epoch) endpoint.Target {
 // All subtests share one environment, because a session takes seconds to come up.
 func TestSpeaker_Announcements(t *testing.T) {
 	t.Parallel() // runs in parallel with TestSpeaker_SessionOptions, which has its own network namespace
-	w := testEnv{Rig: bgptest.NewHere(t, 3, 4, 5, 6, 7)}
+	w := testEnv{Topology: bgptest.NewInCurrentNamespace(t, 3, 4, 5, 6, 7)}
 	w.DB.IP(t, "addr add 10.79.1.12/24 dev eth0")
 	w.bird = w.Router.StartBIRD(t, routerBIRD)
 	for _, s := range rejectingRouters {
@@ -221,7 +221,7 @@ func testAnnouncesOnlyBoundAddress(t *testing.T, w testEnv) {
 func (w testEnv) awaitRouteAttributes(t *testing.T, want ...string) {
 	t.Helper()
 	await(t, func() error {
-		said := w.bird.Ask(t, "show route for 10.99.0.50/32 all")
+		said := w.bird.RunCommand(t, "show route for 10.99.0.50/32 all")
 		for _, text := range want {
 			if !strings.Contains(said, text) {
 				return fmt.Errorf("the router's route does not contain %q: %s", text, said)
@@ -259,7 +259,7 @@ func testNewerEpochWins(t *testing.T, w testEnv) {
 				t.Fatal(err)
 			}
 			await(t, func() error {
-				said := w.bird.Ask(t, "show route for 10.99.0.50/32 primary")
+				said := w.bird.RunCommand(t, "show route for 10.99.0.50/32 primary")
 				if !strings.Contains(said, "["+e.name+" ") || strings.Count(said, "via ") != 1 {
 					return fmt.Errorf("in epoch %d the router has the wrong route: %s", e.target.Epoch, said)
 				}
@@ -314,7 +314,7 @@ func testRecoversFromPathLoss(t *testing.T, w testEnv) {
 		return errors.Join(e.Set(t.Context(), targetAtEpoch(1)), e.Maintain(t.Context(), targetAtEpoch(1)))
 	})
 	w.Router.AwaitRoute(t, service4, true)
-	w.Router.Deafen(t, true)
+	w.Router.DropIncoming(t, true)
 	w.Router.AwaitRoute(t, service4, false)
 	await(t, func() error {
 		if err := e.Maintain(t.Context(), targetAtEpoch(1)); err == nil {
@@ -323,7 +323,7 @@ func testRecoversFromPathLoss(t *testing.T, w testEnv) {
 		return nil
 	})
 
-	w.Router.Deafen(t, false)
+	w.Router.DropIncoming(t, false)
 	await(t, func() error { return e.Maintain(t.Context(), targetAtEpoch(1)) })
 	w.Router.AwaitRoute(t, service4, true)
 }

@@ -56,9 +56,9 @@ func (w testEnv) testRouteFlood(t *testing.T, e *bgp.Endpoint, r bgptest.BIRD) {
 // BenchmarkFullTable measures the peak memory growth within ten seconds when a router sends 200,000
 // routes.
 func BenchmarkFullTable(b *testing.B) {
-	w := testEnv{Rig: bgptest.NewHere(b, 8)}
+	w := testEnv{Topology: bgptest.NewInCurrentNamespace(b, 8)}
 	r := w.Router.StartBIRD(b, floodingRouterConfig(200_000))
-	r.Ask(b, "show status") // wait until BIRD has loaded its configuration
+	r.RunCommand(b, "show status") // wait until BIRD has loaded its configuration
 	for b.Loop() {
 		debug.FreeOSMemory()
 		before, most := residentKiB(b), 0

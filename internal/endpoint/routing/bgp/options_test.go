@@ -91,7 +91,7 @@ func (v sessionCase) localAddr() netip.Addr {
 func (v sessionCase) routerAddrs() (bird, frr netip.Addr) {
 	switch {
 	case v.multihop:
-		return netip.MustParseAddr(bgptest.BeyondAddress), netip.MustParseAddr("10.79.2.7")
+		return netip.MustParseAddr(bgptest.RemoteHostAddress), netip.MustParseAddr("10.79.2.7")
 	case v.over6:
 		return router6, netip.MustParseAddr("fd79:1::7")
 	}
@@ -158,12 +158,12 @@ func routerConfigs(far bool) (bird, frr string) {
 // invalid sessions must not come up.
 func TestSpeaker_SessionOptions(t *testing.T) {
 	t.Parallel()
-	if !bgptest.Apart(t) {
+	if !bgptest.RunIsolated(t) {
 		return
 	}
-	w := testEnv{Rig: bgptest.NewHere(t, 7, 8)}
+	w := testEnv{Topology: bgptest.NewInCurrentNamespace(t, 7, 8)}
 	w.Router.IP(t, "addr add fd79:1::7/64 dev eth0 nodad")
-	far := w.Beyond(t, 7)
+	far := w.AddRemoteHost(t, 7)
 	for _, v := range sessionCases {
 		w.DB.IP(t, fmt.Sprintf("addr add 10.79.1.%d/24 dev eth0", v.host),
 			fmt.Sprintf("addr add fd79:1::%d/64 dev eth0 nodad", v.host))
@@ -200,7 +200,7 @@ func TestSpeaker_SessionOptions(t *testing.T) {
 			}
 			for a, want := range v.want {
 				await(t, func() error {
-					said := birds[v.multihop].Ask(t, fmt.Sprintf("show route for %s/%d protocol v%d all", a, a.BitLen(), v.host))
+					said := birds[v.multihop].RunCommand(t, fmt.Sprintf("show route for %s/%d protocol v%d all", a, a.BitLen(), v.host))
 					return checkContainsAll("BIRD", said, want)
 				})
 				await(t, func() error { return checkContainsAll("FRR", v.frrRouteInBIRDFormat(t, frrs[v.multihop], a), want) })
@@ -245,7 +245,7 @@ func (v sessionCase) frrRouteInBIRDFormat(t *testing.T, frr bgptest.FRR, a netip
 		}
 	}
 
-	text := frr.Tell(t, fmt.Sprintf("show bgp %s unicast %s/%d json", family, a, a.BitLen()))
+	text := frr.RunCommands(t, fmt.Sprintf("show bgp %s unicast %s/%d json", family, a, a.BitLen()))
 	if err := json.Unmarshal([]byte(text), &shown); err != nil {
 		t.Fatalf("%v: %s", err, text)
 	}
@@ -286,10 +286,10 @@ func (v sessionCase) expectNoSession(t *testing.T, e *bgp.Endpoint, bird bgptest
 		return nil
 	})
 
-	if said := bird.Ask(t, fmt.Sprintf("show protocols v%d", v.host)); strings.Contains(said, "Established") {
+	if said := bird.RunCommand(t, fmt.Sprintf("show protocols v%d", v.host)); strings.Contains(said, "Established") {
 		t.Errorf("BIRD has a session: %s", said)
 	}
-	if said := frr.Tell(t, "show bgp neighbors "+v.localAddr().String()+" json"); strings.Contains(
+	if said := frr.RunCommands(t, "show bgp neighbors "+v.localAddr().String()+" json"); strings.Contains(
 		said, `"bgpState":"Established"`) {
 		t.Errorf("FRR has a session: %s", said)
 	}

@@ -24,7 +24,7 @@ func BenchmarkSoak(b *testing.B) {
 	}
 	for kind := range routers {
 		b.Run(kind, func(b *testing.B) {
-			w := testEnv{Rig: bgptest.NewHere(b, 7)}
+			w := testEnv{Topology: bgptest.NewInCurrentNamespace(b, 7)}
 			w.DB.IP(b, "addr add 10.79.1.12/24 dev eth0")
 			routers[kind](b, w.Router) // inherits the priority
 			o := w.optionsForNeighbor("10.79.1.7", func(n *bgp.Neighbor) {
@@ -45,7 +45,7 @@ func BenchmarkSoak(b *testing.B) {
 			}
 			w.Router.AwaitRoute(b, service4, true)
 			for range 4 {
-				bgptest.Burn(b)
+				bgptest.BurnCPU(b)
 			}
 			log.takeText()
 			glance := time.NewTicker(50 * time.Millisecond)
@@ -54,7 +54,7 @@ func BenchmarkSoak(b *testing.B) {
 			for b.Loop() {
 				for range 20 {
 					<-glance.C
-					if !w.Router.Routes(b, service4) {
+					if !w.Router.HasRoute(b, service4) {
 						absent++
 					}
 				}

@@ -17,22 +17,22 @@ import (
 // Start runs a program on the host until the test ends.
 func (h *Host) Start(t testing.TB, program string, args ...string) *endpointtest.Process {
 	t.Helper()
-	line := h.Command(append([]string{need(t, program)}, args...)...)
+	line := h.Command(append([]string{requireProgram(t, program)}, args...)...)
 	return endpointtest.StartProcess(t, exec.Command(line[0], line[1:]...))
 }
 
-// FRR is a running one.
+// FRR is a running FRR instance.
 type FRR struct {
-	Vtysh []string // the command that speaks with it
+	Vtysh []string // vtysh command line for this instance
 	BGPD  *endpointtest.Process
 	Zebra *endpointtest.Process
 }
 
-// StartFRR runs zebra, bgpd and, if it has a configuration, bfdd on a host; bgpd with more
-// arguments.
+// StartFRR runs zebra and bgpd on the host, and also bfdd if bfd is not empty. more holds extra
+// arguments for bgpd.
 func (h *Host) StartFRR(t testing.TB, bgp, bfd string, more ...string) FRR {
 	t.Helper()
-	bgpd := need(t, "bgpd") // before anything is made
+	bgpd := requireProgram(t, "bgpd") // skip the test before anything is created
 	dir, err := os.MkdirTemp("", "baton-frr-")
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +41,8 @@ func (h *Host) StartFRR(t testing.TB, bgp, bfd string, more ...string) FRR {
 	endpointtest.Output(t, "chown", "frr:frr", dir)
 	endpointtest.Output(t, "chmod", "755", dir)
 
-	// Each has a file of its own: one that meets what only another one knows loses its place.
+	// Each daemon gets its own file, because it misparses the rest of a file that contains another
+	// daemon's commands.
 	args := func(name, config string, more ...string) []string {
 		file := filepath.Join(dir, name+".conf")
 		endpointtest.WriteFile(t, file, config)
@@ -50,19 +51,19 @@ func (h *Host) StartFRR(t testing.TB, bgp, bfd string, more ...string) FRR {
 			filepath.Join(dir, name+".pid"), "-P", "0"}, more...)
 	}
 
-	f := FRR{Vtysh: []string{"vtysh", "--vty_socket", dir}} // sockets are of no network
+	f := FRR{Vtysh: []string{"vtysh", "--vty_socket", dir}} // Unix sockets work across network namespaces
 	f.Zebra = h.Start(t, "zebra", args("zebra", "")...)
-	f.answers(t, "show version")
+	f.waitUntilReady(t, "show version")
 	if bfd != "" {
 		h.Start(t, "bfdd", args("bfdd", bfd, "--bfdctl", dir+"/bfdd.sock")...)
 	}
 	f.BGPD = h.Start(t, bgpd, args("bgpd", bgp, more...)...)
-	f.answers(t, "show bgp summary json")
+	f.waitUntilReady(t, "show bgp summary json")
 	return f
 }
 
-// answers waits until commands are carried out.
-func (f FRR) answers(t testing.TB, commands ...string) {
+// waitUntilReady waits until FRR accepts the commands.
+func (f FRR) waitUntilReady(t testing.TB, commands ...string) {
 	t.Helper()
 	endpointtest.Eventually(t, 10*time.Millisecond, func() error {
 		out, err := f.run(commands...)
@@ -82,8 +83,8 @@ func (f FRR) run(commands ...string) (string, error) {
 	return string(out), err
 }
 
-// Tell runs commands of FRR.
-func (f FRR) Tell(t testing.TB, commands ...string) string {
+// RunCommands runs vtysh commands and returns their output.
+func (f FRR) RunCommands(t testing.TB, commands ...string) string {
 	t.Helper()
 	out, err := f.run(commands...)
 	if err != nil {
@@ -92,34 +93,34 @@ func (f FRR) Tell(t testing.TB, commands ...string) string {
 	return out
 }
 
-// BIRD is a running one.
+// BIRD is a running BIRD instance.
 type BIRD struct {
 	*endpointtest.Process
 	control string
 	file    string
 }
 
-// Configure has it go on with another configuration.
+// Configure makes BIRD load a new configuration.
 func (b BIRD) Configure(t testing.TB, config string) {
 	t.Helper()
 	endpointtest.WriteFile(t, b.file, config)
-	if said := b.Ask(t, "configure"); !strings.Contains(said, "Reconfigur") {
-		t.Fatalf("BIRD does not take its new configuration: %s", said)
+	if said := b.RunCommand(t, "configure"); !strings.Contains(said, "Reconfigur") {
+		t.Fatalf("BIRD rejected the new configuration: %s", said)
 	}
 }
 
-// Ask runs a command of BIRD's, once it answers.
-func (b BIRD) Ask(t testing.TB, command string) (said string) {
+// RunCommand runs a birdc command and returns its output. It retries until BIRD responds.
+func (b BIRD) RunCommand(t testing.TB, command string) (output string) {
 	t.Helper()
-	birdc := need(t, "birdc")
+	birdc := requireProgram(t, "birdc")
 	endpointtest.Eventually(t, 10*time.Millisecond, func() error {
 		out, err := exec.Command(birdc, append([]string{"-s", b.control}, strings.Fields(command)...)...).CombinedOutput()
-		if said = string(out); err != nil {
-			return fmt.Errorf("birdc %s: %w: %s", command, err, said)
+		if output = string(out); err != nil {
+			return fmt.Errorf("birdc %s: %w: %s", command, err, output)
 		}
 		return nil
 	})
-	return said
+	return output
 }
 
 // StartBIRD runs BIRD on a host.
@@ -133,8 +134,8 @@ func (h *Host) StartBIRD(t testing.TB, config string) BIRD {
 	return b
 }
 
-// BIRDRouter is a configuration for the router, with that hold time in seconds: it puts
-// what it is told into the kernel. Protocols are its sessions.
+// BIRDRouter returns a BIRD configuration for a router that installs received routes in the kernel.
+// hold is the hold time in seconds, and protocols defines the sessions.
 func BIRDRouter(hold int, protocols ...string) string {
 	return `log stderr all;
 router id ` + RouterAddress + `;

@@ -1,9 +1,9 @@
-// Package bgptest answers how a router that people really run takes what a host
-// announces to it: it puts a host and its router into network namespaces and starts FRR
-// and BIRD there, as children of the test.
+// Package bgptest provides an environment for testing announcements against real routers. It puts a
+// host and its router into network namespaces and runs FRR and BIRD there as child processes of the
+// test.
 //
-// It is imported by tests only. The rule: a daemon that is not installed skips a test
-// loudly, and where BATON_REQUIRE names it, fails it.
+// Only tests import it. If a daemon is not installed, the test is skipped with a prominent message,
+// or fails if BATON_REQUIRE lists the daemon.
 package bgptest
 
 import (
@@ -26,21 +26,21 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 )
 
-// Patience is longer than anything takes that is waited for: a session that was
-// refused is tried again after a second or two.
-const Patience = 30 * time.Second
+// Timeout is longer than any wait in these tests should take. A rejected session is retried after
+// one or two seconds.
+const Timeout = 30 * time.Second
 
-// The addresses of the rig: the host's, and those of its router, which has several so
-// that it can be several neighbours.
+// Addresses of the host and its router. The router can have more addresses, so that it can act as
+// several neighbours.
 const (
-	HostAddress    = "10.79.1.2"
-	HostAddress6   = "fd79:1::2"
-	RouterAddress  = "10.79.1.1"
-	RouterAddress6 = "fd79:1::1"
-	BeyondAddress  = "10.79.2.2" // of a host behind the router
+	HostAddress       = "10.79.1.2"
+	HostAddress6      = "fd79:1::2"
+	RouterAddress     = "10.79.1.1"
+	RouterAddress6    = "fd79:1::1"
+	RemoteHostAddress = "10.79.2.2" // a host behind the router
 )
 
-// Host is a network namespace: a named one, or this process's own.
+// Host is a network namespace: either a named one or that of this process.
 type Host struct {
 	NS netns.NsHandle
 
@@ -48,41 +48,41 @@ type Host struct {
 	handle *netlink.Handle
 }
 
-// Rig is a host with a router.
-type Rig struct{ DB, Router *Host }
+// Topology is a database host connected to a router.
+type Topology struct{ DB, Router *Host }
 
-var rigs atomic.Int64
+var topologyCount atomic.Int64
 
-// New builds a rig, or skips the test where that is not possible. Besides its own, the
-// router has the addresses 10.79.1.N for every N of others.
-func New(t testing.TB, others ...int) *Rig {
+// New builds a Topology, or skips the test if that is not possible. The router also gets the
+// address 10.79.1.N for every N in others.
+func New(t testing.TB, others ...int) *Topology {
 	t.Helper()
-	needRoot(t)
-	return join(t, newHost(t, prefix()+"db"), others)
+	requireRoot(t)
+	return attachRouter(t, newHost(t, namespacePrefix()+"db"), others)
 }
 
-// Alone builds a host without a router, and with no link at all.
-func Alone(t testing.TB) *Host {
+// NewIsolatedHost builds a host with no router and no links.
+func NewIsolatedHost(t testing.TB) *Host {
 	t.Helper()
-	needRoot(t)
-	return newHost(t, prefix()+"al")
+	requireRoot(t)
+	return newHost(t, namespacePrefix()+"al")
 }
 
-func needRoot(t testing.TB) {
+func requireRoot(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("SKIPPED: these tests make network namespaces and need root")
 	}
-	need(t, "ip")
+	requireProgram(t, "ip")
 }
 
-func prefix() string { return fmt.Sprintf("bbg-%d-%d-", os.Getpid(), rigs.Add(1)) }
+func namespacePrefix() string { return fmt.Sprintf("bbg-%d-%d-", os.Getpid(), topologyCount.Add(1)) }
 
-// join gives a host its router.
-func join(t testing.TB, db *Host, others []int) *Rig {
+// attachRouter creates a router and connects the host to it.
+func attachRouter(t testing.TB, db *Host, others []int) *Topology {
 	t.Helper()
-	r := &Rig{DB: db, Router: newHost(t, prefix()+"rt")}
-	r.Router.IP(t, "link add eth0 type veth peer name eth0 netns "+db.place(), "link set eth0 up",
+	r := &Topology{DB: db, Router: newHost(t, namespacePrefix()+"rt")}
+	r.Router.IP(t, "link add eth0 type veth peer name eth0 netns "+db.namespaceRef(), "link set eth0 up",
 		"addr add "+RouterAddress+"/24 dev eth0", "addr add "+RouterAddress6+"/64 dev eth0 nodad")
 	for _, n := range others {
 		r.Router.IP(t, fmt.Sprintf("addr add 10.79.1.%d/24 dev eth0", n))
@@ -91,8 +91,8 @@ func join(t testing.TB, db *Host, others []int) *Rig {
 	return r
 }
 
-// place is how iproute2 finds the host's namespace.
-func (h *Host) place() string {
+// namespaceRef returns the name or PID by which iproute2 identifies the host's namespace.
+func (h *Host) namespaceRef() string {
 	if h.name == "" {
 		return strconv.Itoa(os.Getpid())
 	}
@@ -117,15 +117,15 @@ func newHost(t testing.TB, name string) *Host {
 	return h
 }
 
-// Beyond adds a host behind the router, which passes on what goes there and comes from
-// there. Besides its own, it has the addresses 10.79.2.N for every N of others.
-func (r *Rig) Beyond(t testing.TB, others ...int) *Host {
+// AddRemoteHost adds a host behind the router and enables forwarding on the router. The new host
+// also gets the address 10.79.2.N for every N in others.
+func (r *Topology) AddRemoteHost(t testing.TB, others ...int) *Host {
 	t.Helper()
-	h := newHost(t, prefix()+"fr")
+	h := newHost(t, namespacePrefix()+"fr")
 	r.Router.Output(t, "sh", "-c", "echo 1 > /proc/sys/net/ipv4/ip_forward")
 	r.Router.IP(t, "link add eth1 type veth peer name eth0 netns "+h.name, "link set eth1 up",
 		"addr add 10.79.2.1/24 dev eth1")
-	h.IP(t, "link set eth0 up", "addr add "+BeyondAddress+"/24 dev eth0", "route add 10.79.1.0/24 via 10.79.2.1")
+	h.IP(t, "link set eth0 up", "addr add "+RemoteHostAddress+"/24 dev eth0", "route add 10.79.1.0/24 via 10.79.2.1")
 	for _, n := range others {
 		h.IP(t, fmt.Sprintf("addr add 10.79.2.%d/24 dev eth0", n))
 	}
@@ -153,20 +153,20 @@ func (h *Host) Batch(t testing.TB, commands ...string) {
 	h.IP(t, "-batch "+file)
 }
 
-// Link joins two hosts by a cable, whose ends have these names.
-func (h *Host) Link(t testing.TB, name string, other *Host, there string) {
+// ConnectVeth connects two hosts with a veth pair whose ends have the given names.
+func (h *Host) ConnectVeth(t testing.TB, name string, other *Host, there string) {
 	t.Helper()
-	h.IP(t, fmt.Sprintf("link add %s type veth peer name %s netns %s", name, there, other.place()))
+	h.IP(t, fmt.Sprintf("link add %s type veth peer name %s netns %s", name, there, other.namespaceRef()))
 }
 
-// Output runs a command there and returns what it prints.
+// Output runs a command on the host and returns its output.
 func (h *Host) Output(t testing.TB, args ...string) string {
 	t.Helper()
 	line := h.Command(args...)
 	return endpointtest.Output(t, line[0], line[1:]...)
 }
 
-// Command is a command line that runs there.
+// Command returns a command line that runs args in the host's namespace.
 func (h *Host) Command(args ...string) []string {
 	if h.name == "" {
 		return args
@@ -174,31 +174,31 @@ func (h *Host) Command(args ...string) []string {
 	return append([]string{"ip", "netns", "exec", h.name}, args...)
 }
 
-// Has reports whether the host has an address.
-func (h *Host) Has(a netip.Addr) (bool, error) {
+// HasAddress reports whether the host has the address.
+func (h *Host) HasAddress(a netip.Addr) (bool, error) {
 	all, err := h.handle.AddrList(nil, netlink.FAMILY_ALL)
 	return slices.ContainsFunc(all, func(l netlink.Addr) bool { return l.IP.Equal(a.AsSlice()) }), err
 }
 
-// Serves gives the host the addresses on lo, as package vip does, or takes them.
-func (h *Host) Serves(t testing.TB, addresses []netip.Addr, there bool) {
+// SetAddressesPresent adds the addresses to lo, as package vip does, or removes them.
+func (h *Host) SetAddressesPresent(t testing.TB, addresses []netip.Addr, present bool) {
 	t.Helper()
 	for _, a := range addresses {
-		if here, err := h.Has(a); err != nil {
+		if here, err := h.HasAddress(a); err != nil {
 			t.Fatal(err)
-		} else if here == there {
+		} else if here == present {
 			continue
 		}
 		verb := "del"
-		if there {
+		if present {
 			verb = "add"
 		}
 		h.IP(t, fmt.Sprintf("addr %s %s/%d dev lo", verb, a, a.BitLen()))
 	}
 }
 
-// Routes reports whether the host's kernel has a route to exactly that address.
-func (h *Host) Routes(t testing.TB, a netip.Addr) bool {
+// HasRoute reports whether the host's kernel has a host route to the address.
+func (h *Host) HasRoute(t testing.TB, a netip.Addr) bool {
 	t.Helper()
 	family := netlink.FAMILY_V6
 	if a.Is4() {
@@ -217,19 +217,19 @@ func (h *Host) Routes(t testing.TB, a netip.Addr) bool {
 	})
 }
 
-// AwaitRoute waits until the host's kernel has a route to that address, or has none.
-func (h *Host) AwaitRoute(t testing.TB, a netip.Addr, there bool) {
+// AwaitRoute waits until a host route to the address is present or absent in the host's kernel.
+func (h *Host) AwaitRoute(t testing.TB, a netip.Addr, present bool) {
 	t.Helper()
 	endpointtest.Eventually(t, time.Millisecond, func() error {
-		if h.Routes(t, a) == there {
+		if h.HasRoute(t, a) == present {
 			return nil
 		}
-		return fmt.Errorf("a route to %s is there: %t, want %t", a, !there, there)
+		return fmt.Errorf("route to %s exists: %t, want %t", a, !present, present)
 	})
 }
 
-// need returns the path of a program, or skips the test.
-func need(t testing.TB, program string) string {
+// requireProgram returns the path of a program, or skips the test if it is missing.
+func requireProgram(t testing.TB, program string) string {
 	t.Helper()
 	if strings.Contains(program, "/") {
 		return program
@@ -237,20 +237,20 @@ func need(t testing.TB, program string) string {
 	return endpointtest.FindProgram(t, program, "/usr/lib/frr")
 }
 
-// Deafen keeps everything from the host's link from being heard, or lets it in again.
-// The link itself stays up, as behind a switch.
-func (h *Host) Deafen(t testing.TB, deaf bool) {
+// DropIncoming starts or stops dropping all packets that arrive on the host's link. The link stays
+// up, as it would behind a switch.
+func (h *Host) DropIncoming(t testing.TB, drop bool) {
 	t.Helper()
 	rules := "delete table inet deaf"
-	if deaf {
+	if drop {
 		rules = "add table inet deaf; add chain inet deaf in { type filter hook input priority 0; }; add rule inet deaf in iifname eth0 drop"
 	}
-	h.Output(t, need(t, "nft"), rules)
+	h.Output(t, requireProgram(t, "nft"), rules)
 }
 
-// Report puts the median and the longest of what was measured in place of a benchmark's
-// own time.
-func Report(b *testing.B, what string, took []time.Duration) {
+// ReportDurations reports the median and the maximum of the measured durations instead of the
+// benchmark's ns/op.
+func ReportDurations(b *testing.B, what string, took []time.Duration) {
 	b.Helper()
 	slices.Sort(took)
 	b.ReportMetric(float64(took[len(took)/2].Microseconds())/1000, what+"-median-ms")
@@ -258,8 +258,8 @@ func Report(b *testing.B, what string, took []time.Duration) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// Burn keeps a processor busy until the benchmark ends, at normal priority.
-func Burn(b *testing.B) {
+// BurnCPU keeps one CPU busy at normal priority until the benchmark ends.
+func BurnCPU(b *testing.B) {
 	b.Helper()
 	cmd := exec.Command("chrt", "-o", "0", "sh", "-c", "while :; do :; done")
 	if err := cmd.Start(); err != nil {

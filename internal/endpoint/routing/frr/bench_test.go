@@ -39,7 +39,7 @@ exit
 func quick() string { return strings.ReplaceAll(hostFRR, "timers 1 60", "timers 1 3") }
 
 // startRouter starts one of the two kinds.
-func startRouter(b *testing.B, kind string, r *bgptest.Rig) (frr bgptest.FRR) {
+func startRouter(b *testing.B, kind string, r *bgptest.Topology) (frr bgptest.FRR) {
 	if kind == "FRR" {
 		return r.Router.StartFRR(b, routerFRR, "")
 	}
@@ -52,13 +52,13 @@ func startRouter(b *testing.B, kind string, r *bgptest.Rig) (frr bgptest.FRR) {
 func BenchmarkAnnounce(b *testing.B) {
 	for _, router := range []string{"BIRD", "FRR", "FRR without zebra's pause"} {
 		b.Run(router, func(b *testing.B) {
-			w := world{Rig: bgptest.New(b)}
+			w := world{Topology: bgptest.New(b)}
 			kind, _, hasty := strings.Cut(router, " without")
-			at := startRouter(b, kind, w.Rig)
+			at := startRouter(b, kind, w.Topology)
 			w.frr = w.DB.StartFRR(b, hostFRR, "")
 			if hasty {
-				w.frr.Tell(b, "configure terminal", "zebra work-queue 0")
-				at.Tell(b, "configure terminal", "zebra work-queue 0")
+				w.frr.RunCommands(b, "configure terminal", "zebra work-queue 0")
+				at.RunCommands(b, "configure terminal", "zebra work-queue 0")
 			}
 			endpointtest.Eventually(b, 50*time.Millisecond, func() error { return w.endpoint().StandBy(b.Context()) })
 			var announce, withdraw []time.Duration
@@ -75,8 +75,8 @@ func BenchmarkAnnounce(b *testing.B) {
 				}
 			}
 
-			bgptest.Report(b, "announce", announce)
-			bgptest.Report(b, "withdraw", withdraw)
+			bgptest.ReportDurations(b, "announce", announce)
+			bgptest.ReportDurations(b, "withdraw", withdraw)
 		})
 	}
 }
@@ -87,7 +87,7 @@ func BenchmarkHostDeath(b *testing.B) {
 	for name, bfd := range map[string]string{"BFD 50 ms x 3": fastBFD, "hold timer 3 s": "",
 		"BFD 50 ms x 3 with BIRD": fastBFD} {
 		b.Run(name, func(b *testing.B) {
-			w := world{Rig: bgptest.New(b)}
+			w := world{Topology: bgptest.New(b)}
 			host, router := quick(), routerFRR
 			if bfd != "" {
 				host = strings.ReplaceAll(host, " neighbor 10.79.1.1 peer-group R\n",
@@ -115,13 +115,13 @@ func BenchmarkHostDeath(b *testing.B) {
 				}
 				w.Router.AwaitRoute(b, service4, true)
 				began := clock.Now()
-				w.Router.Deafen(b, true)
+				w.Router.DropIncoming(b, true)
 				w.Router.AwaitRoute(b, service4, false)
 				took = append(took, clock.Now().Sub(began))
-				w.Router.Deafen(b, false)
+				w.Router.DropIncoming(b, false)
 			}
 
-			bgptest.Report(b, "gone", took)
+			bgptest.ReportDurations(b, "gone", took)
 		})
 	}
 }

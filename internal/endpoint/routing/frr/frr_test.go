@@ -64,13 +64,13 @@ func routerBIRD(hold int) string {
 
 // world is a host with FRR, and its router.
 type world struct {
-	*bgptest.Rig
+	*bgptest.Topology
 	frr bgptest.FRR
 }
 
 func newWorld(t testing.TB) world {
 	t.Helper()
-	w := world{Rig: bgptest.New(t, 3, 4, 5, 6)}
+	w := world{Topology: bgptest.New(t, 3, 4, 5, 6)}
 	w.Router.StartBIRD(t, routerBIRD(60))
 	w.frr = w.DB.StartFRR(t, hostFRR, "")
 	return w
@@ -78,8 +78,8 @@ func newWorld(t testing.TB) world {
 
 // endpoint is one of the host's; change spoils it.
 func (w world) endpoint(change ...func(*frr.Options)) *frr.Endpoint {
-	o := frr.Options{Vtysh: w.frr.Vtysh, Addresses: []netip.Addr{service4, service6}, Here: w.DB.Has,
-		Neighbors: []netip.Addr{router}, Self: "db1", Limit: bgptest.Patience}
+	o := frr.Options{Vtysh: w.frr.Vtysh, Addresses: []netip.Addr{service4, service6}, Here: w.DB.HasAddress,
+		Neighbors: []netip.Addr{router}, Self: "db1", Limit: bgptest.Timeout}
 	for _, f := range change {
 		f(&o)
 	}
@@ -89,7 +89,7 @@ func (w world) endpoint(change ...func(*frr.Options)) *frr.Endpoint {
 // has gives the host the addresses, as package vip does, or takes them.
 func (w world) has(t testing.TB, addresses bool) {
 	t.Helper()
-	w.DB.Serves(t, []netip.Addr{service4, service6}, addresses)
+	w.DB.SetAddressesPresent(t, []netip.Addr{service4, service6}, addresses)
 }
 
 func db1() endpoint.Target { return endpoint.Target{Epoch: 1, Node: "db1"} }
@@ -101,7 +101,7 @@ func setInVain(t *testing.T, e *frr.Endpoint) error {
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		err := e.Set(ctx, db1())
 		cancel()
-		if limit > bgptest.Patience || !errors.Is(err, context.DeadlineExceeded) {
+		if limit > bgptest.Timeout || !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
 	}
@@ -145,7 +145,7 @@ func behaves(t *testing.T, w world) {
 			Here:        endpoint.Target{Node: "db1"},
 			There:       endpoint.Target{Node: "db2"},
 			ChangeExternally: func(context.Context) error {
-				w.frr.Tell(t, "configure terminal", "router bgp 65001", "address-family ipv6 unicast", "no network fd99::50/128")
+				w.frr.RunCommands(t, "configure terminal", "router bgp 65001", "address-family ipv6 unicast", "no network fd99::50/128")
 				w.Router.AwaitRoute(t, service6, false)
 				return nil
 			},
@@ -160,7 +160,7 @@ func behaves(t *testing.T, w world) {
 func goesByTheAddress(t *testing.T, w world) {
 	told := regexp.MustCompile(`^FRR has told \S.* of 10\.99\.0\.50; FRR has told \S.* of fd99::50$`)
 	e := w.endpoint()
-	if w.Router.Routes(t, service4) || w.Router.Routes(t, service6) {
+	if w.Router.HasRoute(t, service4) || w.Router.HasRoute(t, service6) {
 		t.Fatal("a host that stands by is announced")
 	}
 	if err := setInVain(t, e); err == nil || !strings.Contains(err.Error(), "10.99.0.50 is not on this host") {
@@ -211,8 +211,8 @@ func endsWithTheLease(t *testing.T, w world) {
 		}
 		told := false
 		endpointtest.Eventually(t, time.Millisecond, func() error {
-			told = told || w.Router.Routes(t, service4) && w.Router.Routes(t, service6)
-			here, err := w.DB.Has(service4)
+			told = told || w.Router.HasRoute(t, service4) && w.Router.HasRoute(t, service6)
+			here, err := w.DB.HasAddress(service4)
 			if here {
 				return fmt.Errorf("%s is still there", service4)
 			}
@@ -222,7 +222,7 @@ func endsWithTheLease(t *testing.T, w world) {
 		if told {
 			break
 		}
-		if lease > bgptest.Patience {
+		if lease > bgptest.Timeout {
 			t.Fatal("the router was never told")
 		}
 	}
@@ -270,7 +270,7 @@ func namesNeighbours(t *testing.T, w world) {
 // host. The line is there from the start: FRR 10.3 dies of it if it is given later.
 func TestAnFRRThatDoesNotLookForTheAddressIsRefused(t *testing.T) {
 	t.Parallel()
-	w := world{Rig: bgptest.New(t, 3, 4, 5, 6)}
+	w := world{Topology: bgptest.New(t, 3, 4, 5, 6)}
 	w.Router.StartBIRD(t, routerBIRD(60))
 	w.frr = w.DB.StartFRR(t, strings.Replace(hostFRR, "router bgp 65001\n", "router bgp 65001\n no bgp network import-check\n"+
 		" address-family ipv4 unicast\n  network 10.99.0.50/32\n exit-address-family\n", 1), "")
@@ -298,7 +298,7 @@ func findsWhatIsNotHere(t *testing.T, w world) {
 	if err := w.endpoint().StandBy(t.Context()); err == nil {
 		t.Error("it is forgotten")
 	}
-	if config := w.frr.Tell(t, "show running-config bgpd"); strings.Contains(config, "network 10.99.0.50/32") {
+	if config := w.frr.RunCommands(t, "show running-config bgpd"); strings.Contains(config, "network 10.99.0.50/32") {
 		t.Errorf("it would be announced again: %s", config)
 	}
 }
@@ -324,7 +324,7 @@ func appliesRouteMap(t *testing.T, w world) {
 	if err := with("SERVICE").Set(t.Context(), db1()); err != nil {
 		t.Fatal(err)
 	}
-	if shown := w.frr.Tell(t, "show bgp ipv4 unicast 10.99.0.50/32"); !strings.Contains(shown, "metric 77") ||
+	if shown := w.frr.RunCommands(t, "show bgp ipv4 unicast 10.99.0.50/32"); !strings.Contains(shown, "metric 77") ||
 		!strings.Contains(shown, "65001:50") {
 		t.Errorf("FRR announces %s", shown)
 	}
@@ -344,7 +344,7 @@ func TestASessionWithoutANextHopForIPv6IsNamed(t *testing.T) {
 	const who = "neighbour 10.79.1.1 (AS 65000, we are AS 65001 there)"
 	const lost = who + ": FRR has no next hop for IPv6 in this session"
 	const none = who + " has no session, as this FRR ends it itself: mostly it is to carry IPv6"
-	w := world{Rig: bgptest.New(t)}
+	w := world{Topology: bgptest.New(t)}
 	ipv6 := func(off int) {
 		t.Helper()
 		w.DB.Output(t, "sh", "-c", fmt.Sprintf("echo %d > /proc/sys/net/ipv6/conf/eth0/disable_ipv6", off))
@@ -370,7 +370,7 @@ func TestASessionWithoutANextHopForIPv6IsNamed(t *testing.T) {
 		if err := setInVain(t, e); err == nil || !strings.Contains(err.Error(), "no router has been told of fd99::50: "+lost) {
 			t.Errorf("the router cannot lead there, and that is not said: %v", err)
 		}
-		if w.Router.Routes(t, service6) {
+		if w.Router.HasRoute(t, service6) {
 			t.Error("the router leads there after all")
 		}
 	}
@@ -379,7 +379,7 @@ func TestASessionWithoutANextHopForIPv6IsNamed(t *testing.T) {
 	endpointtest.Eventually(t, 50*time.Millisecond, func() error {
 		err := e.StandBy(t.Context())
 		if err != nil && strings.Contains(err.Error(), lost) {
-			w.frr.Tell(t, "clear bgp 10.79.1.1")
+			w.frr.RunCommands(t, "clear bgp 10.79.1.1")
 		}
 		return err
 	})

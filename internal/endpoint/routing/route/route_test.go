@@ -40,7 +40,7 @@ func options(h *bgptest.Host) route.Options {
 
 // newRouter is a host with three links.
 func newRouter(t testing.TB) *bgptest.Host {
-	h := bgptest.Alone(t)
+	h := bgptest.NewIsolatedHost(t)
 	var commands []string
 	for n, link := range map[int]string{1: "eth0", 2: "x2", 3: "x3"} {
 		commands = append(commands, fmt.Sprintf("link add %s type veth peer name y%d", link, n),

@@ -41,12 +41,12 @@ func services() map[string]netip.Addr {
 
 func newNetwork(t *testing.T, service netip.Addr) *network {
 	n := &network{
-		client: bgptest.Alone(t), router: bgptest.Alone(t),
-		db:      map[cluster.NodeName]*bgptest.Host{"db1": bgptest.Alone(t), "db2": bgptest.Alone(t)},
+		client: bgptest.NewIsolatedHost(t), router: bgptest.NewIsolatedHost(t),
+		db:      map[cluster.NodeName]*bgptest.Host{"db1": bgptest.NewIsolatedHost(t), "db2": bgptest.NewIsolatedHost(t)},
 		arrived: map[cluster.NodeName]*[3]atomic.Int64{"db1": {}, "db2": {}},
 	}
 
-	n.client.Link(t, "eth0", n.router, "c0")
+	n.client.ConnectVeth(t, "eth0", n.router, "c0")
 	n.client.Batch(t, "link set eth0 up", "addr add 10.80.0.2/24 dev eth0", "addr add fd80::2/64 dev eth0 nodad",
 		"route add default via 10.80.0.1", "route add default via fd80::1")
 	n.router.Batch(t, "link set c0 up", "addr add 10.80.0.1/24 dev c0", "addr add fd80::1/64 dev c0 nodad")
@@ -58,7 +58,7 @@ func newNetwork(t *testing.T, service netip.Addr) *network {
 		commands := []string{fmt.Sprintf("addr add %s/%d dev lo nodad", service, service.BitLen())}
 		for l := 1; l <= 2; l++ {
 			link := fmt.Sprintf("d%d%d", i+1, l)
-			n.router.Link(t, link, host, fmt.Sprintf("u%d", l))
+			n.router.ConnectVeth(t, link, host, fmt.Sprintf("u%d", l))
 			n.router.Batch(t, fmt.Sprintf("link set %s up", link),
 				fmt.Sprintf("addr add 10.8%d.%d.1/24 dev %s", i+1, l, link),
 				fmt.Sprintf("addr add fd8%d:%d::1/64 dev %s nodad", i+1, l, link))
@@ -211,7 +211,7 @@ func dropped() int {
 
 // within waits until f is content, for longer than that takes on a busy machine.
 func within(f func() error) error {
-	again, limit := time.NewTicker(time.Millisecond), time.NewTimer(bgptest.Patience)
+	again, limit := time.NewTicker(time.Millisecond), time.NewTimer(bgptest.Timeout)
 	defer again.Stop()
 	defer limit.Stop()
 	for err := f(); err != nil; err = f() {
