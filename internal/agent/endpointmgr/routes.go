@@ -36,8 +36,8 @@ func openBGP(o openParams) (endpoint.Endpoint, error) {
 
 func openFRR(o openParams) (endpoint.Endpoint, error) {
 	f := o.FRR
-	return frr.Open(o.Name, frr.Options{Vtysh: f.Command(), Addresses: o.config.RoutedAddresses(), Here: isLocalAddress,
-		RouteMap: f.RouteMap, Neighbors: f.NeighborAddresses(), Self: o.config.Node, Limit: o.Timeout}), nil
+	return frr.Open(o.Name, frr.Options{Vtysh: f.Command(), Addresses: o.config.RoutedAddresses(), HasAddress: isLocalAddress,
+		RouteMap: f.RouteMap, Neighbors: f.NeighborAddresses(), Self: o.config.Node, Timeout: o.Timeout}), nil
 }
 
 func openRoutes(o openParams) (endpoint.Endpoint, error) {

@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// routerFRR is FRR as the router, with the same sessions as BIRD.
+// routerFRR configures FRR as the router, with the same sessions as BIRD.
 const routerFRR = `frr defaults traditional
 router bgp 65000
  bgp router-id 10.79.1.1
@@ -35,10 +35,12 @@ const fastBFD = `bfd
 exit
 `
 
-// quick is hostFRR with timers for which a benchmark can wait.
-func quick() string { return strings.ReplaceAll(hostFRR, "timers 1 60", "timers 1 3") }
+// hostConfigWithShortTimers returns hostFRR with timers that are short enough for a benchmark.
+func hostConfigWithShortTimers() string {
+	return strings.ReplaceAll(hostFRR, "timers 1 60", "timers 1 3")
+}
 
-// startRouter starts one of the two kinds.
+// startRouter starts FRR or BIRD as the router.
 func startRouter(b *testing.B, kind string, r *bgptest.Topology) (frr bgptest.FRR) {
 	if kind == "FRR" {
 		return r.Router.StartFRR(b, routerFRR, "")
@@ -47,12 +49,12 @@ func startRouter(b *testing.B, kind string, r *bgptest.Topology) (frr bgptest.FR
 	return frr
 }
 
-// BenchmarkAnnounce is from the address's coming to the host, or its going, until the
-// router's kernel has the route or has lost it.
+// BenchmarkAnnounce measures the time from adding or removing the address on the host until the
+// route appears in or disappears from the router's kernel.
 func BenchmarkAnnounce(b *testing.B) {
 	for _, router := range []string{"BIRD", "FRR", "FRR without zebra's pause"} {
 		b.Run(router, func(b *testing.B) {
-			w := world{Topology: bgptest.New(b)}
+			w := testEnv{Topology: bgptest.New(b)}
 			kind, _, hasty := strings.Cut(router, " without")
 			at := startRouter(b, kind, w.Topology)
 			w.frr = w.DB.StartFRR(b, hostFRR, "")
@@ -81,14 +83,14 @@ func BenchmarkAnnounce(b *testing.B) {
 	}
 }
 
-// BenchmarkHostDeath is from the moment in which nothing of the host arrives any more
-// until the router's kernel has lost the route; the link stays up.
+// BenchmarkHostDeath measures the time from the loss of all packets from the host until the route
+// disappears from the router's kernel. The link stays up.
 func BenchmarkHostDeath(b *testing.B) {
 	for name, bfd := range map[string]string{"BFD 50 ms x 3": fastBFD, "hold timer 3 s": "",
 		"BFD 50 ms x 3 with BIRD": fastBFD} {
 		b.Run(name, func(b *testing.B) {
-			w := world{Topology: bgptest.New(b)}
-			host, router := quick(), routerFRR
+			w := testEnv{Topology: bgptest.New(b)}
+			host, router := hostConfigWithShortTimers(), routerFRR
 			if bfd != "" {
 				host = strings.ReplaceAll(host, " neighbor 10.79.1.1 peer-group R\n",
 					" neighbor 10.79.1.1 peer-group R\n neighbor 10.79.1.1 bfd profile fast\n")
@@ -105,12 +107,12 @@ func BenchmarkHostDeath(b *testing.B) {
 			}
 
 			w.frr = w.DB.StartFRR(b, host, bfd)
-			w.has(b, true)
+			w.setAddressesPresent(b, true)
 			e := w.endpoint()
 			var took []time.Duration
 			for b.Loop() {
-				endpointtest.Eventually(b, 50*time.Millisecond, func() error { return e.Maintain(b.Context(), db1()) })
-				if err := e.Set(b.Context(), db1()); err != nil {
+				endpointtest.Eventually(b, 50*time.Millisecond, func() error { return e.Maintain(b.Context(), targetDB1()) })
+				if err := e.Set(b.Context(), targetDB1()); err != nil {
 					b.Fatal(err)
 				}
 				w.Router.AwaitRoute(b, service4, true)

@@ -1,14 +1,14 @@
-// Package frr answers whether this host's FRR announces the cluster's addresses to its
-// routers, and has it announce them while they are on this host.
+// Package frr makes this host's FRR announce the cluster's VIPs while they are on this host, and
+// checks that FRR advertises them to its routers.
 //
-// It speaks through vtysh, changes nothing in FRR but `network` statements for those
-// addresses in the one BGP instance of the default VRF, and never writes FRR's
-// configuration to the disk. The rule: an announcement rests on the address that the
-// kernel has on loopback (package vip), never on this package alone. Each statement is
-// there on every host for good, and FRR announces what it names only while its own
-// routing table has that address (`bgp network import-check`, FRR's default); the
-// kernel takes the address away when the lease ends, and with it goes the announcement,
-// whether the agent lives or not. Where FRR does not look, nothing is announced.
+// It uses vtysh and changes only the `network` statements for these addresses, in the BGP instance
+// of the default VRF. It never saves FRR's configuration to disk.
+//
+// An announcement always depends on the address being on loopback (package vip), never on this
+// package alone. The statements stay configured on every host, and FRR announces an address only
+// while its routing table contains it (`bgp network import-check`, FRR's default). When the lease
+// ends, the kernel removes the address and FRR withdraws it, even if the agent is dead. If
+// import-check is disabled, nothing is announced.
 package frr
 
 import (
@@ -25,72 +25,75 @@ import (
 	"github.com/baton-db/baton/internal/platform/runcmd"
 )
 
-// Options say what is announced, and by whom.
+// Options configure which addresses are announced and how FRR is reached.
 type Options struct {
-	// Vtysh is the command that speaks with FRR's daemons, with its own arguments.
+	// Vtysh is the vtysh command line, including its arguments.
 	Vtysh []string
-	// Addresses are what leads clients to the primary. Here says whether this host has one.
-	Addresses []netip.Addr
-	Here      func(netip.Addr) (bool, error)
-	// RouteMap is applied to the announcements: communities, MED, preference. Empty: none.
+	// Addresses are the VIPs that route clients to the primary. HasAddress reports whether this
+	// host has one of them.
+	Addresses  []netip.Addr
+	HasAddress func(netip.Addr) (bool, error)
+	// RouteMap names an optional route-map for the announcements, for example to set communities,
+	// MED or local preference.
 	RouteMap string
-	// Neighbors are those that have to be told. Empty: whichever FRR has.
+	// Neighbors are the routers that must receive the announcements. If it is empty, any of FRR's
+	// neighbours is enough.
 	Neighbors []netip.Addr
 	Self      cluster.NodeName
-	Limit     time.Duration // of one run of vtysh
+	Timeout   time.Duration // timeout of one vtysh run
 }
 
-// Endpoint is the announcements of this host. It implements endpoint.Endpoint,
-// endpoint.Local and endpoint.Tender, and is not safe for concurrent use.
+// Endpoint manages this host's announcements in FRR. It implements endpoint.Endpoint,
+// endpoint.HostLocal and endpoint.Maintainer, and is not safe for concurrent use.
 type Endpoint struct {
-	o     Options
-	guard endpoint.EpochGuard
-	tells string
+	o          Options
+	guard      endpoint.EpochGuard
+	statusText string
 }
 
-// Open prepares the announcements. It asks nobody.
+// Open returns an endpoint without contacting FRR.
 func Open(name string, o Options) *Endpoint {
 	return &Endpoint{guard: endpoint.EpochGuard{Endpoint: name}, o: o}
 }
 
-// again is the pause between two looks whether FRR has taken something in. One look is a
-// process of its own that takes some 30 ms of a processor, in a moment in which the host
-// has better things to do; and FRR does not hurry, either.
-const again = 25 * time.Millisecond
+// pollInterval is the delay between two checks whether FRR has applied a change. Each check starts
+// a process that uses about 30 ms of CPU while the host is busy, and FRR does not react faster
+// anyway.
+const pollInterval = 25 * time.Millisecond
 
-// Set implements endpoint.Endpoint: it sees to the statements, and waits until the
-// routers have been told. Led elsewhere, FRR announces nothing any more.
+// Set implements endpoint.Endpoint. It configures the network statements and waits until the
+// addresses have been advertised. If the target is another node, FRR stops announcing them.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
 	}
 	here := target.Node == e.o.Self
-	v, err := e.look(ctx)
+	v, err := e.queryStatus(ctx)
 	if err != nil {
 		return err
 	}
-	changed, err := e.state(ctx, v, here)
+	changed, err := e.syncNetworkStatements(ctx, v, here)
 	if err != nil {
 		return err
 	}
 	if changed {
-		if v, err = e.look(ctx); err != nil {
+		if v, err = e.queryStatus(ctx); err != nil {
 			return err
 		}
 	}
 
 	for {
-		lacks := e.lacks(v)
+		problem := e.checkAdvertised(v)
 		if !here {
-			lacks = v.still()
+			problem = v.checkWithdrawn()
 		}
-		if lacks == nil || !clock.Waited(ctx, again) {
-			return lacks
+		if problem == nil || !clock.Waited(ctx, pollInterval) {
+			return problem
 		}
-		next, err := e.look(ctx)
+		next, err := e.queryStatus(ctx)
 		switch {
 		case err != nil && ctx.Err() != nil:
-			return lacks // which says more than that there is no time left
+			return problem // more informative than the context's timeout error
 		case err != nil:
 			return err
 		}
@@ -98,110 +101,112 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	}
 }
 
-// Observe implements endpoint.Endpoint: what FRR says that it announces, and to whom.
+// Observe implements endpoint.Endpoint. It queries FRR for what it announces and to which routers.
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
-	e.tells = ""
-	v, err := e.look(ctx)
-	if err != nil || e.lacks(v) != nil {
-		return endpoint.Target{}, err // what is lacking, Set says
+	e.statusText = ""
+	v, err := e.queryStatus(ctx)
+	if err != nil || e.checkAdvertised(v) != nil {
+		return endpoint.Target{}, err // Set reports what is missing
 	}
 	var tells []string
 	for _, a := range e.o.Addresses {
-		told := slices.SortedFunc(slices.Values(v.told(a, nil)), netip.Addr.Compare)
-		tells = append(tells, fmt.Sprintf("FRR has told %s of %s", strings.Trim(fmt.Sprint(told), "[]"), a))
+		told := slices.SortedFunc(slices.Values(v.advertisedNeighbors(a, nil)), netip.Addr.Compare)
+		tells = append(tells, fmt.Sprintf("FRR has advertised to %s: %s", strings.Trim(fmt.Sprint(told), "[]"), a))
 	}
-	e.tells = strings.Join(tells, "; ")
+	e.statusText = strings.Join(tells, "; ")
 	return endpoint.Target{Node: e.o.Self}, nil
 }
 
-// Tells implements endpoint.Teller: which routers FRR has told.
-func (e *Endpoint) StatusText() string { return e.tells }
+// StatusText implements endpoint.StatusReporter. It lists the routers to which FRR has advertised
+// the addresses.
+func (e *Endpoint) StatusText() string { return e.statusText }
 
-// lacks says what is lacking until every address has been told to some router; nil if
-// nothing is.
-func (e *Endpoint) lacks(v view) error {
+// checkAdvertised returns nil if every address has been advertised to at least one router.
+// Otherwise it returns the reason.
+func (e *Endpoint) checkAdvertised(v frrStatus) error {
 	for _, a := range e.o.Addresses {
-		if !v.announced[a].announces {
-			return e.unannounced(a)
+		if !v.announced[a].active {
+			return e.explainNotAnnounced(a)
 		}
-		if len(v.told(a, e.o.Neighbors)) > 0 {
+		if len(v.advertisedNeighbors(a, e.o.Neighbors)) > 0 {
 			continue
 		}
-		if wrong := e.unwell(v.neighbors); wrong != nil {
-			return fmt.Errorf("no router has been told of %s: %w", a, wrong)
+		if wrong := e.checkNeighbors(v.neighbors); wrong != nil {
+			return fmt.Errorf("%s has not been advertised to any router: %w", a, wrong)
 		}
-		return fmt.Errorf("no router has been told of %s: may FRR send it to them (address family, ebgp-requires-policy, filters)?", a)
+		return fmt.Errorf("%s has not been advertised to any router: check FRR's address family, ebgp-requires-policy and filter settings", a)
 	}
 	return nil
 }
 
-// unannounced says why FRR does not announce an address.
-func (e *Endpoint) unannounced(a netip.Addr) error {
-	if here, err := e.o.Here(a); err == nil && !here {
+// explainNotAnnounced returns the reason why FRR does not announce an address.
+func (e *Endpoint) explainNotAnnounced(a netip.Addr) error {
+	if here, err := e.o.HasAddress(a); err == nil && !here {
 		return fmt.Errorf("%s is not on this host", a)
 	}
 	if e.o.RouteMap != "" {
-		return fmt.Errorf("FRR does not announce %s: it has not seen it on this host yet, or route-map %s denies it", a,
+		return fmt.Errorf("FRR does not announce %s: it has not detected the address on this host yet, or route-map %s denies it", a,
 			e.o.RouteMap)
 	}
-	return fmt.Errorf("FRR does not announce %s: it has not seen it on this host yet", a)
+	return fmt.Errorf("FRR does not announce %s: it has not detected the address on this host yet", a)
 }
 
-// Tend implements endpoint.Tender: one neighbour of several that is out of reach leads
-// nobody astray, but somebody should know.
+// Maintain implements endpoint.Maintainer. It reports session problems. One unreachable neighbour
+// out of several does not misroute clients, but the operator should know about it.
 func (e *Endpoint) Maintain(ctx context.Context, _ endpoint.Target) error {
-	v, err := e.look(ctx)
+	v, err := e.queryStatus(ctx)
 	if err != nil {
 		return err
 	}
-	return e.unwell(v.neighbors)
+	return e.checkNeighbors(v.neighbors)
 }
 
-// StandBy implements endpoint.Local: the statements are there, the sessions are up, and
-// nothing is announced that this host does not have.
+// StandBy implements endpoint.HostLocal. It ensures that the network statements exist, and checks
+// that the sessions are up and that FRR announces only addresses that this host has.
 func (e *Endpoint) StandBy(ctx context.Context) error {
-	v, err := e.look(ctx)
+	v, err := e.queryStatus(ctx)
 	if err != nil {
 		return err
 	}
-	stray, err := e.stray(ctx, v)
+	stray, err := e.findStrayAnnouncement(ctx, v)
 	if err != nil {
 		return err
 	}
 	if stray != nil {
-		if _, err := e.state(ctx, v, false); err != nil {
-			return fmt.Errorf("%w; and then: %w", stray, err)
+		if _, err := e.syncNetworkStatements(ctx, v, false); err != nil {
+			return fmt.Errorf("%w; the cleanup also failed: %w", stray, err)
 		}
 		return stray
 	}
 
-	if _, err := e.state(ctx, v, true); err != nil {
+	if _, err := e.syncNetworkStatements(ctx, v, true); err != nil {
 		return err
 	}
-	return e.unwell(v.neighbors)
+	return e.checkNeighbors(v.neighbors)
 }
 
-// seen is how long FRR may take to see that an address is gone, or there.
-const seen = 500 * time.Millisecond
+// addressSyncTimeout is how long FRR may take to notice that an address was added or removed.
+const addressSyncTimeout = 500 * time.Millisecond
 
-// stray says what is announced although this host does not have it, or would be: FRR's
-// table has a route of somebody's to exactly that address, and keeps it.
-func (e *Endpoint) stray(ctx context.Context, v view) (stray, err error) {
-	limit := time.NewTimer(seen)
+// findStrayAnnouncement reports an address that FRR announces although this host does not have it.
+// It also reports an address that FRR would announce because its table keeps another host route to
+// it.
+func (e *Endpoint) findStrayAnnouncement(ctx context.Context, v frrStatus) (stray, err error) {
+	limit := time.NewTimer(addressSyncTimeout)
 	defer limit.Stop()
 	for {
 		stray = nil
 		for _, a := range e.o.Addresses {
-			here, err := e.o.Here(a)
+			here, err := e.o.HasAddress(a)
 			if err != nil {
 				return nil, err
 			}
 			switch {
 			case here:
-			case v.routed[a] != "":
-				stray = fmt.Errorf("FRR has a route to %s (%s) although the address is not on this host, and would announce it: remove that route; until then it has no network statement here", a, v.routed[a])
-			case v.announced[a].announces:
-				stray = fmt.Errorf("FRR announces %s although the address is not on this host: its network statement is removed", a)
+			case v.routeProtocol[a] != "":
+				stray = fmt.Errorf("FRR has a route to %s (%s) although the address is not on this host, and would announce it: remove that route; until then Baton leaves out the network statement on this host", a, v.routeProtocol[a])
+			case v.announced[a].active:
+				stray = fmt.Errorf("FRR announces %s although the address is not on this host: removing its network statement", a)
 			}
 		}
 
@@ -214,20 +219,20 @@ func (e *Endpoint) stray(ctx context.Context, v view) (stray, err error) {
 		default:
 		}
 
-		if v, err = e.look(ctx); err != nil {
+		if v, err = e.queryStatus(ctx); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// state sees to the network statements: one for each address, or none.
-func (e *Endpoint) state(ctx context.Context, v view, there bool) (changed bool, err error) {
-	r := v.running
-	if there && !r.checks {
-		if changed, err = e.state(ctx, v, false); err != nil {
+// syncNetworkStatements adds one network statement for each address, or removes them all.
+func (e *Endpoint) syncNetworkStatements(ctx context.Context, v frrStatus, present bool) (changed bool, err error) {
+	r := v.config
+	if present && !r.importCheck {
+		if changed, err = e.syncNetworkStatements(ctx, v, false); err != nil {
 			return changed, err
 		}
-		return changed, fmt.Errorf("FRR's BGP of AS %s has `no bgp network import-check`: it would announce the addresses on every host; remove that line", r.as)
+		return changed, fmt.Errorf("FRR's BGP instance for AS %s has `no bgp network import-check`, so it would announce the addresses on every host: remove that line", r.localAS)
 	}
 
 	var lines []string
@@ -235,10 +240,10 @@ func (e *Endpoint) state(ctx context.Context, v view, there bool) (changed bool,
 		p := netip.PrefixFrom(a, a.BitLen())
 		has, ok := r.networks[p]
 		switch {
-		case there && (!ok || has != e.o.RouteMap):
-			lines = append(lines, family(a), statement(p, e.o.RouteMap), "exit-address-family")
-		case !there && ok:
-			lines = append(lines, family(a), "no "+statement(p, has), "exit-address-family")
+		case present && (!ok || has != e.o.RouteMap):
+			lines = append(lines, addressFamilyCommand(a), networkStatement(p, e.o.RouteMap), "exit-address-family")
+		case !present && ok:
+			lines = append(lines, addressFamilyCommand(a), "no "+networkStatement(p, has), "exit-address-family")
 		}
 	}
 
@@ -246,34 +251,34 @@ func (e *Endpoint) state(ctx context.Context, v view, there bool) (changed bool,
 		return false, nil
 	}
 
-	// FRR carries out one after the other, and stops at the first that it refuses.
-	if _, err := e.ask(ctx, false, slices.Concat(
-		[]string{"configure terminal", "router bgp " + r.as}, lines)...); err != nil {
+	// FRR runs the commands in order and stops at the first one that fails.
+	if _, err := e.runVtysh(ctx, false, slices.Concat(
+		[]string{"configure terminal", "router bgp " + r.localAS}, lines)...); err != nil {
 		return false, fmt.Errorf("configure the announcements: %w", err)
 	}
 	return true, nil
 }
 
-func family(a netip.Addr) string {
+func addressFamilyCommand(a netip.Addr) string {
 	if a.Is4() {
 		return "address-family ipv4 unicast"
 	}
 	return "address-family ipv6 unicast"
 }
 
-func statement(p netip.Prefix, routeMap string) string {
+func networkStatement(p netip.Prefix, routeMap string) string {
 	if routeMap == "" {
 		return "network " + p.String()
 	}
 	return "network " + p.String() + " route-map " + routeMap
 }
 
-// ask runs commands of FRR and returns what they print. Of a quiet one nothing is told:
-// its configuration holds the passwords of its neighbours.
-func (e *Endpoint) ask(ctx context.Context, quiet bool, commands ...string) (string, error) {
+// runVtysh runs FRR commands and returns their output. If quiet is true, the output is never
+// reported, because FRR's configuration contains the neighbours' passwords.
+func (e *Endpoint) runVtysh(ctx context.Context, quiet bool, commands ...string) (string, error) {
 	args := slices.Clone(e.o.Vtysh)
 	for _, c := range commands {
 		args = append(args, "-c", c)
 	}
-	return runcmd.Command{Args: args, Limit: e.o.Limit, Quiet: quiet}.Output(ctx)
+	return runcmd.Command{Args: args, Limit: e.o.Timeout, Quiet: quiet}.Output(ctx)
 }

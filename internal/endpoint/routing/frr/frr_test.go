@@ -25,8 +25,8 @@ var (
 	router   = netip.MustParseAddr(bgptest.RouterAddress)
 )
 
-// hostFRR is the configuration of the database host. The routers .3 to .5 do not take
-// its session: another AS, another password, nobody.
+// hostFRR is the FRR configuration of the database host. Its sessions with routers .3 to .5 fail:
+// .3 expects another AS, .4 another password, and .5 runs no BGP.
 const hostFRR = `frr defaults traditional
 route-map SERVICE permit 10
  set metric 77
@@ -62,44 +62,44 @@ func routerBIRD(hold int) string {
 		`protocol bgp otherpassword from host { local 10.79.1.4 as 65000; neighbor 10.79.1.2 as 65001; password "abracadabra"; }`)
 }
 
-// world is a host with FRR, and its router.
-type world struct {
+// testEnv is a host that runs FRR, together with its router.
+type testEnv struct {
 	*bgptest.Topology
 	frr bgptest.FRR
 }
 
-func newWorld(t testing.TB) world {
+func newTestEnv(t testing.TB) testEnv {
 	t.Helper()
-	w := world{Topology: bgptest.New(t, 3, 4, 5, 6)}
+	w := testEnv{Topology: bgptest.New(t, 3, 4, 5, 6)}
 	w.Router.StartBIRD(t, routerBIRD(60))
 	w.frr = w.DB.StartFRR(t, hostFRR, "")
 	return w
 }
 
-// endpoint is one of the host's; change spoils it.
-func (w world) endpoint(change ...func(*frr.Options)) *frr.Endpoint {
-	o := frr.Options{Vtysh: w.frr.Vtysh, Addresses: []netip.Addr{service4, service6}, Here: w.DB.HasAddress,
-		Neighbors: []netip.Addr{router}, Self: "db1", Limit: bgptest.Timeout}
+// endpoint returns an endpoint for the host. The change functions modify its options.
+func (w testEnv) endpoint(change ...func(*frr.Options)) *frr.Endpoint {
+	o := frr.Options{Vtysh: w.frr.Vtysh, Addresses: []netip.Addr{service4, service6}, HasAddress: w.DB.HasAddress,
+		Neighbors: []netip.Addr{router}, Self: "db1", Timeout: bgptest.Timeout}
 	for _, f := range change {
 		f(&o)
 	}
 	return frr.Open("bgp", o)
 }
 
-// has gives the host the addresses, as package vip does, or takes them.
-func (w world) has(t testing.TB, addresses bool) {
+// setAddressesPresent adds the VIPs to the host, as package vip does, or removes them.
+func (w testEnv) setAddressesPresent(t testing.TB, addresses bool) {
 	t.Helper()
 	w.DB.SetAddressesPresent(t, []netip.Addr{service4, service6}, addresses)
 }
 
-func db1() endpoint.Target { return endpoint.Target{Epoch: 1, Node: "db1"} }
+func targetDB1() endpoint.Target { return endpoint.Target{Epoch: 1, Node: "db1"} }
 
-// setInVain returns what Set says once its time is over. If that was too short to look,
-// it gets more.
-func setInVain(t *testing.T, e *frr.Endpoint) error {
+// setExpectingFailure returns the error that Set reports at its deadline. It retries with a longer
+// deadline if the time was too short to query FRR.
+func setExpectingFailure(t *testing.T, e *frr.Endpoint) error {
 	for limit := 200 * time.Millisecond; ; limit *= 2 {
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
-		err := e.Set(ctx, db1())
+		err := e.Set(ctx, targetDB1())
 		cancel()
 		if limit > bgptest.Timeout || !errors.Is(err, context.DeadlineExceeded) {
 			return err
@@ -107,37 +107,37 @@ func setInVain(t *testing.T, e *frr.Endpoint) error {
 	}
 }
 
-// ready waits until the session is up and everything is as after a long wait.
-func (w world) ready(t testing.TB, e *frr.Endpoint) {
+// waitReady waits until the session is up and the endpoint is in its steady standby state.
+func (w testEnv) waitReady(t testing.TB, e *frr.Endpoint) {
 	t.Helper()
 	endpointtest.Eventually(t, 50*time.Millisecond, func() error { return e.StandBy(t.Context()) })
 }
 
-// TestAnnouncementsThroughFRR: one world for all, as a session takes seconds to come up.
-func TestAnnouncementsThroughFRR(t *testing.T) {
+// All subtests share one environment, because a session takes seconds to come up.
+func TestFRR_Announcements(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	w.ready(t, w.endpoint())
-	for name, test := range map[string]func(*testing.T, world){
-		"it behaves as an endpoint":                              behaves,
-		"the announcement goes by the address":                   goesByTheAddress,
-		"it ends with the lease, without any code":               endsWithTheLease,
-		"neighbours that have no session are named":              namesNeighbours,
-		"what FRR announces on its own is found":                 findsWhatIsNotHere,
-		"what it hears of another host it does not announce":     keepsToItself,
-		"a route-map is applied, and one that denies is noticed": appliesRouteMap,
+	w := newTestEnv(t)
+	w.waitReady(t, w.endpoint())
+	for name, test := range map[string]func(*testing.T, testEnv){
+		"passes the endpoint conformance suite":               testConformance,
+		"announces an address only while it is bound":         testAnnouncesOnlyBoundAddress,
+		"withdraws on lease expiry without the agent":         testWithdrawsOnLeaseExpiry,
+		"reports neighbours without a session":                testReportsDownNeighbours,
+		"detects a stray announcement":                        testDetectsStrayAnnouncement,
+		"does not announce a route learned from another host": testIgnoresLearnedRoute,
+		"applies a route-map and reports a denying one":       testAppliesRouteMap,
 	} {
 		t.Run(name, func(t *testing.T) {
-			w.has(t, false)
+			w.setAddressesPresent(t, false)
 			w.Router.AwaitRoute(t, service4, false)
-			w.ready(t, w.endpoint())
+			w.waitReady(t, w.endpoint())
 			test(t, w)
 		})
 	}
 }
 
-func behaves(t *testing.T, w world) {
-	w.has(t, true)
+func testConformance(t *testing.T, w testEnv) {
+	w.setAddressesPresent(t, true)
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		return endpointtest.Subject{
 			Endpoint:    w.endpoint(),
@@ -157,42 +157,42 @@ func behaves(t *testing.T, w world) {
 	})
 }
 
-func goesByTheAddress(t *testing.T, w world) {
-	told := regexp.MustCompile(`^FRR has told \S.* of 10\.99\.0\.50; FRR has told \S.* of fd99::50$`)
+func testAnnouncesOnlyBoundAddress(t *testing.T, w testEnv) {
+	told := regexp.MustCompile("^FRR has advertised to \\S.*: 10\\.99\\.0\\.50; FRR has advertised to \\S.*: fd99::50$")
 	e := w.endpoint()
 	if w.Router.HasRoute(t, service4) || w.Router.HasRoute(t, service6) {
-		t.Fatal("a host that stands by is announced")
+		t.Fatal("a standby host announces the addresses")
 	}
-	if err := setInVain(t, e); err == nil || !strings.Contains(err.Error(), "10.99.0.50 is not on this host") {
+	if err := setExpectingFailure(t, e); err == nil || !strings.Contains(err.Error(), "10.99.0.50 is not on this host") {
 		t.Errorf("without its address: %v", err)
 	}
-	w.has(t, true)
-	if err := e.Set(t.Context(), db1()); err != nil {
+	w.setAddressesPresent(t, true)
+	if err := e.Set(t.Context(), targetDB1()); err != nil {
 		t.Fatal(err)
 	}
 	for _, a := range []netip.Addr{service4, service6} {
 		w.Router.AwaitRoute(t, a, true)
 	}
-	if err := e.Maintain(t.Context(), db1()); err != nil {
-		t.Errorf("all is well: %v", err)
+	if err := e.Maintain(t.Context(), targetDB1()); err != nil {
+		t.Errorf("Maintain with healthy sessions: %v", err)
 	}
 	if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || !told.MatchString(e.StatusText()) {
-		t.Errorf("it leads to %s (%v), and tells %q", got, err, e.StatusText())
+		t.Errorf("the endpoint points to %s (%v) with status text %q", got, err, e.StatusText())
 	}
 
-	// Nobody tells FRR anything: as when the kernel ends an address's time.
-	w.has(t, false)
+	// Remove the addresses without reconfiguring FRR, as when their lifetime expires in the kernel.
+	w.setAddressesPresent(t, false)
 	for _, a := range []netip.Addr{service4, service6} {
 		w.Router.AwaitRoute(t, a, false)
 	}
 	if got, err := e.Observe(t.Context()); err != nil || got.Node != "" {
-		t.Errorf("without its address it leads to %s, %v", got, err)
+		t.Errorf("without the address, the endpoint points to %s, %v", got, err)
 	}
 }
 
-// endsWithTheLease: the addresses are bound as the agent binds them, and then nobody
-// does anything any more, as when it is killed or frozen.
-func endsWithTheLease(t *testing.T, w world) {
+// testWithdrawsOnLeaseExpiry binds the addresses as the agent does and then does nothing more, as
+// if the agent were killed or frozen.
+func testWithdrawsOnLeaseExpiry(t *testing.T, w testEnv) {
 	cfg := vip.Config{Cluster: "shop", Namespace: int(w.DB.NS)}
 	for _, a := range []netip.Addr{service4, service6} {
 		cfg.Addresses = append(cfg.Addresses, vip.Address{IP: a, Interface: "lo"})
@@ -203,7 +203,7 @@ func endsWithTheLease(t *testing.T, w world) {
 	}
 	t.Cleanup(func() { s.Close() })
 
-	// Longer only where the machine is so busy that the routers learn of it too late.
+	// Use a longer lease only if the machine is so busy that the router gets the routes too late.
 	for lease := 200 * time.Millisecond; ; lease *= 2 {
 		if _, err := s.Bind(t.Context(), vip.Claim{Until: clock.Now().Add(lease)}); err != nil &&
 			!errors.Is(err, vip.ErrExpired) {
@@ -223,7 +223,7 @@ func endsWithTheLease(t *testing.T, w world) {
 			break
 		}
 		if lease > bgptest.Timeout {
-			t.Fatal("the router was never told")
+			t.Fatal("the router never received the routes")
 		}
 	}
 
@@ -232,12 +232,12 @@ func endsWithTheLease(t *testing.T, w world) {
 	}
 }
 
-func namesNeighbours(t *testing.T, w world) {
+func testReportsDownNeighbours(t *testing.T, w testEnv) {
 	for n, want := range map[string]string{
-		"10.79.1.3": "neighbour 10.79.1.3 (AS 65000, we are AS 65001 there) has no session",
-		"10.79.1.4": "neighbour 10.79.1.4 (AS 65000, we are AS 65001 there) has no session",
-		"10.79.1.5": "neighbour 10.79.1.5 (AS 65000, we are AS 65001 there) has no session",
-		"10.79.1.6": "neighbour 10.79.1.6 (AS 65000, we are AS 65001 there) is shut down in FRR's configuration",
+		"10.79.1.3": "neighbour 10.79.1.3 (AS 65000, we are AS 65001) has no session",
+		"10.79.1.4": "neighbour 10.79.1.4 (AS 65000, we are AS 65001) has no session",
+		"10.79.1.5": "neighbour 10.79.1.5 (AS 65000, we are AS 65001) has no session",
+		"10.79.1.6": "neighbour 10.79.1.6 (AS 65000, we are AS 65001) is shut down in FRR's configuration",
 		"10.79.1.9": "FRR has no neighbour 10.79.1.9",
 	} {
 		e := w.endpoint(func(o *frr.Options) { o.Neighbors = []netip.Addr{router, netip.MustParseAddr(n)} })
@@ -246,38 +246,39 @@ func namesNeighbours(t *testing.T, w world) {
 		}
 	}
 
-	// Of two that have to be told, one is enough to lead, and the other is reported.
-	w.has(t, true)
+	// With two configured neighbours, one is enough for Set to succeed. Maintain reports the other
+	// one.
+	w.setAddressesPresent(t, true)
 	e := w.endpoint(func(o *frr.Options) { o.Neighbors = append(o.Neighbors, netip.MustParseAddr("10.79.1.5")) })
-	if err := e.Set(t.Context(), db1()); err != nil {
+	if err := e.Set(t.Context(), targetDB1()); err != nil {
 		t.Errorf("with one of two routers: %v", err)
 	}
-	if err := e.Maintain(t.Context(), db1()); err == nil {
-		t.Error("a router that is not there is not reported")
+	if err := e.Maintain(t.Context(), targetDB1()); err == nil {
+		t.Error("Maintain did not report the missing router")
 	}
 	alone := w.endpoint(func(o *frr.Options) { o.Neighbors = []netip.Addr{netip.MustParseAddr("10.79.1.5")} })
-	if err := setInVain(t, alone); err == nil ||
-		!strings.Contains(err.Error(), "no router has been told of 10.99.0.50: neighbour 10.79.1.5") {
-		t.Errorf("the only router is not there: %v", err)
+	if err := setExpectingFailure(t, alone); err == nil ||
+		!strings.Contains(err.Error(), "10.99.0.50 has not been advertised to any router: neighbour 10.79.1.5") {
+		t.Errorf("with the only router missing: %v", err)
 	}
 	gone := w.endpoint(func(o *frr.Options) { o.Vtysh = []string{"vtysh", "--vty_socket", t.TempDir()} })
-	if err := gone.StandBy(t.Context()); err == nil || !strings.Contains(err.Error(), "does FRR run, with its bgpd?") {
+	if err := gone.StandBy(t.Context()); err == nil || !strings.Contains(err.Error(), "check that FRR and its bgpd are running") {
 		t.Errorf("without FRR: %v", err)
 	}
 }
 
-// TestAnFRRThatDoesNotLookForTheAddressIsRefused: it would announce the addresses on every
-// host. The line is there from the start: FRR 10.3 dies of it if it is given later.
-func TestAnFRRThatDoesNotLookForTheAddressIsRefused(t *testing.T) {
+// Without import-check, FRR would announce the addresses on every host. The line is in the initial
+// configuration because FRR 10.3 crashes if it is added later.
+func TestFRR_RejectsDisabledImportCheck(t *testing.T) {
 	t.Parallel()
-	w := world{Topology: bgptest.New(t, 3, 4, 5, 6)}
+	w := testEnv{Topology: bgptest.New(t, 3, 4, 5, 6)}
 	w.Router.StartBIRD(t, routerBIRD(60))
 	w.frr = w.DB.StartFRR(t, strings.Replace(hostFRR, "router bgp 65001\n", "router bgp 65001\n no bgp network import-check\n"+
 		" address-family ipv4 unicast\n  network 10.99.0.50/32\n exit-address-family\n", 1), "")
 	w.Router.AwaitRoute(t, service4, true)
 
 	e := w.endpoint()
-	for what, err := range map[string]error{"Set": e.Set(t.Context(), db1()), "StandBy": e.StandBy(t.Context())} {
+	for what, err := range map[string]error{"Set": e.Set(t.Context(), targetDB1()), "StandBy": e.StandBy(t.Context())} {
 		if err == nil || !strings.Contains(err.Error(), "no bgp network import-check") {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -286,25 +287,26 @@ func TestAnFRRThatDoesNotLookForTheAddressIsRefused(t *testing.T) {
 	w.Router.AwaitRoute(t, service6, false)
 }
 
-func findsWhatIsNotHere(t *testing.T, w world) {
-	w.DB.IP(t, "route add blackhole 10.99.0.50/32") // what a careful administrator may have
+func testDetectsStrayAnnouncement(t *testing.T, w testEnv) {
+	w.DB.IP(t, "route add blackhole 10.99.0.50/32") // a route that a careful administrator might add
 	t.Cleanup(func() { w.DB.IP(t, "route del blackhole 10.99.0.50/32") })
 	w.Router.AwaitRoute(t, service4, true)
 	if err := w.endpoint().StandBy(t.Context()); err == nil ||
 		!strings.Contains(err.Error(), "FRR has a route to 10.99.0.50 (kernel) although the address is not on this host") {
-		t.Errorf("it is not noticed: %v", err)
+		t.Errorf("the stray route was not reported: %v", err)
 	}
 	w.Router.AwaitRoute(t, service4, false)
 	if err := w.endpoint().StandBy(t.Context()); err == nil {
-		t.Error("it is forgotten")
+		t.Error("the stray route was not reported a second time")
 	}
 	if config := w.frr.RunCommands(t, "show running-config bgpd"); strings.Contains(config, "network 10.99.0.50/32") {
-		t.Errorf("it would be announced again: %s", config)
+		t.Errorf("the network statement was added again: %s", config)
 	}
 }
 
-// keepsToItself: another host of another AS is primary, and its router tells us.
-func keepsToItself(t *testing.T, w world) {
+// testIgnoresLearnedRoute covers a primary in another AS, whose route this host learns from the
+// router.
+func testIgnoresLearnedRoute(t *testing.T, w testEnv) {
 	heard := netip.MustParseAddr("10.99.0.60")
 	w.DB.AwaitRoute(t, heard, true)
 	e := w.endpoint(func(o *frr.Options) { o.Addresses = []netip.Addr{heard} })
@@ -314,37 +316,37 @@ func keepsToItself(t *testing.T, w world) {
 		}
 	}
 	if got, err := e.Observe(t.Context()); err != nil || got.Node != "" {
-		t.Errorf("it leads to %s, %v", got, err)
+		t.Errorf("the endpoint points to %s, %v", got, err)
 	}
 }
 
-func appliesRouteMap(t *testing.T, w world) {
-	w.has(t, true)
+func testAppliesRouteMap(t *testing.T, w testEnv) {
+	w.setAddressesPresent(t, true)
 	with := func(name string) *frr.Endpoint { return w.endpoint(func(o *frr.Options) { o.RouteMap = name }) }
-	if err := with("SERVICE").Set(t.Context(), db1()); err != nil {
+	if err := with("SERVICE").Set(t.Context(), targetDB1()); err != nil {
 		t.Fatal(err)
 	}
 	if shown := w.frr.RunCommands(t, "show bgp ipv4 unicast 10.99.0.50/32"); !strings.Contains(shown, "metric 77") ||
 		!strings.Contains(shown, "65001:50") {
 		t.Errorf("FRR announces %s", shown)
 	}
-	if err := setInVain(t, with("NOBODY")); err == nil || !strings.Contains(err.Error(), "route-map NOBODY denies it") {
+	if err := setExpectingFailure(t, with("NOBODY")); err == nil || !strings.Contains(err.Error(), "route-map NOBODY denies it") {
 		t.Errorf("a route-map that denies: %v", err)
 	}
-	if err := w.endpoint().Set(t.Context(), db1()); err != nil {
-		t.Errorf("without it again: %v", err)
+	if err := w.endpoint().Set(t.Context(), targetDB1()); err != nil {
+		t.Errorf("after the route-map was removed: %v", err)
 	}
 }
 
-// TestASessionWithoutANextHopForIPv6IsNamed: it began before the host had an IPv6 address
-// there, as when it boots. FRR 8 then tells the router of a next hop that leads nowhere, for
-// as long as the session lasts; FRR 10 has no session until there is an address.
-func TestASessionWithoutANextHopForIPv6IsNamed(t *testing.T) {
+// The session starts before the host has an IPv6 address on the link, as during boot. FRR 8 then
+// advertises an unusable next hop for the whole session. FRR 10 establishes no session until the
+// address exists.
+func TestFRR_ReportsMissingIPv6NextHop(t *testing.T) {
 	t.Parallel()
-	const who = "neighbour 10.79.1.1 (AS 65000, we are AS 65001 there)"
+	const who = "neighbour 10.79.1.1 (AS 65000, we are AS 65001)"
 	const lost = who + ": FRR has no next hop for IPv6 in this session"
-	const none = who + " has no session, as this FRR ends it itself: mostly it is to carry IPv6"
-	w := world{Topology: bgptest.New(t)}
+	const none = who + " has no session because the local FRR closes it: usually the session is configured for IPv6"
+	w := testEnv{Topology: bgptest.New(t)}
 	ipv6 := func(off int) {
 		t.Helper()
 		w.DB.Output(t, "sh", "-c", fmt.Sprintf("echo %d > /proc/sys/net/ipv6/conf/eth0/disable_ipv6", off))
@@ -357,25 +359,26 @@ func TestASessionWithoutANextHopForIPv6IsNamed(t *testing.T) {
 	endpointtest.Eventually(t, 50*time.Millisecond, func() error {
 		err := e.StandBy(t.Context())
 		if begun = err != nil && strings.Contains(err.Error(), lost); !begun && (err == nil || !strings.Contains(err.Error(), none)) {
-			return fmt.Errorf("a host without IPv6 on the link stands by: %w", err)
+			return fmt.Errorf("unexpected StandBy result without IPv6 on the link: %w", err)
 		}
 		return nil
 	})
 
 	ipv6(0)
 	w.DB.IP(t, "addr replace "+bgptest.HostAddress6+"/64 dev eth0 nodad")
-	w.has(t, true)
+	w.setAddressesPresent(t, true)
 	w.Router.AwaitRoute(t, service4, true)
 	if begun {
-		if err := setInVain(t, e); err == nil || !strings.Contains(err.Error(), "no router has been told of fd99::50: "+lost) {
-			t.Errorf("the router cannot lead there, and that is not said: %v", err)
+		if err := setExpectingFailure(t, e); err == nil || !strings.Contains(err.Error(), "fd99::50 has not been advertised to any router: "+lost) {
+			t.Errorf("the unusable next hop was not reported: %v", err)
 		}
 		if w.Router.HasRoute(t, service6) {
-			t.Error("the router leads there after all")
+			t.Error("the router unexpectedly has an IPv6 route")
 		}
 	}
 
-	// As the error says; FRR itself learns of the address some time after the kernel.
+	// Apply the remedy from the error message. Retry, because FRR notices the address some time
+	// after the kernel.
 	endpointtest.Eventually(t, 50*time.Millisecond, func() error {
 		err := e.StandBy(t.Context())
 		if err != nil && strings.Contains(err.Error(), lost) {
@@ -384,7 +387,7 @@ func TestASessionWithoutANextHopForIPv6IsNamed(t *testing.T) {
 		return err
 	})
 
-	if err := e.Set(t.Context(), db1()); err != nil {
+	if err := e.Set(t.Context(), targetDB1()); err != nil {
 		t.Error(err)
 	}
 	w.Router.AwaitRoute(t, service6, true)
