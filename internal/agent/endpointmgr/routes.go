@@ -42,13 +42,13 @@ func openFRR(o openParams) (endpoint.Endpoint, error) {
 
 func openRoutes(o openParams) (endpoint.Endpoint, error) {
 	r := route.Options{Owner: o.config.Cluster + "/" + o.Name, Addresses: o.config.RoutedAddresses(),
-		Ways: map[cluster.NodeName][]route.Way{}}
+		NextHops: map[cluster.NodeName][]route.NextHop{}}
 	for _, n := range o.config.Nodes {
 		if n.Role != cluster.DataRole {
 			continue
 		}
 		for _, w := range o.config.RoutePathsTo(n, o.Route) {
-			r.Ways[n.Name] = append(r.Ways[n.Name], route.Way{Gateway: w.Gateway, Metric: w.Metric, Weight: w.Weight})
+			r.NextHops[n.Name] = append(r.NextHops[n.Name], route.NextHop{Gateway: w.Gateway, Metric: w.Metric, Weight: w.Weight})
 		}
 	}
 	return route.Open(o.Name, r)

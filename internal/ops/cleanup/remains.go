@@ -89,7 +89,7 @@ func (c *cleaner) addresses() error {
 }
 
 func (c *cleaner) routes() error {
-	left, err := route.LeftBehind()
+	left, err := route.FindLeftovers()
 	if err != nil {
 		return err
 	}

@@ -102,10 +102,10 @@ func leave(t *testing.T) {
 		}
 		gate.Leave()
 
-		ways := map[cluster.NodeName][]route.Way{"db1": {{Gateway: addr("10.76.0.21"), Metric: 100, Weight: 2},
+		ways := map[cluster.NodeName][]route.NextHop{"db1": {{Gateway: addr("10.76.0.21"), Metric: 100, Weight: 2},
 			{Gateway: addr("10.76.0.22"), Metric: 100, Weight: 1}}}
 		uplink, err := route.Open("uplinks", route.Options{Owner: name + "/uplinks",
-			Addresses: []netip.Addr{addr(fmt.Sprintf("10.99.0.5%d", i))}, Ways: ways, Table: 254 + 46*i})
+			Addresses: []netip.Addr{addr(fmt.Sprintf("10.99.0.5%d", i))}, NextHops: ways, Table: 254 + 46*i})
 		if err != nil {
 			t.Fatal(err)
 		}

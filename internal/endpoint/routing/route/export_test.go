@@ -1,15 +1,15 @@
 package route
 
-// Multipath has the endpoint do as where the kernel has no nexthop objects.
-func (e *Endpoint) Multipath() { e.without = true }
+// DisableGroups makes the endpoint behave as on a kernel without nexthop objects.
+func (e *Endpoint) DisableGroups() { e.disableGroups = true }
 
-// BlockOf is the first number of an owner's block.
-func BlockOf(owner string) uint32 { return blockOf(owner) }
+// FirstIDForOwner returns the first nexthop ID of an owner's block.
+func FirstIDForOwner(owner string) uint32 { return firstIDForOwner(owner) }
 
-// AskUnknown asks a namespace's kernel for a kind of message that it does not have, as one
-// before 5.3 is asked for nexthop objects.
-func AskUnknown(namespace int) error {
-	t, err := openTables(namespace)
+// SendUnknownRequest sends a netlink message type that the kernel does not know. This simulates a
+// request for nexthop objects on a kernel before 5.3.
+func SendUnknownRequest(namespace int) error {
+	t, err := openRoutingTables(namespace)
 	if err != nil {
 		return err
 	}

@@ -15,19 +15,19 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// Attributes and sizes of linux/rtnetlink.h and linux/nexthop.h that package unix does
-// not have, or not by itself.
+// Attributes and sizes from linux/rtnetlink.h and linux/nexthop.h that package unix does not
+// provide directly.
 const (
 	rtaNexthopID  = 30
 	sizeofNexthop = 8 // struct rtnexthop
 )
 
-// tables are the routes and nexthop objects of one network namespace. The library that the
-// other endpoints use knows no nexthop objects, in routes neither.
-type tables struct{ conn *nlconn.Conn }
+// routingTables gives access to the routes and nexthop objects of one network namespace. It uses
+// raw netlink, because the library that other endpoints use does not support nexthop objects.
+type routingTables struct{ conn *nlconn.Conn }
 
-func openTables(namespace int) (*tables, error) {
-	t := &tables{}
+func openRoutingTables(namespace int) (*routingTables, error) {
+	t := &routingTables{}
 	err := nlconn.In(namespace, func() (err error) {
 		t.conn, err = nlconn.Dial(unix.NETLINK_ROUTE)
 		return err
@@ -35,32 +35,32 @@ func openTables(namespace int) (*tables, error) {
 	return t, err
 }
 
-// hop is one way of a route or of a group.
+// hop is one next hop of a route or a nexthop group.
 type hop struct {
 	gateway netip.Addr
-	link    int // its interface; 0: not known
-	weight  int // from 1
+	ifIndex int // interface index; 0 if unknown
+	weight  int // at least 1
 }
 
-// path is a route to one address.
-type path struct {
-	to       netip.Addr
-	table    int
-	metric   int
-	protocol uint8
-	object   uint32 // the nexthop or group that it goes by; 0: by what it holds itself
-	hops     []hop
+// hostRoute is a route to a single address.
+type hostRoute struct {
+	dest      netip.Addr
+	table     int
+	metric    int
+	protocol  uint8
+	nexthopID uint32 // the nexthop object or group that it uses; 0 if it uses hops
+	hops      []hop
 }
 
-// nexthop is one object of the kernel's: a gateway, or a group of others.
+// nexthop is a kernel nexthop object: either one gateway or a group of other objects.
 type nexthop struct {
 	id       uint32
 	protocol uint8
-	hop      // where it is no group; the weight says nothing
-	group    []member
+	hop      // set if this is not a group; the weight is unused
+	group    []groupMember
 }
 
-type member struct {
+type groupMember struct {
 	id     uint32
 	weight int
 }
@@ -72,8 +72,8 @@ func familyOf(a netip.Addr) uint8 {
 	return unix.AF_INET6
 }
 
-// message is a request: a fixed header, and attributes in the order of the list.
-func message(kind uint16, flags netlink.HeaderFlags, header []byte,
+// newRequest builds a netlink request from a fixed header and the attributes, in order.
+func newRequest(kind uint16, flags netlink.HeaderFlags, header []byte,
 	attributes ...netlink.Attribute) (netlink.Message, error) {
 	tail, err := netlink.MarshalAttributes(attributes)
 	if err != nil {
@@ -85,14 +85,14 @@ func message(kind uint16, flags netlink.HeaderFlags, header []byte,
 	}, nil
 }
 
-func number(kind uint16, n int) netlink.Attribute {
+func uint32Attr(kind uint16, n int) netlink.Attribute {
 	return netlink.Attribute{Type: kind, Data: binary.NativeEndian.AppendUint32(nil, uint32(n))}
 }
 
-// ask hands over one request, and returns what is answered.
-func (t *tables) ask(kind uint16, flags netlink.HeaderFlags, header []byte,
+// request sends one netlink request and returns the responses.
+func (t *routingTables) request(kind uint16, flags netlink.HeaderFlags, header []byte,
 	attributes ...netlink.Attribute) (answers [][]byte, err error) {
-	m, err := message(kind, flags|netlink.Acknowledge, header, attributes...)
+	m, err := newRequest(kind, flags|netlink.Acknowledge, header, attributes...)
 	if err != nil {
 		return nil, err
 	}
@@ -103,16 +103,16 @@ func (t *tables) ask(kind uint16, flags netlink.HeaderFlags, header []byte,
 	return answers, err
 }
 
-// dumpTries is how often a list is asked for that changes meanwhile. The last one counts as
-// it is.
+// dumpTries is the number of attempts for a dump that concurrent changes interrupt. The result of
+// the last attempt is accepted even if it was interrupted.
 const dumpTries = 3
 
-// dump asks for all of something. What read does not want is not kept: a router's table may
-// hold as much as the Internet's, and this process's memory is locked.
-func dump[T any](t *tables, kind uint16, header []byte, read func(data []byte) (one T, want bool, err error),
+// dump runs a netlink dump and keeps only the entries that read selects. A router may hold the full
+// Internet routing table, and this process's memory is locked.
+func dump[T any](t *routingTables, kind uint16, header []byte, read func(data []byte) (one T, want bool, err error),
 	attributes ...netlink.Attribute) ([]T, error) {
 	for try := 1; ; try++ {
-		m, err := message(kind, netlink.Dump, header, attributes...)
+		m, err := newRequest(kind, netlink.Dump, header, attributes...)
 		if err != nil {
 			return nil, err
 		}
@@ -133,20 +133,20 @@ func dump[T any](t *tables, kind uint16, header []byte, read func(data []byte) (
 	}
 }
 
-// errNoNetwork says that no interface that is up has a gateway's network.
-var errNoNetwork = errors.New("no interface that is up has the gateway's network")
+// errGatewayNotOnLink means that the gateway is not on the network of any interface that is up.
+var errGatewayNotOnLink = errors.New("the gateway is not on the network of any active interface")
 
-// linkTo returns the interface on whose network a neighbour is.
-func (t *tables) linkTo(gateway netip.Addr) (int, error) {
-	found, err := t.ask(unix.RTM_GETROUTE, 0, routeHeader(familyOf(gateway), gateway.BitLen(), 0, 0, 0, 0),
+// interfaceForGateway returns the index of the interface that is directly connected to the gateway.
+func (t *routingTables) interfaceForGateway(gateway netip.Addr) (int, error) {
+	found, err := t.request(unix.RTM_GETROUTE, 0, routeHeader(familyOf(gateway), gateway.BitLen(), 0, 0, 0, 0),
 		netlink.Attribute{Type: unix.RTA_DST, Data: gateway.AsSlice()})
 	switch {
 	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EHOSTUNREACH):
-		return 0, errNoNetwork
+		return 0, errGatewayNotOnLink
 	case err != nil:
-		return 0, fmt.Errorf("see where the gateway is: %w", err)
+		return 0, fmt.Errorf("look up the route to the gateway: %w", err)
 	case len(found) != 1 || len(found[0]) < unix.SizeofRtMsg:
-		return 0, errors.New("see where the gateway is: the kernel did not say")
+		return 0, errors.New("look up the route to the gateway: unexpected response from the kernel")
 	}
 
 	if found[0][7] == unix.RTN_LOCAL {
@@ -154,7 +154,7 @@ func (t *tables) linkTo(gateway netip.Addr) (int, error) {
 	}
 	attributes, err := netlink.NewAttributeDecoder(found[0][unix.SizeofRtMsg:])
 	if err != nil {
-		return 0, fmt.Errorf("see where the gateway is: %w", err)
+		return 0, fmt.Errorf("look up the route to the gateway: %w", err)
 	}
 	link, far := 0, found[0][7] != unix.RTN_UNICAST
 	for attributes.Next() {
@@ -167,10 +167,10 @@ func (t *tables) linkTo(gateway netip.Addr) (int, error) {
 	}
 
 	if err := attributes.Err(); err != nil {
-		return 0, fmt.Errorf("see where the gateway is: %w", err)
+		return 0, fmt.Errorf("look up the route to the gateway: %w", err)
 	}
 	if far || link == 0 {
-		return 0, errNoNetwork
+		return 0, errGatewayNotOnLink
 	}
 	return link, nil
 }

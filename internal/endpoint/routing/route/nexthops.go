@@ -13,28 +13,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Nexthop objects have numbers, of which every program on a host takes some. An
-// endpoint's are of a block that its name gives it, far from the low ones that the kernel
-// and FRR count up from; where one is taken all the same, the next one is.
+// All programs on a host share the ID space of nexthop objects. Each endpoint uses a block of IDs
+// derived from its name, far above the low IDs that the kernel and FRR allocate. If an ID is taken
+// anyway, the endpoint uses the next one.
 const (
-	firstBlock = 0x4000_0000
-	blocks     = 0x3f_ffff
-	blockSize  = 256
+	idRangeStart = 0x4000_0000
+	idBlockCount = 0x3f_ffff
+	idBlockSize  = 256
 )
 
-// blockOf returns the first number of an endpoint's block.
-func blockOf(owner string) uint32 {
+// firstIDForOwner returns the first nexthop ID of an endpoint's block.
+func firstIDForOwner(owner string) uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(owner))
-	return firstBlock + h.Sum32()%blocks*blockSize
+	return idRangeStart + h.Sum32()%idBlockCount*idBlockSize
 }
 
-// nexthopHeader is a struct nhmsg.
+// nexthopHeader encodes a struct nhmsg.
 func nexthopHeader(family, protocol uint8) []byte { return []byte{family, 0, protocol, 0, 0, 0, 0, 0} }
 
-// nexthops returns all nexthop objects of the host, and false if the kernel has none, as
-// those before 5.3.
-func (t *tables) nexthops() (map[uint32]nexthop, bool, error) {
+// listNexthops returns all nexthop objects of the host. It returns false if the kernel does not
+// support them (before Linux 5.3).
+func (t *routingTables) listNexthops() (map[uint32]nexthop, bool, error) {
 	all, err := dump(t, unix.RTM_GETNEXTHOP, nexthopHeader(unix.AF_UNSPEC, 0), func(data []byte) (nexthop, bool, error) {
 		if len(data) < unix.SizeofNhmsg {
 			return nexthop{}, false, nil
@@ -69,104 +69,103 @@ func readNexthop(data []byte) (nexthop, error) {
 		case unix.NHA_ID:
 			n.id = attributes.Uint32()
 		case unix.NHA_OIF:
-			n.link = int(attributes.Uint32())
+			n.ifIndex = int(attributes.Uint32())
 		case unix.NHA_GATEWAY:
 			n.gateway, _ = netip.AddrFromSlice(attributes.Bytes())
 		case unix.NHA_GROUP:
 			b := attributes.Bytes()
 			for ; len(b) >= unix.SizeofNexthopGrp; b = b[unix.SizeofNexthopGrp:] {
-				n.group = append(n.group, member{binary.NativeEndian.Uint32(b), int(b[4]) + 1})
+				n.group = append(n.group, groupMember{binary.NativeEndian.Uint32(b), int(b[4]) + 1})
 			}
 		}
 	}
 	return n, attributes.Err()
 }
 
-// addGateway makes an object of a way. It replaces none: what is there with that number
-// is an error, EEXIST.
-func (t *tables) addGateway(id uint32, h hop) error {
-	_, err := t.ask(unix.RTM_NEWNEXTHOP, netlink.Create|netlink.Excl,
+// addGateway creates a nexthop object for one hop. It fails with EEXIST if the ID is taken.
+func (t *routingTables) addGateway(id uint32, h hop) error {
+	_, err := t.request(unix.RTM_NEWNEXTHOP, netlink.Create|netlink.Excl,
 		nexthopHeader(familyOf(h.gateway), Protocol),
-		number(unix.NHA_ID, int(id)), netlink.Attribute{Type: unix.NHA_GATEWAY, Data: h.gateway.AsSlice()},
-		number(unix.NHA_OIF, h.link))
+		uint32Attr(unix.NHA_ID, int(id)), netlink.Attribute{Type: unix.NHA_GATEWAY, Data: h.gateway.AsSlice()},
+		uint32Attr(unix.NHA_OIF, h.ifIndex))
 	return err
 }
 
-// putGroup makes a group, or (Replace) gives the one of that number other members. That
-// is one step: whatever goes by the group goes by all of the new members after it.
-func (t *tables) putGroup(id uint32, members []member, how netlink.HeaderFlags) error {
+// putGroup creates a group or, with Replace, changes the members of an existing one. The change is
+// atomic for all routes that use the group.
+func (t *routingTables) putGroup(id uint32, members []groupMember, how netlink.HeaderFlags) error {
 	var group []byte
 	for _, m := range members {
 		group = binary.NativeEndian.AppendUint32(group, m.id)
 		group = append(group, uint8(m.weight-1), 0, 0, 0)
 	}
-	_, err := t.ask(unix.RTM_NEWNEXTHOP, netlink.Create|how, nexthopHeader(unix.AF_UNSPEC, Protocol),
-		number(unix.NHA_ID, int(id)), netlink.Attribute{Type: unix.NHA_GROUP, Data: group})
+	_, err := t.request(unix.RTM_NEWNEXTHOP, netlink.Create|how, nexthopHeader(unix.AF_UNSPEC, Protocol),
+		uint32Attr(unix.NHA_ID, int(id)), netlink.Attribute{Type: unix.NHA_GROUP, Data: group})
 	return err
 }
 
-func (t *tables) removeNexthop(id uint32) error {
-	_, err := t.ask(unix.RTM_DELNEXTHOP, 0,
-		nexthopHeader(unix.AF_UNSPEC, 0), number(unix.NHA_ID, int(id)))
+func (t *routingTables) removeNexthop(id uint32) error {
+	_, err := t.request(unix.RTM_DELNEXTHOP, 0,
+		nexthopHeader(unix.AF_UNSPEC, 0), uint32Attr(unix.NHA_ID, int(id)))
 	if errors.Is(err, syscall.ENOENT) {
 		return nil
 	}
 	return err
 }
 
-// hopsOf returns where a route leads. What its object says counts: the kernel can be set
-// not to repeat that in the route (net.ipv4.nexthop_compat_mode).
-func hopsOf(p path, objects map[uint32]nexthop) []hop {
-	n, ok := objects[p.object]
+// resolveHops returns the next hops of a route. It prefers the route's nexthop object, because the
+// kernel may omit the hops from the route itself (net.ipv4.nexthop_compat_mode).
+func resolveHops(p hostRoute, objects map[uint32]nexthop) []hop {
+	n, ok := objects[p.nexthopID]
 	switch {
-	case p.object == 0 || !ok:
+	case p.nexthopID == 0 || !ok:
 		return p.hops
 	case len(n.group) == 0:
-		return []hop{{n.gateway, n.link, 1}}
+		return []hop{{n.gateway, n.ifIndex, 1}}
 	}
 	var hops []hop
 	for _, m := range n.group {
-		hops = append(hops, hop{objects[m.id].gateway, objects[m.id].link, m.weight})
+		hops = append(hops, hop{objects[m.id].gateway, objects[m.id].ifIndex, m.weight})
 	}
 	return hops
 }
 
-// groups sees to the groups of one call: which are there, which are wanted, and which
-// numbers are free.
-type groups struct {
-	tables  *tables
-	first   uint32 // of the endpoint's block
+// groupManager tracks the nexthop groups during one update: which exist, which are wanted and which
+// IDs are free.
+type groupManager struct {
+	tables  *routingTables
+	firstID uint32 // first ID of the endpoint's block
 	objects map[uint32]nexthop
-	wanted  map[uint32]bool // what is to stay
+	wanted  map[uint32]bool // objects to keep
 }
 
-// ours reports whether an object is of this endpoint's making.
-func (g *groups) ours(n nexthop) bool {
-	return n.protocol == Protocol && n.id >= g.first && n.id < g.first+blockSize
+// isOwned reports whether this endpoint created the object.
+func (g *groupManager) isOwned(n nexthop) bool {
+	return n.protocol == Protocol && n.id >= g.firstID && n.id < g.firstID+idBlockSize
 }
 
-// create has make an object under a free number of the block.
-func (g *groups) create(make func(id uint32) error) (uint32, error) {
-	for id := g.first; id < g.first+blockSize; id++ {
+// create calls make with a free ID from the endpoint's block and returns that ID.
+func (g *groupManager) create(make func(id uint32) error) (uint32, error) {
+	for id := g.firstID; id < g.firstID+idBlockSize; id++ {
 		if _, taken := g.objects[id]; taken {
 			continue
 		}
 		err := make(id)
 		switch {
-		case errors.Is(err, syscall.EEXIST): // somebody was faster
+		case errors.Is(err, syscall.EEXIST): // another program took the ID first
 			continue
 		case err != nil:
 			return 0, err
 		}
 		return id, nil
 	}
-	return 0, fmt.Errorf("all %d numbers from %d on are taken", blockSize, g.first)
+	return 0, fmt.Errorf("all %d nexthop IDs starting at %d are in use", idBlockSize, g.firstID)
 }
 
-// gateway returns the number of an object for a way, and makes it if there is none.
-func (g *groups) gateway(h hop) (uint32, error) {
+// ensureGateway returns the ID of the nexthop object for a hop, and creates the object if needed.
+func (g *groupManager) ensureGateway(h hop) (uint32, error) {
 	for id, n := range g.objects {
-		if g.ours(n) && n.group == nil && n.gateway == h.gateway && n.link == h.link {
+		if g.isOwned(n) && n.group == nil && n.gateway == h.gateway && n.ifIndex == h.ifIndex {
 			g.wanted[id] = true
 			return id, nil
 		}
@@ -175,18 +174,18 @@ func (g *groups) gateway(h hop) (uint32, error) {
 	if err != nil {
 		return 0, err
 	}
-	g.objects[id] = nexthop{id: id, protocol: Protocol, hop: hop{gateway: h.gateway, link: h.link}}
+	g.objects[id] = nexthop{id: id, protocol: Protocol, hop: hop{gateway: h.gateway, ifIndex: h.ifIndex}}
 	g.wanted[id] = true
 	return id, nil
 }
 
-// group returns the number of a group with these members. present are the routes that
-// are to go by it: the group that one of them goes by is given the new members, so that
-// all move in one step.
-func (g *groups) group(members []member, present []path) (uint32, error) {
+// ensureGroup returns the ID of a group with the given members. present lists the existing routes
+// that should use it. If one of them already uses a group, that group gets the new members, so all
+// routes move atomically.
+func (g *groupManager) ensureGroup(members []groupMember, present []hostRoute) (uint32, error) {
 	for _, p := range present {
-		n, ok := g.objects[p.object]
-		if p.protocol != Protocol || !ok || !g.ours(n) || n.group == nil || g.wanted[n.id] {
+		n, ok := g.objects[p.nexthopID]
+		if p.protocol != Protocol || !ok || !g.isOwned(n) || n.group == nil || g.wanted[n.id] {
 			continue
 		}
 		if !sameMembers(n.group, members) {
@@ -210,21 +209,21 @@ func (g *groups) group(members []member, present []path) (uint32, error) {
 }
 
 // sameMembers reports whether two lists hold the same members, in whatever order.
-func sameMembers(a, b []member) bool {
-	return len(a) == len(b) && !slices.ContainsFunc(a, func(m member) bool { return !slices.Contains(b, m) })
+func sameMembers(a, b []groupMember) bool {
+	return len(a) == len(b) && !slices.ContainsFunc(a, func(m groupMember) bool { return !slices.Contains(b, m) })
 }
 
-// prune removes what is of this endpoint's making, or was used by its routes (used), and
-// is of no use any more, and returns what could not be. What somebody's route or group
-// goes by stays, whoever made it: the kernel would remove the route with it.
-func (g *groups) prune(used []uint32, routes []path) (stay []string) {
+// prune removes objects that are no longer needed and that this endpoint created or its routes
+// used. It returns a message for each failed removal. It keeps any object that another route or
+// group still uses, because the kernel would delete that route too.
+func (g *groupManager) prune(used []uint32, routes []hostRoute) (stay []string) {
 	busy := map[uint32]bool{}
 	for _, p := range routes {
-		busy[p.object] = true
+		busy[p.nexthopID] = true
 	}
 	var stale []nexthop
 	for id, n := range g.objects {
-		if !g.wanted[id] && !busy[id] && (g.ours(n) || n.protocol == Protocol && slices.Contains(used, id)) {
+		if !g.wanted[id] && !busy[id] && (g.isOwned(n) || n.protocol == Protocol && slices.Contains(used, id)) {
 			stale = append(stale, n)
 		}
 	}
@@ -239,14 +238,14 @@ func (g *groups) prune(used []uint32, routes []path) (stay []string) {
 		}
 	}
 
-	// Groups first: they go by the others.
+	// Remove groups first, because they reference the other objects.
 	slices.SortFunc(stale, func(a, b nexthop) int { return len(b.group) - len(a.group) })
 	for _, n := range stale {
 		if n.group == nil && busy[n.id] {
 			continue
 		}
 		if err := g.tables.removeNexthop(n.id); err != nil {
-			stay = append(stay, fmt.Sprintf("remove the nexthop object %d: %s", n.id, inWords(err)))
+			stay = append(stay, fmt.Sprintf("remove the nexthop object %d: %s", n.id, describeKernelError(err)))
 		}
 	}
 

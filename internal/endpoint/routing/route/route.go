@@ -1,11 +1,10 @@
-// Package route answers to which node this host's own routing table leads for the
-// cluster's addresses on loopback, and has it lead to another: on a router, or on a host
-// of clients, where nothing like BGP does it.
+// Package route points this host's kernel routes for the cluster's loopback VIPs to a node, and
+// reports which node they point to. It is for routers and client hosts that have no routing
+// protocol such as BGP.
 //
-// It sends nothing by a way to see whether that works, and touches no route that somebody
-// else made, but for one of the same address and metric, which it replaces. The rule: a change
-// replaces what was there in one step of the kernel's, so that at no moment packets go
-// nowhere, or by a less specific route.
+// It sends no traffic to test a path. It changes no route that another program created, except one
+// with the same address and metric, which it replaces. Every change is atomic in the kernel, so
+// packets are never dropped or sent over a less specific route.
 package route
 
 import (
@@ -24,63 +23,64 @@ import (
 	"github.com/baton-db/baton/internal/endpoint"
 )
 
-// Protocol is Baton's number in a route's rtm_protocol and in a nexthop object's
-// nh_protocol, as `ip route` and `ip nexthop` show it. It is none of those that the
-// kernel, iproute2 or FRR give away.
+// Protocol is the number that marks Baton's routes (rtm_protocol) and nexthop objects
+// (nh_protocol), as shown by `ip route` and `ip nexthop`. The kernel, iproute2 and FRR do not use
+// this number.
 const Protocol = 183
 
-// Way is one way to a node.
-type Way struct {
-	Gateway netip.Addr // a neighbour of this host
-	// Metric says which ways are taken: those with the lowest one whose interface is up.
+// NextHop is one gateway through which a node is reached.
+type NextHop struct {
+	Gateway netip.Addr // must be directly connected to this host
+	// Metric is the route priority. The kernel uses the next hops with the lowest metric whose
+	// interface is up.
 	Metric int
-	// Weight is this way's share among those with the same metric, from 1 to 256.
+	// Weight is the traffic share among next hops with the same metric, from 1 to 256.
 	Weight int
 }
 
-// Options say where the addresses are reached.
+// Options configure the addresses and the gateways through which each node is reached.
 type Options struct {
-	// Owner is whose routes they are, a name that no other endpoint on this host has. Its
-	// nexthop objects are numbered by it.
+	// Owner identifies the endpoint and must be unique on this host. The IDs of its nexthop objects
+	// are derived from it.
 	Owner     string
 	Addresses []netip.Addr
-	Ways      map[cluster.NodeName][]Way // of every node that can be primary
-	Table     int                        // of routes; 0: main
-	// Namespace is a file descriptor of the network namespace; 0: that of the process.
+	NextHops  map[cluster.NodeName][]NextHop // for every node that can be primary
+	Table     int                            // routing table; 0 means main
+	// Namespace is a file descriptor of the network namespace. 0 means the namespace of this
+	// process.
 	Namespace int
 }
 
-// Endpoint is the routes of this host. It implements endpoint.Endpoint and
-// endpoint.Tender, and is not safe for concurrent use. Close it.
+// Endpoint manages this host's routes to the VIPs. It implements endpoint.Endpoint and
+// endpoint.Maintainer, and is not safe for concurrent use. The caller must close it.
 //
-// The ways of one metric are one group of nexthop objects, by which the routes to all
-// addresses of a family go. A switch gives the group other members, and so moves them
-// all at once.
+// The next hops of one metric form one nexthop group, which the routes to all addresses of a family
+// share. A failover or switchover replaces the group's members, which moves all routes at once.
 type Endpoint struct {
 	o      Options
-	tables *tables
+	tables *routingTables
 	guard  endpoint.EpochGuard
-	// asked is the node of the last call: of nodes to which the same ways lead, the one
-	// that is meant.
-	asked cluster.NodeName
-	tells []string
-	// without says that groups are not to be used, as where the kernel has none.
-	without bool
+	// lastTarget is the node of the last update. Observe prefers it if several nodes share the same
+	// gateways.
+	lastTarget  cluster.NodeName
+	statusParts []string
+	// disableGroups turns off nexthop groups, as on a kernel that does not support them.
+	disableGroups bool
 }
 
-// Open prepares the routes. It changes none.
+// Open returns an endpoint without changing any routes.
 func Open(name string, o Options) (*Endpoint, error) {
 	if o.Table == 0 {
 		o.Table = unix.RT_TABLE_MAIN
 	}
-	t, err := openTables(o.Namespace)
+	t, err := openRoutingTables(o.Namespace)
 	if err != nil {
 		return nil, err
 	}
 	return &Endpoint{guard: endpoint.EpochGuard{Endpoint: name}, o: o, tables: t}, nil
 }
 
-// Close gives the socket back. The routes stay.
+// Close closes the netlink socket. The routes remain.
 func (e *Endpoint) Close() error { return e.tables.conn.Close() }
 
 // Set implements endpoint.Endpoint.
@@ -88,161 +88,162 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
 	}
-	return e.put(target.Node)
+	return e.applyRoutes(target.Node)
 }
 
-// Tend implements endpoint.Tender: a way that the kernel removed when its interface went
-// down comes back when that is up again.
+// Maintain implements endpoint.Maintainer. It restores next hops that the kernel removed while
+// their interface was down.
 func (e *Endpoint) Maintain(_ context.Context, target endpoint.Target) error {
-	return e.put(target.Node)
+	return e.applyRoutes(target.Node)
 }
 
-// host is what the kernel holds at one moment.
-type host struct {
-	paths   []path             // to the addresses, and others that go by some object
-	objects map[uint32]nexthop // nil: this kernel has none
+// kernelState is a snapshot of the kernel's routes and nexthop objects.
+type kernelState struct {
+	routes  []hostRoute        // routes to the VIPs, and other routes that use a nexthop object
+	objects map[uint32]nexthop // nil if the kernel does not support nexthop objects
 }
 
-func (e *Endpoint) look() (host, error) {
-	var h host
+func (e *Endpoint) readKernelState() (kernelState, error) {
+	var h kernelState
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
-		paths, err := e.tables.paths(family, e.o.Table, e.o.Addresses)
+		paths, err := e.tables.listRoutes(family, e.o.Table, e.o.Addresses)
 		if errors.Is(err, syscall.EAFNOSUPPORT) || errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.ENOENT) {
-			continue // a host without IPv6, or without such a table, has no such routes
+			continue // IPv6 is disabled or the table does not exist, so there are no routes
 		}
 		if err != nil {
-			return host{}, err
+			return kernelState{}, err
 		}
-		h.paths = append(h.paths, paths...)
+		h.routes = append(h.routes, paths...)
 	}
 
-	objects, has, err := e.tables.nexthops()
+	objects, has, err := e.tables.listNexthops()
 	if err != nil {
-		return host{}, err
+		return kernelState{}, err
 	}
-	if has && !e.without {
+	if has && !e.disableGroups {
 		h.objects = objects
 	}
 	return h, nil
 }
 
-// to returns all routes to an address, whoever made them, by metric.
-func (h host) to(a netip.Addr) []path {
-	var all []path
-	for _, p := range h.paths {
-		if p.to == a {
+// routesTo returns all routes to an address, including those of other programs, sorted by metric.
+func (h kernelState) routesTo(a netip.Addr) []hostRoute {
+	var all []hostRoute
+	for _, p := range h.routes {
+		if p.dest == a {
 			all = append(all, p)
 		}
 	}
-	slices.SortStableFunc(all, func(x, y path) int { return x.metric - y.metric })
+	slices.SortStableFunc(all, func(x, y hostRoute) int { return x.metric - y.metric })
 	return all
 }
 
-// A tier is the ways of one metric.
-type tier struct {
+// A metricTier holds the next hops that share one metric.
+type metricTier struct {
 	metric int
 	hops   []hop
 }
 
-// tiers returns the ways to a node that an address can take, those that are taken first
-// in front: what is replaced first moves the traffic.
-func (e *Endpoint) tiers(node cluster.NodeName, is4 bool) []tier {
-	var tiers []tier
-	for _, w := range e.o.Ways[node] {
+// tiersForNode returns the node's next hops for one address family, grouped by metric. The
+// preferred tier comes first, so the first replacement already moves the traffic.
+func (e *Endpoint) tiersForNode(node cluster.NodeName, is4 bool) []metricTier {
+	var tiers []metricTier
+	for _, w := range e.o.NextHops[node] {
 		if w.Gateway.Is4() != is4 {
 			continue
 		}
-		i := slices.IndexFunc(tiers, func(t tier) bool { return t.metric == w.Metric })
+		i := slices.IndexFunc(tiers, func(t metricTier) bool { return t.metric == w.Metric })
 		if i < 0 {
-			i, tiers = len(tiers), append(tiers, tier{metric: w.Metric})
+			i, tiers = len(tiers), append(tiers, metricTier{metric: w.Metric})
 		}
 		tiers[i].hops = append(tiers[i].hops, hop{gateway: w.Gateway, weight: max(w.Weight, 1)})
 	}
-	slices.SortFunc(tiers, func(a, b tier) int { return a.metric - b.metric })
+	slices.SortFunc(tiers, func(a, b metricTier) int { return a.metric - b.metric })
 	return tiers
 }
 
-// same reports whether a route that is there is the one that is wanted.
-func same(there, want path) bool {
-	return there.protocol == want.protocol && there.object == want.object &&
-		(want.object != 0 || len(there.hops) == len(want.hops) && within(there.hops, want.hops))
+// isSameRoute reports whether an existing route equals the desired route.
+func isSameRoute(there, want hostRoute) bool {
+	return there.protocol == want.protocol && there.nexthopID == want.nexthopID &&
+		(want.nexthopID != 0 || len(there.hops) == len(want.hops) && isSubsetOfHops(there.hops, want.hops))
 }
 
-// within reports whether all ways of one list are in the other, with their weights, and
-// their interfaces where both are known. A single way's weight means nothing.
-func within(some, all []hop) bool {
+// isSubsetOfHops reports whether every hop in some is also in all, with the same weight, and with
+// the same interface if both are known. The weight is ignored if some has only one hop.
+func isSubsetOfHops(some, all []hop) bool {
 	return !slices.ContainsFunc(some, func(s hop) bool {
 		return !slices.ContainsFunc(all, func(h hop) bool {
 			return h.gateway == s.gateway && (h.weight == s.weight || len(some) == 1) &&
-				(h.link == s.link || h.link == 0 || s.link == 0)
+				(h.ifIndex == s.ifIndex || h.ifIndex == 0 || s.ifIndex == 0)
 		})
 	})
 }
 
-// Observe implements endpoint.Endpoint: it reads the routing table. A host leads to the
-// node of which all of Baton's routes are, be it not all that there could be: an
-// interface may be down.
+// Observe implements endpoint.Endpoint. It reads the routing table and returns the node that all of
+// Baton's routes point to. Some of that node's next hops may be missing, because an interface may
+// be down.
 func (e *Endpoint) Observe(context.Context) (endpoint.Target, error) {
-	var leads []cluster.NodeName
-	e.tells = nil
-	h, err := e.look()
+	var nodes []cluster.NodeName
+	e.statusParts = nil
+	h, err := e.readKernelState()
 	if err != nil {
 		return endpoint.Target{}, err
 	}
 	for _, a := range e.o.Addresses {
-		node, err := e.leads(h, a)
+		node, err := e.resolveNode(h, a)
 		if err != nil || node == "" {
 			return endpoint.Target{}, err
 		}
-		leads = append(leads, node)
+		nodes = append(nodes, node)
 	}
 
-	if slices.ContainsFunc(leads, func(n cluster.NodeName) bool { return n != leads[0] }) {
-		return endpoint.Target{}, nil // some here, some there: nowhere to rely on
+	if slices.ContainsFunc(nodes, func(n cluster.NodeName) bool { return n != nodes[0] }) {
+		return endpoint.Target{}, nil // the addresses point to different nodes, so there is no valid target
 	}
 	if h.objects == nil {
-		e.tells = append(e.tells, "by multipath routes, as this kernel has no nexthop objects (Linux 5.3 has)")
+		e.statusParts = append(e.statusParts, "using multipath routes because this kernel has no nexthop objects (added in Linux 5.3)")
 	}
-	return endpoint.Target{Node: leads[0]}, nil
+	return endpoint.Target{Node: nodes[0]}, nil
 }
 
-// Tells implements endpoint.Teller: where the kernel's table sends each address.
-func (e *Endpoint) StatusText() string { return strings.Join(e.tells, "; ") }
+// StatusText implements endpoint.StatusReporter. It lists the gateways that the kernel uses for
+// each address.
+func (e *Endpoint) StatusText() string { return strings.Join(e.statusParts, "; ") }
 
-// leads says to which node an address leads.
-func (e *Endpoint) leads(h host, a netip.Addr) (cluster.NodeName, error) {
-	present := h.to(a)
+// resolveNode returns the node that the routes to an address point to.
+func (e *Endpoint) resolveNode(h kernelState, a netip.Addr) (cluster.NodeName, error) {
+	present := h.routesTo(a)
 	if len(present) == 0 {
 		return "", nil
 	}
 	if first := present[0]; first.protocol != Protocol {
-		return "", fmt.Errorf("a route to %s with metric %d, of protocol %s, comes first: %w", a, first.metric,
+		return "", fmt.Errorf("another route to %s (metric %d, protocol %s) takes precedence: %w", a, first.metric,
 			routes.RouteProtocol(first.protocol), endpoint.ErrForeign)
 	}
-	present = slices.DeleteFunc(present, func(p path) bool { return p.protocol != Protocol })
-	first := gateways(hopsOf(present[0], h.objects))
-	nodes := []cluster.NodeName{e.asked}
-	for node := range e.o.Ways {
+	present = slices.DeleteFunc(present, func(p hostRoute) bool { return p.protocol != Protocol })
+	first := formatGateways(resolveHops(present[0], h.objects))
+	nodes := []cluster.NodeName{e.lastTarget}
+	for node := range e.o.NextHops {
 		nodes = append(nodes, node)
 	}
 	slices.Sort(nodes[1:])
 	for _, node := range nodes {
-		tiers := e.tiers(node, a.Is4())
-		if len(tiers) > 0 && !slices.ContainsFunc(present, func(p path) bool {
-			hops := hopsOf(p, h.objects)
+		tiers := e.tiersForNode(node, a.Is4())
+		if len(tiers) > 0 && !slices.ContainsFunc(present, func(p hostRoute) bool {
+			hops := resolveHops(p, h.objects)
 			return len(hops) == 0 || !slices.ContainsFunc(tiers,
-				func(t tier) bool { return t.metric == p.metric && within(hops, t.hops) })
+				func(t metricTier) bool { return t.metric == p.metric && isSubsetOfHops(hops, t.hops) })
 		}) {
-			e.tells = append(e.tells, fmt.Sprintf("%s goes via %s", a, first))
+			e.statusParts = append(e.statusParts, fmt.Sprintf("%s goes via %s", a, first))
 			return node, nil
 		}
 	}
 
-	return "", fmt.Errorf("the route to %s goes via %s, as none does that leads to a node: %w",
+	return "", fmt.Errorf("the route to %s goes via %s, which is not a gateway of any node: %w",
 		a, first, endpoint.ErrForeign)
 }
 
-func gateways(hops []hop) string {
+func formatGateways(hops []hop) string {
 	all := make([]string, 0, len(hops))
 	for _, h := range hops {
 		all = append(all, h.gateway.String())
@@ -251,16 +252,16 @@ func gateways(hops []hop) string {
 	return strings.Join(all, " and ")
 }
 
-// inWords says what the kernel means.
-func inWords(err error) string {
+// describeKernelError turns a netlink error into a message for the operator.
+func describeKernelError(err error) string {
 	var errno syscall.Errno
 	switch {
 	case errors.Is(err, syscall.ENETDOWN):
-		return "its interface is down, or has no carrier"
+		return "the interface is down or has no carrier"
 	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EHOSTUNREACH):
-		return errNoNetwork.Error()
+		return errGatewayNotOnLink.Error()
 	case errors.As(err, &errno):
-		return strings.TrimSuffix(err.Error(), ": "+errno.Error()) // the kernel's own words, if it has some
+		return strings.TrimSuffix(err.Error(), ": "+errno.Error()) // prefer the kernel's extended error message, if there is one
 	}
 	return err.Error()
 }

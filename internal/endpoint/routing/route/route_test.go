@@ -18,27 +18,27 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/routing/route"
 )
 
-func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
+func mustParseAddr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-// options are those of a router with two links, over which db1 and db2 are reached, and
-// of a third, dearer way.
-func options(h *bgptest.Host) route.Options {
+// routerOptions describes a router that reaches db1 and db2 over two links, and over a third link
+// with a higher metric.
+func routerOptions(h *bgptest.Host) route.Options {
 	o := route.Options{Owner: "shop/uplinks", Namespace: int(h.NS),
-		Addresses: []netip.Addr{addr("10.99.0.50"), addr("fd99::50")}, Ways: map[cluster.NodeName][]route.Way{}}
+		Addresses: []netip.Addr{mustParseAddr("10.99.0.50"), mustParseAddr("fd99::50")}, NextHops: map[cluster.NodeName][]route.NextHop{}}
 	for n, node := range []cluster.NodeName{"db1", "db2"} {
 		last := n + 11
-		o.Ways[node] = []route.Way{
-			{Gateway: addr(fmt.Sprintf("10.79.1.%d", last)), Metric: 100, Weight: 3},
-			{Gateway: addr(fmt.Sprintf("10.79.2.%d", last)), Metric: 100, Weight: 1},
-			{Gateway: addr(fmt.Sprintf("10.79.3.%d", last)), Metric: 200, Weight: 1},
-			{Gateway: addr(fmt.Sprintf("fd79:1::%x", last)), Metric: 100, Weight: 1},
-			{Gateway: addr(fmt.Sprintf("fd79:3::%x", last)), Metric: 100, Weight: 2},
+		o.NextHops[node] = []route.NextHop{
+			{Gateway: mustParseAddr(fmt.Sprintf("10.79.1.%d", last)), Metric: 100, Weight: 3},
+			{Gateway: mustParseAddr(fmt.Sprintf("10.79.2.%d", last)), Metric: 100, Weight: 1},
+			{Gateway: mustParseAddr(fmt.Sprintf("10.79.3.%d", last)), Metric: 200, Weight: 1},
+			{Gateway: mustParseAddr(fmt.Sprintf("fd79:1::%x", last)), Metric: 100, Weight: 1},
+			{Gateway: mustParseAddr(fmt.Sprintf("fd79:3::%x", last)), Metric: 100, Weight: 2},
 		}
 	}
 	return o
 }
 
-// newRouter is a host with three links.
+// newRouter returns a host with three links.
 func newRouter(t testing.TB) *bgptest.Host {
 	h := bgptest.NewIsolatedHost(t)
 	var commands []string
@@ -51,7 +51,7 @@ func newRouter(t testing.TB) *bgptest.Host {
 	return h
 }
 
-func open(t testing.TB, o route.Options) *route.Endpoint {
+func openEndpoint(t testing.TB, o route.Options) *route.Endpoint {
 	t.Helper()
 	e, err := route.Open("uplinks", o)
 	if err != nil {
@@ -61,72 +61,74 @@ func open(t testing.TB, o route.Options) *route.Endpoint {
 	return e
 }
 
-// openWithoutGroups is open on a kernel that has no nexthop objects.
+// openWithoutGroups opens an endpoint that behaves as on a kernel without nexthop objects.
 func openWithoutGroups(t testing.TB, o route.Options) *route.Endpoint {
 	t.Helper()
-	e := open(t, o)
-	e.Multipath()
+	e := openEndpoint(t, o)
+	e.DisableGroups()
 	return e
 }
 
-func to(node cluster.NodeName, epoch cluster.Epoch) endpoint.Target {
+func newTarget(node cluster.NodeName, epoch cluster.Epoch) endpoint.Target {
 	return endpoint.Target{Node: node, Epoch: epoch}
 }
 
-func set(t testing.TB, e *route.Endpoint, target endpoint.Target) {
+func mustSet(t testing.TB, e *route.Endpoint, target endpoint.Target) {
 	t.Helper()
 	if err := e.Set(t.Context(), target); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func wantLeads(t *testing.T, e *route.Endpoint, want cluster.NodeName) {
+func expectTarget(t *testing.T, e *route.Endpoint, want cluster.NodeName) {
 	t.Helper()
 	if got, err := e.Observe(t.Context()); err != nil || got.Node != want {
-		t.Errorf("it leads to %s, %v; want %q", got, err, want)
+		t.Errorf("the endpoint points to %s, %v; want %q", got, err, want)
 	}
 }
 
-func TestRoutesBehaveAsAnEndpoint(t *testing.T) {
+func TestConformance_NexthopGroups(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		h := newRouter(t)
 		return endpointtest.Subject{
-			Endpoint:    open(t, options(h)),
-			NewInstance: func() endpoint.Endpoint { return open(t, options(h)) },
-			Here:        to("db1", 0), There: to("db2", 0),
-			ChangeExternally: func(ctx context.Context) error { return open(t, options(h)).Set(ctx, to("db2", 1)) },
+			Endpoint:    openEndpoint(t, routerOptions(h)),
+			NewInstance: func() endpoint.Endpoint { return openEndpoint(t, routerOptions(h)) },
+			Here:        newTarget("db1", 0), There: newTarget("db2", 0),
+			ChangeExternally: func(ctx context.Context) error {
+				return openEndpoint(t, routerOptions(h)).Set(ctx, newTarget("db2", 1))
+			},
 		}
 	})
 }
 
-func TestMultipathRoutesBehaveAsAnEndpoint(t *testing.T) {
+func TestConformance_MultipathRoutes(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		h := newRouter(t)
-		again := func() endpoint.Endpoint { return openWithoutGroups(t, options(h)) }
+		again := func() endpoint.Endpoint { return openWithoutGroups(t, routerOptions(h)) }
 		return endpointtest.Subject{
 			Endpoint: again(), NewInstance: again,
-			Here: to("db1", 0), There: to("db2", 0),
-			ChangeExternally: func(ctx context.Context) error { return again().Set(ctx, to("db2", 1)) },
+			Here: newTarget("db1", 0), There: newTarget("db2", 0),
+			ChangeExternally: func(ctx context.Context) error { return again().Set(ctx, newTarget("db2", 1)) },
 		}
 	})
 }
 
-// eachWay runs a test with groups of nexthop objects, and with multipath routes.
-func eachWay(t *testing.T, test func(t *testing.T, open func(testing.TB, route.Options) *route.Endpoint)) {
-	t.Run("by groups", func(t *testing.T) { test(t, open) })
-	t.Run("by multipath routes", func(t *testing.T) { test(t, openWithoutGroups) })
+// runInBothModes runs a test once with nexthop groups and once with multipath routes.
+func runInBothModes(t *testing.T, test func(t *testing.T, open func(testing.TB, route.Options) *route.Endpoint)) {
+	t.Run("nexthop groups", func(t *testing.T) { test(t, openEndpoint) })
+	t.Run("multipath routes", func(t *testing.T) { test(t, openWithoutGroups) })
 }
 
-func TestTheRoutesThatTheKernelHas(t *testing.T) { eachWay(t, testTheRoutesThatTheKernelHas) }
+func TestSet_InstallsKernelRoutes(t *testing.T) { runInBothModes(t, testInstallsKernelRoutes) }
 
-func testTheRoutesThatTheKernelHas(t *testing.T, open func(testing.TB, route.Options) *route.Endpoint) {
+func testInstallsKernelRoutes(t *testing.T, open func(testing.TB, route.Options) *route.Endpoint) {
 	h := newRouter(t)
-	e := open(t, options(h))
-	set(t, e, to("db1", 1))
+	e := open(t, routerOptions(h))
+	mustSet(t, e, newTarget("db1", 1))
 	wantRoutes(t, h, "10.99.0.50",
 		"10.99.0.50 proto 183 metric 100 nexthop via 10.79.1.11 dev eth0 weight 3 nexthop via 10.79.2.11 dev x2 weight 1",
 		"10.99.0.50 via 10.79.3.11 dev x3 proto 183 metric 200")
-	set(t, e, to("db2", 2))
+	mustSet(t, e, newTarget("db2", 2))
 	wantRoutes(t, h, "10.99.0.50",
 		"10.99.0.50 proto 183 metric 100 nexthop via 10.79.1.12 dev eth0 weight 3 nexthop via 10.79.2.12 dev x2 weight 1",
 		"10.99.0.50 via 10.79.3.12 dev x3 proto 183 metric 200")
@@ -135,98 +137,99 @@ func testTheRoutesThatTheKernelHas(t *testing.T, open func(testing.TB, route.Opt
 		t.Errorf("IPv6: %s", got)
 	}
 
-	// Where there are fewer ways now, the ones before do not stay.
-	fewer := options(h)
-	fewer.Ways["db2"] = []route.Way{{Gateway: addr("10.79.3.12"), Metric: 50}, {Gateway: addr("fd79:3::c"), Metric: 50}}
-	set(t, open(t, fewer), to("db2", 2))
+	// When the node has fewer next hops than before, the old ones are removed.
+	fewer := routerOptions(h)
+	fewer.NextHops["db2"] = []route.NextHop{{Gateway: mustParseAddr("10.79.3.12"), Metric: 50}, {Gateway: mustParseAddr("fd79:3::c"), Metric: 50}}
+	mustSet(t, open(t, fewer), newTarget("db2", 2))
 	wantRoutes(t, h, "10.99.0.50", "10.99.0.50 via 10.79.3.12 dev x3 proto 183 metric 50")
 	if got := h.Output(t, "ip", "-6", "route", "show", "fd99::50"); strings.Count(got, "via") != 1 {
 		t.Errorf("IPv6: %s", got)
 	}
 }
 
-// nexthopID is the number of its object in a route as iproute2 shows it.
-var nexthopID = regexp.MustCompile(`nhid \d+`)
+// nexthopIDPattern matches the nexthop ID of a route in iproute2 output.
+var nexthopIDPattern = regexp.MustCompile(`nhid \d+`)
 
 func wantRoutes(t *testing.T, h *bgptest.Host, a string, want ...string) {
 	t.Helper()
-	text := strings.Join(strings.Fields(nexthopID.ReplaceAllString(h.Output(t, "ip", "-4", "route", "show", a), "")), " ")
+	text := strings.Join(strings.Fields(nexthopIDPattern.ReplaceAllString(h.Output(t, "ip", "-4", "route", "show", a), "")), " ")
 	if text != strings.Join(want, " ") {
 		t.Errorf("got  %s\nwant %s", text, strings.Join(want, " "))
 	}
 }
 
-func TestAWayIsTakenWhileAnotherOneIsGone(t *testing.T) {
-	eachWay(t, testAWayIsTakenWhileAnotherOneIsGone)
+func TestRoute_FallsBackToHigherMetric(t *testing.T) {
+	runInBothModes(t, testFallsBackToHigherMetric)
 }
 
-func testAWayIsTakenWhileAnotherOneIsGone(t *testing.T, open func(testing.TB, route.Options) *route.Endpoint) {
+func testFallsBackToHigherMetric(t *testing.T, open func(testing.TB, route.Options) *route.Endpoint) {
 	h := newRouter(t)
-	o := options(h)
+	o := routerOptions(h)
 	o.Addresses = o.Addresses[:1]
-	o.Ways["db1"] = []route.Way{{Gateway: addr("10.79.2.11"), Metric: 100}, {Gateway: addr("10.79.3.11"), Metric: 200}}
+	o.NextHops["db1"] = []route.NextHop{{Gateway: mustParseAddr("10.79.2.11"), Metric: 100}, {Gateway: mustParseAddr("10.79.3.11"), Metric: 200}}
 	e := open(t, o)
-	set(t, e, to("db1", 1))
+	mustSet(t, e, newTarget("db1", 1))
 	h.IP(t, "link set x2 down")
 	wantRoutes(t, h, "10.99.0.50", "10.99.0.50 via 10.79.3.11 dev x3 proto 183 metric 200")
-	wantLeads(t, e, "db1")
+	expectTarget(t, e, "db1")
 	if got := e.StatusText(); !strings.HasPrefix(got, "10.99.0.50 goes via 10.79.3.11") {
-		t.Errorf("it tells %q", got)
+		t.Errorf("unexpected status text %q", got)
 	}
-	if err := e.Maintain(t.Context(), to("db1", 1)); err == nil ||
-		err.Error() != "the way via 10.79.2.11: no interface that is up has the gateway's network" {
-		t.Errorf("while it is gone: %v", err)
+	if err := e.Maintain(t.Context(), newTarget("db1", 1)); err == nil ||
+		err.Error() != "gateway 10.79.2.11: the gateway is not on the network of any active interface" {
+		t.Errorf("Maintain while the link is down: %v", err)
 	}
 	h.IP(t, "link set x2 up")
-	if err := e.Maintain(t.Context(), to("db1", 1)); err != nil {
+	if err := e.Maintain(t.Context(), newTarget("db1", 1)); err != nil {
 		t.Error(err)
 	}
 	wantRoutes(t, h, "10.99.0.50", "10.99.0.50 via 10.79.2.11 dev x2 proto 183 metric 100",
 		"10.99.0.50 via 10.79.3.11 dev x3 proto 183 metric 200")
 }
 
-func TestRoutesThatAreNotOurs(t *testing.T) { eachWay(t, testRoutesThatAreNotOurs) }
+func TestRoute_ReportsForeignRoutes(t *testing.T) { runInBothModes(t, testReportsForeignRoutes) }
 
-func testRoutesThatAreNotOurs(t *testing.T, open func(testing.TB, route.Options) *route.Endpoint) {
+func testReportsForeignRoutes(t *testing.T, open func(testing.TB, route.Options) *route.Endpoint) {
 	h := newRouter(t)
-	o := options(h)
+	o := routerOptions(h)
 	o.Addresses = o.Addresses[:1]
 	e := open(t, o)
-	set(t, e, to("db1", 1))
+	mustSet(t, e, newTarget("db1", 1))
 	h.IP(t, "route add 10.99.0.50/32 via 10.79.1.77 metric 5")
 	if _, err := e.Observe(t.Context()); err == nil ||
-		!strings.Contains(err.Error(), "a route to 10.99.0.50 with metric 5, of protocol boot, comes first") {
-		t.Errorf("somebody's route that comes first: %v", err)
+		!strings.Contains(err.Error(), "another route to 10.99.0.50 (metric 5, protocol boot) takes precedence") {
+		t.Errorf("with a foreign route of lower metric: %v", err)
 	}
-	set(t, e, to("db2", 2))
+	mustSet(t, e, newTarget("db2", 2))
 	if got := h.Output(t, "ip", "route", "show", "10.99.0.50"); !strings.Contains(got, "10.79.1.77") {
-		t.Errorf("it was removed: %s", got)
+		t.Errorf("the foreign route was removed: %s", got)
 	}
 	h.IP(t, "route del 10.99.0.50/32 via 10.79.1.77 metric 5",
 		"route replace 10.99.0.50/32 via 10.79.1.88 metric 100 proto 183")
 	if _, err := e.Observe(t.Context()); err == nil ||
 		!strings.Contains(err.Error(), "the route to 10.99.0.50 goes via 10.79.1.88") {
-		t.Errorf("a way to no node: %v", err)
+		t.Errorf("with a gateway that belongs to no node: %v", err)
 	}
-	set(t, e, to("db2", 2))
-	wantLeads(t, e, "db2")
-	if err := e.Set(t.Context(), to("db3", 3)); err == nil || err.Error() != "no way to db3 is known here" {
+	mustSet(t, e, newTarget("db2", 2))
+	expectTarget(t, e, "db2")
+	if err := e.Set(t.Context(), newTarget("db3", 3)); err == nil || err.Error() != "no gateway to db3 is configured on this host" {
 		t.Errorf("an unknown node: %v", err)
 	}
 }
 
-// BenchmarkMove moves four routes of two addresses, two of them with two ways.
+// BenchmarkMove measures moving the routes of two addresses between nodes, including multipath
+// routes.
 func BenchmarkMove(b *testing.B) {
-	e := open(b, options(newRouter(b)))
+	e := openEndpoint(b, routerOptions(newRouter(b)))
 	nodes, epoch := []cluster.NodeName{"db1", "db2"}, cluster.Epoch(0)
 	for b.Loop() {
 		epoch++
-		set(b, e, to(nodes[epoch%2], epoch))
+		mustSet(b, e, newTarget(nodes[epoch%2], epoch))
 	}
 }
 
-// What other routers' routes are in the table is read, and not kept: here a big one.
-func TestATableWithManyRoutes(t *testing.T) {
+// Observe reads the unrelated routes of a large table but does not keep them in memory.
+func TestObserve_BoundsAllocationsOnLargeTable(t *testing.T) {
 	h := newRouter(t)
 	const many = 10_000
 	var lines strings.Builder
@@ -238,15 +241,15 @@ func TestATableWithManyRoutes(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.Output(t, "ip", "-batch", batch)
-	e := open(t, options(h))
-	set(t, e, to("db1", 1))
-	wantLeads(t, e, "db1")
+	e := openEndpoint(t, routerOptions(h))
+	mustSet(t, e, newTarget("db1", 1))
+	expectTarget(t, e, "db1")
 
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	wantLeads(t, e, "db1")
+	expectTarget(t, e, "db1")
 	runtime.ReadMemStats(&after)
 	if got := (after.TotalAlloc - before.TotalAlloc) / many; got > 600 {
-		t.Errorf("a look takes %d bytes for each route", got)
+		t.Errorf("Observe allocates %d bytes per route", got)
 	}
 }

@@ -25,22 +25,22 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/routing/route"
 )
 
-// network is a client behind a router that reaches two databases, each over two links.
-type network struct {
+// testNetwork is a client behind a router that reaches two database hosts, each over two links.
+type testNetwork struct {
 	client, router *bgptest.Host
 	db             map[cluster.NodeName]*bgptest.Host
-	// arrived counts what came to a database over a link.
+	// arrived counts the packets that each database host received on each link.
 	arrived map[cluster.NodeName]*[3]atomic.Int64
 }
 
 const trafficPort = 9999
 
-func services() map[string]netip.Addr {
-	return map[string]netip.Addr{"IPv4": addr("10.99.0.50"), "IPv6": addr("fd99::50")}
+func serviceAddrsByFamily() map[string]netip.Addr {
+	return map[string]netip.Addr{"IPv4": mustParseAddr("10.99.0.50"), "IPv6": mustParseAddr("fd99::50")}
 }
 
-func newNetwork(t *testing.T, service netip.Addr) *network {
-	n := &network{
+func newNetwork(t *testing.T, service netip.Addr) *testNetwork {
+	n := &testNetwork{
 		client: bgptest.NewIsolatedHost(t), router: bgptest.NewIsolatedHost(t),
 		db:      map[cluster.NodeName]*bgptest.Host{"db1": bgptest.NewIsolatedHost(t), "db2": bgptest.NewIsolatedHost(t)},
 		arrived: map[cluster.NodeName]*[3]atomic.Int64{"db1": {}, "db2": {}},
@@ -51,8 +51,8 @@ func newNetwork(t *testing.T, service netip.Addr) *network {
 		"route add default via 10.80.0.1", "route add default via fd80::1")
 	n.router.Batch(t, "link set c0 up", "addr add 10.80.0.1/24 dev c0", "addr add fd80::1/64 dev c0 nodad")
 	n.router.Output(t, "sh", "-c", "cd /proc/sys/net && for f in ipv4/ip_forward ipv6/conf/all/forwarding ipv4/fib_multipath_hash_policy ipv6/fib_multipath_hash_policy; do echo 1 > $f; done")
-	greet(t, n.router, addr("10.80.0.1"), n.client, addr("10.80.0.2"))
-	greet(t, n.router, addr("fd80::1"), n.client, addr("fd80::2"))
+	warmNeighbourCache(t, n.router, mustParseAddr("10.80.0.1"), n.client, mustParseAddr("10.80.0.2"))
+	warmNeighbourCache(t, n.router, mustParseAddr("fd80::1"), n.client, mustParseAddr("fd80::2"))
 	for i, node := range []cluster.NodeName{"db1", "db2"} {
 		host := n.db[node]
 		commands := []string{fmt.Sprintf("addr add %s/%d dev lo nodad", service, service.BitLen())}
@@ -70,17 +70,17 @@ func newNetwork(t *testing.T, service netip.Addr) *network {
 		host.Batch(t, commands...)
 		host.Output(t, "sh", "-c", "cd /proc/sys/net/ipv4/conf && for f in */rp_filter; do echo 0 > $f; done")
 		for l := 1; l <= 2; l++ {
-			n.count(t, node, l, service)
-			greet(t, host, addr(fmt.Sprintf("10.8%d.%d.2", i+1, l)), n.router, addr(fmt.Sprintf("10.8%d.%d.1", i+1, l)))
-			greet(t, host, addr(fmt.Sprintf("fd8%d:%d::2", i+1, l)), n.router, addr(fmt.Sprintf("fd8%d:%d::1", i+1, l)))
+			n.startPacketCounter(t, node, l, service)
+			warmNeighbourCache(t, host, mustParseAddr(fmt.Sprintf("10.8%d.%d.2", i+1, l)), n.router, mustParseAddr(fmt.Sprintf("10.8%d.%d.1", i+1, l)))
+			warmNeighbourCache(t, host, mustParseAddr(fmt.Sprintf("fd8%d:%d::2", i+1, l)), n.router, mustParseAddr(fmt.Sprintf("fd8%d:%d::1", i+1, l)))
 		}
 	}
 
 	return n
 }
 
-// inside runs f with the calling thread in a host's namespace.
-func inside(h *bgptest.Host, f func() error) error {
+// runInNamespace runs f with the calling thread in the host's network namespace.
+func runInNamespace(h *bgptest.Host, f func() error) error {
 	runtime.LockOSThread()
 	home, err := netns.Get()
 	if err != nil {
@@ -89,17 +89,17 @@ func inside(h *bgptest.Host, f func() error) error {
 	defer home.Close()
 	err = errors.Join(netns.Set(h.NS), f())
 	if back := netns.Set(home); back != nil {
-		return back // still locked: the thread ends with its goroutine
+		return back // keep the thread locked, so that it exits with the goroutine
 	}
 	runtime.UnlockOSThread()
 	return err
 }
 
-// count listens for what comes over one link.
-func (n *network) count(t *testing.T, node cluster.NodeName, link int, service netip.Addr) {
+// startPacketCounter counts the packets that a node receives on one link.
+func (n *testNetwork) startPacketCounter(t *testing.T, node cluster.NodeName, link int, service netip.Addr) {
 	t.Helper()
 	var conn net.PacketConn
-	err := inside(n.db[node], func() (err error) {
+	err := runInNamespace(n.db[node], func() (err error) {
 		on := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 			var set error
 			err := c.Control(func(fd uintptr) {
@@ -131,11 +131,11 @@ func (n *network) count(t *testing.T, node cluster.NodeName, link int, service n
 	})
 }
 
-// greet has a host learn the link-layer address of a neighbour, which speaks first, so
-// that no packet waits for that.
-func greet(t *testing.T, neighbour *bgptest.Host, its netip.Addr, host *bgptest.Host, of netip.Addr) {
+// warmNeighbourCache makes a host learn a neighbour's MAC address by having the neighbour send a
+// packet first. Test packets then do not wait for address resolution.
+func warmNeighbourCache(t *testing.T, neighbour *bgptest.Host, its netip.Addr, host *bgptest.Host, of netip.Addr) {
 	t.Helper()
-	err := inside(neighbour, func() error {
+	err := runInNamespace(neighbour, func() error {
 		conn, err := net.Dial("udp", netip.AddrPortFrom(of, 9).String())
 		if err != nil {
 			return err
@@ -151,24 +151,24 @@ func greet(t *testing.T, neighbour *bgptest.Host, its netip.Addr, host *bgptest.
 		got := host.Output(t, "ip", "neigh", "show", its.String())
 		if !slices.ContainsFunc([]string{"REACHABLE", "STALE", "DELAY"},
 			func(s string) bool { return strings.Contains(got, s) }) {
-			return fmt.Errorf("of %s is known: %q", its, got)
+			return fmt.Errorf("the neighbour entry for %s is not resolved yet: %q", its, got)
 		}
 		return nil
 	})
 }
 
-// send has the client send packets, each from a port of its own, a few at a time, and
-// returns how many of them have arrived: all, but for what the kernel dropped meanwhile
-// from queues that all namespaces share, as where another program floods it.
-func (n *network) send(service netip.Addr, count int) (arrived int, err error) {
-	before, full := n.total(), dropped()
+// send sends packets from the client in small bursts, each packet from its own port, and returns
+// how many arrived. All must arrive, except those that the kernel dropped from queues shared by all
+// namespaces, for example under load from another program.
+func (n *testNetwork) send(service netip.Addr, count int) (arrived int, err error) {
+	before, full := n.totalReceived(), kernelDropCount()
 	const burst = 20
 	for sent := burst; sent <= count; sent += burst {
-		if err := inside(n.client, func() error { return sendEach(service, burst) }); err != nil {
+		if err := runInNamespace(n.client, func() error { return sendFromDistinctPorts(service, burst) }); err != nil {
 			return 0, err
 		}
-		if err := within(func() error {
-			if got, lost := n.total()-before, dropped()-full; got+lost < sent {
+		if err := pollUntilOK(func() error {
+			if got, lost := n.totalReceived()-before, kernelDropCount()-full; got+lost < sent {
 				return fmt.Errorf("%d packets of %d have arrived, and %d were dropped", got, sent, lost)
 			}
 			return nil
@@ -176,16 +176,16 @@ func (n *network) send(service netip.Addr, count int) (arrived int, err error) {
 			return 0, err
 		}
 	}
-	return n.total() - before, nil
+	return n.totalReceived() - before, nil
 }
 
-func sendEach(service netip.Addr, count int) error {
+func sendFromDistinctPorts(service netip.Addr, count int) error {
 	for range count {
 		conn, err := net.Dial("udp", netip.AddrPortFrom(service, trafficPort).String())
 		if err != nil {
 			return err
 		}
-		defer conn.Close() // not before: every port once
+		defer conn.Close() // keep it open, so that no port is reused
 		if _, err := conn.Write([]byte("x")); err != nil {
 			return err
 		}
@@ -193,8 +193,8 @@ func sendEach(service netip.Addr, count int) error {
 	return nil
 }
 
-// dropped is how many packets the kernel has dropped because a processor's queue was full.
-func dropped() int {
+// kernelDropCount returns how many packets the kernel has dropped because a per-CPU queue was full.
+func kernelDropCount() int {
 	text, err := os.ReadFile("/proc/net/softnet_stat")
 	if err != nil {
 		return 0
@@ -209,8 +209,8 @@ func dropped() int {
 	return all
 }
 
-// within waits until f is content, for longer than that takes on a busy machine.
-func within(f func() error) error {
+// pollUntilOK calls f until it returns nil. The timeout is long enough for a busy machine.
+func pollUntilOK(f func() error) error {
 	again, limit := time.NewTicker(time.Millisecond), time.NewTimer(bgptest.Timeout)
 	defer again.Stop()
 	defer limit.Stop()
@@ -224,8 +224,8 @@ func within(f func() error) error {
 	return nil
 }
 
-// arrive sends packets and returns how many have arrived.
-func (n *network) arrive(t *testing.T, service netip.Addr, count int) int {
+// mustSend sends packets and returns how many arrived. It fails the test on an error.
+func (n *testNetwork) mustSend(t *testing.T, service netip.Addr, count int) int {
 	t.Helper()
 	arrived, err := n.send(service, count)
 	if err != nil {
@@ -234,63 +234,65 @@ func (n *network) arrive(t *testing.T, service netip.Addr, count int) int {
 	return arrived
 }
 
-func (n *network) came(node cluster.NodeName, link int) int { return int(n.arrived[node][link].Load()) }
-
-func (n *network) total() int {
-	return n.came("db1", 1) + n.came("db1", 2) + n.came("db2", 1) + n.came("db2", 2)
+func (n *testNetwork) receivedOnLink(node cluster.NodeName, link int) int {
+	return int(n.arrived[node][link].Load())
 }
 
-func (n *network) open(t *testing.T, service netip.Addr) *route.Endpoint {
+func (n *testNetwork) totalReceived() int {
+	return n.receivedOnLink("db1", 1) + n.receivedOnLink("db1", 2) + n.receivedOnLink("db2", 1) + n.receivedOnLink("db2", 2)
+}
+
+func (n *testNetwork) open(t *testing.T, service netip.Addr) *route.Endpoint {
 	o := route.Options{Owner: "shop/uplinks", Namespace: int(n.router.NS), Addresses: []netip.Addr{service},
-		Ways: map[cluster.NodeName][]route.Way{}}
+		NextHops: map[cluster.NodeName][]route.NextHop{}}
 	for i, node := range []cluster.NodeName{"db1", "db2"} {
 		for l := 1; l <= 2; l++ {
 			gateway := fmt.Sprintf("10.8%d.%d.2", i+1, l)
 			if service.Is6() {
 				gateway = fmt.Sprintf("fd8%d:%d::2", i+1, l)
 			}
-			o.Ways[node] = append(o.Ways[node], route.Way{Gateway: addr(gateway), Metric: 100, Weight: 5 - 2*l}) // 3 and 1
+			o.NextHops[node] = append(o.NextHops[node], route.NextHop{Gateway: mustParseAddr(gateway), Metric: 100, Weight: 5 - 2*l}) // 3 and 1
 		}
 	}
-	return open(t, o)
+	return openEndpoint(t, o)
 }
 
-func TestConnectionsAreSharedByWeight(t *testing.T) {
-	for family, service := range services() {
+func TestTraffic_IsBalancedByWeight(t *testing.T) {
+	for family, service := range serviceAddrsByFamily() {
 		t.Run(family, func(t *testing.T) {
 			n := newNetwork(t, service)
 			e := n.open(t, service)
-			set(t, e, to("db1", 1))
-			all := n.arrive(t, service, 400)
-			// Five standard deviations of what so many ports can come to.
-			if got, want := n.came("db1", 1), all*3/4; got < want-45 || got > want+45 {
-				t.Errorf("%d of %d came by the way with three quarters of the weight", got, all)
+			mustSet(t, e, newTarget("db1", 1))
+			all := n.mustSend(t, service, 400)
+			// The tolerance is five standard deviations for this number of source ports.
+			if got, want := n.receivedOnLink("db1", 1), all*3/4; got < want-45 || got > want+45 {
+				t.Errorf("%d of %d packets used the link that has three quarters of the weight", got, all)
 			}
 
-			before := n.came("db1", 1)
+			before := n.receivedOnLink("db1", 1)
 			n.router.IP(t, "link set d11 down")
-			all += n.arrive(t, service, 100)
-			if got := n.came("db1", 1); got != before {
-				t.Errorf("%d came by a link that is down", got-before)
+			all += n.mustSend(t, service, 100)
+			if got := n.receivedOnLink("db1", 1); got != before {
+				t.Errorf("%d packets used a link that is down", got-before)
 			}
 
-			set(t, e, to("db2", 2))
-			want := n.arrive(t, service, 100)
-			if got := n.came("db2", 1) + n.came("db2", 2); got != want {
-				t.Errorf("after the switch %d of %d came to db2", got, want)
+			mustSet(t, e, newTarget("db2", 2))
+			want := n.mustSend(t, service, 100)
+			if got := n.receivedOnLink("db2", 1) + n.receivedOnLink("db2", 2); got != want {
+				t.Errorf("after the target changed, %d of %d packets reached db2", got, want)
 			}
 		})
 	}
 }
 
-// However often the routes move while packets go by them, each packet comes to one
-// database or the other.
-func TestNoPacketGoesNowhereInASwitch(t *testing.T) {
-	for family, service := range services() {
+// Every packet reaches one of the database hosts, no matter how often the routes change under
+// traffic.
+func TestTraffic_NoLossWhileTargetChanges(t *testing.T) {
+	for family, service := range serviceAddrsByFamily() {
 		t.Run(family, func(t *testing.T) {
 			n := newNetwork(t, service)
 			e := n.open(t, service)
-			set(t, e, to("db1", 1))
+			mustSet(t, e, newTarget("db1", 1))
 			var sent atomic.Int64
 			stop, ended := make(chan struct{}), make(chan error, 1)
 			go func() {
@@ -311,7 +313,7 @@ func TestNoPacketGoesNowhereInASwitch(t *testing.T) {
 
 			nodes := []cluster.NodeName{"db1", "db2"}
 			for epoch := cluster.Epoch(2); (epoch < 25 || sent.Load() < 200) && len(ended) == 0; epoch++ {
-				if err := e.Set(t.Context(), to(nodes[epoch%2], epoch)); err != nil {
+				if err := e.Set(t.Context(), newTarget(nodes[epoch%2], epoch)); err != nil {
 					t.Error(err)
 					break
 				}
@@ -325,14 +327,14 @@ func TestNoPacketGoesNowhereInASwitch(t *testing.T) {
 	}
 }
 
-// A gateway behind a switch, whose death no link tells of: nothing goes by it once the
-// kernel has asked for it in vain, and it is used again when it answers.
-func TestAGatewayThatIsSilent(t *testing.T) {
-	for family, service := range services() {
+// A gateway behind a network switch can fail while the link stays up. It gets no traffic after its
+// neighbour entry has failed, and it is used again when it responds.
+func TestTraffic_AvoidsUnresponsiveGateway(t *testing.T) {
+	for family, service := range serviceAddrsByFamily() {
 		t.Run(family, func(t *testing.T) {
 			n := newNetwork(t, service)
 			e := n.open(t, service)
-			set(t, e, to("db1", 1))
+			mustSet(t, e, newTarget("db1", 1))
 			directory, gateway := "ipv4", "10.81.1.2"
 			if service.Is6() {
 				directory, gateway = "ipv6", "fd81:1::2"
@@ -352,23 +354,23 @@ func TestAGatewayThatIsSilent(t *testing.T) {
 			n.router.IP(t, "neigh del "+gateway+" dev d11", "neigh add "+gateway+" dev d11 use")
 			endpointtest.Eventually(t, time.Millisecond, state("FAILED"))
 
-			all := n.arrive(t, service, 100)
-			if got := n.came("db1", 2); got != all {
-				t.Errorf("%d of %d came by the way that answers", got, all)
+			all := n.mustSend(t, service, 100)
+			if got := n.receivedOnLink("db1", 2); got != all {
+				t.Errorf("%d of %d packets used the gateway that responds", got, all)
 			}
-			wantLeads(t, e, "db1")
-			if err := e.Maintain(t.Context(), to("db1", 1)); err == nil ||
-				err.Error() != "the way via "+gateway+": the gateway does not answer ARP or neighbour discovery" {
-				t.Errorf("while it is silent: %v", err)
+			expectTarget(t, e, "db1")
+			if err := e.Maintain(t.Context(), newTarget("db1", 1)); err == nil ||
+				err.Error() != "gateway "+gateway+": the gateway does not respond to ARP or neighbour discovery" {
+				t.Errorf("Maintain while the gateway does not respond: %v", err)
 			}
 
 			deaf("nft delete table netdev deaf")
 			endpointtest.Eventually(t, time.Millisecond, func() error {
-				return errors.Join(e.Maintain(t.Context(), to("db1", 1)), state("REACHABLE")())
+				return errors.Join(e.Maintain(t.Context(), newTarget("db1", 1)), state("REACHABLE")())
 			})
-			n.arrive(t, service, 100)
-			if got := n.came("db1", 1); got == 0 {
-				t.Error("it is passed over although it answers")
+			n.mustSend(t, service, 100)
+			if got := n.receivedOnLink("db1", 1); got == 0 {
+				t.Error("the gateway gets no traffic although it responds again")
 			}
 		})
 	}

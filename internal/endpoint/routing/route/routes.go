@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// routeHeader is a struct rtmsg.
+// routeHeader encodes a struct rtmsg.
 func routeHeader(family uint8, bits int, table int, protocol, scope, kind uint8) []byte {
 	short := uint8(unix.RT_TABLE_UNSPEC)
 	if table < 256 {
@@ -21,34 +21,35 @@ func routeHeader(family uint8, bits int, table int, protocol, scope, kind uint8)
 	return []byte{family, uint8(bits), 0, 0, short, protocol, scope, kind, 0, 0, 0, 0}
 }
 
-// paths returns the routes of a table, of one family: those to one of these addresses, and
-// those that go by some nexthop object, of which only one to a single address says where to.
-func (t *tables) paths(family uint8, table int, addresses []netip.Addr) ([]path, error) {
-	all, err := dump(t, unix.RTM_GETROUTE, routeHeader(family, 0, table, 0, 0, 0), func(data []byte) (path, bool, error) {
+// listRoutes returns the routes of one table and family that go to one of the addresses or use a
+// nexthop object. The destination is set only for host routes.
+func (t *routingTables) listRoutes(family uint8, table int, addresses []netip.Addr) ([]hostRoute, error) {
+	all, err := dump(t, unix.RTM_GETROUTE, routeHeader(family, 0, table, 0, 0, 0), func(data []byte) (hostRoute, bool, error) {
 		if len(data) < unix.SizeofRtMsg || data[0] != family {
-			return path{}, false, nil
+			return hostRoute{}, false, nil
 		}
-		single := int(data[1]) == bitsOf(family)
-		if !single && objectOf(data) == 0 {
-			return path{}, false, nil
+		single := int(data[1]) == addressBits(family)
+		if !single && nexthopIDOf(data) == 0 {
+			return hostRoute{}, false, nil
 		}
-		p, err := readPath(data)
+		p, err := readRoute(data)
 		if err != nil {
-			return path{}, false, fmt.Errorf("read a route: %w", err)
+			return hostRoute{}, false, fmt.Errorf("read a route: %w", err)
 		}
 		if !single {
-			p.to = netip.Addr{}
+			p.dest = netip.Addr{}
 		}
-		return p, p.table == table && (p.object != 0 || slices.Contains(addresses, p.to)), nil
-	}, number(unix.RTA_TABLE, table))
+		return p, p.table == table && (p.nexthopID != 0 || slices.Contains(addresses, p.dest)), nil
+	}, uint32Attr(unix.RTA_TABLE, table))
 	if err != nil {
 		return nil, fmt.Errorf("list the routes: %w", err)
 	}
 	return all, nil
 }
 
-// objectOf is the nexthop object that a route goes by, without reading what else it holds.
-func objectOf(route []byte) uint32 {
+// nexthopIDOf returns the ID of the nexthop object that a route uses, without parsing its other
+// attributes.
+func nexthopIDOf(route []byte) uint32 {
 	for b := route[unix.SizeofRtMsg:]; len(b) >= unix.SizeofRtAttr; {
 		n := int(binary.NativeEndian.Uint16(b))
 		if n < unix.SizeofRtAttr || n > len(b) {
@@ -62,34 +63,34 @@ func objectOf(route []byte) uint32 {
 	return 0
 }
 
-func bitsOf(family uint8) int {
+func addressBits(family uint8) int {
 	if family == unix.AF_INET {
 		return 32
 	}
 	return 128
 }
 
-func readPath(data []byte) (path, error) {
-	p := path{table: int(data[4]), protocol: data[5]}
+func readRoute(data []byte) (hostRoute, error) {
+	p := hostRoute{table: int(data[4]), protocol: data[5]}
 	attributes, err := netlink.NewAttributeDecoder(data[unix.SizeofRtMsg:])
 	if err != nil {
-		return path{}, err
+		return hostRoute{}, err
 	}
 	only := hop{weight: 1}
 	for attributes.Next() {
 		switch attributes.Type() {
 		case unix.RTA_DST:
-			p.to, _ = netip.AddrFromSlice(attributes.Bytes())
+			p.dest, _ = netip.AddrFromSlice(attributes.Bytes())
 		case unix.RTA_TABLE:
 			p.table = int(attributes.Uint32())
 		case unix.RTA_PRIORITY:
 			p.metric = int(attributes.Uint32())
 		case rtaNexthopID:
-			p.object = attributes.Uint32()
+			p.nexthopID = attributes.Uint32()
 		case unix.RTA_GATEWAY:
 			only.gateway, _ = netip.AddrFromSlice(attributes.Bytes())
 		case unix.RTA_OIF:
-			only.link = int(attributes.Uint32())
+			only.ifIndex = int(attributes.Uint32())
 		case unix.RTA_MULTIPATH:
 			attributes.Do(func(b []byte) (err error) {
 				p.hops, err = readHops(b)
@@ -104,15 +105,15 @@ func readPath(data []byte) (path, error) {
 	return p, attributes.Err()
 }
 
-// readHops reads what RTA_MULTIPATH holds: a struct rtnexthop with attributes for each.
+// readHops parses RTA_MULTIPATH, which holds one struct rtnexthop with attributes for each hop.
 func readHops(b []byte) ([]hop, error) {
 	var hops []hop
 	for len(b) >= sizeofNexthop {
 		length := int(binary.NativeEndian.Uint16(b))
 		if length < sizeofNexthop || length > len(b) {
-			return nil, fmt.Errorf("a nexthop of %d bytes where there are %d", length, len(b))
+			return nil, fmt.Errorf("invalid nexthop length %d with %d bytes remaining", length, len(b))
 		}
-		h := hop{link: int(binary.NativeEndian.Uint32(b[4:])), weight: int(b[3]) + 1}
+		h := hop{ifIndex: int(binary.NativeEndian.Uint32(b[4:])), weight: int(b[3]) + 1}
 		attributes, err := netlink.NewAttributeDecoder(b[sizeofNexthop:length])
 		if err != nil {
 			return nil, err
@@ -132,17 +133,18 @@ func readHops(b []byte) ([]hop, error) {
 	return hops, nil
 }
 
-// attributesOf are those of a route that is to be: by its object, if it has one.
-func attributesOf(p path) []netlink.Attribute {
+// routeAttributes encodes the netlink attributes of a route. It references the nexthop object if
+// there is one, and lists the hops otherwise.
+func routeAttributes(p hostRoute) []netlink.Attribute {
 	all := []netlink.Attribute{
-		{Type: unix.RTA_DST, Data: p.to.AsSlice()}, number(unix.RTA_TABLE, p.table), number(unix.RTA_PRIORITY, p.metric),
+		{Type: unix.RTA_DST, Data: p.dest.AsSlice()}, uint32Attr(unix.RTA_TABLE, p.table), uint32Attr(unix.RTA_PRIORITY, p.metric),
 	}
 	switch {
-	case p.object != 0:
-		return append(all, number(rtaNexthopID, int(p.object)))
+	case p.nexthopID != 0:
+		return append(all, uint32Attr(rtaNexthopID, int(p.nexthopID)))
 	case len(p.hops) == 1:
 		return append(all, netlink.Attribute{Type: unix.RTA_GATEWAY, Data: p.hops[0].gateway.AsSlice()},
-			number(unix.RTA_OIF, p.hops[0].link))
+			uint32Attr(unix.RTA_OIF, p.hops[0].ifIndex))
 	}
 
 	var hops []byte
@@ -150,7 +152,7 @@ func attributesOf(p path) []netlink.Attribute {
 		gateway := h.gateway.AsSlice()
 		hops = binary.NativeEndian.AppendUint16(hops, uint16(sizeofNexthop+4+len(gateway)))
 		hops = append(hops, 0, uint8(h.weight-1))
-		hops = binary.NativeEndian.AppendUint32(hops, uint32(h.link))
+		hops = binary.NativeEndian.AppendUint32(hops, uint32(h.ifIndex))
 		hops = binary.NativeEndian.AppendUint16(hops, uint16(4+len(gateway)))
 		hops = binary.NativeEndian.AppendUint16(hops, unix.RTA_GATEWAY)
 		hops = append(hops, gateway...)
@@ -158,21 +160,21 @@ func attributesOf(p path) []netlink.Attribute {
 	return append(all, netlink.Attribute{Type: unix.RTA_MULTIPATH, Data: hops})
 }
 
-// putPath makes a route, in the place of one to the same address with the same metric.
-func (t *tables) putPath(p path) error {
-	header := routeHeader(familyOf(p.to), p.to.BitLen(), p.table, p.protocol, unix.RT_SCOPE_UNIVERSE, unix.RTN_UNICAST)
-	_, err := t.ask(unix.RTM_NEWROUTE, netlink.Create|netlink.Replace, header, attributesOf(p)...)
+// putRoute creates a route, or replaces the route with the same address and metric.
+func (t *routingTables) putRoute(p hostRoute) error {
+	header := routeHeader(familyOf(p.dest), p.dest.BitLen(), p.table, p.protocol, unix.RT_SCOPE_UNIVERSE, unix.RTN_UNICAST)
+	_, err := t.request(unix.RTM_NEWROUTE, netlink.Create|netlink.Replace, header, routeAttributes(p)...)
 	return err
 }
 
-// removePath removes the route to an address with that metric, if it is of that protocol.
-func (t *tables) removePath(p path) error {
-	header := routeHeader(familyOf(p.to), p.to.BitLen(), p.table, p.protocol, unix.RT_SCOPE_NOWHERE, 0)
-	all := attributesOf(p)
-	if p.object == 0 {
-		all = all[:3] // not by its hops
+// removeRoute removes the route that matches the address, metric and protocol of p.
+func (t *routingTables) removeRoute(p hostRoute) error {
+	header := routeHeader(familyOf(p.dest), p.dest.BitLen(), p.table, p.protocol, unix.RT_SCOPE_NOWHERE, 0)
+	all := routeAttributes(p)
+	if p.nexthopID == 0 {
+		all = all[:3] // do not match on the hops
 	}
-	_, err := t.ask(unix.RTM_DELROUTE, 0, header, all...)
+	_, err := t.request(unix.RTM_DELROUTE, 0, header, all...)
 	if errors.Is(err, syscall.ESRCH) {
 		return nil
 	}

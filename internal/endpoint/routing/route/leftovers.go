@@ -1,0 +1,126 @@
+package route
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Leftovers lists the routes and nexthop objects that Baton created on this host, for any endpoint
+// of any cluster. The caller must close it.
+type Leftovers struct {
+	Routes   []LeftoverRoute
+	Nexthops []uint32
+
+	tables *routingTables
+}
+
+// LeftoverRoute is one route that Baton left on this host.
+type LeftoverRoute struct{ path hostRoute }
+
+func (r LeftoverRoute) String() string {
+	text := fmt.Sprintf("%s metric %d", r.path.dest, r.path.metric)
+	if r.path.table != unix.RT_TABLE_MAIN {
+		text += fmt.Sprintf(" table %d", r.path.table)
+	}
+	return text
+}
+
+// FindLeftovers lists Baton's routes and nexthop objects on a host where no agent runs. It omits
+// objects that another program's route or group uses, because the kernel would delete that route or
+// group with them.
+func FindLeftovers() (*Leftovers, error) {
+	t, err := openRoutingTables(0)
+	if err != nil {
+		return nil, err
+	}
+	l := &Leftovers{tables: t}
+	if err := l.load(); err != nil {
+		l.Close()
+		return nil, err
+	}
+	return l, nil
+}
+
+func (l *Leftovers) load() error {
+	objects, _, err := l.tables.listNexthops()
+	if err != nil {
+		return err
+	}
+
+	inUse := map[uint32]bool{} // objects used by routes or groups that are not Baton's
+	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
+		paths, err := l.tables.listAllRoutes(family)
+		if errors.Is(err, syscall.EAFNOSUPPORT) || errors.Is(err, syscall.EOPNOTSUPP) {
+			continue // a host without IPv6
+		}
+		if err != nil {
+			return err
+		}
+		for _, p := range paths {
+			if p.protocol == Protocol {
+				l.Routes = append(l.Routes, LeftoverRoute{p})
+			} else {
+				inUse[p.nexthopID] = true
+			}
+		}
+	}
+	for id, n := range objects {
+		for _, m := range n.group {
+			inUse[m.id] = inUse[m.id] || n.protocol != Protocol || inUse[id]
+		}
+	}
+
+	for id, n := range objects {
+		if n.protocol == Protocol && !inUse[id] {
+			l.Nexthops = append(l.Nexthops, id)
+		}
+	}
+	// Remove groups first, because they reference the other objects.
+	slices.SortFunc(l.Nexthops, func(a, b uint32) int {
+		if groups := len(objects[b].group) - len(objects[a].group); groups != 0 {
+			return groups
+		}
+		return int(a) - int(b)
+	})
+	return nil
+}
+
+// listAllRoutes returns Baton's routes from all tables, and all other routes that use a nexthop
+// object.
+func (t *routingTables) listAllRoutes(family uint8) ([]hostRoute, error) {
+	all, err := dump(t, unix.RTM_GETROUTE, routeHeader(family, 0, unix.RT_TABLE_UNSPEC, 0, 0, 0),
+		func(data []byte) (hostRoute, bool, error) {
+			if len(data) < unix.SizeofRtMsg || data[0] != family || data[5] != Protocol && nexthopIDOf(data) == 0 {
+				return hostRoute{}, false, nil
+			}
+			p, err := readRoute(data)
+			return p, true, err
+		})
+	if err != nil {
+		return nil, fmt.Errorf("list the routes: %w", err)
+	}
+	return all, nil
+}
+
+// RemoveRoute removes one route. As with RemoveNexthop, it is not an error if it no longer exists.
+func (l *Leftovers) RemoveRoute(r LeftoverRoute) error {
+	if err := l.tables.removeRoute(r.path); err != nil {
+		return fmt.Errorf("remove the route %s: %w", r, err)
+	}
+	return nil
+}
+
+// RemoveNexthop removes one nexthop object.
+func (l *Leftovers) RemoveNexthop(id uint32) error {
+	if err := l.tables.removeNexthop(id); err != nil {
+		return fmt.Errorf("remove the nexthop object %d: %w", id, err)
+	}
+	return nil
+}
+
+// Close closes the netlink socket.
+func (l *Leftovers) Close() { l.tables.conn.Close() }
