@@ -1,11 +1,9 @@
-// Package template answers which primary a file on this host names, and makes it
-// name another: it renders the file, has it checked, and has whoever reads it
-// reload.
+// Package template implements an endpoint that publishes the primary in a local file. It renders
+// the file from a template, runs a check command, and reloads the program that reads the file.
 //
-// It runs no command but those that it is given, and never leaves a file behind
-// that was refused: the one before comes back. The rule: what leads where is what
-// the file holds now and what the last reload that succeeded has read, which is
-// noted on the disk; a file that was changed since is nobody's.
+// It runs only the configured commands. If the new file is rejected, the previous one is restored.
+// A target is reported only if the file still has the content of the last successful reload, which
+// is recorded on disk. A file that has changed since then is reported as foreign.
 package template
 
 import (
@@ -28,50 +26,50 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// Options say what is rendered, and what is done about it.
+// Options configures an Endpoint.
 type Options struct {
-	File   string // the file that is kept
+	File   string // the managed file
 	Text   string // the template
 	Mode   os.FileMode
-	UID    int // -1: as the agent
+	UID    int // -1 keeps the agent's user
 	GID    int
-	Check  []string // run after the file has changed; none: the file is not checked
-	Reload []string // run after the check; none: somebody watches the file
-	// Load, if it is given, has the file read in place of Reload, within Limit, and
-	// returns once that is so. Of what was there before and is back nobody waits for it.
-	Load    func(ctx context.Context, back bool) error
-	Limit   time.Duration
-	Note    string // the file in which it is noted what was loaded last
-	Cluster string
-	Servers []tmpl.Server // of all data nodes
+	Check  []string // runs after the file has changed; optional
+	Reload []string // runs after the check; may be empty if the reader watches the file
+	// Load, if set, is called instead of Reload, with Timeout as its time limit. It returns when
+	// the file has been loaded. If back is true, the previous file was restored, and Load need not
+	// wait.
+	Load      func(ctx context.Context, back bool) error
+	Timeout   time.Duration
+	StateFile string // records which content was loaded last
+	Cluster   string
+	Servers   []tmpl.Server // the servers of all data nodes
 }
 
-// Endpoint is one file. It implements endpoint.Endpoint, and is not safe for
-// concurrent use.
+// Endpoint manages one file. It implements endpoint.Endpoint, and is not safe for concurrent use.
 type Endpoint struct {
 	o     Options
 	text  tmpl.Template
 	guard endpoint.EpochGuard
 }
 
-// Open prepares a file. It writes nothing.
+// Open parses the template and returns an endpoint for the file. It writes nothing.
 func Open(name string, o Options) (*Endpoint, error) {
 	text, err := tmpl.Parse(o.Text, "")
 	if err != nil {
-		return nil, fmt.Errorf("the template: %w", err)
+		return nil, fmt.Errorf("parse the template: %w", err)
 	}
 	return &Endpoint{guard: endpoint.EpochGuard{Endpoint: name}, o: o, text: text}, nil
 }
 
-// note is what was loaded last.
-type note struct {
+// loadState describes the content that was loaded last. It is stored in the state file.
+type loadState struct {
 	Epoch cluster.Epoch    `json:"epoch"`
 	Node  cluster.NodeName `json:"node"`
-	Sum   string           `json:"sha256"` // of the file
+	Sum   string           `json:"sha256"` // checksum of the file
 }
 
-// Observe implements endpoint.Endpoint: it reads the file. One that is missing
-// leads nowhere; one that is not what was loaded last is endpoint.ErrForeign.
+// Observe implements endpoint.Endpoint by reading the file. A missing file has an empty target. A
+// file that differs from the last loaded content results in endpoint.ErrForeign.
 func (e *Endpoint) Observe(context.Context) (endpoint.Target, error) {
 	content, err := os.ReadFile(e.o.File)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -80,38 +78,39 @@ func (e *Endpoint) Observe(context.Context) (endpoint.Target, error) {
 	if err != nil {
 		return endpoint.Target{}, err
 	}
-	n, err := e.loaded()
+	n, err := e.readState()
 	if err != nil {
 		return endpoint.Target{}, err
 	}
-	if n.Sum != sum(content) {
-		return endpoint.Target{}, fmt.Errorf("%s holds something else than was loaded last: %w",
+	if n.Sum != checksum(content) {
+		return endpoint.Target{}, fmt.Errorf("%s differs from the content that was last loaded: %w",
 			e.o.File, endpoint.ErrForeign)
 	}
 	return endpoint.Target{Epoch: n.Epoch, Node: n.Node}, nil
 }
 
-// loaded reads the note; an empty one if there is none, or none that can be read.
-func (e *Endpoint) loaded() (n note, err error) {
-	text, err := os.ReadFile(e.o.Note)
+// readState reads the state file. It returns an empty state if the file is missing or cannot be
+// parsed.
+func (e *Endpoint) readState() (n loadState, err error) {
+	text, err := os.ReadFile(e.o.StateFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return note{}, nil
+		return loadState{}, nil
 	}
 	if err != nil {
-		return note{}, fmt.Errorf("read what was loaded last: %w", err)
+		return loadState{}, fmt.Errorf("read the endpoint's state file: %w", err)
 	}
 	if err := json.Unmarshal(text, &n); err != nil {
-		return note{}, nil
+		return loadState{}, nil
 	}
 	return n, nil
 }
 
-func sum(content []byte) string {
+func checksum(content []byte) string {
 	s := sha256.Sum256(content)
 	return hex.EncodeToString(s[:])
 }
 
-// Set implements endpoint.Endpoint. Nothing is reloaded that has been loaded.
+// Set implements endpoint.Endpoint. It does not reload content that is already loaded.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
@@ -124,142 +123,144 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err != nil {
 		return fmt.Errorf("render %s: %w", e.o.File, err)
 	}
-	want := note{target.Epoch, target.Node, sum([]byte(text))}
-	before, err := e.current()
+	want := loadState{target.Epoch, target.Node, checksum([]byte(text))}
+	before, err := e.readCurrent()
 	if err != nil {
 		return err
 	}
-	have, err := e.loaded()
+	have, err := e.readState()
 	if err != nil {
 		return err
 	}
-	if before.is([]byte(text)) && have.Sum == want.Sum {
+	if before.hasContent([]byte(text)) && have.Sum == want.Sum {
 		if have == want {
 			return nil
 		}
-		return e.remember(want)
+		return e.saveState(want)
 	}
 
-	if before, err = e.fromAside(before, have); err != nil {
+	if before, err = e.previousContent(before, have); err != nil {
 		return err
 	}
 	if err := e.replace(ctx, before, []byte(text), e.environment(target)); err != nil {
 		return err
 	}
-	return e.remember(want)
+	return e.saveState(want)
 }
 
-// environment is what commands are told.
+// environment returns the environment variables for the check and reload commands.
 func (e *Endpoint) environment(target endpoint.Target) []string {
 	return []string{"BATON_ENDPOINT=" + e.guard.Endpoint, "BATON_CLUSTER=" + e.o.Cluster, "BATON_FILE=" + e.o.File,
 		"BATON_PRIMARY=" + string(target.Node), fmt.Sprintf("BATON_EPOCH=%d", target.Epoch)}
 }
 
-// kept is a file as it was.
-type kept struct {
-	there   bool
+// fileSnapshot is the state of the file at one moment.
+type fileSnapshot struct {
+	exists  bool
 	content []byte
 }
 
-func (k kept) is(content []byte) bool { return k.there && bytes.Equal(k.content, content) }
+func (k fileSnapshot) hasContent(content []byte) bool {
+	return k.exists && bytes.Equal(k.content, content)
+}
 
-func (e *Endpoint) current() (kept, error) {
+func (e *Endpoint) readCurrent() (fileSnapshot, error) {
 	content, err := os.ReadFile(e.o.File)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return kept{}, nil
+		return fileSnapshot{}, nil
 	case err != nil:
-		return kept{}, err
+		return fileSnapshot{}, err
 	}
-	return kept{true, content}, nil
+	return fileSnapshot{true, content}, nil
 }
 
-// replace puts new content in place and has it loaded. If that is refused, what was
-// there before comes back, and is loaded again if the new one may have been.
-func (e *Endpoint) replace(ctx context.Context, before kept, content []byte, env []string) error {
-	if err := e.setAside(before, content); err != nil {
+// replace writes the new content and has it checked and loaded. On failure it restores the previous
+// content, and reloads that if the new content may have been loaded.
+func (e *Endpoint) replace(ctx context.Context, before fileSnapshot, content []byte, env []string) error {
+	if err := e.saveBackup(before, content); err != nil {
 		return err
 	}
-	if err := e.write(content); err != nil {
+	if err := e.writeFile(content); err != nil {
 		return err
 	}
-	err := e.run(ctx, "check", e.o.Check, env)
-	again := false
+	err := e.runCommand(ctx, "check", e.o.Check, env)
+	needsReload := false
 	if err == nil {
 		err = e.load(ctx, "reload", env, false)
-		again = err != nil
+		needsReload = err != nil
 	}
 	if err == nil {
-		e.forgetAside() // it counts no more, whether it is noted what was loaded or not
+		e.removeBackup() // the backup is obsolete, even if saving the state fails
 		return nil
 	}
-	back := e.restore(before)
-	if back == nil {
-		e.forgetAside()
+	rollbackErr := e.restore(before)
+	if rollbackErr == nil {
+		e.removeBackup()
 	}
-	if back == nil && again && before.there {
-		// Also if ctx is over: what was there has to be served.
-		back = e.load(context.WithoutCancel(ctx), "reload what was there before", env, true)
+	if rollbackErr == nil && needsReload && before.exists {
+		// Reload even if ctx has ended, because the previous content must be served again.
+		rollbackErr = e.load(context.WithoutCancel(ctx), "reload the previous file", env, true)
 	}
-	if back != nil {
-		return fmt.Errorf("%w; and then: %w", err, back)
+	if rollbackErr != nil {
+		return fmt.Errorf("%w; the rollback also failed: %w", err, rollbackErr)
 	}
-	return fmt.Errorf("%w; what was there before is back", err)
+	return fmt.Errorf("%w; the previous file was restored", err)
 }
 
-func (e *Endpoint) load(ctx context.Context, what string, env []string, back bool) error {
+func (e *Endpoint) load(ctx context.Context, what string, env []string, isRollback bool) error {
 	if e.o.Load == nil {
-		return e.run(ctx, what, e.o.Reload, env)
+		return e.runCommand(ctx, what, e.o.Reload, env)
 	}
-	ctx, cancel := context.WithTimeout(ctx, e.o.Limit)
+	ctx, cancel := context.WithTimeout(ctx, e.o.Timeout)
 	defer cancel()
-	if err := e.o.Load(ctx, back); err != nil {
+	if err := e.o.Load(ctx, isRollback); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil
 }
 
-func (e *Endpoint) restore(before kept) error {
-	if before.there {
-		return e.write(before.content)
+func (e *Endpoint) restore(before fileSnapshot) error {
+	if before.exists {
+		return e.writeFile(before.content)
 	}
 	if err := os.Remove(e.o.File); err != nil {
-		return fmt.Errorf("take %s away again: %w", e.o.File, err)
+		return fmt.Errorf("remove %s: %w", e.o.File, err)
 	}
 	return nil
 }
 
-func (e *Endpoint) run(ctx context.Context, what string, args, env []string) error {
+func (e *Endpoint) runCommand(ctx context.Context, what string, args, env []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	if _, err := (runcmd.Command{Args: args, Env: env, Limit: e.o.Limit}).Run(ctx); err != nil {
+	if _, err := (runcmd.Command{Args: args, Env: env, Limit: e.o.Timeout}).Run(ctx); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil
 }
 
-// remember notes what was loaded.
-func (e *Endpoint) remember(n note) error {
-	if err := keep(e.o.Note, n); err != nil {
-		return fmt.Errorf("note what was loaded: %w", err)
+// saveState records the loaded content in the state file.
+func (e *Endpoint) saveState(n loadState) error {
+	if err := saveJSON(e.o.StateFile, n); err != nil {
+		return fmt.Errorf("write the endpoint's state file: %w", err)
 	}
 	return nil
 }
 
-// keep writes something to a file of Baton's own, in a directory of its own.
-func keep(path string, what any) error {
+// saveJSON saves a value to one of Baton's own files, and creates its directory if necessary.
+func saveJSON(path string, what any) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 	return atomicfile.Save(path, what)
 }
 
-// write replaces the file in one step: whoever reads it sees the one or the other.
-func (e *Endpoint) write(content []byte) (err error) {
+// writeFile replaces the file atomically, so that readers see either the old or the new content.
+func (e *Endpoint) writeFile(content []byte) (err error) {
 	path := e.o.File
 	if to, err := filepath.EvalSymlinks(path); err == nil {
-		path = to // the link stays
+		path = to // keep the symlink and replace its target
 	}
 	f, err := os.CreateTemp(filepath.Dir(path), ".baton-*")
 	if err != nil {

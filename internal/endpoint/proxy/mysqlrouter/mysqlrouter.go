@@ -61,7 +61,7 @@ func Open(name string, o Options) (*Endpoint, error) {
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\n[routing:%s]\nrouting_strategy = first-available\ndestinations = {{.Primary.HostPort}}\n", name, o.Section)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644,
 		UID: -1, GID: -1, Load: e.restart,
-		Limit: o.Timeout, Note: o.StateFile, Cluster: o.Cluster, Servers: o.Servers})
+		Timeout: o.Timeout, StateFile: o.StateFile, Cluster: o.Cluster, Servers: o.Servers})
 	if err != nil {
 		return nil, err
 	}

@@ -61,7 +61,7 @@ func Open(name string, o Options) (*Endpoint, error) {
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\nupstream %s {\n    server {{.Primary.HostPort}};\n}\n", name, o.Upstream)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644, UID: -1,
 		GID: -1, Check: o.Check, Load: e.load,
-		Limit: o.Timeout, Note: o.StateFile, Cluster: o.Cluster, Servers: o.Servers})
+		Timeout: o.Timeout, StateFile: o.StateFile, Cluster: o.Cluster, Servers: o.Servers})
 	if err != nil {
 		return nil, err
 	}

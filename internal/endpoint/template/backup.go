@@ -1,0 +1,56 @@
+package template
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// backupRecord holds the previous content of the file while the new content can still be rejected.
+// It is stored on disk, so that an agent that crashes in between can still roll back.
+type backupRecord struct {
+	NewSum  string `json:"new"` // checksum of the new content
+	Existed bool   `json:"there"`
+	Content []byte `json:"content,omitempty"`
+}
+
+func (e *Endpoint) backupPath() string {
+	return strings.TrimSuffix(e.o.StateFile, filepath.Ext(e.o.StateFile)) + "-before" + filepath.Ext(e.o.StateFile)
+}
+
+// saveBackup stores the previous content on disk until removeBackup is called.
+func (e *Endpoint) saveBackup(before fileSnapshot, content []byte) error {
+	if err := saveJSON(e.backupPath(), backupRecord{NewSum: checksum(content), Existed: before.exists, Content: before.content}); err != nil {
+		return fmt.Errorf("back up the current file: %w", err)
+	}
+	return nil
+}
+
+// removeBackup deletes the backup after the new content was loaded or rolled back. A leftover
+// backup is harmless, because it applies only to content that was never loaded.
+func (e *Endpoint) removeBackup() { _ = os.Remove(e.backupPath()) }
+
+// previousContent returns the content to restore on failure. That is the backup if an agent crashed
+// with new content in place that was neither loaded nor rolled back. Otherwise it is the current
+// content.
+func (e *Endpoint) previousContent(now fileSnapshot, loaded loadState) (fileSnapshot, error) {
+	if !now.exists || checksum(now.content) == loaded.Sum {
+		return now, nil
+	}
+	text, err := os.ReadFile(e.backupPath())
+	if errors.Is(err, fs.ErrNotExist) {
+		return now, nil
+	}
+	if err != nil {
+		return fileSnapshot{}, fmt.Errorf("read the backup: %w", err)
+	}
+	var a backupRecord
+	if json.Unmarshal(text, &a) != nil || a.NewSum != checksum(now.content) {
+		return now, nil // the file was changed externally since the backup
+	}
+	return fileSnapshot{a.Existed, a.Content}, nil
+}
