@@ -61,7 +61,7 @@ type hostComponents struct {
 	clients      *clientconn.Ledger           // nil if client connections are not tracked
 	takeover     *clientconn.Takeover         // nil in that case, and in observe mode
 
-	linkProber *vip.Asker // nil without VIPs
+	linkProber *vip.LinkProber // nil without VIPs
 
 	readers    *readervip.Holder // nil on a witness, in observe mode, and without reader VIPs
 	readerVIPs *vip.Set

@@ -135,7 +135,7 @@ func vipGroupConfig(c *config.Config, group string, addresses []config.Address) 
 
 // removeStaleVIPs removes what a previous configuration of a VIP group left on the host.
 func removeStaleVIPs(cfg vip.Config, log *slog.Logger) {
-	if swept, err := vip.Sweep(cfg); err != nil {
+	if swept, err := vip.RemoveStaleDevices(cfg); err != nil {
 		log.Warn("failed to remove the VIPs of a previous configuration", "err", err)
 	} else if len(swept) > 0 {
 		log.Info("removed the VIPs of a previous configuration", "removed", swept)
@@ -150,7 +150,7 @@ type vipAdapter struct {
 	log          *slog.Logger
 
 	mu     sync.Mutex
-	probed vip.Findings
+	probed vip.ProbeResults
 }
 
 func (v *vipAdapter) Probe(ctx context.Context) error {
@@ -166,10 +166,10 @@ func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members ma
 	probed := v.probed
 	v.probed = nil
 	v.mu.Unlock()
-	report, err := v.Set.Bind(ctx, vip.Claim{Until: until, Members: members, Probed: probed})
+	report, err := v.Set.Bind(ctx, vip.BindRequest{Until: until, MembersByMAC: members, Probed: probed})
 	var foreign string
 	for _, a := range report {
-		v.log.Debug("bind an address", "address", a.Address, "outcome", a.Outcome, "probe", a.Probe, "add", a.Add, "route",
+		v.log.Debug("bind an address", "address", a.Address, "outcome", a.BindOutcome, "probe", a.Probe, "add", a.Add, "route",
 			a.Route, "announce", a.Announce, "err", a.Err)
 		switch a.Reason {
 		case cluster.AddressDuplicate:
@@ -189,7 +189,7 @@ func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members ma
 
 func (v *vipAdapter) Observe(ctx context.Context) ([]string, bool, error) {
 	o, err := v.Set.Observe(ctx)
-	return o.Bound(), o.Muted, err
+	return o.BoundIPs(), o.Muted, err
 }
 
 // observedVIPs implements Addresses in observe mode. It reports the VIPs that any program has bound

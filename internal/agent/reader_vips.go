@@ -39,7 +39,7 @@ func (h *hostComponents) openReaderVIPs(a *Agent) error {
 		FallbackToPrimary: c.Readers.NoReplica == config.FallbackPrimary, Hold: c.ReaderVIPHoldTime(), Settings: a.settings,
 		Set: h.readerVIPs, Log: a.Log,
 		HeldLease: func() lease.Lease { return h.renewer.heldLease() },
-		Members: func() vip.Members {
+		Members: func() vip.MembersByMAC {
 			_, facts := h.executor.ClusterState()
 			return cluster.NodesByMAC(facts)
 		},

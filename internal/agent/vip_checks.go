@@ -38,7 +38,7 @@ func (h *hostComponents) openLinkProber(a *Agent) {
 	if len(a.Config.Addresses) == 0 {
 		return
 	}
-	asker, err := vip.NewAsker(vip.Config{Cluster: a.Config.Cluster}, a.Log)
+	asker, err := vip.NewLinkProber(vip.Config{Cluster: a.Config.Cluster}, a.Log)
 	if err != nil {
 		a.Log.Warn("this host cannot check the VIPs of other nodes", "err", err)
 		return
@@ -107,13 +107,13 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 	}
 
 	o := netcheck.Options{Node: a.netcheckNode(l), IPs: a.writerIPs(), Own: a.Config.Self().Address,
-		Homes: h.writerVIPs.Homes, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
+		Homes: h.writerVIPs.Placements, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
 		RequestCheck: func(ctx context.Context, of cluster.NodeName, q netcheck.CheckRequest) (answer netcheck.CheckResponse, err error) {
 			err = a.link.Call(ctx, of, vipCheckPath, q, &answer)
 			return answer, err
 		},
 		ListenForEchoes: func(ips []netip.Addr, tokens []string) (netcheck.EchoListener, error) {
-			return h.writerVIPs.Hear(ips, tokens)
+			return h.writerVIPs.ListenForEchoes(ips, tokens)
 		},
 		SetConditions: func(all map[cluster.Reason]string) {
 			a.postEvent(func(l *loop) {

@@ -92,7 +92,7 @@ func (c *ConflictHandler) Run(ctx context.Context) {
 		case <-expiry.C:
 			expiry.Reset(clock.UntilTick(time.Second))
 			for reason, at := range last {
-				if clock.Now().Sub(at) >= vip.ClaimLasts {
+				if clock.Now().Sub(at) >= vip.ClaimTTL {
 					delete(last, reason)
 					c.SetCondition(reason, "")
 				}

@@ -25,7 +25,7 @@ type nodeReport struct {
 type localView struct {
 	self  cluster.NodeName
 	own   netip.Addr
-	homes map[netip.Addr]vip.Home
+	homes map[netip.Addr]vip.Placement
 	// owners maps MAC addresses to nodes, and servers maps server IDs to nodes.
 	owners  map[string]cluster.NodeName
 	servers map[uint32]cluster.NodeName
@@ -81,13 +81,13 @@ func (m localView) evaluate(reports []nodeReport) (found vipProblems) {
 	return found
 }
 
-func (m localView) evaluateLookup(l nodeReport, s vip.Lookup, found *vipProblems) {
+func (m localView) evaluateLookup(l nodeReport, s vip.LookupResult, found *vipProblems) {
 	by := l.node
-	if len(s.Here) > 0 {
-		found.add(s.IP, cluster.AddressDuplicate, "", "%s also has %s", by, strings.Join(s.Here, " and "))
+	if len(s.LocalCopies) > 0 {
+		found.add(s.IP, cluster.AddressDuplicate, "", "%s also has %s", by, strings.Join(s.LocalCopies, " and "))
 	}
 	home, here := m.homes[s.IP]
-	if r := s.Routed; r != nil && home.Here && !l.echoArrived[s.IP] {
+	if r := s.Routed; r != nil && home.Present && !l.echoArrived[s.IP] {
 		switch {
 		case r.Answered:
 			found.add(s.IP, cluster.AddressUnverified, by, "packets to %s via %s are answered by a host other than %s",
@@ -98,7 +98,7 @@ func (m localView) evaluateLookup(l nodeReport, s vip.Lookup, found *vipProblems
 		}
 	}
 
-	if !here || home.MAC == "" || s.Interface == "" || s.Wrong != "" {
+	if !here || home.MAC == "" || s.Interface == "" || s.Error != "" {
 		return
 	}
 	here = false
@@ -106,7 +106,7 @@ func (m localView) evaluateLookup(l nodeReport, s vip.Lookup, found *vipProblems
 		switch node := m.owners[a.MAC]; {
 		case a.MAC == home.MAC:
 			here = true
-		case slices.Contains(home.Other, a.MAC): // another interface of the same host
+		case slices.Contains(home.OtherMACs, a.MAC): // another interface of the same host
 		case node == "":
 			found.add(s.IP, cluster.AddressForeign, by, "%s also answers for %s: it is not a node of this cluster", a.MAC, s.IP)
 		default:
@@ -115,16 +115,16 @@ func (m localView) evaluateLookup(l nodeReport, s vip.Lookup, found *vipProblems
 	}
 
 	switch {
-	case len(s.Here) > 0: // a host that has the VIP itself does not see the primary's reply
+	case len(s.LocalCopies) > 0: // a host that has the VIP itself does not see the primary's reply
 	case !here && len(s.Answers) == 0:
 		found.add(s.IP, cluster.AddressUnverified, by, "no host answers for %s", s.IP)
 	case !here:
 		found.add(s.IP, cluster.AddressUnverified, by, "%s does not answer for %s", m.self, s.IP)
 	}
 
-	if s.Cached != "" && s.Cached != home.MAC && !slices.Contains(home.Other, s.Cached) {
+	if s.Cached != "" && s.Cached != home.MAC && !slices.Contains(home.OtherMACs, s.Cached) {
 		how := "packets for %s still go to %s"
-		if s.Fixed {
+		if s.CachedIsStatic {
 			how = "a permanent neighbour entry sends packets for %s to %s"
 		}
 		found.add(s.IP, cluster.AddressUnverified, by, how, s.IP, m.describeMAC(s.Cached))
@@ -194,13 +194,13 @@ func (m localView) timelineResult(l nodeReport) (timeline.Outcome, string) {
 }
 
 // describe returns one lookup as text.
-func (m localView) describe(l nodeReport, s vip.Lookup) string {
+func (m localView) describe(l nodeReport, s vip.LookupResult) string {
 	var text string
 	switch {
-	case s.Wrong != "":
-		return fmt.Sprintf("%s: check failed: %s", s.IP, s.Wrong)
-	case len(s.Here) > 0:
-		text = fmt.Sprintf("it has %s itself", strings.Join(s.Here, " and "))
+	case s.Error != "":
+		return fmt.Sprintf("%s: check failed: %s", s.IP, s.Error)
+	case len(s.LocalCopies) > 0:
+		text = fmt.Sprintf("it has %s itself", strings.Join(s.LocalCopies, " and "))
 	case s.Routed != nil:
 		return m.describeRouted(l, s.IP, *s.Routed)
 	case s.Interface == "":
@@ -217,22 +217,22 @@ func (m localView) describe(l nodeReport, s vip.Lookup) string {
 			if a.MAC != m.homes[s.IP].MAC {
 				who = m.describeMAC(a.MAC)
 			}
-			text += fmt.Sprintf("%s, %s", who, formatMillis(a.After))
+			text += fmt.Sprintf("%s, %s", who, formatMillis(a.Latency))
 		}
 	}
 
 	home := m.homes[s.IP]
-	if home.MAC != "" && s.Cached != "" && s.Cached != home.MAC && !slices.Contains(home.Other, s.Cached) {
+	if home.MAC != "" && s.Cached != "" && s.Cached != home.MAC && !slices.Contains(home.OtherMACs, s.Cached) {
 		text += fmt.Sprintf(" (its kernel had %s)", m.describeMAC(s.Cached))
 	}
 	return text
 }
 
 // describeRouted returns the result of an echo request as text.
-func (m localView) describeRouted(l nodeReport, ip netip.Addr, r vip.Routed) string {
+func (m localView) describeRouted(l nodeReport, ip netip.Addr, r vip.EchoResult) string {
 	switch {
 	case l.echoArrived[ip] && r.Answered:
-		return fmt.Sprintf("an echo to %s via %s reaches %s, %s", ip, r.Via, m.self, formatMillis(r.After))
+		return fmt.Sprintf("an echo to %s via %s reaches %s, %s", ip, r.Via, m.self, formatMillis(r.Latency))
 	case l.echoArrived[ip]:
 		return fmt.Sprintf("an echo to %s via %s reaches %s, but no reply comes back", ip, r.Via, m.self)
 	case r.Answered:

@@ -23,63 +23,63 @@ func newPrimaryView() (localView, netip.Addr) {
 	ip := netip.MustParseAddr("10.77.0.10")
 	facts := map[cluster.NodeName]cluster.Fact{"db1": {MACs: []string{macDB1}}, "db2": {MACs: []string{macDB2}},
 		"db3": {MACs: []string{macDB3}}}
-	return localView{self: "db2", homes: map[netip.Addr]vip.Home{ip: {MAC: macDB2, Other: []string{macOther}}},
+	return localView{self: "db2", homes: map[netip.Addr]vip.Placement{ip: {MAC: macDB2, OtherMACs: []string{macOther}}},
 		owners: cluster.NodesByMAC(facts)}, ip
 }
 
-func repliesFrom(macs ...string) []vip.Answer {
-	var all []vip.Answer
+func repliesFrom(macs ...string) []vip.NeighbourReply {
+	var all []vip.NeighbourReply
 	for i, m := range macs {
-		all = append(all, vip.Answer{MAC: m, After: time.Duration(i+1) * 1500 * time.Microsecond})
+		all = append(all, vip.NeighbourReply{MAC: m, Latency: time.Duration(i+1) * 1500 * time.Microsecond})
 	}
 	return all
 }
 
 func TestEvaluate_NeighbourLookups(t *testing.T) {
 	for name, tt := range map[string]struct {
-		lookup       vip.Lookup
+		lookup       vip.LookupResult
 		wantProblems map[cluster.Reason]string
 		wantText     string
 	}{
-		"the primary answers": {vip.Lookup{Interface: "eth0", Answers: repliesFrom(macDB2)}, nil,
+		"the primary answers": {vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB2)}, nil,
 			"10.77.0.10 answers with 02:00:00:00:00:12, 1.5 ms"},
-		"the neighbour cache also has the primary": {vip.Lookup{Interface: "eth0", Answers: repliesFrom(macDB2), Cached: macDB2}, nil,
+		"the neighbour cache also has the primary": {vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB2), Cached: macDB2}, nil,
 			"10.77.0.10 answers with 02:00:00:00:00:12, 1.5 ms"},
 		"the primary answers with two of its interfaces": {
-			vip.Lookup{Interface: "eth0", Answers: repliesFrom(macDB2, macOther), Cached: macOther}, nil,
+			vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB2, macOther), Cached: macOther}, nil,
 			"10.77.0.10 answers with 02:00:00:00:00:12, 1.5 ms and with 02:00:00:00:01:12, 3 ms"},
-		"the node is in another network": {vip.Lookup{}, nil, "10.77.0.10 is not in any of its networks"},
-		"the check fails": {vip.Lookup{Interface: "eth0", Wrong: "operation not permitted"}, nil,
+		"the node is in another network": {vip.LookupResult{}, nil, "10.77.0.10 is not in any of its networks"},
+		"the check fails": {vip.LookupResult{Interface: "eth0", Error: "operation not permitted"}, nil,
 			"10.77.0.10: check failed: operation not permitted"},
-		"no host answers": {vip.Lookup{Interface: "eth0"}, map[cluster.Reason]string{
+		"no host answers": {vip.LookupResult{Interface: "eth0"}, map[cluster.Reason]string{
 			cluster.AddressUnverified: "no host answers for 10.77.0.10 (seen from db3)"}, "no host answers for 10.77.0.10"},
-		"a node answers, too": {vip.Lookup{Interface: "eth0", Answers: repliesFrom(macDB2, macDB1)}, map[cluster.Reason]string{
+		"a node answers, too": {vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB2, macDB1)}, map[cluster.Reason]string{
 			cluster.AddressDuplicate: "db1 (02:00:00:00:00:11) also answers for 10.77.0.10 (seen from db3)"},
 			"10.77.0.10 answers with 02:00:00:00:00:12, 1.5 ms and with 02:00:00:00:00:11 (db1), 3 ms"},
-		"a foreign host also answers": {vip.Lookup{Interface: "eth0", Answers: repliesFrom(macForeign, macDB2)},
+		"a foreign host also answers": {vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macForeign, macDB2)},
 			map[cluster.Reason]string{
 				cluster.AddressForeign: "00:50:56:00:00:99 also answers for 10.77.0.10: it is not a node of this cluster (seen from db3)"},
 			"10.77.0.10 answers with 00:50:56:00:00:99, 1.5 ms and with 02:00:00:00:00:12, 3 ms"},
-		"only the previous primary answers": {vip.Lookup{Interface: "eth0", Answers: repliesFrom(macDB1)}, map[cluster.Reason]string{
+		"only the previous primary answers": {vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB1)}, map[cluster.Reason]string{
 			cluster.AddressDuplicate:  "db1 (02:00:00:00:00:11) also answers for 10.77.0.10 (seen from db3)",
 			cluster.AddressUnverified: "db2 does not answer for 10.77.0.10 (seen from db3)"},
 			"10.77.0.10 answers with 02:00:00:00:00:11 (db1), 1.5 ms"},
-		"the neighbour cache has the previous primary": {vip.Lookup{Interface: "eth0", Answers: repliesFrom(macDB2), Cached: macDB1},
+		"the neighbour cache has the previous primary": {vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB2), Cached: macDB1},
 			map[cluster.Reason]string{
 				cluster.AddressUnverified: "packets for 10.77.0.10 still go to 02:00:00:00:00:11 (db1) (seen from db3)"},
 			"10.77.0.10 answers with 02:00:00:00:00:12, 1.5 ms (its kernel had 02:00:00:00:00:11 (db1))"},
-		"a permanent neighbour entry exists": {vip.Lookup{Interface: "eth0", Answers: repliesFrom(macDB2), Cached: macForeign,
-			Fixed: true}, map[cluster.Reason]string{
+		"a permanent neighbour entry exists": {vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB2), Cached: macForeign,
+			CachedIsStatic: true}, map[cluster.Reason]string{
 			cluster.AddressUnverified: "a permanent neighbour entry sends packets for 10.77.0.10 to 00:50:56:00:00:99 (seen from db3)"},
 			"10.77.0.10 answers with 02:00:00:00:00:12, 1.5 ms (its kernel had 00:50:56:00:00:99)"},
-		"the checking node has the VIP itself": {vip.Lookup{Interface: "eth0", Here: []string{"10.77.0.10/24 on eth0"}},
+		"the checking node has the VIP itself": {vip.LookupResult{Interface: "eth0", LocalCopies: []string{"10.77.0.10/24 on eth0"}},
 			map[cluster.Reason]string{
 				cluster.AddressDuplicate: "db3 also has 10.77.0.10/24 on eth0"}, "it has 10.77.0.10/24 on eth0 itself"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, ip := newPrimaryView()
 			tt.lookup.IP = ip
-			report := nodeReport{node: "db3", CheckResponse: CheckResponse{Lookups: []vip.Lookup{tt.lookup}}}
+			report := nodeReport{node: "db3", CheckResponse: CheckResponse{Lookups: []vip.LookupResult{tt.lookup}}}
 			now := m.evaluate([]nodeReport{report})
 
 			// A problem is reported only if it is found twice in a row.
@@ -136,7 +136,7 @@ func TestTimelineResult_LoginThroughVIP(t *testing.T) {
 
 func TestEvaluate_MergesIdenticalFindings(t *testing.T) {
 	m, ip := newPrimaryView()
-	lookup := CheckResponse{Lookups: []vip.Lookup{{IP: ip, Interface: "eth0", Answers: repliesFrom(macDB2, macForeign)}}}
+	lookup := CheckResponse{Lookups: []vip.LookupResult{{IP: ip, Interface: "eth0", Answers: repliesFrom(macDB2, macForeign)}}}
 	all := m.evaluate([]nodeReport{{node: "db1", CheckResponse: lookup}, {node: "db3", CheckResponse: lookup}, {node: "w1", err: errors.New("it is gone")}})
 	if got := all.String(); got != "00:50:56:00:00:99 also answers for 10.77.0.10: it is not a node of this cluster (seen from db1, db3)" {
 		t.Errorf("got %q", got)
@@ -146,8 +146,8 @@ func TestEvaluate_MergesIdenticalFindings(t *testing.T) {
 // Such a VIP is on the loopback interface, or the primary has just lost it and detects that itself.
 func TestEvaluate_IgnoresVIPWithoutLocalMAC(t *testing.T) {
 	m, ip := newPrimaryView()
-	m.homes[ip] = vip.Home{Other: []string{macDB2}}
-	if got := m.evaluate([]nodeReport{{node: "db3", CheckResponse: CheckResponse{Lookups: []vip.Lookup{{IP: ip, Interface: "eth0"}}}}}); len(
+	m.homes[ip] = vip.Placement{OtherMACs: []string{macDB2}}
+	if got := m.evaluate([]nodeReport{{node: "db3", CheckResponse: CheckResponse{Lookups: []vip.LookupResult{{IP: ip, Interface: "eth0"}}}}}); len(
 		got.byReason) > 0 {
 		t.Errorf("%v", got)
 	}

@@ -32,19 +32,19 @@ type Node struct {
 // CheckRequest is a primary's request to another node to check the VIPs. If Login is set, that node
 // also logs in through them to identify the server.
 type CheckRequest struct {
-	vip.Question
+	vip.LookupRequest
 	Login bool `json:"login,omitempty"`
 }
 
 // CheckResponse is the response to a CheckRequest.
 type CheckResponse struct {
-	Lookups []vip.Lookup  `json:"sights"`
-	Logins  []LoginResult `json:"logins,omitempty"`
+	Lookups []vip.LookupResult `json:"sights"`
+	Logins  []LoginResult      `json:"logins,omitempty"`
 }
 
 // CheckVIPs handles a primary's CheckRequest. requester is the primary's own address. server holds
 // the login settings for its server, or is nil if it has none.
-func CheckVIPs(ctx context.Context, host *vip.Asker, q CheckRequest, vips []netip.Addr, requester netip.Addr,
+func CheckVIPs(ctx context.Context, host *vip.LinkProber, q CheckRequest, vips []netip.Addr, requester netip.Addr,
 	server *probe.Target) (s CheckResponse) {
 	q.IPs = slices.DeleteFunc(q.IPs, func(ip netip.Addr) bool { return !slices.Contains(vips, ip) })
 	if q.Control != requester {
@@ -55,7 +55,7 @@ func CheckVIPs(ctx context.Context, host *vip.Asker, q CheckRequest, vips []neti
 	if q.Login && server != nil {
 		all.Go(func() { s.Logins = tryLogins(ctx, q.IPs, *server) })
 	}
-	s.Lookups = host.Look(ctx, q.Question)
+	s.Lookups = host.LookupAddresses(ctx, q.LookupRequest)
 	all.Wait()
 	return s
 }

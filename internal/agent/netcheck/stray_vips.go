@@ -28,8 +28,8 @@ const ConditionDisplayTime = time.Minute
 type StrayRemover struct {
 	Node
 	Host interface {
-		StrayRemover(ips []netip.Addr) ([]vip.Stray, error)
-		Remove(vip.Stray) error
+		StrayRemover(ips []netip.Addr) ([]vip.StrayAddress, error)
+		Remove(vip.StrayAddress) error
 	}
 	IPs []netip.Addr
 	// HasFence means that the fence removes the VIPs that Baton bound on this host.

@@ -45,18 +45,18 @@ func TestMustReleaseVIPs(t *testing.T) {
 
 // fakeStrayHost is a fake host with manually added addresses.
 type fakeStrayHost struct {
-	strays    []vip.Stray
+	strays    []vip.StrayAddress
 	removeErr error
 }
 
-func (h *fakeStrayHost) StrayRemover([]netip.Addr) ([]vip.Stray, error) { return h.strays, nil }
+func (h *fakeStrayHost) StrayRemover([]netip.Addr) ([]vip.StrayAddress, error) { return h.strays, nil }
 
-func (h *fakeStrayHost) Remove(s vip.Stray) error {
+func (h *fakeStrayHost) Remove(s vip.StrayAddress) error {
 	if h.removeErr != nil {
 		return h.removeErr
 	}
 	for i, one := range h.strays {
-		if one.Presence == s.Presence {
+		if one.InterfaceAddress == s.InterfaceAddress {
 			h.strays = append(h.strays[:i:i], h.strays[i+1:]...)
 			break
 		}
@@ -65,10 +65,10 @@ func (h *fakeStrayHost) Remove(s vip.Stray) error {
 }
 
 func TestStrayRemover_RemovesManuallyAddedVIPs(t *testing.T) {
-	stray := func(p string, marked bool) vip.Stray {
-		return vip.Stray{Presence: vip.Presence{Prefix: netip.MustParsePrefix(p), Interface: "eth0"}, Marked: marked}
+	stray := func(p string, marked bool) vip.StrayAddress {
+		return vip.StrayAddress{InterfaceAddress: vip.InterfaceAddress{Prefix: netip.MustParsePrefix(p), Interface: "eth0"}, Marked: marked}
 	}
-	host := &fakeStrayHost{strays: []vip.Stray{stray("10.77.0.10/24", false), stray("10.77.0.10/32", true)}}
+	host := &fakeStrayHost{strays: []vip.StrayAddress{stray("10.77.0.10/24", false), stray("10.77.0.10/32", true)}}
 	var condition string
 	var notified []cluster.NodeName
 	record := cluster.Record{Epoch: 7, Phase: cluster.PhaseElecting}

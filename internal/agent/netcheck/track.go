@@ -78,7 +78,7 @@ func Run(ctx context.Context, o TrackerOptions) {
 	if len(c.Detection.Track) == 0 {
 		return
 	}
-	asker, err := vip.NewAsker(vip.Config{AskWait: time.Hour}, o.Log) // each check has its own deadline
+	asker, err := vip.NewLinkProber(vip.Config{QueryTimeout: time.Hour}, o.Log) // each check has its own deadline
 	if err != nil {
 		o.Log.Error("cannot track the client networks", "err", err)
 		return
@@ -125,7 +125,7 @@ func worstState(all []cluster.HealthResult) cluster.HealthResult {
 	return cluster.HealthResult{}
 }
 
-// linkProber is what track needs of a vip.Asker.
+// linkProber is what track needs of a vip.LinkProber.
 type linkProber interface {
 	Carrier(ifname string) (bool, error)
 	Ask(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error)

@@ -33,7 +33,7 @@ type Options struct {
 	IPs          []netip.Addr
 	Own          netip.Addr // this node's fixed address
 	RequestCheck func(ctx context.Context, of cluster.NodeName, q CheckRequest) (CheckResponse, error)
-	Homes        func() (map[netip.Addr]vip.Home, error)
+	Homes        func() (map[netip.Addr]vip.Placement, error)
 	// ListenForEchoes starts listening for echo requests that reach the given addresses with the
 	// given tokens.
 	ListenForEchoes func(ips []netip.Addr, tokens []string) (EchoListener, error)
@@ -197,7 +197,7 @@ func (o *VIPVerifier) collectReports(ctx context.Context, nodes []cluster.NodeNa
 			defer cancel()
 			l := &reports[i]
 			l.node = n
-			q := vip.Question{IPs: o.IPs, Token: tokens[i], Control: o.Own}
+			q := vip.LookupRequest{IPs: o.IPs, Token: tokens[i], Control: o.Own}
 			l.CheckResponse, l.err = o.RequestCheck(call, n, CheckRequest{q, onTimeline(n)})
 			l.echoArrived = o.receivedEchoes(ctx, l.Lookups, listener, tokens[i])
 			span.End(own.timelineResult(*l))
@@ -224,7 +224,7 @@ const echoWaitTimeout = 300 * time.Millisecond
 
 // receivedEchoes returns the addresses that one node's echo requests reached, or nil if it sent
 // none.
-func (o *VIPVerifier) receivedEchoes(ctx context.Context, lookups []vip.Lookup, listener EchoListener, token string) map[netip.Addr]bool {
+func (o *VIPVerifier) receivedEchoes(ctx context.Context, lookups []vip.LookupResult, listener EchoListener, token string) map[netip.Addr]bool {
 	var came map[netip.Addr]bool
 	wait, cancel := context.WithTimeout(ctx, echoWaitTimeout)
 	defer cancel()

@@ -26,7 +26,7 @@ import (
 type fakeNetwork struct {
 	*VIPVerifier
 	mu      sync.Mutex
-	lookups map[cluster.NodeName]vip.Lookup
+	lookups map[cluster.NodeName]vip.LookupResult
 	actions verifierActions
 	// tokens maps echo tokens to their senders, and reaches lists the addresses that each sender's
 	// echoes reach.
@@ -66,7 +66,7 @@ func (n *fakeNetwork) settledActions() verifierActions {
 
 func newFakeNetwork() *fakeNetwork {
 	_, ip := newPrimaryView()
-	n := &fakeNetwork{lookups: map[cluster.NodeName]vip.Lookup{}, actions: verifierActions{requests: map[cluster.NodeName]int{}}}
+	n := &fakeNetwork{lookups: map[cluster.NodeName]vip.LookupResult{}, actions: verifierActions{requests: map[cluster.NodeName]int{}}}
 	facts := map[cluster.NodeName]cluster.Fact{"db1": {MACs: []string{macDB1}}, "db2": {MACs: []string{macDB2}},
 		"db3": {MACs: []string{macDB3}}}
 	n.VIPVerifier = New(Options{Others: []cluster.NodeName{"db1", "db3", "w1"}, Log: slog.New(slog.DiscardHandler),
@@ -74,8 +74,10 @@ func newFakeNetwork() *fakeNetwork {
 			return cluster.Record{}, facts
 		}},
 		Timeline: timeline.NewRecorder(timeline.Options{Node: "db2", Now: clock.Now}),
-		Homes:    func() (map[netip.Addr]vip.Home, error) { return map[netip.Addr]vip.Home{ip: {MAC: macDB2}}, nil },
-		IPs:      []netip.Addr{ip}, Own: netip.MustParseAddr("10.77.0.12"),
+		Homes: func() (map[netip.Addr]vip.Placement, error) {
+			return map[netip.Addr]vip.Placement{ip: {MAC: macDB2}}, nil
+		},
+		IPs: []netip.Addr{ip}, Own: netip.MustParseAddr("10.77.0.12"),
 		ListenForEchoes: func(ips []netip.Addr, tokens []string) (EchoListener, error) {
 			if diff := cmp.Diff([]string{"10.77.0.10", "10.77.0.12"}, []string{ips[0].String(), ips[1].String()}); diff != "" {
 				return nil, errors.New(diff)
@@ -95,7 +97,7 @@ func newFakeNetwork() *fakeNetwork {
 				return CheckResponse{}, errors.New("it is gone")
 			}
 			s.IP = ip
-			return CheckResponse{Lookups: []vip.Lookup{s}}, nil
+			return CheckResponse{Lookups: []vip.LookupResult{s}}, nil
 		},
 		Announce: func(ips []netip.Addr) error {
 			n.mu.Lock()
@@ -114,7 +116,7 @@ func newFakeNetwork() *fakeNetwork {
 }
 
 // setLookup sets what a node sees from now on.
-func (n *fakeNetwork) setLookup(who cluster.NodeName, s vip.Lookup) {
+func (n *fakeNetwork) setLookup(who cluster.NodeName, s vip.LookupResult) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lookups[who] = s
@@ -134,8 +136,8 @@ func (n *fakeNetwork) events() map[timeline.Step][]string {
 func TestVIPVerifier_ChecksAfterTakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNetwork()
-		n.setLookup("db3", vip.Lookup{Interface: "eth0", Answers: repliesFrom(macDB2), Cached: macDB1})
-		n.setLookup("w1", vip.Lookup{Interface: "ens3", Answers: repliesFrom(macDB2)})
+		n.setLookup("db3", vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB2), Cached: macDB1})
+		n.setLookup("w1", vip.LookupResult{Interface: "ens3", Answers: repliesFrom(macDB2)})
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); n.Run(ctx) }()
@@ -156,7 +158,7 @@ func TestVIPVerifier_ChecksAfterTakeover(t *testing.T) {
 			got.announced != 1 || len(got.conditions) > 0 {
 			t.Errorf("after the first check: announced %d times, conditions %v, requests\n%s", got.announced, got.conditions, diff)
 		}
-		n.setLookup("db3", vip.Lookup{Interface: "eth0", Answers: repliesFrom(macDB2), Cached: macDB2})
+		n.setLookup("db3", vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB2), Cached: macDB2})
 		time.Sleep(time.Second)
 		if got := n.settledActions(); got.announced != 1 || len(got.conditions) > 0 || got.requests["db1"] != 1 {
 			t.Errorf("after the second check: %+v", got)
@@ -173,7 +175,7 @@ func TestVIPVerifier_ChecksAfterTakeover(t *testing.T) {
 		// Much later, a foreign host starts to answer permanently.
 		time.Sleep(time.Minute)
 		looks := n.settledActions().requests["w1"]
-		n.setLookup("w1", vip.Lookup{Interface: "ens3", Answers: repliesFrom(macDB2, macForeign)})
+		n.setLookup("w1", vip.LookupResult{Interface: "ens3", Answers: repliesFrom(macDB2, macForeign)})
 		time.Sleep(maxCheckInterval + 2*minCheckInterval)
 		says := map[cluster.Reason]string{cluster.AddressForeign: macForeign +
 			" also answers for 10.77.0.10: it is not a node of this cluster (seen from w1)"}
@@ -181,7 +183,7 @@ func TestVIPVerifier_ChecksAfterTakeover(t *testing.T) {
 		if diff := cmp.Diff(says, got.conditions); diff != "" || got.announced < 3 || looks > 10 {
 			t.Errorf("foreign host: announced %d times, %d checks in the first minute, conditions\n%s", got.announced, looks, diff)
 		}
-		n.setLookup("w1", vip.Lookup{Interface: "ens3", Answers: repliesFrom(macDB2)})
+		n.setLookup("w1", vip.LookupResult{Interface: "ens3", Answers: repliesFrom(macDB2)})
 		time.Sleep(maxCheckInterval)
 		if got := n.settledActions(); len(got.conditions) > 0 {
 			t.Errorf("conditions remain: %v", got.conditions)
@@ -191,7 +193,7 @@ func TestVIPVerifier_ChecksAfterTakeover(t *testing.T) {
 		}
 
 		// Once the lease has expired, no more checks are requested.
-		n.setLookup("w1", vip.Lookup{Interface: "ens3"})
+		n.setLookup("w1", vip.LookupResult{Interface: "ens3"})
 		time.Sleep(maxCheckInterval + 2*minCheckInterval)
 		if got := n.settledActions(); got.conditions[cluster.AddressUnverified] == "" {
 			t.Errorf("no host answers, but the conditions are %v", got.conditions)
@@ -214,7 +216,7 @@ func TestVIPVerifier_UsesPreviousPrimaryIfOnlyPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNetwork()
 		n.Others = []cluster.NodeName{"db1"}
-		n.setLookup("db1", vip.Lookup{Interface: "eth0", Here: []string{"10.77.0.10/32 on eth0"}})
+		n.setLookup("db1", vip.LookupResult{Interface: "eth0", LocalCopies: []string{"10.77.0.10/32 on eth0"}})
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); n.Run(ctx) }()
@@ -222,7 +224,7 @@ func TestVIPVerifier_UsesPreviousPrimaryIfOnlyPeer(t *testing.T) {
 		if got := n.settledActions(); len(got.requests) > 0 || got.announced > 0 {
 			t.Errorf("a check was requested immediately: %+v", got)
 		}
-		n.setLookup("db1", vip.Lookup{Interface: "eth0", Answers: repliesFrom(macDB2)})
+		n.setLookup("db1", vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB2)})
 		time.Sleep(time.Second)
 		synctest.Wait()
 		if diff := cmp.Diff(map[timeline.Step][]string{
@@ -238,16 +240,16 @@ func TestVIPVerifier_UsesPreviousPrimaryIfOnlyPeer(t *testing.T) {
 // are filtered, no problem is reported.
 func TestVIPVerifier_RoutedNodeUsesEchoes(t *testing.T) {
 	const own, address = "10.77.0.12", "10.77.0.10"
-	routed := func(answered bool) vip.Routed {
-		r := vip.Routed{Via: "10.78.1.1 on eth0", Answered: answered}
+	routed := func(answered bool) vip.EchoResult {
+		r := vip.EchoResult{Via: "10.78.1.1 on eth0", Answered: answered}
 		if answered {
-			r.After = 1500 * time.Microsecond
+			r.Latency = 1500 * time.Microsecond
 		}
 		return r
 	}
 
 	for name, tt := range map[string]struct {
-		lookup  vip.Routed
+		lookup  vip.EchoResult
 		reaches []string
 		told    string
 		said    string
@@ -269,10 +271,10 @@ func TestVIPVerifier_RoutedNodeUsesEchoes(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newFakeNetwork()
 				n.Others, n.reaches = []cluster.NodeName{"w1"}, map[cluster.NodeName][]string{"w1": tt.reaches}
-				n.Homes = func() (map[netip.Addr]vip.Home, error) {
-					return map[netip.Addr]vip.Home{netip.MustParseAddr(address): {Here: true}}, nil
+				n.Homes = func() (map[netip.Addr]vip.Placement, error) {
+					return map[netip.Addr]vip.Placement{netip.MustParseAddr(address): {Present: true}}, nil
 				}
-				n.setLookup("w1", vip.Lookup{Routed: &tt.lookup})
+				n.setLookup("w1", vip.LookupResult{Routed: &tt.lookup})
 				ctx, stop := context.WithCancel(t.Context())
 				done := make(chan struct{})
 				go func() { defer close(done); n.Run(ctx) }()

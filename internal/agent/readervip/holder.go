@@ -39,7 +39,7 @@ const kernelExpiryDelay = 2300 * time.Millisecond
 
 // Set binds, removes and observes the reader VIPs on this host.
 type Set interface {
-	Bind(context.Context, vip.Claim) (vip.BindReport, error)
+	Bind(context.Context, vip.BindRequest) (vip.BindReport, error)
 	DropSome(context.Context, ...netip.Addr) error
 	Observe(context.Context) (vip.Observation, error)
 	Reannounce() error
@@ -59,7 +59,7 @@ type Options struct {
 	Set               Set
 	RequestAssignment func(context.Context, cluster.NodeName, readers.AddressRequest) (readers.AddressResponse, error)
 	HeldLease         func() lease.Lease
-	Members           func() vip.Members
+	Members           func() vip.MembersByMAC
 	ReportStatus      func(Status)
 	Log               *slog.Logger
 }
@@ -326,15 +326,15 @@ func (r *Holder) bind(ctx context.Context, ips []netip.Addr, until cluster.Insta
 		r.assignedUntil[ip] = until
 	}
 	r.mu.Unlock()
-	report, err := r.Set.Bind(ctx, vip.Claim{Until: until, Of: ips, Members: r.Members()})
+	report, err := r.Set.Bind(ctx, vip.BindRequest{Until: until, IPs: ips, MembersByMAC: r.Members()})
 	if err != nil && ctx.Err() == nil {
 		r.Log.WarnContext(ctx, "failed to bind reader VIPs", "err", err)
 	}
 	for _, a := range report {
-		switch a.Outcome {
+		switch a.BindOutcome {
 		case vip.Bound:
 			r.Log.InfoContext(ctx, "bound a reader VIP", "address", a.IP, "interface", a.Interface)
-		case vip.Foreign:
+		case vip.ForeignOwner:
 			foreign = a.Address.String() + " is used by " + a.Owner.String() + ", which is not a node of this cluster"
 			r.failed = append(r.failed, a.IP)
 		case vip.Failed:
@@ -351,7 +351,7 @@ func (r *Holder) publishStatus(ctx context.Context, look clusterView, foreign st
 		return // syncOnce logs this error
 	}
 	now := r.now()
-	status := Status{o.Bound(), cmp.Or(foreign, r.recentForeignClaims(now)), r.unboundDetail(look, now)}
+	status := Status{o.BoundIPs(), cmp.Or(foreign, r.recentForeignClaims(now)), r.unboundDetail(look, now)}
 	if !reflect.DeepEqual(status, r.lastStatus) {
 		r.lastStatus = status
 		r.ReportStatus(status)
@@ -362,7 +362,7 @@ func (r *Holder) publishStatus(ctx context.Context, look clusterView, foreign st
 func (r *Holder) recentForeignClaims(now cluster.Instant) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.foreignClaims, func(_ string, at cluster.Instant) bool { return now.Sub(at) >= vip.ClaimLasts })
+	maps.DeleteFunc(r.foreignClaims, func(_ string, at cluster.Instant) bool { return now.Sub(at) >= vip.ClaimTTL })
 	return strings.Join(slices.Sorted(maps.Keys(r.foreignClaims)), "; ")
 }
 

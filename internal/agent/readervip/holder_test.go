@@ -61,7 +61,7 @@ func newTestCluster() *testCluster {
 			Ports: []uint16{3306}, MaxLag: 10 * time.Second,
 			FallbackToPrimary: true, Hold: 3 * time.Second, Set: h, Log: slog.New(slog.DiscardHandler),
 			HeldLease:    func() lease.Lease { return lease.Lease{Epoch: h.view.epoch, Until: c.now.Add(time.Second)} },
-			Members:      func() vip.Members { return vip.Members{"02:00:00:00:00:02": "db2"} },
+			Members:      func() vip.MembersByMAC { return vip.MembersByMAC{"02:00:00:00:00:02": "db2"} },
 			ReportStatus: func(s Status) { h.status = s },
 			RequestAssignment: func(_ context.Context, of cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
 				if c.down[of] || c.down[n] {
@@ -182,14 +182,14 @@ func TestHolder_CancelsRequestToFailedPrimary(t *testing.T) {
 	}
 }
 
-func (h *fakeHost) Bind(_ context.Context, claim vip.Claim) (report vip.BindReport, err error) {
-	for _, ip := range claim.Of {
-		a := vip.AddressReport{Address: vip.Address{IP: ip, Interface: "eth0"}, Outcome: vip.Bound}
+func (h *fakeHost) Bind(_ context.Context, claim vip.BindRequest) (report vip.BindReport, err error) {
+	for _, ip := range claim.IPs {
+		a := vip.AddressReport{Address: vip.Address{IP: ip, Interface: "eth0"}, BindOutcome: vip.Bound}
 		switch {
 		case h.broken:
-			a.Outcome, a.Owner, err = vip.Foreign, net.HardwareAddr{2, 0, 0, 0, 0, 0x99}, vip.ErrForeignOwner
+			a.BindOutcome, a.Owner, err = vip.ForeignOwner, net.HardwareAddr{2, 0, 0, 0, 0, 0x99}, vip.ErrForeignOwner
 		case h.kernel[ip] > h.cell.now:
-			a.Outcome = vip.AlreadyBound
+			a.BindOutcome = vip.AlreadyBound
 		}
 		if !h.broken {
 			h.kernel[ip] = claim.Until

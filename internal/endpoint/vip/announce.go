@@ -9,68 +9,70 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// burst is when announcements are made after an address was bound: a frame may
-// be lost, and a neighbour may just have learnt from the old owner. Afterwards
-// they go on at Config.Refresh.
-func burst() []time.Duration {
+// burstSchedule returns the announcement times after an address is bound. Announcements are
+// repeated because a frame may be lost, or a neighbour may just have learned the old owner. After
+// the burst they repeat every Config.Refresh.
+func burstSchedule() []time.Duration {
 	const ms = time.Millisecond
 	return []time.Duration{0, 100 * ms, 500 * ms, 1000 * ms, 2000 * ms, 5000 * ms}
 }
 
-// begin starts the announcements of an address anew.
-func (h *holding) begin(now cluster.Instant) { h.burst, h.sent, h.next = now, 0, now }
+// restartAnnouncements restarts the announcement burst for the address.
+func (h *heldAddress) restartAnnouncements(now cluster.Instant) {
+	h.burstStart, h.sent, h.next = now, 0, now
+}
 
-// announced plans the announcement after the one that has just been made.
-func (h *holding) announced(now cluster.Instant, refresh time.Duration) {
+// scheduleNextAnnouncement records that an announcement was sent and schedules the next one.
+func (h *heldAddress) scheduleNextAnnouncement(now cluster.Instant, refresh time.Duration) {
 	h.sent++
-	if plan := burst(); h.sent < len(plan) {
-		h.next = h.burst.Add(plan[h.sent])
+	if plan := burstSchedule(); h.sent < len(plan) {
+		h.next = h.burstStart.Add(plan[h.sent])
 		return
 	}
 	h.next = now.Add(refresh)
 }
 
-// announceLocked tells the neighbours of one address, unless it may not be held
-// any more. The caller holds mu, so that nothing is sent after Drop or Mute.
-func (s *Set) announceLocked(h *holding) error {
+// announceLocked announces one address to the neighbours, unless it has expired or the host is
+// muted. The caller holds mu, so nothing is sent after Drop or Mute.
+func (s *Set) announceLocked(h *heldAddress) error {
 	now := clock.Now()
 	if now >= h.until || s.muted {
 		h.next = now.Add(s.cfg.Refresh)
 		return nil
 	}
-	if h.link.lo { // routers are told by whoever speaks with them
-		h.heard, h.next = true, now.Add(s.cfg.Refresh)
+	if h.link.isLoopback { // a routing daemon announces loopback addresses
+		h.announcedOnce, h.next = true, now.Add(s.cfg.Refresh)
 		return nil
 	}
 	var err error
-	if h.sent >= len(burst()) {
-		// Ask for another owner: one that was set up by hand may keep quiet until somebody
-		// does. Our own announcement, which follows, puts right what an answer taught others.
-		// An IPv6 owner answers a probe to everybody, therefore we ask in our own name;
-		// without one yet, not.
-		if frame, nameless := s.kernel.question(h.on, h.IP); nameless == nil {
-			err = s.sender.send(h.on.index, frame)
+	if h.sent >= len(burstSchedule()) {
+		// Probe for another owner, because a manually configured one may send nothing until it is
+		// queried. Our announcement follows and corrects what neighbours learn from a reply. An
+		// IPv6 owner replies to an anonymous probe by multicast, so send the query from our own
+		// link-local address, and skip it if that lookup fails.
+		if frame, queryErr := s.kernel.buildQuery(h.parent, h.IP); queryErr == nil {
+			err = s.sender.send(h.parent.index, frame)
 		}
 	}
 
-	err = errors.Join(err, s.sender.send(h.link.index, announcements(h.IP, h.link.mac)...))
-	h.announced(now, s.cfg.Refresh)
+	err = errors.Join(err, s.sender.send(h.link.index, announcementFrames(h.IP, h.link.mac)...))
+	h.scheduleNextAnnouncement(now, s.cfg.Refresh)
 	if err != nil {
 		return fmt.Errorf("announce %s: %w", h.Address, err)
 	}
-	h.heard = true
+	h.announcedOnce = true
 	return nil
 }
 
-// announceDue makes the announcements that are due and returns when the next
-// one is; 0: nothing is held.
+// announceDue sends the announcements that are due and returns the time of the next one, or 0 if no
+// address is held.
 func (s *Set) announceDue() (next cluster.Instant, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var errs []error
 	for _, h := range s.held {
 		if h.sent < 0 {
-			continue // Bind makes the first announcement, once the route is there
+			continue // Bind sends the first announcement when the local route exists
 		}
 		if h.next <= clock.Now() {
 			errs = append(errs, s.announceLocked(h))
@@ -82,28 +84,28 @@ func (s *Set) announceDue() (next cluster.Instant, err error) {
 	return next, errors.Join(errs...)
 }
 
-// Reannounce starts the announcements of all held addresses anew, the first
-// at once: against a host that claims one of them wrongly.
+// Reannounce restarts the announcement burst of all held addresses and sends the first announcement
+// immediately. Use it when another host wrongly claims one of them.
 func (s *Set) Reannounce() error {
-	return s.reannounce(func(*holding) bool { return true })
+	return s.reannounce(func(*heldAddress) bool { return true })
 }
 
-func (s *Set) reannounce(wanted func(*holding) bool) error {
+func (s *Set) reannounce(wanted func(*heldAddress) bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var errs []error
 	for _, h := range s.held {
 		if h.sent >= 0 && wanted(h) {
-			h.begin(clock.Now())
+			h.restartAnnouncements(clock.Now())
 			errs = append(errs, s.announceLocked(h))
 		}
 	}
-	s.poke()
+	s.wakeRunLoop()
 	return errors.Join(errs...)
 }
 
-// poke makes Run look at the schedule again.
-func (s *Set) poke() {
+// wakeRunLoop makes Run check the announcement schedule again.
+func (s *Set) wakeRunLoop() {
 	select {
 	case s.wake <- struct{}{}:
 	default:

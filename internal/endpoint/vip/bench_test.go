@@ -13,20 +13,20 @@ import (
 	"github.com/baton-db/baton/internal/fence"
 )
 
-// BenchmarkExtend is the agent's renewal every few hundred milliseconds: the
-// lease moves on by a quarter of its length each time.
+// BenchmarkExtend measures the renewal that the agent performs every few hundred milliseconds, as
+// the lease advances by a quarter of its length.
 func BenchmarkExtend(b *testing.B) {
 	for name, step := range map[string]time.Duration{
-		"the kernel knows enough":         0,
-		"the kernel is told every second": 5 * time.Millisecond,
-		"the kernel is told every time":   time.Second,
+		"no kernel update":            0,
+		"kernel update every second":  5 * time.Millisecond,
+		"kernel update on every call": time.Second,
 	} {
 		b.Run(name, func(b *testing.B) {
 			l := newLab(b)
-			s := l.db1.set(b)
+			s := l.db1.newSet(b)
 			bind(b, s)
 			ctx := context.Background()
-			until := in(time.Minute)
+			until := fromNow(time.Minute)
 			b.ReportAllocs()
 			for b.Loop() {
 				until = until.Add(step)
@@ -39,16 +39,16 @@ func BenchmarkExtend(b *testing.B) {
 }
 
 func BenchmarkObserve(b *testing.B) {
-	s := newLab(b).db1.set(b)
+	s := newLab(b).db1.newSet(b)
 	bind(b, s)
 	for b.Loop() {
 		observe(b, s)
 	}
 }
 
-// BenchmarkMove moves both addresses to and fro. A move is timed from the start
-// of Bind on the new host, its probe made before, until a client with a warm
-// entry is answered by it; the parts are those of the report.
+// BenchmarkMove moves the addresses back and forth. It measures from the start of Bind on the new
+// host, with the probe already done, until a client with a cached neighbour entry gets a response
+// from it. The step durations come from the bind report.
 func BenchmarkMove(b *testing.B) {
 	for _, ip := range []netip.Addr{vip4, vip6} {
 		b.Run(ip.String(), func(b *testing.B) {
@@ -57,10 +57,10 @@ func BenchmarkMove(b *testing.B) {
 			var sets []*vip.Set
 			for _, h := range hosts {
 				h.serve(b)
-				sets = append(sets, h.set(b, func(c *vip.Config) { c.Addresses = h.config(ip).Addresses }))
+				sets = append(sets, h.newSet(b, func(c *vip.Config) { c.Addresses = h.config(ip).Addresses }))
 			}
 			bind(b, sets[0])
-			l.cl.awaitReach(b, ip, hosts[0])
+			l.cl.awaitResponder(b, ip, hosts[0])
 			var total, add, route, announce []time.Duration
 			now := 0
 			for b.Loop() {
@@ -68,10 +68,10 @@ func BenchmarkMove(b *testing.B) {
 				if err := sets[now].Drop(b.Context()); err != nil {
 					b.Fatal(err)
 				}
-				free := vip.Findings{ip: {At: in(0)}}
-				began := in(0)
-				report := bindWith(b, sets[next], vip.Claim{Until: in(time.Minute), Probed: free})
-				total = append(total, l.cl.firstAnswer(b, ip, hosts[next]).Sub(began))
+				free := vip.ProbeResults{ip: {At: fromNow(0)}}
+				began := fromNow(0)
+				report := bindWith(b, sets[next], vip.BindRequest{Until: fromNow(time.Minute), Probed: free})
+				total = append(total, l.cl.timeOfFirstResponse(b, ip, hosts[next]).Sub(began))
 				add, route, announce = append(add, report[0].Add), append(route, report[0].Route),
 					append(announce, report[0].Announce)
 				now = next
@@ -83,53 +83,53 @@ func BenchmarkMove(b *testing.B) {
 				b.ReportMetric(float64(d[len(d)-1].Microseconds()), name+"-max-us")
 			}
 
-			b.ReportMetric(0, "ns/op") // it contains the drop and the client's making
+			b.ReportMetric(0, "ns/op") // ns/op would include the drop and the client setup
 		})
 	}
 }
 
-// firstAnswer returns when a connection was answered by the wanted host.
-func (h *host) firstAnswer(t testing.TB, ip netip.Addr, want *host) (at cluster.Instant) {
+// timeOfFirstResponse returns the time at which the wanted host first responded to a connection.
+func (h *host) timeOfFirstResponse(t testing.TB, ip netip.Addr, want *host) (at cluster.Instant) {
 	t.Helper()
-	h.in(func() {
-		for end := in(patience); in(0) < end; {
+	h.runInNamespace(func() {
+		for end := fromNow(waitTimeout); fromNow(0) < end; {
 			if name, _, err := dial(ip, 2*time.Millisecond); err == nil && name == want.name {
-				at = in(0)
+				at = fromNow(0)
 				return
 			}
 		}
 	})
 	if at == 0 {
-		t.Fatalf("%s is not answered by %s", ip, want.name)
+		t.Fatalf("no response at %s from %s", ip, want.name)
 	}
 	return at
 }
 
-// BenchmarkFromTheGateToTheFirstAnswer is the way of an address in a failover, from the
-// instant in which the new primary's gate begins to open until a client with a warm entry
-// for the old host has its answer from the new one, through that gate. The old host is
-// fenced: its gate is shut, it is muted, and the kernel still has the address. That
-// nobody else has it was asked while the server was promoted.
-func BenchmarkFromTheGateToTheFirstAnswer(b *testing.B) {
+// BenchmarkGateOpenToFirstResponse measures the VIP move in a failover. It starts when the new
+// primary begins to open its gate, and ends when a client with a cached entry for the old host gets
+// a response from the new one. The old host is fenced: its gate is closed and it is muted, but its
+// kernel still has the address. The probe for other owners ran earlier, as it does during
+// promotion.
+func BenchmarkGateOpenToFirstResponse(b *testing.B) {
 	for _, ip := range []netip.Addr{vip4, vip6} {
 		for name, change := range map[string]func(*vip.Config){
 			"interface's MAC": func(*vip.Config) {}, "virtual MAC": withMACs} {
-			b.Run(ip.String()+" "+name, func(b *testing.B) { fromTheGate(b, ip, change) })
+			b.Run(ip.String()+" "+name, func(b *testing.B) { benchmarkGateOpenToResponse(b, ip, change) })
 		}
 	}
 }
 
-func fromTheGate(b *testing.B, ip netip.Addr, change func(*vip.Config)) {
+func benchmarkGateOpenToResponse(b *testing.B, ip netip.Addr, change func(*vip.Config)) {
 	l := newLab(b)
 	hosts := []*host{l.db1, l.db2}
 	var sets []*vip.Set
 	var gates []*fence.Gate
 	for _, h := range hosts {
 		h.serve(b)
-		set := h.set(b, func(c *vip.Config) { c.Addresses = h.config(ip).Addresses; change(c) })
+		set := h.newSet(b, func(c *vip.Config) { c.Addresses = h.config(ip).Addresses; change(c) })
 		sets = append(sets, set)
 		runSet(b, set)
-		gates = append(gates, h.gate(b))
+		gates = append(gates, h.newClosedGate(b))
 	}
 
 	must := func(err error) {
@@ -139,24 +139,24 @@ func fromTheGate(b *testing.B, ip netip.Addr, change func(*vip.Config)) {
 		}
 	}
 
-	must(gates[0].OpenUntil(b.Context(), in(time.Hour)))
+	must(gates[0].OpenUntil(b.Context(), fromNow(time.Hour)))
 	bind(b, sets[0])
 	var total, gate, address []time.Duration
 	now := 0
 	for b.Loop() {
 		next := 1 - now
-		l.cl.awaitReach(b, ip, hosts[now]) // its entry is warm
+		l.cl.awaitResponder(b, ip, hosts[now]) // warms the client's neighbour cache
 		must(gates[now].Close(b.Context()))
 		must(sets[now].Mute(b.Context()))
 		found, err := sets[next].Probe(b.Context())
 		must(err)
 
-		began := in(0)
-		must(gates[next].OpenUntil(b.Context(), in(time.Hour)))
-		open := in(0)
-		bindWith(b, sets[next], vip.Claim{Until: in(time.Hour), Probed: found, Members: membersOf(hosts...)})
-		bound := in(0)
-		answered := l.cl.firstAnswer(b, ip, hosts[next])
+		began := fromNow(0)
+		must(gates[next].OpenUntil(b.Context(), fromNow(time.Hour)))
+		open := fromNow(0)
+		bindWith(b, sets[next], vip.BindRequest{Until: fromNow(time.Hour), Probed: found, MembersByMAC: membersOf(hosts...)})
+		bound := fromNow(0)
+		answered := l.cl.timeOfFirstResponse(b, ip, hosts[next])
 
 		gate, address, total = append(gate, open.Sub(began)), append(address, bound.Sub(open)),
 			append(total, answered.Sub(began))
@@ -171,13 +171,13 @@ func fromTheGate(b *testing.B, ip netip.Addr, change func(*vip.Config)) {
 		b.ReportMetric(float64(d[len(d)-1].Microseconds()), name+"-max-us")
 	}
 
-	b.ReportMetric(0, "ns/op") // it contains the fence, the probe and the drop
+	b.ReportMetric(0, "ns/op") // ns/op would include the fence, the probe and the drop
 }
 
-// gate is the real one, shut.
-func (h *host) gate(t testing.TB) (g *fence.Gate) {
+// newClosedGate returns a real firewall gate in the closed state.
+func (h *host) newClosedGate(t testing.TB) (g *fence.Gate) {
 	t.Helper()
-	h.in(func() {
+	h.runInNamespace(func() {
 		var err error
 		g, err = fence.Open(context.Background(), fence.GateConfig{Cluster: "shop",
 			Scope: fence.Scope{Ports: []uint16{port}}}, slog.New(slog.DiscardHandler))

@@ -14,60 +14,60 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Members are the cluster's nodes by the link-layer addresses that they report
-// in their facts (as net.HardwareAddr prints them).
-type Members map[string]cluster.NodeName
+// MembersByMAC maps the MAC addresses that nodes report in their facts to the node names. Keys are
+// formatted by net.HardwareAddr.String.
+type MembersByMAC map[string]cluster.NodeName
 
-// Claim is what a caller wants bound, and what it knows of others.
-type Claim struct {
+// BindRequest specifies which addresses to bind and until when, and what the caller knows about
+// other owners.
+type BindRequest struct {
 	// Until is when this host's permission to serve ends.
 	Until cluster.Instant
-	// Members are the nodes whose term is over. An owner among them does not
-	// keep the address: it is fenced, and only its kernel still answers.
-	Members Members
-	// Of are the addresses to bind; nil: all.
-	Of []netip.Addr
-	// Probed is what an earlier Probe found; nil: probe now. A finding that is
-	// older than probeAge, or that an unknown host has the address, is
-	// made anew.
-	Probed Findings
+	// MembersByMAC are the nodes whose epoch has ended. If one of them still has the address, Bind
+	// proceeds, because that node is fenced and only its kernel still responds.
+	MembersByMAC MembersByMAC
+	// IPs are the addresses to bind. Nil means all.
+	IPs []netip.Addr
+	// Probed holds the results of an earlier Probe. Bind probes again if a result is missing, is
+	// older than maxProbeAge or shows an unknown owner.
+	Probed ProbeResults
 }
 
 const (
-	// probeAge is how old an earlier finding may be to stand in for a probe.
-	probeAge = 5 * time.Second
-	// routeWait bounds the wait for the local route of a new address.
-	routeWait = time.Second
+	// maxProbeAge is the maximum age at which an earlier probe result is reused.
+	maxProbeAge = 5 * time.Second
+	// localRouteTimeout limits the wait for the local route of a new address.
+	localRouteTimeout = time.Second
 )
 
-// Outcome is how the binding of one address ended.
-type Outcome string
+// BindOutcome is the result of binding one address.
+type BindOutcome string
 
-// The outcomes.
+// Possible results of binding one address.
 const (
-	Bound        Outcome = "bound"
-	AlreadyBound Outcome = "already-bound" // it was this cluster's, here, before
-	Foreign      Outcome = "foreign-owner" // not bound, an unknown host has it
-	Failed       Outcome = "failed"
+	Bound        BindOutcome = "bound"
+	AlreadyBound BindOutcome = "already-bound" // this cluster had already bound it on this host
+	ForeignOwner BindOutcome = "foreign-owner" // not bound, because an unknown host has it
+	Failed       BindOutcome = "failed"
 )
 
-// AddressReport says how the binding of one address went and where the time
-// went. Durations of parts that were not needed are 0.
+// AddressReport holds the result of binding one address and the duration of each step. A skipped
+// step has duration 0.
 type AddressReport struct {
 	Address
-	Outcome Outcome
-	// Reason is AddressDuplicate if a member answered the probe although its
-	// term is over, and AddressForeign if an unknown host did.
+	BindOutcome BindOutcome
+	// Reason is AddressDuplicate if a member whose epoch has ended replied to the probe, and
+	// AddressForeign if an unknown host replied.
 	Reason cluster.Reason
-	Owner  net.HardwareAddr // who answered
+	Owner  net.HardwareAddr // MAC address that replied to the probe
 	Node   cluster.NodeName // the member that Owner belongs to
-	// Adopted says that the host had the address already, without our mark: it
-	// has the mark and a lifetime now.
+	// Adopted is true if the host already had the address without our mark. Bind has now given it
+	// the mark and a lifetime.
 	Adopted bool
 
-	Probe    time.Duration // in this call; an earlier one's is in its Finding
+	Probe    time.Duration // only in this call; an earlier probe's duration is in its ProbeResult
 	Add      time.Duration
-	Route    time.Duration // until packets to it were delivered here
+	Route    time.Duration // time until the local route existed
 	Announce time.Duration
 	Err      error
 }
@@ -75,33 +75,33 @@ type AddressReport struct {
 // BindReport is one report per address, in the order of the configuration.
 type BindReport []AddressReport
 
-// Bind takes the addresses and announces them, all at the same time. It is
-// idempotent, and what an earlier call or an earlier process left half done is
-// finished. The error joins those of the addresses that are not bound, or whose
-// announcement did not get out; the others are, and stay. Run repeats the
+// Bind adds the addresses to this host and announces them, all concurrently. It is idempotent and
+// completes partial work of an earlier call or process. The error joins the errors of addresses
+// that were not bound or not announced. The other addresses stay bound. Run repeats the
 // announcements.
-func (s *Set) Bind(ctx context.Context, claim Claim) (BindReport, error) {
+func (s *Set) Bind(ctx context.Context, claim BindRequest) (BindReport, error) {
 	s.mu.Lock()
-	drops := s.drops
+	drops := s.dropCount
 	s.mu.Unlock()
 
-	// Only once an address is to be bound: while a stranger has it, silence stays.
+	// Unmute only when an address is about to be bound. The host stays muted while an unknown host
+	// has the address.
 	unmute := sync.OnceValues(func() (bool, error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.drops != drops {
+		if s.dropCount != drops {
 			return false, ErrDropped
 		}
 		removed, err := s.unmuteLocked()
 		return len(removed) > 0, err
 	})
 	addresses := s.cfg.Addresses
-	if claim.Of != nil {
+	if claim.IPs != nil {
 		addresses = slices.DeleteFunc(slices.Clone(addresses),
-			func(a Address) bool { return !slices.Contains(claim.Of, a.IP) })
+			func(a Address) bool { return !slices.Contains(claim.IPs, a.IP) })
 	}
-	reports := each(addresses, func(a Address) AddressReport {
-		b := binding{s: s, claim: claim, drops: drops, unmute: unmute, report: AddressReport{Address: a}}
+	reports := mapConcurrently(addresses, func(a Address) AddressReport {
+		b := bindOperation{s: s, claim: claim, drops: drops, unmute: unmute, report: AddressReport{Address: a}}
 		if err := b.run(ctx); err != nil {
 			b.report.Err = fmt.Errorf("bind %s: %w", a, err)
 		}
@@ -114,31 +114,31 @@ func (s *Set) Bind(ctx context.Context, claim Claim) (BindReport, error) {
 	return reports, errors.Join(errs...)
 }
 
-// binding is the way of one address through Bind.
-type binding struct {
+// bindOperation holds the state of binding one address.
+type bindOperation struct {
 	s      *Set
-	claim  Claim
+	claim  BindRequest
 	drops  uint64
 	unmute func() (changed bool, err error)
 	report AddressReport
 }
 
-func (b *binding) run(ctx context.Context) error {
+func (b *bindOperation) run(ctx context.Context) error {
 	r := &b.report
-	r.Outcome = Failed
+	r.BindOutcome = Failed
 	a := r.Address
-	on, at, err := b.s.kernel.places(a)
+	on, at, err := b.s.kernel.resolveLinks(a)
 	if err != nil {
 		return err
 	}
-	before, err := b.s.kernel.find(a, at.index)
+	before, err := b.s.kernel.findAddress(a, at.index)
 	if err != nil {
 		return err
 	}
 	marked := before != nil && b.s.kernel.mark.owns(*before)
 	r.Adopted = before != nil && !marked
 	if before == nil {
-		if err := b.settleOwner(ctx); err != nil {
+		if err := b.checkCurrentOwner(ctx); err != nil {
 			return err
 		}
 	}
@@ -147,138 +147,140 @@ func (b *binding) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	known := b.s.knows(a) && marked && !muted
+	known := b.s.isAnnounced(a) && marked && !muted
 	var l link
-	r.Add = timed(func() { l, err = b.add(on) })
+	r.Add = measureDuration(func() { l, err = b.add(on) })
 	if err != nil {
 		return err
 	}
-	r.Route = timed(func() { err = b.s.kernel.awaitLocal(ctx, a.IP, routeWait) })
+	r.Route = measureDuration(func() { err = b.s.kernel.awaitLocalRoute(ctx, a.IP, localRouteTimeout) })
 	if err != nil {
 		return err
 	}
-	if !known { // otherwise its announcements are made already, or under way
-		r.Announce = timed(func() { err = b.announce(l) })
+	if !known { // otherwise the announcements are already sent or scheduled
+		r.Announce = measureDuration(func() { err = b.announce(l) })
 	}
-	r.Outcome = Bound
+	r.BindOutcome = Bound
 	if marked {
-		r.Outcome = AlreadyBound
+		r.BindOutcome = AlreadyBound
 	}
 	return err
 }
 
-// settleOwner finds out who has the address, and whether that keeps it from us.
-func (b *binding) settleOwner(ctx context.Context) error {
+// checkCurrentOwner finds the current owner of the address and returns an error if that owner
+// prevents binding.
+func (b *bindOperation) checkCurrentOwner(ctx context.Context) error {
 	r := &b.report
 	f, ok := b.claim.Probed[r.IP]
-	stranger := len(f.Owner) > 0 && b.claim.Members[f.Owner.String()] == "" && f.Owner.String() != r.MAC.String()
-	if !ok || stranger || clock.Now().Sub(f.At) > probeAge {
+	unknownOwner := len(f.Owner) > 0 && b.claim.MembersByMAC[f.Owner.String()] == "" && f.Owner.String() != r.MAC.String()
+	if !ok || unknownOwner || clock.Now().Sub(f.At) > maxProbeAge {
 		var err error
 		if f, err = b.s.probe(ctx, r.Address); err != nil {
 			return fmt.Errorf("probe for an owner: %w", err)
 		}
-		r.Probe = f.Took
+		r.Probe = f.Duration
 	}
 
 	if len(f.Owner) == 0 {
 		return nil
 	}
-	r.Owner, r.Node = f.Owner, b.claim.Members[f.Owner.String()]
+	r.Owner, r.Node = f.Owner, b.claim.MembersByMAC[f.Owner.String()]
 
-	// Who has the address's own link-layer address is a node, and it is all the same which.
-	if r.Node == "" && !(r.virtual() && f.Owner.String() == r.MAC.String()) {
-		r.Outcome, r.Reason = Foreign, cluster.AddressForeign
+	// An owner that uses the address's virtual MAC must be a cluster node, and it does not matter
+	// which one.
+	if r.Node == "" && !(r.hasVirtualMAC() && f.Owner.String() == r.MAC.String()) {
+		r.BindOutcome, r.Reason = ForeignOwner, cluster.AddressForeign
 		return fmt.Errorf("%w: %s", ErrForeignOwner, f.Owner)
 	}
 	r.Reason = cluster.AddressDuplicate
 	return nil
 }
 
-// add puts the address into the kernel, unless the time or a Drop has passed, and returns
-// the interface that it is on.
-func (b *binding) add(on link) (l link, err error) {
+// add adds the address to the kernel and returns its interface. It fails if the request has expired
+// or Drop was called in the meantime.
+func (b *bindOperation) add(on link) (l link, err error) {
 	s := b.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.drops != b.drops {
+	if s.dropCount != b.drops {
 		return l, ErrDropped
 	}
 	if clock.Now() >= b.claim.Until {
 		return l, ErrExpired
 	}
-	if l, err = s.raiseLocked(b.report.Address, on); err != nil {
+	if l, err = s.bringUpMacvlanLocked(b.report.Address, on); err != nil {
 		return l, err
 	}
 	now := clock.Now()
 	if now >= b.claim.Until {
 		return l, ErrExpired
 	}
-	seconds := lifetime(b.claim.Until.Sub(now))
-	if err := s.kernel.put(b.report.Address, l.index, seconds); err != nil {
+	seconds := lifetimeSeconds(b.claim.Until.Sub(now))
+	if err := s.kernel.putAddress(b.report.Address, l.index, seconds); err != nil {
 		return l, err
 	}
 	h := s.held[b.report.IP]
 	if h == nil {
-		h = &holding{Address: b.report.Address, sent: -1}
+		h = &heldAddress{Address: b.report.Address, sent: -1}
 		s.held[b.report.IP] = h
 	}
-	h.on, h.link, h.until, h.backstop = on, l, b.claim.Until, now.Add(time.Duration(seconds)*time.Second)
+	h.parent, h.link, h.until, h.kernelExpiry = on, l, b.claim.Until, now.Add(time.Duration(seconds)*time.Second)
 	return l, nil
 }
 
-// announce makes the first announcement and leaves the others to Run. It looks
-// at the clock again: this process may have been stopped since it was asked,
-// and another host may have the address now.
-func (b *binding) announce(l link) error {
+// announce sends the first announcement, and Run sends the rest. It checks the expiry again,
+// because this process may have been paused and another host may have the address now.
+func (b *bindOperation) announce(l link) error {
 	s := b.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := s.held[b.report.IP]
-	if s.drops != b.drops || h == nil {
+	if s.dropCount != b.drops || h == nil {
 		return ErrDropped
 	}
 	if clock.Now() >= h.until {
 		delete(s.held, h.IP)
-		return errors.Join(ErrExpired, s.kernel.remove(h.IP, l.index))
+		return errors.Join(ErrExpired, s.kernel.removeAddress(h.IP, l.index))
 	}
-	h.begin(clock.Now())
+	h.restartAnnouncements(clock.Now())
 	err := s.announceLocked(h)
-	s.poke()
+	s.wakeRunLoop()
 	return err
 }
 
-// slack is added to a lifetime: the kernel may end one 20 ms early (the timer
-// fuzz of check_lifetime in net/ipv4/devinet.c), and a backstop must not come
-// before the lease ends.
-const slack = 50 * time.Millisecond
+// lifetimeMargin is added to an address lifetime. The kernel may expire an address 20 ms early (the
+// timer fuzz of check_lifetime in net/ipv4/devinet.c), and the address must not expire before the
+// lease.
+const lifetimeMargin = 50 * time.Millisecond
 
-// lifetime is what is left in whole seconds, rounded up.
-func lifetime(left time.Duration) uint32 {
-	return uint32((left + slack + time.Second - 1) / time.Second)
+// lifetimeSeconds returns the remaining time plus lifetimeMargin, rounded up to whole seconds.
+func lifetimeSeconds(left time.Duration) uint32 {
+	return uint32((left + lifetimeMargin + time.Second - 1) / time.Second)
 }
 
-// knows reports whether this process has bound and announced the address.
-func (s *Set) knows(a Address) bool {
+// isAnnounced reports whether this process has bound and announced the address.
+func (s *Set) isAnnounced(a Address) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := s.held[a.IP]
-	return h != nil && h.heard
+	return h != nil && h.announcedOnce
 }
 
-// find returns the host route's address if the interface has it, by whoever.
-func (k *host) find(a Address, index int) (*present, error) {
-	all, err := k.addresses()
+// findAddress returns the /32 or /128 entry for the address on the interface, regardless of who
+// added it. It returns nil if there is none.
+func (k *kernelClient) findAddress(a Address, index int) (*kernelAddress, error) {
+	all, err := k.listAddresses()
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(all, func(p present) bool { return p.index == index && p.prefix == a.prefix() })
+	i := slices.IndexFunc(all, func(p kernelAddress) bool { return p.index == index && p.prefix == a.hostPrefix() })
 	if i < 0 {
 		return nil, nil
 	}
 	return &all[i], nil
 }
 
-func timed(f func()) time.Duration {
+func measureDuration(f func()) time.Duration {
 	began := clock.Now()
 	f()
 	return clock.Now().Sub(began)

@@ -12,116 +12,117 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// Address is one virtual address and the interface that it lives on.
+// Address is one VIP and the interface that carries it.
 type Address struct {
 	IP        netip.Addr
 	Interface string
-	// MAC is a link-layer address that moves with it (virtual.go); zero: none does.
+	// MAC is an optional virtual MAC address that moves with the VIP (see virtual_mac.go).
 	MAC MAC
 }
 
 func (a Address) String() string { return a.IP.String() + " on " + a.Interface }
 
-// prefix returns the address as the kernel holds it: a host route, because
-// a wider one would vanish with the network's first address.
-func (a Address) prefix() netip.Prefix { return netip.PrefixFrom(a.IP, a.IP.BitLen()) }
+// hostPrefix returns the address as a /32 or /128. With a shorter prefix, the kernel would remove
+// it together with the primary address of the network.
+func (a Address) hostPrefix() netip.Prefix { return netip.PrefixFrom(a.IP, a.IP.BitLen()) }
 
-// Config says which addresses a cluster has. The zero value of a duration means
-// the default that is named beside it.
+// Config lists the VIPs of a cluster. A zero duration selects the default given in the field's
+// comment.
 type Config struct {
-	Cluster   string // names what is left on the host
+	Cluster   string // used to mark addresses and name firewall tables on the host
 	Addresses []Address
-	// Group tells several sets of one cluster apart: none touches what another has.
+	// Group distinguishes several VIP sets of one cluster. A set never changes another set's
+	// addresses.
 	Group string
 
-	// ProbeWait is how long an answer to a duplicate-address probe is waited
-	// for; 50 ms, which is three times the slowest answer seen under load.
-	ProbeWait time.Duration
-	// AskWait bounds the wait of Ask for an answer; 1 s.
-	AskWait time.Duration
-	// Refresh is the interval of announcements after the burst; 5 s.
+	// ProbeTimeout is how long to wait for a reply to a duplicate address probe. The default is 50
+	// ms, three times the slowest reply measured under load.
+	ProbeTimeout time.Duration
+	// QueryTimeout is how long Ask waits for a reply. The default is 1 s.
+	QueryTimeout time.Duration
+	// Refresh is the announcement interval after the initial burst. The default is 5 s.
 	Refresh time.Duration
-	// Quiet is how long a second report of a duplicate of the same address is
-	// held back; 1 s.
-	Quiet time.Duration
+	// DuplicateReportInterval is the minimum time between two reports of the same duplicate
+	// address. The default is 1 s.
+	DuplicateReportInterval time.Duration
 
-	// Namespace is a file descriptor of the network namespace to work in; 0 is
-	// the one of the process. It must stay open until Close. The lab and the
-	// tests run several hosts in one process by it.
+	// Namespace is a file descriptor of the network namespace to use. 0 means the namespace of this
+	// process. It must stay open until Close. Tests use it to simulate several hosts in one
+	// process.
 	Namespace int
 }
 
-// A ConfigError is one thing that is wrong with the configuration, or that does
-// not fit this host, and how to mend it.
+// A ConfigError describes one invalid setting, or one that does not match this host, and how to fix
+// it.
 type ConfigError struct {
-	Key  string // below `addresses`, or the name of another key
-	What string
-	Mend string
+	Key     string // configuration key, usually below `addresses`
+	Problem string
+	Hint    string
 }
 
 func (e *ConfigError) Error() string {
-	return fmt.Sprintf("%s: %s: %s", e.Key, e.What, e.Mend)
+	return fmt.Sprintf("%s: %s: %s", e.Key, e.Problem, e.Hint)
 }
 
-// clusterPattern is what nft reads as part of a name without quotes.
+// clusterPattern matches the cluster names that nft accepts without quotes in a table name.
 var clusterPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,99}$`)
 
-// Validate reports everything that is wrong with the configuration by itself,
-// as *ConfigError joined. CheckHost looks at the host as well.
+// Validate checks the configuration alone and returns all problems as joined *ConfigError values.
+// CheckHost also checks it against the host.
 func (c Config) Validate() error {
 	var errs []error
-	wrong := func(key, what, mend string) { errs = append(errs, &ConfigError{key, what, mend}) }
+	addError := func(key, what, mend string) { errs = append(errs, &ConfigError{key, what, mend}) }
 	if !clusterPattern.MatchString(c.Cluster) {
-		wrong("cluster", fmt.Sprintf("%q cannot name a firewall table", c.Cluster),
+		addError("cluster", fmt.Sprintf("%q is not valid in a firewall table name", c.Cluster),
 			"use up to 100 letters, digits, '_', '-' and '.'")
 	}
 	if len(c.Addresses) == 0 {
-		wrong("addresses", "there is none", "name at least one address and its interface")
+		addError("addresses", "the list is empty", "name at least one address and its interface")
 	}
 	for i, a := range c.Addresses {
 		key := fmt.Sprintf("addresses[%d]", i)
 		if n := len(a.Interface); n == 0 || n > 15 {
-			wrong(key+".interface", fmt.Sprintf("%q is no interface name", a.Interface),
+			addError(key+".interface", fmt.Sprintf("%q is not a valid interface name", a.Interface),
 				"name the interface of the clients' network, as `ip link` shows it")
 		}
-		if what := unusable(a.IP); what != "" {
-			wrong(key+".address", what, "use a free unicast address of the clients' network")
+		if what := unusableReason(a.IP); what != "" {
+			addError(key+".address", what, "use a free unicast address of the clients' network")
 		}
 		if slices.ContainsFunc(c.Addresses[:i], func(b Address) bool { return b.IP == a.IP }) {
-			wrong(key+".address", a.IP.String()+" is there twice", "remove one of them")
+			addError(key+".address", a.IP.String()+" is listed twice", "remove one of them")
 		}
-		if a.virtual() && a.MAC[0]&0x03 != 0x02 {
-			wrong(key+".mac", a.MAC.String()+" is no locally administered address of one host",
+		if a.hasVirtualMAC() && a.MAC[0]&0x03 != 0x02 {
+			addError(key+".mac", a.MAC.String()+" is not a locally administered unicast MAC address",
 				"use one whose second digit is 2, 6, a or e, or auto")
 		}
-		if a.virtual() && slices.ContainsFunc(c.Addresses[:i],
+		if a.hasVirtualMAC() && slices.ContainsFunc(c.Addresses[:i],
 			func(b Address) bool { return b.MAC == a.MAC && b.Interface == a.Interface }) {
-			wrong(key+".mac", a.MAC.String()+" is there twice", "give each address its own, or auto")
+			addError(key+".mac", a.MAC.String()+" is listed twice", "give each address its own MAC, or use auto")
 		}
 	}
 
 	return errors.Join(errs...)
 }
 
-// unusable says why no host of a cluster could answer for ip; empty: it could.
-func unusable(ip netip.Addr) string {
+// unusableReason returns why ip cannot be a VIP, or "" if it can.
+func unusableReason(ip netip.Addr) string {
 	switch {
 	case !ip.IsValid():
-		return "there is no IP address"
+		return "the IP address is missing"
 	case ip.Is4In6():
 		return ip.String() + " is an IPv4 address written as IPv6; write " + ip.Unmap().String()
 	case ip.Zone() != "":
-		return ip.String() + " has a zone; the interface is a key of its own"
+		return ip.String() + " has a zone; set the interface key instead"
 	case ip.IsUnspecified(), ip.IsMulticast(), ip.IsLoopback(), ip == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return ip.String() + " is no address of a host on a network"
+		return ip.String() + " is not a unicast host address"
 	case ip.Is6() && ip.IsLinkLocalUnicast():
 		return ip.String() + " is link-local: clients would have to name their interface to reach it"
 	}
 	return ""
 }
 
-// tableName is what names this set in firewall tables and in its mark. No cluster's
-// name in a configuration has a dot.
+// tableName returns the name of this set in firewall tables and in its mark. It is unambiguous
+// because a configured cluster name never contains a dot.
 func (c Config) tableName() string {
 	if c.Group == "" {
 		return c.Cluster
@@ -130,10 +131,10 @@ func (c Config) tableName() string {
 }
 
 func (c Config) withDefaults() Config {
-	c.ProbeWait = cmp.Or(c.ProbeWait, 50*time.Millisecond)
-	c.AskWait = cmp.Or(c.AskWait, time.Second)
+	c.ProbeTimeout = cmp.Or(c.ProbeTimeout, 50*time.Millisecond)
+	c.QueryTimeout = cmp.Or(c.QueryTimeout, time.Second)
 	c.Refresh = cmp.Or(c.Refresh, 5*time.Second)
-	c.Quiet = cmp.Or(c.Quiet, time.Second)
+	c.DuplicateReportInterval = cmp.Or(c.DuplicateReportInterval, time.Second)
 	c.Addresses = slices.Clone(c.Addresses)
 	return c
 }
@@ -145,7 +146,7 @@ func (c Config) namespace() netns.NsHandle {
 	return netns.NsHandle(c.Namespace)
 }
 
-// interfaces returns the names of all interfaces that have an address.
+// interfaces returns the names of all interfaces that carry a configured VIP.
 func (c Config) interfaces() []string {
 	var names []string
 	for _, a := range c.Addresses {
@@ -156,7 +157,7 @@ func (c Config) interfaces() []string {
 	return names
 }
 
-func (c Config) address(ip netip.Addr) (Address, bool) {
+func (c Config) lookupAddress(ip netip.Addr) (Address, bool) {
 	i := slices.IndexFunc(c.Addresses, func(a Address) bool { return a.IP == ip })
 	if i < 0 {
 		return Address{}, false
@@ -164,9 +165,9 @@ func (c Config) address(ip netip.Addr) (Address, bool) {
 	return c.Addresses[i], true
 }
 
-// families returns which families the addresses of an interface are of: false
-// for IPv4, true for IPv6.
-func (c Config) families(ifname string) []bool {
+// ipv6FlagsOn returns the address families of the VIPs on an interface: false for IPv4 and true for
+// IPv6.
+func (c Config) ipv6FlagsOn(ifname string) []bool {
 	var v6 []bool
 	for _, a := range c.Addresses {
 		if a.Interface == ifname && !slices.Contains(v6, a.IP.Is6()) {

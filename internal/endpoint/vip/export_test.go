@@ -1,6 +1,6 @@
 package vip
 
-// Cleanup is what Drop removes, and returns it.
+// Cleanup removes what Drop removes and returns the removed items.
 func (s *Set) Cleanup() ([]Leftover, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,18 +8,18 @@ import (
 	"github.com/google/nftables"
 )
 
-// firewall is a connection to nftables that stays open. To close one takes some 10 ms after rules
-// have been removed, for the kernel first puts those away, and the next primary's clients would
-// wait for it.
+// firewall is a persistent connection to nftables. Closing a connection after rules were removed
+// takes about 10 ms while the kernel frees them, which would delay the clients of the new primary.
 type firewall struct {
 	namespace int
 
 	mu   sync.Mutex
-	conn *nftables.Conn // nil: none is open
+	conn *nftables.Conn // nil if no connection is open
 }
 
-// with does something over the connection, alone. After an error the next one has a new one.
-func (f *firewall) with(do func(*nftables.Conn) error) error {
+// withConn calls do with exclusive use of the connection. After an error, the next call opens a new
+// connection.
+func (f *firewall) withConn(do func(*nftables.Conn) error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.conn == nil {

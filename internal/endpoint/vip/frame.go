@@ -7,7 +7,7 @@ import (
 	"net/netip"
 )
 
-// The Ethernet protocols that we speak, linux/if_ether.h.
+// EtherType values from linux/if_ether.h.
 const (
 	etherARP  = 0x0806
 	etherIPv6 = 0x86dd
@@ -26,48 +26,48 @@ const (
 	protoICMPv6 = 58
 	ndSolicit   = 135
 	ndAdvert    = 136
-	ndHopLimit  = 255 // RFC 4861 7.1: shows that no router passed the packet on
+	ndHopLimit  = 255 // RFC 4861 7.1: proves that no router forwarded the packet
 
 	flagOverride = 0x20
 	optSource    = 1
 	optTarget    = 2
 )
 
-func broadcast() net.HardwareAddr { return net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff} }
+func broadcastMAC() net.HardwareAddr { return net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff} }
 
-func noMAC() net.HardwareAddr { return make(net.HardwareAddr, 6) }
+func zeroMAC() net.HardwareAddr { return make(net.HardwareAddr, 6) }
 
-// announcements returns the frames that teach neighbours that ip is at mac.
+// announcementFrames returns the frames that inform neighbours that ip is at mac.
 //
-// IPv4 (RFC 5227 3): the request form, and the reply form with our own address
-// as target too. Linux takes a reply with another target for an ordinary one
-// and ignores it when its entry changed less than a second ago. IPv6
-// (RFC 4861 7.2.6): an unsolicited advertisement with the override flag.
-func announcements(ip netip.Addr, mac net.HardwareAddr) [][]byte {
+// For IPv4 (RFC 5227 3), it returns a gratuitous ARP request and a gratuitous ARP reply with our
+// own address as the target. Linux treats a reply with another target as an ordinary reply, and
+// ignores it if the entry changed less than a second ago. For IPv6 (RFC 4861 7.2.6), it returns an
+// unsolicited neighbour advertisement with the override flag.
+func announcementFrames(ip netip.Addr, mac net.HardwareAddr) [][]byte {
 	if ip.Is6() {
-		return [][]byte{advertisement(ip, mac)}
+		return [][]byte{advertisementFrame(ip, mac)}
 	}
 	return [][]byte{
-		arpFrame(arpRequest, mac, ip, noMAC(), ip),
+		arpFrame(arpRequest, mac, ip, zeroMAC(), ip),
 		arpFrame(arpReply, mac, ip, mac, ip),
 	}
 }
 
-// question returns the frame that asks who has ip. With no asker it is a probe
-// for duplicates, which changes no neighbour's entry: RFC 5227 2.1.1 for IPv4
-// and RFC 4862 5.4.2 for IPv6. An IPv6 owner answers that to all nodes, which
-// teaches them its address anew; asked by somebody it answers him alone.
-func question(ip netip.Addr, mac net.HardwareAddr, asker netip.Addr) []byte {
+// queryFrame returns the ARP request or neighbour solicitation for ip. Without a source address it
+// is a duplicate address probe, which changes no neighbour entry (RFC 5227 2.1.1, RFC 4862 5.4.2).
+// An IPv6 owner replies to such a probe by multicast, which updates all nodes. With a source
+// address, it replies only to the sender.
+func queryFrame(ip netip.Addr, mac net.HardwareAddr, source netip.Addr) []byte {
 	if ip.Is6() {
-		if !asker.IsValid() {
-			asker = netip.IPv6Unspecified()
+		if !source.IsValid() {
+			source = netip.IPv6Unspecified()
 		}
-		return solicitation(ip, mac, asker)
+		return solicitationFrame(ip, mac, source)
 	}
-	return arpFrame(arpRequest, mac, netip.IPv4Unspecified(), noMAC(), ip)
+	return arpFrame(arpRequest, mac, netip.IPv4Unspecified(), zeroMAC(), ip)
 }
 
-func ethernet(dst, src net.HardwareAddr, proto uint16, payload int) []byte {
+func ethernetHeader(dst, src net.HardwareAddr, proto uint16, payload int) []byte {
 	f := make([]byte, etherLen, etherLen+payload)
 	copy(f, dst)
 	copy(f[6:], src)
@@ -77,14 +77,14 @@ func ethernet(dst, src net.HardwareAddr, proto uint16, payload int) []byte {
 
 // arpFrame builds a broadcast ARP packet for IPv4 over Ethernet, RFC 826.
 func arpFrame(op uint16, sha net.HardwareAddr, spa netip.Addr, tha net.HardwareAddr, tpa netip.Addr) []byte {
-	f := ethernet(broadcast(), sha, etherARP, 28)
+	f := ethernetHeader(broadcastMAC(), sha, etherARP, 28)
 	f = append(f, 0, 1, 8, 0, 6, 4) // Ethernet, IPv4, address lengths
 	f = binary.BigEndian.AppendUint16(f, op)
 	f = append(append(f, sha...), spa.AsSlice()...)
 	return append(append(f, tha...), tpa.AsSlice()...)
 }
 
-func advertisement(ip netip.Addr, mac net.HardwareAddr) []byte {
+func advertisementFrame(ip netip.Addr, mac net.HardwareAddr) []byte {
 	allNodes := netip.IPv6LinkLocalAllNodes()
 	icmp := make([]byte, 8, ndLen+linkOptLen)
 	icmp[0], icmp[4] = ndAdvert, flagOverride
@@ -93,20 +93,20 @@ func advertisement(ip netip.Addr, mac net.HardwareAddr) []byte {
 	return icmpv6Frame(multicastMAC(allNodes), mac, ip, allNodes, icmp)
 }
 
-func solicitation(ip netip.Addr, mac net.HardwareAddr, asker netip.Addr) []byte {
+func solicitationFrame(ip netip.Addr, mac net.HardwareAddr, source netip.Addr) []byte {
 	icmp := make([]byte, 8, ndLen+linkOptLen)
 	icmp[0] = ndSolicit
 	icmp = append(icmp, ip.AsSlice()...)
-	if !asker.IsUnspecified() { // RFC 4861 4.3: no such option from an unspecified source
+	if !source.IsUnspecified() { // RFC 4861 4.3: no such option from an unspecified source
 		icmp = append(append(icmp, optSource, 1), mac...)
 	}
 	group := solicitedNode(ip)
-	return icmpv6Frame(multicastMAC(group), mac, asker, group, icmp)
+	return icmpv6Frame(multicastMAC(group), mac, source, group, icmp)
 }
 
 func icmpv6Frame(dstMAC, srcMAC net.HardwareAddr, src, dst netip.Addr, icmp []byte) []byte {
 	binary.BigEndian.PutUint16(icmp[2:], icmpv6Sum(src, dst, icmp))
-	f := ethernet(dstMAC, srcMAC, etherIPv6, ipv6Len+len(icmp))
+	f := ethernetHeader(dstMAC, srcMAC, etherIPv6, ipv6Len+len(icmp))
 	f = append(f, 0x60, 0, 0, 0)
 	f = binary.BigEndian.AppendUint16(f, uint16(len(icmp)))
 	f = append(f, protoICMPv6, ndHopLimit)
@@ -147,54 +147,55 @@ func icmpv6Sum(src, dst netip.Addr, icmp []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// claim is what a frame says of the owner of an address.
-type claim struct {
+// addressClaim states that an IP address belongs to a MAC address, according to a received frame.
+type addressClaim struct {
 	ip  netip.Addr
 	mac net.HardwareAddr
 }
 
-// claimIn returns the address that the sender of an Ethernet frame claims to
-// have: the sender address of an ARP packet, the target of a neighbour
-// advertisement, the source of a neighbour solicitation.
-func claimIn(frame []byte) (claim, bool) {
+// parseClaim returns the address that the sender of an Ethernet frame claims to own. That is the
+// sender address of an ARP packet, the target of a neighbour advertisement, or the source of a
+// neighbour solicitation.
+func parseClaim(frame []byte) (addressClaim, bool) {
 	if len(frame) < etherLen {
-		return claim{}, false
+		return addressClaim{}, false
 	}
 	switch binary.BigEndian.Uint16(frame[12:]) {
 	case etherARP:
-		return claimInARP(frame)
+		return parseARPClaim(frame)
 	case etherIPv6:
-		return claimInND(frame)
+		return parseNDClaim(frame)
 	}
-	return claim{}, false
+	return addressClaim{}, false
 }
 
-func claimInARP(f []byte) (claim, bool) {
+func parseARPClaim(f []byte) (addressClaim, bool) {
 	if len(f) < arpLen || !bytes.Equal(f[etherLen:etherLen+6], []byte{0, 1, 8, 0, 6, 4}) {
-		return claim{}, false
+		return addressClaim{}, false
 	}
 	ip := netip.AddrFrom4([4]byte(f[etherLen+14:]))
-	if ip.IsUnspecified() { // a probe claims nothing
-		return claim{}, false
+	if ip.IsUnspecified() { // a duplicate address probe has no sender address
+		return addressClaim{}, false
 	}
-	return claim{ip, bytes.Clone(f[etherLen+8 : etherLen+14])}, true
+	return addressClaim{ip, bytes.Clone(f[etherLen+8 : etherLen+14])}, true
 }
 
-// claimInND trusts only what RFC 4861 7.1 lets a node accept.
-func claimInND(f []byte) (claim, bool) {
+// parseNDClaim parses a neighbour discovery packet. It accepts only packets that are valid under
+// RFC 4861 7.1.
+func parseNDClaim(f []byte) (addressClaim, bool) {
 	if len(f) < etherLen+ipv6Len+ndLen {
-		return claim{}, false
+		return addressClaim{}, false
 	}
 	ip6, icmp := f[etherLen:etherLen+ipv6Len], f[etherLen+ipv6Len:]
 	length := int(binary.BigEndian.Uint16(ip6[4:]))
 	if ip6[0]>>4 != 6 || ip6[6] != protoICMPv6 || ip6[7] != ndHopLimit || length < ndLen ||
 		length > len(icmp) || icmp[1] != 0 {
-		return claim{}, false
+		return addressClaim{}, false
 	}
-	icmp = icmp[:length] // what follows is padding
+	icmp = icmp[:length] // the remaining bytes are padding
 	src, dst := netip.AddrFrom16([16]byte(ip6[8:])), netip.AddrFrom16([16]byte(ip6[24:]))
 	if icmpv6Sum(src, dst, icmp) != 0 {
-		return claim{}, false
+		return addressClaim{}, false
 	}
 	var ip netip.Addr
 	var option byte
@@ -204,21 +205,22 @@ func claimInND(f []byte) (claim, bool) {
 	case ndSolicit:
 		ip, option = src, optSource
 	default:
-		return claim{}, false
+		return addressClaim{}, false
 	}
 
 	if ip.IsUnspecified() || ip.IsMulticast() {
-		return claim{}, false
+		return addressClaim{}, false
 	}
-	mac := linkOption(icmp[ndLen:], option)
+	mac := findLinkLayerOption(icmp[ndLen:], option)
 	if mac == nil {
 		mac = bytes.Clone(f[6:12])
 	}
-	return claim{ip, mac}, true
+	return addressClaim{ip, mac}, true
 }
 
-// linkOption finds a link-layer address among the options, RFC 4861 4.6.
-func linkOption(options []byte, kind byte) net.HardwareAddr {
+// findLinkLayerOption returns the link-layer address option of the given kind (RFC 4861 4.6), or
+// nil.
+func findLinkLayerOption(options []byte, kind byte) net.HardwareAddr {
 	for len(options) >= linkOptLen {
 		n := int(options[1]) * 8
 		if n == 0 || n > len(options) {

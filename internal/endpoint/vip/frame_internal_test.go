@@ -23,8 +23,8 @@ var (
 	test6   = netip.MustParseAddr("fd77::50")
 )
 
-// octets reads hexadecimal with blanks, as the frames below are written.
-func octets(t testing.TB, text string) []byte {
+// decodeHex decodes hexadecimal text that may contain spaces.
+func decodeHex(t testing.TB, text string) []byte {
 	t.Helper()
 	b, err := hex.DecodeString(strings.Join(strings.Fields(text), ""))
 	if err != nil {
@@ -33,26 +33,26 @@ func octets(t testing.TB, text string) []byte {
 	return b
 }
 
-// The frames are written out by hand from RFC 826 and RFC 5227; the ICMPv6
-// ones are put together by golang.org/x/net, checksum included.
-func TestFramesAreWhatTheRFCsSayByteForByte(t *testing.T) {
+// The ARP frames are written out from RFC 826 and RFC 5227. The ICMPv6 frames and their checksums
+// are built with golang.org/x/net.
+func TestFrames_MatchRFCEncoding(t *testing.T) {
 	ask := netip.MustParseAddr("fe80::c")
 	for name, tt := range map[string]struct{ got, want []byte }{
-		"announcement, request form": {announcements(test4, testMAC)[0], octets(t,
+		"announcement, request form": {announcementFrames(test4, testMAC)[0], decodeHex(t,
 			`ffffffffffff 02000a4d000c 0806  0001 0800 06 04 0001  02000a4d000c 0a4d0032  000000000000 0a4d0032`)},
-		"announcement, reply form with our own address as target": {announcements(test4, testMAC)[1], octets(t,
+		"announcement, reply form with our own address as target": {announcementFrames(test4, testMAC)[1], decodeHex(t,
 			`ffffffffffff 02000a4d000c 0806  0001 0800 06 04 0002  02000a4d000c 0a4d0032  02000a4d000c 0a4d0032`)},
-		"probe": {question(test4, testMAC, netip.Addr{}), octets(t,
+		"probe": {queryFrame(test4, testMAC, netip.Addr{}), decodeHex(t,
 			`ffffffffffff 02000a4d000c 0806  0001 0800 06 04 0001  02000a4d000c 00000000  000000000000 0a4d0032`)},
-		"unsolicited neighbour advertisement": {announcements(test6, testMAC)[0], icmpFrame(t,
+		"unsolicited neighbour advertisement": {announcementFrames(test6, testMAC)[0], icmpFrame(t,
 			"333300000001", test6, netip.MustParseAddr("ff02::1"), ipv6.ICMPTypeNeighborAdvertisement,
-			octets(t, `20000000  fd770000000000000000000000000050  02 01 02000a4d000c`))},
-		"duplicate address detection": {question(test6, testMAC, netip.Addr{}), icmpFrame(t,
+			decodeHex(t, `20000000  fd770000000000000000000000000050  02 01 02000a4d000c`))},
+		"duplicate address detection": {queryFrame(test6, testMAC, netip.Addr{}), icmpFrame(t,
 			"3333ff000050", netip.IPv6Unspecified(), netip.MustParseAddr("ff02::1:ff00:50"), ipv6.ICMPTypeNeighborSolicitation,
-			octets(t, `00000000  fd770000000000000000000000000050`))},
-		"neighbour solicitation": {question(test6, testMAC, ask), icmpFrame(t,
+			decodeHex(t, `00000000  fd770000000000000000000000000050`))},
+		"neighbour solicitation": {queryFrame(test6, testMAC, ask), icmpFrame(t,
 			"3333ff000050", ask, netip.MustParseAddr("ff02::1:ff00:50"), ipv6.ICMPTypeNeighborSolicitation,
-			octets(t, `00000000  fd770000000000000000000000000050  01 01 02000a4d000c`))},
+			decodeHex(t, `00000000  fd770000000000000000000000000050  01 01 02000a4d000c`))},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(hex.Dump(tt.want), hex.Dump(tt.got)); diff != "" {
@@ -62,7 +62,7 @@ func TestFramesAreWhatTheRFCsSayByteForByte(t *testing.T) {
 	}
 }
 
-// icmpFrame builds what the wire should show without this package's code.
+// icmpFrame builds the expected ICMPv6 frame without using this package's code.
 func icmpFrame(t testing.TB, dstMAC string, src, dst netip.Addr, kind icmp.Type, body []byte) []byte {
 	t.Helper()
 	msg := icmp.Message{Type: kind, Body: &icmp.RawBody{Data: body}}
@@ -70,14 +70,14 @@ func icmpFrame(t testing.TB, dstMAC string, src, dst netip.Addr, kind icmp.Type,
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := octets(t, dstMAC+"02000a4d000c 86dd 60000000")
+	f := decodeHex(t, dstMAC+"02000a4d000c 86dd 60000000")
 	f = binary.BigEndian.AppendUint16(f, uint16(len(b)))
 	f = append(f, 58, 255)
 	f = append(append(f, src.AsSlice()...), dst.AsSlice()...)
 	return append(f, b...)
 }
 
-func TestWhatAFrameClaims(t *testing.T) {
+func TestParseClaim(t *testing.T) {
 	other := netip.MustParseAddr("10.77.0.9")
 	damaged := func(f []byte, at int) []byte {
 		f = bytes.Clone(f)
@@ -85,43 +85,43 @@ func TestWhatAFrameClaims(t *testing.T) {
 		return f
 	}
 
-	na := announcements(test6, testMAC)[0]
+	na := announcementFrames(test6, testMAC)[0]
 	noOption := icmpFrame(t, "333300000001", test6, netip.IPv6LinkLocalAllNodes(), ipv6.ICMPTypeNeighborAdvertisement,
-		octets(t, `20000000 fd770000000000000000000000000050`))
+		decodeHex(t, `20000000 fd770000000000000000000000000050`))
 	brokenOption := icmpFrame(t, "333300000001", test6, netip.IPv6LinkLocalAllNodes(), ipv6.ICMPTypeNeighborAdvertisement,
-		octets(t, `20000000 fd770000000000000000000000000050 02 00 02000a4d000d`))
+		decodeHex(t, `20000000 fd770000000000000000000000000050 02 00 02000a4d000d`))
 	for name, tt := range map[string]struct {
 		frame []byte
 		want  string
 	}{
-		"an announcement": {announcements(test4, testMAC)[0],
+		"an announcement": {announcementFrames(test4, testMAC)[0],
 			"10.77.0.50 02:00:0a:4d:00:0c"},
-		"an answer to somebody": {arpFrame(arpReply, testMAC, test4, noMAC(), other),
+		"an ARP reply to another host": {arpFrame(arpReply, testMAC, test4, zeroMAC(), other),
 			"10.77.0.50 02:00:0a:4d:00:0c"},
-		"a question claims its sender's address": {arpFrame(arpRequest, testMAC, other, noMAC(), test4),
+		"an ARP request claims its sender's address": {arpFrame(arpRequest, testMAC, other, zeroMAC(), test4),
 			"10.77.0.9 02:00:0a:4d:00:0c"},
-		"a probe claims nothing": {question(test4, testMAC, netip.Addr{}), ""},
-		"ARP padded to the least size of a frame": {append(announcements(test4, testMAC)[0], make([]byte, 18)...),
+		"a probe claims nothing": {queryFrame(test4, testMAC, netip.Addr{}), ""},
+		"ARP padded to the minimum frame size": {append(announcementFrames(test4, testMAC)[0], make([]byte, 18)...),
 			"10.77.0.50 02:00:0a:4d:00:0c"},
-		"ARP cut short":                    {announcements(test4, testMAC)[0][:41], ""},
-		"ARP for something else than IPv4": {damaged(announcements(test4, testMAC)[0], 16), ""},
-		"an advertisement":                 {na, "fd77::50 02:00:0a:4d:00:0c"},
+		"truncated ARP":                      {announcementFrames(test4, testMAC)[0][:41], ""},
+		"ARP for a protocol other than IPv4": {damaged(announcementFrames(test4, testMAC)[0], 16), ""},
+		"an advertisement":                   {na, "fd77::50 02:00:0a:4d:00:0c"},
 		"an advertisement, padded": {append(bytes.Clone(na), 0, 0, 0),
 			"fd77::50 02:00:0a:4d:00:0c"},
 		"an advertisement without option: the frame's source": {noOption, "fd77::50 02:00:0a:4d:00:0c"},
 		"an advertisement whose option has no length":         {brokenOption, "fd77::50 02:00:0a:4d:00:0c"},
-		"an advertisement from beyond a router":               {damaged(na, 21), ""},
+		"an advertisement forwarded by a router":              {damaged(na, 21), ""},
 		"an advertisement with a wrong checksum":              {damaged(na, 70), ""},
-		"an advertisement cut short":                          {na[:77], ""},
+		"a truncated advertisement":                           {na[:77], ""},
 		"a solicitation claims its source": {
-			question(test6, testMAC, netip.MustParseAddr("fd77::9")), "fd77::9 02:00:0a:4d:00:0c"},
-		"duplicate address detection claims nothing": {question(test6, testMAC, netip.Addr{}), ""},
-		"something else": {append(bytes.Clone(na[:12]), 8, 0), ""},
-		"nothing":        {nil, ""},
+			queryFrame(test6, testMAC, netip.MustParseAddr("fd77::9")), "fd77::9 02:00:0a:4d:00:0c"},
+		"duplicate address detection claims nothing": {queryFrame(test6, testMAC, netip.Addr{}), ""},
+		"another EtherType":                          {append(bytes.Clone(na[:12]), 8, 0), ""},
+		"nothing":                                    {nil, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := ""
-			if c, ok := claimIn(tt.frame); ok {
+			if c, ok := parseClaim(tt.frame); ok {
 				got = c.ip.String() + " " + c.mac.String()
 			}
 			if got != tt.want {
@@ -131,27 +131,27 @@ func TestWhatAFrameClaims(t *testing.T) {
 	}
 }
 
-func FuzzClaimIn(f *testing.F) {
-	for _, frame := range append(announcements(test4, testMAC), announcements(test6, testMAC)[0],
-		question(test6, testMAC, test6)) {
+func FuzzParseClaim(f *testing.F) {
+	for _, frame := range append(announcementFrames(test4, testMAC), announcementFrames(test6, testMAC)[0],
+		queryFrame(test6, testMAC, test6)) {
 		f.Add(frame)
 	}
 	f.Fuzz(func(t *testing.T, frame []byte) {
-		if c, ok := claimIn(frame); ok && (!c.ip.IsValid() || c.ip.IsUnspecified() || len(c.mac) != 6) {
+		if c, ok := parseClaim(frame); ok && (!c.ip.IsValid() || c.ip.IsUnspecified() || len(c.mac) != 6) {
 			t.Errorf("claim of %v by %v", c.ip, c.mac)
 		}
 	})
 }
 
-func TestTheBurstIsFollowedByASlowRefresh(t *testing.T) {
-	var h holding
+func TestAnnouncements_BurstThenPeriodicRefresh(t *testing.T) {
+	var h heldAddress
 	now := cluster.Instant(0)
-	h.begin(now)
+	h.restartAnnouncements(now)
 	var at []time.Duration
 	for range 9 {
 		now = h.next
 		at = append(at, now.Sub(0))
-		h.announced(now, 10*time.Second)
+		h.scheduleNextAnnouncement(now, 10*time.Second)
 	}
 	const ms, s = time.Millisecond, time.Second
 	if diff := cmp.Diff([]time.Duration{0, 100 * ms, 500 * ms, s, 2 * s, 5 * s, 15 * s, 25 * s, 35 * s}, at); diff != "" {
@@ -159,24 +159,24 @@ func TestTheBurstIsFollowedByASlowRefresh(t *testing.T) {
 	}
 }
 
-func TestALifetimeNeverEndsBeforeTheLease(t *testing.T) {
+func TestLifetimeSeconds_OutlastsLease(t *testing.T) {
 	for left, want := range map[time.Duration]uint32{
 		time.Nanosecond: 1, 750 * time.Millisecond: 1, 950 * time.Millisecond: 1,
 		951 * time.Millisecond: 2, time.Second: 2, 2 * time.Second: 3, 10 * time.Second: 11,
 	} {
-		if got := lifetime(left); got != want {
+		if got := lifetimeSeconds(left); got != want {
 			t.Errorf("%v left: %d s, want %d", left, got, want)
 		}
 	}
 }
 
-func TestAMarkTellsClustersApartAndFitsALabel(t *testing.T) {
-	a, b := markOf("shop"), markOf("shop2")
+func TestMark_IsUniquePerClusterAndFitsLabel(t *testing.T) {
+	a, b := markForCluster("shop"), markForCluster("shop2")
 	if a.metric == b.metric || a.hash == b.hash {
 		t.Error("two clusters have the same mark")
 	}
-	if a.metric>>24 != protocol {
-		t.Errorf("the metric %#x does not show Baton's number", a.metric)
+	if a.metric>>24 != addressProtocol {
+		t.Errorf("the metric %#x does not contain Baton's protocol number", a.metric)
 	}
 	for ifname, want := range map[string]string{"eth0": "eth0:" + a.hash, "enp129s0f0np0": "enp129s0f0np0",
 		"enp129s0f0": "enp129s0f0:" + a.hash[:4]} {
@@ -186,7 +186,7 @@ func TestAMarkTellsClustersApartAndFitsALabel(t *testing.T) {
 	}
 }
 
-func TestTheConfigurationIsCheckedAllAtOnce(t *testing.T) {
+func TestValidate_ReportsAllErrors(t *testing.T) {
 	ip := netip.MustParseAddr
 	cfg := Config{
 		Cluster: "my shop",
@@ -201,17 +201,7 @@ func TestTheConfigurationIsCheckedAllAtOnce(t *testing.T) {
 		},
 	}
 
-	want := `cluster: "my shop" cannot name a firewall table: use up to 100 letters, digits, '_', '-' and '.'
-addresses[0].interface: "" is no interface name: name the interface of the clients' network, as ` + "`ip link`" + ` shows it
-addresses[1].address: 10.0.0.1 is there twice: remove one of them
-addresses[2].address: ::ffff:10.0.0.2 is an IPv4 address written as IPv6; write 10.0.0.2: use a free unicast address of the clients' network
-addresses[3].address: fe80::1 is link-local: clients would have to name their interface to reach it: use a free unicast address of the clients' network
-addresses[4].address: fd00::1%eth0 has a zone; the interface is a key of its own: use a free unicast address of the clients' network
-addresses[5].address: 224.0.0.5 is no address of a host on a network: use a free unicast address of the clients' network
-addresses[6].address: there is no IP address: use a free unicast address of the clients' network
-addresses[7].mac: 00:00:5e:00:01:33 is no locally administered address of one host: use one whose second digit is 2, 6, a or e, or auto
-addresses[8].mac: 03:00:00:00:00:01 is no locally administered address of one host: use one whose second digit is 2, 6, a or e, or auto
-addresses[10].mac: 02:00:00:00:00:01 is there twice: give each address its own, or auto`
+	want := "cluster: \"my shop\" is not valid in a firewall table name: use up to 100 letters, digits, '_', '-' and '.'\naddresses[0].interface: \"\" is not a valid interface name: name the interface of the clients' network, as " + "`ip link`" + " shows it\naddresses[1].address: 10.0.0.1 is listed twice: remove one of them\naddresses[2].address: ::ffff:10.0.0.2 is an IPv4 address written as IPv6; write 10.0.0.2: use a free unicast address of the clients' network\naddresses[3].address: fe80::1 is link-local: clients would have to name their interface to reach it: use a free unicast address of the clients' network\naddresses[4].address: fd00::1%eth0 has a zone; set the interface key instead: use a free unicast address of the clients' network\naddresses[5].address: 224.0.0.5 is not a unicast host address: use a free unicast address of the clients' network\naddresses[6].address: the IP address is missing: use a free unicast address of the clients' network\naddresses[7].mac: 00:00:5e:00:01:33 is not a locally administered unicast MAC address: use one whose second digit is 2, 6, a or e, or auto\naddresses[8].mac: 03:00:00:00:00:01 is not a locally administered unicast MAC address: use one whose second digit is 2, 6, a or e, or auto\naddresses[10].mac: 02:00:00:00:00:01 is listed twice: give each address its own MAC, or use auto"
 
 	err := cfg.Validate()
 	if err == nil {

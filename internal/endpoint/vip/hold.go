@@ -12,11 +12,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Extend lets the kernel keep the addresses that this process has bound, or one
-// before it that was killed, until that instant. It is cheap: the kernel is told only when the whole second that
-// it knows would come too early. The error is ErrExpired if the instant has
-// passed and ErrNotBound if nothing is bound; then, and after any other error,
-// Bind puts things right.
+// Extend extends the lifetime of the bound addresses to until, including addresses bound by an
+// earlier process that was killed. It is cheap, because it updates the kernel only when the current
+// whole-second lifetime would end too early. It returns ErrExpired if until has passed, and
+// ErrNotBound if nothing is bound. After any error, Bind restores the addresses.
 func (s *Set) Extend(_ context.Context, until cluster.Instant) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -26,31 +25,31 @@ func (s *Set) Extend(_ context.Context, until cluster.Instant) error {
 	}
 	var errs []error
 	if len(s.held) < len(s.cfg.Addresses) {
-		errs = append(errs, s.takeUpLocked(now, until))
+		errs = append(errs, s.adoptExistingLocked(now, until))
 	}
 	if len(s.held) == 0 {
 		return errors.Join(append(errs, ErrNotBound)...)
 	}
 	for _, h := range s.held {
 		h.until = until
-		if until.Add(slack) <= h.backstop {
+		if until.Add(lifetimeMargin) <= h.kernelExpiry {
 			continue
 		}
-		seconds := lifetime(until.Sub(now))
-		if err := s.kernel.put(h.Address, h.link.index, seconds); err != nil {
+		seconds := lifetimeSeconds(until.Sub(now))
+		if err := s.kernel.putAddress(h.Address, h.link.index, seconds); err != nil {
 			errs = append(errs, fmt.Errorf("extend %s: %w", h.Address, err))
 			continue
 		}
-		h.backstop = now.Add(time.Duration(seconds) * time.Second)
+		h.kernelExpiry = now.Add(time.Duration(seconds) * time.Second)
 	}
 	return errors.Join(errs...)
 }
 
-// takeUpLocked holds what an earlier process of this cluster bound and did not
-// drop, until until, and announces it. While this host keeps silent for the
-// addresses, another one is about to have them.
-func (s *Set) takeUpLocked(now, until cluster.Instant) error {
-	if muted, err := s.observeMute(); muted || err != nil {
+// adoptExistingLocked adopts and announces the addresses that an earlier agent process of this
+// cluster left bound. It does nothing while the host is muted, because another host is then about
+// to take the addresses.
+func (s *Set) adoptExistingLocked(now, until cluster.Instant) error {
+	if muted, err := s.isMuteInstalled(); muted || err != nil {
 		return err
 	}
 	var errs []error
@@ -58,52 +57,52 @@ func (s *Set) takeUpLocked(now, until cluster.Instant) error {
 		if s.held[a.IP] != nil {
 			continue
 		}
-		on, l, err := s.kernel.places(a)
+		on, l, err := s.kernel.resolveLinks(a)
 		if err != nil || l.index == 0 {
-			continue // it is not here, and Bind says why
+			continue // the address is not here; Bind reports the reason
 		}
-		p, err := s.kernel.find(a, l.index)
+		p, err := s.kernel.findAddress(a, l.index)
 		if err != nil {
-			return errors.Join(append(errs, fmt.Errorf("look for %s: %w", a, err))...)
+			return errors.Join(append(errs, fmt.Errorf("look up %s: %w", a, err))...)
 		}
 		if p == nil || !s.kernel.mark.owns(*p) {
 			continue
 		}
-		if a.virtual() {
+		if a.hasVirtualMAC() {
 			errs = append(errs, s.groups.join(a.IP, on.index))
 		}
-		h := &holding{Address: a, on: on, link: l, until: until, backstop: now}
-		h.begin(now)
+		h := &heldAddress{Address: a, parent: on, link: l, until: until, kernelExpiry: now}
+		h.restartAnnouncements(now)
 		s.held[a.IP] = h
 		errs = append(errs, s.announceLocked(h))
-		s.log.Info("virtual address taken up from the agent before", "address", a.IP, "interface", a.Interface)
+		s.log.Info("adopted a VIP bound by the previous agent process", "address", a.IP, "interface", a.Interface)
 	}
 
-	s.poke()
+	s.wakeRunLoop()
 	return errors.Join(errs...)
 }
 
-// Drop stops the announcements at once, removes every address and firewall
-// table of this cluster from the host, and makes a Bind that is under way fail.
-// It is idempotent and works after a restart: it goes by the marks.
+// Drop stops the announcements immediately, removes all addresses and firewall tables of this
+// cluster from the host, and makes any Bind in progress fail. It is idempotent. It also works after
+// a restart, because it finds the addresses by their mark.
 func (s *Set) Drop(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.drops++
+	s.dropCount++
 	clear(s.held)
 	removed, err := s.cleanupLocked()
 	if len(removed) > 0 {
-		s.log.InfoContext(ctx, "virtual addresses dropped", "removed", removed)
+		s.log.InfoContext(ctx, "removed the VIPs from this host", "removed", removed)
 	}
 	return err
 }
 
-// DropSome is Drop for some of the addresses.
+// DropSome is like Drop, but removes only the given addresses.
 func (s *Set) DropSome(ctx context.Context, ips ...netip.Addr) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.drops++
-	all, err := s.kernel.addresses()
+	s.dropCount++
+	all, err := s.kernel.listAddresses()
 	errs := []error{err}
 	for _, a := range s.cfg.Addresses {
 		if !slices.Contains(ips, a.IP) {
@@ -112,11 +111,11 @@ func (s *Set) DropSome(ctx context.Context, ips ...netip.Addr) error {
 		delete(s.held, a.IP)
 		for _, p := range all {
 			if p.prefix.Addr() == a.IP && s.kernel.mark.owns(p) {
-				s.log.InfoContext(ctx, "virtual address dropped", "address", a.IP)
-				errs = append(errs, s.kernel.remove(a.IP, p.index))
+				s.log.InfoContext(ctx, "removed a VIP from this host", "address", a.IP)
+				errs = append(errs, s.kernel.removeAddress(a.IP, p.index))
 			}
 		}
-		errs = append(errs, s.lowerLocked(a))
+		errs = append(errs, s.removeMacvlanLocked(a))
 	}
 
 	if err := errors.Join(errs...); err != nil {
@@ -125,35 +124,36 @@ func (s *Set) DropSome(ctx context.Context, ips ...netip.Addr) error {
 	return nil
 }
 
-// Presence is an address as the host has it.
-type Presence struct {
+// InterfaceAddress is an address with its prefix length, as configured on an interface of this
+// host.
+type InterfaceAddress struct {
 	Prefix    netip.Prefix
 	Interface string
 }
 
-func (p Presence) String() string { return p.Prefix.String() + " on " + p.Interface }
+func (p InterfaceAddress) String() string { return p.Prefix.String() + " on " + p.Interface }
 
-// AddressState is one of the cluster's addresses on this host.
+// AddressState is the state of one of the cluster's VIPs on this host.
 type AddressState struct {
 	Address
-	// Present says that the address is here with the cluster's mark. Bound says
-	// besides that packets to it are delivered and its interface is up.
+	// Present is true if the address is on this host with the cluster's mark. Bound is true if, in
+	// addition, its interface is up and packets to it are delivered locally.
 	Present, Bound bool
-	// Left is until the kernel removes it, in whole seconds rounded down.
-	Left time.Duration
-	// Others are the places where the host has it besides, which are not
-	// Baton's: they are never removed, and stay when it is dropped.
-	Others []Presence
+	// Remaining is the time until the kernel removes the address, rounded down to whole seconds.
+	Remaining time.Duration
+	// ForeignCopies lists other entries for the same address on this host that Baton did not add.
+	// Drop never removes them.
+	ForeignCopies []InterfaceAddress
 }
 
-// Observation is what the kernel says of the cluster's addresses.
+// Observation is the state of the cluster's VIPs as read from the kernel.
 type Observation struct {
 	Addresses []AddressState // in the order of the configuration
-	Muted     bool           // the host does not answer for any of them
+	Muted     bool           // the host does not reply to ARP or neighbour discovery for any VIP
 }
 
-// Bound returns the addresses that are bound, as the agent's fact lists them.
-func (o Observation) Bound() []string {
+// BoundIPs returns the bound addresses in the format of the agent's fact.
+func (o Observation) BoundIPs() []string {
 	var ips []string
 	for _, a := range o.Addresses {
 		if a.Bound {
@@ -163,15 +163,15 @@ func (o Observation) Bound() []string {
 	return ips
 }
 
-// Observe asks the kernel, never this process's memory.
+// Observe reads the state of the VIPs from the kernel. It never uses cached state.
 func (s *Set) Observe(_ context.Context) (Observation, error) {
-	all, err := s.kernel.addresses()
+	all, err := s.kernel.listAddresses()
 	if err != nil {
 		return Observation{}, err
 	}
-	quiet := true
-	if slices.ContainsFunc(s.cfg.Addresses, Address.virtual) {
-		if quiet, err = s.isQuiet(); err != nil {
+	rulesInstalled := true
+	if slices.ContainsFunc(s.cfg.Addresses, Address.hasVirtualMAC) {
+		if rulesInstalled, err = s.areMACRulesInstalled(); err != nil {
 			return Observation{}, err
 		}
 	}
@@ -183,20 +183,20 @@ func (s *Set) Observe(_ context.Context) (Observation, error) {
 			if p.prefix.Addr() != a.IP {
 				continue
 			}
-			name := s.kernel.name(p.index)
-			if s.kernel.mark.owns(p) && name == s.kernel.mark.where(a) {
-				_, at, err := s.kernel.places(a)
+			name := s.kernel.interfaceName(p.index)
+			if s.kernel.mark.owns(p) && name == s.kernel.mark.boundInterfaceName(a) {
+				_, at, err := s.kernel.resolveLinks(a)
 				state.Present = true
-				state.Bound = err == nil && at.index == p.index && at.up && s.kernel.local(a.IP) && quiet
-				state.Left = time.Duration(p.valid) * time.Second
+				state.Bound = err == nil && at.index == p.index && at.up && s.kernel.hasLocalRoute(a.IP) && rulesInstalled
+				state.Remaining = time.Duration(p.validLifetime) * time.Second
 			} else {
-				state.Others = append(state.Others, Presence{p.prefix, name})
+				state.ForeignCopies = append(state.ForeignCopies, InterfaceAddress{p.prefix, name})
 			}
 		}
 
 		o.Addresses = append(o.Addresses, state)
 	}
 
-	o.Muted, err = s.observeMute()
+	o.Muted, err = s.isMuteInstalled()
 	return o, err
 }

@@ -12,109 +12,109 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// has reports whether `ip address` of the host shows that text.
-func (h *host) has(t testing.TB, text string) bool {
+// hasAddress reports whether the host's `ip address` output contains the text.
+func (h *host) hasAddress(t testing.TB, text string) bool {
 	t.Helper()
 	return strings.Contains(h.ip(t, "addr show"), text)
 }
 
-func TestTheKernelTakesTheAddressAwayWhenNobodyExtendsIt(t *testing.T) {
+func TestBind_AddressExpiresWithoutExtend(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t)
-	if _, err := s.Bind(t.Context(), vip.Claim{Until: in(2 * time.Second)}); err != nil {
+	s := l.db1.newSet(t)
+	if _, err := s.Bind(t.Context(), vip.BindRequest{Until: fromNow(2 * time.Second)}); err != nil {
 		t.Fatal(err)
 	}
 	for _, ip := range []string{"10.78.0.50/32", "fd78::50/128"} {
-		if !l.db1.has(t, ip) {
+		if !l.db1.hasAddress(t, ip) {
 			t.Fatalf("%s is not bound", ip)
 		}
 	}
 
 	// No method of the set is called from here on.
-	await(t, func() bool { return !l.db1.has(t, "10.78.0.50/32") && !l.db1.has(t, "fd78::50/128") },
+	await(t, func() bool { return !l.db1.hasAddress(t, "10.78.0.50/32") && !l.db1.hasAddress(t, "fd78::50/128") },
 		func() string { return l.db1.ip(t, "addr") })
-	if !l.db1.has(t, "10.78.0.11/24") || !l.db1.has(t, "fd78::b/64") {
-		t.Error("the host's own addresses went with it")
+	if !l.db1.hasAddress(t, "10.78.0.11/24") || !l.db1.hasAddress(t, "fd78::b/64") {
+		t.Error("the host's own addresses were removed together with the VIPs")
 	}
-	if bound := observe(t, s).Bound(); bound != nil {
+	if bound := observe(t, s).BoundIPs(); bound != nil {
 		t.Errorf("observed as bound: %v", bound)
 	}
 }
 
-func TestExtendKeepsTheAddressLongerThanItsFirstLifetime(t *testing.T) {
+func TestExtend_ProlongsAddressLifetime(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t)
-	if _, err := s.Bind(t.Context(), vip.Claim{Until: in(10 * time.Second)}); err != nil {
+	s := l.db1.newSet(t)
+	if _, err := s.Bind(t.Context(), vip.BindRequest{Until: fromNow(10 * time.Second)}); err != nil {
 		t.Fatal(err)
 	}
-	first := observe(t, s).Addresses[0].Left
+	first := observe(t, s).Addresses[0].Remaining
 	if first > 10*time.Second {
-		t.Fatalf("10 s became %v", first)
+		t.Fatalf("remaining lifetime is %v, want at most 10 s", first)
 	}
-	if err := s.Extend(t.Context(), in(time.Minute)); err != nil {
+	if err := s.Extend(t.Context(), fromNow(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	for _, a := range observe(t, s).Addresses {
-		if !a.Bound || a.Left <= 30*time.Second || a.Left > 61*time.Second {
+		if !a.Bound || a.Remaining <= 30*time.Second || a.Remaining > 61*time.Second {
 			t.Errorf("after the extension by a minute: %+v", a)
 		}
 	}
 
 	wantError(t, s.Extend(t.Context(), clock.Now()), vip.ErrExpired)
 	drop(t, s)
-	wantError(t, s.Extend(t.Context(), in(time.Minute)), vip.ErrNotBound)
-	if bound := observe(t, s).Bound(); bound != nil {
+	wantError(t, s.Extend(t.Context(), fromNow(time.Minute)), vip.ErrNotBound)
+	if bound := observe(t, s).BoundIPs(); bound != nil {
 		t.Errorf("extended after the drop: %v", bound)
 	}
 }
 
-func TestNothingIsBoundForATimeThatHasPassed(t *testing.T) {
+func TestBind_RejectsExpiredRequest(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t)
-	_, err := s.Bind(t.Context(), vip.Claim{Until: clock.Now()})
+	s := l.db1.newSet(t)
+	_, err := s.Bind(t.Context(), vip.BindRequest{Until: clock.Now()})
 	wantError(t, err, vip.ErrExpired)
-	if bound := observe(t, s).Bound(); bound != nil {
-		t.Errorf("bound all the same: %v", bound)
+	if bound := observe(t, s).BoundIPs(); bound != nil {
+		t.Errorf("addresses are bound despite the error: %v", bound)
 	}
 }
 
-func TestADropOvertakesABindThatStillProbes(t *testing.T) {
+func TestDrop_AbortsBindDuringProbe(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t, func(c *vip.Config) { c.ProbeWait = patience })
-	heard := l.db2.hear(t)
+	s := l.db1.newSet(t, func(c *vip.Config) { c.ProbeTimeout = waitTimeout })
+	heard := l.db2.captureFrames(t)
 	done := make(chan error, 1)
 	go func() {
-		_, err := s.Bind(context.Background(), vip.Claim{Until: in(time.Minute), Members: membersOf(l.db2)})
+		_, err := s.Bind(context.Background(), vip.BindRequest{Until: fromNow(time.Minute), MembersByMAC: membersOf(l.db2)})
 		done <- err
 	}()
 	heard.await(t, "a probe", func(f frame) bool { return f.op == arpRequestOp && f.spa == netip.IPv4Unspecified() })
-	drop(t, s) // returns although the probe goes on
+	drop(t, s) // returns while the probe is still running
 	select {
 	case err := <-done:
-		t.Fatalf("the bind was over before the drop: %v", err)
+		t.Fatalf("Bind returned before Drop: %v", err)
 	default:
 	}
 
-	bind(t, l.db2.set(t)) // its announcement ends the long probe
+	bind(t, l.db2.newSet(t)) // its announcement ends the long probe
 	wantError(t, <-done, vip.ErrDropped)
-	if bound := observe(t, s).Bound(); bound != nil {
+	if bound := observe(t, s).BoundIPs(); bound != nil {
 		t.Errorf("bound after the drop: %v", bound)
 	}
 }
 
-func TestBindingTwiceIsTheSameAsOnce(t *testing.T) {
+func TestBind_IsIdempotent(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t)
+	s := l.db1.newSet(t)
 	bind(t, s)
 	before := l.db1.ip(t, "-o addr show dev eth0")
 	for _, r := range bind(t, s) {
-		if r.Outcome != vip.AlreadyBound || r.Probe != 0 || r.Announce != 0 {
-			t.Errorf("the second time: %+v", r)
+		if r.BindOutcome != vip.AlreadyBound || r.Probe != 0 || r.Announce != 0 {
+			t.Errorf("unexpected report from the second Bind: %+v", r)
 		}
 	}
 	if n := strings.Count(l.db1.ip(t, "-o addr show dev eth0"), "\n"); n != strings.Count(before, "\n") {
@@ -122,50 +122,49 @@ func TestBindingTwiceIsTheSameAsOnce(t *testing.T) {
 	}
 }
 
-func TestAfterACrashInTheMiddleBindFinishesTheWork(t *testing.T) {
+func TestBind_CompletesAfterCrash(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db1.serve(t)
 	l.db2.serve(t)
-	old := l.db1.set(t)
+	old := l.db1.newSet(t)
 	bind(t, old)
 	for _, ip := range []netip.Addr{vip4, vip6} {
-		l.cl.awaitReach(t, ip, l.db1)
+		l.cl.awaitResponder(t, ip, l.db1)
 	}
 	drop(t, old)
-	// The new primary's agent binds and dies: nobody hears its announcement.
+	// The new primary's agent binds the addresses and crashes, and its announcement is lost.
 	l.sw.sh(t, `nft 'add table bridge f; add chain bridge f fw { type filter hook forward priority 0; }; add rule bridge f fw iifname "v-db2" drop'`)
-	bind(t, l.db2.set(t))
+	bind(t, l.db2.newSet(t))
 	l.sw.sh(t, "nft delete table bridge f")
 
-	again := l.db2.set(t)
-	if bound := observe(t, again).Bound(); !slices.Equal(bound, []string{"10.78.0.50", "fd78::50"}) {
+	again := l.db2.newSet(t)
+	if bound := observe(t, again).BoundIPs(); !slices.Equal(bound, []string{"10.78.0.50", "fd78::50"}) {
 		t.Fatalf("the restarted agent observes %v", bound)
 	}
 	for _, r := range bind(t, again) {
-		if r.Outcome != vip.AlreadyBound || r.Announce == 0 || r.Probe != 0 {
+		if r.BindOutcome != vip.AlreadyBound || r.Announce == 0 || r.Probe != 0 {
 			t.Errorf("report: %+v", r)
 		}
 	}
 	for _, ip := range []netip.Addr{vip4, vip6} {
-		l.cl.awaitReach(t, ip, l.db2)
+		l.cl.awaitResponder(t, ip, l.db2)
 	}
 }
 
-// TestARestartedAgentThatKeptItsLeaseKeepsTheAddresses: the next renewal takes
-// them up, so that the kernel does not drop them.
-func TestARestartedAgentThatKeptItsLeaseKeepsTheAddresses(t *testing.T) {
+// The next renewal adopts the addresses, so the kernel does not let them expire.
+func TestExtend_AdoptsAddressesAfterRestart(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db1.serve(t)
-	bind(t, l.db1.set(t))
-	again := l.db1.set(t)
-	if err := again.Extend(t.Context(), in(time.Minute)); err != nil {
+	bind(t, l.db1.newSet(t))
+	again := l.db1.newSet(t)
+	if err := again.Extend(t.Context(), fromNow(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	for _, a := range observe(t, again).Addresses {
-		if !a.Bound || a.Left < 50*time.Second {
-			t.Errorf("%s is kept for %s", a.IP, a.Left)
+		if !a.Bound || a.Remaining < 50*time.Second {
+			t.Errorf("%s has a remaining lifetime of %s", a.IP, a.Remaining)
 		}
 	}
 
@@ -173,51 +172,52 @@ func TestARestartedAgentThatKeptItsLeaseKeepsTheAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// Another one has them soon: a third agent takes nothing up.
-	wantError(t, l.db1.set(t).Extend(t.Context(), in(time.Minute)), vip.ErrNotBound)
+	// While the host is muted, another host is about to take the addresses, so a new agent process
+	// adopts nothing.
+	wantError(t, l.db1.newSet(t).Extend(t.Context(), fromNow(time.Minute)), vip.ErrNotBound)
 }
 
-func TestAnAddressThatThePersonBoundIsAdopted(t *testing.T) {
+func TestBind_AdoptsManuallyAddedAddress(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t)
+	s := l.db1.newSet(t)
 	l.db1.ip(t, "addr add 10.78.0.50/32 dev eth0", "addr add fd78::50/128 dev eth0 nodad")
 	for _, a := range observe(t, s).Addresses {
-		if a.Bound || len(a.Others) != 1 {
+		if a.Bound || len(a.ForeignCopies) != 1 {
 			t.Errorf("before: %+v", a)
 		}
 	}
 
 	for _, r := range bind(t, s) {
-		if r.Outcome != vip.Bound || !r.Adopted {
+		if r.BindOutcome != vip.Bound || !r.Adopted {
 			t.Errorf("report: %+v", r)
 		}
 	}
 
 	for _, a := range observe(t, s).Addresses {
-		if !a.Bound || len(a.Others) != 0 || a.Left > 61*time.Second {
+		if !a.Bound || len(a.ForeignCopies) != 0 || a.Remaining > 61*time.Second {
 			t.Errorf("after: %+v", a)
 		}
 	}
 
 	drop(t, s)
-	if l.db1.has(t, "10.78.0.50") || l.db1.has(t, "fd78::50") {
-		t.Error("still there after the drop")
+	if l.db1.hasAddress(t, "10.78.0.50") || l.db1.hasAddress(t, "fd78::50") {
+		t.Error("the addresses still exist after Drop")
 	}
 }
 
-func TestOnlyWhatCarriesTheClustersMarkIsCleanedUp(t *testing.T) {
+func TestCleanup_RemovesOnlyMarkedItems(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	gone := netip.MustParseAddr("10.78.0.51") // configured once, no more
-	crashed := l.db1.set(t, func(c *vip.Config) {
+	gone := netip.MustParseAddr("10.78.0.51") // no longer in the configuration
+	crashed := l.db1.newSet(t, func(c *vip.Config) {
 		c.Addresses = append(c.Addresses, vip.Address{IP: gone, Interface: "eth0"})
 	})
 	bind(t, crashed)
 	if err := crashed.Mute(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	neighbour := l.db1.set(t, func(c *vip.Config) {
+	neighbour := l.db1.newSet(t, func(c *vip.Config) {
 		c.Cluster = "shop2"
 		c.Addresses = []vip.Address{{IP: netip.MustParseAddr("10.78.0.60"), Interface: "eth0"},
 			{IP: netip.MustParseAddr("fd78::60"), Interface: "eth0"}}
@@ -226,13 +226,13 @@ func TestOnlyWhatCarriesTheClustersMarkIsCleanedUp(t *testing.T) {
 	if err := neighbour.Mute(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	// Same label, same network, same metric or a host route: not ours.
+	// These addresses share our label, network or host prefix, but they do not carry our mark.
 	label := labelOf(t, l.db1, "10.78.0.50")
 	l.db1.ip(t, "addr add 10.78.0.52/32 dev eth0 label "+label, "addr add 10.78.0.53/32 dev eth0",
 		"addr add fd78::53/128 dev eth0 nodad",
 		"addr add 10.78.0.50/24 dev eth0 label "+label)
 
-	s := l.db1.set(t)
+	s := l.db1.newSet(t)
 	removed, err := s.Cleanup()
 	if err != nil {
 		t.Fatal(err)
@@ -249,7 +249,7 @@ func TestOnlyWhatCarriesTheClustersMarkIsCleanedUp(t *testing.T) {
 	}
 	for _, kept := range []string{"10.78.0.11/24", "10.78.0.50/24", "10.78.0.52/32", "10.78.0.53/32", "10.78.0.60/32",
 		"fd78::53/128", "fd78::60/128", "fd78::b/64"} {
-		if !l.db1.has(t, kept) {
+		if !l.db1.hasAddress(t, kept) {
 			t.Errorf("%s was removed", kept)
 		}
 	}
@@ -261,9 +261,9 @@ func TestOnlyWhatCarriesTheClustersMarkIsCleanedUp(t *testing.T) {
 	if err != nil || len(again) != 0 {
 		t.Errorf("cleaning up again: %v, %v", again, err)
 	}
-	if o := observe(t, s); len(o.Addresses[0].Others) != 1 ||
-		o.Addresses[0].Others[0].String() != "10.78.0.50/24 on eth0" {
-		t.Errorf("what stays of the address is not shown: %+v", o.Addresses[0])
+	if o := observe(t, s); len(o.Addresses[0].ForeignCopies) != 1 ||
+		o.Addresses[0].ForeignCopies[0].String() != "10.78.0.50/24 on eth0" {
+		t.Errorf("the foreign copy of the address is not reported: %+v", o.Addresses[0])
 	}
 }
 
@@ -283,10 +283,10 @@ func labelOf(t *testing.T, h *host, ip string) string {
 	return ""
 }
 
-func TestTheHostsOwnConnectionsDoNotComeFromTheVirtualAddress(t *testing.T) {
+func TestBind_VIPIsNotUsedAsSourceAddress(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	bind(t, l.db1.set(t))
+	bind(t, l.db1.newSet(t))
 	for dst, want := range map[string]string{"10.78.0.100": "src 10.78.0.11 ", "10.78.1.100": "src 10.78.0.11 ",
 		"fd78::64": "src fd78::b ", "fd79::100": "src fd78::b "} {
 		if got := l.db1.ip(t, "route get "+dst); !strings.Contains(got, want) {
@@ -298,7 +298,7 @@ func TestTheHostsOwnConnectionsDoNotComeFromTheVirtualAddress(t *testing.T) {
 	}
 }
 
-func TestTheHostIsCheckedAgainstTheConfiguration(t *testing.T) {
+func TestCheckHost_ReportsMismatches(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db1.ip(t, "addr add 10.78.0.70/24 dev eth0", "addr add 10.78.0.71/32 dev eth0 valid_lft 60 preferred_lft 0",
@@ -312,24 +312,24 @@ func TestTheHostIsCheckedAgainstTheConfiguration(t *testing.T) {
 		want string
 	}{
 		"right": {l.db1.config(), ""},
-		"an interface that is not there": {one("10.78.0.50", "eth7"),
-			"addresses[0].interface: eth7 is not there: use one of eth0"},
+		"missing interface": {one("10.78.0.50", "eth7"),
+			"addresses[0].interface: eth7 does not exist: use one of eth0"},
 		"loopback": {one("10.99.0.50", "lo"), ""},
-		"loopback, of a network": {one("10.78.0.50", "lo"),
-			"addresses[0].address: 10.78.0.50 is in 10.78.0.0/24, the network of eth0, where neighbours ask for it and nobody tells them that it moves: use an address outside of every network of the hosts, or interface: eth0"},
+		"loopback address inside a host network": {one("10.78.0.50", "lo"),
+			"addresses[0].address: 10.78.0.50 is in 10.78.0.0/24, the network of eth0, whose neighbours would not be notified when a VIP on lo moves: use an address outside the networks of all hosts, or set interface: eth0"},
 		"another network": {one("10.99.0.50", "eth0"),
-			"addresses[0].address: 10.99.0.50 is in no network of eth0: use an address in [10.78.0.0/24], or name the interface that has its network"},
+			"addresses[0].address: 10.99.0.50 is not in any network of eth0: use an address in [10.78.0.0/24], or name the interface that has its network"},
 		"another network, IPv6": {one("fd99::50", "eth0"),
-			"addresses[0].address: fd99::50 is in no network of eth0: use an address in [fd78::/64], or name the interface that has its network"},
+			"addresses[0].address: fd99::50 is not in any network of eth0: use an address in [fd78::/64], or name the interface that has its network"},
 		"the broadcast address": {one("10.78.0.255", "eth0"),
-			"addresses[0].address: 10.78.0.255 is the network's own address or its broadcast address in 10.78.0.0/24: use another one in it"},
+			"addresses[0].address: 10.78.0.255 is the network address or the broadcast address of 10.78.0.0/24: use another address in that network"},
 		"the host's own address": {one("10.78.0.11", "eth0"),
-			"addresses[0].address: the host has 10.78.0.11/24 on eth0, and not from this cluster: remove it there, or stop what moves it: it would stay when the address moves"},
-		"bound by somebody else": {one("10.78.0.70", "eth0"),
-			"addresses[0].address: the host has 10.78.0.70/24 on eth0, and not from this cluster: remove it there, or stop what moves it: it would stay when the address moves"},
-		"left to Baton for a while": {one("10.78.0.71", "eth0"), ""},
-		"left for a while with a network": {one("10.78.0.72", "eth0"),
-			"addresses[0].address: the host has 10.78.0.72/24 on eth0, and not from this cluster: remove it there, or stop what moves it: it would stay when the address moves"},
+			"addresses[0].address: the host already has 10.78.0.11/24 on eth0, and this cluster did not add it: remove it, or stop the tool that manages it, because it would stay on this host when the VIP moves"},
+		"bound by another tool": {one("10.78.0.70", "eth0"),
+			"addresses[0].address: the host already has 10.78.0.70/24 on eth0, and this cluster did not add it: remove it, or stop the tool that manages it, because it would stay on this host when the VIP moves"},
+		"handed over with a limited lifetime": {one("10.78.0.71", "eth0"), ""},
+		"limited lifetime but not a host prefix": {one("10.78.0.72", "eth0"),
+			"addresses[0].address: the host already has 10.78.0.72/24 on eth0, and this cluster did not add it: remove it, or stop the tool that manages it, because it would stay on this host when the VIP moves"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := ""
@@ -342,7 +342,7 @@ func TestTheHostIsCheckedAgainstTheConfiguration(t *testing.T) {
 		})
 	}
 
-	bind(t, l.db1.set(t))
+	bind(t, l.db1.newSet(t))
 	if err := vip.CheckHost(l.db1.config()); err != nil {
 		t.Errorf("while the cluster holds them: %v", err)
 	}

@@ -19,43 +19,42 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// kernelTimeout bounds one question to the kernel. It answers in well under a
-// millisecond unless somebody holds its configuration lock.
+// kernelTimeout is the timeout of one netlink request. The kernel responds in well under a
+// millisecond unless another process holds its configuration lock.
 const kernelTimeout = 5 * time.Second
 
-// host is what we ask of and tell to the kernel's address configuration. The
-// sockets belong to the namespace that they were opened in, whichever thread
-// uses them later.
-type host struct {
-	mark    mark
+// kernelClient reads and changes the kernel's address configuration through netlink. Its sockets
+// stay in the namespace in which they were opened, regardless of which thread uses them.
+type kernelClient struct {
+	mark    ownerMark
 	handle  *netlink.Handle
 	sockets map[int]*nl.SocketHandle // for messages that netlink.Addr cannot express
 }
 
-// link is an interface that can carry a virtual address.
+// link is a network interface that can carry a VIP.
 type link struct {
-	name    string
-	index   int
-	mac     net.HardwareAddr
-	up      bool // by the administrator
-	carrier bool
-	arp     bool // has neighbours that ask
-	lo      bool // is the loopback interface
+	name       string
+	index      int
+	mac        net.HardwareAddr
+	up         bool // administratively up
+	carrier    bool
+	hasARP     bool // supports ARP and neighbour discovery
+	isLoopback bool // is the loopback interface
 }
 
-// present is an address as the kernel holds it.
-type present struct {
-	prefix netip.Prefix
-	index  int
-	proto  uint8
-	metric uint32
-	flags  uint32
-	valid  uint32 // seconds left; forever: never ends
+// kernelAddress is an interface address as reported by the kernel.
+type kernelAddress struct {
+	prefix        netip.Prefix
+	index         int
+	proto         uint8
+	metric        uint32
+	flags         uint32
+	validLifetime uint32 // remaining seconds, or infiniteLifetime
 }
 
-const forever = ^uint32(0)
+const infiniteLifetime = ^uint32(0)
 
-func openKernel(ns netns.NsHandle, m mark) (*host, error) {
+func openKernel(ns netns.NsHandle, m ownerMark) (*kernelClient, error) {
 	h, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, fmt.Errorf("open netlink: %w", err)
@@ -65,23 +64,23 @@ func openKernel(ns netns.NsHandle, m mark) (*host, error) {
 		h.Close()
 		return nil, fmt.Errorf("open netlink: %w", err)
 	}
-	k := &host{mark: m, handle: h, sockets: map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: raw}}}
+	k := &kernelClient{mark: m, handle: h, sockets: map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: raw}}}
 	limit := unix.NsecToTimeval(int64(kernelTimeout))
 	if err := errors.Join(h.SetSocketTimeout(kernelTimeout), raw.SetSendTimeout(&limit),
 		raw.SetReceiveTimeout(&limit)); err != nil {
 		k.close()
-		return nil, fmt.Errorf("bound the wait for netlink: %w", err)
+		return nil, fmt.Errorf("set the netlink timeout: %w", err)
 	}
 	return k, nil
 }
 
-func (k *host) close() {
+func (k *kernelClient) close() {
 	k.handle.Close()
 	k.sockets[unix.NETLINK_ROUTE].Close()
 }
 
-// link returns an interface by its name.
-func (k *host) link(name string) (link, error) {
+// linkByName returns the interface with the given name.
+func (k *kernelClient) linkByName(name string) (link, error) {
 	l, err := k.handle.LinkByName(name)
 	if err != nil {
 		return link{}, fmt.Errorf("look up interface %s: %w", name, err)
@@ -93,15 +92,15 @@ func linkOf(l netlink.Link) link {
 	a := l.Attrs()
 	return link{
 		name: a.Name, index: a.Index, mac: a.HardwareAddr,
-		up:      a.RawFlags&unix.IFF_UP != 0,
-		carrier: a.RawFlags&unix.IFF_LOWER_UP != 0,
-		arp:     a.RawFlags&(unix.IFF_NOARP|unix.IFF_LOOPBACK) == 0 && len(a.HardwareAddr) == 6,
-		lo:      a.RawFlags&unix.IFF_LOOPBACK != 0,
+		up:         a.RawFlags&unix.IFF_UP != 0,
+		carrier:    a.RawFlags&unix.IFF_LOWER_UP != 0,
+		hasARP:     a.RawFlags&(unix.IFF_NOARP|unix.IFF_LOOPBACK) == 0 && len(a.HardwareAddr) == 6,
+		isLoopback: a.RawFlags&unix.IFF_LOOPBACK != 0,
 	}
 }
 
-// ours reports whether some interface of this host has that link-layer address.
-func (k *host) ours(mac net.HardwareAddr) (bool, error) {
+// isLocalMAC reports whether an interface of this host has the MAC address.
+func (k *kernelClient) isLocalMAC(mac net.HardwareAddr) (bool, error) {
 	links, err := k.handle.LinkList()
 	if err != nil {
 		return false, fmt.Errorf("list interfaces: %w", err)
@@ -114,8 +113,8 @@ func (k *host) ours(mac net.HardwareAddr) (bool, error) {
 	return false, nil
 }
 
-// request is a message about an address on an interface.
-func (k *host) request(kind, flags int, p netip.Prefix, index int) *nl.NetlinkRequest {
+// newAddressRequest builds a netlink request for an address on an interface.
+func (k *kernelClient) newAddressRequest(kind, flags int, p netip.Prefix, index int) *nl.NetlinkRequest {
 	req := nl.NewNetlinkRequest(kind, flags)
 	req.Sockets = k.sockets
 	head := nl.NewIfAddrmsg(familyOf(p.Addr()))
@@ -126,8 +125,8 @@ func (k *host) request(kind, flags int, p netip.Prefix, index int) *nl.NetlinkRe
 	return req
 }
 
-// addresses lists every address of this host, of both families.
-func (k *host) addresses() ([]present, error) {
+// listAddresses returns all IPv4 and IPv6 addresses of this host.
+func (k *kernelClient) listAddresses() ([]kernelAddress, error) {
 	var msgs [][]byte
 	var err error
 	for range 20 {
@@ -136,13 +135,13 @@ func (k *host) addresses() ([]present, error) {
 		req.AddData(nl.NewIfAddrmsg(unix.AF_UNSPEC))
 		msgs, err = req.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWADDR)
 		if !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break // otherwise the list changed while it was read, and may have holes
+			break // retry only an interrupted dump, which may be incomplete
 		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
-	all := make([]present, 0, len(msgs))
+	all := make([]kernelAddress, 0, len(msgs))
 	for _, m := range msgs {
 		if a, ok := parseAddress(m); ok {
 			all = append(all, a)
@@ -152,16 +151,16 @@ func (k *host) addresses() ([]present, error) {
 }
 
 // parseAddress reads the body of an RTM_NEWADDR or RTM_DELADDR message.
-func parseAddress(m []byte) (present, bool) {
+func parseAddress(m []byte) (kernelAddress, bool) {
 	if len(m) < unix.SizeofIfAddrmsg {
-		return present{}, false
+		return kernelAddress{}, false
 	}
 	head := nl.DeserializeIfAddrmsg(m)
 	attrs, err := nl.ParseRouteAttr(m[unix.SizeofIfAddrmsg:])
 	if err != nil {
-		return present{}, false
+		return kernelAddress{}, false
 	}
-	a := present{index: int(head.Index), flags: uint32(head.IfAddrmsg.Flags), valid: forever}
+	a := kernelAddress{index: int(head.Index), flags: uint32(head.IfAddrmsg.Flags), validLifetime: infiniteLifetime}
 	var local, other netip.Addr
 	for _, at := range attrs {
 		number := func() uint32 {
@@ -182,7 +181,7 @@ func parseAddress(m []byte) (present, bool) {
 			a.metric = number()
 		case unix.IFA_CACHEINFO:
 			if len(at.Value) >= 8 {
-				a.valid = binary.NativeEndian.Uint32(at.Value[4:]) // ifa_prefered comes first
+				a.validLifetime = binary.NativeEndian.Uint32(at.Value[4:]) // ifa_prefered comes first
 			}
 		case ifaProto:
 			if len(at.Value) > 0 {
@@ -191,23 +190,23 @@ func parseAddress(m []byte) (present, bool) {
 		}
 	}
 
-	// IPv6 sends only IFA_ADDRESS; where both are there, that is the far end.
+	// IPv6 sends only IFA_ADDRESS. If both attributes are present, IFA_ADDRESS is the peer address.
 	ip := cmp.Or(local, other)
 	a.prefix = netip.PrefixFrom(ip, int(head.Prefixlen))
 	return a, a.prefix.IsValid()
 }
 
-// put adds an address, or renews it with its mark and lifetime, for whole
-// seconds. It may be called for one that is there already.
-func (k *host) put(a Address, index int, seconds uint32) error {
+// putAddress adds an address with the cluster's mark and a lifetime in whole seconds. If the
+// address exists, it renews both.
+func (k *kernelClient) putAddress(a Address, index int, seconds uint32) error {
 	life := make([]byte, unix.SizeofIfaCacheinfo)
 	binary.NativeEndian.PutUint32(life[4:], seconds) // ifa_prefered before it stays 0
 
-	req := k.request(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE|unix.NLM_F_ACK, a.prefix(), index)
-	req.AddData(nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(flagsOn(index))))
+	req := k.newAddressRequest(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE|unix.NLM_F_ACK, a.hostPrefix(), index)
+	req.AddData(nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(addressFlags(index))))
 	req.AddData(nl.NewRtAttr(unix.IFA_CACHEINFO, life))
 	req.AddData(nl.NewRtAttr(unix.IFA_RT_PRIORITY, nl.Uint32Attr(k.mark.metric)))
-	req.AddData(nl.NewRtAttr(ifaProto, []byte{protocol}))
+	req.AddData(nl.NewRtAttr(ifaProto, []byte{addressProtocol}))
 	if a.IP.Is4() {
 		req.AddData(nl.NewRtAttr(unix.IFA_LABEL, nl.ZeroTerminated(k.mark.label(a.Interface))))
 	}
@@ -217,17 +216,17 @@ func (k *host) put(a Address, index int, seconds uint32) error {
 	return k.removeRoute(a.IP, index)
 }
 
-// remove deletes an address; one that is gone already is no error.
-func (k *host) remove(ip netip.Addr, index int) error {
-	err := k.delete(netip.PrefixFrom(ip, ip.BitLen()), index)
+// removeAddress deletes an address. It is not an error if the address does not exist.
+func (k *kernelClient) removeAddress(ip netip.Addr, index int) error {
+	err := k.deleteAddress(netip.PrefixFrom(ip, ip.BitLen()), index)
 	if errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.ENODEV) {
 		err = nil
 	}
-	return errors.Join(err, k.removeRoute(ip, index), k.forget(ip, index))
+	return errors.Join(err, k.removeRoute(ip, index), k.deleteNeighbour(ip, index))
 }
 
-func (k *host) delete(p netip.Prefix, index int) error {
-	_, err := k.request(unix.RTM_DELADDR, unix.NLM_F_ACK, p, index).Execute(unix.NETLINK_ROUTE, 0)
+func (k *kernelClient) deleteAddress(p netip.Prefix, index int) error {
+	_, err := k.newAddressRequest(unix.RTM_DELADDR, unix.NLM_F_ACK, p, index).Execute(unix.NETLINK_ROUTE, 0)
 	return err
 }
 
@@ -238,18 +237,18 @@ func familyOf(ip netip.Addr) int {
 	return unix.AF_INET6
 }
 
-// local reports whether packets to ip are delivered on this host.
-func (k *host) local(ip netip.Addr) bool {
+// hasLocalRoute reports whether packets to ip are delivered on this host.
+func (k *kernelClient) hasLocalRoute(ip netip.Addr) bool {
 	routes, err := k.handle.RouteGet(ip.AsSlice())
 	return err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
 }
 
-// awaitLocal waits until packets to ip are delivered here: the kernel adds the
-// route of an IPv6 address a little after it has acknowledged the address.
-func (k *host) awaitLocal(ctx context.Context, ip netip.Addr, limit time.Duration) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("there is none after %v", limit))
+// awaitLocalRoute waits until packets to ip are delivered locally. The kernel adds the local route
+// of an IPv6 address shortly after it acknowledges the address.
+func (k *kernelClient) awaitLocalRoute(ctx context.Context, ip netip.Addr, limit time.Duration) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("timed out after %v", limit))
 	defer cancel()
-	for !k.local(ip) {
+	for !k.hasLocalRoute(ip) {
 		if !clock.Waited(ctx, 500*time.Microsecond) {
 			return fmt.Errorf("wait for the local route: %w", context.Cause(ctx))
 		}
@@ -257,24 +256,25 @@ func (k *host) awaitLocal(ctx context.Context, ip netip.Addr, limit time.Duratio
 	return nil
 }
 
-// usable returns an interface that can have an address now: one on which neighbours
-// can be spoken to, or the loopback interface.
-func (k *host) usable(name string) (link, error) {
-	l, err := k.link(name)
+// usableLink returns the interface if it can carry a VIP now. It must be up, and must support ARP
+// or be the loopback interface.
+func (k *kernelClient) usableLink(name string) (link, error) {
+	l, err := k.linkByName(name)
 	switch {
 	case err != nil:
 		return link{}, err
-	case !l.arp && !l.lo:
-		return link{}, fmt.Errorf("interface %s has no neighbours that could ask for an address", name)
+	case !l.hasARP && !l.isLoopback:
+		return link{}, fmt.Errorf("interface %s does not support ARP or neighbour discovery", name)
 	case !l.up:
 		return link{}, fmt.Errorf("interface %s is down", name)
 	}
 	return l, nil
 }
 
-// linkLocal returns an interface's own IPv6 address, or none if it has none.
-func (k *host) linkLocal(index int) (netip.Addr, error) {
-	all, err := k.addresses()
+// linkLocalAddr returns the interface's IPv6 link-local address, or the zero value if it has no
+// usable one.
+func (k *kernelClient) linkLocalAddr(index int) (netip.Addr, error) {
+	all, err := k.listAddresses()
 	if err != nil {
 		return netip.Addr{}, err
 	}
@@ -287,18 +287,18 @@ func (k *host) linkLocal(index int) (netip.Addr, error) {
 	return netip.Addr{}, nil
 }
 
-// question is what a host asks on an interface in its own name, or, without an address
-// there, in nobody's.
-func (k *host) question(l link, ip netip.Addr) (frame []byte, err error) {
-	var asker netip.Addr
+// buildQuery returns the frame that queries ip on an interface. For IPv6, the source is the
+// interface's link-local address, or unspecified if it has none.
+func (k *kernelClient) buildQuery(l link, ip netip.Addr) (frame []byte, err error) {
+	var source netip.Addr
 	if ip.Is6() {
-		asker, err = k.linkLocal(l.index)
+		source, err = k.linkLocalAddr(l.index)
 	}
-	return question(ip, l.mac, asker), err
+	return queryFrame(ip, l.mac, source), err
 }
 
-// name returns an interface's name, or its number if it is gone meanwhile.
-func (k *host) name(index int) string {
+// interfaceName returns the name of an interface, or a text with its index if it no longer exists.
+func (k *kernelClient) interfaceName(index int) string {
 	l, err := k.handle.LinkByIndex(index)
 	if err != nil {
 		return fmt.Sprintf("interface %d", index)

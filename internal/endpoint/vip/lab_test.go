@@ -24,18 +24,18 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// The rig of these tests: a switch, two database hosts, a client on the same
-// network and one behind a router, each in a network namespace of its own.
+// These tests use a switch, two database hosts, a client on the same network and a client behind a
+// router. Each runs in its own network namespace.
 //
 //	db1 .11 ─┐
 //	db2 .12 ─┤ br0 ─── rt .1 ─── cl2 10.78.1.100
 //	cl .100 ─┘
 //
-// patience is how long a condition is waited for. A neighbour that is not told
-// of a move finds out by itself after 24 s at the earliest.
+// waitTimeout is how long a test waits for a condition. A neighbour that receives no announcement
+// needs at least 24 s to notice a move.
 const (
-	patience = 15 * time.Second
-	port     = 3306
+	waitTimeout = 15 * time.Second
+	port        = 3306
 )
 
 var (
@@ -48,16 +48,16 @@ type lab struct {
 }
 
 type host struct {
-	name string // of the role
-	ns   string // of the namespace
+	name string // role in the test network
+	ns   string // network namespace name
 	fd   netns.NsHandle
 	mac  string
 }
 
 var labs atomic.Int64
 
-// newLab builds the rig, or skips the test where that is not possible. before is done to
-// every host before it has an interface.
+// newLab builds the test network, or skips the test if that is not possible. The before functions
+// run on every host before it gets an interface.
 func newLab(t testing.TB, before ...func(*host)) *lab {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -142,8 +142,8 @@ func (h *host) sh(t testing.TB, command string) string {
 	return run(t, "ip", "netns", "exec", h.ns, "sh", "-c", command)
 }
 
-// in runs f on a thread that is on the host.
-func (h *host) in(f func()) {
+// runInNamespace runs f on a thread in the host's network namespace.
+func (h *host) runInNamespace(f func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -156,12 +156,12 @@ func (h *host) in(f func()) {
 	<-done
 }
 
-// serve answers every connection to the host's port with the host's name.
+// serve responds to every connection on the host's port with the host's name.
 func (h *host) serve(t testing.TB) {
 	t.Helper()
 	var l net.Listener
 	var err error
-	h.in(func() { l, err = net.Listen("tcp", fmt.Sprintf(":%d", port)) })
+	h.runInNamespace(func() { l, err = net.Listen("tcp", fmt.Sprintf(":%d", port)) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,22 +185,22 @@ func (h *host) serve(t testing.TB) {
 	})
 }
 
-// dial connects from this thread, which must be on a host, and returns the name
-// of the host that answers. connected says whether the handshake succeeded.
+// dial connects from the current thread, which must be in a host's namespace, and returns the name
+// of the host that responds. connected reports whether the TCP handshake succeeded.
 func dial(ip netip.Addr, limit time.Duration) (name string, connected bool, err error) {
 	c, err := net.DialTimeout("tcp", netip.AddrPortFrom(ip, port).String(), limit)
 	if err != nil {
 		return "", false, err
 	}
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(waitTimeout))
 	name, err = bufio.NewReader(c).ReadString('\n')
 	return strings.TrimSpace(name), true, err
 }
 
-// reaches returns which host answers at ip, or the error.
-func (h *host) reaches(ip netip.Addr) (who string) {
-	h.in(func() {
+// responderAt returns the name of the host that responds at ip, or the error text.
+func (h *host) responderAt(ip netip.Addr) (who string) {
+	h.runInNamespace(func() {
 		name, _, err := dial(ip, 250*time.Millisecond)
 		who = name
 		if err != nil {
@@ -210,18 +210,18 @@ func (h *host) reaches(ip netip.Addr) (who string) {
 	return who
 }
 
-// awaitReach waits until connections from the host to ip end at want.
-func (h *host) awaitReach(t testing.TB, ip netip.Addr, want *host) {
+// awaitResponder waits until connections from the host to ip reach want.
+func (h *host) awaitResponder(t testing.TB, ip netip.Addr, want *host) {
 	t.Helper()
 	last := ""
-	await(t, func() bool { last = h.reaches(ip); return last == want.name },
+	await(t, func() bool { last = h.responderAt(ip); return last == want.name },
 		func() string {
 			return fmt.Sprintf("%s reaches %q at %s, want %s; neighbours:\n%s", h.name, last, ip, want.name, h.ip(t, "neigh"))
 		})
 }
 
-// neighbour returns the link-layer address that the host has for ip.
-func (h *host) neighbour(t testing.TB, ip netip.Addr) string {
+// neighbourMAC returns the MAC address in the host's neighbour entry for ip.
+func (h *host) neighbourMAC(t testing.TB, ip netip.Addr) string {
 	t.Helper()
 	fields := strings.Fields(h.ip(t, "neigh show to "+ip.String()))
 	for i, f := range fields {
@@ -232,12 +232,12 @@ func (h *host) neighbour(t testing.TB, ip netip.Addr) string {
 	return ""
 }
 
-// await waits for a condition; it looks again every few milliseconds.
+// await polls a condition every few milliseconds until it is true or the timeout expires.
 func await(t testing.TB, ok func() bool, otherwise func() string) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	limit := time.NewTimer(patience)
+	limit := time.NewTimer(waitTimeout)
 	defer limit.Stop()
 	for !ok() {
 		select {
@@ -248,26 +248,26 @@ func await(t testing.TB, ok func() bool, otherwise func() string) {
 	}
 }
 
-// config is the same on both database hosts.
+// config returns the VIP configuration, which is the same on both database hosts.
 func (h *host) config(ips ...netip.Addr) vip.Config {
 	if len(ips) == 0 {
 		ips = []netip.Addr{vip4, vip6}
 	}
-	c := vip.Config{Cluster: "shop", Namespace: int(h.fd), AskWait: patience}
+	c := vip.Config{Cluster: "shop", Namespace: int(h.fd), QueryTimeout: waitTimeout}
 	for _, ip := range ips {
 		c.Addresses = append(c.Addresses, vip.Address{IP: ip, Interface: "eth0"})
 	}
 	return c
 }
 
-// set opens the addresses on the host.
-func (h *host) set(t testing.TB, change ...func(*vip.Config)) *vip.Set {
+// newSet opens a vip.Set on the host.
+func (h *host) newSet(t testing.TB, change ...func(*vip.Config)) *vip.Set {
 	t.Helper()
 	cfg := h.config()
 	for _, f := range change {
 		f(&cfg)
 	}
-	s, err := vip.New(cfg, slog.New(slog.NewTextHandler(logTo{t}, nil)))
+	s, err := vip.New(cfg, slog.New(slog.NewTextHandler(testLogWriter{t}, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -279,10 +279,10 @@ func (h *host) set(t testing.TB, change ...func(*vip.Config)) *vip.Set {
 	return s
 }
 
-// logTo sends log lines to the test's log.
-type logTo struct{ t testing.TB }
+// testLogWriter writes log lines to the test's log.
+type testLogWriter struct{ t testing.TB }
 
-func (l logTo) Write(p []byte) (int, error) {
+func (l testLogWriter) Write(p []byte) (int, error) {
 	l.t.Log(strings.TrimSpace(string(p)))
 	return len(p), nil
 }
@@ -300,20 +300,20 @@ func runSet(t testing.TB, s *vip.Set) {
 	})
 }
 
-func in(d time.Duration) cluster.Instant { return clock.Now().Add(d) }
+func fromNow(d time.Duration) cluster.Instant { return clock.Now().Add(d) }
 
-// bind takes the addresses for a minute, which is longer than any test.
+// bind binds the addresses for one minute, which is longer than any test runs.
 func bind(t testing.TB, s *vip.Set, members ...*host) vip.BindReport {
 	t.Helper()
-	r, err := s.Bind(context.Background(), vip.Claim{Until: in(time.Minute), Members: membersOf(members...)})
+	r, err := s.Bind(context.Background(), vip.BindRequest{Until: fromNow(time.Minute), MembersByMAC: membersOf(members...)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return r
 }
 
-func membersOf(hosts ...*host) vip.Members {
-	m := vip.Members{}
+func membersOf(hosts ...*host) vip.MembersByMAC {
+	m := vip.MembersByMAC{}
 	for _, h := range hosts {
 		m[h.mac] = cluster.NodeName(h.name)
 	}
@@ -339,7 +339,7 @@ func observe(t testing.TB, s *vip.Set) vip.Observation {
 // awaitEvent returns the next event of that kind.
 func awaitEvent(t testing.TB, s *vip.Set, kind vip.EventKind) vip.Event {
 	t.Helper()
-	limit := time.NewTimer(patience)
+	limit := time.NewTimer(waitTimeout)
 	defer limit.Stop()
 	for {
 		select {

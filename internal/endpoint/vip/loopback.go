@@ -11,28 +11,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// loopback is the number of the loopback interface, in every network namespace.
-const loopback = 1
+// loopbackIndex is the index of the loopback interface in every network namespace.
+const loopbackIndex = 1
 
-// flagsOn are the flags of an address on an interface.
+// addressFlags returns the flags for a VIP on the interface with the given index.
 //
-// Without IFA_F_NOPREFIXROUTE the kernel adds a route for a /128, with our mark as its
-// metric. On loopback the flag may not be there: FRR, from version 10 on, leaves an
-// address that has it out of its table, and would not announce it. That route is
-// removed instead (removeRoute).
-func flagsOn(index int) uint32 {
-	if index == loopback {
+// Without IFA_F_NOPREFIXROUTE, the kernel adds a route for a /128 with our mark as its metric. The
+// flag must not be set on loopback, because FRR 10 and later ignores addresses that have it and
+// would not announce them. On loopback, removeRoute deletes that route instead.
+func addressFlags(index int) uint32 {
+	if index == loopbackIndex {
 		return unix.IFA_F_NODAD
 	}
 	return unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
 }
 
-// removeRoute removes the route that the kernel adds for an IPv6 address on loopback,
-// and adds again with every renewal: it would outlive an address that ends by itself,
-// and nothing from this host would reach that address elsewhere. Packets to it
-// are delivered by the local route, which ends with it.
-func (k *host) removeRoute(ip netip.Addr, index int) error {
-	if index != loopback || ip.Is4() {
+// removeRoute removes the route that the kernel adds for an IPv6 address on loopback, and adds
+// again at every renewal. That route would outlive an expired address, and this host could then not
+// reach the address on another host. Local delivery uses the local route, which expires with the
+// address.
+func (k *kernelClient) removeRoute(ip netip.Addr, index int) error {
+	if index != loopbackIndex || ip.Is4() {
 		return nil
 	}
 	err := k.handle.RouteDel(&netlink.Route{LinkIndex: index,
@@ -42,21 +41,21 @@ func (k *host) removeRoute(ip netip.Addr, index int) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("remove its route: %w", err)
+		return fmt.Errorf("remove the address's prefix route: %w", err)
 	}
 	return nil
 }
 
-// misfitLo says why an address does not fit loopback, or nil: it is in no network of
-// this host. In one, neighbours would ask for it, this host would answer, and nobody
-// would tell them when it moves.
-func (k *host) misfitLo(a Address, all []present) *ConfigError {
+// checkLoopbackAddress returns an error if a loopback VIP is inside one of this host's networks.
+// Neighbours would then resolve it by ARP and this host would reply, but nothing would update them
+// when the VIP moves.
+func (k *kernelClient) checkLoopbackAddress(a Address, all []kernelAddress) *ConfigError {
 	for _, p := range all {
 		if n := p.prefix.Masked(); !n.IsSingleIP() && n.Contains(a.IP) {
-			name := k.name(p.index)
+			name := k.interfaceName(p.index)
 			return &ConfigError{"address", fmt.Sprintf(
-				"%s is in %s, the network of %s, where neighbours ask for it and nobody tells them that it moves", a.IP, n, name),
-				"use an address outside of every network of the hosts, or interface: " + name}
+				"%s is in %s, the network of %s, whose neighbours would not be notified when a VIP on lo moves", a.IP, n, name),
+				"use an address outside the networks of all hosts, or set interface: " + name}
 		}
 	}
 	return nil

@@ -13,27 +13,27 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// onLoopback are addresses of no network of the rig.
-func onLoopback(c *vip.Config) {
+// useLoopbackVIPs configures VIPs on lo that are outside all test networks.
+func useLoopbackVIPs(c *vip.Config) {
 	c.Addresses = []vip.Address{{IP: netip.MustParseAddr("10.99.0.50"), Interface: "lo"},
 		{IP: netip.MustParseAddr("fd99::50"), Interface: "lo"}}
 }
 
-func TestAnAddressOnLoopbackNeedsNoNeighbours(t *testing.T) {
+func TestLoopbackVIP_BindsWithoutProbe(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t, onLoopback)
+	s := l.db1.newSet(t, useLoopbackVIPs)
 	runSet(t, s)
 	for _, a := range bind(t, s) {
-		if a.Outcome != vip.Bound || a.Probe > 0 || a.Owner != nil {
-			t.Errorf("%s: %s, probed for %s, owner %q", a.Address, a.Outcome, a.Probe, a.Owner)
+		if a.BindOutcome != vip.Bound || a.Probe > 0 || a.Owner != nil {
+			t.Errorf("%s: %s, probed for %s, owner %q", a.Address, a.BindOutcome, a.Probe, a.Owner)
 		}
 	}
 
 	if macs, err := s.MACs(); err != nil || len(macs) > 0 {
 		t.Errorf("link-layer addresses %v, %v", macs, err)
 	}
-	if _, err := s.Ask(t.Context(), "lo", netip.MustParseAddr("10.99.0.50")); !errors.Is(err, vip.ErrNobody) {
+	if _, err := s.Ask(t.Context(), "lo", netip.MustParseAddr("10.99.0.50")); !errors.Is(err, vip.ErrNoReply) {
 		t.Errorf("a neighbour on loopback: %v", err)
 	}
 	l.db1.serve(t)
@@ -42,12 +42,12 @@ func TestAnAddressOnLoopbackNeedsNoNeighbours(t *testing.T) {
 		l.rt.ip(t, route)
 		l.cl.ip(t, route)
 		addr := netip.MustParseAddr(ip)
-		l.cl.awaitReach(t, addr, l.db1)
-		l.cl2.awaitReach(t, addr, l.db1)
+		l.cl.awaitResponder(t, addr, l.db1)
+		l.cl2.awaitResponder(t, addr, l.db1)
 	}
 
 	drop(t, s)
-	if o := observe(t, s); len(o.Bound()) > 0 {
+	if o := observe(t, s); len(o.BoundIPs()) > 0 {
 		t.Errorf("after a drop: %v", o)
 	}
 	for _, family := range []string{"-4", "-6"} {
@@ -58,27 +58,27 @@ func TestAnAddressOnLoopbackNeedsNoNeighbours(t *testing.T) {
 	}
 }
 
-func TestAnAddressOnLoopbackEndsWithItsTime(t *testing.T) {
+func TestLoopbackVIP_ExpiresWithLease(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t, onLoopback)
+	s := l.db1.newSet(t, useLoopbackVIPs)
 	var until cluster.Instant
-	for short := 100 * time.Millisecond; ; short *= 2 { // on a machine that is busy it may be too short
-		until = in(short)
-		_, err := s.Bind(context.Background(), vip.Claim{Until: until})
+	for short := 100 * time.Millisecond; ; short *= 2 { // retry with a longer lease if the machine is busy
+		until = fromNow(short)
+		_, err := s.Bind(context.Background(), vip.BindRequest{Until: until})
 		if err == nil {
 			break
 		}
-		if !errors.Is(err, vip.ErrExpired) || short > patience {
+		if !errors.Is(err, vip.ErrExpired) || short > waitTimeout {
 			t.Fatal(err)
 		}
 	}
 
-	// Nothing of ours runs: the kernel takes them away, at most a second late.
-	await(t, func() bool { return len(observe(t, s).Bound()) == 0 },
+	// No Baton code runs now. The kernel removes the addresses at most one second late.
+	await(t, func() bool { return len(observe(t, s).BoundIPs()) == 0 },
 		func() string { return l.db1.ip(t, "addr show dev lo") })
-	if late := clock.Now().Sub(until); late > patience/2 {
-		t.Errorf("they were there for %s too long", late)
+	if late := clock.Now().Sub(until); late > waitTimeout/2 {
+		t.Errorf("the addresses expired %s too late", late)
 	}
 	l.db1.ip(t, "-6 route add default via fd78::1")
 	if route := l.db1.ip(t, "-6 route get fd99::50"); !strings.Contains(route, "via fd78::1") {

@@ -7,39 +7,37 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mark is how an address on this host shows that it is Baton's, and which
-// cluster's. An address that carries it may be removed by this cluster, and no
-// other ever is.
+// ownerMark identifies an address on this host as belonging to Baton and to one cluster. A cluster
+// removes only addresses that carry its mark.
 //
-// The kernel keeps two numbers with an address that mean nothing to it for a
-// /32 or /128 without a prefix route: the protocol (IFA_PROTO, Linux 5.18: who
-// added it) and the metric of the prefix route (IFA_RT_PRIORITY, Linux 4.18).
-// The first says Baton, the second which cluster. The label of an IPv4 address
-// says the same to people who type `ip address`.
-type mark struct {
-	metric uint32
-	hash   string // of the cluster's name, for the label
-	any    bool   // of whichever cluster: to find what is Baton's, not to make it
+// The mark uses two address attributes that have no effect on a /32 or /128 without a prefix route.
+// The protocol (IFA_PROTO, Linux 5.18) identifies Baton. The prefix route metric (IFA_RT_PRIORITY,
+// Linux 4.18) identifies the cluster. For IPv4, the address label shows the same information in `ip
+// address`.
+type ownerMark struct {
+	metric     uint32
+	hash       string // hash of the cluster name, used in the label
+	anyCluster bool   // matches every cluster; only for finding addresses, not for adding them
 }
 
-// protocol is Baton's number in IFA_PROTO; those from 4 on are free for use.
-const protocol = 0xba
+// addressProtocol is Baton's value for IFA_PROTO. Values from 4 upwards are unassigned.
+const addressProtocol = 0xba
 
 const ifaProto = 11 // IFA_PROTO, linux/if_addr.h
 
-func markOf(cluster string) mark {
+func markForCluster(cluster string) ownerMark {
 	h := fnv.New32a()
 	h.Write([]byte(cluster))
 	sum := h.Sum32()
-	// Folded to 24 bits; the highest byte shows in `ip address` whose it is.
-	return mark{metric: protocol<<24 | (sum>>24^sum)&0xffffff, hash: fmt.Sprintf("%08x", sum)}
+	// Fold the hash to 24 bits. The highest byte identifies Baton in `ip address`.
+	return ownerMark{metric: addressProtocol<<24 | (sum>>24^sum)&0xffffff, hash: fmt.Sprintf("%08x", sum)}
 }
 
-// label returns the label of an IPv4 address on an interface: its name, a
-// colon and some of the hash, 15 characters at most. It begins with the name,
-// for ifconfig and the Java library look the interface up by it. With a name
-// so long that nothing fits behind it, it is the name alone, as by default.
-func (m mark) label(ifname string) string {
+// label returns the label of an IPv4 address: the interface name, a colon and part of the hash, at
+// most 15 characters. It starts with the interface name because ifconfig and the Java library find
+// the interface by it. If the name is too long for a suffix, the label is only the name, as by
+// default.
+func (m ownerMark) label(ifname string) string {
 	room := unix.IFNAMSIZ - 1 - len(ifname) - 1
 	if room < 3 {
 		return ifname
@@ -47,16 +45,16 @@ func (m mark) label(ifname string) string {
 	return ifname + ":" + m.hash[:min(room, len(m.hash))]
 }
 
-// owns reports whether an address was bound by this cluster. Kernels before
-// 5.18 report no protocol; the metric and the host prefix decide alone there.
-func (m mark) owns(a present) bool {
-	return m.is(a.metric) && (a.proto == protocol || a.proto == 0) && a.prefix.IsSingleIP()
+// owns reports whether this cluster bound the address. Kernels before 5.18 report no protocol, so
+// only the metric and the host prefix are checked there.
+func (m ownerMark) owns(a kernelAddress) bool {
+	return m.matchesMetric(a.metric) && (a.proto == addressProtocol || a.proto == 0) && a.prefix.IsSingleIP()
 }
 
-// is reports whether a metric, or an interface's group, is that of the cluster.
-func (m mark) is(metric uint32) bool {
-	if m.any {
-		return metric>>24 == protocol
+// matchesMetric reports whether an address metric or an interface group belongs to the cluster.
+func (m ownerMark) matchesMetric(metric uint32) bool {
+	if m.anyCluster {
+		return metric>>24 == addressProtocol
 	}
 	return metric == m.metric
 }

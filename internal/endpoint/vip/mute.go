@@ -9,31 +9,29 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// A muted host keeps an address and the connections on it, but its neighbours
-// cannot learn from it where the address is: it neither answers who asks nor
-// names the address as its own when it asks somebody itself. It is what makes
-// make-before-break possible. One nftables table per family does it, for the
-// cluster's addresses only, and stays when the agent dies: an address that
-// came back to voice by that would be a second owner.
+// A muted host keeps a VIP and its connections, but neighbours cannot learn the VIP's location from
+// it. It does not reply to ARP or neighbour discovery for the VIP, and it does not use the VIP as
+// the source of its own requests. This makes make-before-break possible. One nftables table per
+// family implements it, only for the cluster's VIPs. The tables remain if the agent dies, because
+// the host would otherwise become a second owner.
 
 // MuteTable returns the name of the tables (families arp and ip6) that mute a
 // cluster's addresses.
 func MuteTable(clusterName string) string { return "baton_" + clusterName + "_mute" }
 
-// Mute makes this host silent about the cluster's addresses, all at once or
-// not at all. It is idempotent. The announcements of Run stop too.
+// Mute atomically blocks ARP and neighbour discovery for the cluster's VIPs on this host, and stops
+// the announcements of Run. It is idempotent.
 func (s *Set) Mute(_ context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.muted = true
-	if err := s.install(s.muteTables()); err != nil {
-		return fmt.Errorf("mute the virtual addresses with nftables: %w", err)
+	if err := s.applyTables(s.muteTables()); err != nil {
+		return fmt.Errorf("mute the VIPs with nftables: %w", err)
 	}
 	return nil
 }
 
-// Unmute lets this host answer for the addresses again. Reannounce or Bind
-// tells the neighbours.
+// Unmute lets this host reply for the VIPs again. Call Reannounce or Bind to update the neighbours.
 func (s *Set) Unmute(_ context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -41,27 +39,27 @@ func (s *Set) Unmute(_ context.Context) error {
 	return err
 }
 
-// unmuteLocked returns what there was to remove. The caller holds mu.
+// unmuteLocked removes the mute tables and returns them. The caller holds mu.
 func (s *Set) unmuteLocked() ([]Leftover, error) {
-	removed, err := s.uninstall(MuteTable(s.cfg.tableName()))
+	removed, err := s.removeTables(MuteTable(s.cfg.tableName()))
 	if err != nil {
-		return nil, fmt.Errorf("unmute the virtual addresses: %w", err)
+		return nil, fmt.Errorf("unmute the VIPs: %w", err)
 	}
 	s.muted = false
 	return removed, nil
 }
 
-// observeMute asks the kernel whether every rule of every family is there.
-func (s *Set) observeMute() (bool, error) { return s.installed(s.muteTables()) }
+// isMuteInstalled reports whether the kernel has all mute rules for all families.
+func (s *Set) isMuteInstalled() (bool, error) { return s.hasTables(s.muteTables()) }
 
-// muteTables are those that the addresses need.
+// muteTables returns the nftables tables that mute the configured VIPs.
 func (s *Set) muteTables() (tables []table) {
 	for _, f := range []nftables.TableFamily{nftables.TableFamilyARP, nftables.TableFamilyIPv6} {
 		var in, out [][]expr.Any
 		for _, a := range s.cfg.Addresses {
 			if a.IP.Is4() == (f == nftables.TableFamilyARP) {
-				asks, tells := muteRules(a.IP)
-				in, out = append(in, asks), append(out, tells...)
+				inbound, outbound := muteRules(a.IP)
+				in, out = append(in, inbound), append(out, outbound...)
 			}
 		}
 		if len(in) > 0 {
@@ -72,15 +70,15 @@ func (s *Set) muteTables() (tables []table) {
 	return tables
 }
 
-// muteRules keep out who asks for an address, and keep in what tells of it: an answer, and
-// for IPv6 our own question with it as the source.
-func muteRules(ip netip.Addr) (asks []expr.Any, tells [][]expr.Any) {
+// muteRules returns the rules that mute one address. The inbound rule drops requests for it. The
+// outbound rules drop replies for it, and our own requests that use it as the source.
+func muteRules(ip netip.Addr) (inbound []expr.Any, outbound [][]expr.Any) {
 	const network, transport = expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
 	if ip.Is4() { // arp daddr ip; arp saddr ip
-		return drop(match(network, 24, ip.AsSlice())), [][]expr.Any{drop(match(network, 14, ip.AsSlice()))}
+		return dropRule(matchPayload(network, 24, ip.AsSlice())), [][]expr.Any{dropRule(matchPayload(network, 14, ip.AsSlice()))}
 	}
-	return drop(icmpv6(ndSolicit), match(transport, 8, ip.AsSlice())), [][]expr.Any{
-		drop(icmpv6(ndAdvert), match(transport, 8, ip.AsSlice())),
-		drop(icmpv6(ndSolicit), match(network, 8, ip.AsSlice())),
+	return dropRule(matchICMPv6Type(ndSolicit), matchPayload(transport, 8, ip.AsSlice())), [][]expr.Any{
+		dropRule(matchICMPv6Type(ndAdvert), matchPayload(transport, 8, ip.AsSlice())),
+		dropRule(matchICMPv6Type(ndSolicit), matchPayload(network, 8, ip.AsSlice())),
 	}
 }

@@ -10,18 +10,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// neighbourLook is how often the neighbours of the interfaces are looked at, so
-// that they are known after a carrier that was lost: the kernel forgets all of
-// them with it, asks anew, and if the switch loses that one request asks again
-// only a second later. The shortest blip of a link would cost a second.
-const neighbourLook = 5 * time.Second
+// neighbourPollInterval is how often the neighbour entries are saved, so that they can be restored
+// after a carrier loss. The kernel deletes all entries when the carrier is lost. If the switch
+// drops the first new request, the kernel retries only after one second, so even a short link flap
+// would cost a second.
+const neighbourPollInterval = 5 * time.Second
 
-// known are states in which the kernel has a neighbour's link-layer address that
-// it learnt by itself.
-const known = unix.NUD_REACHABLE | unix.NUD_STALE | unix.NUD_DELAY | unix.NUD_PROBE
+// resolvedStates are the neighbour states in which the kernel has a dynamically learned MAC
+// address.
+const resolvedStates = unix.NUD_REACHABLE | unix.NUD_STALE | unix.NUD_DELAY | unix.NUD_PROBE
 
-// neighbours returns those of an interface that the kernel knows.
-func (k *host) neighbours(index int) ([]netlink.Neigh, error) {
+// listNeighbours returns the resolved neighbour entries of an interface.
+func (k *kernelClient) listNeighbours(index int) ([]netlink.Neigh, error) {
 	var all []netlink.Neigh
 	for _, family := range []int{unix.AF_INET, unix.AF_INET6} {
 		list, err := k.handle.NeighList(index, family)
@@ -29,7 +29,7 @@ func (k *host) neighbours(index int) ([]netlink.Neigh, error) {
 			return nil, fmt.Errorf("list the neighbours: %w", err)
 		}
 		for _, n := range list {
-			if n.State&known != 0 && len(n.HardwareAddr) > 0 {
+			if n.State&resolvedStates != 0 && len(n.HardwareAddr) > 0 {
 				all = append(all, n)
 			}
 		}
@@ -37,10 +37,10 @@ func (k *host) neighbours(index int) ([]netlink.Neigh, error) {
 	return all, nil
 }
 
-// forget has the kernel ask anew who has an address: what it knows is from before this host
-// had the address, and it has heard of nobody since.
-func (k *host) forget(ip netip.Addr, index int) error {
-	if index == loopback {
+// deleteNeighbour deletes the neighbour entry for ip, so that the kernel resolves it again. The
+// entry dates from before this host had the address and has not been updated since.
+func (k *kernelClient) deleteNeighbour(ip netip.Addr, index int) error {
+	if index == loopbackIndex {
 		return nil
 	}
 	err := k.handle.NeighDel(&netlink.Neigh{LinkIndex: index, IP: ip.AsSlice()})
@@ -48,16 +48,15 @@ func (k *host) forget(ip netip.Addr, index int) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("forget who had it before: %w", err)
+		return fmt.Errorf("delete the stale neighbour entry: %w", err)
 	}
 	return nil
 }
 
-// remind tells the kernel of neighbours that it has forgotten. It uses them at
-// once, and asks them whether they are still there as it does with every entry
-// that is not fresh: one that has moved meanwhile is found out.
-func (k *host) remind(index int, of []netlink.Neigh) (reminded int, err error) {
-	present, err := k.neighbours(index)
+// restoreNeighbours adds the saved neighbour entries that the kernel has lost, in state STALE. The
+// kernel uses them immediately and revalidates them, so it detects a neighbour that has moved.
+func (k *kernelClient) restoreNeighbours(index int, saved []netlink.Neigh) (restored int, err error) {
+	present, err := k.listNeighbours(index)
 	if err != nil {
 		return 0, err
 	}
@@ -66,29 +65,29 @@ func (k *host) remind(index int, of []netlink.Neigh) (reminded int, err error) {
 		knows[n.IP.String()] = true
 	}
 	var errs []error
-	for _, n := range of {
+	for _, n := range saved {
 		if knows[n.IP.String()] {
 			continue
 		}
 		entry := netlink.Neigh{LinkIndex: index, Family: n.Family, IP: n.IP,
 			HardwareAddr: n.HardwareAddr, State: unix.NUD_STALE}
 		if err := k.handle.NeighSet(&entry); err != nil {
-			errs = append(errs, fmt.Errorf("remind the kernel of the neighbour %s: %w", n.IP, err))
+			errs = append(errs, fmt.Errorf("restore the neighbour entry for %s: %w", n.IP, err))
 			continue
 		}
-		reminded++
+		restored++
 	}
-	return reminded, errors.Join(errs...)
+	return restored, errors.Join(errs...)
 }
 
-// rememberNeighbours notes the neighbours of every interface that has its carrier.
-func (r *runner) rememberNeighbours() {
+// saveNeighbours saves the neighbour entries of every interface that has carrier.
+func (r *runner) saveNeighbours() {
 	for _, name := range r.cfg.interfaces() {
-		l, err := r.kernel.link(name)
-		if err != nil || !l.arp || !l.up || !l.carrier {
+		l, err := r.kernel.linkByName(name)
+		if err != nil || !l.hasARP || !l.up || !l.carrier {
 			continue
 		}
-		if now, err := r.kernel.neighbours(l.index); err == nil && len(now) > 0 {
+		if now, err := r.kernel.listNeighbours(l.index); err == nil && len(now) > 0 {
 			r.neighbours[name] = now
 		}
 	}

@@ -16,12 +16,12 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// sender sends Ethernet frames out of any interface. It receives nothing, so
-// that it costs nothing while it is idle.
-type sender struct{ fd int }
+// frameSender sends Ethernet frames on any interface. It receives nothing, so it has no cost while
+// idle.
+type frameSender struct{ fd int }
 
-func openSender(ns netns.NsHandle) (*sender, error) {
-	s := &sender{}
+func openSender(ns netns.NsHandle) (*frameSender, error) {
+	s := &frameSender{}
 	err := nlconn.In(int(ns), func() (err error) {
 		s.fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		return err
@@ -32,9 +32,9 @@ func openSender(ns netns.NsHandle) (*sender, error) {
 	return s, nil
 }
 
-func (s *sender) close() error { return unix.Close(s.fd) }
+func (s *frameSender) close() error { return unix.Close(s.fd) }
 
-func (s *sender) send(index int, frames ...[]byte) error {
+func (s *frameSender) send(index int, frames ...[]byte) error {
 	for _, f := range frames {
 		to := &unix.SockaddrLinklayer{Ifindex: index, Halen: 6, Protocol: uint16(f[13])<<8 | uint16(f[12])}
 		copy(to.Addr[:], f[:6])
@@ -45,9 +45,9 @@ func (s *sender) send(index int, frames ...[]byte) error {
 	return nil
 }
 
-// neighbourFilter passes solicitations and advertisements only, of all IPv6
-// packets of a host: next header and ICMPv6 type, at their places in a frame
-// without extension headers, which neighbour discovery never has.
+// neighbourFilter returns a BPF filter that accepts only IPv6 neighbour solicitations and
+// advertisements. It checks the next header and the ICMPv6 type at fixed offsets, because neighbour
+// discovery uses no extension headers.
 func neighbourFilter() ([]bpf.RawInstruction, error) {
 	return bpf.Assemble([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: etherLen + 6, Size: 1},
@@ -60,8 +60,8 @@ func neighbourFilter() ([]bpf.RawInstruction, error) {
 	})
 }
 
-// listen opens a socket that hears what neighbours on a link say of addresses
-// of one family. It hears it before the firewall does, also while muted.
+// listen opens a socket that receives ARP or neighbour discovery frames on a link. It receives them
+// before the firewall does, so it also works while the host is muted.
 func (s *Set) listen(l link, v6 bool) (*packet.Conn, error) {
 	proto, cfg := etherARP, &packet.Config{}
 	if v6 {
@@ -83,39 +83,39 @@ func (s *Set) listen(l link, v6 bool) (*packet.Conn, error) {
 	return conn, nil
 }
 
-// retire closes a socket without making the caller wait: the kernel first sees
-// every processor forget it, which can take tens of milliseconds.
-func (s *Set) retire(conn *packet.Conn) {
+// closeInBackground closes a packet socket without blocking the caller. The kernel waits for all
+// CPUs to release the socket, which can take tens of milliseconds.
+func (s *Set) closeInBackground(conn *packet.Conn) {
 	s.closing.Go(func() { _ = conn.Close() })
 }
 
-// ask asks who has ip, again after every interval, and hands what other hosts claim of it,
-// with the frame in which they do, to f, until f says that it is enough, or ctx ends.
-func (s *Set) ask(ctx context.Context, l link, ip netip.Addr, question []byte, again time.Duration,
-	f func(c claim, frame []byte) (enough bool)) error {
+// queryNeighbours sends the query for ip at every interval. It passes each claim from another host
+// to f, with its frame, until f returns true or ctx ends.
+func (s *Set) queryNeighbours(ctx context.Context, l link, ip netip.Addr, query []byte, interval time.Duration,
+	f func(c addressClaim, frame []byte) (enough bool)) error {
 	conn, err := s.listen(l, ip.Is6())
 	if err != nil {
 		return err
 	}
-	defer s.retire(conn)
-	// A deadline in the past ends a read that is under way.
+	defer s.closeInBackground(conn)
+	// A deadline in the past interrupts a blocked read.
 	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })()
 
 	buf := make([]byte, 1514)
 	for ctx.Err() == nil {
-		err := errors.Join(s.sender.send(l.index, question), conn.SetReadDeadline(time.Now().Add(again)))
+		err := errors.Join(s.sender.send(l.index, query), conn.SetReadDeadline(time.Now().Add(interval)))
 		if err != nil {
-			return fmt.Errorf("ask for %s on %s: %w", ip, l.name, err)
+			return fmt.Errorf("send a neighbour query for %s on %s: %w", ip, l.name, err)
 		}
 		for ctx.Err() == nil {
 			n, _, err := conn.ReadFrom(buf)
-			if timeout(err) {
+			if isTimeout(err) {
 				break
 			}
 			if err != nil {
-				return fmt.Errorf("hear who has %s on %s: %w", ip, l.name, err)
+				return fmt.Errorf("receive neighbour replies for %s on %s: %w", ip, l.name, err)
 			}
-			c, ok := claimIn(buf[:n])
+			c, ok := parseClaim(buf[:n])
 			if ok && c.ip == ip && c.mac.String() != l.mac.String() && f(c, buf[:n]) {
 				return nil
 			}
@@ -124,14 +124,14 @@ func (s *Set) ask(ctx context.Context, l link, ip netip.Addr, question []byte, a
 	return nil
 }
 
-// askOnce returns the first that somebody answers with; nil: nobody did.
-func (s *Set) askOnce(ctx context.Context, l link, ip netip.Addr, question []byte,
-	again time.Duration) (mac net.HardwareAddr, err error) {
-	err = s.ask(ctx, l, ip, question, again, func(c claim, _ []byte) bool { mac = c.mac; return true })
+// queryFirstReply returns the MAC address in the first reply, or nil if no host replied.
+func (s *Set) queryFirstReply(ctx context.Context, l link, ip netip.Addr, query []byte,
+	interval time.Duration) (mac net.HardwareAddr, err error) {
+	err = s.queryNeighbours(ctx, l, ip, query, interval, func(c addressClaim, _ []byte) bool { mac = c.mac; return true })
 	return mac, err
 }
 
-func timeout(err error) bool {
+func isTimeout(err error) bool {
 	var t net.Error
 	return errors.As(err, &t) && t.Timeout()
 }

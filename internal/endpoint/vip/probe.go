@@ -12,97 +12,95 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Finding is what a duplicate-address probe found.
-type Finding struct {
-	Owner net.HardwareAddr // who answers for the address; nil: nobody
-	At    cluster.Instant  // when the probe ended
-	Took  time.Duration
+// ProbeResult is the result of a duplicate address probe.
+type ProbeResult struct {
+	Owner    net.HardwareAddr // MAC address that replied; nil if there was no reply
+	At       cluster.Instant  // when the probe ended
+	Duration time.Duration
 }
 
-// Findings are the results of one Probe. An address that could not be probed is
-// not among them.
-type Findings map[netip.Addr]Finding
+// ProbeResults holds the results of one Probe call by address. It omits addresses that could not be
+// probed.
+type ProbeResults map[netip.Addr]ProbeResult
 
-// Probe asks the neighbours, for all addresses at once, whether another host
-// answers for them. It changes nothing, here or elsewhere, and may run while
-// the promotion does. An answer comes from the owner's kernel: it says that the
-// owner still has the address, not that its server or agent is alive, and no
-// answer says nothing about an owner that cannot be reached.
+// Probe checks concurrently for all VIPs whether another host replies for them. It changes no
+// address or neighbour entry, and may run during the promotion. A reply comes from the owner's
+// kernel, so it shows that the owner still has the address, not that its server or agent is alive.
+// A missing reply proves nothing about an unreachable owner.
 //
-// An address that this host holds is not asked for. The error joins those of
-// the addresses that could not be probed.
-func (s *Set) Probe(ctx context.Context) (Findings, error) {
+// This host does not reply to its own probe. The error joins the errors of the addresses that could
+// not be probed.
+func (s *Set) Probe(ctx context.Context) (ProbeResults, error) {
 	type probed struct {
-		Finding
+		ProbeResult
 		err error
 	}
-	all := each(s.cfg.Addresses, func(a Address) probed {
+	all := mapConcurrently(s.cfg.Addresses, func(a Address) probed {
 		f, err := s.probe(ctx, a)
-		return probed{f, errors.Join(err, s.prepare(a))}
+		return probed{f, errors.Join(err, s.prepareMacvlan(a))}
 	})
-	found := Findings{}
+	found := ProbeResults{}
 	var errs []error
 	for i, a := range s.cfg.Addresses {
 		if err := all[i].err; err != nil {
 			errs = append(errs, fmt.Errorf("probe for an owner of %s: %w", a, err))
 			continue
 		}
-		found[a.IP] = all[i].Finding
+		found[a.IP] = all[i].ProbeResult
 	}
 	return found, errors.Join(errs...)
 }
 
-// probe takes ProbeWait unless somebody answers. The question goes out three
-// times in it, so that one lost frame does not hide an owner.
-func (s *Set) probe(ctx context.Context, a Address) (Finding, error) {
+// probe probes one address and takes ProbeTimeout unless a host replies. It sends the query three
+// times, so that one lost frame does not hide an owner.
+func (s *Set) probe(ctx context.Context, a Address) (ProbeResult, error) {
 	began := clock.Now()
-	l, err := s.kernel.usable(a.Interface)
+	l, err := s.kernel.usableLink(a.Interface)
 	if err != nil {
-		return Finding{}, err
+		return ProbeResult{}, err
 	}
-	if l.lo {
-		return Finding{At: clock.Now()}, ctx.Err() // there are no neighbours
+	if l.isLoopback {
+		return ProbeResult{At: clock.Now()}, ctx.Err() // loopback has no neighbours
 	}
-	wait, cancel := context.WithTimeout(ctx, s.cfg.ProbeWait)
+	wait, cancel := context.WithTimeout(ctx, s.cfg.ProbeTimeout)
 	defer cancel()
-	owner, err := s.askOnce(wait, l, a.IP, question(a.IP, l.mac, netip.Addr{}), s.cfg.ProbeWait/3)
+	owner, err := s.queryFirstReply(wait, l, a.IP, queryFrame(a.IP, l.mac, netip.Addr{}), s.cfg.ProbeTimeout/3)
 	if err == nil && owner == nil {
-		err = ctx.Err() // cut short is not "nobody answered"
+		err = ctx.Err() // a cancelled probe does not prove that the address is free
 	}
 	if err != nil {
-		return Finding{}, err
+		return ProbeResult{}, err
 	}
 	now := clock.Now()
-	return Finding{Owner: owner, At: now, Took: now.Sub(began)}, nil
+	return ProbeResult{Owner: owner, At: now, Duration: now.Sub(began)}, nil
 }
 
-// Ask returns the link-layer address that a neighbour on that interface would
-// learn for ip: the first that somebody answers with. It is how another node
-// verifies where clients are led, and it changes nobody's entry for ip. A host
-// does not answer itself. When nobody answers within Config.AskWait the error
-// is ErrNobody; a context that ends sooner is the error itself.
+// Ask resolves ip on the interface and returns the MAC address in the first reply, as a neighbour
+// would learn it. Other nodes use it to verify where clients are routed. It changes no neighbour
+// entry for ip, and a host does not reply to itself. It returns ErrNoReply if no host replies
+// within Config.QueryTimeout, or the context's error if ctx ends first.
 func (s *Set) Ask(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error) {
-	l, err := s.kernel.usable(ifname)
+	l, err := s.kernel.usableLink(ifname)
 	if err != nil {
-		return nil, fmt.Errorf("ask for %s: %w", ip, err)
+		return nil, fmt.Errorf("resolve %s: %w", ip, err)
 	}
-	if l.lo {
-		return nil, fmt.Errorf("ask for %s on %s: %w", ip, ifname, ErrNobody) // there are no neighbours
+	if l.isLoopback {
+		return nil, fmt.Errorf("resolve %s on %s: %w", ip, ifname, ErrNoReply) // loopback has no neighbours
 	}
-	frame, err := s.kernel.question(l, ip)
+	frame, err := s.kernel.buildQuery(l, ip)
 	if err != nil {
-		return nil, fmt.Errorf("ask for %s: %w", ip, err)
+		return nil, fmt.Errorf("resolve %s: %w", ip, err)
 	}
-	wait, cancel := context.WithTimeout(ctx, s.cfg.AskWait)
+	wait, cancel := context.WithTimeout(ctx, s.cfg.QueryTimeout)
 	defer cancel()
-	mac, err := s.askOnce(wait, l, ip, frame, 20*time.Millisecond)
+	mac, err := s.queryFirstReply(wait, l, ip, frame, 20*time.Millisecond)
 	switch {
 	case err != nil:
 		return nil, err
 	case mac != nil:
 		return mac, nil
 	case ctx.Err() != nil:
-		return nil, fmt.Errorf("ask for %s on %s: %w", ip, ifname, ctx.Err())
+		return nil, fmt.Errorf("resolve %s on %s: %w", ip, ifname, ctx.Err())
 	}
-	return nil, fmt.Errorf("ask for %s on %s: %w", ip, ifname, ErrNobody)
+	return nil, fmt.Errorf("resolve %s on %s: %w", ip, ifname, ErrNoReply)
 }

@@ -16,110 +16,107 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// EventKind is what happened to an address or its interface.
+// EventKind is the type of an event on a VIP or its interface.
 type EventKind string
 
-// The events.
+// The kinds of event that Run reports.
 const (
-	// DuplicateSeen: another host claimed an address that is held here. The
-	// caller knows by MAC and epoch which of the two is right, and calls
-	// Reannounce or Drop. Reported again while it lasts, but no more often than
-	// Config.Quiet; a host that only answers is found at every Config.Refresh.
+	// DuplicateSeen means that another host claimed an address that this host holds. The caller
+	// uses the MAC and the epoch to decide which host is right, and calls Reannounce or Drop. The
+	// event repeats while the conflict lasts, at most once per Config.DuplicateReportInterval. A
+	// host that only replies to queries is detected at every Config.Refresh.
 	DuplicateSeen EventKind = "duplicate-seen"
-	// AddressLost: the kernel took an address away without being told to, or
-	// somebody else did. The next Bind puts it back.
+	// AddressLost means that the kernel or another program removed an address. The next Bind
+	// restores it.
 	AddressLost EventKind = "address-lost"
-	// CarrierLost and CarrierBack: the interface of the address lost its link,
-	// or has it again, upon which the addresses on it are announced anew.
-	CarrierLost EventKind = "carrier-lost"
-	CarrierBack EventKind = "carrier-back"
+	// CarrierLost and CarrierRestored mean that the VIP's interface lost or regained its link. When
+	// the link returns, its addresses are announced again.
+	CarrierLost     EventKind = "carrier-lost"
+	CarrierRestored EventKind = "carrier-back"
 )
 
-// ClaimLasts is how long a claim is taken to go on after it was heard. Run asks for other
-// owners every five seconds.
-const ClaimLasts = 12 * time.Second
+// ClaimTTL is how long another host's claim to a VIP stays valid after it was last seen. Run probes
+// for other owners every five seconds.
+const ClaimTTL = 12 * time.Second
 
-// Event is something that happened outside while Run was watching.
+// Event is an external change that Run detected.
 type Event struct {
 	Kind    EventKind
-	Address Address          // of carrier events only the interface
-	MAC     net.HardwareAddr // DuplicateSeen: who claims it
+	Address Address          // for carrier events, only Interface is set
+	MAC     net.HardwareAddr // for DuplicateSeen, the other host's MAC
 	At      cluster.Instant
 }
 
-// Events returns what Run saw. When nobody reads it, newer events are dropped;
-// none is lost for good, as each condition that lasts is reported again or
-// shown by Observe.
+// Events returns the channel of events from Run. New events are dropped while the channel is full.
+// No lasting condition is missed, because it is reported again or shown by Observe.
 func (s *Set) Events() <-chan Event { return s.events }
 
-// runner is the state of one Run.
+// runner holds the state of one Run call.
 type runner struct {
 	*Set
-	claims  chan claim
-	changes chan change
-	ears    map[string]ear // by interface name
-	carrier map[string]bool
-	// neighbours are, by interface name, those that were there before its carrier
-	// was lost.
-	neighbours map[string][]netlink.Neigh
-	reported   map[netip.Addr]cluster.Instant
-	readers    sync.WaitGroup
+	claims    chan addressClaim
+	changes   chan kernelEvent
+	listeners map[string]linkListener // by interface name
+	carrier   map[string]bool
+	// neighbours holds the neighbour entries saved before a carrier loss, by interface name.
+	neighbours   map[string][]netlink.Neigh
+	lastReported map[netip.Addr]cluster.Instant
+	readers      sync.WaitGroup
 }
 
-// ear is the sockets on which an interface's neighbours are heard.
-type ear struct {
+// linkListener holds the sockets that receive ARP and neighbour discovery frames on one interface.
+type linkListener struct {
 	index int
 	conns []*packet.Conn
 }
 
-// Run announces held addresses, in a burst and then slowly, and watches for
-// other owners, for the interfaces' carrier and for addresses that vanish. It
-// returns when the context ends, with nil, or if the kernel cannot be watched.
-// Only one Run at a time makes sense.
+// Run announces the held addresses, first in a burst and then periodically. It also watches for
+// other owners, carrier changes and removed addresses. It returns nil when ctx ends, or an error if
+// it cannot subscribe to kernel events. Call only one Run at a time.
 func (s *Set) Run(ctx context.Context) error {
 	r := &runner{
-		Set: s, claims: make(chan claim, 64), changes: make(chan change, 64),
-		ears: map[string]ear{}, carrier: map[string]bool{}, neighbours: map[string][]netlink.Neigh{},
-		reported: map[netip.Addr]cluster.Instant{},
+		Set: s, claims: make(chan addressClaim, 64), changes: make(chan kernelEvent, 64),
+		listeners: map[string]linkListener{}, carrier: map[string]bool{}, neighbours: map[string][]netlink.Neigh{},
+		lastReported: map[netip.Addr]cluster.Instant{},
 	}
 	watch, err := s.subscribe()
 	if err != nil {
-		return fmt.Errorf("watch the interfaces of virtual addresses: %w", err)
+		return fmt.Errorf("watch the VIP interfaces: %w", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	r.readers.Go(func() { watch.read(ctx, r.changes, s.log) })
 	defer r.readers.Wait()
-	defer r.deafen()
+	defer r.closeAllListeners()
 	defer watch.close()
 	defer cancel()
 
 	for _, name := range s.cfg.interfaces() {
-		r.observeLink(ctx, name)
+		r.handleLinkChange(ctx, name)
 	}
-	r.rememberNeighbours()
-	look := time.NewTicker(neighbourLook)
-	defer look.Stop()
+	r.saveNeighbours()
+	neighbourTicker := time.NewTicker(neighbourPollInterval)
+	defer neighbourTicker.Stop()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-look.C:
-			r.rememberNeighbours()
+		case <-neighbourTicker.C:
+			r.saveNeighbours()
 			continue
 		case <-timer.C:
-			r.listenAgain(ctx)
+			r.ensureListeners(ctx)
 		case <-s.wake:
 		case c := <-r.claims:
-			r.hear(ctx, c)
+			r.handleClaim(ctx, c)
 		case c := <-r.changes:
-			r.observe(ctx, c)
+			r.handleKernelEvent(ctx, c)
 		}
 
 		next, err := s.announceDue()
 		if err != nil {
-			s.log.WarnContext(ctx, "announce virtual addresses", "err", err)
+			s.log.WarnContext(ctx, "failed to announce the VIPs", "err", err)
 		}
 		wait := s.cfg.Refresh
 		if next != 0 {
@@ -129,97 +126,97 @@ func (s *Set) Run(ctx context.Context) error {
 	}
 }
 
-// listenAgain opens the ears of interfaces that have none, or that were
-// removed and made anew under the same name.
-func (r *runner) listenAgain(ctx context.Context) {
+// ensureListeners opens a listener on each interface that has none or that was recreated under the
+// same name.
+func (r *runner) ensureListeners(ctx context.Context) {
 	for _, name := range r.cfg.interfaces() {
-		l, err := r.kernel.link(name)
-		if err != nil || !l.arp {
-			continue // told by Bind, and by CheckHost
+		l, err := r.kernel.linkByName(name)
+		if err != nil || !l.hasARP {
+			continue // Bind and CheckHost report this
 		}
-		if r.ears[name].index == l.index {
+		if r.listeners[name].index == l.index {
 			continue
 		}
-		r.closeEar(name)
-		e := ear{index: l.index}
-		for _, v6 := range r.cfg.families(name) {
+		r.closeListener(name)
+		e := linkListener{index: l.index}
+		for _, v6 := range r.cfg.ipv6FlagsOn(name) {
 			conn, err := r.listen(l, v6)
 			if err != nil {
-				r.log.WarnContext(ctx, "listen for other owners", "interface", name, "err", err)
+				r.log.WarnContext(ctx, "failed to listen for other VIP owners", "interface", name, "err", err)
 				continue
 			}
 			e.conns = append(e.conns, conn)
-			r.readers.Go(func() { r.read(ctx, name, conn) })
+			r.readers.Go(func() { r.readClaims(ctx, name, conn) })
 		}
 
-		r.ears[name] = e
+		r.listeners[name] = e
 	}
 }
 
-func (r *runner) closeEar(name string) {
-	for _, c := range r.ears[name].conns {
+func (r *runner) closeListener(name string) {
+	for _, c := range r.listeners[name].conns {
 		_ = c.SetReadDeadline(time.Unix(1, 0)) // ends the reader
-		r.retire(c)
+		r.closeInBackground(c)
 	}
-	delete(r.ears, name)
+	delete(r.listeners, name)
 }
 
-func (r *runner) deafen() {
-	for name := range r.ears {
-		r.closeEar(name)
+func (r *runner) closeAllListeners() {
+	for name := range r.listeners {
+		r.closeListener(name)
 	}
 }
 
-// read hands on the claims of configured addresses that are heard on a link.
-func (r *runner) read(ctx context.Context, name string, conn *packet.Conn) {
+// readClaims forwards the claims to configured addresses that arrive on a link.
+func (r *runner) readClaims(ctx context.Context, name string, conn *packet.Conn) {
 	buf := make([]byte, 1514)
 	for {
 		n, _, err := conn.ReadFrom(buf)
 		switch {
-		case errors.Is(err, net.ErrClosed) || timeout(err) || ctx.Err() != nil:
+		case errors.Is(err, net.ErrClosed) || isTimeout(err) || ctx.Err() != nil:
 			return
 		case isDown(err):
-			continue // said once when the interface goes down; it may come up again
+			continue // reported once when the interface goes down; it may come up again
 		case err != nil:
-			r.log.WarnContext(ctx, "listen for other owners", "interface", name, "err", err)
+			r.log.WarnContext(ctx, "failed to listen for other VIP owners", "interface", name, "err", err)
 			return
 		}
 
-		c, ok := claimIn(buf[:n])
+		c, ok := parseClaim(buf[:n])
 		if !ok {
 			continue
 		}
-		if a, ok := r.cfg.address(c.ip); !ok || a.Interface != name {
+		if a, ok := r.cfg.lookupAddress(c.ip); !ok || a.Interface != name {
 			continue
 		}
 		select {
 		case r.claims <- c:
-		default: // so many claims at once say the same as the ones before
+		default: // the queue is full, and further claims add no information
 		}
 	}
 }
 
-// hear reports a claim if it is another host's and the address is held here.
-func (r *runner) hear(ctx context.Context, c claim) {
+// handleClaim emits DuplicateSeen if another host claims an address that this host holds.
+func (r *runner) handleClaim(ctx context.Context, c addressClaim) {
 	r.mu.Lock()
 	h := r.held[c.ip]
 	concerned := h != nil && !r.muted
 	r.mu.Unlock()
 	now := clock.Now()
-	if last, ok := r.reported[c.ip]; !concerned || ok && now.Sub(last) < r.cfg.Quiet {
+	if last, ok := r.lastReported[c.ip]; !concerned || ok && now.Sub(last) < r.cfg.DuplicateReportInterval {
 		return
 	}
 
-	// A host does not hear itself: under the address's own link-layer address that is
+	// A host does not receive its own frames, so a claim from the VIP's virtual MAC comes from
 	// another node.
-	if !h.virtual() || c.mac.String() != h.MAC.String() {
-		if ours, err := r.kernel.ours(c.mac); err != nil || ours {
+	if !h.hasVirtualMAC() || c.mac.String() != h.MAC.String() {
+		if ours, err := r.kernel.isLocalMAC(c.mac); err != nil || ours {
 			return
 		}
 	}
 
-	r.reported[c.ip] = now
-	r.log.WarnContext(ctx, "another host claims a virtual address", "address", c.ip, "mac", c.mac.String())
+	r.lastReported[c.ip] = now
+	r.log.WarnContext(ctx, "another host claims a VIP", "address", c.ip, "mac", c.mac.String())
 	r.emit(Event{Kind: DuplicateSeen, Address: h.Address, MAC: c.mac, At: now})
 }
 
@@ -227,6 +224,6 @@ func (s *Set) emit(e Event) {
 	select {
 	case s.events <- e:
 	default:
-		s.log.Warn("nobody reads the events of virtual addresses", "kind", e.Kind, "address", e.Address.String())
+		s.log.Warn("dropped a VIP event because the event queue is full", "kind", e.Kind, "address", e.Address.String())
 	}
 }

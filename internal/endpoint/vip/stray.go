@@ -10,36 +10,38 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Stray is one of the cluster's addresses on a host, whoever put it there.
-type Stray struct {
-	Presence
-	// Marked says that it carries this cluster's mark: it was bound by Baton.
+// StrayAddress is one of the cluster's VIPs found on a host, regardless of who added it.
+type StrayAddress struct {
+	InterfaceAddress
+	// Marked is true if the address carries this cluster's mark, which means that Baton bound it.
 	Marked bool
-	// With are the addresses that the kernel would remove together with it.
-	With []Presence
+	// Secondaries are the addresses that the kernel would remove together with this one.
+	Secondaries []InterfaceAddress
 
 	index int
 	flags uint32
 }
 
-// Strays returns where this host has some addresses, by whoever.
-func (a *Asker) StrayRemover(ips []netip.Addr) ([]Stray, error) {
+// StrayRemover returns every entry for the given addresses on this host, regardless of who added
+// it.
+func (a *LinkProber) StrayRemover(ips []netip.Addr) ([]StrayAddress, error) {
 	k := a.set.kernel
-	all, err := k.addresses()
+	all, err := k.listAddresses()
 	if err != nil {
 		return nil, err
 	}
-	var strays []Stray
+	var strays []StrayAddress
 	for _, p := range all {
 		if !slices.Contains(ips, p.prefix.Addr()) {
 			continue
 		}
-		s := Stray{Presence: Presence{p.prefix, k.name(p.index)}, Marked: k.mark.owns(p), index: p.index, flags: p.flags}
+		s := StrayAddress{InterfaceAddress: InterfaceAddress{p.prefix, k.interfaceName(p.index)}, Marked: k.mark.owns(p), index: p.index, flags: p.flags}
 		for _, q := range all {
-			// The kernel takes the others of a network along with the first one
-			// (unless promote_secondaries is set, which may change).
-			if s.first() && q.index == p.index && q.flags&unix.IFA_F_SECONDARY != 0 && q.prefix.Masked() == p.prefix.Masked() {
-				s.With = append(s.With, Presence{q.prefix, s.Interface})
+			// The kernel removes the secondary addresses of a network together with its primary
+			// address, unless promote_secondaries is set. That setting may change, so it is
+			// ignored.
+			if s.isPrimaryIPv4() && q.index == p.index && q.flags&unix.IFA_F_SECONDARY != 0 && q.prefix.Masked() == p.prefix.Masked() {
+				s.Secondaries = append(s.Secondaries, InterfaceAddress{q.prefix, s.Interface})
 			}
 		}
 		strays = append(strays, s)
@@ -47,28 +49,30 @@ func (a *Asker) StrayRemover(ips []netip.Addr) ([]Stray, error) {
 	return strays, nil
 }
 
-func (s Stray) first() bool { return s.Prefix.Addr().Is4() && s.flags&unix.IFA_F_SECONDARY == 0 }
+func (s StrayAddress) isPrimaryIPv4() bool {
+	return s.Prefix.Addr().Is4() && s.flags&unix.IFA_F_SECONDARY == 0
+}
 
-// ErrTakesAlong says that an address cannot be removed alone.
-var ErrTakesAlong = errors.New("the kernel would remove other addresses with it")
+// ErrHasSecondaries means that removing the address would also remove its secondary addresses.
+var ErrHasSecondaries = errors.New("the kernel would remove other addresses with it")
 
-// Remove takes a stray address from this host, whoever put it there. One that is gone
-// meanwhile is no error.
-func (a *Asker) Remove(s Stray) error {
-	if len(s.With) > 0 {
-		return fmt.Errorf("remove %s: %w: %v", s.Presence, ErrTakesAlong, s.With)
+// Remove removes a stray address from this host, regardless of who added it. It is not an error if
+// the address no longer exists.
+func (a *LinkProber) Remove(s StrayAddress) error {
+	if len(s.Secondaries) > 0 {
+		return fmt.Errorf("remove %s: %w: %v", s.InterfaceAddress, ErrHasSecondaries, s.Secondaries)
 	}
-	err := a.set.kernel.delete(s.Prefix, s.index)
+	err := a.set.kernel.deleteAddress(s.Prefix, s.index)
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
-		// The kernel does not know one of a point-to-point link without its other end.
+		// The kernel cannot match a point-to-point address without its peer address.
 		left, lerr := a.StrayRemover([]netip.Addr{s.Prefix.Addr()})
 		if lerr != nil || slices.ContainsFunc(left,
-			func(l Stray) bool { return l.index == s.index && l.Prefix == s.Prefix }) {
-			return errors.Join(fmt.Errorf("remove %s: the kernel does not; if it was added with a peer, remove it by hand (ip addr del … peer …)", s.Presence), lerr)
+			func(l StrayAddress) bool { return l.index == s.index && l.Prefix == s.Prefix }) {
+			return errors.Join(fmt.Errorf("remove %s: the kernel did not remove it; if it was added with a peer, remove it manually (ip addr del … peer …)", s.InterfaceAddress), lerr)
 		}
 	}
 	if err != nil && !errors.Is(err, syscall.EADDRNOTAVAIL) && !errors.Is(err, syscall.ENODEV) {
-		return fmt.Errorf("remove %s: %w", s.Presence, err)
+		return fmt.Errorf("remove %s: %w", s.InterfaceAddress, err)
 	}
 	return nil
 }

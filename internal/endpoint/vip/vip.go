@@ -1,25 +1,23 @@
-// Package vip answers whether this host holds the cluster's virtual addresses,
-// and takes them, announces them and gives them up.
+// Package vip binds, announces and releases the cluster's virtual IP addresses (VIPs) on this host,
+// and reports whether the host holds them.
 //
-// It never decides who may hold them, never changes a sysctl of an interface that it
-// did not make itself, and never touches an address, an interface or a firewall table
-// that does not carry this cluster's mark, but for a stray one that the caller shows it
-// (Asker.Remove). The
-// rule that must not be broken: nothing is bound, extended or announced beyond
-// the instant that the caller named, and the kernel takes the address away soon
-// after it even if no code of ours runs any more.
+// It does not decide which node may hold them. It changes sysctls only on interfaces that it
+// created. It changes only addresses, interfaces and firewall tables that carry this cluster's
+// mark, except for a stray address that the caller passes to LinkProber.Remove. The key invariant
+// is that nothing is bound, extended or announced after the expiry time given by the caller, and
+// that the kernel removes the address soon after that time even if Baton no longer runs.
 //
-// An address is always a /32 or /128 with IFA_F_NODAD (the duplicate-address
-// probe is our own, and quicker), a preferred lifetime of 0 so that it is never
-// chosen as the source of the host's own connections, and a valid lifetime in
-// whole seconds, rounded up: a backstop, the firewall gate is the exact one.
+// A VIP is always a /32 or /128 with IFA_F_NODAD, because this package runs its own, faster
+// duplicate address probe. Its preferred lifetime is 0, so it is never the source address of the
+// host's own connections. Its valid lifetime is rounded up to whole seconds and is only a backstop:
+// the firewall gate enforces the exact time.
 //
-// An address may also be on loopback. There are no neighbours then whom to ask or to
-// tell: routers lead to it, and whoever speaks with them (package frr) goes by what
-// the kernel has. It ends with the lease like the others.
+// A VIP may also be on loopback, where there are no neighbours to probe or notify. Routers then
+// route to it, and the routing daemon (see package frr) announces it while the kernel has it. It
+// expires with the lease like any other VIP.
 //
-// Unlike a central endpoint (package endpoint), a virtual address can only be
-// taken or given up here.
+// Unlike a central endpoint (package endpoint), a VIP can only be acquired or released on the local
+// host.
 package vip
 
 import (
@@ -34,81 +32,81 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Errors that a caller acts on.
+// Errors that callers are expected to handle.
 var (
-	// ErrForeignOwner says that a host that is not of the cluster answers for
-	// an address. It was not bound; try again later.
-	ErrForeignOwner = errors.New("a host that is not of the cluster answers for it")
-	// ErrExpired says that the instant until which an address was to be held
-	// has passed. It is not bound, or not extended.
-	ErrExpired = errors.New("the time until which it may be held has passed")
-	// ErrDropped says that the addresses were dropped while a Bind was under
-	// way. What that Bind had not bound yet stays unbound.
-	ErrDropped = errors.New("dropped meanwhile")
-	// ErrNotBound says that there is nothing to extend.
-	ErrNotBound = errors.New("not bound")
-	// ErrNobody says that no host answered for an address.
-	ErrNobody = errors.New("nobody answers for it")
+	// ErrForeignOwner means that a host outside the cluster replies for an address. The address was
+	// not bound. Retry later.
+	ErrForeignOwner = errors.New("a host outside the cluster is using the address")
+	// ErrExpired means that the requested expiry time has already passed. The address was not bound
+	// or extended.
+	ErrExpired = errors.New("the permission to hold the address has expired")
+	// ErrDropped means that Drop was called while Bind was in progress. Addresses that Bind had not
+	// yet bound stay unbound.
+	ErrDropped = errors.New("the address was dropped while it was being bound")
+	// ErrNotBound means that no address is bound, so none can be extended.
+	ErrNotBound = errors.New("no VIP is bound")
+	// ErrNoReply means that no host replied for an address.
+	ErrNoReply = errors.New("no host replied")
 )
 
-// Set is the virtual addresses of one cluster on this host. Its methods may be
-// called at the same time; Drop overtakes a Bind that waits.
+// Set manages the VIPs of one cluster on this host. It is safe for concurrent use. Drop does not
+// wait for a Bind that is blocked, and makes it fail.
 type Set struct {
 	cfg    Config
 	log    *slog.Logger
 	ns     netns.NsHandle
-	kernel *host
-	sender *sender
+	kernel *kernelClient
+	sender *frameSender
 
 	firewall firewall
 
-	mu      sync.Mutex
-	drops   uint64 // grows with every Drop, so that a waiting Bind notices
-	muted   bool   // by this process; the kernel is asked where it matters
-	held    map[netip.Addr]*holding
-	groups  groups
-	wake    chan struct{} // Run has something new to announce
-	events  chan Event
-	closing sync.WaitGroup // sockets whose closing nobody waits for
+	mu        sync.Mutex
+	dropCount uint64 // incremented by every Drop, so that a waiting Bind can detect it
+	muted     bool   // muted by this process; the kernel's state is read where needed
+	held      map[netip.Addr]*heldAddress
+	groups    multicastGroups
+	wake      chan struct{} // signals Run that the announcement schedule changed
+	events    chan Event
+	closing   sync.WaitGroup // sockets that are being closed in the background
 }
 
-// holding is one address that this process has bound.
-type holding struct {
+// heldAddress is one address that this process has bound.
+type heldAddress struct {
 	Address
-	on    link            // the interface that the configuration names
-	link  link            // the one that it is bound on: the same, or its macvlan
-	until cluster.Instant // as the caller last allowed
-	// backstop is an instant before which the kernel does not take it away.
-	backstop cluster.Instant
-	// burst is when the announcements began, sent how many have been made, and
-	// next when the next one is due.
-	burst cluster.Instant
-	sent  int
-	next  cluster.Instant
-	heard bool // at least one announcement went out
+	parent link            // the interface named in the configuration
+	link   link            // the interface that carries the address: parent or its macvlan
+	until  cluster.Instant // the latest expiry time given by the caller
+	// kernelExpiry is the earliest time at which the kernel may remove the address.
+	kernelExpiry cluster.Instant
+	// burstStart is when the announcements started, sent counts them, and next is when the next one
+	// is due.
+	burstStart    cluster.Instant
+	sent          int
+	next          cluster.Instant
+	announcedOnce bool // at least one announcement was sent
 }
 
-// New returns the set of addresses that cfg describes. It opens the sockets
-// that the other methods use, and starts and changes nothing. Close it.
+// New returns the Set for cfg. It opens the required sockets but starts and changes nothing. The
+// caller must close it.
 func New(cfg Config, log *slog.Logger) (*Set, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	s, err := open(cfg.withDefaults(), log)
+	s, err := openSet(cfg.withDefaults(), log)
 	if err != nil {
-		return nil, fmt.Errorf("open the sockets for virtual addresses: %w", err)
+		return nil, fmt.Errorf("open the sockets for the VIPs: %w", err)
 	}
 	return s, nil
 }
 
-func open(cfg Config, log *slog.Logger) (*Set, error) {
+func openSet(cfg Config, log *slog.Logger) (*Set, error) {
 	s := &Set{
 		cfg: cfg, log: log, ns: cfg.namespace(),
-		held: map[netip.Addr]*holding{}, wake: make(chan struct{}, 1), events: make(chan Event, 64),
+		held: map[netip.Addr]*heldAddress{}, wake: make(chan struct{}, 1), events: make(chan Event, 64),
 	}
 	s.groups.ns, s.firewall.namespace = s.ns, cfg.Namespace
 	var err error
-	if s.kernel, err = openKernel(s.ns, markOf(cfg.tableName())); err != nil {
+	if s.kernel, err = openKernel(s.ns, markForCluster(cfg.tableName())); err != nil {
 		return nil, err
 	}
 	if s.sender, err = openSender(s.ns); err != nil {
@@ -118,8 +116,8 @@ func open(cfg Config, log *slog.Logger) (*Set, error) {
 	return s, nil
 }
 
-// Close releases the sockets. It leaves the addresses as they are; call Drop
-// first to give them up. Run must have returned.
+// Close closes the sockets but leaves the addresses bound. Call Drop first to release them. Run
+// must have returned.
 func (s *Set) Close() error {
 	s.closing.Wait()
 	s.groups.close()
@@ -127,16 +125,16 @@ func (s *Set) Close() error {
 	return errors.Join(s.firewall.close(), s.sender.close())
 }
 
-// MACs returns this host's link-layer addresses on the interfaces of the
-// cluster's addresses, so that the other nodes can tell whose an owner's is.
+// MACs returns this host's MAC addresses on the VIP interfaces, so that other nodes can identify
+// the owner of a VIP.
 func (s *Set) MACs() ([]string, error) {
 	var macs []string
 	for _, name := range s.cfg.interfaces() {
-		l, err := s.kernel.link(name)
+		l, err := s.kernel.linkByName(name)
 		if err != nil {
 			return macs, err
 		}
-		if !l.lo { // that has one, the same on every host
+		if !l.isLoopback { // loopback has the same MAC on every host
 			macs = append(macs, l.mac.String())
 		}
 	}

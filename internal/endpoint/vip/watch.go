@@ -15,16 +15,15 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// change is one thing that the kernel's configuration became.
-type change struct {
-	link link       // of an interface; its name is empty otherwise
-	gone netip.Addr // an address that was removed
-	// missed says that notifications were lost, so that everything may have
-	// changed.
-	missed bool
+// kernelEvent is one netlink notification about a link or an address.
+type kernelEvent struct {
+	link        link       // the changed interface; its name is empty for other events
+	removedAddr netip.Addr // an address that was removed
+	// overflow is true if notifications were lost, so anything may have changed.
+	overflow bool
 }
 
-// subscription is the kernel's notifications about links and addresses.
+// subscription receives the kernel's notifications about links and addresses.
 type subscription struct{ socket *nl.NetlinkSocket }
 
 func (s *Set) subscribe() (subscription, error) {
@@ -35,9 +34,9 @@ func (s *Set) subscribe() (subscription, error) {
 
 func (w subscription) close() { w.socket.Close() }
 
-// read hands on the changes until the context ends or the socket is closed.
-func (w subscription) read(ctx context.Context, to chan<- change, log *slog.Logger) {
-	hand := func(c change) {
+// read forwards the notifications until ctx ends or the socket is closed.
+func (w subscription) read(ctx context.Context, to chan<- kernelEvent, log *slog.Logger) {
+	forward := func(c kernelEvent) {
 		select {
 		case to <- c:
 		case <-ctx.Done():
@@ -50,13 +49,13 @@ func (w subscription) read(ctx context.Context, to chan<- change, log *slog.Logg
 		case errors.Is(err, os.ErrClosed) || ctx.Err() != nil:
 			return
 		case errors.Is(err, unix.ENOBUFS):
-			hand(change{missed: true})
+			forward(kernelEvent{overflow: true})
 			continue
 		case err != nil:
-			log.WarnContext(ctx, "watch the interfaces of virtual addresses", "err", err)
+			log.WarnContext(ctx, "failed to watch the VIP interfaces", "err", err)
 			return
 		case from.Pid != nl.PidKernel:
-			continue // any process may send to us
+			continue // ignore messages from other processes
 		}
 
 		for _, m := range msgs {
@@ -64,106 +63,107 @@ func (w subscription) read(ctx context.Context, to chan<- change, log *slog.Logg
 			case unix.RTM_NEWLINK, unix.RTM_DELLINK:
 				head := unix.NlMsghdr(m.Header)
 				if l, err := netlink.LinkDeserialize(&head, m.Data); err == nil {
-					hand(change{link: linkOf(l)})
+					forward(kernelEvent{link: linkOf(l)})
 				}
 			case unix.RTM_DELADDR:
 				if a, ok := parseAddress(m.Data); ok {
-					hand(change{gone: a.prefix.Addr()})
+					forward(kernelEvent{removedAddr: a.prefix.Addr()})
 				}
 			}
 		}
 	}
 }
 
-// observe looks at the kernel where a change concerns us. It never believes the
-// notification itself: the kernel may have gone on since.
-func (r *runner) observe(ctx context.Context, c change) {
-	if c.link.name != "" || c.missed {
+// handleKernelEvent re-reads the kernel state that the event affects. It does not trust the
+// notification itself, which may be outdated.
+func (r *runner) handleKernelEvent(ctx context.Context, c kernelEvent) {
+	if c.link.name != "" || c.overflow {
 		for _, name := range r.cfg.interfaces() {
-			if c.missed || c.link.name == name {
-				r.observeLink(ctx, name)
+			if c.overflow || c.link.name == name {
+				r.handleLinkChange(ctx, name)
 			}
 		}
 	}
-	if c.gone.IsValid() || c.missed {
+	if c.removedAddr.IsValid() || c.overflow {
 		for _, a := range r.cfg.Addresses {
-			if c.missed || c.gone == a.IP {
-				r.observeGone(ctx, a)
+			if c.overflow || c.removedAddr == a.IP {
+				r.handleAddressRemoved(ctx, a)
 			}
 		}
 	}
 }
 
-func (r *runner) observeLink(ctx context.Context, name string) {
-	l, err := r.kernel.link(name)
+func (r *runner) handleLinkChange(ctx context.Context, name string) {
+	l, err := r.kernel.linkByName(name)
 	works := err == nil && l.up && l.carrier
 	worked, seen := r.carrier[name]
 	r.carrier[name] = works
 	if err == nil {
 		r.refreshLink(l)
 	}
-	r.listenAgain(ctx)
+	r.ensureListeners(ctx)
 	if seen && works == worked {
 		return
 	}
 	e := Event{Kind: CarrierLost, Address: Address{Interface: name}, At: clock.Now()}
 	if works {
-		e.Kind = CarrierBack
-		if n, err := r.kernel.remind(l.index, r.neighbours[name]); err != nil {
-			r.log.WarnContext(ctx, "neighbours after a lost carrier", "interface", name, "err", err)
+		e.Kind = CarrierRestored
+		if n, err := r.kernel.restoreNeighbours(l.index, r.neighbours[name]); err != nil {
+			r.log.WarnContext(ctx, "failed to restore neighbour entries after carrier loss", "interface", name, "err", err)
 		} else if n > 0 {
-			r.log.InfoContext(ctx, "neighbours after a lost carrier", "interface", name, "known_again", n)
+			r.log.InfoContext(ctx, "restored neighbour entries after carrier loss", "interface", name, "known_again", n)
 		}
-		if err := r.reannounce(func(h *holding) bool { return h.Interface == name }); err != nil {
-			r.log.WarnContext(ctx, "announce virtual addresses", "err", err)
+		if err := r.reannounce(func(h *heldAddress) bool { return h.Interface == name }); err != nil {
+			r.log.WarnContext(ctx, "failed to announce the VIPs", "err", err)
 		}
 	}
 
 	if seen || !works {
-		r.log.InfoContext(ctx, "carrier of an interface with virtual addresses", "interface", name, "carrier", works)
+		r.log.InfoContext(ctx, "carrier of a VIP interface changed", "interface", name, "carrier", works)
 		r.emit(e)
 	}
 }
 
-// refreshLink follows a change of the interface's own link-layer address.
+// refreshLink updates the held addresses and restarts their announcements when the interface's MAC
+// address changes.
 func (r *runner) refreshLink(l link) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, h := range r.held {
-		if h.on.index == l.index && h.on.mac.String() != l.mac.String() {
+		if h.parent.index == l.index && h.parent.mac.String() != l.mac.String() {
 			if h.link.index == l.index {
 				h.link = l
 			}
-			h.on = l
-			h.begin(clock.Now())
+			h.parent = l
+			h.restartAnnouncements(clock.Now())
 		}
 	}
 }
 
-// observeGone forgets a held address that the kernel does not have any more. If
-// it has it again, neighbours may have learnt otherwise meanwhile.
-func (r *runner) observeGone(ctx context.Context, a Address) {
+// handleAddressRemoved stops holding an address that the kernel no longer has. If the address is
+// already back, it announces it again, because neighbours may have learned another owner.
+func (r *runner) handleAddressRemoved(ctx context.Context, a Address) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := r.held[a.IP]
 	if h == nil || h.sent < 0 {
 		return
 	}
-	p, err := r.kernel.find(a, h.link.index)
+	p, err := r.kernel.findAddress(a, h.link.index)
 	switch {
 	case err != nil:
-		r.log.WarnContext(ctx, "look for a virtual address", "address", a.IP, "err", err)
+		r.log.WarnContext(ctx, "failed to look up a VIP", "address", a.IP, "err", err)
 	case p == nil || !r.kernel.mark.owns(*p):
 		delete(r.held, a.IP)
-		r.log.WarnContext(ctx, "a virtual address is gone from the host", "address", a.IP)
-		if err := r.lowerLocked(a); err != nil {
-			r.log.WarnContext(ctx, "remove the interface of a virtual address that is gone", "err", err)
+		r.log.WarnContext(ctx, "a VIP disappeared from this host", "address", a.IP)
+		if err := r.removeMacvlanLocked(a); err != nil {
+			r.log.WarnContext(ctx, "failed to remove the macvlan of a lost VIP", "err", err)
 		}
 		r.emit(Event{Kind: AddressLost, Address: a, At: clock.Now()})
 	default:
-		h.begin(clock.Now())
+		h.restartAnnouncements(clock.Now())
 		if err := r.announceLocked(h); err != nil {
-			r.log.WarnContext(ctx, "announce virtual addresses", "err", err)
+			r.log.WarnContext(ctx, "failed to announce the VIPs", "err", err)
 		}
 	}
 }

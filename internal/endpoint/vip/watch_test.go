@@ -15,8 +15,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// frame is what these tests need of a frame on the wire, decoded by offsets
-// that were written down from the RFCs and not shared with the package.
+// frame holds the fields of a captured frame that these tests need. They are decoded with offsets
+// taken from the RFCs, independently of the package's code.
 type frame struct {
 	raw      []byte
 	op       uint16 // ARP
@@ -31,7 +31,7 @@ const (
 	arpReplyOp   = 2
 )
 
-func decode(raw []byte) frame {
+func decodeFrame(raw []byte) frame {
 	f := frame{raw: raw}
 	if len(raw) < 14 {
 		return f
@@ -47,22 +47,22 @@ func decode(raw []byte) frame {
 	return f
 }
 
-// hearing is everything that arrives at a host.
-type hearing struct{ frames chan frame }
+// frameCapture collects all frames that arrive at a host.
+type frameCapture struct{ frames chan frame }
 
-// hear listens on the host's eth0, with a socket of its own making.
-func (h *host) hear(t testing.TB) *hearing {
+// captureFrames captures frames on the host's eth0 with its own raw socket.
+func (h *host) captureFrames(t testing.TB) *frameCapture {
 	t.Helper()
 	var fd int
 	var err error
-	h.in(func() { fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0x0300) }) // ETH_P_ALL
+	h.runInNamespace(func() { fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0x0300) }) // ETH_P_ALL
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 20000}); err != nil {
 		t.Fatal(err)
 	}
-	r := &hearing{frames: make(chan frame, 4096)}
+	r := &frameCapture{frames: make(chan frame, 4096)}
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
@@ -78,7 +78,7 @@ func (h *host) hear(t testing.TB) *hearing {
 				continue
 			}
 			select {
-			case r.frames <- decode(bytes.Clone(buf[:n])):
+			case r.frames <- decodeFrame(bytes.Clone(buf[:n])):
 			default:
 			}
 		}
@@ -94,9 +94,9 @@ func (h *host) hear(t testing.TB) *hearing {
 }
 
 // await returns the first frame for which ok holds.
-func (r *hearing) await(t testing.TB, what string, ok func(frame) bool) frame {
+func (r *frameCapture) await(t testing.TB, what string, ok func(frame) bool) frame {
 	t.Helper()
-	limit := time.NewTimer(patience)
+	limit := time.NewTimer(waitTimeout)
 	defer limit.Stop()
 	for {
 		select {
@@ -105,32 +105,32 @@ func (r *hearing) await(t testing.TB, what string, ok func(frame) bool) frame {
 				return f
 			}
 		case <-limit.C:
-			t.Fatalf("%s was not heard", what)
+			t.Fatalf("did not receive %s", what)
 		}
 	}
 }
 
-// until reads to the last frame, which the test itself brought about, and
-// reports every frame before it that should never have been sent.
-func (r *hearing) until(t testing.TB, from *host, last func(frame) bool, never func(frame) bool) {
+// expectNoneUntil reads frames until last matches a frame that the test triggered. It reports every
+// frame up to that point that matches never.
+func (r *frameCapture) expectNoneUntil(t testing.TB, from *host, last func(frame) bool, never func(frame) bool) {
 	t.Helper()
-	r.await(t, "the frame that ends the listening on "+from.name, func(f frame) bool {
+	r.await(t, "the final marker frame from "+from.name, func(f frame) bool {
 		if never(f) {
-			t.Errorf("heard from %s: % x", from.name, f.raw)
+			t.Errorf("unexpected frame from %s: % x", from.name, f.raw)
 		}
 		return last(f)
 	})
 }
 
-func TestAMutedHostAnswersForItsOwnAddressesOnly(t *testing.T) {
+func TestMute_HostRepliesOnlyForOwnAddresses(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db1.serve(t)
-	s, other := l.db1.set(t), l.db2.set(t)
+	s, other := l.db1.newSet(t), l.db2.newSet(t)
 	bind(t, s)
 	runSet(t, s)
 	for _, ip := range []netip.Addr{vip4, vip6} {
-		l.cl.awaitReach(t, ip, l.db1)
+		l.cl.awaitResponder(t, ip, l.db1)
 	}
 	if err := s.Mute(t.Context()); err != nil {
 		t.Fatal(err)
@@ -138,33 +138,33 @@ func TestAMutedHostAnswersForItsOwnAddressesOnly(t *testing.T) {
 	if err := s.Mute(t.Context()); err != nil {
 		t.Fatalf("muting twice: %v", err)
 	}
-	if o := observe(t, s); !o.Muted || len(o.Bound()) != 2 {
+	if o := observe(t, s); !o.Muted || len(o.BoundIPs()) != 2 {
 		t.Errorf("observed after mute: %+v", o)
 	}
-	heard := l.cl.hear(t)
+	heard := l.cl.captureFrames(t)
 	found, err := other.Probe(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for ip, f := range found {
 		if f.Owner != nil {
-			t.Errorf("a probe for %s is answered", ip)
+			t.Errorf("the muted host replied to a probe for %s", ip)
 		}
 	}
 	for _, own := range []string{"10.78.0.11", "fd78::b"} {
 		if mac, err := other.Ask(t.Context(), "eth0", netip.MustParseAddr(own)); err != nil || mac.String() != l.db1.mac {
-			t.Errorf("ask for its own %s: %v, %v", own, mac, err)
+			t.Errorf("resolve the host's own address %s: %v, %v", own, mac, err)
 		}
 	}
-	// Asking somebody for the first time from the virtual address would teach
-	// him where it is. It must not be heard; the same from its own address is.
+	// A request with the VIP as its source would teach the neighbour where the VIP is, so it must
+	// be blocked. The same request from the host's own address must pass.
 	l.db1.sh(t, "ip neigh flush dev eth0")
 	l.db1.sh(t, "ping -q -c 1 -W 1 -I 10.78.0.50 10.78.0.100 >/dev/null; ping -q -c 1 -W 1 -I fd78::50 fd78::64 >/dev/null; true")
 	if err := s.Reannounce(); err != nil {
 		t.Fatal(err)
 	}
 	l.db1.sh(t, "ip neigh flush dev eth0; ping -q -c 1 -W 5 10.78.0.100 >/dev/null")
-	heard.until(t, l.db1, func(f frame) bool { return f.op == arpRequestOp && f.spa.String() == "10.78.0.11" },
+	heard.expectNoneUntil(t, l.db1, func(f frame) bool { return f.op == arpRequestOp && f.spa.String() == "10.78.0.11" },
 		func(f frame) bool {
 			return f.spa == vip4 || f.icmp == 136 && f.target == vip6 || f.icmp == 135 && f.src == vip6
 		})
@@ -182,10 +182,10 @@ func TestAMutedHostAnswersForItsOwnAddressesOnly(t *testing.T) {
 	}
 }
 
-func TestMuteIsObservedAsGoneWhenSomebodyFlushesTheFirewall(t *testing.T) {
+func TestObserve_DetectsFlushedMuteRules(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t)
+	s := l.db1.newSet(t)
 	for _, command := range []string{"nft flush ruleset", "nft flush table arp baton_shop_mute",
 		"nft delete table ip6 baton_shop_mute"} {
 		if err := s.Mute(t.Context()); err != nil {
@@ -201,24 +201,25 @@ func TestMuteIsObservedAsGoneWhenSomebodyFlushesTheFirewall(t *testing.T) {
 	}
 }
 
-func TestASecondOwnerIsReportedAndAnsweredWithAnAnnouncement(t *testing.T) {
+func TestRun_ReportsDuplicateOwnerAndReannounces(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t)
+	s := l.db1.newSet(t)
 	runSet(t, s)
 	bind(t, s)
-	usurper := l.db2.set(t)
+	secondOwner := l.db2.newSet(t)
 	for _, ip := range []netip.Addr{vip4, vip6} {
 		t.Run(ip.String(), func(t *testing.T) {
-			one := l.db2.set(t, func(c *vip.Config) { c.Addresses = l.db2.config(ip).Addresses })
+			one := l.db2.newSet(t, func(c *vip.Config) { c.Addresses = l.db2.config(ip).Addresses })
 			bind(t, one, l.db1)
 			e := awaitEvent(t, s, vip.DuplicateSeen)
 			if e.Address.IP != ip || e.MAC.String() != l.db2.mac || e.At == 0 {
 				t.Errorf("event: %+v", e)
 			}
-			drop(t, usurper)
-			// The caller found by epoch that it is ours.
-			heard := l.cl.hear(t)
+			drop(t, secondOwner)
+			// Assume that the caller compared epochs and found that this host is the rightful
+			// owner.
+			heard := l.cl.captureFrames(t)
 			if err := s.Reannounce(); err != nil {
 				t.Fatal(err)
 			}
@@ -228,14 +229,14 @@ func TestASecondOwnerIsReportedAndAnsweredWithAnAnnouncement(t *testing.T) {
 	}
 }
 
-func TestAnOwnerThatKeepsQuietIsFoundByAsking(t *testing.T) {
+func TestRun_DetectsPassiveOwnerByProbing(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t, func(c *vip.Config) { c.Refresh = 20 * time.Millisecond })
+	s := l.db1.newSet(t, func(c *vip.Config) { c.Refresh = 20 * time.Millisecond })
 	runSet(t, s)
 	bind(t, s)
 	for _, by := range []string{vip4.String() + "/32", vip6.String() + "/128 nodad"} {
-		l.db2.ip(t, "addr add "+by+" dev eth0") // by hand: it tells nobody
+		l.db2.ip(t, "addr add "+by+" dev eth0") // added manually, so it is not announced
 	}
 	found := map[netip.Addr]bool{}
 	for len(found) < 2 {
@@ -247,28 +248,28 @@ func TestAnOwnerThatKeepsQuietIsFoundByAsking(t *testing.T) {
 	}
 }
 
-func TestDuplicatesAreReportedNoOftenerThanTheQuietTime(t *testing.T) {
+func TestRun_RateLimitsDuplicateEvents(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t, func(c *vip.Config) { c.Quiet = time.Hour; c.Addresses = c.Addresses[:1] })
+	s := l.db1.newSet(t, func(c *vip.Config) { c.DuplicateReportInterval = time.Hour; c.Addresses = c.Addresses[:1] })
 	runSet(t, s)
 	bind(t, s)
-	usurper := l.db2.set(t, func(c *vip.Config) { c.Addresses = c.Addresses[:1] })
-	bind(t, usurper, l.db1)
+	secondOwner := l.db2.newSet(t, func(c *vip.Config) { c.Addresses = c.Addresses[:1] })
+	bind(t, secondOwner, l.db1)
 	awaitEvent(t, s, vip.DuplicateSeen)
-	heard := l.db1.hear(t)
+	heard := l.db1.captureFrames(t)
 	for range 20 {
-		if err := usurper.Reannounce(); err != nil {
+		if err := secondOwner.Reannounce(); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	for range 40 { // all of them have arrived, and more
-		heard.await(t, "the usurper", func(f frame) bool { return f.spa == vip4 })
+	for range 40 { // wait until all of the announcements have arrived
+		heard.await(t, "an announcement from the second owner", func(f frame) bool { return f.spa == vip4 })
 	}
-	drop(t, usurper)
+	drop(t, secondOwner)
 
-	// An event of another kind shows that Run has gone on.
+	// An event of another kind proves that Run has processed the earlier frames.
 	l.sw.ip(t, "link set v-db1 down")
 	for {
 		select {
@@ -277,31 +278,31 @@ func TestDuplicatesAreReportedNoOftenerThanTheQuietTime(t *testing.T) {
 				return
 			}
 			t.Errorf("reported again: %+v", e)
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("no event for the lost carrier")
 		}
 	}
 }
 
-func TestWhenTheCarrierIsBackTheAddressesAreAnnouncedAgain(t *testing.T) {
+func TestRun_ReannouncesWhenCarrierReturns(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t, func(c *vip.Config) { c.Refresh = time.Hour })
+	s := l.db1.newSet(t, func(c *vip.Config) { c.Refresh = time.Hour })
 	runSet(t, s)
 	bind(t, s)
 	l.sw.ip(t, "link set v-db1 down")
 	if e := awaitEvent(t, s, vip.CarrierLost); e.Address.Interface != "eth0" {
 		t.Errorf("event: %+v", e)
 	}
-	heard := l.sw.hear(t)
+	heard := l.sw.captureFrames(t)
 	l.sw.ip(t, "link set v-db1 up")
-	awaitEvent(t, s, vip.CarrierBack)
+	awaitEvent(t, s, vip.CarrierRestored)
 
-	// The announcement was sent before the event, so it is heard before the
-	// answer to this; one of the burst is hardly ever due just then.
+	// The announcement is sent before the event, so it arrives before the reply to this ping. A
+	// burst announcement is very unlikely to be due at this moment.
 	l.cl.sh(t, "ip neigh flush dev eth0; ping -q -c 1 -W 5 10.78.0.11 >/dev/null")
 	announced := false
-	heard.await(t, "the host itself", func(f frame) bool {
+	heard.await(t, "the host's ARP reply", func(f frame) bool {
 		announced = announced || f.spa == vip4 && f.tpa == vip4
 		return f.op == arpReplyOp && f.spa.String() == "10.78.0.11"
 	})
@@ -310,9 +311,9 @@ func TestWhenTheCarrierIsBackTheAddressesAreAnnouncedAgain(t *testing.T) {
 	}
 }
 
-// TestWhenTheCarrierIsBackTheNeighboursAreKnown: with the carrier the kernel
-// forgets them all, and asks for each only once a second.
-func TestWhenTheCarrierIsBackTheNeighboursAreKnown(t *testing.T) {
+// The kernel deletes all neighbour entries on carrier loss, and retries resolving each one only
+// once per second.
+func TestRun_RestoresNeighboursWhenCarrierReturns(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db1.sh(t, "ping -q -c 1 -W 5 10.78.0.12 >/dev/null; ping -q -c 1 -W 5 fd78::c >/dev/null")
@@ -320,77 +321,77 @@ func TestWhenTheCarrierIsBackTheNeighboursAreKnown(t *testing.T) {
 	knows := func(peer string) bool {
 		return strings.Contains(l.db1.ip(t, "neigh show "+peer+" dev eth0"), l.db2.mac)
 	}
-	s := l.db1.set(t)
+	s := l.db1.newSet(t)
 	for _, p := range peers {
 		if !knows(p) {
-			t.Fatalf("%s answered, and is not known", p)
+			t.Fatalf("%s responded but has no neighbour entry", p)
 		}
 	}
 
-	heard := l.cl.hear(t)
+	heard := l.cl.captureFrames(t)
 	runSet(t, s)
 	bind(t, s)
-	heard.await(t, "that Run announces", func(f frame) bool { return f.spa == vip4 })
+	heard.await(t, "an announcement from Run", func(f frame) bool { return f.spa == vip4 })
 	l.sw.ip(t, "link set v-db1 down")
 	awaitEvent(t, s, vip.CarrierLost)
 	for _, p := range peers {
 		if knows(p) {
-			t.Fatalf("the kernel has not forgotten %s: the test shows nothing", p)
+			t.Fatalf("the kernel kept the neighbour entry for %s, so the test is invalid", p)
 		}
 	}
 
 	l.sw.ip(t, "link set v-db1 up")
-	awaitEvent(t, s, vip.CarrierBack)
+	awaitEvent(t, s, vip.CarrierRestored)
 	for _, p := range peers {
 		if !knows(p) {
-			t.Errorf("%s, of whom nobody has heard since, is not known", p)
+			t.Errorf("the neighbour entry for %s was not restored", p)
 		}
 	}
 }
 
-func TestAddressesThatWentWithTheInterfaceAreReportedAndBoundAgain(t *testing.T) {
+func TestRun_ReportsAddressLostOnInterfaceDown(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db1.serve(t)
-	s := l.db1.set(t)
+	s := l.db1.newSet(t)
 	runSet(t, s)
 	bind(t, s)
 	l.db1.ip(t, "link set eth0 down") // the kernel flushes IPv6 addresses
 	if e := awaitEvent(t, s, vip.AddressLost); e.Address.IP != vip6 {
 		t.Errorf("event: %+v", e)
 	}
-	if bound := observe(t, s).Bound(); len(bound) != 0 {
+	if bound := observe(t, s).BoundIPs(); len(bound) != 0 {
 		t.Errorf("observed as bound with the interface down: %v", bound)
 	}
-	if _, err := s.Bind(t.Context(), vip.Claim{Until: in(time.Minute)}); err == nil {
+	if _, err := s.Bind(t.Context(), vip.BindRequest{Until: fromNow(time.Minute)}); err == nil {
 		t.Error("bound on an interface that is down")
 	}
 	l.db1.ip(t, "link set eth0 up", "addr add fd78::b/64 dev eth0 nodad")
 	await(t, func() bool {
-		_, err := s.Bind(t.Context(), vip.Claim{Until: in(time.Minute)})
+		_, err := s.Bind(t.Context(), vip.BindRequest{Until: fromNow(time.Minute)})
 		return err == nil
-	}, func() string { return "it cannot be bound again: " + l.db1.ip(t, "addr") })
+	}, func() string { return "failed to bind the addresses again: " + l.db1.ip(t, "addr") })
 	for _, ip := range []netip.Addr{vip4, vip6} {
-		l.cl.awaitReach(t, ip, l.db1)
+		l.cl.awaitResponder(t, ip, l.db1)
 	}
 }
 
-func TestNothingIsAnnouncedAfterDropOrPastTheEnd(t *testing.T) {
+func TestRun_StopsAnnouncingAfterDropOrExpiry(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.set(t)
+	s := l.db1.newSet(t)
 	runSet(t, s)
 	end := func(f frame) bool { return f.op == arpReplyOp && f.spa.String() == "10.78.0.11" }
 	ours := func(f frame) bool { return f.spa == vip4 || f.icmp == 136 && f.target == vip6 }
 	ping := func() { l.cl.sh(t, "ip neigh flush dev eth0; ping -q -c 1 -W 5 10.78.0.11 >/dev/null") }
-	// silence listens until that instant, which is after an announcement that
-	// would have been due.
+	// silence checks that no announcement arrives before until, which is later than the next
+	// scheduled announcement.
 	silence := func(until cluster.Instant) {
 		ping()
-		heard := l.cl.hear(t) // what was sent before has arrived before the ping
-		await(t, func() bool { return clock.Now() > until }, func() string { return "time stands still" })
+		heard := l.cl.captureFrames(t) // earlier frames have arrived before the ping returned
+		await(t, func() bool { return clock.Now() > until }, func() string { return "the clock did not advance" })
 		ping()
-		heard.until(t, l.db1, end, ours)
+		heard.expectNoneUntil(t, l.db1, end, ours)
 	}
 
 	bound := clock.Now()
@@ -398,13 +399,13 @@ func TestNothingIsAnnouncedAfterDropOrPastTheEnd(t *testing.T) {
 	drop(t, s)
 	silence(bound.Add(700 * time.Millisecond))
 
-	heard := l.cl.hear(t)
+	heard := l.cl.captureFrames(t)
 	bound = clock.Now()
-	if _, err := s.Bind(t.Context(), vip.Claim{Until: bound.Add(300 * time.Millisecond)}); err != nil {
+	if _, err := s.Bind(t.Context(), vip.BindRequest{Until: bound.Add(300 * time.Millisecond)}); err != nil {
 		t.Fatal(err)
 	}
 	heard.await(t, "an announcement", ours)
 	await(t, func() bool { return clock.Now() > bound.Add(300*time.Millisecond) },
-		func() string { return "time stands still" })
+		func() string { return "the clock did not advance" })
 	silence(bound.Add(800 * time.Millisecond))
 }

@@ -193,7 +193,7 @@ func (l *lab) takeOver() {
 	set, err := vip.New(cfg, slog.New(slog.DiscardHandler))
 	must(l.t, err)
 	l.t.Cleanup(func() { set.Close() })
-	report, err := set.Bind(l.t.Context(), vip.Claim{Until: clock.Now().Add(time.Hour)})
+	report, err := set.Bind(l.t.Context(), vip.BindRequest{Until: clock.Now().Add(time.Hour)})
 	if err != nil {
 		l.t.Fatalf("bind the addresses: %v: %+v", err, report)
 	}

@@ -73,7 +73,7 @@ func Clean(ctx context.Context, o Options) (Report, error) {
 }
 
 func (c *cleaner) addresses() error {
-	left, err := vip.LeftBehind()
+	left, err := vip.FindLeftovers()
 	if err != nil {
 		return err
 	}

@@ -87,7 +87,7 @@ func leave(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := set.Bind(t.Context(), vip.Claim{Until: clock.Now().Add(time.Minute)}); err != nil {
+		if _, err := set.Bind(t.Context(), vip.BindRequest{Until: clock.Now().Add(time.Minute)}); err != nil {
 			t.Fatal(err)
 		}
 		if err := errors.Join(set.Mute(t.Context()), set.Close()); err != nil {

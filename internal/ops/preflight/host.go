@@ -188,7 +188,7 @@ func misfits(c *config.Config) ([]config.HostMismatch, error) {
 			if !ok {
 				return nil, fmt.Errorf("look at the virtual addresses: %w", err)
 			}
-			all = append(all, config.HostMismatch{Key: of.block + wrong.Key, Problem: wrong.What, Remedy: wrong.Mend})
+			all = append(all, config.HostMismatch{Key: of.block + wrong.Key, Problem: wrong.Problem, Remedy: wrong.Hint})
 		}
 	}
 	return all, nil

@@ -205,7 +205,7 @@ func testWithdrawsOnLeaseExpiry(t *testing.T, w testEnv) {
 
 	// Use a longer lease only if the machine is so busy that the router gets the routes too late.
 	for lease := 200 * time.Millisecond; ; lease *= 2 {
-		if _, err := s.Bind(t.Context(), vip.Claim{Until: clock.Now().Add(lease)}); err != nil &&
+		if _, err := s.Bind(t.Context(), vip.BindRequest{Until: clock.Now().Add(lease)}); err != nil &&
 			!errors.Is(err, vip.ErrExpired) {
 			t.Fatal(err)
 		}

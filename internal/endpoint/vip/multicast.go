@@ -12,19 +12,18 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// groups are memberships in the multicast groups on which neighbours ask for IPv6
-// addresses. Switches that look at memberships hand such a question only to those who
-// said that they want it, which the kernel says on the interface of the address. On one
-// that sends nothing by itself it cannot; so the host joins on the interface below it,
-// in that one's name.
-type groups struct {
+// multicastGroups manages membership in the solicited-node multicast groups of IPv6 VIPs. Switches
+// with MLD snooping forward neighbour solicitations only to group members. The kernel normally
+// reports membership on the address's interface, but a macvlan of Baton may send nothing. The host
+// therefore joins on the parent interface.
+type multicastGroups struct {
 	ns     netns.NsHandle
-	fd     int // 0: nothing was joined yet
+	fd     int // 0 until the first group is joined
 	joined map[netip.Addr]int
 }
 
-// join has the host hear questions for ip on an interface, by its number.
-func (g *groups) join(ip netip.Addr, index int) error {
+// join joins the solicited-node group of ip on the interface with the given index.
+func (g *multicastGroups) join(ip netip.Addr, index int) error {
 	if ip.Is4() || g.joined[ip] == index {
 		return nil
 	}
@@ -36,16 +35,16 @@ func (g *groups) join(ip netip.Addr, index int) error {
 		})
 		if err != nil {
 			g.fd = 0
-			return fmt.Errorf("open a socket to hear questions for %s: %w", ip, err)
+			return fmt.Errorf("open a socket to join the multicast group of %s: %w", ip, err)
 		}
 	}
 
 	r := &unix.IPv6Mreq{Multiaddr: solicitedNode(ip).As16(), Interface: uint32(index)}
 
-	// Two addresses may have the same group.
+	// Two addresses may share a group, so EADDRINUSE is not an error.
 	if err := unix.SetsockoptIPv6Mreq(g.fd, unix.IPPROTO_IPV6, unix.IPV6_JOIN_GROUP, r); err != nil &&
 		!errors.Is(err, syscall.EADDRINUSE) {
-		return fmt.Errorf("hear questions for %s: %w", ip, err)
+		return fmt.Errorf("join the multicast group of %s: %w", ip, err)
 	}
 	if g.joined == nil {
 		g.joined = map[netip.Addr]int{}
@@ -54,8 +53,9 @@ func (g *groups) join(ip netip.Addr, index int) error {
 	return nil
 }
 
-// leave ends what join did; once nothing is left, also for interfaces that are gone.
-func (g *groups) leave(ip netip.Addr) {
+// leave leaves the group of ip. After the last group it closes the socket, which also releases
+// memberships on deleted interfaces.
+func (g *multicastGroups) leave(ip netip.Addr) {
 	index, is := g.joined[ip]
 	if !is {
 		return
@@ -72,10 +72,10 @@ func (g *groups) leave(ip netip.Addr) {
 		return
 	}
 	_ = unix.SetsockoptIPv6Mreq(g.fd, unix.IPPROTO_IPV6, unix.IPV6_LEAVE_GROUP,
-		&unix.IPv6Mreq{Multiaddr: solicitedNode(ip).As16(), Interface: uint32(index)}) // gone with its interface
+		&unix.IPv6Mreq{Multiaddr: solicitedNode(ip).As16(), Interface: uint32(index)}) // fails only if the interface was deleted
 }
 
-func (g *groups) close() {
+func (g *multicastGroups) close() {
 	if g.fd != 0 {
 		_ = unix.Close(g.fd)
 	}

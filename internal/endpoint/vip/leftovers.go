@@ -1,0 +1,144 @@
+package vip
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+)
+
+// Leftover is an address, firewall table or interface on this host that carries the cluster's mark.
+type Leftover struct {
+	Address InterfaceAddress // zero for a table or an interface
+	Table   string           // empty for an address or an interface
+	Device  string           // name of a macvlan interface that Baton created
+	index   int
+	metric  uint32 // the address's metric, which identifies its mark
+	link    netlink.Link
+}
+
+func (l Leftover) String() string {
+	switch {
+	case l.Table != "":
+		return "table " + l.Table
+	case l.Device != "":
+		return "interface " + l.Device
+	}
+	return l.Address.String()
+}
+
+// listLeftovers returns the marked addresses, followed by the macvlan interfaces of VIPs with a
+// virtual MAC.
+func (k *kernelClient) listLeftovers() (found []Leftover, err error) {
+	addresses, err := k.listAddresses()
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range addresses {
+		if k.mark.owns(p) {
+			found = append(found, Leftover{Address: InterfaceAddress{p.prefix, k.interfaceName(p.index)}, index: p.index, metric: p.metric})
+		}
+	}
+	devices, err := k.listMacvlans()
+	for _, d := range devices {
+		found = append(found, Leftover{Device: d.Attrs().Name, link: d})
+	}
+	return found, err
+}
+
+// removeLeftover removes an address or an interface. It is not an error if it no longer exists.
+func (k *kernelClient) removeLeftover(one Leftover) error {
+	if one.link != nil {
+		return k.deleteMacvlan(one.link)
+	}
+	of := *k
+	of.mark.metric = one.metric
+	if err := of.removeAddress(one.Address.Prefix.Addr(), one.index); err != nil {
+		return fmt.Errorf("remove %s: %w", one.Address, err)
+	}
+	return nil
+}
+
+// removeLeftovers removes as many of the leftovers as it can and returns the removed ones.
+func (k *kernelClient) removeLeftovers(found []Leftover) (removed []Leftover, err error) {
+	for _, l := range found {
+		if one := k.removeLeftover(l); one != nil {
+			err = errors.Join(err, one)
+			continue
+		}
+		removed = append(removed, l)
+	}
+	return removed, err
+}
+
+// cleanupLocked removes everything of this cluster from the host, including items that are no
+// longer configured, and returns what it removed.
+func (s *Set) cleanupLocked() ([]Leftover, error) {
+	found, err := s.kernel.listLeftovers()
+	if err != nil && len(found) == 0 {
+		return nil, err
+	}
+	removed, removeErr := s.kernel.removeLeftovers(found)
+	s.groups.close()
+	errs := []error{err, removeErr}
+	if len(removed) == len(found) { // without these rules, a remaining macvlan would reply for other addresses
+		tables, err := s.removeTables(MACTable(s.cfg.tableName()))
+		removed, errs = append(removed, tables...), append(errs, err)
+	}
+	tables, err := s.unmuteLocked() // last, so that the addresses stay muted until they are removed
+	return append(removed, tables...), errors.Join(append(errs, err)...)
+}
+
+// RemoveStaleDevices removes the macvlan interfaces and firewall rules that an earlier
+// configuration of the cluster left on the host and that do not expire. It keeps those that cfg
+// names. The agent calls it at startup. cfg may have no addresses.
+func RemoveStaleDevices(cfg Config) ([]Leftover, error) {
+	k, err := openKernel(cfg.namespace(), markForCluster(cfg.tableName()))
+	if err != nil {
+		return nil, err
+	}
+	defer k.close()
+	found, err := k.listLeftovers()
+	if err != nil {
+		return nil, err
+	}
+	removed, err := k.removeLeftovers(slices.DeleteFunc(found, func(l Leftover) bool {
+		return l.link == nil || slices.ContainsFunc(cfg.Addresses,
+			func(a Address) bool { return a.hasVirtualMAC() && k.mark.macvlanName(a) == l.Device })
+	}))
+	if len(removed) > 0 {
+		s := &Set{cfg: cfg, kernel: k, firewall: firewall{namespace: cfg.Namespace}}
+		err = errors.Join(err, s.ensureMACRulesLocked(), s.firewall.close())
+	}
+	return removed, err
+}
+
+// Leftovers lists the VIPs and macvlan interfaces of all clusters on this host. The caller must
+// close it.
+type Leftovers struct {
+	All    []Leftover
+	kernel *kernelClient
+}
+
+// FindLeftovers lists Baton's VIPs and interfaces on a host where no agent runs. Each interface is
+// listed after its addresses.
+func FindLeftovers() (*Leftovers, error) {
+	k, err := openKernel(netns.None(), ownerMark{anyCluster: true})
+	if err != nil {
+		return nil, err
+	}
+	all, err := k.listLeftovers()
+	if err != nil {
+		k.close()
+		return nil, err
+	}
+	return &Leftovers{all, k}, nil
+}
+
+// Remove removes one leftover from the host.
+func (l *Leftovers) Remove(one Leftover) error { return l.kernel.removeLeftover(one) }
+
+// Close closes the netlink sockets.
+func (l *Leftovers) Close() { l.kernel.close() }

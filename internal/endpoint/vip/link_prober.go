@@ -1,0 +1,38 @@
+package vip
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+)
+
+// LinkProber inspects the local network without holding any address. For example, it checks whether
+// an interface has carrier and whether a neighbour responds.
+type LinkProber struct{ set *Set }
+
+// NewLinkProber opens the required sockets. It uses only QueryTimeout and Namespace from cfg. The
+// caller must close it.
+func NewLinkProber(cfg Config, log *slog.Logger) (*LinkProber, error) {
+	s, err := openSet(cfg.withDefaults(), log)
+	if err != nil {
+		return nil, fmt.Errorf("open the sockets for neighbour probes: %w", err)
+	}
+	return &LinkProber{s}, nil
+}
+
+// Close releases the sockets.
+func (a *LinkProber) Close() error { return a.set.Close() }
+
+// Carrier reports whether an interface is up and has carrier.
+func (a *LinkProber) Carrier(ifname string) (bool, error) {
+	l, err := a.set.kernel.linkByName(ifname)
+	return err == nil && l.up && l.carrier, err
+}
+
+// Ask resolves an address as Set.Ask does. It uses ARP or neighbour discovery, which work even for
+// a host that drops ICMP echo requests.
+func (a *LinkProber) Ask(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error) {
+	return a.set.Ask(ctx, ifname, ip)
+}

@@ -1,0 +1,237 @@
+package vip
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// Timing of a lookup. The host repeats its query until it gets a reply, and then listens a little
+// longer for replies from other hosts.
+const (
+	lookupRetryInterval = 30 * time.Millisecond
+	lookupExtraWait     = 100 * time.Millisecond
+	lookupTimeout       = 500 * time.Millisecond
+)
+
+// LookupResult is what this host finds when it resolves a VIP as any neighbour would.
+type LookupResult struct {
+	IP netip.Addr `json:"ip"`
+	// Interface is the interface on which the query was sent. It is empty if the address is not in
+	// a network of this host, or if that interface is down.
+	Interface string `json:"interface,omitempty"`
+	// Answers are the replies received on the wire, in order of arrival, one per MAC address.
+	Answers []NeighbourReply `json:"answers,omitempty"`
+	// Cached is the MAC address in this host's neighbour cache before the query. It is empty if
+	// there was no entry.
+	Cached string `json:"cached,omitempty"`
+	// CachedIsStatic is true if Cached is a permanent entry, which announcements do not update.
+	CachedIsStatic bool `json:"fixed,omitempty"`
+	// LocalCopies lists the interfaces on which this host has the address itself.
+	LocalCopies []string `json:"here,omitempty"`
+	// Routed is the result of an ICMP echo. It is set if the address is not in a network of this
+	// host.
+	Routed *EchoResult `json:"routed,omitempty"`
+	// Error is the reason why the lookup failed.
+	Error string `json:"wrong,omitempty"`
+}
+
+// NeighbourReply is one host's reply to an ARP request or neighbour solicitation.
+type NeighbourReply struct {
+	MAC     string        `json:"mac"`
+	Latency time.Duration `json:"after_ns"` // time since the first query
+}
+
+// LookupAddresses resolves all addresses concurrently by ARP or neighbour discovery. It reports the
+// replies from the wire separately from the kernel's cached entry. Its only side effect is that an
+// existing neighbour entry on this host may be updated.
+func (a *LinkProber) LookupAddresses(ctx context.Context, q LookupRequest) []LookupResult {
+	control := sync.OnceFunc(func() {
+		if q.Control.IsValid() && q.Token != "" {
+			_, _ = a.sendEchoes(ctx, q.Control, q.Token) // the receiving host reports whether the echo arrived
+		}
+	})
+	return mapConcurrently(q.IPs, func(ip netip.Addr) LookupResult {
+		s := LookupResult{IP: ip}
+		err := a.lookupOnLink(ctx, &s)
+		if err == nil && s.Interface == "" && len(s.LocalCopies) == 0 && q.Token != "" {
+			var other sync.WaitGroup
+			other.Go(control)
+			s.Routed, err = a.sendEchoes(ctx, ip, q.Token)
+			other.Wait()
+		}
+		if err != nil {
+			s.Error = err.Error()
+		}
+		return s
+	})
+}
+
+// lookupOnLink resolves one address on the directly connected network.
+func (a *LinkProber) lookupOnLink(ctx context.Context, s *LookupResult) error {
+	k := a.set.kernel
+	all, err := k.listAddresses()
+	if err != nil {
+		return err
+	}
+	for _, p := range all {
+		if p.prefix.Addr() == s.IP {
+			s.LocalCopies = append(s.LocalCopies, InterfaceAddress{p.prefix, k.interfaceName(p.index)}.String())
+		}
+	}
+
+	l, found, err := k.interfaceForAddress(s.IP, all)
+	if err != nil || !found {
+		return err
+	}
+	s.Interface = l.name
+	if err := k.readNeighbourCache(l.index, s); err != nil {
+		return err
+	}
+	frame, err := k.buildQuery(l, s.IP)
+	if err != nil {
+		return err
+	}
+	s.Answers, err = a.collectReplies(ctx, l, s.IP, frame)
+	return err
+}
+
+// interfaceForAddress returns the active interface whose network contains ip.
+func (k *kernelClient) interfaceForAddress(ip netip.Addr, all []kernelAddress) (l link, found bool, err error) {
+	links, err := k.handle.LinkList()
+	if err != nil {
+		return link{}, false, fmt.Errorf("list interfaces: %w", err)
+	}
+	for _, one := range links {
+		l := linkOf(one)
+		if !l.hasARP || !l.up || !l.carrier {
+			continue
+		}
+		if slices.ContainsFunc(networksOf(l.index, ip, all), func(n netip.Prefix) bool { return n.Contains(ip) }) {
+			return l, true, nil
+		}
+	}
+	return link{}, false, nil
+}
+
+// readNeighbourCache stores the kernel's neighbour entry for the address in s.
+func (k *kernelClient) readNeighbourCache(index int, s *LookupResult) error {
+	list, err := k.handle.NeighList(index, familyOf(s.IP))
+	if err != nil {
+		return fmt.Errorf("list the neighbours: %w", err)
+	}
+	i := slices.IndexFunc(list, func(n netlink.Neigh) bool {
+		ip, ok := netip.AddrFromSlice(n.IP)
+		return ok && ip.Unmap() == s.IP && n.State&(resolvedStates|unix.NUD_PERMANENT) != 0 && len(n.HardwareAddr) > 0
+	})
+	if i >= 0 {
+		s.Cached, s.CachedIsStatic = list[i].HardwareAddr.String(), list[i].State&unix.NUD_PERMANENT != 0
+	}
+	return nil
+}
+
+// collectReplies repeats the query until a host replies, listens a little longer, and returns all
+// replies. It ignores broadcast announcements and counts only frames addressed to this host.
+// Multicast replies count only if this host has no IPv6 source address.
+func (a *LinkProber) collectReplies(ctx context.Context, l link, ip netip.Addr, frame []byte) (answers []NeighbourReply, err error) {
+	lookupCtx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	toAll := ip.Is6() && bytes.Equal(frame[etherLen+8:etherLen+24], netip.IPv6Unspecified().AsSlice())
+	began := clock.Now()
+	err = a.set.queryNeighbours(lookupCtx, l, ip, frame, lookupRetryInterval, func(c addressClaim, got []byte) bool {
+		mac := c.mac.String()
+		if (toAll || bytes.Equal(got[:6], l.mac)) && !slices.ContainsFunc(answers, func(a NeighbourReply) bool { return a.MAC == mac }) {
+			if answers = append(answers, NeighbourReply{MAC: mac, Latency: clock.Now().Sub(began)}); len(answers) == 1 {
+				time.AfterFunc(lookupExtraWait, cancel)
+			}
+		}
+		return false
+	})
+	return answers, errors.Join(err, ctx.Err())
+}
+
+// MACs returns this host's MAC addresses on the interfaces whose networks contain ips. It is for a
+// host that must not have any of these addresses.
+func (a *LinkProber) MACs(ips []netip.Addr) ([]string, error) {
+	all, err := a.set.kernel.listAddresses()
+	if err != nil {
+		return nil, err
+	}
+	var macs []string
+	for _, ip := range ips {
+		l, found, err := a.set.kernel.interfaceForAddress(ip, all)
+		if err != nil {
+			return macs, err
+		}
+		if found && !slices.Contains(macs, l.mac.String()) {
+			macs = append(macs, l.mac.String())
+		}
+	}
+	return macs, nil
+}
+
+// Placement describes where this host has one of its VIPs. It gives the MAC address that neighbours
+// should resolve, and the others that they may get if the host has several interfaces in one
+// network.
+type Placement struct {
+	Present   bool
+	MAC       string   // MAC of the interface with the VIP; empty on loopback or if absent
+	OtherMACs []string // MACs of the host's other interfaces
+}
+
+// Placements returns where this host has each of its VIPs, as read from the kernel.
+func (s *Set) Placements() (map[netip.Addr]Placement, error) {
+	all, err := s.kernel.listAddresses()
+	if err != nil {
+		return nil, err
+	}
+	links, err := s.kernel.handle.LinkList()
+	if err != nil {
+		return nil, fmt.Errorf("list interfaces: %w", err)
+	}
+	homes := map[netip.Addr]Placement{}
+	for _, a := range s.cfg.Addresses {
+		var h Placement
+		i := slices.IndexFunc(all, func(p kernelAddress) bool { return p.prefix.Addr() == a.IP && s.kernel.mark.owns(p) })
+		h.Present = i >= 0
+		for _, one := range links {
+			l := linkOf(one)
+			switch {
+			case !l.hasARP:
+			case i >= 0 && l.index == all[i].index:
+				h.MAC = l.mac.String()
+			case !slices.Contains(h.OtherMACs, l.mac.String()):
+				h.OtherMACs = append(h.OtherMACs, l.mac.String())
+			}
+		}
+		homes[a.IP] = h
+	}
+	return homes, nil
+}
+
+// Announce restarts the announcement burst for some of the held addresses. Use it when a neighbour
+// was found to have a wrong entry.
+func (s *Set) Announce(ips []netip.Addr) error {
+	return s.reannounce(func(h *heldAddress) bool { return slices.Contains(ips, h.IP) })
+}
+
+// mapConcurrently calls do for all addresses concurrently and returns the results in order.
+func mapConcurrently[A, R any](addresses []A, do func(A) R) []R {
+	results := make([]R, len(addresses))
+	var all sync.WaitGroup
+	for i, a := range addresses {
+		all.Go(func() { results[i] = do(a) })
+	}
+	all.Wait()
+	return results
+}

@@ -1,0 +1,171 @@
+package vip
+
+import (
+	"fmt"
+	"hash/fnv"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/google/nftables/userdata"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// A VIP with a virtual MAC needs rules in two firewall tables:
+//
+//   - On all other interfaces, the host does not reply for the VIP or use it as the source of its
+//     own requests, because neighbours would learn that interface's MAC. Requests use the host's
+//     own address instead. This is the effect of arp_announce=2, without changing a setting that
+//     Baton does not own.
+//   - On the VIP's macvlan, the host replies only for the VIP and sends nothing else. This includes
+//     replies for its other addresses, and the multicast membership report that the kernel sends
+//     when the VIP is removed or expires. One frame from the old host would make a switch send the
+//     clients back to it.
+//   - The host forwards no packets that arrive on the macvlan, and ignores router messages there.
+//
+// Responses to clients leave through the interface that routes to the client, with that interface's
+// MAC, as on a VRRP router. No routes need to be copied.
+
+// MACTable returns the name of the tables (families arp and inet) for a cluster's VIPs that have a
+// virtual MAC.
+func MACTable(clusterName string) string { return "baton_" + clusterName + "_mac" }
+
+// macRulesPriority places these rules before the mute rules, so that a request rewritten to the
+// host's own address is not muted.
+const macRulesPriority = -10
+
+// macRuleTarget is a VIP whose macvlan exists or is about to be created. hostAddr is the host's own
+// address in that network, which replaces the VIP as the source of ARP requests. It is invalid if
+// there is none, and for IPv6, where the kernel chooses the source itself.
+type macRuleTarget struct {
+	Address
+	hostAddr netip.Addr
+}
+
+// macTables returns the firewall tables that the given VIPs need.
+func (s *Set) macTables(of []macRuleTarget) []table {
+	const sender, target = 14, 24 // offsets of the IP addresses in an ARP packet
+	const network, transport = expr.PayloadBaseNetworkHeader, expr.PayloadBaseTransportHeader
+	var arpIn, arpOut, in, out, forward [][]expr.Any
+	for _, a := range of {
+		device, ip := s.kernel.mark.macvlanName(a.Address), a.IP.AsSlice()
+		on, onOut := matchInterface(expr.MetaKeyIIFNAME, device, expr.CmpOpEq), matchInterface(expr.MetaKeyOIFNAME, device, expr.CmpOpEq)
+		if a.IP.Is4() {
+			off, offOut := matchInterface(expr.MetaKeyIIFNAME, device, expr.CmpOpNeq), matchInterface(expr.MetaKeyOIFNAME, device, expr.CmpOpNeq)
+			arpIn = append(arpIn, dropRule(off, matchPayload(network, target, ip)), dropRule(on, matchPayloadNot(network, target, ip)))
+			arpOut = append(arpOut, rewriteARPSender(a.hostAddr, offOut, matchPayload(network, sender, ip)), dropRule(onOut, matchPayloadNot(network, sender, ip)))
+		} else {
+			arpIn, arpOut = append(arpIn, dropRule(on)), append(arpOut, dropRule(onOut))
+			out = append(out, acceptRule(onOut, matchICMPv6Type(ndAdvert), matchPayload(transport, 8, ip)))
+		}
+		in = append(in, dropRule(on, matchICMPv6Type(ndRouter)), dropRule(on, matchICMPv6Type(ndRedirect)))
+		out, forward = append(out, dropRule(onOut)), append(forward, dropRule(on))
+	}
+
+	name, priority, version := MACTable(s.cfg.tableName()), nftables.ChainPriorityRef(macRulesPriority), s.rulesVersion(of)
+	return []table{
+		{name, nftables.TableFamilyARP, priority, []chain{{chainIn, arpIn}, {chainOut, arpOut}}, version},
+		{name, nftables.TableFamilyINet, priority, []chain{{chainIn, in}, {chainOut, out}, {chainForward, forward}}, version},
+	}
+}
+
+const (
+	ndRouter   = 134
+	ndRedirect = 137
+)
+
+// ensureMACRulesLocked atomically installs the rules for every VIP whose macvlan exists, and for
+// the VIPs in next. The caller holds mu.
+func (s *Set) ensureMACRulesLocked(next ...Address) error {
+	of, err := s.listMACRuleTargets(next...)
+	if err != nil {
+		return err
+	}
+	if len(of) == 0 {
+		_, err := s.removeTables(MACTable(s.cfg.tableName()))
+		return err
+	}
+	tables := s.macTables(of)
+	if there, err := s.hasTables(tables); there || err != nil {
+		return err
+	}
+	if err := s.applyTables(tables); err != nil {
+		return fmt.Errorf("install the nftables rules that stop other interfaces from replying for the VIPs: %w", err)
+	}
+	return nil
+}
+
+// listMACRuleTargets returns the VIPs that need virtual MAC rules.
+func (s *Set) listMACRuleTargets(next ...Address) ([]macRuleTarget, error) {
+	links, err := s.kernel.listMacvlans()
+	if err != nil {
+		return nil, err
+	}
+	var of []macRuleTarget
+	for _, a := range s.cfg.Addresses {
+		is := func(l netlink.Link) bool { return l.Attrs().Name == s.kernel.mark.macvlanName(a) }
+		if a.hasVirtualMAC() && (slices.Contains(next, a) || slices.ContainsFunc(links, is)) {
+			of = append(of, macRuleTarget{Address: a})
+		}
+	}
+
+	if len(of) == 0 {
+		return nil, nil
+	}
+	all, err := s.kernel.listAddresses()
+	if err != nil {
+		return nil, err
+	}
+	for i, a := range of {
+		for _, p := range all {
+			if p.prefix.Addr().Is4() && !p.prefix.IsSingleIP() && p.prefix.Contains(a.IP) && !of[i].hostAddr.IsValid() {
+				of[i].hostAddr = p.prefix.Addr()
+			}
+		}
+	}
+	return of, nil
+}
+
+// rulesVersion returns the comment stored with every rule. It changes when the set of addresses
+// changes.
+func (s *Set) rulesVersion(of []macRuleTarget) []byte {
+	h := fnv.New32a()
+	for _, a := range of {
+		fmt.Fprint(h, a.IP, s.kernel.mark.macvlanName(a.Address), a.hostAddr)
+	}
+	return userdata.AppendString(nil, userdata.TypeComment, fmt.Sprintf("baton %08x", h.Sum32()))
+}
+
+// areMACRulesInstalled reports whether the kernel has all virtual MAC rules.
+func (s *Set) areMACRulesInstalled() (bool, error) {
+	of, err := s.listMACRuleTargets()
+	if len(of) == 0 || err != nil {
+		return err == nil, err
+	}
+	return s.hasTables(s.macTables(of))
+}
+
+// matchInterface matches the name of a packet's input or output interface.
+func matchInterface(key expr.MetaKey, name string, op expr.CmpOp) []expr.Any {
+	padded := make([]byte, unix.IFNAMSIZ)
+	copy(padded, name)
+	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: op, Register: 1, Data: padded}}
+}
+
+func acceptRule(conditions ...[]expr.Any) []expr.Any {
+	return append(slices.Concat(conditions...), &expr.Verdict{Kind: expr.VerdictAccept})
+}
+
+// rewriteARPSender returns a rule that replaces the sender address of an ARP packet. If sender is
+// invalid, the rule drops the packet.
+func rewriteARPSender(sender netip.Addr, conditions ...[]expr.Any) []expr.Any {
+	if !sender.IsValid() {
+		return dropRule(conditions...)
+	}
+	return append(slices.Concat(conditions...),
+		&expr.Immediate{Register: 1, Data: sender.AsSlice()},
+		&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: 1,
+			Base: expr.PayloadBaseNetworkHeader, Offset: 14, Len: 4})
+}
