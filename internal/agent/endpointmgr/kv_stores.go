@@ -44,7 +44,7 @@ func openWebhook(o openParams) (endpoint.Endpoint, error) {
 		all = append(all, webhook.Request(r))
 	}
 
-	return webhook.Open(o.Name, webhook.Options{Requests: all, Headers: w.Headers, Observe: webhook.Question(w.Observe),
+	return webhook.Open(o.Name, webhook.Options{Requests: all, Headers: w.Headers, Observe: webhook.ObserveOptions(w.Observe),
 		Secret: o.secret.Reveal(), Sign: w.Sign, Cluster: o.config.Cluster, Servers: o.servers(),
 		Client: httpclient.Client{TLS: tls}, Now: o.wall})
 }

@@ -1,11 +1,9 @@
-// Package webhook answers how something that takes HTTP requests is told which
-// node is primary: a config centre's API, the control plane of a proxy, a script
-// behind a web server.
+// Package webhook implements an endpoint that announces the primary through HTTP requests, for
+// example to a configuration service, a proxy's control plane, or a script behind a web server.
 //
-// It signs what it sends, follows nobody to another host and shows no secret. The
-// rule: where it leads is what the observe URL answers now; without such a URL
-// nobody can say, and Observe says that (endpoint.ErrUnseen) instead of repeating
-// what was sent.
+// It signs its requests, follows no redirect to another host, and never reveals the secret. The
+// reported target is what the observe URL currently returns. Without such a URL the target is
+// unknown, and Observe returns endpoint.ErrUnobservable instead of repeating what was sent.
 package webhook
 
 import (
@@ -24,67 +22,67 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// Options say what is sent where. Texts are templates of package render.
+// Options configures an Endpoint. URLs, bodies and header values are templates of package tmpl.
 type Options struct {
-	Requests []Request // one after the other; each after the success of the one before
-	Headers  []string  // of all of them: "Name: value"
-	Observe  Question  // zero: it cannot be asked
+	Requests []Request      // sent in order, until one fails
+	Headers  []string       // added to every request, as "Name: value"
+	Observe  ObserveOptions // zero if the target cannot be queried
 	Secret   string
-	// Sign has every request carry a signature (httpclient.Signature), if there is a secret.
+	// Sign adds a signature (httpclient.Signature) to every request, if a secret is set.
 	Sign    bool
 	Cluster string
-	Servers []tmpl.Server // of all data nodes
+	Servers []tmpl.Server // the servers of all data nodes
 	Client  httpclient.Client
-	Now     func() time.Time // the wall clock, which signatures carry
+	Now     func() time.Time // wall clock for signature timestamps
 }
 
-// Request is one of them.
+// Request configures one HTTP request of a webhook.
 type Request struct {
 	URL    string
 	Method string
 	Body   string
-	Expect string // a regular expression that the answer has to match; empty: any 2xx
+	Expect string // regular expression that the response must match; if empty, any 2xx is accepted
 }
 
-// Endpoint is one webhook. It implements endpoint.Endpoint.
+// Endpoint manages one webhook. It implements endpoint.Endpoint.
 type Endpoint struct {
 	o        Options
-	requests []request
-	headers  []header
-	look     *look
+	requests []requestTemplate
+	headers  []headerTemplate
+	observer *observer
 
 	mu    sync.Mutex
 	guard endpoint.EpochGuard
 }
 
-type request struct {
+type requestTemplate struct {
 	method    string
 	url, body tmpl.Template
 	expect    *regexp.Regexp
 }
 
-type header struct {
+type headerTemplate struct {
 	name  string
 	value tmpl.Template
 }
 
-// Open prepares a webhook. It calls nobody.
+// Open parses the templates and returns an endpoint for the webhook. It sends no request.
 func Open(name string, o Options) (*Endpoint, error) {
 	e := &Endpoint{guard: endpoint.EpochGuard{Endpoint: name}, o: o}
 	for i, r := range o.Requests {
 		url, err := tmpl.Parse(r.URL, o.Secret)
 		if err != nil {
-			return nil, fmt.Errorf("the URL of request %d: %w", i+1, err)
+			return nil, fmt.Errorf("parse the URL of request %d: %w", i+1, err)
 		}
 		body, err := tmpl.Parse(r.Body, o.Secret)
 		if err != nil {
-			return nil, fmt.Errorf("the body of request %d: %w", i+1, err)
+			return nil, fmt.Errorf("parse the body of request %d: %w", i+1, err)
 		}
 		expect, err := regexp.Compile(r.Expect)
 		if err != nil {
-			return nil, fmt.Errorf("what request %d expects: %w", i+1, err)
+			return nil, fmt.Errorf("compile the expect pattern of request %d: %w", i+1, err)
 		}
-		e.requests = append(e.requests, request{r.Method, url, body, expect})
+		e.requests = append(e.requests, requestTemplate{r.Method, url, body, expect})
 	}
 
 	for _, h := range o.Headers {
@@ -94,27 +92,27 @@ func Open(name string, o Options) (*Endpoint, error) {
 		}
 		text, err := tmpl.Parse(value, o.Secret)
 		if err != nil {
-			return nil, fmt.Errorf("the header %s: %w", name, err)
+			return nil, fmt.Errorf("parse the header %s: %w", name, err)
 		}
-		e.headers = append(e.headers, header{name, text})
+		e.headers = append(e.headers, headerTemplate{name, text})
 	}
 
 	var err error
-	e.look, err = openLook(o)
+	e.observer, err = newObserver(o)
 	return e, err
 }
 
-// SplitHeader takes "Name: value" apart.
+// SplitHeader splits "Name: value" into the canonical header name and the value.
 func SplitHeader(text string) (name, value string, err error) {
 	name, value, ok := strings.Cut(text, ":")
 	if !ok || name == "" || strings.ContainsAny(name, " \t\r\n") {
-		return "", "", fmt.Errorf("%q is no header: write it as Name: value", text)
+		return "", "", fmt.Errorf("%q is not a valid header: write it as Name: value", text)
 	}
 	return textproto.CanonicalMIMEHeaderKey(name), strings.TrimSpace(value), nil
 }
 
-// Set implements endpoint.Endpoint. What leads there already is not told again; what
-// cannot be asked is told.
+// Set implements endpoint.Endpoint. It sends nothing if the receiver already has the target. If the
+// target cannot be observed, it always sends the requests.
 func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	e.mu.Lock()
 	err := e.guard.CheckEpoch(ctx, target.Epoch)
@@ -122,10 +120,10 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err != nil {
 		return err
 	}
-	if e.look != nil {
+	if e.observer != nil {
 		have, err := e.Observe(ctx)
 		switch {
-		case err != nil: // setting it may mend that
+		case err != nil: // sending the requests may fix the error
 		case have.Epoch > target.Epoch:
 			return &endpoint.StaleEpochError{Endpoint: e.guard.Endpoint, Requested: target.Epoch, Known: have.Epoch}
 		case have.HasSameNode(target) && (have.Epoch == target.Epoch || have.Epoch == 0):
@@ -149,25 +147,25 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	return nil
 }
 
-func (e *Endpoint) send(ctx context.Context, r request, d tmpl.Data) error {
+func (e *Endpoint) send(ctx context.Context, r requestTemplate, d tmpl.Data) error {
 	body, err := r.body.Text(d)
 	if err != nil {
 		return fmt.Errorf("render the body: %w", err)
 	}
-	answer, err := e.ask(ctx, r.method, r.url, []byte(body), d)
+	answer, err := e.doRequest(ctx, r.method, r.url, []byte(body), d)
 	if err != nil {
 		return err
 	}
 	if !r.expect.Match(answer) {
-		return fmt.Errorf("the answer %q is not as expected (%s)", httpclient.Excerpt(answer, e.hidden()), r.expect)
+		return fmt.Errorf("the response %q does not match the expected pattern (%s)", httpclient.Excerpt(answer, e.secretsToRedact()), r.expect)
 	}
 	return nil
 }
 
-func (e *Endpoint) hidden() []string { return []string{e.o.Secret} }
+func (e *Endpoint) secretsToRedact() []string { return []string{e.o.Secret} }
 
-// ask puts one request, with all headers and signed.
-func (e *Endpoint) ask(ctx context.Context, method string, at tmpl.Template, body []byte,
+// doRequest sends one request with all configured headers and the signature.
+func (e *Endpoint) doRequest(ctx context.Context, method string, at tmpl.Template, body []byte,
 	d tmpl.Data) ([]byte, error) {
 	url, err := at.Text(d)
 	if err != nil {
@@ -187,5 +185,5 @@ func (e *Endpoint) ask(ctx context.Context, method string, at tmpl.Template, bod
 		h.Set(httpclient.HeaderTime, now)
 		h.Set(httpclient.HeaderSignature, httpclient.Signature(e.o.Secret, now, body))
 	}
-	return e.o.Client.Do(ctx, httpclient.Request{Method: method, URL: url, Header: h, Body: body, Hidden: e.hidden()})
+	return e.o.Client.Do(ctx, httpclient.Request{Method: method, URL: url, Header: h, Body: body, Hidden: e.secretsToRedact()})
 }

@@ -16,47 +16,48 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// Question says where it is asked which node is primary, and where in the answer that
-// stands. At most one of JSON and Match is given; without, the answer is it.
-type Question struct {
+// ObserveOptions configures the URL that returns the current primary, and where to find it in the
+// response. At most one of JSON and Match may be set. If neither is set, the whole response is
+// used.
+type ObserveOptions struct {
 	URL string
-	// JSON is a pointer into the answer (RFC 6901), such as /data/value.
+	// JSON is a JSON pointer into the response (RFC 6901), such as /data/value.
 	JSON string
 	// Match is a regular expression with one group.
 	Match string
 }
 
-// look is a Question that has been read.
-type look struct {
+// observer is the parsed form of ObserveOptions.
+type observer struct {
 	url     tmpl.Template
 	pointer string
 	match   *regexp.Regexp
 }
 
-func openLook(o Options) (*look, error) {
+func newObserver(o Options) (*observer, error) {
 	if o.Observe.URL == "" {
 		return nil, nil
 	}
 	url, err := tmpl.Parse(o.Observe.URL, o.Secret)
 	if err != nil {
-		return nil, fmt.Errorf("the URL that is asked: %w", err)
+		return nil, fmt.Errorf("parse the observe URL: %w", err)
 	}
-	l := &look{url: url, pointer: o.Observe.JSON}
+	l := &observer{url: url, pointer: o.Observe.JSON}
 	if o.Observe.Match != "" {
 		if l.match, err = regexp.Compile(o.Observe.Match); err != nil {
-			return nil, fmt.Errorf("what is looked for in the answer: %w", err)
+			return nil, fmt.Errorf("compile the observe pattern: %w", err)
 		}
 	}
 	return l, nil
 }
 
-// Observe implements endpoint.Endpoint: it asks. What is not there (404) leads
-// nowhere; an answer that names no node of this cluster is endpoint.ErrForeign.
+// Observe implements endpoint.Endpoint by requesting the observe URL. Status 404 means an empty
+// target. A response that names no node of this cluster results in endpoint.ErrForeign.
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
-	if e.look == nil {
+	if e.observer == nil {
 		return endpoint.Target{}, endpoint.ErrUnobservable
 	}
-	answer, err := e.ask(ctx, http.MethodGet, e.look.url, nil, tmpl.Data{Cluster: e.o.Cluster})
+	answer, err := e.doRequest(ctx, http.MethodGet, e.observer.url, nil, tmpl.Data{Cluster: e.o.Cluster})
 	var status *httpclient.StatusError
 	switch {
 	case errors.As(err, &status) && status.Status == http.StatusNotFound:
@@ -65,21 +66,21 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 		return endpoint.Target{}, err
 	}
 
-	said, err := e.look.find(answer)
+	value, err := e.observer.extract(answer)
 	if err != nil {
-		return endpoint.Target{}, fmt.Errorf("the answer %q: %w: %w",
-			httpclient.Excerpt(answer, e.hidden()), err, endpoint.ErrForeign)
+		return endpoint.Target{}, fmt.Errorf("unexpected response %q: %w: %w",
+			httpclient.Excerpt(answer, e.secretsToRedact()), err, endpoint.ErrForeign)
 	}
-	return e.named(said)
+	return e.parseTarget(value)
 }
 
-// find is the part of an answer that names the primary.
-func (l *look) find(answer []byte) (string, error) {
+// extract returns the part of a response that names the primary.
+func (l *observer) extract(answer []byte) (string, error) {
 	switch {
 	case l.match != nil:
 		found := l.match.FindSubmatch(answer)
 		if found == nil {
-			return "", fmt.Errorf("nothing in it matches %s", l.match)
+			return "", fmt.Errorf("no match for %s", l.match)
 		}
 		return string(found[1]), nil
 	case l.pointer != "":
@@ -87,17 +88,18 @@ func (l *look) find(answer []byte) (string, error) {
 		if err := json.Unmarshal(answer, &all); err != nil {
 			return "", err
 		}
-		return at(all, l.pointer)
+		return resolveJSONPointer(all, l.pointer)
 	}
 	return strings.TrimSpace(string(answer)), nil
 }
 
-var unescaped = strings.NewReplacer("~1", "/", "~0", "~")
+var pointerUnescaper = strings.NewReplacer("~1", "/", "~0", "~")
 
-// at follows a JSON pointer. A text is returned as it is, anything else as JSON.
-func at(v any, pointer string) (string, error) {
+// resolveJSONPointer returns the value at a JSON pointer. A string is returned as it is, and any
+// other value as JSON.
+func resolveJSONPointer(v any, pointer string) (string, error) {
 	for _, step := range strings.Split(strings.TrimPrefix(pointer, "/"), "/") {
-		step = unescaped.Replace(step)
+		step = pointerUnescaper.Replace(step)
 		var next any
 		ok := false
 		switch x := v.(type) {
@@ -109,7 +111,7 @@ func at(v any, pointer string) (string, error) {
 			}
 		}
 		if !ok {
-			return "", fmt.Errorf("there is no %q in it, of %s", step, pointer)
+			return "", fmt.Errorf("element %q of JSON pointer %s not found", step, pointer)
 		}
 		v = next
 	}
@@ -121,9 +123,9 @@ func at(v any, pointer string) (string, error) {
 	return string(b), err
 }
 
-// named is the node that a text stands for: Baton's own value, a node's name, or
-// its address with or without the port.
-func (e *Endpoint) named(text string) (endpoint.Target, error) {
+// parseTarget returns the node that text identifies. text is Baton's own JSON value, a node name,
+// or a node's address with or without the port.
+func (e *Endpoint) parseTarget(text string) (endpoint.Target, error) {
 	var v endpoint.Value
 	if err := json.Unmarshal([]byte(text), &v); err == nil && v.Cluster == e.o.Cluster {
 		return v.Target(), nil
@@ -140,6 +142,6 @@ func (e *Endpoint) named(text string) (endpoint.Target, error) {
 			return endpoint.Target{Node: s.Node, Addresses: []netip.Addr{s.Address}, Port: s.Port}, nil
 		}
 	}
-	return endpoint.Target{}, fmt.Errorf("it names %q, which is no node of this cluster: %w",
-		httpclient.Excerpt([]byte(text), e.hidden()), endpoint.ErrForeign)
+	return endpoint.Target{}, fmt.Errorf("the response names %q, which is not a node of this cluster: %w",
+		httpclient.Excerpt([]byte(text), e.secretsToRedact()), endpoint.ErrForeign)
 }
